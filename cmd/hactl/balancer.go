@@ -60,7 +60,7 @@ func (e *env) balancerStatus(c *cli.Context) error {
 }
 
 func hasBalancerProblem(s balancer.Server) bool {
-	return s.Fault || slices.ContainsFunc(s.Members, func(m balancer.Member) bool { return m.Fault })
+	return s.NeedsAttention || slices.ContainsFunc(s.Members, func(m balancer.Member) bool { return m.NeedsAttention })
 }
 
 // printBalancerRemarks prints the problems of load balancers and their members if faults is true. Otherwise
@@ -72,7 +72,7 @@ func (e *env) printBalancerRemarks(all []balancer.Server, faults bool) {
 		color, label = red, "Problem"
 	}
 	say := func(what string, r balancer.Problem) {
-		if r.Why == "" || r.Fault != faults {
+		if r.Why == "" || r.NeedsAttention != faults {
 			return
 		}
 		if !started && !faults {

@@ -372,7 +372,7 @@ func (cmd *bundleCmd) localSecrets() (values []string) {
 // in logs. It includes the fragments that a program might print: single lines, and credentials without their
 // scheme, such as "Bearer".
 func configSecrets(f api.Config) (all []string) {
-	for _, c := range append(f.Former, f) {
+	for _, c := range append(f.Previous, f) {
 		_, values := config.Redact(c.Text)
 		for _, value := range append(values, fenceSecrets(c.Text)...) {
 			all = append(append(all, value), strings.Split(value, "\n")...)

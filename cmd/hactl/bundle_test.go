@@ -165,7 +165,7 @@ func TestBundleDoesNotInterpretWitnessResponses(t *testing.T) {
 		t.Errorf("it has %q hidden, and gives %q", s.secrets, s.texts)
 	}
 	f.diagnosis.Log = strings.Repeat("x", maxWitnessResponse)
-	if text := prompt(cluster.RoleWitness).texts["service.txt"]; !strings.Contains(text, "an answer of more than") {
+	if text := prompt(cluster.RoleWitness).texts["service.txt"]; !strings.Contains(text, "is larger than") {
 		t.Errorf("of a huge answer it says %q", text)
 	}
 }
@@ -235,7 +235,7 @@ command = ["/bin/app"]
 env = { KEYS = "first-s3cret\nsecond-s3cret" }
 probe = [{ type = "http", url = "http://127.0.0.1/", header = { Authorization = "Bearer %s-s3cret" } }]
 `
-	f := api.Config{Text: fmt.Sprintf(file, "new"), Former: []api.Config{{Text: fmt.Sprintf(file, "old")}}}
+	f := api.Config{Text: fmt.Sprintf(file, "new"), Previous: []api.Config{{Text: fmt.Sprintf(file, "old")}}}
 	got := newRedactor(configSecrets(f)).redact("bad login new-s3cret, old-s3cret; first-s3cret second-s3cret \x1b[2J\n")
 	if strings.ContainsAny(got, "3\x1b") || !strings.HasPrefix(got, "bad login ") || !strings.HasSuffix(got, "\n") {
 		t.Errorf("%q", got)

@@ -57,8 +57,8 @@ func TestCheckUsesMatchingCluster(t *testing.T) {
 		if apply, ok := wr.(api.ApplyRequest); !ok || !apply.DryRun || apply.Config != text {
 			t.Errorf("check wrote %+v", wr)
 		}
-		apiErr := api.Errorf(api.CodeInvalid, "fix it", "the configuration has faults")
-		apiErr.Faults = []string{"\"w1\" is a witness"}
+		apiErr := api.Errorf(api.CodeInvalid, "fix it", "the configuration is invalid")
+		apiErr.Details = []string{"\"w1\" is a witness"}
 		return api.Reply{}, apiErr
 	}
 	d := newFixture(t, w)
@@ -80,7 +80,7 @@ func TestCheckUsesMatchingCluster(t *testing.T) {
 	}
 	w = healthyBackend()
 	w.OnWrite = func(*apitest.Backend, api.Request) (api.Reply, error) {
-		return api.Reply{}, api.Errorf(api.CodeUnauthorized, "", "this needs the role admin")
+		return api.Reply{}, api.Errorf(api.CodeUnauthorized, "", "permission denied: this operation requires the role admin")
 	}
 	d = newFixture(t, w)
 	if code := d.hactl(testContext(t), "check", file); code != exitOK || !strings.Contains(d.Out.String(), "this needs") {

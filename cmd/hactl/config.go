@@ -69,8 +69,8 @@ func (cmd *configCmd) fetchVersions(ctx context.Context) ([]api.Config, error) {
 	case current.Version == 0:
 		return nil, refusef("apply one: hactl apply FILE", "no configuration has been applied yet")
 	}
-	previous := current.Former
-	current.Former = nil
+	previous := current.Previous
+	current.Previous = nil
 	return append([]api.Config{current}, previous...), nil
 }
 

@@ -26,6 +26,6 @@ func (e *env) printConsoleLink(ctx context.Context) error {
 	}
 	e.printf("%s\n", strings.Join(link.URLs, "\n"))
 	e.progressf("Good for %s and one browser. If it warns of the certificate, import the file tls/ca.crt of the node "+
-		"there.", timefmt.Duration(link.Lasts))
+		"there.", timefmt.Duration(link.TTL))
 	return nil
 }

@@ -93,8 +93,8 @@ func (cmd *driftCmd) printValues(all []drift.Difference) {
 		}
 		cmd.env.printf("  %s\n", sanitize(d.Text()))
 		if d.Kind == drift.Changed && d.Key != "" {
-			cmd.env.printf("    %s: %s\n    %s: %s\n", d.Node, sanitize(cmp.Or(d.Here, "none")), d.Owner,
-				sanitize(cmp.Or(d.There, "none")))
+			cmd.env.printf("    %s: %s\n    %s: %s\n", d.Node, sanitize(cmp.Or(d.NodeValue, "none")), d.Owner,
+				sanitize(cmp.Or(d.OwnerValue, "none")))
 		}
 	}
 }

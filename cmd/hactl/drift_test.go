@@ -20,7 +20,7 @@ func TestDriftOutputMatchesManual(t *testing.T) {
 		t.Fatal(err)
 	}
 	d := drift.Difference{Group: "idm", Node: "tomcat2", Owner: "tomcat1", File: "/etc/tomcat10/server.xml",
-		Kind: drift.Changed, Key: "/Server/Service/Connector[2]/@port", Here: "8019", There: "8009"}
+		Kind: drift.Changed, Key: "/Server/Service/Connector[2]/@port", NodeValue: "8019", OwnerValue: "8009"}
 	war := drift.Difference{Group: "idm", Node: "tomcat2", Owner: "tomcat1", File: "/var/lib/tomcat10/webapps/idm.war",
 		Kind: drift.Missing}
 	for flag, values := range map[string]bool{"": false, " --values": true} {

@@ -277,7 +277,7 @@ func retryUntilLeader[T any](ctx context.Context, e *env, call func() (T, error)
 	for {
 		r, err := call()
 		var apiErr *api.Error
-		if !errors.As(err, &apiErr) || !apiErr.Untried {
+		if !errors.As(err, &apiErr) || !apiErr.Retryable {
 			return r, err
 		}
 		if !e.waitForNextPoll(ctx) {

@@ -44,7 +44,7 @@ func (e *env) reportError(err error) int {
 		return sanitize(s)
 	}
 	fmt.Fprintf(e.Err, "hactl: %s\n", fold(shown.Message, 7))
-	for _, f := range shown.Faults {
+	for _, f := range shown.Details {
 		e.progressf("  %s", sanitize(f))
 	}
 	if shown.Hint != "" {
@@ -60,7 +60,7 @@ const codeUsage api.Code = "usage"
 func classifyError(err error) (int, *api.Error) {
 	if local, ok := errors.AsType[*localError](err); ok {
 		shown := &api.Error{Code: cmp.Or(local.code, api.CodeRefused), Message: local.Error(), Hint: local.hint,
-			Faults: local.faults}
+			Details: local.faults}
 		if local.code == codeUsage {
 			return exitUsage, shown
 		}

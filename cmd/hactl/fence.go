@@ -151,7 +151,7 @@ func (cmd *fenceCmd) check(ctx context.Context) error {
 		t := table{head: []string{"NODE", "LEVEL", "DEVICE", "POWER", "CHECK"}}
 		for _, h := range reply.Fenced.Health {
 			word := "ok"
-			if h.Fault != "" {
+			if h.Error != "" {
 				word = "fault"
 			}
 			t.add(h.Node, strconv.Itoa(h.Level), h.Device, cmp.Or(h.State, "-"), word)
@@ -159,8 +159,8 @@ func (cmd *fenceCmd) check(ctx context.Context) error {
 		cmd.env.printTable(t)
 		cmd.env.printf("\n%s\n", reply.Message)
 		for _, h := range reply.Fenced.Health {
-			if h.Fault != "" {
-				cmd.env.printf("%s: %s\n", h.Node, wrap(h.Device+": "+h.Fault, len(h.Node)+2, 2))
+			if h.Error != "" {
+				cmd.env.printf("%s: %s\n", h.Node, wrap(h.Device+": "+h.Error, len(h.Node)+2, 2))
 			}
 		}
 	}

@@ -356,7 +356,7 @@ var goldenCases = []struct {
 	{name: "apply-gate", args: "apply testdata/cluster.toml",
 		write: func(_ *apitest.Backend, w api.Request) (api.Reply, error) {
 			return api.Reply{Message: "configuration 8 is in force; kernel lease: gate", Version: 8, Warnings: []string{
-				"node n2 does not respond: it cannot own anything until it says that its kernel carries the gate"}}, nil
+				"node n2 is unreachable. It cannot own groups until it reports that it supports the nftables filter"}}, nil
 		}},
 	{name: "upgrade-status", args: "cluster upgrade-status", code: 1, world: withUpgrade},
 	{name: "upgrade-status-json", args: "cluster upgrade-status -o json", code: 1, world: withUpgrade},
@@ -398,7 +398,7 @@ var goldenCases = []struct {
 	{name: "apply-refused", args: "apply testdata/cluster.toml", code: 1,
 		write: func(*apitest.Backend, api.Request) (api.Reply, error) {
 			e := api.Errorf(api.CodeInvalid, "", "the configuration has 2 faults")
-			e.Faults = []string{"cluster.toml:7: group.preferred_owners: there is no node n9",
+			e.Details = []string{"cluster.toml:7: group.preferred_owners: there is no node n9",
 				"cluster.toml:12: group.resource.unit: is missing"}
 			return api.Reply{}, e
 		}},
@@ -422,18 +422,18 @@ func replyToApply(_ *apitest.Backend, w api.Request) (api.Reply, error) {
 // replyToNotifyTest replies like a leader with two receivers.
 func replyToNotifyTest(*apitest.Backend, api.Request) (api.Reply, error) {
 	return api.Reply{Message: "sent from node n1; 1 of 2 did not take it", Notified: []api.NotifyResult{
-		{Receiver: "slack", Answer: "200 OK: ok"},
-		{Receiver: "mail", Fault: "mail.example.org:587: logging in: 535 5.7.8 Error: authentication failed"}}}, nil
+		{Receiver: "slack", Response: "200 OK: ok"},
+		{Receiver: "mail", Error: "mail.example.org:587: logging in: 535 5.7.8 Error: authentication failed"}}}, nil
 }
 
 // fenceHandler returns a handler for fence requests that confirms the operation or fails it.
 func fenceHandler(confirmed bool) func(*apitest.Backend, api.Request) (api.Reply, error) {
 	return func(_ *apitest.Backend, w api.Request) (api.Reply, error) {
 		if _, ok := w.(api.FenceCheckRequest); ok {
-			return api.Reply{Message: "asked from node n1", Fenced: &api.FenceResult{Confirmed: false, Health: []api.FenceHealth{
+			return api.Reply{Message: "checked from node n1", Fenced: &api.FenceResult{Confirmed: false, Health: []api.FenceHealth{
 				{Node: "n1", Device: "bmc", Level: 1, State: "on"}, {Node: "n1", Device: "pdu", Level: 2, State: "on"},
 				{Node: "n2", Device: "bmc", Level: 1, State: "unknown",
-					Fault: "the agent was killed at its timeout: context deadline exceeded"},
+					Error: "the agent was killed at its timeout: context deadline exceeded"},
 				{Node: "n2", Device: "pdu", Level: 2}}}}, nil
 		}
 		f := &api.FenceResult{Confirmed: confirmed, Reason: "confirmed by bmc (level 1)",

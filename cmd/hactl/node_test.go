@@ -15,7 +15,7 @@ func TestDrainExtendsWaitTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const finish = 30 * time.Minute
 		w := healthyBackend() // The drain never finishes.
-		w.OnWrite = func(*apitest.Backend, api.Request) (api.Reply, error) { return api.Reply{Finish: finish}, nil }
+		w.OnWrite = func(*apitest.Backend, api.Request) (api.Reply, error) { return api.Reply{DrainTimeout: finish}, nil }
 		d := newPipeFixture(t, w)
 		e := d.env()
 		e.PollInterval = time.Minute

@@ -41,12 +41,12 @@ func (e *env) sendTestNotification(ctx context.Context, receiver string) error {
 	} else {
 		t := table{head: []string{"RECEIVER", "TAKEN", "ANSWER"}}
 		for _, a := range reply.Notified {
-			t.add(a.Receiver, yesNo(a.Fault == ""), cmp.Or(a.Fault, a.Answer))
+			t.add(a.Receiver, yesNo(a.Error == ""), cmp.Or(a.Error, a.Response))
 		}
 		e.printTable(t)
 		e.printf("\n%s\n", reply.Message)
 	}
-	if slices.ContainsFunc(reply.Notified, func(a api.NotifyResult) bool { return a.Fault != "" }) {
+	if slices.ContainsFunc(reply.Notified, func(a api.NotifyResult) bool { return a.Error != "" }) {
 		return exitError(exitFailed)
 	}
 	return nil

@@ -220,7 +220,7 @@ func (cmd *rejoinCmd) joinWithRetry(ctx context.Context, local nodeFiles, member
 					"agent often: waiting")
 				notified = true
 			}
-		case e.Code != api.CodeNoQuorum && !e.Untried, tries == maxRetries:
+		case e.Code != api.CodeNoQuorum && !e.Retryable, tries == maxRetries:
 			return j, err
 		default:
 			tries++

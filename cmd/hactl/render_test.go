@@ -72,7 +72,7 @@ probe = [{ type = "ajp" }]
 		"config render server.xml":                            `jvmRoute="n1"`,
 		"config render server.xml --node n2 --http-port 8080": `port="8080" address="127.0.0.1"`,
 		"config render server.xml --node w1":                  "no Tomcat runs on",
-		"config render mod_jk --group shop":                   `there is no group "shop": the groups are web`,
+		"config render mod_jk --group shop":                   `group "shop" does not exist. Available groups: web`,
 		"config render mod_jk --address n2":                   "write it like tomcat1=10.0.0.11",
 	} {
 		d.hactl(testContext(t), strings.Fields(args)...)
@@ -88,7 +88,7 @@ func TestRenderRejectsInvalidValues(t *testing.T) {
 	for args, want := range map[string]string{
 		"mod_jk --address tomcat1=web1.example.org --address tomcat2=b": "Require host web1.example.org b",
 		"mod_jk --address tomcat1=10.0.0.11 --address tomcat2=b":        "Require ip 10.0.0.11\n",
-		"mod_jk --address tomcat1=10.0.0.11":                            "no address is known of tomcat2: add --address",
+		"mod_jk --address tomcat1=10.0.0.11":                            "cannot determine the address of tomcat2. Add --address",
 		"mod_jk --ajp-port 99999":                                       "there is no port 99999",
 		"mod_jk --ping-timeout=-5s":                                     "-5s is no time to wait",
 		"mod_jk --address tomcat1=a\\nListen":                           "is no address of a node",
@@ -125,7 +125,7 @@ func TestRenderRoutesEachApplication(t *testing.T) {
 		"the same path":         {"root shop", "/health /health", "the groups root and shop both serve /"},
 		"a long name":           {strings.Repeat("g", 58), "/health", "BalancerMember"},
 		"too long for mod_jk":   {strings.Repeat("g", 58), "/health", "of more than 60 bytes"},
-		"a name of mod_jk":      {"jk-manager shop", "/health /shop/health", "need a worker of the name jk-manager"},
+		"a name of mod_jk":      {"jk-manager shop", "/health /shop/health", "need a worker named jk-manager"},
 	} {
 		text, paths := "name = \"idm\"\nnodes = [\"n1\", \"n2\"]\n", strings.Fields(c.paths)
 		for i, group := range strings.Fields(c.groups) {

@@ -78,12 +78,12 @@ func (e *env) printUpgrade(u explain.Upgrade) {
 		return
 	}
 	e.printf("\n")
-	for _, w := range u.Waits {
+	for _, w := range u.Blockers {
 		e.printColoredItem(yellow, "Wait", w)
 	}
 	switch {
-	case explain.IsOlderVersion(u.To, u.Newest):
-		e.printItem("Before", "the configuration in force must have no key that only "+u.Newest+" knows: see `hactl config "+
+	case explain.IsOlderVersion(u.To, u.Latest):
+		e.printItem("Before", "the configuration in force must have no key that only "+u.Latest+" knows: see `hactl config "+
 			"rollback`")
 	case explain.IsOlderVersion(u.Oldest, u.To):
 		e.printItem("Later", "apply keys of cluster.toml that only "+u.To+" knows when every node runs it")
@@ -98,7 +98,7 @@ func (e *env) printUpgrade(u explain.Upgrade) {
 		e.printItem("Next", fmt.Sprintf("%s (%s): as %s there, in the folder with %s", u.Next, at, text.AdminAccount, u.To))
 		e.printInstallCommands(u.To, explain.IsOlderVersion(u.To, u.Nodes[i].Version))
 		again := "hactl cluster upgrade-status"
-		if explain.IsOlderVersion(u.To, u.Newest) { // Without the version, it would suggest upgrading again.
+		if explain.IsOlderVersion(u.To, u.Latest) { // Without the version, it would suggest upgrading again.
 			again += " " + u.To
 		}
 		e.printItem("", "Then run `"+again+"` again.")

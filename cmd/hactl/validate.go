@@ -35,7 +35,7 @@ func (e *env) validate(ctx context.Context) error {
 	} else {
 		e.printValidation(r)
 	}
-	switch r.Verdict {
+	switch r.Result {
 	case explain.OK:
 		return nil
 	case explain.Warn:
@@ -79,16 +79,16 @@ func (e *env) checkDrift(ctx context.Context, st api.Status) (found []tomcatlint
 // printValidation prints all checks, with the failures last so that they are next to the prompt.
 func (e *env) printValidation(r explain.Validation) {
 	t := table{head: []string{"CHECK", "OF", "RESULT", "DETAIL"}, shrink: []string{"OF"}}
-	order := []explain.Result{explain.OK, explain.Warn, explain.Fault}
+	order := []explain.Result{explain.OK, explain.Warn, explain.Error}
 	checks := slices.SortedStableFunc(slices.Values(r.Checks), func(a, b explain.Check) int {
-		return cmp.Compare(slices.Index(order, a.Verdict), slices.Index(order, b.Verdict))
+		return cmp.Compare(slices.Index(order, a.Result), slices.Index(order, b.Result))
 	})
 	counts := map[explain.Result]int{}
 	for _, c := range checks {
-		counts[c.Verdict]++
-		t.add(c.Check, c.Subject, string(c.Verdict), c.Detail)
+		counts[c.Result]++
+		t.add(c.Check, c.Subject, string(c.Result), c.Detail)
 	}
 	e.printTable(t)
 	e.printf("\n%s  %d ok, %d warn, %d fault\n", sanitize(r.Cluster), counts[explain.OK], counts[explain.Warn],
-		counts[explain.Fault])
+		counts[explain.Error])
 }

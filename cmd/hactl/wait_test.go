@@ -126,7 +126,7 @@ func TestWaitGoals(t *testing.T) {
 		{"a move to wherever", "group move web --wait", api.Reply{Message: "m"}, nil,
 			[]func(*api.Status){releasing, starting, onN2}, 0, "online on n2", ""},
 		{"a move that is done already", "group move web --to n1 --wait",
-			api.Reply{Message: "web is on n1 already", Already: true}, nil, nil, 0, "web is online on n1", "already"},
+			api.Reply{Message: "web is on n1 already", Unchanged: true}, nil, nil, 0, "web is online on n1", "already"},
 		{"a move that comes back", "group move web --to n2 --wait", moving, nil,
 			[]func(*api.Status){releasing, starting, onN1Again}, 1, "",
 			"web is online on n1 instead: tomcat did not start on n2"},
@@ -329,7 +329,7 @@ func TestWaitShowsProgressAndSurvivesLeaderLoss(t *testing.T) {
 
 // Only a request that never reached a leader may be retried.
 func TestRequestIsRetriedDuringElection(t *testing.T) {
-	untried := api.UntriedErrorf("bring nodes back", "the cluster has no leader")
+	untried := api.RetryableErrorf("bring nodes back", "the cluster has no leader")
 	for _, c := range []struct {
 		name   string
 		args   string

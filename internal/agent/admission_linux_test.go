@@ -65,14 +65,14 @@ func TestNodeAuthentication(t *testing.T) {
 		saved := x.cfg.Addresses
 		x.cfg.Addresses = c.nodes["b"].cfg.Addresses
 		_, _, _, err = x.requestJoin(good, "x")
-		wantRefusal(t, err, api.CodeRefused, "belongs to node b", "--address")
+		wantRefusal(t, err, api.CodeRefused, "is already used by node b", "--address")
 		x.cfg.Addresses = saved
 
 		if _, _, _, err = x.requestJoin(good, "x"); err != nil { // the refusals have not spent the token
 			t.Fatal(err)
 		}
 		_, _, _, err = x.requestJoin(good, "x") // as if the first command had been interrupted
-		wantRefusal(t, err, api.CodeUnauthorized, "has joined with this token", "hactl token --rejoin x")
+		wantRefusal(t, err, api.CodeUnauthorized, "has already used this join token", "hactl token --rejoin x")
 		y := c.add("y")
 		_, _, _, err = y.requestJoin(good, "y")
 		wantRefusal(t, err, api.CodeUnauthorized, "was used by node x", "hactl token")
@@ -346,7 +346,7 @@ func TestWitnessIsReadOnly(t *testing.T) {
 		} else {
 			wantRefusal(t, err, api.CodeTooLarge, "too large", "at most")
 			_, err := client.Diagnosis(t.Context())
-			wantRefusal(t, err, api.CodeRefused, "does not see logs", "on a member")
+			wantRefusal(t, err, api.CodeRefused, "cannot read the logs", "on a member")
 		}
 		if r, err := client.Write(t.Context(), api.TokenRequest{Rejoin: "w"}); err != nil || r.Token == "" {
 			t.Errorf("%s gives no token with which the witness comes back: %v", name, err)

@@ -52,7 +52,7 @@ func TestApplySelectsKernelLease(t *testing.T) {
 	}
 	d.reportFilter("c", "no nf_tables")
 	r, err := apply(text)
-	if err != nil || !r.Already || !strings.Contains(r.Message, "because node c: no nf_tables") {
+	if err != nil || !r.Unchanged || !strings.Contains(r.Message, "because node c: no nf_tables") {
 		t.Fatalf("while c cannot: %+v, %v", r, err)
 	}
 	gate := strings.Replace(text, `timing = "lan"`, "timing = \"lan\"\nlease_enforcement = \"gate\"", 1)
@@ -62,18 +62,18 @@ func TestApplySelectsKernelLease(t *testing.T) {
 
 	d.reportFilter("c", "")
 	r, err = apply(text) // the text is the same, but "auto" now selects the filter
-	if err != nil || r.Already || !strings.HasSuffix(r.Message, "kernel lease: gate") ||
-		!slices.Contains(r.Changes, "effective lease_enforcement address -> gate") {
+	if err != nil || r.Unchanged || !strings.HasSuffix(r.Message, "Split-brain protection: nftables") ||
+		!slices.Contains(r.Changes, "kernel lease in force address -> gate") {
 		t.Fatalf("once c can: %+v, %v", r, err)
 	}
 	wantLayer(lease.Filter)
-	if r, err = apply(text); err != nil || !r.Already {
+	if r, err = apply(text); err != nil || !r.Unchanged {
 		t.Fatalf("again: %+v, %v", r, err)
 	}
 
 	d.advance(2 * d.timing.Current().Suspect) // the reports of b and c become stale
 	d.reportFilter("a", "")
-	if r, err = apply(text); err != nil || !r.Already {
+	if r, err = apply(text); err != nil || !r.Unchanged {
 		t.Fatalf("nodes that are away do not end the gate: %+v, %v", r, err)
 	}
 	if r, err = apply(gate); err != nil || len(r.Warnings) != 2 {
@@ -104,8 +104,8 @@ func TestApplyRefusesUnusableVIP(t *testing.T) {
 		want = "cluster.toml:10: group.resource.address: no node can use the virtual IP " + want +
 			` on a and b. Correct the address or the key "interface"`
 		var e *api.Error
-		if !errors.As(err, &e) || len(e.Faults) != 1 || e.Faults[0] != want {
-			t.Errorf("got %q\nwant %q", e.Faults, want)
+		if !errors.As(err, &e) || len(e.Details) != 1 || e.Details[0] != want {
+			t.Errorf("got %q\nwant %q", e.Details, want)
 		}
 	}
 	_, err := g.write(config("198.18.0.99/24", "interface = \"lo\"\n"))
@@ -117,14 +117,14 @@ func TestApplyRefusesUnusableVIP(t *testing.T) {
 	sh(t, "ip", "-n", g.client, "addr", "add", "198.18.0.77/24", "dev", "eth0")
 	_, err = g.write(config("198.18.0.77/24", ""))
 	wantRefusal(t, err, api.CodeRefused,
-		"the address 198.18.0.77 of group web is in use by the machine with the hardware address ", "choose a free address")
+		"the address 198.18.0.77 of group web is in use by the machine with the hardware address ", "choose an unused address")
 	if after := g.state().ConfigVersion; after != before {
 		t.Errorf("configuration %d is in force, was %d", after, before)
 	}
 	g.waitForVIP("a")
 	sh(t, "ip", "-n", netnsName(t, "a"), "addr", "add", "198.19.0.1/24", "dev", "eth0")
 	r, err := g.write(config("198.19.0.100/24", ""))
-	if err != nil || !strings.Contains(fmt.Sprint(r.Warnings), "group web cannot move to every node: b: ") {
+	if err != nil || !strings.Contains(fmt.Sprint(r.Warnings), "group web cannot run on all of its possible owners: node b: ") {
 		t.Errorf("%+v, %v", r, err)
 	}
 }
@@ -141,7 +141,7 @@ func TestApplyRefusesNodeAddressAsVIP(t *testing.T) {
 		api.ApplyRequest{Config: "name = \"lab\"\n[[group]]\nname = \"web\"\n" +
 			"[[group.resource]]\nname = \"ip\"\ntype = \"address\"\naddress = \"198.18.0.12/24\"\n"})
 	var e *api.Error
-	if !errors.As(err, &e) || !strings.Contains(fmt.Sprint(e.Faults), "198.18.0.12 is already used by node b") {
+	if !errors.As(err, &e) || !strings.Contains(fmt.Sprint(e.Details), "198.18.0.12 is also the address of node b") {
 		t.Errorf("%v", err)
 	}
 }

@@ -34,7 +34,7 @@ func TestWitnessGetsNoConsoleLink(t *testing.T) {
 		return w.agent.network.Dialer.Dial(ctx, "a", transport.ALPNAPI)
 	})
 	defer client.Close()
-	if link, err := client.Console(t.Context()); err == nil || !strings.Contains(err.Error(), "a witness gets no link") {
+	if link, err := client.Console(t.Context()); err == nil || !strings.Contains(err.Error(), "a witness cannot request a sign-in link") {
 		t.Errorf("got %v, %v", link, err)
 	}
 }

@@ -72,7 +72,7 @@ func (dc *driftChecker) handleDrift(ctx context.Context, from string, q drift.Re
 	all := slices.Clone(dc.compareLocal(ctx, q.Group))
 	if dc.directory.IsWitness(from) {
 		for i := range all {
-			all[i].Here, all[i].There = drift.Hidden, drift.Hidden
+			all[i].NodeValue, all[i].OwnerValue = drift.Hidden, drift.Hidden
 		}
 	}
 	return all, nil

@@ -23,8 +23,8 @@ func TestApplyRefusesMissingFenceAgent(t *testing.T) {
 	_, err := d.Node.backend.Applier.Apply(t.Context(), api.ApplyRequest{Config: d.raft.State().ConfigText +
 		"\n[[fence]]\nname = \"strip\"\nagent = \"fence_nowhere\"\nnodes = { b = { plug = \"b\" } }\n"})
 	var refused *api.Error
-	if !errors.As(err, &refused) || refused.Code != api.CodeRefused || len(refused.Faults) != 1 ||
-		!strings.Contains(refused.Faults[0], "install the package fence-agents") {
+	if !errors.As(err, &refused) || refused.Code != api.CodeRefused || len(refused.Details) != 1 ||
+		!strings.Contains(refused.Details[0], "install the package fence-agents") {
 		t.Errorf("%v: %+v", err, refused)
 	}
 }

@@ -33,8 +33,8 @@ func TestClusterLifecycle(t *testing.T) {
 		_, err := c.write(api.ApplyRequest{Config: "name = \"lab\"\nfoo = 1\nbar = 2\n", File: "x.toml"})
 		wantRefusal(t, err, api.CodeInvalid, "faults", "fix")
 		var e *api.Error
-		if errors.As(err, &e) && len(e.Faults) != 2 {
-			t.Errorf("faults: %q", e.Faults)
+		if errors.As(err, &e) && len(e.Details) != 2 {
+			t.Errorf("faults: %q", e.Details)
 		}
 		_, err = c.write(api.ApplyRequest{Config: strings.Replace(c.webConfig(""), `"lab"`, `"other"`, 1)})
 		wantRefusal(t, err, api.CodeRefused, `"other"`, `name = "lab"`)
@@ -45,13 +45,13 @@ func TestClusterLifecycle(t *testing.T) {
 			len(r.Changes) == 0 {
 			t.Errorf("dry run: %+v, version %d", r, c.state().ConfigVersion)
 		}
-		if r := c.mustWrite(api.ApplyRequest{Config: config}); r.Version != 1 || r.Already {
+		if r := c.mustWrite(api.ApplyRequest{Config: config}); r.Version != 1 || r.Unchanged {
 			t.Errorf("applied: %+v", r)
 		}
 		if s := c.waitOnline("a", 0); s.epoch != 1 {
 			t.Errorf("epoch %d at the first start", s.epoch)
 		}
-		if r := c.mustWrite(api.ApplyRequest{Config: config}); !r.Already || r.Version != 1 {
+		if r := c.mustWrite(api.ApplyRequest{Config: config}); !r.Unchanged || r.Version != 1 {
 			t.Errorf("applied again: %+v", r)
 		}
 	})
@@ -74,12 +74,12 @@ func TestClusterLifecycle(t *testing.T) {
 			var err error
 			c.waitFor("a leader has answered", func() error { // the leader may be changing
 				_, err = c.write(api.ApplyRequest{Config: script("exit 0"), DryRun: dry})
-				if e := (*api.Error)(nil); errors.As(err, &e) && e.Untried {
+				if e := (*api.Error)(nil); errors.As(err, &e) && e.Retryable {
 					return err
 				}
 				return nil
 			})
-			wantRefusal(t, err, api.CodeRefused, "does not tell", "only for what runs on its own node")
+			wantRefusal(t, err, api.CodeRefused, "does not tell", "checks only the local node")
 		}
 		c.mustWrite(api.ApplyRequest{Config: script("test $HAD_NODE = a"), DryRun: true})
 	})
@@ -92,7 +92,7 @@ func TestClusterLifecycle(t *testing.T) {
 		if isAlive(old.pid) || s.epoch <= old.epoch {
 			t.Errorf("from %+v to %+v", old, s)
 		}
-		if r := c.mustWrite(api.MoveRequest{Group: "web", Node: "b"}); !r.Already {
+		if r := c.mustWrite(api.MoveRequest{Group: "web", Node: "b"}); !r.Unchanged {
 			t.Errorf("moved again: %+v", r)
 		}
 		_, err := c.write(api.MoveRequest{Group: "web", Node: "w"})
@@ -128,7 +128,7 @@ func TestClusterLifecycle(t *testing.T) {
 		c.mustWrite(api.DrainRequest{Node: "a"})
 		c.waitOnline("b", old.epoch)
 		c.waitForNodeState("a", "paused", "drained")
-		if r := c.mustWrite(api.DrainRequest{Node: "a"}); !r.Already {
+		if r := c.mustWrite(api.DrainRequest{Node: "a"}); !r.Unchanged {
 			t.Errorf("drained again: %+v", r)
 		}
 		c.mustWrite(api.ResumeRequest{Node: "a"})
@@ -321,7 +321,7 @@ func (c *testCluster) checkOwnerLoss(t *testing.T) {
 	for _, m := range c.running() {
 		if m != c.leader() { // removing the follower would lose quorum
 			_, err := c.write(api.RemoveNodeRequest{Node: m.name, Force: true})
-			wantRefusal(t, err, api.CodeRefused, "is up", "bring back")
+			wantRefusal(t, err, api.CodeRefused, "is up", "first start or remove")
 		}
 	}
 	t.Logf("lease %v, taken over %v after the loss", timing.Longest, took.Round(time.Millisecond))
@@ -368,7 +368,7 @@ func (c *testCluster) checkQuorumLoss(t *testing.T) {
 	})
 	_, err := left.client.Write(t.Context(), api.MoveRequest{Group: "web"})
 	wantRefusal(t, err, api.CodeNoQuorum, "no leader", "majority")
-	if !api.AsError(err).Untried {
+	if !api.AsError(err).Retryable {
 		t.Error("the error does not mark the request as safe to retry")
 	}
 	for _, m := range c.nodes {

@@ -129,7 +129,7 @@ func TestNotificationsSurviveReceiverOutage(t *testing.T) {
 	lose(c.nodes[last.node])
 	r.up()
 	if reply := c.mustWrite(api.NotifyTestRequest{}); len(reply.Notified) != 1 ||
-		reply.Notified[0].Answer != "200 OK" {
+		reply.Notified[0].Response != "200 OK" {
 		t.Errorf("test: %+v", reply)
 	}
 	c.waitForAllEvents(r, first)

@@ -52,7 +52,7 @@ func TestMisconfiguredProbeKillsNothing(t *testing.T) {
 	served := c.waitOnline("", 0)
 	says("the cluster is healthy", "healthy", "")
 	r := c.mustWrite(api.ApplyRequest{Config: config(wrong)})
-	if len(r.Warnings) != 1 || !strings.Contains(r.Warnings[0], "does not pass on "+served.node) ||
+	if len(r.Warnings) != 1 || !strings.Contains(r.Warnings[0], "fails against the running service on "+served.node) ||
 		!strings.Contains(r.Warnings[0], "refused; check its port") {
 		t.Errorf("warnings: %q", r.Warnings)
 	}

@@ -17,7 +17,7 @@ func TestRemovedNodeCanRejoin(t *testing.T) {
 	t.Parallel()
 	d := newSteppedNode(t)
 	_, err := d.backend.Registrar.CreateToken(t.Context(), api.TokenRequest{Rejoin: "never"})
-	wantRefusal(t, err, api.CodeNotFound, "node never is not a member", "run hactl token, without --rejoin")
+	wantRefusal(t, err, api.CodeNotFound, "node never is not a member", "run `hactl token` without --rejoin")
 	d.commit(cluster.Proposal{Command: cluster.RemoveNode{Node: "c"}})
 	r, err := d.backend.Registrar.CreateToken(t.Context(), api.TokenRequest{Rejoin: "c"})
 	if err != nil {
@@ -88,9 +88,9 @@ func TestRejoinWaitsUntilOldIdentityIsGone(t *testing.T) {
 	}
 	d.advance(time.Second)
 	d.sendHeartbeat("c")
-	refused("while it sends heartbeats", "c", "may be up under its former identity")
+	refused("while it sends heartbeats", "c", "may still be running with its previous identity")
 	d.advance(limit - 1)
-	refused("a moment too early", "c", "may be up under its former identity")
+	refused("a moment too early", "c", "may still be running with its previous identity")
 	d.advance(1)
 	refused("when it has been silent", "c", "")
 	refused("while it owns something", "b", "still owns group web")
@@ -101,12 +101,12 @@ func TestRejoinWaitsUntilOldIdentityIsGone(t *testing.T) {
 		cluster.Proposal{Command: cluster.RecordEvent{}, At: never}); err == nil {
 		t.Fatal("the proposal was to fail")
 	}
-	refused("without a leader", "c", "has just been elected")
+	refused("without a leader", "c", "has only just been elected")
 	d.controller.RunOnce(t.Context())
 	if !d.isLeader() {
 		t.Fatal("it does not lead again")
 	}
-	refused("by a leader that has just been elected", "c", "cannot know before")
+	refused("by a leader that has just been elected", "c", "to confirm that c is down")
 	d.advance(limit)
 	refused("by a leader that has waited for it", "c", "")
 }

@@ -51,7 +51,7 @@ func TestRemoveLeader(t *testing.T) {
 	removed, remaining := c.leader().name, c.follower()
 	c.waitFor("it is removed", func() error {
 		_, err := remaining.client.Write(t.Context(), api.RemoveNodeRequest{Node: removed, Force: true})
-		if err != nil && !api.AsError(err).Untried && api.AsError(err).Code == api.CodeRefused {
+		if err != nil && !api.AsError(err).Retryable && api.AsError(err).Code == api.CodeRefused {
 			t.Fatal(err)
 		}
 		if _, member := remaining.agent.raft.State().Nodes[removed]; member {

@@ -32,5 +32,5 @@ func TestRollingRunRechecksQuorum(t *testing.T) {
 	wantRefusal(t, err, api.CodeNotReady, "there would be no majority", "hactl status")
 	c.mustWrite(api.ResumeRequest{Node: "b"})
 	_, err = c.write(runs)
-	wantRefusal(t, err, api.CodeRefused, "it was resumed", "--continue")
+	wantRefusal(t, err, api.CodeRefused, "the node was resumed", "--continue")
 }

@@ -73,7 +73,7 @@ func TestKeyRotationWithoutOutage(t *testing.T) {
 	b := c.nodes["b"] // b misses the second rotation
 	b.stop()
 	since := time.Now()
-	if r := c.mustWrite(api.RotateKeysRequest{}); len(r.Warnings) != 1 || !strings.Contains(r.Warnings[0], "not yet on b") {
+	if r := c.mustWrite(api.RotateKeysRequest{}); len(r.Warnings) != 1 || !strings.Contains(r.Warnings[0], "not yet installed on b") {
 		t.Errorf("without b: %+v", r)
 	}
 	if took := time.Since(since); took > 8*time.Second {
@@ -85,7 +85,7 @@ func TestKeyRotationWithoutOutage(t *testing.T) {
 		}
 		return nil
 	})
-	if r, err := c.write(api.RotateKeysRequest{}); err == nil || !strings.Contains(err.Error(), "b has been down") {
+	if r, err := c.write(api.RotateKeysRequest{}); err == nil || !strings.Contains(err.Error(), "node b is down") {
 		t.Errorf("replaced twice while b is away: %+v, %v", r, err)
 	}
 	b.start()

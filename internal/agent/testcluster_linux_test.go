@@ -413,7 +413,7 @@ func (c *testCluster) write(w api.Request) (api.Reply, error) {
 	for {
 		reply, err := c.writeOnce(w)
 		var e *api.Error
-		noLeader := errors.As(err, &e) && e.Code == api.CodeNoQuorum && e.Untried
+		noLeader := errors.As(err, &e) && e.Code == api.CodeNoQuorum && e.Retryable
 		if !noLeader || time.Now().After(deadline) {
 			return reply, err
 		}

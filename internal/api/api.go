@@ -25,11 +25,11 @@ type Backend interface {
 
 // Config is the response to GET /v1/config. It contains the current configuration and its previous versions.
 type Config struct {
-	Version uint64    `json:"version"`          // 0 means that no configuration has been applied.
-	Text    string    `json:"text"`             // The content of cluster.toml.
-	At      time.Time `json:"at,omitzero"`      // When this version was applied.
-	By      string    `json:"by,omitempty"`     // The leader at that time.
-	Former  []Config  `json:"former,omitempty"` // Previous versions, latest first.
+	Version  uint64    `json:"version"`            // 0 means that no configuration has been applied.
+	Text     string    `json:"text"`               // The content of cluster.toml.
+	At       time.Time `json:"at,omitzero"`        // When this version was applied.
+	By       string    `json:"by,omitempty"`       // The leader at that time.
+	Previous []Config  `json:"previous,omitempty"` // Previous versions, latest first.
 }
 
 // Latency is the response time history of one probe on one node. GET /v1/groups/{group}/latency returns a
@@ -48,7 +48,7 @@ type LatencyMinute struct {
 	Failed bool          `json:"failed,omitempty"` // At least one check failed.
 }
 
-// Evidence is the response to GET /v1/nodes/{node}/evidence/{file}. It contains diagnostics, such as a thread
+// Evidence is the response to GET /v1/nodes/{node}/diagnostics/{file}. It contains diagnostics, such as a thread
 // dump, that were captured while a service was not responding.
 type Evidence struct {
 	Text string `json:"text"`
@@ -57,18 +57,18 @@ type Evidence struct {
 // ConsoleLink is the response to GET /v1/console. It contains a single-use link that signs the caller in to
 // the web console.
 type ConsoleLink struct {
-	URLs  []string      `json:"urls"` // One for each address of the node, preferred first.
-	Lasts time.Duration `json:"lasts_ns"`
+	URLs []string      `json:"urls"` // One for each address of the node, preferred first.
+	TTL  time.Duration `json:"ttl_ns"`
 }
 
 // Diagnosis is the response to GET /v1/diagnosis. It describes the responding node in human-readable texts of
 // limited size.
 type Diagnosis struct {
-	Network  string            `json:"network"`            // Interfaces, addresses and routes.
-	Gate     string            `json:"gate"`               // The rules of the nftables filter.
-	Service  string            `json:"service"`            // The state of the agent's service.
-	Log      string            `json:"log"`                // The end of the agent's log.
-	Evidence map[string]string `json:"evidence,omitempty"` // Diagnostics of hung services, by file name.
+	Network  string            `json:"network"`               // Interfaces, addresses and routes.
+	Gate     string            `json:"nftables"`              // The rules of the nftables filter.
+	Service  string            `json:"service"`               // The state of the agent's service.
+	Log      string            `json:"log"`                   // The end of the agent's log.
+	Evidence map[string]string `json:"diagnostics,omitempty"` // Diagnostics of hung services, by file name.
 }
 
 // Version is the response to GET /v1/version.

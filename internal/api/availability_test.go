@@ -69,7 +69,7 @@ func TestGroupHealthIgnoresSideResources(t *testing.T) {
 		st := Status{Groups: []GroupStatus{{Name: "web", Owner: "n1", State: c.state, Phase: cluster.PhaseOwned,
 			Resources: []ResourceStatus{{Name: "tomcat", Node: "n1", State: cluster.StateOnline},
 				{Name: "logs", Node: "n1", State: cluster.StateFailed, Optional: side}}}}}
-		if h, err := st.GroupHealth("web", "n1"); err != nil || h.Serve != side {
+		if h, err := st.GroupHealth("web", "n1"); err != nil || h.Available != side {
 			t.Errorf("side %t: %+v, %v", side, h, err)
 		}
 	}

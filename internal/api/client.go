@@ -135,7 +135,7 @@ func (c *Client) Write(ctx context.Context, req Request) (Reply, error) {
 	err = c.call(ctx, method, path, req, &reply)
 	if e, ok := errors.AsType[*Error](err); ok && connected && e.Code == CodeUnreachable {
 		// The agent may have received the request before the connection broke, so the outcome is unknown.
-		e = &Error{Code: CodeTimeout, Message: c.name + " ended the connection before it answered", cause: e}
+		e = &Error{Code: CodeTimeout, Message: c.name + " closed the connection before it responded", cause: e}
 		return reply, e.withDefaults()
 	}
 	return reply, err
@@ -151,7 +151,7 @@ func expandPath(pattern string, names Names) (string, error) {
 			continue
 		}
 		if name == "" || name == "." || name == ".." {
-			return "", Errorf(CodeInvalid, "name one that `hactl status` shows", "%q is no name for a %s", name,
+			return "", Errorf(CodeInvalid, "run `hactl status` to see the valid names", "%q is not a valid %s name", name,
 				kind).withDefaults()
 		}
 		path = strings.Replace(path, placeholder, url.PathEscape(name), 1)
@@ -214,18 +214,18 @@ func (c *Client) call(ctx context.Context, method, path string, body, v any) err
 	defer res.Body.Close()
 	b, err := io.ReadAll(http.MaxBytesReader(nil, res.Body, int64(cmp.Or(c.MaxResponseBytes, maxResponseBytes))))
 	if large, ok := errors.AsType[*http.MaxBytesError](err); ok {
-		return Errorf(CodeInternal, "run hactl on that node", "%s gave an answer of more than %d bytes", c.name, large.Limit)
+		return Errorf(CodeInternal, "run hactl on that node", "the response from %s is larger than %d bytes", c.name, large.Limit)
 	}
 	if err != nil {
-		return c.transportError(ctx, fmt.Errorf("reading the answer: %w", err))
+		return c.transportError(ctx, fmt.Errorf("reading the response: %w", err))
 	}
 	if e := responseError(res.StatusCode, b); e != nil {
 		return e
 	}
 	if err := json.Unmarshal(b, v); err != nil {
 		return &Error{Status: res.StatusCode, Code: CodeInternal,
-			Message: fmt.Sprintf("%s gave an answer that is not understood: %v", c.name, err),
-			Hint:    "check that hactl and had are of one version: `hactl version`", cause: err}
+			Message: fmt.Sprintf("cannot parse the response from %s: %v", c.name, err),
+			Hint:    "check that hactl and had have the same version: run `hactl version`", cause: err}
 	}
 	return nil
 }
@@ -241,7 +241,7 @@ func responseError(status int, body []byte) *Error {
 		return eb.Error.withDefaults()
 	}
 	return (&Error{Status: status, Code: CodeInternal,
-		Message: fmt.Sprintf("the agent answered HTTP %d without a reason", status)}).withDefaults()
+		Message: fmt.Sprintf("the agent returned HTTP status %d without an error message", status)}).withDefaults()
 }
 
 // transportError converts a connection error into an *Error with a hint.
@@ -253,25 +253,26 @@ func (c *Client) transportError(ctx context.Context, err error) *Error {
 		err = uerr.Err // Omit the placeholder URL from the message.
 	}
 	if ctx.Err() != nil {
-		what := " did not answer in time"
+		what := " did not respond in time"
 		if errors.Is(ctx.Err(), context.Canceled) {
-			what = " had not answered yet when this was interrupted"
+			what = " had not responded yet when the command was interrupted"
 		}
 		return (&Error{Code: CodeTimeout, Message: c.name + what,
 			cause: errors.Join(ctx.Err(), err)}).withDefaults()
 	}
 	var remote *net.OpError
 	if errors.As(err, &remote) && remote.Op == "remote error" { // crypto/tls reports a TLS alert this way.
-		return &Error{Code: CodeUnauthorized, Message: fmt.Sprintf("%s refuses the certificate: %v", c.name, err), cause: err,
-			Hint: "it is of a node or a user that was removed, or of another cluster; an administrator sees them with " +
-				"`hactl node list` and `hactl user list`"}
+		return &Error{Code: CodeUnauthorized, Message: fmt.Sprintf("%s rejected the client certificate: %v", c.name, err), cause: err,
+			Hint: "the certificate belongs to a removed node or user, or to another cluster. An administrator can " +
+				"check this with `hactl node list` and `hactl user list`"}
 	}
-	e := &Error{Code: CodeUnreachable, Message: fmt.Sprintf("%s cannot be reached: %v", c.name, err), cause: err}
+	e := &Error{Code: CodeUnreachable, Message: fmt.Sprintf("cannot connect to %s: %v", c.name, err), cause: err}
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		e.Hint = cmp.Or(c.NoAgentHint, "start the agent (`"+text.StartCommand("had")+"`); if it ends again at once, `"+
+		e.Hint = cmp.Or(c.NoAgentHint, "start the agent with `"+text.StartCommand("had")+"`. If it exits immediately, "+
+			"check its log with `"+
 			text.TailLogCommand("had")+
-			"` says why; or name its socket with --socket, or another node with --server")
+			"`. To connect to a different agent, use --socket or --server")
 	case errors.Is(err, fs.ErrPermission):
 		e.Hint = "run hactl as " + text.AdminAccount + localsock.GroupHint
 	}

@@ -15,11 +15,11 @@ import (
 type Error struct {
 	Status  int      `json:"-"` // The HTTP status. If it is 0, Code determines it.
 	Code    Code     `json:"code"`
-	Message string   `json:"message"`        // What failed and why.
-	Hint    string   `json:"hint,omitempty"` // What the user can do about it.
-	Faults  []string `json:"faults,omitempty"`
-	// Untried means that the request never reached a leader, so it is safe to retry.
-	Untried bool `json:"untried,omitempty"`
+	Message string   `json:"message"`           // What failed and why.
+	Hint    string   `json:"hint,omitempty"`    // What the user can do about it.
+	Details []string `json:"details,omitempty"` // The individual problems, for example one for each error in a file.
+	// Retryable means that the request never reached a leader, so it is safe to retry.
+	Retryable bool `json:"retryable,omitempty"`
 
 	cause error // The local cause, which is never sent.
 }
@@ -31,7 +31,7 @@ const (
 	CodeNoQuorum Code = "no-quorum" // The cluster cannot make decisions now.
 	CodeNotFound Code = "not-found"
 	CodeMethod   Code = "method-not-allowed"
-	CodeInvalid  Code = "invalid" // The request is malformed. Faults may have details.
+	CodeInvalid  Code = "invalid" // The request is malformed. Error.Details may list the problems.
 	CodeTooLarge Code = "too-large"
 	CodeRefused  Code = "refused" // The state of the cluster does not allow the request.
 	// CodeNotReady means that nothing was changed and that the same request will be accepted later.
@@ -47,19 +47,19 @@ var codeDefaults = map[Code]struct {
 	status int
 	hint   string
 }{
-	CodeNoQuorum:     {http.StatusServiceUnavailable, "start the missing nodes; `hactl status` shows which are down"},
-	CodeNotFound:     {http.StatusNotFound, "check the name; `hactl status` lists the nodes and groups there are"},
+	CodeNoQuorum:     {http.StatusServiceUnavailable, "run `hactl status` to see which nodes are down, and start them"},
+	CodeNotFound:     {http.StatusNotFound, "check the name. `hactl status` lists all nodes and groups"},
 	CodeMethod:       {http.StatusMethodNotAllowed, "use one of the methods in the Allow header"},
 	CodeInvalid:      {http.StatusBadRequest, "correct the request and send it again"},
 	CodeTooLarge:     {http.StatusRequestEntityTooLarge, "send at most 2 MiB"},
-	CodeRefused:      {http.StatusConflict, "see `hactl status` for the present state, then try again"},
+	CodeRefused:      {http.StatusConflict, "run `hactl status` to check the current state, then try again"},
 	CodeNotReady:     {http.StatusConflict, "wait a moment, then try again"},
 	CodeUnauthorized: {http.StatusForbidden, "use a certificate or a token of this cluster"},
 	CodeTimeout: {http.StatusGatewayTimeout,
-		"look at `hactl status` first: the call may have taken effect; then try again"},
+		"the request may have taken effect. Check `hactl status` before you try again"},
 	CodeInternal: {http.StatusInternalServerError,
-		"this is a fault of the agent: see its log (`" + text.LogCommand("had") + "`) and report it"},
-	CodeUnreachable: {http.StatusBadGateway, "check that the agent runs: `" + text.StatusCommand("had") + "`"},
+		"this is an internal error of the agent. Check its log with `" + text.LogCommand("had") + "` and report the problem"},
+	CodeUnreachable: {http.StatusBadGateway, "check that the agent is running: `" + text.StatusCommand("had") + "`"},
 }
 
 // Errorf returns an Error with a formatted message. An empty hint selects the default hint of the code.
@@ -67,15 +67,15 @@ func Errorf(code Code, hint, format string, args ...any) *Error {
 	return &Error{Code: code, Message: fmt.Sprintf(format, args...), Hint: hint}
 }
 
-// UntriedErrorf returns a CodeNoQuorum error for a request that had no effect and can be retried, for example
+// RetryableErrorf returns a CodeNoQuorum error for a request that had no effect and can be retried, for example
 // during an election.
-func UntriedErrorf(hint, format string, args ...any) *Error {
+func RetryableErrorf(hint, format string, args ...any) *Error {
 	e := Errorf(CodeNoQuorum, hint, format, args...)
-	e.Untried = true
+	e.Retryable = true
 	return e
 }
 
-// Error returns the message alone; Hint and Faults are for the caller to print.
+// Error returns the message alone; Hint and Details are for the caller to print.
 func (e *Error) Error() string { return e.Message }
 
 // Unwrap returns the local error behind a timeout or an unreachable agent, if any.
@@ -116,7 +116,7 @@ func (e *Error) withDefaults() *Error {
 		e.Hint = known.hint
 	}
 	if e.Message == "" {
-		e.Message = "the agent gave no reason (" + string(e.Code) + ")"
+		e.Message = "the agent returned no error message (" + string(e.Code) + ")"
 	}
 	return e
 }
@@ -145,7 +145,7 @@ func writeJSON(w http.ResponseWriter, status int, v any) {
 	b, err := json.MarshalIndent(WithTexts(v), "", "  ")
 	if err != nil {
 		status = http.StatusInternalServerError
-		b, _ = json.Marshal(errorBody{AsError(fmt.Errorf("encoding the answer: %w", err))})
+		b, _ = json.Marshal(errorBody{AsError(fmt.Errorf("encoding the response: %w", err))})
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("Cache-Control", "no-store")
@@ -159,18 +159,18 @@ const maxListedNames = 12
 // UnknownNameError returns a CodeNotFound error whose hint suggests the existing names. kind is "node",
 // "group" or "resource".
 func UnknownNameError(kind, name string, names []string) *Error {
-	hint := fmt.Sprintf("the %ss are: %s", kind, strings.Join(names, ", "))
+	hint := fmt.Sprintf("available %ss: %s", kind, strings.Join(names, ", "))
 	switch {
 	case len(names) == 0:
-		hint = fmt.Sprintf("there is no %s yet: `hactl apply cluster.toml`", kind)
+		hint = fmt.Sprintf("no %s is configured yet. Add one to cluster.toml and run `hactl apply cluster.toml`", kind)
 	case len(names) > maxListedNames:
-		hint = fmt.Sprintf("`hactl %s list` shows all", kind)
+		hint = fmt.Sprintf("run `hactl %s list` to see all names", kind)
 	}
 	if name == "" {
-		return Errorf(CodeNotFound, hint, "name the %s", kind)
+		return Errorf(CodeNotFound, hint, "the %s name is missing", kind)
 	}
 	if meant := text.DidYouMean(name, names); meant != "" {
 		hint = meant + " " + hint
 	}
-	return Errorf(CodeNotFound, hint, "there is no %s %q", kind, name)
+	return Errorf(CodeNotFound, hint, "%s %q does not exist", kind, name)
 }

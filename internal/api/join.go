@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"hacluster/internal/cluster"
+	"hacluster/internal/timefmt"
 )
 
 // JoinRequest asks the cluster to admit a node. The node has no certificate yet, so it uses a separate ALPN
@@ -65,7 +66,7 @@ func (s *Server) handleJoin(r *http.Request) (any, error) {
 	if faults != nil {
 		e := Errorf(CodeInvalid, "join with `hactl join ADDRESS --token TOKEN`", "the join request is incomplete: %s",
 			strings.Join(faults, ", "))
-		e.Faults = faults
+		e.Details = faults
 		return nil, e
 	}
 	return s.joinWithRateLimit(r, j)
@@ -79,14 +80,14 @@ func (s *Server) joinWithRateLimit(r *http.Request, j JoinRequest) (JoinResponse
 	if s.opt.Tokens != nil && !forwarded {
 		//safeguard:tokens-unlimited
 		if left := s.opt.Tokens.RetryAfter(from, time.Now()); left > 0 {
-			return JoinResponse{}, Errorf(CodeNotReady, fmt.Sprintf("wait for %s, then join with a new token of `hactl token`",
-				left.Round(time.Second)), "too many wrong tokens came from %s", from)
+			return JoinResponse{}, Errorf(CodeNotReady, fmt.Sprintf("wait %s, then create a new token with `hactl "+
+				"token` and join again", timefmt.Duration(left.Round(time.Second))), "too many invalid join tokens from %s", from)
 		}
 	}
 	joined, err := s.backend.Join(r.Context(), j)
 	var refused *Error
 	if errors.As(err, &refused) && refused.Code == CodeUnauthorized && !forwarded {
-		s.opt.Log.Warn("refusing a join token", "from", from, "node", j.Name, "err", err)
+		s.opt.Log.Warn("rejected an invalid join token", "from", from, "node", j.Name, "err", err)
 		if s.opt.Tokens != nil {
 			s.opt.Tokens.RecordFailure(from, time.Now())
 		}

@@ -69,14 +69,14 @@ func (s *Server) handleResources(r *http.Request) (any, error) {
 // GroupHealth is the response to GET /v1/groups/{group}/health, which is a health check for external load
 // balancers.
 type GroupHealth struct {
-	Group string        `json:"group"`
-	Node  string        `json:"node"` // The responding node.
-	Owner string        `json:"owner,omitempty"`
-	State string        `json:"state"`
-	Epoch uint64        `json:"epoch"`
-	Serve bool          `json:"serve"` // The HTTP status is 200 if true and 503 otherwise.
-	Why   string        `json:"why"`
-	Phase cluster.Phase `json:"phase"`
+	Group     string        `json:"group"`
+	Node      string        `json:"node"` // The responding node.
+	Owner     string        `json:"owner,omitempty"`
+	State     string        `json:"state"`
+	Epoch     uint64        `json:"epoch"`
+	Available bool          `json:"available"` // The HTTP status is 200 if true and 503 otherwise.
+	Reason    string        `json:"reason"`
+	Phase     cluster.Phase `json:"phase"`
 }
 
 func (s *Server) handleGroupHealth(w http.ResponseWriter, r *http.Request) {
@@ -91,7 +91,7 @@ func (s *Server) handleGroupHealth(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	status := http.StatusServiceUnavailable
-	if h.Serve {
+	if h.Available {
 		status = http.StatusOK
 	}
 	writeJSON(w, status, h)
@@ -108,17 +108,17 @@ func (st Status) GroupHealth(group, node string) (GroupHealth, error) {
 	me, _ := st.FindNode(node)
 	switch {
 	case g.Owner == "":
-		h.Why = "no node owns the group"
+		h.Reason = "the group has no owner"
 	case g.Owner != node:
-		h.Why = "the owner is " + g.Owner
+		h.Reason = "the group is owned by " + g.Owner
 	case g.State != GroupOnline && !g.lacksOnlySideResources():
-		h.Why = "the group is " + g.State + " here"
+		h.Reason = "the group is " + g.State + " on this node"
 	case g.Phase != cluster.PhaseOwned:
-		h.Why = "the group is being released here"
+		h.Reason = "this node is releasing the group"
 	case st.Stale && me.Lease <= 0:
-		h.Why = "this node cannot reach the leader and its lease has ended"
+		h.Reason = "this node cannot reach the leader, and its lease has expired"
 	default:
-		h.Serve, h.Why = true, "this node owns the group and it is online"
+		h.Available, h.Reason = true, "this node owns the group, and the group is online"
 	}
 	return h, nil
 }
@@ -166,7 +166,7 @@ func (s *Server) handleLatency(r *http.Request) (any, error) {
 	if text := r.URL.Query().Get("at"); text != "" {
 		var err error
 		if at, err = time.Parse(time.RFC3339, text); err != nil {
-			return nil, Errorf(CodeInvalid, "write it like 2026-03-01T03:12:00Z", "at=%s is no time", text)
+			return nil, Errorf(CodeInvalid, "use the RFC 3339 format, for example 2026-03-01T03:12:00Z", "invalid time in the parameter at=%s", text)
 		}
 	}
 	if s.opt.Memory == nil {
@@ -205,11 +205,12 @@ func (s *Server) handleConsoleLink(r *http.Request) (any, error) {
 	// a witness.
 	//safeguard:witness-signs-in
 	if callerOf(r.Context()).Witness {
-		return nil, Errorf(CodeRefused, "ask on a member", "a witness gets no link to the console")
+		return nil, Errorf(CodeRefused, "run the command on a member node", "a witness cannot request a sign-in link for the web console")
 	}
 	if s.opt.Console == nil {
-		return nil, Errorf(CodeRefused, "add [console] with listen = \"0.0.0.0:7403\" to had.toml there, and restart had",
-			"node %s has no console", s.opt.Node)
+		return nil, Errorf(CodeRefused, "add a [console] table with listen = \"0.0.0.0:7403\" to had.toml on that "+
+			"node, and restart had",
+			"the web console is not enabled on node %s", s.opt.Node)
 	}
 	return s.opt.Console(r.Context())
 }

@@ -10,16 +10,16 @@ type Reply struct {
 	Version uint64   `json:"version,omitempty"` // The configuration version (ApplyRequest).
 	Changes []string `json:"changes,omitempty"` // The configuration differences (ApplyRequest).
 	// Effects describes what stops or restarts, in order, and the impact on clients.
-	Effects  []string       `json:"effects,omitempty"`
-	Outage   bool           `json:"outage,omitempty"` // Applying causes more downtime than a switchover.
-	Token    string         `json:"token,omitempty"`
-	Cert     []byte         `json:"cert,omitempty"` // The user and CA certificates in PEM (AddUserRequest).
-	Target   string         `json:"target,omitempty"`
-	Already  bool           `json:"already,omitempty"`  // The cluster was already in the requested state.
-	Fenced   *FenceResult   `json:"fenced,omitempty"`   // For FenceRequest and FenceCheckRequest.
-	Notified []NotifyResult `json:"notified,omitempty"` // For NotifyTestRequest.
-	// Finish is how long the clients of a load balancer may take to leave a drained node.
-	Finish time.Duration `json:"finish_ns,omitempty"`
+	Effects   []string       `json:"effects,omitempty"`
+	Outage    bool           `json:"outage,omitempty"` // Applying causes more downtime than a switchover.
+	Token     string         `json:"token,omitempty"`
+	Cert      []byte         `json:"cert,omitempty"` // The user and CA certificates in PEM (AddUserRequest).
+	Target    string         `json:"target,omitempty"`
+	Unchanged bool           `json:"unchanged,omitempty"` // The cluster was already in the requested state.
+	Fenced    *FenceResult   `json:"fenced,omitempty"`    // For FenceRequest and FenceCheckRequest.
+	Notified  []NotifyResult `json:"notified,omitempty"`  // For NotifyTestRequest.
+	// DrainTimeout is how long the clients of a load balancer may take to leave a drained node.
+	DrainTimeout time.Duration `json:"drain_timeout_ns,omitempty"`
 
 	Warnings []string `json:"warnings,omitempty"` // Problems that did not prevent the request.
 	// StoredOnlyOn names the only voter if no other member has stored the change yet.
@@ -29,8 +29,8 @@ type Reply struct {
 // NotifyResult is the result of sending a test notification to one receiver.
 type NotifyResult struct {
 	Receiver string `json:"receiver"`
-	Answer   string `json:"answer,omitempty"`
-	Fault    string `json:"fault,omitempty"` // The error, if delivery failed.
+	Response string `json:"response,omitempty"`
+	Error    string `json:"error,omitempty"` // The error, if delivery failed.
 }
 
 // FenceResult is the result of a fence operation or of a device check. An operation is confirmed when all
@@ -48,5 +48,5 @@ type FenceHealth struct {
 	Device string `json:"device"`
 	Level  int    `json:"level"`
 	State  string `json:"state,omitempty"` // "on", "off" or "unknown". Empty if the fence agent cannot tell.
-	Fault  string `json:"fault,omitempty"` // The error, if the query failed.
+	Error  string `json:"error,omitempty"` // The error, if the query failed.
 }

@@ -68,7 +68,7 @@ func (r ApplyRequest) Info() RequestInfo {
 
 func (r ApplyRequest) validate() error {
 	if strings.TrimSpace(r.Config) == "" {
-		return Errorf(CodeInvalid, `put the text of cluster.toml into "config"`, "the configuration is empty")
+		return Errorf(CodeInvalid, `put the content of cluster.toml into the field "config"`, "the configuration is empty")
 	}
 	return nil
 }
@@ -231,7 +231,7 @@ func (r FenceRequest) Info() RequestInfo {
 
 func (r FenceRequest) validate() error {
 	if !slices.Contains([]string{"", "reboot", "off", "on"}, r.Action) {
-		return Errorf(CodeInvalid, "use reboot, off or on", "the action %q is unknown", r.Action)
+		return Errorf(CodeInvalid, "use reboot, off or on", "unknown action %q", r.Action)
 	}
 	return nil
 }
@@ -276,11 +276,12 @@ func (r MaintenanceRequest) Info() RequestInfo {
 func (r MaintenanceRequest) validate() error {
 	switch {
 	case r.Node != "" && r.Group != "", r.Resource != "" && r.Group == "":
-		return Errorf(CodeInvalid, "name a node, or a group, or a resource with its group",
-			"a maintenance covers one of them")
+		return Errorf(CodeInvalid, "specify a node, a group, or a resource together with its group",
+			"invalid scope for maintenance mode")
 	case r.For < 0 || r.For > maxScheduleAhead:
-		return Errorf(CodeInvalid, "use a time up to 720h (30 days), or none: then it lasts until it is ended",
-			"a maintenance cannot last %v", r.For)
+		return Errorf(CodeInvalid, "use a duration of up to 720h (30 days), or omit it to keep maintenance mode on "+
+			"until you turn it off",
+			"invalid duration for maintenance mode: %s", timefmt.Setting(r.For))
 	}
 	return nil
 }
@@ -370,10 +371,10 @@ func (r *TokenRequest) validate() error {
 	case r.Role == "":
 		r.Role = cluster.RoleMember
 	case r.Role != cluster.RoleMember && r.Role != cluster.RoleWitness:
-		return Errorf(CodeInvalid, "use member or witness", "role %q is unknown", r.Role)
+		return Errorf(CodeInvalid, "use member or witness", "unknown role %q", r.Role)
 	}
 	if r.TTL < 0 || r.TTL > maxTokenTTL {
-		return Errorf(CodeInvalid, "use a time from 1s to 168h (one week)", "a token cannot live for %v", r.TTL)
+		return Errorf(CodeInvalid, "use a duration from 1s to 168h (7 days)", "invalid token lifetime: %s", timefmt.Setting(r.TTL))
 	}
 	return nil
 }
@@ -392,7 +393,7 @@ func (r AddUserRequest) Info() RequestInfo {
 
 func (r AddUserRequest) validate() error {
 	if !slices.Contains(localsock.Roles, r.UserRole) {
-		return Errorf(CodeInvalid, "use viewer, operator or admin", "role %q is unknown", r.UserRole)
+		return Errorf(CodeInvalid, "use viewer, operator or admin", "unknown role %q", r.UserRole)
 	}
 	return nil
 }
@@ -421,7 +422,7 @@ func (r SetPasswordRequest) Info() RequestInfo {
 
 func validateRun(run *cluster.RollingRun) error {
 	if run == nil || len(run.Turns) == 0 {
-		return Errorf(CodeInvalid, "use `hactl rolling run`", "a rolling run needs nodes")
+		return Errorf(CodeInvalid, "use `hactl rolling run`", "a rolling run requires at least one node")
 	}
 	return validateDrainTimeout(run.DrainTimeout)
 }
@@ -434,19 +435,19 @@ func validateSchedule(at, pin time.Time) error {
 		}
 		const clockSkew = time.Minute
 		if d := time.Until(t); d < -clockSkew || d > maxScheduleAhead {
-			return Errorf(CodeInvalid, "use a time within the next 30 days", "%s is past, or too far ahead",
+			return Errorf(CodeInvalid, "use a time within the next 30 days", "%s is in the past or too far in the future",
 				timefmt.Timestamp(t))
 		}
 	}
 	if !pin.IsZero() && !pin.After(at) {
-		return Errorf(CodeInvalid, "use a later time for --pin-until", "the group would be pinned until before its move")
+		return Errorf(CodeInvalid, "use a later time for --pin-until", "the pin would expire before the switchover starts")
 	}
 	return nil
 }
 
 func validateDrainTimeout(d time.Duration) error {
 	if d < 0 || d > maxDrainTimeout {
-		return Errorf(CodeInvalid, "use a time from 0 (not at all) to 50m", "connections cannot go on for %v", d)
+		return Errorf(CodeInvalid, "use a duration from 0 (no connection draining) to 50m", "invalid connection drain timeout: %s", timefmt.Setting(d))
 	}
 	return nil
 }

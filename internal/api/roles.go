@@ -17,7 +17,7 @@ func (r route) authorize(ctx context.Context) error {
 	caller := callerOf(ctx)
 	needed, role := r.role, caller.role()
 	if caller.Witness && r.method == http.MethodGet && !localsock.Viewer.Includes(needed) {
-		return Errorf(CodeRefused, "ask on a member", "a witness does not see logs and files of a member")
+		return Errorf(CodeRefused, "run the command on a member node", "a witness cannot read the logs and files of members")
 	}
 	//safeguard:role-unasked
 	if needed == noRoleRequired || role.Includes(needed) {
@@ -28,7 +28,7 @@ func (r route) authorize(ctx context.Context) error {
 	if role != "" {
 		has = "has the role " + string(role)
 	}
-	return Errorf(CodeUnauthorized, "ask an administrator of the cluster: `hactl user add NAME --role "+string(needed)+
-		"` makes a certificate with that role; on a Linux node it comes with the group "+localsock.Groups[needed],
-		"this needs the role %s, and %s %s", needed, who, has)
+	return Errorf(CodeUnauthorized, "ask a cluster administrator for access. `hactl user add NAME --role "+string(needed)+
+		"` creates a certificate with that role. On a Linux node, the role is also granted to members of the group "+localsock.Groups[needed],
+		"permission denied: this operation requires the role %s, but %s %s", needed, who, has)
 }

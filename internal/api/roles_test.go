@@ -83,7 +83,7 @@ type rejectingBackend struct {
 
 func (w *rejectingBackend) Join(context.Context, JoinRequest) (JoinResponse, error) {
 	w.calls++
-	return JoinResponse{}, Errorf(CodeUnauthorized, "", "the join token is not known to this cluster")
+	return JoinResponse{}, Errorf(CodeUnauthorized, "", "the join token is not valid for this cluster")
 }
 
 // threeFailureLimiter blocks all sources after three failures.
@@ -108,10 +108,10 @@ func TestInvalidJoinTokensAreRateLimited(t *testing.T) {
 			strings.NewReader(`{"token":"t","name":"n","addresses":["a"],"csr":"AA=="}`)))
 	}
 	if w.calls != 3 || last.Code != 409 ||
-		!strings.Contains(last.Body.String(), "too many wrong tokens came from 192.0.2.1") {
+		!strings.Contains(last.Body.String(), "too many invalid join tokens from 192.0.2.1") {
 		t.Errorf("%d were looked at; at last %d %s", w.calls, last.Code, last.Body)
 	}
-	if n := strings.Count(log.String(), "refusing a join token"); n != 3 || !strings.Contains(log.String(), "192.0.2.1") {
+	if n := strings.Count(log.String(), "rejected an invalid join token"); n != 3 || !strings.Contains(log.String(), "192.0.2.1") {
 		t.Errorf("%d are in the log: %s", n, &log)
 	}
 }

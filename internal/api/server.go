@@ -93,7 +93,7 @@ var routes = []route{
 	{"GET", "/v1/groups/{group}/health", localsock.Viewer, (*Server).handleGroupHealth},
 	{"GET", "/v1/groups/{group}/latency", localsock.Viewer, jsonHandler((*Server).handleLatency)},
 	// Diagnostics contain logs, which may be too sensitive for viewers.
-	{"GET", "/v1/nodes/{node}/evidence/{file}", localsock.Operator, jsonHandler((*Server).handleEvidence)},
+	{"GET", "/v1/nodes/{node}/diagnostics/{file}", localsock.Operator, jsonHandler((*Server).handleEvidence)},
 	{"GET", "/v1/resources", localsock.Viewer, jsonHandler((*Server).handleResources)},
 	{"GET", "/v1/incidents", localsock.Viewer, jsonHandler((*Server).handleIncidents)},
 	{"GET", "/v1/events", localsock.Viewer, (*Server).handleEvents},
@@ -180,11 +180,11 @@ func (s *Server) register(rs []route) {
 		s.mux.HandleFunc(p, func(w http.ResponseWriter, r *http.Request) {
 			w.Header().Set("Allow", strings.Join(methods, ", "))
 			writeError(w, Errorf(CodeMethod, "use "+strings.Join(methods, " or ")+" "+p,
-				"%s is not possible on %s", r.Method, r.URL.Path))
+				"method %s is not allowed for %s", r.Method, r.URL.Path))
 		})
 	}
 	s.mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
-		writeError(w, Errorf(CodeNotFound, "the routes are: "+strings.Join(list, ", "), "there is no %s", r.URL.Path))
+		writeError(w, Errorf(CodeNotFound, "available endpoints: "+strings.Join(list, ", "), "unknown API path %s", r.URL.Path))
 	})
 }
 
@@ -209,19 +209,20 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		if p == http.ErrAbortHandler {
 			panic(p)
 		}
-		s.opt.Log.Error("handling an API call panicked", "method", r.Method, "path", r.URL.Path, "panic", p,
+		s.opt.Log.Error("API handler panicked", "method", r.Method, "path", r.URL.Path, "panic", p,
 			"stack", string(debug.Stack()))
-		writeError(w, Errorf(CodeInternal, "", "the agent failed on %s %s", r.Method, r.URL.Path))
+		writeError(w, Errorf(CodeInternal, "", "internal error in the agent while handling %s %s", r.Method, r.URL.Path))
 	}()
 	r = r.WithContext(s.contextForForwarded(r))
 	if !s.waitForRateLimit(r.Context()) {
 		w.Header().Set("Connection", "close") // Otherwise the client could trigger rejections at any rate.
-		writeError(w, Errorf(CodeTimeout, "ask less often", "too many calls of viewers wait"))
+		writeError(w, Errorf(CodeTimeout, "send requests less frequently", "rate limit exceeded: too many requests from users with "+
+			"the viewer role"))
 		return
 	}
 	// ServeMux would respond to a non-canonical path with an HTML redirect instead of JSON.
 	if p := r.URL.Path; !strings.HasPrefix(p, "/") || path.Clean(p) != p {
-		writeError(w, Errorf(CodeNotFound, "use a path without //, . and a slash at the end", "there is no %s", p))
+		writeError(w, Errorf(CodeNotFound, "remove double slashes, dot segments and the trailing slash from the path", "unknown API path %s", p))
 		return
 	}
 	if r.Body != nil {

@@ -2,6 +2,7 @@ package api_test
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -16,7 +17,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 	"go.uber.org/goleak"
 
@@ -101,7 +101,7 @@ func TestRouteResponses(t *testing.T) {
 		{"remove", "DELETE", "/v1/nodes/n1", "", 200, "", "done"},
 		{"token", "POST", "/v1/tokens", `{"role":"witness","ttl_ns":3600000000000}`, 200, "", "done"},
 		{"token for a king", "POST", "/v1/tokens", `{"role":"king"}`, 400, api.CodeInvalid, "use member or witness"},
-		{"token for ever", "POST", "/v1/tokens", `{"ttl_ns":9000000000000000}`, 400, api.CodeInvalid, "one week"},
+		{"token for ever", "POST", "/v1/tokens", `{"ttl_ns":9000000000000000}`, 400, api.CodeInvalid, "7 days"},
 		{"join without anything", "POST", "/v1/join", `{}`, 400, api.CodeInvalid, "token is missing"},
 		{"join refused", "POST", "/v1/join", `{"token":"t","name":"n","addresses":["a"],"csr":"AA=="}`, 403,
 			api.CodeUnauthorized, "make a new token"},
@@ -118,9 +118,9 @@ func TestRouteResponses(t *testing.T) {
 		{"wrong type", "POST", "/v1/groups/web/move", `{"to":1}`, 400, api.CodeInvalid,
 			`field \"to\" cannot be a JSON number`},
 		{"a list", "POST", "/v1/groups/web/move", `[]`, 400, api.CodeInvalid, "cannot be a JSON array"},
-		{"half of it", "POST", "/v1/groups/web/move", `{"to":`, 400, api.CodeInvalid, "ends in the middle"},
+		{"half of it", "POST", "/v1/groups/web/move", `{"to":`, 400, api.CodeInvalid, "incomplete JSON"},
 		{"garbage", "POST", "/v1/groups/web/move", "\x16\x03\x01", 400, api.CodeInvalid, "is not JSON"},
-		{"two values", "POST", "/v1/groups/web/move", `{} {}`, 400, api.CodeInvalid, "more after the JSON value"},
+		{"two values", "POST", "/v1/groups/web/move", `{} {}`, 400, api.CodeInvalid, "data after the JSON value"},
 		{"too large", "POST", "/v1/config", big, 413, api.CodeTooLarge, "send at most 2097152 bytes"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -193,14 +193,14 @@ func TestGroupHealthIs200OnlyOnOnlineOwner(t *testing.T) {
 		why    string
 	}{
 		{"the owner, online", "n1", nil, 200, "owns the group"},
-		{"a standby", "n2", nil, 503, "the owner is n1"},
+		{"a standby", "n2", nil, 503, "the group is owned by n1"},
 		{"the answering node when the server has no name", "", nil, 200, "owns the group"},
 		{"the owner, pending", "n1", func(s *api.Status) { s.Groups[0].State = "pending" }, 503, "the group is pending here"},
 		{"the owner, releasing", "n1", func(s *api.Status) { s.Groups[0].Phase = cluster.PhaseReleasing }, 503, "released"},
-		{"no owner", "n1", func(s *api.Status) { s.Groups[0].Owner = "" }, 503, "no node owns"},
+		{"no owner", "n1", func(s *api.Status) { s.Groups[0].Owner = "" }, 503, "has no owner"},
 		{"cut off, lease alive", "n1", func(s *api.Status) { s.Stale = true }, 200, "owns the group"},
 		{"cut off, lease over", "n1", func(s *api.Status) { s.Stale = true; s.Nodes[0].Lease = 0 }, 503,
-			"its lease has ended"},
+			"its lease has expired"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			w := healthyBackend()
@@ -210,7 +210,7 @@ func TestGroupHealthIs200OnlyOnOnlineOwner(t *testing.T) {
 			rec, _ := sendAsAdmin(api.NewServer(w, api.Options{Node: c.node}), "GET", "/v1/groups/web/health", "")
 			var h api.GroupHealth
 			if err := json.Unmarshal(rec.Body.Bytes(), &h); err != nil || rec.Code != c.status ||
-				!strings.Contains(h.Why, c.why) || h.Serve != (c.status == 200) {
+				!strings.Contains(h.Reason, c.why) || h.Available != (c.status == 200) {
 				t.Fatalf("got %d %s (%v)", rec.Code, rec.Body, err)
 			}
 		})
@@ -352,12 +352,12 @@ func TestClientClassifiesTransportErrors(t *testing.T) {
 			io.WriteString(w, "{")
 		})
 		_, err := c.Status(testContext(t))
-		check(t, err, api.CodeUnreachable, "reading the answer")
+		check(t, err, api.CodeUnreachable, "reading the response")
 	})
 	t.Run("an agent that ends while it carries out an order", func(t *testing.T) {
 		c := answer(t, func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) })
 		_, err := c.Write(testContext(t), api.CancelMoveRequest{Group: "web"})
-		check(t, err, api.CodeTimeout, "the call may have taken effect")
+		check(t, err, api.CodeTimeout, "the request may have taken effect")
 	})
 	t.Run("not JSON", func(t *testing.T) {
 		c := answer(t, func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "<html>") })
@@ -382,7 +382,7 @@ var ignoreUnexported = cmpopts.IgnoreUnexported(api.Error{})
 func TestErrorRoundTrip(t *testing.T) {
 	w := healthyBackend()
 	want := &api.Error{Status: 400, Code: api.CodeInvalid, Message: "2 faults", Hint: "correct them",
-		Faults: []string{"a", "b"}}
+		Details: []string{"a", "b"}}
 	w.OnWrite = func(*apitest.Backend, api.Request) (api.Reply, error) { return api.Reply{}, want }
 	c, _ := serve(t, w, api.Options{})
 	_, err := c.Write(testContext(t), api.ApplyRequest{Config: "x"})

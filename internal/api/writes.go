@@ -94,7 +94,7 @@ func decodeStrict(r io.Reader, v any) error {
 	} else if err != nil {
 		return err
 	}
-	return errors.New("there is more after the JSON value")
+	return errors.New("unexpected data after the JSON value")
 }
 
 // invalidJSONError converts a decoding error into an *Error that names the offending field.
@@ -104,7 +104,7 @@ func invalidJSONError(err error) error {
 		kind     *json.UnmarshalTypeError
 		syntax   *json.SyntaxError
 	)
-	const hint = "send one JSON object; docs/cli.md, \"The API behind it\", says which fields it has"
+	const hint = "send a single JSON object with the fields that the API reference lists for this endpoint"
 	switch {
 	case errors.As(err, &tooLarge):
 		return Errorf(CodeTooLarge, fmt.Sprintf("send at most %d bytes", tooLarge.Limit), "the request body is too large")
@@ -113,12 +113,12 @@ func invalidJSONError(err error) error {
 	case errors.As(err, &kind):
 		return Errorf(CodeInvalid, hint, "the request body cannot be a JSON %s", kind.Value)
 	case errors.As(err, &syntax):
-		return Errorf(CodeInvalid, hint, "the request body is not JSON: %s at byte %d", syntax.Error(), syntax.Offset)
+		return Errorf(CodeInvalid, hint, "the request body is not valid JSON: %s at byte %d", syntax.Error(), syntax.Offset)
 	case errors.Is(err, io.ErrUnexpectedEOF):
-		return Errorf(CodeInvalid, hint, "the request body ends in the middle of the JSON")
+		return Errorf(CodeInvalid, hint, "the request body contains incomplete JSON")
 	}
 	if name, ok := strings.CutPrefix(err.Error(), "json: unknown field "); ok {
-		return Errorf(CodeInvalid, "remove the field, or correct its name", "the request has the unknown field %s", name)
+		return Errorf(CodeInvalid, "remove the field, or correct its name", "unknown field %s in the request", name)
 	}
 	return Errorf(CodeInvalid, hint, "reading the request body: %v", err)
 }

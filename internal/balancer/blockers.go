@@ -47,7 +47,7 @@ func (mgr *Manager) DrainBlocker(node string) string {
 		return ""
 	}
 	if mgr.plannedModes[node] != mode {
-		return "the balancers are about to be told"
+		return "the load balancers have not been updated yet"
 	}
 	return strings.Join(reasons, "; ")
 }
@@ -65,10 +65,10 @@ func (mgr *Manager) ReactivationBlocker(node string) string {
 		switch server := mgr.servers[id.Server]; {
 		case server.notRunning: // A stopped web server has no clients.
 		case server.err != nil || mgr.updateErrors[id.Server] != "":
-			return fmt.Sprintf("%s gets no requests of %s, which cannot be told; if it is gone for good, take it out of "+
-				"cluster.toml: %s", id.Name, id.Server, server.problem(mgr.updateErrors[id.Server]).Why)
+			return fmt.Sprintf("member %s receives no requests from %s, because that web server cannot be updated: %s. "+
+				"If the web server is permanently gone, remove it from cluster.toml", id.Name, id.Server, server.problem(mgr.updateErrors[id.Server]).Why)
 		default:
-			return fmt.Sprintf("%s gets no requests of %s until its service is ready there", id.Name, id.Server)
+			return fmt.Sprintf("member %s receives no requests from %s until its service is ready", id.Name, id.Server)
 		}
 	}
 	return ""
@@ -96,7 +96,7 @@ func (mgr *Manager) RecoveryBlocker(node string) string {
 	if waited >= recoveryTimeout {
 		return ""
 	}
-	return fmt.Sprintf("%s does not send requests to %s again yet", url, member)
+	return fmt.Sprintf("%s has not resumed sending requests to %s yet", url, member)
 }
 
 // findUnusedMember returns a member of the node that is in error, or that the cluster ejected while it was starting.

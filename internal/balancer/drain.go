@@ -38,7 +38,7 @@ func (d drainProgress) next(limits Drain, mode nodeMode, traffic nodeTraffic, no
 	if traffic.wouldCauseOutage {
 		return drainProgress{
 			blocked:    true,
-			waitReason: "no other member gets requests and answers: `hactl balancer status` shows why",
+			waitReason: "no other balancer member is active and available. For details, run `hactl balancer status`",
 		}
 	}
 	if d.since.IsZero() {
@@ -75,14 +75,14 @@ func (t nodeTraffic) isConfirmed() bool { return !t.updatePending && !t.serverUn
 func (d drainProgress) describeWait(limits Drain, traffic nodeTraffic, now time.Time) string {
 	elapsed := now.Sub(d.since)
 	if d.phase == httpd.Disabled {
-		return fmt.Sprintf("clients with a session may go on for another %s", timefmt.Duration(limits.SessionTimeout-elapsed))
+		return fmt.Sprintf("existing sessions can continue for another %s", timefmt.Duration(limits.SessionTimeout-elapsed))
 	}
 	remaining := timefmt.Duration(limits.RequestTimeout - elapsed)
 	switch {
 	case traffic.serverUnreachable:
-		return fmt.Sprintf("a web server does not answer, and is given another %s", remaining)
+		return fmt.Sprintf("a web server is not responding (waiting for another %s)", remaining)
 	case traffic.inFlight == 0:
-		return "no request is under way, and the web servers are being told"
+		return "no requests are in progress, and the web servers are being updated"
 	}
-	return fmt.Sprintf("%d requests are under way, for another %s at most", traffic.inFlight, remaining)
+	return fmt.Sprintf("%d requests are in progress (waiting for at most another %s)", traffic.inFlight, remaining)
 }

@@ -329,15 +329,16 @@ func (mgr *Manager) assessServices(balancers []Balancer, st cluster.State,
 func (mgr *Manager) recordClaims(ctx context.Context, st cluster.State, p plan) {
 	for _, node := range nodeNames(p.claim) {
 		cmd := cluster.RecordBalancerMembers{Node: node, Members: membersOf(node, p.claim), Disabled: true}
-		mgr.proposeMembers(ctx, cmd, "gets no new sessions: it is "+cmp.Or(string(desiredMode(st, node)), "not healthy"))
+		mgr.proposeMembers(ctx, cmd, "receives no new sessions from the load balancer: it is "+cmp.Or(string(desiredMode(st, node)), "unhealthy"))
 	}
 	for _, node := range nodeNames(p.release) {
 		cmd := cluster.RecordBalancerMembers{Node: node, Members: membersOf(node, p.release)}
-		mgr.proposeMembers(ctx, cmd, "gets requests again")
+		mgr.proposeMembers(ctx, cmd, "receives requests from the load balancer again")
 	}
 	for _, node := range nodeNames(p.abandon) {
 		cmd := cluster.RecordBalancerMembers{Node: node, Members: membersOf(node, p.abandon)}
-		mgr.proposeMembers(ctx, cmd, "stays out of a balancer that the cluster does not know any more; put it back there")
+		mgr.proposeMembers(ctx, cmd, "stays disabled in a load balancer that is no longer in the configuration. "+
+			"Activate it manually on that web server")
 	}
 }
 
@@ -371,7 +372,7 @@ func (mgr *Manager) proposeMembers(ctx context.Context, cmd cluster.RecordBalanc
 		Reason:  cluster.Reason{Rule: cluster.RuleBalancer, Message: catalog.Quote(cmd.Node + " " + text), Evidence: catalog.QuoteAll(evidence)},
 	})
 	if err != nil && ctx.Err() == nil {
-		mgr.cfg.Log.Warn("noting the members of a balancer", "node", cmd.Node, "err", err)
+		mgr.cfg.Log.Warn("failed to record the state of load balancer members", "node", cmd.Node, "err", err)
 	}
 }
 
@@ -392,11 +393,11 @@ func (mgr *Manager) applyChanges(ctx context.Context, changes []activationChange
 				// The remaining changes may still succeed.
 				if err := c.balancer.Access.SetActivation(ctx, url, c.member, c.to); err != nil {
 					mu.Lock()
-					failures[url] = cmp.Or(failures[url], fmt.Sprintf("%s cannot be made %s: %v", c.id.Name, c.to, err))
+					failures[url] = cmp.Or(failures[url], fmt.Sprintf("cannot set member %s to %s: %v", c.id.Name, c.to, err))
 					mu.Unlock()
 					continue
 				}
-				mgr.cfg.Log.Info("told a web server", "server", url, "balancer", c.id.Balancer, "member", c.id.Name, "activation", c.to)
+				mgr.cfg.Log.Info("updated a load balancer member", "server", url, "balancer", c.id.Balancer, "member", c.id.Name, "activation", c.to)
 			}
 		})
 	}

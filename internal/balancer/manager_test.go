@@ -138,12 +138,12 @@ func TestDrainWaitsForClients(t *testing.T) {
 		s.step(1, 8*time.Second)
 	}
 	s.wantActivations("with session traffic", "DIS ACT")
-	if why := s.DrainBlocker("tomcat1"); !strings.Contains(why, "clients with a session") {
+	if why := s.DrainBlocker("tomcat1"); !strings.Contains(why, "existing sessions") {
 		t.Errorf("unexpected drain blocker %q", why)
 	}
 	s.step(2, 8*time.Second)
 	s.wantActivations("after the session timeout", "STP ACT")
-	if why := s.DrainBlocker("tomcat1"); !strings.Contains(why, "3 requests are under way") {
+	if why := s.DrainBlocker("tomcat1"); !strings.Contains(why, "3 requests are in progress") {
 		t.Errorf("unexpected drain blocker %q", why)
 	}
 	busy(0)
@@ -172,7 +172,8 @@ func TestIdleNodeDrainsEarly(t *testing.T) {
 	s.setAdmin("tomcat1", cluster.AdminDrain)
 	s.step(3, time.Second)
 	s.step(1, 10*time.Second)
-	if why := s.DrainBlocker("tomcat1"); why != "no request is under way, and the web servers are being told (balancer front)" {
+	if why := s.DrainBlocker("tomcat1"); why != "no requests are in progress, and the web servers are being updated "+
+		"(balancer front)" {
 		t.Errorf("unexpected drain blocker %q", why)
 	}
 	s.step(1, time.Second)
@@ -229,7 +230,7 @@ func TestExternallyDisabledMemberStaysDisabled(t *testing.T) {
 	s.setAdmin("tomcat1", cluster.AdminUp)
 	s.step(5, time.Second)
 	s.wantActivations("after a drain", "DIS ACT")
-	if why := s.Servers()[0].Members[0].Why; !strings.Contains(why, "somebody has made it disabled") {
+	if why := s.Servers()[0].Members[0].Why; !strings.Contains(why, "manually set to disabled") {
 		t.Errorf("unexpected problem %q", why)
 	}
 	// The setting may have been forgotten, or left by a cluster that was destroyed during a drain.
@@ -310,7 +311,7 @@ func TestMembersOfRemovedBalancerAreAbandoned(t *testing.T) {
 	s.Configure(nil)
 	s.step(1, time.Second)
 	last := s.st.Events[len(s.st.Events)-1]
-	if len(s.st.Balancing.Disabled) > 0 || !strings.Contains(last.Reason.Message.String(), "put it back there") {
+	if len(s.st.Balancing.Disabled) > 0 || !strings.Contains(last.Reason.Message.String(), "Activate it manually") {
 		t.Errorf("claims %v, last event %q, want the claims abandoned", s.st.Balancing.Disabled, last.Reason.Message.String())
 	}
 }
@@ -375,7 +376,7 @@ func TestLostNodeIsNoAlternative(t *testing.T) {
 	if s.BalancerDependingOn("tomcat1") == "" {
 		t.Error("want the balancer to depend on tomcat1 only")
 	}
-	if m := s.Servers()[0].Members[1]; !m.Fault || !strings.Contains(m.Why, "not healthy") {
+	if m := s.Servers()[0].Members[1]; !m.NeedsAttention || !strings.Contains(m.Why, "the service is unhealthy") {
 		t.Errorf("unexpected member status %+v", m)
 	}
 	s.setAdmin("tomcat1", cluster.AdminDrain)
@@ -423,7 +424,7 @@ func TestUnhealthyMemberIsEjected(t *testing.T) {
 	s.wantActivations("after some seconds", "DIS ACT")
 	s.step(7, time.Second)
 	s.wantActivations("when it has not recovered", "STP ACT")
-	if m := s.Servers()[0].Members[0]; !m.Fault || !strings.Contains(m.Why, "unhealthy") {
+	if m := s.Servers()[0].Members[0]; !m.NeedsAttention || !strings.Contains(m.Why, "unhealthy") {
 		t.Errorf("unexpected member status %+v", m)
 	}
 	s.electNewLeader()
@@ -558,7 +559,7 @@ func TestRejoinedNodeIsReactivated(t *testing.T) {
 	s.apply(cluster.Proposal{Command: cluster.RemoveNode{Node: "tomcat1"}})
 	s.step(3, time.Second)
 	s.wantActivations("while the node is removed", "STP ACT")
-	if m := s.Servers()[0].Members[0]; m.Fault || !strings.Contains(m.Why, "tomcat1 was removed") {
+	if m := s.Servers()[0].Members[0]; m.NeedsAttention || !strings.Contains(m.Why, "tomcat1 was removed") {
 		t.Errorf("unexpected member status %+v", m)
 	}
 	s.apply(cluster.Proposal{
@@ -603,7 +604,7 @@ func TestFailedUpdateDoesNotBlockOtherMembers(t *testing.T) {
 	s.setAdmin("tomcat2", cluster.AdminUp)
 	s.step(5, time.Second)
 	s.wantActivations("after the pause", "STP ACT ACT")
-	if why := s.Servers()[0].Why; !strings.Contains(why, "tomcat1 cannot be made active") {
+	if why := s.Servers()[0].Why; !strings.Contains(why, "cannot set member tomcat1 to active") {
 		t.Errorf("unexpected problem %q", why)
 	}
 }
@@ -641,7 +642,7 @@ func TestReactivationWaitsForFailedUpdate(t *testing.T) {
 		s.jk.Do(func() { inject(s) })
 		s.setAdmin("tomcat1", cluster.AdminUp)
 		s.step(10, 10*time.Second)
-		if why := s.ReactivationBlocker("tomcat1"); !strings.Contains(why, "cannot be told") {
+		if why := s.ReactivationBlocker("tomcat1"); !strings.Contains(why, "cannot be updated") {
 			t.Errorf("%s: unexpected reactivation blocker %q", name, why)
 		}
 	}

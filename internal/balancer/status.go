@@ -32,19 +32,19 @@ type Member struct {
 	Node string `json:"node,omitempty"`
 	// One of active, disabled (no new sessions) or stopped (no requests).
 	Activation httpd.Activation `json:"activation"`
-	State      httpd.State      `json:"state"`               // One of ok, busy, error or recovers.
-	Busy       int              `json:"busy"`                // The number of requests in flight.
-	Finishing  bool             `json:"finishing,omitempty"` // True while a drain waits for the member's clients.
+	State      httpd.State      `json:"state"`              // One of ok, busy, error or recovers.
+	Busy       int              `json:"busy"`               // The number of requests in flight.
+	Draining   bool             `json:"draining,omitempty"` // True while a drain waits for the member's clients.
 	Problem
 
-	Lost bool `json:"lost,omitempty"` // True if the cluster knows that the service is down, even if httpd does not.
+	Lost bool `json:"service_down,omitempty"` // True if the cluster knows that the service is down, even if httpd does not.
 }
 
 // Problem explains why a web server or member is not in normal operation. The zero value means that it is.
 type Problem struct {
-	Why    string `json:"why,omitempty"`    // A description of the problem.
-	Advice string `json:"advice,omitempty"` // The recommended action.
-	Fault  bool   `json:"fault,omitempty"`  // True if the problem is unplanned or may affect clients.
+	Why            string `json:"reason,omitempty"`          // A description of the problem.
+	Advice         string `json:"advice,omitempty"`          // The recommended action.
+	NeedsAttention bool   `json:"needs_attention,omitempty"` // True if the problem is unplanned or may affect clients.
 }
 
 // Servers returns the latest status of each web server. On a follower it can be a minute old.
@@ -84,7 +84,7 @@ func (mgr *Manager) describeMember(st cluster.State, b Balancer, url string, m h
 		Activation: m.Activation,
 		State:      m.State,
 		Busy:       m.Busy,
-		Finishing:  draining && !drain.done && desiredMode(st, node) != modePaused,
+		Draining:   draining && !drain.done && desiredMode(st, node) != modePaused,
 		Problem:    mgr.memberProblem(st, memberID(node, url, m), m, drain, lost),
 		Lost:       lost,
 	}
@@ -104,13 +104,15 @@ func (mgr *Manager) MembersByURL() map[string][]httpd.Member {
 func (s serverStatus) problem(fault string) Problem {
 	switch {
 	case s.notRunning:
-		return Problem{Why: "no web server runs there", Advice: "start it, if it should serve clients now"}
+		return Problem{Why: "the web server is not running", Advice: "start the web server if it should handle requests"}
 	case s.err != nil:
-		return Problem{s.err.Error(), "open its url on the leader, for example with curl; nodes are drained without it", true}
+		return Problem{s.err.Error(), "test the URL from the leader, for example with curl. Until it works, drains " +
+			"skip this web server", true}
 	case fault != "":
-		return Problem{fault, "the status worker must not be read_only, and its page must be allowed for every member", true}
+		return Problem{fault, "make sure that the status worker is not read_only, and that all cluster members are " +
+			"allowed to access the status page", true}
 	case len(s.members) == 0:
-		return Problem{"it has no balancer with members", "check the url, and the configuration of httpd", true}
+		return Problem{"the web server has no balancer with members", "check the URL and the Apache configuration", true}
 	}
 	return Problem{}
 }
@@ -134,8 +136,9 @@ func (mgr *Manager) missingNodeProblem(b Balancer, url string, nodes map[string]
 		}
 		for _, node := range theirs {
 			if !slices.Contains(mine, node) {
-				return Problem{fmt.Sprintf("it has no member for %s, and %s has one: its clients are not served while the others "+
-					"are drained", node, other), "give both the same configuration, as `hactl config render mod_jk` prints it", true}
+				return Problem{fmt.Sprintf("the web server has no member for node %s, although %s has one. Its clients "+
+					"lose service while the other nodes are drained", node, other), "use the same configuration on both web servers. `hactl config render " +
+					"mod_jk` generates it", true}
 			}
 		}
 	}
@@ -149,41 +152,42 @@ func (mgr *Manager) memberProblem(st cluster.State, id cluster.BalancerMember, m
 	removed := slices.IndexFunc(st.Balancing.Disabled, func(o cluster.BalancerMember) bool {
 		return o.Server == id.Server && o.Balancer == id.Balancer && o.Name == id.Name && !hasNode(st, o.Node)
 	})
-	undoAdvice := "`" + ReactivationCommand(st, id.Node) + "` puts it back"
+	undoAdvice := "to put the member back into rotation, run `" + ReactivationCommand(st, id.Node) + "`"
 	switch {
 	case claimed && mode == modeActive && mgr.health[service{id.Node, m.Port}].condition == Unhealthy:
-		return Problem{"its service is unhealthy or starts: it gets requests again when that is healthy",
-			"`hactl status` shows what its probes say", true}
+		return Problem{"the service is unhealthy or starting. The member receives requests again when the service is healthy",
+			"run `hactl status` to see the probe results", true}
 	case (claimed || removed >= 0 && id.Node != "") && mode == modeActive:
-		return Problem{Why: "it gets requests again as soon as its service is ready"}
+		return Problem{Why: "the member receives requests again as soon as its service is ready"}
 	case drain.blocked && m.Activation == httpd.Active:
-		return Problem{"it is " + string(mode) + ", and serves all the same: no other member does", "start another one first",
+		return Problem{"the node is " + string(mode) + ", but the member keeps receiving requests because no other member is available", "start the service on another node first",
 			true}
 	case claimed && !drain.done && mode != modePaused:
-		return Problem{Why: fmt.Sprintf("it is %s: %s", mode, drain.waitReason), Advice: undoAdvice}
+		return Problem{Why: fmt.Sprintf("the node is %s: %s", mode, drain.waitReason), Advice: undoAdvice}
 	case claimed:
-		return Problem{Why: "it is " + string(mode), Advice: undoAdvice}
+		return Problem{Why: "the node is " + string(mode), Advice: undoAdvice}
 	case m.Activation != httpd.Active && removed >= 0 && id.Node == "":
 		return Problem{Why: st.Balancing.Disabled[removed].Node + " was removed from the cluster while it was drained",
-			Advice: "it gets requests again when that node comes back"}
+			Advice: "the member receives requests again when that node rejoins"}
 	case m.Activation != httpd.Active && id.Node == "":
-		return Problem{"somebody has made it " + string(m.Activation) + " in httpd", "activate it on the same page", true}
+		return Problem{"the member was manually set to " + string(m.Activation) + " in Apache", "activate the member on Apache's status page", true}
 	case m.Activation != httpd.Active:
-		return Problem{"somebody has made it " + string(m.Activation) + " in httpd, and the cluster leaves it so",
-			"`hactl balancer activate " + id.Node + "` puts it back", true}
+		return Problem{"the member was manually set to " + string(m.Activation) + " in Apache, and the cluster does not override that",
+			"to put the member back into rotation, run `hactl balancer activate " + id.Node + "`", true}
 	case m.State == httpd.Error && id.Node != "" && !shouldRunService(st, id.Node, mgr.cfg.Backends.GroupsOnPort(m.Port)):
-		return Problem{Why: "it is in error, as its service does not run on a standby"}
+		return Problem{Why: "the member is in the error state, which is expected because its service does not run on a standby"}
 	case lost:
-		return Problem{"its service is not healthy", "`hactl status` shows why", true}
+		return Problem{"the service is unhealthy", "run `hactl status` for details", true}
 	case m.State == httpd.Error:
-		return Problem{"httpd gets no answer of its service", "`hactl status` shows whether it runs; if it does, look at " +
-			"its address in httpd, the port and the secret of its connector, and the firewall", true}
+		return Problem{"Apache gets no response from the service", "run `hactl status` to check that the service is " +
+			"running. If it is, check the member's address in Apache, the port and secret of the Tomcat connector, " +
+			"and the firewall", true}
 	case m.State == httpd.Busy:
-		return Problem{"every connection to it is in use", "it may hang: `hactl status` shows its probes", true}
+		return Problem{"all connections to the member are in use, so the service may be hung", "run `hactl status` to see the probe results", true}
 	case mode != modeActive && drain.waitReason == "":
-		return Problem{Why: "it is about to be taken out"}
+		return Problem{Why: "the member is about to be taken out of rotation"}
 	case mode != modeActive:
-		return Problem{"it is " + string(mode) + ", but no other member could serve", "start another one first", true}
+		return Problem{"the node is " + string(mode) + ", but no other member is available", "start the service on another node first", true}
 	}
 	return Problem{}
 }
@@ -205,7 +209,7 @@ func ReactivationCommand(st cluster.State, node string) string {
 // standby.
 func (mgr *Manager) NodeConditions() (conditions []incident.Condition) {
 	for _, s := range mgr.Servers() {
-		if s.Fault && !s.Outage {
+		if s.NeedsAttention && !s.Outage {
 			conditions = append(conditions, incident.New(catalog.BalancerServerProblem, incident.Subject{Name: s.URL},
 				"balancer", s.Name, "url", s.URL, "reason", s.Why, "advice", s.Advice))
 		}
@@ -236,7 +240,7 @@ func (mgr *Manager) memberConditions(st cluster.State, s Server) (conditions []i
 	for _, m := range s.Members {
 		id := cluster.BalancerMember{Node: m.Node, Server: s.URL, Balancer: m.Balancer, Name: m.Name}
 		externallyDisabled := m.Activation != httpd.Active && !isClaimed(st, id)
-		unplannedFault := m.Fault && m.Node != "" && desiredMode(st, m.Node) == modeActive
+		unplannedFault := m.NeedsAttention && m.Node != "" && desiredMode(st, m.Node) == modeActive
 		if unplannedFault && (externallyDisabled || mgr.staysUnreachable(s.URL, m)) {
 			subject := incident.Subject{Node: m.Node, Name: s.URL + " " + m.Balancer + " " + m.Name}
 			conditions = append(conditions, incident.New(catalog.BalancerMemberOut, subject,

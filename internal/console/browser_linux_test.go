@@ -192,7 +192,7 @@ func TestConsoleInBrowser(t *testing.T) {
 		w.OnWrite = func(_ *apitest.Backend, order api.Request) (api.Reply, error) {
 			ordered <- order
 			return api.Reply{}, &api.Error{Code: api.CodeInvalid, Message: "cluster.toml has a fault",
-				Faults: []string{"cluster.toml:2: name: a fault"}}
+				Details: []string{"cluster.toml:2: name: a fault"}}
 		}
 	})
 	// A status update must not undo the edit.

@@ -243,9 +243,9 @@ func (c *Console) handleSimulate(r *http.Request) (any, error) {
 func (c *Console) handleConfig(r *http.Request) (any, error) {
 	f, err := c.cfg.Backend.Config(r.Context())
 	f.Text, _ = config.HideSecrets(f.Text)
-	f.Former = slices.Clone(f.Former) // The slice belongs to the backend.
-	for i := range f.Former {
-		f.Former[i].Text, _ = config.HideSecrets(f.Former[i].Text)
+	f.Previous = slices.Clone(f.Previous) // The slice belongs to the backend.
+	for i := range f.Previous {
+		f.Previous[i].Text, _ = config.HideSecrets(f.Previous[i].Text)
 	}
 	return f, err
 }
@@ -264,7 +264,7 @@ func (c *Console) Link(ctx context.Context) (api.ConsoleLink, error) {
 	}
 	link := c.tokens.issue(token{Use: useLink, Node: c.cfg.Node, Who: api.CallerName(ctx), User: api.CallerUserID(ctx),
 		Role: role}, linkTTL)
-	out := api.ConsoleLink{Lasts: linkTTL}
+	out := api.ConsoleLink{TTL: linkTTL}
 	for _, host := range c.cfg.Hosts {
 		out.URLs = append(out.URLs, c.urlFor(host)+"/#"+link)
 	}

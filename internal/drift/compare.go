@@ -53,7 +53,7 @@ func compareEntries(d Difference, here, there []Entry, differ []Selector) (all [
 			return
 		}
 		if !slices.ContainsFunc(differ, func(v Selector) bool { return v.matches(d.File, key) }) {
-			d.Key, d.Here, d.There = key, a.Display, b.Display
+			d.Key, d.NodeValue, d.OwnerValue = key, a.Display, b.Display
 			all = append(all, d)
 		}
 	}

@@ -36,7 +36,7 @@ type Request struct {
 // Response holds the checksums, or the entries if the Request names a file.
 type Response struct {
 	Checksums
-	Entries []Entry `json:"parts,omitempty"`
+	Entries []Entry `json:"entries,omitempty"`
 }
 
 // Peers gives a Detector access to the other nodes.
@@ -201,11 +201,11 @@ func (det *Detector) collectChecksums(ctx context.Context, group, owner string) 
 	case local.Error != "":
 		err = errors.New(local.Error)
 	case queryErr != nil:
-		err = fmt.Errorf("%s does not answer: %w", owner, queryErr)
+		err = fmt.Errorf("%s did not respond: %w", owner, queryErr)
 	case remote.Error != "":
 		err = fmt.Errorf("on %s: %s", owner, remote.Error)
 	case local.Files == nil, remote.Files == nil: // One node has no files configured for the group.
-		err = fmt.Errorf("%s follows another configuration", owner)
+		err = fmt.Errorf("%s uses a different configuration version", owner)
 	}
 	return local, remote, err
 }

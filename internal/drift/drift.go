@@ -53,13 +53,13 @@ type Difference struct {
 	Node  string `json:"node"`
 	Owner string `json:"owner"`
 	File  string `json:"file"`
-	Kind  Kind   `json:"what"`
+	Kind  Kind   `json:"kind"`
 	Key   string `json:"key,omitempty"` // The value that differs, or empty for the whole file.
-	// Here and There are the values on Node and on Owner. Secrets are hidden, and long values are truncated.
-	Here     string `json:"here,omitempty"`
-	There    string `json:"there,omitempty"`
-	Why      string `json:"why,omitempty"`      // The reason for NotCompared.
-	Required bool   `json:"required,omitempty"` // The difference blocks a switchover to Node.
+	// NodeValue and OwnerValue are the values on Node and on Owner. Secrets are hidden, and long values are truncated.
+	NodeValue  string `json:"node_value,omitempty"`
+	OwnerValue string `json:"owner_value,omitempty"`
+	Why        string `json:"reason,omitempty"`   // The reason for NotCompared.
+	Required   bool   `json:"required,omitempty"` // The difference blocks a switchover to Node.
 }
 
 // Kind classifies a Difference.
@@ -69,9 +69,9 @@ const (
 	Missing     Kind = "missing" // Only the owner has the file.
 	Extra       Kind = "extra"   // The owner does not have the file.
 	Changed     Kind = "changed"
-	Equal       Kind = "equal"   // A value that must differ is the same on both nodes.
-	Nowhere     Kind = "nowhere" // Neither node has the file, so the path may be wrong.
-	NotCompared Kind = "unread"  // The comparison failed for the node or for one of its groups.
+	Equal       Kind = "equal"        // A value that must differ is the same on both nodes.
+	Nowhere     Kind = "nowhere"      // Neither node has the file, so the path may be wrong.
+	NotCompared Kind = "not-compared" // The comparison failed for the node or for one of its groups.
 )
 
 // Compare orders differences by group, node and file.
@@ -90,16 +90,16 @@ func (d Difference) Text() string {
 	case Missing:
 		return "is missing on " + d.Node
 	case Extra:
-		return "is only on " + d.Node
+		return "exists only on " + d.Node
 	case NotCompared:
 		return "was not compared: " + d.Why
 	case Nowhere:
-		return "is on no node: is the path right?"
+		return "does not exist on any node (check the path)"
 	case Equal:
-		return d.Key + " must differ, and is the same on both"
+		return d.Key + " must be unique to each node, but is the same on both"
 	}
 	if d.Key == "" {
-		return "has another content"
+		return "has different content"
 	}
 	return d.Key + " differs"
 }

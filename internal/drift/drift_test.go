@@ -1,6 +1,7 @@
 package drift
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,8 +12,6 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/google/go-cmp/cmp"
 
 	"hacluster/internal/incident/incidenttest"
 )
@@ -102,7 +101,7 @@ func (n *node) scan(t *testing.T) (lines []string) {
 	for _, d := range n.detector.Scan(t.Context()) {
 		file, _ := filepath.Rel(n.dir, d.File)
 		file = filepath.ToSlash(file)
-		lines = append(lines, strings.TrimSpace(strings.Join([]string{file, string(d.Kind), d.Key, d.Here, d.There}, " ")))
+		lines = append(lines, strings.TrimSpace(strings.Join([]string{file, string(d.Kind), d.Key, d.NodeValue, d.OwnerValue}, " ")))
 	}
 	return lines
 }

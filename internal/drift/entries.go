@@ -21,7 +21,7 @@ import (
 type Entry struct {
 	Key     string `json:"key"`
 	Sum     string `json:"sum"`
-	Display string `json:"shown,omitempty"` // The value, redacted and truncated.
+	Display string `json:"display,omitempty"` // The value, redacted and truncated.
 }
 
 const (

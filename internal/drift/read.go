@@ -23,9 +23,9 @@ import (
 
 // Checksums summarizes the files of one group on one node.
 type Checksums struct {
-	Files   map[string]string `json:"files"`         // By path. Values that must differ are excluded.
-	PerNode map[string]string `json:"own,omitempty"` // The values that must differ, by "PATH KEY".
-	Error   string            `json:"fault,omitempty"`
+	Files   map[string]string `json:"files"`              // By path. Values that must differ are excluded.
+	PerNode map[string]string `json:"per_node,omitempty"` // The values that must differ, by "PATH KEY".
+	Error   string            `json:"error,omitempty"`
 }
 
 const (
@@ -123,7 +123,8 @@ func (d fileDigest) isCurrent(info fs.FileInfo) bool {
 	return d.size == info.Size() && d.modTime.Equal(info.ModTime()) && d.changeTime.Equal(changeTime(info))
 }
 
-var errTooManyFiles = fmt.Errorf("more than %d files are to be compared: name fewer, or exclude some with `exclude`", maxFiles)
+var errTooManyFiles = fmt.Errorf("more than %d files are selected for comparison. Select fewer files, or exclude some "+
+	"with `exclude`", maxFiles)
 
 // list expands Paths to a sorted list of files. A path that does not exist is included, so that it can be reported.
 // So is a pattern whose directory does not exist.

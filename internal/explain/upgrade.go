@@ -21,12 +21,12 @@ type Upgrade struct {
 	// The oldest version on a responding node. Absent if versions are not comparable.
 	Oldest string `json:"oldest,omitempty"`
 	// The latest version on a responding node. Absent if versions are not comparable.
-	Newest string `json:"newest,omitempty"`
+	Latest string `json:"latest,omitempty"`
 	To     string `json:"to,omitempty"` // The target version. Absent if unknown.
 	// The nodes, in upgrade order.
-	Nodes []UpgradeNode `json:"nodes"`
-	Next  string        `json:"next,omitempty"`  // The node to upgrade now. If absent, see `waits`.
-	Waits []string      `json:"waits,omitempty"` // The problems to fix before the next node, with advice.
+	Nodes    []UpgradeNode `json:"nodes"`
+	Next     string        `json:"next,omitempty"`     // The node to upgrade now. If absent, see `blockers`.
+	Blockers []string      `json:"blockers,omitempty"` // The problems to fix before the next node, with advice.
 }
 
 // UpgradeNode is one node of an Upgrade.
@@ -35,7 +35,7 @@ type UpgradeNode struct {
 	Role      cluster.Role `json:"role"`              // Either member or witness.
 	Addresses []string     `json:"addresses"`         // The node's addresses as host:port, in order of preference.
 	Groups    []string     `json:"groups,omitempty"`  // The groups that the node owns.
-	Responds  bool         `json:"responds"`          // False if the node is unreachable, so `version` may be stale.
+	Responds  bool         `json:"reachable"`         // False if the node is unreachable, so `version` may be stale.
 	Version   string       `json:"version,omitempty"` // The last reported version of the agent. Absent if unknown.
 	Done      bool         `json:"done"`              // True if the node responds and runs version `to`.
 }
@@ -56,8 +56,8 @@ func UpgradeStatus(st api.Status, to string) Upgrade {
 	slices.SortFunc(versions, func(a, b string) int { return semver.Compare(normalizeVersion(a), normalizeVersion(b)) })
 	ordered := !slices.ContainsFunc(versions, func(v string) bool { return !semver.IsValid(normalizeVersion(v)) })
 	if len(versions) == 1 || len(versions) > 1 && ordered {
-		u.Oldest, u.Newest = versions[0], versions[len(versions)-1]
-		u.To = cmp.Or(u.To, u.Newest)
+		u.Oldest, u.Latest = versions[0], versions[len(versions)-1]
+		u.To = cmp.Or(u.To, u.Latest)
 	}
 	left := slices.DeleteFunc(slices.Clone(u.Nodes), func(n UpgradeNode) bool { return n.runs(u.To) })
 	for i := range u.Nodes {
@@ -65,15 +65,15 @@ func UpgradeStatus(st api.Status, to string) Upgrade {
 	}
 	switch {
 	case st.Stale || st.Leader == "":
-		u.Waits = []string{st.Node + " knows no leader, and so not how the other nodes are: upgrade none before " +
-			"`hactl status` is healthy"}
+		u.Blockers = []string{st.Node + " cannot reach a leader, so the state of the other nodes is unknown. Do not " +
+			"upgrade any node until `hactl status` reports a healthy cluster"}
 	case u.To == "":
-		u.Waits = []string{"which of " + strings.Join(versions, " and ") + " is newer is unknown: name the one that every " +
-			"node is to run, `hactl cluster upgrade-status VERSION`"}
+		u.Blockers = []string{"cannot determine which of " + strings.Join(versions, " and ") + " is the latest version. Specify the target " +
+			"version: `hactl cluster upgrade-status VERSION`"}
 	case len(left) == 0:
 		u.Done = true
 	default:
-		if u.Waits = u.blockers(st, left[0]); len(u.Waits) == 0 {
+		if u.Blockers = u.blockers(st, left[0]); len(u.Blockers) == 0 {
 			u.Next = left[0].Name
 		}
 	}
@@ -112,25 +112,25 @@ func IsOlderVersion(a, b string) bool {
 
 // blockers returns the problems to fix before the next agent is restarted, since the restart could turn them
 // into an outage.
-func (u Upgrade) blockers(st api.Status, next UpgradeNode) (waits []string) {
+func (u Upgrade) blockers(st api.Status, next UpgradeNode) (blockers []string) {
 	for _, n := range st.Nodes {
 		switch {
 		case slices.Contains(n.Flags, api.FlagMustRejoin):
-			waits = append(waits, n.Name+" "+api.RejoinAdvice(n.Name))
+			blockers = append(blockers, n.Name+" "+api.RejoinAdvice(n.Name))
 		case n.State == api.NodeJoining:
-			waits = append(waits, n.Name+" has joined and has not responded yet: start had there")
+			blockers = append(blockers, n.Name+" has joined, but has not responded yet. Start had on that node")
 		case !n.Responds():
-			waits = append(waits, fmt.Sprintf("%s does not respond: `%s` there says why. If the cluster runs a newer version "+
-				"than it understands, install %s there now", n.Name, text.TailLogCommand("had"), u.To))
+			blockers = append(blockers, fmt.Sprintf("%s is unreachable. Check its log with `%s`. If its version of had is "+
+				"too old for the cluster, install %s on that node now", n.Name, text.TailLogCommand("had"), u.To))
 		}
 	}
 	for _, g := range st.Groups {
 		if !g.IsComplete() && !g.IsOfflineAsRequested() {
-			waits = append(waits, fmt.Sprintf("group %s is %s: `hactl why %s`", g.Name, g.State, g.Name))
+			blockers = append(blockers, fmt.Sprintf("group %s is %s. For details, run `hactl why %s`", g.Name, g.State, g.Name))
 		}
 	}
-	if len(waits) > 0 {
-		return waits
+	if len(blockers) > 0 {
+		return blockers
 	}
 	for _, g := range st.Groups {
 		if g.Owner != next.Name || g.HasReadyStandby() {
@@ -143,9 +143,9 @@ func (u Upgrade) blockers(st api.Status, next UpgradeNode) (waits []string) {
 			}
 		}
 		if len(not) > 0 {
-			waits = append(waits, fmt.Sprintf("%s owns group %s, and of the others none is ready: %s", next.Name, g.Name,
+			blockers = append(blockers, fmt.Sprintf("%s owns group %s, and no standby is ready: %s", next.Name, g.Name,
 				strings.Join(not, ", ")))
 		}
 	}
-	return waits
+	return blockers
 }

@@ -76,7 +76,7 @@ func TestUpgrade(t *testing.T) {
 		"the standby of the owner is not ready yet": {func(s *api.Status) {
 			versions("v1.0.0", "v1.1.0", "v1.1.0")(s)
 			s.Groups[0].Standbys[0] = api.StandbyStatus{Node: "n2", Why: catalog.Quote("it starts")}
-		}, "", "", "n1 owns group web, and of the others none is ready: n2 (it starts)"},
+		}, "", "", "n1 owns group web, and no standby is ready: n2 (it starts)"},
 		"a standby need not be ready for the witness": {func(s *api.Status) {
 			versions("v1.0.0", "v1.1.0", "v1.0.0")(s)
 			s.Groups[0].Standbys[0].Ready = false
@@ -91,11 +91,11 @@ func TestUpgrade(t *testing.T) {
 			st := apitest.HealthyStatus(time.Unix(0, 0))
 			c.set(&st)
 			u := UpgradeStatus(st, c.to)
-			if u.Next != c.next || u.Done != (c.next+c.wait == "") || (len(u.Waits) > 0) != (c.wait != "") {
+			if u.Next != c.next || u.Done != (c.next+c.wait == "") || (len(u.Blockers) > 0) != (c.wait != "") {
 				t.Fatalf("unexpected result %+v", u)
 			}
-			if c.wait != "" && !strings.HasPrefix(u.Waits[0], c.wait) {
-				t.Errorf("waits for %q", u.Waits)
+			if c.wait != "" && !strings.HasPrefix(u.Blockers[0], c.wait) {
+				t.Errorf("blockers for %q", u.Blockers)
 			}
 			if strings.HasPrefix(u.To, "1") {
 				t.Errorf("no version is called %s", u.To)

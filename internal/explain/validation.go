@@ -8,6 +8,7 @@ import (
 	"hacluster/internal/api"
 	"hacluster/internal/cluster"
 	"hacluster/internal/lease"
+	"hacluster/internal/timefmt"
 	"hacluster/internal/tomcatlint"
 )
 
@@ -17,21 +18,21 @@ type Result string
 const (
 	OK    Result = "ok"
 	Warn  Result = "warn"  // The cluster works, but would not survive every failure that it should.
-	Fault Result = "fault" // Something does not work now.
+	Error Result = "error" // Something does not work now.
 )
 
 // Check is one checked property (WSFC: a test of Test-Cluster).
 type Check struct {
 	Check   string `json:"check"`   // A stable identifier.
 	Subject string `json:"subject"` // A node or group, or empty for the cluster.
-	Verdict Result `json:"verdict"`
+	Result  Result `json:"result"`
 	Detail  string `json:"detail"` // The observation, with advice unless the result is OK.
 }
 
 // Validation is the output of `hactl validate`.
 type Validation struct {
 	Cluster string  `json:"cluster"`
-	Verdict Result  `json:"verdict"` // The worst result of all checks.
+	Result  Result  `json:"result"` // The worst result of all checks.
 	Checks  []Check `json:"checks"`
 }
 
@@ -39,42 +40,42 @@ type Validation struct {
 // one entry, even if it passes.
 func Validate(st api.Status, found []tomcatlint.Finding) Validation {
 	if text := st.EvictionWarning(); text != "" {
-		return Validation{Cluster: st.Cluster, Verdict: Fault, Checks: []Check{finding(Fault, "member", st.Node, "%s", text)}}
+		return Validation{Cluster: st.Cluster, Result: Error, Checks: []Check{finding(Error, "member", st.Node, "%s", text)}}
 	}
-	v := Validation{Cluster: st.Cluster, Verdict: OK}
+	v := Validation{Cluster: st.Cluster, Result: OK}
 	for _, check := range []func(api.Status) []Check{checkLeader, checkNodes, checkQuorum, checkVersions, checkKernelLease,
 		checkConfig, checkGroups, checkMaintenance, checkStandbys, checkPauses, checkReports} {
 		v.Checks = append(v.Checks, check(st)...)
 	}
 	for _, f := range found {
-		c := Check{Check: f.Check, Subject: f.Subject, Verdict: OK, Detail: f.Text}
+		c := Check{Check: f.Check, Subject: f.Subject, Result: OK, Detail: f.Text}
 		if f.IsProblem {
-			c.Verdict = Warn
+			c.Result = Warn
 		}
 		v.Checks = append(v.Checks, c)
 	}
 	for _, c := range v.Checks {
 		switch {
-		case c.Verdict == Fault:
-			v.Verdict = Fault
-		case c.Verdict == Warn && v.Verdict == OK:
-			v.Verdict = Warn
+		case c.Result == Error:
+			v.Result = Error
+		case c.Result == Warn && v.Result == OK:
+			v.Result = Warn
 		}
 	}
 	return v
 }
 
 func finding(v Result, check, subject, format string, args ...any) Check {
-	return Check{Check: check, Subject: subject, Verdict: v, Detail: fmt.Sprintf(format, args...)}
+	return Check{Check: check, Subject: subject, Result: v, Detail: fmt.Sprintf(format, args...)}
 }
 
 func checkLeader(st api.Status) []Check {
 	switch {
 	case st.Stale:
-		return []Check{finding(Fault, "leader", "",
-			"%s answers from its own copy: it cannot reach a leader, and what follows may be old", st.Node)}
+		return []Check{finding(Error, "leader", "",
+			"%s cannot reach a leader. The following results are based on its local state and may be out of date", st.Node)}
 	case st.Leader == "":
-		return []Check{finding(Fault, "leader", "", "there is none")}
+		return []Check{finding(Error, "leader", "", "the cluster has no leader")}
 	}
 	return []Check{finding(OK, "leader", "", "%s", st.Leader)}
 }
@@ -94,35 +95,35 @@ func checkNodes(st api.Status) (out []Check) {
 		}
 		switch n.State {
 		case api.NodeUp:
-			out = append(out, finding(OK, "member", n.Name, "responds%s", flags))
+			out = append(out, finding(OK, "member", n.Name, "reachable%s", flags))
 		case api.NodePaused:
 			state := n.State
 			if slices.ContainsFunc(n.Flags, api.IsDrainFlag) { // it is also paused
 				state, flags = strings.Join(n.Flags, ", "), ""
 			}
 			out = append(out, finding(Warn, "member", n.Name,
-				"is %s%s: `hactl node resume %s` when the work on it is done", state, flags, n.Name))
+				"%s%s. When the maintenance work is complete, run `hactl node resume %s`", state, flags, n.Name))
 		case api.NodeJoining:
-			out = append(out, finding(Warn, "member", n.Name, "has joined and has not responded yet: start had there; "+
-				"if it runs, its firewall must let in (inbound) TCP %s", strings.Join(n.Addresses, " and ")))
+			out = append(out, finding(Warn, "member", n.Name, "joined, but has not responded yet. Start had on the "+
+				"node. If had is running, allow inbound TCP connections to %s in the node's firewall", strings.Join(n.Addresses, " and ")))
 		default:
 			if slices.Contains(n.Flags, api.FlagMustRejoin) {
-				out = append(out, finding(Fault, "member", n.Name, "%s", api.RejoinAdvice(n.Name)))
+				out = append(out, finding(Error, "member", n.Name, "%s", api.RejoinAdvice(n.Name)))
 				break
 			}
-			out = append(out, finding(Fault, "member", n.Name,
-				"is %s%s: start had there, and look at the network between the nodes", n.State, flags))
+			out = append(out, finding(Error, "member", n.Name,
+				"%s%s. Start had on the node, and check the network between the nodes", n.State, flags))
 		}
 		switch {
 		case n.Voter || n.State == api.NodeJoining:
 		case st.Quorum.Dynamic && st.Quorum.OnlyVoter != "": // checkQuorum explains it
 		case voters >= 3 && n.Role == cluster.RoleWitness:
-			out = append(out, finding(OK, "member", n.Name, "does not vote now: one witness does at most"))
+			out = append(out, finding(OK, "member", n.Name, "not a voter at the moment, because only one witness can vote"))
 		case voters >= 3 && voters%2 == 1: // the same rule by which package raft assigns votes
 			out = append(out, finding(OK, "member", n.Name,
-				"does not vote: %d others do, and it takes the place of one that stays away", voters))
+				"not a voter, because the cluster already has %d voters. It replaces a voter that stays down", voters))
 		default:
-			out = append(out, finding(Warn, "member", n.Name, "does not vote"))
+			out = append(out, finding(Warn, "member", n.Name, "not a voter"))
 		}
 	}
 	return out
@@ -133,7 +134,7 @@ func checkQuorum(st api.Status) []Check {
 	v := OK
 	switch spare := q.FailureTolerance(); {
 	case spare < 0:
-		v = Fault
+		v = Error
 	case spare == 0:
 		v = Warn
 	}
@@ -157,12 +158,13 @@ func checkVersions(st api.Status) []Check {
 		}
 	}
 	if len(versions) < 2 {
-		return []Check{finding(OK, "version", "", "every node that responds runs %s", strings.Join(versions, ""))}
+		return []Check{finding(OK, "version", "", "all reachable nodes run %s", strings.Join(versions, ""))}
 	}
 	var out []Check
 	for _, n := range st.Nodes {
 		if n.Version != "" {
-			out = append(out, finding(Warn, "version", n.Name, "runs %s: finish the upgrade", n.Version))
+			out = append(out, finding(Warn, "version", n.Name, "runs %s, but other nodes run a different version. "+
+				"Finish the upgrade", n.Version))
 		}
 	}
 	return out
@@ -180,34 +182,31 @@ func checkKernelLease(st api.Status) []Check {
 			unheard++
 		case n.TakeoverWait > 0:
 			slower = append(slower, finding(OK, "kernel-lease", n.Name,
-				"%s: %s; when it is silent it is replaced after %v",
-				n.NoFilterReason, n.Enforcement, n.TakeoverWait))
+				"%s: %s. If this node becomes unreachable, failover starts after %s", n.NoFilterReason, n.Enforcement, timefmt.Duration(n.TakeoverWait)))
 		case !n.HasFilter:
 			without = append(without, n)
 		}
 	}
 	why := func(n api.NodeStatus) string {
 		if n.NoFilterReason == "" {
-			return "its agent does not say that its kernel carries the gate"
+			return "the agent has not reported support for the nftables filter"
 		}
 		return n.NoFilterReason
 	}
 	if st.Timing.Layer == lease.Filter {
-		out := []Check{finding(OK, "kernel-lease", "", "gate: a silent node is replaced after %v",
-			st.Timing.TakeoverWait(0))}
+		out := []Check{finding(OK, "kernel-lease", "", "nftables filter. If a node becomes unreachable, failover starts after %s", timefmt.Duration(st.Timing.TakeoverWait(0)))}
 		for _, n := range without {
-			out = append(out, finding(Fault, "kernel-lease", n.Name,
-				"owns nothing, its kernel does not carry the gate: %s", why(n)))
+			out = append(out, finding(Error, "kernel-lease", n.Name,
+				"cannot own groups, because the nftables filter is not available: %s", why(n)))
 		}
 		return append(out, slower...)
 	}
-	out := []Check{finding(OK, "kernel-lease", "", "address lifetime: a silent node is replaced after %v",
-		st.Timing.TakeoverWait(0))}
+	out := []Check{finding(OK, "kernel-lease", "", "address lifetime. If a node becomes unreachable, failover starts after %s", timefmt.Duration(st.Timing.TakeoverWait(0)))}
 	if len(without)+len(slower) == 0 && unheard == 0 {
-		out[0].Detail += `; every node carries the gate: with lease_enforcement = "auto" the next apply takes it`
+		out[0].Detail += `. All nodes support the faster nftables filter. To use it, apply the configuration with lease_enforcement = "auto"`
 	}
 	for _, n := range without {
-		out = append(out, finding(OK, "kernel-lease", n.Name, "could not carry the gate: %s", why(n)))
+		out = append(out, finding(OK, "kernel-lease", n.Name, "the nftables filter is not available: %s", why(n)))
 	}
 	return append(out, slower...)
 }
@@ -220,25 +219,25 @@ func checkConfig(st api.Status) []Check {
 		case !n.Responds():
 		case n.Config == 0 && st.Config > 0:
 			out = append(out, finding(Warn, "config", n.Name,
-				"does not say that it follows version %d: is its agent older?", st.Config))
+				"has not reported that it uses configuration version %d. Check whether it runs an older version of had", st.Config))
 		case n.Config != st.Config:
-			out = append(out, finding(Warn, "config", n.Name, "follows version %d, not %d", n.Config, st.Config))
+			out = append(out, finding(Warn, "config", n.Name, "uses configuration version %d instead of version %d", n.Config, st.Config))
 		}
 	}
 	if len(out) == 0 {
-		out = append(out, finding(OK, "config", "", "every node that responds follows version %d", st.Config))
+		out = append(out, finding(OK, "config", "", "all reachable nodes use configuration version %d", st.Config))
 	}
 	return out
 }
 
 func checkGroups(st api.Status) []Check {
 	if len(st.Groups) == 0 && st.Stale {
-		return []Check{finding(Warn, "group", "", "not known before this node has heard a leader: %s",
+		return []Check{finding(Warn, "group", "", "unknown until this node has contacted a leader: %s",
 			st.Quorum.Description)}
 	}
 	if len(st.Groups) == 0 {
 		return []Check{finding(Warn, "group", "",
-			"there are none yet: describe them in a cluster.toml, then hactl apply")}
+			"no groups are configured. Define them in cluster.toml and run `hactl apply`")}
 	}
 	var out []Check
 	for _, g := range st.Groups {
@@ -247,21 +246,22 @@ func checkGroups(st api.Status) []Check {
 			func(w string) bool { return strings.HasPrefix(w, cluster.VIPUnreachablePrefix+g.Name+" ") })
 		switch {
 		case g.State == api.GroupOnline && sick:
-			out = append(out, finding(Fault, "group", g.Name, "%s is %s on %s: see hactl why %s", r.Name, r.Health, r.Node,
+			out = append(out, finding(Error, "group", g.Name, "%s is %s on %s. For details, run `hactl why %s`", r.Name, r.Health, r.Node,
 				g.Name))
 		case g.State == api.GroupOnline && keptOut >= 0:
 			out = append(out, finding(Warn, "group", g.Name, "%s", st.Warnings[keptOut]))
 		case g.State == api.GroupOnline:
 			out = append(out, finding(OK, "group", g.Name, "online on %s", g.Owner))
 		case g.IsOfflineAsRequested():
-			out = append(out, finding(OK, "group", g.Name, "offline, until hactl group online %s", g.Name))
+			out = append(out, finding(OK, "group", g.Name, "taken offline by an administrator. To start it, run `hactl "+
+				"group online %s`", g.Name))
 		case !g.IsDown(st.At):
-			out = append(out, finding(Warn, "group", g.Name, "%s: look again in a moment, or hactl group show %s",
+			out = append(out, finding(Warn, "group", g.Name, "%s. Check again in a moment, or run `hactl group show %s`",
 				g.State, g.Name))
 		case len(g.Notes) > 0: // their text contains reason and advice
-			out = append(out, finding(Fault, "group", g.Name, "%s: %s", g.State, strings.Join(g.Notes, "; ")))
+			out = append(out, finding(Error, "group", g.Name, "%s: %s", g.State, strings.Join(g.Notes, "; ")))
 		default:
-			out = append(out, finding(Fault, "group", g.Name, "%s: see hactl group show %s", g.State, g.Name))
+			out = append(out, finding(Error, "group", g.Name, "%s. For details, run `hactl group show %s`", g.State, g.Name))
 		}
 	}
 	return out
@@ -270,8 +270,8 @@ func checkGroups(st api.Status) []Check {
 // checkMaintenance names what does not fail over because somebody works on it.
 func checkMaintenance(st api.Status) (out []Check) {
 	for _, m := range st.Maintenance {
-		out = append(out, finding(Warn, "standby", "", "%s is in maintenance: nothing of it is restarted or fails "+
-			"over until hactl maintenance off", m.Scope))
+		out = append(out, finding(Warn, "standby", "", "maintenance mode is on for %s. Automatic restarts and failover "+
+			"are suspended until you turn it off with `hactl maintenance off`", m.Scope))
 	}
 	return out
 }
@@ -297,11 +297,11 @@ func checkStandbys(st api.Status) (out []Check) {
 		}
 		switch {
 		case len(ready) == 0 && len(not) == 0:
-			out = append(out, finding(Warn, "standby", g.Name, "no other node may own it"))
+			out = append(out, finding(Warn, "standby", g.Name, "no standby: no other node is allowed to own the group"))
 		case len(ready) == 0:
-			out = append(out, finding(Warn, "standby", g.Name, "none is ready: %s", strings.Join(not, ", ")))
+			out = append(out, finding(Warn, "standby", g.Name, "no standby is ready: %s", strings.Join(not, ", ")))
 		default:
-			out = append(out, finding(OK, "standby", g.Name, "%s can take it", strings.Join(ready, ", ")))
+			out = append(out, finding(OK, "standby", g.Name, "ready to take over: %s", strings.Join(ready, ", ")))
 		}
 	}
 	return out
@@ -317,7 +317,7 @@ func checkReports(st api.Status) (out []Check) {
 		}
 	}
 	if len(out) == 0 {
-		out = append(out, finding(OK, "report", "", "no node warns of its settings"))
+		out = append(out, finding(OK, "report", "", "no node reports a warning"))
 	}
 	return out
 }

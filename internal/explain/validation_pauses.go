@@ -19,8 +19,8 @@ func checkPauses(st api.Status) (out []Check) {
 			continue
 		}
 		longest := slices.MaxFunc(n.Pauses, func(a, b cluster.Pause) int { return cmp.Compare(a.Length, b.Length) })
-		verdict, advice := judgePause(n.Name, longest.Length, st.Timing)
-		out = append(out, finding(verdict, "pauses", n.Name, "%s at %s, its longest pause in the last 14 days. %s",
+		result, advice := judgePause(n.Name, longest.Length, st.Timing)
+		out = append(out, finding(result, "pauses", n.Name, "%s at %s, its longest pause in the last 14 days. %s",
 			longest, timefmt.Timestamp(longest.Start()), advice))
 	}
 	if len(out) == 0 {

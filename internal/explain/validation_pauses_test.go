@@ -14,7 +14,7 @@ func TestWhichProfileToleratesTheRecordedPauses(t *testing.T) {
 	for _, c := range []struct {
 		current lease.Profile
 		ms      time.Duration
-		verdict Result
+		result  Result
 		advice  string
 	}{
 		{lease.Fast, 700, Warn, `timing = "lan"`},
@@ -30,7 +30,7 @@ func TestWhichProfileToleratesTheRecordedPauses(t *testing.T) {
 		}
 		got := checkPauses(api.Status{Timing: timing, Nodes: []api.NodeStatus{{Name: "a"}, {Name: "b",
 			Pauses: []cluster.Pause{{Node: "b", Length: c.ms * time.Millisecond}, {Node: "b", Length: cluster.MinPause}}}}})
-		if len(got) != 1 || got[0].Subject != "b" || got[0].Verdict != c.verdict || !strings.Contains(got[0].Detail, c.advice) {
+		if len(got) != 1 || got[0].Subject != "b" || got[0].Result != c.result || !strings.Contains(got[0].Detail, c.advice) {
 			t.Errorf("%s, %d ms: %+v", c.current, c.ms, got)
 		}
 	}

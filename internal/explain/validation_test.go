@@ -26,10 +26,10 @@ func TestValidate(t *testing.T) {
 		line string // check, subject and part of the detail
 	}{
 		"a healthy cluster": {func(*api.Status) {}, "ok", "leader : w1"},
-		"no leader":         {func(s *api.Status) { s.Leader = "" }, "fault", "leader : there is none"},
-		"an answer without the leader": {func(s *api.Status) { s.Stale = true }, "fault",
-			"leader : n1 answers from its own copy"},
-		"a member is down":   {func(s *api.Status) { s.Nodes[1].State = "down" }, "fault", "member n2: is down"},
+		"no leader":         {func(s *api.Status) { s.Leader = "" }, "error", "leader : there is none"},
+		"an answer without the leader": {func(s *api.Status) { s.Stale = true }, "error",
+			"leader : n1 cannot reach a leader"},
+		"a member is down":   {func(s *api.Status) { s.Nodes[1].State = "down" }, "error", "member n2: is down"},
 		"a member is paused": {func(s *api.Status) { s.Nodes[1].State = "paused" }, "warn", "member n2: is paused"},
 		"a member has not come yet": {func(s *api.Status) { s.Nodes[1].State, s.Nodes[1].Voter = "joining", false },
 			"warn", "member n2: has joined"},
@@ -39,18 +39,19 @@ func TestValidate(t *testing.T) {
 			s.Nodes[3].Name, s.Nodes[3].Voter = "n4", false
 		}, "ok", "member n4: does not vote: 3 others do"},
 		"no voter to spare": {func(s *api.Status) { s.Quorum.Alive = 2 }, "warn", "quorum : 2 of 3"},
-		"no quorum":         {func(s *api.Status) { s.Quorum.Alive = 1 }, "fault", "quorum : 1 of 3"},
+		"no quorum":         {func(s *api.Status) { s.Quorum.Alive = 1 }, "error", "quorum : 1 of 3"},
 		"two versions":      {func(s *api.Status) { s.Nodes[1].Version = "0.1.0" }, "warn", "version n2: runs 0.1.0"},
 		"lifetime, and who could not": {func(*api.Status) {}, "ok",
 			"kernel-lease n2: could not carry the gate: no nf_tables"},
 		"lifetime, and all could": {func(s *api.Status) {
 			gate(s)
 			s.Timing, _ = lease.Derive(lease.LAN, lease.Address, lease.Overrides{})
-		}, "ok", "kernel-lease : address lifetime: a silent node is replaced after 2.5125s; every node carries the gate"},
+		}, "ok", "kernel-lease : address lifetime. If a node becomes unreachable, failover starts after 2.5s. All " +
+			"nodes support the faster nftables filter"},
 		"gate, fast": {func(s *api.Status) { gate(s); s.Timing, _ = lease.Derive(lease.Fast, lease.Filter, lease.Overrides{}) },
-			"ok", "kernel-lease : gate: a silent node is replaced after 125.625ms"},
-		"gate": {gate, "ok", "kernel-lease : gate: a silent node is replaced after 2.5125s"},
-		"gate, and one cannot": {func(s *api.Status) { gate(s); s.Nodes[1].HasFilter = false }, "fault",
+			"ok", "kernel-lease : nftables filter. If a node becomes unreachable, failover starts after 126ms"},
+		"gate": {gate, "ok", "kernel-lease : nftables filter. If a node becomes unreachable, failover starts after 2.5s"},
+		"gate, and one cannot": {func(s *api.Status) { gate(s); s.Nodes[1].HasFilter = false }, "error",
 			"kernel-lease n2: owns nothing"},
 		"gate, and the witness cannot": {func(s *api.Status) { gate(s); s.Nodes[2].HasFilter = false }, "ok",
 			"kernel-lease : gate"},
@@ -60,28 +61,29 @@ func TestValidate(t *testing.T) {
 			n.Enforcement = "agent, supervisor only"
 			n.HasFilter, n.NoFilterReason = false, "Windows has no gate"
 			n.TakeoverWait = 2 * time.Second
-		}, "ok", "kernel-lease n2: Windows has no gate: agent, supervisor only; when it is silent it is replaced after 2s"},
+		}, "ok", "kernel-lease n2: Windows has no gate: agent, supervisor only. If this node becomes unreachable, " +
+			"failover starts after 2s"},
 		"another configuration": {func(s *api.Status) { s.Nodes[2].Config = 6 }, "warn",
 			"config w1: follows version 6, not 7"},
 		"a configuration that is not read": {func(s *api.Status) { s.Nodes[2].Config = 0 }, "warn",
-			"config w1: does not say that it follows version 7"},
-		"groups that are not known yet": {func(s *api.Status) { s.Groups, s.Stale = nil, true }, "fault",
-			"group : not known before this node has heard a leader"},
-		"no group":            {func(s *api.Status) { s.Groups = nil }, "warn", "group : there are none yet"},
-		"a group that failed": {func(s *api.Status) { s.Groups[0].State = "failed" }, "fault", "group web: failed"},
+			"config w1: has not reported that it uses configuration version 7"},
+		"groups that are not known yet": {func(s *api.Status) { s.Groups, s.Stale = nil, true }, "error",
+			"group : unknown until this node has contacted a leader"},
+		"no group":            {func(s *api.Status) { s.Groups = nil }, "warn", "group : no groups are configured"},
+		"a group that failed": {func(s *api.Status) { s.Groups[0].State = "failed" }, "error", "group web: failed"},
 		"a maintenance": {func(s *api.Status) { s.Maintenance = cluster.Maintenances{{}} }, "warn",
 			"standby : the cluster is in maintenance"},
 		"a service that answers wrongly": {func(s *api.Status) {
 			s.Groups[0].Resources = []api.ResourceStatus{{Name: "tomcat", Node: s.Groups[0].Owner, Health: "unhealthy"}}
-		}, "fault", "group web: tomcat is unhealthy"},
+		}, "error", "group web: tomcat is unhealthy"},
 		"a firewall": {func(s *api.Status) { s.Warnings = []string{cluster.VIPUnreachablePrefix + "web on n1: x"} }, "warn",
 			"group web: clients may be kept out"},
 		"a group on its way": {func(s *api.Status) { s.Groups[0].State = "pending" }, "warn", "group web: pending"},
 		"a group that is wanted offline": {func(s *api.Status) { s.Groups[0].State, s.Groups[0].Offline = "offline", true },
-			"ok", "group web: offline, until hactl group online web"},
+			"ok", "group web: taken offline by an administrator. To start it, run `hactl group online web`"},
 		"a group that is offline": {func(s *api.Status) {
 			s.Groups[0].State, s.Groups[0].Phase = "offline", "unowned"
-		}, "fault", "group web: offline"},
+		}, "error", "group web: offline"},
 		"no standby is ready": {func(s *api.Status) {
 			s.Groups[0].Standbys[0] = api.StandbyStatus{Node: "n2", Why: catalog.Quote("down")}
 		}, "warn", "standby web: none is ready: n2 (down)"},
@@ -90,19 +92,19 @@ func TestValidate(t *testing.T) {
 			"report n1: the unit is enabled"},
 		"what another check has said": {func(s *api.Status) {
 			s.Warnings = []string{"group web has no node to fail over to", "n1: " + api.NoGateWarning}
-		}, "ok", "report : no node warns"},
+		}, "ok", "report : no node reports a warning"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			st := apitest.HealthyStatus(time.Unix(0, 0))
 			c.set(&st)
 			v := Validate(st, nil)
-			if v.Verdict != c.want {
-				t.Errorf("verdict %s, want %s: %+v", v.Verdict, c.want, v.Checks)
+			if v.Result != c.want {
+				t.Errorf("verdict %s, want %s: %+v", v.Result, c.want, v.Checks)
 			}
 			found := false
 			for _, check := range v.Checks {
 				found = found || strings.HasPrefix(check.Check+" "+check.Subject+": "+check.Detail, c.line)
-				if check.Verdict == "" || check.Detail == "" {
+				if check.Result == "" || check.Detail == "" {
 					t.Errorf("incomplete: %+v", check)
 				}
 			}

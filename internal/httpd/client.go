@@ -53,7 +53,8 @@ func FetchMembers(ctx context.Context, statusURL string, send, anonymous SendFun
 	members, err := fetch(send, nil)
 	if errors.Is(err, errStatus500) {
 		if _, err := fetch(anonymous, nil); errors.Is(err, ErrAccessDenied) {
-			return nil, fmt.Errorf("it answered 500 to the login; let httpd's user read its AuthUserFile, and %w", ErrAccessDenied)
+			return nil, fmt.Errorf("the login failed with HTTP status 500. Make sure that Apache can read its "+
+				"AuthUserFile, and %w", ErrAccessDenied)
 		}
 	}
 	nonces := noncesOf(err)
@@ -113,7 +114,7 @@ func (a Access) setProxyActivation(ctx context.Context, statusURL string, m Memb
 		return updated.Balancer == m.Balancer && updated.Name == m.Name && updated.Activation == to
 	})
 	if !applied {
-		return fmt.Errorf("its balancer-manager has not changed %s of balancer %s", m.Name, m.Balancer)
+		return fmt.Errorf("balancer-manager ignored the change to member %s of balancer %s", m.Name, m.Balancer)
 	}
 	return nil
 }
@@ -128,7 +129,7 @@ func (a Access) fetchNonce(ctx context.Context, statusURL, balancer string) (str
 	_, err = parseResponse(a.send(req))
 	nonce := noncesOf(err)[balancer]
 	if nonce == "" {
-		return "", fmt.Errorf("its balancer-manager does not say how to change balancer %s (%w)", balancer, err)
+		return "", fmt.Errorf("balancer-manager did not provide the nonce that is required to change balancer %s (%w)", balancer, err)
 	}
 	return nonce, nil
 }
@@ -137,7 +138,7 @@ func (a Access) fetchNonce(ctx context.Context, statusURL, balancer string) (str
 func newRequest(ctx context.Context, statusURL string, params url.Values) (*http.Request, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, statusURL, nil)
 	if err != nil {
-		return nil, errors.New("its address is not valid")
+		return nil, errors.New("the URL of the status page is invalid")
 	}
 	q := req.URL.Query()
 	q.Set("mime", "xml") // mod_jk
@@ -198,7 +199,7 @@ func (a Access) send(req *http.Request) (*http.Response, error) {
 type htmlPageError map[string]string
 
 func (htmlPageError) Error() string {
-	return "its balancer-manager takes the request for one of another site: use the ServerName of that httpd in the url"
+	return "balancer-manager rejected the request as cross-site. Use the ServerName of the web server in the URL"
 }
 
 // noncesOf returns the nonces by balancer if err is an htmlPageError, and nil otherwise.
@@ -212,22 +213,22 @@ func noncesOf(err error) htmlPageError {
 var nonceLinkPattern = regexp.MustCompile(`\?b=([^&"']+)&amp;nonce=([0-9a-fA-F-]+)["']`)
 
 // ErrServerError means that the web server responded with a 5xx status.
-var ErrServerError = errors.New("it does not work")
+var ErrServerError = errors.New("web server error")
 
 // errStatus500 is distinct from other server errors because Apache also responds with 500 if it cannot read its
 // password file.
-var errStatus500 = fmt.Errorf("%w: it answered 500 Internal Server Error", ErrServerError)
+var errStatus500 = fmt.Errorf("%w: HTTP status 500 Internal Server Error", ErrServerError)
 
 // ErrAccessDenied means that the web server responded with 401 or 403, or cannot verify passwords.
-var ErrAccessDenied = errors.New("check the username, its password, and Require in httpd's configuration")
+var ErrAccessDenied = errors.New("check the username, the password and the Require directives in the Apache configuration")
 
 // parseResponse turns the results of a SendFunc into members or a descriptive error. It closes the body.
 func parseResponse(resp *http.Response, err error) ([]Member, error) {
 	switch {
 	case errors.Is(err, context.DeadlineExceeded):
-		return nil, fmt.Errorf("it does not answer in time: %w", err)
+		return nil, fmt.Errorf("the web server did not respond in time: %w", err)
 	case errors.As(err, &x509.UnknownAuthorityError{}):
-		return nil, fmt.Errorf("%w: ca_file names the one to trust", err)
+		return nil, fmt.Errorf("%w. Set ca_file to the CA certificate of the web server", err)
 	case err != nil:
 		return nil, err
 	}
@@ -235,15 +236,15 @@ func parseResponse(resp *http.Response, err error) ([]Member, error) {
 	text, err := io.ReadAll(io.LimitReader(resp.Body, maxPageBytes))
 	switch code := resp.StatusCode; {
 	case code == http.StatusUnauthorized, code == http.StatusForbidden:
-		return nil, fmt.Errorf("it answered %s: %w", resp.Status, ErrAccessDenied)
+		return nil, fmt.Errorf("the web server returned HTTP status %s: %w", resp.Status, ErrAccessDenied)
 	case code == http.StatusInternalServerError:
 		return nil, errStatus500
 	case code >= http.StatusInternalServerError:
-		return nil, fmt.Errorf("%w: it answered %s", ErrServerError, resp.Status)
+		return nil, fmt.Errorf("%w: HTTP status %s", ErrServerError, resp.Status)
 	case code != http.StatusOK:
-		return nil, fmt.Errorf("it answered %s", resp.Status)
+		return nil, fmt.Errorf("the web server returned HTTP status %s", resp.Status)
 	case err != nil:
-		return nil, fmt.Errorf("reading the answer: %w", err)
+		return nil, fmt.Errorf("reading the response: %w", err)
 	}
 	members, err := Parse(text)
 	if errors.Is(err, ErrNoStatus) && bytes.Contains(text, []byte("Balancer Manager")) {

@@ -52,7 +52,7 @@ type Member struct {
 }
 
 // ErrNoStatus means that a response is not an XML status page of either module.
-var ErrNoStatus = errors.New("this is no status of mod_jk or mod_proxy")
+var ErrNoStatus = errors.New("the response is not a mod_jk or mod_proxy status page")
 
 // statusPage decodes the XML of both modules. mod_jk uses attributes, and mod_proxy uses elements.
 type statusPage struct {
@@ -117,7 +117,7 @@ func estimateXMLTokens(text []byte) int {
 // if mod_jk reports an error or the page exceeds a size limit.
 func Parse(text []byte) ([]Member, error) {
 	if n := estimateXMLTokens(text); n > maxXMLTokens {
-		return nil, fmt.Errorf("the page has %d tags and attributes, more than %d", n, maxXMLTokens)
+		return nil, fmt.Errorf("the status page has %d tags and attributes, which exceeds the limit of %d", n, maxXMLTokens)
 	}
 	d := xml.NewDecoder(bytes.NewReader(text))
 	d.Strict = false // mod_proxy does not escape all names.
@@ -131,7 +131,7 @@ func Parse(text []byte) ([]Member, error) {
 		return nil, ErrNoStatus
 	}
 	if isJK && p.Result.Type != "OK" {
-		return nil, fmt.Errorf("mod_jk refuses: %.*s", maxMemberTextBytes, cmp.Or(p.Result.Message, "the page has no result"))
+		return nil, fmt.Errorf("mod_jk returned an error: %.*s", maxMemberTextBytes, cmp.Or(p.Result.Message, "the status page contains no result"))
 	}
 	return p.members()
 }
@@ -140,7 +140,7 @@ func Parse(text []byte) ([]Member, error) {
 func (p statusPage) members() (out []Member, err error) {
 	for _, b := range p.Balancers {
 		if len(out)+len(b.Members)+len(b.Workers) > maxMembers {
-			return nil, fmt.Errorf("the page has more than %d members", maxMembers)
+			return nil, fmt.Errorf("the status page has more than %d members", maxMembers)
 		}
 		for _, m := range b.Members {
 			out = append(out, Member{Balancer: b.Name, Name: m.Name, Route: m.Route, Host: m.Host, Port: m.Port,
@@ -156,7 +156,7 @@ func (p statusPage) members() (out []Member, err error) {
 	}
 	for _, m := range out {
 		if len(m.Balancer)+len(m.Name)+len(m.Route)+len(m.Host)+len(m.nonce) > maxMemberTextBytes {
-			return nil, fmt.Errorf("the names of a member on the page are longer than %d bytes", maxMemberTextBytes)
+			return nil, fmt.Errorf("the names of a member on the status page exceed %d bytes", maxMemberTextBytes)
 		}
 	}
 	return out, nil

@@ -92,7 +92,7 @@ func FindPools(c config.Cluster, nodes []string, o Options) ([]Pool, error) {
 				return nil, err
 			}
 			if slices.ContainsFunc(pools, func(other Pool) bool { return other.Name == p.Name }) {
-				return nil, fmt.Errorf("group %s has two Tomcats: put them into groups of their own", g.Name)
+				return nil, fmt.Errorf("group %s has more than one Tomcat. Put each Tomcat into its own group", g.Name)
 			}
 			if err := p.checkComplete(r.Name); err != nil {
 				return nil, err
@@ -102,9 +102,10 @@ func FindPools(c config.Cluster, nodes []string, o Options) ([]Pool, error) {
 	}
 	switch {
 	case o.Group != "" && !slices.Contains(groups, o.Group):
-		return nil, fmt.Errorf("there is no group %q: the groups are %s", o.Group, strings.Join(groups, ", "))
+		return nil, fmt.Errorf("group %q does not exist. Available groups: %s", o.Group, strings.Join(groups, ", "))
 	case len(pools) == 0:
-		return nil, fmt.Errorf("no group has a Tomcat: it is a service with an AJP probe, or one that is called tomcat")
+		return nil, fmt.Errorf("no group contains a Tomcat. A resource is recognized as Tomcat if it has an AJP probe " +
+			"or is named tomcat")
 	}
 	return pools, nil
 }
@@ -112,7 +113,7 @@ func FindPools(c config.Cluster, nodes []string, o Options) ([]Pool, error) {
 // checkComplete returns an error if the pool of the named resource lacks nodes, addresses or a port.
 func (p Pool) checkComplete(resource string) error {
 	if len(p.Nodes) == 0 {
-		return fmt.Errorf("no node is known to run %s of group %s: add `nodes` to the file", resource, p.Name)
+		return fmt.Errorf("cannot determine which nodes run resource %s of group %s. Add `nodes` to the configuration file", resource, p.Name)
 	}
 	// The node name is no substitute for an address: a machine may resolve its own name to 127.0.1.1.
 	var missing []string
@@ -122,12 +123,12 @@ func (p Pool) checkComplete(resource string) error {
 		}
 	}
 	if len(missing) > 0 {
-		return fmt.Errorf("no address is known of %s: add --address %s=ADDRESS for each",
+		return fmt.Errorf("cannot determine the address of %s. Add --address for each node, for example --address %s=ADDRESS",
 			strings.Join(missing, ", "), missing[0])
 	}
 	if p.AJP == 0 && p.HTTP == 0 && p.HTTPS == 0 {
-		return fmt.Errorf("no probe of %s in group %s asks a port of this machine by ajp or http: add one, "+
-			"or use --ajp-port or --http-port", resource, p.Name)
+		return fmt.Errorf("cannot determine the port of resource %s in group %s: it has no AJP or HTTP probe for the "+
+			"local node. Add such a probe, or use --ajp-port or --http-port", resource, p.Name)
 	}
 	return nil
 }
@@ -143,7 +144,7 @@ func (p Pool) Summary() string {
 	}
 	text += " --path " + p.Path
 	for _, port := range p.IgnoredPorts {
-		text += fmt.Sprintf(", and not %d, which a probe asks", port)
+		text += fmt.Sprintf(" (ignoring port %d, which a probe also checks)", port)
 	}
 	return text
 }
@@ -177,13 +178,14 @@ func CheckConflicts(pools []Pool) error {
 	paths, workers := map[string]string{}, map[string]string{"jk-manager": "the status page"}
 	for _, p := range pools {
 		if other := paths[p.Path]; other != "" {
-			return fmt.Errorf("the groups %s and %s both serve %s: httpd would send all requests to one of them", other, p.Name,
+			return fmt.Errorf("groups %s and %s both use the path %s, so Apache would send all requests to only one of them", other, p.Name,
 				p.Path)
 		}
 		paths[p.Path] = p.Name
 		for _, name := range p.workerNames() {
 			if other := workers[name]; other != "" {
-				return fmt.Errorf("%s and group %s both need a worker of the name %s: rename a group, or a node in that name",
+				return fmt.Errorf("%s and group %s both need a worker named %s. Rename a group, or the node that is "+
+					"part of that name",
 					other, p.Name, name)
 			}
 			workers[name] = "group " + p.Name
@@ -244,20 +246,22 @@ func (p *Pool) inferFromProbes(r config.Resource, o Options) error {
 	webPortGiven := o.HTTP != 0 || o.HTTPS != 0
 	isRemoteHTTP := func(probe health.Spec) bool { return probe.Kind == health.KindHTTP && !probe.TargetsLocalNode() }
 	if i := slices.IndexFunc(r.Probes, isRemoteHTTP); i >= 0 && !webPortGiven {
-		errs = append(errs, fmt.Errorf("a probe of %s in group %s asks %s, which may be Tomcat or not: name Tomcat's port "+
-			"with --http-port or --https-port", r.Name, p.Name, r.Probes[i].TargetHost()))
+		errs = append(errs, fmt.Errorf("a probe of resource %s in group %s checks %s, which may not be Tomcat. Specify "+
+			"Tomcat's port with --http-port or --https-port", r.Name, p.Name, r.Probes[i].TargetHost()))
 	}
 	inferPort := func(protocol string, givenPort int) int {
 		port := givenPort
 		for _, probe := range tomcatProbes(r.Probes, protocol, givenPort) {
 			port = cmp.Or(port, probe.TargetPort())
 			if port != probe.TargetPort() {
-				errs = append(errs, fmt.Errorf("the probes of %s in group %s ask the ports %d and %d: name Tomcat's with --%s-port",
+				errs = append(errs, fmt.Errorf("the probes of resource %s in group %s check both port %d and port %d. "+
+					"Specify Tomcat's port with --%s-port",
 					r.Name, p.Name, port, probe.TargetPort(), protocol))
 			}
 			path := p.applyProbe(probe)
 			if o.Path == "" && path != "" && path != p.Path {
-				errs = append(errs, fmt.Errorf("the probes of %s in group %s ask below %s and %s: name the application with --path",
+				errs = append(errs, fmt.Errorf("the probes of resource %s in group %s check paths under both %s and "+
+					"%s. Specify the application's path with --path",
 					r.Name, p.Name, p.Path, path))
 			}
 		}

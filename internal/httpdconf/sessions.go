@@ -8,32 +8,35 @@ const sessionPort = 4000
 // writeSessionReplication writes the <Cluster> element.
 func (w *configWriter) writeSessionReplication(pool Pool, self Member) {
 	const tribes, ha = "org.apache.catalina.tribes.", "org.apache.catalina.ha."
-	w.commentf("Each session is on every node. The application takes part if its WEB-INF/web.xml has <distributable/> and " +
-		"all that it keeps in sessions is Serializable. channelSendOptions: clients do not wait until the others have " +
-		"the session, so a crash may lose the change of the last request. With 6 they do, and then the loss of any " +
-		"node stops all users for 6 seconds. With Tomcat's default, 8, a change can overtake its session, and is lost.")
+	w.commentf("Replicate each session to all nodes. The application needs <distributable/> in WEB-INF/web.xml, and " +
+		"all session attributes must be Serializable. channelSendOptions: With 14, clients do not wait for " +
+		"replication, so a crash can lose the changes of the last request. With 6, clients wait, but the failure of " +
+		"any node blocks all users for 6 seconds. With Tomcat's default of 8, a change can arrive before its session " +
+		"and is then lost.")
 	w.section(`<Cluster className="`+ha+`tcp.SimpleTcpCluster" channelSendOptions="14">`, "</Cluster>", func() {
-		w.commentf("Only what has changed is sent. expireSessionsOnShutdown: when one Tomcat stops, the others keep its " +
-			"sessions. stateTransferTimeout: a Tomcat that starts waits so many seconds for the sessions of the others.")
+		w.commentf("Send only the changes to a session. expireSessionsOnShutdown: Keep the sessions on the other nodes " +
+			"when one Tomcat stops. stateTransferTimeout: Number of seconds that a starting Tomcat waits to receive " +
+			"the existing sessions.")
 		w.write(`<Manager className="` + ha + `session.DeltaManager" expireSessionsOnShutdown="false" ` +
 			`stateTransferTimeout="20"/>`)
 		w.section(`<Channel className="`+tribes+`group.GroupChannel">`, "</Channel>", func() { w.writeChannel(tribes, pool, self) })
-		w.directive(`<Valve className="`+ha+`tcp.ReplicationValve"/>`, "Sends the session after each request.")
+		w.directive(`<Valve className="`+ha+`tcp.ReplicationValve"/>`, "Replicate the session after each request.")
 		if !pool.HasVIP {
 			// This valve changes the session ID, which only helps a load balancer. With a virtual IP it does
 			// harm: if the VIP moves back before the response arrives, the client presents the old ID, which
 			// no node knows anymore.
 			w.directive(`<Valve className="`+ha+`session.JvmRouteBinderValve"/>`,
-				"A session that comes to this node after a failure stays here: its id gets the jvmRoute of this node.")
+				"After a failover, keep a session on this node by changing the jvmRoute in its ID.")
 		}
-		w.directive(`<ClusterListener className="`+ha+`session.ClusterSessionListener"/>`, "Takes what the others send.")
+		w.directive(`<ClusterListener className="`+ha+`session.ClusterSessionListener"/>`, "Receive session updates from "+
+			"the other nodes.")
 	})
 }
 
 // writeChannel writes the contents of the <Channel> element. tribes is the Java package prefix of Apache
 // Tribes.
 func (w *configWriter) writeChannel(tribes string, pool Pool, self Member) {
-	w.commentf("The nodes by their addresses: many networks drop the multicast that is the default.")
+	w.commentf("List the nodes explicitly, because many networks block the multicast that Tomcat uses by default.")
 	w.section(`<Membership className="`+tribes+`membership.StaticMembershipService">`, "</Membership>", func() {
 		for _, m := range pool.Nodes {
 			kind := "Member"
@@ -45,14 +48,15 @@ func (w *configWriter) writeChannel(tribes string, pool Pool, self Member) {
 		}
 	})
 	w.directive(fmt.Sprintf(`<Receiver className="%stransport.nio.NioReceiver" address="%s" port="%d" autoBind="0"/>`, tribes,
-		self.Host, sessionPort), "Where this node receives them.")
-	w.comment("Whoever reaches that port could otherwise read sessions, and make Tomcat run programs. The key is the "+
-		"same on every node. To make it, for conf/catalina.properties, which only Tomcat may read:",
+		self.Host, sessionPort), "The address and port on which this node receives sessions.")
+	w.comment("Encrypt the replication traffic. Otherwise, anyone who can reach the port can read sessions and run "+
+		"code in Tomcat. Use the same key on all nodes. Add the output of this command to conf/catalina.properties, "+
+		"and make that file readable only by Tomcat:",
 		"echo session.key=$(openssl rand -hex 16)")
 	w.write(`<Interceptor className="` + tribes + `group.interceptors.EncryptInterceptor" ` +
 		`encryptionKey="${session.key}"/>`)
 	w.directive(`<Interceptor className="`+tribes+`group.interceptors.TcpFailureDetector"/>`,
-		"A node that is lost is left out, as soon as it does not answer.")
+		"Exclude a node from replication as soon as it stops responding.")
 	w.directive(`<Interceptor className="`+tribes+`group.interceptors.MessageDispatchInterceptor" `+
-		`maxThreads="1" maxSpareThreads="1"/>`, "Sends in the background. One thread keeps the order.")
+		`maxThreads="1" maxSpareThreads="1"/>`, "Send in the background. A single thread keeps the messages in order.")
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"hacluster/internal/httpd"
+	"hacluster/internal/timefmt"
 )
 
 // Facts is what one node reports about itself.
@@ -25,11 +26,11 @@ type Facts struct {
 
 // Tomcat describes the configuration of a running Tomcat.
 type Tomcat struct {
-	Base               string      `json:"base"`            // CATALINA_BASE
-	ReadError          string      `json:"fault,omitempty"` // Why the configuration could not be read.
-	Route              string      `json:"route,omitempty"` // jvmRoute
-	Connectors         []Connector `json:"ports,omitempty"`
-	ReplicatesSessions bool        `json:"cluster,omitempty"` // server.xml has a <Cluster> element.
+	Base               string      `json:"base"`                 // CATALINA_BASE
+	ReadError          string      `json:"read_error,omitempty"` // Why the configuration could not be read.
+	Route              string      `json:"route,omitempty"`      // jvmRoute
+	Connectors         []Connector `json:"connectors,omitempty"`
+	ReplicatesSessions bool        `json:"replicates_sessions,omitempty"` // server.xml has a <Cluster> element.
 	Apps               []App       `json:"apps,omitempty"`
 }
 
@@ -39,10 +40,10 @@ type Connector struct {
 	Address          string `json:"address,omitempty"` // The bind address, or empty for the default.
 	AJP              bool   `json:"ajp,omitempty"`
 	TLS              bool   `json:"tls,omitempty"`
-	HasSecret        bool   `json:"secret,omitempty"`  // An AJP secret is configured.
-	SecretHash       string `json:"mark,omitempty"`    // Long enough to show a mismatch, too short to reveal the secret.
-	SecretUnresolved bool   `json:"unset,omitempty"`   // The secret refers to an undefined property.
-	Exposed          bool   `json:"reached,omitempty"` // The AJP port accepts non-loopback connections.
+	HasSecret        bool   `json:"secret,omitempty"`            // An AJP secret is configured.
+	SecretHash       string `json:"secret_hash,omitempty"`       // Long enough to show a mismatch, too short to reveal the secret.
+	SecretUnresolved bool   `json:"secret_unresolved,omitempty"` // The secret refers to an undefined property.
+	Exposed          bool   `json:"exposed,omitempty"`           // The AJP port accepts non-loopback connections.
 }
 
 // App is a web application.
@@ -63,7 +64,7 @@ type Member struct {
 type Finding struct {
 	Check     string `json:"check"`   // clock, tomcat or session
 	Subject   string `json:"subject"` // The node, or empty if the finding is not about one node.
-	IsProblem bool   `json:"trap"`
+	IsProblem bool   `json:"problem"`
 	Text      string `json:"text"` // The description, including advice.
 }
 
@@ -82,15 +83,15 @@ func CheckTomcats(nodes map[string]Facts, members []Member) (all []Finding) {
 			}
 			if len(found) == 0 {
 				all = append(all, Finding{Check: "tomcat", Subject: node,
-					Text: t.Base + " has none of the known traps"})
+					Text: t.Base + ": no known configuration problems found"})
 			}
 		}
 	}
 	for _, m := range members {
 		if m.NoReplyTimeout {
 			all = append(all, Finding{Check: "tomcat", IsProblem: true,
-				Text: fmt.Sprintf("%s: httpd waits for ever for an answer of %s when "+
-					"that Tomcat hangs: set reply_timeout, as `hactl config render mod_jk` does", m.StatusURL, m.Name)})
+				Text: fmt.Sprintf("%s: member %s has no reply_timeout, so Apache waits indefinitely if that Tomcat "+
+					"hangs. Set reply_timeout as in the output of `hactl config render mod_jk`", m.StatusURL, m.Name)})
 		}
 	}
 	return all
@@ -102,19 +103,19 @@ func (t Tomcat) localProblems() (found []string) {
 		found = append(found, t.Base+": "+fmt.Sprintf(format, args...))
 	}
 	if t.ReadError != "" {
-		report("its settings cannot be read: %s", t.ReadError)
+		report("cannot read the Tomcat configuration: %s", t.ReadError)
 	}
 	for _, c := range t.Connectors {
 		switch {
 		case !c.AJP || !c.Exposed:
 		case !c.HasSecret:
-			report("whoever reaches port %d can read files of the applications: give the AJP connector a secret, as `hactl config render "+
-				"server.xml` does", c.Port)
+			report("the AJP connector on port %d has no secret, so anyone who can reach it can read application files. "+
+				"Set a secret as in the output of `hactl config render server.xml`", c.Port)
 		case c.SecretUnresolved:
-			report("the secret of port %d names a property that was not found, and then Tomcat takes that name as the secret: "+
-				"set it in catalina.properties", c.Port)
+			report("the secret of the AJP connector on port %d refers to an undefined property, so Tomcat uses the "+
+				"property's name as the secret. Define the property in catalina.properties", c.Port)
 		case c.Address == "" || c.hasWildcardAddress():
-			report("its AJP connector listens on every address of the machine: set address to the one that httpd uses")
+			report("the AJP connector listens on all addresses. Set its address attribute to the address that Apache connects to")
 		}
 	}
 	var notReplicated, packed []string
@@ -127,10 +128,10 @@ func (t Tomcat) localProblems() (found []string) {
 		}
 	}
 	if len(notReplicated) > 0 {
-		report("sessions of %s are not copied to the other Tomcat: its web.xml needs <distributable/>", strings.Join(notReplicated, ", "))
+		report("sessions of %s are not replicated. Add <distributable/> to the application's web.xml", strings.Join(notReplicated, ", "))
 	}
 	if len(packed) > 0 {
-		report("the WAR of %s is unpacked at each start, which makes a failover longer: set unpackWARs to true",
+		report("the WAR file of %s is unpacked at every start, which slows down failover. Set unpackWARs to true",
 			strings.Join(packed, ", "))
 	}
 	return found
@@ -150,8 +151,8 @@ func (t Tomcat) routingProblems(node string, nodes map[string]Facts, members []M
 		}
 		behindBalancer = true
 		if t.Route != "" && m.Route != t.Route {
-			text := fmt.Sprintf("%s: its jvmRoute is %s, but httpd calls it %s (%s): users are logged out at random; make them "+
-				"equal", t.Base, t.Route, cmp.Or(m.Route, "nothing"), m.StatusURL)
+			text := fmt.Sprintf("%s: jvmRoute is %s, but the route in Apache is %s (%s), so users are logged out at "+
+				"random. Set both to the same value", t.Base, t.Route, cmp.Or(m.Route, "empty"), m.StatusURL)
 			if !slices.Contains(found, text) { // A Tomcat can be a member of several balancers.
 				found = append(found, text)
 			}
@@ -162,19 +163,19 @@ func (t Tomcat) routingProblems(node string, nodes map[string]Facts, members []M
 	}
 	for _, other := range slices.Sorted(maps.Keys(nodes)) {
 		if slices.ContainsFunc(nodes[other].Tomcats, func(o Tomcat) bool { return o.Base == t.Base && t.hasDifferentSecret(o) }) {
-			found = append(found, fmt.Sprintf("%s: its AJP secret is not that of %s: users of one of them get error "+
-				"403, unless httpd knows both secrets; make them equal", t.Base, other))
+			found = append(found, fmt.Sprintf("%s: the AJP secret differs from the secret on %s. Unless Apache is "+
+				"configured with both secrets, one of the nodes returns error 403. Use the same secret on all nodes", t.Base, other))
 		}
 	}
-	const advice = "users are logged out at random; `hactl config render server.xml` prints the right one"
+	const advice = "so users are logged out at random. Set jvmRoute as in the output of `hactl config render server.xml`"
 	if t.Route == "" {
-		return append(found, t.Base+": it has no jvmRoute: "+advice)
+		return append(found, t.Base+": jvmRoute is not set, "+advice)
 	}
 	for _, other := range slices.Sorted(maps.Keys(nodes)) {
 		if other != node && slices.ContainsFunc(nodes[other].Tomcats, func(o Tomcat) bool {
 			return o.Base == t.Base && o.Route == t.Route
 		}) {
-			found = append(found, fmt.Sprintf("%s: its jvmRoute is %s, as on %s: %s", t.Base, t.Route, other, advice))
+			found = append(found, fmt.Sprintf("%s: jvmRoute %s is also used on %s, %s", t.Base, t.Route, other, advice))
 		}
 	}
 	return found
@@ -214,7 +215,7 @@ func CheckClocks(nodes map[string]Facts) (all []Finding) {
 	}
 	if len(all) == 0 {
 		return []Finding{{Check: "clock",
-			Text: "the clocks of all nodes that respond agree"}}
+			Text: "the clocks of all reachable nodes are in sync"}}
 	}
 	return all
 }
@@ -230,6 +231,6 @@ func checkClock(node string, f Facts) Finding {
 		return Finding{}
 	}
 	return Finding{Check: "clock", Subject: node, IsProblem: true,
-		Text: fmt.Sprintf("its clock is %s %s: logins with tokens fail for some users; let all "+
-			"nodes follow the same time servers", skew.Round(100*time.Millisecond), direction)}
+		Text: fmt.Sprintf("the clock is %s %s, which can break token-based logins. Synchronize all nodes with the same "+
+			"time servers", timefmt.Duration(skew.Round(100*time.Millisecond)), direction)}
 }

@@ -34,12 +34,12 @@ func TestCheckTomcats(t *testing.T) {
 		want   string // Empty if no problem is expected.
 	}{
 		"valid":             {func(*Tomcat, *Member) {}, ""},
-		"no jvmRoute":       {func(t *Tomcat, _ *Member) { t.Route = "" }, "has no jvmRoute"},
+		"no jvmRoute":       {func(t *Tomcat, _ *Member) { t.Route = "" }, "jvmRoute is not set"},
 		"the same jvmRoute": {func(t *Tomcat, m *Member) { t.Route, m.Route = "tomcat2", "tomcat2" }, "as on tomcat2"},
-		"another route":     {func(_ *Tomcat, m *Member) { m.Route = "node1" }, "but httpd calls it node1"},
-		"no secret":         {func(t *Tomcat, _ *Member) { t.Connectors[1].HasSecret = false }, "can read files"},
+		"another route":     {func(_ *Tomcat, m *Member) { m.Route = "node1" }, "but the route in Apache is node1"},
+		"no secret":         {func(t *Tomcat, _ *Member) { t.Connectors[1].HasSecret = false }, "can read application files"},
 		"wildcard address":  {func(t *Tomcat, _ *Member) { t.Connectors[1].Address = "::" }, "every address"},
-		"an unset secret":   {func(t *Tomcat, _ *Member) { t.Connectors[1].SecretUnresolved = true }, "takes that name as the secret"},
+		"an unset secret":   {func(t *Tomcat, _ *Member) { t.Connectors[1].SecretUnresolved = true }, "uses the property's name as the secret"},
 		"another secret":    {func(t *Tomcat, _ *Member) { t.Connectors[1].SecretHash = "abd" }, "is not that of tomcat2"},
 		"no secret, for this machine only": {func(t *Tomcat, _ *Member) {
 			t.Connectors[1] = Connector{Port: 8009, AJP: true}
@@ -48,7 +48,7 @@ func TestCheckTomcats(t *testing.T) {
 			t.ReplicatesSessions, t.Apps = true, []App{{Path: "/idm"}}
 		}, "<distributable/>"},
 		"packed":           {func(t *Tomcat, _ *Member) { t.Apps = []App{{Path: "/idm", Packed: true}} }, "unpackWARs"},
-		"no reply timeout": {func(_ *Tomcat, m *Member) { m.NoReplyTimeout = true }, "waits for ever"},
+		"no reply timeout": {func(_ *Tomcat, m *Member) { m.NoReplyTimeout = true }, "waits indefinitely"},
 	} {
 		one, other := validTomcat("tomcat1"), validTomcat("tomcat2")
 		at := netip.MustParseAddr("198.18.0.11")

@@ -29,8 +29,8 @@ type Session struct {
 }
 
 var (
-	errNoSession      = errors.New("no page of it makes a session before somebody logs in")
-	errSessionUnknown = errors.New("it is not known there")
+	errNoSession      = errors.New("the application does not create a session before login")
+	errSessionUnknown = errors.New("the session was not recognized")
 )
 
 // SendTestRequest sends the test request to the local Tomcat. Without a Cookie, it creates a session and returns it. With
@@ -45,14 +45,14 @@ func (s Session) SendTestRequest(ctx context.Context) (Session, error) {
 		return nil
 	})
 	if t == nil {
-		return s, cmp.Or(err, errors.New("it does not run"))
+		return s, cmp.Or(err, errors.New("the Tomcat process is not running"))
 	}
 	for _, c := range t.Connectors {
 		if !c.AJP {
 			return s.request(ctx, c.localURL())
 		}
 	}
-	return s, errors.New("it has no port for HTTP")
+	return s, errors.New("the Tomcat instance has no HTTP connector")
 }
 
 // localURL returns the URL at which this machine reaches the connector.
@@ -125,7 +125,7 @@ func (s Session) fetchPage(ctx context.Context, base *url.URL) (*http.Response, 
 // checkRecognized returns errSessionUnknown if the response replaces the session with a new one.
 func (s Session) checkRecognized(resp *http.Response) error {
 	if resp.StatusCode >= http.StatusNotFound {
-		return fmt.Errorf("it answers %s", resp.Status)
+		return fmt.Errorf("the request returned HTTP status %s", resp.Status)
 	}
 	cookie := sessionCookie(resp)
 	if cookie != nil && !strings.Contains(s.Cookie, sessionID.FindString(cookie.Value)) {
@@ -181,17 +181,17 @@ func checkReplication(ctx context.Context, base, app, from, to string, try TryFu
 	s, err := try(ctx, from, Session{Base: base, Page: strings.TrimSuffix(app, "/") + "/"})
 	if err != nil {
 		return Finding{Check: "session", Subject: from,
-			Text: fmt.Sprintf("whether sessions of %s outlive a move was not tried: %v", app, err)}
+			Text: fmt.Sprintf("skipped the session replication test for %s: %v", app, err)}
 	}
 	for _, wait := range replicationDelays {
 		clock.Sleep(ctx, wait)
 		if _, err = try(ctx, to, s); err == nil {
 			return Finding{Check: "session", Subject: from,
-				Text: fmt.Sprintf("a session of %s was known to %s, too", app, to)}
+				Text: fmt.Sprintf("a test session of %s was replicated to %s", app, to)}
 		}
 	}
 	return Finding{Check: "session", Subject: from, IsProblem: true,
-		Text: fmt.Sprintf("a new session of %s was asked for on %s: %v. Users would log in "+
-			"again after a move: look at the Cluster element of both server.xml, and at the firewall between the two", app, to,
+		Text: fmt.Sprintf("a test session of %s was not replicated to %s: %v. Users would have to log in again after a "+
+			"failover. Check the <Cluster> element in server.xml on both nodes, and the firewall between them", app, to,
 			err)}
 }

@@ -151,7 +151,7 @@ func TestRollingRestartBehindBalancer(t *testing.T) {
 	}); err != nil {
 		t.Fatal(err)
 	}
-	await("clients leave the first node", st.Rolling.Turns[0].Node, func(m balancer.Member) bool { return m.Finishing })
+	await("clients leave the first node", st.Rolling.Turns[0].Node, func(m balancer.Member) bool { return m.Draining })
 	if _, err := c.Shell(ctx, st.Leader, "sh", "-c",
 		"kill -KILL $(pgrep -P $(systemctl show --property=MainPID --value "+AgentUnit+"))"); err != nil {
 		t.Fatal(err)

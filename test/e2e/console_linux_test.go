@@ -74,7 +74,7 @@ func TestConsoleSessionSurvivesNodeFailure(t *testing.T) {
 	passwd := f.Lab.Node(owner).Command(f.ctx, hactl, "--socket", f.socketPath(owner), "user", "passwd", "anna")
 	passwd.Stdin = strings.NewReader("correct horse battery\n")
 	text, err := passwd.CombinedOutput()
-	expect("a password", fmt.Sprint(string(text), err), "user anna has a new password")
+	expect("a password", fmt.Sprint(string(text), err), "changed the password of user anna")
 	if seen := fetch(owner, "/v1/view") + fetch(owner, "/v1/users"); strings.Contains(seen, "argon2id") {
 		t.Error("everybody who may look can guess the password of anna")
 	}

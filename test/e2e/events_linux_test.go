@@ -8,7 +8,6 @@ import (
 	"strings"
 	"testing"
 
-	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/test/lab"
 )

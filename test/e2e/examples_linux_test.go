@@ -152,7 +152,7 @@ func (c *Cluster) expectValidationPasses(ctx context.Context, t *testing.T) {
 	seen := map[string]int{}
 	for _, found := range output.Checks {
 		seen[found.Check]++
-		if found.Verdict != explain.OK {
+		if found.Result != explain.OK {
 			t.Errorf("%s %s: %s", found.Check, found.Subject, found.Detail)
 		}
 	}
@@ -160,7 +160,7 @@ func (c *Cluster) expectValidationPasses(ctx context.Context, t *testing.T) {
 	if c.opts.Example == "tomcat-two-applications" {
 		wantTomcats = 4
 	}
-	replicationUnchecked := c.opts.Example == "tomcat-sessions" && !strings.Contains(text, "was known to")
+	replicationUnchecked := c.opts.Example == "tomcat-sessions" && !strings.Contains(text, "was replicated to")
 	if seen["tomcat"] != wantTomcats || replicationUnchecked {
 		t.Errorf("validate omitted checks: %v", seen)
 	}

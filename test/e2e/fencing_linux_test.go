@@ -372,7 +372,7 @@ func (s *powerStrip) checkManualFenceCommands(t *testing.T) {
 	f := s.f
 	for _, node := range members {
 		out, err := f.Hactl(f.ctx, node, "node", "fence", "--check")
-		if err != nil || strings.Count(out, " ok\n") != 3 || !strings.Contains(out, "asked from node "+node) {
+		if err != nil || strings.Count(out, " ok\n") != 3 || !strings.Contains(out, "checked from node "+node) {
 			t.Errorf("%v: %s", err, out)
 		}
 	}
@@ -383,7 +383,7 @@ func (s *powerStrip) checkManualFenceCommands(t *testing.T) {
 	owner, _ := f.jobOwner()
 	f.must(os.WriteFile(s.path("lies"), nil, 0o644))
 	if out, err := f.Hactl(f.ctx, owner, "node", "fence", "--check"); err == nil ||
-		!strings.Contains(out+err.Error(), "it says off, but the node runs") {
+		!strings.Contains(out+err.Error(), "the power is off, but the node is running") {
 		t.Errorf("with a device that says off of running nodes: %v: %s", err, out)
 	}
 	f.must(os.Remove(s.path("lies")))

@@ -45,7 +45,7 @@ func TestBalancersAndMonitoringFollowAFailover(t *testing.T) {
 		got := fetchFromNode(node, "/groups/"+Group)
 		correct := ok(got)
 		if node != owner {
-			correct = !ok(got) && strings.HasSuffix(got, "\r\n\r\nthe owner is "+owner+"\n")
+			correct = !ok(got) && strings.HasSuffix(got, "\r\n\r\nthe group is owned by "+owner+"\n")
 		}
 		if !correct {
 			t.Errorf("%s owns the group, and %s answers %s", owner, node, got)

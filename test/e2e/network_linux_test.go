@@ -43,7 +43,7 @@ func TestCarrierLossOnClientNetwork(t *testing.T) {
 			moves[0].Reason.Rule != cluster.RuleFailover || moves[0].Reason.Cause != cluster.CauseIneligible {
 			t.Errorf("round %d: %+v, want one move that the owner itself asked for, because of the carrier", round, moves)
 		}
-		logLine := fmt.Sprintf("msg=\"links of another node\" node=%s out=[%s]", owner, n.Addr(0))
+		logLine := fmt.Sprintf("msg=\"link state of a peer changed\" node=%s down=[%s]", owner, n.Addr(0))
 		f.eventually("the others know", func() (bool, string) { return strings.Contains(f.agentLog("witness"), logLine), logLine })
 		f.must(n.CableIn(0))
 	}

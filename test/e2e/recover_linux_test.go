@@ -88,7 +88,7 @@ func TestForceQuorumAndRejoin(t *testing.T) {
 	f.must(os.RemoveAll(f.dataPath("witness")))
 	f.must(os.RemoveAll(f.Lab.Node("witness").Path("etc", "had", "tls")))
 	f.expectRefusal("cannot be read", "witness", "node", "rejoin", f.addr(last), "--yes")
-	f.expectRefusal("and nobody else", "witness", "node", "rejoin", f.addr(last), "--token", f.rejoinToken(last, owner), "--yes")
+	f.expectRefusal("only valid for rejoining node", "witness", "node", "rejoin", f.addr(last), "--token", f.rejoinToken(last, owner), "--yes")
 	_, err = f.hactlWithNodeConfig("witness", "node", "rejoin", f.addr(last), "--token", f.rejoinToken(last, "witness"), "--yes")
 	f.must(err)
 	f.must(f.StartAgent("witness"))

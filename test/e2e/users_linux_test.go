@@ -10,7 +10,6 @@ import (
 	"strings"
 	"testing"
 
-	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 )
 
@@ -65,8 +64,8 @@ func TestRemoteUserAuthorization(t *testing.T) {
 	if ordered != 2 {
 		t.Errorf("%d of two moves say who ordered them: %v", ordered, f.events("tomcat1"))
 	}
-	refused("this needs the role operator, and ben from", "ben", "tomcat1", "group", "move", Group)
-	refused("this needs the role admin, and anna from", "anna", "tomcat2", "user", "remove", "ben")
+	refused("requires the role operator, but ben from", "ben", "tomcat1", "group", "move", Group)
+	refused("requires the role admin, but anna from", "anna", "tomcat2", "user", "remove", "ben")
 	_, err = f.Hactl(f.ctx, "tomcat1", "cluster", "rotate-keys")
 	f.must(err)
 	refused("witness is a witness", "ben", "witness", "status")
@@ -115,9 +114,9 @@ func (f *fixture) checkJoinRateLimit(run func(...string) (string, error), dir st
 		out, err := run("join", f.Lab.Node("tomcat1").Addr(0).String(), "--token", strings.Join(parts, "."), "--name", "eve",
 			"--address", f.Lab.Node("witness").Addr(0).String(), "--dir", filepath.Join(dir, "etc"),
 			"--data-dir", filepath.Join(dir, "data"))
-		want := "the join token is not known to this cluster"
+		want := "the join token is not valid for this cluster"
 		if n == 10 {
-			want = "too many wrong tokens came from"
+			want = "too many invalid join tokens from"
 			f.t.Log(out)
 		}
 		if err == nil || !strings.Contains(out, want) {

@@ -75,8 +75,8 @@ func forwardToLeader[T any](ctx context.Context, b *Backend,
 		return out, false, nil
 	}
 	if by := api.ForwardedBy(ctx); by != "" {
-		return out, true, api.UntriedErrorf("try again in a second",
-			"%s took %s for the leader, which says it is %s", by, b.Node, leader)
+		return out, true, api.RetryableErrorf("try again in a few seconds",
+			"the leader has changed: %s forwarded the request to %s, but the leader is now %s", by, b.Node, leader)
 	}
 	var reached atomic.Bool // atomic, because a canceled call may still be dialing
 	client := api.NewClient(leader, func(ctx context.Context) (net.Conn, error) {
@@ -92,8 +92,8 @@ func forwardToLeader[T any](ctx context.Context, b *Backend,
 	defer client.Close()
 	out, err = call(ctx, client)
 	if err != nil && !reached.Load() && ctx.Err() == nil {
-		err = api.UntriedErrorf(api.NoQuorumAdvice,
-			"the leader cannot be reached: %v", err)
+		err = api.RetryableErrorf(api.NoQuorumAdvice,
+			"cannot reach the leader: %v", err)
 	}
 	return out, true, err
 }
@@ -141,7 +141,7 @@ func (b *Backend) Config(ctx context.Context) (api.Config, error) {
 	st := b.Raft.State()
 	out := api.Config{Version: st.ConfigVersion, Text: text(st.ConfigText), At: st.ConfigAt, By: st.ConfigBy}
 	for _, f := range slices.Backward(st.PreviousConfigs) {
-		out.Former = append(out.Former, api.Config{Version: f.Version, Text: text(f.Text), At: f.At, By: f.By})
+		out.Previous = append(out.Previous, api.Config{Version: f.Version, Text: text(f.Text), At: f.At, By: f.By})
 	}
 	return out, nil
 }
@@ -239,7 +239,7 @@ func (b *Backend) dispatch(ctx context.Context, req api.Request) (api.Reply, err
 	case api.RotateKeysRequest:
 		return b.Rotation.Rotate(ctx, req)
 	}
-	return api.Reply{}, api.Errorf(api.CodeInvalid, "see hactl help", "the request %T is unknown to this agent", req)
+	return api.Reply{}, api.Errorf(api.CodeInvalid, "check that hactl and had have the same version: run `hactl version`", "this agent does not support the request %T", req)
 }
 
 // Join implements api.Backend. It admits a new node, or forwards the request to the leader.
@@ -273,8 +273,8 @@ func (b *Backend) authorizeWrite(ctx context.Context, req api.Request) (api.Requ
 	if token, ok := req.(api.TokenRequest); ok && token.Rejoin == from {
 		return api.TokenRequest{Rejoin: from, Role: cluster.RoleWitness, TTL: api.WitnessTokenTTL}, nil
 	}
-	return nil, api.Errorf(api.CodeRefused, "run the command on a member",
-		"%s is a witness: it may look at the cluster and change nothing", from)
+	return nil, api.Errorf(api.CodeRefused, "run the command on a member node",
+		"node %s is a witness and has read-only access to the cluster", from)
 }
 
 // checkNamesExist returns an error if a request names a node, group or resource that does not exist.
@@ -303,7 +303,7 @@ func (b *Backend) checkIsLeader() error {
 	case !b.Raft.IsLeader():
 		return controller.NoLeader()
 	case b.Raft.State().ID == "":
-		return api.UntriedErrorf("try again in a second", "the cluster is just being founded")
+		return api.RetryableErrorf("try again in a few seconds", "the cluster is still being initialized")
 	}
 	return nil
 }

@@ -56,8 +56,8 @@ func TestRemovalAdviceKeepsNeededVoterRunning(t *testing.T) {
 		want string
 	}{
 		{three, "run hactl node drain n2 --wait, then stop had there"},
-		{two, "run hactl node drain n2 --wait, then repeat with --force while it is up"},
-		{api.Quorum{Voters: 3, Alive: 2, Needed: 2}, "first bring back a node that is down"},
+		{two, "run `hactl node drain n2 --wait`, then run the command again with --force while the node is up"},
+		{api.Quorum{Voters: 3, Alive: 2, Needed: 2}, "first start or remove a node that is down"},
 		{api.Quorum{Voters: 4, Alive: 3, Needed: 3}, "while it is up"},
 	} {
 		if hint := removalAdvice("n2", true, c.q); !strings.Contains(hint, c.want) {

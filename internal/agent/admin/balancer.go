@@ -16,36 +16,36 @@ func (b *Backend) setBalancerState(ctx context.Context, req api.BalancerRequest)
 	hasMember, drainTimeout := b.Balancers.HasMember(req.Node)
 	if !hasMember {
 		return api.Reply{}, api.Errorf(api.CodeRefused,
-			"`hactl balancer status` shows all; if a member is not called like "+
-				"its node, write members = { "+req.Node+" = \"NAME\" } in its [[balancer]]",
-			"no balancer has a member for node %s", req.Node)
+			"run `hactl balancer status` to list the members. If the member has a different name than its node, add members = { "+req.Node+" = \"NAME\" } to the [[balancer]] table",
+			"no load balancer has a member for node %s", req.Node)
 	}
 	request := cluster.BalancerRequest(req.Action)
 	text := map[string]string{
-		"drain": fmt.Sprintf("gets no new sessions, and no requests after %s at the latest",
+		"drain": fmt.Sprintf("is draining: it receives no new sessions, and no requests after at most %s",
 			timefmt.Duration(drainTimeout)),
-		"disable":  "gets no requests any more; those under way may finish",
-		"activate": "gets requests again when its service is ready"}[req.Action]
+		"disable":  "is disabled: it receives no new requests, and requests in progress can finish",
+		"activate": "is activated: it receives requests as soon as its service is ready"}[req.Action]
 	if text == "" {
-		return api.Reply{}, api.Errorf(api.CodeInvalid, "use drain, disable or activate", "the action %q is unknown",
+		return api.Reply{}, api.Errorf(api.CodeInvalid, "use drain, disable or activate", "unknown action %q",
 			req.Action)
 	}
-	reply := api.Reply{Message: req.Node + " " + text, Already: st.Balancing.Requests[req.Node] == request,
-		Finish: drainTimeout}
-	reason := cluster.Reason{Rule: cluster.RuleBalancer, Message: catalog.Quote("an administrator's order: " + reply.Message)}
+	reply := api.Reply{Message: req.Node + " " + text, Unchanged: st.Balancing.Requests[req.Node] == request,
+		DrainTimeout: drainTimeout}
+	reason := cluster.Reason{Rule: cluster.RuleBalancer, Message: catalog.Quote("requested by an administrator: " + reply.Message)}
 	if name := b.Balancers.BalancerDependingOn(req.Node); name != "" && req.Action != "activate" {
-		reply.Warnings = []string{fmt.Sprintf("no other member of balancer %s serves: %s gets requests until one does",
+		reply.Warnings = []string{fmt.Sprintf("no other member of balancer %s is available, so %s keeps receiving "+
+			"requests until another member is available",
 			name,
 			req.Node)}
 	}
 	if req.Action == "activate" {
 		if st.Nodes[req.Node].Admin != cluster.AdminUp {
 			return api.Reply{}, api.Errorf(api.CodeRefused,
-				"run `hactl node resume "+req.Node+"`, which also puts its members back",
-				"node %s is paused or drained", req.Node)
+				"run `hactl node resume "+req.Node+"`, which also activates its balancer members",
+				"cannot activate node %s in the load balancer: the node is paused or drained", req.Node)
 		}
 		request = ""
-		reply.Already = st.Balancing.Requests[req.Node] == ""
+		reply.Unchanged = st.Balancing.Requests[req.Node] == ""
 		if inactive := b.Balancers.ExternallyDisabled(req.Node); len(inactive) > 0 && !req.DryRun {
 			// The cluster reactivates only the members that it has disabled itself, so record these members
 			// as such.
@@ -58,7 +58,7 @@ func (b *Backend) setBalancerState(ctx context.Context, req api.BalancerRequest)
 			}
 		}
 	}
-	if reply.Already {
+	if reply.Unchanged {
 		return reply, nil
 	}
 	return reply, b.Controller.Submit(ctx, req, cluster.Proposal{

@@ -26,7 +26,7 @@ func TestOnlyAdministratorsSeeSecrets(t *testing.T) {
 	for role, want := range map[localsock.Role]int{localsock.Admin: 2, localsock.Operator: 0, "": 0} {
 		c, err := b.Config(api.WithCaller(context.Background(),
 			api.Caller{Role: func() localsock.Role { return role }}))
-		if n := strings.Count(c.Text+c.Former[0].Text, "s3cret"); err != nil || n != want {
+		if n := strings.Count(c.Text+c.Previous[0].Text, "s3cret"); err != nil || n != want {
 			t.Errorf("%q sees %d secrets, want %d, %v: %s", role, n, want, err, c.Text)
 		}
 	}

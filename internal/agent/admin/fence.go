@@ -29,23 +29,23 @@ func (b *Backend) fenceNode(ctx context.Context, req api.FenceRequest) (api.Repl
 	}
 	if refusal != nil && refusal.NodeIsLeader && !req.DryRun {
 		if err := b.Raft.TransferLeadership(ctx, ""); err == nil {
-			return api.Reply{}, api.UntriedErrorf("repeat the command in a few seconds",
-				"node %s leads and cannot fence itself; another node leads now", req.Node)
+			return api.Reply{}, api.RetryableErrorf("run the command again in a few seconds",
+				"node %s was the leader and cannot fence itself. Leadership has been transferred to another node", req.Node)
 		}
 	}
 	if refusal != nil {
 		return api.Reply{}, api.Errorf(api.CodeRefused, refusal.Hint(), "%s", refusal.Why)
 	}
 	if req.DryRun {
-		return api.Reply{Message: fmt.Sprintf("%s of node %s would be tried now", action, req.Node),
+		return api.Reply{Message: fmt.Sprintf("would fence node %s (action: %s)", req.Node, action),
 			Changes: catalog.Strings(operation.Why.Evidence)}, nil
 	}
 	select {
 	case r := <-result:
 		return fenceReply(r), nil
 	case <-ctx.Done():
-		return api.Reply{}, api.Errorf(api.CodeTimeout, "hactl events shows what comes of it",
-			"node %s is still being fenced", req.Node)
+		return api.Reply{}, api.Errorf(api.CodeTimeout, "run `hactl events` to see the result",
+			"the fence operation on node %s is still in progress", req.Node)
 	}
 }
 
@@ -54,11 +54,11 @@ func fenceReply(r fence.Report) api.Reply {
 		Devices: r.Lines()}}
 	switch {
 	case r.Confirmed && r.Action == fence.On:
-		reply.Message = fmt.Sprintf("node %s was switched on: %s", r.Node, r.Reason)
+		reply.Message = fmt.Sprintf("node %s was powered on: %s", r.Node, r.Reason)
 	case r.Confirmed:
 		reply.Message = fmt.Sprintf("node %s is fenced (%s): %s", r.Node, r.Action, r.Reason)
 	default:
-		reply.Message = fmt.Sprintf("%s of node %s is not confirmed: %s", r.Action, r.Node, r.Reason)
+		reply.Message = fmt.Sprintf("the fence operation (%s) on node %s was not confirmed: %s", r.Action, r.Node, r.Reason)
 	}
 	return reply
 }
@@ -73,7 +73,7 @@ func (b *Backend) checkFenceDevices(ctx context.Context, req api.FenceCheckReque
 	}
 	f, err := b.FenceDevices.Fencer(ctx)
 	if err != nil || len(f.Nodes()) == 0 {
-		return api.Reply{}, api.Errorf(api.CodeRefused, "add a [[fence]] to cluster.toml and apply it",
+		return api.Reply{}, api.Errorf(api.CodeRefused, "add a [[fence]] table to cluster.toml and run `hactl apply`",
 			"no fence device is configured")
 	}
 	nodes := f.Nodes()
@@ -91,16 +91,17 @@ func (b *Backend) checkFenceDevices(ctx context.Context, req api.FenceCheckReque
 	for _, h := range slices.Concat(all...) {
 		n, _ := status.FindNode(h.Node)
 		if h.State == fence.StateOff && n.Responds() {
-			h.Reason = "it says off, but the node runs, so it would confirm a fencing that has stopped nothing: check its " +
-				"plug, or switch it on (--action on) if it is one of two power supplies"
+			h.Reason = "the device reports that the power is off, but the node is running, so fencing would be " +
+				"confirmed without stopping the node. Check the plug setting of the device. If the outlet feeds one " +
+				"of two power supplies, power it on with --action on"
 		}
 		out.Health = append(out.Health, api.FenceHealth{Node: h.Node, Device: h.Device, Level: h.Level,
-			State: string(h.State), Fault: h.Reason})
+			State: string(h.State), Error: h.Reason})
 		out.Confirmed = out.Confirmed && h.Reason == ""
 	}
 	if len(out.Health) == 0 {
-		return api.Reply{}, api.Errorf(api.CodeRefused, "name the node in a [[fence]] of cluster.toml and apply it",
+		return api.Reply{}, api.Errorf(api.CodeRefused, "add the node to a [[fence]] table in cluster.toml and run `hactl apply`",
 			"no fence device is configured for node %s", req.Node)
 	}
-	return api.Reply{Message: "asked from node " + b.Node, Target: b.Node, Fenced: out}, nil
+	return api.Reply{Message: "checked from node " + b.Node, Target: b.Node, Fenced: out}, nil
 }

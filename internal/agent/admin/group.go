@@ -26,7 +26,7 @@ func (b *Backend) setGroupState(ctx context.Context, req api.ResourceStateReques
 	if req.Node != "" {
 		word += " on " + req.Node
 	}
-	reply := api.Reply{Message: fmt.Sprintf("%s goes %s", what, word), Epoch: gs.Epoch}
+	reply := api.Reply{Message: fmt.Sprintf("%s is going %s", what, word), Epoch: gs.Epoch}
 	if offline {
 		reply.Effects = describeOfflineImpact(b.Raft.State(), req)
 	} else if req.Resource == "" {
@@ -36,7 +36,7 @@ func (b *Backend) setGroupState(ctx context.Context, req api.ResourceStateReques
 	return reply, b.Controller.Submit(ctx, req,
 		cluster.Proposal{
 			Command: cluster.SetGroupAdmin{Group: req.Group, Resource: req.Resource, Node: req.Node, Offline: offline},
-			Reason:  cluster.Reason{Rule: rule, Message: catalog.Quote(fmt.Sprintf("an administrator wants %s %s", what, word))},
+			Reason:  cluster.Reason{Rule: rule, Message: catalog.Quote(fmt.Sprintf("an administrator set %s %s", what, word))},
 		})
 }
 
@@ -46,18 +46,18 @@ func describeOfflineImpact(st cluster.State, req api.ResourceStateRequest) []str
 	gs := st.Groups[req.Group]
 	g, _ := st.Policy.Group(req.Group)
 	res, _ := g.Resource(req.Resource)
-	until := "clients are not served until `hactl resource online " + req.Resource + "`"
+	until := "the service is unavailable to clients until you run `hactl resource online " + req.Resource + "`"
 	switch {
 	case gs.Owner == "":
 	case req.Resource == "":
-		return []string{"clients are not served until `hactl group online " + req.Group + "`"}
+		return []string{"the service is unavailable to clients until you run `hactl group online " + req.Group + "`"}
 	case gs.Needs(g, res) && req.Node == "":
 		return []string{until}
 	case !gs.Needs(g, res) || req.Node != gs.Owner:
 	case g.Standby == cluster.StandbyHot && st.Maintenance.Covering(req.Group, req.Resource, req.Node) == nil:
-		return []string{until + " or a move, unless a hot standby is ready"}
+		return []string{until + " or the group moves to another node, unless a hot standby is ready"}
 	default:
-		return []string{until + " or `hactl group move " + req.Group + "`"}
+		return []string{until + " or `hactl switchover " + req.Group + "`"}
 	}
 	return nil
 }
@@ -72,6 +72,6 @@ func warnOwnerWillBeFenced(st cluster.State, v scheduler.View, group string) []s
 	if !stopBlocked || !canFence {
 		return nil
 	}
-	return []string{fmt.Sprintf("the stop of group %s is blocked on %s, so that node is fenced then, with all that it "+
-		"serves; to avoid that, end what is left there by hand first", group, gs.Owner)}
+	return []string{fmt.Sprintf("group %s has failed to stop on %s. Bringing it online fences that node, which "+
+		"interrupts all of its groups. To avoid this, first stop the remaining processes on that node manually", group, gs.Owner)}
 }

@@ -20,7 +20,7 @@ func (b *Backend) injectFailure(ctx context.Context, req api.FailResourceRequest
 	if refusal != nil {
 		return api.Reply{}, api.Errorf(api.CodeRefused, refusal.Hint(), "%s", refusal.Why)
 	}
-	reply := api.Reply{Message: fmt.Sprintf("resource %s of group %s fails on %s", req.Resource, req.Group, c.Node()),
+	reply := api.Reply{Message: fmt.Sprintf("injected a failure into resource %s of group %s on %s", req.Resource, req.Group, c.Node()),
 		Epoch: c.Epoch(), Target: c.Node()}
 	return reply, b.Controller.Submit(ctx, req, c)
 }

@@ -25,10 +25,10 @@ func (b *Backend) setMaintenance(ctx context.Context, req api.MaintenanceRequest
 func (b *Backend) startMaintenance(ctx context.Context, req api.MaintenanceRequest, scope cluster.Scope) (api.Reply,
 	error) {
 	m := cluster.Maintenance{Scope: scope, Reason: strings.TrimSpace(req.Reason)}
-	text := fmt.Sprintf("%s is in maintenance: what fails there is neither restarted nor moved", scope)
+	text := fmt.Sprintf("maintenance mode is on for %s: automatic restarts and failover are suspended", scope)
 	if req.For > 0 {
 		m.Until = time.Now().Add(req.For).Round(time.Second)
-		text += ", until " + timefmt.Timestamp(m.Until)
+		text += " until " + timefmt.Timestamp(m.Until)
 	}
 	if m.Reason != "" {
 		text += " (" + m.Reason + ")"
@@ -47,14 +47,14 @@ func (b *Backend) endMaintenance(ctx context.Context, req api.MaintenanceRequest
 	var text string
 	switch {
 	case scope == cluster.Scope{} && len(active) > 0:
-		text = "every maintenance has ended"
+		text = "maintenance mode is off for all nodes, groups and resources"
 	case slices.ContainsFunc(active, func(m cluster.Maintenance) bool { return m.Scope == scope }):
-		text = fmt.Sprintf("the maintenance of %s has ended", scope)
+		text = fmt.Sprintf("maintenance mode is off for %s", scope)
 	case enclosing != nil:
-		return api.Reply{}, api.Errorf(api.CodeRefused, "`"+api.MaintenanceOffCommand(*enclosing)+"` ends that",
-			"%s is in maintenance because %s is", scope, enclosing.Scope)
+		return api.Reply{}, api.Errorf(api.CodeRefused, "to turn it off, run `"+api.MaintenanceOffCommand(*enclosing)+"`",
+			"cannot turn off maintenance mode for %s alone: it is on for %s", scope, enclosing.Scope)
 	default:
-		return api.Reply{Message: scope.String() + " is not in maintenance", Already: true}, nil
+		return api.Reply{Message: scope.String() + " is not in maintenance mode", Unchanged: true}, nil
 	}
 	return api.Reply{Message: text}, b.Controller.Submit(ctx, req, cluster.Proposal{
 		Command: cluster.EndMaintenance{Scope: scope},
@@ -73,14 +73,14 @@ func warnMaintenanceShortened(all cluster.Maintenances, m cluster.Maintenance) [
 		if existing.Scope != m.Scope || !lastsLonger {
 			continue
 		}
-		text := "this replaces a maintenance without an end"
+		text := "this replaces a maintenance period that had no end time"
 		if !existing.Until.IsZero() {
-			text = "this replaces a maintenance until " + timefmt.Timestamp(existing.Until)
+			text = "this replaces a maintenance period that would have lasted until " + timefmt.Timestamp(existing.Until)
 		}
 		if existing.Reason != "" {
 			text += " (" + existing.Reason + ")"
 		}
-		return []string{text + "; if somebody still needs that, run the command again with a longer --for"}
+		return []string{text + ". If that period is still needed, run the command again with a longer --for"}
 	}
 	return nil
 }

@@ -32,7 +32,7 @@ func TestEndMaintenanceWithoutMatchingScope(t *testing.T) {
 		if err != nil {
 			refusal = *api.AsError(err)
 		}
-		if r.Already != (c.want == "") || !strings.Contains(refusal.Message, c.want) ||
+		if r.Unchanged != (c.want == "") || !strings.Contains(refusal.Message, c.want) ||
 			!strings.Contains(refusal.Hint, c.hint) {
 			t.Errorf("%s: %+v, %+v", name, r, refusal)
 		}

@@ -19,7 +19,7 @@ import (
 	"hacluster/internal/timefmt"
 )
 
-// moveGroup handles `hactl group move`. It starts or schedules a switchover. With Force, it kills the
+// moveGroup handles `hactl switchover`. It starts or schedules a switchover. With Force, it kills the
 // resources that block a switchover in progress.
 func (b *Backend) moveGroup(ctx context.Context, req api.MoveRequest) (api.Reply, error) {
 	st := b.Raft.State()
@@ -28,7 +28,7 @@ func (b *Backend) moveGroup(ctx context.Context, req api.MoveRequest) (api.Reply
 	}
 	if c, ok := scheduler.PlanKill(st, req.Group, req.Node); ok && req.Force {
 		gs := st.Groups[req.Group]
-		reply := api.Reply{Message: fmt.Sprintf("what does not stop of group %s on %s is killed", req.Group, gs.Owner),
+		reply := api.Reply{Message: fmt.Sprintf("killing the resources of group %s that have not stopped on %s", req.Group, gs.Owner),
 			Epoch: gs.Epoch, Target: gs.MoveTo}
 		return reply, b.Controller.Submit(ctx, req, c)
 	}
@@ -46,7 +46,7 @@ func (b *Backend) moveGroup(ctx context.Context, req api.MoveRequest) (api.Reply
 		to := cmp.Or(req.Node, c.Node())
 		err := b.checkRequiredFiles(ctx, req, to)
 		if driftErr, ok := errors.AsType[*api.Error](err); ok && refusal == nil {
-			refusal = &scheduler.Refusal{Why: catalog.Quote(driftErr.Message + "; at that time they are not compared")}
+			refusal = &scheduler.Refusal{Why: catalog.Quote(driftErr.Message + ". The files are not compared again at the scheduled time")}
 		}
 		return b.scheduleMove(ctx, req, to, cmp.Or(refusal, scheduler.CheckScheduledMove(st, req.Group, to)))
 	}
@@ -63,7 +63,7 @@ func (b *Backend) moveGroup(ctx context.Context, req api.MoveRequest) (api.Reply
 	case alreadyThere && !req.Pin.IsZero():
 		return b.pinGroup(ctx, req, st.Groups[req.Group])
 	case alreadyThere:
-		return api.Reply{Message: fmt.Sprintf("group %s is on %s already", req.Group, req.Node), Already: true,
+		return api.Reply{Message: fmt.Sprintf("group %s is already on %s", req.Group, req.Node), Unchanged: true,
 			Target: req.Node,
 			Epoch:  st.Groups[req.Group].Epoch}, nil
 	}
@@ -78,21 +78,21 @@ func (b *Backend) moveGroup(ctx context.Context, req api.MoveRequest) (api.Reply
 // drained. It is empty if they can, or if no drain was requested.
 func moveReply(req api.MoveRequest, c cluster.Proposal, gs cluster.GroupState, noDrainReason string,
 	now time.Time) api.Reply {
-	reply := api.Reply{Message: fmt.Sprintf("group %s moves to %s", req.Group, c.Node()), Epoch: c.Epoch(),
+	reply := api.Reply{Message: fmt.Sprintf("switching group %s over to %s", req.Group, c.Node()), Epoch: c.Epoch(),
 		Target: c.Node()}
 	if req.DryRun {
-		reply.Message = fmt.Sprintf("group %s would move to %s", req.Group, c.Node())
+		reply.Message = fmt.Sprintf("would switch group %s over to %s", req.Group, c.Node())
 	}
 	switch {
 	case c.Drain() != nil:
-		reply.Message += fmt.Sprintf("; open connections may finish on %s for %s", c.Drain().Node, c.Drain().Timeout)
+		reply.Message += fmt.Sprintf(". Open connections can continue on %s for up to %s", c.Drain().Node, timefmt.Setting(c.Drain().Timeout))
 	case noDrainReason != "":
-		reply.Message += "; open connections end with it, because " + noDrainReason
+		reply.Message += ". Open connections are closed, because " + noDrainReason
 	}
 	if !req.Pin.IsZero() {
-		reply.Message += "; it stays there until " + timefmt.Timestamp(req.Pin)
+		reply.Message += ". The group is pinned to that node until " + timefmt.Timestamp(req.Pin)
 	} else if gs.PinnedUntil.After(now) {
-		reply.Warnings = []string{fmt.Sprintf("it was to stay on %s until %s: this move ends that", gs.Owner,
+		reply.Warnings = []string{fmt.Sprintf("the group was pinned to %s until %s. This switchover removes the pin", gs.Owner,
 			timefmt.Timestamp(gs.PinnedUntil))}
 	}
 	return reply
@@ -107,8 +107,9 @@ func (b *Backend) checkRequiredFiles(ctx context.Context, req api.MoveRequest, t
 	var names []string
 	for _, d := range b.FindDrift(ctx, to, req.Group) {
 		if d.Kind == drift.NotCompared && cmp.Or(d.Group, req.Group) == req.Group {
-			return api.Errorf(api.CodeRefused, "try again when `hactl config drift` compares them, or use --force",
-				"the files on %s must be equal to the owner's, and were not compared: %s", to, d.Why)
+			return api.Errorf(api.CodeRefused, "run `hactl config drift` to check the comparison and try again, "+
+				"or add --force",
+				"cannot verify that the required files on %s match those on the owner: %s", to, d.Why)
 		}
 		if d.Group == req.Group && d.Required && !slices.Contains(names, d.File) {
 			names = append(names, d.File)
@@ -123,9 +124,9 @@ func (b *Backend) checkRequiredFiles(ctx context.Context, req api.MoveRequest, t
 		names = names[:maxListed]
 		more = fmt.Sprintf(" and %d more", n)
 	}
-	return api.Errorf(api.CodeRefused, "make them equal (`hactl config drift --values` shows the values), or use --force; "+
-		"to deploy a new version, drain the owner instead",
-		"files on %s differ from the owner's: %s%s", to, strings.Join(names, ", "), more)
+	return api.Errorf(api.CodeRefused, "run `hactl config drift --values` to see the differences and correct them, or add "+
+		"--force. To deploy a new version, drain the owner instead",
+		"required files on %s differ from those on the owner: %s%s", to, strings.Join(names, ", "), more)
 }
 
 // groupsWithRequiredFiles returns the groups that require files to be equal on all nodes. It ignores an
@@ -152,8 +153,8 @@ func (b *Backend) warnAboutDrift(ctx context.Context, req api.DrainRequest) (war
 		}
 		all := b.FindDrift(ctx, req.To, group)
 		if i := slices.IndexFunc(all, func(d drift.Difference) bool { return d.Required }); i >= 0 {
-			warnings = append(warnings, fmt.Sprintf("group %s would be served with other files by %s, such as %s: "+
-				"`hactl config drift --values` shows them", group, all[i].Node, all[i].File))
+			warnings = append(warnings, fmt.Sprintf("group %s would run with different files on %s, for example %s. "+
+				"Run `hactl config drift --values` to see the differences", group, all[i].Node, all[i].File))
 		}
 	}
 	return warnings

@@ -15,13 +15,13 @@ import (
 // currentRefusal is the reason, which becomes a warning.
 func (b *Backend) scheduleMove(ctx context.Context, req api.MoveRequest, to string,
 	currentRefusal *scheduler.Refusal) (api.Reply, error) {
-	text := fmt.Sprintf("group %s moves to %s at %s", req.Group, to, timefmt.Timestamp(req.At))
+	text := fmt.Sprintf("scheduled a switchover of group %s to %s at %s", req.Group, to, timefmt.Timestamp(req.At))
 	if !req.Pin.IsZero() {
-		text += " and stays there until " + timefmt.Timestamp(req.Pin)
+		text += ", pinned to that node until " + timefmt.Timestamp(req.Pin)
 	}
 	reply := api.Reply{Message: text, Target: to}
 	if currentRefusal != nil {
-		reply.Warnings = []string{"at present it could not move: " + currentRefusal.Why.String()}
+		reply.Warnings = []string{"the switchover would be refused if it ran now: " + currentRefusal.Why.String()}
 	}
 	return reply, b.Controller.Submit(ctx, req, cluster.Proposal{
 		Command: cluster.SetPlan{
@@ -35,7 +35,7 @@ func (b *Backend) scheduleMove(ctx context.Context, req api.MoveRequest, to stri
 
 // pinGroup keeps a group on its current owner until req.Pin.
 func (b *Backend) pinGroup(ctx context.Context, req api.MoveRequest, gs cluster.GroupState) (api.Reply, error) {
-	text := fmt.Sprintf("group %s stays on %s until %s", req.Group, gs.Owner, timefmt.Timestamp(req.Pin))
+	text := fmt.Sprintf("group %s is pinned to %s until %s", req.Group, gs.Owner, timefmt.Timestamp(req.Pin))
 	return api.Reply{Message: text, Target: gs.Owner, Epoch: gs.Epoch}, b.Controller.Submit(ctx, req,
 		cluster.Proposal{
 			Command: cluster.ResolvePlan{Group: req.Group, Node: gs.Owner, Plan: &cluster.Plan{PinUntil: req.Pin}},
@@ -48,9 +48,9 @@ func (b *Backend) pinGroup(ctx context.Context, req api.MoveRequest, gs cluster.
 func (b *Backend) cancelScheduledMove(ctx context.Context, req api.CancelMoveRequest) (api.Reply, error) {
 	gs := b.Raft.State().Groups[req.Group]
 	if gs.Plan == nil && gs.PinnedUntil.IsZero() {
-		return api.Reply{Message: "nothing is planned for group " + req.Group, Already: true}, nil
+		return api.Reply{Message: "no switchover is scheduled and no pin is set for group " + req.Group, Unchanged: true}, nil
 	}
-	text := "what was planned for group " + req.Group + " is cancelled"
+	text := "canceled any scheduled switchover and pin of group " + req.Group
 	return api.Reply{Message: text}, b.Controller.Submit(ctx, req, cluster.Proposal{
 		Command: cluster.SetPlan{Group: req.Group},
 		Reason:  cluster.Reason{Rule: cluster.RulePlan, Message: catalog.Quote(text)},

@@ -18,9 +18,9 @@ import (
 )
 
 var nodeStateMessages = map[cluster.Admin]string{
-	cluster.AdminPaused: "is paused: nothing is placed there",
-	cluster.AdminDrain:  "is drained: what it owns moves away",
-	cluster.AdminUp:     "takes groups again",
+	cluster.AdminPaused: "is paused: it keeps its groups but does not take over others",
+	cluster.AdminDrain:  "is draining: its groups move to other nodes",
+	cluster.AdminUp:     "is resumed: it can own groups again",
 }
 
 // setNodeState pauses, drains or resumes a node. Pause and resume use only the Node and DryRun fields of req.
@@ -28,20 +28,22 @@ func (b *Backend) setNodeState(ctx context.Context, admin cluster.Admin, req api
 	message := fmt.Sprintf("node %s %s", req.Node, nodeStateMessages[admin])
 	node := b.Raft.State().Nodes[req.Node]
 	if node.Role == cluster.RoleWitness && admin != cluster.AdminUp {
-		hint := "stop had there when you need to: " + text.StopCommand("had") + "; the others go on as long as they are a majority"
+		hint := "a witness needs no preparation for maintenance. Stop its agent with `" + text.StopCommand("had") + "`. The other nodes keep running as " +
+			"long as they have quorum"
 		if warning := warnVoteNeeded(b.StatusReader.Status(), req.Node); warning != nil {
 			hint = warning[0]
 		}
-		return api.Reply{}, api.Errorf(api.CodeRefused, hint, "node %s is a witness: it owns nothing that could move away",
+		return api.Reply{}, api.Errorf(api.CodeRefused, hint, "cannot pause or drain node %s: a witness does not run groups",
 			req.Node)
 	}
 	unchanged := node.Admin == admin && node.DrainForce == req.Force && node.DrainTo == req.To
 	liftsQuarantine := admin == cluster.AdminUp && node.IsQuarantined(time.Now())
-	reply := api.Reply{Message: message, Already: unchanged && !liftsQuarantine}
+	reply := api.Reply{Message: message, Unchanged: unchanged && !liftsQuarantine}
 	releasing := b.Raft.State().ReleasingGroups(req.Node)
 	if admin == cluster.AdminDrain && req.Force && len(releasing) > 0 {
-		reply.Already = false
-		reply.Message += "; what does not stop there of group " + strings.Join(releasing, ", ") + " is killed"
+		reply.Unchanged = false
+		reply.Message += ". Resources of group " + strings.Join(releasing, ", ") + " that have not stopped on the " +
+			"node are killed"
 	}
 	c := cluster.Proposal{
 		Command: cluster.SetNodeAdmin{Node: req.Node, Admin: admin, Force: req.Force},
@@ -59,20 +61,20 @@ func (b *Backend) setNodeState(ctx context.Context, admin cluster.Admin, req api
 		c.Command = cluster.SetNodeAdmin{Node: req.Node, Admin: admin, Force: req.Force, Drain: drain}
 		reply.Message += b.previewMoves(c)
 		if hasMember, drainTimeout := b.Balancers.HasMember(req.Node); hasMember && !req.Force {
-			reply.Message += "; its clients may finish first, for " + timefmt.Duration(drainTimeout) + " at most"
-			reply.Finish = drainTimeout
+			reply.Message += ". Its load balancer clients have up to " + timefmt.Duration(drainTimeout) + " to finish"
+			reply.DrainTimeout = drainTimeout
 		}
 		reply.Warnings = append(warnVoteNeeded(b.StatusReader.Status(), req.Node), b.warnAboutDrift(ctx, req)...)
 	case cluster.AdminUp:
-		if !reply.Already {
+		if !reply.Unchanged {
 			reply.Message += b.previewMoves(c) // Groups may fail back.
 		}
 		if m := b.Raft.State().Maintenance.Covering("", "", req.Node); m != nil {
-			reply.Warnings = []string{"a service that fails on " + req.Node + " is not restarted, and nobody is told: " +
+			reply.Warnings = []string{"services that fail on " + req.Node + " are not restarted, and no notification is sent: " +
 				api.DescribeMaintenance(*m)}
 		}
 	}
-	if reply.Already {
+	if reply.Unchanged {
 		return reply, nil
 	}
 	return reply, b.Controller.Submit(ctx, req, c)
@@ -98,8 +100,8 @@ func checkFailingDisksKeepStandby(st cluster.State, view scheduler.View, pausing
 				first = "hactl node resume " + node
 			}
 		}
-		return api.Errorf(api.CodeRefused, "repair that disk, or run `"+first+"` first",
-			"the disk of %s does not work, and no node would be left for its group %s", owner, g.Name)
+		return api.Errorf(api.CodeRefused, "repair the disk, or run `"+first+"` first",
+			"the disk of %s is failing, and no other node would be available to take over its group %s", owner, g.Name)
 	}
 	return nil
 }
@@ -110,8 +112,8 @@ func warnVoteNeeded(st api.Status, node string) []string {
 	if !st.ShutdownLosesQuorum(node) {
 		return nil
 	}
-	return []string{fmt.Sprintf("do not stop %s or had there before another voter is back: without its vote there is no "+
-		"majority, and no group is served", node)}
+	return []string{fmt.Sprintf("do not shut down %s or stop its agent until another voter is back. Without its vote "+
+		"the cluster loses quorum and stops all groups", node)}
 }
 
 // previewMoves describes what the scheduler would do with the groups after a proposal that changes a node's
@@ -137,9 +139,9 @@ func (b *Backend) removeNode(ctx context.Context, req api.RemoveNodeRequest) (ap
 		isMember := st.Nodes[req.Node].Role != cluster.RoleWitness
 		why := ""
 		if voteNeeded {
-			why = ", and the others need its vote: do not stop it"
+			why = ". Do not stop it, because the cluster needs its vote for quorum"
 		}
-		return api.Reply{}, api.Errorf(api.CodeRefused, removalAdvice(req.Node, isMember, quorum), "node %s is up%s",
+		return api.Reply{}, api.Errorf(api.CodeRefused, removalAdvice(req.Node, isMember, quorum), "cannot remove node %s while it is up%s",
 			req.Node, why)
 	}
 	if err := b.checkOwnsNoGroups(ctx, st, req); err != nil {
@@ -154,10 +156,10 @@ func (b *Backend) removeNode(ctx context.Context, req api.RemoveNodeRequest) (ap
 	// The cluster rejects a removed node immediately. If quorum depends on the node's vote, the leader must
 	// be able to change the voters right away, before it loses quorum and steps down.
 	if voteNeeded && !req.DryRun && !b.Controller.Members.CanRemoveNow(req.Node) {
-		return api.Reply{}, api.UntriedErrorf("try again in some seconds; if it stays so, switch that node off and see "+
-			"`hactl cluster force-quorum`", "node %s is not removed yet: the voters have to confirm a change first", req.Node)
+		return api.Reply{}, api.RetryableErrorf("try again in a few seconds. If the error persists, power off the node "+
+			"and see `hactl cluster force-quorum --help`", "cannot remove node %s yet: the voters must first confirm a pending change", req.Node)
 	}
-	reply := api.Reply{Message: fmt.Sprintf("node %s is removed; its certificate is refused from now on", req.Node)}
+	reply := api.Reply{Message: fmt.Sprintf("removed node %s and revoked its certificate", req.Node)}
 	c := cluster.Proposal{
 		Command: cluster.RemoveNode{Node: req.Node, Force: req.Force},
 		Reason:  cluster.Reason{Rule: cluster.RuleNode, Message: catalog.Quote(fmt.Sprintf("an administrator removed node %s", req.Node))},
@@ -166,18 +168,19 @@ func (b *Backend) removeNode(ctx context.Context, req api.RemoveNodeRequest) (ap
 		c.Reason.Cause = cluster.CauseWitness
 	}
 	if quorum.Voters == 3 && len(st.Nodes) == 3 {
-		reply.Warnings = []string{"two voters are left: when one of them is stopped, no group is served; join a third node"}
+		reply.Warnings = []string{"only two voters remain. If either one stops, the cluster loses quorum and stops all " +
+			"groups. Add a third node"}
 		if after, _ := st.Apply(c); after.UsesDynamicQuorum() {
-			reply.Warnings = []string{"two members without a witness are left. If the owner crashes, the service is down " +
-				"until you run `hactl cluster force-quorum`. For automatic failover, join a witness."}
+			reply.Warnings = []string{"only two members and no witness remain. If the owner crashes, the service is " +
+				"down until you run `hactl cluster force-quorum`. For automatic failover, add a witness."}
 		}
 	}
 	if err := b.Controller.Submit(ctx, req, c); err != nil || req.DryRun {
 		return reply, err
 	}
 	if err := b.Controller.Members.Remove(ctx, req.Node); err != nil {
-		return reply, api.Errorf(api.CodeNoQuorum, "the leader goes on trying",
-			"node %s is removed from the state, but not from the voters yet: %v", req.Node, err)
+		return reply, api.Errorf(api.CodeNoQuorum, "no action is needed: the leader keeps retrying",
+			"node %s was removed from the cluster, but is still a Raft voter: %v", req.Node, err)
 	}
 	return reply, nil
 }
@@ -186,11 +189,12 @@ func (b *Backend) removeNode(ctx context.Context, req api.RemoveNodeRequest) (ap
 // allows the client to retry the request.
 func (b *Backend) stepDownForRemoval(ctx context.Context) error {
 	if err := b.Raft.TransferLeadership(ctx, ""); err != nil { // On a busy machine, a retry may succeed.
-		return api.UntriedErrorf("another member must be up and have a vote. With two members, drain this node first",
-			"node %s leads the cluster and cannot remove itself: %v", b.Node, err)
+		return api.RetryableErrorf("make sure that another member is up and is a voter. In a cluster with two members, "+
+			"drain this node first",
+			"node %s is the leader and cannot remove itself, and the transfer of leadership failed: %v", b.Node, err)
 	}
-	return api.UntriedErrorf("drain it, and repeat the command",
-		"node %s leads and cannot remove itself; another node leads now", b.Node)
+	return api.RetryableErrorf("drain the node and run the command again",
+		"node %s was the leader and cannot remove itself. Leadership has been transferred to another node", b.Node)
 }
 
 // relayTimeout is a generous bound on how long a node needs to reach the leader through a third node after
@@ -205,12 +209,12 @@ func (b *Backend) checkOwnsNoGroups(ctx context.Context, st cluster.State, req a
 		switch {
 		case st.Groups[name].Owner != req.Node:
 		case !req.Force:
-			return api.Errorf(api.CodeRefused, "move the group away first; if "+req.Node+" is certainly powered off and "+
-				"will not return, repeat with --force", "node %s owns group %s", req.Node, name)
+			return api.Errorf(api.CodeRefused, "switch the group over to another node first. If you are certain that "+req.Node+" is powered off permanently, "+
+				"run the command again with --force", "cannot remove node %s: it owns group %s", req.Node, name)
 		case b.isSendingHeartbeats(ctx, req.Node, relayTimeout):
-			return api.Errorf(api.CodeRefused, "first run `hactl node drain "+req.Node+" --wait`, or `hactl group offline "+
-				name+" --wait`, or switch that machine off, or cut a stolen one off",
-				"node %s is up and owns group %s", req.Node, name)
+			return api.Errorf(api.CodeRefused, "first run `hactl node drain "+req.Node+" --wait` or `hactl group offline "+
+				name+" --wait`, or power off the node. If the node is compromised, disconnect it from the network",
+				"cannot remove node %s: it is up and owns group %s", req.Node, name)
 		}
 	}
 	return nil
@@ -233,15 +237,16 @@ func quorumForRemoval(st api.Status, node string) api.Quorum {
 func removalAdvice(node string, isMember bool, q api.Quorum) string {
 	first := ""
 	if isMember {
-		first = fmt.Sprintf("run hactl node drain %s --wait, then ", node)
+		first = fmt.Sprintf("run `hactl node drain %s --wait`, then ", node)
 	}
 	switch {
 	case removalLosesQuorum(q):
-		return "first bring back a node that is down, or remove it: without " + node + " the others have no majority"
+		return "first start or remove a node that is down. Without " + node + ", the remaining nodes have no quorum"
 	case q.Alive <= q.Needed:
-		return first + "repeat with --force while it is up: if it is stopped, the others have no majority"
+		return first + "run the command again with --force while the node is up. If you stop the node first, the " +
+			"remaining nodes lose quorum"
 	}
-	return first + "stop had there, then remove it; or repeat with --force"
+	return first + "stop had on the node and run the command again. To remove the node while it is up, add --force"
 }
 
 // removalLosesQuorum reports whether the remaining voters would lack quorum after the removal of a live

@@ -12,24 +12,24 @@ func (b *Backend) sendTestNotification(ctx context.Context, req api.NotifyTestRe
 	answers, err := b.Notifier.SendTest(ctx, req.Receiver)
 	switch {
 	case err != nil && req.Receiver == "":
-		return api.Reply{}, api.Errorf(api.CodeRefused, "add a [[notify]] to cluster.toml and apply it",
-			"no receiver is configured")
+		return api.Reply{}, api.Errorf(api.CodeRefused, "add a [[notify]] table to cluster.toml and run `hactl apply`",
+			"no notification receiver is configured")
 	case err != nil:
-		return api.Reply{}, api.Errorf(api.CodeNotFound, "the receivers are the [[notify]] tables of hactl config show",
-			"there is no receiver %s", req.Receiver)
+		return api.Reply{}, api.Errorf(api.CodeNotFound, "run `hactl config show` to see the receivers in the [[notify]] tables",
+			"notification receiver %q does not exist", req.Receiver)
 	}
 	reply := api.Reply{Message: "sent from node " + b.Node, Target: b.Node}
 	failed := 0
 	for _, a := range answers {
-		result := api.NotifyResult{Receiver: a.Receiver, Answer: a.Response}
+		result := api.NotifyResult{Receiver: a.Receiver, Response: a.Response}
 		if a.Err != nil {
-			result.Fault = a.Err.Error()
+			result.Error = a.Err.Error()
 			failed++
 		}
 		reply.Notified = append(reply.Notified, result)
 	}
 	if failed > 0 {
-		reply.Message += fmt.Sprintf("; %d of %d did not take it", failed, len(answers))
+		reply.Message += fmt.Sprintf("; delivery failed for %d of %d receivers", failed, len(answers))
 	}
 	return reply, nil
 }

@@ -22,7 +22,7 @@ func (b *Backend) startRollingRun(ctx context.Context, req api.StartRollingReque
 	for _, t := range r.Turns {
 		names = append(names, t.Node)
 	}
-	text := fmt.Sprintf("%s: on %s, one after the other", api.QuoteCommand(r.Command), strings.Join(names, ", "))
+	text := fmt.Sprintf("rolling run of %s on %s, one node at a time", api.QuoteCommand(r.Command), strings.Join(names, ", "))
 	return api.Reply{Message: text}, b.Controller.Submit(ctx, req, cluster.Proposal{
 		Command: cluster.StartRollingRun{Run: &r},
 		Reason:  cluster.Reason{Rule: cluster.RuleRolling, Message: catalog.Quote(text)},
@@ -80,13 +80,13 @@ func (b *Backend) checkNodeIsFree(st cluster.State, node string) error {
 		return controller.NoLeader()
 	}
 	if n := st.Nodes[node]; n.Role == cluster.RoleMember && n.Admin != cluster.AdminDrain {
-		return api.Errorf(api.CodeRefused, "`hactl node drain "+node+" --wait`, then `hactl rolling run "+
-			"--continue`", "the command is not run for %s: it was resumed", node)
+		return api.Errorf(api.CodeRefused, "run `hactl node drain "+node+" --wait`, then `hactl rolling run "+
+			"--continue`", "cannot run the command for node %s: the node was resumed and is no longer drained", node)
 	}
 	//safeguard:free-for-ever
 	if why := scheduler.RollingBlockedReason(st, view, b.Clock(), node); !why.IsZero() {
-		return api.Errorf(api.CodeNotReady, "`hactl status` shows more",
-			"the command waits for %s: %s", node, why)
+		return api.Errorf(api.CodeNotReady, "run `hactl status` for details",
+			"cannot run the command for node %s yet: %s", node, why)
 	}
 	return nil
 }
@@ -96,11 +96,11 @@ func (b *Backend) abortRollingRun(ctx context.Context, req api.AbortRollingReque
 	st := b.Raft.State()
 	r := st.Rolling
 	if r == nil {
-		return api.Reply{Message: "there is no rolling run", Already: true}, nil
+		return api.Reply{Message: "no rolling run is in progress", Unchanged: true}, nil
 	}
-	text := "an administrator ended the rolling run"
+	text := "an administrator aborted the rolling run"
 	if current := r.Current(); current != nil && st.Nodes[current.Node].Admin == cluster.AdminDrain {
-		text += "; " + current.Node + " stays drained: `hactl node resume " + current.Node + "`"
+		text += "; " + current.Node + " stays drained until you run `hactl node resume " + current.Node + "`"
 	}
 	return api.Reply{Message: text}, b.Controller.Submit(ctx, req, cluster.Proposal{
 		Command: cluster.EndRollingRun{},

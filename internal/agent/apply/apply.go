@@ -54,8 +54,9 @@ func (l *Leader) Apply(ctx context.Context, req api.ApplyRequest) (api.Reply, er
 	l.awaitTakeovers(ctx)
 	st := l.Raft.State()
 	if req.IfVersion > 0 && req.IfVersion != st.ConfigVersion {
-		return api.Reply{}, api.Errorf(api.CodeRefused, "look at `hactl config diff "+fmt.Sprint(req.IfVersion)+
-			"`, and take the changes over", "configuration %d is in force, not %d: somebody has applied one since",
+		return api.Reply{}, api.Errorf(api.CodeRefused, "run `hactl config diff "+fmt.Sprint(req.IfVersion)+
+			"` to see what changed, merge those changes into your file, and apply it again", "the configuration has changed in the meantime: the current version is %d, "+
+			"but your change is based on version %d",
 			st.ConfigVersion, req.IfVersion)
 	}
 	req.Config = config.RevealSecrets(req.Config, st.ConfigText)
@@ -64,12 +65,12 @@ func (l *Leader) Apply(ctx context.Context, req api.ApplyRequest) (api.Reply, er
 	if err != nil {
 		_, reports, _, _ := l.Controller.NodeReports()
 		return api.Reply{}, invalidConfigError(err,
-			"fix the file and apply it again"+mixedVersionHint(l.Self.Node, reports))
+			"correct the file and apply it again"+mixedVersionHint(l.Self.Node, reports))
 	}
 	if next.Name != st.Cluster {
 		return api.Reply{}, api.Errorf(api.CodeRefused,
-			fmt.Sprintf("write name = %q, or apply it to the other cluster", st.Cluster),
-			"the file is for cluster %q, this is %q", next.Name, st.Cluster)
+			fmt.Sprintf("set name = %q, or apply the file to the other cluster", st.Cluster),
+			"the file is for cluster %q, but this cluster is named %q", next.Name, st.Cluster)
 	}
 	if err := checkFences(ctx, l.Self.Node, next.Fences); err != nil {
 		return api.Reply{}, err
@@ -91,7 +92,7 @@ func (l *Leader) Apply(ctx context.Context, req api.ApplyRequest) (api.Reply, er
 	env.Uncontained = l.checkContainment(ctx, st, old, next)
 	findings.warnings = append(findings.warnings, l.checkAgents(ctx, st, old, next, &env)...)
 	if next, err = config.ParseCluster(cmp.Or(req.File, "cluster.toml"), []byte(req.Config), env); err != nil {
-		return api.Reply{}, invalidConfigError(err, "fix the file, or install what is missing, and apply it again")
+		return api.Reply{}, invalidConfigError(err, "correct the file or install what is missing, then apply the file again")
 	}
 	if err := l.checkVersions(ctx, st, draft{Text: req.Config, KernelLease: string(layer.layer)}); err != nil {
 		return api.Reply{}, err
@@ -126,17 +127,19 @@ func (l *Leader) commitConfig(ctx context.Context, req api.ApplyRequest, st clus
 	if err := l.checkScripts(ctx, st, old, next, &findings); err != nil {
 		return api.Reply{}, err
 	}
-	changes := config.Diff(old, next)
+	base := old
 	if st.ConfigVersion == 0 { // For the first configuration, only the groups are worth listing.
-		changes = slices.DeleteFunc(changes, func(line string) bool { return !strings.HasPrefix(line, "group ") })
+		base = next
+		base.Groups = nil
 	}
+	changes := config.Diff(base, next)
 	reply := api.Reply{Changes: changes, Version: st.ConfigVersion,
 		Warnings: slices.Concat(layer.warnings, findings.warnings, warnUnjoinedNodes(st, next),
 			warnAboveTestedSize(st, next))}
 	// Even the same text is a change if lease_enforcement = "auto" now resolves differently.
 	if len(changes) == 0 && st.ConfigVersion > 0 {
-		reply.Already = true
-		reply.Message = fmt.Sprintf("configuration %d says the same already; %s",
+		reply.Unchanged = true
+		reply.Message = fmt.Sprintf("no changes: the file matches configuration version %d. %s",
 			st.ConfigVersion, layer.describe())
 		return reply, nil
 	}
@@ -155,7 +158,7 @@ func (l *Leader) commitConfig(ctx context.Context, req api.ApplyRequest, st clus
 			Colocated:      colocated,
 		},
 		Reason: cluster.Reason{Rule: cluster.RuleConfig,
-			Message: catalog.Quote(fmt.Sprintf("configuration %d applied", st.ConfigVersion+1)), Evidence: catalog.QuoteAll(evidence)},
+			Message: catalog.Quote(fmt.Sprintf("applied configuration version %d", st.ConfigVersion+1)), Evidence: catalog.QuoteAll(evidence)},
 	}
 	view, leads := l.Controller.View()
 	if !leads { // Leadership was lost during the checks, so the effects cannot be predicted.
@@ -168,11 +171,11 @@ func (l *Leader) commitConfig(ctx context.Context, req api.ApplyRequest, st clus
 		return api.Reply{}, err
 	}
 	if req.DryRun {
-		reply.Message = "nothing was changed (dry run); " + layer.describe()
+		reply.Message = "nothing was changed (dry run). " + layer.describe()
 		return reply, nil
 	}
 	reply.Version = st.ConfigVersion + 1
-	reply.Message = fmt.Sprintf("configuration %d is in force; %s", reply.Version, layer.describe())
+	reply.Message = fmt.Sprintf("applied configuration version %d. %s", reply.Version, layer.describe())
 	return reply, nil
 }
 
@@ -181,8 +184,8 @@ func (l *Leader) commitConfig(ctx context.Context, req api.ApplyRequest, st clus
 func warnUnjoinedNodes(st cluster.State, next config.Cluster) (warnings []string) {
 	for _, name := range slices.Concat(next.Nodes, next.Witnesses) {
 		if _, joined := st.Nodes[name]; !joined {
-			warnings = append(warnings, fmt.Sprintf("no node of the name %s has joined, only %s: run hactl join there, or "+
-				"correct the file", name, strings.Join(slices.Sorted(maps.Keys(st.Nodes)), ", ")))
+			warnings = append(warnings, fmt.Sprintf("node %s has not joined the cluster (current nodes: %s). Run "+
+				"`hactl join` on that node, or correct the name in the file", name, strings.Join(slices.Sorted(maps.Keys(st.Nodes)), ", ")))
 		}
 	}
 	return warnings
@@ -217,14 +220,14 @@ func refuseIfAny(problems []string, hint, format string, args ...any) error {
 		return nil
 	}
 	refusal := api.Errorf(api.CodeRefused, hint, format, args...)
-	refusal.Faults = problems
+	refusal.Details = problems
 	return refusal
 }
 
 // invalidConfigError converts a parse error into an API error that lists each problem.
 func invalidConfigError(err error, hint string) error {
-	refusal := api.Errorf(api.CodeInvalid, hint, "the configuration has faults")
-	refusal.Faults = strings.Split(err.Error(), "\n") // one problem per line
+	refusal := api.Errorf(api.CodeInvalid, hint, "the configuration is invalid")
+	refusal.Details = strings.Split(err.Error(), "\n") // one problem per line
 	return refusal
 }
 
@@ -233,8 +236,8 @@ func invalidConfigError(err error, hint string) error {
 func (l *Leader) describeEffects(st cluster.State, view scheduler.View, c cluster.Proposal,
 	old, next config.Cluster) ([]string, bool) {
 	if st.ConfigVersion > 0 && old.Name == "" {
-		return []string{l.Self.Node + ", which leads, cannot read the configuration in force: it does not know what " +
-			"stops, restarts or moves"}, true
+		return []string{l.Self.Node + " (the leader) cannot parse the current configuration, so it cannot predict " +
+			"which resources will stop, restart or move"}, true
 	}
 	current := collectOwnerReports(st, view, old, next)
 	lines := describeStartsAndStops(st, old, next, current.down)
@@ -279,8 +282,8 @@ func checkFences(ctx context.Context, self string, wanted []fence.Device) error 
 	for _, err := range fence.Check(ctx, wanted) {
 		problems = append(problems, err.Error())
 	}
-	return refuseIfAny(problems, text.FenceAgentsAdvice+", or correct the parameters, and apply the file again",
-		"node %s, which leads, could not use every fence device", self)
+	return refuseIfAny(problems, text.FenceAgentsAdvice+", or correct the parameters. Then apply the file again",
+		"node %s (the leader) cannot use all of the fence devices", self)
 }
 
 // nodeAddresses maps the IP addresses of the nodes to their names. It omits host names that do not resolve in

@@ -17,9 +17,10 @@ func warnAbandonedBalancerMembers(st cluster.State, next config.Cluster) (warnin
 			func(b balancer.Balancer) bool { return slices.Contains(b.URLs, t.Server) }) {
 			first := "run `" + balancer.ReactivationCommand(st, t.Node) + "`"
 			if balancer.ReactivationCommand(st, t.Node) == "" {
-				first = "wait until its service is healthy"
+				first = "wait until the member's service is healthy"
 			}
-			warnings = append(warnings, fmt.Sprintf("%s stays out of %s of %s for ever: %s before you apply this",
+			warnings = append(warnings, fmt.Sprintf("member %s of balancer %s at %s would stay disabled permanently. "+
+				"Before you apply this configuration, %s",
 				t.Name, t.Balancer, t.Server, first))
 		}
 	}

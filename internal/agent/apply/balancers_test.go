@@ -17,7 +17,7 @@ func TestWarnAbandonedBalancerMembers(t *testing.T) {
 		t.Errorf("while the web server is known: %q", got)
 	}
 	if got := warnAbandonedBalancerMembers(st, config.Cluster{}); len(got) != 1 ||
-		!strings.Contains(got[0], "its service is healthy") {
+		!strings.Contains(got[0], "the member's service is healthy") {
 		t.Errorf("one that was left out because it is unhealthy: %q", got)
 	}
 	st.Nodes = map[string]cluster.NodeState{"tomcat1": {Admin: cluster.AdminDrain}}

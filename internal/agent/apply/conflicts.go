@@ -34,14 +34,14 @@ func checkVIPConflicts(specs []vip.Spec, old config.Cluster, responses map[strin
 			}
 		}
 		if holder != "" && holder != heldLocally && !slices.Contains(managed, s.Address.Addr()) {
-			conflicts = append(conflicts, fmt.Sprintf("the address %s of group %s is in use by %s", s.Address.Addr(),
+			conflicts = append(conflicts, fmt.Sprintf("the virtual IP %s of group %s is already in use by %s", s.Address.Addr(),
 				s.Group, holder))
 		}
 	}
 	if conflicts == nil {
 		return nil
 	}
-	return api.Errorf(api.CodeRefused, "choose a free address, or take it from that machine first", "%s",
+	return api.Errorf(api.CodeRefused, "choose an unused address, or remove the address from that machine first", "%s",
 		strings.Join(conflicts, "; "))
 }
 
@@ -64,8 +64,8 @@ func checkRunningUnits(st cluster.State, old, next config.Cluster,
 			var activeOn []string
 			for _, node := range slices.Sorted(maps.Keys(responses)) {
 				if r.Exclusive && slices.Contains(responses[node].StoppingUnits, unit) {
-					return nil, nil, api.Errorf(api.CodeRefused, "apply the file again when it has stopped",
-						"%s is still stopping on %s: it could run twice", unit, node)
+					return nil, nil, api.Errorf(api.CodeRefused, "wait until the unit has stopped, then apply the file again",
+						"%s is still stopping on %s, so it could run on two nodes at the same time", unit, node)
 				}
 				if slices.Contains(responses[node].ActiveUnits, unit) {
 					activeOn = append(activeOn, node)
@@ -76,19 +76,20 @@ func checkRunningUnits(st cluster.State, old, next config.Cluster,
 			case len(activeOn) == 0:
 			case owner != "" && r.Exclusive && len(others) > 0:
 				return nil, nil, api.Errorf(api.CodeRefused,
-					fmt.Sprintf("if it is an alias of a unit that a group has, write that name; else run %s on %s first",
+					fmt.Sprintf("first run `%s` on %s. If the unit is an alias of a unit that is already in a group, "+
+						"use that unit's name instead",
 						text.StopCommand(unit), strings.Join(others, " and ")),
-					"%s runs on %s, and group %s is on %s: it would run twice", unit, strings.Join(others, " and "),
+					"%s is running on %s, but group %s is on %s, so the unit would run on two nodes at the same time", unit, strings.Join(others, " and "),
 					g.Name, owner)
 			case exists: // Only a new group is placed where its unit runs.
 			case len(activeOn) == 1:
 				runningOn[g.Name] = append(runningOn[g.Name], activeOn...)
-				effects = append(effects, fmt.Sprintf("group %s: begins on %s, where %s runs already and goes on",
+				effects = append(effects, fmt.Sprintf("group %s: is placed on %s, where %s is already running and keeps running",
 					g.Name, activeOn[0], unit))
 			default:
 				runningOn[g.Name] = append(runningOn[g.Name], activeOn...)
-				effects = append(effects, fmt.Sprintf("group %s: %s runs on %s; it goes on where the group begins, "+
-					"and stops elsewhere", g.Name, unit, strings.Join(activeOn, " and ")))
+				effects = append(effects, fmt.Sprintf("group %s: %s is running on %s. It keeps running on the node "+
+					"that gets the group, and stops on the other nodes", g.Name, unit, strings.Join(activeOn, " and ")))
 			}
 		}
 	}

@@ -59,14 +59,15 @@ func TestCheckRunningUnits(t *testing.T) {
 	}{
 		"nowhere": {cluster.State{}, map[string]preflightResponse{"n1": {}}, ""},
 		"on one": {cluster.State{}, map[string]preflightResponse{"n1": {}, "n2": runs},
-			"group web: begins on n2, where apache2.service runs already and goes on"},
+			"group web: is placed on n2, where apache2.service is already running and keeps running"},
 		"on two": {cluster.State{}, map[string]preflightResponse{"n1": runs, "n2": runs},
-			"group web: apache2.service runs on n1 and n2; it goes on where the group begins, and stops elsewhere"},
+			"group web: apache2.service is running on n1 and n2. It keeps running on the node that gets the group, and " +
+				"stops on the other nodes"},
 		"on the owner": {owned, map[string]preflightResponse{"n1": runs, "n2": {}}, ""},
 		"it is still stopping": {cluster.State{}, map[string]preflightResponse{"n2": {StoppingUnits: runs.ActiveUnits}},
 			"apache2.service is still stopping on n2: it could run twice"},
 		"not where its group is": {owned, map[string]preflightResponse{"n1": {}, "n2": runs},
-			"apache2.service runs on n2, and group web is on n1: it would run twice"},
+			"apache2.service is running on n2, but group web is on n1, so the unit would run on two nodes at the same time"},
 	} {
 		_, effects, err := checkRunningUnits(c.st, config.Cluster{}, file("web"), c.responses)
 		if err != nil {

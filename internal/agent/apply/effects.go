@@ -47,12 +47,14 @@ func describeStartsAndStops(st cluster.State, old, next config.Cluster, down map
 		addLine(everywhere, "starts on every node")
 		if gs.Owner != "" {
 			addLine(here, "starts on %s", gs.Owner)
-			addLine(newlyRequiredServices(old, g, down), "must start, or the group fails; until then it is pending")
+			addLine(newlyRequiredServices(old, g, down), "must start successfully, or the group fails. Until then the "+
+				"group is pending")
 			stops := blockedByNewDependency(old, g, down)
 			addLine(slices.DeleteFunc(servicesLosingDependency(old, g),
 				func(name string) bool { return slices.Contains(stops, name) }),
-				"goes on while what it depended on stops: take the group offline first if it still uses that")
-			addLine(stops, "is offline until what it now depends on is online")
+				"keeps running while its previous dependency stops. If it still needs that dependency, take the group "+
+					"offline first")
+			addLine(stops, "stays offline until its new dependency is online")
 		}
 		was, _ := before.Group(g.Name)
 		is, _ := after.Group(g.Name)
@@ -64,8 +66,8 @@ func describeStartsAndStops(st cluster.State, old, next config.Cluster, down map
 		for _, node := range admitted {
 			addLine(hot, "starts on %s", node)
 		}
-		addLine(more, "starts on the other nodes too")
-		addLine(fewer, "stops on every node that does not own the group")
+		addLine(more, "also starts on the standby nodes")
+		addLine(fewer, "stops on the standby nodes")
 	}
 	return lines
 }
@@ -83,9 +85,9 @@ func describeMoves(after cluster.State, v scheduler.View, now time.Time) (lines 
 		if c.Kind() != cluster.CmdRelease || !causedByConfig {
 			continue
 		}
-		line := fmt.Sprintf("group %s: it moves to %s at once", g.Name, c.Node())
+		line := fmt.Sprintf("group %s: moves to %s immediately", g.Name, c.Node())
 		if g.NeedsColdStart() {
-			line += ", and clients wait for its start there"
+			line += ", with downtime until it has started on that node"
 		}
 		lines = append(lines, line+": "+c.Reason.Message.String())
 	}
@@ -213,8 +215,8 @@ func describeDeferredRestarts(after cluster.State, renames []cluster.Rename, sta
 		owner := after.Groups[g.Name].Owner
 		staysDeferred := !renamed && g.HasHotStandby() && after.DefersRestart(g.Name, owner)
 		if staleConfig[g.Name] && !staysDeferred {
-			lines = append(lines, fmt.Sprintf("group %s: it runs by former settings on %s, and restarts there at once unless "+
-				"these are the same again", g.Name, owner))
+			lines = append(lines, fmt.Sprintf("group %s: still runs with previous settings on %s, and restarts "+
+				"immediately unless this configuration restores those settings", g.Name, owner))
 		}
 	}
 	return lines

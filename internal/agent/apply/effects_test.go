@@ -39,12 +39,12 @@ func TestDescribeStartsAndStops(t *testing.T) {
 	}{
 		"a standby is excluded": {file("every-node"), onN1, "group web: r1 stops on n2"},
 		"a standby is admitted": {onN1, file("every-node"), "group web: r1 starts on n2"},
-		"a standby becomes hot": {file("owner"), file("every-node"), "group web: r1 starts on the other nodes too"},
+		"a standby becomes hot": {file("owner"), file("every-node"), "group web: r1 also starts on the standby nodes"},
 		"a standby becomes cold": {file("every-node"), file("owner"),
-			"group web: r1 stops on every node that does not own the group"},
+			"group web: r1 stops on the standby nodes"},
 		"news": {file("owner"), file("owner", "every-node", "owner"),
-			"group web: r2 starts on every node\ngroup web: r3 starts on n1\n" +
-				"group web: r2, r3 must start, or the group fails; until then it is pending"},
+			"group web: r2 starts on every node\ngroup web: r3 starts on n1\ngroup web: r2, r3 must start " +
+				"successfully, or the group fails. Until then the group is pending"},
 		"nothing": {file("owner", "every-node"), file("owner", "every-node"), ""},
 	} {
 		if got := strings.Join(describeStartsAndStops(st, c.old, c.next, nil), "\n"); got != c.want {

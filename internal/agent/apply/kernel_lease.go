@@ -27,15 +27,15 @@ type layerChoice struct {
 	warnings       []string
 }
 
-// describe returns a clause for the reply message.
+// describe returns a sentence for the reply message.
 func (c layerChoice) describe() string {
 	switch {
 	case c.layer == lease.Filter:
-		return "kernel lease: gate"
+		return "Split-brain protection: nftables"
 	case c.fallbackReason != "":
-		return "kernel lease: address lifetime, because " + c.fallbackReason
+		return "Split-brain protection: address lifetime, because " + c.fallbackReason
 	}
-	return "kernel lease: address lifetime"
+	return "Split-brain protection: address lifetime"
 }
 
 // resolveLayer decides which kernel mechanism enforces leases in the whole cluster. It returns an error if
@@ -51,7 +51,7 @@ func resolveLayer(key config.KernelLease, current lease.Layer, members []filterS
 	r := layerChoice{layer: lease.Filter}
 	usesClusterLayer := func(m filterSupport) bool { return !m.hasOwnLease }
 	if key == config.KernelAuto && len(members) > 0 && !slices.ContainsFunc(members, usesClusterLayer) {
-		return layerChoice{layer: lease.Address, fallbackReason: "no node carries the gate"}, nil
+		return layerChoice{layer: lease.Address, fallbackReason: "no node supports the nftables filter"}, nil
 	}
 	for _, m := range members {
 		switch {
@@ -59,16 +59,17 @@ func resolveLayer(key config.KernelLease, current lease.Layer, members []filterS
 			// This member does not stand in the way of the filter.
 		case m.responds && key == config.KernelGate:
 			return r, api.Errorf(api.CodeRefused,
-				`load nf_tables there (modprobe nf_tables), or write lease_enforcement = "auto" or "address"`,
-				"lease_enforcement is gate, and node %s says that its kernel does not carry it: %s", m.name, m.noFilterReason)
+				`run "modprobe nf_tables" on that node, or set lease_enforcement to "auto" or "address"`,
+				"lease_enforcement = \"gate\" requires the nftables filter, which node %s does not support: %s", m.name, m.noFilterReason)
 		case key == config.KernelGate:
-			r.warnings = append(r.warnings, fmt.Sprintf("node %s does not respond: it cannot own anything until it says that "+
-				"its kernel carries the gate", m.name))
+			r.warnings = append(r.warnings, fmt.Sprintf("node %s is unreachable. It cannot own groups until it reports "+
+				"that it supports the nftables filter", m.name))
 		case m.responds:
-			return layerChoice{layer: lease.Address, fallbackReason: "node " + m.name + ": " + m.noFilterReason}, nil
+			return layerChoice{layer: lease.Address, fallbackReason: "node " + m.name +
+				" does not support the nftables filter: " + m.noFilterReason}, nil
 		case current != lease.Filter && r.layer == lease.Filter:
 			// A later member may give a better reason.
-			r = layerChoice{layer: lease.Address, fallbackReason: "node " + m.name + " does not respond"}
+			r = layerChoice{layer: lease.Address, fallbackReason: "node " + m.name + " is unreachable"}
 		}
 	}
 	return r, nil

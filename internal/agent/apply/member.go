@@ -23,12 +23,12 @@ import (
 // The leader calls these methods on the members before it applies a configuration.
 var (
 	// preflightRPC checks whether a member has what the configuration needs.
-	preflightRPC = transport.Method[preflightRequest, preflightResponse]{Name: "needs"}
+	preflightRPC = transport.Method[preflightRequest, preflightResponse]{Name: "preflight"}
 	// scriptStatusRPC checks whether scripts are running on a member. The response is keyed by
 	// GROUP/RESOURCE.
-	scriptStatusRPC = transport.Method[scriptStatusRequest, map[string]scriptStatus]{Name: "looks"}
+	scriptStatusRPC = transport.Method[scriptStatusRequest, map[string]scriptStatus]{Name: "script-status"}
 	// parseRPC returns the errors that the member's version finds in the configuration.
-	parseRPC = transport.Method[draft, []string]{Name: "faults"}
+	parseRPC = transport.Method[draft, []string]{Name: "parse-config"}
 	// agentsRPC checks whether a member's OCF agents can run the resources.
 	agentsRPC = transport.Method[[]resources.Spec, agentReport]{Name: "agents"}
 	// probesRPC runs probes once. The response has the failure of each probe, or "" if it passed.
@@ -42,28 +42,28 @@ type preflightRequest struct {
 	Units          []string      `json:"units,omitempty"`
 	Programs       []string      `json:"programs,omitempty"`
 	Types          []requirement `json:"types,omitempty"`
-	EveryNodeUnits []string      `json:"standing,omitempty"`
+	EveryNodeUnits []string      `json:"every_node_units,omitempty"`
 	AllUnits       []string      `json:"all_units,omitempty"`
 }
 
 // preflightResponse is a member's response to a preflightRequest.
 type preflightResponse struct {
 	// VIPErrors has, for each requested address, why the member cannot hold it, or "".
-	VIPErrors []string `json:"places,omitempty"`
+	VIPErrors []string `json:"vip_errors,omitempty"`
 	// VIPHolders has, for each requested address, the machine that uses it, heldLocally or "".
-	VIPHolders []string `json:"users,omitempty"`
+	VIPHolders []string `json:"vip_holders,omitempty"`
 	// MissingUnits maps each unit that is not installed to the most similar installed unit.
-	MissingUnits     map[string]string   `json:"absent,omitempty"`
+	MissingUnits     map[string]string   `json:"missing_units,omitempty"`
 	ActiveUnits      []string            `json:"active,omitempty"`
-	StoppingUnits    []string            `json:"stops,omitempty"`
-	UnitErrors       []string            `json:"hollow,omitempty"` // why units cannot be managed as resources
-	UnitDependencies map[string][]string `json:"pulls,omitempty"`  // what systemd starts with each of EveryNodeUnits
+	StoppingUnits    []string            `json:"stopping,omitempty"`
+	UnitErrors       []string            `json:"unit_errors,omitempty"`       // why units cannot be managed as resources
+	UnitDependencies map[string][]string `json:"unit_dependencies,omitempty"` // what systemd starts with each of EveryNodeUnits
 	// ProgramErrors maps each program that the member cannot execute to the reason.
 	ProgramErrors map[string]string `json:"programs,omitempty"`
 	// TypeErrors has, for each requested type, why the member's operating system does not support it, or "".
 	TypeErrors []string `json:"types,omitempty"`
 	// TimedOut is set if the service manager did not respond in time for even the first unit.
-	TimedOut bool `json:"late,omitempty"`
+	TimedOut bool `json:"timed_out,omitempty"`
 }
 
 // Member runs the checks of a new configuration on one node.
@@ -130,7 +130,7 @@ func findUnusablePrograms(ctx context.Context, programs []string) map[string]str
 	for _, name := range programs {
 		why, err := fsutil.RunGuarded(ctx, guard, func() string { return driver.CheckPrograms(name) })
 		if err != nil {
-			out[name] = "the file system of program " + name + " does not answer"
+			out[name] = "the file system of program " + name + " is not responding"
 			break
 		}
 		if why != "" {
@@ -164,7 +164,7 @@ func (m *Member) inspectVIPs(ctx context.Context, specs []vip.Spec) (problems, h
 	held, _ := m.ARP.Conflicts(ctx, unknown, address.ConflictTimeout) // A failed check does not count as a conflict.
 	for i, s := range specs {
 		if by, ok := held[s.Address.Addr()]; ok {
-			holders[i] = fmt.Sprintf("the machine with the hardware address %v, as %s hears on %s", by.MAC, m.Node,
+			holders[i] = fmt.Sprintf("the machine with MAC address %v (detected by %s on %s)", by.MAC, m.Node,
 				by.Interface)
 		}
 	}
@@ -176,7 +176,7 @@ func (m *Member) inspectUnits(ctx context.Context, units []string, resp *preflig
 	resp.MissingUnits = map[string]string{}
 	for i, u := range units {
 		if absent, others, err := driver.IsUnitMissing(ctx, u); err != nil {
-			m.Log.Warn("looking for a unit of a new configuration", "unit", u, "err", err)
+			m.Log.Warn("failed to check whether a unit of the new configuration is installed", "unit", u, "err", err)
 			if i == 0 && ctx.Err() != nil {
 				resp.TimedOut = true
 			}

@@ -20,10 +20,10 @@ const agentCheckTimeout = 5 * time.Second
 
 // agentReport is a member's response to agentsRPC. The keys of its maps have the form GROUP/RESOURCE.
 type agentReport struct {
-	HasWatchdog bool                                `json:"guarded,omitempty"`
-	Problems    map[string][]resources.AgentProblem `json:"faults,omitempty"`
+	HasWatchdog bool                                `json:"has_watchdog,omitempty"`
+	Problems    map[string][]resources.AgentProblem `json:"problems,omitempty"`
 	// why the OCF agent rejects the parameters
-	ValidationErrors map[string]string `json:"refused,omitempty"`
+	ValidationErrors map[string]string `json:"validation_errors,omitempty"`
 }
 
 // inspectAgents handles agentsRPC. It checks the OCF agents and their parameters on this node, and then lets

@@ -54,8 +54,8 @@ func checkTypes(next config.Cluster, requested []requirement, owners map[string]
 		}
 	}
 	if problems != nil {
-		return nil, refuseIfAny(problems, "correct the file, and apply it again",
-			"no node could run every resource of the configuration")
+		return nil, refuseIfAny(problems, "correct the file and apply it again",
+			"the configuration has resources that no node can run")
 	}
 	return warnings, nil
 }

@@ -34,7 +34,7 @@ func TestUnsupportedResourceTypeIsRefused(t *testing.T) {
 		var refusal *api.Error
 		errors.As(err, &refusal)
 		if !slices.Equal(warnings, c2.warnings) || (refusal != nil) != (c2.problems != nil) ||
-			refusal != nil && !slices.Equal(refusal.Faults, c2.problems) {
+			refusal != nil && !slices.Equal(refusal.Details, c2.problems) {
 			t.Errorf("%s: %q, %+v", name, warnings, refusal)
 		}
 	}

@@ -74,20 +74,18 @@ func findUnusableVIPs(specs []vip.Spec, owners map[string][]string,
 	responses map[string]preflightResponse) (unusable map[netip.Prefix]string, warnings []string) {
 	unusable = map[netip.Prefix]string{}
 	for i, s := range specs {
-		var reasons, nodes []string
+		var reasons []string
 		for _, node := range owners[s.Group] {
 			if errs := responses[node].VIPErrors; i < len(errs) && errs[i] != "" {
-				reasons, nodes = append(reasons, node+": "+errs[i]), append(nodes, node)
+				reasons = append(reasons, "node "+node+": "+errs[i])
 			}
 		}
 		switch {
 		case len(reasons) == 0:
 		case len(reasons) == len(owners[s.Group]):
-			_, why, _ := strings.Cut(reasons[0], vip.ErrNoInterface.Error()+": ")
-			why, _, _ = strings.Cut(why, ";") // The rest lists the interfaces of a single node.
-			unusable[s.Address] = fmt.Sprintf("%s on %s", cmp.Or(why, reasons[0]), strings.Join(nodes, " and "))
+			unusable[s.Address] = reasons[0] // Each reason lists a node's interfaces, so one example is enough.
 		default:
-			warnings = append(warnings, fmt.Sprintf("group %s cannot move to every node: %s", s.Group,
+			warnings = append(warnings, fmt.Sprintf("group %s cannot run on all of its possible owners: %s", s.Group,
 				strings.Join(reasons, "; ")))
 		}
 	}
@@ -111,8 +109,8 @@ func respondingOwners(st cluster.State, next config.Cluster, newUnits []string,
 		for _, r := range g.Resources {
 			if owners[g.Name] == nil && st.Groups[g.Name].Owner != "" && slices.Contains(newUnits, r.Spec.Unit) {
 				return nil, api.Errorf(api.CodeRefused,
-					"nothing was changed; apply it again, and see `hactl status` if this stays",
-					"no node of group %s has said in time whether it has the unit %s", g.Name, r.Spec.Unit)
+					"nothing was changed. Apply the file again, and run `hactl status` if the error persists",
+					"no possible owner of group %s responded in time, so it is unknown whether unit %s is installed", g.Name, r.Spec.Unit)
 			}
 		}
 	}

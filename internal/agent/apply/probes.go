@@ -60,7 +60,7 @@ func (l *Leader) tryProbes(ctx context.Context, st cluster.State, old, next conf
 		for i, t := range trials[node] {
 			if i < len(failures) && failures[i] != "" {
 				warnings = append(warnings,
-					fmt.Sprintf("the probe %s of resource %s does not pass on %s, where it runs now: %s; check its %s",
+					fmt.Sprintf("probe %s of resource %s fails against the running service on %s: %s. Check the probe's %s",
 						t.probe.Name, t.resource, node, failures[i], t.probe.Kind.Type().SettingsHint))
 			}
 		}

@@ -45,8 +45,7 @@ func callNodes[Req, Resp any](ctx context.Context, l *Leader, requests map[strin
 			} else {
 				var err error
 				if a, err = transport.Call(ctx, l.Client, node, method, req, timeout); err != nil {
-					l.Self.Log.Warn("asking a node about a new configuration", "node", node, "question", method.Name,
-						"err", err)
+					l.Self.Log.Warn("failed to check the new configuration on a node", "node", node, "method", method.Name, "err", err)
 					return
 				}
 			}

@@ -23,14 +23,14 @@ const (
 // scriptStatusRequest is the request of scriptStatusRPC.
 type scriptStatusRequest struct {
 	Specs   []resources.Spec `json:"specs"`
-	Timeout time.Duration    `json:"wait_ns"`
+	Timeout time.Duration    `json:"timeout_ns"`
 }
 
 // scriptStatus is the status of a script or OCF resource on one node.
 type scriptStatus struct {
-	Running    bool   `json:"runs,omitempty"`
-	Error      string `json:"fault,omitempty"` // why the status is unknown
-	Ineligible string `json:"unfit,omitempty"` // why the OCF agent cannot work there, which makes "not running" a guess
+	Running    bool   `json:"running,omitempty"`
+	Error      string `json:"error,omitempty"`      // why the status is unknown
+	Ineligible string `json:"ineligible,omitempty"` // why the OCF agent cannot work there, which makes "not running" a guess
 }
 
 // newScriptStatus interprets the result of a driver's Status call. A script that reports "dead" counts as
@@ -83,11 +83,11 @@ func (l *Leader) checkScripts(ctx context.Context, st cluster.State, old, next c
 // installed.
 func warnUnverifiedNodes(members []string, responses map[string]map[string]scriptStatus,
 	newServices map[string]newExclusiveService) (warnings []string) {
-	const twice = "if the service of %s runs on %s, it will run twice: %s"
+	const twice = "cannot verify that %s is stopped on %s: %s. If it is running there, it will run on two nodes at the same time"
 	names := slices.Sorted(maps.Keys(newServices))
 	for _, node := range members {
 		if responses[node] == nil && len(names) > 0 {
-			warnings = append(warnings, fmt.Sprintf(twice, strings.Join(names, " or "), node, "that node does not respond"))
+			warnings = append(warnings, fmt.Sprintf(twice, strings.Join(names, " and "), node, "the node is unreachable"))
 		}
 		for _, r := range names {
 			if status := responses[node][r]; status.Ineligible != "" && !status.Running &&
@@ -104,7 +104,8 @@ func warnUnverifiedNodes(members []string, responses map[string]map[string]scrip
 func noResponseStatuses(specs []resources.Spec) map[string]scriptStatus {
 	statuses := map[string]scriptStatus{}
 	for _, s := range specs {
-		statuses[s.Group+"/"+s.Name] = scriptStatus{Error: "that node gave no answer; it may be busy, or run another version of had"}
+		statuses[s.Group+"/"+s.Name] = scriptStatus{Error: "the node did not respond. It may be overloaded or run a " +
+			"different version of had"}
 	}
 	return statuses
 }
@@ -163,7 +164,7 @@ func checkScriptStatuses(responses map[string]map[string]scriptStatus, newServic
 				runningOn[group] = append(runningOn[group], node)
 				if service.owner != "" && service.owner != node {
 					elsewhere = append(elsewhere,
-						fmt.Sprintf("%s runs on %s, and its group is on %s", key, node, service.owner))
+						fmt.Sprintf("%s is running on %s, but its group is on %s", key, node, service.owner))
 				}
 			case status.Error != "" && slices.Contains(service.mustRespond, node):
 				unknown = append(unknown, fmt.Sprintf("%s on %s: %s", key, node, status.Error))
@@ -172,16 +173,18 @@ func checkScriptStatuses(responses map[string]map[string]scriptStatus, newServic
 	}
 	for _, key := range slices.Sorted(maps.Keys(nodesByScript)) {
 		if len(nodesByScript[key]) > 1 {
-			several = append(several, fmt.Sprintf("the status command of %s says 0 (running) on %s", key,
+			several = append(several, fmt.Sprintf("the status command of %s exits with 0 (running) on %s", key,
 				strings.Join(nodesByScript[key], " and ")))
 		}
 	}
 	return cmp.Or(
-		refuseIfAny(several, "stop the service on all nodes but one, or have status ask only for what runs on its own node; "+
-			"exclusive = false if several may run",
-			"an exclusive script runs on several nodes, or its status command does not tell"),
-		refuseIfAny(elsewhere, "move the group to where the service runs first; or stop the service there, if no group has it",
-			"an exclusive service would run twice"),
-		refuseIfAny(unknown, fmt.Sprintf("stop the service there, or repair its status: it has to say running or stopped, "+
-			"within %s", newScriptTimeout), "a new exclusive service may run already, and would then run twice"))
+		refuseIfAny(several, "stop the service on all nodes except one, or change the status command so that it checks "+
+			"only the local node. If several instances may run at the same time, set exclusive = false",
+			"an exclusive script resource is running on several nodes, or its status command is incorrect"),
+		refuseIfAny(elsewhere, "first switch the group over to the node where the service is running. If no group "+
+			"manages the service, you can also stop it on that node",
+			"an exclusive service would run on two nodes at the same time"),
+		refuseIfAny(unknown, fmt.Sprintf("stop the service on that node, or correct its status command, which must "+
+			"report running or stopped within %s", newScriptTimeout), "cannot verify that a new exclusive service is stopped, so it could run on "+
+			"two nodes at the same time"))
 }

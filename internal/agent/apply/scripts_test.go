@@ -36,20 +36,21 @@ func TestNewExclusiveScriptCannotRunTwice(t *testing.T) {
 		n2        scriptStatus
 		refusal   string
 	}{
-		"it is stopped":           {file(), file(db), "n1", scriptStatus{}, ""},
-		"it runs on a standby":    {file(), file(db), "n1", runs, "would run twice"},
-		"it runs on the owner":    {file(), file(db), "n2", runs, ""},
-		"a new group follows it":  {config.Cluster{}, file(db), "", runs, ""},
-		"its status fails":        {config.Cluster{}, file(db), "", fails, "may run already"},
-		"it needs its disk":       {file(), file(db + "depends_on = \"disk\"\n"), "n1", fails, ""},
-		"it is being repaired":    {file(strings.Replace(db, "/start", "/old", 1)), file(db), "n1", fails, ""},
-		"it becomes exclusive":    {file(db + "exclusive = false\n"), file(db), "n1", fails, "may run already"},
+		"it is stopped":          {file(), file(db), "n1", scriptStatus{}, ""},
+		"it runs on a standby":   {file(), file(db), "n1", runs, "would run on two nodes"},
+		"it runs on the owner":   {file(), file(db), "n2", runs, ""},
+		"a new group follows it": {config.Cluster{}, file(db), "", runs, ""},
+		"its status fails":       {config.Cluster{}, file(db), "", fails, "cannot verify that a new exclusive service is stopped"},
+		"it needs its disk":      {file(), file(db + "depends_on = \"disk\"\n"), "n1", fails, ""},
+		"it is being repaired":   {file(strings.Replace(db, "/start", "/old", 1)), file(db), "n1", fails, ""},
+		"it becomes exclusive": {file(db + "exclusive = false\n"), file(db), "n1", fails, "cannot verify that a new " +
+			"exclusive service is stopped"},
 		"it is not for that node": {file(), file(db + "possible_owners = [\"n1\"]\n"), "n1", fails, ""},
-		"that node is silent":     {file(), file(db), "n1", silent, "may run already"},
+		"that node is silent":     {file(), file(db), "n1", silent, "cannot verify that a new exclusive service is stopped"},
 		"its agent fails": {file(), file(db), "n1", newScriptStatus(resources.KindOCF, dead, nil),
-			"may run already"},
+			"cannot verify that a new exclusive service is stopped"},
 		"its script says dead":    {file(), file(db), "n1", newScriptStatus(resources.KindScript, dead, nil), ""},
-		"it is a second instance": {file(twin), file(twin, db), "n1", runs, "would run twice"},
+		"it is a second instance": {file(twin), file(twin, db), "n1", runs, "would run on two nodes"},
 		"it is renamed":           {file(twin), file(db), "n1", fails, ""},
 		"it is being moved":       {file(db), file(db), "n1", runs, ""},
 	} {
@@ -72,8 +73,9 @@ func TestWarnUnverifiedNodes(t *testing.T) {
 	unfit := newScriptStatus(resources.KindOCF, resources.Status{Ineligible: "not installed"}, nil)
 	responses := map[string]map[string]scriptStatus{"n1": {"web/db": {}}, "n2": {"web/db": unfit}, "n4": {"web/db": unfit}}
 	members := []string{"n1", "n2", "n3", "n4"}
-	const want = "if the service of web/db runs on n2, it will run twice: not installed|" +
-		"if the service of web/db runs on n3, it will run twice: that node does not respond"
+	const want = "cannot verify that web/db is stopped on n2: not installed. If it is running there, it will run on " +
+		"two nodes at the same time|cannot verify that web/db is stopped on n3: the node is unreachable. If it is " +
+		"running there, it will run on two nodes at the same time"
 	if got := strings.Join(warnUnverifiedNodes(members, responses, newServices), "|"); got != want {
 		t.Errorf("got %q", got)
 	}

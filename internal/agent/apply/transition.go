@@ -37,7 +37,7 @@ func checkMovedResources(st cluster.State, old, next config.Cluster) (colocated 
 		}
 	}
 	var problems []string
-	hint := "apply the file without it first, and this one when it has stopped"
+	hint := "first apply a configuration without the resource. When the resource has stopped, apply this file"
 	for i, g := range before.Groups {
 		for _, r := range g.Resources {
 			newGroups := groups[controlledObject(r)]
@@ -53,8 +53,10 @@ func checkMovedResources(st cluster.State, old, next config.Cluster) (colocated 
 			}
 			from := owner[g.Name]
 			if to := findReceivingGroup(g.Name, r, before, next); to != "" && from != "" {
-				return nil, api.Errorf(api.CodeRefused, "change group "+g.Name+" first, and group "+to+" when that is done",
-					"group %s may get resource %s of group %s with other settings: it would start before it has stopped", to,
+				return nil, api.Errorf(api.CodeRefused, "apply the change to group "+g.Name+" first. When it is complete, apply the "+
+					"change to group "+to,
+					"group %s appears to take over resource %s from group %s with different settings, so the new "+
+						"instance could start before the old one has stopped", to,
 					r.Name, g.Name)
 			}
 			if len(newGroups) == 0 {
@@ -69,7 +71,7 @@ func checkMovedResources(st cluster.State, old, next config.Cluster) (colocated 
 			text := fmt.Sprintf("%s moves from group %s on %s to group %s", r.Name, g.Name, from, to)
 			if owner[to] != "" {
 				text += " on " + owner[to]
-				hint = fmt.Sprintf("run hactl group move %s --to %s first", to, from)
+				hint = fmt.Sprintf("first run `hactl switchover %s --to %s`", to, from)
 			}
 			problems = append(problems, text)
 		}
@@ -77,7 +79,7 @@ func checkMovedResources(st cluster.State, old, next config.Cluster) (colocated 
 	if problems == nil {
 		return colocated, nil
 	}
-	return nil, refuseIfAny(problems, hint, "two nodes would have the same for a moment")
+	return nil, refuseIfAny(problems, hint, "a resource would briefly run on two nodes at the same time")
 }
 
 // checkCombinedChanges refuses two changes to the resource r that are safe only if they are applied one at a time.
@@ -87,19 +89,21 @@ func checkCombinedChanges(group string, r config.Resource, next config.Cluster, 
 	updated, kept := next.Resource(group, r.Name)
 	restarts := kept && config.NeedsRestart(r, updated)
 	if restarts && renamed && r.RunOn == cluster.RunOnEveryNode {
-		return api.Errorf(api.CodeRefused, "apply it with the group's former name first, and rename it afterwards",
-			"resource %s gets other settings, and its group another name: it would stop on every node at the same time",
+		return api.Errorf(api.CodeRefused, "apply the new settings first, and rename the group in a second step",
+			"cannot change the settings of resource %s and rename its group in one step: the resource would stop on "+
+				"all nodes at the same time",
 			r.Name)
 	}
 	lowersStopBudget := r.Exclusive && updated.StopBudget < r.StopBudget
 	//safeguard:budget-lowered-in-a-restart
 	if restarts && owned && lowersStopBudget {
-		return api.Errorf(api.CodeRefused, "apply the other settings first, and lower kill_timeout afterwards",
-			"resource %s is restarted, and gets a lower kill_timeout: a takeover would not wait for its kill", r.Name)
+		return api.Errorf(api.CodeRefused, "apply the other settings first, and reduce kill_timeout in a second step",
+			"cannot restart resource %s and reduce its kill_timeout in one step: a failover would not wait long enough "+
+				"for the old process to be killed", r.Name)
 	}
 	if !kept && hasSuccessor {
-		return api.Errorf(api.CodeRefused, "apply it with its former name first, and rename it afterwards",
-			"resource %s gets another name and other settings: it would stop wherever it runs", r.Name)
+		return api.Errorf(api.CodeRefused, "apply the new settings first, and rename the resource in a second step",
+			"cannot rename resource %s and change its settings in one step: the resource would stop on all nodes at the same time", r.Name)
 	}
 	return nil
 }
@@ -232,8 +236,10 @@ func (l *Leader) awaitRemovedResources(ctx context.Context, st cluster.State, ol
 			return checkStandbyInstancesStopped(snap, old, next)
 		}
 		if !clock.Sleep(ctx, 50*time.Millisecond) {
-			return api.Errorf(api.CodeRefused, "apply it again in a moment; if this stays, see the log of had there",
-				"%s has not carried out configuration %d yet: what that has removed might run twice", node,
+			return api.Errorf(api.CodeRefused, "apply the file again in a few seconds. If the error persists, check "+
+				"the log of had on that node",
+				"node %s has not finished applying configuration version %d, so a resource that this version removed "+
+					"could run on two nodes at the same time", node,
 				st.ConfigVersion)
 		}
 	}
@@ -266,14 +272,15 @@ func checkStandbyInstancesStopped(snap scheduler.Snapshot, old, next config.Clus
 					continue
 				case snap.IsReachable(node):
 					return api.Errorf(api.CodeRefused,
-						fmt.Sprintf("run hactl resource offline %s/%s --node %s --wait, repeat "+
-							"this command, and then run hactl resource online %[1]s/%[2]s", g.Name, r.Name, node),
-						"%s is to run on the owner only, and would be killed on %s", r.Name, node)
+						fmt.Sprintf("run `hactl resource offline %s/%s --node %s --wait`, repeat this command, and "+
+							"then run `hactl resource online %[1]s/%[2]s`", g.Name, r.Name, node),
+						"resource %s would change to run only on the owner, so its running instance on %s would be killed", r.Name, node)
 				default:
 					return api.Errorf(api.CodeRefused,
-						"try again when that node is back; if it is lost for good, see that it is "+
-							"switched off and stays so, and remove it",
-						"%s is to run on the owner only, and may still run on %s, which does not answer", r.Name, node)
+						"try again when the node is back. If the node is permanently lost, make sure that it stays "+
+							"powered off, and remove it from the cluster",
+						"resource %s would change to run only on the owner, but it may still be running on %s, which "+
+							"is unreachable", r.Name, node)
 				}
 			}
 		}

@@ -103,7 +103,7 @@ func TestRunningResourceCannotMoveAcrossOwners(t *testing.T) {
 		"an address, with another interface": {on("n1", "n2"), read("a:app", "b:job,vip"),
 			"ip moves from group a on n1 to group b on n2", "group move b --to n1"},
 		"to a new group": {on("n1", "n2"), read("a:ip", "b:job", "c:app"),
-			"app moves from group a on n1 to group c", "without it first"},
+			"app moves from group a on n1 to group c", "without the resource"},
 		"to a group on the same node":   {on("n1", "n1"), read("a:ip", "b:job,app"), "", ""},
 		"from a group that is offline":  {on("", "n2"), read("a:ip", "b:job,app"), "", ""},
 		"the group has only a new name": {on("n1", "n2"), read("shop:app,ip", "b:job"), "", ""},
@@ -113,7 +113,7 @@ func TestRunningResourceCannotMoveAcrossOwners(t *testing.T) {
 		got, hint := "", ""
 		if _, err := checkMovedResources(c.st, old, c.next); err != nil {
 			refused := err.(*api.Error)
-			got, hint = strings.Join(refused.Faults, "; "), refused.Hint
+			got, hint = strings.Join(refused.Details, "; "), refused.Hint
 		}
 		if got != c.want || !strings.Contains(hint, c.hint) {
 			t.Errorf("%s: got %q, %q", name, got, hint)
@@ -170,7 +170,7 @@ func TestHotStandbyMustStopBeforeBecomingExclusive(t *testing.T) {
 		silent, ordered bool
 		want            string
 	}{
-		"it runs":                           {state: cluster.StateOnline, want: "would be killed on n2"},
+		"it runs":                           {state: cluster.StateOnline, want: "running instance on n2 would be killed"},
 		"it has stopped":                    {state: cluster.StateOffline},
 		"its node is lost":                  {state: cluster.StateOnline, silent: true, ordered: true, want: "not answer"},
 		"it may have started since":         {state: cluster.StateOffline, silent: true, want: "not answer"},

@@ -44,7 +44,8 @@ func findMissingUnits(next config.Cluster, owners map[string][]string,
 			case len(a.Nodes) == len(owners[g.Name]):
 				absent[u] = a
 			default:
-				warnings = append(warnings, fmt.Sprintf("group %s cannot move to every node: unit %s is not installed on %s",
+				warnings = append(warnings, fmt.Sprintf("group %s cannot run on all of its possible owners: unit %s is "+
+					"not installed on %s",
 					g.Name, u, strings.Join(a.Nodes, ", ")))
 			}
 		}
@@ -60,7 +61,8 @@ func checkUnitsManageable(owners map[string][]string, responses map[string]prefl
 		problems = append(problems, responses[node].UnitErrors...)
 	}
 	slices.Sort(problems)
-	return refuseIfAny(slices.Compact(problems), "correct the file, and apply it again", "a unit cannot be a resource")
+	return refuseIfAny(slices.Compact(problems), "correct the file and apply it again", "the cluster cannot manage a "+
+		"unit of this configuration")
 }
 
 // findUnitAliases reports units that are configured under two names, because each resource would stop the
@@ -73,7 +75,7 @@ func findUnitAliases(units []string, canonicalName func(unit string) string) (pr
 			first[real] = u
 		}
 		if first[real] != u {
-			problems = append(problems, fmt.Sprintf("%s and %s are two names of one unit; write %s, and in one resource only",
+			problems = append(problems, fmt.Sprintf("%s and %s are names of the same unit. Use the name %s, in only one resource",
 				first[real], u, real))
 		}
 	}
@@ -108,8 +110,9 @@ func checkUnitDependencies(next config.Cluster, owners map[string][]string, resp
 		}
 	}
 	slices.Sort(problems)
-	return refuseIfAny(slices.Compact(problems), "take it out of Requires=, Wants= and BindsTo= there, and reload systemd",
-		"a unit that runs on every node starts one that belongs on the owner")
+	return refuseIfAny(slices.Compact(problems), "remove the dependency from Requires=, Wants= and BindsTo= of the "+
+		"unit, and run `systemctl daemon-reload`",
+		"a unit that runs on every node would start a unit that must run only on the owner")
 }
 
 // checkExclusiveUnits refuses exclusive units that are not services (S2). A process that a socket or timer
@@ -120,13 +123,13 @@ func checkExclusiveUnits(next config.Cluster) error {
 	for _, g := range next.Groups {
 		for _, r := range g.Resources {
 			if r.Exclusive && r.Spec.Kind == resources.KindSystemd && path.Ext(r.Spec.Unit) != ".service" {
-				problems = append(problems, fmt.Sprintf("group %s, resource %s: unit %s is no service", g.Name,
+				problems = append(problems, fmt.Sprintf("group %s, resource %s: unit %s is not a .service unit", g.Name,
 					r.Name, r.Spec.Unit))
 			}
 		}
 	}
-	return refuseIfAny(problems, "name the service, or write exclusive = false if two at once do no harm; "+
-		"mount a shared device by the agent heartbeat:Filesystem", "only a service can be kept from running twice")
+	return refuseIfAny(problems, "use the name of the .service unit, or set exclusive = false if the unit may run on "+
+		"two nodes at the same time. To mount a shared device, use the OCF agent heartbeat:Filesystem", "only .service units can be exclusive")
 }
 
 // programsOf lists the programs that must be installed for the processes and scripts of a configuration. It
@@ -148,7 +151,7 @@ func warnUnusablePrograms(next config.Cluster, owners map[string][]string,
 	for _, g := range next.Groups {
 		for _, node := range owners[g.Name] {
 			for _, name := range programsOf(config.Cluster{Groups: []config.Group{g}}) {
-				w := fmt.Sprintf("group %s cannot run on %s: %s there", g.Name, node, responses[node].ProgramErrors[name])
+				w := fmt.Sprintf("group %s cannot run on %s: %s", g.Name, node, responses[node].ProgramErrors[name])
 				if responses[node].ProgramErrors[name] != "" && !slices.Contains(warnings, w) {
 					warnings = append(warnings, w)
 				}

@@ -1,6 +1,7 @@
 package apply
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 	"testing"
@@ -8,8 +9,6 @@ import (
 	"hacluster/internal/api"
 	"hacluster/internal/cluster"
 	"hacluster/internal/config"
-
-	"github.com/google/go-cmp/cmp"
 )
 
 // A unit that no possible owner has is an error, and a unit that only some have is a warning. Nodes that did
@@ -33,7 +32,7 @@ func TestUnitMustBeInstalled(t *testing.T) {
 			map[string]config.MissingUnit{"tomcat01.service": {Nodes: []string{"a", "b"},
 				Nearest: "tomcat10.service"}}, nil},
 		"one has it": {map[string]preflightResponse{"a": {}, "b": without}, nil,
-			[]string{"group web cannot move to every node: unit tomcat01.service is not installed on b"}},
+			[]string{"group web cannot run on all of its possible owners: unit tomcat01.service is not installed on b"}},
 		"one did not answer":  {map[string]preflightResponse{"b": without}, onlyB, nil},
 		"one systemd is slow": {map[string]preflightResponse{"a": {TimedOut: true}, "b": without}, onlyB, nil},
 		"both have it":        {map[string]preflightResponse{"a": {}, "b": {}}, nil, nil},
@@ -83,7 +82,7 @@ func TestUnmanageableUnitIsRefused(t *testing.T) {
 	}
 	refusal, _ := errors.AsType[*api.Error](checkUnitsManageable(owners,
 		map[string]preflightResponse{"a": hollow, "b": hollow}))
-	if refusal == nil || !slices.Equal(refusal.Faults, hollow.UnitErrors) {
+	if refusal == nil || !slices.Equal(refusal.Details, hollow.UnitErrors) {
 		t.Errorf("got %+v", refusal)
 	}
 }
@@ -126,8 +125,8 @@ func TestFindUnitAliases(t *testing.T) {
 	if got := findUnitAliases([]string{"httpd.service", "a.service", "a.service"}, name); got != nil {
 		t.Errorf("an alias alone, and a shared unit: %q", got)
 	}
-	want := []string{"apache2.service and httpd.service are two names of one unit; write apache2.service, " +
-		"and in one resource only"}
+	want := []string{"apache2.service and httpd.service are names of the same unit. Use the name apache2.service, in " +
+		"only one resource"}
 	if got := findUnitAliases([]string{"apache2.service", "httpd.service"}, name); !slices.Equal(got, want) {
 		t.Errorf("got %q", got)
 	}

@@ -35,7 +35,7 @@ func parseErrors(_ context.Context, d draft) []string {
 // during an upgrade.
 func (l *Leader) checkVersions(ctx context.Context, st cluster.State, d draft) error {
 	if err := d.parse(); err != nil {
-		return invalidConfigError(err, "fix the file, and apply it again")
+		return invalidConfigError(err, "correct the file and apply it again")
 	}
 	_, reports, _, _ := l.Controller.NodeReports()
 	requests := map[string]draft{}
@@ -51,8 +51,8 @@ func (l *Leader) checkVersions(ctx context.Context, st cluster.State, d draft) e
 func refuseUnparsable(responses map[string][]string) error {
 	for _, node := range slices.Sorted(maps.Keys(responses)) {
 		if len(responses[node]) > 0 {
-			return refuseIfAny(responses[node], "finish the upgrade first: `hactl cluster upgrade-status`",
-				"node %s runs another version, which cannot read the configuration", node)
+			return refuseIfAny(responses[node], "finish the upgrade first. Run `hactl cluster upgrade-status` to see its progress",
+				"node %s runs a different version of had, which cannot parse this configuration", node)
 		}
 	}
 	return nil
@@ -63,7 +63,8 @@ func refuseUnparsable(responses map[string][]string) error {
 func mixedVersionHint(self string, reports map[string]cluster.Report) string {
 	for _, r := range reports {
 		if r.Version != reports[self].Version {
-			return "; if `hactl check` finds no fault in it, " + self + " may run an older version: `hactl cluster upgrade-status`"
+			return ". If `hactl config check` accepts the file, " + self + " may run an older version of had: run `hactl " +
+				"cluster upgrade-status`"
 		}
 	}
 	return ""

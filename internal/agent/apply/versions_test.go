@@ -13,7 +13,7 @@ func TestConfigUnparsableByMemberIsRefused(t *testing.T) {
 		t.Errorf("all can read it: %v", err)
 	}
 	err := refuseUnparsable(map[string][]string{"a": nil, "b": parseErrors(t.Context(), future)})
-	if err == nil || !strings.Contains(err.Error(), "node b runs another version") {
+	if err == nil || !strings.Contains(err.Error(), "node b runs a different version") {
 		t.Errorf("b cannot: %v", err)
 	}
 }

@@ -14,7 +14,7 @@ import (
 
 // NoLeader returns the API error for a request that requires a leader when there is none.
 func NoLeader() error {
-	return api.UntriedErrorf(api.NoQuorumAdvice,
+	return api.RetryableErrorf(api.NoQuorumAdvice,
 		"the cluster has no leader because it has lost quorum: fewer than a majority of the voters can reach each "+
 			"other")
 }
@@ -37,7 +37,7 @@ func (c *Controller) Commit(ctx context.Context, cmd cluster.Proposal) error {
 	var other raft.NotLeaderError
 	switch {
 	case errors.As(err, &other):
-		return api.UntriedErrorf("try again", "the leader changed before the command was started")
+		return api.RetryableErrorf("try again", "the leader changed before the command was started")
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
 		return api.Errorf(api.CodeTimeout, "run hactl status or hactl events to check whether the command took effect",
 			"timed out waiting for a quorum to confirm the command")

@@ -42,8 +42,8 @@ const maxSponsorChain = 8
 func (a *Authorizer) Allow(id pki.Identity) error {
 	st := a.Membership.MembershipState()
 	if _, revoked := st.Revoked[id.NodeID]; revoked {
-		return fmt.Errorf("node %s was removed from the cluster, or the cluster went on without it: "+
-			"run hactl node rejoin on it", id.Name)
+		return fmt.Errorf("node %s was removed from the cluster, or quorum was forced without it. Run `hactl node "+
+			"rejoin` on that node", id.Name)
 	}
 	node, nameKnown := st.Nodes[id.Name]
 	if nameKnown && node.ID == id.NodeID {
@@ -54,16 +54,17 @@ func (a *Authorizer) Allow(id pki.Identity) error {
 		return nil
 	}
 	if nameKnown {
-		return fmt.Errorf("node %s has another identity than the member of that name: run hactl node rejoin on it", id.Name)
+		return fmt.Errorf("node %s has a different identity than the cluster member with that name. Run `hactl node "+
+			"rejoin` on that node", id.Name)
 	}
-	return fmt.Errorf("node %s is not a member of the cluster: run hactl join on it", id.Name)
+	return fmt.Errorf("node %s is not a member of the cluster. Run `hactl join` on that node", id.Name)
 }
 
 // AllowUser returns an error unless the key is the current key of the named user.
 func (a *Authorizer) AllowUser(u pki.User) error {
 	//safeguard:user-stays
 	if a.Membership.MembershipState().Users[u.Name].ID != u.KeyID {
-		return fmt.Errorf("%s is no user of the cluster, or not any more: hactl user list shows them", u.Name)
+		return fmt.Errorf("user %s does not exist, or this certificate was revoked. Run `hactl user list` to see the users", u.Name)
 	}
 	return nil
 }

@@ -45,7 +45,7 @@ type Directory struct {
 func OpenDirectory(cfg config.Node, id identity.Identity, log *slog.Logger) *Directory {
 	saved, err := identity.LoadPeers(cfg.DataDir)
 	if err != nil {
-		log.Warn("the kept list of nodes cannot be used", "err", err)
+		log.Warn("failed to load the saved list of nodes; ignoring it", "err", err)
 	}
 	d := &Directory{cfg: cfg, id: id, log: log, saved: saved, hosts: transport.NewHostCache(saved.IPs)}
 	for _, text := range cfg.Addresses {
@@ -245,7 +245,7 @@ func (d *Directory) PersistPeers(ctx context.Context) {
 		same := reflect.DeepEqual(next.Nodes, last.Nodes) && maps.Equal(next.IPs, last.IPs)
 		if st.Index >= d.saved.Index && len(next.Nodes) > 0 && !same {
 			if err := identity.SavePeers(d.cfg.DataDir, next); err != nil {
-				d.log.Warn("keeping the list of nodes", "err", err)
+				d.log.Warn("failed to save the list of nodes", "err", err)
 			}
 			last = next
 		}

@@ -16,6 +16,7 @@ import (
 	"hacluster/internal/lease"
 	"hacluster/internal/pki"
 	"hacluster/internal/text"
+	"hacluster/internal/timefmt"
 )
 
 // Registrar admits nodes and manages users. Its methods must be called on the leader, and return refusals as
@@ -39,7 +40,7 @@ func (r *Registrar) Join(ctx context.Context, req api.JoinRequest) (api.JoinResp
 	}
 	req.Version = text.Abbreviate(req.Version, 100) // the version is stored on every node
 	if req.ID, err = pki.CSRKeyID(req.CSR, req.Name); err != nil {
-		return api.JoinResponse{}, api.Errorf(api.CodeInvalid, "run hactl join again", "%v", err)
+		return api.JoinResponse{}, api.Errorf(api.CodeInvalid, "run `hactl join` again", "%v", err)
 	}
 	st := r.Raft.State()
 	grant, refusal := r.Admit(st, req)
@@ -61,15 +62,15 @@ func (r *Registrar) Join(ctx context.Context, req api.JoinRequest) (api.JoinResp
 	if err := r.Controller.Commit(ctx, cluster.Proposal{
 		Command: cluster.UseToken{ID: grant.Token, Node: req.Name},
 		Reason: cluster.Reason{Rule: cluster.RuleNode,
-			Message: catalog.Quote(fmt.Sprintf("node %s joins with a token", req.Name))},
+			Message: catalog.Quote(fmt.Sprintf("node %s is joining with a token", req.Name))},
 	}); err != nil {
 		return api.JoinResponse{}, err
 	}
 	if err := r.Controller.Commit(ctx, grant.command(req)); err != nil {
 		e := api.AsError(err)
-		if e.Untried { // the token is already spent, so a retry would fail
-			e.Untried = false
-			e.Hint = "make a new token on a member with hactl token, then join with it"
+		if e.Retryable { // the token is already spent, so a retry would fail
+			e.Retryable = false
+			e.Hint = "run `hactl token` on a member to create a new token, then join again"
 		}
 		return api.JoinResponse{}, e
 	}
@@ -80,8 +81,8 @@ func (r *Registrar) Join(ctx context.Context, req api.JoinRequest) (api.JoinResp
 	}
 	if err := r.Raft.AddNonvoter(ctx, req.Name); err != nil {
 		return api.JoinResponse{}, api.Errorf(api.CodeNoQuorum,
-			fmt.Sprintf("run hactl token --rejoin %s on a member, then hactl node rejoin with it", req.Name),
-			"node %s was admitted, but not added to the Raft group: %v", req.Name, err)
+			fmt.Sprintf("run `hactl token --rejoin %s` on a member, then run `hactl node rejoin` with that token on this node", req.Name),
+			"node %s was admitted, but could not be added to the Raft group: %v", req.Name, err)
 	}
 	return api.JoinResponse{
 		Cluster:     st.Cluster,
@@ -99,13 +100,13 @@ func (r *Registrar) Join(ctx context.Context, req api.JoinRequest) (api.JoinResp
 // validateJoin checks the syntax of the name and the addresses in a request.
 func validateJoin(req api.JoinRequest) error {
 	if err := pki.CheckName(req.Name); err != nil {
-		return api.Errorf(api.CodeInvalid, "choose another with --name", "%v", err)
+		return api.Errorf(api.CodeInvalid, "choose a different name with --name", "%v", err)
 	}
 	if err := config.CheckAddresses(req.Addresses); err != nil {
-		return api.Errorf(api.CodeInvalid, "correct --address", "%v", err)
+		return api.Errorf(api.CodeInvalid, "correct the value of --address", "%v", err)
 	}
 	if err := config.CheckAddresses(req.Gossip); err != nil && len(req.Gossip) > 0 {
-		return api.Errorf(api.CodeInvalid, "correct --address", "gossip: %v", err)
+		return api.Errorf(api.CodeInvalid, "correct the value of --address", "invalid gossip address: %v", err)
 	}
 	return nil
 }
@@ -125,7 +126,7 @@ func tokenRole(st cluster.State, token cluster.Token) cluster.Role {
 // checkToken refuses a token that is unknown, used, expired, or for another node or role.
 func (r *Registrar) checkToken(st cluster.State, req api.JoinRequest) (id string, stored cluster.Token,
 	refusal *api.Error) {
-	const newTokenHint = "make a new one on a member with hactl token"
+	const newTokenHint = "run `hactl token` on a member to create a new token"
 	token, err := pki.ParseToken(req.Token)
 	if err != nil {
 		return "", stored, api.Errorf(api.CodeUnauthorized, newTokenHint, "%v", err)
@@ -134,24 +135,25 @@ func (r *Registrar) checkToken(st cluster.State, req api.JoinRequest) (id string
 	role := tokenRole(st, stored)
 	switch {
 	case !ok || !token.Matches(stored.Hash):
-		return "", stored, api.Errorf(api.CodeUnauthorized, newTokenHint, "the join token is not known to this cluster")
+		return "", stored, api.Errorf(api.CodeUnauthorized, newTokenHint, "the join token is not valid for this cluster")
 	case stored.UsedBy == req.Name: // an earlier attempt of this machine was interrupted
-		return "", stored, api.Errorf(api.CodeUnauthorized, "make a new one on a member with hactl token --rejoin "+req.Name,
-			"node %s has joined with this token already", req.Name)
+		return "", stored, api.Errorf(api.CodeUnauthorized,
+			"run `hactl token --rejoin "+req.Name+"` on a member to create a new token",
+			"node %s has already used this join token", req.Name)
 	case stored.UsedBy != "":
 		return "", stored, api.Errorf(api.CodeUnauthorized, newTokenHint,
-			"the join token was used by node %s already", stored.UsedBy)
+			"the join token has already been used by node %s", stored.UsedBy)
 	case stored.IsExpired(time.Now()):
 		return "", stored, api.Errorf(api.CodeUnauthorized, newTokenHint,
-			"the join token has expired: it was good from %s to %s by the clock of the leader",
+			"the join token has expired: it was valid from %s to %s, according to the leader's clock",
 			stored.Created.Local().Format(time.DateTime), stored.Expires.Local().Format(time.DateTime))
 	case stored.Rejoin != "" && stored.Rejoin != req.Name:
-		return "", stored, api.Errorf(api.CodeRefused, "make one with hactl token",
-			"the token lets node %s come back and nobody else", stored.Rejoin)
+		return "", stored, api.Errorf(api.CodeRefused, "run `hactl token` on a member to create a new token",
+			"this token is only valid for rejoining node %s", stored.Rejoin)
 	case role != req.Role && role != "":
 		hint := fmt.Sprintf("join with --role %s", role)
 		if stored.Rejoin == "" { // a rejoining node must keep its role
-			hint += fmt.Sprintf(", or make a token with hactl token --role %s", req.Role)
+			hint += fmt.Sprintf(", or create a new token with `hactl token --role %s`", req.Role)
 		}
 		return "", stored, api.Errorf(api.CodeRefused, hint, "the join token is for a %s, not for a %s", role,
 			cmp.Or(req.Role, "node without a role"))
@@ -163,9 +165,9 @@ func (r *Registrar) checkToken(st cluster.State, req api.JoinRequest) (id string
 // the replacement of the node with this name.
 func (r *Registrar) checkName(st cluster.State, req api.JoinRequest, isRejoin bool) *api.Error {
 	if old, taken := st.Nodes[req.Name]; taken && old.ID != req.ID && !isRejoin {
-		return api.Errorf(api.CodeRefused, fmt.Sprintf("if this machine is to take the place of %s, "+
-			"run hactl token --rejoin %s on a member and join with that token; else choose another --name", req.Name, req.Name),
-			"the name %s belongs to a member with another identity", req.Name)
+		return api.Errorf(api.CodeRefused, fmt.Sprintf("to replace %s with this machine, run `hactl token --rejoin %s` "+
+			"on a member and join with that token. Otherwise, choose a different --name", req.Name, req.Name),
+			"the name %s is already used by another node of the cluster", req.Name)
 	}
 	for _, name := range slices.Sorted(maps.Keys(st.Nodes)) {
 		for _, addr := range st.Nodes[name].Addresses {
@@ -173,8 +175,8 @@ func (r *Registrar) checkName(st cluster.State, req api.JoinRequest, isRejoin bo
 			// well.
 			newlyClaimed := slices.Contains(req.Addresses, addr) && !slices.Contains(st.Nodes[req.Name].Addresses, addr)
 			if name != req.Name && newlyClaimed {
-				return api.Errorf(api.CodeRefused, "give this node its own address with --address",
-					"address %s belongs to node %s", addr, name)
+				return api.Errorf(api.CodeRefused, "use --address to give this node a unique address",
+					"address %s is already used by node %s", addr, name)
 			}
 		}
 	}
@@ -213,7 +215,7 @@ func (r *Registrar) CreateToken(ctx context.Context, req api.TokenRequest) (api.
 		ttl = time.Hour
 	}
 	role := cmp.Or(req.Role, cluster.RoleMember)
-	description := fmt.Sprintf("join token for one %s, valid for %s", role, ttl)
+	description := fmt.Sprintf("join token for one %s, valid for %s", role, timefmt.Setting(ttl))
 	if req.Rejoin != "" {
 		st := r.Raft.State()
 		old, ok := st.Nodes[req.Rejoin]
@@ -222,16 +224,16 @@ func (r *Registrar) CreateToken(ctx context.Context, req api.TokenRequest) (api.
 		mayReturn := !requestedByWitness && lastRemoval(st, req.Rejoin) != nil
 		if !ok && !mayReturn {
 			return api.Reply{}, api.Errorf(api.CodeNotFound,
-				"hactl node list shows the members; for another machine run hactl token, without --rejoin",
-				"node %s is not a member", req.Rejoin)
+				"run `hactl node list` to see the nodes. To add a new node, run `hactl token` without --rejoin",
+				"node %s is not a member of the cluster", req.Rejoin)
 		}
 		if requestedByWitness && countRejoinTokens(st, req.Rejoin) >= maxWitnessTokens {
 			return api.Reply{}, api.Errorf(api.CodeNotReady,
-				"wait until they have expired, or run hactl token --rejoin "+req.Rejoin+" on a member",
-				"node %s has got %d tokens for itself lately", req.Rejoin, maxWitnessTokens)
+				"wait until the tokens expire, or run `hactl token --rejoin "+req.Rejoin+"` on a member",
+				"node %s has reached the limit of %d rejoin tokens that it can request for itself", req.Rejoin, maxWitnessTokens)
 		}
 		role = old.Role
-		description = fmt.Sprintf("token with which %s can come back, valid for %s", req.Rejoin, ttl)
+		description = fmt.Sprintf("rejoin token for node %s, valid for %s", req.Rejoin, timefmt.Setting(ttl))
 	}
 	token := pki.NewToken(r.Keys.CAFingerprint())
 	err := r.Controller.Commit(ctx, cluster.Proposal{
@@ -245,7 +247,7 @@ func (r *Registrar) CreateToken(ctx context.Context, req api.TokenRequest) (api.
 				Expires: time.Now().Add(ttl),
 			},
 		},
-		Reason: cluster.Reason{Rule: cluster.RuleNode, Message: catalog.Quote("a " + description)},
+		Reason: cluster.Reason{Rule: cluster.RuleNode, Message: catalog.Quote("created a " + description)},
 	})
 	if err != nil {
 		return api.Reply{}, err

@@ -85,7 +85,7 @@ func (s *KeyStore) issueNodeCert(st cluster.State, j api.JoinRequest) ([]byte, e
 func (s *KeyStore) IssueServerCert(hosts []string, lifetime time.Duration) (*tls.Certificate, error) {
 	ca := s.current.Load().ca
 	if ca == nil {
-		return nil, errors.New("a witness does not have the cluster's authority")
+		return nil, errors.New("a witness cannot issue certificates: it does not have the key of the cluster CA")
 	}
 	return ca.IssueServerCert(hosts, lifetime)
 }
@@ -152,13 +152,13 @@ func (s *KeyStore) validate(k keyring) error {
 	}
 	next, err := pki.NewCredentials(k.CA, k.Cert, key)
 	if err == nil && !next.Identity.Is(s.Credentials.Identity) {
-		err = fmt.Errorf("the certificate is for %s", next.Identity.Name)
+		err = fmt.Errorf("the certificate was issued for %s", next.Identity.Name)
 	}
 	if err == nil && s.role != cluster.RoleWitness {
 		_, err = pki.ParseCA(k.CA, k.CAKey)
 	}
 	if err != nil {
-		return fmt.Errorf("the new keys of the cluster do not belong together: %w", err)
+		return fmt.Errorf("the new cluster keys are inconsistent: %w", err)
 	}
 	return nil
 }
@@ -254,7 +254,7 @@ func (s *KeyStore) finishInstall() error {
 		return nil
 	}
 	if err != nil {
-		return fmt.Errorf("reading the new keys of the cluster: %w", err)
+		return fmt.Errorf("reading the new cluster keys: %w", err)
 	}
 	if !k.Committed {
 		return nil

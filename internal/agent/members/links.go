@@ -27,9 +27,9 @@ const maxSendAttempts = 5
 
 // linkReport lists a node's addresses whose interface has no carrier.
 type linkReport struct {
-	Process string       `json:"boot"` // ID of the reporting process
-	Seq     uint64       `json:"seq"`  // orders the reports of one process
-	Down    []netip.Addr `json:"out,omitempty"`
+	Process string       `json:"process"` // ID of the reporting process
+	Seq     uint64       `json:"seq"`     // orders the reports of one process
+	Down    []netip.Addr `json:"down,omitempty"`
 }
 
 // LinkMonitor closes this node's connections on a network as soon as the kernel reports the loss of carrier,
@@ -76,7 +76,7 @@ func NewLinkMonitor(n *Network, c LinkConfig) *LinkMonitor {
 func (l *LinkMonitor) Check() {
 	down, err := l.cfg.DownAddresses()
 	if err != nil {
-		l.network.cfg.Log.Warn("asking which links are down", "err", err)
+		l.network.cfg.Log.Warn("failed to query the link state of the network interfaces", "err", err)
 		return
 	}
 	l.network.paths.SetLocalDown(down)
@@ -100,7 +100,7 @@ func (l *LinkMonitor) Check() {
 	if len(down) == 0 {
 		l.recordRecovery(joinAddresses(wasDown), downtime)
 	}
-	l.network.cfg.Log.Info("links of this node", "out", down)
+	l.network.cfg.Log.Info("local link state changed", "down", down)
 	clock.Wake(l.wake)
 }
 
@@ -178,7 +178,7 @@ func (l *LinkMonitor) handleReport(from string, report linkReport) {
 	down := report.Down[:min(len(report.Down), maxReportedLinks)]
 	l.network.paths.SetPeerDown(from, down)
 	if unlogged, ok := l.logLimit.Allow(fmt.Sprint(from, len(down) > 0), time.Now()); ok {
-		l.network.cfg.Log.Info("links of another node", "node", from, "out", fmt.Sprintf("%.45s", down), "unlogged", unlogged)
+		l.network.cfg.Log.Info("link state of a peer changed", "node", from, "down", fmt.Sprintf("%.45s", down), "suppressed", unlogged)
 	}
 }
 
@@ -189,7 +189,7 @@ func (l *LinkMonitor) recordRecovery(addresses string, downtime time.Duration) {
 		l.cfg.Record(cluster.Step{
 			Resource: addresses,
 			Kind:     cluster.StepLink,
-			Why:      catalog.Quote(fmt.Sprintf("interface without a carrier: %s", addresses)),
+			Why:      catalog.Quote(fmt.Sprintf("network link down (no carrier): %s", addresses)),
 			For:      downtime,
 			At:       time.Now(),
 		})

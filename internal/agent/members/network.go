@@ -237,7 +237,7 @@ func (n *Network) callBack(to, alpn string) {
 		return
 	}
 	if unlogged, ok := n.callBackLog.Allow("", time.Now()); ok {
-		n.cfg.Log.Warn("calling a node that cannot call this one", "err", err, "unlogged", unlogged)
+		n.cfg.Log.Warn("failed to open a reverse connection to a node that cannot connect to this node", "err", err, "suppressed", unlogged)
 	}
 }
 

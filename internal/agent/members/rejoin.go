@@ -6,12 +6,12 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"time"
 
 	"hacluster/internal/api"
 	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/internal/text"
+	"hacluster/internal/timefmt"
 )
 
 // A Grant is the permission for a node to join.
@@ -46,26 +46,26 @@ func (r *Registrar) checkOldIdentityGone(st cluster.State, name string) *api.Err
 	limit := 2 * r.Timing().Suspect
 	switch {
 	case !ok:
-		return api.Errorf(api.CodeNoQuorum, "try again in a second", "this leader has just been elected")
+		return api.Errorf(api.CodeNoQuorum, "try again in a few seconds", "the leader has only just been elected")
 	case silent < limit && !seen:
 		return api.Errorf(api.CodeNoQuorum, "try again in a few seconds",
-			"this leader was elected %s ago and cannot know before %s that %s is gone",
-			silent.Round(time.Millisecond), limit, name)
+			"the leader was elected only %s ago and needs %s to confirm that %s is down", timefmt.Duration(silent), timefmt.Duration(limit), name)
 	//safeguard:rejoin-while-alive
 	case silent < limit:
 		e := api.Errorf(api.CodeRefused,
-			fmt.Sprintf("stop had on the machine that is %s now (%s), wait a few seconds, then try again", name,
+			fmt.Sprintf("stop had on the machine that currently runs as %s (`%s`), wait a few seconds, and try again", name,
 				text.StopCommand("had")),
-			"node %s may be up under its former identity: its last word is only %s old and %s of silence are needed", name,
-			silent.Round(time.Millisecond), limit)
-		e.Untried = true // lets hactl retry, for scripts that stop had and rejoin immediately
+			"node %s may still be running with its previous identity: its last heartbeat was %s ago, and a rejoin "+
+				"requires %s without heartbeats", name, timefmt.Duration(silent), timefmt.Duration(limit))
+		e.Retryable = true // lets hactl retry, for scripts that stop had and rejoin immediately
 		return e
 	}
 	for _, group := range slices.Sorted(maps.Keys(st.Groups)) {
 		//safeguard:rejoin-while-owning
 		if st.Groups[group].Owner == name {
 			return api.Errorf(api.CodeRefused,
-				fmt.Sprintf("wait until another node has taken it over; if none can, run hactl group offline %s on a member",
+				fmt.Sprintf("wait until another node has taken over the group. If no node can, run `hactl group "+
+					"offline %s` on a member",
 					group), "node %s still owns group %s", name, group)
 		}
 	}
@@ -77,8 +77,9 @@ func (r *Registrar) checkOldIdentityGone(st cluster.State, name string) *api.Err
 func (r *Registrar) removeOldVoter(ctx context.Context, name string) error {
 	if err := r.Controller.Members.Remove(ctx, name); err != nil {
 		return api.Errorf(api.CodeNoQuorum,
-			"bring a majority of the other nodes up, then try again; if they are gone for good see hactl cluster force-quorum",
-			"the vote of the former node %s cannot be taken away: %v", name, err)
+			"start enough of the other nodes to restore quorum, and try again. If they are permanently lost, see "+
+				"`hactl cluster force-quorum --help`",
+			"cannot remove the previous identity of node %s from the voters: %v", name, err)
 	}
 	return nil
 }
@@ -94,11 +95,11 @@ func (g Grant) command(req api.JoinRequest) cluster.Proposal {
 	}
 	c := cluster.Proposal{
 		Command: cluster.UpsertNode{Node: req.Name, Info: info},
-		Reason:  cluster.Reason{Rule: cluster.RuleNode, Message: catalog.Quote(fmt.Sprintf("node %s is a %s now", req.Name, req.Role))},
+		Reason:  cluster.Reason{Rule: cluster.RuleNode, Message: catalog.Quote(fmt.Sprintf("node %s joined as a %s", req.Name, req.Role))},
 	}
 	if g.Replaces != "" {
 		c.Command = cluster.ReplaceNode{Node: req.Name, OldID: g.Replaces, Info: info}
-		c.Reason.Message = catalog.Quote(fmt.Sprintf("node %s comes back empty under a new identity; its former one is refused", req.Name))
+		c.Reason.Message = catalog.Quote(fmt.Sprintf("node %s rejoined with a new identity, and its previous identity was revoked", req.Name))
 	}
 	return c
 }

@@ -21,7 +21,7 @@ import (
 
 // keysRequest requests the keys that belong to a CA.
 type keysRequest struct {
-	Fingerprint string `json:"authority"`     // identifies the CA
+	Fingerprint string `json:"fingerprint"`   // identifies the CA
 	CSR         []byte `json:"csr,omitempty"` // DER; if empty, only checks that the node has the keys
 }
 
@@ -75,7 +75,7 @@ func (r *Rotation) Rotate(ctx context.Context, w api.RotateKeysRequest) (api.Rep
 		return api.Reply{}, err
 	}
 	if w.DryRun {
-		return api.Reply{Message: "the authority and the gossip key would be replaced"}, nil
+		return api.Reply{Message: "would rotate the cluster CA and the gossip encryption key"}, nil
 	}
 	if err := r.Keys.checkWritable(); err != nil {
 		return api.Reply{}, err
@@ -87,10 +87,11 @@ func (r *Rotation) Rotate(ctx context.Context, w api.RotateKeysRequest) (api.Rep
 	if err := r.stageAndCommit(ctx, next); err != nil {
 		return api.Reply{}, err
 	}
-	reply := api.Reply{Message: "the authority and the gossip key are new on every node"}
+	reply := api.Reply{Message: "rotated the cluster CA and the gossip encryption key on all nodes"}
 	if late := r.awaitKeys(ctx, next.fingerprint()); len(late) > 0 {
-		reply.Message = "the authority and the gossip key are new"
-		reply.Warnings = []string{fmt.Sprintf("not yet on %s: a node that is down takes them up when it is back",
+		reply.Message = "rotated the cluster CA and the gossip encryption key"
+		reply.Warnings = []string{fmt.Sprintf("the new keys are not yet installed on %s. A node that is down installs "+
+			"them when it starts",
 			strings.Join(late, ", "))}
 	}
 	return reply, nil
@@ -131,7 +132,8 @@ func (r *Rotation) stageAndCommit(ctx context.Context, next keyring) error {
 	return r.Committer.Commit(ctx, cluster.Proposal{
 		Command: cluster.RotateKeys{CAFingerprint: next.fingerprint()},
 		Reason: cluster.Reason{Rule: cluster.RuleNode,
-			Message: catalog.Quote("an administrator replaced the authority and the gossip key; join tokens from before are void")},
+			Message: catalog.Quote("an administrator rotated the cluster CA and the gossip encryption key, which invalidates all " +
+				"existing join tokens")},
 	})
 }
 
@@ -150,8 +152,8 @@ func (r *Rotation) installStaged(fingerprint string) (staged bool, err error) {
 func checkLastRotationComplete(st cluster.State) error {
 	for _, name := range slices.Sorted(maps.Keys(st.Nodes)) {
 		if n := st.Nodes[name]; n.Lost && n.Role == cluster.RoleMember && mayHaveMissedRotation(st.Events, name) {
-			return api.Errorf(api.CodeRefused, "start it first; if it will not come back: hactl node remove "+name+" --force",
-				"%s has been down since before the last rotation, and does not have its keys yet", name)
+			return api.Errorf(api.CodeRefused, "start the node first. If it is permanently lost, run `hactl node remove "+name+" --force`",
+				"cannot rotate the keys: node %s is down and has not received the keys of the previous rotation", name)
 		}
 	}
 	return nil
@@ -213,15 +215,15 @@ func (r *Rotation) handleKeysRequest(to string, req keysRequest) (k keyring, err
 	id, err := pki.CSRKeyID(req.CSR, to)
 	switch {
 	case keys.fingerprint != req.Fingerprint:
-		return k, errors.New("this node does not have these keys yet")
+		return k, errors.New("this node does not have the requested keys yet")
 	case len(req.CSR) == 0:
 		return k, nil
 	case keys.ca == nil:
-		return k, errors.New("a witness has no key of the authority")
+		return k, errors.New("a witness does not have the key of the cluster CA")
 	case err != nil:
 		return k, err
 	case id != node.ID:
-		return k, fmt.Errorf("the request is not for the key of %s", to)
+		return k, fmt.Errorf("the certificate request does not match the key of node %s", to)
 	}
 	cert, err := r.Keys.issueNodeCert(st, api.JoinRequest{Name: to, ID: node.ID, Role: node.Role, CSR: req.CSR})
 	if err != nil {
@@ -245,7 +247,7 @@ func (r *Rotation) Run(ctx context.Context) {
 		if needsKeys && want == r.Raft.MembershipState().CAFingerprint {
 			if err := r.fetch(ctx, want); err != nil {
 				if ctx.Err() == nil {
-					r.Log.Warn("taking up the new keys of the cluster", "err", err)
+					r.Log.Warn("failed to install the new cluster keys; retrying", "err", err)
 				}
 				again = time.After(fetchRetryInterval)
 			}
@@ -281,7 +283,7 @@ func (r *Rotation) fetch(ctx context.Context, fingerprint string) error {
 		switch {
 		case err != nil:
 		case k.fingerprint() != fingerprint:
-			err = fmt.Errorf("%s has sent other keys", name)
+			err = fmt.Errorf("node %s sent keys with an unexpected fingerprint", name)
 		default:
 			if err = r.installFetched(k); err == nil {
 				return nil
@@ -296,7 +298,7 @@ func (r *Rotation) installFetched(k keyring) error {
 	r.stagingMu.Lock()
 	defer r.stagingMu.Unlock()
 	if k.fingerprint() != r.Raft.State().CAFingerprint {
-		return errors.New("they have been replaced again")
+		return errors.New("the keys were rotated again in the meantime")
 	}
 	return r.install(k)
 }
@@ -306,6 +308,6 @@ func (r *Rotation) install(k keyring) error {
 	if err := r.Keys.install(k); err != nil {
 		return err
 	}
-	r.Log.Info("this node has the new authority and gossip key of the cluster", "authority", r.Keys.CAFingerprint())
+	r.Log.Info("installed the new cluster CA and gossip encryption key", "fingerprint", r.Keys.CAFingerprint())
 	return r.Gossip.Rekey(r.Keys.GossipKey())
 }

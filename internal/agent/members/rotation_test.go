@@ -120,7 +120,7 @@ func TestFetchRejectsWrongKeys(t *testing.T) {
 	}}
 	defer links.Close()
 	err = (&Rotation{Keys: store, Raft: raft, Links: links, Log: log}).fetch(t.Context(), "wanted")
-	if err == nil || !strings.Contains(err.Error(), "other keys") {
+	if err == nil || !strings.Contains(err.Error(), "unexpected fingerprint") {
 		t.Errorf("got %v", err)
 	}
 }

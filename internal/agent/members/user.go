@@ -32,9 +32,9 @@ func (r *Registrar) AddUser(ctx context.Context, req api.AddUserRequest) (api.Re
 	keys := r.Keys.current.Load()
 	cert, err := keys.ca.IssueUser(req.CSR, user)
 	if err != nil {
-		return api.Reply{}, api.Errorf(api.CodeInvalid, "choose another name", "%v", err)
+		return api.Reply{}, api.Errorf(api.CodeInvalid, "choose a different user name", "%v", err)
 	}
-	reply := api.Reply{Message: fmt.Sprintf("user %s has the role %s", req.User, req.UserRole),
+	reply := api.Reply{Message: fmt.Sprintf("added user %s with the role %s", req.User, req.UserRole),
 		Cert: slices.Concat(cert, keys.caCert)}
 	return reply, r.Controller.Submit(ctx, req, cluster.Proposal{
 		Command: cluster.UpsertUser{
@@ -49,14 +49,14 @@ func (r *Registrar) AddUser(ctx context.Context, req api.AddUserRequest) (api.Re
 // never sees the password.
 func (r *Registrar) SetPassword(ctx context.Context, req api.SetPasswordRequest) (api.Reply, error) {
 	if err := secret.ValidateHash(req.Password); err != nil {
-		return api.Reply{}, api.Errorf(api.CodeInvalid, "use `hactl user passwd`", "this is no password: %v", err)
+		return api.Reply{}, api.Errorf(api.CodeInvalid, "use `hactl user passwd`", "invalid password hash: %v", err)
 	}
 	user, err := r.lookUpUser(req.User)
 	if err != nil {
 		return api.Reply{}, err
 	}
 	user.Password = req.Password
-	reply := api.Reply{Message: fmt.Sprintf("user %s has a new password", req.User)}
+	reply := api.Reply{Message: fmt.Sprintf("changed the password of user %s", req.User)}
 	return reply, r.Controller.Submit(ctx, req, cluster.Proposal{
 		Command: cluster.UpsertUser{Name: req.User, User: &user},
 		Reason:  cluster.Reason{Rule: cluster.RuleNode, Message: catalog.Quote(reply.Message)},
@@ -66,7 +66,7 @@ func (r *Registrar) SetPassword(ctx context.Context, req api.SetPasswordRequest)
 func (r *Registrar) lookUpUser(name string) (cluster.User, error) {
 	user, known := r.Raft.State().Users[name]
 	if !known {
-		return user, api.Errorf(api.CodeNotFound, "`hactl user list` lists them", "there is no user %q", name)
+		return user, api.Errorf(api.CodeNotFound, "run `hactl user list` to see the users", "user %q does not exist", name)
 	}
 	return user, nil
 }
@@ -76,10 +76,9 @@ func (r *Registrar) RemoveUser(ctx context.Context, req api.RemoveUserRequest) (
 	if _, err := r.lookUpUser(req.User); err != nil {
 		return api.Reply{}, err
 	}
-	reply := api.Reply{Message: "user " + req.User + " is removed; the certificate is refused from now on, and so are " +
-		"all join tokens made until now"}
+	reply := api.Reply{Message: "removed user " + req.User + ", and revoked the user's certificate and all existing join tokens"}
 	return reply, r.Controller.Submit(ctx, req, cluster.Proposal{
 		Command: cluster.RemoveUser{Name: req.User},
-		Reason:  cluster.Reason{Rule: cluster.RuleNode, Message: catalog.Quote("user " + req.User + " is removed")},
+		Reason:  cluster.Reason{Rule: cluster.RuleNode, Message: catalog.Quote("removed user " + req.User)},
 	})
 }

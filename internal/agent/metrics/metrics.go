@@ -161,7 +161,7 @@ func (srv *Server) addNodeMetrics(v *samples, st api.Status) {
 	}
 	for _, g := range st.Groups {
 		h, _ := st.GroupHealth(g.Name, srv.cfg.Node)
-		v.addBool(groupServing, h.Serve, g.Name)
+		v.addBool(groupServing, h.Available, g.Name)
 		n := srv.events.byGroup[g.Name]
 		v.add(ownerChanges, float64(n.switchovers), g.Name, "true")
 		v.add(ownerChanges, float64(n.failovers), g.Name, "false")

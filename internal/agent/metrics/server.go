@@ -101,10 +101,10 @@ func (srv *Server) handler() http.Handler {
 	})
 	group := func(w http.ResponseWriter, r *http.Request) {
 		h, err := srv.status.get().GroupHealth(r.PathValue("group"), srv.cfg.Node)
-		if err == nil && !h.Serve {
-			err = errors.New(h.Why)
+		if err == nil && !h.Available {
+			err = errors.New(h.Reason)
 		}
-		writeCheckResult(w, h.Why, err)
+		writeCheckResult(w, h.Reason, err)
 	}
 	mux.HandleFunc("GET /groups/{group}", group)
 	mux.HandleFunc("OPTIONS /groups/{group}", group) // HAProxy uses OPTIONS by default.

@@ -15,17 +15,17 @@ func TestGroupCheckPassesOnlyOnHealthyOwner(t *testing.T) {
 		want  int
 		text  string
 	}{
-		"the owner":   {"n1", func(*fixture) {}, 200, "this node owns the group and it is online"},
-		"the standby": {"n2", func(*fixture) {}, 503, "the owner is n1"},
-		"the witness": {"w1", func(*fixture) {}, 503, "the owner is n1"},
+		"the owner":   {"n1", func(*fixture) {}, 200, "this node owns the group, and the group is online"},
+		"the standby": {"n2", func(*fixture) {}, 503, "the group is owned by n1"},
+		"the witness": {"w1", func(*fixture) {}, 503, "the group is owned by n1"},
 		"a group that starts": {"n1", func(w *fixture) { w.status.Groups[0].State = "pending" }, 503,
 			"the group is pending here"},
 		"a group that leaves": {"n1", func(w *fixture) { w.status.Groups[0].Phase = cluster.PhaseReleasing }, 503,
-			"the group is being released here"},
+			"this node is releasing the group"},
 		"an owner that reaches no leader": {"n1", func(w *fixture) { w.status.Stale = true }, 200,
-			"this node owns the group and it is online"},
+			"this node owns the group, and the group is online"},
 		"an owner without a lease": {"n1", func(w *fixture) { w.status.Stale, w.status.Nodes[0].Lease = true, 0 }, 503,
-			"this node cannot reach the leader and its lease has ended"},
+			"this node cannot reach the leader, and its lease has expired"},
 		"an unknown group": {"n1", func(w *fixture) { w.status.Groups[0].Name = "mail" }, 503, `there is no group "web"`},
 	} {
 		t.Run(name, func(t *testing.T) {

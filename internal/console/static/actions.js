@@ -46,7 +46,7 @@ function showRefusal(title, r) {
   showDialog(
     title,
     el("p", {class: "bad"}, r.message),
-    list(r.faults),
+    list(r.details),
     r.hint && el("p", {}, r.hint),
     closeButton(t("close"))
   )

@@ -146,7 +146,7 @@ const pages = {
     return () => groupPage(status, name, details ?? {}, events ?? [], probes.length > 0 && latencyChart(probes, when))
   },
   async evidence(name, file) {
-    const r = await request(`v1/nodes/${encodeURIComponent(name)}/evidence/${encodeURIComponent(file)}`),
+    const r = await request(`v1/nodes/${encodeURIComponent(name)}/diagnostics/${encodeURIComponent(file)}`),
       found = await r.json()
     return () => [el("h2", {}, `${name}: ${file}`), el("pre", {}, r.ok ? found.text : found.error.message)]
   },

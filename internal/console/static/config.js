@@ -73,7 +73,7 @@ export function configPage(role, current, refresh) {
     if (newest.version !== current.version) refresh() // Another user has applied a configuration.
   }
   const errorItems = r =>
-    [r.message, ...(r.faults ?? [r.hint])].filter(Boolean).map(line => {
+    [r.message, ...(r.details ?? [r.hint])].filter(Boolean).map(line => {
       const at = Number(line.match(/^cluster\.toml:(\d+)/)?.[1])
       return el(
         "li",
@@ -92,7 +92,7 @@ export function configPage(role, current, refresh) {
       done: discardDraft
     })
   }
-  const all = [current, ...(current.former ?? [])],
+  const all = [current, ...(current.previous ?? [])],
     base = all.find(c => c.version === draft.version)
   return [
     el("h2", {}, t("config")),
