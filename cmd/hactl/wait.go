@@ -45,7 +45,7 @@ func (e *env) handleReply(ctx context.Context, r api.Reply, wait bool, g goal) e
 		if !e.JSON {
 			e.progressf("%s", sanitize(r.Message))
 		}
-		e.ExtraWait += r.Finish
+		e.ExtraWait += r.DrainTimeout
 		progress, took, err := e.waitForGoal(ctx, g)
 		if err != nil {
 			return err

@@ -46,11 +46,11 @@ func TestNodeAuthentication(t *testing.T) {
 			code       api.Code
 			text, hint string
 		}{
-			"a wrong secret":   {wrong.String(), "x", api.CodeUnauthorized, "not known", "hactl token"},
-			"an unknown token": {unknown.String(), "x", api.CodeUnauthorized, "not known", "hactl token"},
+			"a wrong secret":   {wrong.String(), "x", api.CodeUnauthorized, "not valid for this cluster", "hactl token"},
+			"an unknown token": {unknown.String(), "x", api.CodeUnauthorized, "not valid for this cluster", "hactl token"},
 			"another role": {c.newToken(cluster.RoleWitness), "x", api.CodeRefused, "is for a witness, not for a member",
 				"--role member"},
-			"a taken name": {good, "b", api.CodeRefused, "the name b belongs to a member", "--rejoin b"},
+			"a taken name": {good, "b", api.CodeRefused, "the name b is already used", "--rejoin b"},
 			"a bad name":   {good, "../x", api.CodeInvalid, "", "--name"},
 		} {
 			t.Run(name, func(t *testing.T) {
@@ -75,7 +75,7 @@ func TestNodeAuthentication(t *testing.T) {
 		wantRefusal(t, err, api.CodeUnauthorized, "has already used this join token", "hactl token --rejoin x")
 		y := c.add("y")
 		_, _, _, err = y.requestJoin(good, "y")
-		wantRefusal(t, err, api.CodeUnauthorized, "was used by node x", "hactl token")
+		wantRefusal(t, err, api.CodeUnauthorized, "already been used by node x", "hactl token")
 		c.mustWrite(api.RemoveNodeRequest{Node: "x", Force: true}) // its agent never started
 	})
 	t.Run("strangers are rejected", func(t *testing.T) { c.t = t; c.checkStrangersRejected(t) })
@@ -88,7 +88,7 @@ func TestNodeAuthentication(t *testing.T) {
 		_, err = c.write(api.RemoveNodeRequest{Node: c.leader().name})
 		wantRefusal(t, err, api.CodeRefused, "is up", "drain")
 		_, err = c.write(api.RemoveNodeRequest{Node: "nobody"})
-		wantRefusal(t, err, api.CodeNotFound, "nobody", "the nodes are")
+		wantRefusal(t, err, api.CodeNotFound, "nobody", "available nodes")
 	})
 	t.Run("the certificate identifies the sender", func(t *testing.T) {
 		c.t = t

@@ -117,7 +117,8 @@ func TestApplyRefusesUnusableVIP(t *testing.T) {
 	sh(t, "ip", "-n", g.client, "addr", "add", "198.18.0.77/24", "dev", "eth0")
 	_, err = g.write(config("198.18.0.77/24", ""))
 	wantRefusal(t, err, api.CodeRefused,
-		"the address 198.18.0.77 of group web is in use by the machine with the hardware address ", "choose an unused address")
+		"the virtual IP 198.18.0.77 of group web is already in use by the machine with MAC address ",
+		"choose an unused address")
 	if after := g.state().ConfigVersion; after != before {
 		t.Errorf("configuration %d is in force, was %d", after, before)
 	}

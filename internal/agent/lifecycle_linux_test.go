@@ -31,7 +31,7 @@ func TestClusterLifecycle(t *testing.T) {
 	}
 	step("a configuration with faults is refused with all of them", func(t *testing.T) {
 		_, err := c.write(api.ApplyRequest{Config: "name = \"lab\"\nfoo = 1\nbar = 2\n", File: "x.toml"})
-		wantRefusal(t, err, api.CodeInvalid, "faults", "fix")
+		wantRefusal(t, err, api.CodeInvalid, "is invalid", "correct the file")
 		var e *api.Error
 		if errors.As(err, &e) && len(e.Details) != 2 {
 			t.Errorf("faults: %q", e.Details)
@@ -79,7 +79,7 @@ func TestClusterLifecycle(t *testing.T) {
 				}
 				return nil
 			})
-			wantRefusal(t, err, api.CodeRefused, "does not tell", "checks only the local node")
+			wantRefusal(t, err, api.CodeRefused, "status command is incorrect", "checks only the local node")
 		}
 		c.mustWrite(api.ApplyRequest{Config: script("test $HAD_NODE = a"), DryRun: true})
 	})

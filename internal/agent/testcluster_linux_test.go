@@ -444,7 +444,7 @@ func (c *testCluster) mustWrite(w api.Request) (r api.Reply) {
 		_, isRemove := w.(api.RemoveNodeRequest)
 		tries++
 		if tries > 1 && isRemove && err != nil &&
-			(strings.Contains(err.Error(), "not a member") || strings.Contains(err.Error(), "there is no node")) {
+			(strings.Contains(err.Error(), "not a member") || strings.Contains(err.Error(), "does not exist")) {
 			return nil
 		}
 		var e *api.Error

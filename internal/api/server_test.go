@@ -2,7 +2,6 @@ package api_test
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -79,10 +78,10 @@ func TestRouteResponses(t *testing.T) {
 		{"status", "GET", "/v1/status", "", 200, "", `"leader": "w1"`},
 		{"nodes", "GET", "/v1/nodes", "", 200, "", `"name": "n2"`},
 		{"one node", "GET", "/v1/nodes/n2", "", 200, "", `"name": "n2"`},
-		{"a node that is not there", "GET", "/v1/nodes/n9", "", 404, api.CodeNotFound, "the nodes are: n1, n2, w1"},
+		{"a node that is not there", "GET", "/v1/nodes/n9", "", 404, api.CodeNotFound, "available nodes: n1, n2, w1"},
 		{"groups", "GET", "/v1/groups", "", 200, "", `"owner": "n1"`},
 		{"one group", "GET", "/v1/groups/web", "", 200, "", `"epoch": 4`},
-		{"a group that is not there", "GET", "/v1/groups/x", "", 404, api.CodeNotFound, "the groups are: web"},
+		{"a group that is not there", "GET", "/v1/groups/x", "", 404, api.CodeNotFound, "available groups: web"},
 		{"resources", "GET", "/v1/resources", "", 200, "", "CPONG in 2ms"},
 		{"events", "GET", "/v1/events", "", 200, "", "[]"},
 		{"events since a word", "GET", "/v1/events?since=x", "", 400, api.CodeInvalid, "not the number of an event"},

@@ -296,7 +296,7 @@ func TestDrainTimesOutOnUnresponsiveWebServer(t *testing.T) {
 	if why := s.DrainBlocker("tomcat1"); why != "" {
 		t.Errorf("drain blocker after the timeout = %q, want none", why)
 	}
-	if w := strings.Join(s.problems(), "\n"); !strings.Contains(w, "it answered 504") {
+	if w := strings.Join(s.problems(), "\n"); !strings.Contains(w, "HTTP status 504") {
 		t.Errorf("the warnings are %q", w)
 	}
 	s.jk.Do(func() { s.jk.Unavailable = false })
@@ -336,7 +336,7 @@ func TestDrainBlocksWithoutAlternative(t *testing.T) {
 		s.jk.Do(func() { inject(s.jk.Members[1]) })
 		s.setAdmin("tomcat1", cluster.AdminDrain)
 		s.stepWithTraffic(100, 10*time.Second)
-		if why := s.DrainBlocker("tomcat1"); !strings.Contains(why, "no other member") {
+		if why := s.DrainBlocker("tomcat1"); !strings.Contains(why, "no other balancer member") {
 			t.Errorf("%s: the drain waits for %q", name, why)
 		}
 		s.jk.Do(func() { s.jk.Members[1].Activation, s.jk.Members[1].State = "ACT", "OK" })
@@ -382,7 +382,7 @@ func TestLostNodeIsNoAlternative(t *testing.T) {
 	s.setAdmin("tomcat1", cluster.AdminDrain)
 	s.step(20, 10*time.Second)
 	s.wantActivations("while tomcat2 is lost", "ACT ACT")
-	if why := s.DrainBlocker("tomcat1"); !strings.Contains(why, "no other member") {
+	if why := s.DrainBlocker("tomcat1"); !strings.Contains(why, "no other balancer member") {
 		t.Errorf("the drain waits for %q", why)
 	}
 	s.lost = ""
@@ -615,7 +615,7 @@ func TestMissingMemberIsReported(t *testing.T) {
 		has  []string
 		want string
 	}{
-		"missing member":        {[]string{"tomcat1"}, "no member for tomcat2"},
+		"missing member":        {[]string{"tomcat1"}, "no member for node tomcat2"},
 		"same members":          {[]string{"tomcat2", "tomcat1"}, ""},
 		"extra external member": {[]string{"tomcat1", "tomcat2", "c"}, ""},
 	} {
@@ -655,7 +655,7 @@ func TestDrainBlocksWhileAlternativeIsDrainedByRequest(t *testing.T) {
 	s.step(10, 10*time.Second)
 	s.setAdmin("tomcat1", cluster.AdminDrain)
 	s.stepWithTraffic(20, 10*time.Second)
-	if why := s.DrainBlocker("tomcat1"); !strings.Contains(why, "no other member") {
+	if why := s.DrainBlocker("tomcat1"); !strings.Contains(why, "no other balancer member") {
 		t.Errorf("unexpected drain blocker %q for the last active member", why)
 	}
 	s.st.Balancing.Requests = nil

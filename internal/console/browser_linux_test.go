@@ -116,8 +116,8 @@ func TestConsoleInBrowser(t *testing.T) {
 	}
 	admin := open(localsock.Admin, chromedp.EmulateViewport(1200, 900))
 	capturePage(t, admin, "overview")
-	if text := get(t, admin, chromedp.Text(".answers")); !strings.Contains(text, "No: batch") ||
-		!strings.Contains(text, "Yes, at once") {
+	if text := get(t, admin, chromedp.Text(".answers")); !strings.Contains(text, "Down: batch") ||
+		!strings.Contains(text, "Yes, immediately") {
 		t.Errorf("the first screen says %q", text)
 	}
 
@@ -300,7 +300,7 @@ func TestLongLivedPage(t *testing.T) {
 	s.backend.Update(func(st *api.Status) { st.Nodes, st.Groups, st.Warnings = nil, nil, nil })
 	do(t, ctx, chromedp.Navigate("https://127.0.0.2:7403/#"+s.link(t, localCaller(localsock.Admin))),
 		chromedp.WaitVisible(".answers"))
-	if text := get(t, ctx, chromedp.Text("#page")); !strings.Contains(text, "There is no group yet") {
+	if text := get(t, ctx, chromedp.Text("#page")); !strings.Contains(text, "No groups are configured") {
 		t.Errorf("the page of a new cluster says %q", text)
 	}
 

@@ -136,7 +136,7 @@ func limitRequestRate(next http.Handler) http.Handler {
 		ctx, cancel := context.WithTimeout(r.Context(), time.Second)
 		defer cancel()
 		if requests.Wait(ctx) != nil {
-			http.Error(w, "too many requests: try again", http.StatusTooManyRequests)
+			http.Error(w, "Too many requests. Try again in a few seconds.", http.StatusTooManyRequests)
 			return
 		}
 		next.ServeHTTP(w, r)
@@ -213,7 +213,7 @@ func (c *Console) handleSimulate(r *http.Request) (any, error) {
 	pending := c.pendingForecasts.Add(1)
 	defer c.pendingForecasts.Add(-1)
 	if pending > maxForecasts {
-		return nil, api.Errorf(api.CodeNotReady, "try again, or run hactl simulate", "other simulations are waiting")
+		return nil, api.Errorf(api.CodeNotReady, "try again in a few seconds, or run `hactl simulate`", "too many simulations are in progress")
 	}
 	f, err := c.cfg.Backend.Config(r.Context())
 	if err != nil {

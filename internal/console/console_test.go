@@ -268,7 +268,7 @@ func TestForecastQueueIsBounded(t *testing.T) {
 	c := s.browser(t)
 	s.call(t, c, "POST", "/session", s.link(t, localCaller(localsock.Viewer)))
 	s.pendingForecasts.Store(maxForecasts)
-	if _, body := s.call(t, c, "GET", "/simulate", ""); !strings.Contains(body, "other simulations are waiting") ||
+	if _, body := s.call(t, c, "GET", "/simulate", ""); !strings.Contains(body, "too many simulations") ||
 		s.pendingForecasts.Load() != maxForecasts {
 		t.Errorf("%d wait: %s", s.pendingForecasts.Load(), body)
 	}

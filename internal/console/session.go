@@ -68,7 +68,7 @@ type tokenIssuer struct {
 	used map[string]time.Time // expiry of redeemed and signed-out tokens, by ID
 }
 
-var errInvalidToken = errors.New("this link is not valid any more: `hactl console` prints a new one")
+var errInvalidToken = errors.New("this sign-in link is invalid or has expired. Run `hactl console` to get a new link")
 
 // signingInput adds a prefix for domain separation, because the node's key also signs other messages.
 func signingInput(text []byte) []byte { return append([]byte("had console "), text...) }
@@ -133,8 +133,9 @@ func (i *tokenIssuer) markUsed(tok token) bool {
 }
 
 var (
-	errPassword        = errors.New("the name or the password is wrong")
-	errTooManyAttempts = errors.New("there were too many wrong passwords: wait a minute, or use a link")
+	errPassword        = errors.New("incorrect user name or password")
+	errTooManyAttempts = errors.New("too many failed sign-in attempts. Wait one minute, or run `hactl console` to get " +
+		"a sign-in link")
 )
 
 // remoteAddr returns the IP address of the client.
@@ -221,7 +222,7 @@ func (c *Console) signIn(w http.ResponseWriter, r *http.Request, authenticate fu
 	if err != nil {
 		// Anyone who can reach the port could otherwise flood the log.
 		if unlogged, yes := c.refusalLog.Allow("", time.Now()); yes {
-			c.cfg.Log.Warn("refusing to open the console", "from", from, "err", err, "unlogged", unlogged)
+			c.cfg.Log.Warn("rejected a sign-in to the web console", "from", from, "err", err, "suppressed", unlogged)
 		}
 		code := http.StatusForbidden
 		if errors.Is(err, errTooManyAttempts) {
@@ -230,7 +231,7 @@ func (c *Console) signIn(w http.ResponseWriter, r *http.Request, authenticate fu
 		http.Error(w, err.Error(), code)
 		return
 	}
-	c.cfg.Log.Info("somebody opens the console", "who", tok.Who, "from", from)
+	c.cfg.Log.Info("user signed in to the web console", "user", tok.Who, "from", from)
 	ttl := tok.sessionLifetime()
 	key := rand.Text()
 	tok.Use = useSession

@@ -271,7 +271,8 @@ func checkGroups(st api.Status) []Check {
 func checkMaintenance(st api.Status) (out []Check) {
 	for _, m := range st.Maintenance {
 		out = append(out, finding(Warn, "standby", "", "maintenance mode is on for %s. Automatic restarts and failover "+
-			"are suspended until you turn it off with `hactl maintenance off`", m.Scope))
+			"are suspended until you turn it off with `%s`", m.Scope,
+			api.MaintenanceOffCommand(m)))
 	}
 	return out
 }

@@ -118,7 +118,7 @@ func TestValidate(t *testing.T) {
 func TestAColdStandbyOnWhichTheGroupHasFailedIsAWarning(t *testing.T) {
 	g := api.GroupStatus{Name: "web", State: api.GroupOnline, Notes: []string{api.FailedOn + "b"},
 		Standbys: []api.StandbyStatus{{Node: "b", Ready: true}}}
-	if got := checkStandbys(api.Status{Groups: []api.GroupStatus{g}}); got[0].Verdict != Warn {
+	if got := checkStandbys(api.Status{Groups: []api.GroupStatus{g}}); got[0].Result != Warn {
 		t.Errorf("unexpected result %+v", got)
 	}
 }

@@ -55,7 +55,7 @@ func TestAmbiguousPortOrPathNeedsOption(t *testing.T) {
 	if p, err := poolFromProbes(Options{HTTP: 8080}, own, httpProbe("https://127.0.0.1/idm/health")); err != nil || p.HTTPS != 0 {
 		t.Errorf("got %+v, %v, want httpd's HTTPS port to be ignored", p, err)
 	}
-	if p, _ := poolFromProbes(Options{HTTP: 8080}, own, httpProbe("https://127.0.0.1:8443/")); !strings.Contains(p.Summary(), "not 8443") {
+	if p, _ := poolFromProbes(Options{HTTP: 8080}, own, httpProbe("https://127.0.0.1:8443/")); !strings.Contains(p.Summary(), "ignoring port 8443") {
 		t.Errorf("summary does not mention the ignored port: %s", p.Summary())
 	}
 	manager := httpProbe("http://127.0.0.1:8080/manager/status")

@@ -35,12 +35,12 @@ func TestCheckTomcats(t *testing.T) {
 	}{
 		"valid":             {func(*Tomcat, *Member) {}, ""},
 		"no jvmRoute":       {func(t *Tomcat, _ *Member) { t.Route = "" }, "jvmRoute is not set"},
-		"the same jvmRoute": {func(t *Tomcat, m *Member) { t.Route, m.Route = "tomcat2", "tomcat2" }, "as on tomcat2"},
+		"the same jvmRoute": {func(t *Tomcat, m *Member) { t.Route, m.Route = "tomcat2", "tomcat2" }, "also used on tomcat2"},
 		"another route":     {func(_ *Tomcat, m *Member) { m.Route = "node1" }, "but the route in Apache is node1"},
 		"no secret":         {func(t *Tomcat, _ *Member) { t.Connectors[1].HasSecret = false }, "can read application files"},
-		"wildcard address":  {func(t *Tomcat, _ *Member) { t.Connectors[1].Address = "::" }, "every address"},
+		"wildcard address":  {func(t *Tomcat, _ *Member) { t.Connectors[1].Address = "::" }, "all addresses"},
 		"an unset secret":   {func(t *Tomcat, _ *Member) { t.Connectors[1].SecretUnresolved = true }, "uses the property's name as the secret"},
-		"another secret":    {func(t *Tomcat, _ *Member) { t.Connectors[1].SecretHash = "abd" }, "is not that of tomcat2"},
+		"another secret":    {func(t *Tomcat, _ *Member) { t.Connectors[1].SecretHash = "abd" }, "differs from the secret on tomcat2"},
 		"no secret, for this machine only": {func(t *Tomcat, _ *Member) {
 			t.Connectors[1] = Connector{Port: 8009, AJP: true}
 		}, ""},
@@ -241,10 +241,10 @@ func testCheckSessions(t *testing.T) {
 
 func TestCheckClocks(t *testing.T) {
 	asked := time.Unix(1_000_000, 0)
-	for there, want := range map[time.Duration]string{0: "agree", 3 * time.Second: "agree",
-		3900 * time.Millisecond: "agree", 5 * time.Second: "2s ahead", -90 * time.Second: "1m30s behind"} {
+	for there, want := range map[time.Duration]string{0: "in sync", 3 * time.Second: "agree",
+		3900 * time.Millisecond: "in sync", 5 * time.Second: "2s ahead", -90 * time.Second: "1m30s behind"} {
 		f := CheckClocks(map[string]Facts{"n": {Now: asked.Add(there), RequestedAt: asked, ReceivedAt: asked.Add(3 * time.Second)}})
-		if len(f) != 1 || f[0].IsProblem != (want != "agree") || !strings.Contains(f[0].Text, want) {
+		if len(f) != 1 || f[0].IsProblem != (want != "in sync") || !strings.Contains(f[0].Text, want) {
 			t.Errorf("%v: %+v, want %q", there, f, want)
 		}
 	}

@@ -277,7 +277,7 @@ func (c *Cluster) Hactl(ctx context.Context, node string, args ...string) (strin
 	}
 	for _, member := range members {
 		out, err = c.hactlOn(ctx, member, args...)
-		if err == nil || !strings.Contains(err.Error(), "cannot be reached") {
+		if err == nil || !strings.Contains(err.Error(), "cannot connect to") {
 			break
 		}
 	}

@@ -228,7 +228,7 @@ func (c *Cluster) drainTo(ctx context.Context, node string) error {
 		if st, serr := c.Status(ctx); serr == nil && MainGroup(st).Owner == node && MainGroup(st).State == "online" {
 			return true, ""
 		}
-		return err == nil && strings.Contains(out, "may finish on "+OtherMember(node)), fmt.Sprint(out, err)
+		return err == nil && strings.Contains(out, "can continue on "+OtherMember(node)), fmt.Sprint(out, err)
 	})
 }
 

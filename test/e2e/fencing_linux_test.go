@@ -397,7 +397,7 @@ func (s *powerStrip) checkManualFenceCommands(t *testing.T) {
 		t.Errorf("the last but one voter is fenced: %v", err)
 	}
 	if out, err := f.Hactl(f.ctx, owner, "node", "fence", idle, "--action", "on", "--yes"); err != nil ||
-		!strings.Contains(out, "switched on") {
+		!strings.Contains(out, "powered on") {
 		t.Fatalf("%v: %s", err, out)
 	}
 	s.bootAfterPowerOn(idle)

@@ -95,7 +95,7 @@ func TestRemoteUserAuthorization(t *testing.T) {
 		for _, node := range members {
 			out, _ := as("anna", node, "version")
 			output += out
-			if !strings.Contains(out, "refuses the certificate") {
+			if !strings.Contains(out, "rejected the client certificate") {
 				return false, out
 			}
 		}

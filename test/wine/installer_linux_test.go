@@ -90,7 +90,7 @@ unit = "web"
 `), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	waitForOutput("is in force", hactl, "apply", file)
+	waitForOutput("applied configuration version", hactl, "apply", file)
 	waitForOutput("online", hactl, "group", "show", "web")
 	expectStartType("0x3")   // manual
 	installer("/i", "1.0.2") // The stopping agent waits for a standby longer than Windows Installer waits for it.

@@ -20,11 +20,11 @@ func TestUnknownNameErrorListsKnownNames(t *testing.T) {
 	}{
 		{req: api.Names{}},
 		{req: api.Names{Group: "idm", Node: "n2", Resource: "vip"}},
-		{api.Names{Group: "web"}, `there is no group "web"`, "the groups are: idm"},
-		{api.Names{Group: "idn", Node: "n1"}, `there is no group "idn"`, `did you mean "idm"? the groups are: idm`},
-		{api.Names{Node: "tomcat1"}, `there is no node "tomcat1"`, "the nodes are: n1, n2"},
-		{api.Names{Group: "idm", Resource: "tomcta"}, `there is no resource "tomcta"`,
-			`did you mean "tomcat"? the resources are: tomcat, vip`},
+		{api.Names{Group: "web"}, `group "web" does not exist`, "available groups: idm"},
+		{api.Names{Group: "idn", Node: "n1"}, `group "idn" does not exist`, `did you mean "idm"? available groups: idm`},
+		{api.Names{Node: "tomcat1"}, `node "tomcat1" does not exist`, "available nodes: n1, n2"},
+		{api.Names{Group: "idm", Resource: "tomcta"}, `resource "tomcta" does not exist`,
+			`did you mean "tomcat"? available resources: tomcat, vip`},
 	} {
 		err, got := checkNamesExist(st, c.req), &api.Error{}
 		if errors.As(err, &got) != (c.want != "") || got.Message != c.want || got.Hint != c.hint {

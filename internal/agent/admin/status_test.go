@@ -168,7 +168,7 @@ func TestRemovedNodeShowsRejoinAdvice(t *testing.T) {
 		{Name: "n2", State: "unknown"}}, Warnings: []string{"cluster force-quorum"}}
 	markRefused(&st, "n2")
 	v := explain.Validate(st, nil)
-	if len(v.Checks) != 1 || v.Verdict != explain.Error || v.Checks[0].Subject != "n1" ||
+	if len(v.Checks) != 1 || v.Result != explain.Error || v.Checks[0].Subject != "n1" ||
 		!strings.Contains(v.Checks[0].Detail, "says n2") ||
 		!strings.Contains(v.Checks[0].Detail, "`hactl token --rejoin n1` on a member") {
 		t.Errorf("%+v", v)

@@ -19,14 +19,14 @@ func TestGroupCheckPassesOnlyOnHealthyOwner(t *testing.T) {
 		"the standby": {"n2", func(*fixture) {}, 503, "the group is owned by n1"},
 		"the witness": {"w1", func(*fixture) {}, 503, "the group is owned by n1"},
 		"a group that starts": {"n1", func(w *fixture) { w.status.Groups[0].State = "pending" }, 503,
-			"the group is pending here"},
+			"the group is pending on this node"},
 		"a group that leaves": {"n1", func(w *fixture) { w.status.Groups[0].Phase = cluster.PhaseReleasing }, 503,
 			"this node is releasing the group"},
 		"an owner that reaches no leader": {"n1", func(w *fixture) { w.status.Stale = true }, 200,
 			"this node owns the group, and the group is online"},
 		"an owner without a lease": {"n1", func(w *fixture) { w.status.Stale, w.status.Nodes[0].Lease = true, 0 }, 503,
 			"this node cannot reach the leader, and its lease has expired"},
-		"an unknown group": {"n1", func(w *fixture) { w.status.Groups[0].Name = "mail" }, 503, `there is no group "web"`},
+		"an unknown group": {"n1", func(w *fixture) { w.status.Groups[0].Name = "mail" }, 503, `group "web" does not exist`},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newFixture()

@@ -65,7 +65,10 @@ const commandActions = [
     /^hactl maintenance off --(node|group) (\S+)$/,
     (kind, name) => ({title: t("maintainedTitle", {name}), path: "maintenance/off", body: {[kind]: name}})
   ],
-  [/^hactl maintenance off$/, () => ({title: t("maintainedTitle", {name: t("cluster")}), path: "maintenance/off"})]
+  [
+    /^hactl maintenance off --all$/,
+    () => ({title: t("maintainedTitle", {name: t("everything")}), path: "maintenance/off"})
+  ]
 ]
 
 // linkDiagnostics turns the path of a diagnostics report in a message into a link.
