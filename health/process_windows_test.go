@@ -19,11 +19,11 @@ func TestProcessOnWindows(t *testing.T) {
 		want Outcome
 		says string
 	}{
-		{Spec{Process: strings.ToUpper(own)}, Pass, "lives"},
-		{Spec{Process: strings.TrimSuffix(own, ".exe")}, Pass, "lives"},
+		{Spec{Process: strings.ToUpper(own)}, Pass, "is running"},
+		{Spec{Process: strings.TrimSuffix(own, ".exe")}, Pass, "is running"},
 		{Spec{Process: "nobody.exe"}, Fail, `no process "nobody.exe"`},
-		{Spec{PIDFile: file}, Pass, "lives"},
-		{Spec{PIDFile: file, Process: own}, Pass, "lives"},
+		{Spec{PIDFile: file}, Pass, "is running"},
+		{Spec{PIDFile: file, Process: own}, Pass, "is running"},
 		{Spec{PIDFile: file, Process: "nobody"}, Fail, `not "nobody"`},
 		{Spec{PIDFile: file + ".none"}, Fail, "does not exist"},
 	} {

@@ -53,6 +53,7 @@ func SettingsUnchecked(err error) incident.Condition {
 type Status struct {
 	Running bool
 	Failed  bool // exited or crashed since it was started
+	Exited  bool // with Failed: the program exited by itself and was not killed, so its output may explain why
 	Pending bool // starting or stopping
 	// Leftovers reports that the main process has exited but other processes may still run. Only a successful
 	// Kill proves that none does.
@@ -77,6 +78,10 @@ type Status struct {
 	// Freeze is read from the kernel. A frozen service still counts as Running.
 	Freeze FreezeState
 }
+
+// ErrExited is matched by the error of a command that exited by itself with a nonzero code, so its output may explain
+// why.
+var ErrExited = errors.New("the command exited with an error")
 
 // ErrNoLease reports that a start or a thaw was abandoned because the lease expired. It is not a failure of
 // the resource.

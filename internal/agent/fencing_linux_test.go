@@ -74,8 +74,8 @@ func TestNodeBeingFencedDoesNotCountForQuorum(t *testing.T) {
 		return nil
 	})
 	_, err = c.write(api.RemoveNodeRequest{Node: "w", Force: true})
-	wantRefusal(t, err, api.CodeRefused, "node "+other+" is being fenced", "let had run on w")
+	wantRefusal(t, err, api.CodeRefused, "node "+other+" is being fenced", "keep had running on w")
 	token := c.mustWrite(api.TokenRequest{Rejoin: "w"}).Token
 	_, _, _, err = c.nodes["w"].requestJoinVia(leader, token, "w")
-	wantRefusal(t, err, api.CodeRefused, "node "+other+" is being fenced", "let had run on w")
+	wantRefusal(t, err, api.CodeRefused, "node "+other+" is being fenced", "keep had running on w")
 }

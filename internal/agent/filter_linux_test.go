@@ -268,7 +268,7 @@ func TestOwnerWithoutFilterFailsOver(t *testing.T) {
 	if out := sh(t, "ip", "-n", netnsName(t, "a"), "-4", "-o", "addr"); strings.Contains(out, testVIP.Addr().String()) {
 		t.Errorf("a still has it: %s", out)
 	}
-	if ok, why := g.nodes["a"].agent.vips.filter.IsUsable(); ok || !strings.Contains(why, "not had's") {
+	if ok, why := g.nodes["a"].agent.vips.filter.IsUsable(); ok || !strings.Contains(why, "not created by had") {
 		t.Errorf("a reports filter support %v, %q", ok, why)
 	}
 }

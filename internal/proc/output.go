@@ -19,10 +19,6 @@ const (
 	maxErrorLineLength = 160 // maximum length of its result, in bytes
 )
 
-// ExitStatus is part of the description of a program that exited unexpectedly. driver.LastErrorLine reads a
-// log file only for a failure whose description contains it.
-const ExitStatus = "exit status"
-
 // TailLimit is how many bytes are kept from the end of a command's output.
 const TailLimit = 4096
 

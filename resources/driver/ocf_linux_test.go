@@ -103,7 +103,7 @@ func TestSystemdOCFLifecycle(t *testing.T) {
 	}
 	// S2: a leftover process would conflict with the next start on any node.
 	if st := drivertest.WantStatus(t, d, false, true); !st.Leftovers ||
-		!strings.Contains(st.Detail, "1 processes of it are left") {
+		!strings.Contains(st.Detail, "1 leftover processes") {
 		t.Errorf("%+v", st)
 	}
 	if err := d.Kill(t.Context()); err != nil || countServiceProcesses(t) != "0" {

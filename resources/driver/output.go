@@ -5,7 +5,6 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
-	"strings"
 	"time"
 
 	"hacluster/internal/proc"
@@ -26,12 +25,12 @@ func LogFile(s resources.Spec) string {
 }
 
 // LastErrorLine returns the log line that best explains a failure, with secrets masked. It returns "" unless
-// the program exited by itself and logged an error.
-func LastErrorLine(ctx context.Context, s resources.Spec, failure string) string {
+// the program logged an error. A log file is read only if exited is true, which means that the program was not killed.
+func LastErrorLine(ctx context.Context, s resources.Spec, exited bool) string {
 	if s.Unit != "" {
 		return proc.LastErrorLine(MaskSecrets(unitLogTail(ctx, resources.UnitName(s.Unit)), s))
 	}
-	if !strings.Contains(failure, proc.ExitStatus) || LogFile(s) == "" {
+	if !exited || LogFile(s) == "" {
 		return ""
 	}
 	if s.Kind == resources.KindOCF { // The failure already contains the exit reason of the OCF agent.

@@ -20,8 +20,11 @@ func TestLastErrorLineMasksSecrets(t *testing.T) {
 		if err := os.WriteFile(LogFile(s), []byte(said+"\n"), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if got := LastErrorLine(t.Context(), s, "ended unexpectedly: exit status 1"); got != want {
+		if got := LastErrorLine(t.Context(), s, true); got != want {
 			t.Errorf("got %q", got)
+		}
+		if got := LastErrorLine(t.Context(), s, false); got != "" {
+			t.Errorf("the log of a killed program was quoted: %q", got)
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"os"
 	"os/exec"
 	"path"
 	"path/filepath"
@@ -31,10 +32,10 @@ type processDriver struct {
 	opLock chan struct{} // serializes starts and kills, so that a kill cannot miss a fork
 
 	mu      sync.Mutex
-	changed chan struct{}      // closed and replaced at each start, stop and kill by this driver
-	exits   map[proc.ID]string // how the latest child exited, for Status.Detail
-	child   proc.ID            // latest process that this driver started
-	reaped  chan struct{}      // closed when child has been reaped
+	changed chan struct{}                // closed and replaced at each start, stop and kill by this driver
+	exits   map[proc.ID]*os.ProcessState // how the latest child exited, for Status.Detail
+	child   proc.ID                      // latest process that this driver started
+	reaped  chan struct{}                // closed when child has been reaped
 }
 
 func newProcessDriver(s resources.Spec, log *slog.Logger) (resources.Driver, error) {
@@ -57,7 +58,7 @@ func newProcessDriver(s resources.Spec, log *slog.Logger) (resources.Driver, err
 		pidFile:    pid,
 		opLock:     make(chan struct{}, 1),
 		changed:    make(chan struct{}),
-		exits:      map[proc.ID]string{},
+		exits:      map[proc.ID]*os.ProcessState{},
 	}, nil
 }
 
@@ -368,13 +369,9 @@ func (d *processDriver) launch(epoch uint64) error {
 func (d *processDriver) reap(cmd *exec.Cmd, main proc.ID, reaped chan struct{}) {
 	defer close(reaped)
 	_ = cmd.Wait()
-	how := ""
-	if cmd.ProcessState != nil {
-		how = describeExit(cmd.ProcessState)
-	}
 	d.mu.Lock()
 	clear(d.exits)
-	d.exits[main] = how
+	d.exits[main] = cmd.ProcessState
 	d.mu.Unlock()
 }
 
@@ -493,21 +490,23 @@ func (d *processDriver) status() (resources.Status, error) {
 			Detail: fmt.Sprintf("process %d is running", obs.main.PID)}, nil
 	}
 	empty, err := obs.record.Family().IsEmpty() // An error does not change the fact that the main process has exited.
-	return resources.Status{Failed: true, Leftovers: !empty, Detail: d.describeFailure(obs, err)}, nil
+	d.mu.Lock()
+	exit := d.exits[obs.main]
+	d.mu.Unlock()
+	return resources.Status{Failed: true, Exited: exit != nil && exit.Exited(), Leftovers: !empty,
+		Detail: describeFailure(obs, exit, err)}, nil
 }
 
-// describeFailure describes how the main process exited and what it left behind. listErr is the error, if
-// any, from listing the remaining processes.
-func (d *processDriver) describeFailure(obs observation, listErr error) string {
+// describeFailure describes how the main process exited and what it left behind. exit is nil unless this agent
+// started the process. listErr is the error, if any, from listing the remaining processes.
+func describeFailure(obs observation, exit *os.ProcessState, listErr error) string {
 	if obs.main.PID == 0 {
 		return "the start was interrupted"
 	}
 	detail := fmt.Sprintf("process %d has exited", obs.main.PID)
-	d.mu.Lock()
-	if how := d.exits[obs.main]; how != "" {
-		detail += ": " + how
+	if exit != nil {
+		detail += ": " + describeExit(exit)
 	}
-	d.mu.Unlock()
 	if listErr != nil {
 		detail += "; failed to check for leftover processes: " + listErr.Error()
 	}

@@ -200,7 +200,7 @@ func TestProcessDetachedGrandchildrenAreKilled(t *testing.T) {
 					if mode == "orphans" {
 						testutil.Eventually(t, "main to end", func() bool { return !drivertest.Alive(r.PID) })
 						if st := drivertest.WantStatus(t, d, false, true); !st.Leftovers ||
-							!strings.Contains(st.Detail, "1 of the processes it started are left") {
+							!strings.Contains(st.Detail, "1 leftover child processes") {
 							t.Fatalf("got %+v, want the grandchild in it", st)
 						}
 					}
@@ -474,7 +474,7 @@ func TestProcessStatusReportsExitCode(t *testing.T) {
 	drivertest.MustStart(t, d)
 	testutil.Eventually(t, "exit status 3", func() bool {
 		st, err := d.Status(context.Background())
-		return err == nil && st.Failed && strings.Contains(st.Detail, "exit status 3")
+		return err == nil && st.Failed && st.Exited && strings.Contains(st.Detail, "exit status 3")
 	})
 	r, err := d.pidFile.Read()
 	if err != nil {
@@ -546,7 +546,7 @@ func TestProcessWithUnreadableEnvironmentIsLeftover(t *testing.T) {
 	}
 	for bounds, want := range map[string]string{
 		"-sys_ptrace,-perfmon,-sys_admin": "give the agent CAP_SYS_PTRACE", // Newer kernels accept any of the three.
-		"-perfmon,-sys_admin":             "1 of the processes it started are left"} {
+		"-perfmon,-sys_admin":             "1 leftover child processes"} {
 		cmd := exec.Command(setpriv, "--bounding-set", bounds, testBinary(t), d.spec.Name, d.spec.StateDir)
 		cmd.Env = append(os.Environ(), helperVar+"=status")
 		if out, err := cmd.CombinedOutput(); err != nil || !strings.Contains(string(out), want) ||

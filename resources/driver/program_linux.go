@@ -120,7 +120,7 @@ func describeExit(st *os.ProcessState) string {
 	if ok && ws.Signaled() {
 		return "killed by " + unix.SignalName(ws.Signal())
 	}
-	return fmt.Sprintf(proc.ExitStatus+" %d", st.ExitCode())
+	return fmt.Sprintf("exit status %d", st.ExitCode())
 }
 
 // startInFamily forks cmd directly into the cgroup of r (clone3, Linux 5.7). If the kernel or a seccomp

@@ -46,7 +46,7 @@ func attributesForUser(name string) (*syscall.SysProcAttr, []string, error) {
 func parseStopSignal(string) (syscall.Signal, error) { return syscall.SIGTERM, nil }
 
 func describeExit(st *os.ProcessState) string {
-	return fmt.Sprintf(proc.ExitStatus+" %d", st.ExitCode())
+	return fmt.Sprintf("exit status %d", st.ExitCode())
 }
 
 func startInFamily(cmd *exec.Cmd, r *pidRecord) error { return r.Family().Start(cmd) }

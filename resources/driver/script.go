@@ -272,7 +272,8 @@ type exitError struct {
 	output string // with secrets masked
 }
 
-func (e *exitError) Error() string { return e.text }
+func (e *exitError) Error() string        { return e.text }
+func (e *exitError) Is(target error) bool { return target == resources.ErrExited }
 
 // run executes one command in its own session. When ctx is done, it kills the command and its descendants.
 func (d *scriptDriver) run(ctx context.Context, argv []string, epoch uint64) error {
@@ -316,7 +317,7 @@ func (d *scriptDriver) execute(ctx context.Context, argv []string, epoch uint64,
 	case ctx.Err() != nil:
 		return fmt.Errorf("%s timed out and was killed%s: %w", argv[0], out, ctx.Err())
 	case errors.As(err, &exit) && exit.Exited():
-		text := fmt.Sprintf("%s: %s %d%s", argv[0], proc.ExitStatus, exit.ExitCode(), out)
+		text := fmt.Sprintf("%s: exit status %d%s", argv[0], exit.ExitCode(), out)
 		return &exitError{code: exit.ExitCode(), text: text, output: out.Text()}
 	case errors.As(err, &exit):
 		return fmt.Errorf("%s: %s%s", argv[0], describeExit(exit.ProcessState), out)

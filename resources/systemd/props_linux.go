@@ -10,7 +10,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"hacluster/internal/clock"
-	"hacluster/internal/proc"
 	"hacluster/resources"
 )
 
@@ -181,9 +180,9 @@ func (p unitProps) describeResult() string {
 	switch p.Result {
 	case "exit-code":
 		if p.ExitStatus == 0 { // ExitStatus covers only the main process.
-			return "nonzero " + proc.ExitStatus + " from a command such as ExecStartPre"
+			return "nonzero exit status from a command such as ExecStartPre"
 		}
-		return fmt.Sprintf(proc.ExitStatus+" %d", p.ExitStatus)
+		return fmt.Sprintf("exit status %d", p.ExitStatus)
 	case "signal", "core-dump":
 		name := unix.SignalName(unix.Signal(p.ExitStatus))
 		if name == "" {

@@ -160,7 +160,7 @@ var variableOutput = []struct {
 	// Only the agent that started a process learns its exit status.
 	{regexp.MustCompile(`:\s+killed\s+by\s+SIGKILL`), ""},
 	// Which nodes were without a leader varies.
-	{regexp.MustCompile(`(\s+seen: \w+: (it|its agent did not run, or)\s+knew\s+no\s+leader[^\n]*(\n {8,}[^\n]*)*)+`),
+	{regexp.MustCompile(`(\s+seen: \w+: (it|its agent was not running or)\s+had\s+no\s+leader[^\n]*(\n {8,}[^\n]*)*)+`),
 		" seen: LEADERLESS"},
 	// The reason depends on what the node has detected so far.
 	{regexp.MustCompile(`no quorum: [^\n]*(\n +[^\n]*)*`), "WHY"},

@@ -238,7 +238,7 @@ var incidents = []incident{
 			f.waitOnlineOn("tomcat2", true)
 		}},
 	{name: "hangs",
-		wantPhrases: []string{"hung: ajp did not answer", "when it went from tomcat1 to tomcat2", "the cluster restarts it"},
+		wantPhrases: []string{`probe "ajp" timed out`, "when it went from tomcat1 to tomcat2", "the cluster restarts it"},
 		description: "Tomcat on tomcat1 answered nobody any more.",
 		inject: func(f *fixture) {
 			f.must(f.signalService("tomcat1", (*lab.Node).Freeze))

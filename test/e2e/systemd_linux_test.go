@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"hacluster/internal/catalog"
 )
 
 // selectScenarios filters the scenarios by -e2e.only and repeats them -e2e.n times.
@@ -261,21 +263,21 @@ func checkAutostartWarnings(ctx context.Context, t *testing.T, c *Cluster) {
 			t.Fatal(err)
 		}
 	}
-	warns := func(want ...string) func() (bool, string) {
+	warns := func(want ...catalog.Code) func() (bool, string) {
 		return func() (bool, string) {
 			st, err := c.Status(ctx)
-			if err != nil || len(st.Warnings) != len(want) {
-				return false, fmt.Sprint(st.Warnings, err)
-			}
-			for i, w := range want {
-				if !strings.HasPrefix(st.Warnings[i], n+": ") || !strings.Contains(st.Warnings[i], w) {
-					return false, fmt.Sprint(st.Warnings)
+			var got []catalog.Code
+			for _, in := range st.Incidents {
+				if in.Subject.Node == n {
+					got = append(got, in.Code)
 				}
 			}
-			return true, ""
+			slices.Sort(got)
+			return err == nil && len(st.Incidents) == len(want) && slices.Equal(got, want), fmt.Sprint(st.Incidents, err)
 		}
 	}
-	if err := c.waitUntil(ctx, "the status warns", warns("systemctl disable", "Restart=always")); err != nil {
+	if err := c.waitUntil(ctx, "the status warns",
+		warns(catalog.ServiceStartsAtBoot, catalog.UnitRestartsItself)); err != nil {
 		t.Error(err)
 	}
 	out, _ := c.Hactl(ctx, "witness", "status") // The exit code is 1 for a degraded cluster.

@@ -55,10 +55,10 @@ func TestTomcatDeploymentAndHangDiagnostics(t *testing.T) {
 		}))
 	}
 	detail("its progress is shown", "deploying app")
-	detail("what was not deployed is shown", "broken was not deployed: java.util.zip.ZipException")
+	detail("what was not deployed is shown", "broken failed to deploy: java.util.zip.ZipException")
 	must(c.Shell(ctx, Nodes[1], "systemctl", "restart", "tomcat10"))
 	detail("so it is after a restart by hand", "deploying app")
-	detail("and its end", "broken was not deployed")
+	detail("and its end", "broken failed to deploy")
 	must(c.Shell(ctx, Nodes[1], "curl", "-sf", "http://127.0.0.1:8080/app/lock.jsp")) // This compiles the page.
 	must("", c.System(Nodes[0]).WriteFile("/root/lock.toml", []byte(text), 0o644))
 	must(c.Hactl(ctx, Nodes[0], "apply", "/root/lock.toml", "--wait"))
@@ -68,7 +68,7 @@ func TestTomcatDeploymentAndHangDiagnostics(t *testing.T) {
 	must("", c.waitUntil(ctx, "hactl why names the method", func() (bool, string) {
 		out, err := c.Hactl(ctx, Nodes[0], "why", Group)
 		output := unwrapLines(out)
-		return strings.Contains(output, "wait for a lock in org.apache.jsp.lock_jsp.login") &&
+		return strings.Contains(output, "waiting for a lock in org.apache.jsp.lock_jsp.login") &&
 			strings.Contains(output, "the rest is on "+Nodes[1]+" in "), fmt.Sprint(out, err)
 	}))
 }

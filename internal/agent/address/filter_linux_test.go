@@ -250,7 +250,7 @@ func TestFilterSync(t *testing.T) {
 			if ok, err := b.Guard(b.addr); ok || err == nil {
 				b.t.Errorf("a start without the filter: %v, %v", ok, err)
 			}
-			if ok, why := b.IsUsable(); ok || !strings.Contains(why, "not had's") {
+			if ok, why := b.IsUsable(); ok || !strings.Contains(why, "not created by had") {
 				b.t.Errorf("carries %v, %q", ok, why)
 			}
 			b.Configure(true, false, 0)

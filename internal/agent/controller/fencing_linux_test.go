@@ -360,7 +360,7 @@ func TestFencingIsCanceledBeforeRetry(t *testing.T) {
 			}
 			if !slices.ContainsFunc(s.replica.State().Events, func(e cluster.Event) bool {
 				return e.Reason.Rule == cluster.RuleFenceFailed && strings.Contains(e.Reason.Message.String(), why) &&
-					(e.Reason.Cause == cluster.CauseCanceled) == strings.Contains(why, "spoke")
+					(e.Reason.Cause == cluster.CauseCanceled) == strings.Contains(why, "heartbeat")
 			}) {
 				t.Errorf("the history does not say why: %v", s.recordedRules())
 			}

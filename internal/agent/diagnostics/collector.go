@@ -58,8 +58,8 @@ func NewCollector(dataDir string, isDiskFull func(dir string) bool, log *slog.Lo
 func reportDir(dataDir string) string { return filepath.Join(dataDir, "evidence") }
 
 // LastLogLines returns the part of a failed service's log that explains its exit.
-func (c *Collector) LastLogLines(ctx context.Context, s resources.Spec, failure string) string {
-	return driver.LastErrorLine(ctx, s, failure)
+func (c *Collector) LastLogLines(ctx context.Context, s resources.Spec, exited bool) string {
+	return driver.LastErrorLine(ctx, s, exited)
 }
 
 // collection is a report that is being collected.

@@ -8,6 +8,7 @@ import (
 	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/internal/reconcile"
+	"hacluster/resources"
 )
 
 // Perform starts an action and returns without waiting for it. A stop interrupts a start, and a kill
@@ -81,6 +82,7 @@ func (r *Runner) handleEvent(e reconcile.Event) {
 // stepLocked passes an event to the machine and carries out the effects. The caller holds mu.
 func (r *Runner) stepLocked(e reconcile.Event) reconcile.Effects {
 	now := r.cfg.Clock()
+	r.recordExit(e)
 	effects := r.machine.Step(e, now, r.cfg.holdsLease())
 	err := errors.Join(r.cfg.handover.saveNeeded(r.machine.IsNeeded()), r.cfg.handover.saveReadyStart(effects.ReadyStart))
 	if err != nil {
@@ -112,8 +114,9 @@ func (r *Runner) stepLocked(e reconcile.Event) reconcile.Effects {
 	}
 	r.logEffects(effects)
 	if !effects.Failure.IsZero() && r.cfg.Examiner != nil {
+		exited := r.programExited
 		r.spawn(func() {
-			lines := r.cfg.Examiner.LastLogLines(r.ctx, r.cfg.Spec, effects.Failure.String())
+			lines := r.cfg.Examiner.LastLogLines(r.ctx, r.cfg.Spec, exited)
 			r.handleEvent(reconcile.LogCollected{Lines: lines})
 		})
 	}
@@ -161,4 +164,16 @@ func (r *Runner) startTenure() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.stepLocked(reconcile.TenureStarted{})
+}
+
+// recordExit updates programExited if the event is a result of the driver. The caller holds mu.
+func (r *Runner) recordExit(e reconcile.Event) {
+	switch e := e.(type) {
+	case reconcile.StatusReceived:
+		r.programExited = e.Status.Exited
+	case reconcile.CallReturned:
+		if e.Err != nil {
+			r.programExited = errors.Is(e.Err, resources.ErrExited)
+		}
+	}
 }

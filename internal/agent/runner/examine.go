@@ -14,8 +14,9 @@ import (
 
 // Examiner collects diagnostics about a failing service. It may take long, because no decision waits for it.
 type Examiner interface {
-	// LastLogLines returns what the service has logged about a failure, or "".
-	LastLogLines(ctx context.Context, spec resources.Spec, failure string) string
+	// LastLogLines returns what the service has logged about a failure, or "". exited means that the program exited by
+	// itself and was not killed.
+	LastLogLines(ctx context.Context, spec resources.Spec, exited bool) string
 	// Examine inspects a service that does not respond. It passes notable findings to report as soon as it has them, and
 	// returns the file with the full diagnostics, or "".
 	Examine(ctx context.Context, spec resources.Spec, pid int, report func(finding string)) (file string)

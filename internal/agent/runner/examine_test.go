@@ -19,18 +19,18 @@ import (
 	"hacluster/resources"
 )
 
-func (x *fakeExaminer) LastLogLines(_ context.Context, _ resources.Spec, failure string) string {
+func (x *fakeExaminer) LastLogLines(_ context.Context, _ resources.Spec, exited bool) string {
 	if x.logLines == nil {
 		return ""
 	}
-	return x.logLines(failure)
+	return x.logLines(exited)
 }
 
 // fakeExaminer reports a finding immediately and returns after five seconds.
 type fakeExaminer struct {
 	sync.Mutex
 	files, discarded []string
-	logLines         func(failure string) string // optional
+	logLines         func(exited bool) string // optional
 }
 
 func (x *fakeExaminer) Examine(ctx context.Context, _ resources.Spec, pid int, tell func(string)) string {

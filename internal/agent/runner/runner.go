@@ -82,6 +82,7 @@ type Runner struct {
 	stateChange      stateChange
 	lastObserved     observedState // what the latest pass of the reconcile loop has seen
 	driverConditions []incident.Condition
+	programExited    bool // according to the latest result of the driver; see resources.Status.Exited
 	examination      examination
 	lastStandbyKill  time.Time // when the kill of a standby was last recorded
 }

@@ -252,9 +252,9 @@ func TestKillTimeoutDependsOnDriverAndLease(t *testing.T) {
 // delays nothing.
 func TestFailureDetailIncludesLastLogLines(t *testing.T) {
 	withRunner(t, service(), nil, func(t *testing.T, m *fakeDriver, r *Runner) {
-		r.cfg.Examiner = &fakeExaminer{logLines: func(failure string) string {
-			if !strings.HasPrefix(failure, "ended unexpectedly") {
-				t.Error(failure)
+		r.cfg.Examiner = &fakeExaminer{logLines: func(exited bool) string {
+			if exited {
+				t.Error("the driver did not report an exit code")
 			}
 			return "address already in use"
 		}}
@@ -275,4 +275,16 @@ func TestFailureDetailIncludesLastLogLines(t *testing.T) {
 			t.Error(snap.Detail)
 		}
 	})
+}
+
+func TestLogIsReadAfterStartCommandExits(t *testing.T) {
+	var r Runner
+	r.recordExit(reconcile.CallReturned{Err: fmt.Errorf("running the start command: %w", resources.ErrExited)})
+	if !r.programExited {
+		t.Error("the exit of the start command was not recorded")
+	}
+	r.recordExit(reconcile.StatusReceived{Status: resources.Status{Failed: true}})
+	if r.programExited {
+		t.Error("a later kill counts as an exit")
+	}
 }
