@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/timefmt"
 
 	"github.com/urfave/cli/v2"
@@ -258,7 +259,7 @@ func eventHeadline(ev cluster.Event) string {
 // rejectedCandidates returns the nodes that were not chosen, without witnesses, which never own a group.
 func rejectedCandidates(r cluster.Reason) []cluster.Rejected {
 	return slices.DeleteFunc(slices.Clone(r.Rejected),
-		func(x cluster.Rejected) bool { return x.Why.String() == string(cluster.RoleWitness) })
+		func(x cluster.Rejected) bool { return x.Why.Code == catalog.NodeIsWitness })
 }
 
 // printReason prints the rule, the evidence and the rejected candidates of a decision.

@@ -322,7 +322,8 @@ func (cmd *forceQuorumCmd) rewriteState(local nodeFiles) (backupDir string, err 
 		At:      cmd.env.Now(),
 		By:      local.id.Name,
 		Reason: cluster.Reason{
-			Rule: cluster.RuleQuorumForce, Message: catalog.New(catalog.QuorumForced, "node", local.id.Name), Evidence: catalog.QuoteAll(evidence)},
+			Rule: cluster.RuleQuorumForce, Message: catalog.New(catalog.QuorumForced, "node", local.id.Name),
+			Evidence: catalog.QuoteAll(evidence)},
 	}
 	// Otherwise the agent would wait for the log entry at that index, which no node can send anymore.
 	if peers, err := identity.LoadPeers(local.node.DataDir); err == nil && peers.Index > local.store.State.Index {

@@ -329,16 +329,16 @@ func (mgr *Manager) assessServices(balancers []Balancer, st cluster.State,
 func (mgr *Manager) recordClaims(ctx context.Context, st cluster.State, p plan) {
 	for _, node := range nodeNames(p.claim) {
 		cmd := cluster.RecordBalancerMembers{Node: node, Members: membersOf(node, p.claim), Disabled: true}
-		mgr.proposeMembers(ctx, cmd, "receives no new sessions from the load balancer: it is "+cmp.Or(string(desiredMode(st, node)), "unhealthy"))
+		state := cmp.Or(string(desiredMode(st, node)), "unhealthy")
+		mgr.proposeMembers(ctx, cmd, catalog.New(catalog.BalancerNodeDisabled, "node", node, "state", state))
 	}
 	for _, node := range nodeNames(p.release) {
 		cmd := cluster.RecordBalancerMembers{Node: node, Members: membersOf(node, p.release)}
-		mgr.proposeMembers(ctx, cmd, "receives requests from the load balancer again")
+		mgr.proposeMembers(ctx, cmd, catalog.New(catalog.BalancerNodeEnabled, "node", node))
 	}
 	for _, node := range nodeNames(p.abandon) {
 		cmd := cluster.RecordBalancerMembers{Node: node, Members: membersOf(node, p.abandon)}
-		mgr.proposeMembers(ctx, cmd, "stays disabled in a load balancer that is no longer in the configuration. "+
-			"Activate it manually on that web server")
+		mgr.proposeMembers(ctx, cmd, catalog.New(catalog.BalancerNodeAbandoned, "node", node))
 	}
 }
 
@@ -356,12 +356,13 @@ func membersOf(node string, members []cluster.BalancerMember) []cluster.Balancer
 	return slices.DeleteFunc(slices.Clone(members), func(m cluster.BalancerMember) bool { return m.Node != node })
 }
 
-// proposeMembers proposes cmd with an event that consists of the node's name and text. A failure is only logged,
-// because the next pass plans the same command again.
-func (mgr *Manager) proposeMembers(ctx context.Context, cmd cluster.RecordBalancerMembers, text string) {
-	var evidence []string
+// proposeMembers proposes cmd with the message for its event. A failure is only logged, because the
+// next pass plans the same command again.
+func (mgr *Manager) proposeMembers(ctx context.Context, cmd cluster.RecordBalancerMembers, event catalog.Message) {
+	var evidence []catalog.Message
 	for _, m := range cmd.Members {
-		evidence = append(evidence, fmt.Sprintf("%s in %s of %s", m.Name, m.Balancer, m.Server))
+		evidence = append(evidence, catalog.New(catalog.BalancerMember, "member", m.Name, "balancer", m.Balancer,
+			"server", m.Server))
 	}
 	proposeCtx, cancel := context.WithTimeout(ctx, proposeTimeout)
 	defer cancel()
@@ -369,7 +370,7 @@ func (mgr *Manager) proposeMembers(ctx context.Context, cmd cluster.RecordBalanc
 		Command: cmd,
 		At:      time.Now(),
 		By:      mgr.cfg.Node,
-		Reason:  cluster.Reason{Rule: cluster.RuleBalancer, Message: catalog.Quote(cmd.Node + " " + text), Evidence: catalog.QuoteAll(evidence)},
+		Reason:  cluster.Reason{Rule: cluster.RuleBalancer, Message: event, Evidence: evidence},
 	})
 	if err != nil && ctx.Err() == nil {
 		mgr.cfg.Log.Warn("failed to record the state of load balancer members", "node", cmd.Node, "err", err)

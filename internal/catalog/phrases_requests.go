@@ -95,10 +95,85 @@ var (
 		"the addresses of node {node} changed to {addresses}")
 	NodeDrainRequested = phrase("node-drain-requested",
 		"an administrator drained node {node}[[ to {to}]]")
+	NodePauseRequested = phrase("node-pause-requested",
+		"an administrator paused node {node}")
 	NodeResumeRequested = phrase("node-resume-requested",
 		"an administrator resumed node {node}")
 	QuorumForced = phrase("quorum-forced",
 		"an administrator forced node {node} to continue without quorum")
 	RequestedBy = phrase("requested-by",
 		"requested by {user}")
+)
+
+// Changes to the membership, the users and the configuration.
+var (
+	NodeJoining = phrase("node-joining",
+		"node {node} is joining with a token")
+	NodeJoined = phrase("node-joined",
+		"node {node} joined as a {role}")
+	NodeRejoined = phrase("node-rejoined",
+		"node {node} rejoined with a new identity, and its previous identity was revoked")
+	NodeRemoved = phrase("node-removed",
+		"an administrator removed node {node}")
+	JoinTokenCreated = phrase("join-token-created",
+		"created a join token for one {role}, valid for {duration}")
+	RejoinTokenCreated = phrase("rejoin-token-created",
+		"created a rejoin token for node {node}, valid for {duration}")
+	KeysRotated = phrase("keys-rotated",
+		"an administrator rotated the cluster CA and the gossip encryption key, which invalidates all existing join "+
+			"tokens")
+	UserAdded = phrase("user-added",
+		"added user {user} with the role {role}")
+	UserPasswordChanged = phrase("user-password-changed",
+		"changed the password of user {user}")
+	UserRemoved = phrase("user-removed",
+		"removed user {user}")
+	ConfigApplied = phrase("config-applied",
+		"applied configuration version {version}")
+)
+
+// Requests about groups, maintenance mode and rolling runs.
+var (
+	GroupStateRequested = phrase("group-state-requested",
+		"an administrator set group {group} {state}")
+	ResourceStateRequested = phrase("resource-state-requested",
+		"an administrator set resource {resource} of group {group} {state}[[ on {node}]]")
+	SwitchoverScheduled = phrase("switchover-scheduled",
+		"scheduled a switchover of group {group} to {to} at {at:time}[[, pinned to that node until {until:time}]]")
+	SwitchoverCanceled = phrase("switchover-canceled",
+		"canceled any scheduled switchover and pin of group {group}")
+	GroupPinned = phrase("group-pinned",
+		"group {group} is pinned to {owner} until {until:time}")
+	MaintenanceStarted = phrase("maintenance-started",
+		"maintenance mode is on for {scope}: automatic restarts and failover are suspended[[ until {until:time}]][[ "+
+			"({reason})]]")
+	MaintenanceEnded = phrase("maintenance-ended",
+		"maintenance mode is off for {scope}")
+	MaintenanceEndedEverywhere = phrase("maintenance-ended-everywhere",
+		"maintenance mode is off for all nodes, groups and resources")
+	RollingStarted = phrase("rolling-started",
+		"rolling run of {command} on {nodes}, one node at a time")
+	RollingCommandStarted = phrase("rolling-command-started",
+		"the rolling run started its command for node {node}")
+	RollingCommandFinished = phrase("rolling-command-finished",
+		"the command of the rolling run has finished for node {node}")
+	RollingNodeDone = phrase("rolling-node-done",
+		"the rolling run has finished node {node}")
+	RollingAborted = phrase("rolling-aborted",
+		"an administrator aborted the rolling run[[; {node} stays drained until you run `hactl node resume {node}`]]")
+)
+
+// Changes to the members of load balancers.
+var (
+	BalancerActionRequested = phrase("balancer-action-requested",
+		"an administrator requested to {action} node {node} in the load balancer")
+	BalancerNodeDisabled = phrase("balancer-node-disabled",
+		"node {node} receives no new sessions from the load balancer: it is {state}")
+	BalancerNodeEnabled = phrase("balancer-node-enabled",
+		"node {node} receives requests from the load balancer again")
+	BalancerNodeAbandoned = phraseWithRemedy("balancer-node-abandoned",
+		"node {node} stays disabled in a load balancer that is no longer in the configuration",
+		"Enable the member manually in the balancer manager.")
+	BalancerMember = phrase("balancer-member",
+		"member {member} of balancer {balancer} on {server}")
 )

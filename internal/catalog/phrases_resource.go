@@ -29,9 +29,11 @@ var (
 	HangDiagnostics = phrase("hang-diagnostics",
 		"diagnostics of resource {resource} on {node}, which failed its probes: {details}")
 	DiagnosticsFile = phrase("diagnostics-file",
-		"the full diagnostics are in {file} on {node}")
+		"the full diagnostics are on {node} in {file}")
 	LinkWasDown = phrase("link-was-down",
 		"a network link of node {node} was down[[ for {duration}]][[: {details}]]")
+	NoCarrier = phrase("no-carrier",
+		"no carrier on the interface of {addresses}")
 	UnknownStep = phrase("unknown-step",
 		"node {node} reported \"{kind}\"[[ for resource {resource}]]")
 	ObservedAt = phrase("observed-at",

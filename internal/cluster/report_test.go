@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 )
 
@@ -41,6 +42,10 @@ func fill(t *testing.T, v reflect.Value, other bool) {
 			v.Set(reflect.ValueOf(time.Unix(int64(n), 0)))
 			return
 		}
+		if v.Type() == reflect.TypeFor[catalog.Message]() { // It is recursive, and has its own comparison.
+			v.Set(reflect.ValueOf(catalog.Quote(string(rune('a' + n)))))
+			return
+		}
 		for i := range v.NumField() {
 			fill(t, v.Field(i), other)
 		}
@@ -53,6 +58,7 @@ func fill(t *testing.T, v reflect.Value, other bool) {
 func forEachMutation(t *testing.T, root, v reflect.Value, path string, check func(path string)) {
 	t.Helper()
 	switch {
+	case v.Type() == reflect.TypeFor[catalog.Message]():
 	case v.Kind() == reflect.Struct && v.Type() != reflect.TypeFor[time.Time]():
 		for i := range v.NumField() {
 			forEachMutation(t, root, v.Field(i), path+"."+v.Type().Field(i).Name, check)

@@ -107,7 +107,8 @@ var stepEvents = map[StepKind]struct {
 // Reason returns the reason for the event that records this step of the given node.
 func (s Step) Reason(node string) Reason {
 	// The milliseconds distinguish steps that are otherwise equal.
-	evidence := []catalog.Message{catalog.New(catalog.ObservedAt, "node", node, "at", s.At.UTC().Format("2006-01-02T15:04:05.000Z07:00"))}
+	evidence := []catalog.Message{catalog.New(catalog.ObservedAt, "node", node,
+		"at", s.At.UTC().Format("2006-01-02T15:04:05.000Z07:00"))}
 	what := s.Resource + " on " + node
 	switch s.Kind {
 	case StepRecovered:

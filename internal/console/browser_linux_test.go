@@ -98,7 +98,7 @@ func TestConsoleInBrowser(t *testing.T) {
 			From: "tomcat2", To: "tomcat1", Epoch: 4, Took: cluster.MoveDurations{Detected: 402 * time.Millisecond},
 			Reason: cluster.Reason{Rule: "node-lost", Message: catalog.Quote("node tomcat2 is lost"),
 				Evidence: []catalog.Message{catalog.Quote("its lease has expired on 2 of 3 voters"),
-					catalog.Quote("the rest is on tomcat2 in /var/lib/had/evidence/20261222-idm-tomcat.txt")}}})
+					catalog.New(catalog.DiagnosticsFile, "node", "tomcat2", "file", "/var/lib/had/evidence/20261222-idm-tomcat.txt")}}})
 		s.backend.SetHandlers(func(w *apitest.Backend) {
 			w.OnWrite = func(_ *apitest.Backend, order api.Request) (api.Reply, error) {
 				ordered <- order

@@ -299,7 +299,8 @@ func (sim *simulation) injectResourceEvent(e Event) {
 	case EventHangs:
 		r.actual.hangs = true
 		if !slices.ContainsFunc(r.cfg.Probes, health.Spec.DetectsHang) {
-			sim.addStep(catalog.New(catalog.ForecastHangUndetected), catalog.New(catalog.ForecastNoHangProbe, "resource", e.Resource))
+			sim.addStep(catalog.New(catalog.ForecastHangUndetected),
+				catalog.New(catalog.ForecastNoHangProbe, "resource", e.Resource))
 		}
 	case EventFails:
 		for i, p := range r.cfg.Probes {

@@ -74,7 +74,8 @@ func (sim *simulation) trackDowntime() {
 		case node != "" && g.downSince > 0:
 			if lasted := sim.now - g.downSince; lasted > 0 {
 				g.total += lasted
-				sim.addStep(catalog.New(catalog.ForecastAvailable, "group", g.policy.Name, "node", node, "duration", lasted), catalog.Message{})
+				sim.addStep(catalog.New(catalog.ForecastAvailable, "group", g.policy.Name, "node", node,
+					"duration", lasted), catalog.Message{})
 			}
 			g.downSince = 0
 		}

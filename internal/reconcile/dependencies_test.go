@@ -85,7 +85,8 @@ func TestDependencyWaitsForAllPossibleUsers(t *testing.T) {
 	}{
 		"its user is not seen yet": {Resource{State: cluster.StateInitializing, Running: true}, offline, false},
 		"the status of its user gives no answer": {
-			Resource{State: cluster.StateInitializing, Running: true, Detail: catalog.Quote("status unknown")}, offline, false},
+			Resource{State: cluster.StateInitializing, Running: true, Detail: catalog.Quote("status unknown")},
+			offline, false},
 		"its user has died, and the user of that runs": {Resource{State: cluster.StateFailed}, online, false},
 		"both have ended": {Resource{State: cluster.StateFailed}, offline, true},
 	} {

@@ -39,7 +39,8 @@ func (p *groupPlanner) planFrozen(res cluster.ResourcePolicy, snap Resource) {
 	//safeguard:thaw-without-lease
 	case p.mayAct:
 		if p.canExecute(res, snap) {
-			p.addAction(res, Action{Kind: ActThaw, Reason: catalog.New(catalog.ActionLeaseRenewed), LeaseEnd: p.local.Leased[p.group.Name]})
+			p.addAction(res, Action{Kind: ActThaw, Reason: catalog.New(catalog.ActionLeaseRenewed),
+				LeaseEnd: p.local.Leased[p.group.Name]})
 		}
 	case !snap.Freeze.Confirmed:
 		p.freeze(res, snap.Freeze.Since)

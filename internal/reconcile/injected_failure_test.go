@@ -27,7 +27,8 @@ func TestInjectedFailureDoesNotCountAsRestart(t *testing.T) {
 		}
 	}
 	seen := func(event uint64) Resource {
-		step(ClusterView{TestFailure: cluster.InjectedFailure{Event: event, Why: catalog.Quote("a test, requested by anna")}})
+		step(ClusterView{TestFailure: cluster.InjectedFailure{Event: event,
+			Why: catalog.Quote("a test, requested by anna")}})
 		return m.TakeSnapshot(now)
 	}
 	step(StatusReceived{Query: m.NextQuery(), Status: resources.Status{Running: true}})

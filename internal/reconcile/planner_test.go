@@ -497,7 +497,8 @@ func TestGroupReport(t *testing.T) {
 			return r.Fault == cluster.FaultGivenUp && r.Resource == "disk"
 		}},
 		"what runs on every node and cannot be killed": {func(f *fixture) {
-			f.set("log", Resource{State: cluster.StateFailed, Running: true, Blocked: catalog.Quote("process 12 is in state D")})
+			f.set("log", Resource{State: cluster.StateFailed, Running: true,
+				Blocked: catalog.Quote("process 12 is in state D")})
 		}, func(r cluster.GroupReport) bool {
 			return r.Fault == cluster.FaultGivenUp && r.Resource == "log"
 		}},

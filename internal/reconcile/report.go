@@ -205,7 +205,8 @@ func (p *groupPlanner) reportFault(report *cluster.GroupReport, res cluster.Reso
 }
 
 // classifyFault returns what is wrong with a wanted resource. It schedules a pass for when time alone changes that.
-func (p *groupPlanner) classifyFault(res cluster.ResourcePolicy, snap Resource) (fault cluster.Fault, reason catalog.Message) {
+func (p *groupPlanner) classifyFault(res cluster.ResourcePolicy, snap Resource) (fault cluster.Fault,
+	reason catalog.Message) {
 	failed := snap.State == cluster.StateFailed
 	idle := snap.State == cluster.StateOffline && snap.Action == ""
 	switch {

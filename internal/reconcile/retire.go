@@ -92,7 +92,8 @@ func requiresLease(res cluster.ResourcePolicy) bool {
 }
 
 func (inst *Instance) retireAction(kind ActionKind, reason catalog.Code) Action {
-	return Action{Kind: kind, Group: inst.Key.Group, Resource: inst.Key.Resource, Reason: catalog.New(reason), retiring: inst}
+	return Action{Kind: kind, Group: inst.Key.Group, Resource: inst.Key.Resource, Reason: catalog.New(reason),
+		retiring: inst}
 }
 
 // awaitDependents updates the idle timer of a retirement and returns true if the stop still has to wait.

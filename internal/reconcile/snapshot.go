@@ -131,7 +131,8 @@ func (m *Machine) detail(snap *Resource, healthStatus health.Status, healthReaso
 	case m.observed.queryError != "":
 		return catalog.Quote(m.observed.queryError)
 	case snap.StoppedManually && !st.Pending:
-		return catalog.New(catalog.ManuallyStopped, "resource", m.cfg.Policy.Name, "obstacle", st.Ineligible, "command", m.cfg.StartCommand)
+		return catalog.New(catalog.ManuallyStopped, "resource", m.cfg.Policy.Name, "obstacle", st.Ineligible,
+			"command", m.cfg.StartCommand)
 	case snap.Health != "" && healthStatus != health.Healthy && !m.hasFailed():
 		return catalog.Quote(healthReason)
 	case snap.State == cluster.StateFrozen:

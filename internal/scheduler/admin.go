@@ -18,9 +18,6 @@ type Refusal struct {
 
 func (r *Refusal) Error() string { return r.Why.String() }
 
-// Hint returns what the administrator can do, or "".
-func (r *Refusal) Hint() string { return r.Why.Remedy(nil, nil) }
-
 func newRefusal(code catalog.Code, args ...any) *Refusal {
 	return &Refusal{Why: catalog.New(code, args...)}
 }
@@ -43,14 +40,16 @@ func PlanMove(p cluster.Policy, s cluster.State, v View, now time.Time, group, t
 		return cluster.Proposal{}, newRefusal(catalog.MoveGroupOffline, "group", g.Name)
 	}
 	if gs.Phase == cluster.PhaseReleasing {
-		return cluster.Proposal{}, &Refusal{Why: catalog.New(catalog.MoveInProgress, "group", g.Name, "owner", gs.Owner).With(gs.Why.Message)}
+		return cluster.Proposal{}, &Refusal{Why: catalog.New(catalog.MoveInProgress, "group", g.Name,
+			"owner", gs.Owner).With(gs.Why.Message)}
 	}
 	why := catalog.New(catalog.NodeIsOwner, "node", gs.Owner)
 	if to == "" {
 		var rejected []cluster.Rejected
 		to, rejected = pl.pickOwner(g, gs.Owner, why)
 		if to == "" {
-			return cluster.Proposal{}, &Refusal{Why: catalog.New(catalog.MoveNoTarget, "group", g.Name).With(noOtherNode(rejected))}
+			return cluster.Proposal{}, &Refusal{Why: catalog.New(catalog.MoveNoTarget,
+				"group", g.Name).With(noOtherNode(rejected))}
 		}
 	}
 	if to == gs.Owner {
@@ -73,7 +72,8 @@ func PlanMove(p cluster.Policy, s cluster.State, v View, now time.Time, group, t
 		c.Command = cluster.Assign{Group: group, Epoch: gs.Epoch, To: to, Plan: &cluster.Plan{}}
 	}
 	if why := pl.snap.switchoverWaitReason(g, gs, to); !why.IsZero() {
-		return c, &Refusal{Why: catalog.New(catalog.MoveTargetNotReady, "group", g.Name, "to", to).With(why), StandbyNotReady: true}
+		return c, &Refusal{Why: catalog.New(catalog.MoveTargetNotReady, "group", g.Name, "to", to).With(why),
+			StandbyNotReady: true}
 	}
 	return c, nil
 }

@@ -82,7 +82,7 @@ func TestPlanMove(t *testing.T) {
 			switch {
 			case refusal != nil:
 				got = formatMessage(refusal.Why)
-				if refusal.Hint() == "" {
+				if refusal.Why.Remedy(nil, nil) == "" {
 					t.Error("a refusal without what to do")
 				}
 				if refusal.StandbyNotReady != (cmd.Command != nil) || refusal.StandbyNotReady != (refusal.Why.Code == catalog.MoveTargetNotReady) {

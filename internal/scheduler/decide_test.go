@@ -191,7 +191,10 @@ func TestDecide(t *testing.T) {
 			func(fx *fixture) { fx.editGroup(func(g *cluster.GroupState) { g.Failed = true }) }, "", "wait-no-retry"},
 		"failed group is retried after a change": {
 			func(fx *fixture) {
-				fx.editGroup(func(g *cluster.GroupState) { g.Failed, g.RetryReason = true, catalog.Quote("node n2 is back") })
+				fx.editGroup(func(g *cluster.GroupState) {
+					g.Failed, g.RetryReason = true,
+						catalog.Quote("node n2 is back")
+				})
 			},
 			"retry epoch 0 by retry", ""},
 		"retry time a year ahead is ignored": {func(fx *fixture) {
@@ -705,7 +708,7 @@ func TestNodeLossMentionsFullDisk(t *testing.T) {
 	fx.view.Nodes["n2"] = Node{LastSeen: fx.now.Add(-time.Minute),
 		Report: cluster.Report{Warnings: []string{"a unit is enabled", cluster.DiskFull + ": 0 MB are free"}}}
 	want := "node n2 is lost; before that it warned: the disk is almost full: 0 MB are free"
-	if got := formatMessage(fx.decide().Commands[0].Reason.Message); got != want {
+	if got := fx.decide().Commands[0].Reason.Message.String(); got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
@@ -804,7 +807,7 @@ func TestAbortedMoveIsExplained(t *testing.T) {
 	fx.releasing("n2")
 	fx.report("n1", cluster.GroupReport{Released: 1})
 	fx.editNode("n2", func(n *cluster.NodeState) { n.Admin = cluster.AdminPaused })
-	if got, want := fx.decide().Commands[0].Reason.Message.String(),
+	if got, want := formatMessage(fx.decide().Commands[0].Reason.Message),
 		"move-abandoned(group=web owner=n1)[node-is-paused(node=n2)]"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}

@@ -72,7 +72,8 @@ func (d *decider) recordDrainResult(g cluster.GroupPolicy, gs cluster.GroupState
 	case reported && r.Done && r.Failure != "":
 		c.Reason.Message = catalog.New(catalog.ConnectionsNotKept, "group", g.Name, "node", plan.Node, "error", r.Failure)
 	case reported && r.Done:
-		c.Reason.Message = catalog.New(catalog.ConnectionsDrained, "group", g.Name, "node", plan.Node, "total", r.Total, "finished", r.Total-r.Cut, "reset", r.Cut)
+		c.Reason.Message = catalog.New(catalog.ConnectionsDrained, "group", g.Name, "node", plan.Node,
+			"total", r.Total, "finished", r.Total-r.Cut, "reset", r.Cut)
 		if down := d.snap.stoppedHotService(g, plan.Node); down != "" && r.Total > r.Cut {
 			c.Reason.Message = c.Reason.Message.With(catalog.New(catalog.ConnectionsEndedByStop, "resource", down))
 		}

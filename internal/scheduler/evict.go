@@ -45,7 +45,8 @@ func (d *decider) moveOffDrainedNode(g cluster.GroupPolicy, gs cluster.GroupStat
 	}
 	if !node.DrainForce {
 		if to == "" {
-			d.note(g, catalog.New(catalog.WaitDrainNoTarget, "group", g.Name, "owner", gs.Owner).With(noOtherNode(rejected)))
+			d.note(g, catalog.New(catalog.WaitDrainNoTarget, "group", g.Name,
+				"owner", gs.Owner).With(noOtherNode(rejected)))
 			return false
 		}
 		// Wait even if the owner's service is down, because it may recover before the target is ready.
@@ -56,7 +57,8 @@ func (d *decider) moveOffDrainedNode(g cluster.GroupPolicy, gs cluster.GroupStat
 	}
 	c := cluster.Proposal{
 		Command: cluster.Release{Group: g.Name, Epoch: gs.Epoch, To: to},
-		Reason:  cluster.Reason{Rule: cluster.RuleDrain, Message: catalog.New(catalog.MoveOffDrainedNode, "owner", gs.Owner), Rejected: rejected},
+		Reason: cluster.Reason{Rule: cluster.RuleDrain,
+			Message: catalog.New(catalog.MoveOffDrainedNode, "owner", gs.Owner), Rejected: rejected},
 	}
 	PlanDrain(d.snap.Policy, d.snap.State, d.snap.View, &c, node.DrainTimeout)
 	d.proposePlacement(g, c)

@@ -26,7 +26,8 @@ func (d *decider) failBack(g cluster.GroupPolicy, gs cluster.GroupState) {
 		}
 		if !isInWindow(d.snap.View.Wall.Hour(), g.FailbackFrom, g.FailbackTo) {
 			d.wakeAt(d.snap.Now.Add(time.Minute))
-			d.note(g, catalog.New(catalog.WaitFailbackWindow, "group", g.Name, "to", node, "from_hour", g.FailbackFrom, "to_hour", g.FailbackTo))
+			d.note(g, catalog.New(catalog.WaitFailbackWindow, "group", g.Name, "to", node, "from_hour", g.FailbackFrom,
+				"to_hour", g.FailbackTo))
 			return
 		}
 		d.proposeRelease(g, gs, node, cluster.Reason{Rule: cluster.RuleFailback,

@@ -99,7 +99,8 @@ func explainStay(g cluster.GroupPolicy, gs cluster.GroupState, r cluster.GroupRe
 	case rr.Next.IsZero():
 		code = catalog.WaitRestart
 	default:
-		return catalog.New(catalog.WaitRestartBackoff, "group", g.Name, "owner", gs.Owner, "resource", r.Resource, "at", rr.Next)
+		return catalog.New(catalog.WaitRestartBackoff, "group", g.Name, "owner", gs.Owner, "resource", r.Resource,
+			"at", rr.Next)
 	}
 	return catalog.New(code, "owner", gs.Owner, "resource", r.Resource)
 }
@@ -139,7 +140,8 @@ func (d *decider) dampUnhealthyMoves(g cluster.GroupPolicy, gs cluster.GroupStat
 		return false
 	}
 	d.wakeAtWallTime(until)
-	d.note(g, catalog.New(catalog.WaitUnhealthyMoves, "group", g.Name, "owner", gs.Owner, "resource", r.Resource, "count", cluster.MaxUnhealthyMoves, "period", unhealthyMoveWindow, "until", until))
+	d.note(g, catalog.New(catalog.WaitUnhealthyMoves, "group", g.Name, "owner", gs.Owner, "resource", r.Resource,
+		"count", cluster.MaxUnhealthyMoves, "period", unhealthyMoveWindow, "until", until))
 	return true
 }
 
@@ -354,7 +356,8 @@ func (d *decider) scheduleRetry(g cluster.GroupPolicy, gs cluster.GroupState, r 
 	}
 	d.propose(cluster.Proposal{
 		Command: cluster.Retry{Resource: newlyFailed, Group: g.Name, Epoch: gs.Epoch},
-		Reason:  cluster.Reason{Rule: cluster.RuleRetry, Message: catalog.New(catalog.GroupRetried, "group", g.Name).With(why)},
+		Reason: cluster.Reason{Rule: cluster.RuleRetry,
+			Message: catalog.New(catalog.GroupRetried, "group", g.Name).With(why)},
 	})
 }
 
@@ -374,7 +377,8 @@ func (d *decider) checkRecovery(g cluster.GroupPolicy, gs cluster.GroupState, r 
 	if gs.Failed || r.Steady {
 		d.propose(cluster.Proposal{
 			Command: cluster.MarkRecovered{Group: g.Name, Epoch: gs.Epoch, Steady: r.Steady},
-			Reason:  cluster.Reason{Rule: cluster.RuleObserved, Message: catalog.New(catalog.AllResourcesOnline, "group", g.Name, "owner", gs.Owner)},
+			Reason: cluster.Reason{Rule: cluster.RuleObserved,
+				Message: catalog.New(catalog.AllResourcesOnline, "group", g.Name, "owner", gs.Owner)},
 		})
 	}
 }

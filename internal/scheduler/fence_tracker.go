@@ -137,7 +137,8 @@ func (t *fenceTracker) cancel(id uint64) {
 
 // confirm handles a device's confirmation that the node has stopped. The confirmation proves nothing about an
 // agent process that appeared after the operation began. In that case confirm returns false and the reason.
-func (t *fenceTracker) confirm(id uint64, h heartbeatID, why string, now time.Time) (proven bool, voidReason catalog.Message) {
+func (t *fenceTracker) confirm(id uint64, h heartbeatID, why string, now time.Time) (proven bool,
+	voidReason catalog.Message) {
 	op := t.lookup(id)
 	if op == nil {
 		return false, catalog.Message{}

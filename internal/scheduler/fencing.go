@@ -133,7 +133,8 @@ func (d *decider) decideFencing(groups []cluster.GroupPolicy) {
 		req := &requests[i]
 		req.Epoch = max(req.Epoch, gs.Epoch)
 		req.Groups = append(req.Groups, g.Name)
-		req.Why.Evidence = append(req.Why.Evidence, catalog.New(catalog.FenceForGroup, "group", g.Name, "epoch", gs.Epoch).With(why))
+		req.Why.Evidence = append(req.Why.Evidence,
+			catalog.New(catalog.FenceForGroup, "group", g.Name, "epoch", gs.Epoch).With(why))
 	}
 	for _, req := range requests {
 		if len(d.decision.Fences) > 0 {
@@ -262,7 +263,8 @@ func (s *Snapshot) quorumLossReason(node string) catalog.Message {
 	}
 	//safeguard:fence-below-quorum
 	if needed := len(s.State.Voters.Names)/2 + 1; up < needed {
-		return catalog.New(catalog.QuorumWouldBeLost, "node", node, "remaining", up, "voters", len(s.State.Voters.Names), "needed", needed)
+		return catalog.New(catalog.QuorumWouldBeLost, "node", node, "remaining", up,
+			"voters", len(s.State.Voters.Names), "needed", needed)
 	}
 	return catalog.Message{}
 }
@@ -293,7 +295,8 @@ func PlanFence(p cluster.Policy, s cluster.State, v View, now time.Time, node st
 		if gs := s.Groups[g.Name]; gs.Owner == node {
 			req.Groups = append(req.Groups, g.Name)
 			req.Epoch = max(req.Epoch, gs.Epoch)
-			req.Why.Evidence = append(req.Why.Evidence, catalog.New(catalog.NodeOwnsEpoch, "node", node, "group", g.Name, "epoch", gs.Epoch))
+			req.Why.Evidence = append(req.Why.Evidence,
+				catalog.New(catalog.NodeOwnsEpoch, "node", node, "group", g.Name, "epoch", gs.Epoch))
 		}
 	}
 	if snap.IsReachable(node) {

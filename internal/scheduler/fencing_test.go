@@ -116,7 +116,8 @@ func TestFencing(t *testing.T) {
 			func(_ *cluster.Policy, _ *cluster.State, v *View, now time.Time) {
 				setLastSeen(*v, "n1", now.Add(-700*ms))
 				// The operation is still running because it will power the node on again.
-				v.Fenced["n1"] = FenceStatus{ConfirmedAt: now.Add(-10 * ms), Running: true, Why: catalog.Quote("confirmed by pdu")}
+				v.Fenced["n1"] = FenceStatus{ConfirmedAt: now.Add(-10 * ms), Running: true,
+					Why: catalog.Quote("confirmed by pdu")}
 			}, "", cluster.RuleFenced, ""},
 		{"later heartbeat voids a confirmation",
 			func(_ *cluster.Policy, _ *cluster.State, v *View, now time.Time) {

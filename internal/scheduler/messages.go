@@ -61,7 +61,8 @@ func describeNotReady(g cluster.GroupPolicy, node string, r cluster.GroupReport)
 	for _, res := range g.Resources {
 		rr, reported := r.Resources[res.Name]
 		if reported && res.RunOn == cluster.RunOnEveryNode && !rr.IsHealthy() {
-			return catalog.New(catalog.NodeResourceNotReady, "node", node, "resource", res.Name, "state", describeState(rr)).With(rr.Detail)
+			return catalog.New(catalog.NodeResourceNotReady, "node", node, "resource", res.Name,
+				"state", describeState(rr)).With(rr.Detail)
 		}
 	}
 	return catalog.New(catalog.NodeNotReady, "node", node)

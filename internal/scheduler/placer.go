@@ -128,7 +128,8 @@ func (pl *placer) currentObstacle(c *candidate, g *cluster.GroupPolicy) catalog.
 	}
 	//safeguard:unfit-target
 	if !r.Ineligible.IsZero() {
-		return catalog.New(catalog.NodeCannotStartResource, "node", c.name, "resource", r.Ineligible.Resource).With(r.Ineligible.Why)
+		return catalog.New(catalog.NodeCannotStartResource, "node", c.name,
+			"resource", r.Ineligible.Resource).With(r.Ineligible.Why)
 	}
 	return catalog.Message{}
 }
@@ -312,7 +313,8 @@ func withoutNode(rejected []cluster.Rejected, node string) []cluster.Rejected {
 
 // pickOwnerAllowingDrained is pickOwner for a group that is down or about to be. To keep the group available
 // (L1), it falls back to suspended nodes.
-func (pl *placer) pickOwnerAllowingDrained(g cluster.GroupPolicy, except string, exceptWhy catalog.Message) (string, []cluster.Rejected) {
+func (pl *placer) pickOwnerAllowingDrained(g cluster.GroupPolicy, except string, exceptWhy catalog.Message) (string,
+	[]cluster.Rejected) {
 	to, rejected := pl.pickOwner(g, except, exceptWhy)
 	if to != "" && pl.snap.standbyReadiness(&g, to) == standbyReady {
 		return to, rejected

@@ -32,7 +32,8 @@ func (d *decider) switchOverForNewConfig(g cluster.GroupPolicy, gs cluster.Group
 	c := cluster.Proposal{
 		Command: cluster.Release{Group: g.Name, Epoch: gs.Epoch, To: to},
 		Reason: cluster.Reason{Rule: cluster.RuleRenew, Rejected: rejected,
-			Message: catalog.New(catalog.MoveForNewConfig, "group", g.Name, "owner", gs.Owner, "to", to, "version", d.snap.State.ConfigVersion)},
+			Message: catalog.New(catalog.MoveForNewConfig, "group", g.Name, "owner", gs.Owner, "to", to,
+				"version", d.snap.State.ConfigVersion)},
 	}
 	PlanDrain(d.snap.Policy, d.snap.State, d.snap.View, &c, automaticDrainTimeout)
 	d.proposePlacement(g, c)
@@ -73,7 +74,8 @@ func PlanRestarts(s cluster.State, v View, now time.Time, restarts []cluster.Res
 		}
 		lastStart := lastStartDuration(s, g.Name)
 		if !g.IsPossibleOwner(owner) && !g.HasHotStandby() {
-			lines = append(lines, catalog.New(catalog.PreviewOwnerChange, "group", g.Name, "owner", owner, "duration", lastStart))
+			lines = append(lines, catalog.New(catalog.PreviewOwnerChange, "group", g.Name, "owner", owner,
+				"duration", lastStart))
 		}
 		describe(catalog.PreviewRemovedEverywhere, removedEverywhere)
 		describe(catalog.PreviewRemoved, removed)

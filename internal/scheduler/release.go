@@ -27,7 +27,8 @@ func (d *decider) decideReleasing(g cluster.GroupPolicy, gs cluster.GroupState) 
 		return
 	}
 	if !r.Blocked.IsZero() && !d.snap.canAutoFence(gs.Owner) {
-		d.note(g, catalog.New(catalog.WaitBlockedStop, "group", g.Name, "owner", gs.Owner).With(describeBlocked(gs.Owner, r.Blocked)))
+		d.note(g, catalog.New(catalog.WaitBlockedStop, "group", g.Name,
+			"owner", gs.Owner).With(describeBlocked(gs.Owner, r.Blocked)))
 	}
 	d.noteSlowStops(g, gs, r)
 }
@@ -55,7 +56,8 @@ func (d *decider) confirmRelease(g cluster.GroupPolicy, gs cluster.GroupState) {
 	}
 
 	reason := gs.Why
-	reason.Evidence = append(slices.Clone(reason.Evidence), catalog.New(catalog.ReleaseConfirmed, "owner", gs.Owner, "epoch", gs.Epoch))
+	reason.Evidence = append(slices.Clone(reason.Evidence),
+		catalog.New(catalog.ReleaseConfirmed, "owner", gs.Owner, "epoch", gs.Epoch))
 	if to != "" && to != gs.MoveTo {
 		reason.Rejected = rejected
 	}
@@ -75,7 +77,8 @@ func (d *decider) confirmRelease(g cluster.GroupPolicy, gs cluster.GroupState) {
 func (d *decider) noteSlowStops(g cluster.GroupPolicy, gs cluster.GroupState, r cluster.GroupReport) {
 	for _, res := range g.Resources {
 		if rr := r.Resources[res.Name]; rr.State == cluster.StateOfflinePending && !rr.Next.IsZero() && !gs.Kill {
-			d.note(g, catalog.New(catalog.WaitSlowStop, "group", g.Name, "owner", gs.Owner, "resource", res.Name, "at", rr.Next))
+			d.note(g, catalog.New(catalog.WaitSlowStop, "group", g.Name, "owner", gs.Owner, "resource", res.Name,
+				"at", rr.Next))
 		}
 	}
 }

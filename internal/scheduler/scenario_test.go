@@ -198,7 +198,8 @@ func (w *fakeCluster) command(verb string, args []string) error {
 	case "stuck": // stuck NODE GROUP RESOURCE: the resource cannot be proven to have stopped
 		n := w.nodes[arg(0)]
 		lr := n.local[arg(1)][arg(2)]
-		lr.Blocked, lr.State, lr.Action, lr.Running = catalog.Quote("process 12 is in state D"), cluster.StateOfflinePending, "", true
+		lr.Blocked, lr.State, lr.Action, lr.Running = catalog.Quote("process 12 is in state D"),
+			cluster.StateOfflinePending, "", true
 		n.local[arg(1)][arg(2)] = lr
 	case "unstuck":
 		w.nodes[arg(0)].local[arg(1)][arg(2)] = reconcile.Resource{State: cluster.StateOffline}

@@ -60,7 +60,8 @@ func (d *decider) runScheduledMove(g cluster.GroupPolicy, gs cluster.GroupState,
 		}
 	case refusal != nil:
 		d.wakeAtWallTime(deadline)
-		d.note(g, catalog.New(catalog.ScheduledDelayed, "group", g.Name, "at", plan.At, "until", deadline).With(refusal.Why))
+		d.note(g, catalog.New(catalog.ScheduledDelayed, "group", g.Name, "at", plan.At,
+			"until", deadline).With(refusal.Why))
 		return
 	case c.Command == nil:
 		c = cluster.Proposal{

@@ -53,7 +53,8 @@ func (d *decider) checkStalledOwner(g cluster.GroupPolicy, gs cluster.GroupState
 		rule:      cluster.RuleNodeLost,
 		why:       catalog.New(catalog.LossStalled, "owner", gs.Owner),
 		rejection: catalog.New(catalog.NodeIsStalled, "node", gs.Owner),
-		evidence:  []catalog.Message{catalog.New(catalog.StalledFor, "owner", gs.Owner, "duration", d.snap.Now.Sub(stalledSince))},
+		evidence: []catalog.Message{catalog.New(catalog.StalledFor, "owner", gs.Owner,
+			"duration", d.snap.Now.Sub(stalledSince))},
 	}, true
 }
 

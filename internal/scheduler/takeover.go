@@ -31,7 +31,8 @@ func (d *decider) checkOwnerLost(g cluster.GroupPolicy, gs cluster.GroupState) (
 	//safeguard:grace-after-lost-quorum
 	if d.snap.Now.Before(d.snap.View.GraceUntil) {
 		d.wakeAt(d.snap.View.GraceUntil)
-		d.note(g, catalog.New(catalog.WaitQuorumGrace, "owner", gs.Owner, "duration", d.snap.View.GraceUntil.Sub(d.snap.Now)))
+		d.note(g, catalog.New(catalog.WaitQuorumGrace, "owner", gs.Owner,
+			"duration", d.snap.View.GraceUntil.Sub(d.snap.Now)))
 		return ownerLoss{}, false
 	}
 	//safeguard:take-in-doubt
@@ -61,7 +62,8 @@ func (s *Snapshot) describeOwnerLoss(owner string, rule cluster.Rule) ownerLoss 
 	})
 	loss.why = catalog.New(catalog.LossLeaseExpired, "owner", owner)
 	loss.evidence = []catalog.Message{
-		catalog.New(catalog.HeartbeatsMissed, "owner", owner, "voters", voters, "duration", ceilToMillisecond(silence).String()),
+		catalog.New(catalog.HeartbeatsMissed, "owner", owner, "voters", voters,
+			"duration", ceilToMillisecond(silence).String()),
 	}
 	return loss
 }

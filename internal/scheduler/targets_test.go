@@ -17,7 +17,8 @@ func TestTargetsFollowRanking(t *testing.T) {
 		"n2", cluster.GroupReport{Resources: map[string]cluster.ResourceReport{"tomcat": {State: cluster.StateFailed,
 			Health: "hung",
 			Detail: catalog.Quote("no answer for 3s")}}})
-	want := []Target{{Node: "n3"}, {Node: "n2", Why: catalog.New(catalog.NodeResourceNotReady, "node", "n2", "resource", "tomcat", "state", "failed").
+	want := []Target{{Node: "n3"}, {Node: "n2", Why: catalog.New(catalog.NodeResourceNotReady,
+		"node", "n2", "resource", "tomcat", "state", "failed").
 		With(catalog.Quote("no answer for 3s"))}}
 	if got := Targets(fx.state.Policy, fx.state, fx.view, fx.now)["web"]; !reflect.DeepEqual(got, want) {
 		t.Errorf("got %v, want %v", got, want)

@@ -69,6 +69,6 @@ func TestTomcatDeploymentAndHangDiagnostics(t *testing.T) {
 		out, err := c.Hactl(ctx, Nodes[0], "why", Group)
 		output := unwrapLines(out)
 		return strings.Contains(output, "waiting for a lock in org.apache.jsp.lock_jsp.login") &&
-			strings.Contains(output, "the rest is on "+Nodes[1]+" in "), fmt.Sprint(out, err)
+			strings.Contains(output, "diagnostics are on "+Nodes[1]+" in "), fmt.Sprint(out, err)
 	}))
 }

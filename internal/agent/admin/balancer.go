@@ -31,7 +31,8 @@ func (b *Backend) setBalancerState(ctx context.Context, req api.BalancerRequest)
 	}
 	reply := api.Reply{Message: req.Node + " " + text, Unchanged: st.Balancing.Requests[req.Node] == request,
 		DrainTimeout: drainTimeout}
-	reason := cluster.Reason{Rule: cluster.RuleBalancer, Message: catalog.Quote("requested by an administrator: " + reply.Message)}
+	reason := cluster.Reason{Rule: cluster.RuleBalancer,
+		Message: catalog.New(catalog.BalancerActionRequested, "action", req.Action, "node", req.Node)}
 	if name := b.Balancers.BalancerDependingOn(req.Node); name != "" && req.Action != "activate" {
 		reply.Warnings = []string{fmt.Sprintf("no other member of balancer %s is available, so %s keeps receiving "+
 			"requests until another member is available",

@@ -34,7 +34,7 @@ func (b *Backend) fenceNode(ctx context.Context, req api.FenceRequest) (api.Repl
 		}
 	}
 	if refusal != nil {
-		return api.Reply{}, api.Errorf(api.CodeRefused, refusal.Hint(), "%s", refusal.Why)
+		return api.Reply{}, api.Errorf(api.CodeRefused, api.HintFor(refusal.Why), "%s", refusal.Why)
 	}
 	if req.DryRun {
 		return api.Reply{Message: fmt.Sprintf("would fence node %s (action: %s)", req.Node, action),

@@ -19,9 +19,12 @@ func (b *Backend) setGroupState(ctx context.Context, req api.ResourceStateReques
 		word, rule = "offline", cluster.RuleOffline
 	}
 	gs := b.Raft.State().Groups[req.Group]
+	event := catalog.New(catalog.GroupStateRequested, "group", req.Group, "state", word)
 	what := "group " + req.Group
 	if req.Resource != "" {
 		what = "resource " + req.Resource + " of " + what
+		event = catalog.New(catalog.ResourceStateRequested, "group", req.Group, "resource", req.Resource,
+			"node", req.Node, "state", word)
 	}
 	if req.Node != "" {
 		word += " on " + req.Node
@@ -36,7 +39,7 @@ func (b *Backend) setGroupState(ctx context.Context, req api.ResourceStateReques
 	return reply, b.Controller.Submit(ctx, req,
 		cluster.Proposal{
 			Command: cluster.SetGroupAdmin{Group: req.Group, Resource: req.Resource, Node: req.Node, Offline: offline},
-			Reason:  cluster.Reason{Rule: rule, Message: catalog.Quote(fmt.Sprintf("an administrator set %s %s", what, word))},
+			Reason:  cluster.Reason{Rule: rule, Message: event},
 		})
 }
 

@@ -18,7 +18,7 @@ func (b *Backend) injectFailure(ctx context.Context, req api.FailResourceRequest
 	}
 	c, refusal := scheduler.PlanInjectedFailure(st, view, b.Clock(), req.Group, req.Resource, req.Node)
 	if refusal != nil {
-		return api.Reply{}, api.Errorf(api.CodeRefused, refusal.Hint(), "%s", refusal.Why)
+		return api.Reply{}, api.Errorf(api.CodeRefused, api.HintFor(refusal.Why), "%s", refusal.Why)
 	}
 	reply := api.Reply{Message: fmt.Sprintf("injected a failure into resource %s of group %s on %s", req.Resource, req.Group, c.Node()),
 		Epoch: c.Epoch(), Target: c.Node()}

@@ -2,7 +2,6 @@ package admin
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -25,18 +24,14 @@ func (b *Backend) setMaintenance(ctx context.Context, req api.MaintenanceRequest
 func (b *Backend) startMaintenance(ctx context.Context, req api.MaintenanceRequest, scope cluster.Scope) (api.Reply,
 	error) {
 	m := cluster.Maintenance{Scope: scope, Reason: strings.TrimSpace(req.Reason)}
-	text := fmt.Sprintf("maintenance mode is on for %s: automatic restarts and failover are suspended", scope)
 	if req.For > 0 {
 		m.Until = time.Now().Add(req.For).Round(time.Second)
-		text += " until " + timefmt.Timestamp(m.Until)
 	}
-	if m.Reason != "" {
-		text += " (" + m.Reason + ")"
-	}
-	reply := api.Reply{Message: text, Warnings: warnMaintenanceShortened(b.Raft.State().Maintenance, m)}
+	event := catalog.New(catalog.MaintenanceStarted, "scope", scope, "until", m.Until, "reason", m.Reason)
+	reply := api.Reply{Message: event.String(), Warnings: warnMaintenanceShortened(b.Raft.State().Maintenance, m)}
 	return reply, b.Controller.Submit(ctx, req, cluster.Proposal{
 		Command: cluster.StartMaintenance{Maintenance: &m},
-		Reason:  cluster.Reason{Rule: cluster.RuleMaintenance, Message: catalog.Quote(text)},
+		Reason:  cluster.Reason{Rule: cluster.RuleMaintenance, Message: event},
 	})
 }
 
@@ -44,21 +39,21 @@ func (b *Backend) startMaintenance(ctx context.Context, req api.MaintenanceReque
 func (b *Backend) endMaintenance(ctx context.Context, req api.MaintenanceRequest, scope cluster.Scope) (api.Reply, error) {
 	active := b.Raft.State().Maintenance
 	enclosing := active.Covering(scope.Group, scope.Resource, scope.Node)
-	var text string
+	var event catalog.Message
 	switch {
 	case scope == cluster.Scope{} && len(active) > 0:
-		text = "maintenance mode is off for all nodes, groups and resources"
+		event = catalog.New(catalog.MaintenanceEndedEverywhere)
 	case slices.ContainsFunc(active, func(m cluster.Maintenance) bool { return m.Scope == scope }):
-		text = fmt.Sprintf("maintenance mode is off for %s", scope)
+		event = catalog.New(catalog.MaintenanceEnded, "scope", scope)
 	case enclosing != nil:
 		return api.Reply{}, api.Errorf(api.CodeRefused, "to turn it off, run `"+api.MaintenanceOffCommand(*enclosing)+"`",
 			"cannot turn off maintenance mode for %s alone: it is on for %s", scope, enclosing.Scope)
 	default:
 		return api.Reply{Message: scope.String() + " is not in maintenance mode", Unchanged: true}, nil
 	}
-	return api.Reply{Message: text}, b.Controller.Submit(ctx, req, cluster.Proposal{
+	return api.Reply{Message: event.String()}, b.Controller.Submit(ctx, req, cluster.Proposal{
 		Command: cluster.EndMaintenance{Scope: scope},
-		Reason:  cluster.Reason{Rule: cluster.RuleMaintenance, Message: catalog.Quote(text)},
+		Reason:  cluster.Reason{Rule: cluster.RuleMaintenance, Message: event},
 	})
 }
 

@@ -55,7 +55,7 @@ func (b *Backend) moveGroup(ctx context.Context, req api.MoveRequest) (api.Reply
 		if refusal.StandbyNotReady {
 			code = api.CodeNotReady
 		}
-		return api.Reply{}, api.Errorf(code, refusal.Hint(), "%s", refusal.Why)
+		return api.Reply{}, api.Errorf(code, api.HintFor(refusal.Why), "%s", refusal.Why)
 	}
 	noDrainReason := scheduler.PlanDrain(st.Policy, st, view, &c, req.Drain)
 	alreadyThere := c.Command == nil

@@ -23,6 +23,12 @@ var nodeStateMessages = map[cluster.Admin]string{
 	cluster.AdminUp:     "is resumed: it can own groups again",
 }
 
+var nodeStateEvents = map[cluster.Admin]catalog.Code{
+	cluster.AdminPaused: catalog.NodePauseRequested,
+	cluster.AdminDrain:  catalog.NodeDrainRequested,
+	cluster.AdminUp:     catalog.NodeResumeRequested,
+}
+
 // setNodeState pauses, drains or resumes a node. Pause and resume use only the Node and DryRun fields of req.
 func (b *Backend) setNodeState(ctx context.Context, admin cluster.Admin, req api.DrainRequest) (api.Reply, error) {
 	message := fmt.Sprintf("node %s %s", req.Node, nodeStateMessages[admin])
@@ -47,7 +53,8 @@ func (b *Backend) setNodeState(ctx context.Context, admin cluster.Admin, req api
 	}
 	c := cluster.Proposal{
 		Command: cluster.SetNodeAdmin{Node: req.Node, Admin: admin, Force: req.Force},
-		Reason:  cluster.Reason{Rule: cluster.RuleNode, Message: catalog.Quote(message)},
+		Reason: cluster.Reason{Rule: cluster.RuleNode,
+			Message: catalog.New(nodeStateEvents[admin], "node", req.Node, "to", req.To)},
 	}
 	if admin != cluster.AdminUp && !req.Force {
 		view, _ := b.Controller.View()
@@ -162,7 +169,7 @@ func (b *Backend) removeNode(ctx context.Context, req api.RemoveNodeRequest) (ap
 	reply := api.Reply{Message: fmt.Sprintf("removed node %s and revoked its certificate", req.Node)}
 	c := cluster.Proposal{
 		Command: cluster.RemoveNode{Node: req.Node, Force: req.Force},
-		Reason:  cluster.Reason{Rule: cluster.RuleNode, Message: catalog.Quote(fmt.Sprintf("an administrator removed node %s", req.Node))},
+		Reason:  cluster.Reason{Rule: cluster.RuleNode, Message: catalog.New(catalog.NodeRemoved, "node", req.Node)},
 	}
 	if st.Nodes[req.Node].Role == cluster.RoleWitness {
 		c.Reason.Cause = cluster.CauseWitness

@@ -3,9 +3,7 @@ package admin
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
-	"strings"
 
 	"hacluster/internal/agent/controller"
 	"hacluster/internal/api"
@@ -22,10 +20,10 @@ func (b *Backend) startRollingRun(ctx context.Context, req api.StartRollingReque
 	for _, t := range r.Turns {
 		names = append(names, t.Node)
 	}
-	text := fmt.Sprintf("rolling run of %s on %s, one node at a time", api.QuoteCommand(r.Command), strings.Join(names, ", "))
-	return api.Reply{Message: text}, b.Controller.Submit(ctx, req, cluster.Proposal{
+	event := catalog.New(catalog.RollingStarted, "command", api.QuoteCommand(r.Command), "nodes", names)
+	return api.Reply{Message: event.String()}, b.Controller.Submit(ctx, req, cluster.Proposal{
 		Command: cluster.StartRollingRun{Run: &r},
-		Reason:  cluster.Reason{Rule: cluster.RuleRolling, Message: catalog.Quote(text)},
+		Reason:  cluster.Reason{Rule: cluster.RuleRolling, Message: event},
 	})
 }
 
@@ -52,13 +50,10 @@ func (b *Backend) advanceRollingRun(ctx context.Context, req api.RollingTurnRequ
 			return api.Reply{}, err
 		}
 	}
-	text := "rolling run: " + api.DescribeTurn(t)
-	if t.Why != "" {
-		text += ": " + t.Why
-	}
-	return api.Reply{Message: text}, b.Controller.Submit(ctx, req, cluster.Proposal{
+	event := describeTurn(t)
+	return api.Reply{Message: event.String()}, b.Controller.Submit(ctx, req, cluster.Proposal{
 		Command: cluster.AdvanceRollingRun{Turn: t},
-		Reason:  cluster.Reason{Rule: cluster.RuleRolling, Message: catalog.Quote(text)},
+		Reason:  cluster.Reason{Rule: cluster.RuleRolling, Message: event},
 	})
 }
 
@@ -98,12 +93,26 @@ func (b *Backend) abortRollingRun(ctx context.Context, req api.AbortRollingReque
 	if r == nil {
 		return api.Reply{Message: "no rolling run is in progress", Unchanged: true}, nil
 	}
-	text := "an administrator aborted the rolling run"
+	event := catalog.New(catalog.RollingAborted)
 	if current := r.Current(); current != nil && st.Nodes[current.Node].Admin == cluster.AdminDrain {
-		text += "; " + current.Node + " stays drained until you run `hactl node resume " + current.Node + "`"
+		event = catalog.New(catalog.RollingAborted, "node", current.Node)
 	}
-	return api.Reply{Message: text}, b.Controller.Submit(ctx, req, cluster.Proposal{
+	return api.Reply{Message: event.String()}, b.Controller.Submit(ctx, req, cluster.Proposal{
 		Command: cluster.EndRollingRun{},
-		Reason:  cluster.Reason{Rule: cluster.RuleRolling, Message: catalog.Quote(text)},
+		Reason:  cluster.Reason{Rule: cluster.RuleRolling, Message: event},
 	})
+}
+
+// describeTurn returns the message for a step of a rolling run that hactl reports.
+func describeTurn(t cluster.RollingTurn) catalog.Message {
+	code := catalog.RollingNodeDone
+	switch t.Step {
+	case cluster.RollingRunning:
+		code = catalog.RollingCommandStarted
+	case cluster.RollingRan:
+		code = catalog.RollingCommandFinished
+	case cluster.RollingFailed:
+		code = catalog.RollingNodeFailed
+	}
+	return catalog.New(code, "node", t.Node, "error", t.Why)
 }

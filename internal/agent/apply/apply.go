@@ -158,7 +158,7 @@ func (l *Leader) commitConfig(ctx context.Context, req api.ApplyRequest, st clus
 			Colocated:      colocated,
 		},
 		Reason: cluster.Reason{Rule: cluster.RuleConfig,
-			Message: catalog.Quote(fmt.Sprintf("applied configuration version %d", st.ConfigVersion+1)), Evidence: catalog.QuoteAll(evidence)},
+			Message: catalog.New(catalog.ConfigApplied, "version", st.ConfigVersion+1), Evidence: catalog.QuoteAll(evidence)},
 	}
 	view, leads := l.Controller.View()
 	if !leads { // Leadership was lost during the checks, so the effects cannot be predicted.

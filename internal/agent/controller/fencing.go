@@ -86,8 +86,9 @@ func (op *fenceOperation) run() fence.Report {
 	case !r.Confirmed:
 		op.recordUnconfirmed(r)
 	case r.Action == fence.On:
-		op.recordEvent(cluster.Reason{Rule: cluster.RuleFence, Cause: cluster.CauseSwitchedOn, Evidence: catalog.QuoteAll(r.Lines()),
-			Message: catalog.New(catalog.FencePoweredOn, "node", op.request.Node, "result", r.Reason)})
+		op.recordEvent(cluster.Reason{Rule: cluster.RuleFence, Cause: cluster.CauseSwitchedOn,
+			Evidence: catalog.QuoteAll(r.Lines()),
+			Message:  catalog.New(catalog.FencePoweredOn, "node", op.request.Node, "result", r.Reason)})
 	default:
 		op.recordProblems(r)
 	}
@@ -224,8 +225,9 @@ func (op *fenceOperation) recordProblems(r fence.Report) {
 			Message: void.With(op.voidReason)})
 	}
 	if r.StaysOff() {
-		op.recordEvent(cluster.Reason{Rule: cluster.RuleFenceFailed, Cause: cluster.CauseStaysOff, Evidence: catalog.QuoteAll(r.Lines()),
-			Message: catalog.New(catalog.FenceStaysOff, "node", op.request.Node)})
+		op.recordEvent(cluster.Reason{Rule: cluster.RuleFenceFailed, Cause: cluster.CauseStaysOff,
+			Evidence: catalog.QuoteAll(r.Lines()),
+			Message:  catalog.New(catalog.FenceStaysOff, "node", op.request.Node)})
 	}
 }
 

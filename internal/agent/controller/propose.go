@@ -36,7 +36,8 @@ func (c *Controller) Propose(ctx context.Context, cmd cluster.Proposal) (cluster
 		c.TriggerRound()
 	case res.Applied:
 		c.cfg.Log.Info("command was applied", "command", cmd.Kind(), "group", cmd.Group(), "node", cmd.Node(),
-			"epoch", cmd.Epoch(), "reason", cmd.Reason.Message.String(), "evidence", strings.Join(catalog.Strings(cmd.Reason.Evidence), "; "))
+			"epoch", cmd.Epoch(), "reason", cmd.Reason.Message.String(),
+			"evidence", strings.Join(catalog.Strings(cmd.Reason.Evidence), "; "))
 	default:
 		c.cfg.Log.Info("command was not applied",
 			"command", cmd.Kind(), "group", cmd.Group(), "node", cmd.Node(), "epoch", cmd.Epoch(),

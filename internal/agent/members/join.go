@@ -62,7 +62,7 @@ func (r *Registrar) Join(ctx context.Context, req api.JoinRequest) (api.JoinResp
 	if err := r.Controller.Commit(ctx, cluster.Proposal{
 		Command: cluster.UseToken{ID: grant.Token, Node: req.Name},
 		Reason: cluster.Reason{Rule: cluster.RuleNode,
-			Message: catalog.Quote(fmt.Sprintf("node %s is joining with a token", req.Name))},
+			Message: catalog.New(catalog.NodeJoining, "node", req.Name)},
 	}); err != nil {
 		return api.JoinResponse{}, err
 	}
@@ -215,6 +215,7 @@ func (r *Registrar) CreateToken(ctx context.Context, req api.TokenRequest) (api.
 		ttl = time.Hour
 	}
 	role := cmp.Or(req.Role, cluster.RoleMember)
+	event := catalog.New(catalog.JoinTokenCreated, "role", role, "duration", timefmt.Setting(ttl))
 	description := fmt.Sprintf("join token for one %s, valid for %s", role, timefmt.Setting(ttl))
 	if req.Rejoin != "" {
 		st := r.Raft.State()
@@ -233,6 +234,7 @@ func (r *Registrar) CreateToken(ctx context.Context, req api.TokenRequest) (api.
 				"node %s has reached the limit of %d rejoin tokens that it can request for itself", req.Rejoin, maxWitnessTokens)
 		}
 		role = old.Role
+		event = catalog.New(catalog.RejoinTokenCreated, "node", req.Rejoin, "duration", timefmt.Setting(ttl))
 		description = fmt.Sprintf("rejoin token for node %s, valid for %s", req.Rejoin, timefmt.Setting(ttl))
 	}
 	token := pki.NewToken(r.Keys.CAFingerprint())
@@ -247,7 +249,7 @@ func (r *Registrar) CreateToken(ctx context.Context, req api.TokenRequest) (api.
 				Expires: time.Now().Add(ttl),
 			},
 		},
-		Reason: cluster.Reason{Rule: cluster.RuleNode, Message: catalog.Quote("created a " + description)},
+		Reason: cluster.Reason{Rule: cluster.RuleNode, Message: event},
 	})
 	if err != nil {
 		return api.Reply{}, err

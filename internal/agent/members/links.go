@@ -189,7 +189,7 @@ func (l *LinkMonitor) recordRecovery(addresses string, downtime time.Duration) {
 		l.cfg.Record(cluster.Step{
 			Resource: addresses,
 			Kind:     cluster.StepLink,
-			Why:      catalog.Quote(fmt.Sprintf("network link down (no carrier): %s", addresses)),
+			Why:      catalog.New(catalog.NoCarrier, "addresses", addresses),
 			For:      downtime,
 			At:       time.Now(),
 		})

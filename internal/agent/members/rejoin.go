@@ -95,11 +95,12 @@ func (g Grant) command(req api.JoinRequest) cluster.Proposal {
 	}
 	c := cluster.Proposal{
 		Command: cluster.UpsertNode{Node: req.Name, Info: info},
-		Reason:  cluster.Reason{Rule: cluster.RuleNode, Message: catalog.Quote(fmt.Sprintf("node %s joined as a %s", req.Name, req.Role))},
+		Reason: cluster.Reason{Rule: cluster.RuleNode,
+			Message: catalog.New(catalog.NodeJoined, "node", req.Name, "role", req.Role)},
 	}
 	if g.Replaces != "" {
 		c.Command = cluster.ReplaceNode{Node: req.Name, OldID: g.Replaces, Info: info}
-		c.Reason.Message = catalog.Quote(fmt.Sprintf("node %s rejoined with a new identity, and its previous identity was revoked", req.Name))
+		c.Reason.Message = catalog.New(catalog.NodeRejoined, "node", req.Name)
 	}
 	return c
 }

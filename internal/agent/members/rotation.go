@@ -132,8 +132,7 @@ func (r *Rotation) stageAndCommit(ctx context.Context, next keyring) error {
 	return r.Committer.Commit(ctx, cluster.Proposal{
 		Command: cluster.RotateKeys{CAFingerprint: next.fingerprint()},
 		Reason: cluster.Reason{Rule: cluster.RuleNode,
-			Message: catalog.Quote("an administrator rotated the cluster CA and the gossip encryption key, which invalidates all " +
-				"existing join tokens")},
+			Message: catalog.New(catalog.KeysRotated)},
 	})
 }
 

@@ -2,7 +2,6 @@ package members
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -34,14 +33,15 @@ func (r *Registrar) AddUser(ctx context.Context, req api.AddUserRequest) (api.Re
 	if err != nil {
 		return api.Reply{}, api.Errorf(api.CodeInvalid, "choose a different user name", "%v", err)
 	}
-	reply := api.Reply{Message: fmt.Sprintf("added user %s with the role %s", req.User, req.UserRole),
+	event := catalog.New(catalog.UserAdded, "user", req.User, "role", req.UserRole)
+	reply := api.Reply{Message: event.String(),
 		Cert: slices.Concat(cert, keys.caCert)}
 	return reply, r.Controller.Submit(ctx, req, cluster.Proposal{
 		Command: cluster.UpsertUser{
 			Name: req.User,
 			User: &cluster.User{ID: id, Role: string(req.UserRole), Created: time.Now()},
 		},
-		Reason: cluster.Reason{Rule: cluster.RuleNode, Message: catalog.Quote(reply.Message)},
+		Reason: cluster.Reason{Rule: cluster.RuleNode, Message: event},
 	})
 }
 
@@ -56,10 +56,11 @@ func (r *Registrar) SetPassword(ctx context.Context, req api.SetPasswordRequest)
 		return api.Reply{}, err
 	}
 	user.Password = req.Password
-	reply := api.Reply{Message: fmt.Sprintf("changed the password of user %s", req.User)}
+	event := catalog.New(catalog.UserPasswordChanged, "user", req.User)
+	reply := api.Reply{Message: event.String()}
 	return reply, r.Controller.Submit(ctx, req, cluster.Proposal{
 		Command: cluster.UpsertUser{Name: req.User, User: &user},
-		Reason:  cluster.Reason{Rule: cluster.RuleNode, Message: catalog.Quote(reply.Message)},
+		Reason:  cluster.Reason{Rule: cluster.RuleNode, Message: event},
 	})
 }
 
@@ -79,6 +80,6 @@ func (r *Registrar) RemoveUser(ctx context.Context, req api.RemoveUserRequest) (
 	reply := api.Reply{Message: "removed user " + req.User + ", and revoked the user's certificate and all existing join tokens"}
 	return reply, r.Controller.Submit(ctx, req, cluster.Proposal{
 		Command: cluster.RemoveUser{Name: req.User},
-		Reason:  cluster.Reason{Rule: cluster.RuleNode, Message: catalog.Quote("removed user " + req.User)},
+		Reason:  cluster.Reason{Rule: cluster.RuleNode, Message: catalog.New(catalog.UserRemoved, "user", req.User)},
 	})
 }

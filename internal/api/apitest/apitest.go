@@ -182,7 +182,7 @@ func HealthyStatus(now time.Time) api.Status {
 	since := now.Add(-12 * time.Second)
 	why := cluster.Reason{Rule: cluster.RuleNodeLost, Message: catalog.Quote("the lease of n2 has expired; n1 takes group web"),
 		Evidence: []catalog.Message{catalog.Quote("n1 and w1 received no heartbeat of n2 within its lease; the newest came 304ms ago")},
-		Rejected: []cluster.Rejected{{Node: "w1", Why: catalog.Quote("a witness owns nothing")}}}
+		Rejected: []cluster.Rejected{{Node: "w1", Why: catalog.New(catalog.NodeIsWitness, "node", "w1")}}}
 	res := func(name, kind, node, verdict, detail string) api.ResourceStatus {
 		return api.ResourceStatus{Group: "web", Name: name, Type: kind, Node: node, State: cluster.StateOnline,
 			Health: verdict, Detail: detail, Since: since}

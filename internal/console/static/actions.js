@@ -173,8 +173,8 @@ export function showSimulation(title, events) {
               {},
               el("strong", {}, formatDuration(s.at_ns)),
               " ",
-              s.text ?? s.event.reason.text,
-              s.why && " – " + s.why
+              (s.message ?? s.event.reason.message)?.text,
+              s.why && " – " + s.why.text
             )
           )
         )

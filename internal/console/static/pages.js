@@ -171,7 +171,7 @@ function groupCard(s, g) {
 
 function standbys(g) {
   if (!g.standbys?.length) return t("none")
-  return g.standbys.map((b, i) => [i > 0 && "; ", b.node + ": " + (b.ready ? t("ready") : b.why)])
+  return g.standbys.map((b, i) => [i > 0 && "; ", b.node + ": " + (b.ready ? t("ready") : b.why?.text)])
 }
 
 function groupActions(g) {
@@ -306,7 +306,7 @@ const eventLine = (e, how) => [
   " ",
   e.group && el("strong", {}, e.group + " "),
   moveKinds.includes(e.kind) && e.to && (e.from ? e.from + " " : "") + `→ ${e.to}: `,
-  formatCommands(localizeTimes(e.reason.text))
+  formatCommands(localizeTimes(e.reason.message?.text ?? ""))
 ]
 
 // duration describes how long a change of owner took.
@@ -392,14 +392,15 @@ function phaseSection(m) {
         )
       )
     ),
-    rejected.length > 0 && el("p", {}, t("rejected") + ": " + rejected.map(r => `${r.node} (${r.why})`).join("; "))
+    rejected.length > 0 && el("p", {}, t("rejected") + ": " + rejected.map(r => `${r.node} (${r.why.text})`).join("; "))
   )
 }
 
 const maxEvents = 200
 
 // The list omits drains without connections, and shows a change of owner only by its final event.
-export const isNoteworthy = e => !e.reason.text.startsWith("of 0 connections")
+export const isNoteworthy = e =>
+  !(e.reason.message?.code === "connections-drained" && e.reason.message.args.total === "0")
 const moveKinds = ["assign", "released", "takeover"]
 const isListed = (e, i, all) =>
   isNoteworthy(e) &&
@@ -420,7 +421,7 @@ export function eventList(events, marked) {
           eventLine(e, formatTime),
           e.seq === marked &&
             bulletList(
-              [...(e.reason.evidence ?? []).map(text => linkDiagnostics(localizeTimes(text))), duration(e)].filter(
+              [...(e.reason.evidence ?? []).map(m => linkDiagnostics(localizeTimes(m.text))), duration(e)].filter(
                 Boolean
               )
             )
