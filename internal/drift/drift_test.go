@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"hacluster/internal/incident/incidenttest"
+
+	"github.com/google/go-cmp/cmp"
 )
 
 const serverXML = `<?xml version="1.0" encoding="ISO-8859-1"?>

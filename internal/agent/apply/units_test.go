@@ -8,6 +8,8 @@ import (
 	"hacluster/internal/api"
 	"hacluster/internal/cluster"
 	"hacluster/internal/config"
+
+	"github.com/google/go-cmp/cmp"
 )
 
 // A unit that no possible owner has is an error, and a unit that only some have is a warning. Nodes that did
