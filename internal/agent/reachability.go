@@ -103,9 +103,8 @@ func (m *reachabilityMonitor) check(failed map[clientEndpoint]int, dial func(add
 	}
 	unreachable := map[string]string{}
 	st := m.local.state()
-	incidents := st.OpenIncidents()
 	for _, e := range *endpoints {
-		g, incident := st.Groups[e.group], incidents[e.group]
+		g := st.Groups[e.group]
 		failures, everReached := failed[e]
 		switch {
 		case g.Phase != cluster.PhaseOwned || g.Owner == m.nodeName:
@@ -115,7 +114,7 @@ func (m *reachabilityMonitor) check(failed map[clientEndpoint]int, dial func(add
 			failures = 0
 		case g.Drain != nil: // the previous owner still has the VIP and would connect to itself
 			failures = 0
-		case incident.Impact() == cluster.ImpactOutage:
+		case st.IsGroupDown(e.group):
 			// the group is known to be down, so a failure says nothing about a firewall
 			failures = 0
 		default:

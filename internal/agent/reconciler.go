@@ -304,9 +304,8 @@ func (r *reconciler) completeReport(report *cluster.Report, st cluster.State, ca
 	if caughtUp {
 		r.phases.Enable()
 	}
-	r.phases.AddToReport(*report, st, r.runners.Active())
+	r.phases.AddToReport(*report, st, r.runners.Active(), r.runners.DownSince)
 	r.node.addToReport(report)
-	runner.AddStartTimes(*report, st, r.runners.Active())
 }
 
 // isConfigUnreadable reports whether the cluster has a configuration but this process has never been able to

@@ -11,11 +11,15 @@ var GroupDown = incidentKind(Kind{
 		"clients need has stopped, is hung, responds with errors or is starting after a failure. The downtime of the " +
 		"incident is the sum of the periods in which the group was really down. A switchover does not count unless it " +
 		"fails or is blocked.",
-	Summary:    "group {group} is down[[ on {owner}]]",
-	Resolved:   "group {group} is available again[[ on {owner}]]",
-	Cause:      "The owner has failed, or a resource that clients need is not available.",
-	Remedy:     "Run `hactl why {group}` for details, and check the log of the service.",
-	RaiseAfter: time.Second, NotifyAfter: 8 * time.Second, ResolveAfter: 5 * time.Second, ExpectedInMaintenance: true,
+	Summary:  "group {group} is down[[ on {owner}]]",
+	Resolved: "group {group} is no longer down[[ and runs on {recovered_on}]][[ but was taken {state}]]",
+	Cause:    "The owner has failed, or a resource that clients need is not available.",
+	Remedy:   "Run `hactl why {group}` for details, and check the log of the service.",
+	Hints: "[[Resource {starting} is starting now, and the group will be available when it is ready. ]]" +
+		"[[Maintenance mode is on for {maintenance}, so the cluster does not restart or move the group. ]]" +
+		"[[The cluster tries again at {retry_at:time}. To try now, run `hactl group online {group}`. ]]" +
+		"[[The configuration was changed at {config_changed:time}. To undo that, run `hactl config rollback`.]]",
+	RaiseAfter: time.Second, NotifyAfter: 8 * time.Second, ResolveAfter: 10 * time.Second, ExpectedInMaintenance: true,
 })
 
 var GroupImpaired = incidentKind(Kind{
@@ -26,7 +30,7 @@ var GroupImpaired = incidentKind(Kind{
 	Cause:       "A probe does not get its response in time.",
 	Remedy: "Check the load on the owner and on shared dependencies, such as the database. If slow responses are " +
 		"normal, increase the `timeout` of the probe.",
-	NotifyAfter: 30 * time.Second, ExpectedInMaintenance: true,
+	NotifyAfter: 30 * time.Second, ResolveAfter: 30 * time.Second, ExpectedInMaintenance: true,
 })
 
 var GroupFailedOver = incidentKind(Kind{
@@ -81,7 +85,7 @@ var StandbyFailed = incidentKind(Kind{
 	Resolved:    "node {node} can run group {group} again",
 	Cause:       "A resource of the group does not work on the standby.",
 	Remedy:      "Check the service and its log on {node}. Until it works again, the group cannot fail over to that node.",
-	NotifyAfter: 10 * time.Second, ExpectedInMaintenance: true,
+	NotifyAfter: 10 * time.Second, ResolveAfter: 10 * time.Second, ExpectedInMaintenance: true,
 })
 
 var ResourceRestarted = incidentKind(Kind{
@@ -151,7 +155,7 @@ var NodeDown = incidentKind(Kind{
 	Cause:    "The node does not send heartbeats.",
 	Remedy: "Check that {node} is powered on, that its network works and that the had service is running there. If " +
 		"the machine is gone permanently, run `hactl node remove {node}`.",
-	ExpectedInMaintenance: true,
+	NotifyAfter: time.Second, ExpectedInMaintenance: true,
 })
 
 var NodeQuarantined = incidentKind(Kind{
@@ -183,7 +187,7 @@ var FencingFailed = incidentKind(Kind{
 		"service may still be running there. The cluster keeps trying.",
 	Summary:  "node {node} could not be fenced",
 	Resolved: "fencing of node {node} no longer fails",
-	Cause:    "No fence device confirmed the operation.[[ Last error: {error}]]",
+	Cause:    "No fence device confirmed the operation.",
 	Remedy: "Make sure that no exclusive service is running on {node}, for example by powering it off. Then test its " +
 		"fence devices with `hactl node fence --check {node}`.",
 })

@@ -65,6 +65,8 @@ type Kind struct {
 	// Remedy if the phrase of that cause has one.
 	Cause  string
 	Remedy string
+	// Hints follows any remedy. It consists of optional parts for circumstances that are independent of the cause.
+	Hints string
 
 	// RaiseAfter is how long the condition must have lasted before the incident is opened. It only has an effect if the
 	// condition says when it began.
@@ -128,10 +130,11 @@ type Wording struct {
 // Describe fills in the templates of the kind. cause may be zero. With nil arguments, the placeholders are shown as
 // names in capitals, which suits a general description.
 func (k Kind) Describe(args Args, cause Message, formatTime TimeFormat) Wording {
+	remedy := cmp.Or(cause.Remedy(args, formatTime), expand(k.Remedy, args, formatTime))
 	return Wording{
 		Summary:  expand(k.Summary, args, formatTime),
 		Resolved: expand(k.Resolved, args, formatTime),
 		Cause:    cmp.Or(Sentence(cause.Format(formatTime)), expand(k.Cause, args, formatTime)),
-		Remedy:   cmp.Or(cause.Remedy(args, formatTime), expand(k.Remedy, args, formatTime)),
+		Remedy:   strings.TrimSpace(remedy + " " + expand(k.Hints, args, formatTime)),
 	}
 }

@@ -27,6 +27,9 @@ type Code string
 // Args holds the values for the placeholders of a template. It is never modified after it has been built.
 type Args map[string]string
 
+// Equal reports whether two sets of arguments are the same.
+func (a Args) Equal(o Args) bool { return maps.Equal(a, o) }
+
 // NewArgs builds Args from alternating names and values. Durations and times are formatted by package timefmt, and
 // lists of strings are joined with commas. Empty values and zero times are left out.
 func NewArgs(namesAndValues ...any) Args {

@@ -97,6 +97,9 @@ func Assess(g GroupPolicy, s *State, reports Reports) Assessment {
 // AssessNode determines whether clients can use a group on one node, from that node's report. The group is as
 // available as the worst resource that clients need. Optional resources do not count.
 func AssessNode(g GroupPolicy, gs GroupState, node string, report GroupReport) Assessment {
+	if gs.Offline {
+		return Assessment{Availability: Offline, Node: node}
+	}
 	worst := Assessment{Availability: Up, Node: node}
 	wanted := 0
 	for _, res := range g.Resources {
@@ -107,6 +110,9 @@ func AssessNode(g GroupPolicy, gs GroupState, node string, report GroupReport) A
 		if g.IsWantedOnline(gs, res.Name) {
 			wanted++
 			availability = report.Resources[res.Name].Assess()
+		}
+		if availability == Starting && report.StoppedManually == res.Name {
+			availability = Down // It is kept offline on this node only, and will not start by itself.
 		}
 		// A resource that waits for another one is only a consequence, so name the one that is starting.
 		replacesWaiting := availability == Starting && worst.Availability == Starting &&
@@ -126,6 +132,9 @@ func AssessNode(g GroupPolicy, gs GroupState, node string, report GroupReport) A
 
 // Assess determines whether a resource that should be online is usable. It never returns Offline.
 func (r ResourceReport) Assess() Availability {
+	if r.StartFailing {
+		return Down
+	}
 	switch r.State {
 	case StateOnline:
 		return r.assessHealth()
@@ -146,7 +155,7 @@ func (r ResourceReport) assessHealth() Availability {
 	switch {
 	case r.Health != HealthHung && r.Health != HealthUnhealthy:
 		return Up // A single failed check proves nothing, and may be a pause that the timing profile tolerates.
-	case r.Unproven:
+	case r.Unproven, r.Recovering:
 		return Impaired
 	case r.Health == HealthHung || r.WrongResponse:
 		return Down

@@ -41,9 +41,9 @@ var decoders = map[CommandKind]func([]byte) (Command, error){
 	CmdPlan:            decode[SetPlan],
 	CmdResolvePlan:     decode[ResolvePlan],
 	CmdNote:            decode[RecordEvent],
-	CmdServed:          decode[MarkAvailable],
 	CmdBalancer:        decode[SetBalancerRequest],
 	CmdBalancerMembers: decode[RecordBalancerMembers],
+	CmdIncident:        decode[UpdateIncidents],
 	CmdNotified:        decode[AdvanceReceiver],
 }
 

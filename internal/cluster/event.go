@@ -6,8 +6,6 @@ type RecordEvent struct {
 	Epoch    uint64 `json:"epoch,omitempty"` // informational; it is not checked
 	Resource string `json:"resource,omitempty"`
 	Node     string `json:"node,omitempty"`
-	// QuorumLoss is set for an event with RuleNoQuorum.
-	QuorumLoss *QuorumLoss `json:"quorum_loss,omitempty"`
 }
 
 // Kind implements Command.
@@ -21,9 +19,6 @@ func (c RecordEvent) apply(s State, p Proposal) (State, Result) {
 	if c.isDuplicate(s, p) {
 		return s, alreadyApplied()
 	}
-	if c.QuorumLoss != nil {
-		s = s.withQuorumLoss(*c.QuorumLoss)
-	}
 	return s.withEvent(p), Result{}
 }
 
@@ -35,13 +30,6 @@ func (c RecordEvent) isDuplicate(s State, p Proposal) bool {
 		return s.hasEvent(c.Group, c.Node, p.Reason)
 	case RuleFenceFailed: // Apart from interruptions, two attempts may fail with the same text.
 		return p.Reason.Cause == CauseInterrupted && s.hasEvent("", c.Node, p.Reason)
-	case RuleStandby:
-		history := s.StandbyHistories(p.At)[StandbyKey{Group: c.Group, Node: c.Node}]
-		return history.Covers(p.Reason.Cause != CauseReady, p.Reason.Cause == CauseStandbyBlocked)
-	case RuleVIPUnreachable:
-		return s.OpenIncidents()[c.Group].Seq > 0
-	case RuleNoQuorum:
-		return c.QuorumLoss == nil || !c.QuorumLoss.Since.After(s.QuorumLoss.Until)
 	}
 	return false
 }

@@ -40,9 +40,6 @@ func (c SetGroupAdmin) apply(s State, p Proposal) (State, Result) {
 		g.OfflineResources = c.updateOfflineResources(g.OfflineResources)
 	} else {
 		g.Offline = c.Offline
-		if c.Offline {
-			g.QuorumLoss = nil // The group is no longer expected to become available.
-		}
 		if g.Phase == PhaseUnowned {
 			g.Why, g.Since = p.Reason, p.At
 		}

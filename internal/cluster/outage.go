@@ -60,22 +60,6 @@ func (s State) OpenIncidents() map[string]OpenIncident {
 	return open
 }
 
-// IsUp reports whether all wanted and required resources are up according to the owner's report.
-func (g GroupPolicy) IsUp(gs GroupState, r GroupReport) bool {
-	for _, res := range g.Resources {
-		if !r.Resources[res.Name].IsUp() && g.IsWantedOnline(gs, res.Name) && !g.IsOptional(res) {
-			return false
-		}
-	}
-	return true
-}
-
-// IsUp reports whether a resource is online and passes its probes.
-func (r ResourceReport) IsUp() bool {
-	failsProbes := r.Health == HealthHung || r.Health == HealthUnhealthy || r.Health == HealthFailing
-	return r.State == StateOnline && !failsProbes
-}
-
 // IsHealthy is stricter than IsUp: the resource is online, and has no probes or passes them without a
 // warning.
 func (r ResourceReport) IsHealthy() bool {

@@ -146,6 +146,8 @@ type GroupReport struct {
 	Links map[string]string `json:"links,omitempty"`
 	// Drain describes the connections that finish on the node after the group has moved away.
 	Drain *DrainReport `json:"drain,omitempty"`
+	// Outages lists the latest periods of this epoch in which the group was down on its owner, oldest first.
+	Outages []Outage `json:"outages,omitempty"`
 	// Phases is the node's measurement of the latest change of owner, for display.
 	Phases NodeDurations `json:"phases,omitzero"`
 }
@@ -205,6 +207,10 @@ type ResourceReport struct {
 	Finding string `json:"finding,omitempty"`
 	// Unproven means that the only probes that fail have never passed on any node, so they may be misconfigured.
 	Unproven bool `json:"unproven,omitempty"`
+	// Recovering means that the latest checks have passed, but not yet often enough to change Health.
+	Recovering bool `json:"recovering,omitempty"`
+	// StartFailing means that the service still has time to start, but its probes already show that it does not work.
+	StartFailing bool `json:"start_failing,omitempty"`
 	// StoppedManually means that the resource was stopped with the operating system's tools.
 	StoppedManually bool `json:"stopped_manually,omitempty"`
 	// Next is when a resource in backoff will be restarted, or when a stopping resource will be killed.
@@ -217,11 +223,6 @@ type ResourceReport struct {
 	MayStillRun bool `json:"may_still_run,omitempty"`
 	// Ineligible explains why a hot standby resource is not started.
 	Ineligible string `json:"ineligible,omitempty"`
-	// Down means that the node has reported StepDown and the resource has not recovered since.
-	Down bool `json:"down,omitempty"`
-	// StartDuration is how long the latest start took until the resource was available. It is reported only while
-	// GroupState.QuorumLoss is set.
-	StartDuration time.Duration `json:"start_ns,omitempty"`
 }
 
 // Equal reports whether two reports have the same content. It is written out because it runs in every round: with a
@@ -266,6 +267,7 @@ func (r GroupReport) equal(o GroupReport) bool {
 		r.StaleConfig == o.StaleConfig &&
 		r.VIPNotHeld == o.VIPNotHeld &&
 		r.Phases == o.Phases &&
+		slices.EqualFunc(r.Outages, o.Outages, Outage.equal) &&
 		slices.EqualFunc(r.Evidence, o.Evidence, catalog.Message.Equal) &&
 		maps.EqualFunc(r.Resources, o.Resources, ResourceReport.Equal) &&
 		maps.EqualFunc(r.Proven, o.Proven, slices.Equal) &&
@@ -288,8 +290,8 @@ func (r ResourceReport) Equal(o ResourceReport) bool {
 		r.RestartSuppressed == o.RestartSuppressed &&
 		r.MayStillRun == o.MayStillRun &&
 		r.Ineligible == o.Ineligible &&
-		r.Down == o.Down &&
-		r.StartDuration == o.StartDuration
+		r.Recovering == o.Recovering &&
+		r.StartFailing == o.StartFailing
 }
 
 func equalDrainReports(a, b *DrainReport) bool {

@@ -199,8 +199,8 @@ type GroupState struct {
 	RetryAt time.Time `json:"retry_at,omitzero"`
 	// RetryReason, if set, is why a failed group should be retried immediately.
 	RetryReason catalog.Message `json:"retry_reason,omitzero"`
-	// QuorumLoss is set from a loss of quorum until the group is available again.
-	QuorumLoss *QuorumLoss `json:"quorum_loss,omitempty"`
+	// Recorded says which outages and which failover have become incidents. See RecordedInEpoch.
+	Recorded Recorded `json:"recorded,omitzero"`
 
 	// Proven holds, by resource, the marks that identify the probes which have passed at least once on some node.
 	Proven map[string][]string `json:"proven,omitempty"`

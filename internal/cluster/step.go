@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"fmt"
 	"slices"
 	"time"
 
@@ -29,18 +28,9 @@ const (
 	// StepThawed reports that a frozen service continues.
 	StepThawed StepKind = "thawed"
 
-	// StepRecovered reports that the owner's service is available again after it had failed or hung.
-	StepRecovered StepKind = "recovered"
-
 	// StepKilled reports that the agent killed a running service. Without a resource, the supervisor killed
 	// all exclusive services.
 	StepKilled StepKind = "killed"
-
-	// StepDown reports that the owner's service has been unavailable for a while and still is.
-	StepDown StepKind = "down"
-
-	// StepProbeNeverPassed reports that a probe of the owner's service fails and has never passed.
-	StepProbeNeverPassed StepKind = "probe"
 
 	// StepProbeUnavailable reports that a probe could not be run for a while.
 	StepProbeUnavailable StepKind = "probe-unavailable"
@@ -109,17 +99,7 @@ func (s Step) Reason(node string) Reason {
 	// The milliseconds distinguish steps that are otherwise equal.
 	evidence := []catalog.Message{catalog.New(catalog.ObservedAt, "node", node,
 		"at", s.At.UTC().Format("2006-01-02T15:04:05.000Z07:00"))}
-	what := s.Resource + " on " + node
 	switch s.Kind {
-	case StepRecovered:
-		return Reason{Rule: RuleEscalation, Cause: CauseOutage, Evidence: evidence,
-			Message: catalog.Quote(fmt.Sprintf("%s serves again after %s: %s", what, timefmt.Duration(s.For), s.Why))}
-	case StepDown:
-		return Reason{Rule: RuleEscalation, Cause: CauseDown, Evidence: evidence,
-			Message: catalog.Quote(fmt.Sprintf("%s has not served for %s: %s", what, timefmt.Duration(s.For), s.Why))}
-	case StepProbeNeverPassed:
-		return Reason{Rule: RuleEscalation, Cause: CauseProbe, Evidence: evidence,
-			Message: catalog.Quote(fmt.Sprintf("%s may be well: %s", what, s.Why))}
 	case StepLastOutput: // The time is omitted, so that repeated exits with the same output are recorded once.
 		evidence = nil
 	case StepHangDiagnostics:

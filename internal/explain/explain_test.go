@@ -419,32 +419,6 @@ func TestDiagnosticsAreNotRepeated(t *testing.T) {
 	}
 }
 
-// A cold Tomcat needs long enough for its start to get events of its own. They must not hide why it had to start.
-func TestALongStartDoesNotHideWhyTheGroupMoved(t *testing.T) {
-	step := func(seq uint64, kind cluster.StepKind, after time.Duration) cluster.Event {
-		return cluster.Event{Seq: seq, Time: night.Add(after), Kind: string(cluster.CmdNote), Group: "web", Node: "b",
-			Reason: cluster.Step{Resource: "tomcat", Kind: kind, Why: catalog.Quote(cluster.HadToStart), For: after}.Reason("b")}
-	}
-	st, events := clusterAfterFailover()
-	events = append(events, step(10, cluster.StepDown, 8*time.Second))
-	g := st.Groups[0]
-	g.State, g.Move.Done = "pending", false
-	g.Resources[1].State, g.Resources[1].Health = cluster.StateOnlinePending, cluster.HealthStarting
-	if x := Group(st, events, g); x.Why != "failover: tomcat failed on a" || !strings.Contains(x.Outage, "goes on") {
-		t.Errorf("during the start: %+v", x)
-	}
-
-	st, _ = clusterAfterFailover()
-	events = append(events, step(11, cluster.StepRecovered, 40*time.Second))
-	g = st.Groups[0]
-	g.Outage = &events[2]
-	x := Group(st, events, g)
-	if x.Why != "failover: tomcat failed on a" || !strings.HasPrefix(x.Outage, "about 40s, at 2026-03-01T03:00:00Z") ||
-		!slices.Contains(x.Notes, g.Outage.Reason.Message.String()) {
-		t.Errorf("after the start: %+v", x)
-	}
-}
-
 func TestAnOutageWithoutALengthNamesItsStart(t *testing.T) {
 	st, events := clusterAfterFailover()
 	for i, cause := range []cluster.Cause{cluster.CauseDown, cluster.CauseServed} {
@@ -456,19 +430,6 @@ func TestAnOutageWithoutALengthNamesItsStart(t *testing.T) {
 	const want = "it began before 2026-03-01T04:00:00Z, and ended before 2026-03-01T05:00:00Z"
 	if got := Group(st, events, g).Outage; got != want {
 		t.Errorf("got %q", got)
-	}
-}
-
-func TestMovingBackIsAdvisedOnlyForBrokenStart(t *testing.T) {
-	for why, want := range map[string]bool{"status 404": true, cluster.HadToStart: false} {
-		st, events := clusterAfterFailover()
-		events = append(events, cluster.Event{Seq: 10, Kind: string(cluster.CmdNote), Group: "web", Node: "b",
-			Reason: cluster.Step{Resource: "tomcat", Kind: cluster.StepDown, Why: catalog.Quote(why)}.Reason("b")})
-		g := st.Groups[0]
-		g.Resources[1].State, g.Resources[1].Health = cluster.StateOnlinePending, cluster.HealthStarting
-		if do := Group(st, events, g).Do; slices.Contains(do, "if a would do better: `hactl group move web a`") != want {
-			t.Errorf("%s: %q", why, do)
-		}
 	}
 }
 

@@ -291,11 +291,6 @@ func (n *node) runPass() {
 	}
 	// The configuration never changes during a forecast, so the pass never has to be repeated.
 	result := n.agent.reconciler.Reconcile(n.reconcileInput(now), now)
-	for _, r := range n.resources {
-		if result.NewTenures[r.group] {
-			r.stepMachine(reconcile.TenureStarted{})
-		}
-	}
 	for _, a := range result.Plan.Actions {
 		n.byKey[key{a.Group, a.Resource}].perform(a)
 	}

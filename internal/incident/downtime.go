@@ -48,3 +48,46 @@ func (d Downtime) Total(now time.Time) time.Duration {
 func (d Downtime) equal(o Downtime) bool {
 	return d.Earlier == o.Earlier && slices.EqualFunc(d.Periods, o.Periods, Period.Equal)
 }
+
+// with returns the downtime with further periods, which must be in chronological order. Time that is already recorded
+// is not counted again.
+func (d Downtime) with(periods []Period) Downtime {
+	if len(periods) == 0 {
+		return d
+	}
+	d.Periods = slices.Clone(d.Periods)
+	for _, p := range periods {
+		d.add(p)
+	}
+	for len(d.Periods) > maxPeriods {
+		d.Earlier += d.Periods[0].Length(time.Time{})
+		d.Periods = d.Periods[1:]
+	}
+	return d
+}
+
+func (d *Downtime) add(p Period) {
+	if len(d.Periods) == 0 {
+		d.Periods = append(d.Periods, p)
+		return
+	}
+	last := &d.Periods[len(d.Periods)-1]
+	if isFirst := len(d.Periods) == 1 && d.Earlier == 0; isFirst && last.IsOngoing() && p.From.Before(last.From) {
+		last.From = p.From // The leader has learned that the outage began earlier, for example before a reboot.
+	}
+	switch {
+	case last.IsOngoing() && p.IsOngoing():
+	case last.IsOngoing():
+		last.To = latest(last.From, p.To) // The owner reports the end of the period that the leader saw begin.
+	case p.IsOngoing() || p.To.After(last.To):
+		d.Periods = append(d.Periods, Period{From: latest(p.From, last.To), To: p.To})
+	}
+}
+
+// endedAt returns the downtime with the ongoing period, if any, ended at the given time.
+func (d Downtime) endedAt(end time.Time) Downtime {
+	if n := len(d.Periods); n > 0 && d.Periods[n-1].IsOngoing() {
+		return d.with([]Period{{From: d.Periods[n-1].From, To: end}})
+	}
+	return d
+}

@@ -82,6 +82,11 @@ type Incident struct {
 	Notified bool `json:"notified,omitempty"`
 	// QuietUntil postpones the notification, because a related incident was notified recently.
 	QuietUntil time.Time `json:"quiet_until,omitzero"`
+	// Excused means that no notification is owed if the incident ends without one. It was muted at some time, or the
+	// notification of a related incident has described the event.
+	Excused bool `json:"excused,omitempty"`
+	// Updated is when the arguments or the cause were last changed.
+	Updated time.Time `json:"updated,omitzero"`
 	// Related lists the codes of the incidents that were not notified separately when this one was.
 	Related []catalog.Code `json:"related,omitempty"`
 	// Downtime is set for incidents that are an outage.

@@ -36,12 +36,9 @@ type ProbeCompleted struct{ Result health.Result }
 
 // ClusterView is what the replicated state says about the resource. The caller sends it in every pass.
 type ClusterView struct {
-	NewRound       bool // the leader has started a new retry round, which resets the restart count
-	NotOwner       bool // the group is on another node or on none
-	Unwanted       bool // an up-to-date state has the group elsewhere or the resource offline
-	FailedOver     bool // the group came to this node by a failover
-	QuorumOutage   bool // the group has been down since a loss of quorum, which gets an event of its own
-	InMaintenance  bool
+	NewRound       bool     // the leader has started a new retry round, which resets the restart count
+	NotOwner       bool     // the group is on another node or on none
+	Unwanted       bool     // an up-to-date state has the group elsewhere or the resource offline
 	OnlineRequests uint64   // how often administrators have requested to bring the resource online
 	Proven         []string // fingerprints of the probes that have passed on some node
 	TestFailure    cluster.InjectedFailure
@@ -49,9 +46,6 @@ type ClusterView struct {
 	// CauseResolved comes from the driver: the external cause of the failure, such as a lost carrier, is gone.
 	CauseResolved bool
 }
-
-// TenureStarted means that this process has got its first lease for a new epoch of the group.
-type TenureStarted struct{}
 
 // LogCollected carries what the resource logged before it failed.
 type LogCollected struct{ Lines string }
@@ -65,7 +59,6 @@ func (StatusReceived) event()  {}
 func (StatusChanged) event()   {}
 func (ProbeCompleted) event()  {}
 func (ClusterView) event()     {}
-func (TenureStarted) event()   {}
 func (LogCollected) event()    {}
 func (Tick) event()            {}
 
@@ -83,7 +76,7 @@ type Effects struct {
 	Finished   ActionKind      // the action that has finished
 	Err        error           // the error of that action
 	Failure    catalog.Message // why the resource has just failed
-	ReadyStart time.Time       // the new value of Outage.ReadyStart, to be saved for the next agent
+	ReadyStart time.Time       // the new value of MachineConfig.ReadyStart, to be saved for the next agent
 	Steps      []cluster.Step  // entries for the cluster's history; the caller adds names and time
 }
 

@@ -37,7 +37,7 @@ func (m *Machine) hasFailed() bool { return !m.failure.reason.IsZero() }
 
 // detectFailure decides from the status and the probe results whether the resource has failed or has recovered.
 func (m *Machine) detectFailure() {
-	defer m.trackOutage()
+	defer m.trackStartup()
 	//safeguard:frozen-is-hung
 	if m.isFrozen() {
 		return
@@ -125,7 +125,7 @@ func describeHealth(status health.Status, probes string) catalog.Message {
 func (m *Machine) markRecovered() {
 	m.failure.reason = catalog.Message{}
 	if !m.hasRunPassedProbes() {
-		m.outage.ReadyStart = m.observed.status.Since
+		m.readyStart = m.observed.status.Since
 		m.step.effects.ReadyStart = m.observed.status.Since
 	}
 }
@@ -152,7 +152,6 @@ func (m *Machine) injectFailure(request cluster.InjectedFailure) {
 	if m.IsSettled() && m.observed.status.Running && !m.hasFailed() {
 		m.markFailed(request.Why)
 		m.failure.injected = true
-		m.trackOutage()
 	}
 }
 

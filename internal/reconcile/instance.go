@@ -38,8 +38,8 @@ type Instance struct {
 
 	// Added is true if a configuration change added the resource while this process was running.
 	Added bool
-	// Outage is the outage record that the instance's Machine takes over from its predecessor.
-	Outage Outage
+	// ReadyStart is the MachineConfig.ReadyStart that the instance takes over from its predecessor.
+	ReadyStart time.Time
 	// Observed must be set by the caller before each pass.
 	Observed Observation
 
@@ -62,17 +62,15 @@ type Observation struct {
 	// Lingers is true for a virtual IP that is offline but has not been removed from its interface yet.
 	Lingers bool
 
-	// A successor continues one of these records, depending on whether the resource is restarted for it.
-	outageIfRestarted, outageIfAdopted Outage
+	readyStart time.Time // for a successor
 }
 
 // Observe returns the Machine's input for a pass of the Reconciler.
 func (m *Machine) Observe(now time.Time) Observation {
 	return Observation{
-		Resource:          m.TakeSnapshot(now),
-		NextHealthChange:  m.NextHealthChange(),
-		outageIfRestarted: m.outageIfRestarted(now),
-		outageIfAdopted:   m.outageIfAdopted(),
+		Resource:         m.TakeSnapshot(now),
+		NextHealthChange: m.NextHealthChange(),
+		readyStart:       m.readyStart,
 	}
 }
 

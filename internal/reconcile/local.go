@@ -90,6 +90,9 @@ type Resource struct {
 	Ready         bool            // the resource is healthy enough to receive clients
 	Unhealthy     catalog.Message // why the probes fail although the resource is running
 	WrongResponse bool            // the probes fail because of wrong responses, not only because of timeouts
+	Unproven      bool            // see cluster.ResourceReport
+	Recovering    bool            // see cluster.ResourceReport
+	StartFailing  bool            // see cluster.ResourceReport
 	Proven        []string        // sorted fingerprints of the probes that have passed at least once on some node
 
 	// Finding is a preliminary diagnosis of a service that fails its probes. The caller adds it.
@@ -101,7 +104,8 @@ type Resource struct {
 	Log      []catalog.Message // where the log of a failed or unhealthy resource is, and its last lines
 	FailedAt time.Time         // time of the latest failure
 	Restarts []time.Time       // oldest first
-	Down     bool              // an ongoing outage has been recorded in the history
+	// FirstSymptom is the first hint of the current problem, such as a failed check. It is zero while the resource works.
+	FirstSymptom time.Time
 }
 
 // ActionKind is an operation on a resource.

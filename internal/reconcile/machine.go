@@ -19,8 +19,9 @@ type MachineConfig struct {
 	// LogHint tells an administrator where the resource's log is. It may be empty.
 	LogHint string
 
-	// Outage is the record that the resource's previous Machine has left.
-	Outage Outage
+	// ReadyStart is the start time of the latest run that has passed its probes, or zero. That run gets no further grace
+	// period when its probes change or the agent restarts.
+	ReadyStart time.Time
 	// Needed is what IsNeeded returned for the previous Machine, which may have belonged to the previous agent.
 	Needed bool
 }
@@ -35,8 +36,8 @@ type Machine struct {
 	observed          osStatus  // what the operating system last reported
 	probes            probeState
 	failure           failureState
-	outage            Outage
-	lastStart         startTiming
+	readyStart        time.Time // see MachineConfig.ReadyStart
+	startErrorsSince  time.Time // since when the starting service has responded with errors, or zero
 	unavailableProbes unavailableProbes
 
 	pendingCalls []uint64        // driver calls that have not returned, including those of interrupted actions
@@ -44,7 +45,6 @@ type Machine struct {
 	killError    catalog.Message // why the latest kill could not be confirmed
 
 	needed         bool   // see IsNeeded
-	failedOver     bool   // the group came to this node by a failover
 	hasView        bool   // at least one ClusterView has arrived
 	onlineRequests uint64 // as in the latest ClusterView
 	// manualStopOverridden is true if a manual stop no longer keeps the resource offline, for example because an
@@ -57,16 +57,9 @@ type Machine struct {
 
 // stepContext holds the arguments and the result of the current call of Step.
 type stepContext struct {
-	now         time.Time
-	leased      bool
-	probeFailed bool // the event is a failed probe result
-	effects     Effects
-}
-
-// startTiming describes the latest start of the resource.
-type startTiming struct {
-	at       time.Time     // zero if unknown
-	duration time.Duration // time until the probes passed; 0 if they have not passed yet
+	now     time.Time
+	leased  bool
+	effects Effects
 }
 
 // NewMachine returns the Machine for a resource whose status is not known yet.
@@ -77,7 +70,7 @@ func NewMachine(cfg MachineConfig) *Machine {
 	return &Machine{
 		cfg:               cfg,
 		probes:            newProbeState(cfg.Probes, cfg.Policy.PendingTimeout),
-		outage:            cfg.Outage,
+		readyStart:        cfg.ReadyStart,
 		unavailableProbes: unavailableProbes{},
 		needed:            cfg.Needed,
 	}
@@ -99,9 +92,6 @@ func (m *Machine) Step(event Event, now time.Time, leased bool) Effects {
 		m.handleProbeResult(e.Result)
 	case ClusterView:
 		m.handleView(e)
-	case TenureStarted:
-		m.outage.ownedSince = now
-		m.outage.recordAgain()
 	case LogCollected:
 		m.failure.logLines = e.Lines
 		if e.Lines != "" {
@@ -123,15 +113,10 @@ func (m *Machine) record(step cluster.Step) {
 
 // handleView applies what the replicated state says about the resource.
 func (m *Machine) handleView(view ClusterView) {
-	m.outage.applyView(view, m.step.now)
 	if view.Unwanted {
 		m.needed = false
 	}
 	m.injectFailure(view.TestFailure)
-	if view.NotOwner {
-		// The next lease may arrive before its TenureStarted event, and time spent as a standby is no outage.
-		m.outage.ownedSince = m.step.now
-	}
 
 	runsElsewhere := view.NotOwner && m.cfg.Policy.RunOn != cluster.RunOnEveryNode
 	switch {
@@ -142,10 +127,6 @@ func (m *Machine) handleView(view ClusterView) {
 		m.manualStopOverridden = m.observed.status.ManualStop
 		m.clearFailureIfStopped()
 	}
-	if runsElsewhere {
-		m.outage.reset()
-		m.trackOutage() // The group may return before the next status arrives.
-	}
 
 	// The requests that the first view counts may be older than a manual stop, so they do not override it.
 	if m.hasView && m.onlineRequests != view.OnlineRequests {
@@ -153,7 +134,6 @@ func (m *Machine) handleView(view ClusterView) {
 	}
 	m.hasView = true
 	m.onlineRequests = view.OnlineRequests
-	m.failedOver = view.FailedOver
 	m.probes.mergeProven(view.Proven)
 
 	if view.CauseResolved && m.IsSettled() {
@@ -164,7 +144,6 @@ func (m *Machine) handleView(view ClusterView) {
 	if !m.NextHealthChange().IsZero() {
 		m.detectFailure()
 	}
-	m.recordOngoingOutage()
 }
 
 // IsRunning reports whether the resource is known to be running and is not frozen. Only then is it probed.
@@ -176,7 +155,7 @@ func (m *Machine) IsRunning() bool {
 func (m *Machine) IsSettled() bool { return m.observed.known && m.op.isIdle() }
 
 // IsNeeded reports whether the service has handled this node's clients and has not been stopped or moved on purpose
-// since. If it has to start again in that state, the start is an outage.
+// since.
 func (m *Machine) IsNeeded() bool { return m.needed }
 
 // IsLiveService reports whether the resource is a running service that has neither crashed nor survived an earlier
@@ -188,9 +167,3 @@ func (m *Machine) IsLiveService() (alive, failed bool) {
 
 // PID returns the ID of the main process, or 0 if none is known.
 func (m *Machine) PID() int { return m.observed.status.PID }
-
-// LastStart returns when the latest start began and how long it took until the probes passed. Each value is zero while
-// it is unknown.
-func (m *Machine) LastStart() (at time.Time, duration time.Duration) {
-	return m.lastStart.at, m.lastStart.duration
-}

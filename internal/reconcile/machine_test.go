@@ -119,74 +119,6 @@ func TestHealthStatusesMatchClusterConstants(t *testing.T) {
 	}
 }
 
-func TestLongOutageIsNotRateLimited(t *testing.T) {
-	now := time.Now()
-	for lasted, recorded := range map[time.Duration]int{longOutageThreshold - time.Second: 0, longOutageThreshold: 1} {
-		m := NewMachine(MachineConfig{})
-		m.outage = Outage{since: now.Add(-lasted), lastShortRecorded: now.Add(-time.Minute)}
-		m.step = stepContext{now: now, leased: true}
-		m.endOutage(now)
-		if steps := m.step.effects.Steps; len(steps) != recorded {
-			t.Errorf("after %v: %+v, want %d", lasted, steps, recorded)
-		}
-	}
-}
-
-// Downtime before the group arrived, for example as a standby, did not affect any client (E1).
-func TestOutageCountsFromStartOfOwnership(t *testing.T) {
-	now := time.Now()
-	for name, c := range map[string]struct {
-		owned, want time.Duration // owned is how long ago the group arrived
-		why         string
-	}{
-		"it was down before": {10 * time.Second, 10 * time.Second,
-			"it had failed before this node had a lease for the group: gone"},
-		"it had the group": {time.Hour, 31 * time.Second, "gone"},
-	} {
-		m := NewMachine(MachineConfig{})
-		m.outage = Outage{since: now.Add(-31 * time.Second), failed: true, reason: "gone"}
-		m.outage.ownedSince = now.Add(-c.owned)
-		m.step = stepContext{now: now, leased: true}
-		m.endOutage(now)
-		if steps := m.step.effects.Steps; len(steps) != 1 || steps[0].For != c.want ||
-			steps[0].Why.String() != c.why {
-			t.Errorf("%s: %+v, want %v", name, steps, c.want)
-		}
-	}
-}
-
-// Correcting a wrong probe may be what ends the outage.
-func TestOutageSurvivesProbeChange(t *testing.T) {
-	now := time.Unix(1000, 0)
-	for name, c := range map[string]struct {
-		failed   bool
-		recorded int
-	}{"it was taken for failed": {true, 1}, "only the probes spoke": {false, 0}} {
-		old := NewMachine(MachineConfig{Outage: Outage{since: now.Add(-time.Minute), reason: "dead: refused", failed: c.failed}})
-		next := NewMachine(MachineConfig{Outage: old.outageIfAdopted()})
-		out := next.Step(StatusReceived{Query: next.NextQuery(), Status: resources.Status{Running: true}}, now, true)
-		if len(out.Steps) != c.recorded {
-			t.Errorf("%s: %d outages are recorded, want %d: %+v", name, len(out.Steps), c.recorded, out.Steps)
-		}
-	}
-}
-
-// A service without probes counts as available only after a delay. Stopping it sooner must not extend the
-// earlier outage.
-func TestTwoRestartsAreSeparateOutages(t *testing.T) {
-	now := time.Unix(1000, 0)
-	m := NewMachine(MachineConfig{Outage: Outage{since: now.Add(-9 * time.Second), reason: "it was started anew with other settings"}})
-	runs := resources.Status{Running: true, Since: now.Add(-7 * time.Second)}
-	m.Step(StatusReceived{Query: m.NextQuery(), Status: runs}, now, true)
-	if o := m.outageIfRestarted(now); !o.since.Equal(now) {
-		t.Errorf("the next outage has begun %v before the stop", now.Sub(o.since))
-	}
-	m.Step(ActionRequested{Action: Action{Kind: ActStop}}, now, true)
-	if out := m.Step(StatusReceived{Query: m.NextQuery()}, now, true); len(out.Steps) > 0 {
-		t.Errorf("its stop is recorded as %+v", out.Steps)
-	}
-}
-
 // A wrong new probe must not put a working service back into the starting state, in which it could not take
 // over.
 func TestNewProbeGetsNoGracePeriod(t *testing.T) {
@@ -206,7 +138,7 @@ func TestNewProbeGetsNoGracePeriod(t *testing.T) {
 	for outcome, want := range map[health.Outcome]cluster.ResourceState{
 		health.Pass: cluster.StateOnline, health.Fail: cluster.StateUnknown} {
 		old := probed(MachineConfig{}, outcome)
-		next := probed(MachineConfig{Outage: old.outageIfAdopted()}, health.Wrong)
+		next := probed(MachineConfig{ReadyStart: old.readyStart}, health.Wrong)
 		if snap := next.TakeSnapshot(now); snap.State != want || snap.Unhealthy.IsZero() {
 			t.Errorf("%s before: %s, unhealthy %q, want %s", outcome, snap.State, snap.Unhealthy, want)
 		}
@@ -324,37 +256,6 @@ func TestOutageReasonMentionsRestartAfterManualStop(t *testing.T) {
 	if len(out.Steps) != 1 || out.Steps[0].For != 20*time.Second || out.Steps[0].Why.String() !=
 		"it was stopped by hand; its last start took 17s" {
 		t.Errorf("when it serves: %+v", out.Steps)
-	}
-}
-
-// A process whose port is in use exits immediately, so without a probe a successful start proves nothing.
-func TestShortRunDoesNotEndOutage(t *testing.T) {
-	began := time.Unix(1000, 0)
-	now, m := began, NewMachine(MachineConfig{})
-	var recorded []cluster.Step
-	step := func(e Event) Effects {
-		out := m.Step(e, now, true)
-		recorded = append(recorded, out.Steps...)
-		return out
-	}
-	start := func() {
-		out := step(CallReturned{Call: step(ActionRequested{Action{Kind: ActStart, Restart: true}}).Call.Number})
-		step(StatusReceived{Query: out.Query, Status: resources.Status{Running: true}})
-	}
-	for range 3 {
-		start()
-		now = now.Add(500 * time.Millisecond)
-		step(StatusReceived{Query: m.NextQuery(), Status: resources.Status{Failed: true, Detail: "exit status 98"}})
-		now = now.Add(500 * time.Millisecond)
-	}
-	start()
-	if len(recorded) > 0 {
-		t.Fatalf("it is said to serve: %+v", recorded)
-	}
-	now = now.Add(cluster.SteadyAfter)
-	step(StatusReceived{Query: m.NextQuery(), Status: resources.Status{Running: true}})
-	if len(recorded) != 1 || recorded[0].Kind != cluster.StepRecovered || recorded[0].For != 2500*time.Millisecond {
-		t.Errorf("it stays up: %+v", recorded)
 	}
 }
 

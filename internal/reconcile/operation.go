@@ -65,8 +65,7 @@ func (m *Machine) beginOperation(action Action) {
 	case ActStart:
 		m.resetForStart(action.Restart)
 	case ActStop:
-		// A stop under a lease and without an outage is deliberate, so the next start is no outage either.
-		if m.step.leased && !m.outage.isOngoing() {
+		if isDeliberate := m.step.leased && !m.hasFailed() && m.failure.firstSymptom.IsZero(); isDeliberate {
 			m.needed = false
 		}
 	case ActFreeze:
@@ -93,8 +92,7 @@ func (m *Machine) resetForStart(isRestart bool) {
 	m.failure.firstSymptom = time.Time{}
 	m.observed.ignoreFailed = false
 	m.killError = catalog.Message{}
-	m.outage.awaitsRestart = false
-	m.lastStart = startTiming{at: m.step.now}
+	m.startErrorsSince = time.Time{}
 }
 
 // callDriver adds a driver call to the effects of the current step.

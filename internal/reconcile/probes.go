@@ -65,7 +65,6 @@ func (m *Machine) handleProbeResult(result health.Result) {
 	case result.Outcome.Passed():
 		m.probes.markProven(m.probes.fingerprints[result.Probe])
 	case result.Outcome.Failed():
-		m.step.probeFailed = true
 		m.failure.noteSymptom(result.At.Add(-result.Latency))
 	}
 	m.detectFailure()

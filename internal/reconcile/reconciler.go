@@ -33,6 +33,9 @@ type Reconciler struct {
 	rounds   map[string]uint64 // the group's retry round in the previous pass
 	released map[string]uint64 // the latest epoch that this process has released
 	tenures  map[string]Tenure
+	meters   map[string]*outageMeter // for the groups that this node owns
+
+	hasCaughtUp bool // an earlier pass had an up-to-date state
 }
 
 // Input is what a pass needs besides the observations of the instances. The fields that also exist in Local are
@@ -68,7 +71,7 @@ type Result struct {
 	// Holding is true for each group that has an owner-only resource which runs here, may run here or is about to start.
 	Holding map[string]bool
 	// NewTenures holds the groups for which this process has just got its first lease of the current epoch. The caller
-	// saves their tenures and sends TenureStarted to their active instances.
+	// saves their tenures.
 	NewTenures map[string]bool
 }
 
@@ -79,6 +82,7 @@ func NewReconciler(node string) *Reconciler {
 		rounds:   map[string]uint64{},
 		released: map[string]uint64{},
 		tenures:  map[string]Tenure{},
+		meters:   map[string]*outageMeter{},
 	}
 }
 
@@ -96,11 +100,8 @@ func (r *Reconciler) View(inst *Instance, st *cluster.State, stale bool) (Cluste
 		NotOwner:       !isOwner,
 		Unwanted:       !stale && (!isOwner || gs.IsResourceOffline(resource, r.node)),
 		OnlineRequests: gs.OnlineRequestCount(resource, r.node),
-		FailedOver:     isOwner && gs.Why.IsUnplanned(),
 		Proven:         gs.Proven[resource],
 		TestFailure:    gs.InjectedFailureOn(resource, r.node),
-		QuorumOutage:   gs.QuorumLoss != nil,
-		InMaintenance:  st.Maintenance.Covering(group, resource, r.node) != nil,
 	}, true
 }
 
@@ -132,6 +133,7 @@ func (r *Reconciler) Reconcile(in Input, now time.Time) Result {
 	plan := PlanGroups(in.State.Policy, in.State, result.Local, now)
 	r.stopRetiring(&plan, &in, now)
 	r.confirmReleases(&plan)
+	r.measureOutages(&in, &result.Local, &plan.Report, now)
 	for _, inst := range r.active {
 		plan.wakeAt(inst.Observed.NextHealthChange, now)
 	}

@@ -67,10 +67,10 @@ func TestOnlyChangesThatNeedRestartRetireInstance(t *testing.T) {
 	}
 }
 
-func TestSupersededSuccessorPassesOnOutage(t *testing.T) {
+func TestSupersededSuccessorPassesOnReadyStart(t *testing.T) {
 	f := newReplacementFixture()
-	outage := Outage{since: f.now.Add(-time.Minute), failed: true}
-	f.running.Observed.outageIfRestarted = outage
+	readyStart := f.now.Add(-time.Minute)
+	f.running.Observed.readyStart = readyStart
 	f.apply(defineService(testSettings{command: "broken"}))
 	corrected := testSettings{command: "corrected"}
 	f.apply(defineService(corrected))
@@ -80,8 +80,8 @@ func TestSupersededSuccessorPassesOnOutage(t *testing.T) {
 	if len(opened) != 1 {
 		t.Fatalf("opened %d instances, want 1", len(opened))
 	}
-	if opened[0].Settings != corrected || opened[0].Outage != outage {
-		t.Errorf("opened %+v with the outage %+v", opened[0].Settings, opened[0].Outage)
+	if opened[0].Settings != corrected || !opened[0].ReadyStart.Equal(readyStart) {
+		t.Errorf("opened %+v with the start %v", opened[0].Settings, opened[0].ReadyStart)
 	}
 }
 

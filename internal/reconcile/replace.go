@@ -72,7 +72,7 @@ func (r *Reconciler) applyConfiguration(c Configuration, in *Input, result *Resu
 			kept = append(kept, old)
 			delete(successors, key)
 		case !old.Settings.NeedsRestart(next.Settings):
-			next.Outage = old.Observed.outageIfAdopted
+			next.ReadyStart = old.Observed.readyStart
 			next.Added = false
 			result.Close = append(result.Close, old)
 			if renamed {
@@ -84,7 +84,7 @@ func (r *Reconciler) applyConfiguration(c Configuration, in *Input, result *Resu
 			kept = append(kept, old)
 			delete(successors, key)
 		default:
-			next.Outage = old.Observed.outageIfRestarted
+			next.ReadyStart = old.Observed.readyStart
 			r.retire(old, c.Renames)
 		}
 	}
@@ -107,7 +107,7 @@ func (r *Reconciler) newInstances(defs []Definition) map[Key]*Instance {
 	for _, superseded := range r.waiting {
 		if inst := instances[superseded.Key]; inst != nil {
 			inst.Added = superseded.Added
-			inst.Outage = superseded.Outage
+			inst.ReadyStart = superseded.ReadyStart
 		}
 	}
 	return instances
@@ -141,7 +141,7 @@ func (r *Reconciler) applyDeferredChanges(st *cluster.State, now time.Time, resu
 		}
 		old.deferred = nil
 		r.retire(old, nil)
-		change.successor.Outage = old.Observed.outageIfRestarted
+		change.successor.ReadyStart = old.Observed.readyStart
 		r.waiting = append(r.waiting, change.successor)
 		result.Repeat = true
 	}

@@ -85,15 +85,18 @@ func (p *groupPlanner) commonFailureCause() cluster.Cause {
 
 func (p *groupPlanner) resourceReport(res cluster.ResourcePolicy, snap Resource) cluster.ResourceReport {
 	report := cluster.ResourceReport{
-		State:         snap.State,
-		Health:        snap.Health,
-		Detail:        snap.Detail,
-		Finding:       snap.Finding,
-		WrongResponse: snap.WrongResponse,
-		Down:          snap.Down,
-		Since:         snap.SinceWall,
-		Next:          p.nextActions[res.Name],
-		Restarts:      p.countRecentRestarts(res, snap),
+		State:           snap.State,
+		Health:          snap.Health,
+		Detail:          snap.Detail,
+		Finding:         snap.Finding,
+		WrongResponse:   snap.WrongResponse,
+		Unproven:        snap.Unproven,
+		Recovering:      snap.Recovering,
+		StartFailing:    snap.StartFailing,
+		StoppedManually: snap.StoppedManually,
+		Since:           snap.SinceWall,
+		Next:            p.nextActions[res.Name],
+		Restarts:        p.countRecentRestarts(res, snap),
 	}
 	switch snap.State {
 	case cluster.StateFailed:

@@ -42,7 +42,8 @@ func (m *Machine) buildSnapshot(now time.Time) Resource {
 		Failure:         m.failure.reason,
 		FailedAt:        m.failure.at,
 		Restarts:        m.failure.restarts,
-		Down:            m.outage.recorded,
+		FirstSymptom:    m.failure.firstSymptom,
+		StartFailing:    m.isStartFailing(healthStatus, now),
 	}
 	if m.hasFailed() && m.failure.injected {
 		snap.Cause = cluster.CauseTest
@@ -97,6 +98,8 @@ func (m *Machine) addHealth(snap *Resource, status health.Status, reason string)
 	if m.observed.status.Running && m.hasProbes() && !m.isFrozen() {
 		snap.Health = string(status)
 		snap.WrongResponse = status == health.Unhealthy && tracker.IsDownWithErrors()
+		snap.Unproven = m.onlyUnprovenProbesFail(status)
+		snap.Recovering = (status == health.Unhealthy || status == health.Hung) && tracker.IsRecovering()
 	}
 	if snap.State == cluster.StateUnknown && tracker.HasFailedSinceStart() {
 		snap.Unhealthy = catalog.Quote(reason)

@@ -148,7 +148,6 @@ func (m *Machine) handleExternalChanges(previous *osStatus, st resources.Status)
 func (m *Machine) adoptRun(startedAt time.Time) {
 	m.probes.tracker = m.probes.tracker.WithStart(startedAt)
 	m.observed.mayHaveClients = true
-	m.lastStart = startTiming{at: startedAt}
 	if startedAt.After(m.failure.at) {
 		m.failure.reason = catalog.Message{}
 	}
@@ -159,5 +158,5 @@ func (m *Machine) adoptRun(startedAt time.Time) {
 
 // hasRunPassedProbes reports whether the current run has passed its probes, possibly under an earlier Machine or agent.
 func (m *Machine) hasRunPassedProbes() bool {
-	return m.observed.status.Since.Sub(m.outage.ReadyStart).Abs() < startTimeTolerance
+	return m.observed.status.Since.Sub(m.readyStart).Abs() < startTimeTolerance
 }

@@ -86,6 +86,7 @@ func Decide(p cluster.Policy, s cluster.State, v View, now time.Time) Decision {
 	if !wake.IsZero() {
 		d.wakeAt(wake)
 	}
+	d.trackIncidents(groups)
 	d.recordProvenProbes(groups)
 	d.expireMaintenance()
 	d.advanceRollingRun()

@@ -20,21 +20,13 @@ type omission struct {
 // recordEvents returns the proposals that bring the event log up to date, and when to call it again on the
 // boot-time clock (zero if only after a change).
 //
-// It covers events that change no owner but may trigger notifications: lost nodes, failed standbys, outages,
-// and actions suppressed by maintenance mode. The event log itself shows what has been reported, so a new
-// leader continues where the previous one stopped.
+// It covers observations that change no owner: lost nodes, the steps that nodes report, and actions suppressed by
+// maintenance mode. See trackIncidents for what is wrong as a result.
 func recordEvents(snap *Snapshot, groups []cluster.GroupPolicy, omitted []omission) ([]cluster.Proposal, time.Time) {
 	rec := &eventRecorder{snap: snap}
 	rec.recordSuppressedActions(groups, omitted)
 	rec.recordNodeChanges()
-	rec.recordStandbyChanges(groups)
-	rec.recordOutages(groups, omitted)
-	rec.recordQuorumLoss()
 	rec.recordReportedSteps()
-	rec.recordActiveActiveOutages(groups)
-	for _, g := range groups {
-		rec.recordRecoveryFromQuorumLoss(g, snap.State.Groups[g.Name])
-	}
 	return rec.commands, rec.wake
 }
 

@@ -1,7 +1,6 @@
 package scheduler
 
 import (
-	"fmt"
 	"slices"
 
 	"hacluster/internal/catalog"
@@ -24,9 +23,8 @@ func (rec *eventRecorder) recordSuppressedActions(groups []cluster.GroupPolicy, 
 					rec.recordSuppressedAction(omission{
 						Group:       g.Name,
 						Maintenance: rec.snap.State.Maintenance.Covering(g.Name, res.Name, m.name),
-						Why: catalog.Quote(fmt.Sprintf("%s has failed on %s, and is not restarted: it is in maintenance",
-							res.Name, m.name)),
-						Evidence: catalog.QuoteAll(slices.DeleteFunc([]string{rr.Detail.String()}, func(s string) bool { return s == "" })),
+						Why:         catalog.New(catalog.RestartSuppressed, "resource", res.Name, "node", m.name),
+						Evidence:    slices.DeleteFunc([]catalog.Message{rr.Detail}, catalog.Message.IsZero),
 					})
 				}
 			}
@@ -43,7 +41,7 @@ func (rec *eventRecorder) recordSuppressedAction(o omission) {
 		if e.Seq <= o.Maintenance.Event {
 			break
 		}
-		if e.Reason.Rule == cluster.RuleMaintenance && e.Group == o.Group && e.Reason.Message.String() == o.Why.String() {
+		if e.Reason.Rule == cluster.RuleMaintenance && e.Group == o.Group && e.Reason.Message.Equal(o.Why) {
 			return
 		}
 	}

@@ -9,29 +9,6 @@ import (
 	"hacluster/internal/cluster/clustertest"
 )
 
-func TestLocalRecoveryIsRecorded(t *testing.T) {
-	fx := newFixture(t)
-	fx.ownedByN1()
-	n := fx.view.Nodes["n1"]
-	n.Report.Steps = []cluster.Step{{Group: "web", Resource: "tomcat", Kind: cluster.StepRecovered,
-		Why: catalog.Quote("hung: no answer"),
-		For: 140 * time.Second, At: clustertest.Wall}}
-	fx.view.Nodes["n1"] = n
-	for range 2 {
-		for _, c := range fx.decide().Commands {
-			fx.state, _ = fx.state.Apply(c)
-		}
-	}
-	last := fx.state.Events[len(fx.state.Events)-1]
-	if want := "tomcat on n1 serves again after 2m20s: hung: no answer"; last.Reason.Message.String() != want ||
-		last.Reason.Cause != cluster.CauseOutage || last.Group != "web" || last.Node != "n1" {
-		t.Errorf("got %+v, want %q", last, want)
-	}
-	if before := fx.state.Events[len(fx.state.Events)-2]; before.Reason.Cause == cluster.CauseOutage {
-		t.Error("it is there twice")
-	}
-}
-
 func TestReportedStepsAreRecordedOnce(t *testing.T) {
 	fx := newFixture(t)
 	at := time.Date(2026, 1, 2, 3, 4, 5, 6e6, time.UTC)

@@ -198,6 +198,10 @@ func (w *fakeCluster) decide() {
 			w.printf("REFUSED %s: %s", c.Kind(), formatMessage(res.Why))
 			continue
 		}
+		if update, ok := c.Command.(cluster.UpdateIncidents); ok {
+			w.printNotifications(update)
+			continue
+		}
 		w.printf("leader: %s", formatCommand(c))
 		if c.Reason.Rule != "" {
 			w.printf("        why: %s", formatReason(c.Reason))
@@ -223,6 +227,15 @@ func (w *fakeCluster) decide() {
 		}
 	}
 	w.notes = notes
+}
+
+// printNotifications prints the incidents that the receivers get.
+func (w *fakeCluster) printNotifications(update cluster.UpdateIncidents) {
+	for _, c := range update.Changes {
+		if about := c.Incident.Subject; c.Notify {
+			w.printf("leader notifies: %s %s %s", c.Transition, c.Incident.Code, strings.TrimSpace(about.Group+" "+about.Node))
+		}
+	}
 }
 
 func formatCommand(c cluster.Proposal) string {

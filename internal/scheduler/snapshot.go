@@ -98,6 +98,32 @@ func (s *Snapshot) Report(node, group string) cluster.GroupReport {
 	return s.View.Nodes[node].Report.Groups[group]
 }
 
+// CurrentReport implements cluster.Reports.
+func (s *Snapshot) CurrentReport(node, group string) (cluster.GroupReport, bool) {
+	if !s.IsReachable(node) {
+		return cluster.GroupReport{}, false
+	}
+	return s.Report(node, group), true
+}
+
+// lastContact returns the wall-clock time at which an unreachable node was last known to be up.
+func (s *Snapshot) lastContact(node string) time.Time {
+	if lastSeen := s.View.Nodes[node].LastSeen; !lastSeen.IsZero() {
+		return s.View.Wall.Add(lastSeen.Sub(s.Now))
+	}
+	// This agent has never heard the node. If all machines were off, the node has been down since then.
+	elected := s.View.Wall.Add(s.View.LeaderSince.Sub(s.Now))
+	if loss := s.State.QuorumLoss; elected.Sub(loss.Until).Abs() < time.Minute {
+		return loss.Since
+	}
+	return elected
+}
+
+// hasAnnouncedShutdown reports whether the latest heartbeat of a node said that its agent is stopping.
+func (s *Snapshot) hasAnnouncedShutdown(node string) bool {
+	return s.View.ShuttingDown[node] || s.View.Nodes[node].Report.Leaving
+}
+
 // IsLeaseExpired reports whether a majority of the voters have no unexpired promise to the node. Any lease
 // that the node may still hold then ends before the next owner acts.
 func (s *Snapshot) IsLeaseExpired(node string) bool {
@@ -130,35 +156,22 @@ func (s *Snapshot) isColdStart() bool {
 	return true
 }
 
-// IsServing reports whether a group has an owner on which no required resource is known to be down.
+// IsServing reports whether a move would interrupt something: the group has an owner, and no resource that clients need
+// is known to have stopped there. A service that runs but fails its probes counts, because it may hold sessions and
+// the cause may be a database that all nodes share.
 func (s *Snapshot) IsServing(g cluster.GroupPolicy, gs cluster.GroupState) bool {
 	if gs.Phase != cluster.PhaseOwned {
 		return false
 	}
-	for _, res := range g.Resources {
-		switch s.Report(gs.Owner, g.Name).Resources[res.Name].State {
-		case cluster.StateOffline, cluster.StateFailed, cluster.StateOnlinePending, cluster.StateOfflinePending,
-			cluster.StateFrozen:
-			if g.IsWantedOnline(gs, res.Name) && !g.IsOptional(res) {
-				return false
-			}
-		}
-	}
-	return true
+	report := s.Report(gs.Owner, g.Name)
+	a := cluster.AssessNode(g, gs, gs.Owner, report)
+	return !a.Availability.IsUnavailable() || report.Resources[a.Resource].State == cluster.StateOnline
 }
 
-// isOnline reports whether the group's owner is reachable and reports all required resources as online.
+// isOnline is like IsServing, but also requires a recent observation.
 func (s *Snapshot) isOnline(g cluster.GroupPolicy, gs cluster.GroupState) bool {
-	if gs.Phase != cluster.PhaseOwned || !s.IsReachable(gs.Owner) {
-		return false
-	}
-	for _, res := range g.Resources {
-		if g.IsWantedOnline(gs, res.Name) && !g.IsOptional(res) &&
-			s.Report(gs.Owner, g.Name).Resources[res.Name].State != cluster.StateOnline {
-			return false
-		}
-	}
-	return true
+	report, reachable := s.CurrentReport(gs.Owner, g.Name)
+	return reachable && s.IsServing(g, gs) && cluster.AssessNode(g, gs, gs.Owner, report).Availability != cluster.Unknown
 }
 
 // isPinned reports whether an administrator has pinned the group to its owner.

@@ -68,3 +68,23 @@ func TestDrainToStalledNodeIsRolledBack(t *testing.T) { // L1
 		}
 	}
 }
+
+// newStandbyFixture returns a hot group on n1 whose standbys n2 and n3 are ready.
+func newStandbyFixture(t *testing.T) *fixture {
+	fx := newFixture(t)
+	fx.ownedByN1()
+	fx.makeHot("n2", "n3")
+	fx.report("n1", cluster.GroupReport{Holding: true, Ready: true})
+	return fx
+}
+
+// settle decides and applies the commands three times, and returns the new events.
+func (fx *fixture) settle() []cluster.Event {
+	before := len(fx.state.Events)
+	for range 3 {
+		for _, c := range fx.decide().Commands {
+			fx.state, _ = fx.state.Apply(c)
+		}
+	}
+	return fx.state.Events[before:]
+}

@@ -22,19 +22,13 @@ func Targets(p cluster.Policy, s cluster.State, v View, now time.Time) map[strin
 	pl.countCurrentPlacements(p.Groups)
 	out := make(map[string][]Target, len(p.Groups))
 	for _, g := range p.Groups {
-		gs := s.Groups[g.Name]
 		var eligible []rank
 		var ineligible []Target
 		for _, c := range pl.candidates {
-			if c.name == gs.Owner || c.isWitness || !g.IsPossibleOwner(c.name) {
+			if c.name == s.Groups[g.Name].Owner || c.isWitness || !g.IsPossibleOwner(c.name) {
 				continue
 			}
-			r := pl.rankCandidate(c, &g)
-			why := pl.candidateIneligibleReason(c, &g)
-			if why.IsZero() && r.isForbidden(&g) {
-				why = catalog.New(catalog.NodeAntiAffinity, "node", c.name)
-			}
-			if why.IsZero() {
+			if r, why := pl.rankTarget(c, &g); why.IsZero() {
 				eligible = append(eligible, r)
 			} else {
 				ineligible = append(ineligible, Target{Node: c.name, Why: why, LastResort: pl.isLastResort(c, &g)})
@@ -42,15 +36,30 @@ func Targets(p cluster.Policy, s cluster.State, v View, now time.Time) map[strin
 		}
 		slices.SortFunc(eligible, rank.compare)
 		for _, r := range eligible {
-			t := Target{Node: r.node}
-			if r.readiness != standbyReady {
-				t.Why = describeNotReady(g, r.node, pl.snap.Report(r.node, g.Name))
-			} else if r.diskFailing {
-				t.Why = catalog.New(catalog.NodeDiskNotWritable, "node", r.node)
-			}
-			out[g.Name] = append(out[g.Name], t)
+			out[g.Name] = append(out[g.Name], Target{Node: r.node, Why: pl.describeUnready(r, &g)})
 		}
 		out[g.Name] = append(out[g.Name], ineligible...)
 	}
 	return out
+}
+
+// rankTarget ranks a node as the next owner of a group. The message is not zero if the node is ineligible.
+func (pl *placer) rankTarget(c *candidate, g *cluster.GroupPolicy) (rank, catalog.Message) {
+	r := pl.rankCandidate(c, g)
+	why := pl.candidateIneligibleReason(c, g)
+	if why.IsZero() && r.isForbidden(g) {
+		why = catalog.New(catalog.NodeAntiAffinity, "node", c.name)
+	}
+	return r, why
+}
+
+// describeUnready explains why an eligible node is not ready for a group. The result is zero if the node is ready.
+func (pl *placer) describeUnready(r rank, g *cluster.GroupPolicy) catalog.Message {
+	switch {
+	case r.readiness != standbyReady:
+		return describeNotReady(*g, r.node, pl.snap.Report(r.node, g.Name))
+	case r.diskFailing:
+		return catalog.New(catalog.NodeDiskNotWritable, "node", r.node)
+	}
+	return catalog.Message{}
 }

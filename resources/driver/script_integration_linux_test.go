@@ -113,6 +113,12 @@ func TestScriptKillRequiresConfirmation(t *testing.T) {
 			if err := os.WriteFile(filepath.Join(dir, "up"), nil, 0o644); err != nil {
 				t.Fatal(err)
 			}
+			// After a failed kill, the stop command continues in the background until the service has stopped.
+			d.spec.RunDir = t.TempDir()
+			t.Cleanup(func() {
+				_ = os.Remove(filepath.Join(dir, "up")) // The stop command may have removed it.
+				testutil.Eventually(t, "the stop command has ended", func() bool { return !d.stopLock().IsHeld() })
+			})
 			err := d.Kill(drivertest.Context(t, 1500*time.Millisecond))
 			if c.text == "" {
 				if err != nil {

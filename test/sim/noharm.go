@@ -95,8 +95,14 @@ func (w *World) checkNoHarm(d time.Duration, pause func()) {
 			}
 		}
 	}
+	lastIncident := w.latestState().Incidents.LastID
 	pause()
 	w.runUntil(w.now + d + w.timing.Lease/2)
+	for _, alert := range w.alerts {
+		if alert.ID > lastIncident {
+			w.violate("L4: a pause of %s caused the notification %s", d, alert.Code)
+		}
+	}
 	w.Stats.ToleratedPauses++
 }
 

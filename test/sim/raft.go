@@ -420,6 +420,9 @@ func (w *World) commit(index uint64, e *entry, term uint64) {
 	if e.cmd != nil {
 		next, res = s.Apply(*e.cmd)
 		w.checkApply(&s, &next, e.cmd, res)
+		if update, ok := e.cmd.Command.(cluster.UpdateIncidents); ok && res.Applied {
+			w.checkIncidentLog(&s, &next, update)
+		}
 		if e.cmd.Kind() == cluster.CmdInit { // In production, Raft's configuration entry sets the voters.
 			next = next.SetVoters(lease.Voters{Index: index, Names: w.names})
 		}

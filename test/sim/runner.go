@@ -42,7 +42,7 @@ const statusPollInterval = 5 * time.Second
 func (p *agentProcess) openRunner(inst *reconcile.Instance) {
 	i := settingsOf(inst).resource
 	p.world.checkNoPredecessor(p.machine, settingsOf(inst))
-	c := reconcile.MachineConfig{Policy: inst.Policy, Outage: inst.Outage}
+	c := reconcile.MachineConfig{Policy: inst.Policy, ReadyStart: inst.ReadyStart}
 	if p.world.hasProbe(i) {
 		c.Probes = p.world.probes()
 		c.HungTimeout = hungTimeout
@@ -198,7 +198,7 @@ func (p *agentProcess) reconcile(in reconcile.Input, leased groupSet) reconcile.
 		}
 		result := p.reconciler.Reconcile(in, p.machine.clock())
 		if !result.Repeat {
-			p.startTenures(&result)
+			p.saveTenures(&result)
 			return result
 		}
 		p.replaceRunners(&result)
@@ -228,16 +228,9 @@ func (p *agentProcess) observe(i int, leased groupSet) {
 	p.world.backdateFailures(p.machine, lr)
 }
 
-// startTenures saves the new tenures for the next agent and notifies the resources of their groups.
-func (p *agentProcess) startTenures(result *reconcile.Result) {
-	for i := range p.runners {
-		group := p.world.specs[i].group
-		if !result.NewTenures[group] {
-			continue
-		}
+// saveTenures saves the new tenures for the next agent.
+func (p *agentProcess) saveTenures(result *reconcile.Result) {
+	for group := range result.NewTenures { // The iteration order does not matter.
 		p.machine.tenures[group] = result.Local.Tenures[group]
-		if !p.runners[i].instance.IsRetiring() {
-			p.stepResource(i, reconcile.TenureStarted{})
-		}
 	}
 }

@@ -29,7 +29,9 @@ func Run(o Options) (stats Stats, trace string, err error) {
 	w.after(0, nil, w.endFaults)
 	w.awaitRecovery()
 	w.awaitNormalVoters()
+	w.awaitIncidents()
 	w.checkRandomPause()
+	w.checkIncidentOfLastingFault()
 	w.runEpilogue()
 	w.addToFingerprint()
 	w.Stats.Simulated = w.now

@@ -9,6 +9,7 @@ import (
 
 	"hacluster/health"
 	"hacluster/internal/cluster"
+	"hacluster/internal/incident"
 	"hacluster/internal/lease"
 )
 
@@ -54,6 +55,7 @@ type World struct {
 	startedEpochs    []uint64             // by group: the highest epoch for which a resource was started
 	watched          map[placement]string // during the epilogue: how a resource was interrupted, or ""
 	lostNode         string               // the idle node that the epilogue powered off
+	alerts           []incident.Incident  // the incidents whose start was notified
 	lostNodeGotGroup bool                 // a group was switched over to lostNode
 
 	// Liveness runs.

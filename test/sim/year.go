@@ -14,7 +14,7 @@ import (
 
 // Year simulates one year of a cluster with two members and a witness. Every night, the service is restarted
 // and each machine is paused twice. There is one fault per week, and each month has one patch day and three
-// configuration changes. The time between these incidents is skipped.
+// configuration changes. The time between these occurrences is skipped.
 //
 // The caller sets Profile and Standby, and Run fills in the other fields.
 type Year struct {
@@ -28,7 +28,7 @@ type Year struct {
 	Paused      time.Duration  // downtime while a snapshot paused the owner, as it would a single server
 	Longest     time.Duration  // longest outage during which some node could have run the group
 	Idle        time.Duration  // downtime beyond the bound of `hactl timing` despite a ready standby
-	Events      map[string]int // number of incidents by name
+	Events      map[string]int // number of occurrences by name
 	Err         error
 	Trace       string
 }
@@ -62,7 +62,7 @@ func (y *Year) Run(ctx context.Context, seed uint64) {
 	m.bound = w.outageBound(w.timing, 0)
 	begun := w.now
 	for day := range 365 {
-		for _, e := range w.incidentsOn(day) {
+		for _, e := range w.occurrencesOn(day) {
 			y.Events[e.name]++
 			w.log("day %d: %s", day, e.name)
 			w.resetLivelockLimits()
@@ -88,15 +88,15 @@ func (y *Year) Run(ctx context.Context, seed uint64) {
 	y.Trace = w.Trace()
 }
 
-// incident is a fault or a routine operation during a Year.
-type incident struct {
+// occurrence is a fault or a routine operation during a Year.
+type occurrence struct {
 	name string
 	do   func(w *World)
 }
 
-// incidentsOn returns the incidents of a day, in order.
-func (w *World) incidentsOn(day int) (all []incident) {
-	all = append(all, incident{"restarts of the service at night, on both nodes", func(w *World) {
+// occurrencesOn returns the occurrences of a day, in order.
+func (w *World) occurrencesOn(day int) (all []occurrence) {
+	all = append(all, occurrence{"restarts of the service at night, on both nodes", func(w *World) {
 		for _, m := range w.members() {
 			i := w.resourceIndex("g1", "service")
 			if res := &m.resources[i]; m.up && res.present {
@@ -107,22 +107,22 @@ func (w *World) incidentsOn(day int) (all []incident) {
 		}
 	}})
 	for _, m := range w.nodes {
-		pause := incident{"pauses of a machine for a snapshot, of 0.2 to 7 s", func(w *World) { w.pauseForSnapshot(m) }}
+		pause := occurrence{"pauses of a machine for a snapshot, of 0.2 to 7 s", func(w *World) { w.pauseForSnapshot(m) }}
 		all = append(all, pause, pause)
 	}
 	if day%30 == 14 && day < 360 {
-		all = append(all, incident{"patches: both nodes are drained and rebooted", func(w *World) {
+		all = append(all, occurrence{"patches: both nodes are drained and rebooted", func(w *World) {
 			for _, m := range w.members() {
 				w.patch(m)
 			}
 		}})
 	}
 	if day%10 == 5 && day < 360 {
-		all = append(all, incident{"changes of the configuration", (*World).changeConfig})
+		all = append(all, occurrence{"changes of the configuration", (*World).changeConfig})
 	}
 	switch {
 	case day == 199:
-		all = append(all, incident{"power cuts of the site", func(w *World) {
+		all = append(all, occurrence{"power cuts of the site", func(w *World) {
 			for _, m := range w.nodes {
 				w.powerCut(m)
 			}
@@ -134,7 +134,7 @@ func (w *World) incidentsOn(day int) (all []incident) {
 }
 
 // weeklyFaults lists the faults from which one is drawn each week.
-var weeklyFaults = []incident{
+var weeklyFaults = []occurrence{
 	{"power cuts of the owner", func(w *World) { w.powerCut(w.ownerOf(0)) }},
 	{"power cuts of the standby", func(w *World) { w.powerCut(w.standbyOf(0)) }},
 	{"power cuts of the witness", func(w *World) { w.powerCut(w.nodes[2]) }},

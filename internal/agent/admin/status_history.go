@@ -41,12 +41,15 @@ func latestMoves(st cluster.State) map[string]cluster.Event {
 	return out
 }
 
+// standbyKey identifies a group on a node.
+type standbyKey struct{ Group, Node string }
+
 // latestDepartures returns, for each group and node, the latest event in which the group left that node.
-func latestDepartures(st cluster.State) map[cluster.StandbyKey]*cluster.Event {
-	out := map[cluster.StandbyKey]*cluster.Event{}
+func latestDepartures(st cluster.State) map[standbyKey]*cluster.Event {
+	out := map[standbyKey]*cluster.Event{}
 	for i, e := range st.Events {
 		if e.ChangesOwner() {
-			out[cluster.StandbyKey{Group: e.Group, Node: e.From}] = &st.Events[i]
+			out[standbyKey{Group: e.Group, Node: e.From}] = &st.Events[i]
 		}
 	}
 	return out
@@ -55,9 +58,9 @@ func latestDepartures(st cluster.State) map[cluster.StandbyKey]*cluster.Event {
 // failedStandbyNotes returns a note for each cold standby on which the group failed the last time it ran
 // there. Such a standby counts as ready, because nothing runs on it that could be probed.
 func failedStandbyNotes(g cluster.GroupPolicy, gs api.GroupStatus,
-	departures map[cluster.StandbyKey]*cluster.Event) (out []string) {
+	departures map[standbyKey]*cluster.Event) (out []string) {
 	for _, s := range gs.Standbys {
-		e := departures[cluster.StandbyKey{Group: g.Name, Node: s.Node}]
+		e := departures[standbyKey{Group: g.Name, Node: s.Node}]
 		if g.Standby == cluster.StandbyCold && gs.State == api.GroupOnline && s.Ready && e != nil &&
 			e.Reason.Rule == cluster.RuleFailover && e.Reason.Cause == cluster.CauseOther {
 			out = append(out, fmt.Sprintf(api.FailedOn+"%s at %s, and has not run there since; a move shows whether it "+

@@ -13,7 +13,6 @@ import (
 	"hacluster/internal/catalog"
 	"hacluster/internal/clock"
 	"hacluster/internal/cluster"
-	"hacluster/internal/reconcile"
 	"hacluster/internal/text"
 	"hacluster/internal/transport"
 )
@@ -185,7 +184,8 @@ func (l *LinkMonitor) handleReport(from string, report linkReport) {
 // recordRecovery records a link outage after it has ended, when the leader is reachable again. Brief outages
 // are ignored.
 func (l *LinkMonitor) recordRecovery(addresses string, downtime time.Duration) {
-	if downtime >= reconcile.MinRecordedOutage {
+	const minRecorded = time.Second
+	if downtime >= minRecorded {
 		l.cfg.Record(cluster.Step{
 			Resource: addresses,
 			Kind:     cluster.StepLink,

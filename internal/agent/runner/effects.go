@@ -140,30 +140,17 @@ func (r *Runner) logEffects(effects reconcile.Effects) {
 	}
 	for _, s := range effects.Steps {
 		switch s.Kind {
-		case cluster.StepRecovered:
-			r.cfg.Log.Warn("resource is available again", "after", s.For, "reason", s.Why)
 		case cluster.StepThawed:
 			r.cfg.Log.Info("service was thawed", "frozen_for", s.For)
 		case cluster.StepNotFrozen:
 			r.cfg.Log.Warn("cannot freeze the service; killing it instead", "reason", s.Why)
 		case cluster.StepLastOutput:
 			r.cfg.Log.Error("last log lines of the failed resource", "output", s.Why)
-		case cluster.StepDown:
-			r.cfg.Log.Warn("resource is unavailable", "for", s.For, "reason", s.Why)
-		case cluster.StepProbeNeverPassed:
-			r.cfg.Log.Warn("probe has never passed", "for", s.For, "reason", s.Why)
 		default:
 			r.cfg.Log.Warn("resource did not stop normally; escalating", "step", s.Kind, "reason", s.Why)
 		}
 		r.record(s)
 	}
-}
-
-// startTenure notifies the machine that this node is responsible for the group's clients from now on.
-func (r *Runner) startTenure() {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.stepLocked(reconcile.TenureStarted{})
 }
 
 // recordExit updates programExited if the event is a result of the driver. The caller holds mu.

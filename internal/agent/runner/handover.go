@@ -15,20 +15,20 @@ import (
 // These suffixes name the files of a resource in the runtime directory, which a reboot empties.
 const (
 	neededSuffix     = ".needed" // the file exists while Machine.IsNeeded is true
-	readyStartSuffix = ".up"     // the file holds the boot ID, and Outage.ReadyStart as the time since boot
+	readyStartSuffix = ".up"     // the file holds the boot ID, and MachineConfig.ReadyStart as the time since boot
 )
 
 // handover is the state that a Runner inherits from the resource's previous Runner and saves for the next agent.
 type handover struct {
-	outage     reconcile.Outage
+	readyStart time.Time
 	needed     bool
 	pathPrefix string // path of the files without their suffix; empty if there is no runtime directory
 }
 
 // loadHandover combines what the instance has inherited in memory with what an earlier Runner has saved. It ignores
-// errors: without the files, an outage may go unrecorded or a service may get more time to start.
+// errors: without the files, a service may get more time to start.
 func loadHandover(spec resources.Spec, inst *reconcile.Instance) handover {
-	h := handover{outage: inst.Outage}
+	h := handover{readyStart: inst.ReadyStart}
 	if spec.RunDir == "" {
 		return h
 	}
@@ -43,8 +43,8 @@ func loadHandover(spec resources.Spec, inst *reconcile.Instance) handover {
 	data, _ := os.ReadFile(h.pathPrefix + readyStartSuffix)
 	value, sameBoot := strings.CutPrefix(string(data), clock.BootID()+" ")
 	sinceBoot, err := time.ParseDuration(value)
-	if err == nil && sameBoot && h.outage.ReadyStart.IsZero() {
-		h.outage.ReadyStart = clock.FromBoot(sinceBoot)
+	if err == nil && sameBoot && h.readyStart.IsZero() {
+		h.readyStart = clock.FromBoot(sinceBoot)
 	}
 	return h
 }

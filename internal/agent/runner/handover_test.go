@@ -31,7 +31,7 @@ func TestCompletedStartSurvivesAgentRestart(t *testing.T) {
 	s, started := resources.Spec{RunDir: t.TempDir(), Group: "web", Name: "tomcat"}, clock.FromBoot(time.Hour)
 	agent := func(since time.Time, answer health.Outcome) health.Status {
 		k, now := loadHandover(s, &reconcile.Instance{}), since.Add(10*time.Second)
-		m := reconcile.NewMachine(reconcile.MachineConfig{Outage: k.outage, Probes: []health.Spec{{Name: "web", Kind: health.KindHTTP}},
+		m := reconcile.NewMachine(reconcile.MachineConfig{ReadyStart: k.readyStart, Probes: []health.Spec{{Name: "web", Kind: health.KindHTTP}},
 			Policy: cluster.ResourcePolicy{PendingTimeout: time.Minute}})
 		m.Step(reconcile.StatusReceived{Query: m.NextQuery(), Status: resources.Status{Running: true, Since: since}}, now, true)
 		out := m.Step(reconcile.ProbeCompleted{Result: health.Result{Probe: "web", Outcome: answer, At: now}}, now, true)

@@ -84,20 +84,21 @@ func (p *PhaseTimer) startMeasurement(event cluster.Event) {
 }
 
 // AddToReport completes the phases that the report shows to be finished, and adds all durations to the report.
-func (p *PhaseTimer) AddToReport(report cluster.Report, st cluster.State, runners []*Runner) {
+// downSince is Set.DownSince.
+func (p *PhaseTimer) AddToReport(report cluster.Report, st cluster.State, runners []*Runner,
+	downSince func(group string) time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if !p.enabled {
 		return
 	}
-	downGroups := map[string]cluster.GroupPolicy{}
 	for _, g := range st.Policy.Groups {
 		groupReport, ok := report.Groups[g.Name]
 		if !ok {
 			continue
 		}
 		gs := st.Groups[g.Name]
-		isDown := gs.Owner == p.Node && !g.IsUp(gs, groupReport)
+		isDown := !downSince(g.Name).IsZero()
 		m := p.groups[g.Name]
 		if m == nil {
 			if !isDown && groupReport.Fault == cluster.FaultNone {
@@ -106,14 +107,8 @@ func (p *PhaseTimer) AddToReport(report cluster.Report, st cluster.State, runner
 			m = &measurement{}
 			p.groups[g.Name] = m
 		}
-		if isDown {
-			downGroups[g.Name] = g
-		}
-		// The downtime continues while a runner is being replaced or the address is still missing.
+		m.downSince = downSince(g.Name)
 		online := allOnline(g, gs, groupReport)
-		if !isDown || online {
-			m.downSince = time.Time{}
-		}
 
 		now := p.Clock()
 		m.measureDetection(runners, g.Name, groupReport, now)
@@ -127,7 +122,6 @@ func (p *PhaseTimer) AddToReport(report cluster.Report, st cluster.State, runner
 		groupReport.Phases = m.durations
 		report.Groups[g.Name] = groupReport
 	}
-	p.updateDownSince(downGroups, st, runners)
 }
 
 func (m *measurement) awaitsRelease() bool { return m.releasing && m.durations.Released == 0 }
@@ -187,21 +181,6 @@ func (m *measurement) measureAcquisition(runners []*Runner, group string, now ti
 	m.durations.Online = now.Sub(lastAnnounced)
 }
 
-// updateDownSince sets the start of each group's downtime to the earliest outage of a resource that clients need.
-func (p *PhaseTimer) updateDownSince(downGroups map[string]cluster.GroupPolicy, st cluster.State, runners []*Runner) {
-	for _, r := range runners {
-		g := downGroups[r.cfg.Group]
-		res, ok := g.Resource(r.cfg.Resource.Name)
-		if !ok || g.IsOptional(res) || !g.IsWantedOnline(st.Groups[g.Name], res.Name) {
-			continue
-		}
-		m := p.groups[g.Name]
-		r.mu.Lock()
-		m.downSince = clock.Earliest(m.downSince, r.machine.UnavailableSince())
-		r.mu.Unlock()
-	}
-}
-
 // allOnline reports whether every resource of the group is online, apart from those that were taken offline.
 func allOnline(g cluster.GroupPolicy, gs cluster.GroupState, report cluster.GroupReport) bool {
 	for _, res := range g.Resources {
@@ -210,32 +189,4 @@ func allOnline(g cluster.GroupPolicy, gs cluster.GroupState, report cluster.Grou
 		}
 	}
 	return true
-}
-
-// AddStartTimes adds to the report what the leader needs to compute the downtime after a loss of quorum. A resource
-// that was started since the loss gets the duration of its start. For any other resource the time of its last state
-// change is cleared: it kept running, even if this agent has only just seen it online.
-func AddStartTimes(report cluster.Report, st cluster.State, runners []*Runner) {
-	// The leader may evaluate the same report from which it learns of the loss, so the state may not have it yet.
-	hasUnrecordedLoss := report.Leaderless.Since.After(st.QuorumLoss.Since)
-	for _, r := range runners {
-		loss := st.Groups[r.cfg.Group].QuorumLoss
-		if loss == nil && hasUnrecordedLoss {
-			loss = &cluster.QuorumLoss{Since: report.Leaderless.Since}
-		}
-		resourceReport, ok := report.Groups[r.cfg.Group].Resources[r.cfg.Resource.Name]
-		if loss == nil || !ok {
-			continue
-		}
-		r.mu.Lock()
-		startedAt, duration := r.machine.LastStart()
-		r.mu.Unlock()
-		// The two instants are on different clocks, so only their ages can be compared.
-		if startedAt.IsZero() || r.cfg.Clock().Sub(startedAt) > time.Since(loss.Since) {
-			resourceReport.Since = time.Time{}
-			duration = 0
-		}
-		resourceReport.StartDuration = duration
-		report.Groups[r.cfg.Group].Resources[r.cfg.Resource.Name] = resourceReport
-	}
 }

@@ -38,7 +38,7 @@ func newPhaseFixture(now *time.Time) (*PhaseTimer, *fakeAnnouncer, *Runner, func
 		Groups: map[string]cluster.GroupState{"web": {Owner: "n2", Epoch: 5, Phase: cluster.PhaseOwned}}}
 	return p, a, service, func(r cluster.GroupReport) cluster.NodeDurations {
 		report := cluster.Report{Groups: map[string]cluster.GroupReport{"web": r}}
-		p.AddToReport(report, st, all)
+		p.AddToReport(report, st, all, func(string) time.Time { return time.Time{} })
 		return report.Groups["web"].Phases
 	}, st
 }
@@ -111,31 +111,6 @@ func TestDetectionCountsFromFirstSymptom(t *testing.T) {
 	}
 }
 
-// Only the owner knows how long the group was down before it moved, because the leader may have changed.
-func TestOwnerReportsDowntimeBeforeRelease(t *testing.T) {
-	now := time.Unix(1000, 0)
-	p, _, service, report, _ := newPhaseFixture(&now)
-	p.Enable()
-	service.machine.Step(reconcile.StatusReceived{Query: service.machine.NextQuery(), Status: resources.Status{Failed: true}},
-		now, true)
-	failed := webReport(cluster.StateOnline)
-	failed.Resources["app"] = cluster.ResourceReport{State: cluster.StateFailed}
-	release := cluster.Event{Kind: string(cluster.CmdRelease), Group: "web", From: "n2", To: "n1", Epoch: 5}
-	for want, reports := range map[time.Duration][]cluster.GroupReport{
-		5 * time.Second: {failed},
-		0:               {failed, webReport(cluster.StateOnline)},
-	} {
-		now = time.Unix(1005, 0)
-		for _, r := range reports {
-			report(r)
-		}
-		p.startMeasurement(release)
-		if got := report(cluster.GroupReport{Released: 5}).Downtime; got != want {
-			t.Errorf("got %s, want %s", got, want)
-		}
-	}
-}
-
 // A hung or unhealthy service causes a failover without being marked as failed.
 func TestDetectionIsMeasuredForUnhealthyService(t *testing.T) {
 	for _, outcome := range []health.Outcome{health.Timeout, health.Wrong} {
@@ -152,44 +127,17 @@ func TestDetectionIsMeasuredForUnhealthyService(t *testing.T) {
 	}
 }
 
-// All agents restarted at the same time. A service that kept running had no outage, unlike one that was
-// started after quorum was lost.
-func TestStartTimeIsOmittedForServiceThatKeptRunning(t *testing.T) {
-	now := time.Now()
-	for name, c := range map[string]struct {
-		begun time.Duration // how long ago the service was started
-		since bool
-	}{"it went on": {time.Hour, false}, "it was started": {10 * time.Second, true}} {
-		app := &Runner{cfg: Config{Group: "web", Clock: func() time.Time { return now }}}
-		app.cfg.Resource.Name, app.machine = "app", reconcile.NewMachine(reconcile.MachineConfig{})
-		app.machine.Step(reconcile.StatusReceived{Query: app.machine.NextQuery(),
-			Status: resources.Status{Running: true, Since: now.Add(-c.begun)}}, now, true)
-		quorumLoss := cluster.QuorumLoss{Since: now.Add(-time.Minute)}
-		for recorded, f := range map[bool]*cluster.QuorumLoss{true: &quorumLoss, false: nil} {
-			web := cluster.GroupReport{Resources: map[string]cluster.ResourceReport{
-				"app": {State: cluster.StateOnline, Since: now}}}
-			report := cluster.Report{Groups: map[string]cluster.GroupReport{"web": web},
-				Leaderless: cluster.Leaderless{Since: quorumLoss.Since, Until: now}}
-			AddStartTimes(report, cluster.State{Groups: map[string]cluster.GroupState{"web": {QuorumLoss: f}}}, []*Runner{app})
-			if got := report.Groups["web"].Resources["app"].Since; got.IsZero() == c.since {
-				t.Errorf("%s, reported by the leader %v: online since %v", name, recorded, got)
-			}
-		}
-	}
-}
-
-// The service has new settings or has just recovered when its group moves, but the address is still missing.
-func TestDowntimeLastsUntilGroupIsOnline(t *testing.T) {
-	now := time.Unix(1000, 0)
-	p, _, service, report, _ := newPhaseFixture(&now)
+// Only the owner knows how long the group was down before it moved, because the leader may have changed.
+func TestOwnerReportsDowntimeBeforeRelease(t *testing.T) {
+	now := time.Unix(1005, 0)
+	p, _, _, report, st := newPhaseFixture(&now)
 	p.Enable()
-	service.machine.Step(reconcile.StatusReceived{Query: service.machine.NextQuery(), Status: resources.Status{Failed: true}},
-		now, true)
-	report(webReport(cluster.StateOffline))
-	now, service.machine = now.Add(5*time.Second), reconcile.NewMachine(reconcile.MachineConfig{})
-	report(webReport(cluster.StateOffline))
-	p.startMeasurement(cluster.Event{Kind: string(cluster.CmdRelease), Group: "web", From: "n2", To: "n1", Epoch: 5})
-	if got := report(cluster.GroupReport{Released: 5}).Downtime; got != 5*time.Second {
-		t.Errorf("got %s, want 5s", got)
+	for want, downSince := range map[time.Duration]time.Time{5 * time.Second: time.Unix(1000, 0), 0: {}} {
+		before := cluster.Report{Groups: map[string]cluster.GroupReport{"web": webReport(cluster.StateOffline)}}
+		p.AddToReport(before, st, nil, func(string) time.Time { return downSince })
+		p.startMeasurement(cluster.Event{Kind: string(cluster.CmdRelease), Group: "web", From: "n2", To: "n1", Epoch: 5})
+		if got := report(cluster.GroupReport{Released: 5}).Downtime; got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
 	}
 }

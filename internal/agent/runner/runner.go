@@ -98,7 +98,7 @@ func New(c Config) *Runner {
 		Policy:       c.Resource.ResourcePolicy,
 		Probes:       c.Resource.Probes,
 		HungTimeout:  c.Resource.HungTimeout,
-		Outage:       c.handover.outage,
+		ReadyStart:   c.handover.readyStart,
 		Needed:       c.handover.needed,
 		LogHint:      logHint(c.Spec),
 		StartCommand: text.StartCommand(c.Resource.Spec.Unit),

@@ -169,11 +169,6 @@ func (s *Set) Reconcile(in reconcile.Input) reconcile.Result {
 		s.replaceRunners(result)
 		return result
 	}
-	for _, r := range s.active {
-		if result.NewTenures[r.cfg.Group] {
-			r.startTenure()
-		}
-	}
 	for group := range result.NewTenures {
 		if err := s.saveTenure(group, result.Local.Tenures[group]); err != nil {
 			s.cfg.Log.Warn("failed to save the epoch of the group", "group", group, "err", err)
@@ -223,3 +218,6 @@ func (s *Set) Conditions() []incident.Condition {
 	}
 	return conditions
 }
+
+// DownSince returns when the ongoing outage of a group began on this node, or zero.
+func (s *Set) DownSince(group string) time.Time { return s.reconciler.DownSince(group) }

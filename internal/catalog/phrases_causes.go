@@ -1,0 +1,62 @@
+package catalog
+
+// These phrases are the causes of the incidents in incidents_cluster.go.
+var (
+	CauseOwnerLost = phraseWithRemedy("owner-lost",
+		"node {node} stopped responding, so its lease expired",
+		"Check that {node} is powered on and not paused, that its network works, and that the had service is running there.")
+	CauseOwnerRestarted = phraseWithRemedy("owner-restarted",
+		"the machine or the had service on {node} was down, so the group had to be started again",
+		"Check the system log of {node} for a power failure, a crash or a reboot.")
+	CauseLeaseExpired = phraseWithRemedy("owner-without-quorum",
+		"node {node} could not reach a quorum of the voters, so it stopped the group to prevent a split brain",
+		"Check the network between the nodes, and whether several machines were paused or down at the same time.")
+	CauseAgentStopped = phraseWithRemedy("agent-was-stopped",
+		"the had service on {node} was stopped, or the machine was shut down",
+		"Start the machine and the had service. Before planned work, run `hactl maintenance on --node {node}` to "+
+			"avoid this notification.")
+	CauseFailedOnOwner = phrase("failed-on-owner", "the group failed on {node}[[: {details}]]")
+
+	CauseResourceFailed = phrase("resource-has-failed", "resource {resource} failed on {node}[[: {details}]]")
+	CauseResourceHung   = phraseWithRemedy("resource-is-hung",
+		"resource {resource} is not responding on {node}[[: {details}]]",
+		"The cluster restarts the service if it stays hung for `hung_timeout`. Run `hactl why {group}` to see what "+
+			"the service was doing, and check its log on {node}.")
+	CauseResourceErrors = phraseWithRemedy("resource-returns-errors",
+		"resource {resource} responds with errors on {node}[[: {details}]]",
+		"Check the log of the service on {node}, its database and recent deployments. The cluster does not restart "+
+			"a service that still responds.")
+	CauseResourceSlow       = phrase("resource-is-slow", "resource {resource} responds too slowly on {node}[[: {details}]]")
+	CauseResourceNotRunning = phrase("resource-not-running", "resource {resource} is not running on {node}[[: {details}]]")
+	CauseResourceRestarting = phrase("resource-had-to-restart", "resource {resource} had to be started again on {node}")
+	CauseCannotStart        = phrase("resource-cannot-start", "resource {resource} cannot be started on {node}[[: {details}]]")
+	CauseStoppedManually    = phraseWithRemedy("resource-was-stopped",
+		"an administrator stopped resource {resource} on {node}, so the cluster does not restart it",
+		"To start the resource, run `hactl resource online {group}/{resource}`.")
+	CauseUnhealthyEverywhere = phraseWithRemedy("resource-unhealthy-everywhere",
+		"resource {resource} is unhealthy on both {node} and {other}, so a failover would not help[[: {details}]]",
+		"Check shared dependencies, such as the database, and recent deployments.")
+	CauseProbeNeverPassed = phrase("probe-always-failed", "the probe has failed every time since it was configured[[: {details}]]")
+	CauseSlowStop         = phraseWithRemedy("resource-stops-slowly",
+		"the group cannot move, because resource {resource} has not stopped on {node} after 30 seconds",
+		"Wait for the stop to finish, or kill the service with `hactl switchover {group} --force`.")
+	CauseStopNotVerified = phrase("stop-not-verified", "the cluster cannot verify that the resource has stopped[[: {details}]]")
+	CauseNoReadyStandby  = phrase("standbys-not-ready", "no other node can take over now: {details}")
+
+	CauseVotersUnreachable = phraseWithRemedy("voters-were-unreachable",
+		"fewer than a majority of the voters could reach each other",
+		"Check the network between the nodes, and whether several machines were paused or down at the same time.")
+	CauseAllMachinesOff = phraseWithRemedy("all-machines-were-off",
+		"all machines were powered off or rebooted at the same time",
+		"Check the power supply and the hypervisor. If possible, run the nodes on different hosts.")
+	CauseFenceFailed = phrase("no-fence-confirmation", "no fence device confirmed that the node is off[[: {details}]]")
+)
+
+// These phrases are the reasons of events that only record an observation.
+var (
+	NodeWasLost       = phrase("node-was-lost", "node {node} has not sent a heartbeat for {silence}")
+	NodeHasShutDown   = phrase("node-has-shut-down", "the had service on node {node} was stopped")
+	NodeHasReturned   = phrase("node-has-returned", "node {node} is up again")
+	RestartSuppressed = phrase("restart-suppressed",
+		"resource {resource} failed on {node} and is not restarted, because maintenance mode is on")
+)

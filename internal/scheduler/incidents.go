@@ -1,0 +1,267 @@
+package scheduler
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"hacluster/internal/catalog"
+	"hacluster/internal/cluster"
+	"hacluster/internal/incident"
+)
+
+// inspector finds out what is wrong in the cluster, for incident.Track. No placement depends on its results.
+type inspector struct {
+	snap     *Snapshot
+	placer   *placer
+	stranded map[string]catalog.Message // by group, why no node can take it
+	members  []string                   // the sorted names of the nodes other than witnesses
+	open     map[incident.Key]*incident.Incident
+
+	findings   []incident.Finding
+	found      map[incident.Key]bool
+	unobserved map[incident.Key]bool
+	update     cluster.UpdateIncidents // the changes are added last
+	wake       time.Time               // on the wall clock
+}
+
+// trackIncidents proposes the update that makes the open incidents equal to what is wrong.
+func (d *decider) trackIncidents(groups []cluster.GroupPolicy) {
+	if d.snap.Policy.SuspectAfter == 0 {
+		return // Before the first configuration, no node counts as reachable.
+	}
+	ins := newInspector(d.snap, d.placer, d.omitted)
+	ins.inspectQuorumLoss()
+	vipReporters := ins.vipUnreachableFrom()
+	for i := range groups {
+		if gs, exists := d.snap.State.Groups[groups[i].Name]; exists {
+			ins.inspectGroup(&groups[i], gs, vipReporters[groups[i].Name])
+		}
+	}
+	ins.inspectNodes()
+
+	changes, wake := incident.Track(d.snap.State.Incidents, incident.Input{
+		Findings:       ins.findings,
+		Unobserved:     ins.unobserved,
+		PauseTolerance: d.snap.Policy.PauseTolerance,
+		Now:            d.snap.View.Wall,
+	})
+	ins.wakeAt(wake)
+	if !ins.wake.IsZero() {
+		d.wakeAtWallTime(ins.wake)
+	}
+	ins.update.Changes = changes
+	if len(changes) > 0 || len(ins.update.Recorded) > 0 || ins.update.QuorumLoss != nil {
+		d.propose(cluster.Proposal{Command: ins.update})
+	}
+}
+
+func newInspector(snap *Snapshot, pl *placer, omitted []omission) *inspector {
+	log := &snap.State.Incidents
+	ins := &inspector{
+		snap:       snap,
+		placer:     pl,
+		stranded:   map[string]catalog.Message{},
+		open:       make(map[incident.Key]*incident.Incident, len(log.Open)),
+		found:      map[incident.Key]bool{},
+		unobserved: map[incident.Key]bool{},
+		update:     cluster.UpdateIncidents{Revision: log.Revision},
+	}
+	for i := range log.Open {
+		ins.open[log.Open[i].Key()] = &log.Open[i]
+	}
+	for _, o := range omitted {
+		if o.Maintenance == nil {
+			ins.stranded[o.Group] = o.Why
+		}
+	}
+	for _, c := range pl.candidates {
+		if !c.isWitness {
+			ins.members = append(ins.members, c.name)
+		}
+	}
+	return ins
+}
+
+func groupKey(code catalog.Code, group string) incident.Key {
+	return incident.Key{Code: code, Subject: incident.Subject{Group: group}}
+}
+
+func nodeKey(code catalog.Code, node string) incident.Key {
+	return incident.Key{Code: code, Subject: incident.Subject{Node: node}}
+}
+
+func groupNodeKey(code catalog.Code, group, node string) incident.Key {
+	return incident.Key{Code: code, Subject: incident.Subject{Group: group, Node: node}}
+}
+
+func resourceKey(code catalog.Code, group, resource, node string) incident.Key {
+	return incident.Key{Code: code, Subject: incident.Subject{Group: group, Resource: resource, Node: node}}
+}
+
+// newFinding returns a finding for a key. See catalog.NewArgs for the arguments.
+func newFinding(key incident.Key, cause catalog.Message, namesAndValues ...any) incident.Finding {
+	c := incident.New(key.Code, key.Subject, namesAndValues...)
+	c.Cause = cause
+	return incident.Finding{Condition: c}
+}
+
+// add lists a finding, and mutes it if maintenance mode covers its subject.
+func (ins *inspector) add(f incident.Finding) {
+	about := f.Subject
+	if f.Kind().ExpectedInMaintenance && ins.snap.State.Maintenance.Covering(about.Group, about.Resource, about.Node) != nil {
+		f.Muted = true
+	}
+	ins.findings = append(ins.findings, f)
+	ins.found[f.Key()] = true
+}
+
+// active returns the incident with the key if its condition was present when it was last checked, or nil.
+func (ins *inspector) active(key incident.Key) *incident.Incident {
+	if in := ins.open[key]; in != nil && in.IsActive() {
+		return in
+	}
+	return nil
+}
+
+// keep leaves an incident as it is, because its condition cannot be checked now.
+func (ins *inspector) keep(key incident.Key) {
+	if ins.active(key) != nil {
+		ins.unobserved[key] = true
+	}
+}
+
+// isListed reports whether the incident with the key has been found or kept in this inspection.
+func (ins *inspector) isListed(key incident.Key) bool { return ins.found[key] || ins.unobserved[key] }
+
+// hasPassed reports whether a delay that began at a wall-clock time is over. If not, it requests another decision for
+// that moment.
+func (ins *inspector) hasPassed(since time.Time, delay time.Duration) bool {
+	const clockDifference = time.Second // The time may come from another node.
+	if ins.snap.isWaitPending(since.Add(delay), delay+clockDifference) {
+		ins.wakeAt(since.Add(delay))
+		return false
+	}
+	return true
+}
+
+func (ins *inspector) wakeAt(wall time.Time) {
+	if !wall.IsZero() && (ins.wake.IsZero() || wall.Before(ins.wake)) {
+		ins.wake = wall
+	}
+}
+
+// markRecorded changes what counts as recorded for a group.
+func (ins *inspector) markRecorded(group string, change func(*cluster.Recorded)) {
+	recorded, changed := ins.update.Recorded[group]
+	if !changed {
+		recorded = ins.snap.State.Groups[group].RecordedInEpoch()
+	}
+	change(&recorded)
+	if ins.update.Recorded == nil {
+		ins.update.Recorded = map[string]cluster.Recorded{}
+	}
+	ins.update.Recorded[group] = recorded
+}
+
+// absenceAlertDelay is how long an expected absence of a node or a service may last before it is notified. A restart
+// or a reboot takes less.
+const absenceAlertDelay = time.Minute
+
+// inspectNodes finds the problems of the nodes themselves. It must run after inspectGroup.
+func (ins *inspector) inspectNodes() {
+	for _, c := range ins.placer.candidates {
+		n := ins.snap.State.Nodes[c.name]
+		reachable := ins.snap.IsReachable(c.name)
+		if n.Lost && !reachable {
+			ins.addNodeDown(c.name)
+		}
+		if n.IsQuarantined(ins.snap.View.Wall) {
+			ins.add(newFinding(nodeKey(catalog.NodeQuarantined, c.name), catalog.Message{}, "until", n.QuarantinedUntil))
+		}
+		ins.inspectFencing(c.name)
+		if reachable {
+			ins.addReported(ins.snap.View.Nodes[c.name].Report.Conditions)
+		}
+	}
+	ins.addReported(ins.snap.View.Conditions)
+
+	// An unreachable node cannot say that a problem has ended. A lost node must not look like a recovery.
+	for _, in := range ins.snap.State.Incidents.Open {
+		if _, isMember := ins.snap.State.Nodes[in.Subject.Node]; isMember && ins.needsReportOf(in) {
+			ins.keep(in.Key())
+		}
+	}
+}
+
+// needsReportOf reports whether only the unreachable node of an incident could show that the incident has ended.
+func (ins *inspector) needsReportOf(in incident.Incident) bool {
+	node := in.Subject.Node
+	if ins.snap.IsReachable(node) || in.Code == catalog.NodeQuarantined {
+		return false
+	}
+	if group := in.Subject.Group; group != "" {
+		gs, exists := ins.snap.State.Groups[group]
+		if !exists || gs.Offline && in.Code != catalog.ResourceBlocked {
+			return false
+		}
+	}
+	provenStopped := ins.snap.isFenced(node)
+	return !provenStopped || in.Code != catalog.ResourceBlocked && in.Code != catalog.FencingFailed
+}
+
+// addReported lists the conditions that were found outside the core. While the node that one of them names is down,
+// the notification about the node is enough.
+func (ins *inspector) addReported(conditions []incident.Condition) {
+	for _, c := range conditions {
+		f := incident.Finding{Condition: c}
+		if c.Kind().Severity != catalog.Critical {
+			f.CoveredBy = []incident.Key{nodeKey(catalog.NodeDown, c.Subject.Node), nodeKey(catalog.NodeDown, c.Subject.Name)}
+		}
+		ins.add(f)
+	}
+}
+
+func (ins *inspector) addNodeDown(node string) {
+	key := nodeKey(catalog.NodeDown, node)
+	f := newFinding(key, catalog.Message{})
+	f.Since = ins.snap.lastContact(node)
+	if in := ins.open[key]; in != nil {
+		f.Cause = in.Cause // This leader may not have seen how the node left.
+	} else if ins.snap.hasAnnouncedShutdown(node) {
+		f.Cause = catalog.New(catalog.CauseAgentStopped, "node", node)
+		f.NotBefore = ins.snap.View.Wall.Add(absenceAlertDelay)
+	}
+	for _, name := range slices.Sorted(maps.Keys(ins.snap.State.Groups)) {
+		gs := ins.snap.State.Groups[name]
+		failover := groupNodeKey(catalog.GroupFailedOver, name, node)
+		if in := ins.open[failover]; in != nil && in.Cause.Code == catalog.CauseOwnerLost {
+			f.CoveredBy = append(f.CoveredBy, failover)
+		}
+		lostWithNode := gs.Owner == node || gs.LastOwner == node && (gs.Owner == "" || isOwnerLoss(gs.Why))
+		if lostWithNode {
+			f.CoveredBy = append(f.CoveredBy, groupKey(catalog.GroupDown, name), failover)
+		}
+	}
+	ins.add(f)
+}
+
+// isOwnerLoss reports whether a group changed its owner because that node was lost or had stopped.
+func isOwnerLoss(why cluster.Reason) bool {
+	return why.Rule == cluster.RuleNodeLost || why.Rule == cluster.RuleFenced || why.Cause == cluster.CauseStranded
+}
+
+// inspectFencing finds a node that still has to be fenced after a failed attempt.
+func (ins *inspector) inspectFencing(node string) {
+	fence := ins.snap.View.Fenced[node]
+	isAutomatic := fence.Epoch != 0 // The administrator sees the result of a manual request.
+	if fence.Failures == 0 || !fence.ConfirmedAt.IsZero() || !isAutomatic {
+		return
+	}
+	isBlocked := slices.ContainsFunc(ins.findings, func(f incident.Finding) bool {
+		return f.Code == catalog.ResourceBlocked && f.Subject.Node == node
+	})
+	if isBlocked || !ins.snap.IsReachable(node) {
+		ins.add(newFinding(nodeKey(catalog.FencingFailed, node), catalog.New(catalog.CauseFenceFailed).With(fence.Why)))
+	}
+}

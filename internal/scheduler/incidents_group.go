@@ -1,0 +1,335 @@
+package scheduler
+
+import (
+	"slices"
+	"time"
+
+	"hacluster/internal/catalog"
+	"hacluster/internal/cluster"
+	"hacluster/internal/incident"
+)
+
+// inspectGroup finds the problems of a group and its resources. vipReporters are the nodes that cannot reach its
+// virtual IP.
+func (ins *inspector) inspectGroup(g *cluster.GroupPolicy, gs cluster.GroupState, vipReporters []string) {
+	a := cluster.Assess(*g, &ins.snap.State, ins.snap)
+	ins.inspectOutage(g, gs, a)
+	if gs.Offline {
+		ins.add(newFinding(groupKey(catalog.GroupOffline, g.Name), catalog.Message{}))
+	} else {
+		ins.inspectOwner(g, gs, a)
+		ins.inspectVIP(g, gs, a, vipReporters)
+		ins.inspectFailovers(g, gs)
+	}
+	for _, c := range ins.placer.candidates {
+		if c.isWitness || !ins.snap.IsReachable(c.name) {
+			continue
+		}
+		report := c.reports[g.Name]
+		ins.inspectBlocked(g, gs, c.name, &report)
+		if !gs.Offline && g.IsPossibleOwner(c.name) {
+			ins.inspectStandby(g, gs, c.name, &report)
+		}
+	}
+	ins.inspectRedundancy(g, gs, a)
+}
+
+// describeResource explains what is wrong with a resource according to its report.
+func describeResource(resource, node string, r cluster.ResourceReport) catalog.Message {
+	code := catalog.CauseResourceNotRunning
+	switch {
+	case r.StoppedManually:
+		return catalog.New(catalog.CauseStoppedManually, "resource", resource, "node", node)
+	case r.State == cluster.StateFrozen:
+		return catalog.New(catalog.CauseLeaseExpired, "node", node)
+	case r.State == cluster.StateFailed:
+		code = catalog.CauseResourceFailed
+	case r.Health == cluster.HealthHung:
+		code = catalog.CauseResourceHung
+	case r.WrongResponse || r.StartFailing:
+		code = catalog.CauseResourceErrors
+	case r.Health == cluster.HealthUnhealthy:
+		code = catalog.CauseResourceSlow
+	case r.Ineligible != "":
+		return catalog.New(catalog.CauseCannotStart, "resource", resource, "node", node).With(catalog.Quote(r.Ineligible))
+	}
+	return catalog.New(code, "resource", resource, "node", node).With(r.Detail)
+}
+
+// resourceCause is describeResource for the current report of a node. If the resource fails in the same way on
+// another node, it says so, because the cause is then probably something that both nodes share.
+func (ins *inspector) resourceCause(g *cluster.GroupPolicy, node, resource string) catalog.Message {
+	report := ins.snap.Report(node, g.Name)
+	r := report.Resources[resource]
+	if report.StoppedManually == resource {
+		r.StoppedManually = true
+	}
+	cause := describeResource(resource, node, r)
+	if r.Health != cluster.HealthHung && r.Health != cluster.HealthUnhealthy {
+		return cause
+	}
+	for _, other := range ins.members {
+		report, reachable := ins.snap.CurrentReport(other, g.Name)
+		if other != node && reachable && report.Resources[resource].Health == r.Health {
+			return catalog.New(catalog.CauseUnhealthyEverywhere, "resource", resource, "node", node, "other", other).With(r.Detail)
+		}
+	}
+	return cause
+}
+
+// inspectOwner finds the problems on the owner that are less than an outage.
+func (ins *inspector) inspectOwner(g *cluster.GroupPolicy, gs cluster.GroupState, a cluster.Assessment) {
+	outage := []incident.Key{groupKey(catalog.GroupDown, g.Name)}
+	impaired := groupKey(catalog.GroupImpaired, g.Name)
+	if a.Availability == cluster.Unknown {
+		ins.keep(impaired)
+	}
+	report, reachable := ins.snap.CurrentReport(gs.Owner, g.Name)
+	for _, res := range g.Resources {
+		if gs.OfflineResources[res.Name] {
+			ins.add(newFinding(resourceKey(catalog.ResourceOffline, g.Name, res.Name, ""), catalog.Message{}))
+		}
+		r := report.Resources[res.Name]
+		if !reachable || !g.IsWantedOnline(gs, res.Name) {
+			continue
+		}
+		availability := r.Assess()
+		optionalDown := resourceKey(catalog.OptionalResourceDown, g.Name, res.Name, gs.Owner)
+		var f incident.Finding
+		switch {
+		case r.Unproven && r.Health == cluster.HealthUnhealthy:
+			cause := catalog.New(catalog.CauseProbeNeverPassed).With(r.Detail)
+			f = newFinding(resourceKey(catalog.ProbeNeverPassed, g.Name, res.Name, gs.Owner), cause)
+		case g.IsOptional(res) && availability == cluster.Down:
+			f = newFinding(optionalDown, describeResource(res.Name, gs.Owner, r))
+		case g.IsOptional(res) && !availability.IsAvailable():
+			ins.keep(optionalDown)
+			continue
+		case !g.IsOptional(res) && availability == cluster.Impaired && a.Availability == cluster.Impaired && !r.Recovering:
+			f = newFinding(impaired, ins.resourceCause(g, gs.Owner, res.Name), "owner", gs.Owner)
+			f.Muted = ins.isOutageExpected(g, gs, res.Name)
+		default:
+			continue
+		}
+		f.CoveredBy = outage
+		ins.add(f)
+	}
+	if o, restarted := recentRestart(gs, report); restarted && reachable && a.Availability.IsAvailable() {
+		f := newFinding(resourceKey(catalog.ResourceRestarted, g.Name, o.Resource, gs.Owner),
+			describeResource(o.Resource, gs.Owner, o.Symptom))
+		f.CoveredBy = outage
+		if in := ins.open[outage[0]]; in == nil || !in.Notified || ins.open[f.Key()] != nil {
+			ins.add(f)
+		}
+	}
+}
+
+// recentRestart returns the latest outage if it began with the failure of a resource whose restart has ended it, and
+// that resource has not run steadily since.
+func recentRestart(gs cluster.GroupState, report cluster.GroupReport) (cluster.Outage, bool) {
+	if len(report.Outages) == 0 || report.Steady {
+		return cluster.Outage{}, false
+	}
+	o := report.Outages[len(report.Outages)-1]
+	r := report.Resources[o.Resource]
+	isSameRun := r.State == cluster.StateOnline && r.Since.Before(o.To.Add(time.Second))
+	hadFailed := o.Epoch == gs.Epoch && o.Symptom.State == cluster.StateFailed && !o.AfterMove
+	return o, hadFailed && isSameRun && r.Restarts > 0
+}
+
+// inspectVIP finds a healthy group that other nodes cannot reach. Probes run locally, so they cannot detect a firewall
+// that blocks clients.
+func (ins *inspector) inspectVIP(g *cluster.GroupPolicy, gs cluster.GroupState, a cluster.Assessment, reporters []string) {
+	key := groupKey(catalog.GroupUnreachable, g.Name)
+	if a.Availability != cluster.Up || !ins.snap.Report(gs.Owner, g.Name).Steady {
+		ins.keep(key)
+		return
+	}
+	if len(reporters) == 0 {
+		return
+	}
+	endpoint := ins.snap.View.Nodes[reporters[0]].Report.UnreachableVIPs[g.Name]
+	f := newFinding(key, catalog.Message{}, "owner", gs.Owner, "endpoint", endpoint, "reporters", reporters)
+	f.Muted = ins.isOutageExpected(g, gs, "")
+	ins.add(f)
+}
+
+// vipUnreachableFrom returns, by group, the nodes that reach the owner but no longer reach the virtual IP. It
+// ignores nodes with a local problem, such as no carrier on the client network.
+func (ins *inspector) vipUnreachableFrom() map[string][]string {
+	reporters := map[string][]string{}
+	for _, node := range ins.members {
+		r := ins.snap.View.Nodes[node].Report
+		// order-free: each group has its own list.
+		for group := range r.UnreachableVIPs {
+			owner := ins.snap.State.Groups[group].Owner
+			canTell := ins.snap.IsReachable(node) && !r.Groups[group].HasLocalObstacle() && !slices.Contains(r.UnreachableNodes, owner)
+			if owner != node && canTell {
+				reporters[group] = append(reporters[group], node)
+			}
+		}
+	}
+	return reporters
+}
+
+// inspectFailovers records a new failover, and keeps each one open until the previous owner is ready again.
+func (ins *inspector) inspectFailovers(g *cluster.GroupPolicy, gs cluster.GroupState) {
+	outage := groupKey(catalog.GroupDown, g.Name)
+	hasMoved := gs.Phase == cluster.PhaseOwned && gs.LastOwner != "" && gs.LastOwner != gs.Owner
+	if hasMoved && gs.Why.IsFailure() && !g.RunsEverywhere() && !gs.RecordedInEpoch().Failover {
+		ins.markRecorded(g.Name, func(r *cluster.Recorded) { r.Failover = true })
+		f := newFinding(groupNodeKey(catalog.GroupFailedOver, g.Name, gs.LastOwner), failoverCause(gs),
+			"from", gs.LastOwner, "to", gs.Owner)
+		f.Since = gs.Since
+		f.CoveredBy = []incident.Key{outage}
+		ins.add(f)
+	}
+	for _, node := range ins.members {
+		in := ins.open[groupNodeKey(catalog.GroupFailedOver, g.Name, node)]
+		if in == nil || !g.IsPossibleOwner(node) {
+			continue
+		}
+		outageWasNotified := ins.open[outage] != nil && ins.open[outage].Notified
+		awaitsNotification := !in.Notified && !outageWasNotified && in.QuietUntil.IsZero()
+		if awaitsNotification || !ins.isConfirmedReady(g, gs, node) {
+			ins.add(incident.Finding{Condition: in.Condition, CoveredBy: []incident.Key{outage}})
+		}
+	}
+}
+
+// failoverCause explains the failure because of which a group has left its previous owner.
+func failoverCause(gs cluster.GroupState) catalog.Message {
+	switch {
+	case gs.Why.Rule == cluster.RuleNodeLost || gs.Why.Rule == cluster.RuleFenced:
+		return catalog.New(catalog.CauseOwnerLost, "node", gs.LastOwner)
+	case gs.Why.Rule == cluster.RuleFailover && len(gs.Why.Evidence) > 0:
+		return catalog.New(catalog.CauseFailedOnOwner, "node", gs.LastOwner).With(gs.Why.Evidence[0])
+	}
+	return gs.Why.Message
+}
+
+// isConfirmedReady reports whether a node is known to be able to run a group. A restarted agent must first have checked
+// every resource. It also does not know that a stop is blocked until it tries one, so a standby that still holds
+// owner-only resources is not ready.
+func (ins *inspector) isConfirmedReady(g *cluster.GroupPolicy, gs cluster.GroupState, node string) bool {
+	r, reachable := ins.snap.CurrentReport(node, g.Name)
+	if !reachable || !r.Ready || r.HasLocalObstacle() || !r.Blocked.IsZero() {
+		return false
+	}
+	isInitializing := slices.ContainsFunc(g.Resources, func(res cluster.ResourcePolicy) bool {
+		rr := r.Resources[res.Name]
+		return rr.State == cluster.StateInitializing && rr.Detail.IsZero()
+	})
+	return !isInitializing && (node == gs.Owner || !r.Holding)
+}
+
+// inspectBlocked finds a resource that cannot be stopped on a reachable node.
+func (ins *inspector) inspectBlocked(g *cluster.GroupPolicy, gs cluster.GroupState, node string, r *cluster.GroupReport) {
+	if !r.Blocked.IsZero() {
+		cause := catalog.New(catalog.CauseStopNotVerified).With(r.Blocked.Why)
+		ins.add(newFinding(resourceKey(catalog.ResourceBlocked, g.Name, r.Blocked.Resource, node), cause))
+		return
+	}
+	// A restarted agent does not know that a stop is blocked until it has tried one.
+	if shouldHaveStopped := node != gs.Owner || gs.Phase == cluster.PhaseReleasing; r.Holding && shouldHaveStopped {
+		for _, res := range g.Resources {
+			ins.keep(resourceKey(catalog.ResourceBlocked, g.Name, res.Name, node))
+		}
+	}
+}
+
+// inspectStandby finds out whether a reachable node has failed as a standby. In a group that runs on all nodes, the
+// owner is treated like a standby.
+func (ins *inspector) inspectStandby(g *cluster.GroupPolicy, gs cluster.GroupState, node string, r *cluster.GroupReport) {
+	key := groupNodeKey(catalog.StandbyFailed, g.Name, node)
+	var resource string
+	var cause catalog.Message
+	if isStandby := node != gs.Owner || g.RunsEverywhere(); isStandby {
+		resource, cause = ins.failedStandbyResource(g, gs, node, r)
+	}
+	if resource == "" {
+		// A restart does not end the incident, because the service may fail again before it is ready.
+		in := ins.active(key)
+		if in == nil || ins.isConfirmedReady(g, gs, node) {
+			return
+		}
+		resource, cause = in.Args["resource"], in.Cause
+	}
+	f := newFinding(key, cause, "resource", resource)
+	f.Muted = ins.snap.State.Maintenance.Covering(g.Name, resource, node) != nil
+	f.CoveredBy = []incident.Key{
+		groupKey(catalog.GroupDown, g.Name),
+		groupKey(catalog.GroupImpaired, g.Name),
+		groupNodeKey(catalog.GroupFailedOver, g.Name, node),
+		nodeKey(catalog.NodeDown, node),
+		resourceKey(catalog.ResourceBlocked, g.Name, resource, node),
+		resourceKey(catalog.ProbeNeverPassed, g.Name, resource, gs.Owner),
+	}
+	ins.add(f)
+}
+
+// failedStandbyResource returns the resource that keeps a node from being a standby, or "". A resource that
+// is starting or was stopped recently does not count.
+func (ins *inspector) failedStandbyResource(g *cluster.GroupPolicy, gs cluster.GroupState, node string,
+	r *cluster.GroupReport) (resource string, cause catalog.Message) {
+	for _, res := range g.Resources {
+		if res.RunOn != cluster.RunOnEveryNode || gs.IsResourceOffline(res.Name, node) || g.IsOptional(res) {
+			continue
+		}
+		rr := r.Resources[res.Name]
+		var failed bool
+		if rr.StoppedManually || rr.Ineligible != "" {
+			failed = ins.hasPassed(rr.Since, absenceAlertDelay) // The service may be stopped or masked for a patch.
+		} else {
+			availability := rr.Assess()
+			failed = availability == cluster.Down || availability == cluster.Impaired
+		}
+		if failed {
+			return res.Name, describeResource(res.Name, node, rr)
+		}
+	}
+	if r.HasLocalObstacle() {
+		obstacle := r.Ineligible
+		return obstacle.Resource, catalog.New(catalog.CauseCannotStart, "resource", obstacle.Resource, "node", node).With(obstacle.Why)
+	}
+	return "", catalog.Message{}
+}
+
+// inspectRedundancy finds a group that has no ready standby for a reason that no other incident explains.
+func (ins *inspector) inspectRedundancy(g *cluster.GroupPolicy, gs cluster.GroupState, a cluster.Assessment) {
+	key := groupKey(catalog.NoStandby, g.Name)
+	if gs.Offline {
+		return
+	}
+	if gs.Phase != cluster.PhaseOwned || !a.Availability.IsAvailable() {
+		ins.keep(key)
+		return
+	}
+	var reasons []catalog.Message
+	for _, c := range ins.placer.candidates {
+		if c.isWitness || c.name == gs.Owner || !g.IsPossibleOwner(c.name) {
+			continue
+		}
+		if !ins.snap.IsReachable(c.name) {
+			ins.keep(key) // The node is either paused briefly or about to be reported as down.
+			continue
+		}
+		r, why := ins.placer.rankTarget(c, g)
+		if why.IsZero() {
+			why = ins.placer.describeUnready(r, g)
+		}
+		if why.IsZero() {
+			delete(ins.unobserved, key)
+			return
+		}
+		isExplained := ins.isListed(groupNodeKey(catalog.StandbyFailed, g.Name, c.name)) ||
+			ins.isListed(groupNodeKey(catalog.GroupFailedOver, g.Name, c.name)) || !c.reports[g.Name].Blocked.IsZero()
+		const maxReasons = 3
+		if !isExplained && len(reasons) < maxReasons {
+			reasons = append(reasons, why)
+		}
+	}
+	if len(reasons) > 0 {
+		ins.add(newFinding(key, catalog.New(catalog.CauseNoReadyStandby).With(reasons...)))
+	}
+}

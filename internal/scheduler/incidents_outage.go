@@ -1,0 +1,282 @@
+package scheduler
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"hacluster/internal/catalog"
+	"hacluster/internal/cluster"
+	"hacluster/internal/incident"
+)
+
+const (
+	// slowStopAlertDelay is how long a switchover may wait for a service to stop before that counts as an outage.
+	slowStopAlertDelay = 30 * time.Second
+	// configSuspicionPeriod is how long after a configuration change an outage is blamed on that change.
+	configSuspicionPeriod = 10 * time.Minute
+)
+
+// downtime describes why a group is down now.
+type downtime struct {
+	since     time.Time // zero if unknown
+	cause     catalog.Message
+	notBefore time.Time // see incident.Finding
+}
+
+// inspectOutage finds out whether a group is down, or has been down while no leader could see it.
+func (ins *inspector) inspectOutage(g *cluster.GroupPolicy, gs cluster.GroupState, a cluster.Assessment) {
+	key := groupKey(catalog.GroupDown, g.Name)
+	ended, ongoing := ins.unrecordedOutages(g, gs)
+	current, isDown := ins.currentDowntime(g, gs, a, ongoing)
+	if !isDown && a.Availability == cluster.Unknown {
+		ins.keep(key)
+		return
+	}
+	if !isDown && len(ended) == 0 {
+		ins.noteRecovery(key, a)
+		return
+	}
+
+	f := newFinding(key, current.cause)
+	resource := a.Resource
+	for _, o := range ended {
+		f.Periods = append(f.Periods, o.Period)
+	}
+	if isDown {
+		f.Periods = append(f.Periods, incident.Period{From: cmp.Or(current.since, ins.snap.View.Wall)})
+		f.Since = current.since
+	} else {
+		f.End = ended[len(ended)-1].To
+	}
+	if len(ended) > 0 {
+		f.Since = ended[0].From
+	}
+	if !isDown {
+		f.Cause, resource = ins.outageCause(gs, ended[0]), ended[0].Resource
+	}
+	if in := ins.open[key]; in == nil {
+		f.NotBefore = current.notBefore
+	} else if !isDown || a.Availability == cluster.Starting && ins.stranded[g.Name].IsZero() {
+		f.Cause = in.Cause // A start is only the consequence of the failure.
+	}
+	f.Args = ins.outageArgs(g, gs, a, f)
+	f.Muted = ins.isOutageExpected(g, gs, resource) || ins.snap.View.Nodes[gs.Owner].Report.SentQuorumAlert
+	if blocked := ins.snap.Report(gs.Owner, g.Name).Blocked; !blocked.IsZero() {
+		f.CoveredBy = []incident.Key{resourceKey(catalog.ResourceBlocked, g.Name, blocked.Resource, gs.Owner)}
+	}
+	ins.add(f)
+}
+
+// noteRecovery names the node on which a group is available again, for the message about the end of the outage.
+func (ins *inspector) noteRecovery(key incident.Key, a cluster.Assessment) {
+	in := ins.active(key)
+	if in == nil {
+		return
+	}
+	f := newFinding(key, in.Cause, "owner", in.Args["owner"], "recovered_on", a.Node)
+	if a.Availability == cluster.Offline {
+		f.Args = catalog.NewArgs("owner", in.Args["owner"], "state", a.Availability)
+	}
+	f.End = ins.snap.View.Wall
+	ins.add(f)
+}
+
+// unrecordedOutages returns the outages that the owner has measured and that no incident contains yet, and marks those
+// that have ended as recorded. Their times are adjusted so that none is in the leader's future.
+func (ins *inspector) unrecordedOutages(g *cluster.GroupPolicy, gs cluster.GroupState) (ended []cluster.Outage,
+	ongoing *cluster.Outage) {
+	reported := ins.snap.Report(gs.Owner, g.Name).Outages
+	if len(reported) == 0 || !ins.snap.IsReachable(gs.Owner) {
+		return nil, nil
+	}
+	last := reported[len(reported)-1]
+	ahead := max(0, cmp.Or(last.To, last.From).Sub(ins.snap.View.Wall))
+	recordedUntil := gs.RecordedInEpoch().OutagesUntil
+	for _, o := range reported {
+		if o.Epoch != gs.Epoch || !o.IsOngoing() && !o.To.After(recordedUntil) {
+			continue
+		}
+		o.From = o.From.Add(-ahead)
+		if gs.Phase == cluster.PhaseOwned {
+			o.From = latest(o.From, earliest(gs.Since, ins.snap.View.Wall)) // This limits the error if the clock is behind.
+		}
+		if leaderless := ins.snap.View.Nodes[gs.Owner].Report.Leaderless; o.AtAgentStart && leaderless.Rebooted {
+			o.From = earliest(o.From, leaderless.Since)
+		}
+		if o.IsOngoing() {
+			ongoing = &o
+			continue
+		}
+		if !g.RunsEverywhere() { // Otherwise the other nodes may have handled the requests.
+			ins.markRecorded(g.Name, func(r *cluster.Recorded) { r.OutagesUntil = o.To })
+			o.To = latest(o.From, o.To.Add(-ahead))
+			ended = append(ended, o)
+		}
+	}
+	return ended, ongoing
+}
+
+func latest(a, b time.Time) time.Time {
+	if b.After(a) {
+		return b
+	}
+	return a
+}
+
+func earliest(a, b time.Time) time.Time {
+	if b.Before(a) {
+		return b
+	}
+	return a
+}
+
+// currentDowntime reports whether a group is down although no administrator has requested that. ongoing is the
+// outage that the owner is measuring, or nil.
+func (ins *inspector) currentDowntime(g *cluster.GroupPolicy, gs cluster.GroupState, a cluster.Assessment,
+	ongoing *cluster.Outage) (downtime, bool) {
+	continues := ins.active(groupKey(catalog.GroupDown, g.Name)) != nil
+	switch {
+	case a.Availability == cluster.Unknown:
+		return ins.downtimeOfLostOwner(g, gs)
+	case a.Availability.IsAvailable() && ongoing != nil && continues && !g.RunsEverywhere():
+		return downtime{cause: ins.outageCause(gs, *ongoing)}, true // The owner has not verified the recovery yet.
+	case !a.Availability.IsUnavailable():
+		return downtime{}, false
+	case gs.Owner == "":
+		return ins.downtimeWithoutOwner(g, gs, continues)
+	case !ins.snap.IsReachable(a.Node):
+		return downtime{cause: catalog.New(catalog.CauseOwnerLost, "node", a.Node)}, true
+	}
+
+	current := downtime{cause: ins.resourceCause(g, a.Node, a.Resource)}
+	if ongoing != nil && ongoing.From.Before(ins.snap.View.Wall) && !g.RunsEverywhere() {
+		current.since = ongoing.From
+	}
+	if ongoing != nil && (a.Availability == cluster.Starting || ongoing.LeaseExpired) {
+		current.cause = ins.outageCause(gs, *ongoing)
+	}
+	switch {
+	//safeguard:outage-while-starting
+	case ongoing != nil || continues:
+		return current, true
+	case a.Availability == cluster.Down:
+		// The report of a new owner may still describe the time before it got the group.
+		return current, ins.hasPassed(gs.Since, time.Second)
+	}
+	return ins.downtimeOfSlowStop(g, gs)
+}
+
+// downtimeOfLostOwner reports whether an unreachable owner has certainly stopped the group. An owner that only this
+// leader cannot reach keeps its lease.
+func (ins *inspector) downtimeOfLostOwner(g *cluster.GroupPolicy, gs cluster.GroupState) (downtime, bool) {
+	hasStopped := ins.snap.IsLeaseExpired(gs.Owner) || ins.snap.isFenced(gs.Owner)
+	if g.RunsEverywhere() || ins.snap.IsReachable(gs.Owner) || !hasStopped {
+		return downtime{}, false
+	}
+	cause := catalog.New(catalog.CauseOwnerLost, "node", gs.Owner)
+	return downtime{since: ins.snap.lastContact(gs.Owner), cause: firstMessage(ins.stranded[g.Name], cause)}, true
+}
+
+// downtimeWithoutOwner reports whether a group lacks an owner for another reason than an ordinary start.
+func (ins *inspector) downtimeWithoutOwner(g *cluster.GroupPolicy, gs cluster.GroupState, continues bool) (downtime, bool) {
+	why, isStranded := ins.stranded[g.Name]
+	current := downtime{since: gs.Since, cause: firstMessage(why, gs.Why.Message)}
+	// If the last node of a group reboots, there is nothing to do but wait.
+	_, lastOwnerExists := ins.snap.State.Nodes[gs.LastOwner]
+	hasReachableStandby := slices.ContainsFunc(ins.members, func(node string) bool {
+		return node != gs.LastOwner && g.IsPossibleOwner(node) && ins.snap.IsReachable(node)
+	})
+	if gs.LastOwner == "" || lastOwnerExists && !hasReachableStandby {
+		current.notBefore = gs.Since.Add(absenceAlertDelay)
+	}
+	return current, isStranded || continues || gs.Failed || gs.Why.IsUnplanned()
+}
+
+// downtimeOfSlowStop reports whether a switchover has waited too long for a service to stop.
+func (ins *inspector) downtimeOfSlowStop(g *cluster.GroupPolicy, gs cluster.GroupState) (downtime, bool) {
+	if gs.Phase != cluster.PhaseReleasing || !ins.hasPassed(gs.Since, slowStopAlertDelay) {
+		return downtime{}, false
+	}
+	for _, res := range g.Resources {
+		rr := ins.snap.Report(gs.Owner, g.Name).Resources[res.Name]
+		isStopping := rr.State == cluster.StateOfflinePending && res.RunOn == cluster.RunOnOwner && !res.Address
+		// An owner whose disk hung may have only just begun the stop.
+		if isStopping && ins.hasPassed(rr.Since, slowStopAlertDelay) {
+			cause := catalog.New(catalog.CauseSlowStop, "resource", res.Name, "node", gs.Owner)
+			return downtime{since: gs.Since, cause: cause}, true
+		}
+	}
+	return downtime{}, false
+}
+
+// outageCause explains how an outage that the owner has measured began.
+func (ins *inspector) outageCause(gs cluster.GroupState, o cluster.Outage) catalog.Message {
+	switch {
+	case o.LeaseExpired:
+		return catalog.New(catalog.CauseLeaseExpired, "node", gs.Owner)
+	case o.Symptom.Assess() == cluster.Down:
+		return describeResource(o.Resource, gs.Owner, o.Symptom)
+	case o.AtAgentStart:
+		return catalog.New(catalog.CauseOwnerRestarted, "node", gs.Owner)
+	case gs.Why.IsUnplanned() && o.AfterMove:
+		return failoverCause(gs)
+	}
+	return catalog.New(catalog.CauseResourceRestarting, "resource", o.Resource, "node", gs.Owner)
+}
+
+// outageArgs returns the arguments of catalog.GroupDown.
+func (ins *inspector) outageArgs(g *cluster.GroupPolicy, gs cluster.GroupState, a cluster.Assessment,
+	f incident.Finding) catalog.Args {
+	var owner string
+	if !g.RunsEverywhere() {
+		owner = gs.Owner
+	}
+	if !f.End.IsZero() {
+		return catalog.NewArgs("owner", owner, "recovered_on", owner)
+	}
+	var starting, maintenance string
+	if ins.snap.Report(a.Node, g.Name).Resources[a.Resource].State == cluster.StateOnlinePending {
+		starting = a.Resource
+	}
+	if m := ins.snap.State.Maintenance.Covering(g.Name, a.Resource, ins.snap.maintenanceNode(gs.Owner)); m != nil {
+		maintenance = m.Scope.String()
+	}
+	began := cmp.Or(f.Since, ins.snap.View.Wall)
+	if in := ins.open[f.Key()]; in != nil {
+		began = in.Since
+	}
+	var configChanged time.Time
+	sinceChange := began.Sub(ins.snap.State.ConfigAt)
+	if ins.snap.State.ConfigVersion > 1 && a.Resource != "" && 0 <= sinceChange && sinceChange < configSuspicionPeriod {
+		configChanged = ins.snap.State.ConfigAt
+	}
+	return catalog.NewArgs("owner", owner, "starting", starting, "maintenance", maintenance, "retry_at", gs.RetryAt,
+		"config_changed", configChanged)
+}
+
+// isOutageExpected reports whether maintenance mode covers the resource on every node that should handle requests. An
+// administrator who works on one node of a group that runs everywhere needs to know when the last other node fails.
+func (ins *inspector) isOutageExpected(g *cluster.GroupPolicy, gs cluster.GroupState, resource string) bool {
+	maintenance := ins.snap.State.Maintenance
+	if len(maintenance) == 0 {
+		return false
+	}
+	if !g.RunsEverywhere() {
+		return maintenance.Covering(g.Name, resource, ins.snap.maintenanceNode(cmp.Or(gs.Owner, gs.LastOwner))) != nil
+	}
+	return !slices.ContainsFunc(ins.members, func(node string) bool {
+		shouldServe := g.IsPossibleOwner(node) && ins.snap.State.Nodes[node].Admin != cluster.AdminDrain
+		return shouldServe && maintenance.Covering(g.Name, resource, node) == nil
+	})
+}
+
+// firstMessage returns the first message that is not zero.
+func firstMessage(messages ...catalog.Message) catalog.Message {
+	for _, m := range messages {
+		if !m.IsZero() {
+			return m
+		}
+	}
+	return catalog.Message{}
+}
