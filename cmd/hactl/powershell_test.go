@@ -47,7 +47,7 @@ var cmdlets = []struct {
 // notInModule lists the commands that set up or test a machine, prompt, write a file, print no JSON or need
 // Linux.
 var notInModule = []string{"config show", "config export", "config history", "config diff", "config rollback",
-	"support-bundle", "switchover", "init", "token", "join", "cluster force-quorum", "cluster rotate-keys", "node rejoin",
+	"support-bundle", "switchover", "init", "protect", "token", "join", "cluster force-quorum", "cluster rotate-keys", "node rejoin",
 	"node fence", "resource fail", "simulate", "config plan", "config render mod_jk", "config render mod_proxy",
 	"config render server.xml", "notify test", "balancer drain", "balancer disable", "balancer activate",
 	"rolling run", "rolling end", "resource agents",

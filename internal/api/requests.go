@@ -59,6 +59,8 @@ type ApplyRequest struct {
 	File      string `json:"file,omitempty"`       // The file name to show in error messages.
 	IfVersion uint64 `json:"if_version,omitempty"` // If not 0, it must be the current version.
 	DryRun    bool   `json:"dry_run,omitempty"`
+	// A unit of the configuration whose start at boot is disabled on every member.
+	DisableUnit string `json:"disable_unit,omitempty"`
 }
 
 // Info implements Request.

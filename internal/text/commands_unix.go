@@ -22,6 +22,9 @@ func StartCommand(service string) string { return "systemctl start " + service }
 // StopCommand returns the command that stops a service.
 func StopCommand(service string) string { return "systemctl stop " + service }
 
+// ManualStartupCommand returns the command that disables the start of a service at boot.
+func ManualStartupCommand(service string) string { return "systemctl disable " + service }
+
 // EnableAgentCommand returns the command that starts the agent's service now and at each boot.
 func EnableAgentCommand(service string) string { return "systemctl enable --now " + service }
 

@@ -275,9 +275,10 @@ func (h hostElement) listApps(base, appDir string) (all []App) {
 		if slices.Contains(bundledApps, a.Path) {
 			continue
 		}
-		text, err := readFile(filepath.Join(appDir, e.Name(), "WEB-INF", "web.xml"))
+		webInf := filepath.Join(appDir, e.Name(), "WEB-INF")
+		text, _ := readFile(filepath.Join(webInf, "web.xml")) // An application that uses annotations needs no web.xml.
 		a.Distributable = isDistributable(text)
-		if err == nil || a.Packed {
+		if _, err := os.Stat(webInf); err == nil || a.Packed {
 			all = append(all, a)
 		}
 	}

@@ -62,4 +62,7 @@ func UnmanageableReason(ctx context.Context, unit string) string {
 	return systemd.UnmanageableReason(ctx, unit)
 }
 
+// DisableUnit disables the start of a unit at boot. The unit keeps running.
+func DisableUnit(ctx context.Context, unit string) error { return systemd.Disable(ctx, unit) }
+
 func unitLogTail(ctx context.Context, unit string) string { return systemd.JournalTail(ctx, unit) }

@@ -63,6 +63,9 @@ func Delegation(context.Context, string) (cause, remedy string) { return "", "" 
 // UnmanageableReason returns "", because it applies to systemd units only.
 func UnmanageableReason(context.Context, string) string { return "" }
 
+// DisableUnit returns errors.ErrUnsupported, because it applies to systemd units only.
+func DisableUnit(context.Context, string) error { return errors.ErrUnsupported }
+
 // UnmanageAll restores the settings of all services that the cluster has taken over, and returns their names.
 func UnmanageAll() ([]string, error) { return winsvc.UnmanageAll() }
 

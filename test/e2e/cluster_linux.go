@@ -58,6 +58,8 @@ type Options struct {
 	Deploy func(*lab.System) error
 	// Minimal makes systemd nodes use the configuration of the README (examples/minimal).
 	Minimal bool
+	// OnlyBoot boots systemd nodes without installing had or creating a cluster.
+	OnlyBoot bool
 }
 
 // Cluster is a running test cluster with its instruments: Client, Observer and Prober. It is not safe for

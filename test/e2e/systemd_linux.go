@@ -44,9 +44,15 @@ func StartSystemdCluster(ctx context.Context, base string, o Options) (_ *Cluste
 			return nil, err
 		}
 		c.systems[name] = s
+		if o.OnlyBoot {
+			continue
+		}
 		if err := c.setUpNode(ctx, name); err != nil {
 			return nil, err
 		}
+	}
+	if o.OnlyBoot {
+		return c, nil
 	}
 	text, err := c.systemdConfig()
 	if err != nil {

@@ -72,6 +72,9 @@ func (l *Leader) Apply(ctx context.Context, req api.ApplyRequest) (api.Reply, er
 			fmt.Sprintf("set name = %q, or apply the file to the other cluster", st.Cluster),
 			"the file is for cluster %q, but this cluster is named %q", next.Name, st.Cluster)
 	}
+	if err := checkUnitToDisable(req.DisableUnit, next); err != nil {
+		return api.Reply{}, err
+	}
 	if err := checkFences(ctx, l.Self.Node, next.Fences); err != nil {
 		return api.Reply{}, err
 	}
@@ -97,7 +100,11 @@ func (l *Leader) Apply(ctx context.Context, req api.ApplyRequest) (api.Reply, er
 	if err := l.checkVersions(ctx, st, draft{Text: req.Config, KernelLease: string(layer.layer)}); err != nil {
 		return api.Reply{}, err
 	}
-	return l.commitConfig(ctx, req, st, old, next, layer, findings)
+	reply, err := l.commitConfig(ctx, req, st, old, next, layer, findings)
+	if err == nil && req.DisableUnit != "" {
+		l.disableUnit(ctx, st, req, &reply)
+	}
+	return reply, err
 }
 
 // nodeEnvironment returns the names, roles and addresses of the nodes, against which the parser validates a file.

@@ -1,0 +1,150 @@
+package main
+
+import (
+	"context"
+	"net/netip"
+	"strings"
+	"testing"
+
+	"github.com/urfave/cli/v2"
+
+	"hacluster/internal/api"
+	"hacluster/internal/api/apitest"
+	"hacluster/internal/config"
+	"hacluster/internal/protect"
+	"hacluster/internal/tomcatlint"
+)
+
+const configWithApache = `name = "prod"
+[[group]]
+name = "web"
+[[group.resource]]
+name = "apache"
+type = "systemd"
+unit = "apache2.service"
+`
+
+// inspectTestService knows a Tomcat with one application, an Apache and a stopped service.
+func inspectTestService(_ context.Context, unit string) (protect.Service, error) {
+	s := protect.Service{Unit: unit + ".service", Listeners: []netip.AddrPort{netip.MustParseAddrPort("[::]:8080")}}
+	switch unit {
+	case "tomcat10":
+		s.Tomcat = &tomcatlint.Tomcat{Base: "/var/lib/tomcat10", Connectors: []tomcatlint.Connector{{Port: 8080}},
+			Apps: []tomcatlint.App{{Path: "/idm"}}}
+	case "apache2":
+	case "stopped":
+		return s, protect.ErrNotRunning
+	default:
+		return s, protect.ErrNotInstalled
+	}
+	return s, nil
+}
+
+// newProtectBackend returns a cluster with the configuration configWithApache. hactl runs on its second member.
+func newProtectBackend() *apitest.Backend {
+	backend := healthyBackend()
+	backend.ConfigText = configWithApache
+	var version uint64
+	backend.Update(func(st *api.Status) {
+		st.Node = st.Nodes[1].Name
+		version = st.Config
+	})
+	backend.OnWrite = func(_ *apitest.Backend, req api.Request) (api.Reply, error) {
+		return api.Reply{Message: "applied", Version: version, Effects: []string{"an effect that the leader predicts"}}, nil
+	}
+	return backend
+}
+
+// runProtect runs `hactl protect`. If answer is not empty, a user types it on a terminal.
+func runProtect(t *testing.T, d *fixture, answer string, args ...string) int {
+	e := d.env()
+	e.In, e.Interactive = strings.NewReader(answer+"\n"), answer != ""
+	e.Commands = []func(*env) *cli.Command{func(e *env) *cli.Command {
+		return newProtectCommand(protectCmd{env: e, inspect: inspectTestService,
+			fetch: func(context.Context, string) int { return 200 }})
+	}}
+	return e.run(testContext(t), append([]string{"protect"}, args...))
+}
+
+func committedConfigs(backend *apitest.Backend) (committed []api.ApplyRequest) {
+	for _, req := range backend.Writes() {
+		if apply, ok := req.(api.ApplyRequest); ok && !apply.DryRun {
+			committed = append(committed, apply)
+		}
+	}
+	return committed
+}
+
+func TestProtectAddsGroupAfterConfirmation(t *testing.T) {
+	for _, c := range []struct {
+		answer  string
+		flag    string
+		applies bool
+	}{{"yes", "", true}, {"no", "", false}, {"", "--yes", true}, {"", "", false}, {"", "--print", false}} {
+		backend := newProtectBackend()
+		d := newFixture(t, backend)
+		code := runProtect(t, d, c.answer, strings.Fields("tomcat10 --address 10.0.0.5/24 "+c.flag)...)
+		committed := committedConfigs(backend)
+		if (len(committed) == 1) != c.applies || (code == exitOK) != (c.applies || c.flag == "--print") {
+			t.Fatalf("%+v: exit code %d, applied %v\n%s", c, code, committed, d.Err)
+		}
+		if c.answer == "" && c.flag == "" && !strings.Contains(d.Err.String(), "--yes") {
+			t.Errorf("without a terminal, the error does not name --yes: %s", d.Err)
+		}
+		if !c.applies {
+			continue
+		}
+		req := committed[0]
+		st, _ := backend.Status(t.Context())
+		parsed, err := config.ParseCluster("", []byte(req.Config), config.Environment{})
+		if err != nil || !strings.HasPrefix(req.Config, configWithApache) || parsed.Groups[1].PreferredOwners[0] != st.Node {
+			t.Errorf("%v in:\n%s", err, req.Config)
+		}
+		if req.DisableUnit != "tomcat10.service" || req.IfVersion != st.Config {
+			t.Errorf("disables %q if the version is %d", req.DisableUnit, req.IfVersion)
+		}
+	}
+}
+
+func TestProtectRefusesUnreachableMember(t *testing.T) {
+	runWithFakeClock(t, "down", func(t *testing.T) {
+		backend := newProtectBackend()
+		backend.Update(func(st *api.Status) { st.Nodes[0].State = api.NodeDown })
+		d := newPipeFixture(t, backend)
+		code := runProtect(t, d, "", "tomcat10", "--address", "10.0.0.5/24", "--yes")
+		if code != exitFailed || len(backend.Writes()) > 0 {
+			t.Errorf("exit code %d, requests %v\n%s", code, backend.Writes(), d.Err)
+		}
+	})
+}
+
+func TestProtectOutput(t *testing.T) {
+	var got strings.Builder
+	d := newFixture(t, newProtectBackend())
+	for _, line := range []string{
+		"tomcat10 --address 10.0.0.5/24",
+		"tomcat10 --address 10.0.0.5/24 --standby hot --group idm --print",
+		"tomcat10",
+		"tomcat10 --address 10.0.0.5",
+		"tomcat10 --address 10.0.0.0/24",
+		"tomcat10 --address 10.0.0.5/24 --standby warm",
+		"tomcat10 --address 10.0.0.5/24 --group web",
+		"apache2 --address 10.0.0.5/24",
+	} {
+		args := strings.Fields(line)
+		code := runProtect(t, d, "", args...)
+		got.WriteString(d.transcript(append([]string{"protect"}, args...), code))
+	}
+	checkGolden(t, "protect", got.String())
+}
+
+func TestProtectNeedsRunningService(t *testing.T) {
+	backend := newProtectBackend()
+	d := newFixture(t, backend)
+	for unit, want := range map[string]error{"stopped": protect.ErrNotRunning, "tomcat9": protect.ErrNotInstalled} {
+		code := runProtect(t, d, "", unit, "--address", "10.0.0.5/24", "--yes")
+		if code != exitFailed || !strings.Contains(d.Err.String(), want.Error()) || len(backend.Writes()) > 0 {
+			t.Errorf("%s: exit code %d\n%s", unit, code, d.Err)
+		}
+	}
+}

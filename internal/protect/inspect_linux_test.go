@@ -1,0 +1,34 @@
+package protect
+
+import (
+	"net"
+	"net/netip"
+	"slices"
+	"testing"
+
+	"github.com/prometheus/procfs"
+)
+
+func TestListenersBelongToTheProcesses(t *testing.T) {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer listener.Close()
+	conn, err := net.Dial("tcp", listener.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	self, err := procfs.Self()
+	if err != nil {
+		t.Fatal(err)
+	}
+	want := []netip.AddrPort{netip.MustParseAddrPort(listener.Addr().String())}
+	if got, err := listenersOf(procfs.Procs{self}); err != nil || !slices.Equal(got, want) {
+		t.Errorf("got %v, %v, want %v", got, err, want)
+	}
+	if got, err := listenersOf(nil); err != nil || len(got) > 0 {
+		t.Errorf("without processes: got %v, %v", got, err)
+	}
+}

@@ -1,0 +1,85 @@
+//go:build integration
+
+package e2e
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"hacluster/internal/api"
+	"hacluster/internal/clock"
+	"hacluster/internal/cluster"
+	"hacluster/test/lab"
+)
+
+// TestMonitorOnly runs examples/monitor-only with a service that the test starts and kills.
+func TestMonitorOnly(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t, Options{Name: "web", NoApply: true})
+	services := map[string]*lab.Proc{}
+	startService := func(node string) {
+		p, err := f.Lab.Node(node).Start(lab.ProcOptions{Name: "service",
+			Args: []string{filepath.Join(f.Bin, "testservice"), "-listen", ":8080"}})
+		f.must(err)
+		services[node] = p
+	}
+	for _, node := range members {
+		startService(node)
+	}
+	text, err := os.ReadFile(filepath.Join(moduleRoot(), "examples", "monitor-only", "cluster.toml"))
+	f.must(err)
+	f.must(f.Apply(f.ctx, strings.ReplaceAll(string(text), "10.0.0.5/24", f.VIP.String())))
+	f.mustBeReady()
+	f.must(f.StartInstruments())
+	start := time.Now()
+
+	// A pause of the service moves nothing (L4).
+	before, err := f.Status(f.ctx)
+	f.must(err)
+	first := MainGroup(before).Owner
+	second := OtherMember(first)
+	f.must(services[first].Freeze())
+	clock.Sleep(f.ctx, 10*time.Second)
+	f.must(services[first].Thaw())
+	f.mustBeReady()
+	after, err := f.Status(f.ctx)
+	f.must(err)
+	if MainGroup(after).Epoch != MainGroup(before).Epoch {
+		t.Fatalf("a pause of the service moved the group to %s", MainGroup(after).Owner)
+	}
+
+	// A crash moves the virtual IP. The standby becomes ready again when someone else restarts its service.
+	outcome, err := f.Run(f.ctx, Scenario{Name: "service killed", MovesGroup: true,
+		Inject: func(context.Context, *Cluster, string) error { return services[first].Kill9() },
+		Repair: func(context.Context, *Cluster, string) error { startService(first); return nil }})
+	f.must(err)
+	if outcome.To != second {
+		t.Fatalf("the group is on %s, want %s", outcome.To, second)
+	}
+
+	// Without any working service, the virtual IP waits for the first node whose probes pass.
+	for _, node := range []string{first, second} {
+		f.must(services[node].Kill9())
+		f.waitForStatus("the service has failed on "+node, func(st api.Status) bool {
+			return slices.ContainsFunc(MainGroup(st).Resources, func(r api.ResourceStatus) bool {
+				return r.Name == "service" && r.Node == node && r.State == cluster.StateFailed
+			})
+		})
+	}
+	f.eventually("the virtual IP is removed", func() (bool, string) {
+		return f.checkNoVIP(first) == nil && f.checkNoVIP(second) == nil, "a node still has it"
+	})
+	report, _ := f.Hactl(f.ctx, first, "status")
+	t.Log(report)
+	startService(first)
+	f.waitForStatus("the group is online on "+first, func(st api.Status) bool {
+		return MainGroup(st).Owner == first && MainGroup(st).State == api.GroupOnline
+	})
+	f.must(f.waitSteady(f.ctx, time.Now()))
+	f.expectNoSplitBrain(start)
+}

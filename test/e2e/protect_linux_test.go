@@ -1,0 +1,65 @@
+//go:build integration
+
+package e2e
+
+import (
+	"errors"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"hacluster/internal/text"
+)
+
+var joinCommandPattern = regexp.MustCompile(`(?m)^ +(hactl join .*)$`)
+
+// TestFourCommandsProtectTomcat follows a new user from installed packages to a protected Tomcat. The Debian package has
+// enabled and started Tomcat on both members.
+func TestFourCommandsProtectTomcat(t *testing.T) {
+	t.Parallel()
+	f := newSystemdFixture(t, Options{OnlyBoot: true, Cold: true})
+	for _, node := range Nodes {
+		s := f.System(node) // These are the files of the package that a node needs. Building it would take minutes.
+		f.must(errors.Join(
+			s.CopyIn(filepath.Join(f.Bin, "had"), "/usr/bin/had"),
+			s.CopyIn(filepath.Join(f.Bin, "hactl"), "/usr/bin/hactl"),
+			s.CopyIn(filepath.Join(moduleRoot(), "cmd", "had", AgentUnit), filepath.Join(text.PackagedUnitDir, AgentUnit))))
+	}
+	for _, node := range members {
+		f.must(f.configureTomcat(node))
+		f.must(deployCounterApp(f.System(node), "/var/lib/tomcat10/webapps/idm"))
+		f.runCommand(node, "systemctl", "enable", "--now", TomcatUnit)
+	}
+	for _, node := range members {
+		f.must(f.waitTomcatWarm(f.ctx, node))
+	}
+	// The commands run on the member that would lose a tie, because its name sorts last.
+	const local, standby = "tomcat2", "tomcat1"
+	invocation := f.serviceInvocation(f.ctx, t, local)
+
+	joins := joinCommandPattern.FindAllStringSubmatch(
+		f.runCommand(local, "hactl", "init", "--cluster", "idm", "--address", f.addr(local)), -1)
+	if len(joins) != 2 {
+		t.Fatalf("init printed %d join commands, want 2", len(joins))
+	}
+	f.runCommand(standby, strings.Fields(joins[0][1])...)
+	f.runCommand("witness", strings.Fields(joins[1][1])...)
+	f.runCommand(local, "hactl", "protect", "tomcat10", "--address", f.VIP.String(), "--yes")
+
+	f.mustBeReady()
+	if f.serviceInvocation(f.ctx, t, local) != invocation {
+		t.Errorf("Tomcat was restarted on %s", local)
+	}
+	f.eventually("Tomcat has stopped on the standby", func() (bool, string) { return !f.hasServiceProcess(standby), "it runs" })
+	for _, node := range members {
+		expectOutput(f.ctx, t, f.Cluster, node, "UnitFileState=disabled", "systemctl", "show", "--property=UnitFileState", TomcatUnit)
+	}
+	if config := f.runScript(local, "hactl config show"); !strings.Contains(config, `"http://127.0.0.1:8080/idm/"`) {
+		t.Errorf("the application has no probe:\n%s", config)
+	}
+	page := []string{"curl", "-fsS", "-m", "10", "http://" + f.VIP.Addr().String() + ":8080/"}
+	expectOutput(f.ctx, t, f.Cluster, "witness", "node="+local, page...)
+	f.runCommand(local, "hactl", "switchover", "--wait")
+	expectOutput(f.ctx, t, f.Cluster, "witness", "node="+standby, page...)
+}
