@@ -3,9 +3,13 @@ package main
 import (
 	"context"
 	"fmt"
+	"runtime"
+	"strings"
+	"time"
 
 	"github.com/urfave/cli/v2"
 
+	"hacluster/internal/api"
 	"hacluster/internal/cluster"
 	"hacluster/internal/config"
 	"hacluster/internal/identity"
@@ -32,7 +36,7 @@ func initCommand(e *env) *cli.Command {
 			if err := config.CheckName(cluster); err != nil {
 				return usagef("choose another one with --cluster", "the name of the cluster: %v", err)
 			}
-			p, err := parseNodeSetup(c)
+			p, err := parseNodeSetup(c, c.StringSlice("address"))
 			if err != nil {
 				return err
 			}
@@ -80,30 +84,79 @@ func (cmd *initCmd) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if cmd.env.JSON {
-		return cmd.env.printJSON(newSetupResult(id, cmd.setup.configPath(), cmd.setup.Node.DataDir))
+	result := newSetupResult(id, cmd.setup.configPath(), cmd.setup.Node.DataDir)
+	if agentStarted {
+		if result.JoinCommands, err = cmd.createJoinCommands(ctx); err != nil && !cmd.env.JSON {
+			cmd.env.progressf("hactl: warning: failed to create join tokens: %s", sanitize(err.Error()))
+		}
 	}
-	cmd.printNextSteps(id, agentStarted)
+	if cmd.env.JSON {
+		return cmd.env.printJSON(result)
+	}
+	cmd.printNextSteps(id, agentStarted, result.JoinCommands)
 	return nil
 }
 
-func (cmd *initCmd) printNextSteps(id identity.Identity, agentStarted bool) {
-	cmd.env.printf("Cluster %s has its first node: %s (%s).\n\nNext:\n", cmd.Cluster, id.Name, id.Role)
-	steps := []struct{ label, command string }{
-		{"as " + text.AdminAccount + ":", "had install --now"},
-		{"for each other node:", "hactl token"},
-		{"on that machine:", "hactl join " + cmd.setup.raftAddresses()[0] + " --token TOKEN --address ITS_OWN_ADDRESS"},
-		{"groups:", "hactl apply cluster.toml"},
+// joinTokenTTL is how long the join commands that init prints are valid.
+const joinTokenTTL = time.Hour
+
+// createJoinCommands requests tokens from the new agent, and returns the commands with which one member and one witness
+// can join.
+func (cmd *initCmd) createJoinCommands(ctx context.Context) (map[cluster.Role]string, error) {
+	cmd.env.Socket = cmd.setup.Node.Socket
+	cmd.env.ElectionTimeout = firstElectionTimeout
+	member := strings.TrimSuffix(cmd.setup.raftAddresses()[0], fmt.Sprintf(":%d", config.DefaultNode().Port))
+	if strings.HasPrefix(member, "[") {
+		member = `"` + cmd.setup.raftAddresses()[0] + `"` // A shell would treat the brackets of an IPv6 address as a pattern.
 	}
-	if agentStarted {
-		steps = steps[1:]
+	commands := map[cluster.Role]string{}
+	for _, role := range []cluster.Role{cluster.RoleMember, cluster.RoleWitness} {
+		reply, err := cmd.env.sendWithTimeout(ctx, firstElectionTimeout, api.TokenRequest{Role: role, TTL: joinTokenTTL})
+		if err != nil {
+			return nil, err
+		}
+		roleFlag := ""
+		if role == cluster.RoleWitness {
+			roleFlag = " --role witness"
+		}
+		commands[role] = fmt.Sprintf("hactl join %s%s --token %s", member, roleFlag, reply.Token)
 	}
-	for i, step := range steps {
-		cmd.env.printf("  %d. %-20s %s\n", i+1, step.label, step.command)
+	return commands, nil
+}
+
+// firstElectionTimeout is how long a new agent may take to elect itself.
+const firstElectionTimeout = 30 * time.Second
+
+func (cmd *initCmd) printNextSteps(id identity.Identity, agentStarted bool, joinCommands map[cluster.Role]string) {
+	cmd.env.printf("Created cluster %s with its first node, %s.\n\nNext, run these commands as %s.\n", cmd.Cluster, id.Name,
+		text.AdminAccount)
+	count := 0
+	printStep := func(label, command string) {
+		count++
+		cmd.env.printf("\n%d. %s\n\n     %s\n", count, wrap(label, 3, 3), command)
 	}
-	cmd.env.printf("\n")
-	cmd.env.printf("%s\n", wrap("Two members work without a witness. For automatic failover after a server crash, add a "+
-		"witness as the third node (hactl token --role witness).", 0, 0))
+	if !agentStarted {
+		printStep("On this node, install and start the had service:", "had install --now")
+	}
+	const witnessPurpose = "The witness is a small third server that only votes. Without a witness, failover after a " +
+		"server crash is not automatic."
+	if joinCommands == nil {
+		printStep("On this node, create a join command for the second server, and run it on that server:", "hactl token")
+		printStep("Do the same for the witness. "+witnessPurpose, "hactl token --role witness")
+	} else {
+		printStep("On the second server, join the cluster:", joinCommands[cluster.RoleMember])
+		printStep("On the witness, join the cluster. "+witnessPurpose, joinCommands[cluster.RoleWitness])
+	}
+	if runtime.GOOS == "linux" {
+		printStep("On this node, protect your service. Give its systemd unit and an unused address for the virtual IP, "+
+			"for example:", "hactl protect tomcat10 --address 10.0.0.5/24")
+	} else {
+		printStep("On this node, apply your configuration:", "hactl apply cluster.toml")
+	}
+	if joinCommands != nil {
+		cmd.env.printf("\n%s\n", wrap("Keep the tokens secret. Each token works once and expires in one hour. "+
+			"To create another token, run `hactl token`.", 0, 0))
+	}
 }
 
 // certIdentity returns the identity in the node's certificate.

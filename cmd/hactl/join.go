@@ -38,11 +38,15 @@ func joinCommand(e *env) *cli.Command {
 			if token == (pki.Token{}) {
 				return usagef("run `hactl token` on a node of the cluster and use --token", "a node joins with a token only")
 			}
-			p, err := parseNodeSetup(c)
+			member = withPort(member, config.DefaultNode().Port)
+			addresses := c.StringSlice("address")
+			if len(addresses) == 0 {
+				addresses = sourceAddressFor(member)
+			}
+			p, err := parseNodeSetup(c, addresses)
 			if err != nil {
 				return err
 			}
-			member = withPort(member, config.DefaultNode().Port)
 			return (&joinCmd{env: e, setup: p, Member: member, Token: token}).run(c.Context)
 		})}
 }
@@ -92,16 +96,30 @@ func (cmd *joinCmd) run(ctx context.Context) error {
 	if cmd.env.JSON {
 		return cmd.env.printJSON(newSetupResult(id, cmd.setup.configPath(), cmd.setup.Node.DataDir))
 	}
-	cmd.env.printf("This machine is now node %s (%s) of cluster %s.\n\nNext, here, as %s:\n", id.Name, id.Role,
-		sanitize(id.Cluster), text.AdminAccount)
+	cmd.env.printf("This machine joined cluster %s as %s %s, with the address %s.\n\n", sanitize(id.Cluster), id.Role,
+		id.Name, cmd.setup.Node.Addresses[0])
 	instance := ""
 	if cmd.setup.Instance != "" {
 		instance = " --instance " + cmd.setup.Instance
 	}
 	if !agentStarted {
-		cmd.env.printf("  had install --now%s\n", instance)
+		cmd.env.printf("To start had, run as %s: had install --now%s\n", text.AdminAccount, instance)
 	}
-	cmd.env.printf("  hactl%s status\n", instance)
+	cmd.env.printf("To check the cluster, run: hactl%s status\n", instance)
+	return nil
+}
+
+// sourceAddressFor returns the local address from which this machine connects to member, or nil if there is none that
+// other machines could reach.
+func sourceAddressFor(member string) []string {
+	conn, err := net.DialTimeout("udp", member, defaultTimeout) // This only selects a route and sends no packet.
+	if err != nil {
+		return nil
+	}
+	defer conn.Close()
+	if local, ok := conn.LocalAddr().(*net.UDPAddr); ok && local.IP.IsGlobalUnicast() {
+		return []string{local.IP.String()}
+	}
 	return nil
 }
 

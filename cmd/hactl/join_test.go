@@ -386,3 +386,21 @@ func TestBlockedMachineGetsWaitHint(t *testing.T) {
 		t.Error(hint)
 	}
 }
+
+func TestInitPrintsJoinCommands(t *testing.T) {
+	backend := healthyBackend()
+	backend.OnWrite = func(_ *apitest.Backend, req api.Request) (api.Reply, error) {
+		return api.Reply{Token: "token-of-" + string(req.(api.TokenRequest).Role)}, nil
+	}
+	d := newFixture(t, backend)
+	node := config.DefaultNode()
+	node.Addresses, node.Socket = []string{"10.0.0.11"}, d.sock
+	cmd := initCmd{env: d.env(), setup: nodeSetup{Node: node}, Cluster: "prod"}
+	defer cmd.env.close()
+	commands, err := cmd.createJoinCommands(testContext(t))
+	if err != nil {
+		t.Fatal(err)
+	}
+	cmd.printNextSteps(identity.Identity{Name: "n1"}, true, commands)
+	checkGolden(t, "init-started", d.Out.String())
+}

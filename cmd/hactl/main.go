@@ -56,7 +56,7 @@ func allCommands() []func(*env) *cli.Command {
 		underHeading("Operate",
 			switchoverCommand, groupCommand, resourceCommand, nodeCommand, maintenanceCommand, rollingCommand, balancerCommand),
 		underHeading("Configure",
-			configCommand, notifyCommand),
+			protectCommand, configCommand, notifyCommand),
 		underHeading("Administer",
 			clusterCommand, initCommand, joinCommand, tokenCommand, userCommand, consoleCommand, bundleCommand, versionCommand,
 			completionCommand, helpCommand),

@@ -44,7 +44,8 @@ func setupFlags() []cli.Flag {
 	}
 }
 
-func parseNodeSetup(c *cli.Context) (nodeSetup, error) {
+// parseNodeSetup reads the flags of setupFlags. addresses are the values of --address or their default.
+func parseNodeSetup(c *cli.Context, addresses []string) (nodeSetup, error) {
 	role, err := parseRole(c.String("role"))
 	if err != nil {
 		return nodeSetup{}, err
@@ -57,14 +58,14 @@ func parseNodeSetup(c *cli.Context) (nodeSetup, error) {
 	if err != nil {
 		return nodeSetup{}, err
 	}
-	if len(c.StringSlice("address")) == 0 {
+	if len(addresses) == 0 {
 		return nodeSetup{}, usagef("use --address with one of: "+strings.Join(localAddresses(), ", "),
 			"say under which address the other nodes reach this one")
 	}
-	if err := checkOwnAddresses(c.StringSlice("address")); err != nil {
+	if err := checkOwnAddresses(addresses); err != nil {
 		return nodeSetup{}, err
 	}
-	n.Name, n.Role, n.Addresses = name, role, c.StringSlice("address")
+	n.Name, n.Role, n.Addresses = name, role, addresses
 	n.Port, n.GossipPort = c.Int("port"), c.Int("gossip-port")
 	if c.IsSet("socket") { // Here the global flag sets where the agent will listen.
 		n.Socket = c.String("socket")
@@ -225,8 +226,8 @@ func (m keyMaterial) write(t config.TLSFiles) error {
 // writeFiles writes all files of the node. It writes had.toml last, so that an agent never starts with
 // incomplete files.
 func (n nodeSetup) writeFiles(s keyMaterial, id identity.Identity, saveMembership func() error) error {
-	for _, folder := range []string{n.Dir, filepath.Dir(n.Node.TLS.Key), n.Node.DataDir} {
-		if err := pki.MakePrivateDir(folder); err != nil {
+	for _, dir := range []string{n.Dir, filepath.Dir(n.Node.TLS.Key), n.Node.DataDir} {
+		if err := pki.MakePrivateDir(dir); err != nil {
 			return fmt.Errorf("making the folders of the node: %w", err)
 		}
 	}
@@ -314,6 +315,8 @@ type setupResult struct {
 	Role      cluster.Role `json:"role"`
 	Config    string       `json:"config"`
 	DataDir   string       `json:"data_dir"`
+	// JoinCommands has a command line for each role. Only `init` sets it, and only if it has started the agent.
+	JoinCommands map[cluster.Role]string `json:"join_commands,omitempty"`
 }
 
 func newSetupResult(id identity.Identity, configPath, dataDir string) setupResult {

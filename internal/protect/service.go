@@ -44,7 +44,9 @@ type Probe struct {
 }
 
 // URL returns the URL of an HTTP probe.
-func (p Probe) URL() string { return "http://" + net.JoinHostPort(p.Host, strconv.Itoa(p.Port)) + p.Path }
+func (p Probe) URL() string {
+	return "http://" + net.JoinHostPort(p.Host, strconv.Itoa(p.Port)) + p.Path
+}
 
 // A Fetcher sends a GET request and returns the status of the response, or 0 if there was no HTTP response.
 type Fetcher func(ctx context.Context, url string) (status int)
@@ -133,4 +135,6 @@ func toName(text, fallback string) string {
 }
 
 // DefaultGroupName returns the name of the group for a unit, such as "tomcat10".
-func DefaultGroupName(unit string) string { return toName(strings.TrimSuffix(unit, ".service"), "service") }
+func DefaultGroupName(unit string) string {
+	return toName(strings.TrimSuffix(unit, ".service"), "service")
+}
