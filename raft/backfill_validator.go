@@ -10,11 +10,11 @@ import (
 )
 
 var (
-	errNotAppendEntries  = errors.New("it asks for something else than to take entries")
-	errUnsealed          = errors.New("it sends an entry that no member has written")
-	errOutOfOrder        = errors.New("its entries do not follow each other")
-	errReplacesCommitted = errors.New("it would replace a decision")
-	errNotNeeded         = errors.New("this node needs none of its entries") // An honest witness can cause this.
+	errNotAppendEntries  = errors.New("the request does not append entries")
+	errUnsealed          = errors.New("the request contains an entry that no member has written")
+	errOutOfOrder        = errors.New("the entries are not consecutive")
+	errReplacesCommitted = errors.New("the request would overwrite a committed entry")
+	errNotNeeded         = errors.New("this node needs none of the entries") // An honest witness can cause this.
 )
 
 // backfillValidator checks the entries that a witness sends against the log of this member.

@@ -90,9 +90,9 @@ func (f *boltFile) readLatestMeta() (boltMeta, error) {
 	validPageSize := 512 <= f.pageSize && f.pageSize <= 1<<20
 	switch {
 	case m0.pageSize != m1.pageSize || !consecutive:
-		return newest, errors.New("the two meta pages do not belong together")
+		return newest, errors.New("the two meta pages are inconsistent")
 	case !validPageSize || f.pages < 2 || f.pages > uint64(len(f.data))/f.pageSize:
-		return newest, fmt.Errorf("it has %d bytes, %d pages of %d are recorded: it was cut short",
+		return newest, fmt.Errorf("the file is truncated: it has %d bytes, but should have %d pages of %d bytes",
 			len(f.data), f.pages, f.pageSize)
 	}
 	return newest, nil
@@ -100,7 +100,7 @@ func (f *boltFile) readLatestMeta() (boltMeta, error) {
 
 func (f *boltFile) readMeta(at uint64) (boltMeta, error) {
 	if at > uint64(len(f.data)) || uint64(len(f.data))-at < pageHeaderSize+metaSize {
-		return boltMeta{}, errors.New("the file ends before it")
+		return boltMeta{}, errors.New("the file is too short")
 	}
 	b := f.data[at+pageHeaderSize:][:metaSize]
 	sum := fnv.New64a()
@@ -115,7 +115,7 @@ func (f *boltFile) readMeta(at uint64) (boltMeta, error) {
 // visitPage returns a page including its overflow pages, and marks them as seen.
 func (f *boltFile) visitPage(id uint64) ([]byte, error) {
 	if id < 2 || id >= f.pages {
-		return nil, fmt.Errorf("page %d is outside of the file", id)
+		return nil, fmt.Errorf("page %d is outside the file", id)
 	}
 	b := f.data[id*f.pageSize:]
 	overflow := uint64(f.order.Uint32(b[12:]))
@@ -134,7 +134,7 @@ func (f *boltFile) visitPage(id uint64) ([]byte, error) {
 // checkTree checks a page and its descendants. All keys must be in [lo, hi), where nil means unbounded.
 func (f *boltFile) checkTree(id uint64, lo, hi []byte, depth int) error {
 	if depth > maxDepth {
-		return fmt.Errorf("page %d is nested too deep", id)
+		return fmt.Errorf("page %d is nested too deeply", id)
 	}
 	p, err := f.visitPage(id)
 	if err != nil {
@@ -162,7 +162,7 @@ func (f *boltFile) checkElements(p, lo, hi []byte, depth int) error {
 			pos, ksize = at+int(f.order.Uint32(p[at+4:])), int(f.order.Uint32(p[at+8:]))
 		}
 		if pos < pageHeaderSize+n*elementSize || pos > len(p) || ksize > len(p)-pos {
-			return fmt.Errorf("element %d is outside of it", i)
+			return fmt.Errorf("element %d is outside the page", i)
 		}
 		keys[i] = p[pos : pos+ksize]
 		unsorted := i > 0 && bytes.Compare(keys[i-1], keys[i]) >= 0
@@ -198,7 +198,7 @@ func (f *boltFile) checkLeafValue(p []byte, at int, key []byte, depth int) error
 	pos := at + int(f.order.Uint32(p[at+4:])) + len(key)
 	vsize := int(f.order.Uint32(p[at+12:]))
 	if flags&^leafBucket != 0 || vsize > len(p)-pos {
-		return fmt.Errorf("value of %q is outside of it", key)
+		return fmt.Errorf("the value of %q is outside the page", key)
 	}
 	if flags&leafBucket == 0 {
 		return nil
@@ -219,7 +219,7 @@ func (f *boltFile) checkLeafValue(p []byte, at int, key []byte, depth int) error
 // checkFreelist checks that every page is either used or free. It must run after checkTree.
 func (f *boltFile) checkFreelist(id uint64) error {
 	if id == boltNoFreelist {
-		return errors.New("it has no list of free pages")
+		return errors.New("the list of free pages is missing")
 	}
 	p, err := f.visitPage(id)
 	if err != nil {

@@ -24,7 +24,8 @@ func Bootstrap(dir, name string) (err error) {
 	conf, trans, members := singleVoterConfig(name)
 	err = hraft.BootstrapCluster(conf, s, s, snaps, trans, members)
 	if errors.Is(err, hraft.ErrCantBootstrap) {
-		return fmt.Errorf("%w in %s: this node is a member already; to begin anew move the directory away", ErrExists, dir)
+		return fmt.Errorf("%w in %s: this node is already a member of a cluster. "+
+			"To start over, move the directory away", ErrExists, dir)
 	}
 	return err
 }

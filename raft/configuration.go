@@ -39,7 +39,7 @@ func (r *Raft) Servers() ([]Server, error) {
 
 // AddNonvoter starts replicating the log to a node, as the first step of a join. Only the leader can call it.
 func (r *Raft) AddNonvoter(ctx context.Context, name string) error {
-	return r.changeConfiguration(ctx, "adding "+name+" without a vote", func() hraft.IndexFuture {
+	return r.changeConfiguration(ctx, "adding "+name+" as a nonvoter", func() hraft.IndexFuture {
 		return r.raft.AddNonvoter(hraft.ServerID(name), hraft.ServerAddress(name), 0, r.timing.Load().RaftElection)
 	})
 }
@@ -47,14 +47,14 @@ func (r *Raft) AddNonvoter(ctx context.Context, name string) error {
 // AddVoter adds a node as a voter or promotes a nonvoter. Only the leader can call it.
 func (r *Raft) AddVoter(ctx context.Context, name string) error {
 	defer r.hints.clearRolledBack(hraft.ServerID(name))
-	return r.changeConfiguration(ctx, "giving "+name+" a vote", func() hraft.IndexFuture {
+	return r.changeConfiguration(ctx, "promoting "+name+" to a voter", func() hraft.IndexFuture {
 		return r.raft.AddVoter(hraft.ServerID(name), hraft.ServerAddress(name), 0, r.timing.Load().RaftElection)
 	})
 }
 
 // Demote turns a voter into a nonvoter, which still receives the log. Only the leader can call it.
 func (r *Raft) Demote(ctx context.Context, name string) error {
-	return r.changeConfiguration(ctx, "taking the vote of "+name, func() hraft.IndexFuture {
+	return r.changeConfiguration(ctx, "demoting "+name, func() hraft.IndexFuture {
 		return r.raft.DemoteVoter(hraft.ServerID(name), 0, r.timing.Load().RaftElection)
 	})
 }
@@ -88,17 +88,17 @@ func (r *Raft) changeConfiguration(ctx context.Context, what string, call func()
 // the leader.
 func (r *Raft) TransferLeadership(ctx context.Context, to string) error {
 	if !r.IsLeader() {
-		return fmt.Errorf("handing over leadership: %w", NotLeaderError{Leader: r.Leader()})
+		return fmt.Errorf("transferring leadership: %w", NotLeaderError{Leader: r.Leader()})
 	}
 	to, err := r.chooseSuccessor(to)
 	if err != nil {
-		return fmt.Errorf("handing over leadership: %w", err)
+		return fmt.Errorf("transferring leadership: %w", err)
 	}
 	r.trans.recordTransferStart()
 	if err := r.await(ctx, func() hraft.Future {
 		return r.raft.LeadershipTransferToServer(hraft.ServerID(to), hraft.ServerAddress(to))
 	}); err != nil {
-		return fmt.Errorf("handing leadership to %s: %w", to, err)
+		return fmt.Errorf("transferring leadership to %s: %w", to, err)
 	}
 	return nil
 }
@@ -120,13 +120,13 @@ func (r *Raft) chooseSuccessor(to string) (string, error) {
 			return "", fmt.Errorf("%s is not another voter", to)
 		}
 		if r.isUnresponsive(to) {
-			return "", fmt.Errorf("%s does not answer", to)
+			return "", fmt.Errorf("%s is unreachable", to)
 		}
 		return to, nil
 	}
 	responsive := slices.DeleteFunc(eligible, r.isUnresponsive)
 	if len(responsive) == 0 {
-		return "", errors.New("no other member that votes answers")
+		return "", errors.New("no other voting member is reachable")
 	}
 	return slices.MaxFunc(responsive, func(a, b string) int {
 		return cmp.Compare(r.hints.matchIndex(hraft.ServerID(a)), r.hints.matchIndex(hraft.ServerID(b)))

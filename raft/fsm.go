@@ -109,7 +109,7 @@ func (f *fsm) Apply(l *hraft.Log) any {
 func (f *fsm) haltAtNewerEntry(l *hraft.Log, kind cluster.CommandKind) {
 	//safeguard:newer-skipped
 	if f.halt != nil {
-		f.versionErr = fmt.Errorf("%w: upgrade had on this node (entry %d: %s)", ErrNewerVersion, l.Index, kind)
+		f.versionErr = fmt.Errorf("%w. Upgrade had on this node (entry %d: %s)", ErrNewerVersion, l.Index, kind)
 		f.halt(f.versionErr)
 	}
 }
@@ -138,7 +138,7 @@ func (f *fsm) StoreConfiguration(index uint64, c hraft.Configuration) {
 func (f *fsm) applyEntry(s cluster.State, l *hraft.Log) (next cluster.State, res cluster.Result) {
 	v, err := decodeCommand(l.Data)
 	if err != nil && v.Format <= commandFormat {
-		f.log.Error("skipping a log entry that cannot be understood; do all nodes run one version?",
+		f.log.Error("failed to decode a log entry and skipped it; check that all nodes run the same version",
 			"index", l.Index, "err", err)
 		return s, cluster.Result{Why: catalog.New(catalog.CommandUnreadable, "error", err)}
 	}
@@ -201,7 +201,8 @@ func decodeSnapshot(r io.Reader) (cluster.State, error) {
 	}
 	if file.Format != snapshotFormat {
 		return cluster.State{},
-			fmt.Errorf("%w: upgrade had on this node (its snapshot has format %d, this version reads %d)", ErrNewerVersion,
+			fmt.Errorf("%w. Upgrade had on this node (the snapshot has format %d, and this "+
+				"version reads format %d)", ErrNewerVersion,
 				file.Format, snapshotFormat)
 	}
 	return file.State, nil

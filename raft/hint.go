@@ -90,7 +90,8 @@ func (h *hinter) recordRejection(id hraft.ServerID, lastIndex, maxApplied uint64
 	defer h.mu.Unlock()
 	if p := h.peer(id); lastIndex < maxApplied && !p.rolledBack {
 		p.rolledBack = true
-		h.node.cfg.Log.Warn("a node has lost what it had confirmed: was its disk restored from a backup or a snapshot?",
+		h.node.cfg.Log.Warn("a node has lost log entries that it had acknowledged; check whether its disk was "+
+			"restored from a backup or a snapshot",
 			"node", id, "log_ends", lastIndex, "had_applied", maxApplied)
 	}
 }

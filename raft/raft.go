@@ -31,23 +31,23 @@ import (
 var (
 	// ErrUnknownOutcome means that leadership was lost while a command was in flight. The command may or may
 	// not be applied.
-	ErrUnknownOutcome = errors.New("leadership was lost while the command was under way: it may still take effect, look " +
-		"at the state before repeating it")
+	ErrUnknownOutcome = errors.New("leadership was lost while the command was in progress. " +
+		"The command may still take effect, so check `hactl status` before you repeat it")
 	// ErrStorage means that the data directory cannot be read or written correctly.
 	ErrStorage = errors.New("raft storage")
 	// ErrDamaged means that the data on disk is corrupt, so a restart does not help. It always comes with
 	// ErrStorage.
 	ErrDamaged = errors.New("the raft state is damaged")
 	// ErrInUse means that a running agent has locked the data directory. It always comes with ErrStorage.
-	ErrInUse = errors.New("it is in use")
+	ErrInUse = errors.New("the store is in use")
 	// ErrWiped means that the data directory has no Raft state although this node has been in the cluster.
-	ErrWiped = errors.New("the raft state is gone")
+	ErrWiped = errors.New("the raft state is missing")
 	// ErrExists is returned by Bootstrap if the directory already has Raft state.
-	ErrExists = errors.New("raft state exists already")
+	ErrExists = errors.New("raft state already exists")
 	// ErrRemoved means that this node has removed itself from the Raft configuration.
 	ErrRemoved = errors.New("this node was removed from the cluster")
 	// ErrNewerVersion means that a log entry or snapshot requires a newer version of had.
-	ErrNewerVersion = errors.New("the cluster runs a newer version of had, which this one does not understand")
+	ErrNewerVersion = errors.New("the cluster runs a newer version of had, which this version is not compatible with")
 	// ErrClosed means that Close has been called.
 	ErrClosed = errors.New("raft is closed")
 )
@@ -59,9 +59,9 @@ type NotLeaderError struct {
 
 func (e NotLeaderError) Error() string {
 	if e.Leader == "" {
-		return "this node does not lead and knows no leader"
+		return "this node is not the leader, and no leader is known"
 	}
-	return "this node does not lead, " + e.Leader + " does"
+	return "this node is not the leader; the leader is " + e.Leader
 }
 
 // Dialer connects to nodes by name, like transport.Dialer. It must detect dead connections itself. Twice
@@ -387,7 +387,7 @@ func (r *Raft) Propose(ctx context.Context, c cluster.Proposal) (cluster.Result,
 	}
 	a, ok := f.Response().(applyResponse)
 	if !ok {
-		return cluster.Result{}, fmt.Errorf("proposing %s: the state machine answered %T", c.Kind(), f.Response())
+		return cluster.Result{}, fmt.Errorf("proposing %s: the state machine returned %T", c.Kind(), f.Response())
 	}
 	if !r.cfg.disableHints {
 		r.hints.recordCommit(f.Index(), a.term)
@@ -429,7 +429,7 @@ type uncommittedEntry struct {
 // fail stops the server permanently. It does not change the data on disk.
 func (r *Raft) fail(err error) {
 	if r.ctx.Err() == nil {
-		r.cfg.Log.Error("raft stops on this node", "err", err)
+		r.cfg.Log.Error("stopping raft on this node because of an error", "err", err)
 	}
 	r.cancel(err)
 }

@@ -151,7 +151,7 @@ func Recover(dir, backupDir, name string, last cluster.Proposal) (err error) {
 		return err
 	}
 	if err := backUpFiles(dir, backupDir); err != nil {
-		return fmt.Errorf("keeping a copy of the old state: %w (nothing was changed)", err)
+		return fmt.Errorf("saving a copy of the old state: %w. Nothing was changed", err)
 	}
 	f := &recoveryFSM{fsm: newFSM(), last: last}
 	f.halt = func(error) {} // This makes newer entries set versionErr instead of being skipped.

@@ -76,7 +76,7 @@ func writeTestFile(dir string) (err error) {
 		err = f.Sync()
 	}
 	if err != nil {
-		return fmt.Errorf("%w: %s cannot be written: %w (free some space, or fix the disk)", ErrStorage, dir, err)
+		return fmt.Errorf("%w: %s cannot be written: %w. Free some space, or repair the disk", ErrStorage, dir, err)
 	}
 	return nil
 }

@@ -177,7 +177,7 @@ func (s *store) DeleteRange(lo, hi uint64) error {
 		//safeguard:store-hole-cut
 		return fmt.Errorf("deleting %d-%d would leave a hole in the log %d-%d", lo, hi, first, last)
 	}
-	err := s.write("shortening the log", func(tx *bbolt.Tx) error {
+	err := s.write("truncating the log", func(tx *bbolt.Tx) error {
 		b := tx.Bucket(logBucket)
 		for i := lo; i <= hi; i++ {
 			if err := b.Delete(encodeUint64(i)); err != nil {

@@ -19,16 +19,27 @@ type damageError struct {
 func newDamageError(path string, err error) error { return &damageError{path, err} }
 
 func (d *damageError) Error() string {
-	return fmt.Sprintf("%v: %s is damaged: %v. Nothing was changed. With it this node has lost its votes, so it must "+
-		"come back under a new identity: run `hactl node rejoin` on it (it keeps the old files)", ErrStorage, d.path, d.err)
+	return fmt.Sprintf("%v: %s. Nothing was changed. This node has lost its Raft state and must rejoin with a new identity. "+
+		"Run `hactl node rejoin` on this node. The command keeps the old files", ErrStorage, d.describe())
+}
+
+func (d *damageError) describe() string { return fmt.Sprintf("%s is damaged: %v", d.path, d.err) }
+
+// DescribeDamage returns which file is damaged and how, without any advice. It returns false if err does not report
+// damage.
+func DescribeDamage(err error) (string, bool) {
+	if damage, ok := errors.AsType[*damageError](err); ok {
+		return damage.describe(), true
+	}
+	return "", false
 }
 
 func (d *damageError) Unwrap() []error { return []error{ErrStorage, ErrDamaged, d.err} }
 
 func (s *store) wrapIOError(what string, err error) error {
-	hint := "check the disk; had comes back when it can write"
+	hint := "check the disk; had resumes when it can write again"
 	if isDiskFull(err) {
-		hint = "the disk is full: free some space, and had comes back"
+		hint = "the disk is full; had resumes when you have freed some space"
 	}
 	return fmt.Errorf("%w: %s in %s: %w (%s)", ErrStorage, what, s.path, err, hint)
 }
@@ -69,7 +80,7 @@ func asOpenError(err error) error {
 	if !errors.As(err, &p) || p.Op != "open" {
 		return nil
 	}
-	return fmt.Errorf("%w: %w (does another program use it? had tries again)", ErrStorage, p)
+	return fmt.Errorf("%w: %w (another program may have locked the file; had will retry)", ErrStorage, p)
 }
 
 // checkSnapshotsOpenable returns an error if a snapshot file cannot be opened. The library skips such a

@@ -30,11 +30,11 @@ func (s *store) openChecked(fresh bool) (*store, error) {
 	fi, err := os.Stat(path)
 	switch {
 	case err == nil && fi.Size() == 0 && !fresh:
-		return nil, newDamageError(path, errors.New("it is empty"))
+		return nil, newDamageError(path, errors.New("the file is empty"))
 	case errors.Is(err, os.ErrNotExist) && !fresh:
 		return nil, fmt.Errorf("%w: %s does not exist, but this node has been a member. "+
-			"If the disk was replaced, run `hactl node rejoin` on this node: it comes back under a new identity; "+
-			"starting empty could undo what the cluster has decided", ErrWiped, path)
+			"Starting with an empty state could undo decisions of the cluster. "+
+			"If the disk was replaced, run `hactl node rejoin` on this node to rejoin with a new identity", ErrWiped, path)
 	case err != nil && !errors.Is(err, os.ErrNotExist):
 		return nil, fmt.Errorf("%w: opening %s: %w", ErrStorage, path, err)
 	}
@@ -53,7 +53,7 @@ func (s *store) open(fresh bool) error {
 	var err error
 	s.db, err = bbolt.Open(s.path, 0o600, &bbolt.Options{Timeout: time.Second, ReadOnly: s.readOnly})
 	if errors.Is(err, berrors.ErrTimeout) {
-		return fmt.Errorf("%w: %s: %w: is another had running on this machine?", ErrStorage, s.path, ErrInUse)
+		return fmt.Errorf("%w: %s: %w. Check whether another had is running on this machine", ErrStorage, s.path, ErrInUse)
 	}
 	if err != nil {
 		return s.wrapIOError("opening", err)
@@ -101,7 +101,7 @@ func (s *store) verify() error {
 		return s.db.View(func(tx *bbolt.Tx) error {
 			conf, entries := tx.Bucket(confBucket), tx.Bucket(logBucket)
 			if conf == nil || entries == nil {
-				return errors.New("its buckets have other names")
+				return errors.New("its buckets have unexpected names")
 			}
 			first, last, err := readBounds(conf)
 			if err != nil {

@@ -126,8 +126,8 @@ func (s *streamLayer) Dial(address hraft.ServerAddress, _ time.Duration) (net.Co
 		raw.Close()
 		if isTLSAlert(err) {
 			s.refusedBy.Store(string(address))
-			err = fmt.Errorf("%s refuses the certificate of this node (%w): this node was removed, or the cluster went on "+
-				"without it: run `hactl node rejoin` here", address, err)
+			err = fmt.Errorf("%s rejected the certificate of this node (%w). "+
+				"This node was removed, or quorum was forced without it. Run `hactl node rejoin` on this node", address, err)
 		}
 		return nil, err
 	}
@@ -150,7 +150,7 @@ func isTLSAlert(err error) bool {
 // has only a few numbers and a name or an error.
 const maxResponseSize = 16 << 10
 
-var errResponseTooLarge = errors.New("the answer of a node is too long: it may be a stolen witness")
+var errResponseTooLarge = errors.New("the response of a node is too large, so the node may be a compromised witness")
 
 // clientConn is an outgoing connection that enforces maxResponseSize. Pipelining is off, so a single
 // goroutine alternates between writing a request and reading its response.
@@ -202,8 +202,8 @@ func (s *streamLayer) readHello(c net.Conn) error {
 	return errOtherIncarnation
 }
 
-var errOtherIncarnation = errors.New("the two nodes are of different incarnations of the cluster since `hactl cluster " +
-	"force-quorum`: run `hactl node rejoin` on the one that was not chosen")
+var errOtherIncarnation = errors.New("the two nodes belong to different incarnations of the cluster since `hactl " +
+	"cluster force-quorum`. Run `hactl node rejoin` on the node on which quorum was not forced")
 
 // maxHelloSize limits the hello line, in bytes.
 const maxHelloSize = 128
@@ -291,7 +291,7 @@ func (l *dialLimiter) acquire(ctx context.Context, node string) (_ context.Conte
 		return ctx, cancel, nil
 	}
 	if _, busy := l.dialing.LoadOrStore(node, true); busy {
-		return nil, nil, fmt.Errorf("dialing %s: it has not answered the last call yet", node)
+		return nil, nil, fmt.Errorf("dialing %s: the previous request is still waiting for a response", node)
 	}
 	ctx, cancel := context.WithTimeout(ctx, 2*l.policy.dialTimeout())
 	return ctx, func() { cancel(); l.dialing.Delete(node) }, nil

@@ -30,8 +30,8 @@ type peerTransport struct {
 }
 
 var (
-	errDiskHung = errors.New("the disk of this node does not answer")
-	errDeposed  = errors.New("it has heard of a newer election")
+	errDiskHung = errors.New("the disk of this node is unresponsive")
+	errDeposed  = errors.New("this node has seen a newer term")
 )
 
 // transferWindow is how long replication is not retried after a leadership transfer starts. During a transfer

@@ -100,7 +100,7 @@ func (t *peerTransport) InstallSnapshot(id hraft.ServerID, target hraft.ServerAd
 // elections, and exhausting the 64-bit term in such steps would take billions of disk writes.
 const maxTermIncrease = 1 << 32
 
-var errImplausibleTerm = errors.New("a node names a term that cannot be right: it may be a stolen witness")
+var errImplausibleTerm = errors.New("a node sent an implausible Raft term, so the node may be a compromised witness")
 
 // checkResponseTerm rejects a response in which a witness raises the term too far or too often. A higher term
 // deposes a leader and aborts a candidacy, and the maximum term would prevent all future elections. An honest

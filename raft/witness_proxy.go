@@ -55,7 +55,7 @@ func (p *witnessProxy) run(members <-chan hraft.RPC, validator backfillValidator
 				continue
 			}
 			if !errors.Is(err, errNotNeeded) {
-				p.log.Error("entries of a witness were refused; if no leader comes, start the other members", "error", err)
+				p.log.Error("rejected log entries from a witness; if no leader is elected, start the other members", "error", err)
 			}
 			rpc.Respond(nil, err)
 		}

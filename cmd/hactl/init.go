@@ -31,10 +31,10 @@ func initCommand(e *env) *cli.Command {
 		Action: withoutArgs(func(c *cli.Context) error {
 			cluster := c.String("cluster")
 			if cluster == "" {
-				return usagef("use --cluster NAME", "name the new cluster")
+				return usagef("add --cluster NAME", "the new cluster needs a name")
 			}
 			if err := config.CheckName(cluster); err != nil {
-				return usagef("choose another one with --cluster", "the name of the cluster: %v", err)
+				return usagef("choose another name with --cluster", "invalid cluster name: %v", err)
 			}
 			p, err := parseNodeSetup(c, c.StringSlice("address"))
 			if err != nil {
@@ -49,8 +49,8 @@ func (cmd *initCmd) run(ctx context.Context) error {
 		return err
 	}
 	if cmd.setup.Node.Role == cluster.RoleWitness {
-		return usagef("found the cluster on a member, then let the witness join",
-			"a witness never leads, so it cannot be the first node")
+		return usagef("run `hactl init` on a member, and then run `hactl join` on the witness",
+			"a witness cannot be the first node of a cluster")
 	}
 	if err := cmd.setup.checkUnused(); err != nil {
 		return err
@@ -62,15 +62,15 @@ func (cmd *initCmd) run(ctx context.Context) error {
 	id := cmd.setup.newIdentity(cmd.Cluster, pki.NewID(), nodeID)
 	ca, err := pki.NewCA(cmd.Cluster, id.ClusterID)
 	if err != nil {
-		return fmt.Errorf("making the certificate authority: %w", err)
+		return fmt.Errorf("creating the certificate authority: %w", err)
 	}
 	caKey, err := ca.KeyPEM()
 	if err != nil {
-		return fmt.Errorf("encoding the authority's key: %w", err)
+		return fmt.Errorf("encoding the CA key: %w", err)
 	}
 	cert, err := ca.Issue(csr, certIdentity(id))
 	if err != nil {
-		return fmt.Errorf("making this node's certificate: %w", err)
+		return fmt.Errorf("creating this node's certificate: %w", err)
 	}
 	keys := keyMaterial{ca: ca.CertPEM(), caKey: caKey, cert: cert, key: key, gossip: pki.NewGossipKey()}
 	err = cmd.setup.writeFiles(keys, id, func() error {

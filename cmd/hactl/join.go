@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"strings"
 
 	"github.com/urfave/cli/v2"
 
@@ -36,7 +35,8 @@ func joinCommand(e *env) *cli.Command {
 				return err
 			}
 			if token == (pki.Token{}) {
-				return usagef("run `hactl token` on a node of the cluster and use --token", "a node joins with a token only")
+				return usagef("run `hactl token` on a member of the cluster, and pass "+
+					"the result with --token", "a join token is required")
 			}
 			member = withPort(member, config.DefaultNode().Port)
 			addresses := c.StringSlice("address")
@@ -74,7 +74,7 @@ func (cmd *joinCmd) run(ctx context.Context) error {
 	if err != nil {
 		var e *api.Error
 		if errors.As(err, &e) && e.Code == api.CodeUnreachable {
-			e.Hint = unreachableHint(cmd.Member, e.Message)
+			e.Hint = unreachableHint(cmd.Member, err)
 		}
 		return err
 	}
@@ -128,11 +128,12 @@ func keysFromJoin(j api.JoinResponse, nodeKey []byte) keyMaterial {
 }
 
 // unreachableHint returns the hint for a failed connection to a member.
-func unreachableHint(addr, why string) string {
-	if strings.Contains(why, transport.LockedOutText) {
-		return "see that no agent runs on this machine, and repeat the command after a minute"
+func unreachableHint(addr string, err error) string {
+	if errors.Is(err, transport.ErrLockedOut) {
+		return "make sure that had is not running on this machine, and run the command again after a minute"
 	}
-	return "check the address, that had runs there, and that no firewall is between: TCP " + portOf(addr)
+	return "check the address, make sure that had is running on that member, and check that " +
+		"firewalls allow TCP port " + portOf(addr)
 }
 
 // joinDialer returns a dialer for join requests. It rejects a witness, which would otherwise see the token
@@ -146,7 +147,8 @@ func joinDialer(addr string, token pki.Token) api.Dial {
 		//safeguard:joined-by-a-witness
 		if node, _ := transport.PeerOf(c); node.Admission.Role == string(cluster.RoleWitness) {
 			c.Close()
-			return nil, api.Errorf(api.CodeRefused, "use the address of a member", "%s is a witness: it admits nobody",
+			return nil, api.Errorf(api.CodeRefused, "use the address of a member", "cannot join through %s: a "+
+				"witness cannot add nodes to the cluster",
 				node.Name)
 		}
 		return c, nil
@@ -161,18 +163,19 @@ func verifyJoinResponse(j api.JoinResponse, key []byte, id identity.Identity, fi
 		_, err = pki.ParseCA(j.CA, j.CAKey)
 	}
 	if err != nil {
-		return fmt.Errorf("reading the authority that the cluster sent: %w", err)
+		return fmt.Errorf("reading the CA that the cluster sent: %w", err)
 	}
 	if pki.Fingerprint(ca) != fingerprint {
-		return refusef("make a new token on the cluster that this node is to join",
-			"the authority that was sent is not that of the cluster")
+		return refusef("create a new token on the cluster that you want to join",
+			"the CA that the member sent does not match the token")
 	}
 	cred, err := pki.NewCredentials(j.CA, j.Cert, key)
 	if err != nil {
 		return fmt.Errorf("reading the certificate that the cluster sent: %w", err)
 	}
 	if !cred.Identity.Is(certIdentity(id)) {
-		return refusef("check that all nodes run one version of had", "the certificate that was sent is for %+v, this is %+v",
+		return refusef("check that all nodes run the same version of had", "the member sent a certificate for %+v, "+
+			"but this node is %+v",
 			cred.Identity, certIdentity(id))
 	}
 	return nil

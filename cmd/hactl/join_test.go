@@ -381,7 +381,7 @@ func TestInitRejectsInvalidClusterName(t *testing.T) {
 }
 
 func TestBlockedMachineGetsWaitHint(t *testing.T) {
-	if hint := unreachableHint("n1:7400", "EOF: a member "+transport.LockedOutText); !strings.Contains(hint,
+	if hint := unreachableHint("n1:7400", transport.ErrLockedOut); !strings.Contains(hint,
 		"after a minute") {
 		t.Error(hint)
 	}

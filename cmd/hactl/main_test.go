@@ -433,17 +433,17 @@ func fenceHandler(confirmed bool) func(*apitest.Backend, api.Request) (api.Reply
 			return api.Reply{Message: "checked from node n1", Fenced: &api.FenceResult{Confirmed: false, Health: []api.FenceHealth{
 				{Node: "n1", Device: "bmc", Level: 1, State: "on"}, {Node: "n1", Device: "pdu", Level: 2, State: "on"},
 				{Node: "n2", Device: "bmc", Level: 1, State: "unknown",
-					Error: "the agent was killed at its timeout: context deadline exceeded"},
+					Error: "the fence agent timed out and was killed: context deadline exceeded"},
 				{Node: "n2", Device: "pdu", Level: 2}}}}, nil
 		}
 		f := &api.FenceResult{Confirmed: confirmed, Reason: "confirmed by bmc (level 1)",
-			Devices: []string{"bmc (fence_ipmilan, level 1) off, try 1, 1.204s: exit code 0: Success: Powered OFF",
+			Devices: []string{"bmc (fence_ipmilan, level 1) off, attempt 1, 1.204s: exit code 0: Success: Powered OFF",
 				"bmc (fence_ipmilan, level 1) status, try 1, 311ms: off",
 				"bmc (fence_ipmilan, level 1) on, try 1, 1.18s: exit code 0: Success: Powered ON"}}
 		if !confirmed {
-			f.Devices = []string{"bmc (fence_ipmilan, level 1) off, try 1, 20.001s: the agent was killed at its timeout: " +
+			f.Devices = []string{"bmc (fence_ipmilan, level 1) off, attempt 1, 20.001s: the fence agent timed out and was killed: " +
 				"context deadline exceeded"}
-			f.Reason = "level 1: bmc: the agent was killed at its timeout: context deadline exceeded"
+			f.Reason = "level 1: bmc: the fence agent timed out and was killed: context deadline exceeded"
 			return api.Reply{Message: "off of node n2 is not confirmed: " + f.Reason, Target: "n2", Fenced: f}, nil
 		}
 		return api.Reply{Message: "node n2 is fenced (reboot): " + f.Reason, Target: "n2", Fenced: f}, nil

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io/fs"
 	"slices"
-	"strings"
 	"time"
 
 	"hacluster/internal/config"
@@ -46,8 +45,8 @@ func (e *env) checkAgentStopped(ctx context.Context, n config.Node) error {
 func (e *env) inspectNodeFiles(ctx context.Context) (nodeFiles, error) {
 	n, err := config.LoadNode(e.Config)
 	if err != nil {
-		return nodeFiles{}, refusef("name it with --config; a machine without one joins: `hactl join`, in the place of a "+
-			"former node with a token from `hactl token --rejoin NODE`", "this needs the had.toml of the node: %w", err)
+		return nodeFiles{}, refusef("give the path of had.toml with --config. To replace a node with this machine, "+
+			"run `hactl join` with a token from `hactl token --rejoin NODE`", "failed to read this node's had.toml: %w", err)
 	}
 	local := nodeFiles{node: n}
 	if err := checkDataFormat(n.DataDir); err != nil {
@@ -65,7 +64,8 @@ func (e *env) inspectNodeFiles(ctx context.Context) (nodeFiles, error) {
 	id, err := identity.Load(n.DataDir)
 	switch {
 	case err == nil && id.Name != n.Name:
-		return local, refusef("set name back", "had.toml names this node %s, its data directory is of node %s", n.Name,
+		return local, refusef("restore the previous name in had.toml", "had.toml names this node %s, but its data directory "+
+			"was created for node %s", n.Name,
 			id.Name)
 	case err == nil:
 		local.id = id
@@ -86,13 +86,12 @@ func (e *env) inspectNodeFiles(ctx context.Context) (nodeFiles, error) {
 func (local nodeFiles) describeStore() string {
 	switch {
 	case errors.Is(local.storeErr, raft.ErrWiped), errors.Is(local.storeErr, fs.ErrNotExist):
-		return "the replicated state in " + local.node.DataDir + " is gone"
+		return "the replicated state in " + local.node.DataDir + " is missing"
 	case local.storeErr != nil:
-		text := local.storeErr.Error()
-		if i := strings.Index(text, ". Nothing was changed"); i > 0 {
-			text = text[:i]
+		if damage, ok := raft.DescribeDamage(local.storeErr); ok {
+			return damage
 		}
-		return strings.TrimPrefix(text, raft.ErrStorage.Error()+": ")
+		return local.storeErr.Error()
 	}
 	return fmt.Sprintf("the replicated state in %s is intact, up to entry %d", local.node.DataDir, local.store.Position.Index)
 }

@@ -10,7 +10,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -214,7 +213,7 @@ func (cmd *rejoinCmd) joinWithRetry(ctx context.Context, local nodeFiles, member
 		switch {
 		case !errors.As(err, &e):
 			return j, err
-		case strings.Contains(e.Message, transport.LockedOutText) && time.Since(started) < blockDuration:
+		case errors.Is(err, transport.ErrLockedOut) && time.Since(started) < blockDuration:
 			if !notified && !cmd.env.JSON {
 				cmd.env.progressf("the other nodes do not listen to this machine for up to a minute, because they had to refuse its " +
 					"agent often: waiting")

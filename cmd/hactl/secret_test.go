@@ -53,7 +53,7 @@ func TestTokenSources(t *testing.T) {
 // /etc/hosts often maps the host name to a loopback address, which other nodes cannot reach.
 func TestLoopbackHostNameIsRejected(t *testing.T) {
 	err := checkOwnAddresses([]string{"localhost"})
-	if err == nil || !strings.Contains(err.Error(), "no other machine reaches") {
+	if err == nil || !strings.Contains(err.Error(), "other machines cannot reach") {
 		t.Errorf("got %v", err)
 	}
 }

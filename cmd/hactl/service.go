@@ -75,5 +75,5 @@ func requireNodePlatform(command string) error {
 	if runtime.GOOS == "linux" || runtime.GOOS == "windows" {
 		return nil
 	}
-	return refusef("run it on Linux or Windows", "hactl %s is not supported on %s", command, runtime.GOOS)
+	return refusef("run the command on Linux or Windows", "hactl %s is not supported on %s", command, runtime.GOOS)
 }

@@ -32,9 +32,9 @@ func (n nodeSetup) startAgent(ctx context.Context) (runs bool, err error) {
 		args = append(args, "--instance", n.Instance)
 	}
 	if out, err := exec.CommandContext(ctx, "/usr/bin/had", args...).CombinedOutput(); err != nil {
-		return false, &localError{err: errors.New("the node is made, but its agent does not start: " +
+		return false, &localError{err: errors.New("the node was created, but had failed to start: " +
 			cmp.Or(string(bytes.TrimSpace(out)), err.Error())),
-			hint: "see `" + text.TailLogCommand("had") + "`, then run had install --now"}
+			hint: "check `" + text.TailLogCommand("had") + "`, correct the problem, and run `had install --now`"}
 	}
 	return true, nil
 }

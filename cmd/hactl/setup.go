@@ -60,7 +60,7 @@ func parseNodeSetup(c *cli.Context, addresses []string) (nodeSetup, error) {
 	}
 	if len(addresses) == 0 {
 		return nodeSetup{}, usagef("use --address with one of: "+strings.Join(localAddresses(), ", "),
-			"say under which address the other nodes reach this one")
+			"the address at which the other nodes can reach this node is required")
 	}
 	if err := checkOwnAddresses(addresses); err != nil {
 		return nodeSetup{}, err
@@ -91,7 +91,7 @@ func invalidFlagsError(err error) error {
 	for _, x := range problems {
 		reasons = append(reasons, x.Key+": "+x.Reason)
 	}
-	return usagef("correct the flags; "+problems[0].Hint, "%s", strings.Join(reasons, "; "))
+	return usagef("correct the flags: "+problems[0].Hint, "%s", strings.Join(reasons, "; "))
 }
 
 // parseNodeName returns --name or, by default, the short host name.
@@ -100,12 +100,12 @@ func parseNodeName(c *cli.Context) (string, error) {
 	if name == "" {
 		hostname, err := os.Hostname()
 		if err != nil {
-			return "", usagef("name this node with --name", "the host name is unknown: %v", err)
+			return "", usagef("set the name of this node with --name", "failed to read the host name: %v", err)
 		}
 		name, _, _ = strings.Cut(strings.ToLower(hostname), ".")
 	}
 	if err := pki.CheckName(name); err != nil {
-		return "", usagef("use --name with lower-case letters, digits and dashes", "%v", err)
+		return "", usagef("use --name with lowercase letters, digits and hyphens", "%v", err)
 	}
 	return name, nil
 }
@@ -117,22 +117,22 @@ func parseDirectories(c *cli.Context) (n config.Node, dir string, err error) {
 	n, dir = config.DefaultInstance(instance), filepath.Dir(config.InstanceFile(instance))
 	if instance != "" {
 		if c.String("role") != string(cluster.RoleWitness) {
-			return n, "", usagef("add --role witness, or leave out --instance",
-				"an instance can only be a witness: a member needs the whole machine")
+			return n, "", usagef("add --role witness, or remove --instance",
+				"an additional instance must be a witness, because a machine can run only one member")
 		}
 		if !c.IsSet("port") || !c.IsSet("gossip-port") {
-			return n, "", usagef("use --port and --gossip-port with ports that no other agent of this machine has",
-				"instance %s needs ports of its own", instance)
+			return n, "", usagef("set --port and --gossip-port to ports that no other agent on this machine uses",
+				"instance %s needs its own ports", instance)
 		}
 	}
 	if c.IsSet("dir") {
 		if dir, err = filepath.Abs(c.String("dir")); err != nil {
-			return n, "", fmt.Errorf("finding %s: %w", c.String("dir"), err)
+			return n, "", fmt.Errorf("resolving the path %s: %w", c.String("dir"), err)
 		}
 	}
 	if c.IsSet("data-dir") {
 		if n.DataDir, err = filepath.Abs(c.String("data-dir")); err != nil {
-			return n, "", fmt.Errorf("finding %s: %w", c.String("data-dir"), err)
+			return n, "", fmt.Errorf("resolving the path %s: %w", c.String("data-dir"), err)
 		}
 	}
 	return n, dir, nil
@@ -172,14 +172,15 @@ func (n nodeSetup) checkUnused() error {
 	if len(existing) == 0 {
 		return nil
 	}
-	problem := "files of a node are already here"
+	problem := "this machine already has the files of a node"
 	if id, err := identity.Load(n.Node.DataDir); err == nil {
-		problem = fmt.Sprintf("this machine already is node %s of cluster %s", id.Name, id.Cluster)
+		problem = fmt.Sprintf("this machine is already node %s of cluster %s", id.Name, id.Cluster)
 	}
-	return &localError{err: fmt.Errorf("%s; nothing was changed", problem), faults: existing,
-		hint: "to use it as it is, start the agent; if the cluster refuses it, run `hactl token --rejoin NODE` on a member " +
-			"and `hactl node rejoin --token TOKEN` here; to begin anew, run `hactl node remove` on another node, stop the " +
-			"agent here, and delete these files and " + n.Node.DataDir}
+	return &localError{err: fmt.Errorf("%s. Nothing was changed", problem), faults: existing,
+		hint: "to keep this node, start had. If the cluster rejects the node, run `hactl token --rejoin NODE` on a " +
+			"member, and then `hactl node rejoin --token TOKEN` on this machine. " +
+			"To start over, run `hactl node remove NODE` on another node, stop had on this machine, and delete " +
+			"the listed files and " + n.Node.DataDir}
 }
 
 // checkDataFormat refuses a data directory of an incompatible version. Commands call it before they write there.
@@ -189,7 +190,7 @@ func checkDataFormat(dataDir string) error {
 		return &localError{err: err, faults: identity.MigrationSteps(), hint: "follow the migration steps"}
 	}
 	if err != nil {
-		return refusef("use the hactl of the newer version", "%w", err)
+		return refusef("use the hactl that belongs to the newer version of had", "%w", err)
 	}
 	return nil
 }
@@ -197,7 +198,7 @@ func checkDataFormat(dataDir string) error {
 // newNodeKey generates a node's key and certificate signing request. The node ID is derived from the key.
 func newNodeKey(name string) (key, csr []byte, nodeID string, err error) {
 	if key, csr, err = pki.NewCSR(name); err != nil {
-		return nil, nil, "", fmt.Errorf("making this node's key: %w", err)
+		return nil, nil, "", fmt.Errorf("generating this node's key: %w", err)
 	}
 	nodeID, err = pki.CSRKeyID(csr, name)
 	return key, csr, nodeID, err
@@ -228,7 +229,7 @@ func (m keyMaterial) write(t config.TLSFiles) error {
 func (n nodeSetup) writeFiles(s keyMaterial, id identity.Identity, saveMembership func() error) error {
 	for _, dir := range []string{n.Dir, filepath.Dir(n.Node.TLS.Key), n.Node.DataDir} {
 		if err := pki.MakePrivateDir(dir); err != nil {
-			return fmt.Errorf("making the folders of the node: %w", err)
+			return fmt.Errorf("creating the directories of the node: %w", err)
 		}
 	}
 	if err := s.write(n.Node.TLS); err != nil {
@@ -264,7 +265,7 @@ func (n nodeSetup) newIdentity(cluster, clusterID, nodeID string) identity.Ident
 func checkOwnAddresses(all []string) error {
 	own, err := net.InterfaceAddrs()
 	if err != nil {
-		return fmt.Errorf("asking for the addresses of this machine: %w", err)
+		return fmt.Errorf("listing the addresses of this machine: %w", err)
 	}
 	has := func(ip net.IP) bool {
 		return slices.ContainsFunc(own, func(a net.Addr) bool { n, ok := a.(*net.IPNet); return ok && n.IP.Equal(ip) })
@@ -275,8 +276,9 @@ func checkOwnAddresses(all []string) error {
 			ips, _ = net.LookupIP(text)
 			// OS installers often map the host name to a loopback address in /etc/hosts.
 			if i := slices.IndexFunc(ips, net.IP.IsLoopback); i >= 0 {
-				return usagef("use --address with one of: "+strings.Join(localAddresses(), ", ")+"; or correct /etc/hosts",
-					"here %s is the name of %s, which no other machine reaches", text, ips[i])
+				return usagef("use --address with one of: "+strings.Join(localAddresses(), ", ")+". "+
+					"Alternatively, correct /etc/hosts",
+					"on this machine, %s resolves to the loopback address %s, which other machines cannot reach", text, ips[i])
 			}
 		}
 		if len(ips) > 0 && !slices.ContainsFunc(ips, has) {

@@ -32,10 +32,10 @@ func runCheck(c *cli.Context) error {
 	}
 	// Opening the device would arm it, so only check that it exists.
 	if _, err := os.Stat(n.Watchdog.Device); err != nil && n.Watchdog.Mode == watchdog.Required {
-		return configError{fmt.Errorf(`%s: watchdog.device: %w; had does not start without it: load its driver, `+
-			`or set mode = "auto"`, file, err)}
+		return configError{fmt.Errorf("%s: watchdog.device: %w. The agent does not start without the watchdog. "+
+			"Load the driver of the device, or set mode = \"auto\"", file, err)}
 	}
-	fmt.Fprintf(c.App.Writer, "%s: no faults; node %s is a %s at %v, port %d\n", file, n.Name,
+	fmt.Fprintf(c.App.Writer, "%s is valid: node %s is a %s at %v, port %d\n", file, n.Name,
 		n.Role, n.Addresses, n.Port)
 	if n.Role != cluster.RoleWitness {
 		printResetSupport(c.App.Writer)

@@ -37,9 +37,10 @@ func loadNodeForInstall(file string) (config.Node, error) {
 	n, err := loadNode(file)
 	var pathErr *fs.PathError
 	if errors.Is(err, fs.ErrNotExist) {
-		err = fmt.Errorf("%w\n  what to do: run hactl init or hactl join first, they write it", err)
+		err = fmt.Errorf("%w\n  what to do: run `hactl init` or `hactl join` first to create this file", err)
 	} else if errors.As(err, &pathErr) { // This includes sharing violations on Windows.
-		err = fmt.Errorf("%w\n  what to do: be %s, and close what else has this file open", err, text.AdminAccount)
+		err = fmt.Errorf("%w\n  what to do: run the command as %s, and close any program "+
+			"that has this file open", err, text.AdminAccount)
 	}
 	return n, err
 }

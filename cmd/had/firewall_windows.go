@@ -34,8 +34,9 @@ func openFirewall(bin string, n config.Node) error {
 		errs = append(errs, netsh(rule...))
 	}
 	if err := errors.Join(errs...); err != nil {
-		return fmt.Errorf("the firewall has no rule for had: %w\n  what to do: let the other nodes reach TCP %d and %d and "+
-			"UDP %[3]d of this machine (inbound)", err, n.Port, n.GossipPort)
+		return fmt.Errorf("failed to add a firewall rule for had: %w\n"+
+			"  what to do: allow inbound connections from the other nodes to TCP ports %d and "+
+			"%d and UDP port %[3]d", err, n.Port, n.GossipPort)
 	}
 	return nil
 }

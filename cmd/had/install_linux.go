@@ -112,8 +112,8 @@ func (cmd *installCommand) run(c *cli.Context) error {
 		return err
 	}
 	if isLiveSystem(cmd.root) && isInTempDir(bin) {
-		return configError{fmt.Errorf("%s would be gone after a reboot\n  what to do: copy had and hactl to "+
-			"/usr/local/bin, and run this from there", bin)}
+		return configError{fmt.Errorf("cannot install %s: the file is in a temporary directory and would be deleted "+
+			"at the next reboot\n  what to do: copy had and hactl to /usr/local/bin, and run the command from there", bin)}
 	}
 	file, err := filepath.Abs(cmd.config) // A service starts in the root directory.
 	if err != nil {
@@ -141,9 +141,9 @@ func (cmd *installCommand) enable(c *cli.Context, u unit) error {
 	}
 	name := strings.TrimSuffix(u.name, ".service")
 	if cmd.now {
-		fmt.Fprintf(c.App.Writer, "%s is enabled and started; next: hactl status\n", name)
+		fmt.Fprintf(c.App.Writer, "Enabled and started the service %s. To check the cluster, run: hactl status\n", name)
 	} else {
-		fmt.Fprintf(c.App.Writer, "%s is enabled; next: %s\n", name, text.StartCommand(name))
+		fmt.Fprintf(c.App.Writer, "Enabled the service %s. To start it, run: %s\n", name, text.StartCommand(name))
 	}
 	return nil
 }
@@ -164,22 +164,25 @@ func createUserGroups(ctx context.Context, out io.Writer) {
 		args = append(args, "g "+localsock.Groups[role]+" - -") // sysusers.d(5)
 	}
 	if text, err := exec.CommandContext(ctx, "systemd-sysusers", args...).CombinedOutput(); err != nil {
-		fmt.Fprintf(out, "the groups of had are not there, so only root may use hactl here: %v %s\n", err, text)
+		fmt.Fprintf(out, "warning: failed to create the user groups of had, so only root can use hactl "+
+			"on this node: %v %s\n", err, text)
 	}
 }
 
 // checkPrerequisites checks that the caller is root and that the node is configured.
 func (cmd *installCommand) checkPrerequisites() error {
 	if os.Geteuid() > 0 {
-		return errors.New("had install writes below /etc and needs root\n  what to do: run it as root, or with sudo")
+		return errors.New("had install needs root, because it writes to /etc\n" +
+			"  what to do: run the command as root or with sudo")
 	}
 	n, err := loadNodeForInstall(cmd.config)
 	if err != nil {
 		return err
 	}
 	if cmd.instance != "" && n.Role != cluster.RoleWitness {
-		return fmt.Errorf("%s: node %s is a member, and had@%s may not change the network\n  what to do: join as a witness, "+
-			"or without --instance on a machine of its own", cmd.config, n.Name, cmd.instance)
+		return fmt.Errorf("%s: node %s is a member, but the instance had@%s can only be a witness\n"+
+			"  what to do: join with --role witness, or use a separate "+
+			"machine without --instance", cmd.config, n.Name, cmd.instance)
 	}
 	return nil
 }
@@ -216,8 +219,8 @@ func (cmd *uninstallCommand) run(c *cli.Context) error {
 	releaseErr := releaseVIPs(c.App.Writer)
 	units, err := systemd.UnmanageAll()
 	for _, u := range units {
-		fmt.Fprintf(c.App.Writer, "%s is restarted by systemd again, as its own Restart= says; at boot it starts only "+
-			"if it is enabled: systemctl enable %[1]s\n", u)
+		fmt.Fprintf(c.App.Writer, "Restored the Restart= setting of %s. To start the unit at boot, run: "+
+			"systemctl enable %[1]s\n", u)
 	}
 	fmt.Fprint(c.App.Writer, membershipReminder(config.NodeFile()))
 	return errors.Join(releaseErr, err, reloadUnits(c.Context))

@@ -68,8 +68,8 @@ func (cmd *installCommand) run(c *cli.Context) error {
 func (cmd *installCommand) install(m *mgr.Mgr, out io.Writer) error {
 	s, err := cmd.register(m)
 	if errors.Is(err, windows.ERROR_SERVICE_MARKED_FOR_DELETE) {
-		return configError{fmt.Errorf("the former service %s is not removed yet\n  what to do: close the windows that show "+
-			"services, and try again", serviceName)}
+		return configError{fmt.Errorf("Windows has not finished removing the previous service %s\n"+
+			"  what to do: close the Services console and Task Manager, and try again", serviceName)}
 	}
 	if err != nil {
 		return fmt.Errorf("registering the service %s: %w", serviceName, err)
@@ -80,10 +80,10 @@ func (cmd *installCommand) install(m *mgr.Mgr, out io.Writer) error {
 	}
 	_ = eventlog.Remove(serviceName) // Installing fails if the source exists.
 	if err := eventlog.InstallAsEventCreate(serviceName, eventlog.Error|eventlog.Warning|eventlog.Info); err != nil {
-		return fmt.Errorf("registering %s as a source of events: %w", serviceName, err)
+		return fmt.Errorf("registering %s as an event source: %w", serviceName, err)
 	}
 	if !cmd.now {
-		fmt.Fprintln(out, "had is registered as a service; next:", text.StartCommand(serviceName))
+		fmt.Fprintln(out, "Registered had as a service. To start it, run:", text.StartCommand(serviceName))
 		return nil
 	}
 	if err := stopService(s, keepControl); err != nil {
@@ -92,7 +92,7 @@ func (cmd *installCommand) install(m *mgr.Mgr, out io.Writer) error {
 	if err := startService(s); err != nil {
 		return err
 	}
-	fmt.Fprintln(out, "had is registered as a service and started; next: hactl status")
+	fmt.Fprintln(out, "Registered and started the service had. To check the cluster, run: hactl status")
 	return nil
 }
 
@@ -144,7 +144,7 @@ func configureService(s *mgr.Service, out io.Writer) error {
 		{"the restart after a crash", func() error {
 			return s.SetRecoveryActions([]mgr.RecoveryAction{{Type: mgr.ServiceRestart, Delay: restartDelay}}, windows.INFINITE)
 		}},
-		{"the time to hand over at a shutdown", func() error {
+		{"the preshutdown timeout", func() error {
 			return windows.ChangeServiceConfig2(s.Handle, windows.SERVICE_CONFIG_PRESHUTDOWN_INFO,
 				(*byte)(unsafe.Pointer(&atShutdown)))
 		}},
@@ -173,7 +173,7 @@ func startService(s *mgr.Service) error {
 func stopService(s *mgr.Service, control svc.Cmd) error {
 	before, err := s.Query()
 	if err != nil {
-		return fmt.Errorf("asking for the state of the service %s: %w", s.Name, err)
+		return fmt.Errorf("querying the state of the service %s: %w", s.Name, err)
 	}
 	process, err := windows.OpenProcess(windows.SYNCHRONIZE, false, before.ProcessId)
 	if err == nil { // Otherwise the process has already exited.
@@ -223,14 +223,15 @@ func waitForState(s *mgr.Service, want svc.State) error {
 		status, err := s.Query()
 		switch {
 		case err != nil:
-			return fmt.Errorf("asking for the state of the service %s: %w", s.Name, err)
+			return fmt.Errorf("querying the state of the service %s: %w", s.Name, err)
 		case status.State == want:
 			return nil
 		case status.State == svc.Stopped || status.ProcessId == 0: // A crashed service has no process ID.
-			return fmt.Errorf("the service %s has ended with exit code %d: see %s", s.Name, status.ServiceSpecificExitCode,
+			return fmt.Errorf("the service %s exited with code %d. "+
+				"To see its log, run: %s", s.Name, status.ServiceSpecificExitCode,
 				text.LogCommand(s.Name))
 		case time.Now().After(end):
-			return fmt.Errorf("the service %s has not changed its state for %v: see %s", s.Name, stopTimeout,
+			return fmt.Errorf("the service %s has not changed its state for %v. To see its log, run: %s", s.Name, stopTimeout,
 				text.LogCommand(s.Name))
 		}
 	}
@@ -249,10 +250,10 @@ func (cmd *uninstallCommand) run(c *cli.Context) error {
 	if err := withOwnService(uninstall); err != nil {
 		return err
 	}
-	fmt.Fprintf(c.App.Writer, "removed the service %s\n%s", serviceName, membershipReminder(config.NodeFile()))
+	fmt.Fprintf(c.App.Writer, "Removed the service %s.\n%s", serviceName, membershipReminder(config.NodeFile()))
 	services, err := driver.UnmanageAll()
 	for _, s := range services {
-		fmt.Fprintf(c.App.Writer, "%s is started by Windows again, as it was before\n", s)
+		fmt.Fprintf(c.App.Writer, "Restored the original startup settings of %s.\n", s)
 	}
 	return errors.Join(releaseVIPs(c.App.Writer), closeFirewall(), err)
 }
@@ -290,7 +291,7 @@ func uninstall(s *mgr.Service) error {
 		return fmt.Errorf("removing the service %s: %w", serviceName, err)
 	}
 	if err := eventlog.Remove(serviceName); err != nil && !errors.Is(err, windows.ERROR_FILE_NOT_FOUND) {
-		return fmt.Errorf("removing %s as a source of events: %w", serviceName, err)
+		return fmt.Errorf("removing the event source %s: %w", serviceName, err)
 	}
 	return nil
 }
@@ -299,8 +300,8 @@ func uninstall(s *mgr.Service) error {
 func withServiceManager(do func(*mgr.Mgr) error) error {
 	m, err := mgr.Connect()
 	if errors.Is(err, windows.ERROR_ACCESS_DENIED) {
-		return configError{fmt.Errorf("had may not change the services of this machine\n"+
-			"  what to do: run it in a PowerShell that was started with \"Run as %s\"", text.AdminAccount)}
+		return configError{fmt.Errorf("permission to change the services of this machine was denied\n"+
+			"  what to do: start PowerShell with \"Run as %s\", and run the command again", text.AdminAccount)}
 	}
 	if err != nil {
 		return fmt.Errorf("connecting to the service control manager: %w", err)

@@ -23,7 +23,7 @@ func lockNode(cfg config.Node) (unlock func() error, err error) {
 	}
 	data, err := lockFile(filepath.Join(cfg.DataDir, "had.lock"))
 	if errors.Is(err, errLocked) {
-		return nil, errors.Join(fmt.Errorf("had is running on this node already, with the data directory %s. "+
+		return nil, errors.Join(fmt.Errorf("had is already running on this node with the data directory %s. "+
 			"Nothing was changed. Stop the other agent first: %s", cfg.DataDir, text.StopCommand("had")), unlockRuntime())
 	}
 	if err != nil {
@@ -44,11 +44,12 @@ func lockRuntimeDir(socket string) (unlock func() error, err error) {
 	f, err := lockFile(path)
 	if errors.Is(err, errLocked) {
 		pid, _ := os.ReadFile(path + ".pid")
-		return nil, fmt.Errorf("had is running on this node already%s: nothing was touched; stop that one first (%s), "+
-			"or look at it with hactl status", pidSuffix(strings.TrimSpace(string(pid))), text.StopCommand("had"))
+		return nil, fmt.Errorf("had is already running on this node%s. Nothing was changed. "+
+			"To check the agent, run `hactl status`. "+
+			"To stop it, run `%s`", pidSuffix(strings.TrimSpace(string(pid))), text.StopCommand("had"))
 	}
 	if err != nil {
-		return nil, fmt.Errorf("making sure that had runs once on this node: %w", err)
+		return nil, fmt.Errorf("checking for another had on this node: %w", err)
 	}
 	os.WriteFile(path+".pid", []byte(fmt.Sprintln(os.Getpid())), 0o644) // The PID is only used in the message above.
 	return f.Close, nil

@@ -55,7 +55,7 @@ func run(args []string, stdout, stderr io.Writer) int {
 			if !c.Args().Present() {
 				return cli.ShowAppHelp(c)
 			}
-			return onUsageError(c, fmt.Errorf("command %q is unknown", c.Args().First()), false)
+			return onUsageError(c, fmt.Errorf("unknown command %q", c.Args().First()), false)
 		},
 		Commands: commands(),
 	}
@@ -67,7 +67,7 @@ func run(args []string, stdout, stderr io.Writer) int {
 	}
 	err := app.Run(append([]string{"had"}, args...))
 	if isUsageError {
-		fmt.Fprintf(stderr, "had: %v\n  what to do: see had help\n", err)
+		fmt.Fprintf(stderr, "had: %v\n  what to do: run `had help` to list the commands\n", err)
 		return exitUsage
 	}
 	return reportError(err, stderr)
@@ -128,7 +128,7 @@ func instructions(err error) string {
 // silentExit is an exit code whose reason has already been printed, usually by the agent process.
 type silentExit int
 
-func (e silentExit) Error() string { return fmt.Sprintf("the agent ended with code %d", int(e)) }
+func (e silentExit) Error() string { return fmt.Sprintf("the agent exited with code %d", int(e)) }
 
 // exitError converts the supervisor's result to an error that makes this process exit with the agent's code.
 func exitError(code int, err error) error {

@@ -75,9 +75,9 @@ func TestUsage(t *testing.T) {
 	expectRun(t, exitOK, []string{"--version"}, "had "+version+"\n")
 	expectRun(t, exitOK, []string{"--help"}, "run the agent in the foreground")
 	expectRun(t, exitOK, []string{"help"}, "run the agent in the foreground", "remove every floating address")
-	expectRun(t, exitUsage, []string{"run", "--no-such-flag"}, "no-such-flag", "what to do: see had help")
-	expectRun(t, exitUsage, []string{"--no-such-flag"}, "no-such-flag", "what to do: see had help")
-	expectRun(t, exitUsage, []string{"no-such-verb"}, "no-such-verb", "what to do: see had help")
+	expectRun(t, exitUsage, []string{"run", "--no-such-flag"}, "no-such-flag", "what to do: run `had help`")
+	expectRun(t, exitUsage, []string{"--no-such-flag"}, "no-such-flag", "what to do: run `had help`")
+	expectRun(t, exitUsage, []string{"no-such-verb"}, "no-such-verb", "what to do: run `had help`")
 }
 
 func TestInstallWritesTheUnitAndUninstallRemovesIt(t *testing.T) {
@@ -199,7 +199,7 @@ func TestCheckReportsMissingWatchdog(t *testing.T) {
 	if err := os.WriteFile(file, n.Encode(), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	expectRun(t, exitConfig, []string{"check", file}, "watchdog.device", "load its driver")
+	expectRun(t, exitConfig, []string{"check", file}, "watchdog.device", "Load the driver")
 }
 
 // unusableDataDirs lists states of the data directory that no restart fixes, with the expected messages.
@@ -211,11 +211,11 @@ var unusableDataDirs = map[string]struct {
 		[]string{"no identity", "hactl init", "hactl join"}},
 	"a wiped disk": {func(n config.Node) error {
 		return errors.Join(os.MkdirAll(filepath.Dir(n.TLS.Cert), 0o700), os.WriteFile(n.TLS.Cert, []byte("x"), 0o600))
-	}, []string{"node n1 has certificates but no identity in its data directory", "votes", "hactl node rejoin"}},
+	}, []string{"node n1 has certificates, but no identity in its data directory", "votes", "hactl node rejoin"}},
 	"the disk of another node": {func(n config.Node) error {
 		return identity.Save(n.DataDir, identity.Identity{Cluster: "c", ClusterID: "i", Name: "n2",
 			NodeID: "x", Role: n.Role})
-	}, []string{"of node n2", "set name back"}},
+	}, []string{"of node n2", "Restore the previous name"}},
 }
 
 func TestUnusableDataDirIsConfigError(t *testing.T) {
@@ -252,16 +252,16 @@ func TestTheUnitAndTheProgramAgree(t *testing.T) {
 
 func TestInstallSuggestsInitOnlyForMissingConfig(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "had.toml")
-	if _, err := loadNodeForInstall(file); err == nil || !strings.Contains(err.Error(), "run hactl init") {
+	if _, err := loadNodeForInstall(file); err == nil || !strings.Contains(err.Error(), "run `hactl init`") {
 		t.Errorf("without a file: %v", err)
 	}
 	if err := os.WriteFile(file, []byte("name = 'n1'\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := loadNodeForInstall(file); err == nil || strings.Contains(err.Error(), "run hactl init") {
+	if _, err := loadNodeForInstall(file); err == nil || strings.Contains(err.Error(), "run `hactl init`") {
 		t.Errorf("with a faulty one: %v", err)
 	}
-	if _, err := loadNodeForInstall(filepath.Dir(file)); err == nil || !strings.Contains(err.Error(), "close what else has") {
+	if _, err := loadNodeForInstall(filepath.Dir(file)); err == nil || !strings.Contains(err.Error(), "close any program that has") {
 		t.Errorf("with one that cannot be read: %v", err)
 	}
 }

@@ -82,13 +82,14 @@ func (cmd *runCommand) run(ctx context.Context, logTo io.Writer, signals chan os
 	}
 	log := newLogger(cfg.Log, io.MultiWriter(logTo, &cmd.recentLog))
 	if err := proc.RaisePriority(); err != nil {
-		log.Info("had runs without real-time priority; on a busy machine it may lose its lease", "err", err)
+		log.Info("failed to get real-time priority; on a busy machine, the lease may expire", "err", err)
 	}
 	if parent == nil && !cmd.alone {
 		return exitError(runSupervisor(ctx, cmd.config, cfg, log, signals))
 	}
 	if parent == nil && cfg.Watchdog.Mode == watchdog.Required {
-		return configError{fmt.Errorf("%s: watchdog.mode is required, and there is no supervisor here to feed one", cmd.config)}
+		return configError{fmt.Errorf("%s: watchdog.mode is \"required\", but the watchdog needs the supervisor, "+
+			"which is not running", cmd.config)}
 	}
 	return cmd.runAgent(ctx, cfg, parent, log, signals)
 }
@@ -123,7 +124,7 @@ func (cmd *runCommand) runAgent(ctx context.Context, cfg config.Node, parent *su
 			reporter.reportAlive(node.SinceLastPass())
 		case <-parentGone(parent):
 			parent = nil
-			node.Abandon(errors.New("the supervisor has died"))
+			node.Abandon(errors.New("the supervisor exited unexpectedly"))
 		case sig := <-signals:
 			reporter.reportStopping()
 			keepGroups := sig == keepSignal || isRestartPending(ctx)
@@ -156,7 +157,7 @@ func (cmd *runCommand) openNode(cfg config.Node, parent *supervisor.Client, log 
 		o.Supervisor, o.Watchdog = parent, parent.Watchdog()
 	}
 	if err := reservePorts(reservedPortsFile, cfg.Port, cfg.GossipPort); err != nil {
-		log.Debug("the ports of this agent are not reserved", "err", err)
+		log.Debug("failed to reserve the ports of this agent", "err", err)
 	}
 	node, err := agent.Open(o)
 	if err != nil {
@@ -205,7 +206,7 @@ func (cmd *runCommand) leave(ctx context.Context, n *agent.Node, log *slog.Logge
 	groups, cancelGroups := context.WithTimeout(ctx, leaveTimeout)
 	defer cancelGroups()
 	if err := n.Leave(groups, standbyWaitTimeout); err != nil {
-		log.Warn("stopping without having handed everything over; the lease will expire", "err", err)
+		log.Warn("stopping before all groups have moved to another node; they fail over when the lease expires", "err", err)
 	}
 	vote, cancelVote := context.WithTimeout(ctx, votes.ShutdownWait)
 	defer cancelVote()

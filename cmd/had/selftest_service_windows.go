@@ -72,12 +72,12 @@ func (cmd *selftest) checkServices() {
 		}
 		cmd.printResult("a service starts", "running", nil)
 		if text := strings.TrimSpace(warnings.String()); text != "" {
-			cmd.printResult("its settings", "", errors.New(text))
+			cmd.printResult("the service settings are stored", "", errors.New(text))
 		}
 		seen, err := checkRestartAfterCrash(s)
-		cmd.printResult("a crashed service is started again", seen, err)
+		cmd.printResult("a crashed service is restarted", seen, err)
 		seen, err = checkShutdownTimeout(s)
-		cmd.printResult("the time to hand over at a shutdown", seen, err)
+		cmd.printResult("the preshutdown timeout is stored", seen, err)
 		err = stopService(s, svc.Stop)
 		cmd.printResult("a service stops", "stopped", err)
 		return nil
@@ -102,7 +102,7 @@ func checkRestartAfterCrash(s *mgr.Service) (string, error) {
 			return fmt.Sprintf("after %v", time.Since(began).Round(time.Millisecond)), nil
 		}
 	}
-	return "", errors.New("not within 10 s")
+	return "", errors.New("timed out after 10 s")
 }
 
 // checkShutdownTimeout reads back the service's SERVICE_PRESHUTDOWN_INFO.
@@ -111,7 +111,7 @@ func checkShutdownTimeout(s *mgr.Service) (string, error) {
 	err := windows.QueryServiceConfig2(s.Handle, windows.SERVICE_CONFIG_PRESHUTDOWN_INFO, (*byte)(unsafe.Pointer(&ms)), 4,
 		&n)
 	if limit := time.Duration(ms) * time.Millisecond; err == nil && limit != stopTimeout {
-		err = fmt.Errorf("it is %v, not %v", limit, stopTimeout)
+		err = fmt.Errorf("expected %[2]v, but found %[1]v", limit, stopTimeout)
 	}
 	return stopTimeout.String(), err
 }
@@ -134,7 +134,7 @@ func checkEventLog() (seen string, err error) {
 	out, err := exec.Command("wevtutil", "qe", "Application", "/c:1", "/rd:true", "/f:text",
 		"/q:*[System[Provider[@Name='"+testServiceName+"']]]").CombinedOutput()
 	if err == nil && !strings.Contains(string(out), text) {
-		err = errors.New("the event that was just written is not there")
+		err = errors.New("the test event is missing from the event log")
 	}
 	return "written and found", err
 }
@@ -146,8 +146,8 @@ func (cmd *selftest) checkPermissions() {
 		defer os.Remove(dir)
 		err = checkDirPermissions(dir)
 	}
-	cmd.printResult("a folder of had is for administrators only", "yes", err)
-	cmd.printResult("the control pipe is for administrators only", "yes", checkPipePermissions(filepath.Join(dir, "sock")))
+	cmd.printResult("only administrators can access had's directories", "yes", err)
+	cmd.printResult("only administrators can access the control pipe", "yes", checkPipePermissions(filepath.Join(dir, "sock")))
 }
 
 // checkDirPermissions restricts dir as had does, and reads the permissions back.
@@ -195,7 +195,7 @@ func checkAdminsOnly(sd *windows.SECURITY_DESCRIPTOR) error {
 	_, aces, _ := strings.Cut(text, "(")
 	for ace := range strings.SplitSeq(aces, "(") {
 		if who := strings.TrimRight(ace, ")"); !strings.HasSuffix(who, ";SY") && !strings.HasSuffix(who, ";BA") {
-			return fmt.Errorf("others have rights too: %s", text)
+			return fmt.Errorf("other accounts also have access: %s", text)
 		}
 	}
 	return nil

@@ -42,8 +42,8 @@ func selftestCommand() *cli.Command {
 			if text := c.Args().First(); text != "" {
 				var err error
 				if cmd.address, err = netip.ParsePrefix(text); err != nil {
-					return configError{fmt.Errorf("%w\n  what to do: write a free address with its prefix length, as in "+
-						"10.0.0.250/24", err)}
+					return configError{fmt.Errorf("%w\n  what to do: give an unused address with its prefix length, "+
+						"such as 10.0.0.250/24", err)}
 				}
 			}
 			return cmd.run()
@@ -86,8 +86,8 @@ func (cmd *selftest) run() error {
 		return err
 	}
 	if cmd.failed > 0 {
-		fmt.Fprintf(cmd.out, "%d checks failed: do not rely on what they are about, and send this page to those who "+
-			"maintain had.\n", cmd.failed)
+		fmt.Fprintf(cmd.out, "%d checks failed. Do not rely on these features, and send this output to the "+
+			"maintainers of had.\n", cmd.failed)
 		return silentExit(exitFailed)
 	}
 	fmt.Fprintf(cmd.out, "No check failed.\n")
@@ -108,8 +108,9 @@ func (cmd *selftest) printTakeoverTime() error {
 	if t, err = t.WithoutFilter(late); err != nil {
 		return err
 	}
-	fmt.Fprintf(cmd.out, "%s.\nWhen it is silent, another node replaces it after %v (with timing fast). "+
-		"If had runs here, run %s.\n", describeLifetimes(known.Measured, counts), timefmt.Duration(t.TakeoverWait(0)),
+	fmt.Fprintf(cmd.out, "%s.\nIf this node becomes unreachable, another node takes over after %v (with timing "+
+		"\"fast\"). If had is running "+
+		"on this node, run %s.\n", describeLifetimes(known.Measured, counts), timefmt.Duration(t.TakeoverWait(0)),
 		text.RestartAgentCommand)
 	return nil
 }
@@ -119,18 +120,20 @@ func (cmd *selftest) printTakeoverTime() error {
 func describeLifetimes(measured, counts bool) string {
 	switch {
 	case counts:
-		return "The lifetime of addresses counts on this machine"
+		return "Address lifetimes are enforced on this machine"
 	case !measured:
-		return "The lifetime of addresses is not measured on this machine: only the agent and its supervisor end a lease"
+		return "Address lifetimes have not been measured on this machine, so only the agent and its " +
+			"supervisor enforce the lease"
 	}
-	return "The lifetime of addresses does not count on this machine: only the agent and its supervisor end a lease"
+	return "Address lifetimes are not enforced on this machine, so only the agent and its supervisor enforce the lease"
 }
 
 // checkVIP adds, announces, removes and renews a VIP as the agent would. It saves how late Windows removes an
 // expired VIP. Failed checks are printed and not returned.
 func (cmd *selftest) checkVIP() error {
 	if !cmd.address.IsValid() {
-		cmd.printResult("floating addresses", "", skipReason("not tested: name a free address, as in had selftest 10.0.0.250/24"))
+		cmd.printResult("virtual IPs", "", skipReason("not tested: give an unused address, as in had "+
+			"selftest 10.0.0.250/24"))
 		return nil
 	}
 	network, err := stack.Open(slog.New(slog.DiscardHandler))
@@ -141,13 +144,13 @@ func (cmd *selftest) checkVIP() error {
 	s := vip.Spec{Address: cmd.address}
 	by, taken, err := network.ARP.Conflict(context.Background(), s, time.Second)
 	if here, e := network.VIPs.Present(s); here || errors.Is(e, vip.ErrForeign) { // The test would remove the address.
-		err = errors.New("this machine has it: choose a free one")
+		err = errors.New("this machine already has the address. Choose an unused address")
 	}
 	if taken {
-		err = fmt.Errorf("the machine with the hardware address %v has it: choose a free one", by.MAC)
+		err = fmt.Errorf("the machine with the MAC address %v already has the address. Choose an unused address", by.MAC)
 	}
 	if err != nil {
-		cmd.printResult("floating addresses", "", err)
+		cmd.printResult("virtual IPs", "", err)
 		return nil
 	}
 	defer network.VIPs.Remove(s)
@@ -158,18 +161,18 @@ func (cmd *selftest) checkVIP() error {
 	}
 	cmd.checkAnnouncement(network, s)
 	err = network.VIPs.Remove(s)
-	cmd.printResult("it can be removed", "gone", err)
+	cmd.printResult("the address can be removed", "gone", err)
 	if err != nil {
 		return nil
 	}
 	created, err := vip.RenewalCreates(s)
 	seen := "refused"
 	if created {
-		seen = "it creates the address; had notices that and removes it"
+		seen = "the renewal creates the address, which had detects and removes"
 	}
 	cmd.printResult("renewal of a missing address", seen, err)
 	late, err := network.VIPs.MeasureExpiryDelay(s)
-	cmd.printResult("an address that nobody renews is removed",
+	cmd.printResult("an address that is not renewed expires",
 		fmt.Sprintf("up to %v after its lifetime", late.Round(time.Millisecond)), err)
 	return vip.SaveExpiryDelay(late)
 }
@@ -204,10 +207,11 @@ func (cmd *selftest) checkAnnouncement(network *stack.Stack, s vip.Spec) {
 		err = network.ARP.Announce(s)
 	}
 	if err != nil {
-		cmd.printResult("neighbours learn the address", "", err)
+		cmd.printResult("neighbors learn the address", "", err)
 		return
 	}
-	cmd.printResult("neighbours learn the address", "", skipReason(fmt.Sprintf("look yourself, within %v: on another machine of "+
-		"the network that had pinged %s before, arp -a must show %v for it", manualCheckDelay, s.Address.Addr(), link.MAC)))
+	cmd.printResult("neighbors learn the address", "", skipReason(fmt.Sprintf("check manually within %v: on another "+
+		"machine of this network that has pinged %s before, arp -a must "+
+		"show %v for the address", manualCheckDelay, s.Address.Addr(), link.MAC)))
 	time.Sleep(manualCheckDelay)
 }

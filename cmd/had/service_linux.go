@@ -49,7 +49,7 @@ func ownUnit(ctx context.Context) (*dbus.Conn, string, error) {
 	}
 	unit, err := conn.GetUnitNameByPID(ctx, uint32(os.Getpid()))
 	if err != nil {
-		return nil, "", fmt.Errorf("had runs outside of systemd: %w", err)
+		return nil, "", fmt.Errorf("had is not running under systemd: %w", err)
 	}
 	return conn, unit, nil
 }

@@ -196,8 +196,8 @@ func serve(s *service) error {
 	select {
 	case err := <-ended:
 		if errors.Is(err, windows.ERROR_FAILED_SERVICE_CONTROLLER_CONNECT) {
-			return configError{fmt.Errorf("only Windows can call had service run\n  what to do: %s, or had run to see the log "+
-				"in this console", text.StartCommand(serviceName))}
+			return configError{fmt.Errorf("only Windows itself can run `had service run`\n"+
+				"  what to do: run `%s`, or run `had run` to see the log in this console", text.StartCommand(serviceName))}
 		}
 		return err
 	case code := <-s.crashed:

@@ -71,7 +71,8 @@ func runSupervisor(ctx context.Context, file string, cfg config.Node, log *slog.
 	}
 	device, err := openWatchdog(cfg.Watchdog, log)
 	if err != nil {
-		return exitConfig, configError{fmt.Errorf("%s: watchdog.mode is required: %w", file, err)}
+		return exitConfig, configError{fmt.Errorf("%s: watchdog.mode is \"required\", but the "+
+			"watchdog is unavailable: %w", file, err)}
 	}
 	relay := &stateRelay{interval: keepaliveInterval(), startedAt: time.Now()}
 	s := &supervisor.Supervisor{
@@ -124,7 +125,7 @@ func openWatchdog(c config.Watchdog, log *slog.Logger) (*watchdog.Device, error)
 		return nil, err
 	}
 	if why != "" {
-		log.Info("no watchdog is used", "device", c.Device, "reason", why)
+		log.Info("running without a watchdog", "device", c.Device, "reason", why)
 	}
 	if device == nil {
 		return nil, nil
@@ -132,11 +133,12 @@ func openWatchdog(c config.Watchdog, log *slog.Logger) (*watchdog.Device, error)
 	i := device.Info()
 	log.Info("watchdog armed", "device", c.Device, "identity", i.Identity, "timeout", i.Timeout)
 	if i.NoWayOut {
-		log.Warn("the watchdog cannot be disarmed (nowayout): this machine resets when had is stopped and nothing "+
-			"else feeds it", "device", c.Device)
+		log.Warn("the watchdog cannot be disarmed (nowayout); this machine will reset after had stops, unless "+
+			"another program feeds the watchdog", "device", c.Device)
 	}
 	if !i.StaysArmedAfterCrash() {
-		log.Warn("the watchdog's driver disarms it when the supervisor dies: it covers a frozen machine only",
+		log.Warn("the watchdog driver disarms the device if the supervisor dies, so the watchdog protects only "+
+			"against a frozen machine",
 			"device", c.Device)
 	}
 	return device, nil

@@ -136,7 +136,7 @@ func TestInstallRefusesAProgramThatARebootRemoves(t *testing.T) {
 		mount -t tmpfs -o ro none /etc; exec /tmp/had install --config /tmp/had.toml`, bin, file)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Unshareflags: syscall.CLONE_NEWNS}
 	out, err := cmd.CombinedOutput()
-	if cmd.ProcessState.ExitCode() != exitConfig || !bytes.Contains(out, []byte("/tmp/had would be gone after a reboot")) {
+	if cmd.ProcessState.ExitCode() != exitConfig || !bytes.Contains(out, []byte("/tmp/had: the file is in a temporary directory")) {
 		t.Errorf("%v: %s", err, out)
 	}
 }

@@ -18,8 +18,9 @@ func membershipReminder(file string) string {
 	if err != nil {
 		return ""
 	}
-	return fmt.Sprintf("%[1]s may still be a node of cluster %[2]s. If `hactl status` on another node shows it as down, "+
-		"and it is not to come back or to be replaced, run there: hactl node remove %[1]s\n"+
-		"If the others still need its vote, no group is served: `hactl status` there says what to do.\n",
+	return fmt.Sprintf("%[1]s may still be a node of cluster %[2]s. Run `hactl status` on another node.\n"+
+		"If %[1]s is down and you will neither reinstall nor replace it, run on the other node: hactl node remove "+
+		"%[1]s\nIf the cluster has lost quorum without %[1]s, all groups are down. "+
+		"`hactl status` then shows how to recover.\n",
 		id.Name, id.Cluster)
 }

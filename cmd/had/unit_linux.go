@@ -13,7 +13,7 @@ import (
 func withSystemd(ctx context.Context, do func(*dbus.Conn) error) error {
 	conn, err := systemd.Connect(ctx) // This works without a D-Bus daemon.
 	if err != nil {
-		return fmt.Errorf("%w; use --root in an image", err)
+		return fmt.Errorf("%w. To install into an image, use --root", err)
 	}
 	defer systemd.Close()
 	return do(conn)
@@ -40,7 +40,7 @@ func enableUnit(ctx context.Context, unit string, now bool) error {
 			return fmt.Errorf("starting %s: %w", unit, err)
 		}
 		if result := <-done; result != "done" {
-			return fmt.Errorf("starting %s: %s: see %s", unit, result, text.LogCommand(unit))
+			return fmt.Errorf("failed to start %s (%s). To see its log, run: %s", unit, result, text.LogCommand(unit))
 		}
 		return nil
 	})

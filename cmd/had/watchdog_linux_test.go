@@ -308,7 +308,7 @@ func (fx *watchdogFixture) checkHungAgent() {
 	syscall.Kill(fx.agentPID(fx.cmd.Process.Pid), syscall.SIGSTOP)
 	// A real device would reset the machine at this point.
 	fx.waitFor(30*time.Second, "it starves", func() bool { return fx.sinceLastFeed() > 5*time.Second })
-	if !strings.Contains(fx.log.String(), "not feeding the watchdog") {
+	if !strings.Contains(fx.log.String(), "stopped feeding the watchdog") {
 		fx.t.Errorf("nothing says why:\n%s", fx.log)
 	}
 	os.Remove(fx.path("stuck"))

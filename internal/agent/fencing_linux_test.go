@@ -24,7 +24,7 @@ func TestApplyRefusesMissingFenceAgent(t *testing.T) {
 		"\n[[fence]]\nname = \"strip\"\nagent = \"fence_nowhere\"\nnodes = { b = { plug = \"b\" } }\n"})
 	var refused *api.Error
 	if !errors.As(err, &refused) || refused.Code != api.CodeRefused || len(refused.Details) != 1 ||
-		!strings.Contains(refused.Details[0], "install the package fence-agents") {
+		!strings.Contains(refused.Details[0], "Install the package fence-agents") {
 		t.Errorf("%v: %+v", err, refused)
 	}
 }

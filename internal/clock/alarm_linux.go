@@ -24,12 +24,12 @@ type Alarm struct {
 func NewAlarm(onExpiry func()) (*Alarm, error) {
 	fd, err := unix.TimerfdCreate(unix.CLOCK_BOOTTIME, unix.TFD_CLOEXEC|unix.TFD_NONBLOCK)
 	if err != nil {
-		return nil, fmt.Errorf("creating a timer that counts suspend: %w", err)
+		return nil, fmt.Errorf("creating a boot-time timer: %w", err)
 	}
 	a := &Alarm{fd: fd, file: os.NewFile(uintptr(fd), "timerfd")}
 	c, err := a.file.SyscallConn()
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("preparing a timer that counts suspend: %w", err), a.file.Close())
+		return nil, errors.Join(fmt.Errorf("preparing a boot-time timer: %w", err), a.file.Close())
 	}
 	a.done.Go(func() {
 		for c.Read(consumeExpirations) == nil { // Read fails once the alarm is closed.
@@ -55,7 +55,7 @@ func (a *Alarm) Set(at time.Time) error {
 	}
 	spec := unix.ItimerSpec{Value: unix.NsecToTimespec(max(at.Sub(Now()), time.Nanosecond).Nanoseconds())}
 	if err := unix.TimerfdSettime(a.fd, 0, &spec, nil); err != nil {
-		return fmt.Errorf("setting a timer that counts suspend: %w", err)
+		return fmt.Errorf("setting a boot-time timer: %w", err)
 	}
 	return nil
 }

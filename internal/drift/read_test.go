@@ -32,7 +32,7 @@ func TestHungFileSystemDoesNotBlockCallers(t *testing.T) {
 			}
 			cancel()
 		}
-		if a := standby.detector.HandleRequest(ctx, Request{Group: "idm"}); !strings.Contains(a.Error, "still being read") {
+		if a := standby.detector.HandleRequest(ctx, Request{Group: "idm"}); !strings.Contains(a.Error, "reading the files timed out") {
 			t.Errorf("unexpected result %+v", a)
 		}
 		end, cancel := context.WithTimeout(ctx, time.Minute)
@@ -65,7 +65,7 @@ func TestHungReadWarnsAndKeepsDifferences(t *testing.T) {
 			after(2, "new.war")
 			_, r := map[string]*node{"owner": owner, "standby": standby}[where].detector.lookupGroup("idm")
 			r.guard <- struct{}{}
-			after(failedScanThreshold, "still being read", "new.war")
+			after(failedScanThreshold, "reading the files timed out", "new.war")
 			<-r.guard
 			after(1, "new.war")
 		})

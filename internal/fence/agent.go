@@ -53,7 +53,7 @@ func loadAgent(ctx context.Context, name string) (*Agent, error) {
 		out.err = fmt.Errorf("exit code %d: %s", out.exitCode, masker{}.summarize(&out.stdout, &out.stderr))
 	}
 	if out.err != nil {
-		return nil, fmt.Errorf("asking %s for its metadata: %w", path, out.err)
+		return nil, fmt.Errorf("reading the metadata of %s: %w", path, out.err)
 	}
 	text, _ := out.stdout.Text()
 	m, err := ocf.Parse([]byte(text))
@@ -70,12 +70,12 @@ func findAgent(name string) (string, error) {
 			err = fs.ErrInvalid
 		}
 		if err != nil {
-			return "", fmt.Errorf("looking for the agent: %w", err)
+			return "", fmt.Errorf("looking for the fence agent: %w", err)
 		}
 		return name, nil
 	}
 	if !IsAgentName(name) {
-		return "", fmt.Errorf("agent %q is neither a name like fence_ipmilan nor an absolute path", name)
+		return "", fmt.Errorf("fence agent %q is neither a name such as fence_ipmilan nor an absolute path", name)
 	}
 	for _, dir := range agentDirs {
 		path := filepath.Join(dir, name)
@@ -83,7 +83,8 @@ func findAgent(name string) (string, error) {
 			return path, nil
 		}
 	}
-	return "", fmt.Errorf("agent %s is not installed on this node (looked in %s): install the package fence-agents: %w",
+	return "", fmt.Errorf("fence agent %s is not installed on this node (searched %s). "+
+		"Install the package fence-agents: %w",
 		name, strings.Join(agentDirs, ", "), fs.ErrNotExist)
 }
 
@@ -147,7 +148,7 @@ func parseStatus(exit int, stdout, stderr string) (State, error) {
 	for _, match := range statusLine.FindAllStringSubmatch(stdout, -1) {
 		state := State(strings.ToLower(match[1]))
 		if printed != StateUnknown && printed != state {
-			return StateUnknown, errors.New("status says both on and off")
+			return StateUnknown, errors.New("the status action reported both on and off")
 		}
 		printed = state
 	}
@@ -158,14 +159,15 @@ func parseStatus(exit int, stdout, stderr string) (State, error) {
 	case 2:
 		state = StateOff
 	default:
-		return StateUnknown, fmt.Errorf("status ended with exit code %d, neither 0 (on) nor 2 (off)", exit)
+		return StateUnknown, fmt.Errorf("the status action exited with code %d instead of 0 (on) or 2 (off)", exit)
 	}
 	if printed != StateUnknown && printed != state {
-		return StateUnknown, fmt.Errorf("status prints %s and ends with exit code %d", printed, exit)
+		return StateUnknown, fmt.Errorf("the status action printed %s but exited with code %d", printed, exit)
 	}
 	mayHaveCrashed := printed == StateUnknown && strings.TrimSpace(stderr) != ""
 	if state == StateOff && mayHaveCrashed {
-		return StateUnknown, errors.New("status ended with exit code 2 and a complaint, without saying off")
+		return StateUnknown, errors.New("the status action exited with code 2 and an error message, " +
+			"but did not report off")
 	}
 	return state, nil
 }
@@ -226,17 +228,17 @@ func execute(ctx context.Context, path, stdin string, env []string) *processResu
 	var exit *exec.ExitError
 	switch {
 	case cmd.Process == nil:
-		out.err = fmt.Errorf("starting the agent: %w", err)
+		out.err = fmt.Errorf("starting the fence agent: %w", err)
 	case errors.Is(ctx.Err(), context.DeadlineExceeded):
-		out.err = fmt.Errorf("the agent was killed at its timeout: %w", context.DeadlineExceeded)
+		out.err = fmt.Errorf("the fence agent timed out and was killed: %w", context.DeadlineExceeded)
 	case ctx.Err() != nil:
-		out.err = fmt.Errorf("the agent was killed: %w", ctx.Err())
+		out.err = fmt.Errorf("the fence agent was killed: %w", ctx.Err())
 	case err == nil, errors.Is(err, exec.ErrWaitDelay):
 		out.exitCode = cmd.ProcessState.ExitCode()
 	case errors.As(err, &exit) && exit.Exited():
 		out.exitCode = exit.ExitCode()
 	default:
-		out.err = fmt.Errorf("the agent did not end on its own: %w", err)
+		out.err = fmt.Errorf("the fence agent did not exit normally: %w", err)
 	}
 	return out
 }

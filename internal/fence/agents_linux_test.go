@@ -116,7 +116,7 @@ func TestRun(t *testing.T) {
 			want{false, 0, "off a, status a, off b, on a", "level 1: b: exit code 1: Unable to connect"}},
 		"an outlet that stays off is in the reason": {
 			func(r *fixture) []Device { return []Device{r.fakeDevice("a", "on-fails"), r.fakeDevice("b", "fails")} }, Reboot,
-			want{false, 0, "off a, status a, off b, on a", "could not be switched on again"}},
+			want{false, 0, "off a, status a, off b, on a", "could not be powered on again"}},
 		"the next level is tried when one fails, and what was switched off on the way is switched on": {
 			func(r *fixture) []Device {
 				return []Device{atLevel(1, r.fakeDevice("a", "ok")), atLevel(1, r.fakeDevice("b", "fails")), atLevel(2, r.fakeDevice("c", "ok"))}
@@ -133,7 +133,7 @@ func TestRun(t *testing.T) {
 				d.Timeout = shortTimeout
 				return []Device{d}
 			}, Off,
-			want{false, 0, "", "the agent reported success, but status says the node is on"}},
+			want{false, 0, "", "the fence agent reported success, but its status action reports that the node is on"}},
 		"a device may be late with its off": {
 			func(r *fixture) []Device { return []Device{r.fakeDevice("a", "late")} }, Off,
 			want{true, 1, "off a, status a, status a", "confirmed"}},
@@ -143,14 +143,14 @@ func TestRun(t *testing.T) {
 				d.Timeout = shortTimeout
 				return []Device{d}
 			}, Off,
-			want{false, 0, "", "without saying off"}},
+			want{false, 0, "", "did not report off"}},
 		"a status that contradicts itself is not off": {
 			func(r *fixture) []Device {
 				d := r.fakeDevice("a", "contradicts")
 				d.Timeout = shortTimeout
 				return []Device{d}
 			}, Off,
-			want{false, 0, "", "status prints on and ends with exit code 2"}},
+			want{false, 0, "", "printed on but exited with code 2"}},
 		"a failed off is retried": {
 			func(r *fixture) []Device { d := r.fakeDevice("a", "fails-once"); d.Retries = 1; return []Device{d} }, Off,
 			want{true, 1, "off a, off a, status a", "confirmed"}},
@@ -221,7 +221,7 @@ func TestHangingAgentIsKilledWithEverythingItStarted(t *testing.T) {
 	d.Timeout = shortTimeout
 	start := time.Now()
 	got := r.load(d).Run(t.Context(), Request{Node: "n1", Action: Off})
-	if got.Confirmed || !strings.Contains(got.Reason, "killed at its timeout") || time.Since(start) > time.Minute {
+	if got.Confirmed || !strings.Contains(got.Reason, "timed out and was killed") || time.Since(start) > time.Minute {
 		t.Fatalf("after %v: %+v", time.Since(start), got)
 	}
 	text, err := os.ReadFile(filepath.Join(r.dir, "escaped"))
@@ -280,7 +280,7 @@ func TestSecretFilesAreRefusedWhenEveryoneCanReadThem(t *testing.T) {
 		text string
 		want string
 	}{
-		"open to all":       {0o644, "x\n", "may be read by every user"},
+		"open to all":       {0o644, "x\n", "is readable by all users"},
 		"empty":             {0o600, "", "is empty"},
 		"a NUL":             {0o600, "a\x00b\n", "NUL"},
 		"a carriage return": {0o600, "a\rb\n", "carriage return"},
@@ -345,7 +345,7 @@ func TestBrokenLevelLeavesTheNextUsable(t *testing.T) {
 	broken := r.fakeDevice("a", "ok")
 	broken.Agent = "/nonexistent/fence_gone"
 	f, err := Load(t.Context(), []Device{broken, atLevel(2, r.fakeDevice("b", "ok"))}, Options{Self: "me"})
-	if err == nil || !strings.Contains(err.Error(), "fence a: looking for the agent") {
+	if err == nil || !strings.Contains(err.Error(), "fence a: looking for the fence agent") {
 		t.Errorf("Load: %v", err)
 	}
 	if got := f.Run(t.Context(), Request{Node: "n1", Action: Off}); !got.Confirmed || got.Level != 2 {
@@ -384,14 +384,14 @@ func TestCheckReportsEveryFault(t *testing.T) {
 		`fence bad: node n1: parameter auth: "sha" is not one of md5, none`,
 		`fence bad: node n1: parameter ipport: "x" is not a whole number`,
 		`fence bad: node n1: parameter dir is required: where the plugs are`,
-		`fence bad: node n1: parameter action is not for the configuration`,
-		`fence bad: node n1: parameter delay is not for the configuration: use the key delay`,
+		`fence bad: node n1: parameter action is not allowed`,
+		`fence bad: node n1: parameter delay is not allowed: use the key delay`,
 		`fence twice: parameter password is in secrets and in params`,
 		`fence twice: node n1: parameters ip and ipaddr are the same option: keep ip`,
 		`fence invalid: node n1: exit code 1: ERROR: Failed: You have to enter fence address`,
 		`fence garbage: ` + agentPath(t, "fence_garbage") + `: parsing metadata`,
 		`fence missing: agent fence_does_not_exist is not installed on this node`,
-		`fence cycle: agent ` + agentPath(t, "fence_nostatus") + ` has no reboot of its own`,
+		`fence cycle: agent ` + agentPath(t, "fence_nostatus") + ` does not support the action reboot`,
 		`fence h: level 9 of node n1 fences nothing`,
 		`fence path: agent "../fence_x" is neither a name`,
 	} {

@@ -55,9 +55,9 @@ const (
 
 var (
 	// ErrNoDevice means that no device is configured for the node.
-	ErrNoDevice = errors.New("no fence device for this node")
+	ErrNoDevice = errors.New("no fence device is configured for this node")
 	// ErrBusy means that another operation on the node is in progress.
-	ErrBusy = errors.New("already being fenced")
+	ErrBusy = errors.New("a fence operation is already in progress")
 	// ErrSelf means that the target is the local node, which could not confirm the result.
 	ErrSelf = errors.New("a node cannot confirm its own fencing")
 )

@@ -121,17 +121,17 @@ func Check(ctx context.Context, devices []Device) []error {
 func (a *Agent) checkDevice(d Device) []error {
 	var errs []error
 	if !a.canFence() {
-		errs = append(errs, fmt.Errorf("agent %s can neither off nor reboot", d.Agent))
+		errs = append(errs, fmt.Errorf("fence agent %s supports neither off nor reboot", d.Agent))
 	}
 	if d.Method == Cycle && !a.Supports(Reboot) {
-		errs = append(errs, fmt.Errorf("agent %s has no reboot of its own: use method = %q", d.Agent, OnOff))
+		errs = append(errs, fmt.Errorf("fence agent %s does not support the action reboot. Use method = %q", d.Agent, OnOff))
 	}
 	seen := map[string]bool{}
 	for _, node := range slices.Sorted(maps.Keys(d.Nodes)) {
 		p := d.paramsWithoutSecrets(node)
 		for name := range d.Secrets {
 			if _, twice := p[name]; twice {
-				errs = append(errs, fmt.Errorf("parameter %s is in secrets and in params", name))
+				errs = append(errs, fmt.Errorf("parameter %s is set in both secrets and params", name))
 			}
 			p[name] = "0" // This is a placeholder. The secret is read when the agent runs.
 		}
@@ -156,7 +156,8 @@ func (f *Fencer) checkLevels() []error {
 				return !strings.HasPrefix(filepath.Base(d.Agent), "fence_heuristics_")
 			})
 			if !hasRealDevice {
-				errs = append(errs, fmt.Errorf("fence %s: level %d of node %s fences nothing: add a device that does",
+				errs = append(errs, fmt.Errorf("fence %s: level %d of node %s has no device that stops the node. "+
+					"Add such a device to this level",
 					l.Devices[0].Name, l.Number, node))
 			}
 		}

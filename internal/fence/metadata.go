@@ -20,9 +20,9 @@ func (a *Agent) canFence() bool { return a.Supports(Off) || a.Supports(Reboot) }
 
 // reservedParams maps the options that must not be configured to a hint for the user.
 var reservedParams = map[string]string{
-	"action": "remove it: the cluster decides what to do, see fence_action",
-	"option": "remove it: the cluster decides what to do, see fence_action",
-	"delay":  "use the key delay of the device",
+	"action": "remove it, and use fence_action to choose the action",
+	"option": "remove it, and use fence_action to choose the action",
+	"delay":  "use the key delay of the fence device instead",
 }
 
 // checkParams returns all errors in the parameters for one node.
@@ -30,7 +30,7 @@ func (a *Agent) checkParams(p Params) []error {
 	var errs []error
 	for _, name := range slices.Sorted(maps.Keys(p)) {
 		if hint, ok := reservedParams[name]; ok {
-			errs = append(errs, fmt.Errorf("parameter %s is not for the configuration: %s", name, hint))
+			errs = append(errs, fmt.Errorf("parameter %s is not allowed: %s", name, hint))
 			continue
 		}
 		known, ok := a.Metadata.Parameter(name)
@@ -49,7 +49,8 @@ func (a *Agent) checkParams(p Params) []error {
 			errs = append(errs, fmt.Errorf("parameter %s is required: %s", param.Name, param.Summary))
 		}
 		if set && setByOldName && param.Obsoletes != "" {
-			errs = append(errs, fmt.Errorf("parameters %s and %s are the same option: keep %s", param.Name, param.Obsoletes, param.Name))
+			errs = append(errs, fmt.Errorf("parameters %s and %s are the same "+
+				"option. Keep only %s", param.Name, param.Obsoletes, param.Name))
 		}
 	}
 	return errs
@@ -59,7 +60,7 @@ func (a *Agent) unknownParamError(name string) error {
 	if meant := a.Metadata.SuggestParameter(name); meant != "" {
 		return fmt.Errorf("parameter %s is unknown: %s", name, meant)
 	}
-	return fmt.Errorf("parameter %s is unknown: `%s -o metadata` lists the known ones", name, a.Metadata.Name)
+	return fmt.Errorf("parameter %s is unknown. To list the parameters, run `%s -o metadata`", name, a.Metadata.Name)
 }
 
 // addTarget sets the node's name as nodename if the agent supports that, and as the plug if the agent

@@ -20,7 +20,7 @@ func runAndKillDescendants(cmd *exec.Cmd, env []string) error {
 	cmd.Env = slices.Concat(proc.Environment(), []string{mark}, env)
 	stopWatcher, err := startWatcher(mark)
 	if err != nil {
-		return fmt.Errorf("starting its watcher: %w", err)
+		return fmt.Errorf("starting the watcher of the fence agent: %w", err)
 	}
 	defer stopWatcher()
 	err = proc.Run(cmd)

@@ -11,5 +11,5 @@ import (
 // runAndKillDescendants always fails. The fence-agents package exists only for Linux, and a program whose
 // descendants cannot be killed must not control a power switch.
 func runAndKillDescendants(*exec.Cmd, []string) error {
-	return fmt.Errorf("fence agents run on Linux only: %w", errors.ErrUnsupported)
+	return fmt.Errorf("fence agents run only on Linux: %w", errors.ErrUnsupported)
 }

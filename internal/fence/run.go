@@ -91,7 +91,7 @@ func (r Report) Lines() []string {
 		case a.Output != "":
 			result += ": " + a.Output
 		}
-		lines = append(lines, fmt.Sprintf("%s (%s, level %d) %s, try %d, %s: %s", a.Device, a.Agent, a.Level, a.Action, a.Try,
+		lines = append(lines, fmt.Sprintf("%s (%s, level %d) %s, attempt %d, %s: %s", a.Device, a.Agent, a.Level, a.Action, a.Try,
 			a.Took.Round(time.Millisecond), result))
 	}
 	if len(lines) > maxReportLines {
@@ -129,7 +129,7 @@ func (f *Fencer) Run(ctx context.Context, req Request) Report {
 	levels := Plan(f.devices, req.Node)
 	switch {
 	case req.Action != Off && req.Action != Reboot:
-		return op.fail(fmt.Errorf("action %q fences nothing: use off or reboot", req.Action))
+		return op.fail(fmt.Errorf("action %q does not stop a node. Use off or reboot", req.Action))
 	//safeguard:fence-self
 	case req.Node == f.self:
 		return op.fail(ErrSelf)
@@ -171,7 +171,7 @@ func (op *operation) tryLevels(ctx context.Context, levels []Level) Report {
 	op.poweredOff = slices.DeleteFunc(op.poweredOff, func(d Device) bool { return !op.report.hasSucceeded(d.Name, Off) })
 	op.restorePower(ctx)
 	if op.report.StaysOff() {
-		errs = append(errs, errors.New("what was switched off could not be switched on again"))
+		errs = append(errs, errors.New("the node was powered off but could not be powered on again"))
 	}
 	return op.fail(errors.Join(errs...))
 }
@@ -212,7 +212,7 @@ func (f *Fencer) PowerOn(ctx context.Context, node string, epoch uint64) Report 
 	}
 	op.report.Confirmed = true
 	op.report.Took = time.Since(op.start)
-	op.report.Reason = "switched on by " + strings.Join(names, ", ")
+	op.report.Reason = "powered on by " + strings.Join(names, ", ")
 	return op.report
 }
 
@@ -238,7 +238,7 @@ func (op *operation) fail(err error) Report {
 	op.report.Err = err
 	op.report.Took = time.Since(op.start)
 	op.report.Reason = strings.ReplaceAll(err.Error(), "\n", "; ")
-	op.fencer.log.Error("fencing is not confirmed", "node", op.req.Node, "epoch", op.req.Epoch, "reason", op.report.Reason)
+	op.fencer.log.Error("failed to confirm the fence operation", "node", op.req.Node, "epoch", op.req.Epoch, "reason", op.report.Reason)
 	return op.report
 }
 
@@ -254,18 +254,18 @@ func (op *operation) confirm(l Level) error {
 	op.report.Took = time.Since(op.start)
 	by := fmt.Sprintf("confirmed by %s (level %d)", strings.Join(names, ", "), l.Number)
 	op.report.Reason = by + op.falseConfirmations
-	op.fencer.log.Info("fencing confirmed", "node", op.req.Node, "epoch", op.req.Epoch, "reason", op.report.Reason)
+	op.fencer.log.Info("fence operation confirmed", "node", op.req.Node, "epoch", op.req.Epoch, "reason", op.report.Reason)
 	if op.req.OnConfirmed != nil {
 		op.req.OnConfirmed(op.report)
 	}
 	if op.req.HasSurvived == nil || !op.req.HasSurvived() {
 		return nil
 	}
-	err := errors.New(by + ", but the node still ran: look which machine the device has switched")
+	err := errors.New(by + ", but the node kept running. Check which machine the fence device controls")
 	op.report.Confirmed = false
 	op.report.Level = 0
 	op.partlyFenced = false
-	op.falseConfirmations += "; before that " + err.Error()
+	op.falseConfirmations += "; earlier attempt: " + err.Error()
 	return err
 }
 
@@ -298,7 +298,7 @@ func (op *operation) fenceWithDevice(ctx context.Context, d Device, onlyDevice b
 	case canReboot && (prefersCycle || !agent.Supports(Off)):
 		return op.retryWithPrecondition(ctx, d, func(try int) error { return op.runAgent(ctx, d, Reboot, try).err })
 	case !agent.Supports(Off):
-		return errors.New("action off: not supported by the agent")
+		return errors.New("the fence agent does not support the action off")
 	}
 	return op.retryWithPrecondition(ctx, d, func(try int) error {
 		// A reboot powers the device on again at the end. An agent without a reboot action, such as
@@ -346,7 +346,7 @@ func (op *operation) waitUntilOff(ctx context.Context, d Device, try int) error 
 		}
 		err := a.err
 		if err == nil {
-			err = fmt.Errorf("the agent reported success, but status says the node is %s", a.state)
+			err = fmt.Errorf("the fence agent reported success, but its status action reports that the node is %s", a.state)
 		}
 		if time.Until(deadline) < statusInterval {
 			return err
@@ -377,7 +377,7 @@ func (op *operation) restorePower(ctx context.Context) {
 	for _, d := range op.poweredOff {
 		err := op.retry(ctx, d, func(try int) error { return op.runAgent(ctx, d, On, try).err })
 		if err != nil {
-			op.fencer.log.Warn("switching a node on again", "node", op.req.Node, "device", d.Name, "err", err)
+			op.fencer.log.Warn("powering the node on again", "node", op.req.Node, "device", d.Name, "err", err)
 		}
 	}
 }
@@ -400,6 +400,6 @@ func (op *operation) recordAttempt(d Device, action Action, try int, a callResul
 		t.Err = a.err.Error()
 	}
 	op.report.Attempts = append(op.report.Attempts, t)
-	op.fencer.log.Debug("fence agent ended", "node", op.req.Node, "epoch", op.req.Epoch, "device", d.Name, "action", action,
+	op.fencer.log.Debug("fence agent exited", "node", op.req.Node, "epoch", op.req.Epoch, "device", d.Name, "action", action,
 		"try", try, "exit", a.exitCode, "state", t.State, "took", a.took, "evidence", a.output, "err", a.err)
 }

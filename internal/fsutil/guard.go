@@ -8,7 +8,7 @@ import (
 )
 
 // ErrTimeout means that the context was done before a guarded operation finished.
-var ErrTimeout = errors.New("the files are still being read; perhaps their file system does not answer")
+var ErrTimeout = errors.New("reading the files timed out; their file system may be unresponsive")
 
 // A HangGuard runs one operation at a time, so a hung file system blocks at most one goroutine per guard.
 type HangGuard chan struct{}

@@ -97,8 +97,8 @@ type Membership struct {
 // Close.
 func Open(cfg Config) (*Membership, error) {
 	if len(cfg.Key) != keySize {
-		return nil, fmt.Errorf("the gossip key has %d bytes, wanted %d: "+
-			"use the key file that `hactl init` or `hactl join` wrote", len(cfg.Key), keySize)
+		return nil, fmt.Errorf("the gossip key has %d bytes instead of %d. "+
+			"Use the key file that `hactl init` or `hactl join` created", len(cfg.Key), keySize)
 	}
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
@@ -167,7 +167,7 @@ func (m *Membership) startMemberlist(advertise netip.Addr) (err error) {
 // firstIP returns the IP of the first entry of addrs that is an IP or resolves to one.
 func firstIP(ctx context.Context, addrs []string) (netip.Addr, error) {
 	if len(addrs) == 0 {
-		return netip.Addr{}, errors.New("gossip: this node has no address to tell to others")
+		return netip.Addr{}, errors.New("gossip: this node has no address to advertise")
 	}
 	ctx, cancel := context.WithTimeout(ctx, tcpTimeout)
 	defer cancel()
@@ -182,7 +182,7 @@ func firstIP(ctx context.Context, addrs []string) (netip.Addr, error) {
 		}
 		errs = append(errs, err)
 	}
-	return netip.Addr{}, fmt.Errorf("gossip: no address resolves: %w", errors.Join(errs...))
+	return netip.Addr{}, fmt.Errorf("gossip: failed to resolve any address of this node: %w", errors.Join(errs...))
 }
 
 // Addr returns the gossip address (IP:port) that this node advertises.
@@ -199,10 +199,10 @@ const oldKeyGracePeriod = time.Minute
 func (m *Membership) Rekey(key []byte) error {
 	oldKey := m.keys.GetPrimaryKey()
 	if err := m.keys.AddKey(key); err != nil {
-		return fmt.Errorf("taking up the new gossip key: %w", err)
+		return fmt.Errorf("installing the new gossip key: %w", err)
 	}
 	if err := m.keys.UseKey(key); err != nil {
-		return fmt.Errorf("taking up the new gossip key: %w", err)
+		return fmt.Errorf("installing the new gossip key: %w", err)
 	}
 	time.AfterFunc(oldKeyGracePeriod, func() { m.keys.RemoveKey(oldKey) }) // This fails if oldKey is primary again.
 	return nil
@@ -229,7 +229,7 @@ func (m *Membership) Close(leave bool) error {
 		var errs []error
 		if leave {
 			if err := m.leave(); err != nil {
-				errs = append(errs, fmt.Errorf("leaving the gossip: %w", err))
+				errs = append(errs, fmt.Errorf("leaving the gossip pool: %w", err))
 			}
 		}
 		if err := m.list.Shutdown(); err != nil {
@@ -272,7 +272,7 @@ func (m *Membership) flushBroadcasts() {
 		remaining--
 		m.wg.Go(func() {
 			if _, err := m.list.Ping(name, net.UDPAddrFromAddrPort(to)); err != nil {
-				m.log.Debug("gossip: telling a node", "node", name, "err", err)
+				m.log.Debug("gossip: failed to send a message to a node", "node", name, "err", err)
 			}
 		})
 	}
@@ -306,7 +306,7 @@ func (m *Membership) joinLoop() {
 			}
 			if err := m.joinSeed(addr); err != nil {
 				joinedAll = false
-				m.log.Debug("gossip: peer does not answer", "addr", addr, "err", err)
+				m.log.Debug("gossip: peer is unreachable", "addr", addr, "err", err)
 			}
 		}
 		delay = delays.Next(delay)
@@ -382,7 +382,7 @@ func (d *delegate) record(n *memberlist.Node, alive bool) {
 	if md, err := decodeMeta(n.Meta); err == nil {
 		member.Role, member.Version, member.Addresses = md.Role, md.Version, md.Addresses
 	} else if len(n.Meta) > 0 {
-		d.log.Debug("gossip: metadata cannot be read", "node", n.Name, "err", err)
+		d.log.Debug("gossip: failed to decode metadata", "node", n.Name, "err", err)
 	}
 	d.mu.Lock()
 	if _, known := d.members[n.Name]; known || len(d.members) < maxMembers {
@@ -403,7 +403,7 @@ func (d *delegate) record(n *memberlist.Node, alive bool) {
 // NotifyConflict implements memberlist.ConflictDelegate.
 func (d *delegate) NotifyConflict(existing, other *memberlist.Node) {
 	if _, allowed := d.conflictLogLimiter.Allow("", time.Now()); allowed {
-		d.log.Warn("gossip: two nodes have one name; give one of them another", "node", truncateForLog(existing.Name),
+		d.log.Warn("gossip: two nodes have the same name; rename one of them", "node", truncateForLog(existing.Name),
 			"addr", truncateForLog(existing.Address()), "other", truncateForLog(other.Address()))
 	}
 }

@@ -36,7 +36,8 @@ func encodeMeta(m metadata) ([]byte, error) {
 			return b, nil
 		}
 		if len(m.Addresses) == 0 {
-			return nil, fmt.Errorf("gossip metadata of this node has %d bytes, at most %d fit", len(b), memberlist.MetaMaxSize)
+			return nil, fmt.Errorf("gossip metadata of this node has %d bytes, which "+
+				"exceeds the limit of %d", len(b), memberlist.MetaMaxSize)
 		}
 		m.Addresses = m.Addresses[:len(m.Addresses)-1]
 	}
@@ -46,7 +47,7 @@ func encodeMeta(m metadata) ([]byte, error) {
 // may add.
 func decodeMeta(b []byte) (metadata, error) {
 	if len(b) > memberlist.MetaMaxSize {
-		return metadata{}, fmt.Errorf("decoding gossip metadata: %d bytes, at most %d", len(b), memberlist.MetaMaxSize)
+		return metadata{}, fmt.Errorf("decoding gossip metadata: %d bytes exceed the limit of %d", len(b), memberlist.MetaMaxSize)
 	}
 	var m metadata
 	if err := json.Unmarshal(b, &m); err != nil {
@@ -64,11 +65,11 @@ func (m metadata) validate() error {
 	}
 	for _, s := range append([]string{m.Version}, m.Addresses...) {
 		if len(s) > maxFieldLength || !utf8.ValidString(s) {
-			return fmt.Errorf("%q is too long or not text", s[:min(len(s), maxFieldLength)])
+			return fmt.Errorf("%q is too long or is not valid text", s[:min(len(s), maxFieldLength)])
 		}
 		for _, r := range s {
 			if !unicode.IsPrint(r) {
-				return fmt.Errorf("%q has characters that cannot be printed", s) // The text is shown on terminals.
+				return fmt.Errorf("%q contains unprintable characters", s) // The text is shown on terminals.
 			}
 		}
 	}

@@ -28,8 +28,8 @@ const (
 )
 
 var (
-	errLimitExceeded = errors.New("more than any cluster has to say")
-	errBadHeader     = errors.New("not encrypted as nodes do it")
+	errLimitExceeded = errors.New("the gossip message exceeds the size limit")
+	errBadHeader     = errors.New("the gossip message is not encrypted in the expected format")
 )
 
 // transport is a memberlist transport that can report its UDP and TCP port.

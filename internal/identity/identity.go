@@ -23,12 +23,13 @@ import (
 var (
 	ErrWiped      = errors.New("the data directory is empty")
 	ErrDamaged    = errors.New("the file is damaged")
-	ErrNotMember  = errors.New("this machine belongs to no cluster")
+	ErrNotMember  = errors.New("this machine has not joined a cluster")
 	ErrMismatch   = errors.New("the data directory belongs to another node")
 	ErrSuperseded = errors.New("the cluster continued without this node")
 
-	ErrIncarnation = errors.New("the Raft state and the identity of this node are of different incarnations of the " +
-		"cluster: if `hactl cluster force-quorum` was interrupted here run it again, else run `hactl node rejoin`")
+	ErrIncarnation = errors.New("the Raft state and the identity of this node belong to different incarnations of " +
+		"the cluster. If `hactl cluster force-quorum` was interrupted on this node, run it again. " +
+		"Otherwise run `hactl node rejoin`")
 )
 
 // File names in the data directory.
@@ -58,8 +59,8 @@ func (id Identity) CheckNotSuperseded() error {
 	if id.SupersededBy == "" {
 		return nil
 	}
-	return fmt.Errorf("%w, on %s. To rejoin, run the `hactl node rejoin` command that `hactl cluster force-quorum` printed. "+
-		"To get a new one, run `hactl token --rejoin %s` on %[2]s", ErrSuperseded, id.SupersededBy, id.Name)
+	return fmt.Errorf("%w, on %s. To rejoin, run the `hactl node rejoin` command that `hactl cluster force-quorum` "+
+		"printed. To get a new command, run `hactl token --rejoin %s` on %[2]s", ErrSuperseded, id.SupersededBy, id.Name)
 }
 
 // Bootstrap is the content of bootstrap.json, which makes this node create the cluster at its first start.
@@ -98,8 +99,8 @@ func Load(dataDir string) (Identity, error) {
 	}
 	for _, f := range required {
 		if f.value == "" {
-			return Identity{}, fmt.Errorf("reading %s: %s is missing: restore the file from a backup, or remove this node "+
-				"from the cluster and join again", path, f.name)
+			return Identity{}, fmt.Errorf("reading %s: %s is missing. Restore the file from a backup, or remove this "+
+				"node from the cluster and join again", path, f.name)
 		}
 	}
 	return id, nil
@@ -123,24 +124,27 @@ func Open(dataDir, name string, certFiles ...string) (Identity, error) {
 	case errors.Is(err, fs.ErrNotExist):
 		for _, c := range certFiles {
 			if _, serr := os.Stat(c); serr == nil {
-				return Identity{}, fmt.Errorf("node %s has certificates but no identity in its data directory %s: "+
-					"%w: if its disk is not mounted, mount it and start had; else run `hactl node rejoin ADDRESS` here, with the "+
-					"address of another member: a node that forgot its votes may not return under the same identity",
+				return Identity{}, fmt.Errorf("node %s has certificates, but no identity in its data directory %s: "+
+					"%w. If the disk is not mounted, mount it and start had. "+
+					"Otherwise run `hactl node rejoin ADDRESS` on this node, with the address of another member. "+
+					"A node that has lost its Raft state must rejoin with a new identity",
 					name, dataDir, ErrWiped)
 			}
 		}
-		return Identity{}, fmt.Errorf("node %s has no identity in %s: %w: run `hactl init` for the first node of a new "+
-			"cluster, or `hactl join`", name, dataDir, ErrNotMember)
+		return Identity{}, fmt.Errorf("node %s has no identity in %s: %w. Run `hactl init` to create a cluster, or "+
+			"`hactl join` to join one", name, dataDir, ErrNotMember)
 	case errors.As(err, new(*json.SyntaxError)):
-		return Identity{}, fmt.Errorf("%w: %w: run `hactl node rejoin ADDRESS` here, with the address of another member",
+		return Identity{}, fmt.Errorf("%w: %w. Run `hactl node rejoin ADDRESS` on this node, with the "+
+			"address of another member",
 			err, ErrDamaged)
 	case err != nil:
 		return Identity{}, err
 	case id.SupersededBy != "":
 		return Identity{}, id.CheckNotSuperseded()
 	case id.Name != name:
-		return Identity{}, fmt.Errorf("had.toml names this node %s, the data directory %s is of node %s: %w: set name "+
-			"back, or remove the node from the cluster and join under the new name", name, dataDir, id.Name, ErrMismatch)
+		return Identity{}, fmt.Errorf("had.toml names this node %s, but the data directory %s was created for node "+
+			"%s: %w. Restore the previous name, or remove the node from the cluster and "+
+			"join with the new name", name, dataDir, id.Name, ErrMismatch)
 	}
 	return id, id.checkMatchesCertificates(dataDir, certFiles)
 }
@@ -159,8 +163,8 @@ func (id Identity) checkMatchesCertificates(dataDir string, certFiles []string) 
 		}
 		//safeguard:older-data
 		if certID, err := pki.IdentityOf(cert); err == nil && certID.NodeID != id.NodeID {
-			return fmt.Errorf("the data directory %s is older than the certificate of node %s: %w: mount the right file "+
-				"system there, or run `hactl node rejoin` here", dataDir, id.Name, ErrMismatch)
+			return fmt.Errorf("the data directory %s is older than the certificate of node %s: %w. "+
+				"Mount the correct file system, or run `hactl node rejoin` on this node", dataDir, id.Name, ErrMismatch)
 		}
 	}
 	return nil
@@ -215,7 +219,7 @@ const PendingKeysFileName = "keys.json"
 // it again with the same archiveDir.
 func SetAside(dataDir, archiveDir string, names ...string) error {
 	if err := os.MkdirAll(archiveDir, 0o700); err != nil {
-		return fmt.Errorf("making a place for the old files: %w", err)
+		return fmt.Errorf("creating a directory for the old files: %w", err)
 	}
 	for _, name := range append([]string{identityFileName, peersFileName, bootstrapFileName, PendingKeysFileName}, names...) {
 		err := os.Rename(filepath.Join(dataDir, name), filepath.Join(archiveDir, name))
@@ -259,8 +263,8 @@ func LoadGossipKey(path string) ([]byte, error) {
 	key, err := base64.StdEncoding.DecodeString(strings.TrimSpace(string(b)))
 	isAESKey := len(key) == 16 || len(key) == 24 || len(key) == 32
 	if err != nil || !isAESKey {
-		return nil, fmt.Errorf("reading the gossip key %s: it is not 16, 24 or 32 bytes in base64: "+
-			"copy the file from another node", path)
+		return nil, fmt.Errorf("reading the gossip key %s: the key is not 16, 24 or 32 bytes in base64. "+
+			"Copy the file from another node", path)
 	}
 	return key, nil
 }
@@ -268,7 +272,7 @@ func LoadGossipKey(path string) ([]byte, error) {
 // writeFile replaces a file durably, creating its directory with mode 0700 if necessary.
 func writeFile(path string, data []byte) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
-		return fmt.Errorf("making the directory of %s: %w", path, err)
+		return fmt.Errorf("creating the directory of %s: %w", path, err)
 	}
 	return pki.WriteFile(path, data)
 }

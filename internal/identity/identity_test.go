@@ -88,8 +88,8 @@ func TestOpenErrorsIncludeRemedy(t *testing.T) {
 		want            error
 		text            string
 	}{
-		{"a wiped disk", with(""), cert, ErrWiped, "mount it and start had; else run `hactl node rejoin ADDRESS` here"},
-		{"a fresh machine", with(""), cert + ".none", ErrNotMember, "run `hactl init`"},
+		{"a wiped disk", with(""), cert, ErrWiped, "mount it and start had. Otherwise run `hactl node rejoin ADDRESS`"},
+		{"a fresh machine", with(""), cert + ".none", ErrNotMember, "Run `hactl init`"},
 		{"a renamed node", with(`{"format":2,"node":{"cluster":"c","cluster_id":"i","name":"n2","node_id":"x","role":"member"}}`), cert,
 			ErrMismatch, "of node n2"},
 		{"a field is missing", with(`{"format":2,"node":{"cluster":"c","cluster_id":"i","name":"n1","role":"member"}}`), cert, nil,
@@ -156,7 +156,7 @@ func TestLoadGossipKey(t *testing.T) {
 		if err := os.WriteFile(path, []byte(bad), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := LoadGossipKey(path); err == nil || !strings.Contains(err.Error(), "copy the file from another node") {
+		if _, err := LoadGossipKey(path); err == nil || !strings.Contains(err.Error(), "Copy the file from another node") {
 			t.Errorf("%q: got %v", bad, err)
 		}
 	}

@@ -93,7 +93,7 @@ func (j *JVM) Execute(ctx context.Context, command ...string) (string, error) {
 			return "", err
 		}
 		if conn, err = new(net.Dialer).DialContext(ctx, "unix", path); err != nil {
-			return "", fmt.Errorf("asking the JVM: %w", err)
+			return "", fmt.Errorf("querying the JVM: %w", err)
 		}
 	}
 	defer conn.Close()
@@ -102,15 +102,15 @@ func (j *JVM) Execute(ctx context.Context, command ...string) (string, error) {
 	// NUL.
 	request := strings.Join(append([]string{"1"}, command...), "\x00") + strings.Repeat("\x00", 5-len(command))
 	if _, err := io.WriteString(conn, request); err != nil {
-		return "", fmt.Errorf("asking the JVM: %w", err)
+		return "", fmt.Errorf("querying the JVM: %w", err)
 	}
 	answer, err := io.ReadAll(io.LimitReader(conn, MaxResponseSize))
 	code, text, _ := strings.Cut(string(answer), "\n")
 	if err != nil && text == "" {
-		return "", fmt.Errorf("the JVM does not answer: %w", errors.Join(ctx.Err(), err))
+		return "", fmt.Errorf("the JVM did not respond: %w", errors.Join(ctx.Err(), err))
 	}
 	if code != "0" {
-		return "", fmt.Errorf("the JVM refuses %s: %q", command[0], answer[:min(len(answer), 200)])
+		return "", fmt.Errorf("the JVM rejected the command %s: %q", command[0], answer[:min(len(answer), 200)])
 	}
 	return text, nil
 }
@@ -122,7 +122,7 @@ func (j *JVM) startAttachListener(ctx context.Context, path string) error {
 	remove, attachErr := j.createAttachFile()
 	defer remove()
 	if err := j.Signal(unix.SIGQUIT); err != nil {
-		return fmt.Errorf("asking the JVM: %w", err)
+		return fmt.Errorf("querying the JVM: %w", err)
 	}
 	for {
 		if _, err := os.Stat(path); err == nil {
@@ -133,7 +133,8 @@ func (j *JVM) startAttachListener(ctx context.Context, path string) error {
 		case <-time.After(10 * time.Millisecond):
 		}
 		if ctx.Err() != nil || !j.Running() {
-			return errors.Join(errors.New("the JVM does not open its socket; its thread dump may be in its log"), attachErr)
+			return errors.Join(errors.New("the JVM did not open its attach socket; the thread dump may be in "+
+				"the log of the service"), attachErr)
 		}
 	}
 }
@@ -152,7 +153,7 @@ func (j *JVM) createAttachFile() (remove func(), err error) {
 	}
 	info, err := dir.Stat(".")
 	if err == nil && !canWrite(owner.Uid, owner.Gid, info.Sys().(*syscall.Stat_t)) {
-		err = fmt.Errorf("its user may not write in %s", dir.Name())
+		err = fmt.Errorf("the user of the JVM cannot write to %s", dir.Name())
 	}
 	if err != nil {
 		return func() { dir.Close() }, err

@@ -85,7 +85,7 @@ func TestAttachProtocol(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	_, err := fakeJVM(t, "", cancel).Execute(ctx, "threaddump")
-	if err == nil || !strings.Contains(err.Error(), "does not answer") {
+	if err == nil || !strings.Contains(err.Error(), "did not respond") {
 		t.Error(err)
 	}
 }

@@ -26,7 +26,7 @@ const unsetLoginUID = "4294967295"
 func peerCredentials(c net.Conn) (cred *unix.Ucred, groups []uint32, err error) {
 	conn, ok := c.(syscall.Conn)
 	if !ok {
-		return nil, nil, errors.New("no unix socket")
+		return nil, nil, errors.New("the connection is not a Unix socket")
 	}
 	raw, err := conn.SyscallConn()
 	if err != nil {
@@ -122,7 +122,7 @@ func GrantGroupAccess(path string) error {
 		return nil
 	}
 	if err := unix.Setxattr(path, "system.posix_acl_access", encodeACL(ids), 0); err != nil {
-		return fmt.Errorf("giving the groups of had access to %s: %w", path, err)
+		return fmt.Errorf("granting had's user groups access to %s: %w", path, err)
 	}
 	return nil
 }

@@ -46,7 +46,7 @@ func (c *Credentials) Sign(text []byte) (signerKey, sig []byte, err error) {
 	cert := c.cert.Load()
 	key, ok := cert.PrivateKey.(*ecdsa.PrivateKey)
 	if !ok {
-		return nil, nil, fmt.Errorf("the key of this node is %T", cert.PrivateKey)
+		return nil, nil, fmt.Errorf("the key of this node has the unsupported type %T", cert.PrivateKey)
 	}
 	sum := sha256.Sum256(text)
 	sig, err = ecdsa.SignASN1(rand.Reader, key, sum[:])

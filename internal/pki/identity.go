@@ -41,8 +41,8 @@ func IdentityOf(cert *x509.Certificate) (Identity, error) {
 		}
 	}
 	if len(found) != 1 {
-		return Identity{}, fmt.Errorf("certificate of %q has %d had:// names, wanted 1: "+
-			"it was not issued by `hactl init` or `hactl join`", cert.Subject.CommonName, len(found))
+		return Identity{}, fmt.Errorf("the certificate of %q has %d had:// names instead of 1, so it was not issued "+
+			"by `hactl init` or `hactl join`", cert.Subject.CommonName, len(found))
 	}
 	u := found[0]
 	id := Identity{ClusterID: u.Host, Name: strings.TrimPrefix(u.Path, "/"), NodeID: keyID(cert.RawSubjectPublicKeyInfo)}
@@ -53,7 +53,7 @@ func IdentityOf(cert *x509.Certificate) (Identity, error) {
 		return Identity{}, fmt.Errorf("certificate name %q: %w", u, err)
 	}
 	if !slices.Contains(cert.DNSNames, id.Name) {
-		return Identity{}, fmt.Errorf("certificate name %q does not agree with its DNS names %q", u, cert.DNSNames)
+		return Identity{}, fmt.Errorf("certificate name %q does not match its DNS names %q", u, cert.DNSNames)
 	}
 	id.Admission = parseAdmission(u.Query())
 	return id, nil
@@ -74,7 +74,7 @@ func CheckName(name string) error {
 		return err
 	}
 	if _, err := netip.ParseAddr(name); err == nil {
-		return fmt.Errorf("name %q is an IP address: use a name, addresses may change", name)
+		return fmt.Errorf("name %q is an IP address. Use a name instead, because addresses can change", name)
 	}
 	return nil
 }
@@ -82,7 +82,7 @@ func CheckName(name string) error {
 func checkClusterName(name string) error {
 	isUnprintable := func(r rune) bool { return r < ' ' || r == 0x7f || r == utf8.RuneError }
 	if name == "" || len(name) > 64 || strings.ContainsFunc(name, isUnprintable) {
-		return fmt.Errorf("cluster name %q: wanted 1 to 64 printable characters", name)
+		return fmt.Errorf("cluster name %q must have 1 to 64 printable characters", name)
 	}
 	return nil
 }
@@ -93,8 +93,8 @@ var labelPattern = regexp.MustCompile(`^[a-zA-Z0-9]([a-zA-Z0-9._-]*[a-zA-Z0-9])?
 // what names the value in the error.
 func checkLabel(what, s string) error {
 	if len(s) > 63 || !labelPattern.MatchString(s) || strings.Contains(s, "..") {
-		return fmt.Errorf("%s %q: wanted 1 to 63 letters, digits, dots, dashes or underscores, with a letter or digit "+
-			"first and last", what, s)
+		return fmt.Errorf("%s %q must have 1 to 63 letters, digits, dots, hyphens or underscores, and must begin and "+
+			"end with a letter or digit", what, s)
 	}
 	return nil
 }

@@ -69,7 +69,7 @@ func NewCA(cluster, clusterID string) (*CA, error) {
 	}
 	cert, err := x509.ParseCertificate(der)
 	if err != nil {
-		return nil, fmt.Errorf("reading back the CA certificate: %w", err)
+		return nil, fmt.Errorf("parsing the new CA certificate: %w", err)
 	}
 	return &CA{Cert: cert, key: key}, nil
 }
@@ -81,15 +81,15 @@ func ParseCA(certPEM, keyPEM []byte) (*CA, error) {
 		return nil, fmt.Errorf("reading the CA certificate: %w", err)
 	}
 	if !cert.IsCA {
-		return nil, errors.New("reading the CA certificate: it is not a certificate authority; use the ca file that `hactl " +
-			"init` or `hactl join` wrote")
+		return nil, errors.New("reading the CA certificate: it is not a CA certificate. " +
+			"Use the ca.crt that `hactl init` or `hactl join` created")
 	}
 	key, err := parseKey(keyPEM)
 	if err != nil {
 		return nil, fmt.Errorf("reading the CA key: %w", err)
 	}
 	if !key.PublicKey.Equal(cert.PublicKey) {
-		return nil, errors.New("the CA key does not belong to the CA certificate: restore both files from the same node")
+		return nil, errors.New("the CA key does not match the CA certificate. Restore both files from the same node")
 	}
 	return &CA{Cert: cert, key: key}, nil
 }
@@ -194,18 +194,20 @@ const maxCSRSize = 1024
 // parseCSR parses a certificate request and checks its size, name, key type and signature.
 func parseCSR(csrDER []byte, name string) (*x509.CertificateRequest, error) {
 	if len(csrDER) > maxCSRSize {
-		return nil, fmt.Errorf("the certificate request of %s has %d bytes, at most %d", name, len(csrDER), maxCSRSize)
+		return nil, fmt.Errorf("the certificate request of %s has %d bytes, which "+
+			"exceeds the limit of %d", name, len(csrDER), maxCSRSize)
 	}
 	csr, err := x509.ParseCertificateRequest(csrDER)
 	if err != nil {
 		return nil, fmt.Errorf("reading the certificate request of %s: %w", name, err)
 	}
 	if csr.Subject.CommonName != name {
-		return nil, fmt.Errorf("the certificate request is for %q, not for node %q: join again with one name",
+		return nil, fmt.Errorf("the certificate request is for %q instead of node %q. Run `hactl join` again",
 			csr.Subject.CommonName, name)
 	}
 	if pub, ok := csr.PublicKey.(*ecdsa.PublicKey); !ok || pub.Curve != elliptic.P256() {
-		return nil, fmt.Errorf("the key in the certificate request of %s is not ECDSA P-256: make it with `hactl join`", name)
+		return nil, fmt.Errorf("the key in the certificate request of %s is not ECDSA P-256. "+
+			"Use `hactl join` to create the request", name)
 	}
 	// Check the signature last, because an unauthenticated client could send a key that is expensive to
 	// verify.
@@ -227,7 +229,7 @@ func NewCSR(name string) (keyPEMBytes, csrDER []byte, err error) {
 	tmpl := &x509.CertificateRequest{Subject: pkix.Name{CommonName: name}}
 	csr, err := x509.CreateCertificateRequest(rand.Reader, tmpl, key)
 	if err != nil {
-		return nil, nil, fmt.Errorf("making the certificate request of %s: %w", name, err)
+		return nil, nil, fmt.Errorf("creating the certificate request of %s: %w", name, err)
 	}
 	p, err := encodeKey(key)
 	return p, csr, err
@@ -282,7 +284,7 @@ func parseKey(b []byte) (*ecdsa.PrivateKey, error) {
 	}
 	key, ok := k.(*ecdsa.PrivateKey)
 	if !ok {
-		return nil, fmt.Errorf("the key is %T, wanted ECDSA", k)
+		return nil, fmt.Errorf("the key has the type %T instead of ECDSA", k)
 	}
 	return key, nil
 }
@@ -296,12 +298,12 @@ func decodePEM(kind string, b []byte) ([]byte, error) {
 	block, rest := pem.Decode(b)
 	switch {
 	case block == nil:
-		return nil, fmt.Errorf("no PEM block %q found: the file is damaged or of another kind", kind)
+		return nil, fmt.Errorf("no PEM block %q found: the file is damaged or has the wrong type", kind)
 	case block.Type != kind:
-		return nil, fmt.Errorf("the PEM block is %q, wanted %q", block.Type, kind)
+		return nil, fmt.Errorf("the PEM block is %q instead of %q", block.Type, kind)
 	}
 	if next, _ := pem.Decode(rest); next != nil {
-		return nil, fmt.Errorf("more than one PEM block, wanted one %q", kind)
+		return nil, fmt.Errorf("expected one PEM block %q, but found several blocks", kind)
 	}
 	return block.Bytes, nil
 }

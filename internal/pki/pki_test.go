@@ -135,8 +135,8 @@ func TestHandshakeIsRefused(t *testing.T) {
 		signerKey, text string
 	}{
 		{"a client without certificate", a.ServerConfig(nil, "x"), noCert, "server", "certificate"},
-		{"a client of another CA", a.ServerConfig(nil, "x"), unverifying, "server", "is of cluster"},
-		{"a server of another CA", stranger.ServerConfig(nil, "x"), b.ClientConfig("n2", nil, "x"), "client", "is of cluster"},
+		{"a client of another CA", a.ServerConfig(nil, "x"), unverifying, "server", "belongs to cluster"},
+		{"a server of another CA", stranger.ServerConfig(nil, "x"), b.ClientConfig("n2", nil, "x"), "client", "belongs to cluster"},
 		{"a server with another name", a.ServerConfig(nil, "x"), b.ClientConfig("n3", nil, "x"), "client", "n3"},
 		{"a client that allow refuses", a.ServerConfig(refuse, "x"), b.ClientConfig("n1", nil, "x"), "server", revoked.Error()},
 		{"a server that allow refuses", a.ServerConfig(nil, "x"), b.ClientConfig("n1", refuse, "x"), "client", revoked.Error()},
@@ -196,10 +196,10 @@ func TestIssueRefuses(t *testing.T) {
 		text string
 	}{
 		{"a request for another name", csr, Identity{Cluster: "shop", ClusterID: "c", Name: "n2"},
-			"join again with one name"},
+			"Run `hactl join` again"},
 		{"a request that is not signed by its key", broken, good, "checking"},
 		{"another kind of key, before its signature is checked", foreign, good, "not ECDSA P-256"},
-		{"a long one, before it is parsed", bytes.Repeat(csr, 10), good, "bytes, at most"},
+		{"a long one, before it is parsed", bytes.Repeat(csr, 10), good, "exceeds the limit"},
 		{"bytes that are no request", []byte("hello"), good, "reading"},
 		{"a name with a slash", csr, Identity{Cluster: "shop", ClusterID: "c", Name: "n/1"}, "name \"n/1\""},
 		{"an address as a name", csr, Identity{Cluster: "shop", ClusterID: "c", Name: "10.0.0.1"}, "IP address"},
@@ -225,7 +225,7 @@ func TestCAPEMRoundTrip(t *testing.T) {
 	if again.Fingerprint() != ca.Fingerprint() || len(ca.Fingerprint()) != 64 {
 		t.Errorf("fingerprints %s and %s", again.Fingerprint(), ca.Fingerprint())
 	}
-	if _, err := ParseCA(newCA(t).CertPEM(), key); err == nil || !strings.Contains(err.Error(), "does not belong") {
+	if _, err := ParseCA(newCA(t).CertPEM(), key); err == nil || !strings.Contains(err.Error(), "does not match") {
 		t.Errorf("key of another CA: %v", err)
 	}
 	if _, err := ParseCA(ca.CertPEM(), ca.CertPEM()); err == nil {

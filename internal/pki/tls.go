@@ -46,7 +46,7 @@ func LoadCredentials(caFile, certFile, keyFile string) (*Credentials, error) {
 	cert, err2 := os.ReadFile(certFile)
 	key, err3 := os.ReadFile(keyFile)
 	if err := errors.Join(err1, err2, err3); err != nil {
-		return nil, fmt.Errorf("reading this node's credentials (made by `hactl init` or `hactl join`): %w", err)
+		return nil, fmt.Errorf("reading this node's credentials, which `hactl init` or `hactl join` creates: %w", err)
 	}
 	c, err := NewCredentials(ca, cert, key)
 	if err != nil {
@@ -61,7 +61,7 @@ func (c *Credentials) NewCSR() ([]byte, error) {
 	csr, err := x509.CreateCertificateRequest(rand.Reader,
 		&x509.CertificateRequest{Subject: pkix.Name{CommonName: c.Identity.Name}}, c.cert.Load().PrivateKey)
 	if err != nil {
-		return nil, fmt.Errorf("making the certificate request of %s: %w", c.Identity.Name, err)
+		return nil, fmt.Errorf("creating the certificate request of %s: %w", c.Identity.Name, err)
 	}
 	return csr, nil
 }
@@ -78,7 +78,7 @@ func (c *Credentials) Replace(caPEM, certPEM []byte) error {
 		return err
 	}
 	if !next.Identity.Is(c.Identity) {
-		return fmt.Errorf("the new certificate is for %s, this node is %s", next.Identity.uri(), c.Identity.uri())
+		return fmt.Errorf("the new certificate is for %s, but this node is %s", next.Identity.uri(), c.Identity.uri())
 	}
 	c.ca.Store(next.CA())
 	c.cert.Store(next.cert.Load())
@@ -96,7 +96,7 @@ func parseNodeCert(ca *x509.Certificate, certPEM, keyPEM []byte) (*tls.Certifica
 		return nil, Identity{}, err
 	}
 	if err := cert.Leaf.CheckSignatureFrom(ca); err != nil {
-		return nil, Identity{}, fmt.Errorf("the node certificate is not from this CA: %w", err)
+		return nil, Identity{}, fmt.Errorf("the node certificate was not issued by this CA: %w", err)
 	}
 	// Send the CA in the chain, because a joining node knows only its fingerprint.
 	if !slices.ContainsFunc(cert.Certificate, func(der []byte) bool { return bytes.Equal(der, ca.Raw) }) {
@@ -154,11 +154,13 @@ func (c *Credentials) checkPeer(cs tls.ConnectionState, node string, allow func(
 		return err
 	}
 	if id.ClusterID != c.Identity.ClusterID {
-		return fmt.Errorf("peer %s is of cluster %s (%s), this is %s (%s)", id.Name, id.Cluster, id.ClusterID,
+		return fmt.Errorf("peer %s belongs to cluster %s (%s), but this "+
+			"node belongs to %s (%s)", id.Name, id.Cluster, id.ClusterID,
 			c.Identity.Cluster, c.Identity.ClusterID)
 	}
 	if node != "" && id.Name != node {
-		return fmt.Errorf("peer is node %s, wanted %s: two nodes have been given one address, or it has moved", id.Name, node)
+		return fmt.Errorf("the peer is node %s instead of %s. Either two nodes have the same address, or "+
+			"the address has changed", id.Name, node)
 	}
 	if allow == nil {
 		allow = func(Identity) error { return cs.PeerCertificates[0].CheckSignatureFrom(c.CA()) }
@@ -173,7 +175,7 @@ func (c *Credentials) checkPeer(cs tls.ConnectionState, node string, allow func(
 // verified.
 func PeerIdentity(cs tls.ConnectionState) (Identity, error) {
 	if len(cs.PeerCertificates) == 0 {
-		return Identity{}, errors.New("peer showed no certificate")
+		return Identity{}, errors.New("the peer presented no certificate")
 	}
 	return IdentityOf(cs.PeerCertificates[0])
 }
@@ -194,13 +196,13 @@ func JoinClientConfig(fingerprint string, alpn ...string) *tls.Config {
 func checkPinned(cs tls.ConnectionState, fingerprint string) error {
 	certs := cs.PeerCertificates
 	if len(certs) == 0 {
-		return errors.New("peer showed no certificate")
+		return errors.New("the peer presented no certificate")
 	}
 	i := slices.IndexFunc(certs, func(c *x509.Certificate) bool { return c.IsCA && Fingerprint(c) == fingerprint })
 	if i < 1 { // The first certificate is the peer's own, so it cannot be the CA.
-		return errors.New("the peer's CA does not have the fingerprint in the join token: the token is older than " +
-			"`hactl cluster rotate-keys`, or from another cluster, or someone is between; " +
-			"make a new token with `hactl token` on a member")
+		return errors.New("the peer's CA does not match the fingerprint in the join token. " +
+			"The token was created before `hactl cluster rotate-keys` or for another cluster, or the connection is " +
+			"being intercepted. To create a new token, run `hactl token` on a member")
 	}
 	if err := certs[0].CheckSignatureFrom(certs[i]); err != nil {
 		return fmt.Errorf("verifying the peer against the CA of the join token: %w", err)

@@ -18,7 +18,7 @@ const (
 )
 
 // ErrInvalidToken is wrapped by every error that rejects a join token.
-var ErrInvalidToken = errors.New("join token not valid")
+var ErrInvalidToken = errors.New("invalid join token")
 
 // Token allows one node to join. It contains the CA's fingerprint, so that the node can authenticate the
 // cluster before it sends the secret.
@@ -52,11 +52,11 @@ func ParseToken(s string) (Token, error) {
 			"Migrate that cluster first (docs/migration.md)", ErrInvalidToken)
 	}
 	if parts[0] != tokenPrefix {
-		return Token{}, fmt.Errorf("%w: it must begin with %q: copy the whole token that `hactl token` printed",
+		return Token{}, fmt.Errorf("%w: it must begin with %q. Copy the whole token that `hactl token` printed",
 			ErrInvalidToken, tokenPrefix+".")
 	}
 	if len(parts) != 4 {
-		return Token{}, fmt.Errorf("%w: it has %d parts, wanted 4: copy the whole token that `hactl token` printed",
+		return Token{}, fmt.Errorf("%w: it has %d parts instead of 4. Copy the whole token that `hactl token` printed",
 			ErrInvalidToken, len(parts))
 	}
 	t := Token{ID: parts[1], Secret: parts[2], Fingerprint: parts[3]}
@@ -72,7 +72,8 @@ func ParseToken(s string) (Token, error) {
 		isLowerHex := strings.Trim(field.value, "0123456789abcdef") == ""
 		if !isLowerHex || len(field.value) != field.digits {
 			return Token{},
-				fmt.Errorf("%w: its %s is not %d lower-case hex digits: copy it again, or make a new one with `hactl token`",
+				fmt.Errorf("%w: its %s is not %d lowercase hex digits. Copy the token again, or create a new "+
+					"token with `hactl token`",
 					ErrInvalidToken, field.name, field.digits)
 		}
 	}

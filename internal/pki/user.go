@@ -83,7 +83,7 @@ func UserClientConfig(file []byte, alpn ...string) (*tls.Config, error) {
 	}
 	u, ok := UserOf(cert.Leaf)
 	if !ok || len(cert.Certificate) != 2 {
-		return nil, errors.New("it is not the certificate of a user")
+		return nil, errors.New("the certificate is not a user certificate")
 	}
 	ca, err := x509.ParseCertificate(cert.Certificate[1])
 	if err != nil {
@@ -103,7 +103,8 @@ func (u User) verifyNode(cs tls.ConnectionState, ca *x509.Certificate) error {
 		return err
 	}
 	if id.ClusterID != u.ClusterID {
-		return fmt.Errorf("node %s is of cluster %s, and the certificate of %s is for %s", id.Name, id.Cluster, u.Name,
+		return fmt.Errorf("node %s belongs to cluster %s, but the certificate of "+
+			"%s is for cluster %s", id.Name, id.Cluster, u.Name,
 			u.Cluster)
 	}
 	if slices.Contains(u.Nodes, id.NodeID) {
@@ -111,7 +112,7 @@ func (u User) verifyNode(cs tls.ConnectionState, ca *x509.Certificate) error {
 	}
 	//safeguard:server-unproven
 	if err := cs.PeerCertificates[0].CheckSignatureFrom(ca); err != nil {
-		return fmt.Errorf("node %s %w to %s that it is of cluster %s", id.Name, ErrUntrustedNode, u.Name, u.Cluster)
+		return fmt.Errorf("node %s %w to %s that it belongs to cluster %s", id.Name, ErrUntrustedNode, u.Name, u.Cluster)
 	}
 	return nil
 }

@@ -29,7 +29,7 @@ func NewCgroup(name string) (string, error) {
 	}
 	dir := filepath.Join(root, own, CgroupPrefix+name)
 	if err := os.Mkdir(dir, 0o755); err != nil {
-		return "", fmt.Errorf("making a cgroup: %w", err)
+		return "", fmt.Errorf("creating a cgroup: %w", err)
 	}
 	return dir, nil
 }
@@ -111,7 +111,7 @@ func CgroupEmpty(dir string) (bool, error) {
 		return true, nil
 	}
 	if err != nil {
-		return false, fmt.Errorf("asking whether cgroup %s is empty: %w", dir, err)
+		return false, fmt.Errorf("checking whether cgroup %s is empty: %w", dir, err)
 	}
 	return strings.Contains(string(b), "populated 0\n"), nil
 }
@@ -172,7 +172,7 @@ func isOwnCgroup(dir string) bool { return strings.HasPrefix(filepath.Base(dir),
 // create.
 func RemoveCgroup(dir string) error {
 	if !isOwnCgroup(dir) {
-		return fmt.Errorf("cgroup %q is not one of this program", dir)
+		return fmt.Errorf("cgroup %q does not belong to this program", dir)
 	}
 	var dirs []string
 	err := filepath.WalkDir(dir, func(p string, e fs.DirEntry, err error) error {

@@ -126,8 +126,9 @@ func withDescendants(all []Stat, related map[int]bool) (found []ID) {
 func checkUnreadable(unreadable []Stat, related map[int]bool) error {
 	for _, s := range unreadable {
 		if !related[s.PID] && systemdCgroupOf(s.PID) == systemdCgroupOf(os.Getpid()) {
-			return fmt.Errorf("process %d may belong to it and hides its environment; give the agent CAP_SYS_PTRACE "+
-				"(run: had install, then: systemctl restart had): %w", s.PID, fs.ErrPermission)
+			return fmt.Errorf("cannot read the environment of process %d, which may belong to the service. "+
+				"To give the agent CAP_SYS_PTRACE, run `had install` and then "+
+				"`systemctl restart had`: %w", s.PID, fs.ErrPermission)
 		}
 	}
 	return nil

@@ -108,7 +108,7 @@ func (f Family) withHandles(p ID, access uint32, do func(job, process windows.Ha
 	}
 	defer windows.CloseHandle(job)
 	if err := do(job, process); err != nil && !HasExited(process) {
-		return fmt.Errorf("putting process %d into a job object: %w", p.PID, err)
+		return fmt.Errorf("adding process %d to a job object: %w", p.PID, err)
 	}
 	return nil
 }
@@ -118,7 +118,7 @@ func (f Family) withHandles(p ID, access uint32, do func(job, process windows.Ha
 func StartIsolated(cmd *exec.Cmd) (release func(), err error) {
 	job, err := windows.CreateJobObject(nil, nil)
 	if err != nil {
-		return func() {}, fmt.Errorf("making a job object: %w", err)
+		return func() {}, fmt.Errorf("creating a job object: %w", err)
 	}
 	cmd.Cancel = func() error { return windows.TerminateJobObject(job, 1) }
 	return func() { windows.CloseHandle(job) }, startInJob(job, cmd)
@@ -182,7 +182,7 @@ func assignAndResume(job windows.Handle, pid int) error {
 	}
 	defer windows.CloseHandle(h)
 	if err := windows.AssignProcessToJobObject(job, h); err != nil {
-		return fmt.Errorf("putting process %d into a job object: %w", pid, err)
+		return fmt.Errorf("adding process %d to a job object: %w", pid, err)
 	}
 	if status, _, _ := ntResumeProcess.Call(uintptr(h)); status != 0 {
 		return fmt.Errorf("resuming process %d: %w", pid, windows.NTStatus(status))

@@ -84,7 +84,7 @@ func (f Freezer) prepareChild(since time.Time) (string, error) {
 	case err != nil:
 		return "", err
 	case c.others:
-		return "", errors.New("the service manages cgroups of its own")
+		return "", errors.New("the service manages its own cgroups")
 	case c.frozen != "":
 		return c.frozen, nil
 	}
@@ -202,7 +202,7 @@ func (f Freezer) children() (c childCgroups, err error) {
 // lock excludes other freezes and thaws of the cgroup, also those of other processes.
 func (f Freezer) lock(ctx context.Context) (unlock func(), err error) {
 	if f.dir == "" {
-		return nil, errors.New("the service has no cgroup of version 2")
+		return nil, errors.New("the service is not in a version 2 cgroup")
 	}
 	fd, err := unix.Open(f.dir, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {

@@ -22,7 +22,7 @@ const (
 // to a file instead of a pipe, because SIGPIPE would kill them after the agent has exited.
 func OpenLog(name string, log *slog.Logger) (*os.File, error) {
 	if err := os.MkdirAll(filepath.Dir(name), 0o755); err != nil {
-		return nil, fmt.Errorf("making the state directory: %w", err)
+		return nil, fmt.Errorf("creating the state directory: %w", err)
 	}
 	LimitLogSize(name, log)
 	f, err := os.OpenFile(name, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o640)
@@ -80,7 +80,7 @@ func FollowLog(name string, w io.Writer) (stop func(), err error) {
 // to stop the resource.
 func LimitLogSize(name string, log *slog.Logger) {
 	if err := rotateLog(name, MaxLogSize); err != nil {
-		log.Warn("log cannot be rotated", "err", err)
+		log.Warn("failed to rotate the log", "err", err)
 	}
 }
 

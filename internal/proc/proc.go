@@ -28,7 +28,7 @@ func BootID() (string, error) {
 	if id := clock.BootID(); id != "" {
 		return id, nil
 	}
-	return "", errors.New("the operating system does not tell the id of this boot")
+	return "", errors.New("the operating system does not report a boot ID")
 }
 
 // MarkedProcess is a process that FindMarked found by a variable in its environment.

@@ -47,7 +47,7 @@ func CreationTime(h windows.Handle) (uint64, error) {
 	for end := time.Now().Add(creationTimeout); ; time.Sleep(time.Millisecond) {
 		var created, exited, kernel, user windows.Filetime
 		if err := windows.GetProcessTimes(h, &created, &exited, &kernel, &user); err != nil {
-			return 0, fmt.Errorf("asking when a process was started: %w", err)
+			return 0, fmt.Errorf("reading the start time of a process: %w", err)
 		}
 		const in1970, in2339 = 11_644_473_600, 2 * 11_644_473_600 // seconds since 1601
 		seconds := (uint64(created.HighDateTime)<<32 | uint64(created.LowDateTime)) / 1e7

@@ -22,7 +22,7 @@ var ServiceMounts = []string{"/sys/fs/cgroup", "/sys/fs/cgroup/unified", "/sys/f
 // the service has no cgroup. It returns an error for other unit types, and if no hierarchy is mounted.
 func ServiceCgroups(unit string) ([]string, error) {
 	if !strings.HasSuffix(unit, ".service") {
-		return nil, fmt.Errorf("unit %s is no service: what it runs is not in one cgroup", unit)
+		return nil, fmt.Errorf("unit %s is not a service, so its processes are not in one cgroup", unit)
 	}
 	var dirs []string
 	name := strings.ReplaceAll(unit, "/", "_")
@@ -40,7 +40,7 @@ func ServiceCgroups(unit string) ([]string, error) {
 		dirs = append(dirs, found...)
 	}
 	if !mounted {
-		return nil, fmt.Errorf("looking for the cgroup of unit %s: no hierarchy with systemd's units is mounted", unit)
+		return nil, fmt.Errorf("looking for the cgroup of unit %s: systemd's cgroup hierarchy is not mounted", unit)
 	}
 	return dirs, nil
 }

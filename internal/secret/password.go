@@ -35,7 +35,7 @@ func ValidateHash(hash string) error {
 	case err != nil:
 		return err
 	case p.Memory > maxMemoryKiB || p.Iterations > maxIterations, p.Iterations < 1 || p.Parallelism < 1:
-		return errors.New("it would take too long to check")
+		return errors.New("its cost parameters are too high")
 	case p.KeyLength < hashParams.KeyLength:
 		return errors.New("its key is too short")
 	}

@@ -10,7 +10,7 @@ import (
 // checkPermissions returns an error if the file is accessible to all users.
 func checkPermissions(info fs.FileInfo, path string) error {
 	if info.Mode().Perm()&0o007 != 0 {
-		return fmt.Errorf("%s may be read by every user of this node: chmod o= %s", path, path)
+		return fmt.Errorf("%s is readable by all users of this node. To correct this, run: chmod o= %s", path, path)
 	}
 	return nil
 }

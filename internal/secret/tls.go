@@ -33,7 +33,7 @@ func ClientTLSConfig(ctx context.Context, caFile, name string) (*tls.Config, err
 	}
 	roots := x509.NewCertPool()
 	if !roots.AppendCertsFromPEM(caPEM) {
-		return nil, fmt.Errorf("ca_file %s has no certificate", caFile)
+		return nil, fmt.Errorf("ca_file %s contains no certificate", caFile)
 	}
 	conf.InsecureSkipVerify = true // VerifyConnection replaces the standard verification.
 	conf.VerifyConnection = func(c tls.ConnectionState) error {

@@ -21,7 +21,7 @@ func (s *Supervisor) resetAlarm() {
 	err := s.alarm.Set(s.tracker.NextWakeup()) // The lock keeps a stale time from replacing a newer one.
 	s.mu.Unlock()
 	if err != nil {
-		s.Log.Error("setting the supervisor's timer", "err", err)
+		s.Log.Error("failed to set the supervisor's timer", "err", err)
 	}
 }
 
@@ -64,7 +64,7 @@ func (s *Supervisor) runTask(task deadline.Task, agent *os.Process, done chan<- 
 		s.resetAlarm()
 	}
 	if task.RestartAgent && agent != nil {
-		s.Log.Error("the agent is frozen; killing it to start it again")
+		s.Log.Error("the agent is unresponsive; killing and restarting it")
 		_ = agent.Kill()
 	}
 }
@@ -102,13 +102,13 @@ func (s *Supervisor) release(task deadline.Task) (gone bool, frozen []resources.
 	}
 	vipsGone := s.releaseVIPs(task, startedAt)
 	if n := len(task.Kill) + len(task.Freeze); n > 0 {
-		s.Log.Warn("the lease has ended: making sure that nothing exclusive runs on", "resources", n)
+		s.Log.Warn("the lease has expired; stopping or freezing the exclusive services", "resources", n)
 	}
 	wg.Wait()
 
 	failures := slices.Concat(notKilled, notFrozen)
 	for i := range failures {
-		failures[i].Reason = "the lease has ended and its end cannot be proven: " + failures[i].Reason
+		failures[i].Reason = "the lease has expired, and the service cannot be confirmed as stopped: " + failures[i].Reason
 	}
 	if !task.IsRetry { // Each action becomes an event, so report a failure only once.
 		s.queueActions(failures...)
@@ -120,9 +120,9 @@ func (s *Supervisor) release(task deadline.Task) (gone bool, frozen []resources.
 func (s *Supervisor) releaseVIPs(task deadline.Task, startedAt time.Time) bool {
 	vips, err := removeAllVIPs()
 	if err != nil {
-		s.Log.Error("the lease has ended; removing addresses", "err", err)
+		s.Log.Error("failed to remove virtual IPs after the lease expired", "err", err)
 		if !task.IsRetry {
-			s.queueActions(Action{Reason: "addresses cannot be removed: " + err.Error(), At: time.Now()})
+			s.queueActions(Action{Reason: "failed to remove virtual IPs: " + err.Error(), At: time.Now()})
 		}
 	}
 	var removed []netip.Addr
@@ -133,9 +133,9 @@ func (s *Supervisor) releaseVIPs(task deadline.Task, startedAt time.Time) bool {
 	}
 	if len(removed) > 0 {
 		list := strings.Join(texts, " ")
-		s.Log.Warn("the lease has ended: addresses are removed", "addresses", list)
+		s.Log.Warn("removed virtual IPs because the lease has expired", "addresses", list)
 		s.queueActions(Action{
-			Reason:  "the lease had ended and the agent had not acted: removed " + list,
+			Reason:  "the lease expired and the agent did not react, so the supervisor removed " + list,
 			At:      startedAt,
 			Removed: removed,
 		})

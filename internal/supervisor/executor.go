@@ -40,7 +40,7 @@ func (s *Supervisor) handOverToExecutor() {
 		input.Watchdog = sharedWatchdog{Device: s.Watchdog.Path(), Timeout: s.Watchdog.Info().Timeout}
 	}
 	if err := startExecutor(s.ExecutorCommand, input); err != nil {
-		s.Log.Error("no executor can be started; taking everything away at once", "err", err)
+		s.Log.Error("failed to start the executor; releasing all resources immediately", "err", err)
 		s.release(deadline.Task{Kill: input.Kill, Until: clock.Now()})
 	}
 }
@@ -64,7 +64,7 @@ func startExecutor(command []string, input executorInput) error {
 	if _, err := stdin.Write(text); err != nil {
 		_ = cmd.Process.Kill()
 		_ = cmd.Wait()
-		return fmt.Errorf("giving the executor its order: %w", err)
+		return fmt.Errorf("sending the task to the executor: %w", err)
 	}
 	if err := stdin.Close(); err != nil {
 		return err
@@ -82,7 +82,7 @@ func RunExecutor(stdin io.Reader, log *slog.Logger) error {
 	}
 	var input executorInput
 	if err := json.Unmarshal(text, &input); err != nil {
-		return fmt.Errorf("reading the order: %w", err)
+		return fmt.Errorf("reading the executor's task: %w", err)
 	}
 	timer := clock.NewTimer()
 	defer timer.Close()
@@ -99,7 +99,7 @@ func RunExecutor(stdin io.Reader, log *slog.Logger) error {
 		timer.Reset(max(0, left))
 		<-timer.C
 		if err := input.Watchdog.feed(); err != nil {
-			log.Error("the lease of an ended agent still runs", "err", err)
+			log.Error("failed to feed the watchdog while waiting for the lease of the previous agent to expire", "err", err)
 		}
 	}
 	return input.releaseUnlessSucceeded(task.Until, log)
@@ -121,7 +121,8 @@ func (input *executorInput) releaseUnlessSucceeded(until time.Time, log *slog.Lo
 			return input.Watchdog.disarm()
 		}
 		if time.Now().After(giveUpAt) {
-			return fmt.Errorf("what the lease covered cannot be proven gone: a human is needed")
+			return fmt.Errorf("the lease has expired, but its resources cannot be confirmed as stopped. " +
+				"Check this node, and stop the resources manually")
 		}
 		time.Sleep(deadline.RetryInterval)
 	}

@@ -50,7 +50,7 @@ func parseHeld(text []byte, bootID string) (*deadline.Held, error) {
 	header, list, hasNewline := bytes.Cut(text, []byte("\n"))
 	fields := strings.Split(string(header), " ")
 	if !hasNewline || !isHeldHeader(fields, len(bootID)) {
-		return nil, fmt.Errorf("what is held here: the file is damaged: it begins %.80q", header)
+		return nil, fmt.Errorf("the list of held resources is damaged: it begins with %.80q", header)
 	}
 	//safeguard:held-of-another-boot
 	if fileBootID := fields[1]; fileBootID != bootID {
@@ -59,11 +59,11 @@ func parseHeld(text []byte, bootID string) (*deadline.Held, error) {
 	digits := fields[2]
 	until, err := strconv.ParseInt(digits, 10, 64)
 	if err != nil || until < 0 || digits[0] == '+' {
-		return nil, fmt.Errorf("what is held here: the file is damaged: a deadline of %q", digits)
+		return nil, fmt.Errorf("the list of held resources is damaged: invalid deadline %q", digits)
 	}
 	h := &deadline.Held{Until: until}
 	if err := json.Unmarshal(list, &h.Kill); err != nil {
-		return nil, fmt.Errorf("what is held here: the file is damaged: %w", err)
+		return nil, fmt.Errorf("the list of held resources is damaged: %w", err)
 	}
 	return h, nil
 }
@@ -206,7 +206,7 @@ func (w *heldWriter) updateExisting(text []byte) bool {
 // logErrorOnce logs the first failure to maintain the file. A restarted supervisor would find stale data.
 func (w *heldWriter) logErrorOnce(err error) {
 	if !w.errorLogged {
-		slog.Error("what must end with the lease cannot be kept on file", "file", w.path, "err", err)
+		slog.Error("failed to save the list of held resources", "file", w.path, "err", err)
 	}
 	w.errorLogged = true
 }
@@ -223,10 +223,11 @@ func (s *Supervisor) inheritDeadline(now time.Time, bootID string) {
 	until := s.tracker.Inherit(previous, now)
 	switch {
 	case err != nil:
-		s.Log.Error("what the agent before this supervisor held is not known: addresses go at the end of its lease, and "+
-			"what else runs may run on", "err", err)
+		s.Log.Error("failed to read which resources the previous agent held; its virtual IPs are removed when its "+
+			"lease expires, but its services may keep running", "err", err)
 	case h != nil && h.Until != 0:
-		s.Log.Info("an agent before this supervisor held something; it ends with its lease unless that is renewed",
+		s.Log.Info("the previous agent held resources; they are released when its lease expires, unless "+
+			"the lease is renewed",
 			"left", until.Sub(now), "exclusive", len(h.Kill))
 	}
 }

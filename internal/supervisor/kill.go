@@ -21,7 +21,7 @@ func KillAll(specs []resources.Spec, late time.Duration, log *slog.Logger) (fail
 	for _, s := range specs {
 		wg.Go(func() {
 			if err := killOne(s, late, log); err != nil {
-				log.Error("killing an exclusive resource", "group", s.Group, "resource", s.Name, "err", err)
+				log.Error("failed to kill an exclusive resource", "group", s.Group, "resource", s.Name, "err", err)
 				mu.Lock()
 				failures = append(failures, Action{Group: s.Group, Resource: s.Name, Reason: err.Error(), At: time.Now()})
 				mu.Unlock()
@@ -48,7 +48,8 @@ func freezeAll(specs []resources.Spec, leaseEnd time.Time, log *slog.Logger) (fr
 			}
 			var killFailures []Action
 			if err != nil {
-				log.Info("service cannot be frozen; killing its processes, if any", "group", s.Group, "resource", s.Name, "reason", err)
+				log.Info("failed to freeze the service; killing "+
+					"its processes, if any", "group", s.Group, "resource", s.Name, "reason", err)
 				killFailures = KillAll([]resources.Spec{s}, clock.Now().Sub(leaseEnd), log)
 			}
 			mu.Lock()

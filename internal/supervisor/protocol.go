@@ -58,10 +58,10 @@ func decodeMessage(text []byte) (m deadline.Message, err error) {
 		}
 	}
 	if err = errors.Join(err, json.Unmarshal(text, &m)); err != nil {
-		return deadline.Message{}, fmt.Errorf("decoding a message of the agent: %w", err)
+		return deadline.Message{}, fmt.Errorf("decoding a message from the agent: %w", err)
 	}
 	if m.Until != nil && *m.Until < 0 {
-		return deadline.Message{}, fmt.Errorf("a deadline of %d is none", *m.Until)
+		return deadline.Message{}, fmt.Errorf("invalid deadline %d", *m.Until)
 	}
 	return m, nil
 }

@@ -14,7 +14,7 @@ import (
 const maxQueuedMessages = 1024
 
 // errClosed means that the connection will deliver no more messages.
-var errClosed = errors.New("the line is closed")
+var errClosed = errors.New("the connection between the agent and the supervisor is closed")
 
 // receiveLoop handles the agent's messages until the connection is closed.
 func (s *Supervisor) receiveLoop(conn messageConn) {
@@ -29,12 +29,12 @@ func (s *Supervisor) receiveLoop(conn messageConn) {
 		})
 		switch {
 		case waitErr != nil:
-			s.Log.Error("waiting for a message of the agent", "err", waitErr)
+			s.Log.Error("failed to wait for a message from the agent", "err", waitErr)
 			return
 		case err == errClosed:
 			return
 		case err != nil:
-			s.Log.Error("a message of the agent is not understood", "err", err)
+			s.Log.Error("failed to decode a message from the agent", "err", err)
 		case got:
 			s.afterMessage(m)
 			s.sendActions(conn)

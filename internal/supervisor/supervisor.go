@@ -105,7 +105,7 @@ func (s *Supervisor) superviseAgents(ctx context.Context) int {
 		s.mu.Unlock()
 		policyCode := code
 		if err != nil {
-			s.Log.Error("the agent cannot be started", "err", err)
+			s.Log.Error("failed to start the agent", "err", err)
 			policyCode = deadline.NoExitCode
 		}
 		if stopping || ctx.Err() != nil {
@@ -118,20 +118,21 @@ func (s *Supervisor) superviseAgents(ctx context.Context) int {
 		case deadline.RestartSupervisor:
 			// systemd gives the unit its own mount namespace, in which a file system that was read-only at
 			// the start stays read-only (mount_namespaces(7)).
-			s.Log.Error("the store still cannot be written; ending, to be started with a fresh view of the file systems",
+			s.Log.Error("the Raft store is still not writable; exiting so that the service manager restarts had "+
+				"with the current mounts",
 				"code", code)
 			if err := os.WriteFile(s.storeFailurePath(), nil, 0o600); err != nil {
-				s.Log.Warn("the next agent will not know that the store could not be written", "err", err)
+				s.Log.Warn("failed to record for the next agent that the Raft store was not writable", "err", err)
 			}
 			return code
 		}
-		s.Log.Error("the agent ended unexpectedly; starting it again", "code", code, "pause", delay)
+		s.Log.Error("the agent exited unexpectedly; restarting it", "code", code, "pause", delay)
 		select {
 		case <-ctx.Done():
 			return code
 		case <-time.After(delay):
 		case sig := <-s.Signals:
-			s.Log.Info("asked to end while no agent runs", "signal", sig)
+			s.Log.Info("received a stop request while no agent is running", "signal", sig)
 			return code
 		}
 	}

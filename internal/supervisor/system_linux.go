@@ -28,11 +28,11 @@ const (
 // pages in use, not the whole address space that the Go runtime reserves (mlockall(2)).
 func protectMemory(log *slog.Logger) {
 	if err := unix.Mlockall(unix.MCL_CURRENT | unix.MCL_FUTURE | unix.MCL_ONFAULT); err != nil {
-		log.Warn("memory of the supervisor cannot be locked", "err", err,
-			"hint", "LimitMEMLOCK=infinity and CAP_IPC_LOCK in the unit")
+		log.Warn("failed to lock the supervisor's memory", "err", err,
+			"hint", "set LimitMEMLOCK=infinity and allow CAP_IPC_LOCK in the unit")
 	}
 	if err := os.WriteFile("/proc/self/oom_score_adj", []byte(supervisorOOMScore), 0o644); err != nil {
-		log.Warn("the supervisor is not protected from the OOM killer", "err", err)
+		log.Warn("failed to protect the supervisor from the OOM killer", "err", err)
 	}
 }
 
@@ -40,13 +40,13 @@ func protectMemory(log *slog.Logger) {
 func startAgent(cmd *exec.Cmd) (messageConn, error) {
 	pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_SEQPACKET|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
 	if err != nil {
-		return nil, fmt.Errorf("making the line to the agent: %w", err)
+		return nil, fmt.Errorf("creating the connection to the agent: %w", err)
 	}
 	remote := os.NewFile(uintptr(pair[1]), "line")
 	defer remote.Close()
 	local, err := newSocket(pair[0])
 	if err != nil {
-		return nil, fmt.Errorf("making the line to the agent: %w", err)
+		return nil, fmt.Errorf("creating the connection to the agent: %w", err)
 	}
 	_ = unix.SetsockoptInt(pair[1], unix.SOL_SOCKET, unix.SO_SNDBUF, connBufferSize)
 	cmd.ExtraFiles = []*os.File{remote}
@@ -73,7 +73,7 @@ func inheritedConn() (messageConn, error) {
 	}
 	unix.CloseOnExec(fd)
 	if err := unix.SetNonblock(fd, true); err != nil {
-		return nil, fmt.Errorf("line to the supervisor: %w", err)
+		return nil, fmt.Errorf("opening the connection to the supervisor: %w", err)
 	}
 	return newSocket(fd)
 }

@@ -33,7 +33,7 @@ func protectMemory(*slog.Logger) {}
 func startAgent(cmd *exec.Cmd) (messageConn, error) {
 	local, remote, err := newPipePair()
 	if err != nil {
-		return nil, fmt.Errorf("making the line to the agent: %w", err)
+		return nil, fmt.Errorf("creating the connection to the agent: %w", err)
 	}
 	defer windows.CloseHandle(remote)
 	cmd.Env = append(cmd.Env, fmt.Sprintf("%s=%d", connVar, remote))

@@ -32,7 +32,8 @@ func watchdogMarkerPath(leaseFile string) string { return leaseFile + ".watchdog
 func (s *Supervisor) feedWatchdog(ctx context.Context) {
 	if s.LeaseFile != "" {
 		if err := os.WriteFile(watchdogMarkerPath(s.LeaseFile), nil, 0o644); err != nil {
-			s.Log.Warn("the executor of a former supervisor may disarm the watchdog", "err", err)
+			s.Log.Warn("failed to write the watchdog marker; the executor of a previous supervisor "+
+				"may disarm the watchdog", "err", err)
 		}
 	}
 	watchdog.FeedLoop(ctx, s.Watchdog, watchdog.FeedOptions{
@@ -62,7 +63,7 @@ func (s *Supervisor) closeWatchdog() {
 	_ = os.Remove(watchdogMarkerPath(s.LeaseFile))
 	var err error
 	if held {
-		s.Log.Warn("something is still held: the watchdog stays armed", "reset_in", s.Watchdog.Info().Timeout)
+		s.Log.Warn("leaving the watchdog armed because this node still holds resources", "reset_in", s.Watchdog.Info().Timeout)
 		err = s.Watchdog.Close()
 	} else {
 		err = s.Watchdog.Disarm()
@@ -73,7 +74,7 @@ func (s *Supervisor) closeWatchdog() {
 		s.Log.Error("this machine will be reset unless had or another program feeds the watchdog",
 			"reset_in", s.Watchdog.Info().Timeout, "err", err)
 	case err != nil:
-		s.Log.Error("ending the use of the watchdog", "err", err)
+		s.Log.Error("failed to release the watchdog", "err", err)
 	}
 }
 
@@ -102,7 +103,7 @@ func (s *sharedWatchdog) openBriefly(closeDevice func(*watchdog.Device) error) e
 		return nil
 	}
 	if err != nil {
-		return fmt.Errorf("feeding the watchdog of an agent that has ended: %w", err)
+		return fmt.Errorf("feeding the watchdog after the agent exited: %w", err)
 	}
 	return closeDevice(w)
 }

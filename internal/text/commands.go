@@ -15,6 +15,7 @@ func releaseNumber(version string) string {
 // reporting node may itself have lost the client network, in which case moving the group there would cause an
 // outage.
 func UnreachableGroupAdvice(group, owner string) string {
-	return "try it as a client; if that fails, look at the firewall of " + owner + ", or run `hactl group move " + group +
-		"`; if it works, do not move it, and look at the network of the node that reports this"
+	return "connect to the virtual IP from a client. " +
+		"If that fails, check the firewall of " + owner + ", or run `hactl switchover " + group +
+		"`. If the connection works, do not move the group, and check the network of the node that reports the problem"
 }

@@ -14,7 +14,7 @@ const AdminAccount = "root"
 const PackagedUnitDir = "/usr/lib/systemd/system"
 
 // FenceAgentsAdvice is the advice for missing fence agents.
-const FenceAgentsAdvice = "install what is missing on every node (Debian: apt-get install fence-agents)"
+const FenceAgentsAdvice = "install the missing fence agents on every node (Debian: apt-get install fence-agents)"
 
 // StartCommand returns the command that starts a service.
 func StartCommand(service string) string { return "systemctl start " + service }

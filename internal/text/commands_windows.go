@@ -11,7 +11,8 @@ import (
 const AdminAccount = "administrator"
 
 // FenceAgentsAdvice is the advice for missing fence agents.
-const FenceAgentsAdvice = "remove the fence devices while a Windows node may lead: their agents run on Linux only"
+const FenceAgentsAdvice = "remove the fence devices from the configuration, because a Windows node can become the " +
+	"leader and fence agents run only on Linux"
 
 // The commands are for PowerShell, where "sc" is an alias of Set-Content. "net" cannot restart a service.
 

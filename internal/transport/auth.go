@@ -40,11 +40,11 @@ func (m *Mux) verifyUser(u pki.User, alpn string) error {
 	switch {
 	//safeguard:user-as-node
 	case alpn != ALPNAPI:
-		return fmt.Errorf("user %s may not speak %s", u.Name, alpn)
+		return fmt.Errorf("user %s is not allowed to use the protocol %s", u.Name, alpn)
 	case u.ClusterID != own.ClusterID:
-		return fmt.Errorf("user %s is of cluster %s, this is %s", u.Name, u.Cluster, own.Cluster)
+		return fmt.Errorf("user %s belongs to cluster %s, but this node belongs to %s", u.Name, u.Cluster, own.Cluster)
 	case m.cfg.AllowUser == nil:
-		return errors.New("this node serves no users")
+		return errors.New("this node does not accept connections from users")
 	case !m.hasListener(UserProtocol):
 		// A starting agent does not know its users yet. Mux.deliver rejects the connection after the handshake, so
 		// the client does not see a certificate error.

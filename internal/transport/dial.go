@@ -84,7 +84,7 @@ func (d *Dialer) trackAndAuthorize(c *Conn, alpn string) (net.Conn, error) {
 func (d *Dialer) DialDirect(ctx context.Context, node, alpn string) (*Conn, error) {
 	addrs := d.candidateAddrs(node)
 	if len(addrs) == 0 {
-		return nil, fmt.Errorf("dialing %s: no address of it is known", node)
+		return nil, fmt.Errorf("dialing %s: the node has no known address", node)
 	}
 	c, addr, err := d.dialAny(ctx, node, addrs, alpn)
 	if err != nil {
@@ -124,23 +124,24 @@ func (d *Dialer) DialAddress(ctx context.Context, node, addr, alpn string) (net.
 	return d.trackAndAuthorize(c, alpn)
 }
 
-// LockedOutText appears in the error of DialJoin when the member has probably locked this host out for
+// ErrLockedOut is wrapped by the error of DialJoin when the member has probably locked this host out for
 // presenting too many rejected certificates. A removed node whose agent is still running causes that.
-const LockedOutText = "hangs up for a minute"
+var ErrLockedOut = errors.New("the member closed the connection. After many rejected connections, " +
+	"a member blocks a machine for one minute")
 
 // DialJoin connects to the first member that responds at one of addrs, without a client certificate. It
 // authenticates the member with the CA fingerprint from a join token.
 func DialJoin(ctx context.Context, addrs []string, fingerprint string) (net.Conn, error) {
 	var d Dialer
 	if len(addrs) == 0 {
-		return nil, errors.New("joining: no address of a member given")
+		return nil, errors.New("joining: no member address was given")
 	}
 	cfg := pki.JoinClientConfig(fingerprint, ALPNJoin)
 	c, _, err := raceDials(ctx, addrs, d.stagger(), func(ctx context.Context, addr string) (*Conn, error) {
 		return d.dialTLS(ctx, addr, cfg)
 	})
 	if errors.Is(err, io.EOF) || errors.Is(err, errReset) {
-		err = fmt.Errorf("%w: a member "+LockedOutText+" on a machine that it often refused; wait, and try again", err)
+		err = fmt.Errorf("%w: %w", err, ErrLockedOut)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("joining: %w", err)
@@ -213,7 +214,7 @@ func clientHandshake(ctx context.Context, raw net.Conn, cfg *tls.Config) (*Conn,
 	var err error
 	cs := c.ConnectionState()
 	if want := cfg.NextProtos[0]; cs.NegotiatedProtocol != want {
-		return nil, fmt.Errorf("peer does not speak %s", want)
+		return nil, fmt.Errorf("the peer does not support the protocol %s", want)
 	}
 	c.peer, err = pki.PeerIdentity(cs)
 	return c, err

@@ -73,9 +73,10 @@ func (m *Mux) openSockets(addrs []string) (opened []string, err error) {
 		ln, err := m.listenWithFallback(ctx, a)
 		switch {
 		case errors.As(err, new(*net.DNSError)):
-			errs = append(errs, fmt.Errorf("listening on %s: write this name into /etc/hosts, or use its IP: %w", a, err))
+			errs = append(errs, fmt.Errorf("listening on %s: %w. Add the name to /etc/hosts, or use an IP address", a, err))
 		case errors.Is(err, errPortTaken):
-			errs = append(errs, fmt.Errorf("listening on %s: another process has the port, perhaps another had: %w", a, err))
+			errs = append(errs, fmt.Errorf("listening on %s: %w. Another process, possibly another "+
+				"had, is using the port", a, err))
 		case err != nil:
 			errs = append(errs, fmt.Errorf("listening on %s: %w", a, err))
 		default:
@@ -84,7 +85,7 @@ func (m *Mux) openSockets(addrs []string) (opened []string, err error) {
 		}
 	}
 	if len(addrs) == 0 {
-		errs = append(errs, errors.New("listening: no address given"))
+		errs = append(errs, errors.New("listening: no address was given"))
 	}
 	if len(errs) > 0 {
 		for _, ln := range m.sockets {
@@ -112,7 +113,8 @@ func (m *Mux) rebindIfMoved(ctx context.Context, i int, addr string, isUsable fu
 		ln.Close()
 		return
 	}
-	m.cfg.Log.Info("a name of this node has another IP; listening there", "name", addr, "ip", ln.Addr())
+	m.cfg.Log.Info("a host name of this node resolves to a new IP address; "+
+		"listening on the new address", "name", addr, "ip", ln.Addr())
 	m.cfg.Hosts.record(addr, ln.Addr().String())
 	m.sockets[i].Close()
 	m.sockets[i] = ln
@@ -140,7 +142,8 @@ func (m *Mux) serverTLS(ownAddrs []string) *tls.Config {
 		for _, offered := range h.SupportedProtos {
 			dialed, ok := strings.CutPrefix(offered, dialedAddrPrefix)
 			if ok && !slices.Contains(m.cfg.Hosts.withCachedIPs(ownAddrs), dialed) {
-				return nil, fmt.Errorf("the caller dialed %q, which is no address of this node: somebody is in between", dialed)
+				return nil, fmt.Errorf("the peer dialed %q, which is not an address of this node, so the "+
+					"connection may be intercepted", dialed)
 			}
 		}
 		return mutual, nil
@@ -161,10 +164,11 @@ func (m *Mux) listenWithFallback(ctx context.Context, addr string) (net.Listener
 	hadExternalIP := cachedIP != "" && !isLoopbackAddr(cachedIP)
 	if resolvedToLoopback && hadExternalIP {
 		ln.Close() // Installers map the machine's name to 127.0.1.1 in /etc/hosts.
-		err = &net.DNSError{Name: addr, Err: "it stands for " + ln.Addr().String() + ", which no other machine reaches"}
+		err = &net.DNSError{Name: addr, Err: "the name resolves to " + ln.Addr().String() + ", which other machines cannot reach"}
 	}
 	if cachedIP != "" && errors.As(err, new(*net.DNSError)) {
-		m.cfg.Log.Warn("a name of this node does not resolve; listening on its last known IP", "ip", cachedIP, "err", err)
+		m.cfg.Log.Warn("failed to resolve a host name of this node; listening on its "+
+			"last known IP address", "ip", cachedIP, "err", err)
 		ln, err = m.listen(context.Background(), cachedIP)
 	}
 	if err == nil && isLocalAddr(ln.Addr().String()) { // Do not cache a wrong DNS answer.

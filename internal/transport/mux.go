@@ -125,7 +125,7 @@ func (m *Mux) Reauthorize() {
 	m.mu.Unlock()
 	for c := range m.cfg.Paths.addTrackedTo(conns) {
 		if err := m.authorize(c); err != nil && !c.aborted.Load() {
-			m.cfg.Log.Info("ending a connection that is no longer allowed", "from", c.peer.Name+c.user.Name, "err", err)
+			m.cfg.Log.Info("closing a connection that is no longer authorized", "from", c.peer.Name+c.user.Name, "err", err)
 			c.abort()
 		}
 	}
@@ -206,7 +206,7 @@ func (m *Mux) isLockedOut(source netip.Addr) bool {
 	return m.cfg.IsClusterAddress == nil || !m.cfg.IsClusterAddress(source)
 }
 
-var errFlood = errors.New("too many connections at once do not say who they are, and this machine has most of them")
+var errFlood = errors.New("too many unauthenticated connections are open, and most of them come from this peer")
 
 // addPending registers a handshake. It returns false if the Mux is closed. At the limit it evicts the oldest
 // handshake of the source that has the most, so a host that floods the port evicts only its own.
@@ -276,7 +276,7 @@ func (m *Mux) applyDeadPeerTimeout(c net.Conn) error {
 	err = setUserTimeout(rawConn, m.cfg.DeadPeerTimeout.get())
 	if errors.Is(err, errors.ErrUnsupported) {
 		m.warnNoUserTimeout.Do(func() {
-			m.cfg.Log.Warn("this system does not bound how long it sends again: a dead connection is noticed later", "err", err)
+			m.cfg.Log.Warn("failed to set the TCP retransmission timeout; dead connections will be detected later", "err", err)
 		})
 		return nil
 	}
@@ -326,14 +326,14 @@ func (m *Mux) deliver(c *Conn, alpn string) error {
 	}
 	l := m.listeners[alpn]
 	if m.closed || l == nil {
-		return fmt.Errorf("protocol %q is not served here (now)", alpn)
+		return fmt.Errorf("protocol %q is not available on this node at the moment", alpn)
 	}
 	if alpn == UserProtocol && m.countUserConns() >= maxUserConns {
-		return fmt.Errorf("%d connections of users are open already", maxUserConns)
+		return fmt.Errorf("too many user connections are open (%d)", maxUserConns)
 	}
 	c.alpn = alpn
 	if m.countSameIdentity(c) >= maxConnsPerIdentity {
-		return fmt.Errorf("%d connections of %s are open already", maxConnsPerIdentity, c.peer.Name+c.user.Name)
+		return fmt.Errorf("%d connections from %s are already open", maxConnsPerIdentity, c.peer.Name+c.user.Name)
 	}
 	var expiry *time.Timer
 	untrack := m.cfg.Paths.track(c, alpn)
@@ -353,7 +353,7 @@ func (m *Mux) deliver(c *Conn, alpn string) error {
 	case l.queue <- c:
 	default:
 		untrack()
-		return fmt.Errorf("protocol %q: %d connections wait already", alpn, backlog)
+		return fmt.Errorf("protocol %q: %d connections are already waiting", alpn, backlog)
 	}
 	m.conns[c] = struct{}{}
 	if alpn == ALPNJoin {
@@ -382,6 +382,6 @@ type rejectionLog struct {
 
 func (r *rejectionLog) record(from string, err error) {
 	if unlogged, allowed := r.limiter.Allow("", time.Now()); allowed {
-		r.log.Warn("refusing a connection", "from", from, "err", text.Abbreviate(err.Error(), 500), "unlogged", unlogged)
+		r.log.Warn("rejected a connection", "from", from, "err", text.Abbreviate(err.Error(), 500), "unlogged", unlogged)
 	}
 }

@@ -40,13 +40,13 @@ func (d *Dialer) tryRelay(ctx context.Context, relay, node, alpn string) (*Conn,
 	failedRecently := time.Since(d.relayFailedAt[route]) <= relayRetryDelay
 	d.mu.Unlock()
 	if failedRecently {
-		return nil, fmt.Errorf("%s did not reach %s a moment ago", relay, node)
+		return nil, fmt.Errorf("%s recently failed to reach %s", relay, node)
 	}
 	if alpn == ALPNLease {
 		inProgress := d.addRelayDials(route, 1)
 		defer d.addRelayDials(route, -1)
 		if inProgress > maxRelayDials {
-			return nil, fmt.Errorf("%s is asked for %s already", relay, node)
+			return nil, fmt.Errorf("too many connections through %s to %s are being set up", relay, node)
 		}
 	}
 	c, err := d.dialViaRelay(ctx, relay, node, alpn)
@@ -60,7 +60,7 @@ func (d *Dialer) tryRelay(ctx context.Context, relay, node, alpn string) (*Conn,
 			d.relayFailedAt = map[relayRoute]time.Time{}
 		}
 		d.relayFailedAt[route] = time.Now()
-		return nil, fmt.Errorf("by way of %s: %w", relay, err)
+		return nil, fmt.Errorf("relaying through %s: %w", relay, err)
 	}
 	return c, nil
 }
@@ -79,7 +79,7 @@ func (d *Dialer) addRelayDials(route relayRoute, n int) int {
 // dialViaRelay runs the client side of alpnRelay, followed by the TLS handshake with node.
 func (d *Dialer) dialViaRelay(ctx context.Context, relay, node, alpn string) (*Conn, error) {
 	if len(node) > math.MaxUint8 { // The length byte would overflow, and the relay would read a different name.
-		return nil, errors.New("no node has so long a name")
+		return nil, errors.New("the node name is too long")
 	}
 	outer, err := d.DialDirect(ctx, relay, alpnRelay)
 	if err != nil {

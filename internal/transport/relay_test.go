@@ -94,7 +94,7 @@ func TestRelayRejectsUnknownTarget(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 	_, err := d.tryRelay(t.Context(), "n3", "n1", ALPNLease)
-	if err == nil || !strings.Contains(err.Error(), "a moment ago") {
+	if err == nil || !strings.Contains(err.Error(), "recently failed to reach") {
 		t.Errorf("n3 is asked again at once: %v", err)
 	}
 	d.relayFailedAt[relayRoute{"n3", "n1"}] = time.Now().Add(-350 * time.Millisecond) // as at Raft's next dial

@@ -25,7 +25,7 @@ type fallback struct {
 	at    time.Time
 }
 
-var errNoWaiter = errors.New("nobody waits for this connection any more")
+var errNoWaiter = errors.New("the request for this connection has expired")
 
 // A Router provides indirect routes to a node that a Dialer cannot reach directly.
 type Router interface {
@@ -144,7 +144,7 @@ func (m *Mux) AwaitReverse(ctx context.Context, node, alpn string, sendRequest f
 	case c := <-waiter:
 		return c, nil
 	case <-ctx.Done():
-		return nil, fmt.Errorf("waiting for a call of %s: %w", node, ctx.Err())
+		return nil, fmt.Errorf("waiting for %s to connect back: %w", node, ctx.Err())
 	}
 }
 
@@ -166,7 +166,7 @@ func (m *Mux) DialReverse(ctx context.Context, d *Dialer, node, alpn string) err
 	// The requester chooses both the address and the protocol name, which is sent in clear text. An arbitrary
 	// name could inject a command into an unrelated server.
 	if alpn != ALPNRaft && alpn != ALPNLease && alpn != ALPNAPI {
-		return fmt.Errorf("%s asks for a call by a protocol that does not exist", node)
+		return fmt.Errorf("%s requested a reverse connection with an unknown protocol", node)
 	}
 	c, err := d.DialDirect(ctx, node, reversePrefix+alpn)
 	if err != nil {

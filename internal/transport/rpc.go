@@ -54,7 +54,7 @@ func readFrame(r *bufio.Reader, maxSize uint32) (frame, int, error) {
 	}
 	n := binary.BigEndian.Uint32(head[:])
 	if n == 0 || n > maxSize {
-		return frame{}, 0, fmt.Errorf("frame of %d bytes: peer speaks another protocol", n)
+		return frame{}, 0, fmt.Errorf("frame of %d bytes: the peer uses another protocol", n)
 	}
 	body := make([]byte, n)
 	if _, err := io.ReadFull(r, body); err != nil {
@@ -68,7 +68,7 @@ func readFrame(r *bufio.Reader, maxSize uint32) (frame, int, error) {
 }
 
 // ErrUnknownMethod is the error that a Server sends for a method without a handler.
-var ErrUnknownMethod = errors.New("this agent does not know the question: upgrade it")
+var ErrUnknownMethod = errors.New("this agent does not support the request. Upgrade had on this node")
 
 // Method describes an RPC with its request and response types, which are encoded as JSON.
 type Method[Req, Resp any] struct {
@@ -87,14 +87,14 @@ func Call[Req, Resp any](ctx context.Context, client *Client, peer string, metho
 	timeout time.Duration) (response Resp, err error) {
 	body, err := json.Marshal(request)
 	if err != nil {
-		return response, fmt.Errorf("encoding question: %w", err)
+		return response, fmt.Errorf("encoding the request: %w", err)
 	}
 	f, err := client.forPeer(peer).call(ctx, frame{Method: method.Name, Body: body}, timeout)
 	if err != nil {
 		return response, err
 	}
 	if err := json.Unmarshal(f.Body, &response); err != nil {
-		return response, fmt.Errorf("decoding the answer of %s: %w", peer, err)
+		return response, fmt.Errorf("decoding the response from %s: %w", peer, err)
 	}
 	return response, nil
 }

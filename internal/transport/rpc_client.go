@@ -15,7 +15,7 @@ import (
 )
 
 // ErrConnectionLost is returned by calls that were in flight when their connection broke.
-var ErrConnectionLost = errors.New("connection to the peer broke")
+var ErrConnectionLost = errors.New("the connection to the peer was lost")
 
 // peerClient multiplexes calls over one connection to a peer, which it opens on demand. A call that times out
 // closes the connection, so that the next call can try the peer's other addresses.

@@ -19,7 +19,7 @@ const (
 	writeTimeout          = time.Second // per frame
 )
 
-var errBusy = fmt.Errorf("it answers %d questions of this node already", maxConcurrentRequests)
+var errBusy = fmt.Errorf("the peer is already handling %d requests from this node", maxConcurrentRequests)
 
 // Server handles RPC requests from peers. Register all handlers with Handle before calling Serve. Each
 // handler is responsible for authorizing its caller.
@@ -55,7 +55,7 @@ func Handle[Req, Resp any](s *Server, method Method[Req, Resp],
 		serve: func(ctx context.Context, from string, body json.RawMessage) (any, error) {
 			var request Req
 			if err := json.Unmarshal(body, &request); err != nil {
-				return nil, fmt.Errorf("decoding question: %w", err)
+				return nil, fmt.Errorf("decoding the request: %w", err)
 			}
 			return serve(ctx, from, request)
 		},
@@ -225,7 +225,7 @@ func (s *Server) connsFrom(peer string) []*serverConn {
 func (s *Server) RequestReverseDial(peer, alpn string) error {
 	conns := s.connsFrom(peer)
 	if len(conns) == 0 {
-		return fmt.Errorf("%s has no connection to this node over which it could be asked to call", peer)
+		return fmt.Errorf("cannot request a reverse connection, because %s is not connected to this node", peer)
 	}
 	start := time.Now()
 	newest := len(conns) - 1

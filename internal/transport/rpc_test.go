@@ -14,7 +14,7 @@ func TestFrameRoundTrip(t *testing.T) {
 	for name, m := range map[string]frame{
 		"a question": {ID: 7, Method: "heartbeat", Body: []byte(`{"number":3}`)},
 		"an answer":  {ID: 7, Body: []byte(`{"known":2}`)},
-		"a refusal":  {ID: 9, Error: "this agent does not know the question"},
+		"a refusal":  {ID: 9, Error: "this agent does not support the request"},
 		"a call":     {ReverseALPN: "raft"},
 		"nothing":    {},
 	} {

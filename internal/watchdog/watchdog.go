@@ -29,8 +29,8 @@ const (
 )
 
 // ErrStaysArmed means that the driver cannot be disarmed, so the machine will be reset at the timeout.
-var ErrStaysArmed = errors.New("the watchdog cannot be disarmed (nowayout): the node resets at its timeout " +
-	"unless something feeds it")
+var ErrStaysArmed = errors.New("the watchdog cannot be disarmed (nowayout), so the node resets at the timeout unless " +
+	"another program feeds the watchdog")
 
 // Info holds the properties that the driver reports.
 type Info struct {
@@ -70,16 +70,16 @@ func FeedLoop(ctx context.Context, w feeder, o FeedOptions) {
 		shouldFeed := reason == ""
 		switch {
 		case wasFeeding && !shouldFeed:
-			log.Error("not feeding the watchdog: this machine will be reset", "reason", reason)
+			log.Error("stopped feeding the watchdog; this machine will be reset", "reason", reason)
 		case !wasFeeding && shouldFeed:
-			log.Warn("feeding the watchdog again")
+			log.Warn("resumed feeding the watchdog")
 		}
 		wasFeeding = shouldFeed
 		//safeguard:watchdog-always-fed
 		if shouldFeed {
 			err := w.Feed()
 			if err != nil && !failing {
-				log.Error("the watchdog refuses to be fed", "err", err)
+				log.Error("failed to feed the watchdog", "err", err)
 			}
 			failing = err != nil
 		}
@@ -120,10 +120,11 @@ func OpenWithMode(mode Mode, device string, timeout time.Duration) (w *Device, u
 	w, err = openWhenFree(device, timeout)
 	switch {
 	case errors.Is(err, syscall.EBUSY):
-		err = fmt.Errorf("%w: another program feeds it, systemd for one (RuntimeWatchdogSec= in system.conf)", err)
+		err = fmt.Errorf("%w: another program is using the watchdog, possibly systemd "+
+			"(RuntimeWatchdogSec= in system.conf)", err)
 	case err == nil && mode == Required && !w.Info().StaysArmedAfterCrash():
-		err = errors.Join(fmt.Errorf("watchdog %s (%s): its driver has no magic close: it is disarmed when the process "+
-			"that feeds it dies", device, w.Info().Identity), w.Disarm())
+		err = errors.Join(fmt.Errorf("watchdog %s (%s): the driver does not support magic close, so the watchdog is "+
+			"disarmed when the supervisor dies", device, w.Info().Identity), w.Disarm())
 	}
 	if err != nil && mode != Required {
 		return nil, err.Error(), nil

@@ -46,7 +46,7 @@ func (linuxSyscalls) open(path string) (int, error) {
 	var st unix.Stat_t
 	if err := unix.Stat(path, &st); err == nil && st.Mode&unix.S_IFMT != unix.S_IFCHR {
 		// Disarming would overwrite the first byte of a file or disk.
-		return -1, errors.New("it is no character device")
+		return -1, errors.New("the file is not a character device")
 	}
 	// O_NONBLOCK keeps a device of another kind from blocking the start of had.
 	return retryEINTR(func() (int, error) { return unix.Open(path, unix.O_WRONLY|unix.O_CLOEXEC|unix.O_NONBLOCK, 0) })
@@ -140,7 +140,7 @@ func checkTimeout(timeout time.Duration) error {
 func (d *Device) setUp(timeout time.Duration) error {
 	var info watchdogInfo
 	if err := d.sys.ioctl(d.fd, unix.WDIOC_GETSUPPORT, unsafe.Pointer(&info)); err != nil {
-		return fmt.Errorf("asking what it supports (WDIOC_GETSUPPORT): %w", err)
+		return fmt.Errorf("querying the supported features (WDIOC_GETSUPPORT): %w", err)
 	}
 	identity, _, _ := bytes.Cut(info.identity[:], []byte{0})
 	d.info = Info{Identity: string(bytes.ToValidUTF8(identity, []byte("?"))),
@@ -157,7 +157,7 @@ func (d *Device) setUp(timeout time.Duration) error {
 	case err != nil:
 		return fmt.Errorf("reading the timeout back (WDIOC_GETTIMEOUT): %w", err)
 	case actual <= 0:
-		return fmt.Errorf("the timeout in force is %d s", actual)
+		return fmt.Errorf("the device reports a timeout of %d s", actual)
 	}
 	d.info.Timeout = time.Duration(actual) * time.Second
 	return d.Feed()

@@ -250,7 +250,7 @@ func TestWatchdogModes(t *testing.T) {
 			"no such file", true},
 		"required takes one that stays armed": {Required, func(*fakeWatchdog) {}, true, "", false},
 		"required refuses one that does not": {Required, func(f *fakeWatchdog) { f.options = wdiofSetTimeout },
-			false, "no magic close", true},
+			false, "does not support magic close", true},
 		"auto uses it all the same": {Auto, func(f *fakeWatchdog) { f.options = wdiofSetTimeout }, true, "", false},
 		"nowayout stays armed, whatever it can": {Required,
 			func(f *fakeWatchdog) { f.options, f.noWayOut = wdiofSetTimeout, true }, true, "", false},

@@ -11,7 +11,7 @@ import (
 // Device is a stub, because watchdog devices are supported only on Linux.
 type Device struct{}
 
-var errNoWatchdog = fmt.Errorf("watchdog devices are used on Linux only: %w", errors.ErrUnsupported)
+var errNoWatchdog = fmt.Errorf("watchdog devices are supported only on Linux: %w", errors.ErrUnsupported)
 
 // Open returns an error that wraps errors.ErrUnsupported.
 func Open(string, time.Duration) (*Device, error) { return nil, errNoWatchdog }

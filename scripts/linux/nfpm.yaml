@@ -1,4 +1,4 @@
-# The packages for Linux, made by scripts/package from the files that it has put together.
+# Describes the deb and rpm packages. scripts/package collects the files and runs nfpm.
 name: had
 arch: ${ARCH}
 platform: linux
@@ -7,10 +7,10 @@ section: admin
 priority: optional
 maintainer: had <root@localhost>
 description: |
-  failover cluster for a floating IP and the service behind it
-  had keeps a service reachable under one address when a machine, a process or
-  a cable fails. Two or more machines can own the address and run the service, a
-  third one votes. No fencing hardware is needed.
+  high-availability cluster manager for Tomcat and Apache
+  had is an active-passive failover cluster manager. When a server or service
+  fails, it moves the virtual IP address and the service to a standby node. A
+  typical cluster has two servers and a witness, and needs no fencing hardware.
 license: Apache-2.0
 recommends:
   - nftables
@@ -33,5 +33,5 @@ scripts:
   preremove: preremove
   postremove: postremove
 rpm:
-  summary: failover cluster for a floating IP and the service behind it
+  summary: high-availability cluster manager for Tomcat and Apache
   buildhost: localhost

@@ -57,7 +57,7 @@ func TestSecondAgentRefusesToStart(t *testing.T) {
 		cmd.WaitDelay = time.Second
 		out, err := cmd.CombinedOutput()
 		cancel()
-		if err == nil || !strings.Contains(string(out), "had is running on this node already") {
+		if err == nil || !strings.Contains(string(out), "had is already running on this node") {
 			t.Errorf("had %s: %v: %s", strings.Join(args, " "), err, out)
 		}
 	}

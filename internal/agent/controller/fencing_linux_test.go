@@ -419,7 +419,7 @@ func TestSurvivingNodeEscalatesToNextLevel(t *testing.T) {
 			t.Errorf("the pause does not grow: %+v", f)
 		}
 		if r := run(level(1, "wrong"), level(2, "right")); !r.Confirmed || r.Level != 2 ||
-			!strings.Contains(r.Reason, "by wrong (level 1), but the node still ran") || s.awaitFencing().Failures != 0 {
+			!strings.Contains(r.Reason, "by wrong (level 1), but the node kept running") || s.awaitFencing().Failures != 0 {
 			t.Errorf("confirmed: %v, %s; %+v", r.Confirmed, r.Reason, s.awaitFencing())
 		}
 	})

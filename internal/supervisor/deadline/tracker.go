@@ -228,13 +228,13 @@ func (t *Tracker) WatchdogResetReason(now time.Time, releaseTimeout, silence tim
 	case !t.IsHolding(), len(t.frozen) > 0:
 		return ""
 	case t.watchdogOnly && now.Sub(t.until) >= releaseTimeout:
-		return "the lease of the agent before this one has ended, and no agent says that what it held is gone"
+		return "the lease of the previous agent has expired, and no agent has confirmed that its resources have stopped"
 	case t.watchdogOnly:
 		return ""
 	case now.Sub(t.until) >= releaseTimeout && now.Sub(t.frozenAt) >= releaseTimeout:
-		return "the lease has ended, and what it covered cannot be proven gone"
+		return "the lease has expired, and its resources cannot be confirmed as stopped"
 	case silence > StallTimeout:
-		return "the act loop makes no progress while something is held"
+		return "the reconcile loop is stuck while this node holds resources"
 	}
 	return ""
 }

@@ -32,12 +32,12 @@ func run(args []string, stdout, stderr io.Writer) int {
 	d := demo{out: stdout}
 	fs := flag.NewFlagSet("demo", flag.ContinueOnError)
 	fs.SetOutput(stderr)
-	fs.StringVar(&d.bin, "bin", "", "`DIR` with had, hactl and testservice (default: built anew)")
-	fs.StringVar(&d.service, "service", "auto", "auto, tomcat or test")
-	fs.StringVar(&d.timing, "timing", "standard", "timing profile: standard, lan or fast")
-	fs.BoolVar(&d.keep, "keep", false, "leave the cluster running and say how to play with it")
-	fs.BoolVar(&d.quick, "quick", false, "one fault only, for the test suite")
-	fs.BoolVar(&d.down, "down", false, "remove clusters that --keep left")
+	fs.StringVar(&d.bin, "bin", "", "`DIR` that contains had, hactl and testservice (default: build them)")
+	fs.StringVar(&d.service, "service", "auto", "Service to protect: auto, tomcat or test")
+	fs.StringVar(&d.timing, "timing", "standard", "Timing profile: standard, lan or fast")
+	fs.BoolVar(&d.keep, "keep", false, "Leave the cluster running, and print commands to try")
+	fs.BoolVar(&d.quick, "quick", false, "Inject only one failure")
+	fs.BoolVar(&d.down, "down", false, "Remove the clusters that were left running by --keep")
 	if err := fs.Parse(args); err != nil {
 		if errors.Is(err, flag.ErrHelp) {
 			return 0
@@ -47,19 +47,19 @@ func run(args []string, stdout, stderr io.Writer) int {
 	if code, done, err := lab.Reexec(); done {
 		return code
 	} else if err != nil {
-		fmt.Fprintf(stderr, "demo: %v\n  what to do: run it as root\n", err)
+		fmt.Fprintf(stderr, "demo: %v\n  what to do: run the demo as root\n", err)
 		return 1
 	}
 	if d.down {
 		gone, err := lab.SweepAll()
-		fmt.Fprintf(stdout, "removed %d cluster(s)\n", len(gone))
+		fmt.Fprintf(stdout, "Clusters removed: %d\n", len(gone))
 		return reportError(stderr, err)
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	err := d.run(ctx)
 	if ctx.Err() != nil {
-		fmt.Fprintln(stderr, "demo: interrupted; everything is removed")
+		fmt.Fprintln(stderr, "demo: interrupted. The cluster was removed.")
 		return 130
 	}
 	return reportError(stderr, err)
@@ -97,7 +97,7 @@ func (d *demo) steps() []step {
 	}
 	return append(steps,
 		step{"power failure", "%s loses power", powerCut},
-		step{"switchover", "Switchover from %s with \"hactl group move\"", switchover})
+		step{"switchover", "Switchover from %s with \"hactl switchover\"", switchover})
 }
 
 func (d *demo) printLine(format string, args ...any) { fmt.Fprintf(d.out, format+"\n", args...) }
@@ -105,7 +105,7 @@ func (d *demo) printLine(format string, args ...any) { fmt.Fprintf(d.out, format
 func (d *demo) run(ctx context.Context) (err error) {
 	d.chooseService()
 	begun := time.Now()
-	d.printLine("Forming a cluster of three nodes in network namespaces (timing %s, service: %s)\n", d.timing, d.service)
+	d.printLine("Creating a cluster of three nodes in network namespaces (timing: %s, service: %s)\n", d.timing, d.service)
 	c, err := e2e.StartCluster(ctx, e2e.Options{Bin: d.bin, Timing: d.timing, Service: d.service, DefaultProbe: true,
 		Log: func(format string, args ...any) { d.printLine("  $ "+format, args...) }})
 	if err != nil {
@@ -193,7 +193,7 @@ func (d *demo) runStep(ctx context.Context, c *e2e.Cluster, n int, s step) (e2e.
 	if err != nil {
 		return o, err
 	}
-	d.printLine("    why: %s", e2e.MainGroup(st).Why.Message.String())
+	d.printLine("    Reason: %s", e2e.MainGroup(st).Why.Message.String())
 	for _, e := range e2e.MainGroup(st).Why.Evidence {
 		d.printLine("         %s", e)
 	}
@@ -217,12 +217,12 @@ func (d *demo) detach(c *e2e.Cluster) error {
 	if err := os.WriteFile(path, []byte(script), 0o755); err != nil {
 		return err
 	}
-	d.printLine("\nThe cluster goes on running. Try, as root:")
-	for _, cmd := range []string{"status", "group move web --wait", "events", "node drain tomcat1 --wait",
+	d.printLine("\nThe cluster keeps running. Try these commands as root:")
+	for _, cmd := range []string{"status", "switchover --wait", "events", "node drain tomcat1 --wait",
 		"node resume tomcat1"} {
 		d.printLine("  %s %s", path, cmd)
 	}
 	d.printLine("  nsenter --net=%s curl http://%s:%d/", c.Lab.Client().NetNS(), c.VIP.Addr(), e2e.Port)
-	d.printLine("Logs are in %s. Remove it all with:\n  ./scripts/demo --down", first.Path("log"))
+	d.printLine("The logs are in %s. To remove the cluster, run:\n  ./scripts/demo --down", first.Path("log"))
 	return c.Lab.Detach()
 }
