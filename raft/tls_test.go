@@ -152,7 +152,7 @@ func TestMembersRejectForgedWitnessRequests(t *testing.T) {
 			ID: []byte("n3"), Addr: []byte("n3")}, Term: 99, LastLogIndex: 99, LastLogTerm: 99, LeadershipTransfer: true}
 		if err := n3.raft.trans.RequestVote(hraft.ServerID(member), hraft.ServerAddress(member), &ask,
 			// errNotAppendEntries
-			new(hraft.RequestVoteResponse)); err == nil || strings.Contains(err.Error(), "it asks for") {
+			new(hraft.RequestVoteResponse)); err == nil || strings.Contains(err.Error(), "does not append entries") {
 			t.Fatalf("%s lets the thief in: %v", member, err)
 		}
 	}

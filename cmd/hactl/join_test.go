@@ -97,7 +97,7 @@ func TestInitCreatesFirstNode(t *testing.T) {
 			delete(before, gone)
 		}
 		code := d.hactl(testContext(t), m.args("init", "n2", "--cluster", "other")...)
-		if code != 1 || !strings.Contains(d.Err.String(), "nothing was changed") ||
+		if code != 1 || !strings.Contains(d.Err.String(), "Nothing was changed") ||
 			!strings.Contains(d.Err.String(), "hactl node remove") {
 			t.Fatalf("without %s: %d %s", gone, code, d.Err)
 		}

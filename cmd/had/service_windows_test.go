@@ -116,7 +116,7 @@ func TestTheServiceHandsOverWhenItIsStopped(t *testing.T) {
 func TestOnlyConfigErrorPreventsServiceRestart(t *testing.T) {
 	t.Run("faulty", func(t *testing.T) {
 		s, _, _ := installFakeService(t, "faulty")
-		if err := startService(s); err == nil || !strings.Contains(err.Error(), "exit code 78") {
+		if err := startService(s); err == nil || !strings.Contains(err.Error(), "exited with code 78") {
 			t.Errorf("the start said: %v", err)
 		}
 	})
@@ -171,7 +171,7 @@ func TestAServiceWhoseAgentCannotStartIsStopped(t *testing.T) {
 
 func TestInstallCorrectsAnExistingService(t *testing.T) {
 	s, file, said := installFakeService(t, "sound")
-	if !strings.Contains(said, "next: Start-Service had") {
+	if !strings.Contains(said, "run: Start-Service had") {
 		t.Errorf("had install said %q", said)
 	}
 	first := commandLine(t, s)

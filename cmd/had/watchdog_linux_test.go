@@ -239,7 +239,7 @@ func TestNodeWatchdogLifecycle(t *testing.T) {
 	out, err := exec.Command(fx.path("had"), "run", "--config", fx.path("etc/had.toml")).CombinedOutput()
 	var exit *exec.ExitError
 	if !errors.As(err, &exit) || exit.ExitCode() != exitConfig ||
-		!strings.Contains(string(out), "watchdog.mode is required") {
+		!strings.Contains(string(out), `watchdog.mode is "required"`) {
 		t.Fatalf("without a device: %v, want exit code %d\n%s", err, exitConfig, out)
 	}
 	out, err = exec.Command(fx.path("had"), "run", "--alone", "--config", fx.path("etc/had.toml")).CombinedOutput()

@@ -181,7 +181,7 @@ func TestComposeMessage(t *testing.T) {
 
 func TestOnlyAClientCanTellThatItIsLetInAgain(t *testing.T) {
 	end := note("web", "b", because(cluster.RuleObserved, "x", cluster.CauseServed))
-	for rule, want := range map[cluster.Rule]string{cluster.RuleVIPUnreachable: "try it as a client",
+	for rule, want := range map[cluster.Rule]string{cluster.RuleVIPUnreachable: "connect to the virtual IP from a client",
 		cluster.RuleEscalation: "find out what had happened"} {
 		st := history(note("web", "b", because(rule, "x", cluster.CauseDown)), end)
 		if m := composeMessage(st, 1, served); !m.Over || !strings.Contains(m.Advice, want) {
