@@ -48,7 +48,7 @@ func TestTransferLeadershipToDeadNode(t *testing.T) {
 		dead.stop()
 		c.waitUntil("its silence is noticed", func() bool {
 			err := leader.raft.TransferLeadership(t.Context(), dead.name)
-			return err != nil && strings.Contains(err.Error(), "is unresponsive")
+			return err != nil && strings.Contains(err.Error(), "is unreachable")
 		})
 		leader = c.leader()
 		start := time.Now()

@@ -255,7 +255,7 @@ func (cmd *rejoinCmd) tryMembers(ctx context.Context, local nodeFiles, members [
 		case e.Code != api.CodeUnreachable:
 			return j, err
 		}
-		e.Hint = unreachableHint(addr, e.Message)
+		e.Hint = unreachableHint(addr, err)
 	}
 	return j, err
 }

@@ -153,7 +153,7 @@ func TestAbortedRejoinChangesNothing(t *testing.T) {
 		{name: "y is not yes", typed: "y\n", text: "nothing was changed", code: 1},
 		{name: "no answer", typed: "", text: "nothing was changed", code: 1},
 		{name: "refused by the cluster", typed: "yes\n", text: "still owns group web", code: 1, refuse: true},
-		{name: "nobody there", typed: "yes\n", text: "no firewall is between: TCP 1", code: 69,
+		{name: "nobody there", typed: "yes\n", text: "firewalls allow TCP port 1", code: 69,
 			more: []string{"127.0.0.1:1"}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
