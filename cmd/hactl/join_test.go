@@ -272,7 +272,7 @@ func TestRejectedJoinWritesNothing(t *testing.T) {
 	}{
 		{"a token of another cluster", f.addr, other.token.String(), 69, "fingerprint in the join token"},
 		{"an unknown token", f.addr, lost.String(), 1, "make a new one: hactl token"},
-		{"nobody there", "127.0.0.1:1", f.token.String(), 69, "no firewall is between: TCP port 1"},
+		{"nobody there", "127.0.0.1:1", f.token.String(), 69, "firewalls allow TCP port 1"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			m, d := machine{t.TempDir()}, newFixtureWithoutAgent()
