@@ -32,6 +32,9 @@ var (
 	TestInMaintenance = phraseWithRemedy("test-in-maintenance",
 		"maintenance mode is on for {scope}, so the resource would not be restarted",
 		"Turn off maintenance mode first. `hactl maintenance list` shows where it is on.")
+	TestMonitorOnly = phraseWithRemedy("test-monitor-only",
+		"the cluster only monitors resource {resource}, so it cannot make the service fail",
+		"To test a failover, stop the service yourself.")
 	TestNoRestartAction = phraseWithRemedy("test-no-restart-action",
 		"a failure of resource {resource} would have no effect, because its restart_action is \"none\"",
 		"To stop the resource, run `hactl resource offline {resource}`.")

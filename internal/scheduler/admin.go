@@ -156,6 +156,8 @@ func PlanInjectedFailure(s cluster.State, v View, now time.Time,
 		refusal = newRefusal(catalog.TestGroupUnowned, "group", group)
 	case gs.Phase == cluster.PhaseReleasing:
 		refusal = newRefusal(catalog.TestGroupMoving, "group", group, "owner", gs.Owner)
+	case res.MonitorOnly:
+		refusal = newRefusal(catalog.TestMonitorOnly, "resource", resource)
 	case state != cluster.StateOnline:
 		refusal = newRefusal(catalog.TestResourceNotOnline, "resource", resource, "node", node, "state", state)
 	case m != nil:
