@@ -327,6 +327,6 @@ func (fx *watchdogFixture) checkHungAgent() {
 		defer cancel()
 		out, _ := exec.CommandContext(ctx, fx.path("hactl"), "--socket", fx.path("run/had.sock"), "events",
 			"--long").CombinedOutput()
-		return strings.Contains(string(out), "the supervisor acted for svc on n1")
+		return strings.Contains(string(out), "the supervisor on n1 enforced the lease of resource svc")
 	})
 }

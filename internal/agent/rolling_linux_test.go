@@ -29,7 +29,7 @@ func TestRollingRunRechecksQuorum(t *testing.T) {
 	c.nodes["w"].stop()
 	c.waitForNodeState("w", "down", "")
 	_, err := c.write(runs)
-	wantRefusal(t, err, api.CodeNotReady, "there would be no majority", "hactl status")
+	wantRefusal(t, err, api.CodeNotReady, "would lose quorum without", "hactl status")
 	c.mustWrite(api.ResumeRequest{Node: "b"})
 	_, err = c.write(runs)
 	wantRefusal(t, err, api.CodeRefused, "the node was resumed", "--continue")

@@ -311,7 +311,7 @@ func TestMembersOfRemovedBalancerAreAbandoned(t *testing.T) {
 	s.Configure(nil)
 	s.step(1, time.Second)
 	last := s.st.Events[len(s.st.Events)-1]
-	if len(s.st.Balancing.Disabled) > 0 || !strings.Contains(last.Reason.Message.String(), "Activate it manually") {
+	if len(s.st.Balancing.Disabled) > 0 || last.Reason.Message.Code != catalog.BalancerNodeAbandoned {
 		t.Errorf("claims %v, last event %q, want the claims abandoned", s.st.Balancing.Disabled, last.Reason.Message.String())
 	}
 }

@@ -174,9 +174,9 @@ var (
 		"node {node} receives no new sessions from the load balancer: it is {state}")
 	BalancerNodeEnabled = phrase("balancer-node-enabled",
 		"node {node} receives requests from the load balancer again")
-	BalancerNodeAbandoned = phraseWithRemedy("balancer-node-abandoned",
-		"node {node} stays disabled in a load balancer that is no longer in the configuration",
-		"Enable the member manually in the balancer manager.")
+	BalancerNodeAbandoned = phrase("balancer-node-abandoned",
+		"node {node} stays disabled in a load balancer that is no longer in the configuration, until you activate "+
+			"it manually on that web server")
 	BalancerMember = phrase("balancer-member",
 		"member {member} of balancer {balancer} on {server}")
 )

@@ -378,8 +378,8 @@ func TestDrainTimeoutResetsConnections(t *testing.T) {
 	if !errors.Is(err, unix.ECONNRESET) || took < 1500*time.Millisecond {
 		t.Errorf("the connection ended after %s: %v, want a reset after 2s", took, err)
 	}
-	if record := c.waitDrainEvent(ctx, t); !strings.Contains(record, "were cut") ||
-		strings.Contains(record, " 0 were cut") {
+	if record := c.waitDrainEvent(ctx, t); !strings.Contains(record, "were reset") ||
+		strings.Contains(record, " 0 were reset") {
 		t.Errorf("record %q", record)
 	}
 	if err := c.WaitReady(ctx); err != nil {

@@ -355,7 +355,7 @@ func (s *powerStrip) checkBlockedOwnerIsFenced(t *testing.T) {
 	events := f.waitJobMoved(owner, before)
 	fence, takeover := findEvent(events, "note", cluster.RuleFence), findEvent(events, "takeover", cluster.RuleFenced)
 	if fence == nil || takeover == nil || !strings.Contains(strings.Join(catalog.Strings(fence.Reason.Evidence), "\n"),
-		"could not prove that it stopped") {
+		"may still be running on") {
 		t.Fatalf("unexpected events: %+v", events)
 	}
 	if st, err := f.Status(f.ctx); err != nil || strings.Contains(fmt.Sprint(st.Groups), api.BlockedOn) {
@@ -393,7 +393,7 @@ func (s *powerStrip) checkManualFenceCommands(t *testing.T) {
 		t.Fatalf("%v: %s", err, out)
 	}
 	if _, err := f.Hactl(f.ctx, owner, "node", "fence", owner, "--yes"); err == nil ||
-		!strings.Contains(err.Error(), "voters would be up") {
+		!strings.Contains(err.Error(), "would lose quorum") {
 		t.Errorf("the last but one voter is fenced: %v", err)
 	}
 	if out, err := f.Hactl(f.ctx, owner, "node", "fence", idle, "--action", "on", "--yes"); err != nil ||

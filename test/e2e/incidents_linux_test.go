@@ -282,18 +282,18 @@ var incidents = []incident{
 			}
 		}},
 	{name: "power",
-		wantPhrases: []string{"received no heartbeat of tomcat1", "when it went from tomcat1 to tomcat2",
+		wantPhrases: []string{"received no heartbeat from tomcat1", "when it went from tomcat1 to tomcat2",
 			"tomcat1 is down: start it"},
 		description: "tomcat1 lost its power.",
 		inject:      func(f *fixture) { f.powerOffAndWait("tomcat1") },
 		repair:      powerOnNodes("tomcat1")},
 	{name: "cable",
-		wantPhrases: []string{"received no heartbeat of tomcat1", "when it went from tomcat1 to tomcat2", "look at its network"},
+		wantPhrases: []string{"received no heartbeat from tomcat1", "when it went from tomcat1 to tomcat2", "look at its network"},
 		description: "The network cable of tomcat1 was pulled.",
 		inject: func(f *fixture) {
 			f.must(f.Lab.Node("tomcat1").CableOut())
 			f.waitOnlineOn("tomcat2", false)
-			f.waitStandbyReason("silent")
+			f.waitStandbyReason("unreachable")
 		},
 		repair: func(f *fixture) { f.must(f.Lab.Node("tomcat1").CableIn()) }},
 	{name: "switch",
@@ -351,7 +351,7 @@ var incidents = []incident{
 				"umount /var/lib/had && cp -a /root/had/. /var/lib/had && systemctl start had")
 		}},
 	{name: "masked",
-		wantPhrases: []string{"stopped by hand on tomcat1", "when it went from tomcat1 to tomcat2",
+		wantPhrases: []string{"stopped manually on tomcat1", "when it went from tomcat1 to tomcat2",
 			"systemctl unmask tomcat10.service"},
 		description: "Somebody ran `systemctl mask --now tomcat10` on tomcat1.",
 		inject: func(f *fixture) {
@@ -383,7 +383,7 @@ var incidents = []incident{
 		},
 		repair: func(f *fixture) { f.hactlOnTomcat2("node", "resume", "tomcat1") }},
 	{name: "stopped",
-		wantPhrases: []string{"stopped by hand on tomcat1", "when it went from tomcat1 to tomcat2", "systemctl start tomcat10"},
+		wantPhrases: []string{"stopped manually on tomcat1", "when it went from tomcat1 to tomcat2", "systemctl start tomcat10"},
 		description: "Somebody ran `systemctl stop tomcat10` on tomcat1.",
 		inject: func(f *fixture) {
 			f.runScript("tomcat1", "systemctl stop tomcat10")
@@ -398,12 +398,12 @@ var incidents = []incident{
 		},
 		repair: func(f *fixture) { f.hactlOnTomcat2("group", "online", Group, "--wait") }},
 	{name: "frozen",
-		wantPhrases: []string{"received no heartbeat of tomcat1", "when it went from tomcat1 to tomcat2", "or its agent"},
+		wantPhrases: []string{"received no heartbeat from tomcat1", "when it went from tomcat1 to tomcat2", "or its agent"},
 		description: "`had` on tomcat1 was frozen, with its supervisor.",
 		inject: func(f *fixture) {
 			f.runScript("tomcat1", "systemctl kill --signal=STOP had")
 			f.waitOnlineOn("tomcat2", false)
-			f.waitStandbyReason("silent")
+			f.waitStandbyReason("unreachable")
 		},
 		repair: func(f *fixture) { f.runScript("tomcat1", "systemctl kill --signal=CONT had") }},
 	{name: "flapping",

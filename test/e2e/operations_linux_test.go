@@ -75,7 +75,7 @@ func TestRoutineOperationsCauseNoOutage(t *testing.T) {
 	}
 	since = c.Client.Mark()
 	if output := c.expectHactlSucceeds(ctx, t, "node", "drain", owner); !strings.Contains(output,
-		"as soon as a standby is ready: service on "+other) {
+		"until a standby is ready: resource service on "+other) {
 		t.Errorf("it does not say what it waits for: %s", output)
 	}
 	c.expectHactlSucceeds(ctx, t, "node", "drain", owner, "--wait")
@@ -123,7 +123,7 @@ func TestNewSettingsReachTheOwnerLast(t *testing.T) {
 	pids := c.servicePIDs(t)
 	since := c.Client.Mark()
 	if output := unwrapLines(c.expectHactlSucceeds(ctx, t, "apply", "--dry-run", file)); !strings.Contains(output,
-		"when "+OtherMember(owner)+" is ready the group moves there") {
+		"after a switchover to "+OtherMember(owner)) {
 		t.Errorf("it does not say what restarts: %s", output)
 	}
 	c.expectHactlSucceeds(ctx, t, "apply", "--wait", file)

@@ -66,6 +66,6 @@ func checkPauseIsExplained(ctx context.Context, t *testing.T, c *Cluster, on, no
 	testutil.EventuallyWithin(t, 30*time.Second, "hactl why names the pause and the kill", func() bool {
 		why, _ = c.Hactl(ctx, on, "why", Group)
 		text := unwrapLines(why)
-		return strings.Contains(text, node+" was paused for ") && strings.Contains(text, "had killed service on "+node)
+		return strings.Contains(text, node+" was paused for ") && strings.Contains(text, "service on "+node+" was killed")
 	})
 }

@@ -19,6 +19,7 @@ import (
 
 	"hacluster/internal/api"
 	"hacluster/internal/cluster"
+	"hacluster/internal/timefmt"
 	"hacluster/test/lab"
 )
 
@@ -203,7 +204,7 @@ func TestKilledMinorityLosesNothing(t *testing.T) {
 			client.Close()
 			mu.Lock()
 			if err == nil {
-				confirmed["a join token for one member, valid for "+ttl.String()] = true
+				confirmed["created a join token for one member, valid for "+timefmt.Setting(ttl)] = true
 			} else {
 				failed++
 			}

@@ -91,7 +91,7 @@ func checkRollingDeployment(ctx context.Context, t *testing.T, c *Cluster) {
 		t.Fatal(err)
 	}
 	if _, err := c.Hactl(ctx, Nodes[1], "rolling", "run", "--", "true"); err == nil ||
-		!strings.Contains(err.Error(), "has not ended") {
+		!strings.Contains(err.Error(), "has not finished") {
 		t.Errorf("a second run: %v", err)
 	}
 	c.mustStartRollingRun(ctx, t, Nodes[1], "--continue", "--yes")

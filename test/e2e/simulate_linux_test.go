@@ -43,7 +43,7 @@ func TestSimulatedFailureIsNotCounted(t *testing.T) {
 		switch {
 		case e.Reason.Rule == cluster.RuleTest && strings.Contains(reported, "requested by "):
 			tests++
-		case e.Reason.Cause == cluster.CauseOutage && strings.Contains(reported, "a test, requested by "):
+		case e.Reason.Cause == cluster.CauseOutage && strings.Contains(reported, "as a test; requested by "):
 			outages++
 		}
 	}

@@ -51,13 +51,13 @@ func TestSystemdManualStopAndRestart(t *testing.T) {
 	for range 3 {         // Three failures would exhaust the restart and failover limits.
 		expectMove("systemctl restart apache2", "restart")
 	}
-	hactl("apache is being restarted by hand on", "events")
+	hactl("apache is being restarted manually on", "events")
 	if out, _ := c.Hactl(ctx, Nodes[2], "events"); strings.Contains(unwrapLines(out),
-		"stopped by hand") {
+		"stopped manually") {
 		t.Errorf("a restart is reported as a stop:\n%s", out)
 	}
 	off := expectMove("systemctl stop apache2", "stop")
-	hactl("stopped by hand; to start it again, run `hactl resource online apache` or `systemctl start", "resource", "list")
+	hactl("stopped manually; to start it again, run `hactl resource online apache` or `systemctl start", "resource", "list")
 	// A new agent must also respect the stop.
 	if _, err := c.Shell(ctx, off, "systemctl", "restart", AgentUnit); err != nil {
 		t.Fatal(err)

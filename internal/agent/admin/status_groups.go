@@ -161,6 +161,9 @@ func resourceStatus(group, name, node string, report cluster.Report, stale bool)
 		rs.State = cluster.StateUnknown
 	case known:
 		rs.State, rs.Health, rs.Detail, rs.Since = r.State, r.Health, r.Detail.String(), r.Since
+		if hint := api.HintFor(r.Detail); hint != "" {
+			rs.Detail += "; " + hint
+		}
 		rs.MayStillRun = r.MayStillRun
 	}
 	return rs

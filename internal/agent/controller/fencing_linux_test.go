@@ -234,7 +234,7 @@ func TestNewProcessVoidsFencing(t *testing.T) {
 	s.awaitAgentCall()
 	s.sendHeartbeat("b", func(b *heartbeat.Heartbeat) { b.Process = "another" })
 	s.remove("hold")
-	if f := s.awaitFencing(); !f.ConfirmedAt.IsZero() || f.Failures != 1 || !strings.Contains(f.Why.String(), "another process") {
+	if f := s.awaitFencing(); !f.ConfirmedAt.IsZero() || f.Failures != 1 || f.Why.Code != catalog.FenceVoided {
 		t.Errorf("it is taken for a proof: %+v", f)
 	}
 	if got := s.decideOwner(); got != "b" {

@@ -100,8 +100,8 @@ func TestExaminationRunsInBackground(t *testing.T) {
 			makeHealthy()
 			perform(r, reconcile.ActStart)
 			advanceTime(wait)
-			if snap := r.Snapshot(); strings.Contains(snap.Detail.String(), "threads") {
-				t.Errorf("of a service that is well: %q", snap.Detail)
+			if snap := r.Snapshot(); snap.Finding != "" {
+				t.Errorf("a healthy service has the finding %q", snap.Finding)
 			}
 			remove(t, file)
 			advanceTime(10 * time.Second)

@@ -128,7 +128,7 @@ func TestHungStartFails(t *testing.T) {
 		perform(r, reconcile.ActStart)
 		advanceTime(time.Minute + deadlockTimeout)
 		snap := wantState(t, r, cluster.StateFailed)
-		if want := "start: the operation is stuck and was abandoned after 1m30s"; snap.Failure.String() != want {
+		if want := "the operation is stuck and was abandoned after 1m30s"; snap.Failure.Args["error"] != want {
 			t.Errorf("failure %q, want %q", snap.Failure, want)
 		}
 		advanceTime(3 * time.Minute)
@@ -140,7 +140,7 @@ func TestUnconfirmedKillBlocksUntilRetrySucceeds(t *testing.T) {
 		m.kill = hang(0, errors.New("process 12 is in state D"))
 		perform(r, reconcile.ActKill)
 		snap := wantState(t, r, cluster.StateOfflinePending)
-		if want := "cannot be proven stopped: process 12 is in state D"; snap.Blocked.String() != want || !snap.Running {
+		if want := "process 12 is in state D"; snap.Blocked.Args["error"] != want || !snap.Running {
 			t.Errorf("blocked %q, running %v", snap.Blocked, snap.Running)
 		}
 		advanceTime(killRetryDelay)
@@ -175,8 +175,8 @@ func TestHungKillBlocksAfterTimeout(t *testing.T) {
 func TestVanishedServiceFails(t *testing.T) {
 	for name, c := range map[string]struct {
 		failed bool
-		want   string
-	}{"silently": {false, "is not running any more: "}, "with an error": {true, "ended unexpectedly: "}} {
+		want   catalog.Code
+	}{"silently": {false, catalog.NoLongerRunning}, "with an error": {true, catalog.ExitedUnexpectedly}} {
 		t.Run(name, func(t *testing.T) {
 			withRunner(t, service(), nil, func(t *testing.T, m *fakeDriver, r *Runner) {
 				perform(r, reconcile.ActStart)
@@ -184,7 +184,7 @@ func TestVanishedServiceFails(t *testing.T) {
 				m.set(false, c.failed)
 				synctest.Wait()
 				snap := wantState(t, r, cluster.StateFailed)
-				if snap.Failure.String() != c.want || snap.Running || !snap.FailedAt.Equal(time.Now()) {
+				if snap.Failure.Code != c.want || snap.Running || !snap.FailedAt.Equal(time.Now()) {
 					t.Errorf("got %+v, want failure %q now", snap, c.want)
 				}
 				r.Perform(reconcile.Action{Kind: reconcile.ActStart, Restart: true})
@@ -270,7 +270,7 @@ func TestProbesFollowResourceLifecycle(t *testing.T) {
 			t.Errorf("one failure of two: %+v", snap)
 		}
 		advanceTime(time.Second)
-		if snap := wantState(t, r, cluster.StateFailed); !strings.HasPrefix(snap.Failure.String(), "dead: ") || !snap.Running {
+		if snap := wantState(t, r, cluster.StateFailed); snap.Failure.Code != catalog.ProbesDead || !snap.Running {
 			t.Errorf("condemned by its probe: %+v", snap)
 		}
 		sendView(r, reconcile.ClusterView{NotOwner: true})
@@ -293,7 +293,7 @@ func TestStatusErrorKeepsPreviousState(t *testing.T) {
 			wantState(t, r, cluster.StateOnline)
 			m.setStatusHook(unknown)
 			advanceTime(statusInterval)
-			if snap := wantState(t, r, cluster.StateOnline); snap.Detail.String() != "status unknown: bus is gone" {
+			if snap := wantState(t, r, cluster.StateOnline); snap.Detail.String() != "failed to query the status: bus is gone" {
 				t.Errorf("the trouble does not show: %+v", snap)
 			}
 			m.setStatusHook(nil)
@@ -317,7 +317,7 @@ func TestHungStatusQueryDoesNotDelayKill(t *testing.T) {
 		}
 		advanceTime(time.Minute)
 		snap := r.Snapshot()
-		if !strings.HasPrefix(snap.Detail.String(), "status unknown: the operation is stuck") {
+		if !strings.HasPrefix(snap.Detail.String(), "failed to query the status: the operation is stuck") {
 			t.Errorf("the hang does not show: %+v", snap)
 		}
 		if snap.Action != "" {
@@ -427,7 +427,7 @@ func TestEachEscalationIsRecordedOnce(t *testing.T) {
 		m.stop, m.kill = untilCancelled, hang(0, errors.New("process 12 is in state D"))
 		perform(r, reconcile.ActStop)
 		advanceTime(time.Minute)
-		if snap := r.Snapshot(); snap.Detail.String() != "blocked: a human is needed: cannot be proven stopped: process 12 is in state D" {
+		if snap := r.Snapshot(); snap.Detail.Code != catalog.StopUnconfirmed {
 			t.Errorf("detail %q", snap.Detail)
 		}
 		advanceTime(killRetryDelay)
@@ -437,7 +437,7 @@ func TestEachEscalationIsRecordedOnce(t *testing.T) {
 		perform(r, reconcile.ActKill)
 		advanceTime(killRetryDelay)
 		want := []string{"kill web/svc: context deadline exceeded", "blocked web/svc: process 12 is in state D",
-			"cleared web/svc: a later attempt succeeded"}
+			"cleared web/svc: "}
 		if got := noted(); !slices.Equal(got, want) {
 			t.Errorf("noted %q\nwant  %q", got, want)
 		}
@@ -458,7 +458,7 @@ func TestDeadlockTimeoutIsConfigurable(t *testing.T) {
 		perform(r, reconcile.ActStart)
 		advanceTime(time.Minute + 5*time.Second)
 		if snap := wantState(t, r, cluster.StateFailed); snap.Failure.String() !=
-			"start: the operation is stuck and was abandoned after 1m5s" {
+			"failed to start: the operation is stuck and was abandoned after 1m5s" {
 			t.Errorf("failure %q", snap.Failure)
 		}
 		advanceTime(3 * time.Minute)

@@ -160,7 +160,7 @@ func TestFailedStartAfterManualStopIsFailure(t *testing.T) {
 		m.start = hang(0, errors.New("result exit-code"))
 		perform(r, reconcile.ActStart)
 		advanceTime(statusInterval)
-		if snap := wantState(t, r, cluster.StateFailed); snap.Failure.String() != "start: result exit-code" {
+		if snap := wantState(t, r, cluster.StateFailed); snap.Failure.Args["error"] != "result exit-code" {
 			t.Errorf("failure %q", snap.Failure)
 		}
 	})
@@ -178,7 +178,7 @@ func TestExternalStartTimesOut(t *testing.T) {
 		wantState(t, r, cluster.StateOnlinePending)
 		advanceTime(time.Second + statusInterval)
 		if snap := wantState(t, r, cluster.StateFailed); !snap.Running ||
-			snap.Failure.String() != "not done after 1m0s (pending_timeout): activating (start)" {
+			!snap.Failure.Equal(catalog.New(catalog.PendingTimedOut, "timeout", time.Minute, "status", "activating (start)")) {
 			t.Errorf("got %+v, want it failed and to be killed", snap)
 		}
 	})
@@ -263,15 +263,15 @@ func TestFailureDetailIncludesLastLogLines(t *testing.T) {
 		perform(r, reconcile.ActStart)
 		m.set(false, true)
 		synctest.Wait()
-		if snap := wantState(t, r, cluster.StateFailed); !strings.HasSuffix(snap.Detail.String(),
-			", which says: address already in use") {
+		if snap := wantState(t, r, cluster.StateFailed); !slices.ContainsFunc(snap.Detail.Details,
+			catalog.New(catalog.LogLines, "lines", "address already in use").Equal) {
 			t.Error(snap.Detail)
 		}
 		if len(steps) != 1 || steps[0].Kind != cluster.StepLastOutput {
 			t.Errorf("for the history: %+v", steps)
 		}
 		perform(r, reconcile.ActStart)
-		if snap := wantState(t, r, cluster.StateOnline); strings.Contains(snap.Detail.String(), "says") {
+		if snap := wantState(t, r, cluster.StateOnline); snap.Detail.Contains(catalog.LogLines) {
 			t.Error(snap.Detail)
 		}
 	})

@@ -72,7 +72,7 @@ func TestFailureDetailNamesLog(t *testing.T) {
 			t.Errorf("nothing has failed: %q", got)
 		}
 		if got := sendStatus(resources.Status{Failed: true, Detail: "exit code 1"}); !strings.HasSuffix(got,
-			"exit code 1; its log there: "+want) {
+			"exit code 1; log: "+want) {
 			t.Errorf("detail %q, want the log %s", got, want)
 		}
 	}
