@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/test/lab"
 )

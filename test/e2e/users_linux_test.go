@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 )
 

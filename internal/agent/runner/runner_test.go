@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"hacluster/health"
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/internal/reconcile"
 	"hacluster/resources"
