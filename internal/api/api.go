@@ -37,7 +37,7 @@ type Config struct {
 type Latency struct {
 	Node     string          `json:"node"`
 	Resource string          `json:"resource"`
-	Probe    string          `json:"probe"`
+	Probe    string          `json:"probe"`   // The name of the probe.
 	Minutes  []LatencyMinute `json:"minutes"` // Oldest first. Minutes without a check are omitted.
 }
 
@@ -51,7 +51,7 @@ type LatencyMinute struct {
 // Evidence is the response to GET /v1/nodes/{node}/diagnostics/{file}. It contains diagnostics, such as a thread
 // dump, that were captured while a service was not responding.
 type Evidence struct {
-	Text string `json:"text"`
+	Text string `json:"text"` // The content of the file.
 }
 
 // ConsoleLink is the response to GET /v1/console. It contains a single-use link that signs the caller in to
@@ -73,9 +73,9 @@ type Diagnosis struct {
 
 // Version is the response to GET /v1/version.
 type Version struct {
-	Version string `json:"version"`
+	Version string `json:"version"` // The version of the agent.
 	Go      string `json:"go"`
-	OS      string `json:"os"`
+	OS      string `json:"os"` // The operating system, such as linux.
 	Arch    string `json:"arch"`
 	Node    string `json:"node,omitempty"`
 }

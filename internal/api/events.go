@@ -19,8 +19,7 @@ import (
 // disconnected.
 const streamWriteTimeout = 10 * time.Second
 
-// handleEvents responds with a JSON list of events or, on request, with a stream of server-sent events
-// (https://html.spec.whatwg.org/multipage/server-sent-events.html).
+// handleEvents lists the events, or streams them as server-sent events.
 func (s *Server) handleEvents(w http.ResponseWriter, r *http.Request) {
 	since, follow, err := parseEventsQuery(r)
 	if err != nil {

@@ -15,19 +15,19 @@ import (
 // JoinRequest asks the cluster to admit a node. The node has no certificate yet, so it uses a separate ALPN
 // protocol and authenticates with the token.
 type JoinRequest struct {
-	Token     string       `json:"token"`
+	Token     string       `json:"token"` // A join token from `hactl token`.
 	Name      string       `json:"name"`
 	ID        string       `json:"-"` // The ID of the key in CSR, computed by the receiver.
 	Role      cluster.Role `json:"role"`
 	Addresses []string     `json:"addresses"` // host:port
-	Gossip    []string     `json:"gossip"`
-	CSR       []byte       `json:"csr"` // DER
-	Version   string       `json:"version"`
+	Gossip    []string     `json:"gossip"`    // The gossip addresses, as host:port.
+	CSR       []byte       `json:"csr"`       // DER
+	Version   string       `json:"version"`   // The version of its agent.
 }
 
 // JoinResponse gives an admitted node its credentials and its peers.
 type JoinResponse struct {
-	Cluster   string `json:"cluster"`
+	Cluster   string `json:"cluster"` // The name of the cluster.
 	ClusterID string `json:"cluster_id"`
 	// Incarnation is cluster.State.Incarnation. The node stores it with its identity.
 	Incarnation string                       `json:"incarnation,omitempty"`
@@ -45,10 +45,11 @@ type FailureLimiter interface {
 	RecordFailure(from netip.Addr, now time.Time)
 }
 
-func (s *Server) handleJoin(r *http.Request) (any, error) {
+// handleJoin adds a node to the cluster. `hactl join` sends this request, which a join token authorizes.
+func (s *Server) handleJoin(r *http.Request) (JoinResponse, error) {
 	var j JoinRequest
 	if err := readJSON(r.Body, &j); err != nil {
-		return nil, err
+		return JoinResponse{}, err
 	}
 	var faults []string
 	if j.Token == "" {
@@ -67,7 +68,7 @@ func (s *Server) handleJoin(r *http.Request) (any, error) {
 		e := Errorf(CodeInvalid, "join with `hactl join ADDRESS --token TOKEN`", "the join request is incomplete: %s",
 			strings.Join(faults, ", "))
 		e.Details = faults
-		return nil, e
+		return JoinResponse{}, e
 	}
 	return s.joinWithRateLimit(r, j)
 }

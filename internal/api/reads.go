@@ -33,35 +33,42 @@ func (s *Server) loadStatus(r *http.Request) (Status, error) {
 	return st, nil
 }
 
-func (s *Server) handleStatus(r *http.Request) (any, error) { return s.loadStatus(r) }
+// handleStatus returns the status of the cluster, its nodes and its groups. If no leader is reachable, the result is the
+// copy of the responding node, which may be outdated.
+func (s *Server) handleStatus(r *http.Request) (Status, error) { return s.loadStatus(r) }
 
-func (s *Server) handleNodes(r *http.Request) (any, error) {
+// handleNodes lists the nodes.
+func (s *Server) handleNodes(r *http.Request) ([]NodeStatus, error) {
 	st, err := s.loadStatus(r)
 	return st.Nodes, err
 }
 
-func (s *Server) handleNode(r *http.Request) (any, error) {
+// handleNode returns the status of one node.
+func (s *Server) handleNode(r *http.Request) (NodeStatus, error) {
 	st, err := s.loadStatus(r)
 	if err != nil {
-		return nil, err
+		return NodeStatus{}, err
 	}
 	return st.FindNode(r.PathValue("node"))
 }
 
-func (s *Server) handleGroups(r *http.Request) (any, error) {
+// handleGroups lists the groups.
+func (s *Server) handleGroups(r *http.Request) ([]GroupStatus, error) {
 	st, err := s.loadStatus(r)
 	return st.Groups, err
 }
 
-func (s *Server) handleGroup(r *http.Request) (any, error) {
+// handleGroup returns the status of one group.
+func (s *Server) handleGroup(r *http.Request) (GroupStatus, error) {
 	st, err := s.loadStatus(r)
 	if err != nil {
-		return nil, err
+		return GroupStatus{}, err
 	}
 	return st.FindGroup(r.PathValue("group"))
 }
 
-func (s *Server) handleResources(r *http.Request) (any, error) {
+// handleResources lists the resources of all groups.
+func (s *Server) handleResources(r *http.Request) ([]ResourceStatus, error) {
 	st, err := s.loadStatus(r)
 	return st.AllResources(), err
 }
@@ -72,13 +79,15 @@ type GroupHealth struct {
 	Group     string        `json:"group"`
 	Node      string        `json:"node"` // The responding node.
 	Owner     string        `json:"owner,omitempty"`
-	State     string        `json:"state"`
+	State     string        `json:"state"` // The state of the group.
 	Epoch     uint64        `json:"epoch"`
 	Available bool          `json:"available"` // The HTTP status is 200 if true and 503 otherwise.
 	Reason    string        `json:"reason"`
 	Phase     cluster.Phase `json:"phase"`
 }
 
+// handleGroupHealth reports whether the group is available on the responding node. External load balancers can use
+// it as a health check.
 func (s *Server) handleGroupHealth(w http.ResponseWriter, r *http.Request) {
 	st, err := s.loadStatus(r)
 	if err != nil {
@@ -123,9 +132,8 @@ func (st Status) GroupHealth(group, node string) (GroupHealth, error) {
 	return h, nil
 }
 
-// handleIncidents returns the open and the recently resolved incidents in this node's copy of the state, in the order
-// in which they were opened.
-func (s *Server) handleIncidents(*http.Request) (any, error) {
+// handleIncidents lists the open and the recently resolved incidents, oldest first.
+func (s *Server) handleIncidents(*http.Request) ([]incident.Description, error) {
 	described := []incident.Description{}
 	if s.opt.Incidents == nil {
 		return described, nil
@@ -138,7 +146,8 @@ func (s *Server) handleIncidents(*http.Request) (any, error) {
 	return described, nil
 }
 
-func (s *Server) handleUsers(*http.Request) (any, error) {
+// handleUsers lists the users, without their password hashes.
+func (s *Server) handleUsers(*http.Request) (cluster.Users, error) {
 	users := cluster.Users{}
 	for name, u := range s.opt.Users() {
 		u.Password = "" // A weak password could be recovered from its hash.
@@ -147,11 +156,13 @@ func (s *Server) handleUsers(*http.Request) (any, error) {
 	return users, nil
 }
 
-func (s *Server) handleConfig(r *http.Request) (any, error) { return s.backend.Config(r.Context()) }
+// handleConfig returns the current configuration and its previous versions.
+func (s *Server) handleConfig(r *http.Request) (Config, error) { return s.backend.Config(r.Context()) }
 
 const diagnosisTimeout = 3 * time.Second
 
-func (s *Server) handleDiagnosis(r *http.Request) (any, error) {
+// handleDiagnosis returns diagnostics of the responding node. It changes nothing.
+func (s *Server) handleDiagnosis(r *http.Request) (Diagnosis, error) {
 	if s.opt.Diagnose == nil {
 		return Diagnosis{}, nil
 	}
@@ -160,8 +171,9 @@ func (s *Server) handleDiagnosis(r *http.Request) (any, error) {
 	return s.opt.Diagnose(ctx), nil
 }
 
-// handleLatency returns the probe latencies around the time in the parameter "at", which defaults to now.
-func (s *Server) handleLatency(r *http.Request) (any, error) {
+// handleLatency returns the response times of the probes of a group. It covers one hour around the time in the
+// parameter "at".
+func (s *Server) handleLatency(r *http.Request) ([]Latency, error) {
 	at := time.Now()
 	if text := r.URL.Query().Get("at"); text != "" {
 		var err error
@@ -175,52 +187,58 @@ func (s *Server) handleLatency(r *http.Request) (any, error) {
 	return s.opt.Memory.Latency(r.Context(), r.PathValue("group"), at), nil
 }
 
-func (s *Server) handleEvidence(r *http.Request) (any, error) {
+// handleEvidence returns a diagnostics file that a node saved while a service was not responding.
+func (s *Server) handleEvidence(r *http.Request) (Evidence, error) {
 	if s.opt.Memory == nil {
 		return Evidence{}, nil
 	}
 	text, err := s.opt.Memory.Evidence(r.Context(), r.PathValue("node"), r.PathValue("file"))
 	if err != nil {
-		return nil, Errorf(CodeNotFound, "", "reading %s on %s: %v", r.PathValue("file"), r.PathValue("node"), err)
+		return Evidence{}, Errorf(CodeNotFound, "", "reading %s on %s: %v", r.PathValue("file"), r.PathValue("node"), err)
 	}
 	return Evidence{text}, nil
 }
 
-func (s *Server) handleDrift(r *http.Request) (any, error) {
+// handleDrift compares the files of [[group.files]] between the nodes, and lists the differences.
+func (s *Server) handleDrift(r *http.Request) ([]drift.Difference, error) {
 	if s.opt.Drift == nil {
 		return []drift.Difference{}, nil
 	}
 	return s.opt.Drift(r.Context()), nil
 }
 
-func (s *Server) handleLint(r *http.Request) (any, error) {
+// handleLint checks the Apache and Tomcat configurations, and lists the problems.
+func (s *Server) handleLint(r *http.Request) ([]tomcatlint.Finding, error) {
 	if s.opt.Lint == nil {
 		return []tomcatlint.Finding{}, nil
 	}
 	return s.opt.Lint(r.Context()), nil
 }
 
-func (s *Server) handleConsoleLink(r *http.Request) (any, error) {
+// handleConsoleLink creates a single-use link that signs the caller in to the web console.
+func (s *Server) handleConsoleLink(r *http.Request) (ConsoleLink, error) {
 	// A console session does not record which node requested its link, so it would bypass the restrictions on
 	// a witness.
 	//safeguard:witness-signs-in
 	if callerOf(r.Context()).Witness {
-		return nil, Errorf(CodeRefused, "run the command on a member node", "a witness cannot request a sign-in link for the web console")
+		return ConsoleLink{}, Errorf(CodeRefused, "run the command on a member node", "a witness cannot request a sign-in link for the web console")
 	}
 	if s.opt.Console == nil {
-		return nil, Errorf(CodeRefused, "add a [console] table with listen = \"0.0.0.0:7403\" to had.toml on that "+
+		return ConsoleLink{}, Errorf(CodeRefused, "add a [console] table with listen = \"0.0.0.0:7403\" to had.toml on that "+
 			"node, and restart had",
 			"the web console is not enabled on node %s", s.opt.Node)
 	}
 	return s.opt.Console(r.Context())
 }
 
-func (s *Server) handleVersion(*http.Request) (any, error) {
+// handleVersion returns the version of the responding agent.
+func (s *Server) handleVersion(*http.Request) (Version, error) {
 	return Version{Version: s.opt.Version, Go: runtime.Version(), OS: runtime.GOOS, Arch: runtime.GOARCH,
 		Node: s.opt.Node}, nil
 }
 
-func (s *Server) handleView(*http.Request) (any, error) {
+// handleView returns the inputs of the scheduler, which `hactl simulate` uses.
+func (s *Server) handleView(*http.Request) (View, error) {
 	if s.opt.View == nil {
 		return View{}, nil
 	}

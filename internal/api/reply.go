@@ -28,7 +28,7 @@ type Reply struct {
 
 // NotifyResult is the result of sending a test notification to one receiver.
 type NotifyResult struct {
-	Receiver string `json:"receiver"`
+	Receiver string `json:"receiver"` // The name of the receiver.
 	Response string `json:"response,omitempty"`
 	Error    string `json:"error,omitempty"` // The error, if delivery failed.
 }
@@ -36,7 +36,7 @@ type NotifyResult struct {
 // FenceResult is the result of a fence operation or of a device check. An operation is confirmed when all
 // devices of one level have confirmed it. A check is confirmed when no device has failed.
 type FenceResult struct {
-	Confirmed bool          `json:"confirmed"`
+	Confirmed bool          `json:"confirmed"` // The operation or the check succeeded.
 	Reason    string        `json:"reason,omitempty"`
 	Devices   []string      `json:"devices,omitempty"` // The response of each device, in order.
 	Health    []FenceHealth `json:"health,omitempty"`  // Set only for a check.
@@ -45,7 +45,7 @@ type FenceResult struct {
 // FenceHealth is the result of querying one fence device about one node.
 type FenceHealth struct {
 	Node   string `json:"node"`
-	Device string `json:"device"`
+	Device string `json:"device"` // The name of the fence device.
 	Level  int    `json:"level"`
 	State  string `json:"state,omitempty"` // "on", "off" or "unknown". Empty if the fence agent cannot tell.
 	Error  string `json:"error,omitempty"` // The error, if the query failed.

@@ -383,7 +383,7 @@ func (r *TokenRequest) validate() error {
 
 // AddUserRequest creates a user and issues a client certificate.
 type AddUserRequest struct {
-	User     string         `json:"name,omitempty"`
+	User     string         `json:"name,omitempty"` // The name of the new user.
 	UserRole localsock.Role `json:"role,omitempty"`
 	CSR      []byte         `json:"csr,omitempty"` // The certificate signing request, in DER.
 }

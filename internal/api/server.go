@@ -72,31 +72,24 @@ type Server struct {
 type route struct {
 	method, path string
 	role         localsock.Role // The minimum role. An empty role denies all callers.
-	serve        func(*Server, http.ResponseWriter, *http.Request)
+	endpoint
 }
 
-// jsonHandler adapts a function that returns a value or an error to route.serve.
-func jsonHandler(f func(*Server, *http.Request) (any, error)) func(*Server, http.ResponseWriter, *http.Request) {
-	return func(s *Server, w http.ResponseWriter, r *http.Request) {
-		v, err := f(s, r)
-		Respond(w, v, err)
-	}
-}
-
-// routes is the whole API, in the order of the documentation.
+// routes is the whole API, in the order of the documentation. The doc comments of the handlers and of the request
+// types are published in schemas/openapi.json.
 var routes = []route{
 	{"GET", "/v1/status", localsock.Viewer, jsonHandler((*Server).handleStatus)},
 	{"GET", "/v1/nodes", localsock.Viewer, jsonHandler((*Server).handleNodes)},
 	{"GET", "/v1/nodes/{node}", localsock.Viewer, jsonHandler((*Server).handleNode)},
 	{"GET", "/v1/groups", localsock.Viewer, jsonHandler((*Server).handleGroups)},
 	{"GET", "/v1/groups/{group}", localsock.Viewer, jsonHandler((*Server).handleGroup)},
-	{"GET", "/v1/groups/{group}/health", localsock.Viewer, (*Server).handleGroupHealth},
+	{"GET", "/v1/groups/{group}/health", localsock.Viewer, rawHandler[GroupHealth]((*Server).handleGroupHealth)},
 	{"GET", "/v1/groups/{group}/latency", localsock.Viewer, jsonHandler((*Server).handleLatency)},
 	// Diagnostics contain logs, which may be too sensitive for viewers.
 	{"GET", "/v1/nodes/{node}/diagnostics/{file}", localsock.Operator, jsonHandler((*Server).handleEvidence)},
 	{"GET", "/v1/resources", localsock.Viewer, jsonHandler((*Server).handleResources)},
 	{"GET", "/v1/incidents", localsock.Viewer, jsonHandler((*Server).handleIncidents)},
-	{"GET", "/v1/events", localsock.Viewer, (*Server).handleEvents},
+	{"GET", "/v1/events", localsock.Viewer, rawHandler[[]cluster.Event]((*Server).handleEvents)},
 	{"GET", "/v1/version", localsock.Viewer, jsonHandler((*Server).handleVersion)},
 	{"GET", "/v1/config", localsock.Viewer, jsonHandler((*Server).handleConfig)},
 	{"GET", "/v1/diagnosis", localsock.Admin, jsonHandler((*Server).handleDiagnosis)},
@@ -139,7 +132,7 @@ var routes = []route{
 	writeRoute(localsock.Admin, func(Names) AddUserRequest { return AddUserRequest{} }),
 	writeRoute(localsock.Admin, func(n Names) RemoveUserRequest { return RemoveUserRequest{User: n.User} }),
 	writeRoute(localsock.Admin, func(n Names) SetPasswordRequest { return SetPasswordRequest{User: n.User} }),
-	{"POST", "/v1/join", noRoleRequired, jsonHandler((*Server).handleJoin)},
+	{"POST", "/v1/join", noRoleRequired, withBody[JoinRequest](jsonHandler((*Server).handleJoin))},
 }
 
 // NewServer returns a server for the whole API. The listener must identify each caller with WithCaller.

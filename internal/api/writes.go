@@ -16,7 +16,7 @@ import (
 // writeRoute returns the route for requests of type R. newRequest fills in the fields that come from the path.
 func writeRoute[R Request](role localsock.Role, newRequest func(Names) R) route {
 	method, pattern, _ := strings.Cut(newRequest(Names{}).Info().Endpoint, " ")
-	serve := func(s *Server, r *http.Request) (any, error) {
+	serve := func(s *Server, r *http.Request) (Reply, error) {
 		req := newRequest(Names{
 			Group:    r.PathValue("group"),
 			Resource: r.PathValue("resource"),
@@ -24,11 +24,13 @@ func writeRoute[R Request](role localsock.Role, newRequest func(Names) R) route 
 			User:     r.PathValue("user"),
 		})
 		if err := readRequest(r.Body, &req); err != nil {
-			return nil, err
+			return Reply{}, err
 		}
 		return s.backend.Write(r.Context(), req)
 	}
-	return route{method: method, path: pattern, role: role, serve: jsonHandler(serve)}
+	e := withBody[R](jsonHandler(serve))
+	e.handler = nil // The doc comment of R describes the endpoint.
+	return route{method: method, path: pattern, role: role, endpoint: e}
 }
 
 // A validator is a request with constraints that can be checked without the cluster state.
