@@ -78,8 +78,7 @@ func (cmd *installCommand) install(m *mgr.Mgr, out io.Writer) error {
 	if err := configureService(s, out); err != nil {
 		return err
 	}
-	_ = eventlog.Remove(serviceName) // Installing fails if the source exists.
-	if err := eventlog.InstallAsEventCreate(serviceName, eventlog.Error|eventlog.Warning|eventlog.Info); err != nil {
+	if err := registerEventSource(serviceName); err != nil {
 		return fmt.Errorf("registering %s as an event source: %w", serviceName, err)
 	}
 	if !cmd.now {

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/windows/svc/eventlog"
 	"golang.org/x/sys/windows/svc/mgr"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/localsock"
 	"hacluster/internal/pki"
 )
@@ -116,9 +117,10 @@ func checkShutdownTimeout(s *mgr.Service) (string, error) {
 	return stopTimeout.String(), err
 }
 
-// checkEventLog writes an event and reads it back with wevtutil.
+// checkEventLog writes an event and reads it back with wevtutil. It uses the ID of an incident, because wevtutil
+// shows the text only if the registered message file defines that ID.
 func checkEventLog() (seen string, err error) {
-	if err := eventlog.InstallAsEventCreate(testServiceName, eventlog.Info); err != nil {
+	if err := registerEventSource(testServiceName); err != nil {
 		return "", err
 	}
 	defer func() { err = errors.Join(err, eventlog.Remove(testServiceName)) }()
@@ -128,7 +130,7 @@ func checkEventLog() (seen string, err error) {
 	}
 	defer log.Close()
 	text := fmt.Sprintf("had selftest %d", time.Now().UnixNano())
-	if err := log.Info(1, text); err != nil {
+	if err := log.Info(catalog.ResolvedEventIDOffset+1000, text); err != nil {
 		return "", err
 	}
 	out, err := exec.Command("wevtutil", "qe", "Application", "/c:1", "/rd:true", "/f:text",

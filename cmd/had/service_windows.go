@@ -153,11 +153,17 @@ func systemCommands() []*cli.Command {
 
 // runAsService is `had run` under the service control manager, with the event log as output.
 func (cmd *runCommand) runAsService(c *cli.Context) error {
+	// The MSI does not register the source, and the registration of an earlier version lacks the IDs of incidents.
+	sourceErr := registerEventSource(serviceName)
 	log, err := eventlog.Open(serviceName)
 	if err != nil {
 		return fmt.Errorf("opening the event log: %w", err)
 	}
 	defer log.Close()
+	if sourceErr != nil {
+		_ = log.Warning(defaultEventID, fmt.Sprintf("failed to register had as an event source: %v. Windows may show its "+
+			"events without their description. To correct this, run: had install", sourceErr))
+	}
 	if err := os.Setenv(eventLogVar, "1"); err != nil {
 		return err
 	}
@@ -269,5 +275,5 @@ func (e eventLogWriter) Write(line []byte) (int, error) {
 			report = e.log.Warning
 		}
 	}
-	return len(line), report(1, string(line[:min(len(line), maxEventSize)]))
+	return len(line), report(eventID(line), string(line[:min(len(line), maxEventSize)]))
 }

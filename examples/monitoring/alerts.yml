@@ -1,5 +1,7 @@
-# Alerts for had. `promtool test rules alerts_test.yml` tests them.
-# critical: clients notice it. warning: they will, if one more thing fails. info: it has ended; look why.
+# Prometheus alerting rules for had. To test them, run `promtool test rules alerts_test.yml`.
+#
+# Severities: "critical" means that clients are affected or data is at risk. "warning" means that an administrator
+# should act before something else fails. "info" reports an event that is over.
 groups:
   - name: had
     rules:
@@ -7,66 +9,54 @@ groups:
         expr: >
           max by (cluster, group) (had_group_down) == 1
           unless max by (cluster, group) (had_group_maintenance) == 1
+          unless max by (cluster, group) (had_resource_maintenance) == 1
         for: 30s
         labels: { severity: critical }
         annotations:
-          summary: "Nobody serves group {{ $labels.group }}."
-          action: "Run `hactl why {{ $labels.group }}` on any node: it says what failed, and what to do."
+          summary: "Group {{ $labels.group }} is down."
+          action: "Run `hactl why {{ $labels.group }}` on any node to see the cause and the remedy."
 
-      - alert: HadGroupUnwell # as without its database, or with an expired certificate
-        expr: max by (cluster, group) (had_group_unwell) == 1
-        for: 1m
-        labels: { severity: critical }
-        annotations:
-          summary: "Group {{ $labels.group }} gives wrong answers."
-          action: "Run `hactl why {{ $labels.group }}` on any node, and look at what all nodes need."
-
-      - alert: HadBalancerDown
-        expr: max by (cluster) (had_balancer_down) == 1
+      - alert: HadCriticalIncident # HadGroupDown and HadNoLeader cover the two excluded codes.
+        expr: >
+          max by (cluster, code, node, group, resource, name)
+          (had_incident{severity="critical", code!~"group-down|quorum-lost"})
         for: 30s
         labels: { severity: critical }
         annotations:
-          summary: "No httpd in front of cluster {{ $labels.cluster }} serves."
-          action: "Run `hactl balancer status`; start httpd, or look at its log and its way to the Tomcats."
+          summary: "Cluster {{ $labels.cluster }} has the critical incident {{ $labels.code }}."
+          action: "Run `hactl status` for the cause and the remedy, or `hactl explain {{ $labels.code }}`."
 
       - alert: HadNoLeader
         expr: sum by (cluster) (had_raft_leader or 0 * up{job="had"}) == 0
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: "No majority of cluster {{ $labels.cluster }} is up: no floating address answers."
-          action: "Start the nodes that are down; `hactl status` on one that runs names them."
+          summary: "Cluster {{ $labels.cluster }} has no quorum, so its virtual IPs are offline."
+          action: "Start the nodes that are down. To list them, run `hactl status` on a running node."
 
-      - alert: HadTwoOwners
+      - alert: HadSplitBrain
         expr: sum by (cluster, group) (had_group_serving) > 1
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: "Two nodes serve group {{ $labels.group }}: the cluster is in two parts."
-          action: "Run `systemctl disable --now had` on the nodes that `hactl cluster force-quorum` left behind."
-
-      - alert: HadGroupBlocked
-        expr: max by (cluster, group) (had_group_blocked) == 1
-        labels: { severity: critical }
-        annotations:
-          summary: "A service of group {{ $labels.group }} runs where it should be stopped, possibly on two nodes."
-          action: "Run `hactl status` to find the node, and stop the process there."
+          summary: "Split brain: two nodes are running group {{ $labels.group }}."
+          action: "Run `systemctl disable --now had` on the nodes that were excluded when quorum was forced."
 
       - alert: HadAgentDown
         expr: up{job="had"} == 0
         for: 2m
         labels: { severity: warning }
         annotations:
-          summary: "The agent at {{ $labels.instance }} does not answer."
-          action: "Look whether the machine is on, then at `systemctl status had` there."
+          summary: "The agent at {{ $labels.instance }} does not respond."
+          action: "Check that the machine is powered on. Then run `systemctl status had` on it."
 
       - alert: HadAgentStuck
         expr: had_live == 0
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "The agent at {{ $labels.instance }} makes no progress."
-          action: "Run `journalctl -u had` there, then `systemctl restart had`; services go on running."
+          summary: "The agent at {{ $labels.instance }} is not making progress."
+          action: "Check `journalctl -u had` on that node. Then run `systemctl restart had`."
 
       - alert: HadNoStandby
         expr: >
@@ -75,24 +65,24 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "No other node can take group {{ $labels.group }}."
-          action: "Run `hactl group show {{ $labels.group }}`: it says for each node why not."
+          summary: "No other node can take over group {{ $labels.group }}."
+          action: "Run `hactl group show {{ $labels.group }}` to see why each standby is not ready."
 
-      - alert: HadNoVoterToSpare
-        expr: max by (cluster) (had_raft_voters_spare) <= 0
+      - alert: HadQuorumAtRisk
+        expr: max by (cluster) (had_raft_failure_tolerance) <= 0
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "One more lost node stops cluster {{ $labels.cluster }}."
-          action: "Run `hactl status`: it names the node that is missing. Two nodes need a witness."
+          summary: "Cluster {{ $labels.cluster }} loses quorum if one more voter fails."
+          action: "Run `hactl status` to find the missing node. A cluster of two nodes needs a witness."
 
-      - alert: HadWarnings
-        expr: max by (cluster) (had_warnings) > 0
+      - alert: HadWarningIncident
+        expr: max by (cluster, code, node, group, resource, name) (had_incident{severity="warning"})
         for: 15m
         labels: { severity: warning }
         annotations:
-          summary: "Cluster {{ $labels.cluster }} has {{ $value }} warnings."
-          action: "Run `hactl status`: each warning says what to do."
+          summary: "Cluster {{ $labels.cluster }} has had the incident {{ $labels.code }} for 15 minutes."
+          action: "Run `hactl status` for the cause and the remedy, or `hactl explain {{ $labels.code }}`."
 
       - alert: HadMaintenanceForgotten
         expr: >
@@ -103,12 +93,12 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: >-
-            {{ $labels.group }}{{ $labels.node }} has been under maintenance for a day: nothing fails over there.
-          action: "End it with `hactl maintenance off`, if nobody works on it."
+            {{ $labels.group }}{{ $labels.node }} has been in maintenance mode for a day, which disables failover.
+          action: "If the work is finished, run `hactl maintenance off --all`."
 
       - alert: HadFailedOver
         expr: max by (cluster, group) (increase(had_group_owner_changes_total{planned="false"}[15m])) > 0
         labels: { severity: info }
         annotations:
           summary: "Group {{ $labels.group }} failed over."
-          action: "Run `hactl why {{ $labels.group }}`, and repair what failed."
+          action: "Run `hactl why {{ $labels.group }}` and fix the cause."

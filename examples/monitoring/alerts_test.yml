@@ -1,4 +1,4 @@
-# Run by `promtool test rules alerts_test.yml`: each alert fires when it should, and none in a healthy cluster.
+# Checks that each alert fires when it should, and none in a healthy cluster: promtool test rules alerts_test.yml
 rule_files: [alerts.yml]
 evaluation_interval: 1m
 
@@ -21,9 +21,8 @@ tests:
         values: "0x200"
       - series: 'had_group_ready_standbys{cluster="idm", instance="10.0.0.12:7402", job="had", group="web"}'
         values: "1x200"
-      - { series: 'had_raft_voters_spare{cluster="idm", instance="10.0.0.12:7402", job="had"}', values: "1x200" }
-      - { series: 'had_balancer_down{cluster="idm", instance="10.0.0.12:7402", job="had"}', values: "0x200" }
-      - { series: 'had_warnings{cluster="idm", instance="10.0.0.12:7402", job="had"}', values: "0x200" }
+      - { series: 'had_raft_failure_tolerance{cluster="idm", instance="10.0.0.12:7402", job="had"}', values: "1x200" }
+      - { series: 'had_incident{cluster="idm", code="group-offline", severity="info", group="mail"}', values: "1x200" }
       - series: >-
           had_group_owner_changes_total{cluster="idm", instance="10.0.0.11:7402", job="had", group="web",
           planned="false"}
@@ -34,33 +33,18 @@ tests:
         values: "0+1x200"
     alert_rule_test:
       - { eval_time: 45m, alertname: HadGroupDown }
-      - { eval_time: 45m, alertname: HadGroupUnwell }
-      - { eval_time: 45m, alertname: HadBalancerDown }
+      - { eval_time: 45m, alertname: HadCriticalIncident }
       - { eval_time: 45m, alertname: HadNoLeader }
-      - { eval_time: 45m, alertname: HadTwoOwners }
+      - { eval_time: 45m, alertname: HadSplitBrain }
       - { eval_time: 45m, alertname: HadAgentDown }
       - { eval_time: 45m, alertname: HadAgentStuck }
       - { eval_time: 45m, alertname: HadNoStandby }
-      - { eval_time: 45m, alertname: HadNoVoterToSpare }
-      - { eval_time: 45m, alertname: HadWarnings }
+      - { eval_time: 45m, alertname: HadQuorumAtRisk }
+      - { eval_time: 45m, alertname: HadWarningIncident }
       - { eval_time: 45m, alertname: HadMaintenanceForgotten }
       - { eval_time: 45m, alertname: HadFailedOver }
 
-  - name: web answers wrongly, and shop did so until it had moved
-    interval: 15s
-    input_series:
-      - { series: 'had_group_unwell{cluster="idm", group="web"}', values: "1x20" }
-      - { series: 'had_group_unwell{cluster="idm", group="shop"}', values: "0x6 1 1 0x12" }
-    alert_rule_test:
-      - eval_time: 2m
-        alertname: HadGroupUnwell
-        exp_alerts:
-          - exp_labels: { cluster: idm, group: web, severity: critical }
-            exp_annotations:
-              summary: "Group web gives wrong answers."
-              action: "Run `hactl why web` on any node, and look at what all nodes need."
-
-  - name: nobody serves a group, and the leader changes meanwhile
+  - name: a group is down while the leader changes
     interval: 15s
     input_series:
       - series: 'had_group_down{cluster="idm", instance="10.0.0.11:7402", job="had", group="web"}'
@@ -73,10 +57,10 @@ tests:
         exp_alerts:
           - exp_labels: { cluster: idm, group: web, severity: critical }
             exp_annotations:
-              summary: "Nobody serves group web."
-              action: "Run `hactl why web` on any node: it says what failed, and what to do."
+              summary: "Group web is down."
+              action: "Run `hactl why web` on any node to see the cause and the remedy."
 
-  - name: nobody leads
+  - name: there is no leader
     interval: 15s
     input_series:
       - { series: 'up{cluster="idm", instance="10.0.0.11:7402", job="had"}', values: "1x20" }
@@ -88,8 +72,8 @@ tests:
         exp_alerts:
           - exp_labels: { cluster: idm, severity: critical }
             exp_annotations:
-              summary: "No majority of cluster idm is up: no floating address answers."
-              action: "Start the nodes that are down; `hactl status` on one that runs names them."
+              summary: "Cluster idm has no quorum, so its virtual IPs are offline."
+              action: "Start the nodes that are down. To list them, run `hactl status` on a running node."
 
   - name: all nodes are off
     interval: 15s
@@ -102,23 +86,26 @@ tests:
         exp_alerts:
           - exp_labels: { cluster: idm, severity: critical }
             exp_annotations:
-              summary: "No majority of cluster idm is up: no floating address answers."
-              action: "Start the nodes that are down; `hactl status` on one that runs names them."
+              summary: "Cluster idm has no quorum, so its virtual IPs are offline."
+              action: "Start the nodes that are down. To list them, run `hactl status` on a running node."
 
-  - name: an exclusive service runs on a standby
+  - name: an exclusive service runs on a standby while its group is down
     interval: 15s
     input_series:
-      - { series: 'had_group_blocked{cluster="idm", instance="10.0.0.12:7402", job="had", group="web"}', values: "1x20" }
+      - series: 'had_incident{cluster="idm", job="had", code="resource-blocked", severity="critical", group="web"}'
+        values: "1x20"
+      - series: 'had_incident{cluster="idm", job="had", code="group-down", severity="critical", group="web"}'
+        values: "1x20"
     alert_rule_test:
       - eval_time: 2m
-        alertname: HadGroupBlocked
+        alertname: HadCriticalIncident
         exp_alerts:
-          - exp_labels: { cluster: idm, group: web, severity: critical }
+          - exp_labels: { cluster: idm, code: resource-blocked, group: web, severity: critical }
             exp_annotations:
-              summary: "A service of group web runs where it should be stopped, possibly on two nodes."
-              action: "Run `hactl status` to find the node, and stop the process there."
+              summary: "Cluster idm has the critical incident resource-blocked."
+              action: "Run `hactl status` for the cause and the remedy, or `hactl explain resource-blocked`."
 
-  - name: two nodes serve one group
+  - name: two nodes run one group
     interval: 15s
     input_series:
       - series: 'had_group_serving{cluster="idm", instance="10.0.0.11:7402", job="had", group="web"}'
@@ -127,14 +114,14 @@ tests:
         values: "1x20"
     alert_rule_test:
       - eval_time: 2m
-        alertname: HadTwoOwners
+        alertname: HadSplitBrain
         exp_alerts:
           - exp_labels: { cluster: idm, group: web, severity: critical }
             exp_annotations:
-              summary: "Two nodes serve group web: the cluster is in two parts."
-              action: "Run `systemctl disable --now had` on the nodes that `hactl cluster force-quorum` left behind."
+              summary: "Split brain: two nodes are running group web."
+              action: "Run `systemctl disable --now had` on the nodes that were excluded when quorum was forced."
 
-  - name: an agent does not answer
+  - name: an agent does not respond
     interval: 15s
     input_series:
       - { series: 'up{cluster="idm", instance="10.0.0.11:7402", job="had"}', values: "1x20" }
@@ -145,8 +132,8 @@ tests:
         exp_alerts:
           - exp_labels: { cluster: idm, instance: 10.0.0.12:7402, job: had, severity: warning }
             exp_annotations:
-              summary: "The agent at 10.0.0.12:7402 does not answer."
-              action: "Look whether the machine is on, then at `systemctl status had` there."
+              summary: "The agent at 10.0.0.12:7402 does not respond."
+              action: "Check that the machine is powered on. Then run `systemctl status had` on it."
 
   - name: an agent hangs
     interval: 15s
@@ -158,8 +145,8 @@ tests:
         exp_alerts:
           - exp_labels: { cluster: idm, instance: 10.0.0.12:7402, job: had, severity: warning }
             exp_annotations:
-              summary: "The agent at 10.0.0.12:7402 makes no progress."
-              action: "Run `journalctl -u had` there, then `systemctl restart had`; services go on running."
+              summary: "The agent at 10.0.0.12:7402 is not making progress."
+              action: "Check `journalctl -u had` on that node. Then run `systemctl restart had`."
 
   - name: the standby is gone
     interval: 15s
@@ -172,49 +159,38 @@ tests:
         exp_alerts:
           - exp_labels: { cluster: idm, group: web, severity: warning }
             exp_annotations:
-              summary: "No other node can take group web."
-              action: "Run `hactl group show web`: it says for each node why not."
-
-  - name: httpd is gone
-    interval: 15s
-    input_series:
-      - { series: 'had_balancer_down{cluster="idm", instance="10.0.0.11:7402", job="had"}', values: "1x20" }
-    alert_rule_test:
-      - eval_time: 2m
-        alertname: HadBalancerDown
-        exp_alerts:
-          - exp_labels: { cluster: idm, severity: critical }
-            exp_annotations:
-              summary: "No httpd in front of cluster idm serves."
-              action: "Run `hactl balancer status`; start httpd, or look at its log and its way to the Tomcats."
+              summary: "No other node can take over group web."
+              action: "Run `hactl group show web` to see why each standby is not ready."
 
   - name: a voter is gone
     interval: 15s
     input_series:
-      - { series: 'had_raft_voters_spare{cluster="idm", instance="10.0.0.11:7402", job="had"}', values: "0x40" }
+      - { series: 'had_raft_failure_tolerance{cluster="idm", instance="10.0.0.11:7402", job="had"}', values: "0x40" }
     alert_rule_test:
       - eval_time: 6m
-        alertname: HadNoVoterToSpare
+        alertname: HadQuorumAtRisk
         exp_alerts:
           - exp_labels: { cluster: idm, severity: warning }
             exp_annotations:
-              summary: "One more lost node stops cluster idm."
-              action: "Run `hactl status`: it names the node that is missing. Two nodes need a witness."
+              summary: "Cluster idm loses quorum if one more voter fails."
+              action: "Run `hactl status` to find the missing node. A cluster of two nodes needs a witness."
 
-  - name: there are warnings
+  - name: a warning lasts
     interval: 15s
     input_series:
-      - { series: 'had_warnings{cluster="idm", instance="10.0.0.11:7402", job="had"}', values: "2x100" }
+      - series: 'had_incident{cluster="idm", job="had", code="node-down", severity="warning", node="witness"}'
+        values: "1x100"
     alert_rule_test:
+      - { eval_time: 10m, alertname: HadWarningIncident }
       - eval_time: 20m
-        alertname: HadWarnings
+        alertname: HadWarningIncident
         exp_alerts:
-          - exp_labels: { cluster: idm, severity: warning }
+          - exp_labels: { cluster: idm, code: node-down, node: witness, severity: warning }
             exp_annotations:
-              summary: "Cluster idm has 2 warnings."
-              action: "Run `hactl status`: each warning says what to do."
+              summary: "Cluster idm has had the incident node-down for 15 minutes."
+              action: "Run `hactl status` for the cause and the remedy, or `hactl explain node-down`."
 
-  - name: a maintenance was forgotten
+  - name: maintenance mode was left on
     interval: 15s
     input_series:
       - series: 'had_node_maintenance{cluster="idm", instance="10.0.0.11:7402", job="had", node="tomcat2"}'
@@ -226,12 +202,12 @@ tests:
         exp_alerts:
           - exp_labels: { cluster: idm, node: tomcat2, severity: warning }
             exp_annotations:
-              summary: "tomcat2 has been under maintenance for a day: nothing fails over there."
-              action: "End it with `hactl maintenance off`, if nobody works on it."
+              summary: "tomcat2 has been in maintenance mode for a day, which disables failover."
+              action: "If the work is finished, run `hactl maintenance off --all`."
           - exp_labels: { cluster: idm, group: web, severity: warning }
             exp_annotations:
-              summary: "web has been under maintenance for a day: nothing fails over there."
-              action: "End it with `hactl maintenance off`, if nobody works on it."
+              summary: "web has been in maintenance mode for a day, which disables failover."
+              action: "If the work is finished, run `hactl maintenance off --all`."
 
   - name: a group failed over
     interval: 15s
@@ -247,9 +223,9 @@ tests:
           - exp_labels: { cluster: idm, group: web, severity: info }
             exp_annotations:
               summary: "Group web failed over."
-              action: "Run `hactl why web`, and repair what failed."
+              action: "Run `hactl why web` and fix the cause."
 
-  - name: a group that is offline or under maintenance is no fault
+  - name: no alert for a group that is offline or in maintenance mode
     interval: 15s
     input_series:
       - { series: 'had_group_down{cluster="idm", group="web"}', values: "1x40" }

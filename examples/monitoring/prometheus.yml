@@ -1,4 +1,5 @@
-# /etc/prometheus/prometheus.yml: all nodes of one cluster, the witness too. Only the leader knows all of them.
+# /etc/prometheus/prometheus.yml: scrape every node, including the witness. Any member can become the
+# leader, and only the leader exports the metrics of the whole cluster.
 global:
   scrape_interval: 15s
   evaluation_interval: 15s
@@ -11,4 +12,4 @@ scrape_configs:
     static_configs:
       - targets: ["10.0.0.11:7402", "10.0.0.12:7402", "10.0.0.13:7402"]
         labels:
-          cluster: idm # the alerts and the dashboard tell clusters apart by it
+          cluster: idm # The alerts and the dashboard use this label to distinguish clusters.

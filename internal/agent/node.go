@@ -101,7 +101,6 @@ type Node struct {
 	balancers      *balancer.Manager
 	balancerConfig atomic.Pointer[config.Cluster] // the configuration that balancers uses
 	notifier       *notify.Notifier
-	restartGrace   restartGrace
 
 	// Monitors, which mainly contribute to this node's report.
 	disk         *diskMonitor

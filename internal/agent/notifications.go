@@ -3,13 +3,13 @@ package agent
 import (
 	"context"
 	"maps"
+	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"hacluster/internal/agent/controller"
-	"hacluster/internal/api"
-	"hacluster/internal/clock"
 	"hacluster/internal/cluster"
 	"hacluster/internal/notify"
 	"hacluster/internal/transport"
@@ -28,7 +28,16 @@ func (n *Node) buildNotifier() {
 		Agent:    n,
 		OnChange: n.waker.Wake,
 		IsLeader: n.isActiveLeader,
+
+		QuorumAlertFile: filepath.Join(n.cfg.DataDir, "quorum-alert.json"),
 	})
+	n.addLoops(n.notifier.Run, n.logIncidents)
+}
+
+// logIncidents writes the transitions of incidents to the log until ctx is canceled.
+func (n *Node) logIncidents(ctx context.Context) {
+	logger := notify.IncidentLogger{File: filepath.Join(n.cfg.DataDir, "logged-event"), Log: n.log, Raft: n.raft}
+	logger.Run(ctx)
 }
 
 // handleRelay sends a notification on behalf of the leader. It refuses all other callers.
@@ -53,94 +62,89 @@ func (n *Node) RelayNotification(ctx context.Context, e notify.RelayRequest, lim
 		return name == n.id.Name || nodes[name].Lost || nodes[name].Role != cluster.RoleMember
 	})
 	for _, name := range others[:min(len(others), maxRelays)] {
-		if answer, err := transport.Call(ctx, n.network.Slow, name, relayRPC, e, limit+time.Second); err == nil {
-			return answer, true
+		if response, err := transport.Call(ctx, n.network.Slow, name, relayRPC, e, limit+time.Second); err == nil {
+			return response, true
 		}
 	}
 	return "", false
 }
 
-// The restart of an agent looks like an outage for up to restartGracePeriod. Notifications wait that long, at
-// most once per restartGraceInterval.
-const (
-	restartGracePeriod   = 3 * time.Second
-	restartGraceInterval = 15 * time.Second
-)
+// quorumAlertRPC queries whether a node handles the quorum alert for a receiver.
+var quorumAlertRPC = transport.Method[string, bool]{Name: "quorum-alert"}
 
-// restartGrace is the wait for a possible agent restart. All notifications share one wait, because a lost
-// node causes one notification for each of its groups.
-type restartGrace struct {
-	mu    sync.Mutex
-	began time.Time
+// quorumAlertTimeout is how long a node waits for the responses to quorumAlertRPC.
+const quorumAlertTimeout = 2 * time.Second
+
+func (n *Node) handleQuorumAlertQuery(_ context.Context, _, receiver string) (bool, error) {
+	return n.notifier.HandlesQuorumAlert(receiver), nil
 }
 
-// shouldWait reports whether a notification should still wait. It starts a new grace period if one is due.
-func (g *restartGrace) shouldWait(now time.Time) bool {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if now.Sub(g.began) > restartGraceInterval {
-		g.began = now
-	}
-	return now.Sub(g.began) < restartGracePeriod
-}
-
-// statusAfterRestartGrace returns the status of the cluster. If that could be explained by the restart of an agent,
-// it polls until the status is certain or the grace period is over.
-func (n *Node) statusAfterRestartGrace(ctx context.Context) (api.Status, error) {
-	for {
-		st, err := n.backend.Status(ctx)
-		if err != nil || st.Stale || !st.IsDownUncertain() {
-			return st, err
+// PeerHandlesQuorumAlert reports whether another member sends the quorum alert to a receiver. Witnesses are not
+// queried, because a compromised one could otherwise suppress the alert.
+func (n *Node) PeerHandlesQuorumAlert(ctx context.Context, receiver string) bool {
+	var handled atomic.Bool
+	var calls sync.WaitGroup
+	for name, node := range n.directory.MembershipState().Nodes { // order-free: any positive response counts
+		if name == n.id.Name || node.Role != cluster.RoleMember {
+			continue
 		}
-		wait := n.restartGrace.shouldWait(n.clock())
-		if !wait {
-			return st, nil
-		}
-		if !clock.Sleep(ctx, 200*time.Millisecond) {
-			return st, nil
-		}
-	}
-}
-
-// NotificationSummary returns the state of the cluster for inclusion in a notification. It is the leader's
-// view, or this node's own view if there is no leader.
-func (n *Node) NotificationSummary(ctx context.Context) notify.ClusterStatus {
-	st, err := n.statusAfterRestartGrace(ctx)
-	if err != nil {
-		return notify.ClusterStatus{}
-	}
-	out := notify.ClusterStatus{Margin: st.Quorum.Description, Removed: st.EvictionWarning() != ""}
-	for _, g := range st.Groups {
-		ready := slices.IndexFunc(g.Standbys, func(s api.StandbyStatus) bool { return s.Ready })
-		if g.Why.Everywhere && ready >= 0 && (g.State == api.GroupPartial || g.UnhealthyResource() != "") {
-			// the standby handles requests, whatever is wrong on the owner
-			g.Owner, g.Resources = g.Standbys[ready].Node, nil
-		}
-		out.Groups = append(out.Groups, notify.GroupStatus{
-			Name:             g.Name,
-			Owner:            g.Owner,
-			State:            g.State,
-			Served:           isGroupAvailable(g, st.At),
-			Settled:          isGroupSettled(g),
-			OfflineRequested: g.Offline,
-			UnhealthyService: g.UnhealthyResource(),
-			HasReadyStandby:  ready >= 0,
+		calls.Go(func() {
+			handles, err := transport.Call(ctx, n.network.Slow, name, quorumAlertRPC, receiver, quorumAlertTimeout)
+			if err == nil && handles {
+				handled.Store(true)
+			}
 		})
 	}
-	return out
+	calls.Wait()
+	return handled.Load()
 }
 
-// isGroupAvailable reports whether clients of a group get responses. An owner that must release the group
-// keeps running it until it has applied that decision, which takes long if its disk hangs.
-func isGroupAvailable(g api.GroupStatus, at time.Time) bool {
-	if g.State == api.GroupPending && g.Phase == cluster.PhaseReleasing {
-		return g.IsAvailable()
+// QuorumStatus returns what this node knows about its own quorum, lease and groups.
+func (n *Node) QuorumStatus() notify.QuorumStatus {
+	hasLeader := n.raft.Leader() != ""
+	status := notify.QuorumStatus{
+		HasQuorum: hasLeader && !n.raft.IsCommitStalled(),
+		Removed:   !hasLeader && n.raft.RefusedBy() != "",
+		Lease:     n.leases.Remaining(),
 	}
-	return (g.State == api.GroupOnline || g.State == api.GroupPartial) && !g.IsDown(at)
+	st := n.latestKnownState()
+	status.Owned, status.Unavailable = assessOwnGroups(st, n.id.Name, n.leases.Report())
+	if !status.HasQuorum {
+		status.Missing = n.missingVoters(st)
+	}
+	return status
 }
 
-// isGroupSettled reports whether a group is in a stable state. A failed group is not, because it will be
-// retried. A notification sent before the retry would report an outage whose end is never reported.
-func isGroupSettled(g api.GroupStatus) bool {
-	return g.Offline || g.Phase != cluster.PhaseReleasing && (g.State == api.GroupOnline || g.State == api.GroupPartial)
+// assessOwnGroups returns the values of notify.QuorumStatus.Owned and Unavailable for a node.
+func assessOwnGroups(st cluster.State, node string, report cluster.Report) (owned, unavailable []string) {
+	for _, g := range st.Policy.Groups {
+		gs := st.Groups[g.Name]
+		switch {
+		case gs.Offline || g.RunsEverywhere(): // The lease does not matter to the clients of these groups.
+		case gs.Owner == "":
+			unavailable = append(unavailable, g.Name)
+		case gs.Owner == node:
+			availability := cluster.AssessNode(g, gs, node, report.Groups[g.Name]).Availability
+			if availability == cluster.Offline {
+				continue
+			}
+			owned = append(owned, g.Name)
+			if !availability.IsAvailable() {
+				unavailable = append(unavailable, g.Name)
+			}
+		}
+	}
+	return owned, unavailable
+}
+
+// missingVoters returns the other voters that have sent no recent heartbeat. It returns nil on a node without a vote,
+// because only voters receive heartbeats.
+func (n *Node) missingVoters(st cluster.State) []string {
+	if !slices.Contains(st.Voters.Names, n.id.Name) {
+		return nil
+	}
+	recent := n.clock().Add(-n.timing.Current().Suspect)
+	return slices.DeleteFunc(slices.Clone(st.Voters.Names), func(name string) bool {
+		return name == n.id.Name || n.leases.Reports.Get(name).At.After(recent)
+	})
 }

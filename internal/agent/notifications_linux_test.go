@@ -12,8 +12,10 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"hacluster/internal/api"
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/internal/notify"
 )
@@ -93,7 +95,7 @@ func TestNotificationsSurviveReceiverOutage(t *testing.T) {
 		kinds[i] = fmt.Sprintf("%q", k)
 	}
 	c.mustWrite(api.ApplyRequest{Config: c.webConfig("") + fmt.Sprintf("\n[[notify]]\nname = \"ops\"\n"+
-		"type = \"webhook\"\nurl = \"http://%s/\"\nleaderless_after = \"1s\"\nevents = [%s]\n", r.addr,
+		"type = \"webhook\"\nurl = \"http://%s/\"\nquorum_alert_delay = \"1s\"\nevents = [%s]\n", r.addr,
 		strings.Join(kinds, ", "))})
 	first := c.state().Seq
 	last := c.waitOnline("", 0)
@@ -112,8 +114,8 @@ func TestNotificationsSurviveReceiverOutage(t *testing.T) {
 	}
 	c.waitFor("the status names the receiver", func() error {
 		st, err := c.running()[0].client.Status(t.Context())
-		if err != nil || !strings.Contains(strings.Join(st.Warnings, "\n"), "notify ops takes no messages") {
-			return fmt.Errorf("%v, %q", err, st.Warnings)
+		if err != nil || !st.HasIncident(catalog.NotificationFailed) {
+			return fmt.Errorf("%v, %+v", err, st.Incidents)
 		}
 		return nil
 	})
@@ -137,11 +139,11 @@ func TestNotificationsSurviveReceiverOutage(t *testing.T) {
 	for _, name := range []string{"a", "b"} { // only the witness is left to send notifications
 		c.nodes[name].stop()
 	}
-	c.waitForNotification(r, "lab: w has no majority of the nodes")
+	c.waitForQuorumMessage(r, "w", false)
 	for _, name := range []string{"a", "b"} {
 		c.nodes[name].start()
 	}
-	c.waitForNotification(r, "lab: w belongs to a majority again")
+	c.waitForQuorumMessage(r, "w", true)
 }
 
 // waitForAllEvents waits until the receiver has every group or node event with a sequence number above after,
@@ -157,8 +159,9 @@ func (c *testCluster) waitForAllEvents(r *receiver, after uint64) {
 			}
 		}
 		for _, e := range c.state().Events {
-			if e.Seq > after && (e.ChangesOwner() || e.Kind == string(cluster.CmdNodeSeen)) && !slices.Contains(seen, e.Seq) {
-				return fmt.Errorf("event %d is missing: %s", e.Seq, e.Reason.Message.String())
+			expected := e.ChangesOwner() || e.Kind == string(cluster.CmdNodeSeen) || e.Incident != nil && e.Incident.Notify
+			if e.Seq > after && expected && !slices.Contains(seen, e.Seq) {
+				return fmt.Errorf("event %d is missing: %s", e.Seq, e.Reason.Message)
 			}
 		}
 		return nil
@@ -169,13 +172,67 @@ func (c *testCluster) waitForAllEvents(r *receiver, after uint64) {
 	c.t.Logf("received %d notifications about %d events", len(r.all()), len(seen))
 }
 
-// waitForNotification waits for a notification with the given title.
-func (c *testCluster) waitForNotification(r *receiver, title string) {
+// waitForQuorumMessage waits for a node's quorum alert or for its resolution.
+func (c *testCluster) waitForQuorumMessage(r *receiver, node string, resolved bool) {
 	c.t.Helper()
-	c.waitFor(title, func() error {
-		if !slices.ContainsFunc(r.all(), func(m notify.Message) bool { return m.Title == title }) {
+	c.waitFor(fmt.Sprintf("%s reports the loss of quorum (resolved: %t)", node, resolved), func() error {
+		if !slices.ContainsFunc(r.all(), func(m notify.Message) bool {
+			return m.Code == catalog.QuorumLost && m.By == node && m.Resolved == resolved
+		}) {
 			return errors.New("not received yet")
 		}
 		return nil
 	})
+}
+
+// The standby and the witness fail together. The owner reports the outage, and the leader does not repeat it later.
+func TestOwnerReportsLossOfQuorum(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, "a", "b", "w")
+	r := newReceiver(t)
+	c.mustWrite(api.ApplyRequest{Config: c.webConfig("") +
+		fmt.Sprintf("\n[[notify]]\nname = \"ops\"\ntype = \"webhook\"\nurl = \"http://%s/\"\n", r.addr)})
+	owner := c.nodes[c.waitOnline("", 0).node]
+	others := []*testNode{c.nodes["w"], c.nodes[otherMember(owner.name)]}
+	for _, m := range others {
+		m.stop()
+	}
+	c.waitFor("the lease of the owner expires", func() error {
+		if owner.agent.hasLease() {
+			return errors.New("not yet")
+		}
+		return nil
+	})
+	expired := time.Now()
+	c.waitForQuorumMessage(r, owner.name, false)
+	if took := time.Since(expired); took > 10*time.Second {
+		t.Errorf("the alert arrived %v after the lease had expired", took)
+	}
+	c.waitFor("the outage is long enough for the leader to report it", func() error {
+		if time.Since(expired) < 10*time.Second {
+			return errors.New("not yet")
+		}
+		return nil
+	})
+
+	for _, m := range others {
+		m.start()
+	}
+	c.waitForQuorumMessage(r, owner.name, true)
+	c.waitFor("all incidents are resolved", func() error {
+		for _, in := range c.state().Incidents.Open {
+			if in.Kind().Category != catalog.CategorySystem {
+				return fmt.Errorf("%+v is open", in)
+			}
+		}
+		return nil
+	})
+	for _, e := range c.state().Events {
+		if e.Incident != nil && e.Incident.Notify {
+			t.Errorf("the leader has also notified %+v", e.Incident)
+		}
+	}
+	if all := r.all(); len(all) != 2 || all[0].Impact != notify.ImpactAffected || all[0].DedupKey != all[1].DedupKey {
+		t.Errorf("received %+v", all)
+	}
 }

@@ -1,44 +1,38 @@
 package agent
 
 import (
+	"slices"
 	"testing"
-	"time"
 
-	"hacluster/internal/api"
 	"hacluster/internal/cluster"
 )
 
-// After a failover, the first start may fail and the next one succeed a second later.
-func TestFailedGroupIsNotSettled(t *testing.T) {
-	for state, want := range map[string]bool{"online": true, "pending": false, "failed": false} {
-		g := api.GroupStatus{State: state}
-		g.Phase = cluster.PhaseOwned
-		if isGroupSettled(g) != want {
-			t.Errorf("%s: settled is %v", state, !want)
-		}
-	}
-}
-
-func TestGroupIsAvailableUntilReleaseBegins(t *testing.T) {
-	for address, want := range map[cluster.ResourceState]bool{cluster.StateOnline: true, cluster.StateOffline: false,
-		cluster.StateUnknown: false} {
-		g := api.GroupStatus{State: api.GroupPending, Phase: cluster.PhaseReleasing, Owner: "a",
-			Resources: []api.ResourceStatus{{Node: "a", Type: "address", State: address},
-				{Node: "a", Type: "systemd", State: cluster.StateOnline}}}
-		if isGroupAvailable(g, time.Time{}) != want {
-			t.Errorf("the address is %s: served is %v", address, !want)
-		}
-	}
-}
-
-func TestNotificationsShareRestartGrace(t *testing.T) {
-	var d restartGrace
+func TestAssessOwnGroups(t *testing.T) {
+	online := cluster.GroupReport{Resources: map[string]cluster.ResourceReport{"r": {State: cluster.StateOnline}}}
+	stopped := cluster.GroupReport{Resources: map[string]cluster.ResourceReport{"r": {State: cluster.StateOffline}}}
 	for _, c := range []struct {
-		second int64
-		waits  bool
-	}{{0, true}, {2, true}, {3, false}, {4, false}, {60, true}, {63, false}} {
-		if d.shouldWait(time.Unix(1000+c.second, 0)) != c.waits {
-			t.Errorf("at second %d: %v", c.second, !c.waits)
+		name               string
+		state              cluster.GroupState
+		everywhere         bool
+		report             cluster.GroupReport
+		owned, unavailable bool
+	}{
+		{name: "online here", state: cluster.GroupState{Owner: "a"}, report: online, owned: true},
+		{name: "stopped here", state: cluster.GroupState{Owner: "a"}, report: stopped, owned: true, unavailable: true},
+		{name: "owned elsewhere", state: cluster.GroupState{Owner: "b"}, report: stopped},
+		{name: "without an owner", report: stopped, unavailable: true},
+		{name: "taken offline", state: cluster.GroupState{Owner: "a", Offline: true}, report: stopped},
+		{name: "runs on every node", state: cluster.GroupState{Owner: "a"}, everywhere: true, report: online},
+	} {
+		resource := cluster.ResourcePolicy{Name: "r"}
+		if c.everywhere {
+			resource.RunOn = cluster.RunOnEveryNode
+		}
+		st := cluster.State{Groups: map[string]cluster.GroupState{"web": c.state}}
+		st.Policy.Groups = []cluster.GroupPolicy{{Name: "web", Resources: []cluster.ResourcePolicy{resource}}}
+		owned, unavailable := assessOwnGroups(st, "a", cluster.Report{Groups: map[string]cluster.GroupReport{"web": c.report}})
+		if slices.Contains(owned, "web") != c.owned || slices.Contains(unavailable, "web") != c.unavailable {
+			t.Errorf("%s: owned %v, unavailable %v", c.name, owned, unavailable)
 		}
 	}
 }

@@ -390,6 +390,7 @@ func (n *Node) registerHandlers() {
 	transport.Handle(server, heartbeat.RPC, withWitnessSanitizing(n.directory.IsWitness, n.leases.HandleHeartbeat))
 	transport.Handle(server, mayStopRPC, n.handleMayStop)
 	transport.Handle(server, relayRPC, n.handleRelay)
+	transport.Handle(server, quorumAlertRPC, n.handleQuorumAlertQuery)
 	transport.Handle(server, address.ConnListMethod,
 		func(_ context.Context, from string, l address.ConnList) (struct{}, error) {
 			return struct{}{}, n.vips.tickles.Receive(from, l)

@@ -18,11 +18,13 @@ func (n *Node) addToReport(r *cluster.Report) {
 	r.Layers = n.describeEnforcement()
 	r.DiskFailing = n.disk.hasFailed()
 	r.Conditions = aboutNode(n.id.Name, slices.Concat(r.Conditions, n.conditions()))
-	r.Warnings = n.notifier.Warnings()
+	// These conditions have complete subjects, and some are not about this node.
+	r.Conditions = slices.Concat(r.Conditions, n.notifier.Conditions(), n.leases.Reports.Conditions())
 	r.UnreachableNodes = n.network.Ports.Unreachable()
 	r.UnreachableVIPs = n.reachability.unreachableEndpoints()
 	r.Leaderless = n.leaderless.RecentGap()
 	r.Pauses = n.pauses.Pauses()
+	r.SentQuorumAlert = n.notifier.SentQuorumAlert()
 	n.controller.Moves.AddLeaderDurations(*r, n.id.Name)
 	if n.id.Role == cluster.RoleWitness {
 		*r = dropMemberOnlyFields(*r)

@@ -47,6 +47,7 @@ func sanitizeWitnessHeartbeat(witness string, hb heartbeat.Heartbeat) heartbeat.
 // its own report, which in a large cluster would exceed the size that members accept from a witness.
 func dropMemberOnlyFields(r cluster.Report) cluster.Report {
 	r.Groups, r.Steps, r.UnreachableVIPs, r.Pauses = nil, nil, nil, nil
+	r.SentQuorumAlert = false // It would let a witness suppress the notification of an outage.
 	return r
 }
 

@@ -114,7 +114,7 @@ var receiverKeys = []schema.Key{
 		Doc: "Unique name of the receiver. To send a test notification, run `hactl notify test NAME`."},
 	{Name: "type", Type: schema.OneOf(notify.Types), Required: true, Doc: "How notifications are delivered."},
 	{Name: "events", Type: schema.ListOf(schema.OneOf(notify.Kinds)).NonEmpty(), Default: notify.DefaultKinds,
-		Doc: "Kinds of events to send to this receiver."},
+		Doc: "Categories of incidents and kinds of informational events to send to this receiver."},
 	{Name: "groups", Type: nameList, DefaultDoc: "all groups",
 		Doc: "Groups whose notifications are sent to this receiver."},
 	{Name: "secrets", Type: secretFiles,
@@ -122,8 +122,8 @@ var receiverKeys = []schema.Key{
 			"whose first line is the secret. Templates refer to a secret as {{.Secret.NAME}}."},
 	{Name: "timeout", Type: schema.Duration, Default: notify.DefaultTimeout,
 		Doc: "Maximum duration of one delivery attempt, from 1s to 1m."},
-	{Name: "leaderless_after", Type: schema.Duration, Default: notify.DefaultLeaderlessDelay,
-		Doc: "Time without a leader after which a node sends a notification itself."},
+	{Name: "quorum_alert_delay", Type: schema.Duration, Default: notify.DefaultQuorumAlertDelay,
+		Doc: "Time without quorum after which a node that owns no group sends an alert."},
 }
 
 var receiverVariants = []schema.Variant{

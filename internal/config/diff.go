@@ -267,7 +267,7 @@ func flattenReceiver(r notify.Receiver) diffObject {
 		{Name: "events", Value: schema.FormatList(schema.Strings(r.Events))},
 		{Name: "groups", Value: schema.FormatList(r.Groups)},
 		{Name: "timeout", Value: timefmt.Setting(r.Timeout)},
-		{Name: "leaderless_after", Value: timefmt.Setting(r.Leaderless)},
+		{Name: "quorum_alert_delay", Value: timefmt.Setting(r.QuorumAlertDelay)},
 		{Name: "secrets", Value: schema.FormatMap(r.Secrets)},
 		{Name: "url", Value: schema.FormatURLOrigin(r.HTTP.URL)},
 		{Name: "header", Value: schema.FormatSecretMap(r.HTTP.Header)},

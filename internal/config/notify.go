@@ -53,7 +53,7 @@ func parseReceiver(t *schema.Table) *parsedReceiver {
 	if r.Timeout > maxNotifyTimeout {
 		t.Errorf("timeout", "use at most "+timefmt.Setting(maxNotifyTimeout), "%s is too long", timefmt.Setting(r.Timeout))
 	}
-	r.Leaderless = t.Duration("leaderless_after", notify.DefaultLeaderlessDelay, time.Second)
+	r.QuorumAlertDelay = t.Duration("quorum_alert_delay", notify.DefaultQuorumAlertDelay, time.Second)
 	if r.Type != "" {
 		t.RejectKeysOfOtherTypes(schema.TypesByKey(receiverVariants), string(r.Type), "receiver", nil)
 	}
@@ -69,6 +69,13 @@ func parseReceiver(t *schema.Table) *parsedReceiver {
 	return p
 }
 
+// renamedEventKinds maps the values that events had in version 1 to their replacements.
+var renamedEventKinds = map[string]string{
+	"failed":   `"outage" and "resource"`,
+	"majority": `"quorum"`,
+	"move":     `"switchover"`,
+}
+
 // parseEventKinds reads the kinds of events that a receiver is notified of.
 func parseEventKinds(t *schema.Table) (out []notify.Kind) {
 	if !t.Has("events") {
@@ -79,6 +86,10 @@ func parseEventKinds(t *schema.Table) (out []notify.Kind) {
 	for _, e := range list {
 		if slices.Contains(words, e.Value) {
 			out = append(out, notify.Kind(e.Value))
+			continue
+		}
+		if replacement, renamed := renamedEventKinds[e.Value]; renamed {
+			t.ErrorfAt(e.Line, "events", "replace it with "+replacement, "the value %s has been renamed", schema.FormatValue(e.Value))
 			continue
 		}
 		hint := cmp.Or(text.DidYouMean(e.Value, words), "use "+schema.FormatChoices(notify.Kinds))

@@ -7,6 +7,7 @@ var renamedKeys = map[string]string{
 	"timing_override.patient_lease":    "extended_lease",
 	"timing_override.longest_lease":    "max_lease",
 	"timing_override.suspect":          "suspect_after",
+	"notify.leaderless_after":          "quorum_alert_delay",
 	"balancer.sessions":                "drain_session_timeout",
 	"balancer.quiet":                   "drain_idle_timeout",
 	"balancer.requests":                "drain_request_timeout",

@@ -36,7 +36,7 @@ func (r Receiver) runCommand(ctx context.Context, m Message) (string, error) {
 	case cmd.Process == nil:
 		return "", fmt.Errorf("starting the command: %w", err)
 	case ctx.Err() != nil:
-		return "", fmt.Errorf("the command was killed: %w; so far: %s", ctx.Err(), output)
+		return "", fmt.Errorf("the command was killed before it finished: %w; its output: %s", ctx.Err(), output)
 	case err == nil, errors.Is(err, exec.ErrWaitDelay) && cmd.ProcessState.Success():
 		return strings.TrimSuffix("exit code 0: "+output, ": "), nil
 	}
@@ -49,11 +49,24 @@ const maxEnvVarBytes = 16 << 10
 // environment returns the HAD_* variables for scripts that do not parse JSON. Values are truncated and
 // sanitized, because a message that kept the command from starting would block the queue.
 func (m Message) environment() []string {
-	all := []string{"HAD_CLUSTER=" + m.Cluster, "HAD_EVENT=" + strconv.FormatUint(m.Event, 10),
-		"HAD_EPOCH=" + strconv.FormatUint(m.Epoch, 10), "HAD_KIND=" + string(m.Kind),
-		"HAD_SEVERITY=" + string(m.Severity), "HAD_OVER=" + strconv.FormatBool(m.Over), "HAD_SUBJECT=" + m.Subject,
-		"HAD_GROUP=" + m.Group, "HAD_NODE=" + m.Node, "HAD_FROM=" + m.From, "HAD_TO=" + m.To,
-		"HAD_TITLE=" + m.Title, "HAD_TEXT=" + m.Text}
+	all := []string{
+		"HAD_CLUSTER=" + m.Cluster,
+		"HAD_EVENT=" + strconv.FormatUint(m.Event, 10),
+		"HAD_EPOCH=" + strconv.FormatUint(m.Epoch, 10),
+		"HAD_KIND=" + string(m.Kind),
+		"HAD_CODE=" + string(m.Code),
+		"HAD_SEVERITY=" + string(m.Severity),
+		"HAD_RESOLVED=" + strconv.FormatBool(m.Resolved),
+		"HAD_DEDUP_KEY=" + m.DedupKey,
+		"HAD_IMPACT=" + string(m.Impact),
+		"HAD_GROUP=" + m.Subject.Group,
+		"HAD_RESOURCE=" + m.Subject.Resource,
+		"HAD_NODE=" + m.Subject.Node,
+		"HAD_FROM=" + m.From,
+		"HAD_TO=" + m.To,
+		"HAD_TITLE=" + m.Title,
+		"HAD_TEXT=" + m.Text,
+	}
 	for i, v := range all {
 		all[i] = strings.ToValidUTF8(strings.ReplaceAll(v[:min(len(v), maxEnvVarBytes)], "\x00", " "), "")
 	}

@@ -1,11 +1,12 @@
 package notify
 
 import (
-	"fmt"
 	"sync"
 	"time"
 
 	"hacluster/internal/backoff"
+	"hacluster/internal/catalog"
+	"hacluster/internal/incident"
 )
 
 const (
@@ -13,7 +14,7 @@ const (
 	initialBackoff = time.Second
 	maxBackoff     = 5 * time.Minute
 
-	// maxRejections is the number of failed attempts after which a rejected message is dropped.
+	// maxRejections is the number of rejections after which a message is dropped.
 	maxRejections = 3
 )
 
@@ -21,6 +22,7 @@ const (
 type deliveryState struct {
 	mu         sync.Mutex
 	failures   int       // Consecutive failed attempts.
+	rejections int       // How many of them were rejections. A failure to connect says nothing about the message.
 	retryAt    time.Time // The end of the backoff, or zero.
 	lastError  string
 	dropping   bool   // A message was dropped, and none has been accepted since.
@@ -28,7 +30,7 @@ type deliveryState struct {
 }
 
 // recordAttempt updates the backoff after a delivery attempt, and reports whether the message must be dropped. Only
-// the leader keeps warning about a dropped message, because other nodes send too rarely to notice a repair.
+// the leader keeps reporting a dropped message, because other nodes send too rarely to notice a repair.
 func (d *deliveryState) recordAttempt(err error, isLeader bool, now time.Time) (drop bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -39,10 +41,13 @@ func (d *deliveryState) recordAttempt(err error, isLeader bool, now time.Time) (
 	}
 	d.failures++
 	d.lastError = err.Error()
-	if !isRejected(err) {
+	if isRejected(err) {
+		d.rejections++
+	} else {
 		d.dropping = false
-	} else if d.failures >= maxRejections {
-		d.failures = 0
+	}
+	if d.rejections >= maxRejections {
+		d.failures, d.rejections = 0, 0
 		d.retryAt = time.Time{}
 		d.dropping = isLeader
 		return true
@@ -53,7 +58,7 @@ func (d *deliveryState) recordAttempt(err error, isLeader bool, now time.Time) (
 
 // clearFailures forgets all failed attempts. The caller holds mu.
 func (d *deliveryState) clearFailures() {
-	d.failures = 0
+	d.failures, d.rejections = 0, 0
 	d.retryAt = time.Time{}
 	d.lastError = ""
 	d.dropping = false
@@ -88,18 +93,29 @@ func (d *deliveryState) setSetupError(err error) bool {
 	return d.setupError != before
 }
 
-// warning describes the problem with the named receiver, or returns "" if there is none.
-func (d *deliveryState) warning(name string) string {
+// isFailing reports whether the latest attempt has failed, or the next one is known to fail.
+func (d *deliveryState) isFailing() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	return d.lastError != "" || d.setupError != ""
+}
+
+// conditions describes the problem that a node has with a receiver, if there is one.
+func (d *deliveryState) conditions(node, receiver string) []incident.Condition {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	// The subject names no node, so that the incident continues under a new leader.
+	failed := incident.New(catalog.NotificationFailed, incident.Subject{Name: receiver})
 	switch {
 	case d.dropping:
-		return fmt.Sprintf("notify %s refuses messages, and they are lost: %s; `hactl notify test %[1]s` tries again", name,
-			d.lastError)
+		failed.Cause = catalog.New(catalog.ReceiverRejects, "error", d.lastError)
+		return []incident.Condition{failed}
 	case d.failures > 1:
-		return fmt.Sprintf("notify %s takes no messages: %s; they wait; `hactl notify test %[1]s` tries again", name, d.lastError)
+		failed.Cause = catalog.New(catalog.ReceiverUnreachable, "error", d.lastError)
+		return []incident.Condition{failed}
 	case d.setupError != "":
-		return fmt.Sprintf("this node could not notify %s: %s", name, d.setupError)
+		subject := incident.Subject{Node: node, Name: receiver}
+		return []incident.Condition{incident.New(catalog.NotificationNotSetUp, subject, "error", d.setupError)}
 	}
-	return ""
+	return nil
 }

@@ -43,11 +43,11 @@ func (r Receiver) sendMail(ctx context.Context, m Message, secrets map[string]st
 	}
 	c, err := smtp.NewClient(conn, host)
 	if err != nil {
-		return "", fmt.Errorf("greeting of %s: %w", r.Mail.Server, err)
+		return "", fmt.Errorf("reading the greeting of %s: %w", r.Mail.Server, err)
 	}
 	name, _ := os.Hostname()
 	if err := c.Hello(heloName(name, raw.LocalAddr().(*net.TCPAddr).AddrPort().Addr())); err != nil {
-		return "", fmt.Errorf("greeting %s: %w", r.Mail.Server, err)
+		return "", fmt.Errorf("sending EHLO to %s: %w", r.Mail.Server, err)
 	}
 	if err := r.secureAndLogIn(c, tlsConfig, secrets[PasswordSecret]); err != nil {
 		return "", fmt.Errorf("%s: %w", r.Mail.Server, err)
@@ -89,7 +89,7 @@ func heloName(host string, own netip.Addr) string {
 func (r Receiver) secureAndLogIn(c *smtp.Client, tlsConfig *tls.Config, password string) error {
 	if r.Mail.Encryption == StartTLS {
 		if ok, _ := c.Extension("STARTTLS"); !ok {
-			return errors.New(`the server offers no STARTTLS: use encryption = "tls" with its port for that, mostly 465`)
+			return errors.New(`the server does not support STARTTLS: set encryption = "tls" and use its TLS port, usually 465`)
 		}
 		if err := c.StartTLS(tlsConfig); err != nil {
 			return fmt.Errorf("STARTTLS: %w", err)
@@ -151,7 +151,7 @@ func (r Receiver) submitMail(c *smtp.Client, m Message) (string, error) {
 	}
 	response := fmt.Sprintf("%d %s", code, text)
 	if len(rejected) > 0 {
-		response = fmt.Sprintf("NOT to all: %v; %s", errors.Join(rejected...), response)
+		response = fmt.Sprintf("some recipients were rejected: %v; %s", errors.Join(rejected...), response)
 	}
 	return response, err
 }
@@ -196,7 +196,7 @@ type loginAuth struct{ username, password string }
 
 func (l loginAuth) Start(s *smtp.ServerInfo) (string, []byte, error) {
 	if !s.TLS {
-		return "", nil, errors.New("the connection is not encrypted, so no password is sent")
+		return "", nil, errors.New("refusing to send the password over an unencrypted connection")
 	}
 	return "LOGIN", nil, nil
 }
@@ -210,5 +210,5 @@ func (l loginAuth) Next(challenge []byte, more bool) ([]byte, error) {
 	case strings.HasPrefix(question, "pass"):
 		return []byte(l.password), nil
 	}
-	return nil, errors.New("the server asks for something unknown")
+	return nil, errors.New("the server sent an unknown AUTH LOGIN challenge")
 }

@@ -3,263 +3,241 @@ package notify
 import (
 	"cmp"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
+	"hacluster/internal/incident"
 	"hacluster/internal/text"
 	"hacluster/internal/timefmt"
 )
 
-// Severity is the urgency of a message. The values are also valid in PagerDuty.
-type Severity string
-
-const (
-	Critical Severity = "critical" // Clients are affected, or an operator must act.
-	Warning  Severity = "warning"  // Clients are not affected, but an operator should check.
-	Info     Severity = "info"     // For information, or an incident is resolved.
-)
-
 // Message is what a receiver gets. A command and a webhook without a template get it as JSON.
 type Message struct {
-	Cluster  string    `json:"cluster"`
-	Event    uint64    `json:"event,omitempty"` // The sequence number; 0 for quorum alerts and tests.
-	Epoch    uint64    `json:"epoch,omitempty"` // The group's epoch.
-	Kind     Kind      `json:"kind"`
-	Severity Severity  `json:"severity"`
-	Subject  string    `json:"subject"` // Shared by an incident and its resolution.
-	Over     bool      `json:"over"`    // The message resolves an incident.
-	Time     time.Time `json:"time"`    // When the event happened.
-	By       string    `json:"by"`      // The sending node.
-	Place
-	Words
+	Cluster string `json:"cluster"`
+	Event   uint64 `json:"event,omitempty"` // The sequence number of the event; 0 for quorum alerts and tests.
+	Kind    Kind   `json:"kind"`
+	// Resolved means that the message reports the end of an incident. Severity remains that of the incident.
+	Resolved bool `json:"resolved"`
+	// AlertSkipped means that the incident was over before an alert could be sent, so this resolution is its only message.
+	AlertSkipped bool `json:"alert_skipped,omitempty"`
+	// DedupKey is the same in the alert and the resolution of an incident, and differs between incidents.
+	DedupKey string    `json:"dedup_key"`
+	Time     time.Time `json:"time"` // When the event happened.
+	By       string    `json:"by"`   // The sending node.
+
+	// Description is the incident as the status shows it. Its Code is empty in a message about a plain event.
+	incident.Description
+
+	Epoch uint64 `json:"epoch,omitempty"` // The group's epoch.
+	From  string `json:"from,omitempty"`  // The previous owner.
+	To    string `json:"to,omitempty"`    // The new owner.
+
+	// The following fields describe the cluster at the time the message is sent.
+
+	Impact         Impact          `json:"impact"`
+	Clients        string          `json:"clients"` // Impact in English.
+	OtherIncidents []OtherIncident `json:"other_incidents,omitempty"`
+
+	Title string `json:"title"` // One line that starts with the severity. It is the subject of an email.
+	Text  string `json:"text"`  // The title and all details, on labeled lines.
 }
 
-// Place says what a message is about. Each field may be empty.
-type Place struct {
-	Group string `json:"group,omitempty"`
-	Node  string `json:"node,omitempty"`
-	From  string `json:"from,omitempty"` // The previous owner.
-	To    string `json:"to,omitempty"`   // The new owner.
+// Impact states whether clients are affected.
+type Impact string
+
+const (
+	ImpactNone     Impact = "none"
+	ImpactAffected Impact = "affected"
+	ImpactUnknown  Impact = "unknown" // The sender has no quorum.
+)
+
+// OtherIncident is an open incident that a message mentions but is not about.
+type OtherIncident struct {
+	ID       uint64           `json:"id"`
+	Code     catalog.Code     `json:"code"`
+	Severity catalog.Severity `json:"severity"`
+	Summary  string           `json:"summary"`
 }
 
-// Words holds the human-readable parts of a message.
-type Words struct {
-	Title   string `json:"title"`   // one line
-	What    string `json:"what"`    // what happened
-	Clients string `json:"clients"` // whether they are served now
-	Advice  string `json:"advice"`  // what to do
-	Text    string `json:"text"`    // all of it, in some lines
-}
+// maxListed limits each list in a message, because chat services reject long messages.
+const maxListed = 10
 
-// ClusterStatus is the state of the cluster at the time a message is sent.
-type ClusterStatus struct {
-	Groups  []GroupStatus
-	Margin  string // the losses that the cluster can still take, in words
-	Removed bool   // the other nodes refuse this one
-}
-
-// GroupStatus is the current state of one group.
-type GroupStatus struct {
-	Name             string
-	Owner            string
-	State            string
-	Served           bool
-	Settled          bool   // it is not between two states
-	OfflineRequested bool   // an administrator wants it offline
-	HasReadyStandby  bool   // another node is ready to take it
-	UnhealthyService string // a service of it that does not pass its probes on the owner; empty: there is none
-}
-
-// isFullyOnline reports that all of the group serves.
-func (g GroupStatus) isFullyOnline() bool {
-	return g.Served && g.State == "online" && g.UnhealthyService == ""
-}
-
-// selectGroups are the groups that a message is about: one, or all.
-func (n ClusterStatus) selectGroups(group string) []GroupStatus {
-	if group == "" {
-		return n.Groups
+// eventMessage returns the message about an event. st is the current state.
+func eventMessage(st cluster.State, e cluster.Event, now time.Time) Message {
+	var m Message
+	if change := e.Incident; change != nil {
+		m = incidentMessage(change.Incident, change.Transition == incident.Resolved, now)
+		m.AlertSkipped = m.Resolved && !change.Incident.Notified
+		m.DedupKey = fmt.Sprintf("%s/%s/%d", st.Cluster, m.Code, m.ID)
+	} else {
+		m = plainEventMessage(e)
+		m.DedupKey = fmt.Sprintf("%s/event/%d", st.Cluster, e.Seq)
 	}
-	return slices.DeleteFunc(slices.Clone(n.Groups), func(g GroupStatus) bool { return g.Name != group })
+	m.Cluster, m.Event, m.Time, m.Epoch = st.Cluster, e.Seq, e.Time, e.Epoch
+	return m.withOpenIncidents(st.Incidents, now).withText()
 }
 
-// isSettled reports whether the groups that a message is about have reached the state in which they stay, or have a
-// trouble that lasts.
-func (n ClusterStatus) isSettled(group string, troubles map[string]cluster.OpenIncident) bool {
-	return !slices.ContainsFunc(n.selectGroups(group), func(g GroupStatus) bool {
-		u, lasts := troubles[g.Name]
-		tried := group != "" && u.Kind == string(cluster.CmdGroupFailed) // again, mostly after a second
-		return !g.Settled && !(lasts && !u.Moved && !u.ChangesOwner() && !tried)
-	})
+func incidentMessage(in incident.Incident, resolved bool, now time.Time) Message {
+	return Message{Kind: Kind(in.Kind().Category), Resolved: resolved, Description: in.Describe(now, nil),
+		From: in.Args["from"], To: in.Args["to"]}
 }
 
-// unserved are the groups that should be served and are not.
-func (n ClusterStatus) unserved(group string) (out []string) {
-	for _, g := range n.selectGroups(group) {
-		if !g.Served && !g.OfflineRequested {
-			out = append(out, g.Name)
-		}
-	}
-	return out
-}
-
-// stuck reports that a group is not served, and does not just start or stop. An ordered start may take minutes.
-func (n ClusterStatus) stuck(group string) bool {
-	return slices.ContainsFunc(n.selectGroups(group), func(g GroupStatus) bool {
-		return !g.Served && !g.OfflineRequested && g.State != "pending"
-	})
-}
-
-// clients says whether clients are served now.
-func (n ClusterStatus) clients(group string) string {
-	all, down := n.selectGroups(group), n.unserved(group)
+// plainEventMessage describes an event that is not the transition of an incident. Such a message has no resolution.
+func plainEventMessage(e cluster.Event) Message {
+	m := Message{Kind: plainEventKind(e), From: e.From, To: e.To}
+	m.Severity, m.Subject, m.Start = catalog.Info, incident.Subject{Node: e.Node, Group: e.Group}, e.Time
+	explanation := cmp.Or(e.Reason.Message.String(), e.Kind)
 	switch {
-	case len(all) == 0 && group != "":
-		return "the group is no longer configured"
-	case group != "" && all[0].OfflineRequested:
-		return "not served, as an administrator has ordered"
-	case group != "" && len(down) > 0:
-		return "NOT served: the group is " + all[0].State + on(all[0].Owner)
-	case group != "" && all[0].UnhealthyService != "":
-		return fmt.Sprintf("served by %s, where %s does not pass its probes", all[0].Owner, all[0].UnhealthyService)
-	case group != "":
-		return "served by " + all[0].Owner
-	case len(down) > 0:
-		return "those of " + strings.Join(down, ", ") + " are NOT served"
-	case slices.ContainsFunc(all, func(g GroupStatus) bool { return g.OfflineRequested }):
-		return "served, except where an administrator has taken the group offline"
-	}
-	return "served, of every group"
-}
-
-// composeMessage writes the message about the event at i.
-func composeMessage(st cluster.State, i int, now ClusterStatus) Message {
-	e := &st.Events[i]
-	n := classifyEvent(st.Events, i, st.Nodes)
-	if e.Kind == string(cluster.CmdGroupFailed) && slices.ContainsFunc(now.selectGroups(e.Group), GroupStatus.isFullyOnline) {
-		n.needsOperator, n.advice = false, "it was tried again, and works; find out why it had failed: `hactl why "+e.Group+"`"
-	}
-	m := Message{Cluster: st.Cluster, Event: e.Seq, Epoch: e.Epoch, Kind: n.kind, Subject: n.subject, Over: n.over,
-		Time: e.Time, Place: Place{Group: e.Group, Node: e.Node, From: e.From, To: e.To},
-		Words: Words{Title: n.title, What: e.Reason.Message.String(), Clients: now.clients(e.Group), Advice: n.advice}}
-	switch {
-	case m.Clients != "served by "+e.Node:
-	case e.Reason.Rule == cluster.RuleVIPUnreachable:
-		m.Clients += ", if they reach it"
-	case e.Reason.Cause == cluster.CauseDown && st.OpenIncidents()[e.Group].Seq == e.Seq: // its probes do not condemn it yet
-		m.Clients = "probably NOT served, although " + e.Node + " has the group"
-	}
-	if e.Reason.Rule == cluster.RuleBalancer && n.needsOperator {
-		m.Clients = "probably NOT served, if they come by way of httpd"
-	}
-	down := len(now.unserved(e.Group)) > 0
-	beside := e.Group == "" || n.kind == Standby // an outage has a message of its own
-	if n.informational || beside {
-		// A pause of the database fails the standby at once, and mostly ends before it counts as an outage.
-		down = now.stuck(e.Group) && n.kind != Standby
-	}
-	switch {
-	case n.informational && !down, n.over && beside:
-		m.Severity = Info
-	case down, n.needsOperator && n.kind != Fencing:
-		m.Severity = Critical
-	case n.over:
-		m.Severity = Info
+	case mayLeaveNodeOff(e):
+		m.Severity = catalog.Warning
+		m.Summary = "node " + e.Node + " may be powered off after a fence operation"
+		m.Remedy = fmt.Sprintf("If `hactl status` shows node %s as down, check its power state. To power it on, run "+
+			"`hactl node fence --action on %[1]s`.", e.Node)
+	case isMissedSwitchover(e):
+		m.Severity = catalog.Warning
+		m.Summary = "the scheduled switchover of group " + e.Group + " did not take place"
+		m.Remedy = fmt.Sprintf("Fix the cause. Then run `hactl switchover %s`, or schedule it again with --at.", e.Group)
+	case e.ChangesOwner():
+		m.Summary = describeOwnerChange(e)
 	default:
-		m.Severity = Warning
+		m.Summary = explanation
+		return m
 	}
-	var more []string
-	for _, g := range now.selectGroups(e.Group) {
-		if n.kind == Failover && g.Served && !g.HasReadyStandby {
-			more = append(more, "no other node is ready to take the group: the next failure would be an outage")
+	m.Cause = explanation
+	return m
+}
+
+func describeOwnerChange(e cluster.Event) string {
+	switch {
+	case e.To == "":
+		return fmt.Sprintf("group %s has left %s and has no owner", e.Group, e.From)
+	case e.From == "" || e.From == e.To:
+		return fmt.Sprintf("group %s is assigned to %s", e.Group, e.To)
+	}
+	return fmt.Sprintf("group %s has moved from %s to %s", e.Group, e.From, e.To)
+}
+
+// quorumMessage returns a node's own message about a loss of quorum, which no leader can record.
+func quorumMessage(clusterName string, in incident.Incident, open incident.Log, now time.Time) Message {
+	m := incidentMessage(in, in.Resolved, now)
+	m.Cluster, m.Time = clusterName, now
+	m.DedupKey = fmt.Sprintf("%s/%s/%s/%d", clusterName, in.Code, in.Subject.Node, in.Since.Unix())
+	// Without quorum the replicated incidents may be outdated, so the alert does not list them.
+	switch groups := in.Args["groups"]; {
+	case in.Resolved:
+		m = m.withOpenIncidents(open, now)
+	case groups != "":
+		m.Impact = ImpactAffected
+		m.Clients = fmt.Sprintf("Affected. Group %s is down, unless the other nodes have quorum and have taken over.", groups)
+	default:
+		m.Impact = ImpactUnknown
+		m.Clients = fmt.Sprintf("Unknown. The groups are down, unless the other nodes have quorum without %s.", in.Subject.Node)
+	}
+	return m.withText()
+}
+
+// omissionMessage reports events that a receiver will never get. rejected is the number that it has rejected.
+func omissionMessage(st cluster.State, q queue, rejected int, now time.Time) Message {
+	m := Message{Cluster: st.Cluster, Event: q.lastOmitted, Kind: Omitted, Time: now, DedupKey: st.Cluster + "/omitted"}
+	m.Severity, m.Start = catalog.Warning, now
+	switch count := q.omitted + rejected; {
+	case q.estimated:
+		m.Summary = fmt.Sprintf("up to %d notifications were not delivered", count)
+	case count == 1:
+		m.Summary = "1 notification was not delivered"
+	default:
+		m.Summary = fmt.Sprintf("%d notifications were not delivered", count)
+	}
+	m.Cause = "This receiver rejected the notifications, or was unreachable for too long."
+	m.Remedy = "Run `hactl status` and `hactl events` to see what you missed."
+	return m.withOpenIncidents(st.Incidents, now).withText()
+}
+
+// testMessage returns the message of `hactl notify test`.
+func testMessage(clusterName string, open incident.Log, now time.Time) Message {
+	m := Message{Cluster: clusterName, Kind: Test, Time: now, DedupKey: clusterName + "/test"}
+	m.Severity, m.Start = catalog.Info, now
+	m.Summary = "this is a test notification"
+	m.Cause = "An administrator ran `hactl notify test`."
+	return m.withOpenIncidents(open, now).withText()
+}
+
+// withOpenIncidents adds whether clients are affected now, and which other incidents need attention.
+func (m Message) withOpenIncidents(log incident.Log, now time.Time) Message {
+	var outages []string
+	for _, in := range log.Active() {
+		kind := in.Kind()
+		if kind.Severity == catalog.Info {
+			continue
+		}
+		d := in.Describe(now, nil)
+		if kind.Category == catalog.CategoryOutage && len(outages) < maxListed {
+			outages = append(outages, d.Summary)
+		}
+		if in.ID != m.ID && len(m.OtherIncidents) < maxListed {
+			m.OtherIncidents = append(m.OtherIncidents, OtherIncident{d.ID, d.Code, d.Severity, d.Summary})
 		}
 	}
-	if m.Severity == Critical && m.Advice == "" {
-		more = append(more, "see `hactl status`")
-	}
-	if n.kind == Node && !n.over && now.Margin != "" {
-		more = append(more, now.Margin)
-	}
-	m.Advice = join(append([]string{m.Advice}, more...))
-	return m.finish(fmt.Sprintf("event %d of %s%s; `hactl events --since %d --long` shows it", e.Seq, timefmt.Timestamp(e.Time),
-		epoch(e.Epoch), e.Seq-1))
-}
-
-func epoch(n uint64) string {
-	if n == 0 {
-		return ""
-	}
-	return fmt.Sprintf(", epoch %d", n)
-}
-
-// join makes one line of what is not empty.
-func join(parts []string) string {
-	return strings.Join(slices.DeleteFunc(parts, func(s string) bool { return s == "" }), "; ")
-}
-
-// finish writes the whole text.
-func (m Message) finish(details string) Message {
-	m.Title = m.Cluster + ": " + text.OneLine(m.Title)
-	m.Advice = cmp.Or(m.Advice, "nothing")
-	m.Text = fmt.Sprintf("%s\n\nWhat happened: %s\nClients: %s\nWhat to do: %s\n", m.Title, text.OneLine(m.What), m.Clients,
-		text.OneLine(m.Advice))
-	if details != "" {
-		m.Text += "Details: " + details + "\n"
+	m.Impact, m.Clients = ImpactNone, "Not affected now."
+	if len(outages) > 0 {
+		m.Impact, m.Clients = ImpactAffected, "Affected now: "+strings.Join(outages, ", ")+"."
 	}
 	return m
 }
 
-// omissionMessage is the message about older news that a receiver never got.
-func omissionMessage(st cluster.State, q queue, refused int) Message {
-	few := ""
-	if q.estimated {
-		few = "up to "
+// withText sets Title and Text from the other fields.
+func (m Message) withText() Message {
+	tag, headline := strings.ToUpper(string(m.Severity)), m.Summary
+	if m.Resolved {
+		tag, headline = "RESOLVED", m.Resolution
 	}
-	n := q.omitted + refused
-	events := "events were"
-	if n == 1 {
-		events = "event was"
+	if m.AlertSkipped && m.Downtime > 0 {
+		headline += " after an outage of " + timefmt.Duration(m.Downtime)
 	}
-	m := Message{Cluster: st.Cluster, Event: q.lastOmitted, Kind: leftOut, Severity: Warning, Subject: "notifications",
-		Time: latestEventTime(st),
-		Words: Words{Title: fmt.Sprintf("%s%d %s left out", few, n, events),
-			What:    "this receiver did not take them for too long, or refused them",
-			Clients: "see the messages after this one", Advice: "`hactl events --since 0` shows what happened"}}
-	return m.finish("")
-}
+	m.Title = fmt.Sprintf("[%s] %s: %s", tag, m.Cluster, text.OneLine(headline))
 
-// latestEventTime returns the time of the latest event, or zero if there is none.
-func latestEventTime(st cluster.State) time.Time {
-	if len(st.Events) == 0 {
-		return time.Time{}
+	var body strings.Builder
+	body.WriteString(m.Title + "\n\n")
+	line := func(label, value string) {
+		if value != "" {
+			fmt.Fprintf(&body, "%s: %s\n", label, text.OneLine(value))
+		}
 	}
-	return st.Events[len(st.Events)-1].Time
-}
-
-// testMessage is the message of hactl notify test.
-func testMessage(cluster string, now ClusterStatus, at time.Time) Message {
-	return Message{Cluster: cluster, Kind: Test, Severity: Info, Subject: "test", Time: at,
-		Words: Words{Title: "this is a test", What: "an administrator has run `hactl notify test`",
-			Clients: now.clients("")}}.finish("")
-}
-
-// quorumMessage reports that a node has lost or regained quorum. The node sends it itself, as there may be no leader.
-func quorumMessage(clusterName, node string, since time.Duration, over bool, now ClusterStatus, at time.Time) Message {
-	lasted := timefmt.Duration(since)
-	m := Message{Cluster: clusterName, Kind: Majority, Severity: Critical, Subject: "majority at " + node, Time: at,
-		Place: Place{Node: node},
-		Words: Words{Title: node + " has no majority of the nodes",
-			What:    fmt.Sprintf("%s has known no leader for %s: %s", node, lasted, cmp.Or(now.Margin, "no quorum")),
-			Clients: "served only if the other nodes are a majority without " + node,
-			Advice: "look at `hactl status` on every node; start what is down, and repair the network between the nodes. " +
-				"Only if the others are lost for good: `hactl cluster force-quorum`"}}
-	if over {
-		m.Severity, m.Over = Info, true
-		m.Title = node + " belongs to a majority again"
-		m.What = fmt.Sprintf("%s knows a leader again, after %s", node, lasted)
-		m.Clients, m.Advice = now.clients(""), ""
+	if m.Resolved {
+		line("Problem", m.Summary)
 	}
-	return m.finish("")
+	if m.AlertSkipped {
+		line("Note", "The problem was over before an alert could be sent.")
+	}
+	line("Cause", m.Cause)
+	line("Clients", m.Clients)
+	if m.Resolved {
+		line("If it happens again", m.Remedy)
+	} else {
+		line("What to do", m.Remedy)
+	}
+	for _, other := range m.OtherIncidents {
+		line("Still open", fmt.Sprintf("%s (%s, %s)", other.Summary, other.Severity, other.Code))
+	}
+	body.WriteString("\n")
+	line("Group", m.Subject.Group)
+	line("Resource", m.Subject.Resource)
+	line("Node", m.Subject.Node)
+	if m.Code == "" {
+		line("Time", timefmt.Timestamp(m.Time))
+	} else {
+		line("Start", timefmt.Timestamp(m.Start))
+		if !m.End.IsZero() {
+			line("End", timefmt.Timestamp(m.End))
+		}
+		if m.Downtime > 0 {
+			line("Downtime", timefmt.Duration(m.Downtime))
+		}
+		line("Incident", fmt.Sprintf("%s (%s)", m.Code, m.Severity))
+		line("More information", "hactl explain "+string(m.Code))
+	}
+	m.Text = body.String()
+	return m
 }

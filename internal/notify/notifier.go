@@ -12,6 +12,7 @@ import (
 
 	"hacluster/internal/clock"
 	"hacluster/internal/cluster"
+	"hacluster/internal/incident"
 )
 
 // ReplicatedState reads and changes the cluster state through Raft.
@@ -25,13 +26,14 @@ type ReplicatedState interface {
 type Election interface {
 	LeadershipChanged() <-chan struct{} // The channel is closed when Leader may have changed.
 	Leader() string                     // The result is empty if no leader is known.
-	IsCommitStalled() bool              // This node leads but cannot commit. No channel signals this.
 }
 
 // Agent is what a Notifier needs from the node that it runs on.
 type Agent interface {
-	// NotificationSummary returns the current status. It is called just before a message is composed.
-	NotificationSummary(ctx context.Context) ClusterStatus
+	// QuorumStatus returns the current status of this node. It must not block.
+	QuorumStatus() QuorumStatus
+	// PeerHandlesQuorumAlert reports whether HandlesQuorumAlert is true on any other member that can be reached.
+	PeerHandlesQuorumAlert(ctx context.Context, receiver string) bool
 	// RelayNotification calls Send on other nodes. It returns the receiver's response and whether any node succeeded.
 	RelayNotification(ctx context.Context, req RelayRequest, timeout time.Duration) (response string, sent bool)
 }
@@ -47,7 +49,9 @@ type Config struct {
 	Agent    Agent
 	Go       func(func()) // Starts a goroutine that the agent waits for when it stops.
 	IsLeader func() bool  // Whether this node is the leader and has applied all earlier log entries.
-	OnChange func()       // Called when the result of Warnings may have changed. It must not block.
+	OnChange func()       // Called when Conditions may have changed, or an alert was sent. It must not block.
+
+	QuorumAlertFile string // Where a quorum alert is kept until it is resolved.
 }
 
 // RelayRequest is a message that another node should deliver on the leader's behalf.
@@ -63,12 +67,16 @@ type Notifier struct {
 	state    ReplicatedState
 	election Election
 
-	mu      sync.Mutex
-	senders []*sender
+	mu          sync.Mutex
+	senders     []*sender
+	quorum      quorumTracker
+	resolutions map[string][]incident.Incident // The resolved quorum alerts that remain to be sent, by receiver.
 }
 
 // New returns a Notifier. It can be called before Raft is open; see Open.
-func New(c Config) *Notifier { return &Notifier{cfg: c} }
+func New(c Config) *Notifier {
+	return &Notifier{cfg: c, quorum: quorumTracker{node: c.Node}, resolutions: map[string][]incident.Incident{}}
+}
 
 // Open connects the Notifier to Raft. Call it before Configure.
 func (n *Notifier) Open(l ReplicatedState, e Election) { n.state, n.election = l, e }
@@ -102,12 +110,10 @@ func (n *Notifier) currentSenders() []*sender {
 	return slices.Clone(n.senders)
 }
 
-// Warnings describes the receivers that are failing or are not set up correctly on this node.
-func (n *Notifier) Warnings() (out []string) {
+// Conditions lists the receivers that are failing or are not set up correctly on this node.
+func (n *Notifier) Conditions() (out []incident.Condition) {
 	for _, s := range n.currentSenders() {
-		if text := s.delivery.warning(s.receiver.Name); text != "" {
-			out = append(out, text)
-		}
+		out = append(out, s.delivery.conditions(n.cfg.Node, s.receiver.Name)...)
 	}
 	return out
 }
@@ -120,7 +126,7 @@ type TestResult struct {
 }
 
 // ErrUnknownReceiver means that no configured receiver has the given name.
-var ErrUnknownReceiver = errors.New("there is no such receiver")
+var ErrUnknownReceiver = errors.New("no receiver has that name")
 
 // SendTest sends a test message to the named receiver, or to all if name is empty. It returns
 // ErrUnknownReceiver if none matches.
@@ -129,7 +135,7 @@ func (n *Notifier) SendTest(ctx context.Context, name string) ([]TestResult, err
 	if len(senders) == 0 {
 		return nil, ErrUnknownReceiver
 	}
-	m := testMessage(n.cfg.Cluster, n.cfg.Agent.NotificationSummary(ctx), time.Now())
+	m := testMessage(n.cfg.Cluster, n.state.State().Incidents, time.Now())
 	m.By = n.cfg.Node
 	out := make([]TestResult, len(senders))
 	var sending sync.WaitGroup
@@ -159,9 +165,9 @@ func (n *Notifier) Send(ctx context.Context, e RelayRequest) (response string, e
 	return "", ErrUnknownReceiver
 }
 
-func (n *Notifier) warnOnError(what, receiver string, err error) {
+func (n *Notifier) warnOnError(msg, receiver string, err error) {
 	if err != nil && n.cfg.Ctx.Err() == nil {
-		n.cfg.Log.Warn(what, "receiver", receiver, "err", err)
+		n.cfg.Log.Warn(msg, "receiver", receiver, "err", err)
 	}
 }
 
@@ -175,7 +181,7 @@ func (n *Notifier) saveCursor(ctx context.Context, receiver string, event uint64
 		By:      n.cfg.Node,
 	})
 	if err == nil && !res.Applied && !res.Stale {
-		err = fmt.Errorf("not applied: %s", res.Why)
+		err = fmt.Errorf("the command was rejected: %s", res.Why)
 	}
 	return err
 }

@@ -8,6 +8,7 @@ import (
 	"io"
 	"log/slog"
 	"net/http"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -15,30 +16,35 @@ import (
 	"testing/synctest"
 	"time"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
+	"hacluster/internal/incident"
 )
 
 // fakeCluster is an in-memory replicated state and a webhook receiver that can fail.
 type fakeCluster struct {
 	t *testing.T
 
-	mu           sync.Mutex
-	st           cluster.State
-	changed      chan struct{}
-	leader       string
-	behind       bool // The leader has not applied all earlier entries yet.
-	stuck        bool // The leader cannot commit.
-	now          ClusterStatus
-	cursorWrites int
-	downUntil    time.Time
-	refuses      string // The message text that gets a 400 response, or "*" for all.
-	received     []Message
-	tries        int
-	relay        *Notifier // The node that relays messages, or nil.
+	mu              sync.Mutex
+	st              cluster.State
+	changed         chan struct{}
+	leader          string
+	behind          bool                    // The leader has not applied all earlier entries yet.
+	quorum          map[string]QuorumStatus // By node. A node without an entry has quorum.
+	paused          time.Duration           // How far the nodes' clocks have jumped.
+	peer            *Notifier               // The node that others query about the quorum alert, or nil.
+	dir             string
+	unreachablePath string // The URL path of a receiver that is down.
+	cursorWrites    int
+	downUntil       time.Time
+	refuses         string // The name in the subject that gets a 400 response, or "*" for all.
+	received        []Message
+	tries           int
+	relay           *Notifier // The node that relays messages, or nil.
 }
 
 func newCluster(t *testing.T, receivers ...string) *fakeCluster {
-	c := &fakeCluster{t: t, changed: make(chan struct{}), leader: "a", now: served}
+	c := &fakeCluster{t: t, changed: make(chan struct{}), leader: "a", quorum: map[string]QuorumStatus{}, dir: t.TempDir()}
 	c.apply(cluster.Proposal{Command: cluster.InitCluster{ID: "id", Cluster: "idm"}})
 	c.apply(cluster.Proposal{Command: cluster.ApplyConfig{
 		Policy: &cluster.Policy{Receivers: receivers,
@@ -82,17 +88,14 @@ func (c *fakeCluster) record(e cluster.Event) {
 	c.set(func() {
 		c.st.Seq++
 		e.Seq, e.Time = c.st.Seq, time.Now()
-		c.st.Events = append(slices.Clone(c.st.Events), e)
+		c.st.Events = append(c.st.Events[max(0, len(c.st.Events)-cluster.MaxEvents+1):], e)
 		c.wake()
 	})
 }
 
-// raiseAlert records an event that is never suppressed as a repetition.
-func (c *fakeCluster) raiseAlert(group, text string) {
-	c.apply(cluster.Proposal{
-		Command: cluster.RecordEvent{Group: group, Node: "a"},
-		Reason:  because(cluster.RuleConflict, text),
-	})
+// raiseAlert records the alert of an incident that can be recognized by its name.
+func (c *fakeCluster) raiseAlert(group, name string) {
+	c.record(alert(newIncident(1, catalog.GroupDown, incident.Subject{Group: group, Name: name})))
 }
 
 // RoundTrip implements the receiver.
@@ -106,9 +109,9 @@ func (c *fakeCluster) RoundTrip(r *http.Request) (*http.Response, error) {
 	c.tries++
 	code := http.StatusOK
 	switch {
-	case time.Now().Before(c.downUntil):
+	case time.Now().Before(c.downUntil), r.URL.Path == c.unreachablePath:
 		return nil, errors.New("connection refused")
-	case c.refuses == "*", c.refuses != "" && m.What == c.refuses:
+	case c.refuses == "*", c.refuses != "" && m.Subject.Name == c.refuses:
 		code = http.StatusBadRequest
 	default:
 		c.received = append(c.received, m)
@@ -131,13 +134,13 @@ func (c *fakeCluster) messages() (sent []Message, tries, cursorWrites int) {
 	return slices.Clone(c.received), c.tries, c.cursorWrites
 }
 
-// receivedFor returns the texts of the accepted messages about a group, oldest first.
+// receivedFor returns the names in the subjects of the accepted messages about a group, oldest first.
 func (c *fakeCluster) receivedFor(group string) (out []string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, m := range c.received {
-		if m.Group == group {
-			out = append(out, m.What)
+		if m.Subject.Group == group {
+			out = append(out, m.Subject.Name)
 		}
 	}
 	return out
@@ -169,10 +172,16 @@ func (m member) Leader() string {
 	return m.leader
 }
 
-func (m member) IsCommitStalled() bool {
+func (m member) IsCaughtUp(uint64) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.stuck && m.leader == m.name
+	return !m.behind
+}
+
+func (m member) clock() time.Time {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return time.Now().Add(m.paused)
 }
 
 func (m member) leads() bool {
@@ -181,10 +190,20 @@ func (m member) leads() bool {
 	return m.leader == m.name && !m.behind
 }
 
-func (m member) NotificationSummary(context.Context) ClusterStatus {
+func (m member) QuorumStatus() QuorumStatus {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.now
+	if status, ok := m.quorum[m.name]; ok {
+		return status
+	}
+	return QuorumStatus{HasQuorum: true}
+}
+
+func (m member) PeerHandlesQuorumAlert(_ context.Context, receiver string) bool {
+	m.mu.Lock()
+	peer := m.peer
+	m.mu.Unlock()
+	return peer != nil && peer.HandlesQuorumAlert(receiver)
 }
 
 func (m member) RelayNotification(ctx context.Context, req RelayRequest, _ time.Duration) (string, bool) {
@@ -213,11 +232,12 @@ func (c *fakeCluster) startNode(name string, receivers ...Receiver) (p *Notifier
 	ctx, cancel := context.WithCancel(c.t.Context())
 	var running sync.WaitGroup
 	m := member{c, name}
-	p = New(Config{Ctx: ctx, Node: name, Cluster: "idm", Clock: time.Now, Log: slog.New(slog.DiscardHandler),
+	p = New(Config{Ctx: ctx, Node: name, Cluster: "idm", Clock: m.clock, Log: slog.New(slog.DiscardHandler),
 		Go: running.Go, IsLeader: m.leads, OnChange: func() {},
-		Agent: m})
+		Agent: m, QuorumAlertFile: filepath.Join(c.dir, name)})
 	p.Open(m, m)
 	p.Configure(receivers)
+	running.Go(func() { p.Run(ctx) })
 	return p, func() {
 		cancel()
 		running.Wait()
@@ -226,7 +246,7 @@ func (c *fakeCluster) startNode(name string, receivers ...Receiver) (p *Notifier
 
 func hookReceiver(name string) Receiver {
 	return Receiver{Name: name, Type: Webhook, Events: DefaultKinds, Timeout: DefaultTimeout,
-		Leaderless: DefaultLeaderlessDelay, HTTP: WebhookConfig{URL: "http://receiver/" + name}}
+		QuorumAlertDelay: DefaultQuorumAlertDelay, HTTP: WebhookConfig{URL: "http://receiver/" + name}}
 }
 
 // Ten events while the receiver is down for a minute and the leader changes twice, once by a crash: none is lost, and
@@ -311,9 +331,9 @@ func TestBacklogOfDeadReceiverIsBounded(t *testing.T) {
 			c.raiseAlert("web", fmt.Sprint(i))
 			time.Sleep(time.Second)
 		}
-		if w := p.Warnings(); len(w) != 1 || !strings.Contains(w[0], "notify ops takes no messages") ||
-			!strings.Contains(w[0], "connection refused") {
-			t.Errorf("unexpected warnings %q", w)
+		if w := p.Conditions(); len(w) != 1 || w[0].Code != catalog.NotificationFailed || w[0].Subject.Name != "ops" ||
+			w[0].Cause.Code != catalog.ReceiverUnreachable || !strings.Contains(w[0].Cause.String(), "connection refused") {
+			t.Errorf("unexpected conditions %+v", w)
 		}
 		time.Sleep(time.Until(end))
 		if _, tries, _ := c.messages(); tries > 400 {
@@ -323,11 +343,12 @@ func TestBacklogOfDeadReceiverIsBounded(t *testing.T) {
 		if got := c.receivedFor("web"); len(got) != maxWaiting || got[0] != "50" {
 			t.Errorf("sent %d, from %s", len(got), got[0])
 		}
-		if sent, _, _ := c.messages(); len(c.receivedFor("")) != 1 || sent[0].Title != "idm: 50 events were left out" {
+		if sent, _, _ := c.messages(); len(c.receivedFor("")) != 1 || sent[0].Kind != Omitted ||
+			!strings.HasPrefix(sent[0].Summary, "50 ") {
 			t.Errorf("unexpected result %+v", sent[0])
 		}
-		if w := p.Warnings(); len(w) > 0 {
-			t.Errorf("unexpected warnings %q", w)
+		if w := p.Conditions(); len(w) > 0 {
+			t.Errorf("unexpected conditions %+v", w)
 		}
 	})
 }
@@ -345,14 +366,14 @@ func TestRejectedMessageDoesNotBlockQueue(t *testing.T) {
 		if got := c.receivedFor("web"); !slices.Equal(got, []string{"0", "2", "3"}) {
 			t.Errorf("unexpected messages %q", got)
 		}
-		if sent, _, _ := c.messages(); len(sent) != 4 || !strings.Contains(sent[1].Title, "1 event was left out") {
+		if sent, _, _ := c.messages(); len(sent) != 4 || sent[1].Kind != Omitted {
 			t.Errorf("unexpected result %+v", sent)
 		}
 	})
 }
 
 // An archived chat channel rejects every message, including the omission notice.
-func TestWarningPersistsWhileReceiverRejects(t *testing.T) {
+func TestConditionPersistsWhileReceiverRejects(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, "ops")
 		p, stop := c.startNode("a", hookReceiver("ops"))
@@ -360,141 +381,45 @@ func TestWarningPersistsWhileReceiverRejects(t *testing.T) {
 		c.set(func() { c.refuses = "*" })
 		c.raiseAlert("web", "0")
 		time.Sleep(time.Hour)
-		if w := p.Warnings(); len(w) != 1 || !strings.Contains(w[0], "400") {
-			t.Errorf("unexpected warnings %q", w)
+		if w := p.Conditions(); len(w) != 1 || w[0].Cause.Code != catalog.ReceiverRejects || !strings.Contains(w[0].Cause.String(), "400") {
+			t.Errorf("unexpected conditions %+v", w)
 		}
 		c.set(func() { c.refuses = "" })
 		c.raiseAlert("web", "1")
 		time.Sleep(time.Hour)
-		if w := p.Warnings(); len(w) > 0 {
-			t.Errorf("unexpected warnings %q", w)
+		if w := p.Conditions(); len(w) > 0 {
+			t.Errorf("unexpected conditions %+v", w)
 		}
 	})
 }
 
-func TestMessageWaitsForGroupToSettle(t *testing.T) {
+// A receiver that has just come back may reject one request, for example while a proxy in front of it starts.
+func TestConnectionFailuresDoNotCountAsRejections(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, "ops")
-		moving := ClusterStatus{Groups: []GroupStatus{{Name: "web", Owner: "b", State: "pending"}}}
-		c.set(func() { c.now = moving })
 		_, stop := c.startNode("a", hookReceiver("ops"))
 		defer stop()
+		c.set(func() { c.downUntil, c.refuses = time.Now().Add(10*time.Second), "0" })
 		c.raiseAlert("web", "0")
-		time.Sleep(2 * time.Second)
-		if got := c.receivedFor("web"); len(got) > 0 {
-			t.Error("message was sent before the group settled")
-		}
-		c.set(func() { c.now = served })
-		time.Sleep(time.Second)
-		if sent, _, _ := c.messages(); len(sent) != 1 || sent[0].Clients != "served by b" {
-			t.Errorf("unexpected messages %+v", sent)
-		}
-		c.set(func() { c.now = moving })
-		c.raiseAlert("web", "1")
-		time.Sleep(maxSettleDelay + time.Second)
-		if sent, _, _ := c.messages(); len(sent) != 2 || !strings.Contains(sent[1].Clients, "NOT served") {
-			t.Errorf("unexpected messages %+v", sent)
-		}
-	})
-}
-
-// The leader changes every few seconds, and the group never finishes starting.
-func TestNewLeaderDoesNotRestartSettleDelay(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, "ops")
-		c.set(func() { c.now = ClusterStatus{Groups: []GroupStatus{{Name: "web", Owner: "b", State: "pending"}}} })
-		c.raiseAlert("web", "0")
-		for range 2 {
-			_, stop := c.startNode("a", hookReceiver("ops"))
-			time.Sleep(6 * time.Second)
-			c.set(func() { c.leader = "" })
-			stop()
-			c.set(func() { c.leader = "a" })
-		}
-		if sent, _, _ := c.messages(); len(sent) != 1 {
-			t.Errorf("unexpected messages %+v", sent)
-		}
-	})
-}
-
-// An incident is sent only once, so a recovery that lasts one second must not lower its severity.
-func TestFailureIsDowngradedOnlyAfterStableRecovery(t *testing.T) {
-	leaves := func(rule cluster.Rule) func(*fakeCluster) {
-		return func(c *fakeCluster) {
-			c.set(func() {
-				c.now, c.st.Groups = down, map[string]cluster.GroupState{"web": {Why: cluster.Reason{Rule: rule}}}
-			})
-		}
-	}
-	for _, next := range []struct {
-		want  Severity
-		after func(*fakeCluster)
-	}{{Critical, leaves(cluster.RuleFailover)}, {Warning, leaves(cluster.RuleMove)},
-		{Warning, func(c *fakeCluster) { c.record(recovered()) }}} {
-		want, after := next.want, next.after
-		synctest.Test(t, func(t *testing.T) {
-			c := newCluster(t, "ops")
-			_, stop := c.startNode("a", hookReceiver("ops"))
-			defer stop()
-			c.record(failed())
-			time.Sleep(time.Second)
-			after(c)
-			time.Sleep(time.Minute)
-			if sent, _, _ := c.messages(); len(sent) == 0 || sent[0].Severity != want {
-				t.Errorf("sent %+v, want %s", sent, want)
-			}
-		})
-	}
-}
-
-// A leader that cannot commit counts as having lost quorum.
-func TestStalledLeaderSendsQuorumAlert(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, "ops")
-		_, stop := c.startNode("a", hookReceiver("ops"))
-		defer stop()
-		time.Sleep(time.Second)
-		c.mu.Lock()
-		c.stuck = true // No change is signaled.
-		c.mu.Unlock()
-		time.Sleep(DefaultLeaderlessDelay + 10*time.Second)
-		if sent, _, _ := c.messages(); len(sent) != 1 || sent[0].Title != "idm: a has no majority of the nodes" {
-			t.Errorf("unexpected messages %+v", sent)
-		}
-	})
-}
-
-func TestLeaderlessNodesSendQuorumAlerts(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, "ops")
-		_, stop := c.startNode("a", hookReceiver("ops"))
-		defer stop()
-		_, stop2 := c.startNode("w", hookReceiver("ops"))
-		defer stop2()
-		c.setLeader("")
-		time.Sleep(DefaultLeaderlessDelay - time.Second)
-		if sent, _, _ := c.messages(); len(sent) > 0 {
-			t.Errorf("unexpected messages %+v", sent)
-		}
+		time.Sleep(20 * time.Second) // The attempts at 0, 1, 3 and 7 s fail, and the one at 15 s is rejected.
+		c.set(func() { c.refuses = "" })
 		time.Sleep(time.Hour)
-		titles := func() (out []string) {
-			sent, _, _ := c.messages()
-			for _, m := range sent {
-				out = append(out, m.Title)
-			}
-			slices.Sort(out)
-			return out
-		}
-		if got := titles(); !slices.Equal(got, []string{"idm: a has no majority of the nodes",
-			"idm: w has no majority of the nodes"}) {
+		if got := c.receivedFor("web"); !slices.Equal(got, []string{"0"}) {
 			t.Errorf("unexpected messages %q", got)
 		}
-		c.set(func() { c.received = nil })
-		c.setLeader("a")
-		time.Sleep(time.Minute)
-		if got := titles(); !slices.Equal(got, []string{"idm: a belongs to a majority again",
-			"idm: w belongs to a majority again"}) {
-			t.Errorf("unexpected messages %q", got)
+	})
+}
+
+func TestMissingSecretIsCondition(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := hookReceiver("ops")
+		r.Secrets = map[string]string{"token": "/missing"}
+		p, stop := newCluster(t, "ops").startNode("b", r)
+		defer stop()
+		synctest.Wait()
+		want := incident.Key{Code: catalog.NotificationNotSetUp, Subject: incident.Subject{Node: "b", Name: "ops"}}
+		if got := p.Conditions(); len(got) != 1 || got[0].Key() != want {
+			t.Errorf("unexpected conditions %+v", got)
 		}
 	})
 }
@@ -504,19 +429,16 @@ func TestCursorAdvancesPastFilteredEvents(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, "ops")
 		r := hookReceiver("ops")
-		r.Events = []Kind{Fencing}
+		r.Events = []Kind{"fencing"}
 		_, stop := c.startNode("a", r)
 		defer stop()
 		for i := range 3 * cluster.MaxEvents {
 			c.raiseAlert("web", fmt.Sprint(i))
 			synctest.Wait()
 		}
-		c.apply(cluster.Proposal{
-			Command: cluster.RecordEvent{Node: "a"},
-			Reason:  because(cluster.RuleFenced, "it is off"),
-		})
+		c.record(staysOff)
 		synctest.Wait()
-		if sent, _, cursorWrites := c.messages(); len(sent) != 1 || sent[0].What != "it is off" || cursorWrites != 7 {
+		if sent, _, cursorWrites := c.messages(); len(sent) != 1 || sent[0].Kind != "fencing" || cursorWrites != 7 {
 			t.Errorf("%d cursor writes and messages %+v, want 7 writes and one message", cursorWrites, sent)
 		}
 	})
@@ -535,30 +457,6 @@ func TestNewLeaderSendsOnceCaughtUp(t *testing.T) {
 		c.set(func() { c.behind = false })
 		time.Sleep(time.Second)
 		if got := c.receivedFor("web"); len(got) != 1 {
-			t.Errorf("unexpected messages %q", got)
-		}
-	})
-}
-
-// A group that stays down never settles. Earlier messages must not delay its alert.
-func TestOngoingOutageSkipsSettleDelay(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, "ops")
-		_, stop := c.startNode("a", hookReceiver("ops"))
-		defer stop()
-		c.set(func() { c.now = ClusterStatus{Groups: []GroupStatus{{Name: "web", Owner: "a", State: "pending"}}} })
-		c.apply(cluster.Proposal{
-			Command: cluster.RecordEvent{Group: "web", Node: "b"},
-			Reason:  because(cluster.RuleStandby, "b"),
-		})
-		time.Sleep(8 * time.Second)
-		c.apply(cluster.Proposal{
-			Command: cluster.RecordEvent{Group: "web", Node: "a"},
-			Reason:  because(cluster.RuleEscalation, "a", cluster.CauseDown),
-		})
-		time.Sleep(settlePollInterval)
-		synctest.Wait()
-		if got := c.receivedFor("web"); len(got) != 2 {
 			t.Errorf("unexpected messages %q", got)
 		}
 	})
@@ -629,21 +527,6 @@ func TestLeaderRelaysThroughAnotherNode(t *testing.T) {
 		time.Sleep(time.Minute)
 		if sent, _, cursorWrites := c.messages(); len(sent) != 1 || sent[0].By != "b" || cursorWrites != 1 {
 			t.Errorf("messages %+v and %d cursor writes, want one relayed message and one write", sent, cursorWrites)
-		}
-	})
-}
-
-// A removed node is powered on again while the cluster is healthy.
-func TestRemovedNodeSendsNoQuorumAlert(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, "ops")
-		c.now.Removed = true
-		_, stop := c.startNode("w", hookReceiver("ops"))
-		defer stop()
-		c.setLeader("")
-		time.Sleep(time.Hour)
-		if sent, _, _ := c.messages(); len(sent) > 0 {
-			t.Errorf("unexpected messages %+v", sent)
 		}
 	})
 }

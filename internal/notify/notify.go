@@ -1,13 +1,15 @@
-// Package notify sends notifications about cluster events by webhook, command or email.
+// Package notify reports incidents and events by webhook, command or email, and writes incidents to the agent's log.
 //
 // The event log is the queue. The replicated state holds a cursor for each receiver, and the leader sends the
-// events after it, so no message is lost with the leader. Pure functions select the events and compose the
-// messages (queue.go, classify.go, message.go). See DESIGN.md.
+// events after it, so no message is lost with the leader. Package incident decides which incidents are notified. The
+// only exception is the loss of quorum, which each node tracks itself (quorum.go). See DESIGN.md.
 package notify
 
 import (
 	"slices"
 	"time"
+
+	"hacluster/internal/catalog"
 )
 
 // Type is the delivery method of a receiver.
@@ -22,36 +24,36 @@ const (
 // Types lists all delivery methods in documentation order.
 var Types = []Type{Webhook, Command, Mail}
 
-// Kind is a category of notifications that a receiver can subscribe to. It covers both an incident and its
-// resolution.
+// Kind is a class of notifications that a receiver can subscribe to. It is either a catalog.Category, which covers the
+// alerts and resolutions of its incidents, or one of the following constants.
 type Kind string
 
 const (
-	Failover Kind = "failover" // A group changed owner because of a failure.
-	Failed   Kind = "failed"   // A group has failed or is blocked.
-	Outage   Kind = "outage"   // A service is unavailable.
-	Node     Kind = "node"     // A member or witness is unreachable.
-	Standby  Kind = "standby"  // A hot standby cannot take over its group.
-	Majority Kind = "majority" // Quorum is lost.
-	Conflict Kind = "conflict" // Another machine uses a virtual IP.
-	Fencing  Kind = "fencing"  // A node is fenced.
-	Move     Kind = "move"     // A switchover took place.
-	Other    Kind = "other"    // Any other event, such as a request or a configuration change.
+	Switchover     Kind = "switchover"      // A planned change of owner took place, or a scheduled one was given up.
+	FenceOperation Kind = "fence-operation" // A fence operation has started or ended.
+	Other          Kind = "other"           // Any other event, such as a request or a configuration change.
 
-	leftOut Kind = "left-out" // Events were omitted. All receivers get this kind.
-	Test    Kind = "test"     // Sent by `hactl notify test`.
+	Omitted Kind = "omitted" // Notifications were not delivered. All receivers get this kind.
+	Test    Kind = "test"    // Sent by `hactl notify test`.
 )
 
-// Kinds lists the kinds that can be subscribed to, in documentation order.
-var Kinds = []Kind{Failover, Failed, Outage, Node, Standby, Majority, Conflict, Fencing, Move, Other}
+// DefaultKinds covers all incidents and no informational events.
+var DefaultKinds = incidentKinds()
 
-// DefaultKinds covers all incidents, which is every kind except Move and Other.
-var DefaultKinds = Kinds[:len(Kinds)-2]
+// Kinds lists the kinds that can be subscribed to, in documentation order.
+var Kinds = append(incidentKinds(), Switchover, FenceOperation, Other)
+
+func incidentKinds() (kinds []Kind) {
+	for _, category := range catalog.Categories() {
+		kinds = append(kinds, Kind(category))
+	}
+	return kinds
+}
 
 // Default values for Receiver.
 const (
-	DefaultTimeout         = 10 * time.Second
-	DefaultLeaderlessDelay = time.Minute
+	DefaultTimeout          = 10 * time.Second
+	DefaultQuorumAlertDelay = time.Minute
 )
 
 // Receiver is one [[notify]] table.
@@ -61,8 +63,9 @@ type Receiver struct {
 	Events  []Kind
 	Groups  []string // Empty means all groups. Events without a group always pass this filter.
 	Timeout time.Duration
-	// Leaderless is how long a node must be without a leader before it sends an alert itself.
-	Leaderless time.Duration
+	// QuorumAlertDelay is how long a node must be without quorum before it sends an alert. An owner whose groups have
+	// stopped does not wait that long.
+	QuorumAlertDelay time.Duration
 	// Secrets maps names to absolute file paths. The first line of each file is read for every message.
 	Secrets map[string]string
 

@@ -38,7 +38,7 @@ func (r Receiver) send(ctx context.Context, m Message) (response string, err err
 	case Mail:
 		response, err = r.sendMail(ctx, m, secrets)
 	default:
-		return "", fmt.Errorf("type %q is unknown to this version", r.Type)
+		return "", fmt.Errorf("this version of had does not support the receiver type %q", r.Type)
 	}
 	sanitize := func(s string) string {
 		return text.Abbreviate(secret.Redact(secret.RedactKnown(s, secrets)), maxResponseBytes)
@@ -60,7 +60,7 @@ func (r Receiver) readSecrets() (map[string]string, error) {
 	for _, name := range slices.Sorted(maps.Keys(r.Secrets)) {
 		value, err := secret.Read(r.Secrets[name])
 		if err != nil {
-			errs = append(errs, fmt.Errorf("reading the secret %s: %w", name, err))
+			errs = append(errs, fmt.Errorf("reading secret %q: %w", name, err))
 		}
 		values[name] = value
 	}

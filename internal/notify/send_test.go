@@ -12,6 +12,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"reflect"
 	"strings"
 	"testing"
 	"time"
@@ -59,14 +60,14 @@ func TestSendWebhook(t *testing.T) {
 		t.Errorf("unexpected response %q or error %v", response, err)
 	}
 	var got Message
-	if err := json.Unmarshal([]byte(h.body), &got); err != nil || got != sampleMessage() {
+	if err := json.Unmarshal([]byte(h.body), &got); err != nil || !reflect.DeepEqual(got, sampleMessage()) {
 		t.Errorf("%v\n%s", err, h.body)
 	}
 	if h.path != "/hook/s3cret" || h.header.Get("Authorization") != "Bearer s3cret" ||
 		h.header.Get("Content-Type") != "application/json" {
 		t.Errorf("%s %v", h.path, h.header)
 	}
-	r.HTTP.Body = `{"text": {{json .Text}}, "to": "{{if .Over}}end{{else}}{{.Group}}{{end}}"}`
+	r.HTTP.Body = `{"text": {{json .Text}}, "to": "{{if .Resolved}}end{{else}}{{.Group}}{{end}}"}`
 	if _, err := r.send(t.Context(), sampleMessage()); err != nil || h.body != `{"text": "two\n\"lines\"\n", "to": "web"}` {
 		t.Errorf("%v, %s", err, h.body)
 	}
@@ -85,7 +86,7 @@ func TestSendWebhook(t *testing.T) {
 		t.Errorf("without a server: %v", err)
 	}
 	r.Secrets["key"] = "/does/not/exist"
-	if _, err := r.send(t.Context(), sampleMessage()); err == nil || !strings.Contains(err.Error(), "reading the secret key") {
+	if _, err := r.send(t.Context(), sampleMessage()); err == nil || !strings.Contains(err.Error(), "reading secret \"key\"") {
 		t.Errorf("without a secret: %v", err)
 	}
 }
@@ -98,7 +99,7 @@ func TestMain(m *testing.M) {
 	switch os.Args[2] {
 	case "reads":
 		line, err := bufio.NewReader(os.Stdin).ReadString('\n')
-		fmt.Println(os.Getenv("HAD_GROUP"), os.Getenv("HAD_EPOCH"), os.Getenv("HAD_OVER"), line, err)
+		fmt.Println(os.Getenv("HAD_GROUP"), os.Getenv("HAD_EPOCH"), os.Getenv("HAD_RESOLVED"), line, err)
 	case "fails":
 		fmt.Println("no network for https://u:hunter2@h")
 		os.Exit(3)
@@ -143,16 +144,17 @@ func TestTemplates(t *testing.T) {
 	for text, want := range map[string]string{
 		"":                              "",
 		`{"a": {{json .Title}}}`:        "",
-		`{"a": "{{.Title}}"}`:           "is not JSON",
+		`{"a": "{{.Title}}"}`:           "is not valid JSON",
 		`{"a": {{json .Titel}}}`:        "Titel",
 		`{"a": {{json .Secret.key}}}`:   "",
 		`{"a": {{json .Secret.other}}}`: "other",
+		`{"a": {{json .Advice}}}`:       ".Remedy",
 		`{{`:                            "unclosed action",
 		`{{range 9999999999}}{{end}}`:   "range",
-		`{{if .Over}}{{else}}{{range 9999999999}}{{end}}{{end}}`:       "range",
+		`{{if .Resolved}}{{else}}{{range 9999999999}}{{end}}{{end}}`:   "range",
 		`{{define "a"}}{{template "a"}}{{end}}{{template "a"}}`:        "template",
 		`{{with $x := 1}}{{template "b"}}{{end}}{{define "b"}}{{end}}`: "template",
-		`{{printf "%999999d%999999d" 1 2}}`:                            "writes more than",
+		`{{printf "%999999d%999999d" 1 2}}`:                            "is longer than",
 	} {
 		err := CheckTemplate(text, secrets, true)
 		if want == "" && err != nil || want != "" && (err == nil || !strings.Contains(err.Error(), want)) {
@@ -163,7 +165,7 @@ func TestTemplates(t *testing.T) {
 
 // No template may hang or crash the nodes that validate it.
 func FuzzTemplate(f *testing.F) {
-	for _, text := range []string{`{"text": {{json .Text}}}`, "{{if .Over}}resolve{{else}}trigger{{end}}",
+	for _, text := range []string{`{"text": {{json .Text}}}`, "{{if .Resolved}}resolve{{else}}trigger{{end}}",
 		"{{.Secret.key}}", "{{range 9}}{{end}}", `{{with .Group}}{{.}}{{end}}`, `{{.Time.Format "15:04"}}`} {
 		f.Add(text)
 	}

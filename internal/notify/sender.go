@@ -2,29 +2,25 @@ package notify
 
 import (
 	"context"
-	"slices"
 	"time"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/clock"
 	"hacluster/internal/cluster"
+	"hacluster/internal/incident"
 )
 
 const (
-	proposeTimeout     = 5 * time.Second
-	leaderPollInterval = 5 * time.Second // No signal announces a stalled commit, so the leader polls.
-	idlePollInterval   = time.Minute     // A safety net, and the interval of selfCheck.
+	proposeTimeout      = 5 * time.Second
+	idlePollInterval    = time.Minute // A safety net, and the interval of selfCheck.
+	catchUpPollInterval = 100 * time.Millisecond
+
+	// peerCheckInterval is how often a node without quorum checks whether another node still handles the alert.
+	peerCheckInterval = 10 * time.Second
 
 	// maxBatchSize is the number of messages after which the cursor is saved. It limits the duplicates after
 	// a leader crash.
 	maxBatchSize = 20
-
-	// maxSettleDelay limits how long a message waits for its groups to finish starting or stopping, so that
-	// it can state whether they are available.
-	maxSettleDelay = 10 * time.Second
-	// minSettleDelay is the limit for an old event. If every new leader waited for the full delay, a flapping
-	// cluster would send nothing.
-	minSettleDelay     = 2 * time.Second
-	settlePollInterval = 100 * time.Millisecond
 )
 
 // sender delivers messages to one receiver. Only its loop uses the fields below wake.
@@ -39,11 +35,21 @@ type sender struct {
 	cursor        uint64 // The last event that was delivered or skipped. It can be ahead of the replicated cursor.
 	dropped       int    // Rejected messages that no omission notice has covered yet.
 	lastSelfCheck time.Time
-	quorumAlert   quorumAlert
+	nextPeerCheck time.Time   // Until then, another node is known to handle the quorum alert.
+	rejectedAlert *quorumLoss // The loss of quorum whose alert the receiver has rejected.
 }
 
 // role is this node's standing in the cluster.
-type role struct{ isLeader, hasQuorum bool }
+type role struct{ isLeader, knowsLeader bool }
+
+// outcome is the result of a delivery attempt.
+type outcome int
+
+const (
+	delivered outcome = iota
+	dropped           // The receiver has rejected the message too often.
+	postponed         // The message must be sent again after the backoff.
+)
 
 // loop calls sendDue periodically and after each change, until ctx is canceled.
 func (s *sender) loop(ctx context.Context) {
@@ -71,13 +77,7 @@ func (s *sender) sendDue(ctx context.Context) time.Duration {
 		return backoff
 	}
 	wait := idlePollInterval
-	if s.role.isLeader {
-		wait = leaderPollInterval
-	}
-	if s.receiver.subscribesTo(Majority, "") {
-		nextCheck := s.sendQuorumAlert(ctx, s.role.hasQuorum)
-		wait = min(wait, nextCheck)
-	}
+	s.sendQuorumMessages(ctx)
 	if s.role.isLeader && s.remainingBackoff() == 0 {
 		more := s.sendPending(ctx)
 		if more {
@@ -86,7 +86,7 @@ func (s *sender) sendDue(ctx context.Context) time.Duration {
 	}
 	if !s.role.isLeader && s.notifier.election.Leader() == s.notifier.cfg.Node {
 		// This node was just elected, and nothing signals when it has applied all earlier entries.
-		wait = min(wait, settlePollInterval)
+		wait = min(wait, catchUpPollInterval)
 	}
 	if backoff := s.remainingBackoff(); backoff > 0 {
 		return backoff
@@ -100,11 +100,7 @@ func (s *sender) remainingBackoff() time.Duration {
 
 // updateRole refreshes s.role. A change ends the backoff, because delivery may work under the new conditions.
 func (s *sender) updateRole() {
-	election := s.notifier.election
-	current := role{
-		isLeader:  s.notifier.cfg.IsLeader(),
-		hasQuorum: election.Leader() != "" && !election.IsCommitStalled(),
-	}
+	current := role{isLeader: s.notifier.cfg.IsLeader(), knowsLeader: s.notifier.election.Leader() != ""}
 	if current == s.role {
 		return
 	}
@@ -115,28 +111,49 @@ func (s *sender) updateRole() {
 	}
 }
 
-// sendQuorumAlert reports that this node has lost or regained quorum, if that is due. It returns the time
-// until the next check.
-func (s *sender) sendQuorumAlert(ctx context.Context, hasQuorum bool) time.Duration {
+// sendQuorumMessages sends the resolutions of this node's earlier quorum alerts, and then the alert that is due.
+func (s *sender) sendQuorumMessages(ctx context.Context) {
+	n, name := s.notifier, s.receiver.Name
+	for {
+		resolved, ok := n.nextResolution(name)
+		if !ok {
+			break
+		}
+		result := s.trySend(ctx, quorumMessage(n.cfg.Cluster, resolved, n.state.State().Incidents, time.Now()))
+		if result == postponed {
+			return
+		}
+		n.removeResolution(name, resolved)
+	}
+
+	alert, due := n.dueQuorumAlert(s.receiver)
+	if !due || alert.loss == s.rejectedAlert {
+		return
+	}
+	if !alert.ownsGroups && s.isAlertHandledByPeer(ctx) {
+		return
+	}
+	switch s.trySend(ctx, quorumMessage(n.cfg.Cluster, alert.incident, incident.Log{}, time.Now())) {
+	case delivered:
+		n.markAlerted(alert.loss, name)
+		n.cfg.OnChange()
+		clock.Wake(s.wake) // The loss may have ended in the meantime.
+	case dropped:
+		s.rejectedAlert = alert.loss
+	}
+}
+
+// isAlertHandledByPeer reports whether another node sends the quorum alert. It caches a positive result.
+func (s *sender) isAlertHandledByPeer(ctx context.Context) bool {
 	now := s.notifier.cfg.Clock()
-	due, wait := s.quorumAlert.update(hasQuorum, now, s.receiver.Leaderless)
-	if !due {
-		return wait
+	if now.Before(s.nextPeerCheck) {
+		return true
 	}
-	lasted, deadline := now.Sub(s.quorumAlert.since), now
-	if hasQuorum { // The groups are about to start again.
-		deadline = now.Add(maxSettleDelay)
+	handled := s.notifier.cfg.Agent.PeerHandlesQuorumAlert(ctx, s.receiver.Name)
+	if handled {
+		s.nextPeerCheck = now.Add(peerCheckInterval)
 	}
-	status := s.waitUntilSettled(ctx, "", deadline)
-	if status.Removed && !hasQuorum { // The remaining nodes report their own quorum.
-		return s.receiver.Leaderless
-	}
-	m := quorumMessage(s.notifier.cfg.Cluster, s.notifier.cfg.Node, lasted, hasQuorum, status, time.Now())
-	done := s.trySend(ctx, m)
-	if done {
-		s.quorumAlert.markSent(hasQuorum)
-	}
-	return wait
+	return handled
 }
 
 // sendPending sends one batch of the backlog and then saves the cursor. It reports whether another batch is due.
@@ -150,27 +167,18 @@ func (s *sender) sendPending(ctx context.Context) (more bool) {
 	q := s.receiver.pending(st, s.cursor)
 	sent := 0
 	if q.omitted+s.dropped > 0 {
-		done := s.trySend(ctx, omissionMessage(st, q, s.dropped))
-		if !done {
+		result := s.trySend(ctx, omissionMessage(st, q, s.dropped, time.Now()))
+		if result == postponed {
 			return false
 		}
 		s.cursor = max(s.cursor, q.lastOmitted)
 		s.dropped = 0
 		sent++
 	}
-	start, wallStart := s.notifier.cfg.Clock(), time.Now()
-	for len(q.waiting) > 0 && sent < maxBatchSize && s.dropped == 0 {
-		i := q.waiting[0]
-		event := &st.Events[i]
-		status := s.waitUntilSettled(ctx, event.Group, start.Add(settleDelay(event.Time, wallStart)))
-		if event.Kind == string(cluster.CmdGroupFailed) {
-			status = s.waitForStableRecovery(ctx, event.Group, status)
-		}
-		if !s.notifier.cfg.IsLeader() {
-			break
-		}
-		done := s.trySend(ctx, composeMessage(st, i, status))
-		if !done {
+	for len(q.waiting) > 0 && sent < maxBatchSize && s.dropped == 0 && s.notifier.cfg.IsLeader() {
+		event := q.waiting[0]
+		result := s.trySend(ctx, eventMessage(s.notifier.state.State(), event, time.Now()))
+		if result == postponed {
 			break
 		}
 		s.cursor = event.Seq
@@ -185,64 +193,14 @@ func (s *sender) sendPending(ctx context.Context) (more bool) {
 	if s.cursor > savedCursor && (sent > 0 || farBehind) {
 		err := s.notifier.saveCursor(ctx, s.receiver.Name, s.cursor)
 		if s.notifier.cfg.IsLeader() { // After a loss of leadership, the next leader resends the batch.
-			s.notifier.warnOnError("noting what a receiver was told", s.receiver.Name, err)
+			s.notifier.warnOnError("failed to record which notifications were sent; some may be sent again", s.receiver.Name, err)
 		}
 	}
 	return sent > 0 && len(q.waiting)+s.dropped > 0
 }
 
-// settleDelay returns how long the message for an event may still wait. The bounds limit the effect of a wrong wall
-// clock.
-func settleDelay(eventTime, now time.Time) time.Duration {
-	remaining := eventTime.Add(maxSettleDelay).Sub(now)
-	return min(max(remaining, minSettleDelay), maxSettleDelay)
-}
-
-// waitUntilSettled waits until a group (all groups, if empty) is in a stable state or has a lasting incident, but
-// not past the deadline. It returns the latest status.
-func (s *sender) waitUntilSettled(ctx context.Context, group string, deadline time.Time) ClusterStatus {
-	for {
-		status := s.notifier.cfg.Agent.NotificationSummary(ctx)
-		settled := status.isSettled(group, s.notifier.state.State().OpenIncidents())
-		if settled || !s.notifier.cfg.Clock().Before(deadline) {
-			return status
-		}
-		if !clock.Sleep(ctx, settlePollInterval) {
-			return status
-		}
-	}
-}
-
-// waitForStableRecovery waits while a failed group is online again but its incident is still open, and returns the
-// status to report. A recovery lowers the severity, and an incident is sent only once, so a service that crashes a
-// second after each start must not count as recovered. If an administrator moves the group meanwhile, the status
-// from before the switchover is returned.
-func (s *sender) waitForStableRecovery(ctx context.Context, group string, status ClusterStatus) ClusterStatus {
-	deadline := s.notifier.cfg.Clock().Add(2 * cluster.SteadyAfter)
-	previous := status
-	for {
-		st := s.notifier.state.State()
-		if !slices.ContainsFunc(status.selectGroups(group), GroupStatus.isFullyOnline) {
-			if rule := st.Groups[group].Why.Rule; rule == cluster.RuleMove || rule == cluster.RuleDrain {
-				return previous
-			}
-			return status
-		}
-		_, incidentOpen := st.OpenIncidents()[group]
-		if !incidentOpen || !s.notifier.cfg.Clock().Before(deadline) {
-			return status
-		}
-		if !clock.Sleep(ctx, settlePollInterval) {
-			return status
-		}
-		previous = status
-		status = s.notifier.cfg.Agent.NotificationSummary(ctx)
-	}
-}
-
-// trySend makes one delivery attempt. It returns true if the message was delivered or has been dropped
-// permanently.
-func (s *sender) trySend(ctx context.Context, m Message) bool {
+// trySend makes one delivery attempt.
+func (s *sender) trySend(ctx context.Context, m Message) outcome {
 	m.By = s.notifier.cfg.Node
 	response, err := s.receiver.send(ctx, m)
 	if err != nil && !isRejected(err) && s.role.isLeader {
@@ -250,25 +208,27 @@ func (s *sender) trySend(ctx context.Context, m Message) bool {
 		req := RelayRequest{Receiver: s.receiver.Name, Message: m}
 		relayedResponse, sent := s.notifier.cfg.Agent.RelayNotification(ctx, req, s.receiver.Timeout)
 		if sent {
-			s.notifier.warnOnError("another node has told a receiver that this one does not reach", s.receiver.Name, err)
+			s.notifier.warnOnError("failed to reach the receiver; another node has sent the notification instead", s.receiver.Name, err)
 			response, err = relayedResponse, nil
 		}
 	}
 	if ctx.Err() != nil {
-		return false
+		return postponed
 	}
-	dropped := s.delivery.recordAttempt(err, s.role.isLeader, s.notifier.cfg.Clock())
+	drop := s.delivery.recordAttempt(err, s.role.isLeader, s.notifier.cfg.Clock())
 	s.notifier.cfg.OnChange()
 	switch {
 	case err == nil:
-		s.notifier.cfg.Log.Info("notified", "receiver", s.receiver.Name, "event", m.Event, "title", m.Title, "answer", response)
-	case dropped:
+		s.notifier.cfg.Log.Info("notification sent", "receiver", s.receiver.Name, "event", m.Event, "title", m.Title,
+			"response", response)
+		return delivered
+	case drop:
 		s.dropped++
-		s.notifier.warnOnError("a receiver refuses a message, and is not told it", s.receiver.Name, err)
-	default:
-		s.notifier.warnOnError("a receiver does not take a message", s.receiver.Name, err)
+		s.notifier.warnOnError("dropped a notification that the receiver has rejected repeatedly", s.receiver.Name, err)
+		return dropped
 	}
-	return err == nil || dropped
+	s.notifier.warnOnError("failed to send a notification; it will be retried", s.receiver.Name, err)
+	return postponed
 }
 
 // selfCheck periodically verifies that this node has the receiver's secrets and program, so that a mistake
@@ -279,7 +239,7 @@ func (s *sender) selfCheck() {
 		return
 	}
 	s.lastSelfCheck = now
-	if s.notifier.cfg.Witness && !s.receiver.subscribesTo(Majority, "") {
+	if s.notifier.cfg.Witness && !s.receiver.subscribesTo(Kind(catalog.CategoryQuorum), "") {
 		return
 	}
 	changed := s.delivery.setSetupError(s.receiver.checkPrerequisites())

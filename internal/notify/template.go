@@ -8,6 +8,9 @@ import (
 	"text/template"
 	"text/template/parse"
 	"time"
+
+	"hacluster/internal/catalog"
+	"hacluster/internal/incident"
 )
 
 // maxTemplateOutput limits the output of a template, in bytes.
@@ -18,6 +21,18 @@ type templateData struct {
 	Message
 	Secret map[string]string
 }
+
+// Group is short for {{.Subject.Group}}.
+func (d templateData) Group() string { return d.Subject.Group }
+
+// Node is short for {{.Subject.Node}}.
+func (d templateData) Node() string { return d.Subject.Node }
+
+// Over, What and Advice were fields in version 1. They return errors that name their replacements.
+
+func (templateData) Over() (bool, error)     { return false, errors.New("use .Resolved instead") }
+func (templateData) What() (string, error)   { return "", errors.New("use .Cause instead") }
+func (templateData) Advice() (string, error) { return "", errors.New("use .Remedy instead") }
 
 var templateFuncs = template.FuncMap{"json": func(v any) (string, error) {
 	b, err := json.Marshal(v)
@@ -48,8 +63,8 @@ func trimTemplateError(err error) error {
 }
 
 var (
-	errLoop          = errors.New("range, define and template are not possible here: a message has no lists")
-	errOutputTooLong = fmt.Errorf("the template writes more than %d bytes", maxTemplateOutput)
+	errLoop          = errors.New("the actions range, define and template are not supported")
+	errOutputTooLong = fmt.Errorf("the output of the template is longer than %d bytes", maxTemplateOutput)
 )
 
 // rejectLoops returns errLoop for constructs that could run forever. Every node executes the templates when
@@ -87,10 +102,16 @@ func (b *limitedBuffer) Write(p []byte) (int, error) {
 
 // sampleMessage returns a message for validating templates. It contains characters that JSON must escape.
 func sampleMessage() Message {
-	return Message{Cluster: "idm", Event: 14, Epoch: 2, Kind: Failover, Severity: Warning, Subject: "group web",
-		Time: time.Date(2026, 12, 21, 3, 12, 10, 0, time.UTC), By: "tomcat2",
-		Place: Place{Group: "web", Node: "tomcat2", From: "tomcat1", To: "tomcat2"},
-		Words: Words{Title: `a "title" \`, What: "what", Clients: "served", Advice: "nothing", Text: "two\n\"lines\"\n"}}
+	at := time.Date(2026, 12, 21, 3, 12, 10, 0, time.UTC)
+	return Message{
+		Cluster: "idm", Event: 14, Kind: Kind(catalog.CategoryFailover), DedupKey: "idm/group-failed-over/3", Time: at,
+		By: "tomcat2", Epoch: 2, From: "tomcat1", To: "tomcat2",
+		Description: incident.Description{
+			ID: 3, Code: catalog.GroupFailedOver, Severity: catalog.Warning, Subject: incident.Subject{Group: "web"},
+			Start: at, Summary: `a "summary"`, Cause: `a "cause"`, Remedy: `a "remedy"`,
+		},
+		Impact: ImpactNone, Clients: "Not affected now.", Title: `a "title" \`, Text: "two\n\"lines\"\n",
+	}
 }
 
 // CheckTemplate executes a template on a sample message and returns any error. Only the keys of secrets are
@@ -105,7 +126,7 @@ func CheckTemplate(text string, secrets map[string]string, isJSON bool) error {
 		return err
 	}
 	if isJSON && text != "" && !json.Valid([]byte(out)) {
-		return errors.New("what it writes is not JSON: write a text as {{json .Text}}, without quotes around it")
+		return errors.New("the output of the template is not valid JSON (insert text as {{json .Text}}, without quotes around it)")
 	}
 	return nil
 }

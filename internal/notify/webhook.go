@@ -46,7 +46,7 @@ func (r Receiver) sendWebhook(ctx context.Context, m Message, secrets map[string
 		if urlErr, ok := errors.AsType[*url.Error](err); ok { // Drop the URL, which may contain a token.
 			err = urlErr.Err
 		}
-		return "", fmt.Errorf("calling %s: %w", req.URL.Host, err)
+		return "", fmt.Errorf("sending the request to %s: %w", req.URL.Host, err)
 	}
 	defer resp.Body.Close()
 	body, _ := io.ReadAll(io.LimitReader(resp.Body, 4*maxResponseBytes))
@@ -59,9 +59,9 @@ func (r Receiver) sendWebhook(ctx context.Context, m Message, secrets map[string
 	case code/100 == 2:
 		return response, nil
 	case code/100 == 4 && !slices.Contains(retryableStatuses, code):
-		return "", rejectedError{fmt.Errorf("%s answered %s", req.URL.Host, response)}
+		return "", rejectedError{fmt.Errorf("%s responded with %s", req.URL.Host, response)}
 	default:
-		return "", fmt.Errorf("%s answered %s", req.URL.Host, response)
+		return "", fmt.Errorf("%s responded with %s", req.URL.Host, response)
 	}
 }
 
@@ -93,7 +93,7 @@ const minTokenLength = 10
 func (r Receiver) newWebhookRequest(ctx context.Context, m Message, secrets map[string]string) (*http.Request, error) {
 	address, err := renderTemplate(r.HTTP.URL, m, secrets)
 	if err != nil {
-		return nil, fmt.Errorf("url: %w", err)
+		return nil, fmt.Errorf("building the URL: %w", err)
 	}
 	body := r.HTTP.Body
 	if body == "" {
@@ -103,19 +103,19 @@ func (r Receiver) newWebhookRequest(ctx context.Context, m Message, secrets map[
 		}
 		body = string(b)
 	} else if body, err = renderTemplate(body, m, secrets); err != nil {
-		return nil, fmt.Errorf("body: %w", err)
+		return nil, fmt.Errorf("building the body: %w", err)
 	}
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, address, strings.NewReader(body))
 	if err != nil {
-		return nil, errors.New("the url is not valid") // err would reveal the URL.
+		return nil, errors.New("the URL is not valid") // err would reveal the URL.
 	}
 	if req.URL.Host == "" {
-		return nil, errors.New("the url has no host")
+		return nil, errors.New("the URL has no host")
 	}
 	for _, name := range slices.Sorted(maps.Keys(r.HTTP.Header)) {
 		value, err := renderTemplate(r.HTTP.Header[name], m, secrets)
 		if err != nil {
-			return nil, fmt.Errorf("header %s: %w", name, err)
+			return nil, fmt.Errorf("building header %s: %w", name, err)
 		}
 		req.Header.Set(name, value)
 	}

@@ -57,12 +57,13 @@ func TestSystemdManualStartOnStandbyRaisesCriticalAlert(t *testing.T) {
 	}))
 	server := &http.Server{Handler: http.HandlerFunc(func(_ http.ResponseWriter, req *http.Request) {
 		var m struct {
-			Severity, Node, Text string
-			Over                 bool
+			Severity, Text string
+			Subject        struct{ Node string }
+			Resolved       bool
 		}
-		if json.NewDecoder(req.Body).Decode(&m) == nil && m.Node == standby {
+		if json.NewDecoder(req.Body).Decode(&m) == nil && m.Subject.Node == standby {
 			t.Log(m.Text)
-			resolved.CompareAndSwap(false, raised.Load() && m.Over)
+			resolved.CompareAndSwap(false, raised.Load() && m.Resolved)
 			raised.CompareAndSwap(false, m.Severity == "critical")
 		}
 	})}

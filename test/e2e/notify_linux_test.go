@@ -9,11 +9,11 @@ import (
 	"net"
 	"net/http"
 	"slices"
-	"strings"
 	"sync"
 	"testing"
 	"time"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/test/lab"
 )
@@ -33,8 +33,8 @@ type webhookReceiver struct {
 
 // webhookMessage has the documented fields of a webhook body that this test needs.
 type webhookMessage struct {
-	Event uint64
-	Group string
+	Event   uint64
+	Subject struct{ Group string }
 }
 
 func (in *webhookReceiver) start() {
@@ -72,6 +72,9 @@ func (in *webhookReceiver) firstMissing(events []cluster.Event, since uint64) st
 	defer in.mu.Unlock()
 	for _, e := range events {
 		subscribed := e.ChangesOwner() || e.Kind == string(cluster.CmdNodeSeen)
+		if change := e.Incident; change != nil {
+			subscribed = change.Notify && (change.Incident.Code == catalog.GroupFailedOver || change.Incident.Code == catalog.NodeDown)
+		}
 		if e.Seq > since && subscribed &&
 			!slices.ContainsFunc(in.received, func(m webhookMessage) bool { return m.Event == e.Seq }) {
 			return fmt.Sprintf("event %d: %s", e.Seq, e.Reason.Message.String())
@@ -91,7 +94,7 @@ func TestNoNotificationIsLost(t *testing.T) {
 	config, err := f.Config()
 	f.must(err)
 	f.must(f.Apply(f.ctx, config+fmt.Sprintf("\n[[notify]]\nname = \"ops\"\ntype = \"webhook\"\nurl = \"http://%s/\"\n"+
-		"events = [\"failover\", \"move\", \"node\"]\n", in.addr)))
+		"events = [\"failover\", \"switchover\", \"node\", \"other\"]\n", in.addr)))
 	f.mustBeReady()
 	since := f.lastEventSeq()
 	in.stop()
@@ -123,8 +126,8 @@ func TestNoNotificationIsLost(t *testing.T) {
 	})
 	time.Sleep(time.Until(started.Add(*receiverDowntimeFlag)))
 	f.eventually("the status names the receiver", func() (bool, string) { // A new leader must first try to deliver.
-		out, _ := f.Hactl(f.ctx, owner, "status")
-		return strings.Contains(unwrapLines(out), "notify ops takes no messages"), out
+		st, err := f.Status(f.ctx)
+		return err == nil && st.HasIncident(catalog.NotificationFailed), fmt.Sprint(st.Incidents, err)
 	})
 	down := time.Since(started)
 	in.start()
@@ -141,10 +144,10 @@ func TestNoNotificationIsLost(t *testing.T) {
 			continue
 		}
 		count++
-		if m.Event < lastSeq[m.Group] {
-			t.Errorf("group %q: event %d came after %d", m.Group, m.Event, lastSeq[m.Group])
+		if m.Event < lastSeq[m.Subject.Group] {
+			t.Errorf("group %q: event %d came after %d", m.Subject.Group, m.Event, lastSeq[m.Subject.Group])
 		}
-		lastSeq[m.Group] = m.Event
+		lastSeq[m.Subject.Group] = m.Event
 	}
 	t.Logf("FIGURE the receiver was down for %s, and received all %d events afterwards", down.Round(time.Second), count)
 	if count < 10 {

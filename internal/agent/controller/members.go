@@ -126,6 +126,9 @@ func (m *Members) checkAddresses(st cluster.State) {
 		if !ok || revoked || !g.Alive {
 			continue
 		}
+		if m.controller.cfg.Leases.Reports.IsDuplicated(g.Name) {
+			continue // The new addresses may be those of a clone.
+		}
 		changed := len(g.Addresses) > 0 && !slices.Equal(old.Addresses, g.Addresses)
 		if !changed || now.Sub(m.lastAddressQuery[g.Name]) < contactInterval {
 			continue

@@ -3,7 +3,6 @@ package heartbeat
 import (
 	"cmp"
 	"maps"
-	"slices"
 	"sync"
 	"time"
 
@@ -32,14 +31,10 @@ type Reports struct {
 
 	mu             sync.Mutex
 	byNode         map[string]Record
-	replaced       map[string][]string // node -> IDs of its previous processes, oldest first
-	lastReceived   time.Time           // when the latest heartbeat of any other node arrived
-	receivingSince time.Time           // since when such heartbeats have arrived without a gap
+	processes      map[string]*processHistory // by node
+	lastReceived   time.Time                  // when the latest heartbeat of any other node arrived
+	receivingSince time.Time                  // since when such heartbeats have arrived without a gap
 }
-
-// maxReplacedProcesses limits how many previous processes of a node are remembered. No heartbeat is delayed
-// for this many restarts.
-const maxReplacedProcesses = 16
 
 // store records a heartbeat, unless it is older than the stored one or comes from a process that has been
 // replaced. A silence longer than gap counts as an interruption. It returns the node's record before and
@@ -49,22 +44,22 @@ func (r *Reports) store(node string, hb Heartbeat, localIndex uint64, gap time.D
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.byNode == nil {
-		r.byNode, r.replaced = map[string]Record{}, map[string][]string{}
+		r.byNode, r.processes = map[string]Record{}, map[string]*processHistory{}
 	}
+	if r.processes[node] == nil {
+		r.processes[node] = &processHistory{}
+	}
+	now := r.clock()
 	old = r.byNode[node]
-	sameProcess := old.Process == hb.Process
-	reordered := sameProcess && hb.Number <= old.Number
-	fromReplacedProcess := slices.Contains(r.replaced[node], hb.Process)
+	reordered := old.Process == hb.Process && hb.Number <= old.Number
+	isCurrent := r.processes[node].observe(hb, now, now.Sub(old.At) > gap)
+	fromReplacedProcess := !isCurrent
 	//safeguard:older-report-believed
 	//safeguard:replaced-report-believed
 	if reordered || fromReplacedProcess {
 		return old, old, old.Version
 	}
-	latest = old.next(hb, r.clock(), localIndex, gap)
-	if !sameProcess {
-		all := append(r.replaced[node], old.Process)
-		r.replaced[node] = all[max(0, len(all)-maxReplacedProcesses):]
-	}
+	latest = old.next(hb, now, localIndex, gap)
 	if node != r.self {
 		if latest.At.Sub(r.lastReceived) > gap {
 			r.receivingSince = latest.At

@@ -25,6 +25,8 @@ type Heartbeat struct {
 	ShuttingDown bool `json:"ending,omitempty"`
 	// Running is how long the process has been running, not counting its pauses.
 	Running time.Duration `json:"running_ns"`
+	// Echo repeats the latest Answer.Challenge of the receiver.
+	Echo uint64 `json:"echo,omitempty"`
 }
 
 // Answer is a voter's answer to a heartbeat.
@@ -33,6 +35,9 @@ type Answer struct {
 	Refusal           *lease.Refusal `json:"refusal,omitempty"` // set if the sender must give up its lease
 	Known             uint64         `json:"known"`             // version of the sender's report that the voter has
 	SenderUnreachable bool           `json:"closed,omitempty"`  // set by a leader if a quorum cannot connect to the sender
+	// Challenge is set if the voter believes that the sending process has been replaced. The sender echoes it to
+	// prove that it is still running.
+	Challenge uint64 `json:"challenge,omitempty"`
 }
 
 // RPC carries a heartbeat to a voter.
@@ -56,6 +61,7 @@ type destination struct {
 	slots         chan struct{} // semaphore with one element for each unanswered heartbeat
 	lastNumber    uint64        // number of the latest heartbeat meant for this address
 	reportVersion uint64        // version of the report that the voter has confirmed
+	challenge     uint64        // the voter's latest Answer.Challenge
 }
 
 // stopSending prevents further heartbeats and waits for the heartbeats in flight. The caller must not hold Keeper.mu.
@@ -111,6 +117,7 @@ func (k *Keeper) send(links *transport.Client, voter, route string, hb Heartbeat
 		report := k.sender.report
 		hb.Report = &report
 	}
+	hb.Echo = to.challenge
 	k.sender.inFlight.Go(func() {
 		defer func() { <-to.slots }()
 		a, err := transport.Call(k.cfg.Ctx, links, route, RPC, hb, k.cfg.Timing().Suspect)
@@ -130,7 +137,7 @@ func (k *Keeper) handleAnswer(voter string, to *destination, hb Heartbeat, a Ans
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	witness := k.replica.state.Nodes[voter].Role != cluster.RoleMember // includes a witness that has just been removed
-	to.reportVersion = a.Known
+	to.reportVersion, to.challenge = a.Known, a.Challenge
 	lacksReport := a.Known < hb.Version && hb.Report == nil
 	// A member may become leader, so it gets a missing report immediately. A witness does not, because a
 	// stolen one could request it endlessly.
@@ -156,7 +163,12 @@ func (k *Keeper) HandleHeartbeat(_ context.Context, from string, hb Heartbeat) (
 	k.noteReturn(from)
 	k.mu.Unlock()
 	known := k.recordHeartbeat(from, hb, index)
-	return Answer{Promise: out.Answer, Refusal: out.Refusal, Known: known, SenderUnreachable: k.leader.IsUnreachableByQuorum(from)}, nil
+	challenge := k.Reports.challenge(from, hb.Process)
+	if challenge != 0 {
+		known = 0 // The stored report is that of another process.
+	}
+	return Answer{Promise: out.Answer, Refusal: out.Refusal, Known: known, Challenge: challenge,
+		SenderUnreachable: k.leader.IsUnreachableByQuorum(from)}, nil
 }
 
 // recordHeartbeat stores a node's heartbeat and notifies the controller of changes. index is the Raft index

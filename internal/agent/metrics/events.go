@@ -2,8 +2,11 @@ package metrics
 
 import (
 	"slices"
+	"time"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
+	"hacluster/internal/incident"
 )
 
 // eventCounter counts the events of each group since the agent started. The cluster keeps only a limited
@@ -15,7 +18,10 @@ type eventCounter struct {
 	byGroup     map[string]eventCounts
 }
 
-type eventCounts struct{ switchovers, failovers, outages int }
+type eventCounts struct {
+	switchovers, failovers, outages int
+	downtime                        time.Duration
+}
 
 func (c *eventCounter) update(st cluster.State) {
 	if !c.initialized {
@@ -27,8 +33,12 @@ func (c *eventCounter) update(st cluster.State) {
 		if e.Seq <= c.lastSeq {
 			break
 		}
-		if e.Group != "" {
-			c.byGroup[e.Group] = c.byGroup[e.Group].with(e)
+		group := e.Group
+		if e.Incident != nil {
+			group = e.Incident.Incident.Subject.Group
+		}
+		if group != "" {
+			c.byGroup[group] = c.byGroup[group].with(e)
 		}
 	}
 	c.lastSeq = st.Seq
@@ -37,8 +47,9 @@ func (c *eventCounter) update(st cluster.State) {
 // with returns the counts after adding e.
 func (c eventCounts) with(e cluster.Event) eventCounts {
 	switch {
-	case e.Reason.Cause == cluster.CauseOutage:
+	case e.Incident != nil && e.Incident.Transition == incident.Resolved && e.Incident.Incident.Code == catalog.GroupDown:
 		c.outages++
+		c.downtime += e.Incident.Incident.Downtime.Total(e.Time)
 	case !e.ChangesOwner() || e.From == "" || e.From == e.To:
 		// The group did not leave an owner.
 	case e.IsFailover():

@@ -124,6 +124,7 @@ func TestDashboardQueriesReturnData(t *testing.T) {
 	var nodes []string
 	for _, name := range []string{"n1", "n2", "w1"} {
 		w := newFixture()
+		withOutage(w) // so that had_incident exists
 		w.status.Stale = name != w.status.Leader
 		nodes = append(nodes, w.serve(t, name))
 	}

@@ -3,15 +3,15 @@ package metrics
 import (
 	"bytes"
 	"runtime"
-	"slices"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/common/expfmt"
 
 	"hacluster/health"
 	"hacluster/internal/api"
-	"hacluster/internal/balancer"
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
+	"hacluster/internal/incident"
 )
 
 var format = expfmt.NewFormat(expfmt.TypeTextPlain)
@@ -34,54 +34,58 @@ func counter(name, help string, labels ...string) metric {
 
 // Every node exports these metrics about itself.
 var (
-	buildInfo      = gauge("build_info", "1, with the version of the agent.", "version")
-	goroutines     = gauge("goroutines", "Goroutines of the agent; at rest always about as many.")
-	live           = gauge("live", "1 while the agent makes progress, as /live says.")
-	leaseRemaining = gauge("lease_remaining_seconds", "What is left of the lease of this node; 0: it has none.")
-	raftLeader     = gauge("raft_leader", "1 on the node that leads the cluster.")
-	leaderKnown    = gauge("raft_leader_known", "1 while this node knows a leader.")
-	raftTerm       = gauge("raft_term", "Term of Raft; it grows with each election.")
-	appliedIndex   = gauge("raft_applied_index", "Newest entry of the log that this node has applied.")
-	groupServing   = gauge("group_serving", "1 where clients of the group are served, as /groups/NAME says.", "group")
-	resourceState  = gauge("resource_state", "1, with the state of a resource on this node and the verdict of its probes.",
-		"group", "resource", "type", "state", "verdict")
-	ownerChanges = counter("group_owner_changes_total", "How often the group left its owner since this agent started; "+
-		"planned=\"false\": after a failure.", "group", "planned")
-	outages = counter("group_outages_total",
-		"Outages since this agent started that ended without another owner.", "group")
+	buildInfo      = gauge("build_info", "Always 1. The label holds the version of the agent.", "version")
+	goroutines     = gauge("goroutines", "Number of goroutines in the agent.")
+	live           = gauge("live", "1 if the agent is making progress, as reported by /live.")
+	leaseRemaining = gauge("lease_remaining_seconds", "Time until the lease of this node expires, or 0 without a lease.")
+	raftLeader     = gauge("raft_leader", "1 if this node is the leader.")
+	leaderKnown    = gauge("raft_leader_known", "1 if this node knows a leader.")
+	raftTerm       = gauge("raft_term", "Current Raft term. It increases with each election.")
+	appliedIndex   = gauge("raft_applied_index", "Index of the latest Raft log entry that this node has applied.")
+	groupServing   = gauge("group_serving", "1 if this node handles requests for the group, as reported by /groups/NAME.", "group")
+	resourceState  = gauge("resource_state", "Always 1. The labels hold the state and the health of a resource on this node.",
+		"group", "resource", "type", "state", "health")
+	ownerChanges = counter("group_owner_changes_total", "Number of times that the group has left its owner since this "+
+		"agent started. Failovers have planned=\"false\".", "group", "planned")
+	outages  = counter("group_outages_total", "Number of group-down incidents that were resolved since this agent started.", "group")
+	downtime = counter("group_downtime_seconds_total",
+		"Downtime of the group-down incidents that were resolved since this agent started.", "group")
 )
 
 func newProbeHistogram() *prometheus.HistogramVec {
 	return prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "had_probe_duration_seconds",
-		Help:    "How long the checks of a probe took on this node.",
+		Help:    "Duration of the checks of a probe on this node.",
 		Buckets: []float64{.001, .005, .025, .1, .25, .5, 1, 2.5, 10}}, []string{"group", "resource", "probe"})
 }
 
+// The leader exports these metrics, and so does a node that has no leader.
+var (
+	activeIncident = gauge("incident", "1 for each incident that hactl status shows. A node without a leader exports its own.",
+		"code", "severity", "node", "group", "resource", "name")
+	incidentCount = gauge("incidents", "Number of incidents that hactl status shows. A node without a leader exports its own.",
+		"severity")
+)
+
 // Only the leader exports these metrics, because only the leader has the reports of all nodes.
 var (
-	groupOwner = gauge("group_owner", "1 for the node that owns the group, 0 for the other members.", "group",
-		"node")
-	groupState     = gauge("group_state", "1, with the state of the group.", "group", "state")
-	groupDown      = gauge("group_down", "1 while clients of a group that should be online are not served.", "group")
-	groupUnhealthy = gauge("group_unwell", "1 while clients get wrong answers, outside of a maintenance.", "group")
-	groupBlocked   = gauge("group_blocked", "1 while a service that should be stopped may still run on a node.",
-		"group")
-	readyStandbys       = gauge("group_ready_standbys", "Nodes that could take the group now.", "group")
-	groupMaintenance    = gauge("group_maintenance", "1 while all of the group is under maintenance.", "group")
-	resourceMaintenance = gauge("resource_maintenance", "1 while only this resource is under maintenance.", "group",
+	groupOwner        = gauge("group_owner", "1 for the node that owns the group, and 0 for the other members.", "group", "node")
+	groupState        = gauge("group_state", "Always 1. The label holds the state of the group.", "group", "state")
+	groupAvailability = gauge("group_availability", "Always 1. The label holds the availability of the group: up, "+
+		"impaired, starting, down, offline or unknown.", "group", "availability")
+	groupDown           = gauge("group_down", "1 if the group should be online, but is down or still starting.", "group")
+	readyStandbys       = gauge("group_ready_standbys", "Number of nodes that could take over the group now.", "group")
+	groupMaintenance    = gauge("group_maintenance", "1 if the whole group is in maintenance mode.", "group")
+	resourceMaintenance = gauge("resource_maintenance", "1 if maintenance mode is on for this resource alone.", "group",
 		"resource")
-	lastChangeTime     = gauge("group_last_change_timestamp_seconds", "When the group got its newest owner.", "group")
-	lastChangeDuration = gauge("group_last_change_duration_seconds",
-		"How long each phase of its newest change of owner took.",
+	lastChangeTime     = gauge("group_last_change_timestamp_seconds", "Time of the latest change of owner.", "group")
+	lastChangeDuration = gauge("group_last_change_duration_seconds", "Duration of each phase of the latest change of owner.",
 		"group", "phase")
-	nodeUp          = gauge("node_up", "1 while the node responds.", "node", "role")
-	nodeMaintenance = gauge("node_maintenance", "1 while all of the node is under maintenance.", "node")
-	voters          = gauge("raft_voters", "Nodes that vote.")
-	votersAlive     = gauge("raft_voters_alive", "Voters that respond.")
-	votersNeeded    = gauge("raft_voters_needed", "Voters that must respond: a majority.")
-	votersSpare     = gauge("raft_voters_spare", "Voters that may fail now, as hactl status says.")
-	balancerDown    = gauge("balancer_down", "1 while there is a [[balancer]] of which no web server serves.")
-	warnings        = gauge("warnings", "Warnings that hactl status shows.")
+	nodeUp           = gauge("node_up", "1 if the leader receives heartbeats from the node.", "node", "role")
+	nodeMaintenance  = gauge("node_maintenance", "1 if the whole node is in maintenance mode.", "node")
+	voters           = gauge("raft_voters", "Number of nodes that vote.")
+	votersAlive      = gauge("raft_voters_alive", "Number of voters that are reachable.")
+	votersNeeded     = gauge("raft_voters_needed", "Number of voters that quorum requires.")
+	failureTolerance = gauge("raft_failure_tolerance", "Number of voters that can fail now without a loss of quorum.")
 )
 
 // ObserveProbe records the duration of one probe check.
@@ -128,17 +132,20 @@ func (srv *Server) scrape() []byte {
 	if !st.Stale {
 		v.addClusterMetrics(st)
 	}
+	if !st.Stale || st.Leader == "" {
+		v.addIncidents(st.Incidents)
+	}
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(v, srv.probes)
 	families, err := registry.Gather()
 	if err != nil {
-		srv.cfg.Log.Warn("gathering the metrics", "err", err)
+		srv.cfg.Log.Warn("failed to gather some metrics", "err", err)
 	}
 	var b bytes.Buffer
 	to := expfmt.NewEncoder(&b, format)
 	for _, f := range families {
 		if err := to.Encode(f); err != nil {
-			srv.cfg.Log.Warn("writing a metric", "metric", f.GetName(), "err", err)
+			srv.cfg.Log.Warn("failed to encode a metric", "metric", f.GetName(), "err", err)
 		}
 	}
 	return b.Bytes()
@@ -166,6 +173,7 @@ func (srv *Server) addNodeMetrics(v *samples, st api.Status) {
 		v.add(ownerChanges, float64(n.switchovers), g.Name, "true")
 		v.add(ownerChanges, float64(n.failovers), g.Name, "false")
 		v.add(outages, float64(n.outages), g.Name)
+		v.add(downtime, n.downtime.Seconds(), g.Name)
 		for _, r := range g.Resources {
 			if r.Node == srv.cfg.Node {
 				v.add(resourceState, 1, g.Name, r.Name, r.Type, string(r.State), r.Health)
@@ -186,9 +194,20 @@ func (v *samples) addClusterMetrics(st api.Status) {
 	v.add(voters, float64(st.Quorum.Voters))
 	v.add(votersAlive, float64(st.Quorum.Alive))
 	v.add(votersNeeded, float64(st.Quorum.Needed))
-	v.add(votersSpare, float64(st.Quorum.FailureTolerance()))
-	v.addBool(balancerDown, slices.ContainsFunc(st.Balancers, func(s balancer.Server) bool { return s.Outage }))
-	v.add(warnings, float64(len(st.Warnings)))
+	v.add(failureTolerance, float64(st.Quorum.FailureTolerance()))
+}
+
+// addIncidents adds the active incidents.
+func (v *samples) addIncidents(active []incident.Description) {
+	count := map[catalog.Severity]int{}
+	for _, in := range active {
+		count[in.Severity]++
+		s := in.Subject
+		v.add(activeIncident, 1, string(in.Code), string(in.Severity), s.Node, s.Group, s.Resource, s.Name)
+	}
+	for _, severity := range []catalog.Severity{catalog.Critical, catalog.Warning, catalog.Info} {
+		v.add(incidentCount, float64(count[severity]), string(severity))
+	}
 }
 
 // addGroupMetrics adds the leader's metrics about one group.
@@ -201,12 +220,8 @@ func (v *samples) addGroupMetrics(st api.Status, g api.GroupStatus) {
 	}
 	v.add(readyStandbys, float64(ready), g.Name)
 	v.add(groupState, 1, g.Name, g.State)
-	v.addBool(groupBlocked, len(g.Blocked) > 0, g.Name)
-	v.addBool(groupDown, g.IsDown(st.At), g.Name)
-	unhealthy := g.UnhealthyResource()
-	servedElsewhere := g.Why.Everywhere && ready > 0
-	inMaintenance := st.Maintenance.Covering(g.Name, unhealthy, g.Owner) != nil
-	v.addBool(groupUnhealthy, unhealthy != "" && !servedElsewhere && !inMaintenance, g.Name)
+	v.add(groupAvailability, 1, g.Name, string(g.Availability))
+	v.addBool(groupDown, g.Availability.IsUnavailable(), g.Name)
 	v.addBool(groupMaintenance, st.Maintenance.Covering(g.Name, "", "") != nil, g.Name)
 	for i, r := range g.Resources {
 		if i == 0 || g.Resources[i-1].Name != r.Name { // A resource is listed once per node.

@@ -12,7 +12,9 @@ import (
 	"time"
 
 	"hacluster/health"
-	"hacluster/internal/balancer"
+	"hacluster/internal/catalog"
+	"hacluster/internal/cluster"
+	"hacluster/internal/incident"
 
 	"github.com/prometheus/client_golang/prometheus/testutil/promlint"
 	dto "github.com/prometheus/client_model/go"
@@ -39,7 +41,7 @@ func scrapeFixture(t *testing.T, change func(*fixture)) ([]byte, map[string]*dto
 }
 
 func TestMetricsFollowConventions(t *testing.T) {
-	text, all := scrapeFixture(t, func(*fixture) {})
+	text, all := scrapeFixture(t, withOutage)
 	problems, err := promlint.New(bytes.NewReader(text)).Lint()
 	if err != nil || len(problems) > 0 || len(all) < 20 {
 		t.Errorf("%d metrics, %v, %v", len(all), err, problems)
@@ -54,11 +56,12 @@ func TestMetricsOfHealthyCluster(t *testing.T) {
 		`had_group_owner{group="web",node="n2"} 0`,
 		`had_group_state{group="web",state="online"} 1`,
 		`had_group_down{group="web"} 0`,
-		`had_group_unwell{group="web"} 0`,
+		`had_group_availability{availability="up",group="web"} 1`,
+		`had_incidents{severity="critical"} 0`,
 		`had_group_ready_standbys{group="web"} 1`,
 		`had_group_last_change_duration_seconds{group="web",phase="detected"} 0.3`,
 		`had_group_owner_changes_total{group="web",planned="false"} 0`,
-		`had_resource_state{group="web",resource="tomcat",state="online",type="systemd",verdict="healthy"} 1`,
+		`had_resource_state{group="web",health="healthy",resource="tomcat",state="online",type="systemd"} 1`,
 		`had_probe_duration_seconds_bucket{group="web",probe="http",resource="tomcat",le="0.005"} 1`,
 		`had_lease_remaining_seconds 0.3`,
 		`had_raft_applied_index 7`,
@@ -75,26 +78,51 @@ func TestMetricsOfHealthyCluster(t *testing.T) {
 
 func TestMetricsOfClusterWideProblems(t *testing.T) {
 	for _, c := range []struct {
-		metric    string
-		well, ill float64
-		change    func(*fixture)
+		metric          string
+		healthy, failed float64
+		change          func(*fixture)
 	}{
-		{"had_balancer_down", 0, 1, func(w *fixture) { w.status.Balancers = []balancer.Server{{}, {Outage: true}} }},
-		{"had_group_blocked", 0, 1, func(w *fixture) { w.status.Groups[0].Blocked = []string{"n2"} }},
-		{"had_raft_voters_spare", 1, 0, func(w *fixture) { w.status.Quorum.Unreliable = []string{"n2"} }},
+		{"had_group_down", 0, 1, withOutage},
+		{"had_incidents", 0, 1, withOutage},
+		{"had_raft_failure_tolerance", 1, 0, func(w *fixture) { w.status.Quorum.Unreliable = []string{"n2"} }},
 	} {
-		_, well := scrapeFixture(t, func(*fixture) {})
-		_, ill := scrapeFixture(t, c.change)
-		a, b := well[c.metric].Metric[0].Gauge.GetValue(), ill[c.metric].Metric[0].Gauge.GetValue()
-		if a != c.well || b != c.ill {
-			t.Errorf("%s: %v and %v, want %v and %v", c.metric, a, b, c.well, c.ill)
+		_, healthy := scrapeFixture(t, func(*fixture) {})
+		_, failed := scrapeFixture(t, c.change)
+		a, b := healthy[c.metric].Metric[0].Gauge.GetValue(), failed[c.metric].Metric[0].Gauge.GetValue()
+		if a != c.healthy || b != c.failed {
+			t.Errorf("%s: %v and %v, want %v and %v", c.metric, a, b, c.healthy, c.failed)
+		}
+	}
+}
+
+// withOutage makes the group web down.
+func withOutage(w *fixture) {
+	w.status.Groups[0].Availability = cluster.Down
+	w.status.Incidents = []incident.Description{
+		{Code: catalog.GroupDown, Severity: catalog.Critical, Subject: incident.Subject{Group: "web"}},
+	}
+}
+
+func TestIncidentsAreExportedByLeaderAndByNodeWithoutLeader(t *testing.T) {
+	const want = `had_incident{code="group-down",group="web",name="",node="",resource="",severity="critical"} 1`
+	for _, c := range []struct {
+		stale    bool
+		leader   string
+		exported bool
+	}{{false, "n1", true}, {true, "n2", false}, {true, "", true}} {
+		text, _ := scrapeFixture(t, func(w *fixture) {
+			withOutage(w)
+			w.status.Stale, w.status.Leader = c.stale, c.leader
+		})
+		if strings.Contains(string(text), want) != c.exported {
+			t.Errorf("%+v:\n%s", c, text)
 		}
 	}
 }
 
 func TestFollowerExportsOnlyNodeMetrics(t *testing.T) {
 	_, all := scrapeFixture(t, func(w *fixture) { w.status.Stale = true })
-	for _, name := range []string{"had_node_up", "had_group_owner", "had_group_down", "had_raft_voters_alive"} {
+	for _, name := range []string{"had_node_up", "had_group_owner", "had_group_down", "had_raft_voters_alive", "had_incidents"} {
 		if all[name] != nil {
 			t.Errorf("%s is shown without the leader", name)
 		}
@@ -113,7 +141,7 @@ func TestManualListsAllMetrics(t *testing.T) {
 	if !ok || !ok2 {
 		t.Fatal(doc, "has no place for the metrics")
 	}
-	text, all := scrapeFixture(t, func(*fixture) {})
+	text, all := scrapeFixture(t, withOutage)
 	_, own := scrapeFixture(t, func(w *fixture) { w.status.Stale = true })
 	var b strings.Builder
 	b.WriteString("| metric | labels | from | meaning |\n|---|---|---|---|\n")
@@ -138,7 +166,7 @@ func TestManualListsAllMetrics(t *testing.T) {
 
 // A query for a misspelled metric shows nothing, and its alert never fires.
 func TestExamplesUseExistingMetrics(t *testing.T) {
-	_, all := scrapeFixture(t, func(*fixture) {})
+	_, all := scrapeFixture(t, withOutage)
 	files, err := filepath.Glob("../../../examples/monitoring/*")
 	if err != nil || len(files) < 5 {
 		t.Fatal(files, err)

@@ -97,7 +97,7 @@ func (srv *Server) handler() http.Handler {
 		w.Write(srv.text.get())
 	})
 	mux.HandleFunc("GET /live", func(w http.ResponseWriter, _ *http.Request) {
-		writeCheckResult(w, "the agent works", srv.checkLiveness())
+		writeCheckResult(w, "the agent is running", srv.checkLiveness())
 	})
 	group := func(w http.ResponseWriter, r *http.Request) {
 		h, err := srv.status.get().GroupHealth(r.PathValue("group"), srv.cfg.Node)

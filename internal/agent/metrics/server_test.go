@@ -5,7 +5,9 @@ import (
 	"time"
 
 	"hacluster/internal/api"
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
+	"hacluster/internal/incident"
 )
 
 func TestGroupCheckPassesOnlyOnHealthyOwner(t *testing.T) {
@@ -108,17 +110,21 @@ func TestEventsAreCountedOnce(t *testing.T) {
 	happen(moved(cluster.RuleNodeLost, "n1", "n2"))
 	happen(moved(cluster.RuleStart, "", "n2"))
 	happen(cluster.Event{Kind: string(cluster.CmdRelease), Group: "web", From: "n2", To: "n1"})
-	happen(cluster.Event{Kind: string(cluster.CmdNote), Group: "web", Reason: cluster.Reason{
-		Rule: cluster.RuleEscalation, Cause: cluster.CauseOutage}})
-	happen(cluster.Event{Kind: string(cluster.CmdNote), Reason: cluster.Reason{Rule: cluster.RuleNoQuorum}})
-	happen(cluster.Event{Kind: string(cluster.CmdServed), Group: "mail", Reason: cluster.Reason{
-		Rule: cluster.RuleNoQuorum, Cause: cluster.CauseOutage}})
+	transition := func(code catalog.Code, group string, t incident.Transition) cluster.Event {
+		in := incident.Incident{Condition: incident.New(code, incident.Subject{Group: group})}
+		in.Downtime.Earlier = 12 * time.Second
+		return cluster.Event{Incident: &incident.Change{Incident: in, Transition: t}}
+	}
+	happen(transition(catalog.GroupDown, "web", incident.Opened))
+	happen(transition(catalog.GroupDown, "web", incident.Resolved))
+	happen(transition(catalog.GroupImpaired, "web", incident.Resolved))
+	happen(transition(catalog.GroupDown, "mail", incident.Resolved))
 	for range 2 {
 		h.update(st)
-		if got, want := h.byGroup["web"], (eventCounts{switchovers: 1, failovers: 1, outages: 1}); got != want {
+		if got, want := h.byGroup["web"], (eventCounts{switchovers: 1, failovers: 1, outages: 1, downtime: 12 * time.Second}); got != want {
 			t.Errorf("web: got %+v, want %+v", got, want)
 		}
-		if got, want := h.byGroup["mail"], (eventCounts{outages: 1}); got != want {
+		if got, want := h.byGroup["mail"], (eventCounts{outages: 1, downtime: 12 * time.Second}); got != want {
 			t.Errorf("mail: got %+v, want %+v", got, want)
 		}
 	}
