@@ -42,7 +42,19 @@ func matchLinks(s Spec, addrs []kernelAddr) map[int]subnetMatch {
 	return matches
 }
 
-// chooseLink returns the interface for a VIP, or an error that wraps ErrNoInterface.
+// An InterfaceError explains why no single interface matches a VIP. It wraps ErrNoInterface.
+type InterfaceError struct {
+	Problem string // What does not match.
+	Hint    string // The interfaces of this node, or how to select one.
+}
+
+func (e *InterfaceError) Error() string {
+	return fmt.Sprintf("%v: %s. %s", ErrNoInterface, e.Problem, e.Hint)
+}
+
+func (e *InterfaceError) Unwrap() error { return ErrNoInterface }
+
+// chooseLink returns the interface for a VIP, or an *InterfaceError.
 func chooseLink(s Spec, links map[int]kernelLink, addrs []kernelAddr) (Link, error) {
 	if s.Interface == "" {
 		return chooseLinkBySubnet(s, links, addrs)
@@ -52,8 +64,10 @@ func chooseLink(s Spec, links map[int]kernelLink, addrs []kernelAddr) (Link, err
 			return confirmNamedLink(s, l, links, addrs), nil
 		}
 	}
-	return Link{}, fmt.Errorf("%w: interface %q does not exist; available interfaces: %s", ErrNoInterface, s.Interface,
-		describeLinks(links, addrs))
+	return Link{}, &InterfaceError{
+		Problem: fmt.Sprintf("interface %q does not exist", s.Interface),
+		Hint:    "Available interfaces: " + describeLinks(links, addrs),
+	}
 }
 
 // confirmNamedLink returns the configured interface, unless it lacks the VIP's subnet and another interface
@@ -102,16 +116,20 @@ func chooseLinkBySubnet(s Spec, links map[int]kernelLink, addrs []kernelAddr) (L
 	case 1:
 		return found[0].toLink(true), nil
 	case 0:
-		return Link{}, fmt.Errorf("%w: no interface has an address in %s; available interfaces: %s. Correct the "+
-			"address or set interface = \"...\"", ErrNoInterface, s.Address.Masked(), describeLinks(links, addrs))
+		return Link{}, &InterfaceError{
+			Problem: fmt.Sprintf("no interface has an address in %s", s.Address.Masked()),
+			Hint:    "Available interfaces: " + describeLinks(links, addrs) + `. Correct the address or set interface = "..."`,
+		}
 	}
 	names := make([]string, 0, len(found))
 	for _, l := range found {
 		names = append(names, l.name)
 	}
 	slices.Sort(names)
-	return Link{}, fmt.Errorf("%w: interfaces %s all have an address in %s. Set interface = \"...\" to one of them",
-		ErrNoInterface, strings.Join(names, ", "), s.Address.Masked())
+	return Link{}, &InterfaceError{
+		Problem: fmt.Sprintf("interfaces %s all have an address in %s", strings.Join(names, ", "), s.Address.Masked()),
+		Hint:    `Set interface = "..." to one of them`,
+	}
 }
 
 // describeLinks lists the interfaces and their addresses for error messages.

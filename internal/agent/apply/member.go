@@ -151,10 +151,13 @@ func (m *Member) inspectVIPs(ctx context.Context, specs []vip.Spec) (problems, h
 	}
 	var unknown []vip.Spec
 	for i, s := range specs {
-		if link, err := v.Resolve(s); err != nil {
+		link, err := v.Resolve(s)
+		if noMatch, ok := errors.AsType[*vip.InterfaceError](err); ok {
+			problems[i] = noMatch.Problem // The configuration error adds its own advice.
+		} else if err != nil {
 			problems[i] = err.Error()
-		} else if link.Mismatch != "" {
-			problems[i] = vip.ErrNoInterface.Error() + ": " + link.Mismatch
+		} else {
+			problems[i] = link.Mismatch
 		}
 		if here, err := v.Present(s); here || errors.Is(err, vip.ErrForeign) {
 			holders[i] = heldLocally

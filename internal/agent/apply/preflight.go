@@ -74,16 +74,19 @@ func findUnusableVIPs(specs []vip.Spec, owners map[string][]string,
 	responses map[string]preflightResponse) (unusable map[netip.Prefix]string, warnings []string) {
 	unusable = map[netip.Prefix]string{}
 	for i, s := range specs {
-		var reasons []string
+		var reasons, nodes []string
+		problem := ""
 		for _, node := range owners[s.Group] {
 			if errs := responses[node].VIPErrors; i < len(errs) && errs[i] != "" {
 				reasons = append(reasons, "node "+node+": "+errs[i])
+				nodes = append(nodes, node)
+				problem = cmp.Or(problem, errs[i])
 			}
 		}
 		switch {
 		case len(reasons) == 0:
 		case len(reasons) == len(owners[s.Group]):
-			unusable[s.Address] = reasons[0] // Each reason lists a node's interfaces, so one example is enough.
+			unusable[s.Address] = problem + " on " + strings.Join(nodes, " and ")
 		default:
 			warnings = append(warnings, fmt.Sprintf("group %s cannot run on all of its possible owners: %s", s.Group,
 				strings.Join(reasons, "; ")))
