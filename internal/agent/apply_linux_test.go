@@ -82,7 +82,7 @@ func TestApplySelectsKernelLease(t *testing.T) {
 	wantLayer(lease.Filter)
 	d.reportFilter("b", "the tables belong to somebody else")
 	if r, err = apply(text); err != nil || !strings.Contains(r.Message,
-		"because node b: the tables belong to somebody else") {
+		"node b does not support the nftables filter: the tables belong to somebody else") {
 		t.Fatalf("b cannot any more: %+v, %v", r, err)
 	}
 	wantLayer(lease.Address)
