@@ -15,40 +15,63 @@ import (
 
 // applyCmd implements `hactl apply`.
 type applyCmd struct {
-	env         *env
-	File        string // The file to read or, if Text is set, its name in messages.
-	Text        string // The configuration, if it does not come from a file.
-	IfVersion   uint64
-	DryRun      bool
-	Wait        bool
-	AllowOutage bool // Allow more downtime than a switchover causes.
+	env       *env
+	File      string // The file to read or, if Text is set, its name in messages.
+	Text      string // The configuration, if it does not come from a file.
+	IfVersion uint64
+	DryRun    bool
+	Wait      bool
+	Yes       bool // Do not ask for confirmation.
+	AlwaysAsk bool // Ask for confirmation even if the change causes no downtime.
 }
 
 func applyCommand(e *env) *cli.Command {
-	return &cli.Command{Name: "apply", Usage: "make a cluster.toml the configuration of the cluster", ArgsUsage: "FILE",
-		Flags: []cli.Flag{&cli.BoolFlag{Name: "dry-run", Usage: "show what would change, change nothing"},
-			allowOutageFlag(),
-			&cli.Uint64Flag{Name: "if-version", Usage: "only if configuration `N` is in force"}, waitFlag},
+	return &cli.Command{Name: "apply", Usage: "Apply a cluster.toml file to the cluster", ArgsUsage: "FILE",
+		Description: "Asks for confirmation if the change causes more downtime than a switchover. A file from " +
+			"`hactl config show` is refused if a different file has been applied since.",
+		UsageText: "hactl config apply cluster.toml --wait\nhactl config apply cluster.toml --dry-run",
+		Flags: append(applyFlags(e),
+			&cli.Uint64Flag{Name: "if-version", Usage: "Apply the file only if the current configuration has version `N`"}),
 		Action: withArg("file", func(c *cli.Context, file string) error {
-			return (&applyCmd{env: e, File: file, IfVersion: c.Uint64("if-version"), AllowOutage: c.Bool("allow-outage"),
-				DryRun: c.Bool("dry-run"), Wait: c.Bool("wait")}).run(c.Context)
+			cmd := newApplyCmd(e, c)
+			cmd.File, cmd.IfVersion = file, c.Uint64("if-version")
+			return cmd.run(c.Context)
 		})}
 }
 
-func allowOutageFlag() cli.Flag {
-	return &cli.BoolFlag{Name: "allow-outage", Usage: "also if clients notice more than a move"}
+// applyFlags returns the flags of all commands that change the configuration.
+func applyFlags(e *env) []cli.Flag {
+	return []cli.Flag{yesFlag(), waitFlag, e.dryRunFlag(),
+		&cli.BoolFlag{Name: "allow-outage", Hidden: true}} // Scripts for version 1 use this name for --yes.
+}
+
+// newApplyCmd returns a command with the options from applyFlags.
+func newApplyCmd(e *env, c *cli.Context) *applyCmd {
+	return &applyCmd{env: e, DryRun: e.DryRun, Wait: c.Bool("wait"), Yes: c.Bool("yes") || c.Bool("allow-outage")}
 }
 
 // planCommand returns `hactl config plan`, an alias for `hactl apply --dry-run`.
 func planCommand(e *env) *cli.Command {
-	return &cli.Command{Name: "plan", Usage: "what hactl apply would start, stop, move and restart; nothing is changed",
+	return &cli.Command{Name: "plan", Usage: "Show what applying a file would start, stop, move and restart",
+		UsageText: "hactl config plan cluster.toml",
 		ArgsUsage: "FILE", Action: withArg("file", func(c *cli.Context, file string) error {
 			return (&applyCmd{env: e, File: file, DryRun: true}).run(c.Context)
 		})}
 }
 
-// outageWarning explains why a change needs --allow-outage.
-const outageWarning = "clients would notice more than a move"
+// confirmPlan asks for confirmation if the plan requires it.
+func (cmd *applyCmd) confirmPlan(ctx context.Context, plan api.Reply) error {
+	switch {
+	case cmd.Yes:
+		return nil
+	case plan.Outage:
+		return cmd.env.newPrompter().confirm(ctx, "This change causes downtime. Apply it?", "--yes")
+	case cmd.AlwaysAsk && len(plan.Changes) > 0:
+		cmd.env.printWarnings(plan)
+		return cmd.env.newPrompter().confirm(ctx, "Apply these changes?", "--yes")
+	}
+	return nil
+}
 
 func (cmd *applyCmd) run(ctx context.Context) error {
 	text, err := cmd.readConfig()
@@ -66,9 +89,8 @@ func (cmd *applyCmd) run(ctx context.Context) error {
 	if !cmd.env.JSON {
 		cmd.printChanges(plan)
 	}
-	if plan.Outage && !cmd.AllowOutage {
-		return refusef("apply it with --allow-outage when clients can do without it for a while", "nothing was changed: %s",
-			outageWarning)
+	if err := cmd.confirmPlan(ctx, plan); err != nil {
+		return err
 	}
 	var before api.Status
 	if cmd.Wait {
@@ -111,7 +133,7 @@ func (cmd *applyCmd) printPlan(plan api.Reply) error {
 	}
 	cmd.printChanges(plan)
 	if plan.Outage {
-		plan.Warnings = append(plan.Warnings, outageWarning+": apply needs --allow-outage")
+		plan.Warnings = append(plan.Warnings, "this change causes downtime, so applying it requires confirmation or --yes")
 	}
 	cmd.env.printWarnings(plan)
 	cmd.env.printMessage(plan.Message)

@@ -8,12 +8,20 @@ import (
 
 func clusterCommand(e *env) *cli.Command {
 	return &cli.Command{Name: "cluster", Usage: "Rotate keys, recover from lost quorum and follow an upgrade",
+		UsageText:   "hactl cluster upgrade-status",
 		Subcommands: []*cli.Command{rotateKeysCommand(e), forceQuorumCommand(e), upgradeStatusCommand(e)}}
 }
 
 func rotateKeysCommand(e *env) *cli.Command {
 	return &cli.Command{Name: "rotate-keys", Usage: "Rotate the cluster CA and the gossip encryption key",
-		Flags: []cli.Flag{yesFlag(), e.dryRunFlag()}, Action: withoutArgs(func(c *cli.Context) error {
+		Description: "Causes no downtime. All join tokens become invalid, and each user needs a new certificate from " +
+			"`hactl user add`. Asks for confirmation.",
+		UsageText: "hactl cluster rotate-keys",
+		Flags:     []cli.Flag{yesFlag(), e.dryRunFlag()}, Action: withoutArgs(func(c *cli.Context) error {
+			const question = "All join tokens become invalid, and each user needs a new certificate. Rotate the keys?"
+			if err := e.confirmRequest(c, api.RotateKeysRequest{}, question); err != nil {
+				return err
+			}
 			return e.submit(c.Context, api.RotateKeysRequest{}, false, nil)
 		})}
 }

@@ -11,29 +11,45 @@ import (
 
 	"hacluster/internal/api"
 	"hacluster/internal/config"
+	"hacluster/internal/lease"
 	"hacluster/internal/schema"
 )
 
 func configCommand(e *env) *cli.Command {
-	verb := func(name, usage, args string, run func(*configCmd, context.Context, []uint64) error,
-		flags ...cli.Flag) *cli.Command {
-		return &cli.Command{Name: name, Usage: usage, ArgsUsage: args, Flags: flags, Action: func(c *cli.Context) error {
-			versions, err := parseVersionArgs(c, strings.Count(args, "["))
+	withVersions := func(limit int, run func(*configCmd, context.Context, []uint64) error) cli.ActionFunc {
+		return func(c *cli.Context) error {
+			versions, err := parseVersionArgs(c, limit)
 			if err != nil {
 				return err
 			}
-			return run(&configCmd{env: e, Wait: c.Bool("wait"), AllowOutage: c.Bool("allow-outage")}, c.Context, versions)
-		}}
+			return run(&configCmd{env: e, apply: newApplyCmd(e, c)}, c.Context, versions)
+		}
 	}
-	return &cli.Command{Name: "config", Usage: "the cluster.toml in force, and those before it",
+	return &cli.Command{Name: "config", Usage: "Check, change and roll back the cluster configuration",
+		UsageText: "hactl config edit\nhactl config show > cluster.toml\nhactl config apply cluster.toml --wait",
 		Subcommands: []*cli.Command{
-			checkCommand(e), planCommand(e), applyCommand(e),
-			verb("show", "print it without its secrets, for reading and changing", "[VERSION]", (*configCmd).show),
-			verb("export", "print it with its secrets, as it was applied", "[VERSION]", (*configCmd).export),
-			verb("history", "which were in force, since when", "", (*configCmd).history),
-			verb("diff", "what has changed since a version (default: the one before)", "[FROM] [TO]", (*configCmd).diff),
-			verb("rollback", "apply a former one again (default: the one before)", "[VERSION]", (*configCmd).rollback,
-				allowOutageFlag(), e.dryRunFlag(), waitFlag),
+			checkCommand(e), planCommand(e), applyCommand(e), editCommand(e),
+			{Name: "show", Usage: "Print the configuration with its secrets hidden", ArgsUsage: "[VERSION]",
+				Description: "You can edit the output and apply it. Hidden secrets keep their values. The first line records " +
+					"the version, so that you cannot undo the changes of another user by accident.",
+				UsageText: "hactl config show > cluster.toml",
+				Action:    withVersions(1, (*configCmd).show)},
+			{Name: "diff", Usage: "Show the changes between two configuration versions", ArgsUsage: "[FROM] [TO]",
+				Description: "FROM defaults to the previous version, and TO defaults to the current version.",
+				UsageText:   "hactl config diff\nhactl config diff 3 5",
+				Action:      withVersions(2, (*configCmd).diff)},
+			{Name: "history", Usage: "List the recent configuration versions and their changes",
+				UsageText: "hactl config history",
+				Action:    withoutArgs(withVersions(0, (*configCmd).history))},
+			{Name: "rollback", Usage: "Apply an earlier configuration version again", ArgsUsage: "[VERSION]",
+				Description: "VERSION defaults to the previous version. Asks for confirmation if the change causes more " +
+					"downtime than a switchover.",
+				UsageText: "hactl config rollback --dry-run\nhactl config rollback 3 --wait",
+				Flags:     applyFlags(e),
+				Action:    withVersions(1, (*configCmd).rollback)},
+			{Name: "export", Usage: "Print the configuration including its secrets, for a backup", ArgsUsage: "[VERSION]",
+				UsageText: "hactl config export > backup.toml",
+				Action:    withVersions(1, (*configCmd).export)},
 			driftCommand(e), renderCommand(e),
 		}}
 }
@@ -41,12 +57,12 @@ func configCommand(e *env) *cli.Command {
 // parseVersionArgs parses up to limit arguments as configuration versions.
 func parseVersionArgs(c *cli.Context, limit int) (versions []uint64, err error) {
 	if c.Args().Len() > limit {
-		return nil, usagef(helpHint(c), "%s takes no more than %s", c.Command.Name, pluralize(limit, "version"))
+		return nil, usagef(helpHint(c), "%q accepts at most %s", commandName(c), pluralize(limit, "version"))
 	}
 	for _, arg := range c.Args().Slice() {
 		n, err := strconv.ParseUint(arg, 10, 64)
 		if err != nil || n == 0 {
-			return nil, usagef("`hactl config history` lists them", "%q is no version", arg)
+			return nil, usagef("run `hactl config history` to see the versions", "%q is not a version number", arg)
 		}
 		versions = append(versions, n)
 	}
@@ -55,9 +71,8 @@ func parseVersionArgs(c *cli.Context, limit int) (versions []uint64, err error) 
 
 // configCmd implements the subcommands of `hactl config`.
 type configCmd struct {
-	env         *env
-	Wait        bool
-	AllowOutage bool
+	env   *env
+	apply *applyCmd // For a rollback.
 }
 
 // fetchVersions returns the configurations that the cluster has retained, latest first.
@@ -121,6 +136,9 @@ func (cmd *configCmd) print(ctx context.Context, versions []uint64, secrets bool
 			Hidden int `json:"hidden"` // The number of hidden secrets.
 		}{f, hidden})
 	}
+	if !secrets { // An export is a backup, which must apply to any later version.
+		f.Text = config.WithOrigin(f.Text, f.Version)
+	}
 	cmd.env.printf("%s", f.Text) // Print nothing else, so that stdout can be redirected to a file.
 	if hidden > 0 {
 		cmd.env.progressf("hactl: %s hidden; applied again, they keep their value", pluralize(hidden, "secret value"))
@@ -157,7 +175,7 @@ func diffConfigs(from, to api.Config) []string {
 	for i, f := range []api.Config{from, to} {
 		var err error
 		if parsed[i], err = config.ParseCluster("cluster.toml", []byte(f.Text),
-			config.Environment{AlreadyApplied: true}); err != nil {
+			config.Environment{AlreadyApplied: true, KernelLease: lease.Layer(f.LeaseEnforcement)}); err != nil {
 			return []string{fmt.Sprintf("this hactl cannot read configuration %d", f.Version)}
 		}
 	}
@@ -205,8 +223,9 @@ func (cmd *configCmd) rollback(ctx context.Context, versions []uint64) error {
 	if err != nil {
 		return err
 	}
-	return (&applyCmd{env: cmd.env, File: fmt.Sprintf("configuration %d", f.Version), Text: f.Text,
-		IfVersion: all[0].Version, DryRun: cmd.env.DryRun, Wait: cmd.Wait, AllowOutage: cmd.AllowOutage}).run(ctx)
+	cmd.apply.File, cmd.apply.Text = fmt.Sprintf("configuration %d", f.Version), f.Text
+	cmd.apply.IfVersion = all[0].Version
+	return cmd.apply.run(ctx)
 }
 
 // hasHiddenSecrets reports whether the agent has replaced secrets in text with placeholders. A placeholder in

@@ -8,6 +8,7 @@ import (
 
 	"hacluster/internal/api"
 	"hacluster/internal/api/apitest"
+	"hacluster/internal/config"
 )
 
 func TestOnlyConfigExportShowsSecrets(t *testing.T) {
@@ -22,7 +23,7 @@ func TestOnlyConfigExportShowsSecrets(t *testing.T) {
 			"1 secret value hidden; applied again, they keep their value"},
 		{"config export", w.ConfigText, ""},
 	} {
-		if code := d.hactl(testContext(t), strings.Fields(c.args)...); code != 0 || d.Out.String() != c.out ||
+		if code := d.hactl(testContext(t), strings.Fields(c.args)...); code != 0 || config.StripOrigin(d.Out.String()) != c.out ||
 			!strings.Contains(d.Err.String(), c.err) || c.err == "" && d.Err.String() != "" {
 			t.Errorf("%s: exit code %d\n%s%s", c.args, code, d.Out, d.Err)
 		}

@@ -58,6 +58,7 @@ type env struct {
 	ElectionTimeout time.Duration // How long to retry while there is no leader.
 	RecheckTimeout  time.Duration // How long status rechecks an uncertain "down".
 	Commands        []func(*env) *cli.Command
+	RunEditor       func(file string) error
 
 	client   *api.Client
 	writeErr error // The last error from writing to Out.
@@ -79,6 +80,7 @@ func newEnv(stdout, stderr io.Writer) *env {
 		ElectionTimeout: electionTimeout,
 		RecheckTimeout:  recheckTimeout,
 		Commands:        allCommands(),
+		RunEditor:       runEditor,
 		Config:          config.NodeFile(),
 		WrapErrors:      isTerminal(stderr),
 		Color:           isTerminal(stdout) && os.Getenv("NO_COLOR") == "" && os.Getenv("TERM") != "dumb",

@@ -130,7 +130,7 @@ func (cmd *eventsCmd) parseSince() (after uint64, age time.Duration, err error) 
 	if after, err = strconv.ParseUint(cmd.Since, 10, 64); err == nil {
 		return after, 0, nil
 	}
-	if age, err = time.ParseDuration(cmd.Since); err == nil && age > 0 {
+	if age, err = timefmt.ParseDuration(cmd.Since); err == nil && age > 0 {
 		return 0, age, nil
 	}
 	if at := cmd.env.parseTime(cmd.Since, cmd.env.Now(), towardPast); !at.IsZero() && at.Before(cmd.env.Now()) {

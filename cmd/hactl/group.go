@@ -16,13 +16,6 @@ var drainFlag = &cli.DurationFlag{Name: "drain-timeout", Value: 30 * time.Second
 	Usage: "how long open connections may finish on the old owner (hot standby); 0: they end with the move"}
 
 func groupCommand(e *env) *cli.Command {
-	subcommand := func(name, alias, usage string, wantOffline bool) *cli.Command {
-		return &cli.Command{Name: name, Aliases: []string{alias}, Usage: usage, ArgsUsage: "GROUP",
-			Flags: []cli.Flag{yesFlag(), waitFlag, e.dryRunFlag()},
-			Action: withArg("group", func(c *cli.Context, group string) error {
-				return e.setGroupState(c.Context, wantOffline, group, c.Bool("wait"))
-			})}
-	}
 	return &cli.Command{Name: "group", Usage: "show and move groups, set them on- or offline", Subcommands: []*cli.Command{
 		{Name: "list", Usage: "all groups", Action: listAction(e, func(st api.Status) []api.GroupStatus { return st.Groups },
 			func(st api.Status, all []api.GroupStatus) {
@@ -39,8 +32,24 @@ func groupCommand(e *env) *cli.Command {
 			Flags: []cli.Flag{e.dryRunFlag()}, Action: withArg("group", func(c *cli.Context, group string) error {
 				return e.submit(c.Context, api.CancelMoveRequest{Group: group}, false, nil)
 			})},
-		subcommand("online", "start", "bring a group online, and keep it online", false),
-		subcommand("offline", "stop", "take a group offline; it stays so until `online`", true),
+		{Name: "online", Aliases: []string{"start"}, Usage: "Bring a group online", ArgsUsage: "GROUP",
+			Description: "If the group has failed on all nodes, the cluster tries to start it again immediately.",
+			UsageText:   "hactl group online web --wait",
+			Flags:       []cli.Flag{waitFlag, e.dryRunFlag()},
+			Action: withArg("group", func(c *cli.Context, group string) error {
+				return e.setGroupState(c.Context, false, group, c.Bool("wait"))
+			})},
+		{Name: "offline", Aliases: []string{"stop"}, Usage: "Take a group offline", ArgsUsage: "GROUP",
+			Description: "The group stays offline until you run `hactl group online`. Asks for confirmation.",
+			UsageText:   "hactl group offline web --wait",
+			Flags:       []cli.Flag{yesFlag(), waitFlag, e.dryRunFlag()},
+			Action: withArg("group", func(c *cli.Context, group string) error {
+				req := api.GroupStateRequest{Group: group, Offline: true}
+				if err := e.confirmRequest(c, req, "Take group "+group+" offline?"); err != nil {
+					return err
+				}
+				return e.setGroupState(c.Context, true, group, c.Bool("wait"))
+			})},
 	}}
 }
 
@@ -89,6 +98,9 @@ func (e *env) showGroup(ctx context.Context, name string) error {
 func switchoverCommand(e *env) *cli.Command {
 	return &cli.Command{Name: "switchover", Aliases: []string{"failover"}, Usage: "Move a group to another node",
 		ArgsUsage: "[GROUP]",
+		Description: "You can omit GROUP if the cluster has only one group. With a cold standby, the service is " +
+			"unavailable while it starts on the new node.",
+		UsageText: "hactl switchover --wait\nhactl switchover web --to tomcat2\nhactl switchover web --at 02:00",
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "to", Usage: "Move the group to `NODE` (default: the best standby)"},
 			&cli.StringFlag{Name: "at", Usage: "Schedule the switchover for `TIME`, such as 02:00"},
@@ -111,6 +123,8 @@ func groupMoveCommand(e *env) *cli.Command {
 	move := switchoverCommand(e)
 	switchover := move.Action
 	move.Name, move.Aliases, move.ArgsUsage = "move", nil, "GROUP [NODE]"
+	move.Description = "This is the same as `hactl switchover`, except that GROUP is required."
+	move.UsageText = "hactl group move web --to tomcat2 --wait"
 	move.Action = func(c *cli.Context) error {
 		if !c.Args().Present() {
 			return missingArgError(c, "group")

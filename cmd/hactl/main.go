@@ -125,7 +125,7 @@ func addUsageChecks(commands []*cli.Command) {
 		c.OnUsageError = handleFlagError
 		c.HideHelpCommand = true
 		c.Before = func(ctx *cli.Context) error { return cmp.Or(rejectEmptyFlags(ctx, c.Flags), rejectRepeatedFlags(ctx)) }
-		if len(c.Subcommands) > 0 {
+		if c.Action == nil {
 			c.Action = handleUnknownCommand
 		}
 		addUsageChecks(c.Subcommands)

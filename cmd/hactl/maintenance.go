@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -8,31 +9,59 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"hacluster/internal/api"
+	"hacluster/internal/cluster"
 )
 
 func maintenanceCommand(e *env) *cli.Command {
-	verb := func(name, usage string, more ...cli.Flag) *cli.Command {
-		return &cli.Command{Name: name, Usage: usage, Flags: append([]cli.Flag{
-			nodeFlag("what runs on this `NODE`"),
-			&cli.StringFlag{Name: "group", Usage: "this `GROUP`"},
-			&cli.StringFlag{Name: "resource", Usage: "this `RESOURCE`, or GROUP/RESOURCE"}}, append(more, e.dryRunFlag())...),
-			Action: func(c *cli.Context) error {
-				if c.Args().Present() {
-					arg := c.Args().First()
-					return usagef(fmt.Sprintf("say what %[1]s is: --group %[1]s, --node %[1]s or --resource %[1]s", arg),
-						"%s takes no argument, not %q", name, arg)
-				}
-				return (&maintenanceCmd{env: e, Off: name == "off", Node: c.String("node"), Group: c.String("group"),
-					Resource: c.String("resource"), For: c.Duration("for"), Reason: c.String("reason")}).run(c.Context)
-			}}
+	targetFlags := func(more ...cli.Flag) []cli.Flag {
+		return append([]cli.Flag{
+			nodeFlag("Select everything that runs on `NODE`"),
+			&cli.StringFlag{Name: "group", Usage: "Select `GROUP`"},
+			&cli.StringFlag{Name: "resource", Usage: "Select `RESOURCE`, or GROUP/RESOURCE if the name is not unique"},
+		}, append(more, e.dryRunFlag())...)
 	}
-	return &cli.Command{Name: "maintenance", Usage: "work on something while the cluster leaves it alone",
+	action := func(c *cli.Context) error {
+		if c.Args().Present() {
+			arg := c.Args().First()
+			return usagef(fmt.Sprintf("use --group %[1]s, --node %[1]s or --resource %[1]s", arg), "unexpected argument %q", arg)
+		}
+		return (&maintenanceCmd{env: e, Off: c.Command.Name == "off", All: c.Bool("all"), Node: c.String("node"),
+			Group: c.String("group"), Resource: c.String("resource"), For: c.Duration("for"),
+			Reason: c.String("reason")}).run(c.Context)
+	}
+	return &cli.Command{Name: "maintenance", Usage: "Suspend automatic restarts and failover while you work",
+		UsageText: "hactl maintenance on --node tomcat2 --for 2h\nhactl maintenance off --node tomcat2",
 		Subcommands: []*cli.Command{
-			verb("on", "restart and move nothing because of a failure; without a flag: in the whole cluster",
-				&cli.DurationFlag{Name: "for", Usage: "it ends automatically after this `TIME`, for example 2h"},
-				&cli.StringFlag{Name: "reason", Usage: "`TEXT` for others who look at the cluster"}),
-			verb("off", "go on as always; without a flag: everywhere"),
+			{Name: "on", Usage: "Turn on maintenance mode and suspend automatic restarts and failover",
+				Description: "Without --node, --group or --resource, maintenance mode applies to the whole cluster.",
+				UsageText:   `hactl maintenance on --node tomcat2 --for 2h --reason "Java upgrade"`,
+				Flags: targetFlags(
+					&cli.DurationFlag{Name: "for", Usage: "Turn off maintenance mode automatically after `DURATION`, such as 2h or 3d"},
+					&cli.StringFlag{Name: "reason", Usage: "Show `TEXT` to other users as the reason"}),
+				Action: action},
+			{Name: "off", Usage: "Turn off maintenance mode and resume automatic restarts and failover",
+				UsageText: "hactl maintenance off --node tomcat2\nhactl maintenance off --all",
+				Flags: targetFlags(&cli.BoolFlag{Name: "all",
+					Usage: "Turn off maintenance mode everywhere, even where other users turned it on"}),
+				Action: action},
+			{Name: "list", Usage: "List everything that is in maintenance mode",
+				UsageText: "hactl maintenance list",
+				Action: listAction(e,
+					func(st api.Status) []cluster.Maintenance { return append([]cluster.Maintenance{}, st.Maintenance...) },
+					func(_ api.Status, all []cluster.Maintenance) { e.printMaintenance(all) })},
 		}}
+}
+
+func (e *env) printMaintenance(all []cluster.Maintenance) {
+	if len(all) == 0 {
+		e.printf("Nothing is in maintenance mode.\n")
+		return
+	}
+	t := table{head: []string{"TARGET", "SINCE", "UNTIL", "REASON"}}
+	for _, m := range all {
+		t.add(m.Scope.String(), e.formatTime(m.Since), cmp.Or(e.formatTime(m.Until), "turned off"), m.Reason)
+	}
+	e.printTable(t)
 }
 
 // maintenanceCmd implements `hactl maintenance on` and `off`. At most one of Node, Group and Resource may be
@@ -40,6 +69,7 @@ func maintenanceCommand(e *env) *cli.Command {
 type maintenanceCmd struct {
 	env                   *env
 	Off                   bool
+	All                   bool // Turn maintenance mode off everywhere.
 	Node, Group, Resource string
 	For                   time.Duration // 0 means until it is turned off.
 	Reason                string
@@ -52,12 +82,17 @@ func (cmd *maintenanceCmd) run(ctx context.Context) error {
 			named++
 		}
 	}
-	if named > 1 {
-		return usagef("use one of them; GROUP/RESOURCE names a resource of a group",
-			"--node, --group and --resource exclude each other")
-	}
-	if cmd.For < 0 {
-		return usagef("use a time like 30m or 2h", "--for %v is not positive", cmd.For)
+	switch {
+	case named > 1:
+		return usagef("use only one of them. To select a resource of a group, write --resource GROUP/RESOURCE",
+			"--node, --group and --resource cannot be combined")
+	case cmd.All && named > 0:
+		return usagef("use only one of them", "--all cannot be combined with --node, --group or --resource")
+	case cmd.Off && !cmd.All && named == 0:
+		return usagef("add --node, --group or --resource, or add --all to turn off maintenance mode everywhere. "+
+			"`hactl maintenance list` shows what is in maintenance mode", `"maintenance off" needs a target`)
+	case cmd.For < 0:
+		return usagef("use a duration such as 30m, 2h or 3d", "--for must be positive, but is %v", cmd.For)
 	}
 	req := api.MaintenanceRequest{Off: cmd.Off, Node: cmd.Node, Group: cmd.Group, For: cmd.For, Reason: cmd.Reason}
 	if cmd.Resource != "" {

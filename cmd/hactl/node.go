@@ -15,27 +15,51 @@ import (
 )
 
 func nodeCommand(e *env) *cli.Command {
-	subcommand := func(name, usage string, verb nodeAction, flags ...cli.Flag) *cli.Command {
-		return &cli.Command{Name: name, Usage: usage, ArgsUsage: "NODE", Flags: append(flags, e.dryRunFlag()),
-			Action: withArg("node", func(c *cli.Context, node string) error {
-				return (&nodeCmd{env: e, Action: verb, Node: node, Drain: c.Duration("drain-timeout"), Force: c.Bool("force"),
-					Wait: c.Bool("wait"), To: c.String("to"), Failback: c.String("failback")}).run(c.Context)
-			})}
+	action := func(action nodeAction) cli.ActionFunc {
+		return withArg("node", func(c *cli.Context, node string) error {
+			cmd := &nodeCmd{env: e, Action: action, Node: node, Drain: c.Duration("drain-timeout"), Force: c.Bool("force"),
+				Wait: c.Bool("wait"), To: c.String("to"), Failback: c.String("failback")}
+			if question := cmd.question(); question != "" {
+				if err := e.confirmRequest(c, cmd.request(), question); err != nil {
+					return err
+				}
+			}
+			return cmd.run(c.Context)
+		})
 	}
 	force := func(usage string) cli.Flag { return &cli.BoolFlag{Name: "force", Usage: usage} }
 	return &cli.Command{Name: "node", Usage: "list, pause, drain, resume, remove, rejoin and fence nodes",
 		Subcommands: []*cli.Command{
 			{Name: "list", Usage: "all nodes", Action: listAction(e, func(st api.Status) []api.NodeStatus { return st.Nodes },
 				func(_ api.Status, all []api.NodeStatus) { e.printNodes(all) })},
-			subcommand("pause", "place nothing more on a node; what it owns stays", nodePause, waitFlag),
-			subcommand("drain", "pause a node and move away what it owns", nodeDrain, waitFlag, drainFlag,
-				&cli.StringFlag{Name: "to", Usage: "the `NODE` for its groups; those that it cannot take go to another one"},
-				force("at once, also to a standby that is not ready; what no other node can take goes offline")),
-			subcommand("resume", "let a node own groups again", nodeResume, waitFlag, drainFlag,
-				&cli.StringFlag{Name: "failback", Value: failbackPolicy, Usage: "`WHEN` groups return that a drain has moved " +
-					"away: immediate (as soon as the node is ready), or policy (as auto_failback says)"}),
-			subcommand("remove", "take a node out of the cluster for good", nodeRemove,
-				force("also a node that is up, or a lost one that owns a group"), yesFlag()),
+			{Name: "pause", Usage: "Prevent a node from taking over more groups", ArgsUsage: "NODE",
+				Description: "The groups that the node owns stay on it. To undo this, run `hactl node resume`.",
+				UsageText:   "hactl node pause tomcat2",
+				Flags:       []cli.Flag{waitFlag, e.dryRunFlag()},
+				Action:      action(nodePause)},
+			{Name: "drain", Usage: "Pause a node and move its groups to other nodes", ArgsUsage: "NODE",
+				Description: "Drain a node before you patch or reboot it. Afterwards, run `hactl node resume`.",
+				UsageText:   "hactl node drain tomcat1 --wait",
+				Flags: []cli.Flag{
+					&cli.StringFlag{Name: "to", Usage: "Move the groups to `NODE` where possible (default: the best standby)"},
+					drainFlag,
+					force("Move immediately, even to a standby that is not ready. Groups that no other node can take go " +
+						"offline. Asks for confirmation"),
+					yesFlag(), waitFlag, e.dryRunFlag()},
+				Action: action(nodeDrain)},
+			{Name: "resume", Usage: "Allow a paused or drained node to own groups again", ArgsUsage: "NODE",
+				UsageText: "hactl node resume tomcat1 --wait\nhactl node resume tomcat1 --failback immediate",
+				Flags: []cli.Flag{
+					&cli.StringFlag{Name: "failback", Value: failbackPolicy, Usage: "Select `WHEN` the drained groups return: " +
+						"immediate (as soon as the node is ready) or policy (according to auto_failback)"},
+					drainFlag, waitFlag, e.dryRunFlag()},
+				Action: action(nodeResume)},
+			{Name: "remove", Usage: "Remove a node from the cluster permanently", ArgsUsage: "NODE",
+				Description: "Revokes the certificate of the node. Asks for confirmation.",
+				UsageText:   "hactl node remove tomcat3",
+				Flags: []cli.Flag{force("Remove the node even if it is up, or if it is down and still owns a group"), yesFlag(),
+					e.dryRunFlag()},
+				Action: action(nodeRemove)},
 			rejoinCommand(e),
 			fenceCommand(e),
 		}}
@@ -69,6 +93,17 @@ type nodeCmd struct {
 	Failback string // The value of --failback for resume.
 
 	drainedGroups []string // The groups that the node owned before the drain.
+}
+
+// question returns the confirmation prompt, or "" if the action needs no confirmation.
+func (cmd *nodeCmd) question() string {
+	switch {
+	case cmd.Action == nodeRemove:
+		return "Remove node " + cmd.Node + " from the cluster permanently?"
+	case cmd.Action == nodeDrain && cmd.Force:
+		return "A forced drain can cause downtime. Drain node " + cmd.Node + "?"
+	}
+	return ""
 }
 
 func (cmd *nodeCmd) run(ctx context.Context) error {

@@ -3,9 +3,12 @@ package main
 import (
 	"bufio"
 	"context"
+	"fmt"
 	"strings"
 
 	"github.com/urfave/cli/v2"
+
+	"hacluster/internal/api"
 )
 
 // prompter asks the user questions on the terminal.
@@ -19,10 +22,12 @@ func (e *env) newPrompter() *prompter { return &prompter{e, bufio.NewReader(e.In
 // readLine asks a question and returns the trimmed answer. If hactl is not interactive, it returns a usage
 // error that suggests the given flags.
 func (p *prompter) readLine(ctx context.Context, question, flags string) (string, error) {
-	if !p.env.Interactive || p.env.JSON {
-		return "", usagef("answer beforehand with "+flags, "nobody is here to answer: %s", question)
+	if !p.env.canPrompt() {
+		return "", usagef("run the command in a terminal, or add "+flags,
+			"nothing was changed: cannot ask for confirmation without a terminal or with -o json. The question is: %s",
+			strings.Join(strings.Fields(question), " "))
 	}
-	p.env.printf("%s ", question)
+	fmt.Fprintf(p.env.Err, "%s ", question) // The prompt must be visible even if stdout is redirected.
 	text, err := readWithContext(ctx, func() (string, error) { return p.in.ReadString('\n') })
 	if err != nil && text == "" {
 		return "", errNoAnswer
@@ -30,7 +35,9 @@ func (p *prompter) readLine(ctx context.Context, question, flags string) (string
 	return strings.TrimSpace(text), nil
 }
 
-var errNoAnswer = refusef("run the command again", "no answer; nothing was changed")
+func (e *env) canPrompt() bool { return e.Interactive && !e.JSON }
+
+var errNoAnswer = refusef("run the command again", "canceled; nothing was changed")
 
 // readWithContext calls read and returns early if ctx is done. A blocked read cannot be interrupted, so its
 // goroutine then remains until the process exits.
@@ -50,24 +57,44 @@ func readWithContext[T any](ctx context.Context, read func() (T, error)) (text T
 	}
 }
 
-// confirm asks a question and returns an error unless the answer is exactly "yes".
+// confirm asks a question and returns an error unless the answer is "yes". It does not accept "y", which is easy to
+// type without reading the question.
 func (p *prompter) confirm(ctx context.Context, question, flags string) error {
 	text, err := p.readLine(ctx, question+" [yes/no]", flags)
 	if err != nil {
 		return err
 	}
-	if text != "yes" {
-		return refusef("run the command again when it is so", "the answer was %q, not yes; nothing was changed", text)
+	if !strings.EqualFold(text, "yes") {
+		return refusef(`to continue, run the command again and type "yes"`, "canceled; nothing was changed")
 	}
 	return nil
 }
 
 // yesFlag returns the flag that skips the confirmation prompt.
 func yesFlag() cli.Flag {
-	return &cli.BoolFlag{Name: "yes", Aliases: []string{"y"}, Usage: "do not ask"}
+	return &cli.BoolFlag{Name: "yes", Aliases: []string{"y"}, Usage: "Do not ask for confirmation"}
 }
 
 // confirm asks whether to proceed with the action that was just described.
 func (e *env) confirm(ctx context.Context) error {
-	return e.newPrompter().confirm(ctx, "Go on?", "--yes")
+	return e.newPrompter().confirm(ctx, "Continue?", "--yes")
+}
+
+// confirmRequest asks the question unless --yes or --dry-run was given. It first sends req as a dry run, so that the
+// user sees the effects and is not asked about a request that the cluster refuses.
+func (e *env) confirmRequest(c *cli.Context, req api.Request, question string) error {
+	if c.Bool("yes") || e.DryRun {
+		return nil
+	}
+	plan, err := e.send(c.Context, api.AsDryRun(req))
+	if err != nil {
+		return err
+	}
+	if e.canPrompt() {
+		e.printWarnings(plan)
+		for _, effect := range plan.Effects {
+			e.progressf("Impact: %s", sanitize(effect))
+		}
+	}
+	return e.newPrompter().confirm(c.Context, sanitize(question), "--yes")
 }

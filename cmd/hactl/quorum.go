@@ -117,7 +117,7 @@ func (cmd *forceQuorumCmd) determineLostNodes(ctx context.Context, prompt *promp
 		}
 	}
 	if len(cmd.Lost) == 0 {
-		text, err := prompt.readLine(ctx, "Which nodes are gone for good? Names, separated by commas:",
+		text, err := prompt.readLine(ctx, "Which nodes are permanently lost? Enter their names, separated by commas:",
 			"--lost NODES --yes")
 		if err != nil {
 			return err
@@ -279,7 +279,7 @@ func (cmd *forceQuorumCmd) confirmRisks(ctx context.Context, prompt *prompter, l
 		"with their old disks they go on without this node, own the same groups, and both answer for the same addresses. "+
 		"No software can tell that from here.", 0, 0))
 	if err := prompt.confirm(ctx,
-		fmt.Sprintf("Are %s powered off, and will they never start again with their disks as they are?",
+		fmt.Sprintf("Are %s powered off, and will they never be started with their current disks?",
 			lost), flags); err != nil {
 		return err
 	}
@@ -293,12 +293,12 @@ func (cmd *forceQuorumCmd) confirmRisks(ctx context.Context, prompt *prompter, l
 		cmd.env.printf("\n%s\n", wrap("Owned by others: "+strings.Join(owned, ", ")+
 			". They start here when the leases of their "+
 			"owners have expired. If they still run there, they will run twice.", 0, 0))
-		if err := prompt.confirm(ctx, "Do you know for certain that they run there no longer?", flags); err != nil {
+		if err := prompt.confirm(ctx, "Are you sure that these groups are no longer running on the lost nodes?", flags); err != nil {
 			return err
 		}
 	}
 	name, err := prompt.readLine(ctx,
-		"\nThe state from before is kept, but there is no way back. Type the name of the cluster to go on:", flags)
+		"\nThis cannot be undone. To continue, type the name of the cluster:", flags)
 	if err != nil {
 		return err
 	}

@@ -26,7 +26,7 @@ func TestFlagsDoNotWidenRequest(t *testing.T) {
 	if code := newFixture(t, w).hactl(testContext(t), "group", "move", "web", ""); code != exitUsage {
 		t.Errorf("a move to a node without a name: exit code %d", code)
 	}
-	for _, line := range []string{"resource offline tomcat --node n2", "resource --node n2 offline tomcat",
+	for _, line := range []string{"resource offline tomcat --node n2 -y", "resource --node n2 offline tomcat -y",
 		"maintenance on --node n2", "maintenance --node n2 on"} {
 		got = nil
 		newFixture(t, w).hactl(testContext(t), strings.Fields(line)...)

@@ -1,7 +1,7 @@
 package main
 
 import (
-	"context"
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -13,12 +13,8 @@ import (
 )
 
 func resourceCommand(e *env) *cli.Command {
-	subcommand := func(name, alias, usage string, wantOffline bool) *cli.Command {
-		return &cli.Command{Name: name, Aliases: []string{alias}, Usage: usage, ArgsUsage: "RESOURCE",
-			Flags: []cli.Flag{nodeFlag("on this `NODE` only (default: on every node)"), yesFlag(), waitFlag, e.dryRunFlag()},
-			Action: withArg("resource", func(c *cli.Context, r string) error {
-				return e.setResourceState(c.Context, wantOffline, r, c.String("node"), c.Bool("wait"))
-			})}
+	setState := func(offline bool) cli.ActionFunc {
+		return withArg("resource", func(c *cli.Context, r string) error { return e.setResourceState(c, offline, r) })
 	}
 	return &cli.Command{Name: "resource", Usage: "list resources, set them on- or offline", Subcommands: []*cli.Command{
 		{Name: "list", Usage: "all resources, on each node where they run", Action: listAction(e, api.Status.AllResources,
@@ -29,16 +25,26 @@ func resourceCommand(e *env) *cli.Command {
 				}
 				e.printResources(all)
 			})},
-		subcommand("online", "start", "bring a resource online, also one that was stopped by hand", false),
-		subcommand("offline", "stop", "take a resource offline; it stays so until `online`", true),
+		{Name: "online", Aliases: []string{"start"}, Usage: "Bring a resource online", ArgsUsage: "RESOURCE",
+			Description: "Also starts a resource that was stopped outside the cluster, for example with systemctl.",
+			UsageText:   "hactl resource online tomcat --node tomcat2 --wait",
+			Flags:       []cli.Flag{nodeFlag("Start the resource only on `NODE` (default: all nodes)"), waitFlag, e.dryRunFlag()},
+			Action:      setState(false)},
+		{Name: "offline", Aliases: []string{"stop"}, Usage: "Take a resource offline", ArgsUsage: "RESOURCE",
+			Description: "The resource stays offline until you run `hactl resource online`. Asks for confirmation.",
+			UsageText:   "hactl resource offline tomcat --node tomcat2 --wait",
+			Flags: []cli.Flag{nodeFlag("Stop the resource only on `NODE` (default: all nodes)"), yesFlag(), waitFlag,
+				e.dryRunFlag()},
+			Action: setState(true)},
+		restartCommand(e),
 		failCommand(e),
 		agentsCommand(e),
 	}}
 }
 
-// setResourceState brings a resource online or takes it offline, on one node or, if node is empty, on all.
-func (e *env) setResourceState(ctx context.Context, wantOffline bool, resource, node string, wait bool) error {
-	st, err := e.fetchStatus(ctx)
+// setResourceState brings a resource online or takes it offline, on the node in --node or on all nodes.
+func (e *env) setResourceState(c *cli.Context, wantOffline bool, resource string) error {
+	st, err := e.fetchStatus(c.Context)
 	if err != nil {
 		return err
 	}
@@ -46,12 +52,16 @@ func (e *env) setResourceState(ctx context.Context, wantOffline bool, resource, 
 	if err != nil {
 		return err
 	}
+	req := api.ResourceStateRequest{Offline: wantOffline, Group: group, Resource: name, Node: c.String("node")}
 	want := cluster.StateOnline
 	if wantOffline {
 		want = cluster.StateOffline
+		question := fmt.Sprintf("Take resource %s offline on %s?", name, cmp.Or(req.Node, "all nodes"))
+		if err := e.confirmRequest(c, req, question); err != nil {
+			return err
+		}
 	}
-	return e.submit(ctx, api.ResourceStateRequest{Offline: wantOffline, Group: group, Resource: name, Node: node}, wait,
-		resourceStateGoal(group, name, node, want))
+	return e.submit(c.Context, req, c.Bool("wait"), resourceStateGoal(group, name, req.Node, want))
 }
 
 // findResource resolves a resource name or GROUP/RESOURCE. It fails if the name is ambiguous.

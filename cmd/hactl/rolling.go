@@ -46,6 +46,10 @@ func rollingCommand(e *env) *cli.Command {
 						Reboot: c.Bool("reboot"), MaxFailed: c.Int("max-failed"), DrainTimeout: c.Duration("drain-timeout")}
 					return v.run(c.Context)
 				}},
+			{Name: "status", Usage: "Show the progress of the current rolling run",
+				UsageText: "hactl rolling status",
+				Action: listAction(e, func(st api.Status) *api.RollingStatus { return st.Rolling },
+					func(_ api.Status, r *api.RollingStatus) { e.printRollingRun(r) })},
 			{Name: "end", Usage: "end a run before its time; the node that is worked on stays drained",
 				Flags: []cli.Flag{e.dryRunFlag()},
 				Action: withoutArgs(func(c *cli.Context) error {
@@ -289,8 +293,8 @@ func (cmd *rollingCmd) adoptRun(ctx context.Context, r cluster.RollingRun) error
 	lines := slices.DeleteFunc([]string{r.Pre, api.QuoteCommand(r.Command), r.Post}, func(s string) bool {
 		return s == ""
 	})
-	return cmd.env.newPrompter().confirm(ctx, sanitize("this run was begun by "+by+": "+strings.Join(lines, "; "))+
-		"\nRun that here, with your rights?", "--yes")
+	return cmd.env.newPrompter().confirm(ctx, sanitize("This run was started by "+by+": "+strings.Join(lines, "; "))+
+		"\nRun these commands on this machine with your privileges?", "--yes")
 }
 
 // lastRunInitiator returns the user who started the latest rolling run.
@@ -318,4 +322,29 @@ func (cmd *rollingCmd) checkSameCommands(r cluster.RollingRun) error {
 		return nil
 	}
 	return refusef("`hactl events` says who did that", "this run was ended, and another run has begun")
+}
+
+// printRollingRun prints the command of a rolling run and the progress of each node. r is nil if there is no run.
+func (e *env) printRollingRun(r *api.RollingStatus) {
+	if r == nil {
+		e.printf("No rolling run is in progress.\n")
+		return
+	}
+	e.printItem("Command", api.QuoteCommand(r.Command))
+	e.printItem("Started", e.formatTime(r.Since))
+	if turn := r.Current(); turn != nil {
+		e.printItem("State", describeRunProgress(r, *turn))
+	} else {
+		e.printItem("State", fmt.Sprintf("stopped: %s. To end the run, use `hactl rolling end`", r.Stopped))
+	}
+	e.printf("\n")
+	t := table{head: []string{"NODE", "STEP", "ERROR"}}
+	for _, turn := range r.Turns {
+		step := string(turn.Step)
+		if turn.Step == cluster.RollingWaiting {
+			step = "waiting"
+		}
+		t.add(turn.Node, step, turn.Why)
+	}
+	e.printTable(t)
 }

@@ -96,9 +96,9 @@ func (cmd *rollingCmd) confirmRerun(ctx context.Context, node string) error {
 		return refusef("`hactl status` shows how far that one is", "another hactl has taken this run over")
 	}
 	if !cmd.Yes {
-		if err := cmd.env.newPrompter().confirm(ctx, "the command for "+node+
-			" has begun, and nobody has said how it ended. Look first "+
-			"whether a hactl still runs it, where the run was begun.\nWas it interrupted, and is it to run again?",
+		if err := cmd.env.newPrompter().confirm(ctx, "The command for "+node+
+			" was started, but its result is unknown. Check that it is not still running on the machine where the run was "+
+			"started.\nRun the command again?",
 			"--yes"); err != nil {
 			return err
 		}

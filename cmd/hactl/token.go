@@ -14,6 +14,7 @@ import (
 	"hacluster/internal/api"
 	"hacluster/internal/cluster"
 	"hacluster/internal/config"
+	"hacluster/internal/pki"
 	"hacluster/internal/text"
 )
 
@@ -33,7 +34,20 @@ func tokenCommand(e *env) *cli.Command {
 			&cli.StringFlag{Name: "rejoin", Usage: "for `NODE`, a member that lost its store and its certificate"},
 			&cli.DurationFlag{Name: "ttl", Value: time.Hour, Usage: "how long it is good"},
 		},
-		Action: withoutArgs(func(c *cli.Context) error {
+		Subcommands: []*cli.Command{
+			{Name: "list", Usage: "List the join tokens that have not expired",
+				UsageText: "hactl token list",
+				Action:    withoutArgs(func(c *cli.Context) error { return e.listTokens(c.Context) })},
+			{Name: "revoke", Usage: "Revoke an unused join token", ArgsUsage: "ID",
+				Description: "ID is an ID from `hactl token list`, or the complete token.",
+				UsageText:   "hactl token revoke 3f9a1c2e77b0",
+				Flags:       []cli.Flag{e.dryRunFlag()},
+				Action:      withArg("token ID", func(c *cli.Context, id string) error { return e.revokeToken(c.Context, id) })},
+		},
+		Action: func(c *cli.Context) error {
+			if c.Args().Present() {
+				return handleUnknownCommand(c)
+			}
 			role, err := parseRole(c.String("role"))
 			if err != nil {
 				return err
@@ -45,7 +59,45 @@ func tokenCommand(e *env) *cli.Command {
 				return usagef("leave --role out", "a node comes back in the role it had")
 			}
 			return (&tokenCmd{env: e, Role: role, TTL: c.Duration("ttl"), Rejoin: c.String("rejoin")}).run(c.Context)
-		})}
+		}}
+}
+
+func (e *env) listTokens(ctx context.Context) error {
+	tokens, err := callAgent(ctx, e, defaultTimeout, (*api.Client).JoinTokens)
+	switch {
+	case err != nil:
+		return err
+	case e.JSON:
+		return e.printJSON(tokens)
+	case len(tokens) == 0:
+		e.printf("There are no join tokens. To create one, run `hactl token`.\n")
+		return nil
+	}
+	t := table{head: []string{"ID", "FOR", "EXPIRES", "STATE"}}
+	for _, token := range tokens {
+		purpose, state := "new "+string(token.Role), "unused"
+		if token.Rejoin != "" {
+			purpose = "rejoin of " + token.Rejoin
+		}
+		if token.UsedBy != "" {
+			state = "used by " + token.UsedBy
+		}
+		t.add(token.ID, purpose, e.formatTime(token.Expires), state)
+	}
+	e.printTable(t)
+	return nil
+}
+
+// revokeToken revokes the token with the given ID. For a complete token it sends only the ID, which is not secret.
+func (e *env) revokeToken(ctx context.Context, id string) error {
+	if strings.Contains(id, ".") {
+		token, err := pki.ParseToken(id)
+		if err != nil {
+			return usagef("use an ID from `hactl token list`", "%w", err)
+		}
+		id = token.ID
+	}
+	return e.submit(ctx, api.RevokeTokenRequest{ID: id}, false, nil)
 }
 
 func (cmd *tokenCmd) run(ctx context.Context) error {

@@ -36,8 +36,17 @@ func userCommand(e *env) *cli.Command {
 			return (&userCmd{env: e}).list(c.Context)
 		})},
 		{Name: "passwd", Usage: "give a user a password for the console", ArgsUsage: "NAME", Action: one((*userCmd).passwd)},
-		{Name: "remove", Usage: "refuse a certificate from now on", ArgsUsage: "NAME", Flags: []cli.Flag{e.dryRunFlag()},
-			Action: one((*userCmd).remove)},
+		{Name: "remove", Usage: "Remove a user and revoke their certificate", ArgsUsage: "NAME",
+			Description: "Also revokes all join tokens. Asks for confirmation.",
+			UsageText:   "hactl user remove anna",
+			Flags:       []cli.Flag{yesFlag(), e.dryRunFlag()},
+			Action: withArg("user", func(c *cli.Context, name string) error {
+				req := api.RemoveUserRequest{User: name}
+				if err := e.confirmRequest(c, req, "Remove user "+name+" and revoke their certificate?"); err != nil {
+					return err
+				}
+				return e.submit(c.Context, req, false, nil)
+			})},
 	}}
 }
 
@@ -146,8 +155,4 @@ func (cmd *userCmd) promptHidden(ctx context.Context, prompt string) (string, er
 		term.Restore(fd, state) // An interrupted read leaves echo turned off.
 	}
 	return string(line), err
-}
-
-func (cmd *userCmd) remove(ctx context.Context) error {
-	return cmd.env.submit(ctx, api.RemoveUserRequest{User: cmd.Name}, false, nil)
 }

@@ -16,6 +16,7 @@ import (
 	"hacluster/internal/api/apitest"
 	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
+	"hacluster/internal/config"
 )
 
 // stagedBackend advances through its stages, one for each status request after the first write.
@@ -140,7 +141,7 @@ func TestWaitGoals(t *testing.T) {
 			api.Reply{Message: "m", Target: "n1"}, nil, []func(*api.Status){releasing, takenAway}, 1, "", "web is offline: "},
 		{"online of a group that somebody takes offline", "group online web --wait --timeout 1s", api.Reply{Message: "m"},
 			unowned, []func(*api.Status){nil, starting, takenAway}, 1, "", "web is offline: "},
-		{"offline", "group offline web --wait", api.Reply{Message: "m"}, nil, []func(*api.Status){releasing, unowned}, 0,
+		{"offline", "group offline web --wait --yes", api.Reply{Message: "m"}, nil, []func(*api.Status){releasing, unowned}, 0,
 			"web is offline after", ""},
 		{"online", "group online web --wait", api.Reply{Message: "m"}, unowned, []func(*api.Status){nil, starting, onN2}, 0,
 			"web is online on n2", ""},
@@ -154,7 +155,7 @@ func TestWaitGoals(t *testing.T) {
 			[]func(*api.Status){releasing, lost}, 124, "", "n1 is down and owns nothing, but web is pending on n2"},
 		{"a drain after which the group fails", "node drain n1 --wait", api.Reply{Message: "m"}, nil,
 			[]func(*api.Status){releasing, lost, failed}, 1, "", "exit status 1"},
-		{"a forced drain without another node", "node drain n1 --wait --force", api.Reply{Message: "m"}, nil,
+		{"a forced drain without another node", "node drain n1 --wait --force --yes", api.Reply{Message: "m"}, nil,
 			[]func(*api.Status){releasing, func(s *api.Status) { gone(s); unowned(s) }}, 0, "n1 is drained; web is offline", ""},
 		{"a drain of which connections are left", "node drain n1 --wait --timeout 1s", api.Reply{Message: "m"}, nil,
 			[]func(*api.Status){finishing}, 124, "", "draining 3 connections on n1"},
@@ -215,18 +216,18 @@ func TestWaitGoals(t *testing.T) {
 			"every group has settled", ""},
 		{"apply of what fails", "apply testdata/cluster.toml --wait", api.Reply{Message: "m", Version: 8}, nil,
 			[]func(*api.Status){follow, failed}, 1, "", "exit status 1"},
-		{"apply of an outage", "apply testdata/cluster.toml", api.Reply{Message: "m", Outage: true}, nil, nil, 1, "",
-			"nothing was changed: clients would notice more than a move"},
+		{"apply of an outage", "apply testdata/cluster.toml", api.Reply{Message: "m", Outage: true}, nil, nil, 64, "",
+			"--yes"},
 		{"apply of an outage that is allowed", "apply testdata/cluster.toml --allow-outage",
 			api.Reply{Message: "m", Outage: true}, nil, nil, 0, "m", ""},
 		{"a dry run of an outage", "apply testdata/cluster.toml --dry-run", api.Reply{Message: "m", Outage: true}, nil, nil,
-			0, "m", "apply needs --allow-outage"},
+			0, "m", "--yes"},
 		{"a drain of the only one that serves", "balancer drain n2 --wait --timeout 1s", api.Reply{Message: "m"}, nil,
 			[]func(*api.Status){func(s *api.Status) {
 				withBalancers(s)
 				s.Balancers[0].Members[1].State, s.Balancers[0].Members[1].Why = "ok", "no other member could serve"
 			}}, 124, "", "n2 still gets requests: no other member could serve"},
-		{"a resource, while a node is down", "resource offline tomcat --wait --timeout 1s", api.Reply{Message: "m"}, nil,
+		{"a resource, while a node is down", "resource offline tomcat --wait --timeout 1s --yes", api.Reply{Message: "m"}, nil,
 			[]func(*api.Status){func(s *api.Status) {
 				s.Nodes[1].State, s.Groups[0].Resources[2].State = "down", cluster.StateUnknown
 				s.Groups[0].Resources[1].State = cluster.StateOffline
@@ -261,7 +262,7 @@ func TestMessagesUseLocalTime(t *testing.T) {
 		return api.Reply{Message: "next try at 2026-03-01T12:00:30Z", Warnings: []string{"since 2026-03-01T11:00:00Z"}}, nil
 	}
 	d := newFixture(t, w)
-	for _, line := range []string{"group offline web", "group offline web --wait",
+	for _, line := range []string{"group offline web --yes", "group offline web --wait --yes",
 		"apply testdata/cluster.toml --dry-run"} {
 		e := d.env()
 		e.Zone = time.FixedZone("", 2*60*60)
@@ -471,7 +472,7 @@ func TestApplyWaitsWhileProbeFails(t *testing.T) {
 func TestConfigShowPrintsCurrentVersion(t *testing.T) {
 	w := healthyBackend()
 	d := newFixture(t, w)
-	if code := d.hactl(t.Context(), "config", "show"); code != 0 || d.Out.String() != "name = \"idm\"\n" {
+	if code := d.hactl(t.Context(), "config", "show"); code != 0 || config.StripOrigin(d.Out.String()) != "name = \"idm\"\n" {
 		t.Errorf("%d: %q, %s", code, d.Out, d.Err)
 	}
 	w.Update(func(s *api.Status) { s.Config = 0 })

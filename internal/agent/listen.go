@@ -118,17 +118,18 @@ func (n *Node) listen() ([]func(), error) {
 func (n *Node) buildAPIServers() (full, join *api.Server) {
 	linter := tomcatLinter{node: n.id.Name, directory: n.directory, links: n.network.Slow, balancers: n.balancers}
 	opts := api.Options{
-		Node:      n.id.Name,
-		Version:   n.opts.Version,
-		Log:       n.log,
-		Diagnose:  n.diagnose,
-		Drift:     n.drift.allDifferences,
-		Lint:      linter.lint,
-		View:      n.backend.View,
-		Users:     n.users,
-		Incidents: func() incident.Log { return n.raft.State().Incidents },
-		Tokens:    &n.tokenAttempts,
-		Memory:    n.diagnostics,
+		Node:       n.id.Name,
+		Version:    n.opts.Version,
+		Log:        n.log,
+		Diagnose:   n.diagnose,
+		Drift:      n.drift.allDifferences,
+		Lint:       linter.lint,
+		View:       n.backend.View,
+		Users:      n.users,
+		JoinTokens: func() map[string]cluster.Token { return n.raft.State().Tokens },
+		Incidents:  func() incident.Log { return n.raft.State().Incidents },
+		Tokens:     &n.tokenAttempts,
+		Memory:     n.diagnostics,
 	}
 	console := n.buildConsole()
 	if console != nil {

@@ -25,11 +25,13 @@ type Backend interface {
 
 // Config is the response to GET /v1/config. It contains the current configuration and its previous versions.
 type Config struct {
-	Version  uint64    `json:"version"`            // 0 means that no configuration has been applied.
-	Text     string    `json:"text"`               // The content of cluster.toml.
-	At       time.Time `json:"at,omitzero"`        // When this version was applied.
-	By       string    `json:"by,omitempty"`       // The leader at that time.
-	Previous []Config  `json:"previous,omitempty"` // Previous versions, latest first.
+	Version uint64    `json:"version"`      // 0 means that no configuration has been applied.
+	Text    string    `json:"text"`         // The content of cluster.toml.
+	At      time.Time `json:"at,omitzero"`  // When this version was applied.
+	By      string    `json:"by,omitempty"` // The leader at that time.
+	// LeaseEnforcement is the method that was in effect: "address" or "gate". The timing values depend on it.
+	LeaseEnforcement string   `json:"lease_enforcement,omitempty"`
+	Previous         []Config `json:"previous,omitempty"` // Previous versions, latest first.
 }
 
 // Latency is the response time history of one probe on one node. GET /v1/groups/{group}/latency returns a

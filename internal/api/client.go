@@ -84,6 +84,11 @@ func (c *Client) Users(ctx context.Context) (cluster.Users, error) {
 	return get[cluster.Users](ctx, c, "/v1/users")
 }
 
+// JoinTokens returns the join tokens that have not expired, oldest first.
+func (c *Client) JoinTokens(ctx context.Context) ([]JoinToken, error) {
+	return get[[]JoinToken](ctx, c, "/v1/tokens")
+}
+
 // Diagnosis returns the agent's local diagnostics.
 func (c *Client) Diagnosis(ctx context.Context) (Diagnosis, error) {
 	return get[Diagnosis](ctx, c, "/v1/diagnosis")
@@ -143,7 +148,8 @@ func (c *Client) Write(ctx context.Context, req Request) (Reply, error) {
 
 // expandPath replaces the placeholders in a path pattern. It rejects names that would select a different endpoint.
 func expandPath(pattern string, names Names) (string, error) {
-	values := map[string]string{"group": names.Group, "node": names.Node, "resource": names.Resource, "user": names.User}
+	values := map[string]string{"group": names.Group, "node": names.Node, "resource": names.Resource, "user": names.User,
+		"token": names.Token}
 	path := pattern
 	for kind, name := range values {
 		placeholder := "{" + kind + "}"

@@ -20,6 +20,8 @@ func MaintenanceOffCommand(m cluster.Maintenance) string {
 		end += " --resource " + m.Group + "/" + m.Resource
 	case m.Group != "":
 		end += " --group " + m.Group
+	default:
+		end += " --all"
 	}
 	return end
 }

@@ -28,7 +28,7 @@ type RequestInfo struct {
 
 // Names identifies the existing objects that a request refers to. Fields that do not apply are empty.
 type Names struct {
-	Group, Resource, Node, User string
+	Group, Resource, Node, User, Token string
 }
 
 // AsDryRun returns a copy of req with DryRun set. A request without that field is returned unchanged.
@@ -379,6 +379,17 @@ func (r *TokenRequest) validate() error {
 		return Errorf(CodeInvalid, "use a duration from 1s to 168h (7 days)", "invalid token lifetime: %s", timefmt.Setting(r.TTL))
 	}
 	return nil
+}
+
+// RevokeTokenRequest revokes a join token that has not been used yet.
+type RevokeTokenRequest struct {
+	ID     string `json:"-"`
+	DryRun bool   `json:"dry_run,omitempty"` // Check the request without changing anything.
+}
+
+// Info implements Request.
+func (r RevokeTokenRequest) Info() RequestInfo {
+	return RequestInfo{Endpoint: "DELETE /v1/tokens/{token}", Names: Names{Token: r.ID}, DryRun: r.DryRun}
 }
 
 // AddUserRequest creates a user and issues a client certificate.

@@ -51,6 +51,9 @@ func TestRoutesRequireRole(t *testing.T) {
 		{localsock.Viewer, "GET", "/v1/diagnosis", false},
 		{localsock.Operator, "GET", "/v1/diagnosis", false},
 		{localsock.Admin, "GET", "/v1/diagnosis", true},
+		{localsock.Operator, "GET", "/v1/tokens", false},
+		{localsock.Admin, "GET", "/v1/tokens", true},
+		{localsock.Operator, "DELETE", "/v1/tokens/0123456789ab", false},
 		{"", "GET", "/v1/version", false},
 		{"king", "GET", "/v1/version", false},
 	} {

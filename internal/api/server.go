@@ -43,15 +43,17 @@ type Options struct {
 	Log               *slog.Logger
 	KeepAliveInterval time.Duration // The time between comments on an event stream. The default is 10s.
 	// Diagnose collects this node's diagnostics. It must not change anything.
-	Diagnose  func(context.Context) Diagnosis
-	Drift     func(context.Context) []drift.Difference   // Compares the files of all nodes.
-	Lint      func(context.Context) []tomcatlint.Finding // Checks Apache and Tomcat configurations.
-	Console   func(context.Context) (ConsoleLink, error) // If nil, requests for a link are refused.
-	Memory    Diagnostics
-	View      func() View
-	Users     func() cluster.Users // Returns this node's copy of the users.
-	Incidents func() incident.Log  // Returns this node's copy of the incidents.
-	Tokens    FailureLimiter       // Limits attempts with invalid join tokens.
+	Diagnose func(context.Context) Diagnosis
+	Drift    func(context.Context) []drift.Difference   // Compares the files of all nodes.
+	Lint     func(context.Context) []tomcatlint.Finding // Checks Apache and Tomcat configurations.
+	Console  func(context.Context) (ConsoleLink, error) // If nil, requests for a link are refused.
+	Memory   Diagnostics
+	View     func() View
+	Users    func() cluster.Users // Returns this node's copy of the users.
+	// JoinTokens returns this node's copy of the join tokens, by ID.
+	JoinTokens func() map[string]cluster.Token
+	Incidents  func() incident.Log // Returns this node's copy of the incidents.
+	Tokens     FailureLimiter      // Limits attempts with invalid join tokens.
 }
 
 // Diagnostics gives access to what the nodes have recorded about their services.
@@ -128,6 +130,8 @@ var routes = []route{
 	writeRoute(localsock.Operator, func(Names) FenceCheckRequest { return FenceCheckRequest{} }),
 	writeRoute(localsock.Operator, func(Names) NotifyTestRequest { return NotifyTestRequest{} }),
 	writeRoute(localsock.Admin, func(Names) TokenRequest { return TokenRequest{} }),
+	{"GET", "/v1/tokens", localsock.Admin, jsonHandler((*Server).handleJoinTokens)},
+	writeRoute(localsock.Admin, func(n Names) RevokeTokenRequest { return RevokeTokenRequest{ID: n.Token} }),
 	{"GET", "/v1/users", localsock.Viewer, jsonHandler((*Server).handleUsers)},
 	writeRoute(localsock.Admin, func(Names) AddUserRequest { return AddUserRequest{} }),
 	writeRoute(localsock.Admin, func(n Names) RemoveUserRequest { return RemoveUserRequest{User: n.User} }),

@@ -22,6 +22,7 @@ func writeRoute[R Request](role localsock.Role, newRequest func(Names) R) route 
 			Resource: r.PathValue("resource"),
 			Node:     r.PathValue("node"),
 			User:     r.PathValue("user"),
+			Token:    r.PathValue("token"),
 		})
 		if err := readRequest(r.Body, &req); err != nil {
 			return Reply{}, err

@@ -97,6 +97,7 @@ const (
 	CmdNodeSeen        CommandKind = "node-seen"        // SetNodeLost
 	CmdToken           CommandKind = "token"            // CreateToken
 	CmdUseToken        CommandKind = "use-token"        // UseToken
+	CmdRevokeToken     CommandKind = "revoke-token"     // RevokeToken
 	CmdUser            CommandKind = "user"             // UpsertUser
 	CmdRemoveUser      CommandKind = "remove-user"      // RemoveUser
 	CmdDrained         CommandKind = "drained"          // EndDrain

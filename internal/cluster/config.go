@@ -136,7 +136,8 @@ func (s State) archiveConfig() State {
 	if s.ConfigVersion == 0 {
 		return s
 	}
-	current := PreviousConfig{Version: s.ConfigVersion, Text: s.ConfigText, At: s.ConfigAt, By: s.ConfigBy}
+	current := PreviousConfig{Version: s.ConfigVersion, Text: s.ConfigText, At: s.ConfigAt, By: s.ConfigBy,
+		KernelLease: s.KernelLease}
 	s.PreviousConfigs = appendBounded(s.PreviousConfigs, current, maxPreviousConfigs)
 	size := 0
 	for i, config := range slices.Backward(s.PreviousConfigs) {

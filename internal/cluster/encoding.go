@@ -27,6 +27,7 @@ var decoders = map[CommandKind]func([]byte) (Command, error){
 	CmdNodeSeen:        decode[SetNodeLost],
 	CmdToken:           decode[CreateToken],
 	CmdUseToken:        decode[UseToken],
+	CmdRevokeToken:     decode[RevokeToken],
 	CmdUser:            decode[UpsertUser],
 	CmdRemoveUser:      decode[RemoveUser],
 	CmdDrained:         decode[EndDrain],

@@ -29,6 +29,7 @@ var logEntries = map[CommandKind]string{
 	CmdRetry:           `"group":"g","epoch":1,"resource":"r"`,
 	CmdNodeSeen:        `"node":"n","lost":true,"graceful":true`,
 	CmdToken:           `"id":"i","token":{"hash":"h"}`,
+	CmdRevokeToken:     `"id":"i"`,
 	CmdUseToken:        `"id":"i","node":"n"`,
 	CmdUser:            `"id":"anna","user":{"id":"k"}`,
 	CmdRemoveUser:      `"id":"anna"`,

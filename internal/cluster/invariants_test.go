@@ -69,6 +69,7 @@ func drawProposal(t *rapid.T, s cluster.State, now time.Time) cluster.Proposal {
 		cluster.SetNodeLost{Node: node, Lost: flip("lost")},
 		cluster.CreateToken{ID: id, Token: &cluster.Token{Expires: now.Add(time.Minute)}},
 		cluster.UseToken{ID: id, Node: node},
+		cluster.RevokeToken{ID: id},
 		cluster.Settle{Group: group, Index: s.Index},
 		cluster.RecordProven{Group: group, Resource: resource},
 		cluster.InjectFailure{Group: group, Epoch: epoch, Resource: resource, Node: node},

@@ -107,6 +107,8 @@ type PreviousConfig struct {
 	Text    string    `json:"text"`
 	At      time.Time `json:"at"` // when it was applied
 	By      string    `json:"by,omitempty"`
+	// KernelLease is the State.KernelLease of that time. The timing values depend on it.
+	KernelLease string `json:"lease_enforcement,omitempty"`
 }
 
 // NodeState is the replicated state of a member or a witness.

@@ -84,6 +84,29 @@ func (c UseToken) apply(s State, p Proposal) (State, Result) {
 	return s.withEvent(p), Result{}
 }
 
+// RevokeToken deletes an unused join token. A used token stays until it expires, as CreateToken explains.
+type RevokeToken struct {
+	ID string `json:"id"`
+}
+
+// Kind implements Command.
+func (RevokeToken) Kind() CommandKind { return CmdRevokeToken }
+
+func (RevokeToken) subject() subject { return subject{} }
+
+func (c RevokeToken) apply(s State, p Proposal) (State, Result) {
+	t, ok := s.Tokens[c.ID]
+	switch {
+	case !ok:
+		return s, refuse("join token %s is unknown", c.ID)
+	case t.UsedBy != "":
+		return s, refuse("join token %s was used by node %s already", c.ID, t.UsedBy)
+	}
+	s.Tokens = maps.Clone(s.Tokens)
+	delete(s.Tokens, c.ID)
+	return s.withEvent(p), Result{}
+}
+
 // RotateKeys makes another CA the current one. It deletes all join tokens, because they refer to the previous CA.
 type RotateKeys struct {
 	CAFingerprint string `json:"id"`

@@ -369,7 +369,7 @@ func TestTheEndOfAMaintenanceIsTheRemedyForALostOwner(t *testing.T) {
 	x := explainer{g: api.GroupStatus{Name: "web", Owner: "n1", State: "unknown"},
 		st: api.Status{Nodes: []api.NodeStatus{{Name: "n1", State: "down"}}}}
 	x.st.Maintenance = cluster.Maintenances{{}}
-	if got := strings.Join(x.remedies(), "\n"); !strings.Contains(got, "`hactl maintenance off`") {
+	if got := strings.Join(x.remedies(), "\n"); !strings.Contains(got, "`hactl maintenance off --all`") {
 		t.Errorf("unexpected result %q", got)
 	}
 }
@@ -390,7 +390,7 @@ func TestAdviceForStartingGroup(t *testing.T) {
 	}
 	x.g.Why.Rule, x.st.Nodes = "", x.st.Nodes[:1]
 	x.g.Notes, x.st.Maintenance = []string{"not done, because of a maintenance"}, cluster.Maintenances{{}}
-	if got := x.remedies(); len(got) != 1 || !strings.Contains(got[0], "hactl maintenance off") {
+	if got := x.remedies(); len(got) != 1 || !strings.Contains(got[0], "hactl maintenance off --all") {
 		t.Errorf("in a maintenance: %q", got)
 	}
 }

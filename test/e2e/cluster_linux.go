@@ -132,7 +132,7 @@ func StartCluster(ctx context.Context, o Options) (_ *Cluster, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := c.apply(ctx, text); err != nil { // The first configuration needs no --allow-outage.
+	if err := c.apply(ctx, text); err != nil { // The first configuration needs no --yes.
 		return nil, err
 	}
 	if err := c.WaitReady(ctx); err != nil {
@@ -143,7 +143,7 @@ func StartCluster(ctx context.Context, o Options) (_ *Cluster, err error) {
 
 // Apply applies the text of a cluster.toml with hactl, even if that causes an outage.
 func (c *Cluster) Apply(ctx context.Context, text string) error {
-	return c.apply(ctx, text, "--allow-outage")
+	return c.apply(ctx, text, "--yes")
 }
 
 func (c *Cluster) apply(ctx context.Context, text string, flags ...string) error {

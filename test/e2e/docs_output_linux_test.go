@@ -47,7 +47,7 @@ var exampleSetups = map[string]func(f *fixture, s *powerStrip){
 	},
 	// The outage must be recorded even though the group does not move (E1).
 	"tomcat1 is drained, and the service on tomcat2 was killed": func(f *fixture, _ *powerStrip) {
-		_, err := f.Hactl(f.ctx, "tomcat1", "node", "drain", "tomcat1", "--force") // Prevents a failover.
+		_, err := f.Hactl(f.ctx, "tomcat1", "node", "drain", "tomcat1", "--force", "--yes") // Prevents a failover.
 		f.must(err)
 		f.must(f.signalService("tomcat2", (*lab.Node).Kill9))
 		f.eventually("the outage is reported", func() (bool, string) {

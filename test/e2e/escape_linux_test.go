@@ -73,7 +73,7 @@ func TestSystemdUnitWithSuFailsToStart(t *testing.T) {
 	if !strings.Contains(why, "session-") || !strings.Contains(why, "User=") {
 		t.Error("hactl why lacks the cause or the remedy")
 	}
-	f.runScript(Nodes[0], "hactl group offline job --wait")
+	f.runScript(Nodes[0], "hactl group offline job --wait --yes")
 	if nodes := f.jobNodes(); len(nodes) > 0 {
 		t.Errorf("the service still runs on %v", nodes)
 	}

@@ -93,7 +93,7 @@ func (f *fixture) waitIsolated(node string) {
 func (f *fixture) applyOnTomcat2(text string) {
 	f.t.Helper()
 	f.must(f.systems["tomcat2"].WriteFile("/root/cluster.toml", []byte(text), 0o644))
-	f.hactlOnTomcat2("apply", "--allow-outage", "/root/cluster.toml")
+	f.hactlOnTomcat2("apply", "--yes", "/root/cluster.toml")
 }
 
 // waitNodeLostEvent waits for an event after since that reports the loss of node.
@@ -373,7 +373,7 @@ var incidents = []incident{
 				})
 			})
 		},
-		repair: func(f *fixture) { f.hactlOnTomcat2("config", "rollback", "--allow-outage") }},
+		repair: func(f *fixture) { f.hactlOnTomcat2("config", "rollback", "--yes") }},
 	{name: "drained",
 		wantPhrases: []string{"requested by root on tomcat2", "when it went from tomcat1 to tomcat2", "hactl node resume tomcat1"},
 		description: "Somebody ran `hactl node drain tomcat1` and went home.",
@@ -394,7 +394,7 @@ var incidents = []incident{
 		wantPhrases: []string{"requested by root on tomcat2", "on purpose", "hactl group online web"},
 		description: "Somebody ran `hactl group offline web` and went home.",
 		inject: func(f *fixture) {
-			f.hactlOnTomcat2("group", "offline", Group, "--wait")
+			f.hactlOnTomcat2("group", "offline", Group, "--wait", "--yes")
 		},
 		repair: func(f *fixture) { f.hactlOnTomcat2("group", "online", Group, "--wait") }},
 	{name: "frozen",
@@ -452,7 +452,7 @@ var incidents = []incident{
 				f.runScript(n, "rm /etc/systemd/system/tomcat10.service.d/20-licence.conf; systemctl daemon-reload")
 			}
 			f.hactlOnTomcat2("group", "online", Group, "--wait")
-			f.hactlOnTomcat2("config", "rollback", "--allow-outage")
+			f.hactlOnTomcat2("config", "rollback", "--yes")
 		}},
 	{name: "stranger",
 		wantPhrases: []string{"hardware address", "some clients reach the other machine", "take the floating address from it"},

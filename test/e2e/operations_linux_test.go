@@ -216,15 +216,15 @@ func TestWaitingCommandsReturnAfterFailures(t *testing.T) {
 	}
 
 	wrong := []string{"command = [", "dir = \"/nonexistent\"\ncommand = ["}
-	out, err := c.Hactl(ctx, "witness", "apply", "--allow-outage", "--wait", c.writeEditedConfig(t, wrong...))
+	out, err := c.Hactl(ctx, "witness", "apply", "--yes", "--wait", c.writeEditedConfig(t, wrong...))
 	t.Logf("settings that do not work: %s %v", out, err)
 	if err == nil || !strings.Contains(err.Error(), "exit status 1:") {
 		t.Error("nothing says that the group has failed")
 	}
 	c.expectHactlSucceeds(ctx, t, "apply", "--wait", c.writeEditedConfig(t))
 
-	c.Hactl(ctx, "witness", "apply", "--allow-outage", "--wait", c.writeEditedConfig(t, wrong...))
-	c.expectHactlSucceeds(ctx, t, "group", "offline", Group, "--wait")
+	c.Hactl(ctx, "witness", "apply", "--yes", "--wait", c.writeEditedConfig(t, wrong...))
+	c.expectHactlSucceeds(ctx, t, "group", "offline", Group, "--wait", "--yes")
 	if out, err := c.Hactl(ctx, "witness", "status"); err != nil && !strings.Contains(err.Error(), "exit status 1") {
 		t.Errorf("a group that is wanted offline is a fault: %s %v", out, err)
 	}

@@ -61,7 +61,7 @@ func (f *fixture) forceQuorum(standby string) []string {
 func newTwoNodeFixture(t *testing.T) (f *fixture, owner, standby string) {
 	f, owner, standby = newQuorumFixture(t, Options{Timing: "lan"})
 	f.runCommand("witness", "systemctl", "disable", "--now", AgentUnit)
-	f.runCommand(owner, "hactl", "node", "remove", "witness")
+	f.runCommand(owner, "hactl", "node", "remove", "witness", "--yes")
 	f.waitOnlyVoter(owner)
 	return f, owner, standby
 }

@@ -50,7 +50,7 @@ func TestForceQuorumAndRejoin(t *testing.T) {
 	f.expectRefusal("witness is not named as lost", last, "cluster", "force-quorum", "--lost", owner, "--yes")
 	f.expectRefusal("is this node", last, "cluster", "force-quorum", "--lost", last, "--yes")
 	f.expectRefusal("not a node of this cluster", last, "cluster", "force-quorum", "--lost", owner+",nobody", "--yes")
-	f.expectRefusal("nobody is here to answer", last, "cluster", "force-quorum")
+	f.expectRefusal("--yes", last, "cluster", "force-quorum")
 	out, err := f.hactlWithNodeConfig(last, "cluster", "force-quorum", "--lost", strings.Join(lost, ","), "--yes")
 	f.must(err)
 	t.Logf("hactl cluster force-quorum\n%s", out)

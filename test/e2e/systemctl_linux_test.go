@@ -73,7 +73,7 @@ func TestSystemdManualStopAndRestart(t *testing.T) {
 	hactl("goes online on "+off, "resource", "online", "apache", "--node", off)
 	c.readyOwner(ctx, t)
 	expectOutput(ctx, t, c, off, "active", "systemctl", "is-active", ApacheUnit)
-	hactl("apache is offline on "+off, "resource", "offline", "apache", "--node", off, "--wait")
+	hactl("apache is offline on "+off, "resource", "offline", "apache", "--node", off, "--wait", "--yes")
 	expectOutput(ctx, t, c, off, "inactive", "systemctl", "is-active", ApacheUnit)
 	hactl("goes online", "resource", "online", "apache")
 	if n := failovers() - before; n > 0 {

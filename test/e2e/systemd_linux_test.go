@@ -147,7 +147,7 @@ func checkMissingUnitIsReported(ctx context.Context, t *testing.T, c *Cluster) {
 func checkKeyRotation(ctx context.Context, t *testing.T, c *Cluster) {
 	t.Helper()
 	c.checkScenario(ctx, t, Scenario{Name: "cluster rotate-keys", Inject: func(ctx context.Context, c *Cluster, owner string) error {
-		if out, err := c.Hactl(ctx, owner, "cluster", "rotate-keys"); err != nil || !strings.Contains(out, "encryption key on all nodes") {
+		if out, err := c.Hactl(ctx, owner, "cluster", "rotate-keys", "--yes"); err != nil || !strings.Contains(out, "encryption key on all nodes") {
 			return fmt.Errorf("%q, %v", out, err)
 		}
 		for _, node := range Nodes {

@@ -67,7 +67,7 @@ func TestRemoteUserAuthorization(t *testing.T) {
 	}
 	refused("requires the role operator, but ben from", "ben", "tomcat1", "group", "move", Group)
 	refused("requires the role admin, but anna from", "anna", "tomcat2", "user", "remove", "ben")
-	_, err = f.Hactl(f.ctx, "tomcat1", "cluster", "rotate-keys")
+	_, err = f.Hactl(f.ctx, "tomcat1", "cluster", "rotate-keys", "--yes")
 	f.must(err)
 	refused("witness is a witness", "ben", "witness", "status")
 	curl := func(user string) (string, error) { // Unlike hactl, other clients may query the witness.
@@ -83,7 +83,7 @@ func TestRemoteUserAuthorization(t *testing.T) {
 			t.Errorf("after new keys %s says to ben: %v %s", node, err, out)
 		}
 	}
-	_, err = f.Hactl(f.ctx, "tomcat1", "user", "remove", "anna")
+	_, err = f.Hactl(f.ctx, "tomcat1", "user", "remove", "anna", "--yes")
 	f.must(err)
 	for _, node := range members { // A follower may lag, but the leader checks the user again.
 		refused("", "anna", node, "group", "move", Group)

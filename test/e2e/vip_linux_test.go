@@ -71,7 +71,7 @@ func TestVIPConflictWithForeignHost(t *testing.T) {
 	if err := c.WaitReady(ctx); err != nil {
 		t.Fatal(err)
 	}
-	c.expectHactlSucceeds(ctx, t, "group", "offline", Group, "--wait")
+	c.expectHactlSucceeds(ctx, t, "group", "offline", Group, "--wait", "--yes")
 	if err := foreign.AddAddr(c.VIP); err != nil {
 		t.Fatal(err)
 	}

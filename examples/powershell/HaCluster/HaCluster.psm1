@@ -703,7 +703,7 @@ function Set-HaConfiguration {
         if ($WhatIfPreference) { $command += '--dry-run' }
         elseif (-not $PSCmdlet.ShouldProcess("hactl $command")) { return }
         Invoke-Hactl $command $PSBoundParameters @{
-            AllowOutage = '--allow-outage'
+            AllowOutage = '--yes'
             IfVersion = '--if-version'
             Wait = '--wait'
             Timeout = '--timeout'

@@ -134,14 +134,16 @@ func (b *Backend) LocalStatus(ctx context.Context) api.Status {
 // Config implements api.Backend from this node's copy of the state. Secrets are masked unless the caller is
 // an administrator.
 func (b *Backend) Config(ctx context.Context) (api.Config, error) {
-	text := func(full string) string { return full }
+	text := config.StripOrigin
 	if !api.HasRole(ctx, localsock.Admin) {
-		text = func(full string) string { masked, _ := config.HideSecrets(full); return masked }
+		text = func(full string) string { masked, _ := config.HideSecrets(config.StripOrigin(full)); return masked }
 	}
 	st := b.Raft.State()
-	out := api.Config{Version: st.ConfigVersion, Text: text(st.ConfigText), At: st.ConfigAt, By: st.ConfigBy}
+	out := api.Config{Version: st.ConfigVersion, Text: text(st.ConfigText), At: st.ConfigAt, By: st.ConfigBy,
+		LeaseEnforcement: st.KernelLease}
 	for _, f := range slices.Backward(st.PreviousConfigs) {
-		out.Previous = append(out.Previous, api.Config{Version: f.Version, Text: text(f.Text), At: f.At, By: f.By})
+		out.Previous = append(out.Previous, api.Config{Version: f.Version, Text: text(f.Text), At: f.At, By: f.By,
+			LeaseEnforcement: f.KernelLease})
 	}
 	return out, nil
 }
@@ -232,6 +234,8 @@ func (b *Backend) dispatch(ctx context.Context, req api.Request) (api.Reply, err
 		return b.Registrar.SetPassword(ctx, req)
 	case api.TokenRequest:
 		return b.Registrar.CreateToken(ctx, req)
+	case api.RevokeTokenRequest:
+		return b.Registrar.RevokeToken(ctx, req)
 	case api.NotifyTestRequest:
 		return b.sendTestNotification(ctx, req)
 	case api.FenceRequest:

@@ -59,6 +59,9 @@ func (l *Leader) Apply(ctx context.Context, req api.ApplyRequest) (api.Reply, er
 			"but your change is based on version %d",
 			st.ConfigVersion, req.IfVersion)
 	}
+	if err := checkOrigin(st, req.Config); err != nil {
+		return api.Reply{}, err
+	}
 	req.Config = config.RevealSecrets(req.Config, st.ConfigText)
 	env := nodeEnvironment(ctx, st)
 	next, err := config.ParseCluster(cmp.Or(req.File, "cluster.toml"), []byte(req.Config), env)
@@ -105,6 +108,20 @@ func (l *Leader) Apply(ctx context.Context, req api.ApplyRequest) (api.Reply, er
 		l.disableUnit(ctx, st, req, &reply)
 	}
 	return reply, err
+}
+
+// checkOrigin refuses a file that was edited from an outdated version of the configuration. The check is atomic with
+// the commit, because the state machine rejects the command if st.ConfigVersion has changed by then.
+func checkOrigin(st cluster.State, file string) error {
+	origin, found := config.FindOrigin(file)
+	if !found || !origin.IsOutdated(st.ConfigVersion, st.ConfigText) {
+		return nil
+	}
+	return api.Errorf(api.CodeRefused,
+		fmt.Sprintf("run `hactl config diff %d` to see the newer changes, and repeat your changes with `hactl config edit`. "+
+			`To overwrite the newer changes instead, delete the line "# had:origin" from the file`, origin.Version),
+		"the file was edited from configuration version %d, but the current version is %d. Applying the file could undo "+
+			"the changes of another user", origin.Version, st.ConfigVersion)
 }
 
 // nodeEnvironment returns the names, roles and addresses of the nodes, against which the parser validates a file.

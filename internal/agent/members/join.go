@@ -256,3 +256,20 @@ func (r *Registrar) CreateToken(ctx context.Context, req api.TokenRequest) (api.
 	}
 	return api.Reply{Message: description, Token: token.String()}, nil
 }
+
+// RevokeToken makes an unused join token invalid.
+func (r *Registrar) RevokeToken(ctx context.Context, req api.RevokeTokenRequest) (api.Reply, error) {
+	token, ok := r.Raft.State().Tokens[req.ID]
+	switch {
+	case !ok:
+		return api.Reply{}, api.Errorf(api.CodeNotFound, "run `hactl token list` to see the IDs",
+			"there is no join token with the ID %q", req.ID)
+	case token.UsedBy != "":
+		return api.Reply{}, api.Errorf(api.CodeRefused, "to remove that node, run `hactl node remove "+token.UsedBy+"`",
+			"cannot revoke join token %s: node %s has already used it", req.ID, token.UsedBy)
+	}
+	return api.Reply{Message: "join token " + req.ID + " is revoked"}, r.Controller.Submit(ctx, req, cluster.Proposal{
+		Command: cluster.RevokeToken{ID: req.ID},
+		Reason:  cluster.Reason{Rule: cluster.RuleNode, Text: "join token " + req.ID + " was revoked"},
+	})
+}

@@ -107,7 +107,7 @@ func changeConfig(ctx context.Context, c *e2e.Cluster, _ string) error {
 // rollBackConfig undoes changeConfig.
 func rollBackConfig(ctx context.Context, c *e2e.Cluster, _ string) error {
 	return errors.Join(
-		runHactl(ctx, c, "group", "offline", "mail", "--wait"),
+		runHactl(ctx, c, "group", "offline", "mail", "--wait", "--yes"),
 		runHactl(ctx, c, "config", "rollback", "--wait"),
 	)
 }
