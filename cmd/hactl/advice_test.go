@@ -58,7 +58,7 @@ func TestCommandsInMessagesAreAccepted(t *testing.T) {
 	stubActions = func(all []*cli.Command) {
 		for _, c := range all {
 			stubActions(c.Subcommands)
-			if len(c.Subcommands) == 0 {
+			if len(c.Subcommands) == 0 || len(c.Flags) > 0 { // `hactl token` also runs without a subcommand.
 				c.Action = func(*cli.Context) error { return nil }
 			}
 		}

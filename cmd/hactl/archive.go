@@ -28,7 +28,7 @@ const maxArchiveFileSize = 8 << 20
 func writeArchive(path, dir string, files map[string]string, at time.Time) (size int64, err error) {
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if errors.Is(err, fs.ErrExist) {
-		return 0, usagef("name another file", "%s is there already", path)
+		return 0, usagef("choose another file name", "the file %s already exists", path)
 	}
 	if err != nil {
 		return 0, fmt.Errorf("writing the archive: %w", err)

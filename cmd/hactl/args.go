@@ -90,7 +90,7 @@ func rejectEmptyFlags(c *cli.Context, flags []cli.Flag) error {
 		}
 		mayBeEmpty := slices.Contains([]string{"reason", "pre", "post"}, f.Name)
 		if c.String(f.Name) == "" && !mayBeEmpty {
-			return usagef("give it a value, or leave the flag out", "--%s is empty", f.Name)
+			return usagef("give the option a value, or omit the option", "--%s is empty", f.Name)
 		}
 	}
 	return nil
@@ -103,12 +103,12 @@ func rejectRepeatedFlags(c *cli.Context) error {
 	args := c.Lineage()[1].Args().Tail() // reorderArgs has put the flags first.
 	for i := 0; i < len(args) && strings.HasPrefix(args[i], "-") && args[i] != "--"; i++ {
 		name, _, hasValue := strings.Cut(strings.TrimLeft(args[i], "-"), "=")
-		f := findFlag(c.Command.Flags, name)
+		f := cliutil.FindFlag(c.Command.Flags, name)
 		if !takesValue(f) {
 			continue
 		}
 		if _, many := f.(*cli.StringSliceFlag); seen[f] && !many {
-			return usagef("it takes one value: "+helpHint(c), "%s is given twice", cliutil.FlagWithDashes(name))
+			return usagef("the option accepts only one value; "+helpHint(c), "%s is given twice", cliutil.FlagWithDashes(name))
 		}
 		seen[f] = true
 		if !hasValue {

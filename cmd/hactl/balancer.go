@@ -16,18 +16,22 @@ import (
 func balancerCommand(e *env) *cli.Command {
 	subcommand := func(name, usage string) *cli.Command {
 		return &cli.Command{Name: name, Usage: usage, ArgsUsage: "NODE", Flags: []cli.Flag{waitFlag, e.dryRunFlag()},
+			UsageText: "hactl balancer " + name + " tomcat2 --wait",
 			Action: withArg("node", func(c *cli.Context, node string) error {
 				return e.submit(c.Context, api.BalancerRequest{Node: node, Action: name}, c.Bool("wait"),
 					balancerGoal(name, node))
 			})}
 	}
-	return &cli.Command{Name: "balancer", Usage: "which nodes the web servers in front send requests to",
+	return &cli.Command{Name: "balancer", Usage: "Control which nodes receive requests from Apache",
+		UsageText: "hactl balancer status\nhactl balancer drain tomcat2 --wait",
 		Subcommands: []*cli.Command{
-			{Name: "status", Usage: "what each web server does with each member, problems first; exit code 1: there are some",
-				Action: withoutArgs(e.balancerStatus)},
-			subcommand("drain", "send no new sessions to a node, and after a while no requests"),
-			subcommand("disable", "send no requests to a node from now on"),
-			subcommand("activate", "send requests to a node again, whoever has ended that"),
+			{Name: "status", Usage: "Show the state of each member in each load balancer",
+				Description: "Problems are listed first. The exit code is 1 if there is a problem.",
+				UsageText:   "hactl balancer status",
+				Action:      withoutArgs(e.balancerStatus)},
+			subcommand("drain", "Stop sending new sessions to a node, and later all requests"),
+			subcommand("disable", "Stop sending requests to a node immediately"),
+			subcommand("activate", "Send requests to a drained or disabled node again"),
 		}}
 }
 

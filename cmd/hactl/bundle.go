@@ -34,7 +34,9 @@ type bundleCmd struct {
 
 func bundleCommand(e *env) *cli.Command {
 	return &cli.Command{Name: "support-bundle", ArgsUsage: "[FILE]",
-		Usage: "one archive for those who help: what every node knows, without secrets",
+		Usage:       "Collect logs and diagnostics from all nodes into one archive",
+		Description: "Secrets are removed from the archive.",
+		UsageText:   "hactl support-bundle\nhactl support-bundle /tmp/support.tar.gz",
 		Action: func(c *cli.Context) error {
 			v := &bundleCmd{env: e}
 			if c.Args().Present() {

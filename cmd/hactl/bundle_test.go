@@ -132,7 +132,7 @@ header = { Authorization = "Bearer header-s3cret" }
 		t.Errorf("%v, %v", info.Mode(), err)
 	}
 	if code := d.hactl(testContext(t), args...); code != exitUsage ||
-		!strings.Contains(d.Err.String(), "is there already") {
+		!strings.Contains(d.Err.String(), "already exists") {
 		t.Errorf("a second time: %d: %s", code, d.Err)
 	}
 }

@@ -25,7 +25,8 @@ type checkCmd struct {
 }
 
 func checkCommand(e *env) *cli.Command {
-	return &cli.Command{Name: "check", Usage: "check a cluster.toml or had.toml, change nothing", ArgsUsage: "FILE",
+	return &cli.Command{Name: "check", Usage: "Check a cluster.toml or had.toml file for errors", ArgsUsage: "FILE",
+		UsageText: "hactl config check cluster.toml\nhactl config check /etc/had/had.toml",
 		Action: withArg("file", func(c *cli.Context, file string) error {
 			return (&checkCmd{env: e, File: file}).run(c.Context)
 		})}

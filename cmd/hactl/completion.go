@@ -9,6 +9,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"hacluster/internal/api"
+	"hacluster/internal/cliutil"
 	"hacluster/internal/config"
 )
 
@@ -28,7 +29,7 @@ _hactl() {
   found=("${(@f)$(hactl __complete -- "${(@)words[2,CURRENT]}" 2>/dev/null)}")
   if [[ -n "${found[1]}" ]]; then compadd -a found; else _files; fi
 }
-# From a folder of zsh this file is the function itself.
+# When zsh loads this file from fpath, the file is the body of the function.
 if [[ "$funcstack[1]" = _hactl ]]; then _hactl; else compdef _hactl hactl; fi
 `,
 	"fish": `# hactl completion for fish: hactl completion fish | source
@@ -42,19 +43,21 @@ complete -c hactl -a '(__hactl)'
 Register-ArgumentCompleter -Native -CommandName hactl -ScriptBlock {
   param($word, $line, $cursor)
   $words = @($line.CommandElements | Where-Object { $_.Extent.StartOffset -lt $cursor } | ForEach-Object { "$_" })
-  if (-not $word) { $words += '""' } # older versions pass no empty word on
+  if (-not $word) { $words += '""' } # Older versions of PowerShell drop empty arguments.
   hactl __complete -- @($words | Select-Object -Skip 1) 2>$null
 }
 `,
 }
 
 func completionCommand(e *env) *cli.Command {
-	return &cli.Command{Name: "completion", Usage: "print the completion script of a shell",
+	return &cli.Command{Name: "completion", Usage: "Print the completion script for a shell",
 		ArgsUsage: "bash|zsh|fish|powershell",
-		Action: withArg("shell: bash, zsh, fish or powershell", func(c *cli.Context, shell string) error {
+		UsageText: "hactl completion bash > /etc/bash_completion.d/hactl\n" +
+			"hactl completion powershell | Out-String | Invoke-Expression",
+		Action: withArg("shell (bash, zsh, fish or powershell)", func(c *cli.Context, shell string) error {
 			script, ok := completionScripts[shell]
 			if !ok {
-				return usagef("use bash, zsh, fish or powershell", "there is no completion for the shell %q", shell)
+				return usagef("use bash, zsh, fish or powershell", "completion is not available for the shell %q", shell)
 			}
 			e.printf("%s", script)
 			return nil
@@ -105,7 +108,7 @@ func (cmd *completeCmd) candidates(ctx context.Context, before []string, partial
 		}
 		if strings.HasPrefix(w, "-") {
 			name, value, hasValue := strings.Cut(strings.TrimLeft(w, "-"), "=")
-			f := findFlag(append(slices.Clone(flags), cmd.App.Flags...), name)
+			f := cliutil.FindFlag(append(slices.Clone(flags), cmd.App.Flags...), name)
 			switch {
 			case f != nil && hasValue:
 				cmd.applyGlobalFlag(f, value)
@@ -115,7 +118,7 @@ func (cmd *completeCmd) candidates(ctx context.Context, before []string, partial
 			continue
 		}
 		if sub := findCommand(commands, w); sub != nil && given == 0 {
-			commands, flags = sub.Subcommands, sub.Flags
+			commands, flags = sub.Subcommands, sub.VisibleFlags()
 			path = strings.TrimSpace(path + " " + sub.Name)
 		} else {
 			given++
@@ -128,7 +131,7 @@ func (cmd *completeCmd) candidates(ctx context.Context, before []string, partial
 		return cmd.flagValues(ctx, pending)
 	case strings.HasPrefix(partial, "-"):
 		var names []string
-		for _, f := range append(slices.Clone(flags), cmd.App.Flags...) {
+		for _, f := range slices.Concat(flags, cmd.App.VisibleFlags()) {
 			names = append(names, "--"+f.Names()[0])
 		}
 		return names
@@ -142,8 +145,10 @@ func (cmd *completeCmd) candidates(ctx context.Context, before []string, partial
 		return []string{"bash", "zsh", "fish", "powershell"}
 	case strings.HasPrefix(path, "group "), path == "why", path == "switchover":
 		return cmd.groupNames(ctx)
-	case strings.HasPrefix(path, "node "):
+	case strings.HasPrefix(path, "node "), strings.HasPrefix(path, "balancer "):
 		return cmd.nodeNames(ctx)
+	case strings.HasPrefix(path, "resource ") && path != "resource agents":
+		return cmd.resourceNames(ctx)
 	}
 	return nil
 }
@@ -177,6 +182,10 @@ func (cmd *completeCmd) flagValues(ctx context.Context, flag cli.Flag) []string 
 		return []string{"fast", "lan", "standard"}
 	case "role":
 		return []string{"member", "witness"}
+	case "failback":
+		return []string{failbackImmediate, failbackPolicy}
+	case "resource":
+		return cmd.resourceNames(ctx)
 	case "group":
 		return cmd.groupNames(ctx)
 	case "to", "node", "rejoin":
@@ -202,6 +211,13 @@ func (cmd *completeCmd) groupNames(ctx context.Context) (names []string) {
 		names = append(names, g.Name)
 	}
 	return names
+}
+
+func (cmd *completeCmd) resourceNames(ctx context.Context) (names []string) {
+	for _, r := range cmd.quickStatus(ctx).AllResources() {
+		names = append(names, r.Name)
+	}
+	return slices.Compact(slices.Sorted(slices.Values(names)))
 }
 
 func (cmd *completeCmd) nodeNames(ctx context.Context) (names []string) {

@@ -12,8 +12,9 @@ import (
 )
 
 func consoleCommand(e *env) *cli.Command {
-	return &cli.Command{Name: "console", Usage: "print a link that opens the cluster in a browser, once",
-		Action: withoutArgs(func(c *cli.Context) error { return e.printConsoleLink(c.Context) })}
+	return &cli.Command{Name: "console", Usage: "Print a one-time login link for the web console",
+		UsageText: "hactl console",
+		Action:    withoutArgs(func(c *cli.Context) error { return e.printConsoleLink(c.Context) })}
 }
 
 func (e *env) printConsoleLink(ctx context.Context) error {

@@ -34,7 +34,7 @@ func TestEveryCommandAndFlagIsDocumented(t *testing.T) {
 			if len(c.Subcommands) == 0 && !regexp.MustCompile(`(?m)^###.*\b`+name+`\b`).MatchString(doc) {
 				t.Errorf("%s has no heading in docs/cli.md", name)
 			}
-			flags(name, c.Flags)
+			flags(name, c.VisibleFlags())
 			walk(name, c.Subcommands)
 		}
 	}

@@ -24,8 +24,12 @@ type driftCmd struct {
 }
 
 func driftCommand(e *env) *cli.Command {
-	return &cli.Command{Name: "drift", Usage: "Compare the files that must be identical on all nodes", ArgsUsage: "[FILE]",
-		Flags: []cli.Flag{&cli.BoolFlag{Name: "values", Usage: "Show each value that differs, not only the file names"}},
+	return &cli.Command{Name: "drift", Usage: "Compare the files that must be identical on all nodes",
+		ArgsUsage: "[FILE]",
+		Description: "[[group.files]] in cluster.toml selects the files. FILE limits the output to one file or " +
+			"directory. The exit code is 1 if a file differs or could not be compared.",
+		UsageText: "hactl config drift\nhactl config drift server.xml --values",
+		Flags:     []cli.Flag{&cli.BoolFlag{Name: "values", Usage: "Show each value that differs, not only the file names"}},
 		Action: withOptionalArg("file", func(c *cli.Context, file string) error {
 			return (&driftCmd{env: e, File: file, ShowValues: c.Bool("values")}).run(c.Context)
 		})}

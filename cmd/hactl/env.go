@@ -128,10 +128,10 @@ func (e *env) parseGlobalFlags(c *cli.Context) error {
 	}
 	if name := c.String("instance"); name != "" {
 		if c.IsSet("config") {
-			return usagef("use one of them", "--instance and --config exclude each other")
+			return usagef("use only one of them", "--instance and --config cannot be combined")
 		}
 		if err := pki.CheckName(name); err != nil {
-			return usagef("use the NAME of had@NAME", "the instance: %v", err)
+			return usagef("for the service had@NAME, use --instance NAME", "invalid --instance: %v", err)
 		}
 		e.Config = config.InstanceFile(name)
 	}
@@ -139,18 +139,18 @@ func (e *env) parseGlobalFlags(c *cli.Context) error {
 		e.Socket = c.String("socket")
 	}
 	if c.IsSet("server") && c.IsSet("socket") {
-		return usagef("use one of them", "--server and --socket exclude each other")
+		return usagef("use only one of them", "--server and --socket cannot be combined")
 	}
 	switch o := c.String("output"); o {
 	case "table":
 	case "json":
 		e.JSON, e.Color = true, false
 	default:
-		return usagef("use -o table or -o json", "the output format %q is unknown", o)
+		return usagef("use -o table or -o json", "unknown output format %q", o)
 	}
 	e.Timeout = c.Duration("timeout")
 	if c.IsSet("timeout") && e.Timeout <= 0 {
-		return usagef("use a time like 30s or 5m", "--timeout %v is not positive", e.Timeout)
+		return usagef("use a duration such as 30s or 5m", "--timeout must be positive, but is %v", e.Timeout)
 	}
 	if c.Bool("no-color") {
 		e.Color = false

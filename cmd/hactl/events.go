@@ -33,19 +33,23 @@ type eventsCmd struct {
 const defaultEventCount = 20
 
 func eventsCommand(e *env) *cli.Command {
-	return &cli.Command{Name: "events", Usage: "what happened, and why",
+	return &cli.Command{Name: "events", Usage: "Show the event log of the cluster",
+		UsageText: "hactl events --since 2d --group web\nhactl events --follow",
 		Flags: []cli.Flag{
 			&cli.BoolFlag{Name: "follow", Aliases: []string{"f"},
-				Usage: "go on with what happens; ends with Ctrl-C or --timeout"},
-			&cli.IntFlag{Name: "last", Aliases: []string{"n"}, Usage: "only the newest `N` (default: 20, with --since all)"},
-			&cli.StringFlag{Name: "since", Usage: "after event `N` (0: all), the last 10m, or since [2026-12-21] 02:30"},
-			&cli.StringFlag{Name: "group", Usage: "only events of this `GROUP`"},
+				Usage: "Keep printing new events until you press Ctrl-C or --timeout expires"},
+			&cli.IntFlag{Name: "last", Aliases: []string{"n"},
+				Usage: "Show only the last `N` events (default: 20, or all with --since)"},
+			&cli.StringFlag{Name: "since",
+				Usage: "Show the events since `TIME`: a duration (10m, 2d), a time (02:30, \"2026-12-21 02:30\") or an event " +
+					"number (0 for all)"},
+			&cli.StringFlag{Name: "group", Usage: "Show only the events of `GROUP`"},
 			&cli.BoolFlag{Name: "long", Aliases: []string{"l"},
-				Usage: "with the evidence, what was not chosen, and what a move took"},
+				Usage: "Also show diagnostics, rejected nodes and the duration of each move"},
 		},
 		Action: withoutArgs(func(c *cli.Context) error {
 			if c.IsSet("last") && c.Int("last") < 1 {
-				return usagef("use -n 5 for the newest five", "--last %d shows nothing", c.Int("last"))
+				return usagef("use --last 5 to show the last five events", "--last must be at least 1, but is %d", c.Int("last"))
 			}
 			return (&eventsCmd{env: e, Follow: c.Bool("follow"), Since: c.String("since"), Group: c.String("group"),
 				Last: c.Int("last"), Long: c.Bool("long")}).run(c.Context)
@@ -136,8 +140,9 @@ func (cmd *eventsCmd) parseSince() (after uint64, age time.Duration, err error) 
 	if at := cmd.env.parseTime(cmd.Since, cmd.env.Now(), towardPast); !at.IsZero() && at.Before(cmd.env.Now()) {
 		return 0, cmd.env.Now().Sub(at), nil
 	}
-	return 0, 0, usagef("use the number of an event, or a time like 10m, 02:30 or \"2026-12-21 02:30\"",
-		"--since %q is neither a number nor a time", cmd.Since)
+	return 0, 0, usagef("use an event number, a duration such as 10m or 2d, or a time such as 02:30 or \"2026-12-21 "+
+		"02:30\"",
+		"--since %q is not an event number, a duration or a time", cmd.Since)
 }
 
 // filter returns the events that the flags select.

@@ -22,14 +22,18 @@ type failCmd struct {
 }
 
 func failCommand(e *env) *cli.Command {
-	return &cli.Command{Name: "fail", Usage: "have a resource fail for a test: the cluster acts, and counts nothing",
-		ArgsUsage: "RESOURCE",
-		Flags: []cli.Flag{&cli.BoolFlag{Name: "test", Usage: "required: it is a test on the running cluster"},
-			nodeFlag("on this `NODE` (default: on the owner of its group)"),
+	return &cli.Command{Name: "fail", Usage: "Make a resource fail to test the recovery", ArgsUsage: "RESOURCE",
+		Description: "The cluster reacts as it does to a real failure, which can cause downtime. The test does not " +
+			"count toward the restart and failover limits. Asks for confirmation.",
+		UsageText: "hactl resource fail --test tomcat --wait",
+		Flags: []cli.Flag{&cli.BoolFlag{Name: "test",
+			Usage: "Acknowledge that this is a test on the running cluster (required)"},
+			nodeFlag("Make the resource fail on `NODE` (default: the owner of its group)"),
 			yesFlag(), waitFlag, e.dryRunFlag()},
 		Action: withArg("resource", func(c *cli.Context, r string) error {
 			if !c.Bool("test") {
-				return usagef("add --test; `hactl resource offline "+r+"` stops it", "resource fail is for tests only")
+				return usagef("add --test. To stop the resource instead, run `hactl resource offline "+r+"`",
+					`"resource fail" is only for tests and requires --test`)
 			}
 			return (&failCmd{env: e, Resource: r, Node: c.String("node"), Yes: c.Bool("yes"),
 				Wait: c.Bool("wait")}).run(c.Context)

@@ -30,19 +30,22 @@ type fenceCmd struct {
 
 func fenceCommand(e *env) *cli.Command {
 	return &cli.Command{Name: "fence",
-		Usage: "cut the power of a node by its fence devices, or ask them how they are", ArgsUsage: "NODE",
+		Usage: "Power off or reboot a node, or check the fence devices", ArgsUsage: "NODE",
+		Description: "Asks for confirmation, except with --check.",
+		UsageText:   "hactl node fence tomcat2 --action reboot\nhactl node fence tomcat2 --check",
 		Flags: []cli.Flag{
-			&cli.StringFlag{Name: "action", Usage: "reboot, off or on; default: fence_action of the configuration"},
-			&cli.BoolFlag{Name: "check", Usage: "change nothing: ask every device, of all nodes without NODE"},
+			&cli.StringFlag{Name: "action",
+				Usage: "Perform `ACTION`: reboot, off or on (default: fence_action in cluster.toml)"},
+			&cli.BoolFlag{Name: "check", Usage: "Only query the status of the fence devices. Omit NODE to check all nodes"},
 			yesFlag(),
 		},
 		Action: func(c *cli.Context) error {
 			v := &fenceCmd{env: e, Action: c.String("action"), Check: c.Bool("check"), Yes: c.Bool("yes")}
 			if !slices.Contains([]string{"", "reboot", "off", "on"}, v.Action) {
-				return usagef("use reboot, off or on", "the action %q is unknown", v.Action)
+				return usagef("use reboot, off or on", "unknown --action %q", v.Action)
 			}
 			if v.Check && v.Action != "" {
-				return usagef("use one of them", "--check and --action exclude each other")
+				return usagef("use only one of them", "--check and --action cannot be combined")
 			}
 			if !v.Check || c.Args().Present() {
 				node, err := oneArg(c, "node")

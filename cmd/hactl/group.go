@@ -13,44 +13,51 @@ import (
 )
 
 var drainFlag = &cli.DurationFlag{Name: "drain-timeout", Value: 30 * time.Second,
-	Usage: "how long open connections may finish on the old owner (hot standby); 0: they end with the move"}
+	Usage: "Maximum time that open connections can continue on the previous owner of a hot standby group. Use 0 to " +
+		"close them immediately"}
 
 func groupCommand(e *env) *cli.Command {
-	return &cli.Command{Name: "group", Usage: "show and move groups, set them on- or offline", Subcommands: []*cli.Command{
-		{Name: "list", Usage: "all groups", Action: listAction(e, func(st api.Status) []api.GroupStatus { return st.Groups },
-			func(st api.Status, all []api.GroupStatus) {
-				if len(all) == 0 {
-					e.printf("%s\n", noGroupsMessage(st))
-					return
-				}
-				e.printGroups(all)
-			})},
-		{Name: "show", Usage: "all about one group", ArgsUsage: "GROUP",
-			Action: withArg("group", func(c *cli.Context, group string) error { return e.showGroup(c.Context, group) })},
-		groupMoveCommand(e),
-		{Name: "cancel", Usage: "cancel the planned move of a group, and its pin", ArgsUsage: "GROUP",
-			Flags: []cli.Flag{e.dryRunFlag()}, Action: withArg("group", func(c *cli.Context, group string) error {
-				return e.submit(c.Context, api.CancelMoveRequest{Group: group}, false, nil)
-			})},
-		{Name: "online", Aliases: []string{"start"}, Usage: "Bring a group online", ArgsUsage: "GROUP",
-			Description: "If the group has failed on all nodes, the cluster tries to start it again immediately.",
-			UsageText:   "hactl group online web --wait",
-			Flags:       []cli.Flag{waitFlag, e.dryRunFlag()},
-			Action: withArg("group", func(c *cli.Context, group string) error {
-				return e.setGroupState(c.Context, false, group, c.Bool("wait"))
-			})},
-		{Name: "offline", Aliases: []string{"stop"}, Usage: "Take a group offline", ArgsUsage: "GROUP",
-			Description: "The group stays offline until you run `hactl group online`. Asks for confirmation.",
-			UsageText:   "hactl group offline web --wait",
-			Flags:       []cli.Flag{yesFlag(), waitFlag, e.dryRunFlag()},
-			Action: withArg("group", func(c *cli.Context, group string) error {
-				req := api.GroupStateRequest{Group: group, Offline: true}
-				if err := e.confirmRequest(c, req, "Take group "+group+" offline?"); err != nil {
-					return err
-				}
-				return e.setGroupState(c.Context, true, group, c.Bool("wait"))
-			})},
-	}}
+	return &cli.Command{Name: "group", Usage: "Show, move, start and stop groups",
+		UsageText: "hactl group list\nhactl group offline web --wait",
+		Subcommands: []*cli.Command{
+			{Name: "list", Usage: "List all groups",
+				UsageText: "hactl group list",
+				Action: listAction(e, func(st api.Status) []api.GroupStatus { return st.Groups },
+					func(st api.Status, all []api.GroupStatus) {
+						if len(all) == 0 {
+							e.printf("%s\n", noGroupsMessage(st))
+							return
+						}
+						e.printGroups(all)
+					})},
+			{Name: "show", Usage: "Show the details of a group", ArgsUsage: "GROUP",
+				UsageText: "hactl group show web",
+				Action:    withArg("group", func(c *cli.Context, group string) error { return e.showGroup(c.Context, group) })},
+			groupMoveCommand(e),
+			{Name: "cancel", Usage: "Cancel the scheduled switchover of a group and unpin the group", ArgsUsage: "GROUP",
+				UsageText: "hactl group cancel web",
+				Flags:     []cli.Flag{e.dryRunFlag()}, Action: withArg("group", func(c *cli.Context, group string) error {
+					return e.submit(c.Context, api.CancelMoveRequest{Group: group}, false, nil)
+				})},
+			{Name: "online", Aliases: []string{"start"}, Usage: "Bring a group online", ArgsUsage: "GROUP",
+				Description: "If the group has failed on all nodes, the cluster tries to start it again immediately.",
+				UsageText:   "hactl group online web --wait",
+				Flags:       []cli.Flag{waitFlag, e.dryRunFlag()},
+				Action: withArg("group", func(c *cli.Context, group string) error {
+					return e.setGroupState(c.Context, false, group, c.Bool("wait"))
+				})},
+			{Name: "offline", Aliases: []string{"stop"}, Usage: "Take a group offline", ArgsUsage: "GROUP",
+				Description: "The group stays offline until you run `hactl group online`. Asks for confirmation.",
+				UsageText:   "hactl group offline web --wait",
+				Flags:       []cli.Flag{yesFlag(), waitFlag, e.dryRunFlag()},
+				Action: withArg("group", func(c *cli.Context, group string) error {
+					req := api.GroupStateRequest{Group: group, Offline: true}
+					if err := e.confirmRequest(c, req, "Take group "+group+" offline?"); err != nil {
+						return err
+					}
+					return e.setGroupState(c.Context, true, group, c.Bool("wait"))
+				})},
+		}}
 }
 
 func (e *env) showGroup(ctx context.Context, name string) error {
@@ -153,7 +160,7 @@ func parseMoveCmd(e *env, c *cli.Context) (v *moveCmd, err error) {
 	if c.Args().Len() == 2 && v.To == "" {
 		v.To = c.Args().Get(1)
 		if v.To == "" {
-			return nil, usagef("name it, or leave it out: then the cluster chooses", "the node is empty")
+			return nil, usagef("name a node, or omit the argument to let the cluster choose", "the node argument is empty")
 		}
 	} else if c.Args().Len() > 1 {
 		return nil, extraArgsError(c, "group")
@@ -172,7 +179,8 @@ func parseMoveCmd(e *env, c *cli.Context) (v *moveCmd, err error) {
 		return nil, err
 	}
 	if !v.At.IsZero() && (v.Force || v.Wait) {
-		return nil, usagef("leave them out; `hactl status` shows what is planned", "--at excludes --force and --wait")
+		return nil, usagef("omit --force and --wait. `hactl status` shows the scheduled switchover", "--at cannot be "+
+			"combined with --force or --wait")
 	}
 	return v, nil
 }
@@ -193,8 +201,8 @@ func (e *env) onlyGroup(ctx context.Context) (string, error) {
 	case 1:
 		return names[0], nil
 	}
-	return "", usagef("name the group to move, for example `hactl switchover "+names[0]+"`; `hactl group list` shows all groups",
-		"the cluster has %d groups", len(names))
+	return "", usagef("name the group, for example `hactl switchover "+names[0]+"`",
+		"the group to move is required, because the cluster has %d groups", len(names))
 }
 
 func (cmd *moveCmd) run(ctx context.Context) error {

@@ -25,8 +25,9 @@ type initCmd struct {
 }
 
 func initCommand(e *env) *cli.Command {
-	return &cli.Command{Name: "init", Usage: "make this machine the first node of a new cluster",
-		Flags: append([]cli.Flag{&cli.StringFlag{Name: "cluster", Usage: "name of the new cluster (required)"}},
+	return &cli.Command{Name: "init", Usage: "Create a new cluster with this machine as its first node",
+		UsageText: "hactl init --cluster idm --address 10.0.0.11",
+		Flags: append([]cli.Flag{&cli.StringFlag{Name: "cluster", Usage: "Set the `NAME` of the new cluster (required)"}},
 			setupFlags()...),
 		Action: withoutArgs(func(c *cli.Context) error {
 			cluster := c.String("cluster")

@@ -26,9 +26,11 @@ type joinCmd struct {
 }
 
 func joinCommand(e *env) *cli.Command {
-	return &cli.Command{Name: "join", Usage: "make this machine a node of an existing cluster",
-		ArgsUsage: "ADDRESS[:PORT]",
-		Flags:     append(tokenFlags("made by hactl token on a node of the cluster (required)"), setupFlags()...),
+	return &cli.Command{Name: "join", Usage: "Add this machine to an existing cluster", ArgsUsage: "ADDRESS[:PORT]",
+		Description: "ADDRESS is the address of any member. To get a token, run `hactl token` on a member.",
+		UsageText: "hactl join 10.0.0.11 --token-file token.txt --address 10.0.0.12\n" +
+			"hactl join 10.0.0.11 --token - --address 10.0.0.13 --role witness",
+		Flags: append(tokenFlags("Join with `TOKEN`, which \"hactl token\" creates on a member"), setupFlags()...),
 		Action: withArg("address of any member of the cluster", func(c *cli.Context, member string) error {
 			token, err := readToken(c, e.In)
 			if err != nil {

@@ -13,7 +13,6 @@ import (
 	"io"
 	"os"
 	"os/signal"
-	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -89,54 +88,50 @@ func shortcut(command func(*env) *cli.Command) func(*env) *cli.Command {
 func (e *env) newApp() *cli.App {
 	app := &cli.App{
 		Name:           "hactl",
-		Usage:          "show and steer a failover cluster",
+		Usage:          "Inspect and control a had failover cluster",
+		HelpName:       "hactl",
+		Description:    appDescription,
+		UsageText:      appExamples,
 		Writer:         e.Out,
 		ErrWriter:      e.Err,
 		HideVersion:    true,
 		Suggest:        false,                        // handleUnknownCommand suggests at all levels.
 		ExitErrHandler: func(*cli.Context, error) {}, // Only main may exit.
-		OnUsageError:   handleFlagError,
 		Action:         handleUnknownCommand,
 		Before:         func(c *cli.Context) error { return cmp.Or(rejectEmptyFlags(c, c.App.Flags), e.parseGlobalFlags(c)) },
 		Flags: []cli.Flag{
-			&cli.StringFlag{Name: "config", Value: e.Config, Usage: "had.toml of this node: its socket and certificates"},
-			&cli.StringFlag{Name: "instance", Usage: "the agent had@`NAME` of this machine, the witness of one more cluster"},
-			&cli.StringFlag{Name: "socket", Usage: "local socket of the agent (default: from had.toml)"},
+			&cli.StringFlag{Name: "config", Value: e.Config,
+				Usage: "Read the socket path and the node certificates from `FILE`"},
+			&cli.StringFlag{Name: "instance",
+				Usage: "Connect to the local agent had@`NAME`, which is the witness of another cluster"},
+			&cli.StringFlag{Name: "socket", Usage: "Connect to the local agent at `PATH` (default: the socket in had.toml)"},
 			&cli.StringFlag{Name: "server", Usage: "Connect to the member at `HOST[:PORT]` over mutual TLS instead of the " +
 				"local agent (environment: " + serverVariable + ")"},
 			&cli.StringFlag{Name: "cert", Usage: "Log in to the server with the user certificate in `FILE` (environment: " +
 				certVariable + ")"},
-			&cli.StringFlag{Name: "output", Aliases: []string{"o"}, Value: "table", Usage: "table or json"},
-			&cli.DurationFlag{Name: "timeout", Usage: "bound on the whole command (default: 10s, with --wait 2m)"},
-			&cli.BoolFlag{Name: "no-color", Usage: "no colours (also: NO_COLOR)"},
+			&cli.StringFlag{Name: "output", Aliases: []string{"o"}, Value: "table",
+				Usage: "Print the output in `FORMAT`: table or json"},
+			&cli.DurationFlag{Name: "timeout", Usage: "Maximum time for the whole command (default: 10s, or 2m with --wait)"},
+			&cli.BoolFlag{Name: "no-color", Usage: "Turn off colors (environment: NO_COLOR)"},
 		},
 	}
 	for _, command := range e.Commands {
 		app.Commands = append(app.Commands, command(e))
 	}
-	addUsageChecks(app.Commands)
-	setHelp(app)
+	addUsageChecks(app)
+	cliutil.Prepare(app, handleFlagError)
 	return app
 }
 
-// addUsageChecks installs the command line validation and error handling on all commands, recursively.
-func addUsageChecks(commands []*cli.Command) {
-	for _, c := range commands {
-		c.OnUsageError = handleFlagError
-		c.HideHelpCommand = true
+// addUsageChecks installs the command line validation on all commands.
+func addUsageChecks(app *cli.App) {
+	cliutil.Walk(app, func(_ []string, c *cli.Command) {
 		c.Before = func(ctx *cli.Context) error { return cmp.Or(rejectEmptyFlags(ctx, c.Flags), rejectRepeatedFlags(ctx)) }
 		if c.Action == nil {
 			c.Action = handleUnknownCommand
 		}
-		addUsageChecks(c.Subcommands)
-	}
+	})
 }
-
-// These patterns match the errors of package flag, which has no error types.
-var (
-	invalidValuePattern  = regexp.MustCompile(`^invalid value (".*") for flag -([\w-]+): `)
-	undefinedFlagPattern = regexp.MustCompile(`^flag provided but not defined: -(.*)`)
-)
 
 // handleFlagError turns an error of the flag parser into a usage error.
 func handleFlagError(c *cli.Context, err error, _ bool) error {
@@ -144,30 +139,8 @@ func handleFlagError(c *cli.Context, err error, _ bool) error {
 	if c.Command != nil {
 		flags = slices.Concat(c.Command.Flags, flags)
 	}
-	message := strings.TrimSuffix(err.Error(), "\n")
-	hint := helpHint(c)
-	if m := invalidValuePattern.FindStringSubmatch(message); m != nil {
-		switch findFlag(flags, m[2]).(type) {
-		case *cli.DurationFlag:
-			return usagef("write it like 90s, 30m or 2h", "%s %s is not a time", cliutil.FlagWithDashes(m[2]), m[1])
-		case *cli.IntFlag, *cli.Uint64Flag:
-			return usagef("write it like 3", "%s %s is not a number", cliutil.FlagWithDashes(m[2]), m[1])
-		}
-	}
-	if m := undefinedFlagPattern.FindStringSubmatch(message); m != nil {
-		if hint := renamedFlagHint(m[1], flags); hint != "" {
-			return usagef(hint, "unknown option %s", cliutil.FlagWithDashes(m[1]))
-		}
-		var names []string
-		for _, f := range flags {
-			names = append(names, f.Names()...)
-		}
-		message = "there is no option " + cliutil.FlagWithDashes(m[1])
-		if meant := text.ClosestMatch(m[1], names); meant != "" {
-			hint = fmt.Sprintf("did you mean %s? %s", cliutil.FlagWithDashes(meant), hint)
-		}
-	}
-	return usagef(hint, "%s", message)
+	explained := cliutil.ExplainFlagError(err, flags)
+	return usagef(cmp.Or(renamedFlagHint(explained.Unknown, flags), explained.Hint, helpHint(c)), "%s", explained.Message)
 }
 
 // handleUnknownCommand is the action for a missing or unknown command.
@@ -182,19 +155,27 @@ func handleUnknownCommand(c *cli.Context) error {
 		if c.Command == nil || c.Command.Name == c.App.Name || c.Command.Name == "" {
 			return cli.ShowAppHelp(c)
 		}
-		return usagef(helpHint(c), "say what to do: %s", strings.Join(names, ", "))
+		return usagef(helpHint(c), "%q needs a subcommand: %s", commandName(c), joinAlternatives(names))
 	}
 	if hint, ok := renamedCommands[word]; ok && c.Command.Name == c.App.Name {
 		return usagef(hint, "the command %q has been renamed", word)
 	}
-	hint := "the commands are: " + strings.Join(names, ", ")
+	hint := "use " + joinAlternatives(names)
 	atTopLevel := c.Command == nil || len(c.Command.Subcommands) == 0 || c.Command.Name == c.App.Name
 	if under := commandsWithSubcommand(c.App.Commands, word); atTopLevel && len(under) > 0 {
-		hint = fmt.Sprintf("did you mean `%s`?", strings.Join(under, "`, or `"))
+		hint = fmt.Sprintf("did you mean `%s`?", strings.Join(under, "` or `"))
 	} else if near := text.ClosestMatch(word, names); near != "" {
-		hint = fmt.Sprintf("did you mean %q? %s", near, helpHint(c))
+		hint = fmt.Sprintf("did you mean %q?", near)
 	}
-	return usagef(hint, "there is no command %q", word)
+	return usagef(hint, "unknown command %q", word)
+}
+
+// joinAlternatives formats two or more words as "a, b or c".
+func joinAlternatives(words []string) string {
+	if len(words) < 2 {
+		return strings.Join(words, "")
+	}
+	return strings.Join(words[:len(words)-1], ", ") + " or " + words[len(words)-1]
 }
 
 // visibleCommandNames returns the names of the commands that are not hidden.
@@ -212,7 +193,7 @@ func visibleCommandNames(commands []*cli.Command) (names []string) {
 func commandsWithSubcommand(commands []*cli.Command, word string) (out []string) {
 	for _, c := range commands {
 		for _, sub := range c.Subcommands {
-			if sub.Name == word && !c.Hidden && !sub.Hidden {
+			if sub.HasName(word) && !c.Hidden && !sub.Hidden {
 				out = append(out, "hactl "+c.Name+" "+word)
 			}
 		}

@@ -345,7 +345,7 @@ var goldenCases = []struct {
 	{name: "events-since", args: "events --since 2 -o json"},
 	{name: "timing", args: "timing"},
 	{name: "timing-cold", args: "timing --profile fast --start 4s --stop 500ms"},
-	{name: "timing-gate", args: "timing --profile fast --kernel-lease gate"},
+	{name: "timing-gate", args: "timing --profile fast --lease-enforcement gate"},
 	{name: "timing-json", args: "timing --profile standard -o json"},
 	{name: "validate", args: "validate"},
 	{name: "validate-gate", args: "validate", world: withFilter},

@@ -28,10 +28,13 @@ func nodeCommand(e *env) *cli.Command {
 		})
 	}
 	force := func(usage string) cli.Flag { return &cli.BoolFlag{Name: "force", Usage: usage} }
-	return &cli.Command{Name: "node", Usage: "list, pause, drain, resume, remove, rejoin and fence nodes",
+	return &cli.Command{Name: "node", Usage: "Show, drain, resume, remove and fence nodes",
+		UsageText: "hactl node drain tomcat1 --wait\nhactl node resume tomcat1 --wait",
 		Subcommands: []*cli.Command{
-			{Name: "list", Usage: "all nodes", Action: listAction(e, func(st api.Status) []api.NodeStatus { return st.Nodes },
-				func(_ api.Status, all []api.NodeStatus) { e.printNodes(all) })},
+			{Name: "list", Usage: "List all nodes",
+				UsageText: "hactl node list",
+				Action: listAction(e, func(st api.Status) []api.NodeStatus { return st.Nodes },
+					func(_ api.Status, all []api.NodeStatus) { e.printNodes(all) })},
 			{Name: "pause", Usage: "Prevent a node from taking over more groups", ArgsUsage: "NODE",
 				Description: "The groups that the node owns stay on it. To undo this, run `hactl node resume`.",
 				UsageText:   "hactl node pause tomcat2",
@@ -112,7 +115,7 @@ func (cmd *nodeCmd) run(ctx context.Context) error {
 	case failbackImmediate:
 		return cmd.resumeWithFailback(ctx)
 	default:
-		return usagef("say --failback immediate or --failback policy", "--failback %q is not known", cmd.Failback)
+		return usagef("use --failback immediate or --failback policy", "unknown --failback value %q", cmd.Failback)
 	}
 	return cmd.submitRequest(ctx)
 }

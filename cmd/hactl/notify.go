@@ -15,12 +15,16 @@ import (
 const notifyTimeout = 70 * time.Second
 
 func notifyCommand(e *env) *cli.Command {
-	return &cli.Command{Name: "notify", Usage: "messages about what happens",
+	return &cli.Command{Name: "notify", Usage: "Test notifications",
+		UsageText: "hactl notify test",
 		Subcommands: []*cli.Command{
-			{Name: "test", Usage: "send a test message from the leader, and show what the receivers answer", ArgsUsage: "[NAME]",
+			{Name: "test", Usage: "Send a test notification and show the response of each receiver", ArgsUsage: "[NAME]",
+				Description: "The leader sends the notification to the receiver NAME, or to all receivers in cluster.toml.",
+				UsageText:   "hactl notify test\nhactl notify test mail",
 				Action: func(c *cli.Context) error {
 					if c.Args().Len() > 1 {
-						return usagef("name one receiver, or none for all", "%d receivers are too many", c.Args().Len())
+						return usagef("name one receiver, or omit the argument to test all receivers", "\"notify test\" accepts "+
+							"only one receiver, but got %d", c.Args().Len())
 					}
 					return e.sendTestNotification(c.Context, c.Args().First())
 				}},

@@ -17,8 +17,9 @@ import (
 )
 
 func agentsCommand(e *env) *cli.Command {
-	return &cli.Command{Name: "agents", Usage: "List the OCF agents on this machine, or describe one agent",
+	return &cli.Command{Name: "agents", Usage: "List the OCF agents on this machine, or describe one OCF agent",
 		ArgsUsage: "[AGENT]",
+		UsageText: "hactl resource agents\nhactl resource agents heartbeat:pgsql",
 		Action: withOptionalArg("agent", func(c *cli.Context, name string) error {
 			if name == "" {
 				return e.listOCFAgents()
@@ -51,7 +52,7 @@ func (e *env) listOCFAgents() error {
 		return e.printJSON(all)
 	}
 	if len(all) == 0 {
-		return usagef("install the package resource-agents", "there is no agent on this machine")
+		return usagef("install the package resource-agents", "no OCF agents are installed on this machine")
 	}
 	e.printTable(t)
 	return nil
@@ -65,7 +66,7 @@ func (e *env) showOCFAgent(ctx context.Context, name string) error {
 		if hint == "" || len(names) == 0 {
 			hint = "`hactl resource agents` lists those of this machine; the package resource-agents brings them"
 		}
-		return usagef(hint, "agent %s is not installed on this machine", name)
+		return usagef(hint, "OCF agent %s is not installed on this machine", name)
 	}
 	if err != nil {
 		return err

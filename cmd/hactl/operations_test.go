@@ -208,11 +208,15 @@ func TestOnlyConfigShowNamesVersion(t *testing.T) {
 
 // The default timing values depend on the lease enforcement that the leader selected.
 func TestConfigDiffUsesTimingThatWasInEffect(t *testing.T) {
+	fast, err := lease.Derive(lease.Fast, lease.Filter, lease.Overrides{})
+	if err != nil {
+		t.Fatal(err)
+	}
 	changes := strings.Join(diffConfigs(
-		api.Config{Text: "name = 'idm'\ntiming = 'lan'\n", LeaseEnforcement: string(lease.Filter)},
-		api.Config{Text: "name = 'idm'\ntiming = 'standard'\n", LeaseEnforcement: string(lease.Filter)}), "; ")
-	if !strings.Contains(changes, "lease 400ms -> 8s") {
-		t.Error(changes)
+		api.Config{Text: "name = 'idm'\ntiming = 'fast'\n", LeaseEnforcement: string(lease.Filter)},
+		api.Config{Text: "name = 'idm'\ntiming = 'standard'\n", LeaseEnforcement: string(lease.Address)}), "; ")
+	if want := "; lease " + fast.Lease.String() + " -> "; !strings.Contains(changes, want) {
+		t.Errorf("got %q, want %q in it", changes, want)
 	}
 }
 

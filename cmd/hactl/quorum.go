@@ -33,17 +33,21 @@ type forceQuorumCmd struct {
 }
 
 func forceQuorumCommand(e *env) *cli.Command {
-	return &cli.Command{Name: "force-quorum", Usage: "let this node go on alone; asks what a careful colleague would ask",
+	return &cli.Command{Name: "force-quorum", Usage: "Continue with this node alone after quorum is permanently lost",
+		Description: "Warning: If a lost node is still running, this command causes a split brain. Power off the lost " +
+			"nodes first.\n\nRun this command on a surviving member. Asks for confirmation. With --yes, you must " +
+			"also use --lost.",
+		UsageText: "hactl cluster force-quorum\nhactl cluster force-quorum --lost tomcat2,witness --yes",
 		Flags: []cli.Flag{
-			&cli.StringFlag{Name: "lost", Usage: "`NODES` that are gone for good, separated by commas"},
-			&cli.BoolFlag{Name: "force", Usage: "although another survivor knows more: what only it knows is lost"},
+			&cli.StringFlag{Name: "lost", Usage: "Declare `NODES`, separated by commas, as permanently lost"},
+			&cli.BoolFlag{Name: "force", Usage: "Continue even if another surviving node has newer data. That data is lost"},
 			yesFlag(),
 		},
 		Action: withoutArgs(func(c *cli.Context) error {
 			v := &forceQuorumCmd{env: e, Lost: parseNameList(c.String("lost")), SkipPrompts: c.Bool("yes"),
 				AllowStale: c.Bool("force")}
 			if v.SkipPrompts && len(v.Lost) == 0 {
-				return usagef("name the lost nodes with --lost", "--yes needs --lost")
+				return usagef("name the lost nodes with --lost", "--yes requires --lost")
 			}
 			return v.run(c.Context)
 		})}

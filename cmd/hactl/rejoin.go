@@ -34,10 +34,12 @@ type rejoinCmd struct {
 }
 
 func rejoinCommand(e *env) *cli.Command {
-	return &cli.Command{Name: "rejoin", Usage: "bring this node back after the loss of its store",
+	return &cli.Command{Name: "rejoin", Usage: "Rejoin the cluster after this node has lost its data",
 		ArgsUsage: "[ADDRESS[:PORT]]",
-		Flags: append(tokenFlags("made by hactl token --rejoin on another node; without it the old certificate must still "+
-			"be good"), yesFlag()),
+		Description: "Run this command on the affected node. ADDRESS is the address of any other member. You need a " +
+			"token only if the certificate of this node is lost or no longer valid. Asks for confirmation.",
+		UsageText: "hactl node rejoin\nhactl node rejoin 10.0.0.11 --token-file token.txt",
+		Flags:     append(tokenFlags("Rejoin with `TOKEN`, which \"hactl token --rejoin NODE\" creates on a member"), yesFlag()),
 		Action: func(c *cli.Context) error {
 			v := &rejoinCmd{env: e, Yes: c.Bool("yes")}
 			if c.Args().Present() {
@@ -157,7 +159,7 @@ func (cmd *rejoinCmd) memberAddresses(local nodeFiles) ([]string, error) {
 	}
 	if len(all) == 0 {
 		return nil, usagef("run `hactl node rejoin ADDRESS` with the address of another member",
-			"this node does not know the others any more")
+			"this node no longer has the addresses of the other nodes")
 	}
 	return all, nil
 }

@@ -20,6 +20,7 @@ import (
 func renderCommand(e *env) *cli.Command {
 	verb := func(name, usage string, text func([]httpdconf.Pool) string, flags ...cli.Flag) *cli.Command {
 		return &cli.Command{Name: name, Usage: usage, Flags: append(flags, poolFlags()...),
+			UsageText: "hactl config render " + name + " --group web",
 			Action: withoutArgs(func(c *cli.Context) error {
 				v := &renderCmd{env: e, Render: text, File: c.String("file"), Node: c.String("node"), options: parseRenderFlags(c),
 					NeedsAJP: name == "mod_jk"}
@@ -36,38 +37,41 @@ func renderCommand(e *env) *cli.Command {
 				return v.run(c.Context)
 			})}
 	}
-	return &cli.Command{Name: "render", Usage: "configuration of Apache and Tomcat that fits the cluster",
+	return &cli.Command{Name: "render", Usage: "Generate Apache and Tomcat settings that match the cluster",
+		UsageText: "hactl config render mod_jk > tomcat.conf\nhactl config render server.xml --node tomcat2",
 		Subcommands: []*cli.Command{
-			verb("mod_jk", "Apache httpd with mod_jk in front of the Tomcats", httpdconf.ModJK, limitFlags()...),
-			verb("mod_proxy", "Apache httpd with mod_proxy in front of the Tomcats", httpdconf.ModProxy, limitFlags()...),
-			verb("server.xml", "Tomcat on one node", nil,
-				nodeFlag("for this `NODE` (default: the one that answers)"),
-				&cli.BoolFlag{Name: "replicate-sessions", Usage: "each session is on every node, and survives the loss of one"}),
+			verb("mod_jk", "Generate an Apache configuration that uses mod_jk", httpdconf.ModJK, limitFlags()...),
+			verb("mod_proxy", "Generate an Apache configuration that uses mod_proxy", httpdconf.ModProxy, limitFlags()...),
+			verb("server.xml", "Generate the Tomcat server.xml for one node", nil,
+				nodeFlag("Generate the file for `NODE` (default: the node that hactl connects to)"),
+				&cli.BoolFlag{Name: "replicate-sessions",
+					Usage: "Replicate each session to all nodes, so that sessions survive a failover"}),
 		}}
 }
 
 // poolFlags returns the flags that select a Tomcat and override settings derived from the configuration.
 func poolFlags() []cli.Flag {
 	return []cli.Flag{
-		&cli.StringFlag{Name: "file", Usage: "from this cluster.toml; no agent is asked"},
+		&cli.StringFlag{Name: "file", Usage: "Use the configuration in `FILE` instead of the running cluster"},
 		&cli.StringSliceFlag{Name: "address",
-			Usage: "of a node, as `NODE=ADDRESS`; with --file needed for each"},
-		&cli.StringFlag{Name: "group", Usage: "only the Tomcat of this group"},
-		&cli.StringFlag{Name: "path", Usage: "of the web application, like /idm (default: as the probe asks for it)"},
-		&cli.IntFlag{Name: "ajp-port", Usage: "of Tomcat (default: that of the probe)"},
-		&cli.IntFlag{Name: "http-port", Usage: "of Tomcat (default: that of the probe)"},
-		&cli.IntFlag{Name: "https-port", Usage: "of Tomcat (default: that of the probe)"},
+			Usage: "Set the address of a node, as `NODE=ADDRESS`. With --file, repeat this option for each node"},
+		&cli.StringFlag{Name: "group", Usage: "Include only the Tomcat of `GROUP`"},
+		&cli.StringFlag{Name: "path",
+			Usage: "Context `PATH` of the web application, such as /idm (default: from the probe)"},
+		&cli.IntFlag{Name: "ajp-port", Usage: "AJP `PORT` of Tomcat (default: from the probe)"},
+		&cli.IntFlag{Name: "http-port", Usage: "HTTP `PORT` of Tomcat (default: from the probe)"},
+		&cli.IntFlag{Name: "https-port", Usage: "HTTPS `PORT` of Tomcat (default: from the probe)"},
 	}
 }
 
 func limitFlags() []cli.Flag {
 	return []cli.Flag{
 		&cli.DurationFlag{Name: "ping-timeout", DefaultText: "16s with the standard timing",
-			Usage: "time that Apache waits for an unresponsive Tomcat before it uses another one"},
+			Usage: "Maximum time that Apache waits for an unresponsive Tomcat before it uses another Tomcat"},
 		&cli.DurationFlag{Name: "reply-timeout", Value: httpdconf.DefaultTimeouts.Reply,
-			Usage: "a page may take so long to begin"},
+			Usage: "Maximum time that Apache waits for the first byte of a response"},
 		&cli.DurationFlag{Name: "retry", Value: httpdconf.DefaultTimeouts.Retry,
-			Usage: "pause before a Tomcat that failed is tried again"},
+			Usage: "Time that Apache waits before it tries a failed Tomcat again"},
 	}
 }
 
@@ -98,7 +102,7 @@ func (cmd *renderCmd) parseHosts(pairs []string) error {
 	for _, pair := range pairs {
 		node, address, ok := strings.Cut(pair, "=")
 		if !ok || node == "" || !hostPattern.MatchString(address) {
-			return usagef("write it like tomcat1=10.0.0.11", "%q is no address of a node", pair)
+			return usagef("use NODE=ADDRESS, for example tomcat1=10.0.0.11", "invalid --address %q", pair)
 		}
 		cmd.options.Hosts[node] = address
 	}
@@ -108,12 +112,12 @@ func (cmd *renderCmd) parseHosts(pairs []string) error {
 func (cmd *renderCmd) validateFlags() error {
 	for _, port := range []int{cmd.options.AJP, cmd.options.HTTP, cmd.options.HTTPS} {
 		if port < 0 || port > math.MaxUint16 {
-			return usagef("a port is a number up to 65535", "there is no port %d", port)
+			return usagef("use a port from 1 to 65535", "invalid port %d", port)
 		}
 	}
 	for _, d := range []time.Duration{cmd.options.Timeouts.Ping, cmd.options.Timeouts.Reply, cmd.options.Timeouts.Retry} {
 		if d < 0 {
-			return usagef("write it like 2s", "%s is no time to wait", d)
+			return usagef("use a positive duration such as 2s", "invalid duration %s", d)
 		}
 	}
 	return nil

@@ -73,7 +73,7 @@ probe = [{ type = "ajp" }]
 		"config render server.xml --node n2 --http-port 8080": `port="8080" address="127.0.0.1"`,
 		"config render server.xml --node w1":                  "no Tomcat runs on",
 		"config render mod_jk --group shop":                   `group "shop" does not exist. Available groups: web`,
-		"config render mod_jk --address n2":                   "write it like tomcat1=10.0.0.11",
+		"config render mod_jk --address n2":                   "for example tomcat1=10.0.0.11",
 	} {
 		d.hactl(testContext(t), strings.Fields(args)...)
 		if got := d.Out.String() + d.Err.String(); !strings.Contains(got, want) {
@@ -89,9 +89,9 @@ func TestRenderRejectsInvalidValues(t *testing.T) {
 		"mod_jk --address tomcat1=web1.example.org --address tomcat2=b": "Require host web1.example.org b",
 		"mod_jk --address tomcat1=10.0.0.11 --address tomcat2=b":        "Require ip 10.0.0.11\n",
 		"mod_jk --address tomcat1=10.0.0.11":                            "cannot determine the address of tomcat2. Add --address",
-		"mod_jk --ajp-port 99999":                                       "there is no port 99999",
-		"mod_jk --ping-timeout=-5s":                                     "-5s is no time to wait",
-		"mod_jk --address tomcat1=a\\nListen":                           "is no address of a node",
+		"mod_jk --ajp-port 99999":                                       "invalid port 99999",
+		"mod_jk --ping-timeout=-5s":                                     "invalid duration -5s",
+		"mod_jk --address tomcat1=a\\nListen":                           "invalid --address",
 	} {
 		var out, errs buffer
 		newEnv(&out, &errs).run(testContext(t), append([]string{"config", "render"}, strings.Fields(args+file)...))

@@ -5,6 +5,8 @@ import (
 	"strings"
 
 	"github.com/urfave/cli/v2"
+
+	"hacluster/internal/cliutil"
 )
 
 // commandLine holds the words of a command line, grouped by their role.
@@ -46,9 +48,9 @@ func reorderArgs(app *cli.App, args []string) []string {
 			continue
 		}
 		name, _, hasValue := strings.Cut(strings.TrimLeft(a, "-"), "=")
-		f := findFlag(flags, name)
+		f := cliutil.FindFlag(flags, name)
 		if f == nil && len(l.path) > 0 && !l.leaf { // The flag is between a command and its subcommand.
-			f = findFlag(flagsOfNextCommand(commands, args[i+1:]), name)
+			f = cliutil.FindFlag(flagsOfNextCommand(commands, args[i+1:]), name)
 		}
 		if f == nil && (a == "--help" || a == "-h") {
 			l.help = true
@@ -56,7 +58,7 @@ func reorderArgs(app *cli.App, args []string) []string {
 		}
 		isGlobal := false
 		if f == nil && name != "help" && name != "h" {
-			f = findFlag(app.Flags, name)
+			f = cliutil.FindFlag(app.Flags, name)
 			isGlobal = f != nil
 		}
 		if len(l.path) == 0 && (name == "node" || name == "n") {
@@ -120,15 +122,6 @@ func flagsOfNextCommand(commands []*cli.Command, args []string) []cli.Flag {
 	for _, a := range args {
 		if c := findCommand(commands, a); c != nil {
 			return c.Flags
-		}
-	}
-	return nil
-}
-
-func findFlag(flags []cli.Flag, name string) cli.Flag {
-	for _, f := range flags {
-		if slices.Contains(f.Names(), name) {
-			return f
 		}
 	}
 	return nil

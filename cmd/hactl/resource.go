@@ -16,30 +16,35 @@ func resourceCommand(e *env) *cli.Command {
 	setState := func(offline bool) cli.ActionFunc {
 		return withArg("resource", func(c *cli.Context, r string) error { return e.setResourceState(c, offline, r) })
 	}
-	return &cli.Command{Name: "resource", Usage: "list resources, set them on- or offline", Subcommands: []*cli.Command{
-		{Name: "list", Usage: "all resources, on each node where they run", Action: listAction(e, api.Status.AllResources,
-			func(_ api.Status, all []api.ResourceStatus) {
-				if len(all) == 0 {
-					e.printf("No resources yet.\n")
-					return
-				}
-				e.printResources(all)
-			})},
-		{Name: "online", Aliases: []string{"start"}, Usage: "Bring a resource online", ArgsUsage: "RESOURCE",
-			Description: "Also starts a resource that was stopped outside the cluster, for example with systemctl.",
-			UsageText:   "hactl resource online tomcat --node tomcat2 --wait",
-			Flags:       []cli.Flag{nodeFlag("Start the resource only on `NODE` (default: all nodes)"), waitFlag, e.dryRunFlag()},
-			Action:      setState(false)},
-		{Name: "offline", Aliases: []string{"stop"}, Usage: "Take a resource offline", ArgsUsage: "RESOURCE",
-			Description: "The resource stays offline until you run `hactl resource online`. Asks for confirmation.",
-			UsageText:   "hactl resource offline tomcat --node tomcat2 --wait",
-			Flags: []cli.Flag{nodeFlag("Stop the resource only on `NODE` (default: all nodes)"), yesFlag(), waitFlag,
-				e.dryRunFlag()},
-			Action: setState(true)},
-		restartCommand(e),
-		failCommand(e),
-		agentsCommand(e),
-	}}
+	return &cli.Command{Name: "resource", Usage: "Show, start, stop and restart resources",
+		Description: "If several groups have a resource with the same name, write GROUP/RESOURCE.",
+		UsageText:   "hactl resource list\nhactl resource restart tomcat",
+		Subcommands: []*cli.Command{
+			{Name: "list", Usage: "List all resources with their state on each node",
+				UsageText: "hactl resource list",
+				Action: listAction(e, api.Status.AllResources,
+					func(_ api.Status, all []api.ResourceStatus) {
+						if len(all) == 0 {
+							e.printf("No resources yet.\n")
+							return
+						}
+						e.printResources(all)
+					})},
+			{Name: "online", Aliases: []string{"start"}, Usage: "Bring a resource online", ArgsUsage: "RESOURCE",
+				Description: "Also starts a resource that was stopped outside the cluster, for example with systemctl.",
+				UsageText:   "hactl resource online tomcat --node tomcat2 --wait",
+				Flags:       []cli.Flag{nodeFlag("Start the resource only on `NODE` (default: all nodes)"), waitFlag, e.dryRunFlag()},
+				Action:      setState(false)},
+			{Name: "offline", Aliases: []string{"stop"}, Usage: "Take a resource offline", ArgsUsage: "RESOURCE",
+				Description: "The resource stays offline until you run `hactl resource online`. Asks for confirmation.",
+				UsageText:   "hactl resource offline tomcat --node tomcat2 --wait",
+				Flags: []cli.Flag{nodeFlag("Stop the resource only on `NODE` (default: all nodes)"), yesFlag(), waitFlag,
+					e.dryRunFlag()},
+				Action: setState(true)},
+			restartCommand(e),
+			failCommand(e),
+			agentsCommand(e),
+		}}
 }
 
 // setResourceState brings a resource online or takes it offline, on the node in --node or on all nodes.

@@ -19,28 +19,37 @@ import (
 )
 
 func rollingCommand(e *env) *cli.Command {
-	return &cli.Command{Name: "rolling", Usage: "run a command for one node after the other, without an outage",
+	return &cli.Command{Name: "rolling", Usage: "Patch or deploy one node at a time, without downtime",
+		UsageText: "hactl rolling run -- ssh {node} apt-get -y upgrade\nhactl rolling status",
 		Subcommands: []*cli.Command{
-			{Name: "run", Usage: "drain each node, run COMMAND here, and take the node back when it is ready",
-				ArgsUsage: "-- COMMAND",
+			{Name: "run", Usage: "Drain each node, run a command for it, and resume it", ArgsUsage: "-- COMMAND...",
+				Description: "COMMAND runs on this machine, once for each node. {node} and {address} are replaced with the " +
+					"name and the address of that node, which are also in the environment variables HAD_NODE and " +
+					"HAD_ADDRESS.",
+				UsageText: "hactl rolling run -- ansible-playbook patch.yml --limit {node}\n" +
+					"hactl rolling run --reboot -- ssh {address} systemctl reboot",
 				Flags: []cli.Flag{
-					&cli.StringFlag{Name: "nodes", Usage: "`NODES` separated by commas (default: all; witnesses first, owners last)"},
-					&cli.BoolFlag{Name: "reboot", Usage: "COMMAND restarts the machine: wait until it is back"},
-					&cli.StringFlag{Name: "pre", Usage: "shell `COMMAND` to run here before each COMMAND"},
-					&cli.StringFlag{Name: "post", Usage: "shell `COMMAND` to run here when each node is ready again"},
+					&cli.StringFlag{Name: "nodes",
+						Usage: "Process only `NODES`, separated by commas (default: all nodes, witnesses first and owners last)"},
+					&cli.BoolFlag{Name: "reboot", Usage: "Expect the command to reboot the node, and wait until the node is back"},
+					&cli.StringFlag{Name: "pre",
+						Usage: "Run the shell command `SCRIPT` on this machine before the command for each node"},
+					&cli.StringFlag{Name: "post",
+						Usage: "Run the shell command `SCRIPT` on this machine after each node is ready again"},
 					&cli.DurationFlag{Name: "ready-within", Value: 10 * time.Minute,
-						Usage: "a node has failed that is not ready so long after COMMAND"},
-					&cli.IntFlag{Name: "max-failed", Usage: "go on until more than `N` nodes have failed"},
-					&cli.BoolFlag{Name: "continue", Usage: "go on with a run that was interrupted, from any member"},
+						Usage: "Maximum time for a node to become ready after the command"},
+					&cli.IntFlag{Name: "max-failed", Usage: "Stop the run when more than `N` nodes have failed"},
+					&cli.BoolFlag{Name: "continue", Usage: "Continue an interrupted run. This works on any member"},
 					&cli.BoolFlag{Name: "yes", Aliases: []string{"y"},
-						Usage: "run commands of somebody else, and interrupted ones, without a question"},
+						Usage: "Do not ask for confirmation before continuing the run of another user or repeating an interrupted " +
+							"command"},
 					drainFlag, e.dryRunFlag()},
 				Action: func(c *cli.Context) error {
 					v := &rollingCmd{env: e, Continue: c.Bool("continue"), Yes: c.Bool("yes"),
 						ReadyTimeout: c.Duration("ready-within"),
 						Nodes:        parseNameList(c.String("nodes"))}
 					if c.IsSet("nodes") && len(v.Nodes) == 0 { // An unset shell variable must not select all nodes.
-						return usagef("name them, or leave out --nodes for all", "--nodes names no node")
+						return usagef("name the nodes, or omit --nodes to select all nodes", "--nodes is empty")
 					}
 					v.Run = cluster.RollingRun{Command: c.Args().Slice(), Pre: c.String("pre"), Post: c.String("post"),
 						Reboot: c.Bool("reboot"), MaxFailed: c.Int("max-failed"), DrainTimeout: c.Duration("drain-timeout")}
@@ -50,8 +59,10 @@ func rollingCommand(e *env) *cli.Command {
 				UsageText: "hactl rolling status",
 				Action: listAction(e, func(st api.Status) *api.RollingStatus { return st.Rolling },
 					func(_ api.Status, r *api.RollingStatus) { e.printRollingRun(r) })},
-			{Name: "end", Usage: "end a run before its time; the node that is worked on stays drained",
-				Flags: []cli.Flag{e.dryRunFlag()},
+			{Name: "end", Usage: "End the current rolling run early",
+				Description: "The node that was being processed stays drained until you run `hactl node resume`.",
+				UsageText:   "hactl rolling end",
+				Flags:       []cli.Flag{e.dryRunFlag()},
 				Action: withoutArgs(func(c *cli.Context) error {
 					return e.submit(c.Context, api.AbortRollingRequest{}, false, nil)
 				})},
@@ -105,12 +116,13 @@ func (cmd *rollingCmd) run(ctx context.Context) error {
 	}
 	switch {
 	case cmd.Continue && (len(cmd.Run.Command) > 0 || len(cmd.Nodes) > 0):
-		return usagef("say only `hactl rolling run --continue`", "the interrupted run has its command and nodes")
+		return usagef("run `hactl rolling run --continue` without them", "--continue cannot be combined with a command "+
+			"or --nodes")
 	case cmd.Continue && cmd.env.DryRun:
-		return usagef("`hactl status` shows how far the run is", "--continue runs the command, and has no dry run")
+		return usagef("run `hactl rolling status` to see the progress", "--continue cannot be combined with --dry-run")
 	case !cmd.Continue && len(cmd.Run.Command) == 0:
 		return usagef("for example: `hactl rolling run -- ansible-playbook patch.yml --limit {node}`",
-			"name the command, after --")
+			"\"rolling run\" needs a command after --")
 	}
 	st, err := cmd.env.fetchStatus(ctx)
 	if err != nil {

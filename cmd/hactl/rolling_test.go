@@ -239,11 +239,11 @@ func TestRollingRejectsOtherUsersCommands(t *testing.T) {
 		want string
 	}{
 		"a run that has taken the place of one's own": {"anna", []string{"--", "true"}, false, "another run"},
-		"one that an operator has begun":              {"anna", []string{"--continue"}, false, "begun by anna: touch"},
+		"one that an operator has begun":              {"anna", []string{"--continue"}, false, "started by anna: touch"},
 		"the same, knowingly":                         {"anna", []string{"--continue", "--yes"}, true, ""},
 		"one of root":                                 {"root on n2", []string{"--continue"}, true, ""},
 		"a dry run": {"root on n2", []string{"--continue", "--dry-run"}, false,
-			"no dry run"},
+			"cannot be combined with --dry-run"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w, file := healthyBackend(), filepath.Join(t.TempDir(), "file")
@@ -351,7 +351,7 @@ func TestRollingDoesNotRunCommandTwice(t *testing.T) {
 		want string
 	}{
 		"without a question": {[]string{"--continue"}, cluster.RollingRunning, 0,
-			"has begun, and nobody has said"},
+			"its result is unknown"},
 		"knowingly":                     {[]string{"--continue", "--yes"}, cluster.RollingRunning, 2, ""},
 		"after another has taken it up": {[]string{"--continue", "--yes"}, cluster.RollingFree, 1, "another hactl"},
 	} {

@@ -20,8 +20,8 @@ const maxSecretSize = 4096
 // visible to other users and is saved in the shell history.
 func tokenFlags(usage string) []cli.Flag {
 	return []cli.Flag{
-		&cli.StringFlag{Name: "token", Usage: usage + "; - reads it from stdin"},
-		&cli.StringFlag{Name: "token-file", Usage: "`FILE` with the token"},
+		&cli.StringFlag{Name: "token", Usage: usage + ". Use - to read the token from standard input"},
+		&cli.StringFlag{Name: "token-file", Usage: "Read the token from `FILE`"},
 	}
 }
 
@@ -31,7 +31,7 @@ func readToken(c *cli.Context, in io.Reader) (pki.Token, error) {
 	var err error
 	switch {
 	case text != "" && file != "":
-		return pki.Token{}, usagef("leave one out", "--token and --token-file are both given")
+		return pki.Token{}, usagef("use only one of them", "--token and --token-file cannot be combined")
 	case text == "-":
 		text, err = readSecret(c.Context, in)
 	case file != "":
@@ -44,11 +44,11 @@ func readToken(c *cli.Context, in io.Reader) (pki.Token, error) {
 		return pki.Token{}, nil
 	}
 	if err != nil {
-		return pki.Token{}, usagef("copy what `hactl token` printed on stdout", "reading the token: %v", err)
+		return pki.Token{}, usagef("copy the token that `hactl token` printed", "reading the token: %v", err)
 	}
 	token, err := pki.ParseToken(text)
 	if err != nil {
-		return pki.Token{}, usagef("copy the whole token, or make a new one with `hactl token`", "%v", err)
+		return pki.Token{}, usagef("copy the whole token, or create a new token with `hactl token`", "%v", err)
 	}
 	return token, nil
 }

@@ -28,7 +28,7 @@ func TestTokenSources(t *testing.T) {
 		"command line":        {args: []string{"--token", want.String()}},
 		"file":                {args: []string{"--token-file", file}},
 		"stdin":               {args: []string{"--token", "-"}, stdin: want.String() + "\n"},
-		"both":                {args: []string{"--token", "-", "--token-file", file}, fault: "both given"},
+		"both":                {args: []string{"--token", "-", "--token-file", file}, fault: "cannot be combined"},
 		"an empty stdin":      {args: []string{"--token", "-"}, fault: "there is nothing"},
 		"a file that is none": {args: []string{"--token-file", file + "x"}, fault: "tokenx"},
 		"a large file":        {args: []string{"--token-file", big}, fault: "more than 4096 bytes"},

@@ -32,15 +32,17 @@ type nodeSetup struct {
 func setupFlags() []cli.Flag {
 	d := config.DefaultNode()
 	return []cli.Flag{
-		&cli.StringFlag{Name: "name", Usage: "of this node (default: the host name)"},
+		&cli.StringFlag{Name: "name", Usage: "Set the `NAME` of this node (default: the host name)"},
 		&cli.StringSliceFlag{Name: "address", Aliases: []string{"a"},
-			Usage: "`IP` or host name of this node on the cluster network; repeatable, best first"},
-		&cli.StringFlag{Name: "role", Value: string(d.Role), Usage: "member or witness"},
-		&cli.StringFlag{Name: "dir", Value: filepath.Dir(config.NodeFile()), Usage: "folder `DIR` for had.toml and tls/"},
-		&cli.StringFlag{Name: "data-dir", Value: d.DataDir, Usage: "folder `DIR` for the replicated state"},
-		&cli.IntFlag{Name: "port", Value: d.Port, Usage: "TCP, for Raft and API"},
-		&cli.IntFlag{Name: "gossip-port", Value: d.GossipPort, Usage: "TCP and UDP, for discovery"},
-		&cli.BoolFlag{Name: "no-start", Usage: "do not start the agent; otherwise one from a package starts"},
+			Usage: "Use `IP` (or a host name) for cluster traffic. Repeat this option for more networks, with the " +
+				"preferred network first"},
+		&cli.StringFlag{Name: "role", Value: string(d.Role), Usage: "Set the `ROLE` of this node: member or witness"},
+		&cli.StringFlag{Name: "dir", Value: filepath.Dir(config.NodeFile()),
+			Usage: "Write had.toml and the certificates to `DIR`"},
+		&cli.StringFlag{Name: "data-dir", Value: d.DataDir, Usage: "Store the cluster state in `DIR`"},
+		&cli.IntFlag{Name: "port", Value: d.Port, Usage: "Listen on TCP `PORT` for Raft and the API"},
+		&cli.IntFlag{Name: "gossip-port", Value: d.GossipPort, Usage: "Listen on TCP and UDP `PORT` for node discovery"},
+		&cli.BoolFlag{Name: "no-start", Usage: "Do not start the had service afterwards"},
 	}
 }
 

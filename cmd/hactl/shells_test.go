@@ -48,17 +48,17 @@ esac
 	out, err := exec.CommandContext(t.Context(), "pwsh", "-NoProfile", "-NonInteractive", "-Command", `
 		$ErrorActionPreference = 'Stop'
 		Import-Module ../../examples/powershell/HaCluster
-		Get-HaResource | Stop-HaResource
+		Get-HaResource | Stop-HaResource -Confirm:$false
 		Move-HaGroup web -To n2 -WhatIf
 		(Get-HaEvent).seq -join ','
 		try { Suspend-HaNode n9 -Drain; 'goes on' } catch { "$_".Trim() }
-		try { Stop-HaGroup web -Confirm } catch { 'asks' }
+		try { Stop-HaGroup web } catch { 'asks' }
 		$WhatIfPreference = $true
 		Stop-HaGroup web`).CombinedOutput()
 	if want := "1,2\nno such node.\nasks\n"; err != nil || string(out) != want {
 		t.Errorf("it prints %q (%v), want %q", out, err, want)
 	}
-	const want = "resource list\nresource offline tomcat --node=n2\ngroup move web --dry-run --to=n2\nevents\n" +
+	const want = "resource list\nresource offline tomcat --yes --node=n2\ngroup move web --dry-run --to=n2\nevents\n" +
 		"node drain n9\ngroup offline web --dry-run\n"
 	if calls, _ := os.ReadFile(filepath.Join(dir, "hactl.calls")); string(calls) != want {
 		t.Errorf("it calls\n%s\nwant\n%s", calls, want)

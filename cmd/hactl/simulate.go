@@ -26,15 +26,18 @@ type simulateCmd struct {
 }
 
 func simulateCommand(e *env) *cli.Command {
-	return &cli.Command{Name: "simulate", Usage: "what would follow if something happened; nothing is changed",
-		ArgsUsage: "EVENT...", Description: forecast.Grammar,
+	return &cli.Command{Name: "simulate", Usage: "Predict how the cluster would react to a failure",
+		ArgsUsage:   "EVENT...",
+		Description: forecast.Grammar,
+		UsageText:   `hactl simulate "tomcat1 dies"` + "\n" + `hactl simulate --file cluster.toml "tomcat hangs"`,
 		Flags: []cli.Flag{
-			&cli.StringFlag{Name: "file", Usage: "on a new cluster with this cluster.toml; no agent is asked"},
-			&cli.DurationFlag{Name: "start", Usage: "how long a service takes to start"},
+			&cli.StringFlag{Name: "file",
+				Usage: "Simulate a new cluster with the configuration in `FILE` instead of the running cluster"},
+			&cli.DurationFlag{Name: "start", Usage: "Assume that a service takes `DURATION` to start"},
 		},
 		Action: func(c *cli.Context) error {
 			if !c.Args().Present() {
-				return usagef(helpHint(c), "say what happens, for example: hactl simulate \"leader dies\"")
+				return usagef(helpHint(c), "\"simulate\" needs an event, for example: hactl simulate \"leader dies\"")
 			}
 			events := c.Args().Slice()
 			if !slices.ContainsFunc(events, func(s string) bool { return strings.Contains(s, " ") }) {

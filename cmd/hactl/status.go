@@ -24,10 +24,14 @@ type statusCmd struct {
 }
 
 func statusCommand(e *env) *cli.Command {
-	return &cli.Command{Name: "status", Usage: "the whole cluster on one screen; exit code 0 healthy, 1 degraded, 2 down",
+	return &cli.Command{Name: "status", Usage: "Show the health of the cluster, its nodes and its groups",
+		Description: "The exit code is 0 if the cluster is healthy, 1 if it is degraded, and 2 if a group is down or " +
+			"quorum is lost.",
+		UsageText: "hactl status\nhactl status --watch",
 		Flags: []cli.Flag{&cli.BoolFlag{Name: "watch", Aliases: []string{"w"},
-			Usage: "show it anew every second; ends with Ctrl-C or --timeout"},
-			&cli.BoolFlag{Name: "all", Aliases: []string{"a"}, Usage: "every group, where there are more than a screen holds"}},
+			Usage: "Refresh every second until you press Ctrl-C or --timeout expires"},
+			&cli.BoolFlag{Name: "all", Aliases: []string{"a"},
+				Usage: "Show all groups, even if they do not fit on one screen"}},
 		Action: withoutArgs(func(c *cli.Context) error {
 			return (&statusCmd{env: e, Watch: c.Bool("watch"), All: c.Bool("all")}).run(c.Context)
 		})}

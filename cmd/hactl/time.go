@@ -69,7 +69,8 @@ func (e *env) parseFutureFlag(c *cli.Context, flag string, now time.Time) (time.
 	text := c.String(flag)
 	at := e.parseTime(text, now, towardFuture)
 	if text != "" && at.IsZero() {
-		return at, usagef("use a time like 02:00, \"2026-12-24 02:00\" or 2026-12-24T02:00:00Z", "--%s %q is no time", flag,
+		return at, usagef("use a time such as 02:00, \"2026-12-24 02:00\" or 2026-12-24T02:00:00Z", "--%s %q is not a "+
+			"time", flag,
 			text)
 	}
 	return at, nil

@@ -28,16 +28,22 @@ type timingCmd struct {
 }
 
 func timingCommand(e *env) *cli.Command {
-	return &cli.Command{Name: "timing", Usage: "the times derived from the profile, and the outage after each fault",
+	return &cli.Command{Name: "timing", Usage: "Show the timing settings and the expected downtime per failure",
+		Description: "With --profile or --file, the command does not need a running cluster.",
+		UsageText:   "hactl timing\nhactl timing --profile lan --start 40s",
 		Flags: []cli.Flag{
-			&cli.StringFlag{Name: "profile", Usage: "fast, lan or standard; no agent is asked (default: what the cluster uses)"},
-			&cli.StringFlag{Name: "file", Usage: "of this cluster.toml; no agent is asked (default: the one in force)"},
-			&cli.StringFlag{Name: "kernel-lease", Usage: "address or gate, with --profile or --file (default: address)"},
-			&cli.DurationFlag{Name: "start", Usage: "cold standby: how long your service takes to start"},
-			&cli.DurationFlag{Name: "stop", Usage: "cold standby: how long it takes to stop"},
+			&cli.StringFlag{Name: "profile",
+				Usage: "Use the timing profile `NAME`: fast, lan or standard (default: the profile of the cluster)"},
+			&cli.StringFlag{Name: "file", Usage: "Use the configuration in `FILE` (default: the current configuration)"},
+			&cli.StringFlag{Name: "lease-enforcement",
+				Usage: "Assume the lease enforcement `METHOD`: address or gate. Requires --profile or --file (default: " +
+					"address)"},
+			&cli.DurationFlag{Name: "start", Usage: "Assume that the service takes `DURATION` to start on a cold standby"},
+			&cli.DurationFlag{Name: "stop",
+				Usage: "Assume that the service takes `DURATION` to stop before a switchover to a cold standby"},
 		},
 		Action: withoutArgs(func(c *cli.Context) error {
-			return (&timingCmd{env: e, Profile: c.String("profile"), Layer: c.String("kernel-lease"), File: c.String("file"),
+			return (&timingCmd{env: e, Profile: c.String("profile"), Layer: c.String("lease-enforcement"), File: c.String("file"),
 				Load: api.Workload{Start: c.Duration("start"), Stop: c.Duration("stop")}}).run(c.Context)
 		})}
 }
@@ -134,14 +140,14 @@ func (cmd *timingCmd) loadTiming(ctx context.Context) (t lease.Timing, groups []
 	slower map[string]time.Duration, err error) {
 	switch {
 	case cmd.Profile != "" && cmd.File != "":
-		return t, nil, nil, usagef("use one of them: a file has its own profile", "--profile and --file exclude each other")
+		return t, nil, nil, usagef("use only one of them, because the file sets its own profile", "--profile and --file cannot be combined")
 	case cmd.Layer != "" && cmd.Profile == "" && cmd.File == "":
-		return t, nil, nil, usagef("add --profile fast, lan or standard; without both the cluster is asked",
-			"--kernel-lease needs a profile")
+		return t, nil, nil, usagef("add --profile fast, lan or standard, or omit the option to query the cluster",
+			"--lease-enforcement requires --profile or --file")
 	case cmd.Profile != "":
 		t, err = lease.Derive(lease.Profile(cmd.Profile), lease.Layer(cmd.Layer), lease.Overrides{})
 		if err != nil {
-			return t, nil, nil, usagef("use --profile fast, lan or standard, and --kernel-lease address or gate", "%v", err)
+			return t, nil, nil, usagef("use --profile fast, lan or standard, and --lease-enforcement address or gate", "%v", err)
 		}
 		return t, nil, nil, nil
 	case cmd.File != "":

@@ -52,7 +52,7 @@ func TestTimingUsesGroupProbes(t *testing.T) {
 	for args, want := range map[string][]string{
 		"timing":                {web, "hang 918ms", "Group db: cold standby; --start adds"},
 		"timing --file " + file: {web, "hang 918ms", "Group db: cold standby; --start adds"},
-		"timing --kernel-lease gate --file " + file: {"shared-loss 9",
+		"timing --lease-enforcement gate --file " + file: {"shared-loss 9",
 			"126ms (1.01s where it also runs an exclusive service)"},
 		"timing --start 4s": {web, "Group db: cold standby that starts in 4s"},
 		"timing --profile lan": {"Assumed: a hot standby, and a default HTTP probe",

@@ -28,11 +28,15 @@ type tokenCmd struct {
 }
 
 func tokenCommand(e *env) *cli.Command {
-	return &cli.Command{Name: "token", Usage: "make a token with which one node can join, or come back",
+	return &cli.Command{Name: "token", Usage: "Create, list and revoke join tokens",
+		Description: "Without a subcommand, creates a token with which one node can join the cluster.",
+		UsageText:   "hactl token --role witness --ttl 2d\nhactl token list",
 		Flags: []cli.Flag{
-			&cli.StringFlag{Name: "role", Value: string(cluster.RoleMember), Usage: "member or witness"},
-			&cli.StringFlag{Name: "rejoin", Usage: "for `NODE`, a member that lost its store and its certificate"},
-			&cli.DurationFlag{Name: "ttl", Value: time.Hour, Usage: "how long it is good"},
+			&cli.StringFlag{Name: "role", Value: string(cluster.RoleMember),
+				Usage: "Create the token for a node with `ROLE`: member or witness"},
+			&cli.StringFlag{Name: "rejoin",
+				Usage: "Create a token with which `NODE` can rejoin after it has lost its data and its certificate"},
+			&cli.DurationFlag{Name: "ttl", Value: time.Hour, Usage: "Time after which the token expires, at most 7d"},
 		},
 		Subcommands: []*cli.Command{
 			{Name: "list", Usage: "List the join tokens that have not expired",
@@ -53,10 +57,11 @@ func tokenCommand(e *env) *cli.Command {
 				return err
 			}
 			if c.Duration("ttl") <= 0 { // The cluster would replace 0 with its default.
-				return usagef("use a time like 30m", "--ttl %v is not positive", c.Duration("ttl"))
+				return usagef("use a duration such as 30m or 2d", "--ttl must be positive, but is %v", c.Duration("ttl"))
 			}
 			if c.IsSet("rejoin") && c.IsSet("role") {
-				return usagef("leave --role out", "a node comes back in the role it had")
+				return usagef("omit --role, because a node rejoins with its previous role", "--rejoin and --role cannot be "+
+					"combined")
 			}
 			return (&tokenCmd{env: e, Role: role, TTL: c.Duration("ttl"), Rejoin: c.String("rejoin")}).run(c.Context)
 		}}
@@ -164,5 +169,6 @@ func parseRole(s string) (cluster.Role, error) {
 	case cluster.RoleMember, cluster.RoleWitness:
 		return r, nil
 	}
-	return "", usagef("a member may own groups, a witness only votes", "--role %q is neither member nor witness", s)
+	return "", usagef("use member for a node that runs groups, or witness for a node that only votes", "unknown "+
+		"--role %q", s)
 }

@@ -14,7 +14,10 @@ import (
 
 func upgradeStatusCommand(e *env) *cli.Command {
 	return &cli.Command{Name: "upgrade-status", ArgsUsage: "[VERSION]",
-		Usage: "which node is next, by which command; exit code 0 all nodes run VERSION, 1 not yet, 2 no leader",
+		Usage: "Show the progress of a had upgrade and the next step",
+		Description: "The exit code is 0 if all nodes run VERSION, 1 if the upgrade is not complete, and 2 if the " +
+			"cluster has no leader.",
+		UsageText: "hactl cluster upgrade-status v2.1.0",
 		Action: func(c *cli.Context) error {
 			if !c.Args().Present() {
 				return e.upgradeStatus(c.Context, "")

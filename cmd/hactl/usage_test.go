@@ -7,8 +7,30 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"hacluster/internal/cliutil"
+	"hacluster/internal/cliutil/clitest"
 	"hacluster/internal/cluster"
 )
+
+func TestEveryHelpPageHasValidExamples(t *testing.T) {
+	clitest.CheckExamples(t, func() *cli.App { return newFixtureWithoutAgent().env().newApp() }, reorderArgs)
+}
+
+// The library does not report an error in a template. It prints only the text before the error.
+func TestEveryHelpPageIsComplete(t *testing.T) {
+	d := newFixtureWithoutAgent()
+	cliutil.Walk(d.env().newApp(), func(path []string, c *cli.Command) {
+		if c.Hidden || c.Name == "help" { // The help for `help` is the top-level page.
+			return
+		}
+		code := d.hactl(testContext(t), append([]string{"help"}, path...)...)
+		page := d.Out.String()
+		if code != exitOK || !strings.Contains(page, "\nUsage:\n  hactl "+strings.Join(path, " ")) ||
+			!strings.HasSuffix(page, strings.ReplaceAll(c.UsageText, "\n", "\n  ")+"\n") {
+			t.Errorf("hactl help %v: exit code %d:\n%s%s", path, code, page, d.Err)
+		}
+	})
+}
 
 func TestSubcommandIsSuggested(t *testing.T) {
 	d := newFixtureWithoutAgent()
@@ -29,8 +51,8 @@ func TestSingleNodeRequestNamesNode(t *testing.T) {
 func TestSimilarFlagIsSuggested(t *testing.T) {
 	d := newFixtureWithoutAgent()
 	if code := d.hactl(testContext(t), "group", "move", "idm", "--drain-timout", "5s"); code != exitUsage ||
-		!strings.Contains(d.Err.String(), "there is no option --drain-timout") ||
-		!strings.Contains(d.Err.String(), "did you mean --drain-timeout? see `hactl group move --help`") {
+		!strings.Contains(d.Err.String(), "unknown option --drain-timout") ||
+		!strings.Contains(d.Err.String(), "did you mean --drain-timeout?") {
 		t.Errorf("%d %s", code, d.Err)
 	}
 }
@@ -56,8 +78,8 @@ func TestInvalidFlagValueShowsExample(t *testing.T) {
 		for _, f := range flags {
 			want := ""
 			switch f.(type) {
-			case *cli.DurationFlag:
-				want = `"1x" is not a time`
+			case cliutil.DurationFlag:
+				want = `"1x" is not a duration`
 			case *cli.StringFlag, *cli.StringSliceFlag, *cli.BoolFlag:
 				continue
 			default:
@@ -66,7 +88,7 @@ func TestInvalidFlagValueShowsExample(t *testing.T) {
 			tried++
 			args := append(slices.Clone(path), "--"+f.Names()[0], "1x")
 			if code := d.hactl(testContext(t), args...); code != exitUsage || !strings.Contains(d.Err.String(), want) ||
-				!strings.Contains(d.Err.String(), "what to do: write it like ") {
+				!strings.Contains(d.Err.String(), " such as ") {
 				t.Errorf("%v: exit code %d: %s", args, code, d.Err)
 			}
 		}

@@ -25,29 +25,39 @@ func userCommand(e *env) *cli.Command {
 			return run(&userCmd{env: e, Name: name, Role: localsock.Role(c.String("role")), File: c.String("file")}, c.Context)
 		})
 	}
-	return &cli.Command{Name: "user", Usage: "who may use the cluster from other machines", Subcommands: []*cli.Command{
-		{Name: "add", Usage: "make a certificate with which somebody can use hactl on any machine", ArgsUsage: "NAME",
-			Flags: []cli.Flag{
-				&cli.StringFlag{Name: "role", Value: string(localsock.Viewer), Usage: "viewer, operator or admin"},
-				&cli.StringFlag{Name: "file", Usage: "where to write it (default: NAME.pem)"},
-			},
-			Action: one((*userCmd).add)},
-		{Name: "list", Usage: "who they are, and what they may do", Action: withoutArgs(func(c *cli.Context) error {
-			return (&userCmd{env: e}).list(c.Context)
-		})},
-		{Name: "passwd", Usage: "give a user a password for the console", ArgsUsage: "NAME", Action: one((*userCmd).passwd)},
-		{Name: "remove", Usage: "Remove a user and revoke their certificate", ArgsUsage: "NAME",
-			Description: "Also revokes all join tokens. Asks for confirmation.",
-			UsageText:   "hactl user remove anna",
-			Flags:       []cli.Flag{yesFlag(), e.dryRunFlag()},
-			Action: withArg("user", func(c *cli.Context, name string) error {
-				req := api.RemoveUserRequest{User: name}
-				if err := e.confirmRequest(c, req, "Remove user "+name+" and revoke their certificate?"); err != nil {
-					return err
-				}
-				return e.submit(c.Context, req, false, nil)
-			})},
-	}}
+	return &cli.Command{Name: "user", Usage: "Manage the users who have remote access",
+		UsageText: "hactl user add anna --role operator\nhactl user list",
+		Subcommands: []*cli.Command{
+			{Name: "add", Usage: "Create a user and a certificate for remote access", ArgsUsage: "NAME",
+				Description: "With the certificate, the user can run hactl on any machine by using --server and --cert.",
+				UsageText:   "hactl user add anna --role operator",
+				Flags: []cli.Flag{
+					&cli.StringFlag{Name: "role", Value: string(localsock.Viewer),
+						Usage: "Give the user `ROLE`: viewer, operator or admin"},
+					&cli.StringFlag{Name: "file", Usage: "Write the certificate and its key to `FILE` (default: NAME.pem)"},
+				},
+				Action: one((*userCmd).add)},
+			{Name: "list", Usage: "List the users and their roles",
+				UsageText: "hactl user list",
+				Action: withoutArgs(func(c *cli.Context) error {
+					return (&userCmd{env: e}).list(c.Context)
+				})},
+			{Name: "passwd", Usage: "Set the password of a user for the web console", ArgsUsage: "NAME",
+				Description: "Without a terminal, the password is read from standard input.",
+				UsageText:   "hactl user passwd anna",
+				Action:      one((*userCmd).passwd)},
+			{Name: "remove", Usage: "Remove a user and revoke their certificate", ArgsUsage: "NAME",
+				Description: "Also revokes all join tokens. Asks for confirmation.",
+				UsageText:   "hactl user remove anna",
+				Flags:       []cli.Flag{yesFlag(), e.dryRunFlag()},
+				Action: withArg("user", func(c *cli.Context, name string) error {
+					req := api.RemoveUserRequest{User: name}
+					if err := e.confirmRequest(c, req, "Remove user "+name+" and revoke their certificate?"); err != nil {
+						return err
+					}
+					return e.submit(c.Context, req, false, nil)
+				})},
+		}}
 }
 
 // userCmd implements the subcommands of `hactl user`.
@@ -60,7 +70,7 @@ type userCmd struct {
 
 func (cmd *userCmd) add(ctx context.Context) error {
 	if !slices.Contains(localsock.Roles, cmd.Role) {
-		return usagef("use viewer, operator or admin", "--role %q is unknown", cmd.Role)
+		return usagef("use viewer, operator or admin", "unknown --role %q", cmd.Role)
 	}
 	key, csr, err := pki.NewCSR(cmd.Name)
 	if err != nil {
@@ -117,7 +127,7 @@ func (cmd *userCmd) passwd(ctx context.Context) error {
 	}
 	hash, err := secret.HashPassword(text)
 	if err != nil {
-		return usagef(fmt.Sprintf("take %d characters or more", secret.MinPasswordLength), "the password: %v", err)
+		return usagef(fmt.Sprintf("use at least %d characters", secret.MinPasswordLength), "invalid password: %v", err)
 	}
 	return cmd.env.submit(ctx, api.SetPasswordRequest{User: cmd.Name, Password: hash}, false, nil)
 }
@@ -127,7 +137,8 @@ func (cmd *userCmd) readPassword(ctx context.Context) (string, error) {
 	if !cmd.env.Interactive {
 		password, err := readSecret(ctx, cmd.env.In)
 		if err != nil {
-			return "", usagef("run it in a terminal, or pass the password on standard input", "the password: %v", err)
+			return "", usagef("run the command in a terminal, or pass the password on standard input", "failed to read the "+
+				"password: %v", err)
 		}
 		return strings.TrimRight(password, "\r\n"), nil
 	}
@@ -135,9 +146,9 @@ func (cmd *userCmd) readPassword(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	repeated, err := cmd.promptHidden(ctx, "Once more:")
+	repeated, err := cmd.promptHidden(ctx, "Repeat the password:")
 	if err != nil || repeated != password {
-		return "", refusef("run the command again", "the two are not the same; nothing was changed")
+		return "", refusef("run the command again", "the passwords do not match; nothing was changed")
 	}
 	return password, nil
 }

@@ -17,8 +17,11 @@ import (
 
 func validateCommand(e *env) *cli.Command {
 	return &cli.Command{Name: "validate",
-		Usage:  "check the living cluster, change nothing; exit code 0 ok, 1 warnings, 2 faults",
-		Action: withoutArgs(func(c *cli.Context) error { return e.validate(c.Context) })}
+		Usage: "Check the running cluster for problems",
+		Description: "Changes nothing. The exit code is 0 if all checks pass, 1 if there are warnings, and 2 if there " +
+			"are errors.",
+		UsageText: "hactl validate",
+		Action:    withoutArgs(func(c *cli.Context) error { return e.validate(c.Context) })}
 }
 
 // validate checks the running cluster and changes nothing.

@@ -9,8 +9,9 @@ import (
 )
 
 func versionCommand(e *env) *cli.Command {
-	return &cli.Command{Name: "version", Usage: "of hactl, and of the agent if it answers",
-		Action: withoutArgs(e.printVersions)}
+	return &cli.Command{Name: "version", Usage: "Show the versions of hactl and the agent",
+		UsageText: "hactl version",
+		Action:    withoutArgs(e.printVersions)}
 }
 
 // versions is the output of `version -o json`.

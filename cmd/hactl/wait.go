@@ -22,11 +22,11 @@ import (
 
 // dryRunFlag returns the --dry-run flag, which sets e.DryRun.
 func (e *env) dryRunFlag() cli.Flag {
-	return &cli.BoolFlag{Name: "dry-run", Usage: "say what would happen, change nothing", Destination: &e.DryRun}
+	return &cli.BoolFlag{Name: "dry-run", Usage: "Show what would happen without changing anything", Destination: &e.DryRun}
 }
 
 var waitFlag = &cli.BoolFlag{Name: "wait", Aliases: []string{"w"},
-	Usage: "follow until it is done (bounded by --timeout, default 2m)"}
+	Usage: "Wait until the operation is complete, at most for --timeout"}
 
 // A goal is the condition that --wait waits for. It describes the progress and reports whether the condition
 // holds. It returns an error if the condition can no longer be reached.

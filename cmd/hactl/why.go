@@ -24,10 +24,11 @@ type whyCmd struct {
 
 func whyCommand(e *env) *cli.Command {
 	return &cli.Command{Name: "why",
-		Usage:     "why a group is where it is, how long clients were not served, and what to do",
-		ArgsUsage: "[GROUP]",
+		Usage: "Explain the state of a group, its last outage and what to do", ArgsUsage: "[GROUP]",
+		Description: "You can omit GROUP if the cluster has only one group.",
+		UsageText:   "hactl why\nhactl why web --long",
 		Flags: []cli.Flag{&cli.BoolFlag{Name: "long", Aliases: []string{"l"},
-			Usage: "with what was not chosen, and where the time of the newest move went"}},
+			Usage: "Also show the rejected nodes and the duration of each phase of the last move"}},
 		Action: func(c *cli.Context) error {
 			if c.Args().Len() > 1 {
 				_, err := oneArg(c, "group")

@@ -16,8 +16,9 @@ import (
 
 // checkCommand returns `had check [FILE]`.
 func checkCommand() *cli.Command {
-	return &cli.Command{Name: "check", Usage: "check had.toml and report every fault of it", ArgsUsage: "[FILE]",
-		Action: runCheck}
+	return &cli.Command{Name: "check", Usage: "Check had.toml for errors", ArgsUsage: "[FILE]",
+		UsageText: "had check",
+		Action:    runCheck}
 }
 
 // runCheck validates had.toml and the presence of a required watchdog device.

@@ -82,19 +82,22 @@ type installCommand struct {
 func isLiveSystem(root string) bool { return root == "/" }
 
 func rootFlag(dst *string) cli.Flag {
-	return &cli.StringFlag{Name: "root", Value: "/", Usage: "write below `DIR` and tell systemd nothing, for images",
+	return &cli.StringFlag{Name: "root", Value: "/",
+		Usage:       "Use `DIR` as the root directory and do not call systemd, for building images",
 		Destination: dst}
 }
 
 func instanceFlag(dst *string) cli.Flag {
-	return &cli.StringFlag{Name: "instance", Usage: "the agent had@`NAME`, the witness of one more cluster",
+	return &cli.StringFlag{Name: "instance",
+		Usage:       "Install the agent had@`NAME`, which is the witness of another cluster",
 		Destination: dst}
 }
 
 func (cmd *installCommand) command() *cli.Command {
-	return &cli.Command{Name: "install", Usage: "write the systemd unit of the agent, and enable it",
+	return &cli.Command{Name: "install", Usage: "Install and enable the systemd service",
+		UsageText: "had install --now",
 		Flags: []cli.Flag{configFlag(&cmd.config), instanceFlag(&cmd.instance), rootFlag(&cmd.root),
-			&cli.BoolFlag{Name: "now", Usage: "start it too", Destination: &cmd.now}},
+			&cli.BoolFlag{Name: "now", Usage: "Also start the service", Destination: &cmd.now}},
 		Action: cmd.run}
 }
 
@@ -195,10 +198,11 @@ type uninstallCommand struct {
 }
 
 func (cmd *uninstallCommand) command() *cli.Command {
-	return &cli.Command{Name: "uninstall", Usage: "stop and disable the agent, and remove its unit; configuration and " +
-		"data stay",
+	return &cli.Command{Name: "uninstall", Usage: "Stop, disable and remove the systemd service",
+		Description: "The configuration and the data are kept.",
+		UsageText:   "had uninstall",
 		Flags: []cli.Flag{rootFlag(&cmd.root), &cli.BoolFlag{Name: "keep-enabled", Destination: &cmd.keepEnabled,
-			Usage: "only stop it: a package that is installed again starts it again"}},
+			Usage: "Stop the service but leave it enabled, so that it starts again when the package is reinstalled"}},
 		Action: cmd.run}
 }
 

@@ -41,9 +41,10 @@ type installCommand struct {
 }
 
 func (cmd *installCommand) command() *cli.Command {
-	return &cli.Command{Name: "install", Usage: "register the agent as a service that starts with Windows",
-		Flags:  []cli.Flag{configFlag(&cmd.config), &cli.BoolFlag{Name: "now", Usage: "start it too", Destination: &cmd.now}},
-		Action: cmd.run}
+	return &cli.Command{Name: "install", Usage: "Install the Windows service and set it to start at boot",
+		UsageText: "had install --now",
+		Flags:     []cli.Flag{configFlag(&cmd.config), &cli.BoolFlag{Name: "now", Usage: "Also start the service", Destination: &cmd.now}},
+		Action:    cmd.run}
 }
 
 func (cmd *installCommand) run(c *cli.Context) error {
@@ -241,8 +242,10 @@ func waitForState(s *mgr.Service, want svc.State) error {
 type uninstallCommand struct{}
 
 func (cmd *uninstallCommand) command() *cli.Command {
-	return &cli.Command{Name: "uninstall", Usage: "stop the agent and remove its service; configuration and data stay",
-		Action: cmd.run}
+	return &cli.Command{Name: "uninstall", Usage: "Stop and remove the Windows service",
+		Description: "The configuration and the data are kept.",
+		UsageText:   "had uninstall",
+		Action:      cmd.run}
 }
 
 func (cmd *uninstallCommand) run(c *cli.Context) error {
@@ -260,7 +263,7 @@ func (cmd *uninstallCommand) run(c *cli.Context) error {
 // stopCommand returns `had service stop` for the MSI, whose own ServiceControl does not wait for the
 // switchover.
 func stopCommand() *cli.Command {
-	return &cli.Command{Name: "stop", Usage: "hand over and end the agent, and wait for that",
+	return &cli.Command{Name: "stop", Usage: "Move the groups to other nodes, stop the agent and wait until it exits",
 		Action: func(*cli.Context) error {
 			return withOwnService(func(s *mgr.Service) error { return stopService(s, svc.Stop) })
 		}}

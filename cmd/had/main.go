@@ -3,6 +3,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -36,41 +37,70 @@ func main() { os.Exit(run(os.Args[1:], os.Stdout, errorOutput())) }
 
 // run executes a command line and returns the exit code.
 func run(args []string, stdout, stderr io.Writer) int {
-	isUsageError := false
-	onUsageError := func(_ *cli.Context, err error, _ bool) error {
-		isUsageError = true
-		return err
+	if len(args) == 1 && args[0] == "--version" { // The library's own flag prints a different format.
+		args = []string{"version"}
 	}
+	err := newApp(stdout, stderr).Run(append([]string{"had"}, args...))
+	if usage, ok := errors.AsType[usageError](err); ok {
+		fmt.Fprintf(stderr, "had: %s\n  what to do: %s\n", usage.message, cmp.Or(usage.hint, "see `had help`"))
+		return exitUsage
+	}
+	return reportError(err, stderr)
+}
+
+// usageError is a mistake in the command line.
+type usageError struct{ message, hint string }
+
+func (e usageError) Error() string { return e.message }
+
+// newApp builds the command tree.
+func newApp(stdout, stderr io.Writer) *cli.App {
 	app := &cli.App{
-		Name:                 "had",
-		Usage:                "agent of the failover cluster; hactl controls it",
+		Name:     "had",
+		HelpName: "had",
+		Usage:    "Run the agent of a failover cluster on this node",
+		Description: "The agent runs as a service on every node. To inspect and control the cluster, use hactl. " +
+			`For help on a command, run "had COMMAND --help".`,
+		UsageText:            "had install --now\nhad check",
 		Version:              version,
 		HideVersion:          true,
 		Writer:               stdout,
 		ErrWriter:            stderr,
 		EnableBashCompletion: true,
 		ExitErrHandler:       func(*cli.Context, error) {},
-		OnUsageError:         onUsageError,
 		Action: func(c *cli.Context) error {
 			if !c.Args().Present() {
 				return cli.ShowAppHelp(c)
 			}
-			return onUsageError(c, fmt.Errorf("unknown command %q", c.Args().First()), false)
+			return unknownCommandError(c.Args().First())
 		},
 		Commands: commands(),
 	}
-	for _, c := range app.Commands {
-		c.OnUsageError = onUsageError
-	}
-	if len(args) == 1 && args[0] == "--version" { // The library's own flag prints a different format.
-		args = []string{"version"}
-	}
-	err := app.Run(append([]string{"had"}, args...))
-	if isUsageError {
-		fmt.Fprintf(stderr, "had: %v\n  what to do: run `had help` to list the commands\n", err)
-		return exitUsage
-	}
-	return reportError(err, stderr)
+	cliutil.Prepare(app, func(c *cli.Context, err error, _ bool) error {
+		explained := cliutil.ExplainFlagError(err, c.Command.Flags)
+		return usageError{explained.Message, explained.Hint}
+	})
+	return app
+}
+
+func unknownCommandError(name string) error {
+	return usageError{message: fmt.Sprintf("unknown command %q", name)}
+}
+
+// helpCommand replaces the library's help command, so that an unknown command is a usage error.
+func helpCommand() *cli.Command {
+	return &cli.Command{Name: "help", Usage: "Show the help for a command", ArgsUsage: "[COMMAND]",
+		UsageText: "had help install",
+		Action: func(c *cli.Context) error {
+			name := c.Args().First()
+			switch {
+			case name == "":
+				return cli.ShowAppHelp(c)
+			case c.App.Command(name) == nil:
+				return unknownCommandError(name)
+			}
+			return cli.ShowCommandHelp(c.Lineage()[1], name)
+		}}
 }
 
 // commands returns the subcommands in the order of the help text.
@@ -83,14 +113,17 @@ func commands() []*cli.Command {
 		(&releaseCommand{}).command(),
 		selftestCommand(),
 		executeCommand(),
-		&cli.Command{Name: "version", Usage: "print the version", Action: func(c *cli.Context) error {
-			fmt.Fprintln(c.App.Writer, "had", version)
-			return nil
-		}},
+		&cli.Command{Name: "version", Usage: "Show the version",
+			UsageText: "had version",
+			Action: func(c *cli.Context) error {
+				fmt.Fprintln(c.App.Writer, "had", version)
+				return nil
+			}},
+		helpCommand(),
 		&cli.Command{Name: "__man", Hidden: true, Action: func(c *cli.Context) error { // used to build packages
-			fmt.Fprint(c.App.Writer, cliutil.ManPage(c.App, version, cliutil.Note{Title: "see also",
-				Text: "hactl(8), systemd.service(5), /usr/share/doc/had/docs/operations.md"}))
-			return nil
+			page, err := cliutil.ManPage(c.App, version, "hactl(8), systemd.service(5), /usr/share/doc/had/docs/operations.md")
+			fmt.Fprint(c.App.Writer, page)
+			return err
 		}},
 	)
 }
@@ -145,6 +178,7 @@ type configError struct{ error }
 func (e configError) Unwrap() error { return e.error }
 
 func configFlag(dst *string) cli.Flag {
-	return &cli.StringFlag{Name: "config", Aliases: []string{"c"}, Value: config.NodeFile(), Usage: "this node's `FILE`",
+	return &cli.StringFlag{Name: "config", Aliases: []string{"c"}, Value: config.NodeFile(),
+		Usage:       "Read the node settings from `FILE`",
 		Destination: dst}
 }

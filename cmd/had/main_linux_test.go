@@ -73,11 +73,13 @@ func expectRun(t *testing.T, code int, args []string, wantOutput ...string) (all
 func TestUsage(t *testing.T) {
 	expectRun(t, exitOK, []string{"version"}, "had "+version+"\n")
 	expectRun(t, exitOK, []string{"--version"}, "had "+version+"\n")
-	expectRun(t, exitOK, []string{"--help"}, "run the agent in the foreground")
-	expectRun(t, exitOK, []string{"help"}, "run the agent in the foreground", "remove every floating address")
-	expectRun(t, exitUsage, []string{"run", "--no-such-flag"}, "no-such-flag", "what to do: run `had help`")
-	expectRun(t, exitUsage, []string{"--no-such-flag"}, "no-such-flag", "what to do: run `had help`")
-	expectRun(t, exitUsage, []string{"no-such-verb"}, "no-such-verb", "what to do: run `had help`")
+	expectRun(t, exitOK, []string{"--help"}, "Run the agent in the foreground")
+	expectRun(t, exitOK, []string{"help"}, "Run the agent in the foreground", "Remove all virtual IPs")
+	expectRun(t, exitUsage, []string{"run", "--no-such-flag"}, "no-such-flag", "what to do: see `had help`")
+	expectRun(t, exitUsage, []string{"--no-such-flag"}, "no-such-flag", "what to do: see `had help`")
+	expectRun(t, exitOK, []string{"help", "install"}, "had install [options]", "had install --now")
+	expectRun(t, exitUsage, []string{"help", "no-such-verb"}, "no-such-verb")
+	expectRun(t, exitUsage, []string{"no-such-verb"}, "no-such-verb", "what to do: see `had help`")
 }
 
 func TestInstallWritesTheUnitAndUninstallRemovesIt(t *testing.T) {

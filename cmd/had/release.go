@@ -19,9 +19,12 @@ type releaseCommand struct {
 
 func (cmd *releaseCommand) command() *cli.Command {
 	return &cli.Command{Name: "release",
-		Usage: "remove every floating address of this node, at once and with no other state",
+		Usage: "Remove all virtual IPs from this node immediately",
+		Description: "Warning: If this node owns a group, this causes downtime. The command works without a running " +
+			"agent.",
+		UsageText: "had release",
 		Flags: []cli.Flag{&cli.BoolFlag{Name: "unless-restarting", Destination: &cmd.unlessRestarting,
-			Usage: "do nothing while systemd is about to start had again: its lease covers a restart"}},
+			Usage: "Do nothing if systemd is about to restart had, because the lease stays valid during a restart"}},
 		Action: func(c *cli.Context) error {
 			if cmd.unlessRestarting && isRestartPending(c.Context) {
 				return nil

@@ -40,8 +40,10 @@ type runCommand struct {
 }
 
 func (cmd *runCommand) command() *cli.Command {
-	return &cli.Command{Name: "run", Usage: "run the agent in the foreground",
-		Flags: []cli.Flag{configFlag(&cmd.config), &cli.BoolFlag{Name: "alone", Usage: "without the supervisor, for debugging",
+	return &cli.Command{Name: "run", Usage: "Run the agent in the foreground",
+		UsageText: "had run",
+		Flags: []cli.Flag{configFlag(&cmd.config), &cli.BoolFlag{Name: "alone",
+			Usage:       "Run without the supervisor process, for debugging",
 			Destination: &cmd.alone}},
 		Action: func(c *cli.Context) error {
 			signals := make(chan os.Signal, 4)

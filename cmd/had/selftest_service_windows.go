@@ -48,7 +48,7 @@ func (testService) Execute(_ []string, requests <-chan svc.ChangeRequest, status
 }
 
 func testServiceCommand() *cli.Command {
-	return &cli.Command{Name: "try", Usage: "the service that had selftest creates",
+	return &cli.Command{Name: "try", Usage: "Run the temporary service that \"had selftest\" creates",
 		Action: func(*cli.Context) error { return svc.Run(testServiceName, testService{}) }}
 }
 

@@ -33,10 +33,11 @@ type selftest struct {
 
 func selftestCommand() *cli.Command {
 	cmd := &selftest{}
-	return &cli.Command{Name: "selftest", Usage: "show whether this machine does what had needs",
+	return &cli.Command{Name: "selftest", Usage: "Test whether this machine meets the requirements of had",
 		ArgsUsage: "[FREE-ADDRESS/PREFIX]",
-		Description: "It takes a minute. It creates a service, an event and an address, and removes them. Run it before " +
-			"the machine becomes a member, with an address of its network that nobody uses, for example 10.0.0.250/24.",
+		UsageText: "had selftest 10.0.0.250/24",
+		Description: "Run this test before the machine joins a cluster, with an unused IP address of its network. The " +
+			"test takes about a minute. It temporarily creates a service, an event and the IP address.",
 		Action: func(c *cli.Context) error {
 			cmd.out = c.App.Writer
 			if text := c.Args().First(); text != "" {

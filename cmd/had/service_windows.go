@@ -140,7 +140,7 @@ func systemCommands() []*cli.Command {
 	cmd := &runCommand{}
 	runService := &cli.Command{
 		Name:   "run",
-		Usage:  "run the supervisor as a service; only Windows can call it",
+		Usage:  "Run the supervisor as a service. Only Windows can call this command",
 		Flags:  []cli.Flag{configFlag(&cmd.config)},
 		Action: cmd.runAsService,
 	}

@@ -63,6 +63,8 @@ var (
 		"join token {token} is unknown")
 	TokenUsed = phrase("token-used",
 		"join token {token} has already been used by node {node}")
+	TokenRevoked = phrase("token-revoked",
+		"join token {token} was revoked")
 	TokenExpired = phrase("token-expired",
 		"join token {token} has expired")
 )

@@ -9,7 +9,10 @@ import (
 )
 
 func TestManPageRendersWithGroff(t *testing.T) {
-	page := ManPage(exampleApp(), "v1.2.3", Note{"exit status", "0    done\n.5   half"})
+	page, err := ManPage(exampleApp(), "v1.2.3", "had(8)")
+	if err != nil {
+		t.Fatal(err)
+	}
 	man, err := exec.LookPath("groff")
 	if err != nil {
 		t.Skip("needs groff")
@@ -21,9 +24,9 @@ func TestManPageRendersWithGroff(t *testing.T) {
 		t.Fatalf("%v: %s", err, out)
 	}
 	shown := strings.Join(strings.Fields(string(out)), " ")
-	for _, want := range []string{"TOOL(8)", "had v1.2.3", "tool - does ~all~ of it", "--output, -o OUTPUT table or json",
+	for _, want := range []string{"tool(8)", "had v1.2.3", "tool - does all of it", "--output, -o OUTPUT table or json",
 		"tool group move GROUP move a group. .hidden files stay 'quoted' ones too", "--drain-timeout LONG how LONG",
-		"EXIT STATUS 0 done .5 half"} {
+		"Exit codes: 0 done 1 failed"} {
 		if !strings.Contains(shown, want) {
 			t.Errorf("no %q in\n%s", want, out)
 		}

@@ -9,7 +9,7 @@ import (
 )
 
 func exampleApp() *cli.App {
-	return &cli.App{Name: "tool", Usage: "does ~all~ of it",
+	app := &cli.App{Name: "tool", Usage: "does all of it", Description: "Exit codes:\n  0    done\n  1    failed",
 		Flags: []cli.Flag{&cli.StringFlag{Name: "output", Aliases: []string{"o"}, Value: "table", Usage: "table or json"}},
 		Commands: []*cli.Command{
 			{Name: "group", Usage: "not a command of its own", Subcommands: []*cli.Command{
@@ -18,6 +18,8 @@ func exampleApp() *cli.App {
 						&cli.BoolFlag{Name: "wait", Usage: "until it is done"}, &cli.IntFlag{Name: "port", Value: 7400}}}}},
 			{Name: "__secret", Usage: "for the shell", Hidden: true},
 		}}
+	Prepare(app, nil)
+	return app
 }
 
 func TestDescribeFlag(t *testing.T) {
@@ -35,7 +37,10 @@ func TestDescribeFlag(t *testing.T) {
 }
 
 func TestManPageOmitsHiddenCommands(t *testing.T) {
-	page := ManPage(exampleApp(), "v1.2.3", Note{"exit status", "0    done\n.5   half"})
+	page, err := ManPage(exampleApp(), "v1.2.3", "had(8)")
+	if err != nil || !strings.Contains(page, "tool group move GROUP") {
+		t.Errorf("%v: %s", err, page)
+	}
 	if strings.Contains(page, "secret") {
 		t.Error("a hidden command is shown")
 	}

@@ -98,9 +98,9 @@ func (c RevokeToken) apply(s State, p Proposal) (State, Result) {
 	t, ok := s.Tokens[c.ID]
 	switch {
 	case !ok:
-		return s, refuse("join token %s is unknown", c.ID)
+		return s, refuse(catalog.TokenUnknown, "token", c.ID)
 	case t.UsedBy != "":
-		return s, refuse("join token %s was used by node %s already", c.ID, t.UsedBy)
+		return s, refuse(catalog.TokenUsed, "token", c.ID, "node", t.UsedBy)
 	}
 	s.Tokens = maps.Clone(s.Tokens)
 	delete(s.Tokens, c.ID)

@@ -270,6 +270,6 @@ func (r *Registrar) RevokeToken(ctx context.Context, req api.RevokeTokenRequest)
 	}
 	return api.Reply{Message: "join token " + req.ID + " is revoked"}, r.Controller.Submit(ctx, req, cluster.Proposal{
 		Command: cluster.RevokeToken{ID: req.ID},
-		Reason:  cluster.Reason{Rule: cluster.RuleNode, Text: "join token " + req.ID + " was revoked"},
+		Reason:  cluster.Reason{Rule: cluster.RuleNode, Message: catalog.New(catalog.TokenRevoked, "token", req.ID)},
 	})
 }
