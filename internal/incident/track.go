@@ -207,13 +207,19 @@ func (t *tracker) resolveIfDue(e *entry) {
 	e.Resolved = clockWasSetBack || !t.isPending(e.End.Add(delay))
 }
 
-// quietenAfterCoveringIncident starts the aftermath delay if a notified incident that covered e is being resolved.
+// quietenAfterCoveringIncident excuses e if an incident that covers it was notified, and starts the aftermath delay
+// when that one is resolved.
 func (t *tracker) quietenAfterCoveringIncident(e *entry) {
 	if e.finding == nil || e.Notified {
 		return
 	}
 	for _, key := range e.finding.CoveredBy {
-		if cover := t.byKey[key]; cover != nil && cover.Resolved && cover.Notified {
+		cover := t.byKey[key]
+		if cover == nil || !cover.Notified {
+			continue
+		}
+		e.Excused = true
+		if cover.Resolved {
 			e.QuietUntil = latest(e.QuietUntil, t.now.Add(aftermathDelay))
 		}
 	}

@@ -223,42 +223,6 @@ func TestManualStartClearsFailure(t *testing.T) {
 	}
 }
 
-// For clients it makes no difference who stopped the service (E1).
-func TestManualStopIsOutage(t *testing.T) {
-	now := time.Unix(1000, 0)
-	m := NewMachine(MachineConfig{})
-	for i, st := range []resources.Status{{Running: true}, {ManualStop: true}, {Running: true}} {
-		out := m.Step(StatusReceived{Query: m.NextQuery(), Status: st}, now.Add(time.Duration(i)*time.Minute), true)
-		if i < 2 && len(out.Steps) > 0 || i == 2 && (len(out.Steps) != 1 || out.Steps[0].For != time.Minute ||
-			out.Steps[0].Why.String() != "it was stopped by hand") {
-			t.Errorf("after %d minutes: %+v", i, out.Steps)
-		}
-	}
-}
-
-func TestOutageReasonMentionsRestartAfterManualStop(t *testing.T) {
-	now := time.Unix(1000, 0)
-	m := NewMachine(MachineConfig{Probes: []health.Spec{{Name: "web", Kind: health.KindHTTP, Fall: 3, Rise: 1}},
-		Policy: cluster.ResourcePolicy{PendingTimeout: time.Minute}})
-	answered := func(st resources.Status) Effects {
-		return m.Step(StatusReceived{Query: m.NextQuery(), Status: st}, now, true)
-	}
-	answered(resources.Status{Running: true, Since: now.Add(-time.Hour)})
-	answered(resources.Status{ManualStop: true})
-	began := now.Add(3 * time.Second)
-	now = now.Add(18 * time.Second)
-	if out := answered(resources.Status{Running: true, Since: began}); len(out.Steps) != 1 || out.Steps[0].Why.String() !=
-		"it was stopped by hand; it was started again 15s ago, and is not ready yet" {
-		t.Errorf("while it starts: %+v", out.Steps)
-	}
-	now = now.Add(2 * time.Second)
-	out := m.Step(ProbeCompleted{health.Result{Probe: "web", Outcome: health.Pass, At: now}}, now, true)
-	if len(out.Steps) != 1 || out.Steps[0].For != 20*time.Second || out.Steps[0].Why.String() !=
-		"it was stopped by hand; its last start took 17s" {
-		t.Errorf("when it serves: %+v", out.Steps)
-	}
-}
-
 // The agent may be paused between planning a start and performing it (S2).
 func TestStartRequiresLease(t *testing.T) {
 	for name, c := range map[string]struct {

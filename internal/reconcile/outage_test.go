@@ -251,6 +251,12 @@ func TestOutagesOfRunningService(t *testing.T) {
 			f.editGroup(func(gs *cluster.GroupState) { gs.Owner, gs.Epoch = "n1", 5 })
 			f.probe(health.Wrong, 5)
 		}, "30-35"},
+		"a manual stop and start": {func(f *ownerFixture) {
+			f.setStatus(resources.Status{ManualStop: true})
+			f.now = f.now.Add(time.Minute)
+			f.setStatus(resources.Status{Running: true, Since: f.now})
+			f.probe(health.Fail, 20)
+		}, "10-90"},
 		"the agent restarts": {func(f *ownerFixture) { restartAgent(f, true) }, ""},
 		"the agent restarts during a planned start": {func(f *ownerFixture) {
 			restartAgent(f, false)

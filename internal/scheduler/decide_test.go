@@ -260,7 +260,7 @@ func TestDecide(t *testing.T) {
 			fx.ownedByN1()
 			fx.setSilent("n1", testWait)
 			fx.editPolicy(func(g *cluster.GroupPolicy) { g.PossibleOwners = []string{"n1"} })
-		}, "note n1 epoch 1 by escalation", "no-other-node"},
+		}, "", "no-other-node"},
 		"fault of an unreachable owner is ignored": {
 			func(fx *fixture) {
 				fx.ownedByN1()
@@ -417,7 +417,7 @@ func TestDecide(t *testing.T) {
 			fx.setSilent("n1", testWait)
 			fx.report("n2", cluster.GroupReport{Ineligible: noCarrier})
 			fx.report("n3", cluster.GroupReport{Ineligible: noCarrier})
-		}, "note n1 epoch 1 by escalation", "node-cannot-start-resource"},
+		}, "", "node-cannot-start-resource"},
 		"owner without a carrier keeps the group until it reports a fault": {func(fx *fixture) {
 			fx.ownedByN1()
 			fx.report("n1", cluster.GroupReport{Holding: true, Ineligible: noCarrier})
@@ -642,7 +642,8 @@ func TestDecide(t *testing.T) {
 				t.Errorf("notes %q, want %q", notes, c.note)
 			}
 			for _, cmd := range d.Commands {
-				if cmd.Reason.Rule == "" || cmd.By != "n3" || !cmd.At.Equal(clustertest.Wall) {
+				isExplained := cmd.Reason.Rule != "" || cmd.Kind() == cluster.CmdIncident
+				if !isExplained || cmd.By != "n3" || !cmd.At.Equal(clustertest.Wall) {
 					t.Errorf("unexplained: %+v", cmd)
 				}
 				if _, res := fx.state.Apply(cmd); !res.Applied {
@@ -702,17 +703,6 @@ func TestFirstStartWaitsForPreferredOwner(t *testing.T) {
 	}
 }
 
-func TestNodeLossMentionsFullDisk(t *testing.T) {
-	fx := newFixture(t)
-	fx.ownedByN1()
-	fx.view.Nodes["n2"] = Node{LastSeen: fx.now.Add(-time.Minute),
-		Report: cluster.Report{Warnings: []string{"a unit is enabled", cluster.DiskFull + ": 0 MB are free"}}}
-	want := "node n2 is lost; before that it warned: the disk is almost full: 0 MB are free"
-	if got := fx.decide().Commands[0].Reason.Message.String(); got != want {
-		t.Errorf("got %q, want %q", got, want)
-	}
-}
-
 func TestNodeLossAndReturnAreRecorded(t *testing.T) {
 	fx := newFixture(t)
 	fx.ownedByN1()
@@ -720,9 +710,11 @@ func TestNodeLossAndReturnAreRecorded(t *testing.T) {
 	fx.editNode("n3", func(n *cluster.NodeState) { n.Lost = true })
 	var got []string
 	for _, c := range fx.decide().Commands {
-		got = append(got, c.Node()+" "+c.Reason.Message.String())
+		if c.Kind() == cluster.CmdNodeSeen {
+			got = append(got, c.Node()+" "+string(c.Reason.Message.Code))
+		}
 	}
-	if want := []string{"n2 node n2 is lost", "n3 node n3 is back"}; !slices.Equal(got, want) {
+	if want := []string{"n2 node-was-lost", "n3 node-has-returned"}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 	fx.setSilent("n2", 1200*time.Millisecond-1)

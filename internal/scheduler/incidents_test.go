@@ -123,7 +123,7 @@ func (fx *incidentFixture) record() {
 	fx.t.Helper()
 	for range 5 {
 		index := fx.state.Index
-		for _, c := range fx.decide().Commands {
+		for _, c := range Decide(fx.state.Policy, fx.state, fx.view, fx.now).Commands {
 			if c.Kind() == cluster.CmdIncident || c.Kind() == cluster.CmdNodeSeen {
 				fx.state = clustertest.Apply(fx.t, fx.state, c)
 				if _, res := fx.state.Apply(c); !res.Stale {

@@ -140,8 +140,8 @@ var scaleSteps = []struct {
 		e := newLargeCluster(tb, nodes, groups)
 		e.allOn(e.names[0]) // In the worst case, the lost node owns every group.
 		e.loseNode(e.names[0])
-		if d := Decide(e.state.Policy, e.state, e.view, e.now); len(d.Commands) != groups+1 {
-			tb.Fatalf("%d commands for %d groups and the lost node", len(d.Commands), groups)
+		if d := Decide(e.state.Policy, e.state, e.view, e.now); len(d.Commands) != groups+2 {
+			tb.Fatalf("%d commands for %d groups, the lost node and the incidents", len(d.Commands), groups)
 		}
 		return func() { Decide(e.state.Policy, e.state, e.view, e.now) }
 	}},

@@ -478,10 +478,9 @@ run 2s`)
 			t.Fatalf("the group has not come back: it is on %s", owner)
 		}
 		w.play("power n2 off\n" + other + "\nrun 30s")
-		u := w.state.OpenIncidents()["web"]
-		if owner := w.state.Groups["web"].Owner; owner != want ||
-			want == "n2" && (u.Impact() != cluster.ImpactOutage || u.InMaintenance) {
-			t.Errorf("%s: it is on %q, and the history says %+v", other, owner, u)
+		sent := notifications(w.state)
+		if owner := w.state.Groups["web"].Owner; owner != want || want == "n2" && !strings.Contains(sent, "+group-down") {
+			t.Errorf("%s: the group is on %q, and the notifications are %q", other, owner, sent)
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -37,11 +38,14 @@ func TestForcedQuorumWaitsForLeaseExpiry(t *testing.T) { // S1, S2
 	v := View{Self: "n1", LeaderSince: now,
 		Nodes: map[string]Node{"n1": {LastSeen: now, Report: cluster.Report{Node: "n1"}}}}
 	for _, c := range Decide(next.Policy, next, v, now.Add(900*time.Millisecond)).Commands {
-		t.Errorf("decided %s before the lease has expired", c.Kind())
+		if c.Kind() != cluster.CmdIncident {
+			t.Errorf("decided %s before the lease has expired", c.Kind())
+		}
 	}
 	v.Nodes["n1"] = Node{LastSeen: now.Add(time.Second), Report: cluster.Report{Node: "n1"}}
 	v.Expired = map[string][]string{"n2": {"n1"}}
 	d := Decide(next.Policy, next, v, now.Add(1100*time.Millisecond))
+	d.Commands = slices.DeleteFunc(d.Commands, func(c cluster.Proposal) bool { return c.Kind() == cluster.CmdIncident })
 	if len(d.Commands) != 1 || d.Commands[0].Kind() != cluster.CmdTakeover || d.Commands[0].Node() != "n1" {
 		t.Errorf("after the wait: %+v", d)
 	}
