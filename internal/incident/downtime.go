@@ -72,7 +72,10 @@ func (d *Downtime) add(p Period) {
 		return
 	}
 	last := &d.Periods[len(d.Periods)-1]
-	if isFirst := len(d.Periods) == 1 && d.Earlier == 0; isFirst && last.IsOngoing() && p.From.Before(last.From) {
+	// Times that were converted from another clock vary a little with each call, which must not count as a change.
+	const conversionError = time.Second
+	isFirst := len(d.Periods) == 1 && d.Earlier == 0
+	if isFirst && last.IsOngoing() && last.From.Sub(p.From) > conversionError {
 		last.From = p.From // The leader has learned that the outage began earlier, for example before a reboot.
 	}
 	switch {

@@ -107,3 +107,14 @@ func TestApplyLeavesEarlierRevisionsUnchanged(t *testing.T) {
 		t.Errorf("%d resolved incidents are kept", len(log.Recent))
 	}
 }
+
+// The leader derives the start of an outage from its boot-time clock, which drifts against the wall clock.
+func TestDriftingStartCausesNoUpdates(t *testing.T) {
+	var log Log
+	for i := range 100 {
+		track(&log, at(2), outage(Period{From: start.Add(-time.Duration(i) * time.Microsecond)}))
+	}
+	if log.Revision != 1 {
+		t.Errorf("%d updates", log.Revision)
+	}
+}

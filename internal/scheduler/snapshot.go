@@ -164,8 +164,11 @@ func (s *Snapshot) IsServing(g cluster.GroupPolicy, gs cluster.GroupState) bool 
 		return false
 	}
 	report := s.Report(gs.Owner, g.Name)
-	a := cluster.AssessNode(g, gs, gs.Owner, report)
-	return !a.Availability.IsUnavailable() || report.Resources[a.Resource].State == cluster.StateOnline
+	return !slices.ContainsFunc(g.Resources, func(res cluster.ResourcePolicy) bool {
+		r := report.Resources[res.Name]
+		hasStopped := r.Assess().IsUnavailable() && r.State != cluster.StateOnline
+		return hasStopped && g.IsWantedOnline(gs, res.Name) && !g.IsOptional(res)
+	})
 }
 
 // isOnline is like IsServing, but also requires a recent observation.

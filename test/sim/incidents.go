@@ -63,7 +63,7 @@ func (w *World) describeIncidentDifference() string {
 	for _, in := range st.Incidents.Active() {
 		active[in.Key()] = true
 		if !w.isJustified(st, in) {
-			return fmt.Sprintf("incident %s is active for %+v, but its cause has gone", in.Code, in.Subject)
+			return fmt.Sprintf("incident %s is active for %+v, but its cause has gone: %s", in.Code, in.Subject, in.Cause)
 		}
 	}
 	var required []incident.Key
@@ -98,7 +98,7 @@ func (w *World) isJustified(st *cluster.State, in incident.Incident) bool {
 	case catalog.NodeDown, catalog.FencingFailed:
 		return !w.isParticipating(m)
 	case catalog.GroupDown:
-		return !w.isGroupAvailable(group)
+		return !w.isGroupAvailable(group) || w.lacksOnlyService(st, group)
 	case catalog.GroupFailedOver, catalog.StandbyFailed:
 		return !w.isReadyFor(m, group)
 	case catalog.NoStandby:
@@ -107,6 +107,19 @@ func (w *World) isJustified(st *cluster.State, in incident.Incident) bool {
 		return !m.isActive(w.resourceIndex(in.Subject.Group, in.Subject.Resource)) || !m.up
 	case catalog.NodeQuarantined:
 		return !st.Nodes[m.name].QuarantinedUntil.IsZero()
+	}
+	return false
+}
+
+// lacksOnlyService reports whether the only service of group g is down. The simulator does not require a service with
+// restart_action "none", but clients need it if the group has no other.
+func (w *World) lacksOnlyService(st *cluster.State, g int) bool {
+	policy := st.Policy.Groups[g]
+	for _, res := range policy.Resources {
+		i := w.resourceIndex(policy.Name, res.Name)
+		if w.specs[i].optional && !policy.IsOptional(res) && !w.ownerOf(g).isActive(i) {
+			return true
+		}
 	}
 	return false
 }
