@@ -9,7 +9,7 @@ import (
 
 // managementKeys are the keys of a resource that concern starting, stopping and restarting it.
 var managementKeys = []string{"restart_action", "restart_threshold", "restart_period", "restart_delay",
-	"pending_timeout", "stop_budget", "deadlock_timeout"}
+	"pending_timeout", "kill_timeout", "deadlock_timeout"}
 
 // checkMonitor rejects the settings that make no sense for a resource of type monitor.
 func checkMonitor(t *schema.Table, r *Resource) {
