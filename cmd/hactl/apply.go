@@ -119,8 +119,8 @@ func (cmd *applyCmd) readConfig() ([]byte, error) {
 	// Find errors without contacting the cluster. The leader checks again against the actual nodes.
 	if _, err := config.ParseCluster(cmd.File, text, config.Environment{AllowHiddenSecrets: true}); err != nil {
 		if cmd.Text != "" {
-			return nil, &localError{err: fmt.Errorf("%s does not fit this version: %w", cmd.File, err), code: api.CodeInvalid,
-				hint: "take it from `hactl config export`, correct it, and apply that file"}
+			return nil, &localError{err: fmt.Errorf("%s is not valid for this version of had: %w", cmd.File, err), code: api.CodeInvalid,
+				hint: "export it with `hactl config export`, correct the errors, and apply the corrected file"}
 		}
 		return nil, invalidFileError(cmd.File, err)
 	}
@@ -145,10 +145,10 @@ func (cmd *applyCmd) printChanges(r api.Reply) {
 		cmd.env.printf("  %s\n", wrap(c, 2, 4))
 	}
 	for _, e := range r.Effects {
-		cmd.env.printf("%s\n", wrap("What runs: "+e, 0, 2))
+		cmd.env.printf("%s\n", wrap("Effect: "+e, 0, 2))
 	}
 	if len(r.Effects) == 0 && len(r.Changes) > 0 {
-		cmd.env.printf("Nothing that runs is restarted.\n")
+		cmd.env.printf("No running resource is restarted.\n")
 	}
 }
 
@@ -172,8 +172,8 @@ func invalidFileError(file string, err error) error {
 	if len(faults) == 0 {
 		return err
 	}
-	l := &localError{err: fmt.Errorf("%s has %s", file, pluralize(len(faults), "fault")),
-		hint: "correct the file; `hactl check " + file + "` looks again", code: api.CodeInvalid}
+	l := &localError{err: fmt.Errorf("%s has %s", file, pluralize(len(faults), "error")),
+		hint: "correct the file, then check it again with `hactl config check " + file + "`", code: api.CodeInvalid}
 	for _, f := range faults {
 		l.faults = append(l.faults, f.Error())
 	}

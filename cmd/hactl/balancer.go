@@ -42,8 +42,8 @@ func (e *env) balancerStatus(c *cli.Context) error {
 	case err != nil:
 		return err
 	case st.Stale:
-		return api.Errorf(api.CodeNoQuorum, "`hactl status` shows who is missing",
-			"only a leader can ask the web servers, and %s knows none", st.Node)
+		return api.Errorf(api.CodeNoQuorum, "run `hactl status` to see which nodes are down",
+			"the load balancer status is unavailable, because %s cannot reach a leader", st.Node)
 	}
 	if e.JSON {
 		if st.Balancers == nil {
@@ -51,7 +51,7 @@ func (e *env) balancerStatus(c *cli.Context) error {
 		}
 		err = e.printJSON(st.Balancers)
 	} else if len(st.Balancers) == 0 {
-		e.printf("No web server has been asked yet. Each [[balancer]] of cluster.toml names some.\n")
+		e.printf("No load balancer status is available. To manage a load balancer, add a\n[[balancer]] table to cluster.toml.\n")
 	} else {
 		e.printBalancerRemarks(st.Balancers, true)
 		e.printBalancerMembers(st.Balancers)
@@ -91,7 +91,7 @@ func (e *env) printBalancerRemarks(all []balancer.Server, faults bool) {
 	for _, s := range all {
 		say(s.URL, s.Problem)
 		for _, m := range s.Members {
-			say(fmt.Sprintf("%s in %s of %s", m.Name, m.Balancer, s.URL), m.Problem)
+			say(fmt.Sprintf("member %s of balancer %s at %s", m.Name, m.Balancer, s.URL), m.Problem)
 		}
 	}
 	if started && faults {
@@ -111,9 +111,9 @@ func (e *env) printBalancerMembers(all []balancer.Server) {
 		}
 		first = false
 		e.printf("%s %s\n", e.colorize(bold, sanitize(s.Name)), sanitize(s.URL))
-		t := table{head: []string{"NODE", "MEMBER", "OF", "GETS", "STATE", "BUSY"}, shrink: []string{"MEMBER"}}
+		t := table{head: []string{"NODE", "MEMBER", "BALANCER", "RECEIVES", "STATE", "BUSY"}, shrink: []string{"MEMBER"}}
 		for _, m := range s.Members {
-			gets := map[httpd.Activation]string{httpd.Active: "requests", httpd.Disabled: "old sessions",
+			gets := map[httpd.Activation]string{httpd.Active: "all requests", httpd.Disabled: "existing sessions",
 				httpd.Stopped: "nothing"}[m.Activation]
 			t.add(cmp.Or(m.Node, "-"), m.Name, m.Balancer, gets, string(m.State), strconv.Itoa(m.Busy))
 		}
@@ -128,17 +128,20 @@ func balancerGoal(action, node string) goal {
 			n, err := st.FindNode(node)
 			for _, m := range balancerMembersOf(st, node) { // The last working member is never taken out of rotation.
 				if n.Clients == "" && m.Activation == httpd.Active && m.State != httpd.Error {
-					return node + " still gets requests: " + cmp.Or(m.Why, "a web server has not been told yet"), false, err
+					return node + " still receives requests: " + cmp.Or(m.Why, "a web server has not been updated yet"), false, err
 				}
 			}
-			return "clients finish on " + node + ": " + cmp.Or(n.Clients, "none is left"), n.Clients == "" && !st.Stale, err
+			if n.Clients != "" {
+				return "waiting for clients to finish on " + node + ": " + n.Clients, false, err
+			}
+			return node + " has no remaining clients", !st.Stale, err
 		}
 		for _, m := range balancerMembersOf(st, node) {
 			if m.Activation != httpd.Active {
-				return fmt.Sprintf("%s of %s is still %s: %s", m.Name, m.Balancer, m.Activation, m.Why), false, nil
+				return fmt.Sprintf("member %s of balancer %s is still %s: %s", m.Name, m.Balancer, m.Activation, m.Why), false, nil
 			}
 		}
-		return node + " gets requests", !st.Stale, nil
+		return node + " receives requests", !st.Stale, nil
 	}
 }
 

@@ -59,9 +59,9 @@ const (
 // bundleNode holds what was collected from one node.
 type bundleNode struct {
 	Name      string `json:"name"`
-	Responded bool   `json:"answers"`
+	Responded bool   `json:"reachable"`
 	Version   string `json:"version,omitempty"`
-	Why       string `json:"why,omitempty"` // Why the node did not respond.
+	Why       string `json:"error,omitempty"` // Why the node did not respond.
 
 	addresses []string
 	role      cluster.Role
@@ -110,10 +110,10 @@ func (cmd *bundleCmd) redactedFiles(ctx context.Context, all []*bundleNode, inde
 	if cmd.env.Remote == "" {
 		hostFiles := cmd.collectHostFiles(ctx)
 		for name, text := range hostFiles {
-			files["here/"+name] = redactor.redact(text)
+			files["local/"+name] = redactor.redact(text)
 		}
 		if len(hostFiles) > 0 {
-			index += "The folder here is from the machine on which hactl ran.\n"
+			index += "The directory \"local\" contains files from the machine on which hactl ran.\n"
 		}
 	}
 	files["index.txt"] = redactor.redact(index)
@@ -132,11 +132,12 @@ func (cmd *bundleCmd) printSummary(all []*bundleNode, size int64) error {
 		if s.Responded {
 			answered++
 		} else {
-			cmd.env.printf("%s is missing: %s\n", s.Name, wrap(sanitize(s.Why), 2, 2))
+			cmd.env.printf("Failed to collect data from %s: %s\n", s.Name, wrap(sanitize(s.Why), 2, 2))
 		}
 	}
-	cmd.env.printf("%s: %d KB, %d of %s\n", cmd.File, (size+1023)/1024, answered, pluralize(len(all), "node"))
-	cmd.env.printf("%s\n", wrap("Keys, tokens and the secrets of cluster.toml are not in it. Names and addresses are.", 0,
+	cmd.env.printf("Wrote %s (%d KB, data from %d of %s).\n", cmd.File, (size+1023)/1024, answered, pluralize(len(all), "node"))
+	cmd.env.printf("%s\n", wrap("The bundle contains host names and IP addresses. It does not contain keys, tokens or "+
+		"the secrets in cluster.toml.", 0,
 		0))
 	return nil
 }
@@ -164,7 +165,7 @@ func (cmd *bundleCmd) findNodes(ctx context.Context) (cluster string, all []*bun
 	}
 	for _, name := range append([]string{cluster}, bundleNodeNames(all)...) { // The names become paths in the archive.
 		if err := pki.CheckName(name); err != nil {
-			return "", nil, refusef("report this", "the agent answered a name that is none: %w", err)
+			return "", nil, refusef("report this problem, because a working agent never returns such a name", "the agent returned an invalid cluster or node name: %w", err)
 		}
 	}
 	return cluster, all, nil
@@ -233,7 +234,7 @@ func (cmd *bundleCmd) queryNode(ctx context.Context, s *bundleNode) {
 		}
 	}
 	if len(clients) <= 1 && s.Why == "" {
-		s.Why = "only a node of the cluster can ask the others: run hactl as " + text.AdminAccount + " on a member"
+		s.Why = "querying other nodes requires the certificate of a node. Run hactl as " + text.AdminAccount + " on a member"
 	}
 }
 
@@ -302,7 +303,7 @@ func (cmd *bundleCmd) collect(ctx context.Context, c *api.Client, s *bundleNode)
 		return err
 	})
 	for file, text := range collectDiagnosis(ctx, c, s.texts) {
-		s.texts["evidence/"+filepath.Base(file)] = text
+		s.texts["diagnostics/"+filepath.Base(file)] = text
 	}
 }
 
@@ -339,7 +340,7 @@ func collectDiagnosis(ctx context.Context, c *api.Client, texts map[string]strin
 	if err != nil {
 		d.Service = "hactl: " + err.Error() + "\n"
 	}
-	maps.Copy(texts, map[string]string{"network.txt": d.Network, "gate.txt": d.Gate, "service.txt": d.Service,
+	maps.Copy(texts, map[string]string{"network.txt": d.Network, "nftables.txt": d.Gate, "service.txt": d.Service,
 		"log.txt": d.Log})
 	return d.Evidence
 }
@@ -349,13 +350,13 @@ func (cmd *bundleCmd) renderIndex(cluster string, all []*bundleNode, at time.Tim
 	var out bytes.Buffer
 	e := cmd.captureTo(&out)
 	host, _ := os.Hostname()
-	e.printf("cluster %s at %s, collected on %s by hactl %s\n\n", cluster, timefmt.Timestamp(at), host, version)
-	t := table{head: []string{"NODE", "ANSWERS", "VERSION", "DETAIL"}}
+	e.printf("Support bundle of cluster %s, collected at %s on %s by hactl %s\n\n", cluster, timefmt.Timestamp(at), host, version)
+	t := table{head: []string{"NODE", "REACHABLE", "VERSION", "DETAIL"}}
 	for _, s := range all {
 		t.add(s.Name, yesNo(s.Responded), s.Version, s.Why)
 	}
 	e.printTable(t)
-	e.printf("\nEach node has a folder with its own view. Its texts of hactl have the time in UTC.\n")
+	e.printf("\nEach node's directory shows the cluster as that node sees it. Times in the output of hactl are in UTC.\n")
 	return out.String()
 }
 

@@ -41,9 +41,9 @@ type checkResult struct {
 
 	KernelLease config.KernelLease `json:"lease_enforcement,omitempty"` // "auto" is resolved when it is applied.
 
-	NotCheckedReason string `json:"alone,omitempty"` // Why the cluster could not check a cluster.toml.
+	NotCheckedReason string `json:"not_checked_reason,omitempty"` // Why the cluster could not check a cluster.toml.
 
-	MissingAgents []string `json:"absent,omitempty"` // OCF agents whose parameters could not be checked.
+	MissingAgents []string `json:"missing_agents,omitempty"` // OCF agents whose parameters could not be checked.
 }
 
 func (cmd *checkCmd) run(ctx context.Context) error {
@@ -83,15 +83,16 @@ func (cmd *checkCmd) run(ctx context.Context) error {
 	if cmd.env.JSON {
 		return cmd.env.printJSON(c)
 	}
-	cmd.env.printf("%s is fine: %s\n", cmd.File, what)
+	cmd.env.printf("%s is valid: %s\n", cmd.File, what)
 	if c.NotCheckedReason != "" {
 		cmd.env.printf("%s\n",
-			wrap("Not checked: whether its nodes are members, its units are installed and its addresses fit "+
-				"the networks. "+c.NotCheckedReason, 0, 0))
+			wrap("Not checked: whether the nodes are cluster members, whether the units are installed, and whether the "+
+				"virtual IPs match the networks. "+c.NotCheckedReason, 0, 0))
 	}
 	if len(c.MissingAgents) > 0 {
-		cmd.env.printf("%s\n", wrap("Nor were the parameters of "+strings.Join(c.MissingAgents,
-			", ")+": not installed on this machine.", 0, 0))
+		cmd.env.printf("%s\n", wrap("The parameters of these OCF agents were not checked, because the agents are not "+
+			"installed on this machine: "+strings.Join(c.MissingAgents,
+			", ")+".", 0, 0))
 	}
 	return nil
 }
@@ -102,17 +103,17 @@ func (cmd *checkCmd) checkOnCluster(ctx context.Context, name, content string) (
 	st, err := cmd.env.fetchStatus(ctx)
 	switch {
 	case err != nil:
-		return "No agent answers here: run it as " + text.AdminAccount + " on a node of the cluster.", nil
+		return "No agent is reachable on this machine. For a complete check, run the command as " + text.AdminAccount + " on a cluster node.", nil
 	case st.Leader == "":
-		return "The cluster has no leader now.", nil
+		return "The cluster currently has no leader.", nil
 	case st.Cluster != name:
-		return fmt.Sprintf("This node is in cluster %s: run it on a node of %s.", st.Cluster, name), nil
+		return fmt.Sprintf("This node belongs to cluster %s. For a complete check, run the command on a node of cluster %s.", st.Cluster, name), nil
 	}
 	_, err = cmd.env.send(ctx, api.ApplyRequest{Config: content, File: cmd.File, DryRun: true})
 	if apiErr, ok := errors.AsType[*api.Error](err); ok {
 		switch apiErr.Code {
 		case api.CodeNoQuorum, api.CodeTimeout, api.CodeUnreachable, api.CodeUnauthorized:
-			return "The cluster has not checked it: " + apiErr.Message + ".", nil
+			return "The cluster could not check the file: " + apiErr.Message + ".", nil
 		}
 	}
 	return "", err

@@ -88,7 +88,7 @@ func TestCheckUsesMatchingCluster(t *testing.T) {
 	}
 	d = newFixtureWithoutAgent()
 	if code := d.hactl(testContext(t), "check", file); code != exitOK ||
-		!strings.Contains(d.Out.String(), "No agent answers") {
+		!strings.Contains(d.Out.String(), "No agent is reachable") {
 		t.Errorf("exit code %d: %s%s", code, d.Out, d.Err)
 	}
 }
@@ -109,7 +109,7 @@ func TestCheckUsesLocalOCFAgents(t *testing.T) {
 	for name, c := range map[string]struct{ agent, head, want string }{
 		"right":         {own + "\"\nparams = { port = 80 }\n", "", "is fine"},
 		"misspelt":      {own + "\"\nparams = { prot = 80 }\n", "", `did you mean "port"?`},
-		"not here":      {"none:thing\"\n", "", "Nor were the parameters of none:thing"},
+		"not here":      {"none:thing\"\n", "", "not installed on this machine: none:thing"},
 		"a shared disk": {disk, "", "nothing stops its owner from writing to the shared device"},
 		"a shared disk, and a device": {disk, "[[fence]]\nname = \"bmc\"\nagent = \"fence_ipmilan\"\nnodes = { n1 = {} }\n",
 			"is fine"},

@@ -82,7 +82,7 @@ func (cmd *configCmd) fetchVersions(ctx context.Context) ([]api.Config, error) {
 	case err != nil:
 		return nil, err
 	case current.Version == 0:
-		return nil, refusef("apply one: hactl apply FILE", "no configuration has been applied yet")
+		return nil, refusef("run `hactl apply FILE` to apply a configuration", "no configuration has been applied yet")
 	}
 	previous := current.Previous
 	current.Previous = nil
@@ -96,12 +96,13 @@ func selectConfig(all []api.Config, versions []uint64, argIndex, defaultIndex in
 	if argIndex < len(versions) {
 		i = slices.IndexFunc(all, func(c api.Config) bool { return c.Version == versions[argIndex] })
 		if i < 0 {
-			return api.Config{}, refusef("`hactl config history` lists those that are kept",
-				"configuration %d is not kept", versions[argIndex])
+			return api.Config{}, refusef("run `hactl config history` to see the available versions",
+				"configuration version %d is not in the history", versions[argIndex])
 		}
 	}
 	if i >= len(all) {
-		return api.Config{}, refusef("`hactl config history` lists those that are kept", "there is none before this one")
+		return api.Config{}, refusef("run `hactl config history` to see the available versions", "the history has no previous "+
+			"configuration version")
 	}
 	return all[i], nil
 }
@@ -127,8 +128,8 @@ func (cmd *configCmd) print(ctx context.Context, versions []uint64, secrets bool
 	if !secrets {
 		f.Text, hidden = config.HideSecrets(f.Text)
 	} else if hasHiddenSecrets(f.Text) {
-		return refusef("ask somebody with the role admin, or take `hactl config show`",
-			"the secrets of the configuration are for the role admin")
+		return refusef("use an account with the admin role, or run `hactl config show`, which hides the secrets",
+			"permission denied: exporting the secrets of the configuration requires the admin role")
 	}
 	if cmd.env.JSON {
 		return cmd.env.printJSON(struct {
@@ -141,7 +142,7 @@ func (cmd *configCmd) print(ctx context.Context, versions []uint64, secrets bool
 	}
 	cmd.env.printf("%s", f.Text) // Print nothing else, so that stdout can be redirected to a file.
 	if hidden > 0 {
-		cmd.env.progressf("hactl: %s hidden; applied again, they keep their value", pluralize(hidden, "secret value"))
+		cmd.env.progressf("hactl: %s hidden. If you apply this output, hidden secrets keep their current values.", pluralize(hidden, "secret value"))
 	}
 	return nil
 }
@@ -157,9 +158,9 @@ func (cmd *configCmd) history(ctx context.Context, _ []uint64) error {
 		}
 		return cmd.env.printJSON(all)
 	}
-	t := table{head: []string{"VERSION", "APPLIED", "ON", "CHANGES"}}
+	t := table{head: []string{"VERSION", "APPLIED", "LEADER", "CHANGES"}}
 	for i, f := range all {
-		changes := "the oldest that is kept"
+		changes := "(oldest version in the history)"
 		if i+1 < len(all) {
 			changes = strings.Join(diffConfigs(all[i+1], f), "; ")
 		}
@@ -176,7 +177,7 @@ func diffConfigs(from, to api.Config) []string {
 		var err error
 		if parsed[i], err = config.ParseCluster("cluster.toml", []byte(f.Text),
 			config.Environment{AlreadyApplied: true, KernelLease: lease.Layer(f.LeaseEnforcement)}); err != nil {
-			return []string{fmt.Sprintf("this hactl cannot read configuration %d", f.Version)}
+			return []string{fmt.Sprintf("this version of hactl cannot parse configuration version %d", f.Version)}
 		}
 	}
 	return config.Diff(parsed[0], parsed[1])
@@ -199,7 +200,7 @@ func (cmd *configCmd) diff(ctx context.Context, versions []uint64) error {
 	if cmd.env.JSON {
 		return cmd.env.printJSON(changes)
 	}
-	cmd.env.printf("From configuration %d (%s) to %d (%s):\n", from.Version, cmd.env.formatTime(from.At), to.Version,
+	cmd.env.printf("Changes from version %d (%s) to version %d (%s):\n", from.Version, cmd.env.formatTime(from.At), to.Version,
 		cmd.env.formatTime(to.At))
 	for _, c := range changes {
 		cmd.env.printf("  %s\n", wrap(c, 2, 4))
@@ -207,9 +208,10 @@ func (cmd *configCmd) diff(ctx context.Context, versions []uint64) error {
 	switch {
 	case len(changes) > 0:
 	case hasHiddenSecrets(from.Text) || hasHiddenSecrets(to.Text):
-		cmd.env.printf("  no difference but in comments and layout, or in secrets, which are for the role admin\n")
+		cmd.env.printf("  No differences, except possibly in comments, formatting or secrets.\n  Comparing secrets " +
+			"requires the admin role.\n")
 	default:
-		cmd.env.printf("  no difference but in comments and layout\n")
+		cmd.env.printf("  No differences, except possibly in comments or formatting.\n")
 	}
 	return nil
 }
@@ -223,7 +225,7 @@ func (cmd *configCmd) rollback(ctx context.Context, versions []uint64) error {
 	if err != nil {
 		return err
 	}
-	cmd.apply.File, cmd.apply.Text = fmt.Sprintf("configuration %d", f.Version), f.Text
+	cmd.apply.File, cmd.apply.Text = fmt.Sprintf("configuration version %d", f.Version), f.Text
 	cmd.apply.IfVersion = all[0].Version
 	return cmd.apply.run(ctx)
 }

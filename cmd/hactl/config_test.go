@@ -20,7 +20,7 @@ func TestOnlyConfigExportShowsSecrets(t *testing.T) {
 		args, out, err string
 	}{
 		{"config show", strings.ReplaceAll(w.ConfigText, "s3cret", "********"),
-			"1 secret value hidden; applied again, they keep their value"},
+			"1 secret value hidden. If you apply this output, hidden secrets keep their current values"},
 		{"config export", w.ConfigText, ""},
 	} {
 		if code := d.hactl(testContext(t), strings.Fields(c.args)...); code != 0 || config.StripOrigin(d.Out.String()) != c.out ||
@@ -34,10 +34,10 @@ func TestOnlyConfigExportShowsSecrets(t *testing.T) {
 	}
 	shown := w.ConfigText // This is what the agent returns to callers without the admin role.
 	w.ConfigText = strings.ReplaceAll(shown, "s3cret", "********")
-	if code := d.hactl(testContext(t), "config", "export"); code == 0 || !strings.Contains(d.Err.String(), "role admin") {
+	if code := d.hactl(testContext(t), "config", "export"); code == 0 || !strings.Contains(d.Err.String(), "admin role") {
 		t.Errorf("without the right to see secrets: exit code %d\n%s%s", code, d.Out, d.Err)
 	}
-	if d.hactl(testContext(t), "config", "diff", "7", "7"); !strings.Contains(d.Out.String(), "or in secrets") {
+	if d.hactl(testContext(t), "config", "diff", "7", "7"); !strings.Contains(d.Out.String(), "or secrets") {
 		t.Errorf("without the right to see secrets two may look the same: %s", d.Out)
 	}
 	w.ConfigText = shown

@@ -26,7 +26,7 @@ func (e *env) printConsoleLink(ctx context.Context) error {
 		return e.printJSON(link)
 	}
 	e.printf("%s\n", strings.Join(link.URLs, "\n"))
-	e.progressf("Good for %s and one browser. If it warns of the certificate, import the file tls/ca.crt of the node "+
-		"there.", timefmt.Duration(link.TTL))
+	e.progressf("The link is valid for %s and works only once. If the browser shows a certificate warning, import the "+
+		"node's tls/ca.crt into the browser.", timefmt.Duration(link.TTL))
 	return nil
 }

@@ -65,10 +65,10 @@ func (cmd *driftCmd) show(all []drift.Difference) error {
 	case cmd.env.JSON:
 		return cmd.env.printJSON(all)
 	case len(all) == 0 && cmd.File != "":
-		cmd.env.printMessage("no difference is known in " + sanitize(cmd.File) +
-			"; `[[group.files]]` in cluster.toml says what is compared")
+		cmd.env.printMessage("no differences found in " + sanitize(cmd.File) +
+			". The [[group.files]] tables in cluster.toml select the files to compare")
 	case len(all) == 0:
-		cmd.env.printMessage("nothing differs; `[[group.files]]` in cluster.toml says what is compared")
+		cmd.env.printMessage("no differences found. The [[group.files]] tables in cluster.toml select the files to compare")
 	case cmd.ShowValues:
 		cmd.printValues(all)
 	default:

@@ -64,7 +64,7 @@ func TestValidateWarnsAboutDrift(t *testing.T) {
 		"one line for each node": {found: []drift.Difference{missing("n2", "/a"), missing("n2", "/b"), missing("n3", "/b")},
 			want: []string{"/a is missing on n2", "/b is missing on n3"}},
 		"one look has failed":        {found: unread},
-		"the agent does not compare": {broken: true, want: []string{"were not compared"}},
+		"the agent does not compare": {broken: true, want: []string{"cannot compare the files"}},
 		"several have": {found: unread, warnings: []string{"n2: the files of group web are not compared"},
 			want: []string{"are not compared"}},
 	} {
@@ -78,7 +78,7 @@ func TestValidateWarnsAboutDrift(t *testing.T) {
 				return c.found
 			}})}
 		code, out := d.hactl(testContext(t), "validate"), d.Out.String()
-		if code != min(1, len(c.want)) || !strings.Contains(out, fmt.Sprintf(" %d warn,", len(c.want))) ||
+		if code != min(1, len(c.want)) || !strings.Contains(out, fmt.Sprintf(" %d warning", len(c.want))) ||
 			slices.ContainsFunc(c.want, func(s string) bool { return !strings.Contains(out, s) }) {
 			t.Errorf("%s: exit code %d, want %q in\n%s", name, code, c.want, out)
 		}

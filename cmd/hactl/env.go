@@ -60,8 +60,9 @@ type env struct {
 	Commands        []func(*env) *cli.Command
 	RunEditor       func(file string) error
 
-	client   *api.Client
-	writeErr error // The last error from writing to Out.
+	client       *api.Client
+	goalWarnings []string // Problems that a goal of --wait found when it was reached.
+	writeErr     error    // The last error from writing to Out.
 }
 
 func newEnv(stdout, stderr io.Writer) *env {
@@ -190,8 +191,8 @@ func (e *env) connect() (*api.Client, error) {
 		default: // The user may not read had.toml, or this machine has none.
 			path = config.DefaultNode().Socket
 			if errors.Is(err, fs.ErrNotExist) {
-				noAgentHint = "this machine is in no cluster: begin one with `hactl init`, or add it to one with `hactl join`; to ask " +
-					"another node, name it with --server"
+				noAgentHint = "this machine is not part of a cluster. Create a cluster with `hactl init`, or join one " +
+					"with `hactl join`. To connect to another node, use --server"
 			}
 		}
 	}

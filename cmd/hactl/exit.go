@@ -73,10 +73,10 @@ func classifyError(err error) (int, *api.Error) {
 	var refused *api.Error
 	if !errors.As(err, &refused) && shown.Code == api.CodeInternal {
 		// The error is not from the agent, so it is probably a local file error.
-		shown.Code, shown.Hint = api.CodeRefused, "check the disk and the permissions, then try again"
+		shown.Code, shown.Hint = api.CodeRefused, "check the free disk space and the file permissions, then try again"
 		switch {
 		case errors.Is(err, fs.ErrNotExist):
-			shown.Hint = "check the path"
+			shown.Hint = "check that the path is correct"
 		case errors.Is(err, fs.ErrPermission):
 			shown.Hint = "run hactl as " + text.AdminAccount
 		}

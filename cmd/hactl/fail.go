@@ -78,21 +78,21 @@ func (cmd *failCmd) run(ctx context.Context) error {
 func (cmd *failCmd) describeForecast(ctx context.Context, req api.FailResourceRequest) string {
 	c, err := cmd.env.fetchForecastInput(ctx)
 	if err != nil {
-		return "what follows is not known: " + err.Error()
+		return "cannot predict the impact: " + err.Error()
 	}
 	r := c.Simulate([]forecast.Event{{Text: req.Resource + " fails", Kind: forecast.EventFailsForTest, Group: req.Group,
 		Resource: req.Resource,
 		Node:     req.Node}})
 	i := slices.IndexFunc(r.Groups, func(g forecast.Outcome) bool { return g.Group == req.Group })
 	if i < 0 {
-		return "clients notice nothing"
+		return "no downtime is expected"
 	}
 	g := r.Groups[i]
-	what := "stays there"
+	what := "stays on its current node"
 	if g.Owner != g.From {
 		what = "moves to " + g.Owner
 	}
-	return fmt.Sprintf("group %s %s, and clients notice %s", req.Group, what, describeDowntime(g))
+	return fmt.Sprintf("group %s %s. Expected downtime: %s", req.Group, what, describeDowntime(g))
 }
 
 // recoveredGoal is reached when the resource has failed on the node and its group is online again.

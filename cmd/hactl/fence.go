@@ -93,8 +93,8 @@ func (cmd *fenceCmd) run(ctx context.Context) error {
 		}
 	}
 	if !reply.Fenced.Confirmed {
-		return refusef("nothing counts as proven, and what was switched may have been; "+
-			"look at the node itself, and run `hactl node fence --check "+cmd.Node+"`", "%s", reply.Message)
+		return refusef("the power state of the node is unknown, and a device may have switched it anyway. Check the "+
+			"node itself, and run `hactl node fence --check "+cmd.Node+"`", "%s", reply.Message)
 	}
 	if !cmd.env.JSON {
 		cmd.env.printf("%s\n", wrap(reply.Message, 0, 0))
@@ -107,36 +107,37 @@ func (cmd *fenceCmd) run(ctx context.Context) error {
 func (cmd *fenceCmd) send(ctx context.Context, req api.Request) (api.Reply, error) {
 	reply, err := cmd.env.sendWithTimeout(ctx, fenceTimeout, req)
 	if err == nil && reply.Fenced == nil {
-		err = refusef("upgrade the agent", "the agent answered without a result: %s", reply.Message)
+		err = refusef("upgrade had to a version that supports fencing", "the agent returned no fencing result: %s", reply.Message)
 	}
 	return reply, err
 }
 
 // printImpact describes the node and what fencing would do to it.
 func (cmd *fenceCmd) printImpact(n api.NodeStatus, st api.Status) {
-	heard := "never heard by the present leader"
+	heard := "never seen by the current leader"
 	if n.LastSeen >= 0 {
-		heard = "heard " + timefmt.Duration(n.LastSeen) + " ago"
+		heard = "last seen " + timefmt.Duration(n.LastSeen) + " ago"
 	}
 	cmd.env.printItem("Node", n.Name+" ("+string(n.Role)+"), "+n.State+", "+heard)
-	cmd.env.printItem("Owns", cmp.Or(strings.Join(n.Groups, ", "), "nothing"))
-	meaning := "its devices take its power away at once, without a shutdown: what it has not written to disk is lost."
+	cmd.env.printItem("Groups", cmp.Or(strings.Join(n.Groups, ", "), "none"))
+	meaning := "The fence devices cut the node's power immediately, without a shutdown. Data that is not yet written " +
+		"to disk is lost."
 	switch {
 	case cmd.Action == "on":
-		meaning = "its devices give it power; nothing waits for it to come up."
+		meaning = "The fence devices power the node on. This command does not wait for the node to boot."
 	case n.State == api.NodeUp && len(n.Groups) > 0:
-		meaning += " It is up, and what it owns will be interrupted. `hactl node drain " + n.Name +
-			"` moves it away without that."
+		meaning += " The node is up, so its groups will be interrupted. To avoid that, first run `hactl node drain " + n.Name +
+			"`."
 	case n.State == api.NodeUp:
-		meaning += " It is up."
+		meaning += " The node is up."
 	case len(n.Groups) > 0:
-		meaning += " When a device confirms it, what it owned starts elsewhere without further waiting."
+		meaning += " As soon as a device confirms the operation, the node's groups start on other nodes."
 	}
-	cmd.env.printItem("Meaning", meaning)
+	cmd.env.printItem("Effect", meaning)
 	losesVote := n.Voter && n.State == api.NodeUp && cmd.Action != "on"
 	if left := st.Quorum.Alive - 1; losesVote && left == st.Quorum.Needed {
-		cmd.env.printItem("Votes", "without it "+strconv.Itoa(left)+" of "+strconv.Itoa(st.Quorum.Voters)+
-			" voters are up, and none of them may fail.")
+		cmd.env.printItem("Quorum", "Without this node, "+strconv.Itoa(left)+" of "+strconv.Itoa(st.Quorum.Voters)+
+			" voters are up. One more failure would cause a loss of quorum.")
 	}
 }
 
@@ -155,7 +156,7 @@ func (cmd *fenceCmd) check(ctx context.Context) error {
 		for _, h := range reply.Fenced.Health {
 			word := "ok"
 			if h.Error != "" {
-				word = "fault"
+				word = "error"
 			}
 			t.add(h.Node, strconv.Itoa(h.Level), h.Device, cmp.Or(h.State, "-"), word)
 		}

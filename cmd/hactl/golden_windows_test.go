@@ -27,7 +27,7 @@ func matchesGolden(got, want string) bool {
 		filepath.ToSlash(filepath.Dir(n.DataDir)), "/etc/had",
 	)
 	packaged := regexp.MustCompile(`msiexec /i had-(\S+)-windows-amd64.msi`)
-	const back = "apt install ./had_1.0.0_*.deb or, where had was copied by hand: " // The installer cannot downgrade.
+	const back = "apt install ./had_1.0.0_*.deb or, if had was installed without a package: " // The installer cannot downgrade.
 	return packaged.ReplaceAllString(linux.Replace(one(got)), "apt install ./had_${1}_*.deb") ==
 		strings.ReplaceAll(one(want), back, "")
 }

@@ -306,7 +306,7 @@ func TestClientRejectsWitness(t *testing.T) {
 	// --server must reject it too, because it could report any command as that of a rolling run.
 	d = newFixtureWithoutAgent()
 	code = d.hactl(testContext(t), "--config", f.path("etc/had.toml"), "--server", f.addr, "status")
-	if code != exitFailed || !strings.Contains(d.Err.String(), "its answers are not trusted") {
+	if code != exitFailed || !strings.Contains(d.Err.String(), "does not trust responses") {
 		t.Errorf("%d %s", code, d.Err)
 	}
 }
@@ -322,7 +322,7 @@ func TestAPIRequiresClusterCertificate(t *testing.T) {
 		t.Fatalf("a node of another cluster: %d %s %s", code, d.Out, d.Err)
 	}
 	if code := d.hactl(testContext(t), "--server", f.addr, "status"); code != 1 ||
-		!strings.Contains(d.Err.String(), "needs the certificates of a node") {
+		!strings.Contains(d.Err.String(), "requires a certificate") {
 		t.Fatalf("no certificate: %d %s", code, d.Err)
 	}
 	// The join protocol must expose no other endpoint.

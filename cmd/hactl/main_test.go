@@ -355,7 +355,7 @@ var goldenCases = []struct {
 	{name: "status-faults", args: "status", code: 2, world: withProblems},
 	{name: "apply-gate", args: "apply testdata/cluster.toml",
 		write: func(_ *apitest.Backend, w api.Request) (api.Reply, error) {
-			return api.Reply{Message: "configuration 8 is in force; kernel lease: gate", Version: 8, Warnings: []string{
+			return api.Reply{Message: "applied configuration version 8. Split-brain protection: nftables", Version: 8, Warnings: []string{
 				"node n2 is unreachable. It cannot own groups until it reports that it supports the nftables filter"}}, nil
 		}},
 	{name: "upgrade-status", args: "cluster upgrade-status", code: 1, world: withUpgrade},

@@ -135,7 +135,7 @@ func (cmd *nodeCmd) resumeWithFailback(ctx context.Context) error {
 			continue
 		}
 		if cmd.env.DryRun {
-			reply := api.Reply{Message: fmt.Sprintf("%s returns to %s when it is ready", g.Name, cmd.Node)}
+			reply := api.Reply{Message: fmt.Sprintf("group %s moves back to %s when that node is ready", g.Name, cmd.Node)}
 			if err := cmd.env.handleReply(ctx, reply, false, nil); err != nil {
 				return err
 			}
@@ -194,7 +194,7 @@ func (cmd *nodeCmd) goal(st api.Status) (string, bool, error) {
 			return progress, false, nil
 		}
 		if n.Clients != "" && n.State != api.NodeDown {
-			return "clients finish on " + n.Name + ": " + n.Clients, false, nil
+			return "waiting for clients to finish on " + n.Name + ": " + n.Clients, false, nil
 		}
 		return cmd.drainedGroupsOnline(st, n)
 	case nodePause:
@@ -227,12 +227,12 @@ func standbyReadiness(st api.Status, n api.NodeStatus) (progress string, ready b
 	needsMoreVoters := !st.Quorum.Dynamic && st.Quorum.Voters == st.Quorum.Needed
 	isSecondWitness := n.Role == cluster.RoleWitness && hasVotingWitness(st) // It never gets a vote.
 	if needsMoreVoters && !n.Voter && !isSecondWitness {
-		return progress + ", but has no vote yet", false
+		return progress + ", but is not a voter yet", false
 	}
 	for _, g := range st.Groups {
 		for _, s := range g.Standbys {
 			if s.Node == n.Name && shouldBecomeReady(g, s) {
-				return fmt.Sprintf("%s, but not ready to take %s: %s", progress, g.Name, s.Why), false
+				return fmt.Sprintf("%s, but is not ready to take over group %s: %s", progress, g.Name, s.Why), false
 			}
 		}
 	}
@@ -252,7 +252,7 @@ func shouldBecomeReady(g api.GroupStatus, s api.StandbyStatus) bool {
 func (cmd *nodeCmd) drainedGroupsOnline(st api.Status, n api.NodeStatus) (string, bool, error) {
 	progress := n.Name + " is drained"
 	if n.State == api.NodeDown {
-		progress = n.Name + " is down and owns nothing"
+		progress = n.Name + " is down and owns no groups"
 	}
 	for _, g := range st.Groups {
 		switch {
@@ -266,12 +266,10 @@ func (cmd *nodeCmd) drainedGroupsOnline(st api.Status, n api.NodeStatus) (string
 		}
 	}
 	if st.ShutdownLosesQuorum(n.Name) { // Another voter may have failed during the drain.
-		progress += voteNeededSuffix
+		cmd.env.goalWarnings = []string{n.Name + " must not be stopped, because the cluster needs its vote for quorum"}
 	}
 	return progress, true, nil
 }
-
-const voteNeededSuffix = ", but must not be stopped: the others need its vote"
 
 // wasDrainedFrom reports whether the group's last move was caused by draining node.
 func wasDrainedFrom(g api.GroupStatus, node string) bool {
@@ -286,7 +284,7 @@ func drainProgress(st api.Status, n api.NodeStatus) (progress string, done bool)
 			why = ": " + g.Notes[0]
 		}
 		if g.Owner == n.Name {
-			return fmt.Sprintf("%s still owns %s%s", n.Name, g.Name, why), false
+			return fmt.Sprintf("%s still owns group %s%s", n.Name, g.Name, why), false
 		}
 		if len(n.Groups) == 0 && slices.Contains(n.Flags, api.FlagDraining) && strings.Contains(why, "draining") {
 			return g.Name + why, false

@@ -32,13 +32,13 @@ func agentsCommand(e *env) *cli.Command {
 type ocfAgentSummary struct {
 	Agent       string `json:"agent"`
 	Summary     string `json:"summary,omitempty"`
-	Unsupported string `json:"foreign,omitempty"` // Why the agent needs Pacemaker, if it does.
+	Unsupported string `json:"unsupported_reason,omitempty"` // Why the agent needs Pacemaker, if it does.
 }
 
 // listOCFAgents prints the OCF agents that are installed on this machine.
 func (e *env) listOCFAgents() error {
 	all := []ocfAgentSummary{}
-	t := table{head: []string{"AGENT", "WHAT"}}
+	t := table{head: []string{"AGENT", "DESCRIPTION"}}
 	for _, name := range ocf.Names() {
 		why, _ := ocf.UnsupportedReason(resources.Agent{Name: name})
 		a := ocfAgentSummary{Agent: name, Summary: ocf.Summary(name), Unsupported: why}
@@ -64,7 +64,8 @@ func (e *env) showOCFAgent(ctx context.Context, name string) error {
 		names := ocf.Names()
 		hint := text.DidYouMean(name, append(names, "heartbeat:"+name))
 		if hint == "" || len(names) == 0 {
-			hint = "`hactl resource agents` lists those of this machine; the package resource-agents brings them"
+			hint = "run `hactl resource agents` to list the installed OCF agents. The package resource-agents provides " +
+				"the standard agents"
 		}
 		return usagef(hint, "OCF agent %s is not installed on this machine", name)
 	}
@@ -79,7 +80,7 @@ func (e *env) showOCFAgent(ctx context.Context, name string) error {
 	if why, instead := ocf.UnsupportedReason(resources.Agent{Name: name}); why != "" {
 		e.printf("%s\n\n", wrap("It "+why+". What to do: "+instead+".", 0, 0))
 	}
-	t := table{head: []string{"PARAMETER", "TYPE", "MEANING"}}
+	t := table{head: []string{"PARAMETER", "TYPE", "DESCRIPTION"}}
 	var required []string
 	for _, p := range m.Parameters {
 		what := p.Summary
@@ -98,7 +99,7 @@ func (e *env) showOCFAgent(ctx context.Context, name string) error {
 			times = append(times, action+" "+timefmt.Setting(d))
 		}
 	}
-	e.printf("\nTime limits  %s\n\n[[group.resource]]\nname = \"service\"\ntype = \"ocf\"\nagent = %q\n",
+	e.printf("\nTimeouts  %s\n\n[[group.resource]]\nname = \"service\"\ntype = \"ocf\"\nagent = %q\n",
 		cmp.Or(strings.Join(times, ", "), "none"), name)
 	if len(required) > 0 {
 		e.printf("params = { %s }\n", strings.Join(required, ", "))

@@ -76,13 +76,13 @@ func (cmd *forceQuorumCmd) run(ctx context.Context) error {
 func (cmd *forceQuorumCmd) checkAndConfirm(ctx context.Context, local nodeFiles) error {
 	switch {
 	case local.storeErr != nil:
-		return refusef("use another survivor. If there is none, the cluster is lost: "+
-			"`hactl init` and `hactl apply` make a new one", "this node cannot go on: %s", local.describeStore())
+		return refusef("run the command on another surviving member. If there is none, the cluster state is lost: "+
+			"create a new cluster with `hactl init` and `hactl apply`", "cannot force quorum on this node: %s", local.describeStore())
 	case local.id.Role == cluster.RoleWitness:
-		return refusef("use a member that survived. If there is none, `hactl init` and `hactl apply` make a new cluster, "+
-			"with which this witness can `hactl join`", "a witness never leads, so it cannot go on alone")
+		return refusef("run the command on a surviving member. If there is none, create a new cluster with `hactl "+
+			"init` and `hactl apply`, and add this witness with `hactl join`", "cannot force quorum on a witness: a witness cannot become the leader")
 	case local.cred == nil:
-		return refusef("restore the files named in "+cmd.env.Config, "the certificate of this node cannot be read")
+		return refusef("restore the certificate files that are configured in "+cmd.env.Config, "cannot read the certificate of this node")
 	}
 	if err := cmd.checkStateIsCurrent(local); err != nil {
 		return err
@@ -135,9 +135,9 @@ func (cmd *forceQuorumCmd) determineLostNodes(ctx context.Context, prompt *promp
 func (cmd *forceQuorumCmd) confirmPoweredOff(ctx context.Context, prompt *prompter, voter string) error {
 	if !cmd.env.JSON {
 		cmd.env.printf("%s\n",
-			wrap(fmt.Sprintf("Warning: This node cannot tell whether %s is off or only unreachable. Only your "+
-				"confirmation prevents a split brain. If %[1]s is running or paused, or boots while it cannot reach this node, "+
-				"both nodes may answer for the virtual IP and run the exclusive services.", voter), 0, 0))
+			wrap(fmt.Sprintf("Warning: This node cannot detect whether %s is powered off or only unreachable. Only "+
+				"your confirmation prevents a split brain. If %[1]s is running or paused, or boots while it cannot "+
+				"reach this node, both nodes may use the virtual IP and run the exclusive services.", voter), 0, 0))
 	}
 	if cmd.SkipPrompts {
 		return nil
@@ -148,17 +148,17 @@ func (cmd *forceQuorumCmd) confirmPoweredOff(ctx context.Context, prompt *prompt
 
 // printNodeLogs lists the nodes with the last entries in their logs.
 func (cmd *forceQuorumCmd) printNodeLogs(local nodeFiles, others []peerReport) {
-	cmd.env.printItem("Cluster", local.id.Cluster+", as node "+local.id.Name+" knows it")
+	cmd.env.printItem("Cluster", local.id.Cluster+" (as last known to node "+local.id.Name+")")
 	cmd.env.printf("\n")
-	t := table{head: []string{"NODE", "VOTE", "HERE", "LOG"}}
+	t := table{head: []string{"NODE", "VOTER", "STATE", "RAFT LOG"}}
 	t.add(local.id.Name, yesNo(local.isVoter()), "this node", describePosition(local.store.Position))
 	for _, h := range others {
-		reachability := "does not answer"
+		reachability := "unreachable"
 		if h.LiveAddress != "" {
-			reachability = "something answers"
+			reachability = "port open, no status"
 		}
 		if h.Status != nil {
-			reachability = "answers"
+			reachability = "reachable"
 		}
 		logPosition := ""
 		if p, ok := h.position(); ok {
@@ -170,23 +170,23 @@ func (cmd *forceQuorumCmd) printNodeLogs(local nodeFiles, others []peerReport) {
 	if n := len(local.store.State.Events); n > 0 {
 		e := local.store.State.Events[n-1]
 		cmd.env.printf("\n")
-		cmd.env.printItem("Newest", "that this node knows of: "+e.Time.In(cmd.env.Zone).Format(time.DateTime)+" "+e.Reason.Message.String())
+		cmd.env.printItem("Event", "The latest event on this node: "+e.Time.In(cmd.env.Zone).Format(time.DateTime)+" "+e.Reason.Message.String())
 	}
 	cmd.env.printf("\n")
 }
 
 func describePosition(p raft.Position) string {
-	return fmt.Sprintf("entry %d of term %d, %d applied", p.Index, p.Term, p.Applied)
+	return fmt.Sprintf("index %d, term %d, applied %d", p.Index, p.Term, p.Applied)
 }
 
 // checkStateIsCurrent rejects a node whose copy of the cluster state may be stale.
 func (cmd *forceQuorumCmd) checkStateIsCurrent(local nodeFiles) error {
 	switch {
 	case local.store.State.Nodes[local.id.Name].ID != local.id.NodeID:
-		return refusef("use another survivor", "this node has not received the state since it joined")
+		return refusef("run the command on another surviving member", "this node has not received the cluster state since it joined")
 	case !local.isVoter() && !cmd.AllowStale && local.otherSoleVoter() == "":
-		return refusef("use a member that survived and has a vote; if there is none, add --force",
-			"this node has no vote, its copy of the state may be old")
+		return refusef("run the command on a surviving member that is a voter. If there is none, add --force",
+			"this node is not a voter, so its copy of the cluster state may be out of date")
 	}
 	return nil
 }
@@ -204,16 +204,16 @@ func (cmd *forceQuorumCmd) checkQuorumIsLost(local nodeFiles, others []peerRepor
 	}
 	for _, h := range others {
 		if h.Status != nil && h.Status.Leader != "" {
-			return refusef("start this one: `"+text.StartCommand("had")+"`",
-				"the cluster has its quorum: %s says that %s leads", h.Name, h.Status.Leader)
+			return refusef("start the agent on this node instead: `"+text.StartCommand("had")+"`",
+				"the cluster already has quorum: %s reports that %s is the leader", h.Name, h.Status.Leader)
 		}
 		if h.Voter && h.Status != nil {
 			alive++
 		}
 	}
 	if need := voters/2 + 1; alive >= need && local.id.SupersededBy == "" {
-		return refusef("start this one: `"+text.StartCommand("had")+"`",
-			"nothing is to be forced: with this node %d of %d voters are there, %d are needed", alive, voters, need)
+		return refusef("start the agent on this node instead: `"+text.StartCommand("had")+"`",
+			"there is no need to force quorum: including this node, %d of %d voters are available, and %d are required", alive, voters, need)
 	}
 	return nil
 }
@@ -224,20 +224,21 @@ func (cmd *forceQuorumCmd) checkLostNodes(local nodeFiles, others []peerReport) 
 		i := slices.IndexFunc(others, func(h peerReport) bool { return h.Name == name })
 		switch {
 		case name == local.id.Name:
-			return refusef("name the others", "%s is this node", name)
+			return refusef("list only other nodes as lost", "cannot declare %s lost: it is this node", name)
 		case i < 0:
-			return refusef("the other nodes are: "+strings.Join(slices.Sorted(maps.Keys(local.store.State.Nodes)), ", "),
+			return refusef("the nodes of the cluster are: "+strings.Join(slices.Sorted(maps.Keys(local.store.State.Nodes)), ", "),
 				"%s is not a node of this cluster", name)
 		case others[i].LiveAddress != "":
-			return refusef("bring it back into the cluster: start had there, or fix its network; "+
-				"if that is another machine now, or a stolen one, keep this node from reaching it",
-				"%s is not gone: something answers at %s", name, others[i].LiveAddress)
+			return refusef("bring the node back into the cluster: start had on it, or repair its network. If the "+
+				"address now belongs to another machine, or the node is compromised, block connections from this "+
+				"node to that address",
+				"cannot declare %s lost: its address %s still accepts connections", name, others[i].LiveAddress)
 		}
 	}
 	for _, h := range others {
 		if !slices.Contains(cmd.Lost, h.Name) && h.Status == nil {
-			return refusef("start had there, so that its state can be compared with the one here; "+
-				"or name it as lost too, if it is", "%s is not named as lost, but does not tell its state: %v", h.Name, h.Err)
+			return refusef("start had on that node, so that its state can be compared with this node's state. If the "+
+				"node is lost, add it to --lost", "%s is not listed as lost, but its state cannot be queried: %v", h.Name, h.Err)
 		}
 	}
 	return nil
@@ -263,13 +264,13 @@ func (cmd *forceQuorumCmd) checkLogIsLatest(local nodeFiles, others []peerReport
 	if cmd.AllowStale {
 		return nil
 	}
-	instead := "run this on " + best + " instead"
+	instead := "run the command on " + best + " instead"
 	if local.store.State.Nodes[best].Role == cluster.RoleWitness {
-		instead = "a witness cannot go on"
+		instead = "quorum cannot be forced on a witness"
 	}
-	return refusef(fmt.Sprintf("%s; --force takes this node all the same, and what only %s knows is lost",
+	return refusef(fmt.Sprintf("%s. To use this node anyway, add --force, which discards the changes that only %s has",
 		instead, best),
-		"%s knows more (%s) than this node (%s)", best, describePosition(at), describePosition(local.store.Position))
+		"%s has newer cluster state (%s) than this node (%s)", best, describePosition(at), describePosition(local.store.Position))
 }
 
 // confirmRisks has the user confirm the conditions that hactl cannot verify.
@@ -279,9 +280,9 @@ func (cmd *forceQuorumCmd) confirmRisks(ctx context.Context, prompt *prompter, l
 	}
 	const flags = "--yes"
 	lost := strings.Join(cmd.Lost, ", ")
-	cmd.env.printf("%s\n", wrap("Lost nodes that see each other may be a majority: started "+
-		"with their old disks they go on without this node, own the same groups, and both answer for the same addresses. "+
-		"No software can tell that from here.", 0, 0))
+	cmd.env.printf("%s\n", wrap("Warning: If the lost nodes are started with their current disks and can reach each "+
+		"other, they may form their own quorum. This causes a split brain: both clusters run the same groups and use "+
+		"the same virtual IPs. This node cannot detect that.", 0, 0))
 	if err := prompt.confirm(ctx,
 		fmt.Sprintf("Are %s powered off, and will they never be started with their current disks?",
 			lost), flags); err != nil {
@@ -294,9 +295,9 @@ func (cmd *forceQuorumCmd) confirmRisks(ctx context.Context, prompt *prompter, l
 		}
 	}
 	if len(owned) > 0 {
-		cmd.env.printf("\n%s\n", wrap("Owned by others: "+strings.Join(owned, ", ")+
-			". They start here when the leases of their "+
-			"owners have expired. If they still run there, they will run twice.", 0, 0))
+		cmd.env.printf("\n%s\n", wrap("Groups owned by other nodes: "+strings.Join(owned, ", ")+
+			". They start on this node when the leases of their owners have expired. If they are still running on "+
+			"those nodes, they will run on two nodes at the same time.", 0, 0))
 		if err := prompt.confirm(ctx, "Are you sure that these groups are no longer running on the lost nodes?", flags); err != nil {
 			return err
 		}
@@ -318,9 +319,9 @@ func (cmd *forceQuorumCmd) rewriteState(local nodeFiles) (backupDir string, err 
 	backupDir = filepath.Join(local.node.DataDir, "before-force-"+cmd.env.Now().Format("20060102-150405"))
 	next := local.id
 	next.Incarnation, next.SupersededBy = pki.NewID(), ""
-	evidence := []string{"lost: " + strings.Join(cmd.Lost, ", "),
-		"this node's log: " + describePosition(local.store.Position),
-		"the state from before is in " + backupDir}
+	evidence := []string{"lost nodes: " + strings.Join(cmd.Lost, ", "),
+		"Raft log of this node: " + describePosition(local.store.Position),
+		"backup of the previous state: " + backupDir}
 	last := cluster.Proposal{
 		Command: cluster.ForceQuorum{Node: local.id.Name, Incarnation: next.Incarnation},
 		At:      cmd.env.Now(),
@@ -356,8 +357,8 @@ type forceQuorumResult struct {
 	Cluster   string   `json:"cluster"`
 	Node      string   `json:"node"`
 	Lost      []string `json:"lost"`
-	Rejoin    []string `json:"rejoin"` // All other nodes. Their certificates are now invalid.
-	BackupDir string   `json:"kept"`   // The directory with the previous state.
+	Rejoin    []string `json:"rejoin"`     // All other nodes. Their certificates are now invalid.
+	BackupDir string   `json:"backup_dir"` // The directory with the previous state.
 	// Tokens holds each node's token for `hactl node rejoin`. It is set only if the command started the
 	// agent.
 	Tokens map[string]string `json:"tokens,omitempty"`
@@ -416,8 +417,8 @@ func (cmd *forceQuorumCmd) printNextSteps(ctx context.Context, local nodeFiles, 
 		cmd.env.printf("\n%s is now the only voter.\nThe groups start %s.\nRun `hactl status` to follow the progress.\n"+
 			"The previous state is in %s.\n", local.id.Name, describeTakeoverDelay(local.store.State), backupDir)
 		for _, name := range out.Rejoin {
-			cmd.env.printf("\nWhen %s is back, run this there within %d days. Keep the token secret.\n"+
-				"  hactl node rejoin --token %s\n", name, rejoinDays, out.Tokens[name])
+			cmd.env.printf("\nWhen %s is back, run this command on it within %d days. Keep the token secret.\n  hactl "+
+				"node rejoin --token %s\n", name, rejoinDays, out.Tokens[name])
 		}
 		if local.otherSoleVoter() == "" && len(out.Rejoin) > 1 {
 			cmd.env.printf("\nWarning: Do not start had on these nodes before they rejoin. Together they\ncould form a second cluster.\n")
@@ -428,21 +429,21 @@ func (cmd *forceQuorumCmd) printNextSteps(ctx context.Context, local nodeFiles, 
 	if len(local.node.Addresses) > 0 {
 		member = local.node.Addresses[0]
 	}
-	cmd.env.printf("\nNode %s goes on alone as cluster %s.\nThe state from before is in %s.\n\nNext:\n", local.id.Name,
+	cmd.env.printf("\nNode %s is now the only voter of cluster %s.\nThe previous state is in %s.\n\nNext steps:\n", local.id.Name,
 		sanitize(local.id.Cluster), backupDir)
-	cmd.env.printf("  1. here, as %s:  %s; hactl status\n", text.AdminAccount, text.StartCommand("had"))
+	cmd.env.printf("  1. On this node, run as %s:  %s; hactl status\n", text.AdminAccount, text.StartCommand("had"))
 	cmd.env.printf("     The groups start %s.\n", describeTakeoverDelay(local.store.State))
-	cmd.env.printf("  2. One node alone survives no loss. Bring the others back, with had stopped:\n")
+	cmd.env.printf("  2. A single node has no redundancy. Rejoin the other nodes, with had stopped:\n")
 	for _, name := range out.Rejoin {
-		cmd.env.printf("       here:   hactl token --rejoin %s\n       on %s:  hactl node rejoin %s --token TOKEN\n",
+		cmd.env.printf("       on this node:  hactl token --rejoin %s\n       on %s:  hactl node rejoin %s --token TOKEN\n",
 			name, name, member)
 	}
-	cmd.env.printf("     One that is gone for good:  hactl node remove NODE\n")
+	cmd.env.printf("     To remove a node that is permanently lost:  hactl node remove NODE\n")
 	if voter := local.otherSoleVoter(); voter != "" {
 		cmd.env.printf("  3. Start %s only with its network connected.\n", voter)
 		return nil
 	}
-	cmd.env.printf("  3. Do not start had on them before: their certificates are refused here, but\n" +
-		"     they do not refuse each other. Disable it until then: a boot starts it.\n")
+	cmd.env.printf("  3. Do not start had on those nodes before they rejoin, because together they\n     could form a " +
+		"second cluster. Disable the service so that a boot does not\n     start it.\n")
 	return nil
 }

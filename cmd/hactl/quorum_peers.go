@@ -56,7 +56,7 @@ func (cmd *forceQuorumCmd) queryPeers(ctx context.Context, local nodeFiles) []pe
 	var out []peerReport
 	for _, name := range slices.Sorted(maps.Keys(local.store.State.Nodes)) {
 		if name != local.id.Name {
-			out = append(out, peerReport{Name: name, Voter: voters[name], Err: errors.New("does not answer"),
+			out = append(out, peerReport{Name: name, Voter: voters[name], Err: errors.New("the node is unreachable"),
 				Witness: local.store.State.Nodes[name].Role == cluster.RoleWitness})
 		}
 	}
@@ -93,7 +93,7 @@ func (r *peerReport) query(ctx context.Context, cred *pki.Credentials, addr stri
 	verifyCluster := cfg.VerifyConnection
 	cfg.VerifyConnection = func(cs tls.ConnectionState) error {
 		if node, err := pki.PeerIdentity(cs); err != nil || node.Name != r.Name {
-			return fmt.Errorf("another machine answers at %s", addr)
+			return fmt.Errorf("a different machine responds at %s", addr)
 		}
 		authenticated.Store(true)
 		return verifyCluster(cs)

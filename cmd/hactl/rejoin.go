@@ -68,14 +68,15 @@ func (cmd *rejoinCmd) rejoin(ctx context.Context, local nodeFiles, backupDir str
 	case err != nil:
 		return identity.Identity{}, err
 	case local.storeErr == nil && !byToken:
-		return identity.Identity{}, refusef("if this machine was restored from a backup or a snapshot, "+
-			"or the others refuse its certificate (it "+
-			"was removed, or they went on without it by `hactl cluster force-quorum`), run `hactl token --rejoin "+local.id.Name+
-			"` there and use --token; else start it: `"+text.StartCommand(serviceName(cmd.env.Config))+"`",
-			"nothing is wrong here: %s", local.describeStore())
+		return identity.Identity{}, refusef("if this machine was restored from a backup or snapshot, or the cluster rejects "+
+			"its certificate (after `hactl node remove` or `hactl cluster force-quorum`), run `hactl token --rejoin "+
+			local.id.Name+"` on another member and pass the token with --token. Otherwise, start the agent: `"+
+			text.StartCommand(serviceName(cmd.env.Config))+"`",
+			"this node does not appear to need a rejoin: %s", local.describeStore())
 	case local.cred == nil && !byToken:
-		return identity.Identity{}, refusef("run `hactl token --rejoin "+local.id.Name+"` on another node and use --token",
-			"the old certificate of this node cannot be read, so it proves nothing")
+		return identity.Identity{}, refusef("run `hactl token --rejoin "+local.id.Name+"` on another member and pass "+
+			"the token with --token",
+			"a rejoin token is required, because the previous certificate of this node cannot be read")
 	}
 	if !cmd.env.JSON {
 		cmd.printPlan(local, backupDir, byToken)
@@ -104,41 +105,43 @@ func (cmd *rejoinCmd) run(ctx context.Context) error {
 		return err
 	}
 	if running && !cmd.env.JSON {
-		cmd.env.printf("\nNode %s has rejoined cluster %s, and had is running: see `hactl status`.\nThe old files are in %s.\n",
+		cmd.env.printf("\nNode %s has rejoined cluster %s, and had is running. Check it with `hactl status`.\nThe "+
+			"previous files are in %s.\n",
 			id.Name, sanitize(id.Cluster), backupDir)
 		return nil
 	}
 	if cmd.env.JSON {
 		return cmd.env.printJSON(newSetupResult(id, cmd.env.Config, local.node.DataDir))
 	}
-	cmd.env.printf("\nNode %s of cluster %s has a new identity.\nThe old files are in %s.\n\n"+
-		"Next, here, as %s:\n  %s\n  hactl status\n\n%s\n", id.Name, sanitize(id.Cluster), backupDir, text.AdminAccount,
+	cmd.env.printf("\nNode %s of cluster %s has a new identity.\nThe previous files are in %s.\n\nNext, run these "+
+		"commands on this node as %s:\n  %s\n  hactl status\n\n%s\n", id.Name, sanitize(id.Cluster), backupDir, text.AdminAccount,
 		text.EnableAgentCommand(serviceName(cmd.env.Config)),
-		wrap("It gets the state from the others. "+
-			"The old files may be deleted once nobody wants to know what happened to them.", 0, 0))
+		wrap("The node then receives the cluster state from the other nodes. You can delete the previous files when "+
+			"you no longer need them for troubleshooting.", 0, 0))
 	return nil
 }
 
 func (cmd *rejoinCmd) printPlan(local nodeFiles, backupDir string, byToken bool) {
 	cmd.env.printItem("Node", fmt.Sprintf("%s (%s) of cluster %s", local.id.Name, local.id.Role,
 		cmp.Or(local.id.Cluster, "?")))
-	cmd.env.printItem("Found", local.describeStore())
-	meaning := "with its store the node has forgotten which leaders it voted for and what it confirmed. " +
-		"Under its old identity it could undo what the cluster has decided, so it comes back empty under a new one. " +
-		"The other nodes have everything; they bring it up to date."
+	cmd.env.printItem("Store", local.describeStore())
+	meaning := "The node has lost its Raft store, including the record of its votes. With its previous identity it " +
+		"could overturn decisions of the cluster, so it must rejoin with a new identity. It then receives the " +
+		"complete cluster state from the other nodes."
 	if local.storeErr == nil {
-		meaning = "this node was removed, or the cluster went on without it, or it is to get a new key. What is here may " +
-			"be another history than the cluster's, so it is put aside and the node comes back empty under a new identity. " +
-			"The other nodes bring it up to date."
+		meaning = "The node was removed, or quorum was forced without it, or it needs a new key. Its local state may " +
+			"conflict with the cluster's state, so it must rejoin with a new identity. It then receives the complete " +
+			"cluster state from the other nodes."
 	}
-	cmd.env.printItem("Meaning", meaning)
-	proof := "proven by the old certificate"
+	cmd.env.printItem("Reason", meaning)
+	proof := "the previous certificate"
 	if byToken {
-		proof = "allowed by the token"
+		proof = "the token"
 	}
-	cmd.env.printItem("Then", "1. the cluster takes away the vote of the old identity and refuses its certificate; "+
-		"2. it admits a new identity under the same name, "+proof+"; 3. the old files move to "+backupDir+
-		", nothing is deleted.")
+	cmd.env.printItem("Steps", "1. The cluster removes the vote of the previous identity and revokes its certificate.")
+	cmd.env.printItem("", "2. The cluster admits a new identity with the same name, authorized by "+proof+".")
+	cmd.env.printItem("", "3. The previous files are moved to "+backupDir+
+		". Nothing is deleted.")
 }
 
 // memberAddresses returns the addresses to send the join request to.
@@ -188,9 +191,9 @@ func (cmd *rejoinCmd) replaceIdentity(ctx context.Context, local nodeFiles, memb
 	}
 	if err := replaceNodeFiles(local.node, backupDir, keysFromJoin(j, key), id,
 		identity.Peers{Index: j.Index, Nodes: j.Nodes}); err != nil {
-		return id, refusef("fix the cause, run `hactl token --rejoin "+id.Name+
-			"` on another node, then this again with --token",
-			"the cluster has admitted the new identity, but writing it here ended with: %w", err)
+		return id, refusef("correct the problem, run `hactl token --rejoin "+id.Name+
+			"` on another member, and run this command again with --token",
+			"the cluster has admitted the new identity, but saving it on this node failed: %w", err)
 	}
 	return id, nil
 }
@@ -217,8 +220,8 @@ func (cmd *rejoinCmd) joinWithRetry(ctx context.Context, local nodeFiles, member
 			return j, err
 		case errors.Is(err, transport.ErrLockedOut) && time.Since(started) < blockDuration:
 			if !notified && !cmd.env.JSON {
-				cmd.env.progressf("the other nodes do not listen to this machine for up to a minute, because they had to refuse its " +
-					"agent often: waiting")
+				cmd.env.progressf("waiting: the other nodes have blocked this machine for up to one minute, because " +
+					"they rejected its agent too many times")
 				notified = true
 			}
 		case e.Code != api.CodeNoQuorum && !e.Retryable, tries == maxRetries:
@@ -251,8 +254,8 @@ func (cmd *rejoinCmd) tryMembers(ctx context.Context, local nodeFiles, members [
 		case !errors.As(err, &e):
 			return j, err
 		case e.Code == api.CodeUnauthorized && cmd.Token.ID == "":
-			e.Hint = "the cluster no longer accepts the old certificate: run `hactl token --rejoin " + local.id.Name +
-				"` on another node and use --token"
+			e.Hint = "the cluster no longer accepts the previous certificate. Run `hactl token --rejoin " + local.id.Name +
+				"` on another member and pass the token with --token"
 			return j, err
 		case e.Code != api.CodeUnreachable:
 			return j, err
@@ -273,10 +276,10 @@ func (cmd *rejoinCmd) requestToken(ctx context.Context, local nodeFiles, addr st
 	}
 	token, err := pki.ParseToken(reply.Token)
 	if err != nil {
-		return fmt.Errorf("reading the token of the cluster: %w", err)
+		return fmt.Errorf("parsing the token from the cluster: %w", err)
 	}
 	if token.Fingerprint != pki.Fingerprint(local.cred.CA()) {
-		return refusef("check the address", "the token is of another cluster")
+		return refusef("check that the address belongs to a member of this cluster", "the token belongs to a different cluster")
 	}
 	cmd.Token = token
 	return nil

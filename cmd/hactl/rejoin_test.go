@@ -77,7 +77,7 @@ func TestRejoinRetriesWhileBlocked(t *testing.T) {
 		}
 	}()
 	if code := d.hactl(testContext(t), "--config", m.path("etc/had.toml"), "node", "rejoin", "--yes", "--token",
-		f.token.String(), proxy.Addr().String()); code != 0 || !strings.Contains(d.Err.String(), "do not listen") {
+		f.token.String(), proxy.Addr().String()); code != 0 || !strings.Contains(d.Err.String(), "have blocked this machine") {
 		t.Errorf("%d %s", code, d.Err)
 	}
 }
@@ -179,7 +179,7 @@ func TestAbortedRejoinChangesNothing(t *testing.T) {
 		t.Errorf("without a person: %d %s", code, d.Err)
 	}
 	if code := d.hactl(testContext(t), "--config", m.path("etc/had.toml"), "cluster", "force-quorum"); code != 1 ||
-		!strings.Contains(d.Err.String(), "use another survivor") {
+		!strings.Contains(d.Err.String(), "another surviving member") {
 		t.Errorf("forcing on a damaged store: %d %s", code, d.Err)
 	}
 	if code := d.hactl(testContext(t), "cluster", "force-quorum", "--yes"); code != 64 {

@@ -26,13 +26,14 @@ func (e *env) remoteClient(addr string) (*api.Client, error) {
 	}
 	n, err := config.LoadNode(e.Config)
 	if err != nil {
-		return nil, refusef("run hactl as "+text.AdminAccount+" on a node of the cluster, or name its had.toml with --config",
-			"--server needs the certificates of a node: %w", err)
+		return nil, refusef("run hactl as "+text.AdminAccount+" on a cluster node, or specify the node's had.toml with "+
+			"--config, or use a user certificate with --cert",
+			"--server requires a certificate, and this node's certificate cannot be loaded: %w", err)
 	}
 	cred, err := pki.LoadCredentials(n.TLS.CA, n.TLS.Cert, n.TLS.Key)
 	if err != nil {
-		return nil, refusef("run hactl as "+text.AdminAccount+" on a node of the cluster",
-			"--server needs the certificates of a node: %w", err)
+		return nil, refusef("run hactl as "+text.AdminAccount+" on a cluster node, or use a user certificate with --cert",
+			"--server requires a certificate, and this node's certificate cannot be loaded: %w", err)
 	}
 	return memberClient(cred, withPort(addr, n.Port)), nil
 }
@@ -45,7 +46,7 @@ func (e *env) userClient(addr string) (*api.Client, error) {
 	}
 	cfg, err := pki.UserClientConfig(text, transport.ALPNAPI)
 	if err != nil {
-		return nil, refusef("use a file that `hactl user add` has written", "reading %s: %w", e.Cert, err)
+		return nil, refusef("use a certificate file that was created by `hactl user add`", "reading %s: %w", e.Cert, err)
 	}
 	return newTLSClient(rejectWitness(cfg), addr), nil
 }
@@ -73,7 +74,7 @@ func rejectWitness(cfg *tls.Config) *tls.Config {
 		//safeguard:answered-by-a-witness
 		if err == nil && node.Admission.Role == string(cluster.RoleWitness) {
 			return api.Errorf(api.CodeRefused, "use the address of a member, or run hactl on the witness itself",
-				"%s is a witness: its answers are not trusted", node.Name)
+				"node %s is a witness, and hactl does not trust responses from a remote witness", node.Name)
 		}
 		return verifyCluster(cs)
 	}
@@ -91,9 +92,9 @@ func newTLSClient(cfg *tls.Config, addr string) *api.Client {
 	return api.NewClient("the agent at "+addr, func(ctx context.Context) (net.Conn, error) {
 		c, err := (&tls.Dialer{Config: cfg}).DialContext(ctx, "tcp", addr)
 		if errors.Is(err, pki.ErrUntrustedNode) {
-			return nil, api.Errorf(api.CodeUnauthorized, "if the keys were replaced after this file was made, an "+
-				"administrator makes a new one with `hactl user remove` and `hactl user add`; if not, somebody else answers "+
-				"at that address", "%v", err)
+			return nil, api.Errorf(api.CodeUnauthorized, "if the cluster keys were rotated after this certificate was "+
+				"created, an administrator must replace it with `hactl user remove` and `hactl user add`. Otherwise, "+
+				"the server at that address does not belong to your cluster", "%v", err)
 		} else if err != nil {
 			return nil, fmt.Errorf("connecting to %s: %w", addr, err)
 		}

@@ -130,30 +130,32 @@ func (cmd *renderCmd) run(ctx context.Context) error {
 	}
 	pools, err := httpdconf.FindPools(c, nodes, cmd.options)
 	if err != nil {
-		return refusef("`hactl help config render mod_jk` lists the options that say what the configuration does not", "%w", err)
+		return refusef("supply the missing information with options. Run `hactl config render mod_jk --help` to see them", "%w", err)
 	}
 	if err := httpdconf.CheckConflicts(pools); cmd.ForApache && err != nil {
-		return refusef("give the probe of each a page below its own path, or print each alone with --group and --path",
+		return refusef("give each group's probe a URL under that group's own path, or render each group separately "+
+			"with --group and --path",
 			"%w", err)
 	}
 	if name := httpdconf.OverlongWorkerName(pools); cmd.NeedsAJP && name != "" {
-		return refusef("rename the group", "mod_jk refuses a worker with the name %s, of more than %d bytes", name,
+		return refusef("use a shorter group name", "the worker name %s is too long: mod_jk allows at most %d bytes", name,
 			httpdconf.MaxWorkerNameLength)
 	}
 	if i := slices.IndexFunc(pools, func(p httpdconf.Pool) bool { return p.AJP == 0 }); cmd.NeedsAJP && i >= 0 {
-		return refusef("add a probe of type ajp, or use --ajp-port 8009", "no probe of group %s names the port for AJP",
+		return refusef("add a probe of type ajp, or specify the port, for example --ajp-port 8009", "cannot determine the AJP port of group %s: "+
+			"it has no AJP probe",
 			pools[i].Name)
 	}
 	text := cmd.Render(pools)
 	if text == "" {
-		return refusef("choose one with --node: "+strings.Join(nodes, ", "), "no Tomcat runs on %q", cmd.Node)
+		return refusef("use --node with one of these nodes: "+strings.Join(nodes, ", "), "node %q does not run a Tomcat", cmd.Node)
 	}
 	if cmd.env.JSON {
 		return cmd.env.printJSON(map[string]string{"text": text})
 	}
 	cmd.env.printf("%s", text) // Print nothing else, so that stdout can be redirected to a file.
 	for _, p := range pools {
-		cmd.env.progressf("%s; if that is wrong, correct it with these options", p.Summary())
+		cmd.env.progressf("%s. If these values are wrong, override them with these options.", p.Summary())
 	}
 	return nil
 }
@@ -181,7 +183,7 @@ func (cmd *renderCmd) loadCluster(ctx context.Context) (config.Cluster, []string
 		return config.Cluster{}, nil, err
 	}
 	if st.Config == 0 {
-		return config.Cluster{}, nil, refusef("name the file that you will apply: --file FILE",
+		return config.Cluster{}, nil, refusef("use --file FILE to render from a configuration that is not applied yet",
 			"no configuration has been applied yet")
 	}
 	all, err := (&configCmd{env: cmd.env}).fetchVersions(ctx)

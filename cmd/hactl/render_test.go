@@ -71,7 +71,7 @@ probe = [{ type = "ajp" }]
 		"config render mod_proxy --reply-timeout 5m":          " timeout=300 ",
 		"config render server.xml":                            `jvmRoute="n1"`,
 		"config render server.xml --node n2 --http-port 8080": `port="8080" address="127.0.0.1"`,
-		"config render server.xml --node w1":                  "no Tomcat runs on",
+		"config render server.xml --node w1":                  "does not run a Tomcat",
 		"config render mod_jk --group shop":                   `group "shop" does not exist. Available groups: web`,
 		"config render mod_jk --address n2":                   "for example tomcat1=10.0.0.11",
 	} {
@@ -124,7 +124,7 @@ func TestRenderRoutesEachApplication(t *testing.T) {
 		"the general one first": {"root shop", "/health /shop/health", "ProxyPass \"/shop\" \"balancer://shop/shop\""},
 		"the same path":         {"root shop", "/health /health", "the groups root and shop both serve /"},
 		"a long name":           {strings.Repeat("g", 58), "/health", "BalancerMember"},
-		"too long for mod_jk":   {strings.Repeat("g", 58), "/health", "of more than 60 bytes"},
+		"too long for mod_jk":   {strings.Repeat("g", 58), "/health", "at most 60 bytes"},
 		"a name of mod_jk":      {"jk-manager shop", "/health /shop/health", "need a worker named jk-manager"},
 	} {
 		text, paths := "name = \"idm\"\nnodes = [\"n1\", \"n2\"]\n", strings.Fields(c.paths)

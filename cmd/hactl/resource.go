@@ -25,7 +25,7 @@ func resourceCommand(e *env) *cli.Command {
 				Action: listAction(e, api.Status.AllResources,
 					func(_ api.Status, all []api.ResourceStatus) {
 						if len(all) == 0 {
-							e.printf("No resources yet.\n")
+							e.printf("No resources are configured.\n")
 							return
 						}
 						e.printResources(all)
@@ -87,8 +87,8 @@ func findResource(st api.Status, arg string) (group, name string, err error) {
 	case 1:
 		return groups[0], name, nil
 	}
-	return "", "", api.Errorf(api.CodeInvalid, "name the group too: "+strings.Join(groups, "/"+name+" or ")+"/"+name,
-		"several groups have a resource %q: %s", arg, strings.Join(groups, ", "))
+	return "", "", api.Errorf(api.CodeInvalid, "include the group name: "+strings.Join(groups, "/"+name+" or ")+"/"+name,
+		"the resource name %q is ambiguous: it exists in the groups %s", arg, strings.Join(groups, ", "))
 }
 
 // resourceStateGoal is reached when the resource is in the wanted state on node or, if node is empty, on all
@@ -116,10 +116,11 @@ func resourceStateGoal(group, name, node string, want cluster.ResourceState) goa
 		case progress != "":
 			return progress, true, nil
 		case node != "": // The status lists a resource only on the nodes where it should run.
-			return fmt.Sprintf("%s does not run on %s while group %s is elsewhere; the order is kept",
+			return fmt.Sprintf("%s does not run on %s while another node owns group %s. The request was saved and "+
+				"applies when the group moves to that node",
 				name, node, group), true, nil
 		default:
-			return name + " is not shown yet", false, nil
+			return name + " has not appeared in the status yet", false, nil
 		}
 	}
 }

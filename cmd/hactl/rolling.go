@@ -97,16 +97,16 @@ func (cmd *rollingCmd) trackReachability(err error) {
 	switch {
 	case err == nil:
 		if cmd.warnedUnreachable {
-			cmd.env.progressf("the agent answers again")
+			cmd.env.progressf("the agent is reachable again")
 		}
 		cmd.unreachableSince, cmd.warnedUnreachable = time.Time{}, false
 	case cmd.unreachableSince.IsZero():
 		cmd.unreachableSince = time.Now()
 	case !cmd.warnedUnreachable && time.Since(cmd.unreachableSince) >= cmd.env.ElectionTimeout:
 		cmd.warnedUnreachable = true
-		cmd.env.progressf("no answer for %s: %s", timefmt.Duration(time.Since(cmd.unreachableSince)), sanitize(err.Error()))
-		cmd.env.progressf("  what to do: if this agent stays away, press Ctrl-C here, and run `hactl rolling run --continue` on " +
-			"another node")
+		cmd.env.progressf("the agent has been unreachable for %s: %s", timefmt.Duration(time.Since(cmd.unreachableSince)), sanitize(err.Error()))
+		cmd.env.progressf("  what to do: if the agent does not come back, press Ctrl-C and run `hactl rolling run " +
+			"--continue` on another node")
 	}
 }
 
@@ -130,7 +130,7 @@ func (cmd *rollingCmd) run(ctx context.Context) error {
 	}
 	if cmd.Continue {
 		if st.Rolling == nil {
-			return refusef("`hactl events` shows how it ended", "no rolling run is in progress")
+			return refusef("run `hactl events` to see the result of the last run", "no rolling run is in progress")
 		}
 		if err := cmd.adoptRun(ctx, st.Rolling.RollingRun); err != nil {
 			return err
@@ -144,8 +144,8 @@ func (cmd *rollingCmd) run(ctx context.Context) error {
 func (cmd *rollingCmd) startRun(ctx context.Context, st api.Status) error {
 	for _, n := range st.Nodes {
 		if why := outOfServiceReason(st, n); why != "" && len(cmd.Nodes) == 0 && st.Rolling == nil {
-			return refusef("name the nodes with --nodes, with or without this one",
-				"%s is %s, and the run would put it back into service", n.Name, why)
+			return refusef("use --nodes to select the nodes explicitly, with or without this node",
+				"node %s is %s, and the rolling run would put it back into service", n.Name, why)
 		}
 		if len(cmd.Nodes) == 0 || slices.Contains(cmd.Nodes, n.Name) {
 			cmd.Run.Turns = append(cmd.Run.Turns, cluster.RollingTurn{Node: n.Name})
@@ -174,7 +174,7 @@ func outOfServiceReason(st api.Status, n api.NodeStatus) string {
 	case n.State == api.NodePaused, slices.ContainsFunc(n.Flags, api.IsDrainFlag):
 		return "paused or drained"
 	case slices.ContainsFunc(st.Maintenance, func(m cluster.Maintenance) bool { return m.Scope == here }):
-		return "in maintenance"
+		return "in maintenance mode"
 	}
 	return ""
 }
@@ -190,7 +190,7 @@ func (cmd *rollingCmd) followRun(ctx context.Context) error {
 	for {
 		st, err := cmd.env.fetchStatus(ctx)
 		if err == nil && st.Stale {
-			err = errors.New(st.Node + " knows no leader")
+			err = errors.New(st.Node + " cannot reach a leader")
 		}
 		if ctx.Err() == nil {
 			cmd.trackReachability(err)
@@ -200,8 +200,9 @@ func (cmd *rollingCmd) followRun(ctx context.Context) error {
 		case st.Rolling == nil:
 			return cmd.reportOutcome(ctx, last, st, time.Since(started))
 		case !st.Rolling.Stopped.IsZero():
-			return refusef("`hactl rolling end`; then repair it, `hactl node resume` it, and run the rest with --nodes",
-				"the run has stopped: %s", st.Rolling.Stopped)
+			return refusef("run `hactl rolling end`. Then repair the node, resume it with `hactl node resume`, and "+
+				"start a new run for the remaining nodes with --nodes",
+				"the rolling run has stopped: %s", st.Rolling.Stopped)
 		default:
 			last = st.Rolling
 			turn := *last.Current()
@@ -214,9 +215,9 @@ func (cmd *rollingCmd) followRun(ctx context.Context) error {
 			}
 		}
 		if !cmd.env.waitForNextPoll(ctx) {
-			const hint = "`hactl rolling run --continue` goes on, `hactl rolling end` ends it"
+			const hint = "run `hactl rolling run --continue` to continue the run, or `hactl rolling end` to abort it"
 			if errors.Is(ctx.Err(), context.DeadlineExceeded) {
-				return api.Errorf(api.CodeTimeout, hint, "not done after %s", timefmt.Duration(time.Since(started)))
+				return api.Errorf(api.CodeTimeout, hint, "timed out after %s", timefmt.Duration(time.Since(started)))
 			}
 			return refusef(hint, "interrupted")
 		}
@@ -229,13 +230,13 @@ func (cmd *rollingCmd) reportOutcome(ctx context.Context, last *api.RollingStatu
 	left, failed := cmd.unfinishedNodes(last, st)
 	switch {
 	case len(left) > 0:
-		return refusef("run the rest with --nodes "+strings.Join(left, ",")+"; `hactl events` says who ended it",
-			"the run was ended before its time: %s not done", strings.Join(left, " and "))
+		return refusef("start a new run for the remaining nodes with --nodes "+strings.Join(left, ",")+". `hactl events` shows who aborted the run",
+			"the rolling run was aborted before it completed %s", strings.Join(left, " and "))
 	case len(failed) > 0: // These were tolerated by --max-failed.
-		return refusef("repair it and `hactl node resume` it; then run the command with --nodes "+strings.Join(failed, ","),
-			"the run has ended, and it has failed on %s", strings.Join(failed, " and "))
+		return refusef("repair each failed node and resume it with `hactl node resume`. Then run the command again with --nodes "+strings.Join(failed, ","),
+			"the rolling run has finished, but failed on %s", strings.Join(failed, " and "))
 	}
-	return cmd.env.handleReply(ctx, api.Reply{Message: "every node is done after " + timefmt.Duration(elapsed)}, false, nil)
+	return cmd.env.handleReply(ctx, api.Reply{Message: "the rolling run completed on all nodes after " + timefmt.Duration(elapsed)}, false, nil)
 }
 
 // unfinishedNodes returns the nodes that a run did not complete, and those on which it failed. last is the
@@ -333,7 +334,7 @@ func (cmd *rollingCmd) checkSameCommands(r cluster.RollingRun) error {
 	if slices.Equal(r.Command, cmd.Run.Command) && r.Pre == cmd.Run.Pre && r.Post == cmd.Run.Post {
 		return nil
 	}
-	return refusef("`hactl events` says who did that", "this run was ended, and another run has begun")
+	return refusef("run `hactl events` to see who started the new run", "this rolling run was aborted, and a different run has started")
 }
 
 // printRollingRun prints the command of a rolling run and the progress of each node. r is nil if there is no run.

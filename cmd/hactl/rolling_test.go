@@ -42,10 +42,10 @@ func TestRollingReportsUnreachableAgent(t *testing.T) {
 	}
 	look("the command for n1 has ended (0 of 1 done)")
 	w.SetReadError(errAway)
-	look("the leader is away\n  what to do: if this agent stays away, press Ctrl-C here, and run `hactl rolling run " +
+	look("the leader is away\n  what to do: if the agent does not come back, press Ctrl-C and run `hactl rolling run " +
 		"--continue` on another node")
 	w.SetReadError(nil)
-	look("the agent answers again")
+	look("the agent is reachable again")
 	stop()
 	if code := <-done; code != exitFailed || strings.Count(d.Err.String(), "what to do: if") != 1 {
 		t.Errorf("exit code %d: %s", code, d.Err)
@@ -60,8 +60,8 @@ func TestRollingReportsUnfinishedNodes(t *testing.T) {
 		want string
 	}{
 		"another node waits": {cluster.RollingWaiting, exitFailed,
-			"the run was ended before its time: n2 not done"},
-		"the last one is on its way back": {cluster.RollingResuming, 0, "every node is done"},
+			"aborted before it completed n2"},
+		"the last one is on its way back": {cluster.RollingResuming, 0, "completed on all nodes"},
 	} {
 		w := healthyBackend()
 		w.Update(func(s *api.Status) {
@@ -103,7 +103,7 @@ func TestRollingReportsToleratedFailure(t *testing.T) {
 		}
 		d := newFixture(t, w)
 		code := d.hactl(testContext(t), "rolling", "run", "--continue", "--yes")
-		if code != exitFailed || !strings.Contains(d.Err.String(), "it has failed on n1") {
+		if code != exitFailed || !strings.Contains(d.Err.String(), "but failed on n1") {
 			t.Errorf("%s: exit code %d: %s%s", name, code, d.Out, d.Err)
 		}
 	}
@@ -139,7 +139,7 @@ func TestRollingMayFinishBetweenPolls(t *testing.T) {
 		}
 		d := newFixture(t, w)
 		code := d.hactl(testContext(t), "rolling", "run", "--continue", "--yes", "--ready-within", "1ns")
-		if code != 0 || !strings.Contains(d.Out.String(), "every node is done") {
+		if code != 0 || !strings.Contains(d.Out.String(), "completed on all nodes") {
 			t.Errorf("%s: exit code %d: %s%s", name, code, d.Out, d.Err)
 		}
 	}
@@ -181,7 +181,7 @@ func TestRollingStopsWhenNodeIsNotReady(t *testing.T) {
 	}
 	d := newFixture(t, w)
 	code := d.env().run(testContext(t), []string{"rolling", "run", "--continue", "--yes", "--ready-within", "100ms"})
-	if code != exitFailed || !strings.Contains(d.Err.String(), "the run has stopped") {
+	if code != exitFailed || !strings.Contains(d.Err.String(), "the rolling run has stopped") {
 		t.Errorf("exit code %d: %s", code, d.Err)
 	}
 }
@@ -195,7 +195,7 @@ func TestRollingRebootTimesOut(t *testing.T) {
 	})
 	d := newFixture(t, w)
 	code := d.env().run(testContext(t), []string{"rolling", "run", "--continue", "--yes", "--ready-within", "100ms"})
-	if code != exitFailed || !strings.Contains(d.Err.String(), "n1 has not booted") {
+	if code != exitFailed || !strings.Contains(d.Err.String(), "n1 has not rebooted") {
 		t.Errorf("exit code %d: %s", code, d.Err)
 	}
 }
@@ -238,7 +238,7 @@ func TestRollingRejectsOtherUsersCommands(t *testing.T) {
 		runs bool
 		want string
 	}{
-		"a run that has taken the place of one's own": {"anna", []string{"--", "true"}, false, "another run"},
+		"a run that has taken the place of one's own": {"anna", []string{"--", "true"}, false, "a different run"},
 		"one that an operator has begun":              {"anna", []string{"--continue"}, false, "started by anna: touch"},
 		"the same, knowingly":                         {"anna", []string{"--continue", "--yes"}, true, ""},
 		"one of root":                                 {"root on n2", []string{"--continue"}, true, ""},
@@ -311,7 +311,7 @@ func TestRollingStopsOnFailureAfterReboot(t *testing.T) {
 		}
 		d := newFixture(t, w)
 		d.hactl(testContext(t), "rolling", "run", "--continue", "--yes")
-		if strings.Contains(d.Err.String(), "after the boot of n1") != fails {
+		if strings.Contains(d.Err.String(), "after n1 had rebooted") != fails {
 			t.Errorf("exit code %s: %s", code, d.Err)
 		}
 	}

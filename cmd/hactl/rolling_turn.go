@@ -70,8 +70,8 @@ func (cmd *rollingCmd) runTurn(ctx context.Context, st api.Status, turn cluster.
 		err = cmd.runCommand(ctx, st, turn.Node, r.Command)
 		if err != nil && r.Reboot {
 			if !isDisconnect(err) && cmd.hasRebooted(ctx, turn.Node) {
-				return refusef("the cluster has taken it back: look at it. `hactl rolling end` ends the run; then resume the node "+
-					"that is drained", "the command has failed after the boot of %s: %v", turn.Node, err)
+				return refusef("check the node, because the cluster has already put it back into service. To abort the "+
+					"run, use `hactl rolling end`, then resume any node that is still drained", "the command failed after %s had rebooted: %v", turn.Node, err)
 			}
 			if wentDown := cmd.waitForShutdown(ctx, turn.Node); wentDown {
 				err = nil // The reboot broke the command's connection.
@@ -93,7 +93,7 @@ func (cmd *rollingCmd) runTurn(ctx context.Context, st api.Status, turn cluster.
 func (cmd *rollingCmd) confirmRerun(ctx context.Context, node string) error {
 	//safeguard:command-runs-twice
 	if !cmd.Continue || cmd.lastStarted != "" {
-		return refusef("`hactl status` shows how far that one is", "another hactl has taken this run over")
+		return refusef("run `hactl rolling status` to see the progress", "another hactl process has taken over this rolling run")
 	}
 	if !cmd.Yes {
 		if err := cmd.env.newPrompter().confirm(ctx, "The command for "+node+
@@ -103,7 +103,7 @@ func (cmd *rollingCmd) confirmRerun(ctx context.Context, node string) error {
 			return err
 		}
 	}
-	cmd.env.progressf("the command was interrupted on %s: it is run again", node)
+	cmd.env.progressf("the command for %s was interrupted. Running it again", node)
 	return nil
 }
 
@@ -123,17 +123,18 @@ func (cmd *rollingCmd) checkReadyTimeout(ctx context.Context, turn cluster.Rolli
 		if took < cmd.ReadyTimeout {
 			return nil
 		}
-		return refusef("look at that machine; then `hactl rolling run --continue` goes on, `hactl rolling end` ends the run",
-			"%s has not booted %s after the command", turn.Node, timefmt.Duration(took))
+		return refusef("check that machine. Then run `hactl rolling run --continue` to continue the run, or `hactl "+
+			"rolling end` to abort it",
+			"%s has not rebooted within %s after the command", turn.Node, timefmt.Duration(took))
 	}
 	if took >= cmd.ReadyTimeout {
 		return cmd.reportResult(ctx, turn, cluster.RollingFailed,
-			fmt.Errorf("not ready %s after the command: %s", timefmt.Duration(took), waits))
+			fmt.Errorf("the node did not become ready within %s after the command: %s", timefmt.Duration(took), waits))
 	}
 	if took >= slowNodeWarningDelay && !cmd.warnedSlowNode {
 		cmd.warnedSlowNode = true
-		cmd.env.progressf("  what to do: if the command has broken it, press Ctrl-C and run `hactl rolling end` before you "+
-			"repair it: as soon as %s is ready the next node has its turn", turn.Node)
+		cmd.env.progressf("  what to do: if the command broke %s, press Ctrl-C and run `hactl rolling end` before you "+
+			"repair the node. Otherwise, the run continues with the next node as soon as this node is ready", turn.Node)
 	}
 	return nil
 }

@@ -60,9 +60,9 @@ func readSecret(ctx context.Context, from io.Reader) (string, error) {
 	case err != nil:
 		return "", err
 	case len(b) > maxSecretSize:
-		return "", fmt.Errorf("more than %d bytes", maxSecretSize)
+		return "", fmt.Errorf("the input is longer than %d bytes", maxSecretSize)
 	case strings.TrimSpace(string(b)) == "":
-		return "", errors.New("there is nothing")
+		return "", errors.New("the input is empty")
 	}
 	return string(b), nil
 }

@@ -29,7 +29,7 @@ func TestTokenSources(t *testing.T) {
 		"file":                {args: []string{"--token-file", file}},
 		"stdin":               {args: []string{"--token", "-"}, stdin: want.String() + "\n"},
 		"both":                {args: []string{"--token", "-", "--token-file", file}, fault: "cannot be combined"},
-		"an empty stdin":      {args: []string{"--token", "-"}, fault: "there is nothing"},
+		"an empty stdin":      {args: []string{"--token", "-"}, fault: "the input is empty"},
 		"a file that is none": {args: []string{"--token-file", file + "x"}, fault: "tokenx"},
 		"a large file":        {args: []string{"--token-file", big}, fault: "more than 4096 bytes"},
 	} {

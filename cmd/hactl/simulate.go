@@ -73,7 +73,7 @@ func (cmd *simulateCmd) printResult(r forecast.Result) {
 		cmd.printStep(s)
 	}
 	starts := false
-	t := table{head: []string{"GROUP", "FROM", "TO", "CLIENTS NOTICE"}}
+	t := table{head: []string{"GROUP", "FROM", "TO", "DOWNTIME"}}
 	for _, g := range r.Groups[:min(maxSimulationRows, len(r.Groups))] {
 		to := g.Owner
 		if g.Down {
@@ -86,13 +86,13 @@ func (cmd *simulateCmd) printResult(r forecast.Result) {
 	if len(r.Groups) > 0 {
 		cmd.env.printTable(t)
 	} else {
-		cmd.env.printf("No client of a floating address notices anything, and no group moves.\n")
+		cmd.env.printf("No group moves, and no virtual IP has downtime.\n")
 	}
 	if starts {
-		cmd.env.printItem("Note", "--start says how long a service takes to start")
+		cmd.env.printItem("Note", "To include the startup time of the service, use --start.")
 	}
 	if len(r.Steps) > maxSimulationRows || len(r.Groups) > maxSimulationRows {
-		cmd.env.printItem("Note", fmt.Sprintf("%s and %s in all: -o json shows them", pluralize(len(r.Steps), "step"),
+		cmd.env.printItem("Note", fmt.Sprintf("The output is truncated. Use -o json to see all %s and %s.", pluralize(len(r.Steps), "step"),
 			pluralize(len(r.Groups), "group")))
 	}
 	for _, n := range r.Notes {
@@ -151,11 +151,11 @@ func (cmd *simulateCmd) printStep(s forecast.Step) {
 func describeDowntime(g forecast.Outcome) string {
 	switch {
 	case g.Down:
-		return "it is down"
+		return "the group stays down"
 	case g.Outage == 0:
-		return "nothing"
+		return "none"
 	case g.Starts:
-		return fmt.Sprintf("about %s, and the start of the service", timefmt.Duration(g.Outage))
+		return fmt.Sprintf("about %s, plus the startup time of the service", timefmt.Duration(g.Outage))
 	}
 	return fmt.Sprintf("about %s", timefmt.Duration(g.Outage))
 }

@@ -34,7 +34,7 @@ func stateColor(word string) string {
 	switch word {
 	case "online", "up", "healthy", "ok":
 		return green
-	case "failed", "down", "dead", "hung", "frozen", "no", "fault":
+	case "failed", "down", "dead", "hung", "frozen", "no", "error":
 		return red
 	case "partial-online", "pending", "paused", "draining", "drained", "joining", "degraded", "starting", "online-pending",
 		"offline-pending", "unknown", "warn":

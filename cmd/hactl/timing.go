@@ -66,10 +66,9 @@ func (cmd *timingCmd) run(ctx context.Context) error {
 
 func (cmd *timingCmd) printReport(r api.TimingReport) {
 	t := r.Timing
-	cmd.env.printf("%s  %s\n%s    %s\n", cmd.env.colorize(bold, "Timing profile"), t.Profile,
-		cmd.env.colorize(bold, "Kernel lease"),
-		describeKernelLease(t.Layer))
-	cmd.env.printf("%s          %s\n\n", cmd.env.colorize(bold, "Pauses"), toleratedPauses(t))
+	cmd.env.printf("%s %s\n", cmd.env.colorize(bold, "Timing profile:"), t.Profile)
+	cmd.env.printf("%s %s\n", cmd.env.colorize(bold, "Split-brain protection:"), describeKernelLease(t.Layer))
+	cmd.env.printf("%s %s\n\n", cmd.env.colorize(bold, "Tolerated pause:"), toleratedPauses(t))
 	cmd.env.printTable(timingTable(t))
 	cmd.env.printf("\n")
 	shown := r.Groups
@@ -77,12 +76,12 @@ func (cmd *timingCmd) printReport(r api.TimingReport) {
 		shown = []api.GroupTiming{{Assumes: r.Assumes, Outages: r.Outages}}
 	}
 	for _, g := range shown {
-		title := "Assumed: "
+		title := "Assumptions: "
 		if len(g.Groups) > 0 {
 			title = "Group " + strings.Join(g.Groups, ", ") + ": "
 		}
 		cmd.env.printf("%s\n", wrap(title+g.Assumes, 0, 2))
-		out := table{head: []string{"FAULT", "BEST", "TYPICAL", "WORST"}}
+		out := table{head: []string{"SCENARIO", "BEST", "TYPICAL", "WORST"}}
 		for _, o := range g.Outages {
 			out.add(o.Fault, formatEstimate(o.Best), formatEstimate(o.Typical), formatEstimate(o.Worst))
 		}
@@ -101,19 +100,20 @@ func (cmd *timingCmd) printExplanation(r api.TimingReport) {
 		explained = slices.Insert(slices.Clone(explained), 1, r.Groups[i].Outages[1])
 		patient := t
 		patient.Lease = t.Patient
-		wait += " (" + formatEstimate(patient.TakeoverWait(0)) + " where it also runs an exclusive service)"
+		wait += " (" + formatEstimate(patient.TakeoverWait(0)) + " if the node also runs an exclusive service)"
 	}
 	for _, o := range explained {
 		cmd.env.printf("%-13s  %s\n", o.Fault, wrap(o.How, 15, 15))
 	}
-	text := "Outages as clients see them, on a quiet LAN. Estimates but for the lease: no node acts for a silent one " +
-		"before " + wait + " after its last heartbeat."
+	text := "The tables show the estimated downtime for clients on a lightly loaded LAN. One limit is guaranteed: no " +
+		"node takes over from an unreachable node earlier than " + wait + " after that node's last heartbeat."
 	if len(r.Groups) == 0 {
-		text += " `hactl timing --file cluster.toml` uses the probes of your groups."
+		text += " To get estimates for the probes of your groups, run `hactl timing --file cluster.toml`."
 	}
 	cmd.env.printf("\n%s\n", wrap(text, 0, 0))
 	for _, node := range slices.Sorted(maps.Keys(r.Slower)) {
-		cmd.env.printf("%s\n", wrap(fmt.Sprintf("Node %s has no gate, and therefore longer leases: %s instead of %s.", node,
+		cmd.env.printf("%s\n", wrap(fmt.Sprintf("Node %s does not use the nftables filter, so failover from that node "+
+			"starts after %s instead of %s.", node,
 			formatEstimate(r.Slower[node]), formatEstimate(t.TakeoverWait(0))), 0, 0))
 	}
 }
@@ -121,17 +121,17 @@ func (cmd *timingCmd) printExplanation(r api.TimingReport) {
 // toleratedPauses describes guarantee L4 for a timing.
 func toleratedPauses(t lease.Timing) string {
 	if t.PauseTolerance() == 0 {
-		return "not tolerated: even a short pause can cause a failover"
+		return "none (even a short pause can cause a failover)"
 	}
-	return fmt.Sprintf("up to %s cause no failover or restart, with default probes", t.PauseTolerance())
+	return fmt.Sprintf("up to %s without a failover or restart (with default probes)", t.PauseTolerance())
 }
 
 // describeKernelLease describes how the kernel enforces lease expiry.
 func describeKernelLease(l lease.Layer) string {
 	if l == lease.Filter {
-		return "gate: the kernel counts milliseconds"
+		return "nftables"
 	}
-	return "address lifetime: the kernel counts whole seconds"
+	return "address lifetime"
 }
 
 // loadTiming returns the timing of the selected profile, file or running cluster, and its groups. For slower,
@@ -211,7 +211,7 @@ func hasExclusiveService(g config.Group) bool {
 // and stop times.
 func groupWorkload(g config.Group, given api.Workload) (l api.Workload, assumes string, detectsHang bool) {
 	var slowest time.Duration // The longest time to detect a hang.
-	assumes = "hot standby; no probe detects a hang"
+	assumes = "hot standby, without a probe that detects a hang"
 	for _, r := range g.Resources {
 		if r.ResourcePolicy.Address {
 			continue
@@ -235,7 +235,8 @@ func groupWorkload(g config.Group, given api.Workload) (l api.Workload, assumes 
 			slowest = took
 			l.Interval, l.Timeout, l.Fall = p.Interval, p.Timeout, p.Fall
 			l.FailureDelay = p.FailureDelay
-			assumes = fmt.Sprintf("hot standby; the probe %s of %s detects a hang: every %s, %d failures in a row, timeout %s",
+			assumes = fmt.Sprintf("hot standby. Probe %s of resource %s detects a hang (interval %s, failure threshold "+
+				"%d, timeout %s)",
 				p.Name, r.Name, p.Interval, p.Fall, p.Timeout)
 		}
 	}
@@ -245,10 +246,10 @@ func groupWorkload(g config.Group, given api.Workload) (l api.Workload, assumes 
 	l.Start, l.Stop = given.Start, given.Stop
 	assumes = "cold standby that starts in " + l.Start.String()
 	if l.Start == 0 {
-		assumes = "cold standby; --start adds the time that the service needs to start"
+		assumes = "cold standby (use --start to include the startup time of the service)"
 	}
 	if slowest > 0 {
-		assumes += fmt.Sprintf("; it is started again after %s of silence (hung_timeout)", l.Hung)
+		assumes += fmt.Sprintf(". A hung service is restarted after %s (hung_timeout)", l.Hung)
 	}
 	return l, assumes, slowest > 0
 }
@@ -265,16 +266,16 @@ func timingTable(t lease.Timing) table {
 		what string
 	}
 	all := []value{
-		{"heartbeat", t.Heartbeat, "between two heartbeats of a node to the voters"},
-		{"lease", t.Lease, "a lease holds this long after one that a majority answered"},
-		{"extended_lease", t.Patient, "the same while this node runs an exclusive service, or no voter may fail"},
-		{"max_lease", t.Longest, "the same while an agent ends in order"},
-		{"suspect_after", t.Suspect, "silence after which a node is not chosen"},
-		{"raft_heartbeat", t.RaftHeartbeat, "a follower stands for election after 1-2x"},
-		{"raft_election", t.RaftElection, "a candidate tries again after 1-2x"},
-		{"raft_leader_lease", t.RaftLease, "a leader without quorum steps down"},
+		{"heartbeat", t.Heartbeat, "Interval between a node's heartbeats"},
+		{"lease", t.Lease, "Lease duration after a quorum acknowledges a heartbeat"},
+		{"extended_lease", t.Patient, "Lease duration with an exclusive service or no spare voter"},
+		{"max_lease", t.Longest, "Lease duration while an agent stops gracefully"},
+		{"suspect_after", t.Suspect, "Time without heartbeats until a node gets no new groups"},
+		{"raft_heartbeat", t.RaftHeartbeat, "A follower starts an election after 1-2 times this value"},
+		{"raft_election", t.RaftElection, "A candidate retries after 1-2 times this value"},
+		{"raft_leader_lease", t.RaftLease, "Time after which a leader without quorum steps down"},
 	}
-	values := table{head: []string{"VALUE", "TIME", "MEANING"}}
+	values := table{head: []string{"SETTING", "VALUE", "DESCRIPTION"}}
 	for _, x := range all {
 		values.add(x.name, x.d.String(), x.what)
 	}

@@ -47,13 +47,13 @@ func TestTimingUsesGroupProbes(t *testing.T) {
 	w := healthyBackend()
 	w.ConfigText = probedGroups
 	d := newFixture(t, w)
-	web := "Group web: hot standby; the probe ajp of tomcat detects a hang: every 200ms, 5 failures in a row, timeout " +
-		"100ms"
+	web := "Group web: hot standby. Probe ajp of resource tomcat detects a hang (interval 200ms, failure threshold 5, " +
+		"timeout 100ms)"
 	for args, want := range map[string][]string{
-		"timing":                {web, "hang 918ms", "Group db: cold standby; --start adds"},
-		"timing --file " + file: {web, "hang 918ms", "Group db: cold standby; --start adds"},
+		"timing":                {web, "hang 918ms", "Group db: cold standby (use --start"},
+		"timing --file " + file: {web, "hang 918ms", "Group db: cold standby (use --start"},
 		"timing --lease-enforcement gate --file " + file: {"shared-loss 9",
-			"126ms (1.01s where it also runs an exclusive service)"},
+			"126ms (1.01s if the node also runs an exclusive service)"},
 		"timing --start 4s": {web, "Group db: cold standby that starts in 4s"},
 		"timing --profile lan": {"Assumed: a hot standby, and a default HTTP probe",
 			"--file cluster.toml"},

@@ -130,20 +130,19 @@ func (cmd *tokenCmd) run(ctx context.Context) error {
 	if role != cluster.RoleMember {
 		asRole = " --role " + string(role)
 	} else if removed { // The role of a removed node is unknown.
-		asRole = "\nFor a witness add --role witness to that."
+		asRole = "\nFor a witness, add --role witness to that command."
 	}
 	cmd.env.printf("%s\n", r.Token)
 	if cmd.Rejoin != "" {
-		cmd.env.progressf("Good for node %s within %s; whoever has it can take the place of %[1]s, keep it secret.\n"+
-			"On %[1]s, with had stopped, as "+text.AdminAccount+", with that token for TOKEN:\n"+
-			"  hactl node rejoin %[3]s --token TOKEN\nOr on a new machine that takes its place:\n"+
-			"  hactl join %[3]s --token TOKEN --name %[1]s --address ITS_OWN_ADDRESS%[4]s", cmd.Rejoin,
+		cmd.env.progressf("This token lets node %s rejoin the cluster and is valid for %s.\nKeep it secret: anyone who "+
+			"has it can take the place of %[1]s.\nOn %[1]s, stop had and run this command as "+text.AdminAccount+" (replace TOKEN):\n  hactl node rejoin %[3]s --token "+
+			"TOKEN\nOr run this command on a new machine that replaces the node:\n  hactl join %[3]s --token "+
+			"TOKEN --name %[1]s --address ITS_OWN_ADDRESS%[4]s", cmd.Rejoin,
 			timefmt.Duration(cmd.TTL), sanitize(address), asRole)
 		return nil
 	}
-	cmd.env.progressf("Good for one %s within %s; whoever has it can join, keep it secret.\n"+
-		"On the new machine, as "+text.AdminAccount+", with that token for TOKEN:\n"+
-		"  hactl join %s --token TOKEN --address ITS_OWN_ADDRESS%s", cmd.Role, timefmt.Duration(cmd.TTL), sanitize(address),
+	cmd.env.progressf("This token lets one %s join the cluster and is valid for %s. Keep it secret.\nOn the new "+
+		"machine, run this command as "+text.AdminAccount+" (replace TOKEN):\n  hactl join %s --token TOKEN --address ITS_OWN_ADDRESS%s", cmd.Role, timefmt.Duration(cmd.TTL), sanitize(address),
 		asRole)
 	return nil
 }

@@ -52,9 +52,9 @@ func (e *env) upgradeStatus(ctx context.Context, to string) error {
 
 func (e *env) printUpgrade(u explain.Upgrade) {
 	done := 0
-	t := table{head: []string{"NODE", "ROLE", "OWNS", "VERSION", "UPGRADE"}, shrink: []string{"OWNS"}}
+	t := table{head: []string{"NODE", "ROLE", "GROUPS", "VERSION", "UPGRADE"}, shrink: []string{"GROUPS"}}
 	for _, n := range u.Nodes {
-		version, turn := n.Version, "later"
+		version, turn := n.Version, "pending"
 		switch {
 		case n.Done:
 			turn = "done"
@@ -70,7 +70,7 @@ func (e *env) printUpgrade(u explain.Upgrade) {
 	}
 	switch {
 	case u.Done:
-		e.printItem("Upgrade", "every node runs "+u.To)
+		e.printItem("Upgrade", "all nodes run "+u.To)
 	case u.To == "":
 		e.printItem("Upgrade", "the nodes run different versions")
 	default:
@@ -82,23 +82,23 @@ func (e *env) printUpgrade(u explain.Upgrade) {
 	}
 	e.printf("\n")
 	for _, w := range u.Blockers {
-		e.printColoredItem(yellow, "Wait", w)
+		e.printColoredItem(yellow, "Blocked", w)
 	}
 	switch {
 	case explain.IsOlderVersion(u.To, u.Latest):
-		e.printItem("Before", "the configuration in force must have no key that only "+u.Latest+" knows: see `hactl config "+
-			"rollback`")
+		e.printItem("Note", "Before you downgrade, remove all settings that only "+u.Latest+" supports from the "+
+			"configuration, for example with `hactl config rollback`.")
 	case explain.IsOlderVersion(u.Oldest, u.To):
-		e.printItem("Later", "apply keys of cluster.toml that only "+u.To+" knows when every node runs it")
+		e.printItem("Note", "Do not apply settings that are new in "+u.To+" until all nodes run that version.")
 		if done > 0 {
-			e.printItem("Back", "a node that does not work with "+u.To+" gets "+u.Oldest+" again:")
+			e.printItem("Undo", "If a node does not work with "+u.To+", reinstall "+u.Oldest+" on that node:")
 			e.printInstallCommands(u.Oldest, true)
 		}
 	}
 	// Print the next step last, because users copy the last command that they see.
 	if i := slices.IndexFunc(u.Nodes, func(n explain.UpgradeNode) bool { return n.Name == u.Next }); i >= 0 {
 		at := firstHost(u.Nodes[i].Addresses)
-		e.printItem("Next", fmt.Sprintf("%s (%s): as %s there, in the folder with %s", u.Next, at, text.AdminAccount, u.To))
+		e.printItem("Next", fmt.Sprintf("On %s (%s), run this as %s in the directory that contains %s:", u.Next, at, text.AdminAccount, u.To))
 		e.printInstallCommands(u.To, explain.IsOlderVersion(u.To, u.Nodes[i].Version))
 		again := "hactl cluster upgrade-status"
 		if explain.IsOlderVersion(u.To, u.Latest) { // Without the version, it would suggest upgrading again.
@@ -111,7 +111,7 @@ func (e *env) printUpgrade(u explain.Upgrade) {
 // printInstallCommands prints the commands that install a version of had.
 func (e *env) printInstallCommands(version string, downgrade bool) {
 	if file := text.InstallPackageCommand(version, downgrade); file != "" {
-		e.printf("           %s\n         or, where had was copied by hand:\n", sanitize(file))
+		e.printf("           %s\n         or, if had was installed without a package:\n", sanitize(file))
 	}
 	e.printf("           %s\n", text.InstallBinariesCommand)
 }

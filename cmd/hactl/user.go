@@ -82,7 +82,7 @@ func (cmd *userCmd) add(ctx context.Context) error {
 	// Create the file first, so that no user is added whose certificate cannot be saved.
 	f, err := os.OpenFile(cmd.File, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if errors.Is(err, fs.ErrExist) {
-		return refusef("name another with --file", "%s exists already", cmd.File)
+		return refusef("choose a different file name with --file", "the file %s already exists", cmd.File)
 	}
 	if err != nil {
 		return err
@@ -99,8 +99,8 @@ func (cmd *userCmd) add(ctx context.Context) error {
 		return cmd.env.printJSON(r)
 	}
 	cmd.env.printMessage(r.Message)
-	cmd.env.progressf("Whoever has the file %s can act as %s, keep it secret. On any machine with hactl:\n"+
-		"  hactl --cert %[1]s --server ADDRESS_OF_A_NODE status", cmd.File, cmd.Name)
+	cmd.env.progressf("Keep %s secret: anyone who has this file can act as %s.\nTo use it on any machine with hactl, "+
+		"run:\n  hactl --cert %[1]s --server ADDRESS_OF_A_NODE status", cmd.File, cmd.Name)
 	return nil
 }
 

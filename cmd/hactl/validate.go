@@ -57,7 +57,7 @@ func (e *env) checkTomcats(ctx context.Context, st api.Status) []tomcatlint.Find
 		return found
 	}
 	return []tomcatlint.Finding{{Check: "tomcat", Subject: st.Node, IsProblem: true,
-		Text: "Tomcats and clocks were not examined: " + err.Error()}}
+		Text: "cannot check the Tomcat configuration and the clocks: " + err.Error()}}
 }
 
 // checkDrift compares the files of the nodes now. The status reports differences only after a minute or two.
@@ -67,13 +67,13 @@ func (e *env) checkDrift(ctx context.Context, st api.Status) (found []tomcatlint
 		apiErr, ok := errors.AsType[*api.Error](err)
 		onWitness := ok && apiErr.Code == api.CodeRefused // A witness may not read the files of members.
 		return []tomcatlint.Finding{{Check: "files", Subject: st.Node, IsProblem: !onWitness,
-			Text: "the files of the nodes were not compared: " + err.Error()}}
+			Text: "cannot compare the files of the nodes: " + err.Error()}}
 	}
 	all = slices.DeleteFunc(all, func(d drift.Difference) bool { return d.Kind == drift.NotCompared })
 	for i, d := range all {
 		if i == 0 || d.Group != all[i-1].Group || d.Node != all[i-1].Node {
 			found = append(found, tomcatlint.Finding{Check: "files", Subject: d.Node, IsProblem: true,
-				Text: cmp.Or(d.File, "a file") + " " + d.Text() + "; `hactl config drift` lists all"})
+				Text: cmp.Or(d.File, "a file") + " " + d.Text() + ". Run `hactl config drift` to see all differences"})
 		}
 	}
 	return found
@@ -81,7 +81,7 @@ func (e *env) checkDrift(ctx context.Context, st api.Status) (found []tomcatlint
 
 // printValidation prints all checks, with the failures last so that they are next to the prompt.
 func (e *env) printValidation(r explain.Validation) {
-	t := table{head: []string{"CHECK", "OF", "RESULT", "DETAIL"}, shrink: []string{"OF"}}
+	t := table{head: []string{"CHECK", "SUBJECT", "RESULT", "DETAIL"}, shrink: []string{"SUBJECT"}}
 	order := []explain.Result{explain.OK, explain.Warn, explain.Error}
 	checks := slices.SortedStableFunc(slices.Values(r.Checks), func(a, b explain.Check) int {
 		return cmp.Compare(slices.Index(order, a.Result), slices.Index(order, b.Result))
@@ -92,6 +92,5 @@ func (e *env) printValidation(r explain.Validation) {
 		t.add(c.Check, c.Subject, string(c.Result), c.Detail)
 	}
 	e.printTable(t)
-	e.printf("\n%s  %d ok, %d warn, %d fault\n", sanitize(r.Cluster), counts[explain.OK], counts[explain.Warn],
-		counts[explain.Error])
+	e.printf("\nCluster %s: %d ok, %s, %s\n", sanitize(r.Cluster), counts[explain.OK], pluralize(counts[explain.Warn], "warning"), pluralize(counts[explain.Error], "error"))
 }

@@ -29,14 +29,14 @@ var waitFlag = &cli.BoolFlag{Name: "wait", Aliases: []string{"w"},
 	Usage: "Wait until the operation is complete, at most for --timeout"}
 
 // A goal is the condition that --wait waits for. It describes the progress and reports whether the condition
-// holds. It returns an error if the condition can no longer be reached.
+// holds. It returns an error if the condition can no longer be reached. A goal that is reached may set env.goalWarnings.
 type goal func(api.Status) (where string, done bool, err error)
 
 // handleReply prints a reply. If wait is set, it first waits for the goal.
 func (e *env) handleReply(ctx context.Context, r api.Reply, wait bool, g goal) error {
 	if e.DryRun {
 		wait = false
-		r.Message = "nothing was changed; without --dry-run: " + r.Message
+		r.Message = "dry run, nothing was changed: " + r.Message
 	}
 	if !e.JSON {
 		e.printWarnings(r)
@@ -46,16 +46,15 @@ func (e *env) handleReply(ctx context.Context, r api.Reply, wait bool, g goal) e
 			e.progressf("%s", sanitize(r.Message))
 		}
 		e.ExtraWait += r.DrainTimeout
+		e.goalWarnings = nil
 		progress, took, err := e.waitForGoal(ctx, g)
 		if err != nil {
 			return err
 		}
-		reached, needed := strings.CutSuffix(progress, voteNeededSuffix)
-		if needed { // JSON output does not include the progress text.
-			r.Warnings = append(r.Warnings, progress)
-		}
+		r.Warnings = append(r.Warnings, e.goalWarnings...)
 		if !e.JSON {
-			e.printMessage(reached + " after " + timefmt.Duration(took) + strings.TrimPrefix(progress, reached))
+			e.printMessage(progress + " after " + timefmt.Duration(took))
+			e.printWarnings(api.Reply{Warnings: e.goalWarnings})
 			return nil
 		}
 	}
@@ -116,7 +115,7 @@ func (e *env) waitForGoal(ctx context.Context, g goal) (progress string, took ti
 		st, err := c.Status(ctx)
 		switch {
 		case err == nil && st.Stale: // A stale status lacks the reports of the other nodes.
-			progress = st.Node + " has no answer from a leader"
+			progress = st.Node + " cannot reach a leader"
 		case err == nil:
 			var done bool
 			var failed error
@@ -135,10 +134,11 @@ func (e *env) waitForGoal(ctx context.Context, g goal) (progress string, took ti
 		}
 		if !e.waitForNextPoll(ctx) {
 			if errors.Is(outer.Err(), context.Canceled) {
-				return progress, took, refusef("it goes on without hactl: see `hactl status`", "interrupted: %s", progress)
+				return progress, took, refusef("the operation continues in the cluster. Run `hactl status` to follow it", "interrupted: %s", progress)
 			}
-			return progress, took, api.Errorf(api.CodeTimeout, "it goes on: see `hactl status`; a longer --timeout waits longer",
-				"not done after %s: %s", timefmt.Duration(took), progress)
+			return progress, took, api.Errorf(api.CodeTimeout, "the operation continues in the cluster. Run `hactl "+
+				"status` to follow it, or use a longer --timeout next time",
+				"timed out after %s: %s", timefmt.Duration(took), progress)
 		}
 	}
 }
@@ -170,7 +170,7 @@ func groupFailedError(g api.GroupStatus) error {
 	if len(g.Notes) > 0 {
 		why = g.Notes[0]
 	}
-	return refusef("see `hactl group show "+g.Name+"` for the resource and the reason", "%s: %s", describeGroup(g), why)
+	return refusef("run `hactl group show "+g.Name+"` to see which resource failed and why", "%s: %s", describeGroup(g), why)
 }
 
 // wasTakenOffline reports whether an administrator has taken the group offline since before.
@@ -194,7 +194,8 @@ func movedGoal(name, target string, before api.GroupStatus) goal {
 		case settled && g.BackingOff, wasTakenOffline(g, before):
 			return "", false, groupFailedError(g)
 		case settled && !onTarget && g.IsComplete():
-			return "", false, refusef("see `hactl group show "+g.Name+"`", "%s is online on %s instead: %s",
+			return "", false, refusef("for details, run `hactl group show "+g.Name+"`", "%s came online on %s instead of the "+
+				"requested node: %s",
 				g.Name, g.Owner, g.Why.Message.String())
 		}
 		return describeGroup(g), false, nil
@@ -218,7 +219,7 @@ func connectionsDrainedGoal(name string, moved goal) goal {
 			}
 		}
 		if waited {
-			progress += ", and no connection is left on its former owner,"
+			progress += ", and all connections to its previous owner have closed"
 		}
 		return progress, true, nil
 	}
@@ -256,10 +257,10 @@ func offlineGoal(name string) goal {
 			switch {
 			case isStopped(r), n.State == api.NodeJoining: // A joining node has not started anything.
 			case n.State == api.NodeDown:
-				unknown = refusef("if that machine runs, stop it there by hand; the group stays offline",
-					"%s, but it is not known whether %s has stopped on %s, which is down", describeGroup(g), r.Name, r.Node)
+				unknown = refusef("if that machine is running, stop the service on it manually. The group stays offline",
+					"%s, but the state of resource %s is unknown on %s, which is down", describeGroup(g), r.Name, r.Node)
 			default:
-				return fmt.Sprintf("%s of group %s is %s on %s", r.Name, g.Name, r.State, r.Node), false, nil
+				return fmt.Sprintf("resource %s of group %s is %s on %s", r.Name, g.Name, r.State, r.Node), false, nil
 			}
 		}
 		return describeGroup(g), unknown == nil, unknown
@@ -291,7 +292,7 @@ func appliedGoal(version uint64, before api.Status, now func() time.Time) goal {
 			return pending, false, nil
 		}
 		graceOver := now().Sub(started) >= manualFixGrace
-		summary := "every group has settled"
+		summary := "all groups are in their requested state"
 		for _, g := range st.Groups {
 			old, _ := before.FindGroup(g.Name)
 			if pending, err := pendingGroupChange(g, old, graceOver); pending != "" || err != nil {
@@ -299,7 +300,7 @@ func appliedGoal(version uint64, before api.Status, now func() time.Time) goal {
 			}
 			for _, r := range g.Resources {
 				if r.Optional && r.Node == g.Owner && r.State == cluster.StateFailed {
-					summary += fmt.Sprintf("; %s of %s has failed on %s", r.Name, g.Name, r.Node)
+					summary += fmt.Sprintf("; resource %s of group %s has failed on %s", r.Name, g.Name, r.Node)
 				}
 			}
 			for _, s := range g.Standbys {
@@ -307,7 +308,7 @@ func appliedGoal(version uint64, before api.Status, now func() time.Time) goal {
 				if !shouldBecomeReady(g, s) || n.State != api.NodeUp {
 					continue
 				}
-				unready := fmt.Sprintf("%s is not ready to take %s: %s", s.Node, g.Name, s.Why)
+				unready := fmt.Sprintf("%s is not ready to take over group %s: %s", s.Node, g.Name, s.Why)
 				if !graceOver || isReadyOn(old, s.Node) || isStartingOn(g, s.Node) {
 					return describeGroup(g) + "; " + unready, false, nil
 				}
@@ -321,16 +322,16 @@ func appliedGoal(version uint64, before api.Status, now func() time.Time) goal {
 			if n.State != api.NodeJoining {
 				continue
 			}
-			absent := n.Name + " has joined, but does not vote before had runs there"
+			absent := n.Name + " has joined, but cannot vote until had is started on it"
 			if !graceOver {
 				return absent, false, nil
 			}
 			summary += "; " + absent
 		}
 		if st.Config > version {
-			return fmt.Sprintf("configuration %d, applied after this one, is in force and %s", st.Config, summary), true, nil
+			return fmt.Sprintf("configuration version %d, which was applied after this one, is active and %s", st.Config, summary), true, nil
 		}
-		return fmt.Sprintf("configuration %d is in force and %s", version, summary), true, nil
+		return fmt.Sprintf("configuration version %d is active and %s", version, summary), true, nil
 	}
 }
 
@@ -340,9 +341,9 @@ func pendingConfigNode(st api.Status, version uint64) string {
 		switch {
 		case !n.Responds(), n.Config >= version:
 		case n.Config == 0:
-			return n.Name + " has read no configuration; if it runs a former version, upgrade it"
+			return n.Name + " has not loaded any configuration. If it runs an older version of had, upgrade it"
 		default:
-			return fmt.Sprintf("%s follows configuration %d, not yet %d", n.Name, n.Config, version)
+			return fmt.Sprintf("%s still uses configuration version %d instead of version %d", n.Name, n.Config, version)
 		}
 	}
 	return ""
@@ -370,7 +371,7 @@ func pendingGroupChange(g, before api.GroupStatus, graceOver bool) (string, erro
 		return describeGroup(g) + "; " + resource, nil
 	}
 	if len(g.OutdatedOn) > 0 {
-		return fmt.Sprintf("%s; former settings on %s", describeGroup(g), strings.Join(g.OutdatedOn, ", ")), nil
+		return fmt.Sprintf("%s; still running with previous settings on %s", describeGroup(g), strings.Join(g.OutdatedOn, ", ")), nil
 	}
 	return "", nil
 }

@@ -116,7 +116,7 @@ func TestWaitGoals(t *testing.T) {
 			"web is online on n2 after", "web moves from n1 to n2"},
 		{"a move of which connections are left", "group move web --to n2 --wait", moving, nil,
 			[]func(*api.Status){releasing, starting, openOnN1, openOnN1, closedOnN1}, 0,
-			"web is online on n2, and no connection is left on its former owner, after", ""},
+			"web is online on n2, and all connections to its previous owner have closed after", ""},
 		{"a move of which connections stay", "group move web --to n2 --wait --timeout 1s", moving, nil,
 			[]func(*api.Status){starting, openOnN1}, 124, "",
 			"web is online on n2; draining 3 connections on n1 until 12:00:30"},
@@ -134,7 +134,7 @@ func TestWaitGoals(t *testing.T) {
 		{"a move that fails", "group move web --to n2 --wait", moving, nil,
 			[]func(*api.Status){releasing, starting, restarting, failed}, 1, "", "exit status 1"},
 		{"a move that takes too long", "group move web --to n2 --wait --timeout 1s", moving, nil,
-			[]func(*api.Status){releasing}, 124, "", "not done after"},
+			[]func(*api.Status){releasing}, 124, "", "timed out after"},
 		{"a move of a group that somebody takes offline", "group move web --to n2 --wait --timeout 1s", moving, nil,
 			[]func(*api.Status){releasing, takenAway}, 1, "", "web is offline: "},
 		{"a test of a group that somebody takes offline", "resource fail --test tomcat --yes --wait --timeout 1s",
@@ -150,7 +150,7 @@ func TestWaitGoals(t *testing.T) {
 		{"drain", "node drain n1 --wait", api.Reply{Message: "m"}, nil,
 			[]func(*api.Status){releasing, finishing, drained, onN2}, 0, "n1 is drained", ""},
 		{"a drain of a node that is lost meanwhile", "node drain n1 --wait", api.Reply{Message: "m"}, nil,
-			[]func(*api.Status){releasing, lost, onN2}, 0, "n1 is down and owns nothing", ""},
+			[]func(*api.Status){releasing, lost, onN2}, 0, "n1 is down and owns no groups", ""},
 		{"a drain after which nobody serves", "node drain n1 --wait --timeout 1s", api.Reply{Message: "m"}, nil,
 			[]func(*api.Status){releasing, lost}, 124, "", "n1 is down and owns nothing, but web is pending on n2"},
 		{"a drain after which the group fails", "node drain n1 --wait", api.Reply{Message: "m"}, nil,
@@ -163,7 +163,7 @@ func TestWaitGoals(t *testing.T) {
 			[]func(*api.Status){func(s *api.Status) { gone(s); drained(s); s.Nodes[0].Clients = "3 requests are under way" }},
 			124, "", "clients finish on n1: 3 requests are under way"},
 		{"a drain that a node without a leader calls done", "node drain n1 --wait --timeout 1s", api.Reply{Message: "m"}, nil,
-			[]func(*api.Status){func(s *api.Status) { gone(s); drained(s); s.Stale = true }}, 124, "", "from a leader"},
+			[]func(*api.Status){func(s *api.Status) { gone(s); drained(s); s.Stale = true }}, 124, "", "cannot reach a leader"},
 		{"a drain after which the new owner hangs", "node drain n1 --wait --timeout 1s", api.Reply{Message: "m"}, nil,
 			[]func(*api.Status){func(s *api.Status) {
 				gone(s)
@@ -193,27 +193,27 @@ func TestWaitGoals(t *testing.T) {
 			[]func(*api.Status){func(s *api.Status) {
 				standby("")(s)
 				s.Nodes[0].Voter, s.Quorum.Voters, s.Quorum.Needed = false, 2, 2
-			}}, 124, "", "n1 is up, but has no vote yet"},
+			}}, 124, "", "n1 is up, but is not a voter yet"},
 		{"resume of a node that another group keeps away", "node resume n1 --wait", api.Reply{Message: "m"}, gone,
 			[]func(*api.Status){standby(catalog.New(catalog.NodeAntiAffinity, "node", "n2").String())}, 0, "n1 is up and ready", ""},
 		{"apply", "apply testdata/cluster.toml --wait", api.Reply{Message: "m", Version: 8}, nil,
 			[]func(*api.Status){nil, func(s *api.Status) { s.Config = 8 }, func(s *api.Status) { follow(s); starting(s) }, onN2},
-			0, "configuration 8 is in force and every group has settled", ""},
+			0, "configuration version 8 is active and all groups are in their requested state", ""},
 		{"apply of what the standby takes up last", "apply testdata/cluster.toml --wait",
 			api.Reply{Message: "m", Version: 8}, beside(""),
 			[]func(*api.Status){nil, func(s *api.Status) { follow(s); beside("tomcat is online-pending")(s) }, beside("")},
-			0, "every group has settled", ""},
+			0, "all groups are in their requested state", ""},
 		{"apply of what a standby can not take up", "apply testdata/cluster.toml --wait --timeout 1s",
 			api.Reply{Message: "m", Version: 8}, beside(""),
 			[]func(*api.Status){nil, func(s *api.Status) { follow(s); beside("tomcat is failed")(s) }},
 			124, "", "web is online on n2; n1 is not ready to take web: tomcat is failed"},
 		{"apply of a correction", "apply testdata/cluster.toml --wait", api.Reply{Message: "m", Version: 8}, failed,
-			[]func(*api.Status){follow, restarting, recovered}, 0, "every group has settled", ""},
+			[]func(*api.Status){follow, restarting, recovered}, 0, "all groups are in their requested state", ""},
 		{"apply of a new group", "apply testdata/cluster.toml --wait --timeout 1s", api.Reply{Message: "m", Version: 8},
 			unowned, []func(*api.Status){follow}, 124, "", "web is offline"},
 		{"apply of a group that is not to start", "apply testdata/cluster.toml --wait", api.Reply{Message: "m", Version: 8},
 			nil, []func(*api.Status){follow, changeGroup(func(g *api.GroupStatus) { g.State, g.Offline = "offline", true })}, 0,
-			"every group has settled", ""},
+			"all groups are in their requested state", ""},
 		{"apply of what fails", "apply testdata/cluster.toml --wait", api.Reply{Message: "m", Version: 8}, nil,
 			[]func(*api.Status){follow, failed}, 1, "", "exit status 1"},
 		{"apply of an outage", "apply testdata/cluster.toml", api.Reply{Message: "m", Outage: true}, nil, nil, 64, "",
@@ -493,7 +493,7 @@ func TestDryRunNeitherChangesNorWaits(t *testing.T) {
 		"node remove n1", "resource online tomcat"} {
 		d := newFixture(t, w)
 		code := d.hactl(testContext(t), strings.Fields(args+" --dry-run")...)
-		if got := d.Out.String(); code != 0 || !strings.Contains(got, "nothing was changed; without --dry-run: it would") ||
+		if got := d.Out.String(); code != 0 || !strings.Contains(got, "dry run, nothing was changed: it would") ||
 			!strings.Contains(got, "nobody is served") {
 			t.Errorf("hactl %s: %d, %s%s", args, code, got, d.Err)
 		}

@@ -47,7 +47,7 @@ func TestForceQuorumAndRejoin(t *testing.T) {
 		f.must(f.Lab.Node(n).PowerCut())
 	}
 	f.must(f.Supervisor(last).Stop(20 * time.Second))
-	f.expectRefusal("witness is not named as lost", last, "cluster", "force-quorum", "--lost", owner, "--yes")
+	f.expectRefusal("witness is not listed as lost", last, "cluster", "force-quorum", "--lost", owner, "--yes")
 	f.expectRefusal("is this node", last, "cluster", "force-quorum", "--lost", last, "--yes")
 	f.expectRefusal("not a node of this cluster", last, "cluster", "force-quorum", "--lost", owner+",nobody", "--yes")
 	f.expectRefusal("--yes", last, "cluster", "force-quorum")

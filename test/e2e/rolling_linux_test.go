@@ -139,7 +139,7 @@ require_match = true
 	}
 	out, err := c.Hactl(ctx, Nodes[0], "config", "drift")
 	if file == "" {
-		if err != nil || !strings.Contains(out, "nothing differs") {
+		if err != nil || !strings.Contains(out, "no differences found") {
 			t.Errorf("%s (%v)", out, err)
 		}
 		return
