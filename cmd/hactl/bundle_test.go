@@ -116,7 +116,7 @@ header = { Authorization = "Bearer header-s3cret" }
 		"n1/status.json": `"web"`, "n1/events.txt": "12:00:00  config", "n1/events.json": `"config"`,
 		"n1/why.txt": "--- web", "n1/timing.txt": "heartbeat",
 		"n1/validate.txt": "CHECK", "n1/cluster.toml": `DEBUG = "********"`, "n1/version.json": "0.2.0",
-		"n1/network.txt": "eth0", "n1/gate.txt": "gate", "n1/service.txt": "active", "n1/log.txt": "last"} {
+		"n1/network.txt": "eth0", "n1/nftables.txt": "gate", "n1/service.txt": "active", "n1/log.txt": "last"} {
 		if !strings.Contains(files[name], want) {
 			t.Errorf("%s: no %q in\n%s", name, want, files[name])
 		}
@@ -160,7 +160,7 @@ func TestBundleDoesNotInterpretWitnessResponses(t *testing.T) {
 	f.diagnosis = api.Diagnosis{Log: "last", Evidence: map[string]string{"/": "x"}}
 	s := prompt(cluster.RoleWitness)
 	if files := slices.Sorted(maps.Keys(s.texts)); len(s.secrets) > 0 || s.texts["log.txt"] != "last" ||
-		strings.Join(files, " ") != "gate.txt log.txt network.txt service.txt status.json version.json" ||
+		strings.Join(files, " ") != "log.txt network.txt nftables.txt service.txt status.json version.json" ||
 		!strings.Contains(s.texts["status.json"], `"web"`) {
 		t.Errorf("it has %q hidden, and gives %q", s.secrets, s.texts)
 	}
@@ -181,7 +181,7 @@ func TestBundleWorksWithoutLocalAgent(t *testing.T) {
 	e := d.env()
 	e.Socket = ""
 	if code := e.run(testContext(t), []string{"--config", m.path("etc/had.toml"), "support-bundle", archive}); code != 0 ||
-		!strings.Contains(d.Out.String(), "n2 is missing") || !strings.Contains(d.Out.String(), "1 of 2 nodes") {
+		!strings.Contains(d.Out.String(), "Failed to collect data from n2") || !strings.Contains(d.Out.String(), "1 of 2 nodes") {
 		t.Fatalf("%d: %s%s", code, d.Out, d.Err)
 	}
 	if text := readBundle(t, archive)["n1/status.txt"]; !strings.Contains(text, "Cluster") {

@@ -83,7 +83,7 @@ func TestCheckUsesMatchingCluster(t *testing.T) {
 		return api.Reply{}, api.Errorf(api.CodeUnauthorized, "", "permission denied: this operation requires the role admin")
 	}
 	d = newFixture(t, w)
-	if code := d.hactl(testContext(t), "check", file); code != exitOK || !strings.Contains(d.Out.String(), "this needs") {
+	if code := d.hactl(testContext(t), "check", file); code != exitOK || !strings.Contains(d.Out.String(), "permission denied") {
 		t.Errorf("for a viewer: exit code %d: %s%s", code, d.Out, d.Err)
 	}
 	d = newFixtureWithoutAgent()
@@ -107,12 +107,12 @@ func TestCheckUsesLocalOCFAgents(t *testing.T) {
 	}
 	const disk = "heartbeat:Filesystem\"\nparams = { device = \"/dev/sdb\", directory = \"/srv\", fstype = \"ext4\" }\n"
 	for name, c := range map[string]struct{ agent, head, want string }{
-		"right":         {own + "\"\nparams = { port = 80 }\n", "", "is fine"},
-		"misspelt":      {own + "\"\nparams = { prot = 80 }\n", "", `did you mean "port"?`},
+		"right":         {own + "\"\nparams = { port = 80 }\n", "", "is valid"},
+		"misspelt":      {own + "\"\nparams = { prot = 80 }\n", "", `Did you mean "port"?`},
 		"not here":      {"none:thing\"\n", "", "not installed on this machine: none:thing"},
-		"a shared disk": {disk, "", "nothing stops its owner from writing to the shared device"},
+		"a shared disk": {disk, "", "its owner could keep writing to the shared device"},
 		"a shared disk, and a device": {disk, "[[fence]]\nname = \"bmc\"\nagent = \"fence_ipmilan\"\nnodes = { n1 = {} }\n",
-			"is fine"},
+			"is valid"},
 	} {
 		toml := "name = \"c\"\n" + c.head + "[[group]]\nname = \"g\"\n[[group.resource]]\nname = \"v\"\n" +
 			"type = \"ocf\"\nagent = \"" + c.agent

@@ -27,6 +27,6 @@ func (e *env) printConsoleLink(ctx context.Context) error {
 	}
 	e.printf("%s\n", strings.Join(link.URLs, "\n"))
 	e.progressf("The link is valid for %s and works only once. If the browser shows a certificate warning, import the "+
-		"node's tls/ca.crt into the browser.", timefmt.Duration(link.TTL))
+		"node's tls/ca.crt into the browser.", timefmt.Setting(link.TTL))
 	return nil
 }

@@ -328,7 +328,7 @@ func TestAPIRequiresClusterCertificate(t *testing.T) {
 	// The join protocol must expose no other endpoint.
 	c := api.NewClient("n1", joinDial(f))
 	defer c.Close()
-	if _, err := c.Status(testContext(t)); err == nil || !strings.Contains(err.Error(), "there is no /v1/status") {
+	if _, err := c.Status(testContext(t)); err == nil || !strings.Contains(err.Error(), "unknown API path /v1/status") {
 		t.Fatal(err)
 	}
 }
@@ -375,7 +375,7 @@ func (f *firstNode) becomeWitness(t *testing.T) {
 func TestInitRejectsInvalidClusterName(t *testing.T) {
 	m, d := machine{t.TempDir()}, newFixtureWithoutAgent()
 	if code := d.hactl(testContext(t), m.args("init", "n1", "--cluster", "My_Site")...); code != exitUsage ||
-		!strings.Contains(d.Err.String(), "lower-case") {
+		!strings.Contains(d.Err.String(), "lowercase") {
 		t.Errorf("%d: %s", code, d.Err)
 	}
 }

@@ -116,8 +116,7 @@ func resourceStateGoal(group, name, node string, want cluster.ResourceState) goa
 		case progress != "":
 			return progress, true, nil
 		case node != "": // The status lists a resource only on the nodes where it should run.
-			return fmt.Sprintf("%s does not run on %s while another node owns group %s. The request was saved and "+
-				"applies when the group moves to that node",
+			return fmt.Sprintf("saved the request for %s on %s (it takes effect when that node owns group %s)",
 				name, node, group), true, nil
 		default:
 			return name + " has not appeared in the status yet", false, nil

@@ -222,7 +222,7 @@ func TestRollingInterruptSuggestsContinue(t *testing.T) {
 		}
 	}()
 	code := d.env().run(ctx, []string{"rolling", "run", "--continue", "--yes"})
-	if code != exitFailed || !strings.Contains(d.Err.String(), "`hactl rolling run --continue` goes on") {
+	if code != exitFailed || !strings.Contains(d.Err.String(), "`hactl rolling run --continue` to continue") {
 		t.Errorf("exit code %d: %s", code, d.Err)
 	}
 }

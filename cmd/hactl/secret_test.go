@@ -31,7 +31,7 @@ func TestTokenSources(t *testing.T) {
 		"both":                {args: []string{"--token", "-", "--token-file", file}, fault: "cannot be combined"},
 		"an empty stdin":      {args: []string{"--token", "-"}, fault: "the input is empty"},
 		"a file that is none": {args: []string{"--token-file", file + "x"}, fault: "tokenx"},
-		"a large file":        {args: []string{"--token-file", big}, fault: "more than 4096 bytes"},
+		"a large file":        {args: []string{"--token-file", big}, fault: "longer than 4096 bytes"},
 	} {
 		set := flag.NewFlagSet("join", flag.ContinueOnError)
 		for _, f := range tokenFlags("") {

@@ -138,11 +138,11 @@ func (cmd *tokenCmd) run(ctx context.Context) error {
 			"has it can take the place of %[1]s.\nOn %[1]s, stop had and run this command as "+text.AdminAccount+" (replace TOKEN):\n  hactl node rejoin %[3]s --token "+
 			"TOKEN\nOr run this command on a new machine that replaces the node:\n  hactl join %[3]s --token "+
 			"TOKEN --name %[1]s --address ITS_OWN_ADDRESS%[4]s", cmd.Rejoin,
-			timefmt.Duration(cmd.TTL), sanitize(address), asRole)
+			timefmt.Setting(cmd.TTL), sanitize(address), asRole)
 		return nil
 	}
-	cmd.env.progressf("This token lets one %s join the cluster and is valid for %s. Keep it secret.\nOn the new "+
-		"machine, run this command as "+text.AdminAccount+" (replace TOKEN):\n  hactl join %s --token TOKEN --address ITS_OWN_ADDRESS%s", cmd.Role, timefmt.Duration(cmd.TTL), sanitize(address),
+	cmd.env.progressf("This token lets one %s join the cluster and is valid for %s.\nKeep it secret.\nOn the new "+
+		"machine, run this command as "+text.AdminAccount+" (replace TOKEN):\n  hactl join %s --token TOKEN --address ITS_OWN_ADDRESS%s", cmd.Role, timefmt.Setting(cmd.TTL), sanitize(address),
 		asRole)
 	return nil
 }

@@ -30,7 +30,7 @@ func TestWitnessTokenShowsShortTTL(t *testing.T) {
 	w := healthyBackend()
 	w.Update(func(s *api.Status) { s.Node = "w1" })
 	d := newFixture(t, w)
-	if d.hactl(testContext(t), "token", "--rejoin", "w1"); !strings.Contains(d.Err.String(), "within 10m") {
+	if d.hactl(testContext(t), "token", "--rejoin", "w1"); !strings.Contains(d.Err.String(), "valid for 10m") {
 		t.Errorf("got\n%s", d.Err)
 	}
 }

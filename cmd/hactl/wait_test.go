@@ -130,7 +130,7 @@ func TestWaitGoals(t *testing.T) {
 			api.Reply{Message: "web is on n1 already", Unchanged: true}, nil, nil, 0, "web is online on n1", "already"},
 		{"a move that comes back", "group move web --to n2 --wait", moving, nil,
 			[]func(*api.Status){releasing, starting, onN1Again}, 1, "",
-			"web is online on n1 instead: tomcat did not start on n2"},
+			"web came online on n1 instead of the requested node: tomcat did not start on n2"},
 		{"a move that fails", "group move web --to n2 --wait", moving, nil,
 			[]func(*api.Status){releasing, starting, restarting, failed}, 1, "", "exit status 1"},
 		{"a move that takes too long", "group move web --to n2 --wait --timeout 1s", moving, nil,
@@ -152,7 +152,7 @@ func TestWaitGoals(t *testing.T) {
 		{"a drain of a node that is lost meanwhile", "node drain n1 --wait", api.Reply{Message: "m"}, nil,
 			[]func(*api.Status){releasing, lost, onN2}, 0, "n1 is down and owns no groups", ""},
 		{"a drain after which nobody serves", "node drain n1 --wait --timeout 1s", api.Reply{Message: "m"}, nil,
-			[]func(*api.Status){releasing, lost}, 124, "", "n1 is down and owns nothing, but web is pending on n2"},
+			[]func(*api.Status){releasing, lost}, 124, "", "n1 is down and owns no groups, but web is pending on n2"},
 		{"a drain after which the group fails", "node drain n1 --wait", api.Reply{Message: "m"}, nil,
 			[]func(*api.Status){releasing, lost, failed}, 1, "", "exit status 1"},
 		{"a forced drain without another node", "node drain n1 --wait --force --yes", api.Reply{Message: "m"}, nil,
@@ -161,7 +161,7 @@ func TestWaitGoals(t *testing.T) {
 			[]func(*api.Status){finishing}, 124, "", "draining 3 connections on n1"},
 		{"a drain of which web servers still send clients", "node drain n1 --wait --timeout 1s", api.Reply{Message: "m"}, nil,
 			[]func(*api.Status){func(s *api.Status) { gone(s); drained(s); s.Nodes[0].Clients = "3 requests are under way" }},
-			124, "", "clients finish on n1: 3 requests are under way"},
+			124, "", "waiting for clients to finish on n1: 3 requests are under way"},
 		{"a drain that a node without a leader calls done", "node drain n1 --wait --timeout 1s", api.Reply{Message: "m"}, nil,
 			[]func(*api.Status){func(s *api.Status) { gone(s); drained(s); s.Stale = true }}, 124, "", "cannot reach a leader"},
 		{"a drain after which the new owner hangs", "node drain n1 --wait --timeout 1s", api.Reply{Message: "m"}, nil,
@@ -182,7 +182,7 @@ func TestWaitGoals(t *testing.T) {
 		{"resume", "node resume n1 --wait", api.Reply{Message: "m"}, gone,
 			[]func(*api.Status){nil, standby("tomcat is online-pending"), standby("")}, 0, "n1 is up and ready", ""},
 		{"resume of a node that does not get ready", "node resume n1 --wait --timeout 1s", api.Reply{Message: "m"}, gone,
-			[]func(*api.Status){standby("tomcat is failed")}, 124, "", "n1 is up, but not ready to take web: tomcat is failed"},
+			[]func(*api.Status){standby("tomcat is failed")}, 124, "", "n1 is up, but is not ready to take over group web: tomcat is failed"},
 		{"resume of an owner whose Tomcat is dead, behind httpd", "node resume n1 --wait --timeout 1s",
 			api.Reply{Message: "m"}, func(s *api.Status) {
 				g := &s.Groups[0]
@@ -206,7 +206,7 @@ func TestWaitGoals(t *testing.T) {
 		{"apply of what a standby can not take up", "apply testdata/cluster.toml --wait --timeout 1s",
 			api.Reply{Message: "m", Version: 8}, beside(""),
 			[]func(*api.Status){nil, func(s *api.Status) { follow(s); beside("tomcat is failed")(s) }},
-			124, "", "web is online on n2; n1 is not ready to take web: tomcat is failed"},
+			124, "", "web is online on n2; n1 is not ready to take over group web: tomcat is failed"},
 		{"apply of a correction", "apply testdata/cluster.toml --wait", api.Reply{Message: "m", Version: 8}, failed,
 			[]func(*api.Status){follow, restarting, recovered}, 0, "all groups are in their requested state", ""},
 		{"apply of a new group", "apply testdata/cluster.toml --wait --timeout 1s", api.Reply{Message: "m", Version: 8},
@@ -226,15 +226,15 @@ func TestWaitGoals(t *testing.T) {
 			[]func(*api.Status){func(s *api.Status) {
 				withBalancers(s)
 				s.Balancers[0].Members[1].State, s.Balancers[0].Members[1].Why = "ok", "no other member could serve"
-			}}, 124, "", "n2 still gets requests: no other member could serve"},
+			}}, 124, "", "n2 still receives requests: no other member could serve"},
 		{"a resource, while a node is down", "resource offline tomcat --wait --timeout 1s --yes", api.Reply{Message: "m"}, nil,
 			[]func(*api.Status){func(s *api.Status) {
 				s.Nodes[1].State, s.Groups[0].Resources[2].State = "down", cluster.StateUnknown
 				s.Groups[0].Resources[1].State = cluster.StateOffline
 			}}, 0, "tomcat is offline on n1", ""},
 		{"a resource on a node where it is not to run", "resource online vip --node n2 --wait --timeout 1s",
-			api.Reply{Message: "m"}, nil, nil, 0, "vip does not run on n2 while group web is elsewhere", ""},
-		{"a group that is not there", "group move shop --wait", moving, nil, nil, 1, "", `no group "shop"`},
+			api.Reply{Message: "m"}, nil, nil, 0, "it takes effect when that node owns group web", ""},
+		{"a group that is not there", "group move shop --wait", moving, nil, nil, 1, "", `group "shop" does not exist`},
 	} {
 		runWithFakeClock(t, c.name, func(t *testing.T) {
 			w := healthyBackend()
@@ -422,7 +422,7 @@ func TestApplyDoesNotWaitForManualFix(t *testing.T) {
 	}
 	now = now.Add(manualFixGrace)
 	if progress, done, err := look(st); !done || err != nil ||
-		!strings.Contains(progress, "settled; n1 is not ready to take") {
+		!strings.Contains(progress, "requested state; n1 is not ready to take") {
 		t.Errorf("later: %q, %v, %v", progress, done, err)
 	}
 	for _, r := range []api.ResourceStatus{{State: cluster.StateOnlinePending},

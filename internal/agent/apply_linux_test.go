@@ -63,7 +63,7 @@ func TestApplySelectsKernelLease(t *testing.T) {
 	d.reportFilter("c", "")
 	r, err = apply(text) // the text is the same, but "auto" now selects the filter
 	if err != nil || r.Unchanged || !strings.HasSuffix(r.Message, "Split-brain protection: nftables") ||
-		!slices.Contains(r.Changes, "kernel lease in force address -> gate") {
+		!slices.Contains(r.Changes, "effective lease_enforcement address -> gate") {
 		t.Fatalf("once c can: %+v, %v", r, err)
 	}
 	wantLayer(lease.Filter)
@@ -142,7 +142,7 @@ func TestApplyRefusesNodeAddressAsVIP(t *testing.T) {
 		api.ApplyRequest{Config: "name = \"lab\"\n[[group]]\nname = \"web\"\n" +
 			"[[group.resource]]\nname = \"ip\"\ntype = \"address\"\naddress = \"198.18.0.12/24\"\n"})
 	var e *api.Error
-	if !errors.As(err, &e) || !strings.Contains(fmt.Sprint(e.Details), "198.18.0.12 is also the address of node b") {
+	if !errors.As(err, &e) || !strings.Contains(fmt.Sprint(e.Details), "198.18.0.12 is already used by node b") {
 		t.Errorf("%v", err)
 	}
 }

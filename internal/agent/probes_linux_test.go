@@ -53,7 +53,7 @@ func TestMisconfiguredProbeKillsNothing(t *testing.T) {
 	says("the cluster is healthy", "healthy", "")
 	r := c.mustWrite(api.ApplyRequest{Config: config(wrong)})
 	if len(r.Warnings) != 1 || !strings.Contains(r.Warnings[0], "fails against the running service on "+served.node) ||
-		!strings.Contains(r.Warnings[0], "refused; check its port") {
+		!strings.Contains(r.Warnings[0], "refused. Check the probe's port") {
 		t.Errorf("warnings: %q", r.Warnings)
 	}
 	const never = `unhealthy: probe "http" has never passed since it was configured; check the probe's port and path`

@@ -80,7 +80,7 @@ func TestConsoleSessionSurvivesNodeFailure(t *testing.T) {
 	}
 	byCert := client.Command(f.ctx, hactl, "--cert", client.Path("anna.pem"), "--server", f.addr(owner), "console")
 	text, err = byCert.CombinedOutput()
-	expect("a link for anna", fmt.Sprint(string(text), err), "https://"+f.addr(owner)+":7403/#", "Good for 1m")
+	expect("a link for anna", fmt.Sprint(string(text), err), "https://"+f.addr(owner)+":7403/#", "valid for 1m")
 	login := `{"user": "anna", "password": "correct horse battery"}`
 	signIn("anna signs in", owner, "/password", login)
 	_, next, _ := strings.Cut(fetch(owner, "/live"), "event: handover\ndata: ")

@@ -21,7 +21,7 @@ func TestSimulatedFailureIsNotCounted(t *testing.T) {
 	owner, err := f.Owner(f.ctx)
 	f.must(err)
 	plan, err := f.Hactl(f.ctx, owner, "resource", "fail", "--test", "service", "--dry-run")
-	if err != nil || !strings.Contains(plan, "group web stays there, and clients notice about ") {
+	if err != nil || !strings.Contains(plan, "group web stays on its current node. Expected downtime: about ") {
 		t.Errorf("%v: %s", err, plan)
 	}
 	t.Log(plan)
