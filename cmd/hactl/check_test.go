@@ -67,8 +67,8 @@ func TestCheckUsesMatchingCluster(t *testing.T) {
 		t.Errorf("exit code %d: %s%s", code, d.Out, d.Err)
 	}
 	for name, change := range map[string]func(*api.Status){
-		"no leader":        func(s *api.Status) { s.Leader = "" },
-		"in cluster other": func(s *api.Status) { s.Cluster = "other" },
+		"no leader":     func(s *api.Status) { s.Leader = "" },
+		"cluster other": func(s *api.Status) { s.Cluster = "other" },
 	} {
 		w := healthyBackend()
 		w.Update(change)

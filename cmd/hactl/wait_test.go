@@ -195,7 +195,10 @@ func TestWaitGoals(t *testing.T) {
 				s.Nodes[0].Voter, s.Quorum.Voters, s.Quorum.Needed = false, 2, 2
 			}}, 124, "", "n1 is up, but is not a voter yet"},
 		{"resume of a node that another group keeps away", "node resume n1 --wait", api.Reply{Message: "m"}, gone,
-			[]func(*api.Status){standby(catalog.New(catalog.NodeAntiAffinity, "node", "n2").String())}, 0, "n1 is up and ready", ""},
+			[]func(*api.Status){func(s *api.Status) {
+				standby("not ready")(s)
+				s.Groups[0].Standbys[0].Why = catalog.New(catalog.NodeAntiAffinity, "node", "n2")
+			}}, 0, "n1 is up and ready", ""},
 		{"apply", "apply testdata/cluster.toml --wait", api.Reply{Message: "m", Version: 8}, nil,
 			[]func(*api.Status){nil, func(s *api.Status) { s.Config = 8 }, func(s *api.Status) { follow(s); starting(s) }, onN2},
 			0, "configuration version 8 is active and all groups are in their requested state", ""},
