@@ -149,7 +149,7 @@ func (t *tally) allDown() bool { return t.total > 0 && t.up == 0 }
 func (g GroupStatus) isPlannedTransition(at time.Time) bool {
 	switch g.Why.Rule {
 	case cluster.RuleStart, cluster.RuleMove, cluster.RuleDrain, cluster.RuleFailback, cluster.RuleOnline,
-		cluster.RuleNotPossible, cluster.RuleRenew, cluster.RuleNodeLeaving, cluster.RuleConfig:
+		cluster.RuleNotPossible, cluster.RuleReconfigure, cluster.RuleNodeLeaving, cluster.RuleConfig:
 	default: // The last decision was caused by a failure.
 		return false
 	}

@@ -20,8 +20,8 @@ const (
 	RuleOffline     Rule = "offline"            // An administrator takes a group or resource offline.
 	RuleOnline      Rule = "online"             // An administrator brings a group or resource online.
 	RuleNotPossible Rule = "not-possible-owner" // The configuration no longer allows the owner.
-	// RuleRenew moves a group to a standby that already has new settings, so that the owner can restart.
-	RuleRenew          Rule = "reconfigure"
+	// RuleReconfigure moves a group to a standby that already has new settings, so that the owner can restart.
+	RuleReconfigure    Rule = "reconfigure"
 	RuleNodeLeaving    Rule = "node-leaving"    // The owner is shutting down.
 	RuleStay           Rule = "stay"            // A failed group stays: no node is better, or a limit is reached.
 	RuleRetry          Rule = "retry"           // A failed group is tried again (retry_period_on_failure).
@@ -59,9 +59,6 @@ type Reason struct {
 	// the group runs on every node, so a change of owner does not affect clients
 	Everywhere bool `json:"everywhere,omitempty"`
 }
-
-// Explanation returns the reason as a message.
-func (r Reason) Explanation() catalog.Message { return r.Message }
 
 // Cause distinguishes the cases of a Rule where they have different consequences. The values are stable.
 type Cause string

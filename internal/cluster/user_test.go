@@ -35,14 +35,14 @@ func TestUsers(t *testing.T) {
 		t.Errorf("%v", s.Users)
 	}
 	password.Name = "ben" // This user does not exist, as after a concurrent removal.
-	try(cluster.Proposal{Command: password}, `refused: there is no user "ben"`)
+	try(cluster.Proposal{Command: password}, "refused: no-such-user")
 	s.Tokens = map[string]cluster.Token{"hers": {Role: cluster.RoleMember}}
 	before := s
 	try(cluster.Proposal{Command: cluster.RemoveUser{Name: "anna"}}, "applied")
 	if len(s.Tokens) > 0 {
 		t.Errorf("she can still join a node: %v", s.Tokens)
 	}
-	try(cluster.Proposal{Command: cluster.RemoveUser{Name: "anna"}}, `refused: there is no user "anna"`)
+	try(cluster.Proposal{Command: cluster.RemoveUser{Name: "anna"}}, "refused: no-such-user")
 	if len(s.Users) != 0 || len(before.Users) != 1 {
 		t.Errorf("%v, before %v", s.Users, before.Users)
 	}

@@ -163,7 +163,8 @@ func (c Cluster) parseProbeFailure(e Event, subject string, rest []string, rejec
 	}
 	malformed := len(rest) != 0 && !counted
 	if malformed || e.Times < 1 || e.Times > maxProbeFailures {
-		return reject(`write "fails", or a count such as "fails 3 times"`, "%q is not a valid number of failures", strings.Join(rest, " "))
+		return reject(`write "fails", or a count such as "fails 3 times"`, "%q is not a valid number of failures",
+			strings.Join(rest, " "))
 	}
 	i := strings.LastIndex(subject, "/")
 	if i < 0 {

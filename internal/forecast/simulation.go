@@ -272,7 +272,8 @@ func (sim *simulation) fence(leader *node, run *scheduler.FenceOperation) {
 		leader.after(fenceDuration, func() {
 			sim.nodes[run.Node].powerOff()
 			latest := leader.agent.heartbeats[run.Node].received
-			leader.agent.scheduler.Step(scheduler.FenceConfirmed{ID: run.ID, Heartbeat: latest, Why: "confirmed by the fence device"},
+			leader.agent.scheduler.Step(scheduler.FenceConfirmed{ID: run.ID, Heartbeat: latest,
+				Why: "confirmed by the fence device"},
 				sim.clock())
 			leader.agent.scheduler.Step(scheduler.FenceEnded{ID: run.ID}, sim.clock())
 			sim.wakeScheduler()

@@ -152,7 +152,8 @@ func wasIneligibleLastRound(gs cluster.GroupState, node string) bool {
 		func(r cluster.Rejected) bool { return r.Ineligible && r.Node == node })
 }
 
-// failoverForbiddenReason returns why the configuration forbids a failover when the resource fails, or "".
+// failoverForbiddenReason returns why the configuration forbids a failover when the resource fails, or the zero
+// Message.
 func failoverForbiddenReason(g cluster.GroupPolicy, res cluster.ResourcePolicy) catalog.Message {
 	switch {
 	case res.RestartAction == cluster.RestartOnly:
@@ -206,7 +207,7 @@ func isFaultyResourceStarting(r cluster.GroupReport) bool {
 }
 
 // speculativeFailoverRefusal returns why the group should not be tried on the node to, on which it is not known to
-// work. It returns "" if the failover should go ahead.
+// work. It returns the zero Message if the failover should go ahead.
 func (s *Snapshot) speculativeFailoverRefusal(g cluster.GroupPolicy, gs cluster.GroupState, r cluster.GroupReport,
 	to string, rejected []cluster.Rejected) catalog.Message {
 	res, _ := g.Resource(r.Resource)

@@ -29,8 +29,8 @@ func (s *Snapshot) canAutoFence(node string) bool {
 	return (f.When == cluster.FenceWhenUnsure || f.When == cluster.FenceAlways) && slices.Contains(f.Nodes, node)
 }
 
-// unsafeTakeoverReason returns why the expiry of the owner's lease would not prove that the group has stopped
-// there, or "". It always returns "" for an owner that cannot be fenced, because no better proof is
+// unsafeTakeoverReason returns why the expiry of the owner's lease would not prove that the group has stopped there, or
+// the zero Message. It always returns the zero Message for an owner that cannot be fenced, because no better proof is
 // available.
 func (s *Snapshot) unsafeTakeoverReason(g cluster.GroupPolicy, owner string) catalog.Message {
 	if !s.canAutoFence(owner) {
@@ -72,8 +72,8 @@ func (s *Snapshot) observedSilence(node string) time.Duration {
 	return min(silence, s.Now.Sub(s.View.ListeningSince))
 }
 
-// fenceReason returns why the owner of a group must be fenced, or "". A group for which this decision already
-// has a command is no reason to fence, because its owner may still run other groups.
+// fenceReason returns why the owner of a group must be fenced, or the zero Message. A group for which this decision
+// already has a command is no reason to fence, because its owner may still run other groups.
 func (d *decider) fenceReason(g cluster.GroupPolicy, gs cluster.GroupState) catalog.Message {
 	r := d.snap.Report(gs.Owner, g.Name)
 	switch {
@@ -226,7 +226,7 @@ func (d *decider) requestFence(req FenceRequest) {
 	}
 }
 
-// fenceRefusalReason returns why a node must not be fenced now, or "".
+// fenceRefusalReason returns why a node must not be fenced now, or the zero Message.
 func (s *Snapshot) fenceRefusalReason(node string, action cluster.FenceAction) catalog.Message {
 	// order-free: at most one operation is running.
 	for other, f := range s.View.Fenced {
@@ -246,8 +246,8 @@ func (s *Snapshot) fenceRefusalReason(node string, action cluster.FenceAction) c
 	return catalog.Message{}
 }
 
-// QuorumLossReason explains why the cluster would lose quorum without a node, or returns "" if it would not.
-// now is the leader's boot-time clock.
+// QuorumLossReason explains why the cluster would lose quorum without a node, or returns the zero Message if it would
+// not. now is the leader's boot-time clock.
 func QuorumLossReason(s cluster.State, v View, now time.Time, node string) catalog.Message {
 	return newSnapshot(s.Policy, s, v, now).quorumLossReason(node)
 }

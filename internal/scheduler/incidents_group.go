@@ -268,8 +268,8 @@ func (ins *inspector) inspectStandby(g *cluster.GroupPolicy, gs cluster.GroupSta
 	ins.add(f)
 }
 
-// failedStandbyResource returns the resource that keeps a node from being a standby, or "". A resource that
-// is starting or was stopped recently does not count.
+// failedStandbyResource returns the resource that keeps a node from being a standby, or the zero Message. A resource
+// that is starting or was stopped recently does not count.
 func (ins *inspector) failedStandbyResource(g *cluster.GroupPolicy, gs cluster.GroupState, node string,
 	r *cluster.GroupReport) (resource string, cause catalog.Message) {
 	for _, res := range g.Resources {

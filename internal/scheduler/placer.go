@@ -69,8 +69,8 @@ func newPlacer(snap *Snapshot) *placer {
 	return pl
 }
 
-// suspendedReason returns why a node is suspended, or "". A suspended node is paused, drained or being fenced. It may
-// be able to run groups, but receives them only as a last resort.
+// suspendedReason returns why a node is suspended, or the zero Message. A suspended node is paused, drained or being
+// fenced. It may be able to run groups, but receives them only as a last resort.
 func (s *Snapshot) suspendedReason(node string) catalog.Message {
 	switch s.State.Nodes[node].Admin {
 	case cluster.AdminPaused:
@@ -87,7 +87,7 @@ func (s *Snapshot) suspendedReason(node string) catalog.Message {
 	return catalog.Message{}
 }
 
-// ineligibleReason returns why a node cannot take the group now, or "" if it can.
+// ineligibleReason returns why a node cannot take the group now, or the zero Message if it can.
 func (pl *placer) ineligibleReason(node string, g cluster.GroupPolicy) catalog.Message {
 	c := pl.candidateByName[node]
 	if c == nil {
@@ -106,7 +106,7 @@ func (pl *placer) candidateIneligibleReason(c *candidate, g *cluster.GroupPolicy
 	return pl.currentObstacle(c, g)
 }
 
-// currentObstacle returns what in a node's current condition keeps it from taking the group, or "". It
+// currentObstacle returns what in a node's current condition keeps it from taking the group, or the zero Message. It
 // ignores the configuration and whether the node is suspended.
 func (pl *placer) currentObstacle(c *candidate, g *cluster.GroupPolicy) catalog.Message {
 	if !c.unavailable.IsZero() {
@@ -147,7 +147,7 @@ func resourceKeptOffline(g *cluster.GroupPolicy, gs cluster.GroupState, node str
 	return ""
 }
 
-// unavailableReason returns why a node cannot take any group now, or "".
+// unavailableReason returns why a node cannot take any group now, or the zero Message.
 func (s *Snapshot) unavailableReason(node string) catalog.Message {
 	v := s.View.Nodes[node]
 	switch {

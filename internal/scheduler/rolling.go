@@ -66,8 +66,8 @@ func (d *decider) advanceRollingRun() {
 	})
 }
 
-// RollingBlockedReason returns why the command of a rolling run must not start on a node, or "". The leader
-// has checked this before, but hactl may have been interrupted since.
+// RollingBlockedReason returns why the command of a rolling run must not start on a node, or the zero Message. The
+// leader has checked this before, but hactl may have been interrupted since.
 func RollingBlockedReason(s cluster.State, v View, now time.Time, node string) catalog.Message {
 	return newSnapshot(s.Policy, s, v, now).rollingBlockedReason(node)
 }
@@ -79,7 +79,7 @@ func (s *Snapshot) rollingBlockedReason(node string) catalog.Message {
 	return s.indispensableReason(node)
 }
 
-// indispensableReason returns why a node must not be taken out of service now, or "".
+// indispensableReason returns why a node must not be taken out of service now, or the zero Message.
 func (s *Snapshot) indispensableReason(node string) catalog.Message {
 	voters := len(s.State.Voters.Names)
 	remaining := 0
@@ -129,8 +129,8 @@ func (s *Snapshot) unhealthyOnOwner(g cluster.GroupPolicy, gs cluster.GroupState
 	return ""
 }
 
-// describeRemainingGroups names the groups that a node still owns or drains connections for. It returns "" if
-// there are none.
+// describeRemainingGroups names the groups that a node still owns or drains connections for. It returns the zero
+// Message if there are none.
 func (s *Snapshot) describeRemainingGroups(node string) catalog.Message {
 	var left []string
 	for _, g := range s.Policy.Groups {
@@ -146,7 +146,7 @@ func (s *Snapshot) describeRemainingGroups(node string) catalog.Message {
 	return catalog.Message{}
 }
 
-// nodeNotReadyReason returns why a node is not ready for one of the groups that it may own, or "".
+// nodeNotReadyReason returns why a node is not ready for one of the groups that it may own, or the zero Message.
 func (pl *placer) nodeNotReadyReason(node string) catalog.Message {
 	switch {
 	case !pl.snap.IsReachable(node):

@@ -10,7 +10,7 @@ func (s *Snapshot) isReadyStandby(node string, g cluster.GroupPolicy) bool {
 	return g.HasHotStandby() && s.standbyReadiness(&g, node) == standbyReady
 }
 
-// notReadyReason returns why a switchover to a node should wait, or "" if the node is ready.
+// notReadyReason returns why a switchover to a node should wait, or the zero Message if the node is ready.
 func (s *Snapshot) notReadyReason(g cluster.GroupPolicy, gs cluster.GroupState, to string) catalog.Message {
 	switch {
 	case s.View.Nodes[to].Report.DiskFailing:
@@ -27,8 +27,8 @@ func (s *Snapshot) notReadyReason(g cluster.GroupPolicy, gs cluster.GroupState, 
 	return describeNotReady(g, to, s.Report(to, g.Name))
 }
 
-// switchoverWaitReason is like notReadyReason, but returns "" if the group is down on its owner, because the
-// move then costs clients nothing.
+// switchoverWaitReason is like notReadyReason, but returns the zero Message if the group is down on its owner, because
+// the move then costs clients nothing.
 func (s *Snapshot) switchoverWaitReason(g cluster.GroupPolicy, gs cluster.GroupState, to string) catalog.Message {
 	if !s.IsServing(g, gs) {
 		return catalog.Message{}

@@ -172,8 +172,8 @@ func TestNewPreferredOwnerPredictsMove(t *testing.T) {
 		n.Report.ConfigVersion = 1
 		view.Nodes[name] = n
 	}
-	for preferred, want := range map[string]string{"n1": "", "n2": "group web: it moves to n2 at once, and clients wait " +
-		"for its start there: group web fails back from n1 to its preferred owner n2"} {
+	for preferred, want := range map[string]string{"n1": "", "n2": "group web: moves to n2 immediately, with " +
+		"downtime until it has started on that node: group web fails back from n1 to its preferred owner n2"} {
 		c, err := config.ParseCluster("cluster.toml", []byte("name = \"lab\"\n[[group]]\nname = \"web\"\n"+
 			"preferred_owners = [\""+preferred+"\"]\nauto_failback = \"allow\"\n"+
 			"[[group.resource]]\nname = \"app\"\ntype = \"process\"\ncommand = [\"/bin/app\"]\n"), config.Environment{})

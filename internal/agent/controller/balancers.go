@@ -47,7 +47,7 @@ func deferForBalancers(b Balancers, st cluster.State, observed scheduler.Observa
 func releaseWaitNotes(b Balancers, st cluster.State, observed scheduler.Observations, release cluster.Release,
 	rule cluster.Rule) []scheduler.Note {
 	switch rule {
-	case cluster.RuleRenew: // The owner is about to restart, so the target must be in rotation.
+	case cluster.RuleReconfigure: // The owner is about to restart, so the target must be in rotation.
 		return waitNote(scheduler.Note{Group: release.Group}, b.RecoveryBlocker(release.To))
 	case cluster.RuleDrain:
 		owner := st.Groups[release.Group].Owner

@@ -31,7 +31,7 @@ func TestBalancersDelayOnlyPlannedSteps(t *testing.T) {
 	leave := cluster.Proposal{Command: cluster.Release{Group: "idm"}, Reason: cluster.Reason{Rule: cluster.RuleDrain}}
 	renew := leave
 	renew.Command = cluster.Release{Group: "idm", To: "n1"}
-	renew.Reason.Rule = cluster.RuleRenew
+	renew.Reason.Rule = cluster.RuleReconfigure
 	failover := leave
 	failover.Reason.Rule = cluster.RuleFailover
 	turn := func(node string, step cluster.RollingStep) cluster.Proposal {

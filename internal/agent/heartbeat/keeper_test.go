@@ -252,7 +252,7 @@ func TestWasHeldByLastOwner(t *testing.T) {
 		"by an owner that did not have it":           {cluster.Reason{Rule: cluster.RuleFailover, VIPNotHeld: true}, false},
 		"by a move from one that did not":            {cluster.Reason{Rule: cluster.RuleMove, VIPNotHeld: true}, false},
 		"by a move":                                  {cluster.Reason{Rule: cluster.RuleMove}, true},
-		"by a move for new settings":                 {cluster.Reason{Rule: cluster.RuleRenew}, true},
+		"by a move for new settings":                 {cluster.Reason{Rule: cluster.RuleReconfigure}, true},
 		"to the owner of before, when nobody had it": {cluster.Reason{Rule: cluster.RuleStart}, false},
 	} {
 		t.Run(name, func(t *testing.T) {
