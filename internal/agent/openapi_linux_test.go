@@ -49,6 +49,7 @@ func TestResponsesMatchOpenAPI(t *testing.T) {
 	a.names = map[string]string{"group": "web", "resource": "svc", "node": otherMember(owner), "user": "anna", "file": "dump"}
 	a.addUser()
 	a.mustSucceed("POST /v1/tokens", api.TokenRequest{})
+	a.names["token"] = strings.Split(c.newToken(cluster.RoleMember), ".")[1] // the ID of the token
 
 	// Both nodes respond to the health check, one with 200 and one with 503.
 	const health = "GET /v1/groups/{group}/health"

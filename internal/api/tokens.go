@@ -19,7 +19,8 @@ type JoinToken struct {
 	UsedBy  string       `json:"used_by,omitempty"` // The node that joined with the token. Empty if it is unused.
 }
 
-func (s *Server) handleJoinTokens(*http.Request) (any, error) {
+// handleJoinTokens lists the join tokens that have not expired, without their secrets.
+func (s *Server) handleJoinTokens(*http.Request) ([]JoinToken, error) {
 	all := []JoinToken{}
 	if s.opt.JoinTokens == nil {
 		return all, nil
