@@ -98,8 +98,8 @@ func (cmd *joinCmd) run(ctx context.Context) error {
 	if cmd.env.JSON {
 		return cmd.env.printJSON(newSetupResult(id, cmd.setup.configPath(), cmd.setup.Node.DataDir))
 	}
-	cmd.env.printf("This machine joined cluster %s as %s %s, with the address %s.\n\n", sanitize(id.Cluster), id.Role,
-		id.Name, cmd.setup.Node.Addresses[0])
+	cmd.env.printf("This machine joined cluster %s as node %s (role: %s, address: %s).\n\n", sanitize(id.Cluster), id.Name,
+		id.Role, cmd.setup.Node.Addresses[0])
 	instance := ""
 	if cmd.setup.Instance != "" {
 		instance = " --instance " + cmd.setup.Instance

@@ -184,6 +184,9 @@ func (cmd *protectCmd) apply(ctx context.Context, group protect.Group, warnings 
 		e.printf("  Check the cluster:         hactl status\n")
 		e.printf("  Test a switchover:         hactl switchover %s\n", group.Name)
 		e.printf("  Change the configuration:  hactl config edit\n")
+		if group.Standby == cluster.StandbyCold {
+			e.printf("With a cold standby, a switchover causes downtime while the service starts.\n")
+		}
 	}
 	return nil
 }

@@ -55,7 +55,7 @@ func TestFourCommandsProtectTomcat(t *testing.T) {
 	for _, node := range members {
 		expectOutput(f.ctx, t, f.Cluster, node, "UnitFileState=disabled", "systemctl", "show", "--property=UnitFileState", TomcatUnit)
 	}
-	if config := f.runScript(local, "hactl config show"); !strings.Contains(config, `"http://127.0.0.1:8080/idm/"`) {
+	if config := f.runScript(local, "hactl config show"); !strings.Contains(config, `"http://127.0.0.1:8080/idm/health"`) {
 		t.Errorf("the application has no probe:\n%s", config)
 	}
 	page := []string{"curl", "-fsS", "-m", "10", "http://" + f.VIP.Addr().String() + ":8080/"}
