@@ -180,7 +180,7 @@ func writeNodeConfig(t *testing.T) (file string, n config.Node) {
 
 func TestCheckReportsAllConfigErrors(t *testing.T) {
 	file, _ := writeNodeConfig(t)
-	expectRun(t, exitOK, []string{"check", file}, "no faults; node n1 is a member at [127.0.0.1], port 7400")
+	expectRun(t, exitOK, []string{"check", file}, "is valid: node n1 is a member at [127.0.0.1], port 7400")
 	bad := filepath.Join(t.TempDir(), "had.toml")
 	if err := os.WriteFile(bad, []byte("node = \"n 1\"\nrole = \"king\"\nport = 0\nadress = [\"10.0.0.1\"]\n"),
 		0o600); err != nil {
@@ -213,11 +213,11 @@ var unusableDataDirs = map[string]struct {
 		[]string{"no identity", "hactl init", "hactl join"}},
 	"a wiped disk": {func(n config.Node) error {
 		return errors.Join(os.MkdirAll(filepath.Dir(n.TLS.Cert), 0o700), os.WriteFile(n.TLS.Cert, []byte("x"), 0o600))
-	}, []string{"node n1 has certificates, but no identity in its data directory", "votes", "hactl node rejoin"}},
+	}, []string{"node n1 has certificates, but no identity in its data directory", "lost its Raft state", "hactl node rejoin"}},
 	"the disk of another node": {func(n config.Node) error {
 		return identity.Save(n.DataDir, identity.Identity{Cluster: "c", ClusterID: "i", Name: "n2",
 			NodeID: "x", Role: n.Role})
-	}, []string{"of node n2", "Restore the previous name"}},
+	}, []string{"for node n2", "Restore the previous name"}},
 }
 
 func TestUnusableDataDirIsConfigError(t *testing.T) {

@@ -49,7 +49,11 @@ func parseProbe(t *schema.Table, r resources.Spec, intervals probeIntervals) hea
 	if t.Has("name") {
 		s.Name = parseName(t, "probe")
 	}
-	s.Level = schema.Enum(t, "level", typ.Level, probeLevels)
+	defaultLevel := typ.Level
+	if r.Kind == resources.KindMonitor {
+		defaultLevel = health.LooksAlive // No driver watches the process, so only a probe can detect a crash.
+	}
+	s.Level = schema.Enum(t, "level", defaultLevel, probeLevels)
 	interval := intervals.looksAlive
 	if s.Level == health.IsAlive {
 		interval = intervals.isAlive

@@ -386,14 +386,14 @@ func TestCheckReportsEveryFault(t *testing.T) {
 		`fence bad: node n1: parameter dir is required: where the plugs are`,
 		`fence bad: node n1: parameter action is not allowed`,
 		`fence bad: node n1: parameter delay is not allowed: use the key delay`,
-		`fence twice: parameter password is in secrets and in params`,
-		`fence twice: node n1: parameters ip and ipaddr are the same option: keep ip`,
+		`fence twice: parameter password is set in both secrets and params`,
+		`fence twice: node n1: parameters ip and ipaddr are the same option. Keep only ip`,
 		`fence invalid: node n1: exit code 1: ERROR: Failed: You have to enter fence address`,
 		`fence garbage: ` + agentPath(t, "fence_garbage") + `: parsing metadata`,
-		`fence missing: agent fence_does_not_exist is not installed on this node`,
-		`fence cycle: agent ` + agentPath(t, "fence_nostatus") + ` does not support the action reboot`,
-		`fence h: level 9 of node n1 fences nothing`,
-		`fence path: agent "../fence_x" is neither a name`,
+		`fence missing: fence agent fence_does_not_exist is not installed on this node`,
+		`fence cycle: fence agent ` + agentPath(t, "fence_nostatus") + ` does not support the action reboot`,
+		`fence h: level 9 of node n1 has no device that stops the node`,
+		`fence path: fence agent "../fence_x" is neither a name`,
 	} {
 		if !strings.Contains(got, want) {
 			t.Errorf("missing %s", want)

@@ -91,7 +91,7 @@ func TestOpenErrorsIncludeRemedy(t *testing.T) {
 		{"a wiped disk", with(""), cert, ErrWiped, "mount it and start had. Otherwise run `hactl node rejoin ADDRESS`"},
 		{"a fresh machine", with(""), cert + ".none", ErrNotMember, "Run `hactl init`"},
 		{"a renamed node", with(`{"format":2,"node":{"cluster":"c","cluster_id":"i","name":"n2","node_id":"x","role":"member"}}`), cert,
-			ErrMismatch, "of node n2"},
+			ErrMismatch, "for node n2"},
 		{"a field is missing", with(`{"format":2,"node":{"cluster":"c","cluster_id":"i","name":"n1","role":"member"}}`), cert, nil,
 			"node_id is missing"},
 		{"version 1.0.0", with(`{"name":"n1","node_id":"x"}`), cert, ErrVersion1, "1.0.0"},

@@ -79,7 +79,7 @@ func TestAttachProtocol(t *testing.T) {
 		t.Errorf("got %q, %v", got, err)
 	}
 	if _, err := fakeJVM(t, "101\nno %s", nil).Execute(t.Context(), "threaddump"); err == nil ||
-		!strings.Contains(err.Error(), "refuses threaddump") {
+		!strings.Contains(err.Error(), "rejected the command threaddump") {
 		t.Error(err)
 	}
 	ctx, cancel := context.WithCancel(t.Context())

@@ -35,7 +35,7 @@ func TestUserClientVerifiesNode(t *testing.T) {
 		"a node of the authority":                  {issueUserFile(t, ca, "anna"), n1, ""},
 		"a known node, after a rotation":           {issueUserFile(t, next, "anna", n1.Identity.NodeID), n1, ""},
 		"a node of another authority":              {issueUserFile(t, next, "anna"), n1, "cannot prove"},
-		"a node of another cluster":                {issueUserFile(t, other, "anna"), n1, "is for shop"},
+		"a node of another cluster":                {issueUserFile(t, other, "anna"), n1, "is for cluster shop"},
 		"a user with the name of a node is a user": {issueUserFile(t, ca, "n1"), n1, ""},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -160,8 +160,8 @@ func TestRefusedCertificatesAreLimited(t *testing.T) {
 		}
 		if !ours {
 			_, err := DialJoin(t.Context(), []string{addr}, w.ca.Fingerprint())
-			if err == nil || !strings.Contains(err.Error(), "wait, and try again") {
-				t.Errorf("who joins hears %v", err)
+			if !errors.Is(err, ErrLockedOut) {
+				t.Errorf("joining failed with %v", err)
 			}
 		}
 		if err == nil {

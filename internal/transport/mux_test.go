@@ -373,7 +373,7 @@ func TestHandshakeFloodEvictsOnlyItsSource(t *testing.T) {
 		return len(m.pending) == maxHandshakes && m.pending[0].from.String() == "127.0.0.2"
 	})
 	m.Close()
-	if text := log.String(); strings.Count(text, "refusing") != 1 || !strings.Contains(text, "from=127.0.0.3:") ||
+	if text := log.String(); strings.Count(text, "rejected a connection") != 1 || !strings.Contains(text, "from=127.0.0.3:") ||
 		!strings.Contains(text, errFlood.Error()) {
 		t.Errorf("the log does not say who floods the port: %s", text)
 	}

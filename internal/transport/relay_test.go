@@ -128,7 +128,7 @@ func TestRelayDialsToFrozenNodeAreLimited(t *testing.T) {
 			ended <- err
 		}()
 	}
-	if err := <-ended; err == nil || !strings.Contains(err.Error(), "already") {
+	if err := <-ended; err == nil || !strings.Contains(err.Error(), "too many connections") {
 		t.Errorf("one more than may be: %v", err)
 	}
 	cancel()

@@ -101,7 +101,7 @@ func TestServerDispatchesRequests(t *testing.T) {
 		unknown := Method[int, int]{Name: "of a later version"}
 		for range 2 { // The connection stays usable.
 			if _, err := Call(t.Context(), l, "a", unknown, 1, time.Second); !errors.As(err, &no) ||
-				!strings.Contains(no.Message, "upgrade") {
+				!strings.Contains(no.Message, "Upgrade") {
 				t.Errorf("%v", err)
 			}
 		}

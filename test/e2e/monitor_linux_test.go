@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"hacluster/health"
 	"hacluster/internal/api"
 	"hacluster/internal/clock"
 	"hacluster/internal/cluster"
@@ -35,8 +36,6 @@ func TestMonitorOnly(t *testing.T) {
 	f.must(err)
 	f.must(f.Apply(f.ctx, strings.ReplaceAll(string(text), "10.0.0.5/24", f.VIP.String())))
 	f.mustBeReady()
-	f.must(f.StartInstruments())
-	start := time.Now()
 
 	// A pause of the service moves nothing (L4).
 	before, err := f.Status(f.ctx)
@@ -46,12 +45,19 @@ func TestMonitorOnly(t *testing.T) {
 	f.must(services[first].Freeze())
 	clock.Sleep(f.ctx, 10*time.Second)
 	f.must(services[first].Thaw())
-	f.mustBeReady()
+	f.waitForStatus("the service is healthy again", func(st api.Status) bool {
+		return slices.ContainsFunc(MainGroup(st).Resources, func(r api.ResourceStatus) bool {
+			return r.Name == "service" && r.Node == first && r.Health == string(health.Healthy)
+		})
+	})
 	after, err := f.Status(f.ctx)
 	f.must(err)
 	if MainGroup(after).Epoch != MainGroup(before).Epoch {
 		t.Fatalf("a pause of the service moved the group to %s", MainGroup(after).Owner)
 	}
+
+	f.must(f.StartInstruments())
+	start := time.Now()
 
 	// A crash moves the virtual IP. The standby becomes ready again when someone else restarts its service.
 	outcome, err := f.Run(f.ctx, Scenario{Name: "service killed", MovesGroup: true,
