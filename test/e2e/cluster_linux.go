@@ -33,6 +33,8 @@ var Nodes = []string{"tomcat1", "tomcat2", "witness"}
 // members lists the nodes that can own groups.
 var members = Nodes[:2:2]
 
+const metricsPort = "7402"
+
 // Options configures a test cluster. The zero value is valid.
 type Options struct {
 	Name        string   // Name of the cluster. The default is "drill".
@@ -56,6 +58,10 @@ type Options struct {
 
 	// Deploy installs a web application on each member of a cluster of systemd nodes, before Tomcat starts.
 	Deploy func(*lab.System) error
+	// Metrics opens metricsPort on systemd nodes.
+	Metrics bool
+	// SlowWaits gives each wait enough time for the delays of notifications.
+	SlowWaits bool
 	// Minimal makes systemd nodes use the configuration of the README (examples/minimal).
 	Minimal bool
 	// OnlyBoot boots systemd nodes without installing had or creating a cluster.
@@ -483,7 +489,7 @@ func (c *Cluster) WaitReady(ctx context.Context) error {
 
 // waitTimeout returns the limit for one wait. Real web applications start slowly while other tests run.
 func (c *Cluster) waitTimeout() time.Duration {
-	if c.opts.Example != "" || c.opts.Deploy != nil {
+	if c.opts.Example != "" || c.opts.Deploy != nil || c.opts.SlowWaits {
 		return 4 * time.Minute
 	}
 	return time.Minute

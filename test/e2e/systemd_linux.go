@@ -146,6 +146,12 @@ func (c *Cluster) setUpNode(ctx context.Context, name string) error {
 	if _, err := c.Hactl(ctx, name, args...); err != nil {
 		return err
 	}
+	if c.opts.Metrics {
+		script := fmt.Sprintf(`printf '\n[metrics]\nlisten = "%s:%s"\n' >>/etc/had/had.toml`, c.addr(name), metricsPort)
+		if _, err := c.Shell(ctx, name, "sh", "-c", script); err != nil {
+			return err
+		}
+	}
 	if c.opts.Package != "" {
 		return nil // After a package installation, hactl starts the agent itself.
 	}
