@@ -24,9 +24,14 @@ type Outage struct {
 	AtAgentStart bool `json:"at_agent_start,omitempty"`
 }
 
-// equal compares two outages of the same node. The fields other than the period never change.
 func (o Outage) equal(other Outage) bool {
-	return o.Epoch == other.Epoch && o.Period.Equal(other.Period)
+	return o.Period.Equal(other.Period) &&
+		o.Epoch == other.Epoch &&
+		o.Resource == other.Resource &&
+		o.Symptom.Equal(other.Symptom) &&
+		o.LeaseExpired == other.LeaseExpired &&
+		o.AfterMove == other.AfterMove &&
+		o.AtAgentStart == other.AtAgentStart
 }
 
 // QuorumLoss is a period without quorum, for example after a power failure of all machines. Its times come from the
