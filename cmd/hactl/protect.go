@@ -118,6 +118,9 @@ func (cmd *protectCmd) run(ctx context.Context) error {
 		return invalidProposalError(err)
 	}
 	if cmd.PrintOnly {
+		if current.Version > 0 {
+			proposal = config.WithOrigin(proposal, current.Version)
+		}
 		return cmd.printProposal(proposal, checks.Warnings)
 	}
 	if !cmd.env.JSON {

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"net/netip"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -135,7 +136,7 @@ func TestProtectOutput(t *testing.T) {
 		code := runProtect(t, d, "", args...)
 		got.WriteString(d.transcript(append([]string{"protect"}, args...), code))
 	}
-	checkGolden(t, "protect", got.String())
+	checkGolden(t, "protect", regexp.MustCompile(`copy=\w+`).ReplaceAllString(got.String(), "copy=RANDOM"))
 }
 
 func TestProtectNeedsRunningService(t *testing.T) {
