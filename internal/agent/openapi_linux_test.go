@@ -49,7 +49,13 @@ func TestResponsesMatchOpenAPI(t *testing.T) {
 	a.names = map[string]string{"group": "web", "resource": "svc", "node": otherMember(owner), "user": "anna", "file": "dump"}
 	a.addUser()
 	a.mustSucceed("POST /v1/tokens", api.TokenRequest{})
-	a.names["token"] = strings.Split(c.newToken(cluster.RoleMember), ".")[1] // the ID of the token
+	token, err := pki.ParseToken(c.newToken(cluster.RoleMember))
+	if err != nil {
+		t.Fatal(err)
+	}
+	a.names["token"] = token.ID
+	a.mustSucceed("DELETE /v1/tokens/{token}", nil)
+	a.mustFail("DELETE /v1/tokens/{token}", nil, http.StatusNotFound)
 
 	// Both nodes respond to the health check, one with 200 and one with 503.
 	const health = "GET /v1/groups/{group}/health"
