@@ -8,6 +8,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"slices"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -108,16 +109,24 @@ const (
 )
 
 // selectServer returns the server and the user certificate. Flags take precedence over the environment, so --socket
-// and --instance select a local agent even if the environment names a server.
+// and --instance select a local agent even if the environment names a server. The commands that set up or repair this
+// machine ignore the environment.
 func selectServer(c *cli.Context) (server, cert string) {
 	server, cert = c.String("server"), c.String("cert")
-	if server == "" && !c.IsSet("socket") && !c.IsSet("instance") {
+	isLocal := c.IsSet("socket") || c.IsSet("instance") || worksOnThisMachine(c.Args())
+	if server == "" && !isLocal {
 		server = os.Getenv(serverVariable)
 	}
 	if cert == "" && server != "" {
 		cert = os.Getenv(certVariable)
 	}
 	return server, cert
+}
+
+// worksOnThisMachine reports whether the arguments name a command that sets up or repairs the local node.
+func worksOnThisMachine(args cli.Args) bool {
+	return slices.Contains([]string{"init", "join", "protect"}, args.First()) ||
+		slices.Contains([]string{"node rejoin", "cluster force-quorum"}, args.First()+" "+args.Get(1))
 }
 
 func (e *env) parseGlobalFlags(c *cli.Context) error {

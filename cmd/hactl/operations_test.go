@@ -114,14 +114,16 @@ func TestServerFromEnvironment(t *testing.T) {
 	t.Setenv(serverVariable, "env-host")
 	t.Setenv(certVariable, "env.pem")
 	for flags, want := range map[string][2]string{
-		"":                            {"env-host", "env.pem"},
-		"--server host --cert my.pem": {"host", "my.pem"},
-		"--server host":               {"host", "env.pem"},
-		"--socket /run/other.sock":    {},
-		"--instance other":            {},
+		"status":                             {"env-host", "env.pem"},
+		"status --server host --cert my.pem": {"host", "my.pem"},
+		"status --server host":               {"host", "env.pem"},
+		"status --socket /run/other.sock":    {},
+		"status --instance other":            {},
+		"cluster force-quorum":               {},
+		"join":                               {},
 	} {
 		e := newFixtureWithoutAgent().env()
-		e.run(testContext(t), strings.Fields(flags+" completion bash"))
+		e.run(testContext(t), strings.Fields(flags+" --help"))
 		if got := [2]string{e.Remote, e.Cert}; got != want {
 			t.Errorf("%q: got %q, want %q", flags, got, want)
 		}

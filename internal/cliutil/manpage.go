@@ -24,7 +24,7 @@ const manTemplate = `% {{.App.Name}} {{.SectionNum}} "" "had {{.App.Version}}"
 
 # COMMANDS
 {{range .App.Commands}}
-## {{.Name}}
+### {{.Name}}
 
 {{.Usage}}.
 
