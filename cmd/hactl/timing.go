@@ -54,8 +54,8 @@ func (cmd *timingCmd) run(ctx context.Context) error {
 		return err
 	}
 	r := api.TimingReport{Timing: t, TakeoverWait: t.TakeoverWait(0), PauseTolerance: t.PauseTolerance(),
-		Assumes: describeWorkload(cmd.Load),
-		Outages: api.Outages(t, cmd.Load), Groups: groupTimings(t, groups, cmd.Load), Slower: slower}
+		Assumptions: describeWorkload(cmd.Load),
+		Outages:     api.Outages(t, cmd.Load), Groups: groupTimings(t, groups, cmd.Load), Slower: slower}
 	if cmd.env.JSON {
 		return cmd.env.printJSON(r)
 	}
@@ -73,17 +73,17 @@ func (cmd *timingCmd) printReport(r api.TimingReport) {
 	cmd.env.printf("\n")
 	shown := r.Groups
 	if len(shown) == 0 {
-		shown = []api.GroupTiming{{Assumes: r.Assumes, Outages: r.Outages}}
+		shown = []api.GroupTiming{{Assumptions: r.Assumptions, Outages: r.Outages}}
 	}
 	for _, g := range shown {
 		title := "Assumptions: "
 		if len(g.Groups) > 0 {
 			title = "Group " + strings.Join(g.Groups, ", ") + ": "
 		}
-		cmd.env.printf("%s\n", wrap(title+g.Assumes, 0, 2))
+		cmd.env.printf("%s\n", wrap(title+g.Assumptions, 0, 2))
 		out := table{head: []string{"SCENARIO", "BEST", "TYPICAL", "WORST"}}
 		for _, o := range g.Outages {
-			out.add(o.Fault, formatEstimate(o.Best), formatEstimate(o.Typical), formatEstimate(o.Worst))
+			out.add(o.Scenario, formatEstimate(o.Best), formatEstimate(o.Typical), formatEstimate(o.Worst))
 		}
 		cmd.env.printTable(out)
 		cmd.env.printf("\n")
@@ -96,14 +96,14 @@ func (cmd *timingCmd) printExplanation(r api.TimingReport) {
 	explained := r.Outages
 	wait := formatEstimate(r.TakeoverWait)
 	if i := slices.IndexFunc(r.Groups,
-		func(g api.GroupTiming) bool { return g.Outages[1].Fault == api.FaultSharedLoss }); i >= 0 {
+		func(g api.GroupTiming) bool { return g.Outages[1].Scenario == api.FaultSharedLoss }); i >= 0 {
 		explained = slices.Insert(slices.Clone(explained), 1, r.Groups[i].Outages[1])
 		patient := t
 		patient.Lease = t.Patient
 		wait += " (" + formatEstimate(patient.TakeoverWait(0)) + " if the node also runs an exclusive service)"
 	}
 	for _, o := range explained {
-		cmd.env.printf("%-13s  %s\n", o.Fault, wrap(o.How, 15, 15))
+		cmd.env.printf("%-13s  %s\n", o.Scenario, wrap(o.Explanation, 15, 15))
 	}
 	text := "The tables show the estimated downtime for clients on a lightly loaded LAN. One limit is guaranteed: no " +
 		"node takes over from an unreachable node earlier than " + wait + " after that node's last heartbeat."
@@ -185,17 +185,17 @@ func describeWorkload(l api.Workload) string {
 func groupTimings(t lease.Timing, groups []config.Group, given api.Workload) (out []api.GroupTiming) {
 	for _, g := range groups {
 		l, assumes, detectsHang := groupWorkload(g, given)
-		if i := slices.IndexFunc(out, func(o api.GroupTiming) bool { return o.Assumes == assumes }); i >= 0 {
+		if i := slices.IndexFunc(out, func(o api.GroupTiming) bool { return o.Assumptions == assumes }); i >= 0 {
 			out[i].Groups = append(out[i].Groups, g.Name)
 			continue
 		}
 		outages := slices.DeleteFunc(api.Outages(t, l), func(o api.Outage) bool {
-			return !detectsHang && o.Fault == api.FaultHang
+			return !detectsHang && o.Scenario == api.FaultHang
 		})
 		if l.StopBudget == 0 && t.Patient > t.Lease && slices.ContainsFunc(groups, hasExclusiveService) {
 			outages = slices.Insert(outages, 1, api.SharedLoss(t, l))
 		}
-		out = append(out, api.GroupTiming{Groups: []string{g.Name}, Assumes: assumes, Outages: outages})
+		out = append(out, api.GroupTiming{Groups: []string{g.Name}, Assumptions: assumes, Outages: outages})
 	}
 	return out
 }

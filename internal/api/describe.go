@@ -64,11 +64,11 @@ func DescribeTurn(t cluster.RollingTurn) string {
 	case cluster.RollingWaiting:
 		return t.Node + " is next"
 	case cluster.RollingFree:
-		return t.Node + " is free for the command"
+		return t.Node + " is ready for the command"
 	case cluster.RollingRunning:
-		return "the command runs for " + t.Node
+		return "the command is running for " + t.Node
 	case cluster.RollingRan:
-		return "the command for " + t.Node + " has ended"
+		return "the command for " + t.Node + " has finished"
 	case cluster.RollingFailed:
 		return t.Node + " has failed"
 	}

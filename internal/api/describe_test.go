@@ -21,8 +21,9 @@ func TestQuoteCommand(t *testing.T) {
 func TestDescribeTurn(t *testing.T) {
 	for step, want := range map[cluster.RollingStep]string{
 		cluster.RollingWaiting: "n1 is next", cluster.RollingDraining: "n1 is draining",
-		cluster.RollingFree:    "n1 is free for the command",
-		cluster.RollingRunning: "the command runs for n1", cluster.RollingRan: "the command for n1 has ended",
+		cluster.RollingFree:     "n1 is ready for the command",
+		cluster.RollingRunning:  "the command is running for n1",
+		cluster.RollingRan:      "the command for n1 has finished",
 		cluster.RollingResuming: "n1 is resuming",
 		cluster.RollingReady:    "n1 is ready", cluster.RollingDone: "n1 is done", cluster.RollingFailed: "n1 has failed",
 	} {

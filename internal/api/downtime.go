@@ -11,41 +11,41 @@ type TimingReport struct {
 	Timing         lease.Timing  `json:"timing"`
 	TakeoverWait   time.Duration `json:"takeover_wait_ns"`   // For a group without exclusive resources.
 	PauseTolerance time.Duration `json:"pause_tolerance_ns"` // The longest pause without a failover or restart.
-	Assumes        string        `json:"assumes"`            // Describes the group that Outages applies to.
+	Assumptions    string        `json:"assumptions"`        // Describes the group that Outages applies to.
 	Outages        []Outage      `json:"outages"`
 	Groups         []GroupTiming `json:"groups,omitempty"` // Estimates for the configured groups.
 	// Slower holds the takeover wait of each node that has a longer lease because it lacks the nftables
 	// filter.
-	Slower map[string]time.Duration `json:"slower_ns,omitempty"`
+	Slower map[string]time.Duration `json:"node_takeover_wait_ns,omitempty"`
 }
 
 // GroupTiming holds the downtime estimates for groups with the same standby mode and probe settings.
 type GroupTiming struct {
-	Groups  []string `json:"groups"`
-	Assumes string   `json:"assumes"`
-	Outages []Outage `json:"outages"`
+	Groups      []string `json:"groups"`
+	Assumptions string   `json:"assumptions"`
+	Outages     []Outage `json:"outages"`
 }
 
 // DefaultAssumptions describes the zero Workload.
-const DefaultAssumptions = "a hot standby, and a default HTTP probe: every 5s, 3 failures in a row, timeout 1s"
+const DefaultAssumptions = "a hot standby and a default HTTP probe (interval 5s, failure threshold 3, timeout 1s)"
 
 // Outage is the estimated downtime after one kind of failure.
 type Outage struct {
-	Fault   string        `json:"fault"` // One of the Fault constants.
-	Best    time.Duration `json:"best_ns"`
-	Typical time.Duration `json:"typical_ns"`
-	Worst   time.Duration `json:"worst_ns"`
-	How     string        `json:"how"` // Explains how the estimate is computed.
+	Scenario    string        `json:"scenario"` // One of the Fault constants.
+	Best        time.Duration `json:"best_ns"`
+	Typical     time.Duration `json:"typical_ns"`
+	Worst       time.Duration `json:"worst_ns"`
+	Explanation string        `json:"explanation"` // Describes the scenario and its worst case.
 }
 
-// Values of Outage.Fault. Outages describes them.
+// Values of Outage.Scenario. Outages describes them.
 const (
 	FaultNodeLoss     = "node-loss"
 	FaultSharedLoss   = "shared-loss" // See SharedLoss.
 	FaultAgentLoss    = "agent-loss"
 	FaultProcessDeath = "process-death"
 	FaultHang         = "hang"
-	FaultPlannedMove  = "planned-move"
+	FaultSwitchover   = "switchover"
 )
 
 // Workload holds the properties of a group that affect its downtime. All fields are optional.
@@ -76,7 +76,7 @@ func (e estimate) plus(b estimate) estimate {
 func exactly(d time.Duration) estimate { return estimate{d, d, d} }
 
 func (e estimate) outage(fault, how string) Outage {
-	return Outage{Fault: fault, Best: e.best, Typical: e.typical, Worst: e.worst, How: how}
+	return Outage{Scenario: fault, Best: e.best, Typical: e.typical, Worst: e.worst, Explanation: how}
 }
 
 // These are the durations of single steps on a quiet LAN with disks that sync in a few milliseconds. The
@@ -109,7 +109,7 @@ var (
 //     one heartbeat later, reveals the exit.
 //   - hang: `fall` probes in a row must fail, the last one by its timeout, then a move. Without a standby that is
 //     ready, the service is left alone until it has been silent for hung_timeout.
-//   - planned-move: the old owner releases, reads back, and the new one acquires; no time is waited.
+//   - switchover: the old owner releases, reads back, and the new one acquires; no time is waited.
 //
 // A cold standby adds the start of the service to each, and its graceful stop to a switchover.
 func Outages(t lease.Timing, l Workload) []Outage {
@@ -122,12 +122,17 @@ func Outages(t lease.Timing, l Workload) []Outage {
 	moved := moveCost.plus(start).plus(exactly(l.Stop))
 	return []Outage{
 		lost.outage(FaultNodeLoss,
-			"the lease less the age of the last heartbeat, the stop budget, commit and announce; worst: the owner also led"),
-		agent.outage(FaultAgentLoss, "none if the agent is back within its lease; worst: it never returns and it also led"),
-		died.outage(FaultProcessDeath, "event, release, two commits, announce; worst: reported by the next heartbeat"),
+			"The owner fails. The cluster waits for its lease to expire (plus kill_timeout for an exclusive service), "+
+				"then moves the group. In the worst case, the owner was also the leader."),
+		agent.outage(FaultAgentLoss, "The owner's agent crashes. There is no downtime if it restarts before its lease "+
+			"expires. In the worst case, it never restarts and was also the leader."),
+		died.outage(FaultProcessDeath, "The service exits, and the group fails over immediately. In the worst case, "+
+			"the exit is only reported with the next heartbeat."),
 		hung.outage(FaultHang,
-			"probes that must fail in a row, then a move; without a hot standby: hung_timeout, then a restart"),
-		moved.outage(FaultPlannedMove, "release and read back, two commits, announce"),
+			"The service stops responding. The group fails over when the probe reaches its failure threshold. Without "+
+				"a hot standby, the service is restarted after hung_timeout."),
+		moved.outage(FaultSwitchover, "An administrator moves the group. The owner releases it, and the standby takes "+
+			"it over and announces the virtual IP."),
 	}
 }
 
@@ -136,9 +141,9 @@ func Outages(t lease.Timing, l Workload) []Outage {
 func SharedLoss(t lease.Timing, l Workload) Outage {
 	t.Lease = t.Patient
 	o := Outages(t, l)[0]
-	o.Fault = FaultSharedLoss
-	o.How = "node-loss where the owner also runs an exclusive service of another group, for which " +
-		"extended_lease applies to the whole node"
+	o.Scenario = FaultSharedLoss
+	o.Explanation = "Like node-loss, but the owner also runs an exclusive service of another group, so extended_lease applies " +
+		"to the whole node."
 	return o
 }
 

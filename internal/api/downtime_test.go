@@ -22,15 +22,15 @@ func TestOutageEstimatesCoverLease(t *testing.T) {
 		hot := api.Outages(timing, api.Workload{})
 		cold := api.Outages(timing, api.Workload{Start: 4 * time.Second, StopBudget: time.Second})
 		for i, o := range hot {
-			if o.Best > o.Typical || o.Typical > o.Worst || o.Best < 0 || o.How == "" {
+			if o.Best > o.Typical || o.Typical > o.Worst || o.Best < 0 || o.Explanation == "" {
 				t.Errorf("%s: %+v is not ordered", p, o)
 			}
 			if cold[i].Worst < o.Worst+4*time.Second {
-				t.Errorf("%s: a cold %s is no slower: %+v", p, o.Fault, cold[i])
+				t.Errorf("%s: a cold %s is no slower: %+v", p, o.Scenario, cold[i])
 			}
 		}
 		min := timing.TakeoverWait(0) - timing.Heartbeat
-		if hot[0].Fault != "node-loss" || hot[0].Best < min ||
+		if hot[0].Scenario != "node-loss" || hot[0].Best < min ||
 			cold[0].Best < timing.TakeoverWait(time.Second)-timing.Heartbeat {
 			t.Errorf("%s: %+v, %+v promise less than the lease, %v", p, hot[0], cold[0], min)
 		}

@@ -52,13 +52,13 @@ func (s *Server) stream(w http.ResponseWriter, r *http.Request, since uint64, ev
 	rc := http.NewResponseController(w)
 	send := func(b []byte) error {
 		if !HasRole(r.Context(), localsock.Viewer) {
-			return errors.New("the follower has no role any more")
+			return errors.New("the client no longer has permission to read events")
 		}
 		if err := rc.SetWriteDeadline(time.Now().Add(streamWriteTimeout)); err != nil {
-			return fmt.Errorf("bounding the write: %w", err)
+			return fmt.Errorf("setting the write deadline: %w", err)
 		}
 		if _, err := w.Write(b); err != nil {
-			return fmt.Errorf("writing to the follower: %w", err)
+			return fmt.Errorf("writing to the client: %w", err)
 		}
 		return rc.Flush()
 	}
@@ -113,7 +113,7 @@ func parseEventsQuery(r *http.Request) (since uint64, follow bool, err error) {
 	q := r.URL.Query()
 	for k := range q {
 		if k != "since" && k != "follow" {
-			return 0, false, Errorf(CodeInvalid, "the parameters are since=N and follow=1", "the parameter %q is unknown", k)
+			return 0, false, Errorf(CodeInvalid, "the supported parameters are since=N and follow=1", "unknown parameter %q", k)
 		}
 	}
 	since, err = parseEventNumber("since", cmp.Or(q.Get("since"), "0"))
@@ -126,7 +126,7 @@ func parseEventsQuery(r *http.Request) (since uint64, follow bool, err error) {
 	case "1", "true":
 		follow = true
 	default:
-		err = Errorf(CodeInvalid, "use follow=1 or follow=0", "follow %q is neither 0 nor 1", v)
+		err = Errorf(CodeInvalid, "use follow=1 or follow=0", "invalid value %q for the parameter follow", v)
 	}
 	return since, follow, err
 }
@@ -134,8 +134,8 @@ func parseEventsQuery(r *http.Request) (since uint64, follow bool, err error) {
 func parseEventNumber(name, value string) (uint64, error) {
 	n, err := strconv.ParseUint(value, 10, 64)
 	if err != nil {
-		return 0, Errorf(CodeInvalid, "use the number (seq) of an event; 0 for all",
-			"%s %q is not the number of an event", name, value)
+		return 0, Errorf(CodeInvalid, "use the sequence number (seq) of an event, or 0 for all events",
+			"%s %q is not an event sequence number", name, value)
 	}
 	return n, nil
 }

@@ -269,7 +269,7 @@ func (l *Leader) describeEffects(st cluster.State, view scheduler.View, c cluste
 	after, _ := l.Raft.State().Apply(c)
 	switchoverTime := time.Duration(0)
 	for _, o := range api.Outages(l.Timing(), api.Workload{}) {
-		if o.Fault == api.FaultPlannedMove {
+		if o.Scenario == api.FaultSwitchover {
 			switchoverTime = o.Typical
 		}
 	}

@@ -24,22 +24,22 @@ var abruptSwitchovers = []string{"systemctl reboot", "stopped by a colleague"}
 
 // events lists the faults and maintenance tasks of one simulated month.
 var events = []event{
-	{mustFindScenario("planned move"), api.FaultPlannedMove},
+	{mustFindScenario("planned move"), api.FaultSwitchover},
 	{mustFindScenario("service killed"), api.FaultProcessDeath},
 	{mustFindScenario("service frozen"), api.FaultHang},
 	{mustFindScenario("power cut"), api.FaultNodeLoss},
 	{mustFindScenario("cable pulled"), api.FaultNodeLoss},
 	{mustFindScenario("reboot -ff"), api.FaultNodeLoss},
-	{mustFindScenario("systemctl reboot"), api.FaultPlannedMove},
+	{mustFindScenario("systemctl reboot"), api.FaultSwitchover},
 	{mustFindScenario("standby lost"), ""},
 	{mustFindScenario("witness lost"), ""},
 	{mustFindScenario("agent restarted"), api.FaultAgentLoss},
 	{mustFindScenario("agent killed"), api.FaultAgentLoss},
 	{e2e.Scenario{Name: upgradeEvent}, api.FaultAgentLoss},
-	{e2e.Scenario{Name: "patch night", MovesGroup: true, Inject: rollingReboot}, api.FaultPlannedMove},
-	{e2e.Scenario{Name: "drained", MovesGroup: true, Inject: drainOwner, Repair: resumeOwner}, api.FaultPlannedMove},
+	{e2e.Scenario{Name: "patch night", MovesGroup: true, Inject: rollingReboot}, api.FaultSwitchover},
+	{e2e.Scenario{Name: "drained", MovesGroup: true, Inject: drainOwner, Repair: resumeOwner}, api.FaultSwitchover},
 	{e2e.Scenario{Name: "stopped by a colleague", MovesGroup: true, Inject: systemctl("stop"), Repair: systemctl("start")},
-		api.FaultPlannedMove},
+		api.FaultSwitchover},
 	{e2e.Scenario{Name: "configuration applied", Inject: changeConfig, Repair: rollBackConfig}, ""},
 	{e2e.Scenario{Name: "disk almost full", Inject: fillDisk, Repair: freeDisk}, ""},
 }
@@ -47,7 +47,7 @@ var events = []event{
 // isSeamless reports whether the event must have no impact on clients.
 func (e event) isSeamless() bool {
 	switch e.fault {
-	case "", api.FaultAgentLoss, api.FaultPlannedMove:
+	case "", api.FaultAgentLoss, api.FaultSwitchover:
 		return !slices.Contains(abruptSwitchovers, e.Name)
 	}
 	return false

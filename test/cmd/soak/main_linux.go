@@ -284,7 +284,7 @@ func (s *soak) runEvent(ctx context.Context, e event) outcome {
 	}
 	out := outcome{name: fmt.Sprintf("%s (%s)", e.Name, time.Now().Format("15:04:05")), seamless: e.isSeamless()}
 	for _, o := range s.timing.Groups[0].Outages {
-		if o.Fault == e.fault {
+		if o.Scenario == e.fault {
 			out.expectedOutage = o.Worst
 		}
 	}
