@@ -14,7 +14,8 @@ func TestFenceRequiresConfirmation(t *testing.T) {
 		if got := len(w.Writes()); got != want || (code == 0) != (want == 1) {
 			t.Errorf("%q: %d writes, exit %d: %s", typed, got, code, d.Err)
 		}
-		if out := d.Out.String(); !strings.Contains(out, "Groups   web") || !strings.Contains(out, "hactl node drain n1") {
+		if out := d.Out.String(); !strings.Contains(out, "Groups   web") ||
+			!strings.Contains(strings.Join(strings.Fields(out), " "), "hactl node drain n1") {
 			t.Errorf("it does not say what is at stake:\n%s", out)
 		}
 	}

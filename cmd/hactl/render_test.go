@@ -122,7 +122,7 @@ func TestRenderRejectsFileWithoutNodes(t *testing.T) {
 func TestRenderRoutesEachApplication(t *testing.T) {
 	for name, c := range map[string]struct{ groups, paths, want string }{
 		"the general one first": {"root shop", "/health /shop/health", "ProxyPass \"/shop\" \"balancer://shop/shop\""},
-		"the same path":         {"root shop", "/health /health", "the groups root and shop both use the path /"},
+		"the same path":         {"root shop", "/health /health", "groups root and shop both use the path /"},
 		"a long name":           {strings.Repeat("g", 58), "/health", "BalancerMember"},
 		"too long for mod_jk":   {strings.Repeat("g", 58), "/health", "at most 60 bytes"},
 		"a name of mod_jk":      {"jk-manager shop", "/health /shop/health", "need a worker named jk-manager"},

@@ -40,7 +40,7 @@ func TestRollingReportsUnreachableAgent(t *testing.T) {
 			}
 		}
 	}
-	look("the command for n1 has ended (0 of 1 done)")
+	look("the command for n1 has finished (0 of 1 done)")
 	w.SetReadError(errAway)
 	look("the leader is away\n  what to do: if the agent does not come back, press Ctrl-C and run `hactl rolling run " +
 		"--continue` on another node")
