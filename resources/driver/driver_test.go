@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"hacluster/internal/schema"
 	"hacluster/resources"
 )
 
@@ -23,7 +24,8 @@ func (d *dummy) Status(context.Context) (resources.Status, error) {
 func TestRegisterDriver(t *testing.T) {
 	types := resources.Types
 	t.Cleanup(func() { resources.Types = types; delete(drivers, "dummy") })
-	resources.Types = append(slices.Clone(types), resources.Type{Kind: "dummy", Required: []string{"unit"}})
+	resources.Types = append(slices.Clone(types), resources.Type{Kind: "dummy",
+		Keys: []schema.Key{{Name: "unit", Required: true}}})
 	spec := resources.Spec{Name: "app", Kind: "dummy", Unit: "app"}
 	if _, err := New(spec, nil); err == nil {
 		t.Error("a type without a driver has one")
