@@ -421,7 +421,7 @@ func replyToApply(_ *apitest.Backend, w api.Request) (api.Reply, error) {
 
 // replyToNotifyTest replies like a leader with two receivers.
 func replyToNotifyTest(*apitest.Backend, api.Request) (api.Reply, error) {
-	return api.Reply{Message: "sent from node n1; 1 of 2 did not take it", Notified: []api.NotifyResult{
+	return api.Reply{Message: "sent from node n1; delivery failed for 1 of 2 receivers", Notified: []api.NotifyResult{
 		{Receiver: "slack", Response: "200 OK: ok"},
 		{Receiver: "mail", Error: "mail.example.org:587: logging in: 535 5.7.8 Error: authentication failed"}}}, nil
 }

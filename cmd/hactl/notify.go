@@ -43,7 +43,7 @@ func (e *env) sendTestNotification(ctx context.Context, receiver string) error {
 			return err
 		}
 	} else {
-		t := table{head: []string{"RECEIVER", "TAKEN", "ANSWER"}}
+		t := table{head: []string{"RECEIVER", "DELIVERED", "RESPONSE"}}
 		for _, a := range reply.Notified {
 			t.add(a.Receiver, yesNo(a.Error == ""), cmp.Or(a.Error, a.Response))
 		}

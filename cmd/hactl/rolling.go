@@ -312,12 +312,12 @@ func (cmd *rollingCmd) adoptRun(ctx context.Context, r cluster.RollingRun) error
 
 // lastRunInitiator returns the user who started the latest rolling run.
 func lastRunInitiator(history []cluster.Event) string {
-	by := "somebody"
+	by := "an unknown user"
 	for _, e := range history {
 		if e.Kind != string(cluster.CmdRolling) {
 			continue
 		}
-		by = "somebody"
+		by = "an unknown user"
 		for _, line := range e.Reason.Evidence {
 			if line.Code == catalog.RequestedBy {
 				by = line.Args["user"]
