@@ -241,7 +241,7 @@ func testCheckSessions(t *testing.T) {
 
 func TestCheckClocks(t *testing.T) {
 	asked := time.Unix(1_000_000, 0)
-	for there, want := range map[time.Duration]string{0: "in sync", 3 * time.Second: "agree",
+	for there, want := range map[time.Duration]string{0: "in sync", 3 * time.Second: "in sync",
 		3900 * time.Millisecond: "in sync", 5 * time.Second: "2s ahead", -90 * time.Second: "1m30s behind"} {
 		f := CheckClocks(map[string]Facts{"n": {Now: asked.Add(there), RequestedAt: asked, ReceivedAt: asked.Add(3 * time.Second)}})
 		if len(f) != 1 || f[0].IsProblem != (want != "in sync") || !strings.Contains(f[0].Text, want) {

@@ -24,7 +24,7 @@ func TestApplyRefusesConfigOfOtherCluster(t *testing.T) {
 	l := Leader{Self: &Member{Node: "a"}, Raft: fakeRaft(st)}
 	_, err := l.Apply(t.Context(), api.ApplyRequest{Config: "name = \"two\"\n" +
 		"[[fence]]\nname = \"strip\"\nagent = \"fence_nowhere\"\nnodes = { b = { plug = \"b\" } }\n"})
-	if err == nil || !strings.Contains(err.Error(), `the file is for cluster "two", this is "one"`) {
+	if err == nil || !strings.Contains(err.Error(), `the file is for cluster "two", but this cluster is named "one"`) {
 		t.Error(err)
 	}
 }
@@ -32,7 +32,7 @@ func TestApplyRefusesConfigOfOtherCluster(t *testing.T) {
 func TestWarnUnjoinedNodes(t *testing.T) {
 	st := cluster.State{Nodes: map[string]cluster.NodeState{"tomcat1": {}, "witness": {}}}
 	got := warnUnjoinedNodes(st, config.Cluster{Nodes: []string{"tomcat1", "tomcta2"}, Witnesses: []string{"witness"}})
-	if len(got) != 1 || !strings.Contains(got[0], "tomcta2 has joined, only tomcat1, witness") {
+	if len(got) != 1 || !strings.Contains(got[0], "tomcta2 has not joined the cluster (current nodes: tomcat1, witness)") {
 		t.Errorf("%q", got)
 	}
 }

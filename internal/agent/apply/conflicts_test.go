@@ -24,7 +24,7 @@ func TestConflictingVIPIsRefused(t *testing.T) {
 		"free":                     {config.Cluster{}, map[string]preflightResponse{"n1": {VIPHolders: []string{""}}}, ""},
 		"a member that cannot say": {config.Cluster{}, map[string]preflightResponse{"n1": {}}, ""},
 		"another machine": {config.Cluster{}, map[string]preflightResponse{"n1": {VIPHolders: []string{""}},
-			"n2": {VIPHolders: []string{"a printer"}}}, "the address 10.0.0.5 of group web is in use by a printer"},
+			"n2": {VIPHolders: []string{"a printer"}}}, "the virtual IP 10.0.0.5 of group web is already in use by a printer"},
 		"set by hand on a member": {config.Cluster{},
 			map[string]preflightResponse{"n1": {VIPHolders: []string{heldLocally}},
 				"n2": {VIPHolders: []string{"n1"}}}, ""},
@@ -65,7 +65,7 @@ func TestCheckRunningUnits(t *testing.T) {
 				"stops on the other nodes"},
 		"on the owner": {owned, map[string]preflightResponse{"n1": runs, "n2": {}}, ""},
 		"it is still stopping": {cluster.State{}, map[string]preflightResponse{"n2": {StoppingUnits: runs.ActiveUnits}},
-			"apache2.service is still stopping on n2: it could run twice"},
+			"apache2.service is still stopping on n2, so it could run on two nodes at the same time"},
 		"not where its group is": {owned, map[string]preflightResponse{"n1": {}, "n2": runs},
 			"apache2.service is running on n2, but group web is on n1, so the unit would run on two nodes at the same time"},
 	} {

@@ -99,16 +99,16 @@ func TestRunningResourceCannotMoveAcrossOwners(t *testing.T) {
 	}{
 		"nothing moves": {on("n1", "n2"), read("a:app,ip", "b:job"), "", ""},
 		"to a group elsewhere": {on("n1", "n2"), read("a:ip", "b:job,app"),
-			"app moves from group a on n1 to group b on n2", "group move b --to n1"},
+			"app moves from group a on n1 to group b on n2", "switchover b --to n1"},
 		"an address, with another interface": {on("n1", "n2"), read("a:app", "b:job,vip"),
-			"ip moves from group a on n1 to group b on n2", "group move b --to n1"},
+			"ip moves from group a on n1 to group b on n2", "switchover b --to n1"},
 		"to a new group": {on("n1", "n2"), read("a:ip", "b:job", "c:app"),
 			"app moves from group a on n1 to group c", "without the resource"},
 		"to a group on the same node":   {on("n1", "n1"), read("a:ip", "b:job,app"), "", ""},
 		"from a group that is offline":  {on("", "n2"), read("a:ip", "b:job,app"), "", ""},
 		"the group has only a new name": {on("n1", "n2"), read("shop:app,ip", "b:job"), "", ""},
 		"renamed, and one thing changes": {on("n1", "n2"), read("shop:ip,other", "b:job,app"),
-			"app moves from group shop on n1 to group b on n2", "group move b --to n1"},
+			"app moves from group shop on n1 to group b on n2", "switchover b --to n1"},
 	} {
 		got, hint := "", ""
 		if _, err := checkMovedResources(c.st, old, c.next); err != nil {
@@ -172,8 +172,8 @@ func TestHotStandbyMustStopBeforeBecomingExclusive(t *testing.T) {
 	}{
 		"it runs":                           {state: cluster.StateOnline, want: "running instance on n2 would be killed"},
 		"it has stopped":                    {state: cluster.StateOffline},
-		"its node is lost":                  {state: cluster.StateOnline, silent: true, ordered: true, want: "not answer"},
-		"it may have started since":         {state: cluster.StateOffline, silent: true, want: "not answer"},
+		"its node is lost":                  {state: cluster.StateOnline, silent: true, ordered: true, want: "which is unreachable"},
+		"it may have started since":         {state: cluster.StateOffline, silent: true, want: "which is unreachable"},
 		"it has stopped, and is to stay so": {state: cluster.StateOffline, silent: true, ordered: true},
 	} {
 		snap := scheduler.Snapshot{Policy: hot.Policy(), Now: time.Unix(100, 0)}

@@ -69,7 +69,7 @@ func TestWarnUnusablePrograms(t *testing.T) {
 	responses := map[string]preflightResponse{"a": {},
 		"b": {ProgramErrors: map[string]string{"/opt/job": "program /opt/job does not exist"}}}
 	got := warnUnusablePrograms(next, map[string][]string{"web": {"a", "b"}}, responses)
-	want := []string{"group web cannot run on b: program /opt/job does not exist there"}
+	want := []string{"group web cannot run on b: program /opt/job does not exist"}
 	if !cmp.Equal(got, want) || !cmp.Equal(programsOf(next), []string{"/opt/job"}) {
 		t.Errorf("%q, asked for %q", got, programsOf(next))
 	}
