@@ -15,6 +15,7 @@ import (
 	"hacluster/internal/catalog"
 	"hacluster/internal/incident"
 	"hacluster/internal/text"
+	"hacluster/resources"
 )
 
 // savedSettingsKey is the registry key that stores the original settings of each service that the cluster
