@@ -32,7 +32,7 @@ import (
 	"hacluster/internal/transport"
 )
 
-// This test calls every operation of schemas/openapi.json on a real cluster, and validates the requests and the
+// This test calls every operation of docs/schemas/openapi.json on a real cluster, and validates the requests and the
 // responses. Each operation must succeed at least once and fail at least once.
 func TestResponsesMatchOpenAPI(t *testing.T) {
 	t.Parallel()
@@ -141,7 +141,7 @@ type apiChecker struct {
 }
 
 func newAPIChecker(t *testing.T, c *testCluster) *apiChecker {
-	document, err := openapi3.NewLoader().LoadFromFile("../../schemas/openapi.json")
+	document, err := openapi3.NewLoader().LoadFromFile("../../docs/schemas/openapi.json")
 	if err != nil {
 		t.Fatal(err)
 	}

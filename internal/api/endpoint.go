@@ -5,7 +5,7 @@ import (
 	"reflect"
 )
 
-// endpoint is the handler of a route together with the types that it reads and writes. schemas/openapi.json is
+// endpoint is the handler of a route together with the types that it reads and writes. docs/schemas/openapi.json is
 // generated from the endpoints and from the doc comments of their handlers and types.
 type endpoint struct {
 	serve    func(*Server, http.ResponseWriter, *http.Request)

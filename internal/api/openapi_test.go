@@ -19,9 +19,9 @@ import (
 	"github.com/getkin/kin-openapi/openapi3"
 )
 
-var rewrite = flag.Bool("rewrite", false, "rewrite schemas/openapi.json")
+var rewrite = flag.Bool("rewrite", false, "rewrite docs/schemas/openapi.json")
 
-const openAPIFile = "../../schemas/openapi.json"
+const openAPIFile = "../../docs/schemas/openapi.json"
 
 // This test generates the description. TestResponsesMatchOpenAPI in package agent compares it with real responses.
 func TestOpenAPIIsCurrentAndValid(t *testing.T) {

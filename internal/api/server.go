@@ -78,7 +78,7 @@ type route struct {
 }
 
 // routes is the whole API, in the order of the documentation. The doc comments of the handlers and of the request
-// types are published in schemas/openapi.json.
+// types are published in docs/schemas/openapi.json.
 var routes = []route{
 	{"GET", "/v1/status", localsock.Viewer, jsonHandler((*Server).handleStatus)},
 	{"GET", "/v1/nodes", localsock.Viewer, jsonHandler((*Server).handleNodes)},

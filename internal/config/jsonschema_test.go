@@ -16,8 +16,8 @@ import (
 )
 
 var schemaFiles = map[string]func() ([]byte, error){
-	"../../schemas/cluster.schema.json": ClusterJSONSchema,
-	"../../schemas/had.schema.json":     NodeJSONSchema,
+	"../../docs/schemas/cluster.schema.json": ClusterJSONSchema,
+	"../../docs/schemas/had.schema.json":     NodeJSONSchema,
 }
 
 func TestJSONSchemasAreCurrent(t *testing.T) {
