@@ -243,7 +243,7 @@ func (c *testCluster) checkGarbageIgnored(t *testing.T) {
 	for range 2 {
 		_, err := transport.Call(t.Context(), member.agent.network.Links, leader.name,
 			transport.Method[int, int]{Name: "of a later version"}, 1, ioTimeout)
-		if err == nil || !strings.Contains(err.Error(), "upgrade") {
+		if err == nil || !strings.Contains(err.Error(), "Upgrade") {
 			t.Errorf("unknown request: %v", err)
 		}
 	}

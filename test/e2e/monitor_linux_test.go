@@ -25,7 +25,7 @@ func TestMonitorOnly(t *testing.T) {
 	services := map[string]*lab.Proc{}
 	startService := func(node string) {
 		p, err := f.Lab.Node(node).Start(lab.ProcOptions{Name: "service",
-			Args: []string{filepath.Join(f.Bin, "testservice"), "-listen", ":8080"}})
+			Args: []string{filepath.Join(f.Bin, "testservice"), "-name", node, "-listen", ":8080"}})
 		f.must(err)
 		services[node] = p
 	}

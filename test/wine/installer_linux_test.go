@@ -74,7 +74,7 @@ func TestInstallerInstallsUpgradesAndRemoves(t *testing.T) {
 	installer("/i", "1.0.1")
 	waitForOutput("STOPPED", "sc", "query", "had")
 	waitForOutput("windows.md", "cmd", "/c", "dir", `C:\Program Files\had\manual\docs`)
-	waitForOutput("has its first node", hactl, "init", "--cluster", "shop", "--name", "n1", "--address", h.Addr(0).String())
+	waitForOutput("with its first node", hactl, "init", "--cluster", "shop", "--name", "n1", "--address", h.Addr(0).String())
 	waitForOutput("had", "sc", "start", "had")
 	waitForOutput("v1.0.1", hactl, "status")
 	waitForOutput("", "sc", "create", "web", "start=", "auto", "binPath=", fmt.Sprintf("%s -service -name n1 -listen :%d",

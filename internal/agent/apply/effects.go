@@ -32,6 +32,7 @@ func describeStartsAndStops(st cluster.State, old, next config.Cluster, down map
 			was, ok := old.Resource(g.Name, r.Name)
 			onEveryNode := r.RunOn == cluster.RunOnEveryNode
 			switch {
+			case r.MonitorOnly: // The cluster neither starts nor stops the service.
 			case !ok && onEveryNode:
 				everywhere = append(everywhere, r.Name)
 			case !ok:
