@@ -43,7 +43,10 @@ func joinCommand(e *env) *cli.Command {
 			member = withPort(member, config.DefaultNode().Port)
 			addresses := c.StringSlice("address")
 			if len(addresses) == 0 {
-				addresses = sourceAddressFor(member)
+				if addresses, err = sourceAddressFor(member); err != nil {
+					return refusef("check the address of the member and the network settings of this machine",
+						"cannot reach %s: %w", member, err)
+				}
 			}
 			p, err := parseNodeSetup(c, addresses)
 			if err != nil {
@@ -113,16 +116,16 @@ func (cmd *joinCmd) run(ctx context.Context) error {
 
 // sourceAddressFor returns the local address from which this machine connects to member, or nil if there is none that
 // other machines could reach.
-func sourceAddressFor(member string) []string {
+func sourceAddressFor(member string) ([]string, error) {
 	conn, err := net.DialTimeout("udp", member, defaultTimeout) // This only selects a route and sends no packet.
 	if err != nil {
-		return nil
+		return nil, err
 	}
 	defer conn.Close()
 	if local, ok := conn.LocalAddr().(*net.UDPAddr); ok && local.IP.IsGlobalUnicast() {
-		return []string{local.IP.String()}
+		return []string{local.IP.String()}, nil
 	}
-	return nil
+	return nil, nil
 }
 
 func keysFromJoin(j api.JoinResponse, nodeKey []byte) keyMaterial {

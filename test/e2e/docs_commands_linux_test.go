@@ -91,7 +91,7 @@ func TestDocumentedCommandsAreValid(t *testing.T) {
 		args[0] = filepath.Join(bin, args[0])
 		address := "10.0.0.9"
 		if i := slices.Index(args, "--address"); i >= 0 && i+1 < len(args) {
-			address = args[i+1]
+			address, _, _ = strings.Cut(args[i+1], "/") // The address of `hactl protect` has a prefix length.
 		}
 		cmd := exec.CommandContext(t.Context(), "unshare",
 			append([]string{"--mount", "--net", "sh", "-c", sandboxScript, "sh", address}, args...)...)
