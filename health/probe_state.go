@@ -316,8 +316,8 @@ func (p probeState) describe() string {
 			"expected one%s", p.cfg.name,
 			timesInARow(p.consecutiveTimeouts), p.cfg.fall, detailSuffix(p.last.Detail))
 	case p.unproven && p.down:
-		return fmt.Sprintf("probe %q%s; check the probe's %s%s",
-			p.cfg.name, NeverPassed, p.cfg.kind.Type().SettingsHint,
+		return fmt.Sprintf("probe %q has never passed since it was configured; check the probe's %s%s",
+			p.cfg.name, p.cfg.kind.Type().SettingsHint,
 			detailSuffix(p.last.Detail))
 	case p.last.Outcome == Timeout && p.isRespondingLate() && !p.isRespondingWrongly():
 		return fmt.Sprintf("probe %q timed out %s (threshold: %d), but the service still responds to other "+

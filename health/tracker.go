@@ -173,15 +173,6 @@ func assignSources(probes []probeState) {
 	}
 }
 
-// These phrases are part of the reason that Status returns. Do not change them: other packages search for
-// them in the reports of nodes, which may run another version.
-const (
-	// NeverPassed follows the name of a probe that may be misconfigured.
-	NeverPassed = " has never passed since it was configured"
-	// LeftToStart follows the remaining grace period.
-	LeftToStart = " left to start"
-)
-
 // Status returns the health of the resource at now, and a one-line reason.
 func (t Tracker) Status(now time.Time) (Status, string) {
 	if len(t.probes) == 0 {
@@ -196,7 +187,7 @@ func (t Tracker) Status(now time.Time) (Status, string) {
 		return status, reason
 	}
 	if starting {
-		return Starting, fmt.Sprintf("%s; %v%s", awaited, t.graceEnd().Sub(now).Round(time.Second), LeftToStart)
+		return Starting, fmt.Sprintf("%s; %v left to start", awaited, t.graceEnd().Sub(now).Round(time.Second))
 	}
 	if reason := t.describeWarnings(); reason != "" {
 		if slices.ContainsFunc(t.probes, probeState.lastFailed) {

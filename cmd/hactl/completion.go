@@ -177,7 +177,7 @@ func (cmd *completeCmd) applyGlobalFlag(flag cli.Flag, value string) {
 func (cmd *completeCmd) flagValues(ctx context.Context, flag cli.Flag) []string {
 	switch flag.Names()[0] {
 	case "output":
-		return []string{"table", "json"}
+		return []string{"table", "wide", "json"}
 	case "profile":
 		return []string{"fast", "lan", "standard"}
 	case "role":

@@ -11,7 +11,9 @@ import (
 
 	"hacluster/internal/api"
 	"hacluster/internal/api/apitest"
+	"hacluster/internal/catalog"
 	"hacluster/internal/drift"
+	"hacluster/internal/incident"
 )
 
 func TestDriftOutputMatchesManual(t *testing.T) {
@@ -56,7 +58,7 @@ func TestValidateWarnsAboutDrift(t *testing.T) {
 	unread := []drift.Difference{{Group: "web", Node: "n2", Kind: drift.NotCompared, Why: "n1 does not answer"}}
 	for name, c := range map[string]struct {
 		found    []drift.Difference
-		warnings []string // The warnings in the status.
+		incident bool // The status has an incident about the comparison.
 		broken   bool
 		want     []string
 	}{
@@ -65,11 +67,14 @@ func TestValidateWarnsAboutDrift(t *testing.T) {
 			want: []string{"/a is missing on n2", "/b is missing on n3"}},
 		"one look has failed":        {found: unread},
 		"the agent does not compare": {broken: true, want: []string{"cannot compare the files"}},
-		"several have": {found: unread, warnings: []string{"n2: the files of group web are not compared"},
-			want: []string{"are not compared"}},
+		"several have":               {found: unread, incident: true, want: []string{"files-not-compared"}},
 	} {
 		w := healthyBackend()
-		w.Update(func(s *api.Status) { s.Warnings = c.warnings })
+		w.Update(func(s *api.Status) {
+			if c.incident {
+				apitest.AddIncident(s, incident.New(catalog.FilesNotCompared, incident.Subject{Node: "n2", Group: "web"}))
+			}
+		})
 		d := &fixture{sock: apitest.Serve(t, w, api.Options{Node: "n1",
 			Drift: func(context.Context) []drift.Difference {
 				if c.broken {

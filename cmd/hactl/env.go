@@ -45,6 +45,7 @@ type env struct {
 	WrapErrors  bool // Err is a terminal, so long messages are wrapped.
 
 	JSON             bool
+	Wide             bool          // Tables have more columns and are not wrapped.
 	DryRun           bool          // Send every request as a dry run.
 	Config           string        // The path of had.toml.
 	ConfigIsExplicit bool          // A flag has selected Config.
@@ -153,10 +154,12 @@ func (e *env) parseGlobalFlags(c *cli.Context) error {
 	}
 	switch o := c.String("output"); o {
 	case "table":
+	case "wide":
+		e.Wide, e.Width = true, max(e.Width, wideWidth)
 	case "json":
 		e.JSON, e.Color = true, false
 	default:
-		return usagef("use -o table or -o json", "unknown output format %q", o)
+		return usagef("use -o table, -o wide or -o json", "unknown output format %q", o)
 	}
 	e.Timeout = c.Duration("timeout")
 	if c.IsSet("timeout") && e.Timeout <= 0 {

@@ -10,13 +10,14 @@ import (
 	"strings"
 	"time"
 
-	"hacluster/internal/catalog"
-	"hacluster/internal/timefmt"
-
 	"github.com/urfave/cli/v2"
 
 	"hacluster/internal/api"
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
+	"hacluster/internal/incident"
+	"hacluster/internal/text"
+	"hacluster/internal/timefmt"
 )
 
 // eventsCmd implements `hactl events`.
@@ -24,35 +25,52 @@ type eventsCmd struct {
 	env    *env
 	Follow bool
 	Since  string // An event number, a duration or a time.
-	Group  string // If set, only this group's events are shown.
 	Last   int    // The maximum number of events. 0 selects the default.
-	Long   bool   // Also show evidence and rejected candidates.
+	Long   bool   // Also show evidence, remedies and rejected candidates.
+	Filter eventFilter
+
+	printedHeader bool
+}
+
+// eventFilter selects events. An empty field matches all events.
+type eventFilter struct {
+	Group, Node   string
+	Code          string           // The code of an incident, or the rule of another event.
+	Severity      catalog.Severity // The lowest severity to show.
+	OnlyIncidents bool
 }
 
 // defaultEventCount is how many events are shown without --since and --last.
 const defaultEventCount = 20
 
 func eventsCommand(e *env) *cli.Command {
-	return &cli.Command{Name: "events", Usage: "Show the event log of the cluster",
-		UsageText: "hactl events --since 2d --group web\nhactl events --follow",
+	return &cli.Command{Name: "events", Usage: "List the decisions, requests and incidents in the history of the cluster",
+		UsageText: "hactl events\nhactl events --since 2d --severity warning\nhactl events --node tomcat2 --long\n" +
+			"hactl events --code group-down --follow",
 		Flags: []cli.Flag{
-			&cli.BoolFlag{Name: "follow", Aliases: []string{"f"},
-				Usage: "Keep printing new events until you press Ctrl-C or --timeout expires"},
-			&cli.IntFlag{Name: "last", Aliases: []string{"n"},
-				Usage: "Show only the last `N` events (default: 20, or all with --since)"},
-			&cli.StringFlag{Name: "since",
-				Usage: "Show the events since `TIME`: a duration (10m, 2d), a time (02:30, \"2026-12-21 02:30\") or an event " +
-					"number (0 for all)"},
+			&cli.BoolFlag{Name: "follow", Aliases: []string{"f"}, Usage: "Keep printing new events until Ctrl-C or --timeout"},
+			&cli.IntFlag{Name: "last", Aliases: []string{"n"}, Usage: "Show only the latest `N` events (default: 20, or all with --since)"},
+			&cli.StringFlag{Name: "since", Usage: "Show the events after `WHEN`, which is a duration such as 10m or 2d, a time such " +
+				"as 02:30 or \"2026-12-21 02:30\", or an event number (0 for all)"},
 			&cli.StringFlag{Name: "group", Usage: "Show only the events of `GROUP`"},
+			nodeFlag("Show only the events that concern `NODE`"),
+			&cli.StringFlag{Name: "severity", Usage: "Show only the events with at least this `SEVERITY`: info, warning or critical"},
+			&cli.StringFlag{Name: "code", Usage: "Show only the events with this `CODE` in the EVENT column, such as group-down or failover"},
+			&cli.BoolFlag{Name: "incidents", Usage: "Show only the start and the end of incidents"},
 			&cli.BoolFlag{Name: "long", Aliases: []string{"l"},
-				Usage: "Also show diagnostics, rejected nodes and the duration of each move"},
+				Usage: "Also show the evidence, the remedies, the nodes that were not chosen and the duration of each move"},
 		},
 		Action: withoutArgs(func(c *cli.Context) error {
 			if c.IsSet("last") && c.Int("last") < 1 {
-				return usagef("use --last 5 to show the last five events", "--last must be at least 1, but is %d", c.Int("last"))
+				return usagef("use a positive number, as in --last 5", "--last %d would show no events", c.Int("last"))
 			}
-			return (&eventsCmd{env: e, Follow: c.Bool("follow"), Since: c.String("since"), Group: c.String("group"),
-				Last: c.Int("last"), Long: c.Bool("long")}).run(c.Context)
+			filter := eventFilter{Group: c.String("group"), Node: c.String("node"), Code: c.String("code"),
+				Severity: catalog.Severity(strings.ToLower(c.String("severity"))), OnlyIncidents: c.Bool("incidents")}
+			if filter.Severity != "" && filter.Severity.Rank() < 0 {
+				return usagef("use info, warning or critical", "--severity %q is not a severity", c.String("severity"))
+			}
+			return (&eventsCmd{env: e, Follow: c.Bool("follow"), Since: c.String("since"), Last: c.Int("last"), Long: c.Bool("long"),
+				Filter: filter}).run(c.Context)
 		})}
 }
 
@@ -70,24 +88,51 @@ func (cmd *eventsCmd) run(ctx context.Context) error {
 		someDiscarded := oldest.Seq > after+1
 		wantsOlder := age == 0 || cmd.env.Now().Sub(oldest.Time) < age
 		if cmd.Since != "" && someDiscarded && wantsOlder {
-			cmd.env.progressf("hactl: events before number %d are no longer kept: look in the log of a node that led then",
-				oldest.Seq)
+			cmd.env.progressf("hactl: events before number %d are no longer kept. They are in the log of the node that was the "+
+				"leader at that time.", oldest.Seq)
 		}
 		after = events[len(events)-1].Seq
 	}
-	events = cmd.filter(events, age)
-	// Check the group name only if nothing matched, because a removed group may still have events.
-	if len(events) == 0 && cmd.Group != "" {
-		if st, err := cmd.env.fetchStatus(ctx); err == nil && !st.Stale {
-			if _, err := st.FindGroup(cmd.Group); err != nil {
-				return err
-			}
+	events = cmd.selectEvents(events, age)
+	if len(events) == 0 {
+		if err := cmd.checkFilterNames(ctx); err != nil {
+			return err
 		}
 	}
 	if err := cmd.print(events); err != nil || !cmd.Follow {
 		return err
 	}
 	return cmd.follow(ctx, after)
+}
+
+// checkFilterNames reports a misspelled filter. It is called only if no event has matched, because a removed group or
+// node may still have events.
+func (cmd *eventsCmd) checkFilterNames(ctx context.Context) error {
+	f := cmd.Filter
+	if _, isIncident := catalog.Lookup(catalog.Code(f.Code)); f.Code != "" && !isIncident {
+		var codes []string
+		for _, k := range catalog.Kinds() {
+			codes = append(codes, string(k.Code))
+		}
+		// This is only a hint, because the code may be a rule that has not been applied yet.
+		if closest := text.ClosestMatch(f.Code, codes); closest != "" {
+			cmd.env.progressf("hactl: no event has the code %q. Did you mean %q?", f.Code, closest)
+		}
+	}
+	if f.Group == "" && f.Node == "" {
+		return nil
+	}
+	st, err := cmd.env.fetchStatus(ctx)
+	if err != nil || st.Stale {
+		return nil // The names cannot be checked now, and an empty list is still correct.
+	}
+	if _, err := st.FindGroup(f.Group); err != nil && f.Group != "" {
+		return err
+	}
+	if _, err := st.FindNode(f.Node); err != nil && f.Node != "" {
+		return err
+	}
+	return nil
 }
 
 // follow prints new events until Ctrl-C or --timeout.
@@ -106,7 +151,7 @@ func (cmd *eventsCmd) follow(ctx context.Context, after uint64) error {
 				cmd.env.progressf("hactl: %d events between %d and %d are no longer kept", ev.Seq-after-1, after, ev.Seq)
 			}
 			after = ev.Seq
-			if !cmd.matchesGroup(ev) {
+			if !cmd.isShown(ev) {
 				continue
 			}
 			if err := cmd.printEvent(ev); err != nil {
@@ -115,16 +160,6 @@ func (cmd *eventsCmd) follow(ctx context.Context, after uint64) error {
 		}
 	}
 	return watchResult(ctx)
-}
-
-// printEvent prints one event. JSON is printed as one object per line because a stream cannot be a closed
-// list.
-func (cmd *eventsCmd) printEvent(ev cluster.Event) error {
-	if cmd.env.JSON {
-		return json.NewEncoder(cmd.env.Out).Encode(ev)
-	}
-	cmd.printEventText(ev)
-	return nil
 }
 
 func (cmd *eventsCmd) parseSince() (after uint64, age time.Duration, err error) {
@@ -140,19 +175,18 @@ func (cmd *eventsCmd) parseSince() (after uint64, age time.Duration, err error) 
 	if at := cmd.env.parseTime(cmd.Since, cmd.env.Now(), towardPast); !at.IsZero() && at.Before(cmd.env.Now()) {
 		return 0, cmd.env.Now().Sub(at), nil
 	}
-	return 0, 0, usagef("use an event number, a duration such as 10m or 2d, or a time such as 02:30 or \"2026-12-21 "+
-		"02:30\"",
-		"--since %q is not an event number, a duration or a time", cmd.Since)
+	return 0, 0, usagef("use a value such as 10m, 2d, 02:30 or \"2026-12-21 02:30\"",
+		"--since %q is not a duration, a time in the past or an event number", cmd.Since)
 }
 
-// filter returns the events that the flags select.
-func (cmd *eventsCmd) filter(events []cluster.Event, age time.Duration) []cluster.Event {
+// selectEvents returns the events that the flags select.
+func (cmd *eventsCmd) selectEvents(events []cluster.Event, age time.Duration) []cluster.Event {
 	kept := []cluster.Event{}
 	for i, ev := range events {
 		if !cmd.env.JSON && isCompletedRelease(ev, events[i+1:]) {
 			continue // The later event has the same information.
 		}
-		if cmd.matchesGroup(ev) && (age == 0 || cmd.env.Now().Sub(ev.Time) <= age) {
+		if cmd.isShown(ev) && (age == 0 || cmd.env.Now().Sub(ev.Time) <= age) {
 			kept = append(kept, ev)
 		}
 	}
@@ -166,9 +200,60 @@ func (cmd *eventsCmd) filter(events []cluster.Event, age time.Duration) []cluste
 	return kept
 }
 
-// matchesGroup reports whether an event passes the --group filter. A loss of quorum affects every group.
-func (cmd *eventsCmd) matchesGroup(ev cluster.Event) bool {
-	return cmd.Group == "" || ev.Group == cmd.Group || ev.Reason.Rule == cluster.RuleNoQuorum
+// isShown applies the filter. The short form omits the moment at which an open incident became due for a notification.
+func (cmd *eventsCmd) isShown(ev cluster.Event) bool {
+	isAlert := ev.Incident != nil && ev.Incident.Transition == incident.Alerted
+	if isAlert && !cmd.Long && !cmd.env.JSON {
+		return false
+	}
+	return cmd.Filter.matches(ev)
+}
+
+func (f eventFilter) matches(ev cluster.Event) bool {
+	affectsAllGroups := eventCode(ev) == string(catalog.QuorumLost)
+	switch {
+	case f.OnlyIncidents && ev.Incident == nil:
+		return false
+	case f.Group != "" && ev.Group != f.Group && !affectsAllGroups:
+		return false
+	case f.Node != "" && !concernsNode(ev, f.Node):
+		return false
+	case f.Code != "" && eventCode(ev) != f.Code:
+		return false
+	}
+	return eventSeverity(ev).Rank() >= f.Severity.Rank()
+}
+
+func concernsNode(ev cluster.Event, node string) bool {
+	if ev.Incident != nil {
+		return isAboutNode(ev.Incident.Incident.Subject, ev.Incident.Incident.Args, node)
+	}
+	return ev.Node == node || ev.From == node || ev.To == node
+}
+
+// eventCode returns the code of an incident, or else the rule behind the event.
+func eventCode(ev cluster.Event) string {
+	if ev.Incident != nil {
+		return string(ev.Incident.Incident.Code)
+	}
+	return cmp.Or(string(ev.Reason.Rule), ev.Kind)
+}
+
+// eventSeverity returns the severity of an incident, also for its end. Other events are warnings if they record a
+// failure or a drastic measure.
+func eventSeverity(ev cluster.Event) catalog.Severity {
+	if ev.Incident != nil {
+		return ev.Incident.Incident.Kind().Severity
+	}
+	switch ev.Reason.Rule {
+	case cluster.RuleFailover, cluster.RuleNodeLost, cluster.RuleEscalation, cluster.RuleFence, cluster.RuleFenced,
+		cluster.RuleFenceFailed, cluster.RuleQuorumForce:
+		return catalog.Warning
+	}
+	if ev.Kind == string(cluster.CmdGroupFailed) {
+		return catalog.Warning
+	}
+	return catalog.Info
 }
 
 // isCompletedRelease reports whether ev starts a change of owner that one of the later events completes.
@@ -192,90 +277,120 @@ func (cmd *eventsCmd) print(events []cluster.Event) error {
 	return nil
 }
 
-// printEventText prints an event's headline, with the reason wrapped below it.
-func (cmd *eventsCmd) printEventText(ev cluster.Event) {
-	head := fmt.Sprintf("%5d  %s  ", ev.Seq, cmd.env.formatTime(ev.Time))
-	cmd.env.printf("%s%s\n", head, cmd.env.colorize(bold, wrap(eventHeadline(ev), len(head), 7)))
-	if ev.Reason.Message.String() != "" {
-		cmd.env.printf("       %s\n", wrap(cmd.env.localizeTimes(ev.Reason.Message.String()), 7, 7))
+// printEvent prints one event. JSON is printed as one object per line because a stream cannot be a closed list.
+func (cmd *eventsCmd) printEvent(ev cluster.Event) error {
+	if cmd.env.JSON {
+		return json.NewEncoder(cmd.env.Out).Encode(ev)
 	}
-	if cmd.Long {
-		for _, s := range ev.Reason.Evidence {
-			cmd.env.printf("       seen: %s\n", wrap(cmd.env.localizeTimes(s.String()), 13, 13))
+	cmd.printEventRow(ev)
+	cmd.printLine(cmd.env.describeEvent(ev).Sentence(cmd.env.formatTime))
+	if ev.Incident != nil {
+		cmd.printIncidentDetails(*ev.Incident, ev.Time)
+	} else {
+		cmd.printDecisionDetails(ev)
+	}
+	return nil
+}
+
+// printEventRow prints the first line of an event. The columns have fixed widths, because --follow cannot know later rows.
+func (cmd *eventsCmd) printEventRow(ev cluster.Event) {
+	const timeAndSeverity, codeAndSubject = "%5s  %-15s  %s  ", "%-18s %s"
+	const eventColumn = 34
+	e := cmd.env
+	if !cmd.printedHeader {
+		cmd.printedHeader = true
+		e.printf("%s\n", e.colorize(bold, fmt.Sprintf(timeAndSeverity+codeAndSubject, "SEQ", "TIME", "SEVERITY", "EVENT", "SUBJECT")))
+	}
+	severity, color := string(eventSeverity(ev)), severityColor(eventSeverity(ev))
+	if ev.Incident != nil && ev.Incident.Transition == incident.Resolved {
+		severity, color = "resolved", green
+	}
+	rest := strings.TrimSpace(sanitize(fmt.Sprintf(codeAndSubject, eventCode(ev), eventSubject(ev))))
+	if len(rest) > e.Width-eventColumn {
+		rest = wrapTo(e.Width, rest, eventColumn, eventColumn)
+	}
+	e.printf(timeAndSeverity+"%s\n", strconv.FormatUint(ev.Seq, 10), ev.Time.In(e.Zone).Format("Jan 02 15:04:05"),
+		e.colorize(color, fmt.Sprintf("%-8s", severity)), e.colorize(bold, rest))
+}
+
+// printLine prints text below the row of an event. It prints nothing if the text is empty.
+func (cmd *eventsCmd) printLine(line string) {
+	if line != "" {
+		cmd.env.printf("%*s%s\n", belowRowIndent, "", wrapTo(cmd.env.Width, line, belowRowIndent, belowRowIndent))
+	}
+}
+
+func (cmd *eventsCmd) printIncidentDetails(change incident.Change, at time.Time) {
+	in := change.Incident.Describe(at, cmd.env.formatTime)
+	// An incident that was over before the leader could record it has only the event of its end.
+	if change.Transition == incident.Opened || cmd.Long {
+		cmd.printLine("Cause: " + in.Cause)
+	}
+	if cmd.Long && change.Transition != incident.Resolved {
+		cmd.printLine("Remedy: " + in.Remedy)
+	}
+}
+
+func (cmd *eventsCmd) printDecisionDetails(ev cluster.Event) {
+	formatTime := cmd.env.formatTime
+	for _, evidence := range ev.Reason.Evidence {
+		if cmd.Long || evidence.Code == catalog.RequestedBy {
+			cmd.printLine(evidence.Sentence(formatTime))
 		}
-		for _, r := range rejectedCandidates(ev.Reason) {
-			cmd.env.printf("       not %s\n", wrap(cmd.env.localizeTimes(r.Node+": "+r.Why.String()), 11, 11))
-		}
-		if m := api.NewMove(ev, ev.Took, true); ev.ChangesOwner() && len(m.Phases) > 0 {
-			cmd.env.printf("       took %s: %s\n", timefmt.Duration(m.Total),
-				wrap(strings.Join(describePhases(m), ", "), 12+len(timefmt.Duration(m.Total))+2, 12))
-			if m.Tickled > 0 {
-				cmd.env.printf("       %s\n", describeTickles(m))
-			}
+	}
+	if !cmd.Long {
+		return
+	}
+	for _, r := range rejectedCandidates(ev.Reason) {
+		cmd.printLine("Not chosen: " + r.Node + ", because " + r.Why.Format(formatTime) + ".")
+	}
+	if m := api.NewMove(ev, ev.Took, true); ev.ChangesOwner() && len(m.Phases) > 0 {
+		cmd.printLine(fmt.Sprintf("Duration: %s (%s)", timefmt.Duration(m.Total), strings.Join(describePhases(m), ", ")))
+		if m.Tickled > 0 {
+			cmd.printLine("Clients: " + describeResets(m))
 		}
 	}
 }
 
-// eventHeadline summarizes an event in a few words.
-func eventHeadline(ev cluster.Event) string {
-	var b strings.Builder
-	word := cmp.Or(string(ev.Reason.Rule), ev.Kind)
+// describeEvent returns what happened in an event.
+func (e *env) describeEvent(ev cluster.Event) catalog.Message {
+	return api.DescribeEvent(ev, e.formatTime).Reason.Message
+}
+
+// eventSubject names the group and the nodes of an event.
+func eventSubject(ev cluster.Event) string {
+	nodes := ev.Node
 	switch {
-	case ev.Reason.Cause == cluster.CauseOutage:
-		word = "outage"
-	case ev.Reason.Cause == cluster.CauseDown && ev.Group != "":
-		word = "down on"
-	case ev.Reason.Rule == cluster.RuleDiagnostics:
-		word = "evidence from"
-	case ev.Reason.Rule == cluster.RuleEscalation:
-		word = "escalation"
-	case ev.Reason.Rule == cluster.RuleObserved && ev.Group == "":
-		word = string(cluster.RuleNode)
-	}
-	if ev.Group != "" {
-		b.WriteString(ev.Group + " ")
-	}
-	b.WriteString(word)
-	switch {
-	// The owner is irrelevant to these events.
-	case ev.Kind == string(cluster.CmdGroupAdmin), ev.Kind == string(cluster.CmdTest):
-		if ev.Node != "" {
-			b.WriteString(" on " + ev.Node)
-		}
-	case ev.Kind == string(cluster.CmdRelease): // The group has no new owner yet.
-		b.WriteString(" begins: " + ev.From + " gives it up")
+	case ev.Kind == string(cluster.CmdGroupAdmin), ev.Kind == string(cluster.CmdTest): // The owner is irrelevant.
+	case ev.Kind == string(cluster.CmdRelease):
+		nodes = "stopping on " + ev.From
 	case ev.Reason.Everywhere && ev.From != "": // Nothing has moved.
-		b.WriteString(" " + ev.From)
+		nodes = ev.From
 	case ev.From != "" && ev.To != "" && ev.From != ev.To:
-		b.WriteString(" " + ev.From + " -> " + ev.To)
-	case ev.To != "":
-		b.WriteString(" on " + ev.To)
-	case ev.From != "":
-		b.WriteString(" from " + ev.From)
-	case ev.Node != "":
-		b.WriteString(" " + ev.Node)
+		nodes = ev.From + " -> " + ev.To
+	default:
+		nodes = cmp.Or(ev.To, ev.From, ev.Node)
 	}
-	if ev.Epoch != 0 {
-		fmt.Fprintf(&b, " (epoch %d)", ev.Epoch)
+	if ev.Group != "" && nodes != "" {
+		return ev.Group + ": " + nodes
 	}
-	return b.String()
+	return ev.Group + nodes
 }
 
 // rejectedCandidates returns the nodes that were not chosen, without witnesses, which never own a group.
 func rejectedCandidates(r cluster.Reason) []cluster.Rejected {
-	return slices.DeleteFunc(slices.Clone(r.Rejected),
-		func(x cluster.Rejected) bool { return x.Why.Code == catalog.NodeIsWitness })
+	return slices.DeleteFunc(slices.Clone(r.Rejected), func(x cluster.Rejected) bool { return x.Why.Code == catalog.NodeIsWitness })
 }
 
-// printReason prints the rule, the evidence and the rejected candidates of a decision.
+// printReason prints the explanation, the evidence and the rejected candidates of a decision.
 func (e *env) printReason(r cluster.Reason) {
-	if r.Message.String() != "" {
-		e.printItem("Why", string(r.Rule)+": "+r.Message.String())
+	if !r.Message.IsZero() {
+		e.printItem("Reason", r.Message.Sentence(e.formatTime))
 	}
-	for _, s := range r.Evidence {
-		e.printItem("Seen", s.String())
+	for _, evidence := range r.Evidence {
+		e.printItem("Evidence", evidence.Sentence(e.formatTime))
 	}
 	for _, x := range rejectedCandidates(r) {
-		e.printItem("Not", x.Node+": "+x.Why.String())
+		e.printItem("Rejected", x.Node+": "+x.Why.Format(e.formatTime))
 	}
 }

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"encoding/json"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -18,7 +19,7 @@ func TestEventsFollow(t *testing.T) {
 	for _, asJSON := range []bool{false, true} {
 		e := d.env()
 		args := []string{"events", "--follow", "--since", "2"}
-		node, want := "n9", "note n9"
+		node, want := "n9", " n9\n"
 		if asJSON { // The first iteration has already added the event for n9.
 			args, node, want = append(args, "-o", "json"), "n8", `"node":"n8"`
 		}
@@ -58,7 +59,7 @@ func TestEventsLimit(t *testing.T) {
 	w := healthyBackend()
 	addSampleEvents(w)
 	d := newFixture(t, w)
-	if code := d.hactl(testContext(t), "events", "-n", "2"); code != 0 || strings.Count(d.Out.String(), "epoch") != 2 ||
+	if code := d.hactl(testContext(t), "events", "-n", "2"); code != 0 || strings.Count(d.Out.String(), "Mar 01") != 2 ||
 		strings.Contains(d.Out.String(), "configuration 7") {
 		t.Errorf("exit code %d: %s%s", code, d.Out, d.Err)
 	}
@@ -102,12 +103,47 @@ func TestEventsReportsDiscardedHistory(t *testing.T) {
 func TestSince(t *testing.T) {
 	now := time.Date(2026, 3, 5, 8, 0, 0, 0, time.UTC)
 	for text, want := range map[string]time.Duration{
-		"10m": 10 * time.Minute, "02:30": 330 * time.Minute, "22:00": 10 * time.Hour, "2026-03-05": 8 * time.Hour,
+		"10m": 10 * time.Minute, "2d": 48 * time.Hour, "02:30": 330 * time.Minute, "22:00": 10 * time.Hour, "2026-03-05": 8 * time.Hour,
 		"2026-03-04 08:00": 24 * time.Hour, "2026-03-05T07:00:00Z": time.Hour, "2027-01-01": 0, "soon": 0,
 	} {
 		v := &eventsCmd{env: &env{Now: func() time.Time { return now }, Zone: time.UTC}, Since: text}
 		if _, age, err := v.parseSince(); age != want || (err != nil) != (want == 0) {
 			t.Errorf("%s: %v, %v", text, age, err)
+		}
+	}
+}
+
+func TestEventsFilters(t *testing.T) {
+	w := healthyBackend()
+	addSampleEvents(w)
+	d := newFixture(t, w)
+	for flags, want := range map[string][]uint64{
+		"--group web":                  {2, 3, 4, 5, 6, 7, 8},
+		"--node n1":                    {3, 4, 8},
+		"--node n2 --severity warning": {3, 4, 5, 6, 7, 8},
+		"--node w1":                    nil,
+		"--severity critical":          {5, 6, 7},
+		"--incidents":                  {5, 6, 7},
+		"--code group-down --last 1":   {7},
+		"--code failover":              {3, 4},
+		"--since 1d":                   {2, 3, 4, 5, 6, 7, 8},
+	} {
+		code := d.hactl(testContext(t), strings.Fields("events -o json "+flags)...)
+		var events []cluster.Event
+		if err := json.Unmarshal([]byte(d.Out.String()), &events); err != nil || code != exitOK {
+			t.Fatalf("%s: exit code %d, %v: %s", flags, code, err, d.Err)
+		}
+		var got []uint64
+		for _, e := range events {
+			got = append(got, e.Seq)
+		}
+		if !slices.Equal(got, want) {
+			t.Errorf("%s: got %v, want %v", flags, got, want)
+		}
+	}
+	for flags, want := range map[string]string{"--severity high": "warning or critical", "--node n9": "n1", "--code gruop-down": "group-down"} {
+		if d.hactl(testContext(t), strings.Fields("events "+flags)...); !strings.Contains(d.Err.String(), want) {
+			t.Errorf("%s: %q lacks %q", flags, d.Err, want)
 		}
 	}
 }

@@ -3,8 +3,6 @@ package main
 import (
 	"cmp"
 	"context"
-	"fmt"
-	"strings"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -58,48 +56,6 @@ func groupCommand(e *env) *cli.Command {
 					return e.setGroupState(c.Context, true, group, c.Bool("wait"))
 				})},
 		}}
-}
-
-func (e *env) showGroup(ctx context.Context, name string) error {
-	st, err := e.fetchStatus(ctx)
-	if err != nil {
-		return err
-	}
-	g, err := st.FindGroup(name)
-	if err != nil {
-		return err
-	}
-	if e.JSON {
-		return e.printJSON(g)
-	}
-	e.printItem("Group", g.Name)
-	e.printColoredItem(stateColor(g.State), "State", g.State)
-	e.printItem("Owner", fmt.Sprintf("%s, epoch %d, %s", cmp.Or(g.Owner, "none"), g.Epoch, g.Phase))
-	e.printItem("Since", e.formatAgo(g.Since)+" ("+e.formatTime(g.Since)+")")
-	if len(g.Addresses) > 0 {
-		e.printItem("Address", strings.Join(g.Addresses, ", "))
-	}
-	e.printReason(g.Why)
-	e.printLastOutage(g)
-	for _, s := range g.Standbys {
-		text := s.Node + ": ready"
-		if !s.Ready {
-			text = s.Node + ": not ready"
-			if !s.Why.IsZero() {
-				text += ": " + s.Why.String()
-			}
-		}
-		e.printItem("Standby", text)
-	}
-	e.printGroupNotes(g)
-	if len(g.Resources) > 0 {
-		e.printf("\n")
-		for i := range g.Resources {
-			g.Resources[i].Group = "" // Omit the column, because the name is printed above.
-		}
-		e.printResources(g.Resources)
-	}
-	return nil
 }
 
 func switchoverCommand(e *env) *cli.Command {
@@ -259,18 +215,4 @@ func (e *env) groupBaseline(ctx context.Context, name string, wait bool) (api.Gr
 		return api.GroupStatus{}, err
 	}
 	return st.FindGroup(name)
-}
-
-// printGroupNotes prints the notes of a group without repeating the reason for the last decision.
-func (e *env) printGroupNotes(g api.GroupStatus) {
-	for _, n := range g.Notes {
-		e.printItem("Note", strings.TrimPrefix(n, g.Why.Message.String()+"; "))
-	}
-}
-
-// printLastOutage prints the latest outage that ended without a move, if there is one.
-func (e *env) printLastOutage(g api.GroupStatus) {
-	if o := g.Outage; o != nil {
-		e.printItem("Outage", fmt.Sprintf("%s (%s): %s", e.formatAgo(o.Time), e.formatTime(o.Time), o.Reason.Message.String()))
-	}
 }

@@ -50,8 +50,7 @@ func (e *env) run(ctx context.Context, args []string) int {
 func allCommands() []func(*env) *cli.Command {
 	return slices.Concat(
 		underHeading("Inspect",
-			statusCommand, whyCommand,
-			eventsCommand, validateCommand, simulateCommand, timingCommand),
+			statusCommand, whyCommand, explainCommand, eventsCommand, validateCommand, simulateCommand, timingCommand),
 		underHeading("Operate",
 			switchoverCommand, groupCommand, resourceCommand, nodeCommand, maintenanceCommand, rollingCommand, balancerCommand),
 		underHeading("Configure",
@@ -110,7 +109,7 @@ func (e *env) newApp() *cli.App {
 			&cli.StringFlag{Name: "cert", Usage: "Log in to the server with the user certificate in `FILE` (environment: " +
 				certVariable + ")"},
 			&cli.StringFlag{Name: "output", Aliases: []string{"o"}, Value: "table",
-				Usage: "Print the output in `FORMAT`: table or json"},
+				Usage: "Print the output in `FORMAT`: table, wide or json"},
 			&cli.DurationFlag{Name: "timeout", Usage: "Maximum time for the whole command (default: 10s, or 2m with --wait)"},
 			&cli.BoolFlag{Name: "no-color", Usage: "Turn off colors (environment: NO_COLOR)"},
 		},

@@ -22,6 +22,7 @@ import (
 	"hacluster/internal/api/apitest"
 	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
+	"hacluster/internal/incident"
 	"hacluster/internal/lease"
 )
 
@@ -176,19 +177,64 @@ func addSampleEvents(w *apitest.Backend) {
 			Rule: cluster.RuleFailover, Message: catalog.Quote("resource tomcat failed on n1; group web fails over to n2")}}),
 		at(29*time.Second, "released", cluster.Event{Group: "web", From: "n1", To: "n2", Epoch: 3, Reason: cluster.Reason{
 			Rule: cluster.RuleFailover, Message: catalog.Quote("resource tomcat failed on n1; group web fails over to n2")}}),
-		at(20*time.Second, "note", cluster.Event{Group: "web", Node: "n2", Epoch: 3,
-			Reason: cluster.Reason{Rule: cluster.RuleEscalation, Cause: cluster.CauseOutage,
-				Message: catalog.Quote("tomcat on n2 serves again after 2m20s: hung: no answer")}}),
+		at(25*time.Second, "incident", incidentEvent(incident.Opened)),
+		at(22*time.Second, "incident", incidentEvent(incident.Alerted)),
+		at(20*time.Second, "incident", incidentEvent(incident.Resolved)),
 		at(12*time.Second, "takeover", cluster.Event{Group: "web", From: "n2", To: "n1", Epoch: 4,
 			Reason: apitest.HealthyStatus(noon).Groups[0].Why}),
 	)
+}
+
+// sampleOutage returns an outage of the group web on n2 that lasted for 6 seconds and in which the group was down for 4.
+func sampleOutage(hasEnded bool) incident.Incident {
+	in := incident.Incident{ID: 1, Condition: incident.New(catalog.GroupDown, incident.Subject{Group: "web"}, "owner", "n2")}
+	in.Since = noon.Add(-26 * time.Second)
+	in.Cause = catalog.New(catalog.CauseResourceHung, "resource", "tomcat", "node", "n2").
+		With(catalog.Quote(`probe "ajp" timed out 3 times in a row (threshold: 3)`))
+	if hasEnded {
+		in.End, in.Resolved, in.Downtime.Earlier = noon.Add(-20*time.Second), true, 4*time.Second
+	}
+	return in
+}
+
+func incidentEvent(transition incident.Transition) cluster.Event {
+	return cluster.Event{Group: "web", Reason: cluster.Reason{Rule: cluster.RuleIncident},
+		Incident: &incident.Change{Incident: sampleOutage(transition == incident.Resolved), Transition: transition}}
+}
+
+// withCause returns a condition with a specific cause.
+func withCause(c incident.Condition, cause catalog.Message) incident.Condition {
+	c.Cause = cause
+	return c
+}
+
+// withLostStandby turns n2 off.
+func withLostStandby(s *api.Status) {
+	s.Health, s.Quorum.Alive, s.Quorum.Description = api.HealthDegraded, 2, "no further voter may fail"
+	s.Nodes[1].State, s.Nodes[1].LastSeen, s.Nodes[1].Lease = "down", 75*time.Second, 0
+	s.Groups[0].Standbys[0] = api.StandbyStatus{Node: "n2", Why: catalog.New(catalog.NodeIsUnreachable, "node", "n2")}
+	s.Groups[0].Resources[2] = api.ResourceStatus{Name: "tomcat", Type: "systemd", Node: "n2", State: cluster.StateUnknown}
+	apitest.AddIncident(s, incident.New(catalog.NodeDown, incident.Subject{Node: "n2"}))
+}
+
+// withLostQuorum isolates n1, which owns the group.
+func withLostQuorum(s *api.Status) {
+	s.Health, s.Stale, s.Leader = api.HealthDown, true, ""
+	s.Quorum = api.Quorum{Voters: 3, Alive: 1, Needed: 2, Description: "no quorum"}
+	s.Nodes[1].State, s.Nodes[2].State, s.Nodes[2].Leader = api.NodeUnknown, api.NodeUnknown, false
+	g := &s.Groups[0]
+	g.State, g.Availability, g.Resources = api.GroupPending, cluster.Down, g.Resources[:2]
+	g.Resources[0].State, g.Resources[0].Health, g.Resources[0].Detail = cluster.StateOffline, "", ""
+	g.Standbys[0] = api.StandbyStatus{Node: "n2", Why: catalog.New(catalog.NoteStandbyUnknown, "node", "n2")}
+	apitest.AddIncident(s, withCause(incident.New(catalog.QuorumLost, incident.Subject{Node: "n1"}, "groups", "web"),
+		catalog.New(catalog.QuorumNodeAlone, "node", "n1", "missing", "n2, w1")))
 }
 
 // withOversizedTexts adds long names, many addresses and control characters.
 func withOversizedTexts(s *api.Status) {
 	s.Health, s.Stale, s.Leader = api.HealthDown, true, ""
 	s.Quorum = api.Quorum{Voters: 7, Alive: 2, Needed: 4,
-		Description: "no quorum: two more of n1, n2, n3, n4, n5 must come back before anything can be decided"}
+		Description: "no quorum"}
 	long := strings.Repeat("verylongname", 5)
 	n := s.Nodes[0]
 	n.Name, n.Flags, n.State, n.LastSeen, n.Version = long, []string{"draining", "isolated", "leaving"}, "joining", -1,
@@ -200,12 +246,14 @@ func withOversizedTexts(s *api.Status) {
 	g.Name, g.Owner, g.Phase, g.State = long, long, cluster.PhaseReleasing, "partial-online"
 	g.Addresses = []string{"fd00:1111:2222:3333:4444:5555:6666:7777/128", "198.18.255.255/32"}
 	g.Standbys = []api.StandbyStatus{{Node: long, Why: catalog.Quote(strings.Repeat("because ", 30))}, {Node: "n2"}}
-	g.Notes = []string{strings.Repeat("a long note ", 20), strings.Repeat("x", 300)}
+	g.Availability = cluster.Down
+	g.Notes = catalog.QuoteAll([]string{strings.Repeat("a long note ", 20), strings.Repeat("x", 300)})
 	g.Resources = []api.ResourceStatus{{Name: long,
 		Type: "systemd", Node: long, State: cluster.StateOfflinePending, Health: "degraded",
 		Detail: "line one\nline two\x1b[2J\ttab \xff" + strings.Repeat("é", 200), Since: noon.Add(-400 * 24 * time.Hour)}}
 	s.Groups = append(s.Groups, g)
-	s.Warnings = []string{strings.Repeat("unit tomcat10.service is enabled at boot ", 5)}
+	apitest.AddIncident(s, withCause(incident.New(catalog.GroupDown, incident.Subject{Group: long}, "owner", long),
+		catalog.Quote("line one\nline two\x1b[2J")))
 }
 
 // withManyGroups creates 1,000 groups, of which one is down and some have no standby.
@@ -218,13 +266,13 @@ func withManyGroups(s *api.Status) {
 		g.Name = fmt.Sprintf("shop%03d", i)
 		switch {
 		case i == 700:
-			g.State, g.Notes = "failed", []string{"no node could start it"}
+			g.State, g.Availability = "failed", cluster.Down
+			g.Notes = []catalog.Message{catalog.New(catalog.WaitNoRetry, "group", g.Name)}
 			g.Resources = slices.Clone(g.Resources)
 			g.Resources[0].State, g.Resources[0].Detail = cluster.StateFailed, "the address is in use"
 		case i%100 == 1:
 			g.Standbys = []api.StandbyStatus{{Node: "n2", Why: catalog.Quote("disk full")}}
-			g.Notes = []string{"no ready standby: the loss of n1 would be an outage"}
-			s.Warnings = append(s.Warnings, "group "+g.Name+" has no node to fail over to (n2: disk full)")
+			apitest.AddIncident(s, incident.New(catalog.NoStandby, incident.Subject{Group: g.Name}))
 		}
 		s.Groups = append(s.Groups, g)
 		s.Nodes[0].Groups = append(s.Nodes[0].Groups, g.Name)
@@ -255,17 +303,22 @@ func withUpgrade(s *api.Status) {
 func withProblems(s *api.Status) {
 	withFilter(s)
 	s.Health, s.Quorum.Alive, s.Quorum.Description = api.HealthDown, 2, "no further voter may fail"
-	s.Nodes[0].Flags, s.Nodes[0].Config = []string{"no-vote"}, 7
 	s.Nodes[1].HasFilter, s.Nodes[1].NoFilterReason, s.Nodes[1].State, s.Nodes[1].Version, s.Nodes[1].Config = false,
 		"no nf_tables in this kernel", "paused", "0.1.0", 6
 	s.Nodes[2].State = "down"
 	s.Groups[0].State, s.Groups[0].Standbys = "failed", []api.StandbyStatus{{Node: "n2", Why: catalog.Quote("drained")}}
 	s.Nodes[1].Flags = []string{"drained"}
-	s.Groups[0].Notes = []string{"resource tomcat failed on n1 and no other node can take it: n2 (drained); " +
-		"it is tried again at 2026-03-01T12:04:30Z; to try at once: `hactl group online web`"}
-	s.Warnings = []string{"n1: tomcat10.service is enabled at boot: run `systemctl disable tomcat10`",
-		"group web has no node to fail over to",
-		"n2: its kernel does not carry the gate, so it owns nothing: no nf_tables in this kernel"}
+	s.Nodes[1].Notes = []catalog.Message{catalog.New(catalog.NodeIsDrained, "node", "n2")}
+	g := &s.Groups[0]
+	g.Standbys[0].Why = s.Nodes[1].Notes[0]
+	g.Availability, g.OwnerAvailability, g.CausedBy = cluster.Down, cluster.Down, "tomcat"
+	g.Resources[1].State, g.Resources[1].Health, g.Resources[1].Detail = cluster.StateFailed, "dead", "exit status 1"
+	apitest.AddIncident(s, withCause(
+		incident.New(catalog.GroupDown, incident.Subject{Group: "web"}, "owner", "n1", "retry_at", noon.Add(270*time.Second)),
+		catalog.New(catalog.CauseResourceFailed, "resource", "tomcat", "node", "n1").With(catalog.Quote("exit status 1"))))
+	s.Incidents[0].Downtime = time.Minute
+	apitest.AddIncident(s, incident.New(catalog.NodeDown, incident.Subject{Node: "w1"}))
+	apitest.AddIncident(s, incident.New(catalog.FilterUnavailable, incident.Subject{Node: "n2"}, "error", "no nf_tables in this kernel"))
 }
 
 // goldenCases lists the commands whose output is compared with a golden file.
@@ -280,25 +333,25 @@ var goldenCases = []struct {
 	{name: "simulate", args: "simulate --file testdata/cluster.toml tomcat breaks, after 20s witness dies"},
 	{name: "simulate-unknown", args: "simulate --file testdata/cluster.toml witness sings", code: 1},
 	{name: "help-simulate", args: "simulate --help"},
-	{name: "status-degraded", args: "status", code: 1, world: func(s *api.Status) {
-		s.Health, s.Quorum.Alive, s.Quorum.Description = api.HealthDegraded, 2, "no further loss can be taken"
-		s.Nodes[1].State, s.Nodes[1].LastSeen, s.Nodes[1].Lease = "down", 75*time.Second, 0
-		s.Groups[0].Standbys[0] = api.StandbyStatus{Node: "n2", Why: catalog.Quote("n2 is down")}
-		s.Groups[0].Notes = []string{"no ready standby: the loss of n1 would be an outage"}
-		s.Warnings = []string{"tomcat9.service is enabled at boot on n1: run `systemctl disable tomcat9`"}
-	}},
-	{name: "status-no-quorum", args: "status", code: 2, world: func(s *api.Status) {
-		s.Health, s.Stale, s.Leader, s.Groups[0].State, s.Groups[0].Owner = api.HealthDown, true, "", "failed", ""
-		s.Quorum = api.Quorum{Voters: 3, Alive: 1, Needed: 2, Description: "no quorum: n2 or w1 must come back"}
-	}},
+	{name: "status-degraded", args: "status", code: 1, world: withLostStandby},
+	{name: "status-no-quorum", args: "status", code: 2, world: withLostQuorum},
 	{name: "status-alone", args: "status", code: 2, world: func(s *api.Status) {
-		s.Health, s.Stale, s.Leader, s.Groups, s.LastEvent, s.Nodes = api.HealthDown, true, "", nil, nil, s.Nodes[:1]
-		s.Quorum = api.Quorum{Voters: 3, Alive: 1, Needed: 2, Description: "no quorum: n2 or w1 must come back"}
+		withLostQuorum(s)
+		s.Groups, s.LastEvent, s.Nodes = nil, nil, s.Nodes[:1]
 	}},
+	{name: "status-wide", args: "status -o wide"},
+	{name: "explain", args: "explain group-down"},
+	{name: "explain-json", args: "explain node-down -o json"},
+	{name: "explain-typo", args: "explain gruop-down", code: 64},
+	{name: "node-show", args: "node show n2", world: withProblems},
+	{name: "node-show-missing", args: "node show n9", code: 1},
+	{name: "resource-show", args: "resource show tomcat", world: withProblems},
+	{name: "why-down", args: "why", world: withProblems},
+	{name: "why-no-quorum", args: "why", world: withLostQuorum},
 	{name: "status-fresh", args: "status", world: func(s *api.Status) {
 		s.Groups, s.LastEvent, s.Nodes = nil, nil, s.Nodes[:1]
 		s.Nodes[0].Groups = nil
-		s.Quorum = api.Quorum{Voters: 1, Alive: 1, Needed: 1, Description: "no loss can be taken: join two more nodes"}
+		s.Quorum = api.Quorum{Voters: 1, Alive: 1, Needed: 1, Description: "no voter may fail without a witness"}
 	}},
 	{name: "status-crowded", args: "status", world: withOversizedTexts, code: 2},
 	{name: "status-many", args: "status", world: withManyGroups, code: 2},
@@ -332,9 +385,8 @@ var goldenCases = []struct {
 	{name: "why-none", args: "why web"},
 	{name: "why-outage", args: "why web", world: func(s *api.Status) {
 		withTimedMove(s)
-		s.Groups[0].Outage = &cluster.Event{Time: noon.Add(-5 * time.Second),
-			Reason: cluster.Reason{Rule: cluster.RuleEscalation, Cause: cluster.CauseOutage,
-				Message: catalog.Quote("tomcat on n1 serves again after 2m20s: hung: no answer")}}
+		outage := sampleOutage(true).Describe(noon, nil)
+		s.Groups[0].LastOutage = &outage
 	}},
 	{name: "node-list", args: "node list"},
 	{name: "node-list-json", args: "-o json node list"},
@@ -453,30 +505,35 @@ func fenceHandler(confirmed bool) func(*apitest.Backend, api.Request) (api.Reply
 // On a wide terminal, each row fits on one line.
 func TestTablesUseTerminalWidth(t *testing.T) {
 	w := healthyBackend()
-	w.Update(withProblems)
+	w.Update(func(s *api.Status) { s.Groups[0].Resources[0].Detail = strings.Repeat("word ", 12) })
 	d := newFixture(t, w)
 	for columns, want := range map[int]int{textWidth: 1, 160: 0} {
 		e := d.env()
 		e.Width = columns
-		e.run(testContext(t), []string{"node", "list"})
-		if got := strings.Count(d.Out.String(), "\n       198.18.0.11:7400"); got != want {
-			t.Errorf("%d columns: %d addresses below their rows, want %d:\n%s", columns, got, want, d.Out)
+		e.run(testContext(t), []string{"resource", "list"})
+		if got := strings.Count(d.Out.String(), "\n       word word"); got != want {
+			t.Errorf("%d columns: %d details below their rows, want %d:\n%s", columns, got, want, d.Out)
 		}
 	}
 }
 
-// The detail of a hung service can be ten lines long.
+// The detail of a hung service can be ten lines long. It must be shown before there is an incident, too.
 func TestStatusShowsDetailOnce(t *testing.T) {
-	w := healthyBackend()
-	w.Update(func(s *api.Status) {
-		s.Groups[0].Resources[0].Detail = "overheated"
-		s.Groups[0].Standbys = []api.StandbyStatus{{Node: "n2", Why: catalog.Quote("tomcat is hung: overheated")}}
-		s.Warnings = []string{"group web has no node to fail over to (n2: tomcat is hung: overheated)"}
-	})
-	d := newFixture(t, w)
-	d.hactl(testContext(t), "status")
-	if got := d.Out.String(); strings.Count(got, "overheated") != 1 || !strings.Contains(got, "n2 (tomcat is hung)") {
-		t.Error(got)
+	for _, hasIncident := range []bool{false, true} {
+		w := healthyBackend()
+		w.Update(func(s *api.Status) {
+			r := &s.Groups[0].Resources[1]
+			r.Health, r.Detail = cluster.HealthHung, "overheated"
+			if hasIncident {
+				cause := catalog.New(catalog.CauseResourceHung, "resource", r.Name, "node", r.Node).With(catalog.Quote(r.Detail))
+				apitest.AddIncident(s, withCause(incident.New(catalog.GroupDown, incident.Subject{Group: "web"}), cause))
+			}
+		})
+		d := newFixture(t, w)
+		d.hactl(testContext(t), "status")
+		if got := d.Out.String(); strings.Count(got, "overheated") != 1 {
+			t.Error(got)
+		}
 	}
 }
 
@@ -499,7 +556,7 @@ func TestGoldenOutput(t *testing.T) {
 			}
 			s := d.transcript(args, code)
 			checkGolden(t, c.name, s)
-			if strings.Contains(c.args, "json") {
+			if strings.Contains(c.args, "json") || strings.Contains(c.args, "wide") {
 				return
 			}
 			for line := range strings.Lines(s) {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -35,6 +34,7 @@ func nodeCommand(e *env) *cli.Command {
 				UsageText: "hactl node list",
 				Action: listAction(e, func(st api.Status) []api.NodeStatus { return st.Nodes },
 					func(_ api.Status, all []api.NodeStatus) { e.printNodes(all) })},
+			nodeShowCommand(e),
 			{Name: "pause", Usage: "Prevent a node from taking over more groups", ArgsUsage: "NODE",
 				Description: "The groups that the node owns stay on it. To undo this, run `hactl node resume`.",
 				UsageText:   "hactl node pause tomcat2",
@@ -205,7 +205,7 @@ func (cmd *nodeCmd) goal(st api.Status) (string, bool, error) {
 			continue
 		}
 		// The group must work on this node, even if other nodes also handle its requests.
-		if g.IsDown(st.At) || !g.IsComplete() {
+		if !g.IsComplete() {
 			return progress + ", but " + describeGroup(g), false, nil
 		}
 	}
@@ -281,13 +281,14 @@ func drainProgress(st api.Status, n api.NodeStatus) (progress string, done bool)
 	for _, g := range st.Groups {
 		why := ""
 		if len(g.Notes) > 0 {
-			why = ": " + g.Notes[0]
+			why = ": " + g.Notes[0].String()
 		}
 		if g.Owner == n.Name {
 			return fmt.Sprintf("%s still owns group %s%s", n.Name, g.Name, why), false
 		}
-		if len(n.Groups) == 0 && slices.Contains(n.Flags, api.FlagDraining) && strings.Contains(why, "draining") {
-			return g.Name + why, false
+		connections, hasConnections := g.FindNote(catalog.NoteConnectionsDraining)
+		if len(n.Groups) == 0 && slices.Contains(n.Flags, api.FlagDraining) && hasConnections {
+			return connections.String(), false
 		}
 	}
 	return n.Name + " is drained", len(n.Groups) == 0 && !slices.Contains(n.Flags, api.FlagDraining)

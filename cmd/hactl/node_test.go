@@ -52,7 +52,7 @@ func TestResumeWaitsForOwnedGroups(t *testing.T) {
 	}
 	v := nodeCmd{Action: nodeResume, Node: st.Groups[0].Owner}
 	for state, want := range map[string]bool{"online": true, "pending": false, "failed": false} {
-		st.Groups[0].State = state
+		setState(&st.Groups[0], state)
 		if progress, done, _ := v.goal(st); done != want {
 			t.Errorf("%s: %s", state, progress)
 		}

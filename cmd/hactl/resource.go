@@ -30,6 +30,7 @@ func resourceCommand(e *env) *cli.Command {
 						}
 						e.printResources(all)
 					})},
+			resourceShowCommand(e),
 			{Name: "online", Aliases: []string{"start"}, Usage: "Bring a resource online", ArgsUsage: "RESOURCE",
 				Description: "Also starts a resource that was stopped outside the cluster, for example with systemctl.",
 				UsageText:   "hactl resource online tomcat --node tomcat2 --wait",

@@ -284,7 +284,7 @@ func describeRunProgress(r *api.RollingStatus, turn cluster.RollingTurn) string 
 func describeDrainBlocker(st api.Status, turn cluster.RollingTurn) string {
 	for _, g := range st.Groups {
 		if turn.Step == cluster.RollingDraining && g.Owner == turn.Node && len(g.Notes) > 0 {
-			return "; group " + g.Name + ": " + g.Notes[0]
+			return "; group " + g.Name + ": " + g.Notes[0].String()
 		}
 	}
 	return ""

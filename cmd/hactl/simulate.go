@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"hacluster/internal/cluster"
 	"hacluster/internal/timefmt"
 
 	"github.com/urfave/cli/v2"
@@ -131,19 +132,19 @@ func (e *env) fetchForecastInput(ctx context.Context) (forecast.Cluster, error) 
 }
 
 func (cmd *simulateCmd) printStep(s forecast.Step) {
-	text, why := s.Message.String(), s.Why.String()
+	text, why := s.Message.Format(cmd.env.formatTime), s.Why.Format(cmd.env.formatTime)
 	if remedy := s.Why.Remedy(nil, nil); remedy != "" {
-		why = s.Why.Explain(nil)
+		why = s.Why.Explain(cmd.env.formatTime)
 	}
 	if s.Event != nil {
-		text, why = eventHeadline(*s.Event), s.Event.Reason.Message.String()
+		text, why = eventCode(*s.Event)+" "+eventSubject(*s.Event), cmd.env.describeEvent(*s.Event).Format(cmd.env.formatTime)
 	}
 	if s.Repeats > 0 {
 		text += fmt.Sprintf(" (repeated %s)", pluralize(s.Repeats, "more time"))
 	}
 	cmd.env.printf("%7s  %s\n", timefmt.Duration(s.At), cmd.env.colorize(bold, wrap(text, 9, 9)))
 	if why != "" {
-		cmd.env.printf("         %s\n", wrap(cmd.env.localizeTimes(why), 9, 9))
+		cmd.env.printf("         %s\n", wrap(why, 9, 9))
 	}
 }
 

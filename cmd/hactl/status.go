@@ -4,34 +4,34 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"slices"
 	"strings"
-
-	"hacluster/internal/catalog"
-	"hacluster/internal/timefmt"
 
 	"github.com/urfave/cli/v2"
 
 	"hacluster/internal/api"
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
+	"hacluster/internal/explain"
+	"hacluster/internal/lease"
+	"hacluster/internal/timefmt"
 )
 
 // statusCmd implements `hactl status`. Its exit code reflects the health of the cluster.
 type statusCmd struct {
 	env   *env
 	Watch bool
-	All   bool // Show all groups, even if they do not fit on a screen.
+	All   bool // Show all groups and incidents, even if they do not fit on a screen.
 }
 
 func statusCommand(e *env) *cli.Command {
-	return &cli.Command{Name: "status", Usage: "Show the health of the cluster, its nodes and its groups",
+	return &cli.Command{Name: "status", Usage: "Show the health, incidents, groups, nodes and resources of the cluster",
 		Description: "The exit code is 0 if the cluster is healthy, 1 if it is degraded, and 2 if a group is down or " +
-			"quorum is lost.",
-		UsageText: "hactl status\nhactl status --watch",
-		Flags: []cli.Flag{&cli.BoolFlag{Name: "watch", Aliases: []string{"w"},
-			Usage: "Refresh every second until you press Ctrl-C or --timeout expires"},
-			&cli.BoolFlag{Name: "all", Aliases: []string{"a"},
-				Usage: "Show all groups, even if they do not fit on one screen"}},
+			"quorum is lost. With -o wide, the tables also show addresses, leases and probe results.",
+		UsageText: "hactl status\nhactl status --watch\nhactl status -o wide",
+		Flags: []cli.Flag{
+			&cli.BoolFlag{Name: "watch", Aliases: []string{"w"}, Usage: "Refresh the status every second until Ctrl-C or --timeout"},
+			&cli.BoolFlag{Name: "all", Aliases: []string{"a"}, Usage: "Show all groups and incidents, even if they do not fit on a screen"},
+		},
 		Action: withoutArgs(func(c *cli.Context) error {
 			return (&statusCmd{env: e, Watch: c.Bool("watch"), All: c.Bool("all")}).run(c.Context)
 		})}
@@ -61,15 +61,14 @@ func (cmd *statusCmd) run(ctx context.Context) error {
 	return exitError(exitDown)
 }
 
-// fetchSettledStatus returns the status, and briefly rechecks an uncertain "down" to avoid false alerts in
-// monitoring.
+// fetchSettledStatus returns the status, and briefly rechecks an uncertain one to avoid false alerts in monitoring.
 func (cmd *statusCmd) fetchSettledStatus(ctx context.Context) (api.Status, error) {
 	ctx, cancel := cmd.env.withTimeout(ctx, defaultTimeout)
 	defer cancel()
 	recheckCtx, stop := context.WithTimeout(ctx, cmd.env.RecheckTimeout)
 	defer stop()
 	st, err := cmd.env.fetchStatus(ctx)
-	for err == nil && st.IsDownUncertain() && cmd.env.waitForNextPoll(recheckCtx) {
+	for err == nil && st.IsUncertain() && cmd.env.waitForNextPoll(recheckCtx) {
 		if again, err := cmd.env.fetchStatus(ctx); err == nil { // On an error, the previous status is more useful.
 			st = again
 		}
@@ -80,194 +79,214 @@ func (cmd *statusCmd) fetchSettledStatus(ctx context.Context) (api.Status, error
 // noGroupsMessage explains an empty group list. A node without a leader may not know the groups yet.
 func noGroupsMessage(st api.Status) string {
 	if st.Stale {
-		return "This node does not know the groups before it has heard a leader.\n" +
-			strings.TrimPrefix(st.Quorum.Description, "no quorum: ") + "."
+		return "The groups are unknown until this node can reach a leader."
 	}
-	return "No groups yet: describe them in a cluster.toml, then `hactl apply cluster.toml`."
+	return "No groups are configured yet. To add one, run `hactl protect` or `hactl apply cluster.toml`."
 }
 
 func (cmd *statusCmd) printStatus(st api.Status) {
-	st, notes, omitted := condenseStatus(st, cmd.All)
-	rs := st.AllResources()
-	for _, g := range st.Groups {
-		for i := range g.Standbys {
-			g.Standbys[i].Why = catalog.Quote(stripResourceDetails(g.Standbys[i].Why.String(), rs))
-		}
-	}
+	e := cmd.env
 	cmd.printHeader(st)
-	cmd.env.printf("\n")
-	cmd.env.printNodes(st.Nodes)
-	cmd.env.printf("\n")
+	cmd.printIncidents(st)
+
+	condensed, omittedGroups := condenseStatus(st, cmd.All)
+	e.printf("\n")
 	if len(st.Groups) == 0 {
-		cmd.env.printf("%s\n", noGroupsMessage(st))
+		e.printParagraph(noGroupsMessage(st))
 	} else {
-		cmd.env.printGroups(st.Groups)
-		if omitted != "" {
-			cmd.env.printf("%s\n", wrapTo(cmd.env.Width, omitted, 0, 0))
+		e.printGroups(condensed.Groups)
+	}
+	if omittedGroups != "" {
+		e.printParagraph(omittedGroups)
+	}
+	e.printf("\n")
+	e.printNodes(condensed.Nodes)
+	if resources := condensed.AllResources(); len(resources) > 0 {
+		for i, r := range resources {
+			isSelfExplanatory := !needsAttention(r) || st.HasIncidentAbout(r)
+			if isSelfExplanatory && !e.Wide {
+				resources[i].Detail = ""
+			}
 		}
+		e.printf("\n")
+		e.printResources(resources)
 	}
-	if len(rs) > 0 {
-		cmd.env.printf("\n")
-		cmd.env.printResources(rs)
-	}
-	cmd.printFooter(st, notes, rs)
-}
-
-// printFooter prints the warnings, the notes and the latest event. rs lists the resources that were already
-// shown.
-func (cmd *statusCmd) printFooter(st api.Status, notes []groupNote, rs []api.ResourceStatus) {
-	var blank bool
-	printItem := func(color, label, text string) {
-		if !blank {
-			cmd.env.printf("\n")
-			blank = true
-		}
-		cmd.env.printColoredItem(color, label, text)
-	}
-	for _, w := range st.Warnings {
-		printItem(yellow, "Warning", stripResourceDetails(w, rs))
-	}
-	for _, n := range st.Nodes {
-		if text := n.Remedy(); text != "" {
-			printItem("", "Note", text)
-		}
-	}
-	if r := st.Rolling; r != nil {
-		text := "rolling run `" + api.QuoteCommand(r.Command) + "`: "
-		if now := r.Current(); now != nil {
-			text += describeRunProgress(r, *now) + "; `hactl rolling run --continue` goes on if it was interrupted"
-		} else {
-			text += "stopped, " + r.Stopped.String() + "; `hactl rolling end` ends it"
-		}
-		printItem(yellow, "Note", text)
-	}
-	for _, m := range st.Maintenance {
-		printItem(yellow, "Note", api.DescribeMaintenance(m))
-	}
-	reasonShown := false
-	for _, n := range notes {
-		if st.LastEvent != nil && strings.Contains(n.Text, st.LastEvent.Reason.Message.String()) {
-			reasonShown = true
-		}
-		printItem("", "Note", abbreviateNames(n.Groups)+": "+n.Text)
-	}
-	if ev := st.LastEvent; ev != nil {
-		text := fmt.Sprintf("%s (%s) %s", cmd.env.formatAgo(ev.Time), cmd.env.formatTime(ev.Time), eventHeadline(*ev))
-		if !reasonShown {
-			text += ": " + ev.Reason.Message.String()
-		}
-		printItem("", "Newest", text)
-	}
-}
-
-// stripResourceDetails removes from text the details that the resource table already shows, which can be
-// long.
-func stripResourceDetails(text string, rs []api.ResourceStatus) string {
-	for _, r := range rs {
-		if r.Detail != "" {
-			text = strings.ReplaceAll(text, ": "+r.Detail, "")
-		}
-	}
-	return text
+	cmd.printNotes(st, condensed.Groups)
+	cmd.printFooter(st)
 }
 
 // printHeader prints the lines about the cluster as a whole.
 func (cmd *statusCmd) printHeader(st api.Status) {
-	color := red
-	switch st.Health {
-	case api.HealthOK:
-		color = green
-	case api.HealthDegraded:
-		color = yellow
-	}
-	cmd.env.printf("%s  %s  %s\n", cmd.env.colorize(bold, "Cluster"), truncate(sanitize(st.Cluster), 40),
-		cmd.env.colorize(color, strings.ToUpper(string(st.Health))))
-	color = ""
+	e := cmd.env
+	e.printf("%s  %s  %s\n", e.colorize(bold, "Cluster"), truncate(sanitize(st.Cluster), 40),
+		e.colorize(stateColor(string(st.Health)), strings.ToUpper(string(st.Health))))
+	color := ""
 	if st.Quorum.Alive < st.Quorum.Needed {
 		color = red
 	}
-	cmd.env.printColoredItem(color, "Quorum", st.Quorum.Summary())
+	e.printColoredItem(color, "Quorum", st.Quorum.Summary())
 	if st.Quorum.FaultTolerance != "" {
-		cmd.env.printItem("", st.Quorum.FaultTolerance)
+		e.printItem("", st.Quorum.FaultTolerance)
 	}
-	if st.Leader == "" {
-		cmd.env.printColoredItem(red, "Leader", "none")
-	} else {
-		cmd.env.printItem("Leader", st.Leader)
-	}
-	seen := fmt.Sprintf("config %d, timing %s, reported by %s at %s", st.Config, st.Profile, st.Node,
-		cmd.env.formatTime(st.At))
 	if st.Stale {
-		cmd.env.printColoredItem(yellow, "State", seen+" from its own copy: it cannot reach the leader, so this may be old")
-	} else {
-		cmd.env.printItem("State", seen)
+		e.printColoredItem(yellow, "Warning", fmt.Sprintf("Node %s cannot reach a leader, so this status may be out of date.", st.Node))
 	}
-	cmd.env.printItem("Lease", describeKernelLease(st.Timing.Layer))
 }
 
-func (e *env) printNodes(nodes []api.NodeStatus) {
-	t := table{head: []string{"NODE", "ROLE", "STATE", "FLAGS", "SEEN", "LEASE", "OWNS", "VERSION", "ADDRESS"},
-		shrink: []string{"OWNS"}}
-	for _, n := range nodes {
-		seen := ""
-		switch {
-		case n.LastSeen >= 0:
-			seen = timefmt.Duration(n.LastSeen) + " ago"
-		case n.State == api.NodeDown || n.State == api.NodeJoining: // In other states it is unknown.
-			seen = "never"
-		}
-		lease := ""
-		if n.Lease > 0 {
-			lease = timefmt.Duration(n.Lease)
-		}
-		role := string(n.Role)
-		if n.Leader {
-			role += "*"
-		}
-		if !n.Voter {
-			n.Flags = append(slices.Clone(n.Flags), "no-vote")
-		}
-		state := n.State
-		// A drain also pauses the node. Show the state that the user requested.
-		if i := slices.IndexFunc(n.Flags, api.IsDrainFlag); i >= 0 && state == api.NodePaused {
-			state = n.Flags[i]
-			n.Flags = slices.Delete(slices.Clone(n.Flags), i, i+1)
-		}
-		t.add(n.Name, role, state, strings.Join(n.Flags, ","), seen, lease, strings.Join(n.Groups, ","), n.Version,
-			strings.Join(n.Addresses, ", "))
+func (cmd *statusCmd) printIncidents(st api.Status) {
+	shown := st.Incidents
+	if !cmd.All {
+		shown = shown[:min(len(shown), maxIncidentsShown)]
 	}
-	e.printTable(t)
+	for _, in := range shown {
+		cmd.env.printf("\n")
+		cmd.env.printIncident(in)
+	}
+	if more := len(st.Incidents) - len(shown); more > 0 {
+		cmd.env.printf("\nTo see %s, run `hactl status --all`.\n", pluralize(more, "more incident"))
+	}
+}
+
+// printNotes prints the information about the shown groups, the nodes and the work in progress that is not an incident.
+func (cmd *statusCmd) printNotes(st api.Status, groups []api.GroupStatus) {
+	var notes []string
+	if r := st.Rolling; r != nil {
+		notes = append(notes, describeRollingRun(r))
+	}
+	for _, m := range st.Maintenance {
+		notes = append(notes, api.MaintenanceNote(m).Explain(cmd.env.formatTime))
+	}
+	for _, note := range explain.Notes(st, groups...) {
+		notes = append(notes, note.Explain(cmd.env.formatTime))
+	}
+	if len(notes) > 0 {
+		cmd.env.printf("\n")
+	}
+	for _, note := range notes {
+		cmd.env.printItem("Note", note)
+	}
+}
+
+// describeRollingRun returns the note about a rolling run.
+func describeRollingRun(r *api.RollingStatus) string {
+	command := api.QuoteCommand(r.Command)
+	if turn := r.Current(); turn != nil {
+		return fmt.Sprintf("A rolling run of `%s` is in progress: %s. If it was interrupted, run `hactl rolling run --continue`.",
+			command, describeRunProgress(r, *turn))
+	}
+	return fmt.Sprintf("The rolling run of `%s` has stopped: %s. To end it, run `hactl rolling end`.", command, r.Stopped.String())
+}
+
+// printFooter prints the settings of the cluster and the latest event.
+func (cmd *statusCmd) printFooter(st api.Status) {
+	e := cmd.env
+	e.printf("\n")
+	protection := "address lifetime"
+	if st.Timing.Layer == lease.Filter {
+		protection = "nftables"
+	}
+	e.printParagraph("Split-brain protection: " + protection)
+	e.printParagraph(fmt.Sprintf("Configuration: version %d, timing profile %s", st.Config, st.Profile))
+	if e.Wide {
+		e.printParagraph(fmt.Sprintf("Reported by: %s at %s", st.Node, e.formatTime(st.At)))
+	}
+	if ev := st.LastEvent; ev != nil {
+		e.printf("%s\n", wrap(fmt.Sprintf("Last event: %s, %s", e.formatAgo(ev.Time), e.describeEvent(*ev).Format(e.formatTime)), 0, 2))
+	}
+}
+
+// displayState returns the word for a group in a table. It is what clients get, which matters more than the states of
+// the resources: a service that responds with errors is online, but its group is down.
+func displayState(g api.GroupStatus) string {
+	switch {
+	case g.Offline && g.Phase != cluster.PhaseUnowned:
+		return "stopping"
+	case g.Phase == cluster.PhaseReleasing && g.Availability != cluster.Down:
+		return "moving"
+	case g.Availability == cluster.Up:
+		return api.GroupOnline
+	}
+	return string(g.Availability)
 }
 
 func (e *env) printGroups(groups []api.GroupStatus) {
-	t := table{head: []string{"GROUP", "STATE", "OWNER", "SINCE", "ADDRESSES", "STANDBY"}, shrink: []string{"ADDRESSES"}}
+	t := table{head: []string{"GROUP", "STATE", "OWNER", "SINCE", "VIRTUAL IP", "STANDBY"}, shrink: []string{"VIRTUAL IP"}}
 	for _, g := range groups {
 		owner := cmp.Or(g.Owner, "-")
-		if g.Phase == cluster.PhaseReleasing {
-			owner += " (releasing)"
-		}
 		var standbys []string
 		for _, s := range g.Standbys {
-			why := cmp.Or(s.Why.String(), "not ready")
-			if s.Ready && g.Why.Everywhere { // The standby handles requests like the owner.
+			switch {
+			case s.Ready && g.Why.Everywhere: // The standby handles requests like the owner.
 				owner += ", " + s.Node
-				continue
-			} else if s.Ready {
-				why = catalog.Quote("ready").String()
+			case s.Ready:
+				standbys = append(standbys, s.Node+" (ready)")
+			case s.Why.Code == catalog.NoteStandbyUnknown:
+				standbys = append(standbys, s.Node+" (unknown)")
+			default:
+				standbys = append(standbys, s.Node+" (not ready)")
 			}
-			standbys = append(standbys, s.Node+" ("+why+")")
 		}
-		t.add(g.Name, g.State, owner, e.formatAgo(g.Since), strings.Join(g.Addresses, ","), strings.Join(standbys, ", "))
+		t.add(g.Name, displayState(g), owner, e.formatAgo(g.Since), strings.Join(g.Addresses, ","), strings.Join(standbys, ", "))
 	}
 	e.printTable(t)
 }
 
-func (e *env) printResources(rs []api.ResourceStatus) {
-	t := table{head: []string{"GROUP", "RESOURCE", "TYPE", "NODE", "STATE", "VERDICT", "FOR", "DETAIL"},
+func (e *env) printNodes(nodes []api.NodeStatus) {
+	t := table{head: []string{"NODE", "ROLE", "STATE", "OWNS", "VERSION", "LAST SEEN", "LEASE", "ADDRESS", "DETAILS"},
+		shrink: []string{"OWNS"}}
+	for _, n := range nodes {
+		state, details := describeNodeState(n)
+		var lastSeen, lease, addresses string
+		if e.Wide || n.State == api.NodeDown {
+			lastSeen = describeLastSeen(n)
+		}
+		if e.Wide {
+			addresses = strings.Join(n.Addresses, ",")
+		}
+		if e.Wide && n.Lease > 0 {
+			lease = timefmt.Duration(n.Lease)
+		}
+		t.add(n.Name, string(n.Role), state, strings.Join(n.Groups, ","), n.Version, lastSeen, lease, addresses,
+			strings.Join(details, ", "))
+	}
+	e.printTable(t)
+}
+
+// describeNodeState returns the word for a node in a table, and further words such as "leader".
+func describeNodeState(n api.NodeStatus) (state string, details []string) {
+	state = n.State
+	if n.Leader {
+		details = append(details, "leader")
+	}
+	for _, flag := range n.Flags {
+		if api.IsDrainFlag(flag) && n.State == api.NodePaused {
+			state = flag // A drain also pauses the node. Show the state that the user requested.
+		} else {
+			details = append(details, flag)
+		}
+	}
+	if !n.Voter {
+		details = append(details, "no-vote")
+	}
+	return state, details
+}
+
+// describeLastSeen returns the age of a node's last heartbeat, or "" if it is unknown.
+func describeLastSeen(n api.NodeStatus) string {
+	switch {
+	case n.LastSeen >= 0:
+		return timefmt.Duration(n.LastSeen) + " ago"
+	case n.State == api.NodeDown || n.State == api.NodeJoining:
+		return "never"
+	}
+	return ""
+}
+
+func (e *env) printResources(resources []api.ResourceStatus) {
+	t := table{head: []string{"GROUP", "RESOURCE", "TYPE", "NODE", "STATE", "HEALTH", "SINCE", "DETAIL"},
 		shrink: []string{"RESOURCE"}}
-	for _, r := range rs {
-		t.add(r.Group, r.Name, r.Type, r.Node, string(r.State), r.Health,
-			strings.TrimSuffix(e.formatAgo(r.Since), " ago"), r.Detail)
+	for _, r := range resources {
+		t.add(r.Group, r.Name, r.Type, r.Node, string(r.State), r.Health, e.formatAgo(r.Since), r.Detail)
 	}
 	e.printTable(t)
 }

@@ -30,12 +30,8 @@ func (r *recoveringBackend) Status(context.Context) (api.Status, error) {
 }
 
 func TestStatusRechecksUncertainDown(t *testing.T) {
-	all := func(state cluster.ResourceState) func(*api.Status) {
-		return func(st *api.Status) {
-			for i := range st.Groups[0].Resources {
-				st.Groups[0].Resources[i].State = state
-			}
-		}
+	group := func(a cluster.Availability, owner string) func(*api.Status) {
+		return func(st *api.Status) { st.Groups[0].Availability, st.Nodes[0].State = a, owner }
 	}
 	stale := func(st *api.Status) { st.Stale = true }
 	for name, c := range map[string]struct {
@@ -44,11 +40,11 @@ func TestStatusRechecksUncertainDown(t *testing.T) {
 		doubts time.Duration
 		want   int
 	}{
-		"an election":                   {stale, 3, time.Minute, exitOK},
-		"an agent that has not told":    {all(cluster.StateUnknown), 3, time.Minute, exitOK},
-		"an agent that looks what runs": {all(cluster.StateInitializing), 3, time.Minute, exitOK},
-		"a failure is told at once":     {all(cluster.StateFailed), 1, time.Minute, exitDown},
-		"a majority that stays away":    {stale, 1 << 30, 20 * time.Millisecond, exitDown},
+		"an election":                 {stale, 3, time.Minute, exitOK},
+		"an agent that has restarted": {group(cluster.Unknown, api.NodeUp), 3, time.Minute, exitOK},
+		"an owner that is down":       {group(cluster.Unknown, api.NodeDown), 1, time.Minute, exitDown},
+		"a failure":                   {group(cluster.Down, api.NodeUp), 1, time.Minute, exitDown},
+		"a majority that stays away":  {stale, 1 << 30, 20 * time.Millisecond, exitDown},
 	} {
 		t.Run(name, func(t *testing.T) {
 			d := newFixture(t, &recoveringBackend{Backend: healthyBackend(), change: c.change, downs: c.downs})
@@ -99,6 +95,20 @@ func TestStatusWatch(t *testing.T) {
 		stop()
 		if code := <-done; code != 0 {
 			t.Errorf("exit code %d: %s", code, d.Err)
+		}
+	}
+}
+
+func TestIncidentTimesUseLocalZone(t *testing.T) {
+	w := healthyBackend()
+	w.Update(withProblems)
+	d := newFixture(t, w)
+	for _, command := range []string{"status", "why"} {
+		e := d.env()
+		e.Zone = time.FixedZone("", 2*60*60)
+		e.run(testContext(t), []string{command})
+		if got := d.Out.String(); !strings.Contains(got, "14:04:30") || !strings.Contains(got, "13:59:00") {
+			t.Errorf("%s lacks the local time of the next attempt or of the start:\n%s", command, got)
 		}
 	}
 }

@@ -11,6 +11,9 @@ import (
 // textWidth is the width of paragraphs, and of tables unless the terminal is wider.
 const textWidth = 80
 
+// wideWidth is the width of tables with -o wide.
+const wideWidth = 1000
+
 // These are ECMA-48 SGR sequences. Color is never the only carrier of information.
 const (
 	red        = "\x1b[31m"
@@ -34,10 +37,10 @@ func stateColor(word string) string {
 	switch word {
 	case "online", "up", "healthy", "ok":
 		return green
-	case "failed", "down", "dead", "hung", "frozen", "no", "error":
+	case "failed", "down", "dead", "hung", "frozen", "critical", "no", "error":
 		return red
 	case "partial-online", "pending", "paused", "draining", "drained", "joining", "degraded", "starting", "online-pending",
-		"offline-pending", "unknown", "warn":
+		"offline-pending", "unknown", "impaired", "moving", "stopping", "unhealthy", "warning", "warn":
 		return yellow
 	case "offline":
 		return faint

@@ -43,7 +43,7 @@ func TestSubcommandIsSuggested(t *testing.T) {
 func TestSingleNodeRequestNamesNode(t *testing.T) {
 	ev := cluster.Event{Kind: string(cluster.CmdGroupAdmin), Group: "idm", Node: "n1", From: "n2", To: "n2",
 		Reason: cluster.Reason{Rule: cluster.RuleOnline}}
-	if got := eventHeadline(ev); got != "idm online on n1" {
+	if got := eventSubject(ev); got != "idm: n1" {
 		t.Errorf("got %q", got)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/timefmt"
 
 	"github.com/urfave/cli/v2"
@@ -151,7 +152,11 @@ var numberPattern = regexp.MustCompile(`(^|[^\w.-])\d[\w.]*`)
 
 // describeGroup describes the state of a group in one line.
 func describeGroup(g api.GroupStatus) string {
-	s := g.Name + " is " + g.State
+	state := g.State
+	if state == api.GroupOnline && g.Availability == cluster.Down { // The service responds with errors.
+		state = string(cluster.Down)
+	}
+	s := g.Name + " is " + state
 	if g.Owner != "" {
 		s += " on " + g.Owner
 	}
@@ -159,7 +164,7 @@ func describeGroup(g api.GroupStatus) string {
 		s += ", which is releasing it"
 	}
 	if len(g.Notes) > 0 {
-		s += " (" + g.Notes[0] + ")"
+		s += " (" + g.Notes[0].String() + ")"
 	}
 	return s
 }
@@ -168,7 +173,7 @@ func describeGroup(g api.GroupStatus) string {
 func groupFailedError(g api.GroupStatus) error {
 	why := g.Why.Message.String()
 	if len(g.Notes) > 0 {
-		why = g.Notes[0]
+		why = g.Notes[0].String()
 	}
 	return refusef("run `hactl group show "+g.Name+"` to see which resource failed and why", "%s: %s", describeGroup(g), why)
 }
@@ -212,11 +217,9 @@ func connectionsDrainedGoal(name string, moved goal) goal {
 			return progress, done, err
 		}
 		g, _ := st.FindGroup(name)
-		for _, n := range g.Notes {
-			if strings.HasPrefix(n, api.DrainingNote) {
-				waited = true
-				return progress + "; " + n, false, nil
-			}
+		if note, isDraining := g.FindNote(catalog.NoteConnectionsDraining); isDraining {
+			waited = true
+			return progress + "; " + note.String(), false, nil
 		}
 		if waited {
 			progress += ", and all connections to its previous owner have closed"
@@ -275,7 +278,7 @@ func isStopped(r api.ResourceStatus) bool {
 
 // isServing reports whether the group is fully available, from its owner or from another active node.
 func isServing(g api.GroupStatus) bool {
-	return g.IsComplete() || g.Why.Everywhere && g.State == api.GroupPartial && g.HasReadyStandby()
+	return g.IsComplete() || g.Why.Everywhere && g.Availability.IsAvailable()
 }
 
 // manualFixGrace is how long `apply --wait` waits for problems that may need a manual fix, such as a probe
@@ -379,7 +382,7 @@ func pendingGroupChange(g, before api.GroupStatus, graceOver bool) (string, erro
 // neverPassedProbe returns the detail of a resource on the owner with a probe that has never passed, or "".
 func neverPassedProbe(g api.GroupStatus) string {
 	for _, r := range g.Resources {
-		if r.Node == g.Owner && strings.Contains(r.Detail, health.NeverPassed) {
+		if r.Node == g.Owner && r.Unproven && r.Health == cluster.HealthUnhealthy {
 			return r.Detail
 		}
 	}

@@ -11,7 +11,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"hacluster/health"
 	"hacluster/internal/api"
 	"hacluster/internal/api/apitest"
 	"hacluster/internal/catalog"
@@ -41,8 +40,26 @@ func (s *stagedBackend) Status(ctx context.Context) (api.Status, error) {
 	return s.Backend.Status(ctx)
 }
 
+// changeGroup changes the first group, and gives it the availability that is typical for its new state.
 func changeGroup(f func(*api.GroupStatus)) func(*api.Status) {
-	return func(s *api.Status) { f(&s.Groups[0]) }
+	return func(s *api.Status) {
+		f(&s.Groups[0])
+		setState(&s.Groups[0], s.Groups[0].State)
+	}
+}
+
+// setState sets the state of a group together with the availability that is typical for it.
+func setState(g *api.GroupStatus, state string) {
+	g.State = state
+	g.Availability = map[string]cluster.Availability{api.GroupOnline: cluster.Up, api.GroupPartial: cluster.Impaired,
+		api.GroupPending: cluster.Starting, api.GroupFailed: cluster.Down, api.GroupOffline: cluster.Offline,
+		api.GroupUnknown: cluster.Unknown}[state]
+	g.OwnerAvailability = g.Availability
+}
+
+func drainingNotes(node string) []catalog.Message {
+	return []catalog.Message{catalog.New(catalog.NoteConnectionsDraining, "group", "web", "node", node, "count", 3,
+		"until", noon.Add(30*time.Second))}
 }
 
 var (
@@ -52,7 +69,7 @@ var (
 	})
 	onN2     = changeGroup(func(g *api.GroupStatus) { g.State = "online" })
 	openOnN1 = changeGroup(func(g *api.GroupStatus) {
-		g.State, g.Notes = "online", []string{"draining 3 connections on n1 until 2026-03-01T12:00:30Z"}
+		g.State, g.Notes = "online", drainingNotes("n1")
 	})
 	closedOnN1 = changeGroup(func(g *api.GroupStatus) { g.Notes = nil })
 	onN1Again  = changeGroup(func(g *api.GroupStatus) {
@@ -60,7 +77,7 @@ var (
 	})
 	failed = changeGroup(func(g *api.GroupStatus) {
 		g.State, g.BackingOff, g.Since, g.Notes = "failed", true, noon.Add(time.Second),
-			[]string{"tomcat failed on n2: exit status 1"}
+			catalog.QuoteAll([]string{"tomcat failed on n2: exit status 1"})
 	})
 	restarting = changeGroup(func(g *api.GroupStatus) { g.State, g.Notes = "failed", nil })
 	recovered  = changeGroup(func(g *api.GroupStatus) { g.State, g.BackingOff = "online", false })
@@ -82,7 +99,7 @@ func TestWaitGoals(t *testing.T) {
 	}
 	finishing := func(s *api.Status) {
 		gone(s)
-		s.Nodes[0].Flags, s.Groups[0].Notes = []string{"draining"}, []string{"draining 3 connections on n1 until 12:00:30"}
+		s.Nodes[0].Flags, s.Groups[0].Notes = []string{"draining"}, drainingNotes("n1")
 	}
 	drained := func(s *api.Status) { s.Nodes[0].Flags, s.Groups[0].Notes = []string{"drained"}, nil }
 	lost := func(s *api.Status) {
@@ -174,7 +191,7 @@ func TestWaitGoals(t *testing.T) {
 			func(s *api.Status) {
 				gone(s)
 				drained(s)
-				s.Groups[0].State = "pending"
+				setState(&s.Groups[0], "pending")
 				s.Groups[0].Move = &api.Move{From: "n1", To: "n2", Reason: cluster.Reason{Rule: cluster.RuleDrain}}
 			}, nil, 124, "", "n1 is drained, but web is pending on n2"},
 		{"pause", "node pause n1 --wait", api.Reply{Message: "m"}, nil,
@@ -437,7 +454,7 @@ func TestApplyDoesNotWaitForManualFix(t *testing.T) {
 		}
 	}
 	const why = "the probe http has never passed since it was configured: check its port and path"
-	st.Groups[0].State = "pending"
+	setState(&st.Groups[0], "pending")
 	st.Groups[0].Resources = []api.ResourceStatus{{Node: "n2", Name: "tomcat", Detail: why}}
 	if _, done, err := look(st); done || err == nil || !strings.Contains(err.Error(), why) {
 		t.Errorf("a probe that never passes: %v, %v", done, err)
@@ -447,6 +464,7 @@ func TestApplyDoesNotWaitForManualFix(t *testing.T) {
 func TestApplyWaitsForStartingOwner(t *testing.T) {
 	st := apitest.HealthyStatus(noon)
 	g := &st.Groups[0]
+	g.OwnerAvailability = cluster.Starting
 	g.Why.Everywhere, g.State, g.Standbys = true, "partial-online", []api.StandbyStatus{{Node: "n2", Ready: true}}
 	g.Resources = []api.ResourceStatus{{Node: g.Owner, Name: "tomcat", State: cluster.StateOnlinePending}}
 	if progress, done, err := appliedGoal(st.Config, st, time.Now)(st); done || err != nil {
@@ -466,7 +484,8 @@ func TestApplyWaitsWhileProbeFails(t *testing.T) {
 		}
 		now = now.Add(manualFixGrace)
 	}
-	g.Resources[0].Health, g.Resources[0].Detail = cluster.HealthUnhealthy, "the probe http"+health.NeverPassed
+	g.Resources[0].Health, g.Resources[0].Detail = cluster.HealthUnhealthy, "the probe http has never passed"
+	g.Resources[0].Unproven = true
 	if _, done, err := look(st); done || err == nil {
 		t.Errorf("the service answers, but never as a new probe wants: %v, %v", done, err)
 	}
@@ -523,7 +542,7 @@ func TestResumeWithImmediateFailback(t *testing.T) {
 				moves++
 				w.Update(func(s *api.Status) {
 					s.Groups[0].Owner, s.Groups[0].Epoch = r.Node, 9
-					s.Groups[0].Notes = []string{"draining 3 connections on n2 until 12:00:30"} // Failback ignores this.
+					s.Groups[0].Notes = drainingNotes("n2") // Failback ignores this.
 				})
 			}
 			return api.Reply{Message: r.Info().Endpoint}, nil

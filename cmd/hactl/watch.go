@@ -20,7 +20,10 @@ func (cmd *statusCmd) watch(ctx context.Context) error {
 		page := *cmd.env
 		page.Out = &b
 		if columns, lines := terminalSize(cmd.env.Out); lines > 0 { // The terminal may have been resized.
-			page.Width, page.Height = max(columns, textWidth), lines
+			page.Height = lines
+			if !page.Wide {
+				page.Width = max(columns, textWidth)
+			}
 		}
 		st, err := cmd.env.fetchStatus(watchCtx)
 		switch {

@@ -3,39 +3,33 @@ package main
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strings"
-
-	"hacluster/internal/timefmt"
+	"time"
 
 	"github.com/urfave/cli/v2"
 
 	"hacluster/internal/api"
-	"hacluster/internal/cluster"
 	"hacluster/internal/explain"
+	"hacluster/internal/timefmt"
 )
 
 // whyCmd implements `hactl why`, which explains the state of a group and what to do about it.
 type whyCmd struct {
 	env   *env
 	Group string // It may be empty if there is only one group.
-	Long  bool   // Show everything, including the details of the last move.
+	Long  bool   // Also show the nodes that were not chosen and the phases of the last move.
 }
 
 func whyCommand(e *env) *cli.Command {
-	return &cli.Command{Name: "why",
-		Usage: "Explain the state of a group, its last outage and what to do", ArgsUsage: "[GROUP]",
-		Description: "You can omit GROUP if the cluster has only one group.",
-		UsageText:   "hactl why\nhactl why web --long",
+	return &cli.Command{Name: "why", Usage: "Explain the state of a group, its cause and what to do", ArgsUsage: "[GROUP]",
+		Description: "Shows the open incidents with their cause and remedy, the last change of owner and the last outage. " +
+			"You can omit GROUP if the cluster has only one group.",
+		UsageText: "hactl why\nhactl why web --long",
 		Flags: []cli.Flag{&cli.BoolFlag{Name: "long", Aliases: []string{"l"},
-			Usage: "Also show the rejected nodes and the duration of each phase of the last move"}},
-		Action: func(c *cli.Context) error {
-			if c.Args().Len() > 1 {
-				_, err := oneArg(c, "group")
-				return err
-			}
-			return (&whyCmd{env: e, Group: c.Args().First(), Long: c.Bool("long")}).run(c.Context)
-		}}
+			Usage: "Also show why other nodes were not chosen, and how long each phase of the last move took"}},
+		Action: withOptionalArg("group", func(c *cli.Context, group string) error {
+			return (&whyCmd{env: e, Group: group, Long: c.Bool("long")}).run(c.Context)
+		})}
 }
 
 func (cmd *whyCmd) run(ctx context.Context) error {
@@ -43,10 +37,7 @@ func (cmd *whyCmd) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if cmd.Group == "" && len(st.Groups) == 1 {
-		cmd.Group = st.Groups[0].Name
-	}
-	g, err := st.FindGroup(cmd.Group)
+	g, err := cmd.selectGroup(st)
 	if err != nil {
 		return err
 	}
@@ -54,131 +45,169 @@ func (cmd *whyCmd) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	x := explain.Group(st, events, g)
 	if cmd.env.JSON {
 		return cmd.env.printJSON(struct {
-			Group string    `json:"group"`
-			Move  *api.Move `json:"move"`
-
-			Outage    *cluster.Event      `json:"outage,omitempty"`
-			Explained explain.Explanation `json:"explained"`
-		}{g.Name, g.Move, g.Outage, x})
+			explain.Explanation
+			Move *api.Move `json:"move"`
+		}{explain.Group(st, events, g, nil), g.Move})
 	}
-	cmd.printExplanation(x)
-	if cmd.Long && g.Move != nil {
-		cmd.printMove(*g.Move)
-	}
+	cmd.printExplanation(explain.Group(st, events, g, cmd.env.formatTime), g.Move)
 	return nil
 }
 
-// maxExplanationLines keeps an explanation short enough to read during an incident.
-const maxExplanationLines = 15
-
-// explanationItem is one labeled item. To save space, items are dropped from rank 5 down to rank 1. Rank 0 is
-// always shown.
-type explanationItem struct {
-	label, text string
-	rank        int
+func (cmd *whyCmd) selectGroup(st api.Status) (api.GroupStatus, error) {
+	switch {
+	case cmd.Group != "":
+		return st.FindGroup(cmd.Group)
+	case len(st.Groups) == 0:
+		return api.GroupStatus{}, refusef("run `hactl status` to see the state of the cluster", "this node does not know any groups")
+	case len(st.Groups) > 1:
+		return api.GroupStatus{}, usagef("name the group, as in `hactl why "+st.Groups[0].Name+"`. `hactl status` lists the groups",
+			"the cluster has %d groups", len(st.Groups))
+	}
+	return st.Groups[0], nil
 }
 
-func (cmd *whyCmd) printExplanation(x explain.Explanation) {
-	items := []explanationItem{{"Now", x.Now, 0}, {"Why", x.Why, 0}}
-	for i, s := range x.Seen {
-		items = append(items, explanationItem{"Seen", s, min(2*i, 5)})
+func (cmd *whyCmd) printExplanation(x explain.Explanation, move *api.Move) {
+	e := cmd.env
+	e.printParagraph(x.Summary)
+	if len(x.Incidents) == 0 {
+		e.printParagraph("There are no open incidents.")
 	}
-	if !x.When.IsZero() {
-		items = append(items, explanationItem{"When", cmd.env.formatTime(x.When) + ", " + cmd.env.formatAgo(x.When), 0})
+	for _, in := range x.Incidents {
+		e.printf("\n")
+		e.printIncident(in.Description)
+		cmd.printDiagnostics(in.Diagnostics)
 	}
-	items = append(items, explanationItem{"Outage", x.Outage, 0})
-	for _, n := range x.Notes {
-		items = append(items, explanationItem{"Note", n, 4})
+	if len(x.Notes) > 0 {
+		e.printf("\n")
 	}
-	if len(x.Do) == 0 {
-		items = append(items, explanationItem{"Do", "nothing: all is well now", 0})
+	for _, note := range x.Notes {
+		e.printItem("Note", note)
 	}
-	for i, text := range x.Do {
-		items = append(items, explanationItem{"Do", text, min(i, 3)})
+	if x.LastChange != nil {
+		// While there are incidents, the evidence of an earlier change would only distract from them.
+		cmd.printChange(*x.LastChange, cmd.Long || len(x.Incidents) == 0)
 	}
-	if !cmd.Long {
-		items = cmd.shorten(items)
+	if cmd.Long && move != nil {
+		cmd.printMoveDetails(*move)
 	}
-	for _, t := range items {
-		cmd.env.printItem(t.label, t.text)
+	cmd.printResolved("Last outage", x.LastOutage)
+	cmd.printResolved("Last failure", x.LastFailure)
+}
+
+func (cmd *whyCmd) printHeading(heading, text string) {
+	cmd.env.printf("\n%s: %s\n", cmd.env.colorize(bold, heading), wrap(text, len(heading)+2, 2))
+}
+
+func (cmd *whyCmd) printDiagnostics(diagnostics []explain.Diagnostic) {
+	label := "Details"
+	for _, d := range diagnostics {
+		cmd.env.printField(label, cmd.env.formatTime(d.Time)+" "+d.Text)
+		label = ""
 	}
 }
 
-// shorten drops the least important items until the rest fits, and adds a pointer to --long.
-func (cmd *whyCmd) shorten(items []explanationItem) []explanationItem {
-	lines := func(t explanationItem) int {
-		return 1 + strings.Count(wrap(cmd.env.localizeTimes(t.text), labelWidth, labelWidth), "\n")
+func (cmd *whyCmd) printChange(change explain.OwnerChange, withEvidence bool) {
+	e := cmd.env
+	cmd.printHeading("Last change of owner", describeOwnerChange(change.From, change.To))
+	e.printField("Time", e.formatMoment(change.Time))
+	e.printField("Reason", change.Reason)
+	if change.RequestedBy != "" {
+		e.printField("", "This was requested by "+change.RequestedBy+".")
 	}
-	lineCount := 0
-	for _, t := range items {
-		lineCount += lines(t)
-	}
-	if lineCount <= maxExplanationLines {
-		return items
-	}
-	for rank := 5; rank > 0; rank-- {
-		for i := len(items) - 1; i >= 0 && lineCount >= maxExplanationLines; i-- {
-			if items[i].rank == rank {
-				lineCount -= lines(items[i])
-				items = slices.Delete(items, i, i+1)
-			}
+	e.printField("Downtime", describeMoveDowntime(change))
+	if withEvidence {
+		for _, evidence := range change.Evidence {
+			e.printField("Evidence", evidence)
 		}
+		cmd.printDiagnostics(change.Diagnostics)
 	}
-	return append(items, explanationItem{"More", "`hactl why " + cmd.Group + " --long`", 0})
 }
 
-func (cmd *whyCmd) printMove(m api.Move) {
-	cmd.env.printf("\n")
-	cmd.env.printItem("Move", fmt.Sprintf("%s %s (epoch %d, event %d)", m.Group, describeOwnerChange(m.From, m.To), m.Epoch,
-		m.Seq))
-	cmd.env.printItem("When", cmd.env.formatTime(m.Time)+", "+cmd.env.formatAgo(m.Time))
-	cmd.env.printReason(m.Reason)
-	cmd.env.printPhases(m)
+// describeMoveDowntime returns "" if the downtime is not known.
+func describeMoveDowntime(change explain.OwnerChange) string {
+	const shortest = 10 * time.Millisecond // A smaller figure would suggest more precision than the measurement has.
+	switch {
+	case change.Downtime >= shortest && change.Partial:
+		return "at least " + timefmt.Duration(change.Downtime)
+	case change.Downtime >= shortest:
+		return "about " + timefmt.Duration(change.Downtime)
+	case change.Downtime > 0 && !change.Partial:
+		return "less than " + timefmt.Duration(shortest)
+	}
+	return ""
+}
+
+// printResolved prints an incident that has ended. in may be nil.
+func (cmd *whyCmd) printResolved(heading string, in *explain.Incident) {
+	if in == nil {
+		return
+	}
+	e := cmd.env
+	if in.Downtime > 0 {
+		cmd.printHeading(heading, timefmt.Duration(in.Downtime)+" of downtime")
+	} else {
+		cmd.printHeading(heading, in.Summary)
+	}
+	e.printField("Time", "from "+e.formatTime(in.Start)+" to "+e.formatMoment(in.End))
+	e.printField("Cause", in.Cause)
+	cmd.printDiagnostics(in.Diagnostics)
 }
 
 func describeOwnerChange(from, to string) string {
 	switch {
+	case from == "" && to == "":
+		return "no owner"
 	case from == to:
-		return "stays on " + to
+		return "stayed on " + to
 	case from == "":
-		return "to " + to
+		return "started on " + to
 	case to == "":
-		return "from " + from
+		return "stopped on " + from
 	}
 	return from + " -> " + to
 }
 
-// printPhases prints the time of each phase of a move.
-func (e *env) printPhases(m api.Move) {
-	longest, ok := m.LongestPhase()
-	if !ok {
-		e.printItem("Took", "not measured: the leader changed meanwhile")
+// printMoveDetails prints the nodes that were not chosen, and the time of each phase of a move.
+func (cmd *whyCmd) printMoveDetails(m api.Move) {
+	e := cmd.env
+	e.printField("Event", fmt.Sprintf("%d (epoch %d)", m.Seq, m.Epoch))
+	for _, r := range rejectedCandidates(m.Reason) {
+		e.printField("Rejected", r.Node+": "+r.Why.Format(e.formatTime))
+	}
+	longest, measured := m.LongestPhase()
+	if !measured {
+		e.printField("Phases", "not measured, because the leader changed during the move")
 		return
 	}
-	line, label := "", "Took"
-	for _, part := range append(describePhases(m), describeTotal(m)) {
-		if line != "" && len(line)+3+len(part) > textWidth-labelWidth { // Break only between phases.
-			e.printItem(label, line+",")
-			line, label = "", ""
-		}
-		if line != "" {
-			line += ", "
-		}
-		line += part
+	label := "Phases"
+	for _, line := range joinWithinWidth(append(describePhases(m), describeTotal(m)), textWidth-fieldWidth) {
+		e.printField(label, line)
+		label = ""
 	}
-	e.printItem(label, line)
-	by := ""
+	where := ""
 	if longest.Node != "" {
-		by = " on " + longest.Node
+		where = " on " + longest.Node
 	}
-	if m.Tickled > 0 {
-		e.printItem("Clients", describeTickles(m))
-	}
-	e.printItem("Longest", fmt.Sprintf("%s%s: %s of %s", longest.Name, by, timefmt.Duration(longest.Took),
+	e.printField("Longest", fmt.Sprintf("%s%s: %s of %s", longest.Name, where, timefmt.Duration(longest.Took),
 		timefmt.Duration(m.Total)))
+	if m.Tickled > 0 {
+		e.printField("Clients", describeResets(m))
+	}
+}
+
+// joinWithinWidth joins parts with commas, and breaks lines only between parts.
+func joinWithinWidth(parts []string, width int) (lines []string) {
+	var line []string
+	for _, part := range parts {
+		if len(line) > 0 && len(strings.Join(append(line, part), ", ")) >= width {
+			lines = append(lines, strings.Join(line, ", ")+",")
+			line = nil
+		}
+		line = append(line, part)
+	}
+	return append(lines, strings.Join(line, ", "))
 }
 
 func describePhases(m api.Move) (parts []string) {
@@ -188,15 +217,15 @@ func describePhases(m api.Move) (parts []string) {
 	return parts
 }
 
-func describeTickles(m api.Move) string {
-	return fmt.Sprintf("tickled %d clients of the lost owner", m.Tickled)
+func describeResets(m api.Move) string {
+	return "reset " + pluralize(m.Tickled, "connection") + " to the lost owner"
 }
 
 func describeTotal(m api.Move) string {
 	word := "total"
 	switch {
 	case m.Partial: // The leader changed during the move.
-		word = "known"
+		word = "measured"
 	case !m.Done: // The new owner has not reported completion.
 		word = "so far"
 	}

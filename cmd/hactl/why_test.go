@@ -82,8 +82,8 @@ func TestLongEventsShowPhases(t *testing.T) {
 			Took: cluster.MoveDurations{Decided: time.Millisecond}})
 	d := newFixture(t, w)
 	d.hactl(testContext(t), "events", "--long")
-	if got := d.Out.String(); strings.Count(got, "took") != 1 ||
-		!strings.Contains(got, "took 2ms: committed 2ms\n       tickled 12 clients of the lost owner\n") {
+	if got := d.Out.String(); strings.Count(got, "Duration") != 1 ||
+		!strings.Contains(got, "Duration: 2ms (committed 2ms)\n       Clients: reset 12 connections to the lost owner\n") {
 		t.Error(got)
 	}
 }
@@ -95,27 +95,17 @@ func TestWhyShowsTickleCount(t *testing.T) {
 		w.Update(func(s *api.Status) { s.Groups[0].Move.Tickled = n })
 		d := newFixture(t, w)
 		if code := d.hactl(testContext(t), "why", "web", "--long"); code != 0 || strings.Contains(d.Out.String(),
-			"tickled 12 clients of the lost owner\n") != want || strings.Contains(d.Out.String(), "tickled") != want {
+			"reset 12 connections to the lost owner\n") != want || strings.Contains(d.Out.String(), "reset") != want {
 			t.Errorf("%d: %d, %s", n, code, d.Out)
 		}
 	}
 }
 
-// The explanation must fit in 15 lines and point to --long for the rest.
-func TestWhyLimitsLength(t *testing.T) {
-	long := strings.Repeat("a long sentence ", 20)
+func TestWhyNeedsGroupIfThereAreSeveral(t *testing.T) {
 	w := healthyBackend()
-	w.Update(func(s *api.Status) {
-		s.Warnings, s.Groups[0].Notes = []string{"first", long, long, long}, []string{long, long}
-	})
-	for args, want := range map[string]bool{"why web": true, "why web --long": false} {
-		d := newFixture(t, w)
-		d.hactl(testContext(t), strings.Fields(args)...)
-		got := d.Out.String()
-		if short := strings.Count(got, "\n") <= maxExplanationLines; short != want ||
-			strings.Contains(got, "web --long`") != want ||
-			!strings.Contains(got, "Do       first\n") {
-			t.Errorf("hactl %s:\n%s", args, got)
-		}
+	w.Update(func(s *api.Status) { s.Groups = append(s.Groups, api.GroupStatus{Name: "shop"}) })
+	d := newFixture(t, w)
+	if code := d.hactl(testContext(t), "why"); code != exitUsage || !strings.Contains(d.Err.String(), "hactl why web") {
+		t.Errorf("exit code %d: %s", code, d.Err)
 	}
 }

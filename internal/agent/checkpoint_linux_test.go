@@ -128,8 +128,8 @@ func TestRestartIgnoresReplayedConfigs(t *testing.T) {
 	a.start()
 	st, err := a.client.Status(t.Context())
 	if err != nil || len(st.Groups) != 1 || st.Groups[0].Name != "www" || len(st.Nodes) != 3 ||
-		!strings.HasSuffix(st.Quorum.Description, "b or w must come back") {
-		t.Errorf("the first node that comes back says %+v, groups %+v, %v", st.Quorum, st.Groups, err)
+		!st.HasIncident(catalog.QuorumLost) || st.Incidents[0].Args["missing"] != "b, w" {
+		t.Errorf("the first node that comes back says %+v, groups %+v, %v", st.Incidents, st.Groups, err)
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"hacluster/internal/api"
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 )
 
@@ -241,8 +242,8 @@ func (c *testCluster) checkStatusOnAllNodes(t *testing.T) {
 				t.Errorf("%s of %s: %+v", m.name, n.Name, n)
 			}
 		}
-		if len(st.Warnings) > 0 || st.LastEvent == nil {
-			t.Errorf("%s: warnings %q, last event %v", m.name, st.Warnings, st.LastEvent)
+		if len(st.Incidents) > 0 || st.LastEvent == nil {
+			t.Errorf("%s: incidents %+v, last event %v", m.name, st.Incidents, st.LastEvent)
 		}
 	}
 }
@@ -361,7 +362,7 @@ func (c *testCluster) checkQuorumLoss(t *testing.T) {
 		n := nodeStatus(st, left.name)
 		if err != nil || !st.Stale || st.Health != api.HealthDown || st.Leader != "" ||
 			!slices.Contains(n.Flags, "isolated") || n.Lease != 0 ||
-			!strings.HasPrefix(st.Quorum.Description, "no quorum") || nodeStatus(st, "w").State != "unknown" {
+			!st.HasIncident(catalog.QuorumLost) || nodeStatus(st, "w").State != "unknown" {
 			return fmt.Errorf("%v, stale %v, %s, leader %q, %+v, %+v", err, st.Stale, st.Health, st.Leader, n, st.Quorum)
 		}
 		return nil

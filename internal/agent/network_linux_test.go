@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"hacluster/internal/api"
+	"hacluster/internal/catalog"
 )
 
 // dropNewConnections blocks new connections to a node's cluster port until allow is called or the test ends.
@@ -67,21 +68,19 @@ func TestFirewalledLeaderIsReplaced(t *testing.T) {
 		if err != nil {
 			return err
 		}
-		want := fmt.Sprintf("%s: new TCP connections from ", closed.name)
-		for _, w := range st.Warnings {
-			if strings.HasPrefix(w, want) && strings.Contains(w,
-				fmt.Sprintf("%s:%d (tcp)", closed.cfg.Addresses[0], closed.cfg.Port)) {
-				return nil
-			}
+		in, found := st.FindIncident(catalog.PortBlocked)
+		if !found || in.Subject.Node != closed.name ||
+			!strings.Contains(in.Args["addresses"], fmt.Sprintf("%s:%d", closed.cfg.Addresses[0], closed.cfg.Port)) {
+			return fmt.Errorf("incidents %+v", st.Incidents)
 		}
-		return fmt.Errorf("warnings %q", st.Warnings)
+		return nil
 	})
 	t.Logf("the service: %+v, then %+v", first, c.waitOnline("", 0)) // an end-to-end test measures the client impact
 	allow()
 	c.waitFor("the warning ends", func() error {
 		st, err := c.leader().client.Status(t.Context())
-		if err != nil || strings.Contains(strings.Join(st.Warnings, " "), "new TCP connections") {
-			return fmt.Errorf("%q, %v", st.Warnings, err)
+		if err != nil || st.HasIncident(catalog.PortBlocked) {
+			return fmt.Errorf("%+v, %v", st.Incidents, err)
 		}
 		return nil
 	})

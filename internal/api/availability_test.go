@@ -2,75 +2,54 @@ package api
 
 import (
 	"testing"
-	"time"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
+	"hacluster/internal/incident"
 )
 
-func TestGroupIsDown(t *testing.T) {
-	now := time.Unix(1000, 0)
-	on := func(kind string, state cluster.ResourceState) ResourceStatus {
-		return ResourceStatus{Type: kind, Node: "n1", State: state}
-	}
-	pending := func(rule cluster.Rule, age time.Duration, rs ...ResourceStatus) GroupStatus {
-		return GroupStatus{State: "pending", Phase: cluster.PhaseOwned, Epoch: 2, Since: now.Add(-age),
-			Why: cluster.Reason{Rule: rule}, Resources: rs}
-	}
-	const online, starts, off = cluster.StateOnline, cluster.StateOnlinePending, cluster.StateOffline
-	arrived := pending(cluster.RuleMove, time.Second, on("systemd", off), on("address", online))
-	arrived.Move = &Move{Epoch: 2, Done: true}
-	hung := on("systemd", online)
-	hung.Health = cluster.HealthHung
-	hangs := func(rs ...ResourceStatus) GroupStatus {
-		return GroupStatus{State: "partial-online", Resources: append(rs, hung)}
-	}
-	elsewhere := hangs(on("address", online))
-	elsewhere.Why.Everywhere, elsewhere.Standbys = true, []StandbyStatus{{Ready: true}}
-	for name, c := range map[string]struct {
-		g    GroupStatus
-		want bool
-	}{
-		"online":                      {GroupStatus{State: "online"}, false},
-		"in the middle of a move":     {pending(cluster.RuleMove, time.Second), false},
-		"in the middle of a failover": {pending(cluster.RuleFailover, time.Second), true},
-		"it has just been started": {pending(cluster.RuleStart, 10*time.Second, on("systemd", starts),
-			on("address", off)), false},
-		"its first start takes long": {pending(cluster.RuleStart, time.Minute, on("systemd", starts),
-			on("address", off)), true},
-		"its service ends soon after a move": {arrived, true},
-		"only its address is online": {pending(cluster.RuleStay, 0, on("systemd", off),
-			on("address", online)), true},
-		"a part of it is online": {pending(cluster.RuleStay, 0, on("systemd", off),
-			on("process", online), on("address", online)), false},
-		"its service is online, with no address": {pending(cluster.RuleStay, 0, on("systemd", online),
-			on("process", off)), false},
-		"it is to be offline":                    {GroupStatus{State: "pending", Offline: true}, false},
-		"nobody owns it":                         {GroupStatus{State: "offline"}, true},
-		"its service does not answer":            {hangs(on("address", online)), true},
-		"one of its services does":               {hangs(on("process", online), on("address", online)), false},
-		"other nodes serve it as the owner does": {elsewhere, false},
-		"a service was taken offline": {GroupStatus{State: "partial-online",
-			Resources: []ResourceStatus{on("systemd", off), on("address", off)}}, false},
-	} {
-		c.g.Owner = "n1"
-		if got := c.g.IsDown(now); got != c.want {
-			t.Errorf("%s: down %v", name, got)
+func TestAssessHealth(t *testing.T) {
+	open := func(code catalog.Code) func(*Status) {
+		return func(st *Status) {
+			st.Incidents = []incident.Description{incident.Incident{Condition: incident.Condition{Code: code}}.Describe(st.At, nil)}
 		}
 	}
-}
-
-// Otherwise a failed log shipper would leave an external load balancer without any healthy node.
-func TestGroupHealthIgnoresSideResources(t *testing.T) {
-	for _, c := range []struct {
-		side  bool
-		state string
-	}{{true, "partial-online"}, {true, "pending"}, {false, "partial-online"}, {false, "pending"}} {
-		side := c.side
-		st := Status{Groups: []GroupStatus{{Name: "web", Owner: "n1", State: c.state, Phase: cluster.PhaseOwned,
-			Resources: []ResourceStatus{{Name: "tomcat", Node: "n1", State: cluster.StateOnline},
-				{Name: "logs", Node: "n1", State: cluster.StateFailed, Optional: side}}}}}
-		if h, err := st.GroupHealth("web", "n1"); err != nil || h.Available != side {
-			t.Errorf("side %t: %+v, %v", side, h, err)
+	availability := func(a cluster.Availability) func(*Status) { return func(st *Status) { st.Groups[0].Availability = a } }
+	nodes := func(count int, q Quorum) func(*Status) {
+		return func(st *Status) { st.Nodes, st.Quorum = make([]NodeStatus, count), q }
+	}
+	for name, c := range map[string]struct {
+		change func(*Status)
+		want   Health
+	}{
+		"nothing is wrong":                 {func(*Status) {}, HealthOK},
+		"no leader responds":               {func(st *Status) { st.Stale = true }, HealthDown},
+		"too few voters are up":            {func(st *Status) { st.Quorum.Alive = 1 }, HealthDown},
+		"a new node looks for the leader":  {func(st *Status) { st.Stale = true; open(catalog.AgentStarting)(st) }, HealthDegraded},
+		"an outage is recorded":            {open(catalog.GroupDown), HealthDown},
+		"a load balancer is down":          {open(catalog.BalancerDown), HealthDown},
+		"another incident is critical":     {open(catalog.ResourceBlocked), HealthDegraded},
+		"an incident is a warning":         {open(catalog.StandbyFailed), HealthDegraded},
+		"an incident is informational":     {open(catalog.NodeQuarantined), HealthOK},
+		"an outage is not recorded yet":    {availability(cluster.Down), HealthDown},
+		"a group is starting":              {availability(cluster.Starting), HealthDegraded},
+		"a group is impaired":              {availability(cluster.Impaired), HealthDegraded},
+		"the state of a group is unknown":  {availability(cluster.Unknown), HealthDegraded},
+		"the only group is offline":        {availability(cluster.Offline), HealthDegraded},
+		"a down node is not recorded yet":  {func(st *Status) { st.Nodes[2].State = NodeDown }, HealthDegraded},
+		"a blocked stop is not recorded":   {func(st *Status) { st.Groups[0].Blocked = []string{"b"} }, HealthDegraded},
+		"the standby is not ready":         {func(st *Status) { st.Groups[0].Standbys[0].Ready = false }, HealthDegraded},
+		"no other node may own the group":  {func(st *Status) { st.Groups[0].Standbys = nil }, HealthOK},
+		"the cluster has a single node":    {nodes(1, Quorum{Voters: 1, Alive: 1, Needed: 1}), HealthOK},
+		"the third node has no vote yet":   {nodes(3, Quorum{Voters: 2, Alive: 2, Needed: 2}), HealthDegraded},
+		"the fourth node needs no vote":    {nodes(4, Quorum{Voters: 3, Alive: 3, Needed: 2}), HealthOK},
+		"two members use a dynamic quorum": {nodes(2, Quorum{Voters: 1, Alive: 1, Needed: 1, Dynamic: true, OnlyVoter: "a"}), HealthOK},
+	} {
+		st := Status{Quorum: Quorum{Voters: 3, Alive: 3, Needed: 2}, Nodes: make([]NodeStatus, 3),
+			Groups: []GroupStatus{{State: GroupOnline, Availability: cluster.Up, Standbys: []StandbyStatus{{Node: "b", Ready: true}}}}}
+		c.change(&st)
+		if got := st.AssessHealth(); got != c.want {
+			t.Errorf("%s: got %s, want %s", name, got, c.want)
 		}
 	}
 }

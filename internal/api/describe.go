@@ -1,13 +1,11 @@
 package api
 
 import (
-	"fmt"
-	"slices"
 	"strings"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
-	"hacluster/internal/text"
-	"hacluster/internal/timefmt"
+	"hacluster/internal/incident"
 )
 
 // MaintenanceOffCommand returns the hactl command that turns m off.
@@ -26,36 +24,30 @@ func MaintenanceOffCommand(m cluster.Maintenance) string {
 	return end
 }
 
-// DescribeMaintenance returns a sentence with the scope, expiry and reason of m, and how to turn it off.
-func DescribeMaintenance(m cluster.Maintenance) string {
-	text := m.String() + " is in maintenance"
-	if !m.Until.IsZero() {
-		text += " until " + timefmt.Timestamp(m.Until)
-	}
-	if m.Reason != "" {
-		text += " (" + m.Reason + ")"
-	}
-	return text + ", so the cluster leaves it alone: `" + MaintenanceOffCommand(m) + "` ends that"
+// MaintenanceNote states the scope, expiry and reason of m. Its remedy says how to turn it off.
+func MaintenanceNote(m cluster.Maintenance) catalog.Message {
+	return catalog.New(catalog.NoteMaintenance, "scope", m.Scope, "until", m.Until, "reason", m.Reason,
+		"command", MaintenanceOffCommand(m))
 }
 
-// Remedy returns advice for a node that needs attention, or "".
-func (n NodeStatus) Remedy() string {
-	switch {
-	case n.State != NodeDown && slices.Contains(n.Flags, FlagQuarantine):
-		return fmt.Sprintf("%s was lost again and again, and is the last choice for a while: look at its cable, its power "+
-			"and its log; `hactl node resume %[1]s` ends that", n.Name)
-	case n.State == NodePaused:
-		return fmt.Sprintf("%s takes no group: `hactl node resume %[1]s` when the work on it is done", n.Name)
-	case n.State != NodeDown && slices.Contains(n.Flags, FlagNoRequests):
-		return fmt.Sprintf("%s gets no requests of web servers: `hactl balancer activate %[1]s` when the work on it is done",
-			n.Name)
-	case n.State == NodeDown && slices.Contains(n.Flags, FlagMustRejoin):
-		return n.Name + " " + RejoinAdvice(n.Name)
-	case n.State == NodeDown:
-		return fmt.Sprintf("%s is down: start it, or its agent (`%s`), or look at its network", n.Name,
-			text.StartCommand("had"))
+// DescribeEvent returns the event with a message in its reason. The event of an incident is stored without one.
+// formatTime may be nil.
+func DescribeEvent(e cluster.Event, formatTime catalog.TimeFormat) cluster.Event {
+	if e.Incident == nil {
+		return e
 	}
-	return ""
+	in := e.Incident.Incident.Describe(e.Time, formatTime)
+	switch {
+	case e.Incident.Transition == incident.Alerted:
+		e.Reason.Message = catalog.New(catalog.IncidentAlerted, "summary", in.Summary)
+	case e.Incident.Transition == incident.Opened:
+		e.Reason.Message = catalog.New(catalog.IncidentOpened, "summary", in.Summary)
+	case in.Downtime > 0:
+		e.Reason.Message = catalog.New(catalog.IncidentResolved, "summary", in.Resolution, "downtime", in.Downtime)
+	default:
+		e.Reason.Message = catalog.New(catalog.IncidentResolved, "summary", in.Resolution)
+	}
+	return e
 }
 
 // DescribeTurn describes the progress of one node in a rolling run.

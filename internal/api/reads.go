@@ -120,7 +120,9 @@ func (st Status) GroupHealth(group, node string) (GroupHealth, error) {
 		h.Reason = "the group has no owner"
 	case g.Owner != node:
 		h.Reason = "the group is owned by " + g.Owner
-	case g.State != GroupOnline && !g.lacksOnlySideResources():
+	case !g.OwnerAvailability.IsAvailable():
+		h.Reason = "the group is " + string(g.OwnerAvailability) + " on this node"
+	case g.lacksRequiredResource():
 		h.Reason = "the group is " + g.State + " on this node"
 	case g.Phase != cluster.PhaseOwned:
 		h.Reason = "this node is releasing the group"

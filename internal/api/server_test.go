@@ -195,7 +195,7 @@ func TestGroupHealthIs200OnlyOnOnlineOwner(t *testing.T) {
 		{"the owner, online", "n1", nil, 200, "owns the group"},
 		{"a standby", "n2", nil, 503, "the group is owned by n1"},
 		{"the answering node when the server has no name", "", nil, 200, "owns the group"},
-		{"the owner, pending", "n1", func(s *api.Status) { s.Groups[0].State = "pending" }, 503, "the group is pending here"},
+		{"the owner, starting", "n1", func(s *api.Status) { s.Groups[0].OwnerAvailability = cluster.Starting }, 503, "starting"},
 		{"the owner, releasing", "n1", func(s *api.Status) { s.Groups[0].Phase = cluster.PhaseReleasing }, 503, "released"},
 		{"no owner", "n1", func(s *api.Status) { s.Groups[0].Owner = "" }, 503, "has no owner"},
 		{"cut off, lease alive", "n1", func(s *api.Status) { s.Stale = true }, 200, "owns the group"},

@@ -3,7 +3,6 @@ package api
 import (
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"hacluster/internal/balancer"
@@ -18,19 +17,18 @@ import (
 // The field reference in docs/cli.md is generated from the field comments in this file. To update it, run `go
 // test ./test/arch -rewrite`.
 type Status struct {
-	Cluster  string        `json:"cluster"`            // The name of the cluster.
-	Profile  lease.Profile `json:"profile"`            // The timing profile: fast, lan or standard.
-	Timing   lease.Timing  `json:"timing,omitzero"`    // The current timing settings, in nanoseconds.
-	Health   Health        `json:"health"`             // One of healthy, degraded or down.
-	Quorum   Quorum        `json:"quorum"`             // The voters and the failures that can be tolerated.
-	Leader   string        `json:"leader,omitempty"`   // The current leader. Absent if unknown.
-	Node     string        `json:"node"`               // The node that responded.
-	Stale    bool          `json:"stale"`              // True if the node responded without reaching a leader.
-	At       time.Time     `json:"at"`                 // The time on the responding node.
-	Config   uint64        `json:"config"`             // The version of the current configuration.
-	Nodes    []NodeStatus  `json:"nodes"`              // All nodes, sorted by name.
-	Groups   []GroupStatus `json:"groups"`             // All groups, sorted by name.
-	Warnings []string      `json:"warnings,omitempty"` // Current problems, with advice.
+	Cluster string        `json:"cluster"`          // The name of the cluster.
+	Profile lease.Profile `json:"profile"`          // The timing profile: fast, lan or standard.
+	Timing  lease.Timing  `json:"timing,omitzero"`  // The current timing settings, in nanoseconds.
+	Health  Health        `json:"health"`           // One of healthy, degraded or down.
+	Quorum  Quorum        `json:"quorum"`           // The voters and the failures that can be tolerated.
+	Leader  string        `json:"leader,omitempty"` // The current leader. Absent if unknown.
+	Node    string        `json:"node"`             // The node that responded.
+	Stale   bool          `json:"stale"`            // True if the node responded without reaching a leader.
+	At      time.Time     `json:"at"`               // The time on the responding node.
+	Config  uint64        `json:"config"`           // The version of the current configuration.
+	Nodes   []NodeStatus  `json:"nodes"`            // All nodes, sorted by name.
+	Groups  []GroupStatus `json:"groups"`           // All groups, sorted by name.
 	// The problems that exist now, the most severe first.
 	Incidents []incident.Description `json:"incidents"`
 	// The nodes, groups and resources that are in maintenance mode.
@@ -104,7 +102,8 @@ type NodeStatus struct {
 	TakeoverWait time.Duration `json:"takeover_wait_ns,omitempty"`
 	Config       uint64        `json:"config,omitempty"` // The configuration version in use, if known.
 
-	Pauses []cluster.Pause `json:"pauses,omitempty"` // Pauses of the node in the last 14 days, oldest first.
+	Pauses []cluster.Pause   `json:"pauses,omitempty"` // Pauses of the node in the last 14 days, oldest first.
+	Notes  []catalog.Message `json:"notes,omitempty"`  // Information and advice about states that are not incidents.
 }
 
 // Values of NodeStatus.State.
@@ -139,6 +138,8 @@ type GroupStatus struct {
 	Name string `json:"name"` // The name of the group.
 	// What clients get: one of up, impaired, starting, down, offline or unknown.
 	Availability cluster.Availability `json:"availability"`
+	// The availability on the owner alone. It differs only for a group that runs on all nodes.
+	OwnerAvailability cluster.Availability `json:"owner_availability"`
 	// The resource that causes an availability other than up, if a single resource does.
 	CausedBy string `json:"caused_by,omitempty"`
 	// One of online, offline, failed, partial-online, pending or unknown.
@@ -156,16 +157,17 @@ type GroupStatus struct {
 	// True if a round of start attempts has failed. The next round begins after a backoff.
 	BackingOff bool `json:"backing_off,omitempty"`
 	// Nodes on which a resource keeps its previous settings until another node has taken over.
-	OutdatedOn []string         `json:"outdated_on,omitempty"`
-	Addresses  []string         `json:"addresses,omitempty"` // The virtual IPs of the group.
-	Why        cluster.Reason   `json:"why"`                 // The reason for the latest decision about the group.
-	Notes      []string         `json:"notes,omitempty"`     // Further information and advice.
-	Standbys   []StandbyStatus  `json:"standbys,omitempty"`  // Other nodes, with the best candidate first.
-	Resources  []ResourceStatus `json:"resources"`           // One entry for each resource and node that runs it.
+	OutdatedOn []string          `json:"outdated_on,omitempty"`
+	Addresses  []string          `json:"addresses,omitempty"` // The virtual IPs of the group.
+	Why        cluster.Reason    `json:"why"`                 // The reason for the latest decision about the group.
+	Notes      []catalog.Message `json:"notes,omitempty"`     // Further information and advice.
+	Standbys   []StandbyStatus   `json:"standbys,omitempty"`  // Other nodes, with the best candidate first.
+	Resources  []ResourceStatus  `json:"resources"`           // One entry for each resource and node that runs it.
 	// Nodes on which a service should be stopped but may still be running.
-	Blocked []string       `json:"blocked_on,omitempty"`
-	Move    *Move          `json:"move,omitempty"`   // The latest change of owner.
-	Outage  *cluster.Event `json:"outage,omitempty"` // The latest outage since that change of owner.
+	Blocked []string `json:"blocked_on,omitempty"`
+	Move    *Move    `json:"move,omitempty"` // The latest change of owner.
+	// The latest outage that has ended, with the time for which the group was really down.
+	LastOutage *incident.Description `json:"last_outage,omitempty"`
 }
 
 // Values of GroupStatus.State.
@@ -200,54 +202,13 @@ type ResourceStatus struct {
 	Since       time.Time `json:"since,omitzero"`          // When the state began, by the node's clock.
 	Optional    bool      `json:"optional,omitempty"`      // True if clients do not need the resource (restart_action none).
 	MayStillRun bool      `json:"may_still_run,omitempty"` // True if the resource has failed and may still be running.
-}
-
-// RejoinAdvice returns the advice for a node without which quorum was forced. The caller prepends the node's
-// name.
-func RejoinAdvice(node string) string {
-	return fmt.Sprintf("must rejoin, because the quorum was forced. If %s was the only voter, start it with its network "+
-		"connected. Otherwise keep had disabled there until it has rejoined. Run `hactl node rejoin --token TOKEN` on "+
-		"%[1]s. To get a new token, run `hactl token --rejoin %[1]s` here.", node)
+	// True if the only probes that fail have never passed on any node, so they may be misconfigured.
+	Unproven bool `json:"unproven,omitempty"`
 }
 
 // NoQuorumAdvice is the advice for a command that failed because no leader is reachable.
 const NoQuorumAdvice = "run `hactl status` to see which voters are missing. Start them or repair the network to " +
 	"restore a majority. If they are powered off and cannot be started, run `hactl cluster force-quorum` on a surviving member"
-
-// LostVoterAdvice says what to do if this node cannot reach the only voter. Otherwise it returns "".
-func (st Status) LostVoterAdvice() string {
-	voter := st.Quorum.OnlyVoter
-	leaderless := st.Stale && st.Leader == ""
-	if !leaderless || voter == "" || voter == st.Node {
-		return ""
-	}
-	survivor := "a surviving member"
-	for _, n := range st.Nodes { // This node may be the witness, which cannot force quorum.
-		if n.Name != voter && n.Role == cluster.RoleMember && survivor != st.Node {
-			survivor = n.Name
-		}
-	}
-	return fmt.Sprintf("If only the network has failed, %s is still serving. If %[1]s has crashed, start it again, or "+
-		"make sure that it is powered off and run `hactl cluster force-quorum` on %s.", voter, survivor)
-}
-
-// BlockedOn is the prefix of the note for a group that needs manual intervention. The node name follows.
-const BlockedOn = "blocked on "
-
-// FailedOn is the prefix of the note about a cold standby on which the group last failed. The node name
-// follows.
-const FailedOn = "it failed on "
-
-// DrainingNote is the prefix of the note for a group that still has connections on its previous owner.
-const DrainingNote = "draining "
-
-// ShutOutWarning is the prefix of the warning of a node that its peers reject. The status from such a node is
-// stale.
-const ShutOutWarning = "this node is no member any more, says"
-
-// NoGateWarning is the prefix of the warning for a node that cannot own groups because it lacks the nftables
-// filter.
-const NoGateWarning = "its kernel does not carry the gate"
 
 // FindIncident returns the most severe incident that has one of the codes.
 func (st Status) FindIncident(codes ...catalog.Code) (incident.Description, bool) {
@@ -263,6 +224,28 @@ func (st Status) FindIncident(codes ...catalog.Code) (incident.Description, bool
 func (st Status) HasIncident(codes ...catalog.Code) bool {
 	_, found := st.FindIncident(codes...)
 	return found
+}
+
+// HasIncidentAbout reports whether an active incident describes the problem of a resource.
+func (st Status) HasIncidentAbout(r ResourceStatus) bool {
+	return slices.ContainsFunc(st.Incidents, func(in incident.Description) bool {
+		// These incidents describe an earlier failure or the setup, while the resource may have another problem now.
+		isAboutPresent := in.Code != catalog.GroupFailedOver && in.Code != catalog.ResourceRestarted &&
+			(in.CauseCode != "" || in.Code == catalog.ResourceOffline)
+		return isAboutPresent && r.IsSubjectOf(in)
+	})
+}
+
+// IsSubjectOf reports whether the resource is the subject or the cause of an incident.
+func (r ResourceStatus) IsSubjectOf(in incident.Description) bool {
+	if in.Subject.Group != r.Group {
+		return false
+	}
+	if in.Subject.Resource == r.Name {
+		return in.Subject.Node == r.Node || in.Subject.Node == ""
+	}
+	cause := in.CauseMessage.Args
+	return cause["resource"] == r.Name && (cause["node"] == r.Node || cause["other"] == r.Node)
 }
 
 // FindNode returns the named node, or an *Error that lists the existing nodes.
@@ -343,19 +326,9 @@ func (st Status) AllResources() []ResourceStatus {
 	return all
 }
 
-// EvictionWarning returns the warning that the responding node is rejected by its peers, or "" if it is not.
-func (s Status) EvictionWarning() string {
-	for _, w := range s.Warnings {
-		if text, ok := strings.CutPrefix(w, s.Node+": "); ok && strings.HasPrefix(text, ShutOutWarning) {
-			return text
-		}
-	}
-	return ""
-}
-
 // Summary describes the votes in one line.
 func (q Quorum) Summary() string {
-	text := fmt.Sprintf("%d of %d voters, %d needed", q.Alive, q.Voters, q.Needed)
+	text := fmt.Sprintf("%d of %d voters are up (%d required)", q.Alive, q.Voters, q.Needed)
 	if q.Description != "" {
 		text += ": " + q.Description
 	}

@@ -79,6 +79,8 @@ type Kind struct {
 	ResolveAfter time.Duration
 	// ExpectedInMaintenance means that no notification is sent while maintenance mode covers the subject.
 	ExpectedInMaintenance bool
+	// IsLocal means that only the status on the affected node shows the incident. It is never recorded or notified.
+	IsLocal bool
 	// OnWitness means that a witness can have this condition. Other conditions in the report of a witness are ignored.
 	OnWitness bool
 }

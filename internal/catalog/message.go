@@ -192,13 +192,17 @@ func (m Message) Remedy(context Args, formatTime TimeFormat) string {
 	return ""
 }
 
+// Sentence returns the message as a sentence.
+func (m Message) Sentence(formatTime TimeFormat) string {
+	if m.Code == Quoted { // Quoted text may start with a name.
+		return m.Format(formatTime)
+	}
+	return Sentence(m.Format(formatTime))
+}
+
 // Explain returns the message as a sentence, followed by its remedy if it has one.
 func (m Message) Explain(formatTime TimeFormat) string {
-	text := m.Format(formatTime)
-	if m.Code != Quoted { // Quoted text may start with a name.
-		text = Sentence(text)
-	}
-	return strings.TrimSpace(text + " " + m.Remedy(nil, formatTime))
+	return strings.TrimSpace(m.Sentence(formatTime) + " " + m.Remedy(nil, formatTime))
 }
 
 // Contains reports whether the message or one of its details, at any depth, has the code.

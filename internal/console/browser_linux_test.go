@@ -24,6 +24,7 @@ import (
 	"hacluster/internal/api/apitest"
 	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
+	"hacluster/internal/incident"
 	"hacluster/internal/localsock"
 	"hacluster/internal/pki"
 )
@@ -133,13 +134,15 @@ func TestConsoleInBrowser(t *testing.T) {
 
 	// untrusted text from a web server
 	foreign := "balancer web: mod_jk refuses: `hactl group online x/../../keys/rotate?`"
-	one.backend.Update(func(st *api.Status) { st.Warnings = append(st.Warnings, foreign) })
+	one.backend.Update(func(st *api.Status) {
+		apitest.AddIncident(st, incident.Condition{Code: catalog.BalancerDown, Cause: catalog.Quote(foreign)})
+	})
 	get(t, admin, chromedp.Poll[bool](`document.body.innerText.includes("keys/rotate")`))
 	if n := get(t, admin, chromedp.Evaluate[int](
 		`[...document.querySelectorAll("button")].filter(b => b.innerText.includes("rotate")).length`)); n != 0 {
 		t.Error("a button leads to another order than its form")
 	}
-	one.backend.Update(func(st *api.Status) { st.Warnings = st.Warnings[:len(st.Warnings)-1] })
+	one.backend.Update(func(st *api.Status) { st.Incidents = st.Incidents[:len(st.Incidents)-1] })
 
 	do(t, admin, chromedp.Click("#move-idm"), chromedp.WaitVisible("#ask h3"))
 	capturePage(t, admin, "plan")
@@ -217,7 +220,7 @@ func TestConsoleInBrowser(t *testing.T) {
 
 	one.backend.Update(func(st *api.Status) {
 		for i := range 1000 {
-			st.Groups = append(st.Groups, api.GroupStatus{Name: fmt.Sprint("g", i), State: "online", Owner: "tomcat1",
+			st.Groups = append(st.Groups, api.GroupStatus{Name: fmt.Sprint("g", i), Availability: cluster.Up, State: "online", Owner: "tomcat1",
 				Standbys: []api.StandbyStatus{{Node: "tomcat2", Ready: true}}})
 		}
 	})
@@ -297,7 +300,7 @@ func TestLongLivedPage(t *testing.T) {
 	ctx := newTab(t, browser)
 	s, _ := startConsole(t, ca, "tomcat1", "127.0.0.2", "7403")
 	startConsole(t, ca, "tomcat2", "127.0.0.3", "7403")
-	s.backend.Update(func(st *api.Status) { st.Nodes, st.Groups, st.Warnings = nil, nil, nil })
+	s.backend.Update(func(st *api.Status) { st.Nodes, st.Groups, st.Incidents = nil, nil, nil })
 	do(t, ctx, chromedp.Navigate("https://127.0.0.2:7403/#"+s.link(t, localCaller(localsock.Admin))),
 		chromedp.WaitVisible(".answers"))
 	if text := get(t, ctx, chromedp.Text("#page")); !strings.Contains(text, "No groups are configured") {

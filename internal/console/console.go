@@ -205,7 +205,7 @@ func (c *Console) handleWhy(r *http.Request) (any, error) {
 		return nil, err
 	}
 	events, _, err := c.cfg.Backend.Events(r.Context(), 0)
-	return groupDetails{Explanation: explain.Group(st, events, g), Move: g.Move, Resources: g.Resources}, err
+	return groupDetails{Explanation: explain.Group(st, events, g, nil), Move: g.Move, Resources: g.Resources}, err
 }
 
 // handleSimulate is the equivalent of `hactl simulate`.

@@ -28,6 +28,7 @@ import (
 	"hacluster/internal/api/apitest"
 	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
+	"hacluster/internal/incident"
 	"hacluster/internal/localsock"
 	"hacluster/internal/secret"
 	"hacluster/internal/transport"
@@ -569,13 +570,21 @@ func TestClosedStreamDoesNotCancelSharedQuery(t *testing.T) {
 }
 
 func TestAutomaticRecoveryNeedsNoOperator(t *testing.T) {
-	const lonely = "group web has no node to fail over to (n2: tomcat is "
-	for warning, act := range map[string]bool{lonely + "starting: 20s left to start)": false,
-		lonely + "hung: http did not answer)": false, lonely + "failed: it was restarted 3 times)": true} {
+	starting := catalog.New(catalog.CauseNoReadyStandby).With(catalog.New(catalog.NodeResourceNotReady))
+	drained := catalog.New(catalog.CauseNoReadyStandby).With(catalog.New(catalog.NodeIsDrained))
+	for name, c := range map[string]struct {
+		condition incident.Condition
+		want      bool
+	}{
+		"the standby is starting": {incident.Condition{Code: catalog.NoStandby, Cause: starting}, false},
+		"the standby is drained":  {incident.Condition{Code: catalog.NoStandby, Cause: drained}, true},
+		"the standby is hung":     {incident.Condition{Code: catalog.StandbyFailed, Cause: catalog.New(catalog.CauseResourceHung)}, false},
+		"the standby has failed":  {incident.Condition{Code: catalog.StandbyFailed, Cause: catalog.New(catalog.CauseResourceFailed)}, true},
+	} {
 		var p pageState
-		p.Warnings = []string{warning}
-		if p.addAdvice(); p.NeedsOperator != act || len(p.Todo) != 1 {
-			t.Errorf("%s: somebody has to act: %v; to do: %q", warning, p.NeedsOperator, p.Todo)
+		apitest.AddIncident(&p.Status, c.condition)
+		if p.addAdvice(); p.NeedsOperator != c.want || len(p.Todo) != 1 {
+			t.Errorf("%s: needs an operator: %v; to do: %q", name, p.NeedsOperator, p.Todo)
 		}
 	}
 }

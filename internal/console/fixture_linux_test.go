@@ -10,10 +10,12 @@ import (
 	"time"
 
 	"hacluster/internal/api"
+	"hacluster/internal/api/apitest"
 	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/internal/config"
 	"hacluster/internal/forecast"
+	"hacluster/internal/incident"
 	"hacluster/internal/lease"
 	"hacluster/internal/pki"
 )
@@ -90,14 +92,14 @@ func degradeCluster(st *api.Status) {
 			Addresses: []string{"127.0.0.3:7400"}},
 		{Name: "witness", Role: cluster.RoleWitness, State: "up"}}
 	st.Groups = []api.GroupStatus{
-		{Name: "idm", State: "online", Owner: "tomcat1", Since: at, Addresses: []string{"10.0.0.5"}, Resources: tomcat,
+		{Name: "idm", Availability: cluster.Up, State: "online", Owner: "tomcat1", Since: at, Addresses: []string{"10.0.0.5"}, Resources: tomcat,
 			Standbys: []api.StandbyStatus{{Node: "tomcat2", Ready: true}}, Move: &move,
 			Why: move.Reason},
-		{Name: "batch", State: "failed", Owner: "tomcat1", Since: at, Resources: tomcat,
+		{Name: "batch", Availability: cluster.Down, State: "failed", Owner: "tomcat1", Since: at, Resources: tomcat,
 			Standbys: []api.StandbyStatus{{Node: "tomcat2", Why: catalog.Quote("drained")}},
-			Notes:    []string{"given up until 14:10: `hactl group online batch` tries again"}},
-		{Name: "report", State: "offline", Since: at, Offline: true}}
-	st.Warnings = []string{"group batch has no node to fail over to (tomcat2: drained)",
-		"tomcat2 takes no group: `hactl node resume tomcat2` when the work on it is done"}
+			Notes:    []catalog.Message{catalog.New(catalog.WaitRetry, "group", "batch", "at", at)}},
+		{Name: "report", Availability: cluster.Offline, State: "offline", Since: at, Offline: true}}
+	st.Nodes[1].Notes = []catalog.Message{catalog.New(catalog.NodeIsDrained, "node", "tomcat2")}
+	apitest.AddIncident(st, incident.New(catalog.GroupDown, incident.Subject{Group: "batch"}, "retry_at", at))
 	st.LastEvent = &cluster.Event{Seq: 1, Time: at, Group: "idm", Reason: move.Reason}
 }

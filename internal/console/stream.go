@@ -7,13 +7,12 @@ import (
 	"net"
 	"net/http"
 	"slices"
-	"strings"
 	"time"
 
-	"hacluster/health"
 	"hacluster/internal/api"
+	"hacluster/internal/catalog"
 	"hacluster/internal/clock"
-	"hacluster/internal/cluster"
+	"hacluster/internal/incident"
 	"hacluster/internal/localsock"
 )
 
@@ -33,11 +32,10 @@ type pageState struct {
 // suppress the large fields of api.GroupStatus in the JSON. The page of a group fetches those separately.
 type groupCard struct {
 	api.GroupStatus
-	Unhealthy bool     `json:"sick,omitempty"`
-	Down      bool     `json:"down,omitempty"` // as defined by `hactl status`
-	Why       struct{} `json:"why,omitzero"`
-	Move      struct{} `json:"move,omitzero"`
-	Resources struct{} `json:"resources,omitzero"`
+	Why        struct{} `json:"why,omitzero"`
+	Move       struct{} `json:"move,omitzero"`
+	LastOutage struct{} `json:"last_outage,omitzero"`
+	Resources  struct{} `json:"resources,omitzero"`
 }
 
 const (
@@ -150,11 +148,14 @@ func (c *Console) encodePageState(st api.Status, p token) string {
 // buildPageState converts a status for display. It clears the times that change constantly, so that an idle
 // cluster causes no updates. Nodes and Groups are never nil, because the pages expect arrays.
 func (c *Console) buildPageState(st api.Status, p token) pageState {
-	at := st.At
 	st.At = time.Time{}
 	st.Nodes = append([]api.NodeStatus{}, st.Nodes...)
 	for i := range st.Nodes {
 		st.Nodes[i].LastSeen, st.Nodes[i].Lease = 0, 0
+	}
+	st.Incidents = slices.Clone(st.Incidents)
+	for i := range st.Incidents {
+		st.Incidents[i].Downtime = 0
 	}
 	page := pageState{
 		Status: st,
@@ -164,8 +165,7 @@ func (c *Console) buildPageState(st api.Status, p token) pageState {
 		Others: c.peerURLs(),
 	}
 	for i, g := range st.Groups {
-		_, unhealthy := g.FailingOnOwner()
-		page.Groups[i] = groupCard{GroupStatus: g, Unhealthy: unhealthy, Down: g.IsDown(at)}
+		page.Groups[i] = groupCard{GroupStatus: g}
 	}
 	page.addAdvice()
 	return page
@@ -173,25 +173,25 @@ func (c *Console) buildPageState(st api.Status, p token) pageState {
 
 // addAdvice fills in Todo, and sets NeedsOperator unless the cluster resolves all items by itself.
 func (p *pageState) addAdvice() {
+	for _, in := range p.Incidents {
+		p.Todo = append(p.Todo, catalog.Sentence(in.Summary)+" "+in.Cause+" "+in.Remedy)
+		p.NeedsOperator = p.NeedsOperator || needsOperator(in)
+	}
 	for _, n := range p.Nodes {
-		if text := n.Remedy(); text != "" {
-			p.Todo = append(p.Todo, text)
+		for _, note := range n.Notes {
+			p.Todo = append(p.Todo, note.Explain(nil))
 			p.NeedsOperator = true
 		}
 	}
 	for _, m := range p.Maintenance {
-		p.Todo = append(p.Todo, api.DescribeMaintenance(m))
+		p.Todo = append(p.Todo, api.MaintenanceNote(m).Explain(nil))
 	}
-	for _, w := range p.Warnings {
-		switch {
-		case slices.Contains(p.Todo, w):
-			continue
-		case strings.Contains(w, health.LeftToStart):
-		case strings.Contains(w, " is "+cluster.HealthHung): // The cluster waits for hung_timeout.
-			w += ": had starts it again if it does not recover"
-		default:
-			p.NeedsOperator = true
-		}
-		p.Todo = append(p.Todo, w)
-	}
+}
+
+// needsOperator reports whether an incident is unlikely to end by itself. The cluster waits for a standby that is
+// starting, and restarts a hung service after hung_timeout.
+func needsOperator(in incident.Description) bool {
+	isStarting := in.Code == catalog.NoStandby && in.CauseMessage.Contains(catalog.NodeResourceNotReady)
+	isHung := in.CauseCode == catalog.CauseResourceHung
+	return in.Severity != catalog.Info && !isStarting && !isHung
 }

@@ -3,115 +3,80 @@
 package explain
 
 import (
-	"cmp"
 	"fmt"
-	"math"
 	"slices"
 	"strings"
 	"time"
 
+	"hacluster/health"
 	"hacluster/internal/api"
 	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
-	"hacluster/internal/timefmt"
+	"hacluster/internal/incident"
 )
 
-// Explanation summarizes the state of one group, its cause and the next steps.
+// Explanation describes the state of one group, how it came about and what to do.
 type Explanation struct {
-	Now    string    `json:"now"`             // The owner and the standbys.
-	Why    string    `json:"why,omitempty"`   // The open incident, or else the latest change of owner.
-	When   time.Time `json:"when,omitzero"`   // The time of the event in Why.
-	Seen   []string  `json:"seen,omitempty"`  // The observations behind Why.
-	Outage string    `json:"outage"`          // The length of the last outage, or the start of the current one.
-	Do     []string  `json:"do,omitempty"`    // Recommended actions, most urgent first.
-	Notes  []string  `json:"notes,omitempty"` // Further notes from the group's status.
+	Group        string               `json:"group"`        // The name of the group.
+	Availability cluster.Availability `json:"availability"` // As in the status of the group.
+	Summary      string               `json:"summary"`      // Where the group is and which nodes can take over.
+	// The active incidents of the group, the nodes and the cluster, the most severe first.
+	Incidents  []Incident   `json:"incidents"`
+	Notes      []string     `json:"notes,omitempty"`       // Further information and advice.
+	LastChange *OwnerChange `json:"last_change,omitempty"` // The latest change of owner.
+	LastOutage *Incident    `json:"last_outage,omitempty"` // The latest outage that has ended.
+	// The latest other failure of the group, if it has ended and is more recent than the change and the outage.
+	LastFailure *Incident `json:"last_failure,omitempty"`
 }
 
-// Group explains the state of g from the cluster's status and events.
-func Group(st api.Status, events []cluster.Event, g api.GroupStatus) Explanation {
-	x := explainer{st: st, g: g, events: events}
-	if g.Move != nil && g.Outage != nil && firstStart(g.Outage) {
-		x.started, x.g.Outage = g.Outage, nil
-	}
-	e := Explanation{Now: x.now(), Do: x.remedies()}
-	for _, n := range g.Notes {
-		e.Notes = append(e.Notes, strings.TrimPrefix(n, g.Why.Message.String()+"; "))
-	}
-	if x.alone() {
-		e.Why, e.When = st.Quorum.Description, st.Quorum.LeaderlessSince
-		e.Outage = since(e.When) + ", unless another node serves it"
-		return e
-	}
-	story := x.story()
-	if story == nil { // it is no longer in the history
-		story = &cluster.Event{Reason: g.Why, Time: g.Since}
-	}
-	story = cmp.Or(x.untold(story), story)
-	word := story.Reason.Rule
-	if word == cluster.RuleEscalation {
-		word = cluster.Rule(story.Reason.Cause)
-	}
-	e.Why, e.When, e.Outage = string(word)+": "+story.Reason.Message.String(), story.Time, x.outage(story)
-	for _, s := range slices.Concat(seen(*story, x.events), x.more(story)) {
-		_, what, _ := strings.Cut(s, ": ")
-		if (what == "" || !strings.Contains(e.Why, what)) &&
-			!strings.Contains(s, " by the clock of ") && !slices.Contains(e.Seen, s) {
-			e.Seen = append(e.Seen, s)
+// Incident is an incident together with what the nodes recorded at that time.
+type Incident struct {
+	incident.Description
+	Diagnostics []Diagnostic `json:"diagnostics,omitempty"` // Log lines, thread dump findings, kills and pauses.
+}
+
+// Group explains the state of g from the cluster's status and events. formatTime may be nil.
+func Group(st api.Status, events []cluster.Event, g api.GroupStatus, formatTime catalog.TimeFormat) Explanation {
+	x := explainer{st: st, g: g, events: events, formatTime: formatTime, shown: map[Diagnostic]bool{}}
+	e := Explanation{Group: g.Name, Availability: g.Availability, Summary: x.summarize(), Incidents: []Incident{},
+		Notes: x.notes()}
+	for _, in := range st.Incidents {
+		if in.Subject.Group == g.Name || in.Subject.Group == "" {
+			e.Incidents = append(e.Incidents, *x.diagnoseIncident(in))
 		}
 	}
-	if x.started != nil && story.Seq == g.Move.Seq {
-		e.Notes = append(e.Notes, x.started.Reason.Message.String())
+	e.LastChange = x.lastChange()
+	if g.LastOutage != nil {
+		e.LastOutage = x.diagnoseIncident(*g.LastOutage)
 	}
-	e.Do = unrepeated(e.Do, e.Seen)
-	for _, s := range g.Standbys { // the story may be about one of them
-		if _, reason, ok := strings.Cut(s.Why.String(), ": "); ok && strings.Contains(e.Why, reason) {
-			if t := x.trouble(); t != nil && len(e.Do) > 1 { // without the reason that line would name nothing to do
-				e.Do = slices.DeleteFunc(e.Do, func(do string) bool { return do == t.Name+" on "+t.Node+": "+reason })
-			}
-			for i := range e.Do {
-				e.Do[i] = strings.Replace(e.Do[i], ": "+reason, "; see above", 1)
-			}
-		}
-	}
-	for _, sentence := range x.pauseAndKill(story) {
-		e.Why += ". " + sentence
+	if in, found := x.lastFailure(); found {
+		e.LastFailure = x.diagnoseIncident(in)
 	}
 	return e
 }
 
-func since(t time.Time) string {
-	if t.IsZero() { // an agent of another version does not say it
-		return "for an unknown time"
-	}
-	return "since " + timefmt.Timestamp(t)
-}
-
 // explainer holds the inputs of an Explanation.
 type explainer struct {
-	st     api.Status
-	g      api.GroupStatus
-	events []cluster.Event
-
-	started *cluster.Event // the end of a long start after the newest move; nil: there was none
+	st         api.Status
+	g          api.GroupStatus
+	events     []cluster.Event
+	formatTime catalog.TimeFormat
+	shown      map[Diagnostic]bool // the diagnostics that an earlier part of the explanation has
 }
 
-// firstStart reports whether an event is about the start that a failover needs. Its reason is that of the failover.
-func firstStart(e *cluster.Event) bool {
-	return e.Reason.Rule == cluster.RuleEscalation && strings.Contains(e.Reason.Message.String(), ": "+cluster.HadToStart)
-}
-
-// alone reports that the answering node knows no leader.
-func (x explainer) alone() bool { return x.st.Stale && x.st.Leader == "" }
-
-func (x explainer) now() string {
+// summarize describes the present state of the group in a few sentences.
+func (x explainer) summarize() string {
 	g := x.g
 	switch {
-	case x.alone():
-		return fmt.Sprintf("not served, as far as %s knows", x.st.Node)
-	case g.Offline:
-		return "offline, as an administrator wants it"
-	case g.Owner == "":
-		return g.State + ": it is on no node"
+	case g.Availability == cluster.Offline:
+		return fmt.Sprintf("Group %s is offline.", g.Name)
+	case x.st.Stale && g.Owner == x.st.Node:
+		return fmt.Sprintf("Group %s is %s on %s. That node cannot reach a leader, so it does not know whether another node "+
+			"has taken over.", g.Name, describeAvailability(g.Availability), g.Owner)
+	case x.st.Stale:
+		return fmt.Sprintf("The state of group %s is unknown, because %s cannot reach a leader.", g.Name, x.st.Node)
+	case g.Owner == "" && !g.Why.Everywhere:
+		return fmt.Sprintf("Group %s is down and has no owner.", g.Name)
 	}
 	var ready []string
 	for _, s := range g.Standbys {
@@ -119,165 +84,165 @@ func (x explainer) now() string {
 			ready = append(ready, s.Node)
 		}
 	}
-	text := g.State + " on " + g.Owner
-	if t := x.trouble(); t != nil && g.State == "online" {
-		text += ", but " + t.Name + " is not well"
+	if g.Why.Everywhere {
+		if g.OwnerAvailability.IsAvailable() {
+			ready = append([]string{g.Owner}, ready...)
+		}
+		summary := fmt.Sprintf("Group %s is %s.", g.Name, describeAvailability(g.Availability))
+		if len(ready) > 0 {
+			summary += " Requests are handled by " + strings.Join(ready, " and ") + "."
+		}
+		return summary + x.describeCausingResource()
 	}
+	summary := fmt.Sprintf("Group %s is %s on %s.", g.Name, describeAvailability(g.Availability), g.Owner)
+	if g.Phase == cluster.PhaseReleasing {
+		summary = fmt.Sprintf("Group %s is moving away from %s.", g.Name, g.Owner)
+	}
+	summary += x.describeCausingResource()
 	if len(ready) == 0 {
-		return text + "; no other node can take it over"
+		return summary + " No other node is ready to take over."
 	}
-	return text + "; " + strings.Join(ready, " or ") + " can take it over"
+	return summary + " Node " + strings.Join(ready, " or ") + " is ready to take over."
 }
 
-// trouble is a resource on the owner that is not as it should be, if possible one that clients need; nil: all are.
-func (x explainer) trouble() (found *api.ResourceStatus) {
-	for i, r := range x.g.Resources {
-		if r.Node == x.g.Owner && !x.g.Offline && (r.IsFailing() || r.Health == cluster.HealthStarting || stoppedByHand(r)) &&
-			(found == nil || found.Optional) {
-			found = &x.g.Resources[i]
+// describeAvailability returns the words for an availability after "the group is".
+func describeAvailability(a cluster.Availability) string {
+	switch a {
+	case cluster.Up:
+		return "online"
+	case cluster.Impaired:
+		return "online but impaired"
+	case cluster.Unknown:
+		return "in an unknown state"
+	}
+	return string(a)
+}
+
+// describeCausingResource returns a sentence about the resource that keeps the group from being up, or "" if an
+// incident covers it. A planned start has no incident, and a failure gets one only after a moment.
+func (x explainer) describeCausingResource() string {
+	if _, isDown := x.groupIncident(catalog.GroupDown); isDown {
+		return ""
+	}
+	for _, r := range x.g.Resources {
+		if r.Name != x.g.CausedBy || r.Node != x.g.Owner || x.st.HasIncidentAbout(r) {
+			continue
+		}
+		state := string(r.State)
+		if r.State == cluster.StateOnline {
+			state = r.Health
+		}
+		if r.Detail != "" {
+			state += " (" + r.Detail + ")"
+		}
+		return fmt.Sprintf(" Resource %s is %s.", r.Name, state)
+	}
+	return ""
+}
+
+func (x explainer) groupIncident(code catalog.Code) (incident.Description, bool) {
+	for _, in := range x.st.Incidents {
+		if in.Code == code && in.Subject.Group == x.g.Name {
+			return in, true
 		}
 	}
-	return found
+	return incident.Description{}, false
 }
 
-// stoppedByHand reports whether somebody has stopped a resource without the cluster.
-func stoppedByHand(r api.ResourceStatus) bool {
-	return r.State == cluster.StateOffline && strings.HasPrefix(r.Detail, "stopped manually")
-}
-
-// story is the event that explains the present: the newest one of a trouble that goes on, of an outage, and of a change
-// of owner; nil: the history has none of them.
-func (x explainer) story() *cluster.Event {
-	var last *cluster.Event
-	m := x.g.Move
-	if m != nil {
-		last = &cluster.Event{Seq: m.Seq, Time: m.Time, Kind: string(cluster.CmdAssign), Group: m.Group, From: m.From,
-			To: m.To, Reason: m.Reason}
-	}
-	if x.g.Outage != nil { // since the move
-		last = x.g.Outage
-	}
-	ended := map[string]bool{} // troubles of nodes
-	for i := len(x.events) - 1; i >= 0; i-- {
-		e := &x.events[i]
-		if last != nil && e.Seq <= last.Seq {
-			break
-		}
-		quarantined := slices.Contains(x.node(e.Node).Flags, api.FlagQuarantine)
-		told := !quarantined && x.ofMove(e) && last.IsFailover()
-		subject := e.Kind + string(e.Reason.Rule) + e.Node
-		if e.Reason.Cause == cluster.CauseReady {
-			ended[subject] = true
-		} else if x.lasts(e, ended[subject] && !quarantined) && !told {
-			return e
+// notes returns the information and advice that the incidents do not contain.
+func (x explainer) notes() (notes []string) {
+	messages := Notes(x.st, x.g)
+	for _, m := range x.st.Maintenance {
+		if m.Group == "" || m.Group == x.g.Name {
+			messages = append(messages, api.MaintenanceNote(m))
 		}
 	}
-	return last
-}
-
-// ofMove reports whether an event tells more about the node whose failure or stop has just moved the group.
-func (x explainer) ofMove(e *cluster.Event) bool {
-	m := x.g.Move
-	return m != nil && (m.Reason.IsFailure() || m.Reason.Rule == cluster.RuleNodeLeaving) && m.From == e.Node &&
-		e.Time.Sub(m.Time) < time.Minute && !x.g.Why.Everywhere
-}
-
-// untold is the trouble of the owner as an event, if the story is about something else; nil: it is not. The history
-// tells a trouble only when it has lasted for a while.
-func (x explainer) untold(story *cluster.Event) *cluster.Event {
-	t, m := x.trouble(), x.g.Move
-	if t == nil || t.Optional { // a note of the group names that one
-		return nil
-	}
-	e := &cluster.Event{Seq: math.MaxUint64, Time: t.Since, Group: x.g.Name, Node: t.Node, Reason: cluster.Reason{
-		Rule: cluster.RuleObserved, Message: catalog.Quote(fmt.Sprintf("%s on %s: %s", t.Name, t.Node, t.Detail))}}
-	over := story == x.g.Outage || m != nil && m.Done && story.Seq == m.Seq // all was online then
-	switch later := t.Since.After(story.Time); {
-	case t.Health == cluster.HealthStarting:
-		if !over || !later || t.State != cluster.StateOnlinePending { // a part of the story, or only its agent is new
-			return nil
-		}
-		e.Reason.Message = catalog.Quote(fmt.Sprintf("%s on %s was started again, and is not ready yet", t.Name, t.Node))
-	case later && t.State != cluster.StateOnline:
-	case later, over:
-		e.Time = time.Time{} // it still runs, and its state says nothing of when its probes began to fail
-	default:
-		return nil
-	}
-	return e
-}
-
-// newest is the newest event of that kind; nil: there is none.
-func (x explainer) newest(is func(e *cluster.Event) bool) *cluster.Event {
-	for i := len(x.events) - 1; i >= 0; i-- {
-		if is(&x.events[i]) {
-			return &x.events[i]
+	for _, r := range x.g.Resources {
+		if r.Node == x.g.Owner && r.Health == string(health.Degraded) {
+			messages = append(messages, catalog.New(catalog.NoteProbeWarning, "resource", r.Name, "node", r.Node, "detail", r.Detail))
 		}
 	}
-	return nil
-}
-
-// lasts reports whether an event is about a trouble of the group that goes on; back: it has ended since, on its node.
-func (x explainer) lasts(e *cluster.Event, back bool) bool {
-	switch {
-	case e.Kind == string(cluster.CmdNodeSeen):
-		return !back
-	case e.Group != x.g.Name:
-		return false
-	case e.Reason.Rule == cluster.RuleStandby: // one that serves like the owner is as important when it has ended
-		return !back || x.g.Why.Everywhere
-	case e.Reason.Rule == cluster.RuleConflict, e.Reason.Rule == cluster.RuleVIPUnreachable:
-		return slices.ContainsFunc(x.st.Warnings, func(w string) bool { return strings.Contains(w, e.Reason.Message.String()) })
-	case e.Kind == string(cluster.CmdGroupFailed):
-		return x.g.BackingOff
-	case e.Kind == string(cluster.CmdGroupAdmin): // of a resource: the whole group would have left its owner
-		return e.Reason.Rule == cluster.RuleOffline && x.g.State == api.GroupOffline && x.g.Owner != ""
+	isTakingOver := x.g.Availability == cluster.Starting && x.g.Why.Rule == cluster.RuleNodeLost
+	if isTakingOver && x.g.Move != nil && !x.g.Move.Done {
+		messages = append(messages, catalog.New(catalog.NoteExclusiveTakeover, "node", x.g.Owner))
 	}
-	return e.Reason.Cause == cluster.CauseDown && x.trouble() != nil && !firstStart(e)
+	// A service that responds with errors may have a broken new version, which the standby does not have.
+	outage, _ := x.groupIncident(catalog.GroupDown)
+	if outage.CauseCode == catalog.CauseResourceErrors && x.g.HasReadyStandby() && !x.g.Why.Everywhere {
+		best := x.g.Standbys[slices.IndexFunc(x.g.Standbys, func(s api.StandbyStatus) bool { return s.Ready })]
+		messages = append(messages, catalog.New(catalog.NoteTrySwitchover, "group", x.g.Name, "node", best.Node))
+	}
+	for _, m := range messages {
+		notes = append(notes, m.Explain(x.formatTime))
+	}
+	return notes
 }
 
-func (x explainer) node(name string) api.NodeStatus {
-	n, _ := x.st.FindNode(name)
-	return n
-}
-
-// more is the evidence that other events have of the story: who ordered it, the last words of what failed, and what a
-// lost node said when it was back.
-func (x explainer) more(story *cluster.Event) []string {
-	rule, node := story.Reason.Rule, cmp.Or(story.From, story.Node)
-	ordered := rule == cluster.RuleDrain || rule == cluster.RuleOffline || rule == cluster.RuleOnline
-	failed := slices.ContainsFunc(append([]string{story.Reason.Message.String()}, catalog.Strings(story.Reason.Evidence)...),
-		func(s string) bool { return strings.Contains(s, "exit status") })
-	lost := rule == cluster.RuleNodeLost || story.Kind == string(cluster.CmdNodeSeen)
-	e := x.newest(func(e *cluster.Event) bool {
-		switch cluster.CommandKind(e.Kind) {
-		case cluster.CmdAdmin:
-			return ordered && e.Node == node && e.Seq < story.Seq
-		case cluster.CmdGroupAdmin:
-			return ordered && e.Group == story.Group && e.Seq < story.Seq
-		case cluster.CmdNote:
-			return failed && e.Reason.Rule == cluster.RuleDiagnostics && len(e.Reason.Evidence) == 0 && e.Group == x.g.Name &&
-				(node == "" || e.Node == node) ||
-				lost && e.Reason.Rule == cluster.RuleObserved && e.Reason.Cause != cluster.CauseReady && e.Node == node &&
-					e.Seq > story.Seq
+// Notes returns the notes about the nodes and the given groups, and the reasons why their standbys are not ready. It
+// leaves out repetitions and what an incident already says.
+func Notes(st api.Status, groups ...api.GroupStatus) (notes []catalog.Message) {
+	add := func(note catalog.Message) {
+		isInIncident := slices.ContainsFunc(st.Incidents, func(in incident.Description) bool { return in.CauseMessage.Equal(note) })
+		if !note.IsZero() && !isInIncident && !slices.ContainsFunc(notes, note.Equal) {
+			notes = append(notes, note)
 		}
-		return false
+	}
+	for _, g := range groups {
+		for _, note := range g.Notes {
+			add(note)
+		}
+		for _, s := range g.Standbys {
+			if !s.Ready && !g.Offline && !isStandbyExplained(st, g.Name, s.Node) {
+				add(s.Why)
+			}
+		}
+	}
+	for _, n := range st.Nodes {
+		for _, note := range n.Notes {
+			add(note)
+		}
+	}
+	return notes
+}
+
+// isStandbyExplained reports whether the state of a node or an incident shows why the node cannot take over a group.
+func isStandbyExplained(st api.Status, group, node string) bool {
+	if n, _ := st.FindNode(node); n.State != api.NodeUp || st.Stale {
+		return true
+	}
+	return slices.ContainsFunc(st.Incidents, func(in incident.Description) bool {
+		isAboutStandby := in.Code == catalog.NoStandby || in.Code == catalog.StandbyFailed && in.Subject.Node == node
+		return in.Subject.Group == group && isAboutStandby
 	})
-	switch {
-	case e == nil:
-		return nil
-	case e.Kind == string(cluster.CmdNote):
-		return []string{e.Reason.Message.String()}
-	}
-	return catalog.Strings(e.Reason.Evidence)
 }
 
-// unrepeated leaves out of texts what a service did meanwhile, if others have it.
-func unrepeated(texts, others []string) []string {
-	for i, text := range texts {
-		if before, what, _ := strings.Cut(text, "diagnosis: "); strings.Contains(strings.Join(others, "\n"), what) {
-			texts[i] = before
+// lastFailure returns the latest resolved failure of a resource, unless the group has moved or been down since it began.
+func (x explainer) lastFailure() (incident.Description, bool) {
+	var after time.Time
+	if x.g.Move != nil && !x.g.Why.Everywhere {
+		after = x.g.Move.Time
+	}
+	if x.g.LastOutage != nil && x.g.LastOutage.End.After(after) {
+		after = x.g.LastOutage.End
+	}
+	for _, e := range slices.Backward(x.events) {
+		if e.Group != x.g.Name || e.Incident == nil || e.Incident.Transition != incident.Resolved {
+			continue
+		}
+		in := e.Incident.Incident.Describe(x.st.At, nil)
+		if isFailure(in) && in.Code != catalog.GroupFailedOver && in.Start.After(after) {
+			return in, true
 		}
 	}
-	return texts
+	return incident.Description{}, false
+}
+
+// isFailure reports whether an incident means that something in a group has failed, so that diagnostics may exist.
+func isFailure(in incident.Description) bool {
+	switch in.Code {
+	case catalog.GroupDown, catalog.GroupImpaired, catalog.GroupFailedOver, catalog.StandbyFailed, catalog.ResourceRestarted,
+		catalog.ResourceBlocked, catalog.OptionalResourceDown, catalog.VIPConflict:
+		return true
+	}
+	return false
 }

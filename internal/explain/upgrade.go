@@ -116,7 +116,7 @@ func (u Upgrade) blockers(st api.Status, next UpgradeNode) (blockers []string) {
 	for _, n := range st.Nodes {
 		switch {
 		case slices.Contains(n.Flags, api.FlagMustRejoin):
-			blockers = append(blockers, n.Name+" "+api.RejoinAdvice(n.Name))
+			blockers = append(blockers, catalog.New(catalog.NoteMustRejoin, "node", n.Name).Explain(nil))
 		case n.State == api.NodeJoining:
 			blockers = append(blockers, n.Name+" has joined, but has not responded yet. Start had on that node")
 		case !n.Responds():

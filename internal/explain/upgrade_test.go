@@ -44,14 +44,14 @@ func TestUpgrade(t *testing.T) {
 		"a forced quorum left a node behind": {func(s *api.Status) {
 			versions("v1.0.0", "", "v1.1.0")(s)
 			s.Nodes[1].State, s.Nodes[1].Flags = "down", []string{api.FlagMustRejoin}
-		}, "", "", "n2 must rejoin"},
+		}, "", "", "Node n2 must rejoin"},
 		"a node has not come yet": {func(s *api.Status) {
 			versions("v1.0.0", "", "v1.1.0")(s)
 			s.Nodes[1].State = "joining"
 		}, "", "", "n2 has joined"},
 		"a group is not served": {func(s *api.Status) {
 			versions("v1.0.0", "v1.0.0", "v1.1.0")(s)
-			s.Groups[0].State = "failed"
+			s.Groups[0].State, s.Groups[0].OwnerAvailability = "failed", cluster.Down
 		}, "", "", "group web is failed"},
 		"a group has no owner": {func(s *api.Status) {
 			versions("v1.0.0", "v1.0.0", "v1.1.0")(s)
@@ -68,6 +68,7 @@ func TestUpgrade(t *testing.T) {
 		"a resource does not respond": {func(s *api.Status) {
 			versions("v1.0.0", "v1.0.0", "v1.1.0")(s)
 			s.Groups[0].State, s.Groups[0].Resources[1].Health = "partial-online", cluster.HealthHung
+			s.Groups[0].OwnerAvailability = cluster.Down
 		}, "", "", "group web is partial-online"},
 		"the standby has a group of the same class": {func(s *api.Status) {
 			versions("v1.0.0", "v1.1.0", "v1.1.0")(s)

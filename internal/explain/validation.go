@@ -1,12 +1,15 @@
 package explain
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
 
 	"hacluster/internal/api"
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
+	"hacluster/internal/incident"
 	"hacluster/internal/lease"
 	"hacluster/internal/timefmt"
 	"hacluster/internal/tomcatlint"
@@ -39,12 +42,12 @@ type Validation struct {
 // Validate checks the status of a running cluster and adds the nodes' findings. Every check yields at least
 // one entry, even if it passes.
 func Validate(st api.Status, found []tomcatlint.Finding) Validation {
-	if text := st.EvictionWarning(); text != "" {
-		return Validation{Cluster: st.Cluster, Result: Error, Checks: []Check{finding(Error, "member", st.Node, "%s", text)}}
+	if in, found := st.FindIncident(catalog.NodeRejected); found {
+		return Validation{Cluster: st.Cluster, Result: Error, Checks: []Check{finding(Error, "member", st.Node, "%s", describeIncident(in))}}
 	}
 	v := Validation{Cluster: st.Cluster, Result: OK}
 	for _, check := range []func(api.Status) []Check{checkLeader, checkNodes, checkQuorum, checkVersions, checkKernelLease,
-		checkConfig, checkGroups, checkMaintenance, checkStandbys, checkPauses, checkReports} {
+		checkConfig, checkGroups, checkMaintenance, checkStandbys, checkPauses, checkIncidents} {
 		v.Checks = append(v.Checks, check(st)...)
 	}
 	for _, f := range found {
@@ -108,7 +111,7 @@ func checkNodes(st api.Status) (out []Check) {
 				"node. If had is running, allow inbound TCP connections to %s in the node's firewall", strings.Join(n.Addresses, " and ")))
 		default:
 			if slices.Contains(n.Flags, api.FlagMustRejoin) {
-				out = append(out, finding(Error, "member", n.Name, "%s", api.RejoinAdvice(n.Name)))
+				out = append(out, finding(Error, "member", n.Name, "%s", catalog.New(catalog.NoteMustRejoin, "node", n.Name).Explain(nil)))
 				break
 			}
 			out = append(out, finding(Error, "member", n.Name,
@@ -142,8 +145,8 @@ func checkQuorum(st api.Status) []Check {
 	if q.FaultTolerance != "" {
 		text += ". " + q.FaultTolerance
 	}
-	if advice := st.LostVoterAdvice(); advice != "" {
-		text += ". " + advice
+	if in, found := st.FindIncident(catalog.QuorumLost); found {
+		text += ". " + in.Cause + " " + in.Remedy
 	} else if q.FaultTolerance != "" && q.Dynamic && len(st.Nodes) == 2 {
 		text += " For automatic failover after a crash, add a witness: `hactl token --role witness`"
 	}
@@ -241,30 +244,27 @@ func checkGroups(st api.Status) []Check {
 	}
 	var out []Check
 	for _, g := range st.Groups {
-		r, sick := g.FailingOnOwner()
-		keptOut := slices.IndexFunc(st.Warnings,
-			func(w string) bool { return strings.HasPrefix(w, cluster.VIPUnreachablePrefix+g.Name+" ") })
-		switch {
-		case g.State == api.GroupOnline && sick:
-			out = append(out, finding(Error, "group", g.Name, "%s is %s on %s. For details, run `hactl why %s`", r.Name, r.Health, r.Node,
-				g.Name))
-		case g.State == api.GroupOnline && keptOut >= 0:
-			out = append(out, finding(Warn, "group", g.Name, "%s", st.Warnings[keptOut]))
-		case g.State == api.GroupOnline:
-			out = append(out, finding(OK, "group", g.Name, "online on %s", g.Owner))
-		case g.IsOfflineAsRequested():
-			out = append(out, finding(OK, "group", g.Name, "taken offline by an administrator. To start it, run `hactl "+
-				"group online %s`", g.Name))
-		case !g.IsDown(st.At):
-			out = append(out, finding(Warn, "group", g.Name, "%s. Check again in a moment, or run `hactl group show %s`",
-				g.State, g.Name))
-		case len(g.Notes) > 0: // their text contains reason and advice
-			out = append(out, finding(Error, "group", g.Name, "%s: %s", g.State, strings.Join(g.Notes, "; ")))
-		default:
-			out = append(out, finding(Error, "group", g.Name, "%s. For details, run `hactl group show %s`", g.State, g.Name))
-		}
+		out = append(out, checkGroup(g))
 	}
 	return out
+}
+
+func checkGroup(g api.GroupStatus) Check {
+	cause := ""
+	if g.CausedBy != "" {
+		cause = " because of resource " + g.CausedBy
+	}
+	switch {
+	case g.Availability == cluster.Up && g.State == api.GroupOnline:
+		return finding(OK, "group", g.Name, "online on %s", g.Owner)
+	case g.IsOfflineAsRequested():
+		return finding(OK, "group", g.Name, "taken offline by an administrator. To start it, run `hactl group online %s`", g.Name)
+	case g.Availability == cluster.Down:
+		return finding(Error, "group", g.Name, "down%s. For details, run `hactl why %s`", cause, g.Name)
+	case g.Availability == cluster.Up:
+		return finding(Warn, "group", g.Name, "%s. For details, run `hactl why %s`", g.State, g.Name)
+	}
+	return finding(Warn, "group", g.Name, "%s%s. For details, run `hactl why %s`", g.Availability, cause, g.Name)
 }
 
 // checkMaintenance names what does not fail over because somebody works on it.
@@ -284,8 +284,8 @@ func checkStandbys(st api.Status) (out []Check) {
 			continue
 		}
 		for _, note := range g.Notes {
-			if strings.HasPrefix(note, api.FailedOn) {
-				out = append(out, finding(Warn, "standby", g.Name, "%s", note))
+			if note.Code == catalog.NoteFailedOnStandby {
+				out = append(out, finding(Warn, "standby", g.Name, "%s", note.Explain(nil)))
 			}
 		}
 		var ready, not []string
@@ -308,17 +308,26 @@ func checkStandbys(st api.Status) (out []Check) {
 	return out
 }
 
-// checkReports includes the warnings of the nodes, except those that another check reports.
-func checkReports(st api.Status) (out []Check) {
-	for _, w := range st.Warnings {
-		name, text, ok := strings.Cut(w, ": ")
-		known := slices.ContainsFunc(st.Nodes, func(n api.NodeStatus) bool { return n.Name == name })
-		if ok && known && !strings.HasPrefix(text, api.NoGateWarning) {
-			out = append(out, finding(Warn, "report", name, "%s", text))
+// checkIncidents includes the active incidents, except those that another check reports.
+func checkIncidents(st api.Status) (out []Check) {
+	for _, in := range st.Incidents {
+		switch in.Code {
+		case catalog.QuorumLost, catalog.LeaderUnreachable, catalog.LeaderStalled, catalog.NodeDown, catalog.FilterUnavailable,
+			catalog.NoStandby, catalog.GroupOffline:
+			continue
 		}
+		result := Warn
+		if in.Severity == catalog.Critical {
+			result = Error
+		}
+		out = append(out, finding(result, "incident", cmp.Or(in.Subject.Node, in.Subject.Group), "%s", describeIncident(in)))
 	}
 	if len(out) == 0 {
-		out = append(out, finding(OK, "report", "", "no node reports a warning"))
+		out = append(out, finding(OK, "incident", "", "no other incidents"))
 	}
 	return out
+}
+
+func describeIncident(in incident.Description) string {
+	return fmt.Sprintf("%s (%s). %s %s", in.Summary, in.Code, in.Cause, in.Remedy)
 }

@@ -9,6 +9,7 @@ import (
 	"hacluster/internal/api/apitest"
 	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
+	"hacluster/internal/incident"
 	"hacluster/internal/lease"
 )
 
@@ -69,30 +70,38 @@ func TestValidate(t *testing.T) {
 			"config w1: has not reported that it uses configuration version 7"},
 		"groups that are not known yet": {func(s *api.Status) { s.Groups, s.Stale = nil, true }, "error",
 			"group : unknown until this node has contacted a leader"},
-		"no group":            {func(s *api.Status) { s.Groups = nil }, "warn", "group : no groups are configured"},
-		"a group that failed": {func(s *api.Status) { s.Groups[0].State = "failed" }, "error", "group web: failed"},
+		"no group": {func(s *api.Status) { s.Groups = nil }, "warn", "group : no groups are configured"},
+		"a group that failed": {func(s *api.Status) { s.Groups[0].State, s.Groups[0].Availability = "failed", cluster.Down }, "error",
+			"group web: down"},
 		"a maintenance": {func(s *api.Status) { s.Maintenance = cluster.Maintenances{{}} }, "warn",
 			"standby : the cluster is in maintenance"},
-		"a service that answers wrongly": {func(s *api.Status) {
-			s.Groups[0].Resources = []api.ResourceStatus{{Name: "tomcat", Node: s.Groups[0].Owner, Health: "unhealthy"}}
-		}, "error", "group web: tomcat is unhealthy"},
-		"a firewall": {func(s *api.Status) { s.Warnings = []string{cluster.VIPUnreachablePrefix + "web on n1: x"} }, "warn",
-			"group web: clients may be kept out"},
-		"a group on its way": {func(s *api.Status) { s.Groups[0].State = "pending" }, "warn", "group web: pending"},
+		"a service that responds with errors": {func(s *api.Status) { s.Groups[0].Availability, s.Groups[0].CausedBy = cluster.Down, "tomcat" },
+			"error", "group web: down because of resource tomcat"},
+		"a firewall": {func(s *api.Status) {
+			apitest.AddIncident(s, incident.New(catalog.GroupUnreachable, incident.Subject{Group: "web"}))
+		},
+			"error", "incident web: group web cannot be reached"},
+		"a group that is starting": {func(s *api.Status) { s.Groups[0].State, s.Groups[0].Availability = "pending", cluster.Starting },
+			"warn", "group web: starting"},
 		"a group that is wanted offline": {func(s *api.Status) { s.Groups[0].State, s.Groups[0].Offline = "offline", true },
 			"ok", "group web: taken offline by an administrator. To start it, run `hactl group online web`"},
 		"a group that is offline": {func(s *api.Status) {
-			s.Groups[0].State, s.Groups[0].Phase = "offline", "unowned"
-		}, "error", "group web: offline"},
+			s.Groups[0].State, s.Groups[0].Phase, s.Groups[0].Availability = "offline", "unowned", cluster.Down
+		}, "error", "group web: down"},
 		"no standby is ready": {func(s *api.Status) {
 			s.Groups[0].Standbys[0] = api.StandbyStatus{Node: "n2", Why: catalog.Quote("down")}
 		}, "warn", "standby web: none is ready: n2 (down)"},
 		"nowhere to go": {func(s *api.Status) { s.Groups[0].Standbys = nil }, "warn", "standby web: no other node"},
-		"a node warns": {func(s *api.Status) { s.Warnings = []string{"n1: the unit is enabled"} }, "warn",
-			"report n1: the unit is enabled"},
-		"what another check has said": {func(s *api.Status) {
-			s.Warnings = []string{"group web has no node to fail over to", "n1: " + api.NoGateWarning}
-		}, "ok", "report : no node reports a warning"},
+		"a node has an incident": {func(s *api.Status) {
+			apitest.AddIncident(s, incident.New(catalog.DiskAlmostFull, incident.Subject{Node: "n1"}))
+		}, "warn", "incident n1: the disk of node n1 is almost full"},
+		"another check reports the incident": {func(s *api.Status) {
+			apitest.AddIncident(s, incident.New(catalog.NoStandby, incident.Subject{Group: "web"}))
+			apitest.AddIncident(s, incident.New(catalog.FilterUnavailable, incident.Subject{Node: "n1"}))
+		}, "ok", "incident : no other incidents"},
+		"the other nodes reject this one": {func(s *api.Status) {
+			apitest.AddIncident(s, incident.New(catalog.NodeRejected, incident.Subject{Node: "n1"}, "peer", "n2"))
+		}, "error", "member n1: node n1 is no longer a member"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			st := apitest.HealthyStatus(time.Unix(0, 0))
@@ -116,21 +125,18 @@ func TestValidate(t *testing.T) {
 }
 
 func TestAColdStandbyOnWhichTheGroupHasFailedIsAWarning(t *testing.T) {
-	g := api.GroupStatus{Name: "web", State: api.GroupOnline, Notes: []string{api.FailedOn + "b"},
+	g := api.GroupStatus{Name: "web", State: api.GroupOnline, Notes: []catalog.Message{catalog.New(catalog.NoteFailedOnStandby, "node", "b")},
 		Standbys: []api.StandbyStatus{{Node: "b", Ready: true}}}
 	if got := checkStandbys(api.Status{Groups: []api.GroupStatus{g}}); got[0].Result != Warn {
 		t.Errorf("unexpected result %+v", got)
 	}
 }
 
-func TestLostOnlyVoterNamesTheSurvivor(t *testing.T) {
-	nodes := []api.NodeStatus{{Name: "n1", Role: cluster.RoleMember}, {Name: "n2", Role: cluster.RoleMember},
-		{Name: "w", Role: cluster.RoleWitness}}
-	for asked, nodes := range map[string][]api.NodeStatus{"n2": nodes[:2], "w": nodes} {
-		got := checkQuorum(api.Status{Node: asked, Stale: true, Nodes: nodes,
-			Quorum: api.Quorum{Voters: 1, Needed: 1, Dynamic: true, OnlyVoter: "n1"}})[0].Detail
-		if !strings.Contains(got, "`hactl cluster force-quorum` on n2.") || strings.Contains(got, "witness") {
-			t.Errorf("on %s: %s", asked, got)
-		}
+func TestLostQuorumIncludesRemedy(t *testing.T) {
+	st := api.Status{Node: "n2", Stale: true, Quorum: api.Quorum{Voters: 1, Needed: 1, Dynamic: true, OnlyVoter: "n1"}}
+	apitest.AddIncident(&st, incident.Condition{Code: catalog.QuorumLost,
+		Cause: catalog.New(catalog.QuorumOnlyVoterMissing, "node", "n2", "voter", "n1", "survivor", "n2")})
+	if got := checkQuorum(st)[0].Detail; !strings.Contains(got, "`hactl cluster force-quorum` on n2.") || strings.Contains(got, "witness") {
+		t.Error(got)
 	}
 }

@@ -112,6 +112,8 @@ type Description struct {
 	// The stable name of the cause, for problems that can have several.
 	CauseCode catalog.Code `json:"cause_code,omitempty"`
 	Args      catalog.Args `json:"args,omitempty"` // The names and values that the texts refer to.
+	// The cause as a code with arguments, for problems that can have several causes.
+	CauseMessage catalog.Message `json:"cause_message,omitzero"`
 	// For an outage, the sum of the periods in which the group was down.
 	Downtime time.Duration `json:"downtime_ns,omitempty"`
 }
@@ -127,11 +129,23 @@ func (in Incident) Describe(now time.Time, formatTime catalog.TimeFormat) Descri
 	d := Description{
 		ID: in.ID, Code: in.Code, Severity: kind.Severity, Subject: s, Start: in.Since, End: in.End,
 		Summary: wording.Summary, Cause: wording.Cause, Remedy: wording.Remedy,
-		CauseCode: in.Cause.Code, Args: in.Args, Downtime: in.Downtime.Total(now),
+		CauseCode: in.Cause.Code, CauseMessage: in.Cause, Args: in.Args, Downtime: in.Downtime.Total(now),
 	}
 	if !in.IsActive() {
 		d.Resolution = wording.Resolved
 	}
+	return d
+}
+
+// Localized returns the description with the times in its texts in another format. It keeps the texts of an incident
+// that only a later version knows.
+func (d Description) Localized(formatTime catalog.TimeFormat) Description {
+	if _, known := catalog.Lookup(d.Code); !known {
+		return d
+	}
+	condition := Condition{Code: d.Code, Subject: d.Subject, Args: d.Args, Cause: d.CauseMessage}
+	local := Incident{Condition: condition, End: d.End}.Describe(d.End, formatTime)
+	d.Summary, d.Cause, d.Remedy, d.Resolution = local.Summary, local.Cause, local.Remedy, local.Resolution
 	return d
 }
 

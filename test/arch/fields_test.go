@@ -19,6 +19,7 @@ var rewrite = flag.Bool("rewrite", false, "write the fields of the JSON into the
 var documentedFields = []struct{ file, name, heading string }{
 	{"../../internal/api/status.go", "Status", "`status`"},
 	{"../../internal/api/status.go", "Quorum", "`quorum`"},
+	{"../../internal/incident/incident.go", "Description", "one of `incidents`; `last_outage`"},
 	{"../../internal/api/status.go", "NodeStatus", "one of `nodes`, and of `node list`"},
 	{"../../internal/cluster/pause.go", "Pause", "one of `pauses`"},
 	{"../../internal/api/status.go", "GroupStatus", "one of `groups`, and of `group list`; `group show`"},
@@ -28,7 +29,7 @@ var documentedFields = []struct{ file, name, heading string }{
 	{"../../internal/balancer/status.go", "Member", "one of `members`"},
 	{"../../internal/explain/upgrade.go", "Upgrade", "`cluster upgrade-status`"},
 	{"../../internal/explain/upgrade.go", "UpgradeNode", "one of its `nodes`"},
-	{"../../internal/cluster/reason.go", "Event", "`last_event`, `outage`, and one of `events`"},
+	{"../../internal/cluster/reason.go", "Event", "`last_event`, and one of `events`"},
 	{"../../internal/cluster/reason.go", "Reason", "`why` and `reason`"},
 }
 

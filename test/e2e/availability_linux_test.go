@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"hacluster/internal/api"
+	"hacluster/internal/catalog"
 	"hacluster/test/lab"
 )
 
@@ -84,7 +85,7 @@ func TestSharedDependencyFailureCausesNoFailover(t *testing.T) {
 		f.must(os.WriteFile(f.databaseDownPath(), nil, 0o644))
 		f.eventually("the status says so", func() (bool, string) {
 			st, err := f.Status(f.ctx)
-			return err == nil && st.Health == api.HealthDegraded && strings.Contains(fmt.Sprint(MainGroup(st)), "500"),
+			return err == nil && st.Health == api.HealthDown && strings.Contains(fmt.Sprint(st.Incidents), "500"),
 				fmt.Sprint(st.Health, MainGroup(st), err)
 		})
 		time.Sleep(10 * time.Second) // Any resulting restart or move starts within this time.
@@ -184,8 +185,8 @@ func TestLeftoverVIPOnStandby(t *testing.T) {
 	f.must(f.Lab.Node(OtherMember(owner)).AddAddr(netip.PrefixFrom(f.VIP.Addr(), 24)))
 	f.eventually("the status warns", func() (bool, string) {
 		st, err := f.Status(f.ctx)
-		return slices.ContainsFunc(st.Warnings, func(w string) bool { return strings.Contains(w, f.VIP.Addr().String()) }),
-			fmt.Sprint(st.Warnings, err)
+		in, _ := st.FindIncident(catalog.VIPAddedManually)
+		return strings.Contains(in.Summary, f.VIP.Addr().String()), fmt.Sprint(st.Incidents, err)
 	})
 	f.expectOutageWithin("power cut", defaultFailoverTime+2*time.Second, func() { f.must(f.Lab.Node(owner).PowerCut()) })
 }
@@ -201,7 +202,7 @@ func TestWitnessRelaysBetweenPartitionedMembers(t *testing.T) {
 		f.eventually("status names the link", func() (bool, string) {
 			out, _ := f.Hactl(f.ctx, OtherMember(owner), "status")
 			output := unwrapLines(out)
-			return strings.Contains(output, "cannot connect to each other"), out
+			return strings.Contains(output, string(catalog.NodesDisconnected)), out
 		})
 	})
 	for range 2 { // The owner is the leader in at least one round.
@@ -235,8 +236,8 @@ func TestHighLatencyWitness(t *testing.T) {
 		f.expectOutageWithin("the cable of "+node+" is out for a while", time.Second, func() {
 			f.must(f.Lab.Node(node).CableOut())
 			f.eventually(node+" is lost", func() (bool, string) {
-				out, _ := f.Hactl(f.ctx, owner, "events")
-				return strings.Contains(out, "node "+node+" is lost"), out
+				out, _ := f.Hactl(f.ctx, owner, "events", "--node", node, "--code", string(catalog.NodeDown))
+				return strings.Contains(out, "Node "+node+" is down"), out
 			})
 			f.must(f.Lab.Node(node).CableIn())
 			f.mustBeReady()

@@ -64,7 +64,7 @@ func TestConsoleSessionSurvivesNodeFailure(t *testing.T) {
 	expect("the link", url, "https://"+f.addr(owner)+":7403/")
 	expect("a stranger", fetch(owner, "/v1/status"), " 401")
 	signIn("signing in", owner, "/session", pass)
-	expect("why", fetch(owner, "/why/"+Group), `"now"`, " 200")
+	expect("why", fetch(owner, "/why/"+Group), `"summary"`, " 200")
 	expect("the configuration", fetch(owner, "/config"), "[[group]]", " 200")
 	expect("a forecast", fetch(owner, "/simulate?event="+owner+"%20dies"), `"owner": "`+OtherMember(owner)+`"`, " 200")
 

@@ -12,7 +12,9 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
+	"hacluster/internal/catalog"
 	"hacluster/test/lab"
 )
 
@@ -49,10 +51,11 @@ var exampleSetups = map[string]func(f *fixture, s *powerStrip){
 	"tomcat1 is drained, and the service on tomcat2 was killed": func(f *fixture, _ *powerStrip) {
 		_, err := f.Hactl(f.ctx, "tomcat1", "node", "drain", "tomcat1", "--force", "--yes") // Prevents a failover.
 		f.must(err)
+		killed := time.Now()
 		f.must(f.signalService("tomcat2", (*lab.Node).Kill9))
 		f.eventually("the outage is reported", func() (bool, string) {
 			st, err := f.Status(f.ctx)
-			return MainGroup(st).Outage != nil, fmt.Sprint(MainGroup(st).State, err)
+			return st.HasIncident(catalog.ResourceRestarted) || MainGroup(st).LastOutage != nil && MainGroup(st).LastOutage.End.After(killed), fmt.Sprint(MainGroup(st).State, err)
 		})
 	},
 	"and the witness has no power": func(f *fixture, _ *powerStrip) { f.powerOffAndWait("witness") },
@@ -156,22 +159,20 @@ var variableOutput = []struct {
 	replacement string
 }{
 	{regexp.MustCompile(`had2\.\S+`), "TOKEN"},
-	{regexp.MustCompile(`\b(pending|partial-online)\b`), "HALF"}, // The state of a VIP that is starting.
+	{regexp.MustCompile(`\b(pending|partial-online|starting)\b`), "HALF"}, // The state of a VIP that is starting.
 	// Only the agent that started a process learns its exit status.
 	{regexp.MustCompile(`:\s+killed\s+by\s+SIGKILL`), ""},
-	// Which nodes were without a leader varies.
-	{regexp.MustCompile(`(\s+seen: \w+: (it|its agent was not running or)\s+had\s+no\s+leader[^\n]*(\n {8,}[^\n]*)*)+`),
-		" seen: LEADERLESS"},
-	// The reason depends on what the node has detected so far.
-	{regexp.MustCompile(`no quorum: [^\n]*(\n +[^\n]*)*`), "WHY"},
+	// The cause of a lost quorum depends on what the node has detected so far.
+	{regexp.MustCompile(`quorum is lost[^\n]*(\n +[^\n]*)*`), "NO QUORUM"},
 	// The latest event varies.
-	{regexp.MustCompile(`Newest +[^\n]*(\n +[^\n]*)*`), "NEWEST"},
+	{regexp.MustCompile(`Last event: [^\n]*(\n +[^\n]*)*`), "LAST EVENT"},
 	// Very short phases of a move are not printed.
-	{regexp.MustCompile(`(?m)^(Took|Longest|Clients) +[^\n]*(\n +[^\n]*)*`), ""},
-	{regexp.MustCompile(`(?m)^ +took [^\n]*(\n {8,}[^\n]*)*\n`), ""},
+	{regexp.MustCompile(`(?m)^  (Phases|Longest|Clients) +[^\n]*(\n {8,}[^\n]*)*`), ""},
+	{regexp.MustCompile(`Duration:\s[^)]*\)`), ""},
+	{regexp.MustCompile(`(?m) +(DETAILS|leader)$`), ""},
+	{regexp.MustCompile(`\b[A-Z][a-z]{2} \d\d (\d\d:)`), "$1"}, // The time of an event includes its date.
 	{regexp.MustCompile(`(?m)^(Leader|leader) +(ok +)?\w+`), "LEADER"},
 	{regexp.MustCompile(`\b(about|less\s+than)\s`), ""}, // These qualify the length of an outage.
-	{regexp.MustCompile(`\*`), ""},
 	{regexp.MustCompile(`\b(dev|v\d+\.\d+\.\d+\S*|[0-9a-f]{7}\+?)(\s|$)`), "VERSION "},
 	{regexp.MustCompile(`\d{4}-\d\d-\d\d\s+(\d\d:)`), "$1"}, // A time on another day includes its date.
 	{regexp.MustCompile(`\b\d+(\.\d+)?(ms|µs|[smhd])(\d+[smh])?\b`), "N"},

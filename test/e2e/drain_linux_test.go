@@ -11,7 +11,6 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
-	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -19,6 +18,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"hacluster/internal/catalog"
 	"hacluster/test/lab"
 )
 
@@ -185,9 +185,8 @@ func testSwitchoversUnderLoad(t *testing.T, o Options, moves int) {
 			if err != nil {
 				return false, err.Error()
 			}
-			return slices.ContainsFunc(MainGroup(st).Notes,
-					func(n string) bool { return strings.Contains(n, "connections on "+OtherMember(from)+" until") }),
-				fmt.Sprint(MainGroup(st).Notes)
+			note, _ := MainGroup(st).FindNote(catalog.NoteConnectionsDraining)
+			return note.Args["node"] == OtherMember(from), fmt.Sprint(MainGroup(st).Notes)
 		}); err != nil {
 			t.Error(err)
 		}
@@ -401,7 +400,7 @@ func (c *Cluster) waitDrainEvent(ctx context.Context, t *testing.T) string {
 		if err != nil {
 			return false, err.Error()
 		}
-		draining := slices.ContainsFunc(MainGroup(st).Notes, func(n string) bool { return strings.Contains(n, "draining") })
+		_, draining := MainGroup(st).FindNote(catalog.NoteConnectionsDraining)
 		if st.LastEvent != nil && st.LastEvent.Reason.Rule == "drained" {
 			record = st.LastEvent.Reason.Message.String()
 		}

@@ -10,11 +10,12 @@ import (
 
 	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
+	"hacluster/internal/incident"
 	"hacluster/test/lab"
 )
 
 // Events must record the failure and recovery of a standby, and who requested a switchover. An unplugged
-// standby must point to its cable before it suggests forcing quorum (E1).
+// standby must point to its cable instead of suggesting to force quorum (E1).
 func TestStandbyEventsAndStatus(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, Options{})
@@ -24,16 +25,17 @@ func TestStandbyEventsAndStatus(t *testing.T) {
 	standby := OtherMember(owner)
 	since := f.lastEventSeq()
 	f.must(f.signalService(standby, (*lab.Node).Kill9))
-	reported := func(cause cluster.Cause) func() (bool, string) {
+	reported := func(transition incident.Transition) func() (bool, string) {
 		return func() (bool, string) {
 			events := f.events("witness")
 			return slices.ContainsFunc(events, func(e cluster.Event) bool {
-				return e.Seq > since && e.Reason.Rule == cluster.RuleStandby && e.Node == standby && e.Reason.Cause == cause
+				return e.Seq > since && e.Node == standby && e.Incident != nil &&
+					e.Incident.Incident.Code == catalog.StandbyFailed && e.Incident.Transition == transition
 			}), fmt.Sprint(events)
 		}
 	}
-	f.eventually("the failure is reported", reported(cluster.CauseOther))
-	f.eventually("the return is reported", reported(cluster.CauseReady))
+	f.eventually("the failure is reported", reported(incident.Opened))
+	f.eventually("the return is reported", reported(incident.Resolved))
 	out, err := f.Hactl(f.ctx, "witness", "events")
 	f.must(err)
 	t.Log(out)
@@ -41,8 +43,7 @@ func TestStandbyEventsAndStatus(t *testing.T) {
 	f.eventually("the standby says that it is cut off", func() (bool, string) {
 		out, _ = f.Hactl(f.ctx, standby, "status") // The exit code is 2.
 		text := unwrapLines(out)
-		return strings.Contains(text, "this node is cut off: eth0 has no carrier") &&
-			strings.Index(text, "look at the cable") < strings.Index(text, "cluster force-quorum"), out
+		return strings.Contains(text, "interface eth0 has no carrier") && !strings.Contains(text, "force-quorum"), out
 	})
 	t.Log(out)
 	f.must(f.Lab.Node(standby).CableIn())

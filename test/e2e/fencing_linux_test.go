@@ -358,7 +358,7 @@ func (s *powerStrip) checkBlockedOwnerIsFenced(t *testing.T) {
 		"may still be running on") {
 		t.Fatalf("unexpected events: %+v", events)
 	}
-	if st, err := f.Status(f.ctx); err != nil || strings.Contains(fmt.Sprint(st.Groups), api.BlockedOn) {
+	if st, err := f.Status(f.ctx); err != nil || slices.ContainsFunc(st.Groups, func(g api.GroupStatus) bool { return len(g.Blocked) > 0 }) {
 		t.Errorf("a node that is off is still reported as blocked: %+v, %v", st.Groups, err)
 	}
 	t.Logf("blocked: fenced %s and taken over %s after the move was ordered: %v",

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"hacluster/internal/catalog"
 )
 
 // firewallRules drops new connections to the cluster ports but keeps established ones, like a host firewall
@@ -88,14 +90,14 @@ func TestFirewallOnTheLeader(t *testing.T) {
 			next = st.Leader
 			t.Logf("%s leads after %v", st.Leader, time.Since(started).Round(time.Millisecond))
 		}
-		output := strings.Join(st.Warnings, "\n")
-		return st.Leader != oldLeader && strings.Contains(output, oldLeader+": new TCP connections from ") &&
-			strings.Contains(output, ":7400 (tcp)"), fmt.Sprintf("%s leads: %s", st.Leader, output)
+		in, _ := st.FindIncident(catalog.PortBlocked)
+		return st.Leader != oldLeader && in.Subject.Node == oldLeader && strings.Contains(in.Cause, ":7400"),
+			fmt.Sprintf("%s leads: %+v", st.Leader, st.Incidents)
 	}); err != nil {
 		t.Fatal(err)
 	}
 	out, _ := c.Hactl(ctx, owner, "validate")
-	if !strings.Contains(unwrapLines(out), ":7400 (tcp)") {
+	if !strings.Contains(unwrapLines(out), ":7400") {
 		t.Errorf("validate does not name the port:\n%s", out)
 	}
 	if err := c.waitSteady(ctx, time.Now()); err != nil {

@@ -56,7 +56,7 @@ func (f *fixture) waitForStatus(what string, ok func(api.Status) bool) {
 	f.t.Helper()
 	f.must(f.waitUntil(f.ctx, what, func() (bool, string) {
 		st, err := f.Status(f.ctx)
-		return err == nil && ok(st), fmt.Sprintf("%v, %+v, %v", err, st.Quorum, st.Warnings)
+		return err == nil && ok(st), fmt.Sprintf("%v, %+v, %v", err, st.Quorum, st.Incidents)
 	}))
 }
 

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"hacluster/internal/api"
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/test/lab"
 )
@@ -20,9 +21,9 @@ var incidentsFlag = flag.String("e2e.incidents", "masked,killed", "comma separat
 
 const incidentsFile = "../../docs/incidents.md"
 
-// An incident is a failure that an administrator has to diagnose. It starts from a healthy cluster with the
+// A stagedIncident is a failure that an administrator has to diagnose. It starts from a healthy cluster with the
 // group on tomcat1.
-type incident struct {
+type stagedIncident struct {
 	name        string           // The heading in the manual, and the argument of scripts/incidents.
 	description string           // The line that precedes the output in the manual.
 	wantPhrases []string         // The cause, outage and remedy that `hactl why` must print.
@@ -42,7 +43,7 @@ func (f *fixture) waitForGroup(what string, ok func(st api.Status, g api.GroupSt
 	f.t.Helper()
 	f.eventually(what, func() (bool, string) {
 		st, err := f.Status(f.ctx)
-		return err == nil && ok(st, MainGroup(st)), fmt.Sprintf("%+v %v %v", MainGroup(st), st.Warnings, err)
+		return err == nil && ok(st, MainGroup(st)), fmt.Sprintf("%+v %v %v", MainGroup(st), st.Incidents, err)
 	})
 }
 
@@ -62,11 +63,9 @@ func (f *fixture) waitStandbyReason(what string) {
 	})
 }
 
-func (f *fixture) waitWarning(text string) {
+func (f *fixture) waitIncident(code catalog.Code) {
 	f.t.Helper()
-	f.waitForGroup("a warning says "+text, func(st api.Status, g api.GroupStatus) bool {
-		return strings.Contains(strings.Join(append(st.Warnings, g.Notes...), "\n"), text)
-	})
+	f.waitForGroup("the incident "+string(code)+" is open", func(st api.Status, _ api.GroupStatus) bool { return st.HasIncident(code) })
 }
 
 func healNetwork(f *fixture) { f.must(f.Lab.Heal()) }
@@ -86,7 +85,8 @@ func (f *fixture) waitIsolated(node string) {
 		client := api.NewSocketClient(f.socketPath(node))
 		defer client.Close()
 		st, err := client.Status(f.ctx)
-		return err == nil && strings.Contains(st.Quorum.Description, "hears no other node"), fmt.Sprint(st.Quorum, err)
+		in, _ := st.FindIncident(catalog.QuorumLost)
+		return err == nil && in.CauseCode == catalog.QuorumNodeAlone, fmt.Sprint(st.Incidents, err)
 	})
 }
 
@@ -123,15 +123,12 @@ func (f *fixture) resetForIncident() {
 			return err == nil, fmt.Sprint(err)
 		})
 	}
-	f.eventually("the former trouble has ended", func() (bool, string) {
-		open := cluster.State{Events: f.events("tomcat2")}.OpenIncidents()
-		return len(open) == 0, fmt.Sprint(open)
-	})
+	f.waitForGroup("the previous incidents have ended", func(st api.Status, _ api.GroupStatus) bool { return len(st.Incidents) == 0 })
 	f.waitDistinctOwnerAndLeader()
 }
 
 // explainIncident returns the output of `hactl why` as a code block for the manual.
-func (f *fixture) explainIncident(in incident) string {
+func (f *fixture) explainIncident(in stagedIncident) string {
 	f.t.Helper()
 	node := in.queryNode
 	if node == "" {
@@ -143,21 +140,22 @@ func (f *fixture) explainIncident(in incident) string {
 }
 
 // missingFrom returns the requirements that the output does not meet.
-func (in incident) missingFrom(out string) (missing []string) {
+func (in stagedIncident) missingFrom(out string) (missing []string) {
 	text := unwrapLines(out)
 	for _, want := range in.wantPhrases {
 		if !strings.Contains(text, want) {
 			missing = append(missing, want)
 		}
 	}
-	if lines := strings.Count(out, "\n") - 3; lines > 15 {
-		missing = append(missing, fmt.Sprintf("an end after 15 lines: there are %d", lines))
+	const maxLines = 50
+	if lines := strings.Count(out, "\n") - 3; lines > maxLines {
+		missing = append(missing, fmt.Sprintf("an end after %d lines: there are %d", maxLines, lines))
 	}
 	return missing
 }
 
 // splitManual splits the manual around the code block of the incident. It appends a heading if there is none.
-func (in incident) splitManual(manual string) (before, output, after string) {
+func (in stagedIncident) splitManual(manual string) (before, output, after string) {
 	head := fmt.Sprintf("## %s\n%s\n\n", in.name, in.description)
 	before, rest, ok := strings.Cut(manual, head)
 	if !ok {
@@ -216,29 +214,29 @@ func TestManualListsEveryIncident(t *testing.T) {
 }
 
 // incidents is in the order of docs/incidents.md.
-var incidents = []incident{
+var incidents = []stagedIncident{
 	// This one must be first. It causes no outage, so `hactl why` would report the outage of the previous
 	// incident.
 	{name: "firewall",
-		wantPhrases: []string{"do not get through", "none", "allow them in the firewall of tomcat1"},
+		wantPhrases: []string{"cluster-port-blocked", "is online on tomcat1", "in the firewall of tomcat1"},
 		description: "A firewall was loaded on tomcat1 that closes the ports of `had`.",
 		inject: func(f *fixture) {
 			f.loadFirewall(f.ctx, f.t, "tomcat1")
-			f.waitWarning(":7400")
+			f.waitIncident(catalog.PortBlocked)
 		},
 		repair: func(f *fixture) {
 			f.must(f.Lab.Node("tomcat1").Command(f.ctx, "nft", "delete", "table", "inet", "hostfw").Run())
-			f.waitForGroup("the warning is gone", func(st api.Status, _ api.GroupStatus) bool { return len(st.Warnings) == 0 })
+			f.waitForGroup("the warning is gone", func(st api.Status, _ api.GroupStatus) bool { return len(st.Incidents) == 0 })
 		}},
 	{name: "killed",
-		wantPhrases: []string{"killed by SIGKILL", "when it went from tomcat1 to tomcat2", "nothing: all is well now"},
+		wantPhrases: []string{"killed by SIGKILL", "tomcat1 -> tomcat2", "is online on tomcat2"},
 		description: "Tomcat on tomcat1 was killed by `kill -9`.",
 		inject: func(f *fixture) {
 			f.must(f.signalService("tomcat1", (*lab.Node).Kill9))
 			f.waitOnlineOn("tomcat2", true)
 		}},
 	{name: "hangs",
-		wantPhrases: []string{`probe "ajp" timed out`, "when it went from tomcat1 to tomcat2", "the cluster restarts it"},
+		wantPhrases: []string{"ajp", "tomcat1 -> tomcat2", "group-failed-over"},
 		description: "Tomcat on tomcat1 answered nobody any more.",
 		inject: func(f *fixture) {
 			f.must(f.signalService("tomcat1", (*lab.Node).Freeze))
@@ -246,14 +244,14 @@ var incidents = []incident{
 		},
 		repair: func(f *fixture) { f.must(f.signalService("tomcat1", (*lab.Node).Thaw)) }},
 	{name: "memory",
-		wantPhrases: []string{"java.lang.OutOfMemoryError", "when it went from tomcat1 to tomcat2", "nothing: all is well now"},
+		wantPhrases: []string{"java.lang.OutOfMemoryError", "tomcat1 -> tomcat2", "is online on tomcat2"},
 		description: "Tomcat on tomcat1 ran out of memory and ended, as `-XX:+ExitOnOutOfMemoryError` has it.",
 		inject: func(f *fixture) {
 			f.runScript("tomcat1", "curl -s http://127.0.0.1:8080/out-of-memory || true")
 			f.waitOnlineOn("tomcat2", true)
 		}},
 	{name: "port",
-		wantPhrases: []string{"killed by SIGKILL", "when it went from tomcat1 to tomcat2", "address already in use"},
+		wantPhrases: []string{"killed by SIGKILL", "tomcat1 -> tomcat2", "address already in use"},
 		description: "Tomcat on tomcat1 was killed, and a Tomcat that somebody had started by hand took its port.",
 		inject: func(f *fixture) {
 			f.runScript("tomcat1", "systemd-run --quiet --unit=by-hand sh -c "+
@@ -264,7 +262,7 @@ var incidents = []incident{
 		},
 		repair: func(f *fixture) { f.runScript("tomcat1", "systemctl stop by-hand") }},
 	{name: "database",
-		wantPhrases: []string{"status 500", "clients reach it, but may get errors", "look at what both need"},
+		wantPhrases: []string{"status 500", "group web is down", "Check shared dependencies"},
 		description: "The database that both Tomcats need was away, so their health pages failed.",
 		inject: func(f *fixture) {
 			for _, n := range members {
@@ -275,6 +273,7 @@ var incidents = []incident{
 					return rs.Type == "systemd" && rs.Health != cluster.HealthUnhealthy
 				})
 			})
+			f.waitIncident(catalog.GroupDown)
 		},
 		repair: func(f *fixture) {
 			for _, n := range members {
@@ -282,23 +281,21 @@ var incidents = []incident{
 			}
 		}},
 	{name: "power",
-		wantPhrases: []string{"received no heartbeat from tomcat1", "when it went from tomcat1 to tomcat2",
-			"tomcat1 is down: start it"},
+		wantPhrases: []string{"node tomcat1 is down", "tomcat1 -> tomcat2", "is powered on"},
 		description: "tomcat1 lost its power.",
-		inject:      func(f *fixture) { f.powerOffAndWait("tomcat1") },
+		inject:      func(f *fixture) { f.powerOffAndWait("tomcat1"); f.waitIncident(catalog.NodeDown) },
 		repair:      powerOnNodes("tomcat1")},
 	{name: "cable",
-		wantPhrases: []string{"received no heartbeat from tomcat1", "when it went from tomcat1 to tomcat2", "look at its network"},
+		wantPhrases: []string{"node tomcat1 is down", "tomcat1 -> tomcat2", "its network works"},
 		description: "The network cable of tomcat1 was pulled.",
 		inject: func(f *fixture) {
 			f.must(f.Lab.Node("tomcat1").CableOut())
 			f.waitOnlineOn("tomcat2", false)
-			f.waitStandbyReason("unreachable")
+			f.waitIncident(catalog.NodeDown)
 		},
 		repair: func(f *fixture) { f.must(f.Lab.Node("tomcat1").CableIn()) }},
 	{name: "switch",
-		wantPhrases: []string{"this node hears no other node", "unless another node serves it",
-			"look at the cable, the switch port"},
+		wantPhrases: []string{"cannot reach any other voter", "whether another node has taken over", "check the cable, the switch port"},
 		description: "The switch failed: no node reached another one. Asked on tomcat1.",
 		queryNode:   "tomcat1",
 		inject: func(f *fixture) {
@@ -309,12 +306,12 @@ var incidents = []incident{
 		},
 		repair: healNetwork},
 	{name: "witness",
-		wantPhrases: []string{"node witness is lost", "Outage none", "witness is down: start it"},
+		wantPhrases: []string{"node witness is down", "is online on tomcat1", "is powered on"},
 		description: "The witness lost its power.",
-		inject:      func(f *fixture) { f.powerOffAndWait("witness") },
+		inject:      func(f *fixture) { f.powerOffAndWait("witness"); f.waitIncident(catalog.NodeDown) },
 		repair:      powerOnNodes("witness")},
 	{name: "alone",
-		wantPhrases: []string{"this node hears no other node", "unless another node serves it", "start what is down"},
+		wantPhrases: []string{"cannot reach any other voter", "cannot reach a leader", "Start the nodes that are down"},
 		description: "tomcat1 and the witness lost their power.",
 		inject: func(f *fixture) {
 			f.must(f.Lab.Node("witness").PowerCut())
@@ -323,7 +320,7 @@ var incidents = []incident{
 		},
 		repair: powerOnNodes("tomcat1", "witness")},
 	{name: "disk",
-		wantPhrases: []string{"disk", "when it went from tomcat1 to tomcat2", "free"},
+		wantPhrases: []string{"disk-almost-full", "tomcat1 -> tomcat2"},
 		description: "The disk of tomcat1 was full.",
 		inject: func(f *fixture) {
 			f.runScript("tomcat1", "systemctl stop had && cp -a /var/lib/had /root/had && mount -t tmpfs -o "+
@@ -336,7 +333,7 @@ var incidents = []incident{
 				f.runScript("tomcat1", "left=$(($(df --output=avail -k /var/lib/had | tail -1) - 150)); "+
 					"[ $left -le 0 ] || head -c ${left}k /dev/zero >>/var/lib/had/ballast")
 				st, err := f.Status(f.ctx)
-				return strings.Contains(strings.Join(st.Warnings, "\n"), "the disk is almost full"), fmt.Sprint(st.Warnings, err)
+				return st.HasIncident(catalog.DiskAlmostFull), fmt.Sprint(st.Incidents, err)
 			})
 			f.eventually("nothing is left", func() (bool, string) {
 				f.runScript("tomcat1", "cat /dev/zero >>/var/lib/had/ballast 2>/dev/null || true")
@@ -351,8 +348,7 @@ var incidents = []incident{
 				"umount /var/lib/had && cp -a /root/had/. /var/lib/had && systemctl start had")
 		}},
 	{name: "masked",
-		wantPhrases: []string{"stopped manually on tomcat1", "when it went from tomcat1 to tomcat2",
-			"systemctl unmask tomcat10.service"},
+		wantPhrases: []string{"stopped manually on tomcat1", "tomcat1 -> tomcat2", "systemctl unmask tomcat10.service"},
 		description: "Somebody ran `systemctl mask --now tomcat10` on tomcat1.",
 		inject: func(f *fixture) {
 			f.runScript("tomcat1", "systemctl mask --now tomcat10")
@@ -360,8 +356,7 @@ var incidents = []incident{
 		},
 		repair: func(f *fixture) { f.runScript("tomcat1", "systemctl unmask tomcat10 && systemctl start tomcat10") }},
 	{name: "config",
-		wantPhrases: []string{"connection refused", "clients reach it, but may get errors",
-			"hactl config rollback"},
+		wantPhrases: []string{"connection refused", "probe-never-passed", "hactl config rollback"},
 		description: "A configuration was applied whose probe asks a port on which nothing listens.",
 		inject: func(f *fixture) {
 			text, err := f.systemdConfig()
@@ -369,13 +364,14 @@ var incidents = []incident{
 			f.applyOnTomcat2(strings.ReplaceAll(text, "port = 8009", "port = 8010"))
 			f.waitForGroup("the probe has failed on the owner", func(st api.Status, g api.GroupStatus) bool {
 				return slices.ContainsFunc(g.Resources, func(rs api.ResourceStatus) bool {
-					return rs.Node == g.Owner && rs.IsFailing() && strings.Contains(rs.Detail, "8010")
+					return rs.Node == g.Owner && rs.Health == cluster.HealthUnhealthy && strings.Contains(rs.Detail, "8010")
 				})
 			})
+			f.waitIncident(catalog.ProbeNeverPassed)
 		},
 		repair: func(f *fixture) { f.hactlOnTomcat2("config", "rollback", "--yes") }},
 	{name: "drained",
-		wantPhrases: []string{"requested by root on tomcat2", "when it went from tomcat1 to tomcat2", "hactl node resume tomcat1"},
+		wantPhrases: []string{"requested by root on tomcat2", "tomcat1 -> tomcat2", "hactl node resume tomcat1"},
 		description: "Somebody ran `hactl node drain tomcat1` and went home.",
 		inject: func(f *fixture) {
 			f.hactlOnTomcat2("node", "drain", "tomcat1", "--wait")
@@ -383,7 +379,7 @@ var incidents = []incident{
 		},
 		repair: func(f *fixture) { f.hactlOnTomcat2("node", "resume", "tomcat1") }},
 	{name: "stopped",
-		wantPhrases: []string{"stopped manually on tomcat1", "when it went from tomcat1 to tomcat2", "systemctl start tomcat10"},
+		wantPhrases: []string{"stopped manually on tomcat1", "tomcat1 -> tomcat2", "hactl resource online tomcat"},
 		description: "Somebody ran `systemctl stop tomcat10` on tomcat1.",
 		inject: func(f *fixture) {
 			f.runScript("tomcat1", "systemctl stop tomcat10")
@@ -391,23 +387,23 @@ var incidents = []incident{
 		},
 		repair: func(f *fixture) { f.runScript("tomcat1", "systemctl start tomcat10") }},
 	{name: "offline",
-		wantPhrases: []string{"requested by root on tomcat2", "on purpose", "hactl group online web"},
+		wantPhrases: []string{"requested by root on tomcat2", "is offline", "hactl group online web"},
 		description: "Somebody ran `hactl group offline web` and went home.",
 		inject: func(f *fixture) {
 			f.hactlOnTomcat2("group", "offline", Group, "--wait", "--yes")
 		},
 		repair: func(f *fixture) { f.hactlOnTomcat2("group", "online", Group, "--wait") }},
 	{name: "frozen",
-		wantPhrases: []string{"received no heartbeat from tomcat1", "when it went from tomcat1 to tomcat2", "or its agent"},
+		wantPhrases: []string{"node tomcat1 is down", "tomcat1 -> tomcat2", "the had service is running"},
 		description: "`had` on tomcat1 was frozen, with its supervisor.",
 		inject: func(f *fixture) {
 			f.runScript("tomcat1", "systemctl kill --signal=STOP had")
 			f.waitOnlineOn("tomcat2", false)
-			f.waitStandbyReason("unreachable")
+			f.waitIncident(catalog.NodeDown)
 		},
 		repair: func(f *fixture) { f.runScript("tomcat1", "systemctl kill --signal=CONT had") }},
 	{name: "flapping",
-		wantPhrases: []string{"3 times lately", "Outage none", "hactl node resume tomcat1"},
+		wantPhrases: []string{"is quarantined", "is online on tomcat2", "hactl node resume tomcat1"},
 		description: "The network cable of tomcat1 had a loose contact: it was out three times.",
 		inject: func(f *fixture) {
 			for i := range 3 {
@@ -427,7 +423,7 @@ var incidents = []incident{
 		},
 		repair: func(f *fixture) { f.hactlOnTomcat2("node", "resume", "tomcat1") }},
 	{name: "budget",
-		wantPhrases: []string{"exit status 1", "and it goes on", "the licence has expired"},
+		wantPhrases: []string{"exit status 1", "group web is down", "the licence has expired"},
 		description: "A service that runs on one node only did not start on either: its licence had expired.",
 		inject: func(f *fixture) {
 			f.opts.Cold = true
@@ -455,11 +451,11 @@ var incidents = []incident{
 			f.hactlOnTomcat2("config", "rollback", "--yes")
 		}},
 	{name: "stranger",
-		wantPhrases: []string{"hardware address", "some clients reach the other machine", "take the floating address from it"},
+		wantPhrases: []string{"vip-conflict", "another machine is using the virtual IP"},
 		description: "A machine outside of the cluster used the address of the group.",
 		inject: func(f *fixture) {
 			f.must(f.Lab.Client().AddAddr(f.VIP))
-			f.waitWarning("uses " + f.VIP.Addr().String())
+			f.waitIncident(catalog.VIPConflict)
 		},
 		repair: func(f *fixture) { f.must(f.Lab.Client().DelAddr(f.VIP)) }},
 }

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/clock"
 	"hacluster/internal/cluster"
 )
@@ -75,8 +76,8 @@ func (f *fixture) checkNoMoveToUnpluggedStandby() {
 	f.must(n.CableOut(0))
 	f.eventually("the status says so", func() (bool, string) {
 		st, err := f.Status(f.ctx)
-		return err == nil && slices.ContainsFunc(st.Warnings, func(w string) bool { return strings.Contains(w, why) }),
-			fmt.Sprint(st.Warnings)
+		in, _ := st.FindIncident(catalog.StandbyFailed)
+		return err == nil && strings.Contains(in.Cause, why), fmt.Sprint(st.Incidents)
 	})
 	f.expectRefusal(why, owner, "group", "move", Group, "--to", standby)
 	f.expectRefusal(why, owner, "group", "move", Group)

@@ -49,7 +49,7 @@ func TestScheduledSwitchoverSurvivesLeaderRestart(t *testing.T) {
 		t.Errorf("clients noticed it: %s", report)
 	}
 	out, _ = f.Hactl(f.ctx, "witness", "status")
-	if !strings.Contains(unwrapLines(out), "`hactl group cancel "+Group+"` ends that") {
+	if !strings.Contains(unwrapLines(out), "`hactl group cancel "+Group+"`") {
 		t.Errorf("the pin is not shown:\n%s", out)
 	}
 	_, err = f.Hactl(f.ctx, "witness", "group", "cancel", Group)

@@ -155,7 +155,11 @@ func (b *Backend) Events(_ context.Context, since uint64) ([]cluster.Event, <-ch
 	events := b.Raft.State().Events
 	i, _ := slices.BinarySearchFunc(events, since+1,
 		func(e cluster.Event, seq uint64) int { return cmp.Compare(e.Seq, seq) })
-	return events[i:], changed, nil
+	described := make([]cluster.Event, 0, len(events)-i)
+	for _, e := range events[i:] {
+		described = append(described, api.DescribeEvent(e, nil))
+	}
+	return described, changed, nil
 }
 
 // Write implements api.Backend. It executes the request if this node is the leader, and otherwise forwards

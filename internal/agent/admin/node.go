@@ -78,7 +78,7 @@ func (b *Backend) setNodeState(ctx context.Context, admin cluster.Admin, req api
 		}
 		if m := b.Raft.State().Maintenance.Covering("", "", req.Node); m != nil {
 			reply.Warnings = []string{"services that fail on " + req.Node + " are not restarted, and no notification is sent: " +
-				api.DescribeMaintenance(*m)}
+				api.MaintenanceNote(*m).Explain(nil)}
 		}
 	}
 	if reply.Unchanged {

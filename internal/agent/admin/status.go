@@ -1,10 +1,7 @@
 package admin
 
 import (
-	"fmt"
 	"net/netip"
-	"slices"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -12,12 +9,11 @@ import (
 	"hacluster/internal/agent/heartbeat"
 	"hacluster/internal/agent/members"
 	"hacluster/internal/api"
+	"hacluster/internal/catalog"
 	"hacluster/internal/clock"
 	"hacluster/internal/cluster"
 	"hacluster/internal/config"
 	"hacluster/internal/lease"
-	"hacluster/internal/schema"
-	"hacluster/internal/text"
 	"hacluster/raft"
 )
 
@@ -47,7 +43,6 @@ type StatusReader struct {
 type parsedConfig struct {
 	text, layer string
 	config      config.Cluster
-	warnings    []string // settings that an earlier version accepted and this version would refuse
 }
 
 // currentConfig returns the parsed configuration of st, from the cache if possible.
@@ -55,15 +50,8 @@ func (r *StatusReader) currentConfig(st cluster.State) *parsedConfig {
 	if p := r.cachedConfig.Load(); p != nil && p.text == st.ConfigText && p.layer == st.KernelLease {
 		return p
 	}
-	c, err := config.ParseApplied(st)
+	c, _ := config.ParseApplied(st) // The agent reports a configuration that it cannot read.
 	p := &parsedConfig{text: st.ConfigText, layer: st.KernelLease, config: c}
-	if err == nil { // The agent has its own warning for a configuration that it cannot parse at all.
-		_, err = config.ParseCluster("cluster.toml", []byte(p.text),
-			config.Environment{KernelLease: config.AppliedLayer(st)})
-		for _, f := range schema.Errors(err) {
-			p.warnings = append(p.warnings, "this version would refuse the configuration in force: "+f.Error())
-		}
-	}
 	r.cachedConfig.Store(p)
 	return p
 }
@@ -106,80 +94,28 @@ func (r *StatusReader) Status() api.Status {
 	r.describeVotes(&s, st)
 	dropFencedReports(reports, s.Nodes)
 	s.Groups = r.groupStatuses(s, st, heartbeatAges, reports, notes)
-	s.Warnings = r.allWarnings(s, st, reports)
-	for _, in := range st.Incidents.Active() {
-		s.Incidents = append(s.Incidents, in.Describe(s.At, nil))
-	}
+	s.Incidents = r.activeIncidents(s, st, reports)
+	addNodeNotes(&s, st)
 	if len(st.Events) > 0 {
-		s.LastEvent = &st.Events[len(st.Events)-1]
+		last := api.DescribeEvent(st.Events[len(st.Events)-1], nil)
+		s.LastEvent = &last
 	}
-	leaderless := s.Stale && s.Leader == ""
-	refusedBy := r.Raft.RefusedBy()
-	switch {
-	case leaderless && refusedBy != "":
-		markRefused(&s, refusedBy)
-	case leaderless && st.ID == "" && r.LeaderMonitor.IsStarting():
-		// Only a new node has no state. Any other node can name the missing voters.
+	if s.HasIncident(catalog.NodeRejected) {
+		markRejected(&s)
+	}
+	if s.HasIncident(catalog.AgentStarting) {
 		s.Cluster = r.Cluster
-		s.Quorum.Description = startingMargin
-		s.Warnings = nil
-		s.Health = api.HealthDegraded
-		return s
+		s.Quorum.Description = "looking for the leader"
 	}
-	s.Health = overallHealth(s)
+	s.Health = s.AssessHealth()
 	return s
 }
 
-// startingMargin describes the quorum while a new agent is still looking for the leader.
-const startingMargin = "had has just been started here and looks for a leader: look again in a moment"
-
-// markRefused rewrites the status of a node whose connections the node named by rejects. It replaces the
-// advice about lost quorum with instructions for rejoining.
-func markRefused(s *api.Status, by string) {
-	s.Quorum.Description = "no quorum: " + by + " refuses this node"
-	s.Warnings = []string{fmt.Sprintf("%s: %s, which refuses it: it was removed, or the cluster went on without it; to "+
-		"bring it back run `hactl token --rejoin %[1]s` on a member, "+
-		"then here `%[3]s` and `hactl node rejoin --token TOKEN`", s.Node, api.ShutOutWarning+" "+by,
-		text.StopCommand("had"))}
+// markRejected shows the responding node as removed.
+func markRejected(s *api.Status) {
 	for i := range s.Nodes {
 		if s.Nodes[i].Name == s.Node {
-			s.Nodes[i].State, s.Nodes[i].Flags = "unknown", []string{"removed"}
+			s.Nodes[i].State, s.Nodes[i].Flags, s.Nodes[i].Notes = api.NodeUnknown, []string{"removed"}, nil
 		}
 	}
-}
-
-// overallHealth returns the health of the whole cluster, which determines the exit code of `hactl status`
-// (docs/cli.md).
-func overallHealth(s api.Status) api.Health {
-	h := api.HealthOK
-	if s.Stale || s.Quorum.Alive < s.Quorum.Needed {
-		return api.HealthDown
-	}
-	// For example, a node that has just joined has no vote yet.
-	if len(s.Nodes) > 1 && s.Quorum.Voters == s.Quorum.Needed && !isSettledPair(s) {
-		h = api.HealthDegraded
-	}
-	for _, n := range s.Nodes {
-		if n.State == api.NodeDown {
-			h = api.HealthDegraded
-		}
-	}
-	for _, g := range s.Groups {
-		switch {
-		case g.IsDown(s.At):
-			return api.HealthDown
-		case g.State != api.GroupOnline && !g.IsOfflineAsRequested(),
-			slices.ContainsFunc(g.Notes, func(note string) bool { return strings.HasPrefix(note, api.BlockedOn) }):
-			h = api.HealthDegraded
-		}
-		for _, r := range g.Resources {
-			if r.Node == g.Owner && r.IsFailing() {
-				h = api.HealthDegraded
-			}
-		}
-	}
-	if len(s.Warnings) > 0 {
-		h = api.HealthDegraded
-	}
-	return h
 }

@@ -1,9 +1,7 @@
 package admin
 
 import (
-	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"hacluster/internal/api"
@@ -11,7 +9,6 @@ import (
 	"hacluster/internal/cluster"
 	"hacluster/internal/config"
 	"hacluster/internal/scheduler"
-	"hacluster/internal/timefmt"
 )
 
 // failoverTargets returns the nodes to which each group could move now, or nil if this node is not the
@@ -29,24 +26,27 @@ func (r *StatusReader) groupStatuses(s api.Status, st cluster.State, heartbeatAg
 	reports map[string]cluster.Report, notes []scheduler.Note) (out []api.GroupStatus) {
 	c := r.currentConfig(st).config
 	moves := latestMoves(st)
-	outages := latestOutages(st)
+	outages := lastOutages(st.Incidents)
 	departures := latestDepartures(st)
 	targets := r.failoverTargets(st)
 	for _, g := range st.Policy.Groups {
 		gs := groupStatus(g, st, c, heartbeatAges, reports, notes, s.Timing.Suspect)
 		gs.Standbys = standbyStatuses(g, st, targets, !s.Stale)
-		gs.Outage = outages[g.Name]
-		impaired := gs.State != api.GroupOnline && gs.State != api.GroupOffline
-		if gs.Why.Everywhere && impaired && noStandbyWarning(gs) == "" {
-			gs.State = api.GroupPartial // The group is unhealthy on its owner, but other nodes handle requests.
-		}
-		if text := budgetNote(scheduler.FailoverBudgetAt(st, g, s.At)); text != "" && !gs.BackingOff && !gs.Offline {
-			gs.Notes = append(gs.Notes, text)
+		if !gs.BackingOff && !gs.Offline {
+			gs.Notes = append(gs.Notes, budgetNotes(g.Name, scheduler.FailoverBudgetAt(st, g, s.At))...)
 		}
 		gs.Notes = append(gs.Notes, failedStandbyNotes(g, gs, departures)...)
-		lostQuorum := gs.Outage != nil && gs.Outage.Reason.Rule == cluster.RuleNoQuorum
-		if lostQuorum && gs.Owner != "" && gs.Outage.Time.After(gs.Since) {
-			gs.Since = gs.Outage.Time // The owner had to release the group while quorum was lost.
+		if outage, found := outages[g.Name]; found {
+			described := outage.Describe(s.At, nil)
+			gs.LastOutage = &described
+			if outage.Cause.Code == catalog.CauseLeaseExpired && gs.Owner != "" && outage.End.After(gs.Since) {
+				gs.Since = outage.End // The owner had to release the group while quorum was lost.
+			}
+		}
+		// Without a lease, an owner has stopped the group and cannot start it. Its report alone looks like a start.
+		hasLostLease := s.Stale && gs.Owner == r.Node && r.Leases.Remaining() <= 0
+		if hasLostLease && gs.Availability == cluster.Starting && !g.RunsEverywhere() {
+			gs.Availability, gs.OwnerAvailability = cluster.Down, cluster.Down
 		}
 		if e, ok := moves[g.Name]; ok {
 			gs.Move = r.Controller.Moves.Status(e, reports[e.To].Groups[g.Name].Phases)
@@ -67,8 +67,16 @@ func groupStatus(g cluster.GroupPolicy, st cluster.State, c config.Cluster, hear
 	if gs.PinnedUntil.After(time.Now()) {
 		out.Pinned = gs.PinnedUntil
 	}
-	assessment := cluster.Assess(g, &st, currentReports{reports, heartbeatAges, suspect})
+	current := currentReports{reports, heartbeatAges, suspect}
+	assessment := cluster.Assess(g, &st, current)
 	out.Availability, out.CausedBy = assessment.Availability, assessment.Resource
+	out.OwnerAvailability = assessment.Availability
+	if assessment.Node != gs.Owner { // Another node handles requests better than the owner.
+		out.OwnerAvailability = cluster.Unknown
+		if report, ok := current.CurrentReport(gs.Owner, g.Name); ok {
+			out.OwnerAvailability = cluster.AssessNode(g, gs, gs.Owner, report).Availability
+		}
+	}
 	kinds, addresses := resourceTypesAndVIPs(c, g.Name)
 	out.Addresses = addresses
 	out.Notes = groupNotes(g, st, reports, notes)
@@ -94,16 +102,7 @@ func groupStatus(g cluster.GroupPolicy, st cluster.State, c config.Cluster, hear
 			last, seen := heartbeatAges[node]
 			rs := resourceStatus(g.Name, r.Name, node, reports[node], seen && last > suspect)
 			rs.Type, rs.Optional = kinds[r.Name], g.IsOptional(r)
-			switch {
-			case node == gs.Owner && gs.OfflineResources[r.Name] && !gs.Offline:
-				out.Notes = append(out.Notes, fmt.Sprintf("%s is offline, as an administrator wants it; to start it: "+
-					"`hactl resource online %[1]s`", r.Name))
-			case node != gs.Owner || !g.IsWantedOnline(gs, r.Name):
-			case rs.Optional && (rs.State == cluster.StateFailed || rs.State == cluster.StateOffline ||
-				rs.State == cluster.StateUnknown && rs.Health != cluster.HealthStarting):
-				out.Notes = append(out.Notes, fmt.Sprintf("%s is %s on %s, and clients do not need it; to start it: "+
-					"`hactl resource online %[1]s`", r.Name, rs.State, node))
-			default:
+			if node == gs.Owner && g.IsWantedOnline(gs, r.Name) && !isStoppedOptional(rs) {
 				state := rs.State
 				if state == cluster.StateUnknown && rs.Health == cluster.HealthStarting {
 					// Another process started the resource, which may be handling requests already.
@@ -118,7 +117,16 @@ func groupStatus(g cluster.GroupPolicy, st cluster.State, c config.Cluster, hear
 		}
 	}
 	out.State = groupState(gs, states, len(states) == len(g.Resources) && !hung)
+	if out.Availability.IsAvailable() && !out.OwnerAvailability.IsAvailable() {
+		out.State = api.GroupPartial // The group is unhealthy on its owner, but other nodes handle requests.
+	}
 	return out
+}
+
+// isStoppedOptional reports whether a resource that clients do not need is neither online nor starting.
+func isStoppedOptional(r api.ResourceStatus) bool {
+	isUnknown := r.State == cluster.StateUnknown && r.Health != cluster.HealthStarting
+	return r.Optional && (r.State == cluster.StateFailed || r.State == cluster.StateOffline || isUnknown)
 }
 
 // currentReports implements cluster.Reports. A report is current unless its heartbeat is older than maxAge.
@@ -164,7 +172,10 @@ func resourceStatus(group, name, node string, report cluster.Report, stale bool)
 		if hint := api.HintFor(r.Detail); hint != "" {
 			rs.Detail += "; " + hint
 		}
-		rs.MayStillRun = r.MayStillRun
+		rs.MayStillRun, rs.Unproven = r.MayStillRun, r.Unproven
+		if r.Finding != "" {
+			rs.Detail += "; " + catalog.New(catalog.HangFinding, "finding", r.Finding).String()
+		}
 	}
 	return rs
 }
@@ -172,42 +183,29 @@ func resourceStatus(group, name, node string, report cluster.Report, stale bool)
 // groupNotes returns the notes about a group, first those of the scheduler and then those from the nodes'
 // reports.
 func groupNotes(g cluster.GroupPolicy, st cluster.State, reports map[string]cluster.Report,
-	notes []scheduler.Note) (out []string) {
-	gs := st.Groups[g.Name]
+	notes []scheduler.Note) (out []catalog.Message) {
 	for _, note := range notes {
-		if note.Group == g.Name && !gs.Failed { // A failed group gets its own note below.
-			out = append(out, note.Message.Explain(nil))
+		if note.Group == g.Name {
+			out = append(out, note.Message)
 		}
 	}
 	for _, node := range st.PossibleOwners(g) {
-		report := reports[node].Groups[g.Name]
-		if b := report.Blocked; !b.IsZero() &&
-			!slices.ContainsFunc(out, func(n string) bool { return strings.Contains(n, b.Why.String()) }) {
-			out = append(out, api.BlockedOn+node+": a human is needed: "+b.String())
+		if r := reports[node].Groups[g.Name].Drain; r != nil && !r.Done && r.Remaining > 0 {
+			out = append(out, catalog.New(catalog.NoteConnectionsDraining, "group", g.Name, "node", node, "count", r.Remaining,
+				"until", r.Until))
 		}
-		if r := report.Drain; r != nil && !r.Done && r.Remaining > 0 {
-			out = append(out, drainNote(node, r))
-		}
-	}
-	if gs.Failed && !gs.Offline {
-		text := gs.Why.Message.String()
-		if !gs.RetryAt.IsZero() {
-			text += "; it is tried again at " + timefmt.Timestamp(gs.RetryAt)
-		}
-		out = append(out, text+"; to try at once: `hactl group online "+g.Name+"`")
 	}
 	return out
 }
 
-// budgetNote states how many failovers a group has left, so that reaching the limit is no surprise. It
-// returns "" if none has been used.
-func budgetNote(b scheduler.FailoverBudget) string {
+// budgetNotes states how many failovers a group has left, so that reaching the limit is no surprise. It returns nil if
+// none has been used.
+func budgetNotes(group string, b scheduler.FailoverBudget) []catalog.Message {
 	if b.Used == 0 || b.Limit == 0 {
-		return ""
+		return nil
 	}
-	return fmt.Sprintf("%d of %d failovers are left until %s (failover_threshold); further ones wait for the next "+
-		"try of the group, unless a hot standby is ready", max(0, b.Limit-b.Used), b.Limit,
-		timefmt.Timestamp(b.Until))
+	return []catalog.Message{catalog.New(catalog.NoteFailoversLeft, "group", group, "left", max(0, b.Limit-b.Used),
+		"limit", b.Limit, "until", b.Until)}
 }
 
 // standbyStatuses lists the standbys of a group. On the leader, their readiness comes from the scheduler's
@@ -222,7 +220,7 @@ func standbyStatuses(g cluster.GroupPolicy, st cluster.State, targets map[string
 	}
 	for _, node := range st.PossibleOwners(g) {
 		if node != st.Groups[g.Name].Owner {
-			out = append(out, api.StandbyStatus{Node: node, Why: catalog.Quote("unknown")})
+			out = append(out, api.StandbyStatus{Node: node, Why: catalog.New(catalog.NoteStandbyUnknown, "node", node)})
 		}
 	}
 	return out
@@ -257,10 +255,4 @@ func groupState(gs cluster.GroupState, states []cluster.ResourceState, complete 
 		return api.GroupPartial
 	}
 	return api.GroupOffline
-}
-
-// drainNote describes the connections that are draining on a node.
-func drainNote(node string, r *cluster.DrainReport) string {
-	return fmt.Sprintf(api.DrainingNote+"%d connections on %s until %s", r.Remaining, node,
-		timefmt.Timestamp(r.Until))
 }

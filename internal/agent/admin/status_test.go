@@ -1,10 +1,9 @@
 package admin
 
 import (
-	"fmt"
+	"cmp"
 	"net/netip"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -12,305 +11,150 @@ import (
 	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/internal/config"
-	"hacluster/internal/explain"
 	"hacluster/internal/gossip"
+	"hacluster/internal/incident"
 	"hacluster/internal/scheduler"
 )
 
-func TestDescribeMissingVoters(t *testing.T) {
-	for _, c := range []struct {
-		needed int
-		others map[string]bool
-		want   string
-	}{
-		{2, map[string]bool{"n2": false, "w": false}, "n2 or w must come back"},
-		{2, map[string]bool{"n2": false}, "n2 must come back"},
-		{3, map[string]bool{"n2": false, "n3": false, "n4": false, "n5": false}, "2 more of n2, n3, n4, n5 must come back"},
-		{3, map[string]bool{"n2": true, "n3": false, "n4": false, "n5": false}, "n3 or n4 or n5 must come back"},
-		{2, map[string]bool{"n2": true, "w": false}, "this node hears no leader; if this lasts, look at its network, and " +
-			"see that TCP port 7401 is open between the nodes"},
-	} {
-		if got := describeMissingVoters(7401, c.needed, c.others); got != c.want {
-			t.Errorf("%d, %v: got %q, want %q", c.needed, c.others, got, c.want)
+func codesOf(messages []catalog.Message) (codes []catalog.Code) {
+	for _, m := range messages {
+		codes = append(codes, m.Code)
+	}
+	return codes
+}
+
+// groupFixture is a group on its owner a: a service, a virtual IP that depends on it, and a log shipper.
+type groupFixture struct {
+	policy cluster.GroupPolicy
+	state  cluster.GroupState
+	onA    map[string]cluster.ResourceReport
+	onB    map[string]cluster.ResourceReport
+	ageOfA time.Duration
+}
+
+func (f *groupFixture) status() api.GroupStatus {
+	st := cluster.State{Groups: map[string]cluster.GroupState{"web": f.state},
+		Nodes: map[string]cluster.NodeState{"a": {Role: cluster.RoleMember}, "b": {Role: cluster.RoleMember}}}
+	reports := map[string]cluster.Report{
+		"a": {Groups: map[string]cluster.GroupReport{"web": {Resources: f.onA}}},
+		"b": {Groups: map[string]cluster.GroupReport{"web": {Resources: f.onB}}},
+	}
+	return groupStatus(f.policy, st, config.Cluster{}, map[string]time.Duration{"a": f.ageOfA, "b": 0}, reports, nil, time.Second)
+}
+
+// The status, its exit code, `--wait` and the health port must agree about each situation.
+func TestGroupStatusFollowsAssessment(t *testing.T) {
+	type change func(*groupFixture)
+	type report = cluster.ResourceReport
+	const online = cluster.StateOnline
+	set := func(name string, r report) change { return func(f *groupFixture) { f.onA[name] = r } }
+	stopped := func(name string) change { return set(name, report{State: cluster.StateOffline}) }
+	failed := func(name string) change { return set(name, report{State: cluster.StateFailed}) }
+	takenOffline := func(names ...string) change {
+		return func(f *groupFixture) {
+			f.state.OfflineResources = map[string]bool{}
+			for _, name := range names {
+				f.state.OfflineResources[name] = true
+				stopped(name)(f)
+			}
 		}
 	}
-}
-
-func TestNoStandbyWarning(t *testing.T) {
-	down, ready := api.StandbyStatus{Node: "n", Why: catalog.Quote("down")}, api.StandbyStatus{Node: "r", Ready: true}
-	for _, c := range []struct {
-		standbys []api.StandbyStatus
-		want     string
-	}{
-		{nil, "group web has no node to fail over to"},
-		{[]api.StandbyStatus{{Node: "b", Why: catalog.Quote("vip: interface eth0 has no carrier")}},
-			"group web has no node to fail over to (b: vip: interface eth0 has no carrier)"},
-		{[]api.StandbyStatus{down, down, down, down, down},
-			"group web has no node to fail over to (n: down; n: down; n: down; and 2 more)"},
-		{[]api.StandbyStatus{down, down, down, down, ready}, ""},
-		{[]api.StandbyStatus{down, {Node: "p", Why: catalog.Quote("drained"), LastResort: true}},
-			"group web can fail over only to a node that rests (n: down; p: drained)"},
-	} {
-		if got := noStandbyWarning(api.GroupStatus{Name: "web", Standbys: c.standbys}); got != c.want {
-			t.Errorf("got %q, want %q", got, c.want)
-		}
+	optionalLogs := func(f *groupFixture) { f.policy.Resources[2].RestartAction = cluster.RestartNone }
+	unowned := func(f *groupFixture) { f.state.Phase, f.state.Owner = cluster.PhaseUnowned, "" }
+	wantedOffline := func(f *groupFixture) { f.state.Offline = true }
+	backingOff := func(f *groupFixture) { f.state.Failed = true }
+	releasing := func(f *groupFixture) { f.state.Phase = cluster.PhaseReleasing }
+	ownerUnreachable := func(f *groupFixture) { f.ageOfA = time.Minute }
+	everywhere := func(f *groupFixture) {
+		f.policy.Resources = []cluster.ResourcePolicy{{Name: "tomcat", RunOn: cluster.RunOnEveryNode}}
+		f.onB = map[string]report{"tomcat": {State: online}}
 	}
-}
+	hung := set("tomcat", report{State: online, Health: cluster.HealthHung})
 
-// A drained Tomcat handles requests while the other one restarts, so there is no outage to alert on.
-func TestGroupServedByDrainedNode(t *testing.T) {
-	g := api.GroupStatus{Name: "web", State: "pending",
-		Standbys: []api.StandbyStatus{{Node: "p", Why: catalog.Quote("drained"), LastResort: true}}}
-	g.Why.Everywhere = true
-	if got := noStandbyWarning(g); got != "group web is served only by a node that rests (p: drained)" {
-		t.Error(got)
-	}
-	g.State, g.Owner = "online", "o"
-	g.Resources = []api.ResourceStatus{{Node: "o", Health: cluster.HealthUnhealthy}}
-	if got := noStandbyWarning(g); got != "group web is not well on o, and no other node is ready (p: drained)" {
-		t.Errorf("beside one that gives wrong answers: %s", got)
-	}
-}
-
-func TestGroupStateFollowsWantedResources(t *testing.T) {
-	const online, off, failed = cluster.StateOnline, cluster.StateOffline, cluster.StateFailed
-	g := cluster.GroupPolicy{Name: "web", Resources: []cluster.ResourcePolicy{{Name: "tomcat",
-		RunOn: cluster.RunOnOwner}, {Name: "vip", RunOn: cluster.RunOnOwner,
-		DependsOn: &cluster.Dependency{Name: "tomcat"}},
-		{Name: "logs", RunOn: cluster.RunOnOwner}}}
-	owned := cluster.GroupState{Phase: cluster.PhaseOwned, Owner: "a"}
-	with := func(gs cluster.GroupState, f func(*cluster.GroupState)) cluster.GroupState { f(&gs); return gs }
+	const ok, degraded, down = api.HealthOK, api.HealthDegraded, api.HealthDown
 	for name, c := range map[string]struct {
-		gs                cluster.GroupState
-		tomcat, vip, logs cluster.ResourceState
-		verdict           string // health status of tomcat
-		want              string
-		health            api.Health
+		changes          []change
+		state            string
+		availability     cluster.Availability
+		health           api.Health
+		complete, serves bool
 	}{
-		"all are online":        {owned, online, online, online, "", "online", api.HealthOK},
-		"one is about to start": {owned, online, off, online, "", "pending", api.HealthDegraded},
-		"one has failed":        {owned, failed, off, online, "", "failed", api.HealthDown},
-		"a round of tries has ended": {with(owned, func(g *cluster.GroupState) { g.Failed = true }), failed, off,
-			online, "", "failed", api.HealthDown},
-		"one was taken offline": {with(owned,
-			func(g *cluster.GroupState) { g.OfflineResources = map[string]bool{"logs": true} }),
-			online, online, off, "", "partial-online", api.HealthDegraded},
-		"one, and what stands on it": {with(owned,
-			func(g *cluster.GroupState) { g.OfflineResources = map[string]bool{"tomcat": true} }), off, off, online, "",
-			"partial-online", api.HealthDegraded},
-		"it is being stopped": {with(owned, func(g *cluster.GroupState) { g.Offline = true }), online, off, off,
-			"", "pending", api.HealthDegraded},
-		"it had failed, and was stopped": {cluster.GroupState{Phase: cluster.PhaseUnowned,
-			Offline: true,
-			Failed:  true},
-			off, off, off, "", "offline", api.HealthOK},
-		"it has priority 0 and was never started": {cluster.GroupState{Phase: cluster.PhaseUnowned,
-			Offline: true,
-			Why:     cluster.Reason{Rule: cluster.RuleConfig}}, off, off, off, "", "offline", api.HealthOK},
-		"a start that nobody ordered": {owned, cluster.StateUnknown, online, online, "starting", "pending",
-			api.HealthDegraded},
-		"nothing is known":         {owned, cluster.StateUnknown, online, online, "", "unknown", api.HealthDown},
-		"a probe has never passed": {owned, online, online, online, "unhealthy", "online", api.HealthDegraded},
-		"no node can own it": {cluster.GroupState{Phase: cluster.PhaseUnowned}, off, off, off, "",
-			"offline", api.HealthDown},
+		"all resources are online": {nil, "online", cluster.Up, ok, true, true},
+		"the service is starting": {[]change{set("tomcat", report{State: cluster.StateOnlinePending}), stopped("vip")},
+			"pending", cluster.Starting, degraded, false, false},
+		"only the virtual IP is online": {[]change{stopped("tomcat")}, "pending", cluster.Starting, degraded, false, false},
+		"a switchover has begun":        {[]change{releasing}, "pending", cluster.Up, degraded, false, false},
+		"the service has failed":        {[]change{failed("tomcat"), stopped("vip")}, "failed", cluster.Down, down, false, false},
+		"the group waits for a retry":   {[]change{backingOff, stopped("tomcat")}, "failed", cluster.Down, down, false, false},
+		"the service is hung":           {[]change{hung}, "partial-online", cluster.Down, down, false, false},
+		"the service responds with errors": {[]change{set("tomcat", report{State: online, Health: cluster.HealthUnhealthy, WrongResponse: true})},
+			"online", cluster.Down, down, false, false},
+		"the service is slow": {[]change{set("tomcat", report{State: online, Health: cluster.HealthUnhealthy})},
+			"online", cluster.Impaired, degraded, true, true},
+		"a probe has never passed": {[]change{set("tomcat", report{State: online, Health: cluster.HealthUnhealthy, WrongResponse: true, Unproven: true})},
+			"online", cluster.Impaired, degraded, true, true},
+		"another process started the service": {[]change{set("tomcat", report{State: cluster.StateUnknown, Health: cluster.HealthStarting})},
+			"pending", cluster.Unknown, degraded, false, false},
+		"the agent has just restarted":       {[]change{set("tomcat", report{State: cluster.StateUnknown})}, "unknown", cluster.Unknown, degraded, false, false},
+		"the owner is unreachable":           {[]change{ownerUnreachable}, "unknown", cluster.Unknown, degraded, false, false},
+		"no node can own the group":          {[]change{unowned}, "offline", cluster.Down, down, false, false},
+		"the group is being stopped":         {[]change{wantedOffline}, "pending", cluster.Offline, degraded, false, false},
+		"the group was taken offline":        {[]change{unowned, wantedOffline}, "offline", cluster.Offline, degraded, false, false},
+		"it was taken offline after failing": {[]change{unowned, wantedOffline, backingOff}, "offline", cluster.Offline, degraded, false, false},
+		"the service was taken offline":      {[]change{takenOffline("tomcat"), stopped("vip")}, "partial-online", cluster.Impaired, degraded, true, false},
+		"each resource was taken offline":    {[]change{takenOffline("tomcat", "vip", "logs")}, "offline", cluster.Offline, degraded, true, false},
+		"an optional resource has failed":    {[]change{optionalLogs, failed("logs")}, "partial-online", cluster.Up, degraded, true, true},
+		"an optional resource is starting":   {[]change{optionalLogs, set("logs", report{State: cluster.StateOnlinePending})}, "pending", cluster.Up, degraded, true, true},
+		"only the optional resource runs":    {[]change{optionalLogs, failed("tomcat"), stopped("vip")}, "failed", cluster.Down, down, false, false},
+		"another node handles the requests":  {[]change{everywhere, hung}, "partial-online", cluster.Up, degraded, false, false},
+		"it does so after a failure":         {[]change{everywhere, failed("tomcat")}, "partial-online", cluster.Up, degraded, false, false},
 	} {
-		st := cluster.State{Groups: map[string]cluster.GroupState{"web": c.gs},
-			Nodes: map[string]cluster.NodeState{"a": {Role: cluster.RoleMember}}}
-		reports := map[string]cluster.Report{
-			"a": {Groups: map[string]cluster.GroupReport{"web": {Resources: map[string]cluster.ResourceReport{
-				"tomcat": {State: c.tomcat, Health: c.verdict}, "vip": {State: c.vip}, "logs": {State: c.logs}}}}}}
-		got := groupStatus(g, st, config.Cluster{}, map[string]time.Duration{"a": 0}, reports, nil, time.Second)
-		if remedy := "hactl group online web"; got.BackingOff && !got.Offline &&
-			!strings.Contains(strings.Join(got.Notes, "\n"), remedy) {
-			t.Errorf("%s: notes %q, want %q", name, got.Notes, remedy)
-		}
-		if health := overallHealth(api.Status{Groups: []api.GroupStatus{got}}); got.State != c.want || health != c.health {
-			t.Errorf("%s: %s and %s, want %s and %s", name, got.State, health, c.want, c.health)
-		}
+		t.Run(name, func(t *testing.T) {
+			f := &groupFixture{
+				policy: cluster.GroupPolicy{Name: "web", Resources: []cluster.ResourcePolicy{
+					{Name: "tomcat", RunOn: cluster.RunOnOwner},
+					{Name: "vip", RunOn: cluster.RunOnOwner, DependsOn: &cluster.Dependency{Name: "tomcat"}},
+					{Name: "logs", RunOn: cluster.RunOnOwner}}},
+				state: cluster.GroupState{Phase: cluster.PhaseOwned, Owner: "a"},
+				onA:   map[string]report{"tomcat": {State: online}, "vip": {State: online}, "logs": {State: online}},
+			}
+			for _, apply := range c.changes {
+				apply(f)
+			}
+			g := f.status()
+			st := api.Status{Groups: []api.GroupStatus{g}}
+			if g.State != c.state || g.Availability != c.availability || st.AssessHealth() != c.health {
+				t.Errorf("got %s, %s, %s; want %s, %s, %s", g.State, g.Availability, st.AssessHealth(), c.state, c.availability, c.health)
+			}
+			if check, _ := st.GroupHealth("web", "a"); g.IsComplete() != c.complete || check.Available != c.serves {
+				t.Errorf("complete %t, health check %+v; want %t, %t", g.IsComplete(), check, c.complete, c.serves)
+			}
+		})
 	}
 }
 
 func TestPlanAndPinAreShownUntilExpiry(t *testing.T) {
 	for after, want := range map[time.Duration]bool{time.Hour: true, -time.Hour: false} {
-		plan := &cluster.Plan{To: "b"}
-		st := cluster.State{Groups: map[string]cluster.GroupState{"web": {Plan: plan,
-			PinnedUntil: time.Now().Add(after)}}}
-		got := groupStatus(cluster.GroupPolicy{Name: "web"}, st, config.Cluster{}, nil, nil, nil, time.Second)
-		if got.Plan != plan || got.Pinned.IsZero() == want {
+		f := groupFixture{policy: cluster.GroupPolicy{Name: "web"},
+			state: cluster.GroupState{Plan: &cluster.Plan{To: "b"}, PinnedUntil: time.Now().Add(after)}}
+		if got := f.status(); got.Plan != f.state.Plan || got.Pinned.IsZero() == want {
 			t.Errorf("%s from now: %+v", after, got)
 		}
 	}
 }
 
 func TestBudgetNoteAppearsAfterFailover(t *testing.T) {
-	until := time.Date(2026, 3, 1, 14, 10, 0, 0, time.UTC)
-	if got := budgetNote(scheduler.FailoverBudget{Limit: 2}); got != "" {
-		t.Error(got)
+	if got := budgetNotes("web", scheduler.FailoverBudget{Limit: 2}); got != nil {
+		t.Errorf("before a failover: %v", got)
 	}
-	want := "1 of 2 failovers are left until 2026-03-01T14:10:00Z"
-	if got := budgetNote(scheduler.FailoverBudget{Used: 1, Limit: 2, Until: until}); !strings.HasPrefix(got, want) {
-		t.Errorf("got %q, want %q", got, want)
-	}
-}
-
-// The status must remind an administrator who took a node out of rotation and forgot about it.
-func TestNodeOutOfRotationHasRemedy(t *testing.T) {
-	for out, want := range map[bool]string{true: "`hactl balancer activate n1`", false: ""} {
-		n := api.NodeStatus{Name: "n1", State: "up", Flags: nodeFlags(cluster.NodeState{}, cluster.Report{}, false, out)}
-		if got := n.Remedy(); !strings.Contains(got, want) || want == "" && got != "" {
-			t.Errorf("%v: %q", out, got)
-		}
-	}
-}
-
-func TestRemovedNodeShowsRejoinAdvice(t *testing.T) {
-	st := api.Status{Node: "n1", Stale: true, Nodes: []api.NodeStatus{{Name: "n1", State: "up"},
-		{Name: "n2", State: "unknown"}}, Warnings: []string{"cluster force-quorum"}}
-	markRefused(&st, "n2")
-	v := explain.Validate(st, nil)
-	if len(v.Checks) != 1 || v.Result != explain.Error || v.Checks[0].Subject != "n1" ||
-		!strings.Contains(v.Checks[0].Detail, "says n2") ||
-		!strings.Contains(v.Checks[0].Detail, "`hactl token --rejoin n1` on a member") {
-		t.Errorf("%+v", v)
-	}
-}
-
-func TestChangedAddressWarnings(t *testing.T) {
-	s := api.Status{Node: "n1", Stale: true, Nodes: []api.NodeStatus{{Name: "n1", Addresses: []string{"10.0.0.1:7400"}},
-		{Name: "n2", Addresses: []string{"10.0.0.2:7400"}}}}
-	led := s
-	led.Leader = "n2"
-	for name, c := range map[string]struct {
-		s    api.Status
-		own  string // current address of n1
-		want bool
-	}{
-		"it moved":                  {s, "10.1.0.1:7400", true},
-		"it is where it was":        {s, "10.0.0.1:7400", false},
-		"it moved, and found a way": {led, "10.1.0.1:7400", false},
-	} {
-		got := strings.Join(changedAddressWarnings(c.s, []gossip.Member{{Name: "n1", Addresses: []string{c.own}},
-			{Name: "n2", Addresses: []string{"10.1.0.2:7400"}}}), "\n")
-		if refusal := strings.Contains(got, "(10.0.0.1:7400)") &&
-			strings.Contains(got, "former address"); refusal != c.want {
-			t.Errorf("%s: %q", name, got)
-		}
-	}
-}
-
-func TestIsolationIsReportedFirst(t *testing.T) {
-	lone, heard := map[string]bool{"n2": false, "w": false}, map[string]bool{"n2": true, "w": false}
-	for _, c := range []struct {
-		down   string
-		others map[string]bool
-		want   string
-	}{
-		{"eth0 has no carrier", heard, "this node is cut off: eth0 has no carrier; the others probably continue"},
-		{"", lone, "this node hears no other node: it may be cut off while they continue; otherwise n2 must come back"},
-		{"", heard, "n2 must come back"},
-		{"", nil, "n2 must come back"},
-	} {
-		if got := describeNoQuorum(describeIsolation(c.down, c.others), "n2 must come back"); got != "no quorum: "+c.want {
-			t.Errorf("%q, %v: %s", c.down, c.others, got)
-		}
-	}
-}
-
-func TestWorkingInterfaceIsNoNetworkProblem(t *testing.T) {
-	if down := localNetworkProblem([]netip.Addr{netip.MustParseAddr("127.0.0.1"),
-		netip.MustParseAddr("192.0.2.1")}); down != "" {
-		t.Errorf("%s is said to be down", down)
-	}
-}
-
-// This happens when DHCP assigns the machine another address.
-func TestMissingNodeAddressIsReported(t *testing.T) {
-	if got := localNetworkProblem([]netip.Addr{netip.MustParseAddr("192.0.2.1")}); got != "no interface has 192.0.2.1" {
-		t.Errorf("%q", got)
-	}
-	if got := localNetworkProblem([]netip.Addr{netip.MustParseAddr("127.0.42.1")}); got != "" {
-		t.Errorf("%q", got)
-	}
-}
-
-func TestDownNodeKeepsDiskFullWarning(t *testing.T) {
-	st := api.Status{Nodes: []api.NodeStatus{{Name: "n1", State: "down"}, {Name: "n2", State: "up"}}}
-	reports := map[string]cluster.Report{"n1": {Warnings: []string{cluster.DiskFull + ": free some space",
-		"a unit is enabled"}},
-		"n2": {Warnings: []string{cluster.DiskFull}}}
-	want := []string{"n1: before it went down: the disk is almost full: free some space",
-		"n2: the disk is almost full"}
-	if got := clusterWarnings(st, reports); !slices.Equal(got, want) {
-		t.Errorf("%q", got)
-	}
-}
-
-func TestNeverSeenWarningListsPorts(t *testing.T) {
-	s := api.Status{At: time.Now(), Nodes: []api.NodeStatus{{Name: "n1", State: "up"}, {Name: "n2", State: "joining"}}}
-	st := cluster.State{Nodes: map[string]cluster.NodeState{"n2": {Joined: s.At.Add(-time.Minute),
-		Addresses: []string{"10.0.0.12:7400"}, Gossip: []string{"10.0.0.12:7401"}}}}
-	if got := neverSeenWarnings(s, st); got != nil {
-		t.Errorf("after a minute: %q", got)
-	}
-	s.At = s.At.Add(2 * time.Minute)
-	if got := neverSeenWarnings(s, st); len(got) != 1 ||
-		!strings.Contains(got[0], "(inbound) TCP 10.0.0.12:7400, and TCP and UDP "+
-			"10.0.0.12:7401") {
-		t.Errorf("after three minutes: %q", got)
-	}
-}
-
-// Scripts that work on one node at a time wait for a healthy status before they continue.
-func TestDegradedWithoutSpareVoter(t *testing.T) {
-	nodes := make([]api.NodeStatus, 4)
-	for n, want := range []api.Health{1: api.HealthOK, 3: api.HealthDegraded, 4: api.HealthOK} {
-		voters := max(n-1, 1) // The last node has just joined, or is the fourth.
-		if got := overallHealth(api.Status{Nodes: nodes[:n], Quorum: api.Quorum{Voters: voters, Alive: voters,
-			Needed: voters/2 + 1}}); want != "" && got != want {
-			t.Errorf("%d nodes, %d voters: %s, want %s", n, voters, got, want)
-		}
-	}
-}
-
-func TestUnhealthyWhenOperatorIsNeeded(t *testing.T) {
-	g := api.GroupStatus{State: "online", Notes: []string{api.BlockedOn + "n3: a human is needed: process 7"}}
-	if got := overallHealth(api.Status{Groups: []api.GroupStatus{g}}); got != api.HealthDegraded {
-		t.Error(got)
-	}
-}
-
-func TestOptionalOrOfflineResourcesAreNoOutage(t *testing.T) {
-	const online, off, failed = cluster.StateOnline, cluster.StateOffline, cluster.StateFailed
-	g := cluster.GroupPolicy{Name: "web", Resources: []cluster.ResourcePolicy{
-		{Name: "tomcat", RunOn: cluster.RunOnOwner}, {Name: "logs", RunOn: cluster.RunOnOwner}}}
-	g.Resources[1].RestartAction = cluster.RestartNone
-	for name, c := range map[string]struct {
-		tomcat, logs cluster.ResourceState
-		ordered      bool // whether both were taken offline
-		want         string
-	}{
-		"the side resource has failed": {online, failed, false, "partial-online degraded, whole true, 1 notes"},
-		"the service has failed":       {failed, online, false, "failed down, whole false, 0 notes"},
-		"only the side resource runs":  {off, online, false, "pending down, whole false, 0 notes"},
-		"each one was taken offline":   {off, off, true, "offline degraded, whole true, 2 notes"},
-	} {
-		gs := cluster.GroupState{Phase: cluster.PhaseOwned, Owner: "a"}
-		gs.OfflineResources = map[string]bool{"tomcat": c.ordered, "logs": c.ordered}
-		st := cluster.State{Groups: map[string]cluster.GroupState{"web": gs}}
-		reports := map[string]cluster.Report{"a": {Groups: map[string]cluster.GroupReport{"web": {
-			Resources: map[string]cluster.ResourceReport{"tomcat": {State: c.tomcat}, "logs": {State: c.logs}}}}}}
-		s := groupStatus(g, st, config.Cluster{}, map[string]time.Duration{"a": 0}, reports, nil, time.Second)
-		if got := fmt.Sprintf("%s %s, whole %t, %d notes", s.State, overallHealth(api.Status{Groups: []api.GroupStatus{s}}),
-			s.IsComplete(), len(s.Notes)); got != c.want {
-			t.Errorf("%s: %s, want %s", name, got, c.want)
-		}
+	if got := budgetNotes("web", scheduler.FailoverBudget{Used: 1, Limit: 3}); len(got) != 1 || got[0].Args["left"] != "2" {
+		t.Errorf("after a failover: %v", got)
 	}
 }
 
 func TestFailedStandbyNotes(t *testing.T) {
 	moved := func(from, to string, rule cluster.Rule) cluster.Event {
-		return cluster.Event{Kind: string(cluster.CmdReleased), Group: "web", From: from, To: to,
-			Reason: cluster.Reason{Rule: rule}}
+		return cluster.Event{Kind: string(cluster.CmdReleased), Group: "web", From: from, To: to, Reason: cluster.Reason{Rule: rule}}
 	}
 	failed := moved("b", "a", cluster.RuleFailover)
 	gs := api.GroupStatus{State: api.GroupOnline, Standbys: []api.StandbyStatus{{Node: "b", Ready: true}}}
@@ -326,20 +170,125 @@ func TestFailedStandbyNotes(t *testing.T) {
 	} {
 		g := cluster.GroupPolicy{Name: "web", Standby: c.standby}
 		if got := failedStandbyNotes(g, gs, latestDepartures(cluster.State{Events: c.events})); len(got) != c.notes {
-			t.Errorf("%s: %q", name, got)
+			t.Errorf("%s: %v", name, got)
 		}
 	}
 }
 
-// A validation rule that an upgrade introduces must not stop running groups, but must not go unnoticed
-// either.
-func TestOutdatedConfigCausesWarning(t *testing.T) {
-	for agent, want := range map[string]int{"heartbeat:pgsql": 0, "/usr/lib/ocf/resource.d/heartbeat/IPaddr2": 1} {
-		var st cluster.State
-		st.ConfigText = "name = \"idm\"\n[[group]]\nname = \"db\"\n[[group.resource]]\nname = \"db\"\ntype = \"ocf\"\n" +
-			"agent = \"" + agent + "\"\n"
-		if p := (&StatusReader{}).currentConfig(st); len(p.config.Groups) != 1 || len(p.warnings) != want {
-			t.Errorf("%s: %d groups, %q", agent, len(p.config.Groups), p.warnings)
+func TestNodeNotes(t *testing.T) {
+	nodeDown := []incident.Description{{Code: catalog.NodeDown, Subject: incident.Subject{Node: "a"}}}
+	for name, c := range map[string]struct {
+		state     string
+		flags     []string
+		incidents []incident.Description
+		want      []catalog.Code
+	}{
+		"up":                    {state: api.NodeUp},
+		"paused":                {api.NodePaused, nil, nil, []catalog.Code{catalog.NodeIsPaused}},
+		"drained":               {api.NodePaused, []string{api.FlagDrained}, nil, []catalog.Code{catalog.NodeIsDrained}},
+		"out of rotation":       {api.NodeUp, []string{api.FlagNoRequests}, nil, []catalog.Code{catalog.NoteOutOfRotation}},
+		"joining":               {api.NodeJoining, nil, nil, []catalog.Code{catalog.NoteJoining}},
+		"down but not recorded": {api.NodeDown, nil, nil, []catalog.Code{catalog.NodeIsUnreachable}},
+		"recorded as down":      {state: api.NodeDown, incidents: nodeDown},
+		"excluded by force":     {api.NodeDown, []string{api.FlagMustRejoin}, nodeDown, []catalog.Code{catalog.NoteMustRejoin}},
+	} {
+		s := api.Status{Nodes: []api.NodeStatus{{Name: "a", State: c.state, Flags: c.flags}}, Incidents: c.incidents}
+		addNodeNotes(&s, cluster.State{})
+		if got := codesOf(s.Nodes[0].Notes); !slices.Equal(got, c.want) {
+			t.Errorf("%s: got %v, want %v", name, got, c.want)
+		}
+	}
+}
+
+// A node that may be cut off must say so first, because forcing quorum there would create a second cluster.
+func TestCauseOfLostQuorum(t *testing.T) {
+	noCarrier := []catalog.Message{catalog.New(catalog.InterfaceHasNoCarrier, "interface", "eth0")}
+	gossips := func(node, address string) []gossip.Member {
+		return []gossip.Member{{Name: node, Addresses: []string{address}}}
+	}
+	nobody := map[string]bool{"b": false, "w": false}
+	for name, c := range map[string]struct {
+		network    connectivity
+		onlyVoter  string
+		needed     int
+		want       catalog.Code
+		arg, value string
+	}{
+		"the cable is out":       {network: connectivity{networkProblems: noCarrier, otherVoters: nobody}, want: catalog.QuorumNodeDisconnected},
+		"no other node responds": {network: connectivity{otherVoters: nobody}, want: catalog.QuorumNodeAlone, arg: "missing", value: "b, w"},
+		"enough voters respond": {network: connectivity{port: 7401, otherVoters: map[string]bool{"b": true, "w": false}},
+			want: catalog.QuorumNoLeader, arg: "port", value: "7401"},
+		"too few voters respond": {network: connectivity{otherVoters: map[string]bool{"b": true, "c": false, "d": false, "w": false}},
+			needed: 3, want: catalog.QuorumVotersMissing, arg: "count", value: "1"},
+		"the only voter is missing": {network: connectivity{otherVoters: map[string]bool{"b": false}}, onlyVoter: "b", needed: 1,
+			want: catalog.QuorumOnlyVoterMissing, arg: "survivor", value: "a"},
+		"the own address has changed": {network: connectivity{otherVoters: nobody, peers: gossips("a", "10.1.0.1:7400")},
+			want: catalog.QuorumAddressChanged, arg: "previous", value: "10.0.0.1:7400"},
+		"the own address is the same": {network: connectivity{otherVoters: nobody, peers: gossips("a", "10.0.0.1:7400")}, want: catalog.QuorumNodeAlone},
+		"another address has changed": {network: connectivity{otherVoters: nobody, peers: gossips("b", "10.1.0.2:7400")}, want: catalog.QuorumNodeAlone},
+	} {
+		s := api.Status{Node: "a", Quorum: api.Quorum{Needed: cmp.Or(c.needed, 2), OnlyVoter: c.onlyVoter},
+			Nodes:  []api.NodeStatus{{Name: "a", Role: cluster.RoleMember, Voter: c.onlyVoter == "", Addresses: []string{"10.0.0.1:7400"}}},
+			Groups: []api.GroupStatus{{Name: "web", Owner: "a", Availability: cluster.Down}, {Name: "shop", Owner: "b"}}}
+		got := quorumLostCondition(s, c.network)
+		if got.Code != catalog.QuorumLost || got.Args["groups"] != "web" || got.Cause.Code != c.want || got.Cause.Args[c.arg] != c.value {
+			t.Errorf("%s: got %+v, want the cause %s with %s=%q", name, got, c.want, c.arg, c.value)
+		}
+	}
+}
+
+func TestLocalNetworkProblems(t *testing.T) {
+	for name, c := range map[string]struct {
+		own  []string
+		want []catalog.Code
+	}{
+		"one of two addresses works":   {own: []string{"127.0.0.1", "192.0.2.1"}},
+		"DHCP has changed the address": {[]string{"192.0.2.1"}, []catalog.Code{catalog.AddressNotConfigured}},
+		"any loopback address works":   {own: []string{"127.0.42.1"}},
+	} {
+		var own []netip.Addr
+		for _, address := range c.own {
+			own = append(own, netip.MustParseAddr(address))
+		}
+		if got := codesOf(localNetworkProblems(own)); !slices.Equal(got, c.want) {
+			t.Errorf("%s: got %v, want %v", name, got, c.want)
+		}
+	}
+}
+
+func TestUnrecordedConditionsJoinIncidents(t *testing.T) {
+	disk := incident.New(catalog.DiskAlmostFull, incident.Subject{Node: "a"})
+	quorum := incident.New(catalog.QuorumLost, incident.Subject{Node: "a"})
+	log := incident.Log{Open: []incident.Incident{{ID: 7, Condition: disk}}}
+	got := describeIncidents(api.Status{}, log, disk, quorum, quorum)
+	if len(got) != 2 || got[0].Code != catalog.QuorumLost || got[1].ID != 7 {
+		t.Errorf("got %+v, want the lost quorum and then incident 7", got)
+	}
+}
+
+func TestLastOutageHasEnded(t *testing.T) {
+	outage := func(id uint64, group string, ended bool) incident.Incident {
+		in := incident.Incident{ID: id, Condition: incident.New(catalog.GroupDown, incident.Subject{Group: group})}
+		if ended {
+			in.End = time.Now()
+		}
+		return in
+	}
+	got := lastOutages(incident.Log{
+		Recent: []incident.Incident{outage(1, "web", true), outage(2, "web", true), outage(3, "shop", true)},
+		Open:   []incident.Incident{outage(4, "web", false), outage(5, "shop", true)},
+	})
+	if got["web"].ID != 2 || got["shop"].ID != 5 {
+		t.Errorf("got %+v, want 2 for web and 5 for shop", got)
+	}
+}
+
+// A witness cannot force quorum, so its advice must name the other member.
+func TestSurvivingMemberIsNamed(t *testing.T) {
+	nodes := []api.NodeStatus{{Name: "a", Role: cluster.RoleMember}, {Name: "b", Role: cluster.RoleMember}, {Name: "w", Role: cluster.RoleWitness}}
+	for _, responder := range []string{"b", "w"} {
+		if got := survivingMember(api.Status{Node: responder, Nodes: nodes, Quorum: api.Quorum{OnlyVoter: "a"}}); got != "b" {
+			t.Errorf("on %s: got %q, want b", responder, got)
 		}
 	}
 }

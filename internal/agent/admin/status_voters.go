@@ -8,7 +8,6 @@ import (
 
 	"hacluster/internal/api"
 	"hacluster/internal/cluster"
-	"hacluster/raft/votes"
 )
 
 // describeVotes adds the details of dynamic quorum to s.Quorum. s.Nodes must be filled in.
@@ -23,9 +22,6 @@ func (r *StatusReader) describeVotes(s *api.Status, st cluster.State) {
 		}
 	}
 	if s.Stale {
-		if s.Leader == "" && q.OnlyVoter != "" && q.OnlyVoter != s.Node {
-			q.Description = "no quorum: the only voter, " + q.OnlyVoter + ", is unreachable"
-		}
 		return
 	}
 	switch plan := r.Controller.Members.Pending(); {
@@ -81,22 +77,4 @@ func describeFaultTolerance(s api.Status) string {
 	add("The cluster survives a graceful shutdown of %s, but not a crash.", shutdownOnly)
 	add("The cluster does not survive a crash or shutdown of %s.", fatal)
 	return strings.Join(sentences, " ")
-}
-
-// bootGuardWarnings explains why an only voter starts nothing after a boot.
-func (r *StatusReader) bootGuardWarnings(st cluster.State) []string {
-	if !r.Leases.IsStartBlocked() {
-		return nil
-	}
-	return []string{fmt.Sprintf("%s starts nothing yet, because the cluster may have continued on %s. It starts its "+
-		"groups when %[2]s has confirmed the state, or has been unreachable for %s while no machine answers for a "+
-		"virtual IP. Check the network between the members, and run `hactl status` on %[2]s. If had is stopped there, "+
-		"start it. If %[2]s was reinstalled, it cannot confirm: stop had there, and join it again after the groups have "+
-		"started. If the cluster continued on %[2]s, run `hactl token --rejoin %[1]s` there, and rejoin %[1]s.",
-		r.Node, votes.Partner(st, r.Node), votes.GuardWait)}
-}
-
-// isSettledPair reports whether the cluster has two members, no witness, and the one voter that is normal for it.
-func isSettledPair(s api.Status) bool {
-	return s.Quorum.Dynamic && len(s.Nodes) == 2 && s.Quorum.OnlyVoter != "" && s.Quorum.Pending == ""
 }

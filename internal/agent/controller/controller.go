@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
@@ -14,6 +15,7 @@ import (
 	"hacluster/internal/clock"
 	"hacluster/internal/cluster"
 	"hacluster/internal/gossip"
+	"hacluster/internal/incident"
 	"hacluster/internal/lease"
 	"hacluster/internal/scheduler"
 	"hacluster/raft"
@@ -98,6 +100,7 @@ type Controller struct {
 	cfg         Config
 	raft        Raft
 	unreachable unreachableNodes
+	configCheck configCheck
 	wake        chan struct{}
 	lastContact map[string]time.Time // by node, see contactUnreachableNodes; used only by RunOnce
 	background  sync.WaitGroup       // fence operations and calls to other nodes
@@ -106,7 +109,8 @@ type Controller struct {
 	leader          *scheduler.Leader
 	leaderCtx       context.Context // canceled when the leadership ends or a proposal's outcome is unknown
 	cancelLeaderCtx context.CancelFunc
-	notes           []scheduler.Note // why the latest round did not act, for display
+	notes           []scheduler.Note     // why the latest round did not act, for display
+	conditions      []incident.Condition // what inspectSetup found in the latest round
 }
 
 // New returns a controller. It can be created before Raft is open, but Open must be called before Run.
@@ -284,7 +288,8 @@ func (c *Controller) runScheduler() scheduler.Effects {
 	defer c.mu.Unlock()
 	st := c.raft.State()
 	observed := c.gatherObservations()
-	observed.Conditions = append(observed.Conditions, c.cfg.Balancers.ClusterConditions()...)
+	c.conditions = c.inspectSetup(st)
+	observed.Conditions = slices.Concat(c.conditions, c.cfg.Balancers.ClusterConditions())
 	now := c.cfg.Clock()
 	c.Moves.startDecision(now)
 	out := c.stepLocked(scheduler.Evaluate{State: st, Observations: observed})

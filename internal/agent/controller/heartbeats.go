@@ -100,9 +100,12 @@ func (c *Controller) isUpFor(node string, d time.Duration) bool {
 	return !c.leaderSince().IsZero() && now.Sub(r.At) < c.cfg.Timing.Current().Suspect && now.Sub(r.Since) > d
 }
 
-// HasBeenPortChecked reports whether a node has been up long enough for all other nodes to have checked its
-// cluster port. Until then, their reports may still list the node as unreachable from the time when it was down.
-// They repeat a failed check every portRecheckInterval, so three intervals leave a margin.
+// portCheckSettleTime is how long a node must be up before all other nodes have checked its cluster port. Until then,
+// their reports may still list the node as unreachable from the time when it was down. They repeat a failed check every
+// portRecheckInterval, so three intervals leave a margin.
+const portCheckSettleTime = 3 * portRecheckInterval
+
+// HasBeenPortChecked reports whether a node has been up for portCheckSettleTime.
 func (c *Controller) HasBeenPortChecked(node string) bool {
-	return c.isUpFor(node, 3*portRecheckInterval)
+	return c.isUpFor(node, portCheckSettleTime)
 }

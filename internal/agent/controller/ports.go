@@ -2,17 +2,12 @@ package controller
 
 import (
 	"context"
-	"fmt"
-	"maps"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
-	"hacluster/internal/catalog"
 	"hacluster/internal/clock"
 	"hacluster/internal/cluster"
-	"hacluster/internal/incident"
 	"hacluster/raft"
 )
 
@@ -110,35 +105,6 @@ func isReachableByQuorum(node string, servers []raft.Server, reports map[string]
 		}
 	}
 	return connecting > voters/2
-}
-
-// PortWarnings returns a warning for each node that is up but does not accept connections from some other
-// nodes. Two nodes that cannot reach each other share one warning.
-func PortWarnings(st cluster.State, reports map[string]cluster.Report, up func(node string) bool) (out []string) {
-	for _, node := range slices.Sorted(maps.Keys(st.Nodes)) {
-		isMissingAddress := func(c incident.Condition) bool { return c.Code == catalog.NodeAddressMissing }
-		if slices.ContainsFunc(reports[node].Conditions, isMissingAddress) {
-			continue // The cause is not a firewall.
-		}
-		var from []string
-		for _, other := range slices.Sorted(maps.Keys(reports)) {
-			switch there := slices.Contains(reports[node].UnreachableNodes, other); {
-			case !up(node) || !up(other) || !slices.Contains(reports[other].UnreachableNodes, node):
-			case !there:
-				from = append(from, other)
-			case node < other:
-				out = append(out, fmt.Sprintf("%s: this node and %s cannot connect to each other, so another node "+
-					"relays their messages. Check the network and the firewalls between them.", node, other))
-			}
-		}
-		if len(from) > 0 {
-			out = append(out, fmt.Sprintf("%s: new TCP connections from %s to %s fail, although existing "+
-				"connections still work. Allow the connections in the firewall of %s, or restart had on that node "+
-				"if its address has changed.",
-				node, strings.Join(from, " and "), strings.Join(st.Nodes[node].Addresses, " and "), node))
-		}
-	}
-	return out
 }
 
 // unreachableNodes holds the nodes to which a quorum cannot connect.

@@ -1,12 +1,9 @@
 package controller
 
 import (
-	"strings"
 	"testing"
 
-	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
-	"hacluster/internal/incident"
 	"hacluster/raft"
 )
 
@@ -49,24 +46,5 @@ func TestIsReachableByQuorum(t *testing.T) {
 		if got := isReachableByQuorum("a", servers, tc.reports); got != tc.want {
 			t.Errorf("%s: %v", name, got)
 		}
-	}
-}
-
-// An address that was lost, for example through DHCP, must not be blamed on a firewall.
-func TestMissingAddressSuppressesPortWarning(t *testing.T) {
-	st := cluster.State{Nodes: map[string]cluster.NodeState{"a": {}, "b": {}}}
-	up := func(string) bool { return true }
-	reports := map[string]cluster.Report{"a": {}, "b": {UnreachableNodes: []string{"a"}}}
-	if got := PortWarnings(st, reports, up); len(got) != 1 {
-		t.Errorf("a closed port: %q", got)
-	}
-	reports["a"] = cluster.Report{UnreachableNodes: []string{"b"}}
-	// `hactl validate` needs the prefix.
-	if got := PortWarnings(st, reports, up); len(got) != 1 || !strings.HasPrefix(got[0], "a: ") {
-		t.Errorf("a broken link: %q", got)
-	}
-	reports["a"] = cluster.Report{Conditions: []incident.Condition{{Code: catalog.NodeAddressMissing}}}
-	if got := PortWarnings(st, reports, up); len(got) != 0 {
-		t.Errorf("an address that is gone: %q", got)
 	}
 }

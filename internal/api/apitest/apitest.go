@@ -14,6 +14,7 @@ import (
 	"hacluster/internal/api"
 	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
+	"hacluster/internal/incident"
 	"hacluster/internal/lease"
 	"hacluster/internal/localsock"
 )
@@ -178,6 +179,7 @@ func HealthyStatus(now time.Time) api.Status {
 		Node: "n1", At: now, Config: 7, Quorum: api.Quorum{Voters: 3, Alive: 3, Needed: 2, Description: "one more node may fail"},
 		Nodes: []api.NodeStatus{node("n1", "198.18.0.11", cluster.RoleMember),
 			node("n2", "198.18.0.12", cluster.RoleMember), node("w1", "198.18.0.13", cluster.RoleWitness)}}
+	st.Incidents = []incident.Description{}
 	st.Nodes[0].Groups, st.Nodes[2].Leader = []string{"web"}, true
 	since := now.Add(-12 * time.Second)
 	why := cluster.Reason{Rule: cluster.RuleNodeLost, Message: catalog.Quote("the lease of n2 has expired; n1 takes group web"),
@@ -187,7 +189,8 @@ func HealthyStatus(now time.Time) api.Status {
 		return api.ResourceStatus{Group: "web", Name: name, Type: kind, Node: node, State: cluster.StateOnline,
 			Health: verdict, Detail: detail, Since: since}
 	}
-	st.Groups = []api.GroupStatus{{Name: "web", Availability: cluster.Up, State: "online", Owner: "n1", Epoch: 4,
+	st.Groups = []api.GroupStatus{{Name: "web", Availability: cluster.Up, OwnerAvailability: cluster.Up,
+		State: "online", Owner: "n1", Epoch: 4,
 		Phase: cluster.PhaseOwned, Since: since,
 		Addresses: []string{"198.18.0.100/24"}, Why: why, Standbys: []api.StandbyStatus{{Node: "n2", Ready: true}},
 		Resources: []api.ResourceStatus{res("vip", "address", "n1", "healthy", "198.18.0.100/24 on eth0"),
@@ -196,6 +199,14 @@ func HealthyStatus(now time.Time) api.Status {
 	st.LastEvent = &cluster.Event{Seq: 42, Time: since, Kind: "takeover", Group: "web", From: "n2", To: "n1", Epoch: 4,
 		Reason: why, By: "w1"}
 	return st
+}
+
+// AddIncident adds an active incident to a status. Unless the condition has a start, it began a minute ago.
+func AddIncident(st *api.Status, c incident.Condition) {
+	if c.Since.IsZero() {
+		c.Since = st.At.Add(-time.Minute)
+	}
+	st.Incidents = append(st.Incidents, incident.Incident{ID: uint64(len(st.Incidents) + 1), Condition: c}.Describe(st.At, nil))
 }
 
 // AdminConnContext is an http.Server.ConnContext that gives every client the admin role.

@@ -4,12 +4,14 @@ import {confirmAction, chooseAction, showSimulation} from "./actions.js"
 
 const initialGroupLimit = 12 // Groups with problems are listed first.
 
-const isServed = g => ((g.state === "online" || g.state === "partial-online") && !g.sick) || g.wanted_offline
 const hasReadyStandby = g => g.wanted_offline || (g.standbys ?? []).some(s => s.ready)
 // A last-resort standby is paused or drained, and takes over only if no other node can.
 const hasLastResortStandby = g => (g.standbys ?? []).some(s => s.last_resort)
-const isDown = g => g.down || (!isServed(g) && g.state !== "pending")
-const severity = g => (g.wanted_offline ? "calm" : isDown(g) ? "bad" : g.state === "online" ? "good" : "warn")
+const isFullyOnline = g => g.availability === "up" && g.state === "online"
+const severity = g =>
+  g.availability === "offline" ? "calm" : g.availability === "down" ? "bad" : isFullyOnline(g) ? "good" : "warn"
+// A service that responds with errors is online, but its group is down.
+const stateLabel = g => (g.state === "online" && g.availability !== "up" ? g.availability : g.state)
 // The cluster neither restarts nor moves a group in maintenance mode.
 const isGroupInMaintenance = (s, g) =>
   s.maintenance?.some(m => !m.resource && (!m.node || m.node === g.owner) && (!m.group || m.group === g.name))
@@ -112,7 +114,7 @@ function summarize(s) {
 function summarizeAvailability(s, down) {
   if (s.groups.length === 0) return [t("served"), "calm", t("servedNone")]
   if (down.length > 0) return [t("served"), "bad", t("servedNo", {groups: listNames(down)})]
-  const off = s.groups.filter(g => g.wanted_offline),
+  const off = s.groups.filter(g => g.availability === "offline"),
     part = s.groups.filter(g => severity(g) === "warn")
   if (off.length === s.groups.length) return [t("served"), "bad", t("servedOff", {groups: listNames(off)})]
   if (part.length > 0) return [t("served"), "warn", t("servedPart", {groups: listNames(part)})]
@@ -149,7 +151,7 @@ function groupCard(s, g) {
     "article",
     {class: "card " + severity(g), "aria-labelledby": id},
     el("h3", {id}, g.name),
-    el("p", {}, badge(severity(g), g.state)),
+    el("p", {}, badge(severity(g), stateLabel(g))),
     el(
       "p",
       {},
@@ -159,7 +161,7 @@ function groupCard(s, g) {
     ),
     g.addresses && el("p", {class: "address"}, g.addresses.join(", ")),
     el("p", {}, t("standby") + ": ", standbys(g)),
-    (g.notes ?? []).map(n => el("p", {class: "note"}, formatAdvice(s, n))),
+    (g.notes ?? []).map(n => el("p", {class: "note"}, formatAdvice(s, n.text))),
     el(
       "p",
       {class: "buttons"},
@@ -323,22 +325,26 @@ export function groupPage(s, name, details, events, probes) {
   if (!g) return el("p", {}, t("notFound"))
   const format = text => text && formatAdvice(s, text),
     lines = all => bulletList(all?.map(format))
+  const change = details.last_change,
+    outage = details.last_outage,
+    found = [...details.incidents, change, outage, details.last_failure].flatMap(x => x?.diagnostics ?? [])
   const rows = [
-    ["now", format(details.now)],
+    ["now", format(details.summary)],
+    ["cause", lines(details.incidents.map(i => `${i.summary}: ${i.cause}`))],
     [
-      "cause",
-      details.why && [
-        format(details.why),
+      "lastMove",
+      change && [
+        format(change.reason),
         " ",
-        el("time", {datetime: details.when, title: formatTime(details.when)}, formatRelativeTime(details.when))
+        el("time", {datetime: change.time, title: formatTime(change.time)}, formatRelativeTime(change.time))
       ]
     ],
-    ["seen", lines(details.seen)],
-    ["outage", format(details.outage)],
-    ["todoGroup", lines(details.do) ?? t("nothing")]
+    ["seen", lines([...(change?.evidence ?? []), ...found.map(d => d.text)])],
+    ["outage", outage && format(`${formatDuration(outage.downtime_ns ?? 0)} (${outage.start}): ${outage.cause}`)],
+    ["todoGroup", lines([...details.incidents.map(i => i.remedy), ...(details.notes ?? [])]) ?? t("nothing")]
   ]
   return [
-    el("h2", {}, name, " ", badge(severity(g), g.state)),
+    el("h2", {}, name, " ", badge(severity(g), stateLabel(g))),
     el(
       "dl",
       {class: "why"},

@@ -1,0 +1,79 @@
+package catalog
+
+// These phrases are the causes of QuorumLost in the status of a node that has no leader. A node that may be cut off
+// must say so first, because forcing quorum there would create a second cluster.
+var (
+	QuorumNodeDisconnected = phraseWithRemedy("node-disconnected",
+		"node {node} is disconnected from the network: {details}. The other nodes probably continue without it",
+		"Repair the network connection of {node}. Run `hactl status` on another node to see the state of the cluster.")
+	InterfaceHasNoCarrier = phrase("interface-has-no-carrier", "interface {interface} has no carrier")
+	AddressNotConfigured  = phrase("address-not-configured", "no interface has the address {address}")
+
+	QuorumNodeAlone = phraseWithRemedy("no-voter-reachable",
+		"node {node} cannot reach any other voter ({missing}). Either those nodes are down, or {node} is cut off and "+
+			"they continue without it",
+		"Run `hactl status` on another node. Start the nodes that are down, and check the cable, the switch port and "+
+			"the firewall of {node}. Only if the other nodes are powered off and cannot be started, run "+
+			"`hactl cluster force-quorum` on a member.")
+	QuorumVotersMissing = phrase("voters-missing",
+		"node {node} cannot reach the voters {missing}. At least {count} of them must return to restore quorum")
+	QuorumNoLeader = phraseWithRemedy("no-leader-elected",
+		"enough voters are running, but node {node} does not know a leader",
+		"An election takes a few seconds. If the problem remains, check that TCP port {port} is open between all nodes.")
+	QuorumOnlyVoterMissing = phraseWithRemedy("only-voter-unreachable",
+		"node {node} cannot reach {voter}, which is the only voter. If only the network has failed, {voter} is still "+
+			"running its groups",
+		"Check the network. If {voter} has crashed, start it again, or make sure that it is powered off and run "+
+			"`hactl cluster force-quorum` on {survivor}.")
+	QuorumAddressChanged = phraseWithRemedy("node-address-changed",
+		"the address of node {node} has changed. If the addresses of all nodes have changed, the nodes cannot find each other",
+		"On each machine, add its previous address next to the new one until `hactl status -o wide` shows the new "+
+			"addresses. The previous address of {node} was {previous}.")
+)
+
+// These phrases describe the events that record a step in the life of an incident.
+var (
+	IncidentOpened   = phrase("incident-opened", "{summary}")
+	IncidentAlerted  = phrase("incident-alerted", "this incident has lasted long enough for a notification: {summary}")
+	IncidentResolved = phrase("incident-resolved", "{summary}[[ (downtime: {downtime})]]")
+)
+
+// These phrases are notes in the status of a node.
+var (
+	NoteOutOfRotation = phraseWithRemedy("node-out-of-rotation",
+		"node {node} is out of rotation and receives no requests from the load balancers",
+		"To put it back, run `hactl balancer activate {node}`.")
+	NoteMustRejoin = phraseWithRemedy("node-must-rejoin",
+		"node {node} must rejoin, because quorum was forced without it",
+		"If {node} was the only voter, start it with its network connected. Otherwise keep had disabled there until it "+
+			"has rejoined. Run `hactl token --rejoin {node}` here, and then `hactl node rejoin --token TOKEN` on {node}.")
+	NoteJoining = phraseWithRemedy("node-is-joining",
+		"node {node} has joined but has not sent a heartbeat yet",
+		"Start the had service on {node}. If it is already running, allow inbound TCP to {addresses}[[, and inbound TCP and "+
+			"UDP to {gossip},]] in the firewall of {node}.")
+)
+
+// These phrases are notes in the status of a group or of the cluster.
+var (
+	NoteConnectionsDraining = phrase("connections-draining",
+		"open connections of group {group} on its previous owner {node}: {count}. They may finish until {until:time}")
+	NoteFailoversLeft = phrase("failovers-left",
+		"group {group} has {left} of {limit} failovers left until {until:time} (failover_threshold). After those, it "+
+			"fails over immediately only to a ready hot standby")
+	NoteFailedOnStandby = phraseWithRemedy("failed-on-standby",
+		"group {group} failed on {node} at {at:time} and has not run there since",
+		"To test that node, run `hactl switchover {group} --to {node}`. The group is down while it starts.")
+	NoteStandbyUnknown = phrase("standby-unknown", "the state of node {node} is unknown without a leader")
+	NoteMaintenance    = phraseWithRemedy("maintenance-is-on",
+		"maintenance mode is on for {scope}[[ until {until:time}]][[ ({reason})]], which prevents automatic restarts "+
+			"and failover",
+		"To turn it off, run `{command}`.")
+	NoteProbeWarning  = phrase("probe-warns", "resource {resource} on {node} works, but a probe warns: {detail}")
+	NoteTrySwitchover = phraseWithRemedy("standby-may-work",
+		"the standby {node} is ready, and may not have the same problem",
+		"To move the group there, run `hactl switchover {group} --to {node}`.")
+	NoteExclusiveTakeover = phrase("takeover-in-progress",
+		"node {node} is taking over from a lost owner. An exclusive service starts only after its kill_timeout has passed")
+	NodeWasPaused = phrase("node-was-paused",
+		"node {node} was paused for {duration}, which is longer than the timing profile tolerates ({tolerance})")
+)
