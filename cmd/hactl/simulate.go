@@ -8,7 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"hacluster/internal/cluster"
 	"hacluster/internal/timefmt"
 
 	"github.com/urfave/cli/v2"
