@@ -39,9 +39,9 @@ function Invoke-Hactl([string[]] $Command, [System.Collections.IDictionary] $Giv
 function Get-HaCluster {
     <#
     .SYNOPSIS
-    Show the health of the cluster, its nodes and its groups
+    Show the health, incidents, groups, nodes and resources of the cluster
     .PARAMETER All
-    Show all groups, even if they do not fit on one screen
+    Show all groups and incidents, even if they do not fit on a screen
     #>
     [CmdletBinding()]
     param(
@@ -603,9 +603,9 @@ function Revoke-HaToken {
 function Get-HaReason {
     <#
     .SYNOPSIS
-    Explain the state of a group, its last outage and what to do
+    Explain the state of a group, its cause and what to do
     .PARAMETER Long
-    Also show the rejected nodes and the duration of each phase of the last move
+    Also show why other nodes were not chosen, and how long each phase of the last move took
     #>
     [CmdletBinding()]
     param(
@@ -626,21 +626,34 @@ function Get-HaReason {
 function Get-HaEvent {
     <#
     .SYNOPSIS
-    Show the event log of the cluster
+    List the decisions, requests and incidents in the history of the cluster
     .PARAMETER Last
-    Show only the last N events (default: 20, or all with --since)
+    Show only the latest N events (default: 20, or all with --since)
     .PARAMETER Since
-    Show the events since TIME: a duration (10m, 2d), a time (02:30, "2026-12-21 02:30") or an event number (0 for all)
+    Show the events after WHEN, which is a duration such as 10m or 2d, a time such as 02:30 or "2026-12-21 02:30", or an
+    event number (0 for all)
     .PARAMETER Group
     Show only the events of GROUP
+    .PARAMETER Node
+    Show only the events that concern NODE
+    .PARAMETER Severity
+    Show only the events with at least this SEVERITY: info, warning or critical
+    .PARAMETER Code
+    Show only the events with this CODE in the EVENT column, such as group-down or failover
+    .PARAMETER Incidents
+    Show only the start and the end of incidents
     .PARAMETER Long
-    Also show diagnostics, rejected nodes and the duration of each move
+    Also show the evidence, the remedies, the nodes that were not chosen and the duration of each move
     #>
     [CmdletBinding()]
     param(
         [string] $Last,
         [string] $Since,
         [string] $Group,
+        [string] $Node,
+        [string] $Severity,
+        [string] $Code,
+        [switch] $Incidents,
         [switch] $Long,
         [string] $Timeout
     )
@@ -650,6 +663,10 @@ function Get-HaEvent {
             Last = '--last'
             Since = '--since'
             Group = '--group'
+            Node = '--node'
+            Severity = '--severity'
+            Code = '--code'
+            Incidents = '--incidents'
             Long = '--long'
             Timeout = '--timeout'
         }
