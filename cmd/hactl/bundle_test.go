@@ -113,7 +113,7 @@ header = { Authorization = "Bearer header-s3cret" }
 	}
 	files := readBundle(t, archive)
 	for name, want := range map[string]string{"index.txt": "n2    no", "n1/status.txt": "Cluster",
-		"n1/status.json": `"web"`, "n1/events.txt": "12:00:00  config", "n1/events.json": `"config"`,
+		"n1/status.json": `"web"`, "n1/events.txt": "12:00:00  info      config", "n1/events.json": `"config"`,
 		"n1/why.txt": "--- web", "n1/timing.txt": "heartbeat",
 		"n1/validate.txt": "CHECK", "n1/cluster.toml": `DEBUG = "********"`, "n1/version.json": "0.2.0",
 		"n1/network.txt": "eth0", "n1/nftables.txt": "gate", "n1/service.txt": "active", "n1/log.txt": "last"} {

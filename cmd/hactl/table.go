@@ -246,7 +246,7 @@ func wrap(text string, first, indent int) string { return wrapTo(textWidth, text
 func wrapTo(width int, text string, first, indent int) string {
 	var b strings.Builder
 	col := first
-	for i, w := range strings.Fields(sanitize(text)) {
+	for i, w := range joinCommands(strings.Fields(sanitize(text)), width-indent) {
 		n := utf8.RuneCountInString(w)
 		switch {
 		case i == 0:
@@ -268,6 +268,25 @@ func wrapTo(width int, text string, first, indent int) string {
 		col += n
 	}
 	return b.String()
+}
+
+// joinCommands joins the words of each command in backticks, so that it stays on one line and can be copied. A command
+// that is longer than maxWidth is left as it is.
+func joinCommands(words []string, maxWidth int) (joined []string) {
+	hasOneBacktick := func(word string) bool { return strings.Count(word, "`") == 1 }
+	for len(words) > 0 {
+		count := 1
+		if hasOneBacktick(words[0]) {
+			count += 1 + slices.IndexFunc(words[1:], hasOneBacktick)
+		}
+		if command := strings.Join(words[:count], " "); utf8.RuneCountInString(command) <= maxWidth {
+			joined = append(joined, command)
+		} else {
+			joined = append(joined, words[:count]...)
+		}
+		words = words[count:]
+	}
+	return joined
 }
 
 // labelWidth is the column at which the text of an item starts.

@@ -70,3 +70,15 @@ func TestNodeFlagsAreNotTruncated(t *testing.T) {
 		t.Errorf("%s", d.Out)
 	}
 }
+
+func TestWrapKeepsCommandsOnOneLine(t *testing.T) {
+	for text, want := range map[string]string{
+		"To undo it, run `hactl resume n2`.":    "To undo it, run\n`hactl resume n2`.",
+		"Run `a command longer than one line`.": "Run `a command longer\nthan one line`.",
+		"An unpaired `backtick wraps as usual":  "An unpaired `backtick\nwraps as usual",
+	} {
+		if got := wrapTo(24, text, 0, 0); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}

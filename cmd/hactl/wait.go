@@ -382,7 +382,7 @@ func pendingGroupChange(g, before api.GroupStatus, graceOver bool) (string, erro
 // neverPassedProbe returns the detail of a resource on the owner with a probe that has never passed, or "".
 func neverPassedProbe(g api.GroupStatus) string {
 	for _, r := range g.Resources {
-		if r.Node == g.Owner && r.Unproven && r.Health == cluster.HealthUnhealthy {
+		if r.Node == g.Owner && r.Unproven {
 			return r.Detail
 		}
 	}

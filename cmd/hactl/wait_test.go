@@ -95,7 +95,7 @@ func TestWaitGoals(t *testing.T) {
 	paused := func(s *api.Status) { s.Nodes[0].State = "paused" }
 	gone := func(s *api.Status) {
 		paused(s)
-		s.Nodes[0].Groups, s.Groups[0].Owner = nil, "n2"
+		s.Nodes[0].Groups, s.Groups[0].Owner, s.Groups[0].Phase = nil, "n2", cluster.PhaseOwned
 	}
 	finishing := func(s *api.Status) {
 		gone(s)
@@ -136,7 +136,7 @@ func TestWaitGoals(t *testing.T) {
 			"web is online on n2, and all connections to its previous owner have closed after", ""},
 		{"a move of which connections stay", "group move web --to n2 --wait --timeout 1s", moving, nil,
 			[]func(*api.Status){starting, openOnN1}, 124, "",
-			"web is online on n2; draining 3 connections on n1 until 12:00:30"},
+			"web is online on n2; open connections of group web on its previous owner n1: 3"},
 		{"a move without a resource that is offline by order", "group move web --to n2 --wait --timeout 1s", moving, nil,
 			[]func(*api.Status){starting, changeGroup(func(g *api.GroupStatus) {
 				g.State, g.Resources[2].State = "partial-online", cluster.StateOffline
@@ -175,7 +175,7 @@ func TestWaitGoals(t *testing.T) {
 		{"a forced drain without another node", "node drain n1 --wait --force --yes", api.Reply{Message: "m"}, nil,
 			[]func(*api.Status){releasing, func(s *api.Status) { gone(s); unowned(s) }}, 0, "n1 is drained; web is offline", ""},
 		{"a drain of which connections are left", "node drain n1 --wait --timeout 1s", api.Reply{Message: "m"}, nil,
-			[]func(*api.Status){finishing}, 124, "", "draining 3 connections on n1"},
+			[]func(*api.Status){finishing}, 124, "", "its previous owner n1: 3"},
 		{"a drain of which web servers still send clients", "node drain n1 --wait --timeout 1s", api.Reply{Message: "m"}, nil,
 			[]func(*api.Status){func(s *api.Status) { gone(s); drained(s); s.Nodes[0].Clients = "3 requests are under way" }},
 			124, "", "waiting for clients to finish on n1: 3 requests are under way"},
@@ -186,6 +186,7 @@ func TestWaitGoals(t *testing.T) {
 				gone(s)
 				drained(s)
 				s.Groups[0].State, s.Groups[0].Resources[2].Health = "partial-online", cluster.HealthHung
+				s.Groups[0].Availability, s.Groups[0].OwnerAvailability = cluster.Down, cluster.Down
 			}}, 124, "", "n1 is drained, but web is partial-online on n2"},
 		{"a second drain, while the group still starts", "node drain n1 --wait --timeout 1s", api.Reply{Message: "m"},
 			func(s *api.Status) {
@@ -205,6 +206,7 @@ func TestWaitGoals(t *testing.T) {
 				g := &s.Groups[0]
 				g.State, g.Why.Everywhere, g.Standbys = "partial-online", true, []api.StandbyStatus{{Node: "n2", Ready: true}}
 				g.Resources = []api.ResourceStatus{{Name: "tomcat", Node: "n1", State: cluster.StateFailed}}
+				g.OwnerAvailability = cluster.Down
 			}, nil, 124, "", "n1 is up, but web is partial-online on n1"},
 		{"resume of a node that has rejoined", "node resume n1 --wait --timeout 1s", api.Reply{Message: "m"}, gone,
 			[]func(*api.Status){func(s *api.Status) {
@@ -455,7 +457,7 @@ func TestApplyDoesNotWaitForManualFix(t *testing.T) {
 	}
 	const why = "the probe http has never passed since it was configured: check its port and path"
 	setState(&st.Groups[0], "pending")
-	st.Groups[0].Resources = []api.ResourceStatus{{Node: "n2", Name: "tomcat", Detail: why}}
+	st.Groups[0].Resources = []api.ResourceStatus{{Node: "n2", Name: "tomcat", Detail: why, Unproven: true}}
 	if _, done, err := look(st); done || err == nil || !strings.Contains(err.Error(), why) {
 		t.Errorf("a probe that never passes: %v, %v", done, err)
 	}

@@ -85,9 +85,14 @@ func (cmd *whyCmd) printExplanation(x explain.Explanation, move *api.Move) {
 	for _, note := range x.Notes {
 		e.printItem("Note", note)
 	}
-	if x.LastChange != nil {
+	if change := x.LastChange; change != nil {
+		if move != nil {
+			cmd.printHeading("Last change of owner", describeOwnerChange(change.From, change.To))
+		} else { // The change of owner is no longer in the history.
+			cmd.printHeading("Last decision", string(change.Rule))
+		}
 		// While there are incidents, the evidence of an earlier change would only distract from them.
-		cmd.printChange(*x.LastChange, cmd.Long || len(x.Incidents) == 0)
+		cmd.printChange(*change, cmd.Long || len(x.Incidents) == 0)
 	}
 	if cmd.Long && move != nil {
 		cmd.printMoveDetails(*move)
@@ -110,7 +115,6 @@ func (cmd *whyCmd) printDiagnostics(diagnostics []explain.Diagnostic) {
 
 func (cmd *whyCmd) printChange(change explain.OwnerChange, withEvidence bool) {
 	e := cmd.env
-	cmd.printHeading("Last change of owner", describeOwnerChange(change.From, change.To))
 	e.printField("Time", e.formatMoment(change.Time))
 	e.printField("Reason", change.Reason)
 	if change.RequestedBy != "" {

@@ -14,7 +14,7 @@ var GroupDown = incidentKind(Kind{
 	Summary:  "group {group} is down[[ on {owner}]]",
 	Resolved: "group {group} is no longer down[[ and runs on {recovered_on}]][[ but was taken {state}]]",
 	Cause:    "The owner has failed, or a resource that clients need is not available.",
-	Remedy:   "Run `hactl why {group}` for details, and check the log of the service.",
+	Remedy:   "Check the log of the service[[ on {owner}]]. `hactl why {group}` also shows any diagnostics.",
 	Hints: "[[Resource {starting} is starting now, and the group will be available when it is ready. ]]" +
 		"[[Maintenance mode is on for {maintenance}, so the cluster does not restart or move the group. ]]" +
 		"[[The cluster tries again at {retry_at:time}. To try now, run `hactl group online {group}`. ]]" +

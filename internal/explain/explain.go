@@ -230,7 +230,7 @@ func (x explainer) lastFailure() (incident.Description, bool) {
 			continue
 		}
 		in := e.Incident.Incident.Describe(x.st.At, nil)
-		if isFailure(in) && in.Code != catalog.GroupFailedOver && in.Start.After(after) {
+		if isFailure(in) && in.Code != catalog.GroupFailedOver && in.Code != catalog.GroupDown && in.Start.After(after) {
 			return in, true
 		}
 	}
