@@ -623,6 +623,63 @@ function Get-HaReason {
     }
 }
 
+function Get-HaIncidentCode {
+    <#
+    .SYNOPSIS
+    Describe an incident code, or list all codes
+    #>
+    [CmdletBinding()]
+    param(
+        [Parameter(Position = 0, ValueFromPipeline, ValueFromPipelineByPropertyName)]
+        [Alias('Name')] [string] $Code,
+        [string] $Timeout
+    )
+    process {
+        $command = @('explain') + @($Code | Where-Object { $_ })
+        Invoke-Hactl $command $PSBoundParameters @{
+            Timeout = '--timeout'
+        }
+    }
+}
+
+function Get-HaNodeDetail {
+    <#
+    .SYNOPSIS
+    Show the details, incidents and resources of a node
+    #>
+    [CmdletBinding()]
+    param(
+        [Parameter(Mandatory, Position = 0, ValueFromPipeline, ValueFromPipelineByPropertyName)]
+        [Alias('Name')] [string] $Node,
+        [string] $Timeout
+    )
+    process {
+        $command = @('node', 'show') + $Node
+        Invoke-Hactl $command $PSBoundParameters @{
+            Timeout = '--timeout'
+        }
+    }
+}
+
+function Get-HaResourceDetail {
+    <#
+    .SYNOPSIS
+    Show the state and the incidents of a resource on each node
+    #>
+    [CmdletBinding()]
+    param(
+        [Parameter(Mandatory, Position = 0, ValueFromPipeline, ValueFromPipelineByPropertyName)]
+        [Alias('Name')] [string] $Resource,
+        [string] $Timeout
+    )
+    process {
+        $command = @('resource', 'show') + $Resource
+        Invoke-Hactl $command $PSBoundParameters @{
+            Timeout = '--timeout'
+        }
+    }
+}
+
 function Get-HaEvent {
     <#
     .SYNOPSIS
@@ -845,6 +902,9 @@ Export-ModuleMember -Function @(
     'Get-HaToken'
     'Revoke-HaToken'
     'Get-HaReason'
+    'Get-HaIncidentCode'
+    'Get-HaNodeDetail'
+    'Get-HaResourceDetail'
     'Get-HaEvent'
     'Get-HaBalancer'
     'Get-HaTiming'
