@@ -76,7 +76,7 @@ func (e *env) parseFutureFlag(c *cli.Context, flag string, now time.Time) (time.
 	return at, nil
 }
 
-// timestampPattern matches the RFC 3339 times that agents put in messages because they do not know the user's
+// timestampPattern matches the RFC 3339 times that agents put in replies and errors because they do not know the user's
 // time zone.
 var timestampPattern = regexp.MustCompile(`\b\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?(Z|[+-]\d\d:\d\d)`)
 

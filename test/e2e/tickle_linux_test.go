@@ -245,7 +245,7 @@ func (c *Cluster) expectTicklesRecorded(ctx context.Context, t *testing.T, from 
 	}); err != nil {
 		t.Error(err)
 	}
-	if out, err := c.Hactl(ctx, "witness", "why", "--long", Group); err != nil || !strings.Contains(out, " to the lost owner") {
+	if out, err := c.Hactl(ctx, "witness", "why", "--long", Group); err != nil || !strings.Contains(out, fmt.Sprintf("reset %d connection", n)) {
 		t.Errorf("hactl why: %s, %v", out, err)
 	}
 	t.Log(want)
