@@ -237,7 +237,7 @@ func (c *Cluster) expectTicklesRecorded(ctx context.Context, t *testing.T, from 
 	}); err != nil {
 		t.Error(err)
 	}
-	want := fmt.Sprintf("tickled %d clients of the lost owner", n)
+	want := fmt.Sprintf("so that %d clients of the previous owner", n)
 	if err := c.waitUntil(ctx, "the log says it", func() (bool, string) {
 		log, err := os.ReadFile(c.Supervisor(OtherMember(from)).Log)
 		return err == nil && slices.ContainsFunc(strings.Split(string(log), "\n"),
