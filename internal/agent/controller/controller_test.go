@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"path/filepath"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -436,6 +437,16 @@ func TestTakeoversAreProposedConcurrently(t *testing.T) {
 	}
 }
 
+// lastEvent returns the latest event with the given rule, or the zero Event.
+func (d *fixture) lastEvent(rule cluster.Rule) cluster.Event {
+	for _, e := range slices.Backward(d.replica.State().Events) {
+		if e.Reason.Rule == rule {
+			return e
+		}
+	}
+	return cluster.Event{}
+}
+
 // If the lost owner was also the leader, the outage starts with its last heartbeat and not with the election.
 func TestDetectionTimeSpansElection(t *testing.T) {
 	d := newFixture(t, testConfig)
@@ -450,8 +461,7 @@ func TestDetectionTimeSpansElection(t *testing.T) {
 	if got := d.decideOwner(); got != "c" {
 		t.Fatalf("not taken: %+v", d.group())
 	}
-	events := d.replica.State().Events
-	if got := events[len(events)-1].Took.Detected; got != wait {
+	if got := d.lastEvent(cluster.RuleNodeLost).Took.Detected; got != wait {
 		t.Errorf("silent for %s, and the history says %s", wait, got)
 	}
 }

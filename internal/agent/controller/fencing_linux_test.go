@@ -276,10 +276,8 @@ func TestFailedFencingKeepsOwner(t *testing.T) {
 	if got := s.decideOwner(); got != "b" {
 		t.Fatalf("%s took the group", got)
 	}
-	events := s.replica.State().Events
-	last := events[len(events)-1]
-	if last.Reason.Rule != cluster.RuleFenceFailed ||
-		!strings.Contains(strings.Join(catalog.Strings(last.Reason.Evidence), "\n"), "no route to the strip") {
+	last := s.lastEvent(cluster.RuleFenceFailed)
+	if !strings.Contains(strings.Join(catalog.Strings(last.Reason.Evidence), "\n"), "no route to the strip") {
 		t.Errorf("recorded as %+v", last)
 	}
 }
@@ -340,7 +338,7 @@ func TestMissingFenceAgentCausesWarning(t *testing.T) {
 func TestFencingIsCanceledBeforeRetry(t *testing.T) {
 	for why, meanwhile := range map[string]func(*fencingFixture){
 		"the node sent a heartbeat in the meantime": func(s *fencingFixture) { s.advance(time.Millisecond); s.sendHeartbeat("b") },
-		"1 of 3 voters would be up": func(s *fencingFixture) {
+		"1 of 3 voters would remain": func(s *fencingFixture) {
 			s.advance(s.timing.Suspect + 1) // c becomes unreachable.
 			s.replica.mu.Lock()
 			defer s.replica.mu.Unlock()
