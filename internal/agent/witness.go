@@ -53,7 +53,6 @@ func dropMemberOnlyFields(r cluster.Report) cluster.Report {
 
 // These constants limit the texts in the report of a witness.
 const (
-	maxWitnessWarnings  = 10
 	maxWitnessArgs      = 6 // for each condition
 	maxWitnessTextBytes = 400
 	maxWitnessNameBytes = 64
@@ -95,10 +94,6 @@ func sanitizeWitnessArgs(c incident.Condition) catalog.Args {
 // truncateTexts reduces each text in a report to one short line. The texts are shown to administrators, and
 // some are copied to the event log.
 func truncateTexts(r cluster.Report) cluster.Report {
-	r.Warnings = slices.Clone(r.Warnings[:min(len(r.Warnings), maxWitnessWarnings)])
-	for i, w := range r.Warnings {
-		r.Warnings[i] = text.Abbreviate(w, maxWitnessTextBytes)
-	}
 	for _, field := range []*string{&r.NoFilterReason, &r.UnsafeReason, &r.Layers} {
 		*field = text.Abbreviate(*field, maxWitnessTextBytes)
 	}

@@ -66,8 +66,8 @@ func TestWitnessConditionsAreSanitized(t *testing.T) {
 			[]incident.Condition{diskFull},
 		},
 		"too many arguments": {
-			[]incident.Condition{incident.New(catalog.DiskFailing, own, 1, 1, 2, 2, 3, 3, 4, 4, 5, 5, 6, 6, 7, 7)},
-			[]incident.Condition{incident.New(catalog.DiskFailing, own, 1, 1, 2, 2, 3, 3, 4, 4, 5, 5, 6, 6)},
+			[]incident.Condition{incident.New(catalog.DiskFailing, own, "a", 1, "b", 2, "c", 3, "d", 4, "e", 5, "f", 6, "g", 7)},
+			[]incident.Condition{incident.New(catalog.DiskFailing, own, "a", 1, "b", 2, "c", 3, "d", 4, "e", 5, "f", 6)},
 		},
 	} {
 		hb := sanitizeWitnessHeartbeat("w", heartbeat.Heartbeat{Report: &cluster.Report{Conditions: c.reported}})

@@ -20,10 +20,6 @@ var (
 	ServiceThawed = phrase("service-thawed",
 		"resource {resource} on {node} was frozen[[ for {duration}]] because the lease had expired, and continues "+
 			"without a restart")
-	ServiceUnmonitored = phrase("service-unmonitored",
-		"a failure of resource {resource} on {node} may not be detected[[: {details}]]")
-	VIPDefended = phrase("vip-defended",
-		"node {node} detected an address conflict and announced its virtual IP again[[: {details}]]")
 	LastOutput = phrase("last-output",
 		"last log lines of resource {resource} on {node}: {details}")
 	HangDiagnostics = phrase("hang-diagnostics",

@@ -26,7 +26,7 @@ func (c RecordEvent) apply(s State, p Proposal) (State, Result) {
 // the first proposal is applied.
 func (c RecordEvent) isDuplicate(s State, p Proposal) bool {
 	switch p.Reason.Rule {
-	case RuleEscalation, RuleConflict, RuleObserved, RuleDiagnostics:
+	case RuleEscalation, RuleObserved, RuleDiagnostics:
 		return s.hasEvent(c.Group, c.Node, p.Reason)
 	case RuleFenceFailed: // Apart from interruptions, two attempts may fail with the same text.
 		return p.Reason.Cause == CauseInterrupted && s.hasEvent("", c.Node, p.Reason)

@@ -29,7 +29,6 @@ const (
 	RuleNode           Rule = "node"            // A node joined, or was paused, resumed, promoted or removed.
 	RuleObserved       Rule = "observed"        // Informational: for example, a node was lost or is back.
 	RuleEscalation     Rule = "escalation"      // Informational: a node has reported a Step.
-	RuleConflict       Rule = "conflict"        // Informational: another machine uses a group's VIP.
 	RuleVIPUnreachable Rule = "vip-unreachable" // Informational: other nodes cannot connect to a healthy service.
 	RuleDiagnostics    Rule = "diagnostics"     // Informational: details about a service that exited or hung.
 	RuleStandby        Rule = "standby"         // Informational: a hot standby has failed or is ready again.
@@ -78,7 +77,6 @@ const (
 	CauseDown           Cause = "down"            // The service has been unavailable for a while.
 	CauseOutage         Cause = "outage"          // The service is available again on the same node.
 	CauseServed         Cause = "served"          // An incident has ended, but not on the node where it started.
-	CauseWarning        Cause = "warning"         // The service is available but needs attention. No event follows.
 	CauseBlocked        Cause = "blocked"         // The service cannot be stopped, and an administrator is needed.
 	CauseStandbyBlocked Cause = "standby-blocked" // Like CauseBlocked, but on a standby. The group may be available.
 	CauseCleared        Cause = "cleared"         // A blocked service is now verified to have stopped.

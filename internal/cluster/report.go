@@ -43,8 +43,6 @@ type Report struct {
 	UnreachableVIPs map[string]string `json:"unreachable_vips,omitempty"`
 	// Pauses lists the pauses of other nodes that this node has observed.
 	Pauses []Pause `json:"pauses,omitempty"`
-	// Warnings are messages for administrators about this node. No placement decision depends on them.
-	Warnings []string `json:"warnings,omitempty"`
 	// Conditions lists what is wrong on this node now. The leader turns them into incidents. No placement decision
 	// depends on them.
 	Conditions []incident.Condition `json:"conditions,omitempty"`
@@ -52,10 +50,6 @@ type Report struct {
 	// of the end. The leader then sends no second alert for the same outage.
 	SentQuorumAlert bool `json:"sent_quorum_alert,omitempty"`
 }
-
-// DiskFull starts the entry in Report.Warnings about disk space. It is also shown for a lost node, because an agent
-// exits when it cannot write.
-const DiskFull = "the disk is almost full"
 
 // Enforcement describes how a node enforces the expiry of its lease.
 type Enforcement struct {
@@ -243,7 +237,6 @@ func (r Report) Equal(o Report) bool {
 		slices.EqualFunc(r.Steps, o.Steps, Step.Equal) &&
 		slices.Equal(r.UnreachableNodes, o.UnreachableNodes) &&
 		slices.Equal(r.Pauses, o.Pauses) &&
-		slices.Equal(r.Warnings, o.Warnings) &&
 		slices.EqualFunc(r.Conditions, o.Conditions, incident.Condition.Equal) &&
 		r.SentQuorumAlert == o.SentQuorumAlert &&
 		maps.Equal(r.UnreachableVIPs, o.UnreachableVIPs) &&

@@ -32,12 +32,6 @@ const (
 	// all exclusive services.
 	StepKilled StepKind = "killed"
 
-	// StepProbeUnavailable reports that a probe could not be run for a while.
-	StepProbeUnavailable StepKind = "probe-unavailable"
-
-	// StepConflict reports that another machine uses a VIP that this node holds.
-	StepConflict StepKind = "conflict"
-
 	// StepLastOutput carries the last log lines of a service that exited unexpectedly.
 	StepLastOutput StepKind = "last-output"
 
@@ -79,19 +73,17 @@ var stepEvents = map[StepKind]struct {
 	cause Cause
 	code  catalog.Code
 }{
-	StepKill:             {RuleEscalation, CauseKilled, catalog.StopEscalated},
-	StepBlocked:          {RuleEscalation, CauseBlocked, catalog.KillUnconfirmed},
-	StepAddress:          {RuleEscalation, CauseOther, catalog.VIPRemovedEarly},
-	StepSupervisor:       {RuleEscalation, CauseOther, catalog.SupervisorActed},
-	StepCleared:          {RuleEscalation, CauseCleared, catalog.StopConfirmed},
-	StepNotFrozen:        {RuleEscalation, CauseKilled, catalog.ServiceKilled},
-	StepKilled:           {RuleEscalation, CauseKilled, catalog.ServiceKilled},
-	StepThawed:           {RuleObserved, CauseOther, catalog.ServiceThawed},
-	StepProbeUnavailable: {RuleEscalation, CauseWarning, catalog.ServiceUnmonitored},
-	StepConflict:         {RuleConflict, CauseOther, catalog.VIPDefended},
-	StepLastOutput:       {RuleDiagnostics, CauseOther, catalog.LastOutput},
-	StepHangDiagnostics:  {RuleDiagnostics, CauseOther, catalog.HangDiagnostics},
-	StepLink:             {RuleObserved, CauseOther, catalog.LinkWasDown},
+	StepKill:            {RuleEscalation, CauseKilled, catalog.StopEscalated},
+	StepBlocked:         {RuleEscalation, CauseBlocked, catalog.KillUnconfirmed},
+	StepAddress:         {RuleEscalation, CauseOther, catalog.VIPRemovedEarly},
+	StepSupervisor:      {RuleEscalation, CauseOther, catalog.SupervisorActed},
+	StepCleared:         {RuleEscalation, CauseCleared, catalog.StopConfirmed},
+	StepNotFrozen:       {RuleEscalation, CauseKilled, catalog.ServiceKilled},
+	StepKilled:          {RuleEscalation, CauseKilled, catalog.ServiceKilled},
+	StepThawed:          {RuleObserved, CauseOther, catalog.ServiceThawed},
+	StepLastOutput:      {RuleDiagnostics, CauseOther, catalog.LastOutput},
+	StepHangDiagnostics: {RuleDiagnostics, CauseOther, catalog.HangDiagnostics},
+	StepLink:            {RuleObserved, CauseOther, catalog.LinkWasDown},
 }
 
 // Reason returns the reason for the event that records this step of the given node.
