@@ -7,8 +7,10 @@ import (
 	"testing"
 
 	"hacluster/health"
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/internal/config"
+	"hacluster/internal/incident"
 	"hacluster/resources"
 )
 
@@ -85,11 +87,12 @@ func TestReachabilityIgnoresExplainedFailures(t *testing.T) {
 		open   bool
 		checks int
 	}
-	down := cluster.Event{Group: "web", Reason: cluster.Reason{Cause: cluster.CauseDown}}
+	down := state(owned)
+	down.Incidents.Open = []incident.Incident{{Condition: incident.New(catalog.GroupDown, incident.Subject{Group: "web"})}}
 	out := cluster.Event{Node: "b"}
 	for name, steps := range map[string][]step{
 		"a former owner reached only itself": {{state(moved), true, 1}, {state(owned), false, unreachableThreshold}},
-		"the service was down, and is back": {{state(owned), true, 1}, {state(owned, down), false, unreachableThreshold},
+		"the service was down, and is back": {{state(owned), true, 1}, {down, false, unreachableThreshold},
 			{state(owned), false, 1}},
 		"its own cable was out": {{state(owned), true, 1}, {state(owned, out), false, unreachableThreshold},
 			{state(owned), false, 1}},
