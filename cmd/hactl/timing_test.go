@@ -55,7 +55,7 @@ func TestTimingUsesGroupProbes(t *testing.T) {
 		"timing --lease-enforcement gate --file " + file: {"shared-loss 9",
 			"126ms (1.01s if the node also runs an exclusive service)"},
 		"timing --start 4s": {web, "Group db: cold standby that starts in 4s"},
-		"timing --profile lan": {"Assumptions: a hot standby, and a default HTTP probe",
+		"timing --profile lan": {"Assumptions: a hot standby and a default HTTP probe",
 			"--file cluster.toml"},
 	} {
 		code := d.hactl(testContext(t), strings.Fields(args)...)

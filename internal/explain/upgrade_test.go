@@ -36,11 +36,11 @@ func TestUpgrade(t *testing.T) {
 		"a node is down": {func(s *api.Status) {
 			versions("v1.0.0", "v1.1.0", "v1.1.0")(s)
 			s.Nodes[1].State = "down"
-		}, "", "", "n2 does not respond"},
+		}, "", "", "n2 is unreachable"},
 		"the last one is down": {func(s *api.Status) {
 			versions("v1.1.0", "v1.1.0", "v1.1.0")(s)
 			s.Nodes[1].State = "down"
-		}, "", "", "n2 does not respond"},
+		}, "", "", "n2 is unreachable"},
 		"a forced quorum left a node behind": {func(s *api.Status) {
 			versions("v1.0.0", "", "v1.1.0")(s)
 			s.Nodes[1].State, s.Nodes[1].Flags = "down", []string{api.FlagMustRejoin}
@@ -86,7 +86,7 @@ func TestUpgrade(t *testing.T) {
 			versions("v1.0.0", "v1.1.0", "v1.1.0")(s)
 			s.Groups[0].Standbys = nil
 		}, "", "n1", ""},
-		"nobody leads": {func(s *api.Status) { s.Stale, s.Leader = true, "" }, "", "", "n1 knows no leader"},
+		"nobody leads": {func(s *api.Status) { s.Stale, s.Leader = true, "" }, "", "", "n1 cannot reach a leader"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			st := apitest.HealthyStatus(time.Unix(0, 0))

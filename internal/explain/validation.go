@@ -184,7 +184,7 @@ func checkKernelLease(st api.Status) []Check {
 		case !n.Responds():
 			unheard++
 		case n.TakeoverWait > 0:
-			slower = append(slower, finding(OK, "kernel-lease", n.Name,
+			slower = append(slower, finding(OK, "split-brain", n.Name,
 				"%s: %s. If this node becomes unreachable, failover starts after %s", n.NoFilterReason, n.Enforcement, timefmt.Duration(n.TakeoverWait)))
 		case !n.HasFilter:
 			without = append(without, n)
@@ -197,19 +197,19 @@ func checkKernelLease(st api.Status) []Check {
 		return n.NoFilterReason
 	}
 	if st.Timing.Layer == lease.Filter {
-		out := []Check{finding(OK, "kernel-lease", "", "nftables filter. If a node becomes unreachable, failover starts after %s", timefmt.Duration(st.Timing.TakeoverWait(0)))}
+		out := []Check{finding(OK, "split-brain", "", "nftables filter. If a node becomes unreachable, failover starts after %s", timefmt.Duration(st.Timing.TakeoverWait(0)))}
 		for _, n := range without {
-			out = append(out, finding(Error, "kernel-lease", n.Name,
+			out = append(out, finding(Error, "split-brain", n.Name,
 				"cannot own groups, because the nftables filter is not available: %s", why(n)))
 		}
 		return append(out, slower...)
 	}
-	out := []Check{finding(OK, "kernel-lease", "", "address lifetime. If a node becomes unreachable, failover starts after %s", timefmt.Duration(st.Timing.TakeoverWait(0)))}
+	out := []Check{finding(OK, "split-brain", "", "address lifetime. If a node becomes unreachable, failover starts after %s", timefmt.Duration(st.Timing.TakeoverWait(0)))}
 	if len(without)+len(slower) == 0 && unheard == 0 {
 		out[0].Detail += `. All nodes support the faster nftables filter. To use it, apply the configuration with lease_enforcement = "auto"`
 	}
 	for _, n := range without {
-		out = append(out, finding(OK, "kernel-lease", n.Name, "the nftables filter is not available: %s", why(n)))
+		out = append(out, finding(OK, "split-brain", n.Name, "the nftables filter is not available: %s", why(n)))
 	}
 	return append(out, slower...)
 }

@@ -27,45 +27,45 @@ func TestValidate(t *testing.T) {
 		line string // check, subject and part of the detail
 	}{
 		"a healthy cluster": {func(*api.Status) {}, "ok", "leader : w1"},
-		"no leader":         {func(s *api.Status) { s.Leader = "" }, "error", "leader : there is none"},
+		"no leader":         {func(s *api.Status) { s.Leader = "" }, "error", "leader : the cluster has no leader"},
 		"an answer without the leader": {func(s *api.Status) { s.Stale = true }, "error",
 			"leader : n1 cannot reach a leader"},
-		"a member is down":   {func(s *api.Status) { s.Nodes[1].State = "down" }, "error", "member n2: is down"},
-		"a member is paused": {func(s *api.Status) { s.Nodes[1].State = "paused" }, "warn", "member n2: is paused"},
+		"a member is down":   {func(s *api.Status) { s.Nodes[1].State = "down" }, "error", "member n2: down"},
+		"a member is paused": {func(s *api.Status) { s.Nodes[1].State = "paused" }, "warn", "member n2: paused"},
 		"a member has not come yet": {func(s *api.Status) { s.Nodes[1].State, s.Nodes[1].Voter = "joining", false },
-			"warn", "member n2: has joined"},
-		"a member does not vote": {func(s *api.Status) { s.Nodes[1].Voter = false }, "warn", "member n2: does not vote"},
+			"warn", "member n2: joined, but"},
+		"a member does not vote": {func(s *api.Status) { s.Nodes[1].Voter = false }, "warn", "member n2: not a voter"},
 		"enough others vote": {func(s *api.Status) {
 			s.Nodes = append(s.Nodes, s.Nodes[1])
 			s.Nodes[3].Name, s.Nodes[3].Voter = "n4", false
-		}, "ok", "member n4: does not vote: 3 others do"},
+		}, "ok", "member n4: not a voter, because the cluster already has 3 voters"},
 		"no voter to spare": {func(s *api.Status) { s.Quorum.Alive = 2 }, "warn", "quorum : 2 of 3"},
 		"no quorum":         {func(s *api.Status) { s.Quorum.Alive = 1 }, "error", "quorum : 1 of 3"},
 		"two versions":      {func(s *api.Status) { s.Nodes[1].Version = "0.1.0" }, "warn", "version n2: runs 0.1.0"},
 		"lifetime, and who could not": {func(*api.Status) {}, "ok",
-			"kernel-lease n2: could not carry the gate: no nf_tables"},
+			"split-brain n2: the nftables filter is not available: no nf_tables"},
 		"lifetime, and all could": {func(s *api.Status) {
 			gate(s)
 			s.Timing, _ = lease.Derive(lease.LAN, lease.Address, lease.Overrides{})
-		}, "ok", "kernel-lease : address lifetime. If a node becomes unreachable, failover starts after 2.5s. All " +
+		}, "ok", "split-brain : address lifetime. If a node becomes unreachable, failover starts after 2.5s. All " +
 			"nodes support the faster nftables filter"},
 		"gate, fast": {func(s *api.Status) { gate(s); s.Timing, _ = lease.Derive(lease.Fast, lease.Filter, lease.Overrides{}) },
-			"ok", "kernel-lease : nftables filter. If a node becomes unreachable, failover starts after 126ms"},
-		"gate": {gate, "ok", "kernel-lease : nftables filter. If a node becomes unreachable, failover starts after 2.5s"},
+			"ok", "split-brain : nftables filter. If a node becomes unreachable, failover starts after 126ms"},
+		"gate": {gate, "ok", "split-brain : nftables filter. If a node becomes unreachable, failover starts after 2.5s"},
 		"gate, and one cannot": {func(s *api.Status) { gate(s); s.Nodes[1].HasFilter = false }, "error",
-			"kernel-lease n2: owns nothing"},
+			"split-brain n2: cannot own groups"},
 		"gate, and the witness cannot": {func(s *api.Status) { gate(s); s.Nodes[2].HasFilter = false }, "ok",
-			"kernel-lease : gate"},
+			"split-brain : nftables filter"},
 		"gate, and one is slower": {func(s *api.Status) {
 			gate(s)
 			n := &s.Nodes[1]
 			n.Enforcement = "agent, supervisor only"
 			n.HasFilter, n.NoFilterReason = false, "Windows has no gate"
 			n.TakeoverWait = 2 * time.Second
-		}, "ok", "kernel-lease n2: Windows has no gate: agent, supervisor only. If this node becomes unreachable, " +
+		}, "ok", "split-brain n2: Windows has no gate: agent, supervisor only. If this node becomes unreachable, " +
 			"failover starts after 2s"},
 		"another configuration": {func(s *api.Status) { s.Nodes[2].Config = 6 }, "warn",
-			"config w1: follows version 6, not 7"},
+			"config w1: uses configuration version 6 instead of version 7"},
 		"a configuration that is not read": {func(s *api.Status) { s.Nodes[2].Config = 0 }, "warn",
 			"config w1: has not reported that it uses configuration version 7"},
 		"groups that are not known yet": {func(s *api.Status) { s.Groups, s.Stale = nil, true }, "error",
@@ -74,7 +74,7 @@ func TestValidate(t *testing.T) {
 		"a group that failed": {func(s *api.Status) { s.Groups[0].State, s.Groups[0].Availability = "failed", cluster.Down }, "error",
 			"group web: down"},
 		"a maintenance": {func(s *api.Status) { s.Maintenance = cluster.Maintenances{{}} }, "warn",
-			"standby : the cluster is in maintenance"},
+			"standby : maintenance mode is on for the cluster"},
 		"a service that responds with errors": {func(s *api.Status) { s.Groups[0].Availability, s.Groups[0].CausedBy = cluster.Down, "tomcat" },
 			"error", "group web: down because of resource tomcat"},
 		"a firewall": {func(s *api.Status) {
@@ -90,8 +90,8 @@ func TestValidate(t *testing.T) {
 		}, "error", "group web: down"},
 		"no standby is ready": {func(s *api.Status) {
 			s.Groups[0].Standbys[0] = api.StandbyStatus{Node: "n2", Why: catalog.Quote("down")}
-		}, "warn", "standby web: none is ready: n2 (down)"},
-		"nowhere to go": {func(s *api.Status) { s.Groups[0].Standbys = nil }, "warn", "standby web: no other node"},
+		}, "warn", "standby web: no standby is ready: n2 (down)"},
+		"nowhere to go": {func(s *api.Status) { s.Groups[0].Standbys = nil }, "warn", "standby web: no standby: no other node"},
 		"a node has an incident": {func(s *api.Status) {
 			apitest.AddIncident(s, incident.New(catalog.DiskAlmostFull, incident.Subject{Node: "n1"}))
 		}, "warn", "incident n1: the disk of node n1 is almost full"},
