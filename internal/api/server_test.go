@@ -86,7 +86,7 @@ func TestRouteResponses(t *testing.T) {
 		{"resources", "GET", "/v1/resources", "", 200, "", "CPONG in 2ms"},
 		{"events", "GET", "/v1/events", "", 200, "", "[]"},
 		{"events since a word", "GET", "/v1/events?since=x", "", 400, api.CodeInvalid, "not an event sequence number"},
-		{"events with an unknown parameter", "GET", "/v1/events?from=1", "", 400, api.CodeInvalid, `\"from\" is unknown`},
+		{"events with an unknown parameter", "GET", "/v1/events?from=1", "", 400, api.CodeInvalid, `unknown parameter \"from\"`},
 		{"events follow maybe", "GET", "/v1/events?follow=maybe", "", 400, api.CodeInvalid, "invalid value"},
 		{"version", "GET", "/v1/version", "", 200, "", `"version": "1.2.3"`},
 		{"apply", "POST", "/v1/config", `{"config":"x"}`, 200, "", "done"},
@@ -107,9 +107,9 @@ func TestRouteResponses(t *testing.T) {
 			api.CodeUnauthorized, "make a new token"},
 		{"unknown route", "GET", "/v1/nonsense", "", 404, api.CodeNotFound, "GET /v1/status"},
 		{"root", "GET", "/", "", 404, api.CodeNotFound, "GET /v1/status"},
-		{"unclean path", "GET", "/v1//status", "", 404, api.CodeNotFound, "there is no /v1//status"},
-		{"path with dots", "GET", "/v1/groups/../status", "", 404, api.CodeNotFound, "there is no"},
-		{"slash at the end", "GET", "/v1/status/", "", 404, api.CodeNotFound, "there is no"},
+		{"unclean path", "GET", "/v1//status", "", 404, api.CodeNotFound, "unknown API path /v1//status"},
+		{"path with dots", "GET", "/v1/groups/../status", "", 404, api.CodeNotFound, "unknown API path"},
+		{"slash at the end", "GET", "/v1/status/", "", 404, api.CodeNotFound, "unknown API path"},
 		{"wrong method", "POST", "/v1/status", "", 405, api.CodeMethod, "use GET /v1/status"},
 		{"wrong method of two", "PUT", "/v1/nodes/n1", "", 405, api.CodeMethod, "use GET or DELETE"},
 		{"unknown field", "POST", "/v1/groups/web/move", `{"target":"n2"}`, 400, api.CodeInvalid, `unknown field \"target\"`},
@@ -119,7 +119,7 @@ func TestRouteResponses(t *testing.T) {
 			`field \"to\" cannot be a JSON number`},
 		{"a list", "POST", "/v1/groups/web/move", `[]`, 400, api.CodeInvalid, "cannot be a JSON array"},
 		{"half of it", "POST", "/v1/groups/web/move", `{"to":`, 400, api.CodeInvalid, "incomplete JSON"},
-		{"garbage", "POST", "/v1/groups/web/move", "\x16\x03\x01", 400, api.CodeInvalid, "is not JSON"},
+		{"garbage", "POST", "/v1/groups/web/move", "\x16\x03\x01", 400, api.CodeInvalid, "is not valid JSON"},
 		{"two values", "POST", "/v1/groups/web/move", `{} {}`, 400, api.CodeInvalid, "data after the JSON value"},
 		{"too large", "POST", "/v1/config", big, 413, api.CodeTooLarge, "send at most 2097152 bytes"},
 	} {
@@ -157,7 +157,7 @@ func TestBackendErrorsGetDefaults(t *testing.T) {
 			"asking the leader"},
 		{"any other", errors.New("disk on fire"), 500, api.CodeInternal, "disk on fire"},
 		{"an unknown code", &api.Error{Code: "odd", Message: "m"}, 500, "odd", "m"},
-		{"an empty one", &api.Error{}, 500, api.CodeInternal, "no reason"},
+		{"an empty one", &api.Error{}, 500, api.CodeInternal, "no error message"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			w := healthyBackend()
@@ -196,7 +196,7 @@ func TestGroupHealthIs200OnlyOnOnlineOwner(t *testing.T) {
 		{"a standby", "n2", nil, 503, "the group is owned by n1"},
 		{"the answering node when the server has no name", "", nil, 200, "owns the group"},
 		{"the owner, starting", "n1", func(s *api.Status) { s.Groups[0].OwnerAvailability = cluster.Starting }, 503, "starting"},
-		{"the owner, releasing", "n1", func(s *api.Status) { s.Groups[0].Phase = cluster.PhaseReleasing }, 503, "released"},
+		{"the owner, releasing", "n1", func(s *api.Status) { s.Groups[0].Phase = cluster.PhaseReleasing }, 503, "is releasing"},
 		{"no owner", "n1", func(s *api.Status) { s.Groups[0].Owner = "" }, 503, "has no owner"},
 		{"cut off, lease alive", "n1", func(s *api.Status) { s.Stale = true }, 200, "owns the group"},
 		{"cut off, lease over", "n1", func(s *api.Status) { s.Stale = true; s.Nodes[0].Lease = 0 }, 503,
@@ -335,7 +335,7 @@ func TestClientClassifiesTransportErrors(t *testing.T) {
 		ctx, cancel := context.WithTimeout(context.Background(), 50*time.Millisecond)
 		defer cancel()
 		_, err := c.Status(ctx)
-		check(t, err, api.CodeTimeout, "did not answer in time")
+		check(t, err, api.CodeTimeout, "did not respond in time")
 		if !errors.Is(err, context.DeadlineExceeded) {
 			t.Fatal("the cause is lost")
 		}
@@ -362,12 +362,12 @@ func TestClientClassifiesTransportErrors(t *testing.T) {
 	t.Run("not JSON", func(t *testing.T) {
 		c := answer(t, func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "<html>") })
 		_, err := c.Status(testContext(t))
-		check(t, err, api.CodeInternal, "is not understood")
+		check(t, err, api.CodeInternal, "cannot parse the response")
 	})
 	t.Run("a refusal of someone else", func(t *testing.T) {
 		c := answer(t, func(w http.ResponseWriter, _ *http.Request) { http.Error(w, "nginx", http.StatusBadGateway) })
 		_, err := c.Status(testContext(t))
-		check(t, err, api.CodeInternal, "HTTP 502")
+		check(t, err, api.CodeInternal, "HTTP status 502")
 	})
 	t.Run("a newer agent", func(t *testing.T) {
 		c := answer(t, func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, `{"cluster":"c","new_field":1}`) })

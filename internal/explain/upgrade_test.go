@@ -31,7 +31,7 @@ func TestUpgrade(t *testing.T) {
 		"a candidate is older":       {versions("v1.1.0-rc.2", "v1.1.0", "v1.1.0"), "", "n1", ""},
 		"ten is newer than nine":     {versions("v1.9.0", "v1.10.0", "v1.10.0"), "", "n1", ""},
 		"back to the former version": {versions("v1.0.0", "v1.0.0", "v1.1.0"), "v1.0.0", "w1", ""},
-		"commits have no order":      {versions("3b55572", "3b55572", "93b8388"), "", "", "which of "},
+		"commits have no order":      {versions("3b55572", "3b55572", "93b8388"), "", "", "cannot determine which of "},
 		"one of them is named":       {versions("3b55572", "3b55572", "93b8388"), "93b8388", "n2", ""},
 		"a node is down": {func(s *api.Status) {
 			versions("v1.0.0", "v1.1.0", "v1.1.0")(s)

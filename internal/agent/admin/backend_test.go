@@ -42,7 +42,7 @@ func TestRemovingNonVoterKeepsQuorum(t *testing.T) {
 			t.Errorf("without %s the others have no majority: %t", node, got)
 		}
 	}
-	if hint := removalAdvice("n4", true, quorumForRemoval(st, "n4")); !strings.Contains(hint, "then stop had there") {
+	if hint := removalAdvice("n4", true, quorumForRemoval(st, "n4")); !strings.Contains(hint, "then stop had on the node") {
 		t.Error(hint)
 	}
 }
@@ -55,10 +55,10 @@ func TestRemovalAdviceKeepsNeededVoterRunning(t *testing.T) {
 		q    api.Quorum
 		want string
 	}{
-		{three, "run hactl node drain n2 --wait, then stop had there"},
+		{three, "run `hactl node drain n2 --wait`, then stop had on the node"},
 		{two, "run `hactl node drain n2 --wait`, then run the command again with --force while the node is up"},
 		{api.Quorum{Voters: 3, Alive: 2, Needed: 2}, "first start or remove a node that is down"},
-		{api.Quorum{Voters: 4, Alive: 3, Needed: 3}, "while it is up"},
+		{api.Quorum{Voters: 4, Alive: 3, Needed: 3}, "while the node is up"},
 	} {
 		if hint := removalAdvice("n2", true, c.q); !strings.Contains(hint, c.want) {
 			t.Errorf("%+v: %s", c.q, hint)

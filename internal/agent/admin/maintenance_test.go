@@ -19,10 +19,10 @@ func TestEndMaintenanceWithoutMatchingScope(t *testing.T) {
 	}{
 		"nothing is":      {nil, api.MaintenanceRequest{Node: "n1"}, "", ""},
 		"another node is": {of(cluster.Scope{Node: "n2"}), api.MaintenanceRequest{Node: "n1"}, "", ""},
-		"the cluster is": {of(cluster.Scope{}), api.MaintenanceRequest{Node: "n1"}, "the cluster is",
+		"the cluster is": {of(cluster.Scope{}), api.MaintenanceRequest{Node: "n1"}, "it is on for the cluster",
 			"`hactl maintenance off --all`"},
 		"the group of it is": {of(cluster.Scope{Group: "g"}), api.MaintenanceRequest{Group: "g", Resource: "r"},
-			"group g is", "g`"},
+			"it is on for group g", "g`"},
 		"a resource of it only": {of(cluster.Scope{Group: "g", Resource: "r"}), api.MaintenanceRequest{Group: "g"}, "", ""},
 	} {
 		c.req.Off = true
