@@ -35,7 +35,7 @@ func setupFlags() []cli.Flag {
 		&cli.StringFlag{Name: "name", Usage: "Set the `NAME` of this node (default: the host name)"},
 		&cli.StringSliceFlag{Name: "address", Aliases: []string{"a"},
 			Usage: "Use `IP` (or a host name) for cluster traffic. Repeat this option for more networks, with the " +
-				"preferred network first"},
+				"preferred network first (default for join: the address from which this machine reaches the member)"},
 		&cli.StringFlag{Name: "role", Value: string(d.Role), Usage: "Set the `ROLE` of this node: member or witness"},
 		&cli.StringFlag{Name: "dir", Value: filepath.Dir(config.NodeFile()),
 			Usage: "Write had.toml and the certificates to `DIR`"},
