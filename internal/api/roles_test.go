@@ -68,7 +68,7 @@ func TestRoutesRequireRole(t *testing.T) {
 	err := route{role: localsock.Operator}.authorize(WithCaller(context.Background(), Caller{
 		Name: func() string { return "anna on n1" }, Role: func() localsock.Role { return localsock.Viewer }}))
 	var e *Error
-	if !errors.As(err, &e) || e.Message != "requires the role operator, but anna on n1 has the role viewer" ||
+	if !errors.As(err, &e) || e.Message != "permission denied: this operation requires the role operator, but anna on n1 has the role viewer" ||
 		!strings.Contains(e.Hint, "hactl user add NAME --role operator") || !strings.Contains(e.Hint, "group had-operator") {
 		t.Errorf("%v: %+v", err, e)
 	}
