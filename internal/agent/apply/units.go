@@ -111,7 +111,7 @@ func checkUnitDependencies(next config.Cluster, owners map[string][]string, resp
 	}
 	slices.Sort(problems)
 	return refuseIfAny(slices.Compact(problems), "remove the dependency from Requires=, Wants= and BindsTo= of the "+
-		"unit, and run `systemctl daemon-reload`",
+		"unit, and reload the systemd configuration",
 		"a unit that runs on every node would start a unit that must run only on the owner")
 }
 
