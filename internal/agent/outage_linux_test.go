@@ -7,17 +7,17 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
-	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
 
 	"hacluster/internal/api"
-	"hacluster/internal/cluster"
+	"hacluster/internal/catalog"
+	"hacluster/internal/incident"
 )
 
-// All nodes go down together. The event log must show how long the group was unavailable: until its service
+// All nodes go down together. The incident must show how long the group was unavailable: until its service
 // had started, regardless of when quorum returned or which node leads (E1).
 func TestOutageOfAllNodesIsRecorded(t *testing.T) {
 	t.Parallel()
@@ -33,7 +33,6 @@ func TestOutageOfAllNodesIsRecorded(t *testing.T) {
 	c.mustWrite(api.ApplyRequest{Config: c.webConfig("") + fmt.Sprintf(
 		"probe = [{ type = \"http\", url = %q, interval = \"200ms\", timeout = \"150ms\" }]\n", web.URL)})
 	served := c.waitOnline("", 0)
-	newest := c.state().Seq
 	for _, name := range c.order {
 		c.nodes[name].stop()
 	}
@@ -57,24 +56,15 @@ func TestOutageOfAllNodesIsRecorded(t *testing.T) {
 	time.Sleep(2 * time.Second) // the service is starting
 	up.Store(true)
 	lasted := time.Since(down)
-	var outages []cluster.Event
-	c.waitFor("the outage is recorded", func() error {
-		outages = nil
-		for _, e := range c.state().Events {
-			if e.Seq > newest && e.Reason.Cause == cluster.CauseOutage {
-				outages = append(outages, e)
-			}
-		}
-		if len(outages) == 0 {
-			return errors.New("no event")
+	var outage incident.Incident
+	c.waitFor("the end of the outage is recorded", func() error {
+		outage, _ = c.state().Incidents.Latest(incident.Key{Code: catalog.GroupDown, Subject: incident.Subject{Group: "web"}})
+		if outage.End.IsZero() {
+			return fmt.Errorf("got %+v", outage)
 		}
 		return nil
 	})
-	text := outages[0].Reason.Message.String()
-	_, length, _ := strings.Cut(text, "(")
-	length, _, _ = strings.Cut(length, ")")
-	if d, err := time.ParseDuration(length); err != nil || len(outages) != 1 || outages[0].Group != "web" ||
-		(d-lasted).Abs() > 3*time.Second || !strings.Contains(text, "svc needed ") {
-		t.Errorf("the outage lasted %v, but the events are %+v", lasted, outages)
+	if recorded := outage.Downtime.Total(time.Now()); (recorded - lasted).Abs() > 3*time.Second {
+		t.Errorf("the outage lasted %v, but %v are recorded: %+v", lasted, recorded, outage)
 	}
 }

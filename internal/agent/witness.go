@@ -97,7 +97,7 @@ func truncateTexts(r cluster.Report) cluster.Report {
 	for _, field := range []*string{&r.NoFilterReason, &r.UnsafeReason, &r.Layers} {
 		*field = text.Abbreviate(*field, maxWitnessTextBytes)
 	}
-	for _, field := range []*string{&r.Node, &r.ID, &r.Version, &r.BootID, &r.Leaderless.Why} {
+	for _, field := range []*string{&r.Node, &r.ID, &r.Version, &r.BootID} {
 		*field = text.Abbreviate(*field, maxWitnessNameBytes)
 	}
 	return r

@@ -112,7 +112,6 @@ const (
 	CmdPlan            CommandKind = "plan"             // SetPlan
 	CmdResolvePlan     CommandKind = "resolve-plan"     // ResolvePlan
 	CmdNote            CommandKind = "note"             // RecordEvent
-	CmdServed          CommandKind = "served"           // MarkAvailable
 	CmdBalancer        CommandKind = "balancer"         // SetBalancerRequest
 	CmdBalancerMembers CommandKind = "balancer-members" // RecordBalancerMembers
 	CmdIncident        CommandKind = "incident"         // UpdateIncidents

@@ -21,29 +21,26 @@ const (
 	RuleOnline      Rule = "online"             // An administrator brings a group or resource online.
 	RuleNotPossible Rule = "not-possible-owner" // The configuration no longer allows the owner.
 	// RuleReconfigure moves a group to a standby that already has new settings, so that the owner can restart.
-	RuleReconfigure    Rule = "reconfigure"
-	RuleNodeLeaving    Rule = "node-leaving"    // The owner is shutting down.
-	RuleStay           Rule = "stay"            // A failed group stays: no node is better, or a limit is reached.
-	RuleRetry          Rule = "retry"           // A failed group is tried again (retry_period_on_failure).
-	RuleConfig         Rule = "config"          // A configuration was applied.
-	RuleNode           Rule = "node"            // A node joined, or was paused, resumed, promoted or removed.
-	RuleObserved       Rule = "observed"        // Informational: for example, a node was lost or is back.
-	RuleEscalation     Rule = "escalation"      // Informational: a node has reported a Step.
-	RuleVIPUnreachable Rule = "vip-unreachable" // Informational: other nodes cannot connect to a healthy service.
-	RuleDiagnostics    Rule = "diagnostics"     // Informational: details about a service that exited or hung.
-	RuleStandby        Rule = "standby"         // Informational: a hot standby has failed or is ready again.
-	RuleNoQuorum       Rule = "no-quorum"       // Informational: the cluster had no quorum for a while.
-	RuleQuorumForce    Rule = "quorum-force"    // An administrator forced one node to continue without quorum.
-	RuleDrained        Rule = "drained"         // Informational: the connections of a switchover have ended.
-	RuleMaintenance    Rule = "maintenance"     // Maintenance mode started, ended or suppressed an action.
-	RuleRolling        Rule = "rolling"         // A rolling run has advanced.
-	RuleBalancer       Rule = "balancer"        // Informational: a node left or rejoined a balancer's rotation.
-	RuleIncident       Rule = "incident"        // Informational: an incident was opened, alerted or resolved.
-	RuleTest           Rule = "test"            // An administrator injects a failure.
-	RulePlan           Rule = "plan"            // A switchover was scheduled or canceled, or a group was pinned.
-	RuleFence          Rule = "fence"           // A node is about to be fenced.
-	RuleFenced         Rule = "fenced"          // A device confirmed the fencing, or a takeover relies on it.
-	RuleFenceFailed    Rule = "fence-failed"    // No device confirmed the fencing.
+	RuleReconfigure Rule = "reconfigure"
+	RuleNodeLeaving Rule = "node-leaving" // The owner is shutting down.
+	RuleStay        Rule = "stay"         // A failed group stays: no node is better, or a limit is reached.
+	RuleRetry       Rule = "retry"        // A failed group is tried again (retry_period_on_failure).
+	RuleConfig      Rule = "config"       // A configuration was applied.
+	RuleNode        Rule = "node"         // A node joined, or was paused, resumed, promoted or removed.
+	RuleObserved    Rule = "observed"     // Informational: for example, a node was lost or is back.
+	RuleEscalation  Rule = "escalation"   // Informational: a node has reported a Step.
+	RuleDiagnostics Rule = "diagnostics"  // Informational: details about a service that exited or hung.
+	RuleQuorumForce Rule = "quorum-force" // An administrator forced one node to continue without quorum.
+	RuleDrained     Rule = "drained"      // Informational: the connections of a switchover have ended.
+	RuleMaintenance Rule = "maintenance"  // Maintenance mode started, ended or suppressed an action.
+	RuleRolling     Rule = "rolling"      // A rolling run has advanced.
+	RuleBalancer    Rule = "balancer"     // Informational: a node left or rejoined a balancer's rotation.
+	RuleIncident    Rule = "incident"     // Informational: an incident was opened, alerted or resolved.
+	RuleTest        Rule = "test"         // An administrator injects a failure.
+	RulePlan        Rule = "plan"         // A switchover was scheduled or canceled, or a group was pinned.
+	RuleFence       Rule = "fence"        // A node is about to be fenced.
+	RuleFenced      Rule = "fenced"       // A device confirmed the fencing, or a takeover relies on it.
+	RuleFenceFailed Rule = "fence-failed" // No device confirmed the fencing.
 )
 
 // Reason explains a decision (guarantee E1). The comments on its fields are published in docs/cli.md.
@@ -74,23 +71,16 @@ const (
 
 // Causes of events about a service.
 const (
-	CauseDown           Cause = "down"            // The service has been unavailable for a while.
-	CauseOutage         Cause = "outage"          // The service is available again on the same node.
-	CauseServed         Cause = "served"          // An incident has ended, but not on the node where it started.
-	CauseBlocked        Cause = "blocked"         // The service cannot be stopped, and an administrator is needed.
-	CauseStandbyBlocked Cause = "standby-blocked" // Like CauseBlocked, but on a standby. The group may be available.
-	CauseCleared        Cause = "cleared"         // A blocked service is now verified to have stopped.
-	CauseKilled         Cause = "killed"          // The agent or the supervisor killed the service.
-	CauseProbe          Cause = "probe"           // A probe has never passed, so it may be misconfigured.
+	CauseBlocked Cause = "blocked" // The service cannot be stopped, and an administrator is needed.
+	CauseCleared Cause = "cleared" // A blocked service is now verified to have stopped.
+	CauseKilled  Cause = "killed"  // The agent or the supervisor killed the service.
 )
 
 // Causes of events about a node.
 const (
-	CauseReady     Cause = "ready"      // The node or its standby is back.
-	CauseStopped   Cause = "stopped"    // The node is unreachable after its agent announced that it would stop.
-	CauseFlapping  Cause = "flapping"   // The node is lost repeatedly, which has already been reported.
-	CauseStillDown Cause = "still-down" // A node that was lost with CauseStopped or CauseFlapping has not returned.
-	CauseWitness   Cause = "witness"    // The removed node was a witness, and may only return as one.
+	CauseReady   Cause = "ready"   // The node is back.
+	CauseStopped Cause = "stopped" // The node is unreachable after its agent announced that it would stop.
+	CauseWitness Cause = "witness" // The removed node was a witness, and may only return as one.
 )
 
 // Causes of events about fencing.
@@ -128,7 +118,3 @@ type Event struct {
 	// for the kind incident: the incident, and whether it was opened, alerted or resolved
 	Incident *incident.Change `json:"incident,omitempty"`
 }
-
-// DelaysNotification reports whether the loss of a node with this cause is notified only if the node stays
-// down.
-func (c Cause) DelaysNotification() bool { return c == CauseStopped || c == CauseFlapping }

@@ -74,7 +74,6 @@ type Leaderless struct {
 	Since    time.Time `json:"since,omitzero"`
 	Until    time.Time `json:"until,omitzero"`
 	Rebooted bool      `json:"rebooted,omitempty"` // whether the machine booted during the period
-	Why      string    `json:"why,omitempty"`      // the cause, as far as the node knows it
 }
 
 // Fault classifies what is wrong with a group on its owner or on a standby.
@@ -217,6 +216,11 @@ type ResourceReport struct {
 	MayStillRun bool `json:"may_still_run,omitempty"`
 	// Ineligible explains why a hot standby resource is not started.
 	Ineligible string `json:"ineligible,omitempty"`
+}
+
+// IsHealthy reports whether the resource is online, and has no probes or passes them without a warning.
+func (r ResourceReport) IsHealthy() bool {
+	return r.State == StateOnline && (r.Health == "" || r.Health == HealthHealthy)
 }
 
 // Equal reports whether two reports have the same content. It is written out because it runs in every round: with a

@@ -42,9 +42,6 @@ const (
 	StepLink StepKind = "link"
 )
 
-// HadToStart is the Step.Why of an outage that consists only of the first start after a failover.
-const HadToStart = "it had to start first"
-
 // Step is something that a node has done or observed. The node keeps reporting it until it appears in the
 // history.
 type Step struct {

@@ -13,8 +13,8 @@ import (
 // The owner measures because only the owner sees everything: a leader knows nothing about the time without quorum.
 
 const (
-	// minReportedOutage is the shortest outage that is reported, unless a resource has failed or the outage follows
-	// another one within cluster.SteadyAfter.
+	// minReportedOutage is the shortest outage that is reported, unless a resource has failed, the outage began
+	// before the agent started, or it follows another one within cluster.SteadyAfter.
 	minReportedOutage = time.Second
 	// maxReportedOutages limits cluster.GroupReport.Outages.
 	maxReportedOutages = 16
@@ -139,7 +139,7 @@ func (m *outageMeter) end(now, wall time.Time) {
 	// The length comes from the boot-time clock, because the wall clock is often stepped after a boot.
 	last.Period = incident.Period{From: wall.Add(-length), To: wall}
 	m.startedAt = time.Time{}
-	if length < minReportedOutage && last.Symptom.State != cluster.StateFailed && !isRepeated {
+	if length < minReportedOutage && !isRepeated && !last.AtAgentStart && last.Symptom.State != cluster.StateFailed {
 		m.outages = m.outages[:len(m.outages)-1]
 		return
 	}

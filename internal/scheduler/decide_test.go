@@ -154,7 +154,7 @@ func (fx *fixture) decide() Decision {
 func formatCommands(d Decision) string {
 	var out []string
 	for _, c := range d.Commands {
-		if c.Group() != "" && c.Reason.Rule != cluster.RuleStandby { // Standby events have their own tests.
+		if c.Group() != "" {
 			out = append(out, strings.Replace(formatCommand(c), " web", "", 1)+" by "+string(c.Reason.Rule))
 		}
 	}

@@ -101,7 +101,7 @@ func (ins *inspector) unrecordedOutages(g *cluster.GroupPolicy, gs cluster.Group
 		if gs.Phase == cluster.PhaseOwned {
 			o.From = latest(o.From, earliest(gs.Since, ins.snap.View.Wall)) // This limits the error if the clock is behind.
 		}
-		if leaderless := ins.snap.View.Nodes[gs.Owner].Report.Leaderless; o.AtAgentStart && leaderless.Rebooted {
+		if leaderless := ins.snap.View.Nodes[gs.Owner].Report.Leaderless; o.AtAgentStart && !leaderless.Since.IsZero() {
 			o.From = earliest(o.From, leaderless.Since)
 		}
 		if o.IsOngoing() {

@@ -32,7 +32,7 @@ func (fx *fixture) setLeaderless(of map[string][2]int, off bool) {
 		v.Report.Leaderless = (cluster.Leaderless{})
 		if ago != [2]int{} {
 			v.Report.Leaderless = cluster.Leaderless{Since: fx.view.Wall.Add(-time.Duration(ago[0]) * time.Second),
-				Until: fx.view.Wall.Add(-time.Duration(ago[1]) * time.Second), Rebooted: off, Why: "its machine was off"}
+				Until: fx.view.Wall.Add(-time.Duration(ago[1]) * time.Second), Rebooted: off}
 		}
 		fx.view.Nodes[node] = v
 	}

@@ -3,16 +3,16 @@
 package e2e
 
 import (
-	"regexp"
-	"strings"
 	"testing"
 	"time"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
+	"hacluster/internal/incident"
 	"hacluster/test/lab"
 )
 
-// All nodes lose power. Whichever node boots first, an event must report the length of the outage, including
+// All nodes lose power. Whichever node boots first, an incident must report the length of the outage, including
 // the start of the service (E1).
 func TestClusterWidePowerFailureIsRecorded(t *testing.T) {
 	t.Parallel()
@@ -35,9 +35,7 @@ func TestClusterWidePowerFailureIsRecorded(t *testing.T) {
 			time.Sleep(2 * time.Second) // The machines boot at different speeds.
 		}
 		f.mustBeReady()
-		if text := f.expectOutageEvent(lastSeq, since); !strings.Contains(text, "service needed ") {
-			t.Errorf("%s last: the start of the service is not reported: %s", last, text)
-		}
+		f.expectOutage(lastSeq, since)
 	}
 }
 
@@ -58,7 +56,7 @@ func TestRecordedOutageSpansConfigChanges(t *testing.T) {
 	now, err := f.Owner(f.ctx)
 	f.must(err)
 	if now == owner {
-		f.expectOutageEvent(lastSeq, since)
+		f.expectOutage(lastSeq, since)
 		return
 	}
 	// Both nodes started the service, and the standby was faster. The failover event then reports the outage.
@@ -76,33 +74,30 @@ func TestRecordedOutageSpansConfigChanges(t *testing.T) {
 	t.Log("a failover has ended it")
 }
 
-var outageLength = regexp.MustCompile(`(?:\(|after )([0-9.ms]+)`)
-
-// expectOutageEvent checks that exactly one event after lastSeq reports an outage, with the length that the
-// client measured. It returns the text of the event.
-func (f *fixture) expectOutageEvent(lastSeq uint64, since time.Time) string {
+// expectOutage checks that exactly one outage was recorded after the event lastSeq, with the length that the client
+// measured. It returns that incident.
+func (f *fixture) expectOutage(lastSeq uint64, since time.Time) incident.Incident {
 	f.t.Helper()
 	report, err := f.Client.Report(since)
 	f.must(err)
-	var reported []string
-	for _, e := range f.events("witness") {
-		if e.Seq > lastSeq {
-			f.t.Logf("%d %s %s %s", e.Seq, e.Group, e.Reason.Rule, e.Reason.Message.String())
+	var outages []incident.Incident
+	f.eventually("the outage is resolved", func() (bool, string) {
+		outages = resolvedOutages(f.eventsSince(lastSeq))
+		return len(outages) > 0, ""
+	})
+	recorded := outages[0].Downtime.Total(time.Now())
+	f.t.Logf("clients got no response for %s, and %s are recorded", report.Gap.Round(time.Millisecond), recorded)
+	if len(outages) != 1 || (recorded-report.Gap).Abs() > 3*time.Second {
+		f.t.Errorf("got %+v", outages)
+	}
+	return outages[0]
+}
+
+func resolvedOutages(events []cluster.Event) (outages []incident.Incident) {
+	for _, e := range events {
+		if c := e.Incident; c != nil && c.Transition == incident.Resolved && c.Incident.Code == catalog.GroupDown {
+			outages = append(outages, c.Incident)
 		}
-		if e.Seq > lastSeq && e.Group == Group && e.Reason.Cause == cluster.CauseOutage {
-			reported = append(reported, e.Reason.Message.String())
-		}
 	}
-	f.t.Logf("clients were without an answer for %s", report.Gap.Round(time.Millisecond))
-	if len(reported) != 1 {
-		f.t.Fatalf("%d outages are reported: %q", len(reported), reported)
-	}
-	found := outageLength.FindStringSubmatch(reported[0])
-	if found == nil {
-		f.t.Fatalf("it has no length: %s", reported[0])
-	}
-	if lasted, err := time.ParseDuration(found[1]); err != nil || (lasted-report.Gap).Abs() > 3*time.Second {
-		f.t.Errorf("it was %s, and is reported as %s", report.Gap, reported[0])
-	}
-	return reported[0]
+	return outages
 }

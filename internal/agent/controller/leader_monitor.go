@@ -64,7 +64,6 @@ func (l *LeaderMonitor) IsStarting() bool {
 type openGap struct {
 	since    time.Time // on LeaderMonitor.Clock
 	rebooted bool
-	why      string
 }
 
 // initialGap returns the period since the previous process last knew a leader.
@@ -73,13 +72,13 @@ func (l *LeaderMonitor) initialGap() *openGap {
 	info, statErr := os.Stat(l.File)
 	bootID, readErr := os.ReadFile(l.File)
 	if statErr != nil || readErr != nil {
-		return &openGap{since: now, why: "it had no leader"}
+		return &openGap{since: now}
 	}
 	since := now.Add(-max(0, time.Since(info.ModTime())))
 	if strings.TrimSpace(string(bootID)) != clock.BootID() {
-		return &openGap{since: since, rebooted: true, why: "it was powered off or had no leader"}
+		return &openGap{since: since, rebooted: true}
 	}
-	return &openGap{since: since, why: "its agent was not running or had no leader"}
+	return &openGap{since: since}
 }
 
 // Run monitors the leadership until ctx is canceled.
@@ -104,9 +103,9 @@ func (l *LeaderMonitor) Run(ctx context.Context) {
 			l.endGap(gap, now)
 			gap = nil
 		case !hasLeader && gap == nil:
-			gap = &openGap{since: now, why: "it had no leader"}
+			gap = &openGap{since: now}
 			if stalled {
-				gap = &openGap{since: lastCheck, why: "it was paused, was blocked by a disk or had no leader"}
+				gap = &openGap{since: lastCheck}
 			}
 			l.lostAt.Store(&gap.since)
 		}
@@ -128,7 +127,7 @@ func (l *LeaderMonitor) Run(ctx context.Context) {
 func (l *LeaderMonitor) endGap(gap *openGap, now time.Time) {
 	if length := now.Sub(gap.since); length >= l.Timing.Current().Patient {
 		until := time.Now().UTC().Round(0)
-		period := cluster.Leaderless{Since: until.Add(-length), Until: until, Rebooted: gap.rebooted, Why: gap.why}
+		period := cluster.Leaderless{Since: until.Add(-length), Until: until, Rebooted: gap.rebooted}
 		l.latest.Store(&endedGap{period: period, at: now})
 		l.OnChange()
 	}
