@@ -32,7 +32,7 @@ func resourceCommand(e *env) *cli.Command {
 					})},
 			resourceShowCommand(e),
 			{Name: "online", Aliases: []string{"start"}, Usage: "Bring a resource online", ArgsUsage: "RESOURCE",
-				Description: "Also starts a resource that was stopped outside the cluster, for example with systemctl.",
+				Description: "Also starts a resource that was stopped with the service manager of the operating system.",
 				UsageText:   "hactl resource online tomcat --node tomcat2 --wait",
 				Flags:       []cli.Flag{nodeFlag("Start the resource only on `NODE` (default: all nodes)"), waitFlag, e.dryRunFlag()},
 				Action:      setState(false)},

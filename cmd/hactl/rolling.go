@@ -20,14 +20,14 @@ import (
 
 func rollingCommand(e *env) *cli.Command {
 	return &cli.Command{Name: "rolling", Usage: "Patch or deploy one node at a time, without downtime",
-		UsageText: "hactl rolling run -- ssh {node} apt-get -y upgrade\nhactl rolling status",
+		UsageText: "hactl rolling run -- ssh {node} ./install-updates\nhactl rolling status",
 		Subcommands: []*cli.Command{
 			{Name: "run", Usage: "Drain each node, run a command for it, and resume it", ArgsUsage: "-- COMMAND...",
 				Description: "COMMAND runs on this machine, once for each node. {node} and {address} are replaced with the " +
 					"name and the address of that node, which are also in the environment variables HAD_NODE and " +
 					"HAD_ADDRESS.",
 				UsageText: "hactl rolling run -- ansible-playbook patch.yml --limit {node}\n" +
-					"hactl rolling run --reboot -- ssh {address} systemctl reboot",
+					"hactl rolling run --reboot -- ssh {address} shutdown -r now",
 				Flags: []cli.Flag{
 					&cli.StringFlag{Name: "nodes",
 						Usage: "Process only `NODES`, separated by commas (default: all nodes, witnesses first and owners last)"},

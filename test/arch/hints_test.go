@@ -13,8 +13,9 @@ var linuxWords = regexp.MustCompile(`\b(systemctl|journalctl|apt|apt-get|dnf|sud
 
 // linuxOnlyFiles have no _linux suffix, but their messages never appear on Windows.
 var linuxOnlyFiles = map[string]bool{
-	"resources/systemd.go":           true,
-	"internal/text/commands_unix.go": true,
+	"internal/catalog/incidents_systemd.go": true,
+	"resources/systemd.go":                  true,
+	"internal/text/commands_unix.go":        true,
 }
 
 // Advice in portable code must also work on Windows. Package internal/text has the commands for each system.
