@@ -54,11 +54,10 @@ func (cmd *runCommand) command() *cli.Command {
 			signal.Notify(make(chan os.Signal, 1), syscall.SIGHUP)
 			return cmd.run(c.Context, c.App.ErrWriter, signals)
 		},
-		Description: "A small parent, the supervisor, starts the agent, starts it again when it dies or freezes, and takes " +
-			"away\n" +
-			"what this node holds when its lease ends.\n" +
-			"SIGTERM hands over what this node owns and ends the agent; while systemd restarts it, it only ends:\n" +
-			"what runs goes on under its lease. SIGUSR1 always only ends it. SIGHUP does nothing."}
+		Description: "The agent runs under a supervisor process. The supervisor restarts the agent if it crashes or hangs, " +
+			"and releases the resources of this node if the lease expires.\n\n" +
+			"SIGTERM moves the groups to other nodes and then stops the agent. SIGUSR1, or a restart through systemd, " +
+			"stops only the agent, and the resources keep running while the lease is valid. SIGHUP is ignored."}
 }
 
 // run loads the configuration and then acts as the agent if a supervisor started this process or --alone is

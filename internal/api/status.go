@@ -270,8 +270,8 @@ func (st Status) FindGroup(name string) (GroupStatus, error) {
 		names = append(names, g.Name)
 	}
 	if len(names) == 0 && st.Stale {
-		return GroupStatus{}, Errorf(CodeNoQuorum, "hactl status shows who is missing",
-			"this node does not know the groups before it has heard a leader")
+		return GroupStatus{}, Errorf(CodeNoQuorum, "run `hactl status` to see which nodes are down",
+			"the groups are unknown until this node can reach a leader")
 	}
 	return GroupStatus{}, UnknownNameError("group", name, names)
 }
@@ -340,6 +340,6 @@ func (q Quorum) Summary() string {
 
 // OneDiskWarning explains Reply.StoredOnlyOn.
 func OneDiskWarning(node string) string {
-	return "this change is on one disk only, on " + node + ". It is lost if you force the quorum on the other member " +
+	return "this change is stored only on " + node + ". It is lost if you force quorum on the other member " +
 		"before that member has reconnected."
 }

@@ -99,7 +99,7 @@ func (d Difference) Text() string {
 		return d.Key + " must be unique to each node, but is the same on both"
 	}
 	if d.Key == "" {
-		return "has other contents"
+		return "has different contents"
 	}
 	return d.Key + " differs"
 }

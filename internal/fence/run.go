@@ -401,5 +401,5 @@ func (op *operation) recordAttempt(d Device, action Action, try int, a callResul
 	}
 	op.report.Attempts = append(op.report.Attempts, t)
 	op.fencer.log.Debug("fence agent exited", "node", op.req.Node, "epoch", op.req.Epoch, "device", d.Name, "action", action,
-		"try", try, "exit", a.exitCode, "state", t.State, "took", a.took, "evidence", a.output, "err", a.err)
+		"try", try, "exit", a.exitCode, "state", t.State, "took", a.took, "output", a.output, "err", a.err)
 }

@@ -104,7 +104,7 @@ func (f *Filter) SetUp() error {
 // Guard starts filtering the VIPs, which blocks them until OpenUntil. Call it before adding a VIP to an
 // interface. For a VIP that is already in use, call OpenUntil first.
 func (f *Filter) Guard(addrs ...netip.Addr) error {
-	return f.changeElements("guarding", addrs, func(c transaction, family familySets, e []nftables.SetElement) error {
+	return f.changeElements("filtering", addrs, func(c transaction, family familySets, e []nftables.SetElement) error {
 		return c.SetAddElements(family.managed, e)
 	})
 }
@@ -112,7 +112,8 @@ func (f *Filter) Guard(addrs ...netip.Addr) error {
 // Unguard stops filtering the VIPs. Call it after removing them from the node. VIPs that are not guarded are
 // ignored.
 func (f *Filter) Unguard(addrs ...netip.Addr) error {
-	return f.changeElements("ungating", addrs, func(c transaction, family familySets, e []nftables.SetElement) error {
+	return f.changeElements("removing the filter for", addrs, func(c transaction, family familySets,
+		e []nftables.SetElement) error {
 		// Deleting a missing element would abort the transaction; adding an existing one does nothing.
 		return errors.Join(c.SetAddElements(family.managed, e), c.SetDeleteElements(family.managed, e))
 	})
@@ -121,7 +122,7 @@ func (f *Filter) Unguard(addrs ...netip.Addr) error {
 // Shut closes the filter for the VIPs immediately and verifies the result. Later renewals fail with
 // ErrClosed. Shut is idempotent.
 func (f *Filter) Shut(addrs ...netip.Addr) error {
-	err := f.changeElements("closing the nftables filter for", addrs, queueShut)
+	err := f.changeElements("blocking", addrs, queueShut)
 	if err != nil {
 		return err
 	}
@@ -153,12 +154,12 @@ func (f *Filter) CheckShut(addrs ...netip.Addr) error {
 			}
 			left, err := f.listSet(s)
 			if err != nil {
-				return fmt.Errorf("closing the nftables filter: %w", err)
+				return fmt.Errorf("blocking virtual IPs in the nftables filter: %w", err)
 			}
 			for _, a := range addrs {
 				//safeguard:gate-shut-unread
 				if _, exists := left[nl.Canonical(a)]; exists {
-					return fmt.Errorf("closing the nftables filter for %s: the filter still allows traffic", a)
+					return fmt.Errorf("blocking %s: the nftables filter still allows traffic", a)
 				}
 			}
 		}
@@ -250,13 +251,13 @@ func (f *Filter) setChunkDeadline(addrs []netip.Addr, until time.Time, mayOpen b
 			break
 		}
 		if !errors.Is(err, unix.ENOENT) {
-			return fmt.Errorf("opening the nftables filter: %w", err)
+			return fmt.Errorf("unblocking virtual IPs in the nftables filter: %w", err)
 		}
 
 		// ENOENT does not say what is missing. If it is neither a table nor a VIP's proof, it is the ticket.
 		open, err := f.openAddrs()
 		if err != nil {
-			return fmt.Errorf("opening the nftables filter: %w", err)
+			return fmt.Errorf("unblocking virtual IPs in the nftables filter: %w", err)
 		}
 		var retry []netip.Addr
 		for _, a := range addrs {
@@ -268,7 +269,7 @@ func (f *Filter) setChunkDeadline(addrs []netip.Addr, until time.Time, mayOpen b
 		}
 		ticketExpired := len(retry) == len(addrs)
 		if ticketExpired && attempt >= MaxAttempts {
-			return fmt.Errorf("opening the nftables filter: %w: the update took longer than %v in each of %d attempts",
+			return fmt.Errorf("unblocking virtual IPs in the nftables filter: %w: the update took longer than %v in each of %d attempts",
 				ErrLate, ticketTimeout, attempt)
 		}
 		addrs = retry

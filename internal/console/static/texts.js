@@ -18,7 +18,7 @@ const table = {
   servedYes: "All {n} groups are online",
   servedOne: "{group} is online on {owner}",
   servedNo: "Down: {groups}",
-  servedNone: "No groups are configured. To add one, run hactl apply",
+  servedNone: "No groups are configured. To add one, run hactl protect or hactl apply",
   spare: "Redundancy",
   spareYes: "Tolerates the failure of any one node",
   spareLast: "one more node failure would cause a loss of quorum",
