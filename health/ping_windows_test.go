@@ -6,7 +6,7 @@ import (
 )
 
 func TestPingOnWindows(t *testing.T) {
-	expect(t, runCheck(t, Spec{Kind: KindPing, Host: "127.0.0.1", Timeout: 5 * time.Second}), Pass, "127.0.0.1 answered")
+	expect(t, runCheck(t, Spec{Kind: KindPing, Host: "127.0.0.1", Timeout: 5 * time.Second}), Pass, "received an echo reply from 127.0.0.1")
 	// 198.51.100.0/24 is reserved for documentation (RFC 5737).
 	if a := runCheck(t, Spec{Kind: KindPing, Host: "198.51.100.1", Timeout: time.Second}); a.Outcome == Pass {
 		t.Errorf("nobody answered: %+v", a)

@@ -21,10 +21,10 @@ func TestProcessOnWindows(t *testing.T) {
 	}{
 		{Spec{Process: strings.ToUpper(own)}, Pass, "is running"},
 		{Spec{Process: strings.TrimSuffix(own, ".exe")}, Pass, "is running"},
-		{Spec{Process: "nobody.exe"}, Fail, `no process "nobody.exe"`},
+		{Spec{Process: "nobody.exe"}, Fail, `no process named "nobody.exe"`},
 		{Spec{PIDFile: file}, Pass, "is running"},
 		{Spec{PIDFile: file, Process: own}, Pass, "is running"},
-		{Spec{PIDFile: file, Process: "nobody"}, Fail, `not "nobody"`},
+		{Spec{PIDFile: file, Process: "nobody"}, Fail, `expected "nobody"`},
 		{Spec{PIDFile: file + ".none"}, Fail, "does not exist"},
 	} {
 		c.spec.Kind = KindProcess

@@ -363,8 +363,8 @@ func TestPageToleratesFailedRequests(t *testing.T) {
 	s.backend.Update(func(st *api.Status) { st.Groups[0].Owner = "tomcat2" })
 	until("after a click without an end", `document.body.innerText.includes("on tomcat2")`)
 
-	s.backend.Update(func(st *api.Status) { st.Groups[0].State, st.Groups[0].Resources = "pending", nil })
-	until("a failover that hangs", `document.querySelector(".answers").innerText.includes("No: idm, batch")`)
+	s.backend.Update(func(st *api.Status) { st.Groups[0].State, st.Groups[0].Availability = "pending", cluster.Down })
+	until("a failover that hangs", `document.querySelector(".answers").innerText.includes("Down: idm, batch")`)
 
 	run(`fault = (path, real) =>
 			path.includes("/a/") ? real().then(r => new Promise(go => globalThis.late = () => go(r))) : undefined

@@ -229,7 +229,7 @@ func TestSystemdSysVUnitIgnoresALaterSession(t *testing.T) {
 
 func TestSystemdFreezeReportsAStoppedUnit(t *testing.T) {
 	g, _ := guardedUnit(t, script, "", nil)
-	drivertest.WantError(t, g.Freeze(t.Context(), clock.Now()), nil, "is not running")
+	drivertest.WantError(t, g.Freeze(t.Context(), clock.Now()), nil, "has no running processes")
 }
 
 // A process inside the unit may be the service, so the session is only suspicious.

@@ -312,7 +312,7 @@ func TestSystemdStopReportsLeftovers(t *testing.T) {
 		}
 		return file != ""
 	})
-	drivertest.WantError(t, d.Stop(context.Background(), 1), proc.ErrStillRunning, "left behind 1 of its processes")
+	drivertest.WantError(t, d.Stop(context.Background(), 1), proc.ErrStillRunning, "1 of its processes are still running")
 	if st := drivertest.WantStatus(t, d, false, true); !st.Leftovers {
 		t.Fatalf("got %+v, want the child in it", st)
 	}

@@ -138,7 +138,7 @@ func (c *Cluster) expectValidationPasses(ctx context.Context, t *testing.T) {
 	// The leader polls Apache every few seconds, so its data may be from before the Tomcats started.
 	if err := c.waitUntil(ctx, "the cluster has seen its Tomcats behind httpd", func() (bool, string) {
 		out, _ := c.Hactl(ctx, Nodes[0], "status")
-		return !strings.Contains(out, "has no available member"), out
+		return !strings.Contains(unwrapLines(out), "has no available member"), out
 	}); err != nil {
 		t.Error(err)
 	}

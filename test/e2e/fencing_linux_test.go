@@ -287,7 +287,7 @@ func (s *powerStrip) checkFailedFenceFallsBackToLease(t *testing.T) {
 	}
 	failed := findEvent(events, "note", cluster.RuleFenceFailed)
 	if text := strings.Join(catalog.Strings(failed.Reason.Evidence), "\n"); failed.Node != owner ||
-		!strings.Contains(text, "strip (fence_strip, level 1) off, try 1") ||
+		!strings.Contains(text, "strip (fence_strip, level 1) off, attempt 1") ||
 		!strings.Contains(text, "unable to connect to the strip") {
 		t.Errorf("it is recorded as %+v", failed)
 	}

@@ -44,7 +44,7 @@ func TestSystemdManualStopAndRestart(t *testing.T) {
 	}
 	failovers := func() int {
 		c.readyOwner(ctx, t)
-		out, _ := c.Hactl(ctx, Nodes[0], "events")
+		out, _ := c.Hactl(ctx, Nodes[0], "events", "--since", "0")
 		return strings.Count(out, "failover")
 	}
 	before := failovers() // The initial start may have caused a failover.
@@ -70,12 +70,12 @@ func TestSystemdManualStopAndRestart(t *testing.T) {
 	c.readyOwner(ctx, t)
 
 	off = expectMove("systemctl stop apache2", "stop")
-	hactl("goes online on "+off, "resource", "online", "apache", "--node", off)
+	hactl("is going online on "+off, "resource", "online", "apache", "--node", off)
 	c.readyOwner(ctx, t)
 	expectOutput(ctx, t, c, off, "active", "systemctl", "is-active", ApacheUnit)
 	hactl("apache is offline on "+off, "resource", "offline", "apache", "--node", off, "--wait", "--yes")
 	expectOutput(ctx, t, c, off, "inactive", "systemctl", "is-active", ApacheUnit)
-	hactl("goes online", "resource", "online", "apache")
+	hactl("is going online", "resource", "online", "apache")
 	if n := failovers() - before; n > 0 {
 		out, _ := c.Hactl(ctx, Nodes[0], "events")
 		t.Errorf("something counted as a failure:\n%s", out)

@@ -118,8 +118,8 @@ func checkMissingUnitIsReported(ctx context.Context, t *testing.T, c *Cluster) {
 	}
 	unit("tomcat01.service")
 	for _, args := range [][]string{{"apply", "--dry-run", file}, {"apply", file}} {
-		want := "group.resource.unit: unit tomcat01.service is not installed on tomcat1 and tomcat2: " +
-			`did you mean "tomcat10.service"?`
+		want := "group.resource.unit: unit tomcat01.service is not installed on tomcat1 and tomcat2. " +
+			`Did you mean "tomcat10.service"?`
 		// Retry, because had omits the suggestion if a busy systemd lists its units too slowly.
 		if err := c.waitUntil(ctx, "hactl names the right unit", func() (bool, string) {
 			out, err := c.Hactl(ctx, Nodes[0], args...)

@@ -107,7 +107,7 @@ func TestVIPConflictWithForeignHost(t *testing.T) {
 	for _, command := range []string{"status", "validate", "events"} {
 		if err := c.waitUntil(ctx, command+" names the machine", func() (bool, string) {
 			out, _ := c.Hactl(ctx, Nodes[1], "-o", "json", command)
-			return strings.Contains(out, mac+" uses "+c.VIP.Addr().String()), out
+			return strings.Contains(out, mac+" also answers for "+c.VIP.Addr().String()), out
 		}); err != nil {
 			t.Fatal(err)
 		}

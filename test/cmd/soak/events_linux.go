@@ -124,7 +124,7 @@ func mountSmallDisk(l *lab.Lab) error { return l.Node(smallDiskNode).MountSmallD
 func fillDisk(ctx context.Context, c *e2e.Cluster, _ string) error {
 	_, err := c.Shell(ctx, smallDiskNode, "sh", "-c", "fallocate -l "+
 		"$(($(df --output=avail -k /var/lib | tail -n 1) - 40960))K "+fillerFile+
-		" && timeout 60 sh -c 'until hactl status | grep -q \"almost full\"; do sleep 1; done'")
+		" && timeout 60 sh -c 'until hactl status | grep -q disk-almost-full; do sleep 1; done'")
 	return err
 }
 
