@@ -427,7 +427,7 @@ func TestResolveReadsKernelState(t *testing.T) {
 	}
 	_, err := w.m1.Resolve(Spec{Group: "web", Resource: "ip", Address: mustPrefix("198.19.0.9/24")})
 	want := "finding the interface of VIP 198.19.0.9/24 (web/ip): no matching network interface: no interface has an address in " +
-		"198.19.0.0/24; there are: eth0 (198.18.0.1/24, fd00:18::1/64); set interface = \"...\" or correct the address"
+		"198.19.0.0/24. Available interfaces: eth0 (198.18.0.1/24, fd00:18::1/64). Correct the address or set interface = \"...\""
 	if err == nil || err.Error() != want {
 		t.Errorf("got  %v\nwant %s", err, want)
 	}

@@ -326,7 +326,7 @@ func (fx *watchdogFixture) checkHungAgent() {
 		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 		defer cancel()
 		out, _ := exec.CommandContext(ctx, fx.path("hactl"), "--socket", fx.path("run/had.sock"), "events",
-			"--long").CombinedOutput()
+			"-o", "json").CombinedOutput()
 		return strings.Contains(string(out), "the supervisor on n1 enforced the lease of resource svc")
 	})
 }

@@ -52,7 +52,7 @@ func TestApplySelectsKernelLease(t *testing.T) {
 	}
 	d.reportFilter("c", "no nf_tables")
 	r, err := apply(text)
-	if err != nil || !r.Unchanged || !strings.Contains(r.Message, "because node c: no nf_tables") {
+	if err != nil || !r.Unchanged || !strings.Contains(r.Message, "because node c does not support the nftables filter: no nf_tables") {
 		t.Fatalf("while c cannot: %+v, %v", r, err)
 	}
 	gate := strings.Replace(text, `timing = "lan"`, "timing = \"lan\"\nlease_enforcement = \"gate\"", 1)

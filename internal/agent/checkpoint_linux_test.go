@@ -239,7 +239,7 @@ func TestUnreadableConfigCausesFailover(t *testing.T) {
 		t.Errorf("the leader cannot send notifications: %v, %+v", err, told)
 	}
 	_, err := c.write(api.MoveRequest{Group: "web", Node: owner.name})
-	if err == nil || !strings.Contains(err.Error(), "cannot parse the current configuration") {
+	if err == nil || !strings.Contains(err.Error(), "cannot read the current configuration") {
 		t.Errorf("the group is moved back: %v", err)
 	}
 }

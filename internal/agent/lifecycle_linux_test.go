@@ -252,7 +252,8 @@ func (c *testCluster) checkStatusOnAllNodes(t *testing.T) {
 func (c *testCluster) checkEventLog(t *testing.T) {
 	want := c.state().Events
 	for i, e := range want {
-		if e.Seq != uint64(i+1) || e.Reason.Message.String() == "" || e.Time.IsZero() {
+		isExplained := !e.Reason.Message.IsZero() || e.Incident != nil
+		if e.Seq != uint64(i+1) || !isExplained || e.Time.IsZero() {
 			t.Errorf("event %d: %+v", i, e)
 		}
 	}

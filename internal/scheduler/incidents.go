@@ -25,12 +25,20 @@ type inspector struct {
 	wake       time.Time               // on the wall clock
 }
 
+// unconfiguredSuspectAfter is how long the report of a node counts as current while there is no timing profile.
+const unconfiguredSuspectAfter = 5 * time.Second
+
 // trackIncidents proposes the update that makes the open incidents equal to what is wrong.
 func (d *decider) trackIncidents(groups []cluster.GroupPolicy) {
-	if d.snap.Policy.SuspectAfter == 0 {
-		return // Before the first configuration, no node counts as reachable.
+	snap, pl := d.snap, d.placer
+	if snap.Policy.SuspectAfter == 0 {
+		// Before the first configuration no node counts as reachable, but the nodes can already have problems.
+		policy := snap.Policy
+		policy.SuspectAfter = unconfiguredSuspectAfter
+		snap = newSnapshot(policy, snap.State, snap.View, snap.Now)
+		pl = newPlacer(snap)
 	}
-	ins := newInspector(d.snap, d.placer, d.omitted)
+	ins := newInspector(snap, pl, d.omitted)
 	ins.inspectQuorumLoss()
 	vipReporters := ins.vipUnreachableFrom()
 	for i := range groups {

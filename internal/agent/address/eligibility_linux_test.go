@@ -90,9 +90,9 @@ func TestVIPFollowsSubnet(t *testing.T) {
 	testutil.Run(t, "ip", "-n", mine, "link", "set", "far", "up")
 	testutil.Run(t, "ip", "-n", mine, "link", "set", "eth1", "up")
 	addr("add", "198.18.0.9/24", "dev", "eth1")
-	status("two interfaces fit", "on eth0; once released, the virtual IP cannot be added to this node again: ", true)
+	status("two interfaces fit", "eth0; once released, the virtual IP cannot be added to this node again: ", true)
 	addr("del", "198.18.0.1/24", "dev", "eth0")
-	status("the subnet has moved", "on eth0, but its subnet is on eth1", false)
+	status("the subnet has moved", "assigned to eth0, but its subnet is on eth1", false)
 	if !a.IsOrphaned() {
 		t.Error("it counts as gone while it is here")
 	}
@@ -149,7 +149,7 @@ func TestFailureClearsWhenConflictEnds(t *testing.T) {
 		t.Fatal("started")
 	}
 	failed := reconcile.Resource{State: cluster.StateFailed}
-	if lr := a.AddEligibility(failed); !strings.HasPrefix(lr.Ineligible, "in use by ") || !lr.AddressConflict ||
+	if lr := a.AddEligibility(failed); !strings.Contains(lr.Ineligible, "in use by ") || !lr.AddressConflict ||
 		lr.Cause != cluster.CauseIneligible {
 		t.Errorf("%+v", lr)
 	}

@@ -59,6 +59,11 @@ func (r *Reports) store(node string, hb Heartbeat, localIndex uint64, gap time.D
 	if reordered || fromReplacedProcess {
 		return old, old, old.Version
 	}
+	if hb.Report != nil && hb.Report.Node != node { // The name in the sender's certificate counts.
+		renamed := *hb.Report
+		renamed.Node = node
+		hb.Report = &renamed
+	}
 	latest = old.next(hb, now, localIndex, gap)
 	if node != r.self {
 		if latest.At.Sub(r.lastReceived) > gap {
