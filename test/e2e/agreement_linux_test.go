@@ -107,9 +107,9 @@ func TestAllOutputsAgreeOnIncident(t *testing.T) {
 			c.repair(f)
 			f.eventually("the resolution has arrived", func() (bool, string) { return len(received()) > 1, "" })
 			f.waitForStatus("the cluster is healthy", func(st api.Status) bool { return st.Health == api.HealthOK })
-			if metrics := f.scrapeAll(); strings.Contains(metrics, `had_incident{code="`+string(c.code)) {
-				t.Errorf("the metrics still have the incident:\n%s", metrics)
-			}
+			f.eventually("the metrics no longer have the incident", func() (bool, string) { // They are cached briefly.
+				return !strings.Contains(f.scrapeAll(), `had_incident{code="`+string(c.code)), ""
+			})
 			all := received()
 			t.Logf("resolution:\n%s", all[1].Text)
 			isResolution := all[1].Resolved && all[1].DedupKey == alert.DedupKey && strings.HasPrefix(all[1].Title, "[RESOLVED] ")
