@@ -20,6 +20,9 @@ const (
 	// quorumResolveDelay is how long everything must work again before the alert is resolved. It joins intermittent
 	// losses into one incident.
 	quorumResolveDelay = 5 * time.Second
+	// maxRecoveryTime is how long after the return of quorum the alert waits for its groups. A group that is still down
+	// then has another problem, and the leader must be free to send alerts again.
+	maxRecoveryTime = 2 * time.Minute
 	// leaderSilenceTime is how long Report.SentQuorumAlert stays set after the resolution, so that the leader still sees
 	// it when it closes its own record of the outage.
 	leaderSilenceTime = 15 * time.Second
@@ -136,7 +139,7 @@ func (t *quorumTracker) update(s QuorumStatus, now, wall time.Time) (ended *quor
 
 	// Without an alert the leader reports groups that stay down, so this node need not wait for them.
 	lasting := l.recovered
-	if len(l.Alerted) == 0 {
+	if len(l.Alerted) == 0 || !recovered && l.hasQuorum.elapsed >= maxRecoveryTime {
 		lasting = l.hasQuorum
 	}
 	if lasting.elapsed < quorumResolveDelay {

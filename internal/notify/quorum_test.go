@@ -81,6 +81,22 @@ func TestOwnerAlertsSoonAfterLeaseExpires(t *testing.T) {
 	})
 }
 
+// The alert silences the leader, so it must not stay open for a group that is down for another reason.
+func TestQuorumAlertEndsAlthoughGroupStaysDown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, n, stop := startOwner(t, hookReceiver("ops"))
+		defer stop()
+		c.stay("a", ownerStopped, time.Minute)
+		c.stay("a", ownerRestarting, maxRecoveryTime-10*time.Second)
+		c.expectQuorumMessages("a alert")
+		c.stay("a", ownerRestarting, time.Minute)
+		c.expectQuorumMessages("a alert", "a resolved")
+		if n.SentQuorumAlert() {
+			t.Error("the leader is still silenced")
+		}
+	})
+}
+
 func TestOwnerSendsNoAlert(t *testing.T) {
 	for name, play := range map[string]func(*fakeCluster){
 		"the lease outlasts the loss": func(c *fakeCluster) { c.stay("a", ownerLeaderless, 11*time.Second) },
