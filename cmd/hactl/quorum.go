@@ -56,7 +56,7 @@ func forceQuorumCommand(e *env) *cli.Command {
 func (cmd *forceQuorumCmd) run(ctx context.Context) error {
 	var local nodeFiles
 	var backupDir string
-	started, err := cmd.env.withAgentStopped(ctx, func() (err error) {
+	started, err := cmd.env.withAgentStopped(ctx, cmd.SkipPrompts, func() (err error) {
 		if local, err = cmd.env.inspectNodeFiles(ctx); err != nil {
 			return err
 		}

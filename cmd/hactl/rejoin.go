@@ -93,7 +93,7 @@ func (cmd *rejoinCmd) run(ctx context.Context) error {
 	var local nodeFiles
 	var id identity.Identity
 	var backupDir string
-	running, err := cmd.env.withAgentStopped(ctx, func() (err error) {
+	running, err := cmd.env.withAgentStopped(ctx, cmd.Yes, func() (err error) {
 		if local, err = cmd.env.inspectNodeFiles(ctx); err != nil {
 			return err
 		}

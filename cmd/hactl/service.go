@@ -30,8 +30,9 @@ func (e *env) controlAgent(ctx context.Context, action string) error {
 
 // withAgentStopped runs a recovery step that changes the files of this node, and starts the agent afterwards. It stops
 // a running agent only if that has no quorum, so the command is harmless on a node that is serving. If the step fails,
-// the agent is left as it was found. Without a service manager, stopping and starting are left to the user.
-func (e *env) withAgentStopped(ctx context.Context, step func() error) (started bool, err error) {
+// the agent is left as it was found. Without a service manager, stopping and starting are left to the user. confirmed
+// is the value of --yes.
+func (e *env) withAgentStopped(ctx context.Context, confirmed bool, step func() error) (started bool, err error) {
 	if !e.managesAgent(ctx) {
 		return false, step()
 	}
@@ -41,6 +42,10 @@ func (e *env) withAgentStopped(ctx context.Context, step func() error) (started 
 		if st.Leader != "" {
 			return false, refusef("check `hactl status`. To continue anyway, stop had on this node first",
 				"had is running on this node, and the cluster has quorum with the leader %s", st.Leader)
+		}
+		if !confirmed && !e.canPrompt() {
+			return false, usagef("run the command in a terminal, or add --yes",
+				"nothing was changed: cannot ask for confirmation without a terminal or with -o json")
 		}
 		if !e.JSON {
 			e.progressf("Stopping had on this node.")

@@ -186,7 +186,11 @@ func (cmd *statusCmd) printFooter(st api.Status) {
 		protection = "nftables"
 	}
 	e.printParagraph("Split-brain protection: " + protection)
-	e.printParagraph(fmt.Sprintf("Configuration: version %d, timing profile %s", st.Config, st.Profile))
+	if st.Config == 0 {
+		e.printParagraph("Configuration: not applied yet")
+	} else {
+		e.printParagraph(fmt.Sprintf("Configuration: version %d, timing profile %s", st.Config, st.Profile))
+	}
 	if e.Wide {
 		e.printParagraph(fmt.Sprintf("Reported by: %s at %s", st.Node, e.formatTime(st.At)))
 	}
