@@ -8,7 +8,6 @@ import (
 	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/internal/incident"
-	"hacluster/internal/text"
 )
 
 // addToReport adds to a report the facts from the components outside the reconcile loop, which calls it in every
@@ -47,7 +46,7 @@ func (n *Node) conditions() []incident.Condition {
 	}
 	if n.id.Role == cluster.RoleMember && n.timing.IsLifetimeUnmeasured() {
 		conditions = append(conditions,
-			incident.New(catalog.SelftestRequired, incident.Subject{}, "restart_command", text.RestartAgentCommand))
+			incident.New(catalog.SelftestRequired, incident.Subject{}))
 	}
 	return conditions
 }

@@ -18,7 +18,7 @@ var GroupDown = incidentKind(Kind{
 	Hints: "[[Resource {starting} is starting now, and the group will be available when it is ready. ]]" +
 		"[[Maintenance mode is on for {maintenance}, so the cluster does not restart or move the group. ]]" +
 		"[[The cluster tries again at {retry_at:time}. To try now, run `hactl group online {group}`. ]]" +
-		"[[The configuration was changed at {config_changed:time}. To undo that, run `hactl config rollback`.]]",
+		"[[If the configuration change at {config_changed:time} is the cause, run `hactl config rollback`.]]",
 	RaiseAfter: time.Second, NotifyAfter: 8 * time.Second, ResolveAfter: 10 * time.Second, ExpectedInMaintenance: true,
 })
 
@@ -37,7 +37,7 @@ var GroupFailedOver = incidentKind(Kind{
 	Code: "group-failed-over", EventID: 1002, Severity: Warning, Category: CategoryFailover,
 	Description: "A group has moved to another node because its owner or one of its resources failed. The incident " +
 		"ends when the previous owner is ready to take over again.",
-	Summary:  "group {group} failed over from {from} to {to}",
+	Summary:  "group {group} failed over from {from} to {to}[[ after {downtime} of downtime]]",
 	Resolved: "group {group} has recovered from the failover from {from} to {to}",
 	Cause:    "The previous owner or one of its resources failed.",
 	Remedy:   "Find and fix the cause on {from}, so that it can take over again. Run `hactl why {group}` for details.",
@@ -70,7 +70,7 @@ var NoStandby = incidentKind(Kind{
 	Description: "No other node is ready to take over a group, although no standby has failed. For example, the " +
 		"standby is drained, paused or still starting. If the owner fails now, the group may be down for longer than usual.",
 	Summary:     "group {group} has no ready standby",
-	Resolved:    "group {group} no longer lacks a standby",
+	Resolved:    "the standby problem of group {group} has ended",
 	Cause:       "No other node is ready to run the group.",
 	Remedy:      "Resume the standby with `hactl node resume NODE`, or wait until its service has started.",
 	NotifyAfter: time.Hour, ExpectedInMaintenance: true,
@@ -127,10 +127,10 @@ var OptionalResourceDown = incidentKind(Kind{
 var ResourceOffline = incidentKind(Kind{
 	Code: "resource-offline", EventID: 1103, Severity: Info, Category: CategoryResource,
 	Description: "An administrator took one resource of a group offline. The resources that depend on it are offline too.",
-	Summary:     "resource {resource} of group {group} is offline",
+	Summary:     "resource {resource} of group {group} is offline[[ on {node}]]",
 	Resolved:    "resource {resource} of group {group} is no longer offline",
 	Cause:       "An administrator took the resource offline.",
-	Remedy:      "To start the resource, run `hactl resource online {group}/{resource}`.",
+	Remedy:      "To start the resource, run `hactl resource online {group}/{resource}[[ --node {node}]]`.",
 })
 
 var ProbeNeverPassed = incidentKind(Kind{
@@ -153,7 +153,7 @@ var NodeDown = incidentKind(Kind{
 	Summary:  "node {node} is down",
 	Resolved: "node {node} is no longer down",
 	Cause:    "The node does not send heartbeats.",
-	Remedy: "Check that {node} is powered on, that its network works and that the had service is running there. If " +
+	Remedy: "Check that node {node} is powered on, that its network works and that the had service is running there. If " +
 		"the machine is gone permanently, run `hactl node remove {node}`.",
 	NotifyAfter: time.Second, ExpectedInMaintenance: true,
 })

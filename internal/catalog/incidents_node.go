@@ -93,7 +93,7 @@ var SupervisorMissing = incidentKind(Kind{
 		"or hangs, nothing stops those services when the lease expires, so they could run on two nodes (split " +
 		"brain).",
 	Summary:  "had is running without its supervisor on node {node}",
-	Resolved: "node {node} no longer lacks its supervisor",
+	Resolved: "had is no longer running without its supervisor on node {node}",
 	Cause: "had was started with `had run --alone`. If it crashes or hangs, an exclusive service could run on " +
 		"two nodes.",
 	Remedy:      "Start had on {node} as a system service, or without --alone.",
@@ -108,8 +108,8 @@ var SelftestRequired = incidentKind(Kind{
 	Summary:  "node {node} needs a self-test for full split-brain protection",
 	Resolved: "node {node} no longer needs a self-test",
 	Cause:    "The time that the operating system takes to remove an expired virtual IP has not been measured.",
-	Remedy: "On {node}, run `had selftest ADDRESS/PREFIX` with an unused address in the subnet of the node. " +
-		"Then run `{restart_command}`.",
+	Remedy: "On {node}, run `had selftest` with an unused address and the prefix length of the node's subnet, " +
+		"such as 10.0.0.250/24. Then restart the had service.",
 	NotifyAfter: setupGrace, ResolveAfter: recheckTime,
 })
 
@@ -142,7 +142,7 @@ var NodeAddressMissing = incidentKind(Kind{
 	Description: "An address in had.toml is not assigned to any network interface of the node. The other nodes " +
 		"cannot connect to the node at that address.",
 	Summary:  "node {node} has lost its address {addresses}",
-	Resolved: "node {node} no longer lacks the address {addresses}",
+	Resolved: "the address {addresses} is no longer missing on node {node}",
 	Cause:    "No interface has the address {addresses}, which the other nodes use to connect to this node.",
 	Remedy: "If the address of {node} was changed on purpose, update `addresses` in had.toml and restart had. " +
 		"Otherwise restore the address.",
@@ -378,7 +378,7 @@ var BalancerEmpty = incidentKind(Kind{
 	Description: "A balancer in a web server has no member that is both in rotation and healthy. Other incidents " +
 		"explain why the members are unavailable.",
 	Summary:      "balancer {pool} at {url} has no available member",
-	Resolved:     "balancer {pool} at {url} no longer lacks an available member",
+	Resolved:     "balancer {pool} at {url} is no longer without an available member",
 	Cause:        "Every member is disabled, in the error state or unhealthy.",
 	Remedy:       "Run `hactl balancer status` to see the state of each member.",
 	ResolveAfter: 5 * time.Second,

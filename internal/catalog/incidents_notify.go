@@ -31,7 +31,7 @@ var NotificationNotSetUp = incidentKind(Kind{
 	Description: "A node lacks a secret file or the program that a receiver needs. Every node may have to send " +
 		"notifications, either as the leader or because it has lost quorum.",
 	Summary:  "node {node} cannot send notifications to receiver {name}",
-	Resolved: "node {node} no longer lacks a file for receiver {name}",
+	Resolved: "the setup problem of receiver {name} on node {node} has ended",
 	Cause:    "A file that the receiver needs is missing or cannot be used.[[ Error: {error}]]",
 	Remedy: "Install the file on {node}. A secret file must be readable only by its owner. The node checks again " +
 		"within a minute.",

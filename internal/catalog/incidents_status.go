@@ -11,7 +11,7 @@ var FilterUnavailable = incidentKind(Kind{
 	Description: "The cluster uses the nftables filter to prevent a split brain, but the filter does not work on one " +
 		"member. That member cannot own groups.",
 	Summary:  "node {node} cannot own groups, because its nftables filter does not work",
-	Resolved: "node {node} no longer lacks the nftables filter",
+	Resolved: "the problem with the nftables filter on node {node} has ended",
 	Cause:    "The cluster requires the nftables filter, but the kernel of {node} does not support it.[[ Error: {error}]]",
 	Remedy: "Load the nf_tables kernel module on {node} and restart had there. Alternatively, set " +
 		"`lease_enforcement = \"auto\"` in cluster.toml and apply the file again.",

@@ -40,7 +40,7 @@ var UnitOneshot = incidentKind(Kind{
 	Description: "A unit with Type=oneshot becomes inactive as soon as its command has finished. The cluster treats " +
 		"that as a failure.",
 	Summary:  "unit {name} on {node} does not stay active after it starts",
-	Resolved: "unit {name} on {node} no longer lacks RemainAfterExit=yes",
+	Resolved: "the RemainAfterExit problem of unit {name} on {node} has ended",
 	Cause: "The unit has Type=oneshot without RemainAfterExit=yes, so it counts as failed when its command " +
 		"finishes.",
 	Remedy:      "Run `systemctl edit {name}` on {node} and add RemainAfterExit=yes under [Service].",

@@ -40,11 +40,15 @@ func NewArgs(namesAndValues ...any) Args {
 	for i := 0; i+1 < len(namesAndValues); i += 2 {
 		if value := formatValue(namesAndValues[i+1]); value != "" {
 			name, _ := namesAndValues[i].(string)
-			args[name] = value
+			args[name] = ValidText(value)
 		}
 	}
 	return args
 }
+
+// ValidText replaces invalid UTF-8, as in a file name or the output of a program. JSON would replace it too, and the
+// stored copy of a message would then never equal the original.
+func ValidText(text string) string { return strings.ToValidUTF8(text, "\uFFFD") }
 
 func formatValue(value any) string {
 	switch v := value.(type) {
@@ -120,7 +124,7 @@ func Quote(text string) Message {
 	if text == "" {
 		return Message{}
 	}
-	return Message{Code: Quoted, Args: Args{"text": text}}
+	return Message{Code: Quoted, Args: Args{"text": ValidText(text)}}
 }
 
 // QuoteAll applies Quote to each text.

@@ -4,7 +4,7 @@ package catalog
 var (
 	CauseOwnerLost = phraseWithRemedy("owner-lost",
 		"node {node} stopped responding, so its lease expired",
-		"Check that {node} is powered on and not paused, that its network works, and that the had service is running there.")
+		"Check that node {node} is powered on and not paused, that its network works, and that the had service is running there.")
 	CauseOwnerRestarted = phraseWithRemedy("owner-restarted",
 		"the machine or the had service on {node} was down, so the group had to be started again",
 		"Check the system log of {node} for a power failure, a crash or a reboot.")
@@ -15,17 +15,18 @@ var (
 		"the had service on {node} was stopped, or the machine was shut down",
 		"Start the machine and the had service. Before planned work, run `hactl maintenance on --node {node}` to "+
 			"avoid this notification.")
-	CauseFailedOnOwner = phrase("failed-on-owner", "the group failed on {node}[[: {details}]]")
 
-	CauseResourceFailed = phrase("resource-has-failed", "resource {resource} failed on {node}[[: {details}]]")
-	CauseResourceHung   = phraseWithRemedy("resource-is-hung",
+	CauseResourceFailed = phraseWithRemedy("resource-has-failed",
+		"resource {resource} failed on {node}[[: {details}]]",
+		"Check the log of the service on {node}. `hactl why {group}` also shows any diagnostics.")
+	CauseResourceHung = phraseWithRemedy("resource-is-hung",
 		"resource {resource} is not responding on {node}[[: {details}]]",
 		"The cluster restarts the service if it stays hung for `hung_timeout`. Run `hactl why {group}` to see what "+
 			"the service was doing, and check its log on {node}.")
 	CauseResourceErrors = phraseWithRemedy("resource-returns-errors",
-		"resource {resource} responds with errors on {node}[[: {details}]]",
+		"resource {resource} is unhealthy on {node}[[: {details}]]",
 		"Check the log of the service on {node}, its database and recent deployments. The cluster does not restart "+
-			"a service that still responds.")
+			"a service that only responds with errors.")
 	CauseResourceSlow       = phrase("resource-is-slow", "resource {resource} responds too slowly on {node}[[: {details}]]")
 	CauseResourceNotRunning = phrase("resource-not-running", "resource {resource} is not running on {node}[[: {details}]]")
 	CauseResourceRestarting = phrase("resource-had-to-restart", "resource {resource} had to be started again on {node}")

@@ -58,8 +58,8 @@ var (
 	NoteConnectionsDraining = phrase("connections-draining",
 		"open connections of group {group} on its previous owner {node}: {count}. They may finish until {until:time}")
 	NoteFailoversLeft = phrase("failovers-left",
-		"group {group} has {left} of {limit} failovers left until {until:time} (failover_threshold). After those, it "+
-			"fails over immediately only to a ready hot standby")
+		"group {group} has {left} of {limit} automatic failovers left until {until:time} (failover_threshold). When "+
+			"none are left, further failovers are delayed unless a hot standby is ready")
 	NoteFailedOnStandby = phraseWithRemedy("failed-on-standby",
 		"group {group} failed on {node} at {at:time} and has not run there since",
 		"To test that node, run `hactl switchover {group} --to {node}`. The group is down while it starts.")

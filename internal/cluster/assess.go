@@ -16,7 +16,8 @@ const (
 	// Down means that something that clients need has failed, is hung or responds with errors, or that the group has no
 	// owner.
 	Down Availability = "down"
-	// Offline means that an administrator wants the group, or everything that clients need, to be offline.
+	// Offline means that an administrator wants the group or everything that clients need to be offline, or keeps a
+	// required resource offline on this node.
 	Offline Availability = "offline"
 )
 
@@ -26,7 +27,8 @@ func (a Availability) IsAvailable() bool { return a == Up || a == Impaired }
 // IsUnavailable reports whether clients of something that should be online are known to get no useful response.
 func (a Availability) IsUnavailable() bool { return a == Starting || a == Down }
 
-// isWorseThan orders availabilities from Up to Down.
+// isWorseThan orders availabilities from Up to Down. Offline comes last, so that a node which was taken out of
+// service does not hide the outage of the others.
 func (a Availability) isWorseThan(b Availability) bool { return a.rank() > b.rank() }
 
 func (a Availability) rank() int {
@@ -39,8 +41,10 @@ func (a Availability) rank() int {
 		return 2
 	case Starting:
 		return 3
+	case Down:
+		return 4
 	}
-	return 4
+	return 5
 }
 
 // Assessment is the answer to the question whether clients can use a group.
@@ -74,7 +78,7 @@ func Assess(g GroupPolicy, s *State, reports Reports) Assessment {
 	} else if gs.Owner == "" || s.Nodes[gs.Owner].Lost && g.RunsEverywhere() {
 		best.Availability = Down
 	}
-	if !g.RunsEverywhere() || best.Availability == Up || best.Availability == Offline {
+	if !g.RunsEverywhere() || best.Availability == Up {
 		return best
 	}
 	// Every node handles requests, so the group is as available as its best node.
@@ -108,11 +112,11 @@ func AssessNode(g GroupPolicy, gs GroupState, node string, report GroupReport) A
 		}
 		availability := Impaired // An administrator has taken this part of the group offline.
 		if g.IsWantedOnline(gs, res.Name) {
+			if gs.IsResourceOffline(res.Name, node) { // On this node only, as during `hactl resource restart`.
+				return Assessment{Availability: Offline, Node: node, Resource: res.Name}
+			}
 			wanted++
 			availability = report.Resources[res.Name].Assess()
-		}
-		if availability == Starting && report.StoppedManually == res.Name {
-			availability = Down // It is kept offline on this node only, and will not start by itself.
 		}
 		// A resource that waits for another one is only a consequence, so name the one that is starting.
 		replacesWaiting := availability == Starting && worst.Availability == Starting &&

@@ -11,6 +11,8 @@ const (
 	// settleDelay is the least time between the opening of an incident and a delayed notification. A failure is often
 	// detected long after it began, and the failover that follows should get the chance to end the outage first.
 	settleDelay = 5 * time.Second
+	// newLeaderDelay is how long a new leader waits for current reports before it sends a delayed notification.
+	newLeaderDelay = 2 * time.Second
 	// aftermathDelay is how long the related incidents stay quiet after a notified incident was resolved. It gives a
 	// machine time to finish its boot and a service time to start.
 	aftermathDelay = 2 * time.Minute
@@ -34,6 +36,8 @@ type Finding struct {
 	NotBefore time.Time
 	// Periods lists the downtime that has not been recorded yet, in chronological order.
 	Periods []Period
+	// MayFluctuate means that the arguments come from outside the core. Changes are then recorded only now and then.
+	MayFluctuate bool
 	// End is set if the condition has already ended, because no leader was there to see it or it was very short.
 	End time.Time
 }
@@ -47,7 +51,9 @@ type Input struct {
 	Unobserved map[Key]bool
 	// PauseTolerance is the longest pause that must not cause a notification.
 	PauseTolerance time.Duration
-	Now            time.Time
+	// LeaderSince is when this leader was elected. What it knows is incomplete at first.
+	LeaderSince time.Time
+	Now         time.Time
 }
 
 // Track compares the log with what is wrong now. It returns the changes that bring the log up to date, and the time at
@@ -182,7 +188,7 @@ func (e *entry) update(f *Finding, now time.Time) {
 	}
 	current := f.Condition
 	current.Since = e.Since
-	onlyDetailsDiffer := current.Cause.Code == e.Cause.Code && current.Args.Equal(e.Args)
+	onlyDetailsDiffer := f.MayFluctuate || current.Cause.Code == e.Cause.Code && current.Args.Equal(e.Args)
 	if current.Equal(e.Condition) || onlyDetailsDiffer && now.Sub(e.Updated).Abs() < rewordInterval {
 		return
 	}
@@ -254,6 +260,9 @@ func (t *tracker) isAlertDue(e *entry, kind catalog.Kind) bool {
 		lasted = e.Downtime.Total(t.now)
 	}
 	due := latest(e.QuietUntil, t.now.Add(t.notifyDelay(kind)-max(0, lasted)))
+	if kind.NotifyAfter > 0 {
+		due = latest(due, t.input.LeaderSince.Add(newLeaderDelay))
+	}
 	return !t.isPending(due)
 }
 

@@ -173,7 +173,8 @@ func (m Message) withOpenIncidents(log incident.Log, now time.Time) Message {
 			continue
 		}
 		d := in.Describe(now, nil)
-		if kind.Category == catalog.CategoryOutage && len(outages) < maxListed {
+		affectsClients := kind.Category == catalog.CategoryOutage || kind.Code == catalog.VIPConflict
+		if affectsClients && len(outages) < maxListed {
 			outages = append(outages, d.Summary)
 		}
 		if in.ID != m.ID && len(m.OtherIncidents) < maxListed {

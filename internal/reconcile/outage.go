@@ -81,7 +81,11 @@ func (m *outageMeter) observe(g cluster.GroupPolicy, gs cluster.GroupState, repo
 	a := cluster.AssessNode(g, gs, local.Node, report)
 	switch {
 	case a.Availability == cluster.Unknown, m.isRecoveryUnverified(gs, report):
-	case !a.Availability.IsUnavailable():
+	case a.Availability == cluster.Offline:
+		m.wasAvailable = true
+		clear(m.wasOnline) // An administrator has stopped the group here, so its next start is planned.
+		m.end(now, wall)
+	case a.Availability.IsAvailable():
 		m.wasAvailable = true
 		m.end(now, wall)
 	case m.isDown():

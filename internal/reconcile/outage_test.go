@@ -257,6 +257,12 @@ func TestOutagesOfRunningService(t *testing.T) {
 			f.setStatus(resources.Status{Running: true, Since: f.now})
 			f.probe(health.Fail, 20)
 		}, "10-90"},
+		"the resource is restarted on request": {func(f *ownerFixture) {
+			f.editGroup(func(gs *cluster.GroupState) { gs.OfflineResources = map[string]bool{"app@n1": true} })
+			f.stop()
+			f.editGroup(func(gs *cluster.GroupState) { gs.OfflineResources = nil })
+			slowStart(f)
+		}, ""},
 		"the agent restarts": {func(f *ownerFixture) { restartAgent(f, true) }, ""},
 		"the agent restarts during a planned start": {func(f *ownerFixture) {
 			restartAgent(f, false)

@@ -12,11 +12,12 @@ import (
 
 // inspector finds out what is wrong in the cluster, for incident.Track. No placement depends on its results.
 type inspector struct {
-	snap     *Snapshot
-	placer   *placer
-	stranded map[string]catalog.Message // by group, why no node can take it
-	members  []string                   // the sorted names of the nodes other than witnesses
-	open     map[incident.Key]*incident.Incident
+	snap           *Snapshot
+	placer         *placer
+	stranded       map[string]catalog.Message // by group, why no node can take it
+	hasQuorumAlert bool                       // a node has alerted the receivers to a loss of quorum, and is still recovering
+	members        []string                   // the sorted names of the nodes other than witnesses
+	open           map[incident.Key]*incident.Incident
 
 	findings   []incident.Finding
 	found      map[incident.Key]bool
@@ -52,6 +53,7 @@ func (d *decider) trackIncidents(groups []cluster.GroupPolicy) {
 		Findings:       ins.findings,
 		Unobserved:     ins.unobserved,
 		PauseTolerance: d.snap.Policy.PauseTolerance,
+		LeaderSince:    d.snap.View.Wall.Add(d.snap.View.LeaderSince.Sub(d.snap.Now)),
 		Now:            d.snap.View.Wall,
 	})
 	ins.wakeAt(wake)
@@ -86,6 +88,7 @@ func newInspector(snap *Snapshot, pl *placer, omitted []omission) *inspector {
 	for _, c := range pl.candidates {
 		if !c.isWitness {
 			ins.members = append(ins.members, c.name)
+			ins.hasQuorumAlert = ins.hasQuorumAlert || snap.IsReachable(c.name) && snap.View.Nodes[c.name].Report.SentQuorumAlert
 		}
 	}
 	return ins
@@ -114,11 +117,14 @@ func newFinding(key incident.Key, cause catalog.Message, namesAndValues ...any) 
 	return incident.Finding{Condition: c}
 }
 
-// add lists a finding, and mutes it if maintenance mode covers its subject.
+// add lists a finding, and mutes it if maintenance mode or the alert about a loss of quorum covers it.
 func (ins *inspector) add(f incident.Finding) {
 	about := f.Subject
 	if f.Kind().ExpectedInMaintenance && ins.snap.State.Maintenance.Covering(about.Group, about.Resource, about.Node) != nil {
 		f.Muted = true
+	}
+	if ins.hasQuorumAlert && f.Kind().Severity != catalog.Critical {
+		f.Muted = true // The nodes and services are probably still coming back.
 	}
 	ins.findings = append(ins.findings, f)
 	ins.found[f.Key()] = true
@@ -222,7 +228,8 @@ func (ins *inspector) needsReportOf(in incident.Incident) bool {
 // the notification about the node is enough.
 func (ins *inspector) addReported(conditions []incident.Condition) {
 	for _, c := range conditions {
-		f := incident.Finding{Condition: c}
+		c.Subject.Name = catalog.ValidText(c.Subject.Name)
+		f := incident.Finding{Condition: c, MayFluctuate: true}
 		if c.Kind().Severity != catalog.Critical {
 			f.CoveredBy = []incident.Key{nodeKey(catalog.NodeDown, c.Subject.Node), nodeKey(catalog.NodeDown, c.Subject.Name)}
 		}

@@ -19,7 +19,7 @@ func (ins *inspector) inspectGroup(g *cluster.GroupPolicy, gs cluster.GroupState
 	} else {
 		ins.inspectOwner(g, gs, a)
 		ins.inspectVIP(g, gs, a, vipReporters)
-		ins.inspectFailovers(g, gs)
+		ins.inspectFailovers(g, gs, a)
 	}
 	for _, c := range ins.placer.candidates {
 		if c.isWitness || !ins.snap.IsReachable(c.name) {
@@ -59,11 +59,7 @@ func describeResource(resource, node string, r cluster.ResourceReport) catalog.M
 // resourceCause is describeResource for the current report of a node. If the resource fails in the same way on
 // another node, it says so, because the cause is then probably something that both nodes share.
 func (ins *inspector) resourceCause(g *cluster.GroupPolicy, node, resource string) catalog.Message {
-	report := ins.snap.Report(node, g.Name)
-	r := report.Resources[resource]
-	if report.StoppedManually == resource {
-		r.StoppedManually = true
-	}
+	r := ins.snap.Report(node, g.Name).Resources[resource]
 	cause := describeResource(resource, node, r)
 	if r.Health != cluster.HealthHung && r.Health != cluster.HealthUnhealthy {
 		return cause
@@ -88,6 +84,10 @@ func (ins *inspector) inspectOwner(g *cluster.GroupPolicy, gs cluster.GroupState
 	for _, res := range g.Resources {
 		if gs.OfflineResources[res.Name] {
 			ins.add(newFinding(resourceKey(catalog.ResourceOffline, g.Name, res.Name, ""), catalog.Message{}))
+		}
+		if !gs.OfflineResources[res.Name] && gs.IsResourceOffline(res.Name, gs.Owner) {
+			ins.add(newFinding(resourceKey(catalog.ResourceOffline, g.Name, res.Name, gs.Owner), catalog.Message{}))
+			continue
 		}
 		r := report.Resources[res.Name]
 		if !reachable || !g.IsWantedOnline(gs, res.Name) {
@@ -141,11 +141,18 @@ func recentRestart(gs cluster.GroupState, report cluster.GroupReport) (cluster.O
 // that blocks clients.
 func (ins *inspector) inspectVIP(g *cluster.GroupPolicy, gs cluster.GroupState, a cluster.Assessment, reporters []string) {
 	key := groupKey(catalog.GroupUnreachable, g.Name)
-	if a.Availability != cluster.Up || !ins.snap.Report(gs.Owner, g.Name).Steady {
+	if a.Availability == cluster.Offline {
+		return
+	}
+	if !a.Availability.IsAvailable() || !ins.snap.Report(gs.Owner, g.Name).Steady {
 		ins.keep(key)
 		return
 	}
 	if len(reporters) == 0 {
+		return
+	}
+	if a.Availability != cluster.Up { // A slow service or a wrong probe may explain the failed connections.
+		ins.keep(key)
 		return
 	}
 	endpoint := ins.snap.View.Nodes[reporters[0]].Report.UnreachableVIPs[g.Name]
@@ -173,7 +180,7 @@ func (ins *inspector) vipUnreachableFrom() map[string][]string {
 }
 
 // inspectFailovers records a new failover, and keeps each one open until the previous owner is ready again.
-func (ins *inspector) inspectFailovers(g *cluster.GroupPolicy, gs cluster.GroupState) {
+func (ins *inspector) inspectFailovers(g *cluster.GroupPolicy, gs cluster.GroupState, a cluster.Assessment) {
 	outage := groupKey(catalog.GroupDown, g.Name)
 	hasMoved := gs.Phase == cluster.PhaseOwned && gs.LastOwner != "" && gs.LastOwner != gs.Owner
 	if hasMoved && gs.Why.IsFailure() && !g.RunsEverywhere() && !gs.RecordedInEpoch().Failover {
@@ -191,9 +198,15 @@ func (ins *inspector) inspectFailovers(g *cluster.GroupPolicy, gs cluster.GroupS
 		}
 		outageWasNotified := ins.open[outage] != nil && ins.open[outage].Notified
 		awaitsNotification := !in.Notified && !outageWasNotified && in.QuietUntil.IsZero()
-		if awaitsNotification || !ins.isConfirmedReady(g, gs, node) {
-			ins.add(incident.Finding{Condition: in.Condition, CoveredBy: []incident.Key{outage}})
+		if !awaitsNotification && ins.isConfirmedReady(g, gs, node) {
+			continue
 		}
+		f := incident.Finding{Condition: in.Condition, CoveredBy: []incident.Key{outage}}
+		// If the outage was too short for a notification of its own, this one states its length.
+		if ended := ins.active(outage); ended != nil && awaitsNotification && a.Availability.IsAvailable() {
+			f.Args = catalog.NewArgs("from", node, "to", in.Args["to"], "downtime", ended.Downtime.Total(ins.snap.View.Wall))
+		}
+		ins.add(f)
 	}
 }
 
@@ -203,7 +216,7 @@ func failoverCause(gs cluster.GroupState) catalog.Message {
 	case gs.Why.Rule == cluster.RuleNodeLost || gs.Why.Rule == cluster.RuleFenced:
 		return catalog.New(catalog.CauseOwnerLost, "node", gs.LastOwner)
 	case gs.Why.Rule == cluster.RuleFailover && len(gs.Why.Evidence) > 0:
-		return catalog.New(catalog.CauseFailedOnOwner, "node", gs.LastOwner).With(gs.Why.Evidence[0])
+		return gs.Why.Evidence[0]
 	}
 	return gs.Why.Message
 }

@@ -59,6 +59,8 @@ func (ins *inspector) inspectOutage(g *cluster.GroupPolicy, gs cluster.GroupStat
 		f.NotBefore = current.notBefore
 	} else if !isDown || a.Availability == cluster.Starting && ins.stranded[g.Name].IsZero() {
 		f.Cause = in.Cause // A start is only the consequence of the failure.
+	} else if f.Cause.Code == catalog.CauseResourceNotRunning && in.Cause.Code == catalog.CauseResourceFailed {
+		f.Cause = in.Cause // So is the stop of the other resources.
 	}
 	f.Args = ins.outageArgs(g, gs, a, f)
 	f.Muted = ins.isOutageExpected(g, gs, resource) || ins.snap.View.Nodes[gs.Owner].Report.SentQuorumAlert
@@ -153,8 +155,12 @@ func (ins *inspector) currentDowntime(g *cluster.GroupPolicy, gs cluster.GroupSt
 	if ongoing != nil && ongoing.From.Before(ins.snap.View.Wall) && !g.RunsEverywhere() {
 		current.since = ongoing.From
 	}
-	if ongoing != nil && (a.Availability == cluster.Starting || ongoing.LeaseExpired) {
+	switch {
+	case ongoing != nil && (a.Availability == cluster.Starting || ongoing.LeaseExpired):
 		current.cause = ins.outageCause(gs, *ongoing)
+	case current.cause.Code == catalog.CauseResourceNotRunning && gs.Failed:
+		// The resource was stopped because the group has failed, so it is not the cause.
+		current.cause = firstMessage(gs.Why.Message, current.cause)
 	}
 	switch {
 	//safeguard:outage-while-starting
@@ -248,7 +254,8 @@ func (ins *inspector) outageArgs(g *cluster.GroupPolicy, gs cluster.GroupState, 
 	}
 	var configChanged time.Time
 	sinceChange := began.Sub(ins.snap.State.ConfigAt)
-	if ins.snap.State.ConfigVersion > 1 && a.Resource != "" && 0 <= sinceChange && sinceChange < configSuspicionPeriod {
+	hasFailed := a.Resource != "" && f.Cause.Code != catalog.CauseStoppedManually && f.Cause.Code != catalog.CauseLeaseExpired
+	if ins.snap.State.ConfigVersion > 1 && hasFailed && 0 <= sinceChange && sinceChange < configSuspicionPeriod {
 		configChanged = ins.snap.State.ConfigAt
 	}
 	return catalog.NewArgs("owner", owner, "starting", starting, "maintenance", maintenance, "retry_at", gs.RetryAt,

@@ -1,6 +1,8 @@
 package scheduler
 
 import (
+	"encoding/json"
+	"errors"
 	"slices"
 	"strings"
 	"testing"
@@ -241,6 +243,21 @@ func TestIncidentsOfLastingSituations(t *testing.T) {
 		"a resource was taken offline": {stage: func(fx *incidentFixture) {
 			fx.editGroup(func(g *cluster.GroupState) { g.OfflineResources = map[string]bool{"ip": true} })
 		}, active: "resource-offline"},
+		"a resource is restarted on request": {stage: func(fx *incidentFixture) {
+			fx.editGroup(func(g *cluster.GroupState) { g.OfflineResources = map[string]bool{"tomcat@n1": true} })
+			fx.setService("n1", stoppedResource)
+			fx.run(5 * time.Second)
+			fx.editGroup(func(g *cluster.GroupState) { g.OfflineResources = nil })
+			fx.setService("n1", startingResource)
+		}},
+		"the firewall is opened while the service is slow": {stage: func(fx *incidentFixture) {
+			maintenance(fx, cluster.Scope{Group: "web"})
+			unreachableVIP(fx)
+			fx.run(time.Second)
+			fx.setService("n1", slowResource)
+			fx.editReport("n1", func(r *cluster.GroupReport) { r.Steady = true })
+			fx.editNodeReport("n2", func(r *cluster.Report) { r.UnreachableVIPs = nil })
+		}, active: "group-impaired"},
 		"a switchover waits for a stop that hangs": {func(fx *incidentFixture) { releasing(fx, cluster.RunOnOwner) },
 			"group-down", catalog.GroupDown, catalog.CauseSlowStop},
 		"a hot service that does not move stops slowly": {stage: func(fx *incidentFixture) { releasing(fx, cluster.RunOnEveryNode) }},
@@ -565,5 +582,28 @@ func TestActiveActiveGroupNeverFailsOver(t *testing.T) {
 		}) {
 			t.Errorf("%s: the group stays on a lost node", fault)
 		}
+	}
+}
+
+// The leader's own report reaches the scheduler without being encoded, and a witness may be compromised. Neither may
+// cause a write to the Raft log with every heartbeat.
+func TestReportedConditionsCauseFewWrites(t *testing.T) {
+	fx := newIncidentFixture(t)
+	for i := range 100 {
+		fx.editNodeReport("n3", func(r *cluster.Report) {
+			r.Conditions = []incident.Condition{
+				incident.New(catalog.DiskAlmostFull, incident.Subject{Node: "n3"}, "free", i),
+				incident.New(catalog.DiskAlmostFull, incident.Subject{Node: "n3", Name: "ung\xfcltig"}, "dir", "ung\xfcltig"),
+			}
+		})
+		fx.run(0)
+		encoded, err := json.Marshal(fx.state.Incidents)
+		fx.state.Incidents = incident.Log{}
+		if err := errors.Join(err, json.Unmarshal(encoded, &fx.state.Incidents)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if log := fx.state.Incidents; log.Revision != 1 || len(log.Open) != 2 {
+		t.Errorf("%d writes for %d incidents", log.Revision, len(log.Open))
 	}
 }

@@ -62,15 +62,16 @@ func (in setupInspection) nodeConditions() (conditions []incident.Condition) {
 	for _, name := range slices.Sorted(maps.Keys(in.state.Nodes)) {
 		node, subject := in.state.Nodes[name], incident.Subject{Node: name}
 		report := in.reports[name]
-		_, isUp := in.upFor[name]
+		hasSettled := in.upFor[name] > portCheckSettleTime
 		_, mustRejoin := in.state.Revoked[node.ID]
-		needsFilter := in.state.Policy.NeedsFilter && node.Role == cluster.RoleMember
+		// A node tests the filter only when it applies a configuration that needs it.
+		needsFilter := in.state.Policy.NeedsFilter && node.Role == cluster.RoleMember && report.ConfigVersion == in.state.ConfigVersion
 		switch {
 		case mustRejoin:
 			if slices.ContainsFunc(in.peers(), func(m gossip.Member) bool { return m.Name == name && m.Alive }) {
 				conditions = append(conditions, incident.New(catalog.ExcludedNodeRunning, incident.Subject{Name: name}))
 			}
-		case isUp && needsFilter && !report.ExpiresInTime():
+		case hasSettled && needsFilter && !report.ExpiresInTime():
 			conditions = append(conditions, incident.New(catalog.FilterUnavailable, subject, "error", report.NoFilterReason))
 		}
 	}
