@@ -283,8 +283,12 @@ var incidents = []stagedIncident{
 	{name: "power",
 		wantPhrases: []string{"node tomcat1 is down", "tomcat1 -> tomcat2", "is powered on"},
 		description: "tomcat1 lost its power.",
-		inject:      func(f *fixture) { f.powerOffAndWait("tomcat1"); f.waitIncident(catalog.NodeDown) },
-		repair:      powerOnNodes("tomcat1")},
+		inject: func(f *fixture) {
+			f.powerOffAndWait("tomcat1")
+			f.waitOnlineOn("tomcat2", false)
+			f.waitIncident(catalog.NodeDown)
+		},
+		repair: powerOnNodes("tomcat1")},
 	{name: "cable",
 		wantPhrases: []string{"node tomcat1 is down", "tomcat1 -> tomcat2", "its network works"},
 		description: "The network cable of tomcat1 was pulled.",
@@ -410,6 +414,7 @@ var incidents = []stagedIncident{
 				since := f.lastEventSeq()
 				f.must(f.Lab.Node("tomcat1").CableOut())
 				f.waitNodeLostEvent("tomcat1", since)
+				f.waitOnlineOn("tomcat2", false)
 				f.must(f.Lab.Node("tomcat1").CableIn())
 				if i < 2 {
 					lost := time.Now()
@@ -431,7 +436,9 @@ var incidents = []stagedIncident{
 			f.opts.Cold = false
 			f.must(err)
 			// The test service logs no deployment, for which the type tomcat would wait a minute.
+			f.hactlOnTomcat2("resource", "offline", "tomcat", "--node", "tomcat2", "--wait", "--yes")
 			f.applyOnTomcat2(strings.Replace(text, `type = "tomcat"`, `type = "systemd"`, 1))
+			f.hactlOnTomcat2("resource", "online", "tomcat")
 			f.mustBeReady()
 			for _, n := range members {
 				f.runScript(n,
