@@ -69,7 +69,7 @@ func (cmd *installCommand) run(c *cli.Context) error {
 func (cmd *installCommand) install(m *mgr.Mgr, out io.Writer) error {
 	s, err := cmd.register(m)
 	if errors.Is(err, windows.ERROR_SERVICE_MARKED_FOR_DELETE) {
-		return configError{fmt.Errorf("Windows has not finished removing the previous service %s\n"+
+		return configError{fmt.Errorf("the previous service %s has not been completely removed yet\n"+
 			"  what to do: close the Services console and Task Manager, and try again", serviceName)}
 	}
 	if err != nil {

@@ -18,7 +18,7 @@ var (
 	QuorumVotersMissing = phrase("voters-missing",
 		"node {node} cannot reach the voters {missing}. At least {count} of them must return to restore quorum")
 	QuorumNoLeader = phraseWithRemedy("no-leader-elected",
-		"enough voters are running, but node {node} does not know a leader",
+		"node {node} does not know a leader, although enough voters seem to be running",
 		"An election takes a few seconds. If the problem remains, check that TCP port {port} is open between all nodes.")
 	QuorumOnlyVoterMissing = phraseWithRemedy("only-voter-unreachable",
 		"node {node} cannot reach {voter}, which is the only voter. If only the network has failed, {voter} is still "+

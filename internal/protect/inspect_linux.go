@@ -113,10 +113,12 @@ func listenersOf(processes procfs.Procs) ([]netip.AddrPort, error) {
 	if err != nil {
 		return nil, err
 	}
+	//lint:ignore SA1019 The files in /proc are sufficient for a single query, and the suggested library is much larger.
 	sockets, err := proc.NetTCP()
 	if err != nil {
 		return nil, err
 	}
+	//lint:ignore SA1019 See above.
 	sockets6, _ := proc.NetTCP6() // IPv6 may be disabled.
 	found := map[netip.AddrPort]bool{}
 	for _, socket := range append(sockets, sockets6...) {

@@ -24,13 +24,6 @@ func recordedSteps(m *Machine, leased bool, seconds int, event func(second int, 
 	return strings.Join(out, ", ")
 }
 
-func passIf(passes bool, otherwise health.Outcome) health.Outcome {
-	if passes {
-		return health.Pass
-	}
-	return otherwise
-}
-
 // startOwned makes the node the owner of a stopped resource, and starts the resource.
 func startOwned(m *Machine, view ClusterView, now time.Time) {
 	m.Step(StatusReceived{Query: m.NextQuery()}, now, true)

@@ -2,7 +2,6 @@ package scheduler
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"time"
 
@@ -91,8 +90,4 @@ func describeTakeover(g cluster.GroupPolicy, to string, why catalog.Message) cat
 		return catalog.New(catalog.TakenOverByAll, "group", g.Name).With(why)
 	}
 	return catalog.New(catalog.TakenOver, "group", g.Name, "to", to).With(why)
-}
-
-func formatTimeSpan(from, to time.Time) string {
-	return fmt.Sprintf("from %s to %s (%s)", timefmt.Timestamp(from), timefmt.Timestamp(to), timefmt.Duration(to.Sub(from)))
 }

@@ -104,7 +104,7 @@ func writeDropIn(ctx context.Context, unit string) error {
 		return err
 	}
 	if p.Restart != "no" {
-		return fmt.Errorf("Restart=%s still applies to the unit; remove the setting from its drop-in files: %s",
+		return fmt.Errorf("the setting Restart=%s still applies to the unit; remove it from the drop-in files: %s",
 			p.Restart,
 			strings.Join(p.DropIns, ", "))
 	}

@@ -142,7 +142,7 @@ func (d *driver) waitForStartup(ctx context.Context, idleTimeout time.Duration) 
 		logsElsewhere := !p.sawStartup && now.Sub(began) >= firstLogTimeout
 		switch {
 		case !st.Running && !st.Pending:
-			return fmt.Errorf("Tomcat exited while %s: %s", p.activity, st.Detail)
+			return fmt.Errorf("the Tomcat process exited while %s: %s", p.activity, st.Detail)
 		case p.complete:
 			return nil
 		case !p.logsUsable, logsElsewhere && !jvmResponds: // Only the probes can determine readiness.
@@ -152,7 +152,7 @@ func (d *driver) waitForStartup(ctx context.Context, idleTimeout time.Duration) 
 				context.DeadlineExceeded, p.activity, idleTimeout)
 		}
 		if !clock.Sleep(ctx, logPollInterval) {
-			return fmt.Errorf("Tomcat is still %s: %w", p.activity, ctx.Err())
+			return fmt.Errorf("the Tomcat process is still %s: %w", p.activity, ctx.Err())
 		}
 	}
 }
