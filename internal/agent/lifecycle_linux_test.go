@@ -330,13 +330,13 @@ func (c *testCluster) checkOwnerLoss(t *testing.T) {
 	owner.start()
 	c.waitForNodeState(old.node, "up", "")
 	c.waitFor("the loss and the return are in the history", func() error {
-		var kinds []string
+		var kinds []catalog.Code
 		for _, e := range c.state().Events {
 			if e.Seq > 0 && e.Node == old.node && e.Kind == string(cluster.CmdNodeSeen) {
-				kinds = append(kinds, e.Reason.Message.String())
+				kinds = append(kinds, e.Reason.Message.Code)
 			}
 		}
-		if len(kinds) < 2 || !strings.Contains(kinds[len(kinds)-1], "back") {
+		if len(kinds) < 2 || kinds[len(kinds)-1] != catalog.NodeHasReturned {
 			return fmt.Errorf("seen: %q", kinds)
 		}
 		return nil
