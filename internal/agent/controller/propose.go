@@ -34,6 +34,7 @@ func (c *Controller) Propose(ctx context.Context, cmd cluster.Proposal) (cluster
 		//safeguard:decide-after-lost-proposal 2 lines
 		c.step(scheduler.OutcomeUnknown{})
 		c.TriggerRound()
+	case res.Applied && cmd.Kind() == cluster.CmdIncident: // Every node logs the changes of incidents.
 	case res.Applied:
 		c.cfg.Log.Info("command was applied", "command", cmd.Kind(), "group", cmd.Group(), "node", cmd.Node(),
 			"epoch", cmd.Epoch(), "reason", cmd.Reason.Message.String(),
