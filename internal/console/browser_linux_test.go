@@ -127,7 +127,8 @@ func TestConsoleInBrowser(t *testing.T) {
 	get(t, admin, chromedp.Poll[bool](`document.body.innerText.includes("on tomcat2")`))
 	t.Log("a change is on the page after", time.Since(began))
 	one.backend.Update(func(st *api.Status) {
-		st.LastEvent = &cluster.Event{Seq: 2, Reason: cluster.Reason{Message: catalog.Quote("of 0 connections, 0 were cut")}}
+		st.LastEvent = &cluster.Event{Seq: 2, Reason: cluster.Reason{Message: catalog.New(catalog.ConnectionsDrained,
+			"group", "idm", "node", "tomcat2", "finished", 0, "total", 0, "reset", 0)}}
 	})
 	get(t, admin, chromedp.Poll[bool](
 		`document.querySelector(".newest")?.innerText.includes("idm tomcat2 → tomcat1: node tomcat2 is lost")`))

@@ -325,12 +325,13 @@ export function groupPage(s, name, details, events, probes) {
   if (!g) return el("p", {}, t("notFound"))
   const format = text => text && formatAdvice(s, text),
     lines = all => bulletList(all?.map(format))
-  const change = details.last_change,
+  const incidents = details.incidents ?? [], // The request for the details may have failed.
+    change = details.last_change,
     outage = details.last_outage,
-    found = [...details.incidents, change, outage, details.last_failure].flatMap(x => x?.diagnostics ?? [])
+    found = [...incidents, change, outage, details.last_failure].flatMap(x => x?.diagnostics ?? [])
   const rows = [
     ["now", format(details.summary)],
-    ["cause", lines(details.incidents.map(i => `${i.summary}: ${i.cause}`))],
+    ["cause", lines(incidents.map(i => `${i.summary}: ${i.cause}`))],
     [
       "lastMove",
       change && [
@@ -341,7 +342,7 @@ export function groupPage(s, name, details, events, probes) {
     ],
     ["seen", lines([...(change?.evidence ?? []), ...found.map(d => d.text)])],
     ["outage", outage && format(`${formatDuration(outage.downtime_ns ?? 0)} (${outage.start}): ${outage.cause}`)],
-    ["todoGroup", lines([...details.incidents.map(i => i.remedy), ...(details.notes ?? [])]) ?? t("nothing")]
+    ["todoGroup", lines([...incidents.map(i => i.remedy), ...(details.notes ?? [])]) ?? t("nothing")]
   ]
   return [
     el("h2", {}, name, " ", badge(severity(g), stateLabel(g))),
