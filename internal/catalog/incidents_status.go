@@ -73,8 +73,10 @@ var TwoVoters = incidentKind(Kind{
 	NotifyAfter: 10 * time.Minute, ResolveAfter: time.Minute,
 })
 
+// A node shows these incidents in its own status while no leader can record them, so they send no notification.
+
 var StartBlocked = incidentKind(Kind{
-	Code: "start-blocked", EventID: 2006, Severity: Warning, Category: CategoryQuorum,
+	Code: "start-blocked", EventID: 2006, Severity: Warning, Category: CategoryQuorum, IsLocal: true,
 	Description: "The only voter of a cluster with two members has booted and cannot reach the other member. It waits " +
 		"before it starts groups, because quorum may have been forced on the other member in the meantime.",
 	Summary:  "node {node} is waiting for {partner} before it starts any group",
@@ -84,10 +86,7 @@ var StartBlocked = incidentKind(Kind{
 	Remedy: "Check the network between the members, and run `hactl status` on {partner}. If had is stopped there, start " +
 		"it. If {partner} was reinstalled, stop had there, and join it again after the groups have started. If the " +
 		"cluster continued on {partner}, run `hactl token --rejoin {node}` there, and rejoin {node}.",
-	NotifyAfter: 5 * time.Minute, ResolveAfter: time.Minute,
 })
-
-// A node that cannot reach a leader shows these incidents in its own status. They cannot be recorded or notified.
 
 var NodeRejected = incidentKind(Kind{
 	Code: "node-rejected", EventID: 2100, Severity: Critical, Category: CategoryQuorum, IsLocal: true,

@@ -7,13 +7,13 @@ import (
 	"net/netip"
 	"slices"
 
-	"hacluster/internal/agent/controller"
 	"hacluster/internal/api"
 	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/internal/gossip"
 	"hacluster/internal/incident"
 	"hacluster/internal/netutil"
+	"hacluster/raft/votes"
 )
 
 // activeIncidents returns the recorded incidents together with the problems that no leader can record, the most severe
@@ -41,13 +41,15 @@ func (r *StatusReader) activeIncidents(s api.Status, st cluster.State, reports m
 		unrecorded = append(unrecorded, incident.New(catalog.LeaderStalled, self))
 	case s.Stale:
 		unrecorded = append(unrecorded, incident.New(catalog.LeaderUnreachable, self, "leader", s.Leader))
+	case r.Leases.IsStartBlocked(): // A leader that the boot guard blocks records nothing.
 	case st.ConfigVersion == 0: // The leader records incidents only after the first configuration.
 		unrecorded = slices.Clone(r.Controller.Conditions())
 	default:
 		return describeIncidents(s, st.Incidents)
 	}
 	if r.Leases.IsStartBlocked() {
-		unrecorded = append(unrecorded, controller.StartBlockedCondition(st, r.Node))
+		unrecorded = append(unrecorded, incident.New(catalog.StartBlocked, self, "partner", votes.Partner(st, r.Node),
+			"wait", votes.GuardWait))
 	}
 	for _, node := range slices.Sorted(maps.Keys(reports)) {
 		unrecorded = append(unrecorded, reports[node].Conditions...)

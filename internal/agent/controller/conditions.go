@@ -13,7 +13,6 @@ import (
 	"hacluster/internal/gossip"
 	"hacluster/internal/incident"
 	"hacluster/internal/schema"
-	"hacluster/raft/votes"
 )
 
 // setupInspection holds what the leader needs to find problems in the membership and the setup of the cluster.
@@ -43,17 +42,7 @@ func (c *Controller) inspectSetup(st cluster.State) []incident.Condition {
 			in.upFor[node] = now.Sub(r.Since)
 		}
 	}
-	conditions := slices.Concat(in.nodeConditions(), in.portConditions(), in.voterConditions(), c.configConditions(st))
-	if c.cfg.Leases.IsStartBlocked() {
-		conditions = append(conditions, StartBlockedCondition(st, c.cfg.Name))
-	}
-	return conditions
-}
-
-// StartBlockedCondition describes a node whose boot guard keeps it from starting groups.
-func StartBlockedCondition(st cluster.State, node string) incident.Condition {
-	return incident.New(catalog.StartBlocked, incident.Subject{Node: node}, "partner", votes.Partner(st, node),
-		"wait", votes.GuardWait)
+	return slices.Concat(in.nodeConditions(), in.portConditions(), in.voterConditions(), c.configConditions(st))
 }
 
 // nodeConditions finds the nodes that cannot take part in the cluster. A node that sends no heartbeats is named in
