@@ -17,6 +17,8 @@ import (
 func TestSimulatedFailureIsNotCounted(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, Options{Cold: true})
+	// An outage of less than one second does not become an incident.
+	f.expectHactlSucceeds(f.ctx, t, "apply", "--wait", f.writeEditedConfig(t, "command = [", "restart_delay = \"1s\"\ncommand = ["))
 	f.mustBeReady()
 	owner, err := f.Owner(f.ctx)
 	f.must(err)

@@ -104,10 +104,11 @@ func TestVIPConflictWithForeignHost(t *testing.T) {
 	if err := foreign.AddAddr(c.VIP); err != nil { // The owner must report the conflict and keep the VIP.
 		t.Fatal(err)
 	}
-	for _, command := range []string{"status", "validate", "events"} {
+	cause := mac + " also answers for " + c.VIP.Addr().String()
+	for command, want := range map[string]string{"status": cause, "validate": cause, "events": `"mac": "` + mac} {
 		if err := c.waitUntil(ctx, command+" names the machine", func() (bool, string) {
 			out, _ := c.Hactl(ctx, Nodes[1], "-o", "json", command)
-			return strings.Contains(out, mac+" also answers for "+c.VIP.Addr().String()), out
+			return strings.Contains(out, want), out
 		}); err != nil {
 			t.Fatal(err)
 		}
