@@ -366,7 +366,7 @@ func TestDrainTimeoutResetsConnections(t *testing.T) {
 	}
 	started := time.Now()
 	if out, err := c.Hactl(ctx, "witness", "group", "move", Group, "--to", OtherMember(from), "--drain-timeout",
-		"2s"); err != nil || !strings.Contains(out, "for 2s") {
+		"2s"); err != nil || !strings.Contains(out, "for up to 2s") {
 		t.Fatalf("%q, %v", out, err)
 	}
 	if err := old.SetDeadline(time.Now().Add(10 * time.Second)); err != nil {

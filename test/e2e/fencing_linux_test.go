@@ -383,7 +383,7 @@ func (s *powerStrip) checkManualFenceCommands(t *testing.T) {
 	owner, _ := f.jobOwner()
 	f.must(os.WriteFile(s.path("lies"), nil, 0o644))
 	if out, err := f.Hactl(f.ctx, owner, "node", "fence", "--check"); err == nil ||
-		!strings.Contains(out+err.Error(), "the power is off, but the node is running") {
+		!strings.Contains(unwrapLines(out+err.Error()), "the power is off, but the node is running") {
 		t.Errorf("with a device that says off of running nodes: %v: %s", err, out)
 	}
 	f.must(os.Remove(s.path("lies")))
