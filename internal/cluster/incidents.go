@@ -60,7 +60,7 @@ func (g GroupState) RecordedInEpoch() Recorded {
 
 // UpdateIncidents applies the result of incident.Track, and adds an event for each transition.
 type UpdateIncidents struct {
-	// Revision is that of the log from which the changes were computed.
+	// Revision is the revision of the incident log on which the changes are based.
 	Revision uint64            `json:"revision"`
 	Changes  []incident.Change `json:"changes,omitempty"`
 	// Recorded holds the new values of GroupState.Recorded, by group.

@@ -184,7 +184,7 @@ func (ins *inspector) downtimeOfLostOwner(g *cluster.GroupPolicy, gs cluster.Gro
 	return downtime{since: ins.snap.lastContact(gs.Owner), cause: firstMessage(ins.stranded[g.Name], cause)}, true
 }
 
-// downtimeWithoutOwner reports whether a group lacks an owner for another reason than an ordinary start.
+// downtimeWithoutOwner reports whether a group that has no owner counts as down. A normal start is not an outage.
 func (ins *inspector) downtimeWithoutOwner(g *cluster.GroupPolicy, gs cluster.GroupState, continues bool) (downtime, bool) {
 	why, isStranded := ins.stranded[g.Name]
 	current := downtime{since: gs.Since, cause: firstMessage(why, gs.Why.Message)}
