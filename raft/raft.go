@@ -258,6 +258,26 @@ func (r *Raft) libraryConfig(t lease.Timing) *hraft.Config {
 	return c
 }
 
+// SetTiming changes the Raft timers as far as the library allows while it runs. A new t.RaftLease takes effect at the
+// next Open, and until then the previous value limits the heartbeat timeout. Calls must not overlap.
+func (r *Raft) SetTiming(t lease.Timing) error {
+	// The library refuses a heartbeat timeout below the leader lease. It accepts a much longer one, but the leader would
+	// then step down between two of its own heartbeats, which are up to a fifth of the timeout apart.
+	if fixed := r.cfg.Timing.RaftLease; t.RaftLease != fixed {
+		t.RaftLease = fixed
+		t.RaftHeartbeat = min(max(t.RaftHeartbeat, fixed), 2*fixed)
+	}
+	t.RaftElection = max(t.RaftElection, t.RaftHeartbeat)
+
+	next := r.raft.ReloadableConfig()
+	next.HeartbeatTimeout, next.ElectionTimeout = t.RaftHeartbeat, t.RaftElection
+	if err := r.raft.ReloadConfig(next); err != nil {
+		return fmt.Errorf("changing the Raft timers: %w", err)
+	}
+	r.timing.Store(&t)
+	return nil
+}
+
 // startWorkers subscribes to the library's observations and starts the background goroutines. They shut the
 // library down and exit when r.ctx is done.
 func (r *Raft) startWorkers() {

@@ -3,31 +3,37 @@ package raft
 import (
 	"testing"
 	"testing/synctest"
-
-	hraft "github.com/hashicorp/raft"
-
-	"hacluster/internal/lease"
+	"time"
 )
 
-// This test fails if an upgrade of hashicorp/raft breaks liveConfig.
-func TestTimersChangeWithoutARestart(t *testing.T) {
+func TestTimingChangeKeepsTheLeader(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c, _ := newThreeVoters(t)
-		for _, profile := range []lease.Profile{lease.Standard, lease.Fast} {
-			timing, err := lease.Derive(profile, lease.Filter, lease.Overrides{})
-			c.must(err)
+		leader := c.leader().raft
+		term, timing := leader.Term(), leader.cfg.Timing
+		initial := timing.RaftLease
+
+		for _, step := range []struct {
+			name                         string
+			heartbeat, leaderLease, want time.Duration
+		}{
+			{"same leader lease", 3 * initial, initial, 3 * initial},
+			{"much slower", 20 * initial, 20 * initial, 2 * initial},
+			{"faster", initial / 3, initial / 3, initial},
+		} {
+			timing.RaftHeartbeat, timing.RaftElection, timing.RaftLease = step.heartbeat, step.heartbeat, step.leaderLease
 			for name, n := range c.nodes {
 				c.must(n.raft.SetTiming(timing))
-				if got := n.raft.raft.ReloadableConfig().HeartbeatTimeout; got != timing.RaftHeartbeat {
-					t.Errorf("%s, %s: heartbeat timeout %v, want %v", profile, name, got, timing.RaftHeartbeat)
-				}
-				if got := liveConfig(n.raft.raft).Load().(hraft.Config).LeaderLeaseTimeout; got != timing.RaftLease {
-					t.Errorf("%s, %s: leader lease %v, want %v", profile, name, got, timing.RaftLease)
+				if got := n.raft.raft.ReloadableConfig().HeartbeatTimeout; got != step.want {
+					t.Errorf("%s, %s: heartbeat timeout %v, want %v", step.name, name, got, step.want)
 				}
 			}
-			c.leader().propose(string(profile))
-			c.waitForEvent(string(profile))
+
+			time.Sleep(40 * initial)
+			if !leader.IsLeader() || leader.Term() != term {
+				t.Fatalf("%s: the leader stepped down", step.name)
+			}
 		}
 	})
 }

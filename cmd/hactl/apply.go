@@ -29,7 +29,7 @@ func applyCommand(e *env) *cli.Command {
 	return &cli.Command{Name: "apply", Usage: "Apply a cluster.toml file to the cluster", ArgsUsage: "FILE",
 		Description: "Asks for confirmation if the change causes more downtime than a switchover. A file from " +
 			"`hactl config show` is refused if a different file has been applied since.\n\n" +
-			"Changes to probes, limits and timing need no restart. Changes to command, env, user, dir, start, " +
+			"Changes to probes, limits and timing restart nothing. Changes to command, env, user, dir, start, " +
 			"unit, address or interface restart the resource. With a hot standby, the standby restarts " +
 			"first, and then the group moves to it. Use --dry-run to see the restarts in advance.\n\n" +
 			"With --wait, the command returns when all nodes use the configuration and the groups and " +

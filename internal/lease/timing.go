@@ -249,11 +249,6 @@ func (t Timing) CarrierDelay() time.Duration {
 	return t.Patient
 }
 
-// HasSameRaftTimers reports whether another timing has the same timers for Raft.
-func (t Timing) HasSameRaftTimers(o Timing) bool {
-	return t.RaftHeartbeat == o.RaftHeartbeat && t.RaftElection == o.RaftElection && t.RaftLease == o.RaftLease
-}
-
 // Election returns the longest time to detect the loss of the leader and hold one round of votes. Detection
 // takes up to three times RaftHeartbeat, because hashicorp/raft does not restart a follower's timer on each
 // contact, but checks the age of the last contact when the timer fires.

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -16,6 +17,7 @@ import (
 
 	"hacluster/internal/api"
 	"hacluster/internal/clock"
+	"hacluster/internal/lease"
 	"hacluster/internal/witnessstore/storetest"
 	"hacluster/test/lab"
 
@@ -186,6 +188,9 @@ func (c *Cluster) bootstrap(ctx context.Context) error {
 		if err := c.initOrJoin(ctx, name); err != nil {
 			return err
 		}
+		if err := c.presetTiming(c.Lab.Node(name).Path("var", "lib", "had")); err != nil {
+			return err
+		}
 		if c.opts.Console && nodeRole(name) == "member" {
 			if err := c.enableConsole(name); err != nil {
 				return err
@@ -199,6 +204,23 @@ func (c *Cluster) bootstrap(ctx context.Context) error {
 		return c.setWitnessStore(ctx)
 	}
 	return c.waitInitialVoters(ctx)
+}
+
+// presetTiming lets a new node of a cluster with short leases start with the lan profile. Otherwise each test would
+// have to wait for the promises of the standard profile to expire, and restart the agents to get the faster Raft timers.
+func (c *Cluster) presetTiming(dataDir string) error {
+	if cmp.Or(lease.Profile(c.opts.Timing), lease.Standard) == lease.Standard {
+		return nil
+	}
+	timing, err := lease.Derive(lease.LAN, lease.Address, lease.Overrides{})
+	if err != nil {
+		return err
+	}
+	text, err := json.Marshal(timing)
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(filepath.Join(dataDir, "timing.json"), text, 0o600)
 }
 
 // enableConsole turns on the web console in a node's had.toml.

@@ -140,8 +140,8 @@ func TestNewSettingsReachTheOwnerLast(t *testing.T) {
 	}
 	since = c.Client.Mark()
 	if output := c.expectHactlSucceeds(ctx, t, "apply", "--dry-run", c.writeEditedConfig(t, "nodes = [",
-		"timing_override = { raft_heartbeat = \"200ms\" }\nnodes = [")); strings.Contains(output, "systemctl restart had") {
-		t.Errorf("a change of the Raft timers asks for a restart, which is not needed: %s", output)
+		"timing_override = { raft_heartbeat = \"200ms\" }\nnodes = [")); !strings.Contains(output, "systemctl restart had") {
+		t.Errorf("a change of the Raft timers does not mention the restart that it needs: %s", output)
 	}
 
 	wrong := c.writeEditedConfig(t, "command = [", "dir = \"/nonexistent\"\ncommand = [")

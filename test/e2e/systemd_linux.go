@@ -163,6 +163,9 @@ func (c *Cluster) setUpNode(ctx context.Context, name string) error {
 	if c.opts.Package != "" {
 		return nil // After a package installation, hactl starts the agent itself.
 	}
+	if err := c.presetTiming(c.hostPath(name, "/var/lib/had")); err != nil {
+		return err
+	}
 	_, err := c.Shell(ctx, name, "had", "install", "--now")
 	return err
 }

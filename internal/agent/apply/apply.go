@@ -183,6 +183,7 @@ func (l *Leader) commitConfig(ctx context.Context, req api.ApplyRequest, st clus
 		return reply, nil
 	}
 	reply.Warnings = append(reply.Warnings, warnAbandonedBalancerMembers(st, next)...)
+	reply.Warnings = append(reply.Warnings, warnAgentRestart(l.Timing(), next.Timing)...)
 	reply.Warnings = append(reply.Warnings, l.tryProbes(ctx, st, old, next)...)
 	policy := next.Policy()
 	evidence := append(slices.Clone(changes), layer.describe())
@@ -220,6 +221,15 @@ func (l *Leader) commitConfig(ctx context.Context, req api.ApplyRequest, st clus
 	reply.Version = st.ConfigVersion + 1
 	reply.Message = c.Reason.Message.String() + ". " + layer.describe()
 	return reply, nil
+}
+
+// warnAgentRestart warns about a timing that running agents cannot adopt completely (see raft.Raft.SetTiming).
+func warnAgentRestart(current, next lease.Timing) []string {
+	if next.RaftLease == current.RaftLease {
+		return nil
+	}
+	return []string{"the new timers for leader elections take full effect only after a restart of had. All other timers " +
+		"change immediately. Run `" + text.RestartAgentCommand + "` on each node, one at a time. Services keep running"}
 }
 
 // warnUnjoinedNodes warns about configured nodes that have not joined. They may join later, or the name may

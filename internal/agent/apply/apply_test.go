@@ -8,6 +8,7 @@ import (
 	"hacluster/internal/api"
 	"hacluster/internal/cluster"
 	"hacluster/internal/config"
+	"hacluster/internal/lease"
 	"hacluster/internal/scheduler"
 )
 
@@ -89,6 +90,16 @@ func TestProbeTrialsFollowRenames(t *testing.T) {
 	for _, names := range [][2]string{{"web", "app"}, {"shop", "app"}, {"web", "tomcat"}} {
 		if got := findProbeTrials(st, reports, file("web", "app", 80), file(names[0], names[1], 81)); len(got["n1"]) != 1 {
 			t.Errorf("as %v: %v", names, got)
+		}
+	}
+}
+
+func TestOnlyANewLeaderLeaseNeedsAnAgentRestart(t *testing.T) {
+	current, _ := lease.Derive(lease.LAN, lease.Address, lease.Overrides{})
+	for profile, want := range map[lease.Profile]int{lease.Fast: 0, lease.LAN: 0, lease.Standard: 1} {
+		next, err := lease.Derive(profile, lease.Filter, lease.Overrides{})
+		if got := warnAgentRestart(current, next); err != nil || len(got) != want {
+			t.Errorf("%s: got the warnings %q, %v", profile, got, err)
 		}
 	}
 }

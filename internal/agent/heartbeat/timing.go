@@ -48,9 +48,8 @@ type savedTiming struct {
 
 // OpenTimingStore loads the timing of this node's last run from dir.
 //
-// A new node uses the lan profile until it has the cluster's configuration. No group runs before that, so a
-// long lease would protect nothing. It would only delay the first takeover and changes of the voters (lease
-// rules 7 and 8) in a cluster that then selects a shorter lease.
+// A new node uses the standard profile until it has the cluster's configuration, because nothing is known about the
+// speed of its machine.
 func OpenTimingStore(dir string, log *slog.Logger) (*TimingStore, error) {
 	t := &TimingStore{dir: dir, log: log}
 	saved, err := t.load()
@@ -70,13 +69,13 @@ func OpenTimingStore(dir string, log *slog.Logger) (*TimingStore, error) {
 // load reads timingFile. If the content is invalid, it falls back to the standard profile but keeps what the file
 // says about earlier promises.
 func (t *TimingStore) load() (savedTiming, error) {
-	first, err := lease.Derive(lease.LAN, lease.Address, lease.Overrides{})
+	standard, err := lease.Derive(lease.Standard, lease.Address, lease.Overrides{})
 	if err != nil {
 		return savedTiming{}, err
 	}
 	text, err := os.ReadFile(filepath.Join(t.dir, timingFile))
 	if errors.Is(err, fs.ErrNotExist) {
-		return savedTiming{Timing: first}, nil
+		return savedTiming{Timing: standard}, nil
 	}
 	if err != nil {
 		return savedTiming{}, err
@@ -85,8 +84,7 @@ func (t *TimingStore) load() (savedTiming, error) {
 	err = json.Unmarshal(text, &saved)
 	if err := errors.Join(err, saved.Validate()); err != nil {
 		t.log.Warn("failed to load the saved timing settings; using the defaults", "file", timingFile, "err", err)
-		fallback, err := lease.Derive(lease.Standard, lease.Address, lease.Overrides{})
-		return savedTiming{Timing: fallback, Promised: max(saved.Promised, saved.Longest)}, err
+		return savedTiming{Timing: standard, Promised: max(saved.Promised, saved.Longest)}, nil
 	}
 	return saved, nil
 }

@@ -39,9 +39,10 @@ func TestTimingSurvivesRestart(t *testing.T) {
 		var notified lease.Timing
 		first.OnChange = func(t lease.Timing) { notified = t }
 		go first.Run(t.Context(), f.Keeper)
-		if first.Current() != lan || first.Promised != lan.Longest {
+		if first.Current() != standard || first.Promised != standard.Longest {
 			t.Errorf("a new node begins with %+v", first.Current())
 		}
+		first.Update(lan, f.Keeper)
 		first.Update(standard, f.Keeper)
 		if f.LongestPromise() != standard.Longest || notified != standard {
 			t.Errorf("after a change: %+v, Raft's %+v", first.Current(), notified)
@@ -86,6 +87,7 @@ func TestLongerPromisesRequireSavedTiming(t *testing.T) {
 			return f.Step(lease.Received{From: "b", Heartbeat: lease.Heartbeat{Bound: standard.Lease, Applied: f.st.Index,
 				Voters: f.st.Voters.Index}}).Answer != nil
 		}
+		times.Update(profile(t, lease.LAN), f.Keeper)
 		times.Update(standard, f.Keeper)
 		if promises() {
 			t.Error("the next process would not know of these promises")
