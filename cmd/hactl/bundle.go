@@ -14,16 +14,16 @@ import (
 	"sync"
 	"time"
 
-	"hacluster/internal/timefmt"
-
 	"github.com/urfave/cli/v2"
 
 	"hacluster/internal/api"
+	"hacluster/internal/api/remote"
 	"hacluster/internal/cluster"
 	"hacluster/internal/config"
 	"hacluster/internal/identity"
 	"hacluster/internal/pki"
 	"hacluster/internal/text"
+	"hacluster/internal/timefmt"
 )
 
 // bundleCmd implements `hactl support-bundle`, which collects diagnostics from all nodes into a support archive.
@@ -220,14 +220,14 @@ func (cmd *bundleCmd) queryNode(ctx context.Context, s *bundleNode) {
 		switch {
 		case err == nil && version.Node == s.Name:
 			s.Responded, s.Why = true, ""
-			s.Version = text.Abbreviate(version.Version, maxUntrustedText)
+			s.Version = text.Abbreviate(version.Version, remote.MaxUntrustedText)
 			if c != selected && s.role == cluster.RoleWitness {
 				s.texts = collectFromWitness(ctx, c)
 			} else {
 				cmd.collect(ctx, c, s)
 			}
 		case err != nil && (i > 0 || s.Why == ""):
-			s.Why = text.Abbreviate(err.Error(), maxUntrustedText)
+			s.Why = text.Abbreviate(err.Error(), remote.MaxUntrustedText)
 		}
 		if i > 0 {
 			c.Close()
@@ -253,9 +253,9 @@ func (cmd *bundleCmd) directClients(node *bundleNode) []*api.Client {
 	}
 	var clients []*api.Client
 	for _, addr := range node.addresses {
-		client := memberClient(cred, addr)
+		client := remote.NewMemberClient(cred, addr)
 		if node.role == cluster.RoleWitness {
-			client = anyNodeClient(cred, addr)
+			client = remote.NewNodeClient(cred, addr)
 			client.MaxResponseBytes = maxWitnessResponse
 		}
 		clients = append(clients, client)

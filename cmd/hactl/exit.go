@@ -9,6 +9,7 @@ import (
 	"io/fs"
 
 	"hacluster/internal/api"
+	"hacluster/internal/lifecycle"
 	"hacluster/internal/pki"
 	"hacluster/internal/text"
 )
@@ -53,15 +54,12 @@ func (e *env) reportError(err error) int {
 	return code
 }
 
-// codeUsage marks a command line error in JSON output. Agents never send it.
-const codeUsage api.Code = "usage"
-
 // classifyError returns the exit code and the message for an error.
 func classifyError(err error) (int, *api.Error) {
 	if local, ok := errors.AsType[*localError](err); ok {
 		shown := &api.Error{Code: cmp.Or(local.code, api.CodeRefused), Message: local.Error(), Hint: local.hint,
 			Details: local.faults}
-		if local.code == codeUsage {
+		if local.code == lifecycle.CodeUsage {
 			return exitUsage, shown
 		}
 		return exitFailed, shown
@@ -82,6 +80,8 @@ func classifyError(err error) (int, *api.Error) {
 		}
 	}
 	switch shown.Code {
+	case lifecycle.CodeUsage:
+		return exitUsage, shown
 	case api.CodeUnreachable:
 		return exitUnreachable, shown
 	case api.CodeTimeout:
@@ -110,7 +110,7 @@ func refusef(hint, format string, args ...any) error {
 
 // usagef returns a command line error, which results in exit code 64 (EX_USAGE in sysexits.h).
 func usagef(hint, format string, args ...any) error {
-	return &localError{err: fmt.Errorf(format, args...), hint: hint, code: codeUsage}
+	return &localError{err: fmt.Errorf(format, args...), hint: hint, code: lifecycle.CodeUsage}
 }
 
 // exitError sets the exit code without printing a message. Commands use it when their output already shows

@@ -14,6 +14,7 @@ import (
 	"hacluster/internal/cluster"
 	"hacluster/internal/config"
 	"hacluster/internal/identity"
+	"hacluster/internal/lifecycle"
 	"hacluster/internal/pki"
 	"hacluster/internal/text"
 )
@@ -63,35 +64,25 @@ func initCommand(e *env) *cli.Command {
 		})}
 }
 
-// checkCanBeFirst returns an error if the platform or the role does not allow creating a cluster.
-func (cmd *initCmd) checkCanBeFirst() error {
-	if err := requireNodePlatform("init"); err != nil {
-		return err
-	}
-	if cmd.setup.Node.Role == cluster.RoleWitness {
-		return usagef("run `hactl init` on a member, and then run `hactl join` on the witness",
-			"a witness cannot be the first node of a cluster")
-	}
-	return nil
-}
-
 func (cmd *initCmd) run(ctx context.Context) error {
-	if err := cmd.checkCanBeFirst(); err != nil {
-		return err
-	}
-	existing, err := cmd.setup.findExisting()
+	plan, err := lifecycle.PlanInit(cmd.setup.Setup, cmd.Cluster, cmd.SetupToken, cmd.env.Now())
 	if err != nil {
 		return err
 	}
-	if existing != nil {
-		return cmd.repeat(ctx, *existing)
+	id := plan.Identity
+	if plan.Exists {
+		return cmd.env.finishRepeatedSetup(ctx, cmd.setup, id)
+	}
+
+	if len(plan.Awaited) > 0 && !cmd.env.JSON {
+		cmd.env.progressf("waiting: the cluster is created when these nodes run `hactl join`: %s", strings.Join(plan.Awaited, ", "))
 	}
 	waitCtx, cancel := cmd.env.withTimeout(ctx, setupTimeout)
 	defer cancel()
-	id, err := cmd.createNode(waitCtx)
-	if err != nil {
+	if err := plan.Commit(waitCtx); err != nil {
 		return err
 	}
+
 	agentStarted, err := cmd.setup.startAgent(ctx)
 	if err != nil {
 		return err
@@ -99,7 +90,7 @@ func (cmd *initCmd) run(ctx context.Context) error {
 	if cmd.SetupToken != nil {
 		return cmd.finishWithSetupToken(waitCtx, id, agentStarted)
 	}
-	result := newSetupResult(id, cmd.setup.configPath(), cmd.setup.Node.DataDir)
+	result := newSetupResult(id, cmd.setup.ConfigPath(), cmd.setup.Node.DataDir)
 	if agentStarted {
 		if result.JoinCommands, err = cmd.createJoinCommands(ctx); err != nil && !cmd.env.JSON {
 			cmd.env.progressf("hactl: warning: failed to create join tokens: %s", sanitize(err.Error()))
@@ -110,59 +101,6 @@ func (cmd *initCmd) run(ctx context.Context) error {
 	}
 	cmd.printNextSteps(id, agentStarted, result.JoinCommands)
 	return nil
-}
-
-// createNode writes the files of the first node. With a setup token, it first waits for the other nodes.
-func (cmd *initCmd) createNode(ctx context.Context) (identity.Identity, error) {
-	id, keys, err := cmd.generateKeys()
-	if err != nil {
-		return id, err
-	}
-	boot := identity.Bootstrap{Addresses: cmd.setup.raftAddresses(), Gossip: cmd.setup.gossipAddresses()}
-	if cmd.SetupToken != nil {
-		boot.Tokens = initialTokens(*cmd.SetupToken, id.Name, cmd.env.Now())
-		if err := cmd.awaitRollCall(ctx, keys, boot.Tokens); err != nil {
-			return id, err
-		}
-	}
-	return id, cmd.setup.writeFiles(keys, id, func() error { return identity.SaveBootstrap(cmd.setup.Node.DataDir, boot) })
-}
-
-// repeat succeeds if the existing node is what the command would have created.
-func (cmd *initCmd) repeat(ctx context.Context, node existingNode) error {
-	if cmd.Cluster != node.id.Cluster {
-		return node.conflictError(fmt.Sprintf("--cluster is %s, but the existing node has %s", cmd.Cluster, node.id.Cluster))
-	}
-	if cmd.SetupToken != nil && cmd.SetupToken.JoinToken(node.id.Name, "").ID != node.id.TokenID {
-		return node.conflictError("the existing node was not created with this setup token")
-	}
-	return cmd.env.finishRepeatedSetup(ctx, cmd.setup, node.id)
-}
-
-// generateKeys creates the identity and the keys of the first node in memory.
-func (cmd *initCmd) generateKeys() (id identity.Identity, keys keyMaterial, err error) {
-	key, csr, nodeID, err := newNodeKey(cmd.setup.Node.Name)
-	if err != nil {
-		return id, keys, err
-	}
-	id = cmd.setup.newIdentity(cmd.Cluster, pki.NewID(), nodeID)
-	newCA := pki.NewCA
-	if cmd.SetupToken != nil {
-		newCA = cmd.SetupToken.NewCA
-		id.TokenID = cmd.SetupToken.JoinToken(id.Name, "").ID
-	}
-	ca, err := newCA(cmd.Cluster, id.ClusterID)
-	if err != nil {
-		return id, keys, fmt.Errorf("creating the certificate authority: %w", err)
-	}
-	keys = keyMaterial{ca: ca.CertPEM(), key: key, gossip: pki.NewGossipKey()}
-	if keys.caKey, err = ca.KeyPEM(); err != nil {
-		return id, keys, fmt.Errorf("encoding the CA key: %w", err)
-	}
-	if keys.cert, err = ca.Issue(csr, certIdentity(id)); err != nil {
-		return id, keys, fmt.Errorf("creating this node's certificate: %w", err)
-	}
-	return id, keys, nil
 }
 
 // finishWithSetupToken waits until the other nodes have joined, so that the next command can apply a configuration.
@@ -176,7 +114,7 @@ func (cmd *initCmd) finishWithSetupToken(ctx context.Context, id identity.Identi
 		next = "All nodes have joined. To check the cluster, run: hactl status"
 	}
 	if cmd.env.JSON {
-		return cmd.env.printJSON(newSetupResult(id, cmd.setup.configPath(), cmd.setup.Node.DataDir))
+		return cmd.env.printJSON(newSetupResult(id, cmd.setup.ConfigPath(), cmd.setup.Node.DataDir))
 	}
 	cmd.env.printf("Created cluster %s with its first node, %s.\n%s\n", cmd.Cluster, id.Name, next)
 	return nil
@@ -192,7 +130,7 @@ func (cmd *initCmd) createJoinCommands(ctx context.Context) (map[cluster.Role]st
 	cmd.env.ElectionTimeout = firstElectionTimeout
 	commands := map[cluster.Role]string{}
 	for _, role := range []cluster.Role{cluster.RoleMember, cluster.RoleWitness} {
-		command, err := cmd.env.createJoinCommand(ctx, cmd.setup.raftAddresses()[0], role)
+		command, err := cmd.env.createJoinCommand(ctx, cmd.setup.RaftAddresses()[0], role)
 		if err != nil {
 			return nil, err
 		}
@@ -252,9 +190,4 @@ func (cmd *initCmd) printNextSteps(id identity.Identity, agentStarted bool, join
 		cmd.env.printf("\n%s\n", wrap("Keep the tokens secret. Each token works once and expires in one hour. "+
 			"To create another token, run `hactl token`.", 0, 0))
 	}
-}
-
-// certIdentity returns the identity in the node's certificate.
-func certIdentity(id identity.Identity) pki.Identity {
-	return pki.Identity{Cluster: id.Cluster, ClusterID: id.ClusterID, Name: id.Name, NodeID: id.NodeID}
 }

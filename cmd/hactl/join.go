@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"errors"
-	"fmt"
 	"math"
 	"net"
 	"slices"
@@ -11,14 +10,12 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"hacluster/internal/api"
-	"hacluster/internal/catalog"
 	"hacluster/internal/clock"
-	"hacluster/internal/cluster"
 	"hacluster/internal/config"
 	"hacluster/internal/identity"
+	"hacluster/internal/lifecycle"
 	"hacluster/internal/pki"
 	"hacluster/internal/text"
-	"hacluster/internal/transport"
 )
 
 // joinCmd implements `hactl join`, which adds this machine to an existing cluster.
@@ -26,7 +23,7 @@ type joinCmd struct {
 	env        *env
 	setup      nodeSetup
 	Member     string          // The host:port of any member.
-	Token      pki.Token       // With a SetupToken, it is derived once the member's CA is known.
+	Token      pki.Token       // It is zero with a SetupToken.
 	SetupToken *pki.SetupToken // It is nil for an ordinary join token.
 	Wait       bool
 }
@@ -132,129 +129,27 @@ func (cmd *joinCmd) mayPassLater(failure *api.Error) bool {
 	return failure.Code == api.CodeUnreachable || failure.Retryable
 }
 
-// tokenID returns the ID of the token with which this node joins.
-func (cmd *joinCmd) tokenID() string {
-	if cmd.SetupToken != nil {
-		return cmd.SetupToken.JoinToken(cmd.setup.Node.Name, "").ID
-	}
-	return cmd.Token.ID
-}
-
-// checkRepetition returns an error unless the existing node belongs to the cluster that the command would join, and
-// has not been removed from that cluster.
-func (cmd *joinCmd) checkRepetition(ctx context.Context, node existingNode) error {
-	isOriginalToken := cmd.tokenID() == node.id.TokenID
-	if !isOriginalToken && cmd.Token.Fingerprint != pki.Fingerprint(node.cred.CA()) {
-		return node.conflictError("the existing node did not join with this token, and the token is not from its cluster")
-	}
-	var err error
-	if isOriginalToken {
-		ctx, cancel := context.WithTimeout(ctx, defaultTimeout)
-		defer cancel()
-		if err = cmd.checkAccepted(ctx, node); !errors.Is(err, errNodeRejected) {
-			return nil // The original command must also succeed while the member is down.
-		}
-	} else {
-		// Automation may create a new token for each run. But so does an administrator who wants a removed node back.
-		_, err = retryJoinStep(ctx, cmd, func() (struct{}, error) { return struct{}{}, cmd.checkAccepted(ctx, node) })
-	}
-	if errors.Is(err, errNodeRejected) {
-		return refusef("run `hactl token --rejoin "+node.id.Name+"` on a member, and then `hactl node rejoin --token TOKEN` on "+
-			"this machine", "this machine has the files of node %s, but the cluster rejects that node. Nothing was changed",
-			node.id.Name)
-	}
-	return err
-}
-
-var errNodeRejected = errors.New("the cluster rejects this node")
-
-// checkAccepted connects to the member with the certificate of the existing node. It returns errNodeRejected if the
-// cluster no longer accepts that node.
-func (cmd *joinCmd) checkAccepted(ctx context.Context, node existingNode) error {
-	member := memberClient(node.cred, cmd.Member)
-	defer member.Close()
-	_, err := member.Version(ctx)
-	if err == nil {
-		return nil
-	}
-	// Members block a machine whose agent they have rejected repeatedly. Only that agent then knows of the rejection.
-	if api.AsError(err).Code == api.CodeUnauthorized || isAgentRejected(ctx, node.config.Socket) {
-		return errNodeRejected
-	}
-	return err
-}
-
-// isAgentRejected reports whether a local agent is running and reports that the cluster rejects its node.
-func isAgentRejected(ctx context.Context, socket string) bool {
-	ctx, cancel := context.WithTimeout(ctx, defaultTimeout)
-	defer cancel()
-	agent := api.NewSocketClient(socket)
-	defer agent.Close()
-	st, err := agent.Status(ctx)
-	return err == nil && st.HasIncident(catalog.NodeRejected)
-}
-
-// sendRequest makes one attempt to join.
-func (cmd *joinCmd) sendRequest(ctx context.Context, csr []byte) (j api.JoinResponse, err error) {
-	node := cmd.setup.Node
-	if cmd.SetupToken != nil {
-		if err := cmd.env.checkSetupTokenNotExpired(*cmd.SetupToken, node.Name); err != nil {
-			return j, err
-		}
-		cmd.Token, err = deriveJoinToken(ctx, *cmd.SetupToken, cmd.Member, node.Name)
-	}
-	if err == nil {
-		client := api.NewClient("the node at "+cmd.Member, joinDialer(cmd.Member, cmd.Token))
-		defer client.Close()
-		j, err = client.PostJoin(ctx, api.JoinRequest{Token: cmd.Token.String(), Name: node.Name, Role: node.Role, CSR: csr,
-			Version: version, Addresses: cmd.setup.raftAddresses(), Gossip: cmd.setup.gossipAddresses()})
-	}
-	if e, ok := errors.AsType[*api.Error](err); ok && e.Code == api.CodeUnreachable {
-		e.Hint = unreachableHint(cmd.Member, err)
-	}
-	return j, err
-}
-
 // run joins the cluster. waitCtx limits the requests to the member, but not the start of the agent.
 func (cmd *joinCmd) run(ctx, waitCtx context.Context) error {
-	if err := requireNodePlatform("join"); err != nil {
-		return err
-	}
-	existing, err := cmd.setup.findExisting()
+	plan, err := lifecycle.PlanJoin(lifecycle.JoinOptions{Setup: cmd.setup.Setup, Member: cmd.Member, Token: cmd.Token,
+		SetupToken: cmd.SetupToken, Version: version})
 	if err != nil {
 		return err
 	}
-	if existing != nil {
-		if err := cmd.checkRepetition(waitCtx, *existing); err != nil {
-			return err
-		}
-		return cmd.env.finishRepeatedSetup(ctx, cmd.setup, existing.id)
-	}
-	key, csr, nodeID, err := newNodeKey(cmd.setup.Node.Name)
+	id, err := retryJoinStep(waitCtx, cmd, func() (identity.Identity, error) { return plan.Commit(waitCtx, cmd.env.Now()) })
 	if err != nil {
 		return err
 	}
-	j, err := retryJoinStep(waitCtx, cmd, func() (api.JoinResponse, error) { return cmd.sendRequest(waitCtx, csr) })
-	if err != nil {
-		return err
+	if plan.Exists() {
+		return cmd.env.finishRepeatedSetup(ctx, cmd.setup, id)
 	}
-	id := cmd.setup.newIdentity(j.Cluster, j.ClusterID, nodeID)
-	id.Incarnation, id.TokenID = j.Incarnation, cmd.tokenID()
-	if err := verifyJoinResponse(j, key, id, cmd.Token.Fingerprint); err != nil {
-		return err
-	}
-	err = cmd.setup.writeFiles(keysFromJoin(j, key), id, func() error {
-		return identity.SavePeers(cmd.setup.Node.DataDir, identity.Peers{Index: j.Index, Nodes: j.Nodes})
-	})
-	if err != nil {
-		return err
-	}
+
 	agentStarted, err := cmd.setup.startAgent(ctx)
 	if err != nil {
 		return err
 	}
 	if cmd.env.JSON {
-		return cmd.env.printJSON(newSetupResult(id, cmd.setup.configPath(), cmd.setup.Node.DataDir))
+		return cmd.env.printJSON(newSetupResult(id, cmd.setup.ConfigPath(), cmd.setup.Node.DataDir))
 	}
 	cmd.env.printf("This machine joined cluster %s as node %s (role: %s, address: %s).\n\n", sanitize(id.Cluster), id.Name,
 		id.Role, cmd.setup.Node.Addresses[0])
@@ -281,62 +176,4 @@ func sourceAddressFor(member string) ([]string, error) {
 		return []string{local.IP.String()}, nil
 	}
 	return nil, nil
-}
-
-func keysFromJoin(j api.JoinResponse, nodeKey []byte) keyMaterial {
-	return keyMaterial{ca: j.CA, caKey: j.CAKey, cert: j.Cert, key: nodeKey, gossip: j.Gossip}
-}
-
-// unreachableHint returns the hint for a failed connection to a member.
-func unreachableHint(addr string, err error) string {
-	if errors.Is(err, transport.ErrLockedOut) {
-		return "make sure that had is not running on this machine, and run the command again after a minute"
-	}
-	return "check the address, make sure that had is running on that member, and check that " +
-		"firewalls allow TCP port " + portOf(addr)
-}
-
-// joinDialer returns a dialer for join requests. It rejects a witness, which would otherwise see the token
-// and the CA key.
-func joinDialer(addr string, token pki.Token) api.Dial {
-	return func(ctx context.Context) (net.Conn, error) {
-		c, err := transport.DialJoin(ctx, []string{addr}, token.Fingerprint)
-		if err != nil {
-			return nil, err
-		}
-		//safeguard:joined-by-a-witness
-		if node, _ := transport.PeerOf(c); node.Admission.Role == string(cluster.RoleWitness) {
-			c.Close()
-			return nil, api.Errorf(api.CodeRefused, "use the address of a member", "cannot join through %s: a "+
-				"witness cannot add nodes to the cluster",
-				node.Name)
-		}
-		return c, nil
-	}
-}
-
-// verifyJoinResponse checks that the CA matches the token's fingerprint and that the certificate belongs to
-// this node.
-func verifyJoinResponse(j api.JoinResponse, key []byte, id identity.Identity, fingerprint string) error {
-	ca, err := pki.ParseCert(j.CA)
-	if err == nil && id.Role != cluster.RoleWitness {
-		_, err = pki.ParseCA(j.CA, j.CAKey)
-	}
-	if err != nil {
-		return fmt.Errorf("reading the CA that the cluster sent: %w", err)
-	}
-	if pki.Fingerprint(ca) != fingerprint {
-		return refusef("create a new token on the cluster that you want to join",
-			"the CA that the member sent does not match the token")
-	}
-	cred, err := pki.NewCredentials(j.CA, j.Cert, key)
-	if err != nil {
-		return fmt.Errorf("reading the certificate that the cluster sent: %w", err)
-	}
-	if !cred.Identity.Is(certIdentity(id)) {
-		return refusef("check that all nodes run the same version of had", "the member sent a certificate for %+v, "+
-			"but this node is %+v",
-			cred.Identity, certIdentity(id))
-	}
-	return nil
 }

@@ -18,6 +18,7 @@ import (
 	"hacluster/internal/cluster"
 	"hacluster/internal/config"
 	"hacluster/internal/identity"
+	"hacluster/internal/lifecycle"
 	"hacluster/internal/pki"
 	"hacluster/internal/transport"
 )
@@ -52,6 +53,11 @@ func (m machine) snapshot(t *testing.T) map[string]string {
 		t.Fatal(err)
 	}
 	return files
+}
+
+// certIdentity returns what the certificate of a node must contain.
+func certIdentity(id identity.Identity) pki.Identity {
+	return pki.Identity{Cluster: id.Cluster, ClusterID: id.ClusterID, Name: id.Name, NodeID: id.NodeID}
 }
 
 func TestInitCreatesFirstNode(t *testing.T) {
@@ -382,13 +388,6 @@ func TestInitRejectsInvalidClusterName(t *testing.T) {
 	}
 }
 
-func TestBlockedMachineGetsWaitHint(t *testing.T) {
-	if hint := unreachableHint("n1:7400", transport.ErrLockedOut); !strings.Contains(hint,
-		"after a minute") {
-		t.Error(hint)
-	}
-}
-
 func TestInitPrintsJoinCommands(t *testing.T) {
 	backend := healthyBackend()
 	backend.OnWrite = func(_ *apitest.Backend, req api.Request) (api.Reply, error) {
@@ -397,7 +396,7 @@ func TestInitPrintsJoinCommands(t *testing.T) {
 	d := newFixture(t, backend)
 	node := config.DefaultNode()
 	node.Addresses, node.Socket = []string{"10.0.0.11"}, d.sock
-	cmd := initCmd{env: d.env(), setup: nodeSetup{Node: node}, Cluster: "prod"}
+	cmd := initCmd{env: d.env(), setup: nodeSetup{Setup: lifecycle.Setup{Node: node}}, Cluster: "prod"}
 	defer cmd.env.close()
 	commands, err := cmd.createJoinCommands(testContext(t))
 	if err != nil {

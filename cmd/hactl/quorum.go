@@ -1,13 +1,10 @@
 package main
 
 import (
-	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"math"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -15,11 +12,9 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"hacluster/internal/api"
-	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/internal/config"
-	"hacluster/internal/identity"
-	"hacluster/internal/pki"
+	"hacluster/internal/lifecycle"
 	"hacluster/internal/text"
 	"hacluster/raft"
 )
@@ -55,16 +50,23 @@ func forceQuorumCommand(e *env) *cli.Command {
 }
 
 func (cmd *forceQuorumCmd) run(ctx context.Context) error {
-	var local nodeFiles
+	var local lifecycle.StoppedNode
 	var backupDir string
 	started, err := cmd.env.withAgentStopped(ctx, cmd.SkipPrompts, func() (err error) {
-		if local, err = cmd.env.inspectNodeFiles(ctx); err != nil {
+		if local, err = lifecycle.Inspect(ctx, cmd.env.Config); err != nil {
 			return err
 		}
-		if err := cmd.checkAndConfirm(ctx, local); err != nil {
+		surveyCtx, cancel := cmd.env.withTimeout(ctx, 5*time.Second)
+		defer cancel()
+		survey, err := lifecycle.SurveyCluster(surveyCtx, local, cmd.AllowStale)
+		if err != nil {
 			return err
 		}
-		backupDir, err = cmd.rewriteState(local)
+		plan, err := cmd.planAndConfirm(ctx, survey)
+		if err != nil {
+			return err
+		}
+		backupDir, err = plan.Commit(cmd.env.Now())
 		return err
 	})
 	if err != nil {
@@ -73,64 +75,49 @@ func (cmd *forceQuorumCmd) run(ctx context.Context) error {
 	return cmd.printNextSteps(ctx, local, backupDir, started)
 }
 
-// checkAndConfirm verifies that forcing quorum on this node is necessary, and has the user confirm it.
-func (cmd *forceQuorumCmd) checkAndConfirm(ctx context.Context, local nodeFiles) error {
-	switch {
-	case local.storeErr != nil:
-		return refusef("run the command on another surviving member. If there is none, the cluster state is lost: "+
-			"create a new cluster with `hactl init` and `hactl apply`", "cannot force quorum on this node: %s", local.describeStore())
-	case local.id.Role == cluster.RoleWitness:
-		return refusef("run the command on a surviving member. If there is none, create a new cluster with `hactl "+
-			"init` and `hactl apply`, and add this witness with `hactl join`", "cannot force quorum on a witness: a witness cannot become the leader")
-	case local.cred == nil:
-		return refusef("restore the certificate files that are configured in "+cmd.env.Config, "cannot read the certificate of this node")
-	}
-	if err := cmd.checkStateIsCurrent(local); err != nil {
-		return err
-	}
-	others := cmd.queryPeers(ctx, local)
+// planAndConfirm shows the state of the nodes, asks which nodes are lost, and has the user confirm the plan.
+func (cmd *forceQuorumCmd) planAndConfirm(ctx context.Context, survey lifecycle.Survey) (*lifecycle.ForceQuorumPlan, error) {
+	local := survey.Node
 	if !cmd.env.JSON {
-		cmd.printNodeLogs(local, others)
+		cmd.printNodeLogs(local, survey.Peers)
 	}
-	if err := cmd.checkQuorumIsLost(local, others); err != nil {
-		return err
+	if err := survey.CheckQuorumIsLost(); err != nil {
+		return nil, err
 	}
+
 	prompt := cmd.env.newPrompter()
-	if err := cmd.determineLostNodes(ctx, prompt, local, others); err != nil {
-		return err
+	if err := cmd.determineLostNodes(ctx, prompt, survey); err != nil {
+		return nil, err
 	}
-	if err := cmd.checkLostNodes(local, others); err != nil {
-		return err
+	plan, err := lifecycle.PlanForceQuorum(survey, cmd.Lost)
+	if err != nil {
+		return nil, err
 	}
-	if len(others) == 0 {
-		return cmd.confirmAlone(ctx, prompt, local)
+
+	if len(survey.Peers) == 0 {
+		return plan, cmd.confirmAlone(ctx, prompt, local)
 	}
-	if err := cmd.checkLogIsLatest(local, others); err != nil {
-		return err
+	if plan.HasLatestLog && !cmd.env.JSON {
+		cmd.env.printItem("State", "No surviving node has newer cluster state than "+local.Identity.Name+
+			". Changes that were stored only on the lost nodes will be lost.")
+		cmd.env.printf("\n")
 	}
-	if voter := local.otherSoleVoter(); voter != "" {
-		return cmd.confirmPoweredOff(ctx, prompt, voter)
+	if voter := local.OtherSoleVoter(); voter != "" {
+		return plan, cmd.confirmPoweredOff(ctx, prompt, voter)
 	}
-	return cmd.confirmRisks(ctx, prompt, local)
+	return plan, cmd.confirmRisks(ctx, prompt, local)
 }
 
 // determineLostNodes fills in Lost if --lost was not given. It prompts unless the only voter is lost, or the cluster
 // has no other node. A witness store is a voter but not a node, so it is never declared lost.
-func (cmd *forceQuorumCmd) determineLostNodes(ctx context.Context, prompt *prompter, local nodeFiles,
-	others []peerReport) error {
-	if len(cmd.Lost) > 0 || len(others) == 0 {
+func (cmd *forceQuorumCmd) determineLostNodes(ctx context.Context, prompt *prompter, survey lifecycle.Survey) error {
+	if len(cmd.Lost) > 0 || len(survey.Peers) == 0 {
 		return nil
 	}
 	if cmd.SkipPrompts {
 		return usagef("name the lost nodes with --lost", "--yes requires --lost")
 	}
-	if voter := local.otherSoleVoter(); voter != "" {
-		for _, h := range others {
-			if h.Name == voter || h.Status == nil {
-				cmd.Lost = append(cmd.Lost, h.Name)
-			}
-		}
-	}
+	cmd.Lost = survey.PresumedLost()
 	if len(cmd.Lost) == 0 {
 		text, err := prompt.readLine(ctx, "Which nodes are permanently lost? Enter their names, separated by commas:",
 			"--lost NODES --yes")
@@ -158,23 +145,23 @@ func (cmd *forceQuorumCmd) confirmPoweredOff(ctx context.Context, prompt *prompt
 }
 
 // confirmAlone has the user confirm the command in a cluster that has no other node.
-func (cmd *forceQuorumCmd) confirmAlone(ctx context.Context, prompt *prompter, local nodeFiles) error {
-	if !cmd.env.JSON && slices.ContainsFunc(local.store.Servers, raft.Server.IsWitnessStore) {
+func (cmd *forceQuorumCmd) confirmAlone(ctx context.Context, prompt *prompter, local lifecycle.StoppedNode) error {
+	if !cmd.env.JSON && slices.ContainsFunc(local.Store.Servers, raft.Server.IsWitnessStore) {
 		cmd.env.printf("%s\n", wrap("The cluster has no other node, but the witness store still has a vote. This command "+
-			"removes that vote, so that "+local.id.Name+" has quorum without the store.", 0, 0))
+			"removes that vote, so that "+local.Identity.Name+" has quorum without the store.", 0, 0))
 	}
 	if cmd.SkipPrompts {
 		return nil
 	}
-	return confirmClusterName(ctx, prompt, local.id.Cluster)
+	return confirmClusterName(ctx, prompt, local.Identity.Cluster)
 }
 
 // printNodeLogs lists the nodes with the last entries in their logs.
-func (cmd *forceQuorumCmd) printNodeLogs(local nodeFiles, others []peerReport) {
-	cmd.env.printItem("Cluster", local.id.Cluster+" (as last known to node "+local.id.Name+")")
+func (cmd *forceQuorumCmd) printNodeLogs(local lifecycle.StoppedNode, others []lifecycle.Peer) {
+	cmd.env.printItem("Cluster", local.Identity.Cluster+" (as last known to node "+local.Identity.Name+")")
 	cmd.env.printf("\n")
 	t := table{head: []string{"NODE", "VOTER", "STATE", "RAFT LOG"}}
-	t.add(local.id.Name, yesNo(local.isVoter()), "this node", describePosition(local.store.Position))
+	t.add(local.Identity.Name, yesNo(local.IsVoter()), "this node", lifecycle.DescribePosition(local.Store.Position))
 	for _, h := range others {
 		reachability := "unreachable"
 		if h.LiveAddress != "" {
@@ -184,120 +171,22 @@ func (cmd *forceQuorumCmd) printNodeLogs(local nodeFiles, others []peerReport) {
 			reachability = "reachable"
 		}
 		logPosition := ""
-		if p, ok := h.position(); ok {
-			logPosition = describePosition(p)
+		if p, ok := h.Position(); ok {
+			logPosition = lifecycle.DescribePosition(p)
 		}
 		t.add(h.Name, yesNo(h.Voter), reachability, logPosition)
 	}
 	cmd.env.printTable(t)
-	if n := len(local.store.State.Events); n > 0 {
-		e := local.store.State.Events[n-1]
+	if n := len(local.Store.State.Events); n > 0 {
+		e := local.Store.State.Events[n-1]
 		cmd.env.printf("\n")
 		cmd.env.printItem("Event", "The latest event on this node: "+e.Time.In(cmd.env.Zone).Format(time.DateTime)+" "+e.Reason.Message.String())
 	}
 	cmd.env.printf("\n")
 }
 
-func describePosition(p raft.Position) string {
-	return fmt.Sprintf("index %d, term %d, applied %d", p.Index, p.Term, p.Applied)
-}
-
-// checkStateIsCurrent rejects a node whose copy of the cluster state may be stale.
-func (cmd *forceQuorumCmd) checkStateIsCurrent(local nodeFiles) error {
-	switch {
-	case local.store.State.Nodes[local.id.Name].ID != local.id.NodeID:
-		return refusef("run the command on another surviving member", "this node has not received the cluster state since it joined")
-	case !local.isVoter() && !cmd.AllowStale && local.otherSoleVoter() == "":
-		return refusef("run the command on a surviving member that is a voter. If there is none, add --force",
-			"this node is not a voter, so its copy of the cluster state may be out of date")
-	}
-	return nil
-}
-
-// checkQuorumIsLost returns an error if the cluster has quorum, or would have it once this node starts.
-func (cmd *forceQuorumCmd) checkQuorumIsLost(local nodeFiles, others []peerReport) error {
-	voters, alive := 0, 0
-	if local.isVoter() {
-		alive++
-	}
-	for _, s := range local.store.Servers {
-		if s.Voter {
-			voters++
-		}
-	}
-	for _, h := range others {
-		if h.Status != nil && h.Status.Leader != "" {
-			return refusef("start the agent on this node instead: `"+text.StartCommand("had")+"`",
-				"the cluster already has quorum: %s reports that %s is the leader", h.Name, h.Status.Leader)
-		}
-		if h.Voter && h.Status != nil {
-			alive++
-		}
-	}
-	if need := voters/2 + 1; alive >= need && local.id.SupersededBy == "" {
-		return refusef("start the agent on this node instead: `"+text.StartCommand("had")+"`",
-			"there is no need to force quorum: including this node, %d of %d voters are available, and %d are required", alive, voters, need)
-	}
-	return nil
-}
-
-// checkLostNodes verifies that the nodes that are declared lost are unreachable, and that all others respond.
-func (cmd *forceQuorumCmd) checkLostNodes(local nodeFiles, others []peerReport) error {
-	for _, name := range cmd.Lost {
-		i := slices.IndexFunc(others, func(h peerReport) bool { return h.Name == name })
-		switch {
-		case name == local.id.Name:
-			return refusef("list only other nodes as lost", "cannot declare %s lost: it is this node", name)
-		case i < 0:
-			return refusef("the nodes of the cluster are: "+strings.Join(slices.Sorted(maps.Keys(local.store.State.Nodes)), ", "),
-				"%s is not a node of this cluster", name)
-		case others[i].LiveAddress != "":
-			return refusef("bring the node back into the cluster: start had on it, or repair its network. If the "+
-				"address now belongs to another machine, or the node is compromised, block connections from this "+
-				"node to that address",
-				"cannot declare %s lost: its address %s still accepts connections", name, others[i].LiveAddress)
-		}
-	}
-	for _, h := range others {
-		if !slices.Contains(cmd.Lost, h.Name) && h.Status == nil {
-			return refusef("start had on that node, so that its state can be compared with this node's state. If the "+
-				"node is lost, add it to --lost", "%s is not listed as lost, but its state cannot be queried: %v", h.Name, h.Err)
-		}
-	}
-	return nil
-}
-
-// checkLogIsLatest returns an error if another survivor has a newer log, unless the user accepts that.
-func (cmd *forceQuorumCmd) checkLogIsLatest(local nodeFiles, others []peerReport) error {
-	best, at := local.id.Name, local.store.Position
-	for _, h := range others {
-		if p, ok := h.position(); ok && p.Compare(at) > 0 {
-			best, at = h.Name, p
-		}
-	}
-	if best == local.id.Name {
-		if !cmd.env.JSON {
-			cmd.env.printItem("State", "No surviving node has newer cluster state than "+best+
-				". Changes that were stored only on "+
-				"the lost nodes will be lost.")
-			cmd.env.printf("\n")
-		}
-		return nil
-	}
-	if cmd.AllowStale {
-		return nil
-	}
-	instead := "run the command on " + best + " instead"
-	if local.store.State.Nodes[best].Role == cluster.RoleWitness {
-		instead = "quorum cannot be forced on a witness"
-	}
-	return refusef(fmt.Sprintf("%s. To use this node anyway, add --force, which discards the changes that only %s has",
-		instead, best),
-		"%s has newer cluster state (%s) than this node (%s)", best, describePosition(at), describePosition(local.store.Position))
-}
-
 // confirmRisks has the user confirm the conditions that hactl cannot verify.
-func (cmd *forceQuorumCmd) confirmRisks(ctx context.Context, prompt *prompter, local nodeFiles) error {
+func (cmd *forceQuorumCmd) confirmRisks(ctx context.Context, prompt *prompter, local lifecycle.StoppedNode) error {
 	if cmd.SkipPrompts {
 		return nil
 	}
@@ -315,8 +204,8 @@ func (cmd *forceQuorumCmd) confirmRisks(ctx context.Context, prompt *prompter, l
 		}
 	}
 	var owned []string
-	for _, g := range slices.Sorted(maps.Keys(local.store.State.Groups)) {
-		if owner := local.store.State.Groups[g].Owner; owner != "" && owner != local.id.Name {
+	for _, g := range slices.Sorted(maps.Keys(local.Store.State.Groups)) {
+		if owner := local.Store.State.Groups[g].Owner; owner != "" && owner != local.Identity.Name {
 			owned = append(owned, g+" (on "+owner+")")
 		}
 	}
@@ -328,7 +217,7 @@ func (cmd *forceQuorumCmd) confirmRisks(ctx context.Context, prompt *prompter, l
 			return err
 		}
 	}
-	return confirmClusterName(ctx, prompt, local.id.Cluster)
+	return confirmClusterName(ctx, prompt, local.Identity.Cluster)
 }
 
 // confirmClusterName has the user type the name of the cluster as the last confirmation.
@@ -341,45 +230,6 @@ func confirmClusterName(ctx context.Context, prompt *prompter, want string) erro
 		return refusef("run the command again", "%q is not %q; nothing was changed", name, want)
 	}
 	return nil
-}
-
-// rewriteState makes this node the only voter of a new incarnation of the cluster, and returns the backup
-// directory. It writes the identity first, so that an interrupted run leaves a node that refuses to start.
-func (cmd *forceQuorumCmd) rewriteState(local nodeFiles) (backupDir string, err error) {
-	backupDir = filepath.Join(local.node.DataDir, "before-force-"+cmd.env.Now().Format("20060102-150405"))
-	next := local.id
-	next.Incarnation, next.SupersededBy = pki.NewID(), ""
-	evidence := []string{"lost nodes: " + cmp.Or(strings.Join(cmd.Lost, ", "), "none"),
-		"Raft log of this node: " + describePosition(local.store.Position),
-		"backup of the previous state: " + backupDir}
-	last := cluster.Proposal{
-		Command: cluster.ForceQuorum{Node: local.id.Name, Incarnation: next.Incarnation},
-		At:      cmd.env.Now(),
-		By:      local.id.Name,
-		Reason: cluster.Reason{
-			Rule: cluster.RuleQuorumForce, Message: catalog.New(catalog.QuorumForced, "node", local.id.Name),
-			Evidence: catalog.QuoteAll(evidence)},
-	}
-	// Otherwise the agent would wait for the log entry at that index, which no node can send anymore.
-	if peers, err := identity.LoadPeers(local.node.DataDir); err == nil && peers.Index > local.store.State.Index {
-		peers.Index = local.store.State.Index
-		if err := identity.SavePeers(local.node.DataDir, peers); err != nil {
-			return "", err
-		}
-	}
-	if err := identity.Save(local.node.DataDir, next); err != nil {
-		return "", err
-	}
-	if err := raft.Recover(local.node.DataDir, backupDir, local.id.Name, last); err != nil {
-		found, readErr := raft.ReadDiskState(local.node.DataDir)
-		// Restore the identity if the store is unchanged. had may have been started during the prompts.
-		unchanged := readErr == nil && found.State.Incarnation == local.id.Incarnation
-		if unchanged || errors.Is(err, raft.ErrInUse) {
-			err = errors.Join(err, identity.Save(local.node.DataDir, local.id))
-		}
-		return "", err
-	}
-	return backupDir, nil
 }
 
 // forceQuorumResult is the JSON output of `cluster force-quorum`.
@@ -429,11 +279,11 @@ func describeTakeoverDelay(st cluster.State) string {
 	return fmt.Sprintf("after about %.0f seconds, %s", math.Ceil(c.Timing.Longest.Seconds()), expired)
 }
 
-func (cmd *forceQuorumCmd) printNextSteps(ctx context.Context, local nodeFiles, backupDir string, started bool) error {
-	out := forceQuorumResult{Cluster: local.id.Cluster, Node: local.id.Name, Lost: append([]string{}, cmd.Lost...),
+func (cmd *forceQuorumCmd) printNextSteps(ctx context.Context, local lifecycle.StoppedNode, backupDir string, started bool) error {
+	out := forceQuorumResult{Cluster: local.Identity.Cluster, Node: local.Identity.Name, Lost: append([]string{}, cmd.Lost...),
 		Rejoin: []string{}, BackupDir: backupDir}
-	for _, name := range slices.Sorted(maps.Keys(local.store.State.Nodes)) {
-		if name != local.id.Name {
+	for _, name := range slices.Sorted(maps.Keys(local.Store.State.Nodes)) {
+		if name != local.Identity.Name {
 			out.Rejoin = append(out.Rejoin, name)
 		}
 	}
@@ -445,24 +295,24 @@ func (cmd *forceQuorumCmd) printNextSteps(ctx context.Context, local nodeFiles, 
 	}
 	if out.Tokens != nil {
 		cmd.env.printf("\n%s is now the only voter.\nThe groups start %s.\nRun `hactl status` to follow the progress.\n"+
-			"The previous state is in %s.\n", local.id.Name, describeTakeoverDelay(local.store.State), backupDir)
+			"The previous state is in %s.\n", local.Identity.Name, describeTakeoverDelay(local.Store.State), backupDir)
 		for _, name := range out.Rejoin {
 			cmd.env.printf("\nWhen %s is back, run this command on it within %d days. Keep the token secret.\n  hactl "+
 				"node rejoin --token %s\n", name, rejoinDays, out.Tokens[name])
 		}
-		if local.otherSoleVoter() == "" && len(out.Rejoin) > 1 {
+		if local.OtherSoleVoter() == "" && len(out.Rejoin) > 1 {
 			cmd.env.printf("\nWarning: Do not start had on these nodes before they rejoin. Together they\ncould form a second cluster.\n")
 		}
 		return nil
 	}
 	member := "ADDRESS"
-	if len(local.node.Addresses) > 0 {
-		member = local.node.Addresses[0]
+	if len(local.Config.Addresses) > 0 {
+		member = local.Config.Addresses[0]
 	}
-	cmd.env.printf("\nNode %s is now the only voter of cluster %s.\nThe previous state is in %s.\n\nNext steps:\n", local.id.Name,
-		sanitize(local.id.Cluster), backupDir)
+	cmd.env.printf("\nNode %s is now the only voter of cluster %s.\nThe previous state is in %s.\n\nNext steps:\n", local.Identity.Name,
+		sanitize(local.Identity.Cluster), backupDir)
 	cmd.env.printf("  1. On this node, run as %s:  %s; hactl status\n", text.AdminAccount, text.StartCommand("had"))
-	cmd.env.printf("     The groups start %s.\n", describeTakeoverDelay(local.store.State))
+	cmd.env.printf("     The groups start %s.\n", describeTakeoverDelay(local.Store.State))
 	if len(out.Rejoin) == 0 {
 		cmd.env.printf("  2. A single node has no redundancy. To add a node, run:  hactl token\n")
 		return nil
@@ -473,7 +323,7 @@ func (cmd *forceQuorumCmd) printNextSteps(ctx context.Context, local nodeFiles, 
 			name, name, member)
 	}
 	cmd.env.printf("     To remove a node that is permanently lost:  hactl node remove NODE\n")
-	if voter := local.otherSoleVoter(); voter != "" {
+	if voter := local.OtherSoleVoter(); voter != "" {
 		cmd.env.printf("  3. Start %s only with its network connected.\n", voter)
 		return nil
 	}

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"net/http"
 	"net/http/httptest"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -12,55 +11,56 @@ import (
 	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/internal/identity"
+	"hacluster/internal/lifecycle"
 	"hacluster/internal/pki"
 	"hacluster/raft"
 )
 
 // fiveNodeSurvivors returns the files of n1 and the reports of its four peers.
-func fiveNodeSurvivors() (nodeFiles, []peerReport) {
-	r := nodeFiles{id: identity.Identity{Cluster: "prod", Name: "n1"},
-		store: raft.DiskState{Position: raft.Position{Term: 4, Index: 90, Applied: 88}}}
-	r.store.State = cluster.State{Nodes: map[string]cluster.NodeState{},
+func fiveNodeSurvivors() (lifecycle.StoppedNode, []lifecycle.Peer) {
+	r := lifecycle.StoppedNode{Identity: identity.Identity{Cluster: "prod", Name: "n1"},
+		Store: raft.DiskState{Position: raft.Position{Term: 4, Index: 90, Applied: 88}}}
+	r.Store.State = cluster.State{Nodes: map[string]cluster.NodeState{},
 		Groups: map[string]cluster.GroupState{"web": {Owner: "n3", Phase: cluster.PhaseOwned}}}
-	var others []peerReport
+	var others []lifecycle.Peer
 	for _, name := range []string{"n1", "n2", "n3", "n4", "n5"} {
-		r.store.Servers = append(r.store.Servers, raft.Server{Name: name, Voter: true})
-		r.store.State.Nodes[name] = cluster.NodeState{ID: name}
+		r.Store.Servers = append(r.Store.Servers, raft.Server{Name: name, Voter: true})
+		r.Store.State.Nodes[name] = cluster.NodeState{ID: name}
 		if name != "n1" {
-			others = append(others, peerReport{Name: name, Voter: true, Err: errors.New("does not answer")})
+			others = append(others, lifecycle.Peer{Name: name, Voter: true, Err: errors.New("does not answer")})
 		}
 	}
-	others[0] = peerReport{Name: "n2", Voter: true, LiveAddress: "n2:7400",
-		Status: &peerStatus{Log: &api.LogPosition{Term: 4, Index: 89, Applied: 88}}}
+	others[0] = lifecycle.Peer{Name: "n2", Voter: true, LiveAddress: "n2:7400",
+		Status: &lifecycle.PeerStatus{Log: &api.LogPosition{Term: 4, Index: 89, Applied: 88}}}
 	return r, others
 }
 
 func TestForceQuorumChecksAndPrompts(t *testing.T) {
 	for _, tc := range []struct {
 		name, lost, typed, want string
-		change                  func(*forceQuorumCmd, []peerReport)
+		change                  func(*forceQuorumCmd, []lifecycle.Peer)
 	}{
 		{name: "all is well considered", lost: "n3,n4,n5", typed: "yes\nyes\nprod\n"},
-		{name: "for a script", lost: "n3,n4,n5", change: func(v *forceQuorumCmd, _ []peerReport) { v.SkipPrompts = true }},
+		{name: "for a script", lost: "n3,n4,n5", change: func(v *forceQuorumCmd, _ []lifecycle.Peer) { v.SkipPrompts = true }},
 		{name: "not sure that they are off", lost: "n3,n4,n5", typed: "no\n", want: "nothing was changed"},
 		{name: "not sure that the groups are down", lost: "n3,n4,n5", typed: "yes\nperhaps\n", want: "nothing was changed"},
 		{name: "another cluster", lost: "n3,n4,n5", typed: "yes\nyes\ntest\n", want: "nothing was changed"},
 		{name: "a lost node answers", lost: "n2,n3,n4,n5", want: "cannot declare n2 lost"},
 		{name: "something answers at a lost node's address", lost: "n3,n4,n5", want: "cannot declare n5 lost",
-			change: func(_ *forceQuorumCmd, o []peerReport) { o[3].LiveAddress = "n5:7400" }},
+			change: func(_ *forceQuorumCmd, o []lifecycle.Peer) { o[3].LiveAddress = "n5:7400" }},
 		{name: "a node is forgotten", lost: "n3,n4", want: "n5 is not listed as lost"},
 		{name: "another survivor has a longer log", lost: "n3,n4,n5", want: "n2 has newer cluster state",
-			change: func(_ *forceQuorumCmd, o []peerReport) { o[0].Status.Log.Index = 91 }},
+			change: func(_ *forceQuorumCmd, o []lifecycle.Peer) { o[0].Status.Log.Index = 91 }},
 		{name: "another survivor has a later term", lost: "n3,n4,n5", want: "n2 has newer cluster state",
-			change: func(_ *forceQuorumCmd, o []peerReport) { o[0].Status.Log = &api.LogPosition{Term: 5, Index: 3} }},
+			change: func(_ *forceQuorumCmd, o []lifecycle.Peer) { o[0].Status.Log = &api.LogPosition{Term: 5, Index: 3} }},
 		{name: "one without a vote has a longer log", lost: "n3,n4,n5", want: "n2 has newer cluster state",
-			change: func(_ *forceQuorumCmd, o []peerReport) { o[0].Status.Log.Index, o[0].Voter = 91, false }},
+			change: func(_ *forceQuorumCmd, o []lifecycle.Peer) { o[0].Status.Log.Index, o[0].Voter = 91, false }},
 		{name: "and that is accepted", lost: "n3,n4,n5", typed: "yes\nyes\nprod\n",
-			change: func(v *forceQuorumCmd, o []peerReport) { o[0].Status.Log.Index, v.AllowStale = 91, true }},
+			change: func(v *forceQuorumCmd, o []lifecycle.Peer) { o[0].Status.Log.Index, v.AllowStale = 91, true }},
 		{name: "a majority is there", lost: "n4,n5", want: "no need to force quorum",
-			change: func(_ *forceQuorumCmd, o []peerReport) { o[1] = o[0]; o[1].Name = "n3" }},
+			change: func(_ *forceQuorumCmd, o []lifecycle.Peer) { o[1] = o[0]; o[1].Name = "n3" }},
 		{name: "somebody leads", lost: "n3,n4,n5", want: "n4 is the leader",
-			change: func(_ *forceQuorumCmd, o []peerReport) { o[0].Status.Leader = "n4" }},
+			change: func(_ *forceQuorumCmd, o []lifecycle.Peer) { o[0].Status.Leader = "n4" }},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			d := newFixtureWithoutAgent()
@@ -71,16 +71,7 @@ func TestForceQuorumChecksAndPrompts(t *testing.T) {
 			if tc.change != nil {
 				tc.change(v, others)
 			}
-			err := v.checkQuorumIsLost(r, others)
-			if err == nil {
-				err = v.checkLostNodes(r, others)
-			}
-			if err == nil {
-				err = v.checkLogIsLatest(r, others)
-			}
-			if err == nil {
-				err = v.confirmRisks(testContext(t), e.newPrompter(), r)
-			}
+			_, err := v.planAndConfirm(testContext(t), lifecycle.Survey{Node: r, Peers: others, AllowStale: v.AllowStale})
 			if tc.want == "" && err != nil || tc.want != "" && (err == nil || !strings.Contains(err.Error(), tc.want)) {
 				t.Fatalf("got %v, want %q\n%s", err, tc.want, d.Out)
 			}
@@ -104,17 +95,21 @@ func TestForceQuorumWithWitnessStore(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			store := cluster.WitnessStore{ID: "s1"}
-			local := nodeFiles{id: identity.Identity{Cluster: "prod", Name: "n1", NodeID: "n1"}, cred: new(pki.Credentials)}
-			local.store.State = cluster.State{Nodes: map[string]cluster.NodeState{"n1": {ID: "n1"}}, WitnessStore: &store}
-			local.store.Servers = []raft.Server{{Name: "n1", Voter: true}, {Name: store.Voter(), Voter: true}}
+			local := lifecycle.StoppedNode{Identity: identity.Identity{Cluster: "prod", Name: "n1", NodeID: "n1"}, Credentials: new(pki.Credentials)}
+			local.Store.State = cluster.State{Nodes: map[string]cluster.NodeState{"n1": {ID: "n1"}}, WitnessStore: &store}
+			local.Store.Servers = []raft.Server{{Name: "n1", Voter: true}, {Name: store.Voter(), Voter: true}}
 			if c.hasPartner {
-				local.store.State.Nodes["n2"] = cluster.NodeState{ID: "n2"}
-				local.store.Servers = append(local.store.Servers, raft.Server{Name: "n2", Voter: true})
+				local.Store.State.Nodes["n2"] = cluster.NodeState{ID: "n2"}
+				local.Store.Servers = append(local.Store.Servers, raft.Server{Name: "n2", Voter: true})
 			}
 			d := newFixtureWithoutAgent()
 			cmd := &forceQuorumCmd{env: d.env(), SkipPrompts: c.yes}
 			cmd.env.In, cmd.env.Interactive = strings.NewReader(c.typed), true
-			err := cmd.checkAndConfirm(testContext(t), local)
+			survey, err := lifecycle.SurveyCluster(testContext(t), local, false)
+			if err != nil {
+				t.Fatal(err)
+			}
+			_, err = cmd.planAndConfirm(testContext(t), survey)
 			if (err == nil) != (c.wantError == "") || err != nil && !strings.Contains(err.Error(), c.wantError) {
 				t.Fatalf("got %v, want %q\n%s", err, c.wantError, d.Out)
 			}
@@ -134,7 +129,7 @@ func TestForceQuorumWithWitnessStore(t *testing.T) {
 func TestForceQuorumShowsLogPositions(t *testing.T) {
 	d := newFixtureWithoutAgent()
 	r, others := fiveNodeSurvivors()
-	r.store.State.Events = []cluster.Event{{Time: noon, Reason: cluster.Reason{Message: catalog.Quote("the lease of n3 has expired")}}}
+	r.Store.State.Events = []cluster.Event{{Time: noon, Reason: cluster.Reason{Message: catalog.Quote("the lease of n3 has expired")}}}
 	others[3].LiveAddress = "n5:7400"
 	(&forceQuorumCmd{env: d.env()}).printNodeLogs(r, others)
 	checkGolden(t, "quorum-force", d.Out.String())
@@ -147,34 +142,11 @@ func TestForceQuorumRequiresNodeInState(t *testing.T) {
 		ok            bool
 	}{{"n1", true, false, true}, {"n1", false, false, false}, {"n1", false, true, true}, {"rejoined", true, true, false}} {
 		r, _ := fiveNodeSurvivors()
-		r.id.NodeID, r.store.Servers[0].Voter = c.id, c.votes
-		if err := (&forceQuorumCmd{AllowStale: c.behind}).checkStateIsCurrent(r); (err == nil) != c.ok {
+		r.Identity.NodeID, r.Store.Servers[0].Voter = c.id, c.votes
+		r.Credentials = new(pki.Credentials)
+		if _, err := lifecycle.SurveyCluster(t.Context(), r, c.behind); (err == nil) != c.ok {
 			t.Errorf("%+v: %v", c, err)
 		}
-	}
-}
-
-// The saved peer list may be newer than the log, and no node can send the missing entries anymore.
-func TestForceQuorumLowersPeerIndex(t *testing.T) {
-	r := nodeFiles{id: identity.Identity{Cluster: "prod", Name: "n1"}}
-	r.node.DataDir = t.TempDir()
-	dir, nodes := r.node.DataDir, map[string]cluster.NodeState{"n1": {ID: "n1", Role: cluster.RoleMember}}
-	admission := cluster.Proposal{Command: cluster.UpsertNode{Node: "n1", Info: new(nodes["n1"])}}
-	err := errors.Join(raft.Bootstrap(dir, "n1"), raft.Recover(dir, filepath.Join(dir, "empty"), "n1", admission),
-		identity.SavePeers(dir, identity.Peers{Index: 90, Nodes: nodes}))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if r.store, err = raft.ReadDiskState(dir); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := (&forceQuorumCmd{env: newFixtureWithoutAgent().env()}).rewriteState(r); err != nil {
-		t.Fatal(err)
-	}
-	found, err := raft.ReadDiskState(dir)
-	kept, unread := identity.LoadPeers(dir)
-	if err := errors.Join(err, unread); err != nil || kept.Index > found.State.Index || len(kept.Nodes) != 1 {
-		t.Errorf("the state is of entry %d, and the node keeps %+v: %v", found.State.Index, kept, err)
 	}
 }
 
@@ -197,8 +169,17 @@ func TestWitnessIsLiveOnlyWithCertificate(t *testing.T) {
 		{name: "another node for a member", node: "n2", addr: f.addr, there: true},
 	} {
 		f.refuses.Store(c.refuses)
-		h := peerReport{Name: c.node, Witness: c.witness}
-		h.query(testContext(t), f.cred, c.addr)
+		peer := cluster.NodeState{Role: cluster.RoleMember, Addresses: []string{c.addr}}
+		if c.witness {
+			peer.Role = cluster.RoleWitness
+		}
+		local := lifecycle.StoppedNode{Identity: identity.Identity{Name: "survivor"}, Credentials: f.cred}
+		local.Store.State.Nodes = map[string]cluster.NodeState{c.node: peer}
+		survey, err := lifecycle.SurveyCluster(testContext(t), local, true)
+		if err != nil {
+			t.Fatal(err)
+		}
+		h := survey.Peers[0]
 		if (h.LiveAddress != "") != c.there || (h.Status != nil) != c.tells {
 			t.Errorf("%s: %+v", c.name, h)
 		}

@@ -183,12 +183,3 @@ func TestAbortedRejoinChangesNothing(t *testing.T) {
 		t.Errorf("forcing on a damaged store: %d %s", code, d.Err)
 	}
 }
-
-// A hint must not make the user stop the agent of another cluster.
-func TestServiceName(t *testing.T) {
-	for instance, want := range map[string]string{"": "had", "shop": "had@shop"} {
-		if got := serviceName(config.InstanceFile(instance)); got != want {
-			t.Errorf("instance %q: %s", instance, got)
-		}
-	}
-}

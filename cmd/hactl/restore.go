@@ -1,37 +1,25 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io/fs"
-	"net"
 	"os"
 	"path/filepath"
-	"slices"
-	"sync"
-	"time"
 
 	"github.com/urfave/cli/v2"
 
 	"hacluster/internal/api"
-	"hacluster/internal/backup"
-	"hacluster/internal/cluster"
-	"hacluster/internal/config"
+	"hacluster/internal/lifecycle"
 	"hacluster/internal/text"
-	"hacluster/internal/transport"
 )
 
 // restoreCmd implements `hactl restore`.
 type restoreCmd struct {
-	env        *env
-	backup     backup.Backup
-	configName string         // The name of the configuration in messages.
-	config     config.Cluster // The parsed configuration of the backup.
-	Yes, Wait  bool
-
-	target cluster.State // The cluster that receives the backup. It is zero until that cluster exists.
+	*lifecycle.Restore
+	env       *env
+	Yes, Wait bool
 }
 
 func restoreCommand(e *env) *cli.Command {
@@ -60,47 +48,18 @@ func restoreCommand(e *env) *cli.Command {
 				e.printf("%s", b.Config)
 				return nil
 			}
-			cmd := &restoreCmd{env: e, backup: b, Yes: c.Bool("yes"), Wait: c.Bool("wait")}
-			if err := cmd.loadConfig(file, c.String("cluster-toml")); err != nil {
-				return err
+			replacement := c.String("cluster-toml")
+			restore, err := lifecycle.NewRestore(b, file, replacement)
+			if err != nil {
+				return invalidFileError(replacement, err)
 			}
+			cmd := &restoreCmd{Restore: restore, env: e, Yes: c.Bool("yes"), Wait: c.Bool("wait")}
 			return cmd.run(c)
 		})}
 }
 
-// loadConfig checks the configuration of the backup, or its replacement, without contacting a cluster.
-func (cmd *restoreCmd) loadConfig(backupFile, replacement string) error {
-	cmd.configName = "cluster.toml"
-	if replacement != "" {
-		content, err := os.ReadFile(replacement)
-		if err != nil {
-			return fmt.Errorf("reading the configuration: %w", err)
-		}
-		cmd.configName, cmd.backup.Config = replacement, string(content)
-	}
-	var err error
-	cmd.config, err = config.ParseCluster(cmd.configName, []byte(cmd.backup.Config), config.Environment{})
-	switch {
-	case err != nil && replacement != "":
-		return invalidFileError(replacement, err)
-	case err != nil:
-		return &localError{code: api.CodeInvalid,
-			err: fmt.Errorf("the configuration in %s is not valid for this version of had: %w", backupFile, err),
-			hint: fmt.Sprintf("install had %s, which made the backup. Alternatively, save the configuration with "+
-				"--show-config, correct it, and pass it with --cluster-toml", cmd.backup.HadVersion)}
-	case cmd.config.Name != cmd.backup.Cluster:
-		return refusef(fmt.Sprintf("set name = %q", cmd.backup.Cluster), "%s is for cluster %s, but the backup is of cluster %s",
-			cmd.configName, cmd.config.Name, cmd.backup.Cluster)
-	}
-	if err := cmd.backup.CheckOfflineItems(cmd.config); err != nil {
-		return refusef("restore the backup with the original names, and rename or remove groups and resources afterwards",
-			"%w", err)
-	}
-	return nil
-}
-
 func (cmd *restoreCmd) run(c *cli.Context) error {
-	ctx, b := c.Context, cmd.backup
+	ctx, b := c.Context, cmd.Backup
 	if !cmd.env.JSON {
 		cmd.env.printf("%s\n", wrap(fmt.Sprintf("Backup of cluster %s from %s: %s.", b.Cluster,
 			cmd.env.formatTime(b.Created), describeBackup(b)), 0, 0))
@@ -128,12 +87,7 @@ func (cmd *restoreCmd) checkTarget(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	cmd.target = view.State
-	if cmd.target.Cluster != cmd.backup.Cluster {
-		return refusef("run the command on a node of that cluster, or on a machine that is not a node",
-			"the backup is of cluster %s, but this cluster is named %s", cmd.backup.Cluster, cmd.target.Cluster)
-	}
-	return cmd.checkNoOtherCluster(ctx)
+	return cmd.SetTarget(ctx, view.State)
 }
 
 // isFreshMachine reports whether a query has failed because this machine is not a node. A node whose agent is
@@ -153,17 +107,14 @@ func (cmd *restoreCmd) restoreAsNewCluster(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	first := &initCmd{env: e, setup: setup, Cluster: cmd.backup.Cluster}
-	if err := cmp.Or(first.checkCanBeFirst(), setup.checkUnused()); err != nil {
-		return err
-	}
-	if err := cmd.checkNoOtherCluster(ctx); err != nil {
+	first, err := cmd.PlanNewCluster(ctx, setup.Setup, e.Now())
+	if err != nil {
 		return err
 	}
 	plan := fmt.Sprintf("This machine becomes node %s of a new cluster with new keys, at %s. The groups that are not "+
 		"offline start here immediately.", setup.Node.Name, setup.Node.Addresses[0])
 	if e.DryRun {
-		return e.handleReply(ctx, api.Reply{Message: plan, Warnings: cmd.warnNotRestored()}, false, nil)
+		return e.handleReply(ctx, api.Reply{Message: plan, Warnings: cmd.NotRestored(e.Remote == "")}, false, nil)
 	}
 	if !cmd.Yes {
 		question := wrap(plan+" Are all nodes of the original cluster shut down or wiped?", 0, 0)
@@ -171,14 +122,14 @@ func (cmd *restoreCmd) restoreAsNewCluster(c *cli.Context) error {
 			return err
 		}
 	}
-	if _, err := first.createNode(ctx); err != nil {
+	if err := first.Commit(ctx); err != nil {
 		return err
 	}
 	agentStarted, err := setup.startAgent(ctx)
 	if err != nil {
 		return err
 	}
-	created := fmt.Sprintf("cluster %s with its first node, %s", cmd.backup.Cluster, setup.Node.Name)
+	created := fmt.Sprintf("cluster %s with its first node, %s", cmd.Backup.Cluster, setup.Node.Name)
 	if !agentStarted {
 		return refusef("run `had install --now`, and then repeat this command",
 			"created %s, but the backup is not restored yet, because had is not running", created)
@@ -198,98 +149,20 @@ func (cmd *restoreCmd) restoreAsNewCluster(c *cli.Context) error {
 // chooseNodeSetup reads the options of `hactl init`. The name and the addresses default to those of the member that this
 // machine replaces.
 func (cmd *restoreCmd) chooseNodeSetup(c *cli.Context) (nodeSetup, error) {
-	var members []string
-	for _, name := range cmd.backup.NodeNames() {
-		if cmd.backup.Nodes[name].Role == cluster.RoleMember {
-			members = append(members, name)
-		}
-	}
 	name, err := parseNodeName(c)
 	if err != nil {
 		return nodeSetup{}, err
 	}
-	if !c.IsSet("name") && !slices.Contains(members, name) {
-		i := slices.IndexFunc(members, func(m string) bool { return cmd.ownAddressesOf(m) != nil })
-		if i < 0 {
-			return nodeSetup{}, usagef("add --name with the member that this machine replaces: "+joinAlternatives(members),
-				"no member in the backup has the host name or the addresses of this machine")
-		}
-		name = members[i]
-	}
-	if cmd.backup.Nodes[name].Role == cluster.RoleWitness {
-		return nodeSetup{}, usagef("run the command on a member, and let the witness join afterwards",
-			"%s is a witness in the backup", name)
+	if name, err = cmd.ChooseMember(name, c.IsSet("name")); err != nil {
+		return nodeSetup{}, err
 	}
 	addresses := c.StringSlice("address")
 	if len(addresses) == 0 {
-		addresses = cmd.ownAddressesOf(name)
+		addresses = cmd.OwnAddressesOf(name)
 	}
 	setup, err := parseNodeSetup(c, addresses)
 	setup.Node.Name = name
 	return setup, err
-}
-
-// ownAddressesOf returns the hosts in the addresses of a node of the backup, or nil unless this machine has them all.
-func (cmd *restoreCmd) ownAddressesOf(node string) (hosts []string) {
-	for _, address := range cmd.backup.Nodes[node].Addresses {
-		host, _, _ := net.SplitHostPort(address)
-		if ips, _ := net.LookupIP(host); len(ips) == 0 {
-			return nil
-		}
-		hosts = append(hosts, host)
-	}
-	if checkOwnAddresses(hosts) != nil {
-		return nil
-	}
-	return hosts
-}
-
-// checkNoOtherCluster returns an error if a node of another cluster with the same name responds at an address in the
-// backup. That is the original cluster, or the result of a restore on another machine. Leases protect only within one
-// cluster, so two clusters would both run the groups.
-func (cmd *restoreCmd) checkNoOtherCluster(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
-	defer cancel()
-	var (
-		all        sync.WaitGroup
-		mu         sync.Mutex
-		running    []string
-		isOriginal bool
-	)
-	for _, node := range cmd.backup.Nodes {
-		for _, address := range node.Addresses {
-			all.Go(func() {
-				peer, err := transport.FetchIdentity(ctx, address)
-				if err != nil || peer.Cluster != cmd.backup.Cluster || peer.ClusterID == cmd.target.ID {
-					return
-				}
-				mu.Lock()
-				defer mu.Unlock()
-				running = append(running, fmt.Sprintf("%s responds at %s", text.Abbreviate(sanitize(peer.Name), maxUntrustedText), address))
-				isOriginal = isOriginal || peer.ClusterID == cmd.backup.ClusterID
-			})
-		}
-	}
-	all.Wait()
-	if len(running) == 0 {
-		return nil
-	}
-	slices.Sort(running)
-	const consequence = "so two clusters could run the same groups. The backup was not restored"
-	const removeState = "remove their cluster state, as \"Back up and restore\" in the manual describes"
-	if isOriginal {
-		return &localError{faults: running, err: errors.New("nodes of the original cluster are still running, " + consequence),
-			hint: "to add this machine to the original cluster, create a token there with `hactl token --rejoin NODE`, and " +
-				"run `hactl join`. To replace the original cluster, run `" + text.StopCommand("had") + "` on those nodes and " +
-				removeState}
-	}
-	hint := "restore a backup on only one machine. To add this machine to the other cluster, create a token there with " +
-		"`hactl token`, and run `hactl join` here"
-	if cmd.target.ID != "" {
-		hint += ". Before that, stop had on the nodes of this cluster and " + removeState
-	}
-	return &localError{faults: running, hint: hint,
-		err: fmt.Errorf("another cluster named %s is already running, %s", cmd.backup.Cluster, consequence)}
 }
 
 // restoreResult is the JSON output of `hactl restore`.
@@ -306,14 +179,14 @@ func (cmd *restoreCmd) restore(ctx context.Context) error {
 		return err
 	}
 	e := cmd.env
-	req := api.RestoreRequest{Backup: cmd.backup, File: cmd.configName, DryRun: true}
+	req := api.RestoreRequest{Backup: cmd.Backup, File: cmd.ConfigName, DryRun: true}
 	plan, err := e.send(ctx, req)
 	if err != nil {
 		return err
 	}
 	apply := &applyCmd{env: e, Yes: cmd.Yes, AlwaysAsk: true}
 	if e.DryRun {
-		plan.Warnings = append(plan.Warnings, cmd.warnNotRestored()...)
+		plan.Warnings = append(plan.Warnings, cmd.NotRestored(e.Remote == "")...)
 		return apply.printPlan(plan)
 	}
 	if !e.JSON {
@@ -331,7 +204,7 @@ func (cmd *restoreCmd) restore(ctx context.Context) error {
 	if result.Reply, err = e.send(ctx, req); err != nil {
 		return err
 	}
-	result.Warnings = append(result.Warnings, cmd.warnNotRestored()...)
+	result.Warnings = append(result.Warnings, cmd.NotRestored(e.Remote == "")...)
 	if before.Config == 0 {
 		if result.JoinCommands, err = cmd.createJoinCommands(ctx, before); err != nil {
 			result.Warnings = append(result.Warnings, "failed to create join tokens. Run `hactl token` instead: "+err.Error())
@@ -357,52 +230,6 @@ func (cmd *restoreCmd) restore(ctx context.Context) error {
 	return nil
 }
 
-// warnNotRestored describes what the original cluster had and the administrator must repeat.
-func (cmd *restoreCmd) warnNotRestored() []string {
-	if cmd.target.ID == cmd.backup.ClusterID {
-		return nil
-	}
-	warnings := cmd.describeMissingSecretFiles()
-	if location := cmd.backup.Witness; location.String() != "" && cmd.target.WitnessStore == nil {
-		warnings = append(warnings, "the witness store is not restored, so failover after a server crash is not automatic yet. "+
-			"When both members have joined, run `"+witnessSetCommandLine(location)+"`")
-	}
-	commands := map[cluster.Admin]string{cluster.AdminPaused: "hactl node pause", cluster.AdminDrain: "hactl node drain"}
-	for _, name := range cmd.backup.NodeNames() {
-		if command, wasSet := commands[cmd.backup.Nodes[name].Admin]; wasSet {
-			warnings = append(warnings, fmt.Sprintf("node %s was paused or drained when the backup was made, which is not "+
-				"restored. To set that again, run `%s %[1]s`", name, command))
-		}
-	}
-	return warnings
-}
-
-// witnessSetCommandLine returns the command that sets up a witness store at a location.
-func witnessSetCommandLine(l cluster.WitnessLocation) string {
-	line := "hactl witness set " + l.String()
-	for _, flag := range [][2]string{{"credentials-file", l.CredentialsFile}, {"region", l.Region}, {"ca-file", l.CAFile}} {
-		if flag[1] != "" {
-			line += " --" + flag[0] + " " + flag[1]
-		}
-	}
-	return line
-}
-
-// describeMissingSecretFiles returns warnings about the secret files that the configuration uses and that are missing on
-// this node.
-func (cmd *restoreCmd) describeMissingSecretFiles() (warnings []string) {
-	if cmd.env.Remote != "" {
-		return nil
-	}
-	for _, file := range cmd.config.SecretFiles() {
-		if _, err := os.Stat(file); errors.Is(err, fs.ErrNotExist) {
-			warnings = append(warnings, "the secret file "+file+" is missing on this node and is not in the backup. "+
-				"Copy it to each node that needs it")
-		}
-	}
-	return warnings
-}
-
 // createJoinCommands returns, by name, a command for each node of the backup that has not joined.
 func (cmd *restoreCmd) createJoinCommands(ctx context.Context, st api.Status) (map[string]string, error) {
 	self, err := st.FindNode(st.Node)
@@ -410,11 +237,11 @@ func (cmd *restoreCmd) createJoinCommands(ctx context.Context, st api.Status) (m
 		return nil, errors.New("the address of this node is unknown")
 	}
 	commands := map[string]string{}
-	for _, name := range cmd.backup.NodeNames() {
+	for _, name := range cmd.Backup.NodeNames() {
 		if _, err := st.FindNode(name); err == nil {
 			continue
 		}
-		command, err := cmd.env.createJoinCommand(ctx, self.Addresses[0], cmd.backup.Nodes[name].Role)
+		command, err := cmd.env.createJoinCommand(ctx, self.Addresses[0], cmd.Backup.Nodes[name].Role)
 		if err != nil {
 			return commands, err
 		}
@@ -428,7 +255,7 @@ func (cmd *restoreCmd) printJoinCommands(commands map[string]string) {
 		return
 	}
 	cmd.env.printf("\nNext, run these commands as %s. Each token works once and expires in one hour.\n", text.AdminAccount)
-	for _, name := range cmd.backup.NodeNames() {
+	for _, name := range cmd.Backup.NodeNames() {
 		if commands[name] != "" {
 			cmd.env.printf("\nOn %s:\n\n     %s\n", name, commands[name])
 		}

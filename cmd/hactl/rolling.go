@@ -8,14 +8,14 @@ import (
 	"strings"
 	"time"
 
-	"hacluster/internal/catalog"
-	"hacluster/internal/timefmt"
-
 	"github.com/urfave/cli/v2"
 
 	"hacluster/internal/api"
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
+	"hacluster/internal/lifecycle"
 	"hacluster/internal/text"
+	"hacluster/internal/timefmt"
 )
 
 func rollingCommand(e *env) *cli.Command {
@@ -121,7 +121,7 @@ func (cmd *rollingCmd) trackReachability(err error) {
 }
 
 func (cmd *rollingCmd) run(ctx context.Context) error {
-	if err := requireNodePlatform("rolling run"); err != nil {
+	if err := lifecycle.RequireNodePlatform("rolling run"); err != nil {
 		return err
 	}
 	switch {

@@ -50,14 +50,6 @@ func TestTokenSources(t *testing.T) {
 	}
 }
 
-// /etc/hosts often maps the host name to a loopback address, which other nodes cannot reach.
-func TestLoopbackHostNameIsRejected(t *testing.T) {
-	err := checkOwnAddresses([]string{"localhost"})
-	if err == nil || !strings.Contains(err.Error(), "other machines cannot reach") {
-		t.Errorf("got %v", err)
-	}
-}
-
 // Such an address would create a cluster with "0 of 0 voters".
 func TestForeignAddressIsRejected(t *testing.T) {
 	for _, args := range [][]string{{"init", "--cluster", "c"},

@@ -5,23 +5,21 @@ import (
 	"context"
 	"fmt"
 	"os/exec"
-	"path/filepath"
-	"runtime"
-	"strings"
 
 	"hacluster/internal/config"
+	"hacluster/internal/lifecycle"
 )
 
 // managesAgent reports whether the service manager runs the agent of this had.toml, so that hactl can stop and start it.
 func (e *env) managesAgent(ctx context.Context) bool {
-	service := serviceName(e.Config)
+	service := lifecycle.ServiceName(e.Config)
 	standard := e.Config == config.NodeFile() || service != "had"
 	return standard && e.Remote == "" && serviceExists(ctx, service)
 }
 
 // controlAgent has the service manager "stop" or "start" the agent, and waits for the result.
 func (e *env) controlAgent(ctx context.Context, action string) error {
-	service := serviceName(e.Config)
+	service := lifecycle.ServiceName(e.Config)
 	if out, err := exec.CommandContext(ctx, serviceManager, action, service).CombinedOutput(); err != nil {
 		return fmt.Errorf("running %s %s %s: %w: %s", serviceManager, action, service, err, bytes.TrimSpace(out))
 	}
@@ -65,20 +63,4 @@ func (e *env) withAgentStopped(ctx context.Context, confirmed bool, step func() 
 		e.progressf("hactl: warning: failed to start had: %v", startErr)
 	}
 	return startErr == nil, err
-}
-
-// serviceName returns the service that uses a had.toml. Each witness instance has its own.
-func serviceName(file string) string {
-	if _, name, ok := strings.Cut(filepath.Dir(file), "@"); ok && file == config.InstanceFile(name) {
-		return "had@" + name
-	}
-	return "had"
-}
-
-// requireNodePlatform returns an error on operating systems where hactl is only a remote client.
-func requireNodePlatform(command string) error {
-	if runtime.GOOS == "linux" || runtime.GOOS == "windows" {
-		return nil
-	}
-	return refusef("run the command on Linux or Windows", "hactl %s is not supported on %s", command, runtime.GOOS)
 }

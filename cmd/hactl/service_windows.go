@@ -14,6 +14,3 @@ const serviceManager = "net.exe"
 func serviceExists(ctx context.Context, service string) bool {
 	return exec.CommandContext(ctx, "sc.exe", "query", service).Run() == nil
 }
-
-// findSupervisor returns 0. The Windows service always keeps its files open, so it is detected by their lock.
-func findSupervisor(string) (pid int) { return 0 }

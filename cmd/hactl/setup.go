@@ -1,14 +1,10 @@
 package main
 
 import (
-	"errors"
+	"context"
 	"fmt"
-	"io/fs"
-	"net"
 	"os"
 	"path/filepath"
-	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/urfave/cli/v2"
@@ -16,14 +12,14 @@ import (
 	"hacluster/internal/cluster"
 	"hacluster/internal/config"
 	"hacluster/internal/identity"
+	"hacluster/internal/lifecycle"
 	"hacluster/internal/pki"
 	"hacluster/internal/schema"
 )
 
-// nodeSetup describes the node that `init` or `join` creates.
+// nodeSetup describes the node that `init` or `join` creates, and how its agent is started.
 type nodeSetup struct {
-	Dir      string // The directory for had.toml and tls/.
-	Node     config.Node
+	lifecycle.Setup
 	Instance string // The name of an additional witness instance, if any.
 	Start    bool   // Start the agent if a package has installed its unit.
 }
@@ -61,10 +57,10 @@ func parseNodeSetup(c *cli.Context, addresses []string) (nodeSetup, error) {
 		return nodeSetup{}, err
 	}
 	if len(addresses) == 0 {
-		return nodeSetup{}, usagef("use --address with one of: "+strings.Join(localAddresses(), ", "),
+		return nodeSetup{}, usagef("use --address with one of: "+strings.Join(lifecycle.LocalAddresses(), ", "),
 			"the address at which the other nodes can reach this node is required")
 	}
-	if err := checkOwnAddresses(addresses); err != nil {
+	if err := lifecycle.CheckOwnAddresses(addresses); err != nil {
 		return nodeSetup{}, err
 	}
 	n.Name, n.Role, n.Addresses = name, role, addresses
@@ -75,9 +71,9 @@ func parseNodeSetup(c *cli.Context, addresses []string) (nodeSetup, error) {
 	tls := filepath.Join(dir, "tls")
 	n.TLS = config.TLSFiles{CA: filepath.Join(tls, "ca.crt"), Cert: filepath.Join(tls, "node.crt"),
 		Key: filepath.Join(tls, "node.key"), GossipKey: filepath.Join(tls, "gossip.key")}
-	p := nodeSetup{Dir: dir, Node: n, Instance: c.String("instance")}
-	p.Start = !c.Bool("no-start") && p.configPath() == config.InstanceFile(p.Instance)
-	if _, err := config.ParseNode(p.configPath(), n.Encode()); err != nil {
+	p := nodeSetup{Setup: lifecycle.Setup{Dir: dir, Node: n}, Instance: c.String("instance")}
+	p.Start = !c.Bool("no-start") && p.ConfigPath() == config.InstanceFile(p.Instance)
+	if _, err := config.ParseNode(p.ConfigPath(), n.Encode()); err != nil {
 		return nodeSetup{}, invalidFlagsError(err)
 	}
 	return p, nil
@@ -140,176 +136,6 @@ func parseDirectories(c *cli.Context) (n config.Node, dir string, err error) {
 	return n, dir, nil
 }
 
-func (n nodeSetup) configPath() string { return filepath.Join(n.Dir, "had.toml") }
-
-// checkUnused returns an error if this machine has any files of a node, so that no key is ever overwritten.
-func (n nodeSetup) checkUnused() error {
-	for _, dir := range []string{n.Dir, n.Node.DataDir} {
-		if err := pki.CheckOwnerRecursively(dir); err != nil {
-			return err
-		}
-	}
-	if err := checkDataFormat(n.Node.DataDir); err != nil {
-		return err
-	}
-	t := n.Node.TLS
-	files := append([]string{n.configPath(), caKeyPath(t), t.CA, t.Cert, t.Key, t.GossipKey},
-		identity.Files(n.Node.DataDir)...)
-	var existing []string
-	for _, f := range files {
-		if _, err := os.Lstat(f); err == nil {
-			existing = append(existing, f)
-		} else if !errors.Is(err, fs.ErrNotExist) {
-			return fmt.Errorf("looking for %s: %w", f, err)
-		}
-	}
-	// A missing directory is fine, and an unreadable one fails at the first write.
-	entries, _ := os.ReadDir(n.Node.DataDir)
-	for _, e := range entries {
-		f := filepath.Join(n.Node.DataDir, e.Name())
-		if e.Name() != "lost+found" && !slices.Contains(existing, f) { // The directory may be a mount point.
-			existing = append(existing, f)
-		}
-	}
-	if len(existing) == 0 {
-		return nil
-	}
-	problem := "this machine already has the files of a node"
-	if id, err := identity.Load(n.Node.DataDir); err == nil {
-		problem = fmt.Sprintf("this machine is already node %s of cluster %s", id.Name, id.Cluster)
-	}
-	return &localError{err: fmt.Errorf("%s. Nothing was changed", problem), faults: existing,
-		hint: "to keep this node, start had. If the cluster rejects the node, run `hactl token --rejoin NODE` on a " +
-			"member, and then `hactl node rejoin --token TOKEN` on this machine. " +
-			"To start over, run `hactl node remove NODE` on another node, stop had on this machine, and delete " +
-			"the listed files and " + n.Node.DataDir}
-}
-
-// checkDataFormat refuses a data directory of an incompatible version. Commands call it before they write there.
-func checkDataFormat(dataDir string) error {
-	err := identity.CheckFormat(dataDir)
-	if errors.Is(err, identity.ErrVersion1) {
-		return &localError{err: err, faults: identity.MigrationSteps(), hint: "follow the migration steps"}
-	}
-	if err != nil {
-		return refusef("use the hactl that belongs to the newer version of had", "%w", err)
-	}
-	return nil
-}
-
-// newNodeKey generates a node's key and certificate signing request. The node ID is derived from the key.
-func newNodeKey(name string) (key, csr []byte, nodeID string, err error) {
-	if key, csr, err = pki.NewCSR(name); err != nil {
-		return nil, nil, "", fmt.Errorf("generating this node's key: %w", err)
-	}
-	nodeID, err = pki.CSRKeyID(csr, name)
-	return key, csr, nodeID, err
-}
-
-// keyMaterial holds a node's keys and certificates. A witness has no caKeyPath.
-type keyMaterial struct{ ca, caKey, cert, key, gossip []byte }
-
-func caKeyPath(t config.TLSFiles) string { return filepath.Join(filepath.Dir(t.CA), "ca.key") }
-
-func (m keyMaterial) write(t config.TLSFiles) error {
-	for _, f := range []struct {
-		path string
-		data []byte
-	}{{caKeyPath(t), m.caKey}, {t.CA, m.ca}, {t.Key, m.key}, {t.Cert, m.cert}} {
-		if len(f.data) == 0 {
-			continue // A witness does not get the CA key.
-		}
-		if err := pki.WriteFile(f.path, f.data); err != nil {
-			return err
-		}
-	}
-	return identity.SaveGossipKey(t.GossipKey, m.gossip)
-}
-
-// writeFiles writes all files of the node. It writes had.toml last, so that an agent never starts with
-// incomplete files.
-func (n nodeSetup) writeFiles(s keyMaterial, id identity.Identity, saveMembership func() error) error {
-	for _, dir := range []string{n.Dir, filepath.Dir(n.Node.TLS.Key), n.Node.DataDir} {
-		if err := pki.MakePrivateDir(dir); err != nil {
-			return fmt.Errorf("creating the directories of the node: %w", err)
-		}
-	}
-	if err := s.write(n.Node.TLS); err != nil {
-		return err
-	}
-	if err := identity.Save(n.Node.DataDir, id); err != nil {
-		return err
-	}
-	if err := saveMembership(); err != nil {
-		return err
-	}
-	return pki.WriteFile(n.configPath(), n.Node.Encode())
-}
-
-func (n nodeSetup) raftAddresses() []string   { return n.addressesWithPort(n.Node.Port) }
-func (n nodeSetup) gossipAddresses() []string { return n.addressesWithPort(n.Node.GossipPort) }
-
-// addressesWithPort returns the node's addresses with a port.
-func (n nodeSetup) addressesWithPort(port int) []string {
-	var all []string
-	for _, a := range n.Node.Addresses {
-		all = append(all, net.JoinHostPort(a, strconv.Itoa(port)))
-	}
-	return all
-}
-
-func (n nodeSetup) newIdentity(cluster, clusterID, nodeID string) identity.Identity {
-	return identity.Identity{Cluster: cluster, ClusterID: clusterID, Name: n.Node.Name, NodeID: nodeID, Role: n.Node.Role}
-}
-
-// checkOwnAddresses rejects addresses that this machine does not have, because had would wait for them
-// forever. It accepts names that do not resolve yet, and leaves syntax errors to the validation of had.toml.
-func checkOwnAddresses(all []string) error {
-	own, err := net.InterfaceAddrs()
-	if err != nil {
-		return fmt.Errorf("listing the addresses of this machine: %w", err)
-	}
-	has := func(ip net.IP) bool {
-		return slices.ContainsFunc(own, func(a net.Addr) bool { n, ok := a.(*net.IPNet); return ok && n.IP.Equal(ip) })
-	}
-	for _, text := range all {
-		ips := []net.IP{net.ParseIP(text)}
-		if ips[0] == nil {
-			ips, _ = net.LookupIP(text)
-			// OS installers often map the host name to a loopback address in /etc/hosts.
-			if i := slices.IndexFunc(ips, net.IP.IsLoopback); i >= 0 {
-				return usagef("use --address with one of: "+strings.Join(localAddresses(), ", ")+". "+
-					"Alternatively, correct /etc/hosts",
-					"on this machine, %s resolves to the loopback address %s, which other machines cannot reach", text, ips[i])
-			}
-		}
-		if len(ips) > 0 && !slices.ContainsFunc(ips, has) {
-			return usagef("use --address with one of: "+strings.Join(localAddresses(), ", "),
-				"this machine does not have the address %s", text)
-		}
-	}
-	return nil
-}
-
-// localAddresses returns this machine's global unicast addresses for a hint, or a placeholder if there are
-// none.
-func localAddresses() []string {
-	found := []string{}
-	addrs, err := net.InterfaceAddrs()
-	if err != nil {
-		return []string{"IP"}
-	}
-	for _, a := range addrs {
-		if ip, ok := a.(*net.IPNet); ok && ip.IP.IsGlobalUnicast() {
-			found = append(found, ip.IP.String())
-		}
-	}
-	if len(found) == 0 {
-		return []string{"IP"}
-	}
-	return found
-}
-
 // setupResult is the JSON output of `init`, `join` and `node rejoin`.
 type setupResult struct {
 	Cluster   string       `json:"cluster"`
@@ -336,4 +162,25 @@ func newSetupResult(id identity.Identity, configPath, dataDir string) setupResul
 		Config:    configPath,
 		DataDir:   dataDir,
 	}
+}
+
+// finishRepeatedSetup ends an `init` or `join` whose node exists already. Like the first run, it leaves the agent running.
+func (e *env) finishRepeatedSetup(ctx context.Context, setup nodeSetup, id identity.Identity) (err error) {
+	agentStarted := false
+	if !lifecycle.IsAgentListening(ctx, setup.Node.Socket) {
+		if agentStarted, err = setup.startAgent(ctx); err != nil {
+			return err
+		}
+	}
+	if e.JSON {
+		result := newSetupResult(id, setup.ConfigPath(), setup.Node.DataDir)
+		result.Unchanged = !agentStarted
+		return e.printJSON(result)
+	}
+	outcome := "Nothing was changed."
+	if agentStarted {
+		outcome = "Started the had service, which was not running."
+	}
+	e.printf("This machine is already node %s of cluster %s. %s\n", id.Name, sanitize(id.Cluster), outcome)
+	return nil
 }

@@ -54,7 +54,8 @@ func keepJoining(t *testing.T, node, member, token string) {
 func TestInitWithSetupTokenNeedsAllNodes(t *testing.T) {
 	tokens, addr := prepareTokens(t), unusedAddress(t)
 	m, d := machine{t.TempDir()}, newFixtureWithoutAgent()
-	args := m.args("init", "n1", "--cluster", "prod", "--port", portOf(addr), "--token", tokens.MemberToken)
+	_, port, _ := net.SplitHostPort(addr)
+	args := m.args("init", "n1", "--cluster", "prod", "--port", port, "--token", tokens.MemberToken)
 
 	// For a rebuilt first node, a node that stays silent may belong to the existing cluster.
 	keepJoining(t, "n2", addr, tokens.MemberToken)
@@ -85,15 +86,6 @@ func TestInitWithSetupTokenNeedsAllNodes(t *testing.T) {
 	args[len(args)-1] = prepareTokens(t).MemberToken
 	if code := d.hactl(testContext(t), args...); code != exitFailed {
 		t.Errorf("repeated with another token: %d %s", code, d.Out)
-	}
-}
-
-func TestRollCallNeedsTheSecret(t *testing.T) {
-	token := pki.NewToken("")
-	call := &rollCall{complete: make(chan struct{}), missing: map[string]cluster.Token{token.ID: {Node: "n2", Hash: token.Hash()}}}
-	call.record(pki.Token{ID: token.ID, Secret: pki.NewID()})
-	if len(call.missingNodes()) != 1 {
-		t.Error("a wrong secret counts")
 	}
 }
 

@@ -27,7 +27,7 @@ var accessMutants = []mutation{
 	{"setup-impostor", "a node with a setup token joins any cluster that responds",
 		"if false {", tests("cmd/hactl", "TestSetupTokenRejectsImpostor")},
 	{"roll-call-unauthenticated", "anyone who knows a token ID can make a rebuilt first node create a second cluster",
-		"if !isMissing || stored.Hash == \"\" {", tests("cmd/hactl", "TestRollCallNeedsTheSecret")},
+		"if !isMissing || stored.Hash == \"\" {", tests("internal/lifecycle", "TestRollCallNeedsTheSecret")},
 	{"witness-signs-in", "a compromised witness can sign in to the web console",
 		"if false {", tests("internal/agent", "TestWitnessGetsNoConsoleLink")},
 	{"role-unasked", "the API does not check the caller's role",

@@ -1,4 +1,4 @@
-package main
+package remote
 
 import (
 	"context"
@@ -28,7 +28,7 @@ func TestOutdatedUserCertificateHint(t *testing.T) {
 	for _, cause := range []error{pki.ErrUntrustedNode, pki.ErrOtherCluster} {
 		cfg := pki.JoinClientConfig("")
 		cfg.VerifyConnection = func(tls.ConnectionState) error { return fmt.Errorf("n1 %w it", cause) }
-		_, err := newTLSClient(cfg, node.Listener.Addr().String()).Version(t.Context())
+		_, err := NewClient(cfg, node.Listener.Addr().String()).Version(t.Context())
 		var e *api.Error
 		if !errors.As(err, &e) || e.Code != api.CodeUnauthorized || !strings.Contains(e.Hint, "`hactl user renew`") {
 			t.Errorf("got %#v", err)

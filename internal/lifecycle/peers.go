@@ -1,4 +1,4 @@
-package main
+package lifecycle
 
 import (
 	"context"
@@ -13,31 +13,32 @@ import (
 	"time"
 
 	"hacluster/internal/api"
+	"hacluster/internal/api/remote"
 	"hacluster/internal/cluster"
 	"hacluster/internal/pki"
 	"hacluster/internal/text"
 	"hacluster/raft"
 )
 
-// peerReport is the result of contacting another node before quorum is forced.
-type peerReport struct {
+// Peer is the result of contacting another node before quorum is forced.
+type Peer struct {
 	Name        string
 	Voter       bool
 	Witness     bool
 	LiveAddress string // An address at which the node may still be running.
-	Status      *peerStatus
+	Status      *PeerStatus
 	Err         error // Why Status is nil.
 }
 
-// peerStatus is the part of api.Status that is decoded. It is minimal because the node may be a compromised
+// PeerStatus is the part of api.Status that is decoded. It is minimal because the node may be a compromised
 // witness; see api.Client.Get.
-type peerStatus struct {
+type PeerStatus struct {
 	Leader string           `json:"leader"`
 	Log    *api.LogPosition `json:"log"`
 }
 
-// position returns the last entry in the node's log, and false if the node did not report it.
-func (r peerReport) position() (raft.Position, bool) {
+// Position returns the last entry in the node's log, and false if the node did not report it.
+func (r Peer) Position() (raft.Position, bool) {
 	if r.Status == nil || r.Status.Log == nil {
 		return raft.Position{}, false
 	}
@@ -46,26 +47,24 @@ func (r peerReport) position() (raft.Position, bool) {
 }
 
 // queryPeers contacts all other nodes concurrently with this node's certificate.
-func (cmd *forceQuorumCmd) queryPeers(ctx context.Context, local nodeFiles) []peerReport {
-	ctx, cancel := cmd.env.withTimeout(ctx, 5*time.Second)
-	defer cancel()
+func queryPeers(ctx context.Context, local StoppedNode) []Peer {
 	voters := map[string]bool{}
-	for _, s := range local.store.Servers {
+	for _, s := range local.Store.Servers {
 		voters[s.Name] = s.Voter
 	}
-	var out []peerReport
-	for _, name := range slices.Sorted(maps.Keys(local.store.State.Nodes)) {
-		if name != local.id.Name {
-			out = append(out, peerReport{Name: name, Voter: voters[name], Err: errors.New("the node is unreachable"),
-				Witness: local.store.State.Nodes[name].Role == cluster.RoleWitness})
+	var out []Peer
+	for _, name := range slices.Sorted(maps.Keys(local.Store.State.Nodes)) {
+		if name != local.Identity.Name {
+			out = append(out, Peer{Name: name, Voter: voters[name], Err: errors.New("the node is unreachable"),
+				Witness: local.Store.State.Nodes[name].Role == cluster.RoleWitness})
 		}
 	}
 	var all sync.WaitGroup
 	for i := range out {
 		h := &out[i]
 		all.Go(func() {
-			for _, addr := range local.store.State.Nodes[h.Name].Addresses {
-				h.query(ctx, local.cred, addr)
+			for _, addr := range local.Store.State.Nodes[h.Name].Addresses {
+				h.query(ctx, local.Credentials, addr)
 				if h.Status != nil {
 					return
 				}
@@ -79,7 +78,7 @@ func (cmd *forceQuorumCmd) queryPeers(ctx context.Context, local nodeFiles) []pe
 // query contacts the node at one address. A member counts as possibly running if anything accepts the
 // connection, because its agent may be frozen. A witness must also present its certificate, because a
 // compromised witness could have registered a survivor's address as its own.
-func (r *peerReport) query(ctx context.Context, cred *pki.Credentials, addr string) {
+func (r *Peer) query(ctx context.Context, cred *pki.Credentials, addr string) {
 	attemptCtx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
 	var d net.Dialer
@@ -89,7 +88,7 @@ func (r *peerReport) query(ctx context.Context, cred *pki.Credentials, addr stri
 	}
 	conn.Close()
 	var authenticated atomic.Bool
-	cfg := nodeTLSConfig(cred)
+	cfg := remote.NodeTLSConfig(cred)
 	verifyCluster := cfg.VerifyConnection
 	cfg.VerifyConnection = func(cs tls.ConnectionState) error {
 		if node, err := pki.PeerIdentity(cs); err != nil || node.Name != r.Name {
@@ -98,17 +97,17 @@ func (r *peerReport) query(ctx context.Context, cred *pki.Credentials, addr stri
 		authenticated.Store(true)
 		return verifyCluster(cs)
 	}
-	client := newTLSClient(cfg, addr)
+	client := remote.NewClient(cfg, addr)
 	defer client.Close()
-	var st peerStatus
+	var st PeerStatus
 	err = client.Get(attemptCtx, "/v1/status", &st)
 	if authenticated.Load() || !r.Witness {
 		r.LiveAddress = addr
 	}
 	if err != nil {
-		r.Err = errors.New(text.Abbreviate(err.Error(), maxUntrustedText))
+		r.Err = errors.New(text.Abbreviate(err.Error(), remote.MaxUntrustedText))
 		return
 	}
-	st.Leader = text.Abbreviate(st.Leader, maxUntrustedText)
+	st.Leader = text.Abbreviate(st.Leader, remote.MaxUntrustedText)
 	r.Status, r.Err = &st, nil
 }
