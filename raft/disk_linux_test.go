@@ -4,20 +4,26 @@ package raft
 
 import (
 	"bufio"
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"reflect"
+	"runtime"
 	"strconv"
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	hraft "github.com/hashicorp/raft"
 	"golang.org/x/sys/unix"
+
+	"hacluster/internal/testutil"
 )
 
 // tinyDisk mounts a 512 KiB file system and returns its directory.
@@ -38,53 +44,107 @@ func tinyDisk(t *testing.T) string {
 	return dir
 }
 
-func TestFullDiskStopsTheNodeOnly(t *testing.T) { // S4
-	c := newTLSCluster(t)
-	n1 := c.add("n1")
-	n1.dir = tinyDisk(t)
-	c.must(Bootstrap(n1.dir, "n1"))
-	c.must(n1.start(true))
-	for _, name := range []string{"n2", "n3"} {
-		c.must(c.add(name).start(true))
-		c.must(c.leader().raft.AddVoter(t.Context(), name))
-	}
-	c.waitUntil("n1 leads", func() bool {
-		l := c.leader()
-		return l == n1 || l.raft.TransferLeadership(t.Context(), "n1") == nil && n1.raft.IsLeader()
-	})
-	ballast := filepath.Join(n1.dir, "ballast")
-	full := fillDisk(t, ballast)
-	confirmed := ""
-	var err error
-	for i := range 2000 {
-		text := fmt.Sprintf("event %d %s", i, strings.Repeat("x", 2000))
-		if _, err = n1.raft.Propose(t.Context(), eventProposal(text)); err != nil {
-			break
-		}
-		confirmed = text
-	}
-	if !errors.Is(err, ErrStorage) || !strings.Contains(err.Error(), "disk is full") {
-		t.Fatalf("proposing on a full disk (%d bytes of ballast): %v", full, err)
-	}
-	select {
-	case <-n1.raft.Done():
-	case <-time.After(10 * time.Second):
-		t.Fatal("the node goes on")
-	}
-	if err := n1.raft.Err(); !errors.Is(err, ErrStorage) || !strings.Contains(err.Error(), "disk is full") ||
-		n1.raft.IsLeader() {
-		t.Errorf("why: %v", err)
-	}
-	n1.stop()
-	c.leader().propose("the others go on")
-	c.waitForEvent("the others go on")
+var diskFaults = map[string]func(*testutil.Disk) (repair func()){
+	"read-only": (*testutil.Disk).RefuseWrites,
+	"full":      (*testutil.Disk).Fill,
+	"I/O error": (*testutil.Disk).FailIO,
+}
 
-	// After space has been freed, the node recovers all entries.
-	c.must(os.Remove(ballast))
-	c.must(n1.start(false))
-	c.waitForEvent("the others go on")
-	if confirmed != "" {
-		c.waitForEvent(confirmed)
+// S4: a leader whose disk fails is replaced, acknowledges nothing, and catches up when the disk works again.
+func TestNodeStallsUntilDiskWorks(t *testing.T) {
+	for name, inject := range diskFaults {
+		t.Run(name, func(t *testing.T) {
+			dir := t.TempDir()
+			disk := testutil.MountDisk(t, dir)
+			synctest.Test(t, func(t *testing.T) {
+				c := newCluster(t)
+				n1 := c.add("n1")
+				n1.dir = dir
+				c.must(Bootstrap(dir, "n1"))
+				c.must(n1.start(true))
+				for _, name := range []string{"n2", "n3"} {
+					c.must(c.add(name).start(true))
+					c.must(c.leader().raft.AddVoter(t.Context(), name))
+				}
+				n1.propose("before")
+
+				repair := inject(disk)
+				go n1.raft.Propose(t.Context(), eventProposal(strings.Repeat("x", 1<<20)))
+				c.waitUntil("the write fails", func() bool { return n1.raft.DiskError() != nil })
+				next := c.leader()
+				next.propose("during")
+				c.waitForKnownLeader(next)
+
+				time.Sleep(time.Minute)
+				goroutines := runtime.NumGoroutine()
+				time.Sleep(4 * time.Minute)
+				if more := runtime.NumGoroutine() - goroutines; more > 10 {
+					t.Errorf("%d requests have accumulated", more)
+				}
+				if n1.raft.IsLeader() || n1.raft.Err() != nil || next.raft.StoredIndex("n1") != 0 {
+					t.Errorf("leads: %v, stopped: %v, acknowledged: %d", n1.raft.IsLeader(), n1.raft.Err(), next.raft.StoredIndex("n1"))
+				}
+
+				next.stop()
+				survivor := c.follower(n1)
+				term := survivor.raft.Term()
+				time.Sleep(time.Minute)
+				if survivor.raft.Term() != term || survivor.raft.IsLeader() {
+					t.Error("the node with the failed disk has granted a vote")
+				}
+
+				repair()
+				survivor.propose("after")
+				c.waitForEvent("after")
+				n1.stop()
+				disk.DropCache(filepath.Join(dir, StoreFile))
+				stored, err := ReadDiskState(dir)
+				c.must(err)
+				for _, text := range []string{"before", "during", "after"} {
+					if !hasEvent(stored.State, text) {
+						t.Errorf("the disk lacks the event %q", text)
+					}
+				}
+			})
+		})
+	}
+}
+
+// S4: after a failed fsync, nothing in the old file counts, and the store stays locked.
+func TestStoreIsCopiedAfterFailedSync(t *testing.T) {
+	dir := t.TempDir()
+	disk, path := testutil.MountDisk(t, dir), filepath.Join(dir, StoreFile)
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	must(copyFile(newPopulatedStore(t), path))
+	s := mustOpen(t, path, false)
+	want := readContents(t, s)
+
+	repair := disk.FailIO()
+	if err := s.StoreLogs(makeEntries(37, 40, 2)); !errors.Is(err, syscall.EIO) {
+		t.Fatalf("got %v, want an I/O error", err)
+	}
+	repair()
+	old, err := os.ReadFile(path)
+	must(err)
+	must(overwriteFile(path, bytes.ReplaceAll(old, []byte("entry 9 "), []byte("damaged!"))))
+
+	want.Term = 3
+	must(s.SetUint64([]byte("CurrentTerm"), want.Term))
+	if _, err := openReadOnly(path); !errors.Is(err, ErrInUse) {
+		t.Errorf("opening the store a second time: %v", err)
+	}
+	must(s.Close())
+
+	disk.DropCache(path)
+	s = mustOpen(t, path, false)
+	defer s.Close()
+	if got := readContents(t, s); !reflect.DeepEqual(got, want) {
+		t.Errorf("got entries %d-%d and term %d", got.First, got.Last, got.Term)
 	}
 }
 
@@ -134,7 +194,7 @@ func TestReserveAllowsWritesOnFullDisk(t *testing.T) {
 	}
 }
 
-// The library must not act on a vote that could not be written, and the process must not crash.
+// If the server stops while a vote cannot be written, the library must neither act on the vote nor crash.
 func TestFailedVoteWriteStopsCaller(t *testing.T) {
 	dir := tinyDisk(t)
 	faults := make(chan error, 100)
@@ -143,6 +203,8 @@ func TestFailedVoteWriteStopsCaller(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer s.Close()
+	stopping := make(chan struct{})
+	s.stopping, s.onDiskChange = stopping, func(error) { close(stopping) }
 	s.live.Store(true)
 	fillDisk(t, filepath.Join(dir, "ballast"))
 	done, went := make(chan struct{}), make(chan int, 1)

@@ -193,6 +193,7 @@ func Open(cfg Config) (_ *Raft, err error) {
 		return nil, errors.Join(err, r.store.Close())
 	}
 	r.shutdown = sync.OnceValue(r.raft.Shutdown)
+	r.store.stopping, r.store.onDiskChange = r.ctx.Done(), r.onDiskChange
 	r.store.live.Store(true)
 	close(r.ready)
 	r.startWorkers()
@@ -207,6 +208,9 @@ func (r *Raft) loadDiskState(logger hclog.Logger) (hraft.SnapshotStore, error) {
 		return nil, err
 	}
 	if r.atStartup, err = replay(r.cfg.DataDir, r.store, snaps); err != nil {
+		return nil, err
+	}
+	if err := r.store.refreshFile(); err != nil {
 		return nil, err
 	}
 	// The library stores a received snapshot and then deletes the old log. After a crash between these steps, the
@@ -230,11 +234,7 @@ func (r *Raft) startLibrary(snaps hraft.SnapshotStore) (hr *hraft.Raft, err erro
 		}
 	}()
 	log := sealingStore{store: r.store, node: r}
-	cache, err := hraft.NewLogCache(512, log)
-	if err != nil {
-		return nil, err
-	}
-	hr, err = hraft.NewRaft(r.libraryConfig(r.cfg.Timing), r.fsm, cache, log, snaps, r.trans)
+	hr, err = hraft.NewRaft(r.libraryConfig(r.cfg.Timing), r.fsm, log, log, snaps, r.trans)
 	if err != nil {
 		return nil, cmp.Or(checkSnapshotsOpenable(r.cfg.DataDir), newDamageError(r.cfg.DataDir, err))
 	}
@@ -320,10 +320,6 @@ func (r *Raft) notifyLeadershipChange() {
 	close(r.leadershipChanged)
 	r.leadershipChanged = make(chan struct{})
 }
-
-// IsDiskHung reports whether a write to the log store has been blocked for more than two seconds. The library
-// makes no progress in that time.
-func (r *Raft) IsDiskHung() bool { return r.store.isHung() }
 
 // Changed returns a channel that is closed at the next state change. Call it before State to avoid missing a
 // change.
@@ -465,6 +461,7 @@ func (r *Raft) Err() error { return context.Cause(r.ctx) }
 // because members run the leader's commands and send it secrets.
 func (r *Raft) Leader() string {
 	_, id := r.raft.LeaderWithID()
+	id = cmp.Or(r.leaderWhileStalled(), id)
 	if r.isWitness(string(id)) {
 		return ""
 	}
@@ -474,7 +471,7 @@ func (r *Raft) Leader() string {
 // IsLeader reports whether this node considers itself the leader. Another node may have been elected since;
 // use Barrier to be sure.
 func (r *Raft) IsLeader() bool {
-	return r.raft.State() == hraft.Leader && r.ctx.Err() == nil
+	return r.raft.State() == hraft.Leader && r.ctx.Err() == nil && r.DiskError() == nil && r.leaderWhileStalled() == ""
 }
 
 // IsCommitStalled reports whether this node is the leader and an entry has been uncommitted for more than a

@@ -8,9 +8,8 @@ import (
 	"time"
 )
 
-// A full disk would stop the agent at the next log write, and with it all groups on this node. The store
-// therefore keeps a reserve file, which it deletes when the disk is full. The freed space is enough for
-// thousands of entries.
+// On a full disk, this node could not take part in a failover. The store therefore keeps a reserve file, which it
+// deletes when the disk is full. The freed space is normally enough for a copy of the store and thousands of entries.
 
 const (
 	reserveFile          = "reserve"

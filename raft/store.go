@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
-	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -32,11 +31,25 @@ var (
 
 // store keeps the log, the term and the vote in one bbolt file. bbolt does not checksum data, so each value
 // has a checksum that also covers its key. A flipped bit then causes an error instead of changing history.
+//
+// The file is read only once. The store keeps its contents in memory, so that it depends neither on the disk nor on the
+// page cache to replace the file after a failure.
 type store struct {
 	db        *bbolt.DB
 	path      string
 	onFailure func(error)
 	live      atomic.Bool // set once the library runs; until then, errors are only returned
+
+	// These fields must be set before live.
+	stopping     <-chan struct{} // ends the wait for a failed disk
+	onDiskChange func(error)     // receives the new value of diskErr when writes begin or cease to fail
+
+	contentsMu sync.RWMutex // never held during I/O
+	contents   records      // what has been stored durably; a change also requires writeMu
+
+	closed  bool                  // guarded by writeMu
+	fileErr error                 // why db must not be written again, or nil; guarded by writeMu
+	diskErr atomic.Pointer[error] // nil unless a failed write is being retried
 
 	readOnly         bool
 	reserveCheckedAt time.Time
@@ -50,10 +63,10 @@ type store struct {
 // diskHangTimeout is how long a write may take before the disk counts as hung.
 const diskHangTimeout = 2 * time.Second
 
-// isHung reports whether the current write has exceeded diskHangTimeout.
+// isHung reports whether the current write has failed or has exceeded diskHangTimeout.
 func (s *store) isHung() bool {
 	since := s.writeStarted.Load()
-	return since != nil && time.Since(*since) > diskHangTimeout
+	return s.diskErr.Load() != nil || since != nil && time.Since(*since) > diskHangTimeout
 }
 
 var (
@@ -68,7 +81,19 @@ func isFSMEntry(l *hraft.Log) bool {
 }
 
 // Close closes the file.
-func (s *store) Close() error { return s.db.Close() }
+func (s *store) Close() error {
+	s.writeMu.Lock() // The library does not wait for the goroutines that handle heartbeats.
+	defer s.writeMu.Unlock()
+	s.closed = true
+	return closeBolt(s.db, s.fileErr)
+}
+
+// lookup returns a value with its checksum, or nil.
+func (s *store) lookup(k recordKey) []byte {
+	s.contentsMu.RLock()
+	defer s.contentsMu.RUnlock()
+	return s.contents[k]
+}
 
 // IsMonotonic implements hraft.MonotonicLogStore. It makes the library clear the log instead of leaving a
 // gap.
@@ -91,23 +116,12 @@ func (s *store) GetLog(index uint64, l *hraft.Log) error {
 
 // read is like GetLog but never exits the goroutine, so code outside the library can call it.
 func (s *store) read(index uint64, l *hraft.Log) error {
-	found := false
-	err := catchPanic(func() error {
-		return s.db.View(func(tx *bbolt.Tx) error {
-			k := encodeUint64(index)
-			v := tx.Bucket(logBucket).Get(k)
-			if v == nil {
-				return nil
-			}
-			found = true
-			return decodeEntry(k, v, l)
-		})
-	})
-	if err != nil {
-		return newDamageError(s.path, fmt.Errorf("reading entry %d: %w", index, err))
-	}
-	if !found {
+	v := s.lookup(entryKey(index))
+	if v == nil {
 		return hraft.ErrLogNotFound
+	}
+	if err := decodeEntry(encodeUint64(index), v, l); err != nil {
+		return newDamageError(s.path, fmt.Errorf("reading entry %d: %w", index, err))
 	}
 	return nil
 }
@@ -123,27 +137,23 @@ func (s *store) StoreLogs(logs []*hraft.Log) error {
 	s.writeMu.Lock()
 	defer s.writeMu.Unlock()
 	first, last := s.first.Load(), s.last.Load()
-	err := s.write("writing the log", func(tx *bbolt.Tx) error {
-		b := tx.Bucket(logBucket)
-		b.FillPercent = 0.9 // Keys are appended in order.
-		for _, l := range logs {
-			//safeguard:store-hole-stored
-			if first != 0 && (l.Index < first || l.Index > last+1) {
-				return fmt.Errorf("entry %d does not continue the log %d-%d", l.Index, first, last)
-			}
-			k := encodeUint64(l.Index)
-			if err := b.Put(k, encodeEntry(k, l)); err != nil {
-				return err
-			}
-			if first == 0 {
-				first = l.Index
-			}
-			last = max(last, l.Index)
+	change := records{}
+	for _, l := range logs {
+		//safeguard:store-hole-stored
+		if first != 0 && (l.Index < first || l.Index > last+1) {
+			err := fmt.Errorf("%w: entry %d does not continue the log %d-%d", ErrStorage, l.Index, first, last)
+			s.reportFailure(err)
+			return err
 		}
-		return tx.Bucket(confBucket).Put(boundsKey, addChecksum(boundsKey, encodeBounds(first, last)))
-	})
-	if err != nil {
-		s.reportFailure(err)
+		change[entryKey(l.Index)] = encodeEntry(encodeUint64(l.Index), l)
+		if first == 0 {
+			first = l.Index
+		}
+		last = max(last, l.Index)
+	}
+	change.setBounds(first, last)
+
+	if err := s.write("writing the log", change); err != nil {
 		return err
 	}
 	s.first.Store(first)
@@ -177,17 +187,13 @@ func (s *store) DeleteRange(lo, hi uint64) error {
 		//safeguard:store-hole-cut
 		return fmt.Errorf("deleting %d-%d would leave a hole in the log %d-%d", lo, hi, first, last)
 	}
-	err := s.write("truncating the log", func(tx *bbolt.Tx) error {
-		b := tx.Bucket(logBucket)
-		for i := lo; i <= hi; i++ {
-			if err := b.Delete(encodeUint64(i)); err != nil {
-				return err
-			}
-		}
-		return tx.Bucket(confBucket).Put(boundsKey, addChecksum(boundsKey, encodeBounds(first, last)))
-	})
-	if err != nil {
-		s.reportFailure(err)
+	change := records{}
+	for i := lo; i <= hi; i++ {
+		change[entryKey(i)] = nil
+	}
+	change.setBounds(first, last)
+
+	if err := s.write("truncating the log", change); err != nil {
 		return err
 	}
 	s.first.Store(first)
@@ -214,9 +220,7 @@ func (s *store) Set(k, v []byte) error {
 	s.writeMu.Lock()
 	defer s.writeMu.Unlock()
 	k = append(bytes.Clone(kvPrefix), k...)
-	err := s.write("writing the term and vote",
-		func(tx *bbolt.Tx) error { return tx.Bucket(confBucket).Put(k, addChecksum(k, v)) })
-	if err != nil {
+	if err := s.write("writing the term and vote", records{confKey(k): addChecksum(k, v)}); err != nil {
 		//safeguard:store-vote-unwritten
 		return s.failAndExitGoroutine(err)
 	}
@@ -226,25 +230,15 @@ func (s *store) Set(k, v []byte) error {
 // Get implements hraft.StableStore.
 func (s *store) Get(k []byte) ([]byte, error) {
 	k = append(bytes.Clone(kvPrefix), k...)
-	var out []byte
-	err := catchPanic(func() error {
-		return s.db.View(func(tx *bbolt.Tx) error {
-			v := tx.Bucket(confBucket).Get(k)
-			if v == nil {
-				return nil
-			}
-			b, err := verifyChecksum(k, v)
-			out = append([]byte{}, b...)
-			return err
-		})
-	})
+	v := s.lookup(confKey(k))
+	if v == nil {
+		return nil, errNotFound
+	}
+	b, err := verifyChecksum(k, v)
 	if err != nil {
 		return nil, s.failAndExitGoroutine(newDamageError(s.path, err))
 	}
-	if out == nil {
-		return nil, errNotFound
-	}
-	return out, nil
+	return bytes.Clone(b), nil
 }
 
 // SetUint64 implements hraft.StableStore.
@@ -260,19 +254,4 @@ func (s *store) GetUint64(k []byte) (uint64, error) {
 		return 0, newDamageError(s.path, fmt.Errorf("value %q has %d bytes", k, len(b)))
 	}
 	return binary.BigEndian.Uint64(b), nil
-}
-
-// write runs one transaction, using the reserved space if the disk is full. Calls must not overlap.
-func (s *store) write(what string, f func(*bbolt.Tx) error) error {
-	now := time.Now()
-	s.writeStarted.Store(&now)
-	defer s.writeStarted.Store(nil)
-	err := retryWithReserve(filepath.Dir(s.path), func() error {
-		return catchPanic(func() error { return s.db.Update(f) })
-	})
-	if err != nil {
-		return s.wrapIOError(what, err)
-	}
-	s.ensureReserve()
-	return nil
 }

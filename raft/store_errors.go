@@ -44,12 +44,14 @@ func (s *store) wrapIOError(what string, err error) error {
 	return fmt.Errorf("%w: %s in %s: %w (%s)", ErrStorage, what, s.path, err, hint)
 }
 
+var errBoltPanic = errors.New("bbolt")
+
 // catchPanic calls f and converts a bbolt panic, or a fault in the memory-mapped file, into an error.
 func catchPanic(f func() error) (err error) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
 		if p := recover(); p != nil {
-			err = fmt.Errorf("bbolt: %v", p)
+			err = fmt.Errorf("%w: %v", errBoltPanic, p)
 		}
 	}()
 	return f()

@@ -1,12 +1,12 @@
 package raft
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"os"
-	"time"
 
 	hraft "github.com/hashicorp/raft"
 	"go.etcd.io/bbolt"
@@ -14,7 +14,7 @@ import (
 )
 
 // openStore opens the file and verifies all its contents. It creates a missing file only if fresh is true.
-// onFailure receives storage errors that occur while the library is running.
+// onFailure receives the errors that stop the running library. A failed write is not among them.
 func openStore(path string, fresh bool, onFailure func(error)) (*store, error) {
 	return (&store{path: path, onFailure: onFailure}).openChecked(fresh)
 }
@@ -50,8 +50,15 @@ func (s *store) openChecked(fresh bool) (*store, error) {
 }
 
 func (s *store) open(fresh bool) error {
+	before, _ := os.Stat(s.path)
 	var err error
-	s.db, err = bbolt.Open(s.path, 0o600, &bbolt.Options{Timeout: time.Second, ReadOnly: s.readOnly})
+	s.contents = records{}
+	s.db, err = openBolt(s.path, s.readOnly)
+
+	// A running agent releases the lock of a file that it has replaced.
+	if after, _ := os.Stat(s.path); err == nil && before != nil && !os.SameFile(before, after) {
+		err = errors.Join(berrors.ErrTimeout, s.Close())
+	}
 	if errors.Is(err, berrors.ErrTimeout) {
 		return fmt.Errorf("%w: %s: %w. Check whether another had is running on this machine", ErrStorage, s.path, ErrInUse)
 	}
@@ -59,7 +66,7 @@ func (s *store) open(fresh bool) error {
 		return s.wrapIOError("opening", err)
 	}
 	if err := s.ensureBuckets(fresh); err != nil {
-		return errors.Join(err, s.db.Close())
+		return errors.Join(err, s.Close())
 	}
 	if err := s.verify(); err != nil {
 		return errors.Join(newDamageError(s.path, err), s.db.Close())
@@ -83,19 +90,12 @@ func (s *store) ensureBuckets(fresh bool) error {
 	case buckets != 0 || !fresh:
 		return newDamageError(s.path, errors.New("its buckets are missing"))
 	}
-	return s.write("preparing", func(tx *bbolt.Tx) error {
-		if _, err := tx.CreateBucket(logBucket); err != nil {
-			return err
-		}
-		b, err := tx.CreateBucket(confBucket)
-		if err != nil {
-			return err
-		}
-		return b.Put(boundsKey, addChecksum(boundsKey, encodeBounds(0, 0)))
-	})
+	empty := records{}
+	empty.setBounds(0, 0)
+	return s.write("preparing", empty)
 }
 
-// verify checks all checksums and that the log has no gaps, and loads the bounds of the log.
+// verify checks all checksums and that the log has no gaps, and loads the contents.
 func (s *store) verify() error {
 	return catchPanic(func() error {
 		return s.db.View(func(tx *bbolt.Tx) error {
@@ -117,7 +117,13 @@ func (s *store) verify() error {
 			s.first.Store(first)
 			s.last.Store(last)
 			s.lastFSMIndex.Store(lastFSMIndex)
-			return nil
+			return tx.ForEach(func(name []byte, b *bbolt.Bucket) error {
+				bucket := string(name)
+				return b.ForEach(func(k, v []byte) error {
+					s.contents[recordKey{bucket, string(k)}] = bytes.Clone(v)
+					return nil
+				})
+			})
 		})
 	})
 }

@@ -3,6 +3,7 @@ package raft
 import (
 	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -25,13 +26,15 @@ type peerTransport struct {
 	termRaises  *rate.Limiter // limits responses from witnesses that have a higher term
 	rejections  *rate.Limiter // limits retries after a witness has rejected entries
 
+	lastClaim atomic.Pointer[leaderClaim] // from the latest heartbeat; may be nil
+
 	mu              sync.Mutex
 	lastResponse    map[hraft.ServerID]time.Time
 	transferStarted time.Time // start of the last leadership transfer
 }
 
 var (
-	errDiskHung = errors.New("the disk of this node is unresponsive")
+	errDiskHung = errors.New("the disk of this node hangs or refuses writes")
 	errDeposed  = errors.New("this node has seen a newer term")
 )
 
@@ -50,7 +53,7 @@ func newPeerTransport(node *Raft, logger hclog.Logger) *peerTransport {
 		lastResponse: map[hraft.ServerID]time.Time{},
 	}
 	t.stream.admission = t.admission
-	t.stream.witnessProxy = newWitnessProxy(t.stream.ctx, logger)
+	t.stream.witnessProxy = newWitnessProxy(t.stream.ctx, logger, node.IsDiskHung)
 	t.NetworkTransport = hraft.NewNetworkTransportWithConfig(&hraft.NetworkTransportConfig{
 		Logger:          logger,
 		Stream:          t.stream,
@@ -81,10 +84,11 @@ func (t *peerTransport) AppendEntries(id hraft.ServerID, target hraft.ServerAddr
 	var delay time.Duration
 	for {
 		// The library keeps sending heartbeats while the leader's disk hangs, although it cannot commit anything.
-		// Sending nothing makes the followers elect another leader.
+		// Sending nothing makes the followers elect another leader. An only voter has no successor, and its silence
+		// would make the other member report it as lost.
 		//
 		//safeguard:hung-disk-leads
-		if t.node.IsDiskHung() {
+		if t.node.IsDiskHung() && len(t.node.voters()) > 1 {
 			return errDiskHung
 		}
 		err := t.appendOnce(id, target, req, resp)

@@ -20,11 +20,14 @@ type witnessProxy struct {
 	listener chanStreamLayer
 	trans    *hraft.NetworkTransport // decodes the requests of witnesses
 	requests chan hraft.RPC          // read by the library
+
+	isDiskHung func() bool
 }
 
 // newWitnessProxy returns a proxy that stops when ctx is done. It forwards nothing until run is called.
-func newWitnessProxy(ctx context.Context, log hclog.Logger) *witnessProxy {
+func newWitnessProxy(ctx context.Context, log hclog.Logger, isDiskHung func() bool) *witnessProxy {
 	p := &witnessProxy{log: log, listener: chanStreamLayer{ctx, make(chan net.Conn)}, requests: make(chan hraft.RPC)}
+	p.isDiskHung = isDiskHung
 	p.trans = hraft.NewNetworkTransportWithConfig(&hraft.NetworkTransportConfig{Logger: hclog.NewNullLogger(),
 		Stream: p.listener})
 	context.AfterFunc(ctx, func() { p.trans.Close() })
@@ -47,11 +50,11 @@ func (p *witnessProxy) run(members <-chan hraft.RPC, validator backfillValidator
 		case <-p.listener.ctx.Done():
 			return
 		case rpc := <-members:
-			p.forward(rpc)
+			p.forward(rpc, members)
 		case rpc := <-p.trans.Consumer():
 			var err error
 			if rpc.Command, err = validator.sanitize(rpc.Command); err == nil {
-				p.forward(rpc)
+				p.forward(rpc, members)
 				continue
 			}
 			if !errors.Is(err, errNotNeeded) {
@@ -64,18 +67,38 @@ func (p *witnessProxy) run(members <-chan hraft.RPC, validator backfillValidator
 
 // forward passes a request to the library and waits for the response, so that the next request is validated
 // against the updated log.
-func (p *witnessProxy) forward(rpc hraft.RPC) {
+//
+// The library may wait for the disk for days. All further requests are rejected in that time, because each one would
+// keep a connection open.
+func (p *witnessProxy) forward(rpc hraft.RPC, members <-chan hraft.RPC) {
+	if p.isDiskHung() {
+		rpc.Respond(nil, errDiskHung)
+		return
+	}
 	replyTo := rpc.RespChan
 	response := make(chan hraft.RPCResponse, 1)
 	rpc.RespChan = response
-	select {
-	case p.requests <- rpc:
-	case <-p.listener.ctx.Done():
-	}
-	select {
-	case a := <-response:
-		replyTo <- a // The library's channel is buffered.
-	case <-p.listener.ctx.Done():
+
+	library := p.requests
+	for {
+		var fromMembers, fromWitnesses <-chan hraft.RPC
+		if p.isDiskHung() {
+			fromMembers, fromWitnesses = members, p.trans.Consumer()
+		}
+		select {
+		case library <- rpc:
+			library = nil
+		case a := <-response:
+			replyTo <- a // The library's channel is buffered.
+			return
+		case other := <-fromMembers:
+			other.Respond(nil, errDiskHung)
+		case other := <-fromWitnesses:
+			other.Respond(nil, errDiskHung)
+		case <-time.After(diskHangTimeout):
+		case <-p.listener.ctx.Done():
+			return
+		}
 	}
 }
 

@@ -9,10 +9,24 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"runtime"
 )
 
 // Rename is like os.Rename, but retries while the file is in use.
 func Rename(from, to string) error { return retryWhileInUse(func() error { return rename(from, to) }) }
+
+// SyncDir makes a Rename in dir survive a power failure. A directory entry needs its own fsync(2), except on Windows,
+// where Rename returns only when the new name is on disk.
+func SyncDir(dir string) error {
+	if runtime.GOOS == "windows" {
+		return nil
+	}
+	d, err := os.Open(dir)
+	if err != nil {
+		return err
+	}
+	return errors.Join(d.Sync(), d.Close())
+}
 
 // ReadFile is like os.ReadFile, but retries while the file is in use.
 func ReadFile(name string) (b []byte, err error) {

@@ -2,19 +2,7 @@
 
 package pki
 
-import (
-	"errors"
-	"os"
-)
-
-// syncDir makes a rename in dir survive a power failure. A directory entry needs its own fsync(2).
-func syncDir(dir string) error {
-	d, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
-}
+import "os"
 
 // MakePrivateDir creates a directory, with its parents, that only the current user can access. It does not
 // change an existing directory.

@@ -9,9 +9,6 @@ import (
 	"golang.org/x/sys/windows"
 )
 
-// syncDir does nothing, because fsutil.Rename returns only when the new name is on disk.
-func syncDir(string) error { return nil }
-
 // MakePrivateDir creates a directory, with its parents, and restricts it and its future contents to SYSTEM and
 // administrators. It returns an *UntrustedError if another user has created the directory or anything in it.
 func MakePrivateDir(path string) error {

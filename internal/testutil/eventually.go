@@ -1,4 +1,4 @@
-// Package testutil provides test helpers that poll for a condition and that set up network namespaces.
+// Package testutil provides test helpers that poll for a condition and that set up network namespaces and disks.
 package testutil
 
 import (
