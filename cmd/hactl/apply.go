@@ -46,13 +46,12 @@ func applyCommand(e *env) *cli.Command {
 
 // applyFlags returns the flags of all commands that change the configuration.
 func applyFlags(e *env) []cli.Flag {
-	return []cli.Flag{yesFlag(), waitFlag, e.dryRunFlag(),
-		&cli.BoolFlag{Name: "allow-outage", Hidden: true}} // Scripts for version 1 use this name for --yes.
+	return []cli.Flag{yesFlag(), waitFlag, e.dryRunFlag()}
 }
 
 // newApplyCmd returns a command with the options from applyFlags.
 func newApplyCmd(e *env, c *cli.Context) *applyCmd {
-	return &applyCmd{env: e, DryRun: e.DryRun, Wait: c.Bool("wait"), Yes: c.Bool("yes") || c.Bool("allow-outage")}
+	return &applyCmd{env: e, DryRun: e.DryRun, Wait: c.Bool("wait"), Yes: c.Bool("yes")}
 }
 
 // planCommand returns `hactl config plan`, an alias for `hactl apply --dry-run`.

@@ -1,8 +1,6 @@
 package main
 
 import (
-	"cmp"
-
 	"github.com/urfave/cli/v2"
 
 	"hacluster/internal/cliutil"
@@ -43,7 +41,7 @@ func helpCommand(e *env) *cli.Command {
 			for _, word := range c.Args().Slice() {
 				command := findCommand(commands, word)
 				if command == nil {
-					return usagef(cmp.Or(renamedCommands[word], "see `hactl help`"), "unknown command %q", word)
+					return usagef("see `hactl help`", "unknown command %q", word)
 				}
 				commands = command.Subcommands
 			}

@@ -139,7 +139,7 @@ func handleFlagError(c *cli.Context, err error, _ bool) error {
 		flags = slices.Concat(c.Command.Flags, flags)
 	}
 	explained := cliutil.ExplainFlagError(err, flags)
-	return usagef(cmp.Or(renamedFlagHint(explained.Unknown, flags), explained.Hint, helpHint(c)), "%s", explained.Message)
+	return usagef(cmp.Or(explained.Hint, helpHint(c)), "%s", explained.Message)
 }
 
 // handleUnknownCommand is the action for a missing or unknown command.
@@ -155,9 +155,6 @@ func handleUnknownCommand(c *cli.Context) error {
 			return cli.ShowAppHelp(c)
 		}
 		return usagef(helpHint(c), "%q needs a subcommand: %s", commandName(c), joinAlternatives(names))
-	}
-	if hint, ok := renamedCommands[word]; ok && c.Command.Name == c.App.Name {
-		return usagef(hint, "the command %q has been renamed", word)
 	}
 	hint := "use " + joinAlternatives(names)
 	atTopLevel := c.Command == nil || len(c.Command.Subcommands) == 0 || c.Command.Name == c.App.Name

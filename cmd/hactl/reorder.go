@@ -61,11 +61,6 @@ func reorderArgs(app *cli.App, args []string) []string {
 			f = cliutil.FindFlag(app.Flags, name)
 			isGlobal = f != nil
 		}
-		if len(l.path) == 0 && (name == "node" || name == "n") {
-			// Before the command, this was the old name of --server. Keep it there, so that it is rejected
-			// instead of being read as the command's own flag.
-			return slices.Concat(l.globals, args[i:])
-		}
 		words := []string{a}
 		if takesValue(f) && !hasValue {
 			i++

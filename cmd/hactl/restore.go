@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -67,6 +68,10 @@ func (cmd *restoreCmd) run(c *cli.Context) error {
 	_, err := callAgent(ctx, cmd.env, defaultTimeout, (*api.Client).View)
 	if err != nil && cmd.isFreshMachine(c, err) {
 		return cmd.restoreAsNewCluster(c)
+	}
+	if err != nil && cmd.env.Remote == "" {
+		// The agent cannot start on a data directory of another format, so the advice to start it would not help.
+		return cmp.Or(lifecycle.CheckDataFormat(c.String("data-dir")), err)
 	}
 	if err != nil {
 		return err

@@ -240,7 +240,7 @@ func TestWaitGoals(t *testing.T) {
 			[]func(*api.Status){follow, failed}, 1, "", "exit status 1"},
 		{"apply of an outage", "apply testdata/cluster.toml", api.Reply{Message: "m", Outage: true}, nil, nil, 64, "",
 			"--yes"},
-		{"apply of an outage that is allowed", "apply testdata/cluster.toml --allow-outage",
+		{"apply of an outage that is allowed", "apply testdata/cluster.toml --yes",
 			api.Reply{Message: "m", Outage: true}, nil, nil, 0, "m", ""},
 		{"a dry run of an outage", "apply testdata/cluster.toml --dry-run", api.Reply{Message: "m", Outage: true}, nil, nil,
 			0, "m", "--yes"},

@@ -149,8 +149,8 @@ func reportError(err error, stderr io.Writer) int {
 
 // instructions returns the lines to print after an error, or "" if the error has none.
 func instructions(err error) string {
-	if errors.Is(err, identity.ErrVersion1) {
-		return "\n  " + strings.Join(identity.MigrationSteps(), "\n  ")
+	if errors.Is(err, identity.ErrOtherFormat) {
+		return "\n  " + strings.Join(identity.OtherFormatSteps(), "\n  ")
 	}
 	if untrusted, ok := errors.AsType[*pki.UntrustedError](err); ok {
 		return "\n  what to do: " + untrusted.Remedy()

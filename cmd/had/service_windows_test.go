@@ -193,7 +193,7 @@ func TestInstallCorrectsAnExistingService(t *testing.T) {
 func TestServiceStartsWithoutDelay(t *testing.T) {
 	s, _, _ := installFakeService(t, "sound")
 	const level = windows.SERVICE_CONFIG_DELAYED_AUTO_START_INFO
-	info := windows.SERVICE_DELAYED_AUTO_START_INFO{IsDelayedAutoStartUp: 1} // as version 1.0.0 installed it
+	info := windows.SERVICE_DELAYED_AUTO_START_INFO{IsDelayedAutoStartUp: 1}
 	var n uint32
 	read := func() error {
 		return windows.QueryServiceConfig2(s.Handle, level, (*byte)(unsafe.Pointer(&info)), uint32(unsafe.Sizeof(info)), &n)

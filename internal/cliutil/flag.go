@@ -109,7 +109,6 @@ var (
 type FlagError struct {
 	Message string
 	Hint    string // What to do. It may be empty.
-	Unknown string // The name of the flag, if it does not exist.
 }
 
 // ExplainFlagError rewords an error of the flag parser. flags are the flags that the command accepts.
@@ -136,7 +135,7 @@ func ExplainFlagError(err error, flags []cli.Flag) FlagError {
 	for _, f := range flags {
 		names = append(names, f.Names()...)
 	}
-	explained := FlagError{Message: "unknown option " + FlagWithDashes(m[1]), Unknown: m[1]}
+	explained := FlagError{Message: "unknown option " + FlagWithDashes(m[1])}
 	if meant := text.ClosestMatch(m[1], names); meant != "" {
 		explained.Hint = "did you mean " + FlagWithDashes(meant) + "?"
 	}

@@ -117,7 +117,7 @@ func TestJSONSchemasRejectInvalidFiles(t *testing.T) {
 	for _, name := range []string{"address-missing", "addresses", "balancer", "durations", "empty", "empty-group",
 		"failover-threshold", "fence", "kernel-lease", "names", "node-cluster-keys", "node-empty", "node-names-and-roles",
 		"node-ports", "node-unknown-keys", "node-watchdog", "node-wrong-types", "notify", "persistent-state", "priority",
-		"probes-fields", "probes-http", "probes-missing", "process", "renamed-keys", "resource-types", "restart",
+		"probes-fields", "probes-http", "probes-missing", "process", "resource-types", "restart",
 		"standby-warm", "table-instead-of-array", "timing-profile", "unit-settings", "unknown-in-inline-tables",
 		"unknown-keys", "wrong-types"} {
 		file := "testdata/invalid-" + name + ".toml"

@@ -17,7 +17,7 @@ func nodeSchema() *schema.Schema {
 func clusterSchema() *schema.Schema {
 	return &schema.Schema{Name: "cluster.toml", Root: "cluster", Keys: clusterKeys(), Order: tableOrder, Title: tableTitle,
 		Other: &schema.Schema{Name: "had.toml", Root: "node", Keys: nodeKeys()}, Secret: secretKeys(),
-		Private: []string{"notify.url", "notify.header"}, Renamed: renamedKeys}
+		Private: []string{"notify.url", "notify.header"}}
 }
 
 // secretKeys returns the dotted keys of cluster.toml that may contain secrets.

@@ -69,13 +69,6 @@ func parseReceiver(t *schema.Table) *parsedReceiver {
 	return p
 }
 
-// renamedEventKinds maps the values that events had in version 1 to their replacements.
-var renamedEventKinds = map[string]string{
-	"failed":   `"outage" and "resource"`,
-	"majority": `"quorum"`,
-	"move":     `"switchover"`,
-}
-
 // parseEventKinds reads the kinds of events that a receiver is notified of.
 func parseEventKinds(t *schema.Table) (out []notify.Kind) {
 	if !t.Has("events") {
@@ -86,10 +79,6 @@ func parseEventKinds(t *schema.Table) (out []notify.Kind) {
 	for _, e := range list {
 		if slices.Contains(words, e.Value) {
 			out = append(out, notify.Kind(e.Value))
-			continue
-		}
-		if replacement, renamed := renamedEventKinds[e.Value]; renamed {
-			t.ErrorfAt(e.Line, "events", "replace it with "+replacement, "the value %s has been renamed", schema.FormatValue(e.Value))
 			continue
 		}
 		hint := cmp.Or(text.DidYouMean(e.Value, words), "use "+schema.FormatChoices(notify.Kinds))

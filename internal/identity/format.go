@@ -4,48 +4,38 @@ import (
 	_ "embed"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"strings"
 )
 
-// currentFormat is the version of the data directory. Version 1.0.0 of had wrote no format number.
-const currentFormat = 2
+// currentFormat is the version of the data directory. scripts/linux/preinstall repeats the number.
+const currentFormat = 3
 
-// identityFile is the content of identity.json. The identity is nested so that had 1.0.0, which ignores the format
-// number, finds no identity and does not start on this data directory. scripts/linux/preinstall reads the file, too.
+// identityFile is the content of identity.json.
 type identityFile struct {
 	Format int      `json:"format"`
 	Node   Identity `json:"node"`
-
-	Version1NodeID string `json:"node_id,omitempty"` // only read, to recognize a file of had 1.0.0
 }
 
-// ErrVersion1 means that a data directory was written by had 1.0.0 and must be left unchanged.
-var ErrVersion1 = errors.New("was written by had 1.0.0, and this version cannot use it. Nothing was changed")
+// ErrOtherFormat means that a data directory has an older or a newer format, and must be left unchanged.
+var ErrOtherFormat = errors.New("was written by an incompatible version of had")
 
-//go:embed migration.txt
-var migrationSteps string
+//go:embed other_format.txt
+var otherFormatSteps string
 
-// MigrationSteps returns the instructions that accompany ErrVersion1, line by line.
-func MigrationSteps() []string { return strings.Split(strings.TrimSpace(migrationSteps), "\n") }
+// OtherFormatSteps returns the instructions that accompany ErrOtherFormat, line by line.
+func OtherFormatSteps() []string { return strings.Split(strings.TrimSpace(otherFormatSteps), "\n") }
 
-// CheckFormat returns an error that wraps ErrVersion1 or ErrNewer if the data has another format. It only reads, and
-// leaves other problems, such as a missing or damaged identity, to Open.
+// CheckFormat returns an error that wraps ErrOtherFormat if the data has another format. It only reads, and leaves other
+// problems, such as a missing or damaged identity, to Open.
 func CheckFormat(dataDir string) error {
-	if _, err := Load(dataDir); errors.Is(err, ErrVersion1) || errors.Is(err, ErrNewer) {
-		return err
+	// Only the number is decoded, because all other fields may have other types in another format.
+	var header struct {
+		Format int `json:"format"`
 	}
-	return nil
+	if err := readJSON(filepath.Join(dataDir, identityFileName), &header); err != nil || header.Format == currentFormat {
+		return nil
+	}
+	return fmt.Errorf("the data directory %s %w: it has format %d, and this version needs format %d. Nothing was changed",
+		dataDir, ErrOtherFormat, header.Format, currentFormat)
 }
-
-func (f identityFile) checkFormat(dataDir string) error {
-	if f.Version1NodeID != "" {
-		return fmt.Errorf("the data directory %s %w", dataDir, ErrVersion1)
-	}
-	if f.Format > currentFormat {
-		return fmt.Errorf("the data directory %s %w (format %d). Upgrade had on this node", dataDir, ErrNewer, f.Format)
-	}
-	return nil
-}
-
-// ErrNewer means that a data directory has a format that this version does not know.
-var ErrNewer = errors.New("was written by a newer version of had")

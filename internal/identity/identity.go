@@ -87,12 +87,12 @@ type Peers struct {
 
 // Load reads the identity. The error wraps fs.ErrNotExist when there is none.
 func Load(dataDir string) (Identity, error) {
+	if err := CheckFormat(dataDir); err != nil {
+		return Identity{}, err
+	}
 	var stored identityFile
 	path := filepath.Join(dataDir, identityFileName)
 	if err := readJSON(path, &stored); err != nil {
-		return Identity{}, err
-	}
-	if err := stored.checkFormat(dataDir); err != nil {
 		return Identity{}, err
 	}
 	id := stored.Node

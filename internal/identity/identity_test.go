@@ -12,7 +12,6 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"hacluster/internal/cluster"
-
 	"hacluster/internal/pki"
 )
 
@@ -90,12 +89,13 @@ func TestOpenErrorsIncludeRemedy(t *testing.T) {
 	}{
 		{"a wiped disk", with(""), cert, ErrWiped, "mount it and start had. Otherwise run `hactl node rejoin ADDRESS`"},
 		{"a fresh machine", with(""), cert + ".none", ErrNotMember, "Run `hactl init`"},
-		{"a renamed node", with(`{"format":2,"node":{"cluster":"c","cluster_id":"i","name":"n2","node_id":"x","role":"member"}}`), cert,
+		{"a renamed node", with(`{"format":3,"node":{"cluster":"c","cluster_id":"i","name":"n2","node_id":"x","role":"member"}}`), cert,
 			ErrMismatch, "for node n2"},
-		{"a field is missing", with(`{"format":2,"node":{"cluster":"c","cluster_id":"i","name":"n1","role":"member"}}`), cert, nil,
+		{"a field is missing", with(`{"format":3,"node":{"cluster":"c","cluster_id":"i","name":"n1","role":"member"}}`), cert, nil,
 			"node_id is missing"},
-		{"version 1.0.0", with(`{"name":"n1","node_id":"x"}`), cert, ErrVersion1, "1.0.0"},
-		{"a newer format", with(`{"format":3}`), cert, ErrNewer, "format 3"},
+		{"no format", with(`{"name":"n1","node_id":"x"}`), cert, ErrOtherFormat, "format 0"},
+		{"an older format", with(`{"format":2}`), cert, ErrOtherFormat, "format 2"},
+		{"a newer format", with(`{"format":99,"node":[]}`), cert, ErrOtherFormat, "format 99"},
 		{"not JSON", with(`{`), cert, ErrDamaged, "identity.json: unexpected end of JSON input"},
 	} {
 		t.Run(c.name, func(t *testing.T) {

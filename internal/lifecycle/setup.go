@@ -34,7 +34,7 @@ func (n Setup) checkUnused() error {
 			return err
 		}
 	}
-	if err := checkDataFormat(n.Node.DataDir); err != nil {
+	if err := CheckDataFormat(n.Node.DataDir); err != nil {
 		return err
 	}
 	t := n.Node.TLS
@@ -70,14 +70,11 @@ func (n Setup) checkUnused() error {
 			"the listed files and " + n.Node.DataDir}
 }
 
-// checkDataFormat refuses a data directory of an incompatible version. Commands call it before they write there.
-func checkDataFormat(dataDir string) error {
-	err := identity.CheckFormat(dataDir)
-	if errors.Is(err, identity.ErrVersion1) {
-		return &api.Error{Code: api.CodeRefused, Message: err.Error(), Details: identity.MigrationSteps(), Hint: "follow the migration steps"}
-	}
-	if err != nil {
-		return refusef("use the hactl that belongs to the newer version of had", "%v", err)
+// CheckDataFormat refuses a data directory of an incompatible version. Commands call it before they write there.
+func CheckDataFormat(dataDir string) error {
+	if err := identity.CheckFormat(dataDir); err != nil {
+		return &api.Error{Code: api.CodeRefused, Message: err.Error(), Details: identity.OtherFormatSteps(),
+			Hint: "follow the listed steps"}
 	}
 	return nil
 }

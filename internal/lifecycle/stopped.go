@@ -50,7 +50,7 @@ func Inspect(ctx context.Context, configFile string) (StoppedNode, error) {
 			"run `hactl join` with a token from `hactl token --rejoin NODE`", "failed to read this node's had.toml: %v", err)
 	}
 	local := StoppedNode{ConfigFile: configFile, Config: n}
-	if err := checkDataFormat(n.DataDir); err != nil {
+	if err := CheckDataFormat(n.DataDir); err != nil {
 		return local, err
 	}
 	if err := checkAgentStopped(ctx, configFile, n); err != nil {

@@ -148,7 +148,6 @@ func TestTemplates(t *testing.T) {
 		`{"a": {{json .Titel}}}`:        "Titel",
 		`{"a": {{json .Secret.key}}}`:   "",
 		`{"a": {{json .Secret.other}}}`: "other",
-		`{"a": {{json .Advice}}}`:       ".Remedy",
 		`{{`:                            "unclosed action",
 		`{{range 9999999999}}{{end}}`:   "range",
 		`{{if .Resolved}}{{else}}{{range 9999999999}}{{end}}{{end}}`:   "range",

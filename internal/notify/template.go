@@ -28,12 +28,6 @@ func (d templateData) Group() string { return d.Subject.Group }
 // Node is short for {{.Subject.Node}}.
 func (d templateData) Node() string { return d.Subject.Node }
 
-// Over, What and Advice were fields in version 1. They return errors that name their replacements.
-
-func (templateData) Over() (bool, error)     { return false, errors.New("use .Resolved instead") }
-func (templateData) What() (string, error)   { return "", errors.New("use .Cause instead") }
-func (templateData) Advice() (string, error) { return "", errors.New("use .Remedy instead") }
-
 var templateFuncs = template.FuncMap{"json": func(v any) (string, error) {
 	b, err := json.Marshal(v)
 	return string(b), err

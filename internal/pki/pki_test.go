@@ -416,10 +416,3 @@ func TestServerRejectsExpensiveCurve(t *testing.T) {
 		t.Error("the handshake succeeds")
 	}
 }
-
-func TestVersion1TokenIsRefused(t *testing.T) {
-	token := "had1" + strings.TrimPrefix(NewToken(strings.Repeat("0", fingerprintLen)).String(), tokenPrefix)
-	if _, err := ParseToken(token); !errors.Is(err, ErrInvalidToken) || !strings.Contains(err.Error(), "1.0.0") {
-		t.Errorf("got %v, want an error that names the version", err)
-	}
-}

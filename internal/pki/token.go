@@ -47,10 +47,6 @@ func (t Token) String() string {
 func ParseToken(s string) (Token, error) {
 	s = strings.TrimSpace(s)
 	parts := strings.Split(s, ".")
-	if parts[0] == "had1" {
-		return Token{}, fmt.Errorf("%w: it is from a cluster that runs had 1.0.0, which this version cannot join. "+
-			"Migrate that cluster first (docs/operate/upgrade-from-1.md)", ErrInvalidToken)
-	}
 	if IsSetupToken(s) {
 		return Token{}, fmt.Errorf("%w: it is a setup token, which only `hactl init` and `hactl join` accept", ErrInvalidToken)
 	}

@@ -12,11 +12,10 @@ import (
 	"strings"
 	"time"
 
-	"hacluster/internal/timefmt"
-
 	"github.com/BurntSushi/toml"
 
 	"hacluster/internal/text"
+	"hacluster/internal/timefmt"
 )
 
 // maxFileSize limits a configuration file, in bytes, because the file is replicated through Raft and received
@@ -31,8 +30,6 @@ type Schema struct {
 	Order []string            // order in which tables are searched for a misplaced key
 	Title map[string]string   // how messages refer to each table
 	Other *Schema             // another file whose top level is searched for a misplaced key
-	// Renamed maps the dotted name of a key that no longer exists to the key that replaces it in the same table.
-	Renamed map[string]string
 	// Secret lists dotted keys that contain secrets, such as group.resource.env. All values of a table are
 	// hidden. A string is taken to be a URL, in which the password and tokens are hidden.
 	Secret []string
@@ -468,11 +465,6 @@ func (t *Table) Tables(key string) []*Table {
 func (t *Table) RejectUnknownKeys() {
 	for _, key := range slices.Sorted(maps.Keys(t.values)) {
 		if slices.Contains(t.doc.schema.Keys[t.kind], key) {
-			continue
-		}
-		if current, ok := t.doc.schema.Renamed[t.dottedKey(key)]; ok {
-			t.Errorf(key, fmt.Sprintf("replace %s with %s", key, current), "this key has been renamed")
-			t.hasUnknownKey = true
 			continue
 		}
 		if meant := text.ClosestMatch(key, t.doc.schema.Keys[t.kind]); meant != "" {

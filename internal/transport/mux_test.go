@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log"
 	"log/slog"
 	"net"
 	"net/http"
@@ -121,8 +122,8 @@ func TestEachProtocolReachesItsListener(t *testing.T) {
 	w.serveGreeting(m, ALPNRaft)
 	w.serveGreeting(m, ALPNLease)
 	d := w.dialer("n2", addr)
-	mustGreet(t, d, "n1", ALPNRaft, "had-raft/2 for n2")
-	mustGreet(t, d, "n1", ALPNLease, "had-lease/2 for n2")
+	mustGreet(t, d, "n1", ALPNRaft, "had-raft/3 for n2")
+	mustGreet(t, d, "n1", ALPNLease, "had-lease/3 for n2")
 
 	// The API has no listener, so the connection closes without data.
 	c, err := d.Dial(t.Context(), "n1", ALPNAPI)
@@ -169,7 +170,7 @@ func TestJoinNeedsNoCertificateAndGetsNothingElse(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got, err := readAll(t, c); got != "had-join/2 for " {
+	if got, err := readAll(t, c); got != "had-join/3 for " {
 		t.Errorf("join: %q, %v", got, err)
 	}
 	other := newFixture(t)
@@ -183,7 +184,7 @@ func TestJoinNeedsNoCertificateAndGetsNothingElse(t *testing.T) {
 		if err != nil {
 			continue
 		}
-		if got, err := readAll(t, c); got != "" && got != "had-join/2 for " || len(protos) < 2 && err == nil {
+		if got, err := readAll(t, c); got != "" && got != "had-join/3 for " || len(protos) < 2 && err == nil {
 			t.Errorf("without a certificate %q gave %q, %v", protos, got, err)
 		}
 	}
@@ -305,7 +306,7 @@ func TestMuxSurvivesMalformedHandshakes(t *testing.T) {
 				t.Errorf("garbage was answered with %q", got)
 			}
 		}
-		mustGreet(t, d, "n1", ALPNRaft, "had-raft/2 for n2")
+		mustGreet(t, d, "n1", ALPNRaft, "had-raft/3 for n2")
 	})
 	t.Run("a peer that sends a byte now and then is cut off", func(t *testing.T) {
 		_, addr := w.listen(Config{Credentials: w.creds("n1"), HandshakeTimeout: 300 * time.Millisecond})
@@ -338,7 +339,7 @@ func TestThousandSilentConnections(t *testing.T) {
 		t.Cleanup(func() { c.Close() })
 	}
 	start := time.Now()
-	mustGreet(t, w.dialer("n2", addr), "n1", ALPNRaft, "had-raft/2 for n2")
+	mustGreet(t, w.dialer("n2", addr), "n1", ALPNRaft, "had-raft/3 for n2")
 	if took := time.Since(start); took > 5*time.Second {
 		t.Errorf("a node needed %v to get through", took)
 	}
@@ -397,7 +398,7 @@ func TestDialTriesEveryAddress(t *testing.T) {
 	d := w.dialer("n2", refused.Addr().String(), silent.Addr().String(), addr)
 	d.Stagger = 50 * time.Millisecond
 	start := time.Now()
-	mustGreet(t, d, "n1", ALPNRaft, "had-raft/2 for n2")
+	mustGreet(t, d, "n1", ALPNRaft, "had-raft/3 for n2")
 	if took := time.Since(start); took > 3*time.Second {
 		t.Errorf("needed %v past a refusing and a silent address", took)
 	}
@@ -424,13 +425,13 @@ func TestDialCachesResolvedIP(t *testing.T) {
 	_, port, _ := net.SplitHostPort(addr)
 	d := w.dialer("n2", "localhost:"+port)
 	d.Hosts = NewHostCache(nil)
-	mustGreet(t, d, "n1", ALPNLease, "had-lease/2 for n2")
+	mustGreet(t, d, "n1", ALPNLease, "had-lease/3 for n2")
 	if got := d.candidateAddrs("n1"); !slices.Equal(got, []string{"localhost:" + port, addr}) {
 		t.Errorf("it is looked for at %v, want %s too", got, addr)
 	}
 	d.Resolve = func(string) []string { return []string{"unknown.invalid:" + port} }
 	d.Hosts = NewHostCache(map[string]string{"unknown.invalid:" + port: addr})
-	mustGreet(t, d, "n1", ALPNLease, "had-lease/2 for n2")
+	mustGreet(t, d, "n1", ALPNLease, "had-lease/3 for n2")
 }
 
 // Until the primary network fails, only DialAddress uses a node's secondary address.
@@ -579,11 +580,11 @@ func TestNodeRemovedDuringHandshakeIsRejected(t *testing.T) {
 	})
 }
 
-func TestVersion1ProtocolsAreRefused(t *testing.T) {
+func TestEarlierProtocolsAreRefused(t *testing.T) {
 	w := newFixture(t)
 	_, addr := w.listen(Config{Credentials: w.creds("n1")})
-	for alpn, accepted := range map[string]bool{ALPNRaft: true, "had-raft/1": false, "had-lease/1": false,
-		"had-join/1": false} {
+	for alpn, accepted := range map[string]bool{ALPNRaft: true, "had-raft/2": false, "had-lease/2": false,
+		"had-join/2": false} {
 		c, err := tls.Dial("tcp", addr, w.creds("n2").ClientConfig("n1", nil, alpn))
 		if err == nil {
 			c.Close()

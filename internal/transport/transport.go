@@ -21,12 +21,12 @@ import (
 	"hacluster/internal/pki"
 )
 
-// These are the ALPN protocol names. had 1.0.0 uses the suffix "/1", so its handshakes fail.
+// These are the ALPN protocol names. Incompatible versions of had use other suffixes, so their handshakes fail.
 const (
-	ALPNRaft  = "had-raft/2"
-	ALPNLease = "had-lease/2"
+	ALPNRaft  = "had-raft/3"
+	ALPNLease = "had-lease/3"
 	ALPNAPI   = "http/1.1" // the name that net/http negotiates
-	ALPNJoin  = "had-join/2"
+	ALPNJoin  = "had-join/3"
 
 	// UserProtocol selects the Mux listener for clients with a user certificate. It is not sent over the
 	// network: users negotiate ALPNAPI.

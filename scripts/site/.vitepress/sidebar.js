@@ -81,7 +81,6 @@ export const sidebar = [
     'deploy-war': 'Deploy a WAR',
     configuration: 'Change the configuration',
     upgrade: 'Upgrade',
-    'upgrade-from-1': 'Upgrade from 1.0.0',
     nodes: 'Add, replace or remove a node',
     addresses: 'Change addresses',
     keys: 'Keys and certificates',

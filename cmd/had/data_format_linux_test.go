@@ -11,24 +11,24 @@ import (
 	"hacluster/internal/identity"
 )
 
-func writeVersion1Data(t *testing.T, dir string) {
+func writeOtherFormatData(t *testing.T, dir string) {
 	t.Helper()
-	const text = `{"cluster": "c", "cluster_id": "i", "name": "n1", "node_id": "x", "role": "member"}`
+	const text = `{"format": 2, "node": {"cluster": "c", "cluster_id": "i", "name": "n1", "node_id": "x", "role": "member"}}`
 	err := errors.Join(os.MkdirAll(dir, 0o700), os.WriteFile(filepath.Join(dir, "identity.json"), []byte(text), 0o600))
 	if err != nil {
 		t.Fatal(err)
 	}
 }
 
-func TestVersion1DataIsRefusedAndLeftUnchanged(t *testing.T) {
+func TestOtherFormatDataIsRefusedAndLeftUnchanged(t *testing.T) {
 	file, n := writeNodeConfig(t)
-	writeVersion1Data(t, n.DataDir)
-	expectRun(t, exitConfig, []string{"check", file}, n.DataDir, "hactl config export")
-	expectRun(t, exitConfig, []string{"run", "--alone", "--config", file}, n.DataDir, "hactl config export")
+	writeOtherFormatData(t, n.DataDir)
+	expectRun(t, exitConfig, []string{"check", file}, n.DataDir, "hactl backup FILE")
+	expectRun(t, exitConfig, []string{"run", "--alone", "--config", file}, n.DataDir, "hactl backup FILE")
 	if _, err := loadNodeForInstall(file); err == nil {
 		t.Fatal("had install would replace the running agent")
 	}
-	expectRun(t, exitConfig, []string{"run", "--config", file}, n.DataDir, "hactl config export")
+	expectRun(t, exitConfig, []string{"run", "--config", file}, n.DataDir, "hactl backup FILE")
 	if files, err := os.ReadDir(n.DataDir); err != nil || len(files) != 1 {
 		t.Errorf("the data directory has changed: %v, %v", files, err)
 	}
@@ -37,7 +37,7 @@ func TestVersion1DataIsRefusedAndLeftUnchanged(t *testing.T) {
 	}
 }
 
-func TestPackageDoesNotReplaceVersion1(t *testing.T) {
+func TestPackageRefusesOtherFormat(t *testing.T) {
 	_, n := writeNodeConfig(t)
 	root := t.TempDir()
 	preinstall := func() (string, error) {
@@ -54,7 +54,7 @@ func TestPackageDoesNotReplaceVersion1(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, dir := range []string{"/var/lib/had", "/var/lib/had@shop", n.DataDir} {
-		writeVersion1Data(t, root+dir)
+		writeOtherFormatData(t, root+dir)
 		if out, err := preinstall(); err == nil || !strings.Contains(out, dir) {
 			t.Errorf("with old data in %s: %v: %s", dir, err, out)
 		}
