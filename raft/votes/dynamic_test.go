@@ -94,20 +94,15 @@ func TestDynamicQuorum(t *testing.T) {
 }
 
 func TestBootGuard(t *testing.T) {
-	own, start := History{Incarnation: "x", Voters: 7}, time.Unix(1000, 0)
-	for other, want := range map[History]Decision{own: Proceed, {"x", 3}: Proceed, {"y", 7}: Superseded, {"x", 9}: Superseded} {
-		if got := new(Guard).Observe(own, Observation{History: &other}, start); got != want {
-			t.Errorf("the other member reports %+v: got %v, want %v", other, got, want)
-		}
-	}
+	start := time.Unix(1000, 0)
 	var g Guard
 	for _, step := range []struct {
 		at       time.Duration
 		activity bool
-		want     Decision
-	}{{0, false, Undecided}, {GuardWait - 1, false, Undecided}, {GuardWait, true, Undecided},
-		{2*GuardWait - 1, false, Undecided}, {2 * GuardWait, false, Proceed}} {
-		if got := g.Observe(own, Observation{Activity: step.activity}, start.Add(step.at)); got != step.want {
+		want     bool
+	}{{0, false, false}, {GuardWait - 1, false, false}, {GuardWait, true, false},
+		{2*GuardWait - 1, false, false}, {2 * GuardWait, false, true}} {
+		if got := g.Observe(step.activity, start.Add(step.at)); got != step.want {
 			t.Errorf("%+v: got %v", step, got)
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"flag"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"time"
 )
@@ -15,6 +16,7 @@ type check struct {
 	name          string
 	rules         rules
 	witness       *witnessRules // if set, search the model of the witness vote instead
+	revert        *revertRules  // if set, search the model of a reverted member instead
 	liveness      bool          // also check liveness: after the faults, an owner becomes and stays active
 	randomRuns    bool          // play random runs of the message model instead of searching exhaustively
 	wantViolation bool          // a rule is omitted, so the search must find a violation
@@ -89,12 +91,16 @@ func allChecks() []check {
 	for _, rule := range []string{"revocation", "revocation by members only", "no lease until the loss is applied"} {
 		without(stopped, rule, check{randomRuns: true})
 	}
-	return append(list, witnessChecks()...)
+	return slices.Concat(list, witnessChecks(), revertChecks())
 }
 
 func (c check) run(seed uint64, limit time.Duration) (trace []string, violation, size string, complete bool) {
 	if c.witness != nil {
 		trace, violation, states, complete := search(c.witness.model())
+		return trace, violation, fmt.Sprintf("%d states", states), complete
+	}
+	if c.revert != nil {
+		trace, violation, states, complete := search(c.revert.model())
 		return trace, violation, fmt.Sprintf("%d states", states), complete
 	}
 	r := &c.rules

@@ -31,7 +31,7 @@ type agentProcess struct {
 	controller *controller
 
 	bootGuard votes.Guard
-	mayStart  bool // the boot guard allows a lease
+	isGuarded bool // the boot guard keeps this process from standing for election
 	witness   witnessState
 
 	lease              *lease.Machine
@@ -135,7 +135,7 @@ func (m *machine) startAgent() {
 	// Starting a process takes long enough for the previous agent's start jobs to take effect.
 	p.dirty, p.passScheduled = true, true
 	w.after(maxStartJobDelay+w.upTo(maxStartJobDelay), &p.actor, p.runPass)
-	p.mayStart = !p.inheritedLease.IsZero()
+	p.isGuarded = p.inheritedLease.IsZero() && m.isOnlyVoter() && w.opt.Weak != WeakElectionBeforeBootGuard
 	p.passStateToLease()
 	if w.pairing != "" {
 		p.watchVotes()

@@ -111,7 +111,7 @@ func (l *controller) view() scheduler.View {
 
 // decide runs the scheduler once and starts to propose its commands, one at a time.
 func (l *controller) decide() {
-	if !l.isLeading() || l.inFlight != nil || l.agent.isHeldByBootGuard() {
+	if !l.isLeading() || l.inFlight != nil {
 		return
 	}
 	now := l.agent.machine.clock()

@@ -35,8 +35,8 @@ type receivedHeartbeat struct {
 	since time.Time // start of the current series of heartbeats without a gap
 }
 
-// updateCaughtUp sets p.updateCaughtUp once the agent has applied the whole log on its disk and the boot guard
-// allows a lease. It returns p.updateCaughtUp.
+// updateCaughtUp sets p.caughtUp once the agent has received a commit index and has applied the whole log on its
+// disk. It returns p.caughtUp.
 func (p *agentProcess) updateCaughtUp() bool {
 	if !p.caughtUp {
 		log := p.machine.disk.log
@@ -44,7 +44,7 @@ func (p *agentProcess) updateCaughtUp() bool {
 		for last > 0 && log[last-1].cmd == nil && log[last-1].voters == nil { // Barriers never reach the state machine.
 			last--
 		}
-		p.caughtUp = p.raft.applied >= uint64(last) && !p.isHeldByBootGuard()
+		p.caughtUp = p.raft.applied >= uint64(last) && p.raft.hasCommitIndex
 		if p.caughtUp {
 			p.caughtUpAt = p.world.now
 		}

@@ -46,6 +46,9 @@ const (
 	WeakOutsideAlwaysPasses Weakening = "outside-always-passes"
 	WeakNoStartChecks       Weakening = "no-start-checks" // a cold standby is assumed to be ready
 
+	WeakElectionBeforeBootGuard Weakening = "election-before-boot-guard"
+	WeakNoBackfill              Weakening = "no-backfill" // only a leader sends entries to a reverted member
+
 	WeakStoreIgnoresCondition Weakening = "store-ignores-condition" // the witness store accepts every write
 	WeakReleaseWithoutWaiting Weakening = "release-without-waiting" // for the barrier and for the end of the lease
 )
@@ -170,6 +173,7 @@ func (o Options) Validate() error {
 		WeakFreezeUnconfirmed, WeakThawLate,
 		WeakDrainNoForwarding, WeakDrainForwardsLocal, WeakDrainNotAdopted, WeakNoRetry, WeakDrainUnguarded,
 		WeakNoLastResort, WeakEagerLastResort, WeakNoUnhealthyRestart, WeakOutsideAlwaysPasses, WeakNoStartChecks,
+		WeakElectionBeforeBootGuard, WeakNoBackfill,
 		WeakStoreIgnoresCondition, WeakReleaseWithoutWaiting}
 	profiles := append([]Profile{NoProfile, ProfileLife, ProfileDrain, ProfileReplace}, faultProfiles...)
 	pairings := []Pairing{"", WithWitness, WithoutWitness, WithWitnessStore}

@@ -72,36 +72,10 @@ func (m *machine) mayLead() bool {
 // watchVotes runs the boot guard, and the leader's decisions about votes.
 func (p *agentProcess) watchVotes() {
 	p.guardBoot()
-	if p.controller.isLeading() && !p.isHeldByBootGuard() {
+	if p.controller.isLeading() {
 		p.controller.changeVotes()
 	}
 	p.world.afterAwake(votesInterval, &p.actor, p.watchVotes)
-}
-
-// isHeldByBootGuard reports whether the boot guard keeps this agent from taking a lease.
-func (p *agentProcess) isHeldByBootGuard() bool {
-	return !p.caughtUp && !p.mayStart && votes.Partner(*p.state, p.machine.name) != ""
-}
-
-// guardBoot queries the other member. No run forces the quorum, so the guard must never find a newer history.
-func (p *agentProcess) guardBoot() {
-	w := p.world
-	partner := w.byName[votes.Partner(*p.state, p.machine.name)]
-	if partner == nil || len(p.machine.voters()) != 1 || p.raft.applied < uint64(len(p.machine.disk.log)) {
-		return
-	}
-	var seen votes.Observation
-	if partner.isAgentRunning() && !w.isPartitioned(p.machine, partner) && !w.isPartitioned(partner, p.machine) {
-		history := votes.HistoryOf(*partner.agent.state)
-		seen.History = &history
-	}
-	switch p.bootGuard.Observe(votes.HistoryOf(*p.state), seen, p.machine.clock()) {
-	case votes.Proceed:
-		p.mayStart = true
-		p.controller.wake()
-	case votes.Superseded:
-		w.violate("L1: the boot guard stops %s although the quorum was never forced", p.machine.name)
-	}
 }
 
 // votesView collects the input of votes.Decide from the leader's state and the latest heartbeats.

@@ -81,3 +81,14 @@ func TestGracefulShutdownKeepsTheService(t *testing.T) {
 		})
 	}
 }
+
+// The random runs of a pair without a witness end with the revert of a member. Both rules for that are needed.
+func TestRevertNeedsBootGuardAndBackfill(t *testing.T) {
+	for weak, guarantee := range map[Weakening]string{WeakElectionBeforeBootGuard: "S4", WeakNoBackfill: "L1"} {
+		_, seed, err := findViolation(Options{Weak: weak, Pairing: WithoutWitness}, 0, 100, guarantee)
+		if err == nil {
+			t.Errorf("%s: no violation of %s in 100 seeds", weak, guarantee)
+		}
+		t.Logf("%s, seed %d: %v", weak, seed, err)
+	}
+}

@@ -80,6 +80,7 @@ type raftState struct {
 	leader         *machine      // nil if unknown
 	lastContact    time.Duration // time of the last message from a leader
 	commit         uint64
+	hasCommitIndex bool // a leader, which may be this process, has set the commit index
 	applied        uint64
 	votes          *ballot         // votes in the latest campaign
 	match          []uint64        // by node: the highest replicated index
@@ -148,7 +149,7 @@ func (p *agentProcess) campaign(preVote bool) {
 	if p.raft.role == leading {
 		return // A leadership transfer arrived late.
 	}
-	if !p.machine.mayLead() {
+	if !p.machine.mayLead() || p.isGuarded {
 		return
 	}
 	w, d := p.world, p.machine.disk
@@ -352,6 +353,7 @@ func (p *agentProcess) handleAppend(from *machine, term uint64, log []*entry, co
 		d.log = log
 	}
 	commit = min(commit, uint64(len(log)))
+	p.raft.hasCommitIndex = true
 	if commit > p.raft.commit {
 		p.raft.commit = commit
 		p.scheduleApply()
@@ -375,7 +377,7 @@ func (p *agentProcess) advanceCommit() {
 	slices.Sort(have)
 	n := have[(len(have)-1)/2]
 	if n > p.raft.commit && p.machine.disk.log[n-1].term == p.machine.disk.term {
-		p.raft.commit = n
+		p.raft.commit, p.raft.hasCommitIndex = n, true
 		p.scheduleApply()
 		p.replicate() // Send the new commit index.
 	}

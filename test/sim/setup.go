@@ -30,6 +30,7 @@ func Run(o Options) (stats Stats, trace string, err error) {
 	w.after(0, nil, w.endFaults)
 	w.awaitRecovery()
 	w.awaitNormalVoters()
+	w.revertMember()
 	w.awaitIncidents()
 	w.checkRandomPause()
 	w.checkIncidentOfLastingFault()
@@ -118,6 +119,9 @@ func newWorld(o Options) *World {
 	w.after(2*w.timing.Patient, nil, w.injectFaultsRepeatedly)
 	if w.pairing != "" {
 		w.after(3*w.timing.Longest, nil, w.rebootRepeatedly)
+	}
+	if w.pairing == WithoutWitness {
+		w.after(w.upTo(w.faultPhaseDuration()), nil, w.takeDiskSnapshot)
 	}
 	if w.pairing == WithWitnessStore {
 		w.after(3*w.timing.Longest, nil, w.injectStoreFaultsRepeatedly)

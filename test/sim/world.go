@@ -47,9 +47,10 @@ type World struct {
 	revisions [][]settings
 
 	// Fault injection.
-	profile   Profile
-	rates     faultRates
-	faultsOff bool // no further faults are injected
+	profile      Profile
+	rates        faultRates
+	diskSnapshot *diskSnapshot // nil if none was taken
+	faultsOff    bool          // no further faults are injected
 
 	// The checks.
 	violation        error
