@@ -34,6 +34,8 @@ type testCluster struct {
 	timing lease.Timing
 	noHint bool
 
+	bootGuard bool // result of Config.NeedsBootGuard
+
 	witness            string       // name of the witness, if any
 	rotated            atomic.Bool  // gives n1 a new seal key in addition to the shared one
 	witnessCompromised bool         // makes the witness behave like a member
@@ -131,7 +133,8 @@ func (n *testNode) start(fresh bool) error {
 			knew, _ := index.(uint64)
 			return knew
 		},
-		SealKeys: n.seals,
+		SealKeys:       n.seals,
+		NeedsBootGuard: func(cluster.State) bool { return n.c.bootGuard },
 	}
 	if n.c.network != nil {
 		n.c.network.attach(&cfg)

@@ -148,9 +148,9 @@ func (r *Raft) isUnresponsive(name string) bool {
 // It is longer than an election.
 const removalCheckInterval = 2 * time.Second
 
-// detectRemovalLoop dials the peers while there is no leader, which updates RefusedBy. A candidate dials
-// anyway to request votes, but a witness does not, and neither does a node whose log contains its own
-// removal.
+// detectRemovalLoop dials the peers while there is no leader, which updates RefusedBy and lets a reverted
+// member find the entries that it has lost. A candidate dials anyway to request votes, but a witness or a nonvoter
+// does not.
 func (r *Raft) detectRemovalLoop() {
 	for clock.Sleep(r.ctx, removalCheckInterval) {
 		if r.Leader() != "" {
@@ -165,9 +165,7 @@ func (r *Raft) detectRemovalLoop() {
 			if s.Name == r.cfg.Name || s.IsWitnessStore() {
 				continue
 			}
-			if c, err := r.trans.stream.Dial(hraft.ServerAddress(s.Name), removalCheckInterval); err == nil {
-				c.Close()
-			}
+			r.CompareHistory(s.Name)
 		}
 	}
 }

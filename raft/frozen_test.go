@@ -20,11 +20,14 @@ import (
 )
 
 func TestFrozenSnapshot(t *testing.T) {
-	current := snapshotFile{Format: snapshotFormat, State: frozen.Sample[cluster.State]()}
+	current := snapshotFile{Format: snapshotFormat, State: frozen.Sample[cluster.State](), Chain: frozen.Sample[hashChain]()}
 	frozen.Value(t, "raft-snapshot", current, func(data []byte) (any, error) {
-		state, err := decodeSnapshot(bytes.NewReader(data))
-		return snapshotFile{Format: snapshotFormat, State: state}, err
+		return decodeSnapshot(bytes.NewReader(data))
 	})
+}
+
+func TestFrozenHello(t *testing.T) {
+	frozen.JSON[hello](t, "raft-hello")
 }
 
 // The sample is a data directory with a log that has every kind of command, and a snapshot from the middle of that
@@ -123,7 +126,7 @@ func writeSampleSnapshot(t *testing.T, dir string, state cluster.State, term uin
 		t.Fatal(err)
 	}
 	_, transport := hraft.NewInmemTransport("n1")
-	sink, err := snapshots.Create(hraft.SnapshotVersionMax, state.Index, term, servers, 1, transport)
+	sink, err := chainedSnapshots{snapshots, newChainAt}.Create(hraft.SnapshotVersionMax, state.Index, term, servers, 1, transport)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -18,7 +18,7 @@ import (
 
 // snapshotFormat is the version of the snapshot encoding. Other versions are rejected, because requiring an
 // upgrade is safer than using partly decoded state.
-const snapshotFormat = 1
+const snapshotFormat = 2
 
 // commandFormat is the highest entry format that this version can apply. Increase it when the meaning of an
 // existing command changes.
@@ -33,6 +33,7 @@ type decodedCommand struct {
 type snapshotFile struct {
 	Format int           `json:"format"`
 	State  cluster.State `json:"state"`
+	Chain  hashChain     `json:"chain"`
 }
 
 // applyResponse is the value that fsm.Apply returns to the proposer.
@@ -45,6 +46,7 @@ type applyResponse struct {
 type fsm struct {
 	apply     func(cluster.State, cluster.Proposal) (cluster.State, cluster.Result) // replaced in tests
 	onChange  func(cluster.State)
+	onRestore func(hashChain)
 	log       *slog.Logger
 	state     atomic.Pointer[cluster.State]
 	term      atomic.Uint64                 // of the last entry that this process applied
@@ -58,7 +60,8 @@ type fsm struct {
 
 // newFSM returns an empty state machine without a logger or callbacks.
 func newFSM() *fsm {
-	f := &fsm{apply: cluster.State.Apply, onChange: func(cluster.State) {}, log: slog.New(slog.DiscardHandler)}
+	f := &fsm{apply: cluster.State.Apply, onChange: func(cluster.State) {}, onRestore: func(hashChain) {},
+		log: slog.New(slog.DiscardHandler)}
 	f.state.Store(&cluster.State{})
 	next := make(chan struct{})
 	f.changedCh.Store(&next)
@@ -185,34 +188,39 @@ func (f *fsm) Snapshot() (hraft.FSMSnapshot, error) {
 
 // Restore implements hraft.FSM.
 func (f *fsm) Restore(r io.ReadCloser) error {
-	s, err := decodeSnapshot(r)
+	file, err := decodeSnapshot(r)
 	if err != nil {
 		return err
 	}
-	f.state.Store(&s)
-	f.notifyChange(s)
+	f.state.Store(&file.State)
+	f.notifyChange(file.State)
+	f.onRestore(file.Chain) // This comes last, so that the previous state never counts as caught up.
 	return nil
 }
 
-func decodeSnapshot(r io.Reader) (cluster.State, error) {
+func decodeSnapshot(r io.Reader) (snapshotFile, error) {
 	var file snapshotFile
 	if err := json.NewDecoder(r).Decode(&file); err != nil {
-		return cluster.State{}, fmt.Errorf("decoding a snapshot: %w", err)
+		return snapshotFile{}, fmt.Errorf("decoding a snapshot: %w", err)
 	}
 	if file.Format != snapshotFormat {
-		return cluster.State{},
+		return snapshotFile{},
 			fmt.Errorf("%w. Upgrade had on this node (the snapshot has format %d, and this "+
 				"version reads format %d)", ErrNewerVersion,
 				file.Format, snapshotFormat)
 	}
-	return file.State, nil
+	return file, nil
 }
 
 type snapshot struct{ state *cluster.State }
 
-// Persist implements hraft.FSMSnapshot.
+// Persist implements hraft.FSMSnapshot. The sink must come from chainedSnapshots.
 func (s *snapshot) Persist(sink hraft.SnapshotSink) error {
-	if err := json.NewEncoder(sink).Encode(snapshotFile{Format: snapshotFormat, State: *s.state}); err != nil {
+	chain, err := sink.(chainedSink).chain()
+	if err == nil {
+		err = json.NewEncoder(sink).Encode(snapshotFile{Format: snapshotFormat, State: *s.state, Chain: chain})
+	}
+	if err != nil {
 		sink.Cancel()
 		return fmt.Errorf("writing a snapshot: %w", err)
 	}

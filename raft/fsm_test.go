@@ -112,7 +112,7 @@ func FuzzApply(f *testing.F) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := json.NewEncoder(&two).Encode(snapshotFile{Format: snapshotFormat, State: back}); err != nil ||
+		if err := json.NewEncoder(&two).Encode(back); err != nil ||
 			!bytes.Equal(one.Bytes(), two.Bytes()) {
 			t.Errorf("a snapshot changes the state:\n%s%s", one.Bytes(), two.Bytes())
 		}

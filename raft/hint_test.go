@@ -85,7 +85,7 @@ func TestHintIsSafe(t *testing.T) {
 	c.must(err)
 	defer mux.Close()
 	st := newStreamLayer(Config{Name: "n1", Listener: mux.Listener(transport.ALPNRaft), Timing: c.timing,
-		Dialer: &transport.Dialer{Credentials: c.creds("n1"), Resolve: c.resolve}}, fixedDialPolicy{leader: true})
+		Dialer: &transport.Dialer{Credentials: c.creds("n1"), Resolve: c.resolve}}, fixedDialPolicy{leader: true}, emptyGreeter{})
 	tr := hraft.NewNetworkTransportWithConfig(&hraft.NetworkTransportConfig{
 		Logger: newLibraryLogger(slog.New(slog.DiscardHandler)), Stream: st, Timeout: time.Minute})
 	t.Cleanup(func() { tr.Close(); tr.CloseStreams(); st.closeConns(); st.waitForAccepted() })

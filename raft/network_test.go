@@ -5,11 +5,14 @@ import (
 	"errors"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
 // memNetwork connects nodes by name with net.Pipe, so that a cluster can run on the fake clock of synctest.
 type memNetwork struct {
+	down atomic.Bool // no new connections
+
 	mu        sync.Mutex
 	listeners map[string]*memListener
 }
@@ -50,8 +53,8 @@ func (d memDialer) Dial(ctx context.Context, node, _ string) (net.Conn, error) {
 	d.network.mu.Lock()
 	ln := d.network.listeners[node]
 	d.network.mu.Unlock()
-	if ln == nil {
-		return nil, errors.New("unknown node")
+	if ln == nil || d.network.down.Load() {
+		return nil, errors.New("unreachable node")
 	}
 	client, server := net.Pipe()
 	select {

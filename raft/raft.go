@@ -93,6 +93,10 @@ type Config struct {
 	// has none.
 	SealKeys func() [][]byte
 
+	// NeedsBootGuard is optional. It receives the stored state if this node is the only voter in it. If it returns true,
+	// the node stands for election only after a comparison with another member's history, or after AllowElection.
+	NeedsBootGuard func(cluster.State) bool
+
 	// OnChange receives the new state after every applied entry and snapshot restore. It must not block.
 	OnChange func(cluster.State)
 
@@ -128,6 +132,9 @@ type Raft struct {
 	store *store
 	trans *peerTransport
 	hints *hinter
+	guard *historyGuard
+
+	snapshots hraft.SnapshotStore
 
 	atStartup         DiskState                        // the contents of the data directory when Open read it
 	timing            atomic.Pointer[lease.Timing]     // the current Raft timers
@@ -177,6 +184,8 @@ func Open(cfg Config) (_ *Raft, err error) {
 	if err != nil {
 		return nil, errors.Join(err, r.store.Close())
 	}
+	r.guard = newHistoryGuard(r)
+	r.snapshots = chainedSnapshots{snaps, r.guard.chainForSnapshot}
 	r.fsm = newFSM()
 	r.fsm.onChange = cfg.OnChange
 	r.fsm.log = cfg.Log
@@ -187,11 +196,12 @@ func Open(cfg Config) (_ *Raft, err error) {
 	}
 	r.trans = newPeerTransport(r, logger)
 	r.hints = &hinter{node: r, trans: r.trans.NetworkTransport, peers: map[hraft.ServerID]*hintPeer{}}
-	if r.raft, err = r.startLibrary(snaps); err != nil {
+	if r.raft, err = r.startLibrary(); err != nil {
 		r.trans.Close()
 		r.trans.stream.closeConns()
 		return nil, errors.Join(err, r.store.Close())
 	}
+	r.fsm.onRestore = r.guard.onRestored // The guard already has the snapshot that the library has restored at its start.
 	r.shutdown = sync.OnceValue(r.raft.Shutdown)
 	r.store.stopping, r.store.onDiskChange = r.ctx.Done(), r.onDiskChange
 	r.store.live.Store(true)
@@ -226,7 +236,7 @@ func (r *Raft) loadDiskState(logger hclog.Logger) (hraft.SnapshotStore, error) {
 }
 
 // startLibrary calls the library's constructor, and converts its panic on a gap in the log into an error.
-func (r *Raft) startLibrary(snaps hraft.SnapshotStore) (hr *hraft.Raft, err error) {
+func (r *Raft) startLibrary() (hr *hraft.Raft, err error) {
 	defer func() {
 		if p := recover(); p != nil {
 			hr, err = nil, cmp.Or(checkSnapshotsOpenable(r.cfg.DataDir), // The library skips a locked snapshot.
@@ -234,7 +244,7 @@ func (r *Raft) startLibrary(snaps hraft.SnapshotStore) (hr *hraft.Raft, err erro
 		}
 	}()
 	log := sealingStore{store: r.store, node: r}
-	hr, err = hraft.NewRaft(r.libraryConfig(r.cfg.Timing), r.fsm, log, log, snaps, r.trans)
+	hr, err = hraft.NewRaft(r.libraryConfig(r.cfg.Timing), r.fsm, log, log, r.snapshots, r.trans)
 	if err != nil {
 		return nil, cmp.Or(checkSnapshotsOpenable(r.cfg.DataDir), newDamageError(r.cfg.DataDir, err))
 	}
@@ -246,6 +256,10 @@ func (r *Raft) libraryConfig(t lease.Timing) *hraft.Config {
 	c.LocalID = hraft.ServerID(r.cfg.Name)
 	c.HeartbeatTimeout = t.RaftHeartbeat
 	c.ElectionTimeout = max(t.RaftElection, t.RaftHeartbeat)
+	//safeguard:elected-before-guard
+	if r.guard.booting {
+		c.HeartbeatTimeout, c.ElectionTimeout = neverTimeout, neverTimeout
+	}
 	c.LeaderLeaseTimeout = t.RaftLease
 	c.CommitTimeout = commitTimeout
 	c.SnapshotThreshold = snapshotThreshold
@@ -269,13 +283,10 @@ func (r *Raft) SetTiming(t lease.Timing) error {
 	}
 	t.RaftElection = max(t.RaftElection, t.RaftHeartbeat)
 
-	next := r.raft.ReloadableConfig()
-	next.HeartbeatTimeout, next.ElectionTimeout = t.RaftHeartbeat, t.RaftElection
-	if err := r.raft.ReloadConfig(next); err != nil {
-		return fmt.Errorf("changing the Raft timers: %w", err)
-	}
+	r.guard.mu.Lock()
+	defer r.guard.mu.Unlock()
 	r.timing.Store(&t)
-	return nil
+	return r.guard.reloadTimers()
 }
 
 // startWorkers subscribes to the library's observations and starts the background goroutines. They shut the
@@ -298,6 +309,7 @@ func (r *Raft) startWorkers() {
 	r.raft.RegisterObserver(obs)
 	r.wg.Go(r.detectRemovalLoop)
 	r.wg.Go(r.trans.receiveLoop)
+	r.wg.Go(r.guard.backfillMembers)
 	r.wg.Go(func() { r.backfillLoop(candidates) })
 	r.wg.Go(func() {
 		defer r.raft.DeregisterObserver(obs)
@@ -365,7 +377,15 @@ func (r *Raft) State() cluster.State { return r.fsm.visibleState() }
 // IsCaughtUp reports whether a state at index includes all entries in this node's stored log. Until then, a
 // restarted agent may not see facts that it reported itself. Uncommitted entries do not block it forever,
 // because the next leader commits or removes them.
-func (r *Raft) IsCaughtUp(index uint64) bool { return index >= r.store.lastFSMIndex.Load() }
+//
+// The disk may have been reverted to a snapshot. The result is therefore also false until a leader has sent a commit
+// index, and while another member has reported more committed entries.
+func (r *Raft) IsCaughtUp(index uint64) bool {
+	r.guard.mu.Lock()
+	defer r.guard.mu.Unlock()
+	isConfirmed := r.raft.CommitIndex() > 0 || r.guard.chain.Last == 0
+	return isConfirmed && !r.guard.isBehind() && index >= r.store.lastFSMIndex.Load()
+}
 
 // MembershipState returns the state from which this node determines who belongs to the cluster.
 //

@@ -35,6 +35,8 @@ type DiskState struct {
 	Servers  []Server      // the latest Raft configuration
 
 	lastCommandTerm uint64 // 0 if no command follows the snapshot
+	snapshotIndex   uint64
+	chain           hashChain
 }
 
 // ReadDiskState reads a data directory without changing it. An empty log is not an error. Errors wrap
@@ -70,6 +72,7 @@ func replay(dir string, s *store, snaps hraft.SnapshotStore) (DiskState, error) 
 
 func replayOnce(dir string, s *store, snaps hraft.SnapshotStore) (out DiskState, err error) {
 	f := newFSM()
+	f.onRestore = func(c hashChain) { out.chain, out.snapshotIndex = c, c.Last }
 	meta, err := restoreLatestSnapshot(dir, snaps, f)
 	if err != nil {
 		return DiskState{}, err
@@ -85,6 +88,7 @@ func replayOnce(dir string, s *store, snaps hraft.SnapshotStore) (out DiskState,
 		if err := s.GetLog(i, &l); err != nil {
 			return DiskState{}, err
 		}
+		out.chain.add(&l)
 		switch l.Type {
 		case hraft.LogCommand:
 			f.Apply(&l)
@@ -156,7 +160,7 @@ func Recover(dir, backupDir, name string, last cluster.Proposal) (err error) {
 	f := &recoveryFSM{fsm: newFSM(), last: last}
 	f.halt = func(error) {} // This makes newer entries set versionErr instead of being skipped.
 	conf, trans, members := singleVoterConfig(name)
-	if err := hraft.RecoverCluster(conf, f, s, s, snaps, trans, members); err != nil {
+	if err := hraft.RecoverCluster(conf, f, s, s, chainedSnapshots{snaps, newChainAt}, trans, members); err != nil {
 		// The library does not wrap errors, so err would hide ErrNewerVersion.
 		return fmt.Errorf("%w: recovering %s: %w", ErrStorage, dir, cmp.Or(f.versionErr, err))
 	}

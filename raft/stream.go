@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -18,11 +17,11 @@ import (
 // streamLayer implements hraft.StreamLayer with node names as addresses. It tracks its connections, because
 // the library neither closes them nor waits for their goroutines.
 type streamLayer struct {
-	name   string
-	hello  string // first line on each connection: the cluster incarnation
-	dialer Dialer
-	ln     net.Listener
-	dials  dialLimiter
+	name    string
+	greeter greeter
+	dialer  Dialer
+	ln      net.Listener
+	dials   dialLimiter
 
 	admission    *witnessAdmission // decides whether an incoming connection may send requests
 	witnessProxy *witnessProxy     // serves the connections of witnesses
@@ -44,14 +43,14 @@ type nodeAddr string
 func (a nodeAddr) Network() string { return "node" }
 func (a nodeAddr) String() string  { return string(a) }
 
-func newStreamLayer(cfg Config, policy dialPolicy) *streamLayer {
+func newStreamLayer(cfg Config, policy dialPolicy, g greeter) *streamLayer {
 	s := &streamLayer{
-		name:   cfg.Name,
-		hello:  cfg.Incarnation + "\n",
-		dialer: cfg.Dialer,
-		ln:     cfg.Listener,
-		dials:  dialLimiter{policy: policy},
-		conns:  map[*trackedConn]struct{}{},
+		name:    cfg.Name,
+		greeter: g,
+		dialer:  cfg.Dialer,
+		ln:      cfg.Listener,
+		dials:   dialLimiter{policy: policy},
+		conns:   map[*trackedConn]struct{}{},
 	}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	return s
@@ -118,11 +117,7 @@ func (s *streamLayer) Dial(address hraft.ServerAddress, _ time.Duration) (net.Co
 	}
 	deadline, _ := ctx.Deadline()
 	raw.SetDeadline(deadline)
-	err = s.readHello(raw)
-	if err == nil {
-		_, err = io.WriteString(raw, s.hello)
-	}
-	if err != nil {
+	if err := s.greeter.greetServer(raw, string(address)); err != nil {
 		raw.Close()
 		if isTLSAlert(err) {
 			s.refusedBy.Store(string(address))
@@ -173,41 +168,6 @@ func (c *clientConn) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// exchangeHello exchanges incarnations on an incoming connection. The server writes first, so that the client
-// starts with a read. In TLS 1.3, only that read reveals that the client's certificate was rejected.
-func (s *streamLayer) exchangeHello(c net.Conn) error {
-	if _, err := io.WriteString(c, s.hello); err != nil {
-		return err
-	}
-	return s.readHello(c)
-}
-
-// readHello reads the peer's incarnation and checks that it matches. After a forced quorum the same node
-// names exist in two histories, which must never mix. This check does not depend on certificates.
-func (s *streamLayer) readHello(c net.Conn) error {
-	got := make([]byte, 0, len(s.hello))
-	b := make([]byte, 1)
-	for {
-		if _, err := io.ReadFull(c, b); err != nil {
-			return err
-		}
-		got = append(got, b[0])
-		if b[0] == '\n' || len(got) > maxHelloSize {
-			break
-		}
-	}
-	if string(got) == s.hello {
-		return nil
-	}
-	return errOtherIncarnation
-}
-
-var errOtherIncarnation = errors.New("the two nodes belong to different incarnations of the cluster since `hactl " +
-	"cluster force-quorum`. Run `hactl node rejoin` on the node on which quorum was not forced")
-
-// maxHelloSize limits the hello line, in bytes.
-const maxHelloSize = 128
-
 // Accept implements net.Listener. It returns only connections from members, and diverts admitted witnesses to
 // the proxy.
 func (s *streamLayer) Accept() (net.Conn, error) {
@@ -225,7 +185,7 @@ func (s *streamLayer) Accept() (net.Conn, error) {
 		if err != nil {
 			return nil, err
 		}
-		c.handshake = s.exchangeHello
+		c.handshake = func(c net.Conn) error { return s.greeter.greetClient(c, s.admission.peerName(c)) }
 		//safeguard:witness-slips-in
 		if !witness {
 			return c, nil
@@ -248,6 +208,13 @@ func (s *streamLayer) closeConns() {
 	s.cancel()
 	s.mu.Lock()
 	s.closed = true
+	s.mu.Unlock()
+	s.resetConns()
+}
+
+// resetConns closes the current connections.
+func (s *streamLayer) resetConns() {
+	s.mu.Lock()
 	var open []*trackedConn
 	for c := range s.conns {
 		open = append(open, c)

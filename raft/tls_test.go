@@ -25,7 +25,7 @@ func (n *testNode) impersonate(answer string) (answered *atomic.Int64) {
 	serve := func(c net.Conn) {
 		defer c.Close()
 		b := make([]byte, 64<<10)
-		for err := (&streamLayer{hello: "\n"}).exchangeHello(c); err == nil; answered.Add(1) {
+		for err := (emptyGreeter{}).greetClient(c, ""); err == nil; answered.Add(1) {
 			if _, err = c.Read(b); err == nil {
 				_, err = io.WriteString(c, answer)
 			}

@@ -46,7 +46,7 @@ const transferWindow = 15 * time.Second
 func newPeerTransport(node *Raft, logger hclog.Logger) *peerTransport {
 	t := &peerTransport{
 		node:         node,
-		stream:       newStreamLayer(node.cfg, node),
+		stream:       newStreamLayer(node.cfg, node, node.guard),
 		admission:    &witnessAdmission{node: node, lastResponse: map[hraft.ServerID]time.Time{}},
 		termRaises:   rate.NewLimiter(rate.Every(10*time.Second), 20),
 		rejections:   rate.NewLimiter(10, 256),
@@ -69,7 +69,7 @@ func (t *peerTransport) Consumer() <-chan hraft.RPC { return t.stream.witnessPro
 
 // receiveLoop passes incoming requests to the library until the transport is closed.
 func (t *peerTransport) receiveLoop() {
-	t.stream.witnessProxy.run(t.NetworkTransport.Consumer(),
+	t.stream.witnessProxy.run(t.NetworkTransport.Consumer(), t.node.guard.checkRequest,
 		backfillValidator{raft: t.node.raft, readEntry: t.node.store.read, sealKeys: t.node.cfg.SealKeys})
 }
 
@@ -134,7 +134,11 @@ func (t *peerTransport) recordResponse(id hraft.ServerID, req *hraft.AppendEntri
 	case resp.Success && !isHeartbeat(req):
 		t.node.hints.recordAck(id, req)
 	case !resp.Success && resp.Term == req.Term:
-		t.node.hints.recordRejection(id, resp.LastLog, t.node.cfg.MaxApplied(string(id)))
+		maxApplied := t.node.cfg.MaxApplied(string(id))
+		t.node.hints.recordRejection(id, resp.LastLog, maxApplied)
+		if resp.LastLog > 0 && resp.LastLog < maxApplied { // The log of a rejoining node is empty.
+			t.node.guard.recordRevert(string(id))
+		}
 	}
 }
 

@@ -84,7 +84,7 @@ func TestCandidateDialsDoNotOverlap(t *testing.T) {
 	for leads, want := range map[bool]int{false: 2, true: 6} {
 		synctest.Test(t, func(t *testing.T) {
 			d := slowDialer{make(chan struct{}, 10), make(chan struct{})}
-			s := newStreamLayer(Config{Dialer: d}, fixedDialPolicy{leader: leads})
+			s := newStreamLayer(Config{Dialer: d}, fixedDialPolicy{leader: leads}, emptyGreeter{})
 			for range 3 {
 				go s.Dial("n2", time.Minute)
 				go s.Dial("n3", time.Minute)

@@ -197,7 +197,7 @@ func (r *Raft) backfillLoop(candidates <-chan hraft.RequestPreVoteRequest) {
 				continue
 			}
 			if own := r.Position(); own.Compare(Position{Term: c.LastLogTerm, Index: c.LastLogIndex}) > 0 {
-				r.backfill(hraft.ServerID(c.ID), min(c.LastLogIndex, own.Index-1), own)
+				r.backfill(hraft.ServerID(c.ID), r.Term(), min(c.LastLogIndex, own.Index-1), own)
 			}
 		}
 	}
@@ -208,9 +208,9 @@ const maxBackfillBatch = 256
 
 // backfill sends a member the entries after index prev, up to end. It moves prev back until the member's log
 // matches.
-func (r *Raft) backfill(to hraft.ServerID, prev uint64, end Position) {
+func (r *Raft) backfill(to hraft.ServerID, term, prev uint64, end Position) {
 	for prev < end.Index {
-		req := r.backfillRequest(prev, end)
+		req := r.backfillRequest(term, prev, end)
 		if req == nil {
 			return
 		}
@@ -221,7 +221,7 @@ func (r *Raft) backfill(to hraft.ServerID, prev uint64, end Position) {
 		switch {
 		case resp.Success:
 			prev += uint64(len(req.Entries))
-		case prev == 0:
+		case prev == 0, resp.Term > term && !r.isWitness(r.cfg.Name): // A member ignores the term of a witness.
 			return
 		default:
 			prev--
@@ -231,9 +231,9 @@ func (r *Raft) backfill(to hraft.ServerID, prev uint64, end Position) {
 
 // backfillRequest returns a request with the next entries after index prev. It returns nil if they are
 // unavailable, or if the log no longer contains the entry at end.
-func (r *Raft) backfillRequest(prev uint64, end Position) *hraft.AppendEntriesRequest {
+func (r *Raft) backfillRequest(term, prev uint64, end Position) *hraft.AppendEntriesRequest {
 	req := &hraft.AppendEntriesRequest{RPCHeader: hraft.RPCHeader{ProtocolVersion: hraft.ProtocolVersionMax},
-		Term: r.Term(), PrevLogEntry: prev, PrevLogTerm: r.termAt(prev)}
+		Term: term, PrevLogEntry: prev, PrevLogTerm: r.termAt(prev)}
 	for i := prev + 1; i <= min(end.Index, prev+maxBackfillBatch); i++ {
 		l := new(hraft.Log)
 		if err := r.store.read(i, l); err != nil {
@@ -250,7 +250,8 @@ func (r *Raft) backfillRequest(prev uint64, end Position) *hraft.AppendEntriesRe
 	return req
 }
 
-// sealingStore is a log store that seals the entries that this node writes as the leader.
+// sealingStore is a log store that seals the entries that this node writes as the leader, and adds all entries to the
+// running hash.
 type sealingStore struct {
 	*store
 	node *Raft
@@ -269,5 +270,9 @@ func (s sealingStore) StoreLogs(logs []*hraft.Log) error {
 			}
 		}
 	}
-	return s.store.StoreLogs(logs)
+	if err := s.store.StoreLogs(logs); err != nil {
+		return err
+	}
+	s.node.guard.onStored(logs)
+	return nil
 }

@@ -43,13 +43,17 @@ func (p *witnessProxy) addConn(c net.Conn) {
 	}
 }
 
-// run forwards all requests from members and the valid requests from witnesses.
-func (p *witnessProxy) run(members <-chan hraft.RPC, validator backfillValidator) {
+// run forwards the requests from members that pass checkMember, and the valid requests from witnesses.
+func (p *witnessProxy) run(members <-chan hraft.RPC, checkMember func(command any) error, validator backfillValidator) {
 	for {
 		select {
 		case <-p.listener.ctx.Done():
 			return
 		case rpc := <-members:
+			if err := checkMember(rpc.Command); err != nil {
+				rpc.Respond(nil, err)
+				continue
+			}
 			p.forward(rpc, members)
 		case rpc := <-p.trans.Consumer():
 			var err error

@@ -112,11 +112,11 @@ func TestBackfillStopsWhenLogIsReplaced(t *testing.T) {
 		n1.propose("one")
 		c.waitForEvent("one")
 		end := n3.raft.Position()
-		if n3.raft.backfillRequest(1, end) == nil {
+		if n3.raft.backfillRequest(n3.raft.Term(), 1, end) == nil {
 			t.Error("it sends nothing of its log")
 		}
 		end.Term--
-		if n3.raft.backfillRequest(1, end) != nil {
+		if n3.raft.backfillRequest(n3.raft.Term(), 1, end) != nil {
 			t.Error("it goes on with another log than it began with")
 		}
 	})

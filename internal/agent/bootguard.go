@@ -5,8 +5,10 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"net/http"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -15,10 +17,12 @@ import (
 	"hacluster/internal/agent/apply"
 	"hacluster/internal/agent/outside"
 	"hacluster/internal/api"
+	"hacluster/internal/catalog"
 	"hacluster/internal/clock"
 	"hacluster/internal/cluster"
 	"hacluster/internal/config"
 	"hacluster/internal/identity"
+	"hacluster/internal/incident"
 	"hacluster/internal/supervisor"
 	"hacluster/internal/transport"
 	"hacluster/raft/votes"
@@ -26,117 +30,136 @@ import (
 )
 
 const (
-	// historyPath is served with the join protocol, because a forced quorum revokes the certificate of the caller.
-	historyPath       = "/v1/history"
-	historyTimeout    = 2 * time.Second
+	// incarnationPath is served with the join protocol, because a forced quorum revokes the certificate of the caller.
+	incarnationPath   = "/v1/incarnation"
+	queryTimeout      = 2 * time.Second
 	bootGuardInterval = time.Second
 	// supersededStopTimeout bounds the wait for resources that are neither exclusive nor VIPs.
 	supersededStopTimeout = 30 * time.Second
+	// revertShownFor is how long the revert of a node remains an incident.
+	revertShownFor = 10 * time.Minute
 )
 
-// bootGuard prevents a split brain under dynamic quorum. After a boot, the only voter must not start its
-// groups before it has checked that the other member did not continue without it. votes.Guard decides, and
-// bootGuard gathers its input.
+// bootGuard prevents a split brain after the cluster has continued without this node: quorum was forced on the other
+// member, or this machine was reverted to a snapshot. Package raft postpones the election of an only voter and compares
+// the histories. bootGuard ends the wait for a member that is off, and stops a node that must rejoin.
 type bootGuard struct {
 	n     *Node
 	guard votes.Guard
 }
 
-// needsBootGuard reports whether this node is the only voter in st while there is another member.
-func (n *Node) needsBootGuard(st cluster.State) bool { return votes.Partner(st, n.id.Name) != "" }
+// needsBootGuard reports whether an only voter must check the other member before its election. A valid lease of the
+// previous process shows that only the agent was restarted.
+func (n *Node) needsBootGuard(st cluster.State) bool {
+	return votes.Partner(st, n.id.Name) != "" && n.leases.InheritedExpiry().IsZero()
+}
 
 // run keeps checking after the node has started its groups: the other member may become reachable much later.
 func (g *bootGuard) run(ctx context.Context) {
 	n := g.n
-	logged := false
+	if n.raft.IsElectionHeld() {
+		n.log.Info("this node is the only voter and will not start groups until it has checked the state of the other member",
+			"wait_if_unreachable", votes.GuardWait)
+	}
 	for {
 		changed := n.raft.Changed()
-		var again <-chan time.Time
-		if partner := votes.Partner(n.raft.State(), n.id.Name); partner != "" {
-			g.check(ctx, partner)
-			again = time.After(bootGuardInterval)
-			if n.leases.IsStartBlocked() && !logged {
-				n.log.Warn("this node is the only voter and will not start groups until it has checked the state "+
-					"of the other member",
-					"member", partner, "wait_if_unreachable", votes.GuardWait)
-				logged = true
+		for _, c := range n.raft.Divergences() {
+			if c.MustStop() {
+				n.stopSuperseded(c.Other.Node, true)
+				return
 			}
-		} else if n.raft.State().WitnessStore != nil {
-			g.checkWitnessVoteHolder(ctx)
-			again = time.After(bootGuardInterval)
 		}
+
+		var again <-chan time.Time
+		if st := n.raft.MembershipState(); n.isOnlyVoter() || st.WitnessStore != nil {
+			again = time.After(bootGuardInterval)
+			g.check(ctx, votes.Partner(st, n.id.Name))
+		}
+
 		select {
 		case <-ctx.Done():
 			return
 		case <-changed:
 		case <-again:
+		case <-n.raft.HistoryFindings():
+			n.vips.announceAgain() // A reverted member may have announced the virtual IPs.
+			n.waker.Wake()
+			clock.Sleep(ctx, bootGuardInterval/10) // The next check may cause another finding.
 		}
 	}
 }
 
-// check observes the other member once. Depending on the result it allows this node to start its groups, stops this
-// node as superseded, or does nothing.
+// check observes the other member once. Depending on the result it allows the election, stops this node as superseded,
+// or does nothing.
 func (g *bootGuard) check(ctx context.Context, partner string) {
 	n := g.n
-	blocked := n.leases.IsStartBlocked()
-	partnerIsSending := n.clock().Sub(n.leases.Reports.Get(partner).At) < n.timing.Current().Suspect
-	if !blocked && partnerIsSending {
-		return // a member that continued alone would send no heartbeats to this node
-	}
-	seen := g.query(ctx, partner)
-	if blocked && seen.History == nil && !seen.Activity {
-		seen.Activity = g.isAnyVIPInUse(ctx)
-	}
-	// The state is read after the answer, so that a change of voters by this node cannot look like a newer history.
-	alone := n.isOnlyVoter()
-	st := n.raft.State()
-	if !alone || !n.raft.IsCaughtUp(st.Index) || votes.Partner(st, n.id.Name) != partner {
+
+	// A member that can act alone must notice a forced quorum. With a witness store the record normally shows it, but
+	// the other member may be unable to write the record.
+	if !n.raft.IsElectionHeld() {
+		g.guard = votes.Guard{}
+		if witness, _ := n.witnessVote.latest(); !witness.InUse && !n.isOnlyVoter() {
+			return
+		}
+		if other := g.findForcedMember(ctx); other != "" {
+			n.stopSuperseded(other, false)
+		}
 		return
 	}
-	switch g.guard.Observe(votes.HistoryOf(st), seen, n.clock()) {
-	case votes.Proceed:
-		if blocked {
-			n.log.Info("startup check finished; this node is the only voter and may now start its groups",
-				"member", partner, "confirmed", seen.History != nil)
-			n.leases.AllowStart()
-		}
-	case votes.Superseded:
-		n.stopSuperseded(partner)
+
+	incarnation, responded := g.query(ctx, partner)
+	if incarnation != nil && *incarnation != n.id.Incarnation {
+		n.stopSuperseded(partner, false)
+		return
+	}
+	if responded {
+		n.raft.CompareHistory(partner)
+	}
+
+	activity := responded || g.isAnyVIPInUse(ctx)
+	if mayContinue := g.guard.Observe(activity, n.clock()); mayContinue {
+		n.log.Warn("the other member is unreachable and no machine uses a virtual IP; starting the groups", "member", partner)
+		n.raft.AllowElection()
 	}
 }
 
-// checkWitnessVoteHolder stops this node if it casts the witness vote although quorum was forced on the other member.
-// The record in the store normally shows that, but the other member may be unable to write it.
-func (g *bootGuard) checkWitnessVoteHolder(ctx context.Context) {
-	report, _ := g.n.witnessVote.latest()
-	if !report.InUse {
-		return
+// historyConditions lists the nodes that were reverted recently, and those that must rejoin because their history has
+// diverged from that of this node.
+func (n *Node) historyConditions() (conditions []incident.Condition) {
+	for _, c := range n.raft.Divergences() {
+		if _, isNode := n.state().Nodes[c.Other.Node]; isNode && c.OtherMustStop() {
+			conditions = append(conditions,
+				incident.New(catalog.HistoryDiverged, incident.Subject{Name: c.Other.Node}, "kept", n.id.Name))
+		}
 	}
-	if other := g.findForcedMember(ctx); other != "" {
-		g.n.stopSuperseded(other)
+	reverts := n.raft.Reverts()
+	for _, node := range slices.Sorted(maps.Keys(reverts)) {
+		if time.Since(reverts[node]) < revertShownFor && n.raft.Leader() != "" && len(n.raft.Divergences()) == 0 {
+			conditions = append(conditions, incident.New(catalog.NodeReverted, incident.Subject{Node: node}))
+		}
 	}
+	return conditions
 }
 
 // findForcedMember returns the other member if it has continued without this node after a forced quorum. It returns ""
 // if that member belongs to the same incarnation or does not respond.
 func (g *bootGuard) findForcedMember(ctx context.Context) string {
 	n := g.n
-	st := n.raft.MembershipState()
-	other := st.OtherMember(n.id.Name)
-	_, isExcluded := st.Revoked[st.Nodes[other].ID]
+	other := votes.Partner(n.raft.MembershipState(), n.id.Name)
 	isSending := n.clock().Sub(n.leases.Reports.Get(other).At) < n.timing.Current().Suspect
-	if other == "" || isExcluded || isSending {
+	if other == "" || isSending {
 		return ""
 	}
-	if seen := g.query(ctx, other); seen.History == nil || seen.History.Incarnation == n.id.Incarnation {
+	if incarnation, _ := g.query(ctx, other); incarnation == nil || *incarnation == n.id.Incarnation {
 		return ""
 	}
 	return other
 }
 
-// query requests the history of the other member.
-func (g *bootGuard) query(ctx context.Context, partner string) votes.Observation {
-	ctx, cancel := context.WithTimeout(ctx, historyTimeout)
+// query requests the incarnation of the other member, which is nil if there is no usable answer. The second result
+// reports whether anything has responded on the cluster port.
+func (g *bootGuard) query(ctx context.Context, partner string) (*string, bool) {
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	var responded atomic.Bool
 	client := api.NewClient(partner, func(context.Context) (net.Conn, error) {
@@ -153,12 +176,12 @@ func (g *bootGuard) query(ctx context.Context, partner string) votes.Observation
 		return conn, nil
 	})
 	defer client.Close()
-	var history votes.History
-	if err := client.Get(ctx, historyPath, &history); err != nil {
+	var incarnation string
+	if err := client.Get(ctx, incarnationPath, &incarnation); err != nil {
 		g.n.log.Debug("failed to query the other member", "member", partner, "err", err)
-		return votes.Observation{Activity: responded.Load()}
+		return nil, responded.Load()
 	}
-	return votes.Observation{History: &history}
+	return &incarnation, true
 }
 
 // isUnreachable distinguishes a machine that is off from one that fails the TLS handshake, as after a key rotation.
@@ -173,7 +196,7 @@ func isUnreachable(err error) bool {
 
 // isAnyVIPInUse reports whether another machine answers for a virtual IP of the cluster.
 func (g *bootGuard) isAnyVIPInUse(ctx context.Context) bool {
-	c, err := config.ParseApplied(g.n.raft.State())
+	c, err := config.ParseApplied(g.n.raft.MembershipState())
 	if err != nil {
 		return false // this node cannot start anything either
 	}
@@ -184,7 +207,7 @@ func (g *bootGuard) isAnyVIPInUse(ctx context.Context) bool {
 
 // isAnyRoutedVIPInUse reports whether the service of another machine responds at a virtual IP with arp = false.
 func (g *bootGuard) isAnyRoutedVIPInUse(ctx context.Context, c config.Cluster) bool {
-	ctx, cancel := context.WithTimeout(ctx, historyTimeout)
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	var inUse atomic.Bool
 	var checks sync.WaitGroup
@@ -222,16 +245,11 @@ func (n *Node) isOnlyVoter() bool {
 	return true
 }
 
-// withHistory adds the answer to the boot guard of the other member to a handler.
-func (n *Node) withHistory(next http.Handler) http.Handler {
+// withIncarnation adds the answer to the boot guard of the other member to a handler.
+func (n *Node) withIncarnation(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.Method != http.MethodGet || r.URL.Path != historyPath {
+		if r.Method != http.MethodGet || r.URL.Path != incarnationPath {
 			next.ServeHTTP(w, r)
-			return
-		}
-		st := n.raft.State()
-		if n.isOnlyVoter() && !n.raft.IsCaughtUp(st.Index) {
-			http.Error(w, "this node is still replaying its log", http.StatusServiceUnavailable)
 			return
 		}
 		// The caller may be a superseded only voter that has announced the virtual IPs, and drops them after this answer.
@@ -239,19 +257,20 @@ func (n *Node) withHistory(next http.Handler) http.Handler {
 		n.vips.announceAgain()
 		// The state of a node that has just rejoined is empty, but its identity has the incarnation.
 		w.Header().Set("Content-Type", "application/json")
-		json.NewEncoder(w).Encode(votes.History{Incarnation: n.id.Incarnation, Voters: st.Voters.Index})
+		json.NewEncoder(w).Encode(n.id.Incarnation)
 	})
 }
 
 // stopSuperseded stops the groups and the agent of a node that the cluster has continued without. The mark in its
 // identity keeps the agent from starting again, even if the other member is unreachable then, until the node rejoins.
-func (n *Node) stopSuperseded(by string) {
+// diverged distinguishes a diverged history from a forced quorum.
+func (n *Node) stopSuperseded(by string, diverged bool) {
 	n.log.Error("the cluster continued without this node; stopping all groups", "member", by)
 	n.leases.Revoke()
 	n.vips.releaseAll()
 	supervisor.KillAll(n.deadline.exclusiveResources(), 0, n.log)
 	id := n.id
-	id.SupersededBy = by
+	id.SupersededBy, id.Diverged = by, diverged
 	n.logError("failed to record that this node must rejoin", identity.Save(n.cfg.DataDir, id))
 	ctx, cancel := context.WithTimeout(n.ctx, supersededStopTimeout)
 	defer cancel()

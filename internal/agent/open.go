@@ -141,7 +141,6 @@ func (n *Node) buildLeases() {
 		Links:          n.network.Links,
 		Alternates:     n.network.Alternates,
 		Router:         n.network,
-		NeedsBootGuard: n.needsBootGuard,
 		Pauses:         n.pauses,
 		Waker:          n.waker,
 	})
@@ -285,19 +284,20 @@ func (n *Node) openRaft() error {
 	_, err = os.Stat(filepath.Join(dir, startedFile))
 	fresh := errors.Is(err, fs.ErrNotExist)
 	rc := raft.Config{
-		Name:          n.id.Name,
-		DataDir:       dir,
-		Fresh:         fresh,
-		Dialer:        n.network.Dialer,
-		Listener:      n.network.Mux.Listener(transport.ALPNRaft),
-		Timing:        n.timing.Current(),
-		Incarnation:   n.id.Incarnation,
-		Log:           n.log,
-		OnChange:      n.onStateChange,
-		IsWitness:     n.directory.IsWitness,
-		MaxApplied:    n.leases.Reports.MaxApplied,
-		SealKeys:      n.keys.SealKeys,
-		AdmittedIndex: n.directory.SavedIndex(),
+		Name:           n.id.Name,
+		DataDir:        dir,
+		Fresh:          fresh,
+		Dialer:         n.network.Dialer,
+		Listener:       n.network.Mux.Listener(transport.ALPNRaft),
+		Timing:         n.timing.Current(),
+		Incarnation:    n.id.Incarnation,
+		Log:            n.log,
+		OnChange:       n.onStateChange,
+		IsWitness:      n.directory.IsWitness,
+		MaxApplied:     n.leases.Reports.MaxApplied,
+		SealKeys:       n.keys.SealKeys,
+		NeedsBootGuard: n.needsBootGuard,
+		AdmittedIndex:  n.directory.SavedIndex(),
 	}
 	if founder && fresh {
 		if err := raft.Bootstrap(dir, n.id.Name); err != nil && !errors.Is(err, raft.ErrExists) {

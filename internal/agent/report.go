@@ -21,7 +21,7 @@ func (n *Node) addToReport(r *cluster.Report) {
 	r.Witness = witnessReport
 	r.Conditions = aboutNode(n.id.Name, slices.Concat(r.Conditions, witnessConditions, n.conditions()))
 	// These conditions have complete subjects, and some are not about this node.
-	r.Conditions = slices.Concat(r.Conditions, n.notifier.Conditions(), n.leases.Reports.Conditions())
+	r.Conditions = slices.Concat(r.Conditions, n.notifier.Conditions(), n.leases.Reports.Conditions(), n.historyConditions())
 	r.UnreachableNodes = n.network.Ports.Unreachable()
 	r.Outside = n.outside.Observations()
 	r.Leaderless = n.leaderless.RecentGap()

@@ -72,7 +72,7 @@ func (n *Node) Leave(ctx context.Context, standbyTimeout time.Duration) error {
 		if ownedGroup == "" && (caughtUp || timedOut) {
 			return nil
 		}
-		if n.leases.IsStartBlocked() {
+		if n.raft.IsElectionHeld() {
 			return nil // the boot guard has not let this process start anything
 		}
 		if isHandoverFutile(caughtUp, timedOut, n.leases.Remaining(), n.raft.Leader(), n.sentReport()) {
@@ -153,7 +153,7 @@ func (n *Node) ReleaseVote(ctx context.Context) error {
 func (n *Node) mayStop(ctx context.Context) bool {
 	st := n.raft.State()
 	switch {
-	case n.leases.IsStartBlocked():
+	case n.raft.IsElectionHeld():
 		return true
 	case st.WitnessStore != nil:
 		return n.witnessVote.mayStop()

@@ -56,12 +56,18 @@ type Identity struct {
 	Incarnation string `json:"incarnation,omitempty"`
 	// SupersededBy is the member on which the cluster continued while this node considered itself the only voter.
 	SupersededBy string `json:"superseded_by,omitempty"`
+	// Diverged means that the cause was a revert to a snapshot and not a forced quorum, so the certificate is still valid.
+	Diverged bool `json:"diverged,omitempty"`
 }
 
 // CheckNotSuperseded returns an error that wraps ErrSuperseded if the node must rejoin, and nil otherwise.
 func (id Identity) CheckNotSuperseded() error {
 	if id.SupersededBy == "" {
 		return nil
+	}
+	if id.Diverged {
+		return fmt.Errorf("%w, on %s. The two nodes have different cluster states, because a member was reverted to a "+
+			"snapshot. Run `hactl node rejoin` on this node", ErrSuperseded, id.SupersededBy)
 	}
 	return fmt.Errorf("%w, on %s. To rejoin, run the `hactl node rejoin` command that `hactl cluster force-quorum` "+
 		"printed. To get a new command, run `hactl token --rejoin %s` on %[2]s", ErrSuperseded, id.SupersededBy, id.Name)

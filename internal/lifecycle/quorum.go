@@ -159,7 +159,7 @@ func (p *ForceQuorumPlan) Commit(now time.Time) (backupDir string, err error) {
 	local := p.node
 	backupDir = local.backupDir("force", now)
 	next := local.Identity
-	next.Incarnation, next.SupersededBy = pki.NewID(), ""
+	next.Incarnation, next.SupersededBy, next.Diverged = pki.NewID(), "", false
 	evidence := []string{"lost nodes: " + cmp.Or(strings.Join(p.lost, ", "), "none"),
 		"Raft log of this node: " + DescribePosition(local.Store.Position),
 		"backup of the previous state: " + backupDir}

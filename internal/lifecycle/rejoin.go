@@ -48,7 +48,7 @@ type RejoinPlan struct {
 
 // PlanRejoin checks that the node needs a new identity, and that it has a token or a certificate to request one with.
 func PlanRejoin(local StoppedNode, options RejoinOptions, now time.Time) (*RejoinPlan, error) {
-	if err := local.Identity.CheckNotSuperseded(); err != nil && options.Token.ID == "" {
+	if err := local.Identity.CheckNotSuperseded(); err != nil && options.Token.ID == "" && !local.Identity.Diverged {
 		return nil, refusef("add --token", "%v", err)
 	}
 	byToken := options.Token.ID != ""
@@ -56,9 +56,9 @@ func PlanRejoin(local StoppedNode, options RejoinOptions, now time.Time) (*Rejoi
 	switch {
 	case err != nil:
 		return nil, err
-	case local.StoreErr == nil && !byToken:
-		return nil, refusef("if this machine was restored from a backup or snapshot, or the cluster rejects "+
-			"its certificate (after `hactl node remove` or `hactl cluster force-quorum`), run `hactl token --rejoin "+
+	case local.StoreErr == nil && !byToken && !local.Identity.Diverged:
+		return nil, refusef("if the cluster rejects the certificate of "+
+			"this node (after `hactl node remove` or `hactl cluster force-quorum`), run `hactl token --rejoin "+
 			local.Identity.Name+"` on another member and pass the token with --token. Otherwise, start the agent: `"+
 			text.StartCommand(ServiceName(local.ConfigFile))+"`",
 			"this node does not appear to need a rejoin: %s", local.DescribeStore())

@@ -9,12 +9,9 @@ import (
 // GuardWait is how long an only voter waits after a boot if the other member is unreachable.
 const GuardWait = 30 * time.Second
 
-// Partner returns the other member of a cluster of two members in which self is the only voter. It returns "" in any
-// other cluster, and if a forced quorum has excluded the other member.
+// Partner returns the other member of a cluster of two members. It returns "" in any other cluster, and if a forced
+// quorum has excluded the other member.
 func Partner(st cluster.State, self string) string {
-	if st.OnlyVoter() != self {
-		return ""
-	}
 	members := st.Members()
 	if len(members) != 2 {
 		return ""

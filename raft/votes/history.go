@@ -13,9 +13,9 @@ type History struct {
 	// counts as committed wherever it is stored.
 	Unilateral uint64 `json:"unilateral"`
 	OnlyVoter  string `json:"only_voter,omitempty"` // according to the end of the log; "" if several nodes vote
-	Voters     uint64 `json:"voters"`               // log index of the latest set of voters that the node has applied
-	// Active means that the node is the leader, or an only voter that has passed the boot guard. Groups may be running
-	// in its history.
+	Voters     uint64 `json:"voters"`               // log index of the latest set of voters
+	// Active means that groups may be running in this history, and would keep running without the other node. The node
+	// has a leader that does not need the other node, or it is an only voter that has passed the boot guard.
 	Active bool `json:"active,omitempty"`
 }
 
@@ -48,8 +48,8 @@ func (c Comparison) MustStop() bool { return c.Diverged && prevails(c.Other, c.O
 // OtherMustStop is MustStop as the other node sees it.
 func (c Comparison) OtherMustStop() bool { return c.Diverged && prevails(c.Own, c.Other) }
 
-// prevails reports whether the cluster continues with history a and not with b. Between two followers it is false in
-// both directions, because each of them is also compared with the leader.
+// prevails reports whether the cluster continues with history a and not with b. It is false in both directions
+// if neither node can continue without the other.
 func prevails(a, b History) bool {
 	// A running service is not disturbed.
 	if a.Active != b.Active {

@@ -56,7 +56,7 @@ func (d *pairDisk) voters() uint8 { return d.log[d.last].voters }
 
 func (s *pairState) history(n int) votes.History {
 	m := &s.members[n]
-	h := votes.History{Node: nodeNames[n], Active: m.leads || m.voters() == 1<<n && !m.guarded}
+	h := votes.History{Node: nodeNames[n], Active: m.voters() == 1<<n && !m.guarded}
 	for i := uint8(1); i <= m.last; i++ {
 		before, after := m.log[i-1].voters, m.log[i].voters
 		if before != bothVote || after != bothVote {

@@ -29,6 +29,9 @@ func (r *StatusReader) activeIncidents(s api.Status, st cluster.State, reports m
 	case leaderless && st.ID == "" && r.LeaderMonitor.IsStarting():
 		// Only a new node has no state. Any other node can name the missing voters.
 		return describeIncidents(s, incident.Log{}, incident.New(catalog.AgentStarting, self))
+	case leaderless && r.Raft.IsElectionHeld():
+		unrecorded = append(unrecorded, incident.New(catalog.StartBlocked, self, "partner", votes.Partner(st, r.Node),
+			"wait", votes.GuardWait))
 	case leaderless:
 		servers, _ := r.Raft.Servers()
 		unrecorded = append(unrecorded, quorumLostCondition(s, connectivity{
@@ -42,15 +45,10 @@ func (r *StatusReader) activeIncidents(s api.Status, st cluster.State, reports m
 		unrecorded = append(unrecorded, incident.New(catalog.LeaderStalled, self))
 	case s.Stale:
 		unrecorded = append(unrecorded, incident.New(catalog.LeaderUnreachable, self, "leader", s.Leader))
-	case r.Leases.IsStartBlocked(): // A leader that the boot guard blocks records nothing.
 	case st.ConfigVersion == 0: // The leader records incidents only after the first configuration.
 		unrecorded = slices.Clone(r.Controller.Conditions())
 	default:
 		return describeIncidents(s, st.Incidents)
-	}
-	if r.Leases.IsStartBlocked() {
-		unrecorded = append(unrecorded, incident.New(catalog.StartBlocked, self, "partner", votes.Partner(st, r.Node),
-			"wait", votes.GuardWait))
 	}
 	for _, node := range slices.Sorted(maps.Keys(reports)) {
 		unrecorded = append(unrecorded, reports[node].Conditions...)

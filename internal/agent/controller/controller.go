@@ -170,10 +170,6 @@ func (c *Controller) RunOnce(ctx context.Context) (wait time.Duration) {
 	}
 	//safeguard:silent-uncalled
 	c.contactUnreachableNodes()
-	// While the boot guard blocks this node, the cluster may have continued elsewhere. It must not fence or place.
-	if c.cfg.Leases.IsStartBlocked() {
-		return idleInterval
-	}
 	wait = idleInterval
 	if next := c.decide(ctx); !next.IsZero() {
 		wait = max(0, min(wait, next.Sub(c.cfg.Clock())))

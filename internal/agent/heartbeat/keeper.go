@@ -40,9 +40,6 @@ type Config struct {
 	LeaseFile      string                     // path of the file that passes the lease expiry to the next process
 	Pauses         *diagnostics.PauseRecorder // optional: receives the heartbeats of other nodes
 
-	// NeedsBootGuard reports whether a state requires AllowStart before the first lease after a boot. Optional.
-	NeedsBootGuard func(cluster.State) bool
-
 	Links      *transport.Client // the main connection to each voter
 	Alternates *transport.Client // connections over the routes that Router returns
 	Router     Router
@@ -104,7 +101,6 @@ type Keeper struct {
 	memberReturnCount uint64 // see MemberReturnCount
 
 	stopwatch diagnostics.Stopwatch
-	mayStart  bool // the boot guard has no objection
 }
 
 // replica is the replicated state as it was last passed to the lease machine.
@@ -138,7 +134,6 @@ func New(cfg Config) *Keeper {
 	now := cfg.Clock()
 	k.machine = lease.NewMachine(cfg.Name, k.Process, cfg.Timing(), cfg.LongestPromise, now)
 	k.inherited.file, k.inherited.until = supervisor.OpenLeaseFile(cfg.LeaseFile, now, cfg.LongestPromise)
-	k.mayStart = !k.inherited.until.IsZero() // only the agent was restarted, and its lease is still valid
 	return k
 }
 
@@ -200,7 +195,7 @@ func (k *Keeper) applyLocked(st cluster.State) {
 	}
 	k.countReturnedMembers(st)
 	k.replica.state = st
-	if !k.replica.isCaughtUp() && k.isReady(st) {
+	if !k.replica.isCaughtUp() && k.replica.log.IsCaughtUp(st.Index) {
 		k.replica.caughtUpAt = k.cfg.Clock()
 	}
 	k.stepLocked(lease.Applied{State: st.Lease(k.cfg.Name, k.replica.isCaughtUp())})
@@ -216,7 +211,7 @@ func (k *Keeper) Step(e lease.Event) lease.Effects {
 // stepLocked is Step for a caller that holds mu.
 func (k *Keeper) stepLocked(e lease.Event) lease.Effects {
 	k.dropLeaseAfterSuspend()
-	if !k.replica.isCaughtUp() && k.replica.log != nil && k.isReady(k.replica.state) {
+	if !k.replica.isCaughtUp() && k.replica.log != nil && k.replica.log.IsCaughtUp(k.replica.state.Index) {
 		k.applyLocked(k.replica.state) // Raft has dropped an uncommitted tail of the log, so the state is now complete
 		k.cfg.Waker.Wake()
 	}
