@@ -18,7 +18,7 @@ import (
 
 // snapshotFormat is the version of the snapshot encoding. Other versions are rejected, because requiring an
 // upgrade is safer than using partly decoded state.
-const snapshotFormat = 2
+const snapshotFormat = 1
 
 // commandFormat is the highest entry format that this version can apply. Increase it when the meaning of an
 // existing command changes.

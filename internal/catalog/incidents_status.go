@@ -78,7 +78,8 @@ var TwoVoters = incidentKind(Kind{
 var StartBlocked = incidentKind(Kind{
 	Code: "start-blocked", EventID: 2006, Severity: Warning, Category: CategoryQuorum, IsLocal: true,
 	Description: "The only voter of a cluster with two members has booted and cannot reach the other member. It waits " +
-		"before it starts groups, because quorum may have been forced on the other member in the meantime.",
+		"before it starts groups, because quorum may have been forced on the other member in the meantime, or because " +
+		"this node may have been reverted to a snapshot.",
 	Summary:  "node {node} is waiting for {partner} before it starts any group",
 	Resolved: "node {node} is no longer waiting to start its groups",
 	Cause: "The cluster may have continued on {partner} while {node} was down. The groups start when {partner} has " +
