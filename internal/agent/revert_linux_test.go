@@ -29,7 +29,7 @@ func startRevertedPair(t *testing.T) (c *testCluster, running serviceStart) {
 	a.start()
 
 	c.waitFor("the switchover is accepted", func() error {
-		_, err := c.write(api.MoveRequest{Group: "web", To: "b"})
+		_, err := c.write(api.MoveRequest{Group: "web", Node: "b"})
 		return err
 	})
 	c.waitFor("b is the only voter", func() error {

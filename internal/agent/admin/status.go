@@ -66,6 +66,7 @@ type RaftStatus interface {
 	Servers() ([]raft.Server, error)
 	Position() raft.Position
 	RefusedBy() string // a node that rejects this node's connections, or ""
+	IsElectionHeld() bool
 }
 
 // Status returns the status of the cluster. Only the leader has the reports of all nodes. On any other node,
