@@ -6,7 +6,7 @@ package main
 // Raft is reduced to one committed log. Time is reduced to promises and leases that may expire at any moment.
 
 const (
-	maxWitnessEntries = 4
+	maxWitnessEntries = 5
 	witnessRecords    = 2 // Records are numbered from 1. The cluster starts with record 1.
 	noRecord          = 0
 	bothMembers       = 1<<A | 1<<B
@@ -16,13 +16,19 @@ const (
 type witnessEntry uint8
 
 const (
-	barrier       witnessEntry = iota // any decision that changes neither the owner nor the voters
-	takeover                          // the other member becomes the owner
-	removeWitness                     // only A and B vote
-	addWitness                        // the voter of the next record is added
+	barrier        witnessEntry = iota // any decision that changes neither the owner nor the voters
+	takeover                           // the other member becomes the owner
+	removeWitness                      // only A and B vote
+	addWitness                         // the voter of the next record is added
+	restoreWitness                     // the voter of the same record is added again, whoever holds its vote
+	demoteA                            // B is the only voter
+	demoteB                            // A is the only voter
+	promoteMember                      // A and B vote again
+	witnessEntryKinds
 )
 
-var witnessEntryNames = [...]string{"a barrier", "a takeover", "the removal of the witness", "a new witness"}
+var witnessEntryNames = [...]string{"a barrier", "a takeover", "the removal of the witness", "a new witness",
+	"the return of the witness", "the demotion of A", "the demotion of B", "the promotion of the other member"}
 
 // storeWrite is a kind of compare-and-swap request.
 type storeWrite uint8
@@ -61,7 +67,7 @@ type witnessMember struct {
 	required  uint8 // the index that the acquired record named
 	using     bool  // the member answers for the voter of the acquired record
 	stoppedAt uint8 // the end of the member's log when it stopped using the vote, or when its process started
-	ownLease  bool  // a lease from the member's own vote and the witness vote is valid
+	ownLease  bool  // a lease from the member's own vote, alone or with the witness vote, is valid
 
 	promise  bool  // a promise to the peer is valid
 	renewed  bool  // the member has made a promise since it applied the peer's latest loss
@@ -82,6 +88,7 @@ type witnessState struct {
 type witnessRules struct {
 	entries      uint8 // maximum number of log entries
 	storeChanges bool  // include the removal of the store and a new set-up
+	dynamic      bool  // include the steps to an only voter and back to the same store
 	restores     bool  // include the restore of a member whose decisions are all covered by the record's index
 	forcedQuorum bool  // include a forced quorum on B while A is off
 	// acquireOnly limits the search to acquisitions that succeed immediately and are never released. It makes room
@@ -102,6 +109,7 @@ const (
 	omitIndexApplied   weakness = "without: no lease until the record's index is applied"
 	omitVoterOfRecord  weakness = "without: the vote counts only for the voter of its record"
 	omitChangesApart   weakness = "without: changes of voters apart"
+	omitDemotionApart  weakness = "without: the leases of the witness vote expire before a member is demoted"
 	omitNewRecord      weakness = "without: a new record for each set-up"
 	omitCloseRemoved   weakness = "without: the record of a removed store is closed"
 	omitCloseForced    weakness = "without: a forced quorum closes the record"
@@ -129,6 +137,7 @@ type witnessView struct {
 	record        uint8    // the record whose voter is in the set of voters, or noRecord
 	setUps        uint8    // number of set-ups so far
 	votersIndex   uint8
+	demoted       [2]bool // by member: the peer is the only voter
 }
 
 func (r *witnessRules) view(s *witnessState, length uint8) witnessView {
@@ -143,6 +152,14 @@ func (r *witnessRules) view(s *witnessState, length uint8) witnessView {
 		case addWitness:
 			v.record, v.votersIndex = r.nextRecord(v), i
 			v.setUps++
+		case restoreWitness:
+			v.record, v.votersIndex = v.setUps, i
+		case demoteA:
+			v.demoted[A], v.votersIndex = true, i
+		case demoteB:
+			v.demoted[B], v.votersIndex = true, i
+		case promoteMember:
+			v.demoted, v.votersIndex = [2]bool{}, i
 		}
 	}
 	return v
@@ -163,6 +180,11 @@ func (r *witnessRules) votesTwice(m witnessMember, v witnessView) bool {
 		return false
 	}
 	return m.acquired == v.record || r.weakness == omitVoterOfRecord
+}
+
+// isQuorumAlone reports whether member n needs no answer from its peer.
+func (r *witnessRules) isQuorumAlone(n int, m witnessMember, v witnessView) bool {
+	return v.demoted[1-n] || r.votesTwice(m, v)
 }
 
 // clearedByVoter returns the index that the member names in its answers (lease rule 5).
@@ -197,7 +219,7 @@ func (r *witnessRules) checkSafety(s witnessState) string {
 	}
 	current := s.records[r.view(&s, s.committed).record]
 	for n, m := range s.members {
-		if m.logged < s.committed && r.votesTwice(m, r.view(&s, m.logged)) {
+		if m.logged < s.committed && r.isQuorumAlone(n, m, r.view(&s, m.logged)) {
 			return nodeNames[n] + " lacks a decision and can decide alone"
 		}
 		if !s.restored && inSet(int(current.allowed), n) && m.logged < current.index {
@@ -263,7 +285,7 @@ func (w *witnessSteps) commits(n int) {
 	if m.logged < w.from.committed || w.from.committed == w.entries {
 		return
 	}
-	for entry := barrier; entry <= addWitness; entry++ {
+	for entry := barrier; entry < witnessEntryKinds; entry++ {
 		if !w.allowsEntry(entry) {
 			continue
 		}
@@ -284,7 +306,7 @@ func (w *witnessSteps) commits(n int) {
 		// the vote, but the new witness voter can help to commit its own addition.
 		after := w.from
 		after.log[after.committed+1] = entry
-		if w.votesTwice(m, w.view(&after, after.committed+1)) {
+		if w.isQuorumAlone(n, m, w.view(&after, after.committed+1)) {
 			w.step(n, "alone commits "+witnessEntryNames[entry], appendEntry)
 		}
 	}
@@ -294,23 +316,34 @@ func (w *witnessSteps) allowsEntry(entry witnessEntry) bool {
 	v := w.view(&w.from, w.from.committed)
 	switch entry {
 	case removeWitness:
-		return w.storeChanges && v.record != noRecord
+		return (w.storeChanges || w.dynamic) && v.record != noRecord
 	case addWitness:
-		return v.setUps < witnessRecords && (w.isRemovalSettled() || v.record == noRecord && w.weakness == omitChangesApart)
+		mayChange := w.areTwoVotersSettled() || v.record == noRecord && w.weakness == omitChangesApart
+		return w.storeChanges && v.setUps < witnessRecords && mayChange
+	case restoreWitness:
+		return w.dynamic && w.areTwoVotersSettled()
+	case demoteA, demoteB:
+		return w.dynamic && (w.areTwoVotersSettled() || v.hasTwoVoters() && w.weakness == omitDemotionApart)
+	case promoteMember:
+		return v.demoted[A] || v.demoted[B]
 	}
 	return true
 }
 
-// isRemovalSettled reports whether the voters may change again after the removal of the witness (lease rule 8): both
-// members have applied the removal, and the leases from the previous voters have expired.
-func (w *witnessSteps) isRemovalSettled() bool {
+// areTwoVotersSettled reports whether the voters may change again while only A and B vote (lease rule 8): both
+// members have applied that change, and the leases from the previous voters have expired.
+func (w *witnessSteps) areTwoVotersSettled() bool {
 	v := w.view(&w.from, w.from.committed)
 	for _, m := range w.from.members {
 		if m.applied < v.votersIndex || m.ownLease {
 			return false
 		}
 	}
-	return v.record == noRecord
+	return v.hasTwoVoters()
+}
+
+func (v witnessView) hasTwoVoters() bool {
+	return v.record == noRecord && !v.demoted[A] && !v.demoted[B]
 }
 
 func (w *witnessSteps) replication(n int) {
@@ -336,14 +369,17 @@ func (w *witnessSteps) leases(n int) {
 	m, peer := w.from.members[n], w.from.members[1-n]
 	own, peers := w.view(&w.from, m.applied), w.view(&w.from, peer.applied)
 	peerAnswers := m.applied >= peers.lostAt[n] && own.votersIndex == peers.votersIndex // lease rule 2
-	if peerAnswers && !w.from.forced {
+	if peerAnswers && !own.demoted[1-n] && !w.from.forced {
 		w.step(n, "gets an answer from its peer", func(s *witnessState, m *witnessMember) {
 			s.members[1-n].promise, s.members[1-n].renewed = true, true
 			m.cleared = max(m.cleared, min(m.clearedByVoter(), peer.clearedByVoter()))
+			if own.demoted[n] {
+				m.cleared = max(m.cleared, peer.clearedByVoter())
+			}
 		})
 	}
-	if w.votesTwice(m, own) && (m.applied >= m.required || w.weakness == omitIndexApplied) {
-		w.step(n, "answers itself twice", func(_ *witnessState, m *witnessMember) {
+	if own.demoted[1-n] || w.votesTwice(m, own) && (m.applied >= m.required || w.weakness == omitIndexApplied) {
+		w.step(n, "grants its own lease", func(_ *witnessState, m *witnessMember) {
 			m.ownLease, m.cleared = true, max(m.cleared, m.clearedByVoter())
 		})
 	}
@@ -388,7 +424,7 @@ func (w *witnessSteps) requests(n int) {
 	}
 	stored := w.view(&w.from, m.logged)
 	latest := stored.setUps
-	if stored.record == noRecord {
+	if stored.record == noRecord && w.storeChanges {
 		latest = min(latest+1, witnessRecords) // A set-up creates its record before the voter is added.
 	}
 	for id := uint8(1); id <= latest; id++ {
@@ -421,7 +457,9 @@ func (w *witnessSteps) requests(n int) {
 				m.acquired, s.records[id].pending[n][writeRelease] = noRecord, pendingWrite{true, index}
 			})
 		}
-		if index > record.index && id == w.view(&w.from, m.applied).record {
+		applied := w.view(&w.from, m.applied)
+		isConfigured := id == applied.record || w.dynamic && id == applied.setUps
+		if index > record.index && isConfigured {
 			w.step(n, "sends its log index", func(s *witnessState, _ *witnessMember) {
 				s.records[id].pending[n][writeIndex] = pendingWrite{true, index}
 			})
@@ -523,7 +561,7 @@ func (w *witnessSteps) toleratesRestore(n int) bool {
 
 // administration emits what an administrator causes.
 func (w *witnessSteps) administration() {
-	if w.restores && w.isRemovalSettled() {
+	if w.restores && w.storeChanges && w.areTwoVotersSettled() {
 		w.step(A, "closes the record of the removed store", func(s *witnessState, _ *witnessMember) {
 			s.records[w.view(s, s.committed).setUps] = witnessRecord{}
 		})
@@ -556,6 +594,11 @@ func witnessChecks() []check {
 	holds("the store is removed and replaced, two decisions", witnessRules{entries: 2, storeChanges: true}, true)
 	replaced := witnessRules{entries: 3, storeChanges: true, acquireOnly: true}
 	holds("the store is removed and replaced, three decisions, no releases", replaced, false)
+	shrunk := witnessRules{entries: 3, dynamic: true, acquireOnly: true}
+	holds("dynamic quorum, three decisions, no releases", shrunk, false)
+	holds("dynamic quorum, five decisions, no releases", witnessRules{entries: 5, dynamic: true, acquireOnly: true}, true)
+	holds("dynamic quorum, two decisions", witnessRules{entries: 2, dynamic: true}, true)
+	holds("dynamic quorum and a restored member, one decision", witnessRules{entries: 1, dynamic: true, restores: true}, true)
 	holds("a restored member, one decision", witnessRules{entries: 1, restores: true}, false)
 	holds("a restored member, two decisions", witnessRules{entries: 2, restores: true}, true)
 	holds("a restored member and a removed store, one decision",
@@ -572,6 +615,7 @@ func witnessChecks() []check {
 	}
 	refuted(witnessRules{entries: 2}, omitWriteBeforeUse, omitPeerCatchesUp, omitPeerApplies, omitLeaseWait,
 		faultNoCondition, faultStoreRestored, faultMemorySnapshot)
+	refuted(shrunk, omitDemotionApart)
 	refuted(replaced, omitVoterOfRecord, omitChangesApart, omitNewRecord)
 	refuted(witnessRules{entries: 1, restores: true}, omitIndexCheck, omitIndexApplied, faultIndexOutdated, faultOnlyCopy)
 	refuted(witnessRules{entries: 1, restores: true, storeChanges: true}, omitCloseRemoved)
