@@ -87,6 +87,8 @@ var (
 		"the node runs another group of the same anti-affinity class")
 	RankLessPreferred = phrase("rank-less-preferred",
 		"node {best} comes earlier in preferred_owners")
+	RankLacksVote = phrase("rank-lacks-vote",
+		"without a witness, the groups stay together on the only voter, {best}")
 	RankMoreGroups = phrase("rank-more-groups",
 		"the node has more groups than {best} ({count} and {best_count})")
 	RankByName = phrase("rank-by-name",

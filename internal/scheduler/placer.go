@@ -16,6 +16,11 @@ type placer struct {
 	candidates      []*candidate // all nodes, sorted by name
 	candidateByName map[string]*candidate
 	antiAffinity    map[string]map[string][]string // class -> node -> groups of that class on the node
+
+	// onlyVoter is the member that is or will be the only voter, or "" if the cluster has a third vote. A group on the
+	// other member is interrupted by a crash of either member.
+	onlyVoter    string
+	hasPlacement bool // whether countPlacement has been called
 }
 
 // candidate caches the facts about a node that are the same for every group. With 1,000 groups and 64 nodes,
@@ -65,6 +70,9 @@ func newPlacer(snap *Snapshot) *placer {
 		}
 		pl.candidates = append(pl.candidates, c)
 		pl.candidateByName[name] = c
+	}
+	if voters := snap.State.Voters.Names; len(voters) < 3 && snap.State.UsesDynamicQuorum() {
+		pl.onlyVoter = cmp.Or(snap.State.OnlyVoter(), snap.View.Self)
 	}
 	return pl
 }
@@ -184,6 +192,7 @@ type rank struct {
 	lastFailure          int64 // Unix milliseconds of the group's recent failure on the node, or 0
 	antiAffinityConflict bool  // the node has another group of the same class
 	preference           int   // index in preferred_owners; other nodes come last
+	lacksVote            bool  // the other member is the only voter
 	groupCount           int
 	node                 string
 }
@@ -203,6 +212,7 @@ func (a rank) compare(b rank) int {
 		cmp.Compare(a.lastFailure, b.lastFailure),
 		compareBool(a.antiAffinityConflict, b.antiAffinityConflict),
 		cmp.Compare(a.preference, b.preference),
+		compareBool(a.lacksVote, b.lacksVote),
 		cmp.Compare(a.groupCount, b.groupCount),
 		cmp.Compare(a.node, b.node),
 	)
@@ -244,6 +254,7 @@ func (pl *placer) rankCandidate(c *candidate, g *cluster.GroupPolicy) rank {
 		inMaintenance: pl.snap.State.Maintenance.Covering(g.Name, "", c.name) != nil,
 		quarantined:   pl.snap.State.Nodes[c.name].IsQuarantined(pl.snap.View.Wall),
 		preference:    preferenceIndex(g, c.name),
+		lacksVote:     pl.onlyVoter != "" && c.name != pl.onlyVoter,
 		groupCount:    c.groupCount,
 		node:          c.name,
 	}
@@ -391,6 +402,8 @@ func explainLowerRank(a, b rank) catalog.Message {
 		return catalog.New(catalog.RankAntiAffinity)
 	case a.preference != b.preference:
 		return catalog.New(catalog.RankLessPreferred, "best", b.node)
+	case a.lacksVote != b.lacksVote:
+		return catalog.New(catalog.RankLacksVote, "best", b.node)
 	case a.groupCount != b.groupCount:
 		return catalog.New(catalog.RankMoreGroups, "best", b.node, "count", a.groupCount, "best_count", b.groupCount)
 	}
@@ -411,6 +424,12 @@ func (pl *placer) countCurrentPlacements(groups []cluster.GroupPolicy) {
 // countPlacement counts a group toward a node's load and anti-affinity classes, which affects the groups that
 // are placed afterward.
 func (pl *placer) countPlacement(node string, g cluster.GroupPolicy) {
+	// The vote follows the group with the highest priority, which Decide counts first.
+	if pl.onlyVoter != "" && !pl.hasPlacement {
+		pl.onlyVoter = node
+	}
+	pl.hasPlacement = true
+
 	if c := pl.candidateByName[node]; c != nil {
 		c.groupCount++
 	}

@@ -215,3 +215,57 @@ func TestUnownedGroupFallsBackToFailedNode(t *testing.T) {
 		t.Errorf("with only the given up node left it went to %q, want a", got)
 	}
 }
+
+// newPairFixture returns the members n1 and n2, of which n2 is the only voter.
+func newPairFixture(t *testing.T) *fixture {
+	fx := newFixture(t)
+	for _, name := range []string{"n3", "w"} {
+		delete(fx.state.Nodes, name)
+		delete(fx.view.Nodes, name)
+	}
+	fx.view.Self, fx.state.Voters.Names = "n2", []string{"n2"}
+	return fx
+}
+
+func TestGroupsStartOnTheOnlyVoter(t *testing.T) {
+	prefer := func(fx *fixture, node string) {
+		fx.editPolicy(func(g *cluster.GroupPolicy) { g.PreferredOwners = []string{node} })
+	}
+	for name, c := range map[string]struct {
+		set  func(fx *fixture)
+		want string
+	}{
+		"the first group":              {func(*fixture) {}, "n2"},
+		"a second group":               {func(fx *fixture) { fx.addOtherGroup("n2", "y") }, "n2"},
+		"the vote is about to move":    {func(fx *fixture) { fx.addOtherGroup("n1", "y") }, "n1"},
+		"preferred_owners comes first": {func(fx *fixture) { fx.addOtherGroup("n2", "y"); prefer(fx, "n1") }, "n1"},
+	} {
+		fx := newPairFixture(t)
+		c.set(fx)
+		isWanted := func(p cluster.Proposal) bool {
+			return p.Kind() == cluster.CmdAssign && p.Group() == "web" && p.Node() == c.want
+		}
+		if !slices.ContainsFunc(fx.decide().Commands, isWanted) {
+			t.Errorf("%s: the group is not assigned to %s", name, c.want)
+		}
+	}
+}
+
+func TestStoppingOwnerDoesNotWaitForStandbyThatIsOff(t *testing.T) {
+	for name, c := range map[string]struct{ lost, exited, left, waits bool }{
+		"paused":         {waits: true},
+		"agent restarts": {lost: true, exited: true, waits: true},
+		"just shut down": {exited: true, left: true},
+		"shut down":      {lost: true, exited: true, left: true},
+		"down":           {lost: true},
+	} {
+		fx := newPairFixture(t)
+		fx.editNode("n1", func(n *cluster.NodeState) { n.Lost = c.lost })
+		fx.view.Nodes["n1"] = Node{LastSeen: fx.now.Add(-5 * time.Second), Report: cluster.Report{Leaving: c.left}}
+		fx.view.ShuttingDown = map[string]bool{"n1": c.exited}
+		snap := newSnapshot(fx.state.Policy, fx.state, fx.view, fx.now)
+		if got := snap.mayGetAnotherOwner(fx.state.Policy.Groups[0], "n2"); got != c.waits {
+			t.Errorf("%s: waits = %t", name, got)
+		}
+	}
+}

@@ -207,8 +207,11 @@ func (s *Snapshot) mayGetAnotherOwner(g cluster.GroupPolicy, except string) bool
 		if name == except || !mayOwn {
 			continue
 		}
-		stopping := s.IsReachable(name) && s.View.Nodes[name].Report.Leaving
-		if !stopping && s.SinceLastHeartbeat(name) < nodeReturnTimeout {
+
+		// A node that has shut down or is recorded as down is not worth the wait. An agent that restarts is.
+		isRestarting := s.View.ShuttingDown[name]
+		isDown := n.Lost && !s.IsReachable(name) && !isRestarting
+		if !s.View.Nodes[name].Report.Leaving && !isDown && s.SinceLastHeartbeat(name) < nodeReturnTimeout {
 			return true
 		}
 	}
