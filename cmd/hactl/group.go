@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -205,11 +206,30 @@ func (cmd *moveCmd) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	goal := movedGoal(cmd.Group, cmp.Or(reply.Target, cmd.To), before)
+	return cmd.env.handleReply(ctx, reply, cmd.Wait, cmd.goal(cmp.Or(reply.Target, cmd.To), before))
+}
+
+// goal is reached when the group is online on target, and no longer depends on its previous owner.
+func (cmd *moveCmd) goal(target string, before api.GroupStatus) goal {
+	moved := movedGoal(cmd.Group, target, before)
 	if !cmd.SkipDrainWait {
-		goal = connectionsDrainedGoal(cmd.Group, goal)
+		moved = connectionsDrainedGoal(cmd.Group, moved)
 	}
-	return cmd.env.handleReply(ctx, reply, cmd.Wait, goal)
+	return func(st api.Status) (string, bool, error) {
+		progress, done, err := moved(st)
+		if !done || before.Owner == "" || before.Owner == target {
+			return progress, done, err
+		}
+		if isVoteMovingFrom(st, before.Owner) {
+			return progress + ", but " + st.Quorum.Pending, false, nil
+		}
+		if st.Quorum.Voters == 1 && st.CrashLosesQuorum(before.Owner) {
+			cmd.env.goalWarnings = []string{fmt.Sprintf("%[1]s is still the only voter, because the vote follows another "+
+				"group. If %[1]s is powered off, group %[2]s stops too. To move all groups and the vote, run "+
+				"`hactl node drain %[1]s --wait`", before.Owner, cmd.Group)}
+		}
+		return progress, true, nil
+	}
 }
 
 // setGroupState brings a group online or takes it offline.

@@ -283,6 +283,9 @@ func (cmd *nodeCmd) drainedGroupsOnline(st api.Status, n api.NodeStatus) (string
 			return progress + ", but " + describeGroup(g), false, nil
 		}
 	}
+	if isVoteMovingFrom(st, n.Name) {
+		return progress + ", but " + st.Quorum.Pending, false, nil
+	}
 	if st.ShutdownLosesQuorum(n.Name) { // Another voter may have failed during the drain.
 		cmd.env.goalWarnings = []string{n.Name + " must not be stopped, because the cluster needs its vote for quorum"}
 	}

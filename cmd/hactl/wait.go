@@ -207,6 +207,12 @@ func movedGoal(name, target string, before api.GroupStatus) goal {
 	}
 }
 
+// isVoteMovingFrom reports whether quorum needs a node only until dynamic quorum has finished a change of voters.
+func isVoteMovingFrom(st api.Status, node string) bool {
+	q := st.Quorum
+	return q.Dynamic && q.Voters < 3 && q.Pending != "" && st.CrashLosesQuorum(node)
+}
+
 // connectionsDrainedGoal is reached when moved is reached and the previous owner has no open connections, so
 // that its service can be stopped.
 func connectionsDrainedGoal(name string, moved goal) goal {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"math"
 	"regexp"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -587,6 +588,40 @@ func TestApplyWaitsUntilJoinedNodesVote(t *testing.T) {
 		st.Quorum.Pending = pending
 		if progress, done, err := appliedGoal(st.Config, st, time.Now)(st); done != want || err != nil {
 			t.Errorf("pending %q: %q, %v, %v", pending, progress, done, err)
+		}
+	}
+}
+
+// An administrator may power off the previous owner as soon as the command returns.
+func TestSwitchoverAndDrainWaitForTheVote(t *testing.T) {
+	for name, c := range map[string]struct {
+		voters  []string
+		pending string
+		done    bool
+	}{
+		"the vote is about to move":  {[]string{"n1"}, "n2 is waiting for its vote", false},
+		"both members vote":          {[]string{"n1", "n2"}, "the voters are changing", false},
+		"the vote has moved":         {[]string{"n2"}, "", true},
+		"the votes will be restored": {[]string{"n2"}, "n1 is waiting for its vote", true},
+		"the vote stays":             {[]string{"n1"}, "", true},
+	} {
+		st := api.Status{
+			Quorum: api.Quorum{Dynamic: true, Voters: len(c.voters), Alive: len(c.voters), Needed: len(c.voters), Pending: c.pending},
+			Groups: []api.GroupStatus{{Name: "web", Owner: "n2", Epoch: 2, Phase: cluster.PhaseOwned, OwnerAvailability: cluster.Up}},
+		}
+		for _, node := range []string{"n1", "n2"} {
+			st.Nodes = append(st.Nodes, api.NodeStatus{Name: node, Role: cluster.RoleMember, State: api.NodeUp,
+				Voter: slices.Contains(c.voters, node)})
+		}
+		drain := &nodeCmd{env: &env{}, Action: nodeDrain, Node: "n1", drainedGroups: []string{"web"}}
+		move := &moveCmd{env: &env{}, Group: "web"}
+		for command, g := range map[string]goal{"drain": drain.goal, "switchover": move.goal("n2", api.GroupStatus{Owner: "n1"})} {
+			if progress, done, err := g(st); done != c.done || err != nil {
+				t.Errorf("%s, %s: %q, %t, %v", command, name, progress, done, err)
+			}
+		}
+		if warned := len(move.env.goalWarnings) > 0; warned != (name == "the vote stays") {
+			t.Errorf("%s: the warnings are %q", name, move.env.goalWarnings)
 		}
 	}
 }

@@ -114,6 +114,11 @@ func TestTwoMembersWithoutWitness(t *testing.T) {
 		f.waitOnlyVoter(owner)
 	})
 	f.runCommand(owner, "hactl", "group", "move", Group, "--to", standby, "--wait")
+	f.expectNoClientImpact(standby, func() {
+		f.must(f.Lab.Node(owner).PowerCut()) // The command has waited for the vote.
+		f.must(f.sleepPastTakeover(f.ctx))
+		f.must(f.PowerOn(owner))
+	})
 	f.waitOnlyVoter(standby)
 	f.rebootSlowly(standby)
 	f.waitOnlyVoter(owner)
