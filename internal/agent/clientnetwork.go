@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"net/netip"
 	"slices"
@@ -156,6 +157,23 @@ func (m *clientNetworkMonitor) reachableVIPs() (specs []vip.Spec) {
 	}
 	slices.SortFunc(specs, func(a, b vip.Spec) int { return a.Address.Addr().Compare(b.Address.Addr()) })
 	return specs
+}
+
+// isLinkDown reports whether every group that has VIPs needs an interface that is missing or has no carrier. Unlike the
+// periodic check, it has no delay.
+func (m *clientNetworkMonitor) isLinkDown(resolve func(vip.Spec) (vip.Link, error)) bool {
+	groups, cutOff := map[string]bool{}, map[string]bool{}
+	for _, specs := range loadMap(&m.networks) {
+		link, err := resolve(specs[0])
+		isDown := errors.Is(err, vip.ErrNoInterface) || err == nil && !(link.Up && link.Carrier)
+		for _, s := range specs {
+			groups[s.Group] = true
+			if isDown {
+				cutOff[s.Group] = true
+			}
+		}
+	}
+	return len(groups) > 0 && len(cutOff) == len(groups)
 }
 
 // addToReport marks the groups that have a VIP on a lost network.

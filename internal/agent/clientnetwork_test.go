@@ -52,3 +52,32 @@ func TestClientNetworkIsLostOnlyAfterLongUnexpectedSilence(t *testing.T) {
 		t.Error("lost although a neighbor responds")
 	}
 }
+
+func TestClientLinkIsDownOnlyIfNoGroupCanBeServed(t *testing.T) {
+	resolve := func(s vip.Spec) (vip.Link, error) {
+		if s.Interface == "missing" {
+			return vip.Link{}, vip.ErrNoInterface
+		}
+		return vip.Link{Up: true, Carrier: s.Interface == "connected"}, nil
+	}
+	for _, c := range []struct {
+		groupByInterface map[string]string
+		want             bool
+	}{
+		{nil, false},
+		{map[string]string{"connected": "web"}, false},
+		{map[string]string{"connected": "web", "unplugged": "batch"}, false},
+		{map[string]string{"connected": "web", "unplugged": "web"}, true},
+		{map[string]string{"missing": "web", "unplugged": "batch"}, true},
+	} {
+		networks := map[clientNetwork][]vip.Spec{}
+		for device, group := range c.groupByInterface {
+			networks[clientNetwork{device: device}] = []vip.Spec{{Group: group, Interface: device}}
+		}
+		var m clientNetworkMonitor
+		m.networks.Store(&networks)
+		if got := m.isLinkDown(resolve); got != c.want {
+			t.Errorf("%v: got %t", c.groupByInterface, got)
+		}
+	}
+}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"hacluster/internal/agent/controller"
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/internal/lease"
 	"hacluster/internal/notify"
@@ -112,8 +113,24 @@ func (n *Node) QuorumStatus() notify.QuorumStatus {
 	status.Owned, status.Unavailable = assessOwnGroups(st, n.id.Name, n.leases.Report())
 	if !status.HasQuorum {
 		status.Missing = n.missingVoters(st)
+		status.Cause = n.quorumLossCause()
 	}
 	return status
+}
+
+// quorumLossCause returns the value of notify.QuorumStatus.Cause.
+func (n *Node) quorumLossCause() catalog.Message {
+	st := n.raft.MembershipState()
+	other := st.OtherMember(n.id.Name)
+	witness, _ := n.witnessVote.latest()
+	switch {
+	case other == "":
+	case st.OnlyVoter() == other:
+		return catalog.New(catalog.QuorumOnlyVoterMissing, "node", n.id.Name, "voter", other, "survivor", n.id.Name)
+	case witness.Reachable && witness.Holder == other:
+		return catalog.New(catalog.QuorumWitnessVoteHeld, "node", n.id.Name, "other", other)
+	}
+	return catalog.Message{}
 }
 
 // assessOwnGroups returns the values of notify.QuorumStatus.Owned and Unavailable for a node.

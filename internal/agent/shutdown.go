@@ -149,14 +149,12 @@ func (n *Node) ReleaseVote(ctx context.Context) error {
 	return nil
 }
 
-// mayStop checks once whether this node may stop. With dynamic quorum, the leader decides that.
+// mayStop checks once whether this node may stop. With dynamic quorum or a witness store, the leader decides that.
 func (n *Node) mayStop(ctx context.Context) bool {
 	st := n.raft.State()
 	switch {
 	case n.raft.IsElectionHeld():
 		return true
-	case st.WitnessStore != nil:
-		return n.witnessVote.mayStop()
 	case !st.UsesDynamicQuorum() && !st.HasWitnessStore():
 		return true
 	}

@@ -101,6 +101,12 @@ func (w *witnessVoter) gatherInput() votes.WitnessInput {
 	in.State, in.LastIndex, in.Applied = st, position.Index, position.Applied
 	in.Timing = n.timing.Current()
 	in.LeaderlessFor = n.leaderless.LeaderlessFor()
+	// The links matter only while the members lack contact, so an idle node does not query the kernel in every step.
+	if in.LeaderlessFor > 0 || in.Peer.Expired || n.clock().Sub(in.Peer.LastAnswer) > 2*in.Timing.Heartbeat {
+		if links, err := n.stack.VIPs.Snapshot(); err == nil {
+			in.ClientLinkDown = n.clientNet.isLinkDown(links.Resolve)
+		}
+	}
 	servers, _ := n.raft.Servers() // This fails only during shutdown.
 	for _, s := range servers {
 		if s.Voter {
@@ -158,11 +164,6 @@ func (w *witnessVoter) latest() (cluster.WitnessReport, []incident.Condition) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.report, w.conditions
-}
-
-// mayStop reports whether this member may finish its graceful shutdown.
-func (w *witnessVoter) mayStop() bool {
-	return votes.MayStopWithWitnessStore(w.n.id.Name, w.gatherInput(), w.n.clock())
 }
 
 // witnessClient sends the requests of one votes.WitnessVote, one at a time.

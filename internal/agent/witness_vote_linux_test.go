@@ -3,10 +3,13 @@
 package agent
 
 import (
+	"context"
 	"fmt"
+	"os"
 	"testing"
 
 	"hacluster/internal/api"
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/internal/pki"
 	"hacluster/internal/witnessstore"
@@ -103,5 +106,48 @@ func TestWitnessStoreIsReplacedAndRemoved(t *testing.T) {
 	})
 	if after := c.waitOnline("a", 0); after != before {
 		t.Errorf("the service was started as %+v and again as %+v", before, after)
+	}
+}
+
+func TestStandbyShutsDownWhileWitnessStoreIsUnavailable(t *testing.T) {
+	t.Parallel()
+	c := startPairWithWitnessStore(t)
+	before := c.waitOnline("a", 0)
+	standby, share := c.nodes["b"], c.state().WitnessStore.Location.Path
+	standby.must(os.Rename(share, share+".unmounted"))
+
+	ctx, cancel := context.WithTimeout(t.Context(), votes.ShutdownWait)
+	defer cancel()
+	standby.must(standby.agent.Leave(ctx, 0))
+	standby.must(standby.agent.ReleaseVote(ctx))
+	standby.stop()
+	if st := c.state(); st.OnlyVoter() != "a" {
+		t.Fatalf("the voters are %v", st.Voters.Names)
+	}
+	if after := c.waitOnline("a", 0); after != before {
+		t.Errorf("the service was started as %+v and again as %+v", before, after)
+	}
+}
+
+func TestSurvivorNamesTheHolderOfTheWitnessVote(t *testing.T) {
+	t.Parallel()
+	c := startPairWithWitnessStore(t)
+	c.nodes["b"].stop()
+	c.waitFor("a casts the witness vote", func() error {
+		if report, _ := c.nodes["a"].agent.witnessVote.latest(); !report.InUse {
+			return fmt.Errorf("a reports %+v", report)
+		}
+		return nil
+	})
+	c.nodes["a"].stop()
+	c.nodes["b"].start()
+	c.waitFor("b has read the record", func() error {
+		if report, _ := c.nodes["b"].agent.witnessVote.latest(); report.Holder != "a" {
+			return fmt.Errorf("b reports %+v", report)
+		}
+		return nil
+	})
+	if cause := c.nodes["b"].agent.QuorumStatus().Cause; cause.Code != catalog.QuorumWitnessVoteHeld {
+		t.Errorf("the cause in the alert is %q", cause)
 	}
 }

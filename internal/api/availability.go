@@ -55,7 +55,8 @@ func (st Status) isDegraded() bool {
 
 // isSettledPair reports whether the cluster has two members, no witness, and the one voter that is normal for it.
 func (st Status) isSettledPair() bool {
-	return st.Quorum.Dynamic && len(st.Nodes) == 2 && st.Quorum.OnlyVoter != "" && st.Quorum.Pending == ""
+	hasWitness := len(st.Nodes) != 2 || st.Quorum.Witness != nil
+	return st.Quorum.Dynamic && !hasWitness && st.Quorum.OnlyVoter != "" && st.Quorum.Pending == ""
 }
 
 // IsUncertain reports whether the health may only reflect missing information. That happens during an election and

@@ -333,10 +333,9 @@ func (st Status) FindGroup(name string) (GroupStatus, error) {
 
 // ShutdownLosesQuorum reports whether the cluster would lose quorum even by a graceful shutdown of this node.
 func (st Status) ShutdownLosesQuorum(node string) bool {
-	if w := st.Quorum.Witness; w != nil && w.Voter && st.HasOtherMember(node) {
-		// A member that holds the witness vote releases it before it stops.
-		canHandOver := w.Holder == node && len(w.ReachableBy) == 2
-		return st.CrashLosesQuorum(node) && !canHandOver
+	// A member that holds the witness vote releases it before it stops.
+	if w := st.Quorum.Witness; w != nil && w.Voter && st.HasOtherMember(node) && w.Holder == node && len(w.ReachableBy) == 2 {
+		return false
 	}
 	// Changing the votes takes time, so it cannot rely on a voter that is being fenced or accepts no connections.
 	votesCanChange := st.Quorum.Dynamic && st.HasOtherMember(node) && len(st.Quorum.Unreliable) == 0

@@ -7,7 +7,7 @@ import "time"
 var WitnessStoreUnavailable = incidentKind(Kind{
 	Code: "witness-store-unavailable", EventID: 2007, Severity: Warning, Category: CategoryQuorum,
 	Description: "A member cannot use the file share or cloud storage that provides the witness vote. Clients are not " +
-		"affected while both members are up. If the other member fails or shuts down, this member may lose quorum " +
+		"affected while both members are up. If the other member crashes, this member may lose quorum " +
 		"and stop its groups.",
 	Summary:     "node {node} cannot use the witness store",
 	Resolved:    "node {node} can use the witness store again",
@@ -32,9 +32,8 @@ var WitnessVotePending = incidentKind(Kind{
 var (
 	WitnessRequestFailed = phraseWithRemedy("witness-request-failed",
 		"a request to the witness store {location} failed: {error}",
-		"Check that the store is running, that the share is mounted, and that the credentials are valid. Do not shut "+
-			"down a member until the store is available. If the store or its record is permanently lost, run "+
-			"`hactl witness set` again while both members are up.")
+		"Check that the store is running, that the share is mounted, and that the credentials are valid. If the store "+
+			"or its record is permanently lost, run `hactl witness set` again while both members are up.")
 	WitnessRecordForeign = phraseWithRemedy("witness-record-foreign",
 		"the record in the witness store does not belong to the cluster of {node}. Either quorum was forced on the "+
 			"other member, or the record was overwritten",

@@ -65,7 +65,7 @@ func (s State) Members() (names []string) {
 
 // UsesDynamicQuorum reports whether one member may become the only voter.
 func (s State) UsesDynamicQuorum() bool {
-	return !s.Policy.StaticQuorum && !s.HasWitnessStore() && len(s.Members()) == 2
+	return !s.Policy.StaticQuorum && len(s.Members()) == 2
 }
 
 // OnlyVoter returns the voter if there is exactly one, and "" otherwise.

@@ -27,6 +27,8 @@ func (w WitnessStore) Key() string { return "had-witness-" + w.ID }
 type WitnessReport struct {
 	// Reachable means that the latest request to the store has succeeded and found a valid record.
 	Reachable bool `json:"reachable,omitempty"`
+	// Failing means that the node cannot use the store. Before the first response, neither this nor Reachable is set.
+	Failing bool `json:"failing,omitempty"`
 	// Holder is the member that holds the witness vote according to the record, or "" if the vote is free.
 	Holder string `json:"holder,omitempty"`
 	// InUse means that the node casts the witness vote now.

@@ -192,7 +192,7 @@ func checkQuorum(st api.Status) []Check {
 	}
 	if in, found := st.FindIncident(catalog.QuorumLost); found {
 		text += ". " + in.Cause + " " + in.Remedy
-	} else if q.FaultTolerance != "" && q.Dynamic && len(st.Nodes) == 2 {
+	} else if q.FaultTolerance != "" && q.Dynamic && len(st.Nodes) == 2 && q.Witness == nil {
 		text += " For automatic failover after a crash, add a witness node with `hactl token --role witness`, or use a " +
 			"file share or cloud storage with `hactl witness set`."
 	}

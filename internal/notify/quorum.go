@@ -39,6 +39,8 @@ type QuorumStatus struct {
 	// this node owns them.
 	Unavailable []string
 	Missing     []string // The voters from which no heartbeats arrive.
+	// Cause is set if the node cannot regain quorum without one particular member. Its remedy names the command to run.
+	Cause catalog.Message
 }
 
 // quorumLoss is one loss of quorum on this node. The exported fields are saved, so that an agent that is restarted
@@ -126,6 +128,7 @@ func (t *quorumTracker) update(s QuorumStatus, now, wall time.Time) (ended *quor
 	}
 	if leaderless {
 		l.Incident.Args = catalog.NewArgs("groups", l.Groups, "missing", s.Missing)
+		l.Incident.Cause = s.Cause
 	}
 	stillDown := slices.ContainsFunc(l.Groups, func(g string) bool { return slices.Contains(s.Unavailable, g) })
 	recovered := s.Removed || s.HasQuorum && !stillDown

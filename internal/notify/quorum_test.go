@@ -2,9 +2,12 @@ package notify
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"hacluster/internal/catalog"
 )
 
 // The states of the owner of the group web.
@@ -192,6 +195,18 @@ func TestQuorumAlertIsResolvedAfterRestart(t *testing.T) {
 		stop()
 		if sent := c.expectQuorumMessages("a alert", "a resolved"); sent[0].DedupKey != sent[1].DedupKey {
 			t.Errorf("the keys %s and %s differ", sent[0].DedupKey, sent[1].DedupKey)
+		}
+	})
+}
+
+func TestAlertOfSurvivorNamesTheCommand(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, _, stop := startOwner(t, hookReceiver("ops"))
+		defer stop()
+		cause := catalog.New(catalog.QuorumWitnessVoteHeld, "node", "a", "other", "b")
+		c.stay("a", QuorumStatus{Missing: []string{"b"}, Cause: cause}, 2*DefaultQuorumAlertDelay)
+		if alert := c.expectQuorumMessages("a alert")[0]; !strings.Contains(alert.Text, "`hactl cluster force-quorum` on a") {
+			t.Errorf("the alert is:\n%s", alert.Text)
 		}
 	})
 }

@@ -31,7 +31,8 @@ type Node struct {
 	Responding   time.Duration // how long its heartbeats have arrived without a gap, or 0
 	Exiting      bool          // its agent has announced that it exits, for a restart or a shutdown
 	Shutdown     Shutdown
-	Waited       time.Duration // time since it began Waiting
+	Waited       time.Duration         // time since it began Waiting
+	Store        cluster.WitnessReport // from its latest heartbeat
 }
 
 // isUp reports whether the node responds and is not about to stop.
@@ -65,16 +66,12 @@ type Plan struct {
 	Wait    bool // the result may change with time alone
 }
 
-// Decide returns the next step towards the right set of voters. Clusters of exactly two members without a witness store
-// follow the rules of dynamic quorum (raft/DESIGN.md), and larger clusters follow Next.
+// Decide returns the next step towards the right set of voters. Clusters of exactly two members follow the rules of
+// dynamic quorum (raft/DESIGN.md), and larger clusters follow Next.
 func Decide(v View) Plan {
 	p, isPair := pairOf(v)
 	var plan Plan
 	switch {
-	case v.State.WitnessStore != nil || v.WitnessStore != "":
-		plan = v.witnessStorePlan()
-	case !isPair && v.State.HasWitnessStore():
-		return Plan{Wait: true} // The removal of the store's voter is not committed yet.
 	case !isPair:
 		plan = v.staticPlan()
 	case !slices.Equal(v.voters(), v.State.Voters.Names):
@@ -82,10 +79,11 @@ func Decide(v View) Plan {
 	default:
 		plan = p.plan()
 	}
+
+	// Even without dynamic quorum, a member waits until the other one casts the witness vote.
+	protectsOther := isPair || v.hasWitnessStore() && p.other.Name != ""
 	for _, n := range v.Nodes {
-		// After the removal of a witness store, a node waits until dynamic quorum has taken over.
-		mayStop := !v.State.HasWitnessStore() && (!isPair || p.mayStop(n))
-		if n.Shutdown == Waiting && mayStop {
+		if n.Shutdown == Waiting && (!protectsOther || p.mayStop(n)) {
 			plan.Dismiss = append(plan.Dismiss, n.Name)
 		}
 	}
@@ -111,6 +109,9 @@ func Pending(v View) Plan {
 
 // staticPlan is the plan without dynamic quorum.
 func (v View) staticPlan() (plan Plan) {
+	if v.hasWitnessStore() {
+		return v.witnessStorePlan()
+	}
 	slots := make([]Slot, len(v.Nodes))
 	for i, n := range v.Nodes {
 		slots[i] = n.Slot
@@ -126,6 +127,9 @@ func (v View) voters() (names []string) {
 			names = append(names, n.Name)
 		}
 	}
+	if v.WitnessStore != "" {
+		names = append(names, v.WitnessStore)
+	}
 	slices.Sort(names)
 	return names
 }
@@ -134,11 +138,11 @@ func (v View) voters() (names []string) {
 type pair struct {
 	view        View
 	self, other Node // the members
-	witness     Node // the voting witness, or else the best candidate; zero if there is none
+	witness     Node // the witness store, the voting witness, or else the best candidate; zero if there is none
 }
 
 // pairOf returns false if dynamic quorum does not apply. That includes the short times during which a member is being
-// added to the Raft group, or one witness replaces another.
+// added to the Raft group, one witness replaces another, or a previous witness store still votes.
 func pairOf(v View) (pair, bool) {
 	p := pair{view: v}
 	for _, n := range v.Nodes {
@@ -152,6 +156,14 @@ func pairOf(v View) (pair, bool) {
 		case n.Voter, p.witness.Name == "", !p.witness.Voter && n.Responding > p.witness.Responding:
 			p.witness = n
 		}
+	}
+
+	// The store can lose its vote only to two voting members, and a previous store must lose it first.
+	if v.WitnessStore != "" && (!p.other.Voter || !v.isCurrentStoreVoting()) {
+		return p, false
+	}
+	if v.State.WitnessStore != nil {
+		p.witness = p.storeAsNode()
 	}
 	return p, v.State.UsesDynamicQuorum() && p.other.Name != ""
 }
@@ -286,15 +298,19 @@ func (p pair) mayStop(n Node) bool {
 		return true
 	}
 	confirmed := 0
-	for _, o := range []Node{p.self, p.other, p.witness} {
+	for _, o := range p.view.Nodes {
 		// A heartbeat from before the request does not count: its sender may have lost power since.
 		//safeguard:shutdown-trusts-old-heartbeat
 		seenSinceRequest := o.Name == p.view.Self || o.HeartbeatAge < n.Waited
-		if o.Voter && o.isStaying() && seenSinceRequest {
+		if !o.Voter || !o.isStaying() || !seenSinceRequest {
+			continue
+		}
+		confirmed++
+		if o.Store.InUse && p.view.isCurrentStoreVoting() {
 			confirmed++
 		}
 	}
-	return confirmed == 2
+	return confirmed >= 2
 }
 
 // MainOwner returns the owner of the owned group with the highest priority. Among equal priorities the first name wins.

@@ -91,6 +91,41 @@ func TestDynamicQuorum(t *testing.T) {
 	check("a silent owner gets no vote", viewOf("ab", "a", "b"), Plan{}, silent(b, 3*time.Second))
 	check("the only voter waits for a pause", viewOf("ab", "a", "b"), Plan{}, stops(a), silent(b, 3*time.Second))
 	check("the last node stops", viewOf("ab", "a", "a"), dismiss("a"), stops(a), down(b))
+
+	store := cluster.WitnessStore{ID: "s1"}
+	withStore := func(voters string, onA, onB cluster.WitnessReport) View {
+		members, storeVotes := strings.CutSuffix(voters, "s")
+		v := viewOf("ab", members, "a")
+		v.State.WitnessStore, v.Nodes[a].Store, v.Nodes[b].Store = &store, onA, onB
+		if storeVotes {
+			v.WitnessStore = store.Voter()
+			v.State.Voters.Names = append(v.State.Voters.Names, store.Voter())
+		}
+		return v
+	}
+	var (
+		unknown = cluster.WitnessReport{}
+		fails   = cluster.WitnessReport{Failing: true}
+		free    = cluster.WitnessReport{Reachable: true, Usable: true}
+		taken   = cluster.WitnessReport{Reachable: true}
+		casts   = cluster.WitnessReport{Reachable: true, Usable: true, InUse: true}
+	)
+	static := func(v *View) { v.State.Policy.StaticQuorum = true }
+	check("a failed store changes no vote", withStore("abs", fails, fails), Plan{})
+	check("the witness vote is not cast yet", withStore("abs", free, fails), Plan{}, stops(b))
+	check("the witness vote is cast", withStore("abs", casts, fails), dismiss("b"), stops(b))
+	check("the holder releases the vote", withStore("abs", taken, casts), Plan{}, stops(b))
+	check("the other member is paused", withStore("abs", free, free), Plan{}, stops(a), silent(b, 10*time.Second))
+	check("the other member is down", withStore("abs", free, free), dismiss("a"), stops(a), down(b))
+	check("the failed store goes first", withStore("abs", fails, free), Plan{Demote: store.Voter()}, stops(b))
+	check("a store without a vote does not help", withStore("ab", casts, taken), Plan{Demote: "b"}, stops(b))
+	check("the store has not responded yet", withStore("ab", free, unknown), Plan{})
+	check("the store is still unavailable", withStore("a", free, fails), Plan{})
+	check("the member returns before the store", withStore("a", free, free), Plan{Promote: "b"})
+	check("then the store", withStore("ab", free, free), Plan{Promote: store.Voter()})
+	check("a member rejoins", withStore("as", casts, fails), Plan{Promote: "b"})
+	check("turned off, with a failed store", withStore("abs", fails, fails), Plan{}, stops(b), static)
+	check("turned off, with the witness vote", withStore("abs", casts, taken), dismiss("b"), stops(b), static)
 }
 
 func TestBootGuard(t *testing.T) {

@@ -51,6 +51,9 @@ type WitnessVote struct {
 	expectAnswersSince time.Time
 	lastStep           time.Time
 	resumedAt          time.Time // the end of the latest pause of this machine
+
+	neededSince time.Time // since when isNeeded has been true, or zero
+	linkDownAt  time.Time // when WitnessInput.ClientLinkDown was last set
 }
 
 type witnessPhase int
@@ -86,6 +89,8 @@ type WitnessInput struct {
 	Leaving     bool // this member is shutting down gracefully
 	Yielding    bool // this member withholds its heartbeats, so that its groups are taken over
 	DiskFailing bool // this member's disk hangs or refuses writes
+	// ClientLinkDown means that this member could not serve any group, because the interfaces of the VIPs have no carrier.
+	ClientLinkDown bool
 
 	Peer WitnessPeer
 }
@@ -144,10 +149,20 @@ func (w *WitnessVote) Step(in WitnessInput, now time.Time) *WitnessRequest {
 		w.resumedAt = now
 	}
 	w.lastStep = now
+	if in.ClientLinkDown {
+		w.linkDownAt = now
+	}
+	needed := w.isNeeded(in, now)
+	if !needed {
+		w.neededSince = time.Time{}
+	} else if w.neededSince.IsZero() {
+		w.neededSince = now
+	}
+
 	// After a pause of this machine, the other member gets one heartbeat interval to respond. Acquiring the vote without
 	// need would leave that member unable to take over until the vote is released.
 	hasJustResumed := now.Sub(w.resumedAt) < in.Timing.Heartbeat
-	needed := !hasJustResumed && w.isNeeded(in, now)
+	needed = needed && !hasJustResumed && !w.defersToPeer(in, now)
 	w.advancePhase(in, needed, now)
 	if w.pending != nil {
 		return nil
@@ -182,6 +197,26 @@ func (w *WitnessVote) isNeeded(in WitnessInput, now time.Time) bool {
 	}
 	// Leases need no leader, so there is time to wait for two elections.
 	return min(in.LeaderlessFor, observed) > delay+2*in.Timing.Election() && !in.DiskFailing
+}
+
+// defersToPeer reports whether this member leaves a vote that it needs to the other member, because it cannot reach
+// its clients. It may still reach the store over another network.
+func (w *WitnessVote) defersToPeer(in WitnessInput, now time.Time) bool {
+	peerCompetes := slices.Contains(in.Voters, in.State.OtherMember(w.self)) && !in.Peer.Report.Leaving
+	if w.phase != witnessIdle || !peerCompetes {
+		return false
+	}
+
+	// The other member's turn lasts until its promise has expired and a request has had time to finish. The turn is added
+	// to the usual delay, so the owner still comes first if both links are down.
+	turn := withDrift(in.LongestPromise) + in.Timing.WitnessTimeout()
+	if now.Sub(w.neededSince) > turn {
+		return false
+	}
+
+	// The ports of a switch do not all return together, so a standby whose link returns first lets the owner follow.
+	hasJustReturned := now.Sub(w.linkDownAt) < in.Timing.Lease
+	return in.ClientLinkDown || hasJustReturned && !in.State.OwnsAnyGroup(w.self)
 }
 
 // acquireDelay returns how long this member waits for the other one. An owner acquires the vote well before its lease
@@ -282,8 +317,10 @@ func (w *WitnessVote) nextWrite(in WitnessInput, needed bool, now time.Time) *Wi
 // isRefreshDue reports whether the record should be written again with the latest index. That also tests the permission
 // to write.
 func (w *WitnessVote) isRefreshDue(in WitnessInput, now time.Time) bool {
-	// Only with these voters does every member that may acquire the vote have all committed entries.
-	if len(in.Voters) != 3 || in.LeaderlessFor > 0 {
+	// While the store votes without the other member, that member lacks committed entries. A store that does not vote is
+	// written too: that shows when it works again, and locks out a member that is restored to a time when it voted.
+	votesWithoutPeer := len(in.Voters) < 3 && slices.Contains(in.Voters, w.store.Voter())
+	if votesWithoutPeer || in.LeaderlessFor > 0 {
 		return false
 	}
 	if w.lastWriteAt.IsZero() || w.writeFailure != "" {
@@ -394,9 +431,10 @@ func (w *WitnessVote) handleRead(r WitnessResponse) {
 
 // Report returns the value of cluster.Report.Witness.
 func (w *WitnessVote) Report(in WitnessInput) cluster.WitnessReport {
-	hasRecord := w.record.Generation > 0
+	hasRecord, isFailing := w.record.Generation > 0, len(w.Conditions(in)) > 0
 	report := cluster.WitnessReport{
-		Reachable: hasRecord && len(w.Conditions(in)) == 0,
+		Reachable: hasRecord && !isFailing,
+		Failing:   isFailing,
 		InUse:     w.phase == witnessInUse,
 	}
 	report.Usable = w.phase != witnessIdle || report.Reachable && w.mayWrite(in)
@@ -422,6 +460,8 @@ func (w *WitnessVote) Conditions(in WitnessInput) []incident.Condition {
 		return nil
 	case w.isForeign(in.State):
 		cause = catalog.New(catalog.WitnessRecordForeign, "node", w.self)
+	case !slices.Contains(in.Voters, w.store.Voter()):
+		return nil // It is normal for a member to lag behind an only voter.
 	case in.LastIndex < w.record.Index && w.mayBeHeldBy(in.State.Nodes[w.self].ID):
 		cause = catalog.New(catalog.WitnessLogTooOld, "node", w.self)
 	default:
@@ -435,15 +475,4 @@ func (w *WitnessVote) Conditions(in WitnessInput) []incident.Condition {
 // mayBeHeldBy reports whether the vote is free or held by the member with an ID.
 func (w *WitnessVote) mayBeHeldBy(id string) bool {
 	return w.record.Holder == "" || w.record.Holder == id
-}
-
-// MayStopWithWitnessStore reports whether a member that has handed its groups over may finish its graceful shutdown. It
-// waits until the other member casts the witness vote, unless waiting cannot help. The caller limits the wait to
-// ShutdownWait.
-func MayStopWithWitnessStore(self string, in WitnessInput, now time.Time) bool {
-	peer := in.Peer.Report
-	if !slices.Contains(in.Voters, self) || peer.Leaving || peer.Witness.InUse {
-		return true
-	}
-	return now.Sub(in.Peer.LastHeartbeat) > in.Timing.Patient // The other member is down, and not only paused.
 }

@@ -276,14 +276,31 @@ func TestWitnessVoteDuringShutdown(t *testing.T) {
 	leaves := newWitnessFixture(t, "b")
 	leaves.in.Leaving = true
 	leaves.peerUp = false
-	leaves.run(10 * time.Second)
-	if MayStopWithWitnessStore("a", leaves.in, leaves.now) {
-		t.Error("a may stop although b is only paused and does not cast the vote")
-	}
-	leaves.run(10 * time.Second)
+	leaves.run(20 * time.Second)
 	leaves.want("a is shutting down", "", false)
-	if !MayStopWithWitnessStore("a", leaves.in, leaves.now) {
-		t.Error("a waits for a member that is down")
+}
+
+func TestMemberWithoutClientLinkAcquiresWitnessVoteLast(t *testing.T) {
+	f := newWitnessFixture(t, "a")
+	f.in.ClientLinkDown, f.peerUp = true, false
+	f.run(20 * time.Second)
+	f.want("it is the turn of b", "", false)
+	f.run(3 * time.Second)
+	f.want("b has not used its turn", "id-a", true)
+}
+
+func TestStoreWithoutVoteRecoversFromFailedWrite(t *testing.T) {
+	f := newWitnessFixture(t, "a")
+	f.readOnly, f.in.Peer.Report.Leaving = true, true
+	f.run(5 * time.Second)
+	f.in.Voters, f.in.LastIndex, f.in.Applied = []string{"a"}, 12, 12
+	f.run(time.Minute)
+	f.wantCause(catalog.WitnessRequestFailed)
+	f.readOnly = false
+	f.run(5 * time.Second)
+	f.wantCause("")
+	if f.record.Index != 12 {
+		t.Errorf("the record has the index %d, so a restored member could acquire the vote", f.record.Index)
 	}
 }
 
@@ -326,6 +343,7 @@ func TestWitnessStorePlan(t *testing.T) {
 		"a replaced store, with a member down": {other: down("b", true), storeVoter: previous},
 	} {
 		st := newWitnessFixture(t, "a").in.State
+		st.Policy.StaticQuorum = true
 		plan := Decide(View{Self: "a", State: st, Nodes: []Node{up("a", true), c.other}, WitnessStore: c.storeVoter, MayChange: true})
 		if plan.Promote != c.promote || plan.Demote != c.demote {
 			t.Errorf("%s: got %+v", name, plan)

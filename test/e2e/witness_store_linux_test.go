@@ -170,7 +170,7 @@ func TestLostWitnessStoreCostsNoRequest(t *testing.T) {
 		f.waitCause(f.holder, catalog.WitnessStoreUnavailable, catalog.WitnessRequestFailed)
 		st, err := f.Status(f.ctx)
 		f.must(err)
-		if st.Health != api.HealthDegraded || !st.CrashLosesQuorum(f.holder) || !st.ShutdownLosesQuorum(f.other) {
+		if st.Health != api.HealthDegraded || !st.CrashLosesQuorum(f.holder) || !st.CrashLosesQuorum(f.other) {
 			t.Errorf("the status hides that quorum needs both members: %s, %+v", st.Health, st.Quorum)
 		}
 		f.setStoreFault(storetest.Fault{}, members...)
@@ -318,4 +318,19 @@ func TestForcedQuorumWithoutWitnessStore(t *testing.T) {
 	}
 	f.expectNoStartSinceBoot(f.holder)
 	f.expectNoSplitBrain(since)
+}
+
+func TestVotesReturnAfterRebootWithoutWitnessStore(t *testing.T) {
+	t.Parallel()
+	f := newStoreFixture(t, Options{Cold: true})
+	f.expectNoClientImpact(f.holder, func() {
+		f.setStoreFault(storetest.Fault{Hang: true}, members...)
+		f.rebootSlowly(f.other)
+		f.waitOnlyVoter(f.holder)
+		f.logCommand(f.holder, "hactl", "status")
+		f.setStoreFault(storetest.Fault{}, members...)
+		f.must(f.waitWitnessVoteFree(f.ctx))
+	})
+	f.must(f.Lab.Node(f.holder).PowerCut())
+	f.waitHolder(f.other)
 }

@@ -95,7 +95,7 @@ func (l *controller) votesView() votes.View {
 			CaughtUp: applied(m.name) >= p.state.Voters.Index}, HeartbeatAge: now.Sub(l.scheduler.Since())}
 		if h := p.heartbeats[m.index]; h.msg != nil {
 			n.HeartbeatAge = now.Sub(h.at)
-			n.Exiting = h.msg.exiting
+			n.Exiting, n.Store = h.msg.exiting, h.msg.report.Witness
 			n.Shutdown, n.Waited = l.voting.requests.Progress(m.name, h.msg.Process, h.msg.report.Leaving, now)
 			if n.HeartbeatAge < p.timing.Suspect {
 				n.Responding = max(1, now.Sub(h.since))
@@ -151,15 +151,11 @@ func (p *agentProcess) shutDown(off func()) {
 		if votesUntil == 0 && (!p.state.OwnsAnyGroup(m.name) || w.now > groupsUntil) {
 			votesUntil = w.now + votes.ShutdownWait
 		}
-		usesStore := p.witness.vote != nil
-		if votesUntil != 0 && usesStore {
-			dismissed = votes.MayStopWithWitnessStore(m.name, p.witnessInput(), m.clock())
-		}
 		if dismissed || votesUntil != 0 && w.now > votesUntil {
 			m.stopGracefully(func() { m.powerOff(); off() })
 			return
 		}
-		if votesUntil != 0 && !usesStore && p.raft.leader != nil {
+		if votesUntil != 0 && p.raft.leader != nil {
 			w.send(m, p.raft.leader, func(peer *agentProcess) {
 				if peer.raft.role != leading {
 					return

@@ -266,3 +266,82 @@ func TestLostWitnessStoreCanBeReplacedWhileItsVoteIsHeld(t *testing.T) {
 		p.require(w.isGroupAvailable(0), "no failover with the new store")
 	})
 }
+
+func TestGracefulShutdownWhileWitnessStoreIsUnavailable(t *testing.T) {
+	outages := map[string]func(p *pair, stopping, staying *machine){
+		"long before": func(p *pair, _, _ *machine) {
+			p.world.store.unreachable = [2]bool{true, true}
+			p.run(time.Minute)
+		},
+		"not noticed yet":          func(p *pair, _, _ *machine) { p.world.store.unreachable = [2]bool{true, true} },
+		"for the remaining member": func(p *pair, _, staying *machine) { p.world.store.unreachable[staying.index] = true },
+		"for the stopping holder": func(p *pair, stopping, _ *machine) {
+			p.world.store.records["1"].value.Holder = stopping.name // An earlier acquisition has arrived late.
+			p.world.store.records["1"].version++
+			p.run(5 * time.Second)
+			p.world.store.unreachable[stopping.index] = true
+		},
+	}
+	for role, choose := range map[string]func(*pair) *machine{"owner": (*pair).owner, "standby": (*pair).standby} {
+		for name, loseStore := range outages {
+			t.Run(role+", "+name, func(t *testing.T) {
+				forStorePairs(t, func(p *pair) {
+					w, stopping := p.world, choose(p)
+					staying := w.nodes[1-stopping.index]
+					loseStore(p, stopping, staying)
+					stopping.agent.shutDown(func() {})
+					p.run(2 * time.Minute)
+					p.require(!stopping.up && w.isGroupAvailable(0), "the group is down")
+					outage := p.meter.reset().total
+					p.require(role == "owner" || outage == 0, "an outage of %s", outage)
+
+					// One voter is better than two, so the votes return only together with the store.
+					stopping.powerOn()
+					p.run(2 * time.Minute)
+					p.require(w.latestState().OnlyVoter() == staying.name, "the voters are %v", w.latestState().Voters.Names)
+					w.store.unreachable = [2]bool{}
+					p.requireRecovery()
+					p.require(p.meter.reset().total == 0, "the group was down while the votes returned")
+
+					staying.powerOff()
+					p.run(2 * time.Minute)
+					p.require(w.isGroupAvailable(0), "no failover after the votes have returned")
+				})
+			})
+		}
+	}
+}
+
+// unplug disconnects the link that carries both the clients and the heartbeats. The store has its own network.
+func unplug(m *machine, d time.Duration) {
+	m.pauseLink(d)
+	m.pauseNetwork(d)
+}
+
+func TestOwnerWithoutClientLinkLeavesWitnessVoteToStandby(t *testing.T) {
+	forStorePairs(t, func(p *pair) {
+		owner := p.owner()
+		p.world.checkNoHarm(10*time.Second, func() { unplug(owner, 10*time.Second) })
+		p.requireRecovery()
+
+		unplug(owner, time.Minute)
+		p.run(50 * time.Second)
+		p.require(p.owner() != owner && p.world.isGroupAvailable(0), "no failover")
+		p.run(10 * time.Second)
+		p.requireRecovery()
+	})
+}
+
+// When a switch reboots, both members lose their links, and the standby's port may return first.
+func TestOwnerGetsWitnessVoteIfBothClientLinksAreDown(t *testing.T) {
+	for _, d := range []time.Duration{15 * time.Second, 90 * time.Second} {
+		forStorePairs(t, func(p *pair) {
+			owner := p.owner()
+			p.standby().pauseLink(d)
+			owner.pauseLink(d + 2*time.Second)
+			owner.pauseNetwork(d + 10*time.Second)
+			p.run(d + 8*time.Second)
+			p.require(p.world.witnessVoteHolder() == owner, "after %s, the owner does not hold the witness vote", d)
+		})
+	}
+}

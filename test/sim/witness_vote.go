@@ -106,6 +106,7 @@ func (p *agentProcess) witnessInput() votes.WitnessInput {
 		Leaving:        p.leaving,
 		Yielding:       p.abandoned || p.lease.IsYielding(now),
 		DiskFailing:    p.storeFailed,
+		ClientLinkDown: p.machine.unplugged,
 		Peer: votes.WitnessPeer{
 			LastAnswer: p.lease.LastAnswer(other.name),
 			Expired:    slices.Contains(p.lease.Expired(), other.name),

@@ -9,6 +9,7 @@ import (
 	"hacluster/internal/api"
 	"hacluster/internal/cluster"
 	"hacluster/internal/lease"
+	"hacluster/raft/votes"
 )
 
 // describeVotes adds the details of dynamic quorum to s.Quorum. s.Nodes must be filled in.
@@ -25,14 +26,18 @@ func (r *StatusReader) describeVotes(s *api.Status, st cluster.State) {
 	if s.Stale {
 		return
 	}
+	committed := slices.DeleteFunc(slices.Clone(st.Voters.Names), lease.IsWitnessStore)
+	// The leader may have promoted the owner since s was filled in, and then its plan no longer shows that step.
+	owner, err := s.FindNode(votes.MainOwner(st))
+	ownerLacksVote := err == nil && owner.Responds() && !owner.Voter
 	switch plan := r.Controller.Members.Pending(); {
 	case plan.Promote != "":
 		q.Pending = lease.DescribeVoter(plan.Promote) + " is waiting for its vote"
 	case lease.IsWitnessStore(plan.Demote):
-		q.Pending = "the previous witness store is being removed from the voters"
-	case q.Witness != nil && len(q.Witness.ReachableBy) == 2 && len(q.Witness.UsableBy) < 2 && !isAnyLeaving(*s):
+		q.Pending = "a previous or unavailable witness store is being removed from the voters"
+	case q.Voters == 3 && q.Witness != nil && len(q.Witness.ReachableBy) == 2 && len(q.Witness.UsableBy) < 2 && !isAnyLeaving(*s):
 		q.Pending = "the witness vote is being released"
-	case q.Dynamic && (q.Voters == 2 || !slices.Equal(st.Voters.Names, voterNames(*s))):
+	case q.Dynamic && (q.Voters == 2 || ownerLacksVote || !slices.Equal(committed, voterNames(*s))):
 		q.Pending = fmt.Sprintf("the voters are changing; this finishes by itself, usually within %.0f seconds",
 			(2*s.Timing.Longest + 5*time.Second).Seconds()) // up to two changes and a leadership transfer
 	}

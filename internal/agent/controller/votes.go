@@ -96,6 +96,7 @@ func (m *Members) describeServer(st cluster.State, server raft.Server, now time.
 		},
 		HeartbeatAge: ageInThisTerm,
 		Exiting:      latest.ShuttingDown,
+		Store:        latest.Content().Witness,
 	}
 	if !n.Steady {
 		n.UnreachableFor = ageInThisTerm
