@@ -597,8 +597,8 @@ func witnessChecks() []check {
 	shrunk := witnessRules{entries: 3, dynamic: true, acquireOnly: true}
 	holds("dynamic quorum, three decisions, no releases", shrunk, false)
 	holds("dynamic quorum, five decisions, no releases", witnessRules{entries: 5, dynamic: true, acquireOnly: true}, true)
-	holds("dynamic quorum, two decisions", witnessRules{entries: 2, dynamic: true}, true)
-	holds("dynamic quorum and a restored member, one decision", witnessRules{entries: 1, dynamic: true, restores: true}, true)
+	holds("dynamic quorum, three decisions", witnessRules{entries: 3, dynamic: true}, true)
+	holds("dynamic quorum and a restored member, one decision", witnessRules{entries: 1, dynamic: true, restores: true}, false)
 	holds("a restored member, one decision", witnessRules{entries: 1, restores: true}, false)
 	holds("a restored member, two decisions", witnessRules{entries: 2, restores: true}, true)
 	holds("a restored member and a removed store, one decision",
