@@ -59,6 +59,8 @@ type Options struct {
 
 	// WitnessStore makes the machine "witness" run an object store instead of had. The members use it as their witness.
 	WitnessStore bool
+	// StorageNetwork adds a second network that carries only the requests to the witness store.
+	StorageNetwork bool
 
 	Console      bool // Turn on the web console on the members. StartCluster only.
 	DefaultProbe bool // Use one HTTP probe with default settings instead of the fast probes.
@@ -110,8 +112,12 @@ func newCluster(ctx context.Context, o Options) (c *Cluster, err error) {
 		o.Members = Nodes
 	}
 	c = &Cluster{opts: o, nodeNames: o.Members, supervisors: map[string]*lab.Proc{}, systems: map[string]*lab.System{}, Bin: o.Bin}
+	networks := o.Networks
+	if o.StorageNetwork {
+		networks = 2
+	}
 	if c.Lab, err = lab.New(ctx, lab.Options{Name: "e2e", Nodes: c.nodeNames, Client: true, IPv6: o.IPv6,
-		Networks: o.Networks}); err != nil {
+		Networks: networks}); err != nil {
 		return nil, err
 	}
 	c.VIP = c.Lab.VIP(0)
@@ -515,13 +521,18 @@ func OtherMember(node string) string {
 
 // WaitReady waits until all nodes vote and use the current configuration, all groups are online, and all
 // standbys are ready. If one member owns all groups, it also waits until another node is the leader.
+// With two members and no witness, it waits until an owner is the only voter instead.
 func (c *Cluster) WaitReady(ctx context.Context) error {
+	voters := len(Nodes)
+	if len(c.opts.Members) == 2 {
+		voters = 1
+	}
 	return c.waitUntil(ctx, "the cluster is ready", func() (bool, string) {
 		st, err := c.Status(ctx)
 		if err != nil {
 			return false, err.Error()
 		}
-		if st.Stale || len(st.Groups) == 0 || st.Quorum.Alive != len(Nodes) {
+		if st.Stale || len(st.Groups) == 0 || st.Quorum.Alive != voters {
 			return false, fmt.Sprintf("stale %v, %d groups, %d voters alive", st.Stale, len(st.Groups), st.Quorum.Alive)
 		}
 		if c.opts.WitnessStore && !isWitnessVoteFree(st) {
@@ -536,8 +547,11 @@ func (c *Cluster) WaitReady(ctx context.Context) error {
 		for _, g := range st.Groups {
 			owners[g.Owner] = true
 		}
+		if voters == 1 && (!owners[st.Quorum.OnlyVoter] || st.Quorum.Pending != "") {
+			return false, fmt.Sprintf("the vote is not on an owner: %+v", st.Quorum)
+		}
 		for _, g := range st.Groups {
-			leaderOwnsAll := g.Owner == st.Leader && len(owners) == 1
+			leaderOwnsAll := voters > 1 && g.Owner == st.Leader && len(owners) == 1
 			if g.State != api.GroupOnline || leaderOwnsAll {
 				return false, fmt.Sprintf("group %s is %s on %s, %s leads", g.Name, g.State, g.Owner, st.Leader)
 			}

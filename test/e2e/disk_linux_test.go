@@ -15,11 +15,14 @@ import (
 	"hacluster/test/lab"
 )
 
-// mountLoopDisks gives each member a data file system that can be frozen. The lab unmounts them.
-func mountLoopDisks(l *lab.Lab) error {
+// mountLoopDisks gives each member a data file system that can be frozen.
+func mountLoopDisks(l *lab.Lab) error { return mountLoopDisksAt(l, "var/lib") }
+
+// mountLoopDisksAt mounts an ext4 file system on a directory of each member. The lab unmounts them.
+func mountLoopDisksAt(l *lab.Lab, dir string) error {
 	for _, node := range members {
-		out, err := exec.Command("sh", "-c", `mkdir -p "$1" && mkfs.ext4 -q "$0" 128M && mount -o loop "$0" "$1"`,
-			l.Node(node).Path("disk"), l.Node(node).Path("var", "lib")).CombinedOutput()
+		out, err := exec.Command("sh", "-c", `mkdir -p "$1" && mkfs.ext4 -q "$0" 256M && mount -o loop "$0" "$1"`,
+			l.Node(node).Path("disk"), l.Node(node).Path(dir)).CombinedOutput()
 		if err != nil {
 			return fmt.Errorf("making a disk for %s: %w: %s", node, err, out)
 		}

@@ -82,7 +82,13 @@ esac
 
 func (f *fixture) startPowerStrip() *powerStrip {
 	f.t.Helper()
-	s := &powerStrip{f: f, dir: filepath.Join(f.Lab.Dir(), "strip"), stop: make(chan struct{})}
+	return f.startPowerStripIn(filepath.Join(f.Lab.Dir(), "strip"))
+}
+
+// startPowerStripIn starts a power strip that executes the requests in a directory.
+func (f *fixture) startPowerStripIn(dir string) *powerStrip {
+	f.t.Helper()
+	s := &powerStrip{f: f, dir: dir, stop: make(chan struct{})}
 	f.must(os.MkdirAll(s.dir, 0o755))
 	f.must(os.WriteFile(s.path("fence_strip"), []byte(fenceAgentScript), 0o755))
 	f.must(os.WriteFile(s.path("job"), fmt.Appendf(nil, jobScript, s.dir), 0o755))

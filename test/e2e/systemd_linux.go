@@ -25,7 +25,7 @@ const (
 // examples/tomcat-two-nodes-witness, unless the options select another example.
 //
 // Options.Service is "tomcat" (default), "apache2", or "test" for a fake Tomcat that starts immediately. The
-// options Name, Members, ExtraGroups and DefaultProbe are not supported, and WitnessStore requires Minimal.
+// options Name, ExtraGroups and DefaultProbe are not supported. Members and WitnessStore require Minimal.
 func StartSystemdCluster(ctx context.Context, base string, o Options) (_ *Cluster, err error) {
 	o.Service = cmp.Or(o.Service, "tomcat")
 	c, err := newCluster(ctx, o)

@@ -42,6 +42,14 @@ func (c *Cluster) serveWitnessStore() error {
 	return nil
 }
 
+// storageAddr returns the address of a machine on the network of the witness store.
+func (c *Cluster) storageAddr(node string) string {
+	if c.opts.StorageNetwork {
+		return c.Lab.Node(node).Addr(1).String()
+	}
+	return c.addr(node)
+}
+
 // setWitnessStore makes the two members use the witness store, and waits until either of them could cast its vote.
 func (c *Cluster) setWitnessStore(ctx context.Context) error {
 	if err := c.waitInitialVoters(ctx); err != nil {
@@ -51,7 +59,7 @@ func (c *Cluster) setWitnessStore(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	url := fmt.Sprintf("http://%s/drill", net.JoinHostPort(c.addr("witness"), witnessStorePort))
+	url := fmt.Sprintf("http://%s/drill", net.JoinHostPort(c.storageAddr("witness"), witnessStorePort))
 	out, err := c.Hactl(ctx, c.nodeNames[0], "witness", "set", url, "--credentials-file", credentials)
 	c.opts.Log("%s: hactl witness set %s\n%s", c.nodeNames[0], url, out)
 	if err != nil {
@@ -89,6 +97,6 @@ func isWitnessVoteFree(st api.Status) bool {
 // setStoreFault makes the witness store mistreat the requests of some members. The zero Fault ends that.
 func (c *Cluster) setStoreFault(fault storetest.Fault, nodes ...string) {
 	for _, node := range nodes {
-		c.store.SetFault(c.addr(node), fault)
+		c.store.SetFault(c.storageAddr(node), fault)
 	}
 }

@@ -20,6 +20,12 @@ func ReplaceSection(file, name, content string) error {
 	return os.WriteFile(file, []byte(head+content+tail), 0o644)
 }
 
+// ReadSection returns the content of a section of a file. See ReplaceSection.
+func ReadSection(file, name string) (string, error) {
+	_, content, _, err := splitAtSection(file, name)
+	return content, err
+}
+
 // CheckSection fails the test unless a section of a file (see ReplaceSection) has the wanted content. If rewrite is
 // true, it updates the section instead.
 func CheckSection(t testing.TB, file, name, want string, rewrite bool) {
