@@ -290,10 +290,15 @@ func (r *topologyRun) applyWith(ctx context.Context, more string) error {
 	return err
 }
 
-// applyChanges commits several configurations that do not affect the service.
+// compareFileConfig returns a change of the configuration that does not affect the service.
+func compareFileConfig(file string) string {
+	return fmt.Sprintf("[[group.files]]\npaths = [%q]\n", file)
+}
+
+// applyChanges commits several configurations.
 func (r *topologyRun) applyChanges() {
-	for i := range 3 {
-		change := fmt.Sprintf("# change %d\n", i)
+	for _, file := range []string{"/etc/hosts", "/etc/issue", "/etc/shells"} {
+		change := compareFileConfig(file)
 		r.must(r.applyWith(r.ctx, change))
 		if !strings.Contains(r.waitSameState().config.Text, change) {
 			r.t.Fatalf("the configuration lacks %q", change)
@@ -367,7 +372,8 @@ func (r *topologyRun) writeDuringDiskFault() {
 	defer cancel()
 
 	// The change cannot be committed if quorum needs the owner's disk.
-	err := r.applyWith(ctx, strings.Repeat("# This text does not fit into the last block of the log.\n", 1000))
+	padding := strings.Repeat("# This text does not fit into the last block of the log.\n", 1000)
+	err := r.applyWith(ctx, compareFileConfig("/etc/hosts")+padding)
 	r.t.Logf("result of a change during the fault: %v", err)
 	<-ctx.Done()
 
