@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"hacluster/internal/catalog"
+	"hacluster/internal/clock"
 	"hacluster/test/lab"
 )
 
@@ -94,8 +95,7 @@ var topologyEvents = []topologyEvent{
 			// A file system cannot be remounted read-only while files are open for writing. The immutable
 			// attribute makes ext4 reject writes to open files, too.
 			dir := r.diskPath(r.first, "var/lib/had")
-			r.runOnHost("chattr", "-R", "+i", dir)
-			r.writeDuringDiskFault()
+			r.holdDiskFault(func() { r.runOnHost("chattr", "-R", "+i", dir) })
 			r.runOnHost("chattr", "-R", "-i", dir)
 		},
 	},
@@ -103,8 +103,7 @@ var topologyEvents = []topologyEvent{
 		name: "disk-full", title: "The owner's disk is full for 48 s",
 		options: Options{Prepare: mountSmallSystemDisks},
 		run: func(r *topologyRun) {
-			r.must(r.Lab.Node(r.first).FillDisk())
-			r.writeDuringDiskFault()
+			r.holdDiskFault(func() { r.must(r.Lab.Node(r.first).FillDisk()) })
 			r.must(r.Lab.Node(r.first).FreeDisk())
 		},
 	},
@@ -290,6 +289,9 @@ func (r *topologyRun) applyWith(ctx context.Context, more string) error {
 	return err
 }
 
+// identicalFiles have the same content on all nodes.
+var identicalFiles = []string{"/etc/hosts", "/etc/issue", "/etc/shells"}
+
 // compareFileConfig returns a change of the configuration that does not affect the service.
 func compareFileConfig(file string) string {
 	return fmt.Sprintf("[[group.files]]\npaths = [%q]\n", file)
@@ -297,7 +299,7 @@ func compareFileConfig(file string) string {
 
 // applyChanges commits several configurations.
 func (r *topologyRun) applyChanges() {
-	for _, file := range []string{"/etc/hosts", "/etc/issue", "/etc/shells"} {
+	for _, file := range identicalFiles {
 		change := compareFileConfig(file)
 		r.must(r.applyWith(r.ctx, change))
 		if !strings.Contains(r.waitSameState().config.Text, change) {
@@ -365,22 +367,29 @@ func (r *topologyRun) runOnHost(name string, args ...string) {
 	}
 }
 
-// writeDuringDiskFault makes the owner write to its Raft log, which an idle cluster would not do. It returns after
-// diskFaultTime, and expects that the owner reports its disk by then.
-func (r *topologyRun) writeDuringDiskFault() {
+// holdDiskFault injects a fault into the owner's disk, and returns after diskFaultTime. An idle cluster does not write
+// to its Raft log, so it applies changes until the owner reports the disk.
+func (r *topologyRun) holdDiskFault(inject func()) {
 	ctx, cancel := context.WithTimeout(r.ctx, diskFaultTime)
 	defer cancel()
-
-	// The change cannot be committed if quorum needs the owner's disk.
-	padding := strings.Repeat("# This text does not fit into the last block of the log.\n", 1000)
-	err := r.applyWith(ctx, compareFileConfig("/etc/hosts")+padding)
-	r.t.Logf("result of a change during the fault: %v", err)
-	<-ctx.Done()
-
-	st, err := r.statusOf(r.ctx, r.first)
-	if !st.HasIncident(catalog.DiskFailing) {
-		r.t.Errorf("%s does not report %s: %v, %v", r.first, catalog.DiskFailing, st.Incidents, err)
+	isReported := func() bool {
+		st, err := r.statusOf(r.ctx, r.first)
+		return err == nil && st.HasIncident(catalog.DiskFailing)
 	}
+
+	padding := strings.Repeat("# This text uses up the space that the log has already allocated.\n", 1000)
+	for i := 0; ctx.Err() == nil && !isReported(); i++ {
+		inject() // This is repeated because journald frees space when the disk is full.
+
+		// The change fails if quorum needs the owner's disk.
+		err := r.applyWith(ctx, compareFileConfig(identicalFiles[i%len(identicalFiles)])+padding)
+		r.t.Logf("result of a change during the fault: %v", err)
+		clock.Sleep(ctx, time.Second)
+	}
+	if !isReported() {
+		r.t.Errorf("%s does not report %s", r.first, catalog.DiskFailing)
+	}
+	<-ctx.Done()
 }
 
 // snapshotDirs are the directories in a snapshot. The journal is left out, so that a failed test can show all of it.
