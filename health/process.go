@@ -2,14 +2,13 @@ package health
 
 import (
 	"errors"
-	"io"
 	"io/fs"
 	"strconv"
 	"strings"
 	"time"
 
-	"hacluster/internal/fsutil"
 	"hacluster/internal/schema"
+	"hacluster/internal/servicefs"
 )
 
 // KindProcess checks whether a process is running.
@@ -66,12 +65,7 @@ func readPID(path string) (int, Observation) {
 
 // readSmallFile reads at most 4 KiB of a regular file.
 func readSmallFile(path string) ([]byte, error) {
-	f, err := fsutil.OpenRegular(path)
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	return io.ReadAll(io.LimitReader(f, 4<<10))
+	return servicefs.FS{}.ReadFile(path, 4<<10)
 }
 
 // parsePID parses the first line of a PID file, which must be a positive number.

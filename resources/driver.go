@@ -59,6 +59,7 @@ type Status struct {
 	// Kill proves that none does.
 	Leftovers  bool
 	PID        int    // main process, 0 when there is none
+	User       string // configured user of a systemd unit; empty if it has none
 	ManualStop bool   // stopped or stopping at the request of an administrator or another program
 	Restarting bool   // with ManualStop: the stop is part of a restart
 	Ineligible string // why this node cannot start the resource; empty if no reason is known

@@ -3,14 +3,13 @@ package resources
 import (
 	"context"
 	"errors"
-	"io"
 	"io/fs"
 	"os"
 	"regexp"
 	"strings"
 
 	"hacluster/internal/catalog"
-	"hacluster/internal/fsutil"
+	"hacluster/internal/servicefs"
 )
 
 // StartChecker is implemented by drivers that can check whether a stopped service has what it needs in order to start.
@@ -26,9 +25,10 @@ type StartCheck struct {
 	Problem catalog.Message
 	// Files lists the files whose change may repair a failed start. They need not exist.
 	Files []string
-	// Command and Env describe how the service is started, if that is known. A driver that wraps another one uses them.
+	// These fields describe how the service is started, if that is known. A driver that wraps another one uses them.
 	Command []string
 	Env     map[string]string
+	User    servicefs.User
 }
 
 // IsProgramMissing reports whether a file is known not to be an executable program on a Unix system.
@@ -41,19 +41,16 @@ func IsProgramMissing(file string) bool {
 }
 
 // ReadScript returns the beginning of a script or of a file with variables, or "" if the file cannot be read.
-func ReadScript(file string) string {
-	f, err := fsutil.OpenRegular(file) // The service's user could have replaced it with a FIFO or a device.
-	if err != nil {
-		return ""
-	}
-	defer f.Close()
-	text, _ := io.ReadAll(io.LimitReader(f, 64<<10))
+func ReadScript(files servicefs.FS, file string) string {
+	text, _ := files.ReadFile(file, 64<<10)
 	return string(text)
 }
 
 // ReadVariables returns the last value that a shell script or an environment file assigns to each variable. It removes
 // quotes, but expands nothing.
-func ReadVariables(file string) map[string]string { return parseVariables(ReadScript(file)) }
+func ReadVariables(files servicefs.FS, file string) map[string]string {
+	return parseVariables(ReadScript(files, file))
+}
 
 var assignmentPattern = regexp.MustCompile(`(?m)^[ \t]*(?:export[ \t]+)?(\w+)=("[^"\n]*"|'[^'\n]*'|[^\s;]*)`)
 

@@ -39,9 +39,10 @@ type driftChecker struct {
 }
 
 // newDriftChecker creates a driftChecker and registers its RPC handlers. onChange is called when its warnings change.
-func newDriftChecker(id identity.Identity, d *members.Directory, net *members.Network, onChange func()) *driftChecker {
+func newDriftChecker(id identity.Identity, d *members.Directory, net *members.Network, services *serviceList,
+	onChange func()) *driftChecker {
 	dc := &driftChecker{id: id, directory: d, links: net.Slow}
-	dc.guard = drift.New(drift.Config{Node: id.Name, OnChange: onChange, Peers: dc})
+	dc.guard = drift.New(drift.Config{Node: id.Name, OnChange: onChange, Peers: dc, FileSystem: services.fileSystem})
 	transport.Handle(&net.Server, filesRPC, dc.handleFiles)
 	transport.Handle(&net.Server, driftRPC, dc.handleDrift)
 	return dc

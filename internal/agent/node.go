@@ -113,6 +113,7 @@ type Node struct {
 	clientNet    *clientNetworkMonitor
 	resolution   *resolutionMonitor
 	drift        *driftChecker
+	services     serviceList
 	leaderless   *controller.LeaderMonitor
 	pauses       *diagnostics.PauseRecorder
 	diagnostics  *diagnostics.Service
@@ -167,6 +168,7 @@ func (n *Node) onConfigChange(st cluster.State, c *config.Cluster) {
 		n.fenceDevices.Configure(c.Fences)
 		n.configureBalancers(*c)
 		n.clientNet.configure(*c)
+		n.services.configure(*c, n.id.Name, n.runners.Spec)
 		n.announcer.Configure(*c)
 	}
 	n.notifier.Configure(c.Receivers) // also on a witness, which may be the last node left

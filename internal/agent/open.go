@@ -199,7 +199,7 @@ func (n *Node) buildMonitors() {
 	n.resolution = &resolutionMonitor{nodeName: n.id.Name, clock: n.clock, log: n.log, state: n.state,
 		vips: n.clientNet.reachableVIPs, ownerMACs: n.queryOwnerMACs, lookup: n.stack.ARP.Lookup, onChange: n.waker.Wake}
 	n.addLoops(n.clientNet.run, n.resolution.run)
-	n.drift = newDriftChecker(n.id, n.directory, n.network, n.waker.Wake)
+	n.drift = newDriftChecker(n.id, n.directory, n.network, &n.services, n.waker.Wake)
 	n.disk = &diskMonitor{dir: n.cfg.DataDir, requiredFile: raft.StoreFile, onChange: n.waker.Wake}
 	n.outside = &outside.Monitor{Node: n.id.Name, State: n.state, HasLease: n.hasLease,
 		IsUnready: n.isPeerNotReady, OnChange: n.waker.Wake}
@@ -419,6 +419,6 @@ func (n *Node) registerHandlers() {
 		func(_ context.Context, from string, l address.ConnList) (struct{}, error) {
 			return struct{}{}, n.vips.tickles.Receive(from, l)
 		})
-	registerLintHandlers(server, n.directory.IsWitness)
+	registerLintHandlers(server, &n.services, n.directory.IsWitness)
 	n.diagnostics.RegisterHandlers(server, n.directory.IsWitness)
 }

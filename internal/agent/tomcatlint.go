@@ -31,9 +31,9 @@ const (
 
 // registerLintHandlers makes s answer the requests of tomcatLinter. A Tomcat may trust requests from its own
 // machine, so a witness must not be able to trigger one.
-func registerLintHandlers(s *transport.Server, isWitness func(node string) bool) {
+func registerLintHandlers(s *transport.Server, services *serviceList, isWitness func(node string) bool) {
 	transport.Handle(s, tomcatFactsRPC, func(ctx context.Context, _ string, _ struct{}) (tomcatlint.Facts, error) {
-		return localTomcatFacts(ctx)
+		return localTomcatFacts(ctx, services)
 	})
 	transport.Handle(s, sessionRPC, func(ctx context.Context, from string,
 		s tomcatlint.Session) (tomcatlint.Session, error) {
@@ -42,15 +42,28 @@ func registerLintHandlers(s *transport.Server, isWitness func(node string) bool)
 		}
 		ctx, cancel := context.WithTimeout(ctx, sessionTimeout)
 		defer cancel()
-		return s.SendTestRequest(ctx)
+		return tryLocalSession(ctx, services, s)
 	})
 }
 
 // localTomcatFacts inspects this node's Tomcats, with the same timeout that a remote caller uses.
-func localTomcatFacts(ctx context.Context) (tomcatlint.Facts, error) {
+func localTomcatFacts(ctx context.Context, services *serviceList) (tomcatlint.Facts, error) {
 	ctx, cancel := context.WithTimeout(ctx, tomcatFactsTimeout)
 	defer cancel()
-	return tomcatlint.CollectFacts(ctx)
+	found, err := services.findProcesses(ctx)
+	if err != nil {
+		return tomcatlint.Facts{}, err
+	}
+	return tomcatlint.CollectFacts(ctx, found)
+}
+
+// tryLocalSession sends a test request to one of this node's Tomcats.
+func tryLocalSession(ctx context.Context, services *serviceList, s tomcatlint.Session) (tomcatlint.Session, error) {
+	found, err := services.findProcesses(ctx)
+	if err != nil {
+		return s, err
+	}
+	return s.SendTestRequest(ctx, found)
 }
 
 // witnessFacts is the only part of tomcatlint.Facts that is decoded from a witness. A stolen witness could
@@ -71,6 +84,7 @@ type tomcatLinter struct {
 	directory nodeDirectory
 	links     *transport.Client
 	balancers *balancer.Manager
+	services  *serviceList
 }
 
 // lint returns the findings for all nodes.
@@ -109,7 +123,7 @@ func (l tomcatLinter) lint(ctx context.Context) []tomcatlint.Finding {
 // queryFacts returns the facts about a node's Tomcats and clock.
 func (l tomcatLinter) queryFacts(ctx context.Context, node string) (tomcatlint.Facts, error) {
 	if node == l.node {
-		return localTomcatFacts(ctx)
+		return localTomcatFacts(ctx, l.services)
 	}
 	if l.directory.IsWitness(node) {
 		rpc := transport.Method[struct{}, witnessFacts]{Name: tomcatFactsRPC.Name}
@@ -122,7 +136,7 @@ func (l tomcatLinter) queryFacts(ctx context.Context, node string) (tomcatlint.F
 // trySession makes a node send a test request to its own Tomcat.
 func (l tomcatLinter) trySession(ctx context.Context, node string, s tomcatlint.Session) (tomcatlint.Session, error) {
 	if node == l.node {
-		return s.SendTestRequest(ctx)
+		return tryLocalSession(ctx, l.services, s)
 	}
 	return transport.Call(ctx, l.links, node, sessionRPC, s, sessionTimeout)
 }

@@ -109,7 +109,7 @@ func linksTo(t *testing.T, s *transport.Server, from string) *transport.Client {
 // A Tomcat may trust requests from its own machine.
 func TestWitnessCannotRequestSessionCheck(t *testing.T) {
 	s := &transport.Server{}
-	registerLintHandlers(s, isWitness)
+	registerLintHandlers(s, &serviceList{}, isWitness)
 	l := linksTo(t, s, "w")
 	_, err := transport.Call(t.Context(), l, "n1", sessionRPC, tomcatlint.Session{Page: "/manager"}, time.Minute)
 	if err == nil || !strings.Contains(err.Error(), "witness") {
@@ -122,7 +122,7 @@ func TestWitnessCannotQueryFiles(t *testing.T) {
 	for from, refused := range map[string]bool{"n2": false, "w": true} {
 		n := &members.Network{}
 		newDriftChecker(identity.Identity{Name: "n1"},
-			&members.Directory{Guests: onlyGuest("n2")}, n, func() {})
+			&members.Directory{Guests: onlyGuest("n2")}, n, &serviceList{}, func() {})
 		_, err := transport.Call(t.Context(), linksTo(t, &n.Server, from), "n1", filesRPC, drift.Request{}, time.Minute)
 		if (err != nil) != refused || refused && !strings.Contains(err.Error(), "witness") {
 			t.Errorf("%s: %v", from, err)

@@ -14,6 +14,7 @@ import (
 	"hacluster/internal/clock"
 	"hacluster/internal/fsutil"
 	"hacluster/internal/incident"
+	"hacluster/internal/servicefs"
 )
 
 const (
@@ -49,9 +50,11 @@ type Peers interface {
 
 // Config configures a Detector. All fields are required.
 type Config struct {
-	Node     string
-	Peers    Peers
-	OnChange func() // Called when the result of Conditions has changed.
+	Node  string
+	Peers Peers
+	// FileSystem returns the access to the files of a group, which depends on the users of its services.
+	FileSystem func(ctx context.Context, group string) (servicefs.FS, error)
+	OnChange   func() // Called when the result of Conditions has changed.
 }
 
 // Detector compares this node's files with those on each group's owner.
@@ -244,34 +247,47 @@ func (det *Detector) HandleRequest(ctx context.Context, req Request) Response {
 func (det *Detector) readChecksums(ctx context.Context, group string) Checksums {
 	wait, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
-	files, r := det.lookupGroup(group)
+	selected, r := det.lookupGroup(group)
 	if r == nil {
 		return Checksums{}
 	}
-	return r.read(ctx, wait, files)
+	files, err := det.cfg.FileSystem(wait, group)
+	if err != nil {
+		return Checksums{Error: err.Error()}
+	}
+	return r.read(ctx, wait, files, selected)
 }
 
 // readEntries returns the entries of a file, or nil if it is not text or cannot be read now.
 func (det *Detector) readEntries(ctx context.Context, group, file string) []Entry {
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
-	_, r := det.lookupGroup(group)
+	selected, r := det.lookupGroup(group)
 	if r == nil {
 		return nil
 	}
+	files, err := det.cfg.FileSystem(ctx, group)
+	if err != nil {
+		return nil
+	}
+	var merged Files
+	for _, f := range selected {
+		merged.Paths = append(merged.Paths, f.Paths...)
+	}
+
 	all, _ := fsutil.RunGuarded(ctx, r.guard, func() (all []Entry) {
-		resolved, err := filepath.EvalSymlinks(file)
+		text, private, err := readText(merged.fileSystem(files), file)
 		if err != nil {
 			return nil
 		}
 		// Let the link's target determine the format. If a private key were parsed as properties, its lines would be
 		// disclosed as property names.
 		if isProperties(file) {
-			file = resolved
+			if file, err = filepath.EvalSymlinks(file); err != nil {
+				return nil
+			}
 		}
-		if text, private, err := readText(resolved); err == nil {
-			all, _ = parseEntries(file, text, private)
-		}
+		all, _ = parseEntries(file, text, private)
 		return all
 	})
 	return all

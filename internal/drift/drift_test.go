@@ -12,9 +12,10 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/incident/incidenttest"
-
 	"github.com/google/go-cmp/cmp"
+
+	"hacluster/internal/incident/incidenttest"
+	"hacluster/internal/servicefs"
 )
 
 const serverXML = `<?xml version="1.0" encoding="ISO-8859-1"?>
@@ -79,7 +80,8 @@ func newPair(t *testing.T, files Files) (n1, n2 *node) {
 			here.Paths = append(here.Paths, filepath.Join(n.dir, p))
 		}
 		n.peers = nodes
-		n.detector = New(Config{Node: name, Peers: n, OnChange: func() {}})
+		n.detector = New(Config{Node: name, Peers: n, OnChange: func() {},
+			FileSystem: func(context.Context, string) (servicefs.FS, error) { return servicefs.FS{}, nil }})
 		n.detector.Configure(map[string][]Files{"idm": {here}})
 		n.write(t, "conf/server.xml", strings.NewReplacer("PORT", "8009", "ROUTE", name, "SECRET", "x").Replace(serverXML))
 		n.write(t, "conf/idm.properties", "# of "+name+"\ndb.url = jdbc:db\ndb.password=x\nnode="+name+"\n")

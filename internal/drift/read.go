@@ -14,11 +14,11 @@ import (
 	"path/filepath"
 	"runtime"
 	"slices"
-	"strings"
 	"time"
 
 	"hacluster/internal/clock"
 	"hacluster/internal/fsutil"
+	"hacluster/internal/servicefs"
 )
 
 // Checksums summarizes the files of one group on one node.
@@ -54,11 +54,14 @@ type reader struct {
 
 // read returns the checksums, or an Error once wait ends. Reading continues until ctx ends and fills the
 // cache for the next call.
-func (r *reader) read(ctx, wait context.Context, all []Files) Checksums {
+func (r *reader) read(ctx, wait context.Context, files servicefs.FS, all []Files) Checksums {
 	sums, err := fsutil.RunGuarded(wait, r.guard, func() Checksums {
-		sums, err := r.checksumFiles(ctx, all)
+		sums, err := r.checksumFiles(ctx, files, all)
 		if err != nil {
 			sums.Error = err.Error()
+		}
+		if errors.Is(err, fs.ErrPermission) {
+			sums.Error += ". Allow the service to read the file, or list the file in `exclude`"
 		}
 		return sums
 	})
@@ -69,21 +72,22 @@ func (r *reader) read(ctx, wait context.Context, all []Files) Checksums {
 }
 
 // checksumFiles computes the checksums of all files, and evicts vanished files from the cache.
-func (r *reader) checksumFiles(ctx context.Context, all []Files) (Checksums, error) {
+func (r *reader) checksumFiles(ctx context.Context, files servicefs.FS, all []Files) (Checksums, error) {
 	if r.cache == nil {
 		r.cache = map[string]fileDigest{}
 	}
 	out := Checksums{Files: map[string]string{}, PerNode: map[string]string{}}
 	for _, f := range all {
-		paths, err := f.list(ctx)
+		files := f.fileSystem(files)
+		found, err := f.list(ctx, files)
 		if err != nil {
 			return out, err
 		}
-		for _, p := range paths {
+		for _, p := range slices.Sorted(maps.Keys(found)) {
 			if len(out.Files) >= maxFiles {
 				return out, errTooManyFiles
 			}
-			c, err := r.cachedDigest(ctx, p, f.Differ)
+			c, err := r.cachedDigest(ctx, files, p, found[p], f.Differ)
 			if err != nil {
 				return out, err
 			}
@@ -96,19 +100,15 @@ func (r *reader) checksumFiles(ctx context.Context, all []Files) (Checksums, err
 }
 
 // cachedDigest returns the digest of a file, and reads the file only if its metadata has changed.
-func (r *reader) cachedDigest(ctx context.Context, path string, differ []Selector) (fileDigest, error) {
-	info, err := os.Stat(path)
-	if err != nil {
-		// Windows reports an unmatched pattern as an invalid name instead of a missing file.
-		if errors.Is(err, fs.ErrNotExist) || strings.ContainsAny(path, "*?") {
-			return fileDigest{sum: absent}, nil
-		}
-		return fileDigest{}, err
+func (r *reader) cachedDigest(ctx context.Context, files servicefs.FS, path string, info fs.FileInfo,
+	differ []Selector) (fileDigest, error) {
+	if info == nil {
+		return fileDigest{sum: absent}, nil
 	}
 	if cached, ok := r.cache[path]; ok && cached.isCurrent(info) {
 		return cached, nil
 	}
-	digest, err := digestFile(ctx, path, info, differ)
+	digest, err := digestFile(ctx, files, path, info, differ)
 	if errors.Is(err, fs.ErrNotExist) { // The file was just removed, perhaps by a deployment.
 		return fileDigest{sum: absent}, nil
 	}
@@ -126,72 +126,100 @@ func (d fileDigest) isCurrent(info fs.FileInfo) bool {
 var errTooManyFiles = fmt.Errorf("more than %d files are selected for comparison. Select fewer files, or exclude some "+
 	"with `exclude`", maxFiles)
 
-// list expands Paths to a sorted list of files. A path that does not exist is included, so that it can be reported.
-// So is a pattern whose directory does not exist.
-func (f Files) list(ctx context.Context) ([]string, error) {
-	l := &fileLister{files: f}
+// fileSystem returns the access to the files. On Windows, links must stay within the configured directories.
+func (f Files) fileSystem(files servicefs.FS) servicefs.FS {
+	var dirs []string
+	for _, path := range f.Paths {
+		for servicefs.IsPattern(path) && path != filepath.Dir(path) {
+			path = filepath.Dir(path)
+		}
+		if info, err := os.Lstat(path); err != nil || info.Mode().IsRegular() {
+			path = filepath.Dir(path)
+		}
+		dirs = append(dirs, path)
+	}
+	return files.Within(dirs...)
+}
+
+// list expands Paths and describes each file. A path that does not exist is included with a nil value, so that it can be
+// reported. So is a pattern whose directory does not exist.
+func (f Files) list(ctx context.Context, files servicefs.FS) (map[string]fs.FileInfo, error) {
+	l := &fileLister{selection: f, files: files, found: map[string]fs.FileInfo{}}
 	for _, path := range f.Paths {
 		roots := []string{path}
-		if strings.ContainsAny(path, `*?[`) {
-			matches, err := filepath.Glob(path)
+		if servicefs.IsPattern(path) {
+			matches, err := files.Glob(path)
 			if err != nil {
 				return nil, fmt.Errorf("%s: %w", path, err)
 			}
 			roots = slices.DeleteFunc(matches, func(match string) bool { return f.isExcluded(filepath.Base(match)) })
-			if dirs, _ := filepath.Glob(filepath.Dir(path)); len(dirs) == 0 {
-				l.paths = append(l.paths, path)
+			if dirs, err := files.Glob(filepath.Dir(path)); err == nil && len(dirs) == 0 {
+				l.found[path] = nil
 			}
 		}
+
 		for _, root := range roots {
-			if err := l.addTree(ctx, root); err != nil {
+			info, err := files.Stat(root)
+			if servicefs.IsMissing(err) {
+				l.found[root] = nil
+				continue
+			}
+			if err != nil {
+				return nil, err
+			}
+			if err := l.addTree(ctx, root, ".", info); err != nil {
 				return nil, err
 			}
 		}
 	}
-	slices.Sort(l.paths)
-	return slices.Compact(l.paths), nil
+	return l.found, nil
 }
 
-// fileLister collects paths from several directory trees under a common limit.
+// fileLister collects files from several directory trees under a common limit.
 type fileLister struct {
-	files   Files
-	paths   []string
-	visited int // Includes directories and excluded files.
+	selection Files
+	files     servicefs.FS
+	found     map[string]fs.FileInfo
+	visited   int // Includes directories and excluded files.
 }
 
-// addTree adds the regular files at or below root, or root itself if it does not exist.
-func (l *fileLister) addTree(ctx context.Context, root string) error {
-	resolved, err := filepath.EvalSymlinks(root)
-	if errors.Is(err, fs.ErrNotExist) {
-		l.paths = append(l.paths, root)
+// addTree adds the regular files at or below the entry relPath of root. It follows links only to files.
+func (l *fileLister) addTree(ctx context.Context, root, relPath string, info fs.FileInfo) error {
+	path := filepath.Join(root, relPath)
+	l.visited++
+	switch {
+	case ctx.Err() != nil:
+		return ctx.Err()
+	case len(l.found) > maxFiles, l.visited > maxVisited:
+		return errTooManyFiles
+	case relPath != "." && l.selection.isExcluded(relPath):
+		return nil
+	}
+
+	var entries []fs.FileInfo
+	var err error
+	switch {
+	case info.IsDir():
+		entries, err = l.files.ReadDir(path)
+	case info.Mode()&fs.ModeSymlink != 0:
+		info, err = l.files.Stat(path)
+	}
+	if servicefs.IsMissing(err) { // The link is broken, or the entry was removed during the walk.
 		return nil
 	}
 	if err != nil {
 		return err
 	}
-	return filepath.WalkDir(resolved, func(path string, d fs.DirEntry, err error) error {
-		relPath, _ := filepath.Rel(resolved, path)
-		excluded := relPath != "." && l.files.isExcluded(relPath)
-		l.visited++
-		switch {
-		case ctx.Err() != nil:
-			return ctx.Err()
-		case len(l.paths) > maxFiles, l.visited > maxVisited:
-			return errTooManyFiles
-		case errors.Is(err, fs.ErrNotExist): // The entry was removed during the walk.
-			return nil
-		case err != nil:
+
+	if info.Mode().IsRegular() {
+		l.found[path] = info
+	}
+	for _, e := range entries {
+		if err := l.addTree(ctx, root, filepath.Join(relPath, e.Name()), e); err != nil {
 			return err
-		case excluded && d.IsDir():
-			return fs.SkipDir
-		case excluded, d.IsDir():
-			return nil
 		}
-		if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() { // Stat follows symbolic links.
-			l.paths = append(l.paths, filepath.Join(root, relPath))
-		}
-		return nil
-	})
+	}
+	return nil
 }
 
 // isExcluded reports whether an Except pattern matches the relative path or its last element.
@@ -205,8 +233,8 @@ func (f Files) isExcluded(relPath string) bool {
 
 // readText reads up to maxTextBytes+1 bytes of a file. private is true unless the file is known to be
 // world-readable.
-func readText(name string) (text []byte, private bool, err error) {
-	f, err := fsutil.OpenRegular(name)
+func readText(files servicefs.FS, name string) (text []byte, private bool, err error) {
+	f, err := files.Open(name)
 	if err != nil {
 		return nil, true, err
 	}
@@ -216,8 +244,7 @@ func readText(name string) (text []byte, private bool, err error) {
 		return nil, true, err
 	}
 	text, err = io.ReadAll(io.LimitReader(f, maxTextBytes+1))
-	// The mode is meaningless on Windows, and for files in /proc, which report a size of zero.
-	modeUnreliable := runtime.GOOS == "windows" || int64(len(text)) > info.Size()
+	modeUnreliable := runtime.GOOS == "windows"
 	return text, modeUnreliable || !isWorldReadable(name, info), err
 }
 
@@ -244,13 +271,14 @@ func isWorldReadable(name string, opened fs.FileInfo) bool {
 }
 
 // digestFile computes the digest of a file by a method that depends on its size.
-func digestFile(ctx context.Context, name string, info fs.FileInfo, differ []Selector) (d fileDigest, err error) {
+func digestFile(ctx context.Context, files servicefs.FS, name string, info fs.FileInfo,
+	differ []Selector) (d fileDigest, err error) {
 	d = fileDigest{size: info.Size(), modTime: info.ModTime(), changeTime: changeTime(info)}
 	switch {
 	case info.Size() <= maxTextBytes:
-		d.sum, d.perNode, err = hashSmallFile(name, differ)
+		d.sum, d.perNode, err = hashSmallFile(files, name, differ)
 	case info.Size() <= maxHashedBytes:
-		d.sum, err = hashLargeFile(ctx, name)
+		d.sum, err = hashLargeFile(ctx, files, name)
 	default:
 		d.sum = fmt.Sprint("size ", info.Size())
 	}
@@ -259,8 +287,8 @@ func digestFile(ctx context.Context, name string, info fs.FileInfo, differ []Sel
 
 // hashSmallFile hashes the entries of a text file, or the bytes of a binary file. Entries selected by differ are
 // left out of sum and returned in perNode.
-func hashSmallFile(name string, differ []Selector) (sum string, perNode map[string]string, err error) {
-	text, _, err := readText(name)
+func hashSmallFile(files servicefs.FS, name string, differ []Selector) (sum string, perNode map[string]string, err error) {
+	text, _, err := readText(files, name)
 	if err != nil {
 		return "", nil, err
 	}
@@ -281,8 +309,8 @@ func hashSmallFile(name string, differ []Selector) (sum string, perNode map[stri
 }
 
 // hashLargeFile hashes a file in chunks, and sleeps between them to leave CPU time to the service.
-func hashLargeFile(ctx context.Context, name string) (string, error) {
-	f, err := fsutil.OpenRegular(name)
+func hashLargeFile(ctx context.Context, files servicefs.FS, name string) (string, error) {
+	f, err := files.Open(name)
 	if err != nil {
 		return "", err
 	}

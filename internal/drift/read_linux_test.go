@@ -5,6 +5,8 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"hacluster/internal/servicefs"
 )
 
 func TestFileInRestrictedDirectoryIsPrivate(t *testing.T) {
@@ -16,9 +18,12 @@ func TestFileInRestrictedDirectoryIsPrivate(t *testing.T) {
 		os.Symlink("/proc/self/maps", at("memory"))); err != nil {
 		t.Fatal(err)
 	}
-	for name, want := range map[string]bool{"closed/open/key": true, "link": true, "memory": true, "text": false,
+	if _, _, err := readText(servicefs.FS{}, at("memory")); err == nil {
+		t.Error("a file in /proc was read")
+	}
+	for name, want := range map[string]bool{"closed/open/key": true, "link": true, "text": false,
 		"alias": false} {
-		if _, private, err := readText(at(name)); err != nil || private != want {
+		if _, private, err := readText(servicefs.FS{}, at(name)); err != nil || private != want {
 			t.Errorf("%s is private: %v, %v", name, private, err)
 		}
 	}

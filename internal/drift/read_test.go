@@ -15,6 +15,7 @@ import (
 
 	"hacluster/internal/fsutil"
 	"hacluster/internal/incident/incidenttest"
+	"hacluster/internal/servicefs"
 )
 
 // A read from a dead network file system cannot be interrupted. It must block neither the agent's shutdown
@@ -121,7 +122,7 @@ func TestListStopsOnCancel(t *testing.T) {
 	_, standby := newPair(t, testFiles)
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if _, err := (Files{Paths: []string{standby.dir}}).list(ctx); err == nil {
+	if _, err := (Files{Paths: []string{standby.dir}}).list(ctx, servicefs.FS{}); err == nil {
 		t.Error("list ignored the canceled context")
 	}
 }

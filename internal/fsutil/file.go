@@ -47,8 +47,8 @@ func OpenFile(name string, flag int, perm os.FileMode) (f *os.File, err error) {
 }
 
 // OpenRegular is like os.Open, but retries while the file is in use and fails unless it is a regular file.
-// Use it for files that a service can replace: opening a named pipe blocks forever, and opening a watchdog
-// device arms it.
+// Opening a named pipe would block forever, and opening a watchdog device would arm it. On Linux it also refuses the
+// links of other users. Use it for configured paths, and package servicefs for the files of a known service.
 func OpenRegular(name string) (f *os.File, err error) {
 	err = retryWhileInUse(func() error {
 		f, err = openRegular(name)
@@ -67,3 +67,12 @@ func checkRegular(f *os.File) error {
 
 // Remove is like os.Remove, but retries while the file is in use.
 func Remove(name string) error { return retryWhileInUse(func() error { return os.Remove(name) }) }
+
+// OpenIn is like root.Open, but retries while the file is in use.
+func OpenIn(root *os.Root, name string) (f *os.File, err error) {
+	err = retryWhileInUse(func() error {
+		f, err = root.Open(name)
+		return err
+	})
+	return f, err
+}

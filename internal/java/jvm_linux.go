@@ -5,19 +5,18 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/prometheus/procfs"
 	"golang.org/x/sys/unix"
 
 	"hacluster/internal/proc"
+	"hacluster/internal/servicefs"
 )
 
 // JVM is a running HotSpot process. This package speaks the attach protocol itself instead of running jcmd,
@@ -26,11 +25,13 @@ import (
 type JVM struct {
 	proc.ID
 	namespacePID string // PID of the process in its own PID namespace
-	root         string // path to the root directory of the process
+	tmp          string // directory of the attach socket, as the process sees it
+	files        servicefs.FS
 }
 
-// FindJVM returns the first of the processes that is a JVM and handles SIGQUIT, or nil if there is none.
-func FindJVM(pids []int) *JVM {
+// FindJVM returns the first of the processes that is a JVM and handles SIGQUIT, or nil if there is none. user is the
+// configured user of their service.
+func FindJVM(pids []int, user string) *JVM {
 	for _, pid := range pids {
 		p, err := procfs.NewProc(pid)
 		if err != nil || !hasLoadedHotSpot(p) {
@@ -42,7 +43,11 @@ func FindJVM(pids []int) *JVM {
 		if err != nil || !catchesSignal(string(status), unix.SIGQUIT) {
 			continue
 		}
-		return &JVM{ID: id, namespacePID: strconv.Itoa(innermostPID(p)), root: dir + "/root"}
+		files, err := servicefs.ForProcess(pid, user)
+		if err != nil {
+			continue
+		}
+		return &JVM{ID: id, namespacePID: strconv.Itoa(innermostPID(p)), tmp: "/tmp", files: files}
 	}
 	return nil
 }
@@ -86,13 +91,13 @@ func (j *JVM) Execute(ctx context.Context, command ...string) (string, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
-	path := filepath.Join(j.root, "tmp/.java_pid"+j.namespacePID)
-	conn, err := new(net.Dialer).DialContext(ctx, "unix", path)
+	path := filepath.Join(j.tmp, ".java_pid"+j.namespacePID)
+	conn, err := j.files.Dial(path)
 	if err != nil {
 		if err := j.startAttachListener(ctx, path); err != nil {
 			return "", err
 		}
-		if conn, err = new(net.Dialer).DialContext(ctx, "unix", path); err != nil {
+		if conn, err = j.files.Dial(path); err != nil {
 			return "", fmt.Errorf("querying the JVM: %w", err)
 		}
 	}
@@ -125,7 +130,7 @@ func (j *JVM) startAttachListener(ctx context.Context, path string) error {
 		return fmt.Errorf("querying the JVM: %w", err)
 	}
 	for {
-		if _, err := os.Stat(path); err == nil {
+		if _, err := j.files.Stat(path); err == nil {
 			return nil
 		}
 		select {
@@ -139,38 +144,11 @@ func (j *JVM) startAttachListener(ctx context.Context, path string) error {
 	}
 }
 
-// createAttachFile creates the file that asks the JVM to open its socket. The JVM's user may have pointed
-// /tmp at a directory that only root can write to, so the file is created only where that user could create
-// it. remove is never nil.
+// createAttachFile creates the file that asks the JVM to open its socket. remove is never nil.
 func (j *JVM) createAttachFile() (remove func(), err error) {
-	var owner unix.Stat_t
-	if err := unix.Stat(filepath.Dir(j.root), &owner); err != nil {
+	name := filepath.Join(j.tmp, ".attach_pid"+j.namespacePID)
+	if err := j.files.Create(name); err != nil {
 		return func() {}, err
 	}
-	dir, err := os.OpenRoot(filepath.Join(j.root, "tmp"))
-	if err != nil {
-		return func() {}, err
-	}
-	info, err := dir.Stat(".")
-	if err == nil && !canWrite(owner.Uid, owner.Gid, info.Sys().(*syscall.Stat_t)) {
-		err = fmt.Errorf("the user of the JVM cannot write to %s", dir.Name())
-	}
-	if err != nil {
-		return func() { dir.Close() }, err
-	}
-	name := ".attach_pid" + j.namespacePID
-	f, err := dir.OpenFile(name, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
-	if err != nil {
-		return func() { dir.Close() }, err
-	}
-	// The JVM ignores an attach file that belongs to another user.
-	err = errors.Join(f.Chown(int(owner.Uid), int(owner.Gid)), f.Close())
-	return func() { _ = dir.Remove(name); dir.Close() }, err
-}
-
-// canWrite reports whether a user owns a directory or has write permission for it.
-func canWrite(uid, gid uint32, dir *syscall.Stat_t) bool {
-	worldWritable := dir.Mode&0o002 != 0
-	groupWritable := dir.Gid == gid && dir.Mode&0o020 != 0
-	return dir.Uid == uid || worldWritable || groupWritable
+	return func() { _ = j.files.Remove(name) }, nil
 }

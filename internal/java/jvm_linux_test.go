@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"hacluster/internal/proc"
+	"hacluster/internal/servicefs"
 )
 
 // SIGQUIT kills a process that has no handler for it, such as a JVM with -Xrs.
@@ -29,7 +30,7 @@ func TestFindJVMRequiresSIGQUITHandler(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = other.Process.Kill(); _ = other.Wait() }()
-	if j := FindJVM([]int{other.Process.Pid, os.Getpid()}); j != nil {
+	if j := FindJVM([]int{other.Process.Pid, os.Getpid()}, ""); j != nil {
 		t.Errorf("%+v is no JVM", j)
 	}
 }
@@ -70,7 +71,11 @@ func fakeJVM(t *testing.T, answer string, onHang func()) *JVM {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &JVM{ID: me, namespacePID: "7", root: root}
+	files, err := servicefs.ForProcess(me.PID, "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return &JVM{ID: me, namespacePID: "7", tmp: filepath.Join(root, "tmp"), files: files}
 }
 
 func TestAttachProtocol(t *testing.T) {

@@ -12,7 +12,7 @@ import (
 type JVM struct{}
 
 // FindJVM returns nil.
-func FindJVM([]int) *JVM { return nil }
+func FindJVM([]int, string) *JVM { return nil }
 
 // Execute returns errors.ErrUnsupported.
 func (j *JVM) Execute(context.Context, ...string) (string, error) { return "", errors.ErrUnsupported }

@@ -9,7 +9,6 @@ import (
 	"maps"
 	"net/netip"
 	"os/exec"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -40,15 +39,16 @@ func Inspect(ctx context.Context, unit string) (Service, error) {
 	if s.Listeners, err = listenersOf(processes); err != nil {
 		return s, fmt.Errorf("listing the ports of %s: %w", s.Unit, err)
 	}
-	tomcat, isTomcat := tomcatlint.ReadTomcat(processes)
+	service := tomcatlint.Service{User: properties["User"]}
+	for _, p := range processes {
+		service.PIDs = append(service.PIDs, p.PID)
+	}
+	tomcat, isTomcat := tomcatlint.ReadTomcat(service)
 	if !isTomcat {
 		return s, nil
 	}
 	s.Tomcat = &tomcat
-	pattern := filepath.Join(tomcat.AppBase, "*.war")
-	if wars, _ := filepath.Glob(pattern); len(wars) > 0 && filepath.IsAbs(pattern) {
-		s.WARs = pattern
-	}
+	s.WARs = tomcat.WARs
 	isListening := func(c tomcatlint.Connector) bool { return s.IsListening(c.Port) }
 	if len(s.Tomcat.Connectors) > 0 && !slices.ContainsFunc(s.Tomcat.Connectors, isListening) {
 		return s, ErrNotListening
@@ -58,7 +58,7 @@ func Inspect(ctx context.Context, unit string) (Service, error) {
 
 // showUnit returns the properties of a unit that Inspect needs.
 func showUnit(ctx context.Context, unit string) (map[string]string, error) {
-	out, err := exec.CommandContext(ctx, "systemctl", "show", "--property=Id,LoadState,ActiveState,ControlGroup", "--",
+	out, err := exec.CommandContext(ctx, "systemctl", "show", "--property=Id,LoadState,ActiveState,ControlGroup,User", "--",
 		unit).CombinedOutput()
 	if errors.Is(err, exec.ErrNotFound) {
 		return nil, errors.ErrUnsupported

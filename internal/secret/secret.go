@@ -5,8 +5,9 @@ package secret
 
 import (
 	"fmt"
-	"os"
 	"strings"
+
+	"hacluster/internal/fsutil"
 )
 
 // maxFileSize is the number of bytes that Read considers.
@@ -16,17 +17,14 @@ const maxFileSize = 16 << 10
 // except on Windows, if the file is accessible to all users.
 func Read(path string) (string, error) {
 	path = localPath(path)
-	f, err := os.Open(path)
+	f, err := fsutil.OpenRegular(path)
 	if err != nil {
 		return "", err
 	}
 	defer f.Close()
 	info, err := f.Stat()
-	switch {
-	case err != nil:
+	if err != nil {
 		return "", err
-	case !info.Mode().IsRegular():
-		return "", fmt.Errorf("%s is not a regular file", path)
 	}
 	if err := checkPermissions(info, path); err != nil {
 		return "", err

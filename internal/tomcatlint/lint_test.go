@@ -131,8 +131,8 @@ func TestHungReadTimesOut(t *testing.T) {
 	defer func() { <-readGuard }()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 	defer cancel()
-	_, looked := CollectFacts(ctx)
-	_, tried := Session{}.SendTestRequest(ctx)
+	_, looked := CollectFacts(ctx, nil)
+	_, tried := Session{}.SendTestRequest(ctx, nil)
 	if !errors.Is(looked, fsutil.ErrTimeout) || !errors.Is(tried, fsutil.ErrTimeout) {
 		t.Errorf("errors = %v and %v, want ErrTimeout twice", looked, tried)
 	}
@@ -153,8 +153,9 @@ func TestReadConfig(t *testing.T) {
 		}
 	}
 	got := process{options: []string{"java", "-Dcatalina.base=" + base, "-Dnode=old"}}.readConfig(nil)
-	want := Tomcat{Base: base, Route: "tomcat1", AppBase: filepath.Join(base, "webapps"), ReplicatesSessions: true, Connectors: []Connector{{Port: 8081},
-		{Port: 8009, Address: "127.0.0.1", AJP: true, HasSecret: true, SecretHash: shortHash("well")}},
+	want := Tomcat{Base: base, Route: "tomcat1", WARs: filepath.Join(base, "webapps", "*.war"), ReplicatesSessions: true,
+		Connectors: []Connector{{Port: 8081},
+			{Port: 8009, Address: "127.0.0.1", AJP: true, HasSecret: true, SecretHash: shortHash("well")}},
 		Apps: []App{{Path: "/"}, {Path: "/idm/ui", Distributable: true}, {Path: "/op", Packed: true}}}
 	if fmt.Sprint(got) != fmt.Sprint(want) {
 		t.Errorf("read\n%+v, want\n%+v", got, want)

@@ -11,33 +11,35 @@ import (
 	"github.com/prometheus/procfs"
 
 	"hacluster/internal/proc"
+	"hacluster/internal/servicefs"
 )
 
-// findTomcats returns the Tomcat processes of all users. It skips those in another network namespace, whose
+// findTomcats returns the Tomcat processes of the services. It skips those in another network namespace, whose
 // configured ports are not this machine's. Processes with more listening sockets come first, because a launcher such
 // as jsvc has the same command line as the Tomcat that it starts.
-func findTomcats() (all []process) {
-	procs, _ := procfs.AllProcs()
-	for _, p := range procs {
-		if tomcat, ok := asTomcat(p); ok && proc.SharesNetwork(p.PID) {
-			all = append(all, tomcat)
+func findTomcats(services []Service) (all []process) {
+	for _, s := range services {
+		for _, pid := range s.PIDs {
+			if tomcat, ok := asTomcat(pid, s.User); ok && proc.SharesNetwork(pid) {
+				all = append(all, tomcat)
+			}
 		}
 	}
-	sortByListeners(all)
+	slices.SortStableFunc(all, func(a, b process) int { return cmp.Compare(len(b.listeners), len(a.listeners)) })
 	return all
 }
 
-func sortByListeners(all []process) {
-	slices.SortStableFunc(all, func(a, b process) int { return cmp.Compare(len(b.listeners), len(a.listeners)) })
-}
-
-// asTomcat returns false if p is not a Tomcat.
-func asTomcat(p procfs.Proc) (process, bool) {
+// asTomcat returns false if a process is not a Tomcat of the configured user.
+func asTomcat(pid int, user string) (process, bool) {
+	p, err := procfs.NewProc(pid)
+	if err != nil {
+		return process{}, false
+	}
 	options, _ := p.CmdLine() // It is empty if the process is a kernel thread or has exited.
 	if len(options) == 0 || !isJavaLauncher(options[0]) {
 		return process{}, false
 	}
-	tomcat := process{root: fmt.Sprintf("/proc/%d/root", p.PID), options: options}
+	tomcat := process{options: options}
 	tomcat.dir, _ = p.Cwd()
 	if variables, err := p.Environ(); err == nil {
 		tomcat.environment = map[string]string{}
@@ -49,6 +51,9 @@ func asTomcat(p procfs.Proc) (process, bool) {
 	if tomcat.base() == "" {
 		return process{}, false
 	}
+	if tomcat.files, err = servicefs.ForProcess(pid, user); err != nil {
+		return process{}, false
+	}
 	if stat, err := p.Stat(); err == nil {
 		if seconds, err := stat.StartTime(); err == nil {
 			tomcat.started = time.Unix(int64(seconds), 0)
@@ -56,7 +61,7 @@ func asTomcat(p procfs.Proc) (process, bool) {
 	}
 	files := proc.OpenFiles(p.PID)
 	listeners, err := proc.Listeners()
-	tomcat.listenersKnown = err == nil && slices.ContainsFunc(files, func(target string) bool { return target != "" })
+	tomcat.listenersKnown = err == nil
 	for _, l := range listeners {
 		if slices.Contains(files, fmt.Sprintf("socket:[%d]", l.Inode)) {
 			tomcat.listeners = append(tomcat.listeners, l.Address)
@@ -70,17 +75,11 @@ func isJavaLauncher(program string) bool {
 	return strings.HasSuffix(program, "java") || strings.HasPrefix(filepath.Base(program), "jsvc")
 }
 
-// ReadTomcat inspects the Tomcat among the given processes. It returns false if there is none.
-func ReadTomcat(processes procfs.Procs) (Tomcat, bool) {
-	var all []process
-	for _, p := range processes {
-		if tomcat, ok := asTomcat(p); ok {
-			all = append(all, tomcat)
-		}
-	}
+// ReadTomcat inspects the Tomcat of a service. It returns false if there is none.
+func ReadTomcat(s Service) (Tomcat, bool) {
+	all := findTomcats([]Service{s})
 	if len(all) == 0 {
 		return Tomcat{}, false
 	}
-	sortByListeners(all)
 	return all[0].inspect(nil), true
 }

@@ -5,7 +5,6 @@ package tomcatlint
 import (
 	"os"
 	"os/exec"
-	"slices"
 	"syscall"
 	"testing"
 )
@@ -26,7 +25,7 @@ func TestTomcatInOtherNetworkNamespaceIsIgnored(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		found := slices.ContainsFunc(findTomcats(), func(p process) bool { return systemProperties(p.options)[baseProperty] == base })
+		found := len(findTomcats([]Service{{PIDs: []int{java.Process.Pid}}})) > 0
 		end.Close()
 		_ = java.Wait()
 		if found != (flags == 0) {

@@ -3,4 +3,4 @@
 package tomcatlint
 
 // findTomcats finds no Tomcats. Only the agent looks for them, and it does not run on this platform.
-func findTomcats() []process { return nil }
+func findTomcats([]Service) []process { return nil }

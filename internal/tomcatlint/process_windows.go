@@ -1,19 +1,23 @@
 package tomcatlint
 
-import "golang.org/x/sys/windows/registry"
+import (
+	"strings"
+
+	"golang.org/x/sys/windows/registry"
+)
 
 // procrunKey is the key of Tomcat's service settings in the 32-bit registry view.
 const procrunKey = `SOFTWARE\Apache Software Foundation\Procrun 2.0`
 
-// findTomcats returns the Tomcats that are installed as Windows services.
-func findTomcats() (all []process) {
+// findTomcats returns the Tomcats among the Windows services.
+func findTomcats(services []Service) (all []process) {
 	root, err := registry.OpenKey(registry.LOCAL_MACHINE, procrunKey, registry.ENUMERATE_SUB_KEYS|registry.WOW64_32KEY)
 	if err != nil {
 		return nil
 	}
 	defer root.Close()
-	names, _ := root.ReadSubKeyNames(-1)
-	for _, name := range names {
+	for _, s := range services {
+		name := strings.TrimSuffix(s.Unit, ".service")
 		k, err := registry.OpenKey(root, name+`\Parameters\Java`, registry.QUERY_VALUE|registry.WOW64_32KEY)
 		if err != nil {
 			continue

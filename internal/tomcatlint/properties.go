@@ -57,8 +57,8 @@ func (p process) base() string {
 // properties holds the values for ${NAME} in server.xml.
 type properties struct {
 	all map[string]string
-	// public lacks the sensitive properties. A local user could link catalina.properties to another application's
-	// secrets, so only public is used for strings that are reported.
+	// public lacks the sensitive properties. Viewers see the findings, so only public is used for strings that are
+	// reported.
 	public     map[string]string
 	incomplete bool // Tomcat also uses a source that cannot be read, such as a password vault.
 }
@@ -67,7 +67,7 @@ type properties struct {
 func (p process) readProperties() properties {
 	system := p.jvmProperties()
 	system[baseProperty] = p.base()
-	if text, err := readFile(p.path("conf/catalina.properties")); err == nil {
+	if text, err := p.readFile(p.path("conf/catalina.properties")); err == nil {
 		maps.Insert(system, java.Properties(string(text)))
 	}
 	out := properties{all: maps.Clone(system)}

@@ -5,10 +5,8 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
-	"io"
 	"net"
 	"net/netip"
-	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -18,11 +16,20 @@ import (
 
 	"hacluster/internal/fsutil"
 	"hacluster/internal/java"
+	"hacluster/internal/secret"
+	"hacluster/internal/servicefs"
 )
+
+// Service is a configured service that may run a Tomcat. Other processes are never inspected.
+type Service struct {
+	Unit string // The name of the service on Windows.
+	User string // The configured user on Linux, or empty for root.
+	PIDs []int  // The processes on Linux.
+}
 
 // process is a running Tomcat.
 type process struct {
-	root    string   // The root of its file system, or empty if it shares ours.
+	files   servicefs.FS
 	options []string // The JVM's command line.
 
 	// The following fields are zero if they are unknown.
@@ -36,11 +43,11 @@ type process struct {
 // readGuard protects all reads of Tomcat's files, which may be on a hung file system.
 var readGuard = fsutil.NewHangGuard()
 
-// CollectFacts inspects the Tomcats on this node. It returns fsutil.ErrTimeout if ctx ends first.
-func CollectFacts(ctx context.Context) (Facts, error) {
+// CollectFacts inspects the Tomcats of the services. It returns fsutil.ErrTimeout if ctx ends first.
+func CollectFacts(ctx context.Context, services []Service) (Facts, error) {
 	return fsutil.RunGuarded(ctx, readGuard, func() Facts {
 		f := Facts{Addresses: globalAddresses()}
-		for _, p := range findTomcats() {
+		for _, p := range findTomcats(services) {
 			if ctx.Err() != nil {
 				break
 			}
@@ -102,7 +109,7 @@ type contextElement struct {
 	DocBase string `xml:"docBase,attr"`
 }
 
-// Any local user can start a process that looks like Tomcat, so the amount that is inspected is limited.
+// The service may control its configuration, so the amount that is inspected is limited.
 const (
 	maxConnectors = 16
 	maxHosts      = 16
@@ -119,10 +126,10 @@ func (p process) readConfig(localAddrs []netip.Addr) Tomcat {
 	t := Tomcat{Base: p.base()}
 	server, err := p.readServerXML()
 	if err != nil {
-		t.ReadError = err.Error()
+		t.ReadError = secret.Redact(err.Error())
 		return t
 	}
-	if info, err := os.Stat(p.path(p.serverXMLName())); err == nil && !p.started.IsZero() {
+	if info, err := p.fileSystem().Stat(p.path(p.serverXMLName())); err == nil && !p.started.IsZero() {
 		t.Edited = info.ModTime().After(p.started.Add(startTimeError))
 	}
 	props := p.readProperties()
@@ -156,7 +163,10 @@ func (p process) readConfig(localAddrs []netip.Addr) Tomcat {
 			if !filepath.IsAbs(h.Base) {
 				h.Base = filepath.Join(t.Base, h.Base)
 			}
-			t.AppBase = cmp.Or(t.AppBase, h.Base)
+			isWAR := func(name string) bool { return strings.HasSuffix(name, ".war") }
+			if hosts == 1 && slices.ContainsFunc(p.listDir(h.Base), isWAR) {
+				t.WARs = filepath.Join(h.Base, "*.war")
+			}
 			t.Apps = append(t.Apps, p.listApps(cmp.Or(service.Engine.Name, "Catalina"), h, props.public)...)
 		}
 	}
@@ -200,23 +210,21 @@ func (t *Tomcat) addConnector(e connectorElement, props properties, portOffset i
 
 // shortHash returns 12 bits of a secret's hash. Any viewer of the cluster can see the result, so it must not
 // confirm a guess: one in 4096 guesses matches.
-func shortHash(secret string) string {
-	sum := sha256.Sum256([]byte(secret))
+func shortHash(value string) string {
+	sum := sha256.Sum256([]byte(value))
 	return hex.EncodeToString(sum[:2])[:3]
 }
 
 // maxFileBytes limits how much of a configuration file is read.
 const maxFileBytes = 1 << 20
 
-// readFile reads up to maxFileBytes of a regular file. It refuses pipes and devices, which Tomcat's user
-// could put in the file's place.
-func readFile(path string) ([]byte, error) {
-	f, err := fsutil.OpenRegular(path)
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	return io.ReadAll(io.LimitReader(f, maxFileBytes))
+// fileSystem returns the only way by which this package may reach the Tomcat's files.
+func (p process) fileSystem() servicefs.FS {
+	return p.files.Within(p.base(), p.jvmProperties()[homeProperty], filepath.Dir(p.path(p.serverXMLName())))
+}
+
+func (p process) readFile(path string) ([]byte, error) {
+	return p.fileSystem().ReadFile(path, maxFileBytes)
 }
 
 var propertyPattern = regexp.MustCompile(`\$\{([^}:]*)(?::-([^}]*))?\}`)
@@ -278,9 +286,9 @@ func (p process) listApps(engine string, h hostElement, public map[string]string
 		}
 		a := App{Path: path, Packed: isWAR && strings.EqualFold(h.Unpack, "false")}
 		webInf := p.path(filepath.Join(dir, "WEB-INF"))
-		text, _ := readFile(filepath.Join(webInf, "web.xml")) // An application that uses annotations needs no web.xml.
+		text, _ := p.readFile(filepath.Join(webInf, "web.xml")) // An application that uses annotations needs no web.xml.
 		a.Distributable = isDistributable(text)
-		if _, err := os.Stat(webInf); err == nil || a.Packed {
+		if _, err := p.fileSystem().Stat(webInf); err == nil || a.Packed {
 			all = append(all, a)
 		}
 	}
@@ -288,26 +296,26 @@ func (p process) listApps(engine string, h hostElement, public map[string]string
 		add("/"+strings.Trim(expandProperties(c.Path, public), "/"), expandProperties(c.DocBase, public), true)
 	}
 	descriptorDir := p.path(filepath.Join("conf", engine, h.Name))
-	for _, file := range listDir(descriptorDir) {
+	for _, file := range p.listDir(descriptorDir) {
 		name, isDescriptor := strings.CutSuffix(file, ".xml")
 		if !isDescriptor {
 			continue
 		}
 		var c contextElement
-		text, _ := readFile(filepath.Join(descriptorDir, file))
+		text, _ := p.readFile(filepath.Join(descriptorDir, file))
 		if java.NewXMLDecoder(text).Decode(&c) == nil && c.DocBase != "" {
 			add(contextPath(name), expandProperties(c.DocBase, public), true)
 		}
 	}
-	for _, file := range listDir(p.path(h.Base)) {
+	for _, file := range p.listDir(p.path(h.Base)) {
 		add(contextPath(strings.TrimSuffix(file, ".war")), file, false)
 	}
 	return all
 }
 
 // listDir returns the first maxApps names in a directory, or none if it cannot be read.
-func listDir(dir string) (names []string) {
-	entries, _ := os.ReadDir(dir)
+func (p process) listDir(dir string) (names []string) {
+	entries, _ := p.fileSystem().ReadDir(dir)
 	for _, e := range entries[:min(len(entries), maxApps)] {
 		names = append(names, e.Name())
 	}

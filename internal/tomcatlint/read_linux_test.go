@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// Any local user can start a process that looks like Tomcat, and applications can replace their own files.
+// Applications can replace their own files.
 func TestSpecialFilesAreNotOpened(t *testing.T) {
 	for _, name := range []string{"conf/server.xml", "conf/catalina.properties", "webapps/idm/WEB-INF/web.xml"} {
 		base := t.TempDir()

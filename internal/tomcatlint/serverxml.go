@@ -1,6 +1,8 @@
 package tomcatlint
 
 import (
+	"bytes"
+	"encoding/xml"
 	"errors"
 	"fmt"
 	"net/url"
@@ -12,12 +14,12 @@ import (
 	"hacluster/internal/java"
 )
 
-// path returns the path by which this program reaches a file of the Tomcat. A relative name starts at CATALINA_BASE.
+// path returns the path of a file of the Tomcat. A relative name starts at CATALINA_BASE.
 func (p process) path(name string) string {
 	if !filepath.IsAbs(name) {
 		name = filepath.Join(p.base(), name)
 	}
-	return filepath.Join(p.root, filepath.Clean(name))
+	return filepath.Clean(name)
 }
 
 // serverXMLName returns the main configuration file, which the option -config can replace.
@@ -28,18 +30,22 @@ func (p process) serverXMLName() string {
 	return filepath.Join("conf", "server.xml")
 }
 
-// readServerXML parses server.xml and the files that it includes. Errors show paths as the process sees them.
+// readServerXML parses server.xml and the files that it includes. Errors never quote these files.
 func (p process) readServerXML() (serverElement, error) {
 	var server serverElement
-	text, err := readFile(p.path(p.serverXMLName()))
+	text, err := p.readFile(p.path(p.serverXMLName()))
 	if err == nil {
 		text, err = p.expandEntities(text)
 	}
 	if err != nil {
-		return server, errors.New(strings.ReplaceAll(err.Error(), p.root, ""))
+		return server, err
 	}
 	if err := java.NewXMLDecoder(text).Decode(&server); err != nil {
-		return server, fmt.Errorf("server.xml: %w", err)
+		// The decoder's message would show a viewer the text around the error, such as a password that contains "&".
+		if syntax, ok := errors.AsType[*xml.SyntaxError](err); ok {
+			return server, fmt.Errorf("server.xml has a syntax error near line %d", syntax.Line)
+		}
+		return server, errors.New("server.xml is not valid XML")
 	}
 	return server, nil
 }
@@ -67,16 +73,29 @@ func (p process) expandEntities(text []byte) ([]byte, error) {
 			done, rest = append(done, rest[:at[1]]...), rest[at[1]:]
 			continue
 		}
+		done = append(done, rest[:at[0]]...)
+		// XML forbids this (section 3.1), and it would copy a whole file into a value that is reported.
+		if entity.IsFile && endsInsideTag(done) {
+			return nil, errors.New("server.xml includes a file in an attribute")
+		}
 		value, err := p.readEntity(entity)
 		if err != nil {
 			return nil, err
 		}
-		done, rest = append(done, rest[:at[0]]...), slices.Concat(value, rest[at[1]:])
+		rest = slices.Concat(value, rest[at[1]:])
 		expansions++
 		if expansions > maxExpansions || len(done)+len(rest) > maxFileBytes {
 			return nil, errors.New("server.xml includes too much text")
 		}
 	}
+}
+
+// unfinishedTag matches a start tag without its closing ">".
+var unfinishedTag = regexp.MustCompile(`^<[^!](?:[^>"']|"[^"]*"|'[^']*')*(?:"[^"]*|'[^']*)?$`)
+
+// endsInsideTag relies on the rule that the value of an attribute cannot contain "<".
+func endsInsideTag(text []byte) bool {
+	return unfinishedTag.Match(text[max(0, bytes.LastIndexByte(text, '<')):])
 }
 
 func (p process) readEntity(e java.Entity) ([]byte, error) {
@@ -90,9 +109,15 @@ func (p process) readEntity(e java.Entity) ([]byte, error) {
 			name = strings.TrimPrefix(name, "/")
 		}
 	}
+	if strings.Contains(name, "://") { // The URL may contain a password.
+		return nil, errors.New("server.xml includes a file from the network")
+	}
 	if !filepath.IsAbs(name) {
 		name = filepath.Join(filepath.Dir(p.serverXMLName()), name)
 	}
-	text, err := readFile(p.path(name))
+	if err := p.fileSystem().CheckInclude(p.path(name)); err != nil {
+		return nil, err
+	}
+	text, err := p.readFile(p.path(name))
 	return java.StripComments(text), err
 }

@@ -36,9 +36,9 @@ var (
 
 // SendTestRequest sends the test request to the local Tomcat. Without a Cookie, it creates a session and returns it. With
 // a Cookie, it returns an error unless Tomcat recognizes the session.
-func (s Session) SendTestRequest(ctx context.Context) (Session, error) {
+func (s Session) SendTestRequest(ctx context.Context, services []Service) (Session, error) {
 	t, err := fsutil.RunGuarded(ctx, readGuard, func() *Tomcat {
-		for _, p := range findTomcats() {
+		for _, p := range findTomcats(services) {
 			if p.base() == s.Base {
 				return new(p.inspect(nil))
 			}
@@ -120,13 +120,22 @@ func (s Session) fetchPage(ctx context.Context, base *url.URL) (*http.Response, 
 		Transport:     &http.Transport{DisableKeepAlives: true, TLSClientConfig: &tls.Config{InsecureSkipVerify: true}},
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
-	return client.Do(req)
+	resp, err := client.Do(req)
+
+	// Viewers see the error. The client's message quotes the URL or the response, and both can contain a token.
+	if netErr, ok := errors.AsType[*net.OpError](err); ok {
+		return nil, netErr
+	}
+	if err != nil {
+		return nil, errors.New("the application did not send a valid response in time")
+	}
+	return resp, nil
 }
 
 // checkRecognized returns errSessionUnknown if the response replaces the session with a new one.
 func (s Session) checkRecognized(resp *http.Response) error {
 	if resp.StatusCode >= http.StatusNotFound {
-		return fmt.Errorf("the request returned HTTP status %s", resp.Status)
+		return fmt.Errorf("the request returned HTTP status %d", resp.StatusCode)
 	}
 	cookie := sessionCookie(resp)
 	if cookie != nil && !strings.Contains(s.Cookie, sessionID.FindString(cookie.Value)) {

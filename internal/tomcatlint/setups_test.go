@@ -74,7 +74,7 @@ func TestOtherLayouts(t *testing.T) {
 			Tomcat{Apps: []App{{Path: "/"}, {Path: "/a/b", Distributable: true}}}},
 	} {
 		got := install(t, c.files, c.options...).readConfig(nil)
-		got.Base, got.AppBase = "", ""
+		got.Base, got.WARs = "", ""
 		if !reflect.DeepEqual(got, c.want) {
 			t.Errorf("%s:\ngot  %+v\nwant %+v", name, got, c.want)
 		}
@@ -84,7 +84,7 @@ func TestOtherLayouts(t *testing.T) {
 func FuzzEntities(f *testing.F) {
 	f.Add([]byte(`<!DOCTYPE s [<!ENTITY a "&b;"><!ENTITY b 'x'>]><Server>&a;</Server>`))
 	f.Fuzz(func(t *testing.T, text []byte) {
-		_, _ = process{root: t.TempDir()}.expandEntities(text)
+		_, _ = install(t, nil).expandEntities(text)
 	})
 }
 

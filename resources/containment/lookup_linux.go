@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"net/netip"
-	"os"
 	"slices"
 	"sync"
 	"time"
@@ -99,7 +98,7 @@ func readPIDFile(ctx context.Context, path string) (proc.ID, bool) {
 
 // readTrustedPID reads a PID file. It rejects a file that could name a process unrelated to its writer.
 func readTrustedPID(path string) (proc.ID, error) {
-	f, err := os.OpenFile(path, os.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK, 0)
+	f, err := fsutil.OpenRegular(path)
 	if err != nil {
 		return proc.ID{}, err
 	}
@@ -109,7 +108,9 @@ func readTrustedPID(path string) (proc.ID, error) {
 	if err := errors.Join(unix.Fstat(int(f.Fd()), &file), unix.Fstatfs(int(f.Fd()), &fs)); err != nil {
 		return proc.ID{}, err
 	}
-	if file.Mode&unix.S_IFMT != unix.S_IFREG || slices.Contains(sharedFileSystems, uint32(fs.Type)) {
+	var named unix.Stat_t
+	isLink := unix.Lstat(path, &named) != nil || named.Dev != file.Dev || named.Ino != file.Ino
+	if isLink || slices.Contains(sharedFileSystems, uint32(fs.Type)) {
 		return proc.ID{}, errors.New("not a regular file on a local file system")
 	}
 	var pid int

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"strings"
 
+	"hacluster/internal/servicefs"
 	"hacluster/resources"
 	"hacluster/resources/tomcat"
 	"hacluster/resources/winsvc"
@@ -73,3 +74,11 @@ func UnmanageAll() ([]string, error) { return winsvc.UnmanageAll() }
 func ValidateOCFParams(context.Context, resources.Spec, *slog.Logger) string { return "" }
 
 func unitLogTail(context.Context, string) string { return "" }
+
+// ConfiguredUser returns the zero User, because files are not opened as the service's user on Windows.
+func ConfiguredUser(context.Context, resources.Spec) (servicefs.User, error) {
+	return servicefs.User{}, nil
+}
+
+// Processes returns nothing. On Windows, a service is inspected through its settings in the registry.
+func Processes(context.Context, resources.Spec) ([]int, error) { return nil, nil }

@@ -79,9 +79,6 @@ func scriptMark(s resources.Spec) stableName {
 	return id
 }
 
-// ScriptMark returns the NAME=VALUE pair that the start command of a script passes on to all its processes.
-func ScriptMark(s resources.Spec) string { return scriptMark(s).String() }
-
 func (id stableName) String() string {
 	if b, err := os.ReadFile(id.file); err == nil && len(b) > 0 {
 		return string(b)

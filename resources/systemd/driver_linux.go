@@ -67,6 +67,7 @@ func (d *Driver) Status(ctx context.Context) (resources.Status, error) {
 		return resources.Status{Detail: text.OneLine(err.Error())}, err
 	}
 	st := p.status()
+	st.User = p.Start.User
 	if st.Running {
 		st.Since = d.runs.startTime(p)
 	}

@@ -15,6 +15,7 @@ import (
 
 	"hacluster/internal/catalog"
 	"hacluster/internal/proc"
+	"hacluster/internal/servicefs"
 	"hacluster/internal/text"
 	"hacluster/resources"
 )
@@ -34,7 +35,8 @@ type startSettings struct {
 	Environment   []string
 	EnvFiles      []environmentFileEntry
 	UnitFile      string
-	User          string // empty if systemd creates the user
+	User          string   // empty if systemd creates the user
+	Groups        []string // from Group= and SupplementaryGroups=
 	Dir           string
 	HasOwnFileSet bool // the service sees other files than the agent does, as with RootDirectory=
 }
@@ -73,6 +75,10 @@ func parseStartSettings(unit, service map[string]any) (s startSettings) {
 	if dynamic, _ := service["DynamicUser"].(bool); !dynamic {
 		s.User, _ = service["User"].(string)
 	}
+	s.Groups, _ = service["SupplementaryGroups"].([]string)
+	if group, _ := service["Group"].(string); group != "" {
+		s.Groups = append([]string{group}, s.Groups...)
+	}
 	for _, key := range []string{"RootDirectory", "RootImage"} {
 		root, _ := service[key].(string)
 		s.HasOwnFileSet = s.HasOwnFileSet || root != ""
@@ -99,7 +105,7 @@ func (d *Driver) CheckStart(ctx context.Context) (resources.StartCheck, error) {
 	if err != nil {
 		return resources.StartCheck{}, err
 	}
-	check := resources.StartCheck{Files: p.startFiles()}
+	check := resources.StartCheck{Files: p.startFiles(), User: State{p}.User()}
 	switch {
 	case p.LoadState == "bad-setting" || p.LoadState == "error":
 		check.Problem = catalog.New(catalog.CheckUnitInvalid, "unit", d.unit, "error", text.OneLine(p.LoadError))
@@ -184,7 +190,7 @@ func (s startSettings) readEnvironment() map[string]string {
 		env[name] = value
 	}
 	for _, f := range s.EnvFiles {
-		maps.Copy(env, resources.ReadVariables(f.Path))
+		maps.Copy(env, resources.ReadVariables(servicefs.FS{}, f.Path)) // systemd reads them as root, too.
 	}
 	return env
 }
@@ -204,7 +210,7 @@ func startsTomcatInBackground(args []string) bool {
 	switch {
 	case len(args) > 0 && filepath.Base(args[0]) == "startup.sh":
 		// Other products have a script of this name, and administrators edit it.
-		return strings.Contains(resources.ReadScript(args[0]), `"$EXECUTABLE" start "$@"`)
+		return strings.Contains(resources.ReadScript(servicefs.FS{}, args[0]), `"$EXECUTABLE" start "$@"`)
 	case len(args) > 1 && filepath.Base(args[0]) == "catalina.sh":
 		return args[1] == "start"
 	}

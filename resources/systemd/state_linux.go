@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"hacluster/internal/proc"
+	"hacluster/internal/servicefs"
 	"hacluster/resources"
 )
 
@@ -26,6 +27,11 @@ func (d *Driver) StartTime(s State) time.Time { return d.runs.startTime(s.props)
 
 // Starting reports whether the unit was activating.
 func (s State) Starting() bool { return s.props.ActiveState == "activating" }
+
+// User returns the account with which systemd starts the unit.
+func (s State) User() servicefs.User {
+	return servicefs.User{Name: s.props.Start.User, Groups: s.props.Start.Groups}
+}
 
 // Processes lists the processes that are currently in the unit's cgroup.
 func (s State) Processes() ([]proc.ID, error) {

@@ -7,20 +7,28 @@ import (
 	"strings"
 
 	"hacluster/internal/proc"
+	"hacluster/internal/servicefs"
+	"hacluster/resources"
 )
 
 // findCatalinaBase returns the CATALINA_BASE from the command line of a process or its descendants, or "".
-// retry reports that Java has not been executed yet, so a later call may succeed.
-func findCatalinaBase(_ string, pid int) (base string, retry bool) {
-	for _, pid := range processTree(pid) {
+// files has the permissions of the process that named it. retry reports that a later call may succeed, as when Java has
+// not been executed yet.
+func findCatalinaBase(_ string, st resources.Status) (base string, files servicefs.FS, retry bool) {
+	for _, pid := range processTree(st.PID) {
 		args := proc.CommandLine(pid)
-		base = catalinaBaseOption(args)
-		isJava := len(args) > 0 && strings.Contains(filepath.Base(args[0]), "java")
-		if base != "" || isJava {
-			return base, false
+		if base = catalinaBaseOption(args); base != "" {
+			files, err := servicefs.ForProcess(pid, st.User)
+			if err != nil {
+				return "", files, len(proc.CommandLine(pid)) == 0 // The process has just exited.
+			}
+			return base, files, false
+		}
+		if len(args) > 0 && strings.Contains(filepath.Base(args[0]), "java") {
+			return "", files, false
 		}
 	}
-	return "", true
+	return "", files, true
 }
 
 // processTree returns a process and its first descendants, because a script or wrapper may run Java as a

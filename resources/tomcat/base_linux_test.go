@@ -4,6 +4,8 @@ import (
 	"os/exec"
 	"testing"
 	"time"
+
+	"hacluster/resources"
 )
 
 func TestFindCatalinaBaseBelowWrapper(t *testing.T) {
@@ -18,7 +20,7 @@ func TestFindCatalinaBaseBelowWrapper(t *testing.T) {
 	defer func() { end.Close(); _ = wrapper.Wait() }()
 	base := ""
 	for begun := time.Now(); base == "" && time.Since(begun) < 10*time.Second; time.Sleep(10 * time.Millisecond) {
-		base, _ = findCatalinaBase("", wrapper.Process.Pid)
+		base, _, _ = findCatalinaBase("", resources.Status{PID: wrapper.Process.Pid})
 	}
 	if base != "/srv/idm" {
 		t.Errorf("got %q", base)

@@ -1,20 +1,26 @@
 package tomcat
 
-import "golang.org/x/sys/windows/registry"
+import (
+	"golang.org/x/sys/windows/registry"
+
+	"hacluster/internal/servicefs"
+	"hacluster/resources"
+)
 
 // procrunKey is the registry key, in the 32-bit view, under which Tomcat services keep their JVM options.
 const procrunKey = `SOFTWARE\Apache Software Foundation\Procrun 2.0\`
 
 // findCatalinaBase returns the CATALINA_BASE of a service, or "" if it is unknown. retry is always false.
-func findCatalinaBase(service string, _ int) (base string, retry bool) {
+func findCatalinaBase(service string, _ resources.Status) (base string, files servicefs.FS, retry bool) {
 	k, err := registry.OpenKey(registry.LOCAL_MACHINE, procrunKey+service+`\Parameters\Java`,
 		registry.QUERY_VALUE|registry.WOW64_32KEY)
 	if err != nil {
-		return "", false
+		return "", files, false
 	}
 	defer k.Close()
 	options, _, _ := k.GetStringsValue("Options")
-	return catalinaBaseOption(options), false
+	base = catalinaBaseOption(options)
+	return base, files.Within(base), false
 }
 
 func processTree(pid int) []int { return []int{pid} }

@@ -1,16 +1,17 @@
 package tomcat
 
 import (
+	"errors"
 	"fmt"
 	"io"
-	"os"
+	"io/fs"
 	"path/filepath"
 	"slices"
 	"strings"
 	"time"
 
 	"hacluster/internal/clock"
-	"hacluster/internal/fsutil"
+	"hacluster/internal/servicefs"
 	"hacluster/resources"
 )
 
@@ -19,7 +20,8 @@ type logReader struct {
 	parser  logParser
 	unit    string
 	pid     int
-	base    string           // CATALINA_BASE, or empty if it is unknown
+	base    string // CATALINA_BASE, or empty if it is unknown
+	files   servicefs.FS
 	offsets map[string]int64 // number of bytes consumed, by file
 	// lastActivity is when a new line was last read.
 	lastActivity time.Time
@@ -36,7 +38,7 @@ type logReader struct {
 const maxReadSize = 256 << 10
 
 // poll reads new lines from the logs of the process in st, and reports whether there were any. usable is
-// false if the location of the logs is unknown and will remain so.
+// false if the logs cannot be located or listed, so that waiting for them is pointless.
 func (l *logReader) poll(st resources.Status) (newLines, usable bool) {
 	if st.PID != l.pid {
 		*l = logReader{unit: l.unit, pid: st.PID, offsets: map[string]int64{}}
@@ -46,24 +48,35 @@ func (l *logReader) poll(st resources.Status) (newLines, usable bool) {
 	}
 	if l.base == "" {
 		var retry bool
-		l.base, retry = findCatalinaBase(l.unit, l.pid)
+		l.base, l.files, retry = findCatalinaBase(l.unit, st)
 		if l.base == "" {
 			return false, retry
 		}
 	}
 	wasStarting := l.parser.sawBeginning && !l.parser.startupComplete
-	files, _ := filepath.Glob(filepath.Join(l.base, "logs", "*.log"))
-	var appLogs, serverLogs []string
-	for _, file := range files {
-		if isServerLog(file) {
-			serverLogs = append(serverLogs, file)
-		} else {
-			appLogs = append(appLogs, file)
+	dir := filepath.Join(l.base, "logs")
+	entries, err := l.files.ReadDir(dir)
+	if errors.Is(err, servicefs.ErrExited) { // A wrapper may start another JVM.
+		l.base = ""
+		return false, true
+	}
+	logsElsewhere := servicefs.IsMissing(err) || errors.Is(err, fs.ErrPermission) // The JVM can still be queried.
+	if err != nil && !logsElsewhere {
+		return false, l.parser.sawStartup
+	}
+	var appLogs, serverLogs []fs.FileInfo
+	for _, e := range entries {
+		switch {
+		case filepath.Ext(e.Name()) != ".log":
+		case isServerLog(e.Name()):
+			serverLogs = append(serverLogs, e)
+		default:
+			appLogs = append(appLogs, e)
 		}
 	}
 	// The application logs come first, because they contain the causes of the failures in the server logs.
-	for _, file := range slices.Concat(appLogs, serverLogs) {
-		grew := l.readNewLines(file, st)
+	for _, e := range slices.Concat(appLogs, serverLogs) {
+		grew := l.readNewLines(filepath.Join(dir, e.Name()), e, st)
 		newLines = newLines || grew
 	}
 	if !l.startupConfirmed {
@@ -109,10 +122,14 @@ func (l *logReader) confirmWithJVM(st resources.Status, isStartupComplete func()
 }
 
 // readNewLines parses the lines that were appended to a file, and reports whether there were any.
-func (l *logReader) readNewLines(file string, st resources.Status) (newLines bool) {
-	info, err := os.Stat(file)
-	if err != nil {
-		return false
+// info is the directory entry of the file.
+func (l *logReader) readNewLines(file string, info fs.FileInfo, st resources.Status) (newLines bool) {
+	if info.Mode()&fs.ModeSymlink != 0 {
+		target, err := l.files.Stat(file)
+		if err != nil {
+			return false
+		}
+		info = target
 	}
 	offset, seen := l.offsets[file]
 	fromEarlierRun := time.Since(info.ModTime()) > clock.Now().Sub(st.Since)
@@ -126,7 +143,7 @@ func (l *logReader) readNewLines(file string, st resources.Status) (newLines boo
 	if info.Size() == offset {
 		return false
 	}
-	f, err := fsutil.OpenRegular(file) // Tomcat's user could have replaced it with a FIFO or a device.
+	f, err := l.files.Open(file)
 	if err != nil {
 		return false
 	}

@@ -12,6 +12,7 @@ import (
 
 	"hacluster/internal/catalog"
 	"hacluster/internal/proc"
+	"hacluster/internal/servicefs"
 	"hacluster/resources"
 )
 
@@ -47,6 +48,7 @@ func systemJavaPatterns() []string {
 
 // checkInstallation extends the check of a unit. defaultsFile holds the variables of Debian's start script.
 func checkInstallation(check resources.StartCheck, defaultsFile string, systemJava []string) resources.StartCheck {
+	files := servicefs.ForConfiguredPaths(check.User)
 	env := map[string]string{}
 	maps.Copy(env, check.Env)
 	var launcher string
@@ -54,7 +56,7 @@ func checkInstallation(check resources.StartCheck, defaultsFile string, systemJa
 		launcher = check.Command[i]
 	}
 	if filepath.Base(launcher) == "tomcat-start.sh" {
-		maps.Copy(env, resources.ReadVariables(defaultsFile))
+		maps.Copy(env, resources.ReadVariables(files, defaultsFile))
 		check.Files = append(check.Files, defaultsFile)
 	}
 	base := cmp.Or(env["CATALINA_BASE"], catalinaBaseOption(check.Command), env["CATALINA_HOME"])
@@ -65,12 +67,12 @@ func checkInstallation(check resources.StartCheck, defaultsFile string, systemJa
 		return check
 	}
 	for _, dir := range []string{env["CATALINA_HOME"], base} { // catalina.sh reads the first of base and home.
-		setenv := resources.ReadVariables(filepath.Join(cmp.Or(dir, base), "bin", "setenv.sh"))
+		setenv := resources.ReadVariables(files, filepath.Join(cmp.Or(dir, base), "bin", "setenv.sh"))
 		maps.Copy(env, setenv)
 	}
 	for _, pattern := range repairableFiles {
-		files, _ := filepath.Glob(filepath.Join(base, pattern))
-		check.Files = append(check.Files, files...)
+		found, _ := files.Glob(filepath.Join(base, pattern))
+		check.Files = append(check.Files, found...)
 	}
 	check.Files = append(check.Files, env["CATALINA_PID"]) // A stale PID file prevents the start.
 
@@ -110,14 +112,14 @@ func findJava(env map[string]string, systemJava []string) (programs []string, pr
 		}
 		return []string{java}, catalog.Message{}
 	}
-	patterns := slices.Clone(systemJava)
-	for _, dir := range filepath.SplitList(env["PATH"]) {
-		patterns = append(patterns, filepath.Join(dir, "java"))
-	}
-	for _, pattern := range patterns {
+	for _, pattern := range systemJava {
 		found, _ := filepath.Glob(pattern)
-		programs = append(programs, slices.DeleteFunc(found, resources.IsProgramMissing)...)
+		programs = append(programs, found...)
 	}
+	for _, dir := range filepath.SplitList(env["PATH"]) {
+		programs = append(programs, filepath.Join(dir, "java"))
+	}
+	programs = slices.DeleteFunc(programs, resources.IsProgramMissing)
 	if len(programs) == 0 {
 		return nil, catalog.New(catalog.CheckJavaMissing)
 	}

@@ -121,7 +121,7 @@ func (d *driver) waitForStartup(ctx context.Context, idleTimeout time.Duration) 
 		}
 		if now.Sub(lastJVMQuery) >= queryInterval {
 			lastJVMQuery = now
-			complete, err := isStartupComplete(ctx, st.PID)
+			complete, err := isStartupComplete(ctx, st)
 			if complete {
 				return nil
 			}
@@ -186,10 +186,10 @@ func (d *driver) pollLogs(st resources.Status) (p startupProgress) {
 // command.
 const awaitFrame = "org.apache.catalina.core.StandardServer.await("
 
-// isStartupComplete takes a thread dump to check whether the Tomcat in or below a process has completed its
+// isStartupComplete takes a thread dump to check whether the Tomcat of a unit has completed its
 // startup.
-func isStartupComplete(ctx context.Context, pid int) (bool, error) {
-	dump, err := java.FindJVM(processTree(pid)).Execute(ctx, "threaddump")
+func isStartupComplete(ctx context.Context, st resources.Status) (bool, error) {
+	dump, err := java.FindJVM(processTree(st.PID), st.User).Execute(ctx, "threaddump")
 	return strings.Contains(dump, awaitFrame), err
 }
 
@@ -208,7 +208,7 @@ func (d *driver) Status(ctx context.Context) (resources.Status, error) {
 	}
 	d.logs.poll(st)
 	if !d.starting && d.logs.isStarting(st, d.pendingTimeout) {
-		d.logs.confirmWithJVM(st, func() (bool, error) { return isStartupComplete(ctx, st.PID) })
+		d.logs.confirmWithJVM(st, func() (bool, error) { return isStartupComplete(ctx, st) })
 	}
 	if d.starting || d.logs.isStarting(st, d.pendingTimeout) {
 		st.Running = false

@@ -25,8 +25,8 @@ func (l layer) String() string {
 
 // utilityPackages know nothing about clusters.
 var utilityPackages = []string{"internal/backoff", "internal/cliutil", "internal/clock", "internal/fsutil",
-	"internal/localsock", "internal/netutil", "internal/proc", "internal/schema", "internal/secret", "internal/text",
-	"internal/timefmt"}
+	"internal/localsock", "internal/netutil", "internal/proc", "internal/schema", "internal/secret", "internal/servicefs",
+	"internal/text", "internal/timefmt"}
 
 // wrappedLibraries maps a library to the only part of the product that may import it.
 var wrappedLibraries = map[string]string{

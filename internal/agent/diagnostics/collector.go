@@ -66,6 +66,7 @@ func (c *Collector) LastLogLines(ctx context.Context, s resources.Spec, exited b
 type collection struct {
 	file      string
 	spec      resources.Spec
+	user      string // configured user of the service
 	startedAt time.Time
 	sections  []string
 	finding   string
@@ -87,13 +88,14 @@ func (c *Collector) Examine(ctx context.Context, s resources.Spec, pid int, onFi
 	defer cancel()
 	// This is not deferred, because reading a log on a hung file system may never return.
 	context.AfterFunc(ctx, func() { <-c.slots })
-	pids := serviceProcesses(s, pid)
+	pids := serviceProcesses(ctx, s, pid)
 	if len(pids) == 0 || !isAlive(pids[0]) { // The service has exited, so it is not hung.
 		return ""
 	}
 	now := time.Now()
 	e := &collection{spec: s, startedAt: now, file: filepath.Join(c.dir, fmt.Sprintf("%s-%s-%s%s",
 		now.UTC().Format("20060102-150405"), s.Group, s.Name, extension))}
+	e.user = configuredUser(ctx, s)
 	e.collect(ctx, pids, func() {
 		onFinding(e.finding)
 		if err := c.save(e); err != nil {
@@ -106,17 +108,25 @@ func (c *Collector) Examine(ctx context.Context, s resources.Spec, pid int, onFi
 	return file
 }
 
+// configuredUser returns "" if systemd does not respond quickly. The IDs of each process still apply then.
+func configuredUser(ctx context.Context, s resources.Spec) string {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	user, _ := driver.ConfiguredUser(ctx, s)
+	return user.Name
+}
+
 // collect gathers the sections of the report. It calls checkpoint after each step, because the service may be
 // killed at any time.
 func (c *collection) collect(ctx context.Context, pids []int, checkpoint func()) {
 	facts := c.addKernelSections(pids)
-	logs := openLogs(pids)
+	logs := openLogs(pids, c.user)
 	defer func() { logs.close() }() // readLogs replaces logs.
 	since := relevantLogStart(pids[0])
 
 	var jvm *java.JVM
 	if !facts.isStopped() { // A stopped JVM would not respond.
-		jvm = java.FindJVM(pids)
+		jvm = java.FindJVM(pids, c.user)
 	}
 	var dump threadDump
 	var heapFinding string
@@ -188,7 +198,7 @@ func (c *collection) addJVMSections(ctx context.Context, jvm *java.JVM, facts *p
 func (c *collection) readLogs(ctx context.Context, pids []int, logs *logFiles, lines int) (all string, sections []string) {
 	if isAlive(pids[0]) { // The service may have opened more files.
 		logs.close()
-		*logs = openLogs(pids)
+		*logs = openLogs(pids, c.user)
 	}
 	all = latestLogLines(ctx, c.spec, lines)
 	sections = []string{formatSection("log", all)}

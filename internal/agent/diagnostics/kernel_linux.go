@@ -14,6 +14,7 @@ import (
 	"github.com/prometheus/procfs"
 
 	"hacluster/internal/proc"
+	"hacluster/internal/servicefs"
 	"hacluster/resources"
 	"hacluster/resources/driver"
 )
@@ -100,12 +101,10 @@ func openFileLimit(pid int) int {
 
 // serviceProcesses returns the process main, followed by its descendants. For a script without a main
 // process, it returns the processes that the start command created.
-func serviceProcesses(s resources.Spec, main int) (pids []int) {
+func serviceProcesses(ctx context.Context, s resources.Spec, main int) (pids []int) {
 	if main == 0 {
 		if s.Kind == resources.KindScript {
-			for _, p := range proc.FindMarked(driver.ScriptMark(s)) {
-				pids = append(pids, p.PID)
-			}
+			pids, _ = driver.Processes(ctx, s) // It cannot fail for a script.
 		}
 		return pids
 	}
@@ -130,8 +129,8 @@ func unitLog(ctx context.Context, unit string, lines int) string {
 const maxLogFiles = 6
 
 // openLogs opens the log files to which the processes write, most recently modified first. It skips access
-// logs, which contain client data and nothing about requests that hang.
-func openLogs(pids []int) (all logFiles) {
+// logs, which contain client data and nothing about requests that hang. user is the configured user of the service.
+func openLogs(pids []int, user string) (all logFiles) {
 	for _, pid := range pids {
 		dir := filepath.Join("/proc", strconv.Itoa(pid), "fd")
 		open, _ := os.ReadDir(dir)
@@ -141,16 +140,29 @@ func openLogs(pids []int) (all logFiles) {
 			if !isLog || slices.ContainsFunc(all, func(l logFile) bool { return l.name == name }) {
 				continue
 			}
-			if st, err := os.Stat(fd); err == nil && st.Mode().IsRegular() {
-				if f, err := os.Open(fd); err == nil {
-					all = append(all, logFile{name: name, file: f, changed: st.ModTime()})
-				}
+			if log, err := openLog(pid, user, name); err == nil {
+				all = append(all, log)
 			}
 		}
 	}
 	slices.SortFunc(all, func(a, b logFile) int { return b.changed.Compare(a.changed) })
 	all[min(maxLogFiles, len(all)):].close()
 	return all[:min(maxLogFiles, len(all))]
+}
+
+// openLog opens a log by its name and with the permissions of the process. The process could make its descriptor refer
+// to any file at any time (O_PATH), so the link in /proc/PID/fd must not be opened.
+func openLog(pid int, user, name string) (logFile, error) {
+	files, err := servicefs.ForProcess(pid, user)
+	if err != nil {
+		return logFile{}, err
+	}
+	info, err := files.Stat(name)
+	if err != nil {
+		return logFile{}, err
+	}
+	f, err := files.Open(name)
+	return logFile{name: name, file: f, changed: info.ModTime()}, err
 }
 
 // writableLogName returns the target of a link in /proc/PID/fd, and whether it is open for writing and looks like a log

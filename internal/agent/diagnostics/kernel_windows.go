@@ -10,8 +10,8 @@ import (
 
 func (c *collection) addKernelSections([]int) processFacts { return processFacts{} }
 
-func openLogs([]int) logFiles { return nil }
+func openLogs([]int, string) logFiles { return nil }
 
-func serviceProcesses(_ resources.Spec, main int) []int { return []int{main} }
+func serviceProcesses(_ context.Context, _ resources.Spec, main int) []int { return []int{main} }
 
 func unitLog(context.Context, string, int) string { return "" }

@@ -1,0 +1,79 @@
+package agent
+
+import (
+	"context"
+	"fmt"
+	"sync"
+
+	"hacluster/internal/config"
+	"hacluster/internal/servicefs"
+	"hacluster/internal/tomcatlint"
+	"hacluster/resources"
+	"hacluster/resources/driver"
+)
+
+// serviceList holds the services that the configuration names for this node. The agent inspects no other processes.
+type serviceList struct {
+	mu    sync.Mutex
+	specs []resources.Spec
+}
+
+// configure selects the resources that a member can run, and the units that their probes monitor.
+func (l *serviceList) configure(c config.Cluster, node string, specOf func(string, config.Resource) resources.Spec) {
+	var specs []resources.Spec
+	for _, g := range c.Groups {
+		if !g.IsPossibleOwner(node) {
+			continue
+		}
+		for _, r := range g.Resources {
+			specs = append(specs, specOf(g.Name, r))
+			for _, p := range r.Probes {
+				if r.Spec.Kind == resources.KindMonitor && p.Unit != "" {
+					specs = append(specs, resources.Spec{Group: g.Name, Name: r.Name, Unit: p.Unit})
+				}
+			}
+		}
+	}
+
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.specs = specs
+}
+
+func (l *serviceList) all() []resources.Spec {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.specs
+}
+
+// findProcesses returns the user and the current processes of each service.
+func (l *serviceList) findProcesses(ctx context.Context) (all []tomcatlint.Service, err error) {
+	for _, s := range l.all() {
+		user, err := driver.ConfiguredUser(ctx, s)
+		if err != nil {
+			return nil, fmt.Errorf("finding the user of resource %s: %w", s.Name, err)
+		}
+		pids, err := driver.Processes(ctx, s)
+		if err != nil {
+			return nil, fmt.Errorf("finding the processes of resource %s: %w", s.Name, err)
+		}
+		all = append(all, tomcatlint.Service{Unit: s.Unit, User: user.Name, PIDs: pids})
+	}
+	return all, nil
+}
+
+// fileSystem returns the access to the configured files of a group. The services need not run.
+func (l *serviceList) fileSystem(ctx context.Context, group string) (servicefs.FS, error) {
+	var users []servicefs.User
+	for _, s := range l.all() {
+		if s.Group != group {
+			continue
+		}
+		user, err := driver.ConfiguredUser(ctx, s)
+		if err != nil {
+			return servicefs.FS{}, fmt.Errorf("finding the user of resource %s: %w", s.Name, err)
+		}
+		users = append(users, user)
+	}
+	return servicefs.ForConfiguredPaths(users...), nil
+}

@@ -1,0 +1,94 @@
+package servicefs
+
+import (
+	"encoding/json"
+	"errors"
+	"net"
+	"os"
+	"strconv"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+)
+
+// helperName is the name of the helper in the process list.
+const helperName = "had-open"
+
+// init turns this process into the helper before the program can read any configuration or key.
+func init() {
+	if len(os.Args) != 2 || os.Args[0] != helperName {
+		return
+	}
+	_ = os.WriteFile("/proc/self/comm", []byte(helperName), 0) // The name is only for display.
+	var a account
+	if err := json.Unmarshal([]byte(os.Args[1]), &a); err != nil {
+		os.Exit(2)
+	}
+	if err := dropPrivileges(a); err != nil {
+		os.Exit(1)
+	}
+	serve()
+	os.Exit(0)
+}
+
+// dropPrivileges permanently gives this process the IDs of an account. If the parent changed the IDs before it executed
+// the program, the user could attach a debugger to the helper, and so escape from the sandbox of the service.
+func dropPrivileges(a account) error {
+	// The parent may itself have inherited descriptors that stay open across execve(2).
+	open, err := os.ReadDir("/proc/self/fd")
+	if err != nil {
+		return err
+	}
+	for _, e := range open {
+		fd, _ := strconv.Atoi(e.Name())
+		flags, err := unix.FcntlInt(uintptr(fd), unix.F_GETFD, 0)
+		if err == nil && fd > unix.Stderr && flags&unix.FD_CLOEXEC == 0 {
+			unix.Close(fd)
+		}
+	}
+
+	// The functions of package syscall change all threads.
+	err = errors.Join(syscall.Setgroups(a.Groups), syscall.Setresgid(a.GID, a.GID, a.GID),
+		syscall.Setresuid(a.UID, a.UID, a.UID), unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0))
+	if err != nil {
+		return err
+	}
+
+	// The kernel has now removed all capabilities, unless the unit sets SecureBits=.
+	var sets [2]unix.CapUserData
+	if err := unix.Capget(&unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}, &sets[0]); err != nil {
+		return err
+	}
+	if sets[0].Permitted|sets[1].Permitted != 0 {
+		return errors.New("the process still has capabilities")
+	}
+	return nil
+}
+
+// serve answers the requests on standard input until the parent closes the socket or exits.
+func serve() {
+	stdin, _ := net.FileConn(os.Stdin)
+	conn, ok := stdin.(*net.UnixConn)
+	if !ok {
+		return
+	}
+	allowAll := func(_, _ *unix.Stat_t) error { return nil } // The kernel checks the user's permissions.
+	for {
+		request, root, err := receive(conn, 1+unix.PathMax)
+		if err != nil {
+			return
+		}
+		fd, err := perform(operation(request[0]), root, string(request[1:]), allowAll)
+		unix.Close(root)
+
+		reply, rights := byte(replyNotRegular), []byte(nil)
+		if errno, ok := errors.AsType[unix.Errno](err); ok {
+			reply = byte(errno)
+		}
+		if err == nil {
+			reply, rights = replyOK, unix.UnixRights(fd)
+		}
+		_, _, _ = conn.WriteMsgUnix([]byte{reply}, rights, nil) // After an error, the next receive fails too.
+		unix.Close(fd)
+	}
+}

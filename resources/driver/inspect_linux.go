@@ -1,0 +1,68 @@
+package driver
+
+import (
+	"context"
+	"log/slog"
+	"os"
+	"slices"
+
+	"hacluster/internal/proc"
+	"hacluster/internal/servicefs"
+	"hacluster/resources"
+	"hacluster/resources/systemd"
+)
+
+// ConfiguredUser returns the account that cluster.toml or the unit file gives a resource.
+func ConfiguredUser(ctx context.Context, s resources.Spec) (servicefs.User, error) {
+	if s.Unit == "" {
+		return servicefs.User{Name: s.User}, nil
+	}
+	state, err := queryUnit(ctx, s.Unit, s)
+	return state.User(), err
+}
+
+func queryUnit(ctx context.Context, unit string, s resources.Spec) (systemd.State, error) {
+	return systemd.ForUnit(resources.UnitName(unit), s, slog.New(slog.DiscardHandler)).State(ctx)
+}
+
+// Processes returns the PIDs of a resource. It omits processes of other users that only claim to belong to it.
+func Processes(ctx context.Context, s resources.Spec) (pids []int, err error) {
+	var found []proc.ID
+	switch {
+	case s.Unit != "":
+		found, err = unitProcesses(ctx, s.Unit, s)
+	case s.Kind == resources.KindOCF:
+		found, err = unitProcesses(ctx, "had-"+ocfInstanceName(s).String()+".service", s)
+	case s.Kind == resources.KindScript:
+		found = markedProcesses(scriptMark(s).String(), s.User)
+	case s.Kind == resources.KindProcess:
+		text, _ := os.ReadFile((&pidFile{Dir: s.StateDir, Resource: s.Name}).path()) // A stopped program has no record.
+		if record, err := parseRecord(text); err == nil {
+			found = markedProcesses(record.Mark(), s.User)
+		}
+	}
+	for _, p := range found {
+		pids = append(pids, p.PID)
+	}
+	return pids, err
+}
+
+func unitProcesses(ctx context.Context, unit string, s resources.Spec) ([]proc.ID, error) {
+	state, err := queryUnit(ctx, unit, s)
+	if err != nil {
+		return nil, err
+	}
+	return state.Processes()
+}
+
+// markedProcesses returns the processes with a mark. Any user can copy a mark, so the user or the cgroup must match too.
+func markedProcesses(mark, user string) (found []proc.ID) {
+	own := proc.ID{PID: os.Getpid()}.Cgroups()
+	for _, p := range proc.FindMarked(mark) {
+		inOwnCgroup := slices.Equal(p.Cgroups(), own)
+		if inOwnCgroup || (&pidFile{User: user}).isTrusted(p) {
+			found = append(found, p.ID)
+		}
+	}
+	return found
+}

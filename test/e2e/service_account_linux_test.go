@@ -1,0 +1,93 @@
+//go:build release
+
+package e2e
+
+import (
+	"strings"
+	"testing"
+	"time"
+)
+
+// The test acts as a compromised Tomcat account that owns its configuration, as in an installation from the archive, and
+// as a viewer. Both try to make the agent read files that only root can read.
+func TestServiceAccountCannotReadThroughAgent(t *testing.T) {
+	t.Parallel()
+	const (
+		secret = "ONLYROOT"
+		base   = "/var/lib/tomcat10"
+	)
+	owner, standby := Nodes[0], Nodes[1]
+	s := newTomcatSite(t, siteOptions{Cold: true,
+		GroupTOML: "[[group.files]]\npaths = [\"" + base + "/webapps/*.properties\", \"/srv/vault/app.properties\"]",
+		Prepare: func(s *tomcatSite) {
+			for _, node := range members {
+				s.runScript(node, `set -e; chown -R tomcat /etc/tomcat10
+					groupadd -f had-view; useradd -G had-view viewer
+					mkdir /srv/vault; cd /srv/vault; umask 077
+					printf `+secret+` >key; echo name=`+secret+` >app.properties`)
+			}
+		}})
+	runAs := func(user, node, script string) string {
+		return s.runCommand(node, "setpriv", "--reuid="+user, "--regid="+user, "--init-groups", "sh", "-ec", script)
+	}
+	validate := func() string { return runAs("viewer", owner, "hactl validate -o json | grep detail") }
+	expectHidden := func(attack, output, evidence string) {
+		t.Helper()
+		if strings.Contains(output, secret) {
+			t.Errorf("%s: the secret was disclosed", attack)
+		}
+		if !strings.Contains(output, evidence) {
+			t.Errorf("%s: the output lacks %q", attack, evidence)
+		}
+	}
+	writeServerXML := func(path string) string {
+		return `echo '<!DOCTYPE s [<!ENTITY key SYSTEM "/srv/vault/key">]><Server><Service><Engine><Host unpackWARs="false">` +
+			`<Context path="` + path + `" docBase="a.war"/></Host></Engine></Service></Server>' >conf/server.xml; `
+	}
+	session := s.logIn()
+
+	// A file that only root can read is still compared if the service cannot influence its path.
+	s.runCommand(owner, "hactl", "config", "drift")
+
+	// The viewer starts a process that looks like Tomcat.
+	runAs("viewer", owner, `mkdir -p /tmp/fake/conf; cd /tmp/fake; `+writeServerXML("&key;")+
+		`ln -s /bin/sh java; setsid ./java -c 'touch ready; while [ -e ready ]; do sleep 1; done' -Dcatalina.base=/tmp/fake \
+			>/dev/null 2>&1 </dev/null &
+		until [ -e ready ]; do sleep 0.1; done`)
+	output := validate()
+	expectHidden("fake Tomcat", output, base+": the AJP connector on port 8009")
+	if strings.Contains(output, "/tmp/fake") {
+		t.Error("a process outside the configured resources was inspected")
+	}
+	runAs("viewer", owner, "rm -r /tmp/fake")
+
+	runAs("tomcat", owner, "cd "+base+"; "+writeServerXML("${name}")+"ln -sf /srv/vault/app.properties conf/catalina.properties")
+	expectHidden("linked properties", validate(), "${name}")
+
+	runAs("tomcat", owner, "echo name=a >"+base+"/webapps/a.properties")
+	runAs("tomcat", standby, "ln -s /srv/vault/app.properties "+base+"/webapps/a.properties")
+	expectHidden("linked file in a comparison", s.runScript(owner, "hactl config drift -o json || true"), "permission denied")
+
+	// The logs are read in the order of their names, so the second failure proves that the first file was tried.
+	failure := func(app string) string {
+		return "echo '01-Jan-2027 10:00:00.000 SEVERE [main] org.apache.catalina.core.StandardContext.startInternal [/" + app + "]'"
+	}
+	s.runScript(owner, "umask 077; "+failure(secret)+" >/srv/vault/log")
+	runAs("tomcat", owner, "cd "+base+"/logs; ln -s /srv/vault/log catalina.a.log; "+failure("first")+" >catalina.b.log")
+	waitReported := func(app string) {
+		s.within(time.Minute, "the failure of "+app+" is reported", func() (bool, string) {
+			output = s.runScript(owner, "hactl status -o json || true")
+			return strings.Contains(output, "web application "+app), output
+		})
+	}
+	waitReported("first")
+	expectHidden("linked log", output, "web application first")
+
+	// The account can stop or kill the helper, but that affects neither the agent nor the service.
+	for _, signal := range []string{"STOP", "KILL"} {
+		runAs("tomcat", owner, "kill -"+signal+" $(pgrep -x had-open); "+failure(signal)+" >>"+base+"/logs/catalina.b.log")
+		waitReported(signal)
+	}
+	s.runCommand(owner, "sh", "-c", "grep Rss /proc/$(pgrep -nx had-open)/status; ps -C had-open -o user,cls,ni,args")
+	s.expectSession(session)
+}
