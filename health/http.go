@@ -269,6 +269,9 @@ func (s Spec) bodyExcerpt(body io.Reader) string {
 // Secrets returns, by name, the sensitive values that the probe sends. It includes the forms in which a
 // server may echo them: decoded, and without the authorization scheme.
 func (s Spec) Secrets() map[string]string {
+	if len(s.Command) > 0 {
+		return secret.InArguments(s.Command[1:])
+	}
 	all := map[string]string{}
 	maps.Copy(all, s.Header)
 	maps.DeleteFunc(all, func(name, _ string) bool { return strings.EqualFold(name, "Host") })

@@ -55,7 +55,7 @@ func runScript(ctx context.Context, command []string, nagios bool) Observation {
 	cmd.Env = proc.Environment()
 	cmd.WaitDelay = waitDelay
 	err := proc.Run(cmd)
-	text := []byte(out.String())
+	text := []byte(secret.RedactKnown(out.String(), secret.InArguments(command[1:])))
 
 	var exit *exec.ExitError
 	switch {

@@ -15,7 +15,7 @@ import (
 // Agent names an Open Cluster Framework (OCF) agent and holds the parameters of one resource.
 type Agent struct {
 	Name    string            `key:"agent,restart"` // PROVIDER:TYPE, or an absolute path
-	Params  map[string]string `key:"params,restart"`
+	Params  map[string]string `key:"params,admin,restart"`
 	Secrets map[string]string `key:"secrets,restart"` // maps a parameter to a file whose first line is its value
 	Level   int               `key:"check_level"`     // depth of the monitor action (OCF_CHECK_LEVEL)
 }

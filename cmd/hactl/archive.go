@@ -81,6 +81,25 @@ func newRedactor(values []string) redactor {
 	return redactor{strings.NewReplacer(pairs...)}
 }
 
+var jsonString = regexp.MustCompile(`"(?:\\.|[^"\\])*"`)
+
+// redactFile removes the known secrets from a file, and also values with a label such as "password=".
+func (rd redactor) redactFile(name, content string) string {
+	switch {
+	case strings.HasSuffix(name, "/cluster.toml"): // config.Redact knows the keys, which only look like labels.
+		return rd.redact(content)
+	case strings.HasSuffix(name, ".json") && json.Valid([]byte(content)):
+		// Each string is decoded, so that escapes hide no secret and the file stays valid.
+		return jsonString.ReplaceAllStringFunc(content, func(quoted string) string {
+			var value string
+			_ = json.Unmarshal([]byte(quoted), &value) // The file is valid, and an error would leave the value empty.
+			encoded, _ := json.Marshal(secret.Redact(rd.redact(value)))
+			return string(encoded)
+		})
+	}
+	return secret.Redact(rd.redact(content))
+}
+
 func (rd redactor) redact(text string) string {
 	text = tokenPattern.ReplaceAllString(rd.known.Replace(text), schema.Hidden)
 	text = pemBlock.ReplaceAllStringFunc(text, func(block string) string {

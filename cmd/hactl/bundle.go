@@ -37,7 +37,7 @@ func bundleCommand(e *env) *cli.Command {
 		Usage: "Collect logs and diagnostics from all nodes into one archive",
 		Description: "Secrets are removed from the archive.\n\n" +
 			"Run the command on the member that has the problem, even if its agent is not running. Check the " +
-			"archive before you share it, because a password in a command line or in the log of a service may " +
+			"archive before you share it, because a password in the log of a service may " +
 			"not be recognized.",
 		UsageText: "hactl support-bundle\nhactl support-bundle /tmp/support.tar.gz",
 		Action: func(c *cli.Context) error {
@@ -97,29 +97,35 @@ func (cmd *bundleCmd) run(ctx context.Context) error {
 	return cmd.printSummary(nodes, size)
 }
 
-// redactedFiles returns the contents of the archive by file name.
+// redactedFiles returns the contents of the archive by file name. Every file passes the redactor here.
 func (cmd *bundleCmd) redactedFiles(ctx context.Context, all []*bundleNode, index string) map[string]string {
 	values := cmd.localSecrets()
 	for _, s := range all {
 		values = append(values, s.secrets...)
 	}
-	redactor := newRedactor(values)
 	files := map[string]string{}
 	for _, s := range all {
 		for name, text := range s.texts {
-			files[s.Name+"/"+name] = redactor.redact(text)
+			files[s.Name+"/"+name] = text
 		}
 	}
 	if cmd.env.Remote == "" {
 		hostFiles := cmd.collectHostFiles(ctx)
 		for name, text := range hostFiles {
-			files["local/"+name] = redactor.redact(text)
+			files["local/"+name] = text
 		}
 		if len(hostFiles) > 0 {
 			index += "The directory \"local\" contains files from the machine on which hactl ran.\n"
 		}
 	}
-	files["index.txt"] = redactor.redact(index)
+	files["index.txt"] = index
+
+	// The name of a node may be an argument of a command, but the bundle would be useless without the names.
+	nodeNames := bundleNodeNames(all)
+	redactor := newRedactor(slices.DeleteFunc(values, func(v string) bool { return slices.Contains(nodeNames, v) }))
+	for name, text := range files {
+		files[name] = redactor.redactFile(name, text)
+	}
 	return files
 }
 
@@ -315,6 +321,7 @@ func (cmd *bundleCmd) captureTo(out *bytes.Buffer) *env {
 	e := *cmd.env
 	e.Out, e.Err = out, out
 	e.Color = false
+	e.HideArguments = true
 	e.WrapErrors = false
 	e.Width, e.Height = 160, 0
 	e.Zone = time.UTC

@@ -3,6 +3,7 @@ package main
 import (
 	"archive/tar"
 	"compress/gzip"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -72,6 +73,7 @@ func TestBundleCoversAllNodesAndRedactsSecrets(t *testing.T) {
 [[fence]]
 name = "bmc"
 agent = "fence_ipmilan"
+params = { proxy = "http://me:proxy-s3cret@gateway/" }
 secrets = { password = '` + fence + `' }
 nodes = { n1 = { ip = "10.0.1.1" }, n2 = { ip = "10.0.1.2" } }
 [[notify]]
@@ -79,26 +81,38 @@ name = "chat"
 type = "webhook"
 url = "https://chat.example.org/hooks/hook-s3cret"
 header = { X-Room = "room-s3cret" }
+body = '{"routing_key": "body-s3cret"}'
+[[notify]]
+name = "pager"
+type = "command"
+command = ["/bin/page", "pager-s3cret"]
 [[group]]
 name = "web"
+announce = ["/bin/dns", "--password", "announce-s3cret", "heartbeat"]
 [[group.resource]]
 name = "app"
 type = "process"
-command = ["/bin/app"]
+command = ["/bin/app", "-Ddb.pw=app&\"s3cret"]
 env = { DB_PASSWORD = "env-\"s3cret\"", DEBUG = "1" }
 [[group.resource.probe]]
 type = "http"
 url = "https://probe:url-s3cret@127.0.0.1:8443/"
 header = { Authorization = "Bearer header-s3cret" }
+[[group.resource.probe]]
+type = "script"
+command = ["/bin/sh", "-c", "mysql -pprobe-s3cret && curl -u me:curl-s3cret https://db/?token=query-s3cret"]
 `
 	all := strings.Join([]string{`env-"s3cret"`, `env-\"s3cret\"`, "fence-s3cret", "url-s3cret", "Bearer header-s3cret",
-		"https://chat.example.org/hooks/hook-s3cret", "room-s3cret",
+		"https://chat.example.org/hooks/hook-s3cret", "room-s3cret", "pager-s3cret", "announce-s3cret", `app&"s3cret`,
+		"probe-s3cret", "curl-s3cret", "query-s3cret", "proxy-s3cret", "password=unknown-s3cret",
 		f.token.String(), gossip, string(key)}, "\n")
 	f.diagnosis = api.Diagnosis{Network: "eth0\n", Gate: "the gate\n", Service: "ActiveState=active\n",
 		Log: all + "\nlast\n"}
 	f.backend.Update(func(st *api.Status) {
 		st.Nodes[0].Addresses, st.Nodes[1].Addresses = []string{f.addr}, []string{"127.0.0.1:1"}
 		st.Nodes = st.Nodes[:2]
+		st.Rolling = &api.RollingStatus{RollingRun: cluster.RollingRun{Command: []string{"patch", "rolling-s3cret"},
+			Turns: []cluster.RollingTurn{{Node: "n1", Step: cluster.RollingWaiting}}}}
 		st.Groups[0].Resources[1].Detail = all
 	})
 	f.backend.AddEvents(cluster.Event{Kind: "config", Time: noon, Reason: cluster.Reason{Rule: "config", Message: catalog.Quote(all)}})
@@ -122,6 +136,9 @@ header = { Authorization = "Bearer header-s3cret" }
 		}
 	}
 	for name, text := range files {
+		if strings.HasSuffix(name, "status.json") && !json.Valid([]byte(text)) {
+			t.Errorf("%s is not valid JSON", name)
+		}
 		for _, secret := range []string{"s3cret", f.token.Secret, gossip, strings.Split(string(key), "\n")[1]} {
 			if i := strings.Index(text, secret); i >= 0 {
 				t.Errorf("%s has a secret: %q", name, text[max(0, i-40):i+len(secret)])

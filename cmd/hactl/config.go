@@ -12,7 +12,6 @@ import (
 	"hacluster/internal/api"
 	"hacluster/internal/config"
 	"hacluster/internal/lease"
-	"hacluster/internal/schema"
 )
 
 func configCommand(e *env) *cli.Command {
@@ -128,7 +127,7 @@ func (cmd *configCmd) print(ctx context.Context, versions []uint64, secrets bool
 	hidden := 0
 	if !secrets {
 		f.Text, hidden = config.HideSecrets(f.Text)
-	} else if hasHiddenSecrets(f.Text) {
+	} else if config.HasHiddenSecrets(f.Text) {
 		return refusef("use an account with the admin role, or run `hactl config show`, which hides the secrets",
 			"permission denied: exporting the secrets of the configuration requires the admin role")
 	}
@@ -208,7 +207,7 @@ func (cmd *configCmd) diff(ctx context.Context, versions []uint64) error {
 	}
 	switch {
 	case len(changes) > 0:
-	case hasHiddenSecrets(from.Text) || hasHiddenSecrets(to.Text):
+	case config.HasHiddenSecrets(from.Text) || config.HasHiddenSecrets(to.Text):
 		cmd.env.printf("  No differences, except possibly in comments, formatting or secrets.\n  Comparing secrets " +
 			"requires the admin role.\n")
 	default:
@@ -229,12 +228,4 @@ func (cmd *configCmd) rollback(ctx context.Context, versions []uint64) error {
 	cmd.apply.File, cmd.apply.Text = fmt.Sprintf("configuration version %d", f.Version), f.Text
 	cmd.apply.IfVersion = all[0].Version
 	return cmd.apply.run(ctx)
-}
-
-// hasHiddenSecrets reports whether the agent has replaced secrets in text with placeholders. A placeholder in
-// a comment does not count.
-func hasHiddenSecrets(text string) bool {
-	_, readable := config.HideSecrets(text)
-	_, secrets := config.HideSecrets(strings.ReplaceAll(text, schema.Hidden, "x"))
-	return readable < secrets
 }

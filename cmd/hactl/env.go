@@ -35,16 +35,17 @@ const (
 // env holds what all commands share: the terminal, the clock, the global flags and the connection to the
 // agent.
 type env struct {
-	In          io.Reader
-	Interactive bool // In is a terminal.
-	Out, Err    io.Writer
-	Now         func() time.Time
-	Zone        *time.Location
-	Color       bool
-	Width       int  // The maximum width of a table.
-	Height      int  // The height of the terminal, or 0 if Out is not a terminal that can be redrawn.
-	Piped       bool // Out is not a terminal.
-	WrapErrors  bool // Err is a terminal, so long messages are wrapped.
+	In            io.Reader
+	Interactive   bool // In is a terminal.
+	Out, Err      io.Writer
+	Now           func() time.Time
+	Zone          *time.Location
+	Color         bool
+	Width         int  // The maximum width of a table.
+	Height        int  // The height of the terminal, or 0 if Out is not a terminal that can be redrawn.
+	Piped         bool // Out is not a terminal.
+	WrapErrors    bool // Err is a terminal, so long messages are wrapped.
+	HideArguments bool // Omit the arguments of a rolling run from the status.
 
 	JSON             bool
 	Wide             bool          // Tables have more columns and are not wrapped.
@@ -239,7 +240,11 @@ func callAgent[T any](ctx context.Context, e *env, def time.Duration,
 }
 
 func (e *env) fetchStatus(ctx context.Context) (api.Status, error) {
-	return callAgent(ctx, e, defaultTimeout, (*api.Client).Status)
+	st, err := callAgent(ctx, e, defaultTimeout, (*api.Client).Status)
+	if e.HideArguments {
+		st = st.WithoutArguments()
+	}
+	return st, err
 }
 
 // fetchEvents returns the retained events with a sequence number above since.

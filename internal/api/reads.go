@@ -11,6 +11,7 @@ import (
 	"hacluster/internal/cluster"
 	"hacluster/internal/drift"
 	"hacluster/internal/incident"
+	"hacluster/internal/localsock"
 	"hacluster/internal/tomcatlint"
 )
 
@@ -20,6 +21,9 @@ func (s *Server) loadStatus(r *http.Request) (Status, error) {
 	st, err := s.backend.Status(r.Context())
 	if err != nil {
 		return Status{}, err
+	}
+	if !HasRole(r.Context(), localsock.Operator) {
+		st = st.WithoutArguments()
 	}
 	if st.Nodes == nil {
 		st.Nodes = []NodeStatus{}

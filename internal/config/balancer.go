@@ -8,6 +8,7 @@ import (
 	"hacluster/health"
 	"hacluster/internal/balancer"
 	"hacluster/internal/schema"
+	"hacluster/internal/secret"
 )
 
 // passwordSecret names the secret with which had logs in to the status pages.
@@ -30,7 +31,7 @@ func parseBalancer(t *schema.Table) *parsedBalancer {
 		switch {
 		case err != nil || !hasHTTPScheme(u) || u.Hostname() == "":
 			t.ErrorfAt(e.Line, "url", "example: "+example, "%s is not an http or https URL", schema.FormatValue(e.Value))
-		case u.User != nil:
+		case u.User != nil || secret.RedactQuery(e.Value, "") != e.Value:
 			t.ErrorfAt(e.Line, "url", `use username = "had" and secrets = { password = "/etc/had/balancer/password" }`,
 				"the URL must not contain credentials, because this file is copied to all nodes in clear text")
 		case t.Has("ca_file") && u.Scheme != "https":

@@ -19,7 +19,12 @@ import (
 // Diff describes the changes from old to new, one per line, for an administrator who is about to apply them.
 // Objects are matched by name, after detecting renames. The order of groups and probes is ignored, because it
 // has no effect.
-func Diff(old, new Cluster) []string {
+func Diff(old, new Cluster) []string { return describeChanges(old, new, true) }
+
+// PublicDiff is like Diff for the event history and the log. It omits the values that only administrators may see.
+func PublicDiff(old, new Cluster) []string { return describeChanges(old, new, false) }
+
+func describeChanges(old, new Cluster, forAdmin bool) []string {
 	var lines []string
 	renames := DetectRenames(old, new)
 	for _, r := range renames {
@@ -38,7 +43,7 @@ func Diff(old, new Cluster) []string {
 		if previous == nil {
 			continue
 		}
-		for _, change := range diffProperties(previous.properties, object.properties) {
+		for _, change := range diffProperties(previous.properties, object.properties, forAdmin) {
 			lines = append(lines, object.withScope(change))
 		}
 	}
@@ -61,7 +66,7 @@ func objectsMissingFrom(existing, candidates []diffObject) (missing []diffObject
 }
 
 // diffProperties describes each property that differs. A property that one side lacks counts as empty there.
-func diffProperties(before, after []schema.Property) (changes []string) {
+func diffProperties(before, after []schema.Property, forAdmin bool) (changes []string) {
 	seen := map[string]bool{}
 	for _, p := range slices.Concat(after, before) {
 		if seen[p.Name] {
@@ -74,6 +79,10 @@ func diffProperties(before, after []schema.Property) (changes []string) {
 		}
 		if p.Name == orderOfResources && !haveSameNames(from.Value, to.Value) {
 			continue // Added and removed resources have their own lines.
+		}
+		if p.AdminOnly && !forAdmin {
+			changes = append(changes, p.Name+" has changed")
+			continue
 		}
 		if from.DisplayValue() == to.DisplayValue() {
 			changes = append(changes, fmt.Sprintf("%s %s: a hidden value has changed", p.Name, to.DisplayValue()))
@@ -207,7 +216,7 @@ func flattenGroup(g Group) diffObject {
 		{Name: "enforce_anti_affinity", Value: strconv.FormatBool(g.EnforceAntiAffinity)},
 		{Name: "standby", Value: string(g.Standby)},
 		{Name: "verify_url", Value: g.VerifyURL},
-		{Name: "announce", Value: schema.FormatCommand(g.AnnounceCommand)},
+		{Name: "announce", Value: schema.FormatCommand(g.AnnounceCommand), AdminOnly: true},
 		{Name: "announce_timeout", Value: announceTimeout},
 		{Name: "files", Value: formatFiles(g)},
 		{Name: orderOfResources, Value: schema.FormatList(names)},
@@ -270,8 +279,8 @@ func flattenFence(d fence.Device) diffObject {
 	}
 	return diffObject{scope: "fence " + d.Name, summary: " (" + d.Agent + ")", properties: []schema.Property{
 		{Name: "agent", Value: d.Agent},
-		{Name: "nodes", Value: schema.FormatMap(nodes)},
-		{Name: "params", Value: schema.FormatMap(d.Params)},
+		{Name: "nodes", Value: schema.FormatMap(nodes), AdminOnly: true},
+		{Name: "params", Value: schema.FormatMap(d.Params), AdminOnly: true},
 		{Name: "secrets", Value: schema.FormatMap(d.Secrets)},
 		{Name: "method", Value: string(d.Method)},
 		{Name: "level", Value: strconv.Itoa(d.Level)},
@@ -292,8 +301,8 @@ func flattenReceiver(r notify.Receiver) diffObject {
 		{Name: "secrets", Value: schema.FormatMap(r.Secrets)},
 		{Name: "url", Value: schema.FormatURLOrigin(r.HTTP.URL)},
 		{Name: "header", Value: schema.FormatSecretMap(r.HTTP.Header)},
-		{Name: "body", Value: schema.EscapeControls(r.HTTP.Body)},
-		{Name: "command", Value: schema.FormatCommand(r.Command)},
+		{Name: "body", Value: schema.EscapeControls(r.HTTP.Body), AdminOnly: true},
+		{Name: "command", Value: schema.FormatCommand(r.Command), AdminOnly: true},
 		{Name: "server", Value: r.Mail.Server},
 		{Name: "encryption", Value: string(r.Mail.Encryption)},
 		{Name: "from", Value: r.Mail.From},

@@ -2,10 +2,12 @@ package config
 
 import (
 	"fmt"
+	"strings"
 
 	"hacluster/health"
 	"hacluster/internal/cluster"
 	"hacluster/internal/schema"
+	"hacluster/internal/secret"
 	"hacluster/resources"
 )
 
@@ -17,7 +19,7 @@ func nodeSchema() *schema.Schema {
 func clusterSchema() *schema.Schema {
 	return &schema.Schema{Name: "cluster.toml", Root: "cluster", Keys: clusterKeys(), Order: tableOrder, Title: tableTitle,
 		Other: &schema.Schema{Name: "had.toml", Root: "node", Keys: nodeKeys()}, Secret: secretKeys(),
-		Private: []string{"notify.url", "notify.header"}}
+		Private: []string{"notify.url", "notify.header"}, IsAdminOnly: isAdminOnly}
 }
 
 // secretKeys returns the dotted keys of cluster.toml that may contain secrets.
@@ -38,9 +40,29 @@ func HideSecrets(text string) (shown string, hidden int) { return clusterSchema(
 // RevealSecrets undoes HideSecrets by copying the secrets from the text of the current configuration.
 func RevealSecrets(text, current string) string { return clusterSchema().Reveal(text, current) }
 
-// Redact is like HideSecrets for text that leaves the cluster. It also removes comments, and returns the
-// hidden values.
+// Redact is like HideSecrets for readers who are not administrators. It also hides the arguments of commands and removes
+// comments. It returns the secrets that it has found.
 func Redact(text string) (shown string, values []string) { return clusterSchema().Redact(text) }
+
+// HasHiddenSecrets reports whether HideSecrets or Redact has replaced a value in text.
+func HasHiddenSecrets(text string) bool { return clusterSchema().HasPlaceholders(text) }
+
+// isAdminOnly selects the strings that are not meant for passwords, but often contain one.
+func isAdminOnly(key, value string, isFirst bool) bool {
+	switch key {
+	case "group.announce", "notify.command", "group.resource.command", "group.resource.stop", "group.resource.status",
+		"group.resource.probe.command":
+		return !isFirst
+	case "group.resource.start": // For a Windows service, the first element is an argument too.
+		return !isFirst || !schema.IsAbs(value)
+	case "notify.body":
+		return true
+	}
+
+	// A parameter with a harmless name can contain a password, for example in mount options or in a URL.
+	isParameter := strings.Contains(key, ".params.") || strings.HasPrefix(key, "fence.nodes.")
+	return isParameter && len(secret.Labeled(value)) > 0
+}
 
 // nodeKeys returns the names of the keys of had.toml by table.
 func nodeKeys() map[string][]string { return schema.KeyNames("node", nodeFileKeys()) }

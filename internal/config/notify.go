@@ -117,7 +117,7 @@ func parseWebhook(t *schema.Table, secrets map[string]string) (r notify.WebhookC
 		}
 	}
 	r.Body = t.Str("body", "")
-	checkTemplate(t, "body", r.Body, secrets, isJSON)
+	checkTemplate(t, "body", r.Body, secrets, isJSON && r.Body != schema.Hidden)
 	return r
 }
 

@@ -3,6 +3,8 @@ package config
 import (
 	"fmt"
 	"os"
+	"path/filepath"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -205,5 +207,45 @@ header = { X-Gotify-Key = "s3cret", Authorization = "Bearer {{.Secret.token}}" }
 	}
 	if _, err := ParseCluster("c", []byte(shown), Environment{}); len(schema.Errors(err)) != 3 {
 		t.Errorf("a text for reading, applied without the values: %v", err)
+	}
+}
+
+// Viewers run `hactl simulate` and `hactl config diff` on the redacted text, but nobody may apply it.
+func TestRedactedTextIsReadableButNotApplicable(t *testing.T) {
+	files, err := filepath.Glob("../../examples/*/cluster.toml")
+	if err != nil || len(files) == 0 {
+		t.Fatal(files, err)
+	}
+	for _, file := range append(files, "testdata/valid-everything.toml") {
+		text, _ := Redact(string(readFile(t, file)))
+		if _, err := ParseCluster(file, []byte(text), Environment{AlreadyApplied: true}); err != nil {
+			t.Error(err)
+		}
+		if _, err := ParseCluster(file, []byte(text), Environment{}); err == nil && strings.Contains(text, schema.Hidden) {
+			t.Errorf("%s can be applied with placeholders", file)
+		}
+	}
+}
+
+func TestArgumentsOfEveryCommandKeyAreAdminOnly(t *testing.T) {
+	var check func(prefix string, keys []schema.Key)
+	check = func(prefix string, keys []schema.Key) {
+		for _, key := range keys {
+			if reflect.DeepEqual(key.Type, schema.Command) && !isAdminOnly(prefix+key.Name, "argument", false) {
+				t.Errorf("add %s to isAdminOnly", prefix+key.Name)
+			}
+			check(prefix+key.Name+".", key.Type.Keys())
+			for _, variant := range key.Type.Variants() {
+				check(prefix+key.Name+".", variant.Keys)
+			}
+		}
+	}
+	check("", clusterFileKeys())
+}
+
+func TestBalancerURLWithTokenIsRejected(t *testing.T) {
+	const text = "name = 'idm'\n[[balancer]]\nname = 'front'\nurl = ['https://web1/jk-status?token=s3cret']\n"
+	if _, err := ParseCluster("cluster.toml", []byte(text), Environment{}); !strings.Contains(fmt.Sprint(err), "credentials") {
+		t.Errorf("got %v", err)
 	}
 }

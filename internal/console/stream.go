@@ -107,6 +107,7 @@ func (c *Console) cachedStatus(ctx context.Context) (api.Status, error) {
 		return c.status, c.statusErr
 	}
 	c.status, c.statusErr = c.cfg.Backend.Status(context.WithoutCancel(ctx))
+	c.status = c.status.WithoutArguments() // Streams of all roles share the result.
 	c.statusAt = time.Now()
 	return c.status, c.statusErr
 }

@@ -35,11 +35,12 @@ type masker struct {
 	longest int // length of the longest encoding of any secret, in bytes
 }
 
-// newMasker returns a masker for the parameters that have a sensitive name or were read from one of files.
+// newMasker returns a masker for the parameters that have a sensitive name, contain a password, or were read from one of
+// files.
 func newMasker(p Params, files map[string]string) masker {
 	var forms []string
 	for name, value := range p {
-		isSecret := secret.IsSensitiveName(name) || files[name] != ""
+		isSecret := secret.IsSensitiveName(name) || files[name] != "" || len(secret.Labeled(value)) > 0
 		if !isSecret || value == "" {
 			continue
 		}

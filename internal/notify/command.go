@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"hacluster/internal/proc"
+	"hacluster/internal/secret"
 	"hacluster/internal/text"
 )
 
@@ -31,7 +32,7 @@ func (r Receiver) runCommand(ctx context.Context, m Message) (string, error) {
 	cmd.Env = append(proc.Environment(), m.environment()...)
 	cmd.WaitDelay = waitDelay
 	err = proc.Run(cmd)
-	output := text.OneLine(out.String())
+	output := text.OneLine(secret.RedactKnown(out.String(), secret.InArguments(r.Command[1:])))
 	switch {
 	case cmd.Process == nil:
 		return "", fmt.Errorf("starting the command: %w", err)

@@ -20,6 +20,7 @@ type Property struct {
 	Name         string
 	Value        string // text after a NUL byte is secret: it is compared but never displayed
 	NeedsRestart bool   // a change takes effect only when the service is restarted
+	AdminOnly    bool   // the value may contain a password, so only administrators may see it
 }
 
 // secretSeparator divides a Property value into the displayed part and the secret part.
@@ -34,7 +35,8 @@ func (p Property) DisplayValue() string {
 // Properties returns, in order, the fields of a struct that have a tag such as `key:"header,secret"`. These
 // options may follow the key name:
 //
-//   - command: the field is a program with arguments.
+//   - command: the field is a program with arguments. This implies admin.
+//   - admin: only administrators may see the value.
 //   - secret: the values of a map, or the password and tokens of a URL, are not displayed.
 //   - restart: a change takes effect only when the service is restarted.
 //   - inline: the field is a struct with tagged fields, or a map[string]string with one entry per key.
@@ -55,6 +57,7 @@ func Properties(structValue any) (all []Property) {
 			Name:         name,
 			Value:        formatField(value, options),
 			NeedsRestart: slices.Contains(options, "restart"),
+			AdminOnly:    slices.Contains(options, "command") || slices.Contains(options, "admin"),
 		})
 	}
 	return all

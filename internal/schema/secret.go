@@ -1,6 +1,7 @@
 package schema
 
 import (
+	"maps"
 	"net/url"
 	"regexp"
 	"slices"
@@ -41,6 +42,33 @@ func (s *Schema) secretSpans(index *lineIndex) (spans []stringSpan) {
 		}
 	}
 	return spans
+}
+
+// isAdminOnly applies s.IsAdminOnly to a string of text, and also returns the value of that string.
+func (s *Schema) isAdminOnly(text string, p stringSpan) (value string, ok bool) {
+	if s.IsAdminOnly == nil {
+		return "", false
+	}
+	value, err := unquote(text[p.from:p.to])
+	return value, err != nil || s.IsAdminOnly(p.key(), value, strings.HasSuffix(p.path, indexSeparator+"0"))
+}
+
+// placeholderSpans returns the strings in which Hide or Redact has left a placeholder.
+func (s *Schema) placeholderSpans(text string, index *lineIndex) (spans []stringSpan) {
+	secrets := s.secretSpans(index)
+	for _, p := range index.spans {
+		quoted := text[p.from:p.to]
+		if quoted == `"`+Hidden+`"` || strings.Contains(quoted, Hidden) && slices.Contains(secrets, p) {
+			spans = append(spans, p)
+		}
+	}
+	return spans
+}
+
+// HasPlaceholders reports whether Hide or Redact has replaced a value in text.
+func (s *Schema) HasPlaceholders(text string) bool {
+	text = strings.TrimPrefix(text, byteOrderMark)
+	return len(s.placeholderSpans(text, indexLines(text))) > 0
 }
 
 // Hide replaces every secret in a valid TOML text with Hidden, and returns the number of values changed.
@@ -161,21 +189,20 @@ func unquote(quoted string) (string, error) {
 
 // RejectHiddenSecrets records an error for every secret in the file that contains the Hidden placeholder.
 func (t *Table) RejectHiddenSecrets() {
-	for _, p := range t.doc.schema.secretSpans(t.doc.lines) {
-		if strings.Contains(t.doc.text[p.from:p.to], Hidden) {
-			t.doc.errs = append(t.doc.errs, Error{File: t.doc.file, Line: t.doc.lines.line(p.path), Key: p.key(),
-				Reason: Hidden + " is a placeholder for a hidden secret",
-				Hint:   "enter the real value. To get the file with all secrets, run `hactl config export`"})
-		}
+	for _, p := range t.doc.schema.placeholderSpans(t.doc.text, t.doc.lines) {
+		t.doc.errs = append(t.doc.errs, Error{File: t.doc.file, Line: t.doc.lines.line(p.path), Key: p.key(),
+			Reason: Hidden + " is a placeholder for a hidden secret",
+			Hint:   "enter the real value. To get the file with all secrets, run `hactl config export`"})
 	}
 }
 
-// Redact is like Hide, but for text that leaves the cluster. It also removes comments, which may contain
-// anything. It returns the hidden values, so that the caller can redact them in other texts.
+// Redact is like Hide, but for readers who are not administrators. It also hides what IsAdminOnly selects, and removes
+// comments, which may contain anything. It returns the secrets, so that the caller can redact them in other texts.
 func (s *Schema) Redact(text string) (shown string, values []string) {
 	text = strings.TrimPrefix(text, byteOrderMark)
 	index := indexLines(text)
 	hidden := s.secretSpans(index)
+	var arguments []string
 	var b strings.Builder
 	at := 0
 	for _, p := range index.spans {
@@ -184,14 +211,30 @@ func (s *Schema) Redact(text string) (shown string, values []string) {
 		if slices.Contains(hidden, p) {
 			if masked := s.mask(p, quoted); masked != quoted {
 				values = append(values, extractSecret(quoted))
+				for _, part := range secret.Labeled(quoted) { // For example, a token in the query of a URL.
+					if !slices.Contains(values, part) {
+						values = append(values, part)
+					}
+				}
 				quoted = masked
 			}
+		} else if value, ok := s.isAdminOnly(text, p); ok {
+			arguments = append(arguments, value)
+			quoted = `"` + Hidden + `"`
 		}
 		b.WriteString(quoted)
 		at = p.to
 	}
 	b.WriteString(stripComments(text[at:]))
-	return b.String(), slices.DeleteFunc(values, func(v string) bool { return v == "" })
+	shown = b.String()
+
+	// An argument that the redacted text also contains, such as the name of a unit, is no secret.
+	for _, value := range slices.Sorted(maps.Values(secret.InArguments(arguments))) {
+		if !strings.Contains(shown, value) {
+			values = append(values, value)
+		}
+	}
+	return shown, slices.DeleteFunc(values, func(v string) bool { return v == "" })
 }
 
 // extractSecret returns the password if the quoted TOML string is a URL that has one, and otherwise the whole

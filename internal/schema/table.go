@@ -30,6 +30,9 @@ type Schema struct {
 	Order []string            // order in which tables are searched for a misplaced key
 	Title map[string]string   // how messages refer to each table
 	Other *Schema             // another file whose top level is searched for a misplaced key
+	// IsAdminOnly reports whether Redact hides a string that Hide shows. isFirst marks the first element of an array. The
+	// function may be nil.
+	IsAdminOnly func(key, value string, isFirst bool) bool
 	// Secret lists dotted keys that contain secrets, such as group.resource.env. All values of a table are
 	// hidden. A string is taken to be a URL, in which the password and tokens are hidden.
 	Secret []string

@@ -53,11 +53,21 @@ func MaskSecrets(text string, s resources.Spec) string {
 func secretValues(s resources.Spec) map[string]string {
 	values := map[string]string{}
 	maps.Copy(values, s.ProbeSecrets)
-	if s.Kind != resources.KindOCF { // Only those parameters of an OCF agent that come from files are secret.
+	if s.Kind != resources.KindOCF { // The environment of an OCF agent holds its parameters, most of which are not secret.
 		for name, value := range s.Env {
 			if mayBeSecret(name, value) {
 				values[name] = value
 			}
+		}
+	}
+	for key, command := range map[string][]string{"command": s.Command, "start": s.Start, "stop": s.Stop, "status": s.Status} {
+		for name, value := range secret.InArguments(command[min(1, len(command)):]) {
+			values[key+"."+name] = value
+		}
+	}
+	for name, value := range s.Agent.Params {
+		if len(secret.Labeled(value)) > 0 {
+			values[name] = value
 		}
 	}
 	for name, file := range s.Agent.Secrets {

@@ -133,12 +133,12 @@ func (b *Backend) LocalStatus(ctx context.Context) api.Status {
 	return st
 }
 
-// Config implements api.Backend from this node's copy of the state. Secrets are masked unless the caller is
-// an administrator.
+// Config implements api.Backend from this node's copy of the state. Only an administrator gets the secrets, the
+// arguments of commands and the comments.
 func (b *Backend) Config(ctx context.Context) (api.Config, error) {
 	text := config.StripOrigin
 	if !api.HasRole(ctx, localsock.Admin) {
-		text = func(full string) string { masked, _ := config.HideSecrets(config.StripOrigin(full)); return masked }
+		text = func(full string) string { masked, _ := config.Redact(config.StripOrigin(full)); return masked }
 	}
 	st := b.Raft.State()
 	out := api.Config{Version: st.ConfigVersion, Text: text(st.ConfigText), At: st.ConfigAt, By: st.ConfigBy,

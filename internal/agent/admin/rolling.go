@@ -20,7 +20,7 @@ func (b *Backend) startRollingRun(ctx context.Context, req api.StartRollingReque
 	for _, t := range r.Turns {
 		names = append(names, t.Node)
 	}
-	event := catalog.New(catalog.RollingStarted, "command", api.QuoteCommand(r.Command), "nodes", names)
+	event := catalog.New(catalog.RollingStarted, "command", api.QuoteCommand(api.HideArguments(r).Command), "nodes", names)
 	return api.Reply{Message: event.String()}, b.Controller.Submit(ctx, req, cluster.Proposal{
 		Command: cluster.StartRollingRun{Run: &r},
 		Reason:  cluster.Reason{Rule: cluster.RuleRolling, Message: event},

@@ -11,6 +11,9 @@ import (
 func (b *Backend) View() api.View {
 	st, now := b.Raft.State(), b.Clock()
 	st.Events, st.Tokens, st.Users, st.ConfigText, st.PreviousConfigs = nil, nil, nil, "", nil
+	if st.Rolling != nil {
+		st.Rolling = new(api.HideArguments(*st.Rolling))
+	}
 	out := api.View{State: st, Leader: b.Raft.Leader(), Timing: b.Timing(), At: time.Now(),
 		Nodes: map[string]api.NodeView{}}
 	view, _ := b.Controller.View()

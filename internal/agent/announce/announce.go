@@ -23,6 +23,7 @@ import (
 	"hacluster/internal/config"
 	"hacluster/internal/proc"
 	"hacluster/internal/reconcile"
+	"hacluster/internal/secret"
 )
 
 const (
@@ -147,7 +148,7 @@ func execute(ctx context.Context, command, environment []string) error {
 	if len(command) == 0 {
 		return errors.New("this version of had cannot read the configuration that contains the command")
 	}
-	out := &proc.TailBuffer{Limit: outputLimit}
+	out := &proc.TailBuffer{Limit: outputLimit, Secrets: secret.InArguments(command[1:])}
 	cmd := exec.CommandContext(ctx, command[0], command[1:]...)
 	cmd.Stdout, cmd.Stderr = out, out
 	cmd.Env = append(proc.Environment(), environment...)

@@ -186,7 +186,7 @@ func (l *Leader) commitConfig(ctx context.Context, req api.ApplyRequest, st clus
 	reply.Warnings = append(reply.Warnings, warnAgentRestart(l.Timing(), next.Timing)...)
 	reply.Warnings = append(reply.Warnings, l.tryProbes(ctx, st, old, next)...)
 	policy := next.Policy()
-	evidence := append(slices.Clone(changes), layer.describe())
+	evidence := slices.Concat(config.PublicDiff(base, next), restore.changes, []string{layer.describe()})
 	c := cluster.Proposal{
 		Command: cluster.ApplyConfig{
 			BaseVersion:    st.ConfigVersion,
