@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"time"
 
 	"hacluster/internal/cluster"
 	"hacluster/internal/pki"
@@ -63,21 +64,30 @@ func (s *checkpointStore) load(clusterID string, snapshot cluster.State) checkpo
 // runWriter writes checkpoints until ctx is canceled. It has its own goroutine so that a slow disk cannot
 // stall the reconcile loop.
 func (s *checkpointStore) runWriter(ctx context.Context) {
+	var st checkpoint
+	var retry <-chan time.Time // nil unless the latest write has failed
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case st := <-s.pending:
-			// The next process needs neither the history nor the tokens.
-			st.Events, st.Seq, st.Tokens, st.State.PreviousConfigs = nil, 0, nil, nil
-			text, err := json.Marshal(st)
-			if err == nil {
-				err = pki.WriteFile(filepath.Join(s.dir, checkpointFile), text)
-			}
-			if err != nil {
-				s.log.Warn("failed to save the applied configuration", "err", err)
-			}
+		case st = <-s.pending:
+		case <-retry:
 		}
+
+		// The next process needs neither the history nor the tokens.
+		st.Events, st.Seq, st.Tokens, st.State.PreviousConfigs = nil, 0, nil, nil
+		text, err := json.Marshal(st)
+		if err == nil {
+			err = pki.WriteFile(filepath.Join(s.dir, checkpointFile), text)
+		}
+		if err == nil {
+			retry = nil
+			continue
+		}
+		if retry == nil {
+			s.log.Warn("failed to save the applied configuration; it will be retried", "err", err)
+		}
+		retry = time.After(diskCheckInterval)
 	}
 }
 

@@ -27,15 +27,15 @@ const (
 	diskWriteTimeout = 3 * time.Second // for one small write
 )
 
-// diskMonitor warns when the file system of the data directory is almost full, hangs or refuses writes. The
-// agent stops when it cannot store a log entry, so without the warning its groups would fail over
-// unexpectedly.
+// diskMonitor warns when the file system of the data directory is almost full, hangs or refuses writes.
 type diskMonitor struct {
 	dir      string // the data directory
 	onChange func() // called when the result of Conditions changes
 	// requiredFile optionally names a file in dir that the next agent needs in order to start. The running
 	// agent has the file open, so it would not notice a deletion otherwise.
 	requiredFile string
+	// storeError optionally returns why the Raft store cannot be written.
+	storeError func() error
 
 	status atomic.Pointer[diskStatus]
 }
@@ -80,14 +80,30 @@ func (d *diskMonitor) awaitCheck(ctx context.Context, check func() diskStatus) {
 }
 
 func (d *diskMonitor) setStatus(status diskStatus) {
-	old := d.currentStatus()
-	d.status.Store(&status)
+	old := cmp.Or(d.status.Swap(&status), &diskStatus{})
 	if !old.problem.Equal(status.problem) {
 		d.onChange()
 	}
 }
 
-func (d *diskMonitor) currentStatus() diskStatus { return *cmp.Or(d.status.Load(), &diskStatus{}) }
+// currentStatus returns the result of the latest check, unless the store has failed. The store needs more space than
+// the test write, and may notice a failure earlier.
+func (d *diskMonitor) currentStatus() diskStatus {
+	if d.storeError != nil {
+		if err := d.storeError(); err != nil {
+			return newDiskStatus(catalog.DiskFailing, d.dir, "error", systemError(err))
+		}
+	}
+	return *cmp.Or(d.status.Load(), &diskStatus{})
+}
+
+// systemError returns the error of the operating system in err, if there is one, without the name of an internal file.
+func systemError(err error) error {
+	if errno, ok := errors.AsType[syscall.Errno](err); ok {
+		return errno
+	}
+	return err
+}
 
 // check writes a small file. In an idle cluster nothing else writes, so a broken disk would otherwise be
 // noticed only during the next failover.
@@ -104,7 +120,7 @@ func (d *diskMonitor) check() diskStatus {
 	if writeErr == nil || errors.Is(writeErr, syscall.ENOSPC) { // on a full disk the Raft store still has its reserve
 		return checkFreeSpace(d.dir)
 	}
-	return newDiskStatus(catalog.DiskFailing, d.dir, "error", writeErr)
+	return newDiskStatus(catalog.DiskFailing, d.dir, "error", systemError(writeErr))
 }
 
 // isDiskAlmostFull reports whether so little space is left in dir that it must be saved for the agent itself.

@@ -212,8 +212,7 @@ func (n *Node) Run(ctx context.Context) error {
 	select {
 	case <-n.ctx.Done():
 	case <-n.raft.Done():
-		// Without its store this node cannot follow decisions, so it releases its VIPs and the other nodes
-		// continue.
+		// This node will never follow another decision, so it releases its VIPs and the other nodes continue.
 		n.fail(fmt.Errorf("raft has stopped: %w", n.raft.Err()))
 		n.vips.releaseAll()
 	}

@@ -109,6 +109,10 @@ func (n *Node) QuorumStatus() notify.QuorumStatus {
 		Removed:   !hasLeader && n.raft.RefusedBy() != "",
 		Lease:     n.leases.Remaining(),
 	}
+	if problem := n.disk.currentStatus().problem; problem.Code == catalog.DiskFailing {
+		// Raft on this node is blocked, so only the lease shows whether the voters respond.
+		status.DiskFailure, status.HasQuorum = problem, status.Lease > 0
+	}
 	st := n.latestKnownState()
 	status.Owned, status.Unavailable = assessOwnGroups(st, n.id.Name, n.leases.Report())
 	if !status.HasQuorum {

@@ -314,6 +314,7 @@ func (n *Node) openRaft() error {
 	n.balancers.Open(n.raft, n.raft)
 	n.leases.Open(n.raft, n.controller)
 	n.leaderless.Raft = n.raft
+	n.disk.storeError = n.raft.DiskError
 	n.timing.OnChange = func(t lease.Timing) { n.logError("failed to change the Raft timers", n.raft.SetTiming(t)) }
 
 	if st := n.raft.State(); st.Index > 0 && st.Incarnation != n.id.Incarnation {

@@ -16,6 +16,7 @@ func (n *Node) addToReport(r *cluster.Report) {
 	r.Version = n.opts.Version
 	r.Layers = n.describeEnforcement()
 	r.DiskFailing = n.disk.hasFailed()
+	r.SentDiskAlert = n.notifier.SentDiskAlert()
 	n.clientNet.addToReport(r)
 	witnessReport, witnessConditions := n.witnessVote.latest()
 	r.Witness = witnessReport

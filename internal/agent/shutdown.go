@@ -75,6 +75,9 @@ func (n *Node) Leave(ctx context.Context, standbyTimeout time.Duration) error {
 		if n.raft.IsElectionHeld() {
 			return nil // the boot guard has not let this process start anything
 		}
+		if err := n.raft.DiskError(); err != nil {
+			return fmt.Errorf("storing the decision to hand over: %w", err)
+		}
 		if isHandoverFutile(caughtUp, timedOut, n.leases.Remaining(), n.raft.Leader(), n.sentReport()) {
 			return fmt.Errorf("group %s is still assigned to this node: no other node can take it over gracefully, "+
 				"and the lease has expired",
@@ -169,7 +172,8 @@ func (n *Node) mayStop(ctx context.Context) bool {
 	}
 	if err != nil {
 		// An election may be in progress, so a voter keeps waiting. Once its lease has expired, quorum is lost anyway.
-		return !slices.Contains(st.Voters.Names, n.id.Name) || n.leases.Remaining() == 0
+		// A voter that cannot write to its disk contributes nothing to the election.
+		return !slices.Contains(st.Voters.Names, n.id.Name) || n.leases.Remaining() == 0 || n.raft.DiskError() != nil
 	}
 	return granted
 }

@@ -23,7 +23,10 @@ func (st Status) AssessHealth() Health {
 
 func (st Status) isDown() bool {
 	hasQuorum := !st.Stale && st.Quorum.Alive >= st.Quorum.Needed
-	lacksQuorum := !hasQuorum && !st.HasIncident(catalog.WitnessVotePending)
+	// Failed disks prevent decisions, but the voters still renew the leases.
+	onlyDisksFail := st.HasIncident(catalog.DiskFailing) &&
+		!slices.ContainsFunc(st.Groups, func(g GroupStatus) bool { return !g.Availability.IsAvailable() })
+	lacksQuorum := !hasQuorum && !st.HasIncident(catalog.WitnessVotePending) && !onlyDisksFail
 	if lacksQuorum || st.HasIncident(catalog.GroupDown, catalog.BalancerDown) {
 		return true
 	}

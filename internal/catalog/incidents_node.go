@@ -17,11 +17,11 @@ const (
 var DiskAlmostFull = incidentKind(Kind{
 	Code: "disk-almost-full", EventID: 3000, Severity: Warning, Category: CategorySystem,
 	Description: "The file system that holds the data directory of had is running out of space or inodes. If had " +
-		"cannot store the cluster state, it exits and its groups fail over.",
+		"cannot store the cluster state, services keep running, but the node cannot take over groups.",
 	Summary:  "the disk of node {node} is almost full",
 	Resolved: "the disk of node {node} is no longer almost full",
 	Cause: "The file system of {directory} has [[less than {free_mb} MB of free space]][[fewer than " +
-		"{free_inodes} free inodes]]. If it fills up, had exits and its groups fail over.",
+		"{free_inodes} free inodes]]. If it fills up, the node cannot take over groups.",
 	Remedy: "Delete files that you no longer need, such as old logs. To check the free space and inodes, run " +
 		"`df -h {directory}` and `df -i {directory}` on {node}.",
 	NotifyAfter: time.Minute, ResolveAfter: recheckTime, OnWitness: true,
@@ -29,14 +29,15 @@ var DiskAlmostFull = incidentKind(Kind{
 
 var DiskFailing = incidentKind(Kind{
 	Code: "disk-failing", EventID: 3001, Severity: Warning, Category: CategorySystem,
-	Description: "A test write to the data directory of had has failed or has not finished in time. The node cannot " +
-		"store changes to the cluster state, so it cannot take part in a failover, and had may exit.",
+	Description: "A write to the data directory of had has failed or has not finished in time. Running services are " +
+		"not stopped, but the node cannot take part in decisions. The node sends this alert itself after 30 seconds, " +
+		"even without a leader. The following delay applies only if the leader has to send the alert.",
 	Summary:  "node {node} cannot write to its disk",
 	Resolved: "node {node} no longer reports disk errors",
-	Cause: "A test write to {directory} [[failed: {error}.]][[did not finish within {timeout}]]. The node " +
-		"cannot store changes to the cluster state.",
-	Remedy: "Check the disk and the system log on {node}, and check whether the file system has become " +
-		"read-only. If the node owns groups, move them with `hactl node drain {node}`.",
+	Cause: "A write to {directory} [[failed: {error}]][[did not finish within {timeout}]]. Services on {node} keep " +
+		"running, but switchovers and failovers may not be possible.",
+	Remedy: "Check the free space, the disk and the system log on {node}. had recovers automatically when the disk works " +
+		"again. Restarting had before that stops the services on {node}.",
 	NotifyAfter: time.Minute, ResolveAfter: recheckTime, OnWitness: true,
 })
 

@@ -5,6 +5,10 @@ var (
 	MoveGroupOffline = phraseWithRemedy("move-group-offline",
 		"cannot move group {group}, because it is offline",
 		"Run `hactl group online {group}` first.")
+	MoveOwnerDiskFailing = phraseWithRemedy("move-owner-disk-failing",
+		"node {node} cannot hand group {group} over, because it cannot write to its disk",
+		"Repair the disk of {node}. If `hactl status` shows that another node is the leader, you can instead stop had on "+
+			"{node}, which causes a failover.")
 	MoveInProgress = phraseWithRemedy("move-in-progress",
 		"group {group} is already moving away from {owner}[[ ({details})]]",
 		"Wait until the group is online again. To kill the resources that are still stopping, run `hactl switchover "+

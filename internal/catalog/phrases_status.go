@@ -17,6 +17,9 @@ var (
 			"`hactl cluster force-quorum` on a member.")
 	QuorumVotersMissing = phrase("voters-missing",
 		"node {node} cannot reach the voters {missing}. At least {count} of them must return to restore quorum")
+	QuorumDiskFailing = phraseWithRemedy("quorum-disk-failing",
+		"node {node} cannot take part in elections or decisions, because it cannot write to its disk",
+		"Repair the disk of {node}, and check the disks of the other nodes.")
 	QuorumNoLeader = phraseWithRemedy("no-leader-elected",
 		"node {node} does not know a leader, although enough voters seem to be running",
 		"An election takes a few seconds. If the problem remains, check that TCP port {port} is open between all nodes.")

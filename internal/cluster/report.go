@@ -16,8 +16,10 @@ type Report struct {
 	Version string `json:"version"`
 	// ConfigVersion is the version of the configuration that the node uses.
 	ConfigVersion uint64 `json:"config,omitempty"`
-	// DiskFailing means that the disk hangs or refuses writes, so the next log entry may make the agent exit.
+	// DiskFailing means that the disk hangs or refuses writes, so the node stores no log entries.
 	DiskFailing bool `json:"disk_failing,omitempty"`
+	// SentDiskAlert means that the node has notified all receivers of that failure, so the leader need not.
+	SentDiskAlert bool `json:"sent_disk_alert,omitempty"`
 	// Retiring means that an owner-only resource of a previous configuration has not stopped yet.
 	Retiring bool `json:"retiring,omitempty"`
 	// Leaving means that the node is shutting down. With WaitsForStandby, it has time to wait for a ready standby.
@@ -245,6 +247,7 @@ func (r Report) Equal(o Report) bool {
 		r.Version == o.Version &&
 		r.ConfigVersion == o.ConfigVersion &&
 		r.DiskFailing == o.DiskFailing &&
+		r.SentDiskAlert == o.SentDiskAlert &&
 		r.Retiring == o.Retiring &&
 		r.Leaving == o.Leaving &&
 		r.WaitsForStandby == o.WaitsForStandby &&

@@ -3,6 +3,7 @@ package notify
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -119,11 +120,35 @@ func describeOwnerChange(e cluster.Event) string {
 	return fmt.Sprintf("group %s has moved from %s to %s", e.Group, e.From, e.To)
 }
 
-// quorumMessage returns a node's own message about a loss of quorum, which no leader can record.
-func quorumMessage(clusterName string, in incident.Incident, open incident.Log, now time.Time) Message {
+// localMessage begins a message about an incident that the sending node tracks itself, and that therefore has no ID.
+func localMessage(clusterName string, in incident.Incident, now time.Time) Message {
 	m := incidentMessage(in, in.Resolved, now)
 	m.Cluster, m.Time = clusterName, now
 	m.DedupKey = fmt.Sprintf("%s/%s/%s/%d", clusterName, in.Code, in.Subject.Node, in.Since.Unix())
+	return m
+}
+
+// diskMessage returns the alert of a node about its own disk, or the resolution.
+func diskMessage(clusterName string, in incident.Incident, own QuorumStatus, open incident.Log, now time.Time) Message {
+	m := localMessage(clusterName, in, now)
+	// While the disk fails, the replicated incidents may be outdated. The node knows only about its own groups.
+	switch {
+	case in.Resolved:
+		open.Open = slices.DeleteFunc(slices.Clone(open.Open), func(o incident.Incident) bool { return o.Key() == in.Key() })
+		m = m.withOpenIncidents(open, now)
+	case len(own.Owned) > 0 && len(own.Unavailable) == 0 && own.Lease > 0:
+		m.Impact = ImpactNone
+		m.Clients = fmt.Sprintf("Not affected now. Group %s keeps running on %s.", strings.Join(own.Owned, ", "), in.Subject.Node)
+	default:
+		m.Impact = ImpactUnknown
+		m.Clients = "Unknown. A disk failure alone stops no service. To check the groups, run `hactl status`."
+	}
+	return m.withText()
+}
+
+// quorumMessage returns a node's own message about a loss of quorum, which no leader can record.
+func quorumMessage(clusterName string, in incident.Incident, open incident.Log, now time.Time) Message {
+	m := localMessage(clusterName, in, now)
 	// Without quorum the replicated incidents may be outdated, so the alert does not list them.
 	switch groups := in.Args["groups"]; {
 	case in.Resolved:

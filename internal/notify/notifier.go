@@ -42,7 +42,7 @@ type Agent interface {
 type Config struct {
 	Ctx      context.Context // Canceled when the agent stops.
 	Node     string
-	Witness  bool   // A witness never leads, so it sends only quorum alerts.
+	Witness  bool   // A witness never leads, so it sends only the alerts about its own quorum and disk.
 	Cluster  string // The name from the certificate, because a node without quorum may have no state.
 	Clock    clock.Clock
 	Log      *slog.Logger
@@ -70,12 +70,14 @@ type Notifier struct {
 	mu          sync.Mutex
 	senders     []*sender
 	quorum      quorumTracker
+	disk        diskTracker
 	resolutions map[string][]incident.Incident // The resolved quorum alerts that remain to be sent, by receiver.
 }
 
 // New returns a Notifier. It can be called before Raft is open; see Open.
 func New(c Config) *Notifier {
-	return &Notifier{cfg: c, quorum: quorumTracker{node: c.Node}, resolutions: map[string][]incident.Incident{}}
+	return &Notifier{cfg: c, quorum: quorumTracker{node: c.Node}, resolutions: map[string][]incident.Incident{},
+		disk: diskTracker{alerted: map[string]incident.Incident{}}}
 }
 
 // Open connects the Notifier to Raft. Call it before Configure.

@@ -33,6 +33,8 @@ type QuorumStatus struct {
 	HasQuorum bool          // The node knows a leader that can commit.
 	Removed   bool          // The other nodes reject this node, so they are responsible for all alerts.
 	Lease     time.Duration // The time until the node's lease expires, or 0.
+	// DiskFailure describes why the node cannot write to its disk. It is the zero value if the disk works.
+	DiskFailure incident.Condition
 	// Owned lists the groups that should be online on this node and that stop when its lease expires.
 	Owned []string
 	// Unavailable lists the groups that should be online, and that either have no owner or are not available although

@@ -14,11 +14,13 @@ import (
 	"hacluster/internal/pki"
 )
 
-// Run watches this node's quorum until ctx is canceled. Call it after Open.
+// Run watches this node's quorum and disk until ctx is canceled. Call it after Open.
 func (n *Notifier) Run(ctx context.Context) {
 	saved := n.loadQuorumLoss()
 	for {
-		n.updateQuorum(n.cfg.Agent.QuorumStatus())
+		status := n.cfg.Agent.QuorumStatus()
+		n.updateQuorum(status)
+		n.updateDisk(status.DiskFailure)
 		saved = n.saveQuorumLoss(saved)
 		if !clock.Sleep(ctx, quorumPollInterval) {
 			return

@@ -37,6 +37,8 @@ type sender struct {
 	lastSelfCheck time.Time
 	nextPeerCheck time.Time   // Until then, another node is known to handle the quorum alert.
 	rejectedAlert *quorumLoss // The loss of quorum whose alert the receiver has rejected.
+
+	diskMessagePostponed bool // The latest message about the disk has not been delivered.
 }
 
 // role is this node's standing in the cluster.
@@ -78,6 +80,9 @@ func (s *sender) sendDue(ctx context.Context) time.Duration {
 	}
 	wait := idlePollInterval
 	s.sendQuorumMessages(ctx)
+	if s.remainingBackoff() == 0 {
+		s.sendDiskMessage(ctx)
+	}
 	if s.role.isLeader && s.remainingBackoff() == 0 {
 		more := s.sendPending(ctx)
 		if more {

@@ -88,6 +88,9 @@ func LimitLogSize(name string, log *slog.Logger) {
 // open for appending, so it continues at the start. Output that is written between the copy and the
 // truncation is lost.
 func rotateLog(name string, limit int64) error {
+	if st, err := os.Stat(name); err == nil && st.Size() <= limit {
+		return nil // Opening the file would fail on a read-only disk.
+	}
 	f, err := os.OpenFile(name, os.O_RDWR, 0)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil

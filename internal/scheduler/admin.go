@@ -55,6 +55,9 @@ func PlanMove(p cluster.Policy, s cluster.State, v View, now time.Time, group, t
 	if to == gs.Owner {
 		return cluster.Proposal{}, nil
 	}
+	if v.Nodes[gs.Owner].Report.DiskFailing {
+		return cluster.Proposal{}, newRefusal(catalog.MoveOwnerDiskFailing, "node", gs.Owner, "group", g.Name)
+	}
 	if refusal := pl.checkMoveTarget(g, to); refusal != nil {
 		return cluster.Proposal{}, refusal
 	}

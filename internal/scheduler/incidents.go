@@ -229,6 +229,7 @@ func (ins *inspector) addReported(conditions []incident.Condition) {
 	for _, c := range conditions {
 		c.Subject.Name = catalog.ValidText(c.Subject.Name)
 		f := incident.Finding{Condition: c, MayFluctuate: true}
+		f.Muted = c.Code == catalog.DiskFailing && ins.snap.View.Nodes[c.Subject.Node].Report.SentDiskAlert
 		if c.Kind().Severity != catalog.Critical {
 			f.CoveredBy = []incident.Key{nodeKey(catalog.NodeDown, c.Subject.Node), nodeKey(catalog.NodeDown, c.Subject.Name)}
 		}

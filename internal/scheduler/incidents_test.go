@@ -356,6 +356,12 @@ func TestIncidentsOfLastingSituations(t *testing.T) {
 			fx.run(time.Second)
 			fx.silent["n2"] = true
 		}, string(catalog.DiskAlmostFull) + " node-down", catalog.NodeDown, ""},
+		"a node has sent the alert about its disk itself": {stage: func(fx *incidentFixture) {
+			fx.editNodeReport("n2", func(r *cluster.Report) {
+				r.Conditions = []incident.Condition{incident.New(catalog.DiskFailing, incident.Subject{Node: "n2"})}
+				r.SentDiskAlert = true
+			})
+		}, active: "disk-failing"},
 		"the owner has sent a quorum alert itself": {stage: func(fx *incidentFixture) {
 			fx.setService("n1", startingResource)
 			fx.measure(30, -1, cluster.Outage{LeaseExpired: true})

@@ -24,8 +24,12 @@ func MountDisk(t testing.TB, dir string) *Disk {
 		t.Skip("needs root and loop devices")
 	}
 	d := &Disk{t: t, dir: dir}
-	image := filepath.Join(t.TempDir(), "disk")
-	d.must(os.MkdirAll(dir, 0o700))
+
+	// An image in memory keeps the speed of the machine's own disk out of the test.
+	imageDir, err := os.MkdirTemp("/dev/shm", "had-disk-")
+	d.must(err)
+	defer os.RemoveAll(imageDir) // The loop device keeps the image open.
+	image := filepath.Join(imageDir, "disk")
 
 	// With a journal, the file system would stay read-only after an I/O error until it is mounted again.
 	d.run("mkfs.ext4", "-q", "-b", "4096", "-O", "^has_journal", "-E", "lazy_itable_init=0", image, "16M")

@@ -339,7 +339,7 @@ var incidents = []stagedIncident{
 		},
 		repair: powerOnNodes("tomcat1", "witness")},
 	{name: "disk",
-		wantPhrases: []string{"disk-almost-full", "tomcat1 -> tomcat2"},
+		wantPhrases: []string{"disk-failing", "online on tomcat1"},
 		title:       "The disk is full",
 		description: "The file system that holds `/var/lib/had` on tomcat1 ran out of space.",
 		inject: func(f *fixture) {
@@ -358,10 +358,9 @@ var incidents = []stagedIncident{
 			f.eventually("nothing is left", func() (bool, string) {
 				f.runScript("tomcat1", "cat /dev/zero >>/var/lib/had/ballast 2>/dev/null || true")
 				f.runScript("tomcat2", "for i in $(seq 10); do hactl token >/dev/null || true; done")
-				owner, err := f.Owner(f.ctx)
-				return owner == "tomcat2", fmt.Sprint(owner, err)
+				st, err := f.Status(f.ctx)
+				return st.HasIncident(catalog.DiskFailing), fmt.Sprint(st.Incidents, err)
 			})
-			f.waitOnlineOn("tomcat2", false)
 		},
 		repair: func(f *fixture) {
 			f.runScript("tomcat1", "rm /var/lib/had/ballast; systemctl stop had; rm -r /root/had && cp -a /var/lib/had /root/had && "+

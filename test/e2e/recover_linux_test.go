@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"hacluster/internal/api"
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/internal/timefmt"
 	"hacluster/test/lab"
@@ -252,7 +253,7 @@ func TestKilledMinorityLosesNothing(t *testing.T) {
 	}
 }
 
-// The owner's disk fills up. The owner must log a clear error and release its VIP, and the other nodes must
+// The owner's disk fills up. The owner must log a clear error and keep its VIP, and the other nodes must
 // continue (S1, S4).
 func TestFullDiskAffectsOnlyOneNode(t *testing.T) {
 	t.Parallel()
@@ -292,25 +293,21 @@ func TestFullDiskAffectsOnlyOneNode(t *testing.T) {
 	f.eventually("the disk is noticed", func() (bool, string) {
 		i++
 		_, err := f.Hactl(f.ctx, "witness", "token", "--ttl", fmt.Sprintf("%ds", 3600+i))
-		return strings.Contains(f.agentLog(owner), "disk is full"), fmt.Sprint(err)
+		return strings.Contains(f.agentLog(owner), "failed to store the cluster state"), fmt.Sprint(err)
 	})
-	f.eventually(OtherMember(owner)+" answers", func() (bool, string) {
-		return f.Client.AnsweredBy(OtherMember(owner), since), f.describeGroup(f.ctx)
+	f.eventually("the status shows the disk", func() (bool, string) {
+		st, err := f.Status(f.ctx)
+		return st.HasIncident(catalog.DiskFailing), fmt.Sprint(st.Incidents, err)
 	})
-	addrs, err := f.Lab.Node(owner).Addrs()
-	f.must(err)
-	if slices.Contains(addrs, f.VIP) {
-		t.Error("the node with the full disk still has the address")
-	}
-	report, err := f.Client.Report(since)
-	f.must(err)
-	t.Logf("FIGURE full disk on the owner: outage %s", report.Gap.Round(time.Millisecond))
-	// With free space, the node recovers by itself unless had has exited.
+
 	f.must(os.Remove(ballast))
-	if !f.isRunning(owner) {
-		f.must(f.StartAgent(owner))
-	}
+	f.eventually("the owner recovers", func() (bool, string) {
+		return strings.Contains(f.agentLog(owner), "the disk works again"), ""
+	})
 	f.waitVoters(3)
 	f.mustBeReady()
+	if f.Client.AnsweredBy(OtherMember(owner), since) {
+		t.Error("the group has failed over")
+	}
 	f.expectNoSplitBrain(start)
 }

@@ -57,9 +57,9 @@ func (b *Backend) setNodeState(ctx context.Context, admin cluster.Admin, req api
 		Reason: cluster.Reason{Rule: cluster.RuleNode,
 			Message: catalog.New(nodeStateEvents[admin], "node", req.Node, "to", req.To)},
 	}
-	if admin != cluster.AdminUp && !req.Force {
+	if admin == cluster.AdminDrain {
 		view, _ := b.Controller.View()
-		if err := checkFailingDisksKeepStandby(b.Raft.State(), view, req.Node); err != nil {
+		if err := checkCanHandOver(b.Raft.State(), view, req.Node); err != nil {
 			return api.Reply{}, err
 		}
 	}
@@ -91,28 +91,14 @@ func (b *Backend) setNodeState(ctx context.Context, admin cluster.Admin, req api
 	return reply, b.Controller.Submit(ctx, req, c)
 }
 
-// checkFailingDisksKeepStandby refuses to pause or drain a node if that leaves no standby for a group whose
-// owner has a failing disk. The owner could not store the Raft entry for this very request, so its agent
-// would exit.
-func checkFailingDisksKeepStandby(st cluster.State, view scheduler.View, pausing string) error {
+// checkCanHandOver refuses to drain an owner whose disk fails. The owner could not store the decision, so its groups
+// would move at an unexpected time, when the disk works again.
+func checkCanHandOver(st cluster.State, view scheduler.View, node string) error {
 	for _, g := range st.Policy.Groups {
-		owner := st.Groups[g.Name].Owner
-		if !view.Nodes[owner].Report.DiskFailing {
-			continue
+		if st.Groups[g.Name].Owner == node && view.Nodes[node].Report.DiskFailing {
+			why := catalog.New(catalog.MoveOwnerDiskFailing, "node", node, "group", g.Name)
+			return api.Errorf(api.CodeRefused, api.HintFor(why), "%s", why)
 		}
-		others := slices.DeleteFunc(st.PossibleOwners(g), func(node string) bool { return node == owner })
-		canTakeOver := func(node string) bool { return node != pausing && st.Nodes[node].Admin == cluster.AdminUp }
-		if len(others) == 0 || slices.ContainsFunc(others, canTakeOver) {
-			continue
-		}
-		first := "hactl node drain " + owner
-		for _, node := range others {
-			if st.Nodes[node].Admin != cluster.AdminUp {
-				first = "hactl node resume " + node
-			}
-		}
-		return api.Errorf(api.CodeRefused, "repair the disk, or run `"+first+"` first",
-			"the disk of %s is failing, and no other node would be available to take over its group %s", owner, g.Name)
 	}
 	return nil
 }

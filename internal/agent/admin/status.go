@@ -89,6 +89,15 @@ func (r *StatusReader) Status() api.Status {
 		heartbeatAges = map[string]time.Duration{}
 		reports = map[string]cluster.Report{r.Node: r.Leases.Reports.Get(r.Node).Content()}
 	}
+	// A voter with a failed disk cannot lead, but it still receives heartbeats. They show that the groups keep running.
+	if !leading && reports[r.Node].DiskFailing {
+		for name := range st.Nodes { // order-free: fills other maps
+			latest := r.Leases.Reports.Get(name)
+			if age := r.Clock().Sub(latest.At); age <= s.Timing.Suspect {
+				heartbeatAges[name], reports[name] = age, latest.Content()
+			}
+		}
+	}
 	if st.Rolling != nil {
 		s.Rolling = &api.RollingStatus{RollingRun: *st.Rolling}
 		for _, n := range notes {

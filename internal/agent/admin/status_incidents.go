@@ -35,6 +35,7 @@ func (r *StatusReader) activeIncidents(s api.Status, st cluster.State, reports m
 	case leaderless:
 		servers, _ := r.Raft.Servers()
 		unrecorded = append(unrecorded, quorumLostCondition(s, connectivity{
+			diskFailing:     reports[r.Node].DiskFailing,
 			port:            r.Port,
 			networkProblems: localNetworkProblems(r.IPs),
 			otherVoters:     r.otherVotersAlive(servers),
@@ -42,7 +43,11 @@ func (r *StatusReader) activeIncidents(s api.Status, st cluster.State, reports m
 			witnessRefusal:  witnessRefusal(reports[r.Node].Conditions),
 		}))
 	case s.Stale && s.Leader == s.Node:
-		unrecorded = append(unrecorded, incident.New(catalog.LeaderStalled, self))
+		stalled := incident.New(catalog.LeaderStalled, self)
+		if reports[r.Node].DiskFailing {
+			stalled.Cause = catalog.New(catalog.QuorumDiskFailing, "node", r.Node)
+		}
+		unrecorded = append(unrecorded, stalled)
 	case s.Stale:
 		unrecorded = append(unrecorded, incident.New(catalog.LeaderUnreachable, self, "leader", s.Leader))
 	case st.ConfigVersion == 0: // The leader records incidents only after the first configuration.
@@ -82,6 +87,7 @@ type connectivity struct {
 	networkProblems []catalog.Message // see localNetworkProblems
 	otherVoters     map[string]bool   // whether each other voter is alive
 	peers           []gossip.Member
+	diskFailing     bool
 	witnessRefusal  catalog.Message // see witnessRefusal
 }
 
@@ -98,7 +104,7 @@ func quorumLostCondition(s api.Status, c connectivity) incident.Condition {
 			stopped = append(stopped, g.Name)
 		}
 	}
-	if other, isWaiting := witnessVoteWait(s); isWaiting && len(stopped) == 0 && len(c.networkProblems) == 0 {
+	if other, isWaiting := witnessVoteWait(s); isWaiting && !c.diskFailing && len(stopped) == 0 && len(c.networkProblems) == 0 {
 		waiting := incident.New(catalog.WitnessVotePending, incident.Subject{Node: s.Node}, "other", other, "duration", s.Timing.Longest)
 		waiting.Since = s.Quorum.LeaderlessSince
 		return waiting
@@ -119,6 +125,8 @@ func quorumLostCondition(s api.Status, c connectivity) incident.Condition {
 	switch voter := s.Quorum.OnlyVoter; {
 	case len(c.networkProblems) > 0:
 		condition.Cause = catalog.New(catalog.QuorumNodeDisconnected, "node", s.Node).With(c.networkProblems...)
+	case c.diskFailing && len(missing) == 0:
+		condition.Cause = catalog.New(catalog.QuorumDiskFailing, "node", s.Node)
 	case addressChanged:
 		condition.Cause = catalog.New(catalog.QuorumAddressChanged, "node", s.Node, "previous", self.Addresses)
 	case voter != "" && voter != s.Node:

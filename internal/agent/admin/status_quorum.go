@@ -55,6 +55,8 @@ func (r *StatusReader) quorumStatus(heartbeatAges map[string]time.Duration, repo
 	case !leading && r.Raft.Leader() == "":
 		q.LeaderlessSince = time.Now().Add(-r.LeaderMonitor.LeaderlessFor())
 		q.Description = "no quorum"
+	case !leading && reports[r.Raft.Leader()].DiskFailing:
+		q.Description = "the leader cannot write to its disk"
 	case !leading:
 		q.Description = "the leader does not respond"
 	case spare < 0:

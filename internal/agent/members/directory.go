@@ -245,9 +245,10 @@ func (d *Directory) PersistPeers(ctx context.Context) {
 		same := reflect.DeepEqual(next.Nodes, last.Nodes) && maps.Equal(next.IPs, last.IPs)
 		if st.Index >= d.saved.Index && len(next.Nodes) > 0 && !same {
 			if err := identity.SavePeers(d.cfg.DataDir, next); err != nil {
-				d.log.Warn("failed to save the list of nodes", "err", err)
+				d.log.Warn("failed to save the list of nodes; it will be retried at the next change", "err", err)
+			} else {
+				last = next
 			}
-			last = next
 		}
 		select {
 		case <-ctx.Done():
