@@ -83,7 +83,7 @@ type agentProcess struct {
 	driversClosed   bool // the abandoned agent's pending start jobs are discarded
 	exitOnNextLease bool // fault: exit after the next renewal, before reporting it
 	hadConfig       bool
-	storeFailed     bool // a disk write failed, and the process is about to exit
+	storeFailed     bool // a disk write has failed and is being retried
 	startedAt       time.Duration
 }
 

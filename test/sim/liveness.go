@@ -130,8 +130,8 @@ func (m *machine) isHealthy() bool {
 		return false
 	}
 	p := m.agent
-	aboutToExit := p.leaving || p.exitOnNextLease || p.abandoned || p.storeFailed
-	return !aboutToExit
+	aboutToExit := p.leaving || p.exitOnNextLease || p.abandoned
+	return !aboutToExit && !p.storeFailed
 }
 
 // isParticipating reports whether a node is healthy and has at least one link.

@@ -44,18 +44,28 @@ func (d *disk) crash(w *World) {
 	}
 }
 
-// tryWrite simulates a disk write and reports whether it succeeded. A failure makes the agent exit.
+// tryWrite simulates a disk write and reports whether it succeeded. After a failure, the node takes no part in Raft
+// until a retry finds that the disk works.
 func (p *agentProcess) tryWrite() bool {
-	if !p.machine.disk.full {
-		return true
-	}
-	if !p.storeFailed {
+	if p.machine.disk.full && !p.storeFailed {
 		p.storeFailed = true
-		p.world.log("%s: its disk is full; the agent exits", p.machine.name)
-		p.world.after(p.world.upTo(time.Millisecond), &p.actor, p.machine.exitAgent)
+		p.world.log("%s: its disk is full; it stalls", p.machine.name)
+		p.world.after(p.world.upTo(time.Millisecond), &p.actor, p.retryWrite)
 	}
-	return false
+	return !p.storeFailed
 }
+
+// retryWrite keeps a node from leading until its disk works.
+func (p *agentProcess) retryWrite() {
+	p.becomeFollower(p.machine.disk.term)
+	p.storeFailed = p.machine.disk.full
+	if p.storeFailed {
+		p.world.after(diskRetryInterval, &p.actor, p.retryWrite)
+	}
+}
+
+// diskRetryInterval has the same value in package raft.
+const diskRetryInterval = 2 * time.Second
 
 type role int
 

@@ -65,6 +65,11 @@ func (sup *supervisor) startAgent() {
 		sup.onAgentExit(deadline.NoExitCode)
 		return
 	}
+	if m.disk.full {
+		sup.armTimer()
+		sup.onAgentExit(exitStoreFailure)
+		return
+	}
 	m.startAgent()
 	sup.armTimer()
 	m.updateEnforcement()
@@ -361,11 +366,7 @@ func (m *machine) exitAgent() {
 	p.dead = true
 	m.agent = nil
 	m.updateEnforcement()
-	code := deadline.NoExitCode
-	if p.storeFailed {
-		code = exitStoreFailure
-	}
 	if sup := m.supervisor; sup != nil && p.supervisor == sup {
-		m.world.after(m.world.upTo(time.Millisecond), &sup.actor, func() { sup.onAgentExit(code) })
+		m.world.after(m.world.upTo(time.Millisecond), &sup.actor, func() { sup.onAgentExit(deadline.NoExitCode) })
 	}
 }
