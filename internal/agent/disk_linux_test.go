@@ -46,6 +46,9 @@ func startDiskCluster(t *testing.T, topology string) *diskCluster {
 	c.mustWrite(api.ApplyRequest{Config: c.webConfig(`preferred_owners = ["a"]`) +
 		fmt.Sprintf("\n[[notify]]\nname = \"ops\"\ntype = \"webhook\"\nurl = \"http://%s/\"\n", c.receiver.addr)})
 	c.service = c.waitOnline("a", 0)
+	if topology == "witness store" {
+		c.waitForFreeWitnessVote()
+	}
 	return c
 }
 
@@ -109,11 +112,14 @@ func TestDiskFailureKeepsService(t *testing.T) {
 					c.waitForDiskMessage(name, false)
 				}
 				for _, m := range c.running() {
-					st, err := m.client.Status(t.Context())
-					m.must(err)
-					if !st.HasIncident(catalog.DiskFailing) || st.Health != api.HealthDegraded || webStatus(st).State != api.GroupOnline {
-						t.Errorf("the status on %s is %s, the group is %s: %+v", m.name, st.Health, webStatus(st).State, st.Incidents)
-					}
+					c.waitFor("the status on "+m.name+" shows a running group and the disk", func() error {
+						st, err := m.client.Status(t.Context())
+						group := webStatus(st).State
+						if !st.HasIncident(catalog.DiskFailing) || st.Health != api.HealthDegraded || group != api.GroupOnline {
+							return fmt.Errorf("health %s, group %s, error %v: %+v", st.Health, group, err, st.Incidents)
+						}
+						return nil
+					})
 				}
 
 				for _, repair := range repairs {

@@ -201,7 +201,20 @@ func (m *Members) canChangeVoters(st cluster.State) bool {
 	if !leads {
 		m.spacing = votes.Spacing{}
 	}
-	return m.spacing.AllowsVoterChange(st, applied, longest, now)
+	return m.spacing.AllowsVoterChange(st, applied, longest, now) && !m.hasOwnerWithFailedDisk(st, now)
+}
+
+// hasOwnerWithFailedDisk reports whether a running owner could not store a change of the voters. The voters would then
+// stop renewing its lease (lease rule 2).
+func (m *Members) hasOwnerWithFailedDisk(st cluster.State, now time.Time) bool {
+	for _, gs := range st.Groups { // order-free: searches for any match
+		latest := m.controller.cfg.Leases.Reports.Get(gs.Owner)
+		isRunning := now.Sub(latest.At) < m.controller.cfg.Timing.Current().Longest && !latest.Content().Leaving
+		if isRunning && latest.Content().DiskFailing {
+			return true
+		}
+	}
+	return false
 }
 
 // castsWitnessVote reports whether this node answers for a witness store.
