@@ -213,6 +213,8 @@ func sampleHistory() (history []cluster.Proposal) {
 	// Administrators maintain and repair the cluster.
 	add(cluster.Reason{},
 		cluster.RecordEvent{Group: "web"},
+		cluster.MarkBlocked{Group: "web", Epoch: 4},
+		cluster.RecordFence{Node: "n2", Stage: cluster.FenceStarted},
 		cluster.AdvanceReceiver{Receiver: "mail", Seq: 20},
 		cluster.StartMaintenance{Maintenance: &cluster.Maintenance{Scope: cluster.Scope{Group: "shop"}, Reason: "Java 21"}},
 		cluster.StartMaintenance{Maintenance: &cluster.Maintenance{Scope: cluster.Scope{Group: "web"}}},

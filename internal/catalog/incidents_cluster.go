@@ -186,7 +186,7 @@ var QuorumLost = incidentKind(Kind{
 var FencingFailed = incidentKind(Kind{
 	Code: "fencing-failed", EventID: 1400, Severity: Critical, Category: CategoryFencing,
 	Description: "The cluster tried to fence a node, but no fence device confirmed that the node is off. An exclusive " +
-		"service may still be running there. The cluster keeps trying.",
+		"service may still be running there. The cluster retries while a group waits for the result.",
 	Summary:  "node {node} could not be fenced",
 	Resolved: "fencing of node {node} no longer fails",
 	Cause:    "No fence device confirmed the operation.",

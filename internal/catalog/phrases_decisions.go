@@ -231,10 +231,9 @@ var (
 		"group {group} (epoch {epoch}): {details}")
 	FenceInterrupted = phrase("fence-interrupted",
 		"the result of fencing node {node} is unknown, because {leader} lost the leadership during the operation")
-	FenceEarlierEvent = phrase("fence-earlier-event",
-		"event {event}: {details}")
-	FenceOwnerShutDown = phrase("fence-owner-shut-down",
-		"the owner {owner} shut down gracefully, and is not fenced before its lease has expired")
+	FenceNotNeededYet = phrase("fence-not-needed-yet",
+		"the owner {owner} is lost, and will be fenced before another node starts group {group}. To release the group "+
+			"now, run `hactl node fence {owner}`")
 	FenceInProgress = phrase("fence-in-progress",
 		"the owner {node} is being fenced")
 	FenceDelayed = phrase("fence-delayed",

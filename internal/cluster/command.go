@@ -107,6 +107,8 @@ const (
 	CmdProven          CommandKind = "proven"           // RecordProven
 	CmdRun             CommandKind = "run"              // RecordRun
 	CmdClearFailure    CommandKind = "clear-failure"    // ClearStartFailure
+	CmdBlocked         CommandKind = "blocked"          // MarkBlocked
+	CmdFence           CommandKind = "fence"            // RecordFence
 	CmdSettle          CommandKind = "settle"           // Settle
 	CmdMaintenance     CommandKind = "maintenance"      // StartMaintenance
 	CmdEndMaintenance  CommandKind = "end-maintenance"  // EndMaintenance

@@ -48,6 +48,8 @@ var decoders = map[CommandKind]func([]byte) (Command, error){
 	CmdTest:            decode[InjectFailure],
 	CmdPlan:            decode[SetPlan],
 	CmdResolvePlan:     decode[ResolvePlan],
+	CmdBlocked:         decode[MarkBlocked],
+	CmdFence:           decode[RecordFence],
 	CmdNote:            decode[RecordEvent],
 	CmdBalancer:        decode[SetBalancerRequest],
 	CmdBalancerMembers: decode[RecordBalancerMembers],

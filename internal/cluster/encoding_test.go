@@ -50,6 +50,8 @@ var logEntries = map[CommandKind]string{
 	CmdTest:           `"group":"g","epoch":1,"resource":"r","node":"n"`,
 	CmdPlan:           `"group":"g","node":"n","plan":{"to":"n"}`,
 	CmdResolvePlan:    `"group":"g","epoch":1,"node":"n","plan":{}`,
+	CmdBlocked:        `"group":"g","epoch":1`,
+	CmdFence:          `"node":"n","stage":"started"`,
 	CmdNote:           `"group":"g","epoch":1,"resource":"r","node":"n","quorum_loss":{"why":"w"}`,
 	CmdIncident: `"revision":1,"changes":[{"incident":{"id":1,"code":"node-down"},"transition":"opened"}],` +
 		`"recorded":{"g":{"epoch":1}},"quorum_loss":{"since":"2026-05-04T12:00:00Z","until":"2026-05-04T12:01:00Z"}`,

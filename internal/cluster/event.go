@@ -28,8 +28,6 @@ func (c RecordEvent) isDuplicate(s State, p Proposal) bool {
 	switch p.Reason.Rule {
 	case RuleEscalation, RuleObserved, RuleDiagnostics:
 		return s.hasEvent(c.Group, c.Node, p.Reason)
-	case RuleFenceFailed: // Apart from interruptions, two attempts may fail with the same text.
-		return p.Reason.Cause == CauseInterrupted && s.hasEvent("", c.Node, p.Reason)
 	}
 	return false
 }

@@ -296,6 +296,7 @@ func (c SetNodeLost) apply(s State, p Proposal) (State, Result) {
 		n = n.WithLoss(p.At)
 	}
 	if !c.Lost {
+		n.FencingLeader = "" // Its agent stops everything that runs without a lease.
 		s = s.retryAfterNodeChange(n.Role, catalog.New(catalog.RetryAfterReturn, "node", c.Node))
 	}
 	return s.withNode(c.Node, n).withEvent(p), Result{}

@@ -241,17 +241,6 @@ func (rp ResourcePolicy) FailsOverOn(fault Fault) bool {
 	return rp.RestartAction == RestartFailoverFirst || fault != FaultFailing
 }
 
-// FenceWhen determines when the cluster fences a node automatically.
-type FenceWhen string
-
-const (
-	FenceNever      FenceWhen = "never"       // only on request; also the meaning of an empty value
-	FenceWhenUnsure FenceWhen = "when-unsure" // if lease expiry does not prove that the owner has stopped
-	// FenceAlways fences every unreachable owner. After a graceful shutdown it first waits for the lease to
-	// expire.
-	FenceAlways FenceWhen = "always"
-)
-
 // FenceAction is what a fence device does to a node.
 type FenceAction string
 
@@ -261,9 +250,8 @@ const (
 	FenceOn     FenceAction = "on" // restores power; only on request
 )
 
-// FencingPolicy is the part of the configuration that determines which nodes are fenced, and when.
+// FencingPolicy is the part of the configuration that determines which nodes can be fenced, and how.
 type FencingPolicy struct {
-	When   FenceWhen   `json:"when,omitempty"`
 	Action FenceAction `json:"action,omitempty"` // FenceOff or FenceReboot
 	Nodes  []string    `json:"nodes,omitempty"`  // sorted names of the nodes that have a fence device
 }

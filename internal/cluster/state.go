@@ -135,6 +135,8 @@ type NodeState struct {
 
 	// Lost means that the leader has lost contact with the node and has not recorded its return.
 	Lost bool `json:"lost,omitempty"`
+	// FencingLeader is the leader that has started to fence the node, until a result or the node's return is recorded.
+	FencingLeader string `json:"fencing_leader,omitempty"`
 	// Demoted means that the node had a vote and lost it. A node that has just joined is not demoted.
 	Demoted bool `json:"demoted,omitempty"`
 	// Losses holds the recent times at which the node was lost unexpectedly.
@@ -179,6 +181,8 @@ type GroupState struct {
 	MoveTo string `json:"move_to,omitempty"`
 	// Kill means that the releasing owner must kill the resources that have not stopped yet.
 	Kill bool `json:"kill,omitempty"`
+	// BlockedEpoch is the latest epoch in which an owner with a fence device failed to stop a resource, or 0.
+	BlockedEpoch uint64 `json:"blocked_epoch,omitempty"`
 	// Why and Since are the reason and the time of the latest transition.
 	Why       Reason    `json:"why"`
 	Since     time.Time `json:"since"`

@@ -59,7 +59,6 @@ func ParseCluster(file string, text []byte, env Environment) (Cluster, error) {
 	nodes := t.List("nodes", `["tomcat1", "tomcat2"]`)
 	witnesses := t.List("witnesses", `["witness"]`)
 	c.Nodes, c.Witnesses = schema.Values(nodes), schema.Values(witnesses)
-	c.FencePolicy = schema.Enum(t, "fence_policy", defaultFencePolicy, fence.Policies)
 	c.FenceAction = schema.Enum(t, "fence_action", defaultFenceAction, fence.Actions)
 	fences := parseEach(t, "fence", parseFence)
 	receivers := parseEach(t, "notify", parseReceiver)
@@ -74,11 +73,10 @@ func ParseCluster(file string, text []byte, env Environment) (Cluster, error) {
 	checkVIPsUsable(groups, env.UnusableVIPs)
 	checkAgents(groups, env.AgentErrors)
 	checkContained(groups, env.Uncontained)
-	checkSharedDevicesAreFenced(groups, c.FencePolicy, fences, env.WithoutWatchdog)
+	checkSharedDevicesAreFenced(groups, fences, env.WithoutWatchdog)
 	if !env.AlreadyApplied {
 		// An older version may have applied a file that breaks these rules, and that file must stay readable.
 		checkCircularProbes(groups)
-		checkFencedInTime(t, c)
 		checkConcurrentDeviceUse(groups)
 		for _, p := range groups {
 			p.checkSideResourceDependencies()
@@ -88,7 +86,7 @@ func ParseCluster(file string, text []byte, env Environment) (Cluster, error) {
 			t.RejectHiddenSecrets()
 		}
 	}
-	checkFences(t, c.FencePolicy, fences, owners)
+	checkFences(fences, owners)
 	checkReceivers(receivers, groups)
 	checkBalancers(balancers, owners)
 	if err := t.Err(); err != nil {

@@ -49,10 +49,6 @@ func clusterFileKeys() []schema.Key {
 			Doc:     "Names of the members. The owners in this file are checked against this list."},
 		{Name: "witnesses", Type: nameList, Example: `["witness"]`,
 			Doc: "Names of the witnesses. A witness votes but cannot run groups."},
-		{Name: "fence_policy", Type: schema.OneOf(fence.Policies), Default: defaultFencePolicy,
-			Doc: "When a node is fenced automatically. `when-unsure` fences an owner if the expiry of its lease does not " +
-				"prove that its resources have stopped. `always` fences every unreachable owner. This key has no effect " +
-				"without a [[fence]] table."},
 		{Name: "fence_action", Type: schema.OneOf(fence.Actions), Default: defaultFenceAction,
 			Doc: "Whether a fenced node is rebooted or powered off."},
 		{Name: "fence", Type: schema.TablesOf(fenceKeys),

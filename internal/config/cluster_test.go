@@ -73,7 +73,7 @@ address = "10.0.0.5/24"`)
 	address.Address, address.Tickle = netip.MustParsePrefix("10.0.0.5/24"), true
 	tomcat.FreezeTimeout, spec.FreezeTimeout = time.Minute, time.Minute
 	want := Cluster{Name: "idm", KernelLease: KernelAuto, Timing: standard, GroupWaitDelay: 2 * time.Minute,
-		FencePolicy: fence.WhenUnsure, FenceAction: fence.Reboot, Groups: []Group{{
+		FenceAction: fence.Reboot, Groups: []Group{{
 			GroupPolicy: cluster.GroupPolicy{Name: "idm", FailoverThreshold: -1, FailoverPeriod: 6 * time.Hour,
 				FailbackFrom: -1, FailbackTo: -1, RetryPeriod: time.Hour, Priority: 2000, Standby: cluster.StandbyCold,
 				LastResortDelay: time.Minute, LastResortSessionDelay: 5 * time.Minute},

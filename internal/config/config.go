@@ -57,7 +57,6 @@ type Cluster struct {
 	StaticQuorum   bool     // dynamic_quorum = false
 	Nodes          []string // expected members, against which owners are checked; optional
 	Witnesses      []string
-	FencePolicy    fence.Policy
 	FenceAction    fence.Action // Off or Reboot
 	Fences         []fence.Device
 	Receivers      []notify.Receiver

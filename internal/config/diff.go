@@ -150,7 +150,6 @@ func flatten(c Cluster) []diffObject {
 		{Name: "dynamic_quorum", Value: strconv.FormatBool(!c.StaticQuorum)},
 		{Name: "nodes", Value: schema.FormatList(c.Nodes)},
 		{Name: "witnesses", Value: schema.FormatList(c.Witnesses)},
-		{Name: "fence_policy", Value: string(c.FencePolicy)},
 		{Name: "fence_action", Value: string(c.FenceAction)},
 	}}}
 	for _, d := range c.Fences {

@@ -12,7 +12,6 @@ import (
 )
 
 const (
-	defaultFencePolicy = fence.WhenUnsure
 	defaultFenceAction = fence.Reboot
 	maxFenceRetries    = 10
 	maxFenceDuration   = 10 * time.Minute
@@ -92,41 +91,16 @@ func (p *parsedFence) parseNodes() {
 	}
 }
 
-// checkFences rejects contradictions between the fence devices, the nodes and the fence policy.
-func checkFences(t *schema.Table, policy fence.Policy, devices []*parsedFence, owners roster) {
-	names, fenced := map[string]bool{}, map[string]bool{}
+// checkFences rejects contradictions between the fence devices and the nodes.
+func checkFences(devices []*parsedFence, owners roster) {
+	names := map[string]bool{}
 	for _, p := range devices {
 		checkUniqueName(p.table, "there are two fence devices", p.device.Name, names)
 		for _, node := range slices.Sorted(maps.Keys(p.device.Nodes)) {
-			fenced[node] = true
 			if !slices.Contains(owners.witnesses, node) { // A witness can be fenced manually.
 				owners.checkOwnerNames(p.table, "nodes", []schema.Elem{{Value: node, Line: p.nodes.Line(node)}})
 			}
 		}
-	}
-	if policy != fence.Always {
-		return
-	}
-	if len(devices) == 0 {
-		t.Errorf("fence_policy", `add a [[fence]] table that covers each member, or use "when-unsure"`,
-			"%q would block every failover, because no fence device is configured", policy)
-		return
-	}
-	for _, node := range owners.members {
-		if !fenced[node] {
-			t.Errorf("fence_policy", `add the node to a [[fence]] table, or use "when-unsure"`,
-				"%q requires a fence device for node %q", policy, node)
-		}
-	}
-}
-
-// checkFencedInTime rejects the fence policy "always" if a node becomes suspect only after its lease has
-// expired. The node would already have lost its groups, and would never be fenced.
-func checkFencedInTime(t *schema.Table, c Cluster) {
-	if c.FencePolicy == fence.Always && c.Timing.Patient > 0 && c.Timing.Suspect >= c.Timing.Patient {
-		t.Errorf("fence_policy", "in [timing_override], decrease suspect_after or increase lease and extended_lease",
-			"%q would never fence an owner, because the lease (%s) is not longer than suspect_after (%s)", c.FencePolicy,
-			timefmt.Setting(c.Timing.Patient), timefmt.Setting(c.Timing.Suspect))
 	}
 }
 
@@ -142,6 +116,5 @@ func (c Cluster) fencingPolicy() cluster.FencingPolicy {
 	if len(nodes) == 0 {
 		return cluster.FencingPolicy{}
 	}
-	return cluster.FencingPolicy{When: cluster.FenceWhen(c.FencePolicy), Action: cluster.FenceAction(c.FenceAction),
-		Nodes: slices.Sorted(maps.Keys(nodes))}
+	return cluster.FencingPolicy{Action: cluster.FenceAction(c.FenceAction), Nodes: slices.Sorted(maps.Keys(nodes))}
 }

@@ -16,10 +16,16 @@ func nodeSchema() *schema.Schema {
 		Other: &schema.Schema{Name: "cluster.toml", Root: "cluster", Keys: clusterKeys()}}
 }
 
+// removedKeys holds the advice for each key that an earlier cluster.toml, for example in a backup, may contain.
+var removedKeys = map[string]string{
+	"fence_policy": "delete the line. A lost owner that has a fence device is always fenced before its exclusive service " +
+		"moves. To turn fencing off, also delete the [[fence]] tables",
+}
+
 func clusterSchema() *schema.Schema {
 	return &schema.Schema{Name: "cluster.toml", Root: "cluster", Keys: clusterKeys(), Order: tableOrder, Title: tableTitle,
 		Other: &schema.Schema{Name: "had.toml", Root: "node", Keys: nodeKeys()}, Secret: secretKeys(),
-		Private: []string{"notify.url", "notify.header"}, IsAdminOnly: isAdminOnly}
+		Private: []string{"notify.url", "notify.header"}, IsAdminOnly: isAdminOnly, Removed: removedKeys}
 }
 
 // secretKeys returns the dotted keys of cluster.toml that may contain secrets.

@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"hacluster/internal/cluster"
-	"hacluster/internal/fence"
 	"hacluster/resources"
 )
 
@@ -104,10 +103,9 @@ func checkConcurrentDeviceUse(groups []*parsedGroup) {
 
 // checkSharedDevicesAreFenced rejects shared storage on nodes that have neither a fence device nor a
 // watchdog. Unmounting can fail, and a frozen node flushes its buffers when it resumes.
-func checkSharedDevicesAreFenced(groups []*parsedGroup, policy fence.Policy, devices []*parsedFence,
-	withoutWatchdog []string) {
+func checkSharedDevicesAreFenced(groups []*parsedGroup, devices []*parsedFence, withoutWatchdog []string) {
 	unprotected := slices.DeleteFunc(slices.Clone(withoutWatchdog), func(node string) bool {
-		return policy != fence.Never && slices.ContainsFunc(devices, func(p *parsedFence) bool {
+		return slices.ContainsFunc(devices, func(p *parsedFence) bool {
 			_, ok := p.device.Nodes[node]
 			return ok
 		})

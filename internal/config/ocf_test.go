@@ -32,8 +32,6 @@ func TestSharedDeviceRequiresFencingOrWatchdog(t *testing.T) {
 	}{
 		"a fence device for one, a watchdog for the other": {"", "", []string{"n1"}, ""},
 		"neither for one": {"", "", []string{"n1", "n2"}, "n2 could keep writing"},
-		"a device that nobody uses": {`name = "idm"`, "name = \"idm\"\nfence_policy = \"never\"", []string{"n1"},
-			"n1 could keep writing"},
 		"only the other may own it": {`fstype = "ext4" }`, "fstype = \"ext4\" }\npossible_owners = [\"n1\"]",
 			[]string{"n1", "n2"}, ""},
 		"its server decides": {`"ext4"`, `"nfs"`, []string{"n1", "n2"}, ""},

@@ -98,15 +98,3 @@ func (d Device) withDefaults() Device {
 
 // Params maps the option names of a fence agent to their values.
 type Params map[string]string
-
-// Policy specifies when the scheduler fences a node.
-type Policy string
-
-const (
-	Never      Policy = "never"       // only on request (hactl node fence)
-	WhenUnsure Policy = "when-unsure" // if the expiry of the lease does not prove that the owner has stopped
-	Always     Policy = "always"      // whenever an owner becomes unreachable
-)
-
-// Policies lists all policies in the order of the documentation.
-var Policies = []Policy{Never, WhenUnsure, Always}

@@ -284,7 +284,7 @@ func (sim *simulation) submit(c cluster.Proposal) {
 
 // fence models a successful fence operation: it is recorded first, and then the node is powered off.
 func (sim *simulation) fence(leader *node, run *scheduler.FenceOperation) {
-	sim.submit(cluster.Proposal{Command: cluster.RecordEvent{Node: run.Node}, Reason: run.Why})
+	sim.submit(cluster.Proposal{Command: cluster.RecordFence{Node: run.Node, Stage: cluster.FenceStarted}, Reason: run.Why})
 	leader.after(sim.typical.Commit, func() {
 		latest := leader.agent.heartbeats[run.Node].received
 		out := leader.agent.scheduler.Step(scheduler.FenceRecorded{ID: run.ID, Heartbeat: latest}, sim.clock())

@@ -26,6 +26,8 @@ type Decision struct {
 
 	Fences []FenceRequest  // at most one node to fence now
 	Yield  catalog.Message // if not zero, why the leader must step down so that it can be fenced
+	// FenceWaits holds, by node, since when a takeover has waited for fencing. The next decision gets it in View.FenceWaits.
+	FenceWaits map[string]time.Time
 }
 
 // A Note explains why an expected action has not been taken. Either Group or RollingNode is set.
@@ -45,6 +47,8 @@ type decider struct {
 	omitted     []omission                     // actions that could not be taken, for the event log
 	groupByName map[string]cluster.GroupPolicy // built on first use by groupPolicy
 
+	fenceReasons map[string]catalog.Message // by group, why its owner must be fenced
+
 	// triggerResource is set while the fault or manual stop of a resource is being handled. Maintenance mode for that
 	// resource then suppresses the resulting command.
 	triggerResource string
@@ -57,7 +61,8 @@ type decider struct {
 // lost, the next call returns it again.
 func Decide(p cluster.Policy, s cluster.State, v View, now time.Time) Decision {
 	snap := newSnapshot(p, s, v, now)
-	d := &decider{snap: snap, placer: newPlacer(snap), decided: map[string]bool{}}
+	d := &decider{snap: snap, placer: newPlacer(snap), decided: map[string]bool{}, fenceReasons: map[string]catalog.Message{}}
+	d.decision.FenceWaits = snap.ongoingFenceWaits()
 	groups := slices.Clone(p.Groups)
 	slices.SortFunc(groups, func(a, b cluster.GroupPolicy) int {
 		return cmp.Or(cmp.Compare(b.Priority, a.Priority), cmp.Compare(a.Name, b.Name))
@@ -93,6 +98,7 @@ func Decide(p cluster.Policy, s cluster.State, v View, now time.Time) Decision {
 	d.recordRuns(groups)
 	d.expireMaintenance()
 	d.advanceRollingRun()
+	d.recordBlockedStops(groups)
 	d.settleTakeovers(groups)
 	d.proposeWitnessBarrier()
 	return d.decision

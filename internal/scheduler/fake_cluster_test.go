@@ -39,6 +39,7 @@ type fakeCluster struct {
 	leader     string
 	seen       map[string]Node
 	fenced     map[string]FenceStatus
+	fenceWaits map[string]time.Time
 	takeovers  map[string]clearedTakeover // group -> its latest takeover
 	timers     map[string]AvailabilityTimer
 	notes      []string
@@ -143,7 +144,7 @@ func (w *fakeCluster) round() {
 
 func (w *fakeCluster) view() View {
 	v := View{Self: w.leader, LeaderSince: clustertest.Boot, Nodes: w.seen, Wall: w.wall(), Fenced: w.fenced,
-		Cleared: w.cleared(""), Timers: w.timers}
+		Cleared: w.cleared(""), Timers: w.timers, FenceWaits: w.fenceWaits}
 	fillExpired(&v, w.state, w.clock())
 	return v
 }
@@ -195,7 +196,7 @@ func (w *fakeCluster) voters() []string {
 
 func (w *fakeCluster) decide() {
 	d := Decide(w.policy, w.state, w.view(), w.clock())
-	w.timers = d.Timers
+	w.timers, w.fenceWaits = d.Timers, d.FenceWaits
 	for _, c := range d.Commands {
 		if res := w.apply(c); !res.Applied {
 			w.printf("REFUSED %s: %s", c.Kind(), formatMessage(res.Why))

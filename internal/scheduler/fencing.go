@@ -23,10 +23,9 @@ func (s *Snapshot) isConfirmedOff(node string) bool {
 //safeguard:fence-device-alone
 func (s *Snapshot) isFenced(node string) bool { return s.isConfirmedOff(node) && !s.IsReachable(node) }
 
-// canAutoFence reports whether the configuration allows fencing the node without an administrator's request.
+// canAutoFence reports whether a fence device is configured for the node.
 func (s *Snapshot) canAutoFence(node string) bool {
-	f := s.Policy.Fencing
-	return (f.When == cluster.FenceWhenUnsure || f.When == cluster.FenceAlways) && slices.Contains(f.Nodes, node)
+	return slices.Contains(s.Policy.Fencing.Nodes, node)
 }
 
 // unsafeTakeoverReason returns why the expiry of the owner's lease would not prove that the group has stopped there, or
@@ -40,14 +39,10 @@ func (s *Snapshot) unsafeTakeoverReason(g cluster.GroupPolicy, owner string) cat
 	if blocked := n.Report.Groups[g.Name].Blocked; !blocked.IsZero() {
 		return describeBlocked(owner, blocked)
 	}
-	// Check the event log too: a restarted agent has not retried the stop yet, and a new leader may never
+	// Check the state too: a restarted agent has not retried the stop yet, and a new leader may never
 	// have received the report.
 	gs := s.State.Groups[g.Name]
-	isBlockedStop := func(e cluster.Event) bool {
-		sameOwnership := e.Group == g.Name && e.Node == owner && e.Epoch == gs.Epoch
-		return sameOwnership && e.Reason.Cause == cluster.CauseBlocked
-	}
-	if gs.Phase == cluster.PhaseReleasing && slices.ContainsFunc(s.State.Events, isBlockedStop) {
+	if gs.Phase == cluster.PhaseReleasing && gs.BlockedEpoch == gs.Epoch {
 		return catalog.New(catalog.UnsafeBlockedStop, "node", owner)
 	}
 	filterBroken := s.Policy.NeedsFilter && !n.Report.ExpiresInTime() && n.Report.NoFilterReason != ""
@@ -62,56 +57,86 @@ func (s *Snapshot) unsafeTakeoverReason(g cluster.GroupPolicy, owner string) cat
 	return catalog.Message{}
 }
 
-// observedSilence returns the time since the node's last heartbeat, limited to the time for which this leader
-// has been listening without a pause.
-func (s *Snapshot) observedSilence(node string) time.Duration {
-	silence := s.SinceLastHeartbeat(node)
-	if s.View.ListeningSince.IsZero() {
-		return silence
+// recordBlockedStops stores in the state that an owner with a fence device has failed to stop a resource.
+func (d *decider) recordBlockedStops(groups []cluster.GroupPolicy) {
+	for _, g := range groups {
+		gs := d.snap.State.Groups[g.Name]
+		isBlocked := d.snap.canAutoFence(gs.Owner) && !d.snap.Report(gs.Owner, g.Name).Blocked.IsZero()
+		if isBlocked && gs.BlockedEpoch != gs.Epoch {
+			d.propose(cluster.Proposal{Command: cluster.MarkBlocked{Group: g.Name, Epoch: gs.Epoch}})
+		}
 	}
-	return min(silence, s.Now.Sub(s.View.ListeningSince))
 }
 
-// fenceReason returns why the owner of a group must be fenced, or the zero Message. A group for which this decision
-// already has a command is no reason to fence, because its owner may still run other groups.
-func (d *decider) fenceReason(g cluster.GroupPolicy, gs cluster.GroupState) catalog.Message {
-	r := d.snap.Report(gs.Owner, g.Name)
-	switch {
-	case d.decided[g.Name], gs.Phase == cluster.PhaseUnowned, !d.snap.canAutoFence(gs.Owner):
-		return catalog.Message{}
-	case d.snap.IsReachable(gs.Owner):
-		// A reachable owner is fenced only if a start on another node waits for its blocked stop.
-		if gs.Phase == cluster.PhaseReleasing && !r.Blocked.IsZero() && !gs.Offline {
-			return d.snap.unsafeTakeoverReason(g, gs.Owner)
+// maxFenceWait is how long a takeover waits for a fence device if the owner has reported no reason to distrust its lease.
+const maxFenceWait = time.Minute
+
+// waitForFencing reports whether the takeover of a group by the node to must wait until the lost owner is fenced, and
+// requests that. An empty to means that the group would become unowned.
+//
+// The kernel removes the virtual IP when the lease expires, but only had stops an exclusive service. If all its processes
+// hang, nothing but a fence device prevents a second instance (S2).
+func (d *decider) waitForFencing(g cluster.GroupPolicy, gs cluster.GroupState, to string) bool {
+	owner := gs.Owner
+	hasExclusive := slices.ContainsFunc(g.Resources, func(r cluster.ResourcePolicy) bool { return r.Exclusive })
+	if !hasExclusive || !d.snap.canAutoFence(owner) || d.snap.isFenced(owner) {
+		return false
+	}
+
+	// A stalled owner that still has a lease has never started the group, and a restart in place is no second instance.
+	if !d.snap.IsLeaseExpired(owner) || to == owner {
+		return false
+	}
+
+	// Fencing gains nothing while no node would start the service. The group keeps its owner, because the assignment of
+	// an unowned group would not wait for fencing.
+	if to == "" {
+		d.note(g, catalog.New(catalog.FenceNotNeededYet, "group", g.Name, "owner", owner))
+		return true
+	}
+
+	// An administrator may be working on the node. Maintenance mode also suppresses the takeover, unless that completes
+	// a switchover.
+	if d.snap.State.Maintenance.Covering(g.Name, "", d.snap.maintenanceNode(owner)) != nil {
+		return false
+	}
+
+	// A device often fails together with its node. The lease must then be enough, as in a cluster without devices (L1).
+	since := cmp.Or(d.snap.View.FenceWaits[owner], d.snap.Now)
+	d.decision.FenceWaits[owner] = since
+	status := d.snap.View.Fenced[owner]
+	hasFailed := status.Failures > 0 && !status.Ended.Before(since)
+	//safeguard:fence-wait-for-ever
+	if hasFailed || d.snap.Now.Sub(since) >= maxFenceWait {
+		return false
+	}
+
+	d.wakeAt(since.Add(maxFenceWait))
+	d.fenceLostOwner(g, owner, catalog.New(catalog.LossLeaseExpired, "owner", owner))
+	return true
+}
+
+// fenceLostOwner marks a group as a reason to fence an owner whose lease has expired. An owner that is sending
+// heartbeats again is left alone, because it is probably about to renew its lease.
+func (d *decider) fenceLostOwner(g cluster.GroupPolicy, owner string, why catalog.Message) {
+	if d.snap.IsReachable(owner) {
+		d.wakeAt(d.snap.View.Nodes[owner].LastSeen.Add(d.snap.Policy.SuspectAfter + time.Millisecond))
+		return
+	}
+	d.fenceReasons[g.Name] = describeSilence(owner, d.snap.SinceLastHeartbeat(owner)).With(why)
+}
+
+// ongoingFenceWaits returns the entries of View.FenceWaits whose nodes have sent no heartbeat since. An interruption,
+// such as a grace period, therefore does not restart a wait.
+func (s *Snapshot) ongoingFenceWaits() map[string]time.Time {
+	waits := map[string]time.Time{}
+	// order-free: copies entries.
+	for node, since := range s.View.FenceWaits {
+		if !s.View.Nodes[node].LastSeen.After(since) {
+			waits[node] = since
 		}
-		return catalog.Message{}
 	}
-	limit := d.snap.Policy.SuspectAfter
-	if d.snap.View.Nodes[gs.Owner].LastSeen.IsZero() {
-		limit *= 2 // The node first has to find the new leader.
-	}
-	if d.snap.Policy.Fencing.When != cluster.FenceAlways {
-		limit += d.snap.Policy.PauseTolerance
-	}
-	if elapsed := d.snap.observedSilence(gs.Owner); elapsed <= limit {
-		d.wakeAt(d.snap.Now.Add(limit - elapsed + time.Millisecond))
-		return catalog.Message{}
-	}
-	silence := describeSilence(gs.Owner, d.snap.SinceLastHeartbeat(gs.Owner))
-	if why := d.snap.unsafeTakeoverReason(g, gs.Owner); !why.IsZero() && !gs.Offline {
-		return silence.With(why)
-	}
-	if d.snap.Policy.Fencing.When != cluster.FenceAlways {
-		return catalog.Message{}
-	}
-	// An agent that announced its shutdown may be restarting, so it is not fenced while its lease lasts (L3).
-	//safeguard:fence-shutdown-for-ever
-	//safeguard:fence-shutdown-unheard
-	if d.snap.View.ShuttingDown[gs.Owner] && !d.snap.IsLeaseExpired(gs.Owner) {
-		d.note(g, catalog.New(catalog.FenceOwnerShutDown, "owner", gs.Owner))
-		return catalog.Message{}
-	}
-	return silence
+	return waits
 }
 
 // decideFencing requests that at most one node be fenced. Owners are considered in the order of groups. It
@@ -120,7 +145,7 @@ func (d *decider) decideFencing(groups []cluster.GroupPolicy) {
 	var requests []FenceRequest
 	for _, g := range groups {
 		gs := d.snap.State.Groups[g.Name]
-		why := d.fenceReason(g, gs)
+		why := d.fenceReasons[g.Name]
 		if why.IsZero() {
 			continue
 		}
@@ -152,42 +177,22 @@ func (d *decider) recordInterruptedFencing() {
 		if attempted || slices.ContainsFunc(d.decision.Fences, func(req FenceRequest) bool { return req.Node == node }) {
 			continue
 		}
-		e := findUnfinishedFence(d.snap.State.Events, node)
-		if e == nil {
+		leader := d.snap.State.Nodes[node].FencingLeader
+		if leader == "" {
 			continue
 		}
-		// Wait as long as fenceReason does, because this leader may still fence the node itself.
-		if deadline := d.snap.View.ListeningSince.Add(2 * d.snap.Policy.SuspectAfter); !d.snap.Now.After(deadline) {
+
+		// This leader may still repeat the operation when it has the reports of the other voters.
+		if deadline := d.snap.View.LeaderSince.Add(2 * d.snap.Policy.SuspectAfter); !d.snap.Now.After(deadline) {
 			d.wakeAt(deadline.Add(time.Millisecond))
 			continue
 		}
 		d.propose(cluster.Proposal{
-			Command: cluster.RecordEvent{Node: node},
-			Reason: cluster.Reason{
-				Rule: cluster.RuleFenceFailed, Cause: cluster.CauseInterrupted,
-				Message:  catalog.New(catalog.FenceInterrupted, "node", node, "leader", e.By),
-				Evidence: []catalog.Message{catalog.New(catalog.FenceEarlierEvent, "event", e.Seq).With(e.Reason.Message)}},
+			Command: cluster.RecordFence{Node: node, Stage: cluster.FenceInterrupted},
+			Reason: cluster.Reason{Rule: cluster.RuleFenceFailed, Cause: cluster.CauseInterrupted,
+				Message: catalog.New(catalog.FenceInterrupted, "node", node, "leader", leader)},
 		})
 	}
-}
-
-// findUnfinishedFence returns the event of a request to fence the node that is followed by neither a result
-// nor the node's return. It returns nil if there is none.
-func findUnfinishedFence(events []cluster.Event, node string) *cluster.Event {
-	for i := len(events) - 1; i >= 0; i-- {
-		e := &events[i]
-		if e.Node != node || e.Group != "" {
-			continue
-		}
-		switch {
-		case e.Reason.Rule == cluster.RuleFence && e.Reason.Cause != cluster.CauseSwitchedOn:
-			return e
-		case e.Reason.Rule == cluster.RuleFence, e.Reason.Rule == cluster.RuleFenced,
-			e.Reason.Rule == cluster.RuleFenceFailed, e.Reason.Cause == cluster.CauseReady:
-			return nil
-		}
-	}
-	return nil
 }
 
 // requestFence adds a fence request to the decision, or notes why it has to wait.

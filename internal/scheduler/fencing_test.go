@@ -20,7 +20,7 @@ func fencingCase() (cluster.Policy, cluster.State, View, time.Time) {
 	tomcat.Exclusive = true
 	p := cluster.Policy{SuspectAfter: 600 * time.Millisecond,
 		Groups: []cluster.GroupPolicy{clustertest.Group("web", tomcat)},
-		Fencing: cluster.FencingPolicy{When: cluster.FenceAlways, Action: cluster.FenceOff,
+		Fencing: cluster.FencingPolicy{Action: cluster.FenceOff,
 			Nodes: []string{"n1", "n2"}}}
 	s := cluster.State{Policy: p, Voters: lease.Voters{Index: 1, Names: []string{"n1", "n2", "n3"}},
 		Nodes: map[string]cluster.NodeState{"n1": {Role: cluster.RoleMember}, "n2": {Role: cluster.RoleMember},
@@ -59,94 +59,111 @@ func TestFencing(t *testing.T) {
 	}{
 		{"reachable owner is not fenced", func(*cluster.Policy, *cluster.State, *View, time.Time) {}, "", "",
 			""},
-		{"always: unreachable owner is fenced before its lease expires",
-			func(_ *cluster.Policy, _ *cluster.State, v *View, now time.Time) {
-				setLastSeen(*v, "n1", now.Add(-700*ms))
-			}, "n1", "", ""},
-		{"shutdown notice defers fencing",
-			func(_ *cluster.Policy, _ *cluster.State, v *View, now time.Time) {
+		{"no fencing while the lease lasts",
+			func(p *cluster.Policy, s *cluster.State, v *View, now time.Time) {
 				setLastSeen(*v, "n1", now.Add(-testWait+ms))
-				v.ShuttingDown = map[string]bool{"n1": true}
-			}, "", "", "fence-owner-shut-down(owner=n1)"},
-		{"shutdown notice does not defer the takeover", func(_ *cluster.Policy, _ *cluster.State, v *View, now time.Time) {
-			setLastSeen(*v, "n1", now.Add(-testWait))
-			v.ShuttingDown = map[string]bool{"n1": true}
-		}, "", cluster.RuleNodeLost, ""},
-		{"shutdown notice expires with the lease",
-			func(p *cluster.Policy, _ *cluster.State, v *View, now time.Time) {
-				p.Groups[0].PossibleOwners = []string{"n1"}
-				setLastSeen(*v, "n1", now.Add(-testWait))
-				v.ShuttingDown = map[string]bool{"n1": true}
-			}, "n1", "", ""},
-		{"shutdown notice of another node is ignored",
-			func(_ *cluster.Policy, _ *cluster.State, v *View, now time.Time) {
-				setLastSeen(*v, "n1", now.Add(-700*ms))
-				v.ShuttingDown = map[string]bool{"n1": false, "n2": true, "n3": true}
-			}, "n1", "", ""},
-		{"shutdown notice does not protect a blocked owner",
-			func(_ *cluster.Policy, _ *cluster.State, v *View, now time.Time) {
-				setReport(*v, "n1", cluster.GroupReport{Holding: true,
-					Blocked: obstacle("tomcat", "process 12 is in state D")})
-				setLastSeen(*v, "n1", now.Add(-700*ms))
-				v.ShuttingDown = map[string]bool{"n1": true}
-			}, "n1", "", ""},
-		{"when-unsure: no fencing if lease expiry is proof",
-			func(p *cluster.Policy, _ *cluster.State, v *View, now time.Time) {
-				p.Fencing.When = cluster.FenceWhenUnsure
-				setLastSeen(*v, "n1", now.Add(-700*ms))
 			}, "", "", ""},
-		{"when-unsure: takeover when the lease expires",
-			func(p *cluster.Policy, _ *cluster.State, v *View, now time.Time) {
-				p.Fencing.When = cluster.FenceWhenUnsure
+		{"lost owner is fenced before the takeover",
+			func(p *cluster.Policy, s *cluster.State, v *View, now time.Time) {
 				setLastSeen(*v, "n1", now.Add(-testWait))
+			}, "n1", "", ""},
+		{"owner that is lost during a release is fenced",
+			func(p *cluster.Policy, s *cluster.State, v *View, now time.Time) {
+				setLastSeen(*v, "n1", now.Add(-testWait))
+				s.Groups["web"] = cluster.GroupState{Phase: cluster.PhaseReleasing, Owner: "n1", Epoch: 7, MoveTo: "n2"}
+			}, "n1", "", ""},
+		{"no fencing without an exclusive service",
+			func(p *cluster.Policy, s *cluster.State, v *View, now time.Time) {
+				setLastSeen(*v, "n1", now.Add(-testWait))
+				p.Groups[0].Resources[0].Exclusive = false
 			}, "", cluster.RuleNodeLost, ""},
-		{"when-unsure: unsafe owner is fenced instead of taken over",
-			func(p *cluster.Policy, _ *cluster.State, v *View, now time.Time) {
-				p.Fencing.When = cluster.FenceWhenUnsure
-				v.Nodes["n1"] = Node{LastSeen: now.Add(-time.Minute),
+		{"no fencing in the grace period",
+			func(p *cluster.Policy, s *cluster.State, v *View, now time.Time) {
+				setLastSeen(*v, "n1", now.Add(-testWait))
+				v.GraceUntil = now.Add(ms)
+			}, "", "", "wait-quorum-grace"},
+		{"no fencing in maintenance mode",
+			func(p *cluster.Policy, s *cluster.State, v *View, now time.Time) {
+				setLastSeen(*v, "n1", now.Add(-testWait))
+				s.Maintenance = []cluster.Maintenance{{}}
+			}, "", "", "wait-maintenance"},
+		{"no fencing if no node can take over",
+			func(p *cluster.Policy, s *cluster.State, v *View, now time.Time) {
+				setLastSeen(*v, "n1", now.Add(-testWait))
+				p.Groups[0].PossibleOwners = []string{"n1"}
+			}, "", "", "wait-owner-lost"},
+		{"interrupted release without a target keeps its owner",
+			func(p *cluster.Policy, s *cluster.State, v *View, now time.Time) {
+				setLastSeen(*v, "n1", now.Add(-testWait))
+				s.Groups["web"] = cluster.GroupState{Phase: cluster.PhaseReleasing, Owner: "n1", Epoch: 7, MoveTo: "n2"}
+				p.Groups[0].PossibleOwners = []string{"n1"}
+			}, "", "", "fence-not-needed-yet"},
+		{"offline group keeps its lost owner",
+			func(p *cluster.Policy, s *cluster.State, v *View, now time.Time) {
+				setLastSeen(*v, "n1", now.Add(-testWait))
+				s.Groups["web"] = cluster.GroupState{Phase: cluster.PhaseOwned, Owner: "n1", Epoch: 7, Offline: true}
+			}, "", "", "fence-not-needed-yet"},
+		{"failed device falls back to the lease",
+			func(p *cluster.Policy, s *cluster.State, v *View, now time.Time) {
+				setLastSeen(*v, "n1", now.Add(-testWait))
+				v.FenceWaits = map[string]time.Time{"n1": now.Add(-time.Second)}
+				v.Fenced["n1"] = FenceStatus{Failures: 1, Ended: now.Add(-10 * ms)}
+			}, "", cluster.RuleNodeLost, ""},
+		{"hanging device falls back to the lease",
+			func(p *cluster.Policy, s *cluster.State, v *View, now time.Time) {
+				setLastSeen(*v, "n1", now.Add(-testWait))
+				v.FenceWaits = map[string]time.Time{"n1": now.Add(-maxFenceWait)}
+				v.Fenced["n1"] = FenceStatus{Running: true}
+			}, "", cluster.RuleNodeLost, ""},
+		{"unsafe owner is fenced even in maintenance mode",
+			func(p *cluster.Policy, s *cluster.State, v *View, now time.Time) {
+				v.Nodes["n1"] = Node{LastSeen: now.Add(-2 * maxFenceWait),
 					Report: cluster.Report{Node: "n1", Enforcement: cluster.Enforcement{UnsafeReason: "no supervisor"}}}
-			}, "n1", "", "wait-unsafe-takeover(group=web owner=n1)[\"no supervisor\"]"},
-		{"never: unsafe owner is taken over when the lease expires",
-			func(p *cluster.Policy, _ *cluster.State, v *View, now time.Time) {
-				p.Fencing.When = cluster.FenceNever
-				v.Nodes["n1"] = Node{LastSeen: now.Add(-time.Minute),
+				s.Maintenance = []cluster.Maintenance{{}}
+			}, "n1", "", `wait-unsafe-takeover(group=web owner=n1)["no supervisor"]`},
+		{"unsafe owner never falls back to the lease",
+			func(p *cluster.Policy, s *cluster.State, v *View, now time.Time) {
+				v.Nodes["n1"] = Node{LastSeen: now.Add(-2 * maxFenceWait),
 					Report: cluster.Report{Node: "n1", Enforcement: cluster.Enforcement{UnsafeReason: "no supervisor"}}}
+				v.FenceWaits = map[string]time.Time{"n1": now.Add(-maxFenceWait)}
+				v.Fenced["n1"] = FenceStatus{Failures: 1, Ended: now.Add(-10 * ms)}
+			}, "", "", "wait-unsafe-takeover"},
+		{"unsafe owner without a device is taken over",
+			func(p *cluster.Policy, s *cluster.State, v *View, now time.Time) {
+				v.Nodes["n1"] = Node{LastSeen: now.Add(-2 * maxFenceWait),
+					Report: cluster.Report{Node: "n1", Enforcement: cluster.Enforcement{UnsafeReason: "no supervisor"}}}
+				p.Fencing.Nodes = nil
 			}, "", cluster.RuleNodeLost, ""},
 		{"confirmation allows an immediate takeover",
 			func(_ *cluster.Policy, _ *cluster.State, v *View, now time.Time) {
-				setLastSeen(*v, "n1", now.Add(-700*ms))
+				setLastSeen(*v, "n1", now.Add(-testWait))
 				// The operation is still running because it will power the node on again.
 				v.Fenced["n1"] = FenceStatus{ConfirmedAt: now.Add(-10 * ms), Running: true,
 					Why: catalog.Quote("confirmed by pdu")}
 			}, "", cluster.RuleFenced, ""},
 		{"later heartbeat voids a confirmation",
 			func(_ *cluster.Policy, _ *cluster.State, v *View, now time.Time) {
-				setLastSeen(*v, "n1", now.Add(-700*ms))
-				v.Fenced["n1"] = FenceStatus{ConfirmedAt: now.Add(-701 * ms), Ended: now.Add(-time.Hour)}
+				setLastSeen(*v, "n1", now.Add(-testWait))
+				v.Fenced["n1"] = FenceStatus{ConfirmedAt: now.Add(-testWait - ms), Ended: now.Add(-time.Hour)}
 			}, "n1", "", ""},
 		{"confirmation does not count while the node is reachable",
 			func(_ *cluster.Policy, _ *cluster.State, v *View, now time.Time) {
 				setLastSeen(*v, "n1", now.Add(-500*ms))
 				v.Fenced["n1"] = FenceStatus{ConfirmedAt: now.Add(-400 * ms), Ended: now}
 			}, "", "", ""},
-		{"failed attempt is no proof",
+		{"attempt that failed before the wait is repeated",
 			func(_ *cluster.Policy, _ *cluster.State, v *View, now time.Time) {
-				setLastSeen(*v, "n1", now.Add(-700*ms))
+				setLastSeen(*v, "n1", now.Add(-testWait))
 				v.Fenced["n1"] = FenceStatus{Failures: 1, Ended: now.Add(-10 * ms), Why: catalog.Quote("pdu: exit code 1")}
 			}, "", "", "[\"pdu: exit code 1\", fence-next-attempt(duration=5s)]"},
 		{"running attempt is no proof", func(_ *cluster.Policy, _ *cluster.State, v *View, now time.Time) {
-			setLastSeen(*v, "n1", now.Add(-700*ms))
+			setLastSeen(*v, "n1", now.Add(-testWait))
 			v.Fenced["n1"] = FenceStatus{Running: true}
 		}, "", "", "fence-in-progress(node=n1)"},
 		{"one node at a time", func(_ *cluster.Policy, _ *cluster.State, v *View, now time.Time) {
-			setLastSeen(*v, "n1", now.Add(-700*ms))
+			setLastSeen(*v, "n1", now.Add(-testWait))
 			v.Fenced["n2"] = FenceStatus{Running: true}
 		}, "", "", "fence-delayed(node=n1)[fence-other-running(node=n2)]"},
-		{"pause of the leader does not count as silence",
-			func(_ *cluster.Policy, _ *cluster.State, v *View, now time.Time) {
-				setLastSeen(*v, "n1", now.Add(-900*ms))
-				v.ListeningSince = now.Add(-100 * ms)
-			}, "", "", ""},
 		{"new leader waits for the owner",
 			func(_ *cluster.Policy, _ *cluster.State, v *View, now time.Time) {
 				delete(v.Nodes, "n1")
@@ -154,42 +171,46 @@ func TestFencing(t *testing.T) {
 			}, "", "", ""},
 		{"new leader stops waiting for the owner", func(_ *cluster.Policy, _ *cluster.State, v *View, now time.Time) {
 			delete(v.Nodes, "n1")
-			v.LeaderSince = now.Add(-1300 * ms)
+			v.LeaderSince = now.Add(-testWait)
 		}, "n1", "", ""},
 		{"no fencing that would lose quorum",
-			func(_ *cluster.Policy, _ *cluster.State, v *View, now time.Time) {
-				setLastSeen(*v, "n1", now.Add(-700*ms))
+			func(p *cluster.Policy, s *cluster.State, v *View, now time.Time) {
+				v.Nodes["n1"] = Node{LastSeen: now.Add(-2 * maxFenceWait),
+					Report: cluster.Report{Node: "n1", Enforcement: cluster.Enforcement{UnsafeReason: "no supervisor"}}}
 				setLastSeen(*v, "n2", now.Add(-700*ms))
 			}, "", "", "quorum-would-be-lost(needed=2 node=n1 remaining=1 voters=3)"},
 		{"just fenced voter does not count toward quorum",
-			func(_ *cluster.Policy, _ *cluster.State, v *View, now time.Time) {
-				setLastSeen(*v, "n1", now.Add(-700*ms))
+			func(p *cluster.Policy, s *cluster.State, v *View, now time.Time) {
+				v.Nodes["n1"] = Node{LastSeen: now.Add(-2 * maxFenceWait),
+					Report: cluster.Report{Node: "n1", Enforcement: cluster.Enforcement{UnsafeReason: "no supervisor"}}}
 				setLastSeen(*v, "n2", now.Add(-20*ms))
 				v.Fenced["n2"] = FenceStatus{ConfirmedAt: now.Add(-10 * ms), Ended: now}
 			}, "", "", "quorum-would-be-lost(needed=2 node=n1 remaining=1 voters=3)"},
-		{"no fencing without known voters", func(_ *cluster.Policy, s *cluster.State, v *View, now time.Time) {
-			setLastSeen(*v, "n1", now.Add(-700*ms))
-			s.Voters.Names = nil
-		}, "", "", "quorum-would-be-lost(needed=1 node=n1 remaining=0 voters=0)"},
-		{"no fencing without a device", func(p *cluster.Policy, _ *cluster.State, v *View, now time.Time) {
-			p.Fencing.Nodes = []string{"n2"}
-			setLastSeen(*v, "n1", now.Add(-700*ms))
-		}, "", "", ""},
+		{"no fencing without known voters",
+			func(p *cluster.Policy, s *cluster.State, v *View, now time.Time) {
+				s.Groups["web"] = cluster.GroupState{Phase: cluster.PhaseReleasing, Owner: "n1", Epoch: 7, MoveTo: "n2"}
+				setReport(*v, "n1", cluster.GroupReport{Blocked: obstacle("tomcat", "stuck")})
+				s.Voters.Names = nil
+			}, "", "", "quorum-would-be-lost(needed=1 node=n1 remaining=0 voters=0)"},
+		{"no fencing without a device",
+			func(p *cluster.Policy, s *cluster.State, v *View, now time.Time) {
+				setLastSeen(*v, "n1", now.Add(-testWait))
+				p.Fencing.Nodes = []string{"n2"}
+			}, "", cluster.RuleNodeLost, ""},
 		{"no fencing after a reported release",
 			func(_ *cluster.Policy, s *cluster.State, v *View, now time.Time) {
 				s.Groups["web"] = cluster.GroupState{Phase: cluster.PhaseReleasing, Owner: "n1", Epoch: 7, MoveTo: "n2"}
 				setReport(*v, "n1", cluster.GroupReport{Released: 7})
-				setLastSeen(*v, "n1", now.Add(-700*ms))
+				setLastSeen(*v, "n1", now.Add(-testWait))
 			}, "", "", ""},
 		{"blocked release is fenced although the owner is reachable",
 			func(p *cluster.Policy, s *cluster.State, v *View, _ time.Time) {
-				p.Fencing.When = cluster.FenceWhenUnsure
 				s.Groups["web"] = cluster.GroupState{Phase: cluster.PhaseReleasing, Owner: "n1", Epoch: 7, MoveTo: "n2"}
 				setReport(*v, "n1", cluster.GroupReport{Holding: true,
 					Blocked: obstacle("tomcat", "process 12 is in state D")})
 			}, "n1", "", ""},
 		{"blocked release without fencing needs an administrator", func(p *cluster.Policy, s *cluster.State, v *View, _ time.Time) {
-			p.Fencing.When = cluster.FenceNever
+			p.Fencing.Nodes = nil
 			s.Groups["web"] = cluster.GroupState{Phase: cluster.PhaseReleasing, Owner: "n1", Epoch: 7, MoveTo: "n2"}
 			setReport(*v, "n1", cluster.GroupReport{Holding: true,
 				Blocked: obstacle("tomcat", "process 12 is in state D")})
@@ -246,10 +267,10 @@ func drawFencing(t *rapid.T) (orders, proofs int) {
 		return now.Add(-time.Duration(rapid.SampledFrom([]int{0, 50, 100, 500, 601, 700, 1300, 1799, 1801, 3000,
 			20000}).Draw(t, what)) * time.Millisecond)
 	}
-	p.Fencing.When = rapid.SampledFrom([]cluster.FenceWhen{cluster.FenceNever, cluster.FenceWhenUnsure,
-		cluster.FenceAlways, ""}).Draw(t, "when")
+	p.Fencing.Nodes = names[:rapid.IntRange(0, 2).Draw(t, "devices")]
 	v.Self = rapid.SampledFrom(names).Draw(t, "self")
-	v.ListeningSince = ago("listening")
+	waitingSince := ago("waiting")
+	v.FenceWaits = map[string]time.Time{"n1": waitingSince, "n2": waitingSince}
 	v.ShuttingDown = map[string]bool{}
 	gs := cluster.GroupState{Phase: rapid.SampledFrom([]cluster.Phase{cluster.PhaseOwned,
 		cluster.PhaseReleasing}).Draw(t, "phase"),
@@ -285,8 +306,9 @@ func drawFencing(t *rapid.T) (orders, proofs int) {
 		n, f := v.Nodes[gs.Owner], v.Fenced[gs.Owner]
 		silent := now.Sub(n.LastSeen)
 		byDevice := !f.ConfirmedAt.IsZero() && !n.LastSeen.After(f.ConfirmedAt) && silent > p.SuspectAfter
-		doubt := (p.Fencing.When == cluster.FenceAlways || p.Fencing.When == cluster.FenceWhenUnsure) &&
-			(n.Report.UnsafeReason != "" || !n.Report.Groups["web"].Blocked.IsZero())
+		hasFailed := f.Failures > 0 && !f.Ended.Before(waitingSince)
+		doubt := slices.Contains(p.Fencing.Nodes, gs.Owner) &&
+			(!hasFailed || n.Report.UnsafeReason != "" || !n.Report.Groups["web"].Blocked.IsZero())
 		if !byDevice && (len(v.Expired[gs.Owner]) < 2 || doubt) {
 			t.Fatalf("takeover without proof: silent %s, doubt %v, %+v", silent, doubt, f)
 		}
@@ -320,10 +342,8 @@ func checkFenceRequests(t *rapid.T, p cluster.Policy, s cluster.State, v View, n
 			t.Fatal("it fences itself")
 		case o.Node != gs.Owner || !slices.Contains(p.Fencing.Nodes, o.Node):
 			t.Fatalf("%s is fenced, the owner is %s", o.Node, gs.Owner)
-		case p.Fencing.When == cluster.FenceNever || p.Fencing.When == "":
-			t.Fatal("against the policy")
-		case v.ShuttingDown[o.Node] && len(v.Expired[o.Node]) < 2 && r.Blocked.IsZero() && v.Nodes[o.Node].Report.UnsafeReason == "":
-			t.Fatal("it ended in order, and its lease may still last")
+		case len(v.Expired[o.Node]) < 2 && r.Blocked.IsZero():
+			t.Fatal("its lease may still last")
 		case gs.Phase == cluster.PhaseReleasing && r.Released >= gs.Epoch:
 			t.Fatal("it has said that it let go")
 		case len(d.Commands) > 0 && slices.ContainsFunc(d.Commands,
@@ -337,10 +357,11 @@ func checkFenceRequests(t *rapid.T, p cluster.Policy, s cluster.State, v View, n
 func TestInterruptedFenceIsRecorded(t *testing.T) {
 	p, s, v, now := fencingCase()
 	s = clustertest.Apply(t, s, cluster.Proposal{
-		Command: cluster.RecordEvent{Node: "n2"},
+		Command: cluster.RecordFence{Node: "n2", Stage: cluster.FenceStarted},
 		By:      "n1",
 		Reason:  cluster.Reason{Rule: cluster.RuleFence, Message: catalog.Quote("node n2 is to be fenced")},
 	})
+	s.Events = nil
 	failed := func() []cluster.Proposal {
 		return slices.DeleteFunc(Decide(p, s, v, now).Commands, func(c cluster.Proposal) bool {
 			return c.Reason.Rule != cluster.RuleFenceFailed
@@ -351,11 +372,11 @@ func TestInterruptedFenceIsRecorded(t *testing.T) {
 		t.Errorf("while this leader is at it: %+v", failed())
 	}
 	clear(v.Fenced)
-	v.ListeningSince = now.Add(-2 * p.SuspectAfter)
+	v.LeaderSince = now.Add(-2 * p.SuspectAfter)
 	if len(failed()) > 0 {
 		t.Errorf("before this leader could order it anew: %+v", failed())
 	}
-	v.ListeningSince = v.ListeningSince.Add(-time.Millisecond)
+	v.LeaderSince = v.LeaderSince.Add(-time.Millisecond)
 	got := failed()
 	if len(got) != 1 || got[0].Node() != "n2" {
 		t.Fatalf("%+v", got)
@@ -368,16 +389,17 @@ func TestInterruptedFenceIsRecorded(t *testing.T) {
 
 func TestFenceTargetIsDeterministic(t *testing.T) {
 	p, s, v, now := fencingCase()
-	p.Groups = append(p.Groups, clustertest.Group("extra", clustertest.Resource("ip")))
+	p.Groups = append(p.Groups, clustertest.Group("extra", p.Groups[0].Resources[0]))
 	s.Groups["extra"] = cluster.GroupState{Phase: cluster.PhaseOwned, Owner: "n2", Epoch: 3}
-	s.Nodes["n4"], s.Nodes["n5"] = cluster.NodeState{Role: cluster.RoleWitness},
+	s.Nodes["n4"], s.Nodes["n5"] = cluster.NodeState{Role: cluster.RoleMember},
 		cluster.NodeState{Role: cluster.RoleWitness}
 	s.Voters.Names = append(s.Voters.Names, "n4", "n5")
 	for _, name := range []string{"n4", "n5"} {
 		v.Nodes[name] = Node{LastSeen: now}
 	}
-	setLastSeen(v, "n1", now.Add(-700*time.Millisecond))
-	setLastSeen(v, "n2", now.Add(-800*time.Millisecond))
+	setLastSeen(v, "n1", now.Add(-testWait))
+	setLastSeen(v, "n2", now.Add(-2*testWait))
+	fillExpired(&v, s, now)
 	for range 50 {
 		d := Decide(p, s, v, now)
 		if len(d.Fences) != 1 || d.Fences[0].Node != "n2" { // The group "extra" sorts first.
@@ -399,7 +421,7 @@ func TestCeilToMillisecond(t *testing.T) {
 func TestNodeReturnResolvesUnfinishedFence(t *testing.T) {
 	p, s, v, now := fencingCase()
 	for _, c := range []cluster.Proposal{
-		{Command: cluster.RecordEvent{Node: "n2"}, Reason: cluster.Reason{Rule: cluster.RuleFence}},
+		{Command: cluster.RecordFence{Node: "n2", Stage: cluster.FenceStarted}, By: "n1"},
 		{Command: cluster.SetNodeLost{Node: "n2", Lost: true}},
 		{Command: cluster.SetNodeLost{Node: "n2"}, Reason: cluster.Reason{Cause: cluster.CauseReady}},
 	} {
@@ -449,11 +471,11 @@ func TestNodeBeingFencedIsLastResort(t *testing.T) {
 group web preferred=n1
 resource web tomcat exclusive
 resource web ip address after=tomcat
-fencing always reboot n1 n2
+fencing reboot n1
 config
 run 1s
 power n1 off
-run 4s
+run 64s
 power n1 on
 run 3s`)
 		if owner := w.state.Groups["web"].Owner; owner != "n2" || !w.fenced["n1"].Running {
@@ -484,16 +506,24 @@ func TestJustFencedNodeIsNoMoveTarget(t *testing.T) {
 
 // The owner's agent has restarted. Its lease expired meanwhile, and its first heartbeat has no report (S2).
 func TestBlockedStopPreventsTakeoverAfterAgentRestart(t *testing.T) {
-	for epoch, taken := range map[uint64]bool{7: false, 6: true} {
+	for epoch, taken := range map[uint64]bool{7: false, 8: true} {
 		p, s, v, now := fencingCase()
 		s.Groups["web"] = cluster.GroupState{Phase: cluster.PhaseReleasing, Owner: "n1", Epoch: 7, MoveTo: "n2"}
-		s.Events = []cluster.Event{{Group: "web", Node: "n1", Epoch: epoch,
-			Reason: cluster.Step{Kind: cluster.StepBlocked}.Reason("n1")}}
+		setReport(v, "n1", cluster.GroupReport{Holding: true, Blocked: obstacle("tomcat", "stuck")})
+		for _, c := range Decide(p, s, v, now).Commands {
+			s, _ = s.Apply(c)
+		}
+
+		gs := s.Groups["web"]
+		gs.Epoch = epoch
+		s.Groups["web"], s.Events = gs, nil
+		setReport(v, "n1", cluster.GroupReport{})
+		v.FenceWaits = map[string]time.Time{"n1": now.Add(-maxFenceWait)}
 		v.Expired = map[string][]string{"n1": {"n2", "n3"}}
 		d := Decide(p, s, v, now)
 		takeover := func(c cluster.Proposal) bool { return c.Kind() == cluster.CmdTakeover }
 		if slices.ContainsFunc(d.Commands, takeover) != taken {
-			t.Errorf("blocked in epoch %d: %+v", epoch, d.Commands)
+			t.Errorf("in epoch %d: %+v", epoch, d.Commands)
 		}
 	}
 }
@@ -502,7 +532,7 @@ func TestBlockedStopPreventsTakeoverAfterAgentRestart(t *testing.T) {
 func TestOfflineGroupCausesNoFencing(t *testing.T) {
 	w := newFakeCluster(t)
 	fenced := func() bool { return strings.Contains(strings.Join(w.out, "\n"), "off node n1") }
-	w.play("nodes n1 n2 w:witness\ngroup web\nresource web tomcat exclusive\nfencing when-unsure off n1 n2\nconfig\n" +
+	w.play("nodes n1 n2 w:witness\ngroup web\nresource web tomcat exclusive\nfencing off n1 n2\nconfig\n" +
 		"run 1s\nslow n1 web tomcat\noffline web\nrun 500ms\nstuck n1 web tomcat\nrun 10s")
 	if fenced() {
 		t.Error("fenced for a group that is wanted offline")
@@ -522,11 +552,14 @@ func TestToleratedPauseCausesNoFencingOrLoss(t *testing.T) {
 		fx := newFixture(t)
 		fx.ownedByN1()
 		fx.state.Policy.PauseTolerance = 10 * time.Second
-		fx.state.Policy.Fencing = cluster.FencingPolicy{When: cluster.FenceWhenUnsure, Nodes: []string{"n1"}}
+		fx.state.Policy.Fencing = cluster.FencingPolicy{Nodes: []string{"n1"}}
 		report := cluster.GroupReport{Holding: true}
 		report.Blocked = obstacle("tomcat", "stuck")
 		fx.report("n1", report)
 		fx.setSilent("n1", silence)
+		if want {
+			fillExpired(&fx.view, fx.state, fx.now)
+		}
 		d := Decide(fx.state.Policy, fx.state, fx.view, fx.now)
 		lost := slices.ContainsFunc(d.Commands, func(c cluster.Proposal) bool { return c.Kind() == cluster.CmdNodeSeen })
 		if fenced := len(d.Fences) > 0; fenced != want || lost != want {

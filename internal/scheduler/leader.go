@@ -21,6 +21,7 @@ type Leader struct {
 	caughtUpAt     time.Time // when the barrier completed; zero while decisions are not allowed
 	barrierPending bool      // a barrier was requested and has not completed
 	fences         fenceTracker
+	fenceWaits     map[string]time.Time          // see Decision.FenceWaits
 	lastYield      time.Time                     // the last attempt to transfer leadership
 	timers         map[string]AvailabilityTimer  // see Decision.Timers
 	sharedFailures map[ResourceKey]SharedFailure // replaced, never modified, because views share the map
@@ -44,12 +45,11 @@ func (h Heartbeat) id() heartbeatID { return heartbeatID{At: h.At, Process: h.Pr
 
 // Observations are what a node knows in addition to the replicated state.
 type Observations struct {
-	Nodes          map[string]Heartbeat
-	Cleared        map[string]time.Time // see View.Cleared
-	ListeningSince time.Time            // start of uninterrupted heartbeat reception; zero if never interrupted
-	Wall           time.Time
-	GraceUntil     time.Time            // see View.GraceUntil
-	Conditions     []incident.Condition // see View.Conditions
+	Nodes      map[string]Heartbeat
+	Cleared    map[string]time.Time // see View.Cleared
+	Wall       time.Time
+	GraceUntil time.Time            // see View.GraceUntil
+	Conditions []incident.Condition // see View.Conditions
 }
 
 // Event is an input of Leader.Step. It is one of the types below.
@@ -180,6 +180,7 @@ func (l *Leader) reset() {
 	l.caughtUpAt = time.Time{}
 	l.barrierPending = false
 	l.fences.reset()
+	l.fenceWaits = nil
 	l.timers = nil
 }
 
@@ -205,10 +206,7 @@ func (l *Leader) View(st cluster.State, obs Observations, now time.Time) View {
 		return v
 	}
 	v.Fenced = maps.Clone(l.fences.statuses)
-	v.ListeningSince = l.caughtUpAt
-	if obs.ListeningSince.After(l.caughtUpAt) {
-		v.ListeningSince = obs.ListeningSince
-	}
+	v.FenceWaits = l.fenceWaits
 	return v
 }
 
@@ -217,7 +215,7 @@ func (l *Leader) decide(e Evaluate, now time.Time) (out Effects) {
 	l.sharedFailures = newSnapshot(e.State.Policy, e.State, view, now).trackSharedFailures()
 	view.SharedFailures = l.sharedFailures
 	d := Decide(e.State.Policy, e.State, view, now)
-	l.timers = d.Timers
+	l.timers, l.fenceWaits = d.Timers, d.FenceWaits
 	for i := range d.Commands {
 		//safeguard:decide-any-term
 		d.Commands[i].Term = l.term // The state machine rejects the command in any other term.

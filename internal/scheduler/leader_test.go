@@ -17,8 +17,8 @@ func newCaughtUpLeader(t *testing.T) (*Leader, cluster.State, time.Time) {
 	}
 	l.Step(CaughtUp{Term: 7}, now)
 	st := cluster.State{Index: 9, Policy: cluster.Policy{SuspectAfter: time.Second,
-		Fencing: cluster.FencingPolicy{When: cluster.FenceAlways, Action: cluster.FenceOff, Nodes: []string{"n2"}},
-		Groups:  []cluster.GroupPolicy{{Name: "web"}}},
+		Fencing: cluster.FencingPolicy{Action: cluster.FenceOff, Nodes: []string{"n2"}},
+		Groups:  []cluster.GroupPolicy{{Name: "web", Resources: []cluster.ResourcePolicy{{Name: "app", Exclusive: true}}}}},
 		Nodes: map[string]cluster.NodeState{"n1": {Role: cluster.RoleMember}, "n2": {Role: cluster.RoleMember},
 			"n3": {Role: cluster.RoleWitness}},
 		Groups: map[string]cluster.GroupState{"web": {Owner: "n2", Epoch: 4, Phase: cluster.PhaseOwned}}}
@@ -28,8 +28,12 @@ func newCaughtUpLeader(t *testing.T) (*Leader, cluster.State, time.Time) {
 
 // observationsAt returns heartbeats that arrived from n2 at the time at, and from the other nodes now.
 func observationsAt(at, now time.Time) Observations {
-	return Observations{Nodes: map[string]Heartbeat{"n1": {At: now, Process: "p1"}, "n2": {At: at, Process: "p2"},
-		"n3": {At: now, Process: "p3"}}}
+	var expired []string
+	if at.Before(now) {
+		expired = []string{"n2"}
+	}
+	return Observations{Nodes: map[string]Heartbeat{"n1": {At: now, Process: "p1", Expired: expired},
+		"n2": {At: at, Process: "p2"}, "n3": {At: now, Process: "p3", Expired: expired}}}
 }
 
 func TestLeaderDecidesOnlyAfterBarrier(t *testing.T) {

@@ -19,6 +19,9 @@ func (d *decider) decideReleasing(g cluster.GroupPolicy, gs cluster.GroupState) 
 	}
 	if loss, lost := d.checkOwnerLost(g, gs); lost {
 		to, rejected := d.placer.pickOwnerAfterRelease(g, gs)
+		if waiting := d.waitForFencing(g, gs, to); waiting {
+			return
+		}
 		d.propose(cluster.Proposal{
 			Command: cluster.Takeover{Group: g.Name, Epoch: gs.Epoch, To: to},
 			Reason: cluster.Reason{Rule: loss.rule, Evidence: loss.evidence, Rejected: rejected,
@@ -26,9 +29,14 @@ func (d *decider) decideReleasing(g cluster.GroupPolicy, gs cluster.GroupState) 
 		})
 		return
 	}
-	if !r.Blocked.IsZero() && !d.snap.canAutoFence(gs.Owner) {
+
+	switch {
+	case r.Blocked.IsZero():
+	case !d.snap.canAutoFence(gs.Owner):
 		d.note(g, catalog.New(catalog.WaitBlockedStop, "group", g.Name,
 			"owner", gs.Owner).With(describeBlocked(gs.Owner, r.Blocked)))
+	case d.snap.IsReachable(gs.Owner) && !gs.Offline: // A start on another node waits for the blocked stop.
+		d.fenceReasons[g.Name] = describeBlocked(gs.Owner, r.Blocked)
 	}
 	d.noteSlowStops(g, gs, r)
 }

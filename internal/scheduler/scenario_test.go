@@ -199,9 +199,8 @@ func (w *fakeCluster) command(verb string, args []string) error {
 		w.nodes[arg(0)].broken[arg(1)+"/"+arg(2)] = false
 	case "slow":
 		w.nodes[arg(0)].slow[arg(1)+"/"+arg(2)] = true
-	case "fencing": // fencing WHEN ACTION NODE...
-		w.policy.Fencing = cluster.FencingPolicy{When: cluster.FenceWhen(arg(0)), Action: cluster.FenceAction(arg(1)),
-			Nodes: args[2:]}
+	case "fencing": // fencing ACTION NODE...
+		w.policy.Fencing = cluster.FencingPolicy{Action: cluster.FenceAction(arg(0)), Nodes: args[1:]}
 	case "unsure":
 		w.nodes[arg(0)].unsafeReason = strings.Join(args[1:], " ")
 	case "stuck": // stuck NODE GROUP RESOURCE: the resource cannot be proven to have stopped
@@ -501,7 +500,7 @@ func TestMaintenanceAllowsTakeoverFromFencedNode(t *testing.T) {
 	for _, scope := range []string{"node:n1", "group:web", ""} {
 		for result, want := range map[string]string{"confirmed": "n2", "failed": "n1"} {
 			w := newFakeCluster(t)
-			w.play("nodes n1 n2 w:witness\ngroup web preferred=n1\nresource web app exclusive\nfencing always off n1 n2\n" +
+			w.play("nodes n1 n2 w:witness\ngroup web preferred=n1\nresource web app exclusive\nfencing off n1 n2\n" +
 				"config\nrun 2s\nleader n2\nrun 2s\nmaintenance on " + scope + "\ncut n1\nrun 10s\nfenced n1 " + result +
 				"\nrun 2s")
 			if owner := w.state.Groups["web"].Owner; owner != want {

@@ -36,9 +36,9 @@ type View struct {
 	SharedFailures map[ResourceKey]SharedFailure
 
 	// The following fields are mainly used for fencing.
-	ListeningSince time.Time              // start of uninterrupted heartbeat reception; zero means LeaderSince
-	Fenced         map[string]FenceStatus // this leader's fence attempts, by node
-	ShuttingDown   map[string]bool        // nodes whose last heartbeat announced a graceful shutdown
+	FenceWaits   map[string]time.Time   // Decision.FenceWaits of this leader's previous decision
+	Fenced       map[string]FenceStatus // this leader's fence attempts, by node
+	ShuttingDown map[string]bool        // nodes whose last heartbeat announced a graceful shutdown
 }
 
 // Node is the leader's knowledge of one node.

@@ -39,6 +39,9 @@ func (d *decider) checkOwnerLost(g cluster.GroupPolicy, gs cluster.GroupState) (
 	why := d.snap.unsafeTakeoverReason(g, gs.Owner)
 	if !why.IsZero() {
 		d.note(g, catalog.New(catalog.WaitUnsafeTakeover, "group", g.Name, "owner", gs.Owner).With(why))
+		if !gs.Offline {
+			d.fenceLostOwner(g, gs.Owner, why)
+		}
 		return ownerLoss{}, false
 	}
 	return d.snap.describeOwnerLoss(gs.Owner, cluster.RuleNodeLost), true
@@ -72,6 +75,9 @@ func (s *Snapshot) describeOwnerLoss(owner string, rule cluster.Rule) ownerLoss 
 // takeOver gives the group of a lost owner to another node, or notes why that has to wait.
 func (d *decider) takeOver(g cluster.GroupPolicy, gs cluster.GroupState, loss ownerLoss) {
 	if gs.Offline {
+		if waiting := d.waitForFencing(g, gs, ""); waiting {
+			return
+		}
 		d.propose(cluster.Proposal{
 			Command: cluster.Takeover{Group: g.Name, Epoch: gs.Epoch},
 			Reason: cluster.Reason{Rule: cluster.RuleOffline,
@@ -99,6 +105,10 @@ func (d *decider) takeOver(g cluster.GroupPolicy, gs cluster.GroupState, loss ow
 		if waiting := d.waitForDependencies(g, lostAt); waiting {
 			return
 		}
+	}
+	//safeguard:take-unfenced
+	if waiting := d.waitForFencing(g, gs, to); waiting {
+		return
 	}
 	if ownerNeverSeen && loss.rule == cluster.RuleNodeLost && d.snap.isColdStart() {
 		loss.rule = cluster.RuleStart

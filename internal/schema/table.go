@@ -36,6 +36,8 @@ type Schema struct {
 	// Secret lists dotted keys that contain secrets, such as group.resource.env. All values of a table are
 	// hidden. A string is taken to be a URL, in which the password and tokens are hidden.
 	Secret []string
+	// Removed maps the dotted name of a key that no longer exists to the advice on what to write instead.
+	Removed map[string]string
 	// Private lists dotted keys that are hidden completely, such as the URL of a webhook, whose path may be
 	// the secret.
 	Private []string
@@ -467,6 +469,10 @@ func (t *Table) Tables(key string) []*Table {
 // missing", are removed.
 func (t *Table) RejectUnknownKeys() {
 	for _, key := range slices.Sorted(maps.Keys(t.values)) {
+		if advice, ok := t.doc.schema.Removed[t.dottedKey(key)]; ok {
+			t.Errorf(key, advice, "this key has been removed")
+			continue
+		}
 		if slices.Contains(t.doc.schema.Keys[t.kind], key) {
 			continue
 		}

@@ -166,13 +166,11 @@ func (s *powerStrip) bootAfterPowerOn(node string) {
 	s.f.mustBeReady()
 }
 
-// applyFencePolicy applies a configuration with the power strip, the given fence_policy, and the group "job".
-func (s *powerStrip) applyFencePolicy(when string) {
+// applyConfig applies a configuration with the power strip and the group "job".
+func (s *powerStrip) applyConfig() {
 	s.f.t.Helper()
 	text, err := s.f.Config()
 	s.f.must(err)
-	text = strings.Replace(text, "timing =", fmt.Sprintf("fence_policy = %q\n"+
-		"fence_action = \"reboot\"\ntiming =", when), 1)
 	text += fmt.Sprintf(`
 [[fence]]
 name = "strip"
@@ -196,10 +194,10 @@ pending_timeout = "1s"
 kill_timeout = "300ms"
 looks_alive_interval = "50ms"
 `, s.path("fence_strip"), s.dir, s.path("job"))
-	file := filepath.Join(s.f.Lab.Dir(), "fencing.toml")
-	s.f.must(os.WriteFile(file, []byte(text), 0o644))
-	_, err = s.f.Hactl(s.f.ctx, "witness", "apply", file)
-	s.f.must(err)
+	if s.f.opts.WitnessStore {
+		text = strings.Replace(text, `, witness = { plug = "witness" }`, "", 1)
+	}
+	s.f.must(s.f.Apply(s.f.ctx, text))
 	s.f.mustBeReady()
 }
 
@@ -232,18 +230,38 @@ func TestFencing(t *testing.T) {
 	f := newFixture(t, Options{})
 	s := f.startPowerStrip()
 	start := time.Now()
-	s.applyFencePolicy("always")
+	s.applyConfig()
 	for range 3 {
 		s.checkGracefulExitIsNotFenced(t)
 	}
 	s.checkFailedFenceFallsBackToLease(t)
 	for range 2 {
-		s.checkFenceSpeedsUpTakeover(t)
+		s.checkTakeoverWaitsForFencing(t)
 	}
-	s.applyFencePolicy("when-unsure")
 	s.checkBlockedOwnerIsFenced(t)
 	s.checkManualFenceCommands(t)
 	f.expectNoSplitBrain(start)
+}
+
+// With a witness store, the leader receives no heartbeats at all after the loss of the owner.
+func TestFencingOfHungOwnerWithWitnessStore(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t, Options{WitnessStore: true})
+	s := f.startPowerStrip()
+	s.applyConfig()
+	owner, _ := f.jobOwner()
+	agent, err := f.AgentPID(owner)
+	f.must(err)
+
+	f.must(f.Supervisor(owner).Signal(unix.SIGSTOP))
+	f.must(unix.Kill(agent, unix.SIGSTOP))
+	f.eventually("the job starts on the other member", func() (bool, string) {
+		_, err := os.Stat(s.path("run-" + OtherMember(owner)))
+		return err == nil, fmt.Sprint(err)
+	})
+	if _, err := os.Stat(s.path("run-" + owner)); err == nil {
+		t.Error("the job runs on both members")
+	}
 }
 
 // checkGracefulExitIsNotFenced keeps the owner's agent down, after a graceful exit, for longer than a crashed
@@ -266,7 +284,7 @@ func (s *powerStrip) checkGracefulExitIsNotFenced(t *testing.T) {
 	away := time.Since(ended)
 	f.mustBeReady()
 	events := f.eventsSince(before)
-	if cuts := s.fencedNodes(); len(cuts) > 0 || findEvent(events, "note", cluster.RuleFence) != nil {
+	if cuts := s.fencedNodes(); len(cuts) > 0 || findEvent(events, "fence", cluster.RuleFence) != nil {
 		t.Errorf("its agent was gracefully stopped for %s and it is fenced: %v, %+v", away, cuts, events)
 	}
 	now, _ := f.jobOwner()
@@ -285,13 +303,13 @@ func (s *powerStrip) checkFailedFenceFallsBackToLease(t *testing.T) {
 	events := f.waitJobMoved(owner, before)
 	f.eventually("the failure is recorded", func() (bool, string) {
 		events = f.eventsSince(before)
-		return findEvent(events, "note", cluster.RuleFenceFailed) != nil, ""
+		return findEvent(events, "fence", cluster.RuleFenceFailed) != nil, ""
 	})
-	if findEvent(events, "note", cluster.RuleFence) == nil || findEvent(events, "takeover", cluster.RuleNodeLost) == nil ||
+	if findEvent(events, "fence", cluster.RuleFence) == nil || findEvent(events, "takeover", cluster.RuleNodeLost) == nil ||
 		findEvent(events, "takeover", cluster.RuleFenced) != nil {
 		t.Errorf("unexpected events: %+v", events)
 	}
-	failed := findEvent(events, "note", cluster.RuleFenceFailed)
+	failed := findEvent(events, "fence", cluster.RuleFenceFailed)
 	if text := strings.Join(catalog.Strings(failed.Reason.Evidence), "\n"); failed.Node != owner ||
 		!strings.Contains(text, "strip (fence_strip, level 1) off, attempt 1") ||
 		!strings.Contains(text, "unable to connect to the strip") {
@@ -305,8 +323,8 @@ func (s *powerStrip) checkFailedFenceFallsBackToLease(t *testing.T) {
 	f.mustBeReady()
 }
 
-// checkFenceSpeedsUpTakeover checks that the group of an isolated owner moves as soon as the owner is fenced.
-func (s *powerStrip) checkFenceSpeedsUpTakeover(t *testing.T) {
+// checkTakeoverWaitsForFencing checks that the group of an isolated owner moves only after the owner is fenced.
+func (s *powerStrip) checkTakeoverWaitsForFencing(t *testing.T) {
 	f := s.f
 	f.eventually("the backoff between fence operations has passed", func() (bool, string) {
 		st, err := f.Status(f.ctx)
@@ -314,22 +332,13 @@ func (s *powerStrip) checkFenceSpeedsUpTakeover(t *testing.T) {
 	})
 	owner, _ := f.jobOwner()
 	before := f.lastEventSeq()
-	st, err := f.Status(f.ctx)
-	f.must(err)
-	wait := st.Timing.TakeoverWait(300 * time.Millisecond)
-	since := time.Now()
 	f.must(f.Lab.IsolateFromPeers(owner))
 	events := f.waitJobMoved(owner, before)
-	takeover := findEvent(events, "takeover", cluster.RuleFenced)
-	if takeover == nil || findEvent(events, "note", cluster.RuleFenced) == nil ||
-		findEvent(events, "takeover", cluster.RuleNodeLost) != nil {
-		t.Fatalf("unexpected events: %+v", events)
+	isJobFenced := func(e cluster.Event) bool {
+		return e.Group == "job" && e.ChangesOwner() && e.Reason.Rule == cluster.RuleFenced
 	}
-	took := takeover.Time.Sub(since)
-	t.Logf("fenced: taken over %s after the cut, takeover wait %s: %v", took.Round(time.Millisecond), wait,
-		takeover.Reason.Evidence)
-	if took >= wait {
-		t.Errorf("the takeover came after %s, the lease alone needs %s", took, wait)
+	if !slices.ContainsFunc(events, isJobFenced) || findEvent(events, "fence", cluster.RuleFenced) == nil {
+		t.Fatalf("unexpected events: %+v", events)
 	}
 	if cuts := s.fencedNodes(); cuts[len(cuts)-1] != owner {
 		t.Errorf("power was cut: %v", cuts)
@@ -359,7 +368,7 @@ func (s *powerStrip) checkBlockedOwnerIsFenced(t *testing.T) {
 	_, err := f.Hactl(f.ctx, "witness", "group", "move", "job")
 	f.must(err)
 	events := f.waitJobMoved(owner, before)
-	fence, takeover := findEvent(events, "note", cluster.RuleFence), findEvent(events, "takeover", cluster.RuleFenced)
+	fence, takeover := findEvent(events, "fence", cluster.RuleFence), findEvent(events, "takeover", cluster.RuleFenced)
 	if fence == nil || takeover == nil || !strings.Contains(strings.Join(catalog.Strings(fence.Reason.Evidence), "\n"),
 		"may still be running on") {
 		t.Fatalf("unexpected events: %+v", events)

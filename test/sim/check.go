@@ -280,9 +280,6 @@ func (w *World) runEpilogue() {
 		w.runSwitchoverEpilogue()
 		return
 	}
-	if w.fence.when == cluster.FenceAlways || w.fence.unsafeNode >= 0 {
-		return // A node would be fenced while its agent restarts.
-	}
 	idle := kind == loseIdleNode
 	m := w.pickEpilogueNode(idle, leader.agent.timing)
 	if m == nil {

@@ -10,13 +10,13 @@ import (
 // fencing describes the fence devices of a run. A device may fail, be slow or act without confirming, but it
 // never confirms falsely.
 type fencing struct {
-	when            cluster.FenceWhen
 	action          cluster.FenceAction
 	nodes           []string
 	failureRate     float64 // probability that the device does nothing
 	unconfirmedRate float64 // probability that it acts without confirming
 	maxDelay        time.Duration
 	unsafeNode      int // index of a node that reports that it cannot enforce its lease, or -1
+	requests        int // number of operations that leaders have started
 }
 
 // drawFencing configures fence devices in some runs, or in every run if always is set.
@@ -26,18 +26,26 @@ func (w *World) drawFencing(always bool) {
 		return
 	}
 	f := &w.fence
-	f.when = pick(w.rng, cluster.FenceNever, cluster.FenceWhenUnsure, cluster.FenceAlways, cluster.FenceAlways)
+	coverage := pick(w.rng, 0.5, 0.9, 0.9, 1) // probability that a node has a device
 	f.action = pick(w.rng, cluster.FenceReboot, cluster.FenceOff)
 	f.failureRate = pick(w.rng, 0, 0.3, 1)
 	f.unconfirmedRate = pick(w.rng, 0, 0.3)
 	f.maxDelay = w.upTo(pick(w.rng, w.timing.Patient/4, 3*w.timing.Patient))
 	for _, m := range w.nodes {
-		if w.chance(0.9) {
+		if w.chance(coverage) {
 			f.nodes = append(f.nodes, m.name)
 		}
 	}
 	if w.chance(0.4) {
 		f.unsafeNode = w.rng.IntN(len(w.nodes))
+	}
+}
+
+// installWorkingFenceDevices implements Options.Fencing.
+func (w *World) installWorkingFenceDevices() {
+	w.fence = fencing{action: cluster.FenceReboot, maxDelay: 10 * time.Second, unsafeNode: -1}
+	for _, m := range w.nodes {
+		w.fence.nodes = append(w.fence.nodes, m.name)
 	}
 }
 
@@ -52,9 +60,10 @@ type fenceRun struct {
 func (l *controller) recordFence(run *scheduler.FenceOperation) {
 	p := l.agent
 	l.fence = &fenceRun{op: run}
+	p.world.fence.requests++
 	p.world.log("%s requests fencing of %s (%s): %s", p.machine.name, run.Node, run.Action, run.Why.Message.String())
 	l.fence.index = p.appendCommand(&cluster.Proposal{
-		Command: cluster.RecordEvent{Node: run.Node},
+		Command: cluster.RecordFence{Node: run.Node, Stage: cluster.FenceStarted},
 		At:      p.machine.wall(),
 		By:      p.machine.name,
 		Reason:  run.Why,

@@ -159,7 +159,7 @@ func (w *World) lacksStandby(st *cluster.State, g int) bool {
 // the fault and its repair.
 func (w *World) checkIncidentOfLastingFault() {
 	const every = 5 // seeds
-	if w.violation != nil || w.opt.Seed%every != 0 || w.pairing != "" || w.fence.when != "" {
+	if w.violation != nil || w.opt.Seed%every != 0 || w.pairing != "" || len(w.fence.nodes) > 0 {
 		return
 	}
 	if m, i := w.pickServiceWithProbe(); m != nil {

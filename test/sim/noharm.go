@@ -12,7 +12,7 @@ import (
 // checkRandomPause injects one tolerated pause into the healthy cluster at the end of a run.
 func (w *World) checkRandomPause() {
 	leader := w.leader()
-	if w.violation != nil || leader == nil || w.fence.when == cluster.FenceAlways {
+	if w.violation != nil || leader == nil {
 		return
 	}
 	tolerance := min(w.timing.PauseTolerance(), leader.agent.timing.PauseTolerance()) // Probes keep the initial timing.
@@ -96,8 +96,12 @@ func (w *World) checkNoHarm(d time.Duration, pause func()) {
 		}
 	}
 	lastIncident := w.latestState().Incidents.LastID
+	fenceRequests := w.fence.requests
 	pause()
 	w.runUntil(w.now + d + w.timing.Lease/2)
+	if w.fence.requests > fenceRequests {
+		w.violate("L4: a pause of %s caused a fence operation", d)
+	}
 	for _, alert := range w.alerts {
 		if alert.ID > lastIncident {
 			w.violate("L4: a pause of %s caused the notification %s", d, alert.Code)

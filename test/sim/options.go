@@ -69,6 +69,8 @@ type Options struct {
 	// VIPRemovalDelay, if positive, gives one member no filter and a kernel that removes an expired VIP up to
 	// this late, as Windows may.
 	VIPRemovalDelay time.Duration
+	// Fencing gives every node a fence device that works within ten seconds.
+	Fencing bool
 }
 
 // Stats holds the counters of a run. The type is comparable, so that tests can compare two runs with ==.
@@ -82,7 +84,7 @@ type Stats struct {
 	OnlyVoters                               int            // how often a member became the only voter
 	WitnessReleases                          int            // how often a member released the witness vote
 	NeedlessTakeovers                        int            // takeovers from an owner that was running and reachable
-	FencedTakeovers                          int            // takeovers that a confirmed fence operation allowed early
+	FencedTakeovers                          int            // takeovers that a confirmed fence operation allowed
 	Faults                                   [maxFaults]int // indexed like the faults table
 	// These count how often a service or VIP was active on two nodes in a case that docs/reference/limitations.md documents.
 	ExcusedServiceOverlaps int

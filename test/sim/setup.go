@@ -110,6 +110,9 @@ func newWorld(o Options) *World {
 	if w.verifyConns || w.isLivenessRun {
 		w.fence = fencing{unsafeNode: -1}
 	}
+	if w.opt.Fencing {
+		w.installWorkingFenceDevices()
+	}
 
 	w.bootstrap()
 	w.scheduleReplacements()
@@ -264,7 +267,7 @@ func (w *World) drawConfigWithTiming(n int) (cluster.Policy, string) {
 	t := w.timings[n]
 	p := cluster.Policy{SuspectAfter: t.Suspect, PauseTolerance: t.PauseTolerance(),
 		GroupWaitDelay: w.upTo(4 * t.Patient), NeedsFilter: t.Layer == lease.Filter,
-		Fencing: cluster.FencingPolicy{When: w.fence.when, Action: w.fence.action, Nodes: w.fence.nodes}}
+		Fencing: cluster.FencingPolicy{Action: w.fence.action, Nodes: w.fence.nodes}}
 	groups := len(w.initialPolicy.Groups)
 	if groups == 0 {
 		groups = 1 + w.rng.IntN(3)

@@ -161,8 +161,7 @@ func (w *World) describeDrains() string {
 // runSwitchoverEpilogue moves groups in the recovered cluster, often during an earlier drain, and verifies
 // every connection.
 func (w *World) runSwitchoverEpilogue() {
-	mayFence := w.fence.when == cluster.FenceAlways || w.fence.unsafeNode >= 0
-	if mayFence || w.latestState().KernelLease != string(lease.Filter) {
+	if w.latestState().KernelLease != string(lease.Filter) {
 		return
 	}
 	for _, m := range w.nodes {

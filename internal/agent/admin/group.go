@@ -85,9 +85,8 @@ func describeOfflineImpact(st cluster.State, req api.ResourceStateRequest) []str
 // happens when the stop of the group is blocked there, because the next start has to wait for that stop.
 func warnOwnerWillBeFenced(st cluster.State, v scheduler.View, group string) []string {
 	gs := st.Groups[group]
-	fencing := st.Policy.Fencing
 	stopBlocked := gs.Offline && !v.Nodes[gs.Owner].Report.Groups[group].Blocked.IsZero()
-	canFence := fencing.When != cluster.FenceNever && slices.Contains(fencing.Nodes, gs.Owner)
+	canFence := slices.Contains(st.Policy.Fencing.Nodes, gs.Owner)
 	if !stopBlocked || !canFence {
 		return nil
 	}

@@ -37,7 +37,7 @@ func TestDescribeOfflineImpact(t *testing.T) {
 func TestOnlineWarnsAboutFencing(t *testing.T) {
 	st := cluster.State{Groups: map[string]cluster.GroupState{"web": {Owner: "n1",
 		Offline: true}}}
-	st.Policy.Fencing = cluster.FencingPolicy{When: cluster.FenceWhenUnsure, Nodes: []string{"n1"}}
+	st.Policy.Fencing = cluster.FencingPolicy{Nodes: []string{"n1"}}
 	for blocked, want := range map[string]int{"": 0, "app: it does not end": 1} {
 		var r cluster.GroupReport
 		if blocked != "" {

@@ -247,8 +247,7 @@ func (c *Controller) establishLeadership(ctx context.Context) bool {
 func (c *Controller) gatherObservations() scheduler.Observations {
 	all := c.cfg.Leases.Reports.All()
 	k := scheduler.Observations{Nodes: make(map[string]scheduler.Heartbeat, len(all)), Cleared: c.cfg.Leases.Cleared(),
-		ListeningSince: c.cfg.Leases.Reports.ReceivingSince(c.cfg.Timing.Current().Suspect * 3 / 4), Wall: time.Now(),
-		GraceUntil: c.cfg.Leases.GraceUntil()}
+		Wall: time.Now(), GraceUntil: c.cfg.Leases.GraceUntil()}
 	for node, r := range all {
 		k.Nodes[node] = r.Received()
 	}

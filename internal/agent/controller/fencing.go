@@ -86,7 +86,7 @@ func (op *fenceOperation) run() fence.Report {
 	case !r.Confirmed:
 		op.recordUnconfirmed(r)
 	case r.Action == fence.On:
-		op.recordEvent(cluster.Reason{Rule: cluster.RuleFence, Cause: cluster.CauseSwitchedOn,
+		op.recordResult(cluster.Reason{Rule: cluster.RuleFence, Cause: cluster.CauseSwitchedOn,
 			Evidence: catalog.QuoteAll(r.Lines()),
 			Message:  catalog.New(catalog.FencePoweredOn, "node", op.request.Node, "result", r.Reason)})
 	default:
@@ -115,7 +115,7 @@ func (op *fenceOperation) execute() (fence.Report, error) {
 	if err != nil {
 		return fence.Report{}, err
 	}
-	if committed := op.recordEvent(op.request.Why); !committed {
+	if committed := op.record(cluster.FenceStarted, op.request.Why); !committed {
 		return fence.Report{}, errDeposed
 	}
 	effects := op.controller.step(scheduler.FenceRecorded{ID: op.request.ID, Heartbeat: op.lastHeartbeat()})
@@ -182,8 +182,6 @@ func (op *fenceOperation) obsoleteReason(st cluster.State, view scheduler.View, 
 		return "the node sent a heartbeat in the meantime"
 	case responding && !op.isReleaseBlocked(st, view):
 		return "no group is waiting for a resource to stop on the node anymore"
-	case st.Policy.Fencing.When == cluster.FenceNever:
-		return `fence_policy is "never" now`
 	}
 	return ""
 }
@@ -213,7 +211,7 @@ func (op *fenceOperation) handleConfirmation(r fence.Report) {
 		return
 	}
 	op.controller.TriggerRound()
-	op.recordEvent(cluster.Reason{Rule: cluster.RuleFenced, Evidence: catalog.QuoteAll(r.Lines()),
+	op.recordResult(cluster.Reason{Rule: cluster.RuleFenced, Evidence: catalog.QuoteAll(r.Lines()),
 		Message: catalog.New(catalog.FenceSucceeded, "node", op.request.Node, "action", r.Action, "result", r.Reason)})
 }
 
@@ -221,11 +219,11 @@ func (op *fenceOperation) handleConfirmation(r fence.Report) {
 func (op *fenceOperation) recordProblems(r fence.Report) {
 	if !op.voidReason.IsZero() {
 		void := catalog.New(catalog.FenceConfirmationVoid, "node", op.request.Node, "result", r.Reason)
-		op.recordEvent(cluster.Reason{Rule: cluster.RuleFenceFailed, Cause: op.cause, Evidence: catalog.QuoteAll(r.Lines()),
+		op.recordResult(cluster.Reason{Rule: cluster.RuleFenceFailed, Cause: op.cause, Evidence: catalog.QuoteAll(r.Lines()),
 			Message: void.With(op.voidReason)})
 	}
 	if r.StaysOff() {
-		op.recordEvent(cluster.Reason{Rule: cluster.RuleFenceFailed, Cause: cluster.CauseStaysOff,
+		op.recordResult(cluster.Reason{Rule: cluster.RuleFenceFailed, Cause: cluster.CauseStaysOff,
 			Evidence: catalog.QuoteAll(r.Lines()),
 			Message:  catalog.New(catalog.FenceStaysOff, "node", op.request.Node)})
 	}
@@ -237,14 +235,18 @@ func (op *fenceOperation) recordUnconfirmed(r fence.Report) {
 	if op.request.Action == cluster.FenceOn && cause == "" {
 		code, cause = catalog.FencePowerOnUnconfirmed, cluster.CauseStaysOff
 	}
-	op.recordEvent(cluster.Reason{Rule: cluster.RuleFenceFailed, Cause: cause, Evidence: catalog.QuoteAll(r.Lines()),
+	op.recordResult(cluster.Reason{Rule: cluster.RuleFenceFailed, Cause: cause, Evidence: catalog.QuoteAll(r.Lines()),
 		Message: catalog.New(code, "node", op.request.Node, "result", r.Reason)})
 }
 
-// recordEvent adds an event to the history, and reports whether it is known to be committed.
-func (op *fenceOperation) recordEvent(reason cluster.Reason) bool {
+func (op *fenceOperation) recordResult(reason cluster.Reason) {
+	op.record(cluster.FenceFinished, reason)
+}
+
+// record writes a stage of the operation to the Raft log, and reports whether it is known to be committed.
+func (op *fenceOperation) record(stage cluster.FenceStage, reason cluster.Reason) bool {
 	res, err := op.controller.Propose(op.controller.cfg.Ctx, cluster.Proposal{
-		Command: cluster.RecordEvent{Node: op.request.Node},
+		Command: cluster.RecordFence{Node: op.request.Node, Stage: stage},
 		At:      time.Now(),
 		By:      op.controller.cfg.Name,
 		Term:    op.request.Term,

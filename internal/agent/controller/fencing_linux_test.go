@@ -58,7 +58,7 @@ type fencingFixture struct {
 	dir string
 }
 
-func newFencingFixture(t *testing.T, policy string) *fencingFixture {
+func newFencingFixture(t *testing.T) *fencingFixture {
 	t.Helper()
 	s := &fencingFixture{dir: t.TempDir()}
 	agent := filepath.Join(s.dir, "fence_strip")
@@ -66,7 +66,7 @@ func newFencingFixture(t *testing.T, policy string) *fencingFixture {
 		t.Fatal(err)
 	}
 	s.fixture = newFixture(t, strings.Replace(testConfig, "timing =",
-		"fence_policy = \""+policy+"\"\nfence_action = \"off\"\ntiming =", 1)+
+		"fence_action = \"off\"\ntiming =", 1)+
 		fmt.Sprintf("\n[[fence]]\nname = \"strip\"\nagent = %q\nretries = 0\n"+
 			"nodes = { a = { plug = \"a\" }, b = { plug = \"b\" }, c = { plug = \"c\" } }\n", agent))
 	s.devices().Configure([]fence.Device{{Name: "strip", Agent: agent,
@@ -104,11 +104,7 @@ func (s *fencingFixture) blockAndFailDevice() {
 func (s *fencingFixture) triggerFencing() uint64 {
 	s.t.Helper()
 	epoch, _ := s.assignToB()
-	s.advance(s.timing.Suspect / 2) // Without heartbeats from c in between, the leader would suspect itself.
-	s.sendHeartbeat("c")
-	s.advance(s.timing.Suspect/2 + 1)
-	s.sendHeartbeat("c")
-	s.decide(s.t.Context())
+	s.advanceWithoutB(promiseDuration(s.timing.Longest))
 	if f := s.view("b"); !f.Running {
 		s.t.Fatalf("b is not fenced: %+v, %v", f, s.notes)
 	}
@@ -133,20 +129,20 @@ func (s *fencingFixture) awaitAgentCall() {
 	testutil.EventuallySucceeds(s.t, "the agent is at work", func() error { _, err := os.Stat(s.path("calls")); return err })
 }
 
-// recordedRules returns the rules of the informational events about b.
+// recordedRules returns the rules of the fence events about b.
 func (s *fencingFixture) recordedRules() (out []cluster.Rule) {
 	for _, e := range s.replica.State().Events {
-		if e.Kind == string(cluster.CmdNote) && e.Node == "b" {
+		if e.Kind == string(cluster.CmdFence) && e.Node == "b" {
 			out = append(out, e.Reason.Rule)
 		}
 	}
 	return out
 }
 
-// A confirmation allows the takeover before the lease has expired (S1, S2, E1).
+// A confirmation allows the takeover (S1, S2, E1).
 func TestConfirmedFencingAllowsTakeover(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newFencingFixture(t, "always")
+		s := newFencingFixture(t)
 		epoch := s.triggerFencing()
 		if f := s.awaitFencing(); f.ConfirmedAt.IsZero() || f.Failures != 0 {
 			t.Fatalf("not confirmed: %+v", f)
@@ -169,7 +165,7 @@ func TestConfirmedFencingAllowsTakeover(t *testing.T) {
 
 func TestTakeoverReasonNamesFencing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newFencingFixture(t, "always")
+		s := newFencingFixture(t)
 		s.triggerFencing()
 		s.awaitFencing()
 		if got := s.decideOwner(); got != "c" {
@@ -186,7 +182,7 @@ func TestTakeoverReasonNamesFencing(t *testing.T) {
 // Any heartbeat from the node after the confirmation voids it (S1, S2).
 func TestHeartbeatVoidsFencing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newFencingFixture(t, "always")
+		s := newFencingFixture(t)
 		s.triggerFencing()
 		s.awaitFencing()
 		s.advance(1)
@@ -202,7 +198,7 @@ func TestHeartbeatVoidsFencing(t *testing.T) {
 func TestManualFencingReportsSurvivingNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, survives := range []bool{false, true} {
-			s := newFencingFixture(t, "never")
+			s := newFencingFixture(t)
 			s.assignToB()
 			result := make(chan fence.Report, 1)
 			if _, refusal, err := s.Fence(t.Context(), "b", cluster.FenceOff, result); refusal != nil || err != nil {
@@ -228,7 +224,7 @@ func TestManualFencingReportsSurvivingNode(t *testing.T) {
 // A process that appears during the operation may have started after the power cycle, so nothing is proven
 // (S1, S2).
 func TestNewProcessVoidsFencing(t *testing.T) {
-	s := newFencingFixture(t, "always")
+	s := newFencingFixture(t)
 	s.write("hold", "")
 	s.triggerFencing()
 	s.awaitAgentCall()
@@ -244,7 +240,7 @@ func TestNewProcessVoidsFencing(t *testing.T) {
 
 // A node that sends a heartbeat before any device is used is not fenced.
 func TestReturningNodeIsNotFenced(t *testing.T) {
-	s := newFencingFixture(t, "always")
+	s := newFencingFixture(t)
 	current := s.devices().current
 	<-current.done
 	late := &deviceLoad{cancel: current.cancel, done: make(chan struct{}), fencer: current.fencer}
@@ -266,15 +262,15 @@ func TestReturningNodeIsNotFenced(t *testing.T) {
 }
 
 // A failed operation is recorded with the device's output (E1).
-func TestFailedFencingKeepsOwner(t *testing.T) {
-	s := newFencingFixture(t, "always")
+func TestFailedFencingFallsBackToLease(t *testing.T) {
+	s := newFencingFixture(t)
 	s.write("broken", "")
 	s.triggerFencing()
 	if f := s.awaitFencing(); !f.ConfirmedAt.IsZero() || f.Failures != 1 {
 		t.Fatalf("%+v", f)
 	}
-	if got := s.decideOwner(); got != "b" {
-		t.Fatalf("%s took the group", got)
+	if got := s.decideOwner(); got != "c" {
+		t.Fatalf("the owner is %s", got)
 	}
 	last := s.lastEvent(cluster.RuleFenceFailed)
 	if !strings.Contains(strings.Join(catalog.Strings(last.Reason.Evidence), "\n"), "no route to the strip") {
@@ -284,7 +280,7 @@ func TestFailedFencingKeepsOwner(t *testing.T) {
 
 // A new period of leadership aborts running operations and does not trust their results (S1, S2).
 func TestNewLeadershipAbortsFencing(t *testing.T) {
-	s := newFencingFixture(t, "always")
+	s := newFencingFixture(t)
 	s.write("hold", "")
 	s.triggerFencing()
 	s.awaitAgentCall()
@@ -307,7 +303,7 @@ func TestNewLeadershipAbortsFencing(t *testing.T) {
 
 // A leader without quorum cannot commit the initial event, and therefore never fences.
 func TestFencingRequiresCommittedEvent(t *testing.T) {
-	s := newFencingFixture(t, "always")
+	s := newFencingFixture(t)
 	s.assignToB()
 	s.Controller.mu.Lock()
 	o := s.stepLocked(scheduler.FenceRequested{Request: scheduler.FenceRequest{Node: "b", Action: cluster.FenceOff,
@@ -346,7 +342,7 @@ func TestFencingIsCanceledBeforeRetry(t *testing.T) {
 		},
 	} {
 		t.Run(why, func(t *testing.T) {
-			s := newFencingFixture(t, "always")
+			s := newFencingFixture(t)
 			s.blockAndFailDevice()
 			s.triggerFencing()
 			s.awaitAgentCall()
@@ -368,7 +364,7 @@ func TestFencingIsCanceledBeforeRetry(t *testing.T) {
 
 // The second loss causes no request of its own, and the node's exclusive service may still be running (S2).
 func TestFencingContinuesIfNodeIsLostAgain(t *testing.T) {
-	s := newFencingFixture(t, "always")
+	s := newFencingFixture(t)
 	s.blockAndFailDevice()
 	s.triggerFencing()
 	s.awaitAgentCall()
@@ -386,7 +382,7 @@ func TestFencingContinuesIfNodeIsLostAgain(t *testing.T) {
 // A device whose confirmation is false must not block the next level, and must be retried with backoff (L1).
 func TestSurvivingNodeEscalatesToNextLevel(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newFencingFixture(t, "never")
+		s := newFencingFixture(t)
 		level := func(n int, plug string) fence.Device {
 			return fence.Device{Name: plug, Agent: s.path("fence_strip"), Level: n, Timeout: testTimeout,
 				Nodes: map[string]fence.Params{"b": {"plug": plug}}}
@@ -429,7 +425,7 @@ func TestFencingIsCanceledWhenStopCompletes(t *testing.T) {
 	const ended, unknown = "it has ended", "its agent is new"
 	for blocked, want := range map[string]string{ended: "off b\n", unknown: "off b\noff b\n",
 		"app: it does not end": "off b\noff b\n"} {
-		s := newFencingFixture(t, "when-unsure")
+		s := newFencingFixture(t)
 		s.blockAndFailDevice()
 		epoch, _ := s.assignToB()
 		s.commit(cluster.Proposal{Command: cluster.Release{Group: "web", Epoch: epoch}})
@@ -458,24 +454,9 @@ func TestFencingIsCanceledWhenStopCompletes(t *testing.T) {
 	}
 }
 
-func TestFencingIsCanceledByPolicyChange(t *testing.T) {
-	s := newFencingFixture(t, "always")
-	s.blockAndFailDevice()
-	s.triggerFencing()
-	s.awaitAgentCall()
-	s.replica.mu.Lock()
-	s.replica.st.Policy.Fencing.When = cluster.FenceNever
-	s.replica.mu.Unlock()
-	s.remove("hold")
-	s.awaitFencing()
-	if calls, _ := os.ReadFile(s.path("calls")); string(calls) != "off b\n" {
-		t.Errorf("the device was told %q", calls)
-	}
-}
-
 // An administrator may have corrected a wrong plug.
 func TestFencingIsCanceledByDeviceChange(t *testing.T) {
-	s := newFencingFixture(t, "always")
+	s := newFencingFixture(t)
 	s.blockAndFailDevice()
 	s.triggerFencing()
 	s.awaitAgentCall()

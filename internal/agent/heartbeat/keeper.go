@@ -128,7 +128,6 @@ func New(cfg Config) *Keeper {
 		timerReset:   make(chan struct{}, 1),
 		leaseChanged: make(chan struct{}),
 	}
-	k.Reports.self = cfg.Name
 	k.Reports.clock = cfg.Clock
 	k.sender.destinations = map[string]*destination{}
 	now := cfg.Clock()

@@ -26,14 +26,11 @@ type Record struct {
 // Reports holds the latest Record of each node. Every voter receives all reports, so a new leader has them
 // immediately. It is safe for concurrent use.
 type Reports struct {
-	self  string // name of this node
 	clock clock.Clock
 
-	mu             sync.Mutex
-	byNode         map[string]Record
-	processes      map[string]*processHistory // by node
-	lastReceived   time.Time                  // when the latest heartbeat of any other node arrived
-	receivingSince time.Time                  // since when such heartbeats have arrived without a gap
+	mu        sync.Mutex
+	byNode    map[string]Record
+	processes map[string]*processHistory // by node
 }
 
 // store records a heartbeat, unless it is older than the stored one or comes from a process that has been
@@ -65,12 +62,6 @@ func (r *Reports) store(node string, hb Heartbeat, localIndex uint64, gap time.D
 		hb.Report = &renamed
 	}
 	latest = old.next(hb, now, localIndex, gap)
-	if node != r.self {
-		if latest.At.Sub(r.lastReceived) > gap {
-			r.receivingSince = latest.At
-		}
-		r.lastReceived = latest.At
-	}
 	r.byNode[node] = latest
 	return old, latest, latest.Version
 }
@@ -104,19 +95,6 @@ func (r Record) next(hb Heartbeat, now time.Time, localIndex uint64, gap time.Du
 		}
 	}
 	return latest
-}
-
-// ReceivingSince returns since when this node has received heartbeats of other nodes with no silence longer
-// than gap. Before that time this node may have been paused, so it cannot determine whether another node was
-// silent.
-func (r *Reports) ReceivingSince(gap time.Duration) time.Time {
-	now := r.clock()
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if now.Sub(r.lastReceived) > gap {
-		return now
-	}
-	return r.receivingSince
 }
 
 // Get returns the latest record of a node, or the zero Record if there is none.
