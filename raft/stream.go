@@ -115,8 +115,11 @@ func (s *streamLayer) Dial(address hraft.ServerAddress, _ time.Duration) (net.Co
 	if err != nil {
 		return nil, err
 	}
-	deadline, _ := ctx.Deadline()
-	raw.SetDeadline(deadline)
+
+	// An overloaded peer has just spent its time on the TLS handshake, so the short timeout of the dial no longer applies.
+	stop := context.AfterFunc(s.ctx, func() { raw.Close() })
+	defer stop()
+	raw.SetDeadline(time.Now().Add(rpcTimeout))
 	if err := s.greeter.greetServer(raw, string(address)); err != nil {
 		raw.Close()
 		if isTLSAlert(err) {

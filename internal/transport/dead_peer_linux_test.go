@@ -44,8 +44,8 @@ func TestDeadPeerIsNoticed(t *testing.T) {
 		defer m.Close()
 		m.Listener(ALPNLease)
 		addr := m.Addrs()[0].String()
-		if p.idle, p.err = d.dialTLS(t.Context(), addr, cli); p.err == nil {
-			p.busy, p.err = d.dialTLS(t.Context(), addr, cli)
+		if p.idle, p.err = d.dialTLS(t.Context(), "n1", addr, cli); p.err == nil {
+			p.busy, p.err = d.dialTLS(t.Context(), "n1", addr, cli)
 		}
 		ready <- p
 		<-cut

@@ -10,6 +10,7 @@ import (
 	"io"
 	"net"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -38,6 +39,11 @@ type Dialer struct {
 	Paths            *Paths     // tracks which addresses are down
 	Hosts            *HostCache // provides fallback IPs when DNS fails
 	Router           Router     // enables indirect routes
+	// SlowHandshakeTimeout is how long a handshake may continue after its dial has timed out (see slowHandshakes). If it
+	// is set, the caller must call Close.
+	SlowHandshakeTimeout time.Duration
+
+	slow slowHandshakes
 
 	mu            sync.Mutex
 	lastGoodAddr  map[string]string   // by node
@@ -50,7 +56,7 @@ type Dialer struct {
 //
 // It tries the last working address first, and addresses that are down last. The next attempt starts when one
 // fails or after Stagger, and the first completed handshake wins (RFC 8305). If Router is set, a reverse
-// connection and relays take part in the same way. All attempts have finished when Dial returns.
+// connection and relays take part in the same way. Only a slow handshake can outlast the call.
 //
 // In TLS 1.3 the client completes its handshake before the server verifies the client certificate, so a
 // rejection appears as an error of the first Read.
@@ -107,7 +113,7 @@ func (d *Dialer) dialAny(ctx context.Context, node string, addrs []string, alpn 
 		if d.TrustedAddresses != nil && !slices.Contains(d.Hosts.withCachedIPs(d.TrustedAddresses(node)), addr) {
 			offer = append(offer, dialedAddrPrefix+addr)
 		}
-		return d.dialTLS(ctx, addr, d.Credentials.ClientConfig(node, d.Allow, offer...))
+		return d.dialTLS(ctx, node, addr, d.Credentials.ClientConfig(node, d.Allow, offer...))
 	})
 	if err != nil {
 		return nil, "", fmt.Errorf("dialing %s: %w", node, err)
@@ -139,7 +145,7 @@ func DialJoin(ctx context.Context, addrs []string, fingerprint string) (net.Conn
 	}
 	cfg := pki.JoinClientConfig(fingerprint, ALPNJoin)
 	c, _, err := raceDials(ctx, addrs, d.stagger(), func(ctx context.Context, addr string) (*Conn, error) {
-		return d.dialTLS(ctx, addr, cfg)
+		return d.dialTLS(ctx, "", addr, cfg)
 	})
 	if errors.Is(err, io.EOF) || errors.Is(err, errReset) {
 		err = fmt.Errorf("%w: %w", err, ErrLockedOut)
@@ -174,7 +180,7 @@ func FetchIdentity(ctx context.Context, addr string) (pki.Identity, error) {
 func fetchCertificates(ctx context.Context, addr string) ([]*x509.Certificate, error) {
 	cfg := pki.JoinClientConfig("", ALPNJoin)
 	cfg.VerifyConnection = nil
-	c, err := new(Dialer).dialTLS(ctx, addr, cfg)
+	c, err := new(Dialer).dialTLS(ctx, "", addr, cfg)
 	if err != nil {
 		return nil, err
 	}
@@ -204,25 +210,36 @@ func moveToFront(item string, list []string) []string {
 	return list
 }
 
-// dialTLS connects to one address and runs the TLS handshake.
-func (d *Dialer) dialTLS(ctx context.Context, addr string, cfg *tls.Config) (*Conn, error) {
-	deadPeerTimeout := d.DeadPeerTimeout.get()
+// dialTLS connects to one address and runs the TLS handshake. node is the peer that cfg accepts, or "" for any peer.
+func (d *Dialer) dialTLS(ctx context.Context, node, addr string, cfg *tls.Config) (*Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, cmp.Or(d.Timeout, defaultHandshakeTimeout))
 	defer cancel()
+
+	var tcpErr error
+	key := handshakeKey{node: node, route: addr, alpn: strings.Join(cfg.NextProtos, " ")}
+	c, err := d.connectTLS(ctx, key, cfg, func() (raw net.Conn, _ error) {
+		raw, tcpErr = d.dialTCP(ctx, addr)
+		return raw, tcpErr
+	})
+	if err != nil && tcpErr == nil { // An error of dialTCP already names the address.
+		return nil, fmt.Errorf("%s: %w", addr, err)
+	}
+	return c, err
+}
+
+// dialTCP opens a connection that detects a dead peer.
+func (d *Dialer) dialTCP(ctx context.Context, addr string) (net.Conn, error) {
+	deadPeerTimeout := d.DeadPeerTimeout.get()
 	nd := net.Dialer{KeepAliveConfig: keepAliveConfig(deadPeerTimeout), Control: dialControl}
 	raw, err := nd.DialContext(ctx, "tcp", addr)
 	if err != nil {
 		return nil, err
 	}
-	var c *Conn
-	if err = setDeadPeerTimeout(raw.(*net.TCPConn), deadPeerTimeout); err == nil {
-		c, err = clientHandshake(ctx, raw, cfg)
-	}
-	if err != nil {
+	if err := setDeadPeerTimeout(raw.(*net.TCPConn), deadPeerTimeout); err != nil {
 		raw.Close()
 		return nil, fmt.Errorf("%s: %w", addr, err)
 	}
-	return c, nil
+	return raw, nil
 }
 
 // setDeadPeerTimeout limits how long sent data may stay unacknowledged, if the operating system supports

@@ -81,6 +81,19 @@ func (d *Dialer) dialViaRelay(ctx context.Context, relay, node, alpn string) (*C
 	if len(node) > math.MaxUint8 { // The length byte would overflow, and the relay would read a different name.
 		return nil, errors.New("the node name is too long")
 	}
+	key := handshakeKey{node: node, route: relay, alpn: alpn}
+	c, err := d.connectTLS(ctx, key, d.Credentials.ClientConfig(node, d.Allow, alpn), func() (net.Conn, error) {
+		return d.openTunnel(ctx, relay, node)
+	})
+	if err != nil {
+		return nil, err
+	}
+	c.relay = relay
+	return c, nil
+}
+
+// openTunnel returns a connection to relay whose data the relay passes on to node.
+func (d *Dialer) openTunnel(ctx context.Context, relay, node string) (net.Conn, error) {
 	outer, err := d.DialDirect(ctx, relay, alpnRelay)
 	if err != nil {
 		return nil, err
@@ -91,13 +104,7 @@ func (d *Dialer) dialViaRelay(ctx context.Context, relay, node, alpn string) (*C
 		outer.abort()
 		return nil, err
 	}
-	c, err := clientHandshake(ctx, outer, d.Credentials.ClientConfig(node, d.Allow, alpn))
-	if err != nil {
-		outer.abort()
-		return nil, err
-	}
-	c.relay = relay
-	return c, nil
+	return outer, nil
 }
 
 // ServeRelay relays connections in the background until the Mux is closed.

@@ -22,6 +22,9 @@ import (
 // rpcTimeout bounds a connection attempt or a small request to another node.
 const rpcTimeout = time.Second
 
+// slowHandshakeTimeout is how long an overloaded node may take to finish a TLS handshake.
+const slowHandshakeTimeout = 10 * time.Second
+
 // helloRPC does nothing. It is used to open or test a connection.
 var helloRPC = transport.Method[struct{}, struct{}]{Name: "hello", Inline: true}
 
@@ -75,6 +78,8 @@ func OpenNetwork(cfg Config) (*Network, error) {
 		Paths:            n.paths,
 		Hosts:            cfg.Directory.hosts,
 		Router:           n,
+
+		SlowHandshakeTimeout: slowHandshakeTimeout,
 	}
 	n.Ports = controller.NewPortChecker(cfg.Directory, n, cfg.OnChange)
 	n.buildLinks()
@@ -149,6 +154,7 @@ func (n *Network) Close() error {
 	n.Links.Close()
 	n.Alternates.Close()
 	n.Slow.Close()
+	n.Dialer.Close()
 	if n.Mux == nil {
 		return nil
 	}
