@@ -29,7 +29,7 @@ var (
 		DefaultDoc: "true, or false for a service that runs on every node",
 		Doc:        "Whether the service must never run on two nodes at the same time."}
 	freezeTimeoutKey = schema.Key{Name: "freeze_timeout", Type: schema.Duration, Example: `"30s"`,
-		DefaultDoc: `1m, or "0s" if a resource of the group may be storage`,
+		DefaultDoc: `10m, or "0s" if a resource of the group may be storage`,
 		Doc: "How long an exclusive service stays frozen after the lease of its node has expired. After this time the " +
 			`service is killed. "0s" kills it immediately.`}
 )

@@ -2,6 +2,9 @@ package catalog
 
 // These phrases are the causes of the incidents in incidents_cluster.go.
 var (
+	CauseFrozenLocks = phrase("frozen-locks",
+		"if {node} is only disconnected, its frozen service can keep database locks for up to {timeout}. To release "+
+			"them sooner, end its sessions in the database")
 	CauseOwnerLost = phraseWithRemedy("owner-lost",
 		"node {node} stopped responding, so its lease expired",
 		"Check that node {node} is powered on and not paused, that its network works, and that the had service is running there.")

@@ -71,7 +71,7 @@ address = "10.0.0.5/24"`)
 	address := spec
 	address.Name, address.Kind, address.Unit = "vip", resources.KindAddress, ""
 	address.Address, address.Tickle = netip.MustParsePrefix("10.0.0.5/24"), true
-	tomcat.FreezeTimeout, spec.FreezeTimeout = time.Minute, time.Minute
+	tomcat.FreezeTimeout, spec.FreezeTimeout = 10*time.Minute, 10*time.Minute
 	want := Cluster{Name: "idm", KernelLease: KernelAuto, Timing: standard, GroupWaitDelay: 2 * time.Minute,
 		FenceAction: fence.Reboot, Groups: []Group{{
 			GroupPolicy: cluster.GroupPolicy{Name: "idm", FailoverThreshold: -1, FailoverPeriod: 6 * time.Hour,

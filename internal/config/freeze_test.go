@@ -18,7 +18,7 @@ func TestFreezeTimeout(t *testing.T) {
 		want    time.Duration
 		refused bool
 	}{
-		{"", time.Minute, false},
+		{"", 10 * time.Minute, false},
 		{"freeze_timeout = '5m'\n", 5 * time.Minute, false},
 		{"freeze_timeout = '0s'\n", 0, false},
 		{"exclusive = false\n", 0, false},

@@ -150,7 +150,8 @@ func parseUnhealthy(t *schema.Table, policy *cluster.ResourcePolicy, kind resour
 	}
 }
 
-const defaultFreezeTimeout = time.Minute
+// defaultFreezeTimeout outlasts the reboot of a switch, after which the service continues with its sessions.
+const defaultFreezeTimeout = 10 * time.Minute
 
 // parseFreezeTimeouts reads freeze_timeout for the resources of a group. The timeout stays 0, which means "kill", for
 // every resource that must not be frozen.

@@ -162,6 +162,7 @@ func (ins *inspector) inspectFailovers(g *cluster.GroupPolicy, gs cluster.GroupS
 		ins.markRecorded(g.Name, func(r *cluster.Recorded) { r.Failover = true })
 		f := newFinding(groupNodeKey(catalog.GroupFailedOver, g.Name, gs.LastOwner), failoverCause(gs),
 			"from", gs.LastOwner, "to", gs.Owner)
+		f.Cause = ins.withLockWarning(g, gs, f.Cause)
 		f.Since = gs.Since
 		f.CoveredBy = []incident.Key{outage}
 		ins.add(f)
@@ -196,6 +197,21 @@ func failoverCause(gs cluster.GroupState) catalog.Message {
 		return gs.Why.Evidence[0]
 	}
 	return gs.Why.Message
+}
+
+// withLockWarning adds a warning to a cause while the previous owner of a group may still have a frozen service. An
+// isolated node does not learn of the takeover, so the service keeps its locks until freeze_timeout.
+func (ins *inspector) withLockWarning(g *cluster.GroupPolicy, gs cluster.GroupState, cause catalog.Message) catalog.Message {
+	var timeout time.Duration
+	for _, res := range g.Resources {
+		timeout = max(timeout, res.FreezeTimeout)
+	}
+	mayBeFrozen := gs.Why.Rule == cluster.RuleNodeLost && !ins.snap.IsReachable(gs.LastOwner) && ins.snap.isRecent(gs.Since, timeout)
+	hasWarning := slices.ContainsFunc(cause.Details, func(m catalog.Message) bool { return m.Code == catalog.CauseFrozenLocks })
+	if !mayBeFrozen || hasWarning {
+		return cause
+	}
+	return cause.With(catalog.New(catalog.CauseFrozenLocks, "node", gs.LastOwner, "timeout", timeout))
 }
 
 // isConfirmedReady reports whether a node is known to be able to run a group. A restarted agent must first have checked

@@ -63,6 +63,7 @@ func (ins *inspector) inspectOutage(g *cluster.GroupPolicy, gs cluster.GroupStat
 	} else if f.Cause.Code == catalog.CauseResourceNotRunning && in.Cause.Code == catalog.CauseResourceFailed {
 		f.Cause = in.Cause // So is the stop of the other resources.
 	}
+	f.Cause = ins.withLockWarning(g, gs, f.Cause)
 	f.Args = ins.outageArgs(g, gs, a, f)
 	isExpected := ins.isOutageExpected(g, gs, resource)
 	if isExpected && isDown {

@@ -49,6 +49,9 @@ func (w *World) installWorkingFenceDevices() {
 	}
 }
 
+// fenceWaitBound returns how long a takeover may wait for a fence device (docs/setup/fencing.md). It is 0 without devices.
+func (w *World) fenceWaitBound() time.Duration { return min(w.fence.maxDelay, time.Minute) }
+
 // fenceRun is a fence operation in progress.
 type fenceRun struct {
 	op    *scheduler.FenceOperation

@@ -83,3 +83,27 @@ func TestIncidentCheckDetectsDifferences(t *testing.T) {
 		t.Error(w.violation)
 	}
 }
+
+func TestAlertMentionsTheLocksOfAFrozenService(t *testing.T) {
+	for name, c := range map[string]struct {
+		options Options
+		want    bool
+	}{
+		"exclusive service": {Options{Pair: cluster.StandbyCold}, true},
+		"hot standby":       {Options{Pair: cluster.StandbyHot}, false},
+		"fenced owner":      {Options{Pair: cluster.StandbyCold, Fencing: true}, false},
+	} {
+		for seed := range uint64(4) {
+			c.options.Seed = seed
+			p := defaultPairWith(t, c.options)
+			p.world.alerts = nil
+			p.owner().pauseNetwork(time.Hour)
+			p.run(time.Minute)
+
+			p.require(len(p.world.alerts) > 0, "%s: no alert", name)
+			cause := p.world.alerts[0].Cause
+			got := len(cause.Details) == 1 && cause.Details[0].Code == catalog.CauseFrozenLocks
+			p.require(got == c.want, "%s: the cause is %q", name, cause)
+		}
+	}
+}
