@@ -17,6 +17,7 @@ import (
 	"hacluster/internal/agent"
 	"hacluster/internal/config"
 	"hacluster/internal/identity"
+	"hacluster/internal/lease"
 	"hacluster/internal/proc"
 	"hacluster/internal/supervisor"
 	"hacluster/internal/watchdog"
@@ -82,10 +83,8 @@ func (cmd *runCommand) run(ctx context.Context, logTo io.Writer, signals chan os
 		defer unlock()
 	}
 	log := newLogger(cfg.Log, io.MultiWriter(logTo, &cmd.recentLog))
-	if err := proc.RaisePriority(); err != nil {
-		log.Info("failed to get real-time priority; on a busy machine, the lease may expire", "err", err)
-	}
 	if parent == nil && !cmd.alone {
+		raisePriority(true, log)
 		return exitError(runSupervisor(ctx, cmd.config, cfg, log, signals))
 	}
 	if parent == nil && cfg.Watchdog.Mode == watchdog.Required {
@@ -93,6 +92,12 @@ func (cmd *runCommand) run(ctx context.Context, logTo io.Writer, signals chan os
 			"which is not running", cmd.config)}
 	}
 	return cmd.runAgent(ctx, cfg, parent, log, signals)
+}
+
+func raisePriority(realTime bool, log *slog.Logger) {
+	if err := proc.RaisePriority(realTime); err != nil {
+		log.Info("failed to raise the process priority; on a busy machine, the lease may expire", "err", err)
+	}
 }
 
 // runAgent runs the agent until it fails or is stopped. parent is nil with --alone.
@@ -156,6 +161,8 @@ func (cmd *runCommand) openNode(cfg config.Node, parent *supervisor.Client, log 
 		DescribeService: describeService,
 		RecentLog:       cmd.recentLog.String,
 		Conditions:      autostart.conditions,
+		// With real-time priority, a busy agent starves the services. Only short leases are worth that risk.
+		OnTiming: func(t lease.Timing) { raisePriority(t.Profile != lease.Standard, log) },
 	}
 	if parent != nil {
 		o.Supervisor, o.Watchdog = parent, parent.Watchdog()

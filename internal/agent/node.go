@@ -29,6 +29,7 @@ import (
 	"hacluster/internal/config"
 	"hacluster/internal/identity"
 	"hacluster/internal/incident"
+	"hacluster/internal/lease"
 	"hacluster/internal/notify"
 	"hacluster/internal/supervisor"
 	"hacluster/internal/transport"
@@ -51,6 +52,8 @@ type Options struct {
 
 	Conditions func() []incident.Condition // returns problems with the agent's system service
 
+	OnTiming func(lease.Timing) // is called with the initial timing and after each change; must not block
+
 	// The remaining options are for tests.
 	clock         clock.Clock                                 // replaces clock.Now
 	suspendedTime func() time.Duration                        // replaces the measured time in suspend since boot
@@ -61,6 +64,9 @@ type Options struct {
 func (o Options) withDefaults() Options {
 	if o.clock == nil {
 		o.clock = clock.Now
+	}
+	if o.OnTiming == nil {
+		o.OnTiming = func(lease.Timing) {}
 	}
 	if o.Log == nil {
 		o.Log = slog.New(slog.DiscardHandler)

@@ -99,6 +99,7 @@ func (n *Node) loadFiles() (err error) {
 	if n.timing, err = heartbeat.OpenTimingStore(n.cfg.DataDir, n.log); err != nil {
 		return err
 	}
+	n.opts.OnTiming(n.timing.Current())
 	n.keys, err = members.OpenKeyStore(n.cfg, n.id.Role)
 	return err
 }
@@ -315,7 +316,10 @@ func (n *Node) openRaft() error {
 	n.leases.Open(n.raft, n.controller)
 	n.leaderless.Raft = n.raft
 	n.disk.storeError = n.raft.DiskError
-	n.timing.OnChange = func(t lease.Timing) { n.logError("failed to change the Raft timers", n.raft.SetTiming(t)) }
+	n.timing.OnChange = func(t lease.Timing) {
+		n.logError("failed to change the Raft timers", n.raft.SetTiming(t))
+		n.opts.OnTiming(t)
+	}
 
 	if st := n.raft.State(); st.Index > 0 && st.Incarnation != n.id.Incarnation {
 		return identity.ErrIncarnation

@@ -22,7 +22,7 @@ import (
 // every relevant event wakes the loop.
 const maxIdleInterval = 2 * time.Second
 
-// The agent has real-time priority, so a busy reconcile loop takes the processor away from the services, and
+// The agent has a high priority, so a busy reconcile loop takes the processor away from the services, and
 // delays the agent's own heartbeats. The loop is therefore throttled: it pauses after a pass, and handles all
 // events of that pause in the next pass.
 //

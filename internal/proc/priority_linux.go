@@ -6,6 +6,7 @@ import (
 	"os"
 	"runtime"
 	"strconv"
+	"sync"
 
 	"github.com/prometheus/procfs"
 	"golang.org/x/sys/unix"
@@ -17,26 +18,51 @@ import (
 // enable, and only within one cgroup if cgroups have CPU weights.
 const realtimePriority = 1
 
-// fallbackNice is used if the kernel refuses the real-time policy. That happens without CAP_SYS_NICE or
-// RLIMIT_RTPRIO, and under CONFIG_RT_GROUP_SCHED.
-const fallbackNice = -15
+// highNice is used if the real-time policy is not wanted, or if the kernel refuses it. That happens without
+// CAP_SYS_NICE or RLIMIT_RTPRIO, and under CONFIG_RT_GROUP_SCHED.
+const highNice = -15
 
-// RaisePriority gives all threads of this process real-time priority, so that an overloaded but healthy node
-// still renews its leases in time. New threads and child processes inherit the priority; see
-// WithNormalPriority. After an error the process has at best a negative nice value.
-func RaisePriority() error {
-	err := forEachThread(func(id int) error {
-		return unix.SchedSetAttr(id, &unix.SchedAttr{Size: unix.SizeofSchedAttr,
-			Policy: unix.SCHED_RR, Priority: realtimePriority}, 0)
+// normalThreads holds the IDs of the threads of WithNormalPriority, which RaisePriority must not change.
+var normalThreads = struct {
+	sync.Mutex
+	ids map[int]bool
+}{ids: map[int]bool{}}
+
+// RaisePriority gives all threads of this process real-time priority or else a negative nice value, so that an
+// overloaded but healthy node still renews its leases in time. A later call replaces the priority. New threads and child
+// processes inherit it; see WithNormalPriority. After an error the process has at best a negative nice value.
+func RaisePriority(realTime bool) error {
+	var realTimeErr error
+	if realTime {
+		err := setScheduling(unix.SchedAttr{Policy: unix.SCHED_RR, Priority: realtimePriority})
+		if err == nil {
+			return nil
+		}
+		realTimeErr = fmt.Errorf("real-time priority (SCHED_RR): %w", err)
+	}
+
+	if err := setScheduling(unix.SchedAttr{Policy: unix.SCHED_NORMAL, Nice: highNice}); err != nil {
+		// Leaving the real-time policy needs no privilege, unlike the nice value.
+		_ = setScheduling(unix.SchedAttr{Policy: unix.SCHED_NORMAL})
+		return errors.Join(realTimeErr, fmt.Errorf("nice value %d: %w", highNice, err))
+	}
+	if !realTime {
+		return nil // The nice value of the session would also favor the scripts and probes that run in it.
+	}
+	return errors.Join(realTimeErr, setAutogroupNice(highNice))
+}
+
+// setScheduling applies attr to all threads except those that are starting a process.
+func setScheduling(attr unix.SchedAttr) error {
+	attr.Size = unix.SizeofSchedAttr
+	normalThreads.Lock()
+	defer normalThreads.Unlock()
+	return forEachThread(func(id int) error {
+		if normalThreads.ids[id] {
+			return nil
+		}
+		return unix.SchedSetAttr(id, &attr, 0)
 	})
-	if err == nil {
-		return nil
-	}
-	err = fmt.Errorf("real-time priority (SCHED_RR): %w", err)
-	if e := forEachThread(func(id int) error { return unix.Setpriority(unix.PRIO_PROCESS, id, fallbackNice) }); e != nil {
-		return errors.Join(err, fmt.Errorf("nice value %d: %w", fallbackNice, e))
-	}
-	return errors.Join(err, setAutogroupNice(fallbackNice))
 }
 
 // setAutogroupNice sets the nice value of this session relative to other sessions (sched(7), "The autogroup
@@ -86,6 +112,16 @@ func WithNormalPriority(start func() error) error {
 	go func() {
 		// The thread is never unlocked, so the runtime discards it when the goroutine returns.
 		runtime.LockOSThread()
+		id := unix.Gettid()
+		normalThreads.Lock()
+		normalThreads.ids[id] = true
+		normalThreads.Unlock()
+		defer func() {
+			normalThreads.Lock()
+			defer normalThreads.Unlock()
+			delete(normalThreads.ids, id)
+		}()
+
 		// Lowering the priority needs no privilege.
 		normal := &unix.SchedAttr{Size: unix.SizeofSchedAttr, Policy: unix.SCHED_NORMAL}
 		if err := unix.SchedSetAttr(0, normal, 0); err != nil {

@@ -53,7 +53,7 @@ func mustRaisePriority(t *testing.T) {
 			t.Error(err)
 		}
 	})
-	if err := RaisePriority(); err != nil {
+	if err := RaisePriority(true); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -74,6 +74,22 @@ func TestWithNormalPriority(t *testing.T) {
 	}
 }
 
+// A change of the timing profile can coincide with the start of a service.
+func TestRaisePrioritySkipsStartingChild(t *testing.T) {
+	mustRaisePriority(t)
+	got := childScheduling(t, func(c *exec.Cmd) error {
+		return WithNormalPriority(func() error {
+			if err := RaisePriority(true); err != nil {
+				return err
+			}
+			return c.Start()
+		})
+	})
+	if got != normalScheduling {
+		t.Errorf("got %s, want %s", got, normalScheduling)
+	}
+}
+
 // Both existing and newly created threads get real-time priority.
 func TestRaisePriorityCoversAllThreads(t *testing.T) {
 	mustRaisePriority(t)
@@ -91,7 +107,7 @@ func TestRaisePriorityCoversAllThreads(t *testing.T) {
 		}()
 	}
 	defer close(done)
-	if err := RaisePriority(); err != nil {
+	if err := RaisePriority(true); err != nil {
 		t.Fatal(err)
 	}
 	seen := 0

@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"hacluster/internal/lease"
 )
 
@@ -67,6 +69,27 @@ func TestTimingChangeFailsNoRequest(t *testing.T) {
 			t.Errorf("owner %s -> %s, %d failed, %s", owner, out.To, out.Failed, out.Violation())
 		}
 		for _, name := range Nodes {
+			pid, err := c.AgentPID(name)
+			if err != nil {
+				t.Fatal(err)
+			}
+			attr, err := unix.SchedGetAttr(pid, 0)
+			if err != nil {
+				t.Fatal(err)
+			}
+			supervisor, err := unix.SchedGetAttr(c.Supervisor(name).PID(), 0)
+			if err != nil {
+				t.Fatal(err)
+			}
+			wantPolicy := supervisor.Policy // real-time, if the machine permits it
+			if step.profile == lease.Standard {
+				wantPolicy = unix.SCHED_NORMAL
+			}
+			t.Logf("%s: scheduling policy %d", name, attr.Policy)
+			if attr.Policy != wantPolicy {
+				t.Errorf("%s: the agent has the scheduling policy %d, want %d", name, attr.Policy, wantPolicy)
+			}
+
 			var kept lease.Timing
 			text, err := os.ReadFile(c.Lab.Node(name).Path("var", "lib", "had", "timing.json"))
 			if err == nil {

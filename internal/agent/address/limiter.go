@@ -7,7 +7,7 @@ import (
 )
 
 // NewAddRate returns the limit on how fast a node adds addresses: 10 immediately, then 50 per second. Each address costs
-// several milliseconds of CPU time at real-time priority, so adding many without a break would starve the running
+// several milliseconds of CPU time at a high priority, so adding many without a break would starve the running
 // services on a machine with one processor. Removals are never delayed.
 func NewAddRate() *rate.Limiter { return rate.NewLimiter(50, 10) }
 
