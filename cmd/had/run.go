@@ -154,6 +154,15 @@ func (cmd *runCommand) openNode(cfg config.Node, parent *supervisor.Client, log 
 			return nil, err
 		}
 	}
+
+	// With real-time priority, a busy agent starves the services. Only short timers are worth that risk. After a change to
+	// the standard profile, the agent keeps its priority until it restarts, because some short timers still apply.
+	realTime := false
+	followTiming := func(t lease.Timing) {
+		realTime = realTime || t.Profile != lease.Standard
+		raisePriority(realTime, log)
+	}
+
 	o := agent.Options{
 		Config:          cfg,
 		Version:         version,
@@ -161,8 +170,7 @@ func (cmd *runCommand) openNode(cfg config.Node, parent *supervisor.Client, log 
 		DescribeService: describeService,
 		RecentLog:       cmd.recentLog.String,
 		Conditions:      autostart.conditions,
-		// With real-time priority, a busy agent starves the services. Only short leases are worth that risk.
-		OnTiming: func(t lease.Timing) { raisePriority(t.Profile != lease.Standard, log) },
+		OnTiming:        followTiming,
 	}
 	if parent != nil {
 		o.Supervisor, o.Watchdog = parent, parent.Watchdog()

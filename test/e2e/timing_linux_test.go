@@ -69,27 +69,6 @@ func TestTimingChangeFailsNoRequest(t *testing.T) {
 			t.Errorf("owner %s -> %s, %d failed, %s", owner, out.To, out.Failed, out.Violation())
 		}
 		for _, name := range Nodes {
-			pid, err := c.AgentPID(name)
-			if err != nil {
-				t.Fatal(err)
-			}
-			attr, err := unix.SchedGetAttr(pid, 0)
-			if err != nil {
-				t.Fatal(err)
-			}
-			supervisor, err := unix.SchedGetAttr(c.Supervisor(name).PID(), 0)
-			if err != nil {
-				t.Fatal(err)
-			}
-			wantPolicy := supervisor.Policy // real-time, if the machine permits it
-			if step.profile == lease.Standard {
-				wantPolicy = unix.SCHED_NORMAL
-			}
-			t.Logf("%s: scheduling policy %d", name, attr.Policy)
-			if attr.Policy != wantPolicy {
-				t.Errorf("%s: the agent has the scheduling policy %d, want %d", name, attr.Policy, wantPolicy)
-			}
-
 			var kept lease.Timing
 			text, err := os.ReadFile(c.Lab.Node(name).Path("var", "lib", "had", "timing.json"))
 			if err == nil {
@@ -100,4 +79,28 @@ func TestTimingChangeFailsNoRequest(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestAgentHasRealTimePriorityOnlyWithShortLeases(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t, Options{Timing: string(lease.Standard)})
+	policy := func(pid int) uint32 {
+		attr, err := unix.SchedGetAttr(pid, 0)
+		f.must(err)
+		return attr.Policy
+	}
+	if policy(f.Supervisor(Nodes[0]).PID()) != unix.SCHED_RR {
+		t.Skip("needs the right to a real-time policy")
+	}
+	agent, err := f.AgentPID(Nodes[0])
+	f.must(err)
+	if policy(agent) != unix.SCHED_NORMAL {
+		t.Error("the agent has real-time priority with the standard profile")
+	}
+
+	f.opts.Timing = string(lease.LAN)
+	text, err := f.Config()
+	f.must(err)
+	f.must(f.Apply(f.ctx, text))
+	f.eventually("the agent has real-time priority", func() (bool, string) { return policy(agent) == unix.SCHED_RR, "" })
 }
