@@ -6,6 +6,9 @@ import (
 	"bytes"
 	"fmt"
 	"os"
+	"path/filepath"
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -16,19 +19,53 @@ import (
 	"hacluster/internal/lifecycle"
 )
 
-// A backup is the only way from one format of the data directory to the next. A cluster that ran commit 56b052ec has
-// written this file, so it must never be regenerated.
+// readEarlierBackup reads a file that a cluster has written while it ran commit 56b052ec. A backup is the only way from one
+// format of the data directory to the next, so these files must never be regenerated.
+func readEarlierBackup(t *testing.T, name string) backup.Backup {
+	t.Helper()
+	content, err := os.ReadFile("../backup/testdata/56b052ec/" + name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	saved, err := backup.Decode(bytes.NewReader(content))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return saved
+}
+
 func TestBackupOfEarlierBuildIsRestored(t *testing.T) {
 	t.Parallel()
-	const file = "../backup/testdata/56b052ec/plain.backup"
+	checkRestores(t, readEarlierBackup(t, "plain.backup"), "")
+}
+
+func TestBackupWithRemovedKeyIsRestoredAfterCorrection(t *testing.T) {
+	t.Parallel()
+	saved := readEarlierBackup(t, "fence-policy.backup")
+	_, err := lifecycle.NewRestore(saved, "lab.backup", "")
+	if err == nil {
+		t.Fatal("the removed key was accepted")
+	}
+	wantRefusal(t, err, api.CodeInvalid, "lab.backup", "--cluster-toml")
+	details := api.AsError(err).Details
+	if len(details) != 1 || !strings.Contains(details[0], ":2: fence_policy") || !strings.Contains(details[0], "Delete the line") {
+		t.Fatalf("the error does not say what to write: %q", details)
+	}
+
+	corrected := filepath.Join(t.TempDir(), "restored.toml")
+	lines := slices.Delete(strings.Split(saved.Config, "\n"), 1, 2)
+	if err := os.WriteFile(corrected, []byte(strings.Join(lines, "\n")), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	checkRestores(t, saved, corrected)
+}
+
+// checkRestores restores a backup into a new cluster. replacement is the value of --cluster-toml.
+func checkRestores(t *testing.T, saved backup.Backup, replacement string) {
+	t.Helper()
 	c := startCluster(t, "tomcat1")
 	node := c.leader()
-	content, err := os.ReadFile(file)
-	node.must(err)
-	saved, err := backup.Decode(bytes.NewReader(content))
-	node.must(err)
-
-	restore, err := lifecycle.NewRestore(saved, file, "")
+	restore, err := lifecycle.NewRestore(saved, "lab.backup", replacement)
 	node.must(err)
 	node.must(restore.SetTarget(t.Context(), c.state()))
 	c.mustWrite(api.RestoreRequest{Backup: restore.Backup})
