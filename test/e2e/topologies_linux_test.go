@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"hacluster/internal/api"
 	"hacluster/internal/catalog"
 	"hacluster/internal/clock"
 	"hacluster/test/lab"
@@ -175,10 +176,7 @@ var topologyEvents = []topologyEvent{
 			r.takeSnapshot(r.second)
 			r.applyChanges()
 		},
-		run: func(r *topologyRun) {
-			r.revertToSnapshot(r.second)
-			r.must(r.PowerOn(r.second))
-		},
+		run: func(r *topologyRun) { r.revertAndBoot(r.second) },
 	},
 	{
 		name: "revert-after-changes", title: "You revert the owner after configuration changes",
@@ -186,7 +184,7 @@ var topologyEvents = []topologyEvent{
 			r.takeSnapshot(r.first)
 			r.applyChanges()
 		},
-		run:   (*topologyRun).revertAndBootFirst,
+		run:   func(r *topologyRun) { r.revertAndBoot(r.first) },
 		limit: oneReboot,
 	},
 	{
@@ -196,7 +194,7 @@ var topologyEvents = []topologyEvent{
 			r.moveAndSettle(Group, r.second)
 			r.moveAndSettle(Group, r.first)
 		},
-		run:   (*topologyRun).revertAndBootFirst,
+		run:   func(r *topologyRun) { r.revertAndBoot(r.first) },
 		limit: oneReboot,
 	},
 	{
@@ -214,7 +212,7 @@ var topologyEvents = []topologyEvent{
 			time.Sleep(lateNetworkDelay)
 			r.must(r.Lab.Node(r.first).Unsilence())
 
-			r.expectRecoveryFromRevert()
+			r.expectRecoveryFromRevert(r.first)
 			r.expectNoStartSinceBoot(r.first)
 		},
 	},
@@ -226,7 +224,7 @@ var topologyEvents = []topologyEvent{
 			r.moveAndSettle(Group, r.second)
 		},
 		run: func(r *topologyRun) {
-			r.revertAndBootFirst()
+			r.revertAndBoot(r.first)
 			r.expectNoStartSinceBoot(r.first)
 		},
 		// The moved group cannot renew its lease while the only voter is off.
@@ -415,14 +413,18 @@ func (r *topologyRun) revertToSnapshot(node string) {
 	time.Sleep(firmwareDelay)
 }
 
-func (r *topologyRun) revertAndBootFirst() {
-	r.revertToSnapshot(r.first)
-	r.must(r.PowerOn(r.first))
-	r.expectRecoveryFromRevert()
+func (r *topologyRun) revertAndBoot(node string) {
+	r.revertToSnapshot(node)
+	r.must(r.PowerOn(node))
+	r.expectRecoveryFromRevert(node)
 }
 
-// expectRecoveryFromRevert waits until the first member has the state of the second member again.
-func (r *topologyRun) expectRecoveryFromRevert() {
+// expectRecoveryFromRevert waits until a reverted member has the current state again, and an incident says so.
+func (r *topologyRun) expectRecoveryFromRevert(node string) {
 	r.waitSameState()
 	r.mustBeReady()
+	r.waitForStatus("an incident reports the revert of "+node, func(st api.Status) bool {
+		in, found := st.FindIncident(catalog.NodeReverted)
+		return found && in.Subject.Node == node
+	})
 }

@@ -153,8 +153,13 @@ func (r *topologyRun) measureClients(steps func()) {
 		r.impact.sessionsLost = user.Report().Lost > 0
 		requests := requestsByStart(r.Client, since)
 		for i := 1; i < len(requests); i++ {
-			if requests[i].Err != "" {
-				r.impact.downtime += requests[i].Start.Sub(requests[i-1].Start)
+			previous, request := requests[i-1], requests[i]
+			if request.Err == "" {
+				continue
+			}
+			r.impact.downtime += request.Start.Sub(previous.Start)
+			if previous.Err == "" {
+				r.t.Logf("requests began to fail at %s: %s", request.Start.Format(time.StampMilli), request.Err)
 			}
 		}
 	}()

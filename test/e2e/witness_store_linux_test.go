@@ -334,16 +334,3 @@ func TestVotesReturnAfterRebootWithoutWitnessStore(t *testing.T) {
 	f.must(f.Lab.Node(f.holder).PowerCut())
 	f.waitHolder(f.other)
 }
-
-// A directory stands for a share on a storage network, which the owner still reaches without its cable.
-func TestUnpluggedOwnerLeavesWitnessVoteToStandby(t *testing.T) {
-	t.Parallel()
-	f := newFixture(t, Options{Timing: "standard", WitnessStore: true, SlowWaits: true})
-	owner := f.owner()
-	_, err := f.Hactl(f.ctx, owner, "witness", "set", t.TempDir(), "--wait")
-	f.must(err)
-	f.must(f.waitWitnessVoteFree(f.ctx))
-
-	outage := f.measureOutage(func() { f.must(f.Lab.Node(owner).CableOut()) })
-	t.Logf("FIGURE an unplugged owner caused an outage of %s", outage)
-}
