@@ -120,9 +120,15 @@ func runTopologyCell(t *testing.T, event topologyEvent, topology topology) {
 	})
 	r.must(r.waitSteady(r.ctx, time.Now()))
 
-	before, after := r.beforeRevert.events, r.waitSameState().events
-	if len(before) > 0 && !reflect.DeepEqual(before, after[:min(len(before), len(after))]) {
-		t.Error("the revert has erased committed events (S4)")
+	// The durations of a move are added to its event later, so only the identity of an event is compared.
+	after := r.waitSameState().events
+	for _, before := range r.beforeRevert.events {
+		isSame := func(e cluster.Event) bool {
+			return e.Seq == before.Seq && e.Kind == before.Kind && e.Time.Equal(before.Time)
+		}
+		if !slices.ContainsFunc(after, isSame) {
+			t.Errorf("the revert has erased a committed event (S4): %+v", before)
+		}
 	}
 }
 
