@@ -108,7 +108,7 @@ func (w *witnessVoter) gatherInput() votes.WitnessInput {
 		}
 	}
 	in.DiskFailing = in.DiskFailing || n.raft.IsDiskHung() // The report shows the failure only after a delay.
-	servers, _ := n.raft.Servers() // This fails only during shutdown.
+	servers, _ := n.raft.Servers()                         // This fails only during shutdown.
 	for _, s := range servers {
 		if s.Voter {
 			in.Voters = append(in.Voters, s.Name)
