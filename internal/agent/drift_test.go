@@ -28,7 +28,7 @@ func TestDriftTimeoutKeepsHeartbeatConnection(t *testing.T) {
 		return near, nil
 	}
 	n := &members.Network{Links: &transport.Client{Dial: dial}, Alternates: &transport.Client{},
-		Slow: &transport.Client{Dial: dial}}
+		Slow: &transport.Client{Dial: dial}, Dialer: &transport.Dialer{}}
 	defer n.Close()
 	if _, err := transport.Call(t.Context(), n.Links, "n2", hello, struct{}{}, time.Minute); err != nil {
 		t.Fatal(err)
