@@ -371,8 +371,9 @@ func (r *topologyRun) holdDiskFault(inject func()) {
 	ctx, cancel := context.WithTimeout(r.ctx, diskFaultTime)
 	defer cancel()
 	isReported := func() bool {
-		st, err := r.statusOf(r.ctx, r.first)
-		return err == nil && st.HasIncident(catalog.DiskFailing)
+		// A node whose leader is stalled responds later than statusOf allows. The exit code only reflects the health.
+		out, _ := r.Shell(r.ctx, r.first, "hactl", "status")
+		return strings.Contains(out, string(catalog.DiskFailing))
 	}
 
 	padding := strings.Repeat("# This text uses up the space that the log has already allocated.\n", 1000)
