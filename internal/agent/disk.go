@@ -81,7 +81,9 @@ func (d *diskMonitor) awaitCheck(ctx context.Context, check func() diskStatus) {
 
 func (d *diskMonitor) setStatus(status diskStatus) {
 	old := cmp.Or(d.status.Swap(&status), &diskStatus{})
-	if !old.problem.Equal(status.problem) {
+
+	// On a full disk, the store can fail while the result of the check stays the same.
+	if !old.problem.Equal(status.problem) || d.hasFailed() {
 		d.onChange()
 	}
 }
