@@ -78,7 +78,8 @@ func (r Record) next(hb Heartbeat, now time.Time, localIndex uint64, gap time.Du
 		maxApplied: max(r.maxApplied, hb.Applied),
 		nodeID:     r.nodeID,
 	}
-	if hb.Report != nil && hb.Report.ID != r.nodeID { // another machine has taken over the name
+	// Another machine has taken over the name. The first heartbeats of a process can carry an empty report.
+	if hb.Report != nil && hb.Report.ID != "" && hb.Report.ID != r.nodeID {
 		latest.maxApplied, latest.nodeID = hb.Applied, hb.Report.ID
 	}
 	if !sameProcess || latest.At.Sub(r.At) > gap {

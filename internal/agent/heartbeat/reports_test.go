@@ -61,7 +61,7 @@ func TestMaxAppliedResetsWithNewIdentity(t *testing.T) {
 	for i, c := range []struct {
 		id            string
 		applied, want uint64
-	}{{"first", 900, 900}, {"first", 5, 900}, {"second", 7, 7}} {
+	}{{"first", 900, 900}, {"", 0, 900}, {"first", 5, 900}, {"second", 7, 7}} {
 		hb := Heartbeat{Report: &cluster.Report{ID: c.id}}
 		hb.Process, hb.Applied = fmt.Sprint(i), c.applied
 		r.store("w", hb, 0, time.Second)
