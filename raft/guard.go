@@ -236,7 +236,8 @@ func (g *historyGuard) backfillMembers() {
 		case <-r.ctx.Done():
 			return
 		case to := <-g.backfills:
-			if r.Leader() != "" || r.isWitness(r.cfg.Name) {
+			hasLeader := r.Leader() != "" && !r.IsDiskHung() // A stalled node does not notice the loss of its leader.
+			if hasLeader || r.isWitness(r.cfg.Name) {
 				continue
 			}
 			if err := g.backfillMember(to); err != nil {
@@ -300,6 +301,13 @@ func (r *Raft) AllowElection() {
 		r.guard.booting = false
 		clear(r.guard.committedOn)
 	})
+}
+
+// CommittedIndex returns the index of the last entry that this node knows to be committed.
+func (r *Raft) CommittedIndex() uint64 {
+	r.guard.mu.Lock()
+	defer r.guard.mu.Unlock()
+	return r.guard.committed()
 }
 
 // CompareHistory connects to a node only to exchange the histories. It blocks for at most the dial timeout.

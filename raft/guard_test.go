@@ -132,6 +132,28 @@ func TestRevertedMemberCatchesUp(t *testing.T) { // S4
 	}
 }
 
+// A backfill only reads, so it also works from a member whose disk refuses writes.
+func TestStalledMemberBackfills(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c, n1, n2 := newPair(t)
+		revert := n1.takeDiskSnapshot()
+		c.commit("after the snapshot")
+
+		s := n2.raft.store
+		c.must(os.MkdirAll(s.path+newFileSuffix+"/obstacle", 0o700))
+		s.writeMu.Lock()
+		s.fileErr = errors.New("input/output error")
+		s.writeMu.Unlock()
+		n1.propose("not stored on n2")
+		c.waitUntil("n2 is stalled", n2.raft.IsDiskHung)
+
+		revert()
+		c.must(n1.start(false))
+		c.waitForEvent("after the snapshot")
+	})
+}
+
 // The reverted member continues alone. In the first case, both histories end with the same index and term.
 func TestDivergedHistoriesDoNotMix(t *testing.T) { // S4
 	t.Parallel()

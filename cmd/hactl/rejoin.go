@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/urfave/cli/v2"
 
@@ -118,6 +119,12 @@ func (cmd *rejoinCmd) printPlan(local lifecycle.StoppedNode, backupDir string, b
 		meaning = "The node was removed, or quorum was forced without it, or it needs a new key. Its local state may " +
 			"conflict with the cluster's state, so it must rejoin with a new identity. It then receives the complete " +
 			"cluster state from the other nodes."
+	}
+	if local.Identity.Diverged {
+		meaning = fmt.Sprintf("A member was reverted to a snapshot, and the cluster has continued with the state of %s. This "+
+			"node receives that state. Changes that only this node has stored will not be in effect. Its configuration is "+
+			"version %d, applied on %s.", sanitize(local.Identity.SupersededBy), local.Store.State.ConfigVersion,
+			local.Store.State.ConfigAt.Local().Format(time.DateTime))
 	}
 	cmd.env.printItem("Reason", meaning)
 	proof := "the previous certificate"

@@ -30,8 +30,8 @@ import (
 )
 
 const (
-	// incarnationPath is served with the join protocol, because a forced quorum revokes the certificate of the caller.
-	incarnationPath   = "/v1/incarnation"
+	// historyPath is served with the join protocol, because a forced quorum revokes the certificate of the caller.
+	historyPath       = "/v1/history"
 	queryTimeout      = 2 * time.Second
 	bootGuardInterval = time.Second
 	// supersededStopTimeout bounds the wait for resources that are neither exclusive nor VIPs.
@@ -39,6 +39,12 @@ const (
 	// revertShownFor is how long the revert of a node remains an incident.
 	revertShownFor = 10 * time.Minute
 )
+
+// historyAnswer is the response at historyPath.
+type historyAnswer struct {
+	Incarnation string `json:"incarnation"`
+	Committed   uint64 `json:"committed"` // see raft.Raft.CommittedIndex
+}
 
 // bootGuard prevents a split brain after the cluster has continued without this node: quorum was forced on the other
 // member, or this machine was reverted to a snapshot. Package raft postpones the election of an only voter and compares
@@ -107,17 +113,25 @@ func (g *bootGuard) check(ctx context.Context, partner string) {
 		return
 	}
 
-	incarnation, responded := g.query(ctx, partner)
-	if incarnation != nil && *incarnation != n.id.Incarnation {
+	answer, responded := g.query(ctx, partner)
+	if answer != nil && answer.Incarnation != n.id.Incarnation {
 		n.stopSuperseded(partner, false)
 		return
 	}
 	if responded {
 		n.raft.CompareHistory(partner)
 	}
+	if !n.raft.IsElectionHeld() {
+		return
+	}
 
-	activity := responded || g.isAnyVIPInUse(ctx)
-	if mayContinue := g.guard.Observe(activity, n.clock()); mayContinue {
+	// The comparison fails if the other member rejects this node's certificate, for example because of a wrong clock. That
+	// must not keep the service down, unless that member may have decisions that this node lacks.
+	mayBeAhead := responded && (answer == nil || answer.Committed > n.raft.CommittedIndex())
+
+	// Without a link to the clients, the silence proves nothing, and a start would help nobody.
+	inDoubt := mayBeAhead || n.isClientLinkDown() || g.isAnyVIPInUse(ctx)
+	if mayContinue := g.guard.Observe(inDoubt, n.clock()); mayContinue {
 		n.log.Warn("the other member is unreachable and no machine uses a virtual IP; starting the groups", "member", partner)
 		n.raft.AllowElection()
 	}
@@ -135,7 +149,7 @@ func (n *Node) historyConditions() (conditions []incident.Condition) {
 	reverts := n.raft.Reverts()
 	for _, node := range slices.Sorted(maps.Keys(reverts)) {
 		if time.Since(reverts[node]) < revertShownFor && n.raft.Leader() != "" && len(n.raft.Divergences()) == 0 {
-			conditions = append(conditions, incident.New(catalog.NodeReverted, incident.Subject{Node: node}))
+			conditions = append(conditions, incident.New(catalog.NodeReverted, incident.Subject{Name: node}))
 		}
 	}
 	return conditions
@@ -150,15 +164,15 @@ func (g *bootGuard) findForcedMember(ctx context.Context) string {
 	if other == "" || isSending {
 		return ""
 	}
-	if incarnation, _ := g.query(ctx, other); incarnation == nil || *incarnation == n.id.Incarnation {
+	if answer, _ := g.query(ctx, other); answer == nil || answer.Incarnation == n.id.Incarnation {
 		return ""
 	}
 	return other
 }
 
-// query requests the incarnation of the other member, which is nil if there is no usable answer. The second result
+// query requests the history of the other member, which is nil if there is no usable answer. The second result
 // reports whether anything has responded on the cluster port.
-func (g *bootGuard) query(ctx context.Context, partner string) (*string, bool) {
+func (g *bootGuard) query(ctx context.Context, partner string) (*historyAnswer, bool) {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	var responded atomic.Bool
@@ -176,12 +190,12 @@ func (g *bootGuard) query(ctx context.Context, partner string) (*string, bool) {
 		return conn, nil
 	})
 	defer client.Close()
-	var incarnation string
-	if err := client.Get(ctx, incarnationPath, &incarnation); err != nil {
+	var answer historyAnswer
+	if err := client.Get(ctx, historyPath, &answer); err != nil {
 		g.n.log.Debug("failed to query the other member", "member", partner, "err", err)
 		return nil, responded.Load()
 	}
-	return &incarnation, true
+	return &answer, true
 }
 
 // isUnreachable distinguishes a machine that is off from one that fails the TLS handshake, as after a key rotation.
@@ -245,10 +259,10 @@ func (n *Node) isOnlyVoter() bool {
 	return true
 }
 
-// withIncarnation adds the answer to the boot guard of the other member to a handler.
-func (n *Node) withIncarnation(next http.Handler) http.Handler {
+// withHistory adds the answer to the boot guard of the other member to a handler.
+func (n *Node) withHistory(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.Method != http.MethodGet || r.URL.Path != incarnationPath {
+		if r.Method != http.MethodGet || r.URL.Path != historyPath {
 			next.ServeHTTP(w, r)
 			return
 		}
@@ -257,7 +271,7 @@ func (n *Node) withIncarnation(next http.Handler) http.Handler {
 		n.vips.announceAgain()
 		// The state of a node that has just rejoined is empty, but its identity has the incarnation.
 		w.Header().Set("Content-Type", "application/json")
-		json.NewEncoder(w).Encode(n.id.Incarnation)
+		json.NewEncoder(w).Encode(historyAnswer{Incarnation: n.id.Incarnation, Committed: n.raft.CommittedIndex()})
 	})
 }
 

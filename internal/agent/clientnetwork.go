@@ -159,6 +159,12 @@ func (m *clientNetworkMonitor) reachableVIPs() (specs []vip.Spec) {
 	return specs
 }
 
+// isClientLinkDown queries the kernel for the result of isLinkDown.
+func (n *Node) isClientLinkDown() bool {
+	links, err := n.stack.VIPs.Snapshot()
+	return err == nil && n.clientNet.isLinkDown(links.Resolve)
+}
+
 // isLinkDown reports whether every group that has VIPs needs an interface that is missing or has no carrier. Unlike the
 // periodic check, it has no delay.
 func (m *clientNetworkMonitor) isLinkDown(resolve func(vip.Spec) (vip.Link, error)) bool {

@@ -122,6 +122,11 @@ func TestDiskFailureKeepsService(t *testing.T) {
 					})
 				}
 
+				if topology == "two servers" {
+					_, err := c.writeOnce(api.MoveRequest{Group: "web", Node: "b"})
+					wantRefusal(t, err, api.CodeNoQuorum, "cannot write to its disk", "the disk of a")
+				}
+
 				for _, repair := range repairs {
 					repair()
 				}

@@ -101,7 +101,7 @@ func (n *Node) listen() ([]func(), error) {
 	}()
 	full, join := n.buildAPIServers()
 	joinHTTP := join.HTTP()
-	joinHTTP.Handler = n.withIncarnation(join)
+	joinHTTP.Handler = n.withHistory(join)
 	rpcs := n.network.Mux.Listener(transport.ALPNLease)
 	// Joins are not authenticated by a certificate, so their connections are limited.
 	joins := &netutil.LimitListener{Listener: n.network.Mux.Listener(transport.ALPNJoin), MaxConns: transport.MaxJoinConns}

@@ -103,9 +103,7 @@ func (w *witnessVoter) gatherInput() votes.WitnessInput {
 	in.LeaderlessFor = n.leaderless.LeaderlessFor()
 	// The links matter only while the members lack contact, so an idle node does not query the kernel in every step.
 	if in.LeaderlessFor > 0 || in.Peer.Expired || n.clock().Sub(in.Peer.LastAnswer) > 2*in.Timing.Heartbeat {
-		if links, err := n.stack.VIPs.Snapshot(); err == nil {
-			in.ClientLinkDown = n.clientNet.isLinkDown(links.Resolve)
-		}
+		in.ClientLinkDown = n.isClientLinkDown()
 	}
 	in.DiskFailing = in.DiskFailing || n.raft.IsDiskHung() // The report shows the failure only after a delay.
 	servers, _ := n.raft.Servers()                         // This fails only during shutdown.

@@ -83,7 +83,8 @@ var StartBlocked = incidentKind(Kind{
 	Summary:  "node {node} is waiting for {partner} before it starts any group",
 	Resolved: "node {node} is no longer waiting to start its groups",
 	Cause: "The cluster may have continued on {partner} while {node} was down. The groups start when {partner} has " +
-		"confirmed the state, or when it has been unreachable for {wait} and no machine uses a virtual IP.",
+		"confirmed the state, or when it has been unreachable for {wait} while the network link is up and no machine " +
+		"uses a virtual IP.",
 	Remedy: "Check the network between the members, and run `hactl status` on {partner}. If had is stopped there, start " +
 		"it. If {partner} was reinstalled, stop had there, and join it again after the groups have started. If the " +
 		"cluster continued on {partner}, run `hactl token --rejoin {node}` there, and rejoin {node}.",

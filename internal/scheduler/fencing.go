@@ -127,12 +127,13 @@ func (d *decider) fenceLostOwner(g cluster.GroupPolicy, owner string, why catalo
 }
 
 // ongoingFenceWaits returns the entries of View.FenceWaits whose nodes have sent no heartbeat since. An interruption,
-// such as a grace period, therefore does not restart a wait.
+// such as a grace period, therefore does not restart a wait. Neither do the heartbeats of a stalled node, which
+// withholds them only briefly each time that it offers its groups for a takeover.
 func (s *Snapshot) ongoingFenceWaits() map[string]time.Time {
 	waits := map[string]time.Time{}
 	// order-free: copies entries.
 	for node, since := range s.View.FenceWaits {
-		if !s.View.Nodes[node].LastSeen.After(since) {
+		if n := s.View.Nodes[node]; !n.LastSeen.After(since) || n.Report.DiskFailing {
 			waits[node] = since
 		}
 	}

@@ -567,3 +567,17 @@ func TestToleratedPauseCausesNoFencingOrLoss(t *testing.T) {
 		}
 	}
 }
+
+// An owner with a failed disk lets its lease expire only briefly. A device that hangs must not restart the wait each time.
+func TestFenceWaitSurvivesHeartbeatsOfStalledOwner(t *testing.T) { // L1
+	for _, diskFailing := range []bool{false, true} {
+		p, s, v, now := fencingCase()
+		owner := v.Nodes["n1"]
+		owner.LastSeen, owner.Report.DiskFailing = now, diskFailing
+		v.Nodes["n1"], v.Expired = owner, nil
+		v.FenceWaits = map[string]time.Time{"n1": now.Add(-time.Second)}
+		if _, kept := Decide(p, s, v, now).FenceWaits["n1"]; kept != diskFailing {
+			t.Errorf("disk failing: %v, wait kept: %v", diskFailing, kept)
+		}
+	}
+}

@@ -30,10 +30,11 @@ func Partner(st cluster.State, self string) string {
 type Guard struct{ quietSince time.Time }
 
 // Observe records one failed attempt to compare the histories, and reports whether the node may now continue alone.
-// activity means that the partner responds in any way, or that a machine answers for a virtual IP.
-func (g *Guard) Observe(activity bool, now time.Time) bool {
+// inDoubt means that the partner responds in any way, that a machine answers for a virtual IP, or that this node has no
+// link to its clients.
+func (g *Guard) Observe(inDoubt bool, now time.Time) bool {
 	//safeguard:guard-ignores-address
-	if activity || g.quietSince.IsZero() {
+	if inDoubt || g.quietSince.IsZero() {
 		g.quietSince = now
 	}
 	return now.Sub(g.quietSince) >= GuardWait

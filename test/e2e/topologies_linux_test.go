@@ -44,9 +44,10 @@ type topologyEvent struct {
 }
 
 const (
-	switchRebootTime = 92 * time.Second
-	diskFaultTime    = 48 * time.Second
-	lateNetworkDelay = 3 * time.Second
+	switchRebootTime  = 92 * time.Second
+	diskFaultTime     = 48 * time.Second
+	unpluggedBootTime = 45 * time.Second // longer than the wait of the boot guard
+	lateNetworkDelay  = 3 * time.Second
 )
 
 var (
@@ -199,12 +200,7 @@ var topologyEvents = []topologyEvent{
 	},
 	{
 		name: "revert-after-reboot", title: "You revert the previous owner after a reboot, and its network starts 3 s late",
-		prepare: func(r *topologyRun) {
-			r.takeSnapshot(r.first)
-			r.must(r.reboot(r.ctx, r.first, "systemctl", "reboot"))
-			r.waitOnlineOn(r.second, true)
-			r.mustBeReady()
-		},
+		prepare: (*topologyRun).snapshotAndRebootFirst,
 		run: func(r *topologyRun) {
 			r.revertToSnapshot(r.first)
 			r.must(r.Lab.Node(r.first).Silence())
@@ -214,6 +210,20 @@ var topologyEvents = []topologyEvent{
 
 			r.expectRecoveryFromRevert(r.first)
 			r.expectNoStartSinceBoot(r.first)
+		},
+	},
+	{
+		name: "revert-unplugged", title: "You revert the previous owner after a reboot, and connect its network after 45 s",
+		prepare: (*topologyRun).snapshotAndRebootFirst,
+		run: func(r *topologyRun) {
+			r.revertToSnapshot(r.first)
+			r.must(r.Lab.Node(r.first).CableOut())
+			r.must(r.PowerOn(r.first))
+			time.Sleep(unpluggedBootTime)
+			r.expectNoStartSinceBoot(r.first)
+
+			r.must(r.Lab.Node(r.first).CableIn())
+			r.expectRecoveryFromRevert(r.first)
 		},
 	},
 	{
@@ -414,6 +424,13 @@ func (r *topologyRun) revertToSnapshot(node string) {
 	time.Sleep(firmwareDelay)
 }
 
+func (r *topologyRun) snapshotAndRebootFirst() {
+	r.takeSnapshot(r.first)
+	r.must(r.reboot(r.ctx, r.first, "systemctl", "reboot"))
+	r.waitOnlineOn(r.second, true)
+	r.mustBeReady()
+}
+
 func (r *topologyRun) revertAndBoot(node string) {
 	r.revertToSnapshot(node)
 	r.must(r.PowerOn(node))
@@ -426,6 +443,6 @@ func (r *topologyRun) expectRecoveryFromRevert(node string) {
 	r.mustBeReady()
 	r.waitForStatus("an incident reports the revert of "+node, func(st api.Status) bool {
 		in, found := st.FindIncident(catalog.NodeReverted)
-		return found && in.Subject.Node == node
+		return found && in.Subject.Name == node
 	})
 }

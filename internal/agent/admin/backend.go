@@ -18,6 +18,7 @@ import (
 	"hacluster/internal/agent/members"
 	"hacluster/internal/api"
 	"hacluster/internal/balancer"
+	"hacluster/internal/catalog"
 	"hacluster/internal/clock"
 	"hacluster/internal/cluster"
 	"hacluster/internal/config"
@@ -58,6 +59,7 @@ type Backend struct {
 
 // Raft is the part of this node's Raft instance that Backend uses.
 type Raft interface {
+	DiskError() error
 	State() cluster.State
 	Changed() <-chan struct{} // closed when State changes
 	Leader() string           // empty if no leader is known
@@ -321,6 +323,9 @@ func checkNamesExist(st cluster.State, given api.Names) error {
 // node, which a joining node needs as its first peer.
 func (b *Backend) checkIsLeader() error {
 	switch {
+	case b.Raft.DiskError() != nil: // The usual advice to force the quorum would be harmful here.
+		why := catalog.New(catalog.QuorumDiskFailing, "node", b.Node)
+		return api.RetryableErrorf(api.HintFor(why), "%s", why)
 	case !b.Raft.IsLeader():
 		return controller.NoLeader()
 	case len(b.Raft.State().Nodes) == 0:
