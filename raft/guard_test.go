@@ -175,7 +175,7 @@ func TestDivergedHistoriesDoNotMix(t *testing.T) { // S4
 			n1.propose("after the revert")
 
 			c.setNetwork(true)
-			time.Sleep(time.Minute)
+			time.Sleep(5 * time.Second)
 			for _, n := range c.nodes {
 				if d := n.raft.Divergences(); len(d) != 1 || d[0].MustStop() != (n.name == loser) {
 					t.Errorf("only %s must stop, but %s has found %+v", loser, n.name, d)
@@ -207,7 +207,7 @@ func TestCommittedEntryIsNeverReplaced(t *testing.T) { // S4
 		revert2()
 		c.must(errors.Join(n1.start(false), n2.start(false)))
 		c.leader().propose("after the revert")
-		time.Sleep(time.Minute)
+		time.Sleep(10 * time.Second)
 
 		backfilled := hasEvent(c.leader().raft.State(), "after the snapshot")
 		if d := witness.raft.Divergences(); !backfilled && len(d) == 0 {
