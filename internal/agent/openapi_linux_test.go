@@ -29,7 +29,9 @@ import (
 	"hacluster/internal/localsock"
 	"hacluster/internal/pki"
 	"hacluster/internal/secret"
+	"hacluster/internal/testutil"
 	"hacluster/internal/transport"
+	"hacluster/raft/votes"
 )
 
 // This test calls every operation of docs/schemas/openapi.json on a real cluster, and validates the requests and the
@@ -94,6 +96,8 @@ func TestResponsesMatchOpenAPI(t *testing.T) {
 	// A witness store requires a cluster without a witness node.
 	c.mustWrite(api.RemoveNodeRequest{Node: "w"})
 	a.mustSucceed("POST /v1/witness", api.SetWitnessRequest{Path: t.TempDir()})
+	// If one member has become the only voter in between, the other one gets its vote back only after RestoreAfter.
+	testutil.EventuallyWithin(t, votes.RestoreAfter+ioTimeout, "both members vote", func() bool { return c.state().OnlyVoter() == "" })
 	c.waitForFreeWitnessVote()
 	a.mustSucceed("GET /v1/status", nil)
 	a.checkCoverage()

@@ -233,7 +233,7 @@ func TestFilterSync(t *testing.T) {
 		},
 		"reports a VIP as unprotected when a required filter breaks": func(b *filterFixture) {
 			b.Configure(true, true, 0)
-			f := b.leasedTarget(200 * time.Millisecond)
+			f := b.leasedTarget(3 * time.Second) // The lease must outlast the call of nft on a busy machine.
 			b.Sync([]FilterTarget{f})
 			b.nft("delete table inet had; add table inet had; add chain inet had mine")
 			f.Until = f.Until.Add(time.Minute) // The lease is still being renewed.
