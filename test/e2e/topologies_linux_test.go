@@ -99,6 +99,7 @@ var topologyEvents = []topologyEvent{
 			dir := r.diskPath(r.first, "var/lib/had")
 			r.holdDiskFault(func() { r.runOnHost("chattr", "-R", "+i", dir) })
 			r.runOnHost("chattr", "-R", "-i", dir)
+			r.waitForDiskRecovery()
 		},
 	},
 	{
@@ -107,6 +108,7 @@ var topologyEvents = []topologyEvent{
 		run: func(r *topologyRun) {
 			r.holdDiskFault(func() { r.must(r.Lab.Node(r.first).FillDisk()) })
 			r.must(r.Lab.Node(r.first).FreeDisk())
+			r.waitForDiskRecovery()
 		},
 	},
 	{
@@ -399,6 +401,11 @@ func (r *topologyRun) holdDiskFault(inject func()) {
 		r.t.Errorf("%s does not report %s", r.first, catalog.DiskFailing)
 	}
 	<-ctx.Done()
+}
+
+// waitForDiskRecovery waits until the node's next check of its disk has ended the incident.
+func (r *topologyRun) waitForDiskRecovery() {
+	r.waitForStatus("the disk works again", func(st api.Status) bool { return !st.HasIncident(catalog.DiskFailing) })
 }
 
 // snapshotDirs are the directories in a snapshot. The journal is left out, so that a failed test can show all of it.
