@@ -139,7 +139,7 @@ func TestNewSettingsReachTheOwnerLast(t *testing.T) {
 		t.Fatal(err)
 	}
 	since = c.Client.Mark()
-	if output := c.expectHactlSucceeds(ctx, t, "apply", "--dry-run", c.writeEditedConfig(t, "nodes = [",
+	if output := c.expectHactlSucceeds(ctx, t, "apply", "--dry-run", "-o", "json", c.writeEditedConfig(t, "nodes = [",
 		"timing_override = { raft_heartbeat = \"200ms\" }\nnodes = [")); !strings.Contains(output, "systemctl restart had") {
 		t.Errorf("a change of the Raft timers does not mention the restart that it needs: %s", output)
 	}
