@@ -274,6 +274,20 @@ func (t Tracker) HasNeverWorked() bool {
 	return slices.ContainsFunc(t.probes, func(p probeState) bool { return p.showsErrors() && !p.passedSinceStart })
 }
 
+// FailedProbes returns the proven probes whose latest check has failed: those that are down, and those that are not yet.
+func (t Tracker) FailedProbes() (down, suspect []string) {
+	for _, p := range t.probes {
+		switch {
+		case !p.lastFailed() || p.mayBeMisconfigured():
+		case p.down:
+			down = append(down, p.cfg.name)
+		default:
+			suspect = append(suspect, p.cfg.name)
+		}
+	}
+	return down, suspect
+}
+
 // IsRecovering reports whether every probe that is down passed its last check, and only needs more successes
 // to reach Spec.Rise.
 func (t Tracker) IsRecovering() bool {

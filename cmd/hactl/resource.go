@@ -111,9 +111,9 @@ func resourceStateGoal(group, name, node string, want cluster.ResourceState) goa
 				continue
 			}
 			progress = fmt.Sprintf("%s is %s on %s", name, r.State, r.Node)
-			failsProbes := r.Health == cluster.HealthHung || r.Health == cluster.HealthUnhealthy
+			failsProbes := r.Health.IsDown()
 			if want == cluster.StateOnline && r.State == want && failsProbes && !r.Unproven {
-				return progress + ", but is " + r.Health, false, nil
+				return progress + ", but is " + string(r.Health), false, nil
 			}
 			reached := r.State == want || (want == cluster.StateOffline && isStopped(r))
 			if !reached {

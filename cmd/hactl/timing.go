@@ -254,9 +254,8 @@ func groupWorkload(g config.Group, given api.Workload) (l api.Workload, assumes 
 	if slowest > 0 {
 		assumes += fmt.Sprintf(". A hung service is restarted after %s (hung_timeout)", l.Hung)
 	}
-	if slowest > 0 && g.LastResortDelay > 0 && g.LastResortSessionDelay > 0 {
-		assumes += fmt.Sprintf(". If the service responds with errors, the last resort begins after %s "+
-			"(last_resort_session_delay)", timefmt.Setting(max(g.LastResortDelay, g.LastResortSessionDelay)))
+	if slowest > 0 && g.FailingTimeout > 0 {
+		assumes += fmt.Sprintf(". A service that responds with errors is moved after %s (failing_timeout)", timefmt.Setting(g.FailingTimeout))
 	}
 	return l, assumes, slowest > 0
 }

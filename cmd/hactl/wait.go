@@ -15,7 +15,6 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"hacluster/health"
 	"hacluster/internal/api"
 	"hacluster/internal/clock"
 	"hacluster/internal/cluster"
@@ -399,7 +398,7 @@ func neverPassedProbe(g api.GroupStatus) string {
 // the grace period it ignores probes without any result, because they may be unable to run.
 func undecidedHealth(g api.GroupStatus, graceOver bool) string {
 	for _, r := range g.Resources {
-		awaitsFirstResult := !graceOver && r.Health == string(health.Unknown)
+		awaitsFirstResult := !graceOver && r.Health == cluster.HealthUnknown
 		if r.Node == g.Owner && (r.Health == cluster.HealthFailing || awaitsFirstResult) {
 			return r.Name + ": " + r.Detail
 		}

@@ -70,7 +70,7 @@ func balancerCondition(c config.Cluster, port int, node string, r cluster.Report
 	}
 	for _, n := range c.ResourcesOnPort(port) {
 		res := r.Groups[n.Group].Resources[n.Resource]
-		if (res.WrongResponse || res.Health == cluster.HealthStarting) &&
+		if (res.Health == cluster.HealthFailing || res.Health == cluster.HealthStarting) &&
 			maintenance.Covering(n.Group, n.Resource, node) == nil {
 			return balancer.Unhealthy
 		}

@@ -136,7 +136,7 @@ func (m *clientNetworkMonitor) vipOfOtherNode(specs []vip.Spec) []netip.Addr {
 		g := st.Groups[policy.Name]
 		isElsewhere := g.Phase == cluster.PhaseOwned && g.Owner != m.nodeName && g.Drain == nil
 		// The VIP may wait for a service that is starting.
-		hasStarted := g.Runs[g.Owner].Running || !slices.ContainsFunc(policy.Resources, policy.IsColdService)
+		hasStarted := g.Recovery.HasRun || !slices.ContainsFunc(policy.Resources, policy.IsColdService)
 		if !isElsewhere || !hasStarted || len(g.OfflineResources) > 0 || st.IsGroupDown(policy.Name) {
 			continue
 		}

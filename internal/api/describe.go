@@ -71,7 +71,7 @@ func EventSeverity(ev cluster.Event) catalog.Severity {
 		cluster.RuleFenceFailed, cluster.RuleQuorumForce:
 		return catalog.Warning
 	}
-	if ev.Kind == string(cluster.CmdGroupFailed) {
+	if ev.Kind == string(cluster.CmdRestart) {
 		return catalog.Warning
 	}
 	return catalog.Info

@@ -252,11 +252,11 @@ type ResourceStatus struct {
 	// One of initializing, online, offline, failed, online-pending, offline-pending, frozen or unknown.
 	State cluster.ResourceState `json:"state"`
 	// The health status, such as healthy, degraded, failing, unhealthy, starting, hung or dead.
-	Health      string    `json:"health,omitempty"`
-	Detail      string    `json:"detail,omitempty"`        // A message from the operating system or a probe.
-	Since       time.Time `json:"since,omitzero"`          // When the state began, by the node's clock.
-	Optional    bool      `json:"optional,omitempty"`      // True if clients do not need the resource (restart_action none).
-	MayStillRun bool      `json:"may_still_run,omitempty"` // True if the resource has failed and may still be running.
+	Health      cluster.Health `json:"health,omitempty"`
+	Detail      string         `json:"detail,omitempty"`        // A message from the operating system or a probe.
+	Since       time.Time      `json:"since,omitzero"`          // When the state began, by the node's clock.
+	Optional    bool           `json:"optional,omitempty"`      // True if clients do not need the resource (restart_action none).
+	MayStillRun bool           `json:"may_still_run,omitempty"` // True if the resource has failed and may still be running.
 	// True if the only probes that fail have never passed on any node, so they may be misconfigured.
 	Unproven bool `json:"unproven,omitempty"`
 }

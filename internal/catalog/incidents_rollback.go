@@ -32,8 +32,11 @@ var GroupDownInMaintenance = incidentKind(Kind{
 })
 
 var (
-	MoveBackAfterDrain = phrase("move-back-after-drain",
-		"group {group} did not start on {owner} after a drain, so it returns to {to}")
+	MoveUndone = phrase("move-undone",
+		"group {group} did not work on {owner} after a planned move, so it returns to {to}")
+	SwitchoverFailed = phraseWithRemedy("switchover-failed",
+		"group {group} did not work on {node} and was moved back to {drained}: {details}",
+		"Repair the service on {node}, and then repeat the switchover.")
 	DrainFailed = phraseWithRemedy("drain-failed",
 		"the drain of {drained} was canceled, because group {group} did not start on {node} and was moved back: {details}",
 		"Do not patch or reboot {drained}. Repair the service on {node}, and then repeat the drain.")
@@ -43,7 +46,7 @@ var (
 		"Do not patch or reboot {drained}. Run `hactl rolling end`, repair the service on {node}, and then start a new "+
 			"run for the remaining nodes with --nodes.")
 	NoteStartUnverified = phrase("start-unverified",
-		"group {group} returns to the drained node {drained} unless it is verified to work on its new owner")
+		"group {group} returns to {drained} unless it is verified to work on its new owner")
 	RollingStartUnverified = phrase("rolling-start-unverified",
 		"group {group} has not yet been verified to work on its new owner")
 	CauseMaintenance = phraseWithRemedy("recovery-suppressed",

@@ -57,11 +57,9 @@ var (
 
 // These phrases are the reasons of events that only record an observation.
 var (
-	NodeWasLost        = phrase("node-was-lost", "node {node} has not sent a heartbeat for {silence}")
-	NodeHasShutDown    = phrase("node-has-shut-down", "the had service on node {node} was stopped")
-	NodeHasReturned    = phrase("node-has-returned", "node {node} is up again")
-	RestartedUnhealthy = phrase("restarted-unhealthy",
-		"restarting resource {resource} on {node}, because it has responded with errors for longer than unhealthy_timeout")
+	NodeWasLost       = phrase("node-was-lost", "node {node} has not sent a heartbeat for {silence}")
+	NodeHasShutDown   = phrase("node-has-shut-down", "the had service on node {node} was stopped")
+	NodeHasReturned   = phrase("node-has-returned", "node {node} is up again")
 	RestartSuppressed = phrase("restart-suppressed",
 		"resource {resource} failed on {node} and is not restarted, because maintenance mode is on")
 )

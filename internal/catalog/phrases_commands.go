@@ -119,16 +119,6 @@ var (
 var (
 	GroupAdded = phrase("group-added",
 		"group {group} was added to the configuration")
-	RetryAfterConfig = phrase("retry-after-config",
-		"a new configuration was applied")
-	RetryAfterMaintenance = phrase("retry-after-maintenance",
-		"maintenance mode was turned off")
-	RetryAfterJoin = phrase("retry-after-join",
-		"node {node} joined the cluster")
-	RetryAfterResume = phrase("retry-after-resume",
-		"node {node} was resumed")
-	RetryAfterReturn = phrase("retry-after-return",
-		"node {node} is reachable again")
 	FailureInjected = phrase("failure-injected",
 		"an administrator requested this failure as a test")
 	RollingNodeFailed = phrase("rolling-node-failed",

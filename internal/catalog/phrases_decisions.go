@@ -62,29 +62,7 @@ var (
 )
 
 // Decisions about a group that has failed.
-var (
-	GroupStaysFailed = phrase("group-stays-failed",
-		"group {group} has failed on {owner} and does not fail over: {details}")
-	StayRestartOnly = phrase("stay-restart-only",
-		"restart_action is \"restart\"")
-	StayThresholdZero = phrase("stay-threshold-zero",
-		"failover_threshold is 0")
-	StayStandbyNotReady = phrase("stay-standby-not-ready",
-		"the group still handles requests, and the standby on {to} is not ready")
-	StayAlternativeOnline = phrase("stay-alternative-online",
-		"the group still handles requests without resource {resource}, and earlier attempts have failed")
-	StayThresholdReached = phrase("stay-threshold-reached",
-		"the number of failovers within failover_period ({period}) is {count}, which is the limit of "+
-			"failover_threshold")
-	GroupRetried = phrase("group-retried",
-		"the cluster tries to start group {group} again, because {details}")
-	RetryDue = phrase("retry-due",
-		"the retry delay has passed")
-	RetryAfterNewFailure = phrase("retry-after-new-failure",
-		"resource {resource} has also failed")
-	AllResourcesOnline = phrase("all-resources-online",
-		"all resources of group {group} are online again on {owner}")
-)
+var ()
 
 // Notes that explain why the leader has not acted on a group yet.
 var (
@@ -92,9 +70,6 @@ var (
 		"resource {resource} is still starting on {owner}")
 	WaitNoBetterNode = phrase("wait-no-better-node",
 		"resource {resource} is unhealthy on {owner}, and no other node is known to be healthier")
-	WaitRecovery = phrase("wait-recovery",
-		"resource {resource} was unhealthy on several nodes and has just recovered on one of them, so {owner} gets "+
-			"{wait} to recover before the group moves (recovery_wait)")
 	WaitIneligibleOwner = phraseWithRemedy("wait-ineligible-owner",
 		"resource {resource} cannot run on {owner}, and no other node can run the group",
 		"Fix the cause on {owner}. The resource then starts automatically.")
@@ -109,16 +84,6 @@ var (
 	WaitMonitoredService = phraseWithRemedy("wait-monitored-service",
 		"resource {resource} has failed on {owner}, and no other node is ready",
 		"The cluster only monitors this service. Start or repair it on {owner}.")
-	WaitUnhealthyMoves = phraseWithRemedy("wait-unhealthy-moves",
-		"resource {resource} is unhealthy on {owner}, but the group stays there until {until:time}, because it has "+
-			"already moved {count} times within {period}",
-		"To move the group now, run `hactl switchover {group}`.")
-	WaitNoRetry = phraseWithRemedy("wait-no-retry",
-		"group {group} has failed and is not retried automatically",
-		"Fix the cause, and then run `hactl group online {group}`.")
-	WaitRetry = phraseWithRemedy("wait-retry",
-		"group {group} has failed, and the next attempt to start it is at {at:time}",
-		"To try now, run `hactl group online {group}`.")
 	WaitImpossibleOwner = phrase("wait-impossible-owner",
 		"node {owner} is no longer a possible owner of group {group}, but keeps it until another node is ready: "+
 			"{details}")

@@ -61,6 +61,8 @@ var (
 		"the service on {node} still runs with the previous settings")
 	NodeNotReady = phrase("node-not-ready",
 		"the standby on {node} is not ready")
+	NodeFailsProbe = phrase("node-fails-probe",
+		"resource {resource} on {node} has just failed a probe[[ ({details})]]")
 	NodeResourceNotReady = phrase("node-resource-not-ready",
 		"resource {resource} on {node} is {state}[[ ({details})]]")
 	NodeIsOwner = phrase("node-is-owner",
@@ -71,10 +73,8 @@ var (
 
 // Reasons why a node that could take a group is not the best choice. They are displayed next to the name of the node.
 var (
-	RankNotReady = phrase("rank-not-ready",
-		"the standby is not ready")
-	RankFailsCheck = phrase("rank-fails-check",
-		"the node fails a readiness check, or the last start failed there")
+	RankNoRemedy = phrase("rank-no-remedy",
+		"a move to the node is not allowed or is less likely to help")
 	RankInitializing = phrase("rank-initializing",
 		"the node has not yet reported the state of its resources")
 	RankInMaintenance = phrase("rank-in-maintenance",

@@ -38,6 +38,4 @@ var (
 			"change. If the cause was elsewhere, run `hactl group clear-failure {group} --node {node}`.")
 	StartFailureCleared = phrase("start-failure-cleared",
 		"an administrator cleared the failed start of group {group}[[ on {node}]]")
-	StartFailureOutdated = phrase("start-failure-outdated",
-		"the files or the configuration of group {group} on {node} have changed since its start failed there")
 )

@@ -119,8 +119,6 @@ var (
 		"If the service needs more time to start, increase `pending_timeout`.")
 	AgentCannotReadConfig = phrase("agent-cannot-read-config",
 		"the agent cannot read the current configuration")
-	StillStarting = phrase("still-starting",
-		"still starting")
 
 	StopUnconfirmed = phraseWithRemedy("stop-unconfirmed",
 		"could not be stopped and may still be running: {error}",

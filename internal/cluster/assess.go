@@ -131,8 +131,6 @@ func AssessNode(g GroupPolicy, gs GroupState, node string, report GroupReport) A
 	switch {
 	case wanted == 0 && len(g.Resources) > 0:
 		return Assessment{Availability: Offline, Node: node}
-	case worst.Availability == Starting && gs.Failed && node == gs.Owner:
-		worst.Availability = Down // The group has failed on every node, and is waiting for the next attempt.
 	case worst.Availability.IsAvailable() && g.Announce.IsSet() && node == gs.Owner:
 		return assessAnnounce(worst, report.Announce.InEpoch(gs.Epoch))
 	}
@@ -141,33 +139,15 @@ func AssessNode(g GroupPolicy, gs GroupState, node string, report GroupReport) A
 
 // Assess determines whether a resource that should be online is usable. It never returns Offline.
 func (r ResourceReport) Assess() Availability {
-	if r.StartFailing {
+	switch health := r.OverallHealth(); {
+	case health.IsDown(), r.State == StateFrozen, r.State == StateOffline && r.StoppedManually:
 		return Down
-	}
-	switch r.State {
-	case StateOnline:
-		return r.assessHealth()
-	case StateFailed, StateFrozen:
-		return Down
-	case StateOffline:
-		if r.StoppedManually {
-			return Down
-		}
+	case health == HealthStarting:
 		return Starting
-	case StateOnlinePending, StateOfflinePending:
-		return Starting
-	}
-	return Unknown
-}
-
-func (r ResourceReport) assessHealth() Availability {
-	switch {
-	case r.Health != HealthHung && r.Health != HealthUnhealthy:
-		return Up // A single failed check proves nothing, and may be a pause that the timing profile tolerates.
-	case r.Unproven, r.Recovering:
+	case r.State != StateOnline:
+		return Unknown
+	case health == HealthImpaired:
 		return Impaired
-	case r.Health == HealthHung || r.WrongResponse:
-		return Down
 	}
-	return Impaired
+	return Up
 }

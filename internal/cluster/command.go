@@ -91,11 +91,7 @@ const (
 	CmdReleased        CommandKind = "released"         // ConfirmRelease
 	CmdKill            CommandKind = "kill"             // Kill
 	CmdTakeover        CommandKind = "takeover"         // Takeover
-	CmdGroupFailed     CommandKind = "group-failed"     // MarkFailed
-	CmdGroupRecovered  CommandKind = "group-recovered"  // MarkRecovered
-	CmdRetry           CommandKind = "retry"            // Retry
-	CmdEndLastResort   CommandKind = "end-last-resort"  // EndLastResort
-	CmdRestart         CommandKind = "restart"          // GrantRestart
+	CmdRestart         CommandKind = "restart"          // OrderRestart
 	CmdNodeSeen        CommandKind = "node-seen"        // SetNodeLost
 	CmdToken           CommandKind = "token"            // CreateToken
 	CmdUseToken        CommandKind = "use-token"        // UseToken
@@ -103,10 +99,9 @@ const (
 	CmdUser            CommandKind = "user"             // UpsertUser
 	CmdRemoveUser      CommandKind = "remove-user"      // RemoveUser
 	CmdDrained         CommandKind = "drained"          // EndDrain
-	CmdStarted         CommandKind = "started"          // ConfirmStart
 	CmdProven          CommandKind = "proven"           // RecordProven
-	CmdRun             CommandKind = "run"              // RecordRun
-	CmdClearFailure    CommandKind = "clear-failure"    // ClearStartFailure
+	CmdRecovery        CommandKind = "recovery"         // RecordRecovery
+	CmdClearFailure    CommandKind = "clear-failure"    // ClearFailure
 	CmdBlocked         CommandKind = "blocked"          // MarkBlocked
 	CmdFence           CommandKind = "fence"            // RecordFence
 	CmdSettle          CommandKind = "settle"           // Settle

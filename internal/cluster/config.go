@@ -59,7 +59,7 @@ func (c ApplyConfig) apply(s State, p Proposal) (State, Result) {
 	s.Policy = *c.Policy
 	s.Maintenance = s.Maintenance.reconfigure(s.Policy, c.Renames)
 	s.Receivers = s.Receivers.reconfigure(s.Policy.Receivers, s.Seq)
-	s = s.retryFailedGroups(catalog.New(catalog.RetryAfterConfig)).withEvent(p)
+	s = s.withEvent(p)
 	if c.Restore != nil {
 		return c.Restore.apply(s, p)
 	}

@@ -172,5 +172,5 @@ func (c EndMaintenance) apply(s State, p Proposal) (State, Result) {
 		return s, stale(catalog.NotInMaintenance, "scope", c.Scope)
 	}
 	s.Maintenance = remaining
-	return s.retryFailedGroups(catalog.New(catalog.RetryAfterMaintenance)).withEvent(p), Result{}
+	return s.withEvent(p), Result{}
 }

@@ -73,7 +73,6 @@ func (c UpsertNode) apply(s State, p Proposal) (State, Result) {
 		n.Admin = AdminUp
 		n.Joined = p.At
 		n.TakeoverIndex = s.Index
-		s = s.retryAfterNodeChange(n.Role, catalog.New(catalog.RetryAfterJoin, "node", c.Node))
 	}
 	return s.withNode(c.Node, n).withEvent(p), Result{}
 }
@@ -143,7 +142,7 @@ func (c RemoveNode) apply(s State, p Proposal) (State, Result) {
 		return s, stale(catalog.NoSuchNode, "node", c.Node)
 	}
 	for _, name := range slices.Sorted(maps.Keys(s.Groups)) {
-		g := s.Groups[name].withoutRequestsForNode(c.Node).withoutRunOn(c.Node)
+		g := s.Groups[name].withoutRequestsForNode(c.Node).withoutHistoryOn(c.Node)
 		if g.Owner == c.Node {
 			//safeguard:apply-owner-removed
 			if !c.Force {
@@ -249,7 +248,6 @@ func (c SetNodeAdmin) apply(s State, p Proposal) (State, Result) {
 		// Resuming a node ends its quarantine, and the maintenance mode that a rolling run turned on.
 		n.Losses, n.QuarantinedUntil = nil, time.Time{}
 		s.Maintenance = s.Maintenance.without(func(m Maintenance) bool { return m.Node == c.Node && m.isForRollingRun() })
-		s = s.retryAfterNodeChange(n.Role, catalog.New(catalog.RetryAfterResume, "node", c.Node))
 	}
 	return s.withNode(c.Node, n).withEvent(p), Result{}
 }
@@ -297,7 +295,6 @@ func (c SetNodeLost) apply(s State, p Proposal) (State, Result) {
 	}
 	if !c.Lost {
 		n.FencingLeader = "" // Its agent stops everything that runs without a lease.
-		s = s.retryAfterNodeChange(n.Role, catalog.New(catalog.RetryAfterReturn, "node", c.Node))
 	}
 	return s.withNode(c.Node, n).withEvent(p), Result{}
 }

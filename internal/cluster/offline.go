@@ -47,7 +47,7 @@ func (c SetGroupAdmin) apply(s State, p Proposal) (State, Result) {
 	if !c.Offline {
 		g.OnlineRequests = writableCopy(g.OnlineRequests)
 		g.OnlineRequests[c.key()]++
-		g = g.withFailuresCleared().withLastResortRepeatable()
+		g = g.withoutBackoff()
 	}
 	return s.withGroup(c.Group, g).withOwnerEvent(p, g.Owner, g.Owner), Result{}
 }

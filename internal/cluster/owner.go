@@ -8,13 +8,8 @@ import (
 	"hacluster/internal/catalog"
 )
 
-const (
-	// maxFailovers limits GroupState.Failovers. It is higher than any sensible failover_threshold.
-	maxFailovers = 100
-
-	// MaxUnhealthyMoves limits GroupState.UnhealthyMoves.
-	MaxUnhealthyMoves = 3
-)
+// maxFailovers limits GroupState.Failovers. It is higher than any sensible failover_threshold.
+const maxFailovers = 100
 
 // Assign gives an unowned group to the node To.
 type Assign struct {
@@ -55,13 +50,11 @@ type Release struct {
 	To string `json:"node,omitempty"`
 	// Counted means that the move counts against the group's failover_threshold.
 	Counted bool `json:"counted,omitempty"`
-	// FailedOn is the node on which the group has failed, if any. That node becomes the last choice for a while.
-	FailedOn string `json:"failed_on,omitempty"`
-	// Failure, if set, keeps the owner from counting as a ready standby afterwards. See Run.Failure.
-	Failure *StartFailure `json:"failure,omitempty"`
-	// Reversible means that a drain moves a working group, which returns if it does not start on its next owner.
-	Reversible bool `json:"reversible,omitempty"`
-	// Rollback is set for that return.
+	// Recovery is set for a step of the recovery policy, and replaces the group's record.
+	Recovery *Recovery `json:"recovery,omitempty"`
+	// Trial is set for a planned move that is undone if it makes things worse.
+	Trial Trial `json:"trial,omitzero"`
+	// Rollback is set for the step that undoes it.
 	Rollback *Rollback `json:"rollback,omitempty"`
 	// Drain, if set, lets open connections finish on the releasing node.
 	Drain *Drain `json:"drain,omitempty"`
@@ -90,17 +83,15 @@ func (c Release) apply(s State, p Proposal) (State, Result) {
 	if res.isRejected() {
 		return s, res
 	}
-	requestedByAdmin := p.Reason.Rule == RuleMove || p.Reason.Rule == RuleDrain
-	if requestedByAdmin {
-		g = g.withFailuresCleared()
-	}
 	switch {
-	case c.Reversible:
-		g.ReturnTo = g.Owner
-	case c.Rollback != nil:
+	case c.Recovery != nil:
+		g.Recovery = *c.Recovery
+	case c.Plan != nil, c.Trial.From != "":
+		g = g.withoutBackoff()
+		g.Recovery.Trial = c.Trial
+	}
+	if c.Rollback != nil {
 		s, g = s.rollBack(c.Group, g, *c.Rollback)
-	case p.Reason.Rule == RuleMove:
-		g.ReturnTo = ""
 	}
 	g.Phase = PhaseReleasing
 	g.MoveTo = c.To
@@ -108,19 +99,6 @@ func (c Release) apply(s State, p Proposal) (State, Result) {
 	g.Why, g.Since = p.Reason, p.At
 	if c.Counted {
 		g.Failovers = appendBounded(g.Failovers, p.At, maxFailovers)
-	}
-	if p.Reason.Cause == CauseUnhealthy {
-		g.UnhealthyMoves = appendBounded(g.UnhealthyMoves, p.At, MaxUnhealthyMoves)
-	}
-	if p.Reason.Cause == CauseLastResort {
-		g.LastResort = &LastResort{From: g.Owner, To: c.To, Epoch: g.Epoch, At: p.At}
-	}
-	if c.Failure != nil {
-		g = g.withFailedRun(*c.Failure)
-	}
-	if c.FailedOn != "" {
-		g.FailedOn = writableCopy(g.FailedOn)
-		g.FailedOn[c.FailedOn] = p.At
 	}
 	return s.withGroup(c.Group, g).withOwnerEvent(p, g.Owner, c.To), Result{}
 }
@@ -238,16 +216,10 @@ func (s State) setOwner(p Proposal, g GroupState, to string) (State, Result) {
 	if p.Kind() != CmdReleased || !g.Drain.isPlannedFor(to, g.Epoch) {
 		g.Drain = nil
 	}
-	if g.Failed && from != to { // The new owner starts a new round of attempts.
-		g = g.withoutFailedMark()
-		g.Round++
-	}
+	g = g.withOwnershipEnded(to, p.At)
 	g.MovedManually = p.Reason.Rule == RuleMove && p.Reason.Cause != CauseManualStop
 	if !g.MovedManually {
 		g.PinnedUntil = time.Time{}
-	}
-	if to == g.ReturnTo {
-		g.ReturnTo = ""
 	}
 	if g.Rollback != nil && to == g.Rollback.FailedOn {
 		g.Rollback = nil
@@ -264,9 +236,7 @@ func (s State) setOwner(p Proposal, g GroupState, to string) (State, Result) {
 // withoutOwner makes the group unowned, for the reason that the proposal gives.
 func (g GroupState) withoutOwner(p Proposal) GroupState {
 	g.LastOwner = g.Owner
-	if g.Offline {
-		g.ReturnTo = ""
-	}
+	g = g.withOwnershipEnded("", p.At)
 	g.Phase, g.Owner = PhaseUnowned, ""
 	g.MoveTo = ""
 	g.Kill = false

@@ -78,10 +78,10 @@ type GroupPolicy struct {
 	Standby             Standby          `json:"standby"`
 	Resources           []ResourcePolicy `json:"resources"` // in file order
 
-	// LastResortDelay is how long the group must be unavailable before a last-resort attempt. LastResortSessionDelay
-	// replaces it if the attempt would end sessions. For both, 0 means never.
-	LastResortDelay        time.Duration `json:"last_resort_delay,omitempty"`
-	LastResortSessionDelay time.Duration `json:"last_resort_session_delay,omitempty"`
+	// FailingTimeout is how long a service must be failing before the cluster guesses at a remedy. 0 means never.
+	FailingTimeout time.Duration `json:"failing_timeout,omitempty"`
+	// StandbysServe means that the hot standbys are not idle, because a load balancer may send clients to them.
+	StandbysServe bool `json:"standbys_serve,omitempty"`
 	// HasOutsideCheck means that other nodes can check the group as a client would. See Verify.
 	HasOutsideCheck bool `json:"has_outside_check,omitempty"`
 	// HasVerifyURL means that this check requests the verify_url.
@@ -103,9 +103,9 @@ type ResourcePolicy struct {
 	RestartDelay     time.Duration `json:"restart_delay"`
 	PendingTimeout   time.Duration `json:"pending_timeout"` // time limit for a start or a stop
 	StopBudget       time.Duration `json:"kill_timeout"`    // time limit for a kill
-	// UnhealthyTimeout is how long a service may respond with errors before it is restarted. 0 means never.
-	UnhealthyTimeout time.Duration `json:"unhealthy_timeout,omitempty"`
-	// RecoveryWait is how long the other nodes get to recover after the first one has recovered from a shared failure.
+	// ExternalDependencies lists what the service needs outside the cluster, as HOST:PORT.
+	ExternalDependencies []string `json:"external_dependencies,omitempty"`
+	// RecoveryWait is how long a responding service gets to recover by itself, after a shared failure or a start.
 	RecoveryWait time.Duration `json:"recovery_wait,omitempty"`
 	// FreezeTimeout is how long an exclusive service may stay frozen after its lease has expired. With 0 it is killed.
 	FreezeTimeout time.Duration `json:"freeze_timeout,omitempty"`
@@ -236,9 +236,20 @@ func (g GroupPolicy) IsPossibleOwner(node string) bool {
 	return len(g.PossibleOwners) == 0 || slices.Contains(g.PossibleOwners, node)
 }
 
-// FailsOverOn reports whether this fault of a hot standby resource moves the group to a ready standby.
-func (rp ResourcePolicy) FailsOverOn(fault Fault) bool {
-	return rp.RestartAction == RestartFailoverFirst || fault != FaultFailing
+// IsColdService reports whether the resource is a required service that is stopped on the standbys.
+func (g GroupPolicy) IsColdService(res ResourcePolicy) bool {
+	return res.RunOn == RunOnOwner && !res.Address && !g.IsOptional(res)
+}
+
+// ExternalDependencies returns the sorted external dependencies of the required resources.
+func (g GroupPolicy) ExternalDependencies() (all []string) {
+	for _, res := range g.Resources {
+		if !g.IsOptional(res) {
+			all = append(all, res.ExternalDependencies...)
+		}
+	}
+	slices.Sort(all)
+	return slices.Compact(all)
 }
 
 // FenceAction is what a fence device does to a node.

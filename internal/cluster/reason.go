@@ -24,8 +24,7 @@ const (
 	RuleReconfigure Rule = "reconfigure"
 	RuleNodeLeaving Rule = "node-leaving" // The owner is shutting down.
 	RuleStay        Rule = "stay"         // A failed group stays: no node is better, or a limit is reached.
-	RuleRetry       Rule = "retry"        // A failed group is tried again (retry_period_on_failure).
-	RuleRestart     Rule = "restart"      // A service that keeps responding with errors is restarted.
+	RuleRestart     Rule = "restart"      // The leader has a service started again.
 	RuleConfig      Rule = "config"       // A configuration was applied.
 	RuleNode        Rule = "node"         // A node joined, or was paused, resumed, promoted or removed.
 	RuleObserved    Rule = "observed"     // Informational: for example, a node was lost or is back.
@@ -65,14 +64,20 @@ type Cause string
 const (
 	CauseOther      Cause = ""                 // The cause is unknown, so another attempt may or may not succeed.
 	CauseIneligible Cause = "ineligible"       // An external obstacle exists, and the node will detect its end.
-	CauseUnhealthy  Cause = "unhealthy"        // The service runs but fails its probes. Such moves are rate-limited.
 	CauseManualStop Cause = "manual-stop"      // An administrator stopped or restarted a resource on the owner.
-	CauseRollback   Cause = "rollback"         // The group did not start after a drain, and returns to the drained node.
 	CauseTest       Cause = "test"             // The failure was injected, and is not counted.
 	CauseStranded   Cause = "no-ready-standby" // The previous owner had failed or stopped, and no standby was ready.
 
-	CauseLastResort       Cause = "last-resort"        // The group stayed unavailable, so it is moved or restarted.
-	CauseLastResortReturn Cause = "last-resort-return" // A last-resort failover did not help.
+)
+
+// Causes that name the rule of the recovery policy behind a failover or a restart.
+const (
+	CauseBetterNode Cause = "better-node" // Another node is known to be better.
+	CauseRollback   Cause = "rollback"    // A planned move has made things worse, and is undone.
+	CauseStandby    Cause = "standby"     // A hot standby keeps failing its probes.
+	CauseChanged    Cause = "changed"     // Something has changed, which justifies one attempt.
+	CauseFailing    Cause = "failing"     // The service has been failing for too long.
+	CauseDead       Cause = "dead"        // The service serves nobody.
 )
 
 // Causes of events about a service.

@@ -80,22 +80,6 @@ type Leaderless struct {
 	Rebooted bool      `json:"rebooted,omitempty"` // whether the machine booted during the period
 }
 
-// Fault classifies what is wrong with a group on its owner or on a standby.
-type Fault string
-
-const (
-	FaultNone Fault = ""
-	// FaultUnhealthy means that a resource runs but fails its probes. See ResourceReport.RestartDue.
-	FaultUnhealthy Fault = "unhealthy"
-	// FaultFailing means that a resource has failed and may still be restarted.
-	FaultFailing Fault = "failing"
-	// FaultIneligible means that a known external cause prevents a resource from running. The resource starts
-	// automatically when the cause is gone.
-	FaultIneligible Fault = "ineligible"
-	// FaultGivenUp means that restart_threshold restarts within restart_period did not help.
-	FaultGivenUp Fault = "restart-limit"
-)
-
 // SteadyAfter is how long a group must be online before its earlier failures no longer count.
 const SteadyAfter = 10 * time.Second
 
@@ -105,20 +89,19 @@ type GroupReport struct {
 	Holding bool `json:"holding,omitempty"`
 	// Released is the latest epoch for which the node holds nothing and will never act again.
 	Released uint64 `json:"released,omitempty"`
-	// Ready means that all wanted hot standby resources are online and healthy, or that there are none.
+	// Ready means that all wanted hot standby resources are online and work, or that there are none. While their
+	// probes have no result, the last one counts.
 	Ready bool `json:"ready,omitempty"`
 	// Steady means that all resources that should run on the node have been online for SteadyAfter.
 	Steady bool `json:"steady,omitempty"`
 
-	// Fault is what is wrong with the group on the node.
-	Fault Fault `json:"fault,omitempty"`
-	// FaultyHotResource names a hot standby resource with a fault, which a move to a ready standby would resolve.
-	FaultyHotResource string `json:"faulty_hot_resource,omitempty"`
-	// Resource names the resource that causes Fault.
-	Resource string `json:"resource,omitempty"`
-	// Cause is the cause that all failed resources have in common.
-	Cause    Cause             `json:"cause,omitempty"`
-	Evidence []catalog.Message `json:"evidence,omitempty"`
+	// Epoch and RestartOrder show which decisions the report reflects. Epoch is set by the owner, and RestartOrder by the
+	// node that the group's latest order names.
+	Epoch        uint64           `json:"epoch,omitempty"`
+	RestartOrder uint64           `json:"restart_order,omitempty"`
+	Dependencies DependencyReport `json:"dependencies,omitzero"`
+	// HasNewClients means that machines outside the cluster have recently connected to a virtual IP on the owner.
+	HasNewClients bool `json:"has_new_clients,omitempty"`
 
 	// StoppedManually names a resource that an administrator keeps offline on this node only. With Restarting, the
 	// resource is about to run again.
@@ -155,6 +138,16 @@ type GroupReport struct {
 	Phases NodeDurations `json:"phases,omitzero"`
 }
 
+// DependencyReport is a member's result for the external dependencies of a group. Every possible owner connects to each
+// dependency once whenever Recovery.DependencyCheck has a new value other than zero. It tries again every 5 seconds for
+// as long as it cannot connect, also after the outage. It never polls a dependency that accepts connections.
+type DependencyReport struct {
+	// Check is the latest Recovery.DependencyCheck after which the member has tried every dependency.
+	Check time.Time `json:"check,omitzero"`
+	// Unreachable is the sorted list of the dependencies for which the latest attempt failed, as HOST:PORT.
+	Unreachable []string `json:"unreachable,omitempty"`
+}
+
 // HasLocalObstacle reports whether the node could not run the group even if its VIP were free, for example because a
 // cable is unplugged or the unit of a cold standby is masked.
 func (r GroupReport) HasLocalObstacle() bool { return !r.Ineligible.IsZero() && !r.VIPInUse }
@@ -187,56 +180,40 @@ const (
 	StateFrozen ResourceState = "frozen"
 )
 
-// The values of ResourceReport.Health on which decisions depend. Package health produces them.
-const (
-	HealthUnknown   = "unknown"   // The probes have no result.
-	HealthStarting  = "starting"  // The service has not responded yet and still has time to start.
-	HealthHealthy   = "healthy"   // The probes pass without a warning.
-	HealthFailing   = "failing"   // The latest check failed, but the failure threshold is not reached.
-	HealthHung      = "hung"      // The service does not respond.
-	HealthUnhealthy = "unhealthy" // The service responds, but too late or incorrectly.
-)
-
 // ResourceReport describes one resource on one node. Its times come from that node's wall clock and are for display.
 type ResourceReport struct {
-	State  ResourceState `json:"state"`
-	Health string        `json:"health,omitempty"`
-	// WrongResponse means that the resource is unhealthy because of incorrect responses, not only slow ones.
-	WrongResponse bool            `json:"wrong_response,omitempty"`
-	Detail        catalog.Message `json:"detail,omitzero"`
-	Since         time.Time       `json:"since,omitzero"`
+	State ResourceState `json:"state"`
+	// Health is empty unless the resource is running and has probes. See OverallHealth.
+	Health  Health  `json:"health,omitempty"`
+	Symptom Symptom `json:"symptom,omitempty"`
+	// FailedProbes lists the deciding probes that are down and have not passed their latest check. SuspectProbes lists the
+	// other deciding probes whose latest check has failed or is overdue. Both are sorted.
+	FailedProbes  []string `json:"failed_probes,omitempty"`
+	SuspectProbes []string `json:"suspect_probes,omitempty"`
+	// HasWorked means that the service has worked since its latest start, or may have.
+	HasWorked bool            `json:"has_worked,omitempty"`
+	Detail    catalog.Message `json:"detail,omitzero"`
+	Since     time.Time       `json:"since,omitzero"`
 	// Finding is a preliminary diagnosis of a service that fails its probes. The complete one follows as a
 	// StepHangDiagnostics.
 	Finding string `json:"finding,omitempty"`
-	// Unproven means that the only probes that fail have never passed on any node, so they may be misconfigured.
-	Unproven bool `json:"unproven,omitempty"`
-	// Recovering means that the latest checks have passed, but not yet often enough to change Health.
-	Recovering bool `json:"recovering,omitempty"`
-	// StartFailing means that the service still has time to start, but its probes already show that it does not work.
-	StartFailing bool `json:"start_failing,omitempty"`
-	// NeverWorked means that the service has responded with errors ever since its start, as after a failed deployment.
-	NeverWorked bool `json:"never_worked,omitempty"`
-	// RestartDue means that the service has responded with errors for so long that it needs a restart.
-	RestartDue bool `json:"restart_due,omitempty"`
-	// StartFailed means that the service has failed, or fails its probes, and has not worked since it was started.
-	StartFailed bool `json:"start_failed,omitempty"`
 	// StoppedManually means that the resource was stopped with the operating system's tools.
 	StoppedManually bool `json:"stopped_manually,omitempty"`
 	// Next is when a resource in backoff will be restarted, or when a stopping resource will be killed.
 	Next time.Time `json:"next,omitzero"`
 	// Restarts counts the restarts within restart_period, as of the last check.
 	Restarts int `json:"restarts,omitempty"`
-	// RestartSuppressed means that the resource has failed and maintenance mode prevents its restart.
-	RestartSuppressed bool `json:"restart_suppressed,omitempty"`
+	// Restart is set while a wanted resource has failed or cannot be started.
+	Restart RestartStatus `json:"restart,omitempty"`
 	// MayStillRun means that the resource has failed and is not verified to have stopped.
 	MayStillRun bool `json:"may_still_run,omitempty"`
-	// Ineligible explains why a hot standby resource is not started.
+	// Ineligible explains why a wanted resource is not started.
 	Ineligible string `json:"ineligible,omitempty"`
 }
 
 // IsHealthy reports whether the resource is online, and has no probes or passes them without a warning.
 func (r ResourceReport) IsHealthy() bool {
-	return r.State == StateOnline && (r.Health == "" || r.Health == HealthHealthy)
+	return r.OverallHealth() == HealthHealthy && len(r.SuspectProbes) == 0
 }
 
 // Equal reports whether two reports have the same content. It is written out because it runs in every round: with a
@@ -270,10 +247,11 @@ func (r GroupReport) equal(o GroupReport) bool {
 		r.Released == o.Released &&
 		r.Ready == o.Ready &&
 		r.Steady == o.Steady &&
-		r.Fault == o.Fault &&
-		r.FaultyHotResource == o.FaultyHotResource &&
-		r.Resource == o.Resource &&
-		r.Cause == o.Cause &&
+		r.Epoch == o.Epoch &&
+		r.RestartOrder == o.RestartOrder &&
+		r.Dependencies.Check.Equal(o.Dependencies.Check) &&
+		slices.Equal(r.Dependencies.Unreachable, o.Dependencies.Unreachable) &&
+		r.HasNewClients == o.HasNewClients &&
 		r.StoppedManually == o.StoppedManually &&
 		r.Restarting == o.Restarting &&
 		r.Blocked.equal(o.Blocked) &&
@@ -286,7 +264,6 @@ func (r GroupReport) equal(o GroupReport) bool {
 		r.Phases == o.Phases &&
 		r.Announce.equal(o.Announce) &&
 		slices.EqualFunc(r.Outages, o.Outages, Outage.equal) &&
-		slices.EqualFunc(r.Evidence, o.Evidence, catalog.Message.Equal) &&
 		maps.EqualFunc(r.Resources, o.Resources, ResourceReport.Equal) &&
 		maps.EqualFunc(r.Proven, o.Proven, slices.Equal) &&
 		maps.Equal(r.Links, o.Links) &&
@@ -297,22 +274,19 @@ func (r GroupReport) equal(o GroupReport) bool {
 func (r ResourceReport) Equal(o ResourceReport) bool {
 	return r.State == o.State &&
 		r.Health == o.Health &&
-		r.WrongResponse == o.WrongResponse &&
+		r.Symptom == o.Symptom &&
+		slices.Equal(r.FailedProbes, o.FailedProbes) &&
+		slices.Equal(r.SuspectProbes, o.SuspectProbes) &&
 		r.Detail.Equal(o.Detail) &&
 		r.Since.Equal(o.Since) &&
 		r.Finding == o.Finding &&
-		r.Unproven == o.Unproven &&
 		r.StoppedManually == o.StoppedManually &&
 		r.Next.Equal(o.Next) &&
 		r.Restarts == o.Restarts &&
-		r.RestartSuppressed == o.RestartSuppressed &&
+		r.Restart == o.Restart &&
 		r.MayStillRun == o.MayStillRun &&
 		r.Ineligible == o.Ineligible &&
-		r.NeverWorked == o.NeverWorked &&
-		r.RestartDue == o.RestartDue &&
-		r.StartFailed == o.StartFailed &&
-		r.Recovering == o.Recovering &&
-		r.StartFailing == o.StartFailing
+		r.HasWorked == o.HasWorked
 }
 
 func equalDrainReports(a, b *DrainReport) bool {

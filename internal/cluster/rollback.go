@@ -7,38 +7,43 @@ import (
 	"hacluster/internal/catalog"
 )
 
-// A Rollback records that a node drain was undone, because a group did not start on the node to which it had moved.
+// A Rollback records that a planned move was undone, because a group did not work on the node to which it had moved.
 type Rollback struct {
-	Drained  string          `json:"drained"`   // the node to which the group has returned
+	From     string          `json:"from"`      // the node to which the group has returned
 	FailedOn string          `json:"failed_on"` // the node on which the group did not start
 	Cause    catalog.Message `json:"cause"`
-	// StoppedRun means that the drain was a step of a rolling run.
-	StoppedRun bool `json:"stopped_run,omitempty"`
+	// CanceledDrain means that the move was part of a drain, and StoppedRun that the drain was a step of a rolling run.
+	CanceledDrain bool `json:"canceled_drain,omitempty"`
+	StoppedRun    bool `json:"stopped_run,omitempty"`
 }
 
 // Describe explains the rollback of a group. The remedy of the message says how to continue.
 func (r Rollback) Describe(group string) catalog.Message {
-	code := catalog.DrainFailed
-	if r.StoppedRun {
+	code := catalog.SwitchoverFailed
+	switch {
+	case r.StoppedRun:
 		code = catalog.RollingDrainFailed
+	case r.CanceledDrain:
+		code = catalog.DrainFailed
 	}
-	return catalog.New(code, "group", group, "drained", r.Drained, "node", r.FailedOn).With(r.Cause)
+	return catalog.New(code, "group", group, "drained", r.From, "node", r.FailedOn).With(r.Cause)
 }
 
 // rollBack cancels a node's drain and stops the rolling run that has started it. The node is resumed, because the drain
 // would otherwise move the group away again and keep the node out of the rotation of load balancers.
 func (s State) rollBack(group string, g GroupState, r Rollback) (State, GroupState) {
-	if n := s.Nodes[r.Drained]; n.Admin == AdminDrain {
+	if n := s.Nodes[r.From]; n.Admin == AdminDrain {
+		r.CanceledDrain = true
 		n.Admin = AdminUp
 		n.DrainForce, n.DrainTimeout, n.DrainTo = false, 0, ""
-		s = s.withNode(r.Drained, n)
+		s = s.withNode(r.From, n)
 	}
-	if turn := s.Rolling.Current(); turn != nil && turn.Node == r.Drained && turn.Step == RollingDraining {
+	if turn := s.Rolling.Current(); turn != nil && turn.Node == r.From && turn.Step == RollingDraining {
 		r.StoppedRun = true
-		s.Rolling = s.Rolling.withTurn(RollingTurn{Node: r.Drained, Step: RollingWaiting})
+		s.Rolling = s.Rolling.withTurn(RollingTurn{Node: r.From, Step: RollingWaiting})
 		s.Rolling.Stopped = r.Describe(group)
 	}
-	g.ReturnTo, g.Rollback = "", &r
+	g.Recovery.Trial, g.Rollback = Trial{}, &r
 	return s, g
 }
 
@@ -61,7 +66,7 @@ func (s State) forgetRollbacks(node string, admin Admin) State {
 		if g.Rollback == nil {
 			continue
 		}
-		isRepeated := admin == AdminDrain && node == g.Rollback.Drained
+		isRepeated := admin == AdminDrain && node == g.Rollback.From
 		isDismissed := admin == AdminUp && node == g.Rollback.FailedOn
 		if isRepeated || isDismissed {
 			g.Rollback = nil
@@ -69,28 +74,4 @@ func (s State) forgetRollbacks(node string, admin Admin) State {
 		}
 	}
 	return s
-}
-
-// ConfirmStart records that a group works on the node to which a drain has moved it. From then on, the group no longer
-// returns to the drained node, so work on that node can begin. The command adds no event to the history.
-type ConfirmStart struct {
-	Group string `json:"group"`
-	Epoch uint64 `json:"epoch"`
-}
-
-// Kind implements Command.
-func (ConfirmStart) Kind() CommandKind { return CmdStarted }
-
-func (c ConfirmStart) subject() subject { return subject{group: c.Group, epoch: c.Epoch} }
-
-func (c ConfirmStart) apply(s State, _ Proposal) (State, Result) {
-	g, res := s.groupAt(c.Group, c.Epoch, PhaseOwned)
-	if res.isRejected() {
-		return s, res
-	}
-	if g.ReturnTo == "" {
-		return s, alreadyApplied()
-	}
-	g.ReturnTo = ""
-	return s.withGroup(c.Group, g), Result{}
 }

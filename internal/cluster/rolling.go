@@ -177,7 +177,6 @@ func (s State) enterRollingStep(node string, step RollingStep, now time.Time) St
 		n.Admin = AdminUp
 		n.DrainForce, n.DrainTimeout, n.DrainTo = false, 0, ""
 		s.Maintenance = s.Maintenance.withoutScope(scope)
-		s = s.retryFailedGroups(catalog.New(catalog.RetryAfterResume, "node", node))
 	case RollingFailed:
 		s.Maintenance = s.Maintenance.withoutScope(scope)
 	}

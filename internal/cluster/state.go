@@ -4,7 +4,6 @@ import (
 	"slices"
 	"time"
 
-	"hacluster/internal/catalog"
 	"hacluster/internal/incident"
 	"hacluster/internal/lease"
 )
@@ -187,41 +186,23 @@ type GroupState struct {
 	Why       Reason    `json:"why"`
 	Since     time.Time `json:"since"`
 	LastOwner string    `json:"last_owner,omitempty"`
-	// ReturnTo is the node from which a drain has moved the group, until the group is verified to work on another node.
-	ReturnTo string `json:"return_to,omitempty"`
-	// Rollback is set after the group has returned to that node, until the next attempt.
-	Rollback *Rollback `json:"rollback,omitempty"`
+	// LastRan holds, by node, when the cold services last stopped there after they had worked.
+	LastRan map[string]time.Time `json:"last_ran,omitempty"`
 
-	// Recent failures.
+	// Recovery from failures.
 
+	Recovery     Recovery     `json:"recovery,omitzero"`
+	RestartOrder RestartOrder `json:"restart_order,omitzero"`
 	// Failovers holds the times of the failovers that count against failover_threshold.
 	Failovers []time.Time `json:"failovers,omitempty"`
-	// FailedOn holds, by node, when the group last failed there.
-	FailedOn map[string]time.Time `json:"failed_on,omitempty"`
-	// Failed means that a round of attempts has ended without success. FailedResources were not online then.
-	Failed          bool     `json:"failed,omitempty"`
-	FailedResources []string `json:"failed_resources,omitempty"`
-	// UnhealthyMoves holds the times of the latest moves away from a service that was running but failed its probes.
-	UnhealthyMoves []time.Time `json:"unhealthy,omitempty"`
-	// Retries counts the rounds since the group was last steadily online. It determines the backoff.
-	Retries int `json:"retries,omitempty"`
-	// Round is incremented to make the nodes reset their restart counters.
-	Round uint64 `json:"round,omitempty"`
-	// RetryAt is when the next round starts, or zero if none is scheduled.
-	RetryAt time.Time `json:"retry_at,omitzero"`
-	// RetryReason, if set, is why a failed group should be retried immediately.
-	RetryReason catalog.Message `json:"retry_reason,omitzero"`
-	// LastResort is the latest last-resort attempt of the current outage, or nil.
-	LastResort *LastResort `json:"last_resort,omitempty"`
-	// RestartGrant is the latest permission to restart a service that responds with errors.
-	RestartGrant RestartGrant `json:"restart_grant,omitzero"`
+	// Rollback is set after a planned move was undone, until the next attempt.
+	Rollback *Rollback `json:"rollback,omitempty"`
+
 	// Recorded says which outages and which failover have become incidents. See RecordedInEpoch.
 	Recorded Recorded `json:"recorded,omitzero"`
 
 	// Proven holds, by resource, the marks that identify the probes which have passed at least once on some node.
 	Proven map[string][]string `json:"proven,omitempty"`
-	// Runs holds, by node, the latest run of the cold services. A node on which they were never started is missing.
-	Runs map[string]Run `json:"runs,omitempty"`
 	// Drain is set while connections finish on the previous owner after a switchover.
 	Drain *Drain `json:"drain,omitempty"`
 }

@@ -257,7 +257,7 @@ func Verify(g GroupPolicy, s *State, a Assessment, reports Reports, observers []
 // count as unhealthy.
 func hasFailingProbe(g GroupPolicy, report GroupReport) bool {
 	return slices.ContainsFunc(g.Resources, func(res ResourcePolicy) bool {
-		return !g.IsOptional(res) && report.Resources[res.Name].Health == HealthFailing
+		return !g.IsOptional(res) && len(report.Resources[res.Name].SuspectProbes) > 0
 	})
 }
 

@@ -21,8 +21,7 @@ const (
 	defaultRetryPeriod       = time.Hour
 	defaultPriority          = 2000
 
-	defaultLastResortDelay        = time.Minute
-	defaultLastResortSessionDelay = 5 * time.Minute
+	defaultFailingTimeout = 5 * time.Minute
 
 	defaultRestartThreshold   = 1
 	defaultRestartPeriod      = 15 * time.Minute
@@ -30,7 +29,6 @@ const (
 	defaultPendingTimeout     = 3 * time.Minute
 	defaultDeadlockTimeout    = 30 * time.Second
 	defaultHungTimeout        = 30 * time.Second
-	defaultUnhealthyTimeout   = 2 * time.Minute
 	defaultRecoveryWait       = 30 * time.Second
 	defaultStopBudget         = time.Second
 	defaultLooksAliveInterval = time.Second
@@ -140,8 +138,7 @@ func parseGroup(t *schema.Table) *parsedGroup {
 	g.AutoFailback = schema.Enum(t, "auto_failback", "prevent", failbacks) == "allow"
 	g.FailbackFrom, g.FailbackTo = parseFailbackWindow(t)
 	g.RetryPeriod = parseDurationOrNever(t, "retry_period_on_failure", defaultRetryPeriod)
-	g.LastResortDelay = parseDurationOrNever(t, "last_resort_delay", defaultLastResortDelay)
-	g.LastResortSessionDelay = parseDurationOrNever(t, "last_resort_session_delay", defaultLastResortSessionDelay)
+	g.FailingTimeout = parseDurationOrNever(t, "failing_timeout", defaultFailingTimeout)
 	g.Priority = parsePriority(t)
 	g.AntiAffinity = schema.Values(t.List("anti_affinity", `["tomcat"]`))
 	p.startAfter = t.List("start_after", `["database"]`)

@@ -198,19 +198,13 @@ func groupKeys() []schema.Key {
 			Doc: `Hours in which a failback is allowed, in the leader's time zone. "22-4" means from 22:00 to 04:00.`},
 		{Name: "retry_period_on_failure", Type: schema.Either(schema.Duration, schema.OneOf([]string{"never"})),
 			Default: defaultRetryPeriod,
-			Doc: "Maximum delay before the cluster tries again to start a group that has failed on all nodes. The delay " +
-				`starts at 1s and doubles each time. This is also the time between two last-resort attempts during one ` +
-				`outage. "never" turns these retries off.`},
-		{Name: "last_resort_delay", Type: schema.Either(schema.Duration, schema.OneOf([]string{"never"})),
-			Default: defaultLastResortDelay,
-			Doc: "Time for which the group must be unavailable before the cluster tries another node, although that node " +
-				"is not known to be better. If no other node can run the group, the cluster restarts it instead. " +
-				`"never" turns the last resort off.`},
-		{Name: "last_resort_session_delay", Type: schema.Either(schema.Duration, schema.OneOf([]string{"never"})),
-			Default: defaultLastResortSessionDelay,
-			Doc: "Minimum delay of the last resort if it would end login sessions: the standby is cold, and the service " +
-				"was healthy on the owner and is still running. Choose more than a failover of your database takes. " +
-				`With "never", the last resort does not stop such a service.`},
+			Doc: "Longest delay between two attempts to end an outage. Unlike in WSFC, the delay starts short and doubles, and " +
+				`a dead service is tried on every node at least every 5 minutes. "never" turns repeated attempts off.`},
+		{Name: "failing_timeout", Type: schema.Either(schema.Duration, schema.OneOf([]string{"never"})),
+			Default: defaultFailingTimeout,
+			Doc: "Time for which a service must be failing before the cluster moves or restarts it without evidence that this " +
+				"helps. That ends the login sessions, so choose more than a failover of your database takes. " +
+				`"never" turns these attempts off, and also the restarts of a failing hot standby.`},
 		{Name: "priority", Type: schema.OneOf(priorities), Default: defaultPriority,
 			Doc: "Start order: 3000 (high), 2000 (medium) or 1000 (low). A group with priority 0 does not start automatically."},
 		{Name: "anti_affinity", Type: stringList, Example: `["java"]`,
@@ -284,14 +278,9 @@ func resourceKeys() []schema.Key {
 			Doc:     "Maximum time for the resource to start or to stop gracefully."},
 		{Name: "hung_timeout", Type: schema.Duration, Default: defaultHungTimeout,
 			Doc: "Time after which a service that does not respond to its probes is killed and restarted."},
-		{Name: "unhealthy_timeout", Type: schema.Either(schema.Duration, schema.OneOf([]string{"never"})),
-			Default: defaultUnhealthyTimeout,
-			Doc: "Time after which a service that responds with errors is restarted, on one node at a time. The owner is " +
-				"restarted only if the service has not worked since its start, or works on another node. The time doubles " +
-				`after each restart that does not help, up to 8 times the value. "never" turns these restarts off.`},
 		{Name: "recovery_wait", Type: schema.Duration, Default: defaultRecoveryWait,
-			Doc: "Time that the other nodes get to recover when a service was unhealthy on several nodes and has recovered " +
-				`on one of them. Until then, the cluster neither fails over nor restarts the service. "0s" turns the wait off.`},
+			Doc: "Time that a service which responds with errors gets to recover by itself: after its start, after an external " +
+				`dependency has returned, and after a standby has recovered from the same failure. "0s" turns the wait off.`},
 		{Name: "deadlock_timeout", Type: schema.Duration, Default: defaultDeadlockTimeout,
 			Doc: "Additional time after which a start or stop that has exceeded its timeout is abandoned and counts as failed."},
 		{Name: "kill_timeout", Type: schema.Duration, Default: defaultStopBudget,

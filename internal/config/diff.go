@@ -207,8 +207,7 @@ func flattenGroup(g Group) diffObject {
 		{Name: "auto_failback", Value: failback},
 		{Name: "failback_window", Value: window},
 		{Name: "retry_period_on_failure", Value: formatDurationOrNever(g.RetryPeriod)},
-		{Name: "last_resort_delay", Value: formatDurationOrNever(g.LastResortDelay)},
-		{Name: "last_resort_session_delay", Value: formatDurationOrNever(g.LastResortSessionDelay)},
+		{Name: "failing_timeout", Value: formatDurationOrNever(g.FailingTimeout)},
 		{Name: "priority", Value: strconv.Itoa(g.Priority)},
 		{Name: "anti_affinity", Value: schema.FormatList(g.AntiAffinity)},
 		{Name: "start_after", Value: schema.FormatList(g.StartAfter)},
@@ -239,10 +238,6 @@ func flattenResource(r Resource) diffObject {
 	if s.Unit != "" {
 		what += " " + s.Unit
 	}
-	unhealthy := timefmt.Setting(r.UnhealthyTimeout)
-	if r.UnhealthyTimeout == 0 {
-		unhealthy = "never"
-	}
 	pending := timefmt.Setting(r.PendingTimeout)
 	if s.PendingTimeout == 0 {
 		pending = "OCF agent default"
@@ -261,7 +256,6 @@ func flattenResource(r Resource) diffObject {
 		{Name: "kill_timeout", Value: timefmt.Setting(r.StopBudget)},
 		{Name: "freeze_timeout", Value: timefmt.Setting(r.FreezeTimeout)},
 		{Name: "hung_timeout", Value: timefmt.Setting(r.HungTimeout)},
-		{Name: "unhealthy_timeout", Value: unhealthy},
 		{Name: "recovery_wait", Value: timefmt.Setting(r.RecoveryWait)},
 		{Name: "deadlock_timeout", Value: timefmt.Setting(r.DeadlockTimeout)},
 	}...)}

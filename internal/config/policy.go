@@ -23,6 +23,7 @@ func (c Cluster) Policy() cluster.Policy {
 		policy.HasOutsideCheck = g.hasOutsideCheck()
 		policy.HasVerifyURL = g.VerifyURL != ""
 		policy.Announce = g.announcePolicy()
+		policy.StandbysServe = policy.RunsEverywhere() || len(c.Balancers) > 0
 		p.Groups = append(p.Groups, policy)
 	}
 	slices.SortFunc(p.Groups, func(a, b cluster.GroupPolicy) int { return strings.Compare(a.Name, b.Name) })

@@ -39,7 +39,6 @@ func parseResource(t *schema.Table, g cluster.GroupPolicy) *parsedResource {
 		t.Errorf("possible_owners", "remove the key to allow every member", "the array is empty")
 	}
 	parseRestart(t, policy, g.Standby)
-	parseUnhealthy(t, policy, kind)
 	if !t.Bool("persistent_state", true) {
 		t.Errorf("persistent_state", "remove the key",
 			"false is not supported: a resource that you take offline always stays offline until you bring it online")
@@ -133,21 +132,9 @@ func parseRestart(t *schema.Table, policy *cluster.ResourcePolicy, standby clust
 	policy.RestartThreshold = t.Int("restart_threshold", defaultRestartThreshold, 0, maxCount)
 	policy.RestartPeriod = t.Duration("restart_period", defaultRestartPeriod, schema.Positive)
 	policy.RestartDelay = t.Duration("restart_delay", defaultRestartDelay, 0)
+	policy.RecoveryWait = t.Duration("recovery_wait", defaultRecoveryWait, 0)
 	policy.PendingTimeout = t.Duration("pending_timeout", defaultPendingTimeout, schema.Positive)
 	policy.StopBudget = t.Duration("kill_timeout", defaultStopBudget, schema.Positive)
-}
-
-// parseUnhealthy reads the settings for a service that responds with errors into policy.
-func parseUnhealthy(t *schema.Table, policy *cluster.ResourcePolicy, kind resources.Kind) {
-	const key = "unhealthy_timeout"
-	policy.RecoveryWait = t.Duration("recovery_wait", defaultRecoveryWait, 0)
-	switch {
-	case t.Value(key) == "never":
-	case kind != resources.KindMonitor && kind != resources.KindShared:
-		policy.UnhealthyTimeout = parseDurationOrNever(t, key, defaultUnhealthyTimeout)
-	case t.Has(key):
-		t.Errorf(key, "remove the key", "the cluster never restarts a resource of type %s", kind)
-	}
 }
 
 // defaultFreezeTimeout outlasts the reboot of a switch, after which the service continues with its sessions.

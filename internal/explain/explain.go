@@ -8,7 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"hacluster/health"
 	"hacluster/internal/api"
 	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
@@ -136,7 +135,7 @@ func (x explainer) describeCausingResource() string {
 		}
 		state := string(r.State)
 		if r.State == cluster.StateOnline {
-			state = r.Health
+			state = string(r.Health)
 		}
 		if r.Detail != "" {
 			state += " (" + r.Detail + ")"
@@ -164,7 +163,7 @@ func (x explainer) notes() (notes []string) {
 		}
 	}
 	for _, r := range x.g.Resources {
-		if r.Node == x.g.Owner && r.Health == string(health.Degraded) {
+		if r.Node == x.g.Owner && r.Health == cluster.HealthImpaired {
 			messages = append(messages, catalog.New(catalog.NoteProbeWarning, "resource", r.Name, "node", r.Node, "detail", r.Detail))
 		}
 	}
@@ -174,7 +173,7 @@ func (x explainer) notes() (notes []string) {
 	}
 	// A service that responds with errors may have a broken new version, which the standby does not have.
 	outage, _ := x.groupIncident(catalog.GroupDown)
-	isWorthTrying := x.g.HasReadyStandby() && x.g.Why.Cause != cluster.CauseLastResortReturn
+	isWorthTrying := x.g.HasReadyStandby()
 	if outage.CauseCode == catalog.CauseResourceErrors && isWorthTrying && !x.g.Why.Everywhere {
 		best := x.g.Standbys[slices.IndexFunc(x.g.Standbys, func(s api.StandbyStatus) bool { return s.Ready })]
 		messages = append(messages, catalog.New(catalog.NoteTrySwitchover, "group", x.g.Name, "node", best.Node))

@@ -125,7 +125,7 @@ func (sim *simulation) longestLastResort() (longest time.Duration) {
 			})
 		})
 		if hasErrors {
-			longest = max(longest, max(g.LastResortDelay, g.LastResortSessionDelay)+g.LastResortDelay)
+			longest = max(longest, g.FailingTimeout+time.Minute)
 		}
 	}
 	return min(longest, maxTotalDelay)

@@ -72,8 +72,8 @@ func newResource(n *node, group string, settings config.Resource, report cluster
 	case cluster.StateOnline, cluster.StateOnlinePending, cluster.StateUnknown, cluster.StateFrozen:
 		// The report of a node that is down is outdated.
 		r.actual.running = n.up && (reported.State != cluster.StateUnknown || report.Holding)
-		r.actual.hangs = reported.Health == cluster.HealthHung
-		r.actual.wrongResponses = reported.Health == cluster.HealthUnhealthy
+		r.actual.hangs = reported.Symptom == cluster.SymptomHung
+		r.actual.wrongResponses = reported.Health == cluster.HealthFailing
 	case cluster.StateFailed:
 		r.actual.exitReason = "the resource has already failed in the real cluster"
 		r.actual.broken = true
@@ -284,9 +284,6 @@ func (r *resource) perform(action reconcile.Action) {
 // observe updates the resource's input for the next pass of the reconciler.
 func (r *resource) observe() {
 	n, now := r.node, r.node.sim.clock()
-	if n.agent.state.Groups[r.group].Round != n.sim.initial.State.Groups[r.group].Round {
-		r.earlierRestarts = nil // A new retry round resets the restart count.
-	}
 	if view, ok := n.agent.reconciler.View(r.instance, &n.agent.state, false); ok {
 		if r.failedAsIneligible && r.machine.IsSettled() && r.ineligibleReason() == "" {
 			r.failedAsIneligible = false
@@ -304,9 +301,6 @@ func (r *resource) observe() {
 		}
 		snap.Ineligible = r.ineligibleReason()
 		snap.LastHeld = r.actual.lastHeld
-		if r.failedAsIneligible && snap.State == cluster.StateFailed && snap.Action == "" {
-			snap.Cause = cluster.CauseIneligible
-		}
 	}
 }
 

@@ -36,13 +36,12 @@ type ProbeCompleted struct{ Result health.Result }
 
 // ClusterView is what the replicated state says about the resource. The caller sends it in every pass.
 type ClusterView struct {
-	NewRound       bool     // the leader has started a new retry round, which resets the restart count
 	NotOwner       bool     // the group is on another node or on none
 	Unwanted       bool     // an up-to-date state has the group elsewhere or the resource offline
 	OnlineRequests uint64   // how often administrators have requested to bring the resource online
 	Proven         []string // fingerprints of the probes that have passed on some node
 	TestFailure    cluster.InjectedFailure
-	RestartGrant   uint64 // see cluster.GroupState.RestartGrantFor
+	RestartOrder   uint64 // see cluster.GroupState.RestartOrderFor
 
 	// CauseResolved comes from the driver: the external cause of the failure, such as a lost carrier, is gone.
 	CauseResolved bool

@@ -40,7 +40,6 @@ func (m *Machine) hasFailed() bool { return !m.failure.reason.IsZero() }
 // detectFailure decides from the status and the probe results whether the resource has failed or has recovered.
 func (m *Machine) detectFailure() {
 	defer m.trackStartup()
-	defer m.trackErrors()
 	//safeguard:frozen-is-hung
 	if m.isFrozen() {
 		return
@@ -94,7 +93,7 @@ func (m *Machine) failureFromStatus() (reason catalog.Message, failed bool) {
 }
 
 // detectProbeFailure marks a running service as failed if it is dead or has been hung for too long. A service that is
-// only unhealthy has not failed, because its database may be down. See unhealthy.go for when it is restarted.
+// only unhealthy has not failed, because its database may be down. The leader decides when it is restarted.
 func (m *Machine) detectProbeFailure(status health.Status, reason string) {
 	//safeguard:unhealthy-killed
 	if status == health.Dead || m.hasHungTooLong(status) {
@@ -126,7 +125,6 @@ func describeHealth(status health.Status, probes string) catalog.Message {
 // markRecovered notes that the current run passes its probes. That also ends a failure for which the service was not
 // killed, as in maintenance mode.
 func (m *Machine) markRecovered() {
-	m.errors.restarts = 0
 	m.failure.awaitsFirstSuccess = false
 	m.failure.reason = catalog.Message{}
 	if !m.hasRunPassedProbes() {

@@ -85,22 +85,15 @@ type Resource struct {
 	LastHeld        time.Time // when the address was last online here; zero if this process has never held it
 
 	// The probes determine these fields.
-	Health        string          // a health.Status; empty if the resource is not being probed
-	Healthy       bool            // the resource is online and passes all of its probes
-	Ready         bool            // the resource is healthy enough to receive clients
-	Unhealthy     catalog.Message // why the probes fail although the resource is running
-	WrongResponse bool            // the probes fail because of wrong responses, not only because of timeouts
-	Unproven      bool            // see cluster.ResourceReport
-	Recovering    bool            // see cluster.ResourceReport
-	StartFailing  bool            // see cluster.ResourceReport
-	NeverWorked   bool            // see cluster.ResourceReport
-	Proven        []string        // sorted fingerprints of the probes that have passed at least once on some node
+	Health                      cluster.Health // this field and the next four are described in cluster.ResourceReport
+	Symptom                     cluster.Symptom
+	FailedProbes, SuspectProbes []string
+	HasWorked                   bool
+	Ready                       bool     // the resource is healthy enough to receive clients
+	Proven                      []string // sorted fingerprints of the probes that have passed at least once on some node
 
-	// RestartDueAt is when a service that responds with errors needs a restart, or zero. The restart also requires that
-	// the leader has granted it.
-	RestartDueAt   time.Time
-	RestartGranted bool
-
+	// RestartOrdered means that the leader has ordered a restart, and the service has kept failing its probes since.
+	RestartOrdered bool
 	// Finding is a preliminary diagnosis of a service that fails its probes. The caller adds it.
 	Finding string
 
@@ -108,14 +101,11 @@ type Resource struct {
 	// of resources.StartChecker and the Fingerprint (see cluster.GroupReport).
 	FailedCheck catalog.Message
 	Fingerprint string
-	StartFailed bool // see cluster.ResourceReport
 
 	// These fields describe failures on this node.
 	Failure  catalog.Message // why State is StateFailed
-	Cause    cluster.Cause
-	Log      []catalog.Message // where the log of a failed or unhealthy resource is, and its last lines
-	FailedAt time.Time         // time of the latest failure
-	Restarts []time.Time       // oldest first
+	FailedAt time.Time       // time of the latest failure
+	Restarts []time.Time     // oldest first
 	// FirstSymptom is the first hint of the current problem, such as a failed check. It is zero while the resource works.
 	FirstSymptom time.Time
 }

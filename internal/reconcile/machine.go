@@ -36,7 +36,6 @@ type Machine struct {
 	observed          osStatus  // what the operating system last reported
 	probes            probeState
 	failure           failureState
-	errors            errorState
 	readyStart        time.Time // see MachineConfig.ReadyStart
 	startErrorsSince  time.Time // since when the starting service has responded with errors, or zero
 	unavailableProbes unavailableProbes
@@ -48,6 +47,8 @@ type Machine struct {
 	needed         bool   // see IsNeeded
 	hasView        bool   // at least one ClusterView has arrived
 	onlineRequests uint64 // as in the latest ClusterView
+	restartOrder   uint64 // as in the latest ClusterView
+	restartOrdered bool   // see Resource.RestartOrdered
 	// manualStopOverridden is true if a manual stop no longer keeps the resource offline, for example because an
 	// administrator has asked the cluster to start it since.
 	manualStopOverridden bool
@@ -118,14 +119,10 @@ func (m *Machine) handleView(view ClusterView) {
 		m.needed = false
 	}
 	m.injectFailure(view.TestFailure)
-	m.handleRestartGrant(view.RestartGrant)
+	m.handleRestartOrder(view.RestartOrder)
 
 	runsElsewhere := view.NotOwner && m.cfg.Policy.RunOn != cluster.RunOnEveryNode
-	switch {
-	case view.NewRound:
-		m.failure.restarts = nil
-		m.clearFailureIfStopped()
-	case runsElsewhere:
+	if runsElsewhere {
 		m.manualStopOverridden = m.observed.status.ManualStop
 		m.clearFailureIfStopped()
 	}
@@ -133,6 +130,8 @@ func (m *Machine) handleView(view ClusterView) {
 	// The requests that the first view counts may be older than a manual stop, so they do not override it.
 	if m.hasView && m.onlineRequests != view.OnlineRequests {
 		m.manualStopOverridden = true
+		m.failure.restarts = nil
+		m.clearFailureIfStopped()
 	}
 	m.hasView = true
 	m.onlineRequests = view.OnlineRequests
@@ -145,6 +144,20 @@ func (m *Machine) handleView(view ClusterView) {
 	// A view arrives with every pass, so it also drives everything that depends on time alone.
 	if !m.NextHealthChange().IsZero() {
 		m.detectFailure()
+	}
+}
+
+// handleRestartOrder accepts a new order of the leader. Such a restart is no failure, and does not count toward
+// restart_threshold. The previous agent may already have carried out an order that is in the first view.
+func (m *Machine) handleRestartOrder(order uint64) {
+	if order == m.restartOrder {
+		return
+	}
+	m.restartOrder = order
+	m.restartOrdered = order != 0 && m.hasView
+	if m.restartOrdered {
+		m.manualStopOverridden = m.observed.status.ManualStop
+		m.clearFailureIfStopped()
 	}
 }
 

@@ -68,10 +68,6 @@ func (m *Machine) beginOperation(action Action) {
 		if isDeliberate := m.step.leased && !m.hasFailed() && m.failure.firstSymptom.IsZero(); isDeliberate {
 			m.needed = false
 		}
-		if m.errors.granted {
-			m.errors.granted = false
-			m.errors.restarts++
-		}
 	case ActFreeze:
 		// A freeze does not wait for an interrupted thaw, because the driver serializes the two.
 		m.callDriver(ActFreeze)

@@ -146,7 +146,7 @@ func (p *groupPlanner) isGroupOnline() bool {
 		if takenOffline || res.RestartAction == cluster.RestartNone {
 			continue
 		}
-		if snap := p.snapshots[res.Name]; snap.State != cluster.StateOnline || snap.Health == cluster.HealthHung {
+		if snap := p.snapshots[res.Name]; snap.State != cluster.StateOnline || snap.Health == cluster.HealthDead {
 			return false
 		}
 	}
@@ -202,7 +202,9 @@ func (p *groupPlanner) planWanted(res cluster.ResourcePolicy, snap Resource) {
 			p.stop(res, snap, catalog.New(catalog.ActionDependencyDown))
 			return
 		}
-		p.planUnhealthyRestart(res, snap)
+		if snap.RestartOrdered && snap.Ineligible == "" && !res.MonitorOnly && !p.isInMaintenance(res.Name) {
+			p.stop(res, snap, catalog.New(catalog.ActionRestartUnhealthy).With(snap.Detail)) // A later pass starts it again.
+		}
 	case cluster.StateFailed:
 		if !res.MonitorOnly && !p.isInMaintenance(res.Name) {
 			p.planRestart(res, snap)

@@ -12,18 +12,6 @@ import (
 // exceeds the pause that must have no effect (L4).
 const statusFailureTolerance = 12 * time.Second
 
-// hasStartFailed reports whether the service has not worked since its latest start, and is not merely still starting.
-func (m *Machine) hasStartFailed(snap *Resource) bool {
-	if !m.failure.awaitsFirstSuccess || m.failure.injected {
-		return false
-	}
-	if snap.Ineligible != "" { // The node reports this cause, and its end.
-		return false
-	}
-	failsProbes := snap.StartFailing || !snap.Unhealthy.IsZero()
-	return snap.State == cluster.StateFailed || failsProbes && !snap.Unproven
-}
-
 // reportReadiness adds the results of the readiness checks to the report.
 func (p *groupPlanner) reportReadiness(report *cluster.GroupReport) {
 	isComplete := true

@@ -31,7 +31,6 @@ type Reconciler struct {
 	waiting  []*Instance // configured, but not opened until a retiring instance has stopped
 
 	// These maps are keyed by group name.
-	rounds   map[string]uint64 // the group's retry round in the previous pass
 	released map[string]uint64 // the latest epoch that this process has released
 	tenures  map[string]Tenure
 	meters   map[string]*outageMeter // for the groups that this node owns
@@ -87,7 +86,6 @@ type Result struct {
 func NewReconciler(node string) *Reconciler {
 	return &Reconciler{
 		node:     node,
-		rounds:   map[string]uint64{},
 		released: map[string]uint64{},
 		tenures:  map[string]Tenure{},
 		meters:   map[string]*outageMeter{},
@@ -104,13 +102,12 @@ func (r *Reconciler) View(inst *Instance, st *cluster.State, stale bool) (Cluste
 	gs := st.Groups[group]
 	isOwner := gs.Owner == r.node
 	return ClusterView{
-		NewRound:       r.rounds[group] != gs.Round,
 		NotOwner:       !isOwner,
 		Unwanted:       !stale && (!isOwner || gs.IsResourceOffline(resource, r.node)),
 		OnlineRequests: gs.OnlineRequestCount(resource, r.node),
 		Proven:         gs.Proven[resource],
 		TestFailure:    gs.InjectedFailureOn(resource, r.node),
-		RestartGrant:   gs.RestartGrantFor(resource, r.node),
+		RestartOrder:   gs.RestartOrderFor(resource, r.node),
 	}, true
 }
 
@@ -120,10 +117,6 @@ func (r *Reconciler) Reconcile(in Input, now time.Time) Result {
 	result := r.replaceInstances(&in, now)
 	if result.Repeat {
 		return result
-	}
-	// order-free: the loop only fills a map.
-	for group, gs := range in.State.Groups {
-		r.rounds[group] = gs.Round
 	}
 	result.NewTenures = r.startTenures(&in, now)
 	result.Local = Local{

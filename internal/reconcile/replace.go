@@ -152,7 +152,7 @@ func (r *Reconciler) applyDeferredChanges(st *cluster.State, now time.Time, resu
 // may be on a node where the new settings do not work, and the outdated instance is then the only one that does.
 func mayReturn(gs cluster.GroupState, sinceLeft time.Duration) bool {
 	recentFailover := gs.Why.IsFailure() && sinceLeft < failoverSettleTime
-	return gs.Failed || gs.Retries > 0 || recentFailover
+	return gs.Recovery.Retries > 0 || recentFailover
 }
 
 // openWaiting activates the waiting instances that no retiring instance conflicts with.

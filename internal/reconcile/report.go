@@ -1,7 +1,6 @@
 package reconcile
 
 import (
-	"slices"
 	"time"
 
 	"hacluster/internal/catalog"
@@ -10,9 +9,6 @@ import (
 
 // RecentlyHeldPeriod is how long after its last use a virtual IP counts as free without duplicate address detection.
 const RecentlyHeldPeriod = time.Minute
-
-// slowStartThreshold is how long a service may take to start on the owner before a ready standby is preferred.
-const slowStartThreshold = time.Second
 
 // buildReport returns the group's report for the leader. It must run after the actions have been planned.
 func (p *groupPlanner) buildReport() cluster.GroupReport {
@@ -34,11 +30,13 @@ func (p *groupPlanner) buildReport() cluster.GroupReport {
 			report.Proven[res.Name] = snap.Proven
 		}
 		p.reportObstacles(&report, res, snap)
-		if p.owns && p.isWanted(res) {
-			p.reportFault(&report, res, snap)
-		}
 	}
-	report.Cause = p.commonFailureCause()
+	if p.owns {
+		report.Epoch = p.state.Epoch
+	}
+	if order := p.state.RestartOrder; order.Node == p.local.Node {
+		report.RestartOrder = order.Number
+	}
 	p.reportSteady(&report)
 	p.reportReadiness(&report)
 	return report
@@ -69,47 +67,28 @@ func (p *groupPlanner) isStandbyReady() bool {
 	return true
 }
 
-// commonFailureCause returns the cause that all failed resources of an owned group share, and otherwise CauseOther.
-func (p *groupPlanner) commonFailureCause() cluster.Cause {
-	var causes []cluster.Cause
-	for _, res := range p.group.Resources {
-		if snap := p.snapshots[res.Name]; snap.State == cluster.StateFailed && p.owns && p.isWanted(res) {
-			causes = append(causes, snap.Cause)
-		}
-	}
-	causes = slices.Compact(causes)
-	if len(causes) == 1 && (causes[0] == cluster.CauseIneligible || causes[0] == cluster.CauseTest) {
-		return causes[0]
-	}
-	return cluster.CauseOther
-}
-
 func (p *groupPlanner) resourceReport(res cluster.ResourcePolicy, snap Resource) cluster.ResourceReport {
 	report := cluster.ResourceReport{
 		State:           snap.State,
 		Health:          snap.Health,
 		Detail:          snap.Detail,
 		Finding:         snap.Finding,
-		WrongResponse:   snap.WrongResponse,
-		Unproven:        snap.Unproven,
-		Recovering:      snap.Recovering,
-		StartFailing:    snap.StartFailing,
-		NeverWorked:     snap.NeverWorked,
-		RestartDue:      p.isRestartDue(res, snap),
-		StartFailed:     snap.StartFailed,
+		Symptom:         snap.Symptom,
+		FailedProbes:    snap.FailedProbes,
+		SuspectProbes:   snap.SuspectProbes,
+		HasWorked:       snap.HasWorked,
 		StoppedManually: snap.StoppedManually,
 		Since:           snap.SinceWall,
 		Next:            p.nextActions[res.Name],
 		Restarts:        p.countRecentRestarts(res, snap),
 	}
 	switch snap.State {
-	case cluster.StateFailed:
-		report.RestartSuppressed = p.isWanted(res) && p.isInMaintenance(res.Name)
-		report.MayStillRun = !res.MonitorOnly && (snap.Running || snap.Action != "")
-	case cluster.StateOffline, cluster.StateInitializing:
-		if res.RunOn == cluster.RunOnEveryNode && p.isWanted(res) {
+	case cluster.StateFailed, cluster.StateOffline, cluster.StateInitializing:
+		if p.isWanted(res) {
 			report.Ineligible = snap.Ineligible
+			report.Restart = p.restartStatus(res, snap)
 		}
+		report.MayStillRun = snap.State == cluster.StateFailed && !res.MonitorOnly && (snap.Running || snap.Action != "")
 	}
 	if p.isUnmanagedOnStandby(snap) {
 		report.Detail = catalog.Quote(snap.Unmanaged)
@@ -187,82 +166,28 @@ func (p *groupPlanner) reportSteady(report *cluster.GroupReport) {
 	}
 }
 
-// reportFault puts the fault of a resource into the report, unless the report has one that is at least as severe. A
-// resource with restart_action none is ignored, because its failure does not affect the group.
-func (p *groupPlanner) reportFault(report *cluster.GroupReport, res cluster.ResourcePolicy, snap Resource) {
-	fault, reason := p.classifyFault(res, snap)
-	if fault == cluster.FaultNone || res.RestartAction == cluster.RestartNone {
-		return
+// restartStatus returns what this node does about a wanted resource that is not running. It schedules a pass for when
+// time alone changes that.
+func (p *groupPlanner) restartStatus(res cluster.ResourcePolicy, snap Resource) cluster.RestartStatus {
+	if snap.State != cluster.StateFailed {
+		if snap.Ineligible != "" && snap.State == cluster.StateOffline && snap.Action == "" {
+			return cluster.RestartIneligible
+		}
+		return ""
 	}
-	causesFailover := res.RestartAction != cluster.RestartOnly && res.FailsOverOn(fault)
-	if report.FaultyHotResource == "" && res.RunOn == cluster.RunOnEveryNode && causesFailover {
-		report.FaultyHotResource = res.Name
-	}
-	reported, ok := p.group.Resource(report.Resource)
-	if ok && p.severity(reported, report.Fault) >= p.severity(res, fault) {
-		return
-	}
-	report.Fault = fault
-	report.Resource = res.Name
-	evidence := catalog.New(catalog.ResourceFault, "resource", res.Name, "node", p.local.Node)
-	report.Evidence = []catalog.Message{evidence.With(reason).With(snap.Log...)}
-	if snap.Finding != "" {
-		report.Evidence = append(report.Evidence, catalog.New(catalog.HangFinding, "finding", snap.Finding))
-	}
-}
+	p.wakeWhenRestartExpires(res, snap)
 
-// classifyFault returns what is wrong with a wanted resource. It schedules a pass for when time alone changes that.
-func (p *groupPlanner) classifyFault(res cluster.ResourcePolicy, snap Resource) (fault cluster.Fault,
-	reason catalog.Message) {
-	failed := snap.State == cluster.StateFailed
-	idle := snap.State == cluster.StateOffline && snap.Action == ""
+	// A brief loss of an interface is no reason to start the service on another node.
+	graceEnd := snap.FailedAt.Add(res.RestartDelay)
 	switch {
-	case snap.Ineligible != "" && (failed || idle):
-		// A brief loss of an interface is no reason to start the service on another node.
-		if graceEnd := snap.FailedAt.Add(res.RestartDelay); failed && graceEnd.After(p.now) {
-			p.wakeAt(graceEnd)
-			return cluster.FaultFailing, catalog.Quote(snap.Ineligible)
-		}
-		return cluster.FaultIneligible, catalog.Quote(snap.Ineligible)
-	case failed:
-		p.wakeWhenRestartExpires(res, snap)
-		unkillable := res.RunOn == cluster.RunOnEveryNode && !snap.Blocked.IsZero()
-		if unkillable || p.countRecentRestarts(res, snap) >= res.RestartThreshold {
-			return cluster.FaultGivenUp, snap.Failure
-		}
-		return cluster.FaultFailing, snap.Failure
-	case !snap.Unhealthy.IsZero():
-		return cluster.FaultUnhealthy, snap.Unhealthy
-	case res.RunOn == cluster.RunOnEveryNode && snap.State == cluster.StateOnlinePending:
-		// A standby may be ready already. Wait briefly, because both nodes may have started at the same time.
-		slowAt := snap.Since.Add(slowStartThreshold)
-		if !slowAt.After(p.now) {
-			return cluster.FaultUnhealthy, catalog.New(catalog.StillStarting)
-		}
-		p.wakeAt(slowAt)
+	case p.isInMaintenance(res.Name):
+		return cluster.RestartSuppressed
+	case snap.Ineligible != "" && graceEnd.After(p.now):
+		p.wakeAt(graceEnd)
+	case snap.Ineligible != "":
+		return cluster.RestartIneligible
+	case !p.isRestartAllowed(res, snap):
+		return cluster.RestartExhausted
 	}
-	return cluster.FaultNone, catalog.Message{}
-}
-
-// faultsByUrgency lists the faults by how much they call for a failover, in ascending order.
-var faultsByUrgency = []cluster.Fault{
-	cluster.FaultNone, cluster.FaultUnhealthy, cluster.FaultFailing, cluster.FaultIneligible, cluster.FaultGivenUp,
-}
-
-// severity ranks a fault by its importance to the leader. Each criterion outweighs all of the following ones together.
-func (p *groupPlanner) severity(res cluster.ResourcePolicy, fault cluster.Fault) int {
-	score := 0
-	// The group has already failed, but the leader does not know yet that this resource was given up too.
-	if fault == cluster.FaultGivenUp && p.state.Failed && !slices.Contains(p.state.FailedResources, res.Name) {
-		score += 40
-	}
-	// The other resources are reported in FaultyHotResource anyway.
-	if res.RunOn == cluster.RunOnOwner {
-		score += 20
-	}
-	// The fault can move the group.
-	if res.RestartAction != cluster.RestartOnly && fault != cluster.FaultUnhealthy {
-		score += 10
-	}
-	return score + slices.Index(faultsByUrgency, fault)
+	return cluster.RestartPending
 }

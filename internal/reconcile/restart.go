@@ -68,7 +68,7 @@ func (p *groupPlanner) restartDelay(res cluster.ResourcePolicy, snap Resource) t
 }
 
 // isRestartAllowed reports whether the policy permits another restart on this node. If it does not, the leader moves
-// the group or starts a new retry round.
+// the group or orders a restart.
 func (p *groupPlanner) isRestartAllowed(res cluster.ResourcePolicy, snap Resource) bool {
 	if res.RestartAction == cluster.RestartNone {
 		return false

@@ -21,6 +21,8 @@ func (m *Machine) TakeSnapshot(now time.Time) Resource {
 		m.observed.mayHaveClients = true
 	}
 	m.probes.wasReady = snap.Ready
+	m.restartOrdered = m.restartOrdered && snap.State == cluster.StateOnline && len(snap.FailedProbes) > 0
+	snap.RestartOrdered = m.restartOrdered
 	return snap
 }
 
@@ -43,27 +45,23 @@ func (m *Machine) buildSnapshot(now time.Time) Resource {
 		FailedAt:        m.failure.at,
 		Restarts:        m.failure.restarts,
 		FirstSymptom:    m.failure.firstSymptom,
-		StartFailing:    m.isStartFailing(healthStatus, now),
-		RestartDueAt:    m.restartDueAt(healthStatus),
-		RestartGranted:  m.errors.granted,
-	}
-	if m.hasFailed() && m.failure.injected {
-		snap.Cause = cluster.CauseTest
+		HasWorked:       !m.failure.awaitsFirstSuccess,
 	}
 	// A resource is not started before its status is known, so its group must not move here. The exception is a
 	// resource with dependencies: one of them may be the disk that holds its status script.
 	if m.observed.queryError != "" && snap.State == cluster.StateInitializing && m.cfg.Policy.DependsOn == nil {
 		snap.Ineligible = m.observed.queryError
 	}
-	m.addHealth(&snap, healthStatus, healthReason)
-	snap.StartFailed = m.hasStartFailed(&snap)
+	m.addHealth(&snap, healthStatus, now)
+	if m.hasFailed() && m.failure.injected {
+		snap.Symptom = cluster.SymptomInjected
+	}
 	if m.observed.keepsFailing {
 		snap.FailedCheck = catalog.New(catalog.CheckStatusFails, "error", m.observed.queryError)
 	}
 	snap.Detail = m.detail(&snap, healthStatus, healthReason)
-	snap.Log = m.logReferences(&snap)
-	if len(snap.Log) > 0 && !snap.Detail.IsZero() {
-		snap.Detail = snap.Detail.With(snap.Log...)
+	if !snap.Detail.IsZero() {
+		snap.Detail = snap.Detail.With(m.logReferences(&snap)...)
 	}
 	return snap
 }
@@ -99,17 +97,26 @@ func (m *Machine) state(healthStatus health.Status) cluster.ResourceState {
 }
 
 // addHealth fills in the fields of snap that the probes determine.
-func (m *Machine) addHealth(snap *Resource, status health.Status, reason string) {
+func (m *Machine) addHealth(snap *Resource, status health.Status, now time.Time) {
 	tracker := &m.probes.tracker
 	if m.observed.status.Running && m.hasProbes() && !m.isFrozen() {
-		snap.Health = string(status)
-		snap.WrongResponse = status == health.Unhealthy && tracker.IsDownWithErrors()
-		snap.Unproven = m.onlyUnprovenProbesFail(status)
-		snap.NeverWorked = tracker.HasNeverWorked()
-		snap.Recovering = (status == health.Unhealthy || status == health.Hung) && tracker.IsRecovering()
-	}
-	if snap.State == cluster.StateUnknown && tracker.HasFailedSinceStart() {
-		snap.Unhealthy = catalog.Quote(reason)
+		snap.FailedProbes, snap.SuspectProbes = tracker.FailedProbes()
+		switch {
+		case status == health.Unknown:
+			snap.Health = cluster.HealthUnknown
+		case status == health.Starting && !m.isStartFailing(status, now):
+			snap.Health = cluster.HealthStarting
+		case isPassing(status), status == health.Failing:
+			snap.Health = cluster.HealthHealthy
+		case m.onlyUnprovenProbesFail(status):
+			snap.Health, snap.Symptom = cluster.HealthImpaired, cluster.SymptomUnproven
+		case tracker.IsRecovering():
+			snap.Health, snap.Symptom = cluster.HealthImpaired, cluster.SymptomRecovering
+		case status == health.Hung, status == health.Dead:
+			snap.Health, snap.Symptom = cluster.HealthDead, cluster.SymptomHung
+		default:
+			snap.Health, snap.Symptom = cluster.HealthFailing, cluster.SymptomErrors
+		}
 	}
 	if snap.State != cluster.StateOnline {
 		return
@@ -119,16 +126,11 @@ func (m *Machine) addHealth(snap *Resource, status health.Status, reason string)
 	}
 	switch status {
 	case health.Healthy:
-		snap.Healthy = true
 		snap.Ready = true
 	case health.Unknown:
 		snap.Ready = m.probes.wasReady // While the probes cannot run, their last result is the best guess.
 	case health.Degraded, health.Failing:
 		snap.Ready = tracker.AllProbesHavePassed()
-	case health.Unhealthy, health.Hung:
-		if !tracker.IsRecovering() {
-			snap.Unhealthy = describeHealth(status, reason)
-		}
 	}
 }
 
@@ -144,7 +146,7 @@ func (m *Machine) detail(snap *Resource, healthStatus health.Status, healthReaso
 		return catalog.New(catalog.ManuallyStopped, "resource", m.cfg.Policy.Name, "obstacle", st.Ineligible,
 			"command", m.cfg.StartCommand)
 	case snap.Health != "" && healthStatus != health.Healthy && !m.hasFailed():
-		if snap.StartFailing && healthStatus == health.Starting {
+		if snap.Health.IsDown() && healthStatus == health.Starting {
 			healthReason = m.probes.tracker.AwaitedProbes()
 		}
 		if st.Problem != "" {
@@ -163,7 +165,7 @@ func (m *Machine) detail(snap *Resource, healthStatus health.Status, healthReaso
 func (m *Machine) logReferences(snap *Resource) []catalog.Message {
 	failed := snap.State == cluster.StateFailed
 	var references []catalog.Message
-	if m.cfg.LogHint != "" && (failed || !snap.Unhealthy.IsZero()) {
+	if m.cfg.LogHint != "" && (failed || snap.Health.IsDown()) {
 		references = append(references, catalog.New(catalog.LogLocation, "location", m.cfg.LogHint))
 	}
 	if failed && m.failure.logLines != "" {

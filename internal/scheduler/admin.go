@@ -43,14 +43,10 @@ func PlanMove(p cluster.Policy, s cluster.State, v View, now time.Time, group, t
 		return cluster.Proposal{}, &Refusal{Why: catalog.New(catalog.MoveInProgress, "group", g.Name,
 			"owner", gs.Owner).With(gs.Why.Message)}
 	}
-	why := catalog.New(catalog.NodeIsOwner, "node", gs.Owner)
+	best, rejected := pl.pickOwner(g, Doubtful, gs.Owner, catalog.New(catalog.NodeIsOwner, "node", gs.Owner))
+	to = cmp.Or(to, best.Node)
 	if to == "" {
-		var rejected []cluster.Rejected
-		to, rejected = pl.pickOwner(g, gs.Owner, why)
-		if to == "" {
-			return cluster.Proposal{}, &Refusal{Why: catalog.New(catalog.MoveNoTarget,
-				"group", g.Name).With(noOtherNode(rejected))}
-		}
+		return cluster.Proposal{}, &Refusal{Why: catalog.New(catalog.MoveNoTarget, "group", g.Name).With(noOtherNode(rejected))}
 	}
 	if to == gs.Owner {
 		return cluster.Proposal{}, nil
@@ -58,15 +54,15 @@ func PlanMove(p cluster.Policy, s cluster.State, v View, now time.Time, group, t
 	if v.Nodes[gs.Owner].Report.DiskFailing {
 		return cluster.Proposal{}, newRefusal(catalog.MoveOwnerDiskFailing, "node", gs.Owner, "group", g.Name)
 	}
-	if refusal := pl.checkMoveTarget(g, to); refusal != nil {
-		return cluster.Proposal{}, refusal
+	target := pl.suitability(&g, to)
+	if target.Level < Doubtful {
+		return cluster.Proposal{}, &Refusal{Why: catalog.New(catalog.MoveBadTarget, "group", g.Name, "to", to).With(target.Why)}
 	}
-	_, rejected := pl.pickOwner(g, gs.Owner, why)
 	reason := cluster.Reason{Rule: cluster.RuleMove,
 		Message:  catalog.New(catalog.MoveRequested, "group", g.Name, "to", to),
 		Rejected: rejected}
 	c := cluster.Proposal{
-		Command: cluster.Release{Group: group, Epoch: gs.Epoch, To: to, Plan: &cluster.Plan{}},
+		Command: cluster.Release{Group: group, Epoch: gs.Epoch, To: to, Plan: &cluster.Plan{}, Trial: pl.snap.planTrial(&g, gs)},
 		At:      v.Wall,
 		By:      v.Self,
 		Reason:  reason,
@@ -74,7 +70,7 @@ func PlanMove(p cluster.Policy, s cluster.State, v View, now time.Time, group, t
 	if gs.Phase == cluster.PhaseUnowned {
 		c.Command = cluster.Assign{Group: group, Epoch: gs.Epoch, To: to, Plan: &cluster.Plan{}}
 	}
-	if why := pl.snap.switchoverWaitReason(g, gs, to); !why.IsZero() {
+	if why := pl.snap.switchoverWaitReason(g, gs, target); !why.IsZero() {
 		return c, &Refusal{Why: catalog.New(catalog.MoveTargetNotReady, "group", g.Name, "to", to).With(why),
 			StandbyNotReady: true}
 	}
@@ -94,18 +90,6 @@ func PlanKill(s cluster.State, group, to string) (cluster.Proposal, bool) {
 		Reason: cluster.Reason{Rule: cluster.RuleEscalation,
 			Message: catalog.New(catalog.KillRequested, "group", group, "owner", gs.Owner)},
 	}, true
-}
-
-// checkMoveTarget returns a refusal if the node is not eligible for the group.
-func (pl *placer) checkMoveTarget(g cluster.GroupPolicy, to string) *Refusal {
-	why := pl.ineligibleReason(to, g)
-	if pl.snap.View.Fenced[to].Running {
-		why = catalog.New(catalog.NodeIsBeingFenced, "node", to)
-	}
-	if why.IsZero() {
-		return nil
-	}
-	return &Refusal{Why: catalog.New(catalog.MoveBadTarget, "group", g.Name, "to", to).With(why)}
 }
 
 // PreviewNodeCommand describes what would happen after a command that changes a node, such as a drain. It

@@ -22,7 +22,7 @@ type Decision struct {
 	Commands []cluster.Proposal
 	Wake     time.Time // when to decide again, on the boot-time clock; zero if only after a change
 	Notes    []Note
-	Timers   map[string]AvailabilityTimer // by group; the next decision gets them in View.Timers
+	Timers   map[Timer]time.Time // when each began; the next decision gets them in View.Timers
 
 	Fences []FenceRequest  // at most one node to fence now
 	Yield  catalog.Message // if not zero, why the leader must step down so that it can be fenced
@@ -45,6 +45,7 @@ type decider struct {
 
 	decided     map[string]bool                // groups for which a command was proposed or suppressed
 	omitted     []omission                     // actions that could not be taken, for the event log
+	records     []cluster.RecordRecovery       // proposed after the urgent commands
 	groupByName map[string]cluster.GroupPolicy // built on first use by groupPolicy
 
 	fenceReasons map[string]catalog.Message // by group, why its owner must be fenced
@@ -78,7 +79,6 @@ func Decide(p cluster.Policy, s cluster.State, v View, now time.Time) Decision {
 			d.assignUnowned(g, gs)
 		case cluster.PhaseOwned:
 			d.decideOwned(g, gs)
-			d.restartUnhealthy(g, gs)
 		case cluster.PhaseReleasing:
 			d.decideReleasing(g, gs)
 		}
@@ -95,7 +95,9 @@ func Decide(p cluster.Policy, s cluster.State, v View, now time.Time) Decision {
 	}
 	d.trackIncidents(groups)
 	d.recordProvenProbes(groups)
-	d.recordRuns(groups)
+	for _, record := range d.records {
+		d.propose(cluster.Proposal{Command: record})
+	}
 	d.expireMaintenance()
 	d.advanceRollingRun()
 	d.recordBlockedStops(groups)
@@ -132,9 +134,9 @@ func (d *decider) propose(c cluster.Proposal) (proposed bool) {
 
 // proposePlacement proposes a change of owner and, unless that is suppressed, takes it into account for the
 // groups that are decided later.
-func (d *decider) proposePlacement(g cluster.GroupPolicy, c cluster.Proposal) {
-	if proposed := d.propose(c); !proposed {
-		return
+func (d *decider) proposePlacement(g cluster.GroupPolicy, c cluster.Proposal) (proposed bool) {
+	if proposed = d.propose(c); !proposed {
+		return false
 	}
 	if c.Kind() == cluster.CmdRelease {
 		d.placer.vacate(d.snap.State.Groups[g.Name].Owner, g)
@@ -142,6 +144,7 @@ func (d *decider) proposePlacement(g cluster.GroupPolicy, c cluster.Proposal) {
 	if c.Node() != "" {
 		d.placer.countPlacement(c.Node(), g)
 	}
+	return true
 }
 
 // note adds an explanation about a group to Decision.Notes, which the status displays.
@@ -187,26 +190,16 @@ func (d *decider) decideOwned(g cluster.GroupPolicy, gs cluster.GroupState) {
 		return
 	}
 	r := d.snap.Report(gs.Owner, g.Name)
-	if handled := d.verifyDrainedGroup(g, gs, r); handled {
-		return
-	}
 	if moved := d.switchOverAfterManualStop(g, gs, r); moved {
 		return
 	}
-	switch {
-	case r.Fault != cluster.FaultNone:
-		d.triggerResource = r.Resource
-		d.handleFault(g, gs, r)
-		d.triggerResource = ""
-	case gs.Failed || gs.Retries > 0:
-		d.checkRecovery(g, gs, r)
-	case r.StaleConfig:
-		d.switchOverForNewConfig(g, gs)
-	case gs.LastResort == nil: // A failback waits for the result of a last-resort attempt.
-		d.failBack(g, gs)
+	if isSettled := d.recoverGroup(&g, gs); !isSettled {
+		return
 	}
-	if !d.decided[g.Name] {
-		d.decideLastResort(g, gs)
+	if r.StaleConfig {
+		d.switchOverForNewConfig(g, gs)
+	} else {
+		d.failBack(g, gs)
 	}
 }
 

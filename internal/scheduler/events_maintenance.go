@@ -19,7 +19,7 @@ func (rec *eventRecorder) recordSuppressedActions(groups []cluster.GroupPolicy, 
 	for _, g := range groups {
 		for _, m := range members {
 			for _, res := range g.Resources {
-				if rr := m.reports[g.Name].Resources[res.Name]; rr.RestartSuppressed {
+				if rr := m.reports[g.Name].Resources[res.Name]; rr.Restart == cluster.RestartSuppressed {
 					rec.recordSuppressedAction(omission{
 						Group:       g.Name,
 						Maintenance: rec.snap.State.Maintenance.Covering(g.Name, res.Name, m.name),

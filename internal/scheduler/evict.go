@@ -18,10 +18,11 @@ func (d *decider) evictIfRequired(g cluster.GroupPolicy, gs cluster.GroupState) 
 	case g.IsPossibleOwner(gs.Owner):
 		return false
 	}
-	to, rejected := d.placer.pickOwner(g, gs.Owner, catalog.New(catalog.NodeIsOwner, "node", gs.Owner))
+	target, rejected := d.placer.pickOwner(g, Doubtful, gs.Owner, catalog.New(catalog.NodeIsOwner, "node", gs.Owner))
+	to := target.Node
 	why := noOtherNode(rejected)
 	if to != "" {
-		why = d.snap.switchoverWaitReason(g, gs, to)
+		why = d.snap.switchoverWaitReason(g, gs, target)
 	}
 	if !why.IsZero() {
 		d.note(g, catalog.New(catalog.WaitImpossibleOwner, "group", g.Name, "owner", gs.Owner).With(why))
@@ -36,12 +37,13 @@ func (d *decider) evictIfRequired(g cluster.GroupPolicy, gs cluster.GroupState) 
 // is forced, the group stays until another node is eligible and ready.
 func (d *decider) moveOffDrainedNode(g cluster.GroupPolicy, gs cluster.GroupState) bool {
 	node := d.snap.State.Nodes[gs.Owner]
-	to, rejected := d.placer.pickOwner(g, gs.Owner, catalog.New(catalog.NodeIsOwner, "node", gs.Owner))
+	target, rejected := d.placer.pickOwner(g, Doubtful, gs.Owner, catalog.New(catalog.NodeIsOwner, "node", gs.Owner))
+	to := target.Node
 	// An eligible target that the administrator has named overrides the ranking.
 	isRequestedTarget := func(r cluster.Rejected) bool { return r.Node == node.DrainTo && !r.Ineligible }
 	if i := slices.IndexFunc(rejected, isRequestedTarget); i >= 0 {
 		rejected[i] = cluster.Rejected{Node: to, Why: catalog.New(catalog.RankNotDrainTarget, "best", node.DrainTo)}
-		to = node.DrainTo
+		to, target = node.DrainTo, d.placer.suitability(&g, node.DrainTo)
 	}
 	if !node.DrainForce {
 		if to == "" {
@@ -50,15 +52,17 @@ func (d *decider) moveOffDrainedNode(g cluster.GroupPolicy, gs cluster.GroupStat
 			return false
 		}
 		// Wait even if the owner's service is down, because it may recover before the target is ready.
-		if why := d.snap.notReadyReason(g, gs, to); !why.IsZero() {
-			d.note(g, catalog.New(catalog.WaitDrainStandby, "group", g.Name, "owner", gs.Owner).With(why))
+		if target.Level < NoWorse {
+			d.note(g, catalog.New(catalog.WaitDrainStandby, "group", g.Name, "owner", gs.Owner).With(target.Why))
 			return false
 		}
 	}
-	works := cluster.AssessNode(g, gs, gs.Owner, d.snap.Report(gs.Owner, g.Name)).Availability.IsAvailable()
-	reversible := works && !node.DrainForce && !g.RunsEverywhere()
+	release := cluster.Release{Group: g.Name, Epoch: gs.Epoch, To: to}
+	if !node.DrainForce {
+		release.Trial = d.snap.planTrial(&g, gs)
+	}
 	c := cluster.Proposal{
-		Command: cluster.Release{Group: g.Name, Epoch: gs.Epoch, To: to, Reversible: reversible},
+		Command: release,
 		Reason: cluster.Reason{Rule: cluster.RuleDrain,
 			Message: catalog.New(catalog.MoveOffDrainedNode, "owner", gs.Owner), Rejected: rejected},
 	}
@@ -70,12 +74,13 @@ func (d *decider) moveOffDrainedNode(g cluster.GroupPolicy, gs cluster.GroupStat
 // moveOffStoppingNode releases a group whose owner's agent is stopping, and reports whether it did. As long
 // as that agent is willing to wait, the group stays until another node is ready.
 func (d *decider) moveOffStoppingNode(g cluster.GroupPolicy, gs cluster.GroupState) bool {
-	to, rejected := d.placer.pickOwnerAllowingDrained(g, gs.Owner, catalog.New(catalog.NodeIsOwner, "node", gs.Owner))
+	target, rejected := d.placer.pickOwner(g, Reserved, gs.Owner, catalog.New(catalog.NodeIsOwner, "node", gs.Owner))
+	to := target.Node
 	if d.snap.View.Nodes[gs.Owner].Report.WaitsForStandby {
 		var why catalog.Message
-		if to != "" {
-			why = d.snap.notReadyReason(g, gs, to)
-		} else if d.snap.IsServing(g, gs) && d.snap.mayGetAnotherOwner(g, gs.Owner) {
+		if target.Level == Doubtful {
+			why = target.Why
+		} else if to == "" && d.snap.IsServing(g, gs) && d.snap.mayGetAnotherOwner(g, gs.Owner) {
 			why = noOtherNode(rejected)
 		}
 		if !why.IsZero() {
@@ -85,7 +90,7 @@ func (d *decider) moveOffStoppingNode(g cluster.GroupPolicy, gs cluster.GroupSta
 	}
 	why := cluster.Reason{Rule: cluster.RuleNodeLeaving, Rejected: rejected,
 		Message: catalog.New(catalog.NodeIsStopping, "node", gs.Owner)}
-	if to != "" && g.HasHotStandby() && !d.snap.isReadyStandby(to, g) {
+	if to != "" && !target.hot.works {
 		why.Cause = cluster.CauseStranded
 	}
 	d.proposeRelease(g, gs, to, why)
@@ -100,8 +105,9 @@ func (d *decider) switchOverAfterManualStop(g cluster.GroupPolicy, gs cluster.Gr
 		return false
 	}
 	stop := describeManualStop(gs.Owner, r)
-	to, rejected := d.placer.pickOwnerAllowingDrained(g, gs.Owner, stop)
-	if to == "" || !d.snap.isReadyStandby(to, g) {
+	target, rejected := d.placer.pickOwner(g, Reserved, gs.Owner, stop)
+	to := target.Node
+	if !g.HasHotStandby() || !target.hot.works || target.isUnreachable {
 		d.note(g, catalog.New(catalog.WaitManualStop, "group", g.Name).With(stop))
 		return false
 	}

@@ -9,7 +9,7 @@ import (
 
 // failBack moves a group to a more preferred owner if auto_failback allows it.
 func (d *decider) failBack(g cluster.GroupPolicy, gs cluster.GroupState) {
-	if !g.AutoFailback || d.snap.isPinned(gs) {
+	if !g.AutoFailback || d.snap.isPinned(gs) || gs.Recovery.Guesses > 0 {
 		return
 	}
 	if gs.Plan != nil && !gs.Plan.At.After(d.snap.View.Wall) {
@@ -17,7 +17,7 @@ func (d *decider) failBack(g cluster.GroupPolicy, gs cluster.GroupState) {
 	}
 	morePreferred := g.PreferredOwners[:preferenceIndex(&g, gs.Owner)]
 	for _, node := range morePreferred {
-		if !d.placer.ineligibleReason(node, g).IsZero() || !d.placer.isFailbackTarget(node, gs.Owner, &g) {
+		if !d.placer.isFailbackTarget(node, gs.Owner, &g) {
 			continue
 		}
 		if gs.MovedManually && gs.PinnedUntil.IsZero() {
@@ -30,8 +30,11 @@ func (d *decider) failBack(g cluster.GroupPolicy, gs cluster.GroupState) {
 				"to_hour", g.FailbackTo))
 			return
 		}
-		d.proposeRelease(g, gs, node, cluster.Reason{Rule: cluster.RuleFailback,
-			Message: catalog.New(catalog.MoveBack, "group", g.Name, "owner", gs.Owner, "to", node)})
+		d.proposePlacement(g, cluster.Proposal{
+			Command: cluster.Release{Group: g.Name, Epoch: gs.Epoch, To: node, Trial: d.snap.planTrial(&g, gs)},
+			Reason: cluster.Reason{Rule: cluster.RuleFailback,
+				Message: catalog.New(catalog.MoveBack, "group", g.Name, "owner", gs.Owner, "to", node)},
+		})
 		return
 	}
 }
@@ -39,7 +42,7 @@ func (d *decider) failBack(g cluster.GroupPolicy, gs cluster.GroupState) {
 // isFailbackTarget reports whether a node is fully ready for the group and no worse a choice than the current
 // owner.
 func (pl *placer) isFailbackTarget(node, owner string, g *cluster.GroupPolicy) bool {
-	target := pl.rankCandidate(pl.candidateByName[node], g)
+	target := pl.suitability(g, node)
 	current := pl.rankCandidate(pl.candidateByName[owner], g)
 	if target.inMaintenance && !current.inMaintenance {
 		return false
@@ -47,10 +50,8 @@ func (pl *placer) isFailbackTarget(node, owner string, g *cluster.GroupPolicy) b
 	if target.antiAffinityConflict && !current.antiAffinityConflict {
 		return false
 	}
-	ready := target.readiness == standbyReady && !target.initializing
-	reliable := !target.failsCheck && !target.quarantined && target.lastFailure == 0
-	upToDate := !pl.snap.Report(node, g.Name).StaleConfig && !pl.snap.hasOldConfig(node)
-	return ready && reliable && upToDate
+	reliable := !target.quarantined && target.lastFailure == 0
+	return target.IsReady() && reliable && !target.initializing && !pl.snap.hasOldConfig(node)
 }
 
 // isInWindow reports whether hour is in [from, to), which may span midnight. A negative bound or equal bounds

@@ -45,12 +45,12 @@ func describeResource(resource, node string, r cluster.ResourceReport) catalog.M
 		return catalog.New(catalog.CauseLeaseExpired, "node", node)
 	case r.State == cluster.StateFailed:
 		code = catalog.CauseResourceFailed
-	case r.Health == cluster.HealthHung:
+	case r.Symptom == cluster.SymptomHung:
 		code = catalog.CauseResourceHung
-	case r.WrongResponse || r.StartFailing:
-		code = catalog.CauseResourceErrors
-	case r.Health == cluster.HealthUnhealthy:
+	case r.Symptom == cluster.SymptomSlow:
 		code = catalog.CauseResourceSlow
+	case r.Health == cluster.HealthImpaired, r.Health.IsDown():
+		code = catalog.CauseResourceErrors
 	case r.Ineligible != "":
 		return catalog.New(catalog.CauseCannotStart, "resource", resource, "node", node).With(catalog.Quote(r.Ineligible))
 	}
@@ -62,7 +62,11 @@ func describeResource(resource, node string, r cluster.ResourceReport) catalog.M
 func (ins *inspector) resourceCause(g *cluster.GroupPolicy, node, resource string) catalog.Message {
 	r := ins.snap.Report(node, g.Name).Resources[resource]
 	cause := describeResource(resource, node, r)
-	if r.Health != cluster.HealthHung && r.Health != cluster.HealthUnhealthy {
+	dependency := ins.snap.describeDependencies(g, ins.snap.State.Groups[g.Name].Recovery)
+	if !dependency.IsZero() && (r.Symptom == cluster.SymptomErrors || r.Symptom == cluster.SymptomNotDeployed) {
+		return dependency
+	}
+	if len(r.FailedProbes) == 0 {
 		return cause
 	}
 	for _, other := range ins.members {
@@ -98,7 +102,7 @@ func (ins *inspector) inspectOwner(g *cluster.GroupPolicy, gs cluster.GroupState
 		optionalDown := resourceKey(catalog.OptionalResourceDown, g.Name, res.Name, gs.Owner)
 		var f incident.Finding
 		switch {
-		case r.Unproven && r.Health == cluster.HealthUnhealthy:
+		case r.Symptom == cluster.SymptomUnproven:
 			cause := catalog.New(catalog.CauseProbeNeverPassed).With(r.Detail)
 			f = newFinding(resourceKey(catalog.ProbeNeverPassed, g.Name, res.Name, gs.Owner), cause)
 		case g.IsOptional(res) && availability == cluster.Down:
@@ -106,7 +110,7 @@ func (ins *inspector) inspectOwner(g *cluster.GroupPolicy, gs cluster.GroupState
 		case g.IsOptional(res) && !availability.IsAvailable():
 			ins.keep(optionalDown)
 			continue
-		case !g.IsOptional(res) && availability == cluster.Impaired && a.Availability == cluster.Impaired && !r.Recovering:
+		case !g.IsOptional(res) && availability == cluster.Impaired && a.Availability == cluster.Impaired && r.Symptom != cluster.SymptomRecovering:
 			f = newFinding(impaired, ins.resourceCause(g, gs.Owner, res.Name), "owner", gs.Owner)
 			f.Muted = ins.isOutageExpected(g, gs, res.Name)
 		default:
@@ -292,8 +296,7 @@ func (ins *inspector) failedStandbyResource(g *cluster.GroupPolicy, gs cluster.G
 		if rr.StoppedManually || rr.Ineligible != "" {
 			failed = ins.hasPassed(rr.Since, absenceAlertDelay) // The service may be stopped or masked for a patch.
 		} else {
-			availability := rr.Assess()
-			failed = availability == cluster.Down || availability == cluster.Impaired
+			failed = rr.Assess() == cluster.Down || rr.Assess() == cluster.Impaired && (len(rr.FailedProbes) > 0 || !r.Ready)
 		}
 		if failed {
 			return res.Name, describeResource(res.Name, node, rr)
@@ -303,7 +306,7 @@ func (ins *inspector) failedStandbyResource(g *cluster.GroupPolicy, gs cluster.G
 		obstacle := r.Ineligible
 		return obstacle.Resource, catalog.New(catalog.CauseCannotStart, "resource", obstacle.Resource, "node", node).With(obstacle.Why)
 	}
-	if resource, why := ins.snap.failedResourceCheck(g, node); !why.IsZero() {
+	if resource, why := ins.snap.failedCheck(g, node); !why.IsZero() {
 		return resource, why
 	}
 	if why := ins.snap.unreachableStandbyReason(g, node); !why.IsZero() {
@@ -332,10 +335,7 @@ func (ins *inspector) inspectRedundancy(g *cluster.GroupPolicy, gs cluster.Group
 			ins.keep(key) // The node is either paused briefly or about to be reported as down.
 			continue
 		}
-		r, why := ins.placer.rankTarget(c, g)
-		if why.IsZero() {
-			why = ins.placer.describeUnready(r, g)
-		}
+		why := ins.placer.suitability(g, c.name).Why
 		if why.IsZero() {
 			delete(ins.unobserved, key)
 			return

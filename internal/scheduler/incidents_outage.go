@@ -168,9 +168,6 @@ func (ins *inspector) currentDowntime(g *cluster.GroupPolicy, gs cluster.GroupSt
 	case a.AwaitsAnnounce && a.Availability == cluster.Down: // However the outage began, the command now prolongs it.
 	case ongoing != nil && (a.Availability == cluster.Starting || ongoing.LeaseExpired):
 		current.cause = ins.outageCause(gs, *ongoing)
-	case current.cause.Code == catalog.CauseResourceNotRunning && gs.Failed:
-		// The resource was stopped because the group has failed, so it is not the cause.
-		current.cause = firstMessage(gs.Why.Message, current.cause)
 	}
 	switch {
 	//safeguard:outage-while-starting
@@ -206,7 +203,7 @@ func (ins *inspector) downtimeWithoutOwner(g *cluster.GroupPolicy, gs cluster.Gr
 	if gs.LastOwner == "" || lastOwnerExists && !hasReachableStandby {
 		current.notBefore = gs.Since.Add(absenceAlertDelay)
 	}
-	return current, isStranded || continues || gs.Failed || gs.Why.IsUnplanned()
+	return current, isStranded || continues || gs.Why.IsUnplanned()
 }
 
 // downtimeOfSlowStop reports whether a switchover has waited too long for a service to stop.
@@ -235,9 +232,9 @@ func (ins *inspector) outageCause(gs cluster.GroupState, o cluster.Outage) catal
 		return describeResource(o.Resource, gs.Owner, o.Symptom)
 	case o.AtAgentStart:
 		return catalog.New(catalog.CauseOwnerRestarted, "node", gs.Owner)
-	case o.AfterMove && gs.IsOnTrial(), o.AfterMove && gs.Why.Cause == cluster.CauseLastResortReturn:
+	case o.AfterMove && (gs.Why.Cause == cluster.CauseFailing || gs.Why.Cause == cluster.CauseChanged):
 		// The evidence of the move is about the previous owner.
-		return catalog.New(catalog.CauseStartAfterLastResort, "node", gs.Owner, "previous", gs.LastOwner)
+		return catalog.New(catalog.CauseStartAfterAttempt, "node", gs.Owner, "previous", gs.LastOwner)
 	case gs.Why.IsUnplanned() && o.AfterMove:
 		return failoverCause(gs)
 	case o.AwaitsAnnounce:
@@ -273,7 +270,7 @@ func (ins *inspector) outageArgs(g *cluster.GroupPolicy, gs cluster.GroupState, 
 	if ins.snap.State.ConfigVersion > 1 && hasFailed && 0 <= sinceChange && sinceChange < configSuspicionPeriod {
 		configChanged = ins.snap.State.ConfigAt
 	}
-	return catalog.NewArgs("owner", owner, "starting", starting, "maintenance", maintenance, "retry_at", gs.RetryAt,
+	return catalog.NewArgs("owner", owner, "starting", starting, "maintenance", maintenance,
 		"config_changed", configChanged)
 }
 

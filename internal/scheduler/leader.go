@@ -21,10 +21,9 @@ type Leader struct {
 	caughtUpAt     time.Time // when the barrier completed; zero while decisions are not allowed
 	barrierPending bool      // a barrier was requested and has not completed
 	fences         fenceTracker
-	fenceWaits     map[string]time.Time          // see Decision.FenceWaits
-	lastYield      time.Time                     // the last attempt to transfer leadership
-	timers         map[string]AvailabilityTimer  // see Decision.Timers
-	sharedFailures map[ResourceKey]SharedFailure // replaced, never modified, because views share the map
+	fenceWaits     map[string]time.Time // see Decision.FenceWaits
+	lastYield      time.Time            // the last attempt to transfer leadership
+	timers         map[Timer]time.Time  // see Decision.Timers
 }
 
 // minYieldInterval is the minimum time between two attempts to transfer leadership.
@@ -140,7 +139,6 @@ func (l *Leader) Step(e Event, now time.Time) (out Effects) {
 		if e.Term != l.term {
 			l.reset()
 			l.term = e.Term
-			l.sharedFailures = nil
 		}
 		out.Barrier = l.term != 0 && l.caughtUpAt.IsZero() && !l.barrierPending
 		l.barrierPending = l.barrierPending || out.Barrier
@@ -187,7 +185,7 @@ func (l *Leader) reset() {
 // View builds the input of Decide from this node's observations.
 func (l *Leader) View(st cluster.State, obs Observations, now time.Time) View {
 	v := View{Self: l.self, Term: l.term, LeaderSince: l.caughtUpAt, Wall: obs.Wall, Cleared: obs.Cleared,
-		GraceUntil: obs.GraceUntil, Conditions: obs.Conditions, Timers: l.timers, SharedFailures: l.sharedFailures,
+		GraceUntil: obs.GraceUntil, Conditions: obs.Conditions, Timers: l.timers,
 		Nodes: make(map[string]Node, len(obs.Nodes)), Expired: map[string][]string{}, ShuttingDown: map[string]bool{}}
 	for _, node := range slices.Sorted(maps.Keys(obs.Nodes)) {
 		h := obs.Nodes[node]
@@ -212,8 +210,6 @@ func (l *Leader) View(st cluster.State, obs Observations, now time.Time) View {
 
 func (l *Leader) decide(e Evaluate, now time.Time) (out Effects) {
 	view := l.View(e.State, e.Observations, now)
-	l.sharedFailures = newSnapshot(e.State.Policy, e.State, view, now).trackSharedFailures()
-	view.SharedFailures = l.sharedFailures
 	d := Decide(e.State.Policy, e.State, view, now)
 	l.timers, l.fenceWaits = d.Timers, d.FenceWaits
 	for i := range d.Commands {

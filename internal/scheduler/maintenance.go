@@ -22,9 +22,6 @@ func (d *decider) suppressingMaintenance(c cluster.Proposal) *cluster.Maintenanc
 // noteSuppressed records the move that would have happened without maintenance mode.
 func (d *decider) noteSuppressed(c cluster.Proposal, m *cluster.Maintenance) {
 	d.decided[c.Group()] = true
-	if c.Kind() == cluster.CmdGroupFailed || c.Kind() == cluster.CmdRetry {
-		return
-	}
 	gs := d.snap.State.Groups[c.Group()]
 	why := catalog.New(catalog.WaitMaintenance, "scope", m.Scope).With(c.Reason.Message)
 	d.note(cluster.GroupPolicy{Name: c.Group()}, why)
@@ -50,8 +47,8 @@ func isExemptFromMaintenance(c cluster.Proposal, gs cluster.GroupState) bool {
 		return gs.Why.Rule == cluster.RuleOnline
 	case cluster.CmdTakeover: // No work can be in progress on a fenced node.
 		return gs.Offline || gs.Phase == cluster.PhaseReleasing || c.Reason.Rule == cluster.RuleFenced
-	case cluster.CmdGroupFailed, cluster.CmdRetry:
-		return false
+	case cluster.CmdRestart: // The planner has checked the maintenance mode of a standby.
+		return c.Node() != gs.Owner
 	}
 	return true
 }

@@ -50,7 +50,7 @@ func describeManualStop(node string, r cluster.GroupReport) catalog.Message {
 // describeState returns the health status of a resource that is online or starting, and otherwise its state.
 func describeState(r cluster.ResourceReport) string {
 	if r.Health != "" && (r.State == cluster.StateOnline || r.Health == cluster.HealthStarting) {
-		return r.Health
+		return string(r.Health)
 	}
 	return string(cmp.Or(r.State, cluster.StateUnknown))
 }
@@ -59,6 +59,9 @@ func describeState(r cluster.ResourceReport) string {
 func describeNotReady(g cluster.GroupPolicy, node string, r cluster.GroupReport) catalog.Message {
 	for _, res := range g.Resources {
 		rr, reported := r.Resources[res.Name]
+		if res.RunOn == cluster.RunOnEveryNode && rr.Health == cluster.HealthHealthy && len(rr.SuspectProbes) > 0 {
+			return catalog.New(catalog.NodeFailsProbe, "node", node, "resource", res.Name).With(rr.Detail)
+		}
 		if reported && res.RunOn == cluster.RunOnEveryNode && !rr.IsHealthy() {
 			return catalog.New(catalog.NodeResourceNotReady, "node", node, "resource", res.Name,
 				"state", describeState(rr)).With(rr.Detail)

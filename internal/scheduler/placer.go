@@ -95,25 +95,6 @@ func (s *Snapshot) suspendedReason(node string) catalog.Message {
 	return catalog.Message{}
 }
 
-// ineligibleReason returns why a node cannot take the group now, or the zero Message if it can.
-func (pl *placer) ineligibleReason(node string, g cluster.GroupPolicy) catalog.Message {
-	c := pl.candidateByName[node]
-	if c == nil {
-		return catalog.New(catalog.NoSuchNode, "node", node)
-	}
-	return pl.candidateIneligibleReason(c, &g)
-}
-
-func (pl *placer) candidateIneligibleReason(c *candidate, g *cluster.GroupPolicy) catalog.Message {
-	switch {
-	case c.isWitness, !g.IsPossibleOwner(c.name):
-		return c.cannotOwnReason()
-	case c.isSuspended():
-		return c.suspended
-	}
-	return pl.currentObstacle(c, g)
-}
-
 // currentObstacle returns what in a node's current condition keeps it from taking the group, or the zero Message. It
 // ignores the configuration and whether the node is suspended.
 func (pl *placer) currentObstacle(c *candidate, g *cluster.GroupPolicy) catalog.Message {
@@ -140,6 +121,15 @@ func (pl *placer) currentObstacle(c *candidate, g *cluster.GroupPolicy) catalog.
 			"resource", r.Ineligible.Resource).With(r.Ineligible.Why)
 	}
 	return catalog.Message{}
+}
+
+// ownerHoldsVIPs reports whether all VIPs of the group are online on its owner. The conflict probes of other nodes are
+// then answered by the owner.
+func (s *Snapshot) ownerHoldsVIPs(g *cluster.GroupPolicy) bool {
+	report := s.Report(s.State.Groups[g.Name].Owner, g.Name)
+	return !slices.ContainsFunc(g.Resources, func(res cluster.ResourcePolicy) bool {
+		return res.Address && report.Resources[res.Name].State != cluster.StateOnline
+	})
 }
 
 // resourceKeptOffline returns the first required resource that an administrator has taken offline on a node, or "".
@@ -181,11 +171,9 @@ func (s *Snapshot) unavailableReason(node string) catalog.Message {
 	return catalog.Message{}
 }
 
-// rank orders the eligible owners of a group. Fields are compared in order, and the smaller value (or false) is
+// rank orders the nodes of the same Level. Fields are compared in order, and the smaller value (or false) is
 // better. The order is total, so every leader makes the same choice from the same view.
 type rank struct {
-	readiness            readiness
-	failsCheck           bool  // see failedCheck
 	initializing         bool  // the node does not know the state of the group's resources yet
 	inMaintenance        bool  // a failed resource would not be restarted there
 	quarantined          bool  // the node was lost repeatedly
@@ -197,15 +185,8 @@ type rank struct {
 	node                 string
 }
 
-// isForbidden reports whether enforce_anti_affinity keeps the group off the node.
-func (a rank) isForbidden(g *cluster.GroupPolicy) bool {
-	return g.EnforceAntiAffinity && a.antiAffinityConflict
-}
-
 func (a rank) compare(b rank) int {
 	return cmp.Or(
-		cmp.Compare(a.readiness, b.readiness),
-		compareBool(a.failsCheck, b.failsCheck),
 		compareBool(a.initializing, b.initializing),
 		compareBool(a.inMaintenance, b.inMaintenance),
 		compareBool(a.quarantined, b.quarantined),
@@ -248,8 +229,6 @@ func isInitializing(g cluster.GroupPolicy, r cluster.GroupReport) bool {
 
 func (pl *placer) rankCandidate(c *candidate, g *cluster.GroupPolicy) rank {
 	r := rank{
-		readiness:     pl.snap.standbyReadiness(g, c.name),
-		failsCheck:    !pl.snap.failedCheck(g, c.name).IsZero(),
 		initializing:  isInitializing(*g, c.reports[g.Name]),
 		inMaintenance: pl.snap.State.Maintenance.Covering(g.Name, "", c.name) != nil,
 		quarantined:   pl.snap.State.Nodes[c.name].IsQuarantined(pl.snap.View.Wall),
@@ -259,7 +238,7 @@ func (pl *placer) rankCandidate(c *candidate, g *cluster.GroupPolicy) rank {
 		node:          c.name,
 	}
 	if pl.snap.hasFailedRecently(c.name, g) {
-		r.lastFailure = pl.snap.State.Groups[g.Name].FailedOn[c.name].UnixMilli()
+		r.lastFailure = pl.snap.State.Groups[g.Name].Recovery.Failures[c.name].At.UnixMilli()
 	}
 	for _, class := range g.AntiAffinity {
 		if slices.ContainsFunc(pl.antiAffinity[class][c.name], func(other string) bool { return other != g.Name }) {
@@ -269,53 +248,65 @@ func (pl *placer) rankCandidate(c *candidate, g *cluster.GroupPolicy) rank {
 	return r
 }
 
-// pickOwner returns the best eligible owner for a group, or "" if there is none. The node named by except is
-// not considered, for the reason exceptWhy. rejected lists every other node with the reason (E1).
-func (pl *placer) pickOwner(g cluster.GroupPolicy, except string, exceptWhy catalog.Message) (node string,
-	rejected []cluster.Rejected) {
-	var best rank
-	eligible := make([]rank, 0, len(pl.candidates))
-	rejected = make([]cluster.Rejected, 0, len(pl.candidates))
+// rankNodes returns the suitability of all nodes but one for a group, the best first. A reserved node whose service
+// works comes before any other node whose service does not.
+func (pl *placer) rankNodes(g *cluster.GroupPolicy, except string) []Suitability {
+	nodes := make([]Suitability, 0, len(pl.candidates))
 	for _, c := range pl.candidates {
-		why := pl.candidateIneligibleReason(c, &g)
-		if c.name == except {
-			why = exceptWhy
+		if c.name != except {
+			nodes = append(nodes, pl.suitability(g, c.name))
 		}
-		r := pl.rankCandidate(c, &g)
-		if why.IsZero() && r.isForbidden(&g) {
-			why = catalog.New(catalog.NodeAntiAffinity, "node", c.name)
-		}
-		if !why.IsZero() {
-			rejected = append(rejected, cluster.Rejected{Node: c.name, Why: why, Ineligible: c.name != except})
-			continue
-		}
-		if len(eligible) == 0 || r.compare(best) < 0 {
-			best = r
-		}
-		eligible = append(eligible, r)
 	}
-	rejected = appendOutranked(rejected, eligible, best)
-	if len(rejected) == 0 {
-		rejected = nil
-	}
-	return best.node, rejected
+	slices.SortFunc(nodes, func(a, b Suitability) int {
+		if a.Level == Impossible || b.Level == Impossible {
+			return cmp.Or(cmp.Compare(b.Level, a.Level), cmp.Compare(a.Node, b.Node))
+		}
+		return cmp.Or(
+			compareBool(a.isUnreachable || !a.hot.works, b.isUnreachable || !b.hot.works),
+			cmp.Compare(b.Level, a.Level),
+			compareBool(!a.hot.responds, !b.hot.responds),
+			a.compare(b.rank),
+		)
+	})
+	return nodes
 }
 
-// appendOutranked appends to rejected every eligible node except the best one, with the reason why it ranks lower.
-func appendOutranked(rejected []cluster.Rejected, eligible []rank, best rank) []cluster.Rejected {
+// pickOwner returns the best owner of at least a level for a group, or the zero Suitability. The node named by except is
+// not considered, for the reason exceptWhy. rejected lists every other node with the reason (E1).
+func (pl *placer) pickOwner(g cluster.GroupPolicy, lowest Level, except string, exceptWhy catalog.Message) (best Suitability,
+	rejected []cluster.Rejected) {
+	nodes := pl.rankNodes(&g, except)
+	if i := slices.IndexFunc(nodes, func(s Suitability) bool { return s.Level >= lowest }); i >= 0 {
+		best = nodes[i]
+	}
+	if except != "" {
+		rejected = []cluster.Rejected{{Node: except, Why: exceptWhy}}
+	}
+	return best, appendRejected(rejected, nodes, best.Node)
+}
+
+// appendRejected appends the ranked nodes other than the chosen one, each with the reason.
+func appendRejected(rejected []cluster.Rejected, nodes []Suitability, chosen string) []cluster.Rejected {
+	best := slices.IndexFunc(nodes, func(s Suitability) bool { return s.Node == chosen })
 	var previous rank
-	var why catalog.Message
-	for _, r := range eligible {
-		if r == best {
+	var outranked catalog.Message
+	for i, s := range nodes {
+		why := s.Why
+		switch {
+		case i == best:
 			continue
+		case !why.IsZero():
+		case best < 0 || i < best:
+			why = catalog.New(catalog.RankNoRemedy)
+		default:
+			// In a large cluster, most ranks differ only in the node's name. Reusing the message saves allocations.
+			previous.node = s.node
+			if outranked.IsZero() || s.rank != previous {
+				outranked, previous = explainLowerRank(s.rank, nodes[best].rank), s.rank
+			}
+			why = outranked
 		}
-		// In a large cluster, most ranks differ only in the node's name. Reusing the message saves allocations.
-		previous.node = r.node
-		if why.IsZero() || r != previous {
-			why = explainLowerRank(r, best)
-			previous = r
-		}
-		rejected = append(rejected, cluster.Rejected{Node: r.node, Why: why})
+		rejected = append(rejected, cluster.Rejected{Node: s.Node, Why: why, Ineligible: s.Level <= Reserved})
 	}
 	return rejected
 }
@@ -325,71 +316,9 @@ func withoutNode(rejected []cluster.Rejected, node string) []cluster.Rejected {
 	return slices.DeleteFunc(rejected, func(r cluster.Rejected) bool { return r.Node == node })
 }
 
-// pickOwnerAllowingDrained is pickOwner for a group that is down or about to be. To keep the group available
-// (L1), it falls back to suspended nodes.
-func (pl *placer) pickOwnerAllowingDrained(g cluster.GroupPolicy, except string, exceptWhy catalog.Message) (string,
-	[]cluster.Rejected) {
-	to, rejected := pl.pickOwner(g, except, exceptWhy)
-	if to != "" && pl.snap.standbyReadiness(&g, to) == standbyReady {
-		return to, rejected
-	}
-
-	// A suspended node with a ready service is better than a regular node without one.
-	for _, c := range pl.candidates {
-		//safeguard:drained-idles
-		if c.name != except && pl.isFallbackOwner(c, &g) {
-			if to != "" {
-				rejected = append(rejected, cluster.Rejected{Node: to, Why: catalog.New(catalog.RankNotReady)})
-			}
-			return c.name, withoutNode(rejected, c.name)
-		}
-	}
-	if to != "" {
-		return to, rejected
-	}
-
-	// Finally, use a node that has returned while it is being fenced, because a delayed or hanging device can take
-	// minutes. If the device still acts, the group fails over again.
-	//
-	//safeguard:fenced-idles
-	for _, c := range pl.candidates {
-		awaitsFencing := c.isBeingFenced() && !pl.snap.isConfirmedOff(c.name)
-		if c.name == except || !awaitsFencing {
-			continue
-		}
-		if pl.isEligibleButSuspended(c, &g) && !pl.rankCandidate(c, &g).isForbidden(&g) {
-			return c.name, withoutNode(rejected, c.name)
-		}
-	}
-	return "", rejected
-}
-
-// isFallbackOwner reports whether a suspended node takes the group when no other node is ready. Only VIPs may
-// move there, to a service that is already running, so that work on the node is not disturbed. The exception is a node
-// whose drain is not complete, because work on it has not begun.
-func (pl *placer) isFallbackOwner(c *candidate, g *cluster.GroupPolicy) bool {
-	if hasLeft := pl.snap.State.Groups[g.Name].Owner != c.name; hasLeft && c.isSuspended() && pl.canReturnTo(c.name, g) {
-		return true
-	}
-	if !g.OnlyAddressesMove() || pl.snap.State.Nodes[c.name].DrainForce {
-		return false
-	}
-	return pl.isEligibleButSuspended(c, g) && pl.snap.isReadyStandby(c.name, *g)
-}
-
-// isEligibleButSuspended reports whether a node could take the group if it were not suspended.
-func (pl *placer) isEligibleButSuspended(c *candidate, g *cluster.GroupPolicy) bool {
-	mayOwn := !c.isWitness && g.IsPossibleOwner(c.name)
-	return mayOwn && c.isSuspended() && pl.currentObstacle(c, g).IsZero()
-}
-
 // explainLowerRank returns the reason why b is preferred to a.
 func explainLowerRank(a, b rank) catalog.Message {
 	switch {
-	case a.readiness != b.readiness:
-		return catalog.New(catalog.RankNotReady)
-	case a.failsCheck != b.failsCheck:
-		return catalog.New(catalog.RankFailsCheck)
 	case a.initializing != b.initializing:
 		return catalog.New(catalog.RankInitializing)
 	case a.inMaintenance != b.inMaintenance:

@@ -13,7 +13,8 @@ const automaticDrainTimeout = 30 * time.Second
 // switchOverForNewConfig moves a group whose owner needs a restart to apply new settings, as soon as another
 // node is ready with those settings.
 func (d *decider) switchOverForNewConfig(g cluster.GroupPolicy, gs cluster.GroupState) {
-	to, rejected := d.placer.pickOwner(g, gs.Owner, catalog.New(catalog.NodeHasOldSettings, "node", gs.Owner))
+	target, rejected := d.placer.pickOwner(g, Doubtful, gs.Owner, catalog.New(catalog.NodeHasOldSettings, "node", gs.Owner))
+	to := target.Node
 	var why catalog.Message
 	switch {
 	case d.snap.isPinned(gs):
@@ -23,7 +24,7 @@ func (d *decider) switchOverForNewConfig(g cluster.GroupPolicy, gs cluster.Group
 	case d.snap.View.Nodes[to].Report.ConfigVersion != d.snap.State.ConfigVersion:
 		why = catalog.New(catalog.NodeHasOldConfig, "node", to, "version", d.snap.State.ConfigVersion)
 	default: // Wait even if the owner's service is down, because the new settings may not work anywhere.
-		why = d.snap.notReadyReason(g, gs, to)
+		why = target.Why
 	}
 	if !why.IsZero() {
 		d.note(g, catalog.New(catalog.WaitNewSettings, "group", g.Name, "owner", gs.Owner).With(why))
@@ -88,7 +89,8 @@ func PlanRestarts(s cluster.State, v View, now time.Time, restarts []cluster.Res
 			outage = true
 		}
 		describe(catalog.PreviewAddressChange, addresses)
-		to, rejected := pl.pickOwner(g, owner, catalog.New(catalog.NodeIsOwner, "node", owner))
+		target, rejected := pl.pickOwner(g, Doubtful, owner, catalog.New(catalog.NodeIsOwner, "node", owner))
+		to := target.Node
 		switch gs := s.Groups[g.Name]; {
 		case pl.snap.isPinned(gs):
 			describe(catalog.PreviewRestartPinned, rolling, "until", gs.PinnedUntil)

@@ -72,7 +72,7 @@ func (d *decider) confirmRelease(g cluster.GroupPolicy, gs cluster.GroupState) {
 	if to == gs.Owner && to != gs.MoveTo {
 		reason.Message = catalog.New(catalog.MoveAbandoned, "group", g.Name, "owner", gs.Owner)
 		if gs.MoveTo != "" {
-			reason.Message = reason.Message.With(d.placer.ineligibleReason(gs.MoveTo, g))
+			reason.Message = reason.Message.With(d.placer.suitability(&g, gs.MoveTo).Why)
 		}
 	}
 	d.propose(cluster.Proposal{
@@ -97,21 +97,19 @@ func (pl *placer) pickOwnerAfterRelease(g cluster.GroupPolicy, gs cluster.GroupS
 	if gs.Offline {
 		return "", nil
 	}
-	if gs.MoveTo != "" && pl.ineligibleReason(gs.MoveTo, g).IsZero() {
+	if pl.suitability(&g, gs.MoveTo).Level >= Doubtful {
 		return gs.MoveTo, nil
-	}
-	// A restart in place must not become a move only because the owner is paused.
-	if gs.MoveTo == gs.Owner && pl.suspendedFallbackOwner(g, gs.Owner) != "" {
-		return gs.Owner, nil
 	}
 	// A failover may have chosen a suspended node as a last resort. Keep that choice if it is still the best.
 	if gs.Why.Rule == cluster.RuleFailover {
-		to, rejected := pl.pickOwnerAllowingDrained(g, gs.Owner, catalog.New(catalog.NodeIsFailingOwner, "node", gs.Owner))
+		target, rejected := pl.pickOwner(g, Reserved, gs.Owner, catalog.New(catalog.NodeIsFailingOwner, "node", gs.Owner))
+		to := target.Node
 		if to != "" && to == gs.MoveTo {
 			return to, rejected
 		}
 	}
-	to, rejected := pl.pickOwnerAllowingDrained(g, "", catalog.Message{})
+	target, rejected := pl.pickOwner(g, Reserved, "", catalog.Message{})
+	to := target.Node
 	//safeguard:drained-offline
 	if to == "" || pl.candidateByName[to].isBeingFenced() {
 		to = cmp.Or(pl.suspendedFallbackOwner(g, gs.MoveTo, gs.Owner), to)
@@ -128,7 +126,7 @@ func (pl *placer) suspendedFallbackOwner(g cluster.GroupPolicy, nodes ...string)
 		if c == nil || c.isBeingFenced() || pl.snap.State.Nodes[node].DrainForce {
 			continue
 		}
-		if pl.isEligibleButSuspended(c, &g) {
+		if pl.suitability(&g, node).isOnlySuspended {
 			return node
 		}
 	}

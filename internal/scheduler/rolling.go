@@ -77,7 +77,7 @@ func (s *Snapshot) rollingBlockedReason(node string) catalog.Message {
 		return why
 	}
 	for _, g := range s.Policy.Groups {
-		if gs := s.State.Groups[g.Name]; gs.ReturnTo == node && !gs.Offline {
+		if gs := s.State.Groups[g.Name]; gs.Recovery.Trial.From == node && !gs.Offline {
 			return catalog.New(catalog.RollingStartUnverified, "group", g.Name)
 		}
 	}
@@ -126,14 +126,11 @@ func (s *Snapshot) unhealthyOnOwner(g cluster.GroupPolicy, gs cluster.GroupState
 		if !g.IsWantedOnline(gs, res.Name) || g.IsOptional(res) {
 			continue
 		}
-		switch s.Report(gs.Owner, g.Name).Resources[res.Name].Health {
-		case cluster.HealthHung, cluster.HealthFailing:
+		// A standby that fails the same probes is no help, and the run may be deploying the fix.
+		r := s.Report(gs.Owner, g.Name).Resources[res.Name]
+		isShared := containsAll(s.Report(standby, g.Name).Resources[res.Name].FailedProbes, r.FailedProbes)
+		if r.Health == cluster.HealthDead || len(r.SuspectProbes) > 0 || r.Health == cluster.HealthFailing && !isShared {
 			return res.Name
-		case cluster.HealthUnhealthy:
-			// A standby that also responds incorrectly is no help, and the run may be deploying the fix.
-			if s.Report(standby, g.Name).Resources[res.Name].Health != cluster.HealthUnhealthy {
-				return res.Name
-			}
 		}
 	}
 	return ""
@@ -169,15 +166,8 @@ func (pl *placer) nodeNotReadyReason(node string) catalog.Message {
 		if !g.IsPossibleOwner(node) || gs.Offline || gs.Owner == node {
 			continue
 		}
-		if why := pl.ineligibleReason(node, g); !why.IsZero() {
-			return catalog.New(catalog.RollingNodeNotReady, "node", node, "group", g.Name).With(why)
-		}
-		if why := pl.snap.failedCheck(&g, node); !why.IsZero() {
-			return catalog.New(catalog.RollingNodeNotReady, "node", node, "group", g.Name).With(why)
-		}
-		if g.HasHotStandby() && !pl.snap.isReadyStandby(node, g) {
-			why := describeNotReady(g, node, pl.snap.Report(node, g.Name))
-			return catalog.New(catalog.RollingNodeNotReady, "node", node, "group", g.Name).With(why)
+		if s := pl.suitability(&g, node); s.Level < NoWorse {
+			return catalog.New(catalog.RollingNodeNotReady, "node", node, "group", g.Name).With(s.Why)
 		}
 	}
 	return catalog.Message{}

@@ -31,9 +31,7 @@ type View struct {
 	// Conditions lists the problems that the leader's agent has found outside the core, for example through gossip.
 	Conditions []incident.Condition
 	// Timers is Decision.Timers of this leader's previous decision.
-	Timers map[string]AvailabilityTimer
-	// SharedFailures holds the resources that this leader has seen unhealthy on several nodes at the same time.
-	SharedFailures map[ResourceKey]SharedFailure
+	Timers map[Timer]time.Time
 
 	// The following fields are mainly used for fencing.
 	FenceWaits   map[string]time.Time   // Decision.FenceWaits of this leader's previous decision
@@ -188,7 +186,7 @@ func (s *Snapshot) isPinned(gs cluster.GroupState) bool {
 // hasFailedRecently reports whether the group failed on the node within the longest restart_period of its
 // resources. It ignores a time in the future, which comes from a wrong clock.
 func (s *Snapshot) hasFailedRecently(node string, g *cluster.GroupPolicy) bool {
-	at, failed := s.State.Groups[g.Name].FailedOn[node]
+	failure, failed := s.State.Groups[g.Name].Recovery.Failures[node]
 	if !failed {
 		return false
 	}
@@ -196,7 +194,7 @@ func (s *Snapshot) hasFailedRecently(node string, g *cluster.GroupPolicy) bool {
 	for _, r := range g.Resources {
 		period = max(period, r.RestartPeriod)
 	}
-	return s.isRecent(at, period)
+	return s.isRecent(failure.At, period)
 }
 
 // mayGetAnotherOwner reports whether a node other than except may soon be able to take the group.

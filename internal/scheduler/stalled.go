@@ -65,10 +65,5 @@ func (d *decider) drainRollbackTarget(g cluster.GroupPolicy, gs cluster.GroupSta
 	if gs.Why.Rule != cluster.RuleDrain || !d.snap.isStalled(gs.Owner, stallTimeout) || d.snap.Report(gs.Owner, g.Name).Holding {
 		return ""
 	}
-	for _, e := range slices.Backward(d.snap.State.Events) {
-		if e.Group == g.Name && e.ChangesOwner() {
-			return d.placer.suspendedFallbackOwner(g, e.From)
-		}
-	}
-	return ""
+	return d.placer.suspendedFallbackOwner(g, gs.LastOwner)
 }

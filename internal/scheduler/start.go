@@ -16,15 +16,8 @@ func (d *decider) assignUnowned(g cluster.GroupPolicy, gs cluster.GroupState) {
 	if adopted := d.adoptRunningService(g, gs); adopted {
 		return
 	}
-	to, rejected := d.placer.pickOwnerAllowingDrained(g, "", catalog.Message{})
-
-	// A group that failed on every node backs off before the next attempt. The backoff is skipped when there is reason
-	// to expect success: the target is a ready hot standby, or was ineligible during the attempts.
-	promising := to != "" && (d.snap.isReadyStandby(to, g) || wasIneligibleLastRound(gs, to))
-	if gs.Failed && !promising {
-		d.scheduleRetry(g, gs, cluster.GroupReport{})
-		return
-	}
+	target, rejected := d.placer.pickOwner(g, Reserved, "", catalog.Message{})
+	to := target.Node
 
 	// A start that an administrator has requested waits for nothing.
 	automatic := gs.Why.Rule != cluster.RuleOnline
@@ -35,6 +28,7 @@ func (d *decider) assignUnowned(g cluster.GroupPolicy, gs cluster.GroupState) {
 	}
 	if to == "" {
 		d.noteStranded(g, catalog.New(catalog.NoEligibleNode, "group", g.Name).With(explainRejected(rejected)...), nil)
+		d.recoverStrandedGroup(&g, gs)
 		return
 	}
 	if automatic {
@@ -73,7 +67,7 @@ func (d *decider) waitForPreferredOwner(g cluster.GroupPolicy, gs cluster.GroupS
 		return false
 	}
 	d.wakeAt(until)
-	why := d.placer.ineligibleReason(first, g)
+	why := d.placer.suitability(&g, first).Why
 	if why.IsZero() {
 		why = catalog.New(catalog.NodeIsInitializing, "node", first)
 	}

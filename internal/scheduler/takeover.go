@@ -91,13 +91,15 @@ func (d *decider) takeOver(g cluster.GroupPolicy, gs cluster.GroupState, loss ow
 			return
 		}
 	}
-	to, rejected := d.placer.pickOwnerAllowingDrained(g, gs.Owner, loss.rejection)
+	target, rejected := d.placer.pickOwner(g, Reserved, gs.Owner, loss.rejection)
+	to := target.Node
 	if to == "" {
 		to = d.drainRollbackTarget(g, gs)
 		rejected = withoutNode(rejected, to)
 	}
 	if to == "" {
 		d.noteStranded(g, catalog.New(catalog.WaitOwnerLost, "owner", gs.Owner).With(noOtherNode(rejected)), loss.evidence)
+		d.recoverStrandedGroup(&g, gs)
 		return
 	}
 	if !g.OnlyAddressesMove() {

@@ -46,7 +46,7 @@ func (w *World) falseClaims() (claims []claim) {
 		return nil
 	}
 	p := leader.agent
-	targets := scheduler.Targets(p.state.Policy, *p.state, leader.view(), p.machine.clock())
+	targets := scheduler.Standbys(p.state.Policy, *p.state, leader.view(), p.machine.clock())
 	for g, policy := range p.state.Policy.Groups {
 		if p.verify(policy).State == cluster.Verified && !w.isGroupAvailable(g) {
 			claims = append(claims, claim{group: g})
@@ -68,7 +68,7 @@ func (w *World) hasDetectableDefect(m *machine, g int) bool {
 	hasTriedInstallation := m.installation != installationIntact && m.triedInstallation == m.installations
 	// A last-resort failover reveals a fault that affects only the previous owner.
 	gs := w.latestState().Groups[w.initialPolicy.Groups[g].Name]
-	wasLeftForFault := gs.LastOwner == m.name && gs.Why.Cause == cluster.CauseLastResort && w.isGroupAvailable(g) &&
+	wasLeftForFault := gs.LastOwner == m.name && gs.Why.Cause == cluster.CauseFailing && w.isGroupAvailable(g) &&
 		(m.portsClosed || m.routeLost || m.databaseDown)
 	return wasLeftForFault || !w.isParticipating(m) || m.installation == missingJava || hasTriedInstallation
 }

@@ -106,9 +106,9 @@ func (w *World) isJustified(st *cluster.State, in incident.Incident) bool {
 		return !w.isGroupAvailable(group) || w.lacksOnlyService(st, group)
 	case catalog.GroupFailedOver:
 		return !w.isReadyFor(m, group) || !w.isGroupAvailable(group) || w.lacksOnlyService(st, group) ||
-			st.Groups[in.Subject.Group].HasStartFailure(m.name)
+			st.Groups[in.Subject.Group].Recovery.HasPersistentFailure(m.name)
 	case catalog.StandbyFailed:
-		return !w.isReadyFor(m, group) || st.Groups[in.Subject.Group].HasStartFailure(m.name)
+		return !w.isReadyFor(m, group) || st.Groups[in.Subject.Group].Recovery.HasPersistentFailure(m.name)
 	case catalog.NoStandby: // The leader does not reassess the standbys while the group is down.
 		return w.lacksStandby(st, group) || w.lacksOnlyService(st, group)
 	case catalog.OptionalResourceDown:

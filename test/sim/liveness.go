@@ -96,8 +96,8 @@ func (w *World) checkLivenessRepeatedly() {
 		since := max(outage.since, w.envChangedAt, w.takeoverBoundValidFrom())
 		if w.now-since > w.groupOutageBound(g)+w.restartBackoff(g)+w.fenceWaitBound() {
 			gs := st.Groups[name]
-			w.violate("L1: group %s has been down for %s although %s could run it (phase %s, owner %q, failed %v): %s",
-				name, (w.now - outage.since).Round(10*time.Millisecond), capable, gs.Phase, gs.Owner, gs.Failed, gs.Why.Message.String())
+			w.violate("L1: group %s has been down for %s although %s could run it (phase %s, owner %q, %d retries): %s",
+				name, (w.now - outage.since).Round(10*time.Millisecond), capable, gs.Phase, gs.Owner, gs.Recovery.Retries, gs.Why.Message.String())
 			return
 		}
 	}

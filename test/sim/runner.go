@@ -226,9 +226,6 @@ func (p *agentProcess) observe(i int, leased groupSet) {
 	lr := &r.instance.Observed.Resource
 	if spec.isVIP {
 		lr.Ineligible = p.machine.ineligibleReason(i)
-		if r.ineligible && lr.State == cluster.StateFailed && lr.Action == "" {
-			lr.Cause = cluster.CauseIneligible
-		}
 	}
 	p.machine.addStartCheck(i, lr)
 	p.world.backdateFailures(p.machine, lr)

@@ -139,28 +139,27 @@ func (w *World) applyDefaultLimits(g *cluster.GroupPolicy) {
 	if w.isLivenessRun {
 		g.AntiAffinity = nil
 	}
-	g.LastResortDelay, g.LastResortSessionDelay = time.Minute, 5*time.Minute
+	g.FailingTimeout = 5 * time.Minute
 	g.HasOutsideCheck = w.opt.OutsideChecks
 	switch w.opt.Weak {
 	case WeakNoRetry:
 		g.RetryPeriod = 0
 	case WeakNoLastResort:
-		g.LastResortDelay = 0
+		g.FailingTimeout = 0
 	case WeakEagerLastResort:
-		g.LastResortSessionDelay, g.RetryPeriod = g.LastResortDelay, 10*time.Minute
+		g.FailingTimeout, g.RetryPeriod = time.Minute, 10*time.Minute
 	}
 	for i := range g.Resources {
 		r := &g.Resources[i]
 		r.RestartThreshold = 1
 		r.RestartPeriod = 15 * time.Minute
 		r.RestartDelay = 500 * time.Millisecond
-		r.UnhealthyTimeout = 2 * time.Minute
 		r.RecoveryWait = 30 * time.Second
 		if w.isLivenessRun {
 			r.PendingTimeout = 3 * time.Minute
 		}
 		if w.opt.Weak == WeakNoUnhealthyRestart {
-			r.UnhealthyTimeout = 0
+			g.FailingTimeout = 0
 		}
 	}
 }

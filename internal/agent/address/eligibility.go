@@ -1,7 +1,6 @@
 package address
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -89,16 +88,6 @@ func (e *eligibility) setOffline() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.online = false
-}
-
-// failureCause returns the cause of the latest failure.
-func (e *eligibility) failureCause() cluster.Cause {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	if e.causedFailure {
-		return cluster.CauseIneligible
-	}
-	return cluster.CauseOther
 }
 
 // isFailureResolved reports whether ineligibility caused the latest failure and has ended since.
@@ -291,9 +280,8 @@ func (e *eligibility) trackHolder(by vip.Holder) {
 // AddEligibility adds to a resource snapshot why this node cannot hold the VIP, and when it last did.
 func (a *Address) AddEligibility(res reconcile.Resource) reconcile.Resource {
 	res.Ineligible, res.AddressConflict = a.eligibility.ineligibleReason(a.cfg.Clock())
-	// The cause still applies while the VIP is being removed, but not to a new start.
+	// The time of the failure still applies while the VIP is being removed, but not to a new start.
 	if res.State == cluster.StateFailed && res.Action != reconcile.ActStart {
-		res.Cause = cmp.Or(res.Cause, a.eligibility.failureCause())
 		res.FailedAt = a.eligibility.failedAt(res.FailedAt)
 	}
 	if res.State != cluster.StateOnline { // While the VIP is online, this time would change with every check.

@@ -49,11 +49,11 @@ func (b *Backend) clearStartFailure(ctx context.Context, req api.ClearFailureReq
 	if req.Node != "" {
 		subject += " on " + req.Node
 	}
-	if !b.Raft.State().Groups[req.Group].HasStartFailure(req.Node) {
+	if !b.Raft.State().Groups[req.Group].Recovery.HasPersistentFailure(req.Node) {
 		return api.Reply{Message: "no failed start is recorded for " + subject, Unchanged: true}, nil
 	}
 	return api.Reply{Message: "cleared the failed start of " + subject}, b.Controller.Submit(ctx, req, cluster.Proposal{
-		Command: cluster.ClearStartFailure{Group: req.Group, Node: req.Node},
+		Command: cluster.ClearFailure{Group: req.Group, Node: req.Node},
 		Reason: cluster.Reason{Rule: cluster.RuleOnline,
 			Message: catalog.New(catalog.StartFailureCleared, "group", req.Group, "node", req.Node)},
 	})

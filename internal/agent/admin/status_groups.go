@@ -13,9 +13,9 @@ import (
 
 // failoverTargets returns the nodes to which each group could move now, or nil if this node is not the
 // leader.
-func (r *StatusReader) failoverTargets(st cluster.State) map[string][]scheduler.Target {
+func (r *StatusReader) failoverTargets(st cluster.State) map[string][]scheduler.Suitability {
 	if v, leads := r.Controller.View(); leads {
-		return scheduler.Targets(st.Policy, st, v, r.Clock())
+		return scheduler.Standbys(st.Policy, st, v, r.Clock())
 	}
 	return nil
 }
@@ -38,7 +38,7 @@ func (r *StatusReader) groupStatuses(s api.Status, st cluster.State, heartbeatAg
 		for i := range gs.Standbys {
 			standby := &gs.Standbys[i]
 			standby.Cold = slices.ContainsFunc(g.Resources, g.IsColdService)
-			standby.LastRan = st.Groups[g.Name].Runs[standby.Node].LastRan
+			standby.LastRan = st.Groups[g.Name].LastRan[standby.Node]
 		}
 		if !gs.BackingOff && !gs.Offline {
 			gs.Notes = append(gs.Notes, budgetNotes(g.Name, scheduler.FailoverBudgetAt(st, g, s.At))...)
@@ -80,7 +80,7 @@ func groupStatus(g cluster.GroupPolicy, st cluster.State, c config.Cluster, hear
 	reports map[string]cluster.Report, notes []scheduler.Note, suspect time.Duration) api.GroupStatus {
 	gs := st.Groups[g.Name]
 	out := api.GroupStatus{Name: g.Name, Owner: gs.Owner, Epoch: gs.Epoch, Phase: gs.Phase, Since: gs.Since, Why: gs.Why,
-		Offline: gs.Offline, Plan: gs.Plan, BackingOff: gs.Failed}
+		Offline: gs.Offline, Plan: gs.Plan, BackingOff: gs.Recovery.Retries > 1}
 	out.Why.Everywhere = g.RunsEverywhere()
 	if gs.PinnedUntil.After(time.Now()) {
 		out.Pinned = gs.PinnedUntil
@@ -127,7 +127,7 @@ func groupStatus(g cluster.GroupPolicy, st cluster.State, c config.Cluster, hear
 					state = cluster.StateOnlinePending
 				}
 				states = append(states, state)
-				hung = hung || rs.Health == cluster.HealthHung && !rs.Optional
+				hung = hung || rs.Health == cluster.HealthDead && !rs.Optional
 			}
 			if node != "" || r.RunOn == cluster.RunOnOwner {
 				out.Resources = append(out.Resources, rs)
@@ -211,7 +211,7 @@ func resourceStatus(group, name, node string, report cluster.Report, stale bool)
 		if hint := api.HintFor(r.Detail); hint != "" {
 			rs.Detail += "; " + hint
 		}
-		rs.MayStillRun, rs.Unproven = r.MayStillRun, r.Unproven
+		rs.MayStillRun, rs.Unproven = r.MayStillRun, r.Symptom == cluster.SymptomUnproven
 		if r.Finding != "" {
 			rs.Detail += "; " + catalog.New(catalog.HangFinding, "finding", r.Finding).String()
 		}
@@ -235,8 +235,8 @@ func groupNotes(g cluster.GroupPolicy, st cluster.State, reports map[string]clus
 		}
 	}
 	gs := st.Groups[g.Name]
-	if gs.ReturnTo != "" && gs.Phase == cluster.PhaseOwned {
-		out = append(out, catalog.New(catalog.NoteStartUnverified, "group", g.Name, "drained", gs.ReturnTo))
+	if gs.Recovery.Trial.From != "" && gs.Phase == cluster.PhaseOwned {
+		out = append(out, catalog.New(catalog.NoteStartUnverified, "group", g.Name, "drained", gs.Recovery.Trial.From))
 	}
 	return out
 }
@@ -253,11 +253,11 @@ func budgetNotes(group string, b scheduler.FailoverBudget) []catalog.Message {
 
 // standbyStatuses lists the standbys of a group. On the leader, their readiness comes from the scheduler's
 // targets. On other nodes it is unknown.
-func standbyStatuses(g cluster.GroupPolicy, st cluster.State, targets map[string][]scheduler.Target,
+func standbyStatuses(g cluster.GroupPolicy, st cluster.State, targets map[string][]scheduler.Suitability,
 	leading bool) (out []api.StandbyStatus) {
 	if leading {
 		for _, sb := range targets[g.Name] {
-			out = append(out, api.StandbyStatus{Node: sb.Node, Ready: sb.Why.IsZero(), Why: sb.Why, LastResort: sb.LastResort})
+			out = append(out, api.StandbyStatus{Node: sb.Node, Ready: sb.IsReady(), Why: sb.Why, LastResort: sb.Level == scheduler.Reserved})
 		}
 		return out
 	}
@@ -282,7 +282,7 @@ func groupState(gs cluster.GroupState, states []cluster.ResourceState, complete 
 		return api.GroupOffline // even if the group had failed before
 	case gs.Offline:
 		return api.GroupPending
-	case gs.Failed || count[cluster.StateFailed] > 0:
+	case count[cluster.StateFailed] > 0:
 		return api.GroupFailed
 	case gs.Phase == cluster.PhaseReleasing:
 		return api.GroupPending

@@ -88,6 +88,10 @@ func waitNote(note scheduler.Note, why string) []scheduler.Note {
 
 // isFaultFree reports whether a node has reported on a group and found nothing wrong.
 func isFaultFree(r cluster.GroupReport) bool {
-	hasFault := r.Fault != cluster.FaultNone || r.FaultyHotResource != "" || !r.Blocked.IsZero()
-	return len(r.Resources) > 0 && !hasFault
+	for _, res := range r.Resources {
+		if health := res.OverallHealth(); health.IsDown() || res.State == cluster.StateOnlinePending {
+			return false
+		}
+	}
+	return len(r.Resources) > 0 && r.Blocked.IsZero()
 }

@@ -89,11 +89,6 @@ func (m *MoveTracker) observeReport(node string, old, report cluster.Report) {
 		return
 	}
 	for group, r := range report.Groups {
-		before := old.Groups[group]
-		faultChanged := before.Fault != r.Fault || before.Phases.Detected != r.Phases.Detected
-		if r.Fault != cluster.FaultNone && faultChanged {
-			m.triggers[group] = &trigger{rule: cluster.RuleFailover, at: now, detected: r.Phases.Detected}
-		}
 		mv := m.byGroup[group]
 		if mv == nil || mv.done {
 			continue

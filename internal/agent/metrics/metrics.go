@@ -176,7 +176,7 @@ func (srv *Server) addNodeMetrics(v *samples, st api.Status) {
 		v.add(downtime, n.downtime.Seconds(), g.Name)
 		for _, r := range g.Resources {
 			if r.Node == srv.cfg.Node {
-				v.add(resourceState, 1, g.Name, r.Name, r.Type, string(r.State), r.Health)
+				v.add(resourceState, 1, g.Name, r.Name, r.Type, string(r.State), string(r.Health))
 			}
 		}
 	}

@@ -1,7 +1,6 @@
 package runner
 
 import (
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -101,7 +100,7 @@ func (p *PhaseTimer) AddToReport(report cluster.Report, st cluster.State, runner
 		isDown := !downSince(g.Name).IsZero()
 		m := p.groups[g.Name]
 		if m == nil {
-			if !isDown && groupReport.Fault == cluster.FaultNone {
+			if !isDown {
 				continue
 			}
 			m = &measurement{}
@@ -111,7 +110,6 @@ func (p *PhaseTimer) AddToReport(report cluster.Report, st cluster.State, runner
 		online := allOnline(g, gs, groupReport)
 
 		now := p.Clock()
-		m.measureDetection(runners, g.Name, groupReport, now)
 		ownsEpoch := gs.Owner == p.Node && gs.Epoch == m.durations.Epoch
 		switch {
 		case m.awaitsRelease() && groupReport.Released >= m.durations.Epoch:
@@ -128,29 +126,6 @@ func (m *measurement) awaitsRelease() bool { return m.releasing && m.durations.R
 
 func (m *measurement) awaitsAcquisition() bool {
 	return !m.releasing && !m.decidedAt.IsZero() && m.durations.Acquired == 0
-}
-
-// measureDetection measures the time from the first symptom of the reported fault to its first report.
-func (m *measurement) measureDetection(runners []*Runner, group string, report cluster.GroupReport, now time.Time) {
-	if report.Fault == cluster.FaultNone {
-		m.durations.Detected = 0
-		m.failureAt = time.Time{}
-		return
-	}
-	i := slices.IndexFunc(runners, func(r *Runner) bool {
-		return r.cfg.Group == group && r.cfg.Resource.Name == report.Resource
-	})
-	if i < 0 {
-		return
-	}
-	r := runners[i]
-	r.mu.Lock()
-	firstSymptom, failureAt := r.machine.FailureTimes()
-	r.mu.Unlock()
-	if !firstSymptom.IsZero() && !failureAt.Equal(m.failureAt) {
-		m.failureAt = failureAt
-		m.durations.Detected = max(time.Nanosecond, now.Sub(firstSymptom))
-	}
 }
 
 // measureAcquisition splits the time since the decision at the instants when the group's last virtual IP became

@@ -187,7 +187,7 @@ func HealthyStatus(now time.Time) api.Status {
 		Rejected: []cluster.Rejected{{Node: "w1", Why: catalog.New(catalog.NodeIsWitness, "node", "w1")}}}
 	res := func(name, kind, node, verdict, detail string) api.ResourceStatus {
 		return api.ResourceStatus{Group: "web", Name: name, Type: kind, Node: node, State: cluster.StateOnline,
-			Health: verdict, Detail: detail, Since: since}
+			Health: cluster.Health(verdict), Detail: detail, Since: since}
 	}
 	st.Groups = []api.GroupStatus{{Name: "web", Availability: cluster.Up, OwnerAvailability: cluster.Up,
 		State: "online", Owner: "n1", Epoch: 4,

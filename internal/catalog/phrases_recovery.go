@@ -1,0 +1,76 @@
+package catalog
+
+import "strings"
+
+// The steps of the recovery policy.
+var (
+	FailoverAttempt = phrase("failover-attempt", "group {group} fails over to {to}, because {details}")
+	RestartOwner    = phrase("restart-owner", "restarting resource {resource} on {owner}, because {details}")
+	RestartStandby  = phrase("restart-standby",
+		"restarting resource {resource} on the standby {node}, because it keeps failing its probes")
+	StartStoppedStandby = phrase("start-stopped-standby",
+		"starting resource {resource}, which was stopped manually on {node}, because group {group} runs on no other node")
+
+	AttemptFailing        = phrase("attempt-failing", "the service has been failing since {since:time}")
+	AttemptDead           = phrase("attempt-dead", "the service is down, and no other node is more promising")
+	AttemptNodeChanged    = phrase("attempt-node-changed", "{node} has new files or has rebooted since the service failed there")
+	AttemptDependencyBack = phrase("attempt-dependency-back", "an external dependency is reachable again")
+	AttemptUntriedNode    = phrase("attempt-untried-node",
+		"the service does not work on {owner}, and has not failed on {node} with its current files")
+
+	CauseStartAfterAttempt = phraseWithRemedy("start-after-attempt",
+		"the group is starting on {node}, because it was unavailable on {previous}",
+		"Wait until the service has started on {node}. Then find and fix the cause on {previous}.")
+	NodeWasUnreachable = phraseWithRemedy("node-was-unreachable",
+		"group {group} left {node} at {at:time}, because it could not be reached there[[: {details}]]",
+		"Check the firewall and the routes of {node}. After the repair, run `hactl group clear-failure {group} --node {node}`.")
+)
+
+// Notes about the next step.
+var (
+	WaitFailover = phraseWithRemedy("wait-failover",
+		"if group {group} has not recovered on {owner} by {at:time}, it moves to {to}",
+		"To move the group now, run `hactl switchover {group}`. To prevent the move, run "+
+			"`hactl maintenance on --group {group} --for 1h`.")
+	WaitOwnerRestart = phraseWithRemedy("wait-owner-restart",
+		"if group {group} has not recovered by {at:time}, its service is restarted on {owner}",
+		"To prevent the restart, run `hactl maintenance on --group {group} --for 1h`.")
+	WaitRetry = phraseWithRemedy("wait-retry",
+		"group {group} has failed, and the next attempt to start it is on {to} at {at:time}",
+		"To try on {owner} now, run `hactl group online {group}`.")
+	WaitSharedCause = phraseWithRemedy("wait-shared-cause",
+		"group {group} is not restarted or moved before {until:time}, because {details}",
+		"Check shared dependencies, such as the database, and recent deployments.")
+	WaitImpaired = phrase("wait-impaired",
+		"resource {resource} is not restarted on {owner}, because it still serves clients")
+	WaitTurnedOff = phraseWithRemedy("wait-turned-off",
+		"group {group} is not restarted or moved automatically, because {key} is set to \"never\"",
+		"Fix the cause. Then run `hactl group online {group}` if the service has stopped, or `hactl switchover {group}`.")
+	WaitRecoverySuppressed = phrase("wait-recovery-suppressed",
+		"group {group} is not restarted or moved while maintenance mode is on for {scope}")
+)
+
+// Causes outside the owner.
+var (
+	StandbyFailsToo = phrase("standby-fails-too", "resource {resource} has failed in the same way on the standby")
+	DependencyDown  = phraseWithRemedy("dependency-down", "{details} is unreachable from all members",
+		"Check that server and the network to it. The cluster continues by itself when it is reachable again.")
+	DependencyCutOff = phraseWithRemedy("dependency-cut-off", "{details} is unreachable from {nodes}",
+		"Check that server, and the firewall, the routes and the name resolution of {nodes}.")
+
+	DependencyDatabase  = phrase("dependency-database", "the database at {endpoint}")
+	DependencyDirectory = phrase("dependency-directory", "the directory server at {endpoint}")
+	DependencyOther     = phrase("dependency-other", "the dependency at {endpoint}")
+)
+
+// NameDependency describes an external dependency, given as HOST:PORT, by what usually listens on its port.
+func NameDependency(endpoint string) Message {
+	code := DependencyOther
+	switch endpoint[strings.LastIndex(endpoint, ":")+1:] {
+	case "1433", "1521", "3306", "5432", "6432", "27017", "50000": // SQL Server, Oracle, MySQL, PostgreSQL, PgBouncer, MongoDB, Db2
+		code = DependencyDatabase
+	case "389", "636", "3268", "3269":
+		code = DependencyDirectory
+	}
+	return New(code, "endpoint", endpoint)
+}

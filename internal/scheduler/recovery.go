@@ -1,0 +1,349 @@
+package scheduler
+
+import (
+	"slices"
+	"time"
+
+	"hacluster/internal/backoff"
+	"hacluster/internal/catalog"
+	"hacluster/internal/cluster"
+)
+
+// This file is the recovery policy, which docs/concepts/recovery.md explains to users.
+//
+// A restart, or the move of a cold group, costs a start and every session. The cluster therefore takes such a step only
+// if it has evidence that the step will help, or if there is nothing left to lose. A probe is a sample, and one that
+// fails does not show that nobody is served. When in doubt, the cluster does what a single server does: it keeps running.
+//
+// recovery_facts.go gathers the input of the rules, and recovery_steps.go turns their result into commands.
+
+const (
+	// slowStartDelay lets an owner finish a start that began together with that of its standby.
+	slowStartDelay = time.Second
+	// dependencyDelay covers three attempts to connect, and exceeds the tolerated pause.
+	dependencyDelay = 15 * time.Second
+	// sharedCauseWait is Tomcat's default session timeout. After it, there are no sessions left to protect.
+	sharedCauseWait = 30 * time.Minute
+	// unreachableDelay replaces failing_timeout if nobody can connect to the virtual IP.
+	unreachableDelay = time.Minute
+	// maxRetryRound is the time within which a dead group is tried on every node.
+	maxRetryRound = 5 * time.Minute
+
+	// A standby that fails its probes is restarted after standbyRestartDelay. If that has not helped and no client is
+	// waiting for it, standbyRestartPeriod applies.
+	standbyRestartDelay  = 2 * time.Minute
+	standbyRestartPeriod = 15 * time.Minute
+	// stoppedStandbyDelay lets the owner reboot or restart before a standby that was stopped by hand is started.
+	stoppedStandbyDelay = time.Minute
+)
+
+// An overloaded service fails on each node soon after the group arrives. After freeMoves moves away from a responding
+// service, moveBackoff applies, until there has been no step for twice its maximum.
+const freeMoves = 2
+
+var moveBackoff = backoff.Policy{Initial: 30 * time.Second, Max: 15 * time.Minute}
+
+// A step is what the cluster does next for a group.
+type step struct {
+	rule cluster.Cause // empty if there is nothing to do but wait
+	// node is where the group is tried. The owner's own name stands for a restart in place.
+	node  string
+	fault fault         // what the step is meant to end
+	wait  time.Duration // how long until the step is due
+	note  catalog.Message
+}
+
+// nextStep applies the rules, in order, to a group that is not healthy on its owner.
+func (p *planner) nextStep() step {
+	worst := p.faults[0]
+	record := &p.record
+
+	// Rule 1. A node on which the fault is known to be absent ends it soonest, whatever the cause is.
+	for _, f := range p.faults {
+		//safeguard:ready-counted
+		if to, found := p.findTarget(f, Reserved, func(s Suitability) bool { return p.isKnownBetter(s, f) }); found {
+			return step{rule: cluster.CauseBetterNode, node: to, fault: f, wait: p.waitBeforeMove(f)}
+		}
+	}
+	if to, found := p.findTarget(worst, Untested, p.reachesDependency); found && worst.health == cluster.HealthFailing {
+		wait := max(p.waitFor(timerCutOff, to, dependencyDelay), p.waitBeforeMove(worst))
+		return step{rule: cluster.CauseBetterNode, node: to, fault: worst, wait: wait}
+	}
+
+	// Rule 2. A planned move has made things worse. Some applications respond with errors while they warm up.
+	if from := record.Trial.From; from != "" && p.placer.mayReturnTo(p.group, from) {
+		if worst.health == cluster.HealthDead {
+			return step{rule: cluster.CauseRollback, node: from, fault: worst}
+		}
+		if f, found := p.findNewProbeFailure(); found {
+			return step{rule: cluster.CauseRollback, node: from, fault: f, wait: p.waitFor(timerWorse, p.owner, f.resource.RecoveryWait)}
+		}
+	}
+
+	// Rule 3. An impaired service serves its clients, and only causes an alert. A start needs time. The node itself
+	// kills a hung process, and restarts a dead one within its limits.
+	if !worst.health.IsDown() || worst.health == cluster.HealthDead && !p.hasOwnerGivenUp(worst) {
+		return step{note: p.describeLocalRecovery(worst)}
+	}
+
+	// Rule 4. If the cause is outside the owner, a restart would only end the sessions.
+	if cause := p.sharedCause(worst); !cause.IsZero() {
+		if wait := p.waitSince(record.Since, sharedCauseWait); wait > 0 {
+			return step{wait: wait, note: catalog.New(catalog.WaitSharedCause, "group", p.group.Name, "owner", p.owner,
+				"until", record.Since.Add(sharedCauseWait)).With(cause)}
+		}
+	}
+
+	// Rule 5. Something has changed, so one more attempt may have another result.
+	if to, found := p.findChangedNode(worst); found {
+		next := step{rule: cluster.CauseChanged, node: to, fault: worst}
+		if worst.health == cluster.HealthFailing {
+			next.wait = p.waitWhileFailing(worst.resource.RecoveryWait)
+		}
+		return next
+	}
+
+	if worst.health == cluster.HealthFailing {
+		return p.guess(worst)
+	}
+	return p.retry(worst)
+}
+
+// guess is rule 6. A failing service may still serve somebody, so the guesses become rarer, and a guess that does not
+// help is not undone.
+func (p *planner) guess(f fault) step {
+	delay, guesses := p.group.FailingTimeout, p.record.Guesses
+	if delay == 0 {
+		return p.turnedOff("failing_timeout")
+	}
+	if guesses > 0 && p.group.RetryPeriod == 0 {
+		return p.turnedOff("retry_period_on_failure")
+	}
+
+	// A restart does not repair a network. If another node reaches the group, clients may do so too, and one guess is
+	// enough.
+	to := p.pickNextAttempt(f, guesses == 0 && !f.isUnreachable)
+	if f.isUnreachable && (to == p.owner || guesses > 0 && p.verification.Disputed) || to == p.owner && f.resource.MonitorOnly {
+		return step{note: p.describeLocalRecovery(f)}
+	}
+
+	var wait time.Duration
+	switch {
+	case guesses > 0:
+		sincePrevious := backoff.Policy{Initial: delay, Max: max(delay, p.group.RetryPeriod)}.Delay(guesses - 1)
+		wait = max(p.waitSince(p.record.StepAt, sincePrevious), p.waitWhileFailing(min(delay, unreachableDelay)))
+	case f.isUnreachable && !p.verification.WrongResponse:
+		wait = p.waitWhileFailing(min(delay, unreachableDelay))
+	default:
+		wait = p.waitWhileFailing(delay)
+	}
+	return step{rule: cluster.CauseFailing, node: to, fault: f, wait: wait}
+}
+
+// retry is rule 7. A dead service has nothing left to lose, so failover_threshold only says when the backoff begins.
+func (p *planner) retry(f fault) step {
+	to := p.pickNextAttempt(f, p.record.Retries == 0 && p.record.Guesses == 0 && p.report.Blocked.IsZero())
+	next := step{rule: cluster.CauseDead, node: to, fault: f}
+
+	budget := FailoverBudgetAt(p.snap.State, *p.group, p.snap.View.Wall)
+	if to != p.owner && budget.Used < budget.Limit {
+		return next
+	}
+	if p.group.RetryPeriod == 0 {
+		return p.turnedOff("retry_period_on_failure")
+	}
+
+	nodes := max(1, len(p.snap.State.PossibleOwners(*p.group)))
+	longest := min(maxRetryRound/time.Duration(nodes), p.group.RetryPeriod)
+	next.wait = p.waitSince(p.record.StepAt, backoff.Policy{Initial: time.Second, Max: longest}.Delay(p.record.Retries))
+	return next
+}
+
+// findTarget returns the best other node of at least a level that passes a test, unless the configuration forbids a
+// failover for the fault.
+func (p *planner) findTarget(f fault, lowest Level, test func(Suitability) bool) (node string, found bool) {
+	if f.resource.RestartAction == cluster.RestartOnly || p.group.FailoverThreshold == 0 {
+		return "", false
+	}
+	for _, s := range p.standbys() {
+		if s.Level >= lowest && !p.snap.hasOldConfig(s.Node) && test(s) {
+			return s.Node, true
+		}
+	}
+	return "", false
+}
+
+// isKnownBetter reports whether a fault of the owner is seen to be absent on another node.
+func (p *planner) isKnownBetter(s Suitability, f fault) bool {
+	//safeguard:unready-target
+	if !s.hot.responds || f.isUnreachable {
+		return false
+	}
+
+	// Every node that is a candidate at all is free of such obstacles.
+	movesFirst := f.resource.RestartAction == cluster.RestartFailoverFirst
+	hasRestarted := f.report.Restarts >= f.resource.RestartThreshold || !p.report.Blocked.IsZero()
+	lacksFilter := f.resource.Address && p.snap.Policy.NeedsFilter && !p.snap.View.Nodes[p.owner].Report.ExpiresInTime()
+	if f.report.Restart == cluster.RestartIneligible || f.report.Ineligible != "" && movesFirst {
+		return true
+	}
+	if f.resource.RunOn != cluster.RunOnEveryNode && !lacksFilter {
+		return false
+	}
+
+	// Anything that responds is better than a service that has exited. A check from outside may be wrong.
+	if f.report.State == cluster.StateFailed {
+		return hasRestarted || movesFirst && !s.isUnreachable
+	}
+
+	// The owner may still have sessions or will soon be up, so the standby must be seen to work.
+	if s.isUnreachable || !s.hot.works {
+		return false
+	}
+	if f.health == cluster.HealthStarting {
+		return true
+	}
+	passesMore := !containsAll(s.hot.doubtedProbes, f.probes)
+	if f.health == cluster.HealthDead {
+		return passesMore || len(s.hot.doubtedProbes) == 0
+	}
+
+	// An impaired service is no reason to disturb the work on a drained node.
+	failsNoOther := containsAll(p.failedProbes, s.hot.doubtedProbes)
+	return passesMore && failsNoOther && s.hot.health.Works() && (f.health == cluster.HealthFailing || s.Level >= Untested)
+}
+
+// waitBeforeMove returns how long rule 1 waits.
+func (p *planner) waitBeforeMove(f fault) time.Duration {
+	switch f.health {
+	//safeguard:hung-rests
+	case cluster.HealthDead:
+		return 0
+	case cluster.HealthStarting:
+		return p.waitFor(timerStarting, p.owner, slowStartDelay)
+	}
+
+	// Connection pools reconnect at different moments, and that is no reason to end sessions.
+	wait := max(p.waitSince(p.record.SharedUntil, f.resource.RecoveryWait), p.waitSince(p.record.ReturnedAt, f.resource.RecoveryWait))
+	if p.record.Moves < freeMoves {
+		return wait
+	}
+	delay := moveBackoff.Delay(p.record.Moves - freeMoves)
+	if f.health == cluster.HealthFailing {
+		delay = min(delay, maxRetryRound)
+	}
+	return max(wait, p.waitSince(p.record.StepAt, delay))
+}
+
+// reachesDependency reports whether a node has just connected to a dependency that the owner cannot reach, and lacks no
+// other one.
+func (p *planner) reachesDependency(s Suitability) bool {
+	checked := p.snap.Report(s.Node, p.group.Name).Dependencies
+	return checked.Check.Equal(p.record.DependencyCheck) && s.hot.works &&
+		len(checked.Unreachable) < len(p.record.Unreachable) && containsAll(p.record.Unreachable, checked.Unreachable)
+}
+
+// hasOwnerGivenUp reports whether the owner will not start a dead resource again by itself. A process that cannot be
+// killed prevents the restart, and a failover leads to the fencing that resolves this.
+func (p *planner) hasOwnerGivenUp(f fault) bool {
+	needsFencing := f.resource.RunOn == cluster.RunOnOwner && !p.report.Blocked.IsZero() && p.snap.canAutoFence(p.owner)
+	return f.report.Restart == cluster.RestartExhausted || needsFencing
+}
+
+// sharedCause returns the evidence that neither a restart nor a move would help, or the zero Message. It never applies
+// to a process that has exited or hangs as a whole.
+func (p *planner) sharedCause(f fault) catalog.Message {
+	if f.health == cluster.HealthDead && f.report.Symptom != cluster.SymptomNotDeployed {
+		return catalog.Message{}
+	}
+	if _, isReached := p.findTarget(f, Reserved, p.reachesDependency); len(p.record.Unreachable) > 0 && !isReached {
+		return p.snap.describeDependencies(p.group, p.record)
+	}
+	if len(f.probes) > 0 && containsAll(p.record.SharedProbes, f.probes) {
+		return catalog.New(catalog.StandbyFailsToo, "resource", f.resource.Name)
+	}
+	return catalog.Message{}
+}
+
+// findChangedNode returns the node for rule 5, which applies only to a service that is dead or has not worked since its
+// start.
+func (p *planner) findChangedNode(f fault) (node string, found bool) {
+	isDead := f.health == cluster.HealthDead
+	if isDead && p.group.RetryPeriod == 0 || !isDead && (f.report.HasWorked || f.isUnreachable || p.group.FailingTimeout == 0) {
+		return "", false
+	}
+
+	hasDependencyReturned := p.record.ReturnedAt.After(p.record.StepAt) && !f.resource.MonitorOnly
+	if hasDependencyReturned || p.record.Failures[p.owner].Changed {
+		return p.owner, true
+	}
+
+	// The first failover of a dead service belongs to rule 7. Later, a node that has no failure in this outage was away or
+	// has new files.
+	if isDead && p.record.StepAt.Before(p.record.Since) {
+		return "", false
+	}
+	return p.findTarget(f, Doubtful, func(s Suitability) bool {
+		isUntried := s.Level >= Untested && !p.record.WasTried(s.Node)
+		return (isUntried || p.record.Failures[s.Node].Changed) && p.isWorthTrying(s, f)
+	})
+}
+
+// pickNextAttempt returns the node that was tried longest ago, or the owner if there is no other. For the first attempt,
+// a restart in place is more promising than a doubtful node. After that, no earlier failure rules a node out.
+func (p *planner) pickNextAttempt(f fault, isFirst bool) string {
+	next := p.owner
+	for {
+		older, found := p.findTarget(f, Reserved, func(s Suitability) bool {
+			isOlder := next == p.owner || p.record.WasTried(next) && p.record.Failures[s.Node].At.Before(p.record.Failures[next].At)
+			return isOlder && !(isFirst && s.Level == Doubtful) && p.isWorthTrying(s, f)
+		})
+		if !found {
+			return next
+		}
+		next = older
+	}
+}
+
+// isWorthTrying reports whether a move might end a fault, although nothing proves that.
+func (p *planner) isWorthTrying(s Suitability, f fault) bool {
+	if p.hasOnlineAlternative(f) {
+		return false
+	}
+	if f.health == cluster.HealthDead {
+		return s.hot.responds
+	}
+	if f.isUnreachable && !p.verification.JustifiesMoveTo(s.Node) {
+		return false
+	}
+	return s.hot.works && containsAll(p.failedProbes, s.hot.doubtedProbes) && !s.inMaintenance
+}
+
+// hasOnlineAlternative reports whether clients are served without the faulty resource, because the virtual IP depends on
+// "a or b".
+func (p *planner) hasOnlineAlternative(f fault) bool {
+	works := func(name string) bool { return p.report.Resources[name].OverallHealth().Works() }
+	return slices.ContainsFunc(p.group.Resources, func(res cluster.ResourcePolicy) bool {
+		return res.Address && works(res.Name) && res.DependsOn.Mentions(f.resource.Name) && res.DependsOn.IsSatisfied(works)
+	})
+}
+
+// standbyRestartWait returns how long until a hot standby that fails its probes is restarted, and false if it is not.
+// The restart of an idle standby costs nothing, and shows whether a restart helps.
+func (p *planner) standbyRestartWait(node string, f fault) (time.Duration, bool) {
+	mayHaveClients := p.group.StandbysServe || p.state.Drain != nil && p.state.Drain.Node == node
+	if p.group.FailingTimeout == 0 || mayHaveClients && f.health != cluster.HealthFailing {
+		return 0, false
+	}
+
+	delay := min(standbyRestartDelay, p.group.FailingTimeout)
+	switch {
+	case len(p.snap.Report(node, p.group.Name).Dependencies.Unreachable) > 0:
+		delay = sharedCauseWait
+	case mayHaveClients && !p.health.Works() && f.report.HasWorked:
+		delay = p.group.FailingTimeout
+	case !f.report.HasWorked && (mayHaveClients || !p.record.InOutage()):
+		delay = standbyRestartPeriod
+	}
+	return max(p.waitFor(timerFailing, node, delay), p.waitSince(p.record.ReturnedAt, f.resource.RecoveryWait)), true
+}
