@@ -8,7 +8,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/sha256"
-	_ "embed"
+	"embed"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -22,6 +22,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/fstest"
 	"time"
 
 	"hacluster/internal/catalog"
@@ -37,6 +38,7 @@ type siteOptions struct {
 	ClusterTOML  string // Additional top-level keys.
 	GroupTOML    string // Additional keys and tables of the group.
 	ResourceTOML string // Additional keys and tables of the resource "tomcat".
+	Probes       string // Inline tables, separated by commas. The default is one HTTP probe of /health.
 	Networks     int    // The default is 1. The client and the virtual IP are on network 0.
 
 	// Prepare is called when the agents run and the application is installed, before the configuration is applied.
@@ -70,7 +72,7 @@ const (
 
 const (
 	siteFlagDir      = "/srv/flags/"
-	siteWAR          = "/var/lib/tomcat10/webapps/ROOT.war"
+	siteAppDir       = "/var/lib/tomcat10/webapps/"
 	siteReceiverPort = "9000"
 )
 
@@ -133,14 +135,14 @@ name = "tomcat"
 type = %[6]q
 unit = %[7]q
 run_on = %[8]q
-probe = [{ type = "http", url = "http://127.0.0.1:8080/health" }]
+probe = [%[11]s]
 %[9]s
 [[group.resource]]
 name = "vip"
 type = "address"
 address = %[10]q
 `, Group, o.ClusterTOML, s.receiverAddr(), standby, o.GroupTOML, cmp.Or(o.ResourceType, resourceType), TomcatUnit, runOn,
-		o.ResourceTOML, s.VIP)
+		o.ResourceTOML, s.VIP, cmp.Or(o.Probes, `{ type = "http", url = "http://127.0.0.1:8080/health" }`))
 }
 
 func (s *tomcatSite) setFlag(flag siteFlag, nodes ...string) {
@@ -160,21 +162,21 @@ func (s *tomcatSite) clearFlag(flag siteFlag, nodes ...string) {
 // breakWAR installs a WAR file that Tomcat cannot deploy. Every page then responds with status 404.
 func (s *tomcatSite) breakWAR(node string) {
 	s.t.Helper()
-	s.installWAR(node, []byte("not an archive"))
+	s.installWAR(node, "ROOT", []byte("not an archive"))
 }
 
 // repairWAR installs the working application.
 func (s *tomcatSite) repairWAR(node string) {
 	s.t.Helper()
-	war, err := buildSiteWAR()
+	war, err := buildWAR("Site", "<Context/>")
 	s.must(err)
-	s.installWAR(node, war)
+	s.installWAR(node, "ROOT", war)
 }
 
-func (s *tomcatSite) installWAR(node string, war []byte) {
+func (s *tomcatSite) installWAR(node, application string, war []byte) {
 	s.t.Helper()
-	s.must(s.System(node).WriteFile(siteWAR+".new", war, 0o644))
-	s.runScript(node, "rm -rf "+strings.TrimSuffix(siteWAR, ".war")+" && mv "+siteWAR+".new "+siteWAR)
+	s.must(s.System(node).WriteFile(siteAppDir+application+".new", war, 0o644))
+	s.runScript(node, fmt.Sprintf("rm -rf %[1]s && mv %[1]s.new %[1]s.war", siteAppDir+application))
 }
 
 // A siteResponse is what a client received. Status is 0 if the request failed.
@@ -187,7 +189,10 @@ type siteResponse struct {
 
 // get requests a page from the client machine at the virtual IP, over a new connection.
 func (s *tomcatSite) get(path string, cookies ...*http.Cookie) siteResponse {
-	const timeout = 3 * time.Second
+	return s.getWithin(3*time.Second, path, cookies...)
+}
+
+func (s *tomcatSite) getWithin(timeout time.Duration, path string, cookies ...*http.Cookie) siteResponse {
 	dial := func(_ context.Context, network, addr string) (conn net.Conn, err error) {
 		err = s.Lab.Client().Do(func() (err error) {
 			conn, err = net.DialTimeout(network, addr, timeout)
@@ -351,8 +356,8 @@ func (s *tomcatSite) waitAlertOfSeverity(severity catalog.Severity, limit time.D
 	})
 }
 
-//go:embed testdata/site/Site.java
-var siteSource []byte
+//go:embed testdata/site/*.java
+var siteSources embed.FS
 
 // Debian's Tomcat depends on the Eclipse compiler, so building the application needs no JDK.
 const (
@@ -362,45 +367,49 @@ const (
 
 const siteDescriptor = `<web-app xmlns="https://jakarta.ee/xml/ns/jakartaee" version="6.0" metadata-complete="true">
   <absolute-ordering/>
-  <listener><listener-class>Site</listener-class></listener>
-  <servlet><servlet-name>site</servlet-name><servlet-class>Site</servlet-class><load-on-startup>1</load-on-startup></servlet>
+  <listener><listener-class>%[1]s</listener-class></listener>
+  <servlet><servlet-name>site</servlet-name><servlet-class>%[1]s</servlet-class><load-on-startup>1</load-on-startup></servlet>
   <servlet-mapping><servlet-name>site</servlet-name><url-pattern>/*</url-pattern></servlet-mapping>
 </web-app>
 `
 
-// buildSiteWAR returns the application. The compiled class stays in the lab's cache until its source changes.
-var buildSiteWAR = sync.OnceValues(func() ([]byte, error) {
-	dir, err := lab.Cached(fmt.Sprintf("site-%.8x", sha256.Sum256(siteSource)), compileSite)
+// buildWAR returns an application that consists of one class of testdata/site and a context.xml. The compiled class
+// stays in the lab's cache until its source changes.
+func buildWAR(class, contextXML string) ([]byte, error) {
+	code, err := siteSources.ReadFile("testdata/site/" + class + ".java")
 	if err != nil {
 		return nil, err
 	}
+	dir, err := lab.Cached(fmt.Sprintf("site-%.8x", sha256.Sum256(code)), func(dir string) error { return compileClass(dir, class, code) })
+	if err != nil {
+		return nil, err
+	}
+	compiled, err := os.ReadFile(filepath.Join(dir, class+".class"))
+	if err != nil {
+		return nil, err
+	}
+
 	var war bytes.Buffer
 	archive := zip.NewWriter(&war)
-	for _, name := range []string{"WEB-INF/web.xml", "WEB-INF/classes/Site.class"} {
-		content := []byte(siteDescriptor)
-		if filepath.Ext(name) == ".class" {
-			if content, err = os.ReadFile(filepath.Join(dir, filepath.Base(name))); err != nil {
-				return nil, err
-			}
-		}
-		w, err := archive.CreateHeader(&zip.FileHeader{Name: name, Method: zip.Deflate, Modified: time.Unix(1e9, 0)})
-		if err != nil {
-			return nil, err
-		}
-		if _, err := w.Write(content); err != nil {
-			return nil, err
-		}
+	modified := time.Unix(1e9, 0)
+	err = archive.AddFS(fstest.MapFS{
+		"META-INF/context.xml":                {Data: []byte(contextXML), ModTime: modified},
+		"WEB-INF/web.xml":                     {Data: fmt.Appendf(nil, siteDescriptor, class), ModTime: modified},
+		"WEB-INF/classes/" + class + ".class": {Data: compiled, ModTime: modified},
+	})
+	if err != nil {
+		return nil, err
 	}
 	err = archive.Close()
 	return war.Bytes(), err
-})
+}
 
-func compileSite(dir string) error {
-	source := filepath.Join(dir, "Site.java")
+func compileClass(dir, class string, code []byte) error {
+	source := filepath.Join(dir, class+".java")
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}
-	if err := os.WriteFile(source, siteSource, 0o644); err != nil {
+	if err := os.WriteFile(source, code, 0o644); err != nil {
 		return err
 	}
 	out, err := exec.Command("java", "-cp", javaCompilerJar, "org.eclipse.jdt.internal.compiler.batch.Main", "-11", "-proc:none",

@@ -1,0 +1,76 @@
+import jakarta.servlet.ServletContext;
+import jakarta.servlet.ServletContextEvent;
+import jakarta.servlet.ServletContextListener;
+import jakarta.servlet.http.HttpServlet;
+import jakarta.servlet.http.HttpServletRequest;
+import jakarta.servlet.http.HttpServletResponse;
+import java.io.IOException;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.sql.Connection;
+import java.sql.SQLException;
+import java.sql.Statement;
+import javax.naming.InitialContext;
+import javax.naming.NamingException;
+import javax.sql.DataSource;
+
+/**
+ * An application like those of our users. It starts slowly, holds login sessions, uses PostgreSQL through Tomcat's JDBC
+ * pool, and fails to deploy without its database. database_site_linux_test.go describes its pages and settings.
+ */
+public class DatabaseApp extends HttpServlet implements ServletContextListener {
+    private static final Path HEALTH_PAGE_FAILS = Path.of("/srv/flags/health-page-fails");
+    private static final Path PAGE_DELAY = Path.of("/srv/flags/page-delay-ms");
+
+    private static DataSource pool;
+
+    @Override
+    public void contextInitialized(ServletContextEvent event) {
+        ServletContext context = event.getServletContext();
+        if (Boolean.parseBoolean(context.getInitParameter("broken"))) {
+            throw new IllegalStateException("a required property is missing");
+        }
+
+        try {
+            pool = (DataSource) new InitialContext().lookup("java:comp/env/jdbc/app");
+            queryDatabase();
+            Thread.sleep(Long.parseLong(context.getInitParameter("start-ms")));
+        } catch (NamingException | SQLException | InterruptedException e) {
+            throw new IllegalStateException("the application cannot start", e);
+        }
+    }
+
+    @Override
+    protected void doGet(HttpServletRequest request, HttpServletResponse response) throws IOException {
+        String page = request.getPathInfo();
+        if ("/health".equals(page) && Files.exists(HEALTH_PAGE_FAILS)) {
+            response.sendError(503, "the mail server is unreachable");
+            return;
+        }
+        if ("/session".equals(page) && request.getSession(false) == null) {
+            response.sendError(401, "not logged in");
+            return;
+        }
+
+        try {
+            if (Files.exists(PAGE_DELAY)) {
+                Thread.sleep(Long.parseLong(Files.readString(PAGE_DELAY).trim()));
+            }
+            queryDatabase();
+        } catch (SQLException | InterruptedException e) {
+            response.sendError(500, e.getMessage());
+            return;
+        }
+
+        if ("/login".equals(page)) {
+            request.getSession(true);
+        }
+        response.getWriter().println("node=" + getServletContext().getInitParameter("node"));
+    }
+
+    private static void queryDatabase() throws SQLException {
+        try (Connection connection = pool.getConnection(); Statement statement = connection.createStatement()) {
+            statement.execute("select now()");
+        }
+    }
+}
