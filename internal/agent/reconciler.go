@@ -58,6 +58,8 @@ type reconciler struct {
 	checkpoint *checkpointStore // set by loadCheckpoint
 	phases     runner.PhaseTimer
 
+	dependencies dependencyChecker
+
 	// Only the loop uses these fields.
 	hasConfig         bool   // this process has parsed a configuration
 	unreadableVersion uint64 // until then, the latest version that it failed to parse
@@ -83,6 +85,8 @@ func newReconciler(n *Node) *reconciler {
 		deadline: n.deadline,
 		steps:    n.steps,
 		phases:   runner.PhaseTimer{Node: n.id.Name, Clock: n.clock},
+
+		dependencies: dependencyChecker{log: n.log, tasks: &n.goroutines, wake: n.waker.Wake},
 	}
 }
 
@@ -205,6 +209,7 @@ func (r *reconciler) runPass() time.Time {
 		r.runners.Perform(action)
 	}
 	r.node.announcer.Sync(r.node.ctx, plan.Announcements)
+	r.dependencies.start(r.node.ctx, plan.DependencyAttempts)
 	rearm, filterEntries := r.vips.maintain(st, local)
 
 	r.completeReport(&plan.Report, st, caughtUp)
@@ -260,6 +265,8 @@ func (r *reconciler) decide(st cluster.State, behind bool) reconcile.Result {
 			FilterEnforced: r.vips.filter.EnforcesLease(r.leases.Remaining() > 0),
 			Announcements:  r.node.announcer.Results(),
 			MemberReturns:  r.leases.MemberReturnCount(),
+
+			DependencyResults: r.dependencies.results(),
 		})
 		if !result.Repeat {
 			return result

@@ -245,6 +245,7 @@ func flattenResource(r Resource) diffObject {
 	return diffObject{summary: " (" + what + ")", properties: append(schema.Properties(s), []schema.Property{
 		{Name: "arp", Value: strconv.FormatBool(!s.NoARP)},
 		{Name: "depends_on", Value: formatExpr(r.DependsOn)},
+		{Name: "external_dependencies", Value: schema.FormatList(r.ExternalDependencies)},
 		{Name: "run_on", Value: string(r.RunOn)},
 		{Name: "exclusive", Value: strconv.FormatBool(r.Exclusive)},
 		{Name: "possible_owners", Value: schema.FormatList(r.PossibleOwners)},

@@ -2,6 +2,7 @@ package config
 
 import (
 	"slices"
+	"strings"
 	"time"
 
 	"hacluster/internal/cluster"
@@ -39,6 +40,7 @@ func parseResource(t *schema.Table, g cluster.GroupPolicy) *parsedResource {
 		t.Errorf("possible_owners", "remove the key to allow every member", "the array is empty")
 	}
 	parseRestart(t, policy, g.Standby)
+	policy.ExternalDependencies = parseExternalDependencies(t)
 	if !t.Bool("persistent_state", true) {
 		t.Errorf("persistent_state", "remove the key",
 			"false is not supported: a resource that you take offline always stays offline until you bring it online")
@@ -105,6 +107,21 @@ func parseDependsOn(t *schema.Table) *cluster.Dependency {
 		return nil
 	}
 	return e
+}
+
+// parseExternalDependencies reads a list of HOST:PORT. The error does not quote the entry, which may be a JDBC URL with a
+// password.
+func parseExternalDependencies(t *schema.Table) []string {
+	const key, example = "external_dependencies", `["db1:5432"]`
+	isForeign := func(r rune) bool { return r <= ' ' || r > '~' || strings.ContainsRune(`/\@,;=?{}`, r) }
+	entries := t.List(key, example)
+	for i, entry := range entries {
+		if !isHostPort(entry.Value) || strings.ContainsFunc(entry.Value, isForeign) {
+			t.ErrorfAt(entry.Line, key, "write only the host and the port number, such as "+example,
+				"entry %d does not have the form HOST:PORT", i+1)
+		}
+	}
+	return schema.Values(entries)
 }
 
 // parseExclusive reads whether the service must never run on two nodes simultaneously (S2). This is the default for

@@ -32,6 +32,8 @@ type Local struct {
 	// Stale is true while the replicated state may be older than this process. The expiry of a lease is still enforced,
 	// but nothing else is started or stopped.
 	Stale bool
+	// Dependencies holds, by group, the results for the external dependencies.
+	Dependencies map[string]cluster.DependencyReport
 }
 
 // Tenure is the period in which a node has held one epoch of a group.
@@ -155,6 +157,8 @@ type Plan struct {
 	// Announcements holds, by group, the runs of announce commands that should be in progress. The caller starts each
 	// run once, and kills a run as soon as a plan no longer lists it.
 	Announcements map[string]AnnounceRun
+	// DependencyAttempts lists the connects to start now. Their results belong into Input.DependencyResults.
+	DependencyAttempts []DependencyAttempt
 
 	announceable map[string]bool // the groups whose announce command may run now
 }

@@ -17,7 +17,7 @@ import (
 //  3. Call Reconcile.
 //  4. If Result.Repeat is set, close and open the listed instances and return to step 2.
 //  5. Arm the supervisor for Result.Holding, and only then perform the actions of Result.Plan.
-//  6. Start and kill announce commands so that they match Plan.Announcements.
+//  6. Start and kill announce commands so that they match Plan.Announcements, and start Plan.DependencyAttempts.
 //
 // A Reconciler lives as long as one agent process. It does no I/O, reads no clock and is not safe for concurrent use.
 type Reconciler struct {
@@ -38,6 +38,9 @@ type Reconciler struct {
 	announcements map[string]*announceSchedule // by group, for the owned groups that have an announce command
 	announceRuns  uint64                       // the latest AnnounceRun.ID
 
+	dependencies       map[ExternalDependency]dependencySchedule
+	dependencyAttempts uint64 // the latest DependencyAttempt.ID
+
 	hasCaughtUp bool // an earlier pass had an up-to-date state
 }
 
@@ -56,6 +59,8 @@ type Input struct {
 	SavedTenures map[string]Tenure
 	// Announcements holds, by group, the results of the runs that earlier plans have listed.
 	Announcements map[string]AnnounceResult
+	// DependencyResults holds the result of the latest attempt that has finished for each external dependency.
+	DependencyResults map[ExternalDependency]DependencyResult
 	// MemberReturns increases whenever another member is reachable again after its lease could have expired.
 	MemberReturns uint64
 	// Wall is the wall-clock time. It appears in the report and affects no decision.
@@ -119,6 +124,7 @@ func (r *Reconciler) Reconcile(in Input, now time.Time) Result {
 		return result
 	}
 	result.NewTenures = r.startTenures(&in, now)
+	dependencies := r.planDependencyChecks(&in, now)
 	result.Local = Local{
 		Node:           r.node,
 		Leaving:        in.Leaving,
@@ -130,11 +136,13 @@ func (r *Reconciler) Reconcile(in Input, now time.Time) Result {
 		Tenures:        r.tenures,
 		InheritedLease: in.InheritedLease,
 		Stale:          in.Stale,
+		Dependencies:   dependencies.reports,
 	}
 
 	plan := PlanGroups(in.State.Policy, in.State, result.Local, now)
 	r.stopRetiring(&plan, &in, now)
 	r.confirmReleases(&plan)
+	dependencies.addTo(&plan, now)
 	r.planAnnouncements(&in, &plan, now)
 	r.measureOutages(&in, &result.Local, &plan.Report, now)
 	for _, inst := range r.active {

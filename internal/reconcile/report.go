@@ -13,9 +13,10 @@ const RecentlyHeldPeriod = time.Minute
 // buildReport returns the group's report for the leader. It must run after the actions have been planned.
 func (p *groupPlanner) buildReport() cluster.GroupReport {
 	report := cluster.GroupReport{
-		Released:  p.local.Released[p.group.Name],
-		Resources: map[string]cluster.ResourceReport{},
-		Ready:     p.isStandbyReady(),
+		Released:     p.local.Released[p.group.Name],
+		Resources:    map[string]cluster.ResourceReport{},
+		Ready:        p.isStandbyReady(),
+		Dependencies: p.local.Dependencies[p.group.Name],
 	}
 	for _, res := range p.group.Resources {
 		snap := p.snapshots[res.Name]
@@ -179,13 +180,15 @@ func (p *groupPlanner) restartStatus(res cluster.ResourcePolicy, snap Resource) 
 
 	// A brief loss of an interface is no reason to start the service on another node.
 	graceEnd := snap.FailedAt.Add(res.RestartDelay)
-	switch {
+	switch hold := p.dependencyHold(res, snap); {
 	case p.isInMaintenance(res.Name):
 		return cluster.RestartSuppressed
 	case snap.Ineligible != "" && graceEnd.After(p.now):
 		p.wakeAt(graceEnd)
 	case snap.Ineligible != "":
 		return cluster.RestartIneligible
+	case hold != "":
+		return hold
 	case !p.isRestartAllowed(res, snap):
 		return cluster.RestartExhausted
 	}

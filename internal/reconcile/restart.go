@@ -18,7 +18,7 @@ func (p *groupPlanner) planRestart(res cluster.ResourcePolicy, snap Resource) {
 		p.kill(res, snap, catalog.New(catalog.ActionCleanUp).With(snap.Failure))
 		return
 	}
-	if snap.Ineligible != "" || !p.isRestartAllowed(res, snap) {
+	if snap.Ineligible != "" || !p.isRestartAllowed(res, snap) || p.dependencyHold(res, snap) != "" {
 		return
 	}
 	if !p.canExecute(res, snap) || p.hasRunningDependent(res) {

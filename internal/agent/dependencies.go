@@ -1,0 +1,91 @@
+package agent
+
+import (
+	"context"
+	"log/slog"
+	"maps"
+	"net"
+	"sync"
+	"time"
+
+	"hacluster/internal/reconcile"
+)
+
+// dependencyLookupTimeout lets the resolver give up on a dead name server, which takes 5 seconds, and use the next one.
+const dependencyLookupTimeout = 12 * time.Second
+
+// dependencyChecker connects to external dependencies when package reconcile decides so.
+type dependencyChecker struct {
+	log   *slog.Logger
+	tasks *sync.WaitGroup
+	wake  func() // called after each attempt; must not block
+
+	mu     sync.Mutex
+	latest map[reconcile.ExternalDependency]reconcile.DependencyResult
+}
+
+// start makes the attempts in the background.
+func (c *dependencyChecker) start(ctx context.Context, attempts []reconcile.DependencyAttempt) {
+	for _, attempt := range attempts {
+		c.tasks.Go(func() {
+			err := connectOnce(ctx, attempt.Endpoint)
+			if ctx.Err() == nil {
+				c.record(attempt, err)
+				c.wake()
+			}
+		})
+	}
+}
+
+// results returns the value of reconcile.Input.DependencyResults.
+func (c *dependencyChecker) results() map[reconcile.ExternalDependency]reconcile.DependencyResult {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return maps.Clone(c.latest)
+}
+
+func (c *dependencyChecker) record(attempt reconcile.DependencyAttempt, err error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	previous, hasPrevious := c.latest[attempt.ExternalDependency]
+	if previous.ID > attempt.ID {
+		return // The dependency was removed from the configuration and added again during this attempt.
+	}
+	if c.latest == nil {
+		c.latest = map[reconcile.ExternalDependency]reconcile.DependencyResult{}
+	}
+	c.latest[attempt.ExternalDependency] = reconcile.DependencyResult{ID: attempt.ID, Connected: err == nil}
+
+	switch wasUnreachable := hasPrevious && !previous.Connected; {
+	case err != nil && !wasUnreachable:
+		c.log.Warn("failed to connect to an external dependency", "group", attempt.Group, "endpoint", attempt.Endpoint, "err", err)
+	case err == nil && wasUnreachable:
+		c.log.Info("external dependency accepts connections again", "group", attempt.Group, "endpoint", attempt.Endpoint)
+	}
+}
+
+// connectOnce opens and closes a TCP connection to the first address of HOST:PORT that accepts it. It sends and reads
+// nothing.
+func connectOnce(ctx context.Context, endpoint string) error {
+	host, port, err := net.SplitHostPort(endpoint)
+	if err != nil {
+		return err
+	}
+	lookup, cancel := context.WithTimeout(ctx, dependencyLookupTimeout)
+	defer cancel()
+	addresses, err := net.DefaultResolver.LookupHost(lookup, host)
+	if err != nil {
+		return err
+	}
+
+	dialer := net.Dialer{Timeout: reconcile.DependencyTimeout}
+	for _, address := range addresses {
+		var conn net.Conn
+		conn, err = dialer.DialContext(ctx, "tcp", net.JoinHostPort(address, port))
+		if err == nil {
+			conn.Close()
+			break
+		}
+	}
+	return err
+}

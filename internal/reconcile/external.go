@@ -1,0 +1,137 @@
+package reconcile
+
+import (
+	"slices"
+	"time"
+
+	"hacluster/internal/cluster"
+)
+
+// This file decides when a node connects to the external dependencies of its groups. See cluster.DependencyReport.
+// A dependency that accepts connections is never polled, because MySQL blocks a host after 100 connections without a
+// handshake.
+
+const (
+	// DependencyTimeout is how long the caller waits for a dependency to accept a connection.
+	DependencyTimeout = 3 * time.Second
+	// dependencyRetryInterval is the time from the start of a failed attempt to the start of the next one.
+	dependencyRetryInterval = 5 * time.Second
+	// maxDependencyWait limits how long a restart waits for the leader's request and its result.
+	maxDependencyWait = DependencyTimeout + 2*time.Second
+)
+
+// ExternalDependency identifies one dependency of one group.
+type ExternalDependency struct {
+	Group    string
+	Endpoint string // HOST:PORT
+}
+
+// A DependencyAttempt is one TCP connect. A plan lists it once, and the caller must deliver a result for it.
+type DependencyAttempt struct {
+	ExternalDependency
+	ID uint64 // increases within one Reconciler, and is never 0
+}
+
+// DependencyResult is the outcome of the DependencyAttempt with the same ID.
+type DependencyResult struct {
+	ID        uint64
+	Connected bool
+}
+
+// dependencySchedule times the attempts for one dependency. At most one is in progress.
+type dependencySchedule struct {
+	running   uint64 // the ID of the attempt in progress, or 0
+	startedAt time.Time
+	// requested and answered are the values of Recovery.DependencyCheck for the latest attempt that has started, and for
+	// the latest one that has finished.
+	requested, answered time.Time
+	unreachable         bool
+}
+
+// dependencyPlan is the part of a pass that concerns external dependencies.
+type dependencyPlan struct {
+	reports  map[string]cluster.DependencyReport // by group
+	attempts []DependencyAttempt
+	retries  []time.Time
+}
+
+// planDependencyChecks takes in the results of earlier attempts, and starts the attempts that are due.
+func (r *Reconciler) planDependencyChecks(in *Input, now time.Time) (plan dependencyPlan) {
+	previous := r.dependencies
+	r.dependencies = nil
+	for _, g := range in.State.Policy.Groups {
+		gs, endpoints := in.State.Groups[g.Name], g.ExternalDependencies()
+		mayOwn := gs.Owner == r.node || in.State.Nodes[r.node].Role == cluster.RoleMember && g.IsPossibleOwner(r.node)
+		if len(endpoints) == 0 || !mayOwn {
+			continue
+		}
+		if r.dependencies == nil {
+			r.dependencies = map[ExternalDependency]dependencySchedule{}
+			plan.reports = map[string]cluster.DependencyReport{}
+		}
+
+		var report cluster.DependencyReport
+		for i, endpoint := range endpoints {
+			dependency := ExternalDependency{Group: g.Name, Endpoint: endpoint}
+			s := previous[dependency]
+			if result := in.DependencyResults[dependency]; s.running != 0 && result.ID == s.running {
+				s.running, s.answered, s.unreachable = 0, s.requested, !result.Connected
+			}
+
+			// An attempt that began before a request does not answer that request.
+			request := gs.Recovery.DependencyCheck
+			if request.IsZero() || in.Stale {
+				request = s.requested
+			}
+			isRetryDue := s.unreachable && now.Sub(s.startedAt) >= dependencyRetryInterval
+			if s.running == 0 && (isRetryDue || !request.Equal(s.requested)) {
+				r.dependencyAttempts++
+				s.running, s.startedAt, s.requested = r.dependencyAttempts, now, request
+				plan.attempts = append(plan.attempts, DependencyAttempt{dependency, s.running})
+			}
+			r.dependencies[dependency] = s
+
+			// A dependency that has not answered the current request holds back the report's Check.
+			if i == 0 || !s.answered.Equal(request) {
+				report.Check = s.answered
+			}
+			if s.unreachable {
+				report.Unreachable = append(report.Unreachable, endpoint)
+				plan.retries = append(plan.retries, s.startedAt.Add(dependencyRetryInterval))
+			}
+		}
+		plan.reports[g.Name] = report
+	}
+	return plan
+}
+
+func (d dependencyPlan) addTo(plan *Plan, now time.Time) {
+	plan.DependencyAttempts = d.attempts
+	for _, at := range d.retries {
+		plan.wakeAt(at, now)
+	}
+}
+
+// dependencyHold returns the status of a cold service that failed to deploy and is not restarted because of its external
+// dependencies. It returns "" in all other cases.
+func (p *groupPlanner) dependencyHold(res cluster.ResourcePolicy, snap Resource) cluster.RestartStatus {
+	if len(res.ExternalDependencies) == 0 || snap.Symptom != cluster.SymptomNotDeployed || !p.group.IsColdService(res) {
+		return ""
+	}
+	checked := p.local.Dependencies[p.group.Name]
+
+	// The failure makes the leader request a check, whose result may take longer than restart_delay.
+	request := p.state.Recovery.DependencyCheck
+	isAnswered := !request.IsZero() && checked.Check.Equal(request)
+	if limit := snap.FailedAt.Add(maxDependencyWait); !isAnswered && limit.After(p.now) {
+		p.wakeAt(limit)
+		return cluster.RestartPending
+	}
+
+	// Another start would fail in the same way. Only the leader knows whether another node reaches the dependency.
+	isUnreachable := func(endpoint string) bool { return slices.Contains(checked.Unreachable, endpoint) }
+	if slices.ContainsFunc(res.ExternalDependencies, isUnreachable) {
+		return cluster.RestartExhausted
+	}
+	return ""
+}
