@@ -20,7 +20,8 @@ var (
 		Command: cluster.InjectFailure{Group: "web", Epoch: 1, Resource: "ip", Node: "n1"},
 		Reason:  cluster.Reason{Evidence: []catalog.Message{catalog.New(catalog.RequestedBy, "user", "anna")}},
 	}
-	failedWeb = cluster.Proposal{Command: cluster.MarkFailed{Group: "web", Epoch: 1, RetryAt: clustertest.Wall.Add(time.Hour)}}
+	failedWeb = cluster.Proposal{Command: cluster.OrderRestart{Group: "web", Epoch: 1, Node: "n1", Resources: []string{"ip"},
+		Recovery: cluster.Recovery{Retries: 3}}}
 )
 
 // TestApply checks the preconditions and effects of the commands. want is a prefix of the formatted result.
@@ -178,7 +179,7 @@ func TestApply(t *testing.T) {
 			cluster.Proposal{Command: cluster.SetGroupAdmin{Group: "web"}}, "applied",
 			func(s cluster.State) bool {
 				g := s.Groups["web"]
-				return !g.Failed && g.RetryAt.IsZero() && g.Round == 1
+				return g.Recovery.Retries == 0
 			}},
 
 		"assign gives the next epoch": {nil, assignN1, "applied", func(s cluster.State) bool {
@@ -206,18 +207,22 @@ func TestApply(t *testing.T) {
 			nil},
 		"release towards a witness is refused": {[]cluster.Proposal{assignN1},
 			cluster.Proposal{Command: cluster.Release{Group: "web", Epoch: 1, To: "w"}}, "refused", nil},
+		"a restart order is for one node": {[]cluster.Proposal{assignN1, failedWeb}, failedWeb, "applied",
+			func(s cluster.State) bool {
+				return s.Groups["web"].RestartOrderFor("ip", "n1") == 2 && s.Groups["web"].RestartOrderFor("ip", "n2") == 0
+			}},
+		"a restart order ends with its epoch": {[]cluster.Proposal{assignN1, failedWeb},
+			cluster.Proposal{Command: cluster.Takeover{Group: "web", Epoch: 1, To: "n2"}}, "applied",
+			func(s cluster.State) bool { return s.Groups["web"].RestartOrderFor("ip", "n1") == 0 }},
+		"a switchover ends the backoff": {[]cluster.Proposal{assignN1, failedWeb},
+			cluster.Proposal{Command: cluster.Release{Group: "web", Epoch: 1, To: "n2", Plan: &cluster.Plan{}}}, "applied",
+			func(s cluster.State) bool { return s.Groups["web"].Recovery.Retries == 0 }},
 		"a failover is counted and marks the node": {[]cluster.Proposal{assignN1},
-			cluster.Proposal{Command: cluster.Release{Group: "web", Epoch: 1, Counted: true, FailedOn: "n1"}}, "applied",
+			cluster.Proposal{Command: cluster.Release{Group: "web", Epoch: 1, Counted: true, Recovery: &cluster.Recovery{Retries: 1}}}, "applied",
 			func(s cluster.State) bool {
 				g := s.Groups["web"]
-				return len(g.Failovers) == 1 && g.FailedOn["n1"].Equal(clustertest.Wall)
+				return len(g.Failovers) == 1 && g.Recovery.Retries == 1
 			}},
-		"a switchover clears failures": {[]cluster.Proposal{assignN1, failedWeb},
-			cluster.Proposal{
-				Command: cluster.Release{Group: "web", Epoch: 1},
-				Reason:  cluster.Reason{Rule: cluster.RuleMove},
-			}, "applied",
-			func(s cluster.State) bool { return !s.Groups["web"].Failed }},
 		"released goes to the next owner": {[]cluster.Proposal{assignN1, releaseN1},
 			cluster.Proposal{Command: cluster.ConfirmRelease{Group: "web", Epoch: 1, To: "n2"}}, "applied",
 			func(s cluster.State) bool {
@@ -256,46 +261,6 @@ func TestApply(t *testing.T) {
 		"takeover of an offline group leaves it unowned": {[]cluster.Proposal{assignN1, offlineWeb},
 			cluster.Proposal{Command: cluster.Takeover{Group: "web", Epoch: 1, To: "n2"}}, "applied",
 			func(s cluster.State) bool { return s.Groups["web"].Phase == cluster.PhaseUnowned }},
-		"a group fails with a retry": {[]cluster.Proposal{assignN1}, failedWeb, "applied", func(s cluster.State) bool {
-			return s.Groups["web"].Failed && s.Groups["web"].RetryAt.Equal(clustertest.Wall.Add(time.Hour))
-		}},
-		"a group fails once": {[]cluster.Proposal{assignN1, failedWeb}, failedWeb, "stale", nil},
-		"retry is one new round": {[]cluster.Proposal{assignN1, failedWeb},
-			cluster.Proposal{Command: cluster.Retry{Group: "web", Epoch: 1}}, "applied",
-			func(s cluster.State) bool { g := s.Groups["web"]; return !g.Failed && g.Retries == 1 && g.Round == 1 }},
-		"a second failure is tried again": {[]cluster.Proposal{assignN1, failedWeb,
-			{Command: cluster.Retry{Group: "web", Epoch: 1}}},
-			failedWeb, "applied", func(s cluster.State) bool {
-				return s.Groups["web"].Failed && !s.Groups["web"].RetryAt.IsZero() && s.Groups["web"].Retries == 1
-			}},
-		"a returning node triggers a retry": {[]cluster.Proposal{assignN1, failedWeb,
-			{Command: cluster.SetNodeLost{Node: "n2", Lost: true}}}, cluster.Proposal{Command: cluster.SetNodeLost{Node: "n2"}},
-			"applied",
-			func(s cluster.State) bool { return s.Groups["web"].RetryReason.Code == catalog.RetryAfterReturn }},
-		"a resumed node triggers a retry": {[]cluster.Proposal{assignN1, failedWeb},
-			cluster.Proposal{Command: cluster.SetNodeAdmin{Node: "n2", Admin: cluster.AdminUp}}, "applied",
-			func(s cluster.State) bool { return s.Groups["web"].RetryReason.Code == catalog.RetryAfterResume }},
-		"a configuration triggers a retry": {[]cluster.Proposal{assignN1, failedWeb},
-			cluster.Proposal{
-				Command: cluster.ApplyConfig{BaseVersion: 1, Policy: &cluster.Policy{Groups: []cluster.GroupPolicy{{Name: "web"}}}},
-			}, "applied",
-			func(s cluster.State) bool { return !s.Groups["web"].RetryReason.IsZero() }},
-		"a healthy group is not retried": {[]cluster.Proposal{assignN1},
-			cluster.Proposal{Command: cluster.SetNodeAdmin{Node: "n2", Admin: cluster.AdminUp}},
-			"applied", func(s cluster.State) bool { return s.Groups["web"].RetryReason.IsZero() }},
-		"a steady recovery resets the backoff": {[]cluster.Proposal{assignN1, failedWeb,
-			{Command: cluster.Retry{Group: "web", Epoch: 1}}},
-			cluster.Proposal{Command: cluster.MarkRecovered{Group: "web", Epoch: 1, Steady: true}},
-			"applied", func(s cluster.State) bool { return s.Groups["web"].Retries == 0 }},
-		"a fresh recovery keeps the backoff": {[]cluster.Proposal{assignN1, failedWeb, {Command: cluster.Retry{Group: "web", Epoch: 1}}},
-			cluster.Proposal{Command: cluster.MarkRecovered{Group: "web", Epoch: 1}}, "stale", nil},
-		"retry of a healthy group is stale": {[]cluster.Proposal{assignN1},
-			cluster.Proposal{Command: cluster.Retry{Group: "web", Epoch: 1}}, "stale", nil},
-		"recovery clears the mark": {[]cluster.Proposal{assignN1, failedWeb},
-			cluster.Proposal{Command: cluster.MarkRecovered{Group: "web", Epoch: 1}},
-			"applied", func(s cluster.State) bool { return !s.Groups["web"].Failed && s.Groups["web"].RetryAt.IsZero() }},
-		"recovery of a healthy group is stale": {[]cluster.Proposal{assignN1},
-			cluster.Proposal{Command: cluster.MarkRecovered{Group: "web", Epoch: 1}}, "stale", nil},
 
 		"a token without id is refused": {nil, cluster.Proposal{Command: cluster.CreateToken{}}, "refused", nil},
 		"a token is used once": {[]cluster.Proposal{{Command: cluster.CreateToken{ID: "t",

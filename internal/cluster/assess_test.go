@@ -33,19 +33,15 @@ func TestAssess(t *testing.T) {
 		resource string
 	}{
 		"everything is online":    {nil, nil, cluster.Up, ""},
-		"one check has failed":    {resources{"tomcat": online(cluster.ResourceReport{Health: cluster.HealthFailing})}, nil, cluster.Up, ""},
+		"one check has failed":    {resources{"tomcat": online(cluster.ResourceReport{SuspectProbes: []string{"http"}})}, nil, cluster.Up, ""},
 		"the probes cannot run":   {resources{"tomcat": online(cluster.ResourceReport{Health: cluster.HealthUnknown})}, nil, cluster.Up, ""},
 		"an optional one is down": {resources{"logs": failed}, nil, cluster.Up, ""},
-		"the service is slow": {resources{"tomcat": online(cluster.ResourceReport{Health: cluster.HealthUnhealthy})},
+		"the service is slow": {resources{"tomcat": online(cluster.ResourceReport{Health: cluster.HealthImpaired})},
 			nil, cluster.Impaired, "tomcat"},
 		"the service responds with errors": {resources{"tomcat": online(cluster.ResourceReport{
-			Health: cluster.HealthUnhealthy, WrongResponse: true})}, nil, cluster.Down, "tomcat"},
-		"only a probe that never passed fails": {resources{"tomcat": online(cluster.ResourceReport{
-			Health: cluster.HealthUnhealthy, WrongResponse: true, Unproven: true})}, nil, cluster.Impaired, "tomcat"},
-		"the service is hung": {resources{"tomcat": online(cluster.ResourceReport{Health: cluster.HealthHung})},
+			Health: cluster.HealthFailing})}, nil, cluster.Down, "tomcat"},
+		"the service is hung": {resources{"tomcat": online(cluster.ResourceReport{Health: cluster.HealthDead})},
 			nil, cluster.Down, "tomcat"},
-		"a hung service responds again": {resources{"tomcat": online(cluster.ResourceReport{
-			Health: cluster.HealthHung, Recovering: true})}, nil, cluster.Impaired, "tomcat"},
 		"one of two services has failed": {resources{"httpd": failed}, nil, cluster.Down, "httpd"},
 		"the service is frozen":          {resources{"tomcat": {State: cluster.StateFrozen}}, nil, cluster.Down, "tomcat"},
 		"the service was stopped manually": {resources{"tomcat": {State: cluster.StateOffline, StoppedManually: true}},
@@ -53,10 +49,8 @@ func TestAssess(t *testing.T) {
 		"the address waits for the service": {resources{"ip": stopped, "tomcat": starting}, nil, cluster.Starting, "tomcat"},
 		"a failure outweighs a start":       {resources{"ip": starting, "tomcat": failed}, nil, cluster.Down, "tomcat"},
 		"the agent has just restarted":      {resources{"tomcat": {State: cluster.StateInitializing}}, nil, cluster.Unknown, "tomcat"},
-		"an adopted service fails its probes": {resources{"tomcat": {State: cluster.StateUnknown, StartFailing: true}},
+		"an adopted service fails its probes": {resources{"tomcat": {State: cluster.StateUnknown, Health: cluster.HealthFailing}},
 			nil, cluster.Down, "tomcat"},
-		"the group waits for its next attempt": {resources{"tomcat": stopped},
-			func(gs *cluster.GroupState) { gs.Failed = true }, cluster.Down, "tomcat"},
 		"the owner has not begun its release": {nil,
 			func(gs *cluster.GroupState) { gs.Phase = cluster.PhaseReleasing }, cluster.Up, ""},
 		"one service was taken offline": {resources{"httpd": stopped},

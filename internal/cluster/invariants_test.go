@@ -50,7 +50,7 @@ func drawProposal(t *rapid.T, s cluster.State, now time.Time) cluster.Proposal {
 	frequent := []cluster.Command{
 		cluster.Assign{Group: group, Epoch: epoch, To: node, Plan: plan},
 		cluster.Release{Group: group, Epoch: epoch, To: node, Plan: plan,
-			Counted: flip("counted"), FailedOn: pickNode("failed on")},
+			Counted: flip("counted"), Trial: cluster.Trial{From: pickNode("from")}},
 		cluster.ConfirmRelease{Group: group, Epoch: epoch, To: node},
 		cluster.SetPlan{Group: group, Node: node, Plan: plan},
 	}
@@ -63,9 +63,8 @@ func drawProposal(t *rapid.T, s cluster.State, now time.Time) cluster.Proposal {
 		cluster.SetGroupAdmin{Group: group, Resource: resource, Node: node, Offline: flip("offline")},
 		cluster.Kill{Group: group, Epoch: epoch},
 		cluster.Takeover{Group: group, Epoch: epoch, To: node},
-		cluster.MarkFailed{Group: group, Epoch: epoch, RetryAt: now.Add(time.Hour)},
-		cluster.MarkRecovered{Group: group, Epoch: epoch},
-		cluster.Retry{Group: group, Epoch: epoch, Resource: resource},
+		cluster.RecordRecovery{Group: group, Epoch: epoch, Recovery: cluster.Recovery{Since: now, HasRun: true}},
+		cluster.OrderRestart{Group: group, Epoch: epoch, Node: pickNode("restart on"), Resources: []string{resource}},
 		cluster.SetNodeLost{Node: node, Lost: flip("lost")},
 		cluster.CreateToken{ID: id, Token: &cluster.Token{Expires: now.Add(time.Minute)}},
 		cluster.UseToken{ID: id, Node: node},
@@ -73,7 +72,6 @@ func drawProposal(t *rapid.T, s cluster.State, now time.Time) cluster.Proposal {
 		cluster.Settle{Group: group, Index: s.Index},
 		cluster.RecordProven{Group: group, Resource: resource},
 		cluster.InjectFailure{Group: group, Epoch: epoch, Resource: resource, Node: node},
-		cluster.GrantRestart{Group: group, Epoch: epoch, Resource: resource, Node: node},
 		cluster.ResolvePlan{Group: group, Node: node, Plan: plan},
 		cluster.RecordEvent{Group: group, Resource: resource, Node: node},
 		cluster.InitCluster{ID: id},

@@ -22,7 +22,7 @@ type Recovery struct {
 
 	// StepAt is the time of the latest move or restart of the owner. The counters determine the backoff.
 	StepAt  time.Time `json:"step_at,omitzero"`
-	Moves   int       `json:"moves,omitempty"`   // away from a responding service, to a better node
+	Moves   int       `json:"moves,omitempty"`   // away from a running service, to a better node
 	Guesses int       `json:"guesses,omitempty"` // steps for a failing service
 	Retries int       `json:"retries,omitempty"` // steps for a dead service
 

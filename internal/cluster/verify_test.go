@@ -97,14 +97,14 @@ func TestFailingProbeOnOwnerExplainsFailedChecks(t *testing.T) {
 		Groups: map[string]cluster.GroupState{"web": {Owner: "n1", Epoch: 2}},
 	}
 	observers := s.Observers(func(string) (cluster.Report, bool) { return observe("vip=failed"), true })
-	for health, want := range map[string]cluster.VerificationState{
-		cluster.HealthHealthy: cluster.Unreachable,
-		cluster.HealthFailing: cluster.NotVerified,
+	for probes, want := range map[string]cluster.VerificationState{
+		"":     cluster.Unreachable,
+		"http": cluster.NotVerified,
 	} {
-		reports := reportsByNode{"n1": {Steady: true, Resources: map[string]cluster.ResourceReport{"tomcat": {Health: health}}}}
+		reports := reportsByNode{"n1": {Steady: true, Resources: map[string]cluster.ResourceReport{"tomcat": {SuspectProbes: strings.Fields(probes)}}}}
 		v := cluster.Verify(g, &s, cluster.Assessment{Availability: cluster.Up, Node: "n1"}, reports, observers)
 		if v.State != want {
-			t.Errorf("the service is %s on its owner: got %s, want %s", health, v.State, want)
+			t.Errorf("the suspect probes are %q: got %s, want %s", probes, v.State, want)
 		}
 	}
 }

@@ -54,12 +54,12 @@ func TestPlanMove(t *testing.T) {
 		}, "n3", "release n3 epoch 1"},
 		"to a node that it was given up on": {func(fx *fixture) {
 			fx.ownedByN1()
-			fx.editGroup(func(g *cluster.GroupState) { g.FailedOn = map[string]time.Time{"n3": clustertest.Wall.Add(1)} })
+			fx.failedOn("n3", clustertest.Wall.Add(1))
 		}, "n3", "release n3 epoch 1"},
 		"to a silent node that it was given up on": {func(fx *fixture) {
 			fx.ownedByN1()
 			fx.setSilent("n3", time.Minute)
-			fx.editGroup(func(g *cluster.GroupState) { g.FailedOn = map[string]time.Time{"n3": clustertest.Wall.Add(1)} })
+			fx.failedOn("n3", clustertest.Wall.Add(1))
 		}, "n3", "node-is-unreachable(duration=1m0s node=n3)"},
 		"to a node whose cable is out": {func(fx *fixture) {
 			fx.ownedByN1()
@@ -260,19 +260,19 @@ func TestPreviewOfResumeShowsFailback(t *testing.T) {
 
 // An injected failure causes a real failover, but must not affect how the next failure is handled.
 func TestInjectedFailureIsNotCounted(t *testing.T) {
-	for name, cause := range map[string]cluster.Cause{"a failure": cluster.CauseOther, "a test": cluster.CauseTest} {
+	for name, symptom := range map[string]cluster.Symptom{"a failure": "", "a test": cluster.SymptomInjected} {
 		w := newFakeCluster(t)
 		w.play("nodes n1 n2 w:witness\ngroup web preferred=n1\nresource web app exclusive")
 		w.policy.Groups[0].Resources[0].RestartThreshold = 0
 		w.play("config\nrun 1s\nfail n1 web app")
 		lr := w.nodes["n1"].local["web"]["app"]
-		lr.Cause = cause
+		lr.Symptom = symptom
 		w.nodes["n1"].local["web"]["app"] = lr
 		w.play("run 1s")
-		gs, counted := w.state.Groups["web"], cause == cluster.CauseOther
-		if gs.Owner != "n2" || len(gs.Failovers) > 0 != counted || len(gs.FailedOn) > 0 != counted ||
+		gs, counted := w.state.Groups["web"], symptom == ""
+		if gs.Owner != "n2" || len(gs.Failovers) > 0 != counted || len(gs.Recovery.Failures) > 0 != counted ||
 			strings.Contains(gs.Why.Message.String(), "in a test") == counted {
-			t.Errorf("%s: on %s, failovers %v, failed on %v: %s", name, gs.Owner, gs.Failovers, gs.FailedOn, gs.Why.Message.String())
+			t.Errorf("%s: on %s, failovers %v, failed on %v: %s", name, gs.Owner, gs.Failovers, gs.Recovery.Failures, gs.Why.Message.String())
 		}
 	}
 }

@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/internal/cluster/clustertest"
 	"hacluster/internal/lease"
@@ -70,7 +69,35 @@ func (fx *fixture) setSilent(n string, d time.Duration) {
 	fx.view.Nodes[n] = x
 }
 
-func (fx *fixture) report(n string, r cluster.GroupReport) { fx.view.Nodes[n].Report.Groups["web"] = r }
+// report sets a node's report. It is up to date, and the hot service of a ready node is online unless r says otherwise.
+func (fx *fixture) report(n string, r cluster.GroupReport) {
+	if gs := fx.state.Groups["web"]; gs.Owner == n {
+		r.Epoch = gs.Epoch
+	}
+	r.RestartOrder = fx.state.Groups["web"].RestartOrder.Number
+	if r.Ready && r.Resources == nil && fx.state.Policy.Groups[0].HasHotStandby() {
+		r.Resources = map[string]cluster.ResourceReport{"tomcat": upResource}
+	}
+	fx.view.Nodes[n].Report.Groups["web"] = r
+}
+
+// setTimer makes the leader believe that a condition has held on n1 for a duration.
+func (fx *fixture) setTimer(condition timerCondition, d time.Duration) {
+	timer := Timer{condition: condition, group: "web", node: "n1", epoch: fx.state.Groups["web"].Epoch}
+	fx.view.Timers = map[Timer]time.Time{timer: fx.now.Add(-d)}
+}
+
+// backOff makes the service dead on n1, with the failover budget used up and the latest of some retries at a time.
+func (fx *fixture) backOff(retries int, at time.Time) {
+	fx.ownedByN1()
+	fx.reportFault(exhaustedResource)
+	fx.editGroup(func(g *cluster.GroupState) {
+		g.Failovers = []time.Time{clustertest.Wall, clustertest.Wall}
+		g.Recovery = cluster.Recovery{Since: clustertest.Wall.Add(-time.Hour), StepAt: at, Retries: retries}
+	})
+	fx.failedOn("n2", clustertest.Wall.Add(-time.Minute))
+	fx.failedOn("n3", clustertest.Wall.Add(-2*time.Minute))
+}
 
 // ownedByN1 makes n1 the healthy owner at epoch 1.
 func (fx *fixture) ownedByN1() {
@@ -101,19 +128,32 @@ func (fx *fixture) makeHot(ready ...string) {
 func (fx *fixture) firstStart() {
 	fx.ownedByN1()
 	fx.makeHot("n2")
+	fx.setTimer(timerStarting, slowStartDelay)
 	fx.report("n1", cluster.GroupReport{Holding: true,
-		Fault: cluster.FaultUnhealthy, Resource: "tomcat", FaultyHotResource: "tomcat",
 		Resources: map[string]cluster.ResourceReport{"tomcat": {State: cluster.StateOnlinePending,
 			Health: cluster.HealthStarting}}})
 }
 
-func (fx *fixture) reportFault(kind cluster.Fault) {
-	fx.report("n1", cluster.GroupReport{Holding: true,
-		Fault: kind, Resource: "tomcat", Evidence: []catalog.Message{catalog.Quote("tomcat on n1: gone")}})
+var (
+	restartingResource = cluster.ResourceReport{State: cluster.StateFailed, HasWorked: true, Restart: cluster.RestartPending}
+	exhaustedResource  = cluster.ResourceReport{State: cluster.StateFailed, HasWorked: true, Restart: cluster.RestartExhausted, Restarts: 1}
+	ineligibleResource = cluster.ResourceReport{State: cluster.StateFailed, Restart: cluster.RestartIneligible, Ineligible: "masked"}
+	suspectResource    = cluster.ResourceReport{State: cluster.StateOnline, Health: cluster.HealthHealthy, SuspectProbes: []string{"http"}}
+)
+
+// reportFault sets the owner's report on its service. A hot service has no restart limit.
+func (fx *fixture) reportFault(tomcat cluster.ResourceReport) {
+	if tomcat.Restart == cluster.RestartExhausted && fx.state.Policy.Groups[0].HasHotStandby() {
+		tomcat.Restart = cluster.RestartPending
+	}
+	fx.report(fx.state.Groups["web"].Owner, cluster.GroupReport{Holding: true, Resources: map[string]cluster.ResourceReport{"tomcat": tomcat}})
 }
 
 func (fx *fixture) failedOn(node string, at time.Time) {
-	fx.editGroup(func(g *cluster.GroupState) { g.FailedOn = map[string]time.Time{node: at} })
+	fx.editGroup(func(g *cluster.GroupState) {
+		g.Recovery = g.Recovery.WithFailure(node, cluster.Failure{Kind: cluster.FailedStopped, Resource: "tomcat", At: at,
+			BootID: fx.view.Nodes[node].Report.BootID})
+	})
 }
 
 func (fx *fixture) booted(n string, is bool) {
@@ -154,7 +194,7 @@ func (fx *fixture) decide() Decision {
 func formatCommands(d Decision) string {
 	var out []string
 	for _, c := range d.Commands {
-		if c.Group() != "" && c.Kind() != cluster.CmdRun {
+		if c.Group() != "" && c.Kind() != cluster.CmdRecovery {
 			out = append(out, strings.Replace(formatCommand(c), " web", "", 1)+" by "+string(c.Reason.Rule))
 		}
 	}
@@ -177,34 +217,6 @@ func TestDecide(t *testing.T) {
 		"no possible owner": {
 			func(fx *fixture) { fx.editPolicy(func(g *cluster.GroupPolicy) { g.PossibleOwners = []string{"w"} }) },
 			"", "no-eligible-node"},
-		"failed group waits for its retry": {
-			func(fx *fixture) {
-				fx.editGroup(func(g *cluster.GroupState) { g.Failed, g.RetryAt = true, clustertest.Wall.Add(1) })
-			}, "",
-			"wait-retry("},
-		"failed group is retried when due": {
-			func(fx *fixture) {
-				fx.editGroup(func(g *cluster.GroupState) { g.Failed, g.RetryAt = true, clustertest.Wall })
-			},
-			"retry epoch 0 by retry", ""},
-		"failed group without a retry time stays failed": {
-			func(fx *fixture) { fx.editGroup(func(g *cluster.GroupState) { g.Failed = true }) }, "", "wait-no-retry"},
-		"failed group is retried after a change": {
-			func(fx *fixture) {
-				fx.editGroup(func(g *cluster.GroupState) {
-					g.Failed, g.RetryReason = true,
-						catalog.Quote("node n2 is back")
-				})
-			},
-			"retry epoch 0 by retry", ""},
-		"retry time a year ahead is ignored": {func(fx *fixture) {
-			fx.editGroup(func(g *cluster.GroupState) { g.Failed, g.RetryAt = true, clustertest.Wall.Add(365*24*time.Hour) })
-		}, "retry epoch 0 by retry", ""},
-		"retry time beyond the backoff is ignored": {func(fx *fixture) {
-			fx.editGroup(func(g *cluster.GroupState) {
-				g.Failed, g.Retries, g.RetryAt = true, 2, clustertest.Wall.Add(50*time.Minute)
-			})
-		}, "retry epoch 0 by retry", ""},
 		"cold start waits for the preferred owner": {
 			func(fx *fixture) { fx.afterPowerFailure("n1"); delete(fx.view.Nodes, "n1") }, "", "wait-preferred-owner(duration=1m0s group=web)[node-never-seen(node=n1)]"},
 		"cold start waits for an initializing preferred owner": {func(fx *fixture) {
@@ -265,7 +277,7 @@ func TestDecide(t *testing.T) {
 			func(fx *fixture) {
 				fx.ownedByN1()
 				fx.setSilent("n1", 700*time.Millisecond)
-				fx.reportFault(cluster.FaultGivenUp)
+				fx.reportFault(exhaustedResource)
 			}, "", ""},
 		"offline group is released without a target": {
 			func(fx *fixture) { fx.ownedByN1(); fx.editGroup(func(g *cluster.GroupState) { g.Offline = true }) },
@@ -322,88 +334,91 @@ func TestDecide(t *testing.T) {
 			"release n3 epoch 1 by not-possible-owner", ""},
 
 		"failing resource is restarted in place": {
-			func(fx *fixture) { fx.ownedByN1(); fx.reportFault(cluster.FaultFailing) }, "", ""},
-		"failover when restarts are exhausted": {func(fx *fixture) { fx.ownedByN1(); fx.reportFault(cluster.FaultGivenUp) },
+			func(fx *fixture) { fx.ownedByN1(); fx.reportFault(restartingResource) }, "", ""},
+		"failover when restarts are exhausted": {func(fx *fixture) { fx.ownedByN1(); fx.reportFault(exhaustedResource) },
 			"release n2 epoch 1 (counted) by failover", ""},
 		"failover-first moves to a ready standby uncounted": {
-			func(fx *fixture) { fx.ownedByN1(); fx.makeHot("n3"); fx.reportFault(cluster.FaultFailing) },
+			func(fx *fixture) { fx.ownedByN1(); fx.makeHot("n3"); fx.reportFault(restartingResource) },
 			"release n3 epoch 1 by failover", ""},
 		"failover-first restarts without a ready standby": {
-			func(fx *fixture) { fx.ownedByN1(); fx.makeHot(); fx.reportFault(cluster.FaultFailing) }, "", "wait-restart("},
+			func(fx *fixture) { fx.ownedByN1(); fx.makeHot(); fx.reportFault(restartingResource) }, "", "wait-restart("},
 		"hot service does not move to a node where it is down": {
-			func(fx *fixture) { fx.ownedByN1(); fx.makeHot(); fx.reportFault(cluster.FaultGivenUp) }, "", "wait-restart("},
+			func(fx *fixture) { fx.ownedByN1(); fx.makeHot(); fx.reportFault(exhaustedResource) }, "", "wait-restart("},
 		"budget does not limit a move to a ready standby": {func(fx *fixture) {
 			fx.ownedByN1()
 			fx.makeHot("n3")
-			fx.reportFault(cluster.FaultFailing)
+			fx.reportFault(restartingResource)
 			fx.editGroup(func(g *cluster.GroupState) { g.Failovers = []time.Time{clustertest.Wall, clustertest.Wall} })
 		}, "release n3 epoch 1 by failover", ""},
 		"failover_threshold 0 forbids a move to a ready standby": {func(fx *fixture) {
 			fx.ownedByN1()
 			fx.makeHot("n3")
-			fx.reportFault(cluster.FaultFailing)
+			fx.reportFault(restartingResource)
 			fx.editPolicy(func(g *cluster.GroupPolicy) { g.FailoverThreshold = 0 })
 		}, "", "wait-restart("},
-		"failed group moves to a ready standby": {func(fx *fixture) {
-			fx.ownedByN1()
-			fx.makeHot("n3")
-			fx.reportFault(cluster.FaultGivenUp)
-			fx.editGroup(func(g *cluster.GroupState) { g.Failed, g.RetryAt = true, clustertest.Wall.Add(time.Hour) })
-		}, "release n3 epoch 1 by failover", ""},
 		"unhealthy owner keeps the group without a better node": {
-			func(fx *fixture) { fx.ownedByN1(); fx.makeHot(); fx.reportFault(cluster.FaultUnhealthy) }, "", "wait-no-better-node"},
+			func(fx *fixture) { fx.ownedByN1(); fx.makeHot(); fx.reportFault(erroringResource) }, "", "wait-owner-restart"},
 		"unhealthy owner keeps the group if the standby is failing": {func(fx *fixture) {
 			fx.ownedByN1()
 			fx.makeHot("n2")
 			fx.report("n2", cluster.GroupReport{Ready: true,
-				Resources: map[string]cluster.ResourceReport{"tomcat": {State: cluster.StateOnline,
-					Health: cluster.HealthFailing}}})
-			fx.reportFault(cluster.FaultUnhealthy)
-		}, "", "wait-no-better-node"},
+				Resources: map[string]cluster.ResourceReport{"tomcat": suspectResource}})
+			fx.reportFault(erroringResource)
+		}, "", "wait-shared-cause"},
 		"unhealthy owner fails over to a ready standby": {
-			func(fx *fixture) { fx.ownedByN1(); fx.makeHot("n2"); fx.reportFault(cluster.FaultUnhealthy) },
+			func(fx *fixture) { fx.ownedByN1(); fx.makeHot("n2"); fx.reportFault(erroringResource) },
 			"release n2 epoch 1 by failover", ""},
 		"unhealthy owner does not fail over to a cold standby": {
-			func(fx *fixture) { fx.ownedByN1(); fx.reportFault(cluster.FaultUnhealthy) }, "", "wait-no-better-node"},
-		"ineligible owner fails over": {func(fx *fixture) { fx.ownedByN1(); fx.reportFault(cluster.FaultIneligible) },
+			func(fx *fixture) { fx.ownedByN1(); fx.reportFault(erroringResource) }, "", "wait-failover"},
+		"ineligible owner fails over": {func(fx *fixture) { fx.ownedByN1(); fx.reportFault(ineligibleResource) },
 			"release n2 epoch 1 by failover", ""},
 		"group waits if all nodes are ineligible": {func(fx *fixture) {
 			fx.ownedByN1()
-			fx.reportFault(cluster.FaultIneligible)
+			fx.reportFault(ineligibleResource)
 			fx.report("n2", cluster.GroupReport{Ineligible: noCarrier})
 			fx.report("n3", cluster.GroupReport{Ineligible: noCarrier})
 		}, "", "wait-ineligible-owner"},
 		"restart_action restart never moves": {func(fx *fixture) {
 			fx.ownedByN1()
-			fx.reportFault(cluster.FaultGivenUp)
+			fx.reportFault(exhaustedResource)
 			fx.editPolicy(func(g *cluster.GroupPolicy) { g.Resources[0].RestartAction = cluster.RestartOnly })
-		}, "group-failed epoch 1 (retry in 1s) by stay", ""},
+		}, "restart n1 epoch 1 by restart", ""},
 		"default threshold for three members is two": {func(fx *fixture) {
 			fx.ownedByN1()
-			fx.reportFault(cluster.FaultGivenUp)
+			fx.reportFault(exhaustedResource)
 			fx.editGroup(func(g *cluster.GroupState) { g.Failovers = []time.Time{clustertest.Wall} })
 		}, "release n2 epoch 1 (counted) by failover", ""},
-		"threshold is reached": {func(fx *fixture) {
-			fx.ownedByN1()
-			fx.reportFault(cluster.FaultGivenUp)
-			fx.editGroup(func(g *cluster.GroupState) { g.Failovers = []time.Time{clustertest.Wall, clustertest.Wall} })
-		}, "group-failed epoch 1 (retry in 1s) by stay", ""},
+		"the backoff begins at the threshold":       {func(fx *fixture) { fx.backOff(0, clustertest.Wall) }, "", "wait-retry(at=2026-05-04T12:00:01Z"},
+		"the backoff doubles":                       {func(fx *fixture) { fx.backOff(5, clustertest.Wall) }, "", "wait-retry(at=2026-05-04T12:00:32Z"},
+		"three nodes are tried within five minutes": {func(fx *fixture) { fx.backOff(1000, clustertest.Wall) }, "", "wait-retry(at=2026-05-04T12:01:40Z"},
+		"the node that was tried longest ago is next": {func(fx *fixture) { fx.backOff(1, clustertest.Wall.Add(-2*time.Second)) },
+			"release n3 epoch 1 (counted) by failover", ""},
+		"a step in the future is ignored": {func(fx *fixture) { fx.backOff(9, clustertest.Wall.Add(time.Hour)) },
+			"release n3 epoch 1 (counted) by failover", ""},
+		"the backoff does not delay a move to a ready standby": {func(fx *fixture) { fx.backOff(9, clustertest.Wall); fx.makeHot("n2") },
+			"release n2 epoch 1 by failover", ""},
+		"the backoff does not delay an attempt after a reboot": {func(fx *fixture) {
+			fx.backOff(9, clustertest.Wall)
+			n := fx.view.Nodes["n2"]
+			n.Report.BootID = "another"
+			fx.view.Nodes["n2"] = n
+		}, "release n2 epoch 1 by failover", ""},
 		"old failovers leave the window": {func(fx *fixture) {
 			fx.ownedByN1()
-			fx.reportFault(cluster.FaultGivenUp)
+			fx.reportFault(exhaustedResource)
 			fx.editGroup(func(g *cluster.GroupState) {
 				g.Failovers = []time.Time{clustertest.Wall.Add(-6 * time.Hour), clustertest.Wall}
 			})
 		}, "release n2 epoch 1 (counted) by failover", ""},
 		"failover skips a node without a carrier": {func(fx *fixture) {
 			fx.ownedByN1()
-			fx.reportFault(cluster.FaultGivenUp)
+			fx.reportFault(exhaustedResource)
 			fx.report("n2", cluster.GroupReport{Ineligible: noCarrier})
 		}, "release n3 epoch 1 (counted) by failover", ""},
 		"no failover if no standby has a carrier": {func(fx *fixture) {
 			fx.ownedByN1()
 			fx.makeHot("n2", "n3")
-			fx.reportFault(cluster.FaultGivenUp)
+			fx.reportFault(exhaustedResource)
 			fx.report("n2", cluster.GroupReport{Ready: true, Ineligible: noCarrier})
 			fx.report("n3", cluster.GroupReport{Ready: true, Ineligible: noCarrier})
 		}, "", "wait-restart("},
@@ -424,68 +439,26 @@ func TestDecide(t *testing.T) {
 		}, "", ""},
 		"failover_threshold 0 never moves": {func(fx *fixture) {
 			fx.ownedByN1()
-			fx.reportFault(cluster.FaultGivenUp)
+			fx.reportFault(exhaustedResource)
 			fx.editPolicy(func(g *cluster.GroupPolicy) { g.FailoverThreshold = 0 })
-		}, "group-failed epoch 1 (retry in 1s) by stay", ""},
+		}, "restart n1 epoch 1 by restart", ""},
 		"no target is left": {func(fx *fixture) {
 			fx.ownedByN1()
-			fx.reportFault(cluster.FaultGivenUp)
+			fx.reportFault(exhaustedResource)
 			fx.editPolicy(func(g *cluster.GroupPolicy) { g.PossibleOwners = []string{"n1"} })
-		}, "group-failed epoch 1 (retry in 1s) by stay", ""},
+		}, "restart n1 epoch 1 by restart", ""},
 		"retries are disabled": {func(fx *fixture) {
 			fx.ownedByN1()
-			fx.reportFault(cluster.FaultGivenUp)
+			fx.reportFault(exhaustedResource)
 			fx.editPolicy(func(g *cluster.GroupPolicy) { g.FailoverThreshold, g.RetryPeriod = 0, 0 })
-		}, "group-failed epoch 1 by stay", ""},
-		"retry backoff doubles": {func(fx *fixture) {
-			fx.ownedByN1()
-			fx.reportFault(cluster.FaultGivenUp)
-			fx.editPolicy(func(g *cluster.GroupPolicy) { g.FailoverThreshold = 0 })
-			fx.editGroup(func(g *cluster.GroupState) { g.Retries = 5 })
-		}, "group-failed epoch 1 (retry in 32s) by stay", ""},
-		"retry backoff is capped at retry_period_on_failure": {func(fx *fixture) {
-			fx.ownedByN1()
-			fx.reportFault(cluster.FaultGivenUp)
-			fx.editPolicy(func(g *cluster.GroupPolicy) { g.FailoverThreshold = 0 })
-			fx.editGroup(func(g *cluster.GroupState) { g.Retries = 1000 })
-		}, "group-failed epoch 1 (retry in 1h0m0s) by stay", ""},
+		}, "", "wait-turned-off"},
 		"failovers in the future are ignored": {func(fx *fixture) {
 			fx.ownedByN1()
-			fx.reportFault(cluster.FaultGivenUp)
+			fx.reportFault(exhaustedResource)
 			fx.editGroup(func(g *cluster.GroupState) {
 				g.Failovers = []time.Time{clustertest.Wall.Add(time.Hour), clustertest.Wall.Add(365 * 24 * time.Hour)}
 			})
 		}, "release n2 epoch 1 (counted) by failover", ""},
-		"failed group with a fault waits": {func(fx *fixture) {
-			fx.ownedByN1()
-			fx.reportFault(cluster.FaultGivenUp)
-			fx.editGroup(func(g *cluster.GroupState) { g.Failed, g.RetryAt = true, clustertest.Wall.Add(1) })
-		}, "", "wait-retry("},
-		"failed group with a fault is retried": {func(fx *fixture) {
-			fx.ownedByN1()
-			fx.reportFault(cluster.FaultGivenUp)
-			fx.editGroup(func(g *cluster.GroupState) { g.Failed, g.RetryAt = true, clustertest.Wall })
-		}, "retry epoch 1 by retry", ""},
-		"failed group recovers when it is online": {func(fx *fixture) {
-			fx.ownedByN1()
-			fx.editGroup(func(g *cluster.GroupState) { g.Failed = true })
-			fx.report(
-				"n1", cluster.GroupReport{Resources: map[string]cluster.ResourceReport{"tomcat": {State: cluster.StateOnline},
-					"ip": {State: cluster.StateOnline}}})
-		}, "group-recovered epoch 1 by observed", ""},
-		"recovery ignores offline resources": {func(fx *fixture) {
-			fx.ownedByN1()
-			fx.editGroup(func(g *cluster.GroupState) { g.Retries, g.OfflineResources = 1, map[string]bool{"ip": true} })
-			fx.report("n1", cluster.GroupReport{Steady: true,
-				Resources: map[string]cluster.ResourceReport{"tomcat": {State: cluster.StateOnline}}})
-		}, "group-recovered for good epoch 1 by observed", ""},
-		"partly online group has not recovered": {func(fx *fixture) {
-			fx.ownedByN1()
-			fx.editGroup(func(g *cluster.GroupState) { g.Failed = true })
-			fx.report(
-				"n1", cluster.GroupReport{Resources: map[string]cluster.ResourceReport{
-					"tomcat": {State: cluster.StateOnline}}})
-		}, "", "wait-no-retry"},
 
 		"failback to the preferred owner": {func(fx *fixture) {
 			fx.ownedByN1()
@@ -604,7 +577,7 @@ func TestDecide(t *testing.T) {
 			fx.firstStart()
 			fx.editGroup(func(g *cluster.GroupState) { g.Why.Rule = cluster.RuleStart })
 			fx.view.Nodes["n1"].Report.Groups["web"].Resources["tomcat"] = cluster.ResourceReport{
-				State: cluster.StateUnknown, Health: cluster.HealthStarting}
+				State: cluster.StateUnknown, Health: cluster.HealthStarting, FailedProbes: []string{"http"}}
 		}, "release n2 epoch 1 by failover", ""},
 		"move during an early restart is a failover": {func(fx *fixture) {
 			fx.firstStart()
@@ -642,7 +615,7 @@ func TestDecide(t *testing.T) {
 				t.Errorf("notes %q, want %q", notes, c.note)
 			}
 			for _, cmd := range d.Commands {
-				isExplained := cmd.Reason.Rule != "" || cmd.Kind() == cluster.CmdIncident || cmd.Kind() == cluster.CmdRun
+				isExplained := cmd.Reason.Rule != "" || cmd.Kind() == cluster.CmdIncident || cmd.Kind() == cluster.CmdRecovery
 				if !isExplained || cmd.By != "n3" || !cmd.At.Equal(clustertest.Wall) {
 					t.Errorf("unexplained: %+v", cmd)
 				}
@@ -660,11 +633,7 @@ func TestDecisionWakeTime(t *testing.T) {
 		want time.Duration // from now
 	}{
 		"when a node is to be called lost": {func(fx *fixture) { fx.setSilent("n2", time.Second) }, 200 * time.Millisecond},
-		"when a failed group's round comes": {func(fx *fixture) {
-			fx.editGroup(func(g *cluster.GroupState) {
-				g.Failed, g.RetryAt = true, clustertest.Wall.Add(300*time.Millisecond)
-			})
-		}, 300 * time.Millisecond},
+		"when the next attempt is due":     {func(fx *fixture) { fx.backOff(0, clustertest.Wall.Add(-700*time.Millisecond)) }, 300 * time.Millisecond},
 	} {
 		fx := newFixture(t)
 		c.set(fx)
@@ -752,8 +721,7 @@ func TestFailbackWindow(t *testing.T) {
 func TestFailoverCauseReachesNextOwner(t *testing.T) {
 	fx := newFixture(t)
 	fx.ownedByN1()
-	fx.report("n1", cluster.GroupReport{Holding: true,
-		Fault: cluster.FaultGivenUp, Resource: "tomcat", Cause: cluster.CauseIneligible})
+	fx.reportFault(ineligibleResource)
 	for _, want := range []cluster.CommandKind{cluster.CmdRelease, cluster.CmdReleased} {
 		d := fx.decide()
 		if len(d.Commands) != 1 || d.Commands[0].Kind() != want || d.Commands[0].Reason.Cause != cluster.CauseIneligible {
@@ -776,15 +744,12 @@ func TestNodeIsEligibleWhenCarrierReturns(t *testing.T) {
 	fx := newFixture(t)
 	fx.editPolicy(func(g *cluster.GroupPolicy) { g.PossibleOwners = []string{"n1", "n2"} })
 	fx.ownedByN1()
-	fx.report("n1", cluster.GroupReport{Holding: true,
-		Fault: cluster.FaultGivenUp, Resource: "ip", Cause: cluster.CauseIneligible,
-		Ineligible: noCarrier})
+	fx.reportFault(ineligibleResource)
 	fx.state = clustertest.Apply(t, fx.state, fx.decide().Commands[0])
 	fx.report("n1", cluster.GroupReport{Released: 1, Ineligible: noCarrier})
 	fx.state = clustertest.Apply(t, fx.state, fx.decide().Commands[0])
-	fx.report("n2", cluster.GroupReport{Holding: true,
-		Fault: cluster.FaultGivenUp, Resource: "tomcat"})
-	if got := formatCommands(fx.decide()); got != "group-failed epoch 2 (retry in 1s) by stay" {
+	fx.reportFault(exhaustedResource)
+	if got := formatCommands(fx.decide()); got != "restart n2 epoch 2 by restart" {
 		t.Errorf("with the cable out: %q", got)
 	}
 	fx.report("n1", cluster.GroupReport{Released: 1})

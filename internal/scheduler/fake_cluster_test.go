@@ -41,7 +41,7 @@ type fakeCluster struct {
 	fenced     map[string]FenceStatus
 	fenceWaits map[string]time.Time
 	takeovers  map[string]clearedTakeover // group -> its latest takeover
-	timers     map[string]AvailabilityTimer
+	timers     map[Timer]time.Time
 	notes      []string
 	out        []string
 }
@@ -53,25 +53,25 @@ type clearedTakeover struct {
 }
 
 type fakeNode struct {
-	name           string
-	cut            bool // partitioned from the leader
-	late           bool // sends heartbeats but does not receive the log
-	off            bool
-	boots          int
-	leaving        bool
-	hurried        bool // while leaving, does not wait for a standby
-	hasFilter      bool
-	noFilterReason string
-	leaseExpiry    time.Time
-	known          cluster.State // this node's copy of the state
-	released       map[string]uint64
-	tenures        map[string]reconcile.Tenure
-	local          map[string]map[string]reconcile.Resource
-	rounds         map[string]uint64
-	broken         map[string]bool // group/resource: every start fails
-	errors         map[string]bool // group/resource: responds with errors, also after a start
-	slow           map[string]bool // group/resource: does not stop
-	unsafeReason   string
+	name                   string
+	cut                    bool // partitioned from the leader
+	late                   bool // sends heartbeats but does not receive the log
+	off                    bool
+	boots                  int
+	leaving                bool
+	hurried                bool // while leaving, does not wait for a standby
+	hasFilter              bool
+	noFilterReason         string
+	leaseExpiry            time.Time
+	known                  cluster.State // this node's copy of the state
+	released               map[string]uint64
+	tenures                map[string]reconcile.Tenure
+	local                  map[string]map[string]reconcile.Resource
+	orders, onlineRequests map[string]uint64 // group/resource: as of the previous round
+	broken                 map[string]bool   // group/resource: every start fails
+	errors                 map[string]bool   // group/resource: responds with errors, also after a start
+	slow                   map[string]bool   // group/resource: does not stop
+	unsafeReason           string
 }
 
 func newFakeCluster(t *testing.T) *fakeCluster {
@@ -112,7 +112,8 @@ func (w *fakeCluster) mustApply(c cluster.Proposal) {
 
 func (w *fakeCluster) addNode(name string, role cluster.Role) {
 	w.nodes[name] = &fakeNode{name: name, released: map[string]uint64{}, tenures: map[string]reconcile.Tenure{},
-		rounds: map[string]uint64{}, local: map[string]map[string]reconcile.Resource{}, broken: map[string]bool{},
+		orders: map[string]uint64{}, onlineRequests: map[string]uint64{},
+		local: map[string]map[string]reconcile.Resource{}, broken: map[string]bool{},
 		slow: map[string]bool{}, errors: map[string]bool{}}
 	w.mustApply(cluster.Proposal{Command: cluster.UpsertNode{Node: name, Info: &cluster.NodeState{ID: "id-" + name, Role: role}}})
 	w.state = w.state.SetVoters(lease.Voters{Index: w.state.Index, Names: w.voters()})
@@ -202,7 +203,7 @@ func (w *fakeCluster) decide() {
 			w.printf("REFUSED %s: %s", c.Kind(), formatMessage(res.Why))
 			continue
 		}
-		if c.Kind() == cluster.CmdRun {
+		if c.Kind() == cluster.CmdRecovery {
 			continue
 		}
 		if update, ok := c.Command.(cluster.UpdateIncidents); ok {
@@ -247,9 +248,8 @@ func (w *fakeCluster) printNotifications(update cluster.UpdateIncidents) {
 
 func formatCommand(c cluster.Proposal) string {
 	text := string(c.Kind())
-	recovered, _ := c.Command.(cluster.MarkRecovered)
 	lost, _ := c.Command.(cluster.SetNodeLost)
-	if recovered.Steady || lost.Graceful {
+	if lost.Graceful {
 		text += " for good"
 	}
 	for _, part := range []string{c.Group(), c.Node()} {
@@ -262,9 +262,6 @@ func formatCommand(c cluster.Proposal) string {
 	}
 	if release, ok := c.Command.(cluster.Release); ok && release.Counted {
 		text += " (counted)"
-	}
-	if failed, ok := c.Command.(cluster.MarkFailed); ok && !failed.RetryAt.IsZero() {
-		text += " (retry in " + failed.RetryAt.Sub(c.At).String() + ")"
 	}
 	return text
 }
@@ -387,8 +384,6 @@ func (w *fakeCluster) reconcileNode(n *fakeNode) {
 func (w *fakeCluster) completeActions(n *fakeNode) {
 	for _, g := range n.known.Policy.Groups {
 		gs := n.known.Groups[g.Name]
-		again := n.rounds[g.Name] != gs.Round
-		n.rounds[g.Name] = gs.Round
 		if n.local[g.Name] == nil {
 			n.local[g.Name] = map[string]reconcile.Resource{}
 		}
@@ -398,17 +393,22 @@ func (w *fakeCluster) completeActions(n *fakeNode) {
 				lr.State = cluster.StateOffline
 			}
 			key := g.Name + "/" + r.Name
+			order, requests := gs.RestartOrderFor(r.Name, n.name), gs.OnlineRequestCount(r.Name, n.name)
+			isOrdered, isRequested := order != 0 && order != n.orders[key], requests != n.onlineRequests[key]
+			n.orders[key], n.onlineRequests[key] = order, requests
+			lr.RestartOrdered = isOrdered && len(lr.FailedProbes) > 0
 			switch {
 			case lr.Action == reconcile.ActStart && n.broken[key]:
+				lr.HasWorked, lr.Detail = false, catalog.Quote("it does not start")
 				lr.State, lr.Running, lr.Failure, lr.FailedAt, lr.Since, lr.SinceWall = cluster.StateFailed, false,
 					catalog.Quote("it does not start"),
 					w.clock(), w.clock(), w.wall()
 			case lr.Action == reconcile.ActStart && n.errors[key]:
-				lr = reconcile.Resource{State: cluster.StateOnlinePending, Running: true, Health: cluster.HealthStarting,
-					StartFailing: true, Since: w.clock(), Restarts: lr.Restarts}
+				lr = reconcile.Resource{State: cluster.StateOnline, Running: true, Health: cluster.HealthFailing,
+					Symptom: cluster.SymptomErrors, FailedProbes: []string{"http"}, Since: w.clock(), Restarts: lr.Restarts}
 			case lr.Action == reconcile.ActStart:
 				lr = reconcile.Resource{State: cluster.StateOnline, Running: true,
-					Healthy: true, Ready: true, Since: w.clock(),
+					HasWorked: true, Ready: true, Since: w.clock(),
 					Restarts: lr.Restarts, Ineligible: lr.Ineligible}
 			case !lr.Blocked.IsZero():
 				continue
@@ -423,11 +423,11 @@ func (w *fakeCluster) completeActions(n *fakeNode) {
 				}
 			}
 			lr.Action = ""
-			if again {
+			if isRequested {
 				lr.Restarts = nil
 			}
 			if lr.State == cluster.StateFailed && !lr.Running &&
-				(again || r.RunOn == cluster.RunOnOwner && gs.Owner != n.name) {
+				(isOrdered || isRequested || r.RunOn == cluster.RunOnOwner && gs.Owner != n.name) {
 				lr.State, lr.Failure = cluster.StateOffline, catalog.Message{}
 			}
 			n.local[g.Name][r.Name] = lr
@@ -439,8 +439,9 @@ func (w *fakeCluster) completeActions(n *fakeNode) {
 func (w *fakeCluster) failResource(node, group, resource string) {
 	n := w.nodes[node]
 	lr := n.local[group][resource]
-	lr.State, lr.Running, lr.Healthy, lr.Ready, lr.Failure, lr.FailedAt = cluster.StateFailed, false, false, false,
+	lr.State, lr.Running, lr.Ready, lr.Failure, lr.FailedAt = cluster.StateFailed, false, false,
 		catalog.Quote("process gone"), w.clock()
+	lr.Detail, lr.Health, lr.Symptom, lr.FailedProbes = lr.Failure, "", "", nil
 	lr.Since, lr.SinceWall = w.clock(), w.wall()
 	n.local[group][resource] = lr
 }
@@ -461,11 +462,16 @@ func (w *fakeCluster) setIneligible(node, group, resource, why string) {
 // setUnhealthy makes a running resource fail its probes. An empty reason makes it healthy.
 func (w *fakeCluster) setUnhealthy(node, group, resource, why string) {
 	lr := w.nodes[node].local[group][resource]
-	lr.Unhealthy, lr.Healthy, lr.Ready, lr.Health = catalog.Quote(why), why == "", why == "", ""
-	lr.WrongResponse = strings.HasPrefix(why, "wrong")
+	lr.Detail, lr.Ready = catalog.Quote(why), why == ""
+	lr.Health, lr.Symptom, lr.FailedProbes = cluster.HealthFailing, cluster.SymptomErrors, []string{"http"}
+	if why == "" {
+		lr.Health, lr.Symptom, lr.FailedProbes, lr.HasWorked = "", "", nil, true
+	}
 	switch {
+	case strings.HasPrefix(why, "slow"):
+		lr.Health, lr.Symptom, lr.FailedProbes, lr.Ready = cluster.HealthImpaired, cluster.SymptomSlow, nil, true
 	case strings.HasPrefix(why, "hung"):
-		lr.Health = cluster.HealthHung
+		lr.Health, lr.Symptom = cluster.HealthDead, cluster.SymptomHung
 	case strings.HasPrefix(why, "starting"): // The agent found the service while it was starting.
 		lr.State, lr.Health = cluster.StateUnknown, cluster.HealthStarting
 	case lr.State == cluster.StateUnknown:
@@ -478,17 +484,13 @@ func (w *fakeCluster) setUnhealthy(node, group, resource, why string) {
 func (w *fakeCluster) setErrors(node, group, resource string, on bool) {
 	n := w.nodes[node]
 	n.errors[group+"/"+resource] = on
-	lr := n.local[group][resource]
-	if !lr.Running {
-		return
+	switch {
+	case !n.local[group][resource].Running:
+	case on:
+		w.setUnhealthy(node, group, resource, "status 500")
+	default:
+		w.setUnhealthy(node, group, resource, "")
 	}
-	lr.State, lr.StartFailing = cluster.StateOnline, false
-	lr.Healthy, lr.Ready, lr.WrongResponse = !on, !on, on
-	lr.Health, lr.Unhealthy = cluster.HealthHealthy, catalog.Message{}
-	if on {
-		lr.Health, lr.Unhealthy = cluster.HealthUnhealthy, catalog.Quote("status 500")
-	}
-	n.local[group][resource] = lr
 }
 
 // status prints each group and the resources that run on each node.
@@ -496,8 +498,8 @@ func (w *fakeCluster) status() {
 	for _, g := range w.policy.Groups {
 		gs := w.state.Groups[g.Name]
 		suffix := ""
-		if gs.Failed {
-			suffix = " failed"
+		if gs.Recovery.Retries > 1 {
+			suffix = " backing off"
 		}
 		w.printf("%s: %s %s epoch %d%s", g.Name, gs.Phase, cmp.Or(gs.Owner, "-"), gs.Epoch, suffix)
 		for _, name := range w.names() {

@@ -19,9 +19,11 @@ var (
 	stoppedResource  = cluster.ResourceReport{State: cluster.StateOffline}
 	startingResource = cluster.ResourceReport{State: cluster.StateOnlinePending, Health: cluster.HealthStarting}
 	failedResource   = cluster.ResourceReport{State: cluster.StateFailed, Detail: catalog.Quote("exit code 1")}
-	hungResource     = cluster.ResourceReport{State: cluster.StateOnline, Health: cluster.HealthHung}
-	slowResource     = cluster.ResourceReport{State: cluster.StateOnline, Health: cluster.HealthUnhealthy}
-	erroringResource = cluster.ResourceReport{State: cluster.StateOnline, Health: cluster.HealthUnhealthy, WrongResponse: true}
+	hungResource     = cluster.ResourceReport{State: cluster.StateOnline, Health: cluster.HealthDead, Symptom: cluster.SymptomHung,
+		FailedProbes: []string{"http"}, HasWorked: true}
+	slowResource     = cluster.ResourceReport{State: cluster.StateOnline, Health: cluster.HealthImpaired, Symptom: cluster.SymptomSlow}
+	erroringResource = cluster.ResourceReport{State: cluster.StateOnline, Health: cluster.HealthFailing, Symptom: cluster.SymptomErrors,
+		FailedProbes: []string{"http"}, HasWorked: true}
 )
 
 // incidentFixture is a fixture with default timing in which time passes. It applies only the commands that record
@@ -54,7 +56,7 @@ func (fx *incidentFixture) setService(node string, tomcat cluster.ResourceReport
 	}
 	tomcat.Since = fx.view.Wall
 	up := tomcat.Assess() == cluster.Up
-	fx.report(node, cluster.GroupReport{Holding: isOwner, Ready: up, Steady: isOwner && up,
+	fx.report(node, cluster.GroupReport{Holding: isOwner, Ready: tomcat.OverallHealth().Works(), Steady: isOwner && up,
 		Outages:   fx.view.Nodes[node].Report.Groups["web"].Outages,
 		Resources: map[string]cluster.ResourceReport{"tomcat": tomcat, "ip": ip}})
 }
@@ -218,21 +220,21 @@ func TestIncidentsOfLastingSituations(t *testing.T) {
 			fx.setService("n2", erroringResource)
 		}, "group-down standby-failed", catalog.GroupDown, catalog.CauseUnhealthyEverywhere},
 		"a check fails now and then": {stage: func(fx *incidentFixture) {
-			fx.setService("n1", cluster.ResourceReport{State: cluster.StateOnline, Health: cluster.HealthFailing})
+			fx.setService("n1", suspectResource)
 		}},
 		"a probe has a wrong path": {func(fx *incidentFixture) {
 			r := erroringResource
-			r.Unproven = true
+			r.Health, r.Symptom, r.FailedProbes = cluster.HealthImpaired, cluster.SymptomUnproven, nil
 			fx.setService("n1", r)
 			fx.setService("n2", r)
-		}, "probe-never-passed standby-failed", catalog.ProbeNeverPassed, catalog.CauseProbeNeverPassed},
+		}, "probe-never-passed", catalog.ProbeNeverPassed, catalog.CauseProbeNeverPassed},
 		"the service was stopped manually on the owner": {func(fx *incidentFixture) {
 			fx.setService("n1", cluster.ResourceReport{State: cluster.StateOffline, StoppedManually: true})
 		}, "group-down", catalog.GroupDown, catalog.CauseStoppedManually},
 		"a planned start is slow": {stage: func(fx *incidentFixture) { fx.setService("n1", startingResource) }},
 		"a planned start responds with errors": {func(fx *incidentFixture) {
 			r := startingResource
-			r.StartFailing = true
+			r.Health = cluster.HealthFailing
 			fx.setService("n1", r)
 		}, "group-down", catalog.GroupDown, catalog.CauseResourceErrors},
 		"the service starts after a crash": {func(fx *incidentFixture) {
@@ -588,13 +590,13 @@ func TestFailedStandbyThatBecomesBlockedIsNotifiedAgain(t *testing.T) {
 
 // A group without owner-only resources is restarted where it fails.
 func TestActiveActiveGroupNeverFailsOver(t *testing.T) {
-	for _, fault := range []cluster.Fault{cluster.FaultFailing, cluster.FaultGivenUp, cluster.FaultUnhealthy} {
+	for _, fault := range []cluster.ResourceReport{restartingResource, exhaustedResource, erroringResource} {
 		fx := newIncidentFixture(t)
 		fx.runEverywhere()
 		fx.reportFault(fault)
 		for _, c := range fx.decide().Commands {
 			if c.Kind() == cluster.CmdRelease || c.Kind() == cluster.CmdTakeover {
-				t.Errorf("%s: the group moves: %s", fault, c.Reason.Message)
+				t.Errorf("%+v: the group moves: %s", fault, c.Reason.Message)
 			}
 		}
 		fx.setSilent("n1", time.Minute)

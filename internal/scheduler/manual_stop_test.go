@@ -59,7 +59,7 @@ func TestManualStopSwitchesOverToReadyStandby(t *testing.T) {
 				t.Errorf("reason %q, want %q", got, c.text)
 			}
 			fx.state = clustertest.Apply(t, fx.state, d.Commands[0])
-			if g := fx.state.Groups["web"]; len(g.Failovers)+len(g.FailedOn) > 0 {
+			if g := fx.state.Groups["web"]; len(g.Failovers)+len(g.Recovery.Failures) > 0 {
 				t.Errorf("it counts as a failure: %+v", g)
 			}
 		})

@@ -82,7 +82,7 @@ func TestOwnerRanking(t *testing.T) {
 				fx.makeHot("n3")
 				fx.editPolicy(func(g *cluster.GroupPolicy) { g.PreferredOwners = []string{"n1"} })
 			}, "n3",
-			"rank-not-ready"},
+			"node-not-ready"},
 		"avoids an initializing node": {func(fx *fixture) {
 			fx.report(
 				"n1", cluster.GroupReport{Resources: map[string]cluster.ResourceReport{
@@ -105,9 +105,8 @@ func TestOwnerRanking(t *testing.T) {
 			fx.addOtherGroup("n2", "x")
 		}, "n2", "rank-recent-failure"},
 		"oldest failure first": {func(fx *fixture) {
-			fx.state.Groups["web"] = cluster.GroupState{Phase: cluster.PhaseUnowned,
-				FailedOn: map[string]time.Time{"n1": clustertest.Wall.Add(-time.Minute),
-					"n2": clustertest.Wall.Add(-2 * time.Minute)}}
+			fx.failedOn("n1", clustertest.Wall.Add(-time.Minute))
+			fx.failedOn("n2", clustertest.Wall.Add(-2*time.Minute))
 			fx.editPolicy(func(g *cluster.GroupPolicy) { g.PossibleOwners = []string{"n1", "n2"} })
 		}, "n2", "rank-recent-failure"},
 		"soft anti-affinity on the only node": {func(fx *fixture) {
@@ -142,7 +141,7 @@ func TestOwnerRanking(t *testing.T) {
 			if len(rejected) > 0 && len(rejected) != 3 {
 				t.Errorf("every other node is named: %v", rejected)
 			}
-			if to := Targets(fx.state.Policy, fx.state, fx.view, fx.now)["web"]; len(to) > 0 && to[0].Why.IsZero() && to[0].Node != got {
+			if to := Standbys(fx.state.Policy, fx.state, fx.view, fx.now)["web"]; len(to) > 0 && to[0].Why.IsZero() && to[0].Node != got {
 				t.Errorf("people read that the group would go to %s", to[0].Node)
 			}
 		})
@@ -196,7 +195,7 @@ func TestUnownedGroupFallsBackToFailedNode(t *testing.T) {
 		Nodes: map[string]cluster.NodeState{"a": {Role: cluster.RoleMember, Admin: cluster.AdminUp},
 			"b": {Role: cluster.RoleMember, Admin: cluster.AdminUp}},
 		Groups: map[string]cluster.GroupState{"web": {Phase: cluster.PhaseUnowned, Epoch: 3,
-			FailedOn: map[string]time.Time{"a": now}}}}
+			Recovery: cluster.Recovery{}.WithFailure("a", cluster.Failure{At: now})}}}
 	v := View{Self: "b", LeaderSince: now.Add(-time.Hour), Wall: now,
 		Nodes: map[string]Node{"a": {LastSeen: now}, "b": {LastSeen: now}}}
 	owner := func() string {

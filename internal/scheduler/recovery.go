@@ -37,9 +37,13 @@ const (
 	stoppedStandbyDelay = time.Minute
 )
 
-// An overloaded service fails on each node soon after the group arrives. After freeMoves moves away from a responding
-// service, moveBackoff applies, until there has been no step for twice its maximum.
-const freeMoves = 2
+// An overloaded service fails on each node soon after the group arrives. After freeMoves moves away from a running
+// service, moveBackoff applies, until there has been no step for twice its maximum. The clients of a hung service lose
+// little by a move, so it waits only for hungMoveDelay (L1).
+const (
+	freeMoves     = 3
+	hungMoveDelay = 10 * time.Second
+)
 
 var moveBackoff = backoff.Policy{Initial: 30 * time.Second, Max: 15 * time.Minute}
 
@@ -60,8 +64,9 @@ func (p *planner) nextStep() step {
 
 	// Rule 1. A node on which the fault is known to be absent ends it soonest, whatever the cause is.
 	for _, f := range p.faults {
+		to, found := p.findTarget(f, Reserved, func(s Suitability) bool { return p.isKnownBetter(s, f) })
 		//safeguard:ready-counted
-		if to, found := p.findTarget(f, Reserved, func(s Suitability) bool { return p.isKnownBetter(s, f) }); found {
+		if found {
 			return step{rule: cluster.CauseBetterNode, node: to, fault: f, wait: p.waitBeforeMove(f)}
 		}
 	}
@@ -137,6 +142,7 @@ func (p *planner) guess(f fault) step {
 	default:
 		wait = p.waitWhileFailing(delay)
 	}
+	wait = max(wait, p.waitSince(p.record.SharedUntil, f.resource.RecoveryWait))
 	return step{rule: cluster.CauseFailing, node: to, fault: f, wait: wait}
 }
 
@@ -215,11 +221,13 @@ func (p *planner) isKnownBetter(s Suitability, f fault) bool {
 
 // waitBeforeMove returns how long rule 1 waits.
 func (p *planner) waitBeforeMove(f fault) time.Duration {
-	switch f.health {
-	//safeguard:hung-rests
-	case cluster.HealthDead:
+	switch {
+	case f.health == cluster.HealthDead && (f.report.State != cluster.StateOnline || p.record.Moves < freeMoves):
 		return 0
-	case cluster.HealthStarting:
+	//safeguard:hung-rests
+	case f.health == cluster.HealthDead:
+		return p.waitSince(p.record.StepAt, hungMoveDelay)
+	case f.health == cluster.HealthStarting:
 		return p.waitFor(timerStarting, p.owner, slowStartDelay)
 	}
 
@@ -307,7 +315,9 @@ func (p *planner) pickNextAttempt(f fault, isFirst bool) string {
 
 // isWorthTrying reports whether a move might end a fault, although nothing proves that.
 func (p *planner) isWorthTrying(s Suitability, f fault) bool {
-	if p.hasOnlineAlternative(f) {
+	// Each move interrupts the service that still works, so a node gets one attempt per retry_period_on_failure.
+	failure := p.record.Failures[s.Node]
+	if p.isServedWithout(f) && !failure.Changed && p.snap.isRecent(failure.At, p.group.RetryPeriod) {
 		return false
 	}
 	if f.health == cluster.HealthDead {
@@ -319,12 +329,14 @@ func (p *planner) isWorthTrying(s Suitability, f fault) bool {
 	return s.hot.works && containsAll(p.failedProbes, s.hot.doubtedProbes) && !s.inMaintenance
 }
 
-// hasOnlineAlternative reports whether clients are served without the faulty resource, because the virtual IP depends on
-// "a or b".
-func (p *planner) hasOnlineAlternative(f fault) bool {
-	works := func(name string) bool { return p.report.Resources[name].OverallHealth().Works() }
-	return slices.ContainsFunc(p.group.Resources, func(res cluster.ResourcePolicy) bool {
-		return res.Address && works(res.Name) && res.DependsOn.Mentions(f.resource.Name) && res.DependsOn.IsSatisfied(works)
+// isServedWithout reports whether clients still get something: a virtual IP is online, and the services on which it
+// depends work without the faulty resource.
+func (p *planner) isServedWithout(f fault) bool {
+	works := func(name string) bool {
+		return name != f.resource.Name && p.report.Resources[name].OverallHealth().Works()
+	}
+	return !f.isUnreachable && slices.ContainsFunc(p.group.Resources, func(res cluster.ResourcePolicy) bool {
+		return res.Address && works(res.Name) && res.DependsOn != nil && res.DependsOn.IsSatisfied(works)
 	})
 }
 

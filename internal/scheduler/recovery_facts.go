@@ -175,11 +175,12 @@ func (p *planner) observeStart() {
 	record := &p.record
 	own, hasFailed := record.Failures[p.owner]
 
-	// The log lines arrive shortly after the failure.
+	// A hot standby shows its condition by itself, but a cold one needs the record, also if an administrator moves the
+	// group. The log lines arrive shortly after the failure.
 	if p.health.IsDown() {
 		f, counts := p.newFailure(p.faults[0])
 		addsLogLines := f.Why.Contains(catalog.LogLines) && !own.Why.Contains(catalog.LogLines)
-		if counts && f.Kind == cluster.FailedToStart && (own.Kind != f.Kind || !record.WasTried(p.owner) || addsLogLines) {
+		if counts && !p.group.OnlyAddressesMove() && (own.Kind != f.Kind || !record.WasTried(p.owner) || addsLogLines) {
 			*record = record.WithFailure(p.owner, f)
 		}
 	}

@@ -67,7 +67,7 @@ func (p *planner) takeStep(s step) bool {
 	}
 	switch {
 	case !counts:
-	case s.rule == cluster.CauseBetterNode && s.fault.health != cluster.HealthDead:
+	case s.rule == cluster.CauseBetterNode && s.fault.report.State == cluster.StateOnline:
 		record.Moves++
 	case s.rule == cluster.CauseFailing:
 		record.Guesses++

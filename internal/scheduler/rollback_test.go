@@ -25,7 +25,7 @@ func TestDrainRollback(t *testing.T) {
 		"the drain is forced": {"broken n2 job app\ndrain n1 force", "n2", cluster.AdminDrain, false},
 		"work on the node has begun": {"broken n2 job app\ndrain n1\nmaintenance on node:n1",
 			"n2", cluster.AdminDrain, false},
-		"the drain is repeated after a repair": {"broken n2 job app\ndrain n1\nrun 5s\nrepaired n2 job app\nresume n2\ndrain n1",
+		"the drain is repeated after a repair": {"broken n2 job app\ndrain n1\nrun 5s\nrepaired n2 job app\nclear job\nresume n2\ndrain n1",
 			"n2", cluster.AdminDrain, false},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -58,13 +58,14 @@ func TestRollingRunStopsBeforeItPatchesTheIntactNode(t *testing.T) {
 
 // An application that failed to deploy never fails as a process. One that is still initializing looks the same.
 func TestStartWithErrorsIsRolledBackAfterADelay(t *testing.T) {
-	for age, want := range map[time.Duration]bool{time.Minute: false, failingStartTimeout: true} {
+	for age, want := range map[time.Duration]bool{29 * time.Second: false, 30 * time.Second: true} {
 		fx := newFixture(t)
 		fx.ownedByN1()
 		fx.editNode("n2", func(n *cluster.NodeState) { n.Admin = cluster.AdminDrain })
-		fx.editGroup(func(gs *cluster.GroupState) { gs.ReturnTo, gs.Since = "n2", fx.view.Wall.Add(-age) })
-		failing := startingResource
-		failing.StartFailing = true
+		fx.editGroup(func(gs *cluster.GroupState) { gs.Recovery.Trial.From = "n2" })
+		fx.setTimer(timerWorse, age)
+		failing := erroringResource
+		failing.HasWorked = false
 		fx.report("n1", cluster.GroupReport{Holding: true,
 			Resources: map[string]cluster.ResourceReport{"tomcat": failing, "ip": stoppedResource}})
 		got := false

@@ -101,7 +101,7 @@ func (e *largeCluster) local(name string) reconcile.Local {
 		if e.state.Groups[g.Name].Owner == name {
 			l.Leased[g.Name] = e.now.Add(testLease)
 			lr = reconcile.Resource{State: cluster.StateOnline,
-				Healthy: true, Ready: true, Health: "healthy", Running: true, Detail: catalog.Quote("serves"),
+				HasWorked: true, Ready: true, Health: "healthy", Running: true, Detail: catalog.Quote("serves"),
 				SinceWall: clustertest.Wall}
 		}
 		l.Resources[g.Name] = map[string]reconcile.Resource{"ip": lr, "app": lr}

@@ -184,7 +184,7 @@ func (w *fakeCluster) command(verb string, args []string) error {
 			n.local[arg(1)] = map[string]reconcile.Resource{}
 		}
 		n.local[arg(1)][arg(2)] = reconcile.Resource{State: cluster.StateOnline, Running: true,
-			Healthy: true, Ready: true, Since: w.clock()}
+			HasWorked: true, Ready: true, Since: w.clock()}
 	case "fail":
 		w.failResource(arg(0), arg(1), arg(2))
 	case "unfit":
@@ -197,6 +197,8 @@ func (w *fakeCluster) command(verb string, args []string) error {
 		w.nodes[arg(0)].broken[arg(1)+"/"+arg(2)] = true
 	case "repaired":
 		w.nodes[arg(0)].broken[arg(1)+"/"+arg(2)] = false
+	case "clear": // clear GROUP: hactl group clear-failure
+		w.mustApply(cluster.Proposal{Command: cluster.ClearFailure{Group: args[0]}})
 	case "slow":
 		w.nodes[arg(0)].slow[arg(1)+"/"+arg(2)] = true
 	case "fencing": // fencing ACTION NODE...
@@ -356,8 +358,8 @@ func (w *fakeCluster) addGroup(args []string) error {
 			g.Priority, err = strconv.Atoi(value)
 		case "retry":
 			g.RetryPeriod, err = time.ParseDuration(value)
-		case "last-resort":
-			g.LastResortDelay, g.LastResortSessionDelay = time.Minute, 5*time.Minute
+		case "failing":
+			g.FailingTimeout, err = time.ParseDuration(value)
 		case "failback":
 			g.AutoFailback = true
 			if value != "" {

@@ -53,10 +53,8 @@ func TestDrainToStalledNodeIsRolledBack(t *testing.T) { // L1
 	for force, want := range map[bool]string{false: "n3", true: "n1"} {
 		fx := newFixture(t)
 		fx.ownedByN1()
-		fx.state.Events = append(fx.state.Events, cluster.Event{Kind: string(cluster.CmdReleased), Group: "web", From: "n3",
-			To: "n1"})
 		fx.state.Nodes["n2"] = cluster.NodeState{Role: cluster.RoleMember, Admin: cluster.AdminDrain} // under maintenance
-		fx.editGroup(func(g *cluster.GroupState) { g.Why.Rule = cluster.RuleDrain })
+		fx.editGroup(func(g *cluster.GroupState) { g.Why.Rule, g.LastOwner = cluster.RuleDrain, "n3" })
 		drained := cluster.NodeState{Role: cluster.RoleMember, Admin: cluster.AdminDrain}
 		drained.DrainForce = force
 		fx.state.Nodes["n3"] = drained

@@ -83,7 +83,7 @@ var (
 // Resource returns the policy of an owner-only resource with typical limits.
 func Resource(name string) cluster.ResourcePolicy {
 	return cluster.ResourcePolicy{Name: name, RunOn: cluster.RunOnOwner, RestartAction: cluster.RestartThenFailover,
-		RestartThreshold: 1, RestartPeriod: 15 * time.Minute,
+		RecoveryWait: 30 * time.Second, RestartThreshold: 1, RestartPeriod: 15 * time.Minute,
 		RestartDelay: 500 * time.Millisecond, PendingTimeout: 3 * time.Minute, StopBudget: time.Second}
 }
 
@@ -91,7 +91,7 @@ func Resource(name string) cluster.ResourcePolicy {
 func Group(name string, resources ...cluster.ResourcePolicy) cluster.GroupPolicy {
 	return cluster.GroupPolicy{Name: name, FailoverThreshold: -1, FailoverPeriod: 6 * time.Hour, FailbackFrom: -1,
 		FailbackTo:  -1,
-		RetryPeriod: time.Hour, Priority: 2000, Standby: cluster.StandbyCold, Resources: resources}
+		RetryPeriod: time.Hour, FailingTimeout: 5 * time.Minute, Priority: 2000, Standby: cluster.StandbyCold, Resources: resources}
 }
 
 // CheckStep verifies invariant 1 of cluster.State between a state and its successor.

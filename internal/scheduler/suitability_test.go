@@ -9,11 +9,11 @@ import (
 	"hacluster/internal/cluster/clustertest"
 )
 
-// applyRunCommands applies what the scheduler records about the runs of the group.
-func (fx *fixture) applyRunCommands(t *testing.T) {
+// applyRecords applies what the scheduler records about the recovery of the group.
+func (fx *fixture) applyRecords(t *testing.T) {
 	t.Helper()
 	for _, c := range fx.decide().Commands {
-		if c.Kind() == cluster.CmdRun || c.Kind() == cluster.CmdClearFailure {
+		if c.Kind() == cluster.CmdRecovery {
 			fx.state = clustertest.Apply(t, fx.state, c)
 		}
 	}
@@ -21,7 +21,7 @@ func (fx *fixture) applyRunCommands(t *testing.T) {
 
 // whyNotReady returns the code with which the status explains that a standby is not ready, or "".
 func (fx *fixture) whyNotReady(node string) catalog.Code {
-	for _, target := range Targets(fx.state.Policy, fx.state, fx.view, fx.now)["web"] {
+	for _, target := range Standbys(fx.state.Policy, fx.state, fx.view, fx.now)["web"] {
 		if target.Node == node {
 			return target.Why.Code
 		}
@@ -38,8 +38,8 @@ func TestFailedCheckDelaysSwitchoverButNotFailover(t *testing.T) {
 	}
 	nextOwner := func() string {
 		pl := newPlacer(newSnapshot(fx.state.Policy, fx.state, fx.view, fx.now))
-		to, _ := pl.pickOwnerAllowingDrained(fx.state.Policy.Groups[0], "n1", catalog.Quote("lost"))
-		return to
+		to, _ := pl.pickOwner(fx.state.Policy.Groups[0], Reserved, "n1", catalog.Quote("lost"))
+		return to.Node
 	}
 	if to := nextOwner(); to != "n3" {
 		t.Errorf("failover to %q although n3 is ready", to)
@@ -48,8 +48,7 @@ func TestFailedCheckDelaysSwitchoverButNotFailover(t *testing.T) {
 	if to := nextOwner(); to != "n2" {
 		t.Errorf("failover to %q although only n2 is left", to)
 	}
-	snap := newSnapshot(fx.state.Policy, fx.state, fx.view, fx.now)
-	if snap.notReadyReason(fx.state.Policy.Groups[0], fx.state.Groups["web"], "n2").IsZero() {
+	if _, refusal := PlanMove(fx.state.Policy, fx.state, fx.view, fx.now, "web", "n2"); refusal == nil || !refusal.StandbyNotReady {
 		t.Error("a switchover would not wait")
 	}
 }
@@ -59,14 +58,12 @@ func TestFailedStartLastsUntilFilesChange(t *testing.T) {
 	fx.ownedByN1()
 	reportTomcat := func(r cluster.ResourceReport) {
 		fx.report("n1", cluster.GroupReport{Resources: map[string]cluster.ResourceReport{"tomcat": r}})
-		fx.applyRunCommands(t)
+		fx.applyRecords(t)
 	}
 	reportTomcat(cluster.ResourceReport{State: cluster.StateOnline})
-	reportTomcat(cluster.ResourceReport{State: cluster.StateFailed, StartFailed: true})
-	if runs := fx.state.Groups["web"].Runs; !runs["n1"].LastRan.Equal(fx.view.Wall) || !runs["n2"].LastRan.IsZero() {
-		t.Errorf("runs: %+v", runs)
-	}
+	reportTomcat(cluster.ResourceReport{State: cluster.StateFailed})
 	fx.editGroup(func(g *cluster.GroupState) { g.Owner = "n2" })
+	fx.report("n2", cluster.GroupReport{})
 	for _, step := range []struct {
 		fingerprint string // empty while the service stops, and after a restart of the agent
 		want        catalog.Code
@@ -75,9 +72,36 @@ func TestFailedStartLastsUntilFilesChange(t *testing.T) {
 		{"a", catalog.NodeFailedLastStart}, {"b", ""},
 	} {
 		fx.report("n1", cluster.GroupReport{Ready: true, Fingerprint: step.fingerprint})
-		fx.applyRunCommands(t)
+		fx.applyRecords(t)
 		if got := fx.whyNotReady("n1"); got != step.want {
 			t.Fatalf("with fingerprint %q: got %q, want %q", step.fingerprint, got, step.want)
+		}
+	}
+}
+
+func TestSuitabilityOfAHotStandby(t *testing.T) {
+	for name, c := range map[string]struct {
+		owner, standby cluster.ResourceReport
+		admin          cluster.Admin
+		want           Level
+	}{
+		"healthy":                        {upResource, upResource, cluster.AdminUp, SeenWorking},
+		"slow":                           {upResource, slowResource, cluster.AdminUp, SeenWorking},
+		"the same application is broken": {brokenApp("a"), brokenApp("a"), cluster.AdminUp, SeenWorking},
+		"both are failing":               {erroringResource, erroringResource, cluster.AdminUp, NoWorse},
+		"another application is broken":  {brokenApp("a"), brokenApp("b"), cluster.AdminUp, Doubtful},
+		"the latest check has failed":    {upResource, suspectResource, cluster.AdminUp, Doubtful},
+		"both hang":                      {hungResource, hungResource, cluster.AdminUp, Doubtful},
+		"drained":                        {upResource, upResource, cluster.AdminDrain, Reserved},
+		"drained and starting":           {upResource, startingResource, cluster.AdminDrain, Impossible},
+	} {
+		fx := newIncidentFixture(t)
+		fx.setService("n1", c.owner)
+		fx.setService("n2", c.standby)
+		fx.editNode("n2", func(n *cluster.NodeState) { n.Admin = c.admin })
+		got := Standbys(fx.state.Policy, fx.state, fx.view, fx.now)["web"][0]
+		if got.Level != c.want || got.IsReady() != got.Why.IsZero() {
+			t.Errorf("%s: level %d because %q, want %d", name, got.Level, got.Why, c.want)
 		}
 	}
 }
