@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"hacluster/internal/cluster"
+	"hacluster/internal/reporting"
 	"hacluster/internal/scheduler"
 	"hacluster/internal/supervisor"
 )
@@ -49,7 +50,7 @@ func stateWithStep(node string, step cluster.Step) (cluster.State, error) {
 	st := cluster.State{}
 	v := scheduler.View{Nodes: map[string]scheduler.Node{
 		node: {Report: cluster.Report{Steps: []cluster.Step{step}}}}}
-	d := scheduler.Decide(cluster.Policy{}, st, v, time.Unix(2, 0))
+	d := scheduler.DecideAndReport(cluster.Policy{}, st, v, time.Unix(2, 0), reporting.Report)
 	if len(d.Commands) != 1 {
 		return st, fmt.Errorf("%d commands for one step", len(d.Commands))
 	}

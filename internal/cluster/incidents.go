@@ -9,10 +9,24 @@ import (
 	"hacluster/internal/incident"
 )
 
+// An OutageID identifies an outage within one epoch of a group.
+type OutageID struct {
+	// Series is an arbitrary value that changes when the owner's agent restarts.
+	Series int64 `json:"series"`
+	// Number counts the outages of the series from 1.
+	Number uint64 `json:"number"`
+}
+
+// Includes reports whether other is the same outage or an earlier one of the same series.
+func (id OutageID) Includes(other OutageID) bool {
+	return id.Series == other.Series && other.Number <= id.Number
+}
+
 // Outage is a period in which a group was down, as its owner measured it. The times come from the owner's wall clock.
 type Outage struct {
 	incident.Period
-	Epoch uint64 `json:"epoch"`
+	ID    OutageID `json:"id"`
+	Epoch uint64   `json:"epoch"`
 	// Resource is the resource with which the outage began, and Symptom is its report at that moment.
 	Resource string         `json:"resource,omitempty"`
 	Symptom  ResourceReport `json:"symptom,omitzero"`
@@ -28,6 +42,7 @@ type Outage struct {
 
 func (o Outage) equal(other Outage) bool {
 	return o.Period.Equal(other.Period) &&
+		o.ID == other.ID &&
 		o.Epoch == other.Epoch &&
 		o.Resource == other.Resource &&
 		o.Symptom.Equal(other.Symptom) &&
@@ -47,8 +62,10 @@ type QuorumLoss struct {
 // Recorded says which past occurrences of one epoch of a group have become incidents, so that none is recorded twice.
 type Recorded struct {
 	Epoch uint64 `json:"epoch"`
-	// OutagesUntil is the end of the latest Outage that was recorded, on the owner's clock.
-	OutagesUntil time.Time `json:"outages_until,omitzero"`
+	// Outage is the latest outage whose end was recorded, and Notified is the latest one that belongs to an incident
+	// about which the receivers were notified.
+	Outage   OutageID `json:"outage,omitzero"`
+	Notified OutageID `json:"notified,omitzero"`
 	// Failover means that the failover with which the epoch began was recorded.
 	Failover bool `json:"failover,omitempty"`
 }

@@ -8,6 +8,7 @@ import (
 	"hacluster/internal/cluster"
 	"hacluster/internal/lease"
 	"hacluster/internal/reconcile"
+	"hacluster/internal/reporting"
 	"hacluster/internal/scheduler"
 	"hacluster/raft/votes"
 )
@@ -105,7 +106,7 @@ func (n *node) startAgent(since time.Time) {
 	}
 	n.agent.heartbeats = map[string]heartbeat{}
 	n.agent.lease = lease.NewMachine(n.name, strconv.Itoa(n.boots), timing, 0, since)
-	n.agent.scheduler = scheduler.NewLeader(n.name)
+	n.agent.scheduler = scheduler.NewLeader(n.name, reporting.Report)
 	for _, r := range n.resources {
 		r.open()
 	}

@@ -30,6 +30,7 @@ type outageMeter struct {
 	wasAvailable bool
 	wasOnline    map[string]bool
 
+	lastID  cluster.OutageID
 	outages []cluster.Outage // copied on write, because reports share the slice
 	// countsFrom is the start of the epoch or the end of the latest outage, and startedAt is the start of the ongoing
 	// outage. Both are on the boot-time clock.
@@ -48,6 +49,7 @@ func (r *Reconciler) measureOutages(in *Input, local *Local, report *cluster.Rep
 		m := r.meters[g.Name]
 		if m == nil || m.epoch != gs.Epoch {
 			m = &outageMeter{epoch: gs.Epoch, inherited: !r.hasCaughtUp, wasOnline: map[string]bool{}, countsFrom: now}
+			m.lastID.Series = in.Wall.UnixMicro()
 			r.meters[g.Name] = m
 		}
 		m.observe(g, gs, groupReport, local, now, in.Wall)
@@ -96,7 +98,9 @@ func (m *outageMeter) observe(g cluster.GroupPolicy, gs cluster.GroupState, repo
 		if symptom := local.Resources[g.Name][a.Resource].FirstSymptom; symptom.After(m.countsFrom) && symptom.Before(now) {
 			m.startedAt = symptom
 		}
+		m.lastID.Number++
 		outage := cluster.Outage{
+			ID:             m.lastID,
 			Period:         incident.Period{From: wall.Add(m.startedAt.Sub(now))},
 			Epoch:          m.epoch,
 			AfterMove:      !m.inherited && !m.wasAvailable,

@@ -44,7 +44,7 @@ type decider struct {
 	decision Decision
 
 	decided     map[string]bool                // groups for which a command was proposed or suppressed
-	omitted     []omission                     // actions that could not be taken, for the event log
+	omitted     []Omission                     // actions that could not be taken, for the event log
 	records     []cluster.RecordRecovery       // proposed after the urgent commands
 	groupByName map[string]cluster.GroupPolicy // built on first use by groupPolicy
 
@@ -61,6 +61,12 @@ type decider struct {
 // Decide is level-triggered: it depends on the state, never on what it proposed before. If a proposal is
 // lost, the next call returns it again.
 func Decide(p cluster.Policy, s cluster.State, v View, now time.Time) Decision {
+	d, _ := runDecider(p, s, v, now)
+	return d.decision
+}
+
+// runDecider makes a decision. It also returns the groups in the order of their priority.
+func runDecider(p cluster.Policy, s cluster.State, v View, now time.Time) (*decider, []cluster.GroupPolicy) {
 	snap := newSnapshot(p, s, v, now)
 	d := &decider{snap: snap, placer: newPlacer(snap), decided: map[string]bool{}, fenceReasons: map[string]catalog.Message{}}
 	d.decision.FenceWaits = snap.ongoingFenceWaits()
@@ -88,12 +94,7 @@ func Decide(p cluster.Policy, s cluster.State, v View, now time.Time) Decision {
 	d.recordInterruptedFencing()
 
 	// Commands are proposed in order. Bookkeeping comes last, so that it does not delay a takeover.
-	events, wake := recordEvents(snap, groups, d.omitted)
-	d.decision.Commands = append(d.decision.Commands, events...)
-	if !wake.IsZero() {
-		d.wakeAt(wake)
-	}
-	d.trackIncidents(groups)
+	d.recordNodeChanges()
 	d.recordProvenProbes(groups)
 	for _, record := range d.records {
 		d.propose(cluster.Proposal{Command: record})
@@ -103,7 +104,7 @@ func Decide(p cluster.Policy, s cluster.State, v View, now time.Time) Decision {
 	d.recordBlockedStops(groups)
 	d.settleTakeovers(groups)
 	d.proposeWitnessBarrier()
-	return d.decision
+	return d, groups
 }
 
 // propose adds a command to the decision. It returns false if maintenance mode suppresses the command.
@@ -155,7 +156,7 @@ func (d *decider) note(g cluster.GroupPolicy, why catalog.Message) {
 // noteStranded records why no node can take a group.
 func (d *decider) noteStranded(g cluster.GroupPolicy, why catalog.Message, evidence []catalog.Message) {
 	d.note(g, why)
-	d.omitted = append(d.omitted, omission{Group: g.Name, Why: why, Evidence: evidence})
+	d.omitted = append(d.omitted, Omission{Group: g.Name, Why: why, Evidence: evidence})
 }
 
 // wakeAt requests another decision at the given time on the leader's boot-time clock.

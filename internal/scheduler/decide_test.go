@@ -187,7 +187,7 @@ func (fx *fixture) prefersN2() {
 
 func (fx *fixture) decide() Decision {
 	fillExpired(&fx.view, fx.state, fx.now)
-	return Decide(fx.state.Policy, fx.state, fx.view, fx.now)
+	return decideAsLeader(fx.state.Policy, fx.state, fx.view, fx.now)
 }
 
 // formatCommands formats the commands that concern a group.
@@ -777,7 +777,7 @@ func TestTakeoverReasonIncludesSilenceBeforeElection(t *testing.T) {
 	fx.setSilent("n1", 1100*time.Millisecond)
 	fx.view.LeaderSince = fx.now.Add(-700 * time.Millisecond)
 	fx.view.Expired = map[string][]string{"n1": {"n3", "w"}}
-	for _, c := range Decide(fx.state.Policy, fx.state, fx.view, fx.now).Commands {
+	for _, c := range decideAsLeader(fx.state.Policy, fx.state, fx.view, fx.now).Commands {
 		if c.Kind() != cluster.CmdTakeover {
 			continue
 		}

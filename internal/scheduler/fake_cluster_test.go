@@ -196,7 +196,7 @@ func (w *fakeCluster) voters() []string {
 }
 
 func (w *fakeCluster) decide() {
-	d := Decide(w.policy, w.state, w.view(), w.clock())
+	d := decideAsLeader(w.policy, w.state, w.view(), w.clock())
 	w.timers, w.fenceWaits = d.Timers, d.FenceWaits
 	for _, c := range d.Commands {
 		if res := w.apply(c); !res.Applied {

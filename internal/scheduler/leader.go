@@ -17,6 +17,7 @@ import (
 // Leader is not safe for concurrent use. Times are on the node's boot-time clock.
 type Leader struct {
 	self           string
+	report         Reporter
 	term           uint64    // the Raft term in which this node leads, or 0
 	caughtUpAt     time.Time // when the barrier completed; zero while decisions are not allowed
 	barrierPending bool      // a barrier was requested and has not completed
@@ -118,7 +119,7 @@ type Effects struct {
 }
 
 // NewLeader returns the state machine for the named node, which does not lead yet.
-func NewLeader(self string) *Leader { return &Leader{self: self} }
+func NewLeader(self string, report Reporter) *Leader { return &Leader{self: self, report: report} }
 
 // Since returns when this node became a caught-up leader, or zero if it is not one.
 func (l *Leader) Since() time.Time { return l.caughtUpAt }
@@ -210,7 +211,7 @@ func (l *Leader) View(st cluster.State, obs Observations, now time.Time) View {
 
 func (l *Leader) decide(e Evaluate, now time.Time) (out Effects) {
 	view := l.View(e.State, e.Observations, now)
-	d := Decide(e.State.Policy, e.State, view, now)
+	d := DecideAndReport(e.State.Policy, e.State, view, now, l.report)
 	l.timers, l.fenceWaits = d.Timers, d.FenceWaits
 	for i := range d.Commands {
 		//safeguard:decide-any-term

@@ -11,7 +11,7 @@ import (
 func newCaughtUpLeader(t *testing.T) (*Leader, cluster.State, time.Time) {
 	t.Helper()
 	now := time.Unix(1000, 0)
-	l := NewLeader("n1")
+	l := NewLeader("n1", ProductReporter)
 	if out := l.Step(Leading{Term: 7}, now); !out.Barrier {
 		t.Fatal("it does not ask what was decided before")
 	}
@@ -38,7 +38,7 @@ func observationsAt(at, now time.Time) Observations {
 
 func TestLeaderDecidesOnlyAfterBarrier(t *testing.T) {
 	now := time.Unix(1000, 0)
-	l := NewLeader("n1")
+	l := NewLeader("n1", ProductReporter)
 	for _, c := range []struct {
 		name    string
 		event   Event

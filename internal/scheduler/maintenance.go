@@ -25,10 +25,10 @@ func (d *decider) noteSuppressed(c cluster.Proposal, m *cluster.Maintenance) {
 	gs := d.snap.State.Groups[c.Group()]
 	why := catalog.New(catalog.WaitMaintenance, "scope", m.Scope).With(c.Reason.Message)
 	d.note(cluster.GroupPolicy{Name: c.Group()}, why)
-	d.omitted = append(d.omitted, omission{Group: c.Group(), Why: why, Evidence: c.Reason.Evidence,
+	d.omitted = append(d.omitted, Omission{Group: c.Group(), Why: why, Evidence: c.Reason.Evidence,
 		Maintenance: m})
 	if c.Kind() == cluster.CmdTakeover { // This outage triggers no notification, but belongs in the event log.
-		d.omitted = append(d.omitted, omission{Group: c.Group(), Evidence: c.Reason.Evidence,
+		d.omitted = append(d.omitted, Omission{Group: c.Group(), Evidence: c.Reason.Evidence,
 			Why: catalog.New(catalog.WaitOwnerLostInMaintenance, "owner", gs.Owner, "scope", m.Scope)})
 	}
 }

@@ -94,3 +94,35 @@ func describeTakeover(g cluster.GroupPolicy, to string, why catalog.Message) cat
 	}
 	return catalog.New(catalog.TakenOver, "group", g.Name, "to", to).With(why)
 }
+
+// DescribeResource explains what is wrong with a resource according to its report.
+func DescribeResource(resource, node string, r cluster.ResourceReport) catalog.Message {
+	code := catalog.CauseResourceNotRunning
+	switch {
+	case r.StoppedManually:
+		return catalog.New(catalog.CauseStoppedManually, "resource", resource, "node", node)
+	case r.State == cluster.StateFrozen:
+		return catalog.New(catalog.CauseLeaseExpired, "node", node)
+	case r.State == cluster.StateFailed:
+		code = catalog.CauseResourceFailed
+	case r.Symptom == cluster.SymptomHung:
+		code = catalog.CauseResourceHung
+	case r.Symptom == cluster.SymptomSlow:
+		code = catalog.CauseResourceSlow
+	case r.Health == cluster.HealthImpaired, r.Health.IsDown():
+		code = catalog.CauseResourceErrors
+	case r.Ineligible != "":
+		return catalog.New(catalog.CauseCannotStart, "resource", resource, "node", node).With(catalog.Quote(r.Ineligible))
+	}
+	return catalog.New(code, "resource", resource, "node", node).With(r.Detail)
+}
+
+// FirstMessage returns the first message that is not zero.
+func FirstMessage(messages ...catalog.Message) catalog.Message {
+	for _, m := range messages {
+		if !m.IsZero() {
+			return m
+		}
+	}
+	return catalog.Message{}
+}

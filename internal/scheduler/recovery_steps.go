@@ -118,7 +118,7 @@ func (p *planner) restartStandby() bool {
 		name := faults[0].resource.Name
 		return p.orderRestart(c.name, faults, p.record, cluster.Reason{Rule: cluster.RuleRestart, Cause: cluster.CauseStandby,
 			Message:  catalog.New(catalog.RestartStandby, "resource", name, "node", c.name),
-			Evidence: []catalog.Message{describeResource(name, c.name, faults[0].report)}})
+			Evidence: []catalog.Message{DescribeResource(name, c.name, faults[0].report)}})
 	}
 	return false
 }
@@ -243,7 +243,7 @@ func (p *planner) describeEvidence(f fault) []catalog.Message {
 	if f.isUnreachable {
 		return []catalog.Message{p.verification.Summary(p.group.Name)}
 	}
-	detail := firstMessage(catalog.Quote(f.report.Ineligible), f.report.Detail, catalog.Quote(string(f.health)))
+	detail := FirstMessage(catalog.Quote(f.report.Ineligible), f.report.Detail, catalog.Quote(string(f.health)))
 	evidence := []catalog.Message{catalog.New(catalog.ResourceFault, "resource", f.resource.Name, "node", p.owner).With(detail)}
 	if dependency := p.snap.describeDependencies(p.group, p.record); !dependency.IsZero() {
 		evidence = slices.Insert(evidence, 0, dependency)

@@ -134,16 +134,16 @@ var scaleSteps = []struct {
 }{
 	{"decide-rest", func(tb testing.TB, nodes, groups int) func() {
 		e := newLargeCluster(tb, nodes, groups)
-		return func() { Decide(e.state.Policy, e.state, e.view, e.now) }
+		return func() { decideAsLeader(e.state.Policy, e.state, e.view, e.now) }
 	}},
 	{"decide-dead", func(tb testing.TB, nodes, groups int) func() {
 		e := newLargeCluster(tb, nodes, groups)
 		e.allOn(e.names[0]) // In the worst case, the lost node owns every group.
 		e.loseNode(e.names[0])
-		if d := Decide(e.state.Policy, e.state, e.view, e.now); len(d.Commands) != groups+2 {
+		if d := decideAsLeader(e.state.Policy, e.state, e.view, e.now); len(d.Commands) != groups+2 {
 			tb.Fatalf("%d commands for %d groups, the lost node and the incidents", len(d.Commands), groups)
 		}
-		return func() { Decide(e.state.Policy, e.state, e.view, e.now) }
+		return func() { decideAsLeader(e.state.Policy, e.state, e.view, e.now) }
 	}},
 	{"decide-start", func(tb testing.TB, nodes, groups int) func() {
 		e := newLargeCluster(tb, nodes, groups)
@@ -152,10 +152,10 @@ var scaleSteps = []struct {
 			e.state.Groups[name] = g
 		}
 		e.report()
-		if d := Decide(e.state.Policy, e.state, e.view, e.now); len(d.Commands) != groups {
+		if d := decideAsLeader(e.state.Policy, e.state, e.view, e.now); len(d.Commands) != groups {
 			tb.Fatalf("%d commands for %d groups", len(d.Commands), groups)
 		}
-		return func() { Decide(e.state.Policy, e.state, e.view, e.now) }
+		return func() { decideAsLeader(e.state.Policy, e.state, e.view, e.now) }
 	}},
 	{"reconcile", func(tb testing.TB, nodes, groups int) func() {
 		e := newLargeCluster(tb, nodes, groups)

@@ -112,19 +112,6 @@ func (s *Snapshot) CurrentReport(node, group string) (cluster.GroupReport, bool)
 	return s.Report(node, group), true
 }
 
-// lastContact returns the wall-clock time at which an unreachable node was last known to be up.
-func (s *Snapshot) lastContact(node string) time.Time {
-	if lastSeen := s.View.Nodes[node].LastSeen; !lastSeen.IsZero() {
-		return s.View.Wall.Add(lastSeen.Sub(s.Now))
-	}
-	// This agent has never heard the node. If all machines were off, the node has been down since then.
-	elected := s.View.Wall.Add(s.View.LeaderSince.Sub(s.Now))
-	if loss := s.State.QuorumLoss; elected.Sub(loss.Until).Abs() < time.Minute {
-		return loss.Since
-	}
-	return elected
-}
-
 // hasAnnouncedShutdown reports whether the latest heartbeat of a node said that its agent is stopping.
 func (s *Snapshot) hasAnnouncedShutdown(node string) bool {
 	return s.View.ShuttingDown[node] || s.View.Nodes[node].Report.Leaving

@@ -20,7 +20,7 @@ import (
 // them.
 var purePackages = []string{"internal/lease", "internal/cluster", "internal/scheduler", "internal/reconcile",
 	"internal/supervisor/deadline", "raft/votes", "internal/backoff", "internal/timefmt",
-	"internal/catalog", "internal/incident"}
+	"internal/catalog", "internal/incident", "internal/reporting"}
 
 // dataPackages are not pure, but pure packages may use their plain data types.
 var dataPackages = []string{"health", "resources"}

@@ -8,6 +8,7 @@ import (
 	"hacluster/internal/cluster"
 	"hacluster/internal/lease"
 	"hacluster/internal/reconcile"
+	"hacluster/internal/reporting"
 	"hacluster/internal/scheduler"
 	"hacluster/internal/supervisor/deadline"
 	"hacluster/raft/votes"
@@ -112,7 +113,7 @@ func (m *machine) startAgent() {
 	p.heartbeats = make([]receivedHeartbeat, len(w.nodes))
 	p.slept = m.slept
 	p.lease = lease.NewMachine(m.name, strconv.Itoa(p.incarnation), p.timing, m.savedPromise, m.clock())
-	p.controller = &controller{agent: p, scheduler: scheduler.NewLeader(m.name)}
+	p.controller = &controller{agent: p, scheduler: scheduler.NewLeader(m.name, reporting.Report)}
 	if now := m.clock(); m.leaseFile.After(now) && m.leaseFile.Sub(now) <= max(p.timing.Longest, m.savedPromise) {
 		p.inheritedLease = m.leaseFile
 	}

@@ -17,6 +17,7 @@ import (
 	"hacluster/internal/gossip"
 	"hacluster/internal/incident"
 	"hacluster/internal/lease"
+	"hacluster/internal/reporting"
 	"hacluster/internal/scheduler"
 	"hacluster/raft"
 )
@@ -119,7 +120,7 @@ func New(cfg Config) *Controller {
 		Moves:           MoveTracker{clock: cfg.Clock, log: cfg.Log},
 		cfg:             cfg,
 		wake:            make(chan struct{}, 1),
-		leader:          scheduler.NewLeader(cfg.Name),
+		leader:          scheduler.NewLeader(cfg.Name, reporting.Report),
 		cancelLeaderCtx: func() {},
 	}
 	c.Members.controller = c

@@ -43,7 +43,7 @@ var schedulerMutants = []mutation{
 		"if false && n.Role == RoleWitness {", tests("internal/cluster", "TestApply$")},
 	{"outage-while-starting", "an outage is recorded as over while its services are still starting",
 		"case false:",
-		tests("internal/scheduler", "TestNodeThatStaysDownIsNotifiedAfterOutage")},
+		tests("internal/reporting", "TestNodeThatStaysDownIsNotifiedAfterOutage")},
 	{"hung-rests", "a group stays on a hung service as long as on a failing one",
 		"case false:",
 		tests("internal/scheduler", "TestScenarios")},

@@ -1,4 +1,4 @@
-package scheduler
+package reporting
 
 import (
 	"encoding/json"
@@ -16,6 +16,7 @@ import (
 
 var (
 	upResource       = cluster.ResourceReport{State: cluster.StateOnline, Health: cluster.HealthHealthy}
+	suspectResource  = cluster.ResourceReport{State: cluster.StateOnline, Health: cluster.HealthHealthy, SuspectProbes: []string{"http"}}
 	stoppedResource  = cluster.ResourceReport{State: cluster.StateOffline}
 	startingResource = cluster.ResourceReport{State: cluster.StateOnlinePending, Health: cluster.HealthStarting}
 	failedResource   = cluster.ResourceReport{State: cluster.StateFailed, Detail: catalog.Quote("exit code 1")}
@@ -93,6 +94,7 @@ func (fx *incidentFixture) measure(from, to int, o cluster.Outage) {
 	}
 	fx.editReport(gs.Owner, func(r *cluster.GroupReport) {
 		r.Outages = append(slices.DeleteFunc(r.Outages, func(o cluster.Outage) bool { return o.IsOngoing() }), o)
+		r.Outages[len(r.Outages)-1].ID.Number = uint64(len(r.Outages))
 	})
 }
 
@@ -136,7 +138,7 @@ func (fx *incidentFixture) record() {
 	fx.t.Helper()
 	for range 5 {
 		index := fx.state.Index
-		for _, c := range Decide(fx.state.Policy, fx.state, fx.view, fx.now).Commands {
+		for _, c := range fx.decide().Commands {
 			if c.Kind() == cluster.CmdIncident || c.Kind() == cluster.CmdNodeSeen {
 				fx.state = clustertest.Apply(fx.t, fx.state, c)
 				if _, res := fx.state.Apply(c); !res.Stale {
@@ -588,27 +590,6 @@ func TestFailedStandbyThatBecomesBlockedIsNotifiedAgain(t *testing.T) {
 	}
 }
 
-// A group without owner-only resources is restarted where it fails.
-func TestActiveActiveGroupNeverFailsOver(t *testing.T) {
-	for _, fault := range []cluster.ResourceReport{restartingResource, exhaustedResource, erroringResource} {
-		fx := newIncidentFixture(t)
-		fx.runEverywhere()
-		fx.reportFault(fault)
-		for _, c := range fx.decide().Commands {
-			if c.Kind() == cluster.CmdRelease || c.Kind() == cluster.CmdTakeover {
-				t.Errorf("%+v: the group moves: %s", fault, c.Reason.Message)
-			}
-		}
-		fx.setSilent("n1", time.Minute)
-		fx.view.Expired = map[string][]string{"n1": fx.state.Voters.Names}
-		if !slices.ContainsFunc(fx.decide().Commands, func(c cluster.Proposal) bool {
-			return c.Kind() == cluster.CmdTakeover && c.Reason.Everywhere
-		}) {
-			t.Errorf("%s: the group stays on a lost node", fault)
-		}
-	}
-}
-
 // The leader's own report reaches the scheduler without being encoded, and a witness may be compromised. Neither may
 // cause a write to the Raft log with every heartbeat.
 func TestReportedConditionsCauseFewWrites(t *testing.T) {
@@ -642,6 +623,47 @@ func TestStandbyThatFailsToStartIsNotReportedAsRecovered(t *testing.T) {
 		in, _ := fx.state.Incidents.Latest(groupKey(catalog.NoStandby, "web"))
 		if !in.Resolved || in.Args["failed"] != wantFailed {
 			t.Errorf("got %+v, want a resolved incident that names %q as failed", in, wantFailed)
+		}
+	}
+}
+
+// Two crashes cause two notifications, whatever the clock of the owner shows. The first is a long outage, and the second
+// is only a quick restart.
+func TestOutagesAreMatchedWithoutClocks(t *testing.T) {
+	for name, offsets := range map[string][2]time.Duration{
+		"equal":    {},
+		"ahead":    {time.Hour, time.Hour},
+		"behind":   {-time.Hour, -time.Hour},
+		"set back": {time.Hour, 0},
+	} {
+		fx := newIncidentFixture(t)
+		for i, seconds := range []int{40, 3} {
+			measure := func(from, to int) {
+				fx.view.Wall = fx.view.Wall.Add(offsets[i])
+				fx.measure(from, to, cluster.Outage{Symptom: failedResource})
+				fx.setService("n1", fx.view.Nodes["n1"].Report.Groups["web"].Resources["tomcat"])
+				fx.view.Wall = fx.view.Wall.Add(-offsets[i])
+			}
+			if i == 0 {
+				fx.setService("n1", failedResource)
+				measure(0, -1)
+				fx.run(40 * time.Second)
+			}
+			restarted := upResource
+			restarted.Restarts = i + 1
+			fx.setService("n1", restarted)
+			measure(seconds, 0)
+			fx.editReport("n1", func(r *cluster.GroupReport) { r.Steady = false })
+			fx.run(time.Minute)
+			fx.editReport("n1", func(r *cluster.GroupReport) { r.Steady = true })
+			fx.run(15 * time.Minute)
+		}
+
+		if got, want := notifications(fx.state), "+group-down -group-down +resource-restarted -resource-restarted"; got != want {
+			t.Errorf("%s: got %q, want %q", name, got, want)
+		}
+		if in := fx.outage(); offsets[1] >= 0 && in.Downtime.Total(fx.view.Wall) != 3*time.Second {
+			t.Errorf("%s: the second outage was recorded as %+v", name, in.Downtime)
 		}
 	}
 }

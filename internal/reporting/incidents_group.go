@@ -1,4 +1,4 @@
-package scheduler
+package reporting
 
 import (
 	"slices"
@@ -7,6 +7,7 @@ import (
 	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/internal/incident"
+	"hacluster/internal/scheduler"
 )
 
 // inspectGroup finds the problems of a group and its resources.
@@ -22,47 +23,25 @@ func (ins *inspector) inspectGroup(g *cluster.GroupPolicy, gs cluster.GroupState
 		ins.inspectFailovers(g, gs, a)
 		ins.inspectRollback(g, gs)
 	}
-	for _, c := range ins.placer.candidates {
-		if c.isWitness || !ins.snap.IsReachable(c.name) {
+	for _, node := range ins.members {
+		if !ins.snap.IsReachable(node) {
 			continue
 		}
-		report := c.reports[g.Name]
-		ins.inspectBlocked(g, gs, c.name, &report)
-		if !gs.Offline && g.IsPossibleOwner(c.name) {
-			ins.inspectStandby(g, gs, c.name, &report)
+		report := ins.snap.Report(node, g.Name)
+		ins.inspectBlocked(g, gs, node, &report)
+		if !gs.Offline && g.IsPossibleOwner(node) {
+			ins.inspectStandby(g, gs, node, &report)
 		}
 	}
 	ins.inspectRedundancy(g, gs, a)
 }
 
-// describeResource explains what is wrong with a resource according to its report.
-func describeResource(resource, node string, r cluster.ResourceReport) catalog.Message {
-	code := catalog.CauseResourceNotRunning
-	switch {
-	case r.StoppedManually:
-		return catalog.New(catalog.CauseStoppedManually, "resource", resource, "node", node)
-	case r.State == cluster.StateFrozen:
-		return catalog.New(catalog.CauseLeaseExpired, "node", node)
-	case r.State == cluster.StateFailed:
-		code = catalog.CauseResourceFailed
-	case r.Symptom == cluster.SymptomHung:
-		code = catalog.CauseResourceHung
-	case r.Symptom == cluster.SymptomSlow:
-		code = catalog.CauseResourceSlow
-	case r.Health == cluster.HealthImpaired, r.Health.IsDown():
-		code = catalog.CauseResourceErrors
-	case r.Ineligible != "":
-		return catalog.New(catalog.CauseCannotStart, "resource", resource, "node", node).With(catalog.Quote(r.Ineligible))
-	}
-	return catalog.New(code, "resource", resource, "node", node).With(r.Detail)
-}
-
-// resourceCause is describeResource for the current report of a node. If the resource fails in the same way on
+// resourceCause is scheduler.DescribeResource for the current report of a node. If the resource fails in the same way on
 // another node, it says so, because the cause is then probably something that both nodes share.
 func (ins *inspector) resourceCause(g *cluster.GroupPolicy, node, resource string) catalog.Message {
 	r := ins.snap.Report(node, g.Name).Resources[resource]
-	cause := describeResource(resource, node, r)
-	dependency := ins.snap.describeDependencies(g, ins.snap.State.Groups[g.Name].Recovery)
+	cause := scheduler.DescribeResource(resource, node, r)
+	dependency := ins.snap.DescribeDependencies(g)
 	if !dependency.IsZero() && (r.Symptom == cluster.SymptomErrors || r.Symptom == cluster.SymptomNotDeployed) {
 		return dependency
 	}
@@ -106,7 +85,7 @@ func (ins *inspector) inspectOwner(g *cluster.GroupPolicy, gs cluster.GroupState
 			cause := catalog.New(catalog.CauseProbeNeverPassed).With(r.Detail)
 			f = newFinding(resourceKey(catalog.ProbeNeverPassed, g.Name, res.Name, gs.Owner), cause)
 		case g.IsOptional(res) && availability == cluster.Down:
-			f = newFinding(optionalDown, describeResource(res.Name, gs.Owner, r))
+			f = newFinding(optionalDown, scheduler.DescribeResource(res.Name, gs.Owner, r))
 		case g.IsOptional(res) && !availability.IsAvailable():
 			ins.keep(optionalDown)
 			continue
@@ -121,26 +100,12 @@ func (ins *inspector) inspectOwner(g *cluster.GroupPolicy, gs cluster.GroupState
 	}
 	if o, restarted := recentRestart(gs, report); restarted && reachable && a.Availability.IsAvailable() {
 		f := newFinding(resourceKey(catalog.ResourceRestarted, g.Name, o.Resource, gs.Owner),
-			describeResource(o.Resource, gs.Owner, o.Symptom))
+			scheduler.DescribeResource(o.Resource, gs.Owner, o.Symptom))
 		f.CoveredBy = outage
-		if !ins.wasOutageNotified(outage[0], o) || ins.open[f.Key()] != nil {
+		if !ins.recorded(g.Name).Notified.Includes(o.ID) || ins.open[f.Key()] != nil {
 			ins.add(f)
 		}
 	}
-}
-
-// wasOutageNotified reports whether the receivers know of an outage through the incident with the key. That incident
-// can be resolved a moment before the owner reports that the restarted resource runs steadily.
-func (ins *inspector) wasOutageNotified(key incident.Key, o cluster.Outage) bool {
-	if in := ins.open[key]; in != nil {
-		return in.Notified
-	}
-	resolved, found := ins.snap.State.Incidents.Latest(key)
-	// resolved.End and o.From may come from the clocks of different machines. If the outage ends later than the
-	// leader's current time, the owner's clock is ahead, and the difference is subtracted. To allow for the remaining
-	// clock skew, an outage that begins within SteadyAfter of the end of the incident counts as part of that incident.
-	ahead := max(0, o.To.Sub(ins.snap.View.Wall))
-	return found && resolved.Notified && resolved.End.Add(cluster.SteadyAfter).After(o.From.Add(-ahead))
 }
 
 // recentRestart returns the latest outage if it began with the failure of a resource whose restart has ended it, and
@@ -210,7 +175,7 @@ func (ins *inspector) withLockWarning(g *cluster.GroupPolicy, gs cluster.GroupSt
 	for _, res := range g.Resources {
 		timeout = max(timeout, res.FreezeTimeout)
 	}
-	mayBeFrozen := gs.Why.Rule == cluster.RuleNodeLost && !ins.snap.IsReachable(gs.LastOwner) && ins.snap.isRecent(gs.Since, timeout)
+	mayBeFrozen := gs.Why.Rule == cluster.RuleNodeLost && !ins.snap.IsReachable(gs.LastOwner) && ins.snap.IsRecent(gs.Since, timeout)
 	hasWarning := slices.ContainsFunc(cause.Details, func(m catalog.Message) bool { return m.Code == catalog.CauseFrozenLocks })
 	if !mayBeFrozen || hasWarning {
 		return cause
@@ -223,10 +188,10 @@ func (ins *inspector) withLockWarning(g *cluster.GroupPolicy, gs cluster.GroupSt
 // owner-only resources is not ready.
 func (ins *inspector) isConfirmedReady(g *cluster.GroupPolicy, gs cluster.GroupState, node string) bool {
 	r, reachable := ins.snap.CurrentReport(node, g.Name)
-	if !reachable || !r.Ready || r.HasLocalObstacle() || !r.Blocked.IsZero() {
+	if !reachable || r.HasLocalObstacle() || !r.Blocked.IsZero() {
 		return false
 	}
-	if !ins.snap.unreachableStandbyReason(g, node).IsZero() {
+	if !ins.snap.Suitability(g, node).HotServicesWork() {
 		return false
 	}
 	isInitializing := slices.ContainsFunc(g.Resources, func(res cluster.ResourcePolicy) bool {
@@ -299,20 +264,14 @@ func (ins *inspector) failedStandbyResource(g *cluster.GroupPolicy, gs cluster.G
 			failed = rr.Assess() == cluster.Down || rr.Assess() == cluster.Impaired && (len(rr.FailedProbes) > 0 || !r.Ready)
 		}
 		if failed {
-			return res.Name, describeResource(res.Name, node, rr)
+			return res.Name, scheduler.DescribeResource(res.Name, node, rr)
 		}
 	}
 	if r.HasLocalObstacle() {
 		obstacle := r.Ineligible
 		return obstacle.Resource, catalog.New(catalog.CauseCannotStart, "resource", obstacle.Resource, "node", node).With(obstacle.Why)
 	}
-	if resource, why := ins.snap.failedCheck(g, node); !why.IsZero() {
-		return resource, why
-	}
-	if why := ins.snap.unreachableStandbyReason(g, node); !why.IsZero() {
-		return mainService(g), why
-	}
-	return "", catalog.Message{}
+	return ins.snap.FailedCheck(g, node)
 }
 
 // inspectRedundancy finds a group that has no ready standby for a reason that no other incident explains.
@@ -327,27 +286,27 @@ func (ins *inspector) inspectRedundancy(g *cluster.GroupPolicy, gs cluster.Group
 	}
 	var reasons []catalog.Message
 	var failed []string
-	for _, c := range ins.placer.candidates {
-		if c.isWitness || c.name == gs.Owner || !g.IsPossibleOwner(c.name) {
+	for _, node := range ins.members {
+		if node == gs.Owner || !g.IsPossibleOwner(node) {
 			continue
 		}
-		if !ins.snap.IsReachable(c.name) {
+		if !ins.snap.IsReachable(node) {
 			ins.keep(key) // The node is either paused briefly or about to be reported as down.
 			continue
 		}
-		why := ins.placer.suitability(g, c.name).Why
-		if why.IsZero() {
+		standby := ins.snap.Suitability(g, node)
+		if standby.IsReady() {
 			delete(ins.unobserved, key)
 			return
 		}
-		isExplained := ins.isListed(groupNodeKey(catalog.StandbyFailed, g.Name, c.name)) ||
-			ins.isListed(groupNodeKey(catalog.GroupFailedOver, g.Name, c.name)) || !c.reports[g.Name].Blocked.IsZero()
+		isExplained := ins.isListed(groupNodeKey(catalog.StandbyFailed, g.Name, node)) ||
+			ins.isListed(groupNodeKey(catalog.GroupFailedOver, g.Name, node)) || !ins.snap.Report(node, g.Name).Blocked.IsZero()
 		const maxReasons = 3
 		if !isExplained && len(reasons) < maxReasons {
-			reasons = append(reasons, why)
+			reasons = append(reasons, standby.Why)
 		}
 		if isExplained {
-			failed = append(failed, c.name)
+			failed = append(failed, node)
 		}
 	}
 	if len(reasons) > 0 {

@@ -1,4 +1,4 @@
-package scheduler
+package reporting
 
 import (
 	"testing"
@@ -22,7 +22,7 @@ func TestReportedStepsAreRecordedOnce(t *testing.T) {
 		fx.view.Nodes["n1"] = n
 	}
 	notes := func() (out []cluster.Proposal) {
-		for _, c := range Decide(fx.state.Policy, fx.state, fx.view, fx.now).Commands {
+		for _, c := range fx.decide().Commands {
 			if c.Kind() == cluster.CmdNote {
 				out = append(out, c)
 			}

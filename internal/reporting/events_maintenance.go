@@ -1,14 +1,15 @@
-package scheduler
+package reporting
 
 import (
 	"slices"
 
 	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
+	"hacluster/internal/scheduler"
 )
 
 // recordSuppressedActions records the moves and restarts that maintenance mode has suppressed.
-func (rec *eventRecorder) recordSuppressedActions(groups []cluster.GroupPolicy, omitted []omission) {
+func (rec *eventRecorder) recordSuppressedActions(groups []cluster.GroupPolicy, omitted []scheduler.Omission) {
 	if len(rec.snap.State.Maintenance) == 0 {
 		return
 	}
@@ -20,7 +21,7 @@ func (rec *eventRecorder) recordSuppressedActions(groups []cluster.GroupPolicy, 
 		for _, m := range members {
 			for _, res := range g.Resources {
 				if rr := m.reports[g.Name].Resources[res.Name]; rr.Restart == cluster.RestartSuppressed {
-					rec.recordSuppressedAction(omission{
+					rec.recordSuppressedAction(scheduler.Omission{
 						Group:       g.Name,
 						Maintenance: rec.snap.State.Maintenance.Covering(g.Name, res.Name, m.name),
 						Why:         catalog.New(catalog.RestartSuppressed, "resource", res.Name, "node", m.name),
@@ -33,7 +34,7 @@ func (rec *eventRecorder) recordSuppressedActions(groups []cluster.GroupPolicy, 
 }
 
 // recordSuppressedAction records a suppressed action once per maintenance period.
-func (rec *eventRecorder) recordSuppressedAction(o omission) {
+func (rec *eventRecorder) recordSuppressedAction(o scheduler.Omission) {
 	if o.Maintenance == nil { // The cause is something else, or maintenance mode has just ended.
 		return
 	}

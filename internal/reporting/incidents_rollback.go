@@ -1,4 +1,4 @@
-package scheduler
+package reporting
 
 import (
 	"slices"
@@ -11,7 +11,7 @@ import (
 // inspectRollback finds a drain that was rolled back.
 func (ins *inspector) inspectRollback(g *cluster.GroupPolicy, gs cluster.GroupState) {
 	r := gs.Rollback
-	if r == nil || ins.placer.candidateByName[r.FailedOn] == nil {
+	if r == nil || !slices.Contains(ins.members, r.FailedOn) {
 		return
 	}
 	key := groupNodeKey(catalog.DrainRolledBack, g.Name, r.FailedOn)

@@ -1,4 +1,4 @@
-package scheduler
+package reporting
 
 import (
 	"maps"
@@ -7,12 +7,13 @@ import (
 	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/internal/incident"
+	"hacluster/internal/scheduler"
 )
 
 // inspectQuorumLoss records a past period without quorum. It is not notified: the nodes have sent their own alerts,
 // and any downtime is an incident of its group.
 func (ins *inspector) inspectQuorumLoss() {
-	loss, allRebooted, found := ins.snap.findQuorumLoss()
+	loss, allRebooted, found := findQuorumLoss(ins.snap)
 	if !found {
 		return
 	}
@@ -28,7 +29,7 @@ func (ins *inspector) inspectQuorumLoss() {
 
 // findQuorumLoss returns a period without quorum that the nodes report and the state does not have yet. If any node
 // knew a leader during that period, the cluster had quorum and the other nodes were only partitioned.
-func (s *Snapshot) findQuorumLoss() (loss cluster.QuorumLoss, allRebooted, found bool) {
+func findQuorumLoss(s *scheduler.Situation) (loss cluster.QuorumLoss, allRebooted, found bool) {
 	if s.View.Term == 0 || len(s.Policy.Groups) == 0 {
 		return loss, false, false
 	}

@@ -1,4 +1,4 @@
-package scheduler
+package reporting
 
 import (
 	"maps"
@@ -8,14 +8,15 @@ import (
 	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/internal/incident"
+	"hacluster/internal/scheduler"
 )
 
 // inspector finds out what is wrong in the cluster, for incident.Track. No placement depends on its results.
 type inspector struct {
-	snap           *Snapshot
-	placer         *placer
+	snap           *scheduler.Situation
 	stranded       map[string]catalog.Message // by group, why no node can take it
 	hasQuorumAlert bool                       // a node has alerted the receivers to a loss of quorum, and is still recovering
+	nodes          []string                   // the sorted names of all nodes
 	members        []string                   // the sorted names of the nodes other than witnesses
 	open           map[incident.Key]*incident.Incident
 
@@ -26,50 +27,38 @@ type inspector struct {
 	wake       time.Time               // on the wall clock
 }
 
-// unconfiguredSuspectAfter is how long the report of a node counts as current while there is no timing profile.
-const unconfiguredSuspectAfter = 5 * time.Second
-
-// trackIncidents proposes the update that makes the open incidents equal to what is wrong.
-func (d *decider) trackIncidents(groups []cluster.GroupPolicy) {
-	snap, pl := d.snap, d.placer
-	if snap.Policy.SuspectAfter == 0 {
-		// Before the first configuration no node counts as reachable, but the nodes can already have problems.
-		policy := snap.Policy
-		policy.SuspectAfter = unconfiguredSuspectAfter
-		snap = newSnapshot(policy, snap.State, snap.View, snap.Now)
-		pl = newPlacer(snap)
-	}
-	ins := newInspector(snap, pl, d.omitted)
+// trackIncidents returns the update that makes the open incidents equal to what is wrong, if one is needed, and the
+// wall-clock time at which to call it again, or zero.
+func trackIncidents(snap *scheduler.Situation) ([]cluster.Proposal, time.Time) {
+	ins := newInspector(snap)
 	ins.inspectQuorumLoss()
-	for i := range groups {
-		if gs, exists := d.snap.State.Groups[groups[i].Name]; exists {
-			ins.inspectGroup(&groups[i], gs)
+	for i := range snap.Groups {
+		if gs, exists := snap.State.Groups[snap.Groups[i].Name]; exists {
+			ins.inspectGroup(&snap.Groups[i], gs)
 		}
 	}
 	ins.inspectNodes()
 
-	changes, wake := incident.Track(d.snap.State.Incidents, incident.Input{
+	changes, wake := incident.Track(snap.State.Incidents, incident.Input{
 		Findings:       ins.findings,
 		Unobserved:     ins.unobserved,
-		PauseTolerance: d.snap.Policy.PauseTolerance,
-		LeaderSince:    d.snap.View.Wall.Add(d.snap.View.LeaderSince.Sub(d.snap.Now)),
-		Now:            d.snap.View.Wall,
+		PauseTolerance: snap.Policy.PauseTolerance,
+		LeaderSince:    snap.View.Wall.Add(snap.View.LeaderSince.Sub(snap.Now)),
+		Now:            snap.View.Wall,
 	})
 	ins.wakeAt(wake)
-	if !ins.wake.IsZero() {
-		d.wakeAtWallTime(ins.wake)
-	}
 	ins.update.Changes = changes
-	if len(changes) > 0 || len(ins.update.Recorded) > 0 || ins.update.QuorumLoss != nil {
-		d.propose(cluster.Proposal{Command: ins.update})
+	if len(changes) == 0 && len(ins.update.Recorded) == 0 && ins.update.QuorumLoss == nil {
+		return nil, ins.wake
 	}
+	return []cluster.Proposal{{Command: ins.update, At: snap.View.Wall, By: snap.View.Self}}, ins.wake
 }
 
-func newInspector(snap *Snapshot, pl *placer, omitted []omission) *inspector {
+func newInspector(snap *scheduler.Situation) *inspector {
 	log := &snap.State.Incidents
 	ins := &inspector{
 		snap:       snap,
-		placer:     pl,
+		nodes:      slices.Sorted(maps.Keys(snap.State.Nodes)),
 		stranded:   map[string]catalog.Message{},
 		open:       make(map[incident.Key]*incident.Incident, len(log.Open)),
 		found:      map[incident.Key]bool{},
@@ -79,15 +68,15 @@ func newInspector(snap *Snapshot, pl *placer, omitted []omission) *inspector {
 	for i := range log.Open {
 		ins.open[log.Open[i].Key()] = &log.Open[i]
 	}
-	for _, o := range omitted {
+	for _, o := range snap.Omitted {
 		if o.Maintenance == nil {
 			ins.stranded[o.Group] = o.Why
 		}
 	}
-	for _, c := range pl.candidates {
-		if !c.isWitness {
-			ins.members = append(ins.members, c.name)
-			ins.hasQuorumAlert = ins.hasQuorumAlert || snap.IsReachable(c.name) && snap.View.Nodes[c.name].Report.SentQuorumAlert
+	for _, node := range ins.nodes {
+		if snap.State.Nodes[node].Role != cluster.RoleWitness {
+			ins.members = append(ins.members, node)
+			ins.hasQuorumAlert = ins.hasQuorumAlert || snap.IsReachable(node) && snap.View.Nodes[node].Report.SentQuorumAlert
 		}
 	}
 	return ins
@@ -151,7 +140,7 @@ func (ins *inspector) isListed(key incident.Key) bool { return ins.found[key] ||
 // that moment.
 func (ins *inspector) hasPassed(since time.Time, delay time.Duration) bool {
 	const clockDifference = time.Second // The time may come from another node.
-	if ins.snap.isWaitPending(since.Add(delay), delay+clockDifference) {
+	if ins.snap.IsWaitPending(since.Add(delay), delay+clockDifference) {
 		ins.wakeAt(since.Add(delay))
 		return false
 	}
@@ -164,12 +153,17 @@ func (ins *inspector) wakeAt(wall time.Time) {
 	}
 }
 
+// recorded returns what counts as recorded for a group, including the changes of this inspection.
+func (ins *inspector) recorded(group string) cluster.Recorded {
+	if recorded, changed := ins.update.Recorded[group]; changed {
+		return recorded
+	}
+	return ins.snap.State.Groups[group].RecordedInEpoch()
+}
+
 // markRecorded changes what counts as recorded for a group.
 func (ins *inspector) markRecorded(group string, change func(*cluster.Recorded)) {
-	recorded, changed := ins.update.Recorded[group]
-	if !changed {
-		recorded = ins.snap.State.Groups[group].RecordedInEpoch()
-	}
+	recorded := ins.recorded(group)
 	change(&recorded)
 	if ins.update.Recorded == nil {
 		ins.update.Recorded = map[string]cluster.Recorded{}
@@ -183,18 +177,18 @@ const absenceAlertDelay = time.Minute
 
 // inspectNodes finds the problems of the nodes themselves. It must run after inspectGroup.
 func (ins *inspector) inspectNodes() {
-	for _, c := range ins.placer.candidates {
-		n := ins.snap.State.Nodes[c.name]
-		reachable := ins.snap.IsReachable(c.name)
+	for _, node := range ins.nodes {
+		n := ins.snap.State.Nodes[node]
+		reachable := ins.snap.IsReachable(node)
 		if n.Lost && !reachable {
-			ins.addNodeDown(c.name)
+			ins.addNodeDown(node)
 		}
 		if n.IsQuarantined(ins.snap.View.Wall) {
-			ins.add(newFinding(nodeKey(catalog.NodeQuarantined, c.name), catalog.Message{}, "until", n.QuarantinedUntil))
+			ins.add(newFinding(nodeKey(catalog.NodeQuarantined, node), catalog.Message{}, "until", n.QuarantinedUntil))
 		}
-		ins.inspectFencing(c.name)
+		ins.inspectFencing(node)
 		if reachable {
-			ins.addReported(ins.snap.View.Nodes[c.name].Report.Conditions)
+			ins.addReported(ins.snap.View.Nodes[node].Report.Conditions)
 		}
 	}
 	ins.addReported(ins.snap.View.Conditions)
@@ -219,7 +213,7 @@ func (ins *inspector) needsReportOf(in incident.Incident) bool {
 			return false
 		}
 	}
-	provenStopped := ins.snap.isFenced(node)
+	provenStopped := ins.snap.IsFenced(node)
 	return !provenStopped || in.Code != catalog.ResourceBlocked && in.Code != catalog.FencingFailed
 }
 
@@ -240,10 +234,10 @@ func (ins *inspector) addReported(conditions []incident.Condition) {
 func (ins *inspector) addNodeDown(node string) {
 	key := nodeKey(catalog.NodeDown, node)
 	f := newFinding(key, catalog.Message{})
-	f.Since = ins.snap.lastContact(node)
+	f.Since = lastContact(ins.snap, node)
 	if in := ins.open[key]; in != nil {
 		f.Cause = in.Cause // This leader may not have seen how the node left.
-	} else if ins.snap.hasAnnouncedShutdown(node) {
+	} else if ins.snap.HasAnnouncedShutdown(node) {
 		f.Cause = catalog.New(catalog.CauseAgentStopped, "node", node)
 		f.NotBefore = ins.snap.View.Wall.Add(absenceAlertDelay)
 	}
@@ -281,4 +275,17 @@ func (ins *inspector) inspectFencing(node string) {
 	if isBlocked || isStillAbsent {
 		ins.add(newFinding(nodeKey(catalog.FencingFailed, node), catalog.New(catalog.CauseFenceFailed).With(fence.Why)))
 	}
+}
+
+// lastContact returns the wall-clock time at which an unreachable node was last known to be up.
+func lastContact(s *scheduler.Situation, node string) time.Time {
+	if lastSeen := s.View.Nodes[node].LastSeen; !lastSeen.IsZero() {
+		return s.View.Wall.Add(lastSeen.Sub(s.Now))
+	}
+	// This agent has never heard the node. If all machines were off, the node has been down since then.
+	elected := s.View.Wall.Add(s.View.LeaderSince.Sub(s.Now))
+	if loss := s.State.QuorumLoss; elected.Sub(loss.Until).Abs() < time.Minute {
+		return loss.Since
+	}
+	return elected
 }

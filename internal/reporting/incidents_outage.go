@@ -1,4 +1,4 @@
-package scheduler
+package reporting
 
 import (
 	"cmp"
@@ -8,6 +8,7 @@ import (
 	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/internal/incident"
+	"hacluster/internal/scheduler"
 )
 
 const (
@@ -27,6 +28,7 @@ type downtime struct {
 // inspectOutage finds out whether a group is down, or has been down while no leader could see it.
 func (ins *inspector) inspectOutage(g *cluster.GroupPolicy, gs cluster.GroupState, a cluster.Assessment) {
 	key := groupKey(catalog.GroupDown, g.Name)
+	ins.markOutageNotified(g, gs)
 	ended, ongoing := ins.unrecordedOutages(g, gs)
 	current, isDown := ins.currentDowntime(g, gs, a, ongoing)
 	if !isDown && a.Availability == cluster.Unknown {
@@ -76,6 +78,19 @@ func (ins *inspector) inspectOutage(g *cluster.GroupPolicy, gs cluster.GroupStat
 	ins.add(f)
 }
 
+// markOutageNotified records that the owner's latest outage is part of a notified incident, if it is. That incident can
+// be resolved before the restarted resource runs steadily, and the restart must not be notified as another event.
+func (ins *inspector) markOutageNotified(g *cluster.GroupPolicy, gs cluster.GroupState) {
+	in := ins.open[groupKey(catalog.GroupDown, g.Name)]
+	reported := ins.snap.Report(gs.Owner, g.Name).Outages
+	if in == nil || !in.Notified || len(reported) == 0 {
+		return
+	}
+	if o := reported[len(reported)-1]; o.Epoch == gs.Epoch && !ins.recorded(g.Name).Notified.Includes(o.ID) {
+		ins.markRecorded(g.Name, func(r *cluster.Recorded) { r.Notified = o.ID })
+	}
+}
+
 // noteRecovery names the node on which a group is available again, for the message about the end of the outage.
 func (ins *inspector) noteRecovery(key incident.Key, a cluster.Assessment) {
 	in := ins.active(key)
@@ -100,9 +115,9 @@ func (ins *inspector) unrecordedOutages(g *cluster.GroupPolicy, gs cluster.Group
 	}
 	last := reported[len(reported)-1]
 	ahead := max(0, cmp.Or(last.To, last.From).Sub(ins.snap.View.Wall))
-	recordedUntil := gs.RecordedInEpoch().OutagesUntil
+	recorded := gs.RecordedInEpoch().Outage
 	for _, o := range reported {
-		if o.Epoch != gs.Epoch || !o.IsOngoing() && !o.To.After(recordedUntil) {
+		if o.Epoch != gs.Epoch || recorded.Includes(o.ID) {
 			continue
 		}
 		o.From = o.From.Add(-ahead)
@@ -117,7 +132,7 @@ func (ins *inspector) unrecordedOutages(g *cluster.GroupPolicy, gs cluster.Group
 			continue
 		}
 		if !g.RunsEverywhere() { // Otherwise the other nodes may have handled the requests.
-			ins.markRecorded(g.Name, func(r *cluster.Recorded) { r.OutagesUntil = o.To })
+			ins.markRecorded(g.Name, func(r *cluster.Recorded) { r.Outage = o.ID })
 			o.To = latest(o.From, o.To.Add(-ahead))
 			ended = append(ended, o)
 		}
@@ -183,18 +198,18 @@ func (ins *inspector) currentDowntime(g *cluster.GroupPolicy, gs cluster.GroupSt
 // downtimeOfLostOwner reports whether an unreachable owner has certainly stopped the group. An owner that only this
 // leader cannot reach keeps its lease.
 func (ins *inspector) downtimeOfLostOwner(g *cluster.GroupPolicy, gs cluster.GroupState) (downtime, bool) {
-	hasStopped := ins.snap.IsLeaseExpired(gs.Owner) || ins.snap.isFenced(gs.Owner)
+	hasStopped := ins.snap.IsLeaseExpired(gs.Owner) || ins.snap.IsFenced(gs.Owner)
 	if g.RunsEverywhere() || ins.snap.IsReachable(gs.Owner) || !hasStopped {
 		return downtime{}, false
 	}
 	cause := catalog.New(catalog.CauseOwnerLost, "node", gs.Owner)
-	return downtime{since: ins.snap.lastContact(gs.Owner), cause: firstMessage(ins.stranded[g.Name], cause)}, true
+	return downtime{since: lastContact(ins.snap, gs.Owner), cause: scheduler.FirstMessage(ins.stranded[g.Name], cause)}, true
 }
 
 // downtimeWithoutOwner reports whether a group that has no owner counts as down. A normal start is not an outage.
 func (ins *inspector) downtimeWithoutOwner(g *cluster.GroupPolicy, gs cluster.GroupState, continues bool) (downtime, bool) {
 	why, isStranded := ins.stranded[g.Name]
-	current := downtime{since: gs.Since, cause: firstMessage(why, gs.Why.Message)}
+	current := downtime{since: gs.Since, cause: scheduler.FirstMessage(why, gs.Why.Message)}
 	// If the last node of a group reboots, there is nothing to do but wait.
 	_, lastOwnerExists := ins.snap.State.Nodes[gs.LastOwner]
 	hasReachableStandby := slices.ContainsFunc(ins.members, func(node string) bool {
@@ -229,7 +244,7 @@ func (ins *inspector) outageCause(gs cluster.GroupState, o cluster.Outage) catal
 	case o.LeaseExpired:
 		return catalog.New(catalog.CauseLeaseExpired, "node", gs.Owner)
 	case o.Symptom.Assess() == cluster.Down:
-		return describeResource(o.Resource, gs.Owner, o.Symptom)
+		return scheduler.DescribeResource(o.Resource, gs.Owner, o.Symptom)
 	case o.AtAgentStart:
 		return catalog.New(catalog.CauseOwnerRestarted, "node", gs.Owner)
 	case o.AfterMove && (gs.Why.Cause == cluster.CauseFailing || gs.Why.Cause == cluster.CauseChanged):
@@ -257,7 +272,7 @@ func (ins *inspector) outageArgs(g *cluster.GroupPolicy, gs cluster.GroupState, 
 	if ins.snap.Report(a.Node, g.Name).Resources[a.Resource].State == cluster.StateOnlinePending {
 		starting = a.Resource
 	}
-	if m := ins.snap.State.Maintenance.Covering(g.Name, a.Resource, ins.snap.maintenanceNode(gs.Owner)); m != nil {
+	if m := ins.snap.State.Maintenance.Covering(g.Name, a.Resource, ins.snap.MaintenanceNode(gs.Owner)); m != nil {
 		maintenance = m.Scope.String()
 	}
 	began := cmp.Or(f.Since, ins.snap.View.Wall)
@@ -282,20 +297,10 @@ func (ins *inspector) isOutageExpected(g *cluster.GroupPolicy, gs cluster.GroupS
 		return false
 	}
 	if !g.RunsEverywhere() {
-		return maintenance.Covering(g.Name, resource, ins.snap.maintenanceNode(cmp.Or(gs.Owner, gs.LastOwner))) != nil
+		return maintenance.Covering(g.Name, resource, ins.snap.MaintenanceNode(cmp.Or(gs.Owner, gs.LastOwner))) != nil
 	}
 	return !slices.ContainsFunc(ins.members, func(node string) bool {
 		shouldServe := g.IsPossibleOwner(node) && ins.snap.State.Nodes[node].Admin != cluster.AdminDrain
 		return shouldServe && maintenance.Covering(g.Name, resource, node) == nil
 	})
-}
-
-// firstMessage returns the first message that is not zero.
-func firstMessage(messages ...catalog.Message) catalog.Message {
-	for _, m := range messages {
-		if !m.IsZero() {
-			return m
-		}
-	}
-	return catalog.Message{}
 }

@@ -1,4 +1,4 @@
-package scheduler
+package reporting
 
 import (
 	"hacluster/internal/catalog"

@@ -1,40 +1,26 @@
-package scheduler
+package reporting
 
 import (
 	"maps"
 	"slices"
-	"time"
 
-	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
+	"hacluster/internal/scheduler"
 )
 
-// omission is an action that the leader could not take for a group.
-type omission struct {
-	Group       string
-	Why         catalog.Message
-	Evidence    []catalog.Message
-	Maintenance *cluster.Maintenance // what suppressed the action; nil if no node can take the group
-}
-
-// recordEvents returns the proposals that bring the event log up to date, and when to call it again on the
-// boot-time clock (zero if only after a change).
-//
-// It covers observations that change no owner: lost nodes, the steps that nodes report, and actions suppressed by
-// maintenance mode. See trackIncidents for what is wrong as a result.
-func recordEvents(snap *Snapshot, groups []cluster.GroupPolicy, omitted []omission) ([]cluster.Proposal, time.Time) {
+// recordEvents returns the proposals that add to the event log what changes no other state: the steps that nodes report,
+// and the actions that maintenance mode has suppressed.
+func recordEvents(snap *scheduler.Situation) []cluster.Proposal {
 	rec := &eventRecorder{snap: snap}
-	rec.recordSuppressedActions(groups, omitted)
-	rec.recordNodeChanges()
+	rec.recordSuppressedActions(snap.Groups, snap.Omitted)
 	rec.recordReportedSteps()
-	return rec.commands, rec.wake
+	return rec.commands
 }
 
 // eventRecorder collects the results of one call to recordEvents.
 type eventRecorder struct {
-	snap     *Snapshot
+	snap     *scheduler.Situation
 	commands []cluster.Proposal
-	wake     time.Time
 }
 
 // propose is like add, but also marks events of groups that run on all nodes.
@@ -47,12 +33,6 @@ func (rec *eventRecorder) add(c cluster.Proposal) {
 	c.At = rec.snap.View.Wall
 	c.By = rec.snap.View.Self
 	rec.commands = append(rec.commands, c)
-}
-
-func (rec *eventRecorder) wakeAt(at time.Time) {
-	if rec.wake.IsZero() || at.Before(rec.wake) {
-		rec.wake = at
-	}
 }
 
 // member is a node that may own groups, with its latest group reports.

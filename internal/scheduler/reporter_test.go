@@ -1,0 +1,8 @@
+package scheduler_test
+
+import (
+	"hacluster/internal/reporting"
+	"hacluster/internal/scheduler"
+)
+
+func init() { scheduler.ProductReporter = reporting.Report }
