@@ -31,7 +31,6 @@ var ajpType = Type{
 		{Name: "port", Type: schema.Integer(1, 65535), Default: defaultAJPPort, Example: `8010`,
 			Doc: "Port of the AJP connector."},
 		maxLatencyKey,
-		timeoutMinKey,
 	},
 	SettingsHint: "port",
 	Level:        IsAlive,

@@ -9,7 +9,7 @@ import (
 const followUpTimeout = 10 * time.Minute
 
 // followUp distinguishes a hung service from one that is slow, or in which one page waits for a database.
-// After a check has timed out, it sends a simpler request in the background and waits much longer. Any
+// When a check is pending or has timed out, it sends a simpler request in the background and waits much longer. Any
 // response shows that the service is alive and must not be killed. The zero value is ready to use.
 type followUp struct {
 	cancel context.CancelFunc
@@ -27,7 +27,7 @@ const startupCheckDelay = 3 * time.Second
 // check that times out stays in the accept queue, and hundreds of them would occupy all threads as soon as
 // the service is up. A response to the follow-up request ends the sleep.
 func (f *followUp) throttleDuringStartup(ctx context.Context, s Spec) {
-	if f.done == nil || f.up || f.timeouts < 2*s.Fall { // An AJP probe may need twice Fall timeouts to count.
+	if f.done == nil || f.up || f.timeouts < s.Fall {
 		return
 	}
 	select {
@@ -37,20 +37,21 @@ func (f *followUp) throttleDuringStartup(ctx context.Context, s Spec) {
 	}
 }
 
-// update starts a follow-up request after a timeout, unless one is in flight, and cancels it after any other
-// outcome except Skip. If the request gets a response, deliver is called from another goroutine with a Late
-// result.
+// update starts a follow-up request after Pending or Timeout, unless one is in flight, and cancels it after any other
+// outcome except Skip. If the request gets a response, deliver is called from another goroutine with the outcome Alive.
 func (f *followUp) update(ctx context.Context, s *scheduledProbe, o Outcome, deliver func(Result)) {
 	if s.spec.Source() != FromService || o == Skip {
 		return
 	}
-	if o != Timeout {
+	if o != Timeout && o != Pending {
 		f.up = o != Fail
 		f.timeouts = 0
 		f.stop()
 		return
 	}
-	f.timeouts++
+	if o == Timeout {
+		f.timeouts++
+	}
 	if f.done != nil {
 		select {
 		case <-f.done:
@@ -67,7 +68,7 @@ func (f *followUp) update(ctx context.Context, s *scheduledProbe, o Outcome, del
 		begin := time.Now()
 		obs := s.probe.followUpCheck(ctx)
 		if ctx.Err() == nil && obs.Outcome.isResponse() {
-			deliver(Result{Probe: s.spec.Name, Outcome: Late, Latency: time.Since(begin), Detail: oneLine(obs.Detail)})
+			deliver(Result{Probe: s.spec.Name, Outcome: Alive, Latency: time.Since(begin), Detail: oneLine(obs.Detail)})
 		}
 	}()
 }

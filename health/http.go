@@ -48,7 +48,6 @@ var httpType = Type{
 		{Name: "expect_header", Type: schema.MapOf(schema.String), Example: `{ X-Role = "^primary$" }`,
 			Doc: "Required response headers, each with a regular expression that its value must match."},
 		maxLatencyKey,
-		timeoutMinKey,
 		caFileKey,
 		serverNameKey,
 	},
@@ -90,18 +89,22 @@ func isConnectionError(err error) bool {
 	return isAny(err, []error{io.EOF, io.ErrUnexpectedEOF}) || errors.As(err, new(*net.OpError))
 }
 
-// missingPagePath is a path that no application is expected to serve.
-const missingPagePath = "/had-probe"
-
-// newMissingPageCheck returns a check that requests a nonexistent page from the server of s.URL. The server
-// responds with 404 unless it hangs as a whole.
-func newMissingPageCheck(s Spec) CheckFunc {
-	s.Body, s.WantHeader = "", nil
-	if u, err := url.Parse(s.URL); err == nil {
-		u.Path, u.RawPath, u.RawQuery = missingPagePath, "", ""
-		s.URL = u.String()
+// newServerCheck returns a check that sends "OPTIONS *" to the server of s.URL (RFC 9110, section 9.3.7). Tomcat and
+// Apache respond to that themselves, whereas any path may belong to an application that waits for its database.
+func newServerCheck(s Spec) CheckFunc {
+	return func(ctx context.Context) Observation {
+		req, err := s.newRequest(ctx)
+		if err != nil {
+			return observef(Skip, "%v", err)
+		}
+		req.Method, req.URL = http.MethodOptions, &url.URL{Scheme: req.URL.Scheme, Host: req.URL.Host, Path: "*"}
+		resp, err := s.roundTrip(req)
+		if err != nil {
+			return s.classifyRequestError(err)
+		}
+		defer resp.Body.Close()
+		return observef(Pass, "HTTP status %s", resp.Status)
 	}
-	return newHTTPCheck(s, nil)
 }
 
 // roundTrip sends req without proxy, redirects or cookies. It always opens a new connection, because an

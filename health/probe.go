@@ -32,7 +32,7 @@ func NewProbe(s Spec, units UnitStateFunc) *Probe {
 	}
 	p := newProbeWithCheck(s, check)
 	if s.URL != "" {
-		p.followUpCheck = newMissingPageCheck(s)
+		p.followUpCheck = newServerCheck(s)
 	}
 	return p
 }
@@ -52,8 +52,6 @@ func newProbeWithCheck(s Spec, check CheckFunc) *Probe {
 		check:         check,
 		followUpCheck: check,
 		onTimeout:     timeoutOutcome(s.Kind),
-		// An AJP probe may need twice Fall timeouts to count.
-		timeout: adaptiveTimeout{floor: s.TimeoutMin, ceiling: s.Timeout, maxShortTimeouts: 2 * s.Fall},
 	}
 }
 
@@ -62,7 +60,7 @@ func newProbeWithCheck(s Spec, check CheckFunc) *Probe {
 type Probe struct {
 	spec          Spec
 	check         CheckFunc
-	followUpCheck CheckFunc   // finds out after a timeout whether the service responds to anything
+	followUpCheck CheckFunc   // finds out whether the service responds to anything
 	onTimeout     Outcome     // outcome of an abandoned check
 	remote        atomic.Bool // the latest check targeted another machine
 
@@ -70,7 +68,6 @@ type Probe struct {
 	running     bool // a call of check has not returned yet
 	stuck       bool // that call was abandoned
 	lastExcused bool // the last timeout was excused because the agent was paused
-	timeout     adaptiveTimeout
 }
 
 // Check runs one check. It returns at most 100 ms after the probe's timeout, whatever the peer or the
@@ -79,20 +76,13 @@ func (p *Probe) Check(ctx context.Context) Result {
 	begin := time.Now()
 	obs, ok := p.tryBegin()
 	if ok {
-		obs = p.runWithTimeout(ctx, begin, p.currentTimeout(begin))
+		obs = p.runWithTimeout(ctx, begin, p.spec.Timeout)
 	}
 	if ctx.Err() != nil && !obs.Outcome.Passed() {
 		obs = observef(Skip, "interrupted: %v", ctx.Err())
 	}
 	end := time.Now()
 	latency := end.Sub(begin)
-	p.adaptTimeout(obs.Outcome, begin, end)
-	limit := p.spec.MaxLatency
-	tooSlow := limit > 0 && latency > limit
-	if obs.Outcome == Pass && tooSlow {
-		obs = observef(Warn, "slow response: took %v (max_latency: %v); %s",
-			latency.Round(time.Millisecond), limit, obs.Detail)
-	}
 	return Result{Probe: p.spec.Name, Outcome: obs.Outcome, Latency: latency, Detail: oneLine(obs.Detail), At: end,
 		Broken: obs.Broken, Remote: p.remote.Load(), HTTPStatus: obs.HTTPStatus, Err: obs.Err}
 }
@@ -151,18 +141,6 @@ func (p *Probe) runWithTimeout(ctx context.Context, begin time.Time, limit time.
 	}
 	p.stuck = true
 	return observef(p.onTimeout, "no response within %v, and the check could not be canceled", limit)
-}
-
-func (p *Probe) currentTimeout(now time.Time) time.Duration {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.timeout.limit(now)
-}
-
-func (p *Probe) adaptTimeout(o Outcome, begin, end time.Time) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.timeout = p.timeout.withResult(o, begin, end)
 }
 
 // excuseAgentPause turns a timeout into Skip if this process was evidently paused during the check, because a

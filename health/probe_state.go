@@ -1,92 +1,99 @@
 package health
 
 import (
+	"cmp"
 	"fmt"
 	"time"
+
+	"hacluster/internal/cluster"
 )
 
 const (
 	// skipsUntilStale is the number of consecutive skips after which earlier results no longer count.
 	skipsUntilStale = 3
-	// lateResponseTTL is how long after a late response further timeouts may be attributed to slowness.
-	lateResponseTTL = 5 * time.Minute
-	// slowRecoveryPeriod keeps one long pause from excusing the next hang. Once the service has responded in time this
-	// long after its last late response, timeouts are attributed to slowness for at most this long.
-	slowRecoveryPeriod = 10 * time.Second
+	// defaultMaxLatency is half of the default timeout, so that an alert comes before the probe fails.
+	defaultMaxLatency = 5 * time.Second
 )
 
 // probeConfig is the part of a Spec that a Tracker needs.
 type probeConfig struct {
-	name             string
-	kind             Kind
-	fall             int
-	rise             int
-	failureDelay     time.Duration
-	responseInterval time.Duration // the longest time between two responses of a working service
+	name        string
+	kind        Kind
+	application string // see applicationsOf
+	path        string
+	alertOnly   bool
+
+	fall, rise    int
+	failureDelay  time.Duration
+	maxLatency    time.Duration
+	pendingPeriod time.Duration
+	timeoutWeight int // see Spec.timeoutWeight
+}
+
+func newProbeConfig(s Spec, application string) *probeConfig {
+	return &probeConfig{
+		name: s.Name, kind: s.Kind, application: application, path: s.path(), alertOnly: s.AlertOnly,
+		fall: max(s.Fall, 1), rise: max(s.Rise, 1), failureDelay: s.FailureDelay,
+		maxLatency: cmp.Or(s.MaxLatency, defaultMaxLatency), pendingPeriod: s.PendingPeriod(), timeoutWeight: s.timeoutWeight(),
+	}
+}
+
+// A series is a run of consecutive checks that have something in common.
+type series struct {
+	length int
+	since  time.Time // when the first check began
+}
+
+func (s *series) add(r Result, weight int) {
+	if s.length == 0 {
+		s.since = r.startedAt()
+	}
+	s.length += weight
 }
 
 // probeState is what a Tracker knows about one probe.
 type probeState struct {
-	cfg probeConfig
+	cfg *probeConfig
 	// source is the Source of the probe's type, or FromOtherHost if the probe turns out to check a dependency.
-	source Source
+	source        Source
+	remote        bool // the latest check targeted another machine
+	unproven      bool // the probe has never passed since it was configured
+	everResponded bool // the service has responded to it, correctly or not
 
-	last             Result // the last result other than Skip and Late; the zero value if there is none
-	remote           bool   // that check targeted another machine
+	last             Result // the latest check that passed or failed; the zero value if there is none
 	passedSinceStart bool
+	givenUp          bool // the start no longer waits for the probe, although it has not passed
 
-	// These fields implement the fall and rise thresholds.
-	down              bool      // the probe reached fall and has not reached rise since
-	reachedDoubleFall bool      // the probe reached twice its fall and has not reached rise since
-	failures          int       // length of the latest series of failures
-	timeouts          int       // number of timeouts in that series
-	failingSince      time.Time // when the first check of that series began
-	successes         int       // successes since that series
+	// These fields show whether the probed page works.
+	down         bool // the probe reached fall and has not reached rise since
+	failures     series
+	successes    int
+	overdue      bool          // the running check takes clearly longer than usualLatency
+	usualLatency time.Duration // of the latest successes
+	warnings     series        // successes that were slow or had a warning
+	plainPasses  int           // successes since then
+	warning      cluster.Symptom
+
+	// These fields show whether the server responds at all. Wrong responses and those to follow-up requests count.
+	silent         bool      // it has not responded for too long
+	silentSince    time.Time // when the oldest request since the latest response was sent, or zero
+	unanswered     int       // failures since then
+	silentStarts   int       // consecutive starts after which it did not respond
+	respondsSince  time.Time // the first response since the port was last closed, or zero
+	lastResponseAt time.Time
+	reactionTime   time.Duration // how long it has recently needed for the simplest request
 
 	// These fields track checks that could not run.
 	skips           int    // consecutive skips
 	skipDetail      string // detail of the latest one
 	broken          bool   // the check is broken, and the start is too long ago to explain it
 	downBeforeSkips bool   // the probe was down when skips made its failures stale
-
-	// These fields show whether the probe may be misconfigured.
-	unproven            bool // the probe has never passed since it was configured
-	everResponded       bool // the service has responded to it, correctly or not
-	consecutiveTimeouts int
-
-	// These fields detect a hang. Responses to follow-up requests count as responses.
-	silentSince    time.Time // since when there has been no response; zero if the last check got one
-	lastResponseAt time.Time
-	silentStarts   int       // consecutive starts after which the service did not respond
-	lateResponse   Result    // the latest response to a follow-up request; the zero value if there is none
-	followUpSince  time.Time // since when such a response has been outstanding, or zero
-
-	// These fields detect a blocked service. Responses to follow-up requests are ignored.
-	unanswered    int       // consecutive checks without a response
-	blockedSince  time.Time // when the first of them began, or zero
-	blockedStarts int       // consecutive starts after which the probe stayed blocked
 }
 
-// afterStart returns the state for a new start of the resource. It keeps only what is known about the probe itself,
-// and how many starts have not helped.
-func (p probeState) afterStart() probeState {
-	next := probeState{
-		cfg:           p.cfg,
-		source:        p.source,
-		unproven:      p.unproven,
-		everResponded: p.everResponded,
-		silentStarts:  p.silentStarts,
-	}
-	if p.passedSinceStart {
-		return next
-	}
-	if !p.silentSince.IsZero() {
-		next.silentStarts++
-	}
-	if !p.blockedSince.IsZero() {
-		next.blockedStarts = p.blockedStarts + 1
-	}
-	return next
+// withoutResults keeps only what is known about the probe itself, and how many starts have not helped.
+func (p *probeState) withoutResults() *probeState {
+	return &probeState{cfg: p.cfg, source: p.source, remote: p.remote, unproven: p.unproven, everResponded: p.everResponded,
+		silentStarts: p.silentStarts}
 }
 
 // record updates the state with r. inGrace says whether r falls into the grace period of a start.
@@ -95,253 +102,214 @@ func (p *probeState) record(r Result, inGrace bool) {
 	starting := inGrace && !p.passedSinceStart
 	switch r.Outcome {
 	case Pass, Warn:
-		p.recordSuccess(starting)
-		p.recordCompletedCheck(r)
-	case Wrong, Fail, Timeout:
+		p.recordResponse(r, starting)
+		p.recordSuccess(r, starting)
+	case Wrong:
+		p.recordResponse(r, starting)
 		p.recordFailure(r, starting)
-		p.recordCompletedCheck(r)
-	case Late:
-		p.recordLateResponse(r, starting)
+	case Fail, Timeout:
+		p.recordFailure(r, starting)
+	case Alive:
+		p.recordResponse(r, starting)
+	case Pending:
+		p.recordPending(r, starting)
 	default:
 		p.recordSkip(r, starting)
 	}
+
+	if r.Outcome.IsVerdict() {
+		p.last, p.remote = r, r.Remote
+		p.overdue, p.skips, p.downBeforeSkips = false, 0, false
+	}
 }
 
-func (p *probeState) recordSuccess(starting bool) {
-	p.successes++
+// recordResponse records a sign of life.
+func (p *probeState) recordResponse(r Result, starting bool) {
+	// Every server is slow while it starts, which must not excuse a later hang.
+	wasOvertaken := p.lastResponseAt.After(r.startedAt())
+	if !starting && !wasOvertaken {
+		p.reactionTime = r.Latency
+	}
+	p.everResponded, p.lastResponseAt, p.respondsSince = true, r.At, cmp.Or(p.respondsSince, r.At)
+	p.silent, p.silentSince, p.unanswered, p.silentStarts = false, time.Time{}, 0, 0
+}
+
+func (p *probeState) recordSuccess(r Result, starting bool) {
+	p.passedSinceStart, p.unproven = true, false
+	p.usualLatency = max(r.Latency, p.usualLatency/2)
+
 	// One success is enough during a start, because the earlier failures only showed that the service was not up yet.
+	p.failures = series{}
+	p.successes++
 	if p.successes >= p.cfg.rise || starting {
 		p.down = false
-		p.reachedDoubleFall = false
 	}
-	p.passedSinceStart = true
-	p.unproven = false
-	p.blockedStarts = 0
+
+	// A warning must last as long as a failure, so that a pause causes no alert. A broken probe has its own alert.
+	var symptom cluster.Symptom
+	switch {
+	case r.Outcome == Warn && !r.Broken:
+		symptom = cluster.SymptomWarning
+	case p.source == FromService && r.Latency > p.cfg.maxLatency:
+		symptom = cluster.SymptomSlow
+	default:
+		p.warnings = series{}
+		p.plainPasses++
+		if p.plainPasses >= p.cfg.rise {
+			p.warning = ""
+		}
+		return
+	}
+	p.plainPasses = 0
+	p.warnings.add(r, 1)
+	if p.warnings.length >= p.cfg.fall && r.At.Sub(p.warnings.since) >= p.cfg.failureDelay {
+		p.warning = symptom
+	}
 }
 
 func (p *probeState) recordFailure(r Result, starting bool) {
-	beginsSeries := p.successes > 0 || !p.hasResult()
-	if beginsSeries {
-		p.failures, p.timeouts, p.successes = 0, 0, 0
-		p.failingSince = r.startedAt()
-	}
-	p.failures++
+	weight := 1
 	if r.Outcome == Timeout {
-		p.timeouts++
+		weight = p.cfg.timeoutWeight
 	}
+	p.successes = 0
+	p.failures.add(r, weight)
+
+	if r.Outcome == Fail {
+		p.respondsSince = time.Time{}
+	}
+	switch {
+	case r.Outcome == Wrong:
+	case p.lastResponseAt.After(r.startedAt()): // Only the next follow-up request can show that the server is silent.
+		p.silentSince = cmp.Or(p.silentSince, r.At)
+	default:
+		p.silentSince = cmp.Or(p.silentSince, r.startedAt())
+		p.unanswered += weight
+	}
+	p.applyThresholds(r, 0, starting)
+}
+
+// recordPending records that a check is still waiting for its response.
+func (p *probeState) recordPending(r Result, starting bool) {
+	p.overdue = r.Latency > p.usualLatency*5/4+p.cfg.pendingPeriod/2
+
+	// A long timeout has used up the patience, so the next check only has to confirm it.
+	if p.last.Outcome == Timeout && p.cfg.timeoutWeight > 1 {
+		p.applyThresholds(r, 1, starting)
+	}
+}
+
+// applyThresholds marks the probe as down or silent if the failures up to r are too many, and too long for a tolerated
+// pause. Counting is not enough, because a failing probe triggers extra checks of the others. running is 1 if a check that
+// has not ended counts too.
+func (p *probeState) applyThresholds(r Result, running int, starting bool) {
+	downAfter, silentAfter := p.cfg.failureDelay, p.cfg.failureDelay
+	silentFall := p.cfg.fall
+	switch {
+	// A pause neither ends a process nor closes a local port.
+	case p.source == FromSystem, r.Outcome == Fail && !r.Remote && p.source.usesServicePort():
+		downAfter, silentAfter = 0, 0
+
+	// A pause can begin just before a slow page is complete, and the next check needs the same time again.
+	case r.Outcome == Timeout, r.Outcome == Pending:
+		if downAfter > 0 {
+			downAfter += 2 * p.usualLatency
+		}
+		silentAfter = p.reactionTime + max(silentAfter, p.reactionTime)
+		if p.lastResponseAt.After(p.failures.since) {
+			silentFall = max(silentFall, 2) // The follow-up request must get its chance again.
+		}
+	}
+
 	//safeguard:probe-fails-in-a-pause
-	if starting || !p.mayBePause(r) {
-		p.down = p.down || p.failures >= p.cfg.fall
-		p.reachedDoubleFall = p.reachedDoubleFall || p.failures >= 2*p.cfg.fall
+	outlastsPause := r.At.Sub(p.failures.since) >= downAfter
+	if p.failures.length+running >= p.cfg.fall && (outlastsPause || starting) {
+		p.down = true
 	}
-}
-
-// recordCompletedCheck does the bookkeeping that successes and failures share.
-func (p *probeState) recordCompletedCheck(r Result) {
-	if r.Outcome.isResponse() {
-		p.recordSignOfLife(r.At)
-		p.silentSince = time.Time{}
-		p.blockedSince = time.Time{}
-		p.unanswered = 0
-	} else {
-		p.recordNoResponse(r)
-	}
-	if r.Outcome == Timeout {
-		p.consecutiveTimeouts++
-	} else {
-		p.consecutiveTimeouts = 0
-	}
-	p.last = r
-	p.remote = r.Remote
-	p.skips = 0
-	p.skipDetail = ""
-	p.downBeforeSkips = false
-}
-
-// recordSignOfLife records a response of any kind, including a wrong or late one.
-func (p *probeState) recordSignOfLife(at time.Time) {
-	p.lastResponseAt = at
-	p.everResponded = true
-	p.silentStarts = 0
-	p.followUpSince = time.Time{}
-}
-
-// recordNoResponse records a check that timed out or was refused.
-func (p *probeState) recordNoResponse(r Result) {
-	p.unanswered++
-	if p.silentSince.IsZero() {
-		p.silentSince = r.startedAt()
-	}
-	if p.blockedSince.IsZero() {
-		p.blockedSince = r.startedAt()
-	}
-	if p.followUpSince.IsZero() {
-		p.followUpSince = r.At
-	}
-}
-
-// recordLateResponse records the response to a follow-up request, which restarts the hang timeout.
-func (p *probeState) recordLateResponse(r Result, starting bool) {
-	if p.silentSince.IsZero() {
-		return // A regular check has received a response in the meantime.
-	}
-	p.recordSignOfLife(r.At)
-	p.silentSince = r.At
-	// Every service is slow while it starts, which must not excuse a later hang.
-	if !starting {
-		p.lateResponse = r
+	if p.unanswered+running >= silentFall && r.At.Sub(p.silentSince) >= silentAfter {
+		p.down, p.silent = true, true
 	}
 }
 
 // recordSkip records a check that could not run. After skipsUntilStale of them it discards the earlier failures, because
 // no success could ever clear them.
 func (p *probeState) recordSkip(r Result, starting bool) {
-	p.skips++
-	p.skipDetail = r.Detail
-	hasFailures := p.lastFailed() || p.down
-	if p.skips < skipsUntilStale || !hasFailures {
-		return
+	skips := p.skips + 1
+	if skips >= skipsUntilStale && (p.lastFailed() || p.down) {
+		next := p.withoutResults()
+		next.passedSinceStart, next.givenUp = p.passedSinceStart, p.givenUp
+		next.downBeforeSkips = p.isFailed() && (!starting || p.givenUp)
+		*p = *next
 	}
-	*p = probeState{
-		cfg:              p.cfg,
-		source:           p.source,
-		remote:           p.remote,
-		passedSinceStart: p.passedSinceStart,
-		skips:            p.skips,
-		skipDetail:       p.skipDetail,
-		downBeforeSkips:  p.down && p.lastFailed() && !starting,
-		unproven:         p.unproven,
-		everResponded:    p.everResponded,
-		lastResponseAt:   p.lastResponseAt,
-		silentStarts:     p.silentStarts,
-	}
+	p.skips, p.skipDetail, p.overdue = skips, r.Detail, false
 }
 
-// mayBePause reports whether a tolerated pause of the service or the network can explain the failures up to r. Counting
-// checks is not enough, because a failing probe triggers extra checks of the other probes. A process that has exited
-// and a closed local port are never caused by a pause.
-func (p probeState) mayBePause(r Result) bool {
-	if p.cfg.failureDelay == 0 || p.source == FromSystem {
-		return false
-	}
-	localPortClosed := r.Outcome == Fail && !r.Remote && !p.isIndirect()
-	if localPortClosed {
-		return false
-	}
-	return r.At.Sub(p.failingSince) < p.cfg.failureDelay
+func (p *probeState) hasResult() bool   { return p.last.Outcome != "" }
+func (p *probeState) lastPassed() bool  { return p.last.Outcome.Passed() }
+func (p *probeState) lastFailed() bool  { return p.last.Outcome.Failed() }
+func (p *probeState) lastSkipped() bool { return p.skips > 0 }
+func (p *probeState) isRefused() bool   { return p.last.Outcome == Fail }
+func (p *probeState) isFailed() bool    { return p.down && p.lastFailed() }
+func (p *probeState) isSuspect() bool   { return !p.isFailed() && (p.lastFailed() || p.overdue) }
+func (p *probeState) isUp() bool        { return p.passedSinceStart && !p.down && p.canRun() }
+func (p *probeState) isPastStart() bool { return p.passedSinceStart || p.givenUp }
+
+// isTrusted reports whether a failure of the probe may cause more than an alert.
+func (p *probeState) isTrusted() bool { return !p.unproven && !p.cfg.alertOnly }
+
+// canRun reports whether the probe has a recent result, or can be expected to get one.
+func (p *probeState) canRun() bool { return p.skips == 0 || p.hasResult() && p.skips < skipsUntilStale }
+
+// isPortOpen reports whether the probe has reached the service, and has not been refused since.
+func (p *probeState) isPortOpen() bool {
+	return p.source.usesServicePort() && p.canRun() && !p.respondsSince.IsZero()
 }
 
-func (p probeState) hasResult() bool   { return p.last.Outcome != "" }
-func (p probeState) lastPassed() bool  { return p.last.Outcome.Passed() }
-func (p probeState) lastFailed() bool  { return p.last.Outcome.Failed() }
-func (p probeState) lastSkipped() bool { return p.skips > 0 }
-
-// isIndirect reports whether the probe can fail for reasons that have nothing to do with the service.
-func (p probeState) isIndirect() bool { return p.source == FromCommand || p.source == FromOtherHost }
+func (p *probeState) checksApplication() bool {
+	return p.cfg.application != "" && p.source != FromOtherHost
+}
 
 // exercisesService reports whether the probe needs more than a running process to pass, and concerns the service
 // rather than another host.
-func (p probeState) exercisesService() bool {
+func (p *probeState) exercisesService() bool {
 	return p.source != FromSystem && p.source != FromOtherHost
 }
 
-// mayBeMisconfigured reports whether the probe's own settings can explain its failures. That is no longer the case if
-// the service has stopped responding: a wrong path causes a 404, but not a timeout.
-func (p probeState) mayBeMisconfigured() bool {
-	stoppedResponding := p.everResponded && p.consecutiveTimeouts >= p.cfg.fall
-	return p.unproven && !stoppedResponding
-}
-
-// isReliablyDown reports whether the probe is down for a reason other than its own settings.
-func (p probeState) isReliablyDown() bool { return p.down && !p.mayBeMisconfigured() }
-
-// isResponding reports whether the service responds to the probe, even if wrongly or late.
-func (p probeState) isResponding() bool {
-	return p.lastPassed() || p.isRespondingWrongly() || p.isRespondingLate()
-}
-
-// isRespondingWrongly reports whether the current failures are wrong responses. As with correct responses, it takes
-// fall checks without a response to end that state.
-func (p probeState) isRespondingWrongly() bool {
-	return p.lastFailed() && p.unanswered < min(p.failures, p.cfg.fall)
-}
-
-// showsErrors reports whether the probe is known to work, and is down because the service itself responds wrongly.
-func (p probeState) showsErrors() bool {
-	return p.down && !p.unproven && p.exercisesService() && p.isRespondingWrongly()
-}
-
-// isRespondingLate reports whether the service is slow rather than hung. It must have responded to a follow-up request
-// recently, and the current follow-up must not be taking much longer than that one. Without the second condition, a
-// response from before a freeze would excuse the freeze.
-func (p probeState) isRespondingLate() bool {
-	late := p.lateResponse
-	if late.Outcome != Late || p.last.At.Sub(late.At) > lateResponseTTL {
-		return false
-	}
-	if p.followUpSince.IsZero() {
-		return true
-	}
-	tolerated := 2 * late.Latency
-	hasRecovered := p.lastResponseAt.Sub(late.At) >= slowRecoveryPeriod
-	if hasRecovered {
-		tolerated = min(tolerated, slowRecoveryPeriod)
-	}
-	return p.last.At.Sub(p.followUpSince) <= tolerated
-}
-
-// isBlocked reports whether the service keeps timing out or refusing this probe, and is not just slow for all requests.
-func (p probeState) isBlocked() bool {
-	if p.source == FromSystem || p.isIndirect() || !p.isReliablyDown() {
-		return false
-	}
-	switch p.last.Outcome {
-	case Timeout:
-		slowForAllRequests := p.isRespondingLate() && p.lateResponse.Latency >= p.last.Latency
-		return !slowForAllRequests
-	case Fail:
-		// A tcp probe does not count, because its port may belong to a database on this machine.
-		return p.source == FromService
-	}
-	return false
-}
-
-// describe explains the state of the probe for the reason of a Status.
-func (p probeState) describe() string {
+// describe explains the state of the probe for Assessment.Reason.
+func (p *probeState) describe() string {
+	detail := detailSuffix(p.last.Detail)
 	switch {
 	case p.lastSkipped():
 		return p.label() + " could not be run" + detailSuffix(p.skipDetail)
 	case !p.hasResult():
 		return p.label() + " has no result yet"
 	case p.down && p.lastPassed():
-		return fmt.Sprintf("probe %q is recovering: %d of %d required checks passed after %d failures",
-			p.cfg.name, p.successes, p.cfg.rise, p.failures)
-	case p.unproven && p.down && !p.mayBeMisconfigured():
-		return fmt.Sprintf("probe %q timed out %s (threshold: %d); it received responses earlier, but never the "+
-			"expected one%s", p.cfg.name,
-			timesInARow(p.consecutiveTimeouts), p.cfg.fall, detailSuffix(p.last.Detail))
+		return fmt.Sprintf("%s is recovering: %d of %d required checks passed", p.label(), p.successes, p.cfg.rise)
+	case p.unproven && p.silent && p.everResponded && !p.isRefused():
+		return p.label() + " timed out; it received responses earlier, but never the expected one" + detail
 	case p.unproven && p.down:
-		return fmt.Sprintf("probe %q has never passed since it was configured; check the probe's %s%s",
-			p.cfg.name, p.cfg.kind.Type().SettingsHint,
-			detailSuffix(p.last.Detail))
-	case p.last.Outcome == Timeout && p.isRespondingLate() && !p.isRespondingWrongly():
-		return fmt.Sprintf("probe %q timed out %s (threshold: %d), but the service still responds to other "+
-			"requests, most recently after %v",
-			p.cfg.name, timesInARow(p.unanswered), p.cfg.fall, p.lateResponse.Latency.Round(time.Millisecond))
-	case p.last.Outcome == Timeout && !p.isRespondingWrongly():
-		return fmt.Sprintf("probe %q timed out %s (threshold: %d)%s",
-			p.cfg.name, timesInARow(p.unanswered), p.cfg.fall, detailSuffix(p.last.Detail))
+		return fmt.Sprintf("%s has never passed since it was configured; check the probe's %s%s",
+			p.label(), p.cfg.kind.Type().SettingsHint, detail)
+	case p.last.Outcome == Timeout && !p.silent && p.lastResponseAt.After(p.failures.since):
+		return p.label() + " timed out, but the service still responds to other requests"
+	case p.last.Outcome == Timeout && p.cfg.timeoutWeight > 1:
+		return p.label() + " timed out" + detail
+	case p.last.Outcome == Timeout:
+		return fmt.Sprintf("%s timed out %s (threshold: %d)%s", p.label(), timesInARow(p.unanswered), p.cfg.fall, detail)
 	case p.lastFailed():
-		return fmt.Sprintf("probe %q failed %s (threshold: %d)%s",
-			p.cfg.name, timesInARow(p.failures), p.cfg.fall, detailSuffix(p.last.Detail))
+		return fmt.Sprintf("%s failed %s (threshold: %d)%s", p.label(), timesInARow(p.failures.length), p.cfg.fall, detail)
+	case p.warning == cluster.SymptomSlow:
+		return fmt.Sprintf("%s passes, but takes longer than max_latency (%v)", p.label(), p.cfg.maxLatency)
+	case p.overdue:
+		return p.label() + " is waiting longer than usual for a response"
 	case p.last.Outcome == Warn:
-		return p.label() + " reports a warning" + detailSuffix(p.last.Detail)
+		return p.label() + " reports a warning" + detail
 	}
-	return p.label() + " passed" + detailSuffix(p.last.Detail)
+	return p.label() + " passed" + detail
 }
 
 // label names the probe in a message.
-func (p probeState) label() string { return fmt.Sprintf("probe %q", p.cfg.name) }
+func (p *probeState) label() string { return fmt.Sprintf("probe %q", p.cfg.name) }
 
 // timesInARow describes the length of a series of checks.
 func timesInARow(n int) string {

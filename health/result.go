@@ -14,14 +14,23 @@ func (o Outcome) isResponse() bool { return o.Passed() || o == Wrong }
 // Failed reports whether the check counts against the service.
 func (o Outcome) Failed() bool { return o == Wrong || o == Fail || o == Timeout }
 
+// IsVerdict reports whether a check has passed or failed.
+func (o Outcome) IsVerdict() bool { return o.Passed() || o.Failed() }
+
+// EndsCheck reports whether o is the final outcome of a check.
+func (o Outcome) EndsCheck() bool { return o != Pending && o != Alive }
+
 const (
 	Pass    Outcome = "pass"
-	Warn    Outcome = "warn"    // the service works, but is slow or reports a warning
+	Warn    Outcome = "warn"    // the service works, but reports a warning
 	Wrong   Outcome = "wrong"   // the service responded, but not as expected
 	Fail    Outcome = "fail"    // the connection was refused, the process is gone or a script failed
 	Timeout Outcome = "timeout" // the service did not respond in time and may be hung
-	Late    Outcome = "late"    // the service responded to a follow-up request after a timeout
 	Skip    Outcome = "skip"    // the check could not run; this never counts against the service
+
+	// A Runner also delivers these outcomes, which do not end a check.
+	Pending Outcome = "pending" // the check is still running after Latency; repeated every Spec.PendingPeriod
+	Alive   Outcome = "alive"   // the server responded to the follow-up request for a check that is pending or timed out
 )
 
 // Result is the result of one check.
@@ -40,17 +49,3 @@ type Result struct {
 
 // startedAt returns when the check began.
 func (r Result) startedAt() time.Time { return r.At.Add(-r.Latency) }
-
-// Status is the health of a resource, combined from the results of all its probes.
-type Status string
-
-const (
-	Unknown   Status = "unknown"
-	Starting  Status = "starting" // a probe has not passed yet, and the grace period is running
-	Healthy   Status = "healthy"
-	Degraded  Status = "degraded"  // the probes pass with warnings
-	Failing   Status = "failing"   // the last check failed, but Spec.Fall has not been reached
-	Unhealthy Status = "unhealthy" // the service responds, but not as expected
-	Hung      Status = "hung"      // the service is running but does not respond
-	Dead      Status = "dead"      // the service refuses connections, or its process is gone
-)

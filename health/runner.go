@@ -104,7 +104,7 @@ func (r *Runner) runProbe(ctx context.Context, s *scheduledProbe) {
 			}
 		}
 		begun = time.Now()
-		res := s.probe.Check(ctx)
+		res := r.check(ctx, s, &followUp)
 		if ctx.Err() != nil {
 			return
 		}
@@ -119,6 +119,31 @@ func (r *Runner) runProbe(ctx context.Context, s *scheduledProbe) {
 		followUp.throttleDuringStartup(ctx, s.spec)
 		next = nextCheckTime(next, begun, time.Now(), s.spec.Interval, res.Outcome)
 		timer.Reset(time.Until(next))
+	}
+}
+
+// check runs one check. While that takes long, it delivers Pending results and finds out whether the server is alive.
+func (r *Runner) check(ctx context.Context, s *scheduledProbe, followUp *followUp) Result {
+	begun := time.Now()
+	done := make(chan Result, 1)
+	go func() { done <- s.probe.Check(ctx) }()
+
+	ticker := time.NewTicker(s.spec.PendingPeriod())
+	defer ticker.Stop()
+	for isFirst := true; ; isFirst = false {
+		select {
+		case res := <-done:
+			return res
+		case <-ticker.C:
+		}
+		waited := time.Since(begun)
+		if waited >= s.spec.Timeout {
+			return <-done
+		}
+		r.deliver(Result{Probe: s.spec.Name, Outcome: Pending, Latency: waited})
+		if isFirst {
+			followUp.update(ctx, s, Pending, r.deliver)
+		}
 	}
 }
 

@@ -1,7 +1,7 @@
 // Package health checks whether a service works.
 //
 // A Probe runs one kind of check and enforces its timeout. A Runner schedules the probes of a resource, and a
-// Tracker combines their results into a Status. DESIGN.md describes the rules and how to add a probe type.
+// Tracker combines their results into an Assessment. DESIGN.md describes the rules and how to add a probe type.
 package health
 
 import (
@@ -31,13 +31,11 @@ const (
 // Spec is the configuration of one probe. Which fields apply depends on Kind. See schema.Properties for the
 // tags.
 type Spec struct {
-	Name     string
-	Kind     Kind          `key:"type"`
-	Level    Level         `key:"level"`
-	Interval time.Duration `key:"interval"`
-	Timeout  time.Duration `key:"timeout"`
-	// If TimeoutMin is set, the timeout adapts to recent latencies and lies between TimeoutMin and Timeout.
-	TimeoutMin time.Duration     `key:"timeout_min"`
+	Name       string
+	Kind       Kind              `key:"type"`
+	Level      Level             `key:"level"`
+	Interval   time.Duration     `key:"interval"`
+	Timeout    time.Duration     `key:"timeout"`
 	Fall       int               `key:"fall"` // consecutive failures after which the probe is down
 	Rise       int               `key:"rise"` // consecutive successes after which it is up again
 	Host       string            `key:"host"`
@@ -47,7 +45,7 @@ type Spec struct {
 	Body       string            `key:"body"`          // regular expression that the first 64 KiB must match
 	Header     map[string]string `key:"header,secret"` // request headers
 	WantHeader map[string]string `key:"expect_header"` // regular expressions that response headers must match
-	MaxLatency time.Duration     `key:"max_latency"`   // slower responses cause a warning; 0 means no limit
+	MaxLatency time.Duration     `key:"max_latency"`   // slower responses impair the service; 0 means 5 s
 	CAFile     string            `key:"ca_file"`       // the only CAs to trust; empty means the system roots
 	ServerName string            `key:"server_name"`   // TLS name to verify; empty means the host of URL
 	Command    []string          `key:"command,command"`
@@ -55,6 +53,9 @@ type Spec struct {
 	Unit       string            `key:"unit"`
 	PIDFile    string            `key:"pid_file"`
 	Process    string            `key:"process"` // process name as in /proc/PID/comm
+
+	Application string `key:"application"` // empty means that it is derived from the probe
+	AlertOnly   bool   `key:"alert_only"`
 
 	// Options holds, by key name, the values of type-specific keys that have no field above. It lets a new Type define
 	// keys in its own file. The values are displayed, so they must not be secrets.
@@ -72,6 +73,39 @@ func (s Spec) Source() Source { return s.Kind.Type().Source }
 
 // DetectsHang reports whether the probe can detect a service that is running but not responding.
 func (s Spec) DetectsHang() bool { return s.Source() == FromService || s.Source() == FromCommand }
+
+// PendingPeriod returns how long a quick check may take. A Runner reports a longer one as Pending at this period.
+func (s Spec) PendingPeriod() time.Duration { return min(time.Second, s.Interval) }
+
+// DefaultTimeout returns the longest timeout that detects a hang as soon as Fall quick checks would: one check waits in
+// place of all but the last of them. tolerated is the pause that the probe must outlast anyway, or 0.
+func (s Spec) DefaultTimeout(tolerated time.Duration) time.Duration {
+	if !s.DetectsHang() || s.Fall < 3 {
+		return s.PendingPeriod()
+	}
+	return max(time.Duration(s.Fall-1)*s.Interval, tolerated)
+}
+
+// timeoutWeight returns how many failures a timeout counts as: one for each interval that it lasts. A single request
+// that gets lost never reaches a Fall above 1.
+func (s Spec) timeoutWeight() int {
+	return max(1, min(int(s.Timeout/max(s.Interval, 1)), s.Fall-1))
+}
+
+// HangDetectionTime returns the time from the beginning of the first check that hangs until the probe is down.
+func (s Spec) HangDetectionTime() time.Duration {
+	step := max(s.Interval, s.Timeout)
+	took := time.Duration(s.Fall-1)*step + s.Timeout
+	if weight := s.timeoutWeight(); weight > 1 {
+		timeouts := (s.Fall - 2 + weight) / weight
+		step = s.PendingPeriod()
+		took = time.Duration(timeouts)*s.Timeout + step
+	}
+	for took < s.FailureDelay {
+		took += step
+	}
+	return took
+}
 
 // OwnAddress is a placeholder in a host or URL for the cluster address of the node that runs the probe. It
 // lets all nodes share one configuration for a service that does not listen on 127.0.0.1.
@@ -138,8 +172,8 @@ var defaultPorts = map[string]int{"http": 80, "https": 443}
 // thresholds. Nodes that run different versions compare fingerprints, so unset keys are left out: the older
 // version may not know them.
 func (s Spec) Fingerprint() string {
-	s.Level = ""
-	s.Interval, s.Timeout, s.TimeoutMin, s.MaxLatency = 0, 0, 0, 0
+	s.Level, s.Application, s.AlertOnly = "", "", false
+	s.Interval, s.Timeout, s.MaxLatency = 0, 0, 0
 	s.Fall, s.Rise = 0, 0
 
 	unset := schema.Properties(Spec{})

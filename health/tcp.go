@@ -18,7 +18,6 @@ var tcpType = Type{
 		hostKey,
 		{Name: "port", Type: schema.Integer(1, 65535), Required: true, Example: `8080`,
 			Doc: "TCP port to connect to."},
-		timeoutMinKey,
 	},
 	SettingsHint: "port",
 	Level:        LooksAlive,

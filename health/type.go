@@ -41,13 +41,9 @@ var (
 	// hostKey is read by parseHost.
 	hostKey = schema.Key{Name: "host", Type: schema.NonEmptyString, Default: "127.0.0.1", Example: `"{address}"`,
 		Doc: "IP address or host name to connect to. `{address}` stands for the address of the node that runs the probe."}
-	// maxLatencyKey is read by parseMaxLatency and enforced by Probe.Check.
-	maxLatencyKey = schema.Key{Name: "max_latency", Type: schema.Duration, DefaultDoc: "no limit", Example: `"500ms"`,
-		Doc: "Response time above which the resource is degraded. It must not exceed `timeout`."}
-	// timeoutMinKey enables the adaptive timeout. Package config reads it, so a type only has to list it.
-	timeoutMinKey = schema.Key{Name: "timeout_min", Type: schema.Duration, DefaultDoc: "a fixed `timeout`",
-		Example: `"100ms"`,
-		Doc:     "Turns on the adaptive timeout, which follows the recent response times between this value and `timeout`."}
+	// maxLatencyKey is read by parseMaxLatency and applied by the Tracker.
+	maxLatencyKey = schema.Key{Name: "max_latency", Type: schema.Duration, DefaultDoc: "5s", Example: `"500ms"`,
+		Doc: "Response time above which the service is reported as slow. This only causes an alert."}
 )
 
 // Source says what responds to a probe.
@@ -114,10 +110,10 @@ func parseHost(t *schema.Table, def string) string {
 	return t.Host("host", def)
 }
 
-// parseMaxLatency reads the latency above which a successful check becomes a warning.
+// parseMaxLatency reads the latency above which a successful check counts as slow.
 func parseMaxLatency(t *schema.Table, timeout time.Duration) time.Duration {
 	d := t.Duration("max_latency", 0, schema.Positive)
-	if d > timeout {
+	if t.Has("timeout") && d > timeout {
 		t.Errorf("max_latency", "decrease max_latency or increase timeout",
 			"max_latency %s is longer than the timeout %s", timefmt.Setting(d), timefmt.Setting(timeout))
 	}

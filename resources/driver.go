@@ -1,9 +1,11 @@
 package resources
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
+	"reflect"
 	"time"
 
 	"hacluster/internal/catalog"
@@ -64,7 +66,9 @@ type Status struct {
 	Restarting bool   // with ManualStop: the stop is part of a restart
 	Ineligible string // why this node cannot start the resource; empty if no reason is known
 	Detail     string // one-line description for users
-	Problem    string // the part of Detail that may explain failing probes, such as a failed deployment
+
+	// FailedDeployments comes from a log that the service's user can write, so probes must confirm it.
+	FailedDeployments []FailedDeployment
 
 	// These fields are set for exclusive services only (package containment).
 	Boundary  Boundary
@@ -79,6 +83,20 @@ type Status struct {
 	Progress time.Time
 	// Freeze is read from the kernel. A frozen service still counts as Running.
 	Freeze FreezeState
+}
+
+// Equal reports whether two statuses have the same content.
+func (s Status) Equal(o Status) bool { return reflect.DeepEqual(s, o) }
+
+// FailedDeployment is a web application that its server could not start.
+type FailedDeployment struct {
+	Application string // Tomcat's base file name, such as "ROOT" or "shop"
+	Cause       string // the exception, if it is known
+}
+
+// String describes the failure for users.
+func (f FailedDeployment) String() string {
+	return "web application " + f.Application + " failed to deploy: " + cmp.Or(f.Cause, "see the Tomcat log for the cause")
 }
 
 // ErrExited is matched by the error of a command that exited by itself with a nonzero code, so its output may explain

@@ -232,9 +232,9 @@ func groupWorkload(g config.Group, given api.Workload) (l api.Workload, assumes 
 			continue
 		}
 		p := slices.MinFunc(probes, func(a, b health.Spec) int {
-			return cmp.Compare(hangDetectionTime(a), hangDetectionTime(b))
+			return cmp.Compare(a.HangDetectionTime(), b.HangDetectionTime())
 		})
-		if took := hangDetectionTime(p); took > slowest {
+		if took := p.HangDetectionTime(); took > slowest {
 			slowest = took
 			l.Interval, l.Timeout, l.Fall = p.Interval, p.Timeout, p.Fall
 			l.FailureDelay = p.FailureDelay
@@ -258,11 +258,6 @@ func groupWorkload(g config.Group, given api.Workload) (l api.Workload, assumes 
 		assumes += fmt.Sprintf(". A service that responds with errors is moved after %s (failing_timeout)", timefmt.Setting(g.FailingTimeout))
 	}
 	return l, assumes, slowest > 0
-}
-
-// hangDetectionTime estimates how long a probe takes to detect a hang.
-func hangDetectionTime(p health.Spec) time.Duration {
-	return max(time.Duration(p.Fall)*max(p.Interval, p.Timeout), p.FailureDelay)
 }
 
 func timingTable(t lease.Timing) table {

@@ -3,6 +3,7 @@ package api
 import (
 	"time"
 
+	"hacluster/health"
 	"hacluster/internal/lease"
 )
 
@@ -55,7 +56,7 @@ type Workload struct {
 	Start        time.Duration // The start time of the service on a cold standby.
 	Stop         time.Duration // The graceful stop before a switchover to a cold standby.
 	Interval     time.Duration // The interval of the probe that detects a hang. The default is 5s.
-	Timeout      time.Duration // The timeout of that probe. The default is 1s.
+	Timeout      time.Duration // The timeout of that probe. The default is 10s.
 	Fall         int           // The failure threshold of that probe. The default is 3.
 	FailureDelay time.Duration // The failure delay of that probe.
 	Hung         time.Duration // hung_timeout, which applies with a cold standby. The default is 30s.
@@ -149,14 +150,12 @@ func SharedLoss(t lease.Timing, l Workload) Outage {
 
 // hangDetection estimates the time from the start of a hang until the cluster acts on it.
 func (w Workload) hangDetection() estimate {
-	timeout := positiveOr(w.Timeout, time.Second)
-	period := max(positiveOr(w.Interval, 5*time.Second), timeout)
+	period := positiveOr(w.Interval, 5*time.Second)
 	shortest := positiveOr(w.Hung, 30*time.Second)
 	if w.isHotStandby() {
-		shortest = time.Duration(positiveOr(w.Fall, 3)-1)*period + timeout
-		for shortest < w.FailureDelay {
-			shortest += period
-		}
+		probe := health.Spec{Interval: period, Timeout: positiveOr(w.Timeout, 10*time.Second), Fall: positiveOr(w.Fall, 3),
+			FailureDelay: w.FailureDelay}
+		shortest = probe.HangDetectionTime()
 	}
 	// The hang can begin at any point between two checks.
 	return estimate{best: shortest, typical: shortest + period/2, worst: shortest + period}

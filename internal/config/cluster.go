@@ -34,12 +34,8 @@ const (
 	defaultLooksAliveInterval = time.Second
 	defaultIsAliveInterval    = 5 * time.Second
 
-	defaultProbeTimeout = time.Second // or the interval, when that is shorter
-
 	// minInterval keeps the checks of a probe from overloading the service.
 	minInterval = 10 * time.Millisecond
-	// minTimeout is the lowest timeout_min. An overloaded machine may need this long to respond on loopback.
-	minTimeout = 20 * time.Millisecond
 )
 
 // ParseCluster parses and validates the text of cluster.toml. file is the name used in messages. The returned
@@ -102,7 +98,7 @@ func ParseCluster(file string, text []byte, env Environment) (Cluster, error) {
 	}
 	for _, p := range groups {
 		for _, r := range p.group.Resources {
-			delayProbeFailures(r.Probes, c.Timing)
+			applyProbeTiming(r.Probes, c.Timing)
 		}
 		c.Groups = append(c.Groups, p.group)
 	}

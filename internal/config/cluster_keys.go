@@ -326,12 +326,17 @@ func probeKeys() []schema.Key {
 		{Name: "interval", Type: schema.Duration, Example: `"2s"`,
 			DefaultDoc: "`looks_alive_interval` or `is_alive_interval` of the resource",
 			Doc:        "Time between two checks. The minimum is 10ms."},
-		{Name: "timeout", Type: schema.Duration, DefaultDoc: "1s, or `interval` if that is shorter", Example: `"500ms"`,
-			Doc: "Maximum duration of one check."},
+		{Name: "timeout", Type: schema.Duration, DefaultDoc: "10s, or 1s for `tcp`, `ping`, `process` and `systemd`", Example: `"30s"`,
+			Doc: "Maximum duration of one check. The default changes with `interval` and `fall`."},
+		{Name: "application", Type: schema.NonEmptyString, DefaultDoc: "the first directory in the path of `url`", Example: `"shop"`,
+			Doc: "Application that the probe checks. An application fails when one of its probes fails, and the service is " +
+				"failing when all its applications fail."},
+		{Name: "alert_only", Type: schema.Boolean, Default: false, Example: `true`,
+			Doc: "Whether a failure of the probe only causes an alert, and never a restart or a failover."},
 		{Name: "fall", Type: schema.Integer(1, maxProbeThreshold), DefaultDoc: byType, Example: `5`,
-			Doc: "Number of consecutive failed checks after which the resource is unhealthy."},
+			Doc: "Number of consecutive failed checks after which the probe has failed."},
 		{Name: "rise", Type: schema.Integer(1, maxProbeThreshold), DefaultDoc: byType, Example: `3`,
-			Doc: "Number of consecutive successful checks after which the resource is healthy again."},
+			Doc: "Number of consecutive successful checks after which the probe has recovered."},
 	}
 }
 

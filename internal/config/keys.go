@@ -22,6 +22,7 @@ var removedKeys = map[string]string{
 	"last_resort_session_delay": "write failing_timeout instead, with the same value",
 	"unhealthy_timeout": "delete the line. To change when a failing service is restarted, write " +
 		`failing_timeout = "5m" or "never" in the [[group]] table`,
+	"timeout_min": "delete the line. To detect a hang sooner, write a shorter interval",
 	"fence_policy": "delete the line. A lost owner that has a fence device is always fenced before its exclusive service " +
 		"moves. To turn fencing off, also delete the [[fence]] tables",
 }

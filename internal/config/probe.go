@@ -15,16 +15,21 @@ import (
 // probeIntervals are a resource's default intervals for the two probe levels.
 type probeIntervals struct{ looksAlive, isAlive time.Duration }
 
-// delayProbeFailures makes the probes of a resource outlast the pause that the timing profile tolerates. A probe with
-// its own interval or fall is left alone: the administrator has chosen how fast it fails.
-func delayProbeFailures(probes []health.Spec, timing lease.Timing) {
+// applyProbeTiming makes the probes of a resource outlast the pause that the timing profile tolerates. A probe with
+// its own interval or fall need not: the administrator has chosen how fast it fails.
+func applyProbeTiming(probes []health.Spec, timing lease.Timing) {
 	for i, p := range probes {
 		interval := defaultLooksAliveInterval
 		if p.Level == health.IsAlive {
 			interval = defaultIsAliveInterval
 		}
+		var tolerated time.Duration
 		if p.Interval == interval && p.Fall == p.Kind.Type().Fall {
 			probes[i].FailureDelay = timing.FailureDelay()
+			tolerated = timing.PauseTolerance()
+		}
+		if p.Timeout == 0 {
+			probes[i].Timeout = p.DefaultTimeout(tolerated)
 		}
 	}
 }
@@ -61,7 +66,9 @@ func parseProbe(t *schema.Table, r resources.Spec, intervals probeIntervals) hea
 		interval = intervals.isAlive
 	}
 	s.Interval = t.Duration("interval", interval, minInterval)
-	parseProbeTimeouts(t, &s)
+	s.Timeout = t.Duration("timeout", 0, schema.Positive) // applyProbeTiming sets the default.
+	s.Application = t.Str("application", "")
+	s.AlertOnly = t.Bool("alert_only", false)
 	s.Fall = t.Int("fall", typ.Fall, 1, maxProbeThreshold)
 	s.Rise = t.Int("rise", typ.Rise, 1, maxProbeThreshold)
 	if s.Kind != "" {
@@ -70,29 +77,6 @@ func parseProbe(t *schema.Table, r resources.Spec, intervals probeIntervals) hea
 	}
 	t.RejectUnknownKeys()
 	return s
-}
-
-// parseProbeTimeouts reads timeout and timeout_min. With an adaptive timeout, only the minimum must fit into
-// the interval. A check that takes longer causes the following ones to be skipped.
-func parseProbeTimeouts(t *schema.Table, s *health.Spec) {
-	if !t.Has("timeout_min") {
-		s.Timeout = t.Duration("timeout", min(defaultProbeTimeout, s.Interval), schema.Positive)
-		if s.Timeout > s.Interval {
-			t.Errorf("timeout", "decrease timeout or increase interval",
-				"timeout %s is longer than the interval %s", timefmt.Setting(s.Timeout), timefmt.Setting(s.Interval))
-		}
-		return
-	}
-	s.TimeoutMin = t.Duration("timeout_min", 0, minTimeout)
-	s.Timeout = t.Duration("timeout", max(defaultProbeTimeout, s.TimeoutMin), schema.Positive)
-	if s.TimeoutMin > s.Interval {
-		t.Errorf("timeout_min", "decrease timeout_min or increase interval",
-			"timeout_min %s is longer than the interval %s", timefmt.Setting(s.TimeoutMin), timefmt.Setting(s.Interval))
-	}
-	if s.TimeoutMin > s.Timeout {
-		t.Errorf("timeout_min", "decrease timeout_min or increase timeout",
-			"timeout_min %s is longer than the timeout %s", timefmt.Setting(s.TimeoutMin), timefmt.Setting(s.Timeout))
-	}
 }
 
 // minPowerShellTimeout leaves PowerShell enough time to start on a busy machine.
@@ -105,8 +89,8 @@ func (c Cluster) ProbeWarnings() (warnings []string) {
 			for _, p := range r.Probes {
 				if runsPowerShell(p.Command) && p.Timeout < minPowerShellTimeout {
 					warnings = append(warnings, fmt.Sprintf("probe %q of resource %s/%s has a timeout of %s, but PowerShell "+
-						"can need several seconds to start. The cluster may then kill a healthy service. Set timeout and "+
-						"interval to at least %q", p.Name, g.Name, r.Name, timefmt.Setting(p.Timeout),
+						"can need several seconds to start. The cluster may then restart a healthy service. Set timeout "+
+						"to at least %q", p.Name, g.Name, r.Name, timefmt.Setting(p.Timeout),
 						timefmt.Setting(minPowerShellTimeout)))
 				}
 			}

@@ -320,8 +320,7 @@ func (r *resource) scheduleProbe(i int, delay time.Duration) {
 	if !r.machine.IsRunning() || r.probeScheduled[i] {
 		return
 	}
-	status, _ := r.machine.Health(r.node.sim.clock())
-	if status == health.Healthy && r.probeOutcome(i) == health.Pass {
+	if r.machine.Health(r.node.sim.clock()).AllPass() && r.probeOutcome(i) == health.Pass {
 		return
 	}
 	r.probeScheduled[i] = true
@@ -338,6 +337,15 @@ func (r *resource) runProbe(i int) {
 	}
 	if outcome == health.Timeout {
 		took = p.Timeout
+	}
+	for waited := p.PendingPeriod(); waited < took; waited += p.PendingPeriod() {
+		r.node.after(waited, func() {
+			if r.machine.IsRunning() {
+				pending := health.Result{Probe: p.Name, Outcome: health.Pending, At: r.node.sim.clock(), Latency: waited}
+				r.stepMachine(reconcile.ProbeCompleted{Result: pending})
+				r.node.wakeReconciler()
+			}
+		})
 	}
 	r.node.after(took, func() {
 		r.probeScheduled[i] = false

@@ -1,6 +1,7 @@
 package reconcile
 
 import (
+	"strings"
 	"time"
 
 	"hacluster/health"
@@ -12,7 +13,7 @@ import (
 type failureState struct {
 	reason   catalog.Message // why the resource counts as failed; empty if it does not
 	logLines string          // what the resource logged before it failed
-	injected bool            // an administrator requested the failure as a test
+	symptom  cluster.Symptom // of the latest failure; it outlives the process
 	// awaitsFirstSuccess is set from a start until the service passes its probes, or until it runs if it has none.
 	awaitsFirstSuccess bool
 
@@ -35,11 +36,12 @@ func (f *failureState) clearWithRestarts() {
 	f.restarts = nil
 }
 
+func (f *failureState) isInjected() bool { return f.symptom == cluster.SymptomInjected }
+
 func (m *Machine) hasFailed() bool { return !m.failure.reason.IsZero() }
 
 // detectFailure decides from the status and the probe results whether the resource has failed or has recovered.
 func (m *Machine) detectFailure() {
-	defer m.trackStartup()
 	//safeguard:frozen-is-hung
 	if m.isFrozen() {
 		return
@@ -47,16 +49,23 @@ func (m *Machine) detectFailure() {
 	if !m.op.isIdle() {
 		return
 	}
-	healthStatus, reason := m.Health(m.step.now)
+
+	// A failure for which the service was not killed, as in maintenance mode, can end by itself.
+	probes := m.Health(m.step.now)
 	running := m.observed.status.Running
-	passesProbes := running && m.hasProbes() && isPassing(healthStatus)
-	if passesProbes && !m.failure.injected {
-		m.markRecovered()
+	if running && !m.failure.isInjected() {
+		respondsAgain := probes.Health == cluster.HealthFailing && m.failure.symptom != ""
+		if respondsAgain {
+			m.failure.reason = catalog.Message{}
+		}
+		if probes.Serves && len(probes.SuspectProbes) == 0 {
+			m.markRecovered()
+		}
 	}
 	if !m.observed.known || m.hasFailed() {
 		return
 	}
-	if healthStatus == health.Unhealthy && !running {
+	if probes.Health == cluster.HealthFailing && !running {
 		// The service was still responding until now, so its exit is a new problem.
 		m.failure.firstSymptom = m.step.now
 	}
@@ -68,7 +77,7 @@ func (m *Machine) detectFailure() {
 	case failed:
 		m.markFailed(statusFailure)
 	case running:
-		m.detectProbeFailure(healthStatus, reason)
+		m.detectProbeFailure(probes)
 	case !m.observed.status.Pending:
 		m.observed.expectRunning = false
 	}
@@ -92,38 +101,51 @@ func (m *Machine) failureFromStatus() (reason catalog.Message, failed bool) {
 	return catalog.Message{}, false
 }
 
-// detectProbeFailure marks a running service as failed if it is dead or has been hung for too long. A service that is
-// only unhealthy has not failed, because its database may be down. The leader decides when it is restarted.
-func (m *Machine) detectProbeFailure(status health.Status, reason string) {
+// detectProbeFailure marks a running service as failed if it is dead. A hung one gets hung_timeout to continue. A
+// service that responds has not failed, because its database may be down. The leader decides when it is restarted.
+func (m *Machine) detectProbeFailure(probes health.Assessment) {
 	//safeguard:unhealthy-killed
-	if status == health.Dead || m.hasHungTooLong(status) {
-		failure := describeHealth(status, reason)
-		if timeout := m.cfg.Policy.PendingTimeout; timeout > 0 && !m.probes.tracker.HasComeUp() {
-			failure = failure.With(catalog.New(catalog.NeverBecameReady, "timeout", timeout))
-		}
-		m.markFailed(failure)
+	mayContinue := probes.Symptom == cluster.SymptomHung && m.step.now.Before(m.hangDeadline())
+	if probes.Health == cluster.HealthDead && !mayContinue {
+		m.markFailed(m.describeDeath(probes))
+		m.failure.symptom = probes.Symptom
 		return
 	}
+
 	m.observed.expectRunning = true
-	if isPassing(status) || m.onlyUnprovenProbesFail(status) || m.probes.tracker.HasNoWorkingProbe() {
+	if probes.Health.Works() && !probes.InDoubt || m.probes.tracker.HasNoWorkingProbe() {
 		m.failure.firstSymptom = time.Time{}
+		m.needed = m.needed || m.step.leased && !m.cfg.Policy.Address
 	}
 }
 
-// describeHealth states a bad health status together with the results of the probes.
-func describeHealth(status health.Status, probes string) catalog.Message {
-	code := catalog.ProbesUnhealthy
-	switch status {
-	case health.Dead:
-		code = catalog.ProbesDead
-	case health.Hung:
+// describeDeath explains why a service whose process exists is dead.
+func (m *Machine) describeDeath(probes health.Assessment) catalog.Message {
+	code := catalog.ProbesDead
+	switch probes.Symptom {
+	case cluster.SymptomNotDeployed:
+		return m.describeFailedDeployments()
+	case cluster.SymptomHung:
 		code = catalog.ProbesHung
 	}
-	return catalog.New(code, "probes", probes)
+	failure := catalog.New(code, "probes", probes.Reason)
+	if timeout := m.cfg.Policy.PendingTimeout; timeout > 0 && !m.probes.tracker.HasComeUp() {
+		failure = failure.With(catalog.New(catalog.NeverBecameReady, "timeout", timeout))
+	}
+	return failure
 }
 
-// markRecovered notes that the current run passes its probes. That also ends a failure for which the service was not
-// killed, as in maintenance mode.
+// describeFailedDeployments names the first few applications that have failed to deploy, with their exceptions.
+func (m *Machine) describeFailedDeployments() catalog.Message {
+	const limit = 3
+	var texts []string
+	for _, f := range m.observed.status.FailedDeployments {
+		texts = append(texts, f.String())
+	}
+	return catalog.Quote(strings.Join(texts[:min(len(texts), limit)], "; "))
+}
+
+// markRecovered notes that the current run serves clients.
 func (m *Machine) markRecovered() {
 	m.failure.awaitsFirstSuccess = false
 	m.failure.reason = catalog.Message{}
@@ -136,7 +158,7 @@ func (m *Machine) markRecovered() {
 func (m *Machine) markFailed(reason catalog.Message) {
 	m.failure.reason = reason
 	m.failure.at = m.step.now
-	m.failure.injected = false
+	m.failure.symptom = ""
 	m.failure.logLines = ""
 	m.failure.noteSymptom(m.step.now) // The status may arrive before the StatusChanged event.
 	m.observed.expectRunning = false
@@ -154,7 +176,7 @@ func (m *Machine) injectFailure(request cluster.InjectedFailure) {
 	}
 	if m.IsSettled() && m.observed.status.Running && !m.hasFailed() {
 		m.markFailed(request.Why)
-		m.failure.injected = true
+		m.failure.symptom = cluster.SymptomInjected
 	}
 }
 

@@ -37,7 +37,6 @@ type Machine struct {
 	probes            probeState
 	failure           failureState
 	readyStart        time.Time // see MachineConfig.ReadyStart
-	startErrorsSince  time.Time // since when the starting service has responded with errors, or zero
 	unavailableProbes unavailableProbes
 
 	pendingCalls []uint64        // driver calls that have not returned, including those of interrupted actions

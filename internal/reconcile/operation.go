@@ -84,16 +84,15 @@ func (m *Machine) beginOperation(action Action) {
 
 // resetForStart forgets the previous run. A restart counts toward the limit unless the failure was injected as a test.
 func (m *Machine) resetForStart(isRestart bool) {
-	if isRestart && !m.failure.injected {
+	if isRestart && !m.failure.isInjected() {
 		m.failure.restarts = append(m.failure.restarts, m.step.now)
 	}
 	m.failure.reason = catalog.Message{}
-	m.failure.injected = false
+	m.failure.symptom = ""
 	m.failure.awaitsFirstSuccess = !m.cfg.Policy.Address
 	m.failure.firstSymptom = time.Time{}
 	m.observed.ignoreFailed = false
 	m.killError = catalog.Message{}
-	m.startErrorsSince = time.Time{}
 }
 
 // callDriver adds a driver call to the effects of the current step.

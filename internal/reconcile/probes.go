@@ -5,13 +5,7 @@ import (
 	"time"
 
 	"hacluster/health"
-)
-
-// A blocked service keeps one probe waiting but still responds to other requests. It may be waiting for a database,
-// which neither a restart nor a failover repairs, so it gets much more time than hung_timeout.
-const (
-	minBlockedTimeout    = 5 * time.Minute
-	blockedTimeoutFactor = 10
+	"hacluster/internal/cluster"
 )
 
 // probeState holds the probe results of a resource. A probe is proven once it has passed on any node. Until then, a
@@ -70,23 +64,26 @@ func (m *Machine) handleProbeResult(result health.Result) {
 	m.detectFailure()
 }
 
-// Health returns the combined status of all probes at now, and the reason for it.
-func (m *Machine) Health(now time.Time) (status health.Status, reason string) {
-	return m.probes.tracker.Status(now)
+// Health returns what the probes show at now. It is only meaningful while the resource is running.
+func (m *Machine) Health(now time.Time) health.Assessment {
+	var notDeployed []string
+	for _, f := range m.observed.status.FailedDeployments {
+		notDeployed = append(notDeployed, f.Application)
+	}
+	return m.probes.tracker.WithFailedDeployments(notDeployed).Assess(now)
 }
 
 // IsStarting reports whether clients are waiting for the resource to pass its probes. A service that this Machine did
 // not start is assumed to handle requests already, unless there is a symptom of a failure.
 func (m *Machine) IsStarting(now time.Time) bool {
-	status, _ := m.Health(now)
 	assumedUp := m.observed.mayHaveClients && m.failure.firstSymptom.IsZero()
-	return status == health.Starting && !assumedUp
+	return !assumedUp && m.Health(now).Health == cluster.HealthStarting
 }
 
 // NextHealthChange returns when the start's grace period or a hang timeout expires, or zero if none is running.
 func (m *Machine) NextHealthChange() time.Time {
 	var earliest time.Time
-	for _, deadline := range []time.Time{m.probes.tracker.GraceDeadline(), m.hangDeadline(), m.blockedDeadline()} {
+	for _, deadline := range []time.Time{m.probes.tracker.GraceDeadline(), m.hangDeadline()} {
 		if !deadline.IsZero() && (earliest.IsZero() || deadline.Before(earliest)) {
 			earliest = deadline
 		}
@@ -95,30 +92,3 @@ func (m *Machine) NextHealthChange() time.Time {
 }
 
 func (m *Machine) hangDeadline() time.Time { return m.probes.tracker.HangDeadline(m.cfg.HungTimeout) }
-
-func (m *Machine) blockedDeadline() time.Time {
-	return m.probes.tracker.BlockedDeadline(max(blockedTimeoutFactor*m.cfg.HungTimeout, minBlockedTimeout))
-}
-
-// hasHungTooLong reports whether the service has been hung or blocked for so long that it has to be restarted.
-func (m *Machine) hasHungTooLong(status health.Status) bool {
-	if status != health.Hung && status != health.Unhealthy {
-		return false
-	}
-	if status == health.Hung && !m.step.now.Before(m.hangDeadline()) {
-		return true
-	}
-	//safeguard:blocked-for-ever
-	deadline := m.blockedDeadline()
-	return !deadline.IsZero() && !m.step.now.Before(deadline)
-}
-
-// onlyUnprovenProbesFail reports whether a bad status is due only to probes that have never passed.
-func (m *Machine) onlyUnprovenProbesFail(status health.Status) bool {
-	return (status == health.Failing || status == health.Unhealthy) && m.probes.tracker.OnlyUnprovenProbesFail()
-}
-
-// isPassing reports whether all probes pass. A probe that only warns has passed.
-func isPassing(status health.Status) bool {
-	return status == health.Healthy || status == health.Degraded
-}

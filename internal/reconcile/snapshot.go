@@ -28,9 +28,9 @@ func (m *Machine) TakeSnapshot(now time.Time) Resource {
 
 func (m *Machine) buildSnapshot(now time.Time) Resource {
 	st := &m.observed.status
-	healthStatus, healthReason := m.Health(now)
+	probes := m.Health(now)
 	snap := Resource{
-		State:           m.state(healthStatus),
+		State:           m.state(probes.Health),
 		Action:          m.op.kind,
 		Running:         m.observed.mayBeRunning(),
 		Changing:        st.Pending || st.Leftovers,
@@ -52,14 +52,11 @@ func (m *Machine) buildSnapshot(now time.Time) Resource {
 	if m.observed.queryError != "" && snap.State == cluster.StateInitializing && m.cfg.Policy.DependsOn == nil {
 		snap.Ineligible = m.observed.queryError
 	}
-	m.addHealth(&snap, healthStatus, now)
-	if m.hasFailed() && m.failure.injected {
-		snap.Symptom = cluster.SymptomInjected
-	}
+	m.addHealth(&snap, probes)
 	if m.observed.keepsFailing {
 		snap.FailedCheck = catalog.New(catalog.CheckStatusFails, "error", m.observed.queryError)
 	}
-	snap.Detail = m.detail(&snap, healthStatus, healthReason)
+	snap.Detail = m.detail(&snap, probes)
 	if !snap.Detail.IsZero() {
 		snap.Detail = snap.Detail.With(m.logReferences(&snap)...)
 	}
@@ -67,8 +64,8 @@ func (m *Machine) buildSnapshot(now time.Time) Resource {
 }
 
 // state combines the action in progress, the operating system's status and the health status.
-func (m *Machine) state(healthStatus health.Status) cluster.ResourceState {
-	starting := m.observed.status.Running && healthStatus == health.Starting
+func (m *Machine) state(probed cluster.Health) cluster.ResourceState {
+	starting := m.observed.status.Running && probed == cluster.HealthStarting
 	switch {
 	case m.isFreezingOrThawing():
 		return cluster.StateFrozen
@@ -97,45 +94,28 @@ func (m *Machine) state(healthStatus health.Status) cluster.ResourceState {
 }
 
 // addHealth fills in the fields of snap that the probes determine.
-func (m *Machine) addHealth(snap *Resource, status health.Status, now time.Time) {
-	tracker := &m.probes.tracker
-	if m.observed.status.Running && m.hasProbes() && !m.isFrozen() {
-		snap.FailedProbes, snap.SuspectProbes = tracker.FailedProbes()
-		switch {
-		case status == health.Unknown:
-			snap.Health = cluster.HealthUnknown
-		case status == health.Starting && !m.isStartFailing(status, now):
-			snap.Health = cluster.HealthStarting
-		case isPassing(status), status == health.Failing:
-			snap.Health = cluster.HealthHealthy
-		case m.onlyUnprovenProbesFail(status):
-			snap.Health, snap.Symptom = cluster.HealthImpaired, cluster.SymptomUnproven
-		case tracker.IsRecovering():
-			snap.Health, snap.Symptom = cluster.HealthImpaired, cluster.SymptomRecovering
-		case status == health.Hung, status == health.Dead:
-			snap.Health, snap.Symptom = cluster.HealthDead, cluster.SymptomHung
-		default:
-			snap.Health, snap.Symptom = cluster.HealthFailing, cluster.SymptomErrors
-		}
+func (m *Machine) addHealth(snap *Resource, probes health.Assessment) {
+	// During a start, the results are still those of the previous run.
+	if m.IsRunning() && m.hasProbes() && m.op.kind != ActStart {
+		snap.Health, snap.Symptom = probes.Health, probes.Symptom
+		snap.FailedProbes, snap.SuspectProbes = probes.FailedProbes, probes.SuspectProbes
 	}
-	if snap.State != cluster.StateOnline {
-		return
+
+	// A service that had clients, and is starting although this agent did not start it, must have crashed.
+	if snap.Health == cluster.HealthStarting && m.needed && m.observed.mayHaveClients && len(snap.FailedProbes) > 0 {
+		snap.Health, snap.Symptom = cluster.HealthFailing, cluster.SymptomErrors
 	}
-	if !m.hasProbes() {
-		status = health.Healthy
+	if m.hasFailed() {
+		snap.Symptom = m.failure.symptom
 	}
-	switch status {
-	case health.Healthy:
-		snap.Ready = true
-	case health.Unknown:
-		snap.Ready = m.probes.wasReady // While the probes cannot run, their last result is the best guess.
-	case health.Degraded, health.Failing:
-		snap.Ready = tracker.AllProbesHavePassed()
-	}
+
+	// While the probes cannot run, their last result is the best guess.
+	staysReady := probes.Health == cluster.HealthUnknown && m.probes.wasReady && !probes.InDoubt
+	snap.Ready = snap.State == cluster.StateOnline && (probes.Serves || staysReady || !m.hasProbes())
 }
 
 // detail returns the most important thing that an administrator has to know about the resource.
-func (m *Machine) detail(snap *Resource, healthStatus health.Status, healthReason string) catalog.Message {
+func (m *Machine) detail(snap *Resource, probes health.Assessment) catalog.Message {
 	st := &m.observed.status
 	switch {
 	case !m.killError.IsZero():
@@ -145,14 +125,14 @@ func (m *Machine) detail(snap *Resource, healthStatus health.Status, healthReaso
 	case snap.StoppedManually && !st.Pending:
 		return catalog.New(catalog.ManuallyStopped, "resource", m.cfg.Policy.Name, "obstacle", st.Ineligible,
 			"command", m.cfg.StartCommand)
-	case snap.Health != "" && healthStatus != health.Healthy && !m.hasFailed():
-		if snap.Health.IsDown() && healthStatus == health.Starting {
-			healthReason = m.probes.tracker.AwaitedProbes()
+	case snap.Health != "" && !probes.AllPass() && !m.hasFailed():
+		if snap.Health.IsDown() && probes.Health == cluster.HealthStarting {
+			probes.Reason = m.probes.tracker.AwaitedProbes()
 		}
-		if st.Problem != "" {
-			return catalog.Quote(healthReason).With(catalog.Quote(st.Problem))
+		if len(st.FailedDeployments) > 0 {
+			return catalog.Quote(probes.Reason).With(m.describeFailedDeployments())
 		}
-		return catalog.Quote(healthReason)
+		return catalog.Quote(probes.Reason)
 	case snap.State == cluster.StateFrozen:
 		return catalog.New(catalog.Frozen, "timeout", m.cfg.Policy.FreezeTimeout)
 	case snap.State == cluster.StateFailed:

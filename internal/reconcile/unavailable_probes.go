@@ -36,8 +36,8 @@ func (m *Machine) isMonitored() bool { return m.IsRunning() || (!m.observed.know
 
 // trackProbeAvailability records whether a probe could be run.
 func (m *Machine) trackProbeAvailability(result health.Result) {
-	if result.Outcome == health.Late {
-		return // This is a follow-up to a check that has already been counted.
+	if !result.Outcome.EndsCheck() {
+		return
 	}
 	if result.Outcome != health.Skip && !result.Broken {
 		delete(m.unavailableProbes, result.Probe)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"time"
 
 	"hacluster/health"
 	"hacluster/internal/proc"
@@ -66,6 +67,7 @@ func (s Service) portProbes() (probes []health.Spec) {
 // portProbesPass runs the probes of local ports once, and reports whether none of them fails.
 func (s Service) portProbesPass(ctx context.Context) bool {
 	return !slices.ContainsFunc(s.portProbes(), func(p health.Spec) bool {
+		p.Timeout = min(p.Timeout, 3*time.Second) // A status query waits for the result.
 		return !health.NewProbe(p.ForNode(s.Host), nil).Check(ctx).Outcome.Passed()
 	})
 }

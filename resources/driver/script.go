@@ -251,7 +251,7 @@ func (d *scriptDriver) Watch(ctx context.Context, wake func()) error {
 		if ctx.Err() != nil {
 			return nil
 		}
-		changed := st != last || (err == nil) != (lastErr == nil)
+		changed := !st.Equal(last) || (err == nil) != (lastErr == nil)
 		if first || changed {
 			wake()
 		}
@@ -353,7 +353,7 @@ func (d *scriptDriver) Kill(ctx context.Context) error {
 		st, err = d.status(gracefulCtx, 0)
 	}
 	//safeguard:script-outlives-stop
-	if err != nil || st.Running || st == stillStopping {
+	if err != nil || st.Running || st.Equal(stillStopping) {
 		for _, p := range proc.FindMarked(scriptMark(d.spec).String()) {
 			_ = p.Signal(syscall.SIGKILL) // The status command determines whether this worked.
 		}
@@ -474,7 +474,7 @@ func (d *scriptDriver) killResult(st resources.Status, err, stopErr error) error
 // waitUntilStopped polls the status until the service has stopped or ctx is done, and returns the last complete result.
 func (d *scriptDriver) waitUntilStopped(ctx context.Context) (resources.Status, error) {
 	st, err := d.status(ctx, 0)
-	for err == nil && (st.Running || st == stillStopping) {
+	for err == nil && (st.Running || st.Equal(stillStopping)) {
 		if !clock.Sleep(ctx, 20*time.Millisecond) {
 			break
 		}

@@ -4,7 +4,6 @@
 package tomcat
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -218,8 +217,9 @@ func (d *driver) Status(ctx context.Context) (resources.Status, error) {
 		return st, nil
 	}
 	for _, f := range d.logs.parser.failed {
-		st.Detail += "; " + f.String()
-		st.Problem = cmp.Or(st.Problem, f.String())
+		failed := resources.FailedDeployment{Application: f.app, Cause: f.why}
+		st.FailedDeployments = append(st.FailedDeployments, failed)
+		st.Detail += "; " + failed.String()
 	}
 	return st, nil
 }
@@ -261,9 +261,4 @@ func (d *driver) Conditions(ctx context.Context) []incident.Condition {
 			strings.TrimRight(c.why, ".")))
 	}
 	return all
-}
-
-// String describes the failure for users.
-func (f failure) String() string {
-	return "web application " + f.app + " failed to deploy: " + cmp.Or(f.why, "see the Tomcat log for the cause")
 }

@@ -60,8 +60,7 @@ func (c *Cluster) probeConfig() string {
 	case c.opts.DefaultProbe:
 		return web
 	case c.opts.Timing == "fast": // These are the shortest practical settings.
-		http = `timeout_min = "100ms"`
-		ajp = "interval = \"100ms\"\n" + http
+		ajp = `interval = "100ms"`
 	}
 	return "\n[[group.resource.probe]]\ntype = \"ajp\"\nport = 8009\n" + ajp + "\nfall = 2\n" +
 		web + "interval = \"500ms\"\n" + http + "\n"

@@ -61,16 +61,16 @@ func (p *agentProcess) probeUntilHealthy(i int, s *runner, delay time.Duration) 
 		if p.machine.resources[i].freeze.Confirmed {
 			p.scheduleStatusQuery(i) // In production, every probe timeout triggers a status query.
 		}
-		before, _ := s.fsm.Health(now)
+		before := s.fsm.Health(now)
 		p.stepResource(i, reconcile.ProbeCompleted{Result: r})
-		after, _ := s.fsm.Health(now)
-		if before != after {
+		after := s.fsm.Health(now)
+		if before.Health != after.Health || before.Symptom != after.Symptom || before.InDoubt != after.InDoubt {
 			p.wakeReconciler()
 		}
 		switch {
 		case s.fsm.IsStarting(now):
 			p.probeUntilHealthy(i, s, startupProbeInterval)
-		case after != health.Healthy || p.machine.probeOutcome(i) != health.Pass:
+		case !after.AllPass() || p.machine.probeOutcome(i) != health.Pass:
 			p.probeUntilHealthy(i, s, probeInterval)
 		}
 	})

@@ -152,7 +152,7 @@ func (p *agentProcess) queryStatus(i int, number uint64, then func()) {
 		p.stepResource(i, a)
 		if a.Err != nil {
 			r.statusLost = true
-		} else if a.Status != r.lastStatus || r.statusLost {
+		} else if !a.Status.Equal(r.lastStatus) || r.statusLost {
 			r.lastStatus = a.Status
 			r.statusLost = false
 			p.wakeReconciler()

@@ -135,7 +135,7 @@ func (c check) run(ctx context.Context, send sendFunc) (result health.Result, en
 		}
 		p = p.SentTo(own.Addr().String())
 	}
-	p.Timeout, p.TimeoutMin = max(p.Timeout, minTimeout), 0
+	p.Timeout = max(p.Timeout, minTimeout)
 	return send(ctx, p), net.JoinHostPort(p.TargetHost(), strconv.Itoa(p.TargetPort()))
 }
 

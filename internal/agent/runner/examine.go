@@ -51,24 +51,25 @@ type examination struct {
 func (e *examination) isFinished() bool { return !e.startedAt.IsZero() && !e.running }
 
 // updateExamination starts, records or resets the examination after a probe result. The caller holds mu.
-func (r *Runner) updateExamination(result health.Result, status health.Status) {
+func (r *Runner) updateExamination(result health.Result, probes health.Assessment) {
 	if r.cfg.Examiner == nil {
 		return
 	}
 	pid := r.machine.PID()
+	isWorking := probes.Serves && !probes.InDoubt && len(probes.FailedProbes) == 0
 	restarted := pid != 0 && pid != r.examination.pid
-	if r.examination.isFinished() && (restarted || status == health.Healthy) {
+	if r.examination.isFinished() && (restarted || isWorking) {
 		r.resetExamination()
 	}
-	switch status {
-	case health.Healthy:
+	if isWorking {
 		return
-	case health.Hung, health.Unhealthy, health.Dead:
+	}
+	if probes.Health.IsDown() || probes.Health == cluster.HealthImpaired && len(probes.FailedProbes) > 0 {
 		r.examination.severe = true
 		r.recordExamination()
 	}
 	now := r.cfg.Clock()
-	if !r.isExaminationDue(result, status, now) {
+	if !r.isExaminationDue(result, probes, now) {
 		return
 	}
 	state := r.machine.TakeSnapshot(now).State
@@ -82,15 +83,16 @@ func (r *Runner) updateExamination(result health.Result, status health.Status) {
 }
 
 // isExaminationDue reports whether a probe result justifies a new examination. The caller holds mu.
-func (r *Runner) isExaminationDue(result health.Result, status health.Status, now time.Time) bool {
+func (r *Runner) isExaminationDue(result health.Result, probes health.Assessment, now time.Time) bool {
 	x := &r.examination
-	if !result.Outcome.Failed() || !x.startedAt.IsZero() || checksOtherHost(r.cfg.Resource.Probes, result.Probe) {
+	isBad := result.Outcome.Failed() || result.Outcome == health.Pending && len(probes.FailedProbes) > 0
+	if !isBad || !x.startedAt.IsZero() || checksOtherHost(r.cfg.Resource.Probes, result.Probe) {
 		return false
 	}
-	if status == health.Starting && r.machine.NextHealthChange().Sub(now) > examineBeforeTimeout {
+	if probes.Health == cluster.HealthStarting && r.machine.NextHealthChange().Sub(now) > examineBeforeTimeout {
 		return false
 	}
-	if status == health.Hung {
+	if probes.Symptom == cluster.SymptomHung {
 		return !now.Before(x.notBeforeIfHung)
 	}
 	return !now.Before(x.notBefore)

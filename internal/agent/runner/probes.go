@@ -39,22 +39,22 @@ func (r *Runner) setProbing(run bool) {
 type ProbeObserver func(group, resource string, res health.Result)
 
 func (r *Runner) handleProbeResult(res health.Result) {
-	if res.Outcome == health.Timeout && r.cfg.Resource.FreezeTimeout > 0 {
+	if (res.Outcome == health.Timeout || res.Outcome == health.Pending) && r.cfg.Resource.FreezeTimeout > 0 {
 		r.Refresh() // The supervisor may have frozen the service just as the lease was renewed.
 	}
 	for _, observer := range r.cfg.ProbeObservers {
-		if res.Outcome != health.Skip && res.Outcome != health.Late {
+		if res.Outcome.IsVerdict() {
 			observer(r.cfg.Group, r.cfg.Resource.Name, res)
 		}
 	}
 	r.mu.Lock()
-	before, _ := r.machine.Health(r.cfg.Clock())
+	before := r.machine.Health(r.cfg.Clock())
 	r.stepLocked(reconcile.ProbeCompleted{Result: res})
-	after, why := r.machine.Health(r.cfg.Clock())
+	after := r.machine.Health(r.cfg.Clock())
 	r.updateExamination(res, after)
 	r.mu.Unlock()
-	if before != after {
-		r.cfg.Log.Info("resource health changed", "health", after, "reason", why)
+	if before.Health != after.Health || before.Symptom != after.Symptom {
+		r.cfg.Log.Info("resource health changed", "health", after.Health, "reason", after.Reason)
 	}
 	r.wakeIfChanged()
 }

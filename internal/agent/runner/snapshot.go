@@ -37,7 +37,7 @@ func (r *Runner) completeSnapshot(snap reconcile.Resource) reconcile.Resource {
 	if driver, ok := r.cfg.Driver.(eligibilityReporter); ok {
 		snap = driver.AddEligibility(snap)
 	}
-	if snap.State == cluster.StateFailed || len(snap.FailedProbes) > 0 {
+	if snap.State == cluster.StateFailed || snap.Health.IsDown() || len(snap.FailedProbes) > 0 {
 		snap.Finding = r.examination.finding
 	}
 	if snap.FailedCheck.IsZero() {

@@ -1,6 +1,9 @@
 package main
 
-import "sync"
+import (
+	"net/http"
+	"sync"
+)
 
 // A hangSwitch simulates a hung service by blocking responses while it is on.
 type hangSwitch struct {
@@ -40,4 +43,15 @@ func (h *hangSwitch) waitUntilResumed(canceled <-chan struct{}) bool {
 	case <-canceled:
 		return false
 	}
+}
+
+// withServerOptions handles "OPTIONS *", to which net/http would respond even while the service hangs.
+func (h *hangSwitch) withServerOptions(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.RequestURI == "*" {
+			h.waitUntilResumed(r.Context().Done())
+			return
+		}
+		next.ServeHTTP(w, r)
+	})
 }

@@ -93,7 +93,8 @@ func serve(ctx context.Context, o options, stdout io.Writer) error {
 	h := newHangSwitch()
 	stop := h.handleSignals()
 	defer stop()
-	srv := &http.Server{Handler: newHandler(o, h), ReadHeaderTimeout: 10 * time.Second}
+	srv := &http.Server{Handler: h.withServerOptions(newHandler(o, h)), DisableGeneralOptionsHandler: true,
+		ReadHeaderTimeout: 10 * time.Second}
 	ln, err := net.Listen("tcp", o.listen)
 	if err != nil {
 		return fmt.Errorf("listening for HTTP: %w", err)
