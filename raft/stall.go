@@ -1,6 +1,8 @@
 package raft
 
 import (
+	"time"
+
 	hraft "github.com/hashicorp/raft"
 )
 
@@ -10,6 +12,9 @@ import (
 // IsDiskHung reports whether a write to the store has failed and is being retried, or has been blocked for more than
 // two seconds. The library makes no progress in that time.
 func (r *Raft) IsDiskHung() bool { return r.store.isHung() }
+
+// LogWriteTime returns how long this server's disk took to store the latest log entries, or 0 if it has stored none.
+func (r *Raft) LogWriteTime() time.Duration { return time.Duration(r.store.logWriteTime.Load()) }
 
 // DiskError returns why the store cannot be written, or nil. The server resumes by itself when the disk works again.
 func (r *Raft) DiskError() error {

@@ -58,6 +58,7 @@ type store struct {
 	first, last  atomic.Uint64             // bounds of the log; 0 if it is empty
 	lastFSMIndex atomic.Uint64             // last stored entry for which isFSMEntry is true, or 0
 	writeStarted atomic.Pointer[time.Time] // nil unless a write is in progress
+	logWriteTime atomic.Int64              // duration of the latest StoreLogs
 }
 
 // diskHangTimeout is how long a write may take before the disk counts as hung.
@@ -153,9 +154,11 @@ func (s *store) StoreLogs(logs []*hraft.Log) error {
 	}
 	change.setBounds(first, last)
 
+	began := time.Now()
 	if err := s.write("writing the log", change); err != nil {
 		return err
 	}
+	s.logWriteTime.Store(int64(time.Since(began)))
 	s.first.Store(first)
 	s.last.Store(last)
 	for _, l := range logs {

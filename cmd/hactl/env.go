@@ -25,6 +25,7 @@ import (
 // These limits apply unless --timeout is given.
 const (
 	defaultTimeout     = 10 * time.Second
+	moveTimeout        = api.ConfirmationTimeout + 5*time.Second
 	applyTimeout       = 45 * time.Second // Nodes try OCF agents, scripts and new probes for 5 to 10s each.
 	removeTimeout      = 2 * time.Minute  // A voter is removed only a lease period after an election or a change of voters.
 	defaultWaitTimeout = 2 * time.Minute
@@ -258,6 +259,8 @@ func (e *env) send(ctx context.Context, req api.Request) (api.Reply, error) {
 	switch req.(type) {
 	case api.ApplyRequest, api.RestoreRequest:
 		return e.sendWithTimeout(ctx, applyTimeout, req)
+	case api.MoveRequest:
+		return e.sendWithTimeout(ctx, moveTimeout, req)
 	case api.RemoveNodeRequest:
 		return e.sendWithTimeout(ctx, removeTimeout, req)
 	}

@@ -78,7 +78,8 @@ func switchoverCommand(e *env) *cli.Command {
 		Description: "You can omit GROUP if the cluster has only one group. With a cold standby, the service is " +
 			"unavailable while it starts on the new node.\n\n" +
 			"While the owner is healthy, the switchover waits until the standby is ready. If the standby is " +
-			"not ready within --timeout, nothing moves and the exit code is 1. With --wait, the command also " +
+			"not ready within --timeout (30s without --wait), has a slow disk, or fails a probe that the owner passes, " +
+			"nothing moves and the exit code is 1. With --wait, the command also " +
 			"waits for the open connections on the previous owner, and fails if the group does not come " +
 			"online on the chosen node. Ctrl-C stops the waiting, but not the switchover.\n\n" +
 			"TIME is in your time zone. A group has at most one scheduled switchover, which `hactl group " +
@@ -194,7 +195,7 @@ func (cmd *moveCmd) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	timeout := defaultTimeout
+	timeout := moveTimeout
 	if cmd.Wait {
 		cmd.env.ExtraWait = cmd.Drain
 		timeout = defaultWaitTimeout + cmd.env.ExtraWait

@@ -298,7 +298,7 @@ func rollbackError(st api.Status, n api.NodeStatus) error {
 		return nil
 	}
 	for _, in := range st.Incidents {
-		if in.Code == catalog.DrainRolledBack && in.Args["drained"] == n.Name {
+		if in.Code == catalog.MoveRolledBack && in.Args["from"] == n.Name {
 			return refusef(api.HintFor(in.CauseMessage), "%s", in.CauseMessage)
 		}
 	}

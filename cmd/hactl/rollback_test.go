@@ -1,6 +1,7 @@
 package main
 
 import (
+	"strings"
 	"testing"
 
 	"hacluster/internal/api"
@@ -11,7 +12,7 @@ import (
 
 func TestDrainWaitsForVerificationAndFailsAfterRollback(t *testing.T) {
 	unverified := []catalog.Message{catalog.New(catalog.NoteStartUnverified, "group", "web", "drained", "n1")}
-	rolledBack := []incident.Description{{Code: catalog.DrainRolledBack, Args: catalog.NewArgs("drained", "n1")}}
+	rolledBack := []incident.Description{{Code: catalog.MoveRolledBack, Args: catalog.NewArgs("from", "n1")}}
 	drained := []string{api.FlagDrained}
 	for name, c := range map[string]struct {
 		flags        []string
@@ -34,5 +35,21 @@ func TestDrainWaitsForVerificationAndFailsAfterRollback(t *testing.T) {
 		if done != c.done || (err != nil) != c.failed {
 			t.Errorf("%s: done = %t, error %v", name, done, err)
 		}
+	}
+}
+
+func TestSwitchoverWaitsForVerificationAndFailsAfterRollback(t *testing.T) {
+	moved := movedGoal("web", "n2", api.GroupStatus{Owner: "n1", Epoch: 1})
+	g := api.GroupStatus{Name: "web", Owner: "n2", Epoch: 2, Phase: cluster.PhaseOwned, OwnerAvailability: cluster.Up,
+		Notes: []catalog.Message{catalog.New(catalog.NoteStartUnverified, "group", "web", "drained", "n1")}}
+	if _, done, err := moved(api.Status{Groups: []api.GroupStatus{g}}); done || err != nil {
+		t.Errorf("while the move can be undone: done = %t, error %v", done, err)
+	}
+
+	g.Phase, g.Notes = cluster.PhaseReleasing, nil
+	g.Why = cluster.Reason{Cause: cluster.CauseRollback, Evidence: []catalog.Message{catalog.Quote("status 404")},
+		Message: catalog.New(catalog.MoveUndone, "group", "web", "owner", "n2", "to", "n1")}
+	if _, _, err := moved(api.Status{Groups: []api.GroupStatus{g}}); err == nil || !strings.Contains(err.Error(), "status 404") {
+		t.Errorf("after the rollback: error %v", err)
 	}
 }

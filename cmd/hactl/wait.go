@@ -183,7 +183,7 @@ func wasTakenOffline(g, before api.GroupStatus) bool {
 }
 
 // movedGoal is reached when the group is online on target or, if target is empty, on any node other than its
-// previous owner.
+// previous owner. It fails if the cluster undoes the move.
 func movedGoal(name, target string, before api.GroupStatus) goal {
 	return func(st api.Status) (string, bool, error) {
 		g, err := st.FindGroup(name)
@@ -192,7 +192,14 @@ func movedGoal(name, target string, before api.GroupStatus) goal {
 		}
 		settled := g.Phase == cluster.PhaseOwned && (g.Epoch > before.Epoch || g.Owner == target)
 		onTarget := g.Owner == target || target == "" && g.Owner != before.Owner
+		_, isOnTrial := g.FindNote(catalog.NoteStartUnverified)
 		switch {
+		case g.Epoch > before.Epoch && g.Why.Cause == cluster.CauseRollback:
+			why := g.Why.Message.With(g.Why.Evidence[:min(1, len(g.Why.Evidence))]...)
+			return "", false, refusef("repair the service, and then repeat the switchover. Run `hactl status` to follow the "+
+				"return of the group", "%s", why)
+		case settled && onTarget && g.IsComplete() && isOnTrial:
+			return fmt.Sprintf("verifying that %s works on %s", g.Name, g.Owner), false, nil
 		case settled && onTarget && g.IsComplete():
 			return fmt.Sprintf("%s is online on %s", g.Name, g.Owner), true, nil
 		case settled && g.BackingOff, wasTakenOffline(g, before):

@@ -76,6 +76,10 @@ func (r ApplyRequest) validate() error {
 	return nil
 }
 
+// ConfirmationTimeout is how long the leader holds a MoveRequest until the target confirms. It covers two checks of a
+// page that takes 10 seconds, because one check may already be in progress.
+const ConfirmationTimeout = 25 * time.Second
+
 // MoveRequest starts or schedules a switchover of a group.
 type MoveRequest struct {
 	Group  string        `json:"-"`

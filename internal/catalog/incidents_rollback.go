@@ -4,15 +4,15 @@ import "time"
 
 // This file has the incidents and phrases about planned work that goes wrong.
 
-var DrainRolledBack = incidentKind(Kind{
-	Code: "drain-rolled-back", EventID: 1030, Severity: Warning, Category: CategoryFailover,
-	Description: "A drain or a rolling run moved a group to a node on which it did not start. The cluster moved the " +
-		"group back, resumed the drained node and stopped the rolling run. The incident ends when the group moves to " +
-		"that node again, or when you repeat the drain or resume the node on which the start failed.",
-	Summary:  "group {group} did not start on {node} and was moved back to {drained}",
-	Resolved: "the failed start of group {group} on {node} is no longer reported",
-	Cause:    "The service failed or responded with errors after the drain had moved the group.",
-	Remedy:   "Do not patch or reboot {drained}. Repair the service on {node}, and then repeat the drain.",
+var MoveRolledBack = incidentKind(Kind{
+	Code: "move-rolled-back", EventID: 1030, Severity: Warning, Category: CategoryFailover,
+	Description: "A switchover, a drain or a failback moved a group to a node on which it did not work. The cluster " +
+		"moved the group back, and canceled the drain or the rolling run if there was one. The incident ends when that " +
+		"node is a ready standby again, when you clear its failure or resume it, or when you repeat the move.",
+	Summary:  "group {group} did not work on {node} and was moved back to {from}",
+	Resolved: "the failed move of group {group} to {node} is no longer reported",
+	Cause:    "The service failed or responded with errors after the group had moved.",
+	Remedy:   "Do not patch or reboot {from}. Repair the service on {node}, and then repeat the switchover or the drain.",
 	Hints:    "To close this incident without another attempt, run `hactl node resume {node}`.",
 	// The delay lets the outage be recorded first, so that the notification says whether clients are affected.
 	NotifyAfter: time.Second,
@@ -35,15 +35,15 @@ var (
 	MoveUndone = phrase("move-undone",
 		"group {group} did not work on {owner} after a planned move, so it returns to {to}")
 	SwitchoverFailed = phraseWithRemedy("switchover-failed",
-		"group {group} did not work on {node} and was moved back to {drained}: {details}",
+		"group {group} did not work on {node} and was moved back to {from}: {details}",
 		"Repair the service on {node}, and then repeat the switchover.")
 	DrainFailed = phraseWithRemedy("drain-failed",
-		"the drain of {drained} was canceled, because group {group} did not start on {node} and was moved back: {details}",
-		"Do not patch or reboot {drained}. Repair the service on {node}, and then repeat the drain.")
+		"the drain of {from} was canceled, because group {group} did not work on {node} and was moved back: {details}",
+		"Do not patch or reboot {from}. Repair the service on {node}, and then repeat the drain.")
 	RollingDrainFailed = phraseWithRemedy("rolling-drain-failed",
-		"group {group} did not start on {node} and was moved back, so the rolling run stopped before it changed "+
-			"{drained}: {details}",
-		"Do not patch or reboot {drained}. Run `hactl rolling end`, repair the service on {node}, and then start a new "+
+		"group {group} did not work on {node} and was moved back, so the rolling run stopped before it changed "+
+			"{from}: {details}",
+		"Do not patch or reboot {from}. Run `hactl rolling end`, repair the service on {node}, and then start a new "+
 			"run for the remaining nodes with --nodes.")
 	NoteStartUnverified = phrase("start-unverified",
 		"group {group} returns to {drained} unless it is verified to work on its new owner")

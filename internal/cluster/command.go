@@ -87,6 +87,7 @@ const (
 	CmdAdmin           CommandKind = "admin"            // SetNodeAdmin
 	CmdGroupAdmin      CommandKind = "group-admin"      // SetGroupAdmin
 	CmdAssign          CommandKind = "assign"           // Assign
+	CmdConfirm         CommandKind = "confirm"          // RequestConfirmation
 	CmdRelease         CommandKind = "release"          // Release
 	CmdReleased        CommandKind = "released"         // ConfirmRelease
 	CmdKill            CommandKind = "kill"             // Kill

@@ -19,6 +19,7 @@ var decoders = map[CommandKind]func([]byte) (Command, error){
 	CmdAdmin:           decode[SetNodeAdmin],
 	CmdGroupAdmin:      decode[SetGroupAdmin],
 	CmdAssign:          decode[Assign],
+	CmdConfirm:         decode[RequestConfirmation],
 	CmdRelease:         decode[Release],
 	CmdReleased:        decode[ConfirmRelease],
 	CmdKill:            decode[Kill],

@@ -53,6 +53,7 @@ var logEntries = map[CommandKind]string{
 	CmdBalancer:        `"node":"n","request":"drain"`,
 	CmdBalancerMembers: `"node":"n","disabled":true,"members":[{"node":"n"}]`,
 	CmdWitnessStore:    `"witness_store":{"id":"s1","location":{"path":"/mnt/witness"},"superseded":[""]}`,
+	CmdConfirm:         `"group":"web"`,
 	CmdWitnessBarrier:  `"by":"a"`,
 	CmdNotified:        `"id":"mail","index":7`,
 }

@@ -168,6 +168,8 @@ type RecordRecovery struct {
 	Group    string   `json:"group"`
 	Epoch    uint64   `json:"epoch"`
 	Recovery Recovery `json:"recovery"`
+	// EndsRollback means that the node which caused the group's Rollback is a ready standby again.
+	EndsRollback bool `json:"ends_rollback,omitempty"`
 }
 
 // Kind implements Command.
@@ -181,6 +183,9 @@ func (c RecordRecovery) apply(s State, _ Proposal) (State, Result) {
 		return s, res
 	}
 	g.Recovery = c.Recovery
+	if c.EndsRollback {
+		g.Rollback = nil
+	}
 	return s.withGroup(c.Group, g), Result{}
 }
 
@@ -244,5 +249,8 @@ func (c ClearFailure) apply(s State, p Proposal) (State, Result) {
 		return s, alreadyApplied()
 	}
 	g.Recovery = g.Recovery.WithoutFailure(c.Node)
+	if g.Rollback != nil && (c.Node == "" || c.Node == g.Rollback.FailedOn) {
+		g.Rollback = nil
+	}
 	return s.withGroup(c.Group, g).withEvent(p), Result{}
 }

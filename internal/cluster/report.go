@@ -100,6 +100,7 @@ type GroupReport struct {
 	Epoch        uint64           `json:"epoch,omitempty"`
 	RestartOrder uint64           `json:"restart_order,omitempty"`
 	Dependencies DependencyReport `json:"dependencies,omitzero"`
+	Confirmation Confirmation     `json:"confirmation,omitzero"`
 	// HasNewClients means that machines outside the cluster have recently connected to a virtual IP on the owner.
 	HasNewClients bool `json:"has_new_clients,omitempty"`
 
@@ -251,6 +252,7 @@ func (r GroupReport) equal(o GroupReport) bool {
 		r.RestartOrder == o.RestartOrder &&
 		r.Dependencies.Check.Equal(o.Dependencies.Check) &&
 		slices.Equal(r.Dependencies.Unreachable, o.Dependencies.Unreachable) &&
+		r.Confirmation.equal(o.Confirmation) &&
 		r.HasNewClients == o.HasNewClients &&
 		r.StoppedManually == o.StoppedManually &&
 		r.Restarting == o.Restarting &&

@@ -10,7 +10,7 @@ import (
 // A Rollback records that a planned move was undone, because a group did not work on the node to which it had moved.
 type Rollback struct {
 	From     string          `json:"from"`      // the node to which the group has returned
-	FailedOn string          `json:"failed_on"` // the node on which the group did not start
+	FailedOn string          `json:"failed_on"` // the node on which the group did not work
 	Cause    catalog.Message `json:"cause"`
 	// CanceledDrain means that the move was part of a drain, and StoppedRun that the drain was a step of a rolling run.
 	CanceledDrain bool `json:"canceled_drain,omitempty"`
@@ -26,7 +26,7 @@ func (r Rollback) Describe(group string) catalog.Message {
 	case r.CanceledDrain:
 		code = catalog.DrainFailed
 	}
-	return catalog.New(code, "group", group, "drained", r.From, "node", r.FailedOn).With(r.Cause)
+	return catalog.New(code, "group", group, "from", r.From, "node", r.FailedOn).With(r.Cause)
 }
 
 // rollBack cancels a node's drain and stops the rolling run that has started it. The node is resumed, because the drain
@@ -47,7 +47,7 @@ func (s State) rollBack(group string, g GroupState, r Rollback) (State, GroupSta
 	return s, g
 }
 
-// HasRollbackFrom reports whether a group did not start on the node, and this is still recorded as a Rollback.
+// HasRollbackFrom reports whether a group did not work on the node, and this is still recorded as a Rollback.
 func (s State) HasRollbackFrom(node string) bool {
 	// order-free: any match gives the same result.
 	for _, g := range s.Groups {
@@ -59,7 +59,7 @@ func (s State) HasRollbackFrom(node string) bool {
 }
 
 // forgetRollbacks removes the rollbacks that a new administrative state of a node supersedes: the drain is tried again,
-// or the administrator resumes the node on which the group did not start.
+// or the administrator resumes the node on which the group did not work.
 func (s State) forgetRollbacks(node string, admin Admin) State {
 	for _, name := range slices.Sorted(maps.Keys(s.Groups)) {
 		g := s.Groups[name]

@@ -176,6 +176,8 @@ type GroupState struct {
 	FoundRunningOn []string `json:"found_running_on,omitempty"`
 	// TakeoverIndex is the Raft index of the latest takeover. It is 0 once no previous owner can still act.
 	TakeoverIndex uint64 `json:"takeover_index,omitempty"`
+	// ConfirmationRequest is the latest request that has preceded a planned move.
+	ConfirmationRequest ConfirmationRequest `json:"confirmation_request,omitzero"`
 	// MoveTo is the intended next owner during a release. If it is empty, the leader chooses one afterwards.
 	MoveTo string `json:"move_to,omitempty"`
 	// Kill means that the releasing owner must kill the resources that have not stopped yet.
@@ -195,7 +197,7 @@ type GroupState struct {
 	RestartOrder RestartOrder `json:"restart_order,omitzero"`
 	// Failovers holds the times of the failovers that count against failover_threshold.
 	Failovers []time.Time `json:"failovers,omitempty"`
-	// Rollback is set after a planned move was undone, until the next attempt.
+	// Rollback is set after a planned move was undone, until the next attempt or the repair of the target.
 	Rollback *Rollback `json:"rollback,omitempty"`
 
 	// Recorded says which outages and which failover have become incidents. See RecordedInEpoch.

@@ -182,6 +182,9 @@ func (r *resource) stepMachine(e reconcile.Event) reconcile.Effects {
 	if effects.Query != 0 {
 		r.node.after(latency, func() { r.handleEvent(reconcile.StatusReceived{Query: effects.Query, Status: r.status()}) })
 	}
+	if effects.CheckProbes {
+		r.scheduleProbes(latency)
+	}
 	if !effects.Wake.IsZero() {
 		r.node.after(effects.Wake.Sub(now), func() { r.handleEvent(reconcile.Tick{}) })
 	}
@@ -320,7 +323,7 @@ func (r *resource) scheduleProbe(i int, delay time.Duration) {
 	if !r.machine.IsRunning() || r.probeScheduled[i] {
 		return
 	}
-	if r.machine.Health(r.node.sim.clock()).AllPass() && r.probeOutcome(i) == health.Pass {
+	if r.machine.Health(r.node.sim.clock()).AllPass() && r.probeOutcome(i) == health.Pass && !r.machine.AwaitsChecks() {
 		return
 	}
 	r.probeScheduled[i] = true

@@ -42,6 +42,7 @@ type ClusterView struct {
 	Proven         []string // fingerprints of the probes that have passed on some node
 	TestFailure    cluster.InjectedFailure
 	RestartOrder   uint64 // see cluster.GroupState.RestartOrderFor
+	Confirmation   uint64 // the number of the latest cluster.ConfirmationRequest
 
 	// CauseResolved comes from the driver: the external cause of the failure, such as a lost carrier, is gone.
 	CauseResolved bool
@@ -70,6 +71,8 @@ type Effects struct {
 	Query     uint64    // query the status now, even if another query is in progress
 	Wake      time.Time // send a Tick at this time
 	Reconcile bool      // run a pass of the reconcile loop, because an action has finished or is blocked
+	// CheckProbes means that every probe must begin a check now, or after the check that is in progress.
+	CheckProbes bool
 
 	// These fields describe what has happened.
 	Accepted   bool            // the requested action has begun

@@ -96,6 +96,8 @@ type Resource struct {
 
 	// RestartOrdered means that the leader has ordered a restart, and the service has kept failing its probes since.
 	RestartOrdered bool
+	// Checks is set for a hot service.
+	Checks RequestedChecks
 	// Finding is a preliminary diagnosis of a service that fails its probes. The caller adds it.
 	Finding string
 

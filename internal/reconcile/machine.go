@@ -39,6 +39,8 @@ type Machine struct {
 	readyStart        time.Time // see MachineConfig.ReadyStart
 	unavailableProbes unavailableProbes
 
+	checks RequestedChecks
+
 	pendingCalls []uint64        // driver calls that have not returned, including those of interrupted actions
 	lastCall     uint64          // number of the latest driver call
 	killError    catalog.Message // why the latest kill could not be confirmed
@@ -90,8 +92,10 @@ func (m *Machine) Step(event Event, now time.Time, leased bool) Effects {
 	case StatusChanged:
 		m.failure.noteSymptom(now)
 	case ProbeCompleted:
+		m.checks.add(e.Result)
 		m.handleProbeResult(e.Result)
 	case ClusterView:
+		m.handleConfirmationRequest(e.Confirmation)
 		m.handleView(e)
 	case LogCollected:
 		m.failure.logLines = e.Lines

@@ -41,6 +41,8 @@ type Reconciler struct {
 	dependencies       map[ExternalDependency]dependencySchedule
 	dependencyAttempts uint64 // the latest DependencyAttempt.ID
 
+	storedRequests map[string]storedRequest // by group
+
 	hasCaughtUp bool // an earlier pass had an up-to-date state
 }
 
@@ -63,6 +65,8 @@ type Input struct {
 	DependencyResults map[ExternalDependency]DependencyResult
 	// MemberReturns increases whenever another member is reachable again after its lease could have expired.
 	MemberReturns uint64
+	// LogWriteTime is how long this node's latest write to the Raft log took.
+	LogWriteTime time.Duration
 	// Wall is the wall-clock time. It appears in the report and affects no decision.
 	Wall time.Time
 }
@@ -94,6 +98,8 @@ func NewReconciler(node string) *Reconciler {
 		released: map[string]uint64{},
 		tenures:  map[string]Tenure{},
 		meters:   map[string]*outageMeter{},
+
+		storedRequests: map[string]storedRequest{},
 	}
 }
 
@@ -113,6 +119,7 @@ func (r *Reconciler) View(inst *Instance, st *cluster.State, stale bool) (Cluste
 		Proven:         gs.Proven[resource],
 		TestFailure:    gs.InjectedFailureOn(resource, r.node),
 		RestartOrder:   gs.RestartOrderFor(resource, r.node),
+		Confirmation:   gs.ConfirmationRequest.Number,
 	}, true
 }
 
@@ -142,6 +149,7 @@ func (r *Reconciler) Reconcile(in Input, now time.Time) Result {
 	plan := PlanGroups(in.State.Policy, in.State, result.Local, now)
 	r.stopRetiring(&plan, &in, now)
 	r.confirmReleases(&plan)
+	r.addWriteTimes(&plan.Report, in.LogWriteTime)
 	dependencies.addTo(&plan, now)
 	r.planAnnouncements(&in, &plan, now)
 	r.measureOutages(&in, &result.Local, &plan.Report, now)

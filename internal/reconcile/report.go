@@ -38,6 +38,7 @@ func (p *groupPlanner) buildReport() cluster.GroupReport {
 	if order := p.state.RestartOrder; order.Node == p.local.Node {
 		report.RestartOrder = order.Number
 	}
+	report.Confirmation = p.buildConfirmation()
 	p.reportSteady(&report)
 	p.reportReadiness(&report)
 	return report

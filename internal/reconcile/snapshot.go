@@ -17,6 +17,7 @@ func (m *Machine) TakeSnapshot(now time.Time) Resource {
 		m.reportedSince = now
 	}
 	snap.Since = m.reportedSince
+	snap.Checks = m.checks
 	if snap.State == cluster.StateOnline {
 		m.observed.mayHaveClients = true
 	}

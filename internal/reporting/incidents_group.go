@@ -240,7 +240,7 @@ func (ins *inspector) inspectStandby(g *cluster.GroupPolicy, gs cluster.GroupSta
 		groupKey(catalog.GroupImpaired, g.Name),
 		groupKey(catalog.GroupUnreachable, g.Name),
 		groupNodeKey(catalog.GroupFailedOver, g.Name, node),
-		groupNodeKey(catalog.DrainRolledBack, g.Name, node),
+		groupNodeKey(catalog.MoveRolledBack, g.Name, node),
 		nodeKey(catalog.NodeDown, node),
 		resourceKey(catalog.ResourceBlocked, g.Name, resource, node),
 		resourceKey(catalog.ProbeNeverPassed, g.Name, resource, gs.Owner),

@@ -8,14 +8,14 @@ import (
 	"hacluster/internal/incident"
 )
 
-// inspectRollback finds a drain that was rolled back.
+// inspectRollback finds a planned move that was rolled back.
 func (ins *inspector) inspectRollback(g *cluster.GroupPolicy, gs cluster.GroupState) {
 	r := gs.Rollback
 	if r == nil || !slices.Contains(ins.members, r.FailedOn) {
 		return
 	}
-	key := groupNodeKey(catalog.DrainRolledBack, g.Name, r.FailedOn)
-	ins.add(newFinding(key, r.Describe(g.Name), "drained", r.From))
+	key := groupNodeKey(catalog.MoveRolledBack, g.Name, r.FailedOn)
+	ins.add(newFinding(key, r.Describe(g.Name), "from", r.From))
 }
 
 // inspectSuppressedRecovery finds an outage that only maintenance mode prolongs, because it prevents the restart of a

@@ -14,6 +14,8 @@ type Refusal struct {
 	// StandbyNotReady is set if the same request will succeed once the standby is ready, or now with --force.
 	StandbyNotReady bool
 	NodeIsLeader    bool // the only obstacle to fencing the node is that it is the leader
+	// AwaitsConfirmation is set if the target has not responded yet. See PlanConfirmedMove.
+	AwaitsConfirmation bool
 }
 
 func (r *Refusal) Error() string { return r.Why.String() }
@@ -97,6 +99,7 @@ func PlanKill(s cluster.State, group, to string) (cluster.Proposal, bool) {
 func PreviewNodeCommand(s cluster.State, v View, now time.Time, c cluster.Proposal) (lines []catalog.Message) {
 	c.At = v.Wall
 	next, _ := s.Apply(c)
+	v.IsPreview = true
 	d := Decide(next.Policy, next, v, now)
 	cold := map[string]bool{}
 	for _, g := range next.Policy.Groups {

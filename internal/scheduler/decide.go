@@ -23,6 +23,8 @@ type Decision struct {
 	Wake     time.Time // when to decide again, on the boot-time clock; zero if only after a change
 	Notes    []Note
 	Timers   map[Timer]time.Time // when each began; the next decision gets them in View.Timers
+	// PendingMoves holds the moves that wait for a confirmation. The next decision gets it in its View.
+	PendingMoves PendingMoves
 
 	Fences []FenceRequest  // at most one node to fence now
 	Yield  catalog.Message // if not zero, why the leader must step down so that it can be fenced
@@ -46,6 +48,8 @@ type decider struct {
 	decided     map[string]bool                // groups for which a command was proposed or suppressed
 	omitted     []Omission                     // actions that could not be taken, for the event log
 	records     []cluster.RecordRecovery       // proposed after the urgent commands
+	unconfirmed []string                       // groups for which a confirmation must be requested
+	openBatches map[moveBatch]catalog.Message  // see findOpenBatches
 	groupByName map[string]cluster.GroupPolicy // built on first use by groupPolicy
 
 	fenceReasons map[string]catalog.Message // by group, why its owner must be fenced
@@ -70,6 +74,7 @@ func runDecider(p cluster.Policy, s cluster.State, v View, now time.Time) (*deci
 	snap := newSnapshot(p, s, v, now)
 	d := &decider{snap: snap, placer: newPlacer(snap), decided: map[string]bool{}, fenceReasons: map[string]catalog.Message{}}
 	d.decision.FenceWaits = snap.ongoingFenceWaits()
+	d.openBatches = snap.findOpenBatches()
 	groups := slices.Clone(p.Groups)
 	slices.SortFunc(groups, func(a, b cluster.GroupPolicy) int {
 		return cmp.Or(cmp.Compare(b.Priority, a.Priority), cmp.Compare(a.Name, b.Name))
@@ -101,6 +106,9 @@ func runDecider(p cluster.Policy, s cluster.State, v View, now time.Time) (*deci
 	}
 	d.expireMaintenance()
 	d.advanceRollingRun()
+	for _, group := range d.unconfirmed {
+		d.propose(cluster.Proposal{Command: cluster.RequestConfirmation{Group: group}})
+	}
 	d.recordBlockedStops(groups)
 	d.settleTakeovers(groups)
 	d.proposeWitnessBarrier()

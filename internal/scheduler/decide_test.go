@@ -46,6 +46,7 @@ func newFixture(t *testing.T) *fixture {
 		Reason:  cluster.Reason{Rule: cluster.RuleConfig},
 	})
 	fx.state = fx.state.SetVoters(lease.Voters{Index: 1, Names: []string{"n1", "n3", "w"}})
+	fx.view.IsPreview = true // A confirmation needs several decisions. See confirmation_test.go.
 	return fx
 }
 

@@ -28,9 +28,11 @@ func (d *decider) evictIfRequired(g cluster.GroupPolicy, gs cluster.GroupState) 
 		d.note(g, catalog.New(catalog.WaitImpossibleOwner, "group", g.Name, "owner", gs.Owner).With(why))
 		return false
 	}
-	d.proposeRelease(g, gs, to, cluster.Reason{Rule: cluster.RuleNotPossible, Rejected: rejected,
-		Message: catalog.New(catalog.MoveOffImpossibleOwner, "group", g.Name, "owner", gs.Owner)})
-	return true
+	return d.proposePlannedMove(g, cluster.Proposal{
+		Command: cluster.Release{Group: g.Name, Epoch: gs.Epoch, To: to},
+		Reason: cluster.Reason{Rule: cluster.RuleNotPossible, Rejected: rejected,
+			Message: catalog.New(catalog.MoveOffImpossibleOwner, "group", g.Name, "owner", gs.Owner)},
+	})
 }
 
 // moveOffDrainedNode switches a group over from a drained owner, and reports whether it did. Unless the drain
@@ -67,6 +69,9 @@ func (d *decider) moveOffDrainedNode(g cluster.GroupPolicy, gs cluster.GroupStat
 			Message: catalog.New(catalog.MoveOffDrainedNode, "owner", gs.Owner), Rejected: rejected},
 	}
 	PlanDrain(d.snap.Policy, d.snap.State, d.snap.View, &c, node.DrainTimeout)
+	if !node.DrainForce {
+		return d.proposePlannedMove(g, c)
+	}
 	d.proposePlacement(g, c)
 	return true
 }

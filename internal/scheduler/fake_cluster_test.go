@@ -42,6 +42,7 @@ type fakeCluster struct {
 	fenceWaits map[string]time.Time
 	takeovers  map[string]clearedTakeover // group -> its latest takeover
 	timers     map[Timer]time.Time
+	moves      PendingMoves
 	notes      []string
 	out        []string
 }
@@ -72,6 +73,9 @@ type fakeNode struct {
 	errors                 map[string]bool   // group/resource: responds with errors, also after a start
 	slow                   map[string]bool   // group/resource: does not stop
 	unsafeReason           string
+	writeTime              time.Duration
+	unchecked              map[string]bool   // by group: requested checks do not end
+	failedChecks           map[string]string // what requested checks find
 }
 
 func newFakeCluster(t *testing.T) *fakeCluster {
@@ -145,7 +149,7 @@ func (w *fakeCluster) round() {
 
 func (w *fakeCluster) view() View {
 	v := View{Self: w.leader, LeaderSince: clustertest.Boot, Nodes: w.seen, Wall: w.wall(), Fenced: w.fenced,
-		Cleared: w.cleared(""), Timers: w.timers, FenceWaits: w.fenceWaits}
+		Cleared: w.cleared(""), Timers: w.timers, PendingMoves: w.moves, FenceWaits: w.fenceWaits}
 	fillExpired(&v, w.state, w.clock())
 	return v
 }
@@ -197,7 +201,24 @@ func (w *fakeCluster) voters() []string {
 
 func (w *fakeCluster) decide() {
 	d := decideAsLeader(w.policy, w.state, w.view(), w.clock())
-	w.timers, w.fenceWaits = d.Timers, d.FenceWaits
+
+	// A confirmation takes much less time than a round, so the leader decides again in the same round.
+	before := w.state.Index
+	for _, c := range d.Commands {
+		if c.Kind() == cluster.CmdConfirm {
+			w.mustApply(c)
+			w.printf("leader: confirm %s", c.Group())
+		}
+	}
+	if w.state.Index != before {
+		for _, n := range w.nodes {
+			w.confirm(n)
+		}
+		w.moves = d.PendingMoves
+		d = decideAsLeader(w.policy, w.state, w.view(), w.clock())
+	}
+
+	w.timers, w.fenceWaits, w.moves = d.Timers, d.FenceWaits, d.PendingMoves
 	for _, c := range d.Commands {
 		if res := w.apply(c); !res.Applied {
 			w.printf("REFUSED %s: %s", c.Kind(), formatMessage(res.Why))
@@ -377,6 +398,29 @@ func (w *fakeCluster) reconcileNode(n *fakeNode) {
 		v.Report.HasFilter, v.Report.NoFilterReason = n.hasFilter, n.noFilterReason
 		v.Report.BootID = fmt.Sprint("boot ", n.boots)
 		w.seen[n.name] = v
+		w.confirm(n)
+	}
+}
+
+// confirm runs the checks that a request for a confirmation causes, and adds the results to the node's report.
+func (w *fakeCluster) confirm(n *fakeNode) {
+	isRequested := func(g cluster.GroupPolicy) bool { return w.state.Groups[g.Name].ConfirmationRequest.Number > 0 }
+	if n.cut || n.off || n.late || !slices.ContainsFunc(w.state.Policy.Groups, isRequested) {
+		return
+	}
+	for group, resources := range n.local {
+		for name, lr := range resources {
+			if number := w.state.Groups[group].ConfirmationRequest.Number; number != lr.Checks.Request && !n.unchecked[group] {
+				lr.Checks = reconcile.RequestedChecks{Request: number, Failed: n.failedChecks}
+				resources[name] = lr
+			}
+		}
+	}
+	plan := reconcile.PlanGroups(w.state.Policy, w.state, reconcile.Local{Node: n.name, Resources: n.local}, w.clock())
+	for name, report := range w.seen[n.name].Report.Groups {
+		report.Confirmation = plan.Report.Groups[name].Confirmation
+		report.Confirmation.WriteTime = n.writeTime
+		w.seen[n.name].Report.Groups[name] = report
 	}
 }
 

@@ -496,6 +496,7 @@ func TestJustFencedNodeIsNoMoveTarget(t *testing.T) {
 		s.Nodes["n1"] = cluster.NodeState{Role: cluster.RoleMember, Admin: cluster.AdminDrain}
 		v.Fenced["n2"] = FenceStatus{Ended: now.Add(-200*time.Millisecond - heard), Failures: 1}
 		setLastSeen(v, "n2", now.Add(-200*time.Millisecond))
+		v.IsPreview = true
 		d := Decide(p, s, v, now)
 		release := func(c cluster.Proposal) bool { return c.Kind() == cluster.CmdRelease }
 		if slices.ContainsFunc(d.Commands, release) != moves {

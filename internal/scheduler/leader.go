@@ -25,6 +25,8 @@ type Leader struct {
 	fenceWaits     map[string]time.Time // see Decision.FenceWaits
 	lastYield      time.Time            // the last attempt to transfer leadership
 	timers         map[Timer]time.Time  // see Decision.Timers
+
+	pendingMoves PendingMoves // see Decision.PendingMoves
 }
 
 // minYieldInterval is the minimum time between two attempts to transfer leadership.
@@ -181,12 +183,13 @@ func (l *Leader) reset() {
 	l.fences.reset()
 	l.fenceWaits = nil
 	l.timers = nil
+	l.pendingMoves = nil
 }
 
 // View builds the input of Decide from this node's observations.
 func (l *Leader) View(st cluster.State, obs Observations, now time.Time) View {
 	v := View{Self: l.self, Term: l.term, LeaderSince: l.caughtUpAt, Wall: obs.Wall, Cleared: obs.Cleared,
-		GraceUntil: obs.GraceUntil, Conditions: obs.Conditions, Timers: l.timers,
+		GraceUntil: obs.GraceUntil, Conditions: obs.Conditions, Timers: l.timers, PendingMoves: l.pendingMoves,
 		Nodes: make(map[string]Node, len(obs.Nodes)), Expired: map[string][]string{}, ShuttingDown: map[string]bool{}}
 	for _, node := range slices.Sorted(maps.Keys(obs.Nodes)) {
 		h := obs.Nodes[node]
@@ -212,7 +215,7 @@ func (l *Leader) View(st cluster.State, obs Observations, now time.Time) View {
 func (l *Leader) decide(e Evaluate, now time.Time) (out Effects) {
 	view := l.View(e.State, e.Observations, now)
 	d := DecideAndReport(e.State.Policy, e.State, view, now, l.report)
-	l.timers, l.fenceWaits = d.Timers, d.FenceWaits
+	l.timers, l.fenceWaits, l.pendingMoves = d.Timers, d.FenceWaits, d.PendingMoves
 	for i := range d.Commands {
 		//safeguard:decide-any-term
 		d.Commands[i].Term = l.term // The state machine rejects the command in any other term.

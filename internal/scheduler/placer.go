@@ -175,6 +175,7 @@ func (s *Snapshot) unavailableReason(node string) catalog.Message {
 // better. The order is total, so every leader makes the same choice from the same view.
 type rank struct {
 	initializing         bool  // the node does not know the state of the group's resources yet
+	unconfirmed          bool  // the node has just failed to confirm a planned move
 	inMaintenance        bool  // a failed resource would not be restarted there
 	quarantined          bool  // the node was lost repeatedly
 	lastFailure          int64 // Unix milliseconds of the group's recent failure on the node, or 0
@@ -188,6 +189,7 @@ type rank struct {
 func (a rank) compare(b rank) int {
 	return cmp.Or(
 		compareBool(a.initializing, b.initializing),
+		compareBool(a.unconfirmed, b.unconfirmed),
 		compareBool(a.inMaintenance, b.inMaintenance),
 		compareBool(a.quarantined, b.quarantined),
 		cmp.Compare(a.lastFailure, b.lastFailure),
@@ -230,6 +232,7 @@ func isInitializing(g cluster.GroupPolicy, r cluster.GroupReport) bool {
 func (pl *placer) rankCandidate(c *candidate, g *cluster.GroupPolicy) rank {
 	r := rank{
 		initializing:  isInitializing(*g, c.reports[g.Name]),
+		unconfirmed:   !pl.snap.recentRefusal(g.Name, c.name).IsZero(),
 		inMaintenance: pl.snap.State.Maintenance.Covering(g.Name, "", c.name) != nil,
 		quarantined:   pl.snap.State.Nodes[c.name].IsQuarantined(pl.snap.View.Wall),
 		preference:    preferenceIndex(g, c.name),
@@ -321,6 +324,8 @@ func explainLowerRank(a, b rank) catalog.Message {
 	switch {
 	case a.initializing != b.initializing:
 		return catalog.New(catalog.RankInitializing)
+	case a.unconfirmed != b.unconfirmed:
+		return catalog.New(catalog.RankUnconfirmed)
 	case a.inMaintenance != b.inMaintenance:
 		return catalog.New(catalog.RankInMaintenance)
 	case a.quarantined != b.quarantined:

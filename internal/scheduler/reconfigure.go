@@ -37,7 +37,7 @@ func (d *decider) switchOverForNewConfig(g cluster.GroupPolicy, gs cluster.Group
 				"version", d.snap.State.ConfigVersion)},
 	}
 	PlanDrain(d.snap.Policy, d.snap.State, d.snap.View, &c, automaticDrainTimeout)
-	d.proposePlacement(g, c)
+	d.proposePlannedMove(g, c)
 }
 
 // PlanRestarts describes the restarts that a configuration change causes and their impact on clients. s is

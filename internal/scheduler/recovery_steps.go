@@ -32,11 +32,19 @@ func (d *decider) recoverGroup(g *cluster.GroupPolicy, gs cluster.GroupState) (i
 		hasActed = p.restartStandby()
 	}
 
-	if !hasActed && !p.record.Equal(gs.Recovery) {
+	endsRollback := p.isRollbackRepaired()
+	if !hasActed && (endsRollback || !p.record.Equal(gs.Recovery)) {
 		d.decided[g.Name] = true
-		d.records = append(d.records, cluster.RecordRecovery{Group: g.Name, Epoch: gs.Epoch, Recovery: p.record})
+		d.records = append(d.records, cluster.RecordRecovery{Group: g.Name, Epoch: gs.Epoch, Recovery: p.record, EndsRollback: endsRollback})
 	}
 	return !d.decided[g.Name] && p.health != cluster.HealthDead
+}
+
+// isRollbackRepaired reports whether the target of a move that was undone is a ready standby again. The delay gives the
+// waiting command and the receivers of notifications time to learn of the rollback.
+func (p *planner) isRollbackRepaired() bool {
+	r := p.state.Rollback
+	return r != nil && p.placer.suitability(p.group, r.FailedOn).IsReady() && p.waitSince(p.state.Since, outageEndsAfter) == 0
 }
 
 // takeStep proposes a step that is due, and reports whether it did. Otherwise it notes what comes next.
@@ -318,7 +326,7 @@ func (p *planner) describeLocalRecovery(f fault) catalog.Message {
 // planTrial returns what rule 2 needs to undo a planned move. It is zero if the owner has nothing to return to.
 func (s *Snapshot) planTrial(g *cluster.GroupPolicy, gs cluster.GroupState) cluster.Trial {
 	faults := findFaults(g, gs, s.Report(gs.Owner, g.Name))
-	if g.RunsEverywhere() || !s.IsServing(*g, gs) || len(faults) > 0 && faults[0].health == cluster.HealthDead {
+	if g.RunsEverywhere() || !s.hasClientsToLose(g, gs) {
 		return cluster.Trial{}
 	}
 	return cluster.Trial{From: gs.Owner, FailedProbes: failedProbes(faults)}

@@ -32,7 +32,7 @@ func TestDrainRollback(t *testing.T) {
 			w := newFakeCluster(t)
 			w.play(coldPair + c.script + "\nrun 30s")
 			gs := w.state.Groups["job"]
-			in, _ := w.state.Incidents.Latest(groupNodeKey(catalog.DrainRolledBack, "job", "n2"))
+			in, _ := w.state.Incidents.Latest(groupNodeKey(catalog.MoveRolledBack, "job", "n2"))
 			alerted := in.Notified && in.IsActive()
 			if gs.Owner != c.owner || w.state.Nodes["n1"].Admin != c.admin || alerted != c.rolledBack {
 				t.Errorf("owner %s, n1 is %s, alert %t:\n%s", gs.Owner, w.state.Nodes["n1"].Admin, alerted, strings.Join(w.out, "\n"))

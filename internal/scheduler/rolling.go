@@ -43,7 +43,7 @@ func (d *decider) advanceRollingRun() {
 		}
 	case cluster.RollingResuming:
 		next = cluster.RollingDone
-		why = d.placer.nodeNotReadyReason(t.Node)
+		why = d.awaitReadyNode(t.Node)
 		event = catalog.RollingNodeReady
 		if d.snap.State.Rolling.Post != "" {
 			next = cluster.RollingReady
@@ -153,22 +153,39 @@ func (s *Snapshot) describeRemainingGroups(node string) catalog.Message {
 	return catalog.Message{}
 }
 
-// nodeNotReadyReason returns why a node is not ready for one of the groups that it may own, or the zero Message.
-func (pl *placer) nodeNotReadyReason(node string) catalog.Message {
+// awaitReadyNode returns why a node has not yet confirmed that it could take each of the groups that it may own, or the
+// zero Message.
+func (d *decider) awaitReadyNode(node string) (why catalog.Message) {
 	switch {
-	case !pl.snap.IsReachable(node):
+	case !d.snap.IsReachable(node):
 		return catalog.New(catalog.NodeIsUnreachable, "node", node)
-	case pl.snap.State.Nodes[node].Role != cluster.RoleMember:
+	case d.snap.State.Nodes[node].Role != cluster.RoleMember:
 		return catalog.Message{}
 	}
-	for _, g := range pl.snap.Policy.Groups {
-		gs := pl.snap.State.Groups[g.Name]
+	notReady := func(group string, cause catalog.Message) catalog.Message {
+		return catalog.New(catalog.RollingNodeNotReady, "node", node, "group", group).With(cause)
+	}
+
+	var groups []string
+	for _, g := range d.snap.Policy.Groups {
+		gs := d.snap.State.Groups[g.Name]
 		if !g.IsPossibleOwner(node) || gs.Offline || gs.Owner == node {
 			continue
 		}
-		if s := pl.suitability(&g, node); s.Level < NoWorse {
-			return catalog.New(catalog.RollingNodeNotReady, "node", node, "group", g.Name).With(s.Why)
+		if s := d.placer.suitability(&g, node); s.Level < NoWorse {
+			return notReady(g.Name, s.Why)
+		}
+		if refusal := d.awaitRetry(g.Name, node); !refusal.IsZero() {
+			return notReady(g.Name, refusal)
+		}
+		groups = append(groups, g.Name)
+	}
+
+	// The command may have broken a service since its latest check.
+	for _, group := range groups {
+		if cause := d.awaitConfirmation(group, node, cluster.RuleRolling); !cause.IsZero() {
+			why = notReady(group, cause)
 		}
 	}
-	return catalog.Message{}
+	return why
 }

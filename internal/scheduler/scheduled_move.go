@@ -46,6 +46,11 @@ func (d *decider) runScheduledMove(g cluster.GroupPolicy, gs cluster.GroupState,
 	if refusal == nil && c.Command != nil {
 		refusal = CheckScheduledMove(d.snap.State, g.Name, plan.To)
 	}
+	if refusal == nil && c.Command != nil {
+		if why := d.awaitTarget(g, c); !why.IsZero() {
+			refusal = &Refusal{Why: why}
+		}
+	}
 	deadline := plan.At.Add(maxScheduleDelay)
 	switch {
 	case !deadline.After(d.snap.View.Wall):

@@ -32,6 +32,10 @@ type View struct {
 	Conditions []incident.Condition
 	// Timers is Decision.Timers of this leader's previous decision.
 	Timers map[Timer]time.Time
+	// PendingMoves is Decision.PendingMoves of that decision.
+	PendingMoves PendingMoves
+	// IsPreview means that the decision is only displayed. It then assumes that the targets of planned moves will confirm.
+	IsPreview bool
 
 	// The following fields are mainly used for fencing.
 	FenceWaits   map[string]time.Time   // Decision.FenceWaits of this leader's previous decision

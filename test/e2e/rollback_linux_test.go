@@ -53,7 +53,7 @@ func TestSiteDrainTowardBrokenWARIsRolledBack(t *testing.T) {
 	if strings.Contains(out, "exit=0") || !strings.Contains(out, "404") {
 		t.Error("the drain must fail with the cause")
 	}
-	t.Log(s.waitAlert(catalog.DrainRolledBack, time.Minute).Text)
+	t.Log(s.waitAlert(catalog.MoveRolledBack, time.Minute).Text)
 	s.waitAvailableOn("tomcat1", 2*time.Minute)
 	st, err := s.Status(s.ctx)
 	s.must(err)

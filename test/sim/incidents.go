@@ -100,7 +100,7 @@ func (w *World) isJustified(st *cluster.State, in incident.Incident) bool {
 	switch in.Code {
 	case catalog.NodeDown, catalog.FencingFailed:
 		return !w.isParticipating(m)
-	case catalog.DrainRolledBack:
+	case catalog.MoveRolledBack:
 		return st.Groups[in.Subject.Group].Rollback != nil
 	case catalog.GroupDown, catalog.GroupDownInMaintenance:
 		return !w.isGroupAvailable(group) || w.lacksOnlyService(st, group)

@@ -86,6 +86,9 @@ func (p *agentProcess) applyEffects(i int, out reconcile.Effects) {
 		r.calls = append(r.calls, c)
 		p.callDriver(c)
 	}
+	if out.CheckProbes {
+		p.probeUntilHealthy(i, r, time.Millisecond)
+	}
 	if !out.Wake.IsZero() {
 		p.world.afterAwake(p.machine.delayUntil(out.Wake), &p.actor, func() { p.stepResource(i, reconcile.Tick{}) })
 	}

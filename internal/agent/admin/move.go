@@ -12,6 +12,7 @@ import (
 	"hacluster/internal/agent/controller"
 	"hacluster/internal/api"
 	"hacluster/internal/catalog"
+	"hacluster/internal/clock"
 	"hacluster/internal/cluster"
 	"hacluster/internal/config"
 	"hacluster/internal/drift"
@@ -23,9 +24,6 @@ import (
 // resources that block a switchover in progress.
 func (b *Backend) moveGroup(ctx context.Context, req api.MoveRequest) (api.Reply, error) {
 	st := b.Raft.State()
-	if req.At.IsZero() && !req.DryRun {
-		b.Controller.Moves.SetTrigger(req.Group, cluster.RuleMove, 0, b.Clock())
-	}
 	if c, ok := scheduler.PlanKill(st, req.Group, req.Node); ok && req.Force {
 		gs := st.Groups[req.Group]
 		reply := api.Reply{Message: fmt.Sprintf("killing the resources of group %s that have not stopped on %s", req.Group, gs.Owner),
@@ -51,13 +49,8 @@ func (b *Backend) moveGroup(ctx context.Context, req api.MoveRequest) (api.Reply
 		return b.scheduleMove(ctx, req, to, cmp.Or(refusal, scheduler.CheckScheduledMove(st, req.Group, to)))
 	}
 	if refusal != nil {
-		code := api.CodeRefused
-		if refusal.StandbyNotReady {
-			code = api.CodeNotReady
-		}
-		return api.Reply{}, api.Errorf(code, api.HintFor(refusal.Why), "%s", refusal.Why)
+		return api.Reply{}, moveError(refusal)
 	}
-	noDrainReason := scheduler.PlanDrain(st.Policy, st, view, &c, req.Drain)
 	alreadyThere := c.Command == nil
 	switch {
 	case alreadyThere && !req.Pin.IsZero():
@@ -70,8 +63,69 @@ func (b *Backend) moveGroup(ctx context.Context, req api.MoveRequest) (api.Reply
 	if err := b.checkRequiredFiles(ctx, req, c.Node()); err != nil {
 		return api.Reply{}, err
 	}
+
+	if !req.Force && !req.DryRun {
+		var err error
+		if c, err = b.confirmMove(ctx, req, c.Node()); err != nil {
+			return api.Reply{}, err
+		}
+		st = b.Raft.State()
+		view, _ = b.Controller.View()
+	}
+
+	if !req.DryRun {
+		b.Controller.Moves.SetTrigger(req.Group, cluster.RuleMove, 0, b.Clock())
+	}
+	noDrainReason := scheduler.PlanDrain(st.Policy, st, view, &c, req.Drain)
 	c = c.WithPlan(cluster.Plan{PinUntil: req.Pin})
 	return moveReply(req, c, st.Groups[req.Group], noDrainReason.String(), view.Wall), b.Controller.Submit(ctx, req, c)
+}
+
+// confirmMove waits for the target of a switchover to confirm, and returns the proposal. Nothing else knows of the
+// switchover until then, so it cannot happen after the request has failed.
+func (b *Backend) confirmMove(ctx context.Context, req api.MoveRequest, to string) (cluster.Proposal, error) {
+	const pollInterval = 5 * time.Millisecond
+	ctx, cancel := context.WithTimeout(ctx, api.ConfirmationTimeout)
+	defer cancel()
+
+	before := b.Raft.State().Groups[req.Group]
+	number := before.ConfirmationRequest.Number + 1
+	for {
+		st := b.Raft.State()
+		view, leads := b.Controller.View()
+		if !leads {
+			return cluster.Proposal{}, api.RetryableErrorf("try again", "the leader changed before the switchover was started")
+		}
+		if gs := st.Groups[req.Group]; gs.Epoch != before.Epoch || gs.Owner == to {
+			return cluster.Proposal{}, api.Errorf(api.CodeRefused, "check `hactl status` and try again",
+				"group %s has moved for another reason before the switchover was started", req.Group)
+		}
+
+		move, refusal := scheduler.PlanConfirmedMove(st, view, b.Clock(), req.Group, to, number)
+		if refusal == nil {
+			return move, nil
+		}
+		if !refusal.AwaitsConfirmation {
+			return cluster.Proposal{}, moveError(refusal)
+		}
+
+		if st.Groups[req.Group].ConfirmationRequest.Number < number {
+			if err := b.Controller.Commit(ctx, cluster.Proposal{Command: cluster.RequestConfirmation{Group: req.Group}}); err != nil {
+				return cluster.Proposal{}, err
+			}
+		}
+		if !clock.Sleep(ctx, pollInterval) {
+			return cluster.Proposal{}, moveError(refusal)
+		}
+	}
+}
+
+func moveError(refusal *scheduler.Refusal) error {
+	code := api.CodeRefused
+	if refusal.StandbyNotReady {
+		code = api.CodeNotReady
+	}
+	return api.Errorf(code, api.HintFor(refusal.Why), "%s", refusal.Why)
 }
 
 // moveReply builds the reply to an accepted switchover. noDrainReason explains why open connections cannot be

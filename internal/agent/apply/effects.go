@@ -77,6 +77,7 @@ func describeStartsAndStops(st cluster.State, old, next config.Cluster, down map
 // change. after is the state with the new configuration.
 func describeMoves(after cluster.State, v scheduler.View, now time.Time) (lines []string) {
 	after.ConfigVersion-- // Otherwise every node would appear to have a stale configuration.
+	v.IsPreview = true
 	for _, c := range scheduler.Decide(after.Policy, after, v, now).Commands {
 		g, _ := after.Policy.Group(c.Group())
 		// For a group without a hot standby, scheduler.PlanRestarts describes the move from an excluded

@@ -107,6 +107,9 @@ func (r *Runner) stepLocked(e reconcile.Event) reconcile.Effects {
 	if effects.Query != 0 {
 		r.spawn(func() { r.queryStatus(effects.Query) })
 	}
+	if effects.CheckProbes && r.probes.prober != nil {
+		r.probes.prober.CheckNow()
+	}
 	if !effects.Wake.IsZero() {
 		r.spawn(func() {
 			select {

@@ -1,0 +1,175 @@
+package scheduler
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	"hacluster/internal/catalog"
+	"hacluster/internal/cluster"
+)
+
+// A ready standby may have broken since its latest check, and an idle disk shows nothing about its speed. So the target
+// of a planned move confirms before the owner releases the group. Failovers and shutdowns never wait for that.
+const (
+	// maxWriteTime is how long the target may take to store a log entry, which needs two or three calls of fsync. During
+	// a move, clients wait for several such writes.
+	maxWriteTime = time.Second
+	// confirmationRetryInterval is the time between two requests while the target keeps failing to confirm.
+	confirmationRetryInterval = time.Minute
+)
+
+// PendingMoves holds the planned moves, and the end of a turn of a rolling run, that wait for a confirmation. The leader
+// remembers them only from one decision to the next. A confirmation therefore expires as soon as anything else delays
+// its move.
+type PendingMoves map[moveID]awaitedConfirmation
+
+type moveID struct {
+	group         string
+	rule          cluster.Rule
+	epoch, config uint64
+}
+
+type awaitedConfirmation struct {
+	node   string
+	number uint64 // of the first request that is new enough
+}
+
+// A moveBatch stands for the groups that leave one node for the same reason. They are released in one decision, so that
+// their priorities and start_after apply.
+type moveBatch struct {
+	owner string
+	rule  cluster.Rule
+}
+
+// findOpenBatches returns the batches in which a target has not responded yet, each with the reason to wait.
+func (s *Snapshot) findOpenBatches() map[moveBatch]catalog.Message {
+	open := map[moveBatch]catalog.Message{}
+	byNode := func(a, b moveID) int { return cmp.Compare(s.View.PendingMoves[a].node, s.View.PendingMoves[b].node) }
+	for _, move := range slices.SortedFunc(maps.Keys(s.View.PendingMoves), byNode) {
+		awaited := s.View.PendingMoves[move]
+		if why, isRefused := s.checkConfirmation(move.group, awaited.node, awaited.number); !why.IsZero() && !isRefused {
+			open[moveBatch{owner: s.State.Groups[move.group].Owner, rule: move.rule}] = why
+		}
+	}
+	return open
+}
+
+// checkConfirmation returns why a node has not confirmed the request with a number or a later one, or the zero Message.
+// isRefused is false while the result is still open.
+func (s *Snapshot) checkConfirmation(group, node string, number uint64) (why catalog.Message, isRefused bool) {
+	target, owner := s.Report(node, group).Confirmation, s.Report(s.State.Groups[group].Owner, group).Confirmation
+	if target.Number >= number && target.WriteTime > maxWriteTime {
+		return catalog.New(catalog.ConfirmationSlowDisk, "node", node, "duration", target.WriteTime, "limit", maxWriteTime), true
+	}
+
+	// The owner's results are needed only to excuse a failure, so a slow owner does not delay the move to a healthy node.
+	isOpen := func(c cluster.Confirmation) bool { return c.Number < number || c.Pending }
+	if isOpen(target) || len(target.FailedProbes) > 0 && isOpen(owner) {
+		return catalog.New(catalog.ConfirmationPending, "node", node), false
+	}
+	for _, probe := range slices.Sorted(maps.Keys(target.FailedProbes)) {
+		if _, isShared := owner.FailedProbes[probe]; !isShared {
+			return catalog.New(catalog.ConfirmationProbeFails, "probe", probe, "node", node, "error", target.FailedProbes[probe]), true
+		}
+	}
+	return catalog.Message{}, false
+}
+
+// recentRefusal returns why a node fails to confirm a request of the last confirmationRetryInterval, or the zero Message.
+func (s *Snapshot) recentRefusal(group, node string) catalog.Message {
+	request := s.State.Groups[group].ConfirmationRequest
+	if request.Number == 0 || !s.isRecent(request.At, confirmationRetryInterval) {
+		return catalog.Message{}
+	}
+	if why, isRefused := s.checkConfirmation(group, node, request.Number); isRefused {
+		return why
+	}
+	return catalog.Message{}
+}
+
+// awaitRetry is like recentRefusal, and requests a decision for the time of the next attempt.
+func (d *decider) awaitRetry(group, node string) catalog.Message {
+	why := d.snap.recentRefusal(group, node)
+	if !why.IsZero() {
+		d.wakeAtWallTime(d.snap.State.Groups[group].ConfirmationRequest.At.Add(confirmationRetryInterval))
+	}
+	return why
+}
+
+// hasClientsToLose reports whether a move could make things worse, because the group runs on its owner and is not dead.
+func (s *Snapshot) hasClientsToLose(g *cluster.GroupPolicy, gs cluster.GroupState) bool {
+	faults := findFaults(g, gs, s.Report(gs.Owner, g.Name))
+	return s.IsServing(*g, gs) && (len(faults) == 0 || faults[0].health != cluster.HealthDead)
+}
+
+// awaitConfirmation obtains a confirmation that is newer than the first of an uninterrupted series of calls, one in each
+// decision. It returns why the caller must wait, or the zero Message.
+func (d *decider) awaitConfirmation(group, node string, rule cluster.Rule) catalog.Message {
+	gs := d.snap.State.Groups[group]
+	if why := d.awaitRetry(group, node); !why.IsZero() {
+		return why
+	}
+	if d.snap.View.IsPreview {
+		return catalog.Message{}
+	}
+
+	move := moveID{group: group, rule: rule, epoch: gs.Epoch, config: d.snap.State.ConfigVersion}
+	number := cmp.Or(d.snap.View.PendingMoves[move].number, gs.ConfirmationRequest.Number+1)
+	if gs.ConfirmationRequest.Number < number && !slices.Contains(d.unconfirmed, group) {
+		d.unconfirmed = append(d.unconfirmed, group)
+	}
+
+	why, isRefused := d.snap.checkConfirmation(group, node, number)
+	if !isRefused {
+		if d.decision.PendingMoves == nil {
+			d.decision.PendingMoves = PendingMoves{}
+		}
+		d.decision.PendingMoves[move] = awaitedConfirmation{node: node, number: number}
+	}
+	return FirstMessage(why, d.openBatches[moveBatch{owner: gs.Owner, rule: rule}])
+}
+
+// awaitTarget is awaitConfirmation for the target of a proposed move, if that move needs a confirmation.
+func (d *decider) awaitTarget(g cluster.GroupPolicy, move cluster.Proposal) catalog.Message {
+	if !d.snap.hasClientsToLose(&g, d.snap.State.Groups[g.Name]) || d.suppressingMaintenance(move) != nil {
+		return catalog.Message{}
+	}
+	return d.awaitConfirmation(g.Name, move.Node(), move.Reason.Rule)
+}
+
+// proposePlannedMove proposes a move if its target has confirmed, and reports whether the target has.
+func (d *decider) proposePlannedMove(g cluster.GroupPolicy, move cluster.Proposal) (isConfirmed bool) {
+	why := d.awaitTarget(g, move)
+	if why.IsZero() {
+		d.proposePlacement(g, move)
+		return true
+	}
+
+	code := catalog.WaitConfirmation
+	if move.Reason.Rule == cluster.RuleDrain {
+		code = catalog.WaitDrainStandby
+	}
+	d.note(g, catalog.New(code, "group", g.Name, "owner", d.snap.State.Groups[g.Name].Owner, "to", move.Node()).With(why))
+	return false
+}
+
+// PlanConfirmedMove is like PlanMove, but also refuses a move whose target has not confirmed the request with the given
+// number. The caller takes the number that follows the group's latest request. If the refusal has AwaitsConfirmation set,
+// the caller proposes cluster.RequestConfirmation once, and repeats the call until the result changes.
+func PlanConfirmedMove(s cluster.State, v View, now time.Time, group, to string, number uint64) (cluster.Proposal, *Refusal) {
+	move, refusal := PlanMove(s.Policy, s, v, now, group, to)
+	snap := newSnapshot(s.Policy, s, v, now)
+	g, _ := s.Policy.Group(group)
+	if refusal != nil || move.Command == nil || !snap.hasClientsToLose(&g, s.Groups[group]) {
+		return move, refusal
+	}
+
+	why, isRefused := snap.checkConfirmation(group, move.Node(), number)
+	if why.IsZero() {
+		return move, nil
+	}
+	return move, &Refusal{AwaitsConfirmation: !isRefused,
+		Why: catalog.New(catalog.MoveUnconfirmed, "group", group, "owner", s.Groups[group].Owner, "to", move.Node()).With(why)}
+}
