@@ -37,11 +37,7 @@ func TestAJP(t *testing.T) {
 				tt.want, tt.detail)
 		})
 	}
-	t.Run("a slow CPONG warns", func(t *testing.T) {
-		port := startPeer(t, respondSlowly(pong, 20*time.Millisecond))
-		expect(t, runCheck(t, Spec{Kind: KindAJP, Host: "127.0.0.1", Port: port, MaxLatency: 30 * time.Millisecond}),
-			Warn, "slow")
-	})
+
 }
 
 func TestAJPSendsCPING(t *testing.T) {

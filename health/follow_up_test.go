@@ -19,15 +19,15 @@ func TestSlowServiceIsNotHung(t *testing.T) {
 	for name, c := range map[string]struct {
 		kind   Kind
 		takes  time.Duration
-		status Status
+		status verdict
 		why    string
 		silent bool
 	}{
-		"slow": {kind: KindHTTP, takes: 5 * time.Second, status: Unhealthy,
-			why: "responds to other requests, most recently after 5s"},
-		"hangs": {kind: KindHTTP, takes: time.Hour, status: Hung, why: `probe "page" timed out`, silent: true},
-		"a slow web server in front": {kind: KindBalancer, takes: 5 * time.Second, status: Unhealthy,
-			why: "responds to other requests, most recently after 5s"},
+		"slow": {kind: KindHTTP, takes: 5 * time.Second, status: failing,
+			why: "responds to other requests"},
+		"hangs": {kind: KindHTTP, takes: time.Hour, status: hung, why: `probe "page" timed out`, silent: true},
+		"a slow web server in front": {kind: KindBalancer, takes: 5 * time.Second, status: failing,
+			why: "responds to other requests"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -48,10 +48,10 @@ func TestSlowServiceIsNotHung(t *testing.T) {
 				ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 				defer cancel()
 				r.Run(ctx)
-				if v, why := tracker.Status(time.Now()); v != c.status || !strings.Contains(why, c.why) {
+				if v, why := tracker.verdict(time.Now()); v != c.status || !strings.Contains(why, c.why) {
 					t.Errorf("it is %s: %s", v, why)
 				}
-				if end := tracker.HangDeadline(30 * time.Second); !end.After(time.Now()) != c.silent {
+				if end := tracker.HangDeadline(30 * time.Second); (!end.IsZero() && end.Before(time.Now())) != c.silent {
 					t.Errorf("silent for too long at %v, it is %v", end, time.Now())
 				}
 				if n, most := asked.Load(), int32(2*60+2*60/5+2); n > most {
@@ -71,12 +71,12 @@ func TestSlowStartDoesNotExcuseHang(t *testing.T) {
 	for s := 2; s < 9; s++ {
 		tracker = tracker.Add(Result{Probe: "page", Outcome: Timeout, Latency: time.Second, At: at(s)})
 	}
-	tracker = tracker.Add(Result{Probe: "page", Outcome: Late, Latency: 8 * time.Second, At: at(9)})
+	tracker = tracker.Add(Result{Probe: "page", Outcome: Alive, Latency: 8 * time.Second, At: at(9)})
 	tracker = tracker.Add(Result{Probe: "page", Outcome: Pass, At: at(10)})
 	for s := 60; s < 64; s++ {
 		tracker = tracker.Add(Result{Probe: "page", Outcome: Timeout, Latency: time.Second, At: at(s)})
 	}
-	if v, why := tracker.Status(at(64)); v != Hung {
+	if v, why := tracker.verdict(at(64)); v != hung {
 		t.Errorf("it is %s: %s", v, why)
 	}
 }
@@ -94,7 +94,7 @@ func TestEarlierLateResponseDoesNotExcuseFreeze(t *testing.T) {
 			tracker = tracker.Add(Result{Probe: "page", Outcome: o, Latency: took, At: now})
 		}
 		add(every, Timeout, spec.Timeout)
-		add(37*time.Millisecond, Late, 37*time.Millisecond)
+		add(37*time.Millisecond, Alive, 37*time.Millisecond)
 		if between > 0 {
 			add(every, Pass, time.Millisecond)
 		}
@@ -102,7 +102,7 @@ func TestEarlierLateResponseDoesNotExcuseFreeze(t *testing.T) {
 		for range 3 { // The service is frozen.
 			add(every, Timeout, spec.Timeout)
 		}
-		if v, why := tracker.Status(now); v != Hung || strings.Contains(why, "other requests") {
+		if v, why := tracker.verdict(now); v != hung || strings.Contains(why, "other requests") {
 			t.Errorf("%s: it is %s: %s", name, v, why)
 		}
 	}
@@ -112,7 +112,7 @@ func TestEarlierLateResponseDoesNotExcuseFreeze(t *testing.T) {
 func TestLongPauseDoesNotExcuseHang(t *testing.T) {
 	spec := Spec{Name: "page", Kind: KindHTTP, Interval: time.Second, Timeout: time.Second, Fall: 3, Rise: 1}
 	// An overloaded service passes occasionally.
-	for passes, want := range map[int]Status{15: Hung, 1: Unhealthy, 0: Unhealthy} {
+	for passes, want := range map[int]verdict{15: hung, 1: failing, 0: failing} {
 		tracker, now := NewTracker([]Spec{spec}, 0), t0
 		add := func(times int, o Outcome, took time.Duration) {
 			for range times {
@@ -121,20 +121,20 @@ func TestLongPauseDoesNotExcuseHang(t *testing.T) {
 			}
 		}
 		add(25, Timeout, time.Second)
-		add(1, Late, 25*time.Second)
+		add(1, Alive, 25*time.Second)
 		add(passes, Pass, time.Millisecond)
 		add(15, Timeout, time.Second)
-		if v, why := tracker.Status(now); v != want {
+		if v, why := tracker.verdict(now); v != want {
 			t.Errorf("after %d passes it is %s: %s", passes, v, why)
 		}
 	}
 }
 
-// One page waits for an unresponsive database, while the server itself works.
+// Every page waits for an unresponsive database, while the server itself works.
 func TestHungPageIsNotHungServer(t *testing.T) {
 	done := make(chan struct{})
 	mux := http.NewServeMux()
-	mux.HandleFunc("/health", func(http.ResponseWriter, *http.Request) { <-done })
+	mux.HandleFunc("/", func(http.ResponseWriter, *http.Request) { <-done })
 	srv := httptest.NewServer(mux)
 	defer srv.Close()
 	defer close(done)
@@ -148,14 +148,14 @@ func TestHungPageIsNotHungServer(t *testing.T) {
 			return
 		}
 		tracker = tracker.Add(r)
-		if r.Outcome != Late {
+		if r.Outcome != Alive {
 			return
 		}
-		if v, _ := tracker.Status(time.Now()); v == Unhealthy {
+		if v, _ := tracker.verdict(time.Now()); v == failing {
 			cancel()
 		}
 	}, time.Now).Run(ctx)
-	if v, why := tracker.Status(time.Now()); v != Unhealthy || !strings.Contains(why, "responds to other requests") {
+	if v, why := tracker.verdict(time.Now()); v != failing || !strings.Contains(why, "responds to other requests") {
 		t.Errorf("it is %s: %s", v, why)
 	}
 }
@@ -168,8 +168,8 @@ func TestGraceDoublesAfterSlowStart(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			tracker, begun := NewTracker([]Spec{spec}, grace), time.Now()
 			killed := func(at time.Time) bool {
-				v, _ := tracker.Status(at)
-				return v == Dead || v == Hung && !at.Before(tracker.HangDeadline(limit))
+				v, _ := tracker.verdict(at)
+				return v == dead || v == hung && !at.Before(tracker.HangDeadline(limit))
 			}
 			for _, want := range []time.Duration{grace, 2 * grace, 4 * grace} {
 				tracker = tracker.WithStart(begun)
@@ -197,12 +197,11 @@ func TestSlowServiceIsDeadWhenPortCloses(t *testing.T) {
 	at := func(s int) time.Time { return time.Unix(int64(1000+s), 0) }
 	tracker := NewTracker([]Spec{spec}, 0).Add(Result{Probe: "page", Outcome: Pass, At: at(0)}).
 		Add(Result{Probe: "page", Outcome: Timeout, Latency: time.Second, At: at(1)}).
-		Add(Result{Probe: "page", Outcome: Late, Latency: 2 * time.Second, At: at(3)}).
-		Add(Result{Probe: "page", Outcome: Pass, At: at(4)})
+		Add(Result{Probe: "page", Outcome: Alive, Latency: 2 * time.Second, At: at(3)})
 	// An overloaded service may reset connections, so failures are tolerated for twice its last latency.
-	for s, want := range []Status{Failing, Failing, Unhealthy, Unhealthy, Unhealthy, Dead} {
+	for s, want := range []verdict{doubted, doubted, failing, failing, dead} {
 		tracker = tracker.Add(Result{Probe: "page", Outcome: Fail, At: at(10 + s)})
-		if v, why := tracker.Status(at(10 + s)); v != want {
+		if v, why := tracker.verdict(at(10 + s)); v != want {
 			t.Errorf("after %d s it is %s, want %s: %s", s, v, want, why)
 		}
 	}

@@ -77,7 +77,7 @@ func TestHTTPResponses(t *testing.T) {
 		{"a session ID is redacted", "/ok", Spec{WantHeader: map[string]string{"Location": "^$"}}, Wrong,
 			`jsessionid=(hidden)"`},
 		{"a missing header fails", "/ok", Spec{WantHeader: map[string]string{"X-None": ""}}, Wrong, "header X-None"},
-		{"a slow answer warns", "/slow", Spec{MaxLatency: 20 * time.Millisecond}, Warn, "slow"},
+		{"a slow answer passes", "/slow", Spec{MaxLatency: 20 * time.Millisecond}, Pass, "200"},
 		{"an endless body is read to its bound", "/huge", Spec{Body: "^x+$"}, Pass, ""},
 		{"beyond the bound nothing matches", "/late-match", Spec{Body: "UP"}, Wrong, "65536 bytes"},
 	}

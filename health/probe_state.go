@@ -128,7 +128,7 @@ func (p *probeState) recordResponse(r Result, starting bool) {
 	// Every server is slow while it starts, which must not excuse a later hang.
 	wasOvertaken := p.lastResponseAt.After(r.startedAt())
 	if !starting && !wasOvertaken {
-		p.reactionTime = r.Latency
+		p.reactionTime = max(r.Latency, p.reactionTime/2)
 	}
 	p.everResponded, p.lastResponseAt, p.respondsSince = true, r.At, cmp.Or(p.respondsSince, r.At)
 	p.silent, p.silentSince, p.unanswered, p.silentStarts = false, time.Time{}, 0, 0
@@ -206,9 +206,9 @@ func (p *probeState) applyThresholds(r Result, running int, starting bool) {
 	downAfter, silentAfter := p.cfg.failureDelay, p.cfg.failureDelay
 	silentFall := p.cfg.fall
 	switch {
-	// A pause neither ends a process nor closes a local port.
+	// A pause neither ends a process nor closes a local port. An overloaded server may reset connections, however.
 	case p.source == FromSystem, r.Outcome == Fail && !r.Remote && p.source.usesServicePort():
-		downAfter, silentAfter = 0, 0
+		downAfter, silentAfter = 0, 2*p.reactionTime
 
 	// A pause can begin just before a slow page is complete, and the next check needs the same time again.
 	case r.Outcome == Timeout, r.Outcome == Pending:

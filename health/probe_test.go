@@ -11,7 +11,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"hacluster/internal/clock"
 )
 
 func newTestProbe(timeout time.Duration, ask CheckFunc) *Probe {
@@ -136,37 +135,6 @@ func TestClassifyError(t *testing.T) {
 			}
 		})
 	}
-}
-
-func TestCheckUsesAdaptiveTimeout(t *testing.T) {
-	const ms = time.Millisecond
-	synctest.Test(t, func(t *testing.T) {
-		needs := 80 * ms
-		g := newProbeWithCheck(Spec{Name: "probe", Timeout: time.Second, TimeoutMin: 100 * ms, Fall: 3},
-			func(ctx context.Context) Observation {
-				if !clock.Sleep(ctx, needs) {
-					return observef(Timeout, "no answer")
-				}
-				return observef(Pass, "answered")
-			})
-		for _, step := range []struct {
-			needs, waits time.Duration
-			want         Outcome
-		}{
-			{95 * ms, 95 * ms, Pass}, // The first response after a start is ignored.
-			{80 * ms, 80 * ms, Pass},
-			{time.Hour, 240 * ms, Timeout}, // The timeout is three times the peak.
-			{10 * ms, 10 * ms, Pass},       // The pause lasted 250 ms in total.
-			{600 * ms, 600 * ms, Pass},     // The timeout has grown to 750 ms.
-			{time.Hour, time.Second, Timeout},
-		} {
-			needs = step.needs
-			if got := g.Check(t.Context()); got.Outcome != step.want || got.Latency.Round(5*ms) != step.waits {
-				t.Errorf("a service that needs %v: %s after %v, want %s after %v", step.needs, got.Outcome,
-					got.Latency, step.want, step.waits)
-			}
-		}
-	})
 }
 
 func TestForNodeReplacesOwnAddress(t *testing.T) {

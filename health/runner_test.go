@@ -318,7 +318,7 @@ func TestOneStuckProbeDelaysNoOther(t *testing.T) {
 	})
 }
 
-// This test connects a Runner to a Tracker and measures the time until the status is Hung.
+// This test connects a Runner to a Tracker and measures the time until the status is hung.
 func TestHangIsDetectedWithinFallIntervals(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newFakeService()
@@ -329,7 +329,7 @@ func TestHangIsDetectedWithinFallIntervals(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		r := newRunner([]Spec{s}, w.build, func(res Result) {
 			tracker = tracker.Add(res)
-			if v, _ := tracker.Status(res.At); v == Hung && hungAt.IsZero() {
+			if v, _ := tracker.verdict(res.At); v == hung && hungAt.IsZero() {
 				hungAt = res.At
 			}
 		}, time.Now)
@@ -359,7 +359,7 @@ func TestRunWithRealPeersLeaksNothing(t *testing.T) {
 	defer cancel()
 	var seen []string
 	NewRunner(specs, nil, func(r Result) {
-		if r.Outcome == Skip {
+		if !r.Outcome.IsVerdict() {
 			return // A loaded machine looks like a paused agent.
 		}
 		if s := r.Probe + " " + string(r.Outcome); !slices.Contains(seen, s) {

@@ -3,7 +3,6 @@ package health
 import (
 	"cmp"
 	"fmt"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -44,100 +43,101 @@ func TestStatus(t *testing.T) {
 		name  string
 		specs []Spec
 		story []string
-		later time.Duration // time between the last result and the call of Status
-		want  Status
+		later time.Duration // time between the last result and the call of verdict
+		want  verdict
 		why   string // substring of the reason
 	}{
-		{"unknown without probes", nil, nil, 0, Unknown, "no probe"},
-		{"unknown without results", []Spec{web}, nil, 0, Unknown, `probe "web" has no result yet`},
-		{"unknown with only skips", []Spec{web}, []string{"web skip skip skip skip"}, 0, Unknown,
+		{"unknown without probes", nil, nil, 0, unknown, "no probe"},
+		{"unknown without results", []Spec{web}, nil, 0, unknown, `probe "web" has no result yet`},
+		{"unknown with only skips", []Spec{web}, []string{"web skip skip skip skip"}, 0, unknown,
 			"could not be run: seen skip"},
-		{"a pass is healthy", []Spec{web}, []string{"web pass"}, 0, Healthy, "1 probe passed"},
+		{"a pass is healthy", []Spec{web}, []string{"web pass"}, 0, healthy, "all probes passed"},
 		{"a skipped probe does not affect the others", []Spec{gateway, web}, []string{"web pass", "gateway skip"},
-			0, Healthy, `probe "gateway" could not be run`},
-		{"unknown until every probe has a result", []Spec{ajp, web}, []string{"web pass"}, 0, Unknown, `probe "ajp" has no result`},
-		{"a warning degrades", []Spec{web}, []string{"web pass warn"}, 0, Degraded, `probe "web" reports a warning: seen warn`},
-		{"fewer than fall failures are failing", []Spec{web}, []string{"web pass fail fail"}, 0, Failing,
+			0, healthy, `probe "gateway" could not be run`},
+		{"unknown until the deciding probes have a result", []Spec{ajp, web}, []string{"ajp pass"}, 0, unknown, `probe "web" has no result`},
+		{"one warning is healthy", []Spec{web}, []string{"web pass warn"}, 0, healthy, ""},
+		{"lasting warnings impair", []Spec{web}, []string{"web warn warn warn"}, 0, warning, `probe "web" reports a warning: seen warn`},
+		{"fewer than fall failures raise a doubt", []Spec{web}, []string{"web pass fail fail"}, 0, doubted,
 			`probe "web" failed 2 times in a row (threshold: 3)`},
-		{"fall refusals are dead", []Spec{web}, []string{"web pass fail fail fail"}, 0, Dead, "3 times in a row"},
-		{"fall timeouts are hung", []Spec{web}, []string{"web pass timeout timeout timeout"}, 0, Hung, "timed out"},
-		{"a pass between starts the count again", []Spec{web}, []string{"web fail fail pass fail fail"}, 0, Failing, ""},
-		{"a warning between starts the count again", []Spec{web}, []string{"web fail fail warn fail fail"}, 0, Failing, ""},
-		{"a skip does not reset the count", []Spec{web}, []string{"web fail skip fail skip fail"}, 0, Dead, ""},
+		{"fall refusals are dead", []Spec{web}, []string{"web pass fail fail fail"}, 0, dead, "3 times in a row"},
+		{"fall timeouts are hung", []Spec{web}, []string{"web pass timeout timeout timeout"}, 0, hung, "timed out"},
+		{"a pass between starts the count again", []Spec{web}, []string{"web fail fail pass fail fail"}, 0, doubted, ""},
+		{"a warning between starts the count again", []Spec{web}, []string{"web fail fail warn fail fail"}, 0, doubted, ""},
+		{"a skip does not reset the count", []Spec{web}, []string{"web fail skip fail skip fail"}, 0, dead, ""},
 		{"skips do not count as failures", []Spec{web},
-			[]string{"web pass fail skip skip"}, 0, Failing, ""},
-		{"one pass is not enough when rise is two", []Spec{web}, []string{"web timeout timeout timeout pass"}, 0, Unhealthy,
+			[]string{"web pass fail skip skip"}, 0, doubted, ""},
+		{"one pass is not enough when rise is two", []Spec{web}, []string{"web timeout timeout timeout pass"}, 0, recovering,
 			"1 of 2 required checks passed"},
-		{"healthy after rise passes", []Spec{web}, []string{"web timeout timeout timeout pass pass"}, 0, Healthy, ""},
-		{"rise counts from the last failure", []Spec{web}, []string{"web fail fail fail pass fail pass"}, 0, Unhealthy, ""},
+		{"healthy after rise passes", []Spec{web}, []string{"web timeout timeout timeout pass pass"}, 0, healthy, ""},
+		{"rise counts from the last failure", []Spec{web}, []string{"web fail fail fail pass fail pass"}, 0, recovering, ""},
 		{"a gone process is dead whatever else times out", []Spec{web, proc},
-			[]string{"proc pass fail", "web timeout timeout timeout"}, 0, Dead, `"proc" failed`},
+			[]string{"proc pass fail", "web timeout timeout timeout"}, 0, dead, `"proc" failed`},
 		{"a missing process is not dead while the service responds", []Spec{web, proc}, []string{"web pass", "proc pass fail fail"},
-			0, Unhealthy, `"proc" failed`},
-		{"a missing process is not dead before the service is checked", []Spec{web, proc}, []string{"proc fail"}, 0, Unhealthy, `"proc" failed`},
+			0, partial, `"proc" failed`},
+		{"a missing process is not dead before the service is checked", []Spec{web, proc}, []string{"proc fail"}, 0, unknown, `"proc" failed`},
 		{"a missing process is not dead while the balancer responds", []Spec{testSpec("jk", KindBalancer), proc}, []string{"jk pass", "proc pass fail"},
-			0, Unhealthy, `"proc" failed`},
+			0, partial, `"proc" failed`},
 		{"a missing process is dead once the service refuses", []Spec{web, proc},
-			[]string{"web pass", "proc pass fail", "web fail"}, 0, Dead, `"proc" failed`},
+			[]string{"web pass", "proc pass fail", "web fail"}, 0, dead, `"proc" failed`},
 		{"a living process with a silent service is hung", []Spec{web, proc},
-			[]string{"web pass timeout timeout timeout", "proc pass"}, 0, Hung, `probe "web" timed out`},
+			[]string{"web pass timeout timeout timeout", "proc pass"}, 0, hung, `probe "web" timed out`},
 		{"refusal beside silence is hung, for it needs a kill", []Spec{web, tcp},
-			[]string{"web timeout timeout timeout", "tcp fail fail fail"}, 0, Hung, `"tcp" failed`},
+			[]string{"web timeout timeout timeout", "tcp fail fail fail"}, 0, hung, `"tcp" failed`},
 		{"mixed failures that end in silence are hung when another answers", []Spec{web, tcp},
-			[]string{"web fail timeout timeout", "tcp pass"}, 0, Hung, ""},
-		{"mixed failures that end in silence are hung", []Spec{web}, []string{"web fail timeout timeout"}, 0, Hung, ""},
-		{"mixed failures that end in a refusal are dead", []Spec{web}, []string{"web timeout timeout fail"}, 0, Dead, ""},
-		{"a refusal beside an answer is hung, for something is still there", []Spec{web, tcp},
-			[]string{"web fail fail fail", "tcp pass"}, 0, Hung, ""},
-		{"wrong responses are unhealthy", []Spec{web}, []string{"web pass wrong wrong wrong"}, 0, Unhealthy, "3 times in a row"},
-		{"a wrong response after timeouts is unhealthy", []Spec{web}, []string{"web timeout timeout wrong"}, 0, Unhealthy, ""},
-		{"a wrong answer beside silence is hung", []Spec{web, ajp},
-			[]string{"web wrong wrong wrong", "ajp timeout timeout timeout"}, 0, Hung, ""},
-		{"an unreachable gateway is unhealthy", []Spec{web, gateway}, []string{"web pass", "gateway fail fail fail"}, 0,
-			Unhealthy, `"gateway" failed`},
-		{"a failing script is hung", []Spec{testSpec("own", KindScript)}, []string{"own fail fail fail"}, 0, Hung, ""},
+			[]string{"web fail timeout timeout", "tcp pass"}, 0, hung, ""},
+		{"mixed failures that end in silence are hung", []Spec{web}, []string{"web fail timeout timeout"}, 0, hung, ""},
+		{"mixed failures that end in a refusal are dead", []Spec{web}, []string{"web timeout timeout fail"}, 0, dead, ""},
+		{"a refusal beside an open port is failing", []Spec{web, tcp},
+			[]string{"web fail fail fail", "tcp pass"}, 0, failing, ""},
+		{"wrong responses are failing", []Spec{web}, []string{"web pass wrong wrong wrong"}, 0, failing, "3 times in a row"},
+		{"a wrong response after timeouts is failing", []Spec{web}, []string{"web timeout timeout wrong"}, 0, failing, ""},
+		{"silence after a wrong response is hung", []Spec{web, ajp},
+			[]string{"web wrong wrong wrong", "ajp timeout timeout timeout"}, 0, hung, ""},
+		{"an unreachable gateway impairs", []Spec{web, gateway}, []string{"web pass", "gateway fail fail fail"}, 0,
+			partial, `"gateway" failed`},
+		{"a failed script is no hang", []Spec{testSpec("own", KindScript)}, []string{"own fail fail fail"}, 0, failing, ""},
 
-		{"a start is starting before any result", []Spec{web}, []string{"start"}, 0, Starting, "30s left"},
+		{"a start is starting before any result", []Spec{web}, []string{"start"}, 0, starting, "30s left"},
 		{"failures during the start are starting", []Spec{web}, []string{"start", "web fail fail fail fail timeout"}, 0,
-			Starting, `probe "web" has not passed yet`},
+			starting, `probe "web" has not passed yet`},
 		{"failures count after the grace period", []Spec{web}, []string{"start", "web fail fail fail fail"},
-			30 * time.Second, Dead, ""},
-		{"few failures after the grace degrade", []Spec{web}, []string{"start", "web fail fail"},
-			30 * time.Second, Failing, ""},
+			30 * time.Second, dead, ""},
+		{"few failures after the grace period prove nothing", []Spec{web}, []string{"start", "web fail fail"},
+			30 * time.Second, unknown, ""},
 		{"the first pass ends the start though rise is two", []Spec{web},
-			[]string{"start", "web fail fail fail fail pass"}, 0, Healthy, ""},
+			[]string{"start", "web fail fail fail fail pass"}, 0, healthy, ""},
 		{"the start lasts until each probe passed", []Spec{web, proc}, []string{"start", "proc pass", "web fail fail fail"},
-			0, Starting, `probe "web" has not passed yet`},
+			0, starting, `probe "web" has not passed yet`},
 		{"a process that dies within the grace is dead at once", []Spec{web, proc}, []string{"start", "proc pass fail"}, 0,
-			Dead, `"proc" failed`},
+			dead, `"proc" failed`},
 		{"a service that passed and then hangs is hung within the grace", []Spec{web},
-			[]string{"start", "web pass timeout timeout timeout"}, 0, Hung, ""},
-		{"a start forgets the past", []Spec{web}, []string{"web fail fail fail", "start", "web pass"}, 0, Healthy, ""},
+			[]string{"start", "web pass timeout timeout timeout"}, 0, hung, ""},
+		{"a start forgets the past", []Spec{web}, []string{"web fail fail fail", "start", "web pass"}, 0, healthy, ""},
 		{"a start does not wait for a probe that cannot be asked", []Spec{web, gateway},
-			[]string{"start", "gateway skip", "web pass"}, 0, Healthy, ""},
-		{"a start in which nothing can be asked is starting", []Spec{web}, []string{"start", "web skip"}, 0, Starting, ""},
+			[]string{"start", "gateway skip", "web pass"}, 0, healthy, ""},
+		{"a start in which nothing can be asked is starting", []Spec{web}, []string{"start", "web skip"}, 0, starting, ""},
 		{"repeated skips during the start are starting", []Spec{web}, []string{"start", "web skip skip skip skip"}, 0,
-			Starting, ""},
-		{"skips after the grace period are unknown", []Spec{web}, []string{"start", "web skip"}, 40 * time.Second, Unknown, ""},
+			starting, ""},
+		{"skips after the grace period are unknown", []Spec{web}, []string{"start", "web skip"}, 40 * time.Second, unknown, ""},
 
-		{"silent AJP beside answering HTTP is degraded", []Spec{ajp, web},
-			[]string{"ajp pass timeout timeout timeout", "web pass"}, 0, Failing, `probe "ajp" timed out 3 times in a row`},
-		{"silent AJP is hung after twice its fall", []Spec{ajp, web},
-			[]string{"ajp pass timeout timeout timeout timeout timeout timeout", "web pass"}, 0, Hung, "6 times in a row"},
+		{"silent AJP beside responding HTTP impairs", []Spec{ajp, web},
+			[]string{"ajp pass timeout timeout timeout", "web pass"}, 0, partial, `probe "ajp" timed out 3 times in a row`},
+		{"however long AJP is silent", []Spec{ajp, web},
+			[]string{"ajp pass timeout timeout timeout timeout timeout timeout", "web pass"}, 0, partial, "6 times in a row"},
 		{"silent AJP beside silent HTTP is hung at its fall", []Spec{ajp, web},
-			[]string{"web pass", "ajp timeout timeout timeout", "web timeout"}, 0, Hung, ""},
+			[]string{"web pass", "ajp timeout timeout timeout", "web timeout"}, 0, hung, ""},
 		{"an old HTTP response does not excuse silent AJP", []Spec{ajp, web}, []string{"web pass", "ajp timeout timeout timeout"}, 0,
-			Hung, "3 times in a row"},
-		{"silent AJP alone is hung at its fall", []Spec{ajp}, []string{"ajp timeout timeout timeout"}, 0, Hung, ""},
-		{"refused AJP beside answering HTTP is hung at its fall", []Spec{ajp, web},
-			[]string{"ajp fail fail fail", "web pass"}, 0, Hung, ""},
-		{"one response does not clear a hung AJP", []Spec{ajp, web},
-			[]string{"web pass", "ajp timeout timeout timeout timeout timeout timeout pass timeout"}, 0, Hung, ""},
+			hung, "3 times in a row"},
+		{"silent AJP alone is hung at its fall", []Spec{ajp}, []string{"ajp timeout timeout timeout"}, 0, hung, ""},
+		{"refused AJP beside responding HTTP impairs", []Spec{ajp, web},
+			[]string{"ajp fail fail fail", "web pass"}, 0, partial, ""},
+		{"one response ends a hang, but not the alert", []Spec{ajp, web},
+			[]string{"web pass", "ajp timeout timeout timeout timeout timeout timeout pass timeout"}, 0, partial, ""},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			f, now := replay(NewTracker(tt.specs, 30*time.Second), tt.story...)
-			got, why := f.Status(now.Add(tt.later))
+			got, why := f.verdict(now.Add(tt.later))
 			if got != tt.want || !strings.Contains(why, tt.why) {
 				t.Errorf("got %s (%s), want %s (...%s...)", got, why, tt.want, tt.why)
 			}
@@ -151,11 +151,11 @@ func TestStatus(t *testing.T) {
 func TestResultsOfChecksThatBeganBeforeTheStartAreIgnored(t *testing.T) {
 	f := NewTracker([]Spec{testSpec("web", KindHTTP)}, time.Minute).WithStart(t0)
 	old := Result{Probe: "web", Outcome: Pass, At: t0.Add(time.Second), Latency: 2 * time.Second}
-	if got, why := f.Add(old).Status(t0.Add(time.Second)); got != Starting {
+	if got, why := f.Add(old).verdict(t0.Add(time.Second)); got != starting {
 		t.Errorf("a pass of the old process: got %s (%s), want starting", got, why)
 	}
 	old.Latency = time.Second
-	if got, why := f.Add(old).Status(t0.Add(time.Second)); got != Healthy {
+	if got, why := f.Add(old).verdict(t0.Add(time.Second)); got != healthy {
 		t.Errorf("a pass of the new process: got %s (%s), want healthy", got, why)
 	}
 }
@@ -176,10 +176,10 @@ func TestGraceDeadline(t *testing.T) {
 }
 
 func TestAddDoesNotModifyReceiver(t *testing.T) {
-	f, now := replay(NewTracker([]Spec{testSpec("web", KindHTTP)}, 0), "web fail fail")
+	f, now := replay(NewTracker([]Spec{testSpec("web", KindHTTP)}, 0), "web pass fail fail")
 	_ = f.Add(Result{Probe: "web", Outcome: Fail, At: now})
-	if got, why := f.Status(now); got != Failing {
-		t.Errorf("got %s (%s), want the old failing", got, why)
+	if got, why := f.verdict(now); got != doubted {
+		t.Errorf("got %s (%s), want the old verdict", got, why)
 	}
 }
 
@@ -211,13 +211,19 @@ func drawResults(t *rapid.T, specs []Spec) []Result {
 	return rs
 }
 
-func isDown(v Status) bool { return v == Unhealthy || v == Hung || v == Dead }
+func isDown(v verdict) bool {
+	return v == failing || v == hung || v == dead || v == partial || v == recovering
+}
 
 func TestPropertyAFewSkipsChangeNothing(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		specs := drawSpecs(t)
 		with, without := NewTracker(specs, 0), NewTracker(specs, 0)
 		skips := map[string]int{} // consecutive skips by probe
+		for _, s := range specs { // A probe that has never run does not decide.
+			pass := Result{Probe: s.Name, Outcome: Pass, At: t0}
+			with, without = with.Add(pass), without.Add(pass)
+		}
 		for _, r := range drawResults(t, specs) {
 			switch r.Outcome {
 			case Skip:
@@ -231,8 +237,8 @@ func TestPropertyAFewSkipsChangeNothing(t *testing.T) {
 			}
 		}
 		now := t0.Add(time.Hour)
-		a, whyA := with.Status(now)
-		b, whyB := without.Status(now)
+		a, whyA := with.verdict(now)
+		b, whyB := without.verdict(now)
 		if isDown(a) != isDown(b) || isDown(a) && a != b {
 			t.Fatalf("with skips %s (%s), without %s (%s)", a, whyA, b, whyB)
 		}
@@ -255,7 +261,7 @@ func TestPropertyDownRequiresFallFailures(t *testing.T) {
 			for _, s := range specs {
 				reached = reached || row[s.Name] >= s.Fall
 			}
-			if v, why := tracker.Status(r.At); isDown(v) && !reached {
+			if v, why := tracker.verdict(r.At); isDown(v) && !reached {
 				t.Fatalf("%s (%s) though no probe failed its fall in a row", v, why)
 			}
 		}
@@ -272,12 +278,15 @@ func TestPropertyFallFailuresCauseDown(t *testing.T) {
 		}
 		bad := rapid.SampledFrom(specs).Draw(t, "bad")
 		now := t0.Add(time.Hour)
-		for range 2 * bad.Fall { // An AJP probe next to a passing HTTP probe needs twice as many.
+		for _, s := range specs { // A probe without a result would make the state unknown.
+			tracker = tracker.Add(Result{Probe: s.Name, Outcome: Pass, At: now})
+		}
+		for range bad.Fall {
 			tracker = tracker.Add(Result{Probe: bad.Name,
 				Outcome: rapid.SampledFrom([]Outcome{Wrong, Fail, Timeout}).Draw(t, "failure"), At: now})
 		}
-		if v, why := tracker.Status(now); !isDown(v) {
-			t.Fatalf("got %s (%s) after %d failures in a row of %s", v, why, 2*bad.Fall, bad.Name)
+		if v, why := tracker.verdict(now); !isDown(v) {
+			t.Fatalf("got %s (%s) after %d failures in a row of %s", v, why, bad.Fall, bad.Name)
 		}
 	})
 }
@@ -287,8 +296,9 @@ func TestPropertyTheOrderOfIndependentProbesDoesNotMatter(t *testing.T) {
 		specs := drawSpecs(t)
 		results := drawResults(t, specs)
 		order := rapid.Permutation(specs).Draw(t, "order")
-		a := NewTracker(specs, 20*time.Second).WithStart(t0)
-		b := NewTracker(order, 20*time.Second).WithStart(t0)
+		// Only the end of a start that keeps failing depends on what the other probes have seen by then.
+		a := NewTracker(specs, startErrorsTolerance).WithStart(t0)
+		b := NewTracker(order, startErrorsTolerance).WithStart(t0)
 		for _, r := range results {
 			a = a.Add(r)
 		}
@@ -300,8 +310,8 @@ func TestPropertyTheOrderOfIndependentProbesDoesNotMatter(t *testing.T) {
 			}
 		}
 		now := t0.Add(time.Duration(rapid.IntRange(0, 60).Draw(t, "now")) * time.Second)
-		va, whyA := a.Status(now)
-		vb, whyB := b.Status(now)
+		va, whyA := a.verdict(now)
+		vb, whyB := b.verdict(now)
 		if va != vb || whyA != whyB {
 			t.Fatalf("%s (%s) and %s (%s)", va, whyA, vb, whyB)
 		}
@@ -318,28 +328,25 @@ func TestPropertyHealthyDoesNotDependOnTheTime(t *testing.T) {
 		for _, r := range drawResults(t, specs) {
 			tracker = tracker.Add(r)
 		}
-		first, _ := tracker.Status(t0)
+		first, _ := tracker.verdict(t0)
 		for _, after := range []time.Duration{10 * time.Second, time.Hour} {
-			if v, why := tracker.Status(t0.Add(after)); (v == Healthy) != (first == Healthy) {
+			if v, why := tracker.verdict(t0.Add(after)); (v == healthy) != (first == healthy) {
 				t.Fatalf("after %v: %s (%s), at first %s", after, v, why, first)
 			}
 		}
 	})
 }
 
-func TestPropertyStartingUntilFirstPass(t *testing.T) {
+func TestPropertyStartingUntilFirstResponse(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		specs := drawSpecs(t)
-		tracker := NewTracker(specs, time.Hour).WithStart(t0)
-		for _, r := range drawResults(t, specs) {
-			if r.Outcome == Pass || r.Outcome == Warn {
-				continue
+		tracker := NewTracker(append(specs, testSpec("web", KindHTTP)), time.Hour).WithStart(t0)
+		for _, r := range drawResults(t, append(specs, testSpec("web", KindHTTP))) {
+			if r.Outcome != Timeout {
+				r.Outcome = Fail
 			}
 			tracker = tracker.Add(r)
-			// Until the service itself has been checked, a probe of another host may end the start with
-			// Unhealthy.
-			asked := slices.ContainsFunc(tracker.probes, func(p probeState) bool { return p.lastFailed() && p.source != FromOtherHost })
-			if v, why := tracker.Status(r.At); v != Starting && (asked || v != Unhealthy) {
+			if v, why := tracker.verdict(r.At); v != starting {
 				t.Fatalf("got %s (%s), want starting", v, why)
 			}
 		}
@@ -356,13 +363,13 @@ func TestHangDeadline(t *testing.T) {
 	}{
 		"fall timeouts":              {[]string{"web pass timeout timeout timeout"}, 2 * time.Second, limit},
 		"fewer than fall timeouts":   {[]string{"web pass timeout timeout"}, 0, 0},
-		"any answer ends it":         {[]string{"web timeout timeout timeout wrong timeout"}, 5 * time.Second, limit},
+		"any answer ends it":         {[]string{"web timeout timeout timeout wrong timeout timeout timeout"}, 5 * time.Second, limit},
 		"the last response is wrong": {[]string{"web timeout timeout timeout wrong"}, 0, 0},
 		"the probe that is silent longest": {[]string{"ajp timeout timeout timeout", "web timeout timeout timeout"},
 			time.Second, limit},
-		"a page that hangs beside AJP":       {[]string{"web timeout timeout timeout", "ajp pass"}, 4 * time.Second, limit},
-		"AJP that hangs beside a wrong page": {[]string{"ajp timeout timeout timeout", "web wrong"}, 4 * time.Second, limit},
-		"for as long as it answers": {[]string{"web timeout timeout timeout", "ajp pass pass pass pass pass"},
+		"a page that hangs beside AJP":       {[]string{"web timeout timeout timeout", "ajp pass"}, 0, 0},
+		"AJP that hangs beside a wrong page": {[]string{"ajp timeout timeout timeout", "web wrong"}, 0, 0},
+		"for as long as it answers": {[]string{"web timeout timeout timeout", "ajp pass pass pass pass pass timeout timeout timeout"},
 			8 * time.Second, limit},
 		"a start that did not help": {[]string{"start", "web timeout timeout timeout", "start",
 			"web timeout timeout timeout"}, 4 * time.Second, 2 * limit},
@@ -383,21 +390,6 @@ func TestHangDeadline(t *testing.T) {
 	}
 }
 
-// The follow-up request distinguishes the two cases: an overloaded server is slow for that request too.
-func TestSlowServiceIsNotBlocked(t *testing.T) {
-	for late, blocked := range map[time.Duration]bool{time.Millisecond: true, 4 * time.Second: false} {
-		f := NewTracker([]Spec{testSpec("web", KindHTTP)}, 0)
-		for i := range 5 {
-			at := t0.Add(time.Duration(i) * 5 * time.Second)
-			f = f.Add(Result{Probe: "web", Outcome: Timeout, At: at, Latency: time.Second})
-			f = f.Add(Result{Probe: "web", Outcome: Late, At: at, Latency: late})
-		}
-		if end := f.BlockedDeadline(time.Minute); end.IsZero() == blocked || blocked && !end.Equal(t0.Add(59*time.Second)) {
-			t.Errorf("with another page after %v: until %v", late, end)
-		}
-	}
-}
-
 // A dependency on another machine neither gets the service killed nor counts as a response of the service.
 func TestStatusWithRemoteProbe(t *testing.T) {
 	type asked struct {
@@ -407,18 +399,18 @@ func TestStatusWithRemoteProbe(t *testing.T) {
 	}
 	for name, c := range map[string]struct {
 		probes []asked
-		want   Status
+		want   verdict
 		killed time.Duration // time within which the service is killed; 0 means never
 	}{
-		"the database is down":       {[]asked{{KindTCP, false, Pass}, {KindTCP, true, Fail}}, Unhealthy, 0},
-		"the backend is silent":      {[]asked{{KindHTTP, false, Pass}, {KindHTTP, true, Timeout}}, Unhealthy, 0},
-		"only the backend answers":   {[]asked{{KindHTTP, false, Fail}, {KindHTTP, true, Pass}}, Dead, time.Minute},
-		"it is frozen, not the rest": {[]asked{{KindHTTP, false, Timeout}, {KindHTTP, true, Pass}}, Hung, time.Minute},
-		"it runs on that machine":    {[]asked{{KindHTTP, true, Timeout}}, Hung, time.Minute},
-		"it runs in a container":     {[]asked{{KindTCP, false, Pass}, {KindHTTP, true, Timeout}}, Hung, time.Minute},
-		"one probe cannot be asked":  {[]asked{{KindHTTP, false, Skip}, {KindHTTP, true, Fail}}, Dead, time.Minute},
-		"the database here is down":  {[]asked{{KindHTTP, false, Pass}, {KindTCP, false, Fail}}, Hung, 0},
-		"one of its ports is closed": {[]asked{{KindHTTP, false, Fail}, {KindAJP, false, Pass}}, Hung, 6 * time.Minute},
+		"the database is down":       {[]asked{{KindTCP, false, Pass}, {KindTCP, true, Fail}}, partial, 0},
+		"the backend is silent":      {[]asked{{KindHTTP, false, Pass}, {KindHTTP, true, Timeout}}, partial, 0},
+		"only the backend answers":   {[]asked{{KindHTTP, false, Fail}, {KindHTTP, true, Pass}}, dead, time.Minute},
+		"it is frozen, not the rest": {[]asked{{KindHTTP, false, Timeout}, {KindHTTP, true, Pass}}, hung, time.Minute},
+		"it runs on that machine":    {[]asked{{KindHTTP, true, Timeout}}, hung, time.Minute},
+		"it runs in a container":     {[]asked{{KindTCP, false, Pass}, {KindHTTP, true, Timeout}}, hung, time.Minute},
+		"one probe cannot be asked":  {[]asked{{KindHTTP, false, Skip}, {KindHTTP, true, Fail}}, dead, time.Minute},
+		"the database here is down":  {[]asked{{KindHTTP, false, Pass}, {KindTCP, false, Fail}}, partial, 0},
+		"one of its ports is closed": {[]asked{{KindHTTP, false, Fail}, {KindAJP, false, Pass}}, failing, 0},
 	} {
 		var specs []Spec
 		for i, p := range c.probes {
@@ -431,8 +423,8 @@ func TestStatusWithRemoteProbe(t *testing.T) {
 			}
 		}
 		due := func(end time.Time) bool { return !end.IsZero() && end.Before(now) }
-		killed := due(f.HangDeadline(30*time.Second)) || due(f.BlockedDeadline(5*time.Minute))
-		if v, why := f.Status(now); v != c.want || killed != (c.killed > 0) {
+		killed := due(f.HangDeadline(30 * time.Second))
+		if v, why := f.verdict(now); v != c.want || killed != (c.killed > 0) {
 			t.Errorf("%s: %s (%s), killed: %v", name, v, why, killed)
 		}
 	}
@@ -442,14 +434,14 @@ func TestStatusWithRemoteProbe(t *testing.T) {
 func TestStartWithRemoteProbe(t *testing.T) {
 	for name, c := range map[string]struct {
 		web, db []Outcome
-		want    Status
+		want    verdict
 	}{
-		"the database is down":           {[]Outcome{Pass}, []Outcome{Fail, Fail, Fail}, Unhealthy},
-		"it has not been decided yet":    {[]Outcome{Pass}, []Outcome{Fail}, Starting},
-		"the service is not up either":   {[]Outcome{Fail}, []Outcome{Fail, Fail, Fail}, Starting},
-		"only the database is up":        {[]Outcome{Fail}, []Outcome{Pass}, Starting},
-		"it goes down during the start":  {[]Outcome{Fail}, []Outcome{Pass, Fail, Fail, Fail}, Starting},
-		"it comes back during the start": {[]Outcome{Pass}, []Outcome{Fail, Fail, Fail, Pass}, Healthy},
+		"the database is down":           {[]Outcome{Pass}, []Outcome{Fail, Fail, Fail}, partial},
+		"it has not been decided yet":    {[]Outcome{Pass}, []Outcome{Fail}, starting},
+		"the service is not up either":   {[]Outcome{Fail}, []Outcome{Fail, Fail, Fail}, starting},
+		"only the database is up":        {[]Outcome{Fail}, []Outcome{Pass}, starting},
+		"it goes down during the start":  {[]Outcome{Fail}, []Outcome{Pass, Fail, Fail, Fail}, starting},
+		"it comes back during the start": {[]Outcome{Pass}, []Outcome{Fail, Fail, Fail, Pass}, healthy},
 	} {
 		f := NewTracker([]Spec{testSpec("web", KindHTTP), testSpec("db", KindTCP)}, time.Minute).WithStart(t0)
 		for _, o := range c.web {
@@ -458,7 +450,7 @@ func TestStartWithRemoteProbe(t *testing.T) {
 		for _, o := range c.db {
 			f = f.Add(Result{Probe: "db", Outcome: o, Remote: true, At: t0})
 		}
-		if v, why := f.Status(t0); v != c.want || f.HasComeUp() != (c.web[0] == Pass) {
+		if v, why := f.verdict(t0); v != c.want || f.HasComeUp() != (c.web[0] == Pass) {
 			t.Errorf("%s: %s (%s), ready: %v", name, v, why, f.HasComeUp())
 		}
 	}
@@ -486,52 +478,36 @@ func TestGraceGrowsOnlyAfterSlowStart(t *testing.T) {
 	}
 }
 
-func TestIsDownWithErrors(t *testing.T) {
-	for script, want := range map[string]bool{
-		"web pass wrong wrong wrong":       true,
-		"web pass wrong":                   false,
-		"web pass timeout timeout timeout": false,
-		"web timeout timeout timeout":      true, // The probe is unproven.
-	} {
-		f, _ := replay(NewTracker([]Spec{testSpec("web", KindHTTP)}, time.Minute).WithUnproven(func(string) bool { return true }),
-			"start", script)
-		if got := f.IsDownWithErrors(); got != want {
-			t.Errorf("%s: %v", script, got)
-		}
-	}
-}
-
-// A new probe may be misconfigured. It can move the group to a node where it passes, but must not get the
-// service killed.
+// A new probe may be misconfigured. It must not get the service killed.
 func TestUnprovenProbeDoesNotKillService(t *testing.T) {
 	web, proc := testSpec("web", KindHTTP), testSpec("proc", KindProcess)
 	for name, c := range map[string]struct {
 		story []string
-		want  Status
+		want  verdict
 		why   string
 	}{
-		"refused ever since": {[]string{"start", "web fail fail fail"}, Unhealthy,
+		"refused ever since": {[]string{"start", "web fail fail fail"}, unproven,
 			`probe "web" has never passed since it was configured; check the probe's port and path: seen fail`},
-		"silent ever since":        {[]string{"start", "web timeout timeout timeout"}, Unhealthy, "never passed"},
-		"a wrong path is answered": {[]string{"start", "web wrong wrong wrong"}, Unhealthy, "never passed"},
-		"one answer is late":       {[]string{"start", "web wrong wrong wrong timeout timeout"}, Unhealthy, "never passed"},
-		"a wrong path is answered no more": {[]string{"start", "web wrong wrong wrong timeout timeout timeout"}, Hung,
-			`probe "web" timed out 3 times in a row (threshold: 3); it received responses earlier`},
-		"nor after a restart": {[]string{"start", "web wrong", "start", "web timeout timeout timeout"}, Hung,
+		"silent ever since":        {[]string{"start", "web timeout timeout timeout"}, unproven, "never passed"},
+		"a wrong path is answered": {[]string{"start", "web wrong wrong wrong"}, unproven, "never passed"},
+		"one answer is late":       {[]string{"start", "web wrong wrong wrong timeout timeout"}, unproven, "never passed"},
+		"a wrong path is answered no more": {[]string{"start", "web wrong wrong wrong timeout timeout timeout"}, hung,
+			`probe "web" timed out; it received responses earlier`},
+		"nor after a restart": {[]string{"start", "web wrong", "start", "web timeout timeout timeout"}, hung,
 			"received responses earlier"},
-		"it answers again":          {[]string{"start", "web wrong timeout timeout timeout wrong"}, Unhealthy, "never passed"},
-		"looks for another process": {[]string{"start", "proc fail fail fail"}, Unhealthy, "check the probe's settings"},
+		"it answers again":          {[]string{"start", "web wrong timeout timeout timeout wrong"}, unproven, "never passed"},
+		"looks for another process": {[]string{"start", "proc fail fail fail"}, unproven, "check the probe's settings"},
 		"it was started again since": {[]string{"start", "web fail fail fail", "start", "web fail fail fail"},
-			Unhealthy, "never passed"},
-		"it passed once":             {[]string{"start", "web pass fail fail fail"}, Dead, "3 times in a row"},
-		"it passed before the start": {[]string{"start", "web pass", "start", "web fail fail fail"}, Dead, "3 times in a row"},
+			unproven, "never passed"},
+		"it passed once":             {[]string{"start", "web pass fail fail fail"}, dead, "3 times in a row"},
+		"it passed before the start": {[]string{"start", "web pass", "start", "web fail fail fail"}, dead, "3 times in a row"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			f, now := replay(NewTracker([]Spec{web, proc}, time.Minute).WithUnproven(func(string) bool { return true }), c.story...)
-			if got, why := f.Status(now.Add(time.Minute)); got != c.want || !strings.Contains(why, c.why) {
+			if got, why := f.verdict(now.Add(time.Minute)); got != c.want || !strings.Contains(why, c.why) {
 				t.Errorf("got %s (%s), want %s (%s)", got, why, c.want, c.why)
 			}
-			if silent := !f.HangDeadline(time.Minute).IsZero(); silent != (c.want != Unhealthy) {
+			if silent := !f.HangDeadline(time.Minute).IsZero(); silent != (c.want != unproven) {
 				t.Errorf("it is killed for its silence: %v", silent)
 			}
 		})
@@ -561,14 +537,11 @@ func TestFingerprint(t *testing.T) {
 func TestPauseIsToleratedAfterWrongResponses(t *testing.T) {
 	for _, c := range []struct {
 		then string
-		want Status
-	}{{" timeout", Unhealthy}, {" fail fail", Unhealthy}, {" timeout timeout timeout", Hung}, {" fail fail fail", Dead}} {
+		want verdict
+	}{{" timeout", failing}, {" fail fail", failing}, {" timeout timeout timeout", hung}, {" fail fail fail", dead}} {
 		f, now := replay(NewTracker([]Spec{testSpec("web", KindHTTP)}, 0), "web pass"+strings.Repeat(" wrong", 310)+c.then)
-		if got, why := f.Status(now); got != c.want {
+		if got, why := f.verdict(now); got != c.want {
 			t.Errorf("after%s: %s (%s), want %s", c.then, got, why, c.want)
-		}
-		if left := f.BlockedDeadline(5 * time.Minute).Sub(now); left < 4*time.Minute {
-			t.Errorf("after%s it counts as blocked in %s", c.then, left)
 		}
 	}
 }
@@ -577,12 +550,12 @@ func TestPauseIsToleratedAfterWrongResponses(t *testing.T) {
 func TestRepeatedSkipsDiscardFailures(t *testing.T) {
 	for _, before := range []string{"web fail fail fail", "web pass timeout timeout timeout", "web wrong wrong wrong"} {
 		f, now := replay(NewTracker([]Spec{testSpec("web", KindHTTP)}, 0), before+" skip skip")
-		if got, _ := f.Status(now); got == Unknown {
+		if got, _ := f.verdict(now); got == unknown {
 			t.Errorf("%s: two skips have discarded the status", before)
 		}
 		f = f.Add(Result{Probe: "web", Outcome: Skip, Broken: true, At: now})
-		got, why := f.Status(now)
-		if got != Unknown || !f.HasNoWorkingProbe() || !f.HangDeadline(time.Second).IsZero() || !f.BlockedDeadline(time.Second).IsZero() {
+		got, why := f.verdict(now)
+		if got != unknown || !f.HasNoWorkingProbe() || !f.HangDeadline(time.Second).IsZero() {
 			t.Errorf("%s: %s (%s), no working probe: %v", before, got, why, f.HasNoWorkingProbe())
 		}
 	}
@@ -593,12 +566,12 @@ func TestStatusIsUnknownAfterDownProbeBreaks(t *testing.T) {
 	f := NewTracker([]Spec{{Name: "page", Kind: KindHTTP, Fall: 2}, {Name: "port", Kind: KindTCP}}, 0)
 	for i, step := range []struct {
 		page Outcome
-		want Status
-	}{{Pass, Healthy}, {Wrong, Failing}, {Wrong, Unhealthy}, {Skip, Unhealthy}, {Skip, Unhealthy}, {Skip, Unknown},
-		{Skip, Unknown}, {Pass, Healthy}, {Skip, Healthy}, {Skip, Healthy}, {Skip, Healthy}} {
+		want verdict
+	}{{Pass, healthy}, {Wrong, doubted}, {Wrong, failing}, {Skip, failing}, {Skip, failing}, {Skip, unknown},
+		{Skip, unknown}, {Pass, healthy}, {Skip, healthy}, {Skip, healthy}, {Skip, healthy}} {
 		now := t0.Add(time.Duration(i) * time.Second)
 		f = f.Add(Result{Probe: "page", Outcome: step.page, At: now}).Add(Result{Probe: "port", Outcome: Pass, At: now})
-		if got, why := f.Status(now); got != step.want {
+		if got, why := f.verdict(now); got != step.want {
 			t.Errorf("result %d, %s: %s, want %s: %s", i, step.page, got, step.want, why)
 		}
 	}
@@ -623,10 +596,10 @@ func TestFailureDelayAppliesToPausesButNotCrashes(t *testing.T) {
 		f := NewTracker([]Spec{{Name: "p", Kind: c.kind, Fall: 3, FailureDelay: 10500 * time.Millisecond}}, 0)
 		f = f.Add(r).Add(Result{Probe: "p", Outcome: Pass, At: r.At}) // an earlier failure must not count
 		r.At = r.At.Add(time.Minute)
-		for status := Failing; status == Failing && checks < 100; checks++ {
+		for status := doubted; status == doubted && checks < 100; checks++ {
 			r.At = r.At.Add(time.Second)
 			f = f.Add(r)
-			status, _ = f.Status(r.At)
+			status, _ = f.verdict(r.At)
 		}
 		if checks != c.want {
 			t.Errorf("%s: unhealthy after %d checks, want %d", name, checks, c.want)

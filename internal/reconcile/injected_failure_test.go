@@ -36,7 +36,7 @@ func TestInjectedFailureDoesNotCountAsRestart(t *testing.T) {
 		t.Fatalf("what the previous process may have done is done again: %+v", snap)
 	}
 	snap := seen(8)
-	if snap.State != cluster.StateFailed || snap.Cause != cluster.CauseTest || snap.Failure.String() != "a test, requested by anna" {
+	if snap.State != cluster.StateFailed || snap.Symptom != cluster.SymptomInjected || snap.Failure.String() != "a test, requested by anna" {
 		t.Fatalf("it has not failed: %+v", snap)
 	}
 	restart(nil)
@@ -48,7 +48,7 @@ func TestInjectedFailureDoesNotCountAsRestart(t *testing.T) {
 	}
 	seen(9)
 	restart(errors.New("it does not start"))
-	if snap := m.TakeSnapshot(now); snap.State != cluster.StateFailed || snap.Cause != cluster.CauseOther {
+	if snap := m.TakeSnapshot(now); snap.State != cluster.StateFailed || snap.Symptom != "" {
 		t.Fatalf("that it does not start again is no test: %+v", snap)
 	}
 	restart(nil)

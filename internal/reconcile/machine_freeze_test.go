@@ -47,7 +47,7 @@ func TestProbesAndTheirTimeoutsAreSuspendedWhileFrozen(t *testing.T) {
 	out := m.Step(ActionRequested{Action{Kind: ActThaw, LeaseEnd: now.Add(time.Second)}}, now, true)
 	out = m.Step(CallReturned{Call: out.Call.Number}, now, true)
 	m.Step(StatusReceived{Query: out.Query, Status: resources.Status{Running: true}}, now, true)
-	if snap := m.TakeSnapshot(now); snap.State != cluster.StateOnline || !snap.Unhealthy.IsZero() || !m.IsRunning() {
+	if snap := m.TakeSnapshot(now); snap.State != cluster.StateOnline || snap.Health.IsDown() || !m.IsRunning() {
 		t.Errorf("after the thaw: state %s (%s), probed: %t", snap.State, snap.Detail, m.IsRunning())
 	}
 }

@@ -15,16 +15,16 @@ import (
 func TestOnlyDeadOrLongHungServiceFails(t *testing.T) {
 	const hung = 30 * time.Second
 	for name, c := range map[string]struct {
-		outcome   health.Outcome
-		lasts     time.Duration
-		failed    catalog.Code
-		unhealthy catalog.Code
+		outcome health.Outcome
+		lasts   time.Duration
+		failed  catalog.Code
+		symptom cluster.Symptom
 	}{
 		"it refuses connections":              {health.Fail, 3 * time.Second, catalog.ProbesDead, ""},
-		"it says 500 for an hour":             {health.Wrong, time.Hour, "", catalog.ProbesUnhealthy},
-		"it has just fallen silent":           {health.Timeout, 3 * time.Second, "", catalog.ProbesHung},
-		"it is silent a little less than 30s": {health.Timeout, hung - time.Second, "", catalog.ProbesHung},
-		"it is silent for 30s":                {health.Timeout, hung, catalog.ProbesHung, ""},
+		"it says 500 for an hour":             {health.Wrong, time.Hour, "", cluster.SymptomErrors},
+		"it has just fallen silent":           {health.Timeout, 3 * time.Second, "", cluster.SymptomHung},
+		"it is silent a little less than 30s": {health.Timeout, hung - time.Second, "", cluster.SymptomHung},
+		"it is silent for 30s":                {health.Timeout, hung, catalog.ProbesHung, cluster.SymptomHung},
 		"it is well":                          {health.Pass, time.Hour, "", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -39,10 +39,10 @@ func TestOnlyDeadOrLongHungServiceFails(t *testing.T) {
 			if snap.Failure.Code != c.failed {
 				t.Errorf("failure %q, want %q", snap.Failure, c.failed)
 			}
-			if snap.Unhealthy.Code != c.unhealthy {
-				t.Errorf("unhealthy %q, want %q", snap.Unhealthy, c.unhealthy)
+			if snap.Symptom != c.symptom {
+				t.Errorf("symptom %q, want %q", snap.Symptom, c.symptom)
 			}
-			if c.failed == "" && (snap.State != cluster.StateOnline || snap.Ready != (c.unhealthy == "")) {
+			if c.failed == "" && (snap.State != cluster.StateOnline || snap.Ready != (c.symptom == "")) {
 				t.Errorf("state %s, ready %v", snap.State, snap.Ready)
 			}
 		})
@@ -88,8 +88,8 @@ func TestCompletedStartDoesNotBecomePendingAgain(t *testing.T) {
 }
 
 // The application is blocked while another port of the same server responds. It may be waiting for a
-// database, so it gets as much time as a database outage may take, even on a standby.
-func TestBlockedServiceEventuallyFails(t *testing.T) {
+// database, so only the leader may decide to restart it.
+func TestServerThatRespondsIsNeverKilled(t *testing.T) {
 	const hung = 30 * time.Second
 	for name, leased := range map[string]bool{"a standby": false, "the owner": true} {
 		now := time.Unix(1_000_000, 0)
@@ -99,22 +99,10 @@ func TestBlockedServiceEventuallyFails(t *testing.T) {
 		begun := now
 		for ; m.TakeSnapshot(now).Failure.IsZero() && now.Sub(begun) < time.Hour; now = now.Add(time.Second) {
 			m.Step(ProbeCompleted{health.Result{Probe: "web", Outcome: health.Timeout, At: now, Latency: time.Second}}, now, leased)
-			m.Step(ProbeCompleted{health.Result{Probe: "web", Outcome: health.Late, At: now, Latency: time.Millisecond}}, now, leased)
+			m.Step(ProbeCompleted{health.Result{Probe: "web", Outcome: health.Alive, At: now, Latency: time.Millisecond}}, now, leased)
 		}
-		if took := now.Sub(begun); took != 5*time.Minute {
+		if took := now.Sub(begun); took != time.Hour || m.TakeSnapshot(now).Health != cluster.HealthFailing {
 			t.Errorf("%s: after %v", name, took)
-		}
-	}
-}
-
-// Package cluster cannot import package health, so it has its own copy of these strings.
-func TestHealthStatusesMatchClusterConstants(t *testing.T) {
-	for here, there := range map[health.Status]string{health.Failing: cluster.HealthFailing,
-		health.Hung: cluster.HealthHung, health.Unhealthy: cluster.HealthUnhealthy,
-		health.Starting: cluster.HealthStarting, health.Unknown: cluster.HealthUnknown,
-		health.Healthy: cluster.HealthHealthy} {
-		if string(here) != there {
-			t.Errorf("%q and %q", here, there)
 		}
 	}
 }
@@ -139,8 +127,8 @@ func TestNewProbeGetsNoGracePeriod(t *testing.T) {
 		health.Pass: cluster.StateOnline, health.Fail: cluster.StateUnknown} {
 		old := probed(MachineConfig{}, outcome)
 		next := probed(MachineConfig{ReadyStart: old.readyStart}, health.Wrong)
-		if snap := next.TakeSnapshot(now); snap.State != want || snap.Unhealthy.IsZero() {
-			t.Errorf("%s before: %s, unhealthy %q, want %s", outcome, snap.State, snap.Unhealthy, want)
+		if snap := next.TakeSnapshot(now); snap.State != want || len(snap.FailedProbes) == 0 {
+			t.Errorf("%s before: %s, symptom %q, want %s", outcome, snap.State, snap.Symptom, want)
 		}
 	}
 }

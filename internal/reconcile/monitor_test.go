@@ -54,32 +54,32 @@ func TestMonitorFollowsItsProbes(t *testing.T) {
 	for name, c := range map[string]struct {
 		outcome health.Outcome
 		seconds int
-		fault   cluster.Fault
+		health  cluster.Health
 		actions string
 	}{
-		"the service refuses connections": {health.Fail, 3, cluster.FaultFailing, "stop ip"},
-		"the service stays down":          {health.Fail, 3600, cluster.FaultFailing, "stop ip"},
-		"the service pauses":              {health.Timeout, 10, cluster.FaultNone, ""},
-		"the service hangs":               {health.Timeout, 15, cluster.FaultUnhealthy, ""},
-		"the service hangs for long":      {health.Timeout, 60, cluster.FaultFailing, "stop ip"},
-		"the service responds with 500":   {health.Wrong, 600, cluster.FaultUnhealthy, ""},
+		"the service refuses connections": {health.Fail, 3, cluster.HealthDead, "stop ip"},
+		"the service stays down":          {health.Fail, 3600, cluster.HealthDead, "stop ip"},
+		"the service pauses":              {health.Timeout, 10, cluster.HealthHealthy, ""},
+		"the service hangs":               {health.Timeout, 15, cluster.HealthDead, ""},
+		"the service hangs for long":      {health.Timeout, 60, cluster.HealthDead, "stop ip"},
+		"the service responds with 500":   {health.Wrong, 600, cluster.HealthFailing, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := newMonitorFixture(t)
 			plan := f.probe(t, c.outcome, c.seconds)
 			report := plan.Report.Groups["web"]
-			if report.Fault != c.fault || formatActions(plan) != c.actions {
-				t.Errorf("fault %q and actions %q, want %q and %q", report.Fault, formatActions(plan), c.fault, c.actions)
+			if report.Resources["log"].Health != c.health || formatActions(plan) != c.actions {
+				t.Errorf("health %q and actions %q, want %q and %q", report.Resources["log"].Health, formatActions(plan), c.health, c.actions)
 			}
-			if wantReady := c.fault == cluster.FaultNone; report.Ready != wantReady {
+			if wantReady := c.health == cluster.HealthHealthy; report.Ready != wantReady {
 				t.Errorf("ready is %v, want %v", report.Ready, wantReady)
 			}
 
 			f.set("ip", Resource{State: cluster.StateOffline})
 			plan = f.probe(t, health.Pass, 2)
 			report = plan.Report.Groups["web"]
-			if report.Fault != cluster.FaultNone || !report.Ready || formatActions(plan) != "start ip" {
-				t.Errorf("after the recovery: fault %q, ready %v, actions %q", report.Fault, report.Ready, formatActions(plan))
+			if report.Resources["log"].Health != cluster.HealthHealthy || !report.Ready || formatActions(plan) != "start ip" {
+				t.Errorf("after the recovery: health %q, ready %v, actions %q", report.Resources["log"].Health, report.Ready, formatActions(plan))
 			}
 		})
 	}

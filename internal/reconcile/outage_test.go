@@ -286,7 +286,7 @@ func TestUnprovenProbeCausesNoOutage(t *testing.T) {
 	f.startAgent(true)
 	f.setStatus(resources.Status{Running: true})
 	f.probe(health.Wrong, 20)
-	if got := f.outages(); got != "" || !f.report.Resources["app"].Unproven {
+	if got := f.outages(); got != "" || f.report.Resources["app"].Symptom != cluster.SymptomUnproven {
 		t.Errorf("got %q and %+v", got, f.report.Resources["app"])
 	}
 }

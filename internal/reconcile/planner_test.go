@@ -20,7 +20,7 @@ type fixture struct {
 	now    time.Time
 }
 
-var online = Resource{State: cluster.StateOnline, Running: true, Healthy: true, Ready: true}
+var online = Resource{State: cluster.StateOnline, Running: true, Ready: true}
 
 func newFixture(t *testing.T) *fixture {
 	t.Helper()
@@ -246,7 +246,7 @@ func TestPlannedActions(t *testing.T) {
 			func(f *fixture) { f.setFailed("log", time.Second, 3*time.Second, 2*time.Second) }, "start disk"},
 		"an ineligible resource is not restarted": {func(f *fixture) {
 			f.set("disk", Resource{State: cluster.StateFailed,
-				FailedAt: f.now.Add(-500 * time.Millisecond), Cause: cluster.CauseIneligible,
+				FailedAt:   f.now.Add(-500 * time.Millisecond),
 				Ineligible: "no carrier"})
 		}, ""},
 		"restarts are counted": {func(f *fixture) {
@@ -267,19 +267,8 @@ func TestPlannedActions(t *testing.T) {
 			f.set("disk", online)
 			f.setFailed("tomcat", time.Second)
 		}, ""},
-		"a group that was given up for one does not keep the others from a restart": {func(f *fixture) {
-			f.editGroup(func(g *cluster.GroupState) { g.Failed = true })
-			f.set("disk", online)
-			f.setFailed("tomcat", time.Second)
-		}, "restart tomcat"},
-		"what has no restarts left waits for the next round": {func(f *fixture) {
-			f.editGroup(func(g *cluster.GroupState) { g.Failed = true })
-			f.set("disk", online)
-			f.setFailed("tomcat", time.Second, time.Minute)
-		}, ""},
-		"a standby restarts whatever became of the group": {func(f *fixture) {
+		"a standby restarts its hot service": {func(f *fixture) {
 			f.moveAway()
-			f.editGroup(func(g *cluster.GroupState) { g.Failed = true })
 			f.setFailed("log", time.Second)
 		}, "restart log"},
 		"no restart while what it needs is down": {func(f *fixture) {
@@ -420,7 +409,7 @@ func TestGroupReport(t *testing.T) {
 		want func(r cluster.GroupReport) bool
 	}{
 		"a standby that is ready": {func(f *fixture) {},
-			func(r cluster.GroupReport) bool { return r.Ready && !r.Holding && r.Fault == "" }},
+			func(r cluster.GroupReport) bool { return r.Ready && !r.Holding }},
 		"a standby that is not ready": {func(f *fixture) {
 			f.set("log",
 				Resource{State: cluster.StateOnline, Running: true})
@@ -430,31 +419,19 @@ func TestGroupReport(t *testing.T) {
 			f.set("log", Resource{State: cluster.StateOffline})
 			f.editGroup(func(g *cluster.GroupState) { g.OfflineResources = map[string]bool{"log": true} })
 		}, func(r cluster.GroupReport) bool { return r.Ready }},
-		"what it holds": {func(f *fixture) { f.set("disk", online) }, func(r cluster.GroupReport) bool { return r.Holding }},
-		"a failure with restarts left": {func(f *fixture) { f.setFailed("tomcat", 0) }, func(r cluster.GroupReport) bool {
-			return r.Fault == cluster.FaultFailing && r.Resource == "tomcat" && len(r.Evidence) == 1
-		}},
+		"what it holds":                {func(f *fixture) { f.set("disk", online) }, func(r cluster.GroupReport) bool { return r.Holding }},
+		"a failure with restarts left": {func(f *fixture) { f.setFailed("tomcat", 0) }, restartIs("tomcat", cluster.RestartPending)},
 		"a failure without restarts left": {func(f *fixture) { f.setFailed("tomcat", 0, time.Minute) },
-			func(r cluster.GroupReport) bool { return r.Fault == cluster.FaultGivenUp }},
-		"the worse of two failures": {func(f *fixture) { f.setFailed("tomcat", 0); f.setFailed("disk", 0, time.Minute) },
-			func(r cluster.GroupReport) bool {
-				return r.Fault == cluster.FaultGivenUp && r.Resource == "disk"
-			}},
-		"the carrier is gone": {func(f *fixture) {
-			f.set("disk", Resource{State: cluster.StateFailed,
-				Failure: catalog.Quote("no carrier"), Cause: cluster.CauseIneligible})
-		}, func(r cluster.GroupReport) bool { return r.Fault != "" && r.Cause == cluster.CauseIneligible }},
+			restartIs("tomcat", cluster.RestartExhausted)},
+		"the carrier is gone": {func(f *fixture) { f.set("disk", Resource{State: cluster.StateFailed, Ineligible: "no carrier"}) },
+			restartIs("disk", cluster.RestartIneligible)},
+		"a failure in maintenance mode": {func(f *fixture) { f.setFailed("tomcat", 0); f.state.Maintenance = cluster.Maintenances{{}} },
+			restartIs("tomcat", cluster.RestartSuppressed)},
 		"a failure that was a test says so": {func(f *fixture) {
-			f.set("disk", Resource{State: cluster.StateFailed,
-				Failure: catalog.Quote("a test"), Cause: cluster.CauseTest})
-		}, func(r cluster.GroupReport) bool { return r.Fault != "" && r.Cause == cluster.CauseTest }},
-		"the carrier is gone, and something else failed": {func(f *fixture) {
-			f.set("disk", Resource{State: cluster.StateFailed,
-				Failure: catalog.Quote("no carrier"), Cause: cluster.CauseIneligible})
-			f.setFailed("tomcat", 0)
-		}, func(r cluster.GroupReport) bool { return r.Fault != "" && r.Cause == cluster.CauseOther }},
+			f.set("disk", Resource{State: cluster.StateFailed, Symptom: cluster.SymptomInjected})
+		}, func(r cluster.GroupReport) bool { return r.Resources["disk"].Symptom == cluster.SymptomInjected }},
 		"the cable is out at a standby": {func(f *fixture) { f.moveAway(); f.set("disk", Resource{Ineligible: "no carrier"}) },
-			func(r cluster.GroupReport) bool { return r.Ineligible.String() == "disk: no carrier" && r.Fault == "" }},
+			func(r cluster.GroupReport) bool { return r.Ineligible.String() == "disk: no carrier" }},
 		"what runs on every node is not kept from it": {func(f *fixture) { f.set("log", Resource{Ineligible: "no carrier"}) },
 			func(r cluster.GroupReport) bool { return r.Ineligible.IsZero() }},
 		"why a hot standby does not start": {func(f *fixture) {
@@ -481,38 +458,17 @@ func TestGroupReport(t *testing.T) {
 		"an address that somebody else is to hold": {func(f *fixture) { f.moveAway() },
 			func(r cluster.GroupReport) bool { return !r.VIPNotHeld }},
 		"no failure of what it does not own": {func(f *fixture) { f.setFailed("tomcat", 0, time.Minute); f.moveAway() },
-			func(r cluster.GroupReport) bool { return r.Fault == "" }},
-		"a failure in a group that was given up for another": {func(f *fixture) {
-			f.setFailed("tomcat", 0)
-			f.setFailed("disk", 0, time.Minute)
-			f.editGroup(func(g *cluster.GroupState) { g.Failed, g.FailedResources = true, []string{"disk"} })
-		}, func(r cluster.GroupReport) bool {
-			return r.Fault == cluster.FaultGivenUp && r.Resource == "disk"
-		}},
-		"what was given up since comes first": {func(f *fixture) {
-			f.setFailed("tomcat", 0, time.Minute)
-			f.setFailed("disk", 0, time.Minute)
-			f.editGroup(func(g *cluster.GroupState) { g.Failed, g.FailedResources = true, []string{"tomcat"} })
-		}, func(r cluster.GroupReport) bool {
-			return r.Fault == cluster.FaultGivenUp && r.Resource == "disk"
-		}},
+			restartIs("tomcat", "")},
 		"what runs on every node and cannot be killed": {func(f *fixture) {
 			f.set("log", Resource{State: cluster.StateFailed, Running: true,
 				Blocked: catalog.Quote("process 12 is in state D")})
 		}, func(r cluster.GroupReport) bool {
-			return r.Fault == cluster.FaultGivenUp && r.Resource == "log"
-		}},
-		"an unhealthy resource does not hide a failure": {func(f *fixture) {
-			f.set("log", Resource{State: cluster.StateOnline, Running: true, Unhealthy: catalog.Quote("http: status 503")})
-			f.editResource("tomcat", func(r *cluster.ResourcePolicy) { r.RestartAction = cluster.RestartOnly })
-			f.setFailed("tomcat", 0, time.Minute)
-		}, func(r cluster.GroupReport) bool {
-			return r.Fault == cluster.FaultGivenUp && r.Resource == "tomcat"
+			return r.Blocked.Resource == "log" && r.Resources["log"].MayStillRun
 		}},
 		"a failure of what is wanted offline does not count": {func(f *fixture) {
 			f.setFailed("tomcat", 0)
 			f.editGroup(func(g *cluster.GroupState) { g.OfflineResources = map[string]bool{"tomcat": true} })
-		}, func(r cluster.GroupReport) bool { return r.Fault == "" }},
+		}, restartIs("tomcat", "")},
 		"what is blocked": {func(f *fixture) {
 			f.set("disk", Resource{State: cluster.StateFailed, Running: true, Blocked: catalog.Quote("cannot unmount")})
 		}, func(r cluster.GroupReport) bool { return r.Blocked.String() == "disk: cannot unmount" && r.Holding }},
@@ -576,11 +532,11 @@ func TestOwnsUnavailable(t *testing.T) {
 		owner   string
 		offline bool
 		state   cluster.ResourceState
-		health  string
+		health  cluster.Health
 		want    bool
 	}{
 		"it serves":                {owner: "n1", state: cluster.StateOnline},
-		"it hangs":                 {owner: "n1", state: cluster.StateOnline, health: cluster.HealthHung, want: true},
+		"it hangs":                 {owner: "n1", state: cluster.StateOnline, health: cluster.HealthDead, want: true},
 		"it is restarted":          {owner: "n1", state: cluster.StateOnlinePending, want: true},
 		"it failed":                {owner: "n1", state: cluster.StateFailed, want: true},
 		"it failed on the standby": {owner: "n2", state: cluster.StateFailed},
@@ -631,4 +587,8 @@ func TestServiceOfPreviousAgentIsKilledWhenItsLeaseExpires(t *testing.T) {
 			t.Errorf("%s: %+v, want %d kills", name, got, c.kills)
 		}
 	}
+}
+
+func restartIs(resource string, want cluster.RestartStatus) func(cluster.GroupReport) bool {
+	return func(r cluster.GroupReport) bool { return r.Resources[resource].Restart == want }
 }

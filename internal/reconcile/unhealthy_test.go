@@ -18,16 +18,13 @@ type erringService struct {
 	state   cluster.State
 	machine *Machine
 	report  cluster.ResourceReport
-	grants  uint64
-	stops   []time.Duration // since clustertest.Boot
+	order   uint64
+	actions []ActionKind
 }
 
-func newErringService(t *testing.T, edit func(*cluster.ResourcePolicy)) *erringService {
+func newErringService(t *testing.T) *erringService {
 	res := clustertest.Resource("app")
-	res.RunOn, res.UnhealthyTimeout, res.PendingTimeout = cluster.RunOnEveryNode, 2*time.Minute, 30*time.Second
-	if edit != nil {
-		edit(&res)
-	}
+	res.RunOn, res.PendingTimeout = cluster.RunOnEveryNode, 3*time.Minute
 	s := &erringService{now: clustertest.Boot, state: clustertest.State(t)}
 	s.state.Policy.Groups = []cluster.GroupPolicy{clustertest.Group("web", res)}
 	s.state.Groups = map[string]cluster.GroupState{"web": {Phase: cluster.PhaseOwned, Owner: "n1", Epoch: 1}}
@@ -40,110 +37,110 @@ func newErringService(t *testing.T, edit func(*cluster.ResourcePolicy)) *erringS
 
 func (s *erringService) step(e Event) Effects { return s.machine.Step(e, s.now, false) }
 
-// run probes once per second. If grant is true, the leader grants every restart that is due.
-func (s *erringService) run(outcome health.Outcome, d time.Duration, grant bool) {
+// run probes once per second.
+func (s *erringService) run(outcome health.Outcome, d time.Duration) {
 	for end := s.now.Add(d); s.now.Before(end); s.now = s.now.Add(time.Second) {
 		s.step(ProbeCompleted{health.Result{Probe: "web", Outcome: outcome, At: s.now}})
 		s.pass()
-		if grant && s.report.RestartDue {
-			s.grants++
-			s.pass() // stops the service
-			s.pass() // starts the service
-		}
 	}
 }
 
 func (s *erringService) pass() {
-	s.step(ClusterView{RestartGrant: s.grants})
+	s.step(ClusterView{RestartOrder: s.order})
 	local := Local{Node: "n2", Resources: map[string]map[string]Resource{"web": {"app": s.machine.TakeSnapshot(s.now)}}}
 	plan := PlanGroups(s.state.Policy, s.state, local, s.now)
 	s.report = plan.Report.Groups["web"].Resources["app"]
 	for _, action := range plan.Actions {
-		if action.Kind != ActStart {
-			s.stops = append(s.stops, s.now.Sub(clustertest.Boot).Round(time.Minute))
-		}
+		s.actions = append(s.actions, action.Kind)
 		query := s.step(CallReturned{Call: s.step(ActionRequested{action}).Call.Number}).Query
 		s.step(StatusReceived{Query: query, Status: resources.Status{Running: action.Kind == ActStart}})
 	}
 }
 
-func TestErrorsCauseRestartsWithBackoff(t *testing.T) {
-	s := newErringService(t, nil)
-	s.run(health.Pass, time.Second, true)
-	s.run(health.Wrong, time.Minute, true)
-	if s.report.NeverWorked {
-		t.Error("a service that has passed its probe counts as a failed deployment")
+func TestOrderedRestartHappensOnce(t *testing.T) {
+	s := newErringService(t)
+	s.run(health.Pass, time.Second)
+	s.run(health.Wrong, time.Hour)
+	if len(s.actions) > 0 || !s.report.HasWorked {
+		t.Fatalf("without an order: %v, %+v", s.actions, s.report)
 	}
-	s.run(health.Wrong, 49*time.Minute, true)
-	if !s.report.NeverWorked || s.report.Restarts != 0 {
-		t.Errorf("after restarts that did not help: %+v", s.report)
+
+	// The restart does not help. The service is online long before pending_timeout, so that it gets the virtual IP.
+	s.order++
+	s.run(health.Wrong, 5*time.Second)
+	if s.report.State != cluster.StateOnlinePending {
+		t.Errorf("while it may be warming up: %+v", s.report)
 	}
-	s.run(health.Pass, time.Minute, true) // This resets the backoff.
-	s.run(health.Wrong, 3*time.Minute, true)
-	want := []time.Duration{2 * time.Minute, 6 * time.Minute, 14 * time.Minute, 22 * time.Minute, 30 * time.Minute,
-		38 * time.Minute, 46 * time.Minute, 53 * time.Minute}
-	if !slices.Equal(s.stops, want) {
-		t.Errorf("restarts after %v, want %v", s.stops, want)
+	s.run(health.Wrong, 7*time.Second)
+	if r := s.report; r.State != cluster.StateOnline || r.Health != cluster.HealthFailing || r.HasWorked || r.Restarts != 0 {
+		t.Errorf("after the restart: %+v", r)
+	}
+
+	s.run(health.Wrong, time.Hour)
+	s.run(health.Pass, time.Second)
+	if !slices.Equal(s.actions, []ActionKind{ActStop, ActStart}) || !s.report.HasWorked {
+		t.Errorf("%v, %+v", s.actions, s.report)
 	}
 }
 
-// The leader records the detail of a failed start, so the detail must stay true and name the cause.
-func TestDetailOfFailedStart(t *testing.T) {
-	const problem = "web application ROOT failed to deploy"
-	s := newErringService(t, nil)
-	s.run(health.Pass, time.Second, false)
-	s.step(StatusReceived{Query: s.machine.NextQuery(), Status: resources.Status{Running: true, Since: s.now, Problem: problem}})
-	s.run(health.Wrong, 15*time.Second, false)
-	if detail := s.report.Detail.String(); !s.report.StartFailing || !strings.Contains(detail, problem) || strings.Contains(detail, "left to start") {
-		t.Errorf("got %+v", s.report)
-	}
-}
-
-func TestErrorsCauseNoRestart(t *testing.T) {
-	for name, c := range map[string]struct {
-		edit                           func(*cluster.ResourcePolicy)
-		unproven, maintenance, noGrant bool
-	}{
-		"the probe has never passed": {unproven: true},
-		"maintenance mode":           {maintenance: true},
-		"the leader grants nothing":  {noGrant: true},
-		"monitor only":               {edit: func(r *cluster.ResourcePolicy) { r.MonitorOnly = true }},
-		"restart_action none":        {edit: func(r *cluster.ResourcePolicy) { r.RestartAction = cluster.RestartNone }},
-		"unhealthy_timeout never":    {edit: func(r *cluster.ResourcePolicy) { r.UnhealthyTimeout = 0 }},
+func TestRestartOrderIsIgnored(t *testing.T) {
+	for name, prepare := range map[string]func(*erringService){
+		"the service has recovered":      func(s *erringService) { s.run(health.Pass, time.Second) },
+		"maintenance mode":               func(s *erringService) { s.state.Maintenance = cluster.Maintenances{{}} },
+		"monitor only":                   func(s *erringService) { s.state.Policy.Groups[0].Resources[0].MonitorOnly = true },
+		"the previous agent has seen it": func(s *erringService) { s.machine.hasView = false },
 	} {
-		s := newErringService(t, c.edit)
-		if !c.unproven {
-			s.run(health.Pass, time.Second, true)
-		}
-		if c.maintenance {
-			s.state.Maintenance = cluster.Maintenances{{}}
-		}
-		s.run(health.Wrong, 10*time.Minute, !c.noGrant)
-		if len(s.stops) > 0 || s.report.RestartDue != c.noGrant {
-			t.Errorf("%s: stops %v, report %+v", name, s.stops, s.report)
+		s := newErringService(t)
+		s.run(health.Pass, time.Second)
+		s.run(health.Wrong, time.Minute)
+		s.order++
+		prepare(s)
+		s.run(health.Wrong, time.Minute)
+		if len(s.actions) > 0 {
+			t.Errorf("%s: %v", name, s.actions)
 		}
 	}
 }
 
-// Some applications respond with status 503 while they start.
-func TestStartWithErrorsKeepsItsPendingTimeout(t *testing.T) {
-	s := newErringService(t, func(r *cluster.ResourcePolicy) { r.PendingTimeout = 10 * time.Minute })
-	s.run(health.Pass, time.Second, true)
-	s.run(health.Wrong, 13*time.Minute, true)
-	if want := []time.Duration{2 * time.Minute, 12 * time.Minute}; !slices.Equal(s.stops, want) {
-		t.Errorf("restarts after %v, want %v", s.stops, want)
+func TestRestartOrderStartsServiceThatWasStoppedManually(t *testing.T) {
+	s := newErringService(t)
+	s.step(StatusReceived{Query: s.machine.NextQuery(), Status: resources.Status{ManualStop: true}})
+	for _, want := range [][]ActionKind{nil, {ActStart}} {
+		s.pass()
+		if !slices.Equal(s.actions, want) {
+			t.Errorf("order %d: %v", s.order, s.actions)
+		}
+		s.order++
 	}
 }
 
-func TestGrantIsVoidAfterRecovery(t *testing.T) {
-	s := newErringService(t, nil)
-	s.run(health.Pass, time.Second, false)
-	s.run(health.Wrong, 3*time.Minute, false)
-	s.grants++
-	s.run(health.Pass, time.Second, false)
-	s.run(health.Wrong, 3*time.Minute, false)
-	if len(s.stops) > 0 {
-		t.Errorf("restarts after %v", s.stops)
+// The leader decides by the symptom and records the detail, so both must outlive the process.
+func TestFailedDeploymentFailsStart(t *testing.T) {
+	const exception = "java.net.ConnectException"
+	s := newErringService(t)
+	s.step(StatusReceived{Query: s.machine.NextQuery(), Status: resources.Status{Running: true, Since: s.now,
+		FailedDeployments: []resources.FailedDeployment{{Application: "ROOT", Cause: exception}}}})
+	s.run(health.Wrong, time.Second)
+	snap := s.machine.TakeSnapshot(s.now)
+	if snap.State != cluster.StateFailed || snap.Running || snap.Symptom != cluster.SymptomNotDeployed ||
+		!strings.Contains(snap.Detail.String(), exception) {
+		t.Errorf("after %v: %+v", s.actions, snap)
+	}
+}
+
+// In maintenance mode a hung service is not killed. It must not be killed later if it responds by then.
+func TestWrongResponseEndsHang(t *testing.T) {
+	s := newErringService(t)
+	s.state.Maintenance = cluster.Maintenances{{}}
+	s.run(health.Pass, time.Second)
+	s.run(health.Timeout, 61*time.Minute)
+	if s.report.State != cluster.StateFailed {
+		t.Fatalf("%+v", s.report)
+	}
+	s.state.Maintenance = nil
+	s.run(health.Wrong, time.Minute)
+	if len(s.actions) > 0 || s.report.State != cluster.StateOnline {
+		t.Errorf("%v, %+v", s.actions, s.report)
 	}
 }
 

@@ -62,7 +62,7 @@ func TestParserTracksDeployments(t *testing.T) {
 	readAll(&p, strings.ReplaceAll(deploysIdm, "wird installiert", "again"))
 	readAll(&p, strings.ReplaceAll(deploysIdm, "wird installiert", "failed")+
 		"\tjava.sql.SQLException: No suitable driver found for jdbc:db://db/idm?user=idm&password=geheim\n")
-	if said := p.failed[len(p.failed)-1].String(); !strings.Contains(said, "No suitable driver") ||
+	if said := p.failed[len(p.failed)-1].why; !strings.Contains(said, "No suitable driver") ||
 		strings.Contains(said, "geheim") {
 		t.Errorf("the cause is %q", said)
 	}
@@ -121,7 +121,7 @@ func FuzzLog(f *testing.F) {
 			p.parseAppLine(line)
 		}
 		for _, x := range p.failed {
-			if s := x.String(); strings.ContainsAny(s, "\n\x00\x1b") || !utf8.ValidString(s) {
+			if s := x.app + x.why; strings.ContainsAny(s, "\n\x00\x1b") || !utf8.ValidString(s) {
 				t.Errorf("%q", s)
 			}
 		}

@@ -75,3 +75,12 @@ func TestStoppedTomcatHasNoDeploymentWarnings(t *testing.T) {
 		t.Error(d.Conditions(t.Context()), err)
 	}
 }
+
+func TestStatusListsFailedDeployments(t *testing.T) {
+	d := &driver{Unit: &flakyUnit{queries: 1}}
+	*d.logs.parser.recordFailure("idm") = "java.sql.SQLException"
+	want := resources.FailedDeployment{Application: "idm", Cause: "java.sql.SQLException"}
+	if st, err := d.Status(t.Context()); err != nil || len(st.FailedDeployments) != 1 || st.FailedDeployments[0] != want {
+		t.Errorf("%+v, %v", st, err)
+	}
+}

@@ -41,8 +41,8 @@ func TestLinkProblemsMakeNodeIneligible(t *testing.T) {
 	unfit("nothing is against it", "")
 	link(other, "set", "eth0", "down")
 	unfit("the cable is out", "interface eth0 has no carrier")
-	if err := a.Start(t.Context(), 1); err == nil || a.eligibility.failureCause() != cluster.CauseIneligible {
-		t.Errorf("a start without a carrier: %v, cause %q", err, a.eligibility.failureCause())
+	if err := a.Start(t.Context(), 1); err == nil || !failedAsIneligible(a) {
+		t.Errorf("a start without a carrier: %v, ineligible %t", err, failedAsIneligible(a))
 	}
 	link(other, "set", "eth0", "up")
 	unfit("the cable is in", "")
@@ -52,19 +52,19 @@ func TestLinkProblemsMakeNodeIneligible(t *testing.T) {
 	addr("del", "198.18.0.1/24", "dev", "eth0")
 	unfit("no interface is in the subnet", "no interface has an address in 198.18.0.0/24")
 	begun := clock.Now()
-	if err := a.Start(t.Context(), 2); err == nil || a.eligibility.failureCause() != cluster.CauseIneligible ||
+	if err := a.Start(t.Context(), 2); err == nil || !failedAsIneligible(a) ||
 		clock.Now().Sub(begun) < LinkTimeout {
-		t.Errorf("a start without an interface: %v after %v, cause %q", err, clock.Now().Sub(begun), a.eligibility.failureCause())
+		t.Errorf("a start without an interface: %v after %v, ineligible %t", err, clock.Now().Sub(begun), failedAsIneligible(a))
 	}
 	addr("add", "198.18.0.1/24", "dev", "eth0")
 	unfit("the interface has its address", "")
-	if err := a.Start(t.Context(), 3); err != nil || a.eligibility.failureCause() != cluster.CauseOther {
-		t.Errorf("a start with nothing against it: %v, cause %q", err, a.eligibility.failureCause())
+	if err := a.Start(t.Context(), 3); err != nil || failedAsIneligible(a) {
+		t.Errorf("a start with nothing against it: %v, ineligible %t", err, failedAsIneligible(a))
 	}
 	link(other, "set", "eth0", "down")
 	unfit("the cable is out where it is held", "interface eth0 has no carrier")
-	if st, err := a.Status(t.Context()); err != nil || !st.Failed || a.eligibility.failureCause() != cluster.CauseIneligible {
-		t.Errorf("%+v, %v, cause %q", st, err, a.eligibility.failureCause())
+	if st, err := a.Status(t.Context()); err != nil || !st.Failed || !failedAsIneligible(a) {
+		t.Errorf("%+v, %v, ineligible %t", st, err, failedAsIneligible(a))
 	}
 }
 
@@ -105,7 +105,7 @@ func TestVIPFollowsSubnet(t *testing.T) {
 		t.Errorf("at once it counts as %+v", st)
 	}
 	testutil.EventuallySucceeds(t, "it fails", func() error {
-		if st, err := a.Status(t.Context()); err != nil || !st.Failed || a.eligibility.failureCause() != cluster.CauseIneligible {
+		if st, err := a.Status(t.Context()); err != nil || !st.Failed || !failedAsIneligible(a) {
 			return fmt.Errorf("%+v, %v", st, err)
 		}
 		return nil
@@ -150,7 +150,7 @@ func TestFailureClearsWhenConflictEnds(t *testing.T) {
 	}
 	failed := reconcile.Resource{State: cluster.StateFailed}
 	if lr := a.AddEligibility(failed); !strings.Contains(lr.Ineligible, "in use by ") || !lr.AddressConflict ||
-		lr.Cause != cluster.CauseIneligible {
+		!failedAsIneligible(a) {
 		t.Errorf("%+v", lr)
 	}
 	time.Sleep(conflictProbeInterval + 2*ConflictTimeout) // The next probe still finds the other machine.
@@ -203,3 +203,9 @@ func TestOnlineVIPWaitsForCarrier(t *testing.T) {
 type fixedCarrierDelay time.Duration
 
 func (d fixedCarrierDelay) CarrierDelay() time.Duration { return time.Duration(d) }
+
+func failedAsIneligible(a *Address) bool {
+	a.eligibility.mu.Lock()
+	defer a.eligibility.mu.Unlock()
+	return a.eligibility.causedFailure
+}

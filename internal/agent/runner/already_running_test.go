@@ -39,7 +39,7 @@ func TestAdoptedStartGetsRemainingGracePeriod(t *testing.T) {
 	adopt := func(m *fakeDriver) { m.running, m.status = true, runningFor(20*time.Second) }
 	withRunner(t, probedService(file), adopt, func(t *testing.T, m *fakeDriver, r *Runner) {
 		advanceTime(39 * time.Second)
-		if snap := wantState(t, r, cluster.StateUnknown); snap.Health != string(health.Starting) || snap.Ready ||
+		if snap := wantState(t, r, cluster.StateUnknown); snap.Health != cluster.HealthStarting || snap.Ready ||
 			!snap.Failure.IsZero() {
 			t.Errorf("59 s of 60 s after its start: %+v", snap)
 		}
@@ -56,7 +56,7 @@ func TestAdoptedStartGetsRemainingGracePeriod(t *testing.T) {
 		wantState(t, r, cluster.StateUnknown)
 		write(t, file, fmt.Sprint(os.Getpid()))
 		advanceTime(startupPollInterval)
-		if snap := wantState(t, r, cluster.StateOnline); !snap.Healthy {
+		if snap := wantState(t, r, cluster.StateOnline); !snap.Ready {
 			t.Errorf("it is up: %+v", snap)
 		}
 	})
@@ -83,7 +83,7 @@ func TestAdoptedYoungServiceIsUnknownUntilProbed(t *testing.T) {
 			t.Errorf("before the first probe: %+v", snap)
 		}
 		advanceTime(time.Second)
-		if snap := wantState(t, r, cluster.StateOnline); !snap.Healthy {
+		if snap := wantState(t, r, cluster.StateOnline); !snap.Ready {
 			t.Errorf("after it: %+v", snap)
 		}
 		remove(t, file)
@@ -111,7 +111,7 @@ func TestExternallyStartedServiceGetsGracePeriod(t *testing.T) {
 			m.set(true, false)
 			synctest.Wait()
 			advanceTime(50 * time.Second)
-			if snap := wantState(t, r, cluster.StateUnknown); snap.Health != string(health.Starting) || !snap.Failure.IsZero() {
+			if snap := wantState(t, r, cluster.StateUnknown); snap.Health != cluster.HealthStarting || !snap.Failure.IsZero() {
 				t.Errorf("50 s after its start: %+v", snap)
 			}
 			advanceTime(11 * time.Second)

@@ -18,6 +18,14 @@ import (
 	"hacluster/resources"
 )
 
+var (
+	seenStarting = health.Assessment{Health: cluster.HealthStarting}
+	seenHealthy  = health.Assessment{Health: cluster.HealthHealthy, Serves: true}
+	seenSuspect  = health.Assessment{Health: cluster.HealthHealthy, Serves: true, InDoubt: true}
+	seenFailing  = health.Assessment{Health: cluster.HealthFailing}
+	seenHung     = health.Assessment{Health: cluster.HealthDead, Symptom: cluster.SymptomHung}
+)
+
 func (x *fakeExaminer) LastLogLines(_ context.Context, _ resources.Spec, exited bool) string {
 	if x.logLines == nil {
 		return ""
@@ -121,7 +129,7 @@ func TestSlowStartIsExaminedBeforeKill(t *testing.T) {
 		sendDefaultView(r)
 		advanceTime(r.cfg.Resource.PendingTimeout - examineBeforeTimeout - time.Second)
 		files, _ := x.results()
-		if snap := wantState(t, r, cluster.StateOnlinePending); len(files) > 0 || snap.Health != string(health.Starting) {
+		if snap := wantState(t, r, cluster.StateOnlinePending); len(files) > 0 || snap.Health != cluster.HealthStarting {
 			t.Errorf("examined %v, %+v", files, snap)
 		}
 		advanceTime(3 * time.Second)
@@ -140,11 +148,11 @@ func TestHangIsExaminedSoonAfterTransientProblem(t *testing.T) {
 		withLock(r, func() {
 			r.cfg.Examiner, r.cfg.Clock = x, func() time.Time { return time.Unix(1000, passed.Load()) }
 		})
-		sendResult := func(v health.Status, after time.Duration, want int) {
+		sendResult := func(v health.Assessment, after time.Duration, want int) {
 			t.Helper()
 			passed.Add(int64(after))
 			res := health.Result{Probe: "http", Outcome: health.Timeout}
-			if v == health.Healthy {
+			if v.AllPass() {
 				res.Outcome = health.Pass
 			}
 			withLock(r, func() { r.updateExamination(res, v) })
@@ -153,16 +161,16 @@ func TestHangIsExaminedSoonAfterTransientProblem(t *testing.T) {
 				t.Errorf("%s after %v: examined %d times, want %d", v, after, len(files), want)
 			}
 		}
-		sendResult(health.Failing, 0, 1)
-		sendResult(health.Healthy, time.Second, 1)
-		sendResult(health.Failing, time.Second, 1)
-		sendResult(health.Hung, time.Second, 2) // The previous problem was transient.
-		sendResult(health.Healthy, time.Second, 2)
-		sendResult(health.Hung, time.Second, 2)
-		sendResult(health.Unhealthy, urgentExamineInterval, 2)
-		sendResult(health.Hung, time.Second, 3)
-		sendResult(health.Healthy, time.Second, 3)
-		sendResult(health.Unhealthy, examineInterval, 4)
+		sendResult(seenSuspect, 0, 1)
+		sendResult(seenHealthy, time.Second, 1)
+		sendResult(seenSuspect, time.Second, 1)
+		sendResult(seenHung, time.Second, 2) // The previous problem was transient.
+		sendResult(seenHealthy, time.Second, 2)
+		sendResult(seenHung, time.Second, 2)
+		sendResult(seenFailing, urgentExamineInterval, 2)
+		sendResult(seenHung, time.Second, 3)
+		sendResult(seenHealthy, time.Second, 3)
+		sendResult(seenFailing, examineInterval, 4)
 	})
 }
 
@@ -179,14 +187,14 @@ func TestFindingIsDroppedForNewProcess(t *testing.T) {
 		})
 		finding := func() (found string) {
 			withLock(r, func() {
-				r.updateExamination(health.Result{Probe: "http", Outcome: health.Timeout}, health.Starting)
+				r.updateExamination(health.Result{Probe: "http", Outcome: health.Timeout}, seenStarting)
 				found = r.examination.finding
 			})
 			return found
 		}
 		sendDefaultView(r)
 		withLock(r, func() {
-			r.updateExamination(health.Result{Probe: "http", Outcome: health.Timeout}, health.Hung)
+			r.updateExamination(health.Result{Probe: "http", Outcome: health.Timeout}, seenHung)
 		})
 		advanceTime(10 * time.Second)
 		if got := finding(); got == "" {

@@ -29,7 +29,7 @@ func TestNeededFlagSurvivesAgentRestart(t *testing.T) {
 // agent.
 func TestCompletedStartSurvivesAgentRestart(t *testing.T) {
 	s, started := resources.Spec{RunDir: t.TempDir(), Group: "web", Name: "tomcat"}, clock.FromBoot(time.Hour)
-	agent := func(since time.Time, answer health.Outcome) health.Status {
+	agent := func(since time.Time, answer health.Outcome) cluster.Health {
 		k, now := loadHandover(s, &reconcile.Instance{}), since.Add(10*time.Second)
 		m := reconcile.NewMachine(reconcile.MachineConfig{ReadyStart: k.readyStart, Probes: []health.Spec{{Name: "web", Kind: health.KindHTTP}},
 			Policy: cluster.ResourcePolicy{PendingTimeout: time.Minute}})
@@ -38,12 +38,11 @@ func TestCompletedStartSurvivesAgentRestart(t *testing.T) {
 		if err := k.saveReadyStart(out.ReadyStart); err != nil {
 			t.Fatal(err)
 		}
-		verdict, _ := m.Health(now)
-		return verdict
+		return m.Health(now).Health
 	}
-	got := []health.Status{agent(started, health.Wrong), agent(started, health.Wrong), agent(started, health.Pass),
+	got := []cluster.Health{agent(started, health.Wrong), agent(started, health.Wrong), agent(started, health.Pass),
 		agent(started, health.Wrong), agent(started.Add(time.Second), health.Wrong)}
-	want := []health.Status{health.Starting, health.Starting, health.Healthy, health.Unhealthy, health.Starting}
+	want := []cluster.Health{cluster.HealthStarting, cluster.HealthStarting, cluster.HealthHealthy, cluster.HealthFailing, cluster.HealthStarting}
 	if !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}

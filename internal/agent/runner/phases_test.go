@@ -98,13 +98,12 @@ func TestDetectionCountsFromFirstSymptom(t *testing.T) {
 	now = now.Add(ms)
 	want := cluster.NodeDurations{MoveDurations: cluster.MoveDurations{Detected: 201 * ms}}
 	for range 2 {
-		if got := report(cluster.GroupReport{Fault: cluster.FaultGivenUp,
-			Resource: "app"}); got != want {
+		if got := report(cluster.GroupReport{Resources: map[string]cluster.ResourceReport{"app": {State: cluster.StateFailed}}}); got != want {
 			t.Errorf("%+v", got)
 		}
 		now = now.Add(time.Hour)
 	}
-	service.machine.Step(reconcile.ClusterView{NewRound: true}, now, true)
+	service.machine.Step(reconcile.ClusterView{NotOwner: true}, now, true)
 	sendStatus(resources.Status{Running: true})
 	if sign, _ := service.machine.FailureTimes(); !sign.IsZero() {
 		t.Error("it is well, and the sign of a failure stays")
@@ -120,7 +119,8 @@ func TestDetectionIsMeasuredForUnhealthyService(t *testing.T) {
 		service.machine.Step(reconcile.ProbeCompleted{Result: health.Result{Probe: "web", Outcome: outcome, At: now,
 			Latency: 100 * ms}}, now, true)
 		now = now.Add(2 * time.Second)
-		got := report(cluster.GroupReport{Fault: cluster.FaultUnhealthy, Resource: "app"})
+		got := report(cluster.GroupReport{Resources: map[string]cluster.ResourceReport{
+			"app": {State: cluster.StateOnline, Health: cluster.HealthFailing}}})
 		if got.Detected != 2100*ms {
 			t.Errorf("%s: %+v", outcome, got)
 		}

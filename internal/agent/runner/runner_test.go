@@ -27,7 +27,7 @@ func TestStartAndStop(t *testing.T) {
 		wantState(t, r, cluster.StateOnlinePending)
 		perform(r, reconcile.ActStart) // A repeated request must not cause a second start.
 		advanceTime(3 * time.Second)
-		if snap := wantState(t, r, cluster.StateOnline); !snap.Healthy || !snap.Running {
+		if snap := wantState(t, r, cluster.StateOnline); !snap.Ready || !snap.Running {
 			t.Errorf("online without probes must be healthy: %+v", snap)
 		}
 		m.stop = hang(2*time.Second, nil)
@@ -199,9 +199,9 @@ func TestVanishedServiceFails(t *testing.T) {
 				if snap := wantState(t, r, cluster.StateOffline); len(snap.Restarts) != 1 {
 					t.Error("the restarts were forgotten with the failure")
 				}
-				sendView(r, reconcile.ClusterView{NewRound: true})
+				sendView(r, reconcile.ClusterView{OnlineRequests: 1})
 				if snap := r.Snapshot(); len(snap.Restarts) != 0 {
-					t.Error("the restarts were kept over a new round")
+					t.Error("the restarts were kept after a request to bring the resource online")
 				}
 			})
 		})
@@ -242,11 +242,11 @@ func TestProbesFollowResourceLifecycle(t *testing.T) {
 	}
 	withRunner(t, res, func(m *fakeDriver) { m.running = true }, func(t *testing.T, m *fakeDriver, r *Runner) {
 		// An adopted service is online, but it is not healthy until its probe has passed.
-		if snap := wantState(t, r, cluster.StateOnline); snap.Healthy || !probing(r) {
+		if snap := wantState(t, r, cluster.StateOnline); snap.Ready || !probing(r) {
 			t.Errorf("before the first probe: %+v", snap)
 		}
 		advanceTime(2 * time.Second)
-		if snap := wantState(t, r, cluster.StateOnline); !snap.Healthy || snap.Health != string(health.Healthy) {
+		if snap := wantState(t, r, cluster.StateOnline); !snap.Ready || snap.Health != cluster.HealthHealthy {
 			t.Errorf("after the first probe: %+v", snap)
 		}
 		perform(r, reconcile.ActStop)
@@ -257,17 +257,17 @@ func TestProbesFollowResourceLifecycle(t *testing.T) {
 		remove(t, file)
 		perform(r, reconcile.ActStart)
 		advanceTime(10 * time.Second)
-		if snap := wantState(t, r, cluster.StateOnlinePending); snap.Ready || snap.Health != string(health.Starting) {
+		if snap := wantState(t, r, cluster.StateOnlinePending); snap.Ready || snap.Health != cluster.HealthStarting {
 			t.Errorf("started, and its probe does not pass yet: %+v", snap)
 		}
 		write(t, file, fmt.Sprint(os.Getpid()))
 		advanceTime(startupPollInterval)
-		if snap := wantState(t, r, cluster.StateOnline); !snap.Healthy {
+		if snap := wantState(t, r, cluster.StateOnline); !snap.Ready {
 			t.Errorf("its probe passes now: %+v", snap)
 		}
 		remove(t, file)
 		advanceTime(time.Second)
-		if snap := wantState(t, r, cluster.StateOnline); snap.Healthy || !snap.Ready || snap.Health != string(health.Failing) {
+		if snap := wantState(t, r, cluster.StateOnline); !snap.Ready || len(snap.SuspectProbes) != 1 {
 			t.Errorf("one failure of two: %+v", snap)
 		}
 		advanceTime(time.Second)

@@ -33,7 +33,7 @@ func TestLeftoverProcessesCountAsRunning(t *testing.T) {
 		if snap := wantState(t, r, cluster.StateFailed); !snap.Running {
 			t.Errorf("got %+v, want it to count as running", snap)
 		}
-		sendView(r, reconcile.ClusterView{NewRound: true})
+		sendView(r, reconcile.ClusterView{NotOwner: true})
 		if snap := wantState(t, r, cluster.StateFailed); !snap.Running {
 			t.Errorf("forgotten with a process that is left: %+v", snap)
 		}

@@ -24,14 +24,14 @@ func TestUnprovenProbeDoesNotFailService(t *testing.T) {
 		gather(r, reconcile.ClusterView{})
 		advanceTime(10 * time.Second)
 		if snap := wantState(t, r, cluster.StateOnline); snap.Ready ||
-			!strings.Contains(snap.Unhealthy.String(), "never passed since it was configured") {
+			!strings.Contains(snap.Detail.String(), "never passed since it was configured") {
 			t.Errorf("after a restart of the agent: %+v", snap)
 		}
 		perform(r, reconcile.ActStop)
 		perform(r, reconcile.ActStart)
 		advanceTime(2 * time.Minute)
 		gather(r, reconcile.ClusterView{})
-		if snap := wantState(t, r, cluster.StateOnline); snap.Unhealthy.IsZero() || len(snap.Proven) > 0 {
+		if snap := wantState(t, r, cluster.StateOnline); snap.Symptom != cluster.SymptomUnproven || len(snap.Proven) > 0 {
 			t.Errorf("after a restart of the service: %+v", snap)
 		}
 	})
