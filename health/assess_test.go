@@ -93,7 +93,7 @@ func TestEachApplicationIsJudgedSeparately(t *testing.T) {
 		if a := f.Assess(now); !slices.Equal(a.SuspectProbes, want) || a.Health != cluster.HealthHealthy {
 			t.Errorf("%s, after one failure: %+v", name, a)
 		}
-		f, now = replay(f, bad+" wrong wrong")
+		f, now = replay(NewTracker(c.specs, 0), append(story, bad+" wrong wrong wrong")...)
 		got, _ := f.verdict(now)
 		if a := f.Assess(now); got != c.want || !slices.Equal(a.FailedProbes, want) || a.Serves != (c.want == partial) {
 			t.Errorf("%s: %+v, want %s", name, a, c.want)
@@ -134,7 +134,7 @@ func TestEndOfStart(t *testing.T) {
 	}
 }
 
-// An episode is five minutes of a server that has just been started. It has one probe with the default settings.
+// An episode is two minutes of a server that has just been started. It has one probe with the default settings.
 type episode struct {
 	takes        time.Duration // the response time of the page
 	from, length time.Duration // a period in which the page makes no progress
@@ -175,7 +175,7 @@ func (e episode) run(t *testing.T) (first map[verdict]time.Duration, mostOpen in
 		probe.followUpCheck = respond(time.Millisecond, e.isWhole)
 
 		tracker := NewTracker([]Spec{spec}, 3*time.Minute).WithStart(begun)
-		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 		defer cancel()
 		newRunner([]Spec{spec}, func(Spec) *Probe { return probe }, func(r Result) {
 			tracker = tracker.Add(r)
@@ -192,7 +192,7 @@ func (e episode) run(t *testing.T) (first map[verdict]time.Duration, mostOpen in
 }
 
 func TestSlowPagePasses(t *testing.T) {
-	for takes, isSlow := range map[time.Duration]bool{1300 * time.Millisecond: false, 8 * time.Second: true} {
+	for takes, isSlow := range map[time.Duration]bool{1700 * time.Millisecond: false, 8 * time.Second: true} {
 		first, mostOpen := episode{takes: takes}.run(t)
 		if first[healthy] == 0 || first[healthy] > takes+time.Second || (first[slow] > 0) != isSlow || mostOpen > 2 {
 			t.Errorf("%v: %v, %d open requests", takes, first, mostOpen)

@@ -199,7 +199,7 @@ func TestSlowServiceIsDeadWhenPortCloses(t *testing.T) {
 		Add(Result{Probe: "page", Outcome: Timeout, Latency: time.Second, At: at(1)}).
 		Add(Result{Probe: "page", Outcome: Alive, Latency: 2 * time.Second, At: at(3)})
 	// An overloaded service may reset connections, so failures are tolerated for twice its last latency.
-	for s, want := range []verdict{doubted, doubted, failing, failing, dead} {
+	for s, want := range []verdict{doubted, failing, failing, failing, dead} {
 		tracker = tracker.Add(Result{Probe: "page", Outcome: Fail, At: at(10 + s)})
 		if v, why := tracker.verdict(at(10 + s)); v != want {
 			t.Errorf("after %d s it is %s, want %s: %s", s, v, want, why)

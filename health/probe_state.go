@@ -223,7 +223,8 @@ func (p *probeState) applyThresholds(r Result, running int, starting bool) {
 
 	//safeguard:probe-fails-in-a-pause
 	outlastsPause := r.At.Sub(p.failures.since) >= downAfter
-	if p.failures.length+running >= p.cfg.fall && (outlastsPause || starting) {
+	mayStillPass := r.Outcome == Pending && !p.overdue
+	if p.failures.length+running >= p.cfg.fall && !mayStillPass && (outlastsPause || starting) {
 		p.down = true
 	}
 	if p.unanswered+running >= silentFall && r.At.Sub(p.silentSince) >= silentAfter {

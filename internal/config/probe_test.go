@@ -45,10 +45,10 @@ type = "ajp"
 
 func TestShortTimeoutOfPowerShellProbeCausesWarning(t *testing.T) {
 	for probe, want := range map[string]int{
-		`command = ["powershell", "-File", "check.ps1"]`:       1,
-		`command = ['C:\Program Files\PowerShell\7\PWSH.exe']`: 1,
-		`command = ["powershell"]` + "\n" + `timeout = "5s"`:   0,
-		`command = ["/opt/powershell/check"]`:                  0,
+		`command = ["powershell", "-File", "check.ps1"]` + "\nfall = 1":       1,
+		`command = ['C:\Program Files\PowerShell\7\PWSH.exe']` + "\nfall = 1": 1,
+		`command = ["powershell"]` + "\n" + `timeout = "5s"`:                  0,
+		`command = ["/opt/powershell/check"]` + "\nfall = 1":                  0,
 	} {
 		cluster := mustParse(t, `name = "idm"
 [[group]]

@@ -187,13 +187,3 @@ func (m *Machine) clearFailureIfStopped() {
 		m.observed.acknowledgeFailed()
 	}
 }
-
-// FailureTimes returns the first symptom of the latest problem, and when the resource was marked as failed for it. If
-// it has not been marked yet, as with a hung service, both results are the time of the symptom.
-func (m *Machine) FailureTimes() (firstSymptom, detected time.Time) {
-	f := &m.failure
-	if f.at.Before(f.firstSymptom) {
-		return f.firstSymptom, f.firstSymptom
-	}
-	return f.firstSymptom, f.at
-}

@@ -299,10 +299,10 @@ func TestStartDoesNotWaitForBrokenProbe(t *testing.T) {
 	if got := f.outages(); got != "0-10" || f.report.Resources["app"].State != cluster.StateOnline {
 		t.Errorf("got %q and %+v", got, f.report.Resources["app"])
 	}
-	// The script runs now, and shows that the service is still starting.
+	// The script runs now, and shows that the service is not up yet. It has clients, but keeps its time to start.
 	f.probe(health.Fail, 30)
-	if got := f.report.Resources["app"].Health; got != cluster.HealthStarting {
-		t.Errorf("the service is %s", got)
+	if got := f.report.Resources["app"]; got.Health != cluster.HealthFailing || got.State != cluster.StateUnknown {
+		t.Errorf("the service is %+v", got)
 	}
 }
 

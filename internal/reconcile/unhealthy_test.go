@@ -155,3 +155,18 @@ func TestFailureBeforeFirstStatusCountsOnlyIfServiceHadClients(t *testing.T) {
 		}
 	}
 }
+
+// Downtime counts from the first symptom.
+func TestFirstSymptomLastsUntilRecovery(t *testing.T) {
+	for _, outcome := range []health.Outcome{health.Timeout, health.Wrong} {
+		s := newErringService(t)
+		s.run(health.Pass, time.Second)
+		begun := s.now
+		s.run(outcome, time.Minute)
+		during := s.machine.TakeSnapshot(s.now).FirstSymptom
+		s.run(health.Pass, time.Second)
+		if after := s.machine.TakeSnapshot(s.now).FirstSymptom; !during.Equal(begun) || !after.IsZero() {
+			t.Errorf("%s from %v: the first symptom is %v, and later %v", outcome, begun, during, after)
+		}
+	}
+}

@@ -39,8 +39,7 @@ func TestTomcatDeploymentAndHangDiagnostics(t *testing.T) {
 	text, err := c.systemdConfig()
 	must("", err)
 	text = strings.Replace(text, "http://127.0.0.1:8080/", "http://127.0.0.1:8080/app/lock.jsp", 1)
-	text = strings.NewReplacer(`interval = "5s"`, `interval = "1s"`, `timeout = "3s"`, `timeout = "900ms"`,
-		`max_latency = "2s"`, "").Replace(text)
+	text = strings.NewReplacer(`interval = "5s"`, `interval = "1s"`, `max_latency = "2s"`, `timeout = "900ms"`).Replace(text)
 	must(c.Hactl(ctx, Nodes[0], "group", "move", Group, "--to", Nodes[1]))
 	detail := func(what, want string) {
 		t.Helper()

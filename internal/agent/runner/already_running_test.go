@@ -111,7 +111,7 @@ func TestExternallyStartedServiceGetsGracePeriod(t *testing.T) {
 			m.set(true, false)
 			synctest.Wait()
 			advanceTime(50 * time.Second)
-			if snap := wantState(t, r, cluster.StateUnknown); snap.Health != cluster.HealthStarting || !snap.Failure.IsZero() {
+			if snap := wantState(t, r, cluster.StateUnknown); snap.Health != cluster.HealthFailing || !snap.Failure.IsZero() {
 				t.Errorf("50 s after its start: %+v", snap)
 			}
 			advanceTime(11 * time.Second)

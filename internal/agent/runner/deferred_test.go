@@ -27,7 +27,7 @@ func TestOwnerDefersRestartForNewSettings(t *testing.T) {
 		"its connections stay": {cluster.GroupState{Owner: "n2", Phase: cluster.PhaseOwned, Epoch: 2,
 			Drain: &cluster.Drain{Node: "n1"}}, false, true, cluster.RunOnEveryNode},
 		"the group was just taken": {lost, false, true, cluster.RunOnEveryNode},
-		"it fails there": {cluster.GroupState{Owner: "n2", Recovery: cluster.Recovery{Since: time.Unix(1, 0)}}, false, true,
+		"it fails there": {cluster.GroupState{Owner: "n2", Recovery: cluster.Recovery{Retries: 1}}, false, true,
 			cluster.RunOnEveryNode},
 		"it is down": {owned, true, false, cluster.RunOnEveryNode},
 	} {

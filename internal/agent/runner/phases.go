@@ -28,7 +28,6 @@ type measurement struct {
 	durations cluster.NodeDurations
 	releasing bool      // this node releases the group instead of acquiring it
 	decidedAt time.Time // when the decision arrived here; zero if there is only a fault so far
-	failureAt time.Time // identifies the failure that durations.Detected belongs to
 	downSince time.Time // since when the group has been down on this node as its owner, or zero
 }
 

@@ -4,7 +4,6 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/health"
 	"hacluster/internal/cluster"
 	"hacluster/internal/reconcile"
 	"hacluster/resources"
@@ -81,49 +80,6 @@ func TestAcquireAndReleaseDurations(t *testing.T) {
 			t.Errorf("released in %+v", got)
 		}
 		now = now.Add(time.Hour)
-	}
-}
-
-func TestDetectionCountsFromFirstSymptom(t *testing.T) {
-	now := time.Unix(1000, 0)
-	p, _, service, report, _ := newPhaseFixture(&now)
-	p.Enable()
-	sendStatus := func(st resources.Status) {
-		service.machine.Step(reconcile.StatusReceived{Query: service.machine.NextQuery(), Status: st}, now, true)
-	}
-	service.machine.Step(reconcile.StatusChanged{}, now, true)
-	now = now.Add(200 * ms)
-	service.machine.Step(reconcile.StatusChanged{}, now, true)
-	sendStatus(resources.Status{Failed: true})
-	now = now.Add(ms)
-	want := cluster.NodeDurations{MoveDurations: cluster.MoveDurations{Detected: 201 * ms}}
-	for range 2 {
-		if got := report(cluster.GroupReport{Resources: map[string]cluster.ResourceReport{"app": {State: cluster.StateFailed}}}); got != want {
-			t.Errorf("%+v", got)
-		}
-		now = now.Add(time.Hour)
-	}
-	service.machine.Step(reconcile.ClusterView{NotOwner: true}, now, true)
-	sendStatus(resources.Status{Running: true})
-	if sign, _ := service.machine.FailureTimes(); !sign.IsZero() {
-		t.Error("it is well, and the sign of a failure stays")
-	}
-}
-
-// A hung or unhealthy service causes a failover without being marked as failed.
-func TestDetectionIsMeasuredForUnhealthyService(t *testing.T) {
-	for _, outcome := range []health.Outcome{health.Timeout, health.Wrong} {
-		now := time.Unix(1000, 0)
-		p, _, service, report, _ := newPhaseFixture(&now)
-		p.Enable()
-		service.machine.Step(reconcile.ProbeCompleted{Result: health.Result{Probe: "web", Outcome: outcome, At: now,
-			Latency: 100 * ms}}, now, true)
-		now = now.Add(2 * time.Second)
-		got := report(cluster.GroupReport{Resources: map[string]cluster.ResourceReport{
-			"app": {State: cluster.StateOnline, Health: cluster.HealthFailing}}})
-		if got.Detected != 2100*ms {
-			t.Errorf("%s: %+v", outcome, got)
-		}
 	}
 }
 
