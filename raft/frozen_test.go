@@ -178,16 +178,16 @@ func sampleHistory() (history []cluster.Proposal) {
 		cluster.ApplyConfig{Text: "first", Policy: policy("shop", "web"), KernelLease: "gate"},
 		cluster.Assign{Group: "web", To: "n1"},
 		cluster.RecordProven{Group: "web", Resource: "tomcat", Marks: []string{"http"}},
-		cluster.RecordRun{Group: "web", Node: "n1", Run: cluster.Run{Running: true}})
+		cluster.RecordRecovery{Group: "web", Epoch: 1, Recovery: cluster.Recovery{HasRun: true}})
 	// The group moves to n2 in a drain.
 	add(cluster.Reason{Rule: cluster.RuleDrain},
 		cluster.SetNodeAdmin{Node: "n1", Admin: cluster.AdminDrain},
-		cluster.Release{Group: "web", Epoch: 1, To: "n2", Reversible: true,
+		cluster.Release{Group: "web", Epoch: 1, To: "n2", Trial: cluster.Trial{From: "n1"},
 			Drain: &cluster.Drain{Timeout: time.Minute, Node: "n1", To: "n2", Epoch: 1}},
 		cluster.Kill{Group: "web", Epoch: 1},
 		cluster.ConfirmRelease{Group: "web", Epoch: 1, To: "n2"},
 		cluster.EndDrain{Group: "web", Epoch: 2},
-		cluster.ConfirmStart{Group: "web", Epoch: 2},
+		cluster.RecordRecovery{Group: "web", Epoch: 2},
 		cluster.SetNodeAdmin{Node: "n1", Admin: cluster.AdminUp})
 	// The owner is lost, and the group then fails on n1.
 	add(cluster.Reason{},
@@ -199,17 +199,13 @@ func sampleHistory() (history []cluster.Proposal) {
 		cluster.UpdateIncidents{Changes: []incident.Change{{Incident: nodeDown, Transition: "opened", Notify: true}}},
 		cluster.SetNodeLost{Node: "n2"},
 		cluster.InjectFailure{Group: "web", Epoch: 3, Resource: "tomcat", Node: "n1"},
-		cluster.GrantRestart{Group: "web", Epoch: 3, Resource: "tomcat", Node: "n1"},
-		cluster.MarkFailed{Group: "web", Epoch: 3, RetryAt: tomorrow, FailedResources: []string{"tomcat"}},
-		cluster.Retry{Group: "web", Epoch: 3},
-		cluster.MarkFailed{Group: "web", Epoch: 3},
-		cluster.MarkRecovered{Group: "web", Epoch: 3, Steady: true})
-	add(cluster.Reason{Cause: cluster.CauseLastResort},
-		cluster.Release{Group: "web", Epoch: 3, To: "n2", Counted: true, FailedOn: "n1",
-			Failure: &cluster.StartFailure{Resource: "tomcat", At: clustertest.Wall, LastResort: true}},
+		cluster.OrderRestart{Group: "web", Epoch: 3, Node: "n1", Resources: []string{"tomcat"}})
+	failed := cluster.Recovery{Since: clustertest.Wall, Retries: 1}.
+		WithFailure("n1", cluster.Failure{Kind: cluster.FailedToStart, Resource: "tomcat", At: clustertest.Wall})
+	add(cluster.Reason{Cause: cluster.CauseDead},
+		cluster.Release{Group: "web", Epoch: 3, To: "n2", Counted: true, Recovery: &failed},
 		cluster.ConfirmRelease{Group: "web", Epoch: 3, To: "n2"},
-		cluster.EndLastResort{Group: "web", Epoch: 4},
-		cluster.ClearStartFailure{Group: "web", Node: "n1"})
+		cluster.ClearFailure{Group: "web", Node: "n1"})
 	// Administrators maintain and repair the cluster.
 	add(cluster.Reason{},
 		cluster.RecordEvent{Group: "web"},

@@ -39,10 +39,10 @@ func groupCommand(e *env) *cli.Command {
 					return e.submit(c.Context, api.CancelMoveRequest{Group: group}, false, nil)
 				})},
 			{Name: "clear-failure", Usage: "Clear a failed start, so that the standby counts as ready again", ArgsUsage: "GROUP",
-				Description: "A cold standby is not ready if its last start failed, or if the group left it as a last resort. " +
+				Description: "A cold standby is not ready if its last start failed, or if the group was unreachable there. " +
 					"The cluster clears a failed start " +
 					"automatically when the files or the configuration of the service change. Use this command if you " +
-					"have fixed another cause, such as a database or a firewall. The command starts and moves nothing by itself.",
+					"have fixed another cause, such as a firewall. The command starts and moves nothing by itself.",
 				UsageText: "hactl group clear-failure web --node tomcat2",
 				Flags: []cli.Flag{&cli.StringFlag{Name: "node", Usage: "Clear the failure only on `NODE` (default: all nodes)"},
 					e.dryRunFlag()},

@@ -250,7 +250,7 @@ func withOversizedTexts(s *api.Status) {
 	g.Availability = cluster.Down
 	g.Notes = catalog.QuoteAll([]string{strings.Repeat("a long note ", 20), strings.Repeat("x", 300)})
 	g.Resources = []api.ResourceStatus{{Name: long,
-		Type: "systemd", Node: long, State: cluster.StateOfflinePending, Health: "degraded",
+		Type: "systemd", Node: long, State: cluster.StateOfflinePending, Health: cluster.HealthImpaired, Symptom: cluster.SymptomSlow,
 		Detail: "line one\nline two\x1b[2J\ttab \xff" + strings.Repeat("é", 200), Since: noon.Add(-400 * 24 * time.Hour)}}
 	s.Groups = append(s.Groups, g)
 	apitest.AddIncident(s, withCause(incident.New(catalog.GroupDown, incident.Subject{Group: long}, "owner", long),
@@ -268,7 +268,7 @@ func withManyGroups(s *api.Status) {
 		switch {
 		case i == 700:
 			g.State, g.Availability = "failed", cluster.Down
-			g.Notes = []catalog.Message{catalog.New(catalog.WaitNoRetry, "group", g.Name)}
+			g.Notes = []catalog.Message{catalog.New(catalog.WaitTurnedOff, "group", g.Name, "key", "retry_period_on_failure")}
 			g.Resources = slices.Clone(g.Resources)
 			g.Resources[0].State, g.Resources[0].Detail = cluster.StateFailed, "the address is in use"
 		case i%100 == 1:
@@ -315,7 +315,7 @@ func withProblems(s *api.Status) {
 	g.Availability, g.OwnerAvailability, g.CausedBy = cluster.Down, cluster.Down, "tomcat"
 	g.Resources[1].State, g.Resources[1].Health, g.Resources[1].Detail = cluster.StateFailed, "dead", "exit status 1"
 	apitest.AddIncident(s, withCause(
-		incident.New(catalog.GroupDown, incident.Subject{Group: "web"}, "owner", "n1", "retry_at", noon.Add(270*time.Second)),
+		incident.New(catalog.GroupDown, incident.Subject{Group: "web"}, "owner", "n1", "to", "n1", "retry_at", noon.Add(270*time.Second)),
 		catalog.New(catalog.CauseResourceFailed, "resource", "tomcat", "node", "n1").With(catalog.Quote("exit status 1"))))
 	s.Incidents[0].Downtime = time.Minute
 	apitest.AddIncident(s, incident.New(catalog.NodeDown, incident.Subject{Node: "w1"}))
@@ -524,7 +524,7 @@ func TestStatusShowsDetailOnce(t *testing.T) {
 		w := healthyBackend()
 		w.Update(func(s *api.Status) {
 			r := &s.Groups[0].Resources[1]
-			r.Health, r.Detail = cluster.HealthHung, "overheated"
+			r.Health, r.Symptom, r.Detail = cluster.HealthDead, cluster.SymptomHung, "overheated"
 			if hasIncident {
 				cause := catalog.New(catalog.CauseResourceHung, "resource", r.Name, "node", r.Node).With(catalog.Quote(r.Detail))
 				apitest.AddIncident(s, withCause(incident.New(catalog.GroupDown, incident.Subject{Group: "web"}), cause))

@@ -72,5 +72,5 @@ func urgencyRank(g api.GroupStatus) int {
 
 // needsAttention reports whether the detail of a resource is worth showing.
 func needsAttention(r api.ResourceStatus) bool {
-	return r.State != cluster.StateOnline || r.Health != cluster.HealthHealthy && r.Health != ""
+	return r.State != cluster.StateOnline || r.Health != cluster.HealthHealthy && r.Health != "" || len(r.SuspectProbes) > 0
 }

@@ -111,9 +111,8 @@ func resourceStateGoal(group, name, node string, want cluster.ResourceState) goa
 				continue
 			}
 			progress = fmt.Sprintf("%s is %s on %s", name, r.State, r.Node)
-			failsProbes := r.Health.IsDown()
-			if want == cluster.StateOnline && r.State == want && failsProbes && !r.Unproven {
-				return progress + ", but is " + string(r.Health), false, nil
+			if want == cluster.StateOnline && r.State == want && r.Health.IsDown() {
+				return progress + ", but is " + r.DescribeHealth(), false, nil
 			}
 			reached := r.State == want || (want == cluster.StateOffline && isStopped(r))
 			if !reached {

@@ -201,7 +201,7 @@ func (e *env) showResource(ctx context.Context, arg string) error {
 		e.printf("\n%s\n", e.colorize(bold, wrap("On "+cmp.Or(r.Node, "no node"), 0, 0)))
 		e.printField("State", string(r.State))
 		e.printField("Since", e.formatMoment(r.Since))
-		e.printField("Health", string(r.Health))
+		e.printField("Health", r.DescribeHealth())
 		e.printField("Detail", r.Detail)
 	}
 	e.printIncidents(incidents)

@@ -319,7 +319,7 @@ func (e *env) printResources(resources []api.ResourceStatus) {
 	t := table{head: []string{"GROUP", "RESOURCE", "TYPE", "NODE", "STATE", "HEALTH", "SINCE", "DETAIL"},
 		shrink: []string{"RESOURCE"}}
 	for _, r := range resources {
-		t.add(r.Group, r.Name, r.Type, r.Node, string(r.State), string(r.Health), e.formatAgo(r.Since), r.Detail)
+		t.add(r.Group, r.Name, r.Type, r.Node, string(r.State), r.DescribeHealth(), e.formatAgo(r.Since), r.Detail)
 	}
 	e.printTable(t)
 }

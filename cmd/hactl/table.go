@@ -32,15 +32,16 @@ func (e *env) colorize(color, s string) string {
 	return color + s + resetColor
 }
 
-// stateColor returns the color for a state or a health status.
-func stateColor(word string) string {
+// stateColor returns the color for a state or a health, which may be followed by its symptom in parentheses.
+func stateColor(cell string) string {
+	word, _, _ := strings.Cut(cell, " (")
 	switch word {
 	case "online", "up", "healthy", "ok":
 		return green
-	case "failed", "down", "dead", "hung", "frozen", "critical", "no", "error":
+	case "failed", "down", "dead", "failing", "frozen", "critical", "no", "error":
 		return red
 	case "partial-online", "pending", "paused", "draining", "drained", "joining", "degraded", "starting", "online-pending",
-		"offline-pending", "unknown", "impaired", "moving", "stopping", "unhealthy", "warning", "warn":
+		"offline-pending", "unknown", "impaired", "moving", "stopping", "warning", "warn":
 		return yellow
 	case "offline":
 		return faint

@@ -255,7 +255,8 @@ func groupWorkload(g config.Group, given api.Workload) (l api.Workload, assumes 
 		assumes += fmt.Sprintf(". A hung service is restarted after %s (hung_timeout)", l.Hung)
 	}
 	if slowest > 0 && g.FailingTimeout > 0 {
-		assumes += fmt.Sprintf(". A service that responds with errors is moved after %s (failing_timeout)", timefmt.Setting(g.FailingTimeout))
+		assumes += fmt.Sprintf(". If only its applications fail or hang, the group moves after %s (failing_timeout)",
+			timefmt.Setting(g.FailingTimeout))
 	}
 	return l, assumes, slowest > 0
 }

@@ -177,6 +177,17 @@ func groupFailedError(g api.GroupStatus) error {
 	return refusef("run `hactl group show "+g.Name+"` to see which resource failed and why", "%s: %s", describeGroup(g), why)
 }
 
+// hasFailedSince reports whether the group is backing off after a failure that before does not show yet.
+func hasFailedSince(g, before api.GroupStatus) bool {
+	hasFailedInPlace := slices.ContainsFunc(g.Resources, func(r api.ResourceStatus) bool {
+		isKnown := slices.ContainsFunc(before.Resources, func(old api.ResourceStatus) bool {
+			return old.Name == r.Name && old.Node == r.Node && old.Since.Equal(r.Since)
+		})
+		return r.Node == g.Owner && r.State == cluster.StateFailed && !isKnown
+	})
+	return g.BackingOff && (hasFailedInPlace || !g.Since.Equal(before.Since))
+}
+
 // wasTakenOffline reports whether an administrator has taken the group offline since before.
 func wasTakenOffline(g, before api.GroupStatus) bool {
 	return g.Offline && g.Phase == cluster.PhaseUnowned && !g.Since.Equal(before.Since)
@@ -249,7 +260,7 @@ func onlineGoal(name string, before api.GroupStatus) goal {
 			return "", false, err
 		case g.IsComplete():
 			return describeGroup(g), true, nil
-		case g.BackingOff && !g.Since.Equal(before.Since), wasTakenOffline(g, before): // Ignore an earlier failure.
+		case hasFailedSince(g, before), wasTakenOffline(g, before):
 			return "", false, groupFailedError(g)
 		}
 		return describeGroup(g), false, nil
@@ -367,7 +378,7 @@ func pendingConfigNode(st api.Status, version uint64) string {
 // pendingGroupChange describes why a group has not settled on its owner after a configuration change, or returns "".
 // It returns an error if the group will not settle.
 func pendingGroupChange(g, before api.GroupStatus, graceOver bool) (string, error) {
-	if g.BackingOff && !g.Since.Equal(before.Since) {
+	if hasFailedSince(g, before) {
 		return "", groupFailedError(g)
 	}
 	if probe := neverPassedProbe(g); probe != "" {
@@ -394,7 +405,7 @@ func pendingGroupChange(g, before api.GroupStatus, graceOver bool) (string, erro
 // neverPassedProbe returns the detail of a resource on the owner with a probe that has never passed, or "".
 func neverPassedProbe(g api.GroupStatus) string {
 	for _, r := range g.Resources {
-		if r.Node == g.Owner && r.Unproven {
+		if r.Node == g.Owner && r.Symptom == cluster.SymptomUnproven {
 			return r.Detail
 		}
 	}
@@ -406,7 +417,7 @@ func neverPassedProbe(g api.GroupStatus) string {
 func undecidedHealth(g api.GroupStatus, graceOver bool) string {
 	for _, r := range g.Resources {
 		awaitsFirstResult := !graceOver && r.Health == cluster.HealthUnknown
-		if r.Node == g.Owner && (r.Health == cluster.HealthFailing || awaitsFirstResult) {
+		if r.Node == g.Owner && (len(r.SuspectProbes) > 0 || awaitsFirstResult) {
 			return r.Name + ": " + r.Detail
 		}
 	}

@@ -186,7 +186,7 @@ func TestWaitGoals(t *testing.T) {
 			[]func(*api.Status){func(s *api.Status) {
 				gone(s)
 				drained(s)
-				s.Groups[0].State, s.Groups[0].Resources[2].Health = "partial-online", cluster.HealthHung
+				s.Groups[0].State, s.Groups[0].Resources[2].Health = "partial-online", cluster.HealthDead
 				s.Groups[0].Availability, s.Groups[0].OwnerAvailability = cluster.Down, cluster.Down
 			}}, 124, "", "n1 is drained, but web is partial-online on n2"},
 		{"a second drain, while the group still starts", "node drain n1 --wait --timeout 1s", api.Reply{Message: "m"},
@@ -458,7 +458,7 @@ func TestApplyDoesNotWaitForManualFix(t *testing.T) {
 	}
 	const why = "the probe http has never passed since it was configured: check its port and path"
 	setState(&st.Groups[0], "pending")
-	st.Groups[0].Resources = []api.ResourceStatus{{Node: "n2", Name: "tomcat", Detail: why, Unproven: true}}
+	st.Groups[0].Resources = []api.ResourceStatus{{Node: "n2", Name: "tomcat", Detail: why, Symptom: cluster.SymptomUnproven}}
 	if _, done, err := look(st); done || err == nil || !strings.Contains(err.Error(), why) {
 		t.Errorf("a probe that never passes: %v, %v", done, err)
 	}
@@ -479,7 +479,7 @@ func TestApplyWaitsWhileProbeFails(t *testing.T) {
 	now, st := noon, apitest.HealthyStatus(noon)
 	g := &st.Groups[0]
 	g.Standbys, g.Resources = nil, []api.ResourceStatus{{Node: g.Owner, Name: "tomcat", State: cluster.StateOnline,
-		Health: cluster.HealthFailing, Detail: "http failed, 1 in a row"}}
+		Health: cluster.HealthHealthy, SuspectProbes: []string{"http"}, Detail: "http failed, 1 in a row"}}
 	look := appliedGoal(st.Config, st, func() time.Time { return now })
 	for range 2 {
 		if progress, done, err := look(st); done || err != nil || !strings.Contains(progress, "http failed") {
@@ -487,8 +487,8 @@ func TestApplyWaitsWhileProbeFails(t *testing.T) {
 		}
 		now = now.Add(manualFixGrace)
 	}
-	g.Resources[0].Health, g.Resources[0].Detail = cluster.HealthUnhealthy, "the probe http has never passed"
-	g.Resources[0].Unproven = true
+	g.Resources[0].Health, g.Resources[0].Detail = cluster.HealthImpaired, "the probe http has never passed"
+	g.Resources[0].Symptom = cluster.SymptomUnproven
 	if _, done, err := look(st); done || err == nil {
 		t.Errorf("the service answers, but never as a new probe wants: %v, %v", done, err)
 	}
@@ -557,18 +557,33 @@ func TestResumeWithImmediateFailback(t *testing.T) {
 	}
 }
 
+// A restart in place does not change GroupStatus.Since.
+func TestOnlineFailsAfterRestartInPlace(t *testing.T) {
+	failedAt := func(at time.Time) api.GroupStatus {
+		return api.GroupStatus{Name: "web", Owner: "n1", BackingOff: true,
+			Resources: []api.ResourceStatus{{Name: "tomcat", Node: "n1", State: cluster.StateFailed, Since: at}}}
+	}
+	look := onlineGoal("web", failedAt(noon))
+	if _, _, err := look(api.Status{Groups: []api.GroupStatus{failedAt(noon)}}); err != nil {
+		t.Errorf("the earlier failure counts: %v", err)
+	}
+	if _, _, err := look(api.Status{Groups: []api.GroupStatus{failedAt(noon.Add(time.Second))}}); err == nil {
+		t.Error("the new failure does not count")
+	}
+}
+
 // Before a database migration, the user must know that the standby has stopped too.
 func TestOfflineWaitsForStandbys(t *testing.T) {
 	for name, c := range map[string]struct {
 		node          string
 		state         cluster.ResourceState
-		verdict       string
+		verdict       cluster.Health
 		done, refused bool
 	}{
 		"it stops":                 {"up", cluster.StateOfflinePending, "", false, false},
 		"it has stopped":           {"up", cluster.StateOffline, "", true, false},
 		"it had crashed":           {"up", cluster.StateFailed, "", true, false},
-		"it is about to be killed": {"up", cluster.StateFailed, cluster.HealthHung, false, false},
+		"it is about to be killed": {"up", cluster.StateFailed, cluster.HealthDead, false, false},
 		"a heartbeat is late":      {"up", cluster.StateUnknown, "", false, false},
 		"nobody can tell":          {"down", cluster.StateUnknown, "", false, true},
 	} {

@@ -24,7 +24,7 @@ func (n *Node) buildBalancers() {
 // GroupsOnPort returns the groups whose services are probed at port.
 func (n *Node) GroupsOnPort(port int) []string { return n.currentBalancerConfig().GroupsOnPort(port) }
 
-// IsBackendHealthy reports whether a node is reachable and has a healthy service at port.
+// IsBackendHealthy reports whether a node is reachable and has a working service at port.
 func (n *Node) IsBackendHealthy(node string, port int) bool {
 	report, ok := n.recentReport(node)
 	return ok && isHealthyAtPort(n.currentBalancerConfig(), port, report)
@@ -46,20 +46,19 @@ func (n *Node) recentReport(node string) (cluster.Report, bool) {
 	return reports[node], seen && silence <= n.raft.State().Policy.SuspectAfter
 }
 
-// isHealthyAtPort reports whether a service that is probed at port is online and healthy in a node's report.
+// isHealthyAtPort reports whether a service that is probed at port is online and works in a node's report.
 // GroupReport.Ready is not enough, because it is also true for services that do not have to run.
 func isHealthyAtPort(c config.Cluster, port int, r cluster.Report) bool {
 	return slices.ContainsFunc(c.ResourcesOnPort(port), func(n config.ResourceID) bool {
 		res := r.Groups[n.Group].Resources[n.Resource]
-		return res.State == cluster.StateOnline && res.Health == cluster.HealthHealthy
+		return res.State == cluster.StateOnline && res.Health.Works()
 	})
 }
 
 // balancerCondition classifies the services at a port of a reachable node.
 //
-// A starting service counts as unhealthy, because an application that cannot be deployed answers 404 for its
-// whole start timeout. A slow service does not: its users would lose their sessions and overload the next
-// node.
+// A service that is failing, starting or not deployed responds with errors, which httpd passes on to the clients. An
+// impaired service stays in rotation: its users would lose their sessions and overload the next node.
 func balancerCondition(c config.Cluster, port int, node string, r cluster.Report,
 	maintenance cluster.Maintenances) balancer.Condition {
 	switch groups := c.GroupsOnPort(port); {
@@ -70,8 +69,9 @@ func balancerCondition(c config.Cluster, port int, node string, r cluster.Report
 	}
 	for _, n := range c.ResourcesOnPort(port) {
 		res := r.Groups[n.Group].Resources[n.Resource]
-		if (res.Health == cluster.HealthFailing || res.Health == cluster.HealthStarting) &&
-			maintenance.Covering(n.Group, n.Resource, node) == nil {
+		returnsErrors := res.Health == cluster.HealthFailing || res.Health == cluster.HealthStarting ||
+			res.Symptom == cluster.SymptomNotDeployed
+		if returnsErrors && maintenance.Covering(n.Group, n.Resource, node) == nil {
 			return balancer.Unhealthy
 		}
 	}

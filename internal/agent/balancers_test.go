@@ -4,7 +4,6 @@ import (
 	"os"
 	"testing"
 
-	"hacluster/health"
 	"hacluster/internal/balancer"
 	"hacluster/internal/cluster"
 	"hacluster/internal/config"
@@ -44,35 +43,39 @@ resource = [
 	if err != nil {
 		t.Fatal(err)
 	}
-	const wrong, slow = true, false
+	const failing, errors = cluster.HealthFailing, cluster.SymptomErrors
 	for name, k := range map[string]struct {
-		port              int
-		resource, verdict string
-		wrong             bool
-		spared            cluster.Maintenances
-		want              balancer.Condition
+		port     int
+		resource string
+		health   cluster.Health
+		symptom  cluster.Symptom
+		spared   cluster.Maintenances
+		want     balancer.Condition
 	}{
-		"wrong answers":          {8009, "tomcat", cluster.HealthUnhealthy, wrong, nil, balancer.Unhealthy},
-		"it starts":              {8009, "tomcat", cluster.HealthStarting, false, nil, balancer.Unhealthy},
-		"it is only slow":        {8009, "tomcat", cluster.HealthUnhealthy, slow, nil, balancer.Lost},
-		"httpd notices a hang":   {8009, "tomcat", cluster.HealthHung, false, nil, balancer.Lost},
-		"another resource":       {8009, "httpd", cluster.HealthUnhealthy, wrong, nil, balancer.Lost},
-		"no probe asks the port": {8443, "tomcat", cluster.HealthUnhealthy, wrong, nil, balancer.Unknown},
-		"in maintenance": {8009, "tomcat", cluster.HealthUnhealthy, wrong,
+		"wrong answers":          {8009, "tomcat", failing, errors, nil, balancer.Unhealthy},
+		"it starts":              {8009, "tomcat", cluster.HealthStarting, "", nil, balancer.Unhealthy},
+		"nothing is deployed":    {8009, "tomcat", cluster.HealthDead, cluster.SymptomNotDeployed, nil, balancer.Unhealthy},
+		"it is only slow":        {8009, "tomcat", cluster.HealthImpaired, cluster.SymptomSlow, nil, balancer.Ready},
+		"one application fails":  {8009, "tomcat", cluster.HealthImpaired, errors, nil, balancer.Ready},
+		"httpd notices a hang":   {8009, "tomcat", cluster.HealthDead, cluster.SymptomHung, nil, balancer.Lost},
+		"another resource":       {8009, "httpd", failing, errors, nil, balancer.Lost},
+		"no probe asks the port": {8443, "tomcat", failing, errors, nil, balancer.Unknown},
+		"in maintenance": {8009, "tomcat", failing, errors,
 			cluster.Maintenances{{Scope: cluster.Scope{Group: "idm"}}}, balancer.Lost},
 	} {
-		r := cluster.Report{Groups: map[string]cluster.GroupReport{"idm": {
-			Resources: map[string]cluster.ResourceReport{k.resource: {Health: k.verdict, WrongResponse: k.wrong}}}}}
+		r := cluster.Report{Groups: map[string]cluster.GroupReport{"idm": {Ready: k.health.Works(),
+			Resources: map[string]cluster.ResourceReport{k.resource: {Health: k.health, Symptom: k.symptom}}}}}
 		if got := balancerCondition(c, k.port, "tomcat1", r, k.spared); got != k.want {
 			t.Errorf("%s: %d, want %d", name, got, k.want)
 		}
 	}
 	for _, res := range []cluster.ResourceReport{
-		{State: cluster.StateOnline, Health: string(health.Healthy)},
-		{State: cluster.StateOnline, Health: cluster.HealthHung},
+		{State: cluster.StateOnline, Health: cluster.HealthHealthy},
+		{State: cluster.StateOnline, Health: cluster.HealthImpaired},
+		{State: cluster.StateOnline, Health: cluster.HealthDead},
 		{State: cluster.StateOffline},
 	} {
-		want := res.Health == string(health.Healthy)
+		want := res.Health.Works()
 		r := cluster.Report{Groups: map[string]cluster.GroupReport{"idm": {Ready: true,
 			Resources: map[string]cluster.ResourceReport{"tomcat": res}}}}
 		if isHealthyAtPort(c, 8009, r) != want {

@@ -39,7 +39,7 @@ func TestMisconfiguredProbeKillsNothing(t *testing.T) {
 				return err
 			}
 			for _, r := range webStatus(st).Resources {
-				if string(st.Health) == health && strings.Contains(r.Health+": "+r.Detail, text) {
+				if string(st.Health) == health && strings.Contains(r.DescribeHealth()+": "+r.Detail, text) {
 					return nil
 				}
 			}
@@ -56,7 +56,7 @@ func TestMisconfiguredProbeKillsNothing(t *testing.T) {
 		!strings.Contains(r.Warnings[0], "refused. Check the probe's port") {
 		t.Errorf("warnings: %q", r.Warnings)
 	}
-	const never = `unhealthy: probe "http" has never passed since it was configured; check the probe's port and path`
+	const never = `impaired (unproven): probe "http" has never passed since it was configured; check the probe's port and path`
 	says("status says what is wrong", "degraded", never)
 
 	c.nodes[served.node].stop()

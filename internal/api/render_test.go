@@ -18,12 +18,12 @@ func TestWithTextsFillsCopiesOnly(t *testing.T) {
 	}
 	in := response{
 		Reason: &cluster.Reason{Message: m, Evidence: []catalog.Message{m}, Rejected: []cluster.Rejected{{Why: m}}},
-		Groups: map[string]cluster.GroupState{"web": {RetryReason: m}},
+		Groups: map[string]cluster.GroupState{"web": {Recovery: cluster.Recovery{}.WithFailure("n1", cluster.Failure{Why: m})}},
 		Other:  m,
 	}
 	messages := func(r response) []catalog.Message {
 		return []catalog.Message{r.Reason.Message, r.Reason.Evidence[0], r.Reason.Rejected[0].Why,
-			r.Groups["web"].RetryReason, r.Other.(catalog.Message)}
+			r.Groups["web"].Recovery.Failures["n1"].Why, r.Other.(catalog.Message)}
 	}
 	out := api.WithTexts(in).(response)
 	for i, got := range messages(out) {

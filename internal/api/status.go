@@ -196,7 +196,7 @@ type GroupStatus struct {
 	// The scheduled switchover: `at`, `to` and optionally `pin_until`.
 	Plan   *cluster.Plan `json:"plan,omitempty"`
 	Pinned time.Time     `json:"pinned_until,omitzero"` // Until this time only a failure moves the group.
-	// True if a round of start attempts has failed. The next round begins after a backoff.
+	// True if the service is dead, and the immediate restarts and failovers have not helped. The notes state the next step.
 	BackingOff bool `json:"backing_off,omitempty"`
 	// Nodes on which a resource keeps its previous settings until another node has taken over.
 	OutdatedOn []string          `json:"outdated_on,omitempty"`
@@ -215,7 +215,7 @@ type GroupStatus struct {
 // Values of GroupStatus.State.
 const (
 	GroupOnline  = "online"
-	GroupPartial = "partial-online" // A resource was taken offline or is hung.
+	GroupPartial = "partial-online" // A resource was taken offline, or runs but is dead.
 	GroupPending = "pending"        // The group is starting, stopping or moving.
 	GroupOffline = "offline"
 	GroupFailed  = "failed"
@@ -233,10 +233,12 @@ type Verification struct {
 
 // StandbyStatus describes whether a node can take over a group.
 type StandbyStatus struct {
-	Node       string          `json:"node"`                  // The name of the node.
-	Ready      bool            `json:"ready"`                 // True if the node could take over the group now.
-	Why        catalog.Message `json:"why,omitzero"`          // Why the node is not ready.
-	LastResort bool            `json:"last_resort,omitempty"` // True if the node would still be used as a last resort.
+	Node  string          `json:"node"`         // The name of the node.
+	Ready bool            `json:"ready"`        // True if the node could take over the group now.
+	Why   catalog.Message `json:"why,omitzero"` // Why the node is not ready.
+	// One of seen-working or untested if the node is ready, and otherwise no-worse, doubtful, reserved or impossible. A group
+	// that is down can still move to any node that is not impossible. Absent without a leader.
+	Suitability string `json:"suitability,omitempty"`
 	// True if the service is stopped on the standby, so that only a start can prove that it works there.
 	Cold bool `json:"cold,omitempty"`
 	// When the service last ran on a cold standby. It is missing if the cluster has never seen it run there.
@@ -251,14 +253,27 @@ type ResourceStatus struct {
 	Node  string `json:"node"`  // The node that reports this status.
 	// One of initializing, online, offline, failed, online-pending, offline-pending, frozen or unknown.
 	State cluster.ResourceState `json:"state"`
-	// The health status, such as healthy, degraded, failing, unhealthy, starting, hung or dead.
-	Health      cluster.Health `json:"health,omitempty"`
-	Detail      string         `json:"detail,omitempty"`        // A message from the operating system or a probe.
-	Since       time.Time      `json:"since,omitzero"`          // When the state began, by the node's clock.
-	Optional    bool           `json:"optional,omitempty"`      // True if clients do not need the resource (restart_action none).
-	MayStillRun bool           `json:"may_still_run,omitempty"` // True if the resource has failed and may still be running.
-	// True if the only probes that fail have never passed on any node, so they may be misconfigured.
-	Unproven bool `json:"unproven,omitempty"`
+	// One of healthy, impaired, failing, dead, starting or unknown. Absent unless the resource runs and has probes.
+	Health cluster.Health `json:"health,omitempty"`
+	// Why the resource is not healthy: one of slow, warning, unproven, recovering, errors, hung, not-deployed or injected.
+	Symptom cluster.Symptom `json:"symptom,omitempty"`
+	// The deciding probes that are down.
+	FailedProbes []string `json:"failed_probes,omitempty"`
+	// The other deciding probes whose latest check has failed or is overdue. They do not affect the health yet.
+	SuspectProbes []string `json:"suspect_probes,omitempty"`
+
+	Detail      string    `json:"detail,omitempty"`        // A message from the operating system or a probe.
+	Since       time.Time `json:"since,omitzero"`          // When the state began, by the node's clock.
+	Optional    bool      `json:"optional,omitempty"`      // True if clients do not need the resource (restart_action none).
+	MayStillRun bool      `json:"may_still_run,omitempty"` // True if the resource has failed and may still be running.
+}
+
+// DescribeHealth returns the health together with its symptom, such as "impaired (slow)".
+func (r ResourceStatus) DescribeHealth() string {
+	if r.Health == "" || r.Symptom == "" {
+		return string(r.Health)
+	}
+	return fmt.Sprintf("%s (%s)", r.Health, r.Symptom)
 }
 
 // NoQuorumAdvice is the advice for a command that failed because no leader is reachable.

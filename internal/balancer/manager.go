@@ -58,7 +58,7 @@ type Election interface {
 type Backends interface {
 	// BackendCondition classifies the service at a port of a node.
 	BackendCondition(node string, port int) Condition
-	// IsBackendHealthy reports whether that service is running and passes its probes.
+	// IsBackendHealthy reports whether that service is running, and is healthy or impaired.
 	IsBackendHealthy(node string, port int) bool
 	// GroupsOnPort returns the groups whose services use a port. An empty result means that it could be any group.
 	GroupsOnPort(port int) []string

@@ -17,19 +17,20 @@ var GroupDown = incidentKind(Kind{
 	Remedy:   "Check the log of the service[[ on {owner}]]. `hactl why {group}` also shows any diagnostics.",
 	Hints: "[[Resource {starting} is starting now, and the group will be available when it is ready. ]]" +
 		"[[Maintenance mode is on for {maintenance}, so the cluster does not restart or move the group. ]]" +
-		"[[The cluster tries again at {retry_at:time}. To try now, run `hactl group online {group}`. ]]" +
+		nextStepHints +
 		"[[If the configuration change at {config_changed:time} is the cause, run `hactl config rollback`.]]",
 	RaiseAfter: time.Second, NotifyAfter: 8 * time.Second, ResolveAfter: 10 * time.Second, ExpectedInMaintenance: true,
 })
 
 var GroupImpaired = incidentKind(Kind{
 	Code: "group-impaired", EventID: 1001, Severity: Warning, Category: CategoryOutage,
-	Description: "The service on the owner responds correctly, but so slowly that its probes fail.",
-	Summary:     "group {group} responds slowly[[ on {owner}]]",
-	Resolved:    "group {group} no longer responds slowly",
-	Cause:       "A probe does not get its response in time.",
-	Remedy: "Check the load on the owner and on shared dependencies, such as the database. If slow responses are " +
-		"normal, increase the `timeout` of the probe.",
+	Description: "The service on the owner still serves clients, but it is slow, one of its applications fails, or a probe " +
+		"that only alerts has failed. The cluster does not restart an impaired service.",
+	Summary:     "group {group} is impaired[[ on {owner}]]",
+	Resolved:    "group {group} is no longer impaired",
+	Cause:       "A probe fails, or gets its response late.",
+	Remedy:      "Check the log of the service, and the load on the owner and on shared dependencies, such as the database.",
+	Hints:       nextStepHints,
 	NotifyAfter: 30 * time.Second, ResolveAfter: 30 * time.Second, ExpectedInMaintenance: true,
 })
 
@@ -62,6 +63,7 @@ var GroupUnreachable = incidentKind(Kind{
 	Cause:    "The service is healthy on {owner}, but requests from {reporters} to {endpoint} fail.",
 	Remedy: "Try to connect from a client. Check the firewall and the default route of {owner}, and the address that " +
 		"the service listens on. To move the group to another node, run `hactl switchover {group}`.",
+	Hints:                 nextStepHints,
 	ExpectedInMaintenance: true,
 })
 

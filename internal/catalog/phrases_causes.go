@@ -29,7 +29,8 @@ var (
 	CauseResourceErrors = phraseWithRemedy("resource-returns-errors",
 		"resource {resource} is unhealthy on {node}[[: {details}]]",
 		"Check the log of the service on {node}, its database and recent deployments.")
-	CauseResourceSlow       = phrase("resource-is-slow", "resource {resource} responds too slowly on {node}[[: {details}]]")
+	CauseResourceWarning    = phrase("resource-has-warning", "resource {resource} works on {node}, but a probe warns[[: {details}]]")
+	CauseResourceSlow       = phrase("resource-is-slow", "resource {resource} responds slowly on {node}[[: {details}]]")
 	CauseResourceNotRunning = phrase("resource-not-running", "resource {resource} is not running on {node}[[: {details}]]")
 	CauseResourceRestarting = phrase("resource-had-to-restart", "resource {resource} had to be started again on {node}")
 	CauseCannotStart        = phrase("resource-cannot-start", "resource {resource} cannot be started on {node}[[: {details}]]")

@@ -93,8 +93,6 @@ var (
 		"group {group} already exists")
 	GroupTakenOffline = phrase("group-taken-offline",
 		"group {group} has been taken offline")
-	GroupNotFailed = phrase("group-not-failed",
-		"group {group} is not marked as failed")
 	GroupNotOnNode = phrase("group-not-on-node",
 		"group {group} is not running on {node}")
 	IdentityChanged = phrase("identity-changed",

@@ -107,6 +107,6 @@ var (
 		"no node can run group {group}[[: {details}]]")
 	NoOtherNode = phrase("no-other-node",
 		"no other node can run the group[[: {details}]]")
-	LastResortChosen = phrase("last-resort-chosen",
+	ReservedNodeChosen = phrase("reserved-node-chosen",
 		"no other node is ready, although {details}")
 )

@@ -50,6 +50,33 @@ var (
 		"group {group} is not restarted or moved while maintenance mode is on for {scope}")
 )
 
+// nextStepHints repeats those notes in an incident, because the reader of an alert does not see the status.
+const nextStepHints = "[[If the group has not recovered by {move_at:time}, it moves to {to}. To prevent the move, run " +
+	"`hactl maintenance on --group {group} --for 1h`. ]]" +
+	"[[If the group has not recovered by {restart_at:time}, its service is restarted. To prevent the restart, run " +
+	"`hactl maintenance on --group {group} --for 1h`. ]]" +
+	"[[The cluster tries again on {to} at {retry_at:time}. To try now, run `hactl group online {group}`. ]]" +
+	"[[While the cause is outside the owner, the group is not restarted or moved before {wait_until:time}. ]]" +
+	"[[The group is not restarted or moved automatically, because {turned_off} is set to \"never\". ]]"
+
+// NextStepArgs returns the arguments with which an incident states the step that a note announces. It returns nil for any
+// other note.
+func NextStepArgs(note Message) Args {
+	switch note.Code {
+	case WaitFailover:
+		return Args{"move_at": note.Args["at"], "to": note.Args["to"]}
+	case WaitOwnerRestart:
+		return Args{"restart_at": note.Args["at"]}
+	case WaitRetry:
+		return Args{"retry_at": note.Args["at"], "to": note.Args["to"]}
+	case WaitSharedCause:
+		return Args{"wait_until": note.Args["until"]}
+	case WaitTurnedOff:
+		return Args{"turned_off": note.Args["key"]}
+	}
+	return nil
+}
+
 // Causes outside the owner.
 var (
 	StandbyFailsToo = phrase("standby-fails-too", "resource {resource} has failed in the same way on the standby")

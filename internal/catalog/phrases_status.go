@@ -61,8 +61,8 @@ var (
 	NoteConnectionsDraining = phrase("connections-draining",
 		"open connections of group {group} on its previous owner {node}: {count}. They may finish until {until:time}")
 	NoteFailoversLeft = phrase("failovers-left",
-		"group {group} has {left} of {limit} automatic failovers left until {until:time} (failover_threshold). When "+
-			"none are left, further failovers are delayed unless a hot standby is ready")
+		"group {group} has {left} of {limit} immediate failovers left until {until:time} (failover_threshold). Further "+
+			"failovers may be delayed by a few minutes, unless a hot standby is ready")
 	NoteFailedOnStandby = phraseWithRemedy("failed-on-standby",
 		"group {group} failed on {node} at {at:time} and has not run there since",
 		"To test that node, run `hactl switchover {group} --to {node}`. The group is down while it starts.")
@@ -71,7 +71,7 @@ var (
 		"maintenance mode is on for {scope}[[ until {until:time}]][[ ({reason})]], which prevents automatic restarts "+
 			"and failover",
 		"To turn it off, run `{command}`.")
-	NoteProbeWarning  = phrase("probe-warns", "resource {resource} on {node} works, but a probe warns: {detail}")
+	NoteImpaired      = phrase("resource-impaired", "resource {resource} on {node} is impaired, but still serves clients[[: {detail}]]")
 	NoteTrySwitchover = phraseWithRemedy("standby-may-work",
 		"the standby {node} is ready, and may not have the same problem",
 		"To move the group there, run `hactl switchover {group} --to {node}`.")

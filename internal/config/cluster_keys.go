@@ -188,8 +188,9 @@ func groupKeys() []schema.Key {
 		{Name: "preferred_owners", Type: nameList, Example: `["tomcat1", "tomcat2"]`,
 			Doc: "Nodes on which the group should run, in order of preference."},
 		{Name: "failover_threshold", Type: schema.Integer(-1, maxCount), Default: defaultFailoverThreshold,
-			Doc: "Maximum number of failovers within `failover_period`. 0 means that a failed resource never moves the " +
-				"group, and -1 means the number of nodes minus one. Failovers to a ready hot standby do not count."},
+			Doc: "Number of failovers of a dead service within `failover_period` after which further attempts back off. " +
+				"0 means that a failed resource never moves the group, and -1 means the number of nodes minus one. " +
+				"Failovers to a ready hot standby do not count."},
 		{Name: "failover_period", Type: schema.Duration, Default: defaultFailoverPeriod,
 			Doc: "Period in which failovers count toward `failover_threshold`."},
 		{Name: "auto_failback", Type: schema.OneOf(failbacks), Default: "prevent",

@@ -63,7 +63,7 @@ address = "10.0.0.5/24"`)
 	tomcat := cluster.ResourcePolicy{Name: "tomcat", RunOn: cluster.RunOnOwner, Exclusive: true,
 		RestartAction:    cluster.RestartThenFailover,
 		RestartThreshold: 1, RestartPeriod: 15 * time.Minute, RestartDelay: 500 * time.Millisecond,
-		PendingTimeout: 3 * time.Minute, StopBudget: time.Second, UnhealthyTimeout: 2 * time.Minute, RecoveryWait: 30 * time.Second}
+		PendingTimeout: 3 * time.Minute, StopBudget: time.Second, RecoveryWait: 30 * time.Second}
 	vip := tomcat
 	vip.Name, vip.Address, vip.Exclusive, vip.DependsOn = "vip", true, false, &cluster.Dependency{Name: "tomcat"}
 	spec := resources.Spec{Group: "idm", Name: "tomcat", Kind: resources.KindSystemd, Unit: "tomcat10.service",
@@ -76,7 +76,7 @@ address = "10.0.0.5/24"`)
 		FenceAction: fence.Reboot, Groups: []Group{{
 			GroupPolicy: cluster.GroupPolicy{Name: "idm", FailoverThreshold: -1, FailoverPeriod: 6 * time.Hour,
 				FailbackFrom: -1, FailbackTo: -1, RetryPeriod: time.Hour, Priority: 2000, Standby: cluster.StandbyCold,
-				LastResortDelay: time.Minute, LastResortSessionDelay: 5 * time.Minute},
+				FailingTimeout: 5 * time.Minute},
 			Resources: []Resource{
 				{ResourcePolicy: tomcat, Spec: spec, HungTimeout: 30 * time.Second, DeadlockTimeout: 30 * time.Second, Probes: []health.Spec{
 					{Name: "systemd", Kind: health.KindSystemd, Level: health.LooksAlive, Interval: time.Second, Timeout: time.Second,
@@ -315,13 +315,41 @@ address = "10.0.0.7/24"`)
 
 func TestInvalidRecoverySettings(t *testing.T) {
 	for setting, want := range map[string]string{
-		`last_resort_delay = "off"`:                 `"never"`,
-		`last_resort_session_delay = "0s"`:          `"never"`,
+		`failing_timeout = "off"`:                   `"never"`,
+		`failing_timeout = "0s"`:                    `"never"`,
 		`verify_url = "http://198.18.0.100:99999/"`: "1 to 65535",
 	} {
 		text := "name = \"idm\"\n[[group]]\nname = \"web\"\n" + setting
 		if _, err := ParseCluster("cluster.toml", []byte(text), Environment{}); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %s", setting, err, want)
+		}
+	}
+}
+
+func TestStandbysServe(t *testing.T) {
+	const (
+		tomcat = `{ name = "tomcat", type = "systemd", unit = "tomcat10", run_on = "every-node" },`
+		apache = `{ name = "apache", type = "systemd", unit = "apache2", run_on = "every-node" },`
+		logs   = `{ name = "logs", type = "systemd", unit = "logs", run_on = "every-node", restart_action = "none" },`
+		vip    = `{ name = "vip", type = "address", address = "10.0.0.5/24" },`
+		shared = `{ name = "apache", type = "shared", unit = "apache2" }, { name = "vip", type = "address", address = "10.0.0.6/24" }`
+	)
+	group := func(name, resources string) string {
+		return "[[group]]\nname = '" + name + "'\nstandby = 'hot'\nresource = [" + resources + "]\n"
+	}
+	for name, c := range map[string]struct {
+		text string
+		want bool
+	}{
+		"Tomcat behind a virtual IP":      {group("a", tomcat+vip), false},
+		"with an optional service":        {group("a", tomcat+logs+vip), false},
+		"without a virtual IP":            {group("a", tomcat), true},
+		"Apache in front of both Tomcats": {group("a", apache+tomcat+vip), true},
+		"another group shares the unit":   {group("a", apache+vip) + group("b", shared), true},
+		"a load balancer":                 {group("a", tomcat+vip) + "[[balancer]]\nname = 'front'\nurl = ['http://10.0.0.13/jk']", true},
+	} {
+		if got := mustParse(t, "name = 'idm'\n"+c.text).Policy().Groups[0].StandbysServe; got != c.want {
+			t.Errorf("%s: got %t", name, got)
 		}
 	}
 }

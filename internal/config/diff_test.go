@@ -102,10 +102,11 @@ var fieldsNotInDiff = []string{"Fences.Name", "Groups.GroupPolicy.Name",
 	"Groups.Resources.ResourcePolicy.MonitorOnly", // derived from the type
 	"Groups.Resources.Probes.FailureDelay",        // derived from the timing, the interval and fall
 	"Groups.GroupPolicy.PossibleOwners", "Groups.GroupPolicy.Resources", "Groups.GroupPolicy.HasOutsideCheck",
-	"Groups.GroupPolicy.HasVerifyURL", // derived from VerifyURL
-	"Groups.GroupPolicy.Announce",     // derived from AnnounceCommand, AnnounceTimeout and the addresses
-	"Groups.GroupPolicy.FailbackTo",   // shown with FailbackFrom
-	"Groups.Resources.Spec.EveryNode", // shown as run_on
+	"Groups.GroupPolicy.StandbysServe", // derived from the resources and the balancers
+	"Groups.GroupPolicy.HasVerifyURL",  // derived from VerifyURL
+	"Groups.GroupPolicy.Announce",      // derived from AnnounceCommand, AnnounceTimeout and the addresses
+	"Groups.GroupPolicy.FailbackTo",    // shown with FailbackFrom
+	"Groups.Resources.Spec.EveryNode",  // shown as run_on
 	"Groups.Resources.ResourcePolicy.Address", "Groups.Resources.Spec.Group", "Groups.Resources.Spec.Name",
 	"Groups.Resources.Spec.FreezeTimeout",
 	"Groups.Resources.Spec.PendingTimeout", "Groups.Resources.Spec.StopBudget", "Groups.Resources.Spec.StateDir",

@@ -18,11 +18,12 @@ func nodeSchema() *schema.Schema {
 
 // removedKeys holds the advice for each key that an earlier cluster.toml, for example in a backup, may contain.
 var removedKeys = map[string]string{
-	"last_resort_delay":         `delete the line. To change when a failing service is moved or restarted, write failing_timeout = "5m" or "never"`,
-	"last_resort_session_delay": "write failing_timeout instead, with the same value",
-	"unhealthy_timeout": "delete the line. To change when a failing service is restarted, write " +
+	"group.last_resort_delay": `delete the line. To change when a failing service is moved or restarted, ` +
+		`write failing_timeout = "5m" or "never"`,
+	"group.last_resort_session_delay": "write failing_timeout instead, with the same value",
+	"group.resource.unhealthy_timeout": "delete the line. To change when a failing service is restarted, write " +
 		`failing_timeout = "5m" or "never" in the [[group]] table`,
-	"timeout_min": "delete the line. To detect a hang sooner, write a shorter interval",
+	"group.resource.probe.timeout_min": "delete the line. To detect a hang sooner, write a shorter interval",
 	"fence_policy": "delete the line. A lost owner that has a fence device is always fenced before its exclusive service " +
 		"moves. To turn fencing off, also delete the [[fence]] tables",
 }

@@ -6,6 +6,7 @@ import (
 
 	"hacluster/internal/cluster"
 	"hacluster/internal/lease"
+	"hacluster/resources"
 )
 
 // Policy returns the part of the configuration that the scheduler needs, with the groups sorted by name. The
@@ -23,11 +24,32 @@ func (c Cluster) Policy() cluster.Policy {
 		policy.HasOutsideCheck = g.hasOutsideCheck()
 		policy.HasVerifyURL = g.VerifyURL != ""
 		policy.Announce = g.announcePolicy()
-		policy.StandbysServe = policy.RunsEverywhere() || len(c.Balancers) > 0
+		policy.StandbysServe = policy.HasHotStandby() && c.mayBypassOwner(g)
 		p.Groups = append(p.Groups, policy)
 	}
 	slices.SortFunc(p.Groups, func(a, b cluster.GroupPolicy) int { return strings.Compare(a.Name, b.Name) })
 	return p
+}
+
+// mayBypassOwner reports whether clients may reach the services of a group on a node that does not own it. In doubt it
+// returns true, which only makes the cluster more reluctant to restart a hot standby.
+func (c Cluster) mayBypassOwner(g Group) bool {
+	isVIP := func(r Resource) bool { return r.ResourcePolicy.Address }
+	if len(c.Balancers) > 0 || !slices.ContainsFunc(g.Resources, isVIP) {
+		return true
+	}
+
+	// One service may forward requests to the other on any node, as Apache does in front of both Tomcats.
+	services := slices.DeleteFunc(g.EssentialResources(), isVIP)
+	if len(services) != 1 {
+		return len(services) > 1
+	}
+
+	// The standby may own another group that uses the same unit.
+	sharesUnit := func(r Resource) bool {
+		return r.Spec.Kind == resources.KindShared && r.Spec.Unit == services[0].Spec.Unit
+	}
+	return slices.ContainsFunc(c.Groups, func(other Group) bool { return slices.ContainsFunc(other.Resources, sharesUnit) })
 }
 
 func (g Group) policies() (all []cluster.ResourcePolicy) {

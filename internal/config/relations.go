@@ -11,7 +11,6 @@ import (
 	"hacluster/internal/cluster"
 	"hacluster/internal/schema"
 	"hacluster/internal/text"
-	"hacluster/internal/timefmt"
 	"hacluster/resources"
 )
 
@@ -96,9 +95,6 @@ func checkRelations(groups []*parsedGroup, owners roster, nodes map[netip.Addr]s
 			continue
 		}
 		p.checkResourceNames()
-		for _, r := range p.resources {
-			p.checkRetryPeriod(r)
-		}
 		p.checkOwners(owners)
 		p.checkStandby()
 		p.checkDependencies()
@@ -194,22 +190,6 @@ func (p *parsedGroup) checkUniqueAddressAndUnit(r *parsedResource, addresses map
 		}
 		units[cgroup] = description
 	}
-}
-
-// checkRetryPeriod rejects a retry period so short that the restarts of the previous attempt would still
-// count.
-func (p *parsedGroup) checkRetryPeriod(r *parsedResource) {
-	retry, period := p.group.RetryPeriod, r.resource.RestartPeriod
-	if retry == 0 || retry >= period {
-		return
-	}
-	t, key := r.table, "restart_period"
-	if p.table.Has("retry_period_on_failure") {
-		t, key = p.table, "retry_period_on_failure"
-	}
-	t.Errorf(key, `increase retry_period_on_failure, decrease restart_period, or set retry_period_on_failure = "never"`,
-		"retry_period_on_failure %s is shorter than the restart_period %s of resource %q",
-		timefmt.Setting(retry), timefmt.Setting(period), r.resource.Name)
 }
 
 // checkOwners rejects a group without a possible owner, and preferred owners that are not possible owners.

@@ -100,6 +100,6 @@ func degradeCluster(st *api.Status) {
 			Notes:    []catalog.Message{catalog.New(catalog.WaitRetry, "group", "batch", "at", at)}},
 		{Name: "report", Availability: cluster.Offline, State: "offline", Since: at, Offline: true}}
 	st.Nodes[1].Notes = []catalog.Message{catalog.New(catalog.NodeIsDrained, "node", "tomcat2")}
-	apitest.AddIncident(st, incident.New(catalog.GroupDown, incident.Subject{Group: "batch"}, "retry_at", at))
+	apitest.AddIncident(st, incident.New(catalog.GroupDown, incident.Subject{Group: "batch"}, "to", "tomcat1", "retry_at", at))
 	st.LastEvent = &cluster.Event{Seq: 1, Time: at, Group: "idm", Reason: move.Reason}
 }

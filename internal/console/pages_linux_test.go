@@ -65,7 +65,7 @@ func healCluster(st *api.Status) {
 	st.Groups[0].Resources = exampleResources(cluster.HealthHealthy)
 }
 
-func exampleResources(standbyHealth string) []api.ResourceStatus {
+func exampleResources(standbyHealth cluster.Health) []api.ResourceStatus {
 	return []api.ResourceStatus{
 		{Name: "vip", Type: "address", Node: "tomcat1", State: cluster.StateOnline},
 		{Name: "tomcat", Type: "systemd", Node: "tomcat1", State: cluster.StateOnline, Health: cluster.HealthHealthy},
@@ -77,7 +77,8 @@ func hangStandby(st *api.Status) {
 	healCluster(st)
 	cause := catalog.New(catalog.CauseResourceHung, "resource", "tomcat", "node", "tomcat2")
 	st.Health = api.HealthDegraded
-	st.Groups[0].Resources = exampleResources(cluster.HealthHung)
+	st.Groups[0].Resources = exampleResources(cluster.HealthDead)
+	st.Groups[0].Resources[2].Symptom = cluster.SymptomHung
 	st.Groups[0].Standbys = []api.StandbyStatus{{Node: "tomcat2", Why: cause}}
 	apitest.AddIncident(st, incident.Condition{Code: catalog.StandbyFailed, Cause: cause, Since: time.Now(),
 		Subject: incident.Subject{Group: "idm", Node: "tomcat2"}})
@@ -156,13 +157,13 @@ func TestEachPageInEachState(t *testing.T) {
 	}{
 		{"overview", "Overview", [3][]string{
 			{"Redundant", "3 of 3 voters", "Online, healthy", "Standby, ready", "Nothing needs your attention"},
-			{"Not redundant", "Online, hung", "Standby, not ready", hung, "Remedy:"},
+			{"Not redundant", "Online, dead (hung)", "Standby, not ready", hung, "Remedy:"},
 			{"Clients cannot use batch", "Yes, now", "Drained", "Turn off maintenance mode"}}},
 		{"group/idm", "Overview", [3][]string{
 			{"tomcat2 is ready to take over", "Detect the failure", "402 ms", "100 ms", "failed checks (×) in 1 minute"},
-			{hung, "Online, hung"}, {"Last change of owner"}}},
-		{"resource/idm/tomcat", "Overview", [3][]string{{"Type systemd", "Healthy"}, {"Hung", hung}, {"State by node"}}},
-		{"node/tomcat2", "Overview", [3][]string{{"Healthy", "Drain"}, {"Hung", hung}, {"Paused", "Resume"}}},
+			{hung, "Online, dead (hung)"}, {"Last change of owner"}}},
+		{"resource/idm/tomcat", "Overview", [3][]string{{"Type systemd", "Healthy"}, {"Dead (hung)", hung}, {"State by node"}}},
+		{"node/tomcat2", "Overview", [3][]string{{"Healthy", "Drain"}, {"Dead (hung)", hung}, {"Paused", "Resume"}}},
 		{"incidents", "Incidents", [3][]string{{"No incidents are open"}, {hung}, {"Critical", "Help: group-down"}}},
 		{"events/2", "Events", [3][]string{{"anna", "402 ms"}, {"Node tomcat2 is lost"}, {"2 of 2 events"}}},
 		{"diagnostics/tomcat2/dump.txt", "Events", [3][]string{{"thread dump"}, {"thread dump"}, {"thread dump"}}},

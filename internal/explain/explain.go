@@ -163,8 +163,8 @@ func (x explainer) notes() (notes []string) {
 		}
 	}
 	for _, r := range x.g.Resources {
-		if r.Node == x.g.Owner && r.Health == cluster.HealthImpaired {
-			messages = append(messages, catalog.New(catalog.NoteProbeWarning, "resource", r.Name, "node", r.Node, "detail", r.Detail))
+		if r.Node == x.g.Owner && r.Health == cluster.HealthImpaired && x.g.CausedBy != r.Name && !x.st.HasIncidentAbout(r) {
+			messages = append(messages, catalog.New(catalog.NoteImpaired, "resource", r.Name, "node", r.Node, "detail", r.Detail))
 		}
 	}
 	isTakingOver := x.g.Availability == cluster.Starting && x.g.Why.Rule == cluster.RuleNodeLost
@@ -173,7 +173,9 @@ func (x explainer) notes() (notes []string) {
 	}
 	// A service that responds with errors may have a broken new version, which the standby does not have.
 	outage, _ := x.groupIncident(catalog.GroupDown)
-	isWorthTrying := x.g.HasReadyStandby()
+	_, isCauseShared := x.g.FindNote(catalog.WaitSharedCause)
+	wasTried := x.g.Why.Cause == cluster.CauseFailing && x.g.Since.After(outage.Start)
+	isWorthTrying := x.g.HasReadyStandby() && !isCauseShared && !wasTried
 	if outage.CauseCode == catalog.CauseResourceErrors && isWorthTrying && !x.g.Why.Everywhere {
 		best := x.g.Standbys[slices.IndexFunc(x.g.Standbys, func(s api.StandbyStatus) bool { return s.Ready })]
 		messages = append(messages, catalog.New(catalog.NoteTrySwitchover, "group", x.g.Name, "node", best.Node))
@@ -188,7 +190,9 @@ func (x explainer) notes() (notes []string) {
 // leaves out repetitions and what an incident already says.
 func Notes(st api.Status, groups ...api.GroupStatus) (notes []catalog.Message) {
 	add := func(note catalog.Message) {
-		isInIncident := slices.ContainsFunc(st.Incidents, func(in incident.Description) bool { return in.CauseMessage.Equal(note) })
+		isInIncident := slices.ContainsFunc(st.Incidents, func(in incident.Description) bool {
+			return in.CauseMessage.Equal(note) || statesNextStep(in, note)
+		})
 		if !note.IsZero() && !isInIncident && !slices.ContainsFunc(notes, note.Equal) {
 			notes = append(notes, note)
 		}
@@ -209,6 +213,17 @@ func Notes(st api.Status, groups ...api.GroupStatus) (notes []catalog.Message) {
 		}
 	}
 	return notes
+}
+
+// statesNextStep reports whether the remedy of an incident contains the step that a note announces.
+func statesNextStep(in incident.Description, note catalog.Message) bool {
+	step := catalog.NextStepArgs(note)
+	for name, value := range step { // order-free: all must match
+		if in.Args[name] != value {
+			return false
+		}
+	}
+	return step != nil && in.Subject.Group == note.Args["group"]
 }
 
 // isStandbyExplained reports whether the state of a node or an incident shows why the node cannot take over a group.

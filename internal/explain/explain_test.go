@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/health"
 	"hacluster/internal/api"
 	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
@@ -141,7 +140,7 @@ func TestNotes(t *testing.T) {
 			"`hactl maintenance off --node b`"},
 		"another group is in maintenance mode": {func(h *history) { h.st.Maintenance = cluster.Maintenances{{Scope: cluster.Scope{Group: "shop"}}} }, ""},
 		"a probe warns": {func(h *history) {
-			h.g.Resources[1].Health, h.g.Resources[1].Detail = string(health.Degraded), "disk 95%"
+			h.g.Resources[1].Health, h.g.Resources[1].Detail = cluster.HealthImpaired, "disk 95%"
 		},
 			"disk 95%"},
 		"the standby is not ready": {func(h *history) { h.g.Standbys[0] = notReady }, "tomcat is starting"},

@@ -67,7 +67,7 @@ func TestUpgrade(t *testing.T) {
 		}, "", "n2", ""},
 		"a resource does not respond": {func(s *api.Status) {
 			versions("v1.0.0", "v1.0.0", "v1.1.0")(s)
-			s.Groups[0].State, s.Groups[0].Resources[1].Health = "partial-online", cluster.HealthHung
+			s.Groups[0].State, s.Groups[0].Resources[1].Health = "partial-online", cluster.HealthDead
 			s.Groups[0].OwnerAvailability = cluster.Down
 		}, "", "", "group web is partial-online"},
 		"the standby has a group of the same class": {func(s *api.Status) {

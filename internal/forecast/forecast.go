@@ -81,7 +81,7 @@ func (c Cluster) Simulate(events []Event) Result {
 		sim.runUntil(sim.now + e.After)
 		sim.inject(e)
 	}
-	end := sim.now + maxFollowUpTime + c.longestHungTimeout() + sim.longestLastResort()
+	end := sim.now + maxFollowUpTime + c.longestHungTimeout() + sim.longestFailingTimeout()
 	for sim.now < end {
 		if sim.isQuiescent() && sim.now-sim.timeline.lastStepAt >= settleTime+c.Timing.Longest {
 			break
@@ -115,8 +115,8 @@ func (c Cluster) longestHungTimeout() (timeout time.Duration) {
 	return timeout
 }
 
-// longestLastResort returns the time for a last-resort attempt and its return in the groups that respond with errors.
-func (sim *simulation) longestLastResort() (longest time.Duration) {
+// longestFailingTimeout returns the time until the first move or restart of the groups that respond with errors.
+func (sim *simulation) longestFailingTimeout() (longest time.Duration) {
 	for _, g := range sim.committed.Policy.Groups {
 		hasErrors := slices.ContainsFunc(sim.nodeNames, func(name string) bool {
 			return slices.ContainsFunc(g.Resources, func(res cluster.ResourcePolicy) bool {
@@ -125,7 +125,7 @@ func (sim *simulation) longestLastResort() (longest time.Duration) {
 			})
 		})
 		if hasErrors {
-			longest = max(longest, g.FailingTimeout+time.Minute)
+			longest = max(longest, g.FailingTimeout)
 		}
 	}
 	return min(longest, maxTotalDelay)

@@ -274,9 +274,26 @@ func FuzzParse(f *testing.F) {
 	})
 }
 
-func TestColdGroupWithErrorsFailsOverAsLastResort(t *testing.T) {
+func TestColdGroupWithErrorsFailsOverAfterFailingTimeout(t *testing.T) {
 	got := play(t, testCluster(t), "postgres returns errors").outcome("db")
 	if got.Down || got.Owner != "n1" || got.Outage < 5*time.Minute || got.Outage > 6*time.Minute {
 		t.Errorf("%+v", got)
+	}
+}
+
+func TestDatabaseOutageOfRealClusterContinues(t *testing.T) {
+	c := runningCluster(t)
+	db, _ := c.State.Policy.Group("db")
+	db.Resources[0].ExternalDependencies = []string{"db1:5432"}
+	for _, node := range []string{"n1", "n2"} {
+		report := c.Nodes[node].Report.Groups["db"]
+		report.Dependencies.Unreachable = []string{"db1:5432"}
+		c.Nodes[node].Report.Groups["db"] = report
+	}
+
+	result := play(t, c, "postgres returns errors")
+	namesDatabase := slices.ContainsFunc(result.Notes, func(m catalog.Message) bool { return m.Contains(catalog.DependencyDown) })
+	if got := result.outcome("db"); !got.Down || got.Owner != "n2" || !namesDatabase {
+		t.Errorf("%+v, %q", got, result.Notes)
 	}
 }

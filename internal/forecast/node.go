@@ -1,6 +1,7 @@
 package forecast
 
 import (
+	"maps"
 	"slices"
 	"strconv"
 	"time"
@@ -374,7 +375,20 @@ func (n *node) publishReport(plan reconcile.Plan) {
 	report.Witness = n.agent.witnessReport
 	report.Enforcement = n.enforcement
 	report.ConfigVersion = n.agent.state.ConfigVersion
+
+	// The recovery policy would take another boot ID for a reboot. External dependencies stay as the real node has found them.
+	initial := n.sim.initial.Nodes[n.name].Report
 	report.BootID = strconv.Itoa(n.boots)
+	if n.boots == 1 && initial.BootID != "" {
+		report.BootID = initial.BootID
+	}
+	report.Groups = maps.Clone(report.Groups)
+	for name, group := range report.Groups { // order-free: each group is changed by itself
+		group.Dependencies = initial.Groups[name].Dependencies
+		group.Dependencies.Check = n.agent.state.Groups[name].Recovery.DependencyCheck
+		report.Groups[name] = group
+	}
+
 	n.agent.steps = slices.DeleteFunc(n.agent.steps, func(s cluster.Step) bool { return n.agent.state.HasRecorded(n.name, s) })
 	report.Steps = slices.Clone(n.agent.steps)
 	needs := lease.Needs{GroupUnavailable: plan.OwnsUnavailable}

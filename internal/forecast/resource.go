@@ -41,6 +41,7 @@ type actualState struct {
 	broken          bool   // every start fails
 	hangs           bool
 	wrongResponses  bool
+	brokenProbes    []string // the probes that fail although clients are served
 	stoppedManually bool
 	ineligible      string      // an obstacle on the node other than a disconnected cable
 	failingChecks   map[int]int // how many more checks fail, by probe index
@@ -73,7 +74,10 @@ func newResource(n *node, group string, settings config.Resource, report cluster
 		// The report of a node that is down is outdated.
 		r.actual.running = n.up && (reported.State != cluster.StateUnknown || report.Holding)
 		r.actual.hangs = reported.Symptom == cluster.SymptomHung
-		r.actual.wrongResponses = reported.Health == cluster.HealthFailing
+		r.actual.wrongResponses = reported.Health == cluster.HealthFailing || reported.Symptom == cluster.SymptomNotDeployed
+		if reported.Health == cluster.HealthImpaired {
+			r.actual.brokenProbes = reported.FailedProbes
+		}
 	case cluster.StateFailed:
 		r.actual.exitReason = "the resource has already failed in the real cluster"
 		r.actual.broken = true
@@ -382,7 +386,7 @@ func (r *resource) probeOutcome(i int) health.Outcome {
 		// These probes do not connect to the service.
 	case r.actual.hangs && p.DetectsHang():
 		return health.Timeout
-	case r.actual.wrongResponses:
+	case r.actual.wrongResponses, slices.Contains(r.actual.brokenProbes, p.Name):
 		return health.Wrong
 	case r.node.sim.now < r.actual.readyAt:
 		return health.Fail

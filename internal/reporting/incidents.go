@@ -118,6 +118,20 @@ func (ins *inspector) add(f incident.Finding) {
 	ins.found[f.Key()] = true
 }
 
+// withNextStep adds to a finding what the recovery policy does next for its group, and when.
+func (ins *inspector) withNextStep(f incident.Finding) incident.Finding {
+	for _, note := range ins.snap.Notes {
+		if note.Group != f.Subject.Group {
+			continue
+		}
+		if args := catalog.NextStepArgs(note.Message); args != nil {
+			maps.Copy(args, f.Args)
+			f.Args = args
+		}
+	}
+	return f
+}
+
 // active returns the incident with the key if its condition was present when it was last checked, or nil.
 func (ins *inspector) active(key incident.Key) *incident.Incident {
 	if in := ins.open[key]; in != nil && in.IsActive() {

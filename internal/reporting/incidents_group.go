@@ -90,7 +90,7 @@ func (ins *inspector) inspectOwner(g *cluster.GroupPolicy, gs cluster.GroupState
 			ins.keep(optionalDown)
 			continue
 		case !g.IsOptional(res) && availability == cluster.Impaired && a.Availability == cluster.Impaired && r.Symptom != cluster.SymptomRecovering:
-			f = newFinding(impaired, ins.resourceCause(g, gs.Owner, res.Name), "owner", gs.Owner)
+			f = ins.withNextStep(newFinding(impaired, ins.resourceCause(g, gs.Owner, res.Name), "owner", gs.Owner))
 			f.Muted = ins.isOutageExpected(g, gs, res.Name)
 		default:
 			continue

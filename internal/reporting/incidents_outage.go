@@ -75,7 +75,7 @@ func (ins *inspector) inspectOutage(g *cluster.GroupPolicy, gs cluster.GroupStat
 	if blocked := ins.snap.Report(gs.Owner, g.Name).Blocked; !blocked.IsZero() {
 		f.CoveredBy = []incident.Key{resourceKey(catalog.ResourceBlocked, g.Name, blocked.Resource, gs.Owner)}
 	}
-	ins.add(f)
+	ins.add(ins.withNextStep(f))
 }
 
 // markOutageNotified records that the owner's latest outage is part of a notified incident, if it is. That incident can

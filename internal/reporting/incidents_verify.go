@@ -19,7 +19,7 @@ func (ins *inspector) inspectVerification(g *cluster.GroupPolicy, gs cluster.Gro
 			f.Periods = []incident.Period{{From: f.Since}}
 		}
 		f.Muted = ins.isOutageExpected(g, gs, "")
-		ins.add(f)
+		ins.add(ins.withNextStep(f))
 	case v.State == cluster.Unreachable, !a.Availability.IsAvailable() && a.Availability != cluster.Offline:
 		ins.keep(key)
 	}

@@ -124,7 +124,7 @@ func (d *decider) propose(c cluster.Proposal) (proposed bool) {
 	if to := d.placer.candidateByName[c.Node()]; c.Group() != "" && to != nil && to.isSuspended() && !isRollback {
 		switch c.Kind() {
 		case cluster.CmdAssign, cluster.CmdRelease, cluster.CmdTakeover:
-			c.Reason.Message = c.Reason.Message.With(catalog.New(catalog.LastResortChosen).With(to.suspended))
+			c.Reason.Message = c.Reason.Message.With(catalog.New(catalog.ReservedNodeChosen).With(to.suspended))
 		}
 	}
 	if m := d.suppressingMaintenance(c); m != nil {

@@ -109,6 +109,8 @@ func DescribeResource(resource, node string, r cluster.ResourceReport) catalog.M
 		code = catalog.CauseResourceHung
 	case r.Symptom == cluster.SymptomSlow:
 		code = catalog.CauseResourceSlow
+	case r.Symptom == cluster.SymptomWarning:
+		code = catalog.CauseResourceWarning
 	case r.Health == cluster.HealthImpaired, r.Health.IsDown():
 		code = catalog.CauseResourceErrors
 	case r.Ineligible != "":

@@ -17,6 +17,7 @@ type Situation struct {
 	*Snapshot
 	Groups  []cluster.GroupPolicy // in the order in which they were decided
 	Omitted []Omission
+	Notes   []Note
 
 	placer *placer
 }
@@ -35,7 +36,7 @@ const unconfiguredSuspectAfter = 5 * time.Second
 // DecideAndReport is like Decide, and adds the proposals of a Reporter. They come last, so that they delay no takeover.
 func DecideAndReport(p cluster.Policy, s cluster.State, v View, now time.Time, report Reporter) Decision {
 	d, groups := runDecider(p, s, v, now)
-	situation := &Situation{Snapshot: d.snap, Groups: groups, Omitted: d.omitted, placer: d.placer}
+	situation := &Situation{Snapshot: d.snap, Groups: groups, Omitted: d.omitted, Notes: d.decision.Notes, placer: d.placer}
 
 	// Before the first configuration no node counts as reachable, but the nodes can already have problems.
 	if p.SuspectAfter == 0 {

@@ -11,7 +11,7 @@ import (
 	"hacluster/internal/scheduler"
 )
 
-// failoverTargets returns the nodes to which each group could move now, or nil if this node is not the
+// failoverTargets returns the suitability of the standbys of each group, or nil if this node is not the
 // leader.
 func (r *StatusReader) failoverTargets(st cluster.State) map[string][]scheduler.Suitability {
 	if v, leads := r.Controller.View(); leads {
@@ -27,7 +27,6 @@ func (r *StatusReader) groupStatuses(s api.Status, st cluster.State, heartbeatAg
 	c := r.currentConfig(st).config
 	moves := latestMoves(st)
 	outages := lastOutages(st.Incidents)
-	departures := latestDepartures(st)
 	targets := r.failoverTargets(st)
 	current := currentReports{reports, heartbeatAges, s.Timing.Suspect}
 	observers := st.Observers(current.nodeReport)
@@ -43,7 +42,7 @@ func (r *StatusReader) groupStatuses(s api.Status, st cluster.State, heartbeatAg
 		if !gs.BackingOff && !gs.Offline {
 			gs.Notes = append(gs.Notes, budgetNotes(g.Name, scheduler.FailoverBudgetAt(st, g, s.At))...)
 		}
-		gs.Notes = append(gs.Notes, failedStandbyNotes(g, gs, departures)...)
+		gs.Notes = append(gs.Notes, failedStandbyNotes(g, gs, st.Groups[g.Name].Recovery)...)
 		if outage, found := outages[g.Name]; found {
 			described := outage.Describe(s.At, nil)
 			gs.LastOutage = &described
@@ -80,7 +79,7 @@ func groupStatus(g cluster.GroupPolicy, st cluster.State, c config.Cluster, hear
 	reports map[string]cluster.Report, notes []scheduler.Note, suspect time.Duration) api.GroupStatus {
 	gs := st.Groups[g.Name]
 	out := api.GroupStatus{Name: g.Name, Owner: gs.Owner, Epoch: gs.Epoch, Phase: gs.Phase, Since: gs.Since, Why: gs.Why,
-		Offline: gs.Offline, Plan: gs.Plan, BackingOff: gs.Recovery.Retries > 1}
+		Offline: gs.Offline, Plan: gs.Plan}
 	out.Why.Everywhere = g.RunsEverywhere()
 	if gs.PinnedUntil.After(time.Now()) {
 		out.Pinned = gs.PinnedUntil
@@ -110,7 +109,7 @@ func groupStatus(g cluster.GroupPolicy, st cluster.State, c config.Cluster, hear
 		out.OutdatedOn = append(out.OutdatedOn, gs.Owner) // It keeps the group until another node is ready.
 	}
 	var states []cluster.ResourceState // of the resources that should be online on the owner
-	hung := false                      // whether one of them that clients need is hung
+	dead := false                      // whether one of them that clients need is dead
 	for _, r := range g.Resources {
 		nodes := []string{gs.Owner}
 		if r.RunOn == cluster.RunOnEveryNode {
@@ -127,17 +126,23 @@ func groupStatus(g cluster.GroupPolicy, st cluster.State, c config.Cluster, hear
 					state = cluster.StateOnlinePending
 				}
 				states = append(states, state)
-				hung = hung || rs.Health == cluster.HealthDead && !rs.Optional
+				dead = dead || rs.Health == cluster.HealthDead && !rs.Optional
 			}
 			if node != "" || r.RunOn == cluster.RunOnOwner {
 				out.Resources = append(out.Resources, rs)
 			}
 		}
 	}
-	out.State = groupState(gs, states, len(states) == len(g.Resources) && !hung)
+	out.State = groupState(gs, states, len(states) == len(g.Resources) && !dead)
 	if out.Availability.IsAvailable() && !out.OwnerAvailability.IsAvailable() {
 		out.State = api.GroupPartial // The group is unhealthy on its owner, but other nodes handle requests.
 	}
+
+	// A start that takes longer than the backoff is repeated without a wait, and therefore without a note.
+	hasFailedEverywhere := gs.Recovery.Retries > 0 && gs.Recovery.Retries >= len(st.PossibleOwners(g))
+	awaitsStep := slices.ContainsFunc(out.Notes, func(note catalog.Message) bool { return catalog.NextStepArgs(note) != nil })
+	out.BackingOff = hasFailedEverywhere && out.Availability.IsUnavailable() || awaitsStep && out.State == api.GroupFailed
+
 	if assessment.AwaitsAnnounce {
 		out.State = api.GroupPending
 		announce := reports[gs.Owner].Groups[g.Name].Announce.InEpoch(gs.Epoch)
@@ -211,7 +216,8 @@ func resourceStatus(group, name, node string, report cluster.Report, stale bool)
 		if hint := api.HintFor(r.Detail); hint != "" {
 			rs.Detail += "; " + hint
 		}
-		rs.MayStillRun, rs.Unproven = r.MayStillRun, r.Symptom == cluster.SymptomUnproven
+		rs.Symptom, rs.FailedProbes, rs.SuspectProbes = r.Symptom, r.FailedProbes, r.SuspectProbes
+		rs.MayStillRun = r.MayStillRun
 		if r.Finding != "" {
 			rs.Detail += "; " + catalog.New(catalog.HangFinding, "finding", r.Finding).String()
 		}
@@ -251,13 +257,23 @@ func budgetNotes(group string, b scheduler.FailoverBudget) []catalog.Message {
 		"limit", b.Limit, "until", b.Until)}
 }
 
+// suitabilityNames holds the values of api.StandbyStatus.Suitability.
+var suitabilityNames = map[scheduler.Level]string{
+	scheduler.Impossible:  "impossible",
+	scheduler.Reserved:    "reserved",
+	scheduler.Doubtful:    "doubtful",
+	scheduler.NoWorse:     "no-worse",
+	scheduler.Untested:    "untested",
+	scheduler.SeenWorking: "seen-working",
+}
+
 // standbyStatuses lists the standbys of a group. On the leader, their readiness comes from the scheduler's
 // targets. On other nodes it is unknown.
 func standbyStatuses(g cluster.GroupPolicy, st cluster.State, targets map[string][]scheduler.Suitability,
 	leading bool) (out []api.StandbyStatus) {
 	if leading {
 		for _, sb := range targets[g.Name] {
-			out = append(out, api.StandbyStatus{Node: sb.Node, Ready: sb.IsReady(), Why: sb.Why, LastResort: sb.Level == scheduler.Reserved})
+			out = append(out, api.StandbyStatus{Node: sb.Node, Ready: sb.IsReady(), Why: sb.Why, Suitability: suitabilityNames[sb.Level]})
 		}
 		return out
 	}
@@ -271,7 +287,7 @@ func standbyStatuses(g cluster.GroupPolicy, st cluster.State, targets map[string
 
 // groupState derives the state of a group, modeled on Windows Server Failover Clustering, from the states of
 // the resources that should be online. complete means that these are all resources of the group and that none
-// is hung.
+// is dead.
 func groupState(gs cluster.GroupState, states []cluster.ResourceState, complete bool) string {
 	count := map[cluster.ResourceState]int{}
 	for _, s := range states {

@@ -19,29 +19,13 @@ func latestMoves(st cluster.State) map[string]cluster.Event {
 	return out
 }
 
-// departure identifies a group and a node that it has left.
-type departure struct{ group, node string }
-
-// latestDepartures returns, for each group and node, the latest event in which the group left that node.
-func latestDepartures(st cluster.State) map[departure]*cluster.Event {
-	out := map[departure]*cluster.Event{}
-	for i, e := range st.Events {
-		if e.ChangesOwner() {
-			out[departure{e.Group, e.From}] = &st.Events[i]
-		}
-	}
-	return out
-}
-
 // failedStandbyNotes returns a note for each cold standby on which the group failed the last time it ran
 // there. Such a standby counts as ready, because nothing runs on it that could be probed.
-func failedStandbyNotes(g cluster.GroupPolicy, gs api.GroupStatus,
-	departures map[departure]*cluster.Event) (out []catalog.Message) {
+func failedStandbyNotes(g cluster.GroupPolicy, gs api.GroupStatus, recovery cluster.Recovery) (out []catalog.Message) {
 	for _, s := range gs.Standbys {
-		e := departures[departure{g.Name, s.Node}]
-		if g.Standby == cluster.StandbyCold && gs.State == api.GroupOnline && s.Ready && e != nil &&
-			e.Reason.Rule == cluster.RuleFailover && e.Reason.Cause == cluster.CauseOther {
-			out = append(out, catalog.New(catalog.NoteFailedOnStandby, "group", g.Name, "node", s.Node, "at", e.Time))
+		failure, hasFailed := recovery.Failures[s.Node]
+		if hasFailed && g.NeedsColdStart() && gs.Availability.IsAvailable() && s.Ready {
+			out = append(out, catalog.New(catalog.NoteFailedOnStandby, "group", g.Name, "node", s.Node, "at", failure.At))
 		}
 	}
 	return out

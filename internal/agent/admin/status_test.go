@@ -31,6 +31,7 @@ type groupFixture struct {
 	onA    map[string]cluster.ResourceReport
 	onB    map[string]cluster.ResourceReport
 	ageOfA time.Duration
+	notes  []scheduler.Note
 }
 
 func (f *groupFixture) status() api.GroupStatus {
@@ -40,7 +41,7 @@ func (f *groupFixture) status() api.GroupStatus {
 		"a": {Groups: map[string]cluster.GroupReport{"web": {Resources: f.onA}}},
 		"b": {Groups: map[string]cluster.GroupReport{"web": {Resources: f.onB}}},
 	}
-	return groupStatus(f.policy, st, config.Cluster{}, map[string]time.Duration{"a": f.ageOfA, "b": 0}, reports, nil, time.Second)
+	return groupStatus(f.policy, st, config.Cluster{}, map[string]time.Duration{"a": f.ageOfA, "b": 0}, reports, f.notes, time.Second)
 }
 
 // The status, its exit code, `--wait` and the health port must agree about each situation.
@@ -63,14 +64,14 @@ func TestGroupStatusFollowsAssessment(t *testing.T) {
 	optionalLogs := func(f *groupFixture) { f.policy.Resources[2].RestartAction = cluster.RestartNone }
 	unowned := func(f *groupFixture) { f.state.Phase, f.state.Owner = cluster.PhaseUnowned, "" }
 	wantedOffline := func(f *groupFixture) { f.state.Offline = true }
-	backingOff := func(f *groupFixture) { f.state.Failed = true }
+	backingOff := func(f *groupFixture) { f.state.Recovery.Retries = 2 }
 	releasing := func(f *groupFixture) { f.state.Phase = cluster.PhaseReleasing }
 	ownerUnreachable := func(f *groupFixture) { f.ageOfA = time.Minute }
 	everywhere := func(f *groupFixture) {
 		f.policy.Resources = []cluster.ResourcePolicy{{Name: "tomcat", RunOn: cluster.RunOnEveryNode}}
 		f.onB = map[string]report{"tomcat": {State: online}}
 	}
-	hung := set("tomcat", report{State: online, Health: cluster.HealthHung})
+	hung := set("tomcat", report{State: online, Health: cluster.HealthDead, Symptom: cluster.SymptomHung})
 
 	const ok, degraded, down = api.HealthOK, api.HealthDegraded, api.HealthDown
 	for name, c := range map[string]struct {
@@ -86,13 +87,13 @@ func TestGroupStatusFollowsAssessment(t *testing.T) {
 		"only the virtual IP is online": {[]change{stopped("tomcat")}, "pending", cluster.Starting, degraded, false, false},
 		"a switchover has begun":        {[]change{releasing}, "pending", cluster.Up, degraded, false, false},
 		"the service has failed":        {[]change{failed("tomcat"), stopped("vip")}, "failed", cluster.Down, down, false, false},
-		"the group waits for a retry":   {[]change{backingOff, stopped("tomcat")}, "failed", cluster.Down, down, false, false},
+		"the group waits for a retry":   {[]change{backingOff, failed("tomcat")}, "failed", cluster.Down, down, false, false},
 		"the service is hung":           {[]change{hung}, "partial-online", cluster.Down, down, false, false},
-		"the service responds with errors": {[]change{set("tomcat", report{State: online, Health: cluster.HealthUnhealthy, WrongResponse: true})},
+		"the service responds with errors": {[]change{set("tomcat", report{State: online, Health: cluster.HealthFailing, Symptom: cluster.SymptomErrors})},
 			"online", cluster.Down, down, false, false},
-		"the service is slow": {[]change{set("tomcat", report{State: online, Health: cluster.HealthUnhealthy})},
+		"the service is slow": {[]change{set("tomcat", report{State: online, Health: cluster.HealthImpaired, Symptom: cluster.SymptomSlow})},
 			"online", cluster.Impaired, degraded, true, true},
-		"a probe has never passed": {[]change{set("tomcat", report{State: online, Health: cluster.HealthUnhealthy, WrongResponse: true, Unproven: true})},
+		"a probe has never passed": {[]change{set("tomcat", report{State: online, Health: cluster.HealthImpaired, Symptom: cluster.SymptomUnproven})},
 			"online", cluster.Impaired, degraded, true, true},
 		"another process started the service": {[]change{set("tomcat", report{State: cluster.StateUnknown, Health: cluster.HealthStarting})},
 			"pending", cluster.Unknown, degraded, false, false},
@@ -154,24 +155,46 @@ func TestBudgetNoteAppearsAfterFailover(t *testing.T) {
 }
 
 func TestFailedStandbyNotes(t *testing.T) {
-	moved := func(from, to string, rule cluster.Rule) cluster.Event {
-		return cluster.Event{Kind: string(cluster.CmdReleased), Group: "web", From: from, To: to, Reason: cluster.Reason{Rule: rule}}
-	}
-	failed := moved("b", "a", cluster.RuleFailover)
-	gs := api.GroupStatus{State: api.GroupOnline, Standbys: []api.StandbyStatus{{Node: "b", Ready: true}}}
+	failed := cluster.Recovery{}.WithFailure("b", cluster.Failure{Kind: cluster.FailedStopped})
+	gs := api.GroupStatus{Availability: cluster.Up, Standbys: []api.StandbyStatus{{Node: "b", Ready: true}}}
 	for name, c := range map[string]struct {
-		standby cluster.Standby
-		events  []cluster.Event
-		notes   int
+		runOn    cluster.RunOn
+		recovery cluster.Recovery
+		notes    int
 	}{
-		"it has failed there": {cluster.StandbyCold, []cluster.Event{failed}, 1},
-		"it runs there":       {cluster.StandbyHot, []cluster.Event{failed}, 0},
-		"it has run there since": {cluster.StandbyCold,
-			[]cluster.Event{failed, moved("a", "b", cluster.RuleMove), moved("b", "a", cluster.RuleMove)}, 0},
+		"it has failed there":    {cluster.RunOnOwner, failed, 1},
+		"it runs there":          {cluster.RunOnEveryNode, failed, 0},
+		"it has run there since": {cluster.RunOnOwner, cluster.Recovery{}, 0},
 	} {
-		g := cluster.GroupPolicy{Name: "web", Standby: c.standby}
-		if got := failedStandbyNotes(g, gs, latestDepartures(cluster.State{Events: c.events})); len(got) != c.notes {
+		g := cluster.GroupPolicy{Name: "web", Resources: []cluster.ResourcePolicy{{Name: "tomcat", RunOn: c.runOn}}}
+		if got := failedStandbyNotes(g, gs, c.recovery); len(got) != c.notes {
 			t.Errorf("%s: %v", name, got)
+		}
+	}
+}
+
+// `--wait` gives up on a group that is backing off.
+func TestBackingOff(t *testing.T) {
+	for name, c := range map[string]struct {
+		state   cluster.ResourceState
+		retries int
+		note    catalog.Code
+		want    bool
+	}{
+		"the second node still restarts it": {cluster.StateFailed, 1, "", false},
+		"it has failed on both nodes":       {cluster.StateFailed, 2, "", true},
+		"the next attempt is delayed":       {cluster.StateFailed, 1, catalog.WaitRetry, true},
+		"there is no next attempt":          {cluster.StateFailed, 1, catalog.WaitTurnedOff, true},
+		"the latest attempt has succeeded":  {cluster.StateOnline, 3, "", false},
+	} {
+		f := groupFixture{
+			policy: cluster.GroupPolicy{Name: "web", Resources: []cluster.ResourcePolicy{{Name: "tomcat", RunOn: cluster.RunOnOwner}}},
+			state:  cluster.GroupState{Phase: cluster.PhaseOwned, Owner: "a", Recovery: cluster.Recovery{Retries: c.retries}},
+			onA:    map[string]cluster.ResourceReport{"tomcat": {State: c.state}},
+			notes:  []scheduler.Note{{Group: "web", Message: catalog.Message{Code: c.note}}},
+		}
+		if got := f.status().BackingOff; got != c.want {
+			t.Errorf("%s: got %t", name, got)
 		}
 	}
 }

@@ -52,7 +52,7 @@ func releaseWaitNotes(b Balancers, st cluster.State, observed scheduler.Observat
 	case cluster.RuleDrain:
 		owner := st.Groups[release.Group].Owner
 		//safeguard:balancer-delays-failover
-		if !isFaultFree(observed.Nodes[owner].Report.Groups[release.Group]) {
+		if !isFaultFree(st, release.Group, observed.Nodes[owner].Report.Groups[release.Group]) {
 			return nil // The move is in effect a failover.
 		}
 		why := b.DrainBlocker(owner)
@@ -86,12 +86,9 @@ func waitNote(note scheduler.Note, why string) []scheduler.Note {
 	return []scheduler.Note{note}
 }
 
-// isFaultFree reports whether a node has reported on a group and found nothing wrong.
-func isFaultFree(r cluster.GroupReport) bool {
-	for _, res := range r.Resources {
-		if health := res.OverallHealth(); health.IsDown() || res.State == cluster.StateOnlinePending {
-			return false
-		}
-	}
-	return len(r.Resources) > 0 && r.Blocked.IsZero()
+// isFaultFree reports whether the owner has reported on a group, and has found nothing that keeps clients from using it.
+func isFaultFree(st cluster.State, group string, r cluster.GroupReport) bool {
+	g, _ := st.Policy.Group(group)
+	gs := st.Groups[group]
+	return len(r.Resources) > 0 && r.Blocked.IsZero() && !cluster.AssessNode(g, gs, gs.Owner, r).Availability.IsUnavailable()
 }

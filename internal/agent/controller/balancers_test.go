@@ -25,9 +25,13 @@ func (busyBalancer) ClusterConditions() []incident.Condition  { return nil }
 func (v busyBalancer) RecoveryBlocker(node string) string     { return v.DrainBlocker(node) }
 
 func TestBalancersDelayOnlyPlannedSteps(t *testing.T) {
-	healthy := cluster.GroupReport{Resources: map[string]cluster.ResourceReport{"tomcat": {}}}
-	failing := healthy
-	failing.Fault = cluster.FaultFailing
+	policy := cluster.Policy{Groups: []cluster.GroupPolicy{{Name: "idm", Resources: []cluster.ResourcePolicy{
+		{Name: "tomcat"}, {Name: "logs", RestartAction: cluster.RestartNone}}}}}
+	report := func(tomcat, logs cluster.Health) cluster.GroupReport {
+		return cluster.GroupReport{Resources: map[string]cluster.ResourceReport{
+			"tomcat": {State: cluster.StateOnline, Health: tomcat}, "logs": {State: cluster.StateOnline, Health: logs}}}
+	}
+	healthy, failing := report(cluster.HealthHealthy, ""), report(cluster.HealthFailing, "")
 	leave := cluster.Proposal{Command: cluster.Release{Group: "idm"}, Reason: cluster.Reason{Rule: cluster.RuleDrain}}
 	renew := leave
 	renew.Command = cluster.Release{Group: "idm", To: "n1"}
@@ -47,6 +51,8 @@ func TestBalancersDelayOnlyPlannedSteps(t *testing.T) {
 		{"a drain", leave, healthy, "n1", true},
 		{"a drain of a node without clients", leave, healthy, "n2", false},
 		{"a drain of a node whose service has failed", leave, failing, "n1", false},
+		{"a drain of an impaired service", leave, report(cluster.HealthImpaired, ""), "n1", true},
+		{"a drain while an optional service is dead", leave, report(cluster.HealthHealthy, cluster.HealthDead), "n1", true},
 		{"a restart for new settings, while httpd avoids the other node", renew, healthy, "n2", true},
 		{"a failover", failover, healthy, "n1", false},
 		{"a takeover", cluster.Proposal{Command: cluster.Takeover{Group: "idm"}}, healthy, "n1", false},
@@ -54,7 +60,7 @@ func TestBalancersDelayOnlyPlannedSteps(t *testing.T) {
 		{"the next node of a rolling run", turn("n1", cluster.RollingDone), healthy, "n2", true},
 		{"the drain in a rolling run", turn("n1", cluster.RollingDraining), healthy, "n1", false},
 	} {
-		st := cluster.State{Groups: map[string]cluster.GroupState{"idm": {Owner: k.owner}}}
+		st := cluster.State{Policy: policy, Groups: map[string]cluster.GroupState{"idm": {Owner: k.owner}}}
 		known := scheduler.Observations{Nodes: map[string]scheduler.Heartbeat{k.owner: {Report: cluster.Report{
 			Groups: map[string]cluster.GroupReport{"idm": k.report}}}}}
 		other := cluster.Proposal{Command: cluster.RecordEvent{}}

@@ -43,8 +43,9 @@ var (
 	raftTerm       = gauge("raft_term", "Current Raft term. It increases with each election.")
 	appliedIndex   = gauge("raft_applied_index", "Index of the latest Raft log entry that this node has applied.")
 	groupServing   = gauge("group_serving", "1 if this node handles requests for the group, as reported by /groups/NAME.", "group")
-	resourceState  = gauge("resource_state", "Always 1. The labels hold the state and the health of a resource on this node.",
-		"group", "resource", "type", "state", "health")
+	resourceState  = gauge("resource_state", "Always 1. The labels hold the state of a resource on this node, its health "+
+		"(healthy, impaired, failing, dead, starting or unknown) and the symptom, such as slow or hung.",
+		"group", "resource", "type", "state", "health", "symptom")
 	ownerChanges = counter("group_owner_changes_total", "Number of times that the group has left its owner since this "+
 		"agent started. Failovers have planned=\"false\".", "group", "planned")
 	outages  = counter("group_outages_total", "Number of outages (group-down or vip-unreachable) that were resolved since this agent started.", "group")
@@ -176,7 +177,7 @@ func (srv *Server) addNodeMetrics(v *samples, st api.Status) {
 		v.add(downtime, n.downtime.Seconds(), g.Name)
 		for _, r := range g.Resources {
 			if r.Node == srv.cfg.Node {
-				v.add(resourceState, 1, g.Name, r.Name, r.Type, string(r.State), string(r.Health))
+				v.add(resourceState, 1, g.Name, r.Name, r.Type, string(r.State), string(r.Health), string(r.Symptom))
 			}
 		}
 	}

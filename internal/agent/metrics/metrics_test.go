@@ -62,7 +62,7 @@ func TestMetricsOfHealthyCluster(t *testing.T) {
 		`had_group_ready_standbys{group="web"} 1`,
 		`had_group_last_change_duration_seconds{group="web",phase="detected"} 0.3`,
 		`had_group_owner_changes_total{group="web",planned="false"} 0`,
-		`had_resource_state{group="web",health="healthy",resource="tomcat",state="online",type="systemd"} 1`,
+		`had_resource_state{group="web",health="healthy",resource="tomcat",state="online",symptom="",type="systemd"} 1`,
 		`had_probe_duration_seconds_bucket{group="web",probe="http",resource="tomcat",le="0.005"} 1`,
 		`had_lease_remaining_seconds 0.3`,
 		`had_raft_applied_index 7`,

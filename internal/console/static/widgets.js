@@ -137,10 +137,11 @@ const healthLevels = {
   healthy: "ok",
   starting: "info",
   unknown: "neutral",
-  hung: "critical",
-  dead: "critical",
-  unhealthy: "critical"
+  failing: "critical",
+  dead: "critical"
 }
+
+const describeHealth = ({health, symptom}) => (symptom ? `${health} (${symptom})` : health)
 
 export const stateBadge = resource =>
   badge(stateLevels[resource.state] ?? "warning", stateLabels[resource.state] ?? formatState(resource.state))
@@ -149,12 +150,12 @@ export const stateBadge = resource =>
 export const healthBadge = resource =>
   resource.health &&
   resource.state !== "offline" &&
-  badge(healthLevels[resource.health] ?? "warning", formatState(resource.health))
+  badge(healthLevels[resource.health] ?? "warning", formatState(describeHealth(resource)))
 
 // resourceSummary shows the state and the health in one badge. A running service that fails its probes is not green.
 export function resourceSummary(resource) {
   if (resource.state !== "online" || !resource.health) return stateBadge(resource)
-  return badge(healthLevels[resource.health] ?? "warning", "Online, " + resource.health)
+  return badge(healthLevels[resource.health] ?? "warning", "Online, " + describeHealth(resource))
 }
 
 export const notFound = (kind, name) => [
