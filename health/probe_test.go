@@ -10,7 +10,6 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
-
 )
 
 func newTestProbe(timeout time.Duration, ask CheckFunc) *Probe {

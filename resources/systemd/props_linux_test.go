@@ -43,7 +43,7 @@ func TestUnitStates(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			got := c.in.status()
 			got.Detail, c.want.Detail = "", ""
-			if got != c.want {
+			if !got.Equal(c.want) {
 				t.Errorf("got %+v, want %+v", got, c.want)
 			}
 		})
