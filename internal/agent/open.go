@@ -203,7 +203,7 @@ func (n *Node) buildMonitors() {
 	n.drift = newDriftChecker(n.id, n.directory, n.network, &n.services, n.waker.Wake)
 	n.disk = &diskMonitor{dir: n.cfg.DataDir, requiredFile: raft.StoreFile, onChange: n.waker.Wake}
 	n.outside = &outside.Monitor{Node: n.id.Name, State: n.state, HasLease: n.hasLease,
-		IsUnready: n.isPeerNotReady, OnChange: n.waker.Wake}
+		IsUnready: n.isPeerNotReady, ReportOf: n.latestReportOf, Connections: n.stack.Conns.Accepted, OnChange: n.waker.Wake}
 	n.addLoops(n.leaderless.Run, n.links.Run, n.drift.guard.Loop, n.disk.run, n.outside.Run)
 }
 

@@ -25,6 +25,10 @@ func (n *Node) addToReport(r *cluster.Report) {
 	r.Conditions = slices.Concat(r.Conditions, n.notifier.Conditions(), n.leases.Reports.Conditions(), n.historyConditions())
 	r.UnreachableNodes = n.network.Ports.Unreachable()
 	r.Outside = n.outside.Observations()
+	for name, g := range r.Groups { // order-free: each group has its own entry
+		g.HasNewClients = n.outside.HasNewClients(name)
+		r.Groups[name] = g
+	}
 	r.Leaderless = n.leaderless.RecentGap()
 	r.Pauses = n.pauses.Pauses()
 	r.SentQuorumAlert = n.notifier.SentQuorumAlert()
@@ -84,10 +88,14 @@ func (n *Node) describeEnforcement() string {
 // sentReport returns the report that this node's latest heartbeat carried.
 func (n *Node) sentReport() cluster.Report { return n.leases.Reports.Get(n.id.Name).Content() }
 
+func (n *Node) latestReportOf(node string) cluster.Report {
+	return n.leases.Reports.Get(node).Content()
+}
+
 // isPeerNotReady reports whether the latest report of another node says that it is not ready for a group. Only voters
 // receive reports.
 func (n *Node) isPeerNotReady(node, group string) bool {
-	report, received := n.leases.Reports.Get(node).Content().Groups[group]
+	report, received := n.latestReportOf(node).Groups[group]
 	return received && !report.Ready
 }
 

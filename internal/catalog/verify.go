@@ -14,11 +14,24 @@ var ObserverCutOff = incidentKind(Kind{
 	RaiseAfter: 10 * time.Second, ExpectedInMaintenance: true,
 })
 
+var OutsideChecksFail = incidentKind(Kind{
+	Code: "outside-checks-fail", EventID: 1011, Severity: Warning, Category: CategorySystem,
+	Description: "The service is healthy on its owner, but the checks that other nodes send to it no longer pass. The " +
+		"group does not move, because clients still connect, or because the cause is a DNS or certificate error.",
+	Summary:  "other nodes cannot verify group {group} at {endpoint}",
+	Resolved: "the warning about the checks of group {group} from other nodes is closed",
+	Cause:    "A firewall blocks the other nodes, a DNS lookup fails, or a certificate is not accepted.",
+	Remedy: "Try to connect from a client. Check the firewall and the routes of {owner}, the DNS record and the " +
+		"certificate. If you have blocked the other nodes on purpose, restart the had service on {reporters}.",
+	ResolveAfter: 30 * time.Second, ExpectedInMaintenance: true,
+})
+
 // These phrases state whether other nodes can reach a group.
 var (
 	GroupVerified    = phrase("group-verified", "group {group} is verified from outside by {nodes} since {since:time}")
 	GroupNotVerified = phrase("group-not-verified", "group {group} is not verified from outside: {details}")
 	GroupNotReached  = phrase("group-not-reached", "group {group} cannot be reached at {endpoint}[[ from {nodes}]]")
+	GroupChecksFail  = phrase("group-checks-fail", "the checks of group {group} at {endpoint} fail from {nodes}: {details}")
 
 	CauseStandbyUnreachable = phraseWithRemedy("standby-unreachable",
 		"the service on {node} can no longer be reached at {endpoint} from {observer}",
@@ -43,6 +56,7 @@ var (
 // These phrases state why a check from outside does not pass.
 var (
 	OutsideHTTPStatus          = phrase("outside-http-status", "the response has HTTP status {status}")
+	OutsideClientsConnect      = phrase("outside-clients-connect", "these nodes get no response, but clients still connect")
 	OutsideTimedOut            = phrase("outside-timed-out", "the request times out")
 	OutsideRefused             = phrase("outside-refused", "the connection is refused or closed, or the host is unreachable")
 	OutsideNameNotResolved     = phrase("outside-name-not-resolved", "the DNS lookup of the host name fails")

@@ -36,7 +36,8 @@ type Observation struct {
 	Endpoint string        `json:"endpoint,omitempty"` // host:port, for display
 	// WrongResponse means that one of the failed checks got a response, such as HTTP status 500, so the network works.
 	WrongResponse bool `json:"wrong_response,omitempty"`
-	// Error and HTTPStatus describe why a check of the service address has never passed or cannot be sent.
+	// Error and HTTPStatus describe why a check of the service address has never passed or cannot be sent. Error is also
+	// set for OutsideFailed.
 	Error      CheckError `json:"error,omitempty"`
 	HTTPStatus uint32     `json:"status,omitempty"`
 	// FailedAfter is for how many seconds the service address had been failing when Result became OutsideFailed.
@@ -73,6 +74,18 @@ func (o Observation) describeError() catalog.Message {
 		return catalog.New(catalog.OutsideHTTPStatus, "status", o.HTTPStatus)
 	}
 	return catalog.Message{Code: checkErrorPhrases[o.Error]}
+}
+
+// reasonToDoubt returns why a failed check is no evidence against the owner, or the zero Message. A move repairs neither
+// DNS nor a certificate, and a firewall may admit the clients but not the other nodes.
+func (o Observation) reasonToDoubt(owner GroupReport) catalog.Message {
+	switch {
+	case o.Error == CheckNameNotResolved, o.Error == CheckCertificateRejected:
+		return o.describeError()
+	case owner.HasNewClients && !o.WrongResponse:
+		return catalog.New(catalog.OutsideClientsConnect)
+	}
+	return catalog.Message{}
 }
 
 // maxFailedAfter limits how far a report, which may come from a witness, can backdate an outage.
@@ -133,6 +146,7 @@ const (
 	Verified    VerificationState = "verified"
 	NotVerified VerificationState = "not-verified" // Nothing is known. This is not a failure.
 	Unreachable VerificationState = "unreachable"  // The group runs on its owner, but clients cannot use it.
+	Doubtful    VerificationState = "doubtful"     // The checks fail, but that does not show an outage that a move could end.
 )
 
 // Verification combines what the other nodes have observed about a group (E2).
@@ -148,12 +162,13 @@ type Verification struct {
 	FailedAfter time.Duration
 	// WrongResponse means that an Unreachable group responds with errors. Disputed means that another node reaches it.
 	WrongResponse, Disputed bool
-	// Why is the reason for NotVerified.
+	// Why is the reason for NotVerified or Doubtful.
 	Why catalog.Message
 	// CutOff lists the nodes that cannot reach the group because their own network path is broken.
 	CutOff []string
 
-	targets []string // see JustifiesMoveTo
+	targets      []string // see JustifiesMoveTo
+	isIncomplete bool     // results that could show a failure are still missing
 }
 
 // Summary states the result for administrators.
@@ -161,17 +176,29 @@ func (v Verification) Summary(group string) catalog.Message {
 	switch v.State {
 	case Verified:
 		return catalog.New(catalog.GroupVerified, "group", group, "nodes", v.By, "since", v.Since)
+	case Doubtful:
+		return catalog.New(catalog.GroupChecksFail, "group", group, "nodes", v.By, "endpoint", v.Endpoint).With(v.Why)
 	case Unreachable:
 		return catalog.New(catalog.GroupNotReached, "group", group, "nodes", v.By, "endpoint", v.Endpoint)
 	}
 	return catalog.New(catalog.GroupNotVerified, "group", group).With(v.Why)
 }
 
+// WithOpenAlert returns the result for the status and the incidents, in which a reported outage continues until a check
+// disproves it. A move or the loss of an observer does not end that outage. Decisions must not use this result.
+func (v Verification) WithOpenAlert(group string, s *State) Verification {
+	outage, wasReported := s.Incidents.Latest(incident.Key{Code: catalog.GroupUnreachable, Subject: incident.Subject{Group: group}})
+	if wasReported && outage.IsActive() && v.isIncomplete {
+		return Verification{State: Unreachable, Endpoint: outage.Args["endpoint"]}
+	}
+	return v
+}
+
 // JustifiesMove reports whether JustifiesMoveTo is true for any node.
 func (v Verification) JustifiesMove() bool { return len(v.targets) > 0 }
 
-// JustifiesMoveTo reports whether the group is unreachable, and the evidence is strong enough to try another node as a
-// last resort. That takes the confirmation of a member, or a witness that reaches this node but not the service
+// JustifiesMoveTo reports whether the group is unreachable, and the evidence is strong enough to try another node.
+// That takes the confirmation of a member, or a witness that reaches this node but not the service
 // address. The node must not be unreachable itself.
 func (v Verification) JustifiesMoveTo(node string) bool { return slices.Contains(v.targets, node) }
 
@@ -214,6 +241,14 @@ func Verify(g GroupPolicy, s *State, a Assessment, reports Reports, observers []
 	isHealthy := a.Availability == Up && owner.Steady && !hasFailingProbe(g, owner)
 	switch {
 	case len(failed) > 0 && isHealthy:
+		first := failed[0].find(g.Name, "")
+		doubtful := Verification{State: Doubtful, By: observerNames(failed), Endpoint: first.Endpoint}
+		doubtful.Why = first.reasonToDoubt(owner)
+		failed = slices.DeleteFunc(failed, func(o Observer) bool { return !o.find(g.Name, "").reasonToDoubt(owner).IsZero() })
+		if len(failed) == 0 {
+			return doubtful
+		}
+
 		gotResponse := func(o Observer) bool { return o.find(g.Name, "").WrongResponse }
 		return Verification{State: Unreachable, By: observerNames(failed), Endpoint: failed[0].find(g.Name, "").Endpoint,
 			WrongResponse: slices.ContainsFunc(failed, gotResponse), Disputed: len(passed) > 0,
@@ -223,34 +258,33 @@ func Verify(g GroupPolicy, s *State, a Assessment, reports Reports, observers []
 		return notVerified(catalog.VerifyNotRunning)
 	}
 
-	// A reported outage continues until a check disproves it. A move or the loss of an observer does not end it.
-	outage, wasReported := s.Incidents.Latest(incident.Key{Code: catalog.GroupUnreachable, Subject: incident.Subject{Group: g.Name}})
 	failing := slices.Concat(failed, byResult[OutsideFailing])
 	isAwaitingResult := len(failing) > 0 || len(byResult[OutsidePending]) > 0
 	hasNoObserver := len(passed)+len(byResult[OutsideNeverPassed])+len(byResult[OutsideFailed]) == 0
 	// Just after a start, the previous owner may report its first check before the nodes that saw the outage do.
 	isTooEarly := len(passed) == 0 && !owner.Steady
-	if wasReported && outage.IsActive() && (isAwaitingResult || hasNoObserver || isTooEarly) {
-		return Verification{State: Unreachable, Endpoint: outage.Args["endpoint"]}
-	}
 
+	var v Verification
 	switch {
 	case len(passed) > 0:
-		return Verification{State: Verified, By: observerNames(passed), Since: passingSince(g.Name, passed), CutOff: observerNames(cutOff)}
+		v = Verification{State: Verified, By: observerNames(passed), Since: passingSince(g.Name, passed), CutOff: observerNames(cutOff)}
 	case len(failing) > 0:
-		return notVerifiedBy(catalog.VerifyFailing, g.Name, failing)
+		v = notVerifiedBy(catalog.VerifyFailing, g.Name, failing)
 	case isAwaitingResult:
-		return notVerified(catalog.VerifyPending)
+		v = notVerified(catalog.VerifyPending)
 	case len(byResult[OutsideFailed]) > 0:
-		return notVerified(catalog.VerifyObserverCutOff, "nodes", observerNames(byResult[OutsideFailed]))
+		v = notVerified(catalog.VerifyObserverCutOff, "nodes", observerNames(byResult[OutsideFailed]))
 	case g.HasVerifyURL && len(byResult[OutsideNeverPassed])+len(byResult[OutsideSkipped]) > 0:
-		return notVerifiedBy(catalog.VerifyURLFails, g.Name, slices.Concat(byResult[OutsideNeverPassed], byResult[OutsideSkipped]))
+		v = notVerifiedBy(catalog.VerifyURLFails, g.Name, slices.Concat(byResult[OutsideNeverPassed], byResult[OutsideSkipped]))
 	case len(byResult[OutsideNeverPassed]) > 0:
-		return notVerifiedBy(catalog.VerifyNeverPassed, g.Name, byResult[OutsideNeverPassed])
+		v = notVerifiedBy(catalog.VerifyNeverPassed, g.Name, byResult[OutsideNeverPassed])
 	case len(byResult[OutsideSkipped]) > 0:
-		return notVerified(catalog.VerifySkipped, "nodes", observerNames(byResult[OutsideSkipped]))
+		v = notVerified(catalog.VerifySkipped, "nodes", observerNames(byResult[OutsideSkipped]))
+	default:
+		v = notVerified(catalog.VerifyNoObserver)
 	}
-	return notVerified(catalog.VerifyNoObserver)
+	v.isIncomplete = isAwaitingResult || hasNoObserver || isTooEarly
+	return v
 }
 
 // hasFailingProbe reports whether a resource that clients need has failed its latest check, but not yet often enough to

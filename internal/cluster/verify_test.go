@@ -76,6 +76,10 @@ func TestVerify(t *testing.T) {
 		reports := reportsByNode{"n1": {Steady: true}}
 
 		v := cluster.Verify(g, &s, cluster.Assessment{Availability: cluster.Up, Node: "n1"}, reports, observers)
+		if v.State == cluster.Unreachable && len(v.By) == 0 {
+			t.Errorf("%s: the result for decisions depends on an incident", name)
+		}
+		v = v.WithOpenAlert("web", &s)
 		if v.State != c.want || v.Why.Code != c.why || !slices.Equal(v.CutOff, strings.Fields(c.cutOff)) || v.JustifiesMoveTo("n2") != c.move {
 			t.Errorf("%s: got %+v", name, v)
 		}
@@ -120,6 +124,33 @@ func TestVerifyURLThatNeverPassed(t *testing.T) {
 		v := cluster.Verify(g, &s, cluster.Assessment{Availability: cluster.Up, Node: "n1"}, reportsByNode{}, observers)
 		if v.Why.Code != catalog.VerifyURLFails || !v.Why.Contains(want) {
 			t.Errorf("got %q, want %s", v.Why, want)
+		}
+	}
+}
+
+func TestFailedChecksThatOnlyAlert(t *testing.T) {
+	g := cluster.GroupPolicy{Name: "web", HasOutsideCheck: true}
+	s := cluster.State{
+		Nodes:  map[string]cluster.NodeState{"n2": {Role: cluster.RoleMember}},
+		Groups: map[string]cluster.GroupState{"web": {Owner: "n1"}},
+	}
+	for name, c := range map[string]struct {
+		seen       cluster.Observation
+		hasClients bool
+		want       cluster.VerificationState
+	}{
+		"nobody connects":     {cluster.Observation{}, false, cluster.Unreachable},
+		"clients connect":     {cluster.Observation{}, true, cluster.Doubtful},
+		"clients get errors":  {cluster.Observation{WrongResponse: true}, true, cluster.Unreachable},
+		"a DNS error":         {cluster.Observation{Error: cluster.CheckNameNotResolved}, false, cluster.Doubtful},
+		"a certificate error": {cluster.Observation{Error: cluster.CheckCertificateRejected, WrongResponse: true}, false, cluster.Doubtful},
+	} {
+		c.seen.Result = cluster.OutsideFailed
+		observers := []cluster.Observer{{Node: "n2", Report: &cluster.Report{Outside: map[string][]cluster.Observation{"web": {c.seen}}}}}
+		reports := reportsByNode{"n1": {Steady: true, HasNewClients: c.hasClients}}
+		v := cluster.Verify(g, &s, cluster.Assessment{Availability: cluster.Up, Node: "n1"}, reports, observers)
+		if v.State != c.want || v.JustifiesMove() != (c.want == cluster.Unreachable) {
+			t.Errorf("%s: got %+v", name, v)
 		}
 	}
 }

@@ -324,6 +324,8 @@ func checkVerification(st api.Status) (out []Check) {
 			out = append(out, finding(OK, "outside", g.Name, "verified from outside by %s", strings.Join(v.By, ", ")))
 		case v.State == cluster.Unreachable:
 			out = append(out, finding(Error, "outside", g.Name, "%s", v.Summary))
+		case v.State == cluster.Doubtful:
+			out = append(out, finding(Warn, "outside", g.Name, "%s", v.Summary))
 		case v.Summary.Contains(catalog.VerifyURLFails):
 			out = append(out, finding(Warn, "outside", g.Name,
 				"%s. Correct verify_url in cluster.toml, or allow the other nodes to reach it", v.Summary))

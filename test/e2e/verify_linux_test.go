@@ -81,3 +81,21 @@ func TestUnreachableOwnerIsReplaced(t *testing.T) {
 		})
 	}
 }
+
+// A firewall on the owner shuts out the other nodes, but admits the clients.
+func TestOwnerThatClientsStillReachIsKept(t *testing.T) {
+	t.Parallel()
+	s := newTomcatSite(t, siteOptions{Cold: true})
+	s.waitVerifiedBy("tomcat2", "witness")
+	session := s.logIn()
+	s.runScript("tomcat1", fmt.Sprintf(`nft 'add table inet hostfw; add chain inet hostfw input { type filter hook input priority 0; }; `+
+		`add rule inet hostfw input ip saddr { %s, %s } tcp dport %d drop'`, s.addr("tomcat2"), s.addr("witness"), Port))
+
+	// Without clients, the group would move after about 90 seconds.
+	for end := time.Now().Add(2 * time.Minute); time.Now().Before(end) && !t.Failed(); time.Sleep(time.Second) {
+		s.expectSession(session)
+	}
+	t.Log(s.waitAlert(catalog.OutsideChecksFail, 0).Text, s.runScript("tomcat1", "hactl status || true"))
+	s.expectNoOutageAlert()
+	s.waitGroup("the group is impaired", func(_ api.Status, g api.GroupStatus) bool { return g.Availability == cluster.Impaired })
+}

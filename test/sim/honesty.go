@@ -75,7 +75,7 @@ func (w *World) hasDetectableDefect(m *machine, g int) bool {
 
 // verify returns the verification of a group as the status on this leader shows it.
 func (p *agentProcess) verify(g cluster.GroupPolicy) cluster.Verification {
-	return cluster.Verify(g, p.state, cluster.Assess(g, p.state, p), p, p.state.Observers(p.currentNodeReport))
+	return cluster.Verify(g, p.state, cluster.Assess(g, p.state, p), p, p.state.Observers(p.currentNodeReport)).WithOpenAlert(g.Name, p.state)
 }
 
 func (p *agentProcess) currentNodeReport(node string) (cluster.Report, bool) {

@@ -40,3 +40,26 @@ func (table *Table) connections(a netip.Addr) (all []Conn, err error) {
 	}
 	return all, err
 }
+
+// Accepted returns the TCP connections to the addresses whose handshake has completed, including closed ones in
+// TIME-WAIT. A node without a route to its clients still receives their SYNs, so half-open connections do not count.
+func (table *Table) Accepted(addrs []netip.Addr) (all []Conn, err error) {
+	if len(addrs) == 0 {
+		return nil, nil
+	}
+	s, err := table.openDiag()
+	if err != nil {
+		return nil, fmt.Errorf("listing connections: %w", err)
+	}
+	defer s.Close()
+
+	const handshakeStates = 1<<unix.BPF_TCP_SYN_SENT | 1<<unix.BPF_TCP_SYN_RECV | 1<<unix.BPF_TCP_NEW_SYN_RECV
+	socks, err := s.listByFilter(anyLocalFilter(addrs), resetStates&^handshakeStates|1<<unix.BPF_TCP_TIME_WAIT)
+	if err != nil {
+		return nil, fmt.Errorf("listing connections: %w", err)
+	}
+	for _, sock := range socks {
+		all = append(all, sock.conn())
+	}
+	return all, nil
+}

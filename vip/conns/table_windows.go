@@ -20,6 +20,9 @@ func NewTable(nl.Namespace) *Table { return &Table{} }
 // Connections always fails on Windows.
 func (*Table) Connections(netip.Addr) ([]Conn, error) { return nil, nl.ErrWindows }
 
+// Accepted always fails on Windows.
+func (*Table) Accepted([]netip.Addr) ([]Conn, error) { return nil, nl.ErrWindows }
+
 // ResetSupported returns nil to avoid a warning that an administrator could not act on.
 func (*Table) ResetSupported() error { return nil }
 

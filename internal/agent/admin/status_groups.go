@@ -178,10 +178,13 @@ func (c currentReports) nodeReport(node string) (cluster.Report, bool) {
 // whatever its owner reports.
 func addVerification(out *api.GroupStatus, g cluster.GroupPolicy, st *cluster.State, current currentReports,
 	observers []cluster.Observer) {
-	v := cluster.Verify(g, st, cluster.Assess(g, st, current), current, observers)
+	v := cluster.Verify(g, st, cluster.Assess(g, st, current), current, observers).WithOpenAlert(g.Name, st)
 	out.Verification = api.Verification{State: v.State, By: v.By, Since: v.Since, Summary: v.Summary(g.Name)}
-	if v.State == cluster.Unreachable {
+	switch v.State {
+	case cluster.Unreachable:
 		out.Availability = cluster.Down
+	case cluster.Doubtful:
+		out.Availability = cluster.Impaired
 	}
 }
 

@@ -41,18 +41,22 @@ type groupProbes struct {
 	service []health.Spec // complete probes of the service address
 	hot     []health.Spec // local probes of the resources that run on every node
 	network netip.Prefix  // the network of the first virtual IP; invalid if there is none
+
+	virtualIPs []netip.Addr
 }
 
 func selectProbes(g config.Group) groupProbes {
 	out := groupProbes{group: g.Name}
-	virtualIPs := g.VirtualIPs()
+	for _, vip := range g.VirtualIPs() {
+		out.virtualIPs = append(out.virtualIPs, vip.Addr())
+	}
 	for _, r := range g.EssentialResources() {
 		if !out.network.IsValid() {
 			out.network = clientNetwork(r.Spec)
 		}
 		for _, p := range g.WebProbes(r) {
-			for _, vip := range virtualIPs {
-				out.service = append(out.service, p.SentTo(vip.Addr().String()))
+			for _, vip := range out.virtualIPs {
+				out.service = append(out.service, p.SentTo(vip.String()))
 			}
 			if r.RunOn == cluster.RunOnEveryNode && p.TargetsLocalNode() {
 				out.hot = append(out.hot, p)

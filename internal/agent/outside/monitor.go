@@ -6,6 +6,7 @@ package outside
 import (
 	"context"
 	"maps"
+	"net/netip"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -14,6 +15,7 @@ import (
 	"hacluster/health"
 	"hacluster/internal/cluster"
 	"hacluster/internal/config"
+	"hacluster/vip/conns"
 )
 
 const (
@@ -37,10 +39,15 @@ type Monitor struct {
 	HasLease func() bool
 	// IsUnready reports whether a node is known to report that its hot services for a group do not work.
 	IsUnready func(node, group string) bool
-	OnChange  func() // called when Observations changes; must not block
+	// ReportOf returns the latest report that this node has received from a node, if any.
+	ReportOf func(node string) cluster.Report
+	// Connections lists the connections to local addresses. See conns.Table.Accepted.
+	Connections func([]netip.Addr) ([]conns.Conn, error)
+	OnChange    func() // called when Observations or HasNewClients changes; must not block
 
-	probes       atomic.Pointer[[]groupProbes]
-	observations atomic.Pointer[map[string][]cluster.Observation]
+	probes         atomic.Pointer[[]groupProbes]
+	observations   atomic.Pointer[map[string][]cluster.Observation]
+	withNewClients atomic.Pointer[map[string]bool]
 }
 
 // Configure selects the probes of a new configuration.
@@ -92,13 +99,14 @@ func (c *trackedCheck) record(r health.Result, now time.Time, failAfter time.Dur
 	outcome, hadFailed := r.Outcome, c.result == cluster.OutsideFailed
 	c.latest = r
 	c.next = now.Add(interval)
+	hasLostName := c.hasPassed && classifyError(r) == cluster.CheckNameNotResolved
 	switch {
 	case outcome.Passed():
 		if c.result != cluster.OutsidePassed {
 			c.passingSince = now
 		}
 		c.result, c.hasPassed, c.failures = cluster.OutsidePassed, true, 0
-	case !outcome.Failed():
+	case !outcome.Failed() && !hasLostName:
 		c.result, c.failures = cluster.OutsideSkipped, 0
 	case !c.hasPassed:
 		c.result = cluster.OutsideNeverPassed
@@ -131,6 +139,7 @@ type loop struct {
 	*Monitor
 	checks  []*trackedCheck // ordered by group, and the service address first
 	running int
+	watches map[string]*clientWatch // by group
 
 	plannedProbes *[]groupProbes // what checks was derived from
 	plannedIndex  uint64
@@ -160,6 +169,7 @@ func (m *Monitor) run(ctx context.Context, send sendFunc) {
 				})
 			}
 			l.publishObservations()
+			l.watchClients(ctx, st)
 		}
 	}
 }
@@ -297,7 +307,7 @@ func (c *trackedCheck) addTo(o *cluster.Observation) {
 	case cluster.OutsidePassed:
 		o.Since = uint32(c.passingSince.Unix())
 	case cluster.OutsideFailed:
-		o.FailedAfter = uint32(c.failedAfter / time.Second)
+		o.FailedAfter, o.Error = uint32(c.failedAfter/time.Second), classifyError(c.latest)
 	case cluster.OutsideNeverPassed, cluster.OutsideSkipped:
 		o.Error, o.HTTPStatus = classifyError(c.latest), uint32(c.latest.HTTPStatus)
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"slices"
@@ -166,5 +167,16 @@ func TestObservationNamesTheError(t *testing.T) {
 		if got.Error != want.Error || got.HTTPStatus != want.HTTPStatus {
 			t.Errorf("%s: %+v after %+v", url, got, c.latest)
 		}
+	}
+}
+
+func TestDNSErrorFailsACheckThatHasPassed(t *testing.T) {
+	c := trackedCheck{hasPassed: true}
+	for i := range minFailures {
+		c.record(health.Result{Outcome: health.Skip, Err: &net.DNSError{}}, time.Unix(int64(60*i), 0), minFailureDuration)
+	}
+	var o cluster.Observation
+	if c.addTo(&o); o.Result != cluster.OutsideFailed || o.Error != cluster.CheckNameNotResolved {
+		t.Errorf("got %+v", o)
 	}
 }

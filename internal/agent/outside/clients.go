@@ -1,0 +1,119 @@
+package outside
+
+import (
+	"context"
+	"maps"
+	"net"
+	"net/netip"
+	"slices"
+	"time"
+
+	"hacluster/internal/cluster"
+	"hacluster/vip"
+	"hacluster/vip/conns"
+)
+
+// The checks from outside can be wrong: a firewall may admit only the load balancer. While they fail, the owner
+// therefore watches whether clients still connect.
+
+const (
+	// newClientPeriod is how long one connection counts. It can be long, because a watch begins after the checks have
+	// begun to fail, and ignores the connections that exist by then.
+	newClientPeriod = 5 * time.Minute
+	// An administrator who logs in through the virtual IP to investigate an outage is not a client.
+	sshPort = 22
+)
+
+// A clientWatch compares successive lists of the connections to the virtual IPs of one group.
+type clientWatch struct {
+	epoch        uint64
+	nodes        []netip.Addr        // the addresses of the cluster nodes
+	known        map[conns.Conn]bool // nil before the first list
+	lastClientAt time.Time
+}
+
+// HasNewClients returns the value of cluster.GroupReport.HasNewClients.
+func (m *Monitor) HasNewClients(group string) bool {
+	groups := m.withNewClients.Load()
+	return groups != nil && (*groups)[group]
+}
+
+// watchClients lists the connections of each group that this node owns and that other nodes may not reach.
+func (l *loop) watchClients(ctx context.Context, st cluster.State) {
+	if l.plannedProbes == nil {
+		return
+	}
+	previous, withNewClients := l.watches, map[string]bool{}
+	l.watches = map[string]*clientWatch{}
+	for _, g := range *l.plannedProbes {
+		gs := st.Groups[g.group]
+		if gs.Owner != l.Node || len(g.service) == 0 || !l.mayChecksBeFailing(st, g.group) {
+			continue
+		}
+		w := previous[g.group]
+		if w == nil || w.epoch != gs.Epoch {
+			w = &clientWatch{epoch: gs.Epoch, nodes: l.nodeAddresses(ctx, st, g.group)}
+		}
+		l.watches[g.group] = w
+
+		// Without a list there is no evidence of clients, and the checks from outside decide alone.
+		if current, err := l.Connections(g.virtualIPs); err == nil {
+			w.record(current, time.Now())
+		}
+		if time.Since(w.lastClientAt) < newClientPeriod {
+			withNewClients[g.group] = true
+		}
+	}
+
+	if old := l.withNewClients.Swap(&withNewClients); old != nil && !maps.Equal(*old, withNewClients) {
+		l.OnChange()
+	}
+}
+
+func (w *clientWatch) record(current []conns.Conn, now time.Time) {
+	known := make(map[conns.Conn]bool, len(current))
+	for _, c := range current {
+		known[c] = true
+		isFromNode := c.Remote.Addr() == c.Local.Addr() || slices.Contains(w.nodes, c.Remote.Addr())
+		if w.known != nil && !w.known[c] && !isFromNode && c.Local.Port() != sshPort {
+			w.lastClientAt = now
+		}
+	}
+	w.known = known
+}
+
+// mayChecksBeFailing reports whether another node's check of a group's service address has stopped passing. Only voters
+// receive reports, so any other node has to assume that.
+func (l *loop) mayChecksBeFailing(st cluster.State, group string) bool {
+	for name, node := range st.Nodes {
+		for _, o := range l.ReportOf(name).Outside[group] {
+			isFailing := o.Result == cluster.OutsideFailing || o.Result == cluster.OutsideFailed
+			if isFailing && o.Node == "" && o.Epoch == st.Groups[group].Epoch && !node.Lost {
+				return true
+			}
+		}
+	}
+	return !slices.Contains(st.Voters.Names, l.Node)
+}
+
+// nodeAddresses returns the cluster addresses of all nodes, and the addresses that the members have reported for the
+// networks of a group.
+func (l *loop) nodeAddresses(ctx context.Context, st cluster.State, group string) (all []netip.Addr) {
+	ctx, cancel := context.WithTimeout(ctx, retryInterval)
+	defer cancel()
+	for name, node := range st.Nodes {
+		for _, address := range node.Addresses {
+			host, _, _ := net.SplitHostPort(address)
+			ips, _ := net.DefaultResolver.LookupNetIP(ctx, "ip", host) // A node that is taken for a client causes no move.
+			for _, ip := range ips {
+				all = append(all, ip.Unmap())
+			}
+		}
+		for _, link := range l.ReportOf(name).Groups[group].Links {
+			if peer, err := vip.ParsePeer(link); err == nil {
+				all = append(all, peer.Address)
+			}
+		}
+	}
+	return all
+}

@@ -1,0 +1,60 @@
+package outside
+
+import (
+	"net/netip"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"hacluster/health"
+	"hacluster/internal/cluster"
+	"hacluster/vip/conns"
+)
+
+func TestOwnerWatchesClientsOnlyWhileChecksFail(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		st := cluster.State{Groups: map[string]cluster.GroupState{"web": {Owner: "a"}},
+			Nodes: map[string]cluster.NodeState{"b": {Addresses: []string{"10.1.0.2:7400"}}}}
+		st.Voters.Names = []string{"a"}
+		standby := cluster.Report{Outside: map[string][]cluster.Observation{"web": {{Result: cluster.OutsidePassed}}},
+			Groups: map[string]cluster.GroupReport{"web": {Links: map[string]string{"vip": "10.0.0.2 02:00:00:00:00:02"}}}}
+		var open []conns.Conn
+		var scans, changes int
+		l := loop{plannedProbes: &[]groupProbes{{group: "web", service: []health.Spec{{}}}}, Monitor: &Monitor{
+			Node:        "a",
+			OnChange:    func() { changes++ },
+			ReportOf:    func(string) cluster.Report { return standby },
+			Connections: func([]netip.Addr) ([]conns.Conn, error) { scans++; return open, nil },
+		}}
+
+		if l.watchClients(t.Context(), st); scans > 0 {
+			t.Error("the connections are listed although the checks pass")
+		}
+
+		standby.Outside["web"][0].Result = cluster.OutsideFailing
+		for _, step := range []struct {
+			name, from string
+			port       uint16
+			want       bool
+		}{
+			{"a connection from before the failure", "10.9.0.1:1", 8080, false},
+			{"a cluster address", "10.1.0.2:1", 8080, false},
+			{"a member on the clients' network", "10.0.0.2:1", 8080, false},
+			{"the owner itself", "10.0.0.5:1", 8080, false},
+			{"an administrator", "10.9.0.1:2", 22, false},
+			{"a client", "10.9.0.1:3", 8009, true},
+			{"another client", "10.9.0.2:3", 8009, true},
+			{"no new connection", "10.9.0.2:3", 8009, false},
+		} {
+			open = append(open, conns.Conn{Local: netip.AddrPortFrom(netip.MustParseAddr("10.0.0.5"), step.port),
+				Remote: netip.MustParseAddrPort(step.from)})
+			if l.watchClients(t.Context(), st); l.HasNewClients("web") != step.want {
+				t.Errorf("%s: want %t", step.name, step.want)
+			}
+			time.Sleep(newClientPeriod)
+		}
+		if changes != 2 {
+			t.Errorf("the report has changed %d times", changes)
+		}
+	})
+}
