@@ -224,7 +224,7 @@ const (
 
 // Verification is the result of the checks that the standbys and the witness send to a group over the network.
 type Verification struct {
-	State cluster.VerificationState `json:"state"`        // One of verified, not-verified or unreachable.
+	State cluster.VerificationState `json:"state"`        // One of verified, not-verified, doubtful or unreachable.
 	By    []string                  `json:"by,omitempty"` // The nodes whose checks have passed or, if the group is unreachable, failed.
 	// Since when the checks, which are repeated every few seconds, have passed without interruption.
 	Since   time.Time       `json:"since,omitzero"`

@@ -275,9 +275,9 @@ var incidents = []stagedIncident{
 			for _, n := range members {
 				f.runScript(n, "touch "+databaseDownFile)
 			}
-			f.waitForGroup("both are unhealthy", func(st api.Status, g api.GroupStatus) bool {
+			f.waitForGroup("both are failing", func(st api.Status, g api.GroupStatus) bool {
 				return !slices.ContainsFunc(g.Resources, func(rs api.ResourceStatus) bool {
-					return rs.Type == "systemd" && rs.Health != cluster.HealthUnhealthy
+					return rs.Type == "systemd" && rs.Health != cluster.HealthFailing
 				})
 			})
 			f.waitIncident(catalog.GroupDown)
@@ -386,7 +386,7 @@ var incidents = []stagedIncident{
 			f.applyOnTomcat2(strings.ReplaceAll(text, "port = 8009", "port = 8010"))
 			f.waitForGroup("the probe has failed on the owner", func(st api.Status, g api.GroupStatus) bool {
 				return slices.ContainsFunc(g.Resources, func(rs api.ResourceStatus) bool {
-					return rs.Node == g.Owner && rs.Health == cluster.HealthUnhealthy && strings.Contains(rs.Detail, "8010")
+					return rs.Node == g.Owner && rs.Health == cluster.HealthImpaired && strings.Contains(rs.Detail, "8010")
 				})
 			})
 			f.waitIncident(catalog.ProbeNeverPassed)

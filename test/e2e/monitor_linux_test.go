@@ -11,7 +11,6 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/health"
 	"hacluster/internal/api"
 	"hacluster/internal/clock"
 	"hacluster/internal/cluster"
@@ -47,7 +46,7 @@ func TestMonitorOnly(t *testing.T) {
 	f.must(services[first].Thaw())
 	f.waitForStatus("the service is healthy again", func(st api.Status) bool {
 		return slices.ContainsFunc(MainGroup(st).Resources, func(r api.ResourceStatus) bool {
-			return r.Name == "service" && r.Node == first && r.Health == string(health.Healthy)
+			return r.Name == "service" && r.Node == first && r.Health == cluster.HealthHealthy
 		})
 	})
 	after, err := f.Status(f.ctx)
