@@ -10,8 +10,11 @@ import (
 // path to the group is broken.
 func (ins *inspector) inspectVerification(g *cluster.GroupPolicy, gs cluster.GroupState, a cluster.Assessment) {
 	key := groupKey(catalog.GroupUnreachable, g.Name)
-	v := ins.snap.Verify(g, a)
+	v := ins.snap.Verify(g, a).WithOpenAlert(g.Name, &ins.snap.State)
 	switch {
+	case v.State == cluster.Doubtful:
+		ins.add(newFinding(groupKey(catalog.OutsideChecksFail, g.Name), v.Summary(g.Name),
+			"owner", gs.Owner, "endpoint", v.Endpoint, "reporters", v.By))
 	case v.State == cluster.Unreachable && len(v.By) > 0:
 		f := newFinding(key, catalog.Message{}, "owner", gs.Owner, "endpoint", v.Endpoint, "reporters", v.By)
 		f.Since = ins.snap.View.Wall.Add(-v.FailedAfter)
