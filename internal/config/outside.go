@@ -53,7 +53,8 @@ func (g Group) VirtualIPs() (all []netip.Prefix) {
 }
 
 // WebProbes returns the HTTP and AJP probes of a resource of the group that target the resource's own node, directly or
-// through a virtual IP. Other nodes can send these probes too.
+// through a virtual IP. Other nodes can send these probes too. A probe that only alerts is left out, because its
+// failure from outside could move the group.
 //
 // Other servers may penalize connections that never log in: MariaDB blocks a host after 100 of them
 // (max_connect_errors), which would lock out the standby.
@@ -62,7 +63,7 @@ func (g Group) WebProbes(r Resource) (probes []health.Spec) {
 	for _, p := range r.Probes {
 		targetsVIP := slices.ContainsFunc(virtualIPs, func(vip netip.Prefix) bool { return vip.Addr().String() == p.TargetHost() })
 		isWeb := p.URL != "" || p.Kind == health.KindAJP
-		if isWeb && (targetsVIP || p.TargetsLocalNode()) {
+		if isWeb && !p.AlertOnly && (targetsVIP || p.TargetsLocalNode()) {
 			probes = append(probes, p)
 		}
 	}

@@ -280,6 +280,10 @@ func TestIncidentsOfLastingSituations(t *testing.T) {
 		}, "group-down resource-blocked", catalog.ResourceBlocked, catalog.CauseStopNotVerified},
 
 		"a firewall blocks the virtual IP": {unreachableVIP, "vip-unreachable", catalog.GroupUnreachable, ""},
+		"a firewall blocks only the other nodes": {func(fx *incidentFixture) {
+			unreachableVIP(fx)
+			fx.editReport("n1", func(r *cluster.GroupReport) { r.HasNewClients = true })
+		}, "outside-checks-fail", catalog.OutsideChecksFail, catalog.GroupChecksFail},
 		"one node cannot reach the virtual IP, but another can": {func(fx *incidentFixture) {
 			unreachableVIP(fx)
 			fx.observe("n3", "", cluster.OutsidePassed)

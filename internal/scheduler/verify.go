@@ -18,6 +18,13 @@ func (s *Snapshot) unreachableStandbyReason(g *cluster.GroupPolicy, node string)
 	if len(s.observers) == 0 || !s.Report(node, g.Name).Ready {
 		return catalog.Message{}
 	}
+
+	// A broken application fails the checks from outside too, which says nothing about the network.
+	for _, res := range g.Resources {
+		if !g.IsOptional(res) && len(s.Report(node, g.Name).Resources[res.Name].FailedProbes) > 0 {
+			return catalog.Message{}
+		}
+	}
 	return cluster.VerifyStandby(g.Name, node, &s.State, s.observers)
 }
 

@@ -96,6 +96,7 @@ func IsResponding(ctx context.Context, g config.Group, address netip.Addr) bool 
 // is known to have been reachable when the owner becomes a standby.
 func planChecks(probes groupProbes, st cluster.State, self string) (checks []check) {
 	for _, p := range probes.service {
+		p.Timeout = max(p.Timeout, st.Policy.PauseTolerance) // A slow page is reachable.
 		checks = append(checks, check{id: checkID{group: probes.group, fingerprint: p.Fingerprint()}, probe: p})
 	}
 	if len(checks) == 0 || !probes.network.IsValid() {

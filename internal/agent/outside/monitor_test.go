@@ -29,6 +29,7 @@ resource = [
   {name = "tomcat", type = "systemd", unit = "a", run_on = "every-node", probe = [
     {name = "page", type = "http", url = "http://127.0.0.1:8080/health"},
     {name = "login", type = "http", url = "http://admin:secret@{address}:8081/"},
+    {name = "mail", type = "http", url = "http://127.0.0.1:8080/mail", alert_only = true},
     {name = "remote", type = "http", url = "http://10.9.9.9/"},
     {name = "database", type = "tcp", port = 3306}]},
   {name = "exporter", type = "systemd", unit = "b", restart_action = "none", probe = [{type = "ajp", port = 9100}]},
