@@ -225,10 +225,13 @@ func (p *planner) newFailure(f fault) (failure cluster.Failure, counts bool) {
 	failure = cluster.Failure{Kind: cluster.FailedProbes, Resource: f.resource.Name, At: p.snap.View.Wall, Why: f.report.Detail,
 		BootID: p.snap.View.Nodes[p.owner].Report.BootID}
 	isCold := p.group.IsColdService(f.resource)
+
+	// A start without the database says nothing about the node, which reports by itself when it can connect again.
+	lacksDependency := len(p.report.Dependencies.Unreachable) > 0
 	switch {
 	case isCold && f.isUnreachable && !p.verification.WrongResponse:
 		failure.Kind, failure.Why = cluster.FailedUnreachable, p.verification.Summary(p.group.Name)
-	case isCold && !f.isUnreachable && (!f.report.HasWorked || p.record.Trial.From != ""):
+	case isCold && !f.isUnreachable && !lacksDependency && (!f.report.HasWorked || p.record.Trial.From != ""):
 		failure.Kind = cluster.FailedToStart
 	case f.health == cluster.HealthDead:
 		failure.Kind = cluster.FailedStopped

@@ -143,8 +143,11 @@ func (s *Snapshot) failedCheck(g *cluster.GroupPolicy, node string) (resource st
 	if check := report.FailedCheck; !check.IsZero() {
 		return check.Resource, catalog.New(catalog.NodeFailsCheck, "resource", check.Resource, "node", node).With(check.Why)
 	}
+
+	// Until the owner has a result for this outage, the dependency may be down for all nodes.
+	owner := s.Report(gs.Owner, g.Name).Dependencies
 	for _, endpoint := range report.Dependencies.Unreachable {
-		if !slices.Contains(s.Report(gs.Owner, g.Name).Dependencies.Unreachable, endpoint) && g.NeedsColdStart() {
+		if !slices.Contains(owner.Unreachable, endpoint) && !owner.Check.Before(gs.Recovery.Since) && g.NeedsColdStart() {
 			return mainService(g), catalog.New(catalog.DependencyCutOff, "nodes", node).With(catalog.NameDependency(endpoint))
 		}
 	}

@@ -198,7 +198,7 @@ func (s *databaseSite) startUser() (finish func() userExperience) {
 			got.Requests++
 			if !succeeded {
 				got.Failed++
-				got.Downtime += time.Since(began).Round(100 * time.Millisecond)
+				got.Downtime += time.Since(began).Round(time.Millisecond)
 			}
 		}
 	})
