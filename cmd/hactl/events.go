@@ -321,8 +321,8 @@ func (cmd *eventsCmd) printDecisionDetails(ev cluster.Event) {
 	for _, r := range rejectedCandidates(ev.Reason) {
 		cmd.printLine("Not chosen: " + r.Node + ", because " + r.Why.Format(formatTime) + ".")
 	}
-	if m := api.NewMove(ev, ev.Took, true); ev.ChangesOwner() && len(m.Phases) > 0 {
-		cmd.printLine(fmt.Sprintf("Duration: %s (%s)", timefmt.Duration(m.Total), strings.Join(describePhases(m), ", ")))
+	if m := api.NewMove(ev); m.Total > 0 {
+		cmd.printLine("Duration: " + describeMoveDuration(m))
 		if m.Tickled > 0 {
 			cmd.printLine("Clients: " + describeResets(m))
 		}

@@ -126,7 +126,7 @@ func recoveredGoal(before api.Status, group, resource, node string) goal {
 		}
 		// The duration of the test includes the restart on the previous owner, so it must not read like downtime.
 		result := describeGroup(g)
-		if m := g.Move; m != nil && m.Epoch > old.Epoch && m.Done && !m.Partial {
+		if m := g.Move; m != nil && m.Epoch > old.Epoch && m.Total > 0 {
 			result += "; the failover took " + timefmt.Duration(m.Total)
 		}
 		return result + "; the whole test was complete", true, nil

@@ -378,10 +378,10 @@ var goldenCases = []struct {
 		}},
 	{name: "why", args: "why web", world: withTimedMove},
 	{name: "why-json", args: "why web -o json", world: withTimedMove},
-	{name: "why-part", args: "why web --long", world: withPartialMove},
+	{name: "why-part", args: "why web --long", world: withDecisionAfterMove},
 	{name: "why-unmeasured", args: "why web --long", world: func(s *api.Status) {
 		withTimedMove(s)
-		s.Groups[0].Move.Phases = nil
+		s.Groups[0].Move.Total = 0
 	}},
 	{name: "why-none", args: "why web"},
 	{name: "why-outage", args: "why web", world: func(s *api.Status) {

@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -17,7 +16,7 @@ import (
 type whyCmd struct {
 	env   *env
 	Group string // It may be empty if there is only one group.
-	Long  bool   // Also show the nodes that were not chosen and the phases of the last move.
+	Long  bool   // Also show the nodes that were not chosen and the duration of the last move.
 }
 
 func whyCommand(e *env) *cli.Command {
@@ -26,7 +25,7 @@ func whyCommand(e *env) *cli.Command {
 			"You can omit GROUP if the cluster has only one group.",
 		UsageText: "hactl why\nhactl why web --long",
 		Flags: []cli.Flag{&cli.BoolFlag{Name: "long", Aliases: []string{"l"},
-			Usage: "Also show why other nodes were not chosen, and how long each phase of the last move took"}},
+			Usage: "Also show why other nodes were not chosen, and how long the last move took"}},
 		Action: withOptionalArg("group", func(c *cli.Context, group string) error {
 			return (&whyCmd{env: e, Group: group, Long: c.Bool("long")}).run(c.Context)
 		})}
@@ -176,65 +175,25 @@ func describeOwnerChange(from, to string) string {
 	return from + " -> " + to
 }
 
-// printMoveDetails prints the nodes that were not chosen, and the time of each phase of a move.
+// printMoveDetails prints the nodes that were not chosen, and the duration of a move.
 func (cmd *whyCmd) printMoveDetails(m api.Move) {
 	e := cmd.env
 	e.printField("Event", fmt.Sprintf("%d (epoch %d)", m.Seq, m.Epoch))
 	for _, r := range rejectedCandidates(m.Reason) {
 		e.printField("Rejected", r.Node+": "+r.Why.Format(e.formatTime))
 	}
-	longest, measured := m.LongestPhase()
-	if !measured {
-		e.printField("Phases", "not measured, because the leader changed during the move")
-		return
+	if m.Total > 0 {
+		e.printField("Duration", describeMoveDuration(m))
 	}
-	label := "Phases"
-	for _, line := range joinWithinWidth(append(describePhases(m), describeTotal(m)), textWidth-fieldWidth) {
-		e.printField(label, line)
-		label = ""
-	}
-	where := ""
-	if longest.Node != "" {
-		where = " on " + longest.Node
-	}
-	e.printField("Longest", fmt.Sprintf("%s%s: %s of %s", longest.Name, where, timefmt.Duration(longest.Took),
-		timefmt.Duration(m.Total)))
 	if m.Tickled > 0 {
 		e.printField("Clients", describeResets(m))
 	}
 }
 
-// joinWithinWidth joins parts with commas, and breaks lines only between parts.
-func joinWithinWidth(parts []string, width int) (lines []string) {
-	var line []string
-	for _, part := range parts {
-		if len(line) > 0 && len(strings.Join(append(line, part), ", ")) >= width {
-			lines = append(lines, strings.Join(line, ", ")+",")
-			line = nil
-		}
-		line = append(line, part)
-	}
-	return append(lines, strings.Join(line, ", "))
-}
-
-func describePhases(m api.Move) (parts []string) {
-	for _, p := range m.Phases {
-		parts = append(parts, p.Name+" "+timefmt.Duration(p.Took))
-	}
-	return parts
+func describeMoveDuration(m api.Move) string {
+	return fmt.Sprintf("%s, of which the start on %s took %s", timefmt.Duration(m.Total), m.To, timefmt.Duration(m.Start))
 }
 
 func describeResets(m api.Move) string {
 	return "reset " + pluralize(m.Tickled, "connection") + " to the lost owner"
-}
-
-func describeTotal(m api.Move) string {
-	word := "total"
-	switch {
-	case m.Partial: // The leader changed during the move.
-		word = "measured"
-	case !m.Done: // The new owner has not reported completion.
-		word = "so far"
-	}
-	return word + " " + timefmt.Duration(m.Total)
 }

@@ -86,7 +86,7 @@ func TestClusterLifecycle(t *testing.T) {
 	})
 	step("a move", func(t *testing.T) {
 		old := c.waitOnline("a", 0)
-		measured := c.measureMove(t, "b", "decided", "committed", "released", "handover", "acquired")
+		measured := c.measureMove(t, "b")
 		c.mustWrite(api.MoveRequest{Group: "web", Node: "b"})
 		s := c.waitOnline("b", old.epoch)
 		measured()
@@ -114,7 +114,7 @@ func TestClusterLifecycle(t *testing.T) {
 		if second.epoch != first.epoch {
 			t.Errorf("the restart on the same node changed the epoch: %+v, %+v", first, second)
 		}
-		measured := c.measureMove(t, "a", "detected", "decided", "committed", "released", "handover", "acquired")
+		measured := c.measureMove(t, "a")
 		c.kill(second.pid)
 		c.waitOnline("a", second.epoch)
 		measured()
@@ -299,8 +299,7 @@ func (c *testCluster) checkOwnerLoss(t *testing.T) {
 	timing := owner.agent.timing.Current()
 	owner.stop()
 	var took time.Duration
-	measured := c.measureMove(t, otherMember(old.node), "detected",
-		"decided", "committed", "acquired")
+	measured := c.measureMove(t, otherMember(old.node))
 	c.waitFor("the group is taken over", func() error {
 		gs := c.state().Groups["web"]
 		took = time.Since(before)
@@ -382,11 +381,10 @@ func (c *testCluster) checkQuorumLoss(t *testing.T) {
 }
 
 // measureMove starts timing a change of owner. The returned function checks that the cluster's own record
-// fits that time and has the phases in want, plus an optional network phase. After a change of leader the
-// record may be marked as partial instead.
-func (c *testCluster) measureMove(t *testing.T, to string, want ...string) func() {
+// fits that time.
+func (c *testCluster) measureMove(t *testing.T, to string) func() {
 	t.Helper()
-	term, begun := c.leader().agent.raft.Term(), time.Now()
+	begun := time.Now()
 	return func() {
 		t.Helper()
 		var m api.Move
@@ -401,19 +399,8 @@ func (c *testCluster) measureMove(t *testing.T, to string, want ...string) func(
 			m = *webStatus(st).Move
 			return nil
 		})
-		var got []string
-		for _, p := range m.Phases {
-			if p.Name != "network" {
-				got = append(got, p.Name)
-			}
-		}
-		switch took := time.Since(begun); {
-		case m.Partial && c.leader().agent.raft.Term() != term:
-			t.Logf("the leader changed: %v of %v are known, %q", m.Total, took, got)
-		case m.Partial || !slices.Equal(got, want) || m.Total > took && want[0] != "detected":
-			t.Errorf("in %v: %+v, want %q", took, m, want)
-		default:
-			t.Logf("%+v", m.Phases)
+		if took := time.Since(begun); m.Start <= 0 || m.Total < m.Start || m.Total > took {
+			t.Errorf("in %v: %+v", took, m)
 		}
 	}
 }
@@ -423,10 +410,10 @@ func (c *testCluster) measureMove(t *testing.T, to string, want ...string) func(
 func (c *testCluster) checkMoveTimesRecorded(t *testing.T) {
 	whole := 0
 	for _, e := range c.state().Events {
-		if e.Took.Acquired > 0 {
+		if e.Took.Start > 0 {
 			whole++
 		}
-		if e.Took.Acquired > 0 && !e.ChangesOwner() {
+		if e.Took.Start > 0 && !e.ChangesOwner() {
 			t.Errorf("%+v", e)
 		}
 	}

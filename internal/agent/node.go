@@ -185,10 +185,7 @@ func (n *Node) onConfigChange(st cluster.State, c *config.Cluster) {
 // onStateChange is called by Raft after it has applied an entry.
 func (n *Node) onStateChange(st cluster.State) {
 	n.network.Applied(st)
-	e, isNew := n.reconciler.phases.ObserveState(st)
-	if isNew {
-		n.controller.Moves.ObserveEvent(e) // each event is measured once
-	}
+	n.reconciler.moves.ObserveState(st)
 	n.leases.Applied(st) // the lease must know the state before any loop acts on it
 	n.waker.Wake()
 	n.controller.TriggerRound()

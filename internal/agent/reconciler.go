@@ -56,7 +56,7 @@ type reconciler struct {
 	deadline   *supervisorDeadline
 	steps      *stepQueue
 	checkpoint *checkpointStore // set by loadCheckpoint
-	phases     runner.PhaseTimer
+	moves      runner.MoveTimer
 
 	dependencies dependencyChecker
 
@@ -84,7 +84,7 @@ func newReconciler(n *Node) *reconciler {
 		vips:     n.vips,
 		deadline: n.deadline,
 		steps:    n.steps,
-		phases:   runner.PhaseTimer{Node: n.id.Name, Clock: n.clock},
+		moves:    runner.MoveTimer{Node: n.id.Name, Clock: n.clock},
 
 		dependencies: dependencyChecker{log: n.log, tasks: &n.goroutines, wake: n.waker.Wake},
 	}
@@ -313,9 +313,9 @@ func (r *reconciler) completeReport(report *cluster.Report, st cluster.State, ca
 	r.steps.addSupervisorActions(r.deadline.supervisor.TakeActions(), r.vips.wasRemovedByAgent)
 	report.Steps = r.steps.pending(st, r.nodeName)
 	if caughtUp {
-		r.phases.Enable()
+		r.moves.Enable()
 	}
-	r.phases.AddToReport(*report, st, r.runners.Active(), r.runners.DownSince)
+	r.moves.AddToReport(*report, st, r.runners.Active())
 	r.node.addToReport(report)
 }
 

@@ -32,7 +32,6 @@ func (n *Node) addToReport(r *cluster.Report) {
 	r.Leaderless = n.leaderless.RecentGap()
 	r.Pauses = n.pauses.Pauses()
 	r.SentQuorumAlert = n.notifier.SentQuorumAlert()
-	n.controller.Moves.AddLeaderDurations(*r, n.id.Name)
 	if n.id.Role == cluster.RoleWitness {
 		*r = dropMemberOnlyFields(*r)
 	}

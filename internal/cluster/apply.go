@@ -19,7 +19,7 @@ func (s State) Apply(p Proposal) (State, Result) {
 	if res.isRejected() {
 		return s, res
 	}
-	return next.withDurations(p.DurationUpdates), Result{Applied: true}
+	return next, Result{Applied: true}
 }
 
 // Result is the outcome of applying a command.
@@ -88,7 +88,6 @@ func (s State) withEventAbout(about subject, p Proposal, from, to string) State 
 		To:            to,
 		Reason:        p.Reason,
 		By:            p.By,
-		Took:          p.Took,
 		InMaintenance: s.Maintenance.Covering(about.group, about.resource, about.node) != nil,
 	}
 	if about.group != "" {

@@ -41,11 +41,6 @@ type Proposal struct {
 	// Term is the Raft term in which the command was decided. An entry that is logged in another term is stale.
 	// Zero matches any term.
 	Term uint64 `json:"term,omitempty"`
-
-	// Took holds the durations for the command's event, as far as they were known when it was proposed.
-	Took MoveDurations `json:"took,omitzero"`
-	// DurationUpdates completes earlier events. Entries beyond MaxDurationUpdates are ignored.
-	DurationUpdates []DurationUpdate `json:"duration_updates,omitempty"`
 }
 
 // Kind returns the kind of the command, or "" if there is no command.
@@ -100,6 +95,7 @@ const (
 	CmdUser            CommandKind = "user"             // UpsertUser
 	CmdRemoveUser      CommandKind = "remove-user"      // RemoveUser
 	CmdDrained         CommandKind = "drained"          // EndDrain
+	CmdDurations       CommandKind = "durations"        // RecordDurations
 	CmdProven          CommandKind = "proven"           // RecordProven
 	CmdRecovery        CommandKind = "recovery"         // RecordRecovery
 	CmdClearFailure    CommandKind = "clear-failure"    // ClearFailure

@@ -1,76 +1,61 @@
 package cluster
 
 import (
-	"cmp"
 	"slices"
 	"time"
 )
 
-// MoveDurations holds how long each phase of a change of owner took, in order. It is telemetry: no decision depends on
-// it. A duration is zero if it is unknown or the phase did not occur.
-//
-// Each duration is measured on a single machine, so clocks are never compared. The leader measures the time between
-// two reports, each node measures its own share of that time, and the remainder is Network.
+// MoveDurations is the new owner's measurement of a change of owner. No decision depends on it.
 type MoveDurations struct {
-	// Detected is the time to detect the failure. For a resource, its node measures from the first failed probe or
-	// operating system event to the report that caused the decision. For a lost node, the leader measures from its
-	// last heartbeat until its lease has expired on every layer.
-	Detected time.Duration `json:"detected_ns,omitempty"`
-	// Decided is the leader's time from the report to the proposal.
-	Decided time.Duration `json:"decided_ns,omitempty"`
-	// Committed is the leader's time from the proposal until it was applied.
-	Committed time.Duration `json:"committed_ns,omitempty"`
-	// Released is the previous owner's time from seeing the commit until it had verified that it holds nothing.
-	Released time.Duration `json:"released_ns,omitempty"`
-	// Handover is the leader's time from the previous owner's report to the commit that names the new owner.
-	Handover time.Duration `json:"handover_ns,omitempty"`
-	// Acquired is the new owner's time from seeing that commit until the VIP accepted traffic. For a group without a
-	// VIP, it lasts until the group was online.
-	Acquired time.Duration `json:"acquired_ns,omitempty"`
-	// Announced is the new owner's time until it sent the first announcement of the VIP.
-	Announced time.Duration `json:"announced_ns,omitempty"`
-	// Online is the new owner's time until the whole group was online.
-	Online time.Duration `json:"online_ns,omitempty"`
-	// Network is the time that messages between the leader and the two owners spent in queues and in transit.
-	Network time.Duration `json:"network_ns,omitempty"`
-
+	// Total is the time from the decision until the group was online. It excludes the detection of a failure, and is zero
+	// if the new owner's agent started during the move.
+	Total time.Duration `json:"total_ns,omitempty"`
+	// Start is the part of the time in which the new owner started the resources.
+	Start time.Duration `json:"start_ns,omitempty"`
 	// Tickled counts the lost owner's client connections to which the new owner sent a tickle ACK.
 	Tickled int `json:"tickled,omitempty"`
 }
 
-// NodeDurations is the part of a change of owner that one node has measured.
-type NodeDurations struct {
-	// Epoch is the epoch that the node released or acquired.
-	Epoch uint64 `json:"epoch,omitempty"`
-	// Downtime is how long the group had been unavailable when the previous owner saw the commit.
-	Downtime time.Duration `json:"downtime_ns,omitempty"`
-	MoveDurations
-}
-
-// DurationUpdate completes the event Seq with durations that became known after it was committed. It travels with the
-// next proposal, so it costs no extra log entry.
-type DurationUpdate struct {
+// MeasuredMove holds the durations that belong to the event Seq.
+type MeasuredMove struct {
 	Seq  uint64        `json:"seq"`
 	Took MoveDurations `json:"took"`
 }
 
-// MaxDurationUpdates limits Proposal.DurationUpdates.
-const MaxDurationUpdates = 16
+// LacksDurations reports whether the history has the event of a move, but not its durations.
+func (s State) LacksDurations(m MeasuredMove) bool {
+	_, found := s.findUnmeasuredEvent(m)
+	return found
+}
 
-// withDurations applies the updates to recorded changes of owner. It skips events that have left the history.
-func (s State) withDurations(updates []DurationUpdate) State {
-	compareSeq := func(e Event, seq uint64) int { return cmp.Compare(e.Seq, seq) }
-	cloned := false
-	for _, update := range updates[:min(len(updates), MaxDurationUpdates)] {
-		i, found := slices.BinarySearchFunc(s.Events, update.Seq, compareSeq)
-		if !found || !s.Events[i].ChangesOwner() {
-			continue
-		}
-		if !cloned {
-			s.Events = slices.Clone(s.Events)
-			cloned = true
-		}
-		s.Events[i].Took = update.Took
+func (s State) findUnmeasuredEvent(m MeasuredMove) (index int, found bool) {
+	age := s.Seq - m.Seq // The sequence numbers have no gaps.
+	if m.Took.Start <= 0 || age >= uint64(len(s.Events)) {
+		return 0, false
 	}
-	return s
+	index = len(s.Events) - 1 - int(age)
+	return index, s.Events[index].ChangesOwner() && s.Events[index].Took.Start == 0
+}
+
+// RecordDurations adds the durations of completed moves to their events.
+type RecordDurations struct {
+	Moves []MeasuredMove `json:"moves"`
+}
+
+// Kind implements Command.
+func (RecordDurations) Kind() CommandKind { return CmdDurations }
+
+func (RecordDurations) subject() subject { return subject{} }
+
+func (c RecordDurations) apply(s State, _ Proposal) (State, Result) {
+	if !slices.ContainsFunc(c.Moves, s.LacksDurations) {
+		return s, alreadyApplied()
+	}
+	s.Events = slices.Clone(s.Events)
+	for _, m := range c.Moves {
+		if i, found := s.findUnmeasuredEvent(m); found {
+			s.Events[i].Took = m.Took
+		}
+	}
+	return s, Result{}
 }

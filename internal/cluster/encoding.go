@@ -34,6 +34,7 @@ var decoders = map[CommandKind]func([]byte) (Command, error){
 	CmdDrained:         decode[EndDrain],
 	CmdRecovery:        decode[RecordRecovery],
 	CmdClearFailure:    decode[ClearFailure],
+	CmdDurations:       decode[RecordDurations],
 	CmdProven:          decode[RecordProven],
 	CmdSettle:          decode[Settle],
 	CmdMaintenance:     decode[StartMaintenance],

@@ -35,6 +35,7 @@ var logEntries = map[CommandKind]string{
 	CmdDrained:        `"group":"g","epoch":1`,
 	CmdRecovery:       `"group":"g","epoch":1,"recovery":{"moves":1}`,
 	CmdClearFailure:   `"group":"g","node":"n"`,
+	CmdDurations:      `"moves":[{"seq":1,"took":{"start_ns":2}}]`,
 	CmdProven:         `"group":"g","resource":"r","proven":["p"]`,
 	CmdSettle:         `"group":"g","index":7`,
 	CmdMaintenance:    `"maintenance":{"node":"n","reason":"r"}`,

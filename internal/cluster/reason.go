@@ -124,7 +124,7 @@ type Event struct {
 	Epoch  uint64        `json:"epoch,omitempty"` // The epoch of the group.
 	Reason Reason        `json:"reason"`          // Why the event happened.
 	By     string        `json:"by,omitempty"`    // The leader that recorded the event.
-	Took   MoveDurations `json:"took,omitzero"`   // The durations of a change of owner or a loss of quorum.
+	Took   MoveDurations `json:"took,omitzero"`   // The durations of a change of owner.
 	// True if the affected node, group or resource was in maintenance mode.
 	InMaintenance bool `json:"in_maintenance,omitempty"`
 	// For the kind incident: the incident, and whether it was opened, alerted or resolved.

@@ -135,8 +135,8 @@ type GroupReport struct {
 	Announce AnnounceReport `json:"announce,omitzero"`
 	// Outages lists the latest periods of this epoch in which the group was down on its owner, oldest first.
 	Outages []Outage `json:"outages,omitempty"`
-	// Phases is the node's measurement of the latest change of owner, for display.
-	Phases NodeDurations `json:"phases,omitzero"`
+	// Move is the node's measurement of the latest move to it, for display.
+	Move MeasuredMove `json:"move,omitzero"`
 }
 
 // DependencyReport is a member's result for the external dependencies of a group. Every possible owner connects to each
@@ -263,7 +263,7 @@ func (r GroupReport) equal(o GroupReport) bool {
 		r.VIPInUse == o.VIPInUse &&
 		r.StaleConfig == o.StaleConfig &&
 		r.VIPNotHeld == o.VIPNotHeld &&
-		r.Phases == o.Phases &&
+		r.Move == o.Move &&
 		r.Announce.equal(o.Announce) &&
 		slices.EqualFunc(r.Outages, o.Outages, Outage.equal) &&
 		maps.EqualFunc(r.Resources, o.Resources, ResourceReport.Equal) &&

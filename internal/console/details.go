@@ -36,7 +36,7 @@ type groupDetails struct {
 	Resources []api.ResourceStatus `json:"resources"`
 }
 
-// handleWhy is the equivalent of `hactl why`. It adds the phases of the group's latest move.
+// handleWhy is the equivalent of `hactl why`. It adds the group's latest move.
 func (c *Console) handleWhy(r *http.Request) (any, error) {
 	st, err := c.cfg.Backend.Status(r.Context())
 	if err != nil {
@@ -66,7 +66,7 @@ type eventRow struct {
 	Text       string              `json:"text"`
 	Details    []string            `json:"details,omitempty"`
 	Files      []diagnosticsFile   `json:"files,omitempty"`
-	Phases     []api.MovePhase     `json:"phases,omitempty"`
+	Duration   time.Duration       `json:"duration_ns,omitempty"`
 }
 
 // diagnosticsFile identifies a file for GET /v1/nodes/{node}/diagnostics/{file}.
@@ -106,9 +106,7 @@ func newEventRow(e cluster.Event, formatTime catalog.TimeFormat) eventRow {
 			row.Nodes = append(row.Nodes, node)
 		}
 	}
-	if e.ChangesOwner() {
-		row.Phases = api.NewMove(e, e.Took, true).Phases
-	}
+	row.Duration = e.Took.Total
 	if e.Incident != nil {
 		in := e.Incident.Incident.Describe(e.Time, formatTime)
 		row.Transition, row.Details = e.Incident.Transition, []string{"Cause: " + in.Cause}

@@ -78,8 +78,6 @@ func startConsole(t testing.TB, ca *pki.CA, node, host, port string) (s *fixture
 func degradeCluster(st *api.Status) {
 	at := time.Now().Add(-3 * time.Minute)
 	move := api.Move{Seq: 1, Time: at, Group: "idm", From: "tomcat2", To: "tomcat1", Total: 460 * time.Millisecond,
-		Phases: []api.MovePhase{{Name: "detected", Took: 402 * time.Millisecond},
-			{Name: "committed", Took: 12 * time.Millisecond}, {Name: "announced", Took: 46 * time.Millisecond}},
 		Reason: cluster.Reason{Rule: "node-lost", Message: catalog.Quote("node tomcat2 is lost: no heartbeat for 402ms"),
 			Rejected: []cluster.Rejected{{Node: "witness", Why: catalog.Quote("it is a witness")}}}}
 	tomcat := []api.ResourceStatus{{Name: "tomcat", Node: "tomcat1", State: cluster.StateOnline}}

@@ -50,7 +50,7 @@ func (x explainer) lastChange() *OwnerChange {
 	}
 	affectsClients := m.From != "" && m.To != "" && !x.g.Why.Everywhere
 	if affectsClients && !x.isWithinOutage(m.Time) {
-		change.Downtime, change.Partial = m.Downtime(), m.Partial || !m.Done
+		change.Downtime, change.Partial = m.Total, reason.IsFailure() // The detection of the failure is missing.
 	}
 	if reason.IsFailure() {
 		change.Diagnostics = x.diagnose(failure{node: m.From, start: m.Time, end: m.Time, causes: reason.Evidence})

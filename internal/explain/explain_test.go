@@ -28,8 +28,8 @@ func newHistory(t *testing.T, reason cluster.Reason) *history {
 		t.Fatal(err)
 	}
 	moved := cluster.Event{Seq: 100, Time: night, Kind: string(cluster.CmdReleased), Group: "web", From: "a", To: "b", Reason: reason}
-	m := api.NewMove(moved, cluster.MoveDurations{Detected: 300 * time.Millisecond, Committed: time.Millisecond,
-		Released: time.Millisecond, Handover: time.Millisecond}, true)
+	moved.Took = cluster.MoveDurations{Total: 303 * time.Millisecond, Start: time.Millisecond}
+	m := api.NewMove(moved)
 	tomcat := func(node string) api.ResourceStatus {
 		return api.ResourceStatus{Group: "web", Name: "tomcat", Node: node, State: cluster.StateOnline, Health: cluster.HealthHealthy}
 	}

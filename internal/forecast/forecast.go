@@ -207,9 +207,9 @@ func FromView(v api.View, c config.Cluster, history []cluster.Event) Cluster {
 		ObservedStarts: map[string]time.Duration{}}
 	for _, e := range history {
 		g, exists := v.State.Policy.Group(e.Group)
-		isMeasuredMove := e.ChangesOwner() && e.Took.Acquired > 0
+		isMeasuredMove := e.ChangesOwner() && e.Took.Start > 0
 		if exists && isMeasuredMove && !g.HasHotStandby() {
-			out.ObservedStarts[e.Group] = e.Took.Acquired + e.Took.Online // The services may start before the address.
+			out.ObservedStarts[e.Group] = e.Took.Start
 		}
 	}
 	return out

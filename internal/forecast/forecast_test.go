@@ -183,7 +183,7 @@ func runningCluster(t *testing.T, texts ...string) Cluster {
 		view.Nodes[name] = api.NodeView{LastSeen: sim.clock().Sub(b.received.At), Report: b.received.Report}
 	}
 	out := FromView(view, config.Cluster{Groups: c.Groups}, []cluster.Event{
-		{Kind: string(cluster.CmdAssign), Group: "db", Took: cluster.MoveDurations{Acquired: 3 * time.Second}}})
+		{Kind: string(cluster.CmdAssign), Group: "db", Took: cluster.MoveDurations{Start: 3 * time.Second}}})
 	return out
 }
 

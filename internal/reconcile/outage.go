@@ -59,14 +59,6 @@ func (r *Reconciler) measureOutages(in *Input, local *Local, report *cluster.Rep
 	r.hasCaughtUp = r.hasCaughtUp || !in.Stale
 }
 
-// DownSince returns when the ongoing outage of a group began on this node, on the boot-time clock, or zero.
-func (r *Reconciler) DownSince(group string) time.Time {
-	if m := r.meters[group]; m != nil {
-		return m.startedAt
-	}
-	return time.Time{}
-}
-
 func (m *outageMeter) isDown() bool { return !m.startedAt.IsZero() }
 
 // observe starts or ends an outage according to the node's report. now and wall are the same instant on two clocks.

@@ -9,11 +9,12 @@ import (
 )
 
 // recordEvents returns the proposals that add to the event log what changes no other state: the steps that nodes report,
-// and the actions that maintenance mode has suppressed.
+// the durations of moves, and the actions that maintenance mode has suppressed.
 func recordEvents(snap *scheduler.Situation) []cluster.Proposal {
 	rec := &eventRecorder{snap: snap}
 	rec.recordSuppressedActions(snap.Groups, snap.Omitted)
 	rec.recordReportedSteps()
+	rec.recordMoveDurations()
 	return rec.commands
 }
 
@@ -49,4 +50,17 @@ func (rec *eventRecorder) reachableMembers() (out []member) {
 		}
 	}
 	return out
+}
+
+// recordMoveDurations adds the measurements of the owners to the events of their moves.
+func (rec *eventRecorder) recordMoveDurations() {
+	var moves []cluster.MeasuredMove
+	for _, g := range rec.snap.Groups {
+		if m := rec.snap.Report(rec.snap.State.Groups[g.Name].Owner, g.Name).Move; rec.snap.State.LacksDurations(m) {
+			moves = append(moves, m)
+		}
+	}
+	if len(moves) > 0 {
+		rec.add(cluster.Proposal{Command: cluster.RecordDurations{Moves: moves}})
+	}
 }

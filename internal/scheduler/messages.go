@@ -74,7 +74,7 @@ func describeNotReady(g cluster.GroupPolicy, node string, r cluster.GroupReport)
 // the event log has none.
 func lastStartDuration(s cluster.State, group string) string {
 	for _, e := range slices.Backward(s.Events) {
-		if took := e.Took.Acquired + e.Took.Online; e.Group == group && e.ChangesOwner() && took > 0 {
+		if took := e.Took.Start; e.Group == group && e.ChangesOwner() && took > 0 {
 			return timefmt.Duration(took)
 		}
 	}

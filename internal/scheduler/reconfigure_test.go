@@ -156,7 +156,7 @@ func TestPlanRestarts(t *testing.T) {
 				"preview-address-change(group=web owner=n1 resources=ip)"},
 		"a service whose last start was measured": {func(fx *fixture) {
 			fx.state.Events = append(fx.state.Events, cluster.Event{Group: "web", Kind: string(cluster.CmdAssign), To: "n1",
-				Took: cluster.MoveDurations{Acquired: 4200 * time.Millisecond}})
+				Took: cluster.MoveDurations{Start: 4200 * time.Millisecond}})
 		}, []cluster.Restart{cold}, "preview-restart(duration=4.2s group=web owner=n1 resources=batch)"},
 		"of a group that is offline": {func(fx *fixture) {
 			fx.editGroup(func(g *cluster.GroupState) { g.Owner, g.Phase = "", cluster.PhaseUnowned })

@@ -172,9 +172,9 @@ var variableOutput = []struct {
 	{regexp.MustCompile(`(?m)^ *Group \S+ is (not )?verified(?s:.*?)\.$`), ""},
 	// The latest event varies.
 	{regexp.MustCompile(`Last event: [^\n]*(\n +[^\n]*)*`), "LAST EVENT"},
-	// Very short phases of a move are not printed.
-	{regexp.MustCompile(`(?m)^  (Phases|Longest|Clients) +[^\n]*(\n {8,}[^\n]*)*`), ""},
-	{regexp.MustCompile(`Duration:\s[^)]*\)`), ""},
+	// A move is measured only when it is complete.
+	{regexp.MustCompile(`(?m)^  (Duration|Clients) +[^\n]*(\n {8,}[^\n]*)*`), ""},
+	{regexp.MustCompile(`(?m)^ +Duration: .*\n`), ""},
 	{regexp.MustCompile(`(?m) +(DETAILS|leader)$`), ""},
 	{regexp.MustCompile(`\b[A-Z][a-z]{2} \d\d (\d\d:)`), "$1"}, // The time of an event includes its date.
 	{regexp.MustCompile(`(?m)^(Leader|leader) +(ok +)?\w+`), "LEADER"},

@@ -53,25 +53,7 @@ func TestRecordedOutageSpansConfigChanges(t *testing.T) {
 	_, err := f.Hactl(f.ctx, Nodes[0], "apply", "--yes", f.writeEditedConfig(t))
 	f.must(err)
 	f.mustBeReady()
-	now, err := f.Owner(f.ctx)
-	f.must(err)
-	if now == owner {
-		f.expectOutage(lastSeq, since)
-		return
-	}
-	// Both nodes started the service, and the standby was faster. The failover event then reports the outage.
-	report, err := f.Client.Report(since)
-	f.must(err)
-	f.eventually("the failover has the length of the outage", func() (bool, string) {
-		var reported time.Duration
-		for _, e := range f.events("witness") {
-			if e.Seq > lastSeq && e.IsFailover() {
-				reported = e.Took.Detected
-			}
-		}
-		return (reported - report.Gap).Abs() <= 3*time.Second, "it was " + report.Gap.String() + ", reported is " + reported.String()
-	})
-	t.Log("a failover has ended it")
+	f.expectOutage(lastSeq, since)
 }
 
 // expectOutage checks that exactly one outage was recorded after the event lastSeq, with the length that the client

@@ -750,7 +750,7 @@ function Get-HaReason {
     .SYNOPSIS
     Explain the state of a group, its cause and what to do
     .PARAMETER Long
-    Also show why other nodes were not chosen, and how long each phase of the last move took
+    Also show why other nodes were not chosen, and how long the last move took
     #>
     [CmdletBinding()]
     param(

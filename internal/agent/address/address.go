@@ -128,12 +128,10 @@ type Address struct {
 	lastStart      startRecord
 }
 
-// startRecord describes the latest start. Times are on the boot-time clock.
+// startRecord describes the latest start.
 type startRecord struct {
-	epoch     uint64
-	opened    time.Time // when the VIP became reachable
-	announced time.Time // when the first announcement was sent
-	tickled   int       // number of clients of the previous owner
+	epoch   uint64
+	tickled int // number of clients of the previous owner
 }
 
 // New returns the driver of a VIP. It changes nothing until Start is called.
@@ -178,20 +176,14 @@ func (a *Address) Start(ctx context.Context, epoch uint64) error {
 	if err := a.acquireWithRetry(ctx); err != nil {
 		return err
 	}
-	opened := a.cfg.Clock()
-	a.eligibility.setOnline(opened)
+	a.eligibility.setOnline(a.cfg.Clock())
 	if err := a.cfg.ARP.Announce(a.cfg.Spec); err != nil {
 		a.cfg.Log.Warn("failed to announce virtual IP", "vip", a.cfg.Spec.Address, "err", err)
 	}
-	announced := a.cfg.Clock()
 	announcing := a.startAnnouncing()
 	if send := a.prepareTickles(announcing, epoch); send != nil {
 		a.announcer.tasks.Go(send)
 	}
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.lastStart.opened = opened
-	a.lastStart.announced = announced
 	return nil
 }
 
@@ -237,12 +229,11 @@ func (a *Address) recordStartEpoch(epoch uint64) bool {
 	return first
 }
 
-// StartTimes returns the epoch of the latest start, when the VIP became reachable and was first announced (on
-// the boot-time clock), and how many clients of a lost owner were tickled.
-func (a *Address) StartTimes() (epoch uint64, opened, announced time.Time, tickled int) {
+// LastStart returns the epoch of the latest start, and how many clients of a lost owner were tickled.
+func (a *Address) LastStart() (epoch uint64, tickled int) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return a.lastStart.epoch, a.lastStart.opened, a.lastStart.announced, a.lastStart.tickled
+	return a.lastStart.epoch, a.lastStart.tickled
 }
 
 // prepareTickles returns a function that tickles the clients of a lost owner, or nil if there are none.

@@ -166,7 +166,7 @@ func TestStartAndReopenSendTickles(t *testing.T) {
 	if err := a.Start(t.Context(), 3); err != nil {
 		t.Fatal(err)
 	}
-	if epoch, _, _, n := a.StartTimes(); epoch != 3 || n != 1 || <-told != 3 {
+	if epoch, n := a.LastStart(); epoch != 3 || n != 1 || <-told != 3 {
 		t.Errorf("%d clients in epoch %d", n, epoch)
 	}
 	a.handleReopened()

@@ -273,7 +273,7 @@ func (a *Address) handleReopened() {
 	a.cfg.Log.Warn("virtual IP was blocked temporarily because the lease was renewed too late; it is reachable again",
 		"vip", a.cfg.Spec.Address)
 	ctx := a.startAnnouncing()
-	if epoch, _, _, _ := a.StartTimes(); epoch > 0 {
+	if epoch, _ := a.LastStart(); epoch > 0 {
 		a.announcer.tasks.Go(func() {
 			if send := a.prepareTickles(ctx, epoch); send != nil {
 				send()

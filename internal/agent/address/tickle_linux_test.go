@@ -141,7 +141,7 @@ func (b *tickleFixture) awaitDone(epoch uint64) {
 
 // tickledCount returns the number of clients that the latest start has counted.
 func (b *tickleFixture) tickledCount() int {
-	_, _, _, n := b.StartTimes()
+	_, n := b.LastStart()
 	return n
 }
 

@@ -56,7 +56,10 @@ func (r *StatusReader) groupStatuses(s api.Status, st cluster.State, heartbeatAg
 			gs.Availability, gs.OwnerAvailability = cluster.Down, cluster.Down
 		}
 		if e, ok := moves[g.Name]; ok {
-			gs.Move = r.Controller.Moves.Status(e, reports[e.To].Groups[g.Name].Phases)
+			if reported := reports[e.To].Groups[g.Name].Move; reported.Seq == e.Seq {
+				e.Took = reported.Took // The history follows a moment later.
+			}
+			gs.Move = new(api.NewMove(e))
 		}
 		out = append(out, gs)
 	}

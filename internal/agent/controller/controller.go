@@ -95,7 +95,6 @@ type Election interface {
 // Controller runs scheduler.Leader on this node. Its methods are safe for concurrent use, except Run and
 // RunOnce.
 type Controller struct {
-	Moves   MoveTracker
 	Members Members
 
 	cfg         Config
@@ -117,7 +116,6 @@ type Controller struct {
 // New returns a controller. It can be created before Raft is open, but Open must be called before Run.
 func New(cfg Config) *Controller {
 	c := &Controller{
-		Moves:           MoveTracker{clock: cfg.Clock, log: cfg.Log},
 		cfg:             cfg,
 		wake:            make(chan struct{}, 1),
 		leader:          scheduler.NewLeader(cfg.Name, reporting.Report),
@@ -133,11 +131,6 @@ func (c *Controller) Open(r Raft) { c.raft = r }
 // TriggerRound wakes the controller loop so that it evaluates the cluster again. It never blocks.
 func (c *Controller) TriggerRound() {
 	clock.Wake(c.wake)
-}
-
-// Reported records a node's changed report for the measurement of moves. It implements heartbeat.Leader.
-func (c *Controller) Reported(node string, old, now cluster.Report) {
-	c.Moves.observeReport(node, old, now)
 }
 
 // Run runs the loop until ctx is canceled. Each round queries Raft for the leadership, because a notification
@@ -238,7 +231,6 @@ func (c *Controller) establishLeadership(ctx context.Context) bool {
 	c.lastContact = map[string]time.Time{}
 	c.Members.reset()
 	c.unreachable.set(nil)
-	c.Moves.reset()
 	c.step(scheduler.CaughtUp{Term: term})
 	c.cfg.Log.Info("this node is now the leader", "term", term)
 	return !c.leaderSince().IsZero()
@@ -286,20 +278,7 @@ func (c *Controller) runScheduler() scheduler.Effects {
 	observed := c.gatherObservations()
 	c.conditions = c.inspectSetup(st)
 	observed.Conditions = slices.Concat(c.conditions, c.cfg.Balancers.ClusterConditions())
-	now := c.cfg.Clock()
-	c.Moves.startDecision(now)
 	out := c.stepLocked(scheduler.Evaluate{State: st, Observations: observed})
-	for _, p := range out.Commands {
-		if p.Kind() != cluster.CmdTakeover {
-			continue
-		}
-		// The outage started with the owner's last heartbeat, which may predate the election.
-		lastSeen := observed.Nodes[st.Groups[p.Group()].Owner].At
-		if lastSeen.IsZero() {
-			lastSeen = c.leader.Since()
-		}
-		c.Moves.SetTrigger(p.Group(), p.Reason.Rule, now.Sub(lastSeen), now)
-	}
 	if out.Record != nil {
 		c.startFencing(out.Record, nil)
 	}

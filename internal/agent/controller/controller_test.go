@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -18,7 +19,6 @@ import (
 	"hacluster/internal/config"
 	"hacluster/internal/gossip"
 	"hacluster/internal/lease"
-	"hacluster/internal/scheduler"
 	"hacluster/raft"
 )
 
@@ -54,6 +54,8 @@ type fixture struct {
 
 // fakeRaft is an in-memory Raft without followers.
 type fakeRaft struct {
+	proposals atomic.Int32 // counts the calls of Propose
+
 	onApply    func(cluster.State) // called with each new state
 	term       uint64
 	barrierErr error
@@ -65,6 +67,7 @@ type fakeRaft struct {
 }
 
 func (m *fakeRaft) Propose(_ context.Context, c cluster.Proposal) (cluster.Result, error) {
+	m.proposals.Add(1)
 	m.applyMu.Lock()
 	defer m.applyMu.Unlock()
 	m.mu.Lock()
@@ -151,9 +154,6 @@ func newFixture(t *testing.T, text string) *fixture {
 		Devices:   &Devices{Ctx: t.Context(), Name: "a", Log: log, Tasks: new(sync.WaitGroup), OnChange: func() {}},
 		Directory: &d.peers, Network: &d.peers})
 	d.replica.onApply = func(st cluster.State) {
-		if len(st.Events) > 0 {
-			d.Moves.ObserveEvent(st.Events[len(st.Events)-1])
-		}
 		d.leases.Applied(st)
 	}
 	d.Open(d.replica)
@@ -406,7 +406,7 @@ func TestTakeoversAreProposedConcurrently(t *testing.T) {
 			t.Fatalf("group %s is owned by %q", name, gs.Owner)
 		}
 	}
-	d.Moves.reset()
+	d.replica.proposals.Store(0)
 	d.sendHeartbeat("b")
 	d.advance(promiseDuration(d.timing.Lease))
 	d.sendHeartbeat("c")
@@ -417,11 +417,7 @@ func TestTakeoversAreProposedConcurrently(t *testing.T) {
 		defer close(decided)
 		d.decide(t.Context())
 	}()
-	begun := func() int {
-		d.Moves.mu.Lock()
-		defer d.Moves.mu.Unlock()
-		return len(d.Moves.byGroup)
-	}
+	begun := func() int { return int(d.replica.proposals.Load()) }
 	for end := time.Now().Add(testTimeout); begun() < groups && time.Now().Before(end); {
 		time.Sleep(time.Millisecond)
 	}
@@ -445,25 +441,6 @@ func (d *fixture) lastEvent(rule cluster.Rule) cluster.Event {
 		}
 	}
 	return cluster.Event{}
-}
-
-// If the lost owner was also the leader, the outage starts with its last heartbeat and not with the election.
-func TestDetectionTimeSpansElection(t *testing.T) {
-	d := newFixture(t, testConfig)
-	_, wait := d.assignToB()
-	d.advance(wait - 1)
-	d.step(scheduler.Leading{})
-	if !d.establishLeadership(t.Context()) {
-		t.Fatal("it does not lead")
-	}
-	d.sendHeartbeat("c")
-	d.advance(1)
-	if got := d.decideOwner(); got != "c" {
-		t.Fatalf("not taken: %+v", d.group())
-	}
-	if got := d.lastEvent(cluster.RuleNodeLost).Took.Detected; got != wait {
-		t.Errorf("silent for %s, and the history says %s", wait, got)
-	}
 }
 
 // nopWaker stands in for the reconcile loop.

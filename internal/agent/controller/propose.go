@@ -24,11 +24,7 @@ func (c *Controller) Propose(ctx context.Context, cmd cluster.Proposal) (cluster
 	// The outcome must become known even if the caller stops waiting.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), ProposeTimeout)
 	defer cancel()
-	requeueDurations := c.Moves.annotate(&cmd, c.raft.State())
 	res, err := c.raft.Propose(ctx, cmd)
-	if err != nil || !res.Applied {
-		requeueDurations()
-	}
 	switch {
 	case err != nil:
 		//safeguard:decide-after-lost-proposal 2 lines

@@ -72,10 +72,9 @@ type Log interface {
 // Leader is this node's controller, which is idle while another node leads. Its methods must not block or
 // call the Keeper.
 type Leader interface {
-	TriggerRound()                                 // signals a change that a leader must examine
-	Reported(node string, old, now cluster.Report) // signals that the report of a node has changed
-	IsUnreachableByQuorum(node string) bool        // reports whether a quorum cannot connect to the node
-	MarkSelfUnreachable()                          // signals that a quorum cannot connect to this node
+	TriggerRound()                          // signals a change that a leader must examine
+	IsUnreachableByQuorum(node string) bool // reports whether a quorum cannot connect to the node
+	MarkSelfUnreachable()                   // signals that a quorum cannot connect to this node
 }
 
 // Keeper runs both sides of the lease protocol on this node: it requests this node's lease, and promises

@@ -32,15 +32,14 @@ func (f *fixture) IsCaughtUp(index uint64) bool { return index >= f.lastIndex }
 func (*fixture) Servers() ([]raft.Server, error) {
 	return []raft.Server{{Name: "a", Voter: true}, {Name: "b"}}, nil
 }
-func (*fixture) IsLeader() bool                                  { return true }
-func (*fixture) ResendCommitHint(string)                         {}
-func (*fixture) TriggerRound()                                   {}
-func (*fixture) Reported(string, cluster.Report, cluster.Report) {}
-func (*fixture) IsUnreachableByQuorum(string) bool               { return false }
-func (f *fixture) MarkSelfUnreachable()                          { f.closed++ }
-func (*fixture) AlternateRoutes(string) []string                 { return nil }
-func (*fixture) LeaseChanged(time.Time)                          {}
-func (f *fixture) Wake()                                         { f.woken++ }
+func (*fixture) IsLeader() bool                    { return true }
+func (*fixture) ResendCommitHint(string)           {}
+func (*fixture) TriggerRound()                     {}
+func (*fixture) IsUnreachableByQuorum(string) bool { return false }
+func (f *fixture) MarkSelfUnreachable()            { f.closed++ }
+func (*fixture) AlternateRoutes(string) []string   { return nil }
+func (*fixture) LeaseChanged(time.Time)            {}
+func (f *fixture) Wake()                           { f.woken++ }
 
 func newFixture(t *testing.T) *fixture {
 	t.Helper()

@@ -188,9 +188,6 @@ func (k *Keeper) recordHeartbeat(node string, hb Heartbeat, index uint64) uint64
 		k.replica.log.ResendCommitHint(node) // the node does not know the commit index yet, or has missed an update
 	}
 	reportChanged := newProcess || old.Version != latest.Version
-	if reportChanged {
-		k.leader.Reported(node, old.Content(), latest.Content())
-	}
 	leaseFactsChanged := old.ShuttingDown != latest.ShuttingDown || !slices.Equal(old.Expired, latest.Expired)
 	firstAfterGap := latest.At.Equal(latest.Since)
 	if reportChanged || leaseFactsChanged || firstAfterGap {

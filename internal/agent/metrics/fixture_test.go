@@ -44,9 +44,8 @@ func (f *fixture) IsCaughtUp(uint64) bool       { return true }
 
 func newFixture() *fixture {
 	st := apitest.HealthyStatus(time.Now())
-	move := api.NewMove(*st.LastEvent, cluster.MoveDurations{Detected: 300 * time.Millisecond,
-		Committed: 4 * time.Millisecond,
-		Acquired:  time.Millisecond}, true)
+	move := api.NewMove(*st.LastEvent)
+	move.Total = 300 * time.Millisecond
 	st.Groups[0].Move = &move
 	return &fixture{status: st, state: cluster.State{Index: 7, Groups: map[string]cluster.GroupState{"web": {}}}}
 }

@@ -79,8 +79,8 @@ var (
 	resourceMaintenance = gauge("resource_maintenance", "1 if maintenance mode is on for this resource alone.", "group",
 		"resource")
 	lastChangeTime     = gauge("group_last_change_timestamp_seconds", "Time of the latest change of owner.", "group")
-	lastChangeDuration = gauge("group_last_change_duration_seconds", "Duration of each phase of the latest change of owner.",
-		"group", "phase")
+	lastChangeDuration = gauge("group_last_change_duration_seconds",
+		"Duration of the latest change of owner, from the decision until the group was online.", "group")
 	nodeUp           = gauge("node_up", "1 if the leader receives heartbeats from the node.", "node", "role")
 	nodeMaintenance  = gauge("node_maintenance", "1 if the whole node is in maintenance mode.", "node")
 	voters           = gauge("raft_voters", "Number of nodes that vote.")
@@ -237,8 +237,8 @@ func (v *samples) addGroupMetrics(st api.Status, g api.GroupStatus) {
 	}
 	if m := g.Move; m != nil {
 		v.add(lastChangeTime, float64(m.Time.UnixMilli())/1000, g.Name)
-		for _, phase := range m.Phases {
-			v.add(lastChangeDuration, phase.Took.Seconds(), g.Name, phase.Name)
+		if m.Total > 0 {
+			v.add(lastChangeDuration, m.Total.Seconds(), g.Name)
 		}
 	}
 }

@@ -60,7 +60,7 @@ func TestMetricsOfHealthyCluster(t *testing.T) {
 		`had_group_availability{availability="up",group="web"} 1`,
 		`had_incidents{severity="critical"} 0`,
 		`had_group_ready_standbys{group="web"} 1`,
-		`had_group_last_change_duration_seconds{group="web",phase="detected"} 0.3`,
+		`had_group_last_change_duration_seconds{group="web"} 0.3`,
 		`had_group_owner_changes_total{group="web",planned="false"} 0`,
 		`had_resource_state{group="web",health="healthy",resource="tomcat",state="online",symptom="",type="systemd"} 1`,
 		`had_probe_duration_seconds_bucket{group="web",probe="http",resource="tomcat",le="0.005"} 1`,

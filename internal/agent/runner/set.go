@@ -218,6 +218,3 @@ func (s *Set) Conditions() []incident.Condition {
 	}
 	return conditions
 }
-
-// DownSince returns when the ongoing outage of a group began on this node, or zero.
-func (s *Set) DownSince(group string) time.Time { return s.reconciler.DownSince(group) }

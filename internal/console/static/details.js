@@ -2,7 +2,7 @@
 import {el} from "./dom.js"
 import {capitalize, formatDuration, joinPath} from "./format.js"
 import {groupActions, nodeActions, resourceActions} from "./actions.js"
-import {latencyChart, phaseChart} from "./chart.js"
+import {latencyChart} from "./chart.js"
 import {callAPI} from "./dialog.js"
 import {recentEvents} from "./events.js"
 import {incidentList, noticePanel} from "./incidents.js"
@@ -93,14 +93,14 @@ const changePanel = (change, move) =>
       facts([
         ["Change", `${change.from ?? "No owner"} → ${change.to ?? "no owner"}`],
         ["Reason", prose(change.reason)],
+        ["Duration", move?.total_ns > 0 && formatDuration(move.total_ns)],
         ["Requested by", change.requested_by],
         ["Diagnostics", bullets([...(change.evidence ?? []), ...diagnosticTexts(change)])],
         [
           "Not chosen",
           bullets(move?.reason.rejected?.filter(wasCandidate).map(each => `${each.node}: ${each.why.text}`))
         ]
-      ]),
-      move?.phases.length > 0 && phaseChart(move.phases)
+      ])
     ),
     muted(age(change.time))
   )

@@ -1,7 +1,6 @@
 // This module shows the event log.
 import {el} from "./dom.js"
-import {plural} from "./format.js"
-import {phaseChart} from "./chart.js"
+import {formatDuration, plural} from "./format.js"
 import {severityBadge} from "./incidents.js"
 import {age, badge, bullets, button, empty, field, groupLink, join, link, loadFailure, muted} from "./widgets.js"
 import {nodeLink, padded, pageHead, panel, prose, select, table, timestamp} from "./widgets.js"
@@ -105,7 +104,7 @@ function eventRow(event, isExpanded) {
     event.files?.map(file =>
       el("p", {}, link(["diagnostics", file.node, file.name], `Open the diagnostics from ${file.node}`))
     ),
-    event.phases && phaseChart(event.phases)
+    event.duration_ns && el("p", {}, "Duration: " + formatDuration(event.duration_ns))
   ]
   return {
     id: "event-" + event.seq,

@@ -154,18 +154,15 @@ func (c *testbed) measureFailover(ctx context.Context, groups int, cell *Cell) e
 	if err != nil {
 		return err
 	}
-	var first, last time.Time
+	var first time.Time
 	for _, e := range events {
 		if e.Kind == string(cluster.CmdTakeover) && e.From == victim {
 			cell.Moved++
 			if first.IsZero() {
 				first = e.Time
 			}
-			if done := e.Time.Add(e.Took.Decided + e.Took.Committed); done.After(last) {
-				last = done
-			}
 		}
 	}
-	cell.Committed, cell.Online = last.Sub(first), online.Sub(first)
+	cell.Online = online.Sub(first)
 	return nil
 }

@@ -42,7 +42,6 @@ type Cell struct {
 	// overloaded.
 	Elections int
 	Moved     int           // number of groups taken over from the dead node
-	Committed time.Duration // from the first takeover until the last one is committed
 	Online    time.Duration // from the first takeover until the status shows all groups online
 	Error     string        // why the measurement is incomplete, if it is
 }
@@ -94,12 +93,11 @@ func renderReport(cells []Cell, info runInfo) string {
 		b.WriteString("\n## Failover of all groups\n\n" +
 			"The node that owns all groups loses power. The times are in milliseconds and start at the leader's first decision,\n" +
 			"so they do not include the time to detect the failure.\n\n" +
-			"| Nodes | Groups moved | All decisions committed | All groups online |\n" +
-			"|---|---|---|---|\n")
+			"| Nodes | Groups moved | All groups online |\n" +
+			"|---|---|---|\n")
 		for _, c := range cells {
 			if c.Moved > 0 {
-				fmt.Fprintf(&b, "| %d | %d | %d | %d |\n", c.Nodes, c.Moved, c.Committed.Milliseconds(),
-					c.Online.Milliseconds())
+				fmt.Fprintf(&b, "| %d | %d | %d |\n", c.Nodes, c.Moved, c.Online.Milliseconds())
 			}
 		}
 	}

@@ -13,7 +13,7 @@ func TestReportShowsResultsAndFailures(t *testing.T) {
 	cells := []Cell{
 		{Nodes: 3, Groups: 10, Idle: meanByRole(
 			map[string][]Cost{roleLeader: {{CPU: 2, PSS: 30, Bytes: 4000, Packets: 50}}, roleVoter: {{CPU: 1}, {CPU: 3}}}),
-			Moved: 10, Committed: 9 * time.Millisecond, Online: 40 * time.Millisecond},
+			Moved: 10, Online: 40 * time.Millisecond},
 		{Nodes: 9, Groups: 10, Idle: map[string]Cost{roleLeader: {CPU: 4}, roleNonvoter: {CPU: 1}}, Elections: 2},
 		{Nodes: 64, Groups: 10, Error: "too large"},
 	}
@@ -21,7 +21,7 @@ func TestReportShowsResultsAndFailures(t *testing.T) {
 	for _, want := range []string{
 		"| 3 | 10 | leader | 2.00 | 30.0 | 4.0 | 50 | 0 |", "| 3 | 10 | voter | 2.00 |",
 		"| 9 | 10 | non-voter | 1.00 | 0.0 | 0.0 | 0 | 2 |",
-		"| 64 | 10 | incomplete: too large |", "| 3 | 10 | 9 | 40 |",
+		"| 64 | 10 | incomplete: too large |", "| 3 | 10 | 40 |",
 		"on 23 November 2026 on a machine, with the timing profile `lan`.", "```sh\nscripts/scale -write\n",
 	} {
 		if !strings.Contains(text, want) {
