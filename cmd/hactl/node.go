@@ -270,7 +270,7 @@ func (cmd *nodeCmd) drainedGroupsOnline(st api.Status, n api.NodeStatus) (string
 		progress = n.Name + " is down and owns no groups"
 	}
 	for _, g := range st.Groups {
-		if note, found := g.FindNote(catalog.NoteStartUnverified); found && note.Args["drained"] == n.Name && !cmd.Force {
+		if g.TrialFrom == n.Name && g.Phase == cluster.PhaseOwned && !cmd.Force {
 			return "verifying that group " + g.Name + " works without " + n.Name + ": " + describeGroup(g), false, nil
 		}
 		switch {

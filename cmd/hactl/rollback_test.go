@@ -11,26 +11,25 @@ import (
 )
 
 func TestDrainWaitsForVerificationAndFailsAfterRollback(t *testing.T) {
-	unverified := []catalog.Message{catalog.New(catalog.NoteStartUnverified, "group", "web", "drained", "n1")}
 	rolledBack := []incident.Description{{Code: catalog.MoveRolledBack, Args: catalog.NewArgs("from", "n1")}}
 	drained := []string{api.FlagDrained}
 	for name, c := range map[string]struct {
 		flags        []string
-		notes        []catalog.Message
+		trialFrom    string
 		incidents    []incident.Description
 		done, failed bool
 	}{
 		"verified":                       {flags: drained, done: true},
-		"online but not verified":        {flags: drained, notes: unverified},
+		"online but not verified":        {flags: drained, trialFrom: "n1"},
 		"rolled back":                    {incidents: rolledBack, failed: true},
-		"incident of an earlier attempt": {flags: drained, notes: unverified, incidents: rolledBack},
+		"incident of an earlier attempt": {flags: drained, trialFrom: "n1", incidents: rolledBack},
 	} {
 		cmd := &nodeCmd{env: &env{}, Action: nodeDrain, Node: "n1", drainedGroups: []string{"web"}}
 		_, done, err := cmd.goal(api.Status{
 			Nodes:     []api.NodeStatus{{Name: "n1", Flags: c.flags}},
 			Incidents: c.incidents,
 			Groups: []api.GroupStatus{{Name: "web", Owner: "n2", Phase: cluster.PhaseOwned, OwnerAvailability: cluster.Up,
-				Notes: c.notes}},
+				TrialFrom: c.trialFrom}},
 		})
 		if done != c.done || (err != nil) != c.failed {
 			t.Errorf("%s: done = %t, error %v", name, done, err)

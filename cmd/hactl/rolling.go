@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,10 +12,8 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"hacluster/internal/api"
-	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/internal/lifecycle"
-	"hacluster/internal/text"
 	"hacluster/internal/timefmt"
 )
 
@@ -307,13 +306,9 @@ func describeDrainBlocker(st api.Status, turn cluster.RollingTurn) string {
 // confirm them unless root started the run.
 func (cmd *rollingCmd) adoptRun(ctx context.Context, r cluster.RollingRun) error {
 	cmd.Run = r
-	history, err := cmd.env.fetchEvents(ctx, 0)
-	if err != nil {
-		return err
-	}
-	by := lastRunInitiator(history)
+	by := cmp.Or(r.StartedBy, "an unknown user")
 	//safeguard:foreign-run
-	if cmd.Yes || strings.HasPrefix(by, text.AdminAccount+" on ") {
+	if cmd.Yes || r.StartedByRoot {
 		return nil
 	}
 	lines := slices.DeleteFunc([]string{r.Pre, api.QuoteCommand(r.Command), r.Post}, func(s string) bool {
@@ -321,23 +316,6 @@ func (cmd *rollingCmd) adoptRun(ctx context.Context, r cluster.RollingRun) error
 	})
 	return cmd.env.newPrompter().confirm(ctx, sanitize("This run was started by "+by+": "+strings.Join(lines, "; "))+
 		"\nRun these commands on this machine with your privileges?", "--yes")
-}
-
-// lastRunInitiator returns the user who started the latest rolling run.
-func lastRunInitiator(history []cluster.Event) string {
-	by := "an unknown user"
-	for _, e := range history {
-		if e.Kind != string(cluster.CmdRolling) {
-			continue
-		}
-		by = "an unknown user"
-		for _, line := range e.Reason.Evidence {
-			if line.Code == catalog.RequestedBy {
-				by = line.Args["user"]
-			}
-		}
-	}
-	return by
 }
 
 // checkSameCommands rejects a run that has replaced ours. Otherwise any operator could have commands executed

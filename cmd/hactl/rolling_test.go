@@ -241,6 +241,7 @@ func TestRollingRejectsOtherUsersCommands(t *testing.T) {
 		"a run that has taken the place of one's own": {"anna", []string{"--", "true"}, false, "a different run"},
 		"one that an operator has begun":              {"anna", []string{"--continue"}, false, "started by anna: touch"},
 		"the same, knowingly":                         {"anna", []string{"--continue", "--yes"}, true, ""},
+		"one of a user with a misleading name":        {"root on leave", []string{"--continue"}, false, "started by root on leave"},
 		"one of root":                                 {"root on n2", []string{"--continue"}, true, ""},
 		"a dry run": {"root on n2", []string{"--continue", "--dry-run"}, false,
 			"cannot be combined with --dry-run"},
@@ -249,10 +250,9 @@ func TestRollingRejectsOtherUsersCommands(t *testing.T) {
 			w, file := healthyBackend(), filepath.Join(t.TempDir(), "file")
 			begin := func(s *api.Status) {
 				s.Rolling = &api.RollingStatus{RollingRun: cluster.RollingRun{Command: []string{"touch", file},
+					StartedBy: c.by, StartedByRoot: c.by == "root on n2",
 					Turns: []cluster.RollingTurn{{Node: "n1", Step: cluster.RollingFree}}}}
 			}
-			w.AddEvents(cluster.Event{Kind: string(cluster.CmdRolling),
-				Reason: cluster.Reason{Evidence: []catalog.Message{catalog.New(catalog.RequestedBy, "user", c.by)}}})
 			w.Update(begin)
 			w.OnWrite = func(w *apitest.Backend, r api.Request) (api.Reply, error) {
 				if reportedTurn(r).Step == cluster.RollingRan {
@@ -277,6 +277,7 @@ func TestRollingSkipsCommandAfterTurnPassed(t *testing.T) {
 	w, file := healthyBackend(), filepath.Join(t.TempDir(), "file")
 	w.Update(func(s *api.Status) {
 		s.Rolling = &api.RollingStatus{RollingRun: cluster.RollingRun{Command: []string{"touch", file},
+			StartedBy: c.by, StartedByRoot: c.by == "root on n2",
 			Turns: []cluster.RollingTurn{{Node: "n1", Step: cluster.RollingRunning}}}}
 	})
 	asked := 0
@@ -357,12 +358,10 @@ func TestRollingDoesNotRunCommandTwice(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			w, file := healthyBackend(), filepath.Join(t.TempDir(), "file")
-			w.AddEvents(cluster.Event{Kind: string(cluster.CmdRolling),
-				Reason: cluster.Reason{Evidence: []catalog.Message{catalog.New(catalog.RequestedBy, "user", "root on n1")}}})
 			w.Update(func(s *api.Status) {
 				s.Rolling = &api.RollingStatus{RollingRun: cluster.RollingRun{Command: []string{"sh", "-c",
 					"echo {node} >> " + file},
-					Turns: []cluster.RollingTurn{{Node: "n1", Step: c.step}, {Node: "n2"}}}}
+					StartedByRoot: true, Turns: []cluster.RollingTurn{{Node: "n1", Step: c.step}, {Node: "n2"}}}}
 			})
 			w.OnWrite = func(w *apitest.Backend, r api.Request) (api.Reply, error) {
 				if reportedTurn(r).Step == cluster.RollingRan {

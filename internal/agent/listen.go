@@ -166,7 +166,7 @@ func (n *Node) localCaller(c net.Conn) api.Caller {
 			return who + " on " + n.id.Name
 		}
 		return ""
-	}}
+	}, IsRoot: localsock.IsPeerRoot(c)}
 }
 
 // nodeCaller identifies a caller with a node certificate: another agent, or a person who can read its key.
@@ -186,6 +186,7 @@ func (n *Node) nodeCaller(c net.Conn) api.Caller {
 		Node:    peer.Name,
 		Witness: n.directory.IsWitness(peer.Name),
 		Role:    role,
+		IsRoot:  true,
 		Name:    func() string { return text.AdminAccount + " on " + peer.Name },
 	}
 }

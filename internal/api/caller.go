@@ -12,6 +12,7 @@ import (
 const (
 	forwardedHeader = "Had-Forwarded-By" // The name of the forwarding node.
 	callerHeader    = "Had-Caller"       // Caller.Name of the original caller.
+	rootHeader      = "Had-Root"         // "true" if Caller.IsRoot holds for the original caller.
 	userHeader      = "Had-User"         // Caller.User of the original caller.
 )
 
@@ -26,6 +27,7 @@ const maxCallerName = 200
 type Caller struct {
 	Name    func() string         // A display name such as "anna on n1". It is nil if unknown.
 	Role    func() localsock.Role // It is nil if the caller has no role.
+	IsRoot  bool                  // The caller is root, or an administrator of Windows, on a node.
 	User    string                // The key ID of the user certificate, if the caller has one.
 	Node    string                // Set if the caller is a node. Only nodes may forward requests.
 	Witness bool                  // Node is a witness, which is trusted less than a member.
@@ -54,6 +56,9 @@ func CallerName(ctx context.Context) string {
 	}
 	return ""
 }
+
+// CallerIsRoot reports whether the caller is root, or an administrator of Windows. The word of a witness does not count.
+func CallerIsRoot(ctx context.Context) bool { return callerOf(ctx).IsRoot && !callerOf(ctx).Witness }
 
 // CallerUserID returns the key ID of the caller's user certificate, or "" if there is none.
 func CallerUserID(ctx context.Context) string { return callerOf(ctx).User }
@@ -98,6 +103,7 @@ func (s *Server) contextForForwarded(r *http.Request) context.Context {
 	default:
 		c.Name = func() string { return who }
 	}
+	c.IsRoot = r.Header.Get(rootHeader) == "true"
 	c.User = r.Header.Get(userHeader)
 	//safeguard:role-of-the-past
 	if c.User != "" {

@@ -33,6 +33,7 @@ type Dial func(ctx context.Context) (net.Conn, error)
 type Client struct {
 	ForwardedBy      string // The name of this node, if it forwards requests.
 	CallerName       string // The original caller of forwarded requests.
+	CallerIsRoot     bool   // Whether that caller is root.
 	CallerUserID     string // The key ID of that caller's user certificate, if any.
 	NoAgentHint      string // Replaces the default hint for a missing socket.
 	MaxResponseBytes int    // 0 means 64 MiB.
@@ -198,6 +199,9 @@ func (c *Client) newRequest(ctx context.Context, method, path string, body any) 
 		req.Header.Set(forwardedHeader, c.ForwardedBy)
 		if c.CallerName != "" {
 			req.Header.Set(callerHeader, c.CallerName)
+		}
+		if c.CallerIsRoot {
+			req.Header.Set(rootHeader, "true")
 		}
 		if c.CallerUserID != "" {
 			req.Header.Set(userHeader, c.CallerUserID)

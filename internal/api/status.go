@@ -193,6 +193,8 @@ type GroupStatus struct {
 	Since time.Time `json:"since"`
 	// True if an administrator took the group offline, or if it has priority 0 and was never started.
 	Offline bool `json:"wanted_offline,omitempty"`
+	// The node to which the group returns if the planned move in progress fails.
+	TrialFrom string `json:"trial_from,omitempty"`
 	// The scheduled switchover: `at`, `to` and optionally `pin_until`.
 	Plan   *cluster.Plan `json:"plan,omitempty"`
 	Pinned time.Time     `json:"pinned_until,omitzero"` // Until this time only a failure moves the group.

@@ -2,6 +2,7 @@ package backup
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"flag"
@@ -79,7 +80,8 @@ func TestGoldenFileOfVersion1(t *testing.T) {
 // A field that is added to the state needs a decision: would an administrator expect it back after a restore?
 func TestEveryStateFieldWasConsidered(t *testing.T) {
 	saved := []string{"Cluster", "ID", "ConfigVersion", "ConfigText", "Nodes", "Groups", "Users", "WitnessStore"}
-	omitted := []string{"Incarnation", "CAFingerprint", "Index", "ConfigAt", "ConfigBy", "KernelLease", "PreviousConfigs",
+	omitted := []string{"RemovedNodes", "KeysRotatedAt",
+		"Incarnation", "CAFingerprint", "Index", "ConfigAt", "ConfigBy", "KernelLease", "PreviousConfigs",
 		"Voters", "Policy", "Tokens", "Revoked", "RetiredEpochs", "Maintenance", "Rolling", "Receivers", "Balancing",
 		"QuorumLoss", "Incidents", "Events", "Seq"}
 	for field := range reflect.TypeFor[cluster.State]().Fields() {

@@ -35,6 +35,8 @@ type subject struct {
 type Proposal struct {
 	Command Command `json:"-"` // see MarshalJSON
 	Reason  Reason  `json:"reason"`
+	// Trigger is required for Assign, Release and Takeover.
+	Trigger Trigger `json:"trigger,omitempty"`
 	// At is the proposer's wall-clock time, and By is its node name.
 	At time.Time `json:"at"`
 	By string    `json:"by,omitempty"`
@@ -96,6 +98,7 @@ const (
 	CmdRemoveUser      CommandKind = "remove-user"      // RemoveUser
 	CmdDrained         CommandKind = "drained"          // EndDrain
 	CmdDurations       CommandKind = "durations"        // RecordDurations
+	CmdDown            CommandKind = "down"             // MarkDown
 	CmdProven          CommandKind = "proven"           // RecordProven
 	CmdRecovery        CommandKind = "recovery"         // RecordRecovery
 	CmdClearFailure    CommandKind = "clear-failure"    // ClearFailure

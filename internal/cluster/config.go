@@ -123,6 +123,7 @@ func (c ApplyConfig) updateGroups(s State, now time.Time) State {
 				FoundRunningOn: c.FoundRunningOn[policy.Name],
 				Offline:        policy.Priority == 0,
 				Since:          now,
+				Trigger:        TriggerConfig,
 				Why:            Reason{Rule: RuleConfig, Message: catalog.New(catalog.GroupAdded, "group", policy.Name)},
 			}
 		}

@@ -35,6 +35,7 @@ var decoders = map[CommandKind]func([]byte) (Command, error){
 	CmdRecovery:        decode[RecordRecovery],
 	CmdClearFailure:    decode[ClearFailure],
 	CmdDurations:       decode[RecordDurations],
+	CmdDown:            decode[MarkDown],
 	CmdProven:          decode[RecordProven],
 	CmdSettle:          decode[Settle],
 	CmdMaintenance:     decode[StartMaintenance],

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"maps"
 	"slices"
 
 	"hacluster/internal/catalog"
@@ -87,4 +88,30 @@ func (c RecordProven) apply(s State, p Proposal) (State, Result) {
 	proven[c.Resource] = c.Marks
 	g.Proven = proven
 	return s.withGroup(c.Group, g), Result{}
+}
+
+// IsGroupDown reports whether the leader has found the group unavailable on its owner. Other nodes then expect no
+// response from its virtual IPs, and do not take the silence for a failure of the network.
+func (s State) IsGroupDown(group string) bool { return s.Groups[group].Down }
+
+// MarkDown sets GroupState.Down for some groups. It adds no event.
+type MarkDown struct {
+	Groups map[string]bool `json:"groups"`
+}
+
+// Kind implements Command.
+func (MarkDown) Kind() CommandKind { return CmdDown }
+
+func (MarkDown) subject() subject { return subject{} }
+
+func (c MarkDown) apply(s State, _ Proposal) (State, Result) {
+	s.Groups = maps.Clone(s.Groups)
+	// order-free: each group is updated independently.
+	for name, isDown := range c.Groups {
+		if g, exists := s.Groups[name]; exists {
+			g.Down = isDown
+			s.Groups[name] = g
+		}
+	}
+	return s, Result{}
 }

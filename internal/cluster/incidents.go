@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"hacluster/internal/catalog"
 	"hacluster/internal/incident"
 )
 
@@ -130,10 +129,4 @@ func (c UpdateIncidents) apply(s State, p Proposal) (State, Result) {
 		s.Events = all[max(0, len(all)-MaxEvents):]
 	}
 	return s, Result{}
-}
-
-// IsGroupDown reports whether the leader has recorded an outage of the group that has not ended.
-func (s State) IsGroupDown(group string) bool {
-	in, found := s.Incidents.Latest(incident.Key{Code: catalog.GroupDown, Subject: incident.Subject{Group: group}})
-	return found && in.IsActive()
 }

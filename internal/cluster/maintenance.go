@@ -16,6 +16,8 @@ type Maintenance struct {
 	Since  time.Time `json:"since"`
 	Until  time.Time `json:"until,omitzero"`
 	Reason string    `json:"reason,omitempty"`
+	// ForRollingRun means that a rolling run has turned maintenance mode on, and will turn it off.
+	ForRollingRun bool `json:"for_rolling_run,omitempty"`
 	// Event is the sequence number of the event that marks the start.
 	Event uint64 `json:"event"`
 }

@@ -116,7 +116,7 @@ func (c ReplaceNode) apply(s State, p Proposal) (State, Result) {
 	}
 	n.Admin = old.Admin
 	n.DrainForce, n.DrainTimeout, n.DrainTo = old.DrainForce, old.DrainTimeout, old.DrainTo
-	n.Lost = old.Lost
+	n.Lost, n.LostAt = old.Lost, p.At
 	n.Joined = p.At
 	n.TakeoverIndex = s.Index
 	//safeguard:apply-two-identities
@@ -149,12 +149,15 @@ func (c RemoveNode) apply(s State, p Proposal) (State, Result) {
 				return s, refuse(catalog.NodeOwnsGroup, "node", c.Node, "group", name)
 			}
 			g = g.withoutOwner(p)
+			g.Trigger = TriggerNotPossible
 			g.TakeoverIndex = s.Index
 		}
 		s = s.withGroup(name, g)
 	}
 	s.Nodes = maps.Clone(s.Nodes)
 	delete(s.Nodes, c.Node)
+	s.RemovedNodes = writableCopy(s.RemovedNodes)
+	s.RemovedNodes[c.Node] = n.Role
 	s.Maintenance = s.Maintenance.without(func(m Maintenance) bool { return m.Node == c.Node })
 	s.Balancing = s.Balancing.WithRequest(c.Node, "")
 	// A leftover rejoin token would let its holder replace a later node of the same name.
@@ -197,6 +200,9 @@ func (c ForceQuorum) apply(s State, p Proposal) (State, Result) {
 			continue
 		}
 		n := s.Nodes[name]
+		if !n.Lost {
+			n.LostAt = p.At
+		}
 		n.Lost, n.Demoted = true, true
 		s = s.revoke(n.ID, p.At).withNode(name, n)
 	}
@@ -247,7 +253,7 @@ func (c SetNodeAdmin) apply(s State, p Proposal) (State, Result) {
 	if c.Admin == AdminUp {
 		// Resuming a node ends its quarantine, and the maintenance mode that a rolling run turned on.
 		n.Losses, n.QuarantinedUntil = nil, time.Time{}
-		s.Maintenance = s.Maintenance.without(func(m Maintenance) bool { return m.Node == c.Node && m.isForRollingRun() })
+		s.Maintenance = s.Maintenance.without(func(m Maintenance) bool { return m.Node == c.Node && m.ForRollingRun })
 	}
 	return s.withNode(c.Node, n).withEvent(p), Result{}
 }
@@ -290,6 +296,9 @@ func (c SetNodeLost) apply(s State, p Proposal) (State, Result) {
 		return s, alreadyApplied()
 	}
 	n.Lost = c.Lost
+	if c.Lost {
+		n.LostAt = p.At
+	}
 	if c.Lost && !c.Graceful {
 		n = n.WithLoss(p.At)
 	}

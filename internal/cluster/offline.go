@@ -41,7 +41,10 @@ func (c SetGroupAdmin) apply(s State, p Proposal) (State, Result) {
 	} else {
 		g.Offline = c.Offline
 		if g.Phase == PhaseUnowned {
-			g.Why, g.Since = p.Reason, p.At
+			g.Trigger, g.Why, g.Since = TriggerOnline, p.Reason, p.At
+			if c.Offline {
+				g.Trigger = TriggerOffline
+			}
 		}
 	}
 	if !c.Offline {

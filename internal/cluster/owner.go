@@ -39,6 +39,7 @@ func (c Assign) apply(s State, p Proposal) (State, Result) {
 	if res.isRejected() {
 		return s, res
 	}
+	g.Trigger = p.Trigger
 	return s.setOwner(p, g, c.To)
 }
 
@@ -94,7 +95,7 @@ func (c Release) apply(s State, p Proposal) (State, Result) {
 		s, g = s.rollBack(c.Group, g, *c.Rollback)
 	}
 	g.Phase = PhaseReleasing
-	g.MoveTo = c.To
+	g.MoveTo, g.Trigger = c.To, p.Trigger
 	g.Drain = c.Drain
 	g.Why, g.Since = p.Reason, p.At
 	if c.Counted {
@@ -128,6 +129,8 @@ type ConfirmRelease struct {
 	Group string `json:"group"`
 	Epoch uint64 `json:"epoch"`
 	To    string `json:"node,omitempty"` // empty leaves the group unowned
+	// VIPsWereHeld is the new value of GroupState.VIPsWereHeld.
+	VIPsWereHeld bool `json:"vips_were_held,omitempty"`
 }
 
 // Kind implements Command.
@@ -142,6 +145,7 @@ func (c ConfirmRelease) apply(s State, p Proposal) (State, Result) {
 	if res.isRejected() {
 		return s, res
 	}
+	g.VIPsWereHeld = c.VIPsWereHeld
 	return s.handOver(p, g, c.To)
 }
 
@@ -151,6 +155,8 @@ type Takeover struct {
 	Group string `json:"group"`
 	Epoch uint64 `json:"epoch"`
 	To    string `json:"node,omitempty"` // empty leaves the group unowned
+	// VIPsWereHeld is the new value of GroupState.VIPsWereHeld.
+	VIPsWereHeld bool `json:"vips_were_held,omitempty"`
 }
 
 // Kind implements Command.
@@ -168,6 +174,9 @@ func (c Takeover) apply(s State, p Proposal) (State, Result) {
 	owner := s.Nodes[g.Owner]
 	owner.TakeoverIndex = s.Index
 	g.TakeoverIndex = s.Index
+	g.Trigger, g.VIPsWereHeld = p.Trigger, c.VIPsWereHeld
+	g.TakenFrom = writableCopy(g.TakenFrom)
+	g.TakenFrom[g.Owner] = g.Epoch
 	return s.withNode(g.Owner, owner).handOver(p, g, c.To)
 }
 
@@ -217,7 +226,7 @@ func (s State) setOwner(p Proposal, g GroupState, to string) (State, Result) {
 		g.Drain = nil
 	}
 	g = g.withOwnershipEnded(to, p.At)
-	g.MovedManually = p.Reason.Rule == RuleMove && p.Reason.Cause != CauseManualStop
+	g.MovedManually = g.Trigger == TriggerMove
 	if !g.MovedManually {
 		g.PinnedUntil = time.Time{}
 	}
@@ -235,7 +244,7 @@ func (s State) setOwner(p Proposal, g GroupState, to string) (State, Result) {
 
 // withoutOwner makes the group unowned, for the reason that the proposal gives.
 func (g GroupState) withoutOwner(p Proposal) GroupState {
-	g.LastOwner = g.Owner
+	g.LastOwner, g.VIPsWereHeld = g.Owner, false
 	g = g.withOwnershipEnded("", p.At)
 	g.Phase, g.Owner = PhaseUnowned, ""
 	g.MoveTo = ""

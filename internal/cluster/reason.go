@@ -51,13 +51,11 @@ type Reason struct {
 	Evidence []catalog.Message `json:"evidence,omitempty"` // What was observed.
 	Rejected []Rejected        `json:"rejected,omitempty"` // The nodes that were not chosen, and why.
 	Cause    Cause             `json:"cause,omitempty"`    // The stable name of the case within the rule.
-	// True if the owner had not held a virtual IP recently, so the next owner first checks whether it is in use.
-	VIPNotHeld bool `json:"vip_not_held,omitempty"`
 	// True if the group runs on every node, so a change of owner does not affect clients.
 	Everywhere bool `json:"everywhere,omitempty"`
 }
 
-// Cause distinguishes the cases of a Rule where they have different consequences. The values are stable.
+// Cause distinguishes the cases of a Rule. The values are stable.
 type Cause string
 
 // Causes of a failure or a change of owner.
@@ -91,7 +89,6 @@ const (
 const (
 	CauseReady   Cause = "ready"   // The node is back.
 	CauseStopped Cause = "stopped" // The node is unreachable after its agent announced that it would stop.
-	CauseWitness Cause = "witness" // The removed node was a witness, and may only return as one.
 )
 
 // Causes of events about fencing.

@@ -160,6 +160,8 @@ func (g GroupState) withoutHistoryOn(node string) GroupState {
 	g.Recovery = g.Recovery.WithoutFailure(node)
 	g.LastRan = maps.Clone(g.LastRan)
 	delete(g.LastRan, node)
+	g.TakenFrom = maps.Clone(g.TakenFrom)
+	delete(g.TakenFrom, node)
 	return g
 }
 

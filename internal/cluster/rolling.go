@@ -21,6 +21,9 @@ type RollingRun struct {
 	// DrainTimeout is the NodeState.DrainTimeout for each node.
 	DrainTimeout time.Duration `json:"drain_timeout_ns,omitempty"`
 	Since        time.Time     `json:"since"`
+	// StartedBy names the user who started the run, and StartedByRoot means that it was root on a member. The leader sets both.
+	StartedBy     string `json:"started_by,omitempty"`
+	StartedByRoot bool   `json:"started_by_root,omitempty"`
 	// Turns lists the nodes in the order in which they are processed.
 	Turns []RollingTurn `json:"turns"`
 	// Stopped is the reason why the run has stopped early, if it has.
@@ -60,11 +63,6 @@ var rollingTransitions = map[RollingStep][]RollingStep{
 	RollingResuming: {RollingReady, RollingDone, RollingFailed},
 	RollingReady:    {RollingDone, RollingFailed},
 }
-
-// rollingMaintenanceReason marks the maintenance mode that a rolling run turns on for its current node.
-const rollingMaintenanceReason = "hactl rolling run"
-
-func (m Maintenance) isForRollingRun() bool { return m.Reason == rollingMaintenanceReason }
 
 // CanAdvanceTo reports whether next may follow the turn's current step.
 func (t RollingTurn) CanAdvanceTo(next RollingStep) bool {
@@ -171,7 +169,7 @@ func (s State) enterRollingStep(node string, step RollingStep, now time.Time) St
 			n.DrainForce, n.DrainTimeout, n.DrainTo = false, s.Rolling.DrainTimeout, ""
 		}
 	case RollingFree:
-		m := Maintenance{Scope: scope, Since: now, Reason: rollingMaintenanceReason, Event: s.Seq}
+		m := Maintenance{Scope: scope, Since: now, Reason: "hactl rolling run", ForRollingRun: true, Event: s.Seq}
 		s.Maintenance = s.Maintenance.with(m)
 	case RollingResuming:
 		n.Admin = AdminUp
@@ -198,7 +196,7 @@ func (c EndRollingRun) apply(s State, p Proposal) (State, Result) {
 	if s.Rolling == nil {
 		return s, stale(catalog.NoRollingRun)
 	}
-	s.Maintenance = s.Maintenance.without(Maintenance.isForRollingRun)
+	s.Maintenance = s.Maintenance.without(func(m Maintenance) bool { return m.ForRollingRun })
 	s.Rolling = nil
 	return s.withEvent(p), Result{}
 }

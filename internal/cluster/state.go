@@ -54,6 +54,8 @@ type State struct {
 	Incarnation string `json:"incarnation,omitempty"`
 	// CAFingerprint identifies the current CA. It is empty before the first key rotation.
 	CAFingerprint string `json:"keys,omitempty"`
+	// KeysRotatedAt is the time of the latest key rotation, or zero.
+	KeysRotatedAt time.Time `json:"keys_rotated_at,omitzero"`
 
 	// Index is the Raft index of the latest applied entry.
 	Index uint64 `json:"index"`
@@ -82,6 +84,8 @@ type State struct {
 	Users  Users            `json:"users,omitempty"`
 	// Revoked holds the node IDs that the cluster refuses, with the time of revocation.
 	Revoked map[string]time.Time `json:"revoked,omitempty"`
+	// RemovedNodes holds, by name, the role that a node had when it was last removed.
+	RemovedNodes map[string]Role `json:"removed_nodes,omitempty"`
 	// RetiredEpochs holds the last epoch of each removed group, in case its name is used again.
 	RetiredEpochs map[string]uint64 `json:"retired,omitempty"`
 
@@ -134,6 +138,8 @@ type NodeState struct {
 
 	// Lost means that the leader has lost contact with the node and has not recorded its return.
 	Lost bool `json:"lost,omitempty"`
+	// LostAt is when Lost was last set.
+	LostAt time.Time `json:"lost_at,omitzero"`
 	// FencingLeader is the leader that has started to fence the node, until a result or the node's return is recorded.
 	FencingLeader string `json:"fencing_leader,omitempty"`
 	// Demoted means that the node had a vote and lost it. A node that has just joined is not demoted.
@@ -184,7 +190,14 @@ type GroupState struct {
 	Kill bool `json:"kill,omitempty"`
 	// BlockedEpoch is the latest epoch in which an owner with a fence device failed to stop a resource, or 0.
 	BlockedEpoch uint64 `json:"blocked_epoch,omitempty"`
-	// Why and Since are the reason and the time of the latest transition.
+	// TakenFrom holds, by node, the latest epoch that the node lost in a takeover.
+	TakenFrom map[string]uint64 `json:"taken_from,omitempty"`
+	// VIPsWereHeld means that LastOwner held the virtual IPs until the owner got them, so no other machine uses them.
+	VIPsWereHeld bool `json:"vips_were_held,omitempty"`
+	// Down is described at State.IsGroupDown.
+	Down bool `json:"down,omitempty"`
+	// Trigger, Why and Since are the cause, the explanation and the time of the latest transition.
+	Trigger   Trigger   `json:"trigger,omitempty"`
 	Why       Reason    `json:"why"`
 	Since     time.Time `json:"since"`
 	LastOwner string    `json:"last_owner,omitempty"`
@@ -213,7 +226,7 @@ type GroupState struct {
 // If the service of a new group already runs on a node, it keeps running and that node gets the group.
 func (g GroupState) IsNew() bool {
 	neverOwned := g.Phase == PhaseUnowned && g.Epoch == g.InitialEpoch
-	return neverOwned && (g.Why.Rule == RuleConfig || g.Why.Rule == RuleOnline)
+	return neverOwned && (g.Trigger == TriggerConfig || g.Trigger == TriggerOnline)
 }
 
 // LacksProven reports whether any of the marks is missing from the resource's entry in Proven.

@@ -123,7 +123,7 @@ func (c RotateKeys) apply(s State, p Proposal) (State, Result) {
 	if c.CAFingerprint == "" {
 		return s, incomplete(c)
 	}
-	s.CAFingerprint = c.CAFingerprint
+	s.CAFingerprint, s.KeysRotatedAt = c.CAFingerprint, p.At
 	s.Tokens = nil
 	return s.withEvent(p), Result{}
 }

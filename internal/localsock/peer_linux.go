@@ -152,3 +152,9 @@ func encodeACL(groups []uint32) []byte {
 	add(other, nothing, undefined)
 	return list
 }
+
+// IsPeerRoot reports whether the process at the other end of c runs as root.
+func IsPeerRoot(c net.Conn) bool {
+	cred, _, err := peerCredentials(c)
+	return err == nil && cred.Uid == 0
+}

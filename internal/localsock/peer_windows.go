@@ -13,3 +13,6 @@ func PeerRole(net.Conn) Role { return Admin }
 
 // GrantGroupAccess does nothing: the pipe is for administrators only.
 func GrantGroupAccess(string) error { return nil }
+
+// IsPeerRoot returns true because only administrators can open the pipe.
+func IsPeerRoot(net.Conn) bool { return true }

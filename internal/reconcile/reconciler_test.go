@@ -133,7 +133,7 @@ func TestOutdatedStandbyRestartsWhenFailoverHasSettled(t *testing.T) {
 
 	f.in.Stale = false
 	f.in.State.Groups["web"] = cluster.GroupState{Owner: "n2", Epoch: 4, Phase: cluster.PhaseOwned,
-		Why: cluster.Reason{Rule: cluster.RuleNodeLost}}
+		Trigger: cluster.TriggerNodeLost}
 	wake := f.reconcile().Plan.Wake
 	if want := f.now.Add(failoverSettleTime); f.running.IsRetiring() || !wake.Equal(want) {
 		t.Fatalf("retiring is %t and the next pass is at %v, want false and %v", f.running.IsRetiring(), wake, want)

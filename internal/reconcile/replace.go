@@ -151,7 +151,7 @@ func (r *Reconciler) applyDeferredChanges(st *cluster.State, now time.Time, resu
 // mayReturn reports whether a group that left this node sinceLeft ago may have to come back. After a failure the group
 // may be on a node where the new settings do not work, and the outdated instance is then the only one that does.
 func mayReturn(gs cluster.GroupState, sinceLeft time.Duration) bool {
-	recentFailover := gs.Why.IsFailure() && sinceLeft < failoverSettleTime
+	recentFailover := gs.Trigger.IsFailure() && sinceLeft < failoverSettleTime
 	return gs.Recovery.Retries > 0 || recentFailover
 }
 

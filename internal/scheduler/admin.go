@@ -67,6 +67,7 @@ func PlanMove(p cluster.Policy, s cluster.State, v View, now time.Time, group, t
 		Command: cluster.Release{Group: group, Epoch: gs.Epoch, To: to, Plan: &cluster.Plan{}, Trial: pl.snap.planTrial(&g, gs)},
 		At:      v.Wall,
 		By:      v.Self,
+		Trigger: cluster.TriggerMove,
 		Reason:  reason,
 	}
 	if gs.Phase == cluster.PhaseUnowned {

@@ -27,7 +27,7 @@ type PendingMoves map[moveID]awaitedConfirmation
 
 type moveID struct {
 	group         string
-	rule          cluster.Rule
+	trigger       cluster.Trigger
 	epoch, config uint64
 }
 
@@ -39,8 +39,8 @@ type awaitedConfirmation struct {
 // A moveBatch stands for the groups that leave one node for the same reason. They are released in one decision, so that
 // their priorities and start_after apply.
 type moveBatch struct {
-	owner string
-	rule  cluster.Rule
+	owner   string
+	trigger cluster.Trigger
 }
 
 // findOpenBatches returns the batches in which a target has not responded yet, each with the reason to wait.
@@ -50,7 +50,7 @@ func (s *Snapshot) findOpenBatches() map[moveBatch]catalog.Message {
 	for _, move := range slices.SortedFunc(maps.Keys(s.View.PendingMoves), byNode) {
 		awaited := s.View.PendingMoves[move]
 		if why, isRefused := s.checkConfirmation(move.group, awaited.node, awaited.number); !why.IsZero() && !isRefused {
-			open[moveBatch{owner: s.State.Groups[move.group].Owner, rule: move.rule}] = why
+			open[moveBatch{owner: s.State.Groups[move.group].Owner, trigger: move.trigger}] = why
 		}
 	}
 	return open
@@ -105,8 +105,8 @@ func (s *Snapshot) hasClientsToLose(g *cluster.GroupPolicy, gs cluster.GroupStat
 }
 
 // awaitConfirmation obtains a confirmation that is newer than the first of an uninterrupted series of calls, one in each
-// decision. It returns why the caller must wait, or the zero Message.
-func (d *decider) awaitConfirmation(group, node string, rule cluster.Rule) catalog.Message {
+// decision. It returns why the caller must wait, or the zero Message. trigger is empty for a rolling run.
+func (d *decider) awaitConfirmation(group, node string, trigger cluster.Trigger) catalog.Message {
 	gs := d.snap.State.Groups[group]
 	if why := d.awaitRetry(group, node); !why.IsZero() {
 		return why
@@ -115,7 +115,7 @@ func (d *decider) awaitConfirmation(group, node string, rule cluster.Rule) catal
 		return catalog.Message{}
 	}
 
-	move := moveID{group: group, rule: rule, epoch: gs.Epoch, config: d.snap.State.ConfigVersion}
+	move := moveID{group: group, trigger: trigger, epoch: gs.Epoch, config: d.snap.State.ConfigVersion}
 	number := cmp.Or(d.snap.View.PendingMoves[move].number, gs.ConfirmationRequest.Number+1)
 	if gs.ConfirmationRequest.Number < number && !slices.Contains(d.unconfirmed, group) {
 		d.unconfirmed = append(d.unconfirmed, group)
@@ -128,7 +128,7 @@ func (d *decider) awaitConfirmation(group, node string, rule cluster.Rule) catal
 		}
 		d.decision.PendingMoves[move] = awaitedConfirmation{node: node, number: number}
 	}
-	return FirstMessage(why, d.openBatches[moveBatch{owner: gs.Owner, rule: rule}])
+	return FirstMessage(why, d.openBatches[moveBatch{owner: gs.Owner, trigger: trigger}])
 }
 
 // awaitTarget is awaitConfirmation for the target of a proposed move, if that move needs a confirmation.
@@ -136,7 +136,7 @@ func (d *decider) awaitTarget(g cluster.GroupPolicy, move cluster.Proposal) cata
 	if !d.snap.hasClientsToLose(&g, d.snap.State.Groups[g.Name]) || d.suppressingMaintenance(move) != nil {
 		return catalog.Message{}
 	}
-	return d.awaitConfirmation(g.Name, move.Node(), move.Reason.Rule)
+	return d.awaitConfirmation(g.Name, move.Node(), move.Trigger)
 }
 
 // proposePlannedMove proposes a move if its target has confirmed, and reports whether the target has.
@@ -148,7 +148,7 @@ func (d *decider) proposePlannedMove(g cluster.GroupPolicy, move cluster.Proposa
 	}
 
 	code := catalog.WaitConfirmation
-	if move.Reason.Rule == cluster.RuleDrain {
+	if move.Trigger == cluster.TriggerDrain {
 		code = catalog.WaitDrainStandby
 	}
 	d.note(g, catalog.New(code, "group", g.Name, "owner", d.snap.State.Groups[g.Name].Owner, "to", move.Node()).With(why))

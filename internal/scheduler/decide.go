@@ -100,6 +100,7 @@ func runDecider(p cluster.Policy, s cluster.State, v View, now time.Time) (*deci
 
 	// Commands are proposed in order. Bookkeeping comes last, so that it does not delay a takeover.
 	d.recordNodeChanges()
+	d.markGroupsDown(groups)
 	d.recordProvenProbes(groups)
 	for _, record := range d.records {
 		d.propose(cluster.Proposal{Command: record})
@@ -117,9 +118,6 @@ func runDecider(p cluster.Policy, s cluster.State, v View, now time.Time) (*deci
 
 // propose adds a command to the decision. It returns false if maintenance mode suppresses the command.
 func (d *decider) propose(c cluster.Proposal) (proposed bool) {
-	if c.Kind() == cluster.CmdReleased || c.Kind() == cluster.CmdTakeover {
-		c.Reason.VIPNotHeld = d.snap.Report(d.snap.State.Groups[c.Group()].Owner, c.Group()).VIPNotHeld
-	}
 	isRollback := c.Reason.Cause == cluster.CauseRollback
 	if to := d.placer.candidateByName[c.Node()]; c.Group() != "" && to != nil && to.isSuspended() && !isRollback {
 		switch c.Kind() {
@@ -188,7 +186,7 @@ func (d *decider) decideOwned(g cluster.GroupPolicy, gs cluster.GroupState) {
 	}
 	d.recordDrainResult(g, gs)
 	if gs.Offline {
-		d.proposeRelease(g, gs, "", cluster.Reason{Rule: cluster.RuleOffline,
+		d.proposeRelease(g, gs, "", cluster.TriggerOffline, cluster.Reason{Rule: cluster.RuleOffline,
 			Message: catalog.New(catalog.OfflineRequested, "group", g.Name)})
 		return
 	}
@@ -214,6 +212,7 @@ func (d *decider) decideOwned(g cluster.GroupPolicy, gs cluster.GroupState) {
 
 // proposeRelease starts a graceful release: the owner stops the group's resources, verifies that they have
 // stopped, and reports the epoch as released.
-func (d *decider) proposeRelease(g cluster.GroupPolicy, gs cluster.GroupState, to string, reason cluster.Reason) {
-	d.proposePlacement(g, cluster.Proposal{Command: cluster.Release{Group: g.Name, Epoch: gs.Epoch, To: to}, Reason: reason})
+func (d *decider) proposeRelease(g cluster.GroupPolicy, gs cluster.GroupState, to string, trigger cluster.Trigger,
+	reason cluster.Reason) {
+	d.proposePlacement(g, cluster.Proposal{Command: cluster.Release{Group: g.Name, Epoch: gs.Epoch, To: to}, Trigger: trigger, Reason: reason})
 }

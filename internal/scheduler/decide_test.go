@@ -563,7 +563,7 @@ func TestDecide(t *testing.T) {
 		}, "released n1 epoch 1 by move", ""},
 		"move during the first start is no failover": {func(fx *fixture) {
 			fx.firstStart()
-			fx.editGroup(func(g *cluster.GroupState) { g.Why.Rule = cluster.RuleStart })
+			fx.editGroup(func(g *cluster.GroupState) { g.Trigger = cluster.TriggerStart })
 		}, "release n2 epoch 1 by start", ""},
 		"move during a cold start is no failover": {func(fx *fixture) {
 			fx.firstStart()
@@ -576,13 +576,13 @@ func TestDecide(t *testing.T) {
 		}, "release n2 epoch 1 by failover", ""},
 		"move of an adopted service is a failover": {func(fx *fixture) {
 			fx.firstStart()
-			fx.editGroup(func(g *cluster.GroupState) { g.Why.Rule = cluster.RuleStart })
+			fx.editGroup(func(g *cluster.GroupState) { g.Trigger = cluster.TriggerStart })
 			fx.view.Nodes["n1"].Report.Groups["web"].Resources["tomcat"] = cluster.ResourceReport{
 				State: cluster.StateUnknown, Health: cluster.HealthStarting, FailedProbes: []string{"http"}}
 		}, "release n2 epoch 1 by failover", ""},
 		"move during an early restart is a failover": {func(fx *fixture) {
 			fx.firstStart()
-			fx.editGroup(func(g *cluster.GroupState) { g.Why.Rule = cluster.RuleStart })
+			fx.editGroup(func(g *cluster.GroupState) { g.Trigger = cluster.TriggerStart })
 			fx.view.Nodes["n1"].Report.Groups["web"].Resources["tomcat"] = cluster.ResourceReport{
 				State: cluster.StateOnlinePending, Health: cluster.HealthStarting, Restarts: 1}
 		}, "release n2 epoch 1 by failover", ""},
@@ -659,7 +659,7 @@ func TestFirstStartWaitsForPreferredOwner(t *testing.T) {
 			fx.editPolicy(func(g *cluster.GroupPolicy) { g.PreferredOwners = []string{"n9"} })
 		}, "assign n1 epoch 0 by start"},
 		"not when the administrator starts it": {func(fx *fixture) {
-			fx.editGroup(func(g *cluster.GroupState) { g.Why.Rule = cluster.RuleOnline })
+			fx.editGroup(func(g *cluster.GroupState) { g.Trigger = cluster.TriggerOnline })
 		}, "assign n1 epoch 0 by start"},
 	} {
 		fx := newFixture(t)
@@ -735,7 +735,7 @@ func TestFailoverCauseReachesNextOwner(t *testing.T) {
 		fx.state = next
 		fx.report("n1", cluster.GroupReport{Released: 1, Ineligible: noCarrier, VIPNotHeld: true})
 	}
-	if !fx.state.Groups["web"].Why.VIPNotHeld {
+	if fx.state.Groups["web"].VIPsWereHeld {
 		t.Error("the next owner does not learn that the last one had not held the address")
 	}
 }

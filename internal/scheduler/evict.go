@@ -30,6 +30,7 @@ func (d *decider) evictIfRequired(g cluster.GroupPolicy, gs cluster.GroupState) 
 	}
 	return d.proposePlannedMove(g, cluster.Proposal{
 		Command: cluster.Release{Group: g.Name, Epoch: gs.Epoch, To: to},
+		Trigger: cluster.TriggerNotPossible,
 		Reason: cluster.Reason{Rule: cluster.RuleNotPossible, Rejected: rejected,
 			Message: catalog.New(catalog.MoveOffImpossibleOwner, "group", g.Name, "owner", gs.Owner)},
 	})
@@ -65,6 +66,7 @@ func (d *decider) moveOffDrainedNode(g cluster.GroupPolicy, gs cluster.GroupStat
 	}
 	c := cluster.Proposal{
 		Command: release,
+		Trigger: cluster.TriggerDrain,
 		Reason: cluster.Reason{Rule: cluster.RuleDrain,
 			Message: catalog.New(catalog.MoveOffDrainedNode, "owner", gs.Owner), Rejected: rejected},
 	}
@@ -98,7 +100,7 @@ func (d *decider) moveOffStoppingNode(g cluster.GroupPolicy, gs cluster.GroupSta
 	if to != "" && !target.hot.works {
 		why.Cause = cluster.CauseStranded
 	}
-	d.proposeRelease(g, gs, to, why)
+	d.proposeRelease(g, gs, to, cluster.TriggerNodeLeaving, why)
 	return true
 }
 
@@ -117,7 +119,7 @@ func (d *decider) switchOverAfterManualStop(g cluster.GroupPolicy, gs cluster.Gr
 		return false
 	}
 	d.triggerResource = r.StoppedManually
-	d.proposeRelease(g, gs, to, cluster.Reason{Rule: cluster.RuleMove, Cause: cluster.CauseManualStop,
+	d.proposeRelease(g, gs, to, cluster.TriggerManualStop, cluster.Reason{Rule: cluster.RuleMove, Cause: cluster.CauseManualStop,
 		Rejected: rejected,
 		Message:  catalog.New(catalog.MoveAfterManualStop, "group", g.Name, "to", to).With(stop)})
 	d.triggerResource = ""

@@ -32,6 +32,7 @@ func (d *decider) failBack(g cluster.GroupPolicy, gs cluster.GroupState) {
 		}
 		d.proposePlannedMove(g, cluster.Proposal{
 			Command: cluster.Release{Group: g.Name, Epoch: gs.Epoch, To: node, Trial: d.snap.planTrial(&g, gs)},
+			Trigger: cluster.TriggerFailback,
 			Reason: cluster.Reason{Rule: cluster.RuleFailback,
 				Message: catalog.New(catalog.MoveBack, "group", g.Name, "owner", gs.Owner, "to", node)},
 		})

@@ -224,7 +224,10 @@ func (w *fakeCluster) decide() {
 			w.printf("REFUSED %s: %s", c.Kind(), formatMessage(res.Why))
 			continue
 		}
-		if c.Kind() == cluster.CmdRecovery {
+		if c.Trigger == "" && slices.Contains([]cluster.CommandKind{cluster.CmdAssign, cluster.CmdRelease, cluster.CmdTakeover}, c.Kind()) {
+			w.t.Errorf("%s has no trigger", formatCommand(c))
+		}
+		if c.Kind() == cluster.CmdDown || c.Kind() == cluster.CmdRecovery {
 			continue
 		}
 		if update, ok := c.Command.(cluster.UpdateIncidents); ok {

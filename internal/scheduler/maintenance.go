@@ -8,11 +8,11 @@ import (
 // suppressingMaintenance returns the maintenance period that forbids a command, or nil if the command is allowed.
 func (d *decider) suppressingMaintenance(c cluster.Proposal) *cluster.Maintenance {
 	gs := d.snap.State.Groups[c.Group()]
-	if len(d.snap.State.Maintenance) == 0 || c.Plan() != nil || isExemptFromMaintenance(c, gs) {
+	if len(d.snap.State.Maintenance) == 0 || c.Plan() != nil || d.isExemptFromMaintenance(c, gs) {
 		return nil
 	}
 	m := d.snap.State.Maintenance.Covering(c.Group(), d.triggerResource, d.snap.maintenanceNode(gs.Owner))
-	if m == nil && c.Reason.Rule == cluster.RuleFailback {
+	if m == nil && c.Trigger == cluster.TriggerFailback {
 		// A failback is optional, so it also waits if a failure on the target would not be repaired.
 		return d.snap.State.Maintenance.Overlapping(c.Group(), c.Node())
 	}
@@ -35,18 +35,18 @@ func (d *decider) noteSuppressed(c cluster.Proposal, m *cluster.Maintenance) {
 
 // isExemptFromMaintenance reports whether a command is allowed in maintenance mode, because an administrator
 // requested it or it only completes or records something.
-func isExemptFromMaintenance(c cluster.Proposal, gs cluster.GroupState) bool {
+func (d *decider) isExemptFromMaintenance(c cluster.Proposal, gs cluster.GroupState) bool {
 	switch c.Kind() {
 	case cluster.CmdRelease:
-		switch c.Reason.Rule {
-		case cluster.RuleDrain, cluster.RuleOffline, cluster.RuleNodeLeaving:
+		switch c.Trigger {
+		case cluster.TriggerDrain, cluster.TriggerOffline, cluster.TriggerNodeLeaving:
 			return true
 		}
 		return false
 	case cluster.CmdAssign:
-		return gs.Why.Rule == cluster.RuleOnline
+		return gs.Trigger == cluster.TriggerOnline
 	case cluster.CmdTakeover: // No work can be in progress on a fenced node.
-		return gs.Offline || gs.Phase == cluster.PhaseReleasing || c.Reason.Rule == cluster.RuleFenced
+		return gs.Offline || gs.Phase == cluster.PhaseReleasing || d.snap.isFenced(gs.Owner)
 	case cluster.CmdRestart: // The planner has checked the maintenance mode of a standby.
 		return c.Node() != gs.Owner
 	}

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 )
 
@@ -14,7 +15,7 @@ const coldPair = "nodes n1 n2 w:witness\ngroup job preferred=n1\nresource job ap
 func TestSuppressedTakeoverIsOutageWithoutNotification(t *testing.T) {
 	w := newFakeCluster(t)
 	w.play(coldPair + "maintenance on node:n1\npower n1 off\nrun 15s")
-	if !w.state.IsGroupDown("job") {
+	if in, found := w.state.Incidents.Latest(groupKey(catalog.GroupDown, "job")); !found || !in.IsActive() || !w.state.IsGroupDown("job") {
 		t.Errorf("no outage is recorded:\n%s", strings.Join(w.out, "\n"))
 	}
 	w.play("power n1 on\nrun 30s")

@@ -28,6 +28,7 @@ type placer struct {
 type candidate struct {
 	name        string
 	isWitness   bool
+	isPaused    bool            // or drained
 	suspended   catalog.Message // see suspendedReason
 	unavailable catalog.Message // see unavailableReason
 	reports     map[string]cluster.GroupReport
@@ -38,7 +39,7 @@ type candidate struct {
 
 func (c *candidate) isSuspended() bool { return !c.suspended.IsZero() }
 
-func (c *candidate) isBeingFenced() bool { return c.suspended.Code == catalog.NodeIsBeingFenced }
+func (c *candidate) isBeingFenced() bool { return c.isSuspended() && !c.isPaused }
 
 // cannotOwnReason returns the reason to give if the node is a witness or not a possible owner of a group.
 func (c *candidate) cannotOwnReason() catalog.Message {
@@ -64,6 +65,7 @@ func newPlacer(snap *Snapshot) *placer {
 		c := &candidate{
 			name:        name,
 			isWitness:   nodes[name].Role == cluster.RoleWitness,
+			isPaused:    nodes[name].Admin == cluster.AdminPaused || nodes[name].Admin == cluster.AdminDrain,
 			suspended:   snap.suspendedReason(name),
 			unavailable: snap.unavailableReason(name),
 			reports:     snap.View.Nodes[name].Report.Groups,

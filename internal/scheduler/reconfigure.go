@@ -32,6 +32,7 @@ func (d *decider) switchOverForNewConfig(g cluster.GroupPolicy, gs cluster.Group
 	}
 	c := cluster.Proposal{
 		Command: cluster.Release{Group: g.Name, Epoch: gs.Epoch, To: to},
+		Trigger: cluster.TriggerReconfigure,
 		Reason: cluster.Reason{Rule: cluster.RuleReconfigure, Rejected: rejected,
 			Message: catalog.New(catalog.MoveForNewConfig, "group", g.Name, "owner", gs.Owner, "to", to,
 				"version", d.snap.State.ConfigVersion)},

@@ -180,8 +180,11 @@ func (p *planner) observeStart() {
 	if p.health.IsDown() {
 		f, counts := p.newFailure(p.faults[0])
 		addsLogLines := f.Why.Contains(catalog.LogLines) && !own.Why.Contains(catalog.LogLines)
-		if counts && !p.group.OnlyAddressesMove() && (own.Kind != f.Kind || !record.WasTried(p.owner) || addsLogLines) {
+		if counts && !p.group.OnlyAddressesMove() && (own.Kind != f.Kind || !record.WasTried(p.owner)) {
 			*record = record.WithFailure(p.owner, f)
+		} else if own.Kind == f.Kind && record.WasTried(p.owner) && addsLogLines {
+			own.Why = f.Why
+			*record = record.WithFailure(p.owner, own)
 		}
 	}
 
@@ -353,22 +356,27 @@ const (
 	timerWorse                          // the node fails a probe that passed before a planned move
 	timerCutOff                         // the node reaches a dependency that the owner lacks
 	timerNeeded                         // the node is a stopped standby of a group that serves nobody
+	timerDown                           // the group is unavailable
 )
 
 // continueTimer keeps a timer running for one more decision, and returns when it was started.
 func (p *planner) continueTimer(condition timerCondition, node string) time.Time {
 	timer := Timer{condition: condition, group: p.group.Name, node: node, epoch: p.state.Epoch}
-	since := cmp.Or(p.snap.View.Timers[timer], p.snap.Now)
 
 	// The delay for a failing service starts again when maintenance mode ends.
 	if condition == timerFailing && node == p.owner && p.isInMaintenance(p.faults[0].resource.Name, p.snap.maintenanceNode(node)) {
 		return p.snap.Now
 	}
-	if p.decision.Timers == nil {
-		p.decision.Timers = map[Timer]time.Time{}
+	return p.keepTimer(timer)
+}
+
+// keepTimer passes a timer on to the next decision, and returns when it was started.
+func (d *decider) keepTimer(timer Timer) time.Time {
+	if d.decision.Timers == nil {
+		d.decision.Timers = map[Timer]time.Time{}
 	}
-	p.decision.Timers[timer] = since
-	return since
+	d.decision.Timers[timer] = cmp.Or(d.snap.View.Timers[timer], d.snap.Now)
+	return d.decision.Timers[timer]
 }
 
 func (p *planner) isInMaintenance(resource, node string) bool {

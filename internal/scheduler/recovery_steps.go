@@ -97,7 +97,11 @@ func (p *planner) takeStep(s step) bool {
 	if s.rule == cluster.CauseRollback {
 		release.Rollback = &cluster.Rollback{From: s.node, FailedOn: p.owner, Cause: reason.Evidence[0]}
 	}
-	return p.proposePlacement(*p.group, cluster.Proposal{Command: release, Reason: reason})
+	trigger := cluster.TriggerFailover
+	if p.isInitialStart(s.fault) {
+		trigger = cluster.TriggerStart
+	}
+	return p.proposePlacement(*p.group, cluster.Proposal{Command: release, Trigger: trigger, Reason: reason})
 }
 
 // restartStandby restarts one hot standby that has failed its probes for long enough, and reports whether it did.
@@ -270,7 +274,7 @@ func (p *planner) isInitialStart(f fault) bool {
 	}
 	// A service that a restarted agent found running may already have had clients.
 	startedByAgent := f.report.State == cluster.StateOnlinePending
-	justAssigned := p.state.Why.Rule == cluster.RuleStart && p.snap.isRecent(p.state.Since, p.snap.Policy.GroupWaitDelay)
+	justAssigned := p.state.Trigger == cluster.TriggerStart && p.snap.isRecent(p.state.Since, p.snap.Policy.GroupWaitDelay)
 	return p.snap.isColdStart() || startedByAgent && justAssigned
 }
 

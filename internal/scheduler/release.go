@@ -23,7 +23,8 @@ func (d *decider) decideReleasing(g cluster.GroupPolicy, gs cluster.GroupState) 
 			return
 		}
 		d.propose(cluster.Proposal{
-			Command: cluster.Takeover{Group: g.Name, Epoch: gs.Epoch, To: to},
+			Command: cluster.Takeover{Group: g.Name, Epoch: gs.Epoch, To: to, VIPsWereHeld: !r.VIPNotHeld},
+			Trigger: cluster.TriggerNodeLost,
 			Reason: cluster.Reason{Rule: loss.rule, Evidence: loss.evidence, Rejected: rejected,
 				Message: catalog.New(catalog.ReleaseInterrupted, "group", g.Name).With(loss.why)},
 		})
@@ -76,7 +77,7 @@ func (d *decider) confirmRelease(g cluster.GroupPolicy, gs cluster.GroupState) {
 		}
 	}
 	d.propose(cluster.Proposal{
-		Command: cluster.ConfirmRelease{Group: g.Name, Epoch: gs.Epoch, To: to},
+		Command: cluster.ConfirmRelease{Group: g.Name, Epoch: gs.Epoch, To: to, VIPsWereHeld: !d.snap.Report(gs.Owner, g.Name).VIPNotHeld},
 		Reason:  reason,
 	})
 }
@@ -101,7 +102,7 @@ func (pl *placer) pickOwnerAfterRelease(g cluster.GroupPolicy, gs cluster.GroupS
 		return gs.MoveTo, nil
 	}
 	// A failover may have chosen a suspended node as a last resort. Keep that choice if it is still the best.
-	if gs.Why.Rule == cluster.RuleFailover {
+	if gs.Trigger == cluster.TriggerFailover {
 		target, rejected := pl.pickOwner(g, Reserved, gs.Owner, catalog.New(catalog.NodeIsFailingOwner, "node", gs.Owner))
 		to := target.Node
 		if to != "" && to == gs.MoveTo {

@@ -183,7 +183,7 @@ func (d *decider) awaitReadyNode(node string) (why catalog.Message) {
 
 	// The command may have broken a service since its latest check.
 	for _, group := range groups {
-		if cause := d.awaitConfirmation(group, node, cluster.RuleRolling); !cause.IsZero() {
+		if cause := d.awaitConfirmation(group, node, ""); !cause.IsZero() {
 			why = notReady(group, cause)
 		}
 	}

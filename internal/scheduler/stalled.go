@@ -62,7 +62,7 @@ func (d *decider) checkStalledOwner(g cluster.GroupPolicy, gs cluster.GroupState
 // otherwise. A drain without --force must not take a group offline. Other drained nodes do not qualify,
 // because an administrator may be working on them.
 func (d *decider) drainRollbackTarget(g cluster.GroupPolicy, gs cluster.GroupState) string {
-	if gs.Why.Rule != cluster.RuleDrain || !d.snap.isStalled(gs.Owner, stallTimeout) || d.snap.Report(gs.Owner, g.Name).Holding {
+	if gs.Trigger != cluster.TriggerDrain || !d.snap.isStalled(gs.Owner, stallTimeout) || d.snap.Report(gs.Owner, g.Name).Holding {
 		return ""
 	}
 	return d.placer.suspendedFallbackOwner(g, gs.LastOwner)

@@ -54,7 +54,7 @@ func TestDrainToStalledNodeIsRolledBack(t *testing.T) { // L1
 		fx := newFixture(t)
 		fx.ownedByN1()
 		fx.state.Nodes["n2"] = cluster.NodeState{Role: cluster.RoleMember, Admin: cluster.AdminDrain} // under maintenance
-		fx.editGroup(func(g *cluster.GroupState) { g.Why.Rule, g.LastOwner = cluster.RuleDrain, "n3" })
+		fx.editGroup(func(g *cluster.GroupState) { g.Trigger, g.LastOwner = cluster.TriggerDrain, "n3" })
 		drained := cluster.NodeState{Role: cluster.RoleMember, Admin: cluster.AdminDrain}
 		drained.DrainForce = force
 		fx.state.Nodes["n3"] = drained

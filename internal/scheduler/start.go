@@ -20,7 +20,7 @@ func (d *decider) assignUnowned(g cluster.GroupPolicy, gs cluster.GroupState) {
 	to := target.Node
 
 	// A start that an administrator has requested waits for nothing.
-	automatic := gs.Why.Rule != cluster.RuleOnline
+	automatic := gs.Trigger != cluster.TriggerOnline
 	if automatic {
 		if waiting := d.waitForPreferredOwner(g, gs); waiting {
 			return
@@ -38,10 +38,11 @@ func (d *decider) assignUnowned(g cluster.GroupPolicy, gs cluster.GroupState) {
 	}
 	why := cluster.Reason{Rule: cluster.RuleStart, Rejected: rejected,
 		Message: catalog.New(catalog.AssignedBestNode, "group", g.Name, "to", to)}
-	if gs.Why.IsFailure() || gs.Why.Rule == cluster.RuleNodeLeaving {
+	if gs.Trigger.IsFailure() || gs.Trigger == cluster.TriggerNodeLeaving {
 		why.Cause = cluster.CauseStranded
 	}
-	d.proposePlacement(g, cluster.Proposal{Command: cluster.Assign{Group: g.Name, Epoch: gs.Epoch, To: to}, Reason: why})
+	d.proposePlacement(g, cluster.Proposal{Command: cluster.Assign{Group: g.Name, Epoch: gs.Epoch, To: to},
+		Trigger: cluster.TriggerStart, Reason: why})
 }
 
 // waitForPreferredOwner reports whether a group should wait for its first preferred owner, and if so adds a
@@ -51,7 +52,7 @@ func (d *decider) waitForPreferredOwner(g cluster.GroupPolicy, gs cluster.GroupS
 	if len(g.PreferredOwners) == 0 {
 		return false
 	}
-	firstStart := gs.Epoch == 0 && gs.Why.Rule == cluster.RuleConfig
+	firstStart := gs.Epoch == 0 && gs.Trigger == cluster.TriggerConfig
 	if !firstStart && !d.snap.isColdStart() {
 		return false
 	}
@@ -84,6 +85,7 @@ func (d *decider) adoptRunningService(g cluster.GroupPolicy, gs cluster.GroupSta
 	}
 	d.proposePlacement(g, cluster.Proposal{
 		Command: cluster.Assign{Group: g.Name, Epoch: gs.Epoch, To: node},
+		Trigger: cluster.TriggerStart,
 		Reason: cluster.Reason{Rule: cluster.RuleStart,
 			Message: catalog.New(catalog.AssignedRunningNode, "group", g.Name, "to", node), Rejected: rejected},
 	})

@@ -80,6 +80,7 @@ func (d *decider) takeOver(g cluster.GroupPolicy, gs cluster.GroupState, loss ow
 		}
 		d.propose(cluster.Proposal{
 			Command: cluster.Takeover{Group: g.Name, Epoch: gs.Epoch},
+			Trigger: cluster.TriggerOffline,
 			Reason: cluster.Reason{Rule: cluster.RuleOffline,
 				Message: catalog.New(catalog.OfflineRequested, "group", g.Name).With(loss.why), Evidence: loss.evidence},
 		})
@@ -112,12 +113,14 @@ func (d *decider) takeOver(g cluster.GroupPolicy, gs cluster.GroupState, loss ow
 	if waiting := d.waitForFencing(g, gs, to); waiting {
 		return
 	}
-	if ownerNeverSeen && loss.rule == cluster.RuleNodeLost && d.snap.isColdStart() {
-		loss.rule = cluster.RuleStart
+	trigger := cluster.TriggerNodeLost
+	if ownerNeverSeen && !d.snap.isFenced(gs.Owner) && d.snap.isColdStart() {
+		trigger, loss.rule = cluster.TriggerStart, cluster.RuleStart
 		loss.why = catalog.New(catalog.LossAfterColdStart, "owner", gs.Owner)
 	}
 	d.proposePlacement(g, cluster.Proposal{
-		Command: cluster.Takeover{Group: g.Name, Epoch: gs.Epoch, To: to},
+		Command: cluster.Takeover{Group: g.Name, Epoch: gs.Epoch, To: to, VIPsWereHeld: !d.snap.Report(gs.Owner, g.Name).VIPNotHeld},
+		Trigger: trigger,
 		Reason: cluster.Reason{Rule: loss.rule,
 			Message: describeTakeover(g, to, loss.why), Evidence: loss.evidence, Rejected: rejected},
 	})

@@ -115,6 +115,9 @@ func (l *controller) decide() {
 		return
 	}
 	now := l.agent.machine.clock()
+	if w := l.agent.world; w.opt.CompareBlanked {
+		w.checkBlankedDecision(*l.agent.state, l.view(), now)
+	}
 	out := l.scheduler.Step(scheduler.Evaluate{State: *l.agent.state, Observations: l.observations()}, now)
 	l.queue = append(l.queue, out.Commands...)
 	if out.Record != nil {

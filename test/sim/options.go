@@ -71,6 +71,8 @@ type Options struct {
 	VIPRemovalDelay time.Duration
 	// Fencing gives every node a fence device that works within ten seconds.
 	Fencing bool
+	// CompareBlanked verifies that no decision depends on events, incidents or messages. It makes a run much slower.
+	CompareBlanked bool
 }
 
 // Stats holds the counters of a run. The type is comparable, so that tests can compare two runs with ==.

@@ -443,6 +443,9 @@ func (w *World) commit(index uint64, e *entry, term uint64) {
 	if e.cmd != nil {
 		next, res = s.Apply(*e.cmd)
 		w.checkApply(&s, &next, e.cmd, res)
+		if w.opt.CompareBlanked {
+			w.checkBlankedCommand(s, next, *e.cmd)
+		}
 		if update, ok := e.cmd.Command.(cluster.UpdateIncidents); ok && res.Applied {
 			w.checkIncidentLog(&s, &next, update)
 		}

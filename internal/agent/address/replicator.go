@@ -305,20 +305,8 @@ func (r *ConnReplicator) LostConnections(s vip.Spec, epoch uint64) []conns.Conn 
 // wasTakenOver reports whether the owner of an epoch lost the group by a takeover. An owner that releases a
 // group resets or drains its connections itself.
 func wasTakenOver(st cluster.State, group, owner string, epoch uint64) bool {
-	for _, e := range slices.Backward(st.Events) {
-		if e.Group != group || !e.ChangesOwner() || e.From != owner {
-			continue
-		}
-		// The event carries the next epoch, unless it left the group without an owner.
-		eventEpoch := epoch
-		if e.To != "" {
-			eventEpoch++
-		}
-		if e.Epoch == eventEpoch {
-			return e.Kind == string(cluster.CmdTakeover)
-		}
-	}
-	return false
+	taken, found := st.Groups[group].TakenFrom[owner]
+	return found && taken == epoch
 }
 
 // Update records which of the given VIPs are online on this node, and discards expired lists. Only the

@@ -106,35 +106,30 @@ func FuzzList(f *testing.F) {
 	})
 }
 
-func ownerChange(kind cluster.CommandKind, from, to string, epoch uint64) cluster.Event {
-	return cluster.Event{Kind: string(kind), Group: "web", From: from, To: to, Epoch: epoch}
-}
-
+// Node a owns epoch 3 at first.
 func TestWasTakenOver(t *testing.T) {
-	other := ownerChange(cluster.CmdTakeover, "a", "b", 4)
-	other.Group = "db"
+	take := func(epoch uint64, to string) cluster.Command {
+		return cluster.Takeover{Group: "web", Epoch: epoch, To: to}
+	}
+	release, released := cluster.Release{Group: "web", Epoch: 3}, cluster.ConfirmRelease{Group: "web", Epoch: 3, To: "b"}
 	for name, c := range map[string]struct {
-		events []cluster.Event
-		want   bool
+		commands []cluster.Command
+		want     bool
 	}{
-		"taken over": {[]cluster.Event{ownerChange(cluster.CmdTakeover, "a", "b", 4)}, true},
-		"taken, then given": {[]cluster.Event{ownerChange(cluster.CmdTakeover, "a", "", 3),
-			ownerChange(cluster.CmdAssign, "", "b", 4)}, true},
-		"taken, then taken again": {[]cluster.Event{ownerChange(cluster.CmdTakeover, "a", "b", 4),
-			ownerChange(cluster.CmdTakeover, "b", "c", 5)}, true},
-		"released": {[]cluster.Event{ownerChange(cluster.CmdReleased, "a", "b", 4)}, false},
-		"released, then given": {[]cluster.Event{ownerChange(cluster.CmdReleased, "a", "", 3),
-			ownerChange(cluster.CmdAssign, "", "b", 4)}, false},
-		"released, next lost": {[]cluster.Event{ownerChange(cluster.CmdReleased, "a", "b", 4),
-			ownerChange(cluster.CmdTakeover, "b", "c", 5)}, false},
-		"lost before that": {[]cluster.Event{ownerChange(cluster.CmdTakeover, "a", "b", 3),
-			ownerChange(cluster.CmdReleased, "b", "a", 3)}, false},
-		"lost after that": {[]cluster.Event{ownerChange(cluster.CmdReleased, "a", "b", 4),
-			ownerChange(cluster.CmdTakeover, "a", "b", 6)}, false},
-		"another group":            {[]cluster.Event{other}, false},
-		"the history is too short": {nil, false},
+		"taken over":              {[]cluster.Command{take(3, "b")}, true},
+		"taken, then given":       {[]cluster.Command{take(3, ""), cluster.Assign{Group: "web", Epoch: 3, To: "b"}}, true},
+		"taken, then taken again": {[]cluster.Command{take(3, "b"), take(4, "c")}, true},
+		"released":                {[]cluster.Command{release, released}, false},
+		"released, next lost":     {[]cluster.Command{release, released, take(4, "c")}, false},
+		"lost after that":         {[]cluster.Command{release, released, take(4, "a"), take(5, "b")}, false},
 	} {
-		if got := wasTakenOver(cluster.State{Events: c.events}, "web", "a", 3); got != c.want {
+		st := cluster.State{Nodes: map[string]cluster.NodeState{"a": {}, "b": {}, "c": {}},
+			Groups: map[string]cluster.GroupState{"web": {Phase: cluster.PhaseOwned, Owner: "a", Epoch: 3}}}
+		for _, command := range c.commands {
+			st, _ = st.Apply(cluster.Proposal{Command: command})
+		}
+		st.Events = nil
+		if got := wasTakenOver(st, "web", "a", 3); got != c.want {
 			t.Errorf("%s: %v", name, got)
 		}
 	}

@@ -177,7 +177,7 @@ func (b *Backend) Write(ctx context.Context, req api.Request) (api.Reply, error)
 		return b.checkFenceDevices(ctx, check)
 	}
 	r, forwarded, err := forwardToLeader(ctx, b, func(ctx context.Context, c *api.Client) (api.Reply, error) {
-		c.CallerName = api.CallerName(ctx)
+		c.CallerName, c.CallerIsRoot = api.CallerName(ctx), api.CallerIsRoot(ctx)
 		return c.Write(ctx, req)
 	})
 	if forwarded {

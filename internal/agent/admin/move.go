@@ -73,9 +73,6 @@ func (b *Backend) moveGroup(ctx context.Context, req api.MoveRequest) (api.Reply
 		view, _ = b.Controller.View()
 	}
 
-	if !req.DryRun {
-		b.Controller.Moves.SetTrigger(req.Group, cluster.RuleMove, 0, b.Clock())
-	}
 	noDrainReason := scheduler.PlanDrain(st.Policy, st, view, &c, req.Drain)
 	c = c.WithPlan(cluster.Plan{PinUntil: req.Pin})
 	return moveReply(req, c, st.Groups[req.Group], noDrainReason.String(), view.Wall), b.Controller.Submit(ctx, req, c)

@@ -167,9 +167,6 @@ func (b *Backend) removeNode(ctx context.Context, req api.RemoveNodeRequest) (ap
 		Command: cluster.RemoveNode{Node: req.Node, Force: req.Force},
 		Reason:  cluster.Reason{Rule: cluster.RuleNode, Message: catalog.New(catalog.NodeRemoved, "node", req.Node)},
 	}
-	if st.Nodes[req.Node].Role == cluster.RoleWitness {
-		c.Reason.Cause = cluster.CauseWitness
-	}
 	if quorum.Voters == 3 && len(st.Nodes) == 3 {
 		reply.Warnings = []string{"only two voters remain. If either one stops, the cluster loses quorum and stops all " +
 			"groups. Add a third node"}

@@ -15,6 +15,7 @@ import (
 // startRollingRun starts a rolling run, in which hactl runs a command for one node at a time.
 func (b *Backend) startRollingRun(ctx context.Context, req api.StartRollingRequest) (api.Reply, error) {
 	r := *req.Rolling
+	r.StartedBy, r.StartedByRoot = api.CallerName(ctx), api.CallerIsRoot(ctx) // The values in the request may be forged.
 	r.Turns = sortTurns(b.Raft.State(), r.Turns)
 	var names []string
 	for _, t := range r.Turns {

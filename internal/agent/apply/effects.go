@@ -82,8 +82,8 @@ func describeMoves(after cluster.State, v scheduler.View, now time.Time) (lines 
 		g, _ := after.Policy.Group(c.Group())
 		// For a group without a hot standby, scheduler.PlanRestarts describes the move from an excluded
 		// owner.
-		ownerExcluded := c.Reason.Rule == cluster.RuleNotPossible && g.HasHotStandby()
-		causedByConfig := ownerExcluded || c.Reason.Rule == cluster.RuleFailback
+		ownerExcluded := c.Trigger == cluster.TriggerNotPossible && g.HasHotStandby()
+		causedByConfig := ownerExcluded || c.Trigger == cluster.TriggerFailback
 		if c.Kind() != cluster.CmdRelease || !causedByConfig {
 			continue
 		}

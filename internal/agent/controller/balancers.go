@@ -31,7 +31,7 @@ func deferForBalancers(b Balancers, st cluster.State, observed scheduler.Observa
 		var reasons []scheduler.Note
 		switch c := p.Command.(type) {
 		case cluster.Release:
-			reasons = releaseWaitNotes(b, st, observed, c, p.Reason.Rule)
+			reasons = releaseWaitNotes(b, st, observed, c, p.Trigger)
 		case cluster.AdvanceRollingRun:
 			reasons = rollingWaitNotes(b, c.Turn)
 		}
@@ -45,11 +45,11 @@ func deferForBalancers(b Balancers, st cluster.State, observed scheduler.Observa
 
 // releaseWaitNotes explains why a release has to wait for the balancers. It returns nil if the release can proceed.
 func releaseWaitNotes(b Balancers, st cluster.State, observed scheduler.Observations, release cluster.Release,
-	rule cluster.Rule) []scheduler.Note {
-	switch rule {
-	case cluster.RuleReconfigure: // The owner is about to restart, so the target must be in rotation.
+	trigger cluster.Trigger) []scheduler.Note {
+	switch trigger {
+	case cluster.TriggerReconfigure: // The owner is about to restart, so the target must be in rotation.
 		return waitNote(scheduler.Note{Group: release.Group}, b.RecoveryBlocker(release.To))
-	case cluster.RuleDrain:
+	case cluster.TriggerDrain:
 		owner := st.Groups[release.Group].Owner
 		//safeguard:balancer-delays-failover
 		if !isFaultFree(st, release.Group, observed.Nodes[owner].Report.Groups[release.Group]) {

@@ -32,12 +32,12 @@ func TestBalancersDelayOnlyPlannedSteps(t *testing.T) {
 			"tomcat": {State: cluster.StateOnline, Health: tomcat}, "logs": {State: cluster.StateOnline, Health: logs}}}
 	}
 	healthy, failing := report(cluster.HealthHealthy, ""), report(cluster.HealthFailing, "")
-	leave := cluster.Proposal{Command: cluster.Release{Group: "idm"}, Reason: cluster.Reason{Rule: cluster.RuleDrain}}
+	leave := cluster.Proposal{Command: cluster.Release{Group: "idm"}, Trigger: cluster.TriggerDrain}
 	renew := leave
 	renew.Command = cluster.Release{Group: "idm", To: "n1"}
-	renew.Reason.Rule = cluster.RuleReconfigure
+	renew.Trigger = cluster.TriggerReconfigure
 	failover := leave
-	failover.Reason.Rule = cluster.RuleFailover
+	failover.Trigger = cluster.TriggerFailover
 	turn := func(node string, step cluster.RollingStep) cluster.Proposal {
 		return cluster.Proposal{Command: cluster.AdvanceRollingRun{Turn: cluster.RollingTurn{Node: node, Step: step}}}
 	}

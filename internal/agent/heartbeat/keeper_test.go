@@ -243,25 +243,24 @@ func TestNextProcessInheritsLease(t *testing.T) {
 
 func TestWasHeldByLastOwner(t *testing.T) {
 	for name, c := range map[string]struct {
-		reason cluster.Reason
-		want   bool
+		trigger    cluster.Trigger
+		to         string
+		held, want bool
 	}{
-		"by a failover": {cluster.Reason{Rule: cluster.RuleFailover,
-			Cause: cluster.CauseIneligible}, true},
-		"by an owner that did not have it":           {cluster.Reason{Rule: cluster.RuleFailover, VIPNotHeld: true}, false},
-		"by a move from one that did not":            {cluster.Reason{Rule: cluster.RuleMove, VIPNotHeld: true}, false},
-		"by a move":                                  {cluster.Reason{Rule: cluster.RuleMove}, true},
-		"by a move for new settings":                 {cluster.Reason{Rule: cluster.RuleReconfigure}, true},
-		"to the owner of before, when nobody had it": {cluster.Reason{Rule: cluster.RuleStart}, false},
+		"a failover":                           {cluster.TriggerFailover, "b", true, true},
+		"a failover from an owner without it":  {cluster.TriggerFailover, "b", false, false},
+		"a move":                               {cluster.TriggerMove, "b", true, true},
+		"a first start":                        {cluster.TriggerStart, "b", true, false},
+		"a move after a time without an owner": {cluster.TriggerMove, "", true, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := newFixture(t)
 			epoch, _ := f.assignToB()
-			f.commit(cluster.Proposal{Command: cluster.Release{Group: "web", Epoch: epoch, To: "b"}, Reason: c.reason})
-			f.commit(cluster.Proposal{
-				Command: cluster.ConfirmRelease{Group: "web", Epoch: epoch, To: "b"},
-				Reason:  c.reason,
-			})
+			f.commit(cluster.Proposal{Command: cluster.Release{Group: "web", Epoch: epoch}, Trigger: c.trigger})
+			f.commit(cluster.Proposal{Command: cluster.ConfirmRelease{Group: "web", Epoch: epoch, To: c.to, VIPsWereHeld: c.held}})
+			if c.to == "" {
+				f.commit(cluster.Proposal{Command: cluster.Assign{Group: "web", Epoch: epoch, To: "b"}, Trigger: c.trigger})
+			}
 			if got := f.WasHeldByLastOwner("web"); got != c.want {
 				t.Errorf("handed over: %v, want %v (%+v)", got, c.want, f.st.Groups["web"])
 			}

@@ -102,12 +102,8 @@ func (k *Keeper) WasHeldByLastOwner(group string) bool {
 	if _, revoked := st.Revoked[st.Nodes[gs.LastOwner].ID]; revoked {
 		return false // after a forced quorum, only the administrator's word shows that the owner is gone
 	}
-	switch gs.Why.Rule {
-	case cluster.RuleStart, cluster.RuleNode, cluster.RuleConfig:
-		return false
-	}
 	//safeguard:unheld-taken
-	return !gs.Why.VIPNotHeld
+	return gs.VIPsWereHeld && gs.Trigger != cluster.TriggerStart
 }
 
 // InheritedExpiry returns when the previous process's lease expires. Once this process has caught up and has

@@ -117,7 +117,7 @@ func tokenRole(st cluster.State, token cluster.Token) cluster.Role {
 	if token.Role != "" {
 		return token.Role
 	}
-	if e := lastRemoval(st, token.Rejoin); e != nil && e.Reason.Cause == cluster.CauseWitness {
+	if st.RemovedNodes[token.Rejoin] == cluster.RoleWitness {
 		return cluster.RoleWitness
 	}
 	return ""
@@ -190,16 +190,6 @@ func (r *Registrar) checkName(st cluster.State, req api.JoinRequest, isRejoin bo
 // an event to the log, and its use adds a revoked identity to the state.
 const maxWitnessTokens = 10
 
-// lastRemoval returns the latest event that removed the named node, or nil if there is none.
-func lastRemoval(st cluster.State, name string) *cluster.Event {
-	for i, e := range slices.Backward(st.Events) {
-		if e.Kind == string(cluster.CmdRemoveNode) && e.Node == name {
-			return &st.Events[i]
-		}
-	}
-	return nil
-}
-
 // countRejoinTokens counts the unexpired rejoin tokens of a node, whether used or not.
 func countRejoinTokens(st cluster.State, node string) (n int) {
 	for _, t := range st.Tokens { // order-free: counts
@@ -225,7 +215,7 @@ func (r *Registrar) CreateToken(ctx context.Context, req api.TokenRequest) (api.
 		old, ok := st.Nodes[req.Rejoin]
 		requestedByWitness := req.Role == cluster.RoleWitness // hactl sends no role with --rejoin
 		// An administrator may let a removed node return, but a removed witness must not readmit itself.
-		mayReturn := !requestedByWitness && lastRemoval(st, req.Rejoin) != nil
+		mayReturn := !requestedByWitness && st.RemovedNodes[req.Rejoin] != ""
 		if !ok && !mayReturn {
 			return api.Reply{}, api.Errorf(api.CodeNotFound,
 				"run `hactl node list` to see the nodes. To add a new node, run `hactl token` without --rejoin",

@@ -37,7 +37,7 @@ func (fixedState) AddNonvoter(context.Context, string) error { return nil }
 // A witness may request rejoin tokens for itself. A stolen one would do so repeatedly, even after its
 // removal.
 func TestWitnessTokensAreLimited(t *testing.T) {
-	removed := cluster.State{Events: []cluster.Event{{Kind: string(cluster.CmdRemoveNode), Node: "w"}}}
+	removed := cluster.State{RemovedNodes: map[string]cluster.Role{"w": cluster.RoleWitness}}
 	many := cluster.State{Nodes: map[string]cluster.NodeState{"w": {Role: cluster.RoleWitness}},
 		Tokens: map[string]cluster.Token{}}
 	for range maxWitnessTokens {

@@ -150,26 +150,14 @@ func (r *Rotation) installStaged(fingerprint string) (staged bool, err error) {
 // Witnesses).
 func checkLastRotationComplete(st cluster.State) error {
 	for _, name := range slices.Sorted(maps.Keys(st.Nodes)) {
-		if n := st.Nodes[name]; n.Lost && n.Role == cluster.RoleMember && mayHaveMissedRotation(st.Events, name) {
+		n := st.Nodes[name]
+		mayHaveMissedRotation := !st.KeysRotatedAt.IsZero() && n.LostAt.Before(st.KeysRotatedAt.Add(distributionWindow))
+		if n.Lost && n.Role == cluster.RoleMember && mayHaveMissedRotation {
 			return api.Errorf(api.CodeRefused, "start the node first. If it is permanently lost, run `hactl node remove "+name+" --force`",
 				"cannot rotate the keys: node %s is down and has not received the keys of the previous rotation", name)
 		}
 	}
 	return nil
-}
-
-// mayHaveMissedRotation reports whether a lost node may already have been down during the last rotation.
-func mayHaveMissedRotation(events []cluster.Event, node string) bool {
-	var firstEventAfter time.Time // the node's first loss or return after the rotation; zero if there is none
-	for _, e := range slices.Backward(events) {
-		switch {
-		case e.Kind == string(cluster.CmdKeys):
-			return firstEventAfter.Sub(e.Time) < distributionWindow
-		case e.Kind == string(cluster.CmdNodeSeen) && e.Node == node:
-			firstEventAfter = e.Time
-		}
-	}
-	return false
 }
 
 // awaitKeys waits up to distributionTimeout until every node that is not lost has the keys. It returns the

@@ -14,7 +14,7 @@ import (
 func TestOwnerDefersRestartForNewSettings(t *testing.T) {
 	owned := cluster.GroupState{Owner: "n1", Phase: cluster.PhaseOwned, Epoch: 1}
 	left := cluster.GroupState{Owner: "n2", Phase: cluster.PhaseOwned, Epoch: 2}
-	lost := cluster.GroupState{Owner: "n2", Why: cluster.Reason{Rule: cluster.RuleNodeLost}}
+	lost := cluster.GroupState{Owner: "n2", Trigger: cluster.TriggerNodeLost}
 	for name, c := range map[string]struct {
 		gs   cluster.GroupState
 		dead bool

@@ -48,7 +48,7 @@ type VIPDriver interface {
 	resources.Driver
 	eligibilityReporter
 	lingerer
-	announcer
+	tickler
 	cachedConditionReporter
 }
 

@@ -9,7 +9,7 @@ var accessMutants = []mutation{
 		"if err == nil && node.Admission.Role == string(cluster.RoleWitness) && false {",
 		tests("cmd/hactl", "TestClientRejectsWitness")},
 	{"foreign-run", "root continues an operator's rolling run without confirming its commands",
-		"if by != text.AdminAccount {", tests("cmd/hactl", "TestRollingRejectsOtherUsersCommands")},
+		"if true {", tests("cmd/hactl", "TestRollingRejectsOtherUsersCommands")},
 	{"foreign-command", "an operator can replace the commands of a rolling run that root executes",
 		"if true {", tests("cmd/hactl", "TestRollingRejectsOtherUsersCommands")},
 	{"command-runs-twice", "two hactl processes run the command for one node, and the next node is drained too early",
