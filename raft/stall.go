@@ -13,8 +13,15 @@ import (
 // two seconds. The library makes no progress in that time.
 func (r *Raft) IsDiskHung() bool { return r.store.isHung() }
 
-// LogWriteTime returns how long this server's disk took to store the latest log entries, or 0 if it has stored none.
-func (r *Raft) LogWriteTime() time.Duration { return time.Duration(r.store.logWriteTime.Load()) }
+// LogWriteTime returns how long this server's disk took to store the latest log entries, or how long the write in
+// progress has taken if that is longer.
+func (r *Raft) LogWriteTime() time.Duration {
+	var current time.Duration
+	if began := r.store.writeStarted.Load(); began != nil {
+		current = time.Since(*began)
+	}
+	return max(current, time.Duration(r.store.logWriteTime.Load()))
+}
 
 // DiskError returns why the store cannot be written, or nil. The server resumes by itself when the disk works again.
 func (r *Raft) DiskError() error {

@@ -56,12 +56,20 @@ func (s *Snapshot) findOpenBatches() map[moveBatch]catalog.Message {
 	return open
 }
 
+// CheckWriteTime returns why the disk of a node is too slow for a planned move, or the zero Message.
+func CheckWriteTime(node string, took time.Duration) catalog.Message {
+	if took <= maxWriteTime {
+		return catalog.Message{}
+	}
+	return catalog.New(catalog.ConfirmationSlowDisk, "node", node, "duration", took, "limit", maxWriteTime)
+}
+
 // checkConfirmation returns why a node has not confirmed the request with a number or a later one, or the zero Message.
 // isRefused is false while the result is still open.
 func (s *Snapshot) checkConfirmation(group, node string, number uint64) (why catalog.Message, isRefused bool) {
 	target, owner := s.Report(node, group).Confirmation, s.Report(s.State.Groups[group].Owner, group).Confirmation
-	if target.Number >= number && target.WriteTime > maxWriteTime {
-		return catalog.New(catalog.ConfirmationSlowDisk, "node", node, "duration", target.WriteTime, "limit", maxWriteTime), true
+	if why := CheckWriteTime(node, target.WriteTime); target.Number >= number && !why.IsZero() {
+		return why, true
 	}
 
 	// The owner's results are needed only to excuse a failure, so a slow owner does not delay the move to a healthy node.

@@ -43,14 +43,16 @@ func TestSwitchoverToSlowDiskIsRefused(t *testing.T) {
 		t.Skip("needs strace:", err)
 	}
 	f := newFixture(t, Options{Timing: "standard", DefaultProbe: true})
-	owner := f.owner()
-	standby := OtherMember(owner)
+	owner, standby := f.waitDistinctOwnerAndLeader()
 
+	// The first attempt usually costs the standby its leadership, so the second one meets it as a follower.
 	repair := f.delayFsync(standby, 2*time.Second)
-	out, err := f.Hactl(f.ctx, owner, "switchover", Group, "--to", standby, "--wait")
-	t.Log(out, err)
-	if err == nil || !strings.Contains(out+err.Error(), "disk") {
-		t.Fatalf("with 2 s per fsync, the switchover has the error %v", err)
+	for range 2 {
+		_, err := f.Hactl(f.ctx, owner, "switchover", Group, "--to", standby, "--wait")
+		t.Log(err)
+		if err == nil || !strings.Contains(err.Error(), "disk") {
+			t.Fatalf("with 2 s per fsync, the switchover has the error %v", err)
+		}
 	}
 	repair()
 	f.mustBeReady()
@@ -59,7 +61,7 @@ func TestSwitchoverToSlowDiskIsRefused(t *testing.T) {
 	}
 
 	f.delayFsync(standby, 300*time.Millisecond)
-	_, err = f.Hactl(f.ctx, owner, "switchover", Group, "--to", standby, "--wait")
+	_, err := f.Hactl(f.ctx, owner, "switchover", Group, "--to", standby, "--wait")
 	f.must(err)
 }
 

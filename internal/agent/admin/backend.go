@@ -60,6 +60,7 @@ type Backend struct {
 // Raft is the part of this node's Raft instance that Backend uses.
 type Raft interface {
 	DiskError() error
+	LogWriteTime() time.Duration
 	State() cluster.State
 	Changed() <-chan struct{} // closed when State changes
 	Leader() string           // empty if no leader is known

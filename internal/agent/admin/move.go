@@ -91,7 +91,7 @@ func (b *Backend) confirmMove(ctx context.Context, req api.MoveRequest, to strin
 		st := b.Raft.State()
 		view, leads := b.Controller.View()
 		if !leads {
-			return cluster.Proposal{}, api.RetryableErrorf("try again", "the leader changed before the switchover was started")
+			break
 		}
 		if gs := st.Groups[req.Group]; gs.Epoch != before.Epoch || gs.Owner == to {
 			return cluster.Proposal{}, api.Errorf(api.CodeRefused, "check `hactl status` and try again",
@@ -108,13 +108,21 @@ func (b *Backend) confirmMove(ctx context.Context, req api.MoveRequest, to strin
 
 		if st.Groups[req.Group].ConfirmationRequest.Number < number {
 			if err := b.Controller.Commit(ctx, cluster.Proposal{Command: cluster.RequestConfirmation{Group: req.Group}}); err != nil {
-				return cluster.Proposal{}, err
+				break
 			}
 		}
 		if !clock.Sleep(ctx, pollInterval) {
 			return cluster.Proposal{}, moveError(refusal)
 		}
 	}
+
+	// The standby is usually the leader, and a very slow disk ends its leadership before it can report the write time.
+	if why := scheduler.CheckWriteTime(to, b.Raft.LogWriteTime()); to == b.Node && !why.IsZero() {
+		why = catalog.New(catalog.MoveUnconfirmed, "group", req.Group, "owner", before.Owner, "to", to).With(why)
+		return cluster.Proposal{}, moveError(&scheduler.Refusal{Why: why})
+	}
+	return cluster.Proposal{}, api.RetryableErrorf("check `hactl status` and try again",
+		"the switchover was not started, because the leader has changed or has lost quorum")
 }
 
 func moveError(refusal *scheduler.Refusal) error {
