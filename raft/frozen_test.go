@@ -182,6 +182,7 @@ func sampleHistory() (history []cluster.Proposal) {
 	// The group moves to n2 in a drain.
 	add(cluster.Reason{Rule: cluster.RuleDrain},
 		cluster.SetNodeAdmin{Node: "n1", Admin: cluster.AdminDrain},
+		cluster.RequestConfirmation{Group: "web"},
 		cluster.Release{Group: "web", Epoch: 1, To: "n2", Trial: cluster.Trial{From: "n1"},
 			Drain: &cluster.Drain{Timeout: time.Minute, Node: "n1", To: "n2", Epoch: 1}},
 		cluster.Kill{Group: "web", Epoch: 1},

@@ -103,6 +103,12 @@ func TestClusterLifecycle(t *testing.T) {
 	})
 	step("a process that dies is started again, and the second time the group fails over", func(t *testing.T) {
 		first := c.waitOnline("b", 0)
+		c.waitFor("the move can no longer be undone", func() error {
+			if from := c.state().Groups["web"].Recovery.Trial.From; from != "" {
+				return fmt.Errorf("the group may return to %s", from)
+			}
+			return nil
+		})
 		c.kill(first.pid)
 		c.waitFor("it was started again", func() error {
 			if s := c.starts(); s[len(s)-1] == first {

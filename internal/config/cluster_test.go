@@ -81,7 +81,7 @@ address = "10.0.0.5/24"`)
 				{ResourcePolicy: tomcat, Spec: spec, HungTimeout: 30 * time.Second, DeadlockTimeout: 30 * time.Second, Probes: []health.Spec{
 					{Name: "systemd", Kind: health.KindSystemd, Level: health.LooksAlive, Interval: time.Second, Timeout: time.Second,
 						Fall: 1, Rise: 1, Unit: "tomcat10.service", FailureDelay: standard.FailureDelay()},
-					{Name: "ajp", Kind: health.KindAJP, Level: health.IsAlive, Interval: 5 * time.Second, Timeout: time.Second,
+					{Name: "ajp", Kind: health.KindAJP, Level: health.IsAlive, Interval: 5 * time.Second, Timeout: 10 * time.Second,
 						Fall: 3, Rise: 2, Host: "127.0.0.1", Port: 8009, FailureDelay: standard.FailureDelay()},
 					{Name: "tcp", Kind: health.KindTCP, Level: health.LooksAlive, Interval: 300 * time.Millisecond,
 						Timeout: 300 * time.Millisecond, Fall: 3, Rise: 2, Host: "127.0.0.1", Port: 8080},
