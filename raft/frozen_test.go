@@ -177,6 +177,9 @@ func sampleHistory() (history []cluster.Proposal) {
 		cluster.RemoveUser{Name: "bert"},
 		cluster.ApplyConfig{Text: "first", Policy: policy("shop", "web"), KernelLease: "gate"},
 		cluster.Assign{Group: "web", To: "n1"},
+		cluster.RecordDurations{Moves: []cluster.MeasuredMove{{Seq: 16, Took: cluster.MoveDurations{Start: time.Second}}}},
+		cluster.MarkDown{Groups: map[string]bool{"web": true}},
+		cluster.RequestConfirmation{Group: "web"},
 		cluster.RecordProven{Group: "web", Resource: "tomcat", Marks: []string{"http"}},
 		cluster.RecordRecovery{Group: "web", Epoch: 1, Recovery: cluster.Recovery{HasRun: true}})
 	// The group moves to n2 in a drain.

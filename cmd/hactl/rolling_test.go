@@ -277,7 +277,6 @@ func TestRollingSkipsCommandAfterTurnPassed(t *testing.T) {
 	w, file := healthyBackend(), filepath.Join(t.TempDir(), "file")
 	w.Update(func(s *api.Status) {
 		s.Rolling = &api.RollingStatus{RollingRun: cluster.RollingRun{Command: []string{"touch", file},
-			StartedBy: c.by, StartedByRoot: c.by == "root on n2",
 			Turns: []cluster.RollingTurn{{Node: "n1", Step: cluster.RollingRunning}}}}
 	})
 	asked := 0

@@ -135,11 +135,11 @@ func (cmd *whyCmd) printChange(change explain.OwnerChange, withEvidence bool) {
 func describeMoveDowntime(change explain.OwnerChange) string {
 	const shortest = 10 * time.Millisecond // A smaller figure would suggest more precision than the measurement has.
 	switch {
-	case change.Downtime >= shortest && change.Partial:
+	case change.Downtime > 0 && change.Partial:
 		return "at least " + timefmt.Duration(change.Downtime)
 	case change.Downtime >= shortest:
 		return "about " + timefmt.Duration(change.Downtime)
-	case change.Downtime > 0 && !change.Partial:
+	case change.Downtime > 0:
 		return "less than " + timefmt.Duration(shortest)
 	}
 	return ""

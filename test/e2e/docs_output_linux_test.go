@@ -178,7 +178,7 @@ var variableOutput = []struct {
 	{regexp.MustCompile(`(?m) +(DETAILS|leader)$`), ""},
 	{regexp.MustCompile(`\b[A-Z][a-z]{2} \d\d (\d\d:)`), "$1"}, // The time of an event includes its date.
 	{regexp.MustCompile(`(?m)^(Leader|leader) +(ok +)?\w+`), "LEADER"},
-	{regexp.MustCompile(`\b(about|less\s+than)\s`), ""}, // These qualify the length of an outage.
+	{regexp.MustCompile(`\b(about|at\s+least|less\s+than)\s`), ""}, // These qualify the length of an outage.
 	{regexp.MustCompile(`\b(dev|v\d+\.\d+\.\d+\S*|[0-9a-f]{7}\+?)(\s|$)`), "VERSION "},
 	{regexp.MustCompile(`\d{4}-\d\d-\d\d\s+(\d\d:)`), "$1"}, // A time on another day includes its date.
 	{regexp.MustCompile(`\b\d+(\.\d+)?(ms|µs|[smhd])(\d+[smh])?\b`), "N"},

@@ -54,7 +54,7 @@ type fixture struct {
 
 // fakeRaft is an in-memory Raft without followers.
 type fakeRaft struct {
-	proposals atomic.Int32 // counts the calls of Propose
+	takeovers atomic.Int32 // how many were proposed
 
 	onApply    func(cluster.State) // called with each new state
 	term       uint64
@@ -67,7 +67,9 @@ type fakeRaft struct {
 }
 
 func (m *fakeRaft) Propose(_ context.Context, c cluster.Proposal) (cluster.Result, error) {
-	m.proposals.Add(1)
+	if c.Kind() == cluster.CmdTakeover {
+		m.takeovers.Add(1)
+	}
 	m.applyMu.Lock()
 	defer m.applyMu.Unlock()
 	m.mu.Lock()
@@ -406,7 +408,6 @@ func TestTakeoversAreProposedConcurrently(t *testing.T) {
 			t.Fatalf("group %s is owned by %q", name, gs.Owner)
 		}
 	}
-	d.replica.proposals.Store(0)
 	d.sendHeartbeat("b")
 	d.advance(promiseDuration(d.timing.Lease))
 	d.sendHeartbeat("c")
@@ -417,7 +418,7 @@ func TestTakeoversAreProposedConcurrently(t *testing.T) {
 		defer close(decided)
 		d.decide(t.Context())
 	}()
-	begun := func() int { return int(d.replica.proposals.Load()) }
+	begun := func() int { return int(d.replica.takeovers.Load()) }
 	for end := time.Now().Add(testTimeout); begun() < groups && time.Now().Before(end); {
 		time.Sleep(time.Millisecond)
 	}
