@@ -96,7 +96,7 @@ func slowDownPages(delay time.Duration) func(*databaseSite) {
 func breakSecondApplication(s *databaseSite) {
 	s.deploy(databaseApp{Name: "reports", Broken: true}, members...)
 	time.Sleep(beyondFailingTimeout)
-	s.t.Log(s.waitAlert(catalog.GroupImpaired, 0).Text)
+	s.t.Log(s.waitAlert(catalog.DeploymentFailed, 0).Text)
 	s.expectNoOutageAlert()
 }
 
