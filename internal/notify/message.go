@@ -51,7 +51,7 @@ type Impact string
 const (
 	ImpactNone     Impact = "none"
 	ImpactAffected Impact = "affected"
-	ImpactUnknown  Impact = "unknown" // The sender has no quorum.
+	ImpactUnknown  Impact = "unknown" // For example, the sender has no quorum.
 )
 
 // OtherIncident is an open incident that a message mentions but is not about.
@@ -208,6 +208,9 @@ func (m Message) withOpenIncidents(log incident.Log, now time.Time) Message {
 		}
 	}
 	m.Impact, m.Clients = ImpactNone, "Not affected now."
+	if slices.ContainsFunc(log.Active(), func(in incident.Incident) bool { return in.Code == catalog.OutsideChecksFail }) {
+		m.Impact, m.Clients = ImpactUnknown, "Unknown. The checks from other nodes fail, so try to connect from a client."
+	}
 	if len(outages) > 0 {
 		m.Impact, m.Clients = ImpactAffected, "Affected now: "+strings.Join(outages, ", ")+"."
 	}

@@ -50,7 +50,7 @@ func TestSiteDrainTowardBrokenWARIsRolledBack(t *testing.T) {
 	s.breakWAR("tomcat2")
 	out := s.runScript("tomcat1", "hactl node drain tomcat1 --wait 2>&1; echo exit=$?")
 	t.Log(out)
-	if strings.Contains(out, "exit=0") || !strings.Contains(out, "404") {
+	if strings.Contains(out, "exit=0") || !strings.Contains(out, "ZipException") {
 		t.Error("the drain must fail with the cause")
 	}
 	t.Log(s.waitAlert(catalog.MoveRolledBack, time.Minute).Text)

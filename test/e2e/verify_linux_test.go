@@ -69,6 +69,8 @@ func TestUnreachableOwnerIsReplaced(t *testing.T) {
 			out, _ := s.Hactl(s.ctx, "tomcat2", "status")
 			t.Log(strings.TrimSpace(out))
 
+			// The client machine needs no route, so its requests would show the owner that clients still connect.
+			s.waitGroup("the group has moved", func(_ api.Status, g api.GroupStatus) bool { return g.Owner == "tomcat2" })
 			s.waitAvailableOn("tomcat2", 2*time.Minute)
 			s.waitVerifiedBy("tomcat1", "witness")
 			s.waitGroup("the previous owner is not ready", func(st api.Status, g api.GroupStatus) bool {
@@ -95,7 +97,9 @@ func TestOwnerThatClientsStillReachIsKept(t *testing.T) {
 	for end := time.Now().Add(2 * time.Minute); time.Now().Before(end) && !t.Failed(); time.Sleep(time.Second) {
 		s.expectSession(session)
 	}
-	t.Log(s.waitAlert(catalog.OutsideChecksFail, 0).Text, s.runScript("tomcat1", "hactl status || true"))
+	if alert := s.waitAlert(catalog.OutsideChecksFail, 0); alert.Impact != notify.ImpactUnknown {
+		t.Errorf("the alert claims to know whether all clients are served:\n%s", alert.Text)
+	}
 	s.expectNoOutageAlert()
 	s.waitGroup("the group is impaired", func(_ api.Status, g api.GroupStatus) bool { return g.Availability == cluster.Impaired })
 }
