@@ -230,7 +230,8 @@ func (m *Member) runProbes(ctx context.Context, probes []health.Spec) []string {
 	for i, spec := range probes {
 		wg.Go(func() {
 			r := health.NewProbe(spec.ForNode(m.Host), driver.UnitState).Check(ctx)
-			if r.Outcome != health.Pass && r.Outcome != health.Warn {
+			// The trial is shorter than the default timeout, so a page that it cuts off may only be slow.
+			if !r.Outcome.Passed() && ctx.Err() == nil {
 				out[i] = r.Detail
 			}
 		})
