@@ -161,7 +161,7 @@ func (t Tracker) isNothingDeployed(now time.Time) bool {
 	if len(t.notDeployed) == 0 {
 		return false
 	}
-	isReported := func(p *probeState) bool { return slices.ContainsFunc(t.notDeployed, p.cfg.requestsDeployment) }
+	isReported := func(p *probeState) bool { return t.isReportedAsNotDeployed(p) && !p.refutesReport }
 	probes := t.probes.filter(func(p *probeState) bool { return p.checksApplication() && p.canRun() })
 
 	// In the very first start no probe is proven, but the report explains why they fail. Later, a new probe of an
@@ -180,6 +180,10 @@ func (t Tracker) isNothingDeployed(now time.Time) bool {
 		//safeguard:log-believed
 		return p.isFailed() && (isLost(p) || p.isPastStart() || !t.inGrace(now))
 	})
+}
+
+func (t Tracker) isReportedAsNotDeployed(p *probeState) bool {
+	return slices.ContainsFunc(t.notDeployed, p.cfg.requestsDeployment)
 }
 
 // probeList is a selection of a Tracker's probes, sorted by name.

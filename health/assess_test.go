@@ -260,3 +260,11 @@ func TestDefaultTimeoutKeepsDetectionTime(t *testing.T) {
 		}
 	}
 }
+
+// Tomcat logs nothing when its Manager starts an application that had failed to deploy.
+func TestPassedProbeRefutesFailedDeployment(t *testing.T) {
+	f, now := replay(NewTracker([]Spec{page("/shop/")}, 0).WithFailedDeployments([]string{"shop"}), "/shop/ pass wrong wrong wrong")
+	if got, why := f.verdict(now); got != failing {
+		t.Errorf("%s: %s", got, why)
+	}
+}

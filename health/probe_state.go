@@ -62,6 +62,7 @@ type probeState struct {
 
 	last             Result // the latest check that passed or failed; the zero value if there is none
 	passedSinceStart bool
+	refutesReport    bool // the probe has passed although the log says that its application is not deployed
 	givenUp          bool // the start no longer waits for the probe, although it has not passed
 
 	// These fields show whether the probed page works.

@@ -138,6 +138,9 @@ func (t Tracker) Add(r Result) Tracker {
 	}
 	t.probes = t.probes.clone()
 	t.probes[i].record(r, t.inGrace(r.At))
+	if r.Outcome.Passed() {
+		t.probes[i].refutesReport = t.isReportedAsNotDeployed(t.probes[i])
+	}
 	if r.Outcome.EndsCheck() {
 		t.probes[i].broken = r.Broken && r.At.Sub(t.startedAt) >= brokenProbeDelay
 	}

@@ -41,6 +41,8 @@ var (
 	WaitSharedCause = phraseWithRemedy("wait-shared-cause",
 		"group {group} is not restarted or moved before {until:time}, because {details}",
 		"Check shared dependencies, such as the database, and recent deployments.")
+	NodeFailedRepeatedly = phrase("node-failed-repeatedly",
+		"the group has failed repeatedly after a move, so the next attempt on {node} is at {at:time}")
 	WaitImpaired = phrase("wait-impaired",
 		"resource {resource} is not restarted on {owner}, because it still serves clients")
 	WaitTurnedOff = phraseWithRemedy("wait-turned-off",

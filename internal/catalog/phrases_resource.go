@@ -112,8 +112,6 @@ var (
 		"not accepting requests[[: {probes}]]")
 	ProbesHung = phrase("probes-hung",
 		"not responding[[: {probes}]]")
-	ProbesUnhealthy = phrase("probes-unhealthy",
-		"unhealthy[[: {probes}]]")
 	NeverBecameReady = phraseWithRemedy("never-became-ready",
 		"the service did not become ready within pending_timeout ({timeout})",
 		"If the service needs more time to start, increase `pending_timeout`.")

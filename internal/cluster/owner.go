@@ -87,8 +87,10 @@ func (c Release) apply(s State, p Proposal) (State, Result) {
 	switch {
 	case c.Recovery != nil:
 		g.Recovery = *c.Recovery
-	case c.Plan != nil, c.Trial.From != "":
+	case c.Plan != nil:
 		g = g.withoutBackoff()
+		g.Recovery.Trial = c.Trial
+	case c.Trial.From != "":
 		g.Recovery.Trial = c.Trial
 	}
 	if c.Rollback != nil {

@@ -285,8 +285,9 @@ func resourceKeys() []schema.Key {
 		{Name: "hung_timeout", Type: schema.Duration, Default: defaultHungTimeout,
 			Doc: "Time after which a service that does not respond to its probes is killed and restarted."},
 		{Name: "recovery_wait", Type: schema.Duration, Default: defaultRecoveryWait,
-			Doc: "Time that a service which responds with errors gets to recover by itself: after its start, after an external " +
-				`dependency has returned, and after a standby has recovered from the same failure. "0s" turns the wait off.`},
+			Doc: "Time that a service which responds with errors gets to recover by itself: after an external dependency has " +
+				"returned, and after a standby has recovered from the same failure. After its start, it gets twice this time. " +
+				`"0s" turns the wait off.`},
 		{Name: "deadlock_timeout", Type: schema.Duration, Default: defaultDeadlockTimeout,
 			Doc: "Additional time after which a start or stop that has exceeded its timeout is abandoned and counts as failed."},
 		{Name: "kill_timeout", Type: schema.Duration, Default: defaultStopBudget,

@@ -54,7 +54,7 @@ func (m *Machine) handleProbeResult(result health.Result) {
 		return // The result only reflects the freeze.
 	}
 	m.trackProbeAvailability(result)
-	m.probes.tracker = m.probes.tracker.Add(result)
+	m.probes.tracker = m.currentTracker().Add(result)
 	switch {
 	case result.Outcome.Passed():
 		m.probes.markProven(m.probes.fingerprints[result.Probe])
@@ -66,11 +66,16 @@ func (m *Machine) handleProbeResult(result health.Result) {
 
 // Health returns what the probes show at now. It is only meaningful while the resource is running.
 func (m *Machine) Health(now time.Time) health.Assessment {
+	return m.currentTracker().Assess(now)
+}
+
+// currentTracker returns the tracker with the failed deployments of the latest status.
+func (m *Machine) currentTracker() health.Tracker {
 	var notDeployed []string
 	for _, f := range m.observed.status.FailedDeployments {
 		notDeployed = append(notDeployed, f.Application)
 	}
-	return m.probes.tracker.WithFailedDeployments(notDeployed).Assess(now)
+	return m.probes.tracker.WithFailedDeployments(notDeployed)
 }
 
 // IsStarting reports whether clients are waiting for the resource to pass its probes. A service that this Machine did

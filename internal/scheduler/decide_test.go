@@ -394,8 +394,8 @@ func TestDecide(t *testing.T) {
 		"three nodes are tried within five minutes": {func(fx *fixture) { fx.backOff(1000, clustertest.Wall) }, "", "wait-retry(at=2026-05-04T12:01:40Z"},
 		"the node that was tried longest ago is next": {func(fx *fixture) { fx.backOff(1, clustertest.Wall.Add(-2*time.Second)) },
 			"release n3 epoch 1 (counted) by failover", ""},
-		"a step in the future is ignored": {func(fx *fixture) { fx.backOff(9, clustertest.Wall.Add(time.Hour)) },
-			"release n3 epoch 1 (counted) by failover", ""},
+		"a step in the future counts as now": {func(fx *fixture) { fx.backOff(9, clustertest.Wall.Add(time.Hour)) },
+			"", "wait-retry(at=2026-05-04T12:01:40Z"},
 		"the backoff does not delay a move to a ready standby": {func(fx *fixture) { fx.backOff(9, clustertest.Wall); fx.makeHot("n2") },
 			"release n2 epoch 1 by failover", ""},
 		"the backoff does not delay an attempt after a reboot": {func(fx *fixture) {

@@ -54,6 +54,12 @@ func (d *decider) moveOffDrainedNode(g cluster.GroupPolicy, gs cluster.GroupStat
 				"owner", gs.Owner).With(noOtherNode(rejected)))
 			return false
 		}
+		// The group returns to a drained hot standby if it fails elsewhere, and must not go back and forth.
+		delay := moveBackoff.Delay(max(0, gs.Recovery.Moves-freeMoves))
+		if due := gs.Recovery.StepAt.Add(delay); gs.Recovery.Moves >= freeMoves && d.snap.isWaitPending(due, delay) {
+			d.wakeAtWallTime(due)
+			target.Level, target.Why = Doubtful, catalog.New(catalog.NodeFailedRepeatedly, "node", to, "at", due)
+		}
 		// Wait even if the owner's service is down, because it may recover before the target is ready.
 		if target.Level < NoWorse {
 			d.note(g, catalog.New(catalog.WaitDrainStandby, "group", g.Name, "owner", gs.Owner).With(target.Why))

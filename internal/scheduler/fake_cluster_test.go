@@ -509,7 +509,7 @@ func (w *fakeCluster) setIneligible(node, group, resource, why string) {
 // setUnhealthy makes a running resource fail its probes. An empty reason makes it healthy.
 func (w *fakeCluster) setUnhealthy(node, group, resource, why string) {
 	lr := w.nodes[node].local[group][resource]
-	lr.Detail, lr.Ready = catalog.Quote(why), why == ""
+	lr.Detail, lr.Ready, lr.SuspectProbes = catalog.Quote(why), why == "", nil
 	lr.Health, lr.Symptom, lr.FailedProbes = cluster.HealthFailing, cluster.SymptomErrors, []string{"http"}
 	if why == "" {
 		lr.Health, lr.Symptom, lr.FailedProbes, lr.HasWorked = "", "", nil, true
@@ -517,6 +517,10 @@ func (w *fakeCluster) setUnhealthy(node, group, resource, why string) {
 	switch {
 	case strings.HasPrefix(why, "slow"):
 		lr.Health, lr.Symptom, lr.FailedProbes, lr.Ready = cluster.HealthImpaired, cluster.SymptomSlow, nil, true
+	case why == "recovering":
+		lr.Health, lr.Symptom, lr.FailedProbes = cluster.HealthImpaired, cluster.SymptomRecovering, nil
+	case why == "suspect":
+		lr.Health, lr.Symptom, lr.FailedProbes, lr.SuspectProbes, lr.Ready = cluster.HealthHealthy, "", nil, lr.FailedProbes, true
 	case strings.HasPrefix(why, "hung"):
 		lr.Health, lr.Symptom = cluster.HealthDead, cluster.SymptomHung
 	case strings.HasPrefix(why, "starting"): // The agent found the service while it was starting.

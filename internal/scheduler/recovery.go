@@ -26,6 +26,8 @@ const (
 	sharedCauseWait = 30 * time.Minute
 	// unreachableDelay replaces failing_timeout if nobody can connect to the virtual IP.
 	unreachableDelay = time.Minute
+	// trialTimeout ends a trial that could not be undone, for example because of maintenance mode.
+	trialTimeout = 15 * time.Minute
 	// maxRetryRound is the time within which a dead group is tried on every node.
 	maxRetryRound = 5 * time.Minute
 
@@ -75,13 +77,13 @@ func (p *planner) nextStep() step {
 		return step{rule: cluster.CauseBetterNode, node: to, fault: worst, wait: wait}
 	}
 
-	// Rule 2. A planned move has made things worse. Some applications respond with errors while they warm up.
+	// Rule 2. A planned move has made things worse.
 	if from := record.Trial.From; from != "" && p.placer.mayReturnTo(p.group, from) {
 		if worst.health == cluster.HealthDead {
 			return step{rule: cluster.CauseRollback, node: from, fault: worst}
 		}
 		if f, found := p.findNewProbeFailure(); found {
-			return step{rule: cluster.CauseRollback, node: from, fault: f, wait: p.waitFor(timerWorse, p.owner, f.resource.RecoveryWait)}
+			return step{rule: cluster.CauseRollback, node: from, fault: f, wait: p.waitFor(timerWorse, p.owner, warmUpTime(f))}
 		}
 	}
 
@@ -103,7 +105,7 @@ func (p *planner) nextStep() step {
 	if to, found := p.findChangedNode(worst); found {
 		next := step{rule: cluster.CauseChanged, node: to, fault: worst}
 		if worst.health == cluster.HealthFailing {
-			next.wait = p.waitWhileFailing(worst.resource.RecoveryWait)
+			next.wait = p.waitWhileFailing(warmUpTime(worst))
 		}
 		return next
 	}
@@ -113,6 +115,9 @@ func (p *planner) nextStep() step {
 	}
 	return p.retry(worst)
 }
+
+// warmUpTime returns how long a service may respond with errors after its start before that counts as the result.
+func warmUpTime(f fault) time.Duration { return 2 * f.resource.RecoveryWait }
 
 // guess is rule 6. A failing service may still serve somebody, so the guesses become rarer, and a guess that does not
 // help is not undone.
@@ -197,9 +202,10 @@ func (p *planner) isKnownBetter(s Suitability, f fault) bool {
 		return false
 	}
 
-	// Anything that responds is better than a service that has exited. A check from outside may be wrong.
+	// Anything that responds is better than a service that has exited. A check from outside may be wrong, and a cold
+	// service of the same group would lose its sessions, so in these cases a restart comes first.
 	if f.report.State == cluster.StateFailed {
-		return hasRestarted || movesFirst && !s.isUnreachable
+		return hasRestarted || movesFirst && !s.isUnreachable && !p.record.HasRun
 	}
 
 	// The owner may still have sessions or will soon be up, so the standby must be seen to work.
@@ -207,7 +213,7 @@ func (p *planner) isKnownBetter(s Suitability, f fault) bool {
 		return false
 	}
 	if f.health == cluster.HealthStarting {
-		return true
+		return !p.record.HasRun
 	}
 	passesMore := !containsAll(s.hot.doubtedProbes, f.probes)
 	if f.health == cluster.HealthDead {
@@ -243,11 +249,11 @@ func (p *planner) waitBeforeMove(f fault) time.Duration {
 	return max(wait, p.waitSince(p.record.StepAt, delay))
 }
 
-// reachesDependency reports whether a node has just connected to a dependency that the owner cannot reach, and lacks no
-// other one.
+// reachesDependency reports whether a node has, during this outage, connected to a dependency that the owner cannot
+// reach, and lacks no other one.
 func (p *planner) reachesDependency(s Suitability) bool {
 	checked := p.snap.Report(s.Node, p.group.Name).Dependencies
-	return checked.Check.Equal(p.record.DependencyCheck) && s.hot.works &&
+	return !checked.Check.Before(p.record.Since) && s.hot.works &&
 		len(checked.Unreachable) < len(p.record.Unreachable) && containsAll(p.record.Unreachable, checked.Unreachable)
 }
 
@@ -264,7 +270,13 @@ func (p *planner) sharedCause(f fault) catalog.Message {
 	if f.health == cluster.HealthDead && f.report.Symptom != cluster.SymptomNotDeployed {
 		return catalog.Message{}
 	}
-	if _, isReached := p.findTarget(f, Reserved, p.reachesDependency); len(p.record.Unreachable) > 0 && !isReached {
+
+	// When a dependency returns, another node may notice that a moment before the owner does.
+	other, isReached := p.findTarget(f, Reserved, p.reachesDependency)
+	if isReached && f.health == cluster.HealthFailing {
+		isReached = p.waitFor(timerCutOff, other, dependencyDelay) == 0
+	}
+	if len(p.record.Unreachable) > 0 && !isReached {
 		return p.snap.describeDependencies(p.group, p.record)
 	}
 	if len(f.probes) > 0 && containsAll(p.record.SharedProbes, f.probes) {

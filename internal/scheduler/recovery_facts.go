@@ -146,6 +146,13 @@ func (p *planner) findNewProbeFailure() (fault, bool) {
 func (p *planner) observe() {
 	record := &p.record
 
+	// If the clock has been set back, the delays start again.
+	for _, at := range []*time.Time{&record.Since, &record.StepAt, &record.SharedUntil, &record.ReturnedAt} {
+		if at.After(p.snap.View.Wall) {
+			*at = p.snap.View.Wall
+		}
+	}
+
 	switch {
 	case p.health.IsDown() && p.faults[0].report.Symptom != cluster.SymptomInjected:
 		record.Since = cmp.Or(record.Since, p.snap.View.Wall)
@@ -160,7 +167,9 @@ func (p *planner) observe() {
 	if !p.snap.isRecent(record.StepAt, 2*moveBackoff.Max) {
 		record.Moves = 0
 	}
-	if p.health == cluster.HealthFailing {
+
+	// An exhausted pool lets a check pass now and then, which is no recovery.
+	if p.health == cluster.HealthFailing || len(p.faults) > 0 && p.faults[0].report.Symptom == cluster.SymptomRecovering {
 		p.continueTimer(timerFailing, p.owner)
 	}
 
@@ -198,6 +207,7 @@ func (p *planner) observeStart() {
 	}
 	if record.Trial.From != "" {
 		_, isWorse := p.findNewProbeFailure()
+		isWorse = isWorse && p.waitSince(p.state.Since, trialTimeout) > 0
 		if !isWorse && !cluster.AssessNode(*p.group, p.state, p.owner, p.report).AwaitsAnnounce {
 			record.Trial = cluster.Trial{}
 		}
@@ -211,8 +221,10 @@ func (p *planner) observeStart() {
 	}
 
 	// If the group now works on a node on which it has just failed, the cause was outside the nodes, such as a database.
-	// The other failures of this outage then say nothing about their nodes.
-	if record.WasTried(p.owner) && (own.Kind == cluster.FailedToStart || own.Kind == cluster.FailedProbes) {
+	// The other failures of this outage then say nothing about their nodes. Perhaps the restart has helped instead, which
+	// is more likely if the dependencies are known.
+	mayBeUnnamed := own.Kind == cluster.FailedProbes && len(p.group.ExternalDependencies()) == 0
+	if record.WasTried(p.owner) && (own.Kind == cluster.FailedToStart || mayBeUnnamed) {
 		for _, node := range slices.Sorted(maps.Keys(record.Failures)) {
 			if record.WasTried(node) {
 				*record = record.WithoutFailure(node)
@@ -278,10 +290,21 @@ func (p *planner) observeSharedProbes() {
 		return
 	}
 
+	// A standby that has recovered and fails a single check now and then must not keep renewing recovery_wait.
+	hasRecovered := p.snap.isRecent(p.record.SharedUntil, maxRetryRound)
 	shared, isCompared := p.failedProbes, false
 	for _, s := range p.standbys() {
 		if p.group.HasHotStandby() && s.hot.responds && s.hot.health != cluster.HealthUnknown {
 			shared, isCompared = intersect(shared, s.hot.doubtedProbes), true
+			if hasRecovered {
+				shared = intersect(shared, s.hot.failedProbes)
+			}
+		}
+
+		// A standby that lacks a dependency which the owner reaches fails for a reason of its own.
+		lacked := p.snap.Report(s.Node, p.group.Name).Dependencies.Unreachable
+		if p.snap.IsReachable(s.Node) && !containsAll(p.report.Dependencies.Unreachable, lacked) {
+			shared, isCompared = nil, true
 		}
 	}
 	if !isCompared {
@@ -364,7 +387,7 @@ func (p *planner) continueTimer(condition timerCondition, node string) time.Time
 	timer := Timer{condition: condition, group: p.group.Name, node: node, epoch: p.state.Epoch}
 
 	// The delay for a failing service starts again when maintenance mode ends.
-	if condition == timerFailing && node == p.owner && p.isInMaintenance(p.faults[0].resource.Name, p.snap.maintenanceNode(node)) {
+	if condition == timerFailing && node == p.owner && p.maintenanceOfFaults() != nil {
 		return p.snap.Now
 	}
 	return p.keepTimer(timer)
@@ -377,6 +400,17 @@ func (d *decider) keepTimer(timer Timer) time.Time {
 	}
 	d.decision.Timers[timer] = cmp.Or(d.snap.View.Timers[timer], d.snap.Now)
 	return d.decision.Timers[timer]
+}
+
+// maintenanceOfFaults returns the maintenance mode that covers one of the owner's faults, or nil. The other faults may
+// be its consequences, as when Apache fails because Tomcat is being worked on.
+func (p *planner) maintenanceOfFaults() *cluster.Maintenance {
+	for _, f := range p.faults {
+		if m := p.snap.State.Maintenance.Covering(p.group.Name, f.resource.Name, p.snap.maintenanceNode(p.owner)); m != nil {
+			return m
+		}
+	}
+	return nil
 }
 
 func (p *planner) isInMaintenance(resource, node string) bool {

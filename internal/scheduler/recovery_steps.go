@@ -63,6 +63,10 @@ func (p *planner) takeStep(s step) bool {
 	if isRestart && (s.fault.report.MayStillRun || s.fault.health != cluster.HealthDead && p.isRestartInProgress()) {
 		return false
 	}
+
+	if isWaiting := p.recheckDependencies(s); isWaiting {
+		return false
+	}
 	if s.node == p.record.Trial.From {
 		s.rule = cluster.CauseRollback
 	}
@@ -102,6 +106,22 @@ func (p *planner) takeStep(s step) bool {
 		trigger = cluster.TriggerStart
 	}
 	return p.proposePlacement(*p.group, cluster.Proposal{Command: release, Trigger: trigger, Reason: reason})
+}
+
+// recheckDependencies requests fresh results before a step stops a failing service, and reports whether they are still
+// missing. A dependency that accepts connections is checked rarely. It may have failed since, and rule 4 would then apply.
+func (p *planner) recheckDependencies(s step) (isWaiting bool) {
+	const maxAge = 10 * time.Second
+	isSeenToHelp := s.rule == cluster.CauseRollback || s.rule == cluster.CauseBetterNode && !p.group.NeedsColdStart()
+	if isSeenToHelp || s.fault.health != cluster.HealthFailing || p.record.DependencyCheck.IsZero() {
+		return false
+	}
+	if !p.snap.isRecent(p.record.DependencyCheck, maxAge) {
+		p.record.DependencyCheck = p.snap.View.Wall
+	}
+	return slices.ContainsFunc([]string{p.owner, s.node}, func(node string) bool {
+		return !p.snap.Report(node, p.group.Name).Dependencies.Check.Equal(p.record.DependencyCheck)
+	})
 }
 
 // restartStandby restarts one hot standby that has failed its probes for long enough, and reports whether it did.
@@ -196,6 +216,8 @@ func (p *planner) isRestartInProgress() bool {
 		res, _ := p.group.Resource(name)
 		r := report.Resources[name]
 		isPending := p.snap.awaitsRestartOrder(p.group, order.Node) || r.OverallHealth() == cluster.HealthStarting && !r.StoppedManually
+		// The report that first shows the order still describes the service before its stop.
+		isPending = isPending || r.State == cluster.StateOnline && p.waitSince(order.At, time.Second) > 0
 		return isPending && res.RunOn == cluster.RunOnEveryNode && p.waitSince(order.At, 2*res.PendingTimeout) > 0
 	})
 }
@@ -280,7 +302,7 @@ func (p *planner) isInitialStart(f fault) bool {
 
 // announce returns the note for a step that is not due yet.
 func (p *planner) announce(s step) catalog.Message {
-	if m := p.snap.State.Maintenance.Covering(p.group.Name, s.fault.resource.Name, p.snap.maintenanceNode(p.owner)); m != nil {
+	if m := p.maintenanceOfFaults(); m != nil {
 		return catalog.New(catalog.WaitRecoverySuppressed, "group", p.group.Name, "scope", m.Scope)
 	}
 	code := catalog.WaitFailover

@@ -157,11 +157,24 @@ func TestStepsForAFailingService(t *testing.T) {
 		"the hot standby fails too, and reboots": {hot, databaseDown + "wait 1m; power n2 off; leader n1; wait 28m", ""},
 		"the wait for a shared cause ends":       {hot, databaseDown + "wait 34m", "n1"},
 		"broken standby, and the owner comes back": {cold,
-			"errors n2 web app on; power n1 off; wait 20s; power n1 on; wait 50s", "n1>n2 n2>n1"},
+			"errors n2 web app on; power n1 off; wait 20s; power n1 on; wait 70s", "n1>n2 n2>n1"},
 		"a switchover is undone once":             {cold, "errors n2 web app on; move web n2; wait 1m; wait 20m", "n1>n2 n2>n1"},
 		"a switchover that changes nothing stays": {cold, databaseDown + "wait 1m; move web n2; wait 4m", "n1>n2"},
 		"a restart comes before a doubtful standby": {cold,
 			"errors n2 web app on; move web n2; wait 3m; " + ownerFails + "wait 11m", "n1>n2 n2>n1 n1 n1>n2"},
+		"a warm-up of 40 seconds":       {cold, "errors n2 web app on; move web n2; wait 40s; errors n2 web app off; wait 5m", "n1>n2"},
+		"the clock is set back":         {hot, databaseDown + "wait 6m; clock -10m; wait 10m", ""},
+		"one check passes now and then": {cold, ownerFails + "wait 4m; unhealthy n1 web app recovering; wait 5s; " + ownerFails + "wait 1m", "n1>n2"},
+		"the standby fails one check now and then": {hot, databaseDown + "wait 1m; " +
+			strings.Repeat("errors n2 web app off; wait 24s; unhealthy n2 web app suspect; wait 1s; ", 3), "n1>n2"},
+		"a drain backs off": {hot, "drain n1; wait 1m; " +
+			strings.Repeat("errors n2 web app on; wait 5s; errors n2 web app off; wait 5s; ", 5), "n1>n2 n2>n1 n1>n2 n2>n1 n1>n2 n2>n1"},
+		"an old trial is not undone": {cold, "errors n2 web app on; drain n1; run 2s; maintenance on; wait 1h; maintenance off; wait 4m", "n1>n2"},
+		"a hot proxy is restarted beside a cold service": {
+			"group web hot preferred=n1; resource web app; resource web proxy every-node on-failure=failover-first",
+			"wait 1m; fail n1 web proxy; wait 1m", ""},
+		"a proxy fails because of maintenance": {"group web preferred=n1; resource web proxy after=app; resource web app",
+			"maintenance on resource:web/app; errors n1 web proxy on; " + ownerFails + "wait 6m", ""},
 		"no other node":                      {cold, "power n2 off; " + ownerFails + "wait 15m", "n1 n1"},
 		"a standby after a restart":          {cold, "unfit n2 web app masked; " + ownerFails + "wait 7m; unfit n2 web app; wait 1m", "n1 n1>n2"},
 		"the standby is in maintenance mode": {cold, "maintenance on node:n2; " + ownerFails + "wait 9m", "n1"},
@@ -365,6 +378,39 @@ func TestFailoverBudget(t *testing.T) {
 			Groups: map[string]cluster.GroupState{"web": {Failovers: c.failovers}}}
 		if got := FailoverBudgetAt(s, g, now); got != c.want {
 			t.Errorf("%s: got %+v, want %+v", name, got, c.want)
+		}
+	}
+}
+
+// A database that is starting may accept one connection of the standby, and none of the owner.
+func TestMoveForADependencyNeedsFreshResults(t *testing.T) {
+	for standbyReaches, want := range map[bool]string{false: "", true: "release n2 epoch 1 by failover"} {
+		fx := newFixture(t)
+		fx.ownedByN1()
+		lost, began := []string{"db1:5432"}, fx.view.Wall.Add(-20*time.Second)
+		fx.editPolicy(func(g *cluster.GroupPolicy) { g.Resources[0].ExternalDependencies = lost })
+		fx.editGroup(func(g *cluster.GroupState) {
+			g.Recovery = cluster.Recovery{Since: began, DependencyCheck: began, Unreachable: lost}
+		})
+		fx.view.Timers = map[Timer]time.Time{{condition: timerCutOff, group: "web", node: "n2", epoch: 1}: fx.now.Add(-dependencyDelay)}
+		check := func(standbyLacks []string) string {
+			at := fx.state.Groups["web"].Recovery.DependencyCheck
+			fx.report("n1", cluster.GroupReport{Resources: map[string]cluster.ResourceReport{"tomcat": erroringResource},
+				Dependencies: cluster.DependencyReport{Check: at, Unreachable: lost}})
+			fx.report("n2", cluster.GroupReport{Dependencies: cluster.DependencyReport{Check: at, Unreachable: standbyLacks}})
+			return formatCommands(fx.decide())
+		}
+
+		if got := check(nil); got != "" {
+			t.Fatalf("decided %q on an old result", got)
+		}
+		fx.applyRecords(t)
+		standbyLacks := lost
+		if standbyReaches {
+			standbyLacks = nil
+		}
+		if got := check(standbyLacks); got != want {
+			t.Errorf("the standby lacks %v: decided %q, want %q", standbyLacks, got, want)
 		}
 	}
 }

@@ -58,7 +58,7 @@ func TestRollingRunStopsBeforeItPatchesTheIntactNode(t *testing.T) {
 
 // An application that failed to deploy never fails as a process. One that is still initializing looks the same.
 func TestStartWithErrorsIsRolledBackAfterADelay(t *testing.T) {
-	for age, want := range map[time.Duration]bool{29 * time.Second: false, 30 * time.Second: true} {
+	for age, want := range map[time.Duration]bool{59 * time.Second: false, time.Minute: true} {
 		fx := newFixture(t)
 		fx.ownedByN1()
 		fx.editNode("n2", func(n *cluster.NodeState) { n.Admin = cluster.AdminDrain })

@@ -48,7 +48,8 @@ type hotServices struct {
 	health        cluster.Health // the worst
 	responds      bool           // all are online, and none hangs
 	works         bool           // they serve clients, or did so when their probes last had a result
-	doubtedProbes []string       // the deciding probes that are down or have just failed, as RESOURCE/PROBE
+	failedProbes  []string       // the deciding probes that are down, as RESOURCE/PROBE
+	doubtedProbes []string       // the same, and those whose latest check has failed
 }
 
 func (s *Snapshot) assessHotServices(g *cluster.GroupPolicy, node string) hotServices {
@@ -65,6 +66,7 @@ func (s *Snapshot) assessHotServices(g *cluster.GroupPolicy, node string) hotSer
 		}
 		hot.responds = hot.responds && r.State == cluster.StateOnline && r.Health != cluster.HealthDead
 		hot.works = hot.responds && report.Ready
+		hot.failedProbes = append(hot.failedProbes, qualify(res.Name, r.FailedProbes)...)
 		hot.doubtedProbes = slices.Concat(hot.doubtedProbes, qualify(res.Name, r.FailedProbes), qualify(res.Name, r.SuspectProbes))
 	}
 	return hot
