@@ -239,7 +239,7 @@ var incidents = []stagedIncident{
 			f.waitOnlineOn("tomcat2", true)
 		}},
 	{name: "hangs",
-		wantPhrases: []string{"ajp", "tomcat1 -> tomcat2", "group-failed-over"},
+		wantPhrases: []string{"is not responding on tomcat1", "timed out", "tomcat1 -> tomcat2", "group-failed-over"},
 		title:       "Tomcat hangs",
 		description: "Tomcat on tomcat1 was still running, but had stopped responding to requests.",
 		inject: func(f *fixture) {
