@@ -66,10 +66,11 @@ func (w *World) hasDetectableDefect(m *machine, g int) bool {
 		return !w.isReadyFor(m, g)
 	}
 	hasTriedInstallation := m.installation != installationIntact && m.triedInstallation == m.installations
-	// A last-resort failover reveals a fault that affects only the previous owner.
+	// A guess that helps reveals a fault in the network of the previous owner. It does not reveal a missing database that
+	// is not named as a dependency, because the new start alone may have ended the errors.
 	gs := w.latestState().Groups[w.initialPolicy.Groups[g].Name]
 	wasLeftForFault := gs.LastOwner == m.name && gs.Why.Cause == cluster.CauseFailing && w.isGroupAvailable(g) &&
-		(m.portsClosed || m.routeLost || m.databaseDown)
+		(m.portsClosed || m.routeLost)
 	return wasLeftForFault || !w.isParticipating(m) || m.installation == missingJava || hasTriedInstallation
 }
 

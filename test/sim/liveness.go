@@ -338,8 +338,11 @@ func (w *World) mayCountAsFailed(m *machine, i int) bool {
 	if w.now < res.readyAt || m.hasNeverWorked(i) {
 		return true
 	}
+	if m.respondsWithErrors(i) && w.now-m.databaseLostAt >= defaults.FailingTimeout {
+		return true
+	}
 
-	const longHang = hungTimeout - time.Second // allows for clock drift and the probe interval
+	longHang := hungTimeout - time.Second // allows for clock drift and the probe interval
 	sinceLastHang := w.now - res.lastHangEnd
 	if res.lastHangDuration >= longHang && sinceLastHang < probeInterval+probeTimeout {
 		return true // No probe has seen the recovery yet.

@@ -40,9 +40,8 @@ const (
 	WeakNoRetry        Weakening = "no-retry"        // a failed group stays down
 	WeakDrainUnguarded Weakening = "drain-unguarded" // disabling the filter also exposes a draining VIP
 
-	WeakNoLastResort        Weakening = "no-last-resort"
-	WeakEagerLastResort     Weakening = "eager-last-resort" // it ignores sessions, and repeats after ten minutes
-	WeakNoUnhealthyRestart  Weakening = "no-unhealthy-restart"
+	WeakNoGuess             Weakening = "no-guess"
+	WeakEagerGuess          Weakening = "eager-guess" // it ignores sessions, and repeats after ten minutes
 	WeakOutsideAlwaysPasses Weakening = "outside-always-passes"
 	WeakNoStartChecks       Weakening = "no-start-checks" // a cold standby is assumed to be ready
 
@@ -176,7 +175,7 @@ func (o Options) Validate() error {
 		WeakDrainNoTimeout, WeakDrainRenewed,
 		WeakFreezeUnconfirmed, WeakThawLate,
 		WeakDrainNoForwarding, WeakDrainForwardsLocal, WeakDrainNotAdopted, WeakNoRetry, WeakDrainUnguarded,
-		WeakNoLastResort, WeakEagerLastResort, WeakNoUnhealthyRestart, WeakOutsideAlwaysPasses, WeakNoStartChecks,
+		WeakNoGuess, WeakEagerGuess, WeakOutsideAlwaysPasses, WeakNoStartChecks,
 		WeakElectionBeforeBootGuard, WeakNoBackfill,
 		WeakStoreIgnoresCondition, WeakReleaseWithoutWaiting}
 	profiles := append([]Profile{NoProfile, ProfileLife, ProfileDrain, ProfileReplace}, faultProfiles...)

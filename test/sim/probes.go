@@ -15,7 +15,6 @@ const (
 	probeTimeout         = 450 * time.Millisecond
 	probeFall            = 3
 	startupProbeInterval = 250 * time.Millisecond
-	hungTimeout          = 30 * time.Second
 )
 
 // probes returns the probes of a service. They wait as long as default probes do, but check more often.

@@ -18,7 +18,7 @@ type recoveryCase struct {
 	lasts   time.Duration // until all faults are repaired
 	// availableAfter is the time from the injection after which clients must be able to use the service.
 	availableAfter time.Duration
-	maxMoves       int  // changes of the epoch, which include a restart in place
+	maxMoves       int  // changes of the epoch
 	keepsSessions  bool // the service on the owner must keep running
 }
 
@@ -89,14 +89,16 @@ var recoveryCases = []recoveryCase{
 	{"no database on the standby", hot, func(p *pair) { p.standby().setDatabaseDown(true) }, 6 * minute, 0, 0, true},
 	{"no database for 2 minutes", hot, loseDatabase, 2 * minute, 2*minute + time.Second, 0, true},
 	{"no database for 2 minutes", cold, loseDatabase, 2 * minute, 2*minute + time.Second, 0, true},
-	{"no database for 50 minutes", hot, loseDatabase, 50 * minute, 50*minute + time.Second, 0, true},
-	{"no database for 50 minutes", cold, loseDatabase, 50 * minute, 51*minute + 30*time.Second, 2, false},
+	{"no database for 25 minutes", hot, loseDatabase, 25 * minute, 25*minute + time.Second, 0, true},
+	// After 30 minutes, the sessions have expired and a hot owner is restarted. A cold group moves after 5, 10, 20 and 40.
+	{"no database for 50 minutes", hot, loseDatabase, 50 * minute, 50*minute + time.Second, 0, false},
+	{"no database for 50 minutes", cold, loseDatabase, 50 * minute, 51*minute + 30*time.Second, 4, false},
 
 	{"restart needed after 2 minutes", hot, loseDatabaseAndConnections, 2 * minute, 5 * minute, 1, false},
 	{"restart needed after 2 minutes", cold, loseDatabaseAndConnections, 2 * minute, 7 * minute, 1, false},
-	// The delay between two restarts grows to 8 minutes.
-	{"restart needed after 50 minutes", hot, loseDatabaseAndConnections, 50 * minute, 64 * minute, 1, false},
-	{"restart needed after 50 minutes", cold, loseDatabaseAndConnections, 50 * minute, 64 * minute, 3, false},
+	{"restart needed after 50 minutes", hot, loseDatabaseAndConnections, 50 * minute, 55 * minute, 1, false},
+	// Nothing shows that the database is back, because it is not named as a dependency. The fifth guess helps.
+	{"restart needed after 50 minutes", cold, loseDatabaseAndConnections, 50 * minute, 82 * minute, 5, false},
 
 	{"no Java on the standby", cold, func(p *pair) { p.standby().install(missingJava) }, 2 * minute, 0, 0, true},
 	{"no Java on the standby, and a reboot", cold, breakStandbyAnd(missingJava, rebootOwnerSlowly), 8 * minute, 5 * minute, 6, false},
@@ -209,10 +211,10 @@ func TestRecoveryChecksDetectDisabledRules(t *testing.T) {
 		standby cluster.Standby
 		want    string
 	}{
-		{WeakNoLastResort, "firewall on the owner", hot, "L1"},
-		{WeakNoUnhealthyRestart, "restart needed after 2 minutes", hot, "L1"},
-		{WeakEagerLastResort, "no database for 2 minutes", cold, "L4"},
-		{WeakEagerLastResort, "no database for 50 minutes", cold, "L4: the group has moved 3 times"},
+		{WeakNoGuess, "firewall on the owner", hot, "L1"},
+		{WeakNoGuess, "restart needed after 2 minutes", hot, "L1"},
+		{WeakEagerGuess, "no database for 2 minutes", cold, "L4"},
+		{WeakEagerGuess, "no database for 50 minutes", cold, "L4: the group has moved 5 times"},
 		{WeakOutsideAlwaysPasses, "firewall on the owner", cold, "E2"},
 		{WeakOutsideAlwaysPasses, "firewall on the standby", hot, "E2"},
 		{WeakNoStartChecks, "no Java on the standby", cold, "E2"},
@@ -235,7 +237,7 @@ func TestRepairDuringRestartIsNoViolation(t *testing.T) {
 		t.Skip("simulates an hour; use -sim.n=100 or more")
 	}
 	t.Parallel()
-	c := recoveryCase{standby: cold, inject: loseDatabase, lasts: 50 * minute, availableAfter: 52 * minute, maxMoves: 2}
+	c := recoveryCase{standby: cold, inject: loseDatabase, lasts: 50 * minute, availableAfter: 52 * minute, maxMoves: 4}
 	if err := c.run(35093068, ""); err != nil {
 		t.Fatal(err)
 	}

@@ -7,6 +7,7 @@ import (
 
 	"hacluster/health"
 	"hacluster/internal/cluster"
+	"hacluster/internal/config"
 	"hacluster/internal/reconcile"
 )
 
@@ -126,6 +127,24 @@ func (w *World) applyLivenessProfile() {
 	}
 }
 
+// defaults is a group with one service for which the configuration sets no limit.
+var defaults = func() config.Group {
+	const text = `name = "sim"
+[[group]]
+name = "g1"
+[[group.resource]]
+name = "service"
+type = "systemd"
+unit = "service.service"`
+	c, err := config.ParseCluster("cluster.toml", []byte(text), config.Environment{})
+	if err != nil {
+		panic(err)
+	}
+	return c.Groups[0]
+}()
+
+var hungTimeout = defaults.Resources[0].HungTimeout
+
 // applyDefaultLimits gives a group the default restart and failover limits of package config. Only liveness
 // runs also use the default pending_timeout.
 func (w *World) applyDefaultLimits(g *cluster.GroupPolicy) {
@@ -133,33 +152,26 @@ func (w *World) applyDefaultLimits(g *cluster.GroupPolicy) {
 		g.PreferredOwners = nil
 		g.AutoFailback = false
 	}
-	g.FailoverThreshold = -1
-	g.FailoverPeriod = 6 * time.Hour
-	g.RetryPeriod = time.Hour
+	g.FailoverThreshold, g.FailoverPeriod = defaults.FailoverThreshold, defaults.FailoverPeriod
+	g.RetryPeriod, g.FailingTimeout = defaults.RetryPeriod, defaults.FailingTimeout
 	if w.isLivenessRun {
 		g.AntiAffinity = nil
 	}
-	g.FailingTimeout = 5 * time.Minute
 	g.HasOutsideCheck = w.opt.OutsideChecks
 	switch w.opt.Weak {
 	case WeakNoRetry:
 		g.RetryPeriod = 0
-	case WeakNoLastResort:
+	case WeakNoGuess:
 		g.FailingTimeout = 0
-	case WeakEagerLastResort:
+	case WeakEagerGuess:
 		g.FailingTimeout, g.RetryPeriod = time.Minute, 10*time.Minute
 	}
 	for i := range g.Resources {
-		r := &g.Resources[i]
-		r.RestartThreshold = 1
-		r.RestartPeriod = 15 * time.Minute
-		r.RestartDelay = 500 * time.Millisecond
-		r.RecoveryWait = 30 * time.Second
+		r, service := &g.Resources[i], &defaults.Resources[0]
+		r.RestartThreshold, r.RestartPeriod = service.RestartThreshold, service.RestartPeriod
+		r.RestartDelay, r.RecoveryWait = service.RestartDelay, service.RecoveryWait
 		if w.isLivenessRun {
-			r.PendingTimeout = 3 * time.Minute
-		}
-		if w.opt.Weak == WeakNoUnhealthyRestart {
-			g.FailingTimeout = 0
+			r.PendingTimeout = service.PendingTimeout
 		}
 	}
 }

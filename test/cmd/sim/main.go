@@ -15,6 +15,7 @@ import (
 
 	"hacluster/test/report"
 	"hacluster/test/sim"
+	"hacluster/test/sim/longrun"
 )
 
 const (
@@ -38,6 +39,7 @@ func run(ctx context.Context, args []string, out, errs io.Writer) int {
 	profile := flags.String("profile", "", "run this fault profile only")
 	pairing := flags.String("pairing", "", "run only clusters of two members: with-witness, without-witness or with-witness-store")
 	year := flags.Bool("year", false, "only simulate a year of a typical cluster with each timing profile")
+	long := flags.Bool("long", false, "simulate pairs with default settings for hours, and compare them with a single server")
 	trace := flags.Bool("trace", false, "run only the first seed and print its trace")
 	write := flags.Bool("write", false, "write the figures into docs/project/testing.md")
 	doc := flags.String("doc", "docs/project/testing.md", "file that -write changes")
@@ -47,6 +49,9 @@ func run(ctx context.Context, args []string, out, errs io.Writer) int {
 	if flags.NArg() > 0 || *n == 0 {
 		fmt.Fprintln(errs, "usage: sim -n N [-seed S] [-write]")
 		return exitUsage
+	}
+	if *long {
+		return runLong(ctx, longrun.Options{Seed: *first, Weak: longrun.Weakening(*weak)}, *n, *trace, out, errs)
 	}
 	o := sim.Options{Weak: sim.Weakening(*weak), Profile: sim.Profile(*profile), Pairing: sim.Pairing(*pairing)}
 	if err := o.Validate(); err != nil {

@@ -1,0 +1,202 @@
+package longrun
+
+import (
+	"time"
+
+	"hacluster/internal/api"
+	"hacluster/internal/cluster"
+	"hacluster/internal/scheduler"
+)
+
+const (
+	shutdownTimeout = 90 * time.Second // systemd's default
+	rollingTimeout  = 15 * time.Minute // after which the administrator aborts a rolling run
+)
+
+// node is a server in the pair.
+type node struct {
+	server
+	pair             *pair
+	role             cluster.Role
+	agent            *agent // of the latest boot
+	boots            int
+	bootedAt, downAt time.Duration
+	rebooting        bool
+	hasVIP           bool
+	stoppedManually  bool
+	history          history
+}
+
+func newNode(p *pair, name string, role cluster.Role) *node {
+	n := &node{server: server{world: p.world, setup: &p.setup, name: name}, pair: p, role: role}
+	n.onChange = func() { n.agent.notifyRunners() }
+	return n
+}
+
+func (n *node) isOwner() bool { return n.pair.group().Owner == n.name }
+
+// peer returns the other member.
+func (n *node) peer() *node {
+	if n == n.pair.members[0] {
+		return n.pair.members[1]
+	}
+	return n.pair.members[0]
+}
+
+func (n *node) boot() {
+	if n.up || n.rebooting || n.has(powerCut) {
+		return
+	}
+	n.world.log("%s boots", n.name)
+	n.up, n.crashed, n.stoppedManually = true, false, false
+	n.boots++
+	n.pair.judge.noteChange()
+	n.bootedAt = n.world.now
+	n.agent = startAgent(n)
+}
+
+func (n *node) powerOff() {
+	if !n.up {
+		return
+	}
+	p := n.pair
+	p.log("%s is off", n.name)
+	n.up, n.hasVIP, n.downAt = false, false, p.now
+	n.end(n.process, false)
+	if p.leader == n {
+		p.leader = nil
+	}
+	p.after(p.config.Timing.Patient, func() { p.decisions.setAfter(0) })
+}
+
+// reboot shuts the node down gracefully and boots it again.
+func (n *node) reboot() {
+	a, w := n.agent, n.world
+	if !n.up || a.leaving {
+		return
+	}
+	a.leaving = true
+	a.passes.setAfter(0)
+
+	deadline := w.now + shutdownTimeout
+	w.poll(time.Second, func() bool {
+		if !a.isRunning() {
+			return true
+		}
+		if n.isOwner() && w.now < deadline {
+			return false
+		}
+		n.rebooting = true
+		n.powerOff()
+		w.after(rebootTime, func() { n.rebooting = false; n.boot() })
+		return true
+	})
+}
+
+// inject begins a fault and schedules its repair.
+func (n *node) inject(f fault) {
+	p := n.pair
+	p.log("FAULT on %s: %s", n.name, f.kind)
+	p.judge.noteFault(n, f.kind)
+	n.beginFault(f.kind)
+
+	repair := func() {}
+	switch f.kind {
+	case powerCut:
+		n.powerOff()
+		repair = n.boot
+	case reboot:
+		n.reboot()
+	case standbyStopped:
+		if !n.isOwner() && n.process != nil {
+			n.stoppedManually = true
+			n.end(n.process, false)
+		}
+		repair = func() {
+			if n.stoppedManually {
+				n.stoppedManually = false
+				n.start()
+			}
+		}
+	case drain:
+		p.submit(cluster.SetNodeAdmin{Node: n.name, Admin: cluster.AdminDrain})
+		repair = n.resume
+	case switchover:
+		p.switchOver()
+	case rollingRun:
+		p.startRollingRun()
+	}
+
+	p.after(f.lasts, func() {
+		if f.lasts > 0 {
+			p.log("REPAIR on %s: %s", n.name, f.kind)
+		}
+		p.judge.noteRepair(f.kind)
+		n.endFault(f.kind)
+		repair()
+	})
+}
+
+func (n *node) resume() { n.pair.submit(cluster.SetNodeAdmin{Node: n.name, Admin: cluster.AdminUp}) }
+
+// switchOver does what `hactl group move` does.
+func (p *pair) switchOver() {
+	before, deadline := p.group(), p.now+api.ConfirmationTimeout
+	number := before.ConfirmationRequest.Number + 1
+	p.poll(100*time.Millisecond, func() bool {
+		if p.leader == nil || p.group().Epoch != before.Epoch || p.now > deadline {
+			return true
+		}
+
+		move, refusal := scheduler.PlanConfirmedMove(p.state, p.view(), p.clock(), groupName, "", number)
+		switch {
+		case refusal == nil:
+			p.commit(move)
+		case !refusal.AwaitsConfirmation:
+			p.log("the switchover is refused: %v", refusal)
+		case p.group().ConfirmationRequest.Number < number:
+			p.submit(cluster.RequestConfirmation{Group: groupName})
+		}
+		return refusal == nil || !refusal.AwaitsConfirmation
+	})
+}
+
+// startRollingRun does what `hactl rolling run --reboot` does.
+func (p *pair) startRollingRun() {
+	if p.leader == nil || p.state.Rolling != nil {
+		return
+	}
+	standby := p.members[0]
+	if standby.isOwner() {
+		standby = standby.peer()
+	}
+	p.submit(cluster.StartRollingRun{Run: &cluster.RollingRun{Command: []string{"reboot"}, Reboot: true,
+		Turns: []cluster.RollingTurn{{Node: standby.name}, {Node: standby.peer().name}}}})
+
+	deadline := p.now + rollingTimeout
+	p.poll(time.Second, func() bool {
+		if p.state.Rolling == nil {
+			p.fired[rollingRunCompleted] = true
+			return true
+		}
+
+		turn := p.state.Rolling.Current()
+		if turn == nil || p.now > deadline {
+			p.log("the administrator aborts the rolling run")
+			p.submit(cluster.EndRollingRun{})
+			standby.resume()
+			standby.peer().resume()
+			return true
+		}
+
+		for _, n := range p.members {
+			if n.name == turn.Node && n.up && turn.Step == cluster.RollingFree {
+				next := *turn
+				next.Step = cluster.RollingRunning
+				p.submit(cluster.AdvanceRollingRun{Turn: next})
+				n.reboot()
+			}
+		}
+		return false
+	})
+}
