@@ -93,11 +93,16 @@ func (p *planner) nextStep() step {
 		return step{note: p.describeLocalRecovery(worst)}
 	}
 
-	// Rule 4. If the cause is outside the owner, a restart would only end the sessions.
+	// Rule 4. If the cause is outside the owner, a restart would only end the sessions. A dead service has none, and the
+	// name of the dependency may be wrong, so it is still tried now and then (L1).
 	if cause := p.sharedCause(worst); !cause.IsZero() {
-		if wait := p.waitSince(record.Since, sharedCauseWait); wait > 0 {
+		since, limit := record.Since, sharedCauseWait
+		if worst.health == cluster.HealthDead {
+			since, limit = slices.MaxFunc([]time.Time{since, record.StepAt}, time.Time.Compare), p.longestRetryDelay()
+		}
+		if wait := p.waitSince(since, limit); wait > 0 {
 			return step{wait: wait, note: catalog.New(catalog.WaitSharedCause, "group", p.group.Name, "owner", p.owner,
-				"until", record.Since.Add(sharedCauseWait)).With(cause)}
+				"until", since.Add(limit)).With(cause)}
 		}
 	}
 
@@ -164,10 +169,14 @@ func (p *planner) retry(f fault) step {
 		return p.turnedOff("retry_period_on_failure")
 	}
 
-	nodes := max(1, len(p.snap.State.PossibleOwners(*p.group)))
-	longest := min(maxRetryRound/time.Duration(nodes), p.group.RetryPeriod)
-	next.wait = p.waitSince(p.record.StepAt, backoff.Policy{Initial: time.Second, Max: longest}.Delay(p.record.Retries))
+	next.wait = p.waitSince(p.record.StepAt, backoff.Policy{Initial: time.Second, Max: p.longestRetryDelay()}.Delay(p.record.Retries))
 	return next
+}
+
+// longestRetryDelay returns the time between two attempts with which a dead group reaches every node in maxRetryRound.
+func (p *planner) longestRetryDelay() time.Duration {
+	nodes := max(1, len(p.snap.State.PossibleOwners(*p.group)))
+	return min(maxRetryRound/time.Duration(nodes), p.group.RetryPeriod)
 }
 
 // findTarget returns the best other node of at least a level that passes a test, unless the configuration forbids a

@@ -246,7 +246,7 @@ func (p *planner) newFailure(f fault) (failure cluster.Failure, counts bool) {
 	switch {
 	case isCold && f.isUnreachable && !p.verification.WrongResponse:
 		failure.Kind, failure.Why = cluster.FailedUnreachable, p.verification.Summary(p.group.Name)
-	case isCold && !f.isUnreachable && !lacksDependency && (!f.report.HasWorked || p.record.Trial.From != ""):
+	case isCold && !f.isUnreachable && (!f.report.HasWorked && !lacksDependency || p.record.Trial.From != ""):
 		failure.Kind = cluster.FailedToStart
 	case f.health == cluster.HealthDead:
 		failure.Kind = cluster.FailedStopped

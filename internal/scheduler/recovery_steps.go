@@ -280,7 +280,11 @@ func (p *planner) describeEvidence(f fault) []catalog.Message {
 	detail := FirstMessage(catalog.Quote(f.report.Ineligible), f.report.Detail, catalog.Quote(string(f.health)))
 	evidence := []catalog.Message{catalog.New(catalog.ResourceFault, "resource", f.resource.Name, "node", p.owner).With(detail)}
 	if dependency := p.snap.describeDependencies(p.group, p.record); !dependency.IsZero() {
-		evidence = slices.Insert(evidence, 0, dependency)
+		evidence = append(evidence, dependency)
+		// A dead service states its own cause, such as an exception. Failed probes are only a consequence.
+		if f.health != cluster.HealthDead {
+			slices.Reverse(evidence)
+		}
 	}
 	if f.report.Finding != "" {
 		evidence = append(evidence, catalog.New(catalog.HangFinding, "finding", f.report.Finding))
@@ -352,7 +356,8 @@ func (p *planner) describeLocalRecovery(f fault) catalog.Message {
 // planTrial returns what rule 2 needs to undo a planned move. It is zero if the owner has nothing to return to.
 func (s *Snapshot) planTrial(g *cluster.GroupPolicy, gs cluster.GroupState) cluster.Trial {
 	faults := findFaults(g, gs, s.Report(gs.Owner, g.Name))
-	if g.RunsEverywhere() || !s.hasClientsToLose(g, gs) {
+	isDead := len(faults) > 0 && faults[0].health == cluster.HealthDead
+	if g.RunsEverywhere() || isDead || s.Report(gs.Owner, g.Name).StoppedManually != "" {
 		return cluster.Trial{}
 	}
 	return cluster.Trial{From: gs.Owner, FailedProbes: failedProbes(faults)}

@@ -175,12 +175,13 @@ func TestStepsForAFailingService(t *testing.T) {
 			"wait 1m; fail n1 web proxy; wait 1m", ""},
 		"a proxy fails because of maintenance": {"group web preferred=n1; resource web proxy after=app; resource web app",
 			"maintenance on resource:web/app; errors n1 web proxy on; " + ownerFails + "wait 6m", ""},
-		"no other node":                      {cold, "power n2 off; " + ownerFails + "wait 15m", "n1 n1"},
-		"a standby after a restart":          {cold, "unfit n2 web app masked; " + ownerFails + "wait 7m; unfit n2 web app; wait 1m", "n1 n1>n2"},
-		"the standby is in maintenance mode": {cold, "maintenance on node:n2; " + ownerFails + "wait 9m", "n1"},
-		"restart_action restart":             {cold + " on-failure=restart", "pause n1; " + ownerFails + "wait 9m", "n1"},
-		"restart_action none":                {cold + " on-failure=none", ownerFails + "wait 20m", ""},
-		"failover_threshold 0":               {"group web preferred=n1 threshold=0; resource web app", ownerFails + "wait 9m", "n1"},
+		"a switchover during a start is undone": {cold, "broken n2 web app; fail n1 web app; run 600ms; move web n2; run 900ms", "n1>n2 n2>n1"},
+		"no other node":                         {cold, "power n2 off; " + ownerFails + "wait 15m", "n1 n1"},
+		"a standby after a restart":             {cold, "unfit n2 web app masked; " + ownerFails + "wait 7m; unfit n2 web app; wait 1m", "n1 n1>n2"},
+		"the standby is in maintenance mode":    {cold, "maintenance on node:n2; " + ownerFails + "wait 9m", "n1"},
+		"restart_action restart":                {cold + " on-failure=restart", "pause n1; " + ownerFails + "wait 9m", "n1"},
+		"restart_action none":                   {cold + " on-failure=none", ownerFails + "wait 20m", ""},
+		"failover_threshold 0":                  {"group web preferred=n1 threshold=0; resource web app", ownerFails + "wait 9m", "n1"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newFakeCluster(t)
@@ -411,6 +412,23 @@ func TestMoveForADependencyNeedsFreshResults(t *testing.T) {
 		}
 		if got := check(standbyLacks); got != want {
 			t.Errorf("the standby lacks %v: decided %q, want %q", standbyLacks, got, want)
+		}
+	}
+}
+
+// The port of the dependency may be mistyped, and the standby intact.
+func TestDeadServiceWaitsOnlyBrieflyForADependency(t *testing.T) {
+	for age, want := range map[time.Duration]string{time.Minute: "", 2 * time.Minute: "release n2 epoch 1 (counted) by failover"} {
+		fx := newFixture(t)
+		fx.ownedByN1()
+		lost := cluster.DependencyReport{Check: fx.view.Wall, Unreachable: []string{"db1:5433"}}
+		fx.editPolicy(func(g *cluster.GroupPolicy) { g.Resources[0].ExternalDependencies = lost.Unreachable })
+		fx.editGroup(func(g *cluster.GroupState) { g.Recovery.Since = fx.view.Wall.Add(-age) })
+		fx.report("n2", cluster.GroupReport{Dependencies: lost})
+		fx.report("n1", cluster.GroupReport{Dependencies: lost, Resources: map[string]cluster.ResourceReport{
+			"tomcat": {State: cluster.StateFailed, Symptom: cluster.SymptomNotDeployed, Restart: cluster.RestartExhausted}}})
+		if got := formatCommands(fx.decide()); got != want {
+			t.Errorf("after %s: decided %q, want %q", age, got, want)
 		}
 	}
 }
