@@ -31,18 +31,18 @@ type FreezeState struct {
 // Active reports whether the service is frozen, in whole or in part.
 func (f FreezeState) Active() bool { return !f.Since.IsZero() }
 
-// FreezeBudget is the part of the stop budget that a freeze may take. The rest is left for the kill that follows a
-// failed freeze, because the next owner waits for one stop budget only.
-func FreezeBudget(stopBudget time.Duration) time.Duration { return stopBudget / 2 }
+// FreezeBudget is the part of the kill timeout that a freeze may take. The rest is left for the kill that follows a
+// failed freeze, because the next owner waits for one kill timeout only.
+func FreezeBudget(killTimeout time.Duration) time.Duration { return killTimeout / 2 }
 
 // Freeze freezes the service of any driver. It returns within FreezeBudget even if the driver is blocked in the kernel.
 // After an error the caller must kill the service.
-func Freeze(ctx context.Context, d Driver, leaseEnd time.Time, stopBudget time.Duration) error {
+func Freeze(ctx context.Context, d Driver, leaseEnd time.Time, killTimeout time.Duration) error {
 	f, ok := d.(Freezer)
 	if !ok {
 		return errors.ErrUnsupported
 	}
-	ctx, cancel := context.WithTimeout(ctx, FreezeBudget(stopBudget))
+	ctx, cancel := context.WithTimeout(ctx, FreezeBudget(killTimeout))
 	defer cancel()
 	result := make(chan error, 1)
 	go func() { result <- f.Freeze(ctx, leaseEnd) }()
@@ -51,7 +51,7 @@ func Freeze(ctx context.Context, d Driver, leaseEnd time.Time, stopBudget time.D
 		return err
 	case <-ctx.Done():
 		return fmt.Errorf("waiting %s (half of kill_timeout) for the kernel to freeze the service: %w",
-			FreezeBudget(stopBudget), ctx.Err())
+			FreezeBudget(killTimeout), ctx.Err())
 	}
 }
 

@@ -50,8 +50,8 @@ type Spec struct {
 	Probed bool
 	// PendingTimeout limits a start or a stop. For an OCF agent, 0 selects the timeout from its metadata.
 	PendingTimeout time.Duration
-	// StopBudget limits the kill after a lease has expired.
-	StopBudget time.Duration
+	// KillTimeout limits the kill after a lease has expired.
+	KillTimeout time.Duration
 	// FreezeTimeout is how long the service may stay frozen after its lease has expired. If it is 0, the service is
 	// killed instead.
 	FreezeTimeout time.Duration
@@ -78,10 +78,10 @@ func (s Spec) Programs() (names []string) {
 	return names
 }
 
-// KillContext bounds a kill by the stop budget, unless the caller has set a deadline.
+// KillContext bounds a kill by the kill timeout, unless the caller has set a deadline.
 func (s Spec) KillContext(ctx context.Context) (context.Context, context.CancelFunc) {
 	if _, limited := ctx.Deadline(); limited {
 		return context.WithCancel(ctx)
 	}
-	return context.WithTimeout(ctx, s.StopBudget)
+	return context.WithTimeout(ctx, s.KillTimeout)
 }

@@ -163,7 +163,7 @@ func loadClusterFile(file string, layer lease.Layer) (config.Cluster, error) {
 	if err != nil {
 		return config.Cluster{}, fmt.Errorf("reading the configuration: %w", err)
 	}
-	c, err := config.ParseCluster(file, text, config.Environment{KernelLease: layer, AllowHiddenSecrets: true})
+	c, err := config.ParseCluster(file, text, config.Environment{LeaseEnforcement: layer, AllowHiddenSecrets: true})
 	if err != nil {
 		return config.Cluster{}, invalidFileError(file, err)
 	}

@@ -350,7 +350,7 @@ func collectDiagnosis(ctx context.Context, c *api.Client, texts map[string]strin
 	if err != nil {
 		d.Service = "hactl: " + err.Error() + "\n"
 	}
-	maps.Copy(texts, map[string]string{"network.txt": d.Network, "nftables.txt": d.Gate, "service.txt": d.Service,
+	maps.Copy(texts, map[string]string{"network.txt": d.Network, "nftables.txt": d.FilterRules, "service.txt": d.Service,
 		"log.txt": d.Log})
 	return d.Evidence
 }

@@ -106,7 +106,7 @@ command = ["/bin/sh", "-c", "mysql -pprobe-s3cret && curl -u me:curl-s3cret http
 		"https://chat.example.org/hooks/hook-s3cret", "room-s3cret", "pager-s3cret", "announce-s3cret", `app&"s3cret`,
 		"probe-s3cret", "curl-s3cret", "query-s3cret", "proxy-s3cret", "password=unknown-s3cret",
 		f.token.String(), gossip, string(key)}, "\n")
-	f.diagnosis = api.Diagnosis{Network: "eth0\n", Gate: "the gate\n", Service: "ActiveState=active\n",
+	f.diagnosis = api.Diagnosis{Network: "eth0\n", FilterRules: "the filter\n", Service: "ActiveState=active\n",
 		Log: all + "\nlast\n"}
 	f.backend.Update(func(st *api.Status) {
 		st.Nodes[0].Addresses, st.Nodes[1].Addresses = []string{f.addr}, []string{"127.0.0.1:1"}

@@ -41,7 +41,7 @@ type checkResult struct {
 	Name   string   `json:"name"`
 	Groups []string `json:"groups,omitempty"`
 
-	KernelLease config.KernelLease `json:"lease_enforcement,omitempty"` // "auto" is resolved when it is applied.
+	LeaseEnforcement config.LeaseEnforcement `json:"lease_enforcement,omitempty"` // "auto" is resolved when it is applied.
 
 	NotCheckedReason string `json:"not_checked_reason,omitempty"` // Why the cluster could not check a cluster.toml.
 
@@ -73,7 +73,7 @@ func (cmd *checkCmd) run(ctx context.Context) error {
 		for _, g := range cl.Groups {
 			c.Groups = append(c.Groups, g.Name)
 		}
-		c.Name, c.KernelLease, c.Warnings = cl.Name, cl.KernelLease, cl.Warnings()
+		c.Name, c.LeaseEnforcement, c.Warnings = cl.Name, cl.LeaseEnforcement, cl.Warnings()
 		if c.NotCheckedReason, err = cmd.checkOnCluster(ctx, cl.Name, string(text)); err != nil {
 			return err
 		}

@@ -176,7 +176,7 @@ func diffConfigs(from, to api.Config) []string {
 	for i, f := range []api.Config{from, to} {
 		var err error
 		if parsed[i], err = config.ParseCluster("cluster.toml", []byte(f.Text),
-			config.Environment{AlreadyApplied: true, KernelLease: lease.Layer(f.LeaseEnforcement)}); err != nil {
+			config.Environment{AlreadyApplied: true, LeaseEnforcement: lease.Layer(f.LeaseEnforcement)}); err != nil {
 			return []string{fmt.Sprintf("this version of hactl cannot parse configuration version %d", f.Version)}
 		}
 	}

@@ -274,7 +274,7 @@ func (cmd *nodeCmd) drainedGroupsOnline(st api.Status, n api.NodeStatus) (string
 			return "verifying that group " + g.Name + " works without " + n.Name + ": " + describeGroup(g), false, nil
 		}
 		switch {
-		case !slices.Contains(cmd.drainedGroups, g.Name), g.Offline, isServing(g):
+		case !slices.Contains(cmd.drainedGroups, g.Name), g.Offline, isFullyAvailable(g):
 		case g.BackingOff:
 			return "", false, groupFailedError(g)
 		case cmd.Force && g.Phase == cluster.PhaseUnowned:

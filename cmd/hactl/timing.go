@@ -70,7 +70,7 @@ func (cmd *timingCmd) run(ctx context.Context) error {
 func (cmd *timingCmd) printReport(r api.TimingReport) {
 	t := r.Timing
 	cmd.env.printf("%s %s\n", cmd.env.colorize(bold, "Timing profile:"), t.Profile)
-	cmd.env.printf("%s %s\n", cmd.env.colorize(bold, "Split-brain protection:"), describeKernelLease(t.Layer))
+	cmd.env.printf("%s %s\n", cmd.env.colorize(bold, "Split-brain protection:"), describeLeaseEnforcement(t.Layer))
 	cmd.env.printf("%s %s\n\n", cmd.env.colorize(bold, "Tolerated pause:"), toleratedPauses(t))
 	cmd.env.printTable(timingTable(t))
 	cmd.env.printf("\n")
@@ -101,9 +101,9 @@ func (cmd *timingCmd) printExplanation(r api.TimingReport) {
 	if i := slices.IndexFunc(r.Groups,
 		func(g api.GroupTiming) bool { return g.Outages[1].Scenario == api.FaultSharedLoss }); i >= 0 {
 		explained = slices.Insert(slices.Clone(explained), 1, r.Groups[i].Outages[1])
-		patient := t
-		patient.Lease = t.Patient
-		wait += " (" + formatEstimate(patient.TakeoverWait(0)) + " if the node also runs an exclusive service)"
+		extended := t
+		extended.Lease = t.ExtendedLease
+		wait += " (" + formatEstimate(extended.TakeoverWait(0)) + " if the node also runs an exclusive service)"
 	}
 	for _, o := range explained {
 		cmd.env.printf("%-13s  %s\n", o.Scenario, wrap(o.Explanation, 15, 15))
@@ -129,8 +129,8 @@ func toleratedPauses(t lease.Timing) string {
 	return fmt.Sprintf("up to %s without a failover or restart (with default probes)", t.PauseTolerance())
 }
 
-// describeKernelLease describes how the kernel enforces lease expiry.
-func describeKernelLease(l lease.Layer) string {
+// describeLeaseEnforcement describes how the kernel enforces lease expiry.
+func describeLeaseEnforcement(l lease.Layer) string {
 	if l == lease.Filter {
 		return "nftables"
 	}
@@ -195,7 +195,7 @@ func groupTimings(t lease.Timing, groups []config.Group, given api.Workload) (ou
 		outages := slices.DeleteFunc(api.Outages(t, l), func(o api.Outage) bool {
 			return !detectsHang && o.Scenario == api.FaultHang
 		})
-		if l.StopBudget == 0 && t.Patient > t.Lease && slices.ContainsFunc(groups, hasExclusiveService) {
+		if l.KillTimeout == 0 && t.ExtendedLease > t.Lease && slices.ContainsFunc(groups, hasExclusiveService) {
 			outages = slices.Insert(outages, 1, api.SharedLoss(t, l))
 		}
 		out = append(out, api.GroupTiming{Groups: []string{g.Name}, Assumptions: assumes, Outages: outages})
@@ -223,7 +223,7 @@ func groupWorkload(g config.Group, given api.Workload) (l api.Workload, assumes 
 			l.Cold = true
 			l.Hung = max(l.Hung, r.HungTimeout)
 			if r.Exclusive {
-				l.StopBudget = max(l.StopBudget, r.StopBudget)
+				l.KillTimeout = max(l.KillTimeout, r.KillTimeout)
 			}
 		}
 		// The fastest probe of a service detects its hang, and the slowest service determines the estimate.
@@ -270,7 +270,7 @@ func timingTable(t lease.Timing) table {
 	all := []value{
 		{"heartbeat", t.Heartbeat, "Interval between a node's heartbeats"},
 		{"lease", t.Lease, "Lease duration after a quorum acknowledges a heartbeat"},
-		{"extended_lease", t.Patient, "Lease duration with an exclusive service or no spare voter"},
+		{"extended_lease", t.ExtendedLease, "Lease duration with an exclusive service or no spare voter"},
 		{"max_lease", t.Longest, "Lease duration while an agent stops gracefully"},
 		{"suspect_after", t.Suspect, "Time without heartbeats until a node gets no new groups"},
 		{"raft_heartbeat", t.RaftHeartbeat, "A follower starts an election after 1-2 times this value"},

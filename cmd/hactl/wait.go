@@ -299,8 +299,8 @@ func isStopped(r api.ResourceStatus) bool {
 	return r.State == cluster.StateOffline || r.State == cluster.StateFailed && !r.MayStillRun
 }
 
-// isServing reports whether the group is fully available, from its owner or from another active node.
-func isServing(g api.GroupStatus) bool {
+// isFullyAvailable reports whether the group is fully available, from its owner or from another active node.
+func isFullyAvailable(g api.GroupStatus) bool {
 	return g.IsComplete() || g.Why.Everywhere && g.Availability.IsAvailable()
 }
 
@@ -387,7 +387,7 @@ func pendingGroupChange(g, before api.GroupStatus, graceOver bool) (string, erro
 		}
 		return describeGroup(g), nil
 	}
-	if !isServing(g) && !g.IsOfflineAsRequested() {
+	if !isFullyAvailable(g) && !g.IsOfflineAsRequested() {
 		return describeGroup(g), nil
 	}
 	if !g.IsComplete() && isStartingOn(g, g.Owner) { // Other nodes handle the requests meanwhile.

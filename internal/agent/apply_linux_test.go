@@ -28,7 +28,7 @@ func (d *steppedNode) reportFilter(node, why string) {
 
 // One kernel mechanism enforces the lease in the whole cluster. It is selected when a configuration is
 // applied.
-func TestApplySelectsKernelLease(t *testing.T) {
+func TestApplySelectsLeaseEnforcement(t *testing.T) {
 	t.Parallel()
 	d := newSteppedNode(t)
 	text := d.Node.raft.State().ConfigText
@@ -41,7 +41,7 @@ func TestApplySelectsKernelLease(t *testing.T) {
 		c, err := config.ParseApplied(st)
 		got := config.AppliedLayer(st)
 		if err != nil || got != want || c.Timing.Layer != want || st.Policy.NeedsFilter != (want == lease.Filter) {
-			t.Fatalf("in force: %s, timing %s, needs the gate %v (%v), want %s", got, c.Timing.Layer,
+			t.Fatalf("in force: %s, timing %s, needs the filter %v (%v), want %s", got, c.Timing.Layer,
 				st.Policy.NeedsFilter, err,
 				want)
 		}
@@ -55,8 +55,8 @@ func TestApplySelectsKernelLease(t *testing.T) {
 	if err != nil || !r.Unchanged || !strings.Contains(r.Message, "because node c does not support the nftables filter: no nf_tables") {
 		t.Fatalf("while c cannot: %+v, %v", r, err)
 	}
-	gate := strings.Replace(text, `timing = "lan"`, "timing = \"lan\"\nlease_enforcement = \"gate\"", 1)
-	_, err = apply(gate)
+	withFilter := strings.Replace(text, `timing = "lan"`, "timing = \"lan\"\nlease_enforcement = \"gate\"", 1)
+	_, err = apply(withFilter)
 	wantRefusal(t, err, api.CodeRefused, "node c", "nf_tables")
 	wantLayer(lease.Address)
 
@@ -74,9 +74,9 @@ func TestApplySelectsKernelLease(t *testing.T) {
 	d.advance(2 * d.timing.Current().Suspect) // the reports of b and c become stale
 	d.reportFilter("a", "")
 	if r, err = apply(text); err != nil || !r.Unchanged {
-		t.Fatalf("nodes that are away do not end the gate: %+v, %v", r, err)
+		t.Fatalf("nodes that are away do not end the filter: %+v, %v", r, err)
 	}
-	if r, err = apply(gate); err != nil || len(r.Warnings) != 2 {
+	if r, err = apply(withFilter); err != nil || len(r.Warnings) != 2 {
 		t.Fatalf("gate, and two are away: %+v, %v", r, err)
 	}
 	wantLayer(lease.Filter)

@@ -223,10 +223,10 @@ func TestUnreadableConfigCausesFailover(t *testing.T) {
 	c.waitFor("a newer version has applied a configuration", func() error {
 		_, err := c.leader().agent.raft.Propose(t.Context(), cluster.Proposal{
 			Command: cluster.ApplyConfig{
-				BaseVersion: st.ConfigVersion,
-				Text:        "future = 1\n" + st.ConfigText,
-				Policy:      &st.Policy,
-				KernelLease: st.KernelLease,
+				BaseVersion:      st.ConfigVersion,
+				Text:             "future = 1\n" + st.ConfigText,
+				Policy:           &st.Policy,
+				LeaseEnforcement: st.LeaseEnforcement,
 			},
 			At: time.Now(),
 		})
@@ -279,10 +279,10 @@ func TestUnreadableConfigBlocksNewGroups(t *testing.T) {
 	c.waitFor("a newer version has applied a configuration", func() error {
 		_, err := c.leader().agent.raft.Propose(t.Context(), cluster.Proposal{
 			Command: cluster.ApplyConfig{
-				BaseVersion: st.ConfigVersion,
-				Text:        "future = 1\n" + st.ConfigText,
-				Policy:      &policy,
-				KernelLease: st.KernelLease,
+				BaseVersion:      st.ConfigVersion,
+				Text:             "future = 1\n" + st.ConfigText,
+				Policy:           &policy,
+				LeaseEnforcement: st.LeaseEnforcement,
 			},
 			At: time.Now(),
 		})

@@ -18,7 +18,7 @@ func (n *Node) diagnose(ctx context.Context) (d api.Diagnosis) {
 	if d.Network, err = n.stack.VIPs.Describe(); err != nil {
 		d.Network += err.Error() + "\n"
 	}
-	d.Gate = n.describeFilter()
+	d.FilterRules = n.describeFilter()
 	if n.opts.DescribeService != nil {
 		d.Service = n.opts.DescribeService(ctx)
 	}

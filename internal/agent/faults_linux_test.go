@@ -83,7 +83,7 @@ func TestExpiredOwnerKillsServiceBeforeTakeover(t *testing.T) {
 	t.Parallel()
 	c := startClusterOwnedByA(t, webOnA)
 	a := c.nodes["a"]
-	d := a.agent.timing.Current().Patient // the lease of a node with an exclusive service
+	d := a.agent.timing.Current().ExtendedLease // the lease of a node with an exclusive service
 	for {
 		old, term := c.waitOnline("a", 0), c.leader().agent.raft.Term()
 		begin := time.Now()

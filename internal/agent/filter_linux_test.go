@@ -49,7 +49,7 @@ func TestFrozenOwnerIsSilentAfterExpiry(t *testing.T) {
 	if err := g.child.Process.Signal(unix.SIGSTOP); err != nil {
 		t.Fatal(err)
 	}
-	d := g.nodes["w"].agent.timing.Current().Patient // the lease while one of three voters is down
+	d := g.nodes["w"].agent.timing.Current().ExtendedLease // the lease while one of three voters is down
 	g.waitFor("the lease has expired", func() error {
 		if left := d - clock.Now().Sub(frozen) + 100*time.Millisecond; left > 0 {
 			return fmt.Errorf("%v left", left)
@@ -275,13 +275,13 @@ func TestOwnerWithoutFilterFailsOver(t *testing.T) {
 
 // lease_enforcement is changed back and forth while the VIP is in use. The timing must follow, and no packet may
 // be lost.
-func TestKernelLeaseChangeLosesNoPackets(t *testing.T) {
+func TestLeaseEnforcementChangeLosesNoPackets(t *testing.T) {
 	t.Parallel()
-	checkKernelLeaseChange(t, fastTiming)
+	checkLeaseEnforcementChange(t, fastTiming)
 }
 
-// checkKernelLeaseChange switches lease_enforcement several times. timing holds the other timing keys.
-func checkKernelLeaseChange(t *testing.T, timing string) {
+// checkLeaseEnforcementChange switches lease_enforcement several times. timing holds the other timing keys.
+func checkLeaseEnforcementChange(t *testing.T, timing string) {
 	g := startVIPCluster(t, timing)
 	g.waitForOtherLeader("a")
 	p := g.ping(time.Millisecond)

@@ -23,8 +23,8 @@ func TestConnectionResetLatency(t *testing.T) {
 }
 
 // With the filter, the unmodified fast profile has a lease of only 125 ms.
-func TestKernelLeaseChangeWithFastProfile(t *testing.T) {
-	checkKernelLeaseChange(t, `timing = "fast"`)
+func TestLeaseEnforcementChangeWithFastProfile(t *testing.T) {
+	checkLeaseEnforcementChange(t, `timing = "fast"`)
 }
 
 // After an agent is killed, only the remainder of its lease covers the VIP until the next agent has a lease.

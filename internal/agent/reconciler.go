@@ -232,7 +232,7 @@ func (r *reconciler) applyConfig(st cluster.State, behind, wasBehind bool) bool 
 		r.hasConfig = true
 		r.node.onConfigChange(st, &c)
 		r.timing.Update(c.Timing, r.leases)
-		filterWanted := c.KernelLease != config.KernelAddress
+		filterWanted := c.LeaseEnforcement != config.EnforcementAddress
 		filterRequired := r.timing.Local().Layer == lease.Filter
 		r.vips.filter.Configure(filterWanted, filterRequired, r.leases.LongestPromise())
 	}
@@ -353,7 +353,7 @@ func (r *reconciler) handleSuspend() bool {
 	if slept == 0 {
 		return false
 	}
-	//safeguard:gate-held-through-suspend 2 lines
+	//safeguard:filter-held-through-suspend 2 lines
 	r.vips.releaseAll()
 	r.leases.Remaining() // called for its effect: the keeper notices the suspend and drops the lease
 	r.vips.refreshStatus()

@@ -58,7 +58,7 @@ func (n *Node) Leave(ctx context.Context, standbyTimeout time.Duration) error {
 	defer stopTimer()
 	defer n.vips.resetDrainingConns()
 	timing := n.timing.Current()
-	poll := time.NewTicker(timing.Patient / 4)
+	poll := time.NewTicker(timing.ExtendedLease / 4)
 	defer poll.Stop()
 	// A new agent does not know yet what the previous process owned. It waits to find out, but no longer than
 	// that process's lease can last.

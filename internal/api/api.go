@@ -66,11 +66,11 @@ type ConsoleLink struct {
 // Diagnosis is the response to GET /v1/diagnosis. It describes the responding node in human-readable texts of
 // limited size.
 type Diagnosis struct {
-	Network  string            `json:"network"`               // Interfaces, addresses and routes.
-	Gate     string            `json:"nftables"`              // The rules of the nftables filter.
-	Service  string            `json:"service"`               // The state of the agent's service.
-	Log      string            `json:"log"`                   // The end of the agent's log.
-	Evidence map[string]string `json:"diagnostics,omitempty"` // Diagnostics of hung services, by file name.
+	Network     string            `json:"network"`               // Interfaces, addresses and routes.
+	FilterRules string            `json:"nftables"`              // The rules of the nftables filter.
+	Service     string            `json:"service"`               // The state of the agent's service.
+	Log         string            `json:"log"`                   // The end of the agent's log.
+	Evidence    map[string]string `json:"diagnostics,omitempty"` // Diagnostics of hung services, by file name.
 }
 
 // Version is the response to GET /v1/version.

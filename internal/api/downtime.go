@@ -52,7 +52,7 @@ const (
 // Workload holds the properties of a group that affect its downtime. All fields are optional.
 type Workload struct {
 	Cold         bool          // A service runs only on the owner.
-	StopBudget   time.Duration // The longest time that killing an exclusive resource may take.
+	KillTimeout  time.Duration // The longest time that killing an exclusive resource may take.
 	Start        time.Duration // The start time of the service on a cold standby.
 	Stop         time.Duration // The graceful stop before a switchover to a cold standby.
 	Interval     time.Duration // The interval of the probe that detects a hang. The default is 5s.
@@ -64,7 +64,7 @@ type Workload struct {
 
 // isHotStandby reports whether a failover has to move only virtual IPs.
 func (w Workload) isHotStandby() bool {
-	return !w.Cold && w.StopBudget == 0 && w.Start == 0 && w.Stop == 0
+	return !w.Cold && w.KillTimeout == 0 && w.Start == 0 && w.Stop == 0
 }
 
 // estimate is a duration in the best, the typical and the worst case.
@@ -114,7 +114,7 @@ var (
 //
 // A cold standby adds the start of the service to each, and its graceful stop to a switchover.
 func Outages(t lease.Timing, l Workload) []Outage {
-	wait := t.TakeoverWait(l.StopBudget)
+	wait := t.TakeoverWait(l.KillTimeout)
 	start := exactly(l.Start)
 	lost := estimate{wait - t.Heartbeat, wait - t.Heartbeat/2, wait + t.Election()}.plus(placeCost).plus(start)
 	agent := estimate{0, 0, lost.worst - t.MinHoldTime()}
@@ -140,7 +140,7 @@ func Outages(t lease.Timing, l Workload) []Outage {
 // SharedLoss is the node-loss of a group without exclusive resources whose owner also runs one of another group: the
 // lease of such a node is longer, so that a pause does not kill the exclusive service.
 func SharedLoss(t lease.Timing, l Workload) Outage {
-	t.Lease = t.Patient
+	t.Lease = t.ExtendedLease
 	o := Outages(t, l)[0]
 	o.Scenario = FaultSharedLoss
 	o.Explanation = "Like node-loss, but the owner also runs an exclusive service of another group, so extended_lease applies " +

@@ -20,7 +20,7 @@ func TestOutageEstimatesCoverLease(t *testing.T) {
 			t.Fatal(err)
 		}
 		hot := api.Outages(timing, api.Workload{})
-		cold := api.Outages(timing, api.Workload{Start: 4 * time.Second, StopBudget: time.Second})
+		cold := api.Outages(timing, api.Workload{Start: 4 * time.Second, KillTimeout: time.Second})
 		for i, o := range hot {
 			if o.Best > o.Typical || o.Typical > o.Worst || o.Best < 0 || o.Explanation == "" {
 				t.Errorf("%s: %+v is not ordered", p, o)

@@ -80,7 +80,7 @@ func TestGoldenFileOfVersion1(t *testing.T) {
 func TestEveryStateFieldWasConsidered(t *testing.T) {
 	saved := []string{"Cluster", "ID", "ConfigVersion", "ConfigText", "Nodes", "Groups", "Users", "WitnessStore"}
 	omitted := []string{"RemovedNodes", "KeysRotatedAt",
-		"Incarnation", "CAFingerprint", "Index", "ConfigAt", "ConfigBy", "KernelLease", "PreviousConfigs",
+		"Incarnation", "CAFingerprint", "Index", "ConfigAt", "ConfigBy", "LeaseEnforcement", "PreviousConfigs",
 		"Voters", "Policy", "Tokens", "Revoked", "RetiredEpochs", "Maintenance", "Rolling", "Receivers", "Balancing",
 		"QuorumLoss", "Incidents", "Events", "Seq"}
 	for field := range reflect.TypeFor[cluster.State]().Fields() {

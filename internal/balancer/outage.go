@@ -90,7 +90,7 @@ func (mgr *Manager) outages(st cluster.State) (conditions []incident.Condition) 
 	}
 	for _, b := range mgr.balancers {
 		if previous, isOpen := open[b.Name]; isOpen {
-			if !slices.ContainsFunc(b.URLs, mgr.isServing) {
+			if !slices.ContainsFunc(b.URLs, mgr.isAvailable) {
 				conditions = append(conditions, previous)
 			}
 		} else if outage, isDown := mgr.detectOutage(b); isDown {
@@ -100,8 +100,8 @@ func (mgr *Manager) outages(st cluster.State) (conditions []incident.Condition) 
 	return conditions
 }
 
-// isServing reports whether this node, as the leader, has seen the web server working. The caller holds mu.
-func (mgr *Manager) isServing(url string) bool {
+// isAvailable reports whether this node, as the leader, has seen the web server working. The caller holds mu.
+func (mgr *Manager) isAvailable(url string) bool {
 	server, polled := mgr.servers[url]
 	return mgr.hasPlanned() && polled && server.err == nil && !server.allActiveMembersFailed()
 }

@@ -55,12 +55,12 @@ func TestApply(t *testing.T) {
 			return s.ConfigVersion == 2 && s.ConfigText == "text" && s.Groups["x"].Phase == cluster.PhaseUnowned
 		}},
 		"a configuration brings the kernel lease it was resolved to": {nil,
-			cluster.Proposal{Command: cluster.ApplyConfig{BaseVersion: 1, Policy: policy(web), KernelLease: "gate"}}, "applied",
-			func(s cluster.State) bool { return s.KernelLease == "gate" }},
+			cluster.Proposal{Command: cluster.ApplyConfig{BaseVersion: 1, Policy: policy(web), LeaseEnforcement: "gate"}}, "applied",
+			func(s cluster.State) bool { return s.LeaseEnforcement == "gate" }},
 		"a configuration without a kernel lease clears it": {[]cluster.Proposal{{
-			Command: cluster.ApplyConfig{BaseVersion: 1, Policy: policy(web), KernelLease: "gate"},
+			Command: cluster.ApplyConfig{BaseVersion: 1, Policy: policy(web), LeaseEnforcement: "gate"},
 		}}, cluster.Proposal{Command: cluster.ApplyConfig{BaseVersion: 2, Policy: policy(web)}}, "applied",
-			func(s cluster.State) bool { return s.KernelLease == "" }},
+			func(s cluster.State) bool { return s.LeaseEnforcement == "" }},
 		"a group of priority 0 begins offline": {nil, cluster.Proposal{
 			Command: cluster.ApplyConfig{BaseVersion: 1, Policy: policy(web, cluster.GroupPolicy{Name: "x"})},
 		}, "applied",

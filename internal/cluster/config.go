@@ -16,8 +16,8 @@ type ApplyConfig struct {
 	// Text is the content of cluster.toml, and Policy is what the proposer derived from it.
 	Text   string  `json:"config,omitempty"`
 	Policy *Policy `json:"policy,omitempty"`
-	// KernelLease is the new value of State.KernelLease.
-	KernelLease string `json:"lease_enforcement,omitempty"`
+	// LeaseEnforcement is the new value of State.LeaseEnforcement.
+	LeaseEnforcement string `json:"lease_enforcement,omitempty"`
 	// FoundRunningOn lists, for each new group, the nodes on which its service already runs.
 	FoundRunningOn map[string][]string `json:"found_running_on,omitempty"`
 	Renames        []Rename            `json:"renames,omitempty"`
@@ -55,7 +55,7 @@ func (c ApplyConfig) apply(s State, p Proposal) (State, Result) {
 	s.ConfigVersion++
 	s.ConfigText = c.Text
 	s.ConfigAt, s.ConfigBy = p.At, p.By
-	s.KernelLease = c.KernelLease
+	s.LeaseEnforcement = c.LeaseEnforcement
 	s.Policy = *c.Policy
 	s.Maintenance = s.Maintenance.reconfigure(s.Policy, c.Renames)
 	s.Receivers = s.Receivers.reconfigure(s.Policy.Receivers, s.Seq)
@@ -144,7 +144,7 @@ func (s State) archiveConfig() State {
 		return s
 	}
 	current := PreviousConfig{Version: s.ConfigVersion, Text: s.ConfigText, At: s.ConfigAt, By: s.ConfigBy,
-		KernelLease: s.KernelLease}
+		LeaseEnforcement: s.LeaseEnforcement}
 	s.PreviousConfigs = appendBounded(s.PreviousConfigs, current, maxPreviousConfigs)
 	size := 0
 	for i, config := range slices.Backward(s.PreviousConfigs) {

@@ -102,7 +102,7 @@ type ResourcePolicy struct {
 	RestartPeriod    time.Duration `json:"restart_period"`
 	RestartDelay     time.Duration `json:"restart_delay"`
 	PendingTimeout   time.Duration `json:"pending_timeout"` // time limit for a start or a stop
-	StopBudget       time.Duration `json:"kill_timeout"`    // time limit for a kill
+	KillTimeout      time.Duration `json:"kill_timeout"`    // time limit for a kill
 	// ExternalDependencies lists what the service needs outside the cluster, as HOST:PORT.
 	ExternalDependencies []string `json:"external_dependencies,omitempty"`
 	// RecoveryWait is how long a responding service gets to recover by itself, after a shared failure or a start.
@@ -225,7 +225,7 @@ func (g GroupPolicy) ExclusiveStoppedBy(since time.Time) time.Time {
 	budget := time.Duration(0)
 	for _, r := range g.Resources {
 		if r.Exclusive {
-			budget = max(budget, r.StopBudget)
+			budget = max(budget, r.KillTimeout)
 		}
 	}
 	return since.Add(budget + budget/100) // The extra 1% covers clock drift.

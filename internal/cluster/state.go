@@ -65,8 +65,8 @@ type State struct {
 	ConfigText    string    `json:"config_text"`
 	ConfigAt      time.Time `json:"config_at,omitzero"`
 	ConfigBy      string    `json:"config_by,omitempty"`
-	// KernelLease is the lease.Layer to which the proposer resolved lease_enforcement. Empty means lease.Address.
-	KernelLease string `json:"lease_enforcement,omitempty"`
+	// LeaseEnforcement is the lease.Layer to which the proposer resolved lease_enforcement. Empty means lease.Address.
+	LeaseEnforcement string `json:"lease_enforcement,omitempty"`
 	// PreviousConfigs holds the most recently replaced configurations, oldest first.
 	PreviousConfigs []PreviousConfig `json:"previous_configs,omitempty"`
 
@@ -112,8 +112,8 @@ type PreviousConfig struct {
 	Text    string    `json:"text"`
 	At      time.Time `json:"at"` // when it was applied
 	By      string    `json:"by,omitempty"`
-	// KernelLease is the State.KernelLease of that time. The timing values depend on it.
-	KernelLease string `json:"lease_enforcement,omitempty"`
+	// LeaseEnforcement is the State.LeaseEnforcement of that time. The timing values depend on it.
+	LeaseEnforcement string `json:"lease_enforcement,omitempty"`
 }
 
 // NodeState is the replicated state of a member or a witness.

@@ -11,13 +11,13 @@ import (
 
 // AppliedLayer returns the kernel lease layer that was selected when the current configuration was applied.
 func AppliedLayer(st cluster.State) lease.Layer {
-	return cmp.Or(lease.Layer(st.KernelLease), lease.Address)
+	return cmp.Or(lease.Layer(st.LeaseEnforcement), lease.Address)
 }
 
 // ParseApplied parses the current configuration in st, with the kernel lease layer that the leader selected
 // when it was applied.
 func ParseApplied(st cluster.State) (Cluster, error) {
-	return ParseCluster("cluster.toml", []byte(st.ConfigText), Environment{KernelLease: AppliedLayer(st), AlreadyApplied: true})
+	return ParseCluster("cluster.toml", []byte(st.ConfigText), Environment{LeaseEnforcement: AppliedLayer(st), AlreadyApplied: true})
 }
 
 // AppliedReceivers returns the valid notification receivers of the current configuration. It ignores errors

@@ -30,7 +30,7 @@ const (
 	defaultDeadlockTimeout    = 30 * time.Second
 	defaultHungTimeout        = 30 * time.Second
 	defaultRecoveryWait       = 30 * time.Second
-	defaultStopBudget         = time.Second
+	defaultKillTimeout        = time.Second
 	defaultLooksAliveInterval = time.Second
 	defaultIsAliveInterval    = 5 * time.Second
 
@@ -47,7 +47,7 @@ func ParseCluster(file string, text []byte, env Environment) (Cluster, error) {
 		return Cluster{}, err
 	}
 	c := Cluster{Name: parseName(t, "cluster")}
-	c.KernelLease, c.Timing = parseTiming(t, env.KernelLease)
+	c.LeaseEnforcement, c.Timing = parseTiming(t, env.LeaseEnforcement)
 	c.GroupWaitDelay = t.Duration("group_wait_delay", defaultGroupWaitDelay, 0)
 	c.StaticQuorum = !t.Bool("dynamic_quorum", true)
 	nodes := t.List("nodes", `["tomcat1", "tomcat2"]`)

@@ -34,7 +34,7 @@ func clusterFileKeys() []schema.Key {
 		{Name: "timing", Type: schema.OneOf(lease.Profiles), Default: lease.Standard,
 			Doc: "Timing profile, which sets all timers. `standard` suits virtual machines and tolerates a pause of 10 s. " +
 				"`lan` suits physical servers and tolerates 2 s. `fast` needs dedicated hardware and tolerates no pause."},
-		{Name: "lease_enforcement", Type: schema.OneOf(kernelLeases), Default: KernelAuto,
+		{Name: "lease_enforcement", Type: schema.OneOf(enforcementMethods), Default: EnforcementAuto,
 			Doc: "How the kernel prevents split brain when the lease of a frozen or crashed agent expires. `gate` blocks " +
 				"the virtual IP with an nftables filter. `address` gives the virtual IP a lifetime. `auto` uses nftables " +
 				"if all members support it."},
@@ -290,7 +290,7 @@ func resourceKeys() []schema.Key {
 				`"0s" turns the wait off.`},
 		{Name: "deadlock_timeout", Type: schema.Duration, Default: defaultDeadlockTimeout,
 			Doc: "Additional time after which a start or stop that has exceeded its timeout is abandoned and counts as failed."},
-		{Name: "kill_timeout", Type: schema.Duration, Default: defaultStopBudget,
+		{Name: "kill_timeout", Type: schema.Duration, Default: defaultKillTimeout,
 			Doc: "Maximum time to freeze or kill the service when the lease of its node expires. After a failover, the " +
 				"new owner waits for this time before it starts an exclusive service."},
 		{Name: "persistent_state", Type: schema.OneOf([]bool{true}), Default: true,

@@ -63,16 +63,16 @@ address = "10.0.0.5/24"`)
 	tomcat := cluster.ResourcePolicy{Name: "tomcat", RunOn: cluster.RunOnOwner, Exclusive: true,
 		RestartAction:    cluster.RestartThenFailover,
 		RestartThreshold: 1, RestartPeriod: 15 * time.Minute, RestartDelay: 500 * time.Millisecond,
-		PendingTimeout: 3 * time.Minute, StopBudget: time.Second, RecoveryWait: 30 * time.Second}
+		PendingTimeout: 3 * time.Minute, KillTimeout: time.Second, RecoveryWait: 30 * time.Second}
 	vip := tomcat
 	vip.Name, vip.Address, vip.Exclusive, vip.DependsOn = "vip", true, false, &cluster.Dependency{Name: "tomcat"}
 	spec := resources.Spec{Group: "idm", Name: "tomcat", Kind: resources.KindSystemd, Unit: "tomcat10.service",
-		PendingTimeout: 3 * time.Minute, StopBudget: time.Second}
+		PendingTimeout: 3 * time.Minute, KillTimeout: time.Second}
 	address := spec
 	address.Name, address.Kind, address.Unit = "vip", resources.KindAddress, ""
 	address.Address, address.Tickle = netip.MustParsePrefix("10.0.0.5/24"), true
 	tomcat.FreezeTimeout, spec.FreezeTimeout = 10*time.Minute, 10*time.Minute
-	want := Cluster{Name: "idm", KernelLease: KernelAuto, Timing: standard, GroupWaitDelay: 2 * time.Minute,
+	want := Cluster{Name: "idm", LeaseEnforcement: EnforcementAuto, Timing: standard, GroupWaitDelay: 2 * time.Minute,
 		FenceAction: fence.Reboot, Groups: []Group{{
 			GroupPolicy: cluster.GroupPolicy{Name: "idm", FailoverThreshold: -1, FailoverPeriod: 6 * time.Hour,
 				FailbackFrom: -1, FailbackTo: -1, RetryPeriod: time.Hour, Priority: 2000, Standby: cluster.StandbyCold,

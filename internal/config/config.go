@@ -50,18 +50,18 @@ type Log struct {
 
 // Cluster is the content of cluster.toml.
 type Cluster struct {
-	Name           string
-	KernelLease    KernelLease
-	Timing         lease.Timing // derived for the selected kernel lease layer
-	GroupWaitDelay time.Duration
-	StaticQuorum   bool     // dynamic_quorum = false
-	Nodes          []string // expected members, against which owners are checked; optional
-	Witnesses      []string
-	FenceAction    fence.Action // Off or Reboot
-	Fences         []fence.Device
-	Receivers      []notify.Receiver
-	Balancers      []balancer.Balancer
-	Groups         []Group
+	Name             string
+	LeaseEnforcement LeaseEnforcement
+	Timing           lease.Timing // derived for the selected kernel lease layer
+	GroupWaitDelay   time.Duration
+	StaticQuorum     bool     // dynamic_quorum = false
+	Nodes            []string // expected members, against which owners are checked; optional
+	Witnesses        []string
+	FenceAction      fence.Action // Off or Reboot
+	Fences           []fence.Device
+	Receivers        []notify.Receiver
+	Balancers        []balancer.Balancer
+	Groups           []Group
 }
 
 // Group is one [[group]]. It is a group policy extended by the settings that the scheduler does not need.

@@ -109,7 +109,7 @@ var fieldsNotInDiff = []string{"Fences.Name", "Groups.GroupPolicy.Name",
 	"Groups.Resources.Spec.EveryNode",  // shown as run_on
 	"Groups.Resources.ResourcePolicy.Address", "Groups.Resources.Spec.Group", "Groups.Resources.Spec.Name",
 	"Groups.Resources.Spec.FreezeTimeout",
-	"Groups.Resources.Spec.PendingTimeout", "Groups.Resources.Spec.StopBudget", "Groups.Resources.Spec.StateDir",
+	"Groups.Resources.Spec.PendingTimeout", "Groups.Resources.Spec.KillTimeout", "Groups.Resources.Spec.StateDir",
 	"Groups.Resources.Spec.RunDir", "Groups.Resources.Spec.Exclusive", "Groups.Resources.Spec.Probed",
 	"Groups.Resources.Spec.ProbeSecrets"}
 

@@ -23,9 +23,9 @@ type Environment struct {
 	WithoutWatchdog []string                                // members that have no watchdog
 	// Uncontained lists the exclusive units whose service a possible owner could not kill.
 	Uncontained map[ResourceID]Uncontained
-	// KernelLease is the layer that lease_enforcement = "auto" selected when the configuration was applied. Empty
+	// LeaseEnforcement is the layer that lease_enforcement = "auto" selected when the configuration was applied. Empty
 	// means the address lifetime.
-	KernelLease lease.Layer
+	LeaseEnforcement lease.Layer
 	// AlreadyApplied skips the checks that an older version may not have had, so that the current
 	// configuration stays readable after an upgrade.
 	AlreadyApplied     bool

@@ -72,7 +72,7 @@ func parseResourceSpec(t *schema.Table, group string, kind resources.Kind, polic
 	statusInterval time.Duration) resources.Spec {
 	spec := resources.Spec{Group: group, Name: policy.Name, Kind: kind,
 		EveryNode:      policy.RunOn == cluster.RunOnEveryNode,
-		PendingTimeout: policy.PendingTimeout, StopBudget: policy.StopBudget}
+		PendingTimeout: policy.PendingTimeout, KillTimeout: policy.KillTimeout}
 	if kind != "" {
 		typ := kind.Type()
 		t.RejectKeysOfOtherTypes(schema.TypesByKey(resourceVariants()), string(kind), "resource", func(key string) string {
@@ -151,7 +151,7 @@ func parseRestart(t *schema.Table, policy *cluster.ResourcePolicy, standby clust
 	policy.RestartDelay = t.Duration("restart_delay", defaultRestartDelay, 0)
 	policy.RecoveryWait = t.Duration("recovery_wait", defaultRecoveryWait, 0)
 	policy.PendingTimeout = t.Duration("pending_timeout", defaultPendingTimeout, schema.Positive)
-	policy.StopBudget = t.Duration("kill_timeout", defaultStopBudget, schema.Positive)
+	policy.KillTimeout = t.Duration("kill_timeout", defaultKillTimeout, schema.Positive)
 }
 
 // defaultFreezeTimeout outlasts the reboot of a switch, after which the service continues with its sessions.

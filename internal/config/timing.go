@@ -8,27 +8,27 @@ import (
 	"hacluster/internal/schema"
 )
 
-// KernelLease is the value of lease_enforcement. It selects how the kernel enforces lease expiry if the agent is
+// LeaseEnforcement is the value of lease_enforcement. It selects how the kernel enforces lease expiry if the agent is
 // dead or frozen.
-type KernelLease string
+type LeaseEnforcement string
 
 const (
-	// KernelAuto selects the nftables filter if all possible owners support it when the configuration is
+	// EnforcementAuto selects the nftables filter if all possible owners support it when the configuration is
 	// applied.
-	KernelAuto    KernelLease = "auto"
-	KernelGate    KernelLease = "gate"    // always use the nftables filter
-	KernelAddress KernelLease = "address" // always use the address lifetime
+	EnforcementAuto    LeaseEnforcement = "auto"
+	EnforcementFilter  LeaseEnforcement = "gate"    // always use the nftables filter
+	EnforcementAddress LeaseEnforcement = "address" // always use the address lifetime
 )
 
-var kernelLeases = []KernelLease{KernelAuto, KernelGate, KernelAddress}
+var enforcementMethods = []LeaseEnforcement{EnforcementAuto, EnforcementFilter, EnforcementAddress}
 
 // Layers returns the layers that k can select. The first is used if the capabilities of the nodes are
 // unknown.
-func (k KernelLease) Layers() []lease.Layer {
+func (k LeaseEnforcement) Layers() []lease.Layer {
 	switch k {
-	case KernelGate:
+	case EnforcementFilter:
 		return []lease.Layer{lease.Filter}
-	case KernelAddress:
+	case EnforcementAddress:
 		return []lease.Layer{lease.Address}
 	}
 	return []lease.Layer{lease.Address, lease.Filter}
@@ -46,14 +46,14 @@ func parseProfile(t *schema.Table) lease.Profile {
 // parseTiming reads timing, lease_enforcement and [timing_override]. The overrides must be valid for every layer
 // that lease_enforcement can select. It returns the timing for the selected layer, or for the default layer if
 // lease_enforcement does not allow that one.
-func parseTiming(t *schema.Table, selected lease.Layer) (KernelLease, lease.Timing) {
+func parseTiming(t *schema.Table, selected lease.Layer) (LeaseEnforcement, lease.Timing) {
 	profile := parseProfile(t)
-	kernel := schema.Enum(t, "lease_enforcement", KernelAuto, kernelLeases)
+	kernel := schema.Enum(t, "lease_enforcement", EnforcementAuto, enforcementMethods)
 	overrideTable := t.Sub("timing_override")
 	before := t.ErrorCount()
 	get := func(key string) time.Duration { return overrideTable.Duration(key, 0, schema.Positive) }
 	overrides := lease.Overrides{
-		Heartbeat: get("heartbeat"), Lease: get("lease"), Patient: get("extended_lease"), Longest: get("max_lease"),
+		Heartbeat: get("heartbeat"), Lease: get("lease"), ExtendedLease: get("extended_lease"), Longest: get("max_lease"),
 		Suspect:       get("suspect_after"),
 		RaftHeartbeat: get("raft_heartbeat"), RaftElection: get("raft_election"), RaftLease: get("raft_leader_lease"),
 	}

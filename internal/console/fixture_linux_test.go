@@ -45,7 +45,7 @@ unit = "batch.service"
 // exampleView returns the view of a cluster with the configuration above, in which tomcat1 owns all groups.
 func exampleView(t testing.TB) api.View {
 	t.Helper()
-	c, err := config.ParseCluster("cluster.toml", []byte(file), config.Environment{KernelLease: lease.Filter})
+	c, err := config.ParseCluster("cluster.toml", []byte(file), config.Environment{LeaseEnforcement: lease.Filter})
 	if err != nil {
 		t.Fatal(err)
 	}

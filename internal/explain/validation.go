@@ -48,7 +48,7 @@ func Validate(st api.Status, found []tomcatlint.Finding) Validation {
 		return Validation{Cluster: st.Cluster, Result: Error, Checks: []Check{finding(Error, "member", st.Node, "%s", describeIncident(in))}}
 	}
 	v := Validation{Cluster: st.Cluster, Result: OK}
-	for _, check := range []func(api.Status) []Check{checkLeader, checkNodes, checkQuorum, checkVersions, checkKernelLease,
+	for _, check := range []func(api.Status) []Check{checkLeader, checkNodes, checkQuorum, checkVersions, checkLeaseEnforcement,
 		checkConfig, checkGroups, checkVerification, checkMaintenance, checkStandbys, checkPauses, checkIncidents} {
 		v.Checks = append(v.Checks, check(st)...)
 	}
@@ -222,8 +222,8 @@ func checkVersions(st api.Status) []Check {
 	return out
 }
 
-// checkKernelLease reports which layer is used, and which nodes do not support the shorter one.
-func checkKernelLease(st api.Status) []Check {
+// checkLeaseEnforcement reports which layer is used, and which nodes do not support the shorter one.
+func checkLeaseEnforcement(st api.Status) []Check {
 	var without []api.NodeStatus
 	var slower, unheard []Check
 	for _, n := range st.Nodes {

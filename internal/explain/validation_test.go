@@ -17,7 +17,7 @@ import (
 
 // TestValidate has what each check looks at as a sentence: what is wrong, and what is said of it.
 func TestValidate(t *testing.T) {
-	gate := func(s *api.Status) {
+	withFilter := func(s *api.Status) {
 		s.Timing, _ = lease.Derive(lease.LAN, lease.Filter, lease.Overrides{})
 		for i := range s.Nodes {
 			s.Nodes[i].HasFilter = true
@@ -47,24 +47,27 @@ func TestValidate(t *testing.T) {
 		"lifetime, and who could not": {func(*api.Status) {}, "ok",
 			"split-brain n2: the nftables filter is not available: no nf_tables"},
 		"lifetime, and all could": {func(s *api.Status) {
-			gate(s)
+			withFilter(s)
 			s.Timing, _ = lease.Derive(lease.LAN, lease.Address, lease.Overrides{})
 		}, "ok", "split-brain : address lifetime. If a node becomes unreachable, failover starts after 2.5s. All " +
 			"nodes support the faster nftables filter"},
-		"gate, fast": {func(s *api.Status) { gate(s); s.Timing, _ = lease.Derive(lease.Fast, lease.Filter, lease.Overrides{}) },
+		"gate, fast": {func(s *api.Status) {
+			withFilter(s)
+			s.Timing, _ = lease.Derive(lease.Fast, lease.Filter, lease.Overrides{})
+		},
 			"ok", "split-brain : nftables filter. If a node becomes unreachable, failover starts after 126ms"},
-		"gate": {gate, "ok", "split-brain : nftables filter. If a node becomes unreachable, failover starts after 2.5s"},
-		"gate, and one cannot": {func(s *api.Status) { gate(s); s.Nodes[1].HasFilter = false }, "error",
+		"gate": {withFilter, "ok", "split-brain : nftables filter. If a node becomes unreachable, failover starts after 2.5s"},
+		"gate, and one cannot": {func(s *api.Status) { withFilter(s); s.Nodes[1].HasFilter = false }, "error",
 			"split-brain n2: cannot own groups"},
-		"gate, and the witness cannot": {func(s *api.Status) { gate(s); s.Nodes[2].HasFilter = false }, "ok",
+		"gate, and the witness cannot": {func(s *api.Status) { withFilter(s); s.Nodes[2].HasFilter = false }, "ok",
 			"split-brain : nftables filter"},
 		"gate, and one is slower": {func(s *api.Status) {
-			gate(s)
+			withFilter(s)
 			n := &s.Nodes[1]
 			n.Enforcement = "agent, supervisor only"
-			n.HasFilter, n.NoFilterReason = false, "Windows has no gate"
+			n.HasFilter, n.NoFilterReason = false, "Windows has no filter"
 			n.TakeoverWait = 2 * time.Second
-		}, "ok", "split-brain n2: Windows has no gate: agent, supervisor only. If this node becomes unreachable, " +
+		}, "ok", "split-brain n2: Windows has no filter: agent, supervisor only. If this node becomes unreachable, " +
 			"failover starts after 2s"},
 		"another configuration": {func(s *api.Status) { s.Nodes[2].Config = 6 }, "warn",
 			"config w1: uses configuration version 6 instead of version 7"},

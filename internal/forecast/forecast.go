@@ -154,7 +154,7 @@ func FromConfig(c config.Cluster, wall time.Time) Cluster {
 		voters = members[:1] // The vote then follows the owner.
 	}
 	st = st.SetVoters(lease.Voters{Index: st.Index, Names: slices.Sorted(slices.Values(voters))})
-	apply(cluster.Proposal{Command: cluster.ApplyConfig{Policy: &policy, KernelLease: string(c.Timing.Layer)}})
+	apply(cluster.Proposal{Command: cluster.ApplyConfig{Policy: &policy, LeaseEnforcement: string(c.Timing.Layer)}})
 	out := Cluster{State: st, Groups: c.Groups, Timing: c.Timing, Wall: wall}
 	switch {
 	case len(witnesses) > len(c.Witnesses):
@@ -196,7 +196,7 @@ func FromAPI(v api.View, applied api.Config, history []cluster.Event) (Cluster, 
 			"the cluster has no configuration yet")
 	}
 	c, err := config.ParseCluster("cluster.toml", []byte(applied.Text),
-		config.Environment{KernelLease: config.AppliedLayer(v.State), AlreadyApplied: true, AllowHiddenSecrets: true})
+		config.Environment{LeaseEnforcement: config.AppliedLayer(v.State), AlreadyApplied: true, AllowHiddenSecrets: true})
 	return FromView(v, c, history), err
 }
 

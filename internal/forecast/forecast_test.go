@@ -54,7 +54,7 @@ address = "10.0.0.6/24"
 
 func testCluster(t testing.TB) Cluster {
 	t.Helper()
-	c, err := config.ParseCluster("cluster.toml", []byte(testConfig), config.Environment{KernelLease: lease.Filter})
+	c, err := config.ParseCluster("cluster.toml", []byte(testConfig), config.Environment{LeaseEnforcement: lease.Filter})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -111,7 +111,7 @@ func TestPredictedOwnerAndDowntime(t *testing.T) {
 	}{
 		{"n1 dies", "web", "n2", 300 * ms, s, "loss-lease-expired"},
 		{"n1 dies", "db", "", 0, 0, ""},
-		{"n2 dies", "db", "n1", 3 * s, 5 * s, "n1 starts postgres"}, // includes the stop budget of n2
+		{"n2 dies", "db", "n1", 3 * s, 5 * s, "n1 starts postgres"}, // includes the kill timeout of n2
 		{"n2 dies", "web", "", 0, 0, "node-seen n2"},
 		{"w dies", "web", "", 0, 0, "node-seen w"},
 		{"n1 loses its cable", "web", "n2", 300 * ms, s, ""},
@@ -137,7 +137,7 @@ func TestPredictedOwnerAndDowntime(t *testing.T) {
 func TestAnnouncedGroupIsDownUntilItHasMoved(t *testing.T) {
 	text, _, _ := strings.Cut(testConfig, "[[group.resource]]\nname = \"vip\"")
 	text = strings.Replace(text, "standby =", "announce = [\"/bin/dns-update\"]\nstandby =", 1)
-	c, err := config.ParseCluster("cluster.toml", []byte(text), config.Environment{KernelLease: lease.Filter})
+	c, err := config.ParseCluster("cluster.toml", []byte(text), config.Environment{LeaseEnforcement: lease.Filter})
 	if err != nil {
 		t.Fatal(err)
 	}

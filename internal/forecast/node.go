@@ -100,7 +100,7 @@ func (n *node) startAgent(since time.Time) {
 	// Without the filter, a lease cannot be shorter than the time that the kernel needs to remove an address.
 	if !n.enforcement.HasFilter && n.enforcement.Bound > timing.Lease {
 		timing.Lease = n.enforcement.Bound
-		timing.Patient = max(timing.Patient, n.enforcement.Bound)
+		timing.ExtendedLease = max(timing.ExtendedLease, n.enforcement.Bound)
 	}
 	if since.Before(sim.clock()) {
 		n.agent.inheritedLease = sim.clock().Add(timing.Longest)

@@ -28,7 +28,7 @@ func TestOnlyVoteFollowsTheOwner(t *testing.T) {
 func clusterWithNodes(t *testing.T, keys string) Cluster {
 	t.Helper()
 	text := `name = "idm"` + "\n" + keys + "\n" + testConfig[strings.Index(testConfig, "[[group]]"):]
-	c, err := config.ParseCluster("cluster.toml", []byte(text), config.Environment{KernelLease: lease.Filter})
+	c, err := config.ParseCluster("cluster.toml", []byte(text), config.Environment{LeaseEnforcement: lease.Filter})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -329,7 +329,7 @@ func (m *Machine) chooseBound(now time.Time) time.Duration {
 		// An exclusive service that is killed because of a pause has to start again. And if only a bare
 		// quorum answers, a short lease gains nothing: if this node is a voter, no takeover can be committed
 		// without it.
-		return m.timing.Patient
+		return m.timing.ExtendedLease
 	}
 	return m.delays.bound(m.timing)
 }
@@ -351,7 +351,7 @@ const delayPeriod = 5 * time.Minute // A delay is remembered for one to two peri
 // was down or disconnected.
 func (d *delayTracker) observeAnswer(voter string, sent time.Time, t Timing, now time.Time) {
 	c := d.voters[voter]
-	if now.Sub(c.lastAnswer) > t.Patient {
+	if now.Sub(c.lastAnswer) > t.ExtendedLease {
 		c.since = now
 	}
 	c.lastAnswer = now
@@ -369,7 +369,7 @@ func (d *delayTracker) observe(delay time.Duration, t Timing, now time.Time) {
 	case age >= delayPeriod:
 		d.worst, d.periodStart = [2]time.Duration{0, d.worst[0]}, now
 	}
-	if delay <= t.Patient { // A longer delay was a partition.
+	if delay <= t.ExtendedLease { // A longer delay was a partition.
 		d.worst[0] = max(d.worst[0], delay)
 	}
 }
@@ -377,5 +377,5 @@ func (d *delayTracker) observe(delay time.Duration, t Timing, now time.Time) {
 // bound returns a lease length that would have survived twice the worst delay.
 func (d *delayTracker) bound(t Timing) time.Duration {
 	needed := t.Layer.earlyMargin() + t.Heartbeat + 2*max(d.worst[0], d.worst[1])
-	return max(t.Lease, min(needed, t.Patient/2))
+	return max(t.Lease, min(needed, t.ExtendedLease/2))
 }

@@ -190,12 +190,12 @@ func TestChooseBound(t *testing.T) {
 		want time.Duration
 	}{
 		"all voters answer":          {func(*Machine) {}, timing.Lease},
-		"a service would be killed":  {func(m *Machine) { m.Step(NeedsChanged{Needs{Exclusive: true}}, at(50)) }, timing.Patient},
+		"a service would be killed":  {func(m *Machine) { m.Step(NeedsChanged{Needs{Exclusive: true}}, at(50)) }, timing.ExtendedLease},
 		"the agent exits gracefully": {func(m *Machine) { m.Step(NeedsChanged{Needs{Exiting: true}}, at(50)) }, timing.Longest},
 		"an answer was late by 195 ms": {func(m *Machine) {
 			out := m.Step(HeartbeatRequested{}, at(5))
 			m.Step(Answered{From: "n2", Answer: Answer{Process: "a", Number: out.Heartbeat.Number}}, at(200))
-		}, timing.Patient / 2},
+		}, timing.ExtendedLease / 2},
 	} {
 		m := NewMachine("n1", "a", timing, 4*timing.Longest, at(0)) // Inherited promises do not affect the bound.
 		m.Step(Applied{stateOf(5, 5)}, at(0))
@@ -212,8 +212,8 @@ func TestChooseBound(t *testing.T) {
 	m.Step(Applied{stateOf(5, 5)}, at(0))
 	m.Step(HeartbeatRequested{}, at(0))
 	m.Step(Answered{From: "n2", Answer: Answer{Process: "a", Number: 1}}, at(1))
-	if out := m.Step(HeartbeatRequested{}, at(50)); out.Heartbeat.Bound != timing.Patient {
-		t.Errorf("no voter may fail: a lease of %s, want %s", out.Heartbeat.Bound, timing.Patient)
+	if out := m.Step(HeartbeatRequested{}, at(50)); out.Heartbeat.Bound != timing.ExtendedLease {
+		t.Errorf("no voter may fail: a lease of %s, want %s", out.Heartbeat.Bound, timing.ExtendedLease)
 	}
 }
 
@@ -342,4 +342,4 @@ func TestStalledNodeYieldsUnavailableGroup(t *testing.T) {
 }
 
 // adaptive makes the three lease durations differ, so that a test can tell which one the machine has chosen.
-var adaptive = Overrides{Heartbeat: 75 * time.Millisecond, Lease: 400 * time.Millisecond, Patient: time.Second}
+var adaptive = Overrides{Heartbeat: 75 * time.Millisecond, Lease: 400 * time.Millisecond, ExtendedLease: time.Second}

@@ -50,8 +50,8 @@ type Timing struct {
 	Heartbeat time.Duration `json:"heartbeat"`
 	// Lease is how long a lease lasts after a heartbeat that a majority has answered.
 	Lease time.Duration `json:"lease"`
-	// Patient replaces Lease while the node runs an exclusive service, or only a bare quorum answers.
-	Patient time.Duration `json:"extended_lease"`
+	// ExtendedLease replaces Lease while the node runs an exclusive service, or only a bare quorum answers.
+	ExtendedLease time.Duration `json:"extended_lease"`
 	// Longest replaces Lease while the agent exits gracefully. No voter promises more.
 	Longest time.Duration `json:"max_lease"`
 	// Suspect is how long a node may be unreachable before it is no longer chosen as a target.
@@ -70,7 +70,7 @@ type Timing struct {
 
 // Overrides replaces derived values; zero keeps the derived one.
 type Overrides struct {
-	Heartbeat, Lease, Patient, Longest, Suspect, RaftHeartbeat, RaftElection, RaftLease time.Duration
+	Heartbeat, Lease, ExtendedLease, Longest, Suspect, RaftHeartbeat, RaftElection, RaftLease time.Duration
 }
 
 // LinuxRemovalDelay is how late Linux may remove an address. The kernel rounds the expiry up to a whole
@@ -110,8 +110,8 @@ const AssumedRemovalDelay = time.Second
 func (t Timing) WithoutFilter(removalDelay time.Duration) (Timing, error) {
 	t.Layer, t.RemovalDelay = Address, removalDelay
 	t.Lease = max(t.Lease, minAddressLease+t.slack())
-	t.Patient = max(t.Patient, t.Lease)
-	if t.Patient > t.Longest {
+	t.ExtendedLease = max(t.ExtendedLease, t.Lease)
+	if t.ExtendedLease > t.Longest {
 		return t, fmt.Errorf("the node needs a lease of %v, but max_lease is %v", t.Lease, t.Longest)
 	}
 	return t, nil
@@ -134,29 +134,29 @@ func Derive(p Profile, l Layer, o Overrides) (Timing, error) {
 		return Timing{}, fmt.Errorf("lease_enforcement %q is unknown: use address or gate", l)
 	}
 	const (
-		ms         = time.Millisecond
-		minPatient = 1000 * ms
-		minLongest = 2500 * ms
-		minSuspect = 300 * ms
+		ms               = time.Millisecond
+		minExtendedLease = 1000 * ms
+		minLongest       = 2500 * ms
+		minSuspect       = 300 * ms
 	)
 	var base Timing
 	switch {
 	case p == Standard:
-		base = Timing{Heartbeat: 500 * ms, Lease: 12_500 * ms, Patient: minPatient, RaftHeartbeat: 500 * ms}
+		base = Timing{Heartbeat: 500 * ms, Lease: 12_500 * ms, ExtendedLease: minExtendedLease, RaftHeartbeat: 500 * ms}
 	case p == LAN:
-		base = Timing{Heartbeat: 100 * ms, Lease: 2500 * ms, Patient: minPatient, RaftHeartbeat: 150 * ms}
+		base = Timing{Heartbeat: 100 * ms, Lease: 2500 * ms, ExtendedLease: minExtendedLease, RaftHeartbeat: 150 * ms}
 	case p == Fast && l == Address:
-		base = Timing{Heartbeat: 100 * ms, Lease: 1600 * ms, Patient: 1600 * ms, RaftHeartbeat: 150 * ms}
+		base = Timing{Heartbeat: 100 * ms, Lease: 1600 * ms, ExtendedLease: 1600 * ms, RaftHeartbeat: 150 * ms}
 	case p == Fast:
-		base = Timing{Heartbeat: 20 * ms, Lease: 125 * ms, Patient: minPatient, RaftHeartbeat: 150 * ms}
+		base = Timing{Heartbeat: 20 * ms, Lease: 125 * ms, ExtendedLease: minExtendedLease, RaftHeartbeat: 150 * ms}
 	default:
 		return Timing{}, fmt.Errorf("timing profile %q is unknown: use fast, lan or standard", p)
 	}
 	t := Timing{Profile: p, Layer: l}
 	t.Heartbeat = cmp.Or(o.Heartbeat, base.Heartbeat)
 	t.Lease = cmp.Or(o.Lease, base.Lease)
-	t.Patient = cmp.Or(o.Patient, max(base.Patient, t.Lease))
-	t.Longest = cmp.Or(o.Longest, max(minLongest, t.Patient))
+	t.ExtendedLease = cmp.Or(o.ExtendedLease, max(base.ExtendedLease, t.Lease))
+	t.Longest = cmp.Or(o.Longest, max(minLongest, t.ExtendedLease))
 	t.Suspect = cmp.Or(o.Suspect, max(minSuspect, 3*t.Heartbeat))
 	t.RaftHeartbeat = cmp.Or(o.RaftHeartbeat, base.RaftHeartbeat)
 	t.RaftElection = cmp.Or(o.RaftElection, t.RaftHeartbeat)
@@ -196,7 +196,7 @@ func (t Timing) Violations() (violations []Violation) {
 	for _, v := range []struct {
 		name string
 		d    time.Duration
-	}{{"heartbeat", t.Heartbeat}, {"lease", t.Lease}, {"extended_lease", t.Patient},
+	}{{"heartbeat", t.Heartbeat}, {"lease", t.Lease}, {"extended_lease", t.ExtendedLease},
 		{"max_lease", t.Longest}, {"suspect_after", t.Suspect},
 		{"raft_heartbeat", t.RaftHeartbeat}, {"raft_election", t.RaftElection}, {"raft_leader_lease", t.RaftLease}} {
 		require(v.d > 0, []string{v.name}, "%s is %v, but must be greater than 0", v.name, v.d)
@@ -211,10 +211,10 @@ func (t Timing) Violations() (violations []Violation) {
 			"so that the lease survives two lost heartbeats", t.Heartbeat, t.Lease, unusable)
 	require(t.Layer == Filter || t.Lease-unusable > time.Second, []string{"lease"},
 		"lease is %v, but must be longer than 1.25s, because the kernel counts address lifetimes in whole seconds", t.Lease)
-	require(t.Lease <= t.Patient, []string{"lease", "extended_lease"},
-		"lease is %v, but must not exceed extended_lease (%v)", t.Lease, t.Patient)
-	require(t.Patient <= t.Longest, []string{"extended_lease", "max_lease"},
-		"extended_lease is %v, but must not exceed max_lease (%v)", t.Patient, t.Longest)
+	require(t.Lease <= t.ExtendedLease, []string{"lease", "extended_lease"},
+		"lease is %v, but must not exceed extended_lease (%v)", t.Lease, t.ExtendedLease)
+	require(t.ExtendedLease <= t.Longest, []string{"extended_lease", "max_lease"},
+		"extended_lease is %v, but must not exceed max_lease (%v)", t.ExtendedLease, t.Longest)
 	require(t.Suspect >= 2*t.Heartbeat, []string{"suspect_after", "heartbeat"},
 		"suspect_after is %v, but must be at least twice heartbeat (%v), "+
 			"so that one lost heartbeat does not make a node unreachable",
@@ -246,7 +246,7 @@ func (t Timing) CarrierDelay() time.Duration {
 	if t.PauseTolerance() == 0 {
 		return 0
 	}
-	return t.Patient
+	return t.ExtendedLease
 }
 
 // Election returns the longest time to detect the loss of the leader and hold one round of votes. Detection
@@ -255,13 +255,13 @@ func (t Timing) CarrierDelay() time.Duration {
 func (t Timing) Election() time.Duration { return 3*t.RaftHeartbeat + t.RaftElection }
 
 // TakeoverWait is how long after the last heartbeat of an owner another node acts for its groups, excluding the
-// takeover work itself. stopBudget is the longest kill of an exclusive resource of the group, zero when it has none.
-func (t Timing) TakeoverWait(stopBudget time.Duration) time.Duration {
+// takeover work itself. killTimeout is the longest kill of an exclusive resource of the group, zero when it has none.
+func (t Timing) TakeoverWait(killTimeout time.Duration) time.Duration {
 	bound := t.Lease
-	if stopBudget > 0 {
-		bound = t.Patient
+	if killTimeout > 0 {
+		bound = t.ExtendedLease
 	}
-	return bound + drift(bound) + stopBudget
+	return bound + drift(bound) + killTimeout
 }
 
 // MinHoldTime returns the minimum time for which the kernel keeps a VIP reachable after the owner's last

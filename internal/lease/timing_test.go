@@ -32,7 +32,7 @@ func TestProfiles(t *testing.T) {
 		if err = errors.Join(err, timing.Validate()); err != nil {
 			t.Fatal(err)
 		}
-		fmt.Fprintf(&out, "A node without the gate, whose kernel is up to %s late: ", late)
+		fmt.Fprintf(&out, "A node without the filter, whose kernel is up to %s late: ", late)
 		describe(&out, timing)
 	}
 	const file = "testdata/profiles.txt"
@@ -56,7 +56,7 @@ func describe(out *strings.Builder, t Timing) {
 		name string
 		d    time.Duration
 	}{{"heartbeat", t.Heartbeat}, {"lease", t.Lease},
-		{"extended_lease", t.Patient}, {"max_lease", t.Longest}, {"suspect_after", t.Suspect},
+		{"extended_lease", t.ExtendedLease}, {"max_lease", t.Longest}, {"suspect_after", t.Suspect},
 		{"raft_heartbeat", t.RaftHeartbeat}, {"raft_election", t.RaftElection}, {"raft_leader_lease", t.RaftLease},
 		{"tolerated pause", t.PauseTolerance()},
 		{"without a leader, at most", t.Election()}, {"a silent node is replaced after", t.TakeoverWait(0)},
@@ -79,7 +79,7 @@ func TestDerive(t *testing.T) {
 		t.Errorf("unknown profile: %v", err)
 	}
 	d, err := Derive(LAN, Filter, Overrides{Heartbeat: 200 * time.Millisecond, Lease: 3 * time.Second})
-	if err != nil || d.Suspect != 600*time.Millisecond || d.Patient != 3*time.Second || d.Longest != 3*time.Second {
+	if err != nil || d.Suspect != 600*time.Millisecond || d.ExtendedLease != 3*time.Second || d.Longest != 3*time.Second {
 		t.Errorf("what is not overridden follows what is: %+v, %v", d, err)
 	}
 }
@@ -99,7 +99,7 @@ func TestInconsistentTimingIsRefused(t *testing.T) {
 		"leaders overlap": {Filter, Overrides{RaftLease: time.Second}, "must not exceed raft_heartbeat"},
 		"one lost heartbeat disqualifies": {Filter, Overrides{Suspect: 30 * time.Millisecond},
 			"at least twice heartbeat"},
-		"patience that is shorter": {Filter, Overrides{Patient: 100 * time.Millisecond},
+		"patience that is shorter": {Filter, Overrides{ExtendedLease: 100 * time.Millisecond},
 			"must not exceed extended_lease (100ms)"},
 		"a longest that is shorter": {Filter, Overrides{Longest: 500 * time.Millisecond},
 			"must not exceed max_lease (500ms)"},
@@ -126,7 +126,7 @@ func TestTimingWithoutFilter(t *testing.T) {
 			}
 			for _, late := range []time.Duration{0, LinuxRemovalDelay, LinuxRemovalDelay + time.Millisecond, AssumedRemovalDelay} {
 				own, err := cluster.WithoutFilter(late)
-				if err != nil || own.Usable(own.Lease) < time.Second+3*own.Heartbeat || own.Lease > own.Patient ||
+				if err != nil || own.Usable(own.Lease) < time.Second+3*own.Heartbeat || own.Lease > own.ExtendedLease ||
 					own.Usable(own.Lease) > own.Lease-late || own.Longest != cluster.Longest || own.Lease < cluster.Lease {
 					t.Errorf("%s, %s, %v late: %+v, %v", p, l, late, own, err)
 				}

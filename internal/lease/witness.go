@@ -31,7 +31,7 @@ func (t Timing) WitnessPoll() time.Duration { return max(time.Second, t.Lease/4)
 
 // WitnessTimeout limits one request to the witness store. With the default timing, an owner can lose one request and
 // still acquire the witness vote before its lease expires.
-func (t Timing) WitnessTimeout() time.Duration { return max(2*time.Second, t.Patient*2/5) }
+func (t Timing) WitnessTimeout() time.Duration { return max(2*time.Second, t.ExtendedLease*2/5) }
 
 // LastAnswer returns when a voter last answered a heartbeat of this process, or the zero time.
 func (m *Machine) LastAnswer(voter string) time.Time { return m.delays.voters[voter].lastAnswer }

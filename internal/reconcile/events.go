@@ -88,7 +88,7 @@ type Call struct {
 	Number uint64 // starts at 1
 	Kind   ActionKind
 	Epoch  uint64
-	// AfterFailedStop marks a kill that follows a failed stop. A script then gets only the stop budget.
+	// AfterFailedStop marks a kill that follows a failed stop. A script then gets only the kill timeout.
 	AfterFailedStop bool
 	// LeaseEnd is copied from the Action.
 	LeaseEnd time.Time

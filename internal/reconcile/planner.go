@@ -300,13 +300,13 @@ func (p *groupPlanner) predatesCluster(res cluster.ResourcePolicy) bool {
 	return neverOwned || (hasFirstOwner && p.state.Owner != p.local.Node)
 }
 
-// planSlowStop handles a service that delays a switchover for longer than its stop budget. It reports when the stop
+// planSlowStop handles a service that delays a switchover for longer than its kill timeout. It reports when the stop
 // will time out, and kills the service if an administrator has requested that.
 func (p *groupPlanner) planSlowStop(res cluster.ResourcePolicy, snap Resource) {
 	if p.state.Phase != cluster.PhaseReleasing || p.state.Owner != p.local.Node {
 		return
 	}
-	if budgetEnd := snap.Since.Add(res.StopBudget); budgetEnd.After(p.now) {
+	if budgetEnd := snap.Since.Add(res.KillTimeout); budgetEnd.After(p.now) {
 		p.wakeAt(budgetEnd)
 		return
 	}

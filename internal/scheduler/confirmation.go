@@ -109,7 +109,7 @@ func (d *decider) awaitRetry(group, node string) catalog.Message {
 // hasClientsToLose reports whether a move could make things worse, because the group runs on its owner and is not dead.
 func (s *Snapshot) hasClientsToLose(g *cluster.GroupPolicy, gs cluster.GroupState) bool {
 	faults := findFaults(g, gs, s.Report(gs.Owner, g.Name))
-	return s.IsServing(*g, gs) && (len(faults) == 0 || faults[0].health != cluster.HealthDead)
+	return s.RunsOnOwner(*g, gs) && (len(faults) == 0 || faults[0].health != cluster.HealthDead)
 }
 
 // awaitConfirmation obtains a confirmation that is newer than the first of an uninterrupted series of calls, one in each

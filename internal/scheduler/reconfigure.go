@@ -85,7 +85,7 @@ func PlanRestarts(s cluster.State, v View, now time.Time, restarts []cluster.Res
 		moving := s.Groups[g.Name].Phase == cluster.PhaseReleasing && !s.Groups[g.Name].Offline
 		// A changed VIP always cuts off its clients. A restart matters if the group is available or about to
 		// be.
-		available := moving || pl.snap.IsServing(g, s.Groups[g.Name])
+		available := moving || pl.snap.RunsOnOwner(g, s.Groups[g.Name])
 		if len(addresses) > 0 || (len(inPlace) > 0 && available) {
 			outage = true
 		}

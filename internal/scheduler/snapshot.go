@@ -148,10 +148,10 @@ func (s *Snapshot) isColdStart() bool {
 	return true
 }
 
-// IsServing reports whether a move would interrupt something: the group has an owner, and no resource that clients need
+// RunsOnOwner reports whether a move would interrupt something: the group has an owner, and no resource that clients need
 // is known to have stopped there. A service that runs but fails its probes counts, because it may hold sessions and
 // the cause may be a database that all nodes share.
-func (s *Snapshot) IsServing(g cluster.GroupPolicy, gs cluster.GroupState) bool {
+func (s *Snapshot) RunsOnOwner(g cluster.GroupPolicy, gs cluster.GroupState) bool {
 	if gs.Phase != cluster.PhaseOwned {
 		return false
 	}
@@ -163,10 +163,10 @@ func (s *Snapshot) IsServing(g cluster.GroupPolicy, gs cluster.GroupState) bool 
 	})
 }
 
-// isOnline is like IsServing, but also requires a recent observation.
+// isOnline is like RunsOnOwner, but also requires a recent observation.
 func (s *Snapshot) isOnline(g cluster.GroupPolicy, gs cluster.GroupState) bool {
 	report, reachable := s.CurrentReport(gs.Owner, g.Name)
-	return reachable && s.IsServing(g, gs) && cluster.AssessNode(g, gs, gs.Owner, report).Availability != cluster.Unknown
+	return reachable && s.RunsOnOwner(g, gs) && cluster.AssessNode(g, gs, gs.Owner, report).Availability != cluster.Unknown
 }
 
 // isPinned reports whether an administrator has pinned the group to its owner.

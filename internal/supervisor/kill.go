@@ -44,7 +44,7 @@ func freezeAll(specs []resources.Spec, leaseEnd time.Time, log *slog.Logger) (fr
 		wg.Go(func() {
 			drv, err := driver.New(s, log)
 			if err == nil {
-				err = resources.Freeze(context.Background(), drv, leaseEnd, s.StopBudget)
+				err = resources.Freeze(context.Background(), drv, leaseEnd, s.KillTimeout)
 			}
 			var killFailures []Action
 			if err != nil {
@@ -64,15 +64,15 @@ func freezeAll(specs []resources.Spec, leaseEnd time.Time, log *slog.Logger) (fr
 	return frozen, failures
 }
 
-// killOne kills a resource within its stop budget, allowing at least one second.
+// killOne kills a resource within its kill timeout, allowing at least one second.
 //
 // The next owner counts the budget from the expiry of the lease. If less than that remains for a scripted
 // resource, two attempts run in parallel. The short one kills the processes in time if the stop command
 // hangs. The long one lets the stop command finish in case nothing else can stop the service.
 func killOne(s resources.Spec, late time.Duration, log *slog.Logger) error {
-	timeouts := []time.Duration{max(s.StopBudget, time.Second)}
+	timeouts := []time.Duration{max(s.KillTimeout, time.Second)}
 	//safeguard:budget-counted-anew
-	remaining := s.StopBudget - late
+	remaining := s.KillTimeout - late
 	if s.IsScripted() && remaining < timeouts[0]-killTolerance {
 		timeouts = append(timeouts, max(remaining, killTolerance))
 	}

@@ -57,7 +57,7 @@ func TestMain(m *testing.M) {
 func serviceSpec(dir string) resources.Spec {
 	return resources.Spec{Group: "g", Name: "svc", Kind: resources.KindProcess,
 		Command: []string{os.Args[0]}, Env: map[string]string{"SUPERVISOR_TEST_SERVICE": "1"}, StateDir: dir,
-		PendingTimeout: time.Minute, StopBudget: 5 * time.Second}
+		PendingTimeout: time.Minute, KillTimeout: 5 * time.Second}
 }
 
 // runFakeAgent starts an exclusive service under a short lease, and then acts as behavior specifies.

@@ -41,7 +41,7 @@ func TestADeadlineThatWasNotSentIsRepeated(t *testing.T) {
 	}
 }
 
-// S1, S2: a kill may take a whole stop budget. Meanwhile the agent may acquire another lease, hang, and lose
+// S1, S2: a kill may take a whole kill timeout. Meanwhile the agent may acquire another lease, hang, and lose
 // it.
 func TestASlowReleaseDoesNotDelayTheNext(t *testing.T) {
 	s, agent := connectedPair(t)
@@ -172,7 +172,7 @@ func TestLargeKillListIsDelivered(t *testing.T) {
 	var many []resources.Spec
 	for i := range 2000 {
 		many = append(many, resources.Spec{Group: fmt.Sprint("group-", i), Name: "tomcat", Kind: resources.KindTomcat,
-			Unit: fmt.Sprintf("tomcat-%d.service", i), Exclusive: true, StopBudget: time.Second})
+			Unit: fmt.Sprintf("tomcat-%d.service", i), Exclusive: true, KillTimeout: time.Second})
 	}
 	s, agent := connectedPair(t)
 	agent.held = heldWriter{path: filepath.Join(t.TempDir(), "held"), bootID: "boot"}

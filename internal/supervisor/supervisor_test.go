@@ -16,9 +16,9 @@ func TestReleaseTimeoutCoversSlowestKill(t *testing.T) {
 	if got := ReleaseTimeout(nil); got != deadline.MinReleaseTimeout {
 		t.Errorf("nothing exclusive: %v", got)
 	}
-	if got := ReleaseTimeout([]resources.Spec{{StopBudget: time.Second},
-		{StopBudget: 20 * time.Second}}); got != 23*time.Second {
-		t.Errorf("a stop budget of 20s: %v", got)
+	if got := ReleaseTimeout([]resources.Spec{{KillTimeout: time.Second},
+		{KillTimeout: 20 * time.Second}}); got != 23*time.Second {
+		t.Errorf("a kill timeout of 20s: %v", got)
 	}
 }
 

@@ -113,7 +113,7 @@ func (s *sharedWatchdog) openBriefly(closeDevice func(*watchdog.Device) error) e
 func ReleaseTimeout(exclusive []resources.Spec) time.Duration {
 	p := deadline.MinReleaseTimeout
 	for _, s := range exclusive {
-		p = max(p, s.StopBudget+3*time.Second)
+		p = max(p, s.KillTimeout+3*time.Second)
 	}
 	return p
 }

@@ -224,9 +224,9 @@ func (w *WitnessVote) defersToPeer(in WitnessInput, now time.Time) bool {
 func (w *WitnessVote) acquireDelay(in WitnessInput) time.Duration {
 	switch {
 	case MainOwner(in.State) == w.self:
-		return in.Timing.Patient / 3
+		return in.Timing.ExtendedLease / 3
 	case in.State.OwnsAnyGroup(w.self):
-		return in.Timing.Patient / 2
+		return in.Timing.ExtendedLease / 2
 	}
 	return withDrift(in.LongestPromise)
 }

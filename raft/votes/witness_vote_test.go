@@ -69,7 +69,7 @@ func (f *witnessFixture) updatePeer() {
 		}
 		peer.LastHeartbeat, peer.LastAnswer = f.now, f.now
 	}
-	peer.Expired = f.now.Sub(peer.LastHeartbeat) > f.in.Timing.Patient
+	peer.Expired = f.now.Sub(peer.LastHeartbeat) > f.in.Timing.ExtendedLease
 	if f.peerUp && f.peerApplies && f.vote.Report(f.in).Barrier >= f.in.Applied {
 		f.in.LastIndex++
 		f.in.Applied, peer.Applied = f.in.LastIndex, f.in.LastIndex

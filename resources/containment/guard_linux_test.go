@@ -70,7 +70,7 @@ func tcpProbe(host string, port int) health.Spec {
 }
 
 func service(probes ...health.Spec) Service {
-	return Service{Spec: resources.Spec{Name: "app", Unit: "app.service", StopBudget: 200 * time.Millisecond},
+	return Service{Spec: resources.Spec{Name: "app", Unit: "app.service", KillTimeout: 200 * time.Millisecond},
 		Probes: probes, Neighbors: func() Neighbors { return Neighbors{} }}
 }
 

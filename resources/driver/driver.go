@@ -20,7 +20,7 @@ var ErrStillRunning = proc.ErrStillRunning
 // These defaults apply to a Spec that was not read from cluster.toml. They match docs/reference/cluster-toml.md.
 const (
 	defaultPendingTimeout = 3 * time.Minute
-	defaultStopBudget     = time.Second
+	defaultKillTimeout    = time.Second
 	defaultStatusInterval = 5 * time.Second
 )
 
@@ -48,7 +48,7 @@ func newDriver(s resources.Spec, log *slog.Logger) (resources.Driver, error) {
 	if strings.ContainsAny(s.Group, "\x00\n") {
 		return nil, errors.New("the group name must not contain line breaks")
 	}
-	s.StopBudget = cmp.Or(s.StopBudget, defaultStopBudget)
+	s.KillTimeout = cmp.Or(s.KillTimeout, defaultKillTimeout)
 	if s.Kind != resources.KindOCF { // An OCF agent recommends its own timeouts.
 		s.PendingTimeout = cmp.Or(s.PendingTimeout, defaultPendingTimeout)
 		s.StatusInterval = cmp.Or(s.StatusInterval, defaultStatusInterval)

@@ -113,7 +113,7 @@ func newTestProcess(t *testing.T, mode string, change func(*resources.Spec)) *pr
 	t.Helper()
 	s := resources.Spec{Group: "g", Name: "app", Kind: resources.KindProcess, Command: []string{testBinary(t)},
 		StateDir: t.TempDir(),
-		Env:      map[string]string{helperVar: mode}, StopBudget: 30 * time.Second}
+		Env:      map[string]string{helperVar: mode}, KillTimeout: 30 * time.Second}
 	if change != nil {
 		change(&s)
 	}

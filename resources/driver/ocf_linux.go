@@ -221,10 +221,10 @@ func (d *ocfDriver) Stop(ctx context.Context, epoch uint64) error {
 	return d.killUnit(ctx)
 }
 
-// killUnit kills all processes in the unit of the service. It is limited by the stop budget instead of the
+// killUnit kills all processes in the unit of the service. It is limited by the kill timeout instead of the
 // much longer action timeouts.
 func (d *ocfDriver) killUnit(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, d.script.spec.StopBudget)
+	ctx, cancel := context.WithTimeout(ctx, d.script.spec.KillTimeout)
 	defer cancel()
 	return d.unit.Kill(ctx)
 }
@@ -233,7 +233,7 @@ func (d *ocfDriver) killUnit(ctx context.Context) error {
 const leftoversMaxAge = 5 * time.Second
 
 // Kill runs the stop action and kills all processes in the unit. While there are such processes, the stop
-// action gets only the stop budget. Otherwise it may use all of ctx, because only the OCF agent can remove a
+// action gets only the kill timeout. Otherwise it may use all of ctx, because only the OCF agent can remove a
 // mount or a container.
 func (d *ocfDriver) Kill(ctx context.Context) error {
 	ctx, cancel := d.script.spec.KillContext(ctx)
@@ -253,7 +253,7 @@ func (d *ocfDriver) Kill(ctx context.Context) error {
 	}
 	procs, listErr := unit.Processes()
 	mayHaveProcesses := stateErr != nil || listErr != nil || len(procs) > 0
-	budget := max(d.script.spec.StopBudget, defaultStopBudget)
+	budget := max(d.script.spec.KillTimeout, defaultKillTimeout)
 	firstDeadline := stopDeadline
 	if mayHaveProcesses && time.Until(stopDeadline) > budget {
 		firstDeadline = time.Now().Add(budget)

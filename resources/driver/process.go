@@ -158,7 +158,7 @@ func (d *processDriver) stopMain(ctx context.Context, obs observation) {
 }
 
 // stopRemaining signals each remaining process, because those outside the process group have not received the stop
-// signal yet. It waits for them no longer than the stop budget.
+// signal yet. It waits for them no longer than the kill timeout.
 func (d *processDriver) stopRemaining(ctx context.Context, r pidRecord) {
 	remaining, err := r.Family().Members()
 	if err != nil || ctx.Err() != nil {
@@ -167,7 +167,7 @@ func (d *processDriver) stopRemaining(ctx context.Context, r pidRecord) {
 	for _, p := range remaining {
 		_ = p.Signal(d.stopSignal) // Stop kills whatever remains.
 	}
-	ctx, cancel := context.WithTimeout(ctx, d.spec.StopBudget)
+	ctx, cancel := context.WithTimeout(ctx, d.spec.KillTimeout)
 	defer cancel()
 	d.waitEmpty(ctx, r)
 }
@@ -378,7 +378,7 @@ func (d *processDriver) reap(cmd *exec.Cmd, main proc.ID, reaped chan struct{}) 
 // abortLaunch kills a program whose PID file could not be completed. The file is kept unless all processes
 // are confirmed gone, so that a later kill finds them (S2).
 func (d *processDriver) abortLaunch(r pidRecord) error {
-	ctx, cancel := context.WithTimeout(context.Background(), d.spec.StopBudget)
+	ctx, cancel := context.WithTimeout(context.Background(), d.spec.KillTimeout)
 	defer cancel()
 	if err := d.killAll(ctx, r); err != nil {
 		return err

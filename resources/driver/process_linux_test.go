@@ -490,7 +490,7 @@ func TestProcessStatusReportsExitCode(t *testing.T) {
 func TestProcessConcurrentKillKeepsNextRecord(t *testing.T) {
 	s := resources.Spec{Group: "g", Name: "two", Kind: resources.KindProcess, Command: []string{"/bin/sleep", "1000"},
 		StateDir:       t.TempDir(),
-		PendingTimeout: time.Minute, StopBudget: time.Minute}
+		PendingTimeout: time.Minute, KillTimeout: time.Minute}
 	ctx := context.Background()
 	for range 50 {
 		agent, err1 := New(s, slog.New(slog.DiscardHandler))
@@ -571,9 +571,9 @@ func TestProcessFailedAbortKeepsRecord(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(stuck.Cgroup, "cgroup.events"), []byte("populated 1\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	d.spec.StopBudget = 20 * time.Millisecond
+	d.spec.KillTimeout = 20 * time.Millisecond
 	drivertest.WantError(t, d.abortLaunch(stuck), ErrStillRunning, "")
-	d.spec.StopBudget = 5 * time.Second
+	d.spec.KillTimeout = 5 * time.Second
 	if r, err := d.pidFile.Read(); err != nil || r == nil || r.PID != pid {
 		t.Fatalf("the record is gone: %+v, %v", r, err)
 	}
@@ -585,17 +585,17 @@ func TestProcessFailedAbortKeepsRecord(t *testing.T) {
 	}
 }
 
-// While the lease is valid, the runner allows a large process more time to exit than the stop budget.
+// While the lease is valid, the runner allows a large process more time to exit than the kill timeout.
 func TestProcessKillUsesCallerDeadline(t *testing.T) {
 	d := newTestProcess(t, "wait", nil)
 	if err := errors.Join(d.Start(t.Context(), 1), d.lockOps(t.Context())); err != nil {
 		t.Fatal(err)
 	}
-	usual := d.spec.StopBudget
-	d.spec.StopBudget = 20 * time.Millisecond
-	defer func() { d.spec.StopBudget = usual }()
+	usual := d.spec.KillTimeout
+	d.spec.KillTimeout = 20 * time.Millisecond
+	defer func() { d.spec.KillTimeout = usual }()
 	drivertest.WantError(t, d.Kill(t.Context()), context.DeadlineExceeded, "another kill to finish")
-	time.AfterFunc(10*d.spec.StopBudget, d.unlockOps)
+	time.AfterFunc(10*d.spec.KillTimeout, d.unlockOps)
 	if err := d.Kill(drivertest.Context(t, 10*time.Second)); err != nil {
 		t.Error(err)
 	}

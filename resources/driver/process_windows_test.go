@@ -53,7 +53,7 @@ func TestMain(m *testing.M) {
 func newHelperDriver(dir, mode string) *processDriver {
 	d, err := New(resources.Spec{Group: "g", Name: "app", Kind: resources.KindProcess, Command: []string{os.Args[0]},
 		StateDir: dir, Env: map[string]string{modeVar: mode}, PendingTimeout: 10 * time.Second,
-		StopBudget: 10 * time.Second}, slog.New(slog.DiscardHandler))
+		KillTimeout: 10 * time.Second}, slog.New(slog.DiscardHandler))
 	if err != nil {
 		panic(err)
 	}
@@ -169,7 +169,7 @@ func TestScriptLifecycle(t *testing.T) {
 	cmd := func(line string) []string { return []string{"cmd", "/c", line} }
 	d, err := New(resources.Spec{Group: "g", Name: "s", Kind: resources.KindScript, Exclusive: true, StateDir: t.TempDir(),
 		Start: cmd("echo %HAD_GROUP%> " + file), Stop: cmd("del " + file), Status: cmd("if not exist " + file + " exit 3"),
-		PendingTimeout: 20 * time.Second, StopBudget: 10 * time.Second}, slog.New(slog.DiscardHandler))
+		PendingTimeout: 20 * time.Second, KillTimeout: 10 * time.Second}, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -191,7 +191,7 @@ func TestScriptLifecycle(t *testing.T) {
 func TestHangingScriptIsKilled(t *testing.T) {
 	hang := []string{"cmd", "/c", os.Args[0]}
 	d, err := New(resources.Spec{Group: "g", Name: "s", Kind: resources.KindScript, Exclusive: true, StateDir: t.TempDir(),
-		Start: hang, Stop: hang, Status: hang, Env: map[string]string{modeVar: "wait"}, StopBudget: time.Second},
+		Start: hang, Stop: hang, Status: hang, Env: map[string]string{modeVar: "wait"}, KillTimeout: time.Second},
 		slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)

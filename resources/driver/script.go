@@ -329,11 +329,11 @@ func (d *scriptDriver) execute(ctx context.Context, argv []string, epoch uint64,
 const killReserve = 500 * time.Millisecond
 
 // killConfirmTimeout is the minimum time for the status command that confirms a kill. The processes are gone
-// by then, and a slow command must not block the group. With the default stop budget, it expires before the
+// by then, and a slow command must not block the group. With the default kill timeout, it expires before the
 // watchdog does (see package deadline).
 const killConfirmTimeout = 3 * time.Second
 
-// Kill runs the stop command until shortly before the deadline of ctx, or else of the stop budget. If the
+// Kill runs the stop command until shortly before the deadline of ctx, or else of the kill timeout. If the
 // service is still running, it kills the processes that have the script's mark. Only the status command can
 // confirm the result. If it does not, the stop command continues after Kill has returned; see
 // continueInBackground.

@@ -222,12 +222,12 @@ func TestRenamedScriptKeepsItsProcesses(t *testing.T) {
 	}
 }
 
-// The caller's deadline limits the stop command. While the lease is valid, it exceeds the stop budget.
+// The caller's deadline limits the stop command. While the lease is valid, it exceeds the kill timeout.
 func TestScriptKillUsesCallerDeadline(t *testing.T) {
 	t.Parallel()
 	d, dir := newTestScript(t, `setsid sleep 100 >/dev/null & echo $! > %D/pid`,
 		`sleep 1; `+checkPID+`; touch %D/orderly; kill $(cat %D/pid)`, checkPID)
-	d.spec.StopBudget = 100 * time.Millisecond
+	d.spec.KillTimeout = 100 * time.Millisecond
 	for _, ctx := range []context.Context{context.Background(), drivertest.Context(t, 20*time.Second)} {
 		if err := errors.Join(d.Start(drivertest.Context(t, 10*time.Second), 1), d.Kill(ctx)); err != nil {
 			t.Fatal(err)

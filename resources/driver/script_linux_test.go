@@ -114,7 +114,7 @@ func TestMissingScriptIsStoppedAndIneligible(t *testing.T) {
 	job, run := filepath.Join(t.TempDir(), "job"), t.TempDir()
 	spec := resources.Spec{Exclusive: true, Group: "g", Name: "s", Kind: resources.KindScript, StateDir: t.TempDir(),
 		RunDir: run, Start: []string{job, "start"}, Stop: []string{job, "stop"}, Status: []string{job, "status"},
-		StopBudget: 30 * time.Second}
+		KillTimeout: 30 * time.Second}
 	open := func() resources.Driver {
 		d, err := New(spec, drivertest.Log(t))
 		if err != nil {

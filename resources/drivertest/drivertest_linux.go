@@ -148,8 +148,8 @@ func InstallUnit(t *testing.T, newDriver resources.NewDriver, service string) (r
 	// A daemon-reload is slow, and is needed neither here nor in the cleanup: systemd loads a new unit on demand, and
 	// the name is never used again.
 	d, err := newDriver(resources.Spec{Group: "g", Name: "u", Kind: resources.KindSystemd,
-		Unit:       strings.TrimSuffix(unit, ".service"),
-		StopBudget: 10 * time.Second}, Log(t))
+		Unit:        strings.TrimSuffix(unit, ".service"),
+		KillTimeout: 10 * time.Second}, Log(t))
 	if err != nil {
 		t.Fatal(err)
 	}

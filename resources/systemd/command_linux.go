@@ -76,7 +76,7 @@ func (c Command) Run(ctx context.Context) (code int, output string, err error) {
 		}
 	}, finished)
 	if ctx.Err() != nil {
-		killCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), c.Unit.spec.StopBudget)
+		killCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), c.Unit.spec.KillTimeout)
 		defer cancel()
 		err = errors.Join(ctx.Err(), c.Unit.Kill(killCtx))
 	}

@@ -32,7 +32,7 @@ type Driver struct {
 	replyTimeout time.Duration // unresponsiveTimeout, except in tests
 }
 
-// New returns the driver for s.Unit without contacting systemd. s must have a StopBudget and a
+// New returns the driver for s.Unit without contacting systemd. s must have a KillTimeout and a
 // PendingTimeout.
 func New(s resources.Spec, log *slog.Logger) (resources.Driver, error) {
 	if strings.ContainsAny(s.Unit, "/\x00\n") {

@@ -18,7 +18,7 @@ import (
 func TestKillFailsWithoutServiceCgroup(t *testing.T) {
 	makeSystemdUnresponsive(t)
 	d, err := newWithDefaults(resources.Spec{Group: "g", Name: "u", Kind: resources.KindSystemd, Unit: "x.scope",
-		StopBudget: 200 * time.Millisecond},
+		KillTimeout: 200 * time.Millisecond},
 		drivertest.Log(t))
 	if err != nil {
 		t.Fatal(err)
@@ -81,7 +81,7 @@ func TestUnreachableSystemdReturnsErrNoSystemd(t *testing.T) {
 	privateSocket, bootedMarkerDir = "unix:path="+missing, missing
 	Close()
 
-	d, err := newWithDefaults(resources.Spec{Name: "u", Kind: resources.KindSystemd, Unit: "x", StopBudget: time.Minute},
+	d, err := newWithDefaults(resources.Spec{Name: "u", Kind: resources.KindSystemd, Unit: "x", KillTimeout: time.Minute},
 		drivertest.Log(t))
 	if err != nil {
 		t.Fatal(err)

@@ -29,7 +29,7 @@ func (d *Driver) Freeze(ctx context.Context, leaseEnd time.Time) error {
 	if err := d.slice().Freeze(ctx); err != nil {
 		return fmt.Errorf("freezing the containers of unit %s: %w", d.unit, err)
 	}
-	wait := d.spec.StopBudget
+	wait := d.spec.KillTimeout
 	if end, limited := ctx.Deadline(); limited {
 		wait = time.Until(end) / 2
 	}

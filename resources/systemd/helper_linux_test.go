@@ -19,7 +19,7 @@ func TestMain(m *testing.M) { os.Exit(drivertest.Run(m, Close)) }
 
 // newWithDefaults is New with the default timeouts that package driver fills in.
 func newWithDefaults(s resources.Spec, log *slog.Logger) (resources.Driver, error) {
-	s.StopBudget, s.PendingTimeout = cmp.Or(s.StopBudget, time.Second), cmp.Or(s.PendingTimeout, 3*time.Minute)
+	s.KillTimeout, s.PendingTimeout = cmp.Or(s.KillTimeout, time.Second), cmp.Or(s.PendingTimeout, 3*time.Minute)
 	return New(s, log)
 }
 

@@ -68,14 +68,14 @@ func startInFakeUnit(t *testing.T, mount string) (d *Driver, dir string, running
 		time.Sleep(10 * time.Millisecond)
 	}
 	drv, err := newWithDefaults(resources.Spec{Group: "g", Name: "u", Kind: resources.KindSystemd, Unit: unit,
-		StopBudget: 2 * time.Second}, drivertest.Log(t))
+		KillTimeout: 2 * time.Second}, drivertest.Log(t))
 	if err != nil {
 		t.Fatal(err)
 	}
 	return drv.(*Driver), dir, running
 }
 
-// S2: a unit is killed within the stop budget even if systemd does not respond, and the kernel confirms the
+// S2: a unit is killed within the kill timeout even if systemd does not respond, and the kernel confirms the
 // result.
 func TestKillFallsBackToKernel(t *testing.T) {
 	for _, mount := range proc.ServiceMounts {
@@ -89,8 +89,8 @@ func TestKillFallsBackToKernel(t *testing.T) {
 			if err := d.Kill(t.Context()); err != nil {
 				t.Error(err)
 			}
-			if took := time.Since(begun); took > d.spec.StopBudget {
-				t.Errorf("took %v of %v", took, d.spec.StopBudget)
+			if took := time.Since(begun); took > d.spec.KillTimeout {
+				t.Errorf("took %v of %v", took, d.spec.KillTimeout)
 			} else {
 				t.Log("took", took)
 			}
@@ -98,7 +98,7 @@ func TestKillFallsBackToKernel(t *testing.T) {
 				t.Error("proven dead, and something of it runs")
 			}
 			begun = time.Now()
-			if err := d.Kill(t.Context()); err != nil || time.Since(begun) > d.spec.StopBudget {
+			if err := d.Kill(t.Context()); err != nil || time.Since(begun) > d.spec.KillTimeout {
 				t.Errorf("a unit of which nothing runs: %v after %v", err, time.Since(begun))
 			}
 		})

@@ -40,12 +40,12 @@ func (d *Driver) Kill(ctx context.Context) error {
 }
 
 // killUnit kills every process of the unit. It prefers systemd, because a queued stop job keeps systemd from
-// restarting the unit. If systemd fails, or does not respond for a quarter of the stop budget, killUnit empties
+// restarting the unit. If systemd fails, or does not respond for a quarter of the kill timeout, killUnit empties
 // the unit's cgroup through the kernel. That is equally safe, except that systemd may still run the unit's
 // ExecStopPost= commands. ctx must have a deadline.
 func (d *Driver) killUnit(ctx context.Context) error {
 	deadline, _ := ctx.Deadline()
-	budget := min(d.spec.StopBudget, time.Until(deadline))
+	budget := min(d.spec.KillTimeout, time.Until(deadline))
 	err := d.tryKillViaSystemd(ctx, budget/4)
 	if err == nil {
 		return nil

@@ -46,7 +46,7 @@ func TestSystemdUnitAlias(t *testing.T) {
 	drivertest.Shell(t, "ln -s "+unit+" "+link+"; systemctl daemon-reload")
 	t.Cleanup(func() { os.Remove(link) })
 	drv, err := newWithDefaults(resources.Spec{Group: "g", Name: "u", Kind: resources.KindSystemd, Unit: filepath.Base(link),
-		StopBudget: 10 * time.Second}, drivertest.Log(t))
+		KillTimeout: 10 * time.Second}, drivertest.Log(t))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -76,7 +76,7 @@ func TestSystemdUnitIsKilledAfterItWasRenamed(t *testing.T) {
 	drivertest.Shell(t, fmt.Sprintf(`cd "$(dirname "$(systemctl show -P FragmentPath %s)")"; mv %[1]s new-%[1]s; `+
 		"ln -s new-%[1]s %[1]s; systemctl daemon-reload", unit))
 	d, err := newWithDefaults(resources.Spec{Group: "g", Name: "u", Kind: resources.KindSystemd, Unit: unit,
-		StopBudget: 10 * time.Second}, drivertest.Log(t)) // The supervisor creates its driver only for the kill.
+		KillTimeout: 10 * time.Second}, drivertest.Log(t)) // The supervisor creates its driver only for the kill.
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -88,7 +88,7 @@ func installService(t *testing.T, name string, start ...string) (d *driver, file
 	}
 	s.Close()
 	drv, err := New(resources.Spec{Group: "g", Name: "s", Kind: resources.KindWindowsService, Unit: name, Start: start,
-		PendingTimeout: 30 * time.Second, StopBudget: 10 * time.Second}, slog.New(slog.DiscardHandler))
+		PendingTimeout: 30 * time.Second, KillTimeout: 10 * time.Second}, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}

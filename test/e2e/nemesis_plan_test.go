@@ -123,9 +123,9 @@ func TestRoundHasFailed(t *testing.T) {
 		r    Round
 		want bool
 	}{
-		"all well":                        {Round{}, false},
-		"two answered":                    {Round{SplitBrain: ms}, true},
-		"two had it, one behind its gate": {Round{DuplicateVIP: ms}, false},
+		"all well":                          {Round{}, false},
+		"two answered":                      {Round{SplitBrain: ms}, true},
+		"two had it, one behind its filter": {Round{DuplicateVIP: ms}, false},
 		"two had it, and nothing else ends a lease": {Round{DuplicateVIP: ms, AddressLayerOnly: true}, true},
 		"ran twice":                                {Round{ServiceOverlap: ms}, true},
 		"ran twice where that is documented":       {Round{ServiceOverlap: ms, Exemption: exemptionNoAgent}, false},

@@ -139,7 +139,7 @@ func TestInstrumentsDetectSplitBrain(t *testing.T) {
 		t.Fatal(err)
 	}
 	if st.Timing.Layer != "gate" {
-		t.Skip("needs nf_tables: there is no gate to tear down")
+		t.Skip("needs nf_tables: there is no filter to tear down")
 	}
 	out, err := c.Run(ctx, frozenWithoutFilterScenario(t))
 	if err != nil {

@@ -82,7 +82,7 @@ func allChecks() []check {
 	without(voters, "same voters", check{})
 	pair.omittedRule = "changes of voters apart"
 	list = append(list, check{name: "dynamic quorum without: " + pair.omittedRule, rules: pair, wantViolation: true})
-	for _, rule := range []string{"t0 before sending", "stop budget"} {
+	for _, rule := range []string{"t0 before sending", "kill timeout"} {
 		without(messages, rule, check{randomRuns: true})
 	}
 	stopped := rules{entries: 3, stoppedClock: true}

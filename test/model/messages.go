@@ -14,7 +14,7 @@ import (
 const (
 	shortestLease = 100.0
 	longestLease  = 400.0
-	stopBudget    = 150.0 // maximum time to kill an exclusive service after the lease has expired
+	killTimeout   = 150.0 // maximum time to kill an exclusive service after the lease has expired
 )
 
 // clockDrift is the maximum relative difference between the rates of two clocks. It is far larger than in
@@ -139,10 +139,10 @@ func (s *sim) activateOwner(n int) {
 		if s.activeEpoch[1-n] > v.epoch {
 			s.violation = "somebody acts for an epoch that has ended"
 		}
-		if v.takeoverIndex > 0 && s.clock(n) < node.clearedAt[v.takeoverIndex]+stopBudget*(1+clockDrift) && !s.rules.omits("stop budget") {
+		if v.takeoverIndex > 0 && s.clock(n) < node.clearedAt[v.takeoverIndex]+killTimeout*(1+clockDrift) && !s.rules.omits("kill timeout") {
 			return // The previous owner's service may still be running.
 		}
-		node.serviceUntil = max(node.serviceUntil, node.vipUntil+stopBudget)
+		node.serviceUntil = max(node.serviceUntil, node.vipUntil+killTimeout)
 		s.activeEpoch[n] = v.epoch
 		if other.serviceUntil > s.now {
 			s.violation = fmt.Sprintf("the exclusive service runs on A and on B for %.1f ms",
@@ -314,8 +314,8 @@ func (s *sim) possibleEntries() (out []uint8) {
 		if current.takeoverIndex == 0 || o.cleared < current.takeoverIndex {
 			continue
 		}
-		oldServiceStopped := s.clock(n) >= o.clearedAt[current.takeoverIndex]+stopBudget*(1+clockDrift)
-		if oldServiceStopped || s.rules.omits("stop budget") {
+		oldServiceStopped := s.clock(n) >= o.clearedAt[current.takeoverIndex]+killTimeout*(1+clockDrift)
+		if oldServiceStopped || s.rules.omits("kill timeout") {
 			out = append(out, entrySettle)
 			break
 		}
@@ -521,7 +521,7 @@ func (s *sim) checkRecovery(dead int) string {
 		}
 		activeSince = -1
 	}
-	if activeSince < 0 || activeSince > began+2*longestLease+2*shortestLease+stopBudget*(1+2*clockDrift) {
+	if activeSince < 0 || activeSince > began+2*longestLease+2*shortestLease+killTimeout*(1+2*clockDrift) {
 		return fmt.Sprintf("nobody acts %.0f ms after the faults; dead: %d", 4*longestLease, dead)
 	}
 	return ""

@@ -128,7 +128,7 @@ func (w *World) configCommand(policy cluster.Policy, text string, version uint64
 	t := w.timings[n]
 	w.log("new configuration: profile %s, kernel lease %s, leases of %s", t.Profile, t.Layer, t.Lease)
 	return cluster.Proposal{
-		Command: cluster.ApplyConfig{Policy: &policy, Text: text, KernelLease: string(t.Layer), BaseVersion: version},
+		Command: cluster.ApplyConfig{Policy: &policy, Text: text, LeaseEnforcement: string(t.Layer), BaseVersion: version},
 		Reason:  cluster.Reason{Rule: cluster.RuleConfig, Message: catalog.Quote("applied")},
 	}
 }
@@ -192,7 +192,7 @@ func (m *machine) endFaults() {
 func (w *World) undoAdminCommandsRepeatedly() {
 	leader := w.leader()
 	if leader == nil {
-		w.after(w.timing.Patient, nil, w.undoAdminCommandsRepeatedly)
+		w.after(w.timing.ExtendedLease, nil, w.undoAdminCommandsRepeatedly)
 		return
 	}
 	for _, m := range w.nodes {
@@ -220,5 +220,5 @@ func (w *World) undoAdminCommandsRepeatedly() {
 			})
 		}
 	}
-	w.after(2*w.timing.Patient, nil, w.undoAdminCommandsRepeatedly)
+	w.after(2*w.timing.ExtendedLease, nil, w.undoAdminCommandsRepeatedly)
 }

@@ -193,7 +193,7 @@ func (p *agentProcess) runPass() {
 	}
 	p.supervisor.send(deadline.Message{})
 	p.reportDeadline(until, leased)
-	p.scheduleWakeup(p.wakeAt, p.renewKernelLease(until, leased, false))
+	p.scheduleWakeup(p.wakeAt, p.renewKernelTimeouts(until, leased, false))
 }
 
 // leasedGroups returns the expiry of the node's lease and the groups that it covers. It returns zero values
@@ -273,7 +273,7 @@ func (p *agentProcess) runFullPass() {
 	}
 	p.lastLeased = leased
 	p.wakeAt = plan.Wake
-	next := p.renewKernelLease(until, leased, true)
+	next := p.renewKernelTimeouts(until, leased, true)
 	p.addDrainReports(&plan.Report)
 	p.publishReport(&plan.Report)
 	p.scheduleWakeup(plan.Wake, next)
@@ -357,7 +357,7 @@ func (p *agentProcess) reportDeadline(end time.Time, leased groupSet) {
 		h.BackupDelay = address.BackupLifetime
 	}
 	if p.world.opt.Weak == WeakLateSupervisorDeadline && !h.Lease.IsZero() {
-		h.Lease = p.machine.clock().Add(2 * p.timing.Patient)
+		h.Lease = p.machine.clock().Add(2 * p.timing.ExtendedLease)
 	}
 	until, send := p.reporter.Step(h, p.machine.clock())
 	if !send {
@@ -414,7 +414,7 @@ func (p *agentProcess) maybeKillAfterRelease() {
 	if p.world.faultsOff || p.world.now < p.machine.nextReleaseKill || !p.world.chance(p.world.rates.killAfterRelease) {
 		return
 	}
-	p.machine.nextReleaseKill = p.world.now + p.world.timing.Patient
+	p.machine.nextReleaseKill = p.world.now + p.world.timing.ExtendedLease
 	p.supervisor.agentStartedAt -= time.Hour // Avoid the restart backoff.
 	p.world.after(p.world.upTo(5*time.Millisecond), &p.actor, func() {
 		p.world.countFault("agent killed after a release")

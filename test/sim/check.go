@@ -254,7 +254,7 @@ func (w *World) awaitRecovery() {
 		} else {
 			passed = 0
 		}
-		w.runUntil(w.now + w.timing.Patient)
+		w.runUntil(w.now + w.timing.ExtendedLease)
 	}
 	if w.violation == nil {
 		w.checkDurability()
@@ -298,7 +298,7 @@ func (w *World) runEpilogue() {
 		w.log("%s: its agent is killed", m.name)
 		m.exitAgent()
 	}
-	w.runUntil(w.now + 5*leader.agent.timing.Patient)
+	w.runUntil(w.now + 5*leader.agent.timing.ExtendedLease)
 
 	impact := w.describeInterruption()
 	if impact == "" && w.Stats.Takeovers > takeoversBefore {

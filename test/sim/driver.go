@@ -109,7 +109,7 @@ func (p *agentProcess) startService(c *driverCall) {
 		return
 	}
 	bad := w.faultChance(w.rates.failedStart)
-	w.afterAwake(w.between(50*time.Millisecond, w.timing.Patient), &p.actor, func() {
+	w.afterAwake(w.between(50*time.Millisecond, w.timing.ExtendedLease), &p.actor, func() {
 		if c.canceled {
 			return
 		}
@@ -184,7 +184,7 @@ func (p *agentProcess) maybePauseBeforeSyscall() bool {
 		return false
 	}
 	p.world.countFault("agent paused before a system call")
-	m, w, d := p.machine, p.world, p.timing.Patient
+	m, w, d := p.machine, p.world, p.timing.ExtendedLease
 	if w.chance(0.5) {
 		w.freezeRandomScope(m, w.between(time.Millisecond, 3*d))
 		return true
@@ -233,7 +233,7 @@ func (p *agentProcess) removeAddress(c *driverCall) {
 // stopService stops a service gracefully. The call fails if the service is still running after pending_timeout.
 func (p *agentProcess) stopService(c *driverCall) {
 	w, limit := p.world, p.world.specs[c.resource].policy.PendingTimeout
-	takes := w.between(20*time.Millisecond, w.timing.Patient)
+	takes := w.between(20*time.Millisecond, w.timing.ExtendedLease)
 	if w.chance(w.rates.longStop) {
 		takes = w.between(limit/2, 3*limit)
 	}
@@ -262,7 +262,7 @@ func (p *agentProcess) killService(c *driverCall) {
 	}
 	takes, dies := p.machine.kill(c.resource)
 	if !dies {
-		w.afterAwake(w.specs[c.resource].policy.StopBudget, &p.actor, func() {
+		w.afterAwake(w.specs[c.resource].policy.KillTimeout, &p.actor, func() {
 			p.finishCall(c, errors.New("kill timed out"))
 		})
 		return

@@ -59,19 +59,19 @@ var networkFaults = []fault{
 		if w.rates.alwaysSlow {
 			return false
 		}
-		w.net.maxDelay = w.upTo(w.timing.Patient)
+		w.net.maxDelay = w.upTo(w.timing.ExtendedLease)
 		w.after(w.drawFaultDuration(), nil, func() { w.net.maxDelay = 0 })
 		return true
 	}},
 	{"heartbeats reordered and duplicated", func(w *World) bool {
 		w.net.duplicateRate = w.rng.Float64() * 0.5
 		w.net.reorderRate = w.rng.Float64() * 0.5
-		w.net.maxReorderDelay = w.upTo(2 * w.timing.Patient)
+		w.net.maxReorderDelay = w.upTo(2 * w.timing.ExtendedLease)
 		w.after(w.drawFaultDuration(), nil, func() { w.net.duplicateRate, w.net.reorderRate = 0, 0 })
 		return true
 	}},
 	{"inbound delayed, outbound blocked", func(w *World) bool {
-		m, d := w.randomNode(), w.timing.Patient
+		m, d := w.randomNode(), w.timing.ExtendedLease
 		w.net.lag[m.index] = w.between(d/4, d/2)
 		w.log("%s receives all messages %s late", m.name, w.net.lag[m.index])
 		w.after(w.upTo(2*d), nil, func() {
@@ -84,7 +84,7 @@ var networkFaults = []fault{
 	}},
 	// This fault exposes a timeout that is set to a full lease duration instead of the remaining time.
 	{"delayed, blocked, then frozen", func(w *World) bool {
-		m, d := w.randomNode(), w.timing.Patient
+		m, d := w.randomNode(), w.timing.ExtendedLease
 		if !m.up || m.pausedUntil() > w.now {
 			return false
 		}
@@ -129,7 +129,7 @@ func (w *World) freezeRandomScope(m *machine, d time.Duration) bool {
 var processFaults = []fault{
 	// The agent still considers itself the leader when it resumes, and no message can correct it.
 	{"leader frozen and isolated", func(w *World) bool {
-		leader, d := w.leader(), w.timing.Patient
+		leader, d := w.leader(), w.timing.ExtendedLease
 		if leader == nil {
 			return false
 		}
@@ -182,7 +182,7 @@ var processFaults = []fault{
 		}
 		back := w.drawRestartDelay()
 		if w.chance(0.3) { // A late restart is the documented exception to S2.
-			back = w.between(2*w.timing.Patient, 8*w.timing.Patient)
+			back = w.between(2*w.timing.ExtendedLease, 8*w.timing.ExtendedLease)
 		}
 		w.log("%s: its agent and its supervisor are killed", m.name)
 		m.killSupervisor(back)
@@ -197,7 +197,7 @@ var processFaults = []fault{
 		w.log("%s: its agent and its supervisor are killed", m.name)
 		m.killSupervisor(w.drawRestartDelay())
 		m.exitAgent()
-		return w.cutFor(m, bothWays, w.between(w.timing.Patient, 8*w.timing.Patient))
+		return w.cutFor(m, bothWays, w.between(w.timing.ExtendedLease, 8*w.timing.ExtendedLease))
 	}},
 	{"agent and supervisor frozen", func(w *World) bool {
 		m := w.randomNode()
@@ -270,7 +270,7 @@ var machineFaults = []fault{
 			return false
 		}
 		m.powerOff()
-		w.after(w.drawFaultDuration()+w.timing.Patient, nil, m.powerOn)
+		w.after(w.drawFaultDuration()+w.timing.ExtendedLease, nil, m.powerOn)
 		return true
 	}},
 	{"operating system busy", func(w *World) bool { // It responds late or not at all, and loses events.
@@ -360,7 +360,7 @@ func (sup *supervisor) freeze(duration time.Duration) {
 
 // drawFaultDuration returns a random duration that may be much shorter or much longer than a lease.
 func (w *World) drawFaultDuration() time.Duration {
-	return w.between(w.timing.Patient/10, 4*w.timing.Patient)
+	return w.between(w.timing.ExtendedLease/10, 4*w.timing.ExtendedLease)
 }
 
 // direction selects the traffic of a node that a fault blocks.

@@ -30,7 +30,7 @@ func (w *World) drawFencing(always bool) {
 	f.action = pick(w.rng, cluster.FenceReboot, cluster.FenceOff)
 	f.failureRate = pick(w.rng, 0, 0.3, 1)
 	f.unconfirmedRate = pick(w.rng, 0, 0.3)
-	f.maxDelay = w.upTo(pick(w.rng, w.timing.Patient/4, 3*w.timing.Patient))
+	f.maxDelay = w.upTo(pick(w.rng, w.timing.ExtendedLease/4, 3*w.timing.ExtendedLease))
 	for _, m := range w.nodes {
 		if w.chance(coverage) {
 			f.nodes = append(f.nodes, m.name)
@@ -120,7 +120,7 @@ func (w *World) runFenceDevice(leader *controller, run *fenceRun) {
 		}
 		w.countFault("node fenced")
 		answer(!unconfirmed)
-		downtime := w.between(w.timing.Patient, 4*w.timing.Patient)
+		downtime := w.between(w.timing.ExtendedLease, 4*w.timing.ExtendedLease)
 		if run.op.Action == cluster.FenceOff {
 			downtime *= 3 // An administrator has to power the node on.
 		}

@@ -120,7 +120,7 @@ func (p *agentProcess) filterTimeout(until time.Time) time.Duration {
 	case WeakNoFilterTicket:
 		left += ticketLifetime
 	case WeakFilterOutlivesLease:
-		left = p.timing.Patient
+		left = p.timing.ExtendedLease
 	}
 	return p.machine.simDuration(left)
 }
@@ -159,10 +159,10 @@ func (p *agentProcess) filterTargets(until time.Time, leased groupSet) []address
 	return all
 }
 
-// renewKernelLease extends the filter timeout and the lifetime of every VIP that is online under a lease, as
+// renewKernelTimeouts extends the filter timeout and the lifetime of every VIP that is online under a lease, as
 // package address does. fullPass is false if only the lease expiry has changed. It returns when the next
 // renewal is useful, or the zero time.
-func (p *agentProcess) renewKernelLease(until time.Time, leased groupSet, fullPass bool) (next time.Time) {
+func (p *agentProcess) renewKernelTimeouts(until time.Time, leased groupSet, fullPass bool) (next time.Time) {
 	m, targets := p.machine, p.filterTargets(until, leased)
 	extended := false
 	if !fullPass {

@@ -21,14 +21,14 @@ func (w *World) freezeTimeout() time.Duration {
 	if w.opt.Pair != "" {
 		return time.Minute
 	}
-	return []time.Duration{time.Minute, 0, 2 * w.timing.Patient}[w.opt.Seed/4%3]
+	return []time.Duration{time.Minute, 0, 2 * w.timing.ExtendedLease}[w.opt.Seed/4%3]
 }
 
 // freezeService begins a freeze, and returns how long the caller waits for the result. The service executes until the
-// freeze is confirmed. A failed freeze uses up a part of the stop budget.
+// freeze is confirmed. A failed freeze uses up a part of the kill timeout.
 func (m *machine) freezeService(i int, leaseEnd time.Time) (time.Duration, error) {
 	w, res := m.world, &m.resources[i]
-	budget := resources.FreezeBudget(w.specs[i].policy.StopBudget)
+	budget := resources.FreezeBudget(w.specs[i].policy.KillTimeout)
 	switch {
 	case !res.present || res.stopsAt != 0:
 		return 0, errors.New("the service is not running")
@@ -119,7 +119,7 @@ func (p *agentProcess) thawService(c *driverCall) {
 	// Thaws are rare, so this pause is much more likely than the pauses before other system calls.
 	if w.faultChance(10 * w.rates.pauseBeforeSyscall) {
 		w.countFault("agent paused before a system call")
-		w.freezeRandomScope(m, w.between(time.Millisecond, 4*p.timing.Patient))
+		w.freezeRandomScope(m, w.between(time.Millisecond, 4*p.timing.ExtendedLease))
 	}
 	w.after(w.upTo(time.Millisecond), &p.actor, func() {
 		if !m.clock().Before(c.LeaseEnd) && w.opt.Weak != WeakThawLate {

@@ -52,7 +52,7 @@ func (w *World) awaitIncidents() {
 		if w.now > deadline {
 			w.violate("E1: %s", difference)
 		}
-		w.runUntil(w.now + w.timing.Patient/2)
+		w.runUntil(w.now + w.timing.ExtendedLease/2)
 	}
 }
 

@@ -22,9 +22,9 @@ func (w *World) outageBound(t lease.Timing, services int) time.Duration {
 	load := api.Workload{Interval: probeInterval, Timeout: probeTimeout, Fall: probeFall,
 		FailureDelay: w.timing.FailureDelay()}
 	if services > 0 {
-		load.StopBudget = stopBudget
+		load.KillTimeout = killTimeout
 		load.Start = time.Duration(services) * (w.startupRange[1] + startupProbeInterval)
-		load.Stop = time.Duration(services) * t.Patient
+		load.Stop = time.Duration(services) * t.ExtendedLease
 		load.Hung = probeFall * probeInterval // The check starts after hung_timeout; see isWithinHungTimeout.
 	}
 	worst := time.Duration(0)
@@ -101,7 +101,7 @@ func (w *World) checkLivenessRepeatedly() {
 			return
 		}
 	}
-	w.after(w.timing.Patient/4, nil, w.checkLivenessRepeatedly)
+	w.after(w.timing.ExtendedLease/4, nil, w.checkLivenessRepeatedly)
 }
 
 // takeoverBoundValidFrom returns the time from which the outage bound applies after the latest agent start. A
@@ -111,7 +111,7 @@ func (w *World) takeoverBoundValidFrom() (at time.Duration) {
 	for _, m := range w.nodes {
 		for _, t := range w.timings {
 			if m.agent != nil {
-				at = max(at, m.agent.startedAt+t.Longest-t.Patient)
+				at = max(at, m.agent.startedAt+t.Longest-t.ExtendedLease)
 			}
 		}
 	}

@@ -101,7 +101,7 @@ type osResource struct {
 	freeze      resources.FreezeState
 	thawedAt    time.Duration
 	frozenEpoch uint64        // the latest epoch of its group when it was frozen
-	budgetUsed  time.Duration // part of the stop budget that a failed freeze took
+	budgetUsed  time.Duration // part of the kill timeout that a failed freeze took
 
 	expiresAt time.Duration // end of a VIP's lifetime, in ticks
 	nextCheck time.Duration // when the kernel next checks the lifetime, in ticks; 0 for never
@@ -252,7 +252,7 @@ func (m *machine) stopAfter(i int, after time.Duration, why string) {
 // that survives is unkillable for the supervisor too, and is reported as blocked.
 func (m *machine) kill(i int) (time.Duration, bool) {
 	res, w := &m.resources[i], m.world
-	takes := w.upTo(w.specs[i].policy.StopBudget - res.budgetUsed)
+	takes := w.upTo(w.specs[i].policy.KillTimeout - res.budgetUsed)
 	if w.opt.Weak == WeakSlowKill {
 		takes *= 3
 	}
@@ -337,7 +337,7 @@ func (m *machine) freeze(d time.Duration) {
 const wakeGrace = 10 * time.Millisecond
 
 // overdueKillTime is the time that a resumed process needs to kill a service whose lease has already expired.
-const overdueKillTime = stopBudget + 500*time.Millisecond + wakeGrace
+const overdueKillTime = killTimeout + 500*time.Millisecond + wakeGrace
 
 // resume handles the end of a freeze or suspend. boot is the kernel that was running when the pause began.
 func (m *machine) resume(boot *actor, what string) {

@@ -21,7 +21,7 @@ const (
 	WeakNoFilterTicket           Weakening = "no-filter-ticket"      // the kernel accepts delayed updates
 	WeakFilterOutlivesLease      Weakening = "filter-outlives-lease" // the timeout is a full lease duration
 	WeakNoDiskSync               Weakening = "no-disk-sync"
-	WeakSlowKill                 Weakening = "slow-kill"                  // kills exceed the stop budget
+	WeakSlowKill                 Weakening = "slow-kill"                  // kills exceed the kill timeout
 	WeakSavedDeadlineIgnored     Weakening = "saved-deadline-ignored"     // by a restarted supervisor
 	WeakSupervisorSkipsInbox     Weakening = "supervisor-skips-inbox"     // after a pause, it acts on stale data
 	WeakExecutorAssumesSuccessor Weakening = "executor-assumes-successor" // it mistakes the old lease for a new one

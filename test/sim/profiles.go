@@ -70,7 +70,7 @@ func (r *faultRates) jitter(w *World) time.Duration {
 func (w *World) drawFaultRates() {
 	pick := func(values ...float64) float64 { return values[w.rng.IntN(len(values))] }
 	w.rates = faultRates{
-		meanInterval:       w.between(w.timing.Patient/3, 3*w.timing.Patient),
+		meanInterval:       w.between(w.timing.ExtendedLease/3, 3*w.timing.ExtendedLease),
 		lateApply:          pick(0, 0.01, 0.1, 0.5),
 		killAfterRelease:   pick(0, 0, 0.5),
 		lostProposal:       pick(0, 0, 0.05),
@@ -83,7 +83,7 @@ func (w *World) drawFaultRates() {
 		margin:             15 * time.Millisecond,
 	}
 	if w.chance(0.25) {
-		w.net.maxDelay = w.upTo(w.timing.Patient / 2)
+		w.net.maxDelay = w.upTo(w.timing.ExtendedLease / 2)
 		w.rates.alwaysSlow = true
 	}
 	// The faults at the end of the table occur only in their own profiles, or with a witness store.
@@ -109,7 +109,7 @@ func (w *World) drawFaultRates() {
 
 // applyProfile adjusts the fault rates and disables all faults that are not part of the profile.
 func (w *World) applyProfile(profile Profile) {
-	d, r := w.timing.Patient, &w.rates
+	d, r := w.timing.ExtendedLease, &w.rates
 	w.profile = profile
 	var only []string
 	switch profile {

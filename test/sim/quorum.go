@@ -87,7 +87,7 @@ func (l *controller) votesView() votes.View {
 		}
 		return 0
 	}
-	v := votes.View{Self: p.machine.name, State: *p.state, Lease: p.timing.Patient,
+	v := votes.View{Self: p.machine.name, State: *p.state, Lease: p.timing.ExtendedLease,
 		MayChange: l.voting.spacing.AllowsVoterChange(*p.state, applied, p.lease.LongestPromise(), now)}
 	v.WitnessStore = lease.Voters{Names: p.machine.voters()}.WitnessStore()
 	for _, m := range p.world.nodes {

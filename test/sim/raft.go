@@ -401,7 +401,7 @@ func (p *agentProcess) scheduleApply() {
 	p.raft.applyScheduled = true
 	delay := p.world.upTo(500 * time.Microsecond)
 	if p.world.chance(p.world.rates.lateApply) {
-		delay = p.world.upTo(p.world.timing.Patient)
+		delay = p.world.upTo(p.world.timing.ExtendedLease)
 	}
 	p.world.after(delay, &p.actor, func() {
 		p.raft.applyScheduled = false

@@ -58,7 +58,7 @@ func (w *World) scheduleReplacements() {
 		return
 	}
 	if drawn || w.opt.Profile == ProfileReplace {
-		w.after(4*w.timing.Patient, nil, w.changeSettingsRepeatedly)
+		w.after(4*w.timing.ExtendedLease, nil, w.changeSettingsRepeatedly)
 	}
 }
 
@@ -67,7 +67,7 @@ func (w *World) changeSettingsRepeatedly() {
 	if w.faultsOff {
 		return
 	}
-	w.after(w.upTo(3*w.timing.Patient), nil, w.changeSettingsRepeatedly)
+	w.after(w.upTo(3*w.timing.ExtendedLease), nil, w.changeSettingsRepeatedly)
 	leader, i := w.leader(), w.rng.IntN(len(w.specs))
 	if leader == nil || w.specs[i].isVIP {
 		return
@@ -89,7 +89,7 @@ func (w *World) changeSettingsRepeatedly() {
 	leader.agent.appendCommand(&c)
 
 	if owner := w.byName[st.Groups[w.specs[i].group].Owner]; owner != nil && w.chance(0.3) {
-		w.after(w.upTo(w.timing.Patient/4), nil, func() { w.isolateWithoutSupervisor(owner) })
+		w.after(w.upTo(w.timing.ExtendedLease/4), nil, func() { w.isolateWithoutSupervisor(owner) })
 	}
 }
 
@@ -99,7 +99,7 @@ func (w *World) isolateWithoutSupervisor(m *machine) {
 	if w.faultsOff || !m.isSupervisorRunning() {
 		return
 	}
-	duration := w.between(2*w.timing.Patient, 4*w.timing.Patient)
+	duration := w.between(2*w.timing.ExtendedLease, 4*w.timing.ExtendedLease)
 	m.supervisor.freeze(duration)
 	w.cutFor(m, bothWays, duration)
 }

@@ -173,7 +173,7 @@ func (p *agentProcess) queryStatus(i int, number uint64, then func()) {
 		a.Status = resources.Status{}
 		a.Err = errNoResponse
 	}
-	p.world.afterAwake(p.world.upTo(2*p.world.timing.Patient), &p.actor, func() {
+	p.world.afterAwake(p.world.upTo(2*p.world.timing.ExtendedLease), &p.actor, func() {
 		answer()
 		p.wakeReconciler() // A late first status changes the state, even if it equals the zero value of lastStatus.
 	})

@@ -260,7 +260,7 @@ func TestFilterDisabledDuringAgentRestart(t *testing.T) {
 		policy, text := w.drawConfigWithTiming(1)
 		owner.agent.freeze(time.Minute)
 		p.submit(cluster.ApplyConfig{Policy: &policy, Text: text,
-			KernelLease: string(without.Layer), BaseVersion: w.latestState().ConfigVersion})
+			LeaseEnforcement: string(without.Layer), BaseVersion: w.latestState().ConfigVersion})
 		p.run(100 * time.Millisecond)
 		owner.disk.snapshot = 0 // The new agent must start without a configuration.
 		owner.exitAgent()
@@ -270,7 +270,7 @@ func TestFilterDisabledDuringAgentRestart(t *testing.T) {
 		if w.violation != nil {
 			t.Fatalf("seed %d: %v\n%s", seed, w.violation, w.Trace())
 		}
-		if p.owner() == owner || w.latestState().KernelLease != string(without.Layer) {
+		if p.owner() == owner || w.latestState().LeaseEnforcement != string(without.Layer) {
 			t.Fatalf("seed %d: no takeover happened after the filter was disabled\n%s", seed, w.Trace())
 		}
 	}

@@ -19,7 +19,7 @@ const (
 	recoveryLeases      = 25 // time allowed for recovery (L1), in leases, on top of recoveryBaseTimeout
 	recoveryBaseTimeout = 15 * time.Second
 
-	stopBudget = time.Second // maximum time that killing a service takes
+	killTimeout = time.Second // maximum time that killing a service takes
 )
 
 // Run simulates one cluster. The error is the first violation of a guarantee, and the trace shows the events
@@ -75,7 +75,7 @@ func (w *World) faultPhaseDuration() time.Duration {
 	if w.pairing != "" && !w.isDrainRun { // Each change of the voters takes as long as the longest lease.
 		return faultPhaseLeases * w.timing.Longest
 	}
-	return faultPhaseLeases * w.timing.Patient
+	return faultPhaseLeases * w.timing.ExtendedLease
 }
 
 // newWorld draws a cluster from the seed, and schedules its boot and its faults.
@@ -117,9 +117,9 @@ func newWorld(o Options) *World {
 	w.bootstrap()
 	w.scheduleReplacements()
 	for _, m := range w.nodes {
-		w.after(w.upTo(w.timing.Patient), nil, m.boot)
+		w.after(w.upTo(w.timing.ExtendedLease), nil, m.boot)
 	}
-	w.after(2*w.timing.Patient, nil, w.injectFaultsRepeatedly)
+	w.after(2*w.timing.ExtendedLease, nil, w.injectFaultsRepeatedly)
 	if w.pairing != "" {
 		w.after(3*w.timing.Longest, nil, w.rebootRepeatedly)
 	}
@@ -130,7 +130,7 @@ func newWorld(o Options) *World {
 		w.after(3*w.timing.Longest, nil, w.injectStoreFaultsRepeatedly)
 	}
 	if w.isLivenessRun {
-		w.after(10*w.timing.Patient, nil, w.checkLivenessRepeatedly)
+		w.after(10*w.timing.ExtendedLease, nil, w.checkLivenessRepeatedly)
 	}
 	return w
 }
@@ -146,7 +146,7 @@ func (w *World) drawInitialTiming() {
 	}
 	w.timing, _ = lease.Derive(profile, layer, lease.Overrides{})
 	w.timings = append(w.timings, w.timing)
-	w.startupRange = [2]time.Duration{50 * time.Millisecond, w.timing.Patient}
+	w.startupRange = [2]time.Duration{50 * time.Millisecond, w.timing.ExtendedLease}
 }
 
 // drawClusterSize returns the number of nodes and whether one of them is a witness.
@@ -233,7 +233,7 @@ func (w *World) bootstrap() {
 	for _, m := range w.nodes {
 		m.resources = make([]osResource, len(w.specs))
 	}
-	add(cluster.Proposal{Command: cluster.ApplyConfig{Policy: &policy, Text: text, KernelLease: string(w.timing.Layer)}})
+	add(cluster.Proposal{Command: cluster.ApplyConfig{Policy: &policy, Text: text, LeaseEnforcement: string(w.timing.Layer)}})
 	if w.pairing == WithWitnessStore {
 		w.store.records = map[string]*storedRecord{}
 		store := w.createWitnessRecord(*w.latestState())
@@ -266,7 +266,7 @@ func (w *World) drawConfig() (cluster.Policy, string) {
 func (w *World) drawConfigWithTiming(n int) (cluster.Policy, string) {
 	t := w.timings[n]
 	p := cluster.Policy{SuspectAfter: t.Suspect, PauseTolerance: t.PauseTolerance(),
-		GroupWaitDelay: w.upTo(4 * t.Patient), NeedsFilter: t.Layer == lease.Filter,
+		GroupWaitDelay: w.upTo(4 * t.ExtendedLease), NeedsFilter: t.Layer == lease.Filter,
 		Fencing: cluster.FencingPolicy{Action: w.fence.action, Nodes: w.fence.nodes}}
 	groups := len(w.initialPolicy.Groups)
 	if groups == 0 {
@@ -289,7 +289,7 @@ func (w *World) drawTiming() int {
 	profile, layer, over := t.Profile, t.Layer, lease.Overrides{}
 	switch w.rng.IntN(3) {
 	case 0:
-		over.Patient = t.Patient * time.Duration(10+w.rng.IntN(15)) / 10
+		over.ExtendedLease = t.ExtendedLease * time.Duration(10+w.rng.IntN(15)) / 10
 	case 1:
 		layer = pick(w.rng, lease.Layers...)
 	default:
@@ -307,7 +307,7 @@ func (w *World) drawTiming() int {
 // longestLease returns the longest lease duration of all configurations so far.
 func (w *World) longestLease() (d time.Duration) {
 	for _, t := range w.timings {
-		d = max(d, t.Patient)
+		d = max(d, t.ExtendedLease)
 	}
 	return d
 }
@@ -345,7 +345,7 @@ func (w *World) drawGroup(i int, t lease.Timing) cluster.GroupPolicy {
 // drawResources returns the resources of a random group and its standby mode.
 func (w *World) drawResources(t lease.Timing) ([]cluster.ResourcePolicy, cluster.Standby) {
 	base := cluster.ResourcePolicy{RunOn: cluster.RunOnOwner, RestartAction: cluster.RestartThenFailover,
-		PendingTimeout: 3 * t.Patient, StopBudget: stopBudget}
+		PendingTimeout: 3 * t.ExtendedLease, KillTimeout: killTimeout}
 	address := base
 	address.Name = "address"
 	address.Address = true

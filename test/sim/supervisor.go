@@ -217,7 +217,7 @@ func (m *machine) killAll(all []resources.Spec) (longest time.Duration) {
 	for _, s := range all {
 		if i := m.world.resourceIndex(s.Group, s.Name); m.resources[i].present {
 			takes, _ := m.kill(i)
-			longest = max(longest, min(takes, stopBudget)+time.Millisecond)
+			longest = max(longest, min(takes, killTimeout)+time.Millisecond)
 		}
 	}
 	return longest

@@ -161,7 +161,7 @@ func (w *World) describeDrains() string {
 // runSwitchoverEpilogue moves groups in the recovered cluster, often during an earlier drain, and verifies
 // every connection.
 func (w *World) runSwitchoverEpilogue() {
-	if w.latestState().KernelLease != string(lease.Filter) {
+	if w.latestState().LeaseEnforcement != string(lease.Filter) {
 		return
 	}
 	for _, m := range w.nodes {

@@ -98,7 +98,7 @@ func (w *World) maybeDisturbRelease() {
 	if w.isLivenessRun || !w.faultChance(0.5) {
 		return
 	}
-	w.after(w.upTo(pick(w.rng, storeLatency, w.timing.Patient)), nil, func() {
+	w.after(w.upTo(pick(w.rng, storeLatency, w.timing.ExtendedLease)), nil, func() {
 		m := w.randomNode()
 		if w.faultsOff || m.agent == nil {
 			return

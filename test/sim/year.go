@@ -246,7 +246,7 @@ func (w *World) changeConfig() {
 	st := w.latestState()
 	p, text := w.drawConfigWithTiming(0)
 	w.submit(cluster.Proposal{
-		Command: cluster.ApplyConfig{Policy: &p, Text: text, KernelLease: st.KernelLease, BaseVersion: st.ConfigVersion},
+		Command: cluster.ApplyConfig{Policy: &p, Text: text, LeaseEnforcement: st.LeaseEnforcement, BaseVersion: st.ConfigVersion},
 	})
 }
 

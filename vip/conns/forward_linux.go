@@ -213,7 +213,7 @@ func (f *Forwarder) drainTo(a netip.Addr, self, to vip.Peer, d time.Duration) er
 		errs := []error{
 			c.SetAddElements(dt.newOwner, mapEntry(a.AsSlice(), to.Address.AsSlice(), d)),
 			dt.queuePeerMAC(c, a, to, d),
-			//safeguard:drain-gate-unread 19 lines
+			//safeguard:drain-filter-unread 19 lines
 			filter.BeginDrain(c, a, d),
 		}
 		// If this node only just took the VIP over, it still receives packets for the previous owner's

@@ -15,7 +15,7 @@ import (
 // maxBatchAddrs limits the addresses in one transaction. Each takes up to 540 bytes, and the kernel rejects a
 // transaction that exceeds the socket's send buffer (EMSGSIZE), which is 208 KiB by default.
 //
-//safeguard:gate-one-message
+//safeguard:filter-one-message
 const maxBatchAddrs = 200
 
 // batch is an atomic nftables transaction that changes set elements.

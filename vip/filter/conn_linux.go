@@ -114,7 +114,7 @@ func (c *Conn) Check(t Tables) error {
 		if err != nil {
 			return errors.Join(fmt.Errorf("listing the rules of chain %s: %w", chain.Name, err), c.Close())
 		}
-		//safeguard:gate-rules-unseen
+		//safeguard:filter-rules-unseen
 		if len(rules) != len(chain.Rules) {
 			return fmt.Errorf("%w: chain %s has %d rules instead of %d", ErrMissing, chain.Name, len(rules), len(chain.Rules))
 		}

@@ -12,7 +12,7 @@ import (
 // duration d. After committing tx, verify the result with CheckShut.
 func BeginDrain(tx *nftables.Conn, a netip.Addr, d time.Duration) error {
 	return forEachFamily([]netip.Addr{a}, func(family familySets, e []nftables.SetElement) error {
-		//safeguard:drain-gate-open
+		//safeguard:drain-filter-open
 		err := queueShut(tx, family, e)
 		if family.pass != nil {
 			//safeguard:drain-pass-outlives

@@ -86,7 +86,7 @@ func (f *Filter) listSet(s *nftables.Set) (map[netip.Addr]time.Duration, error) 
 	all := map[netip.Addr]time.Duration{}
 	for _, e := range elems {
 		if a, ok := netip.AddrFromSlice(e.Key); ok {
-			//safeguard:gate-time-unread
+			//safeguard:filter-time-unread
 			all[a] = e.Expires
 		}
 	}

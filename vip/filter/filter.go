@@ -1,6 +1,6 @@
 // Package filter enforces leases on VIPs with nftables. The traffic of a VIP passes only while a set element
 // with a timeout exists, so the kernel blocks it by the end of the lease even if this process is frozen. The
-// caller supplies the deadline. The configuration and error messages call the filter the "gate". See "The
+// caller supplies the deadline. The configuration selects the filter with the value "gate". See "The
 // nftables filter" in vip/DESIGN.md.
 package filter
 

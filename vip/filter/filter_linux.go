@@ -157,7 +157,7 @@ func (f *Filter) CheckShut(addrs ...netip.Addr) error {
 				return fmt.Errorf("blocking virtual IPs in the nftables filter: %w", err)
 			}
 			for _, a := range addrs {
-				//safeguard:gate-shut-unread
+				//safeguard:filter-shut-unread
 				if _, exists := left[nl.Canonical(a)]; exists {
 					return fmt.Errorf("blocking %s: the nftables filter still allows traffic", a)
 				}
@@ -214,7 +214,7 @@ func (f *Filter) OpenUntil(addrs []netip.Addr, until time.Time) error {
 // RenewUntil is like OpenUntil, but never reopens the filter. It reports ErrClosed for each VIP whose filter
 // has closed, and renews the others.
 func (f *Filter) RenewUntil(addrs []netip.Addr, until time.Time) error {
-	//safeguard:gate-reopened
+	//safeguard:filter-reopened
 	return f.setDeadline(addrs, until, false)
 }
 
@@ -227,7 +227,7 @@ func (f *Filter) setDeadline(addrs []netip.Addr, until time.Time, mayOpen bool) 
 		all[i] = nl.Canonical(a)
 	}
 	var errs []error
-	//safeguard:gate-side-by-message
+	//safeguard:filter-side-by-message
 	for chunk := range slices.Chunk(all, maxBatchAddrs) {
 		err := f.setChunkDeadline(chunk, until, mayOpen)
 		errs = append(errs, err)
@@ -294,7 +294,7 @@ func (f *Filter) trySetDeadline(addrs []netip.Addr, until time.Time, mayOpen boo
 	}
 	// The ticket already exists, so a transaction that finds it runs before now + ticketTimeout. The margin is
 	// added to now, not subtracted from the result: Sub saturates for the zero time, and would then overflow.
-	//safeguard:gate-no-margin
+	//safeguard:filter-no-margin
 	left := until.Sub(clock.Now().Add(ticketTimeout))
 	if left < MinTimeout {
 		return ErrLate
@@ -303,7 +303,7 @@ func (f *Filter) trySetDeadline(addrs []netip.Addr, until time.Time, mayOpen boo
 		f.beforeSend()
 	}
 	c = newBatch()
-	//safeguard:gate-no-ticket
+	//safeguard:filter-no-ticket
 	if err := c.SetDeleteElements(tickets, ticket); err != nil {
 		return err
 	}
@@ -330,7 +330,7 @@ func (f *Filter) trySetDeadline(addrs []netip.Addr, until time.Time, mayOpen boo
 // lets packets pass during the update. It is both if an existing element could outlive the new deadline.
 func (f *Filter) sidesToWrite(addrs []netip.Addr, until time.Time) []int {
 	for _, a := range addrs {
-		//safeguard:gate-one-side
+		//safeguard:filter-one-side
 		if end, ok := f.deadlines[a]; !ok || until.Before(end) {
 			return []int{0, 1}
 		}

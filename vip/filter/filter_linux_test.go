@@ -335,7 +335,7 @@ func TestFilterPreservesForeignRules(t *testing.T) {
 		t.Errorf("the rules before:\n%s\nand after:\n%s", before, after)
 	}
 	if _, err := w.m1.Entries(); !errors.Is(err, ErrNotSetUp) {
-		t.Errorf("Entries without tables = %v, want ErrNoGate", err)
+		t.Errorf("Entries without tables = %v, want an error about the missing filter", err)
 	}
 	w.NFT(w.N1, "add table inet had; add chain inet had mine")
 	before = w.NFT(w.N1, "list", "ruleset")
@@ -358,20 +358,20 @@ func TestFlushedRulesetIsNoticedAndFixed(t *testing.T) {
 		viptest.Must(t, w.m1.OpenUntil(w.Addrs(), viptest.FromNow(time.Minute)))
 		w.NFT(w.N1, damage)
 		if err := w.m1.RenewUntil(w.Addrs(), viptest.FromNow(time.Minute)); !errors.Is(err, ErrNotSetUp) {
-			t.Errorf("%s flushed: RenewUntil = %v, want ErrNoGate", name, err)
+			t.Errorf("%s flushed: RenewUntil = %v, want an error about the missing filter", name, err)
 		}
 		if err := w.m1.Guard(w.Addrs()...); !errors.Is(err, ErrNotSetUp) {
-			t.Errorf("%s flushed: Guard = %v, want ErrNoGate", name, err)
+			t.Errorf("%s flushed: Guard = %v, want an error about the missing filter", name, err)
 		}
 		if _, err := w.m1.Entries(); !errors.Is(err, ErrNotSetUp) {
-			t.Errorf("%s flushed: Entries = %v, want ErrNoGate", name, err)
+			t.Errorf("%s flushed: Entries = %v, want an error about the missing filter", name, err)
 		}
 		viptest.Must(t, w.m1.SetUp())
 		viptest.Must(t, w.m1.Guard(w.Addrs()...))
 	}
 	w.NFT(w.N1, "flush table arp had") // deletes the rules but keeps the sets
 	if _, err := w.m1.Entries(); !errors.Is(err, ErrNotSetUp) {
-		t.Errorf("rules flushed: Entries = %v, want ErrNoGate", err)
+		t.Errorf("rules flushed: Entries = %v, want an error about the missing filter", err)
 	}
 	viptest.Must(t, w.m1.SetUp())
 	viptest.Must(t, w.m1.Shut(w.Addrs()...))

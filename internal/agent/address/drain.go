@@ -373,7 +373,7 @@ func (drainer *Drainer) poll(d *activeDrain) bool {
 func retryReset(reset func() (timedOut bool), isGuarded func() bool, maxAttempts int) {
 	for attempt := 1; ; attempt++ {
 		timedOut := reset()
-		//safeguard:drain-reset-without-gate
+		//safeguard:drain-reset-without-filter
 		if !timedOut || attempt >= maxAttempts || !isGuarded() {
 			return
 		}

@@ -108,7 +108,7 @@ func NewFilter(c FilterConfig) *Filter {
 		openUntil:        map[netip.Addr]time.Time{},
 		outlivesLease:    map[netip.Addr]bool{},
 	}
-	//safeguard:gate-of-the-first-lease
+	//safeguard:filter-of-the-first-lease
 	f.required = c.Required
 	if f.ResetUnsupported != nil {
 		c.Log.Warn("cannot reset client connections when a virtual IP moves away from this node",
@@ -145,7 +145,7 @@ func (f *Filter) IsUsable() (bool, string) {
 func (f *Filter) Configure(wanted, required bool, longestLease time.Duration) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	//safeguard:gate-leases-forgotten
+	//safeguard:filter-leases-forgotten
 	if f.required && !required {
 		f.keepUntil = f.cfg.Clock().Add(longestLease)
 	}
@@ -231,7 +231,7 @@ func (f *Filter) Guard(a netip.Addr) (bool, error) {
 			err = f.guardAll(a)
 		}
 	}
-	//safeguard:gate-not-required
+	//safeguard:filter-not-required
 	if err != nil && f.required {
 		return false, errors.Join(ErrFilterRequired, err)
 	}
@@ -394,7 +394,7 @@ type ForwardingRules interface {
 // IsGuarded queries the kernel and returns false if the VIP is known not to be behind the filter.
 func (f *Filter) IsGuarded(a netip.Addr) bool {
 	entries, err := f.cfg.Rules.Entries()
-	//safeguard:drain-gate-gone 2 lines
+	//safeguard:drain-filter-gone 2 lines
 	if errors.Is(err, filter.ErrNotSetUp) {
 		return false
 	}

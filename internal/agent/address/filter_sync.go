@@ -60,7 +60,7 @@ func (f *Filter) guardMissing(targets []FilterTarget) {
 		case t.isOnline():
 			online = append(online, t.Addr)
 			until = clock.Earliest(until, t.Until)
-		//safeguard:gate-unleased-passes
+		//safeguard:filter-unleased-passes
 		case t.PossibleOwner && (t.Absent || f.required):
 			// A VIP can be present without a lease or a guard if the rules were flushed while no agent ran.
 			closed = append(closed, t.Addr)
@@ -128,7 +128,7 @@ func (f *Filter) reopen(addrs []netip.Addr, owned map[netip.Addr]bool, until tim
 			f.openUntil[a] = until // The entry is still open, and the next renewal extends it.
 			continue
 		}
-		//safeguard:gate-reopened-while-released
+		//safeguard:filter-reopened-while-released
 		if f.guarded[a] && owned[a] {
 			closed = append(closed, a)
 		}
@@ -188,14 +188,14 @@ func (f *Filter) canUnguard(a netip.Addr, target *FilterTarget) bool {
 	if target == nil {
 		// The VIP must stay silent until the agent has removed it.
 		//
-		//safeguard:gate-unguarded-early
+		//safeguard:filter-unguarded-early
 		return !f.mayBePresent(a)
 	}
 	if f.isNeeded() {
 		return false
 	}
 	expiresWithLease := target.isOnline() && !f.outlivesLease[a]
-	//safeguard:gate-unguarded-too-early
+	//safeguard:filter-unguarded-too-early
 	return target.Absent || expiresWithLease
 }
 
@@ -209,7 +209,7 @@ func (f *Filter) Unprotected(targets []FilterTarget) (out []netip.Addr) {
 	}
 	now := f.cfg.Clock()
 	for _, t := range targets {
-		//safeguard:gate-lost-unnoticed
+		//safeguard:filter-lost-unnoticed
 		works := f.cfg.Unsupported == nil && f.isSetUp && f.guarded[t.Addr]
 		if t.isOnline() && !works && !now.Before(f.openUntil[t.Addr]) {
 			out = append(out, t.Addr)
@@ -232,11 +232,11 @@ func (f *Filter) LifetimeEnd(until time.Time, addrs ...netip.Addr) (end time.Tim
 	switch {
 	case unguarded && extension > 0: // Only the agent and the supervisor enforce the lease, as the status says.
 		return until.Add(extension), false
-	//safeguard:lease-of-the-gate-without-one
+	//safeguard:lease-of-the-filter-without-one
 	case unguarded && !f.required && f.cfg.Clock().Before(f.keepUntil):
 		// This lease has no margin for a late removal by the kernel.
 		return until.Add(-lease.LinuxRemovalDelay), false
-	//safeguard:gate-lifetime-unguarded
+	//safeguard:filter-lifetime-unguarded
 	case unguarded || !f.required:
 		return until, false
 	}

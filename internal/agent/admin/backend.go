@@ -145,10 +145,10 @@ func (b *Backend) Config(ctx context.Context) (api.Config, error) {
 	}
 	st := b.Raft.State()
 	out := api.Config{Version: st.ConfigVersion, Text: text(st.ConfigText), At: st.ConfigAt, By: st.ConfigBy,
-		LeaseEnforcement: st.KernelLease}
+		LeaseEnforcement: st.LeaseEnforcement}
 	for _, f := range slices.Backward(st.PreviousConfigs) {
 		out.Previous = append(out.Previous, api.Config{Version: f.Version, Text: text(f.Text), At: f.At, By: f.By,
-			LeaseEnforcement: f.KernelLease})
+			LeaseEnforcement: f.LeaseEnforcement})
 	}
 	return out, nil
 }

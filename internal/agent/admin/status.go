@@ -51,11 +51,11 @@ type parsedConfig struct {
 
 // currentConfig returns the parsed configuration of st, from the cache if possible.
 func (r *StatusReader) currentConfig(st cluster.State) *parsedConfig {
-	if p := r.cachedConfig.Load(); p != nil && p.text == st.ConfigText && p.layer == st.KernelLease {
+	if p := r.cachedConfig.Load(); p != nil && p.text == st.ConfigText && p.layer == st.LeaseEnforcement {
 		return p
 	}
 	c, _ := config.ParseApplied(st) // The agent reports a configuration that it cannot read.
-	p := &parsedConfig{text: st.ConfigText, layer: st.KernelLease, config: c}
+	p := &parsedConfig{text: st.ConfigText, layer: st.LeaseEnforcement, config: c}
 	r.cachedConfig.Store(p)
 	return p
 }

@@ -97,13 +97,13 @@ func (l *Leader) apply(ctx context.Context, req api.ApplyRequest, from *backup.B
 	if err != nil {
 		return api.Reply{}, err
 	}
-	layer, err := resolveLayer(next.KernelLease, config.AppliedLayer(st), l.collectFilterSupport(st))
+	layer, err := resolveLayer(next.LeaseEnforcement, config.AppliedLayer(st), l.collectFilterSupport(st))
 	if err != nil {
 		return api.Reply{}, err
 	}
 
 	// Parse again with what the members have reported, so that these errors also get line numbers.
-	env.KernelLease = layer.layer
+	env.LeaseEnforcement = layer.layer
 	env.MissingUnits = findings.missingUnits
 	env.UnusableVIPs = findings.unusableVIPs
 	env.Uncontained = l.checkContainment(ctx, st, old, next)
@@ -111,7 +111,7 @@ func (l *Leader) apply(ctx context.Context, req api.ApplyRequest, from *backup.B
 	if next, err = config.ParseCluster(cmp.Or(req.File, "cluster.toml"), []byte(req.Config), env); err != nil {
 		return api.Reply{}, invalidConfigError(err, "correct the file or install what is missing, then apply the file again")
 	}
-	if err := l.checkVersions(ctx, st, draft{Text: req.Config, KernelLease: string(layer.layer)}); err != nil {
+	if err := l.checkVersions(ctx, st, draft{Text: req.Config, LeaseEnforcement: string(layer.layer)}); err != nil {
 		return api.Reply{}, err
 	}
 	reply, err := l.commitConfig(ctx, req, st, old, next, layer, findings, from)
@@ -189,14 +189,14 @@ func (l *Leader) commitConfig(ctx context.Context, req api.ApplyRequest, st clus
 	evidence := slices.Concat(config.PublicDiff(base, next), restore.changes, []string{layer.describe()})
 	c := cluster.Proposal{
 		Command: cluster.ApplyConfig{
-			BaseVersion:    st.ConfigVersion,
-			Text:           req.Config,
-			Policy:         &policy,
-			KernelLease:    string(layer.layer),
-			Renames:        config.DetectRenames(old, next),
-			FoundRunningOn: findings.runningOn,
-			Colocated:      colocated,
-			Restore:        restore.restoration,
+			BaseVersion:      st.ConfigVersion,
+			Text:             req.Config,
+			Policy:           &policy,
+			LeaseEnforcement: string(layer.layer),
+			Renames:          config.DetectRenames(old, next),
+			FoundRunningOn:   findings.runningOn,
+			Colocated:        colocated,
+			Restore:          restore.restoration,
 		},
 		Reason: cluster.Reason{Rule: cluster.RuleConfig,
 			Message: catalog.New(catalog.ConfigApplied, "version", st.ConfigVersion+1), Evidence: catalog.QuoteAll(evidence)},

@@ -94,9 +94,9 @@ func checkCombinedChanges(group string, r config.Resource, next config.Cluster, 
 				"all nodes at the same time",
 			r.Name)
 	}
-	lowersStopBudget := r.Exclusive && updated.StopBudget < r.StopBudget
+	lowersKillTimeout := r.Exclusive && updated.KillTimeout < r.KillTimeout
 	//safeguard:budget-lowered-in-a-restart
-	if restarts && owned && lowersStopBudget {
+	if restarts && owned && lowersKillTimeout {
 		return api.Errorf(api.CodeRefused, "apply the other settings first, and reduce kill_timeout in a second step",
 			"cannot restart resource %s and reduce its kill_timeout in one step: a failover would not wait long enough "+
 				"for the old process to be killed", r.Name)
@@ -203,7 +203,7 @@ func removedServiceKillWindow(st cluster.State, current config.Cluster) (longest
 		for _, g := range c.Groups {
 			for _, r := range g.Resources {
 				if r.Exclusive && !kept[controlledObject(r)] {
-					longest = max(longest, c.Timing.Longest+r.StopBudget)
+					longest = max(longest, c.Timing.Longest+r.KillTimeout)
 				}
 			}
 		}

@@ -86,7 +86,7 @@ func TestRunningResourceCannotMoveAcrossOwners(t *testing.T) {
 	}
 	for dir, refused := range map[string]bool{"": false, "/new": true} {
 		lower := read("a:app,ip", "b:job")
-		lower.Groups[0].Resources[0].StopBudget /= 2
+		lower.Groups[0].Resources[0].KillTimeout /= 2
 		lower.Groups[0].Resources[0].Spec.Dir = dir
 		if _, err := checkMovedResources(on("n1", "n2"), old, lower); (err != nil) != refused {
 			t.Errorf("a lower kill_timeout in folder %q: %v", dir, err)

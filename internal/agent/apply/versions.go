@@ -12,14 +12,14 @@ import (
 
 // draft is a proposed configuration in the form in which agents would receive it.
 type draft struct {
-	Text        string `json:"text"`
-	KernelLease string `json:"lease_enforcement"`
+	Text             string `json:"text"`
+	LeaseEnforcement string `json:"lease_enforcement"`
 }
 
 // parse parses the draft as an agent does, without the leader's knowledge of the nodes.
 func (d draft) parse() error {
 	_, err := config.ParseApplied(cluster.State{ConfigText: d.Text,
-		KernelLease: d.KernelLease})
+		LeaseEnforcement: d.LeaseEnforcement})
 	return err
 }
 

@@ -153,7 +153,7 @@ func checkConfig(st cluster.State) []incident.Condition {
 	if _, err := config.ParseApplied(st); err != nil {
 		return nil // Each node reports a configuration that it cannot read at all.
 	}
-	_, err := config.ParseCluster("cluster.toml", []byte(st.ConfigText), config.Environment{KernelLease: config.AppliedLayer(st)})
+	_, err := config.ParseCluster("cluster.toml", []byte(st.ConfigText), config.Environment{LeaseEnforcement: config.AppliedLayer(st)})
 	var problems []string
 	for _, problem := range schema.Errors(err) {
 		problems = append(problems, problem.Error())

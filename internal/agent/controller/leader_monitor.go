@@ -40,7 +40,7 @@ type LeaderMonitor struct {
 		IsCommitStalled() bool              // whether this node leads but cannot commit
 		IsDiskHung() bool                   // if true, the result of Leader is stale
 	}
-	Timing   TimingSource // periods shorter than the patient lease are not reported
+	Timing   TimingSource // periods shorter than the extended lease are not reported
 	OnChange func()       // called when RecentGap has a new result; must not block
 
 	latest    atomic.Pointer[endedGap]
@@ -125,7 +125,7 @@ func (l *LeaderMonitor) Run(ctx context.Context) {
 
 // endGap records that a leader is known again, and publishes the gap if it was long enough for leases to expire.
 func (l *LeaderMonitor) endGap(gap *openGap, now time.Time) {
-	if length := now.Sub(gap.since); length >= l.Timing.Current().Patient {
+	if length := now.Sub(gap.since); length >= l.Timing.Current().ExtendedLease {
 		until := time.Now().UTC().Round(0)
 		period := cluster.Leaderless{Since: until.Add(-length), Until: until, Rebooted: gap.rebooted}
 		l.latest.Store(&endedGap{period: period, at: now})

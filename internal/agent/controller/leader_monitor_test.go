@@ -54,7 +54,7 @@ func TestLeaderGapSurvivesRestart(t *testing.T) {
 		changed, raft := make(chan struct{}, 1), &fakeElection{queried: make(chan struct{}, 1), changed: make(chan struct{})}
 		raft.hasLeader.Store(led)
 		l := &LeaderMonitor{File: file, StartedAt: clock.Now(), Clock: clock.Now, Log: slog.New(slog.DiscardHandler),
-			Raft: raft, Timing: fixedTiming{Patient: time.Second}, OnChange: func() { changed <- struct{}{} }}
+			Raft: raft, Timing: fixedTiming{ExtendedLease: time.Second}, OnChange: func() { changed <- struct{}{} }}
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan struct{})
 		go func() {
@@ -94,7 +94,7 @@ func TestStallCountsAsLeaderGap(t *testing.T) {
 			raft.hasLeader.Store(true)
 			l := &LeaderMonitor{File: filepath.Join(t.TempDir(), LeaderSeenFile), Log: slog.New(slog.DiscardHandler), Raft: raft,
 				Clock:  func() time.Time { return time.Now().Add(time.Duration(skipped.Load())) },
-				Timing: fixedTiming{Patient: time.Second}, OnChange: func() {}}
+				Timing: fixedTiming{ExtendedLease: time.Second}, OnChange: func() {}}
 			go l.Run(t.Context())
 			time.Sleep(5 * time.Second)
 			if got := l.RecentGap(); !got.Since.IsZero() {

@@ -66,7 +66,7 @@ func (m *Members) changeVote(ctx context.Context, st cluster.State, servers []ra
 // votesView collects the input for votes.Decide.
 func (m *Members) votesView(st cluster.State, servers []raft.Server) votes.View {
 	now := m.controller.cfg.Clock()
-	view := votes.View{Self: m.controller.cfg.Name, State: st, Lease: m.controller.cfg.Timing.Current().Patient}
+	view := votes.View{Self: m.controller.cfg.Name, State: st, Lease: m.controller.cfg.Timing.Current().ExtendedLease}
 	for _, server := range servers {
 		if server.IsWitnessStore() && server.Voter {
 			view.WitnessStore = server.Name

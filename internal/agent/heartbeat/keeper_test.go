@@ -218,7 +218,7 @@ func TestEveryHeartbeatCarriesShutdownNotice(t *testing.T) {
 	f.ExtendForRestart(t.Context())
 	f.SetNeeds(lease.Needs{Exclusive: true}, false)
 	for range 3 {
-		if r := f.Reports.Get("a"); !r.ShuttingDown || f.Remaining() <= f.timing.Patient {
+		if r := f.Reports.Get("a"); !r.ShuttingDown || f.Remaining() <= f.timing.ExtendedLease {
 			t.Errorf("ending: %v, lease %v", r.ShuttingDown, f.Remaining())
 		}
 		f.advance(f.timing.Heartbeat)

@@ -104,26 +104,26 @@ func TestLongerPromisesRequireSavedTiming(t *testing.T) {
 
 // A node on a system without nftables has its own lease duration, and reports it.
 func TestLocalTimingWithoutFilter(t *testing.T) {
-	gate, err := lease.Derive(lease.Fast, lease.Filter, lease.Overrides{})
+	withFilter, err := lease.Derive(lease.Fast, lease.Filter, lease.Overrides{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	short := gate
+	short := withFilter
 	short.Longest = 2 * time.Second
 	for name, c := range map[string]struct {
-		cluster lease.Timing
-		here    vip.ExpiryDelay
-		bound   time.Duration
-		noGate  string
-		layer   string
+		cluster  lease.Timing
+		here     vip.ExpiryDelay
+		bound    time.Duration
+		noFilter string
+		layer    string
 	}{
-		"Linux":          {gate, vip.ExpiryDelay{}, 0, "none", "address lifetime"},
-		"never measured": {gate, vip.ExpiryDelay{NeedsMeasurement: true}, 2350 * time.Millisecond, "none", ""},
-		"measured": {gate, vip.ExpiryDelay{NeedsMeasurement: true, Measured: true, Max: 70 * time.Millisecond},
+		"Linux":          {withFilter, vip.ExpiryDelay{}, 0, "none", "address lifetime"},
+		"never measured": {withFilter, vip.ExpiryDelay{NeedsMeasurement: true}, 2350 * time.Millisecond, "none", ""},
+		"measured": {withFilter, vip.ExpiryDelay{NeedsMeasurement: true, Measured: true, Max: 70 * time.Millisecond},
 			1600 * time.Millisecond, "none", "address lifetime (measured expiry delay: up to 70ms)"},
-		"measured, too late": {gate, vip.ExpiryDelay{NeedsMeasurement: true, Measured: true, Max: 1700 * time.Millisecond},
+		"measured, too late": {withFilter, vip.ExpiryDelay{NeedsMeasurement: true, Measured: true, Max: 1700 * time.Millisecond},
 			2350 * time.Millisecond, "none, and addresses expire up to 1.7s late, which is too late to enforce a lease", ""},
-		"failed self-test": {gate,
+		"failed self-test": {withFilter,
 			vip.ExpiryDelay{NeedsMeasurement: true, Measured: true, Max: 70 * time.Millisecond, Unreliable: true},
 			2350 * time.Millisecond, "none, and address lifetimes failed the self-test, so they do not enforce a lease", ""},
 		"voters that promise too little": {short, vip.ExpiryDelay{NeedsMeasurement: true}, 0,
@@ -133,7 +133,7 @@ func TestLocalTimingWithoutFilter(t *testing.T) {
 		times.current.Store(&c.cluster)
 		r := cluster.Enforcement{NoFilterReason: "none"}
 		times.ReportEnforcement(&r)
-		if r.Bound != c.bound || r.NoFilterReason != c.noGate || times.DescribeLifetimeLayer() != c.layer ||
+		if r.Bound != c.bound || r.NoFilterReason != c.noFilter || times.DescribeLifetimeLayer() != c.layer ||
 			times.Current() != c.cluster {
 			t.Errorf("%s: %+v, layer %q", name, r, times.DescribeLifetimeLayer())
 		}

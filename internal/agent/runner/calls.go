@@ -56,11 +56,11 @@ func (c driverCalls) execute(ctx context.Context, call reconcile.Call) error {
 	case call.Kind == reconcile.ActStop:
 		return c.stop(ctx, call.Epoch)
 	case call.Kind == reconcile.ActFreeze:
-		return resources.Freeze(ctx, c.cfg.guardedDriver(), call.LeaseEnd, c.cfg.Resource.StopBudget)
+		return resources.Freeze(ctx, c.cfg.guardedDriver(), call.LeaseEnd, c.cfg.Resource.KillTimeout)
 	case call.Kind == reconcile.ActThaw:
 		return c.thaw(ctx, call.LeaseEnd)
 	case call.AfterFailedStop && c.cfg.Resource.Spec.IsScripted():
-		return c.kill(ctx, c.cfg.Resource.StopBudget)
+		return c.kill(ctx, c.cfg.Resource.KillTimeout)
 	}
 	return c.kill(ctx, c.killTimeout())
 }
@@ -123,16 +123,16 @@ func (c driverCalls) killTimeout() time.Duration {
 	if c.cfg.Resource.Spec.IsScripted() {
 		return c.cfg.Resource.PendingTimeout
 	}
-	return max(c.cfg.Resource.StopBudget, minKillTimeout)
+	return max(c.cfg.Resource.KillTimeout, minKillTimeout)
 }
 
 // minKillTimeout is how long a killed process may take to exit before it is reported as blocked. The kernel
 // needs time to free a large heap.
 const minKillTimeout = 5 * time.Second
 
-// kill gives up after limit, or earlier if the stop budget has passed since the lease expired.
+// kill gives up after limit, or earlier if the kill timeout has passed since the lease expired.
 func (c driverCalls) kill(ctx context.Context, limit time.Duration) error {
-	budget := max(c.cfg.Resource.StopBudget, time.Second)
+	budget := max(c.cfg.Resource.KillTimeout, time.Second)
 	if limit > budget {
 		var done context.CancelFunc
 		ctx, done = c.cancelAfterLease(ctx, budget)

@@ -157,7 +157,7 @@ func untilCancelled(ctx context.Context) error {
 func service() config.Resource {
 	var r config.Resource
 	r.Name, r.RunOn, r.Exclusive = "svc", cluster.RunOnOwner, true
-	r.PendingTimeout, r.StopBudget = time.Minute, 2*time.Second
+	r.PendingTimeout, r.KillTimeout = time.Minute, 2*time.Second
 	return r
 }
 

@@ -201,7 +201,7 @@ func TestStartWithoutLeaseIsNotFailure(t *testing.T) {
 	}
 }
 
-// A script has only its stop command, which may take longer than the stop budget while the lease is valid.
+// A script has only its stop command, which may take longer than the kill timeout while the lease is valid.
 func TestKillTimeoutDependsOnDriverAndLease(t *testing.T) {
 	for name, c := range map[string]struct {
 		kind   resources.Kind
@@ -235,9 +235,9 @@ func TestKillTimeoutDependsOnDriverAndLease(t *testing.T) {
 					advanceTime(leaseCheckInterval)
 				}
 				took, blocked := time.Since(begun), r.Snapshot().Blocked
-				limit := min(minKillTimeout, c.leased+res.StopBudget)
+				limit := min(minKillTimeout, c.leased+res.KillTimeout)
 				if c.kind == resources.KindScript {
-					limit = min(res.PendingTimeout, c.leased+res.StopBudget)
+					limit = min(res.PendingTimeout, c.leased+res.KillTimeout)
 				}
 				if c.gone > 0 && (!blocked.IsZero() || took != c.gone) || c.gone == 0 && (blocked.IsZero() || took > limit+leaseCheckInterval) {
 					t.Errorf("after %v: blocked %q", took, blocked)

@@ -84,7 +84,7 @@ var (
 func Resource(name string) cluster.ResourcePolicy {
 	return cluster.ResourcePolicy{Name: name, RunOn: cluster.RunOnOwner, RestartAction: cluster.RestartThenFailover,
 		RecoveryWait: 30 * time.Second, RestartThreshold: 1, RestartPeriod: 15 * time.Minute,
-		RestartDelay: 500 * time.Millisecond, PendingTimeout: 3 * time.Minute, StopBudget: time.Second}
+		RestartDelay: 500 * time.Millisecond, PendingTimeout: 3 * time.Minute, KillTimeout: time.Second}
 }
 
 // Group returns the policy of a cold standby group with typical limits.

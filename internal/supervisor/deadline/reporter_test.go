@@ -18,7 +18,7 @@ func TestReporterChoosesDeadline(t *testing.T) {
 		{"its lease has expired", Holding{Inherited: second(10)}, time.Time{}, true},
 		{"no news", Holding{}, time.Time{}, false},
 		{"an address", Holding{Held: true, Lease: second(12)}, second(12), true},
-		{"behind the gate", Holding{Held: true, Lease: second(12), BackupDelay: 2 * time.Second}, second(14), true},
+		{"behind the filter", Holding{Held: true, Lease: second(12), BackupDelay: 2 * time.Second}, second(14), true},
 		{"an exclusive service", Holding{Held: true, Lease: second(12), BackupDelay: time.Second, Exclusive: true}, second(12),
 			true},
 		{"the lease is lost", Holding{Held: true}, second(12), false},

@@ -66,7 +66,7 @@ func (n *node) powerOff() {
 	if p.leader == n {
 		p.leader = nil
 	}
-	p.after(p.config.Timing.Patient, func() { p.decisions.setAfter(0) })
+	p.after(p.config.Timing.ExtendedLease, func() { p.decisions.setAfter(0) })
 }
 
 // reboot shuts the node down gracefully and boots it again.

@@ -78,14 +78,14 @@ func newPair(sc scenario, o Options) *pair {
 
 func (p *pair) applyConfig(text string) {
 	c, err := config.ParseCluster("cluster.toml", []byte(text),
-		config.Environment{Members: []string{"n1", "n2"}, KernelLease: lease.Filter})
+		config.Environment{Members: []string{"n1", "n2"}, LeaseEnforcement: lease.Filter})
 	if err != nil {
 		panic(err) // The text is part of this package.
 	}
 	p.weak.applyTo(&c.Groups[0])
 	p.config, p.webProbes = c, c.Groups[0].WebProbes(c.Groups[0].Resources[0])
 	p.submit(cluster.ApplyConfig{BaseVersion: p.state.ConfigVersion, Text: text, Policy: new(c.Policy()),
-		KernelLease: string(lease.Filter)})
+		LeaseEnforcement: string(lease.Filter)})
 }
 
 func (p *pair) group() cluster.GroupState { return p.state.Groups[groupName] }
@@ -127,7 +127,7 @@ func (p *pair) updateLeadership() {
 func (p *pair) observations() scheduler.Observations {
 	var expired []string
 	for _, n := range p.members {
-		if !n.up && p.now-n.downAt >= p.config.Timing.Patient {
+		if !n.up && p.now-n.downAt >= p.config.Timing.ExtendedLease {
 			expired = append(expired, n.name)
 		}
 	}
@@ -151,7 +151,7 @@ func (p *pair) clearedTakeovers() map[string]time.Time {
 		return nil
 	}
 	downAt := max(p.members[0].downAt, p.members[1].downAt)
-	return map[string]time.Time{groupName: clockBase.Add(min(p.now, downAt+p.config.Timing.Patient))}
+	return map[string]time.Time{groupName: clockBase.Add(min(p.now, downAt+p.config.Timing.ExtendedLease))}
 }
 
 func (p *pair) view() scheduler.View {

@@ -44,24 +44,24 @@ func (c layerChoice) describe() string {
 // With "auto", an unreachable member keeps the current choice, because applying a configuration while a node
 // is down must not change the mechanism of the others. This is safe, because a node cannot own groups until
 // it supports the required filter.
-func resolveLayer(key config.KernelLease, current lease.Layer, members []filterSupport) (layerChoice, error) {
+func resolveLayer(key config.LeaseEnforcement, current lease.Layer, members []filterSupport) (layerChoice, error) {
 	if !slices.Contains(key.Layers(), lease.Filter) {
 		return layerChoice{layer: lease.Address}, nil
 	}
 	r := layerChoice{layer: lease.Filter}
 	usesClusterLayer := func(m filterSupport) bool { return !m.hasOwnLease }
-	if key == config.KernelAuto && len(members) > 0 && !slices.ContainsFunc(members, usesClusterLayer) {
+	if key == config.EnforcementAuto && len(members) > 0 && !slices.ContainsFunc(members, usesClusterLayer) {
 		return layerChoice{layer: lease.Address, fallbackReason: "no node supports the nftables filter"}, nil
 	}
 	for _, m := range members {
 		switch {
 		case m.responds && (m.hasFilter || m.hasOwnLease):
 			// This member does not stand in the way of the filter.
-		case m.responds && key == config.KernelGate:
+		case m.responds && key == config.EnforcementFilter:
 			return r, api.Errorf(api.CodeRefused,
 				`run "modprobe nf_tables" on that node, or set lease_enforcement to "auto" or "address"`,
 				"lease_enforcement = \"gate\" requires the nftables filter, which node %s does not support: %s", m.name, m.noFilterReason)
-		case key == config.KernelGate:
+		case key == config.EnforcementFilter:
 			r.warnings = append(r.warnings, fmt.Sprintf("node %s is unreachable. It cannot own groups until it reports "+
 				"that it supports the nftables filter", m.name))
 		case m.responds:

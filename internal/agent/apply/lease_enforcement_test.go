@@ -21,7 +21,7 @@ func TestResolveLayer(t *testing.T) {
 	}
 	silent := func(name string) filterSupport { return filterSupport{name: name, noFilterReason: "no word"} }
 	for name, c := range map[string]struct {
-		key     config.KernelLease
+		key     config.LeaseEnforcement
 		before  lease.Layer
 		members []filterSupport
 		want    lease.Layer
@@ -36,13 +36,13 @@ func TestResolveLayer(t *testing.T) {
 			"because node b does not support the nftables filter: no nf_tables", 0},
 		"auto, one is silent": {"auto", lease.Address, []filterSupport{silent("a"), yes("b")}, lease.Address,
 			"because node a is unreachable", 0},
-		"auto, one is silent and the gate is there": {"auto", lease.Filter, []filterSupport{silent("a"), yes("b")},
+		"auto, one is silent and the filter is there": {"auto", lease.Filter, []filterSupport{silent("a"), yes("b")},
 			lease.Filter,
 			"Split-brain protection: nftables", 0},
 		"auto, who responds explains it better": {"auto", lease.Address, []filterSupport{silent("a"), no("b"), yes("c")},
 			lease.Address, "because node b does not support the nftables filter: no nf_tables", 0},
 		"auto, and nobody is there": {"auto", lease.Address, nil, lease.Filter, "Split-brain protection: nftables", 0},
-		"address, all carry the gate": {"address", lease.Filter, []filterSupport{yes("a")}, lease.Address,
+		"address, all carry the filter": {"address", lease.Filter, []filterSupport{yes("a")}, lease.Address,
 			"Split-brain protection: address lifetime", 0},
 		"gate, all carry it": {"gate", lease.Address, []filterSupport{yes("a")}, lease.Filter, "Split-brain protection: nftables", 0},
 		"auto, a Windows node is slower on its own": {"auto", lease.Address, []filterSupport{yes("a"), windows("b")},
@@ -83,7 +83,7 @@ func TestFilterSupportIsUnknownBeforeFirstReport(t *testing.T) {
 	}{
 		"silent":                   {false, says{HasFilter: true}, false},
 		"it begins":                {true, says{}, false},
-		"it supports the gate":     {true, says{HasFilter: true}, true},
+		"it supports the filter":   {true, says{HasFilter: true}, true},
 		"it does not, and says so": {true, says{NoFilterReason: "no nf_tables"}, true},
 	} {
 		if got := filterSupportFromReport("a", c.heard, cluster.Report{Enforcement: c.says}); got.responds != c.responds {
