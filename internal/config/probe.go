@@ -68,6 +68,9 @@ func parseProbe(t *schema.Table, r resources.Spec, intervals probeIntervals) hea
 	s.Interval = t.Duration("interval", interval, minInterval)
 	s.Timeout = t.Duration("timeout", 0, schema.Positive) // applyProbeTiming sets the default.
 	s.Application = t.Str("application", "")
+	if t.Value("application") == "" {
+		t.Errorf("application", "write a name, or remove the key", "the name is empty")
+	}
 	s.AlertOnly = t.Bool("alert_only", false)
 	s.Fall = t.Int("fall", typ.Fall, 1, maxProbeThreshold)
 	s.Rise = t.Int("rise", typ.Rise, 1, maxProbeThreshold)
