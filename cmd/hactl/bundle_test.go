@@ -130,7 +130,7 @@ command = ["/bin/sh", "-c", "mysql -pprobe-s3cret && curl -u me:curl-s3cret http
 		"n1/status.json": `"web"`, "n1/events.txt": "12:00:00  info      config", "n1/events.json": `"config"`,
 		"n1/why.txt": "--- web", "n1/timing.txt": "heartbeat",
 		"n1/validate.txt": "CHECK", "n1/cluster.toml": `DEBUG = "********"`, "n1/version.json": "0.2.0",
-		"n1/network.txt": "eth0", "n1/nftables.txt": "gate", "n1/service.txt": "active", "n1/log.txt": "last"} {
+		"n1/network.txt": "eth0", "n1/nftables.txt": "filter", "n1/service.txt": "active", "n1/log.txt": "last"} {
 		if !strings.Contains(files[name], want) {
 			t.Errorf("%s: no %q in\n%s", name, want, files[name])
 		}
