@@ -49,7 +49,7 @@ func exampleEvents() []cluster.Event {
 			Message:  catalog.Quote("Applied configuration version 1."),
 			Evidence: []catalog.Message{catalog.New(catalog.RequestedBy, "user", "anna")}}},
 		{Time: time.Now().Add(-3 * time.Minute), Kind: "takeover", Group: "idm", From: "tomcat2", To: "tomcat1", Epoch: 4,
-			Took: cluster.MoveDurations{Detected: 402 * time.Millisecond},
+			Took: cluster.MoveDurations{Total: 402 * time.Millisecond},
 			Reason: cluster.Reason{Rule: cluster.RuleNodeLost, Message: catalog.Quote("Node tomcat2 is lost."),
 				Evidence: []catalog.Message{
 					catalog.New(catalog.DiagnosticsFile, "node", "tomcat2", "file", "/var/lib/had/evidence/dump.txt")}}},
@@ -160,7 +160,7 @@ func TestEachPageInEachState(t *testing.T) {
 			{"Not redundant", "Online, dead (hung)", "Standby, not ready", hung, "Remedy:"},
 			{"Clients cannot use batch", "Yes, now", "Drained", "Turn off maintenance mode"}}},
 		{"group/idm", "Overview", [3][]string{
-			{"tomcat2 is ready to take over", "Detect the failure", "402 ms", "100 ms", "failed checks (×) in 1 minute"},
+			{"tomcat2 is ready to take over", "100 ms", "failed checks (×) in 1 minute"},
 			{hung, "Online, dead (hung)"}, {"Last change of owner"}}},
 		{"resource/idm/tomcat", "Overview", [3][]string{{"Type systemd", "Healthy"}, {"Dead (hung)", hung}, {"State by node"}}},
 		{"node/tomcat2", "Overview", [3][]string{{"Healthy", "Drain"}, {"Dead (hung)", hung}, {"Paused", "Resume"}}},

@@ -179,7 +179,7 @@ func TestActiveActiveGroupNeverFailsOver(t *testing.T) {
 		if !slices.ContainsFunc(fx.decide().Commands, func(c cluster.Proposal) bool {
 			return c.Kind() == cluster.CmdTakeover && c.Reason.Everywhere
 		}) {
-			t.Errorf("%s: the group stays on a lost node", fault)
+			t.Errorf("%+v: the group stays on a lost node", fault)
 		}
 	}
 }

@@ -158,7 +158,7 @@ func TestHangIsExaminedSoonAfterTransientProblem(t *testing.T) {
 			withLock(r, func() { r.updateExamination(res, v) })
 			advanceTime(5 * time.Second)
 			if files, _ := x.results(); len(files) != want {
-				t.Errorf("%s after %v: examined %d times, want %d", v, after, len(files), want)
+				t.Errorf("%+v after %v: examined %d times, want %d", v, after, len(files), want)
 			}
 		}
 		sendResult(seenSuspect, 0, 1)
