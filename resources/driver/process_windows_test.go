@@ -105,7 +105,7 @@ func TestProcessStopSendsCtrlC(t *testing.T) {
 	if err := d.Start(t.Context(), 1); err != nil {
 		t.Fatal(err)
 	}
-	if again := waitForStatus(t, d, "running", isRunning); again != first {
+	if again := waitForStatus(t, d, "running", isRunning); !again.Equal(first) {
 		t.Errorf("it was %+v, and then %+v", first, again)
 	}
 	if err := errors.Join(d.Stop(t.Context(), 1), d.Stop(t.Context(), 1)); err != nil {
