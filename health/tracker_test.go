@@ -329,6 +329,11 @@ func TestPropertyHealthyDoesNotDependOnTheTime(t *testing.T) {
 			tracker = tracker.Add(r)
 		}
 		first, _ := tracker.verdict(t0)
+		// A start also waits for the probes that do not decide, but only until its grace period is over.
+		if deciding := tracker.probes.deciding(); first == starting && len(deciding) > 0 &&
+			deciding.all(func(p *probeState) bool { return p.passedSinceStart }) {
+			return
+		}
 		for _, after := range []time.Duration{10 * time.Second, time.Hour} {
 			if v, why := tracker.verdict(t0.Add(after)); (v == healthy) != (first == healthy) {
 				t.Fatalf("after %v: %s (%s), at first %s", after, v, why, first)

@@ -16,7 +16,6 @@ var (
 	upResource       = cluster.ResourceReport{State: cluster.StateOnline, Health: cluster.HealthHealthy}
 	stoppedResource  = cluster.ResourceReport{State: cluster.StateOffline}
 	startingResource = cluster.ResourceReport{State: cluster.StateOnlinePending, Health: cluster.HealthStarting}
-	failedResource   = cluster.ResourceReport{State: cluster.StateFailed, Detail: catalog.Quote("exit code 1")}
 	hungResource     = cluster.ResourceReport{State: cluster.StateOnline, Health: cluster.HealthDead, Symptom: cluster.SymptomHung,
 		FailedProbes: []string{"http"}, HasWorked: true}
 	slowResource     = cluster.ResourceReport{State: cluster.StateOnline, Health: cluster.HealthImpaired, Symptom: cluster.SymptomSlow}
