@@ -34,7 +34,8 @@ type Report struct {
 	// Layers names the mechanisms that enforce the lease, for display.
 	Layers string `json:"layers,omitempty"`
 
-	Groups map[string]GroupReport `json:"groups,omitempty"`
+	Groups  map[string]GroupReport `json:"groups,omitempty"`
+	Install InstallReport          `json:"install,omitzero"`
 
 	// Leaderless is set for a short time after a long period without a leader.
 	Leaderless Leaderless `json:"leaderless,omitzero"`
@@ -225,6 +226,7 @@ func (r Report) Equal(o Report) bool {
 		r.WaitsForStandby == o.WaitsForStandby &&
 		slices.Equal(r.Abilities, o.Abilities) &&
 		r.Bound == o.Bound &&
+		r.Install == o.Install &&
 		r.Layers == o.Layers &&
 		r.Leaderless == o.Leaderless &&
 		r.Witness == o.Witness &&

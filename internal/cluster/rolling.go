@@ -12,6 +12,8 @@ import (
 // another leader can continue the run.
 type RollingRun struct {
 	Command []string `json:"command"`
+	// Deployment is set instead of Command if the agents install files. Such a run needs no hactl.
+	Deployment *Deployment `json:"deployment,omitempty"`
 	// Pre and Post are shell commands that hactl runs locally, before the command and after the node is back.
 	Pre    string `json:"pre,omitempty"`
 	Post   string `json:"post,omitempty"`
@@ -34,8 +36,9 @@ type RollingRun struct {
 type RollingTurn struct {
 	Node   string      `json:"node"`
 	Step   RollingStep `json:"step,omitempty"`
-	BootID string      `json:"boot,omitempty"` // the node's boot ID when the command started
-	Why    string      `json:"why,omitempty"`  // the cause of RollingFailed
+	BootID string      `json:"boot,omitempty"`  // the node's boot ID when the command started
+	Why    string      `json:"why,omitempty"`   // the cause of RollingFailed
+	Order  uint64      `json:"order,omitempty"` // the node's latest InstallOrder.Number, or 0 if its files are untouched
 }
 
 // RollingStep is a stage in a node's turn.
@@ -52,6 +55,9 @@ const (
 	RollingReady    RollingStep = "ready"    // hactl runs RollingRun.Post.
 	RollingDone     RollingStep = "done"
 	RollingFailed   RollingStep = "failed" // The node stays drained unless it was already resumed.
+
+	// RollingInstalling takes the place of the three steps from RollingFree to RollingRan in a deployment.
+	RollingInstalling RollingStep = "installing"
 )
 
 var rollingTransitions = map[RollingStep][]RollingStep{

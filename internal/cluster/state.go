@@ -95,6 +95,9 @@ type State struct {
 	Receivers Receivers     `json:"receivers,omitempty"`
 	Balancing BalancerState `json:"balancing,omitzero"`
 
+	// Deployments lists the latest deployments that have ended, oldest first.
+	Deployments []Deployment `json:"deployments,omitempty"`
+
 	// QuorumLoss is the latest period without quorum.
 	QuorumLoss QuorumLoss   `json:"quorum_loss,omitzero"`
 	Incidents  incident.Log `json:"incidents,omitzero"`
