@@ -69,9 +69,10 @@ func rollingCommand(e *env) *cli.Command {
 				Action: listAction(e, func(st api.Status) *api.RollingStatus { return st.Rolling },
 					func(_ api.Status, r *api.RollingStatus) { e.printRollingRun(r) })},
 			{Name: "end", Usage: "End the current rolling run early",
-				Description: "The node that was being processed stays drained until you run `hactl node resume`.",
-				UsageText:   "hactl rolling end",
-				Flags:       []cli.Flag{e.dryRunFlag()},
+				Description: "The node that was being processed stays drained until you run `hactl node resume`. A " +
+					"deployment is rolled back. If you repeat the command, that rollback ends too.",
+				UsageText: "hactl rolling end",
+				Flags:     []cli.Flag{e.dryRunFlag()},
 				Action: withoutArgs(func(c *cli.Context) error {
 					return e.submit(c.Context, api.AbortRollingRequest{}, false, nil)
 				})},
@@ -140,6 +141,9 @@ func (cmd *rollingCmd) run(ctx context.Context) error {
 	if cmd.Continue {
 		if st.Rolling == nil {
 			return refusef("run `hactl events` to see the result of the last run", "no rolling run is in progress")
+		}
+		if st.Rolling.Deployment != nil {
+			return refusef("run `hactl rolling status` to see its progress", "the cluster continues a deployment by itself")
 		}
 		if err := cmd.adoptRun(ctx, st.Rolling.RollingRun); err != nil {
 			return err
@@ -328,13 +332,26 @@ func (cmd *rollingCmd) checkSameCommands(r cluster.RollingRun) error {
 	return refusef("run `hactl events` to see who started the new run", "this rolling run was aborted, and a different run has started")
 }
 
+// nameDeploymentRun says in a few words what a running deployment does.
+func nameDeploymentRun(d *cluster.Deployment) string {
+	files := strings.Join(d.FileNames(), ", ")
+	if d.Reverts != d.IsRollingBack() {
+		return "rollback of " + files
+	}
+	return "deployment of " + files
+}
+
 // printRollingRun prints the command of a rolling run and the progress of each node. r is nil if there is no run.
 func (e *env) printRollingRun(r *api.RollingStatus) {
 	if r == nil {
 		e.printf("No rolling run is in progress.\n")
 		return
 	}
-	e.printItem("Command", api.QuoteCommand(r.Command))
+	if r.Deployment != nil {
+		e.printItem("Task", nameDeploymentRun(r.Deployment))
+	} else {
+		e.printItem("Command", api.QuoteCommand(r.Command))
+	}
 	e.printItem("Started", e.formatTime(r.Since))
 	if turn := r.Current(); turn != nil {
 		e.printItem("State", describeRunProgress(r, *turn))

@@ -177,6 +177,9 @@ func (cmd *statusCmd) printNotes(st api.Status, groups []api.GroupStatus) {
 
 // describeRollingRun returns the note about a rolling run.
 func describeRollingRun(r *api.RollingStatus) string {
+	if r.Deployment != nil {
+		return fmt.Sprintf("The %s is in progress: %s.", nameDeploymentRun(r.Deployment), describeRunProgress(r, *r.Current()))
+	}
 	command := api.QuoteCommand(r.Command)
 	if turn := r.Current(); turn != nil {
 		return fmt.Sprintf("A rolling run of `%s` is in progress: %s. If it was interrupted, run `hactl rolling run --continue`.",

@@ -109,6 +109,7 @@ const (
 	CmdEndMaintenance  CommandKind = "end-maintenance"  // EndMaintenance
 	CmdRolling         CommandKind = "rolling"          // StartRollingRun
 	CmdTurn            CommandKind = "rolling-step"     // AdvanceRollingRun
+	CmdFailDeployment  CommandKind = "fail-deployment"  // FailDeployment
 	CmdEndRolling      CommandKind = "end-rolling"      // EndRollingRun
 	CmdTest            CommandKind = "test"             // InjectFailure
 	CmdPlan            CommandKind = "plan"             // SetPlan

@@ -24,6 +24,8 @@ type Deployment struct {
 	NoRollback bool `json:"no_rollback,omitempty"`
 	// FailedProbes lists the probes that already failed before the deployment, as RESOURCE/PROBE.
 	FailedProbes []string `json:"failed_probes,omitempty"`
+	// FailedParts is the same for the keys of ResourceReport.FailedParts.
+	FailedParts []string `json:"failed_parts,omitempty"`
 
 	By    string    `json:"by,omitempty"` // the user who requested it
 	Since time.Time `json:"since"`

@@ -42,6 +42,7 @@ var decoders = map[CommandKind]func([]byte) (Command, error){
 	CmdEndMaintenance:  decode[EndMaintenance],
 	CmdRolling:         decode[StartRollingRun],
 	CmdTurn:            decode[AdvanceRollingRun],
+	CmdFailDeployment:  decode[FailDeployment],
 	CmdEndRolling:      decode[EndRollingRun],
 	CmdTest:            decode[InjectFailure],
 	CmdPlan:            decode[SetPlan],

@@ -43,6 +43,7 @@ var logEntries = map[CommandKind]string{
 	CmdEndMaintenance: `"maintenance":{"node":"n"}`,
 	CmdRolling:        `"rolling":{"turns":[{"node":"n"}]}`,
 	CmdTurn:           `"turn":{"node":"n","step":"free"}`,
+	CmdFailDeployment: `"number":1,"cause":{"code":"deploy-canceled"}`,
 	CmdEndRolling:     `"by":"n"`,
 	CmdTest:           `"group":"g","epoch":1,"resource":"r","node":"n"`,
 	CmdPlan:           `"group":"g","node":"n","plan":{"to":"n"}`,

@@ -267,6 +267,9 @@ func (c SetNodeAdmin) validate(s State) Result {
 	if c.Admin != AdminUp && c.Admin != AdminPaused && c.Admin != AdminDrain {
 		return refuse(catalog.UnknownNodeState, "state", c.Admin)
 	}
+	if res := s.checkNotDeploying(c.Node); res.isRejected() {
+		return res
+	}
 	if c.Drain.To == "" {
 		return Result{}
 	}

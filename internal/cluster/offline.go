@@ -33,6 +33,9 @@ func (c SetGroupAdmin) apply(s State, p Proposal) (State, Result) {
 		if !s.Policy.hasResource(c.Group, c.Resource) {
 			return s, refuse(catalog.NoSuchResource, "group", c.Group, "resource", c.Resource)
 		}
+		if d := s.RunningDeployment(); d != nil && d.Group == c.Group && d.Resource == c.Resource {
+			return s, refuse(catalog.DeployInProgress)
+		}
 		onlineOnOneNode := !c.Offline && c.Node != ""
 		if onlineOnOneNode && g.OfflineResources[c.Resource] {
 			return s, refuse(catalog.OfflineOnAllNodes, "resource", c.Resource)

@@ -94,7 +94,7 @@ func (c Release) apply(s State, p Proposal) (State, Result) {
 		g.Recovery.Trial = c.Trial
 	}
 	if c.Rollback != nil {
-		s, g = s.rollBack(c.Group, g, *c.Rollback)
+		s, g = s.rollBack(p, g, *c.Rollback)
 	}
 	g.Phase = PhaseReleasing
 	g.MoveTo, g.Trigger = c.To, p.Trigger

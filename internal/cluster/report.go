@@ -184,6 +184,9 @@ type ResourceReport struct {
 	// other deciding probes whose latest check has failed or is overdue. Both are sorted.
 	FailedProbes  []string `json:"failed_probes,omitempty"`
 	SuspectProbes []string `json:"suspect_probes,omitempty"`
+	// FailedParts describes the web applications and connectors of a running Tomcat that have failed to start, whether or
+	// not a probe requests them. A key is the name of an application, or a port such as ":8443".
+	FailedParts map[string]string `json:"failed_parts,omitempty"`
 	// HasWorked means that the service has worked since its latest start, or may have.
 	HasWorked bool            `json:"has_worked,omitempty"`
 	Detail    catalog.Message `json:"detail,omitzero"`
@@ -277,6 +280,7 @@ func (r ResourceReport) Equal(o ResourceReport) bool {
 		r.Symptom == o.Symptom &&
 		slices.Equal(r.FailedProbes, o.FailedProbes) &&
 		slices.Equal(r.SuspectProbes, o.SuspectProbes) &&
+		maps.Equal(r.FailedParts, o.FailedParts) &&
 		r.Detail.Equal(o.Detail) &&
 		r.Since.Equal(o.Since) &&
 		r.Finding == o.Finding &&

@@ -31,14 +31,25 @@ func (r Rollback) Describe(group string) catalog.Message {
 
 // rollBack cancels a node's drain and stops the rolling run that has started it. The node is resumed, because the drain
 // would otherwise move the group away again and keep the node out of the rotation of load balancers.
-func (s State) rollBack(group string, g GroupState, r Rollback) (State, GroupState) {
-	if n := s.Nodes[r.From]; n.Admin == AdminDrain {
+func (s State) rollBack(p Proposal, g GroupState, r Rollback) (State, GroupState) {
+	group := p.Group()
+	if d := s.RunningDeployment(); d != nil && d.Group == group {
+		g.Recovery.Trial = Trial{}
+		s = s.withGroup(group, g)
+		// If the move is from before the failure, its return is already part of the deployment's rollback.
+		if turn := s.Rolling.Current(); d.Failure.IsZero() || turn.Node == r.From && turn.Step == RollingDraining {
+			s = s.failDeployment(r.Cause, p)
+		}
+		return s, s.Groups[group]
+	}
+
+	if n := s.Nodes[r.From]; s.DrainApplies(r.From, group) {
 		r.CanceledDrain = true
 		n.Admin = AdminUp
 		n.DrainForce, n.DrainTimeout, n.DrainTo = false, 0, ""
 		s = s.withNode(r.From, n)
 	}
-	if turn := s.Rolling.Current(); turn != nil && turn.Node == r.From && turn.Step == RollingDraining {
+	if turn := s.Rolling.Current(); turn != nil && s.Rolling.Deployment == nil && turn.Node == r.From && turn.Step == RollingDraining {
 		r.StoppedRun = true
 		s.Rolling = s.Rolling.withTurn(RollingTurn{Node: r.From, Step: RollingWaiting})
 		s.Rolling.Stopped = r.Describe(group)

@@ -123,6 +123,9 @@ func (c StartRollingRun) apply(s State, p Proposal) (State, Result) {
 	if c.Run == nil || len(c.Run.Turns) == 0 {
 		return s, incomplete(c)
 	}
+	if s.RunningDeployment() != nil {
+		return s, refuse(catalog.DeployInProgress)
+	}
 	if s.Rolling != nil {
 		return s, refuse(catalog.RollingRunExists)
 	}
@@ -133,6 +136,15 @@ func (c StartRollingRun) apply(s State, p Proposal) (State, Result) {
 	}
 	run := *c.Run
 	run.Since = p.At
+	if d := run.Deployment; d != nil {
+		if !s.Policy.hasResource(d.Group, d.Resource) {
+			return s, refuse(catalog.NoSuchResource, "group", d.Group, "resource", d.Resource)
+		}
+		if run.Current() == nil {
+			return s, incomplete(c)
+		}
+		run.Deployment = s.numberDeployment(*d, p.At)
+	}
 	s.Rolling = &run
 	return s.withEvent(p), Result{}
 }
@@ -151,6 +163,9 @@ func (c AdvanceRollingRun) apply(s State, p Proposal) (State, Result) {
 	current := s.Rolling.Current()
 	if current == nil || current.Node != c.Turn.Node {
 		return s, stale(catalog.RollingOtherNode, "node", c.Turn.Node)
+	}
+	if s.Rolling.Deployment != nil {
+		return s.advanceDeployment(c.Turn.Step, p)
 	}
 	if !current.CanAdvanceTo(c.Turn.Step) {
 		return s, stale(catalog.RollingStepChanged, "node", current.Node, "step", current.Step)
@@ -190,7 +205,8 @@ func (s State) enterRollingStep(node string, step RollingStep, now time.Time) St
 	return s
 }
 
-// EndRollingRun aborts the rolling run. The current node leaves maintenance mode but stays drained.
+// EndRollingRun aborts the rolling run. The current node leaves maintenance mode but stays drained. A deployment is
+// rolled back instead, and a second EndRollingRun abandons that rollback.
 type EndRollingRun struct{}
 
 // Kind implements Command.
@@ -201,6 +217,9 @@ func (EndRollingRun) subject() subject { return subject{} }
 func (c EndRollingRun) apply(s State, p Proposal) (State, Result) {
 	if s.Rolling == nil {
 		return s, stale(catalog.NoRollingRun)
+	}
+	if s.Rolling.Deployment != nil {
+		return s.withEvent(p).failDeployment(catalog.New(catalog.DeployCanceled), p), Result{}
 	}
 	s.Maintenance = s.Maintenance.without(func(m Maintenance) bool { return m.ForRollingRun })
 	s.Rolling = nil

@@ -14,8 +14,8 @@ const sameFaultWindow = 5 * time.Minute
 // causalOrder lists the incidents that can cause others. Each can cause only those that follow it or are not listed, so
 // there are no cycles.
 var causalOrder = []catalog.Code{
-	catalog.GroupDownInMaintenance, catalog.NodeDown, catalog.DiskFailing, catalog.MoveRolledBack, catalog.ConnectorFailed,
-	catalog.DeploymentFailed, catalog.GroupDown, catalog.GroupUnreachable, catalog.GroupImpaired, catalog.StandbyFailed,
+	catalog.GroupDownInMaintenance, catalog.NodeDown, catalog.DiskFailing, catalog.DeployFailed, catalog.MoveRolledBack,
+	catalog.ConnectorFailed, catalog.DeploymentFailed, catalog.GroupDown, catalog.GroupUnreachable, catalog.GroupImpaired, catalog.StandbyFailed,
 }
 
 // DescribeAll describes active incidents in the same order, and sets Description.CausedBy.
@@ -72,6 +72,10 @@ func (in *Incident) explains(effect *Incident) bool {
 
 	case catalog.DiskFailing:
 		return isOnNode(catalog.DiskAlmostFull)
+
+	case catalog.DeployFailed:
+		isServiceFault := isOutage || slices.Contains([]catalog.Code{catalog.StandbyFailed, catalog.DeploymentFailed, catalog.ConnectorFailed}, effect.Code)
+		return coincides && isServiceFault
 
 	case catalog.MoveRolledBack:
 		return isOutage && effect.Blames(node) || isOnNode(catalog.StandbyFailed)

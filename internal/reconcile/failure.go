@@ -1,6 +1,7 @@
 package reconcile
 
 import (
+	"strconv"
 	"strings"
 	"time"
 
@@ -149,6 +150,24 @@ func (m *Machine) describeLoggedFailures() catalog.Message {
 		texts = append(texts, f.String())
 	}
 	return catalog.Quote(strings.Join(texts[:min(len(texts), limit)], "; "))
+}
+
+// failedParts returns cluster.ResourceReport.FailedParts. The service writes the log, so their number is limited.
+func (m *Machine) failedParts() map[string]string {
+	const limit = 8
+	applications, connectors := m.observed.status.FailedDeployments, m.observed.status.FailedConnectors
+	if len(applications)+len(connectors) == 0 {
+		return nil
+	}
+
+	parts := map[string]string{}
+	for _, f := range applications[:min(len(applications), limit)] {
+		parts[catalog.ValidText(f.Application)] = catalog.ValidText(f.String())
+	}
+	for _, f := range connectors[:min(len(connectors), limit)] {
+		parts[":"+strconv.Itoa(f.Port)] = catalog.ValidText(f.String())
+	}
+	return parts
 }
 
 // markRecovered notes that the current run serves clients.

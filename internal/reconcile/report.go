@@ -78,6 +78,7 @@ func (p *groupPlanner) resourceReport(res cluster.ResourcePolicy, snap Resource)
 		Symptom:         snap.Symptom,
 		FailedProbes:    snap.FailedProbes,
 		SuspectProbes:   snap.SuspectProbes,
+		FailedParts:     snap.FailedParts,
 		HasWorked:       snap.HasWorked,
 		StoppedManually: snap.StoppedManually,
 		Since:           snap.SinceWall,

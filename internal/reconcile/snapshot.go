@@ -59,6 +59,9 @@ func (m *Machine) buildSnapshot(now time.Time) Resource {
 		snap.Ineligible = m.observed.queryError
 	}
 	m.addHealth(&snap, probes)
+	if snap.State == cluster.StateOnline {
+		snap.FailedParts = m.failedParts()
+	}
 	if m.observed.keepsFailing {
 		snap.FailedCheck = catalog.New(catalog.CheckStatusFails, "error", m.observed.queryError)
 	}

@@ -15,6 +15,7 @@ import (
 func (ins *inspector) inspectGroup(g *cluster.GroupPolicy, gs cluster.GroupState) {
 	a := cluster.Assess(*g, &ins.snap.State, ins.snap)
 	ins.inspectOutage(g, gs, a)
+	ins.inspectDeployment(g.Name)
 	if gs.Offline {
 		ins.add(newFinding(groupKey(catalog.GroupOffline, g.Name), catalog.Message{}))
 	} else {
@@ -251,7 +252,7 @@ func (ins *inspector) inspectStandby(g *cluster.GroupPolicy, gs cluster.GroupSta
 	}
 
 	f := newFinding(key, cause, "resource", resource)
-	f.Muted = ins.snap.State.Maintenance.Covering(g.Name, resource, node) != nil
+	f.Muted = ins.snap.State.Maintenance.Covering(g.Name, resource, node) != nil || ins.isBeingDeployed(g.Name, node)
 	f.CoveredBy = []incident.Key{
 		groupKey(catalog.GroupDown, g.Name),
 		groupKey(catalog.GroupImpaired, g.Name),

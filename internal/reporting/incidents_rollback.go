@@ -2,6 +2,7 @@ package reporting
 
 import (
 	"slices"
+	"time"
 
 	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
@@ -34,4 +35,40 @@ func (ins *inspector) inspectSuppressedRecovery(g *cluster.GroupPolicy, gs clust
 		"owner", gs.Owner)
 	f.CoveredBy = []incident.Key{outage.Key()} // The outage may have been notified before maintenance mode began.
 	ins.add(f)
+}
+
+// inspectDeployment finds a deployment that has failed or does not end. The hactl that started it may be gone.
+func (ins *inspector) inspectDeployment(group string) {
+	const stalledAfter = 20 * time.Minute
+	st := &ins.snap.State
+	d := st.RunningDeployment()
+	if d == nil || d.Group != group {
+		d = st.LatestDeployment(group)
+	} else if ins.hasPassed(d.Since, stalledAfter) {
+		key := incident.Key{Code: catalog.DeployStalled, Subject: incident.Subject{Group: group, Name: st.Rolling.Current().Node}}
+		ins.add(newFinding(key, catalog.Message{}, "files", d.FileNames()))
+	}
+	if d == nil || d.Failure.IsZero() {
+		return
+	}
+
+	cause := catalog.New(catalog.DeployHasFailed, "number", d.Number).With(d.Failure)
+	if d.Result != "" {
+		shownFor := time.Minute
+		if d.Result == cluster.DeploymentFailed {
+			shownFor = 24 * time.Hour
+		}
+		if ins.hasPassed(d.Until, shownFor) {
+			return
+		}
+		cause = d.DescribeResult()
+	}
+	ins.add(newFinding(groupKey(catalog.DeployFailed, group), cause, "files", d.FileNames()))
+}
+
+// isBeingDeployed reports whether a running deployment has changed a group's files on a node. The deployment then
+// reports the failures of that standby.
+func (ins *inspector) isBeingDeployed(group, node string) bool {
+	d := ins.snap.State.RunningDeployment()
+	return d != nil && d.Group == group && ins.snap.State.Rolling.HasChanged(node)
 }

@@ -13,7 +13,7 @@ func (d *decider) evictIfRequired(g cluster.GroupPolicy, gs cluster.GroupState) 
 	switch { // Explicit requests come first, because they can force the move.
 	case d.snap.View.Nodes[gs.Owner].Report.Leaving:
 		return d.moveOffStoppingNode(g, gs)
-	case d.snap.State.Nodes[gs.Owner].Admin == cluster.AdminDrain:
+	case d.snap.State.DrainApplies(gs.Owner, g.Name):
 		return d.moveOffDrainedNode(g, gs)
 	case g.IsPossibleOwner(gs.Owner):
 		return false

@@ -380,6 +380,7 @@ const (
 	timerWorse                          // the node fails a probe that passed before a planned move
 	timerCutOff                         // the node reaches a dependency that the owner lacks
 	timerNeeded                         // the node is a stopped standby of a group that serves nobody
+	timerDeployed                       // the node fails a check with the files of a deployment
 	timerDown                           // the group is unavailable
 )
 

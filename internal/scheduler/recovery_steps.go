@@ -355,6 +355,9 @@ func (p *planner) describeLocalRecovery(f fault) catalog.Message {
 
 // planTrial returns what rule 2 needs to undo a planned move. It is zero if the owner has nothing to return to.
 func (s *Snapshot) planTrial(g *cluster.GroupPolicy, gs cluster.GroupState) cluster.Trial {
+	if d := s.State.RunningDeployment(); d != nil && d.Group == g.Name && d.NoRollback {
+		return cluster.Trial{}
+	}
 	faults := findFaults(g, gs, s.Report(gs.Owner, g.Name))
 	isDead := len(faults) > 0 && faults[0].health == cluster.HealthDead
 	if g.RunsEverywhere() || isDead || s.Report(gs.Owner, g.Name).StoppedManually != "" {

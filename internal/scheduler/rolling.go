@@ -14,6 +14,10 @@ func (d *decider) advanceRollingRun() {
 	if t == nil {
 		return
 	}
+	if d.snap.State.Rolling.Deployment != nil {
+		d.advanceDeployment()
+		return
+	}
 	boot := d.snap.View.Nodes[t.Node].Report.BootID
 	rebooted := d.snap.IsReachable(t.Node) && boot != t.BootID
 	var next cluster.RollingStep

@@ -98,6 +98,9 @@ func (b *Backend) abortRollingRun(ctx context.Context, req api.AbortRollingReque
 	if current := r.Current(); current != nil && st.Nodes[current.Node].Admin == cluster.AdminDrain {
 		event = catalog.New(catalog.RollingAborted, "node", current.Node)
 	}
+	if r.Deployment != nil {
+		event = catalog.New(catalog.DeployCanceled)
+	}
 	return api.Reply{Message: event.String()}, b.Controller.Submit(ctx, req, cluster.Proposal{
 		Command: cluster.EndRollingRun{},
 		Reason:  cluster.Reason{Rule: cluster.RuleRolling, Message: event},

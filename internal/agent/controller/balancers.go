@@ -69,7 +69,7 @@ func releaseWaitNotes(b Balancers, st cluster.State, observed scheduler.Observat
 func rollingWaitNotes(b Balancers, next cluster.RollingTurn) []scheduler.Note {
 	subject := scheduler.Note{RollingNode: next.Node}
 	switch next.Step {
-	case cluster.RollingFree:
+	case cluster.RollingFree, cluster.RollingInstalling:
 		return waitNote(subject, b.DrainBlocker(next.Node))
 	case cluster.RollingReady, cluster.RollingDone:
 		return waitNote(subject, b.ReactivationBlocker(next.Node))

@@ -9,6 +9,8 @@ var agentMutants = []mutation{
 	{"free-for-ever", "a rolling run takes down a node that the cluster needs again",
 		`if why := scheduler.RollingBlockedReason(st, view, b.Clock(), node); !why.IsZero() && false {`,
 		tests("internal/agent", "TestRollingRunRechecksQuorum")},
+	{"deploy-unverified", "a deployment replaces the last working version before the new one has worked",
+		"if result := dp.checkFiles(earlier.Node); false {", tests("test/sim/longrun", "TestPowerCutAtEveryStepOfDeployment")},
 	{"moved-while-held", "a service moves to a group on another node while it still runs on the old one",
 		"if true {", tests("internal/agent/apply", "TestRunningResourceCannotMoveAcrossOwners")},
 	{"added-while-stopping", "a service is started in another group while its former owner still stops it",

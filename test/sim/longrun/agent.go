@@ -23,6 +23,7 @@ type agent struct {
 	configVersion uint64
 	leaving       bool
 	report        cluster.Report
+	installed     cluster.InstallReport // the result of the latest install order
 
 	dependencyResults map[reconcile.ExternalDependency]reconcile.DependencyResult
 
@@ -101,6 +102,9 @@ func (a *agent) runPass() {
 	report.ConfigVersion = p.state.ConfigVersion
 	report.RecentlyBooted = p.now-n.bootedAt < p.state.Policy.GroupWaitDelay
 	report.Outside = map[string][]cluster.Observation{groupName: a.observations}
+	if order, _ := p.state.InstallOrderFor(n.name); order.Number == a.installed.Number {
+		report.Install = a.installed
+	}
 	if !report.Equal(a.report) {
 		p.decisions.setAfter(0)
 	}

@@ -1,0 +1,256 @@
+package longrun
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"hacluster/internal/cluster"
+	"hacluster/internal/scheduler"
+)
+
+// A version is what the files of a member contain. It is named by the fault that it causes.
+type version = faultKind
+
+const (
+	oldVersion  = faultKinds + iota // works
+	goodVersion                     // works too
+	halfInstalled
+)
+
+const installTime = 3 * time.Second
+
+// deploymentTest is a pair whose members carry out install orders.
+type deploymentTest struct {
+	*pair
+	t        *testing.T
+	trace    strings.Builder
+	uploaded version
+	files    map[string]version
+	diskFull string // the member on which new files cannot be installed
+}
+
+func newDeploymentTest(t *testing.T, s setup) *deploymentTest {
+	d := &deploymentTest{t: t, files: map[string]version{"n1": oldVersion, "n2": oldVersion}}
+	d.pair = newPair(scenario{setup: s}, Options{Trace: &d.trace})
+	d.runUntil(warmUp + time.Second)
+	for _, n := range d.members {
+		var begun cluster.InstallOrder
+		var begunBy *agent
+		d.poll(250*time.Millisecond, func() bool {
+			order, exists := d.state.InstallOrderFor(n.name)
+			if n.process != nil && d.files[n.name] == halfInstalled {
+				t.Fatalf("Tomcat runs with incomplete files on %s", n.name)
+			}
+			if exists && n.up && n.process == nil && (order != begun || n.agent != begunBy) {
+				begun, begunBy = order, n.agent
+				d.install(n, order)
+			}
+			return false
+		})
+	}
+	t.Cleanup(func() {
+		if t.Failed() {
+			t.Log(d.trace.String())
+		}
+	})
+	return d
+}
+
+func (d *deploymentTest) install(n *node, order cluster.InstallOrder) {
+	d.setFiles(n, halfInstalled)
+	n.agent.after(installTime, func() {
+		n.agent.installed = cluster.InstallReport{Number: order.Number}
+		switch {
+		case order.Previous:
+			d.setFiles(n, oldVersion)
+		case n.name == d.diskFull:
+			n.agent.installed.Error = "no space left on device"
+		default:
+			d.setFiles(n, d.uploaded)
+		}
+		n.agent.passes.setAfter(0)
+	})
+}
+
+func (d *deploymentTest) setFiles(n *node, v version) {
+	if before := d.files[n.name]; before < faultKinds {
+		n.endFault(before)
+	}
+	if v < faultKinds {
+		n.beginFault(v)
+	}
+	d.files[n.name] = v
+}
+
+func (d *deploymentTest) deploy(v version, options cluster.Deployment) {
+	d.t.Helper()
+	options.Group, options.Resource, options.Files = groupName, serviceName, []cluster.DeployedFile{{Name: "shop.war"}}
+	start, refusal := scheduler.PlanDeployment(d.state, d.view(), d.clock(), options)
+	if !refusal.IsZero() {
+		d.t.Fatal(refusal)
+	}
+	d.uploaded, start.At = v, d.clock()
+	d.commit(start)
+}
+
+// finish waits for the end of the deployment, checks that it has left nothing behind, and returns its result.
+func (d *deploymentTest) finish() cluster.DeploymentResult {
+	d.t.Helper()
+	for deadline := d.now + 10*time.Minute; d.state.Rolling != nil; d.runUntil(d.now + time.Second) {
+		if d.now > deadline {
+			d.t.Fatalf("the deployment has not ended: %+v", d.state.Rolling.Turns)
+		}
+	}
+	for _, n := range d.members {
+		if d.state.Nodes[n.name].Admin != cluster.AdminUp || d.group().IsResourceOffline(serviceName, n.name) {
+			d.t.Errorf("%s is out of service", n.name)
+		}
+	}
+	return d.state.LatestDeployment(groupName).Result
+}
+
+// expect checks the result, that both members have a version, and that users are served if that version works.
+func (d *deploymentTest) expect(result cluster.DeploymentResult, v version) {
+	d.t.Helper()
+	if got := d.finish(); got != result || d.files["n1"] != v || d.files["n2"] != v {
+		d.t.Errorf("result %s with versions %d, want %s with %d", got, d.files, result, v)
+	}
+	if v >= faultKinds && d.users.share < 1 {
+		d.t.Error("users are not served")
+	}
+}
+
+func forEachStandby(t *testing.T, test func(*testing.T, setup)) {
+	for _, standby := range []cluster.Standby{cluster.StandbyCold, cluster.StandbyHot} {
+		t.Run(string(standby), func(t *testing.T) { test(t, setup{standby: standby, reports: reportsDecide}) })
+	}
+}
+
+func TestDeploymentMovesOnceAndCanBeReverted(t *testing.T) {
+	forEachStandby(t, func(t *testing.T, s setup) {
+		d := newDeploymentTest(t, s)
+		d.deploy(goodVersion, cluster.Deployment{})
+		d.expect(cluster.DeploymentSucceeded, goodVersion)
+		limit := map[cluster.Standby]float64{cluster.StandbyCold: 45, cluster.StandbyHot: 0.1}[s.standby]
+		if d.moves != 1 || d.users.lost.Seconds > limit {
+			t.Errorf("%d moves, %.1f s lost", d.moves, d.users.lost.Seconds)
+		}
+
+		d.deploy(goodVersion, cluster.Deployment{Reverts: true})
+		d.expect(cluster.DeploymentSucceeded, oldVersion)
+		if d.state.RevertibleDeployment(groupName, serviceName) != nil {
+			t.Error("the deployment can be reverted twice")
+		}
+	})
+}
+
+func TestBrokenDeploymentNeverReachesTheLastMember(t *testing.T) {
+	forEachStandby(t, func(t *testing.T, s setup) {
+		for _, v := range []version{brokenWAR, badEdit, probeBroken, reportsBroken} {
+			for _, s.reports = range []reportsMode{reportsDecide, noReports} {
+				if v == reportsBroken && s.reports == noReports {
+					continue
+				}
+				t.Run(v.String(), func(t *testing.T) {
+					d := newDeploymentTest(t, s)
+					d.deploy(v, cluster.Deployment{})
+					d.expect(cluster.DeploymentRolledBack, oldVersion)
+					if strings.Contains(d.trace.String(), "files on n1") || s.standby == cluster.StandbyHot && d.users.lost != (Loss{}) {
+						t.Errorf("the owner was changed, or users have lost %+v", d.users.lost)
+					}
+
+					d.deploy(goodVersion, cluster.Deployment{})
+					d.expect(cluster.DeploymentSucceeded, goodVersion)
+				})
+			}
+		}
+	})
+}
+
+func TestFailedInstallationIsRolledBack(t *testing.T) {
+	forEachStandby(t, func(t *testing.T, s setup) {
+		for _, member := range []string{"n1", "n2"} {
+			d := newDeploymentTest(t, s)
+			d.diskFull = member
+			d.deploy(goodVersion, cluster.Deployment{})
+			d.expect(cluster.DeploymentRolledBack, oldVersion)
+		}
+	})
+}
+
+// The previous version must not start with a migrated database. A later deployment repairs the group while it is down.
+func TestDeploymentWithoutRollback(t *testing.T) {
+	d := newDeploymentTest(t, setup{standby: cluster.StandbyCold})
+	d.deploy(brokenWAR, cluster.Deployment{NoRollback: true})
+	original := d.members[0].process
+	d.poll(100*time.Millisecond, func() bool {
+		if p := d.members[0].process; p != nil && p != original && d.files["n1"] == oldVersion {
+			t.Fatal("the previous version was started")
+		}
+		return false
+	})
+	d.expect(cluster.DeploymentFailed, brokenWAR)
+
+	d.runUntil(d.now + 5*time.Minute)
+	d.deploy(goodVersion, cluster.Deployment{})
+	d.expect(cluster.DeploymentSucceeded, goodVersion)
+}
+
+// atEveryMoment runs a test for each command that an undisturbed deployment commits, and for every tenth second.
+func atEveryMoment(t *testing.T, s setup, v version, test func(*deploymentTest)) {
+	undisturbed := newDeploymentTest(t, s)
+	undisturbed.deploy(v, cluster.Deployment{})
+	var previous time.Duration
+	for seq := uint64(0); undisturbed.state.Rolling != nil; undisturbed.runUntil(undisturbed.now + commitTime) {
+		if seq == undisturbed.state.Seq && undisturbed.now < previous+10*time.Second {
+			continue
+		}
+		seq, previous = undisturbed.state.Seq, undisturbed.now
+		if passed := t.Run(fmt.Sprint(previous), func(t *testing.T) {
+			d := newDeploymentTest(t, s)
+			d.deploy(v, cluster.Deployment{})
+			d.runUntil(previous)
+			test(d)
+		}); !passed {
+			return
+		}
+	}
+}
+
+func TestCanceledDeploymentIsRolledBack(t *testing.T) {
+	forEachStandby(t, func(t *testing.T, s setup) {
+		atEveryMoment(t, s, goodVersion, func(d *deploymentTest) {
+			d.submit(cluster.EndRollingRun{})
+			d.expect(cluster.DeploymentRolledBack, oldVersion)
+		})
+	})
+}
+
+// The remaining member must serve users while the other one is off, even if it has just got a broken version.
+func TestPowerCutAtEveryStepOfDeployment(t *testing.T) {
+	forEachStandby(t, func(t *testing.T, s setup) {
+		s.reports = noReports
+		for _, v := range []version{goodVersion, brokenWAR, probeBroken} {
+			for member := range 2 {
+				t.Run(fmt.Sprintf("version %d, n%d", v, member+1), func(t *testing.T) {
+					atEveryMoment(t, s, v, func(d *deploymentTest) {
+						d.members[member].powerOff()
+						d.runUntil(d.now + 5*time.Minute)
+						if d.users.share < 1 {
+							d.t.Error("the remaining member does not serve users")
+						}
+
+						d.members[member].boot()
+						if v == goodVersion {
+							d.expect(cluster.DeploymentSucceeded, v)
+						} else {
+							d.expect(cluster.DeploymentRolledBack, oldVersion)
+						}
+					})
+				})
+			}
+		}
+	})
+}
