@@ -65,9 +65,11 @@ type env struct {
 	RecheckTimeout  time.Duration // How long status rechecks an uncertain "down".
 	Commands        []func(*env) *cli.Command
 	RunEditor       func(file string) error
+	ErrWidth        func() int // The current width of Err, or 0 if Err is not a terminal.
 
 	client       *api.Client
 	goalWarnings []string // Problems that a goal of --wait found when it was reached.
+	liveLine     string   // The unfinished last line on the terminal. See progressPrinter.
 	writeErr     error    // The last error from writing to Out.
 }
 
@@ -96,6 +98,10 @@ func newEnv(stdout, stderr io.Writer) *env {
 		Config:          config.NodeFile(),
 		WrapErrors:      isTerminal(stderr),
 		Color:           hasEscapes && os.Getenv("NO_COLOR") == "",
+		ErrWidth: func() int {
+			columns, _ := terminalSize(stderr)
+			return columns
+		},
 	}
 }
 
@@ -282,12 +288,29 @@ func (e *env) sendWithTimeout(ctx context.Context, limit time.Duration, req api.
 		req = api.AsDryRun(req)
 	}
 	reply, err := callAgent(ctx, e, limit, func(c *api.Client, ctx context.Context) (api.Reply, error) {
-		return retryUntilLeader(ctx, e, func() (api.Reply, error) { return c.Write(ctx, req) })
+		return retryUntilLeader(ctx, e, func() (api.Reply, error) {
+			stop := e.newProgress().showUntil(describePendingRequest(req))
+			defer stop()
+			return c.Write(ctx, req)
+		})
 	})
 	if reply.StoredOnlyOn != "" && !e.JSON {
 		e.progressf("hactl: warning: %s", sanitize(api.OneDiskWarning(reply.StoredOnlyOn)))
 	}
 	return reply, err
+}
+
+// describePendingRequest says what the cluster does before it replies to a request.
+func describePendingRequest(req api.Request) string {
+	switch req.(type) {
+	case api.ApplyRequest, api.RestoreRequest:
+		return "waiting for the nodes to check the configuration"
+	case api.MoveRequest:
+		return "waiting for the standby to confirm that it is ready"
+	case api.FenceRequest, api.FenceCheckRequest:
+		return "waiting for the fence devices"
+	}
+	return "waiting for the cluster to complete the request"
 }
 
 // retryContext returns a context that limits retries. It expires after limit, and early enough before ctx
@@ -305,8 +328,7 @@ func retryContext(ctx context.Context, limit time.Duration) (context.Context, co
 func retryUntilLeader[T any](ctx context.Context, e *env, call func() (T, error)) (T, error) {
 	ctx, cancel := retryContext(ctx, e.ElectionTimeout)
 	defer cancel()
-	started := time.Now()
-	notified := false
+	progress := e.newProgress()
 	for {
 		r, err := call()
 		var apiErr *api.Error
@@ -316,10 +338,7 @@ func retryUntilLeader[T any](ctx context.Context, e *env, call func() (T, error)
 		if !e.waitForNextPoll(ctx) {
 			return r, err
 		}
-		if !notified && !e.JSON && time.Since(started) >= time.Second {
-			e.progressf("waiting: %s", sanitize(apiErr.Message))
-			notified = true
-		}
+		progress.show("waiting: " + apiErr.Message)
 	}
 }
 
@@ -339,6 +358,7 @@ func (e *env) printJSON(v any) error {
 
 // printf writes to stdout. A write error does not interrupt the command but makes it fail at the end.
 func (e *env) printf(format string, args ...any) {
+	e.endLiveLine()
 	if _, err := fmt.Fprintf(e.Out, format, args...); err != nil {
 		e.writeErr = fmt.Errorf("writing the output: %w", err)
 	}
@@ -349,6 +369,7 @@ func (e *env) printMessage(text string) { e.printf("%s\n", e.localizeTimes(sanit
 
 // progressf prints a line to stderr, which keeps stdout clean for scripts.
 func (e *env) progressf(format string, args ...any) {
+	e.endLiveLine()
 	fmt.Fprintln(e.Err, e.localizeTimes(fmt.Sprintf(format, args...)))
 }
 

@@ -103,17 +103,15 @@ func retryJoinStep[T any](ctx context.Context, cmd *joinCmd, step func() (T, err
 	}
 	ctx, cancel := retryContext(ctx, math.MaxInt64)
 	defer cancel()
-	lastShown := ""
+	progress := cmd.env.newProgress()
+	progress.delay = 0
 	for {
 		result, err := step()
 		failure, ok := errors.AsType[*api.Error](err)
 		if !ok || !cmd.mayPassLater(failure) {
 			return result, err
 		}
-		if key := stripNumbers(failure.Message); key != lastShown && !cmd.env.JSON {
-			cmd.env.progressf("waiting: %s", sanitize(failure.Message))
-			lastShown = key
-		}
+		progress.show("waiting: " + failure.Message)
 		if !clock.Sleep(ctx, 5*cmd.env.PollInterval) {
 			return result, api.Errorf(api.CodeTimeout, failure.Hint, "stopped waiting to join: %s", failure.Message)
 		}

@@ -43,6 +43,7 @@ func (e *env) run(ctx context.Context, args []string) int {
 	app.Setup()
 	defer e.close()
 	err := app.RunContext(ctx, append([]string{app.Name}, reorderArgs(app, args)...))
+	e.endLiveLine()
 	return e.reportError(cmp.Or(err, e.writeErr))
 }
 

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -271,7 +272,8 @@ func (cmd *nodeCmd) drainedGroupsOnline(st api.Status, n api.NodeStatus) (string
 	}
 	for _, g := range st.Groups {
 		if g.TrialFrom == n.Name && g.Phase == cluster.PhaseOwned && !cmd.Force {
-			return "verifying that group " + g.Name + " works without " + n.Name + ": " + describeGroup(g), false, nil
+			verifying := "verifying that group " + g.Name + " works without " + n.Name + ": " + describeGroup(g)
+			return cmp.Or(describeTransition(g), verifying), false, nil
 		}
 		switch {
 		case !slices.Contains(cmd.drainedGroups, g.Name), g.Offline, isFullyAvailable(g):
@@ -316,6 +318,9 @@ func drainProgress(st api.Status, n api.NodeStatus) (progress string, done bool)
 		why := ""
 		if len(g.Notes) > 0 {
 			why = ": " + g.Notes[0].String()
+		}
+		if step := describeTransition(g); step != "" && g.Owner == n.Name {
+			return step + why, false
 		}
 		if g.Owner == n.Name {
 			return fmt.Sprintf("%s still owns group %s%s", n.Name, g.Name, why), false

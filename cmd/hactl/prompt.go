@@ -27,6 +27,7 @@ func (p *prompter) readLine(ctx context.Context, question, flags string) (string
 			"nothing was changed: cannot ask for confirmation without a terminal or with -o json. The question is: %s",
 			strings.Join(strings.Fields(question), " "))
 	}
+	p.env.endLiveLine()
 	fmt.Fprintf(p.env.Err, "%s ", question) // The prompt must be visible even if stdout is redirected.
 	text, err := readWithContext(ctx, func() (string, error) { return p.in.ReadString('\n') })
 	if err != nil && text == "" {

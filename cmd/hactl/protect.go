@@ -277,11 +277,13 @@ func (cmd *protectCmd) fetchCluster(ctx context.Context) (st api.Status, current
 func (cmd *protectCmd) waitForMembers(ctx context.Context, st api.Status) (api.Status, error) {
 	wait, cancel := cmd.env.withTimeout(ctx, memberWaitTimeout)
 	defer cancel()
+	progress := cmd.env.newProgress()
 	for {
 		i := slices.IndexFunc(st.Nodes, func(n api.NodeStatus) bool { return n.Role == cluster.RoleMember && !n.Responds() })
 		if i < 0 {
 			return st, nil
 		}
+		progress.show("waiting for " + st.Nodes[i].Name + " to respond")
 		if !cmd.env.waitForNextPoll(wait) {
 			return st, refusef("start had on that node, check `hactl status`, and run the command again",
 				"cannot protect %s: member %s is unreachable, so the service cannot be disabled there", cmd.Units[0], st.Nodes[i].Name)

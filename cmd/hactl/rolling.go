@@ -97,6 +97,7 @@ type rollingCmd struct {
 	awaitedSince   time.Time
 	warnedSlowNode bool
 
+	progress          *progressPrinter
 	unreachableSince  time.Time // It is zero while the agent responds.
 	warnedUnreachable bool
 }
@@ -197,8 +198,8 @@ func outOfServiceReason(st api.Status, n api.NodeStatus) string {
 func (cmd *rollingCmd) followRun(ctx context.Context) error {
 	ctx, cancel := cmd.env.withOptionalTimeout(ctx)
 	defer cancel()
-	started := time.Now()
-	lastShown := ""
+	cmd.progress = cmd.env.newProgress()
+	cmd.progress.delay = 0 // The step says for which node the command prints its output.
 	var last *api.RollingStatus
 	for {
 		st, err := cmd.env.fetchStatus(ctx)
@@ -210,8 +211,9 @@ func (cmd *rollingCmd) followRun(ctx context.Context) error {
 		}
 		switch {
 		case err != nil: // The agent may be down because it is this node's turn.
+			cmd.progress.show("waiting for the cluster to respond")
 		case st.Rolling == nil:
-			return cmd.reportOutcome(ctx, last, st, time.Since(started))
+			return cmd.reportOutcome(ctx, last, st, cmd.progress.elapsed())
 		case !st.Rolling.Stopped.IsZero():
 			if remedy := api.HintFor(st.Rolling.Stopped); remedy != "" {
 				return refusef(remedy, "%s", st.Rolling.Stopped)
@@ -222,10 +224,7 @@ func (cmd *rollingCmd) followRun(ctx context.Context) error {
 		default:
 			last = st.Rolling
 			turn := *last.Current()
-			if text := describeRunProgress(st.Rolling, turn) + describeDrainBlocker(st, turn); stripNumbers(text) != lastShown {
-				cmd.env.progressf("%6s  %s", timefmt.Duration(time.Since(started)), sanitize(text))
-				lastShown = stripNumbers(text)
-			}
+			cmd.progress.show(describeRunProgress(st.Rolling, turn) + describeDrainBlocker(st, turn))
 			if err := cmd.advanceTurn(ctx, st, turn); err != nil && ctx.Err() == nil {
 				return err
 			}
@@ -233,7 +232,7 @@ func (cmd *rollingCmd) followRun(ctx context.Context) error {
 		if !cmd.env.waitForNextPoll(ctx) {
 			const hint = "run `hactl rolling run --continue` to continue the run, or `hactl rolling end` to abort it"
 			if errors.Is(ctx.Err(), context.DeadlineExceeded) {
-				return api.Errorf(api.CodeTimeout, hint, "timed out after %s", timefmt.Duration(time.Since(started)))
+				return api.Errorf(api.CodeTimeout, hint, "timed out after %s", timefmt.Duration(cmd.progress.elapsed()))
 			}
 			return refusef(hint, "interrupted")
 		}
@@ -299,6 +298,9 @@ func describeRunProgress(r *api.RollingStatus, turn cluster.RollingTurn) string 
 // describeDrainBlocker returns a suffix that explains why a group has not left the draining node, or "".
 func describeDrainBlocker(st api.Status, turn cluster.RollingTurn) string {
 	for _, g := range st.Groups {
+		if step := describeTransition(g); step != "" && turn.Step == cluster.RollingDraining {
+			return "; " + step
+		}
 		if turn.Step == cluster.RollingDraining && g.Owner == turn.Node && len(g.Notes) > 0 {
 			return "; group " + g.Name + ": " + g.Notes[0].String()
 		}

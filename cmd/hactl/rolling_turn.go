@@ -196,6 +196,7 @@ func (cmd *rollingCmd) waitForStatus(ctx context.Context, limit time.Duration, o
 		if isCurrent && (st.Rolling == nil || ok(st)) {
 			return true
 		}
+		cmd.progress.show("waiting for the node to reboot")
 		cmd.env.waitForNextPoll(ctx)
 	}
 	return false
@@ -217,7 +218,6 @@ func (cmd *rollingCmd) reportResult(ctx context.Context, turn cluster.RollingTur
 // and no error if the run has already moved beyond that step.
 func (cmd *rollingCmd) reportStep(ctx context.Context, turn cluster.RollingTurn) (accepted bool, err error) {
 	req := api.RollingTurnRequest{Rolling: &cluster.RollingRun{Turns: []cluster.RollingTurn{turn}}}
-	lastMessage := ""
 	for {
 		_, err := cmd.env.send(ctx, req)
 		if err == nil {
@@ -229,10 +229,7 @@ func (cmd *rollingCmd) reportStep(ctx context.Context, turn cluster.RollingTurn)
 				if !cmd.env.waitForNextPoll(ctx) {
 					return false, err
 				}
-				if apiErr.Message != lastMessage {
-					lastMessage = apiErr.Message
-					cmd.env.progressf("%s", sanitize(lastMessage))
-				}
+				cmd.progress.show(apiErr.Message)
 				continue
 			case api.CodeRefused:
 				if cmd.isPastCommand(ctx, turn) {
@@ -293,6 +290,7 @@ func (cmd *rollingCmd) runCommand(ctx context.Context, st api.Status, node strin
 	}
 	child := exec.CommandContext(ctx, args[0], args[1:]...)
 	child.Env = append(os.Environ(), "HAD_NODE="+node, "HAD_ADDRESS="+address)
+	cmd.env.endLiveLine()
 	child.Stdout, child.Stderr = cmd.env.Err, cmd.env.Err
 	if err := runProcessTree(child); err != nil {
 		return fmt.Errorf("%s: %w", api.QuoteCommand(args), err)

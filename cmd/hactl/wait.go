@@ -1,11 +1,11 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"math"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -80,7 +80,8 @@ func (e *env) printWarnings(r api.Reply) {
 func (e *env) sendWhenReady(ctx context.Context, req api.Request) (api.Reply, error) {
 	retryCtx, cancel := retryContext(ctx, math.MaxInt64)
 	defer cancel()
-	lastShown := ""
+	progress := e.newProgress()
+	progress.delay = 0
 	for {
 		reply, err := e.send(ctx, req)
 		var apiErr *api.Error
@@ -88,10 +89,7 @@ func (e *env) sendWhenReady(ctx context.Context, req api.Request) (api.Reply, er
 		if !notReady || e.DryRun {
 			return reply, err
 		}
-		if key := stripNumbers(apiErr.Message); key != lastShown && !e.JSON {
-			e.progressf("waiting: %s", sanitize(apiErr.Message))
-			lastShown = key
-		}
+		progress.show("waiting: " + apiErr.Message)
 		if !clock.Sleep(retryCtx, max(e.PollInterval, 10*time.Millisecond)) {
 			return reply, err
 		}
@@ -109,8 +107,7 @@ func (e *env) waitForGoal(ctx context.Context, g goal) (progress string, took ti
 	outer := ctx
 	ctx, cancel := e.withTimeout(ctx, defaultWaitTimeout+e.ExtraWait)
 	defer cancel()
-	start := time.Now()
-	lastShown := ""
+	printer := e.newProgress()
 	for {
 		st, err := c.Status(ctx)
 		switch {
@@ -121,16 +118,14 @@ func (e *env) waitForGoal(ctx context.Context, g goal) (progress string, took ti
 			var failed error
 			progress, done, failed = g(st)
 			if done || failed != nil {
-				return progress, time.Since(start), failed
+				return progress, printer.elapsed(), failed
 			}
 		case ctx.Err() == nil:
 			progress = err.Error()
 		}
-		took = time.Since(start)
-		showProgress := !e.JSON && took >= time.Second && ctx.Err() == nil
-		if showProgress && stripNumbers(progress) != lastShown {
-			e.progressf("%6s  %s", timefmt.Duration(took), sanitize(progress))
-			lastShown = stripNumbers(progress)
+		took = printer.elapsed()
+		if ctx.Err() == nil {
+			printer.show(progress)
 		}
 		if !e.waitForNextPoll(ctx) {
 			if errors.Is(outer.Err(), context.Canceled) {
@@ -143,11 +138,16 @@ func (e *env) waitForGoal(ctx context.Context, g goal) (progress string, took ti
 	}
 }
 
-// stripNumbers removes numbers that are not part of a name, so that a changing counter does not count as new
-// progress.
-func stripNumbers(progress string) string { return numberPattern.ReplaceAllString(progress, "$1") }
-
-var numberPattern = regexp.MustCompile(`(^|[^\w.-])\d[\w.]*`)
+// describeTransition names the resource that a pending group is starting or stopping on its owner, or returns "".
+func describeTransition(g api.GroupStatus) string {
+	verbs := map[cluster.ResourceState]string{cluster.StateOnlinePending: "starting", cluster.StateOfflinePending: "stopping"}
+	for _, r := range g.Resources {
+		if verb := verbs[r.State]; verb != "" && r.Node == g.Owner && g.State == api.GroupPending {
+			return fmt.Sprintf("resource %s of group %s is %s on %s", r.Name, g.Name, verb, r.Node)
+		}
+	}
+	return ""
+}
 
 // describeGroup describes the state of a group in one line.
 func describeGroup(g api.GroupStatus) string {
@@ -162,7 +162,8 @@ func describeGroup(g api.GroupStatus) string {
 	if g.Phase == cluster.PhaseReleasing {
 		s += ", which is releasing it"
 	}
-	if len(g.Notes) > 0 {
+	s = cmp.Or(describeTransition(g), s)
+	if len(g.Notes) > 0 && g.Notes[0].Code != catalog.NoteStartUnverified { // Every planned move has that note.
 		s += " (" + g.Notes[0].String() + ")"
 	}
 	return s
