@@ -19,11 +19,13 @@ var processType = Type{
 		userKey,
 		{Name: "stop_signal", Type: schema.OneOf(stopSignals), Default: "SIGTERM",
 			Doc: "Signal that stops the program gracefully."},
+		deployDirsKey,
 		exclusiveKey,
 		freezeTimeoutKey,
 	},
 	TrackedByName: true,
 	Parse: func(t *schema.Table, s *Spec) {
+		s.DeployDirs = parseDeployDirs(t)
 		s.Command = t.RequiredCommand("command")
 		s.parseExecSettings(t)
 		s.StopSignal = schema.Enum(t, "stop_signal", "SIGTERM", stopSignals)

@@ -30,6 +30,9 @@ type Spec struct {
 	// Cgroup is the slice in which the unit has Docker or Podman run its containers (systemd). See CheckCgroup.
 	Cgroup string `key:"cgroup,restart" json:",omitempty"`
 
+	// DeployDirs lists further directories for `hactl deploy` (tomcat, systemd, process).
+	DeployDirs []string `key:"deploy_dirs" json:"-"`
+
 	Command    []string          `key:"command,command,restart"` // process: program and arguments
 	Dir        string            `key:"dir,restart"`             // process, script: working directory
 	Env        map[string]string `key:"env,secret,restart"`      // process, script: added to a minimal environment

@@ -29,6 +29,8 @@ type StartCheck struct {
 	Command []string
 	Env     map[string]string
 	User    servicefs.User
+	// EnvFiles lists the files from which Env was read.
+	EnvFiles []string
 }
 
 // IsProgramMissing reports whether a file is known not to be an executable program on a Unix system.

@@ -16,10 +16,12 @@ var systemdType = Type{
 		{Name: "unit", Type: schema.NonEmptyString, Required: true, Example: `"tomcat10.service"`,
 			Doc: `Name of the systemd unit, such as "tomcat10.service".`},
 		cgroupKey,
+		deployDirsKey,
 		exclusiveKey,
 		freezeTimeoutKey,
 	},
 	Parse: func(t *schema.Table, s *Spec) {
+		s.DeployDirs = parseDeployDirs(t)
 		s.Unit = t.Unit("unit", "")
 		s.Cgroup = parseCgroup(t, s.Unit)
 	},

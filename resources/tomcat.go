@@ -13,10 +13,12 @@ var tomcatType = Type{
 		{Name: "catalina_base", Type: schema.AbsolutePath, Example: `"/opt/tomcat"`,
 			Doc: "Directory that contains Tomcat's conf directory. On Linux, the readiness checks and the file comparison use it " +
 				"if the unit does not name the directory, as with an init script."},
+		deployDirsKey,
 		exclusiveKey,
 		freezeTimeoutKey,
 	},
 	Parse: func(t *schema.Table, s *Spec) {
+		s.DeployDirs = parseDeployDirs(t)
 		s.Unit = t.Unit("unit", "")
 		s.CatalinaBase = t.AbsolutePath("catalina_base")
 	},

@@ -307,6 +307,8 @@ func describePendingRequest(req api.Request) string {
 		return "waiting for the nodes to check the configuration"
 	case api.MoveRequest:
 		return "waiting for the standby to confirm that it is ready"
+	case api.DeployRequest:
+		return "waiting for the members to check the files"
 	case api.FenceRequest, api.FenceCheckRequest:
 		return "waiting for the fence devices"
 	}

@@ -53,7 +53,7 @@ func allCommands() []func(*env) *cli.Command {
 		underHeading("Inspect",
 			statusCommand, whyCommand, explainCommand, eventsCommand, validateCommand, simulateCommand, timingCommand),
 		underHeading("Operate",
-			switchoverCommand, groupCommand, resourceCommand, nodeCommand, maintenanceCommand, rollingCommand, balancerCommand),
+			switchoverCommand, deployCommand, groupCommand, resourceCommand, nodeCommand, maintenanceCommand, rollingCommand, balancerCommand),
 		underHeading("Configure",
 			protectCommand, configCommand, notifyCommand, backupCommand, restoreCommand),
 		underHeading("Administer",

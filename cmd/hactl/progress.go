@@ -95,8 +95,8 @@ func (e *env) endLiveLine() {
 	}
 }
 
-// stripNumbers removes numbers that are not part of a name, so that a changing counter does not count as new
-// progress.
+// stripNumbers removes progress bars, and numbers that are not part of a name, so that a changing counter does not
+// count as new progress.
 func stripNumbers(progress string) string { return numberPattern.ReplaceAllString(progress, "$1") }
 
-var numberPattern = regexp.MustCompile(`(^|[^\w.-])\d[\w.]*`)
+var numberPattern = regexp.MustCompile(`(^|[^\w.-])\d[\w.]*|\[[= ]+\]`)

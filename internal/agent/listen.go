@@ -132,6 +132,9 @@ func (n *Node) buildAPIServers() (full, join *api.Server) {
 		Incidents:  func() incident.Log { return n.raft.State().Incidents },
 		Tokens:     &n.tokenAttempts,
 		Memory:     n.diagnostics,
+
+		Upload:      n.deployer.Upload,
+		Deployments: n.backend.Deployments,
 	}
 	console := n.buildConsole()
 	if console != nil {

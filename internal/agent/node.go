@@ -18,6 +18,7 @@ import (
 	"hacluster/internal/agent/admin"
 	"hacluster/internal/agent/announce"
 	"hacluster/internal/agent/controller"
+	"hacluster/internal/agent/deployer"
 	"hacluster/internal/agent/diagnostics"
 	"hacluster/internal/agent/heartbeat"
 	"hacluster/internal/agent/members"
@@ -99,6 +100,7 @@ type Node struct {
 	reconciler *reconciler
 	waker      *waker // wakes the reconciler
 	runners    *runner.Set
+	deployer   *deployer.Deployer
 	vips       *vipSet
 	announcer  *announce.Runner
 	stack      *stack.Stack // the kernel's addresses, filter and connections

@@ -14,12 +14,14 @@ import (
 	"hacluster/internal/agent/announce"
 	"hacluster/internal/agent/apply"
 	"hacluster/internal/agent/controller"
+	"hacluster/internal/agent/deployer"
 	"hacluster/internal/agent/diagnostics"
 	"hacluster/internal/agent/heartbeat"
 	"hacluster/internal/agent/members"
 	"hacluster/internal/agent/outside"
 	"hacluster/internal/agent/runner"
 	"hacluster/internal/clock"
+	"hacluster/internal/deploy"
 	"hacluster/internal/identity"
 	"hacluster/internal/lease"
 	"hacluster/internal/pki"
@@ -78,6 +80,7 @@ func (n *Node) open() (err error) {
 
 	n.reconciler.loadCheckpoint(n.cfg.DataDir, n.id.ClusterID, n.raft.State())
 	n.addLoops(n.reconciler.checkpoint.runWriter)
+	n.buildDeployer()
 	n.buildBackend()
 	n.buildMetrics()
 	n.registerHandlers()
@@ -331,6 +334,28 @@ func (n *Node) openRaft() error {
 	return nil
 }
 
+// buildDeployer creates the component that receives and installs the files of deployments.
+func (n *Node) buildDeployer() {
+	n.deployer = deployer.New(deployer.Config{
+		Node:   n.id.Name,
+		Store:  deploy.Store{Dir: filepath.Join(n.cfg.DataDir, "deployments")},
+		RunDir: n.cfg.Socket + ".deploy",
+		Log:    n.log,
+		Dialer: n.network.Dialer,
+		Links:  n.network.Slow,
+		State:  n.raft.State,
+		IsCurrent: func() bool {
+			caughtUp, _ := n.leases.CaughtUp()
+			return caughtUp && n.raft.Leader() != ""
+		},
+		IsWitness: n.directory.IsWitness,
+		Spec:      n.services.find,
+		Wake:      n.waker.Wake,
+	})
+	n.deployer.RegisterHandlers(&n.network.Server)
+	n.addLoops(n.deployer.Run)
+}
+
 // buildBackend creates the implementation of the API for administrators.
 func (n *Node) buildBackend() {
 	rotation := &members.Rotation{
@@ -362,6 +387,7 @@ func (n *Node) buildBackend() {
 		Notifier:     n.notifier,
 		FindDrift:    n.drift.differences,
 		Balancers:    n.balancers,
+		Deployer:     n.deployer,
 		Registrar:    registrar,
 		Applier:      n.newConfigApplier(),
 		StatusReader: n.newStatusReader(),

@@ -81,6 +81,7 @@ func TestResponsesMatchOpenAPI(t *testing.T) {
 	a.mustSucceed("POST /v1/notify/test", nil)
 	a.mustSucceed("POST /v1/fence/check", nil)
 	a.dryRunFencing()
+	a.uploadAndPlanDeployment()
 	a.dryRunTheRest("DELETE /v1/nodes/{node}", "POST /v1/rolling", "POST /v1/rolling/turn", "DELETE /v1/rolling",
 		"POST /v1/witness")
 	a.checkRollingRun(owner)
@@ -114,6 +115,7 @@ func configWithAllFeatures(t *testing.T, c *testCluster) string {
 		t.Fatal(err)
 	}
 	return c.webConfig("") + fmt.Sprintf(`probe = [{ type = "script", command = ["/bin/true"], interval = "500ms" }]
+deploy_dirs = [%q]
 
 [[group.files]]
 paths = ["/no/such/file"]
@@ -133,7 +135,7 @@ name = "front"
 url = [%q]
 drain_session_timeout = "0s"
 drain_request_timeout = "0s"
-`, agent, httpdtest.New(t, "a", "b").URL)
+`, c.dir, agent, httpdtest.New(t, "a", "b").URL)
 }
 
 func saveDiagnosticsFile(m *testNode, name string) {
@@ -207,7 +209,11 @@ func (a *apiChecker) call(operation, query string, body any) (status int, text [
 		if err != nil {
 			a.t.Fatal(err)
 		}
-		r.Header.Set("Content-Type", "application/json")
+		if body := route.Operation.RequestBody; body != nil {
+			for contentType := range body.Value.Content {
+				r.Header.Set("Content-Type", contentType)
+			}
+		}
 		return r
 	}
 	response, err := a.client().Do(newRequest())
@@ -318,6 +324,14 @@ func (a *apiChecker) dryRunFencing() {
 		fencer.names = map[string]string{"node": otherMember(a.c.leader().name)}
 		return fencer.try("POST /v1/nodes/{node}/fence", api.FenceRequest{DryRun: true})
 	})
+}
+
+func (a *apiChecker) uploadAndPlanDeployment() {
+	uploader := *a
+	uploader.names = map[string]string{"group": "web", "upload": "0123456789abcdef", "file": "0", "offset": "0"}
+	uploader.mustSucceed("PUT /v1/groups/{group}/uploads/{upload}/{file}/{offset}", "content")
+	a.mustSucceed("POST /v1/deployments", api.DeployRequest{DryRun: true,
+		Files: []cluster.DeployedFile{{Name: "file", To: a.c.dir, SHA256: strings.Repeat("0", 64)}}})
 }
 
 func (a *apiChecker) addUser() {

@@ -214,6 +214,7 @@ func (r *reconciler) runPass() time.Time {
 	rearm, filterEntries := r.vips.maintain(st, local)
 
 	r.completeReport(&plan.Report, st, caughtUp)
+	plan.Report.Install = r.node.deployer.Sync(st, behind || !caughtUp, plan.Report)
 	r.leases.SetReport(plan.Report)
 	r.lastProgress.Store(r.clock().UnixNano())
 	r.recordFullPass(began, caughtUp, st, local, filterEntries, holding)

@@ -53,6 +53,16 @@ func (l *serviceList) all() []resources.Spec {
 	return l.specs
 }
 
+// find returns a resource that this node can run.
+func (l *serviceList) find(group, resource string) (resources.Spec, bool) {
+	for _, s := range l.all() {
+		if s.Group == group && s.Name == resource {
+			return s, true
+		}
+	}
+	return resources.Spec{}, false
+}
+
 // findProcesses returns the user and the current processes of each service.
 func (l *serviceList) findProcesses(ctx context.Context) (all []tomcatlint.Service, err error) {
 	for _, s := range l.all() {

@@ -14,6 +14,9 @@ func HideArguments(r cluster.RollingRun) cluster.RollingRun {
 	if r.Post != "" {
 		r.Post = "..."
 	}
+	if r.Deployment != nil {
+		r.Deployment = &HideChecksums(*r.Deployment)[0]
+	}
 	return r
 }
 

@@ -181,7 +181,10 @@ func get[T any](ctx context.Context, c *Client, path string) (v T, err error) {
 // the destination.
 func (c *Client) newRequest(ctx context.Context, method, path string, body any) (*http.Request, error) {
 	var r io.Reader
-	if body != nil {
+	contentType := "application/json"
+	if raw, isRaw := body.([]byte); isRaw {
+		r, contentType = bytes.NewReader(raw), "application/octet-stream"
+	} else if body != nil {
 		b, err := json.Marshal(body)
 		if err != nil {
 			return nil, fmt.Errorf("encoding the request: %w", err)
@@ -193,7 +196,7 @@ func (c *Client) newRequest(ctx context.Context, method, path string, body any) 
 		return nil, fmt.Errorf("building the request: %w", err)
 	}
 	if body != nil {
-		req.Header.Set("Content-Type", "application/json")
+		req.Header.Set("Content-Type", contentType)
 	}
 	if c.ForwardedBy != "" {
 		req.Header.Set(forwardedHeader, c.ForwardedBy)

@@ -58,7 +58,7 @@ func inputRows(operation *openapi3.Operation) (rows string) {
 			add(fmt.Sprintf("`%s` (%s)", p.Value.Name, p.Value.In), p.Value.Schema.Value, p.Value.Description)
 		}
 	}
-	if operation.RequestBody != nil {
+	if operation.RequestBody != nil && operation.RequestBody.Value.Content.Get("application/json") != nil {
 		fields := operation.RequestBody.Value.Content.Get("application/json").Schema.Value.Properties
 		for _, name := range slices.Sorted(maps.Keys(fields)) {
 			add("`"+name+"`", fields[name].Value, fields[name].Value.Description)

@@ -140,6 +140,9 @@ func describeRoute(t *testing.T, types *typeDescriber, r route) object {
 		parameter("header", "Last-Event-ID", sequenceNumber, "Replaces `since` when a client reconnects to the stream.")
 		success["content"].(object)["text/event-stream"] = object{"schema": object{"type": "string",
 			"description": "Each server-sent event has the sequence number as its `id`, and one event in JSON as its `data`."}}
+	case "/v1/groups/{group}/uploads/{upload}/{file}/{offset}":
+		operation["requestBody"] = object{"content": object{"application/octet-stream": object{
+			"schema": object{"type": "string", "format": "binary"}}}}
 	case "/v1/groups/{group}/latency":
 		parameter("query", "at", object{"type": "string", "format": "date-time"},
 			"The middle of the hour to return. The default is now.")

@@ -1,6 +1,10 @@
 package api
 
-import "time"
+import (
+	"time"
+
+	"hacluster/internal/cluster"
+)
 
 // Reply is the response to an accepted Request. The change may still be in progress; Status shows when it is
 // complete.
@@ -20,6 +24,8 @@ type Reply struct {
 	Notified  []NotifyResult `json:"notified,omitempty"`  // For NotifyTestRequest.
 	// DrainTimeout is how long the clients of a load balancer may take to leave a drained node.
 	DrainTimeout time.Duration `json:"drain_timeout_ns,omitempty"`
+	// Deployment is the deployment that a DeployRequest has started or would start.
+	Deployment *cluster.Deployment `json:"deployment,omitempty"`
 
 	Warnings []string `json:"warnings,omitempty"` // Problems that did not prevent the request.
 	// StoredOnlyOn names the only voter if no other member has stored the change yet.

@@ -467,6 +467,9 @@ func validateRun(run *cluster.RollingRun) error {
 	if run == nil || len(run.Turns) == 0 {
 		return Errorf(CodeInvalid, "use `hactl rolling run`", "a rolling run requires at least one node")
 	}
+	if run.Deployment != nil { // A deployment needs the admin role.
+		return Errorf(CodeInvalid, "use `hactl deploy`", "a rolling run cannot contain a deployment")
+	}
 	return validateDrainTimeout(run.DrainTimeout)
 }
 

@@ -49,6 +49,10 @@ type Options struct {
 	Console  func(context.Context) (ConsoleLink, error) // If nil, requests for a link are refused.
 	// Backup returns a backup that records the given version of the agent.
 	Backup func(ctx context.Context, version string) (BackupResponse, error)
+	// Upload stores a part of a file on the members. If it is nil, uploads are refused.
+	Upload      func(context.Context, Chunk) error
+	Deployments func() []cluster.Deployment
+
 	Memory Diagnostics
 	View   func() View
 	Users  func() cluster.Users // Returns this node's copy of the users.
@@ -133,6 +137,9 @@ var routes = []route{
 	writeRoute(localsock.Operator, func(Names) AbortRollingRequest { return AbortRollingRequest{} }),
 	writeRoute(localsock.Admin, func(Names) SetWitnessRequest { return SetWitnessRequest{} }),
 	writeRoute(localsock.Admin, func(Names) RemoveWitnessRequest { return RemoveWitnessRequest{} }),
+	{"GET", "/v1/deployments", localsock.Viewer, jsonHandler((*Server).handleDeployments)},
+	writeRoute(localsock.Admin, func(Names) DeployRequest { return DeployRequest{} }),
+	{"PUT", "/v1/groups/{group}/uploads/{upload}/{file}/{offset}", localsock.Admin, jsonHandler((*Server).handleUpload)},
 	writeRoute(localsock.Admin, func(Names) RotateKeysRequest { return RotateKeysRequest{} }),
 	writeRoute(localsock.Operator, func(Names) FenceCheckRequest { return FenceCheckRequest{} }),
 	writeRoute(localsock.Operator, func(Names) NotifyTestRequest { return NotifyTestRequest{} }),

@@ -42,7 +42,7 @@ func PlanDeployment(s cluster.State, v View, now time.Time, d cluster.Deployment
 	d.FailedProbes = failedProbes(findFaults(&g, gs, report))
 	d.FailedParts = slices.DeleteFunc(slices.Sorted(maps.Keys(report.Resources[d.Resource].FailedParts)), func(part string) bool {
 		return slices.ContainsFunc(d.Files, func(f cluster.DeployedFile) bool {
-			return f.Name == part+".war" || strings.HasSuffix(f.To, "/"+part+".war")
+			return f.Name == part+".war" || strings.HasSuffix("/"+f.To, "/"+part+".war")
 		})
 	})
 

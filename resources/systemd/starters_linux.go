@@ -3,15 +3,12 @@ package systemd
 import (
 	"context"
 	"fmt"
-	"log/slog"
 	"os"
 	"path"
 	"slices"
 	"strings"
-	"time"
 
 	sdbus "github.com/coreos/go-systemd/v22/dbus"
-	"github.com/godbus/dbus/v5"
 
 	"hacluster/resources"
 )
@@ -84,16 +81,7 @@ func Disable(ctx context.Context, unit string) error {
 // disableInitScript runs systemctl, because systemd has no method for init scripts. The command needs a unit of its own,
 // because /etc is read-only for the agent.
 func disableInitScript(ctx context.Context, conn *sdbus.Conn, unit string) error {
-	properties := []sdbus.Property{
-		sdbus.PropType("oneshot"),
-		sdbus.PropExecStart([]string{"/bin/systemctl", "disable", "--", unit}, false),
-		{Name: "CollectMode", Value: dbus.MakeVariant("inactive-or-failed")},
-	}
-	name := fmt.Sprintf("had-disable-%d.service", time.Now().UnixNano())
-	start := func(ctx context.Context, name, mode string, done chan<- string) (int, error) {
-		return conn.StartTransientUnitContext(ctx, name, mode, properties, done)
-	}
-	return ForUnit(name, resources.Spec{}, slog.New(slog.DiscardHandler)).runJob(ctx, "fail", start, unitProps.isStopped)
+	return runOneshot(ctx, conn, "had-disable", []string{"/bin/systemctl", "disable", "--", unit})
 }
 
 // stopTriggered calls stop for the service that a timer, socket or path unit starts. systemd would let that service

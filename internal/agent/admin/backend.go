@@ -15,6 +15,7 @@ import (
 
 	"hacluster/internal/agent/apply"
 	"hacluster/internal/agent/controller"
+	"hacluster/internal/agent/deployer"
 	"hacluster/internal/agent/members"
 	"hacluster/internal/api"
 	"hacluster/internal/balancer"
@@ -46,6 +47,7 @@ type Backend struct {
 	Controller   *controller.Controller
 	FenceDevices *controller.Devices
 	Applier      *apply.Leader
+	Deployer     *deployer.Deployer
 	Registrar    *members.Registrar
 	Rotation     *members.Rotation
 	StatusReader *StatusReader
@@ -207,6 +209,8 @@ func (b *Backend) dispatch(ctx context.Context, req api.Request) (api.Reply, err
 	switch req := req.(type) {
 	case api.ApplyRequest:
 		return b.Applier.Apply(ctx, req)
+	case api.DeployRequest:
+		return b.startDeployment(ctx, req)
 	case api.RestoreRequest:
 		return b.Applier.Restore(ctx, req)
 	case api.MoveRequest:

@@ -46,6 +46,9 @@ func sortTurns(st cluster.State, turns []cluster.RollingTurn) []cluster.RollingT
 func (b *Backend) advanceRollingRun(ctx context.Context, req api.RollingTurnRequest) (api.Reply, error) {
 	t := req.Rolling.Turns[0]
 	st := b.Raft.State()
+	if st.RunningDeployment() != nil {
+		return api.Reply{}, api.Errorf(api.CodeRefused, "run `hactl rolling status` to see its progress", "only the cluster can advance a deployment")
+	}
 	if startsCommand(st.Rolling.Current(), t) {
 		if err := b.checkNodeIsFree(st, t.Node); err != nil {
 			return api.Reply{}, err

@@ -100,6 +100,9 @@ func (r *StatusReader) Status() api.Status {
 	}
 	if st.Rolling != nil {
 		s.Rolling = &api.RollingStatus{RollingRun: *st.Rolling}
+		if d := st.RunningDeployment(); d != nil {
+			s.Rolling.Deployment = &api.HideChecksums(*d)[0]
+		}
 		for _, n := range notes {
 			if n.RollingNode != "" {
 				s.Rolling.WaitingFor = n.Message.String()

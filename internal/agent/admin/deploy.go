@@ -1,0 +1,209 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+
+	"hacluster/internal/agent/controller"
+	"hacluster/internal/agent/deployer"
+	"hacluster/internal/api"
+	"hacluster/internal/cluster"
+	"hacluster/internal/config"
+	"hacluster/internal/deploy"
+	"hacluster/internal/scheduler"
+	"hacluster/resources"
+)
+
+// Deployments returns the deployments in this node's copy of the state, oldest first.
+func (b *Backend) Deployments() []cluster.Deployment {
+	st := b.Raft.State()
+	if running := st.RunningDeployment(); running != nil {
+		return append(slices.Clone(st.Deployments), *running)
+	}
+	return st.Deployments
+}
+
+// findStarted returns the deployment that a request has started, or nil. A rollback that has failed can be tried again.
+func (b *Backend) findStarted(upload string, reverts bool) *cluster.Deployment {
+	for _, d := range slices.Backward(b.Deployments()) {
+		isFailedRollback := d.Reverts && d.Result != "" && d.Result != cluster.DeploymentSucceeded
+		if d.Upload == upload && d.Reverts == reverts && !isFailedRollback {
+			return &d
+		}
+	}
+	return nil
+}
+
+// startDeployment has every member check a deployment, and then hands it to the scheduler.
+func (b *Backend) startDeployment(ctx context.Context, req api.DeployRequest) (api.Reply, error) {
+	// A client repeats its request if the response was lost.
+	if started := b.findStarted(req.Upload, req.Rollback); started != nil {
+		return api.Reply{Message: "the deployment has already been started", Unchanged: true, Deployment: started}, nil
+	}
+
+	st := b.Raft.State()
+	group, resource, err := selectResource(st, req)
+	if err != nil {
+		return api.Reply{}, err
+	}
+	d := cluster.Deployment{Upload: cmp.Or(req.Upload, rand.Text()), Group: group.Name, Resource: resource, Files: req.Files,
+		Reverts: req.Rollback, NoRollback: req.NoRollback, By: api.CallerName(ctx)}
+	wasInstalled := false
+	if req.Rollback {
+		last := st.RevertibleDeployment(d.Group, d.Resource)
+		if last == nil {
+			return api.Reply{}, api.Errorf(api.CodeRefused, "deploy the version that you want with `hactl deploy FILE`",
+				"resource %s has no deployment that can be rolled back. The members keep only one previous version", resource)
+		}
+		if req.Upload != "" && req.Upload != last.Upload {
+			return api.Reply{}, api.Errorf(api.CodeRefused, "check `hactl deploy --list`", "another version was deployed in the meantime")
+		}
+		d.Upload, d.Files, wasInstalled = last.Upload, last.Files, last.Result == cluster.DeploymentSucceeded
+	}
+	if _, err := b.planDeployment(st, d); err != nil {
+		return api.Reply{}, err
+	}
+
+	members := st.PossibleOwners(group)
+	results := b.Deployer.CheckMembers(ctx, members, deployer.Check{Deployment: d, IsUploaded: !req.DryRun, WasInstalled: wasInstalled})
+	for i, result := range results {
+		if result.Error != "" {
+			return api.Reply{}, api.Errorf(api.CodeRefused, cmp.Or(result.Remedy, "correct the problem, and run the command again"),
+				"cannot deploy to resource %s on %s: %s. Nothing was changed", resource, members[i], result.Error)
+		}
+	}
+
+	// The checks can take minutes, and hold only for the members and the files that they have seen.
+	now := b.Raft.State()
+	if now.ConfigVersion != st.ConfigVersion || !slices.Equal(now.PossibleOwners(group), members) || lastNumber(now) != lastNumber(st) {
+		return api.Reply{}, api.Errorf(api.CodeRefused, "run the command again", "the cluster has changed while the files were checked")
+	}
+	proposal, err := b.planDeployment(now, d)
+	if err != nil {
+		return api.Reply{}, err
+	}
+	if err := b.Controller.Submit(ctx, req, proposal); err != nil {
+		return api.Reply{}, err
+	}
+
+	reply := describeChanges(d, members, results)
+	reply.Message, reply.Deployment = proposal.Reason.Message.String(), cmp.Or(b.findStarted(d.Upload, d.Reverts), &d)
+	if req.DryRun {
+		reply.Message = fmt.Sprintf("all members of resource %s have passed the checks", resource)
+	}
+	policy, _ := group.Resource(resource)
+	switch {
+	case !group.IsWantedOnline(now.Groups[group.Name], resource):
+		reply.Warnings = append(reply.Warnings, fmt.Sprintf("resource %s is offline, so the cluster cannot check whether the files work", resource))
+	case len(members) == 1:
+		reply.Outage = true
+		reply.Effects = append(reply.Effects, fmt.Sprintf("There is no standby, so %s is down until it has restarted with these files.", resource))
+	case policy.RunOn != cluster.RunOnEveryNode || group.NeedsColdStart():
+		reply.Outage = true
+		reply.Effects = append(reply.Effects, fmt.Sprintf("The standby gets the files first. Group %s then moves there, and is down while it starts.", group.Name))
+	default:
+		reply.Effects = append(reply.Effects, fmt.Sprintf("Resource %s restarts on one member at a time, while another member handles the requests.", resource))
+	}
+	return reply, nil
+}
+
+// lastNumber returns the number of the latest deployment that has ended, or 0.
+func lastNumber(st cluster.State) uint64 {
+	if len(st.Deployments) == 0 {
+		return 0
+	}
+	return st.Deployments[len(st.Deployments)-1].Number
+}
+
+func (b *Backend) planDeployment(st cluster.State, d cluster.Deployment) (cluster.Proposal, error) {
+	view, leads := b.Controller.View()
+	if !leads {
+		return cluster.Proposal{}, controller.NoLeader()
+	}
+	proposal, why := scheduler.PlanDeployment(st, view, b.Clock(), d)
+	if !why.IsZero() {
+		return proposal, api.Errorf(api.CodeRefused, api.HintFor(why), "%s", why)
+	}
+	return proposal, nil
+}
+
+// selectResource returns the resource that a request names, or the only one that it can mean.
+func selectResource(st cluster.State, req api.DeployRequest) (group cluster.GroupPolicy, resource string, err error) {
+	c, err := config.ParseApplied(st)
+	if err != nil && st.ConfigVersion > 0 {
+		return group, "", err
+	}
+	var all, matching, likely []string
+	for _, g := range c.Groups {
+		for _, r := range g.Resources {
+			if r.Spec.Kind == resources.KindWindowsService {
+				return group, "", api.Errorf(api.CodeRefused, "copy the files to one node at a time with `hactl rolling run`", "%v", deploy.ErrUnsupported)
+			}
+			if !r.Spec.Kind.AcceptsDeployments() {
+				continue
+			}
+			name := g.Name + "/" + r.Name
+			all = append(all, name)
+			if req.Resource != "" && req.Resource != r.Name && req.Resource != name {
+				continue
+			}
+			matching = append(matching, name)
+			isTomcat := r.Spec.Kind == resources.KindTomcat || strings.Contains(r.Name+r.Spec.Unit, "tomcat")
+			if !req.Rollback && isTomcat || req.Rollback && st.RevertibleDeployment(g.Name, r.Name) != nil {
+				likely = append(likely, name)
+			}
+		}
+	}
+
+	if len(likely) == 1 {
+		matching = likely
+	}
+	hint := "use --resource with one of: " + strings.Join(all, ", ")
+	switch {
+	case len(all) == 0:
+		return group, "", api.Errorf(api.CodeRefused, "add the service with `hactl protect`", "the cluster has no resource of type tomcat, systemd or process")
+	case len(matching) == 0:
+		return group, "", api.Errorf(api.CodeNotFound, hint, "there is no resource %q of type tomcat, systemd or process", req.Resource)
+	case len(matching) > 1:
+		return group, "", api.Errorf(api.CodeInvalid, hint, "the files could belong to more than one resource")
+	}
+	groupName, resource, _ := strings.Cut(matching[0], "/")
+	group, _ = st.Policy.Group(groupName)
+	return group, resource, nil
+}
+
+// describeChanges returns a reply with one effect for each distinct change on the members.
+func describeChanges(d cluster.Deployment, members []string, results []deploy.Result) (reply api.Reply) {
+	var changes []deploy.Change
+	nodes := map[deploy.Change][]string{}
+	for i, result := range results {
+		for _, c := range result.Changes {
+			if nodes[c] == nil {
+				changes = append(changes, c)
+			}
+			nodes[c] = append(nodes[c], members[i])
+		}
+	}
+
+	for _, c := range changes {
+		verb, where := "Adds the new file", strings.Join(nodes[c], ", ")
+		switch {
+		case d.Reverts && c.Existed:
+			verb = "Restores the previous version of"
+		case d.Reverts:
+			verb = "Removes"
+		case c.Existed:
+			verb = "Replaces"
+		case c.IsApplication:
+			reply.Warnings = append(reply.Warnings, fmt.Sprintf("%s adds a NEW application on %s, and the existing applications stay as "+
+				"they are. To replace an application, name its file with --to NAME.war", path.Base(c.Path), where))
+		}
+		reply.Effects = append(reply.Effects, fmt.Sprintf("%s %s on %s.", verb, c.Path, where))
+	}
+	return reply
+}

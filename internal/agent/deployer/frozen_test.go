@@ -1,0 +1,11 @@
+package deployer
+
+import (
+	"testing"
+
+	"hacluster/test/frozen/frozenrpc"
+)
+
+func TestFrozenFormats(t *testing.T) {
+	frozenrpc.Check(t, checkRPC)
+}

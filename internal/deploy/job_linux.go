@@ -1,0 +1,122 @@
+package deploy
+
+import (
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"golang.org/x/sys/unix"
+
+	"hacluster/internal/text"
+)
+
+// A refusal is an error with a known remedy.
+type refusal struct {
+	error
+	remedy string
+}
+
+func refuse(remedy, format string, args ...any) error {
+	return refusal{fmt.Errorf(format, args...), remedy}
+}
+
+var errFilesGone = refuse("deploy the version that you want with `hactl deploy FILE`", "the files of the deployment are not stored on this node")
+
+// Delegate has another process carry out a job. start must run a process that calls Serve with the given file, and wait
+// for its exit. The job and its result are exchanged in runDir, which should not be on a disk that may be full. Calls
+// must not overlap.
+func Delegate(runDir string, job Job, start func(jobFile string) error) (result Result, err error) {
+	// A process that a previous agent has started may still be waiting for the lock. It must not run after this job.
+	if err := errors.Join(os.RemoveAll(runDir), os.MkdirAll(runDir, 0o700)); err != nil {
+		return result, err
+	}
+	defer os.RemoveAll(runDir)
+
+	jobFile := filepath.Join(runDir, rand.Text())
+	if err := writeJSON(jobFile, job); err != nil {
+		return result, err
+	}
+	if err := start(jobFile); err != nil {
+		return result, err
+	}
+	err = readJSON(jobFile+".result", &result)
+	return result, err
+}
+
+// Serve waits until no other job runs, and then carries out the job in a file from Delegate, unless it was withdrawn.
+func (s Store) Serve(jobFile string) error {
+	if err := os.MkdirAll(s.Dir, 0o700); err != nil {
+		return err
+	}
+	lock, err := os.Open(s.Dir)
+	if err != nil {
+		return err
+	}
+	defer lock.Close()
+	if err := unix.Flock(int(lock.Fd()), unix.LOCK_EX); err != nil {
+		return fmt.Errorf("locking %s: %w", s.Dir, err)
+	}
+
+	var job Job
+	if err := readJSON(jobFile, &job); err != nil {
+		return err
+	}
+	changes, err := s.run(job)
+
+	result := Result{Changes: changes}
+	if err != nil {
+		known, _ := errors.AsType[refusal](err)
+		result = Result{Error: text.Abbreviate(err.Error(), 500), Remedy: known.remedy}
+	}
+	if errors.Is(err, errUntrustedLink) {
+		result.Remedy = "if you created the link, set catalina_base in cluster.toml to the real directory, or name the real " +
+			"directory in deploy_dirs and in --to"
+	}
+	return writeJSON(jobFile+".result", result)
+}
+
+func (s Store) run(job Job) ([]Change, error) {
+	if err := CheckUploadID(job.Upload); err != nil {
+		return nil, err
+	}
+	if job.Action == Preview || job.Action == Seal {
+		return s.check(job)
+	}
+
+	var m manifest
+	switch err := readJSON(s.path(job.Upload, manifestFile), &m); {
+	case errors.Is(err, fs.ErrNotExist):
+		return nil, errFilesGone
+	case err != nil:
+		return nil, err
+	}
+	switch job.Action {
+	case CheckRestore:
+		return m.changes(), s.checkRestore(job, m)
+	case Install:
+		return m.changes(), s.install(job.Upload, m)
+	case Restore:
+		return m.changes(), s.restore(job.Upload, m)
+	}
+	return nil, fmt.Errorf("unknown action %q", job.Action)
+}
+
+func readJSON(file string, v any) error {
+	content, err := os.ReadFile(file)
+	if err != nil {
+		return err
+	}
+	return json.Unmarshal(content, v)
+}
+
+func writeJSON(file string, v any) error {
+	content, err := json.Marshal(v)
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(file, content, 0o600)
+}

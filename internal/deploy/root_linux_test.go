@@ -1,0 +1,85 @@
+//go:build integration
+
+package deploy
+
+import (
+	"os"
+	"runtime"
+	"strings"
+	"testing"
+
+	"golang.org/x/sys/unix"
+)
+
+func newRootFixture(t *testing.T) *fixture {
+	if os.Geteuid() != 0 {
+		t.Skip("needs root")
+	}
+	f := newFixture(t)
+	f.upload("idm.war", "", newWAR)
+	return f
+}
+
+// mount mounts a small file system that only this goroutine sees. Its thread exits with the test.
+func (f *fixture) mount(dir string) {
+	runtime.LockOSThread()
+	f.must(unix.Unshare(unix.CLONE_NEWNS))
+	f.must(unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""), unix.Mount("tmpfs", f.at(dir), "tmpfs", 0, "size=1m"))
+	f.Cleanup(func() { f.must(unix.Unmount(f.at(dir), 0)) })
+}
+
+// The main thread must keep its mounts, because /proc/self refers to it.
+func init() { runtime.LockOSThread() }
+
+func TestOwnerAndACLAreKept(t *testing.T) {
+	const attribute, noID = "system.posix_acl_access", "\xff\xff\xff\xff"
+	const acl = "\x02\x00\x00\x00" + "\x01\x00\x06\x00" + noID + "\x02\x00\x04\x00\x07\x00\x00\x00" + // user 7 may read
+		"\x04\x00\x00\x00" + noID + "\x10\x00\x04\x00" + noID + "\x20\x00\x00\x00" + noID
+	f := newRootFixture(t)
+	war := f.at("base/webapps/idm.war")
+	f.must(os.Chown(war, 1234, 5678), os.Chown(f.at("base/webapps/idm"), 1234, 5678), unix.Setxattr(war, attribute, []byte(acl), 0), f.run(Seal))
+	before := f.snapshot("")
+
+	for _, action := range []Action{Install, Restore} {
+		var info unix.Stat_t
+		f.must(f.run(action), unix.Stat(war, &info))
+		got := make([]byte, len(acl))
+		if _, err := unix.Getxattr(war, attribute, got); err != nil || string(got) != acl || info.Uid != 1234 || info.Gid != 5678 {
+			t.Errorf("%s: owner %d:%d, ACL %q, %v", action, info.Uid, info.Gid, got, err)
+		}
+	}
+	f.want("", before)
+}
+
+func TestDirectoryOfAnotherUserIsNotProtected(t *testing.T) {
+	f := newRootFixture(t)
+	for _, uid := range []int{0, 1234} {
+		f.must(os.Chown(f.at("base"), uid, 0))
+		for _, name := range []string{"base/conf/key.pem", "base/missing"} {
+			if got := IsProtected(f.at(name)); got != (uid == 0) {
+				t.Errorf("%s in a directory of user %d: %v", name, uid, got)
+			}
+		}
+	}
+}
+
+func TestFullDiskAndMountPointChangeNothing(t *testing.T) {
+	for dir, want := range map[string]string{"base/webapps": "1 MB free", "base/webapps/idm": "mount point"} {
+		t.Run(want, func(t *testing.T) {
+			f := newRootFixture(t)
+			f.must(f.run(Seal))
+			f.mount(dir)
+			if err := f.run(Preview); err == nil || !strings.Contains(err.Error(), want) {
+				t.Errorf("got %v", err)
+			}
+
+			f.write("base/webapps/idm/data")
+			before := f.snapshot("")
+			if f.run(Install) == nil {
+				t.Error("the installation has succeeded")
+			}
+			f.must(f.run(Restore))
+			f.want("", before)
+		})
+	}
+}

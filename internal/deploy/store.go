@@ -1,0 +1,89 @@
+package deploy
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strconv"
+	"time"
+
+	"hacluster/internal/cluster"
+)
+
+// A Store is a directory that only root can read. It has one subdirectory for each upload, which holds the uploaded
+// files under their numbers, and the following entries.
+type Store struct{ Dir string }
+
+const (
+	manifestFile = "manifest.json" // exists when the upload is complete and checked
+	previousDir  = "previous"      // exists when everything that the upload replaces has been saved
+)
+
+// abandonedAfter is how long an upload is kept if it neither grows nor is deployed.
+const abandonedAfter = 15 * time.Minute
+
+func (s Store) path(upload, name string) string { return filepath.Join(s.Dir, upload, name) }
+
+func exists(path string) bool {
+	_, err := os.Lstat(path)
+	return err == nil
+}
+
+// WriteChunk durably stores a part of an uploaded file. A chunk may be written more than once.
+func (s Store) WriteChunk(upload string, file int, offset int64, data []byte) error {
+	if err := CheckUploadID(upload); err != nil {
+		return err
+	}
+	if file < 0 || file >= MaxFiles || offset < 0 || offset > MaxFileBytes {
+		return errors.New("the file number or the offset is out of range")
+	}
+	if exists(s.path(upload, manifestFile)) {
+		return errors.New("the upload is complete and cannot be changed")
+	}
+
+	dir := s.path(upload, "")
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return err
+	}
+	if err := checkSpace(map[string]int64{s.Dir: int64(len(data))}); err != nil {
+		return err
+	}
+
+	// Unwritten data must not pile up, because the next fsync of the Raft log could have to wait for all of it.
+	f, err := os.OpenFile(s.path(upload, strconv.Itoa(file)), os.O_WRONLY|os.O_CREATE, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = f.WriteAt(data, offset)
+	return errors.Join(err, f.Sync(), f.Close(), os.Chtimes(dir, time.Time{}, time.Now()))
+}
+
+// Prune removes the uploads that can no longer be installed or reverted. st must be current.
+func (s Store) Prune(st cluster.State, now time.Time) error {
+	needed, ended := map[string]bool{}, map[string]bool{}
+	if d := st.RunningDeployment(); d != nil {
+		needed[d.Upload] = true
+	}
+	for _, d := range st.Deployments {
+		ended[d.Upload] = true
+		if revertible := st.RevertibleDeployment(d.Group, d.Resource); revertible != nil {
+			needed[revertible.Upload] = true
+		}
+	}
+
+	entries, _ := os.ReadDir(s.Dir) // The first upload creates the directory.
+	for _, entry := range entries {
+		upload := entry.Name()
+		info, err := entry.Info()
+		if err != nil || needed[upload] || CheckUploadID(upload) != nil {
+			continue
+		}
+		if ended[upload] || now.Sub(info.ModTime()) > abandonedAfter {
+			if err := os.RemoveAll(s.path(upload, "")); err != nil {
+				return fmt.Errorf("removing upload %s: %w", upload, err)
+			}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,5 @@
+//go:build !linux
+
+package deploy
+
+func checkSpace(map[string]int64) error { return ErrUnsupported }

@@ -1,0 +1,77 @@
+package deploy
+
+import (
+	"archive/zip"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"slices"
+	"strings"
+)
+
+const (
+	maxDirectoryBytes = 16 << 20 // enough for the names of about 120,000 files; package zip keeps them in memory
+	maxUnpackedBytes  = 16 << 30
+	blockBytes        = 4096 // what a file takes on disk in addition to its content, at most
+)
+
+var errHugeDirectory = errors.New("the archive lists too many files")
+
+// budgetReader fails after it has read a number of bytes.
+type budgetReader struct {
+	io.ReaderAt
+	left int64
+}
+
+func (r *budgetReader) ReadAt(p []byte, offset int64) (int, error) {
+	r.left -= int64(len(p))
+	if r.left < 0 {
+		return 0, errHugeDirectory
+	}
+	return r.ReaderAt.ReadAt(p, offset)
+}
+
+// CheckWAR decompresses every entry of an archive to verify its CRC. It returns how many bytes the unpacked files take.
+func CheckWAR(file io.ReaderAt, size int64) (unpacked int64, err error) {
+	limited := &budgetReader{file, maxDirectoryBytes}
+	archive, err := zip.NewReader(limited, size)
+	switch {
+	case errors.Is(err, zip.ErrFormat):
+		return 0, errors.New("the file is incomplete or is not a ZIP archive")
+	case err != nil:
+		return 0, err
+	case len(archive.File) == 0:
+		return 0, errors.New("the archive is empty")
+	}
+
+	limited.left = math.MaxInt64
+	for _, entry := range archive.File {
+		if slices.Contains(strings.Split(entry.Name, "/"), "..") {
+			return 0, fmt.Errorf("entry %.200q is outside the application", entry.Name)
+		}
+		unpacked += int64(min(entry.UncompressedSize64, maxUnpackedBytes)) + blockBytes
+		if unpacked > maxUnpackedBytes {
+			return 0, fmt.Errorf("the unpacked files are larger than %s", FormatSize(maxUnpackedBytes))
+		}
+
+		content, err := entry.Open()
+		if err == nil {
+			_, err = io.Copy(io.Discard, content)
+			content.Close()
+		}
+		if err != nil {
+			return 0, fmt.Errorf("entry %.200q is damaged: %w", entry.Name, err)
+		}
+	}
+	return unpacked, nil
+}
+
+// Checksum returns the SHA-256 of the content in hexadecimal, and its size in bytes.
+func Checksum(content io.Reader) (sum string, size int64, err error) {
+	hash := sha256.New()
+	size, err = io.Copy(hash, content)
+	return hex.EncodeToString(hash.Sum(nil)), size, err
+}
