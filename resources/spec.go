@@ -27,6 +27,8 @@ type Spec struct {
 	Unit string `key:"unit,restart"` // systemd, windows-service, tomcat, shared
 	// CatalinaBase is the directory of a Tomcat whose unit does not name it (tomcat).
 	CatalinaBase string `key:"catalina_base" json:",omitempty"`
+	// MoveSessions lets the saved login sessions follow a cold group (tomcat).
+	MoveSessions bool `key:"move_sessions" json:"-"`
 	// Cgroup is the slice in which the unit has Docker or Podman run its containers (systemd). See CheckCgroup.
 	Cgroup string `key:"cgroup,restart" json:",omitempty"`
 

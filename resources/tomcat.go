@@ -14,6 +14,8 @@ var tomcatType = Type{
 			Doc: "Directory that contains Tomcat's conf directory. On Linux, the readiness checks and the file comparison use it " +
 				"if the unit does not name the directory, as with an init script."},
 		deployDirsKey,
+		{Name: "move_sessions", Type: schema.Boolean, Default: true,
+			Doc: "Whether the login sessions that Tomcat saves when it stops move to the next owner of a cold group. Linux only."},
 		exclusiveKey,
 		freezeTimeoutKey,
 	},
@@ -21,6 +23,7 @@ var tomcatType = Type{
 		s.DeployDirs = parseDeployDirs(t)
 		s.Unit = t.Unit("unit", "")
 		s.CatalinaBase = t.AbsolutePath("catalina_base")
+		s.MoveSessions = t.Bool("move_sessions", true)
 	},
 	ForeignKeyHint: unitSettingHint,
 	UsesJournal:    true,

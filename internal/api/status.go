@@ -195,6 +195,10 @@ type GroupStatus struct {
 	Offline bool `json:"wanted_offline,omitempty"`
 	// The node to which the group returns if the planned move in progress fails.
 	TrialFrom string `json:"trial_from,omitempty"`
+	// What a switchover does to Tomcat's login sessions: one of moved, shared or lost. It is absent if that is unknown.
+	Sessions cluster.Sessions `json:"sessions,omitempty"`
+	// Why the saved login sessions did not reach the current owner, if their transfer has failed.
+	SessionsLost string `json:"sessions_lost,omitempty"`
 	// The scheduled switchover: `at`, `to` and optionally `pin_until`.
 	Plan   *cluster.Plan `json:"plan,omitempty"`
 	Pinned time.Time     `json:"pinned_until,omitzero"` // Until this time only a failure moves the group.

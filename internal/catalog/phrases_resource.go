@@ -20,6 +20,12 @@ var (
 	ServiceThawed = phrase("service-thawed",
 		"resource {resource} on {node} was frozen[[ for {duration}]] because the lease had expired, and continues "+
 			"without a restart")
+	SessionsNotMoved = phrase("sessions-not-moved",
+		"the login sessions could not be moved to {node}, so users must log in again[[: {details}]]")
+	SessionsNotSaved = phraseWithRemedy("sessions-not-saved",
+		"a switchover of group {group} logs its users out",
+		`To keep them logged in, add <Manager pathname="SESSIONS.ser" persistAuthentication="true"/> inside <Context> in `+
+			`Tomcat's context.xml on every member. See "Keep users logged in" in the manual.`)
 	LastOutput = phrase("last-output",
 		"last log lines of resource {resource} on {node}: {details}")
 	HangDiagnostics = phrase("hang-diagnostics",

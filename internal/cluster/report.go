@@ -96,6 +96,10 @@ type GroupReport struct {
 	Confirmation Confirmation     `json:"confirmation,omitzero"`
 	// HasNewClients means that machines outside the cluster have recently connected to a virtual IP on the owner.
 	HasNewClients bool `json:"has_new_clients,omitempty"`
+	// Sessions follows from the configuration of the group's Tomcats on this node.
+	Sessions Sessions `json:"sessions,omitempty"`
+	// SessionsLost explains why the owner has started Tomcat in this epoch without the sessions that were saved.
+	SessionsLost string `json:"sessions_lost,omitempty"`
 
 	// StoppedManually names a resource that an administrator keeps offline on this node only. With Restarting, the
 	// resource is about to run again.
@@ -255,6 +259,8 @@ func (r GroupReport) equal(o GroupReport) bool {
 		slices.Equal(r.Dependencies.Unreachable, o.Dependencies.Unreachable) &&
 		r.Confirmation.equal(o.Confirmation) &&
 		r.HasNewClients == o.HasNewClients &&
+		r.Sessions == o.Sessions &&
+		r.SessionsLost == o.SessionsLost &&
 		r.StoppedManually == o.StoppedManually &&
 		r.Restarting == o.Restarting &&
 		r.Blocked.equal(o.Blocked) &&

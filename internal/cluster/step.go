@@ -40,6 +40,9 @@ const (
 
 	// StepLink reports, after the fact, that one of the node's cables was disconnected.
 	StepLink StepKind = "link"
+
+	// StepSessionsLost reports that a Tomcat starts without the login sessions that its predecessor has saved.
+	StepSessionsLost StepKind = "sessions-lost"
 )
 
 // Step is something that a node has done or observed. The node keeps reporting it until it appears in the
@@ -81,6 +84,7 @@ var stepEvents = map[StepKind]struct {
 	StepLastOutput:      {RuleDiagnostics, CauseOther, catalog.LastOutput},
 	StepHangDiagnostics: {RuleDiagnostics, CauseOther, catalog.HangDiagnostics},
 	StepLink:            {RuleObserved, CauseOther, catalog.LinkWasDown},
+	StepSessionsLost:    {RuleObserved, CauseOther, catalog.SessionsNotMoved},
 }
 
 // Reason returns the reason for the event that records this step of the given node.

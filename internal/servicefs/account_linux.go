@@ -48,6 +48,14 @@ type identity struct {
 
 func (id identity) isUnprivileged() bool { return id.always != nil }
 
+// UID returns the user who owns the files that an FS from ForUser creates.
+func (f FS) UID() int {
+	if f.always == nil {
+		return os.Geteuid()
+	}
+	return f.always.UID
+}
+
 // isTrusted reports whether a user has the privileges of this process anyway.
 func isTrusted(uid int) bool { return uid == 0 || uid == os.Geteuid() }
 

@@ -3,6 +3,7 @@ package servicefs
 import (
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"net"
 	"os"
@@ -24,6 +25,7 @@ const (
 	opConnect
 	opCreate
 	opRemove
+	opMkdir
 )
 
 // Open opens a regular file for reading.
@@ -67,6 +69,29 @@ func (f FS) Dial(name string) (net.Conn, error) {
 
 // Create creates an empty file. It fails if the name exists.
 func (f FS) Create(name string) error { return closeResult(f.open(opCreate, name)) }
+
+// WriteNew creates a file that only its owner can read, and the missing directories above it. It fails if the name exists.
+func (f FS) WriteNew(name string, content io.Reader) error {
+	if err := f.mkdirAll(filepath.Dir(name)); err != nil {
+		return err
+	}
+	file, err := f.open(opCreate, name)
+	if err != nil {
+		return err
+	}
+	_, err = io.Copy(file, content)
+	return errors.Join(err, file.Close())
+}
+
+func (f FS) mkdirAll(dir string) error {
+	if _, err := f.Stat(dir); !errors.Is(err, fs.ErrNotExist) || dir == filepath.Dir(dir) {
+		return err
+	}
+	if err := f.mkdirAll(filepath.Dir(dir)); err != nil {
+		return err
+	}
+	return closeResult(f.open(opMkdir, dir))
+}
 
 // Remove removes a file or a link.
 func (f FS) Remove(name string) error { return closeResult(f.open(opRemove, name)) }
@@ -138,7 +163,7 @@ func (f FS) open(op operation, name string) (*os.File, error) {
 // perform carries out an operation with the permissions of this process, and returns a new descriptor.
 func perform(op operation, root int, path string, check fsutil.StepCheck) (int, error) {
 	var base string
-	if op == opCreate || op == opRemove {
+	if op == opCreate || op == opRemove || op == opMkdir {
 		path, base = filepath.Split(path)
 	}
 	handle, err := fsutil.Resolve(root, path, check)
@@ -159,6 +184,10 @@ func perform(op operation, root int, path string, check fsutil.StepCheck) (int, 
 		return connect(checked)
 	case opCreate:
 		return fsutil.OpenAt(handle, base, unix.O_CREAT|unix.O_EXCL|unix.O_WRONLY)
+	case opMkdir:
+		if err := unix.Mkdirat(handle, base, 0o750); err != nil {
+			return -1, err
+		}
 	case opRemove:
 		if err := unix.Unlinkat(handle, base, 0); err != nil {
 			return -1, err

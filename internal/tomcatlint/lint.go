@@ -37,7 +37,8 @@ type Tomcat struct {
 	Unknown            []string    `json:"unknown,omitempty"` // The attributes in server.xml whose values could not be determined.
 	SessionCookie      string      `json:"-"`                 // The name of the cookie that ObserveSessions received, if any.
 
-	Contexts []Context `json:"-"` // Everything that Tomcat deploys. Unlike Apps, it includes static content.
+	Contexts []Context      `json:"-"` // Everything that Tomcat deploys. Unlike Apps, it includes static content.
+	Sessions SessionStorage `json:"-"`
 }
 
 // Context says where Tomcat serves a deployment.

@@ -153,7 +153,7 @@ func TestReadConfig(t *testing.T) {
 		}
 	}
 	got := process{options: []string{"java", "-Dcatalina.base=" + base, "-Dnode=old"}}.readConfig(nil)
-	want := Tomcat{Base: base, Route: "tomcat1", ReplicatesSessions: true,
+	want := Tomcat{Base: base, Route: "tomcat1", ReplicatesSessions: true, Sessions: StorageLocal,
 		Connectors: []Connector{{Port: 8081},
 			{Port: 8009, Address: "127.0.0.1", AJP: true, HasSecret: true, SecretHash: shortHash("well")}},
 		Apps: []App{{Path: "/"}, {Path: "/idm/ui", Distributable: true}, {Path: "/op", Packed: true}}}

@@ -111,13 +111,16 @@ type hostElement struct {
 	Name     string           `xml:"name,attr"`
 	Base     string           `xml:"appBase,attr"`
 	Unpack   string           `xml:"unpackWARs,attr"`
+	WorkDir  string           `xml:"workDir,attr"`
 	Cluster  *struct{}        `xml:"Cluster"`
 	Contexts []contextElement `xml:"Context"`
 }
 
 type contextElement struct {
-	Path    string `xml:"path,attr"`
-	DocBase string `xml:"docBase,attr"`
+	Path    string          `xml:"path,attr"`
+	DocBase string          `xml:"docBase,attr"`
+	WorkDir string          `xml:"workDir,attr"`
+	Manager *managerElement `xml:"Manager"`
 }
 
 // The service may control its configuration, so the amount that is inspected is limited.
@@ -163,7 +166,8 @@ func (p process) readConfig(localAddrs []netip.Addr) Tomcat {
 			}
 		}
 		for _, h := range service.Engine.Hosts {
-			if service.Engine.Cluster != nil || h.Cluster != nil {
+			h.Cluster = cmp.Or(h.Cluster, service.Engine.Cluster)
+			if h.Cluster != nil {
 				t.ReplicatesSessions = true
 			}
 			hosts++
@@ -174,8 +178,8 @@ func (p process) readConfig(localAddrs []netip.Addr) Tomcat {
 			if !filepath.IsAbs(h.Base) {
 				h.Base = filepath.Join(t.Base, h.Base)
 			}
-			apps, paths := p.listApps(cmp.Or(service.Engine.Name, "Catalina"), h, props.public)
-			t.Apps = append(t.Apps, apps...)
+			apps, paths, sessions := p.listApps(cmp.Or(service.Engine.Name, "Catalina"), h, props.public)
+			t.Apps, t.Sessions = append(t.Apps, apps...), t.Sessions.and(sessions)
 			if strings.EqualFold(h.Name, cmp.Or(service.Engine.Default, "localhost")) {
 				h.Name = ""
 			}
@@ -286,8 +290,13 @@ var bundledApps = []string{"/manager", "/host-manager", "/docs", "/examples"}
 // listApps returns the applications of a host, whose Base must be absolute. Like Tomcat, it prefers a <Context> in
 // server.xml to a context descriptor, and a descriptor to a directory or WAR file in appBase. paths also has the context
 // paths of the deployments without WEB-INF.
-func (p process) listApps(engine string, h hostElement, public map[string]string) (all []App, paths []string) {
-	add := func(path, docBase string, declared bool) {
+func (p process) listApps(engine string, h hostElement, public map[string]string) (all []App, paths []string, sessions SessionStorage) {
+	descriptorDir := p.path(filepath.Join("conf", engine, h.Name))
+	defaults := p.readContext(descriptorDir, "context.xml.default").withDefaults(p.readContext("conf", "context.xml"))
+	defaults.WorkDir = cmp.Or(defaults.WorkDir, h.WorkDir)
+	savesByDefault := p.savesSessionsByDefault()
+
+	add := func(path, docBase string, declared bool, c contextElement) {
 		isListed := slices.ContainsFunc(all, func(a App) bool { return a.Path == path })
 		if isListed || len(all) == maxApps || slices.Contains(bundledApps, path) {
 			return
@@ -305,6 +314,8 @@ func (p process) listApps(engine string, h hostElement, public map[string]string
 		a.Distributable = isDistributable(text)
 		if _, err := p.fileSystem().Stat(webInf); err == nil || a.Packed {
 			all = append(all, a)
+			c = cmp.Or(c, p.readContext(dir, "META-INF", "context.xml")).withDefaults(defaults)
+			sessions = sessions.and(c.sessionStorage(h.Cluster != nil && (a.Distributable || a.Packed), savesByDefault))
 		}
 		info, err := p.fileSystem().Stat(p.path(dir))
 		if isDeployed := isWAR || declared || err == nil && info.IsDir(); isDeployed && !slices.Contains(paths, path) {
@@ -312,24 +323,22 @@ func (p process) listApps(engine string, h hostElement, public map[string]string
 		}
 	}
 	for _, c := range h.Contexts[:min(len(h.Contexts), maxApps)] {
-		add("/"+strings.Trim(expandProperties(c.Path, public), "/"), expandProperties(c.DocBase, public), true)
+		add("/"+strings.Trim(expandProperties(c.Path, public), "/"), expandProperties(c.DocBase, public), true, c)
 	}
-	descriptorDir := p.path(filepath.Join("conf", engine, h.Name))
 	for _, file := range p.listDir(descriptorDir) {
 		name, isDescriptor := strings.CutSuffix(file, ".xml")
 		if !isDescriptor {
 			continue
 		}
-		var c contextElement
-		text, _ := p.readFile(filepath.Join(descriptorDir, file))
-		if java.NewXMLDecoder(text).Decode(&c) == nil && c.DocBase != "" {
-			add(contextPath(name), expandProperties(c.DocBase, public), true)
+		if c := p.readContext(descriptorDir, file); c.DocBase != "" {
+			add(contextPath(name), expandProperties(c.DocBase, public), true, c)
 		}
 	}
 	for _, file := range p.listDir(p.path(h.Base)) {
-		add(contextPath(strings.TrimSuffix(file, ".war")), file, false)
+		name := strings.TrimSuffix(file, ".war")
+		add(contextPath(name), file, false, p.readContext(descriptorDir, name+".xml"))
 	}
-	return all, paths
+	return all, paths, sessions
 }
 
 // listDir returns the first maxApps names in a directory, or none if it cannot be read.

@@ -81,6 +81,11 @@ func TomcatInstallation(context.Context, resources.Spec) (drift.Installation, er
 	return drift.Installation{}, nil
 }
 
+// TomcatSessions returns nothing, because sessions are not moved on Windows.
+func TomcatSessions(context.Context, resources.Spec) (tomcat.Sessions, error) {
+	return tomcat.Sessions{}, nil
+}
+
 // ConfiguredUser returns the zero User, because files are not opened as the service's user on Windows.
 func ConfiguredUser(context.Context, resources.Spec) (servicefs.User, error) {
 	return servicefs.User{}, nil

@@ -30,6 +30,7 @@ type installation struct {
 	launcher     string // empty if the start script is unknown
 	defaultsFile string // holds the variables of Debian's start script
 	env          map[string]string
+	options      []string // of the JVM, as far as they are known
 	tomcatlint.Layout
 }
 
@@ -67,6 +68,7 @@ func locate(unit resources.StartCheck, spec resources.Spec) (installation, bool)
 	for _, dir := range []string{in.home, in.base} { // catalina.sh reads the first of base and home.
 		maps.Copy(in.env, resources.ReadVariables(in.files, filepath.Join(dir, "bin", "setenv.sh")))
 	}
+	in.options = options
 	in.Layout, _ = tomcatlint.ReadLayout(in.files, options) // Tomcat may understand a file that this parser does not.
 	return in, true
 }

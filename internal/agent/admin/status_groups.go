@@ -101,7 +101,12 @@ func groupStatus(g cluster.GroupPolicy, st cluster.State, c config.Cluster, hear
 	kinds, addresses := resourceTypesAndVIPs(c, g.Name)
 	out.Addresses = addresses
 	out.Notes = groupNotes(g, st, reports, notes)
+	onOwner := reports[gs.Owner].Groups[g.Name]
+	out.Sessions, out.SessionsLost = onOwner.Sessions, onOwner.SessionsLost
 	for _, node := range st.PossibleOwners(g) {
+		if reports[node].Groups[g.Name].Sessions == cluster.SessionsLost { // The next owner must load them, too.
+			out.Sessions = cluster.SessionsLost
+		}
 		if !reports[node].Groups[g.Name].Blocked.IsZero() {
 			out.Blocked = append(out.Blocked, node)
 		}

@@ -1,0 +1,28 @@
+package tomcat
+
+import (
+	"io"
+
+	"hacluster/internal/tomcatlint"
+)
+
+// MaxSessionBytes limits the archive of a Tomcat's session files.
+const MaxSessionBytes = 128 << 20
+
+// Sessions describes where a Tomcat keeps its login sessions.
+type Sessions struct {
+	Storage tomcatlint.SessionStorage
+	Files   SessionFiles // nil if Tomcat's directory is unknown
+}
+
+// SessionFiles are the files in which a stopped Tomcat has saved the sessions of its applications.
+type SessionFiles interface {
+	// CheckAccess returns why this process cannot replace the files, or nil.
+	CheckAccess() error
+	// Export writes the files as a tar archive.
+	Export(io.Writer) error
+	// Import creates the files of an archive from Export. They must not exist.
+	Import(io.Reader) error
+	// Remove removes all files.
+	Remove() error
+}
