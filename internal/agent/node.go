@@ -24,6 +24,7 @@ import (
 	"hacluster/internal/agent/members"
 	"hacluster/internal/agent/outside"
 	"hacluster/internal/agent/runner"
+	"hacluster/internal/agent/sessions"
 	"hacluster/internal/balancer"
 	"hacluster/internal/clock"
 	"hacluster/internal/cluster"
@@ -101,6 +102,7 @@ type Node struct {
 	waker      *waker // wakes the reconciler
 	runners    *runner.Set
 	deployer   *deployer.Deployer
+	sessions   *sessions.Mover
 	vips       *vipSet
 	announcer  *announce.Runner
 	stack      *stack.Stack // the kernel's addresses, filter and connections
@@ -175,6 +177,7 @@ func (n *Node) onConfigChange(st cluster.State, c *config.Cluster) {
 	if n.id.Role != cluster.RoleWitness { // a witness never leads
 		n.fenceDevices.Configure(c.Fences)
 		n.configureBalancers(*c)
+		n.sessions.Configure(*c, n.runners.Spec)
 		n.clientNet.configure(*c)
 		n.services.configure(*c, n.id.Name, n.runners.Spec)
 		n.announcer.Configure(*c)

@@ -20,6 +20,7 @@ import (
 	"hacluster/internal/agent/members"
 	"hacluster/internal/agent/outside"
 	"hacluster/internal/agent/runner"
+	"hacluster/internal/agent/sessions"
 	"hacluster/internal/clock"
 	"hacluster/internal/deploy"
 	"hacluster/internal/identity"
@@ -28,6 +29,7 @@ import (
 	"hacluster/internal/supervisor"
 	"hacluster/internal/transport"
 	"hacluster/raft"
+	"hacluster/resources/driver"
 	"hacluster/vip/filter"
 )
 
@@ -239,6 +241,19 @@ func (n *Node) buildVIPs() {
 
 // buildRunners creates the component that starts, stops and probes this node's resources.
 func (n *Node) buildRunners() error {
+	n.sessions = sessions.NewMover(sessions.Config{
+		Node:   n.id.Name,
+		Dir:    filepath.Join(n.cfg.DataDir, "sessions"),
+		Log:    n.log,
+		State:  n.state,
+		Find:   driver.TomcatSessions,
+		Record: n.steps.add,
+		Call: func(ctx context.Context, node string, r sessions.Request) (sessions.Chunk, error) {
+			return transport.Call(ctx, n.network.Slow, node, sessions.RPC, r, sessions.CallTimeout)
+		},
+	})
+	n.addLoops(n.sessions.Run)
+
 	stateDir := filepath.Join(n.cfg.DataDir, "resources")
 	n.runners = runner.NewSet(runner.SetConfig{
 		Node:           n.id.Name,
@@ -253,6 +268,7 @@ func (n *Node) buildRunners() error {
 		VIPs:           n.vips,
 		ProbeObservers: []runner.ProbeObserver{n.diagnostics.Latencies.Record},
 		Examiner:       diagnostics.NewCollector(n.cfg.DataDir, isDiskAlmostFull, n.log),
+		BeforeStart:    n.sessions.BeforeStart,
 	})
 	n.vips.runners = n.runners
 	return os.MkdirAll(stateDir, 0o750)
@@ -444,6 +460,7 @@ func (n *Node) registerHandlers() {
 	server := &n.network.Server
 	transport.Handle(server, heartbeat.RPC, withWitnessSanitizing(n.directory.IsWitness, n.leases.HandleHeartbeat))
 	transport.Handle(server, mayStopRPC, n.handleMayStop)
+	transport.Handle(server, sessions.RPC, n.sessions.Serve)
 	transport.Handle(server, ownerMACsRPC, n.handleOwnerMACs)
 	transport.Handle(server, relayRPC, n.handleRelay)
 	transport.Handle(server, quorumAlertRPC, n.handleQuorumAlertQuery)

@@ -314,6 +314,7 @@ func (r *reconciler) completeReport(report *cluster.Report, st cluster.State, ca
 	report.Steps = r.steps.pending(st, r.nodeName)
 	if caughtUp {
 		r.moves.Enable()
+		r.node.sessions.Observe(st, report)
 	}
 	r.moves.AddToReport(*report, st, r.runners.Active())
 	r.node.addToReport(report)

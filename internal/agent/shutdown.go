@@ -70,6 +70,7 @@ func (n *Node) Leave(ctx context.Context, standbyTimeout time.Duration) error {
 		ownedGroup := anyOwnedGroup(n.raft.State(), n.id.Name)
 		caughtUp, leaseChanged := n.leases.CaughtUp()
 		if ownedGroup == "" && (caughtUp || timedOut) {
+			n.sessions.AwaitDelivery(ctx)
 			return nil
 		}
 		if n.raft.IsElectionHeld() {

@@ -68,7 +68,7 @@ func Validate(st api.Status, found []tomcatlint.Finding) Validation {
 			v.Checks = append(v.Checks, Check{Check: "advice", Subject: cmp.Or(m.Args["node"], m.Args["group"]), Result: Warn,
 				Code: m.Code, Detail: m.Explain(nil)})
 		}
-		v.Checks = slices.Concat(v.Checks, describeLeaseEnforcement(st), describeVerification(st), checkPauses(st))
+		v.Checks = slices.Concat(v.Checks, describeLeaseEnforcement(st), describeVerification(st), describeSessions(st), checkPauses(st))
 	}
 
 	for _, f := range slices.Concat(found, missingTomcats(st, found)) {
@@ -90,6 +90,18 @@ func Validate(st api.Status, found []tomcatlint.Finding) Validation {
 		}
 	}
 	return v
+}
+
+// describeSessions says how a cold Tomcat can keep its sessions. That is no warning, because the application may have no
+// sessions or store them itself.
+func describeSessions(st api.Status) (checks []Check) {
+	for _, g := range st.Groups {
+		if g.Sessions == cluster.SessionsLost && slices.ContainsFunc(g.Standbys, func(s api.StandbyStatus) bool { return s.Cold }) {
+			m := catalog.New(catalog.SessionsNotSaved, "group", g.Name)
+			checks = append(checks, Check{Check: "session", Subject: g.Name, Result: OK, Code: m.Code, Detail: m.Explain(nil)})
+		}
+	}
+	return checks
 }
 
 // missingTomcats returns a finding for each node that can run a resource of type tomcat, but has no finding about one.

@@ -71,7 +71,7 @@ func TestOtherLayouts(t *testing.T) {
 		"contexts": {files{main: service(`<Engine><Host name="h" appBase="apps"><Context path="" docBase="shop.war"/></Host></Engine>`),
 			"apps/ROOT/WEB-INF/web.xml": "<web-app/>", "conf/Catalina/h/a#b.xml": `<Context docBase="${catalina.base}/elsewhere"/>`,
 			"elsewhere/WEB-INF/web.xml": "<web-app><distributable/></web-app>"}, nil,
-			Tomcat{Apps: []App{{Path: "/"}, {Path: "/a/b", Distributable: true}}, Contexts: []Context{{"h", "/"}, {"h", "/a/b"}}}},
+			Tomcat{Sessions: StorageLocal, Apps: []App{{Path: "/"}, {Path: "/a/b", Distributable: true}}, Contexts: []Context{{"h", "/"}, {"h", "/a/b"}}}},
 		"no WEB-INF": {files{main: service(`<Engine defaultHost="h"><Host name="h"/></Engine>`),
 			"webapps/shop.war": "", "webapps/shop/index.jsp": "", "webapps/README": ""}, nil,
 			Tomcat{Contexts: []Context{{Path: "/shop"}}}},

@@ -256,6 +256,9 @@ func groupNotes(g cluster.GroupPolicy, st cluster.State, reports map[string]clus
 		}
 	}
 	gs := st.Groups[g.Name]
+	if why := reports[gs.Owner].Groups[g.Name].SessionsLost; why != "" {
+		out = append(out, catalog.New(catalog.SessionsNotMoved, "node", gs.Owner).With(catalog.Quote(why)))
+	}
 	if gs.Recovery.Trial.From != "" && gs.Phase == cluster.PhaseOwned {
 		out = append(out, catalog.New(catalog.NoteStartUnverified, "group", g.Name, "drained", gs.Recovery.Trial.From))
 	}

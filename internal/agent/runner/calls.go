@@ -68,6 +68,20 @@ func (c driverCalls) execute(ctx context.Context, call reconcile.Call) error {
 // start may take longer than pending_timeout if the driver applies its own timeout, which can depend on the
 // service's progress or on the advice of an OCF agent.
 func (c driverCalls) start(ctx context.Context, epoch uint64) error {
+	if policy := c.cfg.Resource.ResourcePolicy; c.cfg.BeforeStart != nil && policy.RunOn == cluster.RunOnOwner && !policy.Address {
+		c.cfg.BeforeStart(ctx, c.cfg.Spec, epoch)
+
+		// The preparation can take seconds, so the machine's check of the lease is outdated (S2).
+		//
+		//safeguard:start-after-preparation
+		if !c.cfg.holdsLease() {
+			return resources.ErrNoLease
+		}
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+	}
+
 	limit := c.cfg.Resource.PendingTimeout
 	if c.cfg.Resource.Spec.Kind.Type().Calls.TimesOutStart {
 		limit *= resources.ProgressFactor

@@ -198,6 +198,7 @@ func (s *Set) openRunner(inst *reconcile.Instance) *Runner {
 		ProbeObservers: s.cfg.ProbeObservers,
 		Host:           s.cfg.Host,
 		Examiner:       s.cfg.Examiner,
+		BeforeStart:    s.cfg.BeforeStart,
 		Spec:           spec,
 		ConfigText:     settings.configText,
 		handover:       loadHandover(spec, inst),

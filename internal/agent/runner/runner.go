@@ -53,6 +53,7 @@ type Config struct {
 	Record         func(cluster.Step)
 	ProbeObservers []ProbeObserver
 	Examiner       Examiner
+	BeforeStart    func(ctx context.Context, spec resources.Spec, epoch uint64)
 
 	handover    handover
 	containment *containment.Guard // nil unless the resource is an exclusive service

@@ -1,6 +1,7 @@
 package runner
 
 import (
+	"context"
 	"log/slog"
 	"maps"
 	"net/netip"
@@ -36,6 +37,8 @@ type SetConfig struct {
 	// ProbeObservers and Examiner are optional.
 	ProbeObservers []ProbeObserver
 	Examiner       Examiner
+	// BeforeStart, if set, prepares each start of an owner-only service. It must limit its own duration.
+	BeforeStart func(ctx context.Context, spec resources.Spec, epoch uint64)
 }
 
 // VIPFactory creates the drivers of virtual IPs.

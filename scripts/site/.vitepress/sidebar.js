@@ -80,6 +80,7 @@ export const sidebar = [
     switchover: 'Switchover',
     patch: 'Patch or reboot a node',
     'deploy-war': 'Deploy a WAR',
+    'keep-users-logged-in': 'Keep users logged in',
     configuration: 'Change the configuration',
     upgrade: 'Upgrade',
     nodes: 'Add, replace or remove a node',

@@ -1,0 +1,190 @@
+// Package sessions lets the login sessions that a Tomcat saves at its stop follow a cold group. See DESIGN.md.
+package sessions
+
+import (
+	"context"
+	"log/slog"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"hacluster/internal/clock"
+	"hacluster/internal/cluster"
+	"hacluster/internal/config"
+	"hacluster/internal/fsutil"
+	"hacluster/internal/tomcatlint"
+	"hacluster/resources"
+	"hacluster/resources/tomcat"
+)
+
+const (
+	// inspectInterval is how often Tomcat's configuration is read for the status.
+	inspectInterval = 30 * time.Second
+	// servingAfter is when a Tomcat that responds but fails its probes is assumed to have served users.
+	servingAfter = 2 * time.Minute
+	// failureShownFor is how long the status shows a failed transfer.
+	failureShownFor = 30 * time.Minute
+)
+
+// Config holds the collaborators of a Mover.
+type Config struct {
+	Node   string
+	Dir    string // for the copies
+	Log    *slog.Logger
+	State  func() cluster.State
+	Find   func(context.Context, resources.Spec) (tomcat.Sessions, error)
+	Call   func(ctx context.Context, node string, r Request) (Chunk, error) // calls Mover.Serve on another node
+	Record func(cluster.Step)
+}
+
+// Mover manages the saved sessions of the Tomcats on one member. It is safe for concurrent use.
+type Mover struct {
+	cfg  Config
+	wake chan struct{}
+
+	mu       sync.Mutex
+	services []service // replaced, never modified
+}
+
+// service is a configured Tomcat.
+type service struct {
+	spec  resources.Spec
+	moves bool
+	*store
+}
+
+// NewMover returns a Mover without any Tomcats.
+func NewMover(c Config) *Mover { return &Mover{cfg: c, wake: make(chan struct{}, 1)} }
+
+// Configure selects the Tomcats. It includes the groups that this node may not own, because it may have to hand them over.
+func (m *Mover) Configure(c config.Cluster, specOf func(string, config.Resource) resources.Spec) {
+	var services []service
+	for _, g := range c.Groups {
+		for _, r := range g.Resources {
+			if r.Spec.Kind != resources.KindTomcat || mayBeOnMovingDisk(g, r) {
+				continue
+			}
+			s, exists := m.find(g.Name, r.Name)
+			if !exists {
+				s.store = &store{path: filepath.Join(m.cfg.Dir, g.Name, r.Name), guard: fsutil.NewHangGuard()}
+			}
+			s.spec, s.moves = specOf(g.Name, r), r.Spec.MoveSessions && g.IsColdService(r.ResourcePolicy)
+			s.update(func(n *notes) { n.inspectedAt = time.Time{} })
+			services = append(services, s)
+		}
+	}
+
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.services = services
+}
+
+// mayBeOnMovingDisk reports whether a dependency may mount Tomcat's directory, which then brings the sessions with it.
+func mayBeOnMovingDisk(g config.Group, r config.Resource) bool {
+	return r.DependsOn != nil && slices.ContainsFunc(g.Resources, func(other config.Resource) bool {
+		return g.IsColdService(other.ResourcePolicy) && (other.Spec.IsScripted() || strings.HasSuffix(other.Spec.Unit, ".mount"))
+	})
+}
+
+func (m *Mover) all() []service {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.services
+}
+
+func (m *Mover) find(group, resource string) (service, bool) {
+	for _, s := range m.all() {
+		if s.spec.Group == group && s.spec.Name == resource {
+			return s, true
+		}
+	}
+	return service{}, false
+}
+
+// Observe notes which Tomcats have served clients, and completes this node's report. The reconcile loop calls it in every
+// pass in which st is current. It does not block.
+func (m *Mover) Observe(st cluster.State, report *cluster.Report) {
+	for _, s := range m.all() {
+		gs := st.Groups[s.spec.Group]
+		g, exists := report.Groups[s.spec.Group]
+		if !exists {
+			continue
+		}
+
+		s.update(func(n *notes) {
+			switch {
+			case !s.moves || gs.Phase != cluster.PhaseOwned:
+			case gs.Owner == m.cfg.Node && hasServed(gs, g.Resources[s.spec.Name]):
+				n.supersededBy = new(gs.Epoch)
+			case gs.Owner != m.cfg.Node && gs.Recovery.HasRun && gs.Recovery.Trial.From == "":
+				n.supersededBy = new(uint64(noEpoch))
+			}
+
+			if slices.Index(bestToWorst, n.outcome) > slices.Index(bestToWorst, g.Sessions) {
+				g.Sessions = n.outcome
+			}
+			if n.failedIn == gs.Epoch && time.Since(n.failedAt) < failureShownFor {
+				g.SessionsLost = n.failure
+			}
+		})
+		report.Groups[s.spec.Group] = g
+		clock.Wake(m.wake)
+	}
+}
+
+var bestToWorst = []cluster.Sessions{cluster.SessionsShared, cluster.SessionsMoved, cluster.SessionsLost}
+
+// hasServed reports whether the sessions of the owner's Tomcat have replaced those with which it was started.
+func hasServed(gs cluster.GroupState, r cluster.ResourceReport) bool {
+	health := r.OverallHealth()
+	if health.Works() && r.HasWorked && gs.Recovery.Trial.From == "" {
+		return true
+	}
+	responds := health.Works() || health == cluster.HealthFailing
+	return responds && time.Since(r.Since) >= servingAfter
+}
+
+// Run writes the results of Observe to the disk and reads Tomcat's configuration, until ctx is canceled.
+func (m *Mover) Run(ctx context.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-m.wake:
+		}
+
+		for _, s := range m.all() {
+			// After an error, the next pass tries again, and the next start reports it.
+			_ = s.withFiles(ctx, func(ctx context.Context) error {
+				if time.Since(s.read().inspectedAt) < inspectInterval {
+					return nil
+				}
+				_, err := m.inspect(ctx, s)
+				return err
+			})
+		}
+	}
+}
+
+// inspect finds a Tomcat's session files, which may be nil, and notes what a switchover does to its sessions.
+func (m *Mover) inspect(ctx context.Context, s service) (tomcat.SessionFiles, error) {
+	s.update(func(n *notes) { n.inspectedAt = time.Now() })
+	found, err := m.cfg.Find(ctx, s.spec)
+	if err != nil {
+		return nil, err
+	}
+
+	outcome := cluster.SessionsLost
+	switch storage := found.Storage; {
+	case storage == tomcatlint.StorageUnknown:
+		outcome = ""
+	case storage == tomcatlint.StorageExternal, storage == tomcatlint.StorageReplicated && s.spec.EveryNode:
+		outcome = cluster.SessionsShared
+	case storage == tomcatlint.StorageSaved && s.moves && found.Files.CheckAccess() == nil:
+		outcome = cluster.SessionsMoved
+	}
+	s.update(func(n *notes) { n.found, n.outcome = found, outcome })
+	return found.Files, nil
+}
