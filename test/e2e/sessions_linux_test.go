@@ -131,7 +131,7 @@ func TestSessionsMoveWithColdGroup(t *testing.T) {
 	}
 
 	s.runScript("tomcat2", "test -s /root/outdated/localhost/ROOT/SESSIONS.ser && cp -a /root/outdated/. /var/lib/tomcat10/work/Catalina")
-	s.must(s.Lab.Node("tomcat1").PowerOff())
+	s.must(s.Lab.Node("tomcat1").PowerCut())
 	s.waitAvailableOn("tomcat2", 4*time.Minute)
 	if r := s.get("/session", session); r.Status != http.StatusUnauthorized {
 		t.Errorf("a failover has loaded an outdated file: %+v", r)
@@ -160,6 +160,6 @@ func TestSessionsInDatabase(t *testing.T) {
 		s.expectNoLogout("a switchover", node, users)
 		s.mustBeReady()
 	}
-	s.must(s.Lab.Node("tomcat1").PowerOff())
+	s.must(s.Lab.Node("tomcat1").PowerCut())
 	s.expectNoLogout("a power failure", "tomcat2", users)
 }
