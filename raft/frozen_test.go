@@ -222,6 +222,8 @@ func sampleHistory() (history []cluster.Proposal) {
 		cluster.StartRollingRun{Run: rollingRun},
 		cluster.AdvanceRollingRun{Turn: cluster.RollingTurn{Node: "n2", Step: cluster.RollingDraining}},
 		cluster.EndRollingRun{},
+		cluster.StartRollingRun{Run: &cluster.RollingRun{Patch: &cluster.Patch{ID: "p"}, Turns: rollingRun.Turns}},
+		cluster.EndPatch{ID: "p"},
 		cluster.SetBalancerRequest{Node: "n2", Request: cluster.BalancerDrain},
 		cluster.RecordBalancerMembers{Node: "n2", Disabled: true,
 			Members: []cluster.BalancerMember{{Node: "n2", Server: "http://192.0.2.3/jk", Balancer: "shop", Name: "n2"}}},

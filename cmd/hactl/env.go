@@ -142,7 +142,7 @@ func selectServer(c *cli.Context) (server, cert string) {
 // worksOnThisMachine reports whether the arguments name a command that sets up or repairs the local node.
 func worksOnThisMachine(args cli.Args) bool {
 	return slices.Contains([]string{"init", "join", "protect"}, args.First()) ||
-		slices.Contains([]string{"node rejoin", "cluster force-quorum"}, args.First()+" "+args.Get(1))
+		slices.Contains([]string{"node rejoin", "node patch", "cluster force-quorum"}, args.First()+" "+args.Get(1))
 }
 
 func (e *env) parseGlobalFlags(c *cli.Context) error {

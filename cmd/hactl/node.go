@@ -28,7 +28,7 @@ func nodeCommand(e *env) *cli.Command {
 		})
 	}
 	force := func(usage string) cli.Flag { return &cli.BoolFlag{Name: "force", Usage: usage} }
-	return &cli.Command{Name: "node", Usage: "Show, drain, resume, remove and fence nodes",
+	return &cli.Command{Name: "node", Usage: "Show, drain, resume, patch, remove and fence nodes",
 		UsageText: "hactl node drain tomcat1 --wait\nhactl node resume tomcat1 --wait",
 		Subcommands: []*cli.Command{
 			{Name: "list", Usage: "List all nodes",
@@ -67,6 +67,7 @@ func nodeCommand(e *env) *cli.Command {
 						"immediate (as soon as the node is ready) or policy (according to auto_failback)"},
 					drainFlag, waitFlag, e.dryRunFlag()},
 				Action: action(nodeResume)},
+			patchCommand(e),
 			{Name: "remove", Usage: "Remove a node from the cluster permanently", ArgsUsage: "NODE",
 				Description: "Revokes the certificate of the node. Asks for confirmation.\n\n" +
 					"Warning: Before you use --force on an unreachable node that owns a group, make sure that the " +

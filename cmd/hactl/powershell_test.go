@@ -60,7 +60,7 @@ var cmdlets = []struct {
 // Linux.
 var notInModule = []string{"config show", "config export", "config history", "config diff", "config rollback",
 	"config edit", "support-bundle", "switchover", "init", "protect", "token", "token prepare", "join",
-	"cluster force-quorum", "cluster rotate-keys", "node rejoin",
+	"cluster force-quorum", "cluster rotate-keys", "node rejoin", "node patch",
 	"node fence", "resource fail", "simulate", "config plan", "config render mod_jk", "config render mod_proxy",
 	"config render server.xml", "notify test", "balancer drain", "balancer disable", "balancer activate",
 	"rolling run", "rolling end", "resource agents", "deploy", "backup", "restore", "user renew",

@@ -68,7 +68,7 @@ func rollingCommand(e *env) *cli.Command {
 				UsageText: "hactl rolling status",
 				Action: listAction(e, func(st api.Status) *api.RollingStatus { return st.Rolling },
 					func(_ api.Status, r *api.RollingStatus) { e.printRollingRun(r) })},
-			{Name: "end", Usage: "End the current rolling run early",
+			{Name: "end", Usage: "End the current rolling run, or allow patching again after a failure",
 				Description: "The node that was being processed stays drained until you run `hactl node resume`. A " +
 					"deployment is rolled back. If you repeat the command, that rollback ends too.",
 				UsageText: "hactl rolling end",
@@ -311,6 +311,9 @@ func describeDrainBlocker(st api.Status, turn cluster.RollingTurn) string {
 // adoptRun takes over an interrupted run. Its commands will run with this user's privileges, so the user must
 // confirm them unless root started the run.
 func (cmd *rollingCmd) adoptRun(ctx context.Context, r cluster.RollingRun) error {
+	if node := r.PatchedNode(); node != "" {
+		return refusef("run `hactl rolling status` to see the progress", "cannot continue the run: it belongs to `hactl node patch` on %s", node)
+	}
 	cmd.Run = r
 	by := cmp.Or(r.StartedBy, "an unknown user")
 	//safeguard:foreign-run
@@ -349,9 +352,12 @@ func (e *env) printRollingRun(r *api.RollingStatus) {
 		e.printf("No rolling run is in progress.\n")
 		return
 	}
-	if r.Deployment != nil {
+	switch {
+	case r.Deployment != nil:
 		e.printItem("Task", nameDeploymentRun(r.Deployment))
-	} else {
+	case r.Patch != nil:
+		e.printItem("Task", "hactl node patch")
+	default:
 		e.printItem("Command", api.QuoteCommand(r.Command))
 	}
 	e.printItem("Started", e.formatTime(r.Since))

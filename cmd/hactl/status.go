@@ -180,6 +180,9 @@ func describeRollingRun(r *api.RollingStatus) string {
 	if r.Deployment != nil {
 		return fmt.Sprintf("The %s is in progress: %s.", nameDeploymentRun(r.Deployment), describeRunProgress(r, *r.Current()))
 	}
+	if r.Patch != nil {
+		return describePatch(r)
+	}
 	command := api.QuoteCommand(r.Command)
 	if turn := r.Current(); turn != nil {
 		return fmt.Sprintf("A rolling run of `%s` is in progress: %s. If it was interrupted, run `hactl rolling run --continue`.",

@@ -87,6 +87,7 @@ type Node struct {
 	log       *slog.Logger
 	clock     clock.Clock
 	startedAt time.Time
+	patch     admin.LocalPatch
 
 	// Membership and consensus.
 	keys        *members.KeyStore

@@ -408,6 +408,9 @@ func (n *Node) buildBackend() {
 		Applier:      n.newConfigApplier(),
 		StatusReader: n.newStatusReader(),
 		StoreChecker: storeChecker,
+
+		Patch:         &n.patch,
+		RefreshReport: n.waker.Wake,
 	}
 }
 

@@ -364,6 +364,8 @@ func (a *apiChecker) checkRollingRun(node string) {
 	a.mustSucceed("POST /v1/rolling/turn", api.RollingTurnRequest{Rolling: run})
 	a.mustSucceed("GET /v1/status", nil)
 	a.mustSucceed("DELETE /v1/rolling", nil)
+	a.mustSucceed("POST /v1/patch", api.PatchRequest{Patch: cluster.PatchReport{
+		Patch: cluster.Patch{ID: "p", ReadyTimeout: 1}, Step: cluster.RollingDone}})
 }
 
 func (a *apiChecker) joinAndRemoveNode() {

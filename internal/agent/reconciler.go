@@ -308,6 +308,7 @@ func (r *reconciler) completeReport(report *cluster.Report, st cluster.State, ca
 	}
 	report.WaitsForStandby = r.leaving.Load() && !r.standbyWaitExpired.Load()
 	report.BootID = r.bootID
+	report.Patch = r.node.patch.Report(r.clock())
 	report.RecentlyBooted = clock.SinceBoot(r.clock()) < st.Policy.GroupWaitDelay
 	r.vips.addToReport(*report)
 	r.steps.addSupervisorActions(r.deadline.supervisor.TakeActions(), time.Now())

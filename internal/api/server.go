@@ -135,6 +135,7 @@ var routes = []route{
 	writeRoute(localsock.Operator, func(Names) StartRollingRequest { return StartRollingRequest{} }),
 	writeRoute(localsock.Operator, func(Names) RollingTurnRequest { return RollingTurnRequest{} }),
 	writeRoute(localsock.Operator, func(Names) AbortRollingRequest { return AbortRollingRequest{} }),
+	writeRoute(localsock.Admin, func(Names) PatchRequest { return PatchRequest{} }),
 	writeRoute(localsock.Admin, func(Names) SetWitnessRequest { return SetWitnessRequest{} }),
 	writeRoute(localsock.Admin, func(Names) RemoveWitnessRequest { return RemoveWitnessRequest{} }),
 	{"GET", "/v1/deployments", localsock.Viewer, jsonHandler((*Server).handleDeployments)},

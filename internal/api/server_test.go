@@ -263,6 +263,7 @@ func TestRequestRoundTrip(t *testing.T) {
 		api.RotateKeysRequest{},
 		api.SetWitnessRequest{URL: "https://host/bucket", Region: "eu-west-1"},
 		api.RemoveWitnessRequest{DryRun: true},
+		api.PatchRequest{Patch: cluster.PatchReport{Patch: cluster.Patch{ID: "p", ReadyTimeout: time.Minute}}},
 		api.FenceCheckRequest{},
 		api.FenceCheckRequest{Node: "n2"},
 		api.TokenRequest{Role: cluster.RoleWitness, TTL: time.Hour},

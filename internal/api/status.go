@@ -142,6 +142,9 @@ type NodeStatus struct {
 	TakeoverWait time.Duration `json:"takeover_wait_ns,omitempty"`
 	Config       uint64        `json:"config,omitempty"` // The configuration version in use, if known.
 
+	// Why `hactl node patch` on this node does not get its turn yet.
+	PatchWaitsFor string `json:"patch_waits_for,omitempty"`
+
 	Pauses []cluster.Pause   `json:"pauses,omitempty"` // Pauses of the node in the last 14 days, oldest first.
 	Notes  []catalog.Message `json:"notes,omitempty"`  // Information and advice about states that are not incidents.
 }

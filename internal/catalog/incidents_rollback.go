@@ -43,8 +43,8 @@ var (
 	RollingDrainFailed = phraseWithRemedy("rolling-drain-failed",
 		"group {group} did not work on {node} and was moved back, so the rolling run stopped before it changed "+
 			"{from}: {details}",
-		"Do not patch or reboot {from}. Run `hactl rolling end`, repair the service on {node}, and then start a new "+
-			"run for the remaining nodes with --nodes.")
+		"Do not patch or reboot {from}. Run `hactl rolling end`, repair the service on {node}, and then repeat the "+
+			"work for the remaining nodes.")
 	NoteStartUnverified = phrase("start-unverified",
 		"group {group} returns to {drained} unless it is verified to work on its new owner")
 	RollingStartUnverified = phrase("rolling-start-unverified",

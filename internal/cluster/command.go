@@ -111,6 +111,7 @@ const (
 	CmdTurn            CommandKind = "rolling-step"     // AdvanceRollingRun
 	CmdFailDeployment  CommandKind = "fail-deployment"  // FailDeployment
 	CmdEndRolling      CommandKind = "end-rolling"      // EndRollingRun
+	CmdEndPatch        CommandKind = "end-patch"        // EndPatch
 	CmdTest            CommandKind = "test"             // InjectFailure
 	CmdPlan            CommandKind = "plan"             // SetPlan
 	CmdResolvePlan     CommandKind = "resolve-plan"     // ResolvePlan

@@ -44,6 +44,7 @@ var decoders = map[CommandKind]func([]byte) (Command, error){
 	CmdTurn:            decode[AdvanceRollingRun],
 	CmdFailDeployment:  decode[FailDeployment],
 	CmdEndRolling:      decode[EndRollingRun],
+	CmdEndPatch:        decode[EndPatch],
 	CmdTest:            decode[InjectFailure],
 	CmdPlan:            decode[SetPlan],
 	CmdResolvePlan:     decode[ResolvePlan],

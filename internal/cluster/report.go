@@ -36,6 +36,7 @@ type Report struct {
 
 	Groups  map[string]GroupReport `json:"groups,omitempty"`
 	Install InstallReport          `json:"install,omitzero"`
+	Patch   PatchReport            `json:"patch,omitzero"`
 
 	// Leaderless is set for a short time after a long period without a leader.
 	Leaderless Leaderless `json:"leaderless,omitzero"`
@@ -235,6 +236,7 @@ func (r Report) Equal(o Report) bool {
 		r.Bound == o.Bound &&
 		r.Install == o.Install &&
 		r.Layers == o.Layers &&
+		r.Patch == o.Patch &&
 		r.Leaderless == o.Leaderless &&
 		r.Witness == o.Witness &&
 		r.RecentlyBooted == o.RecentlyBooted &&

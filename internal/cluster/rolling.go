@@ -14,6 +14,8 @@ type RollingRun struct {
 	Command []string `json:"command"`
 	// Deployment is set instead of Command if the agents install files. Such a run needs no hactl.
 	Deployment *Deployment `json:"deployment,omitempty"`
+	// Patch is set instead of Command if the run is the turn of one `hactl node patch`.
+	Patch *Patch `json:"patch,omitempty"`
 	// Pre and Post are shell commands that hactl runs locally, before the command and after the node is back.
 	Pre    string `json:"pre,omitempty"`
 	Post   string `json:"post,omitempty"`
@@ -193,6 +195,7 @@ func (s State) enterRollingStep(node string, step RollingStep, now time.Time) St
 		m := Maintenance{Scope: scope, Since: now, Reason: "hactl rolling run", ForRollingRun: true, Event: s.Seq}
 		s.Maintenance = s.Maintenance.with(m)
 	case RollingResuming:
+		s = s.startAfterPatch(node)
 		n.Admin = AdminUp
 		n.DrainForce, n.DrainTimeout, n.DrainTo = false, 0, ""
 		s.Maintenance = s.Maintenance.withoutScope(scope)

@@ -38,6 +38,7 @@ func PlanGroups(policy cluster.Policy, st cluster.State, local Local, now time.T
 			state:       state,
 			node:        st.Nodes[local.Node],
 			maintenance: st.Maintenance,
+			rolling:     st.Rolling,
 			local:       local,
 			snapshots:   local.Resources[group.Name],
 			now:         now,
@@ -54,6 +55,7 @@ type groupPlanner struct {
 	state       cluster.GroupState
 	node        cluster.NodeState
 	maintenance cluster.Maintenances
+	rolling     *cluster.RollingRun
 	local       Local
 	snapshots   map[string]Resource // by resource name
 	now         time.Time
@@ -156,6 +158,9 @@ func (p *groupPlanner) isGroupOnline() bool {
 // isWanted reports whether the resource should be online on this node, regardless of its dependencies.
 func (p *groupPlanner) isWanted(res cluster.ResourcePolicy) bool {
 	if p.state.Offline || p.state.IsResourceOffline(res.Name, p.local.Node) {
+		return false
+	}
+	if p.rolling.IsStoppedForPatch(p.state, res, p.local.Node) {
 		return false
 	}
 	if res.RunOn == cluster.RunOnEveryNode {

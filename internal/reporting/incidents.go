@@ -37,6 +37,7 @@ func trackIncidents(snap *scheduler.Situation) ([]cluster.Proposal, time.Time) {
 			ins.inspectGroup(&snap.Groups[i], gs)
 		}
 	}
+	ins.inspectPatches()
 	ins.inspectNodes()
 
 	changes, wake := incident.Track(snap.State.Incidents, incident.Input{
@@ -223,7 +224,7 @@ func (ins *inspector) inspectNodes() {
 // needsReportOf reports whether only the unreachable node of an incident could show that the incident has ended.
 func (ins *inspector) needsReportOf(in incident.Incident) bool {
 	node := in.Subject.Node
-	if ins.snap.IsReachable(node) || in.Code == catalog.NodeQuarantined {
+	if ins.snap.IsReachable(node) || in.Code == catalog.NodeQuarantined || in.Code == catalog.PatchFailed {
 		return false
 	}
 	if group := in.Subject.Group; group != "" {

@@ -32,10 +32,11 @@ type Decision struct {
 	FenceWaits map[string]time.Time
 }
 
-// A Note explains why an expected action has not been taken. Either Group or RollingNode is set.
+// A Note explains why an expected action has not been taken. One of Group, RollingNode and PatchNode is set.
 type Note struct {
 	Group       string
 	RollingNode string // the node on which a rolling run is waiting
+	PatchNode   string // a node that waits for its turn of `hactl node patch`
 	Message     catalog.Message
 }
 
@@ -107,6 +108,7 @@ func runDecider(p cluster.Policy, s cluster.State, v View, now time.Time) (*deci
 	}
 	d.expireMaintenance()
 	d.advanceRollingRun()
+	d.grantPatchTurn()
 	for _, group := range d.unconfirmed {
 		d.propose(cluster.Proposal{Command: cluster.RequestConfirmation{Group: group}})
 	}

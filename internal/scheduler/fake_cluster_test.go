@@ -59,6 +59,7 @@ type fakeNode struct {
 	late                   bool // sends heartbeats but does not receive the log
 	off                    bool
 	boots                  int
+	patch                  cluster.PatchReport
 	leaving                bool
 	hurried                bool // while leaving, does not wait for a standby
 	hasFilter              bool
@@ -403,6 +404,7 @@ func (w *fakeCluster) reconcileNode(n *fakeNode) {
 			v.Report.Abilities = append(v.Report.Abilities, cluster.AbilityTest{Name: cluster.AbilityFilter, Error: n.noFilterReason})
 		}
 		v.Report.BootID = fmt.Sprint("boot ", n.boots)
+		v.Report.Patch = n.patch
 		w.seen[n.name] = v
 		w.confirm(n)
 	}

@@ -18,6 +18,11 @@ func (d *decider) advanceRollingRun() {
 		d.advanceDeployment()
 		return
 	}
+	if d.snap.State.Rolling.Patch != nil {
+		if isHandled := d.supervisePatch(*t); isHandled {
+			return
+		}
+	}
 	boot := d.snap.View.Nodes[t.Node].Report.BootID
 	rebooted := d.snap.IsReachable(t.Node) && boot != t.BootID
 	var next cluster.RollingStep
@@ -77,15 +82,17 @@ func RollingBlockedReason(s cluster.State, v View, now time.Time, node string) c
 }
 
 func (s *Snapshot) rollingBlockedReason(node string) catalog.Message {
-	if why := s.describeRemainingGroups(node); !why.IsZero() {
-		return why
-	}
+	return FirstMessage(s.describeRemainingGroups(node), s.unverifiedMoveReason(node), s.indispensableReason(node))
+}
+
+// unverifiedMoveReason names a group that may still have to return to a node, or returns the zero Message.
+func (s *Snapshot) unverifiedMoveReason(node string) catalog.Message {
 	for _, g := range s.Policy.Groups {
 		if gs := s.State.Groups[g.Name]; gs.Recovery.Trial.From == node && !gs.Offline {
 			return catalog.New(catalog.RollingStartUnverified, "group", g.Name)
 		}
 	}
-	return s.indispensableReason(node)
+	return catalog.Message{}
 }
 
 // indispensableReason returns why a node must not be taken out of service now, or the zero Message.

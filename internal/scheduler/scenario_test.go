@@ -169,6 +169,7 @@ func (w *fakeCluster) command(verb string, args []string) error {
 	case "power":
 		n := w.nodes[arg(0)]
 		n.boots++
+		n.patch = cluster.PatchReport{}
 		n.off = arg(1) == "off"
 		n.tenures = map[string]reconcile.Tenure{}
 		n.leaseExpiry, n.released, n.local = time.Time{}, map[string]uint64{}, map[string]map[string]reconcile.Resource{}
@@ -319,6 +320,8 @@ func (w *fakeCluster) command(verb string, args []string) error {
 			Command: cluster.StartRollingRun{Run: &r},
 			Reason:  admin,
 		})))
+	case "patch":
+		w.requestPatch(arg(0), args[1:])
 	case "turn": // turn NODE STEP [REASON]: report progress as hactl does
 		t := cluster.RollingTurn{Node: arg(0), Step: cluster.RollingStep(arg(1)), Why: strings.Join(args[2:], " ")}
 		if now := w.state.Rolling.Current(); now != nil {

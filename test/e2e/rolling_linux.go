@@ -46,7 +46,7 @@ func (c *Cluster) waitRollingDone(ctx context.Context) error {
 	})
 }
 
-// RollingReboot reboots all nodes as examples/patch-night describes, and returns the order of the reboots.
+// RollingReboot reboots all nodes with `hactl rolling run`, and returns the order of the reboots.
 // hactl runs on the owner and exits when the owner reboots, so the cluster has to resume that node by itself.
 func (c *Cluster) RollingReboot(ctx context.Context, owner string) (order []string, err error) {
 	if err := c.startRollingRun(ctx, owner, "--reboot"); err != nil {

@@ -44,7 +44,7 @@ func (c *Cluster) expectRollingRunSucceeds(ctx context.Context, t *testing.T, wh
 	}
 }
 
-// TestRollingRuns follows examples/patch-night and examples/deploy-war under client load.
+// TestRollingRuns reboots all nodes and changes their files under client load.
 func TestRollingRuns(t *testing.T) {
 	c, ctx := startSystemdTestCluster(t, Options{Timing: *timingFlag})
 	checkRollingReboot(ctx, t, c)

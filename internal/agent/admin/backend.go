@@ -55,6 +55,9 @@ type Backend struct {
 	Notifier     *notify.Notifier
 	Balancers    *balancer.Manager
 
+	Patch         *LocalPatch
+	RefreshReport func() // makes this node build its report again, and does not block
+
 	// FindDrift returns how the files of a group on a node differ from those on its owner.
 	FindDrift func(ctx context.Context, node, group string) []drift.Difference
 }
@@ -178,6 +181,9 @@ func (b *Backend) Write(ctx context.Context, req api.Request) (api.Reply, error)
 	}
 	if check, ok := req.(api.FenceCheckRequest); ok { // This request tests the fence agents of the node that receives it.
 		return b.checkFenceDevices(ctx, check)
+	}
+	if patch, ok := req.(api.PatchRequest); ok { // It reaches the leader with the heartbeats.
+		return b.renewPatch(patch)
 	}
 	r, forwarded, err := forwardToLeader(ctx, b, func(ctx context.Context, c *api.Client) (api.Reply, error) {
 		c.CallerName, c.CallerIsRoot = api.CallerName(ctx), api.CallerIsRoot(ctx)

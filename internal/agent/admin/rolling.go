@@ -16,6 +16,9 @@ import (
 func (b *Backend) startRollingRun(ctx context.Context, req api.StartRollingRequest) (api.Reply, error) {
 	r := *req.Rolling
 	r.StartedBy, r.StartedByRoot = api.CallerName(ctx), api.CallerIsRoot(ctx) // The values in the request may be forged.
+
+	// Only the scheduler grants the turn of a patch.
+	r.Patch = nil
 	r.Turns = sortTurns(b.Raft.State(), r.Turns)
 	var names []string
 	for _, t := range r.Turns {
@@ -48,6 +51,10 @@ func (b *Backend) advanceRollingRun(ctx context.Context, req api.RollingTurnRequ
 	st := b.Raft.State()
 	if st.RunningDeployment() != nil {
 		return api.Reply{}, api.Errorf(api.CodeRefused, "run `hactl rolling status` to see its progress", "only the cluster can advance a deployment")
+	}
+	if node := st.Rolling.PatchedNode(); node != "" {
+		return api.Reply{}, api.Errorf(api.CodeRefused, "run `hactl rolling status` to see the progress",
+			"the current run belongs to `hactl node patch` on %s", node)
 	}
 	if startsCommand(st.Rolling.Current(), t) {
 		if err := b.checkNodeIsFree(st, t.Node); err != nil {

@@ -110,6 +110,13 @@ func (r *StatusReader) Status() api.Status {
 		}
 	}
 	s.Nodes = r.nodeStatuses(st, heartbeatAges, reports, leading)
+	for _, note := range notes {
+		for i := range s.Nodes {
+			if s.Nodes[i].Name == note.PatchNode {
+				s.Nodes[i].PatchWaitsFor = note.Message.String()
+			}
+		}
+	}
 	s.Quorum = r.quorumStatus(heartbeatAges, reports, r.witnessStatus(st, s.Nodes, reports), leading)
 	r.describeVotes(&s, st)
 	dropFencedReports(reports, s.Nodes)
