@@ -26,7 +26,7 @@ const (
 )
 
 func deployCommand(e *env) *cli.Command {
-	return &cli.Command{Name: "deploy", Usage: "Install a WAR file or other files on all members", ArgsUsage: "FILE...",
+	return &cli.Command{Name: "deploy", Usage: "Install a WAR file or other files on all members", ArgsUsage: "[FILE...]",
 		Description: "The cluster installs the files on the standby, moves the group there, checks it, and then installs them " +
 			"on the other members. If the service fails with the new files, every member gets its previous files back. " +
 			databaseNote + " After the upload, the cluster continues even if hactl is interrupted.\n\n" +
@@ -165,6 +165,12 @@ func (cmd *deployCmd) describeFile(i int) (cluster.DeployedFile, error) {
 func (cmd *deployCmd) describeCost(g api.GroupStatus, hasOutage bool) (lines []string) {
 	if hasOutage && g.Move != nil && g.Move.Start > 0 {
 		lines = append(lines, "The last start took "+timefmt.Duration(g.Move.Start)+".")
+	}
+	switch g.Sessions {
+	case cluster.SessionsMoved, cluster.SessionsShared:
+		lines = append(lines, "Users stay logged in.")
+	case cluster.SessionsLost:
+		lines = append(lines, "Users will have to log in again.")
 	}
 
 	switch {

@@ -85,6 +85,5 @@ func TestDeployLargeWARAndConfiguration(t *testing.T) {
 	if list := shell(Nodes[1], "hactl deploy --list"); !strings.Contains(list, shell(Nodes[0], "cd /root; sha256sum site-2.war")) {
 		t.Errorf("the checksum is not listed:\n%s", list)
 	}
-	t.Log(shell(Nodes[1], "hactl events"))
 	s.expectNoOutageAlert()
 }
