@@ -25,9 +25,6 @@ const (
 	StorageExternal                  // in a database, or wherever a third-party Manager puts them
 )
 
-// IsShared reports whether two running Tomcats know the same sessions.
-func (s SessionStorage) IsShared() bool { return s >= StorageReplicated }
-
 // and returns the storage of a Tomcat that has applications of both kinds.
 func (s SessionStorage) and(other SessionStorage) SessionStorage {
 	return cmp.Or(min(s, other), s, other)
