@@ -11,6 +11,8 @@ type Drain struct {
 	Epoch   uint64        `json:"epoch"` // the epoch that Node releases
 	// Links holds the GroupReport.Links of both nodes, by node name.
 	Links map[string]map[string]string `json:"links"`
+	// CloseIdle means that a connection may only finish its current request, because the nodes do not share sessions.
+	CloseIdle bool `json:"close_idle,omitempty"`
 }
 
 // Drain returns the connection drain that the proposal starts, or nil if it starts none.

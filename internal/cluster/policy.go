@@ -82,6 +82,8 @@ type GroupPolicy struct {
 	FailingTimeout time.Duration `json:"failing_timeout,omitempty"`
 	// StandbysServe means that the hot standbys are not idle, because a load balancer may send clients to them.
 	StandbysServe bool `json:"standbys_serve,omitempty"`
+	// KeepsIdleConnections turns Drain.CloseIdle off.
+	KeepsIdleConnections bool `json:"keeps_idle_connections,omitempty"`
 	// HasOutsideCheck means that other nodes can check the group as a client would. See Verify.
 	HasOutsideCheck bool `json:"has_outside_check,omitempty"`
 	// HasVerifyURL means that this check requests the verify_url.

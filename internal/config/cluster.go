@@ -145,6 +145,7 @@ func parseGroup(t *schema.Table) *parsedGroup {
 			"this key requires anti_affinity")
 	}
 	g.Standby = schema.Enum(t, "standby", cluster.StandbyCold, standbys)
+	g.KeepsIdleConnections = !t.Bool("close_idle_connections", true)
 	p.resources = parseEach(t, "resource", func(t *schema.Table) *parsedResource { return parseResource(t, *g) })
 	p.group.VerifyURL = parseVerifyURL(t)
 	p.group.AnnounceCommand, p.group.AnnounceTimeout = parseAnnounce(t)

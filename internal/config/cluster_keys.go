@@ -197,6 +197,9 @@ func groupKeys() []schema.Key {
 			Doc: "Whether the group moves back to a preferred owner that is available again."},
 		{Name: "failback_window", Type: schema.NonEmptyString, DefaultDoc: "any time", Example: `"22-4"`,
 			Doc: `Hours in which a failback is allowed, in the leader's time zone. "22-4" means from 22:00 to 04:00.`},
+		{Name: "close_idle_connections", Type: schema.Boolean, Default: true,
+			Doc: "Whether a hot switchover closes each connection after its current request, so that browsers are logged out only " +
+				"once. It applies only to a group with a `tomcat` resource whose sessions are not shared, in a cluster without a `[[balancer]]`."},
 		{Name: "retry_period_on_failure", Type: schema.Either(schema.Duration, schema.OneOf([]string{"never"})),
 			Default: defaultRetryPeriod,
 			Doc: "Longest delay between two attempts to end an outage. Unlike in WSFC, the delay starts short and doubles, and " +

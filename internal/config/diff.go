@@ -228,6 +228,7 @@ func flattenGroup(g Group) diffObject {
 		{Name: "start_after", Value: schema.FormatList(g.StartAfter)},
 		{Name: "enforce_anti_affinity", Value: strconv.FormatBool(g.EnforceAntiAffinity)},
 		{Name: "standby", Value: string(g.Standby)},
+		{Name: "close_idle_connections", Value: strconv.FormatBool(!g.KeepsIdleConnections)},
 		{Name: "verify_url", Value: g.VerifyURL},
 		{Name: "announce", Value: schema.FormatCommand(g.AnnounceCommand), AdminOnly: true},
 		{Name: "announce_timeout", Value: announceTimeout},

@@ -25,6 +25,11 @@ func (c Cluster) Policy() cluster.Policy {
 		policy.HasVerifyURL = g.VerifyURL != ""
 		policy.Announce = g.announcePolicy()
 		policy.StandbysServe = policy.HasHotStandby() && c.mayBypassOwner(g)
+
+		// A balancer sends each session to its own Tomcat, whichever node has the connection.
+		if len(c.Balancers) > 0 {
+			policy.KeepsIdleConnections = true
+		}
 		p.Groups = append(p.Groups, policy)
 	}
 	slices.SortFunc(p.Groups, func(a, b cluster.GroupPolicy) int { return strings.Compare(a.Name, b.Name) })

@@ -43,6 +43,10 @@ func PlanDrain(p cluster.Policy, s cluster.State, v View, c *cluster.Proposal,
 			d.Links[node][res.Name] = link
 		}
 	}
+
+	losesSessions := func(node string) bool { return v.Nodes[node].Report.Groups[g.Name].Sessions == cluster.SessionsLost }
+	d.CloseIdle = !g.KeepsIdleConnections && (losesSessions(d.Node) || losesSessions(d.To))
+
 	if len(d.Links) > 0 {
 		release.Drain = &d
 		c.Command = release

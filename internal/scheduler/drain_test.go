@@ -45,6 +45,25 @@ func moveTo(to string) cluster.Proposal {
 	return cluster.Proposal{Command: cluster.Release{Group: "web", Epoch: 1, To: to}}
 }
 
+func TestDrainClosesIdleConnectionsOnlyIfSessionsAreLost(t *testing.T) {
+	for _, c := range []struct {
+		sessions        cluster.Sessions
+		turnedOff, want bool
+	}{{cluster.SessionsLost, false, true}, {cluster.SessionsLost, true, false}, {cluster.SessionsShared, false, false}, {"", false, false}} {
+		fx := newDrainFixture(t)
+		fx.editPolicy(func(g *cluster.GroupPolicy) { g.KeepsIdleConnections = c.turnedOff })
+		r := fx.view.Nodes["n1"].Report.Groups["web"]
+		r.Sessions = c.sessions
+		fx.report("n1", r)
+
+		cmd := moveTo("n2")
+		PlanDrain(fx.state.Policy, fx.state, fx.view, &cmd, time.Second)
+		if cmd.Drain().CloseIdle != c.want {
+			t.Errorf("%+v: %+v", c, cmd.Drain())
+		}
+	}
+}
+
 func TestPlanDrainRefusals(t *testing.T) {
 	for name, c := range map[string]struct {
 		set     func(*fixture)

@@ -22,6 +22,8 @@ const (
 	condLocal = 7
 	// attrFilter is INET_DIAG_REQ_BYTECODE.
 	attrFilter = 1
+	// attrInfo is INET_DIAG_INFO.
+	attrInfo = 2
 	// idOffset and idLen locate struct inet_diag_sockid within struct inet_diag_msg.
 	idOffset, idLen = 4, 48
 )
@@ -31,13 +33,16 @@ type socket struct {
 	family byte
 	state  byte
 	id     [idLen]byte // ports, addresses, interface, and a cookie that is never reused
+
+	activity activity // see diagSocket.withActivity
 }
 
 // diagSocket is a sock_diag(7) socket. vishvananda/netlink cannot replace it: the library has no kernel-side
 // address filter, and destroys only IPv4 sockets, one per request.
 type diagSocket struct {
 	*nl.Socket
-	deadline time.Time // after this time, listing and resetting fail with ErrResetTimeout
+	deadline     time.Time // after this time, listing and resetting fail with ErrResetTimeout
+	withActivity bool      // listings fill socket.activity
 }
 
 func (table *Table) openDiag() (*diagSocket, error) {
@@ -65,8 +70,11 @@ func (s *diagSocket) listByFilter(filter []byte, states uint32) ([]socket, error
 	if err != nil {
 		return nil, err
 	}
-	request := make([]byte, idOffset+idLen+8) // struct inet_diag_req; only idiag_states is set
+	request := make([]byte, idOffset+idLen+8) // struct inet_diag_req
 	binary.NativeEndian.PutUint32(request[idOffset+idLen:], states)
+	if s.withActivity {
+		request[3] = 1 << (attrInfo - 1) // idiag_ext
+	}
 
 	var found []socket
 	err = s.Dump(tcpDiag, append(request, encoded...), func(data []byte) error {
@@ -74,7 +82,11 @@ func (s *diagSocket) listByFilter(filter []byte, states uint32) ([]socket, error
 			return ErrResetTimeout
 		}
 		if len(data) >= idOffset+idLen {
-			found = append(found, socket{family: data[0], state: data[1], id: [idLen]byte(data[idOffset:])})
+			sock := socket{family: data[0], state: data[1], id: [idLen]byte(data[idOffset:])}
+			if s.withActivity {
+				sock.activity = parseActivity(data)
+			}
+			found = append(found, sock)
 		}
 		return nil
 	})

@@ -62,13 +62,14 @@ var supported = sync.OnceValue(func() error {
 	}
 	for _, dt := range drainTables {
 		t := c.AddTable(&nftables.Table{Family: dt.table.Family, Name: fmt.Sprintf("had-check-%d", os.Getpid())})
-		ch := c.AddChain(filter.NewChain(t, "c", nftables.ChainHookPrerouting, chainPriority).Chain)
+		ch := c.AddChain(filter.NewChain(t, "c", nftables.ChainHookInput, chainPriority).Chain)
 		c.AddRule(&nftables.Rule{Table: t, Chain: ch, Exprs: append(dt.loadDestination(), &expr.Dup{RegAddr: 1})})
+		c.AddRule(&nftables.Rule{Table: t, Chain: ch, Exprs: filter.Join(filter.TCP, rejectWithReset)})
 		c.DelTable(t)
 	}
 	if err := c.Flush(); err != nil {
-		return fmt.Errorf("this kernel does not support connection forwarding (requires CONFIG_NFT_DUP_IPV4 and "+
-			"CONFIG_NFT_DUP_IPV6): %w", err)
+		return fmt.Errorf("this kernel does not support connection forwarding (requires CONFIG_NFT_DUP_IPV4, "+
+			"CONFIG_NFT_DUP_IPV6 and CONFIG_NFT_REJECT): %w", err)
 	}
 	return nil
 })
@@ -137,7 +138,7 @@ func (f *Forwarder) elementsOf(a netip.Addr, sets []*nftables.Set) (elementsBySe
 			return nil, err
 		}
 		offset := uint32(0)
-		if s == dt.localConns || s == dt.forwardedConns {
+		if s == dt.localConns || s == dt.forwardedConns || s == dt.idleConns {
 			offset = dt.addrLen // connection keys start with the client's address
 		}
 		for _, e := range elems {
@@ -208,7 +209,7 @@ func (f *Forwarder) drainTo(a netip.Addr, self, to vip.Peer, d time.Duration) er
 	}
 	_ = f.muter.SetUp() // do the slow part before the filter closes; Mute retries and reports errors
 	dt := drainTableFor(a)
-	sets := append(dt.peerSets(), dt.forwardedConns)
+	sets := append(dt.peerSets(), dt.forwardedConns, dt.idleConns)
 	err := f.replaceElements(a, sets, func(c *nftables.Conn, existing elementsBySet) error {
 		errs := []error{
 			c.SetAddElements(dt.newOwner, mapEntry(a.AsSlice(), to.Address.AsSlice(), d)),

@@ -595,3 +595,31 @@ func TestClosedConnectionExpiresSooner(t *testing.T) {
 		testutil.EventuallyWithin(t, 5*time.Second, "its end is noted", func() bool { return left() <= closedConnTimeout })
 	}
 }
+
+// The request reaches the old owner through the new one, and the reset must still find the client.
+func TestCloseIdleResetsForwardedRequest(t *testing.T) {
+	t.Parallel()
+	d := newDrainFixture(t)
+	clients := map[netip.Addr]net.Conn{}
+	for _, a := range d.Addrs() {
+		c, err := d.dial(a)
+		viptest.Must(t, err)
+		defer c.Close()
+		clients[a] = c
+	}
+	d.switchOver()
+
+	for a, c := range clients {
+		marked := map[Conn]bool{}
+		testutil.EventuallyWithin(t, drainTime, "the connection is marked", func() bool {
+			viptest.Must(t, d.m[0].closeIdleOnce(a, marked))
+			return len(marked) == 1
+		})
+		if node, err := query(c, "a control frame"); node != "node0" {
+			t.Errorf("%s: a small packet got %q, %v", a, node, err)
+		}
+		if node, err := query(c, strings.Repeat("request", 20)); !errors.Is(err, unix.ECONNRESET) {
+			t.Errorf("%s: a request got %q, %v, want a reset", a, node, err)
+		}
+	}
+}

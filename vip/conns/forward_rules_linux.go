@@ -28,6 +28,7 @@ type drainTable struct {
 	// peerMACs holds pairs of VIP and peer MAC address. Packets from a peer are never forwarded back.
 	peerMACs                   *nftables.Set
 	localConns, forwardedConns *nftables.Set // connections whose SYN arrived at this node
+	idleConns                  *nftables.Set // connections on the old owner that may not begin another request
 	sourceOffset               uint32        // in the IP header; the destination follows the source
 	hopLimitOffset             uint32        // in the IP header
 	addrLen                    uint32        // in bytes
@@ -56,6 +57,7 @@ func newDrainTable(f nftables.TableFamily, key nftables.SetDatatype, sourceOffse
 			Concatenation: true, HasTimeout: true, ID: id + 2},
 		localConns:     connSet("mine", id+3),
 		forwardedConns: connSet("theirs", id+4),
+		idleConns:      connSet("idle", id+5),
 		sourceOffset:   sourceOffset,
 		hopLimitOffset: hopLimitOffset,
 		addrLen:        key.Bytes,
@@ -63,7 +65,7 @@ func newDrainTable(f nftables.TableFamily, key nftables.SetDatatype, sourceOffse
 }
 
 func (dt drainTable) sets() []*nftables.Set {
-	return []*nftables.Set{dt.newOwner, dt.oldOwner, dt.peerMACs, dt.localConns, dt.forwardedConns}
+	return []*nftables.Set{dt.newOwner, dt.oldOwner, dt.peerMACs, dt.localConns, dt.forwardedConns, dt.idleConns}
 }
 
 // peerSets returns the sets that are keyed by VIP rather than by connection.
@@ -149,12 +151,28 @@ func (dt drainTable) chain() filter.Chain {
 	)
 }
 
+// maxControlSegment is the size of a TCP header with timestamps and 80 bytes of data. Acknowledgments, the end of a TLS 1.3
+// handshake and the control frames of HTTP/2 fit into it. An HTTP/1.1 request with a session cookie does not.
+const maxControlSegment = 32 + 80
+
+var rejectWithReset = []expr.Any{&expr.Reject{Type: unix.NFT_REJECT_TCP_RST}}
+
+// idleChain returns the rule that answers a new request on an idle connection with a reset, for as long as the VIP has
+// another owner. Older kernels cannot reject in the prerouting hook.
+func (dt drainTable) idleChain() filter.Chain {
+	// Any value matches, but loading a byte beyond the end of the packet ends the rule.
+	isRequest := append(filter.Load(expr.PayloadBaseTransportHeader, maxControlSegment, 1),
+		&expr.Cmp{Op: expr.CmpOpGte, Register: 1, Data: []byte{0}})
+	return filter.NewChain(dt.table, "close-idle", nftables.ChainHookInput, chainPriority,
+		filter.Join(filter.TCP, isRequest, dt.lookUpPeer(dt.newOwner), dt.isTracked(dt.idleConns), rejectWithReset))
+}
+
 // drainRuleset returns the forwarding tables of both address families.
 func drainRuleset() (t filter.Tables) {
 	for _, dt := range drainTables {
 		t.Markers = append(t.Markers, dt.forwardedConns)
 		t.Sets = append(t.Sets, dt.sets()...)
-		t.Chains = append(t.Chains, dt.chain())
+		t.Chains = append(t.Chains, dt.chain(), dt.idleChain())
 	}
 	return t
 }

@@ -30,6 +30,9 @@ func (*Forwarder) DrainTo(netip.Addr, vip.Peer, vip.Peer, time.Duration) error {
 	return nl.ErrWindows
 }
 
+// CloseIdle always fails on Windows.
+func (*Forwarder) CloseIdle(context.Context, netip.Addr) error { return nl.ErrWindows }
+
 // Mute always fails on Windows.
 func (*Forwarder) Mute(netip.Addr, MuteReason, time.Duration) error { return nl.ErrWindows }
 

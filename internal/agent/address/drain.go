@@ -317,6 +317,15 @@ func (drainer *Drainer) startPolling(state DrainState) {
 	drainer.mu.Unlock()
 	drainer.tasks.Go(func() {
 		defer close(d.done)
+
+		// Scanning the connections must not delay the poll that detects a flushed filter.
+		var scanner sync.WaitGroup
+		defer scanner.Wait()
+		defer cancel()
+		if state.Outgoing {
+			scanner.Go(func() { drainer.closeIdle(ctx) })
+		}
+
 		for clock.Sleep(ctx, DrainPollInterval) {
 			if drainer.poll(d) {
 				return
@@ -324,6 +333,25 @@ func (drainer *Drainer) startPolling(state DrainState) {
 		}
 	})
 	drainer.cfg.Wake()
+}
+
+// closeIdle keeps browsers from using both nodes at the same time, if the nodes do not share their login sessions.
+// Each node would replace the session cookie of the other, and log the user out again.
+func (drainer *Drainer) closeIdle(ctx context.Context) {
+	// An agent that has just restarted may not know the plan yet.
+	spec := drainer.cfg.Spec
+	for {
+		if gs, caughtUp := drainer.cfg.Plans.DrainPlan(spec.Group); caughtUp && gs.Drain != nil && gs.Drain.CloseIdle {
+			break
+		}
+		if !clock.Sleep(ctx, DrainPollInterval) {
+			return
+		}
+	}
+
+	if err := drainer.cfg.Forwarder.CloseIdle(ctx, spec.Address.Addr()); err != nil {
+		drainer.cfg.Log.Warn("failed to close idle connections; users may be logged out more than once", "vip", spec.Address, "err", err)
+	}
 }
 
 // stopPolling stops the polling goroutine and forgets the drain. It leaves the kernel's rules in place.

@@ -25,7 +25,8 @@ import (
 type drainFixture struct {
 	*testAddress
 	*Drainer
-	links map[string]map[string]string
+	links      map[string]map[string]string
+	closesIdle bool
 
 	stateMu sync.Mutex
 	gs      cluster.GroupState // returned by DrainPlan
@@ -82,7 +83,7 @@ func (b *drainFixture) locked(f func()) {
 }
 
 func (b *drainFixture) newPlan(from, to string, epoch uint64, timeout time.Duration) *cluster.Drain {
-	return &cluster.Drain{Timeout: timeout, Node: from, To: to, Epoch: epoch, Links: b.links}
+	return &cluster.Drain{Timeout: timeout, Node: from, To: to, Epoch: epoch, Links: b.links, CloseIdle: b.closesIdle}
 }
 
 // release stops the VIP with a drain to node b. The group stays in the releasing phase.
