@@ -360,6 +360,7 @@ var goldenCases = []struct {
 	{name: "status-json", args: "status -o json"},
 	{name: "group-list", args: "group list"},
 	{name: "group-show", args: "group show web"},
+	{name: "group-show-outages", args: "group show web", world: apitest.AddOutages},
 	{name: "group-show-crowded", args: "group show " + strings.Repeat("verylongname", 5), world: withOversizedTexts},
 	{name: "group-show-missing", args: "group show shop", code: 1},
 	{name: "group-move", args: "group move web --to n2", write: func(*apitest.Backend, api.Request) (api.Reply, error) {

@@ -67,10 +67,6 @@ func (e *env) showGroup(ctx context.Context, name string) error {
 		e.printItem("Address", strings.Join(g.Addresses, ", "))
 	}
 	e.printReason(g.Why)
-	if o := g.LastOutage; o != nil {
-		e.printItem("Outage", fmt.Sprintf("%s, until %s. %s", timefmt.Duration(o.Downtime), e.formatMoment(o.End),
-			o.Localized(e.formatTime).Cause))
-	}
 	for _, s := range g.Standbys {
 		text := s.Node + " is ready."
 		if !s.Ready {
@@ -95,7 +91,35 @@ func (e *env) showGroup(ctx context.Context, name string) error {
 		}
 		e.printResources(g.Resources)
 	}
+	if g.Uptime != nil {
+		e.printUptime(*g.Uptime)
+	}
 	return nil
+}
+
+func (e *env) printUptime(u incident.Uptime) {
+	e.printf("\nAvailability: %v%% since %s\n", u.Percent, e.formatMoment(u.Since))
+	if u.Count == 0 {
+		return
+	}
+	e.printf("Downtime: %s in %s (%s planned, %s unplanned)\n\n", timefmt.Duration(u.Planned+u.Unplanned),
+		pluralize(u.Count, "outage"), timefmt.Duration(u.Planned), timefmt.Duration(u.Unplanned))
+
+	t := table{head: []string{"START", "DURATION", "TYPE", "CAUSE"}}
+	for _, o := range u.Outages {
+		duration, kind := "ongoing", "unplanned"
+		if !o.IsOngoing() {
+			duration = timefmt.Duration(o.To.Sub(o.From))
+		}
+		if o.Planned {
+			kind = "planned"
+		}
+		t.add(e.formatTime(o.From), duration, kind, o.Cause.Format(e.formatTime))
+	}
+	e.printTable(t)
+	if unlisted := u.Count - len(u.Outages); unlisted > 0 {
+		e.printf("The downtime also includes %s.\n", pluralize(unlisted, "earlier outage"))
+	}
 }
 
 func (e *env) showNode(ctx context.Context, name string) error {

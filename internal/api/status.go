@@ -219,6 +219,8 @@ type GroupStatus struct {
 	Move    *Move    `json:"move,omitempty"` // The latest change of owner.
 	// The latest outage that has ended, with the time for which the group was really down.
 	LastOutage *incident.Description `json:"last_outage,omitempty"`
+	// The outages and the availability of the last 30 days. It is absent without quorum, and until the group is first available.
+	Uptime *incident.Uptime `json:"uptime,omitempty"`
 }
 
 // Values of GroupStatus.State.

@@ -146,6 +146,14 @@ func Strings(messages []Message) []string {
 	return texts
 }
 
+// Brief returns the message without the details that only follow it after a colon.
+func (m Message) Brief() Message {
+	if strings.HasSuffix(phrases[m.Code].Text, "[[: {details}]]") {
+		m.Details = nil
+	}
+	return m
+}
+
 // With returns a copy of the message with further details. It skips zero messages.
 func (m Message) With(details ...Message) Message {
 	m.Details = slices.DeleteFunc(slices.Concat(m.Details, details), Message.IsZero)

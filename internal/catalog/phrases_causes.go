@@ -65,3 +65,12 @@ var (
 	RestartSuppressed = phrase("restart-suppressed",
 		"resource {resource} failed on {node} and is not restarted, because maintenance mode is on")
 )
+
+// Causes in the list of outages.
+var (
+	OutageSwitchover  = phrase("outage-switchover", "switchover[[ to {node}]]")
+	OutageDeployment  = phrase("outage-deployment", "deployment[[ of {files}]]")
+	OutageStop        = phrase("outage-stop", "requested stop or restart[[ of {resource}]]")
+	OutageOffline     = phrase("outage-offline", "the group was taken offline")
+	OutageUnreachable = phrase("outage-unreachable", "other nodes could not reach the group")
+)

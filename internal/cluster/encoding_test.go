@@ -53,6 +53,7 @@ var logEntries = map[CommandKind]string{
 	CmdFence:          `"node":"n","stage":"started"`,
 	CmdNote:           `"group":"g","epoch":1,"resource":"r","node":"n","quorum_loss":{"why":"w"}`,
 	CmdIncident: `"revision":1,"changes":[{"incident":{"id":1,"code":"node-down"},"transition":"opened"}],` +
+		`"first_available":["g"],"planned":{"g":{"from":"2026-05-04T12:00:00Z","planned":true,"cause":{}}},` +
 		`"recorded":{"g":{"epoch":1}},"quorum_loss":{"since":"2026-05-04T12:00:00Z","until":"2026-05-04T12:01:00Z"}`,
 	CmdBalancer:        `"node":"n","request":"drain"`,
 	CmdBalancerMembers: `"node":"n","disabled":true,"members":[{"node":"n"}]`,

@@ -86,6 +86,10 @@ type UpdateIncidents struct {
 	Recorded map[string]Recorded `json:"recorded,omitempty"`
 	// QuorumLoss is set if the changes record a period without quorum.
 	QuorumLoss *QuorumLoss `json:"quorum_loss,omitempty"`
+	// FirstAvailable lists the groups whose GroupState.History begins now.
+	FirstAvailable []string `json:"first_available,omitempty"`
+	// Planned holds the planned outages that have begun or ended, by group.
+	Planned map[string]incident.ListedOutage `json:"planned,omitempty"`
 }
 
 // Kind implements Command.
@@ -97,7 +101,9 @@ func (c UpdateIncidents) apply(s State, p Proposal) (State, Result) {
 	if c.Revision != s.Incidents.Revision {
 		return s, alreadyApplied()
 	}
-	s.Incidents = s.Incidents.Apply(c.Changes)
+	before := s.Incidents
+	s.Incidents = before.Apply(c.Changes)
+	s = s.withHistories(c, before, p.At)
 	if c.QuorumLoss != nil {
 		s.QuorumLoss = *c.QuorumLoss
 	}

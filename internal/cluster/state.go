@@ -220,6 +220,8 @@ type GroupState struct {
 	Reconfigured bool `json:"reconfigured,omitempty"`
 	// Recorded says which outages and which failover have become incidents. See RecordedInEpoch.
 	Recorded Recorded `json:"recorded,omitzero"`
+	// History holds the outages of the last 30 days. It is used for display only.
+	History incident.History `json:"history,omitzero"`
 
 	// Proven holds, by resource, the marks that identify the probes which have passed at least once on some node.
 	Proven map[string][]string `json:"proven,omitempty"`

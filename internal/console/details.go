@@ -34,6 +34,7 @@ type groupDetails struct {
 	explain.Explanation
 	Move      *api.Move            `json:"move,omitempty"` // the latest change of owner
 	Resources []api.ResourceStatus `json:"resources"`
+	Uptime    *incident.Uptime     `json:"uptime,omitempty"`
 }
 
 // handleWhy is the equivalent of `hactl why`. It adds the group's latest move.
@@ -48,7 +49,7 @@ func (c *Console) handleWhy(r *http.Request) (any, error) {
 	}
 	events, _, err := c.cfg.Backend.Events(r.Context(), 0)
 	explanation := explain.Group(st, events, g, browserTimeFormat(r))
-	return groupDetails{Explanation: explanation, Move: g.Move, Resources: g.Resources}, err
+	return groupDetails{Explanation: explanation, Move: g.Move, Resources: g.Resources, Uptime: g.Uptime}, err
 }
 
 // eventRow is one row of the event table.

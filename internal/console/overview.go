@@ -38,6 +38,7 @@ type groupRow struct {
 	Why        struct{} `json:"why,omitzero"`
 	Move       struct{} `json:"move,omitzero"`
 	LastOutage struct{} `json:"last_outage,omitzero"`
+	Uptime     struct{} `json:"uptime,omitzero"`
 }
 
 // maxGroupsWithResources limits the size of a pageState. Further groups are sent without their resources and notes.

@@ -186,6 +186,14 @@ func TestEachPageInEachState(t *testing.T) {
 	}
 }
 
+func TestGroupPageListsOutages(t *testing.T) {
+	p := openTab(t, localsock.Viewer)
+	p.backend.Update(apitest.AddOutages)
+	p.visit("group/idm")
+	p.expect("#outages", "99.987%", "107 s in 3 outages: 52 s planned, 55 s unplanned", "Ongoing", "42 s", "Switchover to n2")
+	capturePage(t, p.ctx, "outages")
+}
+
 func TestColdFailoverIsOneStory(t *testing.T) {
 	p := openTab(t, localsock.Admin)
 	p.backend.Update(func(st *api.Status) { apitest.StartColdFailover(st, "tomcat2") })

@@ -9,8 +9,8 @@ import (
 
 // Period is a span of time in which a group was down. To is zero while it lasts.
 type Period struct {
-	From time.Time `json:"from"`
-	To   time.Time `json:"to,omitzero"`
+	From time.Time `json:"from"`        // The start.
+	To   time.Time `json:"to,omitzero"` // The end, unless the period is ongoing.
 }
 
 // IsOngoing reports whether the period has no end yet.

@@ -49,7 +49,8 @@ func trackIncidents(snap *scheduler.Situation) ([]cluster.Proposal, time.Time) {
 	})
 	ins.wakeAt(wake)
 	ins.update.Changes = changes
-	if len(changes) == 0 && len(ins.update.Recorded) == 0 && ins.update.QuorumLoss == nil {
+	changesHistory := len(ins.update.FirstAvailable) > 0 || len(ins.update.Planned) > 0
+	if len(changes) == 0 && len(ins.update.Recorded) == 0 && ins.update.QuorumLoss == nil && !changesHistory {
 		return nil, ins.wake
 	}
 	return []cluster.Proposal{{Command: ins.update, At: snap.View.Wall, By: snap.View.Self}}, ins.wake

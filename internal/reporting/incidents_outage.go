@@ -41,6 +41,7 @@ func (ins *inspector) inspectOutage(g *cluster.GroupPolicy, gs cluster.GroupStat
 	ins.markOutageNotified(g, gs)
 	ended, ongoing := ins.unrecordedOutages(g, gs)
 	current, isDown := ins.currentDowntime(g, gs, a, ongoing)
+	ins.recordPlannedOutage(g, gs, a, current, isDown)
 	if !isDown && a.Availability == cluster.Unknown {
 		ins.keep(key)
 		ins.keep(groupKey(catalog.GroupDownInMaintenance, g.Name))

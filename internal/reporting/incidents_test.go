@@ -598,6 +598,7 @@ func TestFailedStandbyThatBecomesBlockedIsNotifiedAgain(t *testing.T) {
 // cause a write to the Raft log with every heartbeat.
 func TestReportedConditionsCauseFewWrites(t *testing.T) {
 	fx := newIncidentFixture(t)
+	before := fx.state.Incidents.Revision
 	for i := range 100 {
 		fx.editNodeReport("n3", func(r *cluster.Report) {
 			r.Conditions = []incident.Condition{
@@ -612,8 +613,8 @@ func TestReportedConditionsCauseFewWrites(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if log := fx.state.Incidents; log.Revision != 1 || len(log.Open) != 2 {
-		t.Errorf("%d writes for %d incidents", log.Revision, len(log.Open))
+	if log := fx.state.Incidents; log.Revision-before != 1 || len(log.Open) != 2 {
+		t.Errorf("%d writes for %d incidents", log.Revision-before, len(log.Open))
 	}
 }
 

@@ -29,6 +29,7 @@ var documentedTypes = []struct{ file, name, heading, where string }{
 	{"internal/api/status.go", "StandbyStatus", "Standby", "An element of `standbys` in a group."},
 	{"internal/api/status.go", "ResourceStatus", "Resource",
 		"An element of `resources` in a group, and of `hactl resource list`."},
+	{"internal/incident/history.go", "Uptime", "Uptime", "The field `uptime` of a group."},
 	{"internal/balancer/status.go", "Server", "Balancer",
 		"An element of `balancers` in the status, and of `hactl balancer status`."},
 	{"internal/balancer/status.go", "Member", "Balancer member", "An element of `members` in a balancer."},

@@ -23,7 +23,7 @@ func blanked[T any](value T) T {
 // blank changes v, but nothing to which v refers.
 func blank(v reflect.Value) {
 	switch x := v.Addr().Interface().(type) {
-	case *[]cluster.Event, *incident.Log, *[]incident.Condition, *cluster.Reason, *cluster.Recorded, *[]cluster.Outage:
+	case *[]cluster.Event, *incident.Log, *incident.History, *[]incident.Condition, *cluster.Reason, *cluster.Recorded, *[]cluster.Outage:
 		v.SetZero()
 	case *catalog.Message:
 		if !x.IsZero() {

@@ -50,6 +50,9 @@ func (r *StatusReader) groupStatuses(s api.Status, st cluster.State, heartbeatAg
 				gs.Since = outage.End // The owner had to release the group while quorum was lost.
 			}
 		}
+		if !s.Stale { // Without a leader, an ongoing outage would be missing.
+			gs.Uptime = st.Uptime(g.Name, s.At)
+		}
 		// Without a lease, an owner has stopped the group and cannot start it. Its report alone looks like a start.
 		hasLostLease := s.Stale && gs.Owner == r.Node && r.Leases.Remaining() <= 0
 		if hasLostLease && gs.Availability == cluster.Starting && !g.RunsEverywhere() {

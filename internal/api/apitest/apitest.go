@@ -202,6 +202,20 @@ func HealthyStatus(now time.Time) api.Status {
 	return st
 }
 
+// AddOutages gives the first group a switchover, a failover and an ongoing deployment.
+func AddOutages(st *api.Status) {
+	ago := func(start, length time.Duration) incident.Period {
+		return incident.Period{From: st.At.Add(-start), To: st.At.Add(length - start)}
+	}
+	h := incident.History{Since: st.At.Add(-240 * time.Hour)}.
+		With(incident.ListedOutage{Period: ago(100*time.Hour, 42*time.Second), Planned: true,
+			Cause: catalog.New(catalog.OutageSwitchover, "node", "n2")}).
+		With(incident.ListedOutage{Period: ago(50*time.Hour, 55*time.Second), Cause: catalog.New(catalog.CauseOwnerLost, "node", "n2")})
+	h.Planned = &incident.ListedOutage{Period: incident.Period{From: st.At.Add(-10 * time.Second)}, Planned: true,
+		Cause: catalog.New(catalog.OutageDeployment, "files", "shop.war")}
+	st.Groups[0].Uptime = h.Uptime(nil, st.At)
+}
+
 // AddIncident adds an active incident to a status. Unless the condition has a start, it began a minute ago.
 func AddIncident(st *api.Status, c incident.Condition) {
 	if c.Since.IsZero() {

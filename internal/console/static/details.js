@@ -1,6 +1,6 @@
 // This module draws the pages of a group, a resource, a node and a diagnostics file.
 import {el} from "./dom.js"
-import {capitalize, formatDuration, joinPath} from "./format.js"
+import {capitalize, formatDuration, joinPath, plural} from "./format.js"
 import {groupActions, nodeActions, resourceActions} from "./actions.js"
 import {latencyChart} from "./chart.js"
 import {callAPI} from "./dialog.js"
@@ -70,9 +70,39 @@ export function groupPage(context, name) {
       ),
       why?.last_change && changePanel(why.last_change, why.move)
     ),
+    why?.uptime && uptimePanel(why.uptime),
     latencyPanel(context, name, why, () => true),
     eventPanel(load, event => event.group === name)
   ]
+}
+
+function uptimePanel(uptime) {
+  const outages = uptime.outages ?? []
+  const row = outage => ({
+    cells: [
+      timestamp(outage.from),
+      outage.to ? formatDuration((Date.parse(outage.to) - Date.parse(outage.from)) * 1e6) : "Ongoing",
+      outage.planned ? "Planned" : "Unplanned",
+      prose(capitalize(outage.cause.text ?? ""))
+    ]
+  })
+  const downtime =
+    `${formatDuration(uptime.planned_ns + uptime.unplanned_ns)} in ${plural(uptime.count, "outage")}: ` +
+    `${formatDuration(uptime.planned_ns)} planned, ${formatDuration(uptime.unplanned_ns)} unplanned`
+  return panel(
+    "outages",
+    "Outages in the last 30 days",
+    [
+      padded(
+        facts([
+          ["Availability", [`${uptime.percent}% since `, timestamp(uptime.since)]],
+          ["Downtime", uptime.count > 0 ? downtime : "None"]
+        ])
+      ),
+      outages.length > 0 && table(["Start", "Duration", "Type", "Cause"], outages.map(row))
+    ],
+    outages.length < uptime.count && muted(`The latest ${outages.length} are listed`)
+  )
 }
 
 const pastIncident = incident => [

@@ -45,6 +45,7 @@ export const sidebar = [
     probes: 'Health checks (probes)',
     notifications: 'Notifications',
     prometheus: 'Prometheus',
+    monitoring: 'Nagios, Checkmk and Zabbix',
     console: 'Web console',
     users: 'Users and remote access',
     fencing: 'Fencing and watchdog',

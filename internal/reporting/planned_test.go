@@ -1,0 +1,99 @@
+package reporting
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"hacluster/internal/cluster"
+)
+
+func TestOutageHistory(t *testing.T) {
+	stay := func(fx *incidentFixture, r cluster.ResourceReport, seconds time.Duration) {
+		fx.setService(fx.state.Groups["web"].Owner, r)
+		fx.run(seconds * time.Second)
+	}
+	switchOver := func(fx *incidentFixture, seconds time.Duration) {
+		fx.move("n2", cluster.RuleMove)
+		stay(fx, startingResource, seconds)
+	}
+	stop := func(key string) func(*incidentFixture) {
+		return func(fx *incidentFixture) {
+			fx.editGroup(func(gs *cluster.GroupState) { gs.OfflineResources = map[string]bool{key: true} })
+			stay(fx, stoppedResource, 5)
+			fx.editGroup(func(gs *cluster.GroupState) { gs.OfflineResources = nil })
+			stay(fx, startingResource, 40)
+		}
+	}
+	maintain := func(fx *incidentFixture) { fx.state.Maintenance = cluster.Maintenances{{Since: fx.view.Wall}} }
+
+	for name, c := range map[string]struct {
+		stage              func(fx *incidentFixture)
+		planned, unplanned float64 // in seconds
+		cause              string  // of the latest outage
+	}{
+		"hot switchover":  {func(fx *incidentFixture) { switchOver(fx, 0) }, 0, 0, ""},
+		"cold switchover": {func(fx *incidentFixture) { switchOver(fx, 40) }, 40, 0, "switchover to n2"},
+		"restart":         {stop("tomcat@n1"), 45, 0, "restart of tomcat"},
+		"service offline behind its virtual IP": {func(fx *incidentFixture) {
+			fx.editPolicy(func(g *cluster.GroupPolicy) { g.Resources[1].DependsOn = nil })
+			stop("tomcat")(fx)
+		}, 45, 0, "restart of tomcat"},
+		"group offline": {func(fx *incidentFixture) {
+			fx.editGroup(func(gs *cluster.GroupState) { gs.Offline = true })
+			stay(fx, stoppedResource, 300)
+			fx.editGroup(func(gs *cluster.GroupState) { gs.Offline = false })
+		}, 300, 0, "offline"},
+		"new leader during a switchover": {func(fx *incidentFixture) {
+			switchOver(fx, 20)
+			fx.view.Timers, fx.view.LeaderSince = nil, fx.now
+			fx.run(20 * time.Second)
+		}, 40, 0, "switchover"},
+		"switchover that fails": {func(fx *incidentFixture) {
+			switchOver(fx, 20)
+			fx.measure(5, -1, cluster.Outage{})
+			stay(fx, failedResource, 30)
+			fx.measure(35, 0, cluster.Outage{})
+		}, 15, 35, "failed on n2"},
+		"very many failures": {func(fx *incidentFixture) {
+			for range 120 {
+				stay(fx, upResource, 2)
+				stay(fx, failedResource, 3)
+			}
+		}, 0, 360, "failed on n1"},
+		"work in maintenance mode": {func(fx *incidentFixture) {
+			maintain(fx)
+			stay(fx, failedResource, 30)
+		}, 30, 0, "failed on n1"},
+		"maintenance mode after a failure": {func(fx *incidentFixture) {
+			stay(fx, failedResource, 30)
+			maintain(fx)
+			fx.run(30 * time.Second)
+		}, 0, 60, "failed on n1"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			fx := newIncidentFixture(t)
+			check := func(isOngoing bool) {
+				u := fx.state.Uptime("web", fx.view.Wall)
+				if u.Planned.Seconds() != c.planned || u.Unplanned.Seconds() != c.unplanned {
+					t.Fatalf("ongoing %v: %+v", isOngoing, u)
+				}
+				if c.cause == "" {
+					return
+				}
+				if o := u.Outages[0]; o.IsOngoing() != isOngoing || !strings.Contains(fmt.Sprint(o.Cause), c.cause) {
+					t.Errorf("ongoing %v: the latest outage is %+v", isOngoing, o)
+				}
+			}
+
+			c.stage(fx)
+			check(true)
+			stay(fx, upResource, 60)
+			check(false)
+			if sent := notifications(fx.state); (sent != "") != (c.unplanned > 0) {
+				t.Errorf("notifications: %q", sent)
+			}
+		})
+	}
+}
