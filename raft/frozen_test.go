@@ -213,6 +213,8 @@ func sampleHistory() (history []cluster.Proposal) {
 	// Administrators maintain and repair the cluster.
 	add(cluster.Reason{},
 		cluster.RecordEvent{Group: "web"},
+		cluster.SetManualRestart{Group: "web", Epoch: 4,
+			Restart: cluster.ManualRestart{Resource: "tomcat", Node: "n2", Epoch: 4, Step: cluster.RestartStopping}},
 		cluster.MarkBlocked{Group: "web", Epoch: 4},
 		cluster.RecordFence{Node: "n2", Stage: cluster.FenceStarted},
 		cluster.AdvanceReceiver{Receiver: "mail", Seq: 20},

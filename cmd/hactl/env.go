@@ -68,9 +68,10 @@ type env struct {
 	ErrWidth        func() int // The current width of Err, or 0 if Err is not a terminal.
 
 	client       *api.Client
-	goalWarnings []string // Problems that a goal of --wait found when it was reached.
-	liveLine     string   // The unfinished last line on the terminal. See progressPrinter.
-	writeErr     error    // The last error from writing to Out.
+	goalWarnings []string  // Problems that a goal of --wait found when it was reached.
+	confirmed    api.Reply // The dry run that the user has seen. Its warnings and effects are not repeated.
+	liveLine     string    // The unfinished last line on the terminal. See progressPrinter.
+	writeErr     error     // The last error from writing to Out.
 }
 
 func newEnv(stdout, stderr io.Writer) *env {

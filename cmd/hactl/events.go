@@ -338,7 +338,8 @@ func (e *env) describeEvent(ev cluster.Event) catalog.Message {
 func eventSubject(ev cluster.Event) string {
 	nodes := ev.Node
 	switch {
-	case ev.Kind == string(cluster.CmdGroupAdmin), ev.Kind == string(cluster.CmdTest), ev.Kind == string(cluster.CmdRestart):
+	case ev.Kind == string(cluster.CmdGroupAdmin), ev.Kind == string(cluster.CmdTest), ev.Kind == string(cluster.CmdManualRestart),
+		ev.Kind == string(cluster.CmdRestart):
 		// The owner is irrelevant.
 	case ev.Kind == string(cluster.CmdRelease):
 		nodes = "stopping on " + ev.From

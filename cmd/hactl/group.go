@@ -76,10 +76,11 @@ func switchoverCommand(e *env) *cli.Command {
 	return &cli.Command{Name: "switchover", Aliases: []string{"failover"}, Usage: "Move a group to another node",
 		ArgsUsage: "[GROUP]",
 		Description: "You can omit GROUP if the cluster has only one group. With a cold standby, the service is " +
-			"unavailable while it starts on the new node.\n\n" +
+			"unavailable while it starts on the new node. In a terminal, the command then shows how long the last start " +
+			"took, and asks for confirmation.\n\n" +
 			"While the owner is healthy, the switchover waits until the standby is ready. If the standby is " +
-			"not ready within --timeout (30s without --wait), has a slow disk, or fails a probe that the owner passes, " +
-			"nothing moves and the exit code is 1. With --wait, the command also " +
+			"not ready within --timeout (30s without --wait), has failed its last start, has a slow disk, or fails a probe " +
+			"that the owner passes, nothing moves and the exit code is 1. With --wait, the command also " +
 			"waits for the open connections on the previous owner, and fails if the group does not come " +
 			"online on the chosen node. Ctrl-C stops the waiting, but not the switchover.\n\n" +
 			"TIME is in your time zone. A group has at most one scheduled switchover, which `hactl group " +
@@ -94,7 +95,7 @@ func switchoverCommand(e *env) *cli.Command {
 			drainFlag,
 			&cli.BoolFlag{Name: "force", Usage: "Move immediately, even if the standby is not ready. If the group is already " +
 				"stopping, kill the resources that do not stop"},
-			waitFlag, e.dryRunFlag()},
+			yesFlag(), waitFlag, e.dryRunFlag()},
 		Action: func(c *cli.Context) error {
 			cmd, err := parseMoveCmd(e, c)
 			if err != nil {
@@ -130,12 +131,13 @@ type moveCmd struct {
 	Drain         time.Duration // How long open connections may stay on the previous owner.
 	Force         bool
 	Wait          bool
+	Confirm       bool // Ask before a move that causes downtime.
 	SkipDrainWait bool // Do not wait for those connections.
 }
 
 func parseMoveCmd(e *env, c *cli.Context) (v *moveCmd, err error) {
 	v = &moveCmd{env: e, Group: c.Args().First(), To: c.String("to"), Drain: c.Duration("drain-timeout"),
-		Force: c.Bool("force"), Wait: c.Bool("wait")}
+		Force: c.Bool("force"), Wait: c.Bool("wait"), Confirm: !c.Bool("yes")}
 	if c.Args().Len() == 2 && v.To == "" {
 		v.To = c.Args().Get(1)
 		if v.To == "" {
@@ -191,22 +193,30 @@ func (cmd *moveCmd) run(ctx context.Context) error {
 			return err
 		}
 	}
-	before, err := cmd.env.groupBaseline(ctx, cmd.Group, cmd.Wait)
-	if err != nil {
-		return err
-	}
 	timeout := moveTimeout
 	if cmd.Wait {
 		cmd.env.ExtraWait = cmd.Drain
 		timeout = defaultWaitTimeout + cmd.env.ExtraWait
 	}
-	ctx, cancel := cmd.env.withTimeout(ctx, timeout)
-	defer cancel()
-	reply, err := cmd.env.sendWhenReady(ctx, api.MoveRequest{Group: cmd.Group, Node: cmd.To, Force: cmd.Force,
-		Drain: cmd.Drain, At: cmd.At, Pin: cmd.Pin})
+
+	req := api.MoveRequest{Group: cmd.Group, Node: cmd.To, Force: cmd.Force, Drain: cmd.Drain, At: cmd.At, Pin: cmd.Pin}
+	if cmd.Confirm {
+		if err := cmd.env.confirmDowntime(ctx, req, timeout, "Switch over group "+cmd.Group+"?"); err != nil {
+			return err
+		}
+	}
+
+	before, err := cmd.env.groupBaseline(ctx, cmd.Group, cmd.Wait)
 	if err != nil {
 		return err
 	}
+	ctx, cancel := cmd.env.withTimeout(ctx, timeout)
+	defer cancel()
+	reply, err := cmd.env.sendWhenReady(ctx, req)
+	if err != nil {
+		return err
+	}
+	cmd.env.printImpact(reply)
 	return cmd.env.handleReply(ctx, reply, cmd.Wait, cmd.goal(cmp.Or(reply.Target, cmd.To), before))
 }
 

@@ -23,6 +23,10 @@ func nodeCommand(e *env) *cli.Command {
 				if err := e.confirmRequest(c, cmd.request(), question); err != nil {
 					return err
 				}
+			} else if action == nodeDrain && !c.Bool("yes") {
+				if err := e.confirmDowntime(c.Context, cmd.request(), defaultTimeout, "Drain node "+node+"?"); err != nil {
+					return err
+				}
 			}
 			return cmd.run(c.Context)
 		})
@@ -43,6 +47,7 @@ func nodeCommand(e *env) *cli.Command {
 				Action:      action(nodePause)},
 			{Name: "drain", Usage: "Pause a node and move its groups to other nodes", ArgsUsage: "NODE",
 				Description: "Drain a node before you patch or reboot it. Afterwards, run `hactl node resume`.\n\n" +
+					"In a terminal, the command asks for confirmation if a group has a cold standby. " +
 					"A group with a hot standby stays on the node until another node is ready. If no other node can " +
 					"run that group later, it returns to the drained node, unless you used --force. If a group " +
 					"does not start on its new owner, it returns and the drain is canceled. After it has started, a " +
@@ -178,7 +183,12 @@ func (cmd *nodeCmd) submitRequest(ctx context.Context) error {
 			}
 		}
 	}
-	return cmd.env.submit(ctx, cmd.request(), cmd.Wait, cmd.goal)
+	reply, err := cmd.env.send(ctx, cmd.request())
+	if err != nil {
+		return err
+	}
+	cmd.env.printImpact(reply)
+	return cmd.env.handleReply(ctx, reply, cmd.Wait, cmd.goal)
 }
 
 func (cmd *nodeCmd) request() api.Request {

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"context"
 	"encoding/json"
 	"os"
 	"reflect"
@@ -130,34 +129,60 @@ func TestServerFromEnvironment(t *testing.T) {
 	}
 }
 
-func TestRestartNeverLeavesResourceOffline(t *testing.T) {
-	stop := api.ResourceStateRequest{Group: "web", Resource: "tomcat", Node: "n1", Offline: true}
-	start := api.ResourceStateRequest{Group: "web", Resource: "tomcat", Node: "n1"}
-	for _, interrupted := range []bool{false, true} {
-		ctx, ctrlC := context.WithCancel(testContext(t))
-		w := healthyBackend()
-		w.OnWrite = func(w *apitest.Backend, req api.Request) (api.Reply, error) {
-			if interrupted && req == api.Request(stop) {
-				ctrlC()
-				return api.Reply{}, nil
-			}
-			return setResourceStates(w, req)
-		}
+// The client can die after any request, so there must be only one.
+func TestRestartIsOneRequest(t *testing.T) {
+	at := func(step cluster.RestartStep, state cluster.ResourceState, since time.Duration) func(*api.Status) {
+		return changeGroup(func(g *api.GroupStatus) {
+			g.Restart = cluster.ManualRestart{Resource: "tomcat", Node: "n1", Step: step}
+			g.Resources = []api.ResourceStatus{{Group: "web", Name: "tomcat", Node: "n1", State: state, Since: noon.Add(since)}}
+		})
+	}
+	stopping, stopped := at(cluster.RestartStopping, cluster.StateOnline, 0), at(cluster.RestartStopped, cluster.StateFailed, 1)
+	for name, c := range map[string]struct {
+		last func(*api.Status)
+		code int
+	}{
+		"started":      {at(cluster.RestartStopped, cluster.StateOnline, 2), exitOK},
+		"failed again": {at(cluster.RestartStopped, cluster.StateFailed, 2), exitFailed},
+		"canceled":     {at(cluster.RestartCanceled, cluster.StateOnline, 2), exitFailed},
+		"moved away":   {unowned, exitFailed},
+	} {
+		w := &stagedBackend{Backend: healthyBackend(), stages: []func(*api.Status){stopping, stopped, stopped, c.last}}
 		d := newFixture(t, w)
-		code := d.hactl(ctx, "resource", "restart", "tomcat", "--yes")
-		if got := realWrites(w); !reflect.DeepEqual(got, []api.Request{stop, start}) || (code != exitOK) != interrupted {
-			t.Errorf("interrupted %t: exit code %d, requests %+v: %s", interrupted, code, got, d.Err)
+		code := d.hactl(testContext(t), "resource", "restart", "tomcat", "--yes")
+		want := []api.Request{api.RestartResourceRequest{Group: "web", Resource: "tomcat", Node: "n1"}}
+		if got := w.Writes(); !reflect.DeepEqual(got, want) || code != c.code {
+			t.Errorf("%s: exit code %d, requests %+v: %s", name, code, got, d.Err)
 		}
-		ctrlC()
 	}
 }
 
-func TestRestartRefusesOfflineResource(t *testing.T) {
-	w := healthyBackend()
-	setResourceStates(w, api.ResourceStateRequest{Offline: true})
-	d := newFixture(t, w)
-	if code := d.hactl(testContext(t), "resource", "restart", "tomcat", "--yes"); code != exitFailed || len(w.Writes()) > 0 {
-		t.Errorf("exit code %d, requests %+v: %s", code, w.Writes(), d.Err)
+func TestColdMoveShowsCostAndAsksOnlyInTerminal(t *testing.T) {
+	for _, line := range []string{"switchover", "group move web", "node drain n1"} {
+		for _, c := range []struct {
+			flags, answer   string
+			isHot, executed bool
+		}{
+			{executed: true},
+			{answer: "no\n"},
+			{answer: "yes\n", executed: true},
+			{answer: "no\n", flags: "--yes", executed: true},
+			{answer: "no\n", isHot: true, executed: true},
+		} {
+			w := healthyBackend()
+			w.OnWrite = func(*apitest.Backend, api.Request) (api.Reply, error) {
+				return api.Reply{Outage: !c.isHot, Effects: []string{"40s"}, Warnings: []string{"idm.war"}}, nil
+			}
+			d := newFixture(t, w)
+			e := d.terminal(c.answer)
+			e.Interactive = c.answer != ""
+			e.run(testContext(t), strings.Fields(line+" "+c.flags))
+
+			isShownOnce := strings.Count(d.Err.String(), "40s") == 1 && strings.Count(d.Err.String(), "idm.war") == 1
+			if executed := len(realWrites(w)) > 0; executed != c.executed || !isShownOnce {
+				t.Errorf("hactl %s, %+v: executed %t: %s", line, c, executed, d.Err)
+			}
+		}
 	}
 }
 

@@ -4,7 +4,9 @@ import (
 	"bufio"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
+	"time"
 
 	"github.com/urfave/cli/v2"
 
@@ -91,11 +93,38 @@ func (e *env) confirmRequest(c *cli.Context, req api.Request, question string) e
 	if err != nil {
 		return err
 	}
+	return e.confirmPlan(c.Context, plan, question)
+}
+
+// confirmDowntime asks the question if a move causes downtime and a user is at the terminal. Scripts are not asked.
+func (e *env) confirmDowntime(ctx context.Context, req api.Request, timeout time.Duration, question string) error {
+	if !e.canPrompt() || e.Piped || e.DryRun {
+		return nil
+	}
+	planCtx, cancel := e.withTimeout(ctx, timeout)
+	defer cancel()
+	plan, err := e.sendWhenReady(planCtx, api.AsDryRun(req))
+	if err != nil || !plan.Outage {
+		return err
+	}
+	return e.confirmPlan(ctx, plan, question)
+}
+
+// confirmPlan shows the result of a dry run and asks the question.
+func (e *env) confirmPlan(ctx context.Context, plan api.Reply, question string) error {
 	if e.canPrompt() {
 		e.printWarnings(plan)
-		for _, effect := range plan.Effects {
+		e.printImpact(plan)
+		e.confirmed = plan
+	}
+	return e.newPrompter().confirm(ctx, sanitize(question), "--yes")
+}
+
+// printImpact prints how a request affects clients. With --dry-run or -o json, that is part of the result instead.
+func (e *env) printImpact(r api.Reply) {
+	for _, effect := range r.Effects {
+		if !e.JSON && !e.DryRun && !slices.Contains(e.confirmed.Effects, effect) {
 			e.progressf("Impact: %s", sanitize(effect))
 		}
 	}
-	return e.newPrompter().confirm(c.Context, sanitize(question), "--yes")
 }

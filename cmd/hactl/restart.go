@@ -2,124 +2,88 @@ package main
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/urfave/cli/v2"
 
 	"hacluster/internal/api"
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 )
 
-// restartCmd implements `hactl resource restart` by taking the resource offline on one node and bringing it online
-// again.
-type restartCmd struct {
-	env                   *env
-	Group, Resource, Node string
-}
-
 func restartCommand(e *env) *cli.Command {
 	return &cli.Command{Name: "restart", Usage: "Stop a resource on one node and start it again", ArgsUsage: "RESOURCE",
-		Description: "A restart on the owner causes downtime. If a hot standby is ready, the group moves to the standby. " +
-			"Asks for confirmation, and waits until the resource is online.",
+		Description: "If a hot standby is ready, the group first moves there. Otherwise, a restart on the owner causes " +
+			"downtime. Asks for confirmation, and waits until the resource is online. Ctrl-C stops the waiting, but not " +
+			"the restart.",
 		UsageText: "hactl resource restart tomcat\nhactl resource restart tomcat --node tomcat2 --yes",
 		Flags: []cli.Flag{nodeFlag("Restart the resource on `NODE` (default: the owner of its group)"), yesFlag(),
 			e.dryRunFlag()},
-		Action: withArg("resource", func(c *cli.Context, resource string) error {
-			cmd := &restartCmd{env: e, Node: c.String("node")}
-			st, err := e.fetchStatus(c.Context)
-			if err != nil {
-				return err
-			}
-			if err := cmd.selectTarget(st, resource); err != nil {
-				return err
-			}
-			return cmd.run(c.Context, c.Bool("yes"))
-		})}
+		Action: withArg("resource", e.restartResource)}
 }
 
-// selectTarget fills in the group, the resource and the node. It refuses a resource that is offline, because the
-// restart would start something that was stopped on purpose.
-func (cmd *restartCmd) selectTarget(st api.Status, resource string) (err error) {
-	if cmd.Group, cmd.Resource, err = findResource(st, resource); err != nil {
-		return err
-	}
-	g, err := st.FindGroup(cmd.Group)
+func (e *env) restartResource(c *cli.Context, resource string) error {
+	st, err := e.fetchStatus(c.Context)
 	if err != nil {
 		return err
 	}
-	cmd.Node = cmp.Or(cmd.Node, g.Owner)
-	if cmd.Node == "" {
-		return refusef("run `hactl why "+g.Name+"` to see the reason", "cannot restart resource %q: group %q has no owner",
-			cmd.Resource, g.Name)
-	}
-	if _, err := st.FindNode(cmd.Node); err != nil {
-		return err
-	}
-	if !slices.ContainsFunc(g.Resources, func(r api.ResourceStatus) bool {
-		return r.Name == cmd.Resource && r.Node == cmd.Node && r.State != cluster.StateOffline && !isStopped(r)
-	}) {
-		return refusef("run `hactl resource list` to see where it runs, or start it with `"+cmd.onlineCommand()+"`",
-			"cannot restart resource %q: it is not running on %s", cmd.Resource, cmd.Node)
-	}
-	return nil
-}
-
-func (cmd *restartCmd) run(ctx context.Context, confirmed bool) error {
-	e := cmd.env
-	plan, err := e.send(ctx, api.AsDryRun(cmd.request(true)))
+	group, name, err := findResource(st, resource)
 	if err != nil {
 		return err
 	}
-	target := fmt.Sprintf("resource %s on %s", cmd.Resource, cmd.Node)
-	impact := ""
-	if len(plan.Effects) > 0 {
-		impact = "Group " + cmd.Group + " is unavailable until the resource has started, unless a hot standby takes over."
-	}
-	if e.DryRun {
-		reply := api.Reply{Message: target + " is restarted"}
-		if impact != "" {
-			reply.Effects = []string{impact}
-		}
-		return e.handleReply(ctx, reply, false, nil)
-	}
-	if !confirmed {
-		if impact != "" && e.canPrompt() {
-			e.progressf("%s", sanitize(impact))
-		}
-		if err := e.newPrompter().confirm(ctx, sanitize("Restart "+target+"?"), "--yes"); err != nil {
-			return err
-		}
-	}
-	stopErr := cmd.stop(ctx)
-	// Even after a timeout or Ctrl-C, the resource must not be left offline.
-	if _, err := e.send(context.WithoutCancel(ctx), cmd.request(false)); err != nil {
-		return refusef("run `"+cmd.onlineCommand()+"`", "the restart was interrupted, so %s may stay offline: %w", target, err)
-	}
-	if stopErr != nil {
-		return stopErr
-	}
-	return e.handleReply(ctx, api.Reply{Message: "restarting " + target}, true, cmd.goal(cluster.StateOnline))
-}
+	g, _ := st.FindGroup(group)
 
-// stop takes the resource offline and waits until it has stopped.
-func (cmd *restartCmd) stop(ctx context.Context) error {
-	if _, err := cmd.env.send(ctx, cmd.request(true)); err != nil {
+	req := api.RestartResourceRequest{Group: group, Resource: name, Node: cmp.Or(c.String("node"), g.Owner)}
+	if err := e.confirmRequest(c, req, fmt.Sprintf("Restart resource %s on %s?", name, req.Node)); err != nil {
 		return err
 	}
-	_, _, err := cmd.env.waitForGoal(ctx, cmd.goal(cluster.StateOffline))
-	return err
+	e.ExtraWait = drainFlag.Value
+	return e.submit(c.Context, req, true, restartedGoal(req))
 }
 
-func (cmd *restartCmd) request(offline bool) api.Request {
-	return api.ResourceStateRequest{Group: cmd.Group, Resource: cmd.Resource, Node: cmd.Node, Offline: offline}
-}
+// restartedGoal is reached when the resource has stopped and works again. It fails as soon as the start has failed.
+func restartedGoal(req api.RestartResourceRequest) goal {
+	const hint = "run `hactl status` to see the cause and what the cluster does next"
+	var stoppedSince *time.Time
+	return func(st api.Status) (string, bool, error) {
+		g, err := st.FindGroup(req.Group)
+		if err != nil {
+			return "", false, err
+		}
 
-func (cmd *restartCmd) goal(want cluster.ResourceState) goal {
-	return resourceStateGoal(cmd.Group, cmd.Resource, cmd.Node, want)
-}
+		if restart := g.Restart; restart.Resource == req.Resource && restart.Node == req.Node {
+			switch restart.Step {
+			case cluster.RestartCanceled:
+				return "", false, refusef(hint, "%s", restart.Why)
+			case cluster.RestartStopping:
+				return req.Resource + " is stopping on " + req.Node, false, nil
+			case cluster.RestartDraining:
+				if note, isDraining := g.FindNote(catalog.NoteConnectionsDraining); isDraining {
+					return note.String(), false, nil
+				}
+				return "moving the clients away from " + req.Node + ": " + describeGroup(g), false, nil
+			}
+		}
 
-func (cmd *restartCmd) onlineCommand() string {
-	return fmt.Sprintf("hactl resource online %s/%s --node %s", cmd.Group, cmd.Resource, cmd.Node)
+		// The status lists a cold service only on the owner.
+		i := slices.IndexFunc(g.Resources, func(r api.ResourceStatus) bool { return r.Name == req.Resource && r.Node == req.Node })
+		if n, _ := st.FindNode(req.Node); i < 0 || g.Offline || n.State == api.NodeDown {
+			return "", false, refusef(hint, "%s has not started again on %s, and %s", req.Resource, req.Node, describeGroup(g))
+		}
+
+		// A resource that had failed before the restart keeps that state until its start begins.
+		r := g.Resources[i]
+		stoppedSince = cmp.Or(stoppedSince, &r.Since)
+		switch {
+		case r.State == cluster.StateFailed && !r.Since.Equal(*stoppedSince):
+			return "", false, refusef(hint, "%s failed to start on %s: %s", r.Name, r.Node, r.Detail)
+		case r.State == cluster.StateOnlinePending, r.Health == cluster.HealthStarting:
+			return r.Name + " is starting on " + r.Node, false, nil
+		case r.State == cluster.StateOnline && g.Owner == r.Node && g.State == api.GroupPending: // The virtual IP follows.
+			return describeGroup(g), false, nil
+		}
+		return resourceStateGoal(g.Name, r.Name, r.Node, cluster.StateOnline)(st)
+	}
 }

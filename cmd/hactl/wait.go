@@ -72,7 +72,9 @@ func (e *env) handleReply(ctx context.Context, r api.Reply, wait bool, g goal) e
 
 func (e *env) printWarnings(r api.Reply) {
 	for _, w := range r.Warnings {
-		e.progressf("hactl: warning: %s", sanitize(w))
+		if !slices.Contains(e.confirmed.Warnings, w) {
+			e.progressf("hactl: warning: %s", sanitize(w))
+		}
 	}
 }
 

@@ -137,7 +137,7 @@ func (m *clientNetworkMonitor) vipOfOtherNode(specs []vip.Spec) []netip.Addr {
 		isElsewhere := g.Phase == cluster.PhaseOwned && g.Owner != m.nodeName && g.Drain == nil
 		// The VIP may wait for a service that is starting.
 		hasStarted := g.Recovery.HasRun || !slices.ContainsFunc(policy.Resources, policy.IsColdService)
-		if !isElsewhere || !hasStarted || len(g.OfflineResources) > 0 || st.IsGroupDown(policy.Name) {
+		if !isElsewhere || !hasStarted || len(g.OfflineResources) > 0 || g.ManualRestart.IsActive() || st.IsGroupDown(policy.Name) {
 			continue
 		}
 		if i := slices.IndexFunc(specs, func(s vip.Spec) bool { return s.Group == policy.Name }); i >= 0 {

@@ -15,7 +15,7 @@ type Reply struct {
 	Changes []string `json:"changes,omitempty"` // The configuration differences (ApplyRequest).
 	// Effects describes what stops or restarts, in order, and the impact on clients.
 	Effects   []string       `json:"effects,omitempty"`
-	Outage    bool           `json:"outage,omitempty"` // Applying causes more downtime than a switchover.
+	Outage    bool           `json:"outage,omitempty"` // The request causes downtime or, for a configuration, more than a switchover.
 	Token     string         `json:"token,omitempty"`
 	Cert      []byte         `json:"cert,omitempty"` // The user and CA certificates in PEM (AddUserRequest).
 	Target    string         `json:"target,omitempty"`

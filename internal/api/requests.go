@@ -170,6 +170,23 @@ func (r ResourceStateRequest) Info() RequestInfo {
 	}
 }
 
+// RestartResourceRequest stops a resource on one node and starts it again. A ready hot standby takes the group first.
+type RestartResourceRequest struct {
+	Group    string `json:"-"`
+	Resource string `json:"-"`
+	Node     string `json:"node,omitempty"` // Empty means the owner.
+	DryRun   bool   `json:"dry_run,omitempty"`
+}
+
+// Info implements Request.
+func (r RestartResourceRequest) Info() RequestInfo {
+	return RequestInfo{
+		Endpoint: "POST /v1/groups/{group}/resources/{resource}/restart",
+		Names:    Names{Group: r.Group, Resource: r.Resource, Node: r.Node},
+		DryRun:   r.DryRun,
+	}
+}
+
 // FailResourceRequest makes a resource fail in order to test recovery.
 type FailResourceRequest struct {
 	Group    string `json:"-"`

@@ -121,6 +121,9 @@ var routes = []route{
 	writeRoute(localsock.Operator, func(n Names) ResourceStateRequest {
 		return ResourceStateRequest{Group: n.Group, Resource: n.Resource, Offline: true}
 	}),
+	writeRoute(localsock.Operator, func(n Names) RestartResourceRequest {
+		return RestartResourceRequest{Group: n.Group, Resource: n.Resource}
+	}),
 	writeRoute(localsock.Operator, func(n Names) FailResourceRequest {
 		return FailResourceRequest{Group: n.Group, Resource: n.Resource}
 	}),

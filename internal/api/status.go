@@ -196,6 +196,8 @@ type GroupStatus struct {
 	Since time.Time `json:"since"`
 	// True if an administrator took the group offline, or if it has priority 0 and was never started.
 	Offline bool `json:"wanted_offline,omitempty"`
+	// The latest `hactl resource restart`. After the step stopped, the state of the resource shows its start.
+	Restart cluster.ManualRestart `json:"restart,omitzero"`
 	// The node to which the group returns if the planned move in progress fails.
 	TrialFrom string `json:"trial_from,omitempty"`
 	// What a switchover does to Tomcat's login sessions: one of moved, shared or lost. It is absent if that is unknown.

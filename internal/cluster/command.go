@@ -90,6 +90,7 @@ const (
 	CmdKill            CommandKind = "kill"             // Kill
 	CmdTakeover        CommandKind = "takeover"         // Takeover
 	CmdRestart         CommandKind = "restart"          // OrderRestart
+	CmdManualRestart   CommandKind = "manual-restart"   // SetManualRestart
 	CmdNodeSeen        CommandKind = "node-seen"        // SetNodeLost
 	CmdToken           CommandKind = "token"            // CreateToken
 	CmdUseToken        CommandKind = "use-token"        // UseToken

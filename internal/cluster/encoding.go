@@ -24,6 +24,7 @@ var decoders = map[CommandKind]func([]byte) (Command, error){
 	CmdReleased:        decode[ConfirmRelease],
 	CmdKill:            decode[Kill],
 	CmdTakeover:        decode[Takeover],
+	CmdManualRestart:   decode[SetManualRestart],
 	CmdRestart:         decode[OrderRestart],
 	CmdNodeSeen:        decode[SetNodeLost],
 	CmdToken:           decode[CreateToken],

@@ -25,6 +25,7 @@ var logEntries = map[CommandKind]string{
 	CmdReleased:       `"group":"g","epoch":1,"node":"n","vips_were_held":true`,
 	CmdKill:           `"group":"g","epoch":1`,
 	CmdTakeover:       `"group":"g","epoch":1,"node":"n","vips_were_held":true`,
+	CmdManualRestart:  `"group":"g","epoch":1,"from":"draining","restart":{"resource":"r","node":"n","epoch":1,"step":"stopping"}`,
 	CmdRestart:        `"group":"g","epoch":1,"node":"n","resources":["r"],"recovery":{"moves":1}`,
 	CmdNodeSeen:       `"node":"n","lost":true,"graceful":true`,
 	CmdToken:          `"id":"i","token":{"hash":"h"}`,

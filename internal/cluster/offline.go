@@ -89,8 +89,13 @@ func resourceOfKey(key string) string {
 	return resource
 }
 
-// IsResourceOffline reports whether an administrator took the resource offline on that node or on all nodes.
+// IsResourceOffline reports whether the resource should be stopped on a node at an administrator's request.
 func (g GroupState) IsResourceOffline(resource, node string) bool {
+	return g.IsTakenOffline(resource, node) || g.ManualRestart.IsStopping(resource, node)
+}
+
+// IsTakenOffline reports whether an administrator took the resource offline on that node or on all nodes.
+func (g GroupState) IsTakenOffline(resource, node string) bool {
 	return g.OfflineResources[resource] || g.OfflineResources[resourceNodeKey(resource, node)]
 }
 

@@ -215,6 +215,11 @@ type ResourceReport struct {
 	Ineligible string `json:"ineligible,omitempty"`
 }
 
+// IsVerifiedStopped reports whether nothing of the resource is running. A failed resource keeps its state after a stop.
+func (r ResourceReport) IsVerifiedStopped() bool {
+	return r.State == StateOffline || r.State == StateFailed && !r.MayStillRun
+}
+
 // IsHealthy reports whether the resource is online, and has no probes or passes them without a warning.
 func (r ResourceReport) IsHealthy() bool {
 	return r.OverallHealth() == HealthHealthy && len(r.SuspectProbes) == 0

@@ -171,6 +171,8 @@ type GroupState struct {
 	OfflineResources map[string]bool `json:"offline_resources,omitempty"`
 	// OnlineRequests counts online requests, with the same keys. The empty key stands for the whole group.
 	OnlineRequests map[string]uint64 `json:"online_requests,omitempty"`
+	// ManualRestart is the latest restart that was requested.
+	ManualRestart ManualRestart `json:"manual_restart,omitzero"`
 	// InjectedFailure is the latest failure that was requested as a test, or nil.
 	InjectedFailure *InjectedFailure `json:"injected_failure,omitempty"`
 

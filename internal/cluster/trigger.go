@@ -10,6 +10,7 @@ const (
 	TriggerStart       Trigger = "start"              // The group did not run anywhere.
 	TriggerMove        Trigger = "move"               // An administrator has requested a switchover.
 	TriggerManualStop  Trigger = "manual-stop"        // An administrator has stopped a service on the owner.
+	TriggerRestart     Trigger = "restart"            // An administrator has requested a restart on the owner.
 	TriggerDrain       Trigger = "drain"              // The owner is being drained.
 	TriggerNodeLeaving Trigger = "node-leaving"       // The owner is shutting down.
 	TriggerNotPossible Trigger = "not-possible-owner" // The owner was excluded by the configuration, or removed.

@@ -237,6 +237,43 @@ func TestSwitchoverByKeyboard(t *testing.T) {
 	p.waitUntil("!dialog.open")
 }
 
+func TestRestartButtonShowsCostFirst(t *testing.T) {
+	p := openTab(t, localsock.Operator)
+	p.replyWith(api.Reply{Message: "accepted", Outage: true, Effects: []string{"Its last start took 40s"}}, nil)
+	p.visit("resource/idm/tomcat")
+	p.click("#restart-tomcat")
+	p.expect("#dialog", "tomcat1 (owner)", "tomcat2")
+	p.click("#continue")
+	p.expect("#dialog", "Restart idm/tomcat on tomcat1", "Its last start took 40s")
+	p.click("#confirm.danger")
+	p.expect("#toast", "accepted")
+	for _, isDryRun := range []bool{true, false} {
+		want := api.RestartResourceRequest{Group: "idm", Resource: "tomcat", Node: "tomcat1", DryRun: isDryRun}
+		if got := <-p.requests; got != want {
+			t.Errorf("got %+v, want %+v", got, want)
+		}
+	}
+}
+
+func TestOverviewShowsDeployment(t *testing.T) {
+	p := openTab(t, localsock.Viewer)
+	show := func(failure catalog.Message, noRollback bool) {
+		p.backend.Update(func(st *api.Status) {
+			st.Rolling = &api.RollingStatus{WaitingFor: "tomcat has not stopped yet", RollingRun: cluster.RollingRun{
+				Turns: []cluster.RollingTurn{{Node: "tomcat2", Step: cluster.RollingInstalling}, {Node: "tomcat1"}},
+				Deployment: &cluster.Deployment{Group: "idm", Resource: "tomcat", Files: []cluster.DeployedFile{{Name: "idm.war"}},
+					By: "anna", Since: time.Now(), Failure: failure, NoRollback: noRollback}}}
+		})
+	}
+	show(catalog.Message{}, false)
+	p.expect("#deployment", "Deployment of idm.war", "by anna", "Installing the new files", "Waiting", "has not stopped yet")
+	show(catalog.Quote("ClassNotFoundException"), false)
+	p.expect("#deployment", "is being undone: ClassNotFoundException", "Installing the previous files")
+	capturePage(t, p.ctx, "deployment")
+	show(catalog.Quote("ClassNotFoundException"), true)
+	p.expect("#deployment", "has failed: ClassNotFoundException", "Installing the new files")
+}
+
 func TestLiveUpdateKeepsDetailsOpenAndTextInert(t *testing.T) {
 	p := openTab(t, localsock.Admin)
 	p.backend.Update(hangStandby)

@@ -105,7 +105,7 @@ func (p *groupPlanner) resourceReport(res cluster.ResourcePolicy, snap Resource)
 func (p *groupPlanner) reportObstacles(report *cluster.GroupReport, res cluster.ResourcePolicy, snap Resource) {
 	if report.StoppedManually == "" && p.isStoppedByAdmin(res, snap) {
 		report.StoppedManually = res.Name
-		report.Restarting = snap.Restarting
+		report.Restarting = snap.Restarting || p.state.ManualRestart.IsStopping(res.Name, p.local.Node)
 	}
 	if !snap.Blocked.IsZero() && snap.Running { // A resource that has exited in the meantime blocks nothing.
 		report.Blocked = cluster.Obstacle{Resource: res.Name, Why: snap.Blocked}

@@ -76,7 +76,11 @@ func (ins *inspector) inspectOwner(g *cluster.GroupPolicy, gs cluster.GroupState
 			ins.add(newFinding(resourceKey(catalog.ResourceOffline, g.Name, res.Name, ""), catalog.Message{}))
 		}
 		if !gs.OfflineResources[res.Name] && gs.IsResourceOffline(res.Name, gs.Owner) {
-			ins.add(newFinding(resourceKey(catalog.ResourceOffline, g.Name, res.Name, gs.Owner), catalog.Message{}))
+			var cause catalog.Message
+			if gs.ManualRestart.IsStopping(res.Name, gs.Owner) {
+				cause = catalog.New(catalog.NodeHasManualRestart, "resource", res.Name, "node", gs.Owner)
+			}
+			ins.add(newFinding(resourceKey(catalog.ResourceOffline, g.Name, res.Name, gs.Owner), cause))
 			continue
 		}
 		r := report.Resources[res.Name]

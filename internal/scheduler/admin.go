@@ -13,6 +13,7 @@ type Refusal struct {
 	Why catalog.Message
 	// StandbyNotReady is set if the same request will succeed once the standby is ready, or now with --force.
 	StandbyNotReady bool
+	NeedsRepair     bool // the standby is not ready because the group has failed there, so waiting does not help
 	NodeIsLeader    bool // the only obstacle to fencing the node is that it is the leader
 	// AwaitsConfirmation is set if the target has not responded yet. See PlanConfirmedMove.
 	AwaitsConfirmation bool
@@ -75,7 +76,7 @@ func PlanMove(p cluster.Policy, s cluster.State, v View, now time.Time, group, t
 	}
 	if why := pl.snap.switchoverWaitReason(g, gs, target); !why.IsZero() {
 		return c, &Refusal{Why: catalog.New(catalog.MoveTargetNotReady, "group", g.Name, "to", to).With(why),
-			StandbyNotReady: true}
+			StandbyNotReady: true, NeedsRepair: gs.Recovery.HasPersistentFailure(to)}
 	}
 	return c, nil
 }

@@ -94,6 +94,7 @@ func runDecider(p cluster.Policy, s cluster.State, v View, now time.Time) (*deci
 		case cluster.PhaseReleasing:
 			d.decideReleasing(g, gs)
 		}
+		d.advanceManualRestart(g, gs)
 	}
 	d.runScheduledMoves(groups)
 	d.decideFencing(groups)
@@ -204,6 +205,9 @@ func (d *decider) decideOwned(g cluster.GroupPolicy, gs cluster.GroupState) {
 	}
 	if isSettled := d.recoverGroup(&g, gs); !isSettled {
 		return
+	}
+	if gs.ManualRestart.IsActive() {
+		return // A failback would return the group to the node that is about to restart.
 	}
 	if r.StaleConfig {
 		d.switchOverForNewConfig(g, gs)

@@ -39,7 +39,7 @@ func (d *decider) isExemptFromMaintenance(c cluster.Proposal, gs cluster.GroupSt
 	switch c.Kind() {
 	case cluster.CmdRelease:
 		switch c.Trigger {
-		case cluster.TriggerDrain, cluster.TriggerOffline, cluster.TriggerNodeLeaving:
+		case cluster.TriggerDrain, cluster.TriggerOffline, cluster.TriggerNodeLeaving, cluster.TriggerRestart:
 			return true
 		}
 		return false

@@ -136,7 +136,7 @@ func (s *Snapshot) ownerHoldsVIPs(g *cluster.GroupPolicy) bool {
 
 // resourceKeptOffline returns the first required resource that an administrator has taken offline on a node, or "".
 func resourceKeptOffline(g *cluster.GroupPolicy, gs cluster.GroupState, node string) string {
-	if len(gs.OfflineResources) == 0 {
+	if len(gs.OfflineResources) == 0 && !gs.ManualRestart.IsActive() {
 		return ""
 	}
 	for _, res := range g.Resources {

@@ -7,7 +7,7 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// automaticDrainTimeout is how long connections may drain in a switchover that a configuration change causes.
+// automaticDrainTimeout is how long connections may drain in a switchover that precedes a restart.
 const automaticDrainTimeout = 30 * time.Second
 
 // switchOverForNewConfig moves a group whose owner needs a restart to apply new settings, as soon as another

@@ -200,6 +200,14 @@ func (w *fakeCluster) command(verb string, args []string) error {
 		w.nodes[arg(0)].broken[arg(1)+"/"+arg(2)] = false
 	case "clear": // clear GROUP: hactl group clear-failure
 		w.mustApply(cluster.Proposal{Command: cluster.ClearFailure{Group: args[0]}})
+	case "manual_restart": // manual_restart GROUP RESOURCE [NODE]
+		plan, refusal := PlanManualRestart(w.state, w.view(), w.clock(), arg(0), arg(1), arg(2))
+		if refusal != nil {
+			w.printf("refused: %s", formatMessage(refusal.Why))
+		} else {
+			w.mustApply(plan.Proposal)
+			w.printf("outage: %t", plan.Outage)
+		}
 	case "slow":
 		w.nodes[arg(0)].slow[arg(1)+"/"+arg(2)] = true
 	case "fencing": // fencing ACTION NODE...

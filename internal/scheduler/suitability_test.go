@@ -76,6 +76,10 @@ func TestFailedStartLastsUntilFilesChange(t *testing.T) {
 		if got := fx.whyNotReady("n1"); got != step.want {
 			t.Fatalf("with fingerprint %q: got %q, want %q", step.fingerprint, got, step.want)
 		}
+		_, refusal := PlanMove(fx.state.Policy, fx.state, fx.view, fx.now, "web", "n1")
+		if failsImmediately := refusal != nil && refusal.NeedsRepair; failsImmediately != (step.want != "") {
+			t.Errorf("with fingerprint %q: a switchover gets %+v", step.fingerprint, refusal)
+		}
 	}
 }
 

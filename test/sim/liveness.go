@@ -306,7 +306,7 @@ func (p *agentProcess) checkStopIsJustified(i int, kind reconcile.ActionKind) {
 		if !w.specs[j].isRequiredBy(spec.groupIndex) {
 			continue
 		}
-		if w.mayCountAsFailed(m, j) {
+		if w.mayCountAsFailed(m, j) || gs.IsResourceOffline(w.specs[j].resource, m.name) {
 			return
 		}
 		// A service whose dependency has been failing since its startup is still starting, so its VIP may be removed.

@@ -60,10 +60,10 @@ func (p *agentProcess) probeUntilHealthy(i int, s *runner, delay time.Duration) 
 		if p.machine.resources[i].freeze.Confirmed {
 			p.scheduleStatusQuery(i) // In production, every probe timeout triggers a status query.
 		}
-		before := s.fsm.Health(now)
+		before, isAwaited := s.fsm.Health(now), s.fsm.AwaitsChecks()
 		p.stepResource(i, reconcile.ProbeCompleted{Result: r})
 		after := s.fsm.Health(now)
-		if before.Health != after.Health || before.Symptom != after.Symptom || before.InDoubt != after.InDoubt {
+		if isAwaited || before.Health != after.Health || before.Symptom != after.Symptom || before.InDoubt != after.InDoubt {
 			p.wakeReconciler()
 		}
 		switch {

@@ -168,6 +168,8 @@ function Move-HaGroup {
     .PARAMETER Force
     Move immediately, even if the standby is not ready. If the group is already stopping, kill the resources that do not
     stop
+    .PARAMETER Yes
+    Do not ask for confirmation
     .PARAMETER Wait
     Wait until the operation is complete, at most for --timeout
     #>
@@ -180,6 +182,7 @@ function Move-HaGroup {
         [string] $PinUntil,
         [string] $DrainTimeout,
         [switch] $Force,
+        [switch] $Yes,
         [switch] $Wait,
         [string] $Timeout
     )
@@ -194,6 +197,7 @@ function Move-HaGroup {
             PinUntil = '--pin-until'
             DrainTimeout = '--drain-timeout'
             Force = '--force'
+            Yes = '--yes'
             Wait = '--wait'
             Timeout = '--timeout'
         }

@@ -229,6 +229,8 @@ func (b *Backend) dispatch(ctx context.Context, req api.Request) (api.Reply, err
 		return b.setGroupState(ctx, api.ResourceStateRequest{Group: req.Group, Offline: req.Offline, DryRun: req.DryRun})
 	case api.ResourceStateRequest:
 		return b.setGroupState(ctx, req)
+	case api.RestartResourceRequest:
+		return b.restartResource(ctx, req)
 	case api.FailResourceRequest:
 		return b.injectFailure(ctx, req)
 	case api.PauseRequest:

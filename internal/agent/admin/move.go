@@ -75,7 +75,10 @@ func (b *Backend) moveGroup(ctx context.Context, req api.MoveRequest) (api.Reply
 
 	noDrainReason := scheduler.PlanDrain(st.Policy, st, view, &c, req.Drain)
 	c = c.WithPlan(cluster.Plan{PinUntil: req.Pin})
-	return moveReply(req, c, st.Groups[req.Group], noDrainReason.String(), view.Wall), b.Controller.Submit(ctx, req, c)
+	reply := moveReply(req, c, st.Groups[req.Group], noDrainReason.String(), view.Wall)
+	g, _ := b.StatusReader.Status().FindGroup(req.Group)
+	addMoveCost(&reply, &st, view, g, c.Node())
+	return reply, b.Controller.Submit(ctx, req, c)
 }
 
 // confirmMove waits for the target of a switchover to confirm, and returns the proposal. Nothing else knows of the
@@ -126,6 +129,10 @@ func (b *Backend) confirmMove(ctx context.Context, req api.MoveRequest, to strin
 }
 
 func moveError(refusal *scheduler.Refusal) error {
+	if refusal.NeedsRepair { // A waiting switchover would begin in the middle of the repair, when the first file changes.
+		return api.Errorf(api.CodeRefused, "repair the standby, and try again when `hactl status` shows that it is ready. If "+
+			"the cause was elsewhere, add --force", "%s", refusal.Why)
+	}
 	code := api.CodeRefused
 	if refusal.StandbyNotReady {
 		code = api.CodeNotReady

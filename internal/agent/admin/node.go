@@ -74,7 +74,15 @@ func (b *Backend) setNodeState(ctx context.Context, admin cluster.Admin, req api
 			reply.Message += ". Its load balancer clients have up to " + timefmt.Duration(drainTimeout) + " to finish"
 			reply.DrainTimeout = drainTimeout
 		}
-		reply.Warnings = append(warnVoteNeeded(b.StatusReader.Status(), req.Node), b.warnAboutDrift(ctx, req)...)
+
+		st, status := b.Raft.State(), b.StatusReader.Status()
+		view, _ := b.Controller.View()
+		reply.Warnings = append(warnVoteNeeded(status, req.Node), b.warnAboutDrift(ctx, req)...)
+		for _, g := range status.Groups {
+			if g.Owner == req.Node {
+				addMoveCost(&reply, &st, view, g, req.To)
+			}
+		}
 	case cluster.AdminUp:
 		if !reply.Unchanged {
 			reply.Message += b.previewMoves(c) // Groups may fail back.

@@ -86,7 +86,7 @@ func groupStatus(g cluster.GroupPolicy, st cluster.State, c config.Cluster, hear
 	reports map[string]cluster.Report, notes []scheduler.Note, suspect time.Duration) api.GroupStatus {
 	gs := st.Groups[g.Name]
 	out := api.GroupStatus{Name: g.Name, Owner: gs.Owner, Epoch: gs.Epoch, Phase: gs.Phase, Since: gs.Since, Why: gs.Why,
-		Offline: gs.Offline, Plan: gs.Plan}
+		Offline: gs.Offline, Plan: gs.Plan, Restart: gs.ManualRestart}
 	out.Why.Everywhere = g.RunsEverywhere()
 	if gs.PinnedUntil.After(time.Now()) {
 		out.Pinned = gs.PinnedUntil

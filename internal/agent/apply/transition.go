@@ -264,9 +264,9 @@ func checkStandbyInstancesStopped(snap scheduler.Snapshot, old, next config.Clus
 			}
 			for _, node := range snap.State.PossibleOwners(policy) {
 				rr := snap.View.Nodes[node].Report.Groups[g.Name].Resources[r.Name]
-				stopped := rr.State == cluster.StateOffline || rr.State == cluster.StateFailed && !rr.MayStillRun
+				stopped := rr.IsVerifiedStopped()
 				// The last report of an unreachable node holds only if that node has no reason to start the service.
-				reportHolds := snap.IsReachable(node) || gs.Offline || gs.IsResourceOffline(r.Name, node)
+				reportHolds := snap.IsReachable(node) || gs.Offline || gs.IsTakenOffline(r.Name, node)
 				switch {
 				case node == gs.Owner, stopped && reportHolds:
 					continue

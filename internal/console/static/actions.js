@@ -46,8 +46,6 @@ function switchOver(group) {
   const confirm = to =>
     confirmAction({
       title: `Switch over ${group.name}` + (to ? ` to ${to}` : ""),
-      description:
-        "The group moves to another node. With a cold standby, clients wait until the service has started there.",
       path: joinPath("groups", group.name, "move"),
       body: {to, drain_ns: drainTimeout}
     })
@@ -96,8 +94,12 @@ export function resourceActions(status, group, instances) {
   ]
   const simulate = type !== "address" && button("simulate-" + name, "What if", () => showSimulation(fullName, failures))
   if (!canOperate(status)) return [simulate]
+  const running = instances.filter(each => each.state !== "offline").map(each => each.node)
   return [
     simulate,
+    type !== "address" &&
+      running.length > 0 &&
+      button("restart-" + name, "Restart", () => restart(group, name, running)),
     maintenanceButton(status, {group: group.name, resource: name}),
     instances.some(each => each.state !== "online") &&
       actionButton("online-" + name, "Bring online", {title: `Bring ${fullName} online`, path: path + "/online"}),
@@ -109,6 +111,15 @@ export function resourceActions(status, group, instances) {
         isDestructive: true
       })
   ]
+}
+
+function restart(group, resource, nodes) {
+  const title = `Restart ${group.name}/${resource}`
+  const path = joinPath("groups", group.name, "resources", resource, "restart")
+  const confirm = node => confirmAction({title: `${title} on ${node}`, path, body: {node}})
+  if (nodes.length === 1) return confirm(nodes[0])
+  const options = nodes.map(node => [node === group.owner ? node + " (owner)" : node, node])
+  chooseOption({title, legend: "Node", options}, confirm)
 }
 
 // A scope of maintenance mode is {node}, {group}, {group, resource}, or {} for the whole cluster.

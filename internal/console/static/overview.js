@@ -1,12 +1,12 @@
 // This module draws the overview.
 import {el} from "./dom.js"
-import {capitalize, formatState, plural} from "./format.js"
+import {capitalize, formatState, formatTime, plural} from "./format.js"
 import {groupActions, isInMaintenance, nodeActions} from "./actions.js"
 import {recentEvents} from "./events.js"
 import {incidentList, noticePanel, stories} from "./incidents.js"
 import {healthBadge} from "./shell.js"
 import {badge, button, buttons, empty, groupBadge, groupLink, icon, join, link, muted, nodeBadge} from "./widgets.js"
-import {nodeLink, pageHead, panel, prose, resourceLink, resourceSummary, table, tag} from "./widgets.js"
+import {nodeLink, padded, pageHead, panel, prose, resourceLink, resourceSummary, table, tag} from "./widgets.js"
 
 const groupLimit = 12 // The agent sends the most urgent groups first.
 const incidentLimit = 4
@@ -40,7 +40,7 @@ export function overviewPage({status, load, redraw}) {
         link(["incidents"], "All incidents")
       ),
     noticePanel(status, status.notices),
-    status.rolling && rollingPanel(status.rolling),
+    status.rolling && (status.rolling.deployment ? deploymentPanel : rollingPanel)(status.rolling),
     panel(
       "resources",
       "Resources by node",
@@ -197,10 +197,32 @@ const rollingPanel = run =>
     "Rolling run",
     table(
       ["Node", "Step"],
-      run.turns.map(turn => ({cells: [nodeLink(turn.node), formatState(turn.step)]}))
+      run.turns.map(turn => ({cells: [nodeLink(turn.node), formatState(turn.step || "waiting")]}))
     ),
     run.waiting_for && muted(prose(capitalize(run.waiting_for)))
   )
+
+function deploymentPanel({deployment, turns, waiting_for}) {
+  const {group, resource, files, by, since, failure, reverts} = deployment
+  const isRollingBack = Boolean(failure) && !deployment.no_rollback
+  const version = isRollingBack === Boolean(reverts) ? "new" : "previous"
+  const steps = {
+    draining: "Moving clients away",
+    installing: `Installing the ${version} files`,
+    resuming: "Returning to service",
+    done: `Has the ${version} files`
+  }
+  const turnRow = ({node, step}) => ({cells: [nodeLink(node), steps[step] ?? formatState(step || "waiting")]})
+  const outcome = isRollingBack ? "The deployment has failed and is being undone: " : "The deployment has failed: "
+  return panel("deployment", `${reverts ? "Rollback" : "Deployment"} of ${files.map(file => file.name).join(", ")}`, [
+    padded(
+      el("p", {}, "Resource ", resourceLink(group, resource), `, started ${formatTime(since)}`, by && ` by ${by}`),
+      failure && el("p", {class: "callout critical"}, icon("critical"), " ", outcome, prose(failure.text)),
+      waiting_for && el("p", {class: "muted"}, prose(capitalize(waiting_for)))
+    ),
+    table(["Node", "Step"], turns.map(turnRow))
+  ])
+}
 
 function balancerPanel(servers) {
   const memberBadge = member => {

@@ -78,6 +78,7 @@ export const sidebar = [
     'migrate-wsfc': 'From WSFC',
   }),
   section('Operate', 'operate', {
+    'start-stop': 'Start, stop and restart',
     switchover: 'Switchover',
     patch: 'Patch or reboot a node',
     'deploy-war': 'Deploy a WAR',

@@ -1,0 +1,61 @@
+package admin
+
+import (
+	"fmt"
+
+	"hacluster/internal/api"
+	"hacluster/internal/catalog"
+	"hacluster/internal/cluster"
+	"hacluster/internal/scheduler"
+	"hacluster/internal/timefmt"
+)
+
+// sessionEffects holds the sentence that follows the description of a move.
+var sessionEffects = map[cluster.Sessions]string{
+	cluster.SessionsMoved:  ". Users stay logged in",
+	cluster.SessionsShared: ". Users stay logged in",
+	cluster.SessionsLost:   ". Users must log in again",
+}
+
+// addMoveCost adds to a reply what clients lose when a group leaves its owner. to is empty if the target is not known yet.
+func addMoveCost(reply *api.Reply, st *cluster.State, view scheduler.View, g api.GroupStatus, to string) {
+	reply.Warnings = append(reply.Warnings, warnFilesDiffer(st, view, g.Name, to)...)
+
+	// A service that fails its probes may still have users, so only a group that has stopped moves at no cost.
+	policy, _ := st.Policy.Group(g.Name)
+	if isRunning := g.State == api.GroupOnline || g.State == api.GroupPartial; isRunning && policy.NeedsColdStart() {
+		reply.Outage = true
+		reply.Effects = append(reply.Effects, describeDowntime(st, g.Name)+sessionEffects[g.Sessions])
+	}
+}
+
+// describeDowntime says how long clients wait while the services of a group stop and start.
+func describeDowntime(st *cluster.State, group string) string {
+	text := "group " + group + " is unavailable until it has started again"
+	if policy, _ := st.Policy.Group(group); !policy.NeedsColdStart() {
+		return text // The moves of a hot group include no start of its service.
+	}
+	if took := scheduler.LastStartDuration(st, group); took > 0 {
+		return text + ". Its last start took " + timefmt.Duration(took)
+	}
+	return text + ". Its start time has not been measured yet"
+}
+
+// warnFilesDiffer names the files, such as a WAR, that are known to differ between the owner and the standby to, or any
+// standby if to is empty. It does not compare them again, which would delay the move.
+func warnFilesDiffer(st *cluster.State, view scheduler.View, group, to string) (warnings []string) {
+	policy, _ := st.Policy.Group(group)
+	owner := st.Groups[group].Owner
+	for _, node := range st.PossibleOwners(policy) {
+		if node == owner || to != "" && node != to {
+			continue
+		}
+		for _, c := range view.Nodes[node].Report.Conditions {
+			if c.Code == catalog.FilesDiffer && c.Subject.Group == group {
+				warnings = append(warnings, fmt.Sprintf("at the last comparison, group %s had different files on %s and %s, "+
+					"including %s. Run `hactl config drift` to see the differences", group, c.Args["owner"], node, c.Args["files"]))
+			}
+		}
+	}
+	return warnings
+}

@@ -1,0 +1,45 @@
+package admin
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"hacluster/internal/api"
+	"hacluster/internal/catalog"
+	"hacluster/internal/cluster"
+	"hacluster/internal/incident"
+	"hacluster/internal/scheduler"
+)
+
+func TestMoveStatesItsCost(t *testing.T) {
+	differs := incident.New(catalog.FilesDiffer, incident.Subject{Group: "web"}, "owner", "n1", "files", "webapps/idm.war")
+	view := scheduler.View{Nodes: map[string]scheduler.Node{"n2": {Report: cluster.Report{Conditions: []incident.Condition{differs}}}}}
+	member := cluster.NodeState{Role: cluster.RoleMember}
+	for _, c := range []struct {
+		runOn           cluster.RunOn
+		sessions        cluster.Sessions
+		state, to, want string
+	}{
+		{cluster.RunOnOwner, cluster.SessionsLost, api.GroupOnline, "n2", "took 40s. Users must log in again"},
+		{cluster.RunOnOwner, cluster.SessionsMoved, api.GroupOnline, "n3", "took 40s. Users stay logged in"},
+		{cluster.RunOnOwner, "", api.GroupOnline, "", "took 40s"},
+		{cluster.RunOnOwner, "", api.GroupFailed, "n2", ""},
+		{cluster.RunOnEveryNode, "", api.GroupOnline, "n2", ""},
+	} {
+		st := cluster.State{
+			Policy: cluster.Policy{Groups: []cluster.GroupPolicy{{Name: "web",
+				Resources: []cluster.ResourcePolicy{{Name: "tomcat", RunOn: c.runOn}}}}},
+			Nodes:  map[string]cluster.NodeState{"n1": member, "n2": member, "n3": member},
+			Groups: map[string]cluster.GroupState{"web": {Owner: "n1"}},
+			Events: []cluster.Event{{Group: "web", Took: cluster.MoveDurations{Start: 40 * time.Second}}},
+		}
+		var reply api.Reply
+		addMoveCost(&reply, &st, view, api.GroupStatus{Name: "web", State: c.state, Sessions: c.sessions}, c.to)
+
+		namesWAR := strings.Contains(strings.Join(reply.Warnings, ""), "idm.war")
+		if reply.Outage != (c.want != "") || !strings.HasSuffix(strings.Join(reply.Effects, ""), c.want) || namesWAR != (c.to != "n3") {
+			t.Errorf("%+v: got %+v", c, reply)
+		}
+	}
+}

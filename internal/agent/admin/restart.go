@@ -1,0 +1,50 @@
+package admin
+
+import (
+	"context"
+	"fmt"
+
+	"hacluster/internal/agent/controller"
+	"hacluster/internal/api"
+	"hacluster/internal/cluster"
+	"hacluster/internal/scheduler"
+)
+
+// restartResource records the request for a restart. The scheduler carries it out.
+func (b *Backend) restartResource(ctx context.Context, req api.RestartResourceRequest) (api.Reply, error) {
+	st := b.Raft.State()
+	view, leads := b.Controller.View()
+	if !leads {
+		return api.Reply{}, controller.NoLeader()
+	}
+	plan, refusal := scheduler.PlanManualRestart(st, view, b.Clock(), req.Group, req.Resource, req.Node)
+	if refusal != nil {
+		return api.Reply{}, api.Errorf(api.CodeRefused, api.HintFor(refusal.Why), "%s", refusal.Why)
+	}
+
+	node := plan.Proposal.Node()
+	reply := api.Reply{Message: fmt.Sprintf("restarting resource %s on %s", req.Resource, node), Target: node,
+		Epoch: plan.Proposal.Epoch(), Outage: plan.Outage}
+	if req.DryRun {
+		reply.Message = fmt.Sprintf("would restart resource %s on %s", req.Resource, node)
+	}
+
+	g, _ := b.StatusReader.Status().FindGroup(req.Group)
+	switch {
+	case plan.Outage:
+		// Replicated sessions survive only if another Tomcat is running.
+		sessions := sessionEffects[g.Sessions]
+		if sessions != "" && g.Sessions != cluster.SessionsMoved {
+			sessions = ". Users may have to log in again"
+		}
+		reply.Effects = []string{describeDowntime(&st, g.Name) + sessions}
+	case plan.MovesTo != "":
+		reply.Effects = []string{fmt.Sprintf("group %s first moves to %s, without downtime%s", g.Name, plan.MovesTo,
+			sessionEffects[g.Sessions])}
+		reply.Warnings = warnFilesDiffer(&st, view, g.Name, plan.MovesTo)
+	case st.Policy.RunsEverywhere(g.Name):
+		reply.Effects = []string{fmt.Sprintf("requests that %[1]s is handling can fail. To avoid that, first run "+
+			"`hactl node drain %[1]s --wait`", node)}
+	}
+	return reply, b.Controller.Submit(ctx, req, plan.Proposal)
+}
