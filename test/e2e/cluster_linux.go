@@ -383,8 +383,11 @@ func (c *Cluster) StartAgent(node string) error {
 // startAgentBinary starts the given build of had on a node.
 func (c *Cluster) startAgentBinary(node, program string) error {
 	n := c.Lab.Node(node)
-	p, err := n.Start(lab.ProcOptions{Name: "had", Args: []string{program, "run", "--config",
-		n.Path("etc", "had", "had.toml")}})
+	command := []string{program, "run", "--config", n.Path("etc", "had", "had.toml")}
+	if c.opts.Service == "tomcat" {
+		command = c.withTomcatBase(node, command)
+	}
+	p, err := n.Start(lab.ProcOptions{Name: "had", Args: command})
 	if err != nil {
 		return err
 	}

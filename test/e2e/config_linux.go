@@ -25,6 +25,10 @@ func (c *Cluster) Config() (string, error) {
 	if c.opts.WitnessStore {
 		witnesses = ""
 	}
+	env := ""
+	if c.opts.Service == "tomcat" {
+		env = fmt.Sprintf("env = { CATALINA_BASE = %q }\n", c.tomcatBase())
+	}
 	text := fmt.Sprintf(`name = "drill"
 timing = %q
 nodes = ["tomcat1", "tomcat2"]
@@ -44,12 +48,21 @@ name = "service"
 type = "process"
 run_on = %q
 command = [%q]
-%s`, c.opts.Timing, witnesses, Group, standby, c.VIP, runOn, command, c.probeConfig())
+%s`, c.opts.Timing, witnesses, Group, standby, c.VIP, runOn, command, env+c.probeConfig())
 	for i := range c.opts.ExtraGroups {
 		text += fmt.Sprintf("\n[[group]]\nname = \"extra%d\"\n\n[[group.resource]]\nname = \"vip%d\"\ntype = \"address\"\n"+
 			"address = %q\n", i+1, i+1, c.Lab.VIP(i+1))
 	}
 	return text, nil
+}
+
+// tomcatBase is the path at which each agent sees the Tomcat of its own node, as it would on a machine of its own.
+func (c *Cluster) tomcatBase() string { return filepath.Join(c.Lab.Dir(), "tomcat") }
+
+// withTomcatBase returns a command that mounts a node's Tomcat at tomcatBase, and then executes another command.
+func (c *Cluster) withTomcatBase(node string, command []string) []string {
+	const script = `mkdir -p "$0" "$1" && mount --bind "$0" "$1" && shift && exec "$@"`
+	return append([]string{"unshare", "--mount", "sh", "-c", script, c.Lab.Node(node).Path("var", "tomcat"), c.tomcatBase()}, command...)
 }
 
 // probeConfig returns the TOML tables of the service's probes.

@@ -69,12 +69,7 @@ func newDatabaseSite(t *testing.T, o siteOptions, others ...databaseApp) *databa
 	o.ResourceType = "tomcat"
 	o.Prepare = func(site *tomcatSite) {
 		s.tomcatSite = site
-		s.createDatabase()
-		s.startDatabase()
-		for _, node := range members {
-			s.runScript(node, fmt.Sprintf("echo %s db1 >>/etc/hosts", s.Lab.Client().Addr(0)))
-			s.must(s.System(node).CopyIn(jdbcDriverJar, "/var/lib/tomcat10/lib/postgresql.jar"))
-		}
+		s.installDatabase()
 		for _, app := range append(others, mainApp) {
 			s.deploy(app, members...)
 		}
@@ -84,6 +79,17 @@ func newDatabaseSite(t *testing.T, o siteOptions, others ...databaseApp) *databa
 	}
 	newTomcatSite(t, o)
 	return s
+}
+
+// installDatabase starts the database, and gives the members its name and its driver.
+func (s *databaseSite) installDatabase() {
+	s.t.Helper()
+	s.createDatabase()
+	s.startDatabase()
+	for _, node := range members {
+		s.runScript(node, fmt.Sprintf("echo %s db1 >>/etc/hosts", s.Lab.Client().Addr(0)))
+		s.must(s.System(node).CopyIn(jdbcDriverJar, "/var/lib/tomcat10/lib/postgresql.jar"))
+	}
 }
 
 func (s *databaseSite) createDatabase() {
@@ -137,11 +143,17 @@ const databaseAppContext = `<Context>
 </Context>
 `
 
-// deploy installs or replaces an application. A running Tomcat deploys it within about 10 seconds.
-func (s *databaseSite) deploy(app databaseApp, nodes ...string) {
+func (s *databaseSite) buildApp(app databaseApp) []byte {
 	s.t.Helper()
 	war, err := buildWAR("DatabaseApp", fmt.Sprintf(databaseAppContext, app.StartTime.Milliseconds(), app.Broken, databaseEndpoint))
 	s.must(err)
+	return war
+}
+
+// deploy installs or replaces an application. A running Tomcat deploys it within about 10 seconds.
+func (s *databaseSite) deploy(app databaseApp, nodes ...string) {
+	s.t.Helper()
+	war := s.buildApp(app)
 	for _, node := range nodes {
 		s.installWAR(node, app.Name, war)
 	}

@@ -77,6 +77,13 @@ func (s *shapeSite) copyShapeFile(name, source string) {
 
 // writeCertificate replaces the self-signed certificate. The client also presents it, if a server requests one.
 func (s *shapeSite) writeCertificate(daysLeft int) {
+	certificate, key := s.newCertificate(daysLeft)
+	s.writeShapeFile("tls.crt", certificate)
+	s.writeShapeFile("tls.key", key)
+}
+
+// newCertificate returns a self-signed certificate for app.example and its key.
+func (s *tomcatSite) newCertificate(daysLeft int) (certificatePEM, keyPEM []byte) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	s.must(err)
 	template := &x509.Certificate{Subject: pkix.Name{CommonName: "app.example"},
@@ -86,8 +93,8 @@ func (s *shapeSite) writeCertificate(daysLeft int) {
 	encodedKey, err := x509.MarshalPKCS8PrivateKey(key)
 	s.must(err)
 
-	s.writeShapeFile("tls.crt", pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: certificate}))
-	s.writeShapeFile("tls.key", pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: encodedKey}))
+	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: certificate}),
+		pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: encodedKey})
 }
 
 // install sets the shape up on both members, and starts it on shapeOwner.

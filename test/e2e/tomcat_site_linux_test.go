@@ -374,6 +374,7 @@ const (
 
 const siteDescriptor = `<web-app xmlns="https://jakarta.ee/xml/ns/jakartaee" version="6.0" metadata-complete="true">
   <absolute-ordering/>
+  <distributable/>
   <listener><listener-class>%[1]s</listener-class></listener>
   <servlet><servlet-name>site</servlet-name><servlet-class>%[1]s</servlet-class><load-on-startup>1</load-on-startup></servlet>
   <servlet-mapping><servlet-name>site</servlet-name><url-pattern>/*</url-pattern></servlet-mapping>

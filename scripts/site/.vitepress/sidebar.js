@@ -81,7 +81,7 @@ export const sidebar = [
     'start-stop': 'Start, stop and restart',
     switchover: 'Switchover',
     patch: 'Patch or reboot a node',
-    'deploy-war': 'Deploy a WAR',
+    'deploy-war': 'Deploy a WAR or a certificate',
     'keep-users-logged-in': 'Keep users logged in',
     configuration: 'Change the configuration',
     upgrade: 'Upgrade',

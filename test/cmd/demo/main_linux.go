@@ -98,9 +98,14 @@ func (d *demo) steps() []step {
 		steps = append(steps, step{fmt.Sprint("pause of ", length),
 			"%s is paused for " + length.String() + ", as during a snapshot backup", e2e.PauseScenario(length)})
 	}
-	return append(steps,
+	steps = append(steps,
 		step{"power failure", "%s loses power", powerCut},
 		step{"switchover", "Switchover from %s with \"hactl switchover\"", switchover})
+	if d.service == "tomcat" {
+		steps = append(steps, step{"deployment", "A WAR file is deployed while %s serves the clients",
+			e2e.Scenario{Name: "deployment", MovesGroup: true, Inject: d.deploy}})
+	}
+	return steps
 }
 
 func (d *demo) printLine(format string, args ...any) { fmt.Fprintf(d.out, format+"\n", args...) }
