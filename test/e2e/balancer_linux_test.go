@@ -237,6 +237,17 @@ func TestRollingRestartBehindBalancer(t *testing.T) {
 		t.Fatal(err)
 	}
 	await("httpd uses the repaired one", Nodes[1], active)
+
+	f := fixture{Cluster: c, t: t, ctx: ctx}
+	war, err := buildWAR("Site", "<Context/>")
+	f.must(err)
+	f.must(c.System(Nodes[0]).WriteFile("/root/shop.war", war, 0o644))
+	f.runCommand(Nodes[0], "hactl", "deploy", "/root/shop.war", "--yes")
+	for _, node := range members {
+		await("httpd uses "+node+" after the deployment", node, active)
+		f.runScript(node, "curl --fail http://127.0.0.1:8080/shop/")
+	}
+
 	total := 0
 	for i := range users {
 		all := answers(i)
