@@ -302,6 +302,10 @@ func (ins *inspector) inspectRedundancy(g *cluster.GroupPolicy, gs cluster.Group
 	if gs.Offline {
 		return
 	}
+	if d := ins.snap.State.RunningDeployment(); d != nil && d.Group == g.Name {
+		ins.keep(key) // Each member is out of service in turn. A deployment that does not end has an incident of its own.
+		return
+	}
 	if gs.Phase != cluster.PhaseOwned || !a.Availability.IsAvailable() {
 		// If the standby has taken over after all, the reason why it could not is outdated.
 		isAboutOwner := func(reason catalog.Message) bool { return gs.Owner != "" && reason.Args["node"] == gs.Owner }
