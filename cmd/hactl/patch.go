@@ -10,7 +10,6 @@ import (
 	"os/exec"
 	"os/signal"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"sync"
 	"syscall"
@@ -28,13 +27,13 @@ import (
 func patchCommand(e *env) *cli.Command {
 	return &cli.Command{Name: "patch", Usage: "Wait for this node's turn, drain it, run a command, and resume it",
 		ArgsUsage: "-- COMMAND...",
-		Description: "Run this command as root on the node that you want to patch. Only one member has the turn, and the " +
+		Description: "Run this command on the node that you want to patch. Only one member has the turn, and the " +
 			"owner goes last. No member gets a turn while a node or the witness store is down.\n\n" +
 			"COMMAND runs without a shell, cannot prompt for input, and must not reboot the node. Without --reboot, the " +
 			"services of a hot standby are restarted afterwards. After a failure, the cluster sends an alert, and no node " +
 			"gets a turn until you run `hactl rolling end`.\n\n" +
 			"A witness takes no turn. It runs COMMAND and reboots only while all nodes are up and no member is being patched.",
-		UsageText: "hactl node patch --reboot -- apt-get -y upgrade",
+		UsageText: "hactl node patch --reboot -- ./install-updates",
 		Flags: []cli.Flag{
 			&cli.BoolFlag{Name: "reboot", Usage: "Reboot the node after the command has succeeded"},
 			&cli.DurationFlag{Name: "owner-delay", Value: 30 * time.Second,
@@ -70,7 +69,7 @@ type patchCmd struct {
 func (cmd *patchCmd) run(ctx context.Context) error {
 	switch {
 	case len(cmd.Command) == 0:
-		return usagef("for example: `hactl node patch --reboot -- apt-get -y upgrade`", "\"node patch\" needs a command after --")
+		return usagef("for example: `hactl node patch --reboot -- ./install-updates`", "\"node patch\" needs a command after --")
 	case cmd.env.Remote != "":
 		return usagef("log in to the node, and run the command there", "\"node patch\" cannot be combined with --server")
 	case cmd.env.Timeout > 0:
@@ -349,13 +348,9 @@ func (w lossyWriter) Write(p []byte) (int, error) {
 
 // rebootMachine starts a graceful reboot.
 func rebootMachine() error {
-	argv := []string{"systemctl", "reboot"}
-	if runtime.GOOS == "windows" {
-		argv = []string{"shutdown", "/r", "/t", "0"}
-	}
 	ctx, cancel := context.WithTimeout(context.Background(), shutdownTimeout)
 	defer cancel()
-	out, err := exec.CommandContext(ctx, argv[0], argv[1:]...).CombinedOutput()
+	out, err := exec.CommandContext(ctx, rebootCommand[0], rebootCommand[1:]...).CombinedOutput()
 	if isKilledByShutdown := isDisconnect(err) && ctx.Err() == nil; err != nil && !isKilledByShutdown {
 		return fmt.Errorf("rebooting after the command: %w: %s", err, out)
 	}

@@ -12,6 +12,9 @@ import (
 	"hacluster/internal/proc"
 )
 
+// rebootCommand starts a graceful reboot.
+var rebootCommand = []string{"systemctl", "reboot"}
+
 // shellPrefix is the argument list that runs a command line.
 var shellPrefix = []string{"/bin/sh", "-c"}
 

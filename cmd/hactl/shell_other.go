@@ -8,6 +8,9 @@ import (
 	"hacluster/internal/lifecycle"
 )
 
+// rebootCommand starts a graceful reboot.
+var rebootCommand = []string{"shutdown", "-r", "now"}
+
 // shellPrefix is the argument list that runs a command line.
 var shellPrefix = []string{"/bin/sh", "-c"}
 

@@ -45,7 +45,7 @@ var logEntries = map[CommandKind]string{
 	CmdRolling:        `"rolling":{"turns":[{"node":"n"}]}`,
 	CmdTurn:           `"turn":{"node":"n","step":"free"}`,
 	CmdFailDeployment: `"number":1,"cause":{"code":"deploy-canceled"}`,
-	CmdEndPatch:       `"id":"p"`,
+	CmdEndPatch:       `"id":"p","failure":{"code":"patch-interrupted"},"resume":true`,
 	CmdEndRolling:     `"by":"n"`,
 	CmdTest:           `"group":"g","epoch":1,"resource":"r","node":"n"`,
 	CmdPlan:           `"group":"g","node":"n","plan":{"to":"n"}`,
