@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"strings"
 	"testing"
 )
 
@@ -48,6 +49,9 @@ func TestPatchUnitsRebootAllNodes(t *testing.T) {
 		must(c.System(node).WaitBooted(ctx, boots[node]+1))
 		out, _ := c.Shell(ctx, node, "journalctl", "--unit=had-patch", "--output=cat")
 		t.Logf("%s:\n%s", node, out)
+		if _, rest, _ := strings.Cut(out, "running apt-get"); strings.Contains(rest, "waiting for the end of a patch") {
+			t.Errorf("%s ran its command before the members had finished", node)
+		}
 	}
 	must(c.waitRollingDone(ctx))
 	must(c.WaitReady(ctx))

@@ -110,9 +110,13 @@ func (r *StatusReader) Status() api.Status {
 		}
 	}
 	s.Nodes = r.nodeStatuses(st, heartbeatAges, reports, leading)
-	for _, note := range notes {
-		for i := range s.Nodes {
-			if s.Nodes[i].Name == note.PatchNode {
+	for i, n := range s.Nodes {
+		// Between two turns the scheduler has no note, but a witness must still see that a member waits.
+		if n.Responds() && reports[n.Name].Patch.IsWaiting() && st.Rolling.PatchedNode() != n.Name {
+			s.Nodes[i].PatchWaitsFor = "the leader has not decided yet"
+		}
+		for _, note := range notes {
+			if note.PatchNode == n.Name {
 				s.Nodes[i].PatchWaitsFor = note.Message.String()
 			}
 		}
