@@ -239,7 +239,7 @@ func TestSwitchoverByKeyboard(t *testing.T) {
 
 func TestRestartButtonShowsCostFirst(t *testing.T) {
 	p := openTab(t, localsock.Operator)
-	p.replyWith(api.Reply{Message: "accepted", Outage: true, Effects: []string{"Its last start took 40s"}}, nil)
+	p.replyWith(api.Reply{Message: "it was accepted", Outage: true, Effects: []string{"Its last start took 40s"}}, nil)
 	p.visit("resource/idm/tomcat")
 	p.click("#restart-tomcat")
 	p.expect("#dialog", "tomcat1 (owner)", "tomcat2")
