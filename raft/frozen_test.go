@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	hraft "github.com/hashicorp/raft"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/internal/cluster/clustertest"
 	"hacluster/internal/incident"
@@ -226,6 +227,8 @@ func sampleHistory() (history []cluster.Proposal) {
 		cluster.EndRollingRun{},
 		cluster.StartRollingRun{Run: &cluster.RollingRun{Patch: &cluster.Patch{ID: "p"}, Turns: rollingRun.Turns}},
 		cluster.EndPatch{ID: "p"},
+		cluster.StartRollingRun{Run: &cluster.RollingRun{Deployment: &cluster.Deployment{Group: "web", Resource: "ip"}, Turns: rollingRun.Turns}},
+		cluster.FailDeployment{Number: 1, Cause: catalog.New(catalog.DeployCanceled)},
 		cluster.SetBalancerRequest{Node: "n2", Request: cluster.BalancerDrain},
 		cluster.RecordBalancerMembers{Node: "n2", Disabled: true,
 			Members: []cluster.BalancerMember{{Node: "n2", Server: "http://192.0.2.3/jk", Balancer: "shop", Name: "n2"}}},

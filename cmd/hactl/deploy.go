@@ -91,7 +91,7 @@ func (cmd *deployCmd) run(ctx context.Context) error {
 		return err
 	}
 	group, _ := st.FindGroup(plan.Deployment.Group)
-	plan.Effects = append(plan.Effects, cmd.describeCost(group, plan.Outage)...)
+	plan.Effects = append(plan.Effects, cmd.describeCost(group)...)
 	if e.DryRun {
 		return e.handleReply(ctx, plan, false, nil)
 	}
@@ -162,10 +162,7 @@ func (cmd *deployCmd) describeFile(i int) (cluster.DeployedFile, error) {
 }
 
 // describeCost says what the deployment means for the users of a group, and what happens if it fails.
-func (cmd *deployCmd) describeCost(g api.GroupStatus, hasOutage bool) (lines []string) {
-	if hasOutage && g.Move != nil && g.Move.Start > 0 {
-		lines = append(lines, "The last start took "+timefmt.Duration(g.Move.Start)+".")
-	}
+func (cmd *deployCmd) describeCost(g api.GroupStatus) (lines []string) {
 	switch g.Sessions {
 	case cluster.SessionsMoved, cluster.SessionsShared:
 		lines = append(lines, "Users stay logged in.")

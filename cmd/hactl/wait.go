@@ -110,6 +110,7 @@ func (e *env) waitForGoal(ctx context.Context, g goal) (progress string, took ti
 	ctx, cancel := e.withTimeout(ctx, defaultWaitTimeout+e.ExtraWait)
 	defer cancel()
 	printer := e.newProgress()
+	var lastCurrent time.Duration
 	for {
 		st, err := c.Status(ctx)
 		switch {
@@ -126,7 +127,12 @@ func (e *env) waitForGoal(ctx context.Context, g goal) (progress string, took ti
 			progress = err.Error()
 		}
 		took = printer.elapsed()
-		if ctx.Err() == nil {
+		if !st.Stale {
+			lastCurrent = took
+		}
+
+		// A new owner hands over the leadership, which is no reason to worry the user.
+		if ctx.Err() == nil && (!st.Stale || took-lastCurrent >= e.ElectionTimeout) {
 			printer.show(progress)
 		}
 		if !e.waitForNextPoll(ctx) {

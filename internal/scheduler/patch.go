@@ -233,7 +233,7 @@ func (s *Snapshot) pendingStopReason(node string) catalog.Message {
 	for _, g := range s.Policy.Groups {
 		for _, res := range g.Resources {
 			r := s.Report(node, g.Name).Resources[res.Name]
-			isStopped := r.State == cluster.StateOffline || r.State == cluster.StateFailed && !r.MayStillRun
+			isStopped := r.IsVerifiedStopped()
 			if !isStopped && g.IsPossibleOwner(node) && s.State.Rolling.RestartsAfterPatch(s.State.Groups[g.Name], res, node) {
 				return catalog.New(catalog.PatchAwaitsStop, "resource", res.Name)
 			}

@@ -105,7 +105,8 @@ func (b *Backend) startDeployment(ctx context.Context, req api.DeployRequest) (a
 		reply.Effects = append(reply.Effects, fmt.Sprintf("There is no standby, so %s is down until it has restarted with these files.", resource))
 	case policy.RunOn != cluster.RunOnEveryNode || group.NeedsColdStart():
 		reply.Outage = true
-		reply.Effects = append(reply.Effects, fmt.Sprintf("The standby gets the files first. Group %s then moves there, and is down while it starts.", group.Name))
+		reply.Effects = append(reply.Effects, "The standby gets the files first, and takes over.",
+			"During that move, "+describeDowntime(&now, group.Name)+".")
 	default:
 		reply.Effects = append(reply.Effects, fmt.Sprintf("Resource %s restarts on one member at a time, while another member handles the requests.", resource))
 	}

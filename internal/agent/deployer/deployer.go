@@ -67,7 +67,7 @@ func New(cfg Config) *Deployer {
 func (d *Deployer) Sync(st cluster.State, isStale bool, report cluster.Report) cluster.InstallReport {
 	order, _ := st.InstallOrderFor(d.cfg.Node)
 	resource := report.Groups[order.Group].Resources[order.Resource]
-	isStopped := resource.State == cluster.StateOffline || resource.State == cluster.StateFailed && !resource.MayStillRun
+	isStopped := resource.IsVerifiedStopped()
 
 	d.mu.Lock()
 	defer d.mu.Unlock()
