@@ -108,6 +108,11 @@ func (t Tracker) Assess(now time.Time) Assessment {
 	return conclude(cluster.HealthHealthy, "")
 }
 
+// UnconfirmedProbes returns cluster.ResourceReport.UnconfirmedProbes.
+func (t Tracker) UnconfirmedProbes() []string {
+	return t.probes.filter(func(p *probeState) bool { return !p.unproven && (!p.passedSinceStart || p.isFailed()) }).names()
+}
+
 // deciding returns the probes whose failure can make the service failing. The probes that only show that the server
 // lives stand in where no application is probed, and those of other hosts where the resource has no others at all.
 func (l probeList) deciding() probeList {

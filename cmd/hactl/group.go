@@ -77,7 +77,7 @@ func switchoverCommand(e *env) *cli.Command {
 		ArgsUsage: "[GROUP]",
 		Description: "You can omit GROUP if the cluster has only one group. With a cold standby, the service is " +
 			"unavailable while it starts on the new node. In a terminal, the command then shows how long the last start " +
-			"took, and asks for confirmation.\n\n" +
+			"took, asks for confirmation, and waits.\n\n" +
 			"While the owner is healthy, the switchover waits until the standby is ready. If the standby is " +
 			"not ready within --timeout (30s without --wait), has failed its last start, has a slow disk, or fails a probe " +
 			"that the owner passes, nothing moves and the exit code is 1. With --wait, the command also " +
@@ -204,6 +204,11 @@ func (cmd *moveCmd) run(ctx context.Context) error {
 		if err := cmd.env.confirmDowntime(ctx, req, timeout, "Switch over group "+cmd.Group+"?"); err != nil {
 			return err
 		}
+	}
+
+	// A user who has accepted the downtime wants to see it end.
+	if cmd.env.confirmed.Outage && cmd.At.IsZero() {
+		cmd.Wait, timeout = true, max(timeout, defaultWaitTimeout)
 	}
 
 	before, err := cmd.env.groupBaseline(ctx, cmd.Group, cmd.Wait)

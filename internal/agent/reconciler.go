@@ -213,8 +213,8 @@ func (r *reconciler) runPass() time.Time {
 	r.dependencies.start(r.node.ctx, plan.DependencyAttempts)
 	rearm, filterEntries := r.vips.maintain(st, local)
 
-	r.completeReport(&plan.Report, st, caughtUp)
 	plan.Report.Install = r.node.deployer.Sync(st, behind || !caughtUp, plan.Report)
+	r.completeReport(&plan.Report, st, caughtUp)
 	r.leases.SetReport(plan.Report)
 	r.lastProgress.Store(r.clock().UnixNano())
 	r.recordFullPass(began, caughtUp, st, local, filterEntries, holding)

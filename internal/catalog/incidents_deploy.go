@@ -71,6 +71,8 @@ var (
 		"{resource} is stopping on {node}")
 	DeployAwaitsFiles = phrase("deploy-awaits-files",
 		"{node} has not replaced the files yet")
+	DeployAwaitsProbe = phrase("deploy-awaits-probe",
+		"probe {probe} has not passed on {node}[[: {details}]]")
 	DeployAwaitsStart = phrase("deploy-awaits-start",
 		"waiting for {resource} to start on {node}")
 )
@@ -80,6 +82,9 @@ var (
 	DeployInProgress = phraseWithRemedy("deploy-in-progress",
 		"a deployment is in progress",
 		"Run `hactl rolling status` to see its progress. To cancel it, run `hactl rolling end`.")
+	DeployDuringPatch = phraseWithRemedy("deploy-during-patch",
+		"cannot deploy, because `hactl node patch` on {node} is running or has failed",
+		"Run `hactl rolling status`. After a failure, repair {node}, and run `hactl rolling end`.")
 	DeployNodeUnreachable = phraseWithRemedy("deploy-node-unreachable",
 		"cannot deploy while {node} is unreachable",
 		"Start {node}. If it will not come back, remove it with `hactl node remove {node}`.")

@@ -68,7 +68,11 @@ var (
 
 // Causes in the list of outages.
 var (
-	OutageSwitchover  = phrase("outage-switchover", "switchover[[ to {node}]]")
+	OutageSwitchover = phrase("outage-switchover", "switchover[[ to {node}]]")
+	OutagePatch      = phrase("outage-patch",
+		"patching of {node}")
+	OutageRollback = phrase("outage-rollback",
+		"rollback of {files}")
 	OutageDeployment  = phrase("outage-deployment", "deployment[[ of {files}]]")
 	OutageStop        = phrase("outage-stop", "requested stop or restart[[ of {resource}]]")
 	OutageOffline     = phrase("outage-offline", "the group was taken offline")

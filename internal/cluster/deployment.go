@@ -22,6 +22,10 @@ type Deployment struct {
 	Reverts bool `json:"reverts,omitempty"`
 	// NoRollback means that a failure leaves the new files in place, because they may have migrated a database.
 	NoRollback bool `json:"no_rollback,omitempty"`
+	// WasOffline means that an administrator had stopped the group before the deployment, so the files are not checked.
+	WasOffline bool `json:"was_offline,omitempty"`
+	// WasStopped means that the resource did not run on an owner, so the next two fields are incomplete.
+	WasStopped bool `json:"was_stopped,omitempty"`
 	// FailedProbes lists the probes that already failed before the deployment, as RESOURCE/PROBE.
 	FailedProbes []string `json:"failed_probes,omitempty"`
 	// FailedParts is the same for the keys of ResourceReport.FailedParts.

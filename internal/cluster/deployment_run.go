@@ -133,7 +133,8 @@ func (s State) failDeployment(cause catalog.Message, p Proposal) State {
 
 	// Once the group has moved, the previous version must not start again with a database that may have been migrated. So
 	// all members get the new files. Before the move, the previous version still serves the clients.
-	if d.NoRollback && !hadFailed && run.HasChanged(s.Groups[d.Group].Owner) {
+	isCanceled := p.Kind() == CmdEndRolling
+	if d.NoRollback && !hadFailed && !isCanceled && run.HasChanged(s.Groups[d.Group].Owner) {
 		return s
 	}
 	if d.NoRollback || hadFailed {

@@ -189,6 +189,9 @@ type ResourceReport struct {
 	// other deciding probes whose latest check has failed or is overdue. Both are sorted.
 	FailedProbes  []string `json:"failed_probes,omitempty"`
 	SuspectProbes []string `json:"suspect_probes,omitempty"`
+	// UnconfirmedProbes lists the probes of an online resource that are down or have not passed since its start, including
+	// those that only alert. It omits probes that have never passed on any node.
+	UnconfirmedProbes []string `json:"unconfirmed_probes,omitempty"`
 	// FailedParts describes the web applications and connectors of a running Tomcat that have failed to start, whether or
 	// not a probe requests them. A key is the name of an application, or a port such as ":8443".
 	FailedParts map[string]string `json:"failed_parts,omitempty"`
@@ -293,6 +296,7 @@ func (r ResourceReport) Equal(o ResourceReport) bool {
 		r.Symptom == o.Symptom &&
 		slices.Equal(r.FailedProbes, o.FailedProbes) &&
 		slices.Equal(r.SuspectProbes, o.SuspectProbes) &&
+		slices.Equal(r.UnconfirmedProbes, o.UnconfirmedProbes) &&
 		maps.Equal(r.FailedParts, o.FailedParts) &&
 		r.Detail.Equal(o.Detail) &&
 		r.Since.Equal(o.Since) &&

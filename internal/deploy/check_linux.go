@@ -98,6 +98,10 @@ func (s Store) check(job Job) ([]Change, error) {
 		return m.changes(), err
 	}
 
+	if err := s.checkKeyPairs(job.Upload, m); err != nil {
+		return nil, err
+	}
+
 	text, err := json.Marshal(m)
 	if err != nil {
 		return nil, err
@@ -160,6 +164,7 @@ func (t Target) findDestination(f cluster.DeployedFile) (Change, error) {
 	default:
 		path = filepath.Join(t.Base, path)
 	}
+	path = filepath.Clean(path)
 	if _, err := realDir(path); err == nil && filepath.Ext(path) != ".war" || strings.HasSuffix(f.To, "/") {
 		path = filepath.Join(path, f.Name)
 	}
@@ -168,6 +173,16 @@ func (t Target) findDestination(f cluster.DeployedFile) (Change, error) {
 	if strings.Trim(strings.TrimSuffix(name, ".war"), ".") == "" {
 		return Change{}, fmt.Errorf("%q is not a valid file name", name)
 	}
+	if IsWAR(f) && filepath.Ext(name) != ".war" {
+		return Change{}, refuse("use --to "+name+".war", "Tomcat would ignore %s, because the name does not end with .war", path)
+	}
+	for parent := filepath.Dir(path); parent != "/"; parent = filepath.Dir(parent) {
+		if exists(parent + ".war") {
+			return Change{}, refuse("add the file to the WAR file, or keep it in a directory such as conf or lib",
+				"%s is unpacked from a WAR file, and the next deployment would delete the file", parent)
+		}
+	}
+
 	dir, err := realDir(filepath.Dir(path))
 	if errors.Is(err, fs.ErrNotExist) {
 		return Change{}, refuse("correct --to, or create the directory on every member", "directory %s does not exist", filepath.Dir(path))

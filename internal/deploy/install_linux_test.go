@@ -215,7 +215,9 @@ func TestRefusalChangesNothing(t *testing.T) {
 		"dir link":  {"webapps/x/", "can replace", func(f *fixture) { f.link("base/webapps/x", "etc") }},
 		"conf link": {"conf/", "can replace", func(f *fixture) { f.must(os.Chmod(f.at("base"), 0o775)) }},
 		"widening":  {"../etc/", "outside the directories", func(f *fixture) { f.must(os.Chmod(f.at("base"), 0o775)) }},
-		"overlap":   {"", "overwrite each other", func(f *fixture) { f.upload("edited", "webapps/idm/", "new") }},
+		"overlap":   {"plain.war", "overwrite each other", func(f *fixture) { f.upload("index.jsp", "webapps/plain/", "new") }},
+		"unpacked":  {"webapps/idm/WEB-INF/", "is unpacked from", func(*fixture) {}},
+		"extension": {"idm", "does not end with .war", func(*fixture) {}},
 		"checksum":  {"", "checksum", func(f *fixture) { f.must(f.store.WriteChunk(testUpload, 0, 0, []byte("x"))) }},
 		"no WAR":    {"", "not a ZIP", func(f *fixture) { f.upload("other.war", "", "text") }},
 	} {

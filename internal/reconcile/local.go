@@ -89,9 +89,10 @@ type Resource struct {
 	LastHeld        time.Time // when the address was last online here; zero if this process has never held it
 
 	// The probes determine these fields.
-	Health                      cluster.Health // this field and the next five are described in cluster.ResourceReport
+	Health                      cluster.Health // this field and the next six are described in cluster.ResourceReport
 	Symptom                     cluster.Symptom
 	FailedProbes, SuspectProbes []string
+	UnconfirmedProbes           []string
 	FailedParts                 map[string]string
 	HasWorked                   bool
 	Ready                       bool     // the resource is healthy enough to receive clients

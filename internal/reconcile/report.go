@@ -85,6 +85,7 @@ func (p *groupPlanner) resourceReport(res cluster.ResourcePolicy, snap Resource)
 		Next:            p.nextActions[res.Name],
 		Restarts:        p.countRecentRestarts(res, snap),
 
+		UnconfirmedProbes:   snap.UnconfirmedProbes,
 		RestartedExternally: snap.RestartedExternally,
 	}
 	switch snap.State {

@@ -60,7 +60,7 @@ func (m *Machine) buildSnapshot(now time.Time) Resource {
 	}
 	m.addHealth(&snap, probes)
 	if snap.State == cluster.StateOnline {
-		snap.FailedParts = m.failedParts()
+		snap.FailedParts, snap.UnconfirmedProbes = m.failedParts(), m.probes.tracker.UnconfirmedProbes()
 	}
 	if m.observed.keepsFailing {
 		snap.FailedCheck = catalog.New(catalog.CheckStatusFails, "error", m.observed.queryError)

@@ -73,6 +73,10 @@ func (ins *inspector) plannedCause(g *cluster.GroupPolicy, gs cluster.GroupState
 	switch d := ins.snap.State.RunningDeployment(); {
 	case gs.Offline:
 		return catalog.New(catalog.OutageOffline)
+	case ins.snap.State.Rolling.PatchedNode() != "" && ins.snap.State.Rolling.Current() != nil:
+		return catalog.New(catalog.OutagePatch, "node", ins.snap.State.Rolling.PatchedNode())
+	case d != nil && d.Group == g.Name && d.Reverts != d.IsRollingBack():
+		return catalog.New(catalog.OutageRollback, "files", d.FileNames())
 	case d != nil && d.Group == g.Name:
 		return catalog.New(catalog.OutageDeployment, "files", d.FileNames())
 	case gs.Phase != cluster.PhaseOwned:

@@ -37,14 +37,12 @@ func PlanDeployment(s cluster.State, v View, now time.Time, d cluster.Deployment
 		run.Turns = append(run.Turns, cluster.RollingTurn{Node: node})
 	}
 
-	// What does not work now is not held against the new files, unless it is the application that they replace.
+	// What does not work now is not held against the new files.
 	report := snap.Report(gs.Owner, g.Name)
-	d.FailedProbes = failedProbes(findFaults(&g, gs, report))
-	d.FailedParts = slices.DeleteFunc(slices.Sorted(maps.Keys(report.Resources[d.Resource].FailedParts)), func(part string) bool {
-		return slices.ContainsFunc(d.Files, func(f cluster.DeployedFile) bool {
-			return f.Name == part+".war" || strings.HasSuffix("/"+f.To, "/"+part+".war")
-		})
-	})
+	deployed := report.Resources[d.Resource]
+	d.WasOffline, d.WasStopped = gs.Offline, deployed.State != cluster.StateOnline
+	d.FailedProbes = append(failedProbes(findFaults(&g, gs, report)), qualify(d.Resource, deployed.UnconfirmedProbes)...)
+	d.FailedParts = slices.Sorted(maps.Keys(deployed.FailedParts))
 
 	// Viewers can read events, and could guess the password in a small file from its checksum.
 	files, code := d.FileNames(), catalog.DeployStarted
@@ -66,6 +64,8 @@ func (s *Snapshot) deploymentRefusal(g cluster.GroupPolicy, resource string, mem
 	switch _, exists := g.Resource(resource); {
 	case !exists:
 		return catalog.New(catalog.NoSuchResource, "group", g.Name, "resource", resource)
+	case s.State.Rolling.PatchedNode() != "":
+		return catalog.New(catalog.DeployDuringPatch, "node", s.State.Rolling.PatchedNode())
 	case s.State.RunningDeployment() != nil:
 		return catalog.New(catalog.DeployInProgress)
 	case s.State.Rolling != nil:
@@ -153,6 +153,10 @@ func (dp deployer) describeStep() catalog.Message {
 
 // checkStep returns the zero verdict if the current step is complete.
 func (dp deployer) checkStep() verdict {
+	if dp.state.Offline && !dp.deployment.WasOffline && dp.deployment.Failure.IsZero() { // Nothing can be checked any more.
+		return verdict{why: catalog.New(catalog.OfflineRequested, "group", dp.group.Name), hasFailed: true}
+	}
+
 	node := dp.turn.Node
 	switch dp.turn.Step {
 	case cluster.RollingInstalling:
@@ -305,17 +309,29 @@ func (dp deployer) checkServices(node string, report cluster.GroupReport) verdic
 	}
 
 	// No probe may request the application or the port that the files were meant for.
-	parts := report.Resources[dp.deployment.Resource].FailedParts
+	d := dp.deployment
+	deployed := report.Resources[d.Resource]
+	parts := deployed.FailedParts
 	for _, part := range slices.Sorted(maps.Keys(parts)) {
-		if !slices.Contains(dp.deployment.FailedParts, part) {
+		isReplaced := slices.ContainsFunc(d.Files, func(f cluster.DeployedFile) bool {
+			return f.Name == part+".war" || strings.HasSuffix("/"+f.To, "/"+part+".war")
+		})
+		if isReplaced || !d.WasStopped && !slices.Contains(d.FailedParts, part) {
 			why := catalog.New(catalog.ResourceFault, "resource", dp.deployment.Resource, "node", node).With(catalog.Quote(parts[part]))
 			return verdict{why: why, hasFailed: true}
 		}
 	}
 
+	// A service that serves nobody is no success, even if it was down before.
 	for _, f := range faults {
-		if !containsAll(dp.deployment.FailedProbes, f.probes) {
+		if f.resource.Name == d.Resource && f.health.IsDown() || !containsAll(d.FailedProbes, f.probes) {
 			return dp.failIfLasting(node, DescribeResource(f.resource.Name, node, f.report))
+		}
+	}
+
+	for _, probe := range qualify(d.Resource, deployed.UnconfirmedProbes) {
+		if !d.WasStopped && !slices.Contains(d.FailedProbes, probe) {
+			return dp.failIfLasting(node, catalog.New(catalog.DeployAwaitsProbe, "probe", probe, "node", node).With(deployed.Detail))
 		}
 	}
 	return verdict{}

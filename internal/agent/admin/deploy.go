@@ -96,6 +96,9 @@ func (b *Backend) startDeployment(ctx context.Context, req api.DeployRequest) (a
 	if req.DryRun {
 		reply.Message = fmt.Sprintf("all members of resource %s have passed the checks", resource)
 	}
+	if undone := now.RevertibleDeployment(group.Name, resource); d.Reverts && undone != nil {
+		reply.Effects = slices.Insert(reply.Effects, 0, fmt.Sprintf("Undoes deployment %d (%s).", undone.Number, strings.Join(undone.FileNames(), ", ")))
+	}
 	policy, _ := group.Resource(resource)
 	switch {
 	case !group.IsWantedOnline(now.Groups[group.Name], resource):

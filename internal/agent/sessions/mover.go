@@ -122,6 +122,9 @@ func (m *Mover) Observe(st cluster.State, report *cluster.Report) {
 				n.supersededBy = new(uint64(noEpoch))
 			}
 
+			if report.Install.Number != 0 { // A deployment may have replaced context.xml.
+				n.inspectedAt = time.Time{}
+			}
 			if slices.Index(bestToWorst, n.outcome) > slices.Index(bestToWorst, g.Sessions) {
 				g.Sessions = n.outcome
 			}

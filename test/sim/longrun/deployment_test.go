@@ -117,7 +117,7 @@ func (d *deploymentTest) expect(result cluster.DeploymentResult, v version) {
 	if got := d.finish(); got != result || d.files["n1"] != v || d.files["n2"] != v {
 		d.t.Errorf("result %s with versions %d, want %s with %d", got, d.files, result, v)
 	}
-	if v >= faultKinds && d.users.share < 1 {
+	if v >= faultKinds && !d.group().Offline && d.users.share < 1 {
 		d.t.Error("users are not served")
 	}
 }
@@ -149,7 +149,7 @@ func TestDeploymentMovesOnceAndCanBeReverted(t *testing.T) {
 func TestBrokenDeploymentNeverReachesTheLastMember(t *testing.T) {
 	forEachStandby(t, func(t *testing.T, s setup) {
 		for _, v := range []version{brokenWAR, badEdit, probeBroken, reportsBroken} {
-			for _, s.reports = range []reportsMode{reportsDecide, noReports} {
+			for _, s.reports = range []reportsMode{reportsDecide, reportsOnlyAlert, noReports} {
 				if v == reportsBroken && s.reports == noReports {
 					continue
 				}
@@ -166,6 +166,32 @@ func TestBrokenDeploymentNeverReachesTheLastMember(t *testing.T) {
 				})
 			}
 		}
+	})
+}
+
+func TestDeploymentThatDoesNotRepairTheServiceFails(t *testing.T) {
+	forEachStandby(t, func(t *testing.T, s setup) {
+		s.reports = noReports
+		d := newDeploymentTest(t, s)
+		for _, n := range d.members {
+			n.beginFault(probeBroken)
+		}
+		d.runUntil(d.now + time.Minute)
+		d.deploy(goodVersion, cluster.Deployment{})
+		d.expect(cluster.DeploymentRolledBack, oldVersion)
+	})
+}
+
+func TestDeploymentIsUncheckedOnlyIfTheGroupWasOffline(t *testing.T) {
+	forEachStandby(t, func(t *testing.T, s setup) {
+		d := newDeploymentTest(t, s)
+		d.deploy(brokenWAR, cluster.Deployment{})
+		d.runUntil(d.now + 10*time.Second)
+		d.submit(cluster.SetGroupAdmin{Group: groupName, Offline: true})
+		d.expect(cluster.DeploymentRolledBack, oldVersion)
+
+		d.deploy(goodVersion, cluster.Deployment{})
+		d.expect(cluster.DeploymentSucceeded, goodVersion)
 	})
 }
 
