@@ -122,7 +122,8 @@ func (m *Mover) Observe(st cluster.State, report *cluster.Report) {
 				n.supersededBy = new(uint64(noEpoch))
 			}
 
-			if report.Install.Number != 0 { // A deployment may have replaced context.xml.
+			// A deployment may have replaced context.xml, and a start may have unpacked an application.
+			if report.Install.Number != 0 || g.Resources[s.spec.Name].Since.After(n.inspectedAt) {
 				n.inspectedAt = time.Time{}
 			}
 			if slices.Index(bestToWorst, n.outcome) > slices.Index(bestToWorst, g.Sessions) {
