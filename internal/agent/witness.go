@@ -50,7 +50,7 @@ func dropMemberOnlyFields(r cluster.Report) cluster.Report {
 	r.Groups, r.Steps, r.Pauses, r.Abilities = nil, nil, nil, nil
 	r.Outside = boundWitnessObservations(r.Outside)
 	r.Witness = cluster.WitnessReport{}
-	r.Patch = cluster.PatchReport{}
+	r.Patch, r.Install = cluster.PatchReport{}, cluster.InstallReport{}
 	r.SentQuorumAlert = false // It would let a witness suppress the notification of an outage.
 	return r
 }
