@@ -115,7 +115,7 @@ func (d *deploymentTest) finish() cluster.DeploymentResult {
 func (d *deploymentTest) expect(result cluster.DeploymentResult, v version) {
 	d.t.Helper()
 	if got := d.finish(); got != result || d.files["n1"] != v || d.files["n2"] != v {
-		d.t.Errorf("result %s with versions %d, want %s with %d", got, d.files, result, v)
+		d.t.Errorf("result %s with versions %d and %d, want %s with %d", got, d.files["n1"], d.files["n2"], result, v)
 	}
 	if v >= faultKinds && !d.group().Offline && d.users.share < 1 {
 		d.t.Error("users are not served")
