@@ -226,30 +226,30 @@ func (m *Membership) Members() []Member {
 func (m *Membership) Close(leave bool) error {
 	m.closeOnce.Do(func() {
 		m.cancel()
-		var errs []error
 		if leave {
-			if err := m.leave(); err != nil {
-				errs = append(errs, fmt.Errorf("leaving the gossip pool: %w", err))
-			}
+			m.leave()
 		}
 		if err := m.list.Shutdown(); err != nil {
-			errs = append(errs, fmt.Errorf("closing the gossip port: %w", err))
+			m.closeErr = fmt.Errorf("closing the gossip port: %w", err)
 		}
 		m.wg.Wait()
-		m.closeErr = errors.Join(errs...)
 	})
 	return m.closeErr
 }
 
-// leave announces this node's departure without waiting for the next gossip interval.
-func (m *Membership) leave() error {
+// leave announces this node's departure without waiting for the next gossip interval. A busy machine may not send all
+// repetitions of the message within leaveTimeout. That is harmless: one is enough, and probes also detect the departure.
+func (m *Membership) leave() {
 	left := make(chan error, 1)
 	m.wg.Go(func() { left <- m.list.Leave(leaveTimeout) })
 	for {
 		select {
 		case err := <-left:
+			if err != nil {
+				m.log.Debug("gossip: stopped announcing the shutdown", "err", err)
+			}
 			time.Sleep(leaveFlushInterval) // Receive the last acks, or Close would wait for the pings to time out.
-			return err
+			return
 		case <-time.After(leaveFlushInterval):
 			m.flushBroadcasts()
 		}
