@@ -15,49 +15,49 @@ import (
 // afterStep is called after each change on disk. Tests use it to end the process there.
 var afterStep = func() {}
 
-// A site is the open directory of one destination. New entries are assembled in a private subdirectory, where the
+// A destination is the open directory of one file. New entries are assembled in a private subdirectory, where the
 // service's user cannot interfere, and then renamed into place.
-type site struct {
+type destination struct {
 	Change
 	dir, private *handle
 	privateName  string
 }
 
-func openSite(c Change, number int) (*site, error) {
+func openDestination(c Change, number int) (*destination, error) {
 	dir, err := openDir(filepath.Dir(c.Path))
 	if err != nil {
 		return nil, err
 	}
-	s := &site{Change: c, dir: dir, privateName: fmt.Sprintf(".had-deploy-%d", number)}
+	d := &destination{Change: c, dir: dir, privateName: fmt.Sprintf(".had-deploy-%d", number)}
 
-	err = errors.Join(os.RemoveAll(dir.join(s.privateName)), os.Mkdir(dir.join(s.privateName), 0o700))
+	err = errors.Join(os.RemoveAll(dir.join(d.privateName)), os.Mkdir(dir.join(d.privateName), 0o700))
 	afterStep()
 	if err == nil {
-		s.private, err = dir.open(s.privateName)
+		d.private, err = dir.open(d.privateName)
 	}
-	if err == nil && (!s.private.is(unix.S_IFDIR) || !isTrustedOwner(&s.private.Stat_t) || s.private.Mode&0o077 != 0) {
+	if err == nil && (!d.private.is(unix.S_IFDIR) || !isTrustedOwner(&d.private.Stat_t) || d.private.Mode&0o077 != 0) {
 		err = errors.New("other users have access to the temporary directory")
 	}
 	if err != nil {
-		s.close()
+		d.close()
 		return nil, describe("preparing", c, err)
 	}
-	return s, nil
+	return d, nil
 }
 
-func (s *site) close() {
-	if s.private != nil {
-		s.private.close()
+func (d *destination) close() {
+	if d.private != nil {
+		d.private.close()
 	}
-	_ = os.RemoveAll(s.dir.join(s.privateName)) // The next job tries again.
-	_ = fsutil.SyncDir(s.dir.path())
-	s.dir.close()
+	_ = os.RemoveAll(d.dir.join(d.privateName)) // The next job tries again.
+	_ = fsutil.SyncDir(d.dir.path())
+	d.dir.close()
 }
 
 // publish replaces the entries with those in the private directory, and removes those that it lacks.
-func (s *site) publish() error {
-	for _, name := range s.entries() {
-		from, to := s.private.join(name), s.dir.join(name)
+func (d *destination) publish() error {
+	for _, name := range d.entries() {
+		from, to := d.private.join(name), d.dir.join(name)
 		if err := syncEntry(from); err != nil {
 			return err
 		}
@@ -65,7 +65,7 @@ func (s *site) publish() error {
 		// Only a file can be replaced in one step.
 		current, err := os.Lstat(to)
 		if !exists(from) || err == nil && current.IsDir() {
-			if err := s.remove(name); err != nil {
+			if err := d.remove(name); err != nil {
 				return err
 			}
 		}
@@ -76,16 +76,16 @@ func (s *site) publish() error {
 		}
 		afterStep()
 	}
-	return fsutil.SyncDir(s.dir.path())
+	return fsutil.SyncDir(d.dir.path())
 }
 
 // remove deletes an entry without following links, unless it contains a mount point.
-func (s *site) remove(name string) error {
+func (d *destination) remove(name string) error {
 	defer afterStep()
-	if _, err := measure(s.dir, name, 0); err != nil {
+	if _, err := measure(d.dir, name, 0); err != nil {
 		return err
 	}
-	return os.RemoveAll(s.dir.join(name))
+	return os.RemoveAll(d.dir.join(name))
 }
 
 // install carries out Install. It can be interrupted and repeated at any point.
@@ -102,23 +102,23 @@ func (s Store) install(upload string, m manifest) error {
 	}
 
 	// Everything that needs disk space comes first. If it fails, nothing has changed and nothing needs to be restored.
-	var sites []*site
+	var destinations []*destination
 	for i, f := range m.Files {
-		site, err := openSite(f.Change, i)
+		dest, err := openDestination(f.Change, i)
 		if err != nil {
 			return err
 		}
-		defer site.close()
-		sites = append(sites, site)
+		defer dest.close()
+		destinations = append(destinations, dest)
 
 		savedDir := filepath.Join(saved, strconv.Itoa(i))
 		if isFirstAttempt {
-			if err := site.save(savedDir); err != nil {
+			if err := dest.save(savedDir); err != nil {
 				return describe("saving the previous version of", f.Change, err)
 			}
 		}
 		if _, err = s.verify(upload, i, f.SHA256, false); err == nil {
-			err = site.prepare(s.path(upload, strconv.Itoa(i)), savedDir, m.GID)
+			err = dest.prepare(s.path(upload, strconv.Itoa(i)), savedDir, m.GID)
 		}
 		if err != nil {
 			return describe("writing", f.Change, err)
@@ -139,9 +139,9 @@ func (s Store) install(upload string, m manifest) error {
 		return err
 	}
 
-	for _, site := range sites {
-		if err := errors.Join(site.publish(), removeCompiledPages(m.Base, site.Change)); err != nil {
-			return describe("replacing", site.Change, err)
+	for _, dest := range destinations {
+		if err := errors.Join(dest.publish(), removeCompiledPages(m.Base, dest.Change)); err != nil {
+			return describe("replacing", dest.Change, err)
 		}
 	}
 	return nil
@@ -149,15 +149,15 @@ func (s Store) install(upload string, m manifest) error {
 
 // save copies the current entries into a new directory. The unpacked directory is included, because it may be the only
 // form of the application, or contain files that an administrator has edited.
-func (s *site) save(to string) error {
-	if _, err := inspect(s.Change); err != nil {
+func (d *destination) save(to string) error {
+	if _, err := inspect(d.Change); err != nil {
 		return err
 	}
 	if err := os.MkdirAll(to, 0o700); err != nil {
 		return err
 	}
-	for _, name := range s.entries() {
-		if err := copyEntry(s.dir, name, filepath.Join(to, name), 0); err != nil {
+	for _, name := range d.entries() {
+		if err := copyEntry(d.dir, name, filepath.Join(to, name), 0); err != nil {
 			return err
 		}
 		afterStep()
@@ -166,9 +166,9 @@ func (s *site) save(to string) error {
 }
 
 // prepare copies an uploaded file into the private directory, with the permissions of the file that it replaces.
-func (s *site) prepare(uploaded, savedDir string, gid int) error {
-	name := filepath.Base(s.Path)
-	path := s.private.join(name)
+func (d *destination) prepare(uploaded, savedDir string, gid int) error {
+	name := filepath.Base(d.Path)
+	path := d.private.join(name)
 	if err := copyContent(uploaded, path); err != nil {
 		return err
 	}
@@ -183,9 +183,9 @@ func (s *site) prepare(uploaded, savedDir string, gid int) error {
 
 	// A new file may be a private key, so only the service gets access.
 	if gid < 0 {
-		gid = int(s.dir.Gid)
+		gid = int(d.dir.Gid)
 	}
-	return errors.Join(ignoreMissing(err), os.Chown(path, int(s.dir.Uid), gid), os.Chmod(path, 0o640))
+	return errors.Join(ignoreMissing(err), os.Chown(path, int(d.dir.Uid), gid), os.Chmod(path, 0o640))
 }
 
 // restore carries out Restore. It can be interrupted and repeated at any point.
@@ -193,20 +193,20 @@ func (s Store) restore(upload string, m manifest) error {
 	_, err := os.Lstat(s.path(upload, previousDir))
 	if err != nil {
 		for i, f := range m.Files { // An interrupted installation may have left its private directories behind.
-			if site, err := openSite(f.Change, i); err == nil {
-				site.close()
+			if dest, err := openDestination(f.Change, i); err == nil {
+				dest.close()
 			}
 		}
 		return ignoreMissing(err)
 	}
 
 	for i, f := range m.Files {
-		site, err := openSite(f.Change, i)
+		dest, err := openDestination(f.Change, i)
 		if err != nil {
 			return err
 		}
-		err = site.restore(filepath.Join(s.path(upload, previousDir), strconv.Itoa(i)))
-		site.close()
+		err = dest.restore(filepath.Join(s.path(upload, previousDir), strconv.Itoa(i)))
+		dest.close()
 		if err := errors.Join(err, removeCompiledPages(m.Base, f.Change)); err != nil {
 			return describe("restoring", f.Change, err)
 		}
@@ -214,7 +214,7 @@ func (s Store) restore(upload string, m manifest) error {
 	return nil
 }
 
-func (s *site) restore(savedDir string) error {
+func (d *destination) restore(savedDir string) error {
 	saved, err := newHandle(fsutil.OpenAt(unix.AT_FDCWD, savedDir, unix.O_PATH))
 	if err != nil {
 		return errFilesGone
@@ -222,18 +222,18 @@ func (s *site) restore(savedDir string) error {
 	defer saved.close()
 
 	// The unpacked new version may have filled the disk.
-	if s.IsApplication {
-		if err := s.remove(s.entries()[1]); err != nil {
+	if d.IsApplication {
+		if err := d.remove(d.entries()[1]); err != nil {
 			return err
 		}
 	}
-	for _, name := range s.entries() {
-		if err := copyEntry(saved, name, s.private.join(name), 0); err != nil {
+	for _, name := range d.entries() {
+		if err := copyEntry(saved, name, d.private.join(name), 0); err != nil {
 			return err
 		}
 		afterStep()
 	}
-	return s.publish()
+	return d.publish()
 }
 
 // removeCompiledPages removes the classes of an application's JSPs from work/ENGINE/HOST/APPLICATION. Tomcat would keep
