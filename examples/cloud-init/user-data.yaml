@@ -19,7 +19,7 @@ write_files:
       standby = "hot"
       [[group.resource]]
       name = "tomcat"
-      type = "systemd"
+      type = "tomcat"
       unit = "tomcat10.service"
       run_on = "every-node"
       probe = [{ type = "http", url = "http://127.0.0.1:8080/" }]

@@ -459,9 +459,8 @@ var incidents = []stagedIncident{
 			text, err := f.systemdConfig()
 			f.opts.Cold = false
 			f.must(err)
-			// The test service logs no deployment, for which the type tomcat would wait a minute.
 			f.hactlOnTomcat2("resource", "offline", "tomcat", "--node", "tomcat2", "--wait", "--yes")
-			f.applyOnTomcat2(strings.Replace(text, `type = "tomcat"`, `type = "systemd"`, 1))
+			f.applyOnTomcat2(text)
 			f.hactlOnTomcat2("resource", "online", "tomcat")
 			f.mustBeReady()
 			for _, n := range members {

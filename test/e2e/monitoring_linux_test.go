@@ -20,7 +20,7 @@ func TestBalancersAndMonitoringFollowAFailover(t *testing.T) {
 	if _, err := exec.LookPath("haproxy"); err != nil {
 		t.Skip("needs haproxy")
 	}
-	f := newFixture(t, Options{})
+	f := newFixture(t, Options{DefaultProbe: true})
 	for _, name := range Nodes {
 		file, err := os.OpenFile(f.Lab.Node(name).Path("etc", "had", "had.toml"), os.O_APPEND|os.O_WRONLY, 0)
 		f.must(err)

@@ -256,6 +256,9 @@ func (c *Cluster) systemdConfig() (string, error) {
 		{`name = "idm"`, fmt.Sprintf("name = %q", Group)},
 		{`"10.0.0.5/24"`, fmt.Sprintf("%q", c.VIP)},
 	}
+	if c.opts.Service == "test" { // The type tomcat waits for log lines that the fake does not write.
+		edits = append(edits, edit{`type = "tomcat"`, `type = "systemd"`})
+	}
 	if c.opts.Minimal {
 		dir = "minimal"
 		if c.opts.Cold {
@@ -264,9 +267,6 @@ func (c *Cluster) systemdConfig() (string, error) {
 	} else {
 		if c.opts.Cold {
 			dir = "tomcat-cold-standby"
-		}
-		if c.opts.Cold && c.opts.Service == "test" { // The type tomcat waits for log lines that the fake does not write.
-			edits = append(edits, edit{`type = "tomcat"`, `type = "systemd"`})
 		}
 		page := "http://127.0.0.1:8080/"
 		if c.opts.Service == "test" {

@@ -34,7 +34,7 @@ import (
 // siteOptions configures a tomcatSite. The zero value is a hot group on one network.
 type siteOptions struct {
 	Cold         bool   // Run Tomcat only on the owner.
-	ResourceType string // The default is that of the examples: "systemd" for a hot group, "tomcat" for a cold group.
+	ResourceType string // The default is "systemd" for a hot group, "tomcat" for a cold group.
 	ClusterTOML  string // Additional top-level keys.
 	GroupTOML    string // Additional keys and tables of the group.
 	ResourceTOML string // Additional keys and tables of the resource "tomcat".

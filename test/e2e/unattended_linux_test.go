@@ -82,7 +82,8 @@ func (l automationLab) adaptExample(path string, more ...string) string {
 	text, err := os.ReadFile(filepath.Join(moduleRoot(), "examples", path))
 	l.must(err)
 	return strings.NewReplacer(append(more, "10.0.0.11", l.addr("tomcat1"), "10.0.0.12", l.addr("tomcat2"),
-		"10.0.0.13", l.addr("witness"), "10.0.0.5/24", l.VIP.String(), TomcatUnit, ApacheUnit, "idm", Group)...).Replace(string(text))
+		"10.0.0.13", l.addr("witness"), "10.0.0.5/24", l.VIP.String(), "idm", Group,
+		TomcatUnit, ApacheUnit, `type = "tomcat"`, `type = "systemd"`)...).Replace(string(text))
 }
 
 // wipe turns a node into a machine on which had was never installed, without the cluster's knowledge.
