@@ -18,7 +18,8 @@ import (
 )
 
 // keepalived runs on the two members. VRRP has no quorum, so the third node is idle. Both members have the
-// same priority, so a returning node does not take the VIP back.
+// same priority, so a returning node does not take the VIP back. It is the highest that a backup can have, because a backup
+// waits (256 - priority) / 256 intervals before it takes over (Skew_Time in RFC 5798).
 type keepalived struct {
 	baseSystem
 	globalDefs   string        // additional lines for global_defs
@@ -68,6 +69,8 @@ func (k *keepalived) config(node string) string {
   router_id %[1]s
   script_user root
   enable_script_security
+  vrrp_higher_prio_send_advert true
+  vrrp_garp_master_refresh 5
 %[2]s}
 vrrp_script answers {
   script "/usr/bin/curl -sf -o /dev/null -m %[3]s http://127.0.0.1:%[4]d/"
@@ -80,7 +83,7 @@ vrrp_script answers {
   state BACKUP
   interface eth0
   virtual_router_id 51
-  priority 100
+  priority 254
   advert_int %[6]s
   virtual_ipaddress {
     %[7]s
