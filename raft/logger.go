@@ -50,7 +50,7 @@ func (s *logSink) Accept(_ string, level hclog.Level, msg string, args ...any) {
 	if !s.log.Enabled(context.Background(), l) {
 		return
 	}
-	if isAboutWitnessStore(args) {
+	if isAboutWitnessStore(args) || slices.Contains(args, any(errSteppedDown)) {
 		return
 	}
 	attrs, peer := slogAttrs(args)

@@ -275,6 +275,8 @@ func (r *Raft) libraryConfig(t lease.Timing) *hraft.Config {
 // SetTiming changes the Raft timers as far as the library allows while it runs. A new t.RaftLease takes effect at the
 // next Open, and until then the previous value limits the heartbeat timeout. Calls must not overlap.
 func (r *Raft) SetTiming(t lease.Timing) error {
+	r.trans.pacer.setTiming(r.cfg.Timing, t)
+
 	// The library refuses a heartbeat timeout below the leader lease. It accepts a much longer one, but the leader would
 	// then step down between two of its own heartbeats, which are up to a fifth of the timeout apart.
 	if fixed := r.cfg.Timing.RaftLease; t.RaftLease != fixed {

@@ -23,6 +23,7 @@ type peerTransport struct {
 	stream      *streamLayer
 	admission   *witnessAdmission
 	witnessVote witnessVote
+	pacer       heartbeatPacer
 	termRaises  *rate.Limiter // limits responses from witnesses that have a higher term
 	rejections  *rate.Limiter // limits retries after a witness has rejected entries
 
@@ -48,10 +49,12 @@ func newPeerTransport(node *Raft, logger hclog.Logger) *peerTransport {
 		node:         node,
 		stream:       newStreamLayer(node.cfg, node, node.guard),
 		admission:    &witnessAdmission{node: node, lastResponse: map[hraft.ServerID]time.Time{}},
+		pacer:        heartbeatPacer{origin: time.Now()},
 		termRaises:   rate.NewLimiter(rate.Every(10*time.Second), 20),
 		rejections:   rate.NewLimiter(10, 256),
 		lastResponse: map[hraft.ServerID]time.Time{},
 	}
+	t.pacer.setTiming(node.cfg.Timing, node.cfg.Timing)
 	t.stream.admission = t.admission
 	t.stream.witnessProxy = newWitnessProxy(t.stream.ctx, logger, node.IsDiskHung)
 	t.NetworkTransport = hraft.NewNetworkTransportWithConfig(&hraft.NetworkTransportConfig{
@@ -81,6 +84,17 @@ func (t *peerTransport) AppendEntries(id hraft.ServerID, target hraft.ServerAddr
 	if isWitnessStore(id) {
 		return t.appendToWitnessStore(id, req, resp)
 	}
+
+	if isHeartbeat(req) {
+		if wait := t.pacer.takeDelay(id, req.Term); wait > 0 {
+			// A heartbeat of a former leader would postpone the election of its successor.
+			isOpen := clock.Sleep(t.node.ctx, wait)
+			if !isOpen || !t.node.hints.isLeaderIn(req.Term) {
+				return errSteppedDown
+			}
+		}
+	}
+
 	var delay time.Duration
 	for {
 		// The library keeps sending heartbeats while the leader's disk hangs, although it cannot commit anything.
@@ -115,11 +129,15 @@ func isHeartbeat(req *hraft.AppendEntriesRequest) bool {
 // appendOnce sends one request and validates the term of the response.
 func (t *peerTransport) appendOnce(id hraft.ServerID, target hraft.ServerAddress, req *hraft.AppendEntriesRequest,
 	resp *hraft.AppendEntriesResponse) error {
+	sent := time.Now()
 	if err := t.NetworkTransport.AppendEntries(id, target, req, resp); err != nil {
 		return err
 	}
 	if isHeartbeat(req) && resp.Term > req.Term {
 		return errDeposed // The library would count the response as contact with a follower.
+	}
+	if isHeartbeat(req) && resp.Success {
+		t.pacer.recordSuccess(id, req.Term, sent)
 	}
 	return t.checkResponseTerm(id, req.Term, resp.Term)
 }
