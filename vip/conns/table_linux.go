@@ -3,6 +3,7 @@ package conns
 import (
 	"fmt"
 	"net/netip"
+	"sync/atomic"
 
 	"golang.org/x/sys/unix"
 
@@ -10,10 +11,13 @@ import (
 )
 
 // Table is the kernel's table of TCP connections in one network namespace. It is safe for concurrent use.
-type Table struct{ ns nl.Namespace }
+type Table struct {
+	ns       nl.Namespace
+	lastScan atomic.Pointer[waitingScan] // nil before the first scan
+}
 
 // NewTable returns the connection table of a namespace.
-func NewTable(ns nl.Namespace) *Table { return &Table{ns} }
+func NewTable(ns nl.Namespace) *Table { return &Table{ns: ns} }
 
 // activeStates are the TCP states in which this side may still have data to send or to be acknowledged. In
 // FIN-WAIT-2 everything has been acknowledged.

@@ -28,14 +28,9 @@ const (
 )
 
 // Waiting returns, for each local address, the connections whose clients may be waiting for a response. It
-// needs only one scan of the kernel's connection table.
+// needs at most one scan of the kernel's connection table. A closed connection may be listed for another second.
 func (table *Table) Waiting(addrs []netip.Addr) (map[netip.Addr][]Waiting, error) {
-	s, err := table.openDiag()
-	if err != nil {
-		return nil, fmt.Errorf("listing connections: %w", err)
-	}
-	defer s.Close()
-	found, err := s.listByFilter(anyLocalFilter(addrs), waitingStates)
+	found, err := table.listWaiting(anyLocalFilter(addrs))
 	if err != nil {
 		return nil, fmt.Errorf("listing connections: %w", err)
 	}

@@ -390,3 +390,38 @@ func TestWaitingGroupsByAddress(t *testing.T) {
 		t.Errorf("%v, %v", none, err)
 	}
 }
+
+// An idle owner saves the scan, but a new client is listed immediately, even if it replaces another one.
+func TestWaitingScansOnlyAfterAChange(t *testing.T) {
+	t.Parallel()
+	w := newFixture(t)
+	for _, s := range w.specs() {
+		viptest.Must(t, w.m1.Add(s, time.Minute))
+	}
+	w.Serve(w.N1)
+	list := func() map[netip.Addr][]Waiting {
+		all, err := w.m1.Waiting(w.Addrs())
+		viptest.Must(t, err)
+		return all
+	}
+
+	testutil.Eventually(t, "a scan is reused", func() bool {
+		before := w.m1.lastScan.Load()
+		list()
+		return before != nil && w.m1.lastScan.Load() == before
+	})
+
+	for _, a := range w.Addrs() {
+		c, err := w.Connect(w.Client, a, 5*time.Second)
+		viptest.Must(t, err)
+		defer c.Close()
+		if !viptest.Echo(t, c, "accepted", 5*time.Second) {
+			t.Fatalf("%s: no response", a)
+		}
+		if all := list(); len(all[a]) != 1 {
+			t.Errorf("%s: the new client is missing from %v", a, all)
+		}
+		_, err = w.m1.Reset(a)
+		viptest.Must(t, err)
+	}
+}
