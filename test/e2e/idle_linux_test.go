@@ -81,11 +81,10 @@ func agentUsage(t *testing.T, c *Cluster, node string) (memory memoryUsage, cpu 
 	return memory, cpu
 }
 
-// maxIdleRoundTrips limits the CPU time that an idle agent uses per second. The unit is the CPU time of a
-// loopback round trip, measured at the same time. A percentage would depend on the host: the same code used
-// 2.4 to 8.6 % of a core, but always 75 to 86 round trips. The lan profile needs 32 to 40, and the fast
-// profile can exceed the limit.
-const maxIdleRoundTrips = 80
+// maxIdleRoundTrips limits the CPU time that the three idle nodes use per second. Their sum does not depend on whether
+// the owner is also the leader. The unit is the CPU time of a loopback round trip, measured at the same time, because a
+// percentage would depend on the host. Five runs on a busy host needed 223 to 251 round trips.
+const maxIdleRoundTrips = 400
 
 // These limits are in bytes. They are separate, because a larger binary must not hide or resemble a growing heap.
 // docs/project/benchmarks.md has the measured values.
@@ -94,16 +93,21 @@ const (
 	maxIdleProgram   = 32 << 20
 )
 
-// This test measures idle agents with three nodes and five groups. It measures up to three times, because
-// startup costs and load on the host are temporary, while a regression is not.
+// This test measures idle agents with three nodes and five groups, and the default timing.
 func TestIdleResourceUsage(t *testing.T) {
-	c, ctx := startTestCluster(t, Options{Timing: *timingFlag, ExtraGroups: 4})
+	c, ctx := startTestCluster(t, Options{Timing: "standard", DefaultProbe: true, ExtraGroups: 4})
 	if err := c.WaitReady(ctx); err != nil {
 		t.Fatal(err)
 	}
+
+	// The test's own clients would keep the owner busy, and their CPU time would count as that of the round trips.
+	if err := errors.Join(c.Client.Close(), c.Prober.Close(), c.Observer.Close()); err != nil {
+		t.Fatal(err)
+	}
+
 	roundTrips, memory := measureIdleUsage(ctx, t, c)
 	if roundTrips > maxIdleRoundTrips {
-		t.Errorf("an idle agent uses the CPU time of %.0f round trips per second, want at most %d", roundTrips, maxIdleRoundTrips)
+		t.Errorf("the idle agents use the CPU time of %.0f round trips per second, want at most %d", roundTrips, maxIdleRoundTrips)
 	}
 	if memory.allocated > maxIdleAllocated {
 		t.Errorf("an idle agent has allocated %d MB, want at most %d MB", memory.allocated>>20, maxIdleAllocated>>20)
@@ -113,8 +117,8 @@ func TestIdleResourceUsage(t *testing.T) {
 	}
 }
 
-// measureIdleUsage returns the highest CPU usage (round trips per second) and memory usage of any node.
-func measureIdleUsage(ctx context.Context, t *testing.T, c *Cluster) (maxRoundTrips float64, maxMemory memoryUsage) {
+// measureIdleUsage returns the CPU usage of all nodes (round trips per second), and the highest memory usage of any node.
+func measureIdleUsage(ctx context.Context, t *testing.T, c *Cluster) (roundTrips float64, maxMemory memoryUsage) {
 	before := map[string]time.Duration{}
 	for _, n := range Nodes {
 		_, before[n] = agentUsage(t, c, n)
@@ -128,10 +132,10 @@ func measureIdleUsage(ctx context.Context, t *testing.T, c *Cluster) (maxRoundTr
 		cost := share * float64(time.Second) / float64(trip)
 		t.Logf("%s: %d MB allocated, %d MB of the binary, %.2f %% of a core, which are %.0f round trips of %v in a second", n,
 			memory.allocated>>20, memory.program>>20, share*100, cost, trip)
-		maxRoundTrips = max(maxRoundTrips, cost)
+		roundTrips += cost
 		maxMemory = memoryUsage{max(maxMemory.allocated, memory.allocated), max(maxMemory.program, memory.program)}
 	}
-	return maxRoundTrips, maxMemory
+	return roundTrips, maxMemory
 }
 
 // measureRoundTripCPU returns the average CPU time that this process needs to echo one byte over loopback. It
@@ -212,7 +216,7 @@ func TestCPUUsageWhenIdle(t *testing.T) {
 		t.Logf("%s, %s: %.2f %% of a core", s.cluster.opts.Timing, s.role, percent)
 		total[s.cluster.opts.Timing] += percent
 	}
-	if total["standard"] >= total["lan"]*2/3 {
-		t.Errorf("standard should use less than two thirds of the CPU time of lan: %v", total)
+	if total["standard"] >= total["lan"]/2 {
+		t.Errorf("standard should use less than half of the CPU time of lan: %v", total)
 	}
 }
