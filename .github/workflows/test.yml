@@ -26,6 +26,8 @@ jobs:
     name: CI tier
     runs-on: ubuntu-24.04
     timeout-minutes: 60
+    env:
+      HAD_TEST_RESULTS: /tmp/had-test-results # The last summary covers both commands.
     # The lab needs Debian, root, and directories that can hold overlay file systems.
     container:
       image: golang:1.26-bookworm
@@ -34,6 +36,8 @@ jobs:
       - uses: actions/checkout@v5
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: ./scripts/test
+      - if: ${{ !cancelled() }}
+        run: ./scripts/test remaining
 
   release:
     name: Release tier (${{ matrix.stage }})

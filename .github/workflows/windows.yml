@@ -1,4 +1,4 @@
-# Tests had on real Windows. docs/project/testing.md describes the jobs.
+# Tests had on real Windows. The scripts of the jobs are in scripts/windows/ci.
 name: Windows
 
 on:

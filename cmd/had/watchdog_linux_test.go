@@ -68,8 +68,9 @@ func newWatchdogFixture(t *testing.T) *watchdogFixture {
 	if bin := os.Getenv("HAD_TEST_BIN"); bin != "" { // These binaries were built with the pseudowatchdog tag.
 		fx.mustRun("cp", filepath.Join(bin, "had"), filepath.Join(bin, "hactl"), fx.dir)
 	} else {
-		fx.mustRun("go", "build", "-tags", "pseudowatchdog", "-o", fx.path("had"), ".")
-		fx.mustRun("go", "build", "-o", fx.path("hactl"), "../hactl")
+		// The race detector enables cgo, with which these commands would compile the whole source tree again.
+		fx.mustRun("env", "CGO_ENABLED=0", "go", "build", "-tags", "pseudowatchdog", "-o", fx.path("had"), ".")
+		fx.mustRun("env", "CGO_ENABLED=0", "go", "build", "-o", fx.path("hactl"), "../hactl")
 	}
 	for _, args := range [][]string{{"link", "set", "lo", "up"},
 		{"link", "add", "k0", "type", "veth", "peer", "name", "k1"},

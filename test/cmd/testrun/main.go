@@ -2,8 +2,9 @@
 //
 //	testrun [FLAGS] -packages "PACKAGE..." -- GO-TEST-FLAGS...
 //
-// It adds three things to `go test`:
+// It adds four things to `go test`:
 //
+//   - It reports every 15 seconds which tests are running.
 //   - It can run only the tests that a build tag adds.
 //   - A test that skips with a reason beginning with "needs " counts as failed, because scripts/test must have
 //     installed what the test needs.

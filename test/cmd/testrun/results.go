@@ -45,26 +45,60 @@ func newResults(allowSkips bool, out io.Writer) *results {
 		finalBecause: map[string]string{}, passedCount: map[string]int{}, slow: map[string][]string{}}
 }
 
-// read processes events until the stream ends. It prints lines that are not JSON unchanged.
+const progressInterval = 15 * time.Second
+
+// read processes events until the stream ends, and reports the progress at regular intervals. It prints lines that
+// are not JSON unchanged.
 func (rs *results) read(r io.Reader) error {
-	lines := bufio.NewReader(r)
+	lines := make(chan []byte)
+	var readErr error // valid after lines is closed
+	go func() {
+		defer close(lines)
+		buffered := bufio.NewReader(r)
+		for readErr == nil {
+			var line []byte
+			line, readErr = buffered.ReadBytes('\n')
+			lines <- line
+		}
+	}()
+
+	start := time.Now()
+	ticks := time.Tick(progressInterval)
 	for {
-		line, err := lines.ReadBytes('\n')
-		if len(line) > 0 {
-			var e event
-			if json.Unmarshal(line, &e) != nil {
-				fmt.Fprintf(rs.out, "%s", line)
-			} else {
-				rs.handleEvent(e)
+		select {
+		case <-ticks:
+			rs.printProgress(time.Since(start))
+		case line, open := <-lines:
+			if !open {
+				if readErr == io.EOF {
+					return nil
+				}
+				return fmt.Errorf("reading the events of the tests: %w", readErr)
 			}
-		}
-		if err == io.EOF {
-			return nil
-		}
-		if err != nil {
-			return fmt.Errorf("reading the events of the tests: %w", err)
+			var e event
+			if err := json.Unmarshal(line, &e); err != nil {
+				fmt.Fprintf(rs.out, "%s", line)
+				continue
+			}
+			rs.handleEvent(e)
 		}
 	}
+}
+
+// printProgress prints the counts so far and the first few tests that are running.
+func (rs *results) printProgress(elapsed time.Duration) {
+	var running []string
+	for _, r := range rs.order {
+		if !r.runningSince.IsZero() && len(running) < 3 {
+			running = append(running, r.name)
+		}
+	}
+	activity := "building or starting tests"
+	if len(running) > 0 {
+		activity = "running " + strings.Join(running, ", ")
+	}
+	sum := rs.sum()
+	fmt.Fprintf(rs.out, "  ...   %.0f s, %d passed, %d failed, %s\n", elapsed.Seconds(), sum.passed, sum.failed, activity)
 }
 
 func (rs *results) handleEvent(e event) {

@@ -3,8 +3,10 @@ package main
 import (
 	"bytes"
 	"fmt"
+	"io"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -205,4 +207,25 @@ func TestLaterLogDoesNotHideMissingRequirement(t *testing.T) {
 	if rs.sum().failed == 0 {
 		t.Error("the skip was accepted")
 	}
+}
+
+func TestProgressIsReportedWithoutEvents(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		events, goTest := io.Pipe()
+		go func() {
+			defer goTest.Close()
+			time.Sleep(20 * time.Second)
+			for _, e := range [][2]string{{"run", "TestA"}, {"pass", "TestA"}, {"run", "TestB"}, {"pause", "TestB"}, {"run", "TestC"}} {
+				fmt.Fprintf(goTest, `{"Time":"2000-01-01T00:00:20Z","Package":"p","Action":%q,"Test":%q}`+"\n", e[0], e[1])
+			}
+			time.Sleep(20 * time.Second)
+		}()
+
+		var out bytes.Buffer
+		err := newResults(false, &out).read(events)
+		const want = "  ...   15 s, 0 passed, 0 failed, building or starting tests\n  ...   30 s, 1 passed, 0 failed, running TestC\n"
+		if err != nil || out.String() != want {
+			t.Errorf("got %q, %v, want %q", &out, err, want)
+		}
+	})
 }
