@@ -20,7 +20,7 @@ jobs:
           persist-credentials: false
       - name: Check that the changelog describes this version
         if: ${{ !contains(github.ref_name, '-rc.') }}
-        run: grep "^## ${GITHUB_REF_NAME#v} - " CHANGELOG.md
+        run: test "v$(./scripts/version)" = "$GITHUB_REF_NAME"
       - uses: actions/setup-go@v6
         with:
           go-version-file: go.mod

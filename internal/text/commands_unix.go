@@ -32,10 +32,10 @@ func EnableAgentCommand(service string) string { return "systemctl enable --now 
 const RestartAgentCommand = "systemctl restart had"
 
 // InstallPackageCommand returns the command that upgrades or downgrades had from a package, without downtime.
-// It returns "" unless the version is a release or a release candidate, because no other version has a
+// It returns "" unless the version has a form that scripts/package accepts, because no other version has a
 // package.
 func InstallPackageCommand(version string, _ bool) string {
-	number := releaseNumber(strings.Replace(version, "-rc.", "~rc.", 1)) // Debian sorts "~" before the release.
+	number := releaseNumber(strings.NewReplacer("-rc.", "~rc.", "-dev.", "~dev.").Replace(version)) // Debian sorts "~" before the release.
 	if number == "" {
 		return ""
 	}
