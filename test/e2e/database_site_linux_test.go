@@ -163,7 +163,7 @@ func (s *databaseSite) deploy(app databaseApp, nodes ...string) {
 func (s *databaseSite) delayPages(delay time.Duration) {
 	s.t.Helper()
 	for _, node := range members {
-		s.runScript(node, fmt.Sprintf("cd %s && echo %d >new && mv new page-delay-ms", siteFlagDir, delay.Milliseconds()))
+		s.runScript(node, fmt.Sprintf("mkdir -p %[1]s && cd %[1]s && echo %d >new && mv new page-delay-ms", siteFlagDir, delay.Milliseconds()))
 	}
 }
 

@@ -60,10 +60,14 @@ XML
 monitor) exit 0 ;;
 esac
 [ -e "$dir/broken" ] && { echo "ERROR: unable to connect to the strip" >&2; exit 1; }
+switch() {
+	echo $1 >"$dir/$plug.tmp" && mv "$dir/$plug.tmp" "$dir/$plug.want"
+	while [ "$(cat "$dir/$plug.is" 2>/dev/null)" != $1 ]; do sleep 0.01; done
+	echo "Success: switched $1"
+}
 case $action in
-on|off) echo $action >"$dir/$plug.tmp" && mv "$dir/$plug.tmp" "$dir/$plug.want"
-	while [ "$(cat "$dir/$plug.is" 2>/dev/null)" != $action ]; do sleep 0.01; done
-	echo "Success: switched $action" ;;
+on|off) switch $action ;;
+reboot) switch off && switch on ;;
 status) [ -e "$dir/lies" ] || [ "$(cat "$dir/$plug.is" 2>/dev/null)" = off ] && { echo "Status: OFF"; exit 2; }
 	echo "Status: ON" ;;
 *) exit 1 ;;

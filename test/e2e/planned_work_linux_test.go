@@ -39,8 +39,15 @@ type protectedSite struct {
 func newProtectedSite(t *testing.T, standby cluster.Standby, app databaseApp) *protectedSite {
 	s := &protectedSite{databaseSite: findPostgres(t), app: app}
 	s.tomcatSite = newEmptySite(t, siteOptions{Cold: standby == cluster.StandbyCold})
+	s.installApplication(standby)
+	s.protect(standby)
+	return s
+}
+
+// installApplication sets up the database, the application, HTTPS and the session settings. It starts no Tomcat.
+func (s *protectedSite) installApplication(standby cluster.Standby) {
 	s.installDatabase()
-	s.deploy(app, members...)
+	s.deploy(s.app, members...)
 
 	certificate, key := s.newCertificate(30)
 	for _, node := range members {
@@ -61,7 +68,10 @@ func newProtectedSite(t *testing.T, standby cluster.Standby, app databaseApp) *p
 			s.must(s.System(node).WriteFile("/etc/tomcat10/"+name, []byte(content), 0o644))
 		}
 	}
+}
 
+// protect starts Tomcat on tomcat1 and runs `hactl protect` there.
+func (s *protectedSite) protect(standby cluster.Standby) {
 	s.runScript("tomcat1", "systemctl start "+TomcatUnit)
 	single := s.newBrowser(s.addr("tomcat1"))
 	s.within(4*time.Minute, "the single server works", func() (bool, string) {
@@ -75,7 +85,6 @@ func newProtectedSite(t *testing.T, standby cluster.Standby, app databaseApp) *p
 	s.runCommand("tomcat1", "hactl", "protect", TomcatUnit, "--address", s.VIP.String(), "--url", protectedURL,
 		"--standby", string(standby), "--group", Group, "--yes")
 	s.waitSettled()
-	return s
 }
 
 // waitSettled waits until no planned work is left, and the group works and has a ready standby.
@@ -83,9 +92,13 @@ func (s *protectedSite) waitSettled() {
 	s.t.Helper()
 	s.within(8*time.Minute, "the cluster has settled", func() (bool, string) {
 		st, err := s.Status(s.ctx)
-		g := MainGroup(st)
-		return err == nil && !st.Stale && st.Rolling == nil && g.Availability == cluster.Up && g.HasReadyStandby(), fmt.Sprint(err)
+		return err == nil && isSettled(st), fmt.Sprint(err)
 	})
+}
+
+func isSettled(st api.Status) bool {
+	g := MainGroup(st)
+	return !st.Stale && st.Rolling == nil && g.Availability == cluster.Up && g.HasReadyStandby()
 }
 
 // writeNextVersion writes /root/ROOT.war on a node and returns its checksum.

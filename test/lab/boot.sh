@@ -1,16 +1,20 @@
 # Boots systemd as PID 1 of a lab node. Step 1 runs in new PID, mount, UTS and IPC namespaces and joins the node's
 # cgroup. Step 2 also has a cgroup namespace rooted there, and sets up the file systems.
 set -eu
-step=$1 cg=$2 base=$3 os=$4 name=$5
+step=$1 cg=$2 base=$3 os=$4 name=$5 shared=$6
 if [ "$step" = 1 ]; then
 	# Only this process joins the cgroup. systemd could not move the waiting parent out of its root group.
 	echo 0 > "$cg/cgroup.procs"
-	exec unshare --cgroup /bin/sh "$0" 2 "$cg" "$base" "$os" "$name"
+	exec unshare --cgroup /bin/sh "$0" 2 "$cg" "$base" "$os" "$name" "$shared"
 fi
 root=$os/root
 mount --make-rprivate /
 mount -t overlay overlay -o "lowerdir=$base,upperdir=$os/upper,workdir=$os/work" "$root"
 cd "$root"
+if [ -d "$shared" ]; then
+	mkdir -p srv/shared
+	mount --bind "$shared" srv/shared
+fi
 mount -t proc -o nosuid,nodev,noexec proc proc
 mount -t sysfs -o nosuid,nodev,noexec,ro sysfs sys
 mount -t cgroup2 -o nosuid,nodev,noexec cgroup2 sys/fs/cgroup

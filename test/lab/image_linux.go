@@ -185,7 +185,8 @@ if [ $# -gt 0 ]; then
 	run apt-get -q -y --no-install-recommends install "$@"
 	run apt-get clean
 fi
-for u in tomcat10.service apache2.service nginx.service haproxy.service firewalld.service NetworkManager.service; do
+for u in tomcat10.service apache2.service nginx.service haproxy.service firewalld.service NetworkManager.service \
+	keepalived.service pacemaker.service corosync.service; do
 	if [ -e "$root/lib/systemd/system/$u" ]; then run systemctl disable "$u"; fi
 done
 run systemctl mask apt-daily.timer apt-daily-upgrade.timer dpkg-db-backup.timer e2scrub_all.timer e2scrub_reap.service \

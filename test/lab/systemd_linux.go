@@ -71,6 +71,10 @@ func (n *Node) BootSystemd(ctx context.Context, base string) (*System, error) {
 	return s, nil
 }
 
+// SharedDir returns a path on the host. If the caller creates a directory there, systemd nodes mount it at /srv/shared
+// when they boot.
+func (l *Lab) SharedDir() string { return filepath.Join(l.dir, "shared-mount") }
+
 // prepareUpperLayer creates the overlay directories and the files that differ between nodes.
 func (s *System) prepareUpperLayer() error {
 	for _, d := range []string{"upper/etc", "work", "root"} {
@@ -123,7 +127,7 @@ func (s *System) boot() error {
 	}
 	defer log.Close()
 	cmd := s.node.Command(context.Background(), "unshare", "--pid", "--fork", "--mount", "--uts", "--ipc",
-		"/bin/sh", filepath.Join(s.dir, "boot.sh"), "1", cg, s.base, s.dir, s.node.Name)
+		"/bin/sh", filepath.Join(s.dir, "boot.sh"), "1", cg, s.base, s.dir, s.node.Name, s.node.lab.SharedDir())
 	cmd.Stdout, cmd.Stderr = log, log
 	cmd.SysProcAttr.Setpgid = true
 	if err := cmd.Start(); err != nil {

@@ -120,6 +120,7 @@ export const sidebar = [
   }),
   section('Project', 'project', {
     guarantees: 'Guarantees',
+    year: 'The benchmark of a year',
     benchmarks: 'Benchmarks',
     scale: 'Large clusters',
     testing: 'How it is tested',

@@ -1,0 +1,260 @@
+// Package year stores the results of the benchmark of a year, and turns them into the tables and the chart of
+// docs/project/year.md. TestYear in test/e2e takes the measurements, and ./scripts/bench year runs both.
+package year
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/BurntSushi/toml"
+)
+
+// A System is one way to run the application.
+type System struct {
+	Name, Title string
+	Software    string // The directory in test/year/systems.
+	Machines    int
+	Hot         bool // Tomcat runs on both members and replicates its sessions.
+}
+
+// Systems lists the compared systems. Each peer is followed by its counterpart.
+var Systems = []System{
+	{Name: "single", Title: "Single server", Software: "single", Machines: 1},
+	{Name: "pacemaker", Title: "Pacemaker, cold", Software: "pacemaker", Machines: 3},
+	{Name: "had-cold", Title: "had, cold", Software: "had", Machines: 3},
+	{Name: "keepalived", Title: "keepalived, hot", Software: "keepalived", Machines: 2, Hot: true},
+	{Name: "had-hot", Title: "had, hot", Software: "had", Machines: 3, Hot: true},
+}
+
+// An Event is something that happens to every system during the year.
+type Event struct {
+	Name, Title string
+	Runs        int // The result is the median of this odd number of runs.
+	category    category
+}
+
+// Events lists the events in the order of their measurement. The long database events separate the crash from the hang,
+// so that no system treats the hang as a repeated failure.
+var Events = []Event{
+	{"pause", "Snapshot pause", 5, snapshots},
+	{"deployment", "Deployment", 1, plannedWork},
+	{"broken-deployment", "Broken deployment", 1, plannedWork},
+	{"patch-night", "Patch night", 1, plannedWork},
+	{"crash", "JVM crash", 1, serverFailures},
+	{"slow-database", "Slow database", 1, sharedFailures},
+	{"database-outage", "Database outage", 1, sharedFailures},
+	{"hang", "JVM hang", 1, serverFailures},
+	{"switch-reboot", "Switch reboot", 1, sharedFailures},
+	{"dead-server", "Dead server", 1, serverFailures},
+}
+
+// Assumptions is the content of assumptions.toml, which describes the fields.
+type Assumptions struct {
+	ReactionTime time.Duration      `toml:"reaction_time"`
+	RepairTime   time.Duration      `toml:"repair_time"`
+	TimesPerYear map[string]float64 `toml:"times_per_year"`
+}
+
+// ReadAssumptions reads a file of assumptions. It returns an error unless every event has a frequency.
+func ReadAssumptions(file string) (a Assumptions, err error) {
+	if _, err := toml.DecodeFile(file, &a); err != nil {
+		return a, fmt.Errorf("reading %s: %w", file, err)
+	}
+	for _, event := range Events {
+		if _, ok := a.TimesPerYear[event.Name]; !ok {
+			return a, fmt.Errorf("%s: add %q to times_per_year", file, event.Name)
+		}
+	}
+	return a, nil
+}
+
+// A Key identifies one run of an event on a system. Runs are counted from 1.
+type Key struct {
+	System, Event string
+	Run           int
+}
+
+func (k Key) String() string { return fmt.Sprintf("%s.%s.%d", k.System, k.Event, k.Run) }
+
+// A Cell is the result of one run.
+type Cell struct {
+	Key
+	Commit string
+	Date   time.Time
+	Load   Load
+
+	DowntimeSeconds  float64 // The average of all users, without SkippedWait.
+	LogoutsPerUser   float64
+	TwoActiveSeconds float64
+	Commands         []string     `json:",omitempty"`
+	SkippedWait      *SkippedWait `json:",omitempty"`
+}
+
+// A SkippedWait records that the service stayed down, and that the benchmark intervened sooner than a person would have.
+type SkippedWait struct {
+	AfterSeconds float64 // From the start of the event until the intervention.
+	NeedsRepair  bool    // A server had to be repaired.
+}
+
+// Load describes how busy the machine was during a run. None of its fields depends on how well a system has reacted.
+type Load struct {
+	Processors        int
+	Average           float64 // The mean of the one-minute load average.
+	TimerDelaySeconds float64 // The longest delay of a timer in the process that simulates the users.
+	TomcatInitSeconds float64 // The longest "Server initialization" in Tomcat's log, which precedes the application's start.
+}
+
+// ErrOverloaded means that a run does not count, because the machine was too busy.
+var ErrOverloaded = errors.New("the machine was overloaded")
+
+func (l Load) isOverloaded() bool { return l.TimerDelaySeconds > 0.5 || l.TomcatInitSeconds > 3 }
+
+// Save writes the cell to its own file in dir, or returns ErrOverloaded.
+func (c Cell) Save(dir string) error {
+	if c.Load.isOverloaded() {
+		return fmt.Errorf("%w: %+v", ErrOverloaded, c.Load)
+	}
+	text, err := json.MarshalIndent(c, "", "  ")
+	if err != nil {
+		return err
+	}
+
+	// An interrupted benchmark must not leave half a result.
+	file := filepath.Join(dir, c.Key.String()+".json")
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		return err
+	}
+	if err := os.WriteFile(file+".part", append(text, '\n'), 0o644); err != nil {
+		return err
+	}
+	return os.Rename(file+".part", file)
+}
+
+// Results holds the saved cells.
+type Results map[Key]Cell
+
+// ReadResults reads the cells in dir, which need not exist.
+func ReadResults(dir string) (Results, error) {
+	files, err := filepath.Glob(filepath.Join(dir, "*.json"))
+	if err != nil {
+		return nil, err
+	}
+	results := Results{}
+	for _, file := range files {
+		text, err := os.ReadFile(file)
+		if err != nil {
+			return nil, err
+		}
+		var cell Cell
+		if err := json.Unmarshal(text, &cell); err != nil {
+			return nil, fmt.Errorf("reading %s: %w", file, err)
+		}
+		results[cell.Key] = cell
+	}
+	return results, nil
+}
+
+// Missing returns the runs of a system that have no result yet, in the order of Events.
+func (r Results) Missing(system System) (missing []Key) {
+	for _, event := range Events {
+		for run := 1; run <= event.Runs; run++ {
+			key := Key{system.Name, event.Name, run}
+			if _, ok := r[key]; !ok {
+				missing = append(missing, key)
+			}
+		}
+	}
+	return missing
+}
+
+// ThinkTime is the time between a response and the user's next request.
+const ThinkTime = time.Second
+
+// LostTime returns how long one request has left a user without service. The argument usual is the time that a working
+// server needs for the page.
+func LostTime(succeeded bool, took, usual time.Duration) time.Duration {
+	const unnoticed = time.Second
+	switch {
+	case !succeeded:
+		return took + ThinkTime
+	case took-usual > unnoticed:
+		return took - usual
+	}
+	return 0
+}
+
+// A metric is a cost that the report shows.
+type metric int
+
+const (
+	downtime metric = iota // in seconds
+	logouts
+	twoActive // in seconds
+	commands
+)
+
+// A figure is the value of a metric.
+type figure struct {
+	value        float64
+	isMissing    bool // At least one run has no result, so the value means nothing.
+	isCalculated bool // The value includes an assumed wait.
+}
+
+// A Report combines measurements and assumptions.
+type Report struct {
+	Assumptions
+	Results
+}
+
+func (r Report) costOfRun(c Cell, m metric) figure {
+	switch {
+	case m == logouts:
+		return figure{value: c.LogoutsPerUser}
+	case m == twoActive:
+		return figure{value: c.TwoActiveSeconds}
+	case m == commands:
+		return figure{value: float64(len(c.Commands))}
+	case c.SkippedWait == nil:
+		return figure{value: c.DowntimeSeconds}
+	}
+
+	// The assumed wait replaces the time for which the benchmark has really waited.
+	wait := r.ReactionTime
+	if c.SkippedWait.NeedsRepair {
+		wait += r.RepairTime
+	}
+	return figure{value: c.DowntimeSeconds - c.SkippedWait.AfterSeconds + wait.Seconds(), isCalculated: true}
+}
+
+// costOfEvent returns the median of the runs.
+func (r Report) costOfEvent(system System, event Event, m metric) figure {
+	var runs []figure
+	for run := 1; run <= event.Runs; run++ {
+		cell, ok := r.Results[Key{system.Name, event.Name, run}]
+		if !ok {
+			return figure{isMissing: true}
+		}
+		runs = append(runs, r.costOfRun(cell, m))
+	}
+	slices.SortFunc(runs, func(a, b figure) int { return cmp.Compare(a.value, b.value) })
+	return runs[len(runs)/2]
+}
+
+// costPerYear returns the sum of the events, weighted by their frequencies.
+func (r Report) costPerYear(system System, m metric, events ...Event) (sum figure) {
+	for _, event := range events {
+		cost := r.costOfEvent(system, event, m)
+		if cost.isMissing {
+			return cost
+		}
+		sum.value += cost.value * r.TimesPerYear[event.Name]
+		sum.isCalculated = sum.isCalculated || cost.isCalculated
+	}
+	return sum
+}
