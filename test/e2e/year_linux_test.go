@@ -159,6 +159,10 @@ func (s *yearSite) measure(key year.Key) year.Cell {
 	}
 	answers, err := prober.Report(s.cell.Date)
 	s.must(err)
+	if answers.Answers[s.active] == 0 {
+		s.t.Fatal("the prober has not seen the active node, so it would also miss a second one")
+	}
+
 	load.TomcatInitSeconds = s.longestTomcatInit(s.cell.Date).Seconds()
 	s.cell.DowntimeSeconds = (lost / time.Duration(len(users))).Seconds()
 	s.cell.LogoutsPerUser = float64(logouts) / float64(len(users))
