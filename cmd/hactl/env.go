@@ -341,7 +341,12 @@ func retryUntilLeader[T any](ctx context.Context, e *env, call func() (T, error)
 		if !e.waitForNextPoll(ctx) {
 			return r, err
 		}
-		progress.show("waiting: " + apiErr.Message)
+
+		reason := apiErr.Message
+		if apiErr.Code == api.CodeNoQuorum {
+			reason = "the cluster has no leader" // This may be an ordinary election, such as the first one after `hactl init`.
+		}
+		progress.show("waiting: " + reason)
 	}
 }
 

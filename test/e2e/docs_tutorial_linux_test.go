@@ -157,14 +157,14 @@ func indentLines(text, indent string) string {
 }
 
 // buildTutorialPackage runs the build command of the tutorial with a temporary output directory, and returns the
-// path of the .deb.
+// path of the .deb. The package gets the version of the release, which readers of the page have.
 func buildTutorialPackage(t *testing.T) string {
 	t.Helper()
 	if *debFlag != "" {
 		return *debFlag
 	}
 	dir := t.TempDir()
-	cmd := exec.CommandContext(t.Context(), "sh", "-c", tutorialBuild+` -o "$1"`, "sh", dir)
+	cmd := exec.CommandContext(t.Context(), "sh", "-c", tutorialBuild+` -o "$1" "$(./scripts/version | cut -d- -f1)"`, "sh", dir)
 	cmd.Dir = moduleRoot()
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
