@@ -343,8 +343,8 @@ func retryUntilLeader[T any](ctx context.Context, e *env, call func() (T, error)
 		}
 
 		reason := apiErr.Message
-		if apiErr.Code == api.CodeNoQuorum {
-			reason = "the cluster has no leader" // This may be an ordinary election, such as the first one after `hactl init`.
+		if apiErr.Hint == api.NoQuorumAdvice {
+			reason = "no leader is available" // This may be an ordinary election, such as the first one after `hactl init`.
 		}
 		progress.show("waiting: " + reason)
 	}
