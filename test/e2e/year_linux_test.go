@@ -159,8 +159,8 @@ func (s *yearSite) measure(key year.Key) year.Cell {
 	}
 	answers, err := prober.Report(s.cell.Date)
 	s.must(err)
-	if answers.Answers[s.active] == 0 {
-		s.t.Fatal("the prober has not seen the active node, so it would also miss a second one")
+	if len(answers.Runs) == 0 {
+		s.t.Fatal("the prober has seen no active node, so it would also miss a second one")
 	}
 
 	load.TomcatInitSeconds = s.longestTomcatInit(s.cell.Date).Seconds()
