@@ -50,6 +50,7 @@ type vipSet struct {
 	keeper       address.Renewer // renews the filter entries and the address lifetimes
 	limiter      address.Limiter // limits how many VIPs change at a time
 	addRate      *rate.Limiter   // limits how many VIPs are added per second
+	setupRate    *rate.Limiter   // the same for new groups
 	announceRate *rate.Limiter   // limits announceAgain
 
 	// Only the reconcile loop uses these fields.
@@ -83,6 +84,7 @@ func newVIPSet(n *Node, filter *address.Filter, tickles *address.ConnReplicator)
 		},
 		limiter:            address.NewLimiter(),
 		addRate:            address.NewAddRate(),
+		setupRate:          address.NewSetupRate(),
 		announceRate:       rate.NewLimiter(rate.Every(time.Second), 1),
 		forwardingPrepared: map[string]uint64{},
 	}
@@ -128,6 +130,7 @@ func (s *vipSet) NewDriver(group string, r runner.Address) resources.Driver {
 		AddedAtEpoch:  r.AddedAtEpoch,
 		Drain:         conns,
 		AddRate:       s.addRate,
+		SetupRate:     s.setupRate,
 		IsNodeAddress: slices.Contains(s.directory.IPs, r.Resource.Spec.Address.Addr()),
 	}
 	if r.Resource.Spec.Tickle {

@@ -35,16 +35,17 @@ const maxStartAttempts = 20
 
 // Config configures an Address. Fields are required unless they are marked as optional.
 type Config struct {
-	Spec    vip.Spec
-	VIPs    *vip.Manager
-	ARP     *vip.Announcer
-	Filter  *Filter
-	Leases  Leases
-	Clock   clock.Clock
-	Log     *slog.Logger
-	Wake    func()        // triggers the reconcile loop
-	Limiter Limiter       // optional; shared by all VIPs of the node
-	AddRate *rate.Limiter // optional; shared by all VIPs of the node
+	Spec      vip.Spec
+	VIPs      *vip.Manager
+	ARP       *vip.Announcer
+	Filter    *Filter
+	Leases    Leases
+	Clock     clock.Clock
+	Log       *slog.Logger
+	Wake      func()        // triggers the reconcile loop
+	Limiter   Limiter       // optional; shared by all VIPs of the node
+	AddRate   *rate.Limiter // optional; shared by all VIPs of the node
+	SetupRate *rate.Limiter // optional; shared like AddRate, but limits only groups that have never moved
 	// Carrier is optional. Without it, a VIP fails as soon as its interface loses the carrier.
 	Carrier CarrierPolicy
 
@@ -161,6 +162,10 @@ func (a *Address) Start(ctx context.Context, epoch uint64) error {
 			return err
 		}
 	}
+	if first && epoch == 1 && a.cfg.SetupRate != nil {
+		_ = a.cfg.SetupRate.Wait(ctx) // It fails immediately if the start would time out, and only AddRate applies then.
+	}
+
 	//safeguard:conflict-not-probed
 	if a.eligibility.needsConflictProbe(epoch, first) {
 		if err := a.eligibility.probeForConflict(ctx); err != nil {

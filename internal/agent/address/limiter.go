@@ -11,6 +11,11 @@ import (
 // services on a machine with one processor. Removals are never delayed.
 func NewAddRate() *rate.Limiter { return rate.NewLimiter(50, 10) }
 
+// NewSetupRate returns the lower limit for the addresses of new groups: 10 immediately, then 8 per second. With the status
+// queries and reports that each address causes, NewAddRate can still occupy a whole processor. That is acceptable in a
+// failover, but no client waits for a new group.
+func NewSetupRate() *rate.Limiter { return rate.NewLimiter(8, 10) }
+
 // maxConcurrentChanges is how many VIPs of a node may be added or removed at the same time.
 //
 //safeguard:addresses-in-a-crowd
