@@ -3,10 +3,14 @@
 package tomcatlint
 
 import (
+	"fmt"
 	"os"
 	"os/exec"
+	"strings"
 	"syscall"
 	"testing"
+
+	"hacluster/internal/testutil"
 )
 
 // The ports and paths of a Tomcat in a container do not apply to the host.
@@ -25,6 +29,12 @@ func TestTomcatInOtherNetworkNamespaceIsIgnored(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+		// Start can return before the kernel has set up the command line.
+		testutil.Eventually(t, "the process has its command line", func() bool {
+			line, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", java.Process.Pid))
+			return strings.Contains(string(line), base)
+		})
+
 		found := len(findTomcats([]Service{{PIDs: []int{java.Process.Pid}}})) > 0
 		end.Close()
 		_ = java.Wait()
