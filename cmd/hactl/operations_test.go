@@ -169,19 +169,22 @@ func TestColdMoveShowsCostAndAsksOnlyInTerminal(t *testing.T) {
 			{answer: "no\n", flags: "--yes", executed: true},
 			{answer: "no\n", isHot: true, executed: true},
 		} {
-			w := healthyBackend()
-			w.OnWrite = func(*apitest.Backend, api.Request) (api.Reply, error) {
-				return api.Reply{Outage: !c.isHot, Effects: []string{"40s"}, Warnings: []string{"idm.war"}}, nil
-			}
-			d := newFixture(t, w)
-			e := d.terminal(c.answer)
-			e.Interactive = c.answer != ""
-			e.run(testContext(t), strings.Fields(line+" "+c.flags))
+			runWithFakeClock(t, line, func(t *testing.T) {
+				w := healthyBackend()
+				w.OnWrite = func(*apitest.Backend, api.Request) (api.Reply, error) {
+					return api.Reply{Outage: !c.isHot, Effects: []string{"40s"}, Warnings: []string{"idm.war"}}, nil
+				}
+				d := newPipeFixture(t, w)
+				e := d.terminal(c.answer)
+				e.Interactive = c.answer != ""
+				e.PollInterval = time.Second // The group never moves, so a command that waits runs into its timeout.
+				e.run(testContext(t), strings.Fields(line+" "+c.flags))
 
-			isShownOnce := strings.Count(d.Err.String(), "40s") == 1 && strings.Count(d.Err.String(), "idm.war") == 1
-			if executed := len(realWrites(w)) > 0; executed != c.executed || !isShownOnce {
-				t.Errorf("hactl %s, %+v: executed %t: %s", line, c, executed, d.Err)
-			}
+				isShownOnce := strings.Count(d.Err.String(), "40s") == 1 && strings.Count(d.Err.String(), "idm.war") == 1
+				if executed := len(realWrites(w)) > 0; executed != c.executed || !isShownOnce {
+					t.Errorf("hactl %s, %+v: executed %t: %s", line, c, executed, d.Err)
+				}
+			})
 		}
 	}
 }
