@@ -35,7 +35,7 @@ type dueHeartbeat struct {
 	at   time.Time
 }
 
-// setTiming enables pacing if both timings allow it. This node keeps the leader lease with which it has started, but
+// setTiming enables pacing if both leader leases are long enough. This node keeps the leader lease with which it has started, but
 // a follower that has restarted since then uses the configured timers. No timeout is shorter than the leader lease.
 func (p *heartbeatPacer) setTiming(atStart, configured lease.Timing) {
 	p.enabled.Store(min(atStart.RaftLease, configured.RaftLease) >= minPacedTimeout)

@@ -232,7 +232,7 @@ func (s *yearSite) bootFencedNodes() {
 	}
 }
 
-// waitSteady waits until check has succeeded for the time steady. It returns the first error that occurs after limit.
+// waitSteady waits until check has succeeded continuously for the duration steady. After limit, it returns any error.
 func (s *yearSite) waitSteady(limit, steady time.Duration, check func() error) error {
 	deadline := time.Now().Add(limit)
 	var goodSince time.Time
