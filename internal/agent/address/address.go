@@ -343,13 +343,15 @@ func (a *Address) isDraining() bool { return a.cfg.Drain != nil && a.cfg.Drain.I
 // Kill removes the VIP, even if connections are still draining.
 func (a *Address) Kill(context.Context) error { return a.removeThrottled() }
 
-// removeThrottled calls remove while holding a slot of the Limiter. The reconcile loop calls remove directly,
-// because waiting for a slot would delay the renewal of the other VIPs.
+// removeThrottled removes the VIP while holding a slot of the Limiter, and retries a reset that times out. The reconcile
+// loop calls remove instead, because waiting would delay the renewal of the other VIPs.
 func (a *Address) removeThrottled() error {
 	a.cfg.Limiter.acquire(context.Background())
 	defer a.cfg.Limiter.release()
-	return a.remove()
+	return a.resetAndRemove(maxResetAttempts)
 }
+
+func (a *Address) remove() error { return a.resetAndRemove(1) }
 
 // stopAnnouncing stops the announcements and records that this process released the VIP.
 func (a *Address) stopAnnouncing() {
@@ -369,14 +371,14 @@ func (a *Address) startAnnouncing() context.Context {
 	return a.announcer.start()
 }
 
-// remove closes the filter, resets the open connections and deletes the VIP from the kernel, in that order.
-func (a *Address) remove() error {
+// resetAndRemove closes the filter, resets the open connections and deletes the VIP from the kernel, in that order.
+func (a *Address) resetAndRemove(resetAttempts int) error {
 	a.stopAnnouncing()
 	if a.cfg.Drain != nil {
 		a.cfg.Drain.End()
 	}
 	a.cfg.Filter.Shut(a.cfg.Spec.Address.Addr())
-	a.cfg.Filter.ResetConnections(a.cfg.Spec.Address.Addr())
+	a.cfg.Filter.ResetConnections(a.cfg.Spec.Address.Addr(), resetAttempts)
 	err := a.cfg.VIPs.Remove(a.cfg.Spec)
 	if err == nil {
 		a.cfg.Filter.ClearOutlivesLease(a.cfg.Spec.Address.Addr())

@@ -15,6 +15,7 @@ import (
 	"hacluster/internal/clock"
 	"hacluster/internal/testutil"
 	"hacluster/vip"
+	"hacluster/vip/conns"
 	"hacluster/vip/filter"
 	"hacluster/vip/stack"
 )
@@ -168,4 +169,34 @@ func TestStopDestroysSocketsOfExpiredVIP(t *testing.T) {
 	if open, err := b.Stack.Conns.Connections(addresstest.Address.Addr()); err != nil || len(open) != 0 {
 		t.Errorf("%v, %v", open, err)
 	}
+}
+
+// slowResetter times out a number of times before it works.
+type slowResetter struct {
+	ConnResetter
+	timeouts int
+}
+
+func (r *slowResetter) Reset(a netip.Addr) (int, error) {
+	if r.timeouts > 0 {
+		r.timeouts--
+		return 0, conns.ErrResetTimeout
+	}
+	return r.ConnResetter.Reset(a)
+}
+
+// Without a reset, a client would wait for the old owner until its own timeout.
+func TestStopResetsConnectionsOnBusyMachine(t *testing.T) {
+	t.Parallel()
+	a := newTestAddress(t)
+	a.cfg.Filter.cfg.Conns = &slowResetter{ConnResetter: a.Stack.Conns, timeouts: 2}
+	if err := a.Start(t.Context(), 1); err != nil {
+		t.Fatal(err)
+	}
+	client := a.Dial()
+
+	if err := a.Stop(t.Context(), 1); err != nil {
+		t.Fatal(err)
+	}
+	a.AssertReset(client, 5*time.Second)
 }

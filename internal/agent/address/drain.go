@@ -412,9 +412,7 @@ func retryReset(reset func() (timedOut bool), isGuarded func() bool, maxAttempts
 func (drainer *Drainer) resetAndRemove(d *activeDrain, open []conns.Conn) {
 	addr := drainer.cfg.Spec.Address.Addr()
 	if len(open) > 0 {
-		reset := func() bool { return drainer.cfg.Filter.ResetConnections(addr) }
-		isGuarded := func() bool { return drainer.cfg.Filter.IsGuarded(addr) }
-		retryReset(reset, isGuarded, maxResetAttempts)
+		drainer.cfg.Filter.ResetConnections(addr, maxResetAttempts)
 	}
 	err := drainer.cfg.VIPs.Remove(drainer.cfg.Spec) // Remove the VIP first, because EndDrain unmutes it.
 	if err == nil {

@@ -409,12 +409,16 @@ func (f *Filter) mayBePresent(a netip.Addr) bool {
 }
 
 // ResetConnections resets the connections of a VIP before its removal, so that clients reconnect immediately.
-// The closed filter lets the resets out. Errors must not prevent a release, so they are only logged. The
-// result reports whether the reset timed out.
+// The closed filter lets the resets out. Errors must not prevent a release, so they are only logged. An
+// attempt times out after 20 ms.
 //
 // If the kernel has already removed the VIP, no reset is sent but the sockets are still destroyed. Otherwise
 // a client that reconnects from the same port would be mistaken for its old connection.
-func (f *Filter) ResetConnections(a netip.Addr) (timedOut bool) {
+func (f *Filter) ResetConnections(a netip.Addr, maxAttempts int) {
+	retryReset(func() bool { return f.tryReset(a) }, func() bool { return f.IsGuarded(a) }, maxAttempts)
+}
+
+func (f *Filter) tryReset(a netip.Addr) (timedOut bool) {
 	n, err := f.cfg.Conns.Reset(a)
 	switch {
 	case errors.Is(err, conns.ErrResetUnsupported): // The node reports this among its abilities.
