@@ -2,9 +2,10 @@ package conns
 
 import (
 	"bytes"
-	"os"
-	"strings"
 	"time"
+
+	"github.com/prometheus/procfs"
+	"golang.org/x/sys/unix"
 )
 
 // maxScanAge limits the reuse of a scan, because the counters do not show the last steps of closing a connection.
@@ -46,26 +47,21 @@ func (table *Table) listWaiting(filter []byte) ([]socket, error) {
 
 // tcpCounters are tcpActiveOpens, tcpPassiveOpens and tcpCurrEstab of RFC 4022, which cover IPv4 and IPv6. They are
 // only compared.
-type tcpCounters struct{ activeOpens, passiveOpens, established string }
+type tcpCounters struct{ activeOpens, passiveOpens, established float64 }
 
 // readCounters returns the counters of the namespace, or false if the kernel does not show them.
 func (table *Table) readCounters() (tcpCounters, bool) {
-	var snmp []byte
-	err := table.ns.Do(func() (err error) {
-		snmp, err = os.ReadFile("/proc/thread-self/net/snmp")
+	var snmp procfs.ProcSnmp
+	err := table.ns.Do(func() error {
+		thread, err := procfs.NewProc(unix.Gettid())
+		if err == nil {
+			snmp, err = thread.Snmp()
+		}
 		return err
 	})
-	if err != nil {
+	tcp := snmp.Tcp
+	if err != nil || tcp.ActiveOpens == nil || tcp.PassiveOpens == nil || tcp.CurrEstab == nil {
 		return tcpCounters{}, false
 	}
-
-	// A line with the names of the counters precedes the line with their values.
-	const names = "\nTcp: RtoAlgorithm RtoMin RtoMax MaxConn ActiveOpens PassiveOpens AttemptFails EstabResets CurrEstab "
-	_, rest, _ := strings.Cut(string(snmp), names)
-	_, rest, _ = strings.Cut(rest, "\nTcp: ")
-	values := strings.SplitN(rest, " ", 10)
-	if len(values) < 10 {
-		return tcpCounters{}, false
-	}
-	return tcpCounters{activeOpens: values[4], passiveOpens: values[5], established: values[8]}, true
+	return tcpCounters{activeOpens: *tcp.ActiveOpens, passiveOpens: *tcp.PassiveOpens, established: *tcp.CurrEstab}, true
 }
