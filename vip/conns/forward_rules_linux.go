@@ -95,8 +95,12 @@ func (dt drainTable) loadDestination() []expr.Any {
 
 // lookUpPeer matches packets whose destination is in the map s, and loads the peer for forwardToPeer.
 func (dt drainTable) lookUpPeer(s *nftables.Set) []expr.Any {
-	return append(dt.loadDestination(), &expr.Lookup{SourceRegister: 1, DestRegister: 2, IsDestRegSet: true,
-		SetName: s.Name, SetID: s.ID})
+	return append(dt.loadDestination(), loadPeer(s))
+}
+
+// loadPeer matches if the loaded address is in the map s.
+func loadPeer(s *nftables.Set) expr.Any {
+	return &expr.Lookup{SourceRegister: 1, DestRegister: 2, IsDestRegSet: true, SetName: s.Name, SetID: s.ID}
 }
 
 // isTracked matches packets whose connection is in the set.
@@ -167,12 +171,22 @@ func (dt drainTable) idleChain() filter.Chain {
 		filter.Join(filter.TCP, isRequest, dt.lookUpPeer(dt.newOwner), dt.isTracked(dt.idleConns), rejectWithReset))
 }
 
+// handshakeChain returns the rules that keep the old owner from repeating a lost SYN-ACK. The client repeats its SYN at
+// the same time, and the new owner would reset a client that acknowledges the old owner's sequence number.
+func (dt drainTable) handshakeChain() filter.Chain {
+	isSYNACK := filter.TCPFlags(0x12, expr.CmpOpEq, 0x12)
+	fromDrainingVIP := append(filter.Load(expr.PayloadBaseNetworkHeader, dt.sourceOffset, dt.addrLen), loadPeer(dt.newOwner))
+	return filter.NewChain(dt.table, "end-handshakes", nftables.ChainHookOutput, chainPriority,
+		filter.Join(filter.ToLoopback, filter.Accept),
+		filter.Join(filter.TCP, isSYNACK, fromDrainingVIP, filter.Drop))
+}
+
 // drainRuleset returns the forwarding tables of both address families.
 func drainRuleset() (t filter.Tables) {
 	for _, dt := range drainTables {
 		t.Markers = append(t.Markers, dt.forwardedConns)
 		t.Sets = append(t.Sets, dt.sets()...)
-		t.Chains = append(t.Chains, dt.chain(), dt.idleChain())
+		t.Chains = append(t.Chains, dt.chain(), dt.idleChain(), dt.handshakeChain())
 	}
 	return t
 }

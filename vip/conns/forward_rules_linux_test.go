@@ -97,6 +97,32 @@ func TestOldOwnerSendsARPFromOwnAddress(t *testing.T) {
 	}
 }
 
+// The client repeats its SYN to the new owner at the same time as the old owner repeats its SYN-ACK.
+func TestHandshakeWithLostReplySurvivesSwitchover(t *testing.T) {
+	t.Parallel()
+	d := newDrainFixture(t)
+	d.waitForLinkLocal()
+	d.NFT(d.Client, "add table inet loss; add chain inet loss in { type filter hook input priority 0; };"+
+		"add rule inet loss in meta l4proto tcp drop")
+
+	const clients = 10
+	results := &requests{kind: "name"}
+	for _, a := range d.Addrs() {
+		for range clients {
+			results.workers.Go(func() { d.runRequest(results, a) })
+		}
+		testutil.EventuallyWithin(t, 10*time.Second, "the handshakes have begun", func() bool {
+			open, err := d.m[0].Connections(a)
+			return err == nil && len(open) == clients
+		})
+	}
+
+	d.switchOver()
+	d.NFT(d.Client, "delete table inet loss")
+	results.check(t)
+	d.finishDrain()
+}
+
 // The kernel stops forwarding without help from the agent.
 func TestForwardingToOldOwnerExpires(t *testing.T) {
 	t.Parallel()

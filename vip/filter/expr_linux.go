@@ -35,10 +35,9 @@ var (
 	// NotSYN matches every other segment.
 	NotSYN = TCPFlags(0x12, expr.CmpOpNeq, 0x02)
 	// Loopback matches packets from this node itself.
-	Loopback = []expr.Any{
-		&expr.Meta{Key: expr.MetaKeyIIFTYPE, Register: 1},
-		&expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: binaryutil.NativeEndian.PutUint16(unix.ARPHRD_LOOPBACK)},
-	}
+	Loopback = isLoopback(expr.MetaKeyIIFTYPE)
+	// ToLoopback matches packets to this node itself.
+	ToLoopback = isLoopback(expr.MetaKeyOIFTYPE)
 )
 
 // Join concatenates expressions into one rule.
@@ -59,4 +58,11 @@ func Meta(key expr.MetaKey, value byte) []expr.Any {
 // Load loads bytes of the packet into the first register.
 func Load(base expr.PayloadBase, offset, length uint32) []expr.Any {
 	return []expr.Any{&expr.Payload{DestRegister: 1, Base: base, Offset: offset, Len: length}}
+}
+
+func isLoopback(device expr.MetaKey) []expr.Any {
+	return []expr.Any{
+		&expr.Meta{Key: device, Register: 1},
+		&expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: binaryutil.NativeEndian.PutUint16(unix.ARPHRD_LOOPBACK)},
+	}
 }
