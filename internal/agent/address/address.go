@@ -348,6 +348,9 @@ func (a *Address) Kill(context.Context) error { return a.removeThrottled() }
 func (a *Address) removeThrottled() error {
 	a.cfg.Limiter.acquire(context.Background())
 	defer a.cfg.Limiter.release()
+	if a.cfg.Limiter.isFull() { // Retries would delay the VIPs that wait for a slot.
+		return a.remove()
+	}
 	return a.resetAndRemove(maxResetAttempts)
 }
 

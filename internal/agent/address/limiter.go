@@ -42,6 +42,8 @@ func (l Limiter) acquire(ctx context.Context) error {
 	}
 }
 
+func (l Limiter) isFull() bool { return l != nil && len(l) == cap(l) }
+
 func (l Limiter) release() {
 	if l != nil {
 		<-l
