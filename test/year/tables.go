@@ -72,7 +72,9 @@ func (r Report) Tables() string {
 			}
 			row(event.Title, func(s System) any { return r.costOfEvent(s, event, metric(m)) })
 		}
-		if len(free) > 0 {
+		if len(free) == len(Events) {
+			row("All events", func(System) any { return 0 })
+		} else if len(free) > 0 {
 			row("Events not listed", func(System) any { return 0 })
 		}
 	}
