@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -324,6 +325,34 @@ func TestRunRejectsSelfAndConcurrentFencing(t *testing.T) {
 			t.Errorf("action %q: %+v", action, got)
 		}
 	}
+}
+
+// A leader that is deposed and elected again repeats its fence operation while the canceled one is still ending.
+func TestRunWaitsForCanceledOperation(t *testing.T) {
+	t.Parallel()
+	r := newFixture(t)
+	f := r.load(r.fakeDevice("a", "ok"))
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		errBegun := errors.New("the second operation has begun")
+		second := make(chan Report, 1)
+
+		f.Run(ctx, Request{Node: "n1", Action: Off, Precondition: func(bool) error {
+			cancel()
+			go func() {
+				second <- f.Run(t.Context(), Request{Node: "n1", Action: Off, Precondition: func(bool) error { return errBegun }})
+			}()
+			synctest.Wait()
+			if len(second) > 0 {
+				t.Error("the second operation has not waited for the first")
+			}
+			return ctx.Err()
+		}})
+		if got := <-second; !errors.Is(got.Err, errBegun) {
+			t.Errorf("the second operation ended with %v", got.Err)
+		}
+	})
 }
 
 func TestCanceledRunIsNotConfirmed(t *testing.T) {

@@ -54,7 +54,7 @@ type Fencer struct {
 	deviceErrors map[string]error  // by Device.Name: why a device cannot be used
 
 	mu         sync.Mutex
-	inProgress map[string]bool // by node
+	inProgress map[string]nodeLock // by node
 }
 
 // Load reads the metadata of all fence agents and validates the devices against it. The error joins all
@@ -62,7 +62,7 @@ type Fencer struct {
 // disable the second.
 func Load(ctx context.Context, devices []Device, o Options) (*Fencer, error) {
 	f := &Fencer{self: o.Self, log: o.Log, agents: map[string]*Agent{}, deviceErrors: map[string]error{},
-		inProgress: map[string]bool{}}
+		inProgress: map[string]nodeLock{}}
 	if f.log == nil {
 		f.log = slog.New(slog.DiscardHandler)
 	}

@@ -136,7 +136,7 @@ func (f *Fencer) Run(ctx context.Context, req Request) Report {
 	case len(levels) == 0:
 		return op.fail(ErrNoDevice)
 	}
-	if locked := f.tryLockNode(req.Node); !locked {
+	if locked := f.tryLockNode(ctx, req.Node); !locked {
 		return op.fail(ErrBusy)
 	}
 	defer f.unlockNode(req.Node)
@@ -181,7 +181,7 @@ func (op *operation) tryLevels(ctx context.Context, levels []Level) Report {
 // for the node.
 func (f *Fencer) PowerOn(ctx context.Context, node string, epoch uint64) Report {
 	op := f.newOperation(Request{Node: node, Action: On, Epoch: epoch})
-	if locked := f.tryLockNode(node); !locked {
+	if locked := f.tryLockNode(ctx, node); !locked {
 		return op.fail(ErrBusy)
 	}
 	defer f.unlockNode(node)
@@ -216,20 +216,38 @@ func (f *Fencer) PowerOn(ctx context.Context, node string, epoch uint64) Report 
 	return op.report
 }
 
-// tryLockNode reserves a node for one operation. It returns false if another operation is in progress.
-func (f *Fencer) tryLockNode(node string) bool {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.inProgress[node] {
-		return false
+// nodeLock belongs to the operation that is in progress on a node.
+type nodeLock struct {
+	ctx      context.Context
+	released chan struct{}
+}
+
+// tryLockNode reserves a node for one operation. It returns false if another operation is in progress. It waits for a
+// canceled operation, which only has to kill its fence agent.
+func (f *Fencer) tryLockNode(ctx context.Context, node string) bool {
+	for {
+		f.mu.Lock()
+		other, isLocked := f.inProgress[node]
+		if !isLocked {
+			f.inProgress[node] = nodeLock{ctx: ctx, released: make(chan struct{})}
+		}
+		f.mu.Unlock()
+		if !isLocked || other.ctx.Err() == nil {
+			return !isLocked
+		}
+
+		select {
+		case <-other.released:
+		case <-ctx.Done():
+			return false
+		}
 	}
-	f.inProgress[node] = true
-	return true
 }
 
 func (f *Fencer) unlockNode(node string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	close(f.inProgress[node].released)
 	delete(f.inProgress, node)
 }
 
