@@ -405,6 +405,13 @@ func (r *topologyRun) holdDiskFault(inject func()) {
 
 // waitForDiskRecovery waits until the node's next check of its disk has ended the incident.
 func (r *topologyRun) waitForDiskRecovery() {
+	// Without a witness, the incident is recorded only after the repair, so its absence alone proves nothing.
+	client := api.NewSocketClient(r.socketPath(r.first))
+	defer client.Close()
+	r.eventually("the node reports a working disk", func() (bool, string) {
+		view, err := client.View(r.ctx)
+		return err == nil && !view.Nodes[r.first].Report.DiskFailing, fmt.Sprint(err)
+	})
 	r.waitForStatus("the disk works again", func(st api.Status) bool { return !st.HasIncident(catalog.DiskFailing) })
 }
 
