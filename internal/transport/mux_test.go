@@ -1,7 +1,6 @@
 package transport
 
 import (
-	"bytes"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -19,6 +18,7 @@ import (
 	"go.uber.org/goleak"
 
 	"hacluster/internal/pki"
+	"hacluster/internal/proc"
 	"hacluster/internal/testutil"
 )
 
@@ -351,7 +351,7 @@ func TestThousandSilentConnections(t *testing.T) {
 
 func TestHandshakeFloodEvictsOnlyItsSource(t *testing.T) {
 	w := newFixture(t)
-	var log bytes.Buffer
+	var log proc.HeadBuffer
 	m, addr := w.listen(Config{Credentials: w.creds("n1"), HandshakeTimeout: time.Minute,
 		Log: slog.New(slog.NewTextHandler(&log, nil))})
 	from := func(ip string) net.Conn {
@@ -367,7 +367,8 @@ func TestHandshakeFloodEvictsOnlyItsSource(t *testing.T) {
 	for range maxHandshakes + 16 {
 		from("127.0.0.3")
 	}
-	testutil.Eventually(t, "the flood is taken in", func() bool {
+	testutil.Eventually(t, "a connection is evicted", func() bool { return log.String() != "" })
+	testutil.Eventually(t, "the oldest connection is still pending", func() bool {
 		m.mu.Lock()
 		defer m.mu.Unlock()
 		return len(m.pending) == maxHandshakes && m.pending[0].from.String() == "127.0.0.2"
