@@ -46,6 +46,14 @@ func startDiskCluster(t *testing.T, topology string) *diskCluster {
 	c.mustWrite(api.ApplyRequest{Config: c.webConfig(`preferred_owners = ["a"]`) +
 		fmt.Sprintf("\n[[notify]]\nname = \"ops\"\ntype = \"webhook\"\nurl = \"http://%s/\"\n", c.receiver.addr)})
 	c.service = c.waitOnline("a", 0)
+	for _, m := range c.running() { // Without a leader, a node cannot learn that an entry is committed.
+		c.waitFor(m.name+" has applied the assignment", func() error {
+			if owner := m.agent.raft.State().Groups["web"].Owner; owner != "a" {
+				return fmt.Errorf("the owner is %q", owner)
+			}
+			return nil
+		})
+	}
 	if topology == "witness store" {
 		c.waitForFreeWitnessVote()
 	}
