@@ -56,8 +56,19 @@ func (nw *Network) Serve(ns string) {
 			return err
 		})
 		nw.T.Cleanup(func() { udp.Close() })
+		nw.growReceiveBuffer(udp.(*net.UDPConn))
 		go nw.echoUDP(udp)
 	}
+}
+
+// growReceiveBuffer makes room for several seconds of a Stream. The default buffer overflows if its reader is delayed
+// briefly, which would look like packets that the filter has dropped.
+func (nw *Network) growReceiveBuffer(c *net.UDPConn) {
+	nw.T.Helper()
+	raw, err := c.SyscallConn()
+	Must(nw.T, err)
+	Must(nw.T, raw.Control(func(fd uintptr) { err = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, 8<<20) }))
+	Must(nw.T, err)
 }
 
 func echoTCP(l net.Listener) {
@@ -150,6 +161,7 @@ func (nw *Network) Stream(a netip.Addr, interval time.Duration) *Stream {
 		s.conn, err = net.Dial("udp", netip.AddrPortFrom(a, Port).String())
 		return err
 	})
+	nw.growReceiveBuffer(s.conn.(*net.UDPConn))
 	s.done.Go(func() {
 		tick := time.NewTicker(interval)
 		defer tick.Stop()
