@@ -75,7 +75,37 @@ type Difference struct {
 	OwnerValue string `json:"owner_value,omitempty"`
 	Why        string `json:"reason,omitempty"`   // The reason for NotCompared.
 	Required   bool   `json:"required,omitempty"` // The difference blocks a switchover to Node.
+
+	// State says what the difference means for a planned move from Owner to Node.
+	State State `json:"state,omitempty"`
+	// ID identifies the file on every member, whereas File is its path on Node. It is empty for a program.
+	ID FileID `json:"id,omitzero"`
+	// HasPerNodeValues means that the file also differs on purpose, for example in jvmRoute, so it must not be copied.
+	HasPerNodeValues bool `json:"has_per_node_values,omitempty"`
 }
+
+// FileID identifies a compared file on every member, even if the members have installed the service in different places.
+type FileID struct {
+	// Resource is the resource to whose installation the file belongs. It is empty if only [[group.files]] selects it.
+	Resource string `json:"resource,omitempty"`
+	// Name is the path within the installation, or else an absolute path.
+	Name string `json:"name"`
+}
+
+// State says which of two members has the newer file. It is empty if neither file is newer, as for a version of Java.
+type State string
+
+const (
+	Behind    State = "behind"    // Node lacks a change that Owner has.
+	Ahead     State = "ahead"     // The file was changed on Node later than on Owner.
+	Undecided State = "undecided" // The order is unknown, so each member counts as behind the other.
+	Expired   State = "expired"   // The file belongs to a certificate that has expired only on Node.
+	Inherited State = "inherited" // The files already differed when the cluster began to record changes.
+	Packaged  State = "packaged"  // The file is an unedited part of Tomcat or Apache. It is never copied.
+)
+
+// BlocksMove reports whether a planned move could take users back to an older file (L6).
+func (s State) BlocksMove() bool { return s == Behind || s == Undecided || s == Expired }
 
 // Kind classifies a Difference.
 type Kind string

@@ -1,0 +1,43 @@
+package cluster
+
+import (
+	"maps"
+	"slices"
+	"time"
+)
+
+// FileComparisonTimeout is how long a member compares its files after a ConfirmationRequest. It then reports an error.
+const FileComparisonTimeout = 20 * time.Second
+
+// A FileReport says which changes a member lacks. The member compares its files with those of every other possible owner
+// once a minute, and immediately after a ConfirmationRequest, a move, a deployment or `hactl config drift`.
+type FileReport struct {
+	// IsCompared means that the group has compared files on this member, so results will follow each request.
+	IsCompared bool `json:"is_compared,omitempty"`
+	// Peers holds the latest result for each of the other members.
+	Peers map[string]FileComparison `json:"peers,omitempty"`
+}
+
+// A FileComparison is the result of comparing a member's files with those of one other member.
+type FileComparison struct {
+	// Request is the number of the latest ConfirmationRequest before both members began to read their files.
+	Request uint64 `json:"request,omitempty"`
+	// Behind names the first few files that are older on this member, or may be, and More counts the rest. Files that the
+	// running deployment replaces are left out.
+	Behind []string `json:"behind,omitempty"`
+	More   int      `json:"more,omitempty"`
+	// IsExpired means that the first of those files is a certificate that has expired only on this member.
+	IsExpired bool `json:"is_expired,omitempty"`
+	// Error is why the comparison could not run. The previous fields then keep the last known result.
+	Error string `json:"error,omitempty"`
+}
+
+// Equal reports whether two reports have the same content.
+func (r FileReport) Equal(o FileReport) bool {
+	return r.IsCompared == o.IsCompared && maps.EqualFunc(r.Peers, o.Peers, FileComparison.equal)
+}
+
+func (c FileComparison) equal(o FileComparison) bool {
+	return c.Request == o.Request && slices.Equal(c.Behind, o.Behind) && c.More == o.More && c.IsExpired == o.IsExpired &&
+		c.Error == o.Error
+}
