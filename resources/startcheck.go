@@ -28,6 +28,7 @@ type StartCheck struct {
 	// These fields describe how the service is started, if that is known. A driver that wraps another one uses them.
 	Command []string
 	Env     map[string]string
+	Dir     string // The working directory.
 	User    servicefs.User
 	// EnvFiles lists the files from which Env was read.
 	EnvFiles []string

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"hacluster/internal/drift"
+	"hacluster/internal/installation"
 	"hacluster/internal/servicefs"
 	"hacluster/resources"
 	"hacluster/resources/tomcat"
@@ -93,3 +94,8 @@ func ConfiguredUser(context.Context, resources.Spec) (servicefs.User, error) {
 
 // Processes returns nothing. On Windows, a service is inspected through its settings in the registry.
 func Processes(context.Context, resources.Spec) ([]int, error) { return nil, nil }
+
+// DescribeInstallation returns nothing, because the installation of a stopped service is found only on Linux.
+func DescribeInstallation(context.Context, resources.Spec) (installation.Installation, error) {
+	return installation.Installation{}, nil
+}

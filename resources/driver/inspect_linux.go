@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"hacluster/internal/drift"
+	"hacluster/internal/installation"
 	"hacluster/internal/proc"
 	"hacluster/internal/servicefs"
 	"hacluster/resources"
@@ -85,4 +86,18 @@ func TomcatSessions(ctx context.Context, s resources.Spec) (tomcat.Sessions, err
 		return tomcat.Sessions{}, err
 	}
 	return tomcat.FindSessions(unit, s), nil
+}
+
+// DescribeInstallation returns the installation of a resource, which need not run. The result is zero if the resource is
+// not a Tomcat, an Apache or an executable jar, or if its directory is unknown.
+func DescribeInstallation(ctx context.Context, s resources.Spec) (installation.Installation, error) {
+	if s.Unit == "" {
+		start := resources.StartCheck{Command: s.Command, Env: s.Env, Dir: s.Dir, User: servicefs.User{Name: s.User}}
+		return installation.Describe(start, s), nil
+	}
+	start, err := systemd.ForUnit(resources.UnitName(s.Unit), s, slog.New(slog.DiscardHandler)).CheckStart(ctx)
+	if err != nil {
+		return installation.Installation{}, err
+	}
+	return installation.Describe(start, s), nil
 }

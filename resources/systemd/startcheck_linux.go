@@ -114,6 +114,7 @@ func (d *Driver) CheckStart(ctx context.Context) (resources.StartCheck, error) {
 	default:
 		check.Problem = p.Start.findProblem(ctx)
 		check.Command, check.Env = p.Start.Main, p.Start.readEnvironment()
+		check.Dir = strings.TrimLeft(p.Start.Dir, "!-") // The prefix marks an optional directory.
 		for _, f := range p.Start.EnvFiles {
 			check.EnvFiles = append(check.EnvFiles, f.Path)
 		}
