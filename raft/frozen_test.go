@@ -21,7 +21,8 @@ import (
 )
 
 func TestFrozenSnapshot(t *testing.T) {
-	current := snapshotFile{Format: snapshotFormat, State: frozen.Sample[cluster.State](), Chain: frozen.Sample[hashChain]()}
+	current := snapshotFile{Format: snapshotFormat(cluster.LatestFormat), State: frozen.Sample[cluster.State](),
+		Chain: frozen.Sample[hashChain]()}
 	frozen.Value(t, "raft-snapshot", current, func(data []byte) (any, error) {
 		return decodeSnapshot(bytes.NewReader(data))
 	})

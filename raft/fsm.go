@@ -16,18 +16,14 @@ import (
 	"hacluster/internal/lease"
 )
 
-// snapshotFormat is the version of the snapshot encoding. Other versions are rejected, because requiring an
-// upgrade is safer than using partly decoded state.
-const snapshotFormat = 1
-
-// commandFormat is the highest entry format that this version can apply. Increase it when the meaning of an
-// existing command changes.
-const commandFormat = 0
+// snapshotFormat returns the number that a snapshot of a format has in its file. Those numbers start at 1. Unknown numbers
+// are rejected, because requiring an upgrade is safer than using partly decoded state.
+func snapshotFormat(format cluster.Format) int { return int(format) + 1 }
 
 // decodedCommand is the content of a command entry.
 type decodedCommand struct {
 	Proposal cluster.Proposal `json:"-"`
-	Format   int              `json:"format,omitempty"`
+	Format   cluster.Format   `json:"format,omitempty"`
 }
 
 type snapshotFile struct {
@@ -140,7 +136,7 @@ func (f *fsm) StoreConfiguration(index uint64, c hraft.Configuration) {
 // halts at an entry from a newer version.
 func (f *fsm) applyEntry(s cluster.State, l *hraft.Log) (next cluster.State, res cluster.Result) {
 	v, err := decodeCommand(l.Data)
-	if err != nil && v.Format <= commandFormat {
+	if err != nil && v.Format <= cluster.LatestFormat {
 		f.log.Error("failed to decode a log entry and skipped it; check that all nodes run the same version",
 			"index", l.Index, "err", err)
 		return s, cluster.Result{Why: catalog.New(catalog.CommandUnreadable, "error", err)}
@@ -150,9 +146,9 @@ func (f *fsm) applyEntry(s cluster.State, l *hraft.Log) (next cluster.State, res
 	if c.Term != 0 && c.Term != l.Term {
 		return s, cluster.Result{Stale: true, Why: catalog.New(catalog.TermChanged, "decided", c.Term, "logged", l.Term)}
 	}
-	if v.Format > commandFormat { // Do not try to apply it: a panic would skip the entry.
+	if v.Format > cluster.LatestFormat { // Do not try to apply it: a panic would skip the entry.
 		f.haltAtNewerEntry(l, c.Kind())
-		return s, cluster.Result{Unknown: true, Why: catalog.New(catalog.CommandFormatUnknown, "format", v.Format)}
+		return s, cluster.Result{Unknown: true, Why: catalog.New(catalog.CommandFormatUnknown, "format", int(v.Format))}
 	}
 	defer func() {
 		// Without recovery, every node would panic again at each start. The state is copy-on-write, so a
@@ -203,11 +199,11 @@ func decodeSnapshot(r io.Reader) (snapshotFile, error) {
 	if err := json.NewDecoder(r).Decode(&file); err != nil {
 		return snapshotFile{}, fmt.Errorf("decoding a snapshot: %w", err)
 	}
-	if file.Format != snapshotFormat {
+	if latest := snapshotFormat(cluster.LatestFormat); file.Format < snapshotFormat(cluster.Format20) || file.Format > latest {
 		return snapshotFile{},
 			fmt.Errorf("%w. Upgrade had on this node (the snapshot has format %d, and this "+
-				"version reads format %d)", ErrNewerVersion,
-				file.Format, snapshotFormat)
+				"version reads formats up to %d)", ErrNewerVersion,
+				file.Format, latest)
 	}
 	return file, nil
 }
@@ -218,7 +214,7 @@ type snapshot struct{ state *cluster.State }
 func (s *snapshot) Persist(sink hraft.SnapshotSink) error {
 	chain, err := sink.(chainedSink).chain()
 	if err == nil {
-		err = json.NewEncoder(sink).Encode(snapshotFile{Format: snapshotFormat, State: *s.state, Chain: chain})
+		err = json.NewEncoder(sink).Encode(snapshotFile{Format: snapshotFormat(s.state.Format()), State: *s.state, Chain: chain})
 	}
 	if err != nil {
 		sink.Cancel()

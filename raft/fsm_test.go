@@ -55,7 +55,7 @@ func TestInvalidEntriesAreSkipped(t *testing.T) {
 
 func TestSnapshotOfAnotherFormatIsRefused(t *testing.T) {
 	f := newFSM()
-	for name, s := range map[string]string{"format": `{"format":2,"state":{}}`, "decoding": `{"format":`} {
+	for name, s := range map[string]string{"format": `{"format":99,"state":{}}`, "decoding": `{"format":`} {
 		if err := f.Restore(io.NopCloser(strings.NewReader(s))); err == nil || !strings.Contains(err.Error(), name) {
 			t.Errorf("%s: %v", s, err)
 		}
@@ -105,7 +105,7 @@ func FuzzApply(f *testing.F) {
 			t.Errorf("index %d", s.Index)
 		}
 		var one, two bytes.Buffer
-		if err := json.NewEncoder(&one).Encode(snapshotFile{Format: snapshotFormat, State: s}); err != nil {
+		if err := json.NewEncoder(&one).Encode(snapshotFile{Format: snapshotFormat(s.Format()), State: s}); err != nil {
 			t.Fatal(err)
 		}
 		back, err := decodeSnapshot(bytes.NewReader(one.Bytes()))
@@ -140,8 +140,8 @@ func FuzzDecodeEntry(f *testing.F) {
 
 // Skipping the entry would make this node's state diverge permanently, even after an upgrade.
 func TestNewerEntryHaltsNode(t *testing.T) {
-	for _, data := range []string{`{"kind":"teleport"}`, `{"kind":"note","format":1}`,
-		`{"kind":"note","node":{"another":"type"},"format":1}`, `{"kind":"note","group":"bomb","format":1}`} {
+	for _, data := range []string{`{"kind":"teleport"}`, `{"kind":"note","format":99}`,
+		`{"kind":"note","node":{"another":"type"},"format":99}`, `{"kind":"note","group":"bomb","format":99}`} {
 		f := newTestFSM(func(s cluster.State, c cluster.Proposal) (cluster.State, cluster.Result) {
 			if c.Group() == "bomb" {
 				panic("boom")

@@ -318,7 +318,7 @@ func TestNewerSnapshotIsNotReportedAsDamage(t *testing.T) {
 		_, trans := hraft.NewInmemTransport("n1")
 		sink, err := snaps.Create(hraft.SnapshotVersionMax, 7, 1, hraft.Configuration{}, 1, trans)
 		c.must(err)
-		_, err = sink.Write([]byte(`{"format":2,"state":{}}`))
+		_, err = sink.Write([]byte(`{"format":99,"state":{}}`))
 		c.must(errors.Join(err, sink.Close()))
 		if err := n.start(false); !errors.Is(err, ErrNewerVersion) || errors.Is(err, ErrDamaged) {
 			t.Errorf("got: %v", err)

@@ -13,7 +13,7 @@ import (
 // addToReport adds to a report the facts from the components outside the reconcile loop, which calls it in every
 // full pass.
 func (n *Node) addToReport(r *cluster.Report) {
-	r.Version = n.opts.Version
+	r.Version, r.Format = n.opts.Version, cluster.LatestFormat
 	r.Layers = n.describeEnforcement()
 	r.DiskFailing = n.disk.hasFailed()
 	r.SentDiskAlert = n.notifier.SentDiskAlert()

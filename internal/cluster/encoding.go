@@ -74,7 +74,8 @@ type proposalFields Proposal
 
 // entryHeader is the part of a log entry that is the same for all commands.
 type entryHeader struct {
-	Kind CommandKind `json:"kind"`
+	Kind   CommandKind `json:"kind"`
+	Format Format      `json:"format,omitempty"`
 	proposalFields
 }
 
@@ -83,7 +84,7 @@ func (p Proposal) MarshalJSON() ([]byte, error) {
 	if p.Command == nil {
 		return nil, errors.New("proposal has no command")
 	}
-	header := entryHeader{Kind: p.Kind(), proposalFields: proposalFields(p)}
+	header := entryHeader{Kind: p.Kind(), Format: p.Format(), proposalFields: proposalFields(p)}
 	fields := map[string]json.RawMessage{}
 	for _, part := range []any{p.Command, header} {
 		data, err := json.Marshal(part)

@@ -14,6 +14,8 @@ type Report struct {
 	Node    string `json:"node"`
 	ID      string `json:"id"`
 	Version string `json:"version"`
+	// Format is the highest format of the Raft log that the node can read.
+	Format Format `json:"format,omitempty"`
 	// ConfigVersion is the version of the configuration that the node uses.
 	ConfigVersion uint64 `json:"config,omitempty"`
 	// DiskFailing means that the disk hangs or refuses writes, so the node stores no log entries.
@@ -236,6 +238,7 @@ func (r Report) Equal(o Report) bool {
 	return r.Node == o.Node &&
 		r.ID == o.ID &&
 		r.Version == o.Version &&
+		r.Format == o.Format &&
 		r.ConfigVersion == o.ConfigVersion &&
 		r.DiskFailing == o.DiskFailing &&
 		r.SentDiskAlert == o.SentDiskAlert &&

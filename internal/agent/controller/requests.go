@@ -27,9 +27,29 @@ func requesterEvidence(ctx context.Context) []catalog.Message {
 	return nil
 }
 
+// CheckFormat returns an API error that names the node to upgrade, unless every node can read log entries of a format.
+func (c *Controller) CheckFormat(format cluster.Format) error {
+	reportOf := func(node string) cluster.Report { return c.cfg.Leases.Reports.Get(node).Content() }
+	node := c.raft.State().FindOlderNode(format, reportOf)
+	if node == "" {
+		return nil
+	}
+
+	if version := reportOf(node).Version; version != "" {
+		return api.Errorf(api.CodeRefused, "upgrade had on "+node+", and try again",
+			"this request needs a newer version of had on every node, but %s runs version %s", node, version)
+	}
+	return api.Errorf(api.CodeRefused, "start had on "+node+", or remove the node from the cluster",
+		"this request needs a recent version of had on every node, but %s has not reported its version", node)
+}
+
 // Commit proposes an administrator's command and waits for the result. Any failure is returned as an API
 // error.
 func (c *Controller) Commit(ctx context.Context, cmd cluster.Proposal) error {
+	if err := c.CheckFormat(cmd.Format()); err != nil {
+		return err
+	}
+
 	cmd.Reason.Evidence = slices.Concat(cmd.Reason.Evidence, requesterEvidence(ctx))
 	cmd.At, cmd.By = time.Now(), c.cfg.Name
 	res, err := c.Propose(ctx, cmd)
@@ -54,6 +74,10 @@ func (c *Controller) Submit(ctx context.Context, w api.Request, cmd cluster.Prop
 	if !w.Info().DryRun {
 		return c.Commit(ctx, cmd)
 	}
+	if err := c.CheckFormat(cmd.Format()); err != nil {
+		return err
+	}
+
 	cmd.At = time.Now()
 	_, res := c.raft.State().Apply(cmd)
 	return resultError(res)

@@ -1,0 +1,72 @@
+package cluster
+
+import (
+	"maps"
+	"reflect"
+	"slices"
+	"strconv"
+)
+
+// A Format says which commands and fields of the replicated state a version of had knows. A node would silently ignore
+// a field that it does not know, and its state would then differ permanently. So every field that was added after
+// version 2.0 names its format in a struct tag:
+//
+//	AllowOlder bool `json:"allow_older,omitempty" format:"1"`
+//
+// A log entry or a snapshot has that format only if the field is set. See "Keep versions compatible" in CONTRIBUTING.md.
+type Format int
+
+// The formats, named after the versions that introduced them.
+const (
+	Format20 Format = 0
+	Format21 Format = 1
+
+	// LatestFormat is the highest format that this version knows.
+	LatestFormat = Format21
+)
+
+// Format returns the lowest format in which the proposal can be logged.
+func (p Proposal) Format() Format { return requiredFormat(reflect.ValueOf(p)) }
+
+// Format returns the lowest format in which the state can be stored.
+func (s State) Format() Format { return requiredFormat(reflect.ValueOf(s)) }
+
+// requiredFormat returns the highest format of the fields that are set anywhere in a value.
+func requiredFormat(v reflect.Value) (highest Format) {
+	switch v.Kind() {
+	case reflect.Pointer, reflect.Interface:
+		return requiredFormat(v.Elem())
+	case reflect.Slice, reflect.Array, reflect.Map:
+		for _, element := range v.Seq2() { // order-free: computes a maximum
+			highest = max(highest, requiredFormat(element))
+		}
+	case reflect.Struct:
+		for field, value := range v.Fields() {
+			isEncoded := field.IsExported() || field.Anonymous
+			if !isEncoded || isEmpty(value) {
+				continue
+			}
+			tagged, _ := strconv.Atoi(field.Tag.Get("format")) // A field without the tag has Format20.
+			highest = max(highest, Format(tagged), requiredFormat(value))
+		}
+	}
+	return highest
+}
+
+func isEmpty(v reflect.Value) bool {
+	if v.Kind() == reflect.Slice || v.Kind() == reflect.Map {
+		return v.Len() == 0
+	}
+	return v.IsZero()
+}
+
+// FindOlderNode returns the first node, possibly the witness, that is not known to read a format. It returns "" if the
+// format may be used. reportOf returns the latest report of a node, or the zero Report, which counts as version 2.0.
+func (s State) FindOlderNode(format Format, reportOf func(node string) Report) string {
+	for _, node := range slices.Sorted(maps.Keys(s.Nodes)) {
+		if reportOf(node).Format < format {
+			return node
+		}
+	}
+	return ""
+}
