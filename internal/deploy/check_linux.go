@@ -269,3 +269,17 @@ func (s Store) checkRestore(job Job, m manifest) error {
 	}
 	return checkSpace(needs)
 }
+
+// Destinations returns the paths that a sealed upload changes.
+func (s Store) Destinations(upload string) (paths []string) {
+	var m manifest
+	if CheckUploadID(upload) != nil || readJSON(s.path(upload, manifestFile), &m) != nil {
+		return nil
+	}
+	for _, f := range m.Files {
+		for _, name := range f.entries() {
+			paths = append(paths, filepath.Join(filepath.Dir(f.Path), name))
+		}
+	}
+	return paths
+}

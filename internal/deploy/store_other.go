@@ -3,3 +3,6 @@
 package deploy
 
 func checkSpace(map[string]int64) error { return ErrUnsupported }
+
+// Destinations returns nothing, because only Linux members install files.
+func (Store) Destinations(string) []string { return nil }
