@@ -42,7 +42,7 @@ func (c ApplyConfig) apply(s State, p Proposal) (State, Result) {
 	if c.Policy == nil {
 		return s, incomplete(c)
 	}
-	if d := s.RunningDeployment(); d != nil && !c.Policy.hasResource(d.Group, d.Resource) {
+	if d := s.RunningDeployment(); d != nil && !c.Policy.hasResourcesOf(d) {
 		return s, refuse(catalog.DeployInProgress)
 	}
 	s, res := s.withRenames(c.Renames)

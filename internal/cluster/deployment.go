@@ -18,6 +18,8 @@ type Deployment struct {
 	Group    string         `json:"group"`
 	Resource string         `json:"resource"`
 	Files    []DeployedFile `json:"files"`
+	// Sync is set instead of Resource if the files come from a member.
+	Sync *Sync `json:"sync,omitempty" format:"1"`
 	// Reverts means that the deployment installs the files that Upload has replaced (`hactl deploy --rollback`).
 	Reverts bool `json:"reverts,omitempty"`
 	// NoRollback means that a failure leaves the new files in place, because they may have migrated a database.
@@ -67,6 +69,9 @@ func (d *Deployment) IsRollingBack() bool { return !d.Failure.IsZero() && !d.NoR
 func (d *Deployment) FileNames() (names []string) {
 	for _, f := range d.Files {
 		names = append(names, f.Name)
+	}
+	if d.Sync != nil && d.Sync.More > 0 {
+		names = append(names, "...")
 	}
 	return names
 }

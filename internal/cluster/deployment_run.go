@@ -79,12 +79,16 @@ func (s State) setDeployedResourceOffline(node string, offline bool) State {
 		return s
 	}
 	d := s.Rolling.Deployment
-	request := SetGroupAdmin{Resource: d.Resource, Node: node, Offline: offline}
 	g := s.Groups[d.Group]
-	g.OfflineResources = request.updateOfflineResources(g.OfflineResources)
+	for _, resource := range d.StoppedResources() {
+		request := SetGroupAdmin{Resource: resource, Node: node, Offline: offline}
+		g.OfflineResources = request.updateOfflineResources(g.OfflineResources)
+		if !offline {
+			g.OnlineRequests = writableCopy(g.OnlineRequests)
+			g.OnlineRequests[request.key()]++
+		}
+	}
 	if !offline {
-		g.OnlineRequests = writableCopy(g.OnlineRequests)
-		g.OnlineRequests[request.key()]++
 		g.Recovery = g.Recovery.WithoutFailure(node)
 		g = g.withoutBackoff()
 	}
@@ -188,7 +192,7 @@ func (s State) endDeployment(result DeploymentResult, p Proposal) State {
 			count++
 		}
 		isObsolete := isSameResource && count > maxDeployments && (revertible == nil || revertible.Number != other.Number)
-		if !isObsolete && s.Policy.hasResource(other.Group, other.Resource) {
+		if !isObsolete && s.Policy.hasResourcesOf(&other) {
 			s.Deployments = append(s.Deployments, other)
 		}
 	}
@@ -205,6 +209,9 @@ func (d *Deployment) DescribeResult() catalog.Message {
 		code = catalog.DeployRolledBack
 	case DeploymentFailed:
 		code = catalog.DeployLeftInPlace
+		if d.Sync != nil {
+			code = catalog.SyncLeftInPlace
+		}
 	}
 	return catalog.New(code, "number", d.Number).With(d.Failure)
 }

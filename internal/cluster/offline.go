@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"maps"
+	"slices"
 	"strings"
 
 	"hacluster/internal/catalog"
@@ -33,7 +34,7 @@ func (c SetGroupAdmin) apply(s State, p Proposal) (State, Result) {
 		if !s.Policy.hasResource(c.Group, c.Resource) {
 			return s, refuse(catalog.NoSuchResource, "group", c.Group, "resource", c.Resource)
 		}
-		if d := s.RunningDeployment(); d != nil && d.Group == c.Group && d.Resource == c.Resource {
+		if d := s.RunningDeployment(); d != nil && d.Group == c.Group && slices.Contains(d.StoppedResources(), c.Resource) {
 			return s, refuse(catalog.DeployInProgress)
 		}
 		onlineOnOneNode := !c.Offline && c.Node != ""

@@ -139,7 +139,7 @@ func (c StartRollingRun) apply(s State, p Proposal) (State, Result) {
 	run := *c.Run
 	run.Since = p.At
 	if d := run.Deployment; d != nil {
-		if !s.Policy.hasResource(d.Group, d.Resource) {
+		if !s.Policy.hasResourcesOf(d) {
 			return s, refuse(catalog.NoSuchResource, "group", d.Group, "resource", d.Resource)
 		}
 		if run.Current() == nil {
@@ -183,6 +183,10 @@ func (c AdvanceRollingRun) apply(s State, p Proposal) (State, Result) {
 // enterRollingStep drains or resumes a node, and turns its maintenance mode on or off, as the step requires.
 func (s State) enterRollingStep(node string, step RollingStep, now time.Time) State {
 	n, exists := s.Nodes[node] // The node may have been removed during the run.
+	if n.Admin == AdminDrain && s.adminAfterTurn(node) == AdminDrain {
+		return s // The administrator's drain continues with its own options.
+	}
+
 	scope := Scope{Node: node}
 	switch step {
 	case RollingDraining:
@@ -196,7 +200,7 @@ func (s State) enterRollingStep(node string, step RollingStep, now time.Time) St
 		s.Maintenance = s.Maintenance.with(m)
 	case RollingResuming:
 		s = s.startAfterPatch(node)
-		n.Admin = AdminUp
+		n.Admin = s.adminAfterTurn(node)
 		n.DrainForce, n.DrainTimeout, n.DrainTo = false, 0, ""
 		s.Maintenance = s.Maintenance.withoutScope(scope)
 	case RollingFailed:

@@ -70,14 +70,20 @@ func (ins *inspector) plannedCause(g *cluster.GroupPolicy, gs cluster.GroupState
 	const moveDetectionTime = 5 * time.Second
 	hasJustMoved := ins.snap.View.Wall.Sub(gs.Since) < moveDetectionTime
 
-	switch d := ins.snap.State.RunningDeployment(); {
+	d := ins.snap.State.RunningDeployment()
+	isDeployed := d != nil && d.Group == g.Name
+	if isDeployed && d.Sync != nil {
+		isDeployed = d.Sync.MovesGroup // Other syncs do not touch the owner.
+	}
+
+	switch {
 	case gs.Offline:
 		return catalog.New(catalog.OutageOffline)
 	case ins.snap.State.Rolling.PatchedNode() != "" && ins.snap.State.Rolling.Current() != nil:
 		return catalog.New(catalog.OutagePatch, "node", ins.snap.State.Rolling.PatchedNode())
-	case d != nil && d.Group == g.Name && d.Reverts != d.IsRollingBack():
+	case isDeployed && d.Reverts != d.IsRollingBack():
 		return catalog.New(catalog.OutageRollback, "files", d.FileNames())
-	case d != nil && d.Group == g.Name:
+	case isDeployed:
 		return catalog.New(catalog.OutageDeployment, "files", d.FileNames())
 	case gs.Phase != cluster.PhaseOwned:
 		return catalog.New(catalog.OutageSwitchover, "node", gs.MoveTo)

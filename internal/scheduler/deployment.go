@@ -158,6 +158,10 @@ func (dp deployer) checkStep() verdict {
 	}
 
 	node := dp.turn.Node
+	if dp.hasReceiverTakenOver() {
+		return verdict{why: catalog.New(catalog.SyncReceiverTookOver, "node", node, "group", dp.group.Name), hasFailed: true}
+	}
+
 	switch dp.turn.Step {
 	case cluster.RollingInstalling:
 		return dp.checkInstallation()
@@ -167,7 +171,7 @@ func (dp deployer) checkStep() verdict {
 			return verdict{} // There are no other files left to try.
 		}
 		if result.why.IsZero() && dp.deployment.IsRollingBack() && dp.isOwnerStarting() {
-			result.why = catalog.New(catalog.WaitResourceStarting, "owner", dp.owner, "resource", dp.deployment.Resource)
+			result.why = catalog.New(catalog.WaitResourceStarting, "owner", dp.owner, "resource", dp.deployment.StoppedResources())
 		}
 		return result
 	}
@@ -232,6 +236,8 @@ func (dp deployer) stillNeededReason() catalog.Message {
 		return catalog.New(catalog.DeployAwaitsConnections, "node", node)
 	case dp.record.Trial.From == node:
 		return catalog.New(catalog.RollingStartUnverified, "group", dp.group.Name)
+	case dp.deployment.Sync != nil && dp.report.StoppedManually != "":
+		return catalog.Message{} // The hook of certbot runs while Apache is stopped for the challenge. The group stays.
 	case dp.group.OnlyAddressesMove() && !dp.health.Works() && dp.snap.assessHotServices(dp.group, node).works:
 		return catalog.New(catalog.RollingGroupDown, "group", dp.group.Name) // The group is about to fail over to this node.
 	}
@@ -249,7 +255,7 @@ func (dp deployer) mayInstallOnOwner() bool {
 
 // checkInstallation returns the node's result for its InstallOrder. The node keeps trying after an error.
 func (dp deployer) checkInstallation() verdict {
-	node, resource := dp.turn.Node, dp.deployment.Resource
+	node := dp.turn.Node
 	result := dp.snap.View.Nodes[node].Report.Install
 	switch {
 	case !dp.snap.IsReachable(node):
@@ -258,8 +264,11 @@ func (dp deployer) checkInstallation() verdict {
 		return verdict{}
 	case result.Number == dp.turn.Order:
 		return verdict{why: catalog.New(catalog.DeployCannotInstall, "node", node, "error", result.Error), hasFailed: !dp.deployment.NoRollback}
-	case dp.snap.Report(node, dp.group.Name).Resources[resource].State == cluster.StateOfflinePending:
-		return verdict{why: catalog.New(catalog.DeployAwaitsStop, "resource", resource, "node", node)}
+	}
+	for _, resource := range dp.deployment.StoppedResources() {
+		if dp.snap.Report(node, dp.group.Name).Resources[resource].State == cluster.StateOfflinePending {
+			return verdict{why: catalog.New(catalog.DeployAwaitsStop, "resource", resource, "node", node)}
+		}
 	}
 	return verdict{why: catalog.New(catalog.DeployAwaitsFiles, "node", node)}
 }
@@ -276,7 +285,11 @@ func (dp deployer) checkFiles(node string) verdict {
 		return verdict{why: catalog.New(catalog.NodeIsUnreachable, "node", node)}
 	case dp.state.Phase == cluster.PhaseReleasing, isOwner && report.Epoch != dp.state.Epoch:
 		return verdict{why: catalog.New(catalog.DeployAwaitsMove, "group", dp.group.Name)}
-	case dp.snap.View.Nodes[node].Report.Install.Number != 0, report.StoppedManually == resource: // The report is from before the start.
+	case dp.snap.View.Nodes[node].Report.Install.Number != 0: // The report is from before the start.
+		return verdict{why: catalog.New(catalog.DeployAwaitsStart, "resource", dp.deployment.StoppedResources(), "node", node)}
+	case dp.deployment.Sync != nil:
+		return dp.checkSyncedServices(node, report)
+	case report.StoppedManually == resource: // This report is from before the start too.
 		return verdict{why: catalog.New(catalog.DeployAwaitsStart, "resource", resource, "node", node)}
 	}
 
@@ -295,6 +308,9 @@ func (dp deployer) checkFiles(node string) verdict {
 // checkServices looks for faults that the services on a node did not have before the deployment.
 func (dp deployer) checkServices(node string, report cluster.GroupReport) verdict {
 	faults := slices.DeleteFunc(findFaults(dp.group, dp.state, report), func(f fault) bool {
+		if sync := dp.deployment.Sync; sync != nil && !slices.Contains(sync.Resources, f.resource.Name) {
+			return true
+		}
 		return f.resource.Address || node != dp.owner && f.resource.RunOn != cluster.RunOnEveryNode
 	})
 	if len(faults) > 0 && faults[0].health == cluster.HealthDead {

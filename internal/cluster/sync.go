@@ -1,0 +1,42 @@
+package cluster
+
+import (
+	"cmp"
+	"slices"
+)
+
+// A Sync makes a Deployment copy the files of one member (`hactl sync`). Only the members that receive files have a turn.
+// Such a deployment has no Resource, so it never takes the place of the deployment that a rollback would undo.
+type Sync struct {
+	From string `json:"from"` // the member whose files are copied
+	// Resources lists the services that are stopped on a member while it installs the files.
+	Resources []string `json:"resources,omitempty"`
+	// More counts the files that Deployment.Files leaves out.
+	More int `json:"more,omitempty"`
+	// MovesGroup means that the owner was among the receivers when the sync started.
+	MovesGroup bool `json:"moves_group,omitempty"`
+	// Suspended holds the receivers that were paused or drained. They return to that state.
+	Suspended map[string]Admin `json:"suspended,omitempty"`
+}
+
+// StoppedResources returns the resources that must not run on a member while it installs the files.
+func (d *Deployment) StoppedResources() []string {
+	if d.Sync != nil {
+		return d.Sync.Resources
+	}
+	return []string{d.Resource}
+}
+
+// hasResourcesOf reports whether the group and the resources of a deployment are configured.
+func (p Policy) hasResourcesOf(d *Deployment) bool {
+	_, hasGroup := p.Group(d.Group)
+	return hasGroup && !slices.ContainsFunc(d.StoppedResources(), func(name string) bool { return !p.hasResource(d.Group, name) })
+}
+
+// adminAfterTurn returns the state to which a node returns after its turn in the rolling run.
+func (s State) adminAfterTurn(node string) Admin {
+	if d := s.RunningDeployment(); d != nil && d.Sync != nil {
+		return cmp.Or(d.Sync.Suspended[node], AdminUp)
+	}
+	return AdminUp
+}
