@@ -381,9 +381,37 @@ const siteDescriptor = `<web-app xmlns="https://jakarta.ee/xml/ns/jakartaee" ver
 </web-app>
 `
 
-// buildWAR returns an application that consists of one class of testdata/site and a context.xml. The compiled class
-// stays in the lab's cache until its source changes.
+// buildWAR returns an application that consists of one class of testdata/site and a context.xml.
 func buildWAR(class, contextXML string) ([]byte, error) {
+	compiled, err := loadClass(class)
+	if err != nil {
+		return nil, err
+	}
+	return buildArchive(map[string]string{
+		"META-INF/context.xml":                contextXML,
+		"WEB-INF/web.xml":                     fmt.Sprintf(siteDescriptor, class),
+		"WEB-INF/classes/" + class + ".class": string(compiled),
+	})
+}
+
+// buildArchive returns a ZIP archive whose files have a fixed date, as in a reproducible build.
+func buildArchive(contentByName map[string]string) ([]byte, error) {
+	files := fstest.MapFS{}
+	for name, content := range contentByName {
+		files[name] = &fstest.MapFile{Data: []byte(content), ModTime: time.Unix(1e9, 0)}
+	}
+
+	var out bytes.Buffer
+	archive := zip.NewWriter(&out)
+	if err := archive.AddFS(files); err != nil {
+		return nil, err
+	}
+	err := archive.Close()
+	return out.Bytes(), err
+}
+
+// loadClass compiles a class of testdata/site. The result stays in the lab's cache until the source changes.
+func loadClass(class string) ([]byte, error) {
 	code, err := siteSources.ReadFile("testdata/site/" + class + ".java")
 	if err != nil {
 		return nil, err
@@ -392,24 +420,7 @@ func buildWAR(class, contextXML string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	compiled, err := os.ReadFile(filepath.Join(dir, class+".class"))
-	if err != nil {
-		return nil, err
-	}
-
-	var war bytes.Buffer
-	archive := zip.NewWriter(&war)
-	modified := time.Unix(1e9, 0)
-	err = archive.AddFS(fstest.MapFS{
-		"META-INF/context.xml":                {Data: []byte(contextXML), ModTime: modified},
-		"WEB-INF/web.xml":                     {Data: fmt.Appendf(nil, siteDescriptor, class), ModTime: modified},
-		"WEB-INF/classes/" + class + ".class": {Data: compiled, ModTime: modified},
-	})
-	if err != nil {
-		return nil, err
-	}
-	err = archive.Close()
-	return war.Bytes(), err
+	return os.ReadFile(filepath.Join(dir, class+".class"))
 }
 
 func compileClass(dir, class string, code []byte) error {

@@ -1,0 +1,312 @@
+//go:build release
+
+package e2e
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"encoding/pem"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"path"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"hacluster/internal/cluster"
+)
+
+// A shopLayout says where an installation keeps its files.
+type shopLayout struct {
+	Name     string // Also the function in testdata/site/layouts.sh that installs it.
+	Update   string // The function that updates Tomcat.
+	Unit     string
+	Archive  string // The WAR or jar that is loaded.
+	Settings string // The file with the property shop.setting, which is read at the start.
+	URLPath  string
+}
+
+var (
+	layoutDebian = shopLayout{Name: "debian", Update: "update_debian", Unit: "tomcat10", URLPath: "/shop/",
+		Archive: siteAppDir + "shop.war", Settings: "/etc/tomcat10/catalina.properties"}
+	layoutRootWAR = shopLayout{Name: "root_war", Update: "update_debian", Unit: "tomcat10", URLPath: "/",
+		Archive: siteAppDir + "ROOT.war", Settings: "/etc/tomcat10/catalina.properties"}
+	layoutDocBase = shopLayout{Name: "doc_base", Update: "update_debian", Unit: "tomcat10", URLPath: "/shop/",
+		Archive: "/opt/shop/war/shop.war", Settings: "/etc/tomcat10/catalina.properties"}
+	layoutRedHat = shopLayout{Name: "red_hat", Update: "update_red_hat", Unit: "tomcat", URLPath: "/shop/",
+		Archive: "/var/lib/tomcat/webapps/shop.war", Settings: "/etc/tomcat/catalina.properties"}
+	layoutUpstream = shopLayout{Name: "upstream", Update: "update_upstream", Unit: "tomcat", URLPath: "/shop/",
+		Archive: "/opt/tomcat/latest/webapps/shop.war", Settings: "/opt/tomcat/latest/conf/catalina.properties"}
+	layoutJar = shopLayout{Name: "jar", Update: "update_debian", Unit: "shop", URLPath: "/",
+		Archive: "/opt/shop/shop.jar", Settings: "/opt/shop/application.properties"}
+)
+
+const (
+	layoutScript = "/root/layouts.sh"
+	// shopWaitLimit allows for a machine that runs several clusters.
+	shopWaitLimit = 4 * time.Minute
+	// flagHoldStart keeps the deployment of the shop from finishing. The shop also obeys flagDatabaseDown.
+	flagHoldStart siteFlag = "hold-start"
+)
+
+// shopOptions configures a shopSite. The zero value is Debian's Tomcat with a cold standby.
+type shopOptions struct {
+	Layout shopLayout
+	Hot    bool
+	Apache bool // Clients use HTTPS through Apache, whose certificate is behind links like those of certbot.
+
+	// Prepare is called when the files are installed on both members, before the services start.
+	Prepare func(*shopSite)
+}
+
+// A shopSite is a single server that hactl protect has turned into a pair with a witness. All settings are defaults.
+// The group is named Group and starts on tomcat1. Its application shows the version of each of its parts.
+type shopSite struct {
+	*tomcatSite
+	shopOptions
+	protectOutput string
+	certificates  []string // Each certificate that was issued, in DER.
+}
+
+// A shopView is what a client gets. Each field is a version number.
+type shopView struct {
+	Classes     int
+	JSP         int
+	Setting     int
+	Descriptor  int // A parameter in WEB-INF/web.xml. It is 0 in every WAR.
+	Certificate int // It is 0 without Apache.
+}
+
+// newShopSite returns when clients get viewOf(1) and the standby is ready.
+func newShopSite(t *testing.T, o shopOptions) *shopSite {
+	t.Helper()
+	o.Layout = cmp.Or(o.Layout, layoutDebian)
+	s := &shopSite{tomcatSite: newEmptySite(t, siteOptions{Cold: !o.Hot}), shopOptions: o}
+
+	units := o.Layout.Unit
+	for _, node := range members {
+		s.must(s.System(node).CopyIn("testdata/site/layouts.sh", layoutScript))
+		s.runScript(node, fmt.Sprintf("mkdir -p %s && sh %s %s", siteFlagDir, layoutScript, o.Layout.Name))
+		s.copyVersion(node, 1)
+		if o.Apache {
+			s.runScript(node, "sh "+layoutScript+" apache "+o.Layout.URLPath)
+		}
+	}
+	if o.Apache {
+		units += " apache2"
+		s.renewCertificate(90, members...)
+	}
+	if o.Prepare != nil {
+		o.Prepare(s)
+	}
+
+	first := members[0]
+	s.runScript(members[1], "systemctl enable "+units)
+	s.runScript(first, "systemctl enable --now "+units)
+	s.within(shopWaitLimit, "the single server works", func() (bool, string) {
+		_, err := s.viewAt(s.addr(first))
+		return err == nil, fmt.Sprint(err)
+	})
+
+	s.waitVoters(len(Nodes))
+	receiver := fmt.Sprintf("name = %q\n[[notify]]\nname = \"ops\"\ntype = \"webhook\"\nurl = \"http://%s/\"\n", Group, s.receiverAddr())
+	s.must(s.System(first).WriteFile("/root/receiver.toml", []byte(receiver), 0o644))
+	s.runScript(first, "hactl apply /root/receiver.toml")
+
+	protect := fmt.Sprintf("hactl protect %s --address %s --group %s --yes", o.Layout.Unit, s.VIP, Group)
+	if o.Hot {
+		protect += " --standby hot"
+	}
+	if o.Apache {
+		protect += " --url " + s.url()
+	}
+	s.protectOutput = s.run(first, protect)
+	t.Cleanup(s.reportState)
+	s.waitStandbyReady()
+	return s
+}
+
+// reportState prints what the cluster knows if the test has failed.
+func (s *shopSite) reportState() {
+	if !s.t.Failed() {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	out, _ := s.Shell(ctx, members[0], "sh", "-c", "hactl status; hactl config drift; hactl events | tail -n 60")
+	s.t.Log(out)
+}
+
+// try runs a command line on a node, and logs and returns its output.
+func (s *shopSite) try(node, command string) (string, error) {
+	s.t.Helper()
+	started := time.Now()
+	out, err := s.System(node).Exec(s.ctx, "sh", "-c", command).CombinedOutput()
+	s.t.Logf("%s %s# %s\n%s(took %s, error: %v)", started.Format(time.TimeOnly), node, command, out,
+		time.Since(started).Round(time.Second), err)
+	return string(out), err
+}
+
+// run is like try, but the command must succeed.
+func (s *shopSite) run(node, command string) string {
+	s.t.Helper()
+	out, err := s.try(node, command)
+	s.must(err)
+	return out
+}
+
+func (s *shopSite) waitStandbyReady() {
+	s.t.Helper()
+	s.within(shopWaitLimit, "the group is up and its standby is ready", func() (bool, string) {
+		st, err := s.Status(s.ctx)
+		g := MainGroup(st)
+		hasAllNodes := err == nil && !st.Stale && st.Quorum.Alive == len(Nodes)
+		return hasAllNodes && g.Availability == cluster.Up && g.HasReadyStandby(), fmt.Sprintf("%v, %+v", err, g.Standbys)
+	})
+}
+
+const shopDescriptor = `<web-app xmlns="https://jakarta.ee/xml/ns/jakartaee" version="6.0" metadata-complete="true">
+  <absolute-ordering/>
+  <context-param><param-name>descriptor</param-name><param-value>0</param-value></context-param>
+  <servlet><servlet-name>shop</servlet-name><servlet-class>Shop</servlet-class><load-on-startup>1</load-on-startup></servlet>
+  <servlet-mapping>
+    <servlet-name>shop</servlet-name><url-pattern></url-pattern><url-pattern>/login</url-pattern><url-pattern>/session</url-pattern>
+  </servlet-mapping>
+</web-app>
+`
+
+// writeVersion builds a version of the application, writes it below /srv on a node, and returns its path.
+func (s *shopSite) writeVersion(node string, version int) string {
+	s.t.Helper()
+	stampClass := func(name string) string {
+		class, err := loadClass(name)
+		s.must(err)
+		return strings.ReplaceAll(string(class), "@@@@", fmt.Sprintf("%4d", version))
+	}
+
+	files := map[string]string{"page.jsp": fmt.Sprintf("jsp=%d\n", version)}
+	if s.Layout == layoutJar {
+		files["META-INF/MANIFEST.MF"] = "Manifest-Version: 1.0\nMain-Class: ShopJar\n"
+		files["ShopJar.class"] = stampClass("ShopJar")
+	} else {
+		files["WEB-INF/web.xml"] = shopDescriptor
+		files["WEB-INF/classes/Shop.class"] = stampClass("Shop")
+	}
+	archive, err := buildArchive(files)
+	s.must(err)
+
+	file := fmt.Sprintf("/srv/v%d/%s", version, path.Base(s.Layout.Archive))
+	s.must(s.System(node).WriteFile(file, archive, 0o644))
+	return file
+}
+
+// copyVersion replaces the application on one node, as a build server does. It restarts nothing.
+func (s *shopSite) copyVersion(node string, version int) {
+	s.t.Helper()
+	s.run(node, fmt.Sprintf("install -D -o tomcat -g tomcat -m 644 %s %[2]s.part && mv %[2]s.part %[2]s",
+		s.writeVersion(node, version), s.Layout.Archive))
+}
+
+// editSetting changes the setting on one node. It restarts nothing.
+func (s *shopSite) editSetting(node string, value int) {
+	s.t.Helper()
+	s.run(node, fmt.Sprintf("sed -i 's/^shop.setting=.*/shop.setting=%d/' %s", value, s.Layout.Settings))
+}
+
+// renewCertificate installs a new certificate as certbot does, reloads Apache where it runs, and returns the number of
+// the certificate.
+func (s *shopSite) renewCertificate(daysLeft int, nodes ...string) int {
+	s.t.Helper()
+	certificate, key := s.newCertificate(daysLeft)
+	block, _ := pem.Decode(certificate)
+	s.certificates = append(s.certificates, string(block.Bytes))
+	number := len(s.certificates)
+
+	for _, node := range nodes {
+		s.must(s.System(node).WriteFile(fmt.Sprintf("/etc/letsencrypt/archive/shop/fullchain%d.pem", number), certificate, 0o644))
+		s.must(s.System(node).WriteFile(fmt.Sprintf("/etc/letsencrypt/archive/shop/privkey%d.pem", number), key, 0o600))
+		s.run(node, fmt.Sprintf("cd /etc/letsencrypt/live/shop && ln -sf ../../archive/shop/fullchain%[1]d.pem fullchain.pem && "+
+			"ln -sf ../../archive/shop/privkey%[1]d.pem privkey.pem && systemctl try-reload-or-restart apache2", number))
+	}
+	return number
+}
+
+// url returns the start page that users open. No name server knows its host.
+func (s *shopSite) url() string {
+	if s.Apache {
+		return "https://app.example" + s.Layout.URLPath
+	}
+	return "http://app.example:8080" + s.Layout.URLPath
+}
+
+// viewAt requests the start page and the JSP from the client machine, as if the host name resolved to addr.
+func (s *shopSite) viewAt(addr string) (view shopView, err error) {
+	dial := func(_ context.Context, network, hostPort string) (conn net.Conn, err error) {
+		_, port, _ := net.SplitHostPort(hostPort)
+		err = s.Lab.Client().Do(func() (err error) {
+			conn, err = net.DialTimeout(network, net.JoinHostPort(addr, port), 3*time.Second)
+			return err
+		})
+		return conn, err
+	}
+	client := http.Client{Timeout: time.Minute,
+		Transport: &http.Transport{DialContext: dial, TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}
+	defer client.CloseIdleConnections()
+
+	scanPage := func(page, format string, values ...any) error {
+		resp, err := client.Get(s.url() + page)
+		if err != nil {
+			return err
+		}
+		defer resp.Body.Close()
+		if resp.TLS != nil {
+			view.Certificate = 1 + slices.Index(s.certificates, string(resp.TLS.PeerCertificates[0].Raw))
+		}
+
+		body, err := io.ReadAll(resp.Body)
+		if err != nil {
+			return err
+		}
+		if _, err := fmt.Sscanf(string(body), format, values...); err != nil {
+			return fmt.Errorf("%s is not a page of the shop: %s: %.300q", s.url()+page, resp.Status, body)
+		}
+		return nil
+	}
+
+	if err := scanPage("", "classes=%d setting=%d descriptor=%d", &view.Classes, &view.Setting, &view.Descriptor); err != nil {
+		return view, err
+	}
+	err = scanPage("page.jsp", "jsp=%d", &view.JSP)
+	return view, err
+}
+
+// viewOf returns the view of a version of the application, with the first setting and the first certificate.
+func (s *shopSite) viewOf(version int) shopView {
+	return shopView{Classes: version, JSP: version, Setting: 1, Certificate: min(len(s.certificates), 1)}
+}
+
+// expectView waits for the first answer of the shop at the virtual IP, which must be the given one.
+func (s *shopSite) expectView(want shopView) {
+	s.t.Helper()
+	s.within(shopWaitLimit, fmt.Sprintf("a client gets %+v", want), func() (bool, string) {
+		s.t.Helper()
+		got, err := s.viewAt(s.VIP.Addr().String())
+		if err == nil && got != want {
+			s.t.Fatalf("a client gets %+v, but a single server would give it %+v", got, want)
+		}
+		return err == nil, fmt.Sprint(err)
+	})
+}
+
+// waitView is like expectView, but accepts other answers first. Use it while a service is loading a change by itself.
+func (s *shopSite) waitView(want shopView) {
+	s.t.Helper()
+	s.within(shopWaitLimit, fmt.Sprintf("a client gets %+v", want), func() (bool, string) {
+		got, err := s.viewAt(s.VIP.Addr().String())
+		return err == nil && got == want, fmt.Sprintf("it gets %+v, %v", got, err)
+	})
+}

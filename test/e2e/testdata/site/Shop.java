@@ -1,0 +1,36 @@
+import jakarta.servlet.http.*;
+import java.io.IOException;
+import java.nio.file.*;
+
+/** The application of a shopSite. It shows its version and its settings. */
+public class Shop extends HttpServlet {
+  // The test replaces the marker in the class file, so that one compilation serves all versions.
+  static final String CLASSES = "classes=@@@@";
+
+  /** Delays the deployment for as long as the flag hold-start is set. */
+  @Override
+  public void init() {
+    while (Files.exists(Path.of("/srv/flags/hold-start"))) {
+      java.util.concurrent.locks.LockSupport.parkNanos(100_000_000);
+    }
+  }
+
+  @Override
+  protected void doGet(HttpServletRequest request, HttpServletResponse response) throws IOException {
+    if (Files.exists(Path.of("/srv/flags/database-down"))) {
+      response.sendError(500);
+      return;
+    }
+
+    if (request.getServletPath().equals("/login")) {
+      request.getSession().setAttribute("user", "demo");
+    }
+    if (request.getServletPath().equals("/session") && request.getSession(false) == null) {
+      response.sendError(403);
+      return;
+    }
+
+    response.getWriter().printf("%s setting=%s descriptor=%s%n", CLASSES, System.getProperty("shop.setting"),
+        getServletContext().getInitParameter("descriptor"));
+  }
+}

@@ -1,0 +1,144 @@
+#!/bin/sh
+# Usage: layouts.sh FUNCTION [ARGUMENT]
+#
+# Installs or updates the software of a shopSite on a member.
+set -eu
+jvm="-XX:TieredStopAtLevel=1 -XX:+UseSerialGC -XX:-UsePerfData -Xmx128m"
+
+# unit NAME LINE... writes NAME.service.
+unit() {
+  file=/etc/systemd/system/$1.service
+  shift
+  printf '%s\n' '[Install]' WantedBy=multi-user.target '[Service]' User=tomcat SuccessExitStatus=143 "$@" >"$file"
+}
+
+# ---- Layouts
+
+# The other layouts copy this configuration. server.xml already has a jvmRoute for each node.
+debian() {
+  printf '%s\n' 'tomcat.util.scan.StandardJarScanFilter.jarsToSkip=*.jar' shop.setting=1 >>/etc/tomcat10/catalina.properties
+  echo '<Context containerSciFilter="WsSci"><Manager pathname="SESSIONS.ser"/></Context>' >/etc/tomcat10/context.xml
+  sed -i '/address="0.0.0.0" port="8009"/d' /etc/tomcat10/server.xml
+  cp /usr/share/tomcat10-root/default_root/index.html /var/lib/tomcat10/webapps/ROOT
+}
+
+root_war() {
+  debian
+  rm -r /var/lib/tomcat10/webapps/ROOT
+}
+
+doc_base() {
+  debian
+  install -d -o tomcat /etc/tomcat10/Catalina/localhost
+  echo '<Context docBase="/opt/shop/war/shop.war"/>' >/etc/tomcat10/Catalina/localhost/shop.xml
+}
+
+# Directories, owners and modes are those of the package tomcat of Enterprise Linux 8.
+red_hat() {
+  debian
+  home=/usr/share/tomcat
+  install -d -g tomcat -m 775 $home /var/lib/tomcat/webapps
+  install -d -g tomcat -m 770 /var/cache/tomcat /var/cache/tomcat/work /var/cache/tomcat/temp /var/log/tomcat
+  cp -a /etc/tomcat10 /etc/tomcat
+  cp -rL /usr/share/tomcat10/lib /usr/share/java/tomcat
+  cp /usr/share/java/eclipse-jdt-core.jar /usr/share/java/tomcat
+  install -D -m 644 -t $home/bin /usr/share/tomcat10/bin/*.jar
+  ln -s /var/lib/tomcat/webapps /var/cache/tomcat/work /var/cache/tomcat/temp $home
+  ln -s /etc/tomcat $home/conf
+  ln -s /usr/share/java/tomcat $home/lib
+  ln -s /var/log/tomcat $home/logs
+
+  echo "CATALINA_HOME=\"$home\"" >/etc/tomcat/tomcat.conf
+  install -D /dev/stdin /usr/libexec/tomcat/server <<END
+#!/bin/sh
+exec java $jvm -cp '$home/bin/*' -Dcatalina.base=$home -Dcatalina.home=$home org.apache.catalina.startup.Bootstrap start
+END
+  unit tomcat EnvironmentFile=/etc/tomcat/tomcat.conf "ExecStart=/usr/libexec/tomcat/server start"
+}
+
+upstream() {
+  debian
+  home=/opt/tomcat/apache-tomcat-0
+  mkdir -p $home/logs $home/temp $home/webapps $home/work
+  cp -rL /usr/share/tomcat10/bin /usr/share/tomcat10/lib $home
+  cp /usr/share/java/eclipse-jdt-core.jar $home/lib/ecj-4.27.jar
+  cp -rL /etc/tomcat10 $home/conf
+  sed -i 's/<Server port="-1"/<Server port="8005"/' $home/conf/server.xml
+  echo "JAVA_OPTS='$jvm'" >$home/bin/setenv.sh
+  chown -R tomcat: $home
+
+  link=/opt/tomcat/latest
+  ln -s $home $link
+  unit tomcat Type=forking "Environment=CATALINA_HOME=$link CATALINA_BASE=$link CATALINA_PID=$link/temp/pid" \
+    ExecStart=$link/bin/startup.sh ExecStop=$link/bin/shutdown.sh
+}
+
+jar() {
+  install -d -o tomcat -g tomcat /opt/shop
+  echo shop.setting=1 >/opt/shop/application.properties
+  unit shop WorkingDirectory=/opt/shop "ExecStart=/usr/bin/java $jvm -jar /opt/shop/shop.jar"
+}
+
+# apache PATH forwards PATH to the application. The certificate is where certbot keeps it.
+apache() {
+  install -d -m 700 /etc/letsencrypt/live /etc/letsencrypt/archive
+  mkdir /etc/letsencrypt/live/shop /etc/letsencrypt/archive/shop
+  cat >/etc/apache2/sites-enabled/shop.conf <<END
+<VirtualHost *:443>
+  SSLEngine on
+  SSLCertificateFile /etc/letsencrypt/live/shop/fullchain.pem
+  SSLCertificateKeyFile /etc/letsencrypt/live/shop/privkey.pem
+  ProxyPass $1 http://127.0.0.1:8080$1 retry=0
+</VirtualHost>
+END
+  a2enmod -q ssl proxy_http
+}
+
+# ---- Updates. The argument is the number of the update, and /root/catalina.jar is its new library.
+
+# unpack_package NAME NUMBER copies an installed package to /tmp/update/NAME and raises its version.
+unpack_package() {
+  tree=/tmp/update/$1
+  mkdir -p "$tree/DEBIAN"
+  dpkg --listfiles "$1" | grep -vx -e /. -e /lib | cut -c 2- |
+    tar -c -C / --no-recursion --ignore-failed-read -T - | tar -x -C "$tree"
+  for file in /var/lib/dpkg/info/"$1".*; do cp "$file" "$tree/DEBIAN/${file##*.}"; done
+  rm "$tree/DEBIAN/list" "$tree/DEBIAN/md5sums" # dpkg creates both.
+  dpkg-query --show --showformat "Package: $1\nVersion: \${Version}\nArchitecture: all\nMaintainer: test\nDescription: test\n" "$1" |
+    sed -E "/^Version/s/(\+update.*)?$/+update$2/" >"$tree/DEBIAN/control"
+}
+
+# The new packages change a library, a configuration file of dpkg and one of ucf.
+update_debian() {
+  rm -rf /tmp/update
+  unpack_package libtomcat10-java "$1"
+  cp /root/catalina.jar "$tree$(realpath /usr/share/tomcat10/lib/catalina.jar)"
+
+  unpack_package tomcat10 "$1"
+  sed -i -e "\$a<!-- update $1 -->" -e '/^<!-- update/d' "$tree/usr/share/tomcat10/etc/web.xml"
+  sed -i -e "\$a// update $1" -e '/^.. update/d' "$tree/etc/tomcat10/policy.d/03catalina.policy"
+
+  for tree in /tmp/update/*; do dpkg-deb -Znone --build "$tree" >/dev/null; done
+  DEBIAN_FRONTEND=noninteractive dpkg --force-confold --force-unsafe-io --install /tmp/update/*.deb
+}
+
+# The nodes have no rpm. This is what the package and its script %postun do.
+update_red_hat() {
+  install -m 644 /root/catalina.jar /usr/share/java/tomcat/catalina.jar
+  systemctl try-restart tomcat
+}
+
+# The new version gets its own directory, with copies of the configuration and the WAR files.
+update_upstream() {
+  systemctl stop tomcat
+  old=$(realpath /opt/tomcat/latest)
+  new=/opt/tomcat/apache-tomcat-$1
+  mkdir -p "$new/logs" "$new/temp" "$new/webapps" "$new/work"
+  cp -r "$old/bin" "$old/lib" "$old/conf" "$new"
+  cp "$old"/webapps/*.war "$new/webapps"
+  cp /root/catalina.jar "$new/lib"
+  chown -R tomcat: "$new"
+  ln -sfn "$new" /opt/tomcat/latest
+}
+
+"$@"
