@@ -24,10 +24,10 @@ import (
 	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/internal/config"
+	"hacluster/internal/installation"
 	"hacluster/internal/protect"
 	"hacluster/internal/schema"
 	"hacluster/internal/text"
-	"hacluster/internal/tomcatlint"
 )
 
 // memberWaitTimeout is how long protect waits for a member that has only just joined.
@@ -439,7 +439,7 @@ func (cmd *protectCmd) printCoverage(group protect.Group, parsed config.Group, r
 	detected, undetected, restarts := group.Coverage(parsed)
 	cmd.env.printf("Detected:     %s\n", wrap(detected, indent, indent))
 	cmd.env.printf("Not detected: %s\n", wrap(undetected, indent, indent))
-	losesSessions := func(r protect.Resource) bool { return r.Tomcat.Sessions == tomcatlint.StorageLocal }
+	losesSessions := func(r protect.Resource) bool { return r.Tomcat.Sessions == installation.StorageLocal }
 	if group.Standby != cluster.StandbyHot && runtime.GOOS == "linux" && slices.ContainsFunc(group.Resources, losesSessions) {
 		advice := catalog.New(catalog.SessionsNotSaved, "group", group.Name).Remedy(nil, nil)
 		cmd.env.printf("Sessions:     %s\n", wrap("A switchover logs users out. "+advice, indent, indent))

@@ -25,6 +25,10 @@ var (
 		"the application in {directory} is only partly unpacked ({file} is missing or incomplete)",
 		"On {node}, remove the directory {directory}, after saving any files that you have changed in it. "+
 			"Tomcat unpacks the WAR file again at its next start.")
+	CheckWARHidden = phraseWithRemedy("check-war-hidden",
+		"the directory {directory} hides {archive}, and is not a complete copy of it ({file} is missing or differs)",
+		"On {node}, remove the directory {directory}, after saving any files that you have changed in it. "+
+			"Tomcat unpacks the WAR file at its next start. If the directory is the right version, remove {archive} on every member instead.")
 	CheckTimedOut = phraseWithRemedy("check-timed-out",
 		"the files of the service cannot be checked: {error}",
 		"Check that systemd, the disks and the network file systems of {node} respond.")

@@ -38,6 +38,9 @@ type Installation struct {
 	Origins []string
 	// ConfigFile is server.xml or Apache's main configuration file.
 	ConfigFile string
+	// ConfigSources lists ConfigFile, the files that it includes and the files that define its properties. Whoever can write
+	// one of these files can choose AppBases, TLSFiles and the sources of applications.
+	ConfigSources []string
 
 	AppBases     []AppBase
 	Applications []Application
@@ -51,13 +54,13 @@ type Installation struct {
 	Launcher string            // Tomcat's start script, or empty if it is not a known script.
 	Env      map[string]string // The variables of the unit and of the files that its start script reads.
 
-	certificates []certificateSource
+	certificates []string // The TLSFiles that begin with a certificate which the service presents.
 }
 
 // AppBase is the directory from which a host of Tomcat deploys applications.
 type AppBase struct {
 	Dir           string
-	Host          string
+	Engine, Host  string
 	IsDefaultHost bool
 	UnpackWARs    bool
 	IsScanned     bool   // Tomcat loads what it finds in Dir. Otherwise it loads only what server.xml declares.
@@ -88,7 +91,7 @@ type Application struct {
 	DeclaredIn string
 	// Unpacked is the directory into which Tomcat unpacks Source. It need not exist, and is empty if nothing is unpacked.
 	Unpacked string
-	WorkDir  string // Holds compiled pages and saved sessions. It is empty if it is unknown.
+	WorkDir  string // Holds compiled pages and saved sessions. The application can choose it. Empty if unknown.
 
 	IsStatic        bool // The application has no WEB-INF directory.
 	IsDistributable bool

@@ -92,6 +92,13 @@ func ForUser(u User) FS {
 	return f
 }
 
+// OutsideSandbox returns an FS that has the mounts of the init process, in which ProtectSystem= of this process has no
+// effect. The same user opens the files, with the same permissions.
+func (f FS) OutsideSandbox() FS {
+	f.pid = 1
+	return f
+}
+
 func lookupUser(name string) (*user.User, error) {
 	if _, err := strconv.Atoi(name); err == nil {
 		return user.LookupId(name)

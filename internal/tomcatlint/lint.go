@@ -13,6 +13,7 @@ import (
 
 	"hacluster/internal/catalog"
 	"hacluster/internal/httpd"
+	"hacluster/internal/installation"
 	"hacluster/internal/timefmt"
 )
 
@@ -37,8 +38,8 @@ type Tomcat struct {
 	Unknown            []string    `json:"unknown,omitempty"` // The attributes in server.xml whose values could not be determined.
 	SessionCookie      string      `json:"-"`                 // The name of the cookie that ObserveSessions received, if any.
 
-	Contexts []Context      `json:"-"` // Everything that Tomcat deploys. Unlike Apps, it includes static content.
-	Sessions SessionStorage `json:"-"`
+	Contexts []Context                   `json:"-"` // Everything that Tomcat deploys. Unlike Apps, it includes static content.
+	Sessions installation.SessionStorage `json:"-"`
 }
 
 // Context says where Tomcat serves a deployment.
@@ -167,7 +168,7 @@ func (t Tomcat) localProblems() (found []string) {
 	}
 	var notReplicated, packed []string
 	for _, a := range t.Apps {
-		if t.ReplicatesSessions && !a.Distributable && !a.Packed { // The web.xml in a WAR file is not read.
+		if t.ReplicatesSessions && !a.Distributable && !a.Packed { // Version 2.0 does not read the web.xml in a WAR file.
 			notReplicated = append(notReplicated, a.Path)
 		}
 		if a.Packed {

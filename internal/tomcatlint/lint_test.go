@@ -2,7 +2,6 @@ package tomcatlint
 
 import (
 	"context"
-	"encoding/xml"
 	"errors"
 	"fmt"
 	"net/http"
@@ -20,6 +19,7 @@ import (
 
 	"hacluster/internal/fsutil"
 	"hacluster/internal/httpd"
+	"hacluster/internal/installation"
 )
 
 // validTomcat returns a Tomcat that is correctly configured to run behind httpd.
@@ -99,20 +99,6 @@ func TestSecretsOfPropertiesAreNotShown(t *testing.T) {
 	}
 }
 
-// A service can write both files. Without a limit, the agent's memory use would be the product of their
-// sizes.
-func TestPropertyExpansionIsBounded(t *testing.T) {
-	path := strings.Repeat("x", 200)
-	known := map[string]string{"path": path}
-	if got := expandProperties("${path}/apps", known); got != path+"/apps" {
-		t.Errorf("a long path becomes %q", got)
-	}
-	text := strings.Repeat("${path}", 1000)
-	if got := expandProperties(text, known); len(got) > len(text)+1000 {
-		t.Errorf("%d bytes become %d", len(text), len(got))
-	}
-}
-
 func TestHostsAndConnectorsAreBounded(t *testing.T) {
 	base := t.TempDir()
 	if err := os.CopyFS(base, fstest.MapFS{"webapps/a.war": {}, "conf/server.xml": {Data: []byte("<Server><Service>" +
@@ -121,7 +107,7 @@ func TestHostsAndConnectorsAreBounded(t *testing.T) {
 		t.Fatal(err)
 	}
 	got := process{options: []string{"-Dcatalina.base=" + base}}.readConfig(nil)
-	if len(got.Apps) != maxHosts || len(got.Connectors) != maxConnectors {
+	if len(got.Apps) != 1 || len(got.Connectors) != maxConnectors {
 		t.Errorf("%d applications, %d ports", len(got.Apps), len(got.Connectors))
 	}
 }
@@ -143,7 +129,7 @@ func TestReadConfig(t *testing.T) {
 	for file, text := range map[string]string{"conf/server.xml": serverXML,
 		"conf/catalina.properties":       "# node=none\nnode = tomcat1\nhttp.port=8081\ns=well\n",
 		"webapps/idm#ui/WEB-INF/web.xml": "<web-app><distributable/></web-app>",
-		"webapps/ROOT/WEB-INF/web.xml":   "<web-app/>", "webapps/op##2.war": "", "webapps/docs/WEB-INF/web.xml": ""} {
+		"webapps/ROOT/WEB-INF/web.xml":   "<web-app/>", "webapps/op##2.war": "", "webapps/docs/cluster-howto.html": ""} {
 		file = filepath.Join(base, file)
 		if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
 			t.Fatal(err)
@@ -153,7 +139,7 @@ func TestReadConfig(t *testing.T) {
 		}
 	}
 	got := process{options: []string{"java", "-Dcatalina.base=" + base, "-Dnode=old"}}.readConfig(nil)
-	want := Tomcat{Base: base, Route: "tomcat1", ReplicatesSessions: true, Sessions: StorageLocal,
+	want := Tomcat{Base: base, Route: "tomcat1", ReplicatesSessions: true, Sessions: installation.StorageLocal,
 		Connectors: []Connector{{Port: 8081},
 			{Port: 8009, Address: "127.0.0.1", AJP: true, HasSecret: true, SecretHash: shortHash("well")}},
 		Apps: []App{{Path: "/"}, {Path: "/idm/ui", Distributable: true}, {Path: "/op", Packed: true}}}
@@ -170,12 +156,9 @@ func TestReadConfig(t *testing.T) {
 }
 
 func FuzzSettings(f *testing.F) {
-	f.Add([]byte(serverXML))
-	f.Fuzz(func(_ *testing.T, text []byte) {
-		var s serverElement
-		_ = xml.Unmarshal(text, &s)
-		isDistributable(text)
-		expandProperties(string(text), map[string]string{"node": "${node}"})
+	f.Add(serverXML)
+	f.Fuzz(func(t *testing.T, text string) {
+		install(t, map[string]string{"conf/server.xml": text, "webapps/a/WEB-INF/web.xml": text}, "-Dnode=${node}").readConfig(nil)
 	})
 }
 

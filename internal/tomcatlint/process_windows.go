@@ -22,7 +22,7 @@ func findTomcats(services []Service) (all []process) {
 		if err != nil {
 			continue
 		}
-		if options, _, _ := k.GetStringsValue("Options"); systemProperties(options)[baseProperty] != "" {
+		if options, _, _ := k.GetStringsValue("Options"); (process{options: options}).base() != "" {
 			all = append(all, process{options: options})
 		}
 		k.Close()

@@ -16,6 +16,7 @@ import (
 
 	"hacluster/internal/catalog"
 	"hacluster/internal/httpd"
+	"hacluster/internal/installation"
 )
 
 // install writes the files of a Tomcat, in which BASE stands for its directory, and returns its process.
@@ -37,6 +38,9 @@ func service(content string) string { return "<Server><Service>" + content + "</
 
 func TestOtherLayouts(t *testing.T) {
 	const (
+		sourceProperty    = "org.apache.tomcat.util.digester.PROPERTY_SOURCE"
+		environmentSource = "org.apache.tomcat.util.digester.EnvironmentPropertySource"
+
 		main    = "conf/server.xml"
 		fromEnv = `<Connector protocol="AJP/1.3" port="8009" secret="${AJP_SECRET}"/><Engine jvmRoute="${ROUTE}"/>`
 	)
@@ -71,7 +75,7 @@ func TestOtherLayouts(t *testing.T) {
 		"contexts": {files{main: service(`<Engine><Host name="h" appBase="apps"><Context path="" docBase="shop.war"/></Host></Engine>`),
 			"apps/ROOT/WEB-INF/web.xml": "<web-app/>", "conf/Catalina/h/a#b.xml": `<Context docBase="${catalina.base}/elsewhere"/>`,
 			"elsewhere/WEB-INF/web.xml": "<web-app><distributable/></web-app>"}, nil,
-			Tomcat{Sessions: StorageLocal, Apps: []App{{Path: "/"}, {Path: "/a/b", Distributable: true}}, Contexts: []Context{{"h", "/"}, {"h", "/a/b"}}}},
+			Tomcat{Sessions: installation.StorageLocal, Apps: []App{{Path: "/"}, {Path: "/a/b", Distributable: true}}, Contexts: []Context{{"h", "/"}, {"h", "/a/b"}}}},
 		"no WEB-INF": {files{main: service(`<Engine defaultHost="h"><Host name="h"/></Engine>`),
 			"webapps/shop.war": "", "webapps/shop/index.jsp": "", "webapps/README": ""}, nil,
 			Tomcat{Contexts: []Context{{Path: "/shop"}}}},
@@ -82,13 +86,6 @@ func TestOtherLayouts(t *testing.T) {
 			t.Errorf("%s:\ngot  %+v\nwant %+v", name, got, c.want)
 		}
 	}
-}
-
-func FuzzEntities(f *testing.F) {
-	f.Add([]byte(`<!DOCTYPE s [<!ENTITY a "&b;"><!ENTITY b 'x'>]><Server>&a;</Server>`))
-	f.Fuzz(func(t *testing.T, text []byte) {
-		_, _ = install(t, nil).expandEntities(text)
-	})
 }
 
 // listen opens a port that responds to a CPING with reply, and then closes the connection.

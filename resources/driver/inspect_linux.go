@@ -81,11 +81,8 @@ func markedProcesses(mark, user string) (found []proc.ID) {
 
 // TomcatSessions returns where a resource of type tomcat keeps its login sessions. It need not run.
 func TomcatSessions(ctx context.Context, s resources.Spec) (tomcat.Sessions, error) {
-	unit, err := systemd.ForUnit(resources.UnitName(s.Unit), s, slog.New(slog.DiscardHandler)).CheckStart(ctx)
-	if err != nil {
-		return tomcat.Sessions{}, err
-	}
-	return tomcat.FindSessions(unit, s), nil
+	in, err := DescribeInstallation(ctx, s)
+	return tomcat.FindSessions(in), err
 }
 
 // DescribeInstallation returns the installation of a resource, which need not run. The result is zero if the resource is

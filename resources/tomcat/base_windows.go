@@ -24,8 +24,3 @@ func findCatalinaBase(service string, _ resources.Status) (base string, files se
 }
 
 func processTree(pid int) []int { return []int{pid} }
-
-// unpackChecker is empty, because a stopped Tomcat is checked only on Linux.
-//
-//lint:ignore U1000 The driver has a field of this type on every system.
-type unpackChecker struct{}

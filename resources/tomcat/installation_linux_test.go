@@ -13,6 +13,7 @@ import (
 	"testing/fstest"
 
 	"hacluster/internal/catalog"
+	"hacluster/internal/installation"
 	"hacluster/resources"
 )
 
@@ -39,7 +40,7 @@ func newInstallation(t testing.TB, script string) resources.Spec {
 		"webapps/app.war": {Data: zipFiles(t, app)}, "lib/catalina.jar": {Data: zipFiles(t, info)},
 		"bin/setenv.sh": {Data: []byte("JAVA_HOME='" + base + "/jdk'")}, "jdk/bin/java": {},
 		"jdk/release": {Data: []byte(`JAVA_VERSION="17.0.9"`)}})
-	shell := exec.Command("sh", "-ec", "T=webapps/app/"+warTracker+" JAR=webapps/app/WEB-INF/lib/a.jar; touch -r webapps/app.war $T; "+script)
+	shell := exec.Command("sh", "-ec", "T=webapps/app/"+installation.WARTracker+" JAR=webapps/app/WEB-INF/lib/a.jar; touch -r webapps/app.war $T; "+script)
 	shell.Dir = base
 	if err := errors.Join(err, os.CopyFS(filepath.Join(base, "webapps/app"), app), shell.Run()); err != nil {
 		t.Fatal(err)
@@ -59,8 +60,8 @@ func TestDamageIsReportedOnlyIfTomcatWouldSuffer(t *testing.T) {
 		"sed -i 's|conf/key|classpath:key|' conf/server.xml":      "",
 		"sed -i 's|conf/key|/run/credentials/k|' conf/server.xml": "",
 
-		"rm $T $JAR":          catalog.CheckPartlyUnpacked,
-		"rm $T; echo c >$JAR": catalog.CheckPartlyUnpacked,
+		"rm $T $JAR":          catalog.CheckWARHidden,
+		"rm $T; echo c >$JAR": catalog.CheckWARHidden,
 		": >$JAR":             catalog.CheckPartlyUnpacked,
 		"rm $JAR":             "", // An administrator has removed a library.
 		"rm -r webapps/app":   "",
@@ -71,7 +72,7 @@ func TestDamageIsReportedOnlyIfTomcatWouldSuffer(t *testing.T) {
 	} {
 		d := &driver{spec: newInstallation(t, script)}
 		for range 2 { // The second check uses the cache.
-			if got := d.checkInstallation(initScript, nil).Problem; got.Code != want {
+			if got := d.checkInstallation(t.Context(), initScript, nil).Problem; got.Code != want {
 				t.Errorf("%s: got %q, want %q", script, got, want)
 			}
 		}
@@ -79,7 +80,7 @@ func TestDamageIsReportedOnlyIfTomcatWouldSuffer(t *testing.T) {
 }
 
 func TestVersionsAreReadFromFiles(t *testing.T) {
-	got := DescribeInstallation(initScript, newInstallation(t, "true")).Versions
+	got := installation.Describe(initScript, newInstallation(t, "true")).Versions
 	if !maps.Equal(got, map[string]string{"Java of app": "17.0.9", "Tomcat of app": "10.1.6.0"}) {
 		t.Errorf("got %q", got)
 	}
@@ -87,15 +88,15 @@ func TestVersionsAreReadFromFiles(t *testing.T) {
 
 // An init script starts as root, but the user to which it switches may own server.xml.
 func TestServerXMLCannotSelectFilesOfRoot(t *testing.T) {
-	spec := newInstallation(t, `sed -i 's|SSLEnabled|keystoreFile="/etc/shadow" &|' conf/server.xml`)
-	got := DescribeInstallation(initScript, spec).Paths
+	spec := newInstallation(t, `sed -i 's|SSLEnabled|keystoreFile="/etc/shadow" &|' conf/server.xml; chmod g+w conf`)
+	got := installation.Describe(initScript, spec).Paths
 	if slices.Contains(got, "/etc/shadow") || !slices.Contains(got, filepath.Join(spec.CatalinaBase, "conf/key")) {
 		t.Errorf("got %q", got)
 	}
 }
 
 func FuzzInstallation(f *testing.F) {
-	spec := newInstallation(f, "rm $T")
+	spec := newInstallation(f, "rm $T; chmod g+w conf")
 	f.Add([]byte(serverWithTLS), zipFiles(f, fstest.MapFS{"a.jar": {Data: []byte("x")}}))
 	f.Fuzz(func(t *testing.T, server, archive []byte) {
 		for name, data := range map[string][]byte{"conf/server.xml": server, "webapps/app.war": archive, "lib/catalina.jar": archive} {
@@ -103,8 +104,8 @@ func FuzzInstallation(f *testing.F) {
 				t.Fatal(err)
 			}
 		}
-		(&driver{spec: spec}).checkInstallation(initScript, nil)
-		for _, path := range DescribeInstallation(initScript, spec).Paths {
+		(&driver{spec: spec}).checkInstallation(t.Context(), initScript, nil)
+		for _, path := range installation.Describe(initScript, spec).Paths {
 			if rest, _ := filepath.Rel(spec.CatalinaBase, path); !filepath.IsLocal(rest) {
 				t.Errorf("%s is outside the installation", path)
 			}

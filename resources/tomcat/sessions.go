@@ -3,7 +3,7 @@ package tomcat
 import (
 	"io"
 
-	"hacluster/internal/tomcatlint"
+	"hacluster/internal/installation"
 )
 
 // MaxSessionBytes limits the archive of a Tomcat's session files.
@@ -11,7 +11,7 @@ const MaxSessionBytes = 128 << 20
 
 // Sessions describes where a Tomcat keeps its login sessions.
 type Sessions struct {
-	Storage tomcatlint.SessionStorage
+	Storage installation.SessionStorage
 	Files   SessionFiles // nil if Tomcat's directory is unknown
 }
 
@@ -21,7 +21,7 @@ type SessionFiles interface {
 	CheckAccess() error
 	// Export writes the files as a tar archive.
 	Export(io.Writer) error
-	// Import creates the files of an archive from Export. They must not exist.
+	// Import creates the files of an archive from Export.
 	Import(io.Reader) error
 	// Remove removes all files.
 	Remove() error

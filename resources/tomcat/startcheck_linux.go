@@ -12,15 +12,15 @@ import (
 	"golang.org/x/sys/unix"
 
 	"hacluster/internal/catalog"
+	"hacluster/internal/installation"
 	"hacluster/internal/proc"
 	"hacluster/internal/servicefs"
 	"hacluster/resources"
 )
 
 // repairableFiles are the patterns, relative to CATALINA_BASE, of the files that an administrator changes to repair a
-// Tomcat.
-var repairableFiles = []string{"bin/setenv.sh", "conf/*", "conf/*/*/*.xml", "lib/*", "webapps/*.war",
-	"webapps/*/WEB-INF/web.xml"}
+// Tomcat, besides its applications.
+var repairableFiles = []string{"bin/setenv.sh", "conf/*", "conf/*/*/*.xml", "lib/*"}
 
 // CheckStart implements resources.StartChecker. It adds Java and Tomcat's directories to the checks of the unit.
 func (d *driver) CheckStart(ctx context.Context) (resources.StartCheck, error) {
@@ -32,7 +32,7 @@ func (d *driver) CheckStart(ctx context.Context) (resources.StartCheck, error) {
 	if err != nil {
 		return check, err
 	}
-	return d.checkInstallation(check, systemJavaPatterns()), nil
+	return d.checkInstallation(ctx, check, systemJavaPatterns()), nil
 }
 
 // systemJavaPatterns returns where the start scripts search for Java if no variable names it.
@@ -45,26 +45,29 @@ func systemJavaPatterns() []string {
 }
 
 // checkInstallation extends the check of a unit.
-func (d *driver) checkInstallation(check resources.StartCheck, systemJava []string) resources.StartCheck {
-	in, found := locate(check, d.spec)
-	if !found {
+func (d *driver) checkInstallation(ctx context.Context, check resources.StartCheck, systemJava []string) resources.StartCheck {
+	in := installation.Describe(check, d.spec)
+	if in.Kind != installation.Tomcat {
 		return check
 	}
 
 	for _, pattern := range repairableFiles {
-		found, _ := in.files.Glob(filepath.Join(in.base, pattern))
+		found, _ := in.Files.Glob(filepath.Join(in.Base, pattern))
 		check.Files = append(check.Files, found...)
 	}
-	check.Files = append(check.Files, in.TLSFiles...)
-	check.Files = append(check.Files, in.defaultsFile, in.env["CATALINA_PID"]) // A stale PID file prevents the start.
+	for _, app := range in.Applications {
+		check.Files = append(check.Files, app.Source, filepath.Join(cmp.Or(app.Unpacked, app.Source), "WEB-INF", "web.xml"))
+	}
+	check.Files = slices.Concat(check.Files, in.TLSFiles, in.Origins)
+	check.Files = append(check.Files, in.Env["CATALINA_PID"]) // A stale PID file prevents the start.
 
 	var javaProblem catalog.Message
-	if in.launcher != "" {
+	if in.Launcher != "" {
 		var programs []string
-		programs, javaProblem = findJava(in.env, systemJava)
+		programs, javaProblem = findJava(in.Env, systemJava)
 		check.Files = append(check.Files, programs...)
 	}
-	for _, problem := range []catalog.Message{javaProblem, checkWritable(in.base), in.checkTLSFiles(check.User), d.unpacked.check(in)} {
+	for _, problem := range []catalog.Message{javaProblem, checkWritable(in.Base), checkTLSFiles(in), d.unpacked.Check(ctx, in)} {
 		if check.Problem.IsZero() {
 			check.Problem = problem
 		}
@@ -74,26 +77,17 @@ func (d *driver) checkInstallation(check resources.StartCheck, systemJava []stri
 
 // checkTLSFiles returns a problem if the user cannot open a key, a keystore or a certificate. Tomcat would start without
 // the connector.
-func (in installation) checkTLSFiles(user servicefs.User) catalog.Message {
+func checkTLSFiles(in installation.Installation) catalog.Message {
 	for _, name := range in.TLSFiles {
-		file, err := in.files.Open(name)
+		file, err := in.Files.Open(name)
 		if err == nil {
 			file.Close()
 		}
 		if (errors.Is(err, fs.ErrPermission) || servicefs.IsMissing(err)) && !resources.IsCreatedAtStart(name) {
-			return catalog.New(catalog.CheckTLSFileUnreadable, "file", name, "user", cmp.Or(user.Name, "root"))
+			return catalog.New(catalog.CheckTLSFileUnreadable, "file", name, "user", cmp.Or(in.User.Name, "root"))
 		}
 	}
 	return catalog.Message{}
-}
-
-func isLauncher(arg string) bool {
-	return filepath.IsAbs(arg) && slices.Contains(launchers, filepath.Base(arg))
-}
-
-// isLiteralPath reports whether the value of a variable is a path that needs no expansion by the shell.
-func isLiteralPath(value string) bool {
-	return filepath.IsAbs(value) && !strings.ContainsAny(value, "$`*")
 }
 
 // findJava returns the Java programs that Tomcat may use, or why there is none. Both are empty if a script computes
@@ -102,7 +96,7 @@ func findJava(env map[string]string, systemJava []string) (programs []string, pr
 	if home := cmp.Or(env["JRE_HOME"], env["JAVA_HOME"]); home != "" {
 		java := filepath.Join(home, "bin", "java")
 		switch {
-		case !isLiteralPath(home):
+		case !installation.IsLiteralPath(home):
 			return nil, catalog.Message{}
 		case resources.IsProgramMissing(java):
 			return nil, catalog.New(catalog.CheckJavaMissing, "file", java)

@@ -41,7 +41,7 @@ func TestMissingJavaIsReportedOnlyIfCertain(t *testing.T) {
 			if c.hasSystemJava {
 				system = []string{java}
 			}
-			check := new(driver).checkInstallation(resources.StartCheck{Command: []string{write("bin/"+c.launcher, "")},
+			check := new(driver).checkInstallation(t.Context(), resources.StartCheck{Command: []string{write("bin/"+c.launcher, "")},
 				Env: map[string]string{"JAVA_HOME": c.unitHome, "CATALINA_BASE": base}}, system)
 			if missing := check.Problem.Code == catalog.CheckJavaMissing; missing != c.wantMissing {
 				t.Errorf("problem: %v", check.Problem)

@@ -17,6 +17,7 @@ import (
 	"hacluster/internal/catalog"
 	"hacluster/internal/clock"
 	"hacluster/internal/incident"
+	"hacluster/internal/installation"
 	"hacluster/internal/java"
 	"hacluster/resources"
 )
@@ -48,7 +49,8 @@ type driver struct {
 	Unit
 	pendingTimeout time.Duration
 	spec           resources.Spec
-	unpacked       unpackChecker
+	//lint:ignore U1000 A stopped Tomcat is checked only on Linux.
+	unpacked installation.UnpackChecker
 
 	mu             sync.Mutex
 	wake           func() // callback of Watch, or nil

@@ -14,7 +14,7 @@ import (
 	"hacluster/internal/cluster"
 	"hacluster/internal/config"
 	"hacluster/internal/fsutil"
-	"hacluster/internal/tomcatlint"
+	"hacluster/internal/installation"
 	"hacluster/resources"
 	"hacluster/resources/tomcat"
 )
@@ -182,11 +182,11 @@ func (m *Mover) inspect(ctx context.Context, s service) (tomcat.SessionFiles, er
 
 	outcome := cluster.SessionsLost
 	switch storage := found.Storage; {
-	case storage == tomcatlint.StorageUnknown:
+	case storage == installation.StorageUnknown:
 		outcome = ""
-	case storage == tomcatlint.StorageExternal, storage == tomcatlint.StorageReplicated && s.spec.EveryNode:
+	case storage == installation.StorageExternal, storage == installation.StorageReplicated && s.spec.EveryNode:
 		outcome = cluster.SessionsShared
-	case storage == tomcatlint.StorageSaved && s.moves && found.Files.CheckAccess() == nil:
+	case storage == installation.StorageSaved && s.moves && found.Files.CheckAccess() == nil:
 		outcome = cluster.SessionsMoved
 	}
 	s.update(func(n *notes) { n.found, n.outcome = found, outcome })

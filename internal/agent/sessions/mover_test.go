@@ -13,7 +13,7 @@ import (
 
 	"hacluster/internal/cluster"
 	"hacluster/internal/config"
-	"hacluster/internal/tomcatlint"
+	"hacluster/internal/installation"
 	"hacluster/internal/transport"
 	"hacluster/resources"
 	"hacluster/resources/tomcat"
@@ -75,7 +75,7 @@ func (s *site) restartAgents() {
 		m.Mover = NewMover(Config{Node: name, Dir: filepath.Join(s.dir, name), Log: slog.New(slog.DiscardHandler), State: s.state,
 			Record: func(cluster.Step) { s.failures++ },
 			Find: func(context.Context, resources.Spec) (tomcat.Sessions, error) {
-				return tomcat.Sessions{Storage: tomcatlint.StorageSaved, Files: m}, nil
+				return tomcat.Sessions{Storage: installation.StorageSaved, Files: m}, nil
 			},
 			Call: func(ctx context.Context, node string, r Request) (Chunk, error) {
 				if s.members[node].unreachable {

@@ -11,8 +11,8 @@ import (
 	"hacluster/internal/catalog"
 	"hacluster/internal/clock"
 	"hacluster/internal/cluster"
+	"hacluster/internal/installation"
 	"hacluster/internal/text"
-	"hacluster/internal/tomcatlint"
 	"hacluster/internal/transport"
 	"hacluster/resources"
 	"hacluster/resources/tomcat"
@@ -62,7 +62,7 @@ func (m *Mover) BeforeStart(ctx context.Context, spec resources.Spec, epoch uint
 	s.update(func(n *notes) { n.failedIn, n.failure = noEpoch, "" })
 	err := s.withFiles(ctx, func(ctx context.Context) error { return m.prepareFiles(ctx, s, gs) })
 	storage := s.read().found.Storage
-	maySave := storage == tomcatlint.StorageSaved || storage == tomcatlint.StorageUnknown
+	maySave := storage == installation.StorageSaved || storage == installation.StorageUnknown
 	if err == nil || ctx.Err() != nil || !maySave {
 		return
 	}

@@ -1,4 +1,4 @@
-package tomcatlint
+package installation
 
 import (
 	"cmp"
@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"hacluster/internal/java"
-	"hacluster/internal/servicefs"
 )
 
 // SessionFile is the file in an application's work directory in which Tomcat saves the sessions.
@@ -20,20 +19,18 @@ type SessionStorage int
 const (
 	StorageUnknown    SessionStorage = iota
 	StorageLocal                     // in memory, or in local files other than SessionFile
-	StorageSaved                     // in SessionFile beneath CATALINA_BASE/work while Tomcat is stopped
+	StorageSaved                     // in SessionFile in the work directory while Tomcat is stopped
 	StorageReplicated                // also in the other running Tomcats
 	StorageExternal                  // in a database, or wherever a third-party Manager puts them
 )
 
-// and returns the storage of a Tomcat that has applications of both kinds.
-func (s SessionStorage) and(other SessionStorage) SessionStorage {
-	return cmp.Or(min(s, other), s, other)
-}
-
-// ReadSessionStorage reads the configuration of a Tomcat that need not run. options are as for ReadLayout. It cannot see
-// a Manager inside a WAR file that is not unpacked, or a library such as Spring Session.
-func ReadSessionStorage(files servicefs.FS, options []string) SessionStorage {
-	return process{files: files, options: options}.readConfig(nil).Sessions
+// CombinedStorage returns the lowest known SessionStorage among the applications. It cannot see a library such as Spring
+// Session.
+func CombinedStorage(apps []Application) (lowest SessionStorage) {
+	for _, app := range apps {
+		lowest = cmp.Or(min(lowest, app.Sessions), lowest, app.Sessions)
+	}
+	return lowest
 }
 
 type managerElement struct {
@@ -45,8 +42,12 @@ type managerElement struct {
 }
 
 // readContext parses a context.xml. The result is empty if the file is missing or invalid.
-func (p process) readContext(path ...string) (c contextElement) {
-	text, _ := p.readFile(p.path(filepath.Join(path...)))
+func (r *serverReader) readContext(path ...string) contextElement {
+	text, _ := r.readFile(r.path(filepath.Join(path...)))
+	return parseContext(text)
+}
+
+func parseContext(text []byte) (c contextElement) {
 	if java.NewXMLDecoder(text).Decode(&c) != nil {
 		return contextElement{}
 	}
@@ -60,10 +61,19 @@ func (c contextElement) withDefaults(defaults contextElement) contextElement {
 }
 
 // savesSessionsByDefault reports whether this is Tomcat 9 or earlier, whose conf/web.xml has a namespace of Java EE.
-func (p process) savesSessionsByDefault() bool {
-	var root struct{ XMLName xml.Name }
-	text, _ := p.readFile(p.path("conf/web.xml"))
-	return java.NewXMLDecoder(text).Decode(&root) == nil && strings.HasSuffix(root.XMLName.Space, "/javaee")
+func (r *serverReader) savesSessionsByDefault() bool {
+	const headBytes = 16 << 10 // The root element follows the license.
+	text, _ := r.Files.ReadFile(r.path("conf/web.xml"), headBytes)
+	decoder := java.NewXMLDecoder(text)
+	for {
+		token, err := decoder.Token()
+		if err != nil {
+			return false
+		}
+		if root, isElement := token.(xml.StartElement); isElement {
+			return strings.HasSuffix(root.Name.Space, "/javaee")
+		}
+	}
 }
 
 // sessionStorage classifies the Manager of a context. isClustered means a distributable application in a <Cluster>.
@@ -77,10 +87,18 @@ func (c contextElement) sessionStorage(isClustered, savesByDefault bool) Session
 		return StorageLocal
 	case m.Class != "" && m.Class != builtIn+"StandardManager":
 		return StorageExternal
-	case c.WorkDir != "":
-		return StorageLocal
 	case m.Pathname == nil && savesByDefault, m.Pathname != nil && *m.Pathname == SessionFile:
 		return StorageSaved
 	}
 	return StorageLocal
+}
+
+// isDistributable reports whether a web.xml allows session replication.
+func isDistributable(text []byte) bool {
+	var app struct {
+		Distributable *struct{} `xml:"distributable"`
+	}
+	d := java.NewXMLDecoder(text)
+	d.Strict = false
+	return d.Decode(&app) == nil && app.Distributable != nil
 }

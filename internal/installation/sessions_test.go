@@ -1,15 +1,17 @@
-package tomcatlint
+package installation
 
 import (
 	"maps"
 	"os"
 	"testing"
 	"testing/fstest"
-
-	"hacluster/internal/servicefs"
 )
 
 func readStorageOf(t *testing.T, changes map[string]string) SessionStorage {
+	return CombinedStorage(readServerOf(t, changes).Applications)
+}
+
+func readServerOf(t *testing.T, changes map[string]string) Server {
 	files := map[string]string{
 		"conf/server.xml":             `<Server><Service><Engine><Host name="localhost"/></Engine></Service></Server>`,
 		"conf/web.xml":                `<web-app xmlns="https://jakarta.ee/xml/ns/jakartaee"/>`,
@@ -23,7 +25,8 @@ func readStorageOf(t *testing.T, changes map[string]string) SessionStorage {
 	if err := os.CopyFS(base, tree); err != nil {
 		t.Fatal(err)
 	}
-	return ReadSessionStorage(servicefs.FS{}, []string{"-Dcatalina.base=" + base})
+	server, _ := ReadServer(JVM{Options: []string{"-Dcatalina.base=" + base}})
+	return server
 }
 
 func TestReadSessionStorage(t *testing.T) {
@@ -47,7 +50,7 @@ func TestReadSessionStorage(t *testing.T) {
 		"global":             {files{global: saves}, StorageSaved},
 		"in the application": {files{"webapps/idm/META-INF/context.xml": saves}, StorageSaved},
 		"descriptor wins":    {files{global: saves, "conf/Catalina/localhost/idm.xml": disabled}, StorageLocal},
-		"other directory":    {files{global: saves, "webapps/idm/META-INF/context.xml": `<Context workDir="/w"/>`}, StorageLocal},
+		"other directory":    {files{global: saves, "webapps/idm/META-INF/context.xml": `<Context workDir="/w"/>`}, StorageSaved},
 		"cluster":            {files{"conf/server.xml": clustered}, StorageReplicated},
 		"Manager in cluster": {files{"conf/server.xml": clustered, global: saves}, StorageSaved},
 		"not distributable":  {files{"conf/server.xml": clustered, "webapps/b/WEB-INF/web.xml": "<web-app/>"}, StorageLocal},

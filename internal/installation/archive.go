@@ -1,0 +1,81 @@
+package installation
+
+import (
+	"archive/zip"
+	"errors"
+	"io"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"hacluster/internal/servicefs"
+)
+
+// These limits bound the memory that an archive of the service can take. Package zip allocates by the size of the file.
+const (
+	maxArchiveBytes     = 2 << 30
+	maxArchiveReadBytes = 8 << 20 // enough for the names of about 60,000 files
+)
+
+var errArchiveTooLarge = errors.New("the archive is too large")
+
+// limitedReaderAt fails after it has read a number of bytes.
+type limitedReaderAt struct {
+	io.ReaderAt
+	left int
+}
+
+func (r *limitedReaderAt) ReadAt(p []byte, offset int64) (int, error) {
+	r.left -= len(p)
+	if r.left < 0 {
+		return 0, errArchiveTooLarge
+	}
+	return r.ReaderAt.ReadAt(p, offset)
+}
+
+// OpenArchive reads the table of contents of a JAR or WAR file. Reading fails after 8 MiB, including the entries.
+func OpenArchive(files servicefs.FS, name string) (archive *zip.Reader, _ io.Closer, err error) {
+	file, err := files.Open(name)
+	if err != nil {
+		return nil, nil, err
+	}
+	info, err := file.Stat()
+	if err == nil && info.Size() > maxArchiveBytes {
+		err = errArchiveTooLarge
+	}
+	if err == nil {
+		archive, err = zip.NewReader(&limitedReaderAt{file, maxArchiveReadBytes}, info.Size())
+	}
+	if err != nil {
+		file.Close()
+		return nil, nil, err
+	}
+	return archive, file, nil
+}
+
+// listArchive returns the files that Tomcat unpacks from a WAR file, in their order. They cannot be opened.
+func listArchive(files servicefs.FS, name string) ([]*zip.File, error) {
+	archive, file, err := OpenArchive(files, name)
+	if err != nil {
+		return nil, err
+	}
+	defer file.Close()
+	return slices.DeleteFunc(archive.File, func(f *zip.File) bool {
+		return !filepath.IsLocal(f.Name) || strings.HasSuffix(f.Name, "/") || f.Name == WARTracker
+	}), nil
+}
+
+// readEntry returns the beginning of a file in an archive, or nil if it cannot be read.
+func readEntry(archive *zip.Reader, name string) []byte {
+	i := slices.IndexFunc(archive.File, func(f *zip.File) bool { return f.Name == name })
+	if i < 0 {
+		return nil
+	}
+	content, err := archive.File[i].Open()
+	if err != nil {
+		return nil
+	}
+	defer content.Close()
+	text, _ := io.ReadAll(io.LimitReader(content, maxFileBytes))
+	return text
+}

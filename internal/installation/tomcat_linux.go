@@ -1,0 +1,152 @@
+package installation
+
+import (
+	"cmp"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"hacluster/internal/java"
+	"hacluster/resources"
+)
+
+const debianLauncher = "tomcat-start.sh"
+
+// launchers are the start scripts of Apache, Debian and Red Hat, whose way of finding Java is known.
+var launchers = []string{"catalina.sh", "startup.sh", "daemon.sh", debianLauncher, "server"}
+
+func isLauncher(arg string) bool {
+	return filepath.IsAbs(arg) && slices.Contains(launchers, filepath.Base(arg))
+}
+
+// describeTomcat completes a description, or returns false if the unit starts no Tomcat with a known directory.
+func describeTomcat(in *Installation, unit resources.StartCheck, spec resources.Spec) bool {
+	if !in.locateTomcat(unit, spec) {
+		return false
+	}
+	options := append(slices.Clone(unit.Command), "-Dcatalina.base="+in.Base)
+	if IsLiteralPath(in.Home) {
+		in.Home = filepath.Clean(in.Home)
+		options = append(options, "-Dcatalina.home="+in.Home)
+	} else {
+		in.Home = in.Base
+	}
+	in.Kind = Tomcat
+	in.Files = in.Files.Within(in.Base, filepath.Join(in.Home, "bin"), filepath.Join(in.Home, "lib"))
+
+	in.addPath(filepath.Join(in.Base, "conf"))
+	for _, dir := range slices.Compact([]string{in.Home, in.Base}) { // catalina.sh prefers the script in base.
+		script := filepath.Join(dir, "bin", "setenv.sh")
+		maps.Copy(in.Env, resources.ReadVariables(in.Files, script))
+		in.ConfigSources = append(in.ConfigSources, script)
+		in.addPath(filepath.Join(dir, "lib"))
+		in.addPath(script)
+	}
+
+	// The variables can define properties, but must not replace the directories that were found above.
+	env := maps.Clone(in.Env)
+	delete(env, "_JAVA_OPTIONS")
+	definitions := slices.DeleteFunc(splitWords(env["JAVA_OPTS"]+" "+env["CATALINA_OPTS"]), func(option string) bool {
+		return !strings.HasPrefix(option, "-D") || strings.HasPrefix(option, "-Dcatalina.")
+	})
+	reader := newServerReader(JVM{Files: in.Files, Options: append(definitions, options...), Env: env})
+	in.ConfigFile = reader.path(reader.serverXMLName())
+	if spec.Kind != resources.KindTomcat && !isRegularFile(in.Files, in.ConfigFile) {
+		return false // Other products have start scripts with the same names.
+	}
+	server, _ := reader.read() // Tomcat may understand a file that this parser does not.
+	in.addServer(server)
+
+	in.Versions = map[string]string{
+		"Java of " + spec.Name:   versionPattern.FindString(in.readJavaVersion(unit.Command[0])),
+		"Tomcat of " + spec.Name: versionPattern.FindString(in.readTomcatVersion()),
+	}
+	return true
+}
+
+// locateTomcat finds the start script, Base and Home. It returns false if Base is unknown.
+func (in *Installation) locateTomcat(unit resources.StartCheck, spec resources.Spec) bool {
+	var launcherHome string
+	if i := slices.IndexFunc(unit.Command, isLauncher); i >= 0 {
+		in.Launcher = unit.Command[i]
+		launcherHome = filepath.Dir(filepath.Dir(in.Launcher))
+	}
+	if filepath.Base(in.Launcher) == debianLauncher {
+		defaults := filepath.Join("/etc/default", cmp.Or(strings.TrimSuffix(spec.Unit, ".service"), filepath.Base(filepath.Dir(in.Launcher))))
+		maps.Copy(in.Env, resources.ReadVariables(in.Files, defaults))
+		in.Origins = append(in.Origins, defaults)
+		in.addPath(defaults)
+	}
+
+	// Red Hat's tomcat@NAME.service has a directory for each instance.
+	var instance string
+	if in.Env["TOMCATS_BASE"] != "" && in.Env["NAME"] != "" {
+		instance = filepath.Join(in.Env["TOMCATS_BASE"], in.Env["NAME"])
+	}
+
+	// The unit has priority over cluster.toml, because it changes when Tomcat is upgraded into a new directory.
+	options := systemProperties(unit.Command)
+	in.Home = cmp.Or(in.Env["CATALINA_HOME"], options[homeProperty], launcherHome)
+	in.Base = cmp.Or(in.Env["CATALINA_BASE"], options[baseProperty], instance, in.Home)
+	if !IsLiteralPath(in.Base) {
+		in.Base = spec.CatalinaBase
+	} else if _, err := in.Files.Stat(filepath.Join(in.Base, "conf")); err != nil {
+		in.Base = cmp.Or(spec.CatalinaBase, in.Base)
+	}
+	in.Base = filepath.Clean(in.Base)
+	return IsLiteralPath(in.Base)
+}
+
+// addServer adds what Tomcat's configuration names, as far as mayName allows it.
+func (in *Installation) addServer(server Server) {
+	in.ConfigSources = append(in.ConfigSources, server.sources...)
+	in.certificates = server.certificates
+
+	for _, apps := range server.AppBases {
+		if in.mayName(apps.Dir, in.ConfigSources...) {
+			in.AppBases = append(in.AppBases, apps)
+			in.addPath(filepath.Join(apps.Dir, "*.war"))
+		}
+	}
+
+	for _, app := range server.Applications {
+		namedBy := append(slices.Clone(in.ConfigSources), cmp.Or(app.DeclaredIn, in.ConfigFile))
+		if !slices.Contains(in.AppBases, app.AppBase) || !in.mayName(app.Source, namedBy...) {
+			continue
+		}
+		in.Applications = append(in.Applications, app)
+		if app.Form == FormWAR && filepath.Dir(app.Source) != app.AppBase.Dir {
+			in.addPath(app.Source)
+		}
+	}
+
+	for _, path := range server.tlsFiles {
+		if in.mayName(path, in.ConfigSources...) {
+			in.addTLSFile(path)
+		}
+	}
+
+	// These files are normally in conf and lib, which are listed already.
+	others := slices.Concat(server.sources, server.libraries)
+	for _, apps := range in.AppBases {
+		others = append(others, filepath.Join(apps.DescriptorDir, "*.xml"))
+	}
+	for _, path := range others {
+		isListed := slices.ContainsFunc(in.Paths, func(dir string) bool { return strings.HasPrefix(path, dir+"/") })
+		if !isListed && in.mayName(path, in.ConfigSources...) {
+			in.addPath(path)
+		}
+	}
+}
+
+// readTomcatVersion returns the version in catalina.jar, or "".
+func (in Installation) readTomcatVersion() string {
+	archive, file, err := OpenArchive(in.Files, filepath.Join(in.Home, "lib", "catalina.jar"))
+	if err != nil {
+		return ""
+	}
+	defer file.Close()
+	text := readEntry(archive, "org/apache/catalina/util/ServerInfo.properties")
+	return maps.Collect(java.Properties(string(text)))["server.number"]
+}
