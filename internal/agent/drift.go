@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/netip"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -34,24 +35,35 @@ const (
 	compareTimeout  = driftRPCTimeout - 2*time.Second // leaves time for the response to driftRPC to arrive
 )
 
-// driftChecker connects package drift, which compares this node's files with those of each group's owner, to
-// the other nodes.
+// fileHistoryFile records the order in which the compared files have changed.
+const fileHistoryFile = "file-history.json"
+
+// driftChecker connects package drift, which compares this node's files with those of the other members, to the cluster.
 type driftChecker struct {
 	guard     *drift.Detector
+	node      *Node
 	id        identity.Identity
 	directory *members.Directory
 	links     *transport.Client
 	services  *serviceList
 }
 
-// newDriftChecker creates a driftChecker and registers its RPC handlers. onChange is called when its warnings change.
-func newDriftChecker(id identity.Identity, d *members.Directory, net *members.Network, services *serviceList,
-	onChange func()) *driftChecker {
-	dc := &driftChecker{id: id, directory: d, links: net.Slow, services: services}
-	dc.guard = drift.New(drift.Config{Node: id.Name, OnChange: onChange, Peers: dc, FileSystem: services.fileSystem,
-		Installations: services.installations, NodeNames: dc.nodeNames})
-	transport.Handle(&net.Server, filesRPC, dc.handleFiles)
-	transport.Handle(&net.Server, driftRPC, dc.handleDrift)
+// newDriftChecker creates a driftChecker and registers its RPC handlers.
+func newDriftChecker(n *Node) *driftChecker {
+	dc := &driftChecker{node: n, id: n.id, directory: n.directory, links: n.network.Slow, services: &n.services}
+	dc.guard = drift.New(drift.Config{
+		Ctx:           n.ctx,
+		Node:          n.id.Name,
+		Log:           n.log,
+		HistoryFile:   filepath.Join(n.cfg.DataDir, fileHistoryFile),
+		Cluster:       dc,
+		FileSystem:    n.services.fileSystem,
+		Installations: n.services.installations,
+		NodeNames:     dc.nodeNames,
+		OnChange:      n.waker.Wake,
+	})
+	transport.Handle(&n.network.Server, filesRPC, dc.handleFiles)
+	transport.Handle(&n.network.Server, driftRPC, dc.handleDrift)
 	return dc
 }
 
@@ -82,14 +94,18 @@ func (dc *driftChecker) nodeNames() []string {
 	return names
 }
 
-// OwnerOf returns the owner of a group, or "" if the group has none or is being released.
-func (dc *driftChecker) OwnerOf(group string) string {
-	if gs := dc.directory.State().Groups[group]; gs.Phase == cluster.PhaseOwned {
-		return gs.Owner
-	}
-	return ""
+// State implements drift.Cluster.
+func (dc *driftChecker) State() (st cluster.State, isCaughtUp bool) {
+	isCaughtUp, _ = dc.node.leases.CaughtUp()
+	return dc.directory.State(), isCaughtUp
 }
 
+// Destinations implements drift.Cluster.
+func (dc *driftChecker) Destinations(upload string) []string {
+	return dc.node.deployer.Destinations(upload)
+}
+
+// QueryFiles implements drift.Cluster.
 func (dc *driftChecker) QueryFiles(ctx context.Context, node string, q drift.Request) (drift.Response, error) {
 	return transport.Call(ctx, dc.links, node, filesRPC, q, filesRPCTimeout)
 }
@@ -104,7 +120,7 @@ func (dc *driftChecker) handleFiles(ctx context.Context, from string, q drift.Re
 
 // handleDrift answers driftRPC. A witness learns what differs, but not the values.
 func (dc *driftChecker) handleDrift(ctx context.Context, from string, q drift.Request) (drift.Report, error) {
-	report := dc.compareLocal(ctx, q.Group)
+	report := dc.compareLocal(ctx, q)
 	if dc.directory.IsWitness(from) {
 		for i := range report.Differences {
 			report.Differences[i].NodeValue, report.Differences[i].OwnerValue = drift.Hidden, drift.Hidden
@@ -113,32 +129,32 @@ func (dc *driftChecker) handleDrift(ctx context.Context, from string, q drift.Re
 	return report, nil
 }
 
-// compareLocal compares this node's files for one group, or for all groups if group is empty. It has a
+// compareLocal compares this node's files for one group, or for all groups if q names none. It has a
 // timeout because a file system may hang.
-func (dc *driftChecker) compareLocal(ctx context.Context, group string) drift.Report {
+func (dc *driftChecker) compareLocal(ctx context.Context, q drift.Request) drift.Report {
 	ctx, cancel := context.WithTimeout(ctx, compareTimeout)
 	defer cancel()
-	if group != "" {
-		return dc.guard.Compare(ctx, group)
+	if q.Group != "" {
+		return dc.guard.Compare(ctx, q.Group, q.Peer)
 	}
 	return dc.guard.Scan(ctx)
 }
 
 // configure selects the files to compare: those of the groups that this node can own.
-func (dc *driftChecker) configure(c config.Cluster) {
+func (dc *driftChecker) configure(version uint64, c config.Cluster) {
 	groups := map[string][]drift.Files{}
 	for _, g := range c.Groups {
-		hasFiles := len(g.Files) > 0 || len(comparedTomcats(g)) > 0
+		hasFiles := len(g.Files) > 0 || slices.ContainsFunc(g.Resources, mayHaveInstallation)
 		if hasFiles && dc.id.Role == cluster.RoleMember && g.IsPossibleOwner(dc.id.Name) {
 			groups[g.Name] = g.Files
 		}
 	}
-	dc.guard.Configure(groups)
+	dc.guard.Configure(version, groups)
 }
 
-// compare collects from the members how their files differ from the owners' files. If onlyNode or group
-// is not empty, it restricts the query.
-func (dc *driftChecker) compare(ctx context.Context, onlyNode, group string) drift.Report {
+// compare collects from the members how their files differ from the owners' files. onlyNode and the fields of q
+// restrict the query unless they are empty.
+func (dc *driftChecker) compare(ctx context.Context, onlyNode string, q drift.Request) drift.Report {
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	all := drift.Report{Compared: []string{}, Differences: []drift.Difference{}}
@@ -151,9 +167,9 @@ func (dc *driftChecker) compare(ctx context.Context, onlyNode, group string) dri
 			var found drift.Report
 			var err error
 			if name == dc.id.Name {
-				found = dc.compareLocal(ctx, group)
+				found = dc.compareLocal(ctx, q)
 			} else {
-				found, err = transport.Call(ctx, dc.links, name, driftRPC, drift.Request{Group: group}, driftRPCTimeout)
+				found, err = transport.Call(ctx, dc.links, name, driftRPC, q, driftRPCTimeout)
 			}
 			// An unreachable node matters only if it was named, or if there are files to compare.
 			if err != nil && (onlyNode != "" || dc.guard.HasFiles()) {
@@ -170,9 +186,12 @@ func (dc *driftChecker) compare(ctx context.Context, onlyNode, group string) dri
 	return all
 }
 
-func (dc *driftChecker) differences(ctx context.Context, onlyNode, group string) []drift.Difference {
-	return dc.compare(ctx, onlyNode, group).Differences
+// compareMembers returns how the files of a group on node differ from those on peer. An empty peer means the owner.
+func (dc *driftChecker) compareMembers(ctx context.Context, group, node, peer string) []drift.Difference {
+	return dc.compare(ctx, node, drift.Request{Group: group, Peer: peer}).Differences
 }
 
 // compareAll is compare for all members and all groups.
-func (dc *driftChecker) compareAll(ctx context.Context) drift.Report { return dc.compare(ctx, "", "") }
+func (dc *driftChecker) compareAll(ctx context.Context) drift.Report {
+	return dc.compare(ctx, "", drift.Request{})
+}

@@ -34,7 +34,7 @@ func TestDriftTimeoutKeepsHeartbeatConnection(t *testing.T) {
 		t.Fatal(err)
 	}
 	heartbeats := n.Links.Conn("n2")
-	f := newDriftChecker(identity.Identity{Name: "n1"}, &members.Directory{}, n, &serviceList{}, func() {})
+	f := newDriftChecker(&Node{id: identity.Identity{Name: "n1"}, network: n})
 	if _, err := transport.Call(t.Context(), f.links, "n2", filesRPC, drift.Request{}, 20*time.Millisecond); err == nil {
 		t.Error("a node that does not answer has answered")
 	}

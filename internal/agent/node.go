@@ -184,7 +184,7 @@ func (n *Node) onConfigChange(st cluster.State, c *config.Cluster) {
 		n.announcer.Configure(*c)
 	}
 	n.notifier.Configure(c.Receivers) // also on a witness, which may be the last node left
-	n.drift.configure(*c)
+	n.drift.configure(st.ConfigVersion, *c)
 	n.outside.Configure(*c)
 }
 

@@ -82,6 +82,7 @@ func (n *Node) open() (err error) {
 
 	n.reconciler.loadCheckpoint(n.cfg.DataDir, n.id.ClusterID, n.raft.State())
 	n.addLoops(n.reconciler.checkpoint.runWriter)
+	n.drift.guard.LoadHistory(n.reconciler.checkpoint.initial)
 	n.buildDeployer()
 	n.buildBackend()
 	n.buildMetrics()
@@ -205,7 +206,7 @@ func (n *Node) buildMonitors() {
 	n.resolution = &resolutionMonitor{nodeName: n.id.Name, clock: n.clock, log: n.log, state: n.state,
 		vips: n.clientNet.reachableVIPs, ownerMACs: n.queryOwnerMACs, lookup: n.stack.ARP.Lookup, onChange: n.waker.Wake}
 	n.addLoops(n.clientNet.run, n.resolution.run)
-	n.drift = newDriftChecker(n.id, n.directory, n.network, &n.services, n.waker.Wake)
+	n.drift = newDriftChecker(n)
 	n.disk = &diskMonitor{dir: n.cfg.DataDir, requiredFile: raft.StoreFile, onChange: n.waker.Wake}
 	n.outside = &outside.Monitor{Node: n.id.Name, State: n.state, HasLease: n.hasLease,
 		IsUnready: n.isPeerNotReady, ReportOf: n.latestReportOf, Connections: n.stack.Conns.Accepted, OnChange: n.waker.Wake}
@@ -401,7 +402,7 @@ func (n *Node) buildBackend() {
 		FenceDevices: n.fenceDevices,
 		Rotation:     rotation,
 		Notifier:     n.notifier,
-		FindDrift:    n.drift.differences,
+		CompareFiles: n.drift.compareMembers,
 		Balancers:    n.balancers,
 		Deployer:     n.deployer,
 		Registrar:    registrar,

@@ -316,6 +316,7 @@ func (r *reconciler) completeReport(report *cluster.Report, st cluster.State, ca
 	if caughtUp {
 		r.moves.Enable()
 		r.node.sessions.Observe(st, report)
+		r.node.drift.guard.Observe(&st)
 	}
 	r.moves.AddToReport(*report, st, r.runners.Active())
 	r.node.addToReport(report)

@@ -27,6 +27,7 @@ func (n *Node) addToReport(r *cluster.Report) {
 	r.Outside = n.outside.Observations()
 	for name, g := range r.Groups { // order-free: each group has its own entry
 		g.HasNewClients = n.outside.HasNewClients(name)
+		g.Files = n.drift.guard.FileReport(name)
 		r.Groups[name] = g
 	}
 	r.Leaderless = n.leaderless.RecentGap()

@@ -7,7 +7,7 @@ import (
 	"sync"
 
 	"hacluster/internal/config"
-	"hacluster/internal/drift"
+	"hacluster/internal/installation"
 	"hacluster/internal/servicefs"
 	"hacluster/internal/tomcatlint"
 	"hacluster/resources"
@@ -16,22 +16,20 @@ import (
 
 // serviceList holds the services that the configuration names for this node. The agent inspects no other processes.
 type serviceList struct {
-	mu      sync.Mutex
-	specs   []resources.Spec
-	tomcats map[string][]resources.Spec // by group; see comparedTomcats
+	mu     sync.Mutex
+	specs  []resources.Spec
+	groups map[string]config.Group
 }
 
 // configure selects the resources that a member can run, and the units that their probes monitor.
 func (l *serviceList) configure(c config.Cluster, node string, specOf func(string, config.Resource) resources.Spec) {
 	var specs []resources.Spec
-	tomcats := map[string][]resources.Spec{}
+	groups := map[string]config.Group{}
 	for _, g := range c.Groups {
 		if !g.IsPossibleOwner(node) {
 			continue
 		}
-		for _, r := range comparedTomcats(g) {
-			tomcats[g.Name] = append(tomcats[g.Name], specOf(g.Name, r))
-		}
+		groups[g.Name] = g
 		for _, r := range g.Resources {
 			specs = append(specs, specOf(g.Name, r))
 			for _, p := range r.Probes {
@@ -44,7 +42,7 @@ func (l *serviceList) configure(c config.Cluster, node string, specOf func(strin
 
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.specs, l.tomcats = specs, tomcats
+	l.specs, l.groups = specs, groups
 }
 
 func (l *serviceList) all() []resources.Spec {
@@ -95,31 +93,38 @@ func (l *serviceList) fileSystem(ctx context.Context, group string) (servicefs.F
 	return servicefs.ForConfiguredPaths(users...), nil
 }
 
-// comparedTomcats returns the resources whose installation must be equal on all members. It omits those whose files may be
-// on a disk that another resource mounts only on the owner.
-func comparedTomcats(g config.Group) (all []config.Resource) {
-	for _, r := range g.Resources {
-		mayMount := func(other config.Resource) bool { return other.Name != r.Name && g.IsColdService(other.ResourcePolicy) }
-		mayBeMounted := r.DependsOn != nil && slices.ContainsFunc(g.Resources, mayMount)
-		if r.Spec.Kind == resources.KindTomcat && !mayBeMounted {
-			all = append(all, r)
-		}
-	}
-	return all
-}
-
-// installations returns the installations of a group's Tomcats. They need not run.
-func (l *serviceList) installations(ctx context.Context, group string) (all []drift.Installation, err error) {
+// installations returns the software of a group's services, which need not run. It omits a service whose files may be on a
+// disk that another resource mounts only on the owner.
+func (l *serviceList) installations(ctx context.Context, group string) ([]installation.Installation, error) {
 	l.mu.Lock()
-	tomcats := l.tomcats[group]
+	g := l.groups[group]
 	l.mu.Unlock()
 
-	for _, s := range tomcats {
-		installation, err := driver.TomcatInstallation(ctx, s)
-		if err != nil {
-			return nil, fmt.Errorf("finding the files of resource %s: %w", s.Name, err)
+	var all, independent []installation.Installation
+	mayMount := false
+	for _, r := range g.Resources {
+		var in installation.Installation
+		if spec, found := l.find(group, r.Name); found && mayHaveInstallation(r) {
+			var err error
+			if in, err = driver.DescribeInstallation(ctx, spec); err != nil {
+				return nil, fmt.Errorf("finding the files of resource %s: %w", r.Name, err)
+			}
 		}
-		all = append(all, installation)
+		if in.Kind == "" {
+			mayMount = mayMount || g.IsColdService(r.ResourcePolicy)
+			continue
+		}
+
+		all = append(all, in)
+		if r.DependsOn == nil {
+			independent = append(independent, in)
+		}
+	}
+
+	if mayMount {
+		return independent, nil
 	}
 	return all, nil
 }
+
+func mayHaveInstallation(r config.Resource) bool { return r.Spec.Kind.AcceptsDeployments() }

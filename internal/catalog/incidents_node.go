@@ -164,14 +164,31 @@ var NetworkDegraded = incidentKind(Kind{
 
 var FilesDiffer = incidentKind(Kind{
 	Code: "files-differ", EventID: 3150, Severity: Warning, Category: CategoryStandby,
-	Description: "The installation of Tomcat, or a file that is listed under [[group.files]], differs between a standby and " +
-		"the owner (configuration drift). After a failover, the service may behave differently or fail to start.",
+	Description: "The application, its settings or certificates, or a file that is listed under [[group.files]], differs " +
+		"between a standby and the owner (configuration drift). After a failover, the service may behave differently or " +
+		"fail to start. If the standby lacks a change, planned moves to it are refused.",
 	Summary:  "files of group {group} on {node} differ from those on {owner}",
 	Resolved: "files of group {group} on {node} no longer differ",
-	Cause:    "There are differences in {files}[[ and {more} more]].",
-	Remedy: "Run `hactl config drift --values` to see the differences. Copy the correct files to the other " +
-		"node, or exclude intended differences under group.files in cluster.toml.",
+	Cause: "There are differences in {files}[[ and {more} more]].[[ Planned moves to {behind} are refused, because users " +
+		"could get older files there.]][[ {ahead} has newer files than the owner.]]",
+	Remedy: "[[Run `hactl sync` to copy the owner's files to {behind}. ]][[To give all members the newer files, run " +
+		"`hactl sync --from {ahead}`. ]][[Install the same versions of Java, Tomcat and Apache on {packages} and on the " +
+		"owner. ]]Run `hactl config drift --values` to see the differences. Exclude intended differences under " +
+		"group.files in cluster.toml.",
 	NotifyAfter: 15 * time.Minute, ResolveAfter: 5 * time.Minute, ExpectedInMaintenance: true,
+})
+
+var OwnerOutdated = incidentKind(Kind{
+	Code: "owner-outdated", EventID: 3152, Severity: Warning, Category: CategoryStandby,
+	Description: "The group has moved to a member that lacks a change of the previous owner, so users may get an older " +
+		"version, setting or certificate. This happens after a failover, a shutdown or a move with --allow-older. A " +
+		"change from the last minute before a power failure is found only when the previous owner is back.",
+	Summary:  "group {group} runs on {node} without changes that {name} has",
+	Resolved: "group {group} no longer runs on {node} without changes that {name} has",
+	Cause:    "Users were served other versions of {files}[[ and {more} more]] before. Those files are on {name}.",
+	Remedy: "When {name} is up, run `hactl sync --from {name}` to give all members its files. To keep the files " +
+		"of {node} instead, run `hactl sync --from {node}`.",
+	NotifyAfter: time.Second, ResolveAfter: recheckTime,
 })
 
 var FilesNotCompared = incidentKind(Kind{

@@ -6,108 +6,154 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
-	"strings"
+	"time"
 )
 
-// compareChecksums returns the versions and files that differ between this node (here) and the owner (there), followed by
-// the values that must differ but are equal. It also returns the names of all that it has compared.
-func compareChecksums(here, there Checksums, perNode *regexp.Regexp) (all []Difference, compared []string) {
-	for _, name := range slices.Sorted(maps.Keys(here.Versions)) {
-		a, b := here.Versions[name], there.Versions[name]
-		if b == "" {
+// compareVersions returns the programs whose versions differ, and the names of all that both members have.
+func compareVersions(here, there map[string]string) (report Report) {
+	for _, name := range slices.Sorted(maps.Keys(here)) {
+		if there[name] == "" {
 			continue
 		}
-		compared = append(compared, name)
-		if a != b {
-			all = append(all, Difference{File: name, Kind: Version, NodeValue: a, OwnerValue: b})
+		report.Compared = append(report.Compared, name)
+		if here[name] != there[name] {
+			report.Differences = append(report.Differences, Difference{File: name, Kind: Version, NodeValue: here[name], OwnerValue: there[name]})
 		}
 	}
-
-	// An installation may be on a disk that only the owner has mounted. A file that is named after a node, such as its
-	// certificate, is not expected on the other node.
-	names := map[string]string{}
-	if len(here.Installed) > 0 && len(there.Installed) > 0 {
-		maps.Copy(names, here.Installed)
-		maps.Copy(names, there.Installed)
-		maps.DeleteFunc(names, func(name, _ string) bool {
-			a, b := here.Installed[name], there.Installed[name]
-			isOnOneNode := a == absent || b == absent
-			isNeverRead := cmp.Or(a, unreadable) == unreadable && cmp.Or(b, unreadable) == unreadable
-			return isNeverRead || isOnOneNode && perNode.MatchString(filepath.Base(name))
-		})
-	}
-	maps.Copy(names, here.Files)
-	maps.Copy(names, there.Files)
-
-	for _, name := range slices.Sorted(maps.Keys(names)) {
-		compared = append(compared, name)
-		a, b := cmp.Or(here.Files[name], here.Installed[name]), cmp.Or(there.Files[name], there.Installed[name])
-		switch {
-		case a == absent && b == absent:
-			_, mine := here.Files[name]
-			_, theirs := there.Files[name]
-			if mine && theirs { // A path that only one node lists is a directory on the other.
-				all = append(all, Difference{File: name, Kind: Nowhere})
-			}
-		case a == b:
-		case a == absent:
-			all = append(all, Difference{File: name, Kind: Missing})
-		case b == absent:
-			all = append(all, Difference{File: name, Kind: Extra})
-		case a == unreadable || b == unreadable:
-			all = append(all, Difference{File: name, Kind: Unreadable})
-		default:
-			all = append(all, Difference{File: name, Kind: Changed})
-		}
-	}
-	for _, name := range slices.Sorted(maps.Keys(here.PerNode)) {
-		if here.PerNode[name] == there.PerNode[name] {
-			at := strings.LastIndex(name, " ") // The name is "PATH KEY", and only the path can contain spaces.
-			all = append(all, Difference{File: name[:at], Key: name[at+1:], Kind: Equal})
-		}
-	}
-	return all, compared
+	return report
 }
 
-// maxDifferencesPerFile limits how many differing values are reported for one file.
-const maxDifferencesPerFile = 20
+// A comparison holds the files of this member (here) and of another member (there).
+type comparison struct {
+	here    *reading
+	there   *Inventory
+	perNode *regexp.Regexp // see perNodePattern
 
-// compareEntries refines the Difference d of a file into one for each value, except those that are selected by differ or
-// normally differ between nodes. Both lists must have entries.
-func compareEntries(d Difference, here, there []Entry, differ []Selector) (all []Difference) {
-	add := func(a, b Entry) {
-		key := cmp.Or(a.Key, b.Key)
-		isEquivalent := a.Sum == b.Sum || a.NeutralSum != "" && a.NeutralSum == b.NeutralSum
-		if isEquivalent || len(all) >= maxDifferencesPerFile {
-			return
+	archives     map[string]string // the key of each WAR file, by the keys of its unpacked directory
+	certificates map[string]State  // by resource, if a certificate has expired on only one member
+}
+
+func newComparison(here *reading, there *Inventory, perNode *regexp.Regexp, now time.Time) *comparison {
+	c := &comparison{here: here, there: there, perNode: perNode, archives: map[string]string{}, certificates: map[string]State{}}
+	for _, key := range c.listKeys() {
+		mine, theirs := here.Files[key], there.Files[key]
+		for _, dir := range []string{theirs.Unpacked, mine.Unpacked} {
+			if dir != "" {
+				c.archives[dir], c.archives[FileID{Name: here.path(dir)}.key()] = key, key
+			}
 		}
-		if !slices.ContainsFunc(differ, func(v Selector) bool { return v.matches(d.File, key) }) {
-			d.Key, d.NodeValue, d.OwnerValue = key, a.Display, b.Display
-			all = append(all, d)
+
+		hasExpired := now.After(mine.Expiry)
+		if mine.Expiry.IsZero() || theirs.Expiry.IsZero() || hasExpired == now.After(theirs.Expiry) {
+			continue
+		}
+		resource := here.identify(key).Resource
+		if hasExpired {
+			c.certificates[resource] = Expired
+		} else if c.certificates[resource] == "" {
+			c.certificates[resource] = Ahead
+		}
+	}
+	return c
+}
+
+// listKeys returns the files of either member, sorted.
+func (c *comparison) listKeys() []string {
+	keys := slices.AppendSeq(slices.Collect(maps.Keys(c.here.Files)), maps.Keys(c.there.Files))
+	slices.Sort(keys)
+	return slices.Compact(keys)
+}
+
+// isCompared reports whether both members are expected to have the same file.
+func (c *comparison) isCompared(key string) bool {
+	mine, theirs := c.here.Files[key], c.there.Files[key]
+	if mine.IsListed || theirs.IsListed {
+		return true
+	}
+
+	// An installation may be on a disk that only the owner has mounted.
+	if !c.here.covers(key) || !c.there.covers(key) {
+		return false
+	}
+	isNeverRead := cmp.Or(mine.Sum, unreadable) == unreadable && cmp.Or(theirs.Sum, unreadable) == unreadable
+
+	// A file that is named after a node, such as its certificate, is not expected on the other node.
+	isOnOneNode := mine.Sum == absent || theirs.Sum == absent
+	isPerNode := isOnOneNode && !isCompiled(key) && c.perNode.MatchString(filepath.Base(key))
+	return !isNeverRead && !isPerNode
+}
+
+// compareFile returns how a whole file differs. The Kind is empty if it does not.
+func (c *comparison) compareFile(key string) Difference {
+	mine, theirs := c.here.Files[key], c.there.Files[key]
+	d := Difference{Kind: classify(mine, theirs), State: orderFiles(mine, theirs), wasServedByOwner: theirs.WasServed}
+	archive, isUnpacked := findAbove(c.archives, key)
+
+	switch {
+	case d.Kind == Nowhere, d.Kind == Unreadable:
+		d.State = ""
+
+	// A table lists all that Tomcat has unpacked, which a cold standby has not done yet. The edits have their own entries.
+	case isUnpacked && parseKey(key).Resource == "":
+		d.State = ""
+	case isUnpacked:
+		d = c.compareEdit(d, key, archive)
+
+	// A valid certificate is better than an expired one, whichever was installed last. Its key must go with it.
+	case mine.IsTLS && theirs.IsTLS:
+		d.State = cmp.Or(c.certificates[c.here.identify(key).Resource], d.State)
+	}
+	return d
+}
+
+func classify(mine, theirs File) Kind {
+	switch {
+	case mine.Sum == absent && theirs.Sum == absent && mine.IsListed && theirs.IsListed:
+		return Nowhere
+	case mine.Sum == theirs.Sum:
+		return ""
+	case mine.Sum == absent:
+		return Missing
+	case theirs.Sum == absent:
+		return Extra
+	case mine.Sum == unreadable, theirs.Sum == unreadable:
+		return Unreadable
+	}
+	return Changed
+}
+
+// compareEdit corrects the Difference of a file in an unpacked application, where an absent file is as in the archive.
+func (c *comparison) compareEdit(d Difference, key, archive string) Difference {
+	mine, theirs := c.here.Files[key].Sum, c.there.Files[key].Sum
+	d.Archive = c.here.path(archive)
+
+	// A new WAR file replaces all edits, as on a single server. The other member's edits belong to its WAR file.
+	if myArchive, theirArchive := c.here.Files[archive], c.there.Files[archive]; myArchive.Sum != theirArchive.Sum {
+		if state := orderFiles(myArchive, theirArchive); state == Ahead || state.BlocksMove() {
+			mine, d.State = absent, state
 		}
 	}
 
-	// Comments change the numbers of lines, so lines are paired by position. After a difference, all may have shifted.
-	if strings.HasPrefix(here[0].Key, lineKeyPrefix) {
-		here, there = append(here, Entry{}), append(there, Entry{})
-		for i := 0; i < min(len(here), len(there)) && len(all) == 0; i++ {
-			add(here[i], there[i])
-		}
-		return all
+	switch {
+	case mine == theirs:
+		d.Kind = ""
+	case mine == removed:
+		d.Kind = Missing
+	case theirs == removed:
+		d.Kind = Extra
+	default:
+		d.Kind = Changed
 	}
+	return d
+}
 
-	// If a property is set twice, the last value counts.
-	mine, theirs := map[string]Entry{}, map[string]Entry{}
-	for _, e := range here {
-		mine[e.Key] = e
-	}
-	for _, e := range there {
-		theirs[e.Key] = e
-	}
-	for _, e := range slices.Concat(here, there) {
-		add(mine[e.Key], theirs[e.Key])
-		delete(mine, e.Key)
-		delete(theirs, e.Key)
+// findEqualValues returns the values of a file that must differ between the members, but do not.
+func (c *comparison) findEqualValues(key string) (all []Difference) {
+	mine, theirs := c.here.Files[key].PerNode, c.there.Files[key].PerNode
+	for _, name := range slices.Sorted(maps.Keys(mine)) {
+		if mine[name] == theirs[name] {
+			all = append(all, Difference{Kind: Equal, Key: name})
+		}
 	}
 	return all
 }

@@ -1,339 +1,478 @@
 package drift
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
+	"log/slog"
 	"maps"
 	"path/filepath"
 	"slices"
 	"sync"
 	"time"
 
-	"hacluster/internal/catalog"
 	"hacluster/internal/clock"
+	"hacluster/internal/cluster"
 	"hacluster/internal/fsutil"
-	"hacluster/internal/incident"
+	"hacluster/internal/installation"
 	"hacluster/internal/servicefs"
 )
 
 const (
-	scanInterval      = time.Minute
-	maxDetailedFiles  = 20 // The number of files in a group that are compared value by value.
-	maxFilesInWarning = 3
-	// failedScanThreshold is the number of consecutive failed scans that causes a warning. Single failures
-	// are normal while a new WAR file is hashed or during a failover.
-	failedScanThreshold = 3
+	// maxDetailedFiles is the number of files, besides the configuration, that are compared value by value.
+	maxDetailedFiles = 20
 	// readTimeout limits the wait for the file system. It exceeds the time that a peer waits for a response.
 	readTimeout = 15 * time.Second
 )
 
-// Request queries a node for the checksums of a group's files.
+// Request queries a node for a group's files, or makes it compare them.
 type Request struct {
 	Group string `json:"group"`
-	File  string `json:"file,omitempty"` // If set, the entries of this file are requested instead.
+	// WantsInventory is set by every version after 2.0.
+	WantsInventory bool `json:"wants_inventory,omitempty"`
+	// If File is set, the entries of that file are requested instead. Version 2.0 does not know its Key.
+	File string `json:"file,omitempty"`
+	Key  string `json:"key,omitempty"`
+	// Peer is the member with which to compare. If it is empty, that is the owner.
+	Peer string `json:"peer,omitempty"`
 }
 
-// Response holds the checksums, or the entries if the Request names a file.
+// Response describes the files, or holds the entries if the Request names a file.
 type Response struct {
 	Checksums
-	Entries []Entry `json:"entries,omitempty"`
+	Inventory *Inventory `json:"inventory,omitempty"`
+	Entries   []Entry    `json:"entries,omitempty"`
+	// IsTemporary means that the Error may be gone in a moment.
+	IsTemporary bool `json:"is_temporary,omitempty"`
 }
 
-// Peers gives a Detector access to the other nodes.
-type Peers interface {
-	// OwnerOf returns the current owner of a group, or "" if it has none.
-	OwnerOf(group string) string
+// Cluster gives a Detector access to the rest of the cluster.
+type Cluster interface {
+	// State returns the replicated state, and whether it has reached the end of this node's log.
+	State() (st cluster.State, isCaughtUp bool)
+	// Destinations returns the files and directories that an upload changes on this member.
+	Destinations(upload string) []string
 	// QueryFiles calls HandleRequest on another node.
 	QueryFiles(ctx context.Context, node string, req Request) (Response, error)
 }
 
 // Config configures a Detector. All fields are required.
 type Config struct {
-	Node  string
-	Peers Peers
+	// Ctx ends when the agent stops. Hashing outlives the request that began it, so that the next request finds the result.
+	Ctx         context.Context
+	Node        string
+	Log         *slog.Logger
+	HistoryFile string
+	Cluster     Cluster
 	// FileSystem returns the access to the files of a group, which depends on the users of its services.
 	FileSystem func(ctx context.Context, group string) (servicefs.FS, error)
 	// Installations returns the software of a group's services. It may block on a hung file system.
-	Installations func(ctx context.Context, group string) ([]Installation, error)
+	Installations func(ctx context.Context, group string) ([]installation.Installation, error)
 	// NodeNames returns the names and addresses of the members. Values may differ in them.
 	NodeNames func() []string
-	OnChange  func() // Called when the result of Conditions has changed.
+	OnChange  func() // Called when the result of Conditions or FileReport may have changed.
 }
 
-// Detector compares this node's files with those on each group's owner.
+// Detector compares this member's files with those of the other members. It is safe for concurrent use.
 type Detector struct {
-	cfg Config
+	cfg            Config
+	historyUpdated chan struct{}
+	groupsDue      chan struct{}
 
-	scanLock chan struct{} // Full during a scan. Unlike with a mutex, waiting can be canceled.
-	mu       sync.Mutex
-	groups   map[string][]Files
-	readers  map[string]*reader
-	failures map[string]scanFailure // By group.
-	previous []Difference           // The result of the scan before the latest.
-	latest   []Difference
+	mu            sync.Mutex // It is never held during I/O.
+	configVersion uint64
+	groups        map[string]*group
+	histories     map[string]*history
+	comparisons   uint64 // how many have begun
 }
 
-// scanFailure counts the consecutive scans that could not compare a group.
-type scanFailure struct {
-	count int
-	why   string
+// group holds the settings and results of one group. Detector.mu protects all but the reader.
+type group struct {
+	name   string
+	reader *reader
+	tables []Files
+	// hasFiles means that there are tables, or that the latest reading has found an installation.
+	hasFiles bool
+
+	owner    string
+	occasion occasion
+	isDue    bool              // The occasion has changed, and no comparison has begun yet.
+	isUrgent bool              // That comparison must not wait for settleDelay.
+	results  map[string]result // by member
 }
 
 // New returns a Detector without any files. See Configure.
-func New(c Config) *Detector { return &Detector{cfg: c, scanLock: make(chan struct{}, 1)} }
+func New(c Config) *Detector {
+	return &Detector{cfg: c, historyUpdated: make(chan struct{}, 1), groupsDue: make(chan struct{}, 1),
+		groups: map[string]*group{}, histories: map[string]*history{}}
+}
 
-// Configure sets the files to compare, by group, and discards cached checksums. A group without any is listed
-// so that its installations are compared.
-func (det *Detector) Configure(groups map[string][]Files) {
+// Configure sets the [[group.files]] tables of a configuration version, by group. A group without any is listed so that
+// its installations are compared.
+func (det *Detector) Configure(version uint64, groups map[string][]Files) {
 	det.mu.Lock()
 	defer det.mu.Unlock()
-	det.groups = groups
-	det.failures = nil
-	det.readers = map[string]*reader{}
-	for name := range groups { // order-free: fills another map
-		det.readers[name] = &reader{guard: fsutil.NewHangGuard()}
+	det.configVersion = version
+	for name := range det.groups {
+		if _, isKept := groups[name]; !isKept {
+			delete(det.groups, name)
+			delete(det.histories, name)
+		}
+	}
+	for name, tables := range groups {
+		g := det.groups[name]
+		if g == nil {
+			g = &group{name: name, reader: &reader{guard: fsutil.NewHangGuard()}, results: map[string]result{}}
+			det.groups[name] = g
+		}
+		g.tables, g.hasFiles = tables, g.hasFiles || len(tables) > 0
 	}
 }
 
-// HasFiles reports whether any files are configured on this node.
-func (det *Detector) HasFiles() bool {
+// HasFiles reports whether this node has any files to compare.
+func (det *Detector) HasFiles() bool { return slices.ContainsFunc(det.listGroups(), det.hasFiles) }
+
+func (det *Detector) hasFiles(g *group) bool {
 	det.mu.Lock()
 	defer det.mu.Unlock()
-	return len(det.groups) > 0
+	return g.hasFiles
 }
 
-func (det *Detector) lookupGroup(group string) ([]Files, *reader) {
+func (det *Detector) listGroups() []*group {
 	det.mu.Lock()
 	defer det.mu.Unlock()
-	return det.groups[group], det.readers[group]
+	return slices.SortedFunc(maps.Values(det.groups), func(a, b *group) int { return cmp.Compare(a.name, b.name) })
 }
 
-// Loop scans periodically until ctx is canceled.
-func (det *Detector) Loop(ctx context.Context) { det.loop(ctx, scanInterval) }
-
-func (det *Detector) loop(ctx context.Context, interval time.Duration) {
-	for clock.Sleep(ctx, interval) {
-		det.Scan(ctx)
-	}
-}
-
-// Scan compares all groups and updates the warnings. If ctx ends first, the remaining groups are returned as
-// NotCompared and the warnings stay unchanged.
-func (det *Detector) Scan(ctx context.Context) Report {
-	select {
-	case det.scanLock <- struct{}{}:
-		defer func() { <-det.scanLock }()
-	case <-ctx.Done():
-		return Report{Differences: []Difference{{Node: det.cfg.Node, Kind: NotCompared, Why: fsutil.ErrTimeout.Error()}}}
-	}
+func (det *Detector) findGroup(name string) *group {
 	det.mu.Lock()
-	names := slices.Sorted(maps.Keys(det.groups))
-	det.mu.Unlock()
-	var all Report
-	for _, group := range names {
-		all.Add(det.Compare(ctx, group))
-	}
-	if ctx.Err() != nil {
-		return all
-	}
-	old := det.Conditions()
-	det.mu.Lock()
-	det.recordScan(all.Differences)
-	det.mu.Unlock()
-	if !slices.EqualFunc(old, det.Conditions(), incident.Condition.Equal) {
-		det.cfg.OnChange()
-	}
-	// A group without an owner causes no warning, but the caller must not conclude that its files are equal.
-	for _, group := range names {
-		if det.cfg.Peers.OwnerOf(group) == "" {
-			all.Differences = append(all.Differences, Difference{Group: group, Node: det.cfg.Node, Kind: NotCompared,
-				Why: "group " + group + " has no owner to compare with"})
-		}
-	}
-	return all
+	defer det.mu.Unlock()
+	return det.groups[name]
 }
 
-// recordScan stores the result of a scan. A group that could not be compared keeps its confirmed differences,
-// because they probably still exist. The caller holds mu.
-func (det *Detector) recordScan(result []Difference) {
-	failures := map[string]scanFailure{}
-	for _, d := range result {
-		if d.Kind == NotCompared {
-			failures[d.Group] = scanFailure{count: det.failures[d.Group].count + 1, why: d.Why}
-		}
-	}
-	latest := slices.Clone(result)
-	for _, d := range det.latest {
-		if _, failed := failures[d.Group]; failed && det.isConfirmed(d) {
-			latest = append(latest, d)
-		}
-	}
-	det.previous, det.latest = det.latest, latest
-	det.failures = failures
+// A temporaryError may be gone in a moment, as while a new WAR file is hashed.
+type temporaryError struct{ error }
+
+func isTemporary(err error) bool {
+	_, found := errors.AsType[temporaryError](err)
+	return found
 }
 
-// isConfirmed reports whether a file from the latest scan also differed in the previous one. The caller holds mu.
-func (det *Detector) isConfirmed(d Difference) bool {
-	return d.Kind != NotCompared && slices.ContainsFunc(det.previous, d.sameFile)
-}
+var errNotConfigured = temporaryError{errors.New("the node has not loaded the current configuration")}
 
-// Compare compares the files of one group with those on its owner. It does not affect the warnings.
-func (det *Detector) Compare(ctx context.Context, group string) Report {
-	files, r := det.lookupGroup(group)
-	owner := det.cfg.Peers.OwnerOf(group)
-	if r == nil || owner == "" || owner == det.cfg.Node {
-		return Report{}
+// useReader calls read with exclusive access to the reader of a group, and returns in time even if a file system hangs.
+func useReader[T any](ctx context.Context, g *group, read func() (T, error)) (T, error) {
+	type outcome struct {
+		value T
+		err   error
 	}
-	local, remote, err := det.collectChecksums(ctx, group, owner)
-	if err != nil {
-		return Report{Differences: []Difference{{Group: group, Node: det.cfg.Node, Owner: owner, Kind: NotCompared, Why: err.Error()}}}
-	}
-	var mustDiffer []Selector
-	required := false
-	for _, f := range files {
-		mustDiffer = append(mustDiffer, f.Differ...)
-		required = required || f.Require
-	}
-
-	found, compared := compareChecksums(local, remote, perNodePattern(det.cfg.NodeNames()))
-	var diffs []Difference
-	detailed := 0
-	for _, d := range found {
-		d.Group, d.Node, d.Owner = group, det.cfg.Node, owner
-		d.Required = required && (local.Files[d.File] != absent || remote.Files[d.File] != absent)
-		if d.Kind == Changed && detailed < maxDetailedFiles && isSplittable(d.File) {
-			detailed++
-			diffs = append(diffs, det.compareFile(ctx, d, mustDiffer)...)
-		} else {
-			diffs = append(diffs, d)
-		}
-	}
-	return Report{Compared: compared, Differences: diffs}
-}
-
-// isSplittable reports whether a file may have entries. After an upgrade, dozens of libraries differ.
-func isSplittable(file string) bool {
-	return !slices.Contains([]string{".jar", ".war", ".class"}, filepath.Ext(file))
-}
-
-// collectChecksums returns the checksums of a group on this node and on its owner.
-func (det *Detector) collectChecksums(ctx context.Context, group, owner string) (local, remote Checksums, err error) {
-	resp, queryErr := det.cfg.Peers.QueryFiles(ctx, owner, Request{Group: group})
-	remote = resp.Checksums
-	local = det.readChecksums(ctx, group)
-	switch {
-	case local.Error != "":
-		err = errors.New(local.Error)
-	case queryErr != nil:
-		err = fmt.Errorf("%s did not respond: %w", owner, queryErr)
-	case remote.Error != "":
-		err = fmt.Errorf("on %s: %s", owner, remote.Error)
-	case local.Files == nil, remote.Files == nil: // One node has no files configured for the group.
-		err = fmt.Errorf("%s uses a different configuration version", owner)
-	}
-	return local, remote, err
-}
-
-// compareFile returns the values that differ in a changed file, or just d if either node cannot provide them.
-func (det *Detector) compareFile(ctx context.Context, d Difference, mustDiffer []Selector) []Difference {
-	local := det.readEntries(ctx, d.Group, d.File)
-	remote, err := det.cfg.Peers.QueryFiles(ctx, d.Owner, Request{Group: d.Group, File: d.File})
-	if err != nil || len(local) == 0 || len(remote.Entries) == 0 {
-		return []Difference{d}
-	}
-	return compareEntries(d, local, remote.Entries, mustDiffer)
-}
-
-// HandleRequest responds to another node. If reading takes too long, that node retries in its next scan.
-func (det *Detector) HandleRequest(ctx context.Context, req Request) Response {
-	sums := det.readChecksums(ctx, req.Group)
-	if req.File == "" {
-		return Response{Checksums: sums}
-	}
-	if sums.Files[req.File] == absent && sums.Installed[req.File] == absent { // Never disclose a file that is not configured.
-		return Response{}
-	}
-	return Response{Entries: det.readEntries(ctx, req.Group, req.File)}
-}
-
-// readChecksums returns the checksums of a group's files. It gives up after readTimeout, but reading
-// continues in the background until ctx ends.
-func (det *Detector) readChecksums(ctx context.Context, group string) Checksums {
-	wait, cancel := context.WithTimeout(ctx, readTimeout)
-	defer cancel()
-	selected, r := det.lookupGroup(group)
-	if r == nil {
-		return Checksums{}
-	}
-	files, err := det.cfg.FileSystem(wait, group)
-	if err != nil {
-		return Checksums{Error: err.Error()}
-	}
-	return r.read(ctx, wait, files, selected, func() ([]Installation, error) { return det.cfg.Installations(wait, group) })
-}
-
-// readEntries returns the entries of a file, or nil if it is not text or cannot be read now.
-func (det *Detector) readEntries(ctx context.Context, group, file string) []Entry {
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
-	_, r := det.lookupGroup(group)
-	if r == nil {
-		return nil
-	}
 
-	all, _ := fsutil.RunGuarded(ctx, r.guard, func() (all []Entry) {
-		digest, isSelected := r.cache[file]
-		if !isSelected {
-			return nil
-		}
-		text, private, err := readText(digest.files, file)
-		if err != nil {
-			return nil
-		}
-		// Let the link's target determine the format. If a private key were parsed as properties, its lines would be
-		// disclosed as property names.
-		if isProperties(file) {
-			if file, err = filepath.EvalSymlinks(file); err != nil {
-				return nil
-			}
-		}
-		all, _ = (&entryParser{private: private, perNode: perNodePattern(det.cfg.NodeNames())}).parse(file, text)
-		return all
+	o, err := fsutil.RunGuarded(ctx, g.reader.guard, func() outcome {
+		value, err := read()
+		return outcome{value, err}
 	})
-	return all
+	if err != nil {
+		return o.value, temporaryError{err}
+	}
+	return o.value, o.err
 }
 
-// Conditions describes the groups whose files differ or cannot be compared. A difference counts only after two
-// consecutive scans, because one scan may catch a deployment in progress.
-func (det *Detector) Conditions() (all []incident.Condition) {
+// findFiles returns the access to the configured files of a group, and its installations.
+func (det *Detector) findFiles(group string) (servicefs.FS, []installation.Installation, error) {
+	ctx, cancel := context.WithTimeout(det.cfg.Ctx, readTimeout)
+	defer cancel()
+	files, err := det.cfg.FileSystem(ctx, group)
+	if err != nil {
+		return files, nil, err
+	}
+	installations, err := det.cfg.Installations(ctx, group)
+	return files, installations, err
+}
+
+// listReplaced returns the paths that the running deployment changes on this member.
+func (det *Detector) listReplaced(st cluster.State) []string {
+	if d := st.RunningDeployment(); d != nil {
+		return det.cfg.Cluster.Destinations(d.Upload)
+	}
+	return nil
+}
+
+// readFiles reads this member's files and records their changes. If remote is not nil, its revisions become known.
+func (det *Detector) readFiles(ctx context.Context, g *group, remote *Inventory) (*reading, error) {
+	return useReader(ctx, g, func() (*reading, error) {
+		before, isCaughtUp := det.cfg.Cluster.State()
+		if !isCaughtUp {
+			return nil, errNotConfigured
+		}
+		det.mu.Lock()
+		tables, version := g.tables, det.configVersion
+		det.mu.Unlock()
+
+		files, installations, err := det.findFiles(g.name)
+		if err != nil {
+			return nil, temporaryError{err}
+		}
+		local, err := g.reader.read(det.cfg.Ctx, files, tables, installations)
+		switch {
+		case errors.Is(err, fs.ErrPermission):
+			return nil, fmt.Errorf("%w. Allow the service to read the file, or list the file in `exclude`", err)
+		case errors.Is(err, errTooManyFiles):
+			return nil, err
+		case err != nil:
+			return nil, temporaryError{err}
+		}
+
+		// A deployment may have begun or ended during the reading.
+		after, _ := det.cfg.Cluster.State()
+		local.ConfigVersion = version
+		local.markReplaced(slices.Concat(det.listReplaced(before), det.listReplaced(after)), det.listRecordedKeys(g), remote)
+
+		det.mu.Lock()
+		defer det.mu.Unlock()
+		g.hasFiles = len(local.Sources) > 0
+		if !g.hasFiles {
+			return local, nil
+		}
+		h := cmp.Or(det.histories[g.name], &history{})
+		det.histories[g.name] = h
+		h.update(local, after.Groups[g.name].Owner == det.cfg.Node)
+		if remote != nil && remote.ConfigVersion == version {
+			h.learn(local, remote)
+		}
+		clock.Wake(det.historyUpdated)
+		return local, nil
+	})
+}
+
+func (det *Detector) listRecordedKeys(g *group) []string {
 	det.mu.Lock()
 	defer det.mu.Unlock()
-	for _, group := range slices.Sorted(maps.Keys(det.groups)) {
-		var names []string
-		owner := ""
-		for _, d := range det.latest {
-			if d.Group != group || !det.isConfirmed(d) {
-				continue
-			}
-			owner = d.Owner
-			if name := d.File; !slices.Contains(names, name) {
-				names = append(names, name)
-			}
+	if h := det.histories[g.name]; h != nil {
+		return slices.Collect(maps.Keys(h.Files))
+	}
+	return nil
+}
+
+// compareWith compares the files of a group with those of another member. The order of the changes is unknown if that
+// member runs version 2.0, which isOldVersion reports.
+func (det *Detector) compareWith(ctx context.Context, g *group, peer string) (report Report, isOldVersion bool, err error) {
+	if !det.hasFiles(g) {
+		if local, err := det.readFiles(ctx, g, nil); err != nil || len(local.Sources) == 0 {
+			return Report{}, false, err
 		}
-		if u := det.failures[group]; u.count >= failedScanThreshold {
-			all = append(all, incident.New(catalog.FilesNotCompared, incident.Subject{Group: group}, "error", u.why))
-		}
-		if len(names) == 0 {
+	}
+
+	// The order matters: see history.learn.
+	remote, remoteErr := det.query(ctx, peer, Request{Group: g.name, WantsInventory: true})
+	local, err := det.readFiles(ctx, g, remote.Inventory)
+	if err := cmp.Or(err, remoteErr); err != nil {
+		return Report{}, false, err
+	}
+	isOldVersion = remote.Inventory == nil && remote.Files != nil
+	if isOldVersion {
+		local, remote.Inventory = local.convertChecksums(remote.Checksums)
+	}
+	if remote.Inventory == nil || remote.Inventory.ConfigVersion != local.ConfigVersion {
+		return Report{}, false, temporaryError{fmt.Errorf("%s uses a different configuration version", peer)}
+	}
+
+	report = compareVersions(local.versions, remote.Versions)
+	c := newComparison(local, remote.Inventory, perNodePattern(det.cfg.NodeNames()), time.Now())
+	isRequired := slices.ContainsFunc(local.tables, func(f Files) bool { return f.Require })
+	detailed := 0
+	for _, key := range c.listKeys() {
+		if !c.isCompared(key) {
 			continue
 		}
-		more := ""
-		if len(names) > maxFilesInWarning {
-			more = fmt.Sprint(len(names) - maxFilesInWarning)
-			names = names[:maxFilesInWarning]
+		path := local.path(key)
+		report.Compared = append(report.Compared, path)
+
+		var found []Difference
+		d := c.compareFile(key)
+		d.File = path
+		hasValues := d.Kind == Changed && !isCompiled(path) && local.Files[key].Sum != remote.Inventory.Files[key].Sum
+		isWorthReading := isConfiguration(path) || detailed < maxDetailedFiles
+		switch {
+		case hasValues && isWorthReading:
+			detailed++
+			if found, err = det.compareValues(ctx, g, peer, key, d, local.tables); err != nil {
+				return Report{}, false, err
+			}
+		case d.Kind != "":
+			found = []Difference{d}
 		}
-		all = append(all, incident.New(catalog.FilesDiffer, incident.Subject{Group: group},
-			"owner", owner, "files", names, "more", more))
+
+		for _, d := range append(found, c.findEqualValues(key)...) {
+			d.File, d.ID, d.isBeingReplaced = path, local.identify(key), local.replaced[key]
+			d.Required = isRequired && parseKey(key).Resource == "" && d.Kind != Nowhere
+			if isOldVersion {
+				d.State = ""
+			}
+			report.Differences = append(report.Differences, d)
+		}
 	}
-	return all
+
+	for i := range report.Differences {
+		d := &report.Differences[i]
+		d.Group, d.Node, d.Owner = g.name, det.cfg.Node, peer
+	}
+	return report, isOldVersion, nil
+}
+
+// query returns the response of another member, or its error.
+func (det *Detector) query(ctx context.Context, peer string, req Request) (Response, error) {
+	resp, err := det.cfg.Cluster.QueryFiles(ctx, peer, req)
+	switch {
+	case err != nil:
+		return resp, temporaryError{fmt.Errorf("%s did not respond: %w", peer, err)}
+	case resp.IsTemporary:
+		return resp, temporaryError{fmt.Errorf("on %s: %s", peer, resp.Error)}
+	case resp.Error != "":
+		return resp, fmt.Errorf("on %s: %s", peer, resp.Error)
+	}
+	return resp, nil
+}
+
+// compareValues returns the values that differ in a changed file, or just d if the file has none on either member.
+func (det *Detector) compareValues(ctx context.Context, g *group, peer, key string, d Difference, tables []Files) ([]Difference, error) {
+	here, err := det.readEntries(ctx, g, key)
+	if err != nil {
+		return nil, err
+	}
+	there, err := det.query(ctx, peer, Request{Group: g.name, File: d.File, Key: key})
+	if err != nil {
+		return nil, err
+	}
+
+	mustDiffer := automaticSet(tables, nil).Differ
+	d.HasPerNodeValues = hasPerNodeValues(d.File, here, there.Entries, mustDiffer)
+	if len(here) == 0 || len(there.Entries) == 0 {
+		return []Difference{d}, nil
+	}
+	return compareEntries(d, here, there.Entries, mustDiffer), nil
+}
+
+func (det *Detector) readEntries(ctx context.Context, g *group, key string) ([]Entry, error) {
+	entries, err := useReader(ctx, g, func() ([]Entry, error) { return g.reader.readEntries(key, perNodePattern(det.cfg.NodeNames())) })
+	if err != nil {
+		return nil, temporaryError{err} // The file was readable a moment ago.
+	}
+	return entries, nil
+}
+
+// HandleRequest responds to another member.
+func (det *Detector) HandleRequest(ctx context.Context, req Request) Response {
+	resp, err := det.respond(ctx, req)
+	if err != nil {
+		resp.Error, resp.IsTemporary = err.Error(), isTemporary(err)
+	}
+	return resp
+}
+
+func (det *Detector) respond(ctx context.Context, req Request) (Response, error) {
+	g := det.findGroup(req.Group)
+	if g == nil {
+		return Response{}, errNotConfigured
+	}
+	if req.File != "" {
+		entries, err := det.readEntries(ctx, g, cmp.Or(req.Key, FileID{Name: req.File}.key()))
+		return Response{Entries: entries}, err
+	}
+
+	local, err := det.readFiles(ctx, g, nil)
+	switch {
+	case err != nil:
+		return Response{}, err
+	case req.WantsInventory:
+		return Response{Checksums: Checksums{Versions: local.versions}, Inventory: &local.Inventory}, nil
+	}
+	return Response{Checksums: local.toChecksums()}, nil
+}
+
+// ListPaths returns the compared files of all groups on this member, and the directories of the unpacked applications.
+func (det *Detector) ListPaths(ctx context.Context) (paths []string, err error) {
+	for _, g := range det.listGroups() {
+		local, err := det.readFiles(ctx, g, nil)
+		if err != nil {
+			return nil, err
+		}
+		for key, file := range local.Files {
+			paths = append(paths, local.path(key))
+			if file.Unpacked != "" {
+				paths = append(paths, local.path(file.Unpacked))
+			}
+		}
+	}
+	slices.Sort(paths)
+	return paths, nil
+}
+
+// A Location is where a compared file belongs on this member.
+type Location struct {
+	Path  string       // It is empty if this member does not compare such a file.
+	Files servicefs.FS // Opens Path with no more rights than whoever may have chosen it.
+	// IsConfigured means that [[group.files]] selects the file.
+	IsConfigured bool
+	// Installation is zero if the file belongs to no resource.
+	Installation installation.Installation
+	// Application is set if the file is in the unpacked directory of that application.
+	Application *installation.Application
+}
+
+// Locate returns the place of each file, which need not exist. The IDs may come from another member, so the places follow
+// only from this member's own installations and from cluster.toml.
+func (det *Detector) Locate(ctx context.Context, group string, ids []FileID) ([]Location, error) {
+	g := det.findGroup(group)
+	if g == nil {
+		return nil, errNotConfigured
+	}
+	det.mu.Lock()
+	tables := g.tables
+	det.mu.Unlock()
+
+	return useReader(ctx, g, func() (all []Location, err error) {
+		files, installations, err := det.findFiles(group)
+		if err != nil {
+			return nil, err
+		}
+		for _, id := range ids {
+			all = append(all, locate(id, files, tables, installations))
+		}
+		return all, nil
+	})
+}
+
+func locate(id FileID, configured servicefs.FS, tables []Files, all []installation.Installation) Location {
+	var in installation.Installation
+	if i := slices.IndexFunc(all, func(in installation.Installation) bool { return in.Resource == id.Resource }); i >= 0 {
+		in = all[i]
+	}
+	found := Location{Path: filepath.Clean(in.Path(id.Name)), Files: in.Files, Installation: in}
+	if !filepath.IsAbs(found.Path) {
+		return Location{}
+	}
+	for _, app := range in.Applications {
+		if isBeneath(found.Path, app.Unpacked) {
+			found.Application = &app
+		}
+	}
+
+	for _, table := range tables {
+		if (fileSet{Files: table}).selects(found.Path) {
+			found.Files, found.IsConfigured = table.fileSystem(configured), true
+			return found
+		}
+	}
+
+	dir := findApplicationDir(in, found.Path)
+	isInApplication := dir != "" && !IsExcludedBelow(tables, dir, found.Path)
+	//safeguard:files-located-anywhere
+	if isInApplication || automaticSet(tables, in.Paths).selects(found.Path) {
+		return found
+	}
+	return Location{}
 }

@@ -1,8 +1,8 @@
 // Package drift detects files that differ between the nodes of a group. Otherwise a standby's outdated web
 // application or server.xml would be noticed only after a failover.
 //
-// Each node compares its files with the owner's. Nothing is copied, and automatic failover ignores the
-// result.
+// Each member compares its files with those of every other member, and finds out which of two files is newer. Planned
+// moves depend on the result (L6), and so does `hactl sync`. Nothing is copied here. See DESIGN.md.
 package drift
 
 import (
@@ -82,6 +82,11 @@ type Difference struct {
 	ID FileID `json:"id,omitzero"`
 	// HasPerNodeValues means that the file also differs on purpose, for example in jvmRoute, so it must not be copied.
 	HasPerNodeValues bool `json:"has_per_node_values,omitempty"`
+	// Archive is the WAR file, if File is in the application that Tomcat has unpacked from it.
+	Archive string `json:"archive,omitempty"`
+
+	isBeingReplaced  bool // by the running deployment
+	wasServedByOwner bool
 }
 
 // FileID identifies a compared file on every member, even if the members have installed the service in different places.
@@ -99,13 +104,16 @@ const (
 	Behind    State = "behind"    // Node lacks a change that Owner has.
 	Ahead     State = "ahead"     // The file was changed on Node later than on Owner.
 	Undecided State = "undecided" // The order is unknown, so each member counts as behind the other.
+	Diverged  State = "diverged"  // The order is unknown, and Node has served its file, which must not be lost.
 	Expired   State = "expired"   // The file belongs to a certificate that has expired only on Node.
 	Inherited State = "inherited" // The files already differed when the cluster began to record changes.
 	Packaged  State = "packaged"  // The file is an unedited part of Tomcat or Apache. It is never copied.
 )
 
 // BlocksMove reports whether a planned move could take users back to an older file (L6).
-func (s State) BlocksMove() bool { return s == Behind || s == Undecided || s == Expired }
+func (s State) BlocksMove() bool {
+	return s == Behind || s == Undecided || s == Diverged || s == Expired
+}
 
 // Kind classifies a Difference.
 type Kind string
@@ -126,13 +134,11 @@ func (d Difference) Compare(o Difference) int {
 	return cmp.Or(cmp.Compare(d.Group, o.Group), cmp.Compare(d.Node, o.Node), cmp.Compare(d.File, o.File))
 }
 
-// sameFile reports whether d and o have the same group, owner and file.
-func (d Difference) sameFile(o Difference) bool {
-	return d.Group == o.Group && d.Owner == o.Owner && d.File == o.File
-}
-
 // Text describes the difference in a phrase that follows the file name.
 func (d Difference) Text() string {
+	if d.State == Expired {
+		return "belongs to a certificate that has expired on " + d.Node
+	}
 	switch d.Kind {
 	case Missing:
 		return "is missing on " + d.Node
@@ -149,8 +155,22 @@ func (d Difference) Text() string {
 	case Equal:
 		return d.Key + " must be unique to each node, but is the same on both"
 	}
-	if d.Key == "" {
-		return "has different contents"
+	switch {
+	case d.Key != "":
+		return d.Key + " differs"
+	case d.Archive != "":
+		return "was edited after Tomcat had unpacked it"
 	}
-	return d.Key + " differs"
+	return "has different contents"
+}
+
+// NewerNode returns the member that has the later change, or "" if that is unknown or does not matter.
+func (d Difference) NewerNode() string {
+	switch d.State {
+	case Behind, Expired:
+		return d.Owner
+	case Ahead:
+		return d.Node
+	}
+	return ""
 }

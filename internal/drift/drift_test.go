@@ -2,19 +2,22 @@ package drift
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"runtime"
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/google/go-cmp/cmp"
 
+	"hacluster/internal/cluster"
 	"hacluster/internal/incident/incidenttest"
+	"hacluster/internal/installation"
 	"hacluster/internal/servicefs"
 )
 
@@ -30,13 +33,34 @@ func parseEntries(name string, text []byte, private bool) ([]Entry, bool) {
 
 // node is a test node whose root is a temporary directory.
 type node struct {
-	dir       string
+	name, dir string
+	state     *cluster.State // shared by the nodes
+	table     Files
 	detector  *Detector
 	peers     map[string]*node
-	installed []Installation
+	installed []installation.Installation
+
+	isOldVersion bool
 }
 
-func (n *node) OwnerOf(string) string { return "n1" }
+func (n *node) path(name string) string { return filepath.Join(n.dir, name) }
+
+func (n *node) State() (cluster.State, bool) { return *n.state, true }
+
+// Destinations takes the name of an upload for its only destination.
+func (n *node) Destinations(upload string) []string { return []string{n.path(upload)} }
+
+// start replaces the detector, as a restart of the agent does.
+func (n *node) start(t *testing.T, previous cluster.State) {
+	n.detector = New(Config{Ctx: t.Context(), Node: n.name, Cluster: n, OnChange: func() {},
+		Log: slog.New(slog.DiscardHandler), HistoryFile: n.path("history.json"),
+		NodeNames:     func() []string { return []string{"n1", "n2", "192.0.2.1", "192.0.2.2"} },
+		Installations: func(context.Context, string) ([]installation.Installation, error) { return n.installed, nil },
+		FileSystem:    func(context.Context, string) (servicefs.FS, error) { return servicefs.FS{}, nil }})
+	n.detector.LoadHistory(previous)
+	n.detector.Configure(1, map[string][]Files{"idm": {n.table}})
+	n.detector.Observe(n.state)
+}
 
 // QueryFiles calls a peer directly, and translates paths between the two root directories.
 func (n *node) QueryFiles(ctx context.Context, to string, req Request) (Response, error) {
@@ -44,21 +68,18 @@ func (n *node) QueryFiles(ctx context.Context, to string, req Request) (Response
 	if peer == nil {
 		return Response{}, errors.New("no route")
 	}
-	translate := func(sums map[string]string) map[string]string {
-		if sums == nil {
-			return nil
-		}
-		local := map[string]string{}
-		for path, sum := range sums {
-			local[strings.Replace(path, peer.dir, n.dir, 1)] = sum
-		}
-		return local
+	req.WantsInventory = req.WantsInventory && !peer.isOldVersion
+	return transmit(peer.detector.HandleRequest(ctx, transmit(req, n, peer)), peer, n), nil
+}
+
+func transmit[T any](message T, from, to *node) (received T) {
+	quote := func(dir string) string { return strings.ReplaceAll(dir, `\`, `\\`) }
+	text, err := json.Marshal(message)
+	translated := strings.ReplaceAll(string(text), quote(from.dir), quote(to.dir))
+	if err := errors.Join(err, json.Unmarshal([]byte(translated), &received)); err != nil {
+		panic(err)
 	}
-	req.File = strings.Replace(req.File, n.dir, peer.dir, 1)
-	resp := peer.detector.HandleRequest(ctx, req)
-	resp.Files, resp.PerNode = translate(resp.Files), translate(resp.PerNode)
-	resp.Installed = translate(resp.Installed)
-	return resp, nil
+	return received
 }
 
 // worldReadableDir returns a temporary directory that all users can enter. t.TempDir and TMPDIR may be
@@ -79,18 +100,18 @@ func worldReadableDir(t *testing.T) string {
 func newPair(t *testing.T, files Files) (n1, n2 *node) {
 	t.Helper()
 	nodes := map[string]*node{"n1": {dir: worldReadableDir(t)}, "n2": {dir: worldReadableDir(t)}}
+	state := &cluster.State{
+		Nodes:  map[string]cluster.NodeState{"n1": {Role: cluster.RoleMember}, "n2": {Role: cluster.RoleMember}},
+		Groups: map[string]cluster.GroupState{"idm": {Owner: "n1"}},
+	}
 	for name, n := range nodes {
 		here := files
 		here.Paths = nil
 		for _, p := range files.Paths {
 			here.Paths = append(here.Paths, filepath.Join(n.dir, p))
 		}
-		n.peers = nodes
-		n.detector = New(Config{Node: name, Peers: n, OnChange: func() {},
-			NodeNames:     func() []string { return []string{"n1", "n2", "192.0.2.1", "192.0.2.2"} },
-			Installations: func(context.Context, string) ([]Installation, error) { return n.installed, nil },
-			FileSystem:    func(context.Context, string) (servicefs.FS, error) { return servicefs.FS{}, nil }})
-		n.detector.Configure(map[string][]Files{"idm": {here}})
+		n.name, n.state, n.table, n.peers = name, state, here, nodes
+		n.start(t, cluster.State{})
 		n.write(t, "conf/server.xml", strings.NewReplacer("PORT", "8009", "ROUTE", name, "SECRET", "x").Replace(serverXML))
 		n.write(t, "conf/idm.properties", "# of "+name+"\ndb.url = jdbc:db\ndb.password=x\nnode=id_"+name+"\n")
 		n.write(t, "webapps/idm.war", "PK\x00\x01")
@@ -159,9 +180,7 @@ func TestDifferencesNameFileAndKey(t *testing.T) {
 			}
 			c.change(owner, standby)
 			for _, n := range []*node{owner, standby} { // The change may fall within one tick of the file system's clock.
-				for _, r := range n.detector.readers {
-					r.cache = nil
-				}
+				n.detector.findGroup("idm").reader.cache = nil
 			}
 			if d := cmp.Diff(c.want, standby.scan(t)); d != "" {
 				t.Error(d)
@@ -241,8 +260,8 @@ func TestUnreachableOwnerIsReported(t *testing.T) {
 // A drain queries every member, including those that cannot own the group.
 func TestCompareIgnoresUnconfiguredGroup(t *testing.T) {
 	_, other := newPair(t, testFiles)
-	other.detector.Configure(nil)
-	if got := other.detector.Compare(t.Context(), "idm").Differences; got != nil {
+	other.detector.Configure(2, nil)
+	if got := other.detector.Compare(t.Context(), "idm", "").Differences; got != nil {
 		t.Errorf("unexpected result %+v", got)
 	}
 }
@@ -274,6 +293,7 @@ func TestSymlinkDoesNotLeakPrivateKey(t *testing.T) {
 		}
 		t.Fatal(made, err)
 	}
+	owner.scan(t)
 	a := owner.detector.HandleRequest(t.Context(), Request{Group: "idm", File: link})
 	if len(a.Entries) == 0 || strings.Contains(fmt.Sprint(a), "GEHEIM") {
 		t.Errorf("unexpected result %+v", a.Entries)
@@ -283,25 +303,11 @@ func TestSymlinkDoesNotLeakPrivateKey(t *testing.T) {
 func TestOnlyConfiguredFilesAreServed(t *testing.T) {
 	owner, _ := newPair(t, testFiles)
 	owner.write(t, "key.pem", "x")
+	owner.scan(t)
 	req := Request{Group: "idm", File: filepath.Join(owner.dir, "key.pem")}
 	if a := owner.detector.HandleRequest(t.Context(), req); len(a.Entries) > 0 {
 		t.Errorf("unexpected result %+v", a)
 	}
-}
-
-func TestLoopScansPeriodically(t *testing.T) {
-	owner, standby := newPair(t, testFiles)
-	owner.write(t, "webapps/new.war", "PK\x00")
-	ctx, stop := context.WithCancel(t.Context())
-	news := make(chan struct{}, 1)
-	standby.detector.cfg.OnChange = func() { news <- struct{}{}; stop() }
-	go standby.detector.loop(ctx, time.Millisecond)
-	select {
-	case <-news:
-	case <-time.After(time.Minute):
-		t.Error("timed out waiting for a warning")
-	}
-	stop()
 }
 
 // The service may control the file, and the OOM killer would kill every other process before the agent.

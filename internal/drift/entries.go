@@ -21,8 +21,9 @@ import (
 type Entry struct {
 	Key        string `json:"key"`
 	Sum        string `json:"sum"`
-	NeutralSum string `json:"neutral_sum,omitempty"` // Like Sum, without the parts that normally differ between nodes.
-	Display    string `json:"display,omitempty"`     // The value, redacted and truncated.
+	NeutralSum string `json:"neutral_sum,omitempty"`  // Like Sum, without the parts that normally differ between nodes.
+	PerNodeSum string `json:"per_node_sum,omitempty"` // The checksum of those parts, if there are any.
+	Display    string `json:"display,omitempty"`      // The value, redacted and truncated.
 }
 
 const (
@@ -63,8 +64,12 @@ func (ep *entryParser) add(key, value string, secretContext bool) {
 	}
 	if ep.perNode != nil {
 		neutral := ep.perNode.ReplaceAllString(value, "\x00")
+		parts := ep.perNode.FindAllString(value, -1)
 		if perNodeKey.MatchString(key) {
-			neutral = ""
+			neutral, parts = "", []string{value}
+		}
+		if len(parts) > 0 {
+			entry.PerNodeSum = checksum([]byte(strings.Join(parts, " ")))
 		}
 		entry.NeutralSum = checksum([]byte(neutral))
 	}

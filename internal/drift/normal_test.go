@@ -4,6 +4,8 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
+
+	"hacluster/internal/installation"
 )
 
 func TestNormalDifferencesRaiseNothing(t *testing.T) {
@@ -36,7 +38,7 @@ func TestNormalDifferencesRaiseNothing(t *testing.T) {
 func TestInstallationIsComparedWithoutPaths(t *testing.T) {
 	owner, standby := newPair(t, Files{Except: []string{"idm.properties"}, Require: true})
 	install := func(n *node, java string) {
-		n.installed = []Installation{{Paths: []string{filepath.Join(n.dir, "conf"), filepath.Join(n.dir, "lib")},
+		n.installed = []installation.Installation{{Resource: "tomcat", Paths: []string{filepath.Join(n.dir, "conf"), filepath.Join(n.dir, "lib")},
 			Versions: map[string]string{"Java": java}}}
 	}
 	install(owner, "17")

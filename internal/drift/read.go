@@ -1,368 +1,292 @@
 package drift
 
 import (
-	"bytes"
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"errors"
-	"fmt"
-	"io"
 	"io/fs"
 	"maps"
-	"os"
 	"path/filepath"
-	"runtime"
+	"regexp"
 	"slices"
 	"time"
 
-	"hacluster/internal/clock"
 	"hacluster/internal/fsutil"
+	"hacluster/internal/installation"
 	"hacluster/internal/servicefs"
 )
 
-// Checksums summarizes the files of one group on one node.
-type Checksums struct {
-	Files     map[string]string `json:"files"`               // By path. Values that must differ are excluded.
-	PerNode   map[string]string `json:"per_node,omitempty"`  // The values that must differ, by "PATH KEY".
-	Installed map[string]string `json:"installed,omitempty"` // Like Files, for the installations.
-	Versions  map[string]string `json:"versions,omitempty"`  // See Installation.
-	Error     string            `json:"error,omitempty"`
-}
-
 const (
-	maxFiles        = 10_000 // For each group.
-	maxVisited      = 10 * maxFiles
-	hashChunkBytes  = 1 << 20
-	maxHashedBytes  = 1 << 30  // Larger files, which may be sparse, are compared by size only.
-	hashSleepFactor = 3        // Sleeping 3 times as long as each chunk took limits hashing to 25% of a CPU.
-	absent          = ""       // The checksum of a file that does not exist.
-	unreadable      = "denied" // The checksum of a file of an installation that the service cannot read.
+	// An application may keep a million uploads beside its code, and the other files must still be compared.
+	maxApplicationEntries = 20_000
+	maxDirectoryEntries   = 3_000
+	maxApplicationFiles   = maxFiles / 2
+	maxSkippedDirectories = 1_000
+	// packageSettleTime is how long a package manager may take to record a file that it has replaced.
+	packageSettleTime = 30 * time.Minute
 )
 
-// fileDigest holds the checksums of a file, and the metadata that shows whether they are still current.
-type fileDigest struct {
-	size       int64
-	modTime    time.Time
-	changeTime time.Time // The ctime, which archives and copies cannot set. Zero if unavailable.
-	sum        string
-	perNode    map[string]string
-	files      servicefs.FS // The access by which the file was read.
-}
-
-// reader computes the checksums of one group, and rereads only the files that have changed.
+// reader reads the files of one group, and hashes only those that have changed. Its guard protects all of its fields.
 type reader struct {
-	guard fsutil.HangGuard
-	cache map[string]fileDigest
+	guard   fsutil.HangGuard
+	differ  []Selector
+	cache   map[string]fileDigest // by key
+	edits   installation.EditScanner
+	crowded map[string]bool // the directories with more than maxDirectoryEntries, by key
+	latest  *reading
 }
 
-// read returns the checksums, or an Error once wait ends. Reading continues until ctx ends and fills the
-// cache for the next call.
-func (r *reader) read(ctx, wait context.Context, files servicefs.FS, all []Files,
-	findInstallations func() ([]Installation, error)) Checksums {
-	sums, err := fsutil.RunGuarded(wait, r.guard, func() Checksums {
-		installations, err := findInstallations()
-		if err != nil {
-			return Checksums{Error: err.Error()}
-		}
-		sums, err := r.checksumFiles(ctx, files, all, installations)
-		if err != nil {
-			sums.Error = err.Error()
-		}
-		if errors.Is(err, fs.ErrPermission) {
-			sums.Error += ". Allow the service to read the file, or list the file in `exclude`"
-		}
-		return sums
-	})
-	if err != nil {
-		sums.Error = err.Error()
+// read describes the selected files. configured opens the paths of the tables.
+func (r *reader) read(ctx context.Context, configured servicefs.FS, tables []Files, all []installation.Installation) (*reading, error) {
+	if differ := automaticSet(tables, nil).Differ; r.cache == nil || !slices.Equal(differ, r.differ) {
+		r.differ, r.cache, r.crowded = differ, map[string]fileDigest{}, map[string]bool{}
 	}
-	return sums
-}
+	out := &reading{began: time.Now(), versions: map[string]string{}, tables: tables, installations: all}
+	out.Files, out.Skipped = map[string]File{}, map[string]bool{}
+	defer func() {
+		maps.DeleteFunc(r.cache, func(key string, _ fileDigest) bool { return out.Files[key].Sum == absent })
+		maps.DeleteFunc(r.crowded, func(key string, _ bool) bool { return !out.Skipped[key] })
+	}()
 
-// checksumFiles computes the checksums of all files, and evicts vanished files from the cache.
-func (r *reader) checksumFiles(ctx context.Context, files servicefs.FS, all []Files, installations []Installation) (Checksums, error) {
-	if r.cache == nil {
-		r.cache = map[string]fileDigest{}
-	}
-	out := Checksums{Files: map[string]string{}, PerNode: map[string]string{}, Installed: map[string]string{},
-		Versions: map[string]string{}}
-	for _, f := range all {
-		if err := r.addFiles(ctx, f.fileSystem(files), fileSet{Files: f}, out.Files, out.PerNode); err != nil {
-			return out, err
+	for _, table := range tables {
+		if err := r.addTable(ctx, out, table.fileSystem(configured), table); err != nil {
+			return nil, err
 		}
 	}
-	if err := r.addInstallations(ctx, &out, installations, all); err != nil {
-		return out, err
+	for _, in := range all {
+		if err := r.addInstallation(ctx, out, in); err != nil {
+			return nil, err
+		}
 	}
-	maps.DeleteFunc(r.cache, func(p string, _ fileDigest) bool { return out.Files[p] == absent && out.Installed[p] == absent })
+	r.latest = out
 	return out, nil
 }
 
-// addFiles adds the checksums of the selected files to sums, and those of the values that must differ to perNode.
-func (r *reader) addFiles(ctx context.Context, files servicefs.FS, selection fileSet, sums, perNode map[string]string) error {
-	found, err := selection.list(ctx, files)
+// addTable adds the files of one [[group.files]] table.
+func (r *reader) addTable(ctx context.Context, out *reading, files servicefs.FS, table Files) error {
+	if len(table.Paths) > 0 && !slices.Contains(out.Sources, "") {
+		out.Sources = append(out.Sources, "")
+	}
+	found, err := fileSet{Files: table}.list(ctx, files)
 	if err != nil {
 		return err
 	}
-	for _, path := range slices.Sorted(maps.Keys(found)) {
-		if len(sums) >= maxFiles {
-			return errTooManyFiles
-		}
-		digest, err := r.cachedDigest(ctx, files, path, found[path], selection.Differ)
-		if selection.tolerates(err) {
-			digest.sum = unreadable
-		} else if err != nil {
+
+	for path, info := range found {
+		key := FileID{Name: path}.key()
+		file, err := r.describe(ctx, out, files, key, info)
+		if err != nil {
 			return err
 		}
-		sums[path] = digest.sum
-		maps.Copy(perNode, digest.perNode)
+		file.IsListed = true
+		out.Files[key] = file
 	}
 	return nil
 }
 
-// fileSet selects the files of a table or of an installation.
-type fileSet struct {
-	Files
-	// isAutomatic means that no administrator has chosen the paths. Leftovers are skipped, and an unreadable file is no error.
-	isAutomatic bool
-}
+// addInstallation adds the files and versions of one service.
+func (r *reader) addInstallation(ctx context.Context, out *reading, in installation.Installation) error {
+	out.Sources = append(out.Sources, in.Resource)
+	for name, version := range in.Versions {
+		if version != "" && !IsExcluded(out.tables, name) {
+			out.versions[name] = version
+		}
+	}
 
-// tolerates reports whether the comparison continues after an error.
-func (f fileSet) tolerates(err error) bool { return f.isAutomatic && servicefs.IsDenied(err) }
-
-// cachedDigest returns the digest of a file, and reads the file only if its metadata has changed.
-func (r *reader) cachedDigest(ctx context.Context, files servicefs.FS, path string, info fs.FileInfo,
-	differ []Selector) (fileDigest, error) {
-	if info == nil {
-		return fileDigest{sum: absent}, nil
-	}
-	if cached, ok := r.cache[path]; ok && cached.isCurrent(info) {
-		return cached, nil
-	}
-	digest, err := digestFile(ctx, files, path, info, differ)
-	if errors.Is(err, fs.ErrNotExist) { // The file was just removed, perhaps by a deployment.
-		return fileDigest{sum: absent}, nil
-	}
+	found, err := automaticSet(out.tables, in.Paths).list(ctx, in.Files)
 	if err != nil {
-		return fileDigest{}, err
+		return err
 	}
-	r.cache[path] = digest
-	return digest, nil
-}
-
-func (d fileDigest) isCurrent(info fs.FileInfo) bool {
-	return d.size == info.Size() && d.modTime.Equal(info.ModTime()) && d.changeTime.Equal(changeTime(info))
-}
-
-var errTooManyFiles = fmt.Errorf("more than %d files are selected for comparison. Select fewer files, or exclude some "+
-	"with `exclude`", maxFiles)
-
-// fileSystem returns the access to the files. On Windows, links must stay within the configured directories.
-func (f Files) fileSystem(files servicefs.FS) servicefs.FS {
-	var dirs []string
-	for _, path := range f.Paths {
-		for servicefs.IsPattern(path) && path != filepath.Dir(path) {
-			path = filepath.Dir(path)
-		}
-		if info, err := os.Lstat(path); err != nil || info.Mode().IsRegular() {
-			path = filepath.Dir(path)
-		}
-		dirs = append(dirs, path)
-	}
-	return files.Within(dirs...)
-}
-
-// list expands Paths and describes each file. A path that does not exist is included with a nil value, so that it can be
-// reported. So is a pattern whose directory does not exist.
-func (f fileSet) list(ctx context.Context, files servicefs.FS) (map[string]fs.FileInfo, error) {
-	l := &fileLister{selection: f, files: files, found: map[string]fs.FileInfo{}}
-	for _, path := range f.Paths {
-		roots := []string{path}
-		if servicefs.IsPattern(path) {
-			matches, err := files.Glob(path)
-			if err != nil && !f.tolerates(err) {
-				return nil, fmt.Errorf("%s: %w", path, err)
-			}
-			roots = slices.DeleteFunc(matches, func(match string) bool { return f.isExcluded(filepath.Base(match)) })
-			if dirs, err := files.Glob(filepath.Dir(path)); err == nil && len(dirs) == 0 {
-				l.found[path] = nil
-			}
-		}
-
-		for _, root := range roots {
-			info, err := files.Stat(root)
-			if servicefs.IsMissing(err) || f.tolerates(err) {
-				l.found[root] = nil
-				continue
-			}
-			if err != nil {
-				return nil, err
-			}
-			if err := l.addTree(ctx, root, ".", info); err != nil {
-				return nil, err
-			}
+	for _, app := range in.Applications {
+		if app.Form == installation.FormDirectory && !IsExcluded(out.tables, app.Source) {
+			r.listProgramFiles(out, in, app.Source, found)
 		}
 	}
-	return l.found, nil
+
+	for path, info := range found {
+		key := out.keyOf(in, path)
+		file, isListed := out.Files[key]
+		if !isListed {
+			if file, err = r.describeInstalled(ctx, out, in, key, info); err != nil {
+				return err
+			}
+		}
+		if file.Sum == absent {
+			continue
+		}
+		if slices.Contains(in.TLSFiles, path) {
+			file.IsTLS, file.Expiry = true, in.CertificateExpiry(path)
+		}
+		out.Files[key] = file
+	}
+
+	for _, app := range in.Applications {
+		if err := r.addEdits(ctx, out, in, app); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
-// fileLister collects files from several directory trees under a common limit.
-type fileLister struct {
-	selection fileSet
-	files     servicefs.FS
-	found     map[string]fs.FileInfo
-	visited   int // Includes directories and excluded files.
+func installedKey(in installation.Installation, path string) string {
+	return FileID{Resource: in.Resource, Name: in.Name(path)}.key()
 }
 
-// addTree adds the regular files at or below the entry relPath of root. It follows links only to files.
-func (l *fileLister) addTree(ctx context.Context, root, relPath string, info fs.FileInfo) error {
-	path := filepath.Join(root, relPath)
-	l.visited++
-	switch {
-	case ctx.Err() != nil:
+// keyOf returns the key for a file of an installation. If a table has selected the file, it is compared only once.
+func (r *reading) keyOf(in installation.Installation, path string) string {
+	if key := (FileID{Name: path}).key(); r.Files[key].IsListed {
+		return key
+	}
+	return installedKey(in, path)
+}
+
+// listProgramFiles adds the code and the settings of an application that has no WAR file to found.
+func (r *reader) listProgramFiles(out *reading, in installation.Installation, root string, found map[string]fs.FileInfo) {
+	remaining := maxApplicationEntries
+	for queue := []string{"."}; len(queue) > 0; {
+		relDir := queue[0]
+		queue = queue[1:]
+		dir := filepath.Join(root, relDir)
+		key := installedKey(in, dir)
+
+		if len(out.Skipped) >= maxSkippedDirectories {
+			out.Skipped[installedKey(in, root)] = true
+			return
+		}
+		if r.crowded[key] || remaining <= 0 || len(out.Files)+len(found) > maxApplicationFiles {
+			out.Skipped[key] = true
+			continue
+		}
+		entries, err := in.Files.ReadDir(dir)
+		if servicefs.IsMissing(err) {
+			continue
+		}
+		r.crowded[key] = len(entries) > maxDirectoryEntries || errors.Is(err, servicefs.ErrTooManyEntries)
+		if err != nil || r.crowded[key] {
+			out.Skipped[key] = true
+			continue
+		}
+
+		remaining -= len(entries)
+		for _, entry := range entries {
+			relPath, path := filepath.Join(relDir, entry.Name()), filepath.Join(dir, entry.Name())
+			switch {
+			case IsExcluded(out.tables, path):
+			case entry.IsDir() && isBeneath(relPath, "WEB-INF"): // The code comes first, in case the limits are reached.
+				queue = slices.Insert(queue, 0, relPath)
+			case isLeftover(path):
+			case entry.IsDir():
+				queue = append(queue, relPath)
+			case entry.Mode().IsRegular() && installation.IsProgramFile(filepath.ToSlash(relPath)):
+				found[path] = entry
+			}
+		}
+	}
+}
+
+// addEdits adds the files of an unpacked application that no longer match its WAR file.
+func (r *reader) addEdits(ctx context.Context, out *reading, in installation.Installation, app installation.Application) error {
+	archiveKey := out.keyOf(in, app.Source)
+	archive, isCompared := out.Files[archiveKey]
+	if app.Unpacked == "" || !isCompared {
+		return nil
+	}
+	archive.Unpacked = installedKey(in, app.Unpacked)
+	out.Files[archiveKey] = archive
+
+	// The WAR file may be half copied, which its own checksum shows.
+	edits, err := r.edits.Edits(ctx, in.Files, app)
+	if err != nil || len(edits) > maxDirectoryEntries {
+		out.Skipped[archive.Unpacked] = true
 		return ctx.Err()
-	case len(l.found) > maxFiles, l.visited > maxVisited:
-		return errTooManyFiles
-	case relPath != "." && l.selection.isExcluded(relPath):
-		return nil
 	}
 
-	var entries []fs.FileInfo
-	var err error
-	switch {
-	case info.IsDir():
-		entries, err = l.files.ReadDir(path)
-	case info.Mode()&fs.ModeSymlink != 0:
-		info, err = l.files.Stat(path)
-	}
-	// A link may be broken, or an entry may be removed during the walk.
-	if servicefs.IsMissing(err) || l.selection.tolerates(err) {
-		return nil
-	}
-	if err != nil {
-		return err
-	}
-
-	if info.Mode().IsRegular() {
-		l.found[path] = info
-	}
-	for _, e := range entries {
-		if err := l.addTree(ctx, root, filepath.Join(relPath, e.Name()), e); err != nil {
+	for _, edit := range edits {
+		if IsExcludedBelow(out.tables, app.Unpacked, edit.Path) {
+			continue
+		}
+		key := installedKey(in, edit.Path)
+		info, err := in.Files.Stat(edit.Path)
+		if err != nil || !info.Mode().IsRegular() {
+			info = nil
+		}
+		file, err := r.describeInstalled(ctx, out, in, key, info)
+		if err != nil {
 			return err
 		}
+		if file.Sum == absent {
+			file = File{Sum: removed, changeTime: out.began}
+		}
+		file.IsPackaged = false
+		out.Files[key] = file
 	}
 	return nil
 }
 
-// isExcluded reports whether an Except pattern matches the relative path or its last element.
-func (f fileSet) isExcluded(relPath string) bool {
-	if f.isAutomatic && isLeftover(relPath) {
-		return true
+// describeInstalled is describe for a file that no administrator has selected, so it may be unreadable.
+func (r *reader) describeInstalled(ctx context.Context, out *reading, in installation.Installation, key string, info fs.FileInfo) (File, error) {
+	file, err := r.describe(ctx, out, in.Files, key, info)
+	if servicefs.IsDenied(err) {
+		return File{Sum: unreadable}, nil
 	}
-	return slices.ContainsFunc(f.Except, func(pattern string) bool {
-		name, _ := filepath.Match(pattern, filepath.Base(relPath))
-		whole, _ := filepath.Match(pattern, relPath)
-		return name || whole
-	})
+	return file, err
 }
 
-// readText reads up to maxTextBytes+1 bytes of a file. private is true unless the file is known to be
-// world-readable.
-func readText(files servicefs.FS, name string) (text []byte, private bool, err error) {
-	f, err := files.Open(name)
-	if err != nil {
-		return nil, true, err
+// describe returns the entry for a file, and reads the file only if its metadata has changed. info is nil if it is absent.
+func (r *reader) describe(ctx context.Context, out *reading, files servicefs.FS, key string, info fs.FileInfo) (File, error) {
+	out.keyBytes += len(key)
+	if len(out.Files) >= maxFiles || out.keyBytes > maxKeyBytes {
+		return File{}, errTooManyFiles
 	}
-	defer f.Close()
-	info, err := f.Stat() // Use the open file, because the service can replace the path at any time.
-	if err != nil {
-		return nil, true, err
+	if info == nil {
+		return File{}, nil
 	}
-	text, err = io.ReadAll(io.LimitReader(f, maxTextBytes+1))
-	modeUnreliable := runtime.GOOS == "windows"
-	return text, modeUnreliable || !isWorldReadable(name, info), err
-}
 
-// isWorldReadable reports whether all users can read the opened file and enter every directory above it.
-func isWorldReadable(name string, opened fs.FileInfo) bool {
-	const othersRead, othersExecute = 0o004, 0o001
-	if opened.Mode().Perm()&othersRead == 0 {
-		return false
-	}
-	path, err := filepath.EvalSymlinks(name)
-	if err != nil {
-		return false
-	}
-	if current, err := os.Lstat(path); err != nil || !os.SameFile(current, opened) {
-		return false // The file was replaced after it was opened.
-	}
-	for path != filepath.Dir(path) {
-		path = filepath.Dir(path)
-		if dir, err := os.Lstat(path); err != nil || dir.Mode().Perm()&othersExecute == 0 {
-			return false
-		}
-	}
-	return true
-}
-
-// digestFile computes the digest of a file by a method that depends on its size.
-func digestFile(ctx context.Context, files servicefs.FS, name string, info fs.FileInfo,
-	differ []Selector) (d fileDigest, err error) {
-	d = fileDigest{size: info.Size(), modTime: info.ModTime(), changeTime: changeTime(info), files: files}
-	switch {
-	case info.Size() <= maxTextBytes:
-		d.sum, d.perNode, err = hashSmallFile(files, name, differ)
-	case info.Size() <= maxHashedBytes:
-		d.sum, err = hashLargeFile(ctx, files, name)
-	default:
-		d.sum = fmt.Sprint("size ", info.Size())
-	}
-	return d, err
-}
-
-// hashSmallFile hashes the entries of a text file, or the bytes of a binary file. Entries selected by differ are
-// left out of sum and returned in perNode.
-func hashSmallFile(files servicefs.FS, name string, differ []Selector) (sum string, perNode map[string]string, err error) {
-	text, _, err := readText(files, name)
-	if err != nil {
-		return "", nil, err
-	}
-	entries, isText := (&entryParser{checksumsOnly: true}).parse(name, text)
-	if !isText {
-		return checksum(text), nil, nil
-	}
-	perNode = map[string]string{}
-	var shared bytes.Buffer
-	for _, e := range entries {
-		if slices.ContainsFunc(differ, func(s Selector) bool { return s.matches(name, e.Key) }) {
-			perNode[name+" "+e.Key] = e.Sum
-		} else {
-			shared.WriteString(e.Key + "\x00" + e.Sum + "\n")
-		}
-	}
-	return checksum(shared.Bytes()), perNode, nil
-}
-
-// hashLargeFile hashes a file in chunks, and sleeps between them to leave CPU time to the service.
-func hashLargeFile(ctx context.Context, files servicefs.FS, name string) (string, error) {
-	f, err := files.Open(name)
-	if err != nil {
-		return "", err
-	}
-	defer f.Close()
-	h := sha256.New()
-	for {
-		start := time.Now()
-		_, err := io.CopyN(h, f, hashChunkBytes)
-		if errors.Is(err, io.EOF) {
-			return hex.EncodeToString(h.Sum(nil)), nil
+	path := out.path(key)
+	digest, isCached := r.cache[key]
+	if !isCached || !digest.isCurrent(info) {
+		var err error
+		digest, err = digestFile(ctx, files, path, info, r.differ)
+		if errors.Is(err, fs.ErrNotExist) { // The file was just removed, perhaps by a deployment.
+			return File{}, nil
 		}
 		if err != nil {
-			return "", fmt.Errorf("reading %s: %w", name, err)
-		}
-		if !clock.Sleep(ctx, hashSleepFactor*time.Since(start)) {
-			return "", ctx.Err()
+			return File{}, err
 		}
 	}
+
+	if !digest.isPackaged && digest.packageCheckedAt.Before(digest.changeTime.Add(packageSettleTime)) {
+		digest.isPackaged = slices.ContainsFunc(out.installations, func(in installation.Installation) bool { return in.IsPackaged(path) })
+		digest.packageCheckedAt = out.began
+	}
+	r.cache[key] = digest
+	return File{Sum: digest.sum, PerNode: digest.perNode, IsPackaged: digest.isPackaged, changeTime: digest.changeTime}, nil
 }
+
+// readEntries returns the entries of a file, or nil if it is not text. It never discloses a file that is not compared.
+func (r *reader) readEntries(key string, perNode *regexp.Regexp) ([]Entry, error) {
+	digest, isSelected := r.cache[key]
+	if !isSelected || r.latest == nil {
+		return nil, nil
+	}
+	file := r.latest.path(key)
+	text, private, err := readText(digest.files, file)
+	if err != nil {
+		return nil, err
+	}
+
+	// Let the link's target determine the format. If a private key were parsed as properties, its lines would be
+	// disclosed as property names.
+	if isProperties(file) {
+		if file, err = filepath.EvalSymlinks(file); err != nil {
+			return nil, err
+		}
+	}
+	entries, _ := (&entryParser{private: private, perNode: perNode}).parse(file, text)
+	if len(entries) > maxSentEntries {
+		return nil, nil
+	}
+	return entries, nil
+}
+
+// maxSentEntries keeps the entries of a file within the size of one message.
+const maxSentEntries = 10_000

@@ -21,11 +21,10 @@ import (
 // A read from a dead network file system cannot be interrupted. It must block neither the agent's shutdown
 // nor requests from peers, which would pile up.
 func TestHungFileSystemDoesNotBlockCallers(t *testing.T) {
-	_, standby := newPair(t, testFiles)
 	synctest.Test(t, func(t *testing.T) {
+		_, standby := newPair(t, testFiles)
 		hangs, ctx := make(chan struct{}), t.Context()
-		r := &reader{guard: fsutil.NewHangGuard()}
-		standby.detector.readers["idm"], standby.detector.scanLock = r, make(chan struct{}, 1)
+		r := standby.detector.findGroup("idm").reader
 		for range 3 {
 			wait, cancel := context.WithTimeout(ctx, time.Second)
 			if _, err := fsutil.RunGuarded(wait, r.guard, func() any { return <-hangs }); err == nil {
@@ -64,7 +63,7 @@ func TestHungReadWarnsAndKeepsDifferences(t *testing.T) {
 				}
 			}
 			after(2, "new.war")
-			_, r := map[string]*node{"owner": owner, "standby": standby}[where].detector.lookupGroup("idm")
+			r := map[string]*node{"owner": owner, "standby": standby}[where].detector.findGroup("idm").reader
 			r.guard <- struct{}{}
 			after(failedScanThreshold, "reading the files timed out", "new.war")
 			<-r.guard

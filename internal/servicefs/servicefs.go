@@ -78,7 +78,8 @@ func (f FS) ReadFile(name string, limit int64) ([]byte, error) {
 // maxEntries limits the memory that a directory or a pattern can take.
 const maxEntries = 100_000
 
-var errTooManyEntries = fmt.Errorf("more than %d files", maxEntries)
+// ErrTooManyEntries means that a directory or a pattern has too many files to list.
+var ErrTooManyEntries = fmt.Errorf("more than %d files", maxEntries)
 
 // readEntries describes the entries of an open directory without following links, sorted by name.
 func readEntries(dir *os.File) ([]fs.FileInfo, error) {
@@ -87,7 +88,7 @@ func readEntries(dir *os.File) ([]fs.FileInfo, error) {
 		return nil, err
 	}
 	if len(entries) > maxEntries {
-		return nil, &fs.PathError{Op: "list", Path: dir.Name(), Err: errTooManyEntries}
+		return nil, &fs.PathError{Op: "list", Path: dir.Name(), Err: ErrTooManyEntries}
 	}
 	slices.SortFunc(entries, func(a, b fs.FileInfo) int { return strings.Compare(a.Name(), b.Name()) })
 	return entries, nil
@@ -135,7 +136,7 @@ func (f FS) Glob(pattern string) (matches []string, err error) {
 			}
 		}
 		if len(matches) > maxEntries {
-			return nil, errTooManyEntries
+			return nil, ErrTooManyEntries
 		}
 	}
 	return matches, nil

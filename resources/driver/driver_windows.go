@@ -7,7 +7,6 @@ import (
 	"log/slog"
 	"strings"
 
-	"hacluster/internal/drift"
 	"hacluster/internal/installation"
 	"hacluster/internal/servicefs"
 	"hacluster/resources"
@@ -76,11 +75,6 @@ func UnmanageAll() ([]string, error) { return winsvc.UnmanageAll() }
 func ValidateOCFParams(context.Context, resources.Spec, *slog.Logger) string { return "" }
 
 func unitLogTail(context.Context, string) string { return "" }
-
-// TomcatInstallation returns nothing. On Windows, only the files in [[group.files]] are compared.
-func TomcatInstallation(context.Context, resources.Spec) (drift.Installation, error) {
-	return drift.Installation{}, nil
-}
 
 // TomcatSessions returns nothing, because sessions are not moved on Windows.
 func TomcatSessions(context.Context, resources.Spec) (tomcat.Sessions, error) {

@@ -6,7 +6,6 @@ import (
 	"os"
 	"slices"
 
-	"hacluster/internal/drift"
 	"hacluster/internal/installation"
 	"hacluster/internal/proc"
 	"hacluster/internal/servicefs"
@@ -22,15 +21,6 @@ func ConfiguredUser(ctx context.Context, s resources.Spec) (servicefs.User, erro
 	}
 	state, err := queryUnit(ctx, s.Unit, s)
 	return state.User(), err
-}
-
-// TomcatInstallation returns the files and versions of a resource of type tomcat, which need not run.
-func TomcatInstallation(ctx context.Context, s resources.Spec) (drift.Installation, error) {
-	unit, err := systemd.ForUnit(resources.UnitName(s.Unit), s, slog.New(slog.DiscardHandler)).CheckStart(ctx)
-	if err != nil {
-		return drift.Installation{}, err
-	}
-	return tomcat.DescribeInstallation(unit, s), nil
 }
 
 func queryUnit(ctx context.Context, unit string, s resources.Spec) (systemd.State, error) {

@@ -58,8 +58,8 @@ type Backend struct {
 	Patch         *LocalPatch
 	RefreshReport func() // makes this node build its report again, and does not block
 
-	// FindDrift returns how the files of a group on a node differ from those on its owner.
-	FindDrift func(ctx context.Context, node, group string) []drift.Difference
+	// CompareFiles returns how the files of a group on node differ from those on peer now. An empty peer means the owner.
+	CompareFiles func(ctx context.Context, group, node, peer string) []drift.Difference
 }
 
 // Raft is the part of this node's Raft instance that Backend uses.

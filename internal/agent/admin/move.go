@@ -171,7 +171,7 @@ func (b *Backend) checkRequiredFiles(ctx context.Context, req api.MoveRequest, t
 		return nil
 	}
 	var names []string
-	for _, d := range b.FindDrift(ctx, to, req.Group) {
+	for _, d := range b.CompareFiles(ctx, req.Group, to, "") {
 		if d.Kind == drift.NotCompared && cmp.Or(d.Group, req.Group) == req.Group {
 			return api.Errorf(api.CodeRefused, "run `hactl config drift` to check the comparison and try again, "+
 				"or add --force",
@@ -217,7 +217,7 @@ func (b *Backend) warnAboutDrift(ctx context.Context, req api.DrainRequest) (war
 		if req.Force || st.Groups[group].Owner != req.Node {
 			continue
 		}
-		all := b.FindDrift(ctx, req.To, group)
+		all := b.CompareFiles(ctx, group, req.To, "")
 		if i := slices.IndexFunc(all, func(d drift.Difference) bool { return d.Required }); i >= 0 {
 			warnings = append(warnings, fmt.Sprintf("group %s would run with different files on %s, for example %s. "+
 				"Run `hactl config drift --values` to see the differences", group, all[i].Node, all[i].File))

@@ -1,0 +1,206 @@
+package drift
+
+import (
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"time"
+)
+
+// Neither clocks nor counters can order the changes of two members: clocks differ, `cp -p` keeps old dates, and a
+// reverted snapshot counts the same numbers again. Each member therefore gives every content of a file a random ID, and
+// notes which IDs of that file it already knew when the content appeared. This is Lamport's "happened before" relation.
+
+// A RevisionID identifies one content of one file on one member. Zero means that the member has never had the file.
+type RevisionID uint32
+
+// A Revision is a member's knowledge of where the current content of a file stands in the file's history.
+type Revision struct {
+	ID RevisionID `json:"id,omitempty"`
+	// Follows lists the latest revisions, of any member, that existed before this one.
+	Follows []RevisionID `json:"follows,omitempty"`
+	Origin  Origin       `json:"origin,omitempty"`
+	// WasServed means that the member has owned the group with this content.
+	WasServed bool `json:"was_served,omitempty"`
+}
+
+// Origin says how a member learned of a revision.
+type Origin string
+
+const (
+	OriginTracked  Origin = ""         // The member has seen the file change, or has seen it equal on another member.
+	OriginFound    Origin = "found"    // The file was there when the member first read the installation.
+	OriginUpgraded Origin = "upgraded" // The same, on a member that had run version 2.0 until then.
+)
+
+func (r Revision) isNewerThan(other Revision) bool {
+	if other.ID == 0 {
+		return r.ID != 0 && r.Origin == OriginTracked
+	}
+	return slices.Contains(r.Follows, other.ID)
+}
+
+// orderFiles says which of two different files is newer. The result is that of here.
+func orderFiles(here, there File) State {
+	// A package update must never stop a patch night, whichever member has had it.
+	isPackagedOrAbsent := func(f File) bool { return f.IsPackaged || f.Sum == absent }
+	if isPackagedOrAbsent(here) && isPackagedOrAbsent(there) {
+		return Packaged
+	}
+
+	switch {
+	//safeguard:files-any-change-is-newer
+	case here.isNewerThan(there.Revision):
+		return Ahead
+	case there.isNewerThan(here.Revision):
+		return Behind
+	}
+
+	// An upgrade of had must not turn an old warning into a refusal. Keys that were never equal probably differ on purpose.
+	predatesUpgrade := func(f File) bool { return f.Origin == OriginUpgraded || f.ID == 0 }
+	isOwnKey := func(f File) bool { return f.IsTLS && f.Origin != OriginTracked }
+	switch {
+	case predatesUpgrade(here) && predatesUpgrade(there), isOwnKey(here) && isOwnKey(there):
+		return Inherited
+	case here.WasServed:
+		return Diverged
+	}
+	return Undecided
+}
+
+const (
+	// maxKnownRevisions covers about a dozen changes of a file. The order of an even older revision is unknown.
+	maxKnownRevisions = 24
+	// maxRemovedBytes limits the records of files that this member does not have. The service can create and remove files.
+	maxRemovedBytes     = 512 << 10
+	recordOverheadBytes = 100
+)
+
+// A history is what a member remembers about the files of one group.
+type history struct {
+	Files map[string]record `json:"files"` // by key; see FileID.key
+	// Sources lists the resources whose files have been read before. The empty name stands for [[group.files]].
+	Sources  []string `json:"sources,omitempty"`
+	WasOwner bool     `json:"was_owner,omitempty"` // at the previous reading
+	// IsUpgraded means that the group was configured under version 2.0, and its files have not been read since.
+	IsUpgraded bool `json:"is_upgraded,omitempty"`
+
+	readAt  time.Time // when the previous reading began, or zero
+	isDirty bool      // The history differs from its copy on disk.
+}
+
+type record struct {
+	Revision
+	Sum        string `json:"sum,omitempty"`
+	RemovedSum string `json:"removed_sum,omitempty"` // the last content of an absent file
+	IsPackaged bool   `json:"is_packaged,omitempty"`
+	// Known lists the revisions that the next change will follow, oldest first.
+	Known []RevisionID `json:"known,omitempty"`
+}
+
+func withRevision(known []RevisionID, id RevisionID) []RevisionID {
+	known = slices.DeleteFunc(slices.Clone(known), func(other RevisionID) bool { return other == id })
+	return append(known[max(0, len(known)+1-maxKnownRevisions):], id)
+}
+
+// update records the changes in a fresh reading, and completes that reading with the revisions and the removed files.
+func (h *history) update(local *reading, isOwner bool) {
+	if h.Files == nil {
+		h.Files = map[string]record{}
+	}
+	h.limitRemovedFiles()
+	for key, r := range h.Files {
+		if _, exists := local.Files[key]; !exists && r.ID != 0 && local.covers(key) {
+			local.Files[key] = File{}
+		}
+	}
+
+	for key, file := range local.Files {
+		r := h.Files[key]
+
+		// If a deployment is undone, the restored file must not look like the latest change.
+		//safeguard:files-undone-is-newer
+		isSettled := file.Sum != unreadable && !local.replaced[key]
+		if isSettled && file.Sum != r.Sum {
+			r = h.recordChange(r, file, parseKey(key).Resource)
+			h.isDirty = true
+		}
+		if isSettled && r.ID != 0 {
+			wasServed := r.WasServed || isOwner
+			h.isDirty = h.isDirty || wasServed != r.WasServed || file.IsPackaged != r.IsPackaged
+			r.WasServed, r.IsPackaged = wasServed, file.IsPackaged
+			h.Files[key] = r
+		}
+
+		file.Revision = r.Revision
+		local.Files[key] = file
+	}
+
+	for _, source := range local.Sources {
+		if !slices.Contains(h.Sources, source) {
+			h.Sources, h.isDirty = append(h.Sources, source), true
+		}
+	}
+	h.isDirty = h.isDirty || h.WasOwner != isOwner
+	h.WasOwner, h.IsUpgraded, h.readAt = isOwner, false, local.began
+}
+
+// recordChange returns the record for the new content of a file.
+func (h *history) recordChange(old record, file File, source string) record {
+	// A new default from the package does not supersede an edit on another member.
+	if old.IsPackaged && file.IsPackaged {
+		old.Sum = file.Sum
+		return old
+	}
+
+	revision := Revision{ID: RevisionID(max(1, rand.Uint32())), Follows: old.Known, WasServed: h.WasOwner}
+	mayHaveExisted := h.readAt.IsZero() || file.changeTime.Before(h.readAt)
+	switch {
+	case h.IsUpgraded:
+		revision.Origin, revision.Follows = OriginUpgraded, nil
+	case !slices.Contains(h.Sources, source):
+		revision.Origin, revision.Follows = OriginFound, nil
+
+	// A disk was mounted again, or the configuration now names an old file. Neither makes the file new.
+	case old.Sum == absent && mayHaveExisted, old.Sum == absent && file.Sum == old.RemovedSum:
+		revision.Follows = nil
+	}
+
+	next := record{Revision: revision, Sum: file.Sum, Known: withRevision(old.Known, revision.ID)}
+	if file.Sum == absent {
+		next.RemovedSum = old.Sum
+	}
+	return next
+}
+
+// learn notes the revisions of another member. local must have been read after remote, so that every change that this
+// member has yet to notice is later than those revisions.
+func (h *history) learn(local *reading, remote *Inventory) {
+	for key, there := range remote.Files {
+		here := local.Files[key]
+		if there.ID == 0 || here.Sum == unreadable || !local.covers(key) {
+			continue
+		}
+
+		r := h.Files[key]
+		if !slices.Contains(r.Known, there.ID) {
+			r.Known, h.isDirty = withRevision(r.Known, there.ID), true
+		}
+		if r.Sum == there.Sum && r.Origin != OriginTracked {
+			r.Origin, h.isDirty = OriginTracked, true
+		}
+		h.Files[key] = r
+	}
+}
+
+// limitRemovedFiles forgets absent files beyond maxRemovedBytes.
+func (h *history) limitRemovedFiles() {
+	size := 0
+	maps.DeleteFunc(h.Files, func(key string, r record) bool {
+		if r.Sum != absent {
+			return false
+		}
+		size += len(key) + recordOverheadBytes
+		return size > maxRemovedBytes
+	})
+}
