@@ -22,18 +22,22 @@ type driftCmd struct {
 	env        *env
 	File       string // If set, only this file or directory is shown.
 	ShowValues bool
+	List       bool // Show what was compared instead of the differences.
 }
 
 func driftCommand(e *env) *cli.Command {
 	return &cli.Command{Name: "drift", Usage: "Compare the files that must be identical on all nodes",
 		ArgsUsage: "[FILE]",
-		Description: "Compares the installation of each resource of type tomcat, and the files in [[group.files]]. " +
+		Description: "Compares the applications, settings and certificates of each Tomcat, Apache and executable jar, and " +
+			"the files in [[group.files]]. The output says which member has the newer file. " +
 			"FILE limits the output to one file or " +
 			"directory. The exit code is 1 if a file differs or could not be compared, or if there is nothing to compare.",
-		UsageText: "hactl config drift\nhactl config drift server.xml --values",
-		Flags:     []cli.Flag{&cli.BoolFlag{Name: "values", Usage: "Show each value that differs, not only the file names"}},
+		UsageText: "hactl config drift\nhactl config drift server.xml --values\nhactl config drift --list",
+		Flags: []cli.Flag{
+			&cli.BoolFlag{Name: "values", Usage: "Show each value that differs, not only the file names"},
+			&cli.BoolFlag{Name: "list", Usage: "Show all files that were compared, whether they differ or not"}},
 		Action: withOptionalArg("file", func(c *cli.Context, file string) error {
-			return (&driftCmd{env: e, File: file, ShowValues: c.Bool("values")}).run(c.Context)
+			return (&driftCmd{env: e, File: file, ShowValues: c.Bool("values"), List: c.Bool("list")}).run(c.Context)
 		})}
 }
 
@@ -46,10 +50,29 @@ func (cmd *driftCmd) run(ctx context.Context) error {
 	all := slices.DeleteFunc(report.Differences, func(d drift.Difference) bool {
 		return cmd.File != "" && d.Kind != drift.NotCompared && !isUnder(d.File, cmd.File)
 	})
-	if err := cmd.show(all, len(compared)); err != nil || len(all) == 0 && len(compared) > 0 {
+	if cmd.List {
+		err = cmd.listCompared(compared, all)
+	} else {
+		err = cmd.show(all, len(compared))
+	}
+
+	isEqual := len(all) == 0 && len(compared) > 0
+	if err != nil || isEqual {
 		return err
 	}
 	return exitError(exitFailed)
+}
+
+// listCompared prints the compared files, followed by the result of the comparison.
+func (cmd *driftCmd) listCompared(compared []string, all []drift.Difference) error {
+	if cmd.env.JSON {
+		return cmd.env.printJSON(compared)
+	}
+	for _, file := range compared {
+		cmd.env.printf("%s\n", sanitize(file))
+	}
+	cmd.env.printf("\n")
+	return cmd.show(all, len(compared))
 }
 
 // isUnder reports whether file is the named path or is inside it. A relative path matches at any depth. Both
@@ -80,11 +103,53 @@ func (cmd *driftCmd) show(all []drift.Difference, compared int) error {
 			if d.Kind == drift.Changed {
 				d.Key = ""
 			}
-			t.add(d.Group, d.Node, d.Owner, d.File, d.Text())
+			t.add(d.Group, d.Node, d.Owner, d.File, describeDifference(d))
 		}
 		cmd.env.printTable(t)
 	}
+
+	for _, advice := range adviseOnDifferences(all) {
+		cmd.env.printf("\n")
+		cmd.env.printMessage(advice)
+	}
 	return nil
+}
+
+// describeDifference says how a file differs, and which member has changed it last.
+func describeDifference(d drift.Difference) string {
+	switch d.State {
+	case drift.Behind:
+		return d.Text() + " (last changed on " + d.Owner + ")"
+	case drift.Ahead:
+		return d.Text() + " (last changed on " + d.Node + ")"
+	case drift.Undecided, drift.Diverged:
+		return d.Text() + " (unknown which is newer)"
+	case drift.Inherited:
+		return d.Text() + " (has always differed)"
+	case drift.Packaged:
+		return d.Text() + " (from a package)"
+	}
+	return d.Text()
+}
+
+// adviseOnDifferences says what the differences mean for planned moves, and how to remove them.
+func adviseOnDifferences(all []drift.Difference) (lines []string) {
+	for _, d := range all {
+		var line string
+		switch {
+		case d.State.BlocksMove():
+			line = fmt.Sprintf("planned moves to %s are refused, because users could get older files there. Run `hactl sync` "+
+				"to copy the files of %s. If a file differs on purpose, add it to `exclude` in [[group.files]]", d.Node, d.Owner)
+		case d.State == drift.Ahead:
+			line = fmt.Sprintf("to give all members the newer files of %[1]s, run `hactl sync --from %[1]s`", d.Node)
+		case d.State == drift.Packaged, d.Kind == drift.Version:
+			line = "differences in packages do not prevent a move. Install the same updates on all members"
+		}
+		if line != "" && !slices.Contains(lines, line) {
+			lines = append(lines, line)
+		}
+	}
+	return lines
 }
 
 func (cmd *driftCmd) printValues(all []drift.Difference) {
@@ -98,7 +163,7 @@ func (cmd *driftCmd) printValues(all []drift.Difference) {
 			cmd.env.printf("%s\n", sanitize(head))
 			last = head
 		}
-		cmd.env.printf("  %s\n", sanitize(d.Text()))
+		cmd.env.printf("  %s\n", sanitize(describeDifference(d)))
 		if d.Kind == drift.Changed && d.Key != "" {
 			cmd.env.printf("    %s: %s\n    %s: %s\n", d.Node, sanitize(cmp.Or(d.NodeValue, "none")), d.Owner,
 				sanitize(cmp.Or(d.OwnerValue, "none")))

@@ -59,6 +59,19 @@ func TestDriftSaysIfNothingWasCompared(t *testing.T) {
 	}
 }
 
+func TestDriftNamesTheRepair(t *testing.T) {
+	for state, want := range map[drift.State]string{drift.Behind: "`hactl sync`", drift.Ahead: "`hactl sync --from n2`"} {
+		report := drift.Report{Compared: []string{"/equal", "/shop.war"},
+			Differences: []drift.Difference{{Node: "n2", Owner: "n1", File: "/shop.war", Kind: drift.Changed, State: state}}}
+		f := &fixture{sock: apitest.Serve(t, healthyBackend(), api.Options{Node: "n1",
+			Drift: func(context.Context) drift.Report { return report }})}
+		code := f.hactl(testContext(t), "config", "drift", "--list")
+		if out := strings.Join(strings.Fields(f.Out.String()), " "); code != 1 || !strings.Contains(out, want) || !strings.Contains(out, "/equal") {
+			t.Errorf("%s: exit code %d: %s", state, code, out)
+		}
+	}
+}
+
 func TestIsUnder(t *testing.T) {
 	for named, want := range map[string]bool{"/etc/tomcat10/server.xml": true, "/etc/tomcat10/": true, "server.xml": true,
 		"tomcat10/server.xml": true, "/etc/tomcat1": false, "server": false, "/server.xml": false} {

@@ -163,14 +163,3 @@ func (d Difference) Text() string {
 	}
 	return "has different contents"
 }
-
-// NewerNode returns the member that has the later change, or "" if that is unknown or does not matter.
-func (d Difference) NewerNode() string {
-	switch d.State {
-	case Behind, Expired:
-		return d.Owner
-	case Ahead:
-		return d.Node
-	}
-	return ""
-}
