@@ -946,12 +946,15 @@ function Get-HaDrift {
     Compare the files that must be identical on all nodes
     .PARAMETER Values
     Show each value that differs, not only the file names
+    .PARAMETER List
+    Show all files that were compared, whether they differ or not
     #>
     [CmdletBinding()]
     param(
         [Parameter(Position = 0, ValueFromPipeline, ValueFromPipelineByPropertyName)]
         [Alias('Name')] [string] $File,
         [switch] $Values,
+        [switch] $List,
         [string] $Timeout
     )
     process {
@@ -959,6 +962,7 @@ function Get-HaDrift {
         $command = @('config', 'drift') + @($File | Where-Object { $_ })
         Invoke-Hactl $command $PSBoundParameters @{
             Values = '--values'
+            List = '--list'
             Timeout = '--timeout'
         }
     }
