@@ -249,6 +249,7 @@ func (cmd *protectCmd) apply(ctx context.Context, group protect.Group, warnings 
 		if group.Standby == cluster.StandbyCold {
 			e.printf("With a cold standby, a switchover causes downtime while the service starts.\n")
 		}
+		cmd.compareMembers(ctx, group.Name)
 	}
 	return nil
 }

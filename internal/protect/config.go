@@ -44,7 +44,7 @@ func (g Group) TOML() string {
 		b.WriteString("\n# The cluster starts, monitors and restarts this service. Do not enable its start at boot.\n")
 		fmt.Fprintf(&b, "[[group.resource]]\nname = %q\ntype = %q\nunit = %s\n", r.Name, r.Kind, quote(r.Unit))
 		if strings.HasPrefix(r.Tomcat.Base, "/") { // The key has no effect on Windows.
-			b.WriteString("# The cluster does not copy Tomcat's files, but it warns you if they differ between the members.\n")
+			b.WriteString("# The cluster compares Tomcat's files between the members. To copy them, run: hactl sync\n")
 			fmt.Fprintf(&b, "catalina_base = %s\n", quote(r.Tomcat.Base))
 		}
 		if g.Standby == cluster.StandbyHot {
