@@ -88,6 +88,7 @@ func optionValue(command []string, option string) string {
 // A unit that starts as root may switch to a user who can edit its configuration. No user's permissions limit Files then,
 // so such an edit must not select one of root's files.
 func (in Installation) mayName(path string, namedBy ...string) bool {
+	//safeguard:path-named-by-service
 	if in.Files.CheckInclude(path) == nil {
 		return true
 	}

@@ -169,6 +169,7 @@ func (s *EditScanner) matchesEntry(files servicefs.FS, path string, info fs.File
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	key := maphash.String(pathSeed, path)
+	//safeguard:edit-keeps-date
 	if known := s.checksums[key]; known.stamp == stampOf(info) {
 		return known.crc == entry.CRC32, nil
 	}

@@ -3,6 +3,7 @@ package installation
 import (
 	"context"
 	"fmt"
+	"io/fs"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -34,11 +35,11 @@ func readUnpackState(files servicefs.FS, app Application) unpackState {
 		return notUnpacked
 	}
 	tracker, err := files.Stat(filepath.Join(app.Unpacked, WARTracker))
-	if err != nil {
+	if servicefs.IsMissing(err) || servicefs.IsDenied(err) {
 		return untracked
 	}
-	war, err := files.Stat(app.Source)
-	if err != nil {
+	war, warErr := files.Stat(app.Source)
+	if err != nil || warErr != nil {
 		return notUnpacked
 	}
 
@@ -95,8 +96,8 @@ func (c *UnpackChecker) Check(ctx context.Context, in Installation) (problem cat
 		}
 
 		if state == untracked {
-			if file := c.findForeignFile(ctx, in.Files, app, war.ModTime()); file != "" {
-				problem = catalog.New(catalog.CheckWARHidden, "directory", app.Unpacked, "archive", app.Source, "file", file)
+			if found := c.checkUntracked(ctx, in.Files, app, war.ModTime()); !found.IsZero() {
+				problem = found
 			}
 			continue
 		}
@@ -119,9 +120,9 @@ func isCompiled(name string) bool {
 
 func isEssential(name string) bool { return isCompiled(name) || name == "WEB-INF/web.xml" }
 
-// findForeignFile returns an entry of the WAR file which shows that an untracked directory is not a complete copy, or "".
+// checkUntracked returns a problem unless an untracked directory is a complete copy of the WAR file.
 // Administrators also unpack WAR files manually and then edit settings or remove pages, which is accepted.
-func (c *UnpackChecker) findForeignFile(ctx context.Context, files servicefs.FS, app Application, builtAt time.Time) string {
+func (c *UnpackChecker) checkUntracked(ctx context.Context, files servicefs.FS, app Application, builtAt time.Time) catalog.Message {
 	edits, _ := c.scanner.compare(ctx, files, app) // Tomcat may understand an archive that this program does not.
 	for _, edit := range edits {
 		name, _ := relativeTo(app.Unpacked, edit.Path)
@@ -130,11 +131,30 @@ func (c *UnpackChecker) findForeignFile(ctx context.Context, files servicefs.FS,
 
 		isIncomplete := !hasContent && isEssential(name)
 		isOfEarlierVersion := hasContent && info.ModTime().Before(builtAt) && !isSetting(name) && IsProgramFile(name)
-		if isCompiled(name) || isIncomplete || edit.showsInterruption() || isOfEarlierVersion {
-			return name
+		isDamage := isCompiled(name) || isIncomplete || edit.showsInterruption() || isOfEarlierVersion
+		//safeguard:hidden-war
+		if !isDamage {
+			continue
 		}
+
+		if !hasContent && !hasForeignEntry(files, app) {
+			return catalog.New(catalog.CheckPartlyUnpacked, "directory", app.Unpacked, "file", name)
+		}
+		return catalog.New(catalog.CheckWARHidden, "directory", app.Unpacked, "archive", app.Source, "file", name)
 	}
-	return ""
+	return catalog.Message{}
+}
+
+// hasForeignEntry reports whether the top of an unpacked directory has a name that Tomcat would not have created.
+func hasForeignEntry(files servicefs.FS, app Application) bool {
+	expected := map[string]bool{"META-INF": true}
+	entries, _ := listArchive(files, app.Source)
+	for _, entry := range entries {
+		top, _, _ := strings.Cut(entry.Name, "/")
+		expected[top] = true
+	}
+	found, _ := files.ReadDir(app.Unpacked)
+	return slices.ContainsFunc(found, func(info fs.FileInfo) bool { return !expected[info.Name()] })
 }
 
 func isSetting(name string) bool {

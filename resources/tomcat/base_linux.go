@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"hacluster/internal/installation"
 	"hacluster/internal/proc"
 	"hacluster/internal/servicefs"
 	"hacluster/resources"
@@ -17,7 +18,7 @@ import (
 func findCatalinaBase(_ string, st resources.Status) (base string, files servicefs.FS, retry bool) {
 	for _, pid := range processTree(st.PID) {
 		args := proc.CommandLine(pid)
-		if base = catalinaBaseOption(args); base != "" {
+		if base = (installation.JVM{Options: args}).CatalinaBase(); base != "" {
 			files, err := servicefs.ForProcess(pid, st.User)
 			if err != nil {
 				return "", files, len(proc.CommandLine(pid)) == 0 // The process has just exited.

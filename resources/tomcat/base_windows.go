@@ -3,6 +3,7 @@ package tomcat
 import (
 	"golang.org/x/sys/windows/registry"
 
+	"hacluster/internal/installation"
 	"hacluster/internal/servicefs"
 	"hacluster/resources"
 )
@@ -19,7 +20,7 @@ func findCatalinaBase(service string, _ resources.Status) (base string, files se
 	}
 	defer k.Close()
 	options, _, _ := k.GetStringsValue("Options")
-	base = catalinaBaseOption(options)
+	base = installation.JVM{Options: options}.CatalinaBase()
 	return base, files.Within(base), false
 }
 

@@ -60,7 +60,7 @@ func TestDamageIsReportedOnlyIfTomcatWouldSuffer(t *testing.T) {
 		"sed -i 's|conf/key|classpath:key|' conf/server.xml":      "",
 		"sed -i 's|conf/key|/run/credentials/k|' conf/server.xml": "",
 
-		"rm $T $JAR":          catalog.CheckWARHidden,
+		"rm $T $JAR":          catalog.CheckPartlyUnpacked,
 		"rm $T; echo c >$JAR": catalog.CheckWARHidden,
 		": >$JAR":             catalog.CheckPartlyUnpacked,
 		"rm $JAR":             "", // An administrator has removed a library.

@@ -178,13 +178,3 @@ func (l *logReader) activity() string {
 }
 
 func isServerLog(file string) bool { return strings.HasPrefix(filepath.Base(file), "catalina.") }
-
-// catalinaBaseOption returns the value of -Dcatalina.base among the options of a JVM, or "".
-func catalinaBaseOption(options []string) string {
-	for _, o := range options {
-		if base, ok := strings.CutPrefix(o, "-Dcatalina.base="); ok {
-			return base
-		}
-	}
-	return ""
-}

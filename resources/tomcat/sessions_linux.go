@@ -57,6 +57,7 @@ func FindSessions(in installation.Installation) Sessions {
 	storage, needsHostView := installation.CombinedStorage(in.Applications), isReadOnly(w.path)
 	for _, app := range in.Applications {
 		isAllowed := app.WorkDir != "" && in.Files.Within(w.path).CheckInclude(app.WorkDir) == nil
+		//safeguard:foreign-work-directory
 		if isAllowed {
 			w.apps = append(w.apps, app)
 			needsHostView = needsHostView || isReadOnly(app.WorkDir)

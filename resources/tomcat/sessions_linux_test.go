@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"hacluster/internal/installation"
 )
 
 const testSessionFile = "Catalina/localhost/shop##2/SESSIONS.ser"
@@ -53,4 +55,42 @@ func FuzzImportWritesOnlySessionFiles(f *testing.F) {
 			return nil
 		})
 	})
+}
+
+func TestSessionsFollowTheApplication(t *testing.T) {
+	newApp := func(name, version string) installation.Application {
+		return installation.Application{Name: name, ContextPath: "/shop", Version: version, WorkDir: t.TempDir(),
+			AppBase: installation.AppBase{Engine: "Catalina", Host: "localhost"}}
+	}
+	from, to := newWorkDir(t), newWorkDir(t)
+	from.apps = []installation.Application{newApp("shop##1", "1"), newApp("shop##2", "2")}
+	to.apps = []installation.Application{newApp("shop##3", "3")}
+	for _, app := range from.apps {
+		if err := os.WriteFile(filepath.Join(app.WorkDir, installation.SessionFile), []byte(app.Version), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	var archive bytes.Buffer
+	err := errors.Join(from.Export(&archive), to.Import(&archive))
+	file := filepath.Join(to.apps[0].WorkDir, installation.SessionFile)
+	if got, _ := os.ReadFile(file); err != nil || string(got) != "2" {
+		t.Fatalf("got %q, %v", got, err)
+	}
+	err = to.Remove()
+	if _, statErr := os.Stat(file); err != nil || statErr == nil {
+		t.Errorf("the file was not removed: %v", err)
+	}
+}
+
+func TestApplicationCannotDirectRootToAnotherWorkDirectory(t *testing.T) {
+	elsewhere := t.TempDir()
+	spec := newInstallation(t, `mkdir work; cd webapps/app; touch `+elsewhere+`/SESSIONS.ser
+echo '<Context workDir="`+elsewhere+`"><Manager pathname="SESSIONS.ser"/></Context>' >META-INF/context.xml`)
+	found := FindSessions(installation.Describe(initScript, spec))
+
+	err := found.Files.Remove()
+	if left, _ := os.ReadDir(elsewhere); err != nil || len(left) != 1 || found.Storage != installation.StorageLocal {
+		t.Errorf("remaining files: %v, storage: %d, error: %v", left, found.Storage, err)
+	}
 }
