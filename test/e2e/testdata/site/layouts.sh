@@ -122,6 +122,14 @@ update_debian() {
   DEBIAN_FRONTEND=noninteractive dpkg --force-confold --force-unsafe-io --install /tmp/update/*.deb
 }
 
+# The new package changes the main file, and a file that Apache reads through a link.
+update_apache() {
+  unpack_package apache2 "$1"
+  echo "LimitRequestFields 10$1" | tee -a "$tree/etc/apache2/apache2.conf" >>"$tree/etc/apache2/mods-available/ssl.conf"
+  dpkg-deb -Znone --build "$tree" >/dev/null
+  DEBIAN_FRONTEND=noninteractive dpkg --force-confold --force-unsafe-io --install "$tree.deb"
+}
+
 # The nodes have no rpm. This is what the package and its script %postun do.
 update_red_hat() {
   install -m 644 /root/catalina.jar /usr/share/java/tomcat/catalina.jar

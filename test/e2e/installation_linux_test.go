@@ -1,0 +1,137 @@
+//go:build release
+
+package e2e
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"net/http"
+	"regexp"
+	"strings"
+	"testing"
+
+	"hacluster/internal/catalog"
+)
+
+// requestShop requests a page of the shop at the virtual IP, and returns the status and the new cookies.
+func (s *shopSite) requestShop(page string, cookies []*http.Cookie) (int, []*http.Cookie) {
+	s.t.Helper()
+	dial := func(_ context.Context, network, _ string) (conn net.Conn, err error) {
+		err = s.Lab.Client().Do(func() (err error) {
+			conn, err = net.Dial(network, net.JoinHostPort(s.VIP.Addr().String(), "8080"))
+			return err
+		})
+		return conn, err
+	}
+	req, err := http.NewRequestWithContext(s.ctx, http.MethodGet, s.url()+page, nil)
+	s.must(err)
+	for _, cookie := range cookies {
+		req.AddCookie(cookie)
+	}
+
+	resp, err := (&http.Transport{DialContext: dial, DisableKeepAlives: true}).RoundTrip(req)
+	s.must(err)
+	resp.Body.Close()
+	return resp.StatusCode, resp.Cookies()
+}
+
+func TestSavedSessionsMoveInEveryLayout(t *testing.T) {
+	// The link belongs to the service's user, as after chown -R.
+	relocate := func(dir string) string {
+		return fmt.Sprintf("mv /opt/tomcat %[1]s && ln -sfn apache-tomcat-0 %[1]s/latest && chown -R tomcat: %[1]s && chmod 700 %[1]s && "+
+			"sed -i 's|/opt/tomcat|%[1]s|g' /etc/systemd/system/tomcat.service && systemctl daemon-reload && cd %[1]s/latest", dir)
+	}
+	for name, c := range map[string]struct {
+		layout shopLayout
+		script string
+	}{
+		"red_hat":   {layoutRedHat, "true"},
+		"usr_local": {layoutUpstream, relocate("/usr/local/tomcat")},
+		"home_packed_numbered": {layoutUpstream, relocate("/home/tomcat") + ` && mv webapps/shop.war 'webapps/shop##2.war' &&
+install -d -o tomcat /srv/work && sed -i 's|unpackWARs="true"|unpackWARs="false" workDir="/srv/work"|' conf/server.xml`},
+		"doc_base_work_dir": {layoutDocBase, `sed -i 's|/>| workDir="/var/cache/tomcat10/own"/>|' /etc/tomcat10/Catalina/localhost/shop.xml`},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newShopSite(t, shopOptions{Layout: c.layout, Prepare: func(s *shopSite) {
+				for _, node := range members {
+					s.runScript(node, c.script)
+				}
+			}})
+			if status, _ := s.requestShop("session", nil); status != http.StatusForbidden {
+				t.Fatalf("status without a login: %d", status)
+			}
+
+			for range members {
+				_, cookies := s.requestShop("login", nil)
+				s.run(members[0], "hactl switchover --wait")
+				s.waitStandbyReady()
+				if status, _ := s.requestShop("session", cookies); status != http.StatusOK {
+					t.Fatalf("the user was logged out: status %d", status)
+				}
+			}
+		})
+	}
+}
+
+func TestProtectShowsDifferencesAndItsAdviceWorks(t *testing.T) {
+	s := newShopSite(t, shopOptions{Apache: true, Prepare: func(s *shopSite) {
+		s.editSetting(members[1], 7)
+		s.runScript(members[1], "echo 'Timeout 77' >>/etc/apache2/ports.conf")
+	}})
+	for _, want := range []string{`unit = "apache2.service"`, "catalina.properties", "ports.conf"} {
+		if !strings.Contains(s.protectOutput, want) {
+			t.Fatalf("the output of protect lacks %s", want)
+		}
+	}
+
+	// The example accepts the first difference, and the command removes the second.
+	table := regexp.MustCompile(`\[\[group.files]]\n.*`).FindString(s.protectOutput)
+	s.run(members[0], "hactl config show >/root/c.toml && echo '"+table+"' >>/root/c.toml && hactl apply --wait /root/c.toml")
+	s.run(members[0], regexp.MustCompile(`hactl sync --from \w+`).FindString(s.protectOutput)+" --yes")
+	s.run(members[1], "grep 'Timeout 77' /etc/apache2/ports.conf && hactl config drift && hactl switchover --wait")
+	s.expectView(s.viewOf(1))
+}
+
+// unattended-upgrades may reach the owner first.
+func TestPackageUpdateOnTheOwnerBlocksNoMove(t *testing.T) {
+	s := newShopSite(t, shopOptions{Layout: layoutDebian, Apache: true})
+	owner := members[0]
+	s.run(owner, "hactl maintenance on && cp /usr/share/tomcat10/lib/catalina.jar /root && echo >>/root/catalina.jar")
+	s.run(owner, "sh "+layoutScript+" update_debian 1 && sh "+layoutScript+" update_apache 1")
+	s.waitView(s.viewOf(1))
+	s.run(owner, "hactl maintenance off")
+	s.waitStandbyReady()
+
+	out := s.run(owner, "! hactl config drift")
+	for _, want := range []string{"catalina.jar", "03catalina.policy", "apache2.conf", "ssl.conf"} {
+		if !strings.Contains(out, want) {
+			t.Errorf("the update has not changed %s", want)
+		}
+	}
+	s.run(owner, "hactl switchover --wait")
+	s.waitStandbyReady()
+
+	// A module comes from the package too, but an administrator enables it.
+	if out := s.run(members[1], "a2enmod -q rewrite && ! hactl switchover --wait"); !strings.Contains(out, "rewrite.load") {
+		t.Error("the refusal does not name the module")
+	}
+}
+
+// The probes pass, because the directory has a working, earlier version.
+func TestDirectoryHidesTheWAROfAHotStandby(t *testing.T) {
+	s := newShopSite(t, shopOptions{Hot: true})
+	standby := members[1]
+	s.run(standby, "cp -a "+siteAppDir+"shop /srv/old && rm /srv/old/META-INF/war-tracker")
+	s.run(standby, "systemctl stop tomcat10 && rm -r "+siteAppDir+"shop && mv /srv/old "+siteAppDir+"shop")
+	s.copyVersion(standby, 2)
+	s.run(standby, "systemctl start tomcat10")
+
+	s.waitStandbyCode(standby, catalog.CheckWARHidden)
+	s.run(standby, "! hactl switchover --wait")
+
+	s.run(standby, "rm -r "+siteAppDir+"shop && systemctl restart tomcat10")
+	s.waitStandbyReady()
+	s.run(standby, "hactl switchover --wait")
+	s.expectView(s.viewOf(2))
+}
