@@ -9,6 +9,8 @@ type ManualRestart struct {
 	Epoch    uint64          `json:"epoch"`        // The epoch of the group at the time of the request.
 	Step     RestartStep     `json:"step"`         // One of draining, stopping, stopped or canceled.
 	Why      catalog.Message `json:"why,omitzero"` // Why the restart was canceled.
+	// True if the group may move to a standby that has older files.
+	AllowOlder bool `json:"allow_older,omitempty" format:"1"`
 }
 
 // RestartStep is the progress of a ManualRestart.

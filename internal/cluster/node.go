@@ -116,6 +116,7 @@ func (c ReplaceNode) apply(s State, p Proposal) (State, Result) {
 	}
 	n.Admin = old.Admin
 	n.DrainForce, n.DrainTimeout, n.DrainTo = old.DrainForce, old.DrainTimeout, old.DrainTo
+	n.DrainAllowsOlder = old.DrainAllowsOlder
 	n.Lost, n.LostAt = old.Lost, p.At
 	n.Joined = p.At
 	n.TakeoverIndex = s.Index
@@ -224,10 +225,15 @@ type SetNodeAdmin struct {
 	Drain DrainOptions `json:"drain,omitzero"`
 }
 
-// DrainOptions holds the new values of NodeState.DrainTimeout and NodeState.DrainTo.
+// DrainOptions holds the new values of NodeState.DrainTimeout, NodeState.DrainTo and NodeState.DrainAllowsOlder.
 type DrainOptions struct {
-	Timeout time.Duration `json:"timeout_ns"`
-	To      string        `json:"to"`
+	Timeout    time.Duration `json:"timeout_ns"`
+	To         string        `json:"to"`
+	AllowOlder bool          `json:"allow_older,omitempty" format:"1"`
+}
+
+func (n *NodeState) setDrainOptions(force bool, o DrainOptions) {
+	n.DrainForce, n.DrainTimeout, n.DrainTo, n.DrainAllowsOlder = force, o.Timeout, o.To, o.AllowOlder
 }
 
 // Kind implements Command.
@@ -244,7 +250,7 @@ func (c SetNodeAdmin) apply(s State, p Proposal) (State, Result) {
 		s = s.forgetRollbacks(c.Node)
 	}
 	n.Admin = c.Admin
-	n.DrainForce, n.DrainTimeout, n.DrainTo = c.Force, c.Drain.Timeout, c.Drain.To
+	n.setDrainOptions(c.Force, c.Drain)
 	if c.Admin == AdminDrain && c.Force {
 		for _, name := range s.ReleasingGroups(c.Node) {
 			g := s.Groups[name]

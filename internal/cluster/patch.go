@@ -20,6 +20,7 @@ type PatchReport struct {
 	Patch
 	Reboot       bool          `json:"reboot,omitempty"`           // True if hactl reboots the node after the command.
 	DrainTimeout time.Duration `json:"drain_timeout_ns,omitempty"` // How long open connections may take to finish.
+	AllowOlder   bool          `json:"allow_older,omitempty"`      // True if groups may move to a member that has older files.
 	// True while an owner leaves the standbys time to request their turns.
 	Defers bool `json:"defers,omitempty"`
 	// Empty while hactl waits, and then the step that it requests: running, ran or failed. It is done when hactl exits.

@@ -15,6 +15,8 @@ type Plan struct {
 	DrainTimeout time.Duration `json:"drain_ns,omitempty"`
 	// PinUntil is the group's GroupState.PinnedUntil after the switchover.
 	PinUntil time.Time `json:"pin_until,omitzero"`
+	// AllowOlder means that a scheduled switchover proceeds even if the target has older files.
+	AllowOlder bool `json:"allow_older,omitempty" format:"1"`
 }
 
 // Plan returns the plan that the command carries out or resolves, or nil.

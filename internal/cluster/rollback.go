@@ -46,7 +46,7 @@ func (s State) rollBack(p Proposal, g GroupState, r Rollback) (State, GroupState
 	if n := s.Nodes[r.From]; s.DrainApplies(r.From, group) {
 		r.CanceledDrain = true
 		n.Admin = AdminUp
-		n.DrainForce, n.DrainTimeout, n.DrainTo = false, 0, ""
+		n.setDrainOptions(false, DrainOptions{})
 		s = s.withNode(r.From, n)
 	}
 	if turn := s.Rolling.Current(); turn != nil && s.Rolling.Deployment == nil && turn.Node == r.From && turn.Step == RollingDraining {

@@ -20,6 +20,8 @@ type RollingRun struct {
 	Pre    string `json:"pre,omitempty"`
 	Post   string `json:"post,omitempty"`
 	Reboot bool   `json:"reboot,omitempty"`
+	// AllowOlder means that groups may move to a member that has older files.
+	AllowOlder bool `json:"allow_older,omitempty" format:"1"`
 	// MaxFailed is how many nodes may fail without stopping the run.
 	MaxFailed int `json:"max_failed,omitempty"`
 	// DrainTimeout is the NodeState.DrainTimeout for each node.
@@ -193,7 +195,7 @@ func (s State) enterRollingStep(node string, step RollingStep, now time.Time) St
 		s = s.forgetRollbacks(node)
 		if n.Role == RoleMember {
 			n.Admin = AdminDrain
-			n.DrainForce, n.DrainTimeout, n.DrainTo = false, s.Rolling.DrainTimeout, ""
+			n.setDrainOptions(false, DrainOptions{Timeout: s.Rolling.DrainTimeout})
 		}
 	case RollingFree:
 		m := Maintenance{Scope: scope, Since: now, Reason: "hactl rolling run", ForRollingRun: true, Event: s.Seq}
@@ -201,7 +203,7 @@ func (s State) enterRollingStep(node string, step RollingStep, now time.Time) St
 	case RollingResuming:
 		s = s.startAfterPatch(node)
 		n.Admin = s.adminAfterTurn(node)
-		n.DrainForce, n.DrainTimeout, n.DrainTo = false, 0, ""
+		n.setDrainOptions(false, DrainOptions{})
 		s.Maintenance = s.Maintenance.withoutScope(scope)
 	case RollingFailed:
 		s.Maintenance = s.Maintenance.withoutScope(scope)

@@ -132,6 +132,8 @@ type NodeState struct {
 	DrainTimeout time.Duration `json:"drain_timeout_ns,omitempty"`
 	// DrainTo, if set, is the preferred target of a drain.
 	DrainTo string `json:"drain_to,omitempty"`
+	// DrainAllowsOlder means that a drain proceeds even if the target has older files.
+	DrainAllowsOlder bool `json:"drain_allows_older,omitempty" format:"1"`
 
 	// Addresses lists host:port of the cluster port in order of preference, and Gossip lists the gossip port.
 	Addresses []string  `json:"addresses"`

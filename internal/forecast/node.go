@@ -379,6 +379,7 @@ func (n *node) publishReport(plan reconcile.Plan) {
 
 	// The recovery policy would take another boot ID for a reboot. External dependencies stay as the real node has found them.
 	initial := n.sim.initial.Nodes[n.name].Report
+	report.Format = initial.Format
 	report.BootID = strconv.Itoa(n.boots)
 	if n.boots == 1 && initial.BootID != "" {
 		report.BootID = initial.BootID
@@ -387,6 +388,7 @@ func (n *node) publishReport(plan reconcile.Plan) {
 	for name, group := range report.Groups { // order-free: each group is changed by itself
 		group.Dependencies = initial.Groups[name].Dependencies
 		group.Dependencies.Check = n.agent.state.Groups[name].Recovery.DependencyCheck
+		group.Files = repeatComparisons(initial.Groups[name].Files, group.Confirmation.Number)
 		report.Groups[name] = group
 	}
 
@@ -408,4 +410,14 @@ func (n *node) publishReport(plan reconcile.Plan) {
 		n.agent.needs = needs
 		n.stepLease(lease.NeedsChanged{Needs: needs})
 	}
+}
+
+// repeatComparisons returns the results of a real node as the response to a request, because no file changes in a forecast.
+func repeatComparisons(files cluster.FileReport, request uint64) cluster.FileReport {
+	files.Peers = maps.Clone(files.Peers)
+	for peer, c := range files.Peers { // order-free: each peer is changed by itself
+		c.Request = request
+		files.Peers[peer] = c
+	}
+	return files
 }

@@ -59,6 +59,11 @@ func (c *RequestedChecks) add(result health.Result) {
 func (p *groupPlanner) buildConfirmation() cluster.Confirmation {
 	c := cluster.Confirmation{Number: p.state.ConfirmationRequest.Number}
 	for _, res := range p.group.Resources {
+		// A start check that has not run since the request has not passed.
+		if snap := p.snapshots[res.Name]; snap.HasStartChecks && !p.owns && p.state.Needs(p.group, res) {
+			c.Pending = c.Pending || snap.StartCheckRequest < c.Number
+		}
+
 		if res.RunOn != cluster.RunOnEveryNode || p.state.OfflineResources[res.Name] || p.group.IsOptional(res) {
 			continue
 		}

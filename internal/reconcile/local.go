@@ -109,6 +109,10 @@ type Resource struct {
 	// of resources.StartChecker and the Fingerprint (see cluster.GroupReport).
 	FailedCheck catalog.Message
 	Fingerprint string
+	// HasStartChecks means that the caller makes those checks. StartCheckRequest is then the number of the latest
+	// cluster.ConfirmationRequest before the check began, or 0 if there is no result.
+	HasStartChecks    bool
+	StartCheckRequest uint64
 
 	// These fields describe failures on this node.
 	Failure  catalog.Message // why State is StateFailed

@@ -38,6 +38,7 @@ func trackIncidents(snap *scheduler.Situation) ([]cluster.Proposal, time.Time) {
 		}
 	}
 	ins.inspectPatches()
+	ins.inspectBlockedMoves()
 	ins.inspectNodes()
 
 	changes, wake := incident.Track(snap.State.Incidents, incident.Input{

@@ -33,3 +33,20 @@ func (ins *inspector) inspectPatches() {
 		ins.add(f)
 	}
 }
+
+// inspectBlockedMoves finds the patch turns and other planned moves that wait because of older files (L6).
+func (ins *inspector) inspectBlockedMoves() {
+	for _, b := range ins.snap.Blocked {
+		ins.add(newFinding(groupNodeKey(catalog.MoveBlocked, b.Group, b.From), b.Why))
+	}
+
+	// The files of a waiting node are not checked during the turn of another node, which is no sign of a repair.
+	run := ins.snap.State.Rolling
+	for _, in := range ins.snap.State.Incidents.Open {
+		node := in.Subject.Node
+		isQueued := run != nil && run.PatchedNode() != node && ins.snap.View.Nodes[node].Report.Patch.IsWaiting()
+		if in.Code == catalog.MoveBlocked && isQueued {
+			ins.keep(in.Key())
+		}
+	}
+}

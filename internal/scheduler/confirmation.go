@@ -12,6 +12,7 @@ import (
 
 // A ready standby may have broken since its latest check, and an idle disk shows nothing about its speed. So the target
 // of a planned move confirms before the owner releases the group. Failovers and shutdowns never wait for that.
+// confirmation_files.go adds the comparison of the files.
 const (
 	// maxWriteTime is how long the target may take to store a log entry, which needs two or three calls of fsync. During
 	// a move, clients wait for several such writes.
@@ -29,11 +30,17 @@ type moveID struct {
 	group         string
 	trigger       cluster.Trigger
 	epoch, config uint64
+	// filesOf and filesOn are the source and the target if the move waits for a comparison of their files.
+	filesOf, filesOn string
 }
 
 type awaitedConfirmation struct {
 	node   string
 	number uint64 // of the first request that is new enough
+
+	// These fields are set only for a comparison of files.
+	deadline        time.Time // on the boot-time clock
+	foundOlderFiles bool
 }
 
 // A moveBatch stands for the groups that leave one node for the same reason. They are released in one decision, so that
@@ -49,8 +56,16 @@ func (s *Snapshot) findOpenBatches() map[moveBatch]catalog.Message {
 	byNode := func(a, b moveID) int { return cmp.Compare(s.View.PendingMoves[a].node, s.View.PendingMoves[b].node) }
 	for _, move := range slices.SortedFunc(maps.Keys(s.View.PendingMoves), byNode) {
 		awaited := s.View.PendingMoves[move]
-		if why, isRefused := s.checkConfirmation(move.group, awaited.node, awaited.number); !why.IsZero() && !isRefused {
-			open[moveBatch{owner: s.State.Groups[move.group].Owner, trigger: move.trigger}] = why
+		var isOpen bool
+		if move.filesOf != "" {
+			isOpen = s.checkAwaitedFiles(move, awaited).IsPending
+		} else {
+			why, isRefused := s.checkConfirmation(move.group, awaited.node, awaited.number)
+			isOpen = !why.IsZero() && !isRefused
+		}
+		if isOpen {
+			batch := moveBatch{owner: s.State.Groups[move.group].Owner, trigger: move.trigger}
+			open[batch] = catalog.New(catalog.ConfirmationPending, "node", awaited.node)
 		}
 	}
 	return open
@@ -125,59 +140,122 @@ func (d *decider) awaitConfirmation(group, node string, trigger cluster.Trigger)
 
 	move := moveID{group: group, trigger: trigger, epoch: gs.Epoch, config: d.snap.State.ConfigVersion}
 	number := cmp.Or(d.snap.View.PendingMoves[move].number, gs.ConfirmationRequest.Number+1)
-	if gs.ConfirmationRequest.Number < number && !slices.Contains(d.unconfirmed, group) {
-		d.unconfirmed = append(d.unconfirmed, group)
-	}
+	d.requestConfirmation(group, number)
 
 	why, isRefused := d.snap.checkConfirmation(group, node, number)
 	if !isRefused {
-		if d.decision.PendingMoves == nil {
-			d.decision.PendingMoves = PendingMoves{}
-		}
-		d.decision.PendingMoves[move] = awaitedConfirmation{node: node, number: number}
+		d.keepPending(move, awaitedConfirmation{node: node, number: number})
 	}
 	return FirstMessage(why, d.openBatches[moveBatch{owner: gs.Owner, trigger: trigger}])
 }
 
-// awaitTarget is awaitConfirmation for the target of a proposed move, if that move needs a confirmation.
-func (d *decider) awaitTarget(g cluster.GroupPolicy, move cluster.Proposal) catalog.Message {
-	if !d.snap.hasClientsToLose(&g, d.snap.State.Groups[g.Name]) || d.suppressingMaintenance(move) != nil {
+// requestConfirmation adds a request to the decision, unless the request with a number has been made.
+func (d *decider) requestConfirmation(group string, number uint64) {
+	if d.snap.State.Groups[group].ConfirmationRequest.Number < number && !slices.Contains(d.unconfirmed, group) {
+		d.unconfirmed = append(d.unconfirmed, group)
+	}
+}
+
+func (d *decider) keepPending(move moveID, awaited awaitedConfirmation) {
+	if d.decision.PendingMoves == nil {
+		d.decision.PendingMoves = PendingMoves{}
+	}
+	d.decision.PendingMoves[move] = awaited
+}
+
+// awaitTarget returns why a planned move must wait for the files or the confirmation of its target, or the zero Message.
+// If the files cannot be compared, it adds a warning to the evidence of the move.
+func (d *decider) awaitTarget(g cluster.GroupPolicy, move *cluster.Proposal) (why catalog.Message) {
+	if d.suppressingMaintenance(*move) != nil {
 		return catalog.Message{}
 	}
-	return d.awaitConfirmation(g.Name, move.Node(), move.Trigger)
+	gs, to := d.snap.State.Groups[g.Name], move.Node()
+	needsConfirmation := d.snap.hasClientsToLose(&g, gs)
+
+	// While one of the two checks refuses the move, the other one is left out, so that its result expires.
+	if needsConfirmation {
+		if refusal := d.awaitRetry(g.Name, to); !refusal.IsZero() {
+			return refusal
+		}
+	}
+	if d.snap.needsFileCheck(&g) && !d.snap.allowsOlderFiles(g.Name, gs.Owner, move.Trigger) {
+		switch files := d.awaitFiles(g.Name, gs.Owner, to, move.Trigger, comparisonWait); {
+		case !files.Older.IsZero():
+			d.blocked = append(d.blocked, BlockedMove{Group: g.Name, From: gs.Owner, Trigger: move.Trigger, Why: files.Older})
+			return files.Older
+		case files.IsPending:
+			why = catalog.New(catalog.MoveComparisonPending)
+		case !files.Warning.IsZero():
+			move.Reason.Evidence = append(move.Reason.Evidence, files.Warning)
+		}
+	}
+
+	if !needsConfirmation {
+		return why
+	}
+	return FirstMessage(why, d.awaitConfirmation(g.Name, to, move.Trigger))
 }
 
 // proposePlannedMove proposes a move if its target has confirmed, and reports whether the target has.
 func (d *decider) proposePlannedMove(g cluster.GroupPolicy, move cluster.Proposal) (isConfirmed bool) {
-	why := d.awaitTarget(g, move)
+	why := d.awaitTarget(g, &move)
 	if why.IsZero() {
 		d.proposePlacement(g, move)
 		return true
 	}
 
 	code := catalog.WaitConfirmation
-	if move.Trigger == cluster.TriggerDrain {
+	if why.NamesOlderFiles() {
+		code = catalog.WaitOlderFiles
+	} else if move.Trigger == cluster.TriggerDrain {
 		code = catalog.WaitDrainStandby
 	}
 	d.note(g, catalog.New(code, "group", g.Name, "owner", d.snap.State.Groups[g.Name].Owner, "to", move.Node()).With(why))
 	return false
 }
 
-// PlanConfirmedMove is like PlanMove, but also refuses a move whose target has not confirmed the request with the given
-// number. The caller takes the number that follows the group's latest request. If the refusal has AwaitsConfirmation set,
-// the caller proposes cluster.RequestConfirmation once, and repeats the call until the result changes.
-func PlanConfirmedMove(s cluster.State, v View, now time.Time, group, to string, number uint64) (cluster.Proposal, *Refusal) {
-	move, refusal := PlanMove(s.Policy, s, v, now, group, to)
-	snap := newSnapshot(s.Policy, s, v, now)
-	g, _ := s.Policy.Group(group)
-	if refusal != nil || move.Command == nil || !snap.hasClientsToLose(&g, s.Groups[group]) {
+// A Switchover is an administrator's request to move a group now.
+type Switchover struct {
+	Group, To  string
+	Number     uint64 // of the ConfirmationRequest that the target must respond to
+	AllowOlder bool   // skips the comparison of the files
+}
+
+// PlanConfirmedMove is like PlanMove, but also refuses a move whose target has older files or has not confirmed. The caller
+// takes the number that follows the group's latest request. If the refusal has AwaitsConfirmation set, the caller proposes
+// cluster.RequestConfirmation once, and repeats the call until the result changes. The evidence of the proposal holds the
+// warnings for the administrator.
+func PlanConfirmedMove(s cluster.State, v View, now time.Time, req Switchover) (cluster.Proposal, *Refusal) {
+	move, refusal := PlanMove(s.Policy, s, v, now, req.Group, req.To)
+	if refusal != nil || move.Command == nil {
 		return move, refusal
 	}
+	snap := newSnapshot(s.Policy, s, v, now)
+	g, _ := s.Policy.Group(req.Group)
+	gs, to := s.Groups[g.Name], move.Node()
 
-	why, isRefused := snap.checkConfirmation(group, move.Node(), number)
+	var why catalog.Message
+	var isRefused bool
+	if snap.hasClientsToLose(&g, gs) {
+		why, isRefused = snap.checkConfirmation(g.Name, to, req.Number)
+	}
+
+	if snap.needsFileCheck(&g) && !req.AllowOlder {
+		latest := gs.ConfirmationRequest
+		isOverdue := latest.Number >= req.Number && v.Wall.Sub(latest.At) >= comparisonWait
+		switch files := snap.checkFiles(g.Name, gs.Owner, to, req.Number, isOverdue); {
+		case !files.Older.IsZero():
+			return move, &Refusal{Why: catalog.New(catalog.MoveToOlderFiles, "group", g.Name).With(files.Older)}
+		case files.IsPending:
+			why = FirstMessage(why, catalog.New(catalog.MoveComparisonPending))
+		case !files.Warning.IsZero():
+			move.Reason.Evidence = append(move.Reason.Evidence, files.Warning)
+		}
+	}
+
 	if why.IsZero() {
 		return move, nil
 	}
 	return move, &Refusal{AwaitsConfirmation: !isRefused,
-		Why: catalog.New(catalog.MoveUnconfirmed, "group", group, "owner", s.Groups[group].Owner, "to", move.Node()).With(why)}
+		Why: catalog.New(catalog.MoveUnconfirmed, "group", g.Name, "owner", gs.Owner, "to", to).With(why)}
 }

@@ -141,7 +141,8 @@ func TestRefusedSwitchoverDoesNotHappenLater(t *testing.T) {
 		ask := func() *Refusal {
 			w.mustApply(cluster.Proposal{Command: cluster.RequestConfirmation{Group: "web"}})
 			w.play("run 1s")
-			_, refusal := PlanConfirmedMove(w.state, w.view(), w.clock(), "web", "n2", w.state.Groups["web"].ConfirmationRequest.Number)
+			_, refusal := PlanConfirmedMove(w.state, w.view(), w.clock(),
+				Switchover{Group: "web", To: "n2", Number: w.state.Groups["web"].ConfirmationRequest.Number})
 			return refusal
 		}
 		damage(standby)

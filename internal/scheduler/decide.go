@@ -50,6 +50,7 @@ type decider struct {
 	omitted     []Omission                     // actions that could not be taken, for the event log
 	records     []cluster.RecordRecovery       // proposed after the urgent commands
 	unconfirmed []string                       // groups for which a confirmation must be requested
+	blocked     []BlockedMove                  // planned moves that wait because of older files
 	openBatches map[moveBatch]catalog.Message  // see findOpenBatches
 	groupByName map[string]cluster.GroupPolicy // built on first use by groupPolicy
 

@@ -176,6 +176,11 @@ func (dp deployer) checkStep() verdict {
 		return result
 	}
 
+	// A file has changed since the deployment began. Waiting would block the repair, which is also a deployment.
+	if older := dp.blockedMoveReason(dp.group.Name, node, cluster.TriggerDrain); !older.IsZero() {
+		return verdict{why: catalog.New(catalog.MoveToOlderFiles, "group", dp.group.Name).With(older), hasFailed: true}
+	}
+
 	// This node may have the last working version, so the nodes before it must show that the new one works.
 	for _, earlier := range dp.run.Turns {
 		_, isMember := dp.snap.State.Nodes[earlier.Node]

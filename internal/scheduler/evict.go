@@ -124,6 +124,15 @@ func (d *decider) switchOverAfterManualStop(g cluster.GroupPolicy, gs cluster.Gr
 		d.note(g, catalog.New(catalog.WaitManualStop, "group", g.Name).With(stop))
 		return false
 	}
+
+	// A stop may last, so it moves the group like a shutdown. A restart ends by itself.
+	if r.Restarting {
+		if why := d.awaitRestartTarget(&g, to); !why.IsZero() {
+			d.note(g, why)
+			return false
+		}
+	}
+
 	d.triggerResource = r.StoppedManually
 	d.proposeRelease(g, gs, to, cluster.TriggerManualStop, cluster.Reason{Rule: cluster.RuleMove, Cause: cluster.CauseManualStop,
 		Rejected: rejected,

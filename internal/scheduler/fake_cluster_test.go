@@ -77,6 +77,7 @@ type fakeNode struct {
 	writeTime              time.Duration
 	unchecked              map[string]bool   // by group: requested checks do not end
 	failedChecks           map[string]string // what requested checks find
+	files                  *fakeFiles        // nil if the node compares no files
 }
 
 func newFakeCluster(t *testing.T) *fakeCluster {
@@ -405,6 +406,7 @@ func (w *fakeCluster) reconcileNode(n *fakeNode) {
 		}
 		v.Report.BootID = fmt.Sprint("boot ", n.boots)
 		v.Report.Patch = n.patch
+		w.reportFiles(n, &v.Report)
 		w.seen[n.name] = v
 		w.confirm(n)
 	}

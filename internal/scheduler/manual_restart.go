@@ -16,6 +16,22 @@ type RestartPlan struct {
 	Outage   bool   // whether the group is unavailable during the restart
 }
 
+// InPlace returns the plan without the move to the standby, for an owner that has newer files.
+func (p RestartPlan) InPlace() RestartPlan {
+	c := p.Proposal.Command.(cluster.SetManualRestart)
+	c.Restart.Step = cluster.RestartStopping
+	p.Proposal.Command, p.MovesTo, p.Outage = c, "", true
+	return p
+}
+
+// AllowingOlder returns the plan with a move that proceeds even if the standby has older files.
+func (p RestartPlan) AllowingOlder() RestartPlan {
+	c := p.Proposal.Command.(cluster.SetManualRestart)
+	c.Restart.AllowOlder = true
+	p.Proposal.Command = c
+	return p
+}
+
 // PlanManualRestart plans the restart of a resource. An empty node means the group's owner. It refuses a resource that
 // is not running, because the restart would start something that was stopped on purpose.
 func PlanManualRestart(s cluster.State, v View, now time.Time, group, resource, node string) (RestartPlan, *Refusal) {
@@ -146,5 +162,5 @@ func (d *decider) switchOverForRestart(g cluster.GroupPolicy, gs cluster.GroupSt
 	}
 	PlanDrain(d.snap.Policy, d.snap.State, d.snap.View, &move, automaticDrainTimeout)
 	d.proposePlannedMove(g, move)
-	return catalog.Message{}
+	return d.blockedMoveReason(g.Name, gs.Owner, cluster.TriggerRestart)
 }

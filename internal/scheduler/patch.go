@@ -39,23 +39,49 @@ func (d *decider) grantPatchTurn() {
 		owned[d.snap.State.Groups[g.Name].Owner]++
 	}
 	slices.SortFunc(waiting, func(a, b string) int { return cmp.Or(cmp.Compare(owned[a], owned[b]), cmp.Compare(a, b)) })
-	first := waiting[0]
-	for _, node := range waiting[1:] {
-		d.notePatchWait(node, catalog.New(catalog.PatchOtherNodeFirst, "node", first))
-	}
+	for i, node := range waiting {
+		request := d.snap.patchReport(node)
+		why := d.patchWaitReason(node)
 
-	request := d.snap.patchReport(first)
-	why := d.patchWaitReason(first)
-	if why.IsZero() && request.Defers && owned[first] > 0 {
-		why = catalog.New(catalog.PatchOwnerDefers, "node", first)
-	}
-	if !why.IsZero() {
-		d.notePatchWait(first, why)
+		// An owner that is known to have newer files alerts without waiting for the standbys.
+		if why.IsZero() && request.Defers && owned[node] > 0 && !d.mayBlockPatch(node) {
+			why = catalog.New(catalog.PatchOwnerDefers, "node", node)
+		}
+
+		// A node with newer files waits outside a run, so that it blocks neither the repair nor the other members.
+		isBlocked := false
+		if why.IsZero() && !request.AllowOlder {
+			why, isBlocked = d.awaitHandovers(node)
+		}
+		if isBlocked {
+			d.notePatchWait(node, why)
+			continue
+		}
+
+		for _, other := range waiting[i+1:] {
+			d.notePatchWait(other, catalog.New(catalog.PatchOtherNodeFirst, "node", node))
+		}
+		if why.IsZero() {
+			d.startPatchTurn(node, request)
+		} else {
+			d.notePatchWait(node, why)
+		}
 		return
 	}
+}
+
+// mayBlockPatch reports whether the latest comparisons of the files forbid the turn of a node.
+func (d *decider) mayBlockPatch(node string) bool {
+	return !d.snap.patchReport(node).AllowOlder && slices.ContainsFunc(d.placer.findHandovers(node, ""), func(h Handover) bool {
+		latest := h.checkTargets(func(to string) FileCheck { return FileCheck{Older: d.snap.olderFiles(h.Group, node, to)} })
+		return !latest.Older.IsZero()
+	})
+}
+
+func (d *decider) startPatchTurn(node string, request cluster.PatchReport) {
 	run := cluster.RollingRun{Patch: &request.Patch, Reboot: request.Reboot, DrainTimeout: request.DrainTimeout,
-		Turns: []cluster.RollingTurn{{Node: first}}}
-	d.proposeForPatch(cluster.StartRollingRun{Run: &run}, catalog.New(catalog.PatchTurnGranted, "node", first))
+		Turns: []cluster.RollingTurn{{Node: node}}}
+	d.proposeForPatch(cluster.StartRollingRun{Run: &run}, catalog.New(catalog.PatchTurnGranted, "node", node))
 }
 
 // patchWaitReason returns why a node cannot get a turn now, or the zero Message.
@@ -159,7 +185,8 @@ func (d *decider) supervisePatch(t cluster.RollingTurn) (isHandled bool) {
 // awaitPatchStart lets the command start on a drained node. Until then the node is untouched, so it returns to service
 // as soon as the cluster needs it or its hactl is gone. A hactl that is alive waits for another turn.
 func (d *decider) awaitPatchStart(t cluster.RollingTurn, request cluster.PatchReport) (isHandled bool) {
-	why := FirstMessage(d.snap.missingVoteReason(t.Node), d.missingStandbyReason(t.Node))
+	why := FirstMessage(d.snap.missingVoteReason(t.Node), d.missingStandbyReason(t.Node),
+		d.blockedMoveReason("", t.Node, cluster.TriggerDrain))
 	isMoving := !FirstMessage(d.snap.describeRemainingGroups(t.Node), d.snap.unverifiedMoveReason(t.Node)).IsZero()
 	switch {
 	case request.ID == "":

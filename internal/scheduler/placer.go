@@ -180,6 +180,7 @@ func (s *Snapshot) unavailableReason(node string) catalog.Message {
 // better. The order is total, so every leader makes the same choice from the same view.
 type rank struct {
 	initializing         bool  // the node does not know the state of the group's resources yet
+	hasOlderFiles        bool  // the node lacks a change that the owner has
 	unconfirmed          bool  // the node has just failed to confirm a planned move
 	inMaintenance        bool  // a failed resource would not be restarted there
 	quarantined          bool  // the node was lost repeatedly
@@ -194,6 +195,7 @@ type rank struct {
 func (a rank) compare(b rank) int {
 	return cmp.Or(
 		compareBool(a.initializing, b.initializing),
+		compareBool(a.hasOlderFiles, b.hasOlderFiles),
 		compareBool(a.unconfirmed, b.unconfirmed),
 		compareBool(a.inMaintenance, b.inMaintenance),
 		compareBool(a.quarantined, b.quarantined),
@@ -237,6 +239,7 @@ func isInitializing(g cluster.GroupPolicy, r cluster.GroupReport) bool {
 func (pl *placer) rankCandidate(c *candidate, g *cluster.GroupPolicy) rank {
 	r := rank{
 		initializing:  isInitializing(*g, c.reports[g.Name]),
+		hasOlderFiles: !pl.snap.olderFiles(g.Name, pl.snap.State.Groups[g.Name].Owner, c.name).IsZero(),
 		unconfirmed:   !pl.snap.recentRefusal(g.Name, c.name).IsZero(),
 		inMaintenance: pl.snap.State.Maintenance.Covering(g.Name, "", c.name) != nil,
 		quarantined:   pl.snap.State.Nodes[c.name].IsQuarantined(pl.snap.View.Wall),
@@ -329,6 +332,8 @@ func explainLowerRank(a, b rank) catalog.Message {
 	switch {
 	case a.initializing != b.initializing:
 		return catalog.New(catalog.RankInitializing)
+	case a.hasOlderFiles != b.hasOlderFiles:
+		return catalog.New(catalog.RankHasOlderFiles)
 	case a.unconfirmed != b.unconfirmed:
 		return catalog.New(catalog.RankUnconfirmed)
 	case a.inMaintenance != b.inMaintenance:

@@ -69,7 +69,11 @@ func (p *planner) nextStep() step {
 		to, found := p.findTarget(f, Reserved, func(s Suitability) bool { return p.isKnownBetter(s, f) })
 		//safeguard:ready-counted
 		if found {
-			return step{rule: cluster.CauseBetterNode, node: to, fault: f, wait: p.waitBeforeMove(f)}
+			move := step{rule: cluster.CauseBetterNode, node: to, fault: f, wait: p.waitBeforeMove(f)}
+			if why := p.awaitRestartInPlace(to); !why.IsZero() {
+				return step{note: why}
+			}
+			return move
 		}
 	}
 	if to, found := p.findTarget(worst, Untested, p.reachesDependency); found && worst.health == cluster.HealthFailing {

@@ -31,13 +31,15 @@ func (d *decider) advanceRollingRun() {
 	switch t.Step {
 	case cluster.RollingWaiting:
 		next = cluster.RollingDraining
-		why = d.snap.indispensableReason(t.Node)
+		if why = d.snap.indispensableReason(t.Node); why.IsZero() && d.snap.State.Rolling.Patch == nil {
+			why, _ = d.awaitHandovers(t.Node) // A patch has passed this check in order to get its turn.
+		}
 		event = catalog.RollingDraining
 	case cluster.RollingDraining:
 		next = cluster.RollingFree
 		event = catalog.RollingDrained
 		// The cluster may have changed during the drain.
-		why = d.snap.rollingBlockedReason(t.Node)
+		why = FirstMessage(d.blockedMoveReason("", t.Node, cluster.TriggerDrain), d.snap.rollingBlockedReason(t.Node))
 	case cluster.RollingRunning: // A reboot may kill hactl before it reports the result.
 		if !d.snap.State.Rolling.Reboot || !rebooted || boot == "" {
 			return

@@ -47,7 +47,7 @@ func (d *decider) runScheduledMove(g cluster.GroupPolicy, gs cluster.GroupState,
 		refusal = CheckScheduledMove(d.snap.State, g.Name, plan.To)
 	}
 	if refusal == nil && c.Command != nil {
-		if why := d.awaitTarget(g, c); !why.IsZero() {
+		if why := d.awaitTarget(g, &c); !why.IsZero() {
 			refusal = &Refusal{Why: why}
 		}
 	}

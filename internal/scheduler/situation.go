@@ -18,6 +18,7 @@ type Situation struct {
 	Groups  []cluster.GroupPolicy // in the order in which they were decided
 	Omitted []Omission
 	Notes   []Note
+	Blocked []BlockedMove
 
 	placer    *placer
 	keepTimer func(Timer) time.Time
@@ -38,7 +39,7 @@ const unconfiguredSuspectAfter = 5 * time.Second
 func DecideAndReport(p cluster.Policy, s cluster.State, v View, now time.Time, report Reporter) Decision {
 	d, groups := runDecider(p, s, v, now)
 	situation := &Situation{Snapshot: d.snap, Groups: groups, Omitted: d.omitted, Notes: d.decision.Notes, placer: d.placer,
-		keepTimer: d.keepTimer}
+		Blocked: d.blocked, keepTimer: d.keepTimer}
 
 	// Before the first configuration no node counts as reachable, but the nodes can already have problems.
 	if p.SuspectAfter == 0 {

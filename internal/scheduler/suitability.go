@@ -33,6 +33,8 @@ type Suitability struct {
 	Node  string
 	Level Level
 	Why   catalog.Message // why Level is lower than Untested
+	// OlderFiles names the changes of the owner that the node lacks. They do not lower Level, because a failover ignores them.
+	OlderFiles catalog.Message
 
 	hot             hotServices
 	isUnreachable   bool // other nodes cannot use the hot services
@@ -85,6 +87,9 @@ func (pl *placer) suitability(g *cluster.GroupPolicy, node string) Suitability {
 	gs := snap.State.Groups[g.Name]
 	unreachable := snap.unreachableStandbyReason(g, node)
 	s := Suitability{Node: node, hot: snap.assessHotServices(g, node), isUnreachable: !unreachable.IsZero(), rank: pl.rankCandidate(c, g)}
+	if s.hasOlderFiles {
+		s.OlderFiles = snap.olderFiles(g.Name, gs.Owner, node)
+	}
 
 	s.Why = pl.currentObstacle(c, g)
 	if s.Why.IsZero() && g.EnforceAntiAffinity && s.antiAffinityConflict {

@@ -29,6 +29,7 @@ const (
 type startCheck struct {
 	problem     catalog.Message
 	fingerprint string
+	request     uint64 // Runner.confirmation when the check began
 	errors      int    // consecutive checks without a result
 	generation  uint64 // changes with each start and stop, which make the check in progress worthless
 }
@@ -49,10 +50,11 @@ func (r *Runner) checkStartPeriodically() {
 		case <-time.After(startCheckInterval):
 		}
 		r.mu.Lock()
-		generation, stopped := r.startCheck.generation, r.machine.IsStopped()
+		generation, request, stopped := r.startCheck.generation, r.confirmation, r.machine.IsStopped()
 		r.mu.Unlock()
 		if stopped {
 			result, err := r.runStartCheck(guard)
+			result.request = request
 			r.storeStartCheck(generation, result, err)
 		}
 	}
@@ -98,7 +100,7 @@ func (r *Runner) storeStartCheck(generation uint64, result startCheck, err error
 	default:
 		check.errors++
 		if check.errors >= startCheckErrorThreshold {
-			check.problem = catalog.New(catalog.CheckTimedOut, "error", err)
+			check.problem, check.request = catalog.New(catalog.CheckTimedOut, "error", err), result.request
 		}
 	}
 	r.mu.Unlock()

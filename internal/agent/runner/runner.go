@@ -87,6 +87,7 @@ type Runner struct {
 	programExited    bool // according to the latest result of the driver; see resources.Status.Exited
 	examination      examination
 	startCheck       startCheck
+	confirmation     uint64    // the number of the latest cluster.ConfirmationRequest
 	lastStandbyKill  time.Time // when the kill of a standby was last recorded
 }
 

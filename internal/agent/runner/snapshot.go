@@ -4,6 +4,7 @@ import (
 	"reflect"
 	"time"
 
+	"hacluster/internal/clock"
 	"hacluster/internal/cluster"
 	"hacluster/internal/reconcile"
 )
@@ -44,6 +45,8 @@ func (r *Runner) completeSnapshot(snap reconcile.Resource) reconcile.Resource {
 		snap.FailedCheck = r.startCheck.problem
 	}
 	snap.Fingerprint = r.startCheck.fingerprint
+	snap.HasStartChecks = r.cfg.needsStartChecks() && snap.State != cluster.StateOnline
+	snap.StartCheckRequest = r.startCheck.request
 	snap.SinceWall = r.stateChange.toWallClock(snap.Since, r.cfg.Clock())
 	return snap
 }
@@ -70,6 +73,10 @@ func (r *Runner) applyView(view reconcile.ClusterView) {
 	}
 	if view.CauseResolved {
 		r.cfg.Log.Info("resource can run on this node again")
+	}
+	if view.Confirmation != r.confirmation {
+		r.confirmation = view.Confirmation
+		clock.Wake(r.startCheckRequests)
 	}
 	r.stepLocked(view)
 }

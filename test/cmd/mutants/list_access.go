@@ -18,6 +18,8 @@ var accessMutants = []mutation{
 		"if _, err := cmd.reportStep(ctx, turn); err != nil {", tests("cmd/hactl", "TestRollingSkipsCommandAfterTurnPassed")},
 	{"patch-foreign-turn", "hactl node patch runs its command in the turn of another node",
 		"if st.Rolling == nil || st.Rolling.Patch == nil {", tests("cmd/hactl", "TestPatchRunsNothingWithoutItsTurn")},
+	{"move-to-older-files", "a planned move takes users to a member with older files",
+		"if true {", tests("internal/scheduler", "TestPlannedMoveWaitsForNewerFiles")},
 	{"patch-needed-node", "a node stays drained and is patched although the owner has failed",
 		"if false {", tests("internal/scheduler", "TestPatch")},
 	{"patch-reboots-needed-node", "a patched node reboots although another node has failed during its command",

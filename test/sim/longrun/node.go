@@ -148,7 +148,7 @@ func (p *pair) switchOver() {
 			return true
 		}
 
-		move, refusal := scheduler.PlanConfirmedMove(p.state, p.view(), p.clock(), groupName, "", number)
+		move, refusal := scheduler.PlanConfirmedMove(p.state, p.view(), p.clock(), scheduler.Switchover{Group: groupName, Number: number})
 		switch {
 		case refusal == nil:
 			p.commit(move)

@@ -1,0 +1,50 @@
+package catalog
+
+import "time"
+
+// This file has the incident and the phrases of planned moves to a member with older files (L6).
+
+var MoveBlocked = incidentKind(Kind{
+	Code: "move-blocked", EventID: 1112, Severity: Warning, Category: CategorySystem,
+	Description: "A patch turn, a failback or another planned move waits, because users would get an older version, setting " +
+		"or certificate. It continues when the other member has the files. A failover is still possible.",
+	Summary:  "a patch or planned move of group {group} waits, because only {node} has the latest files",
+	Resolved: "no patch or planned move of group {group} waits for the files of {node} any more",
+	Cause:    "A file was changed only on {node}.",
+	Remedy:   "Run `hactl sync` to copy the files.",
+	// The delay covers the new comparison that follows an election.
+	ResolveAfter: 30 * time.Second,
+})
+
+const (
+	olderFileList    = "{files}[[ and {more} more]][[ (the latest comparison has failed: {error})]]"
+	olderFilesRemedy = "Run `hactl sync[[ --from {source}]]` to copy the files from {from}."
+)
+
+var (
+	NodeHasOlderFiles = phraseWithRemedy("node-has-older-files",
+		"node {node} lacks changes that {from} has: "+olderFileList, olderFilesRemedy)
+	NodeHasExpiredCertificate = phraseWithRemedy("node-has-expired-certificate",
+		"a certificate has expired on {node}, but not on {from}: "+olderFileList, olderFilesRemedy)
+	RankHasOlderFiles = phrase("rank-has-older-files",
+		"the node has older files than the owner")
+
+	MoveToOlderFiles = phrase("move-to-older-files",
+		"the users of group {group} would get older files, because {details}")
+	WaitOlderFiles = phrase("wait-older-files",
+		"group {group} stays on {owner}, because {details}")
+	RestartStaysOnOwner = phrase("restart-stays-on-owner",
+		"group {group} stays on {owner} during the restart, because {details}")
+
+	MoveComparisonPending = phrase("move-comparison-pending",
+		"the members are comparing their files")
+	MoveFilesNotCompared = phrase("move-files-not-compared",
+		"cannot check whether {node} has older files than {from}: {error}")
+	MoveComparisonNeedsUpgrade = phrase("move-comparison-needs-upgrade",
+		"cannot check whether {node} has older files than {from} until both nodes run had 2.1 or later")
+)
+
+// NamesOlderFiles reports whether a message or one of its details says that a member has older files.
+func (m Message) NamesOlderFiles() bool {
+	return m.Contains(NodeHasOlderFiles) || m.Contains(NodeHasExpiredCertificate)
+}
