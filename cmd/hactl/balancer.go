@@ -14,12 +14,12 @@ import (
 )
 
 func balancerCommand(e *env) *cli.Command {
-	subcommand := func(name, usage string) *cli.Command {
-		return &cli.Command{Name: name, Usage: usage, ArgsUsage: "NODE", Flags: []cli.Flag{waitFlag, e.dryRunFlag()},
+	subcommand := func(name, usage string, flags ...cli.Flag) *cli.Command {
+		return &cli.Command{Name: name, Usage: usage, ArgsUsage: "NODE", Flags: append(flags, waitFlag, e.dryRunFlag()),
 			UsageText: "hactl balancer " + name + " tomcat2 --wait",
 			Action: withArg("node", func(c *cli.Context, node string) error {
-				return e.submit(c.Context, api.BalancerRequest{Node: node, Action: name}, c.Bool("wait"),
-					balancerGoal(name, node))
+				req := api.BalancerRequest{Node: node, Action: name, AllowOlder: c.Bool("allow-older")}
+				return e.submit(c.Context, req, c.Bool("wait"), balancerGoal(name, node))
 			})}
 	}
 	return &cli.Command{Name: "balancer", Usage: "Control which nodes receive requests from Apache",
@@ -32,8 +32,8 @@ func balancerCommand(e *env) *cli.Command {
 				Description: "Problems are listed first. The exit code is 1 if there is a problem.",
 				UsageText:   "hactl balancer status",
 				Action:      withoutArgs(e.balancerStatus)},
-			subcommand("drain", "Stop sending new sessions to a node, and later all requests"),
-			subcommand("disable", "Stop sending requests to a node immediately"),
+			subcommand("drain", "Stop sending new sessions to a node, and later all requests", allowOlderFlag()),
+			subcommand("disable", "Stop sending requests to a node immediately", allowOlderFlag()),
 			subcommand("activate", "Send requests to a drained or disabled node again"),
 		}}
 }

@@ -266,7 +266,7 @@ func (e *env) send(ctx context.Context, req api.Request) (api.Reply, error) {
 	switch req.(type) {
 	case api.ApplyRequest, api.RestoreRequest:
 		return e.sendWithTimeout(ctx, applyTimeout, req)
-	case api.MoveRequest:
+	case api.MoveRequest, api.DrainRequest, api.RestartResourceRequest, api.StartRollingRequest, api.BalancerRequest:
 		return e.sendWithTimeout(ctx, moveTimeout, req)
 	case api.RemoveNodeRequest:
 		return e.sendWithTimeout(ctx, removeTimeout, req)

@@ -15,6 +15,11 @@ var drainFlag = &cli.DurationFlag{Name: "drain-timeout", Value: 30 * time.Second
 	Usage: "Maximum time that open connections can continue on the previous owner of a hot standby group. Use 0 to " +
 		"close them immediately"}
 
+// allowOlderFlag returns the flag that overrides guarantee L6, and no other check.
+func allowOlderFlag() cli.Flag {
+	return &cli.BoolFlag{Name: "allow-older", Usage: "Proceed even if users then get an older version, setting or certificate"}
+}
+
 func groupCommand(e *env) *cli.Command {
 	return &cli.Command{Name: "group", Usage: "Show, move, start and stop groups",
 		UsageText: "hactl group list\nhactl group offline web --wait",
@@ -79,8 +84,8 @@ func switchoverCommand(e *env) *cli.Command {
 			"unavailable while it starts on the new node. In a terminal, the command then shows how long the last start " +
 			"took, asks for confirmation, and waits.\n\n" +
 			"While the owner is healthy, the switchover waits until the standby is ready. If the standby is " +
-			"not ready within --timeout (30s without --wait), has failed its last start, has a slow disk, or fails a probe " +
-			"that the owner passes, nothing moves and the exit code is 1. With --wait, the command also " +
+			"not ready within --timeout (30s without --wait), has older files, has failed its last start, has a slow disk, " +
+			"or fails a probe that the owner passes, nothing moves and the exit code is 1. With --wait, the command also " +
 			"waits for the open connections on the previous owner, and fails if the group does not come " +
 			"online on the chosen node. Ctrl-C stops the waiting, but not the switchover.\n\n" +
 			"TIME is in your time zone. A group has at most one scheduled switchover, which `hactl group " +
@@ -95,7 +100,7 @@ func switchoverCommand(e *env) *cli.Command {
 			drainFlag,
 			&cli.BoolFlag{Name: "force", Usage: "Move immediately, even if the standby is not ready. If the group is already " +
 				"stopping, kill the resources that do not stop"},
-			yesFlag(), waitFlag, e.dryRunFlag()},
+			allowOlderFlag(), yesFlag(), waitFlag, e.dryRunFlag()},
 		Action: func(c *cli.Context) error {
 			cmd, err := parseMoveCmd(e, c)
 			if err != nil {
@@ -130,6 +135,7 @@ type moveCmd struct {
 	Pin           time.Time     // If set, the group is pinned until then.
 	Drain         time.Duration // How long open connections may stay on the previous owner.
 	Force         bool
+	AllowOlder    bool
 	Wait          bool
 	Confirm       bool // Ask before a move that causes downtime.
 	SkipDrainWait bool // Do not wait for those connections.
@@ -137,7 +143,7 @@ type moveCmd struct {
 
 func parseMoveCmd(e *env, c *cli.Context) (v *moveCmd, err error) {
 	v = &moveCmd{env: e, Group: c.Args().First(), To: c.String("to"), Drain: c.Duration("drain-timeout"),
-		Force: c.Bool("force"), Wait: c.Bool("wait"), Confirm: !c.Bool("yes")}
+		Force: c.Bool("force"), Wait: c.Bool("wait"), Confirm: !c.Bool("yes"), AllowOlder: c.Bool("allow-older")}
 	if c.Args().Len() == 2 && v.To == "" {
 		v.To = c.Args().Get(1)
 		if v.To == "" {
@@ -199,7 +205,8 @@ func (cmd *moveCmd) run(ctx context.Context) error {
 		timeout = defaultWaitTimeout + cmd.env.ExtraWait
 	}
 
-	req := api.MoveRequest{Group: cmd.Group, Node: cmd.To, Force: cmd.Force, Drain: cmd.Drain, At: cmd.At, Pin: cmd.Pin}
+	req := api.MoveRequest{Group: cmd.Group, Node: cmd.To, Force: cmd.Force, Drain: cmd.Drain, At: cmd.At, Pin: cmd.Pin,
+		AllowOlder: cmd.AllowOlder}
 	if cmd.Confirm {
 		if err := cmd.env.confirmDowntime(ctx, req, timeout, "Switch over group "+cmd.Group+"?"); err != nil {
 			return err

@@ -18,13 +18,13 @@ func nodeCommand(e *env) *cli.Command {
 	action := func(action nodeAction) cli.ActionFunc {
 		return withArg("node", func(c *cli.Context, node string) error {
 			cmd := &nodeCmd{env: e, Action: action, Node: node, Drain: c.Duration("drain-timeout"), Force: c.Bool("force"),
-				Wait: c.Bool("wait"), To: c.String("to"), Failback: c.String("failback")}
+				Wait: c.Bool("wait"), To: c.String("to"), Failback: c.String("failback"), AllowOlder: c.Bool("allow-older")}
 			if question := cmd.question(); question != "" {
 				if err := e.confirmRequest(c, cmd.request(), question); err != nil {
 					return err
 				}
 			} else if action == nodeDrain && !c.Bool("yes") {
-				if err := e.confirmDowntime(c.Context, cmd.request(), defaultTimeout, "Drain node "+node+"?"); err != nil {
+				if err := e.confirmDowntime(c.Context, cmd.request(), moveTimeout, "Drain node "+node+"?"); err != nil {
 					return err
 				}
 			}
@@ -61,7 +61,7 @@ func nodeCommand(e *env) *cli.Command {
 					drainFlag,
 					force("Move immediately, even to a standby that is not ready. Groups that no other node can take go " +
 						"offline. Asks for confirmation"),
-					yesFlag(), waitFlag, e.dryRunFlag()},
+					allowOlderFlag(), yesFlag(), waitFlag, e.dryRunFlag()},
 				Action: action(nodeDrain)},
 			{Name: "resume", Usage: "Allow a paused or drained node to own groups again", ArgsUsage: "NODE",
 				Description: "With --wait, the command returns when the node is ready to take over each of its groups. The " +
@@ -70,7 +70,7 @@ func nodeCommand(e *env) *cli.Command {
 				Flags: []cli.Flag{
 					&cli.StringFlag{Name: "failback", Value: failbackPolicy, Usage: "Select `WHEN` the drained groups return: " +
 						"immediate (as soon as the node is ready) or policy (according to auto_failback)"},
-					drainFlag, waitFlag, e.dryRunFlag()},
+					drainFlag, allowOlderFlag(), waitFlag, e.dryRunFlag()},
 				Action: action(nodeResume)},
 			patchCommand(e),
 			{Name: "remove", Usage: "Remove a node from the cluster permanently", ArgsUsage: "NODE",
@@ -111,7 +111,8 @@ type nodeCmd struct {
 	Force  bool
 	Wait   bool
 
-	Failback string // The value of --failback for resume.
+	AllowOlder bool   // Move groups even to a node that has older files.
+	Failback   string // The value of --failback for resume.
 
 	drainedGroups []string // The groups that the node owned before the drain.
 }
@@ -160,7 +161,7 @@ func (cmd *nodeCmd) resumeWithFailback(ctx context.Context) error {
 			continue
 		}
 		if err := (&moveCmd{env: cmd.env, Group: g.Name, To: cmd.Node, Drain: cmd.Drain, Wait: true,
-			SkipDrainWait: true}).run(ctx); err != nil {
+			SkipDrainWait: true, AllowOlder: cmd.AllowOlder}).run(ctx); err != nil {
 			return err
 		}
 	}
@@ -194,7 +195,7 @@ func (cmd *nodeCmd) submitRequest(ctx context.Context) error {
 func (cmd *nodeCmd) request() api.Request {
 	switch cmd.Action {
 	case nodeDrain:
-		return api.DrainRequest{Node: cmd.Node, To: cmd.To, Force: cmd.Force, Drain: cmd.Drain}
+		return api.DrainRequest{Node: cmd.Node, To: cmd.To, Force: cmd.Force, Drain: cmd.Drain, AllowOlder: cmd.AllowOlder}
 	case nodeResume:
 		return api.ResumeRequest{Node: cmd.Node}
 	case nodeRemove:

@@ -21,6 +21,7 @@ import (
 	"hacluster/internal/catalog"
 	"hacluster/internal/clock"
 	"hacluster/internal/cluster"
+	"hacluster/internal/incident"
 	"hacluster/internal/timefmt"
 )
 
@@ -28,7 +29,8 @@ func patchCommand(e *env) *cli.Command {
 	return &cli.Command{Name: "patch", Usage: "Wait for this node's turn, drain it, run a command, and resume it",
 		ArgsUsage: "-- COMMAND...",
 		Description: "Run this command on the node that you want to patch. Only one member has the turn, and the " +
-			"owner goes last. No member gets a turn while a node or the witness store is down.\n\n" +
+			"owner goes last. No member gets a turn while a node or the witness store is down. An owner whose files are " +
+			"newer than those of the standby waits until you run `hactl sync`.\n\n" +
 			"COMMAND runs without a shell, cannot prompt for input, and must not reboot the node. Without --reboot, the " +
 			"services of a hot standby are restarted afterwards. After a failure, the cluster sends an alert, and no node " +
 			"gets a turn until you run `hactl rolling end`.\n\n" +
@@ -41,13 +43,14 @@ func patchCommand(e *env) *cli.Command {
 			&cli.DurationFlag{Name: "start-within", Value: 2 * time.Hour, Usage: "Maximum time to wait for the start of the command"},
 			&cli.DurationFlag{Name: "ready-within", Value: 15 * time.Minute,
 				Usage: "Maximum time for the node to reboot, and again to become ready"},
-			drainFlag},
+			drainFlag, allowOlderFlag()},
 		Action: func(c *cli.Context) error {
 			cmd := &patchCmd{env: e, Command: c.Args().Slice(), OwnerDelay: c.Duration("owner-delay"),
 				StartTimeout: c.Duration("start-within"), progress: e.newProgress()}
 			cmd.progress.delay = 0
 			cmd.request = cluster.PatchReport{Patch: cluster.Patch{ID: rand.Text(), ReadyTimeout: c.Duration("ready-within")},
-				Reboot: c.Bool("reboot"), DrainTimeout: c.Duration("drain-timeout"), Defers: cmd.OwnerDelay > 0}
+				Reboot: c.Bool("reboot"), DrainTimeout: c.Duration("drain-timeout"), Defers: cmd.OwnerDelay > 0,
+				AllowOlder: c.Bool("allow-older")}
 			return cmd.run(c.Context)
 		}}
 }
@@ -213,7 +216,12 @@ func checkWitnessIsSpare(st api.Status) (waitsFor string, err error) {
 		if _, isReady := standbyReadiness(st, n); !isReady || slices.Contains(n.Flags, api.FlagLeaving) {
 			return "waiting until node " + n.Name + " is up and ready", nil
 		}
-		if n.PatchWaitsFor != "" {
+
+		// A member that waits for `hactl sync` may do so all night.
+		isBlocked := slices.ContainsFunc(st.Incidents, func(in incident.Description) bool {
+			return in.Code == catalog.MoveBlocked && in.Subject.Node == n.Name
+		})
+		if n.PatchWaitsFor != "" && !isBlocked {
 			return "waiting until node " + n.Name + " is patched", nil
 		}
 	}

@@ -15,12 +15,12 @@ import (
 
 func restartCommand(e *env) *cli.Command {
 	return &cli.Command{Name: "restart", Usage: "Stop a resource on one node and start it again", ArgsUsage: "RESOURCE",
-		Description: "If a hot standby is ready, the group first moves there. Otherwise, a restart on the owner causes " +
-			"downtime. Asks for confirmation, and waits until the resource is online. Ctrl-C stops the waiting, but not " +
-			"the restart.",
+		Description: "If a hot standby is ready and has no older files, the group first moves there. Otherwise, a restart " +
+			"on the owner causes downtime. Asks for confirmation, and waits until the resource is online. " +
+			"Ctrl-C stops the waiting, but not the restart.",
 		UsageText: "hactl resource restart tomcat\nhactl resource restart tomcat --node tomcat2 --yes",
 		Flags: []cli.Flag{nodeFlag("Restart the resource on `NODE` (default: the owner of its group)"), yesFlag(),
-			e.dryRunFlag()},
+			allowOlderFlag(), e.dryRunFlag()},
 		Action: withArg("resource", e.restartResource)}
 }
 
@@ -35,7 +35,8 @@ func (e *env) restartResource(c *cli.Context, resource string) error {
 	}
 	g, _ := st.FindGroup(group)
 
-	req := api.RestartResourceRequest{Group: group, Resource: name, Node: cmp.Or(c.String("node"), g.Owner)}
+	req := api.RestartResourceRequest{Group: group, Resource: name, Node: cmp.Or(c.String("node"), g.Owner),
+		AllowOlder: c.Bool("allow-older")}
 	if err := e.confirmRequest(c, req, fmt.Sprintf("Restart resource %s on %s?", name, req.Node)); err != nil {
 		return err
 	}

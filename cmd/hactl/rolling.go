@@ -52,7 +52,7 @@ func rollingCommand(e *env) *cli.Command {
 					&cli.BoolFlag{Name: "yes", Aliases: []string{"y"},
 						Usage: "Do not ask for confirmation before continuing the run of another user or repeating an interrupted " +
 							"command"},
-					drainFlag, e.dryRunFlag()},
+					drainFlag, allowOlderFlag(), e.dryRunFlag()},
 				Action: func(c *cli.Context) error {
 					v := &rollingCmd{env: e, Continue: c.Bool("continue"), Yes: c.Bool("yes"),
 						ReadyTimeout: c.Duration("ready-within"),
@@ -61,7 +61,8 @@ func rollingCommand(e *env) *cli.Command {
 						return usagef("name the nodes, or omit --nodes to select all nodes", "--nodes is empty")
 					}
 					v.Run = cluster.RollingRun{Command: c.Args().Slice(), Pre: c.String("pre"), Post: c.String("post"),
-						Reboot: c.Bool("reboot"), MaxFailed: c.Int("max-failed"), DrainTimeout: c.Duration("drain-timeout")}
+						Reboot: c.Bool("reboot"), MaxFailed: c.Int("max-failed"), DrainTimeout: c.Duration("drain-timeout"),
+						AllowOlder: c.Bool("allow-older")}
 					return v.run(c.Context)
 				}},
 			{Name: "status", Usage: "Show the progress of the current rolling run",
@@ -177,6 +178,7 @@ func (cmd *rollingCmd) startRun(ctx context.Context, st api.Status) error {
 	if cmd.env.DryRun {
 		return cmd.env.handleReply(ctx, reply, false, nil)
 	}
+	cmd.env.printWarnings(reply)
 	cmd.env.progressf("%s", sanitize(reply.Message))
 	return cmd.followRun(ctx)
 }
@@ -221,6 +223,8 @@ func (cmd *rollingCmd) followRun(ctx context.Context) error {
 			return refusef("run `hactl rolling end`. Then repair the node, resume it with `hactl node resume`, and "+
 				"start a new run for the remaining nodes with --nodes",
 				"the rolling run has stopped: %s", st.Rolling.Stopped)
+		case !st.Rolling.OlderFiles.IsZero() && st.Rolling.Patch == nil:
+			return cmd.endBlockedRun(ctx, st.Rolling)
 		default:
 			last = st.Rolling
 			turn := *last.Current()
@@ -237,6 +241,22 @@ func (cmd *rollingCmd) followRun(ctx context.Context) error {
 			return refusef(hint, "interrupted")
 		}
 	}
+}
+
+// endBlockedRun ends a run whose next node has newer files than the others, because the run would block `hactl sync`.
+func (cmd *rollingCmd) endBlockedRun(ctx context.Context, r *api.RollingStatus) error {
+	if _, err := cmd.env.send(ctx, api.AbortRollingRequest{}); err != nil {
+		return err
+	}
+
+	var left []string
+	for _, t := range r.Turns {
+		if !t.IsFinished() {
+			left = append(left, t.Node)
+		}
+	}
+	return refusef(api.HintFor(r.OlderFiles)+". Then repeat this command with --nodes "+strings.Join(left, ",")+". To accept the "+
+		"older files instead, also add --allow-older", "the rolling run has ended early, because %s", r.OlderFiles)
 }
 
 // reportOutcome reports whether a run that is over has completed all of its nodes.

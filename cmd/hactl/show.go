@@ -71,6 +71,8 @@ func (e *env) showGroup(ctx context.Context, name string) error {
 		text := s.Node + " is ready."
 		if !s.Ready {
 			text = s.Node + " is not ready. " + s.Why.Sentence(e.formatTime)
+		} else if !s.OlderFiles.IsZero() {
+			text = s.Node + " is ready only for a failover. " + s.OlderFiles.Explain(e.formatTime)
 		}
 		switch {
 		case s.Cold && s.LastRan.IsZero():

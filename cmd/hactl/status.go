@@ -240,6 +240,8 @@ func (e *env) printGroups(groups []api.GroupStatus) {
 			switch {
 			case s.Ready && g.Why.Everywhere: // The standby handles requests like the owner.
 				owner += ", " + s.Node
+			case s.Ready && !s.OlderFiles.IsZero():
+				standbys = append(standbys, s.Node+" (older files)")
 			case s.Ready:
 				standbys = append(standbys, s.Node+" (ready)")
 			case s.Why.Code == catalog.NoteStandbyUnknown:

@@ -89,6 +89,8 @@ type MoveRequest struct {
 	At     time.Time     `json:"at,omitzero"`        // When to move. The zero time means now.
 	Pin    time.Time     `json:"pin_until,omitzero"` // Until this time only a failure moves the group again.
 	DryRun bool          `json:"dry_run,omitempty"`
+	// Proceed even if users then get older files, such as an earlier WAR or certificate.
+	AllowOlder bool `json:"allow_older,omitempty"`
 }
 
 // Info implements Request.
@@ -176,6 +178,8 @@ type RestartResourceRequest struct {
 	Resource string `json:"-"`
 	Node     string `json:"node,omitempty"` // Empty means the owner.
 	DryRun   bool   `json:"dry_run,omitempty"`
+	// Proceed even if users then get older files, such as an earlier WAR or certificate.
+	AllowOlder bool `json:"allow_older,omitempty"`
 }
 
 // Info implements Request.
@@ -222,6 +226,8 @@ type DrainRequest struct {
 	Force  bool          `json:"force,omitempty"`    // Move the groups even if no standby is ready.
 	Drain  time.Duration `json:"drain_ns,omitempty"` // How long open connections may stay on the node.
 	DryRun bool          `json:"dry_run,omitempty"`
+	// Proceed even if users then get older files, such as an earlier WAR or certificate.
+	AllowOlder bool `json:"allow_older,omitempty"`
 }
 
 // Info implements Request.
@@ -278,6 +284,8 @@ type BalancerRequest struct {
 	Node   string `json:"-"`
 	Action string `json:"action,omitempty"` // "drain", "disable" or "activate".
 	DryRun bool   `json:"dry_run,omitempty"`
+	// Proceed even if users then get older files, such as an earlier WAR or certificate.
+	AllowOlder bool `json:"allow_older,omitempty"`
 }
 
 // Info implements Request.

@@ -45,6 +45,8 @@ type Status struct {
 type RollingStatus struct {
 	cluster.RollingRun
 	WaitingFor string `json:"waiting_for,omitempty"` // What the current node is waiting for.
+	// Set if the current node cannot be drained, because users would get older files.
+	OlderFiles catalog.Message `json:"older_files,omitzero"`
 }
 
 // LogPosition identifies the last entry in a node's Raft log. After quorum is lost permanently, the survivor
@@ -249,6 +251,8 @@ type StandbyStatus struct {
 	Node  string          `json:"node"`         // The name of the node.
 	Ready bool            `json:"ready"`        // True if the node could take over the group now.
 	Why   catalog.Message `json:"why,omitzero"` // Why the node is not ready.
+	// The changes of the owner that the node lacks. They prevent a planned move to the node, but not a failover.
+	OlderFiles catalog.Message `json:"older_files,omitzero"`
 	// One of seen-working or untested if the node is ready, and otherwise no-worse, doubtful, reserved or impossible. A group
 	// that is down can still move to any node that is not impossible. Absent without a leader.
 	Suitability string `json:"suitability,omitempty"`

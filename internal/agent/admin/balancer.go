@@ -3,10 +3,12 @@ package admin
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"hacluster/internal/api"
 	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
+	"hacluster/internal/scheduler"
 	"hacluster/internal/timefmt"
 )
 
@@ -38,6 +40,14 @@ func (b *Backend) setBalancerState(ctx context.Context, req api.BalancerRequest)
 			"requests until another member is available",
 			name,
 			req.Node)}
+	}
+	if req.Action != "activate" && !req.AllowOlder {
+		keepsOwner := func(h scheduler.Handover) bool { return !st.Policy.RunsEverywhere(h.Group) }
+		warnings, err := b.refuseOlderFiles(ctx, slices.DeleteFunc(b.planHandovers("", req.Node, ""), keepsOwner))
+		if err != nil {
+			return api.Reply{}, err
+		}
+		reply.Warnings = append(reply.Warnings, warnings...)
 	}
 	if req.Action == "activate" {
 		if st.Nodes[req.Node].Admin != cluster.AdminUp {

@@ -50,8 +50,5 @@ resource = [{ name = "vip", type = "address", address = "10.0.0.5/24" }]`
 		if err := b.checkRequiredFiles(t.Context(), api.MoveRequest{Group: "web"}, "n2"); (err != nil) != refused {
 			t.Errorf("%+v: %v", found, err)
 		}
-		if got := b.warnAboutDrift(t.Context(), api.DrainRequest{Node: "n1"}); len(got) > 0 != found.Required {
-			t.Errorf("a drain with %+v: %q", found, got)
-		}
 	}
 }

@@ -42,7 +42,7 @@ func describeDowntime(st *cluster.State, group string) string {
 }
 
 // warnFilesDiffer names the files, such as a WAR, that are known to differ between the owner and the standby to, or any
-// standby if to is empty. It does not compare them again, which would delay the move.
+// standby if to is empty. These include the differences that refuse nothing, such as the version of Java.
 func warnFilesDiffer(st *cluster.State, view scheduler.View, group, to string) (warnings []string) {
 	policy, _ := st.Policy.Group(group)
 	owner := st.Groups[group].Owner

@@ -38,13 +38,19 @@ func (b *Backend) moveGroup(ctx context.Context, req api.MoveRequest) (api.Reply
 	if refusal != nil && refusal.StandbyNotReady && req.Force {
 		refusal = nil
 	}
+	checksFiles := !req.AllowOlder && !st.Policy.RunsEverywhere(req.Group)
 	_, exists := st.Groups[req.Group]
 	hasTarget := req.Node != "" || refusal == nil
 	if !req.At.IsZero() && exists && hasTarget {
 		to := cmp.Or(req.Node, c.Node())
 		err := b.checkRequiredFiles(ctx, req, to)
 		if driftErr, ok := errors.AsType[*api.Error](err); ok && refusal == nil {
-			refusal = &scheduler.Refusal{Why: catalog.Quote(driftErr.Message + ". The files are not compared again at the scheduled time")}
+			refusal = &scheduler.Refusal{Why: catalog.Quote(driftErr.Message + ". The setting require_match does not apply at the scheduled time")}
+		}
+		if refusal == nil && c.Command != nil && checksFiles {
+			if older, _ := b.checkHandovers(ctx, b.planHandovers(req.Group, st.Groups[req.Group].Owner, to)); !older.IsZero() {
+				refusal = &scheduler.Refusal{Why: older}
+			}
 		}
 		return b.scheduleMove(ctx, req, to, cmp.Or(refusal, scheduler.CheckScheduledMove(st, req.Group, to)))
 	}
@@ -64,18 +70,26 @@ func (b *Backend) moveGroup(ctx context.Context, req api.MoveRequest) (api.Reply
 		return api.Reply{}, err
 	}
 
-	if !req.Force && !req.DryRun {
-		var err error
-		if c, err = b.confirmMove(ctx, req, c.Node()); err != nil {
-			return api.Reply{}, err
-		}
+	var warnings []string
+	var err error
+	switch {
+	case req.Force:
+	case !req.DryRun:
+		c, err = b.confirmMove(ctx, req, c.Node())
+		warnings = catalog.Strings(c.Reason.Evidence)
 		st = b.Raft.State()
 		view, _ = b.Controller.View()
+	case checksFiles:
+		warnings, err = b.refuseOlderFiles(ctx, b.planHandovers(req.Group, st.Groups[req.Group].Owner, c.Node()))
+	}
+	if err != nil {
+		return api.Reply{}, err
 	}
 
 	noDrainReason := scheduler.PlanDrain(st.Policy, st, view, &c, req.Drain)
 	c = c.WithPlan(cluster.Plan{PinUntil: req.Pin})
 	reply := moveReply(req, c, st.Groups[req.Group], noDrainReason.String(), view.Wall)
+	reply.Warnings = append(reply.Warnings, warnings...)
 	g, _ := b.StatusReader.Status().FindGroup(req.Group)
 	addMoveCost(&reply, &st, view, g, c.Node())
 	return reply, b.Controller.Submit(ctx, req, c)
@@ -101,7 +115,8 @@ func (b *Backend) confirmMove(ctx context.Context, req api.MoveRequest, to strin
 				"group %s has moved for another reason before the switchover was started", req.Group)
 		}
 
-		move, refusal := scheduler.PlanConfirmedMove(st, view, b.Clock(), req.Group, to, number)
+		move, refusal := scheduler.PlanConfirmedMove(st, view, b.Clock(),
+			scheduler.Switchover{Group: req.Group, To: to, Number: number, AllowOlder: req.AllowOlder})
 		if refusal == nil {
 			return move, nil
 		}
@@ -129,6 +144,9 @@ func (b *Backend) confirmMove(ctx context.Context, req api.MoveRequest, to strin
 }
 
 func moveError(refusal *scheduler.Refusal) error {
+	if refusal.Why.NamesOlderFiles() {
+		return olderFilesError(refusal.Why)
+	}
 	if refusal.NeedsRepair { // A waiting switchover would begin in the middle of the repair, when the first file changes.
 		return api.Errorf(api.CodeRefused, "repair the standby, and try again when `hactl status` shows that it is ready. If "+
 			"the cause was elsewhere, add --force", "%s", refusal.Why)
@@ -167,7 +185,7 @@ func moveReply(req api.MoveRequest, c cluster.Proposal, gs cluster.GroupState, n
 // checkRequiredFiles refuses a switchover to a node whose required files differ from the owner's or could not
 // be compared.
 func (b *Backend) checkRequiredFiles(ctx context.Context, req api.MoveRequest, to string) error {
-	if req.Force || !slices.Contains(groupsWithRequiredFiles(b.Raft.State()), req.Group) {
+	if req.Force || !hasRequiredFiles(b.Raft.State(), req.Group) {
 		return nil
 	}
 	var names []string
@@ -195,33 +213,11 @@ func (b *Backend) checkRequiredFiles(ctx context.Context, req api.MoveRequest, t
 		"required files on %s differ from those on the owner: %s%s", to, strings.Join(names, ", "), more)
 }
 
-// groupsWithRequiredFiles returns the groups that require files to be equal on all nodes. It ignores an
-// invalid configuration, which is reported elsewhere.
-func groupsWithRequiredFiles(st cluster.State) (groups []string) {
+// hasRequiredFiles reports whether a group requires files to be equal on all nodes. It ignores an invalid configuration,
+// which is reported elsewhere.
+func hasRequiredFiles(st cluster.State, group string) bool {
 	c, _ := config.ParseApplied(st)
-	for _, g := range c.Groups {
-		if slices.ContainsFunc(g.Files, func(f drift.Files) bool { return f.Require }) {
-			groups = append(groups, g.Name)
-		}
-	}
-	return groups
-}
-
-// warnAboutDrift warns if draining a node moves groups to nodes whose required files differ. The drain is not
-// refused, because this is how administrators deploy a new version.
-func (b *Backend) warnAboutDrift(ctx context.Context, req api.DrainRequest) (warnings []string) {
-	ctx, cancel := context.WithTimeout(ctx, 2*time.Second) // A hung file system may be the reason for the drain.
-	defer cancel()
-	st := b.Raft.State()
-	for _, group := range groupsWithRequiredFiles(st) {
-		if req.Force || st.Groups[group].Owner != req.Node {
-			continue
-		}
-		all := b.CompareFiles(ctx, group, req.To, "")
-		if i := slices.IndexFunc(all, func(d drift.Difference) bool { return d.Required }); i >= 0 {
-			warnings = append(warnings, fmt.Sprintf("group %s would run with different files on %s, for example %s. "+
-				"Run `hactl config drift --values` to see the differences", group, all[i].Node, all[i].File))
-		}
-	}
-	return warnings
+	return slices.ContainsFunc(c.Groups, func(g config.Group) bool {
+		return g.Name == group && slices.ContainsFunc(g.Files, func(f drift.Files) bool { return f.Require })
+	})
 }

@@ -16,13 +16,13 @@ func (b *Backend) scheduleMove(ctx context.Context, req api.MoveRequest, to stri
 	event := catalog.New(catalog.SwitchoverScheduled, "group", req.Group, "to", to, "at", req.At, "until", req.Pin)
 	reply := api.Reply{Message: event.String(), Target: to}
 	if currentRefusal != nil {
-		reply.Warnings = []string{"the switchover would be refused if it ran now: " + currentRefusal.Why.String()}
+		reply.Warnings = []string{"the switchover would be refused if it ran now: " + describeWait(currentRefusal.Why)}
 	}
 	return reply, b.Controller.Submit(ctx, req, cluster.Proposal{
 		Command: cluster.SetPlan{
 			Group: req.Group,
 			Node:  to,
-			Plan:  &cluster.Plan{At: req.At, To: to, DrainTimeout: req.Drain, PinUntil: req.Pin},
+			Plan:  &cluster.Plan{At: req.At, To: to, DrainTimeout: req.Drain, PinUntil: req.Pin, AllowOlder: req.AllowOlder},
 		},
 		Reason: cluster.Reason{Rule: cluster.RulePlan, Message: event},
 	})

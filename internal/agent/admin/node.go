@@ -42,7 +42,8 @@ func (b *Backend) setNodeState(ctx context.Context, admin cluster.Admin, req api
 		return api.Reply{}, api.Errorf(api.CodeRefused, hint, "cannot pause or drain node %s: a witness does not run groups",
 			req.Node)
 	}
-	unchanged := node.Admin == admin && node.DrainForce == req.Force && node.DrainTo == req.To
+	unchanged := node.Admin == admin && node.DrainForce == req.Force && node.DrainTo == req.To &&
+		node.DrainAllowsOlder == req.AllowOlder
 	liftsQuarantine := admin == cluster.AdminUp && node.IsQuarantined(time.Now())
 	reply := api.Reply{Message: message, Unchanged: unchanged && !liftsQuarantine}
 	releasing := b.Raft.State().ReleasingGroups(req.Node)
@@ -67,7 +68,14 @@ func (b *Backend) setNodeState(ctx context.Context, admin cluster.Admin, req api
 		if p := b.Balancers.UnidentifiedNodeProblem(req.Node); p.Why != "" && !req.Force {
 			return api.Reply{}, api.Errorf(api.CodeRefused, p.Advice, "cannot drain node %s: %s", req.Node, p.Why)
 		}
-		drain := cluster.DrainOptions{Timeout: req.Drain, To: req.To}
+		if !req.Force && !req.AllowOlder {
+			var err error
+			if reply.Warnings, err = b.refuseOlderFiles(ctx, b.planHandovers("", req.Node, req.To)); err != nil {
+				return api.Reply{}, err
+			}
+		}
+
+		drain := cluster.DrainOptions{Timeout: req.Drain, To: req.To, AllowOlder: req.AllowOlder}
 		c.Command = cluster.SetNodeAdmin{Node: req.Node, Admin: admin, Force: req.Force, Drain: drain}
 		reply.Message += b.previewMoves(c)
 		if hasMember, drainTimeout := b.Balancers.HasMember(req.Node); hasMember && !req.Force {
@@ -77,7 +85,7 @@ func (b *Backend) setNodeState(ctx context.Context, admin cluster.Admin, req api
 
 		st, status := b.Raft.State(), b.StatusReader.Status()
 		view, _ := b.Controller.View()
-		reply.Warnings = append(warnVoteNeeded(status, req.Node), b.warnAboutDrift(ctx, req)...)
+		reply.Warnings = append(reply.Warnings, warnVoteNeeded(status, req.Node)...)
 		for _, g := range status.Groups {
 			if g.Owner == req.Node {
 				addMoveCost(&reply, &st, view, g, req.To)

@@ -6,6 +6,7 @@ import (
 
 	"hacluster/internal/agent/controller"
 	"hacluster/internal/api"
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/internal/scheduler"
 )
@@ -22,9 +23,24 @@ func (b *Backend) restartResource(ctx context.Context, req api.RestartResourceRe
 		return api.Reply{}, api.Errorf(api.CodeRefused, api.HintFor(refusal.Why), "%s", refusal.Why)
 	}
 
+	// A restart usually follows the change of a file, and a move to a standby without that change would undo it.
 	node := plan.Proposal.Node()
+	var warnings []string
+	switch {
+	case plan.MovesTo == "":
+	case req.AllowOlder:
+		plan = plan.AllowingOlder()
+	default:
+		var older catalog.Message
+		if older, warnings = b.checkHandovers(ctx, b.planHandovers(req.Group, node, plan.MovesTo)); !older.IsZero() {
+			plan = plan.InPlace()
+			stays := catalog.New(catalog.RestartStaysOnOwner, "group", req.Group, "owner", node).With(older.Details...)
+			warnings = []string{stays.String() + ". For a restart without downtime, first " + api.HintFor(older)}
+		}
+	}
+
 	reply := api.Reply{Message: fmt.Sprintf("restarting resource %s on %s", req.Resource, node), Target: node,
-		Epoch: plan.Proposal.Epoch(), Outage: plan.Outage}
+		Epoch: plan.Proposal.Epoch(), Outage: plan.Outage, Warnings: warnings}
 	if req.DryRun {
 		reply.Message = fmt.Sprintf("would restart resource %s on %s", req.Resource, node)
 	}
@@ -41,7 +57,7 @@ func (b *Backend) restartResource(ctx context.Context, req api.RestartResourceRe
 	case plan.MovesTo != "":
 		reply.Effects = []string{fmt.Sprintf("group %s first moves to %s, without downtime%s", g.Name, plan.MovesTo,
 			sessionEffects[g.Sessions])}
-		reply.Warnings = warnFilesDiffer(&st, view, g.Name, plan.MovesTo)
+		reply.Warnings = append(reply.Warnings, warnFilesDiffer(&st, view, g.Name, plan.MovesTo)...)
 	case st.Policy.RunsEverywhere(g.Name):
 		reply.Effects = []string{fmt.Sprintf("requests that %[1]s is handling can fail. To avoid that, first run "+
 			"`hactl node drain %[1]s --wait`", node)}

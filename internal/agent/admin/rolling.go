@@ -24,8 +24,19 @@ func (b *Backend) startRollingRun(ctx context.Context, req api.StartRollingReque
 	for _, t := range r.Turns {
 		names = append(names, t.Node)
 	}
+
+	// Only the first member is checked now, because the command may give it the files that the later members have.
+	var warnings []string
+	isMember := func(node string) bool { return b.Raft.State().Nodes[node].Role == cluster.RoleMember }
+	if i := slices.IndexFunc(names, isMember); i >= 0 && !r.AllowOlder {
+		var err error
+		if warnings, err = b.refuseOlderFiles(ctx, b.planHandovers("", names[i], "")); err != nil {
+			return api.Reply{}, err
+		}
+	}
+
 	event := catalog.New(catalog.RollingStarted, "command", api.QuoteCommand(api.HideArguments(r).Command), "nodes", names)
-	return api.Reply{Message: event.String()}, b.Controller.Submit(ctx, req, cluster.Proposal{
+	return api.Reply{Message: event.String(), Warnings: warnings}, b.Controller.Submit(ctx, req, cluster.Proposal{
 		Command: cluster.StartRollingRun{Run: &r},
 		Reason:  cluster.Reason{Rule: cluster.RuleRolling, Message: event},
 	})

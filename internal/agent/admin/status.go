@@ -105,7 +105,10 @@ func (r *StatusReader) Status() api.Status {
 		}
 		for _, n := range notes {
 			if n.RollingNode != "" {
-				s.Rolling.WaitingFor = n.Message.String()
+				s.Rolling.WaitingFor = describeWait(n.Message)
+				if n.Message.NamesOlderFiles() {
+					s.Rolling.OlderFiles = n.Message
+				}
 			}
 		}
 	}
@@ -117,7 +120,7 @@ func (r *StatusReader) Status() api.Status {
 		}
 		for _, note := range notes {
 			if note.PatchNode == n.Name {
-				s.Nodes[i].PatchWaitsFor = note.Message.String()
+				s.Nodes[i].PatchWaitsFor = describeWait(note.Message)
 			}
 		}
 	}

@@ -294,7 +294,8 @@ func standbyStatuses(g cluster.GroupPolicy, st cluster.State, targets map[string
 	leading bool) (out []api.StandbyStatus) {
 	if leading {
 		for _, sb := range targets[g.Name] {
-			out = append(out, api.StandbyStatus{Node: sb.Node, Ready: sb.IsReady(), Why: sb.Why, Suitability: suitabilityNames[sb.Level]})
+			out = append(out, api.StandbyStatus{Node: sb.Node, Ready: sb.IsReady(), Why: sb.Why, Suitability: suitabilityNames[sb.Level],
+				OlderFiles: sb.OlderFiles})
 		}
 		return out
 	}

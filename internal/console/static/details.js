@@ -27,8 +27,8 @@ export function groupPage(context, name) {
   const why = load(joinPath("why", name))
   const lastRun = each =>
     el("div", {}, ...(each.last_ran ? ["Last ran there: ", timestamp(each.last_ran)] : ["Has never run there"]))
-  const standby = each =>
-    el("div", {}, nodeLink(each.node), ": ", each.ready ? "ready" : prose(each.why?.text), each.cold && lastRun(each))
+  const readiness = each => (each.ready && !each.older_files ? "ready" : prose((each.why ?? each.older_files)?.text))
+  const standby = each => el("div", {}, nodeLink(each.node), ": ", readiness(each), each.cold && lastRun(each))
   return [
     pageHead({
       title: "Group " + name,

@@ -162,6 +162,7 @@ export function roleInGroup(group, node) {
   if (group.owner === node) return tag("Owner", "owner")
   const standby = group.standbys?.find(each => each.node === node)
   if (!standby || group.wanted_offline) return undefined
+  if (standby.ready && standby.older_files) return badge("warning", "Standby, older files")
   return standby.ready ? tag("Standby, ready") : badge("warning", "Standby, not ready")
 }
 
