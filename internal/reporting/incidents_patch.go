@@ -1,6 +1,8 @@
 package reporting
 
 import (
+	"slices"
+
 	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 )
@@ -40,12 +42,17 @@ func (ins *inspector) inspectBlockedMoves() {
 		ins.add(newFinding(groupNodeKey(catalog.MoveBlocked, b.Group, b.From), b.Why))
 	}
 
-	// The files of a waiting node are not checked during the turn of another node, which is no sign of a repair.
+	// The files of a patch are not checked while it waits for something else, which is no sign of a repair. During a run,
+	// the other member may also have rebooted and lost its result.
 	run := ins.snap.State.Rolling
 	for _, in := range ins.snap.State.Incidents.Open {
 		node := in.Subject.Node
-		isQueued := run != nil && run.PatchedNode() != node && ins.snap.View.Nodes[node].Report.Patch.IsWaiting()
-		if in.Code == catalog.MoveBlocked && isQueued {
+		isQueued := run.PatchedNode() != node && ins.snap.View.Nodes[node].Report.Patch.IsWaiting()
+		if in.Code != catalog.MoveBlocked || !isQueued {
+			continue
+		}
+		isBehind := func(other string) bool { return len(ins.snap.Report(other, in.Subject.Group).Files.Peers[node].Behind) > 0 }
+		if run != nil || slices.ContainsFunc(ins.members, isBehind) {
 			ins.keep(in.Key())
 		}
 	}
