@@ -30,9 +30,10 @@ func deployCommand(e *env) *cli.Command {
 		Description: "The cluster installs the files on the standby, moves the group there, checks it, and then installs them " +
 			"on the other members. If the service fails with the new files, every member gets its previous files back. " +
 			databaseNote + " After the upload, the cluster continues even if hactl is interrupted.\n\n" +
-			"A WAR file goes into Tomcat's appBase, under its own name or under the name in --to. Other files need --to. A " +
-			"relative path starts in CATALINA_BASE. The destination must be in Tomcat's directory, in Apache's configuration " +
-			"directory, or in the deploy_dirs of the resource. A replaced file keeps its owner and mode. A new file gets the " +
+			"A WAR file or an executable jar replaces the file from which the service loads that application. If all members " +
+			"run the file already, nothing changes. Other files need --to. A " +
+			"relative path starts in CATALINA_BASE. The destination must belong to the installation of the service, or be " +
+			"in the deploy_dirs of the resource. A replaced file keeps its owner and mode. A new file gets the " +
 			"owner of its directory, the group of the service and the mode 0640.\n\n" +
 			"The command needs the admin role. Windows members are not supported yet.",
 		UsageText: "hactl deploy idm.war\nhactl deploy idm-2.3.war --to idm.war\nhactl deploy cert.pem key.pem --to conf/\n" +
@@ -42,11 +43,15 @@ func deployCommand(e *env) *cli.Command {
 			&cli.StringFlag{Name: "resource", Usage: "Deploy to `[GROUP/]RESOURCE` (default: the only service or the only Tomcat)"},
 			&cli.BoolFlag{Name: "no-rollback", Usage: "Keep the new files after a failure, for a version that migrates the database"},
 			&cli.BoolFlag{Name: "rollback", Usage: "Restore the files that the latest deployment has replaced"},
+			&cli.BoolFlag{Name: "allow-data-loss", Usage: "Remove files that were added or edited in the unpacked application"},
+			&cli.BoolFlag{Name: "allow-unused", Usage: "Install a WAR file even if Tomcat would not load it"},
+			&cli.BoolFlag{Name: "allow-different", Usage: "Continue even if the members would end with different versions"},
 			&cli.BoolFlag{Name: "list", Usage: "Show who deployed which files, with their checksums"},
 			yesFlag(), e.dryRunFlag()},
 		Action: func(c *cli.Context) error {
 			cmd := &deployCmd{env: e, Paths: c.Args().Slice(), To: c.StringSlice("to"), Yes: c.Bool("yes"),
-				Request: api.DeployRequest{Resource: c.String("resource"), Rollback: c.Bool("rollback"), NoRollback: c.Bool("no-rollback")}}
+				Request: api.DeployRequest{Resource: c.String("resource"), Rollback: c.Bool("rollback"), NoRollback: c.Bool("no-rollback"),
+					AllowDataLoss: c.Bool("allow-data-loss"), AllowUnused: c.Bool("allow-unused"), AllowDifferent: c.Bool("allow-different")}}
 			hasFiles, isRollback := len(cmd.Paths)+len(cmd.To) > 0, cmd.Request.Rollback
 			switch {
 			case c.Bool("list") && (hasFiles || isRollback || c.IsSet("resource")):
@@ -86,11 +91,32 @@ func (cmd *deployCmd) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
+	// Files that were edited in the unpacked application are not lost if the new WAR file contains them.
+	isUploaded := plan.NeedsUpload
+	if plan.NeedsUpload {
+		if err := cmd.uploadAll(ctx, plan); err != nil {
+			return err
+		}
+		if plan, err = e.sendWithTimeout(ctx, api.DeployCheckTimeout, api.AsDryRun(cmd.Request)); err != nil {
+			return err
+		}
+	}
+	if plan.Unchanged {
+		return e.handleReply(ctx, plan, false, nil)
+	}
+
 	st, err := e.fetchStatus(ctx)
 	if err != nil {
 		return err
 	}
 	group, _ := st.FindGroup(plan.Deployment.Group)
+	switch {
+	case plan.KeepsOwner:
+		group.Sessions = ""
+	case plan.EndsSessions:
+		group.Sessions = cluster.SessionsLost
+	}
 	plan.Effects = append(plan.Effects, cmd.describeCost(group)...)
 	if e.DryRun {
 		return e.handleReply(ctx, plan, false, nil)
@@ -107,15 +133,9 @@ func (cmd *deployCmd) run(ctx context.Context) error {
 		}
 	}
 
-	// From here on, the request must mean exactly what the user has confirmed.
-	cmd.Request.Upload, cmd.Request.Resource = plan.Deployment.Upload, plan.Deployment.Group+"/"+plan.Deployment.Resource
-	for i := range cmd.Paths {
-		err := cmd.upload(ctx, plan.Deployment.Group, i)
-		if ctx.Err() != nil {
-			return refusef("run the command again", "the upload was interrupted; nothing was changed")
-		}
-		if err != nil {
-			return fmt.Errorf("the upload has failed, and nothing was changed: %w", err)
+	if !isUploaded {
+		if err := cmd.uploadAll(ctx, plan); err != nil {
+			return err
 		}
 	}
 
@@ -127,7 +147,27 @@ func (cmd *deployCmd) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if !e.JSON {
+		isShown := func(warning string) bool { return slices.Contains(plan.Warnings, warning) }
+		e.printWarnings(api.Reply{Warnings: slices.DeleteFunc(slices.Clone(reply.Warnings), isShown)})
+	}
 	return cmd.follow(ctx, reply)
+}
+
+// uploadAll sends the files of a plan to the members.
+func (cmd *deployCmd) uploadAll(ctx context.Context, plan api.Reply) error {
+	// From here on, the request must mean exactly what the plan shows.
+	cmd.Request.Upload, cmd.Request.Resource = plan.Deployment.Upload, plan.Deployment.Group+"/"+plan.Deployment.Resource
+	for i := range cmd.Paths {
+		err := cmd.upload(ctx, plan.Deployment.Group, i)
+		if ctx.Err() != nil {
+			return refusef("run the command again", "the upload was interrupted; nothing was changed")
+		}
+		if err != nil {
+			return fmt.Errorf("the upload has failed, and nothing was changed: %w", err)
+		}
+	}
+	return nil
 }
 
 // describeFile checks a local file and computes its checksum.

@@ -30,6 +30,10 @@ type DeployRequest struct {
 	Rollback   bool                   `json:"rollback,omitempty"`    // Restore the files that the latest deployment has replaced.
 	NoRollback bool                   `json:"no_rollback,omitempty"` // Keep the new files even if the service fails with them.
 	DryRun     bool                   `json:"dry_run,omitempty"`
+
+	AllowDataLoss  bool `json:"allow_data_loss,omitempty"` // Remove files that were added or edited in the unpacked application.
+	AllowUnused    bool `json:"allow_unused,omitempty"`    // Install a WAR file that Tomcat would not load.
+	AllowDifferent bool `json:"allow_different,omitempty"` // Proceed although the members would end with different versions.
 }
 
 // Info implements Request.

@@ -26,6 +26,12 @@ type Reply struct {
 	DrainTimeout time.Duration `json:"drain_timeout_ns,omitempty"`
 	// Deployment is the deployment that a DeployRequest has started or would start.
 	Deployment *cluster.Deployment `json:"deployment,omitempty"`
+	// NeedsUpload means that a check of a deployment depends on the content of the files. Repeat the dry run after the upload.
+	NeedsUpload bool `json:"needs_upload,omitempty"`
+	// EndsSessions means that a deployment changes the number of an application, so Tomcat will not find its sessions.
+	EndsSessions bool `json:"ends_sessions,omitempty"`
+	// KeepsOwner means that the owner runs the files of a deployment already, so only the standbys change.
+	KeepsOwner bool `json:"keeps_owner,omitempty"`
 
 	Warnings []string `json:"warnings,omitempty"` // Problems that did not prevent the request.
 	// StoredOnlyOn names the only voter if no other member has stored the change yet.

@@ -107,6 +107,8 @@ type InstallOrder struct {
 	Group, Resource string
 	// Previous selects the files that the upload has replaced. If it has replaced none on the member, nothing changes.
 	Previous bool
+	// Reverts means that an administrator has requested the rollback, so all members must end with the same files.
+	Reverts bool
 }
 
 // InstallReport is a member's result for the current InstallOrder. It is zero while there is no order or no result.
@@ -122,5 +124,5 @@ func (s State) InstallOrderFor(node string) (order InstallOrder, exists bool) {
 		return InstallOrder{}, false
 	}
 	return InstallOrder{Number: turn.Order, Upload: d.Upload, Group: d.Group, Resource: d.Resource,
-		Previous: d.Reverts != d.IsRollingBack()}, true
+		Previous: d.Reverts != d.IsRollingBack(), Reverts: d.Reverts}, true
 }

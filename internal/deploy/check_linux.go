@@ -1,113 +1,143 @@
 package deploy
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"os/user"
 	"path/filepath"
-	"slices"
 	"strconv"
-	"strings"
+	"time"
 
 	"golang.org/x/sys/unix"
 
-	"hacluster/internal/cluster"
-	"hacluster/internal/fsutil"
-	"hacluster/internal/pki"
+	"hacluster/internal/installation"
 )
 
-// A manifest fixes the destinations of an upload, so that no later change of the service's files can redirect it.
-type manifest struct {
-	Base  string         `json:"base,omitempty"`
-	GID   int            `json:"gid"` // for new files; -1 selects the group of the directory
-	Files []manifestItem `json:"files"`
-}
-
-type manifestItem struct {
-	Change
-	SHA256 string `json:"sha256"`
-}
-
-func (m manifest) changes() (all []Change) {
-	for _, f := range m.Files {
-		all = append(all, f.Change)
-	}
-	return all
-}
-
-// entries returns the names that a change affects in its directory: the file, and then any unpacked directory.
-func (c Change) entries() []string {
-	name := filepath.Base(c.Path)
-	if c.IsApplication {
-		return []string{name, strings.TrimSuffix(name, ".war")}
-	}
-	return []string{name}
-}
-
-// overlaps reports whether the change replaces a path or a directory above it.
-func (c Change) overlaps(path string) bool {
-	return slices.ContainsFunc(c.entries(), func(name string) bool { return isBeneath(path, filepath.Join(filepath.Dir(c.Path), name)) })
-}
-
-func isBeneath(path, dir string) bool {
-	rest, err := filepath.Rel(dir, path)
-	return err == nil && filepath.IsLocal(rest)
-}
-
 // check carries out Preview and Seal.
-func (s Store) check(job Job) ([]Change, error) {
-	if err := CheckFiles(job.Files); err != nil {
-		return nil, err
-	}
+func (s Store) check(job Job) (result Result, err error) {
 	if exists(s.path(job.Upload, previousDir)) {
-		return nil, errors.New("the upload has already been installed")
+		return result, errors.New("the upload has already been installed")
 	}
-	m := manifest{Base: job.Target.Base, GID: primaryGroup(job.Target.User)}
-	needs := map[string]int64{}
+	m, err := job.plan()
+	if err != nil {
+		return result, err
+	}
 
-	for i, f := range job.Files {
-		change, err := job.Target.findDestination(f)
+	needs := map[string]int64{}
+	for i, file := range job.Files {
+		f := &m.Files[i]
+		previousBytes, err := f.inspect()
 		if err != nil {
-			return nil, err
+			return result, err
 		}
-		for _, other := range m.Files {
-			if other.overlaps(change.Path) || change.overlaps(other.Path) {
-				return nil, refuse("give each file its own destination", "%s and %s would overwrite each other", other.Path, change.Path)
+
+		unpackedBytes := file.Size // an estimate until the file is here
+		if job.Action == Preview {
+			needs[s.Dir] += file.Size
+		} else if f.hasContent() {
+			isArchive := IsWAR(file) || f.Application.Form == installation.FormJar
+			if unpackedBytes, err = s.verify(job.Upload, i, file.SHA256, isArchive); err != nil {
+				return result, fmt.Errorf("checking %s: %w", file.Name, err)
 			}
 		}
-		previousBytes, err := inspect(change)
-		if err != nil {
-			return nil, err
-		}
-		change.Existed = previousBytes > 0
-		m.Files = append(m.Files, manifestItem{change, f.SHA256})
-
-		unpackedBytes := f.Size // an estimate until the file is here
-		if job.Action == Preview {
-			needs[s.Dir] += f.Size
-		} else if unpackedBytes, err = s.verify(job.Upload, i, f.SHA256, IsWAR(f)); err != nil {
-			return nil, fmt.Errorf("checking %s: %w", f.Name, err)
-		}
 		needs[s.Dir] += previousBytes
-		needs[filepath.Dir(change.Path)] += f.Size + unpackedBytes
+		needs[existingDir(f.Path)] += file.Size + unpackedBytes
+
+		detail := s.newDetail(job.Upload, i, *f)
+		uploaded := readIndex(openStored(s.path(job.Upload, strconv.Itoa(i))))
+		isEdited, err := f.findLosses(&detail, uploaded, job.Target.Compared)
+		if err != nil {
+			return result, err
+		}
+		detail.IsInstalled = detail.Earlier == Version{SHA256: f.SHA256}
+		detail.IsCurrent = detail.IsInstalled && !isEdited && len(f.Superseded) == 0 && f.isLoaded(job.Target.StartedAt)
+		f.Existed, f.WasCurrent = previousBytes > 0, detail.IsCurrent
+		result.Details = append(result.Details, detail)
 	}
+
+	result.Changes = m.changes()
 	if err := checkSpace(needs); err != nil || job.Action == Preview {
-		return m.changes(), err
+		return result, err
 	}
-
 	if err := s.checkKeyPairs(job.Upload, m); err != nil {
-		return nil, err
+		return result, err
+	}
+	return result, s.writeManifest(job.Upload, m)
+}
+
+// plan returns the destinations of a job's files.
+func (job Job) plan() (manifest, error) {
+	t := job.Target
+	m := manifest{GID: primaryGroup(t.User)}
+	if !t.IsBaseUntrusted {
+		m.Base = t.Base
 	}
 
-	text, err := json.Marshal(m)
-	if err != nil {
-		return nil, err
+	if err := CheckFiles(job.Files); err != nil {
+		return m, err
 	}
-	return m.changes(), errors.Join(pki.WriteFile(s.path(job.Upload, manifestFile), text), fsutil.SyncDir(s.Dir),
-		fsutil.SyncDir(filepath.Dir(s.Dir)))
+	for _, file := range job.Files {
+		path, err := t.findDestination(file, job.Allow)
+		if err != nil {
+			return m, err
+		}
+		f, err := t.place(Placement{Path: path})
+		if err != nil {
+			return m, err
+		}
+		if err := f.supersedeOtherVersions(); err != nil {
+			return m, err
+		}
+
+		for _, other := range m.Files {
+			if other.overlaps(f.Path) || f.overlaps(other.Path) {
+				return m, refuse("give each file its own destination", "%s and %s would overwrite each other", other.Path, f.Path)
+			}
+		}
+		f.SHA256 = file.SHA256
+		m.Files = append(m.Files, f)
+	}
+	return m, nil
+}
+
+func (s Store) newDetail(upload string, i int, f manifestItem) Detail {
+	detail := Detail{Paths: f.paths(), Application: f.Application.Name, Earlier: s.describeEarlier(upload, i, f)}
+	for _, e := range f.Superseded {
+		if exists(e.Path) && !exists(e.Path+".war") {
+			detail.Superseded = append(detail.Superseded, e.Path)
+		}
+	}
+	detail.KeepsFiles = f.IsRemoved || len(detail.Superseded) > 0
+	return detail
+}
+
+// isLoaded reports whether the service uses the installed file, or will use it after a start if startedAt is zero.
+func (f manifestItem) isLoaded(startedAt time.Time) bool {
+	if f.Directory.Path != "" {
+		switch findUnpackState(f.Path, f.Directory.Path) {
+		case unpackedCurrent: // A running Tomcat unpacks a copied file when it loads that file.
+			return true
+		case foreignDirectory, unpackedStale:
+			return false
+		}
+	}
+
+	// Unlike the modification time, the change time cannot be set by `cp -p`. A link may be newer than its target.
+	var file, link unix.Stat_t
+	if unix.Lstat(f.Path, &file) != nil || unix.Lstat(f.File.Alias, &link) != nil {
+		return false
+	}
+	return startedAt.IsZero() || max(file.Ctim.Nano(), link.Ctim.Nano()) < startedAt.UnixNano()
+}
+
+// existingDir returns the nearest directory above a path that exists.
+func existingDir(path string) string {
+	dir := filepath.Dir(path)
+	if exists(dir) {
+		return dir
+	}
+	return existingDir(dir)
 }
 
 // primaryGroup returns the group ID of an account, or -1 if the account is unknown.
@@ -141,145 +171,57 @@ func (s Store) verify(upload string, file int, checksum string, asWAR bool) (unp
 	return CheckWAR(f, size)
 }
 
-// findDestination returns where a file belongs, and verifies that the place is in a directory of the resource.
-func (t Target) findDestination(f cluster.DeployedFile) (Change, error) {
-	path := f.To
-	if path == "" {
-		path = f.Name
-	}
-	switch {
-	case filepath.IsAbs(path):
-	case t.Base == "":
-		return Change{}, refuse(`for a Tomcat, set type = "tomcat" and catalina_base in cluster.toml. For another service, use `+
-			"--to with an absolute path", "cannot find Tomcat's directory, so the destination of %s is unknown", f.Name)
-	case filepath.Ext(path) == ".war" && !strings.Contains(path, "/"):
-		if len(t.AppBases) == 0 {
-			return Change{}, refuse("check that the service's user can read the file, and that appBase is a plain path",
-				"cannot find the appBase in %s/conf/server.xml", t.Base)
-		}
-		hasApplication := func(dir string) bool {
-			return exists(filepath.Join(dir, path)) || exists(filepath.Join(dir, strings.TrimSuffix(path, ".war")))
-		}
-		path = filepath.Join(t.AppBases[max(0, slices.IndexFunc(t.AppBases, hasApplication))], path)
-	default:
-		path = filepath.Join(t.Base, path)
-	}
-	path = filepath.Clean(path)
-	if _, err := realDir(path); err == nil && filepath.Ext(path) != ".war" || strings.HasSuffix(f.To, "/") {
-		path = filepath.Join(path, f.Name)
-	}
-
-	name := filepath.Base(path)
-	if strings.Trim(strings.TrimSuffix(name, ".war"), ".") == "" {
-		return Change{}, fmt.Errorf("%q is not a valid file name", name)
-	}
-	if IsWAR(f) && filepath.Ext(name) != ".war" {
-		return Change{}, refuse("use --to "+name+".war", "Tomcat would ignore %s, because the name does not end with .war", path)
-	}
-	for parent := filepath.Dir(path); parent != "/"; parent = filepath.Dir(parent) {
-		if exists(parent + ".war") {
-			return Change{}, refuse("add the file to the WAR file, or keep it in a directory such as conf or lib",
-				"%s is unpacked from a WAR file, and the next deployment would delete the file", parent)
-		}
-	}
-
-	dir, err := realDir(filepath.Dir(path))
-	if errors.Is(err, fs.ErrNotExist) {
-		return Change{}, refuse("correct --to, or create the directory on every member", "directory %s does not exist", filepath.Dir(path))
-	}
-	if err != nil {
-		return Change{}, err
-	}
-	if !t.contains(dir) {
-		return Change{}, refuse(fmt.Sprintf("select the resource that uses the file with --resource, or add deploy_dirs = [%q] to this "+
-			"resource with `hactl config edit`", dir), "%s is outside the directories of the resource", dir)
-	}
-
-	isAppBase := slices.ContainsFunc(t.AppBases, func(appBase string) bool {
-		resolved, _ := filepath.EvalSymlinks(appBase)
-		return resolved == dir
-	})
-	isAppBase = isAppBase || filepath.Base(dir) == "webapps" // The server.xml of a container is not visible.
-	return Change{Path: filepath.Join(dir, name), IsApplication: isAppBase && filepath.Ext(name) == ".war"}, nil
-}
-
-// contains reports whether a directory, given without links, belongs to the resource.
-func (t Target) contains(dir string) bool {
-	roots := slices.Clone(t.Dirs)
-	if t.Base != "" { // Packages link these directories to other places, such as /etc/tomcat10.
-		roots = append(roots, t.Base, t.Base+"/conf", t.Base+"/lib", t.Base+"/webapps")
-	}
-	return slices.ContainsFunc(roots, func(root string) bool {
-		resolved, err := realDir(root)
-		return err == nil && isBeneath(dir, resolved)
-	})
-}
-
-// inspect verifies that a destination can be replaced, and returns the size of what is there now.
-func inspect(c Change) (bytes int64, err error) {
-	dir, err := openDir(filepath.Dir(c.Path))
-	if err != nil {
-		return 0, err
-	}
-	defer dir.close()
-	if err := unix.Access(dir.path(), unix.W_OK); err != nil {
-		return 0, fmt.Errorf("cannot write to %s: %w", filepath.Dir(c.Path), err)
-	}
-
-	if file, err := dir.open(filepath.Base(c.Path)); err == nil {
+// inspect verifies that the entries of an item can be replaced, and returns the size of what is there now.
+func (f manifestItem) inspect() (bytes int64, err error) {
+	if file, err := openEntry(f.Path); err == nil {
 		defer file.close()
-		if !file.is(unix.S_IFREG) {
-			return 0, refuse("replace it with a regular file, or name the real file with --to", "%s is a symbolic link or another special file", c.Path)
+		isReplacedLink := file.is(unix.S_IFLNK) && !f.hasContent()
+		if !file.is(unix.S_IFREG) && !isReplacedLink {
+			return 0, refuse("replace it with a regular file, or name the real file with --to", "%s is a broken link or another special file", f.Path)
 		}
 		if errors.Is(unix.Access(file.path(), unix.W_OK), unix.EPERM) {
-			return 0, refuse("remove the attribute with `chattr -i`", "%s is immutable", c.Path)
+			return 0, refuse("remove the attribute with `chattr -i`", "%s is immutable", f.Path)
 		}
 	}
-	for _, name := range c.entries() {
-		size, err := measure(dir, name, 0)
+
+	for _, e := range f.entries() {
+		size, err := e.inspect()
 		if err != nil {
-			return 0, describe("checking", c, err)
+			return 0, err
 		}
 		bytes += size
 	}
 	return bytes, nil
 }
 
-// checkRestore carries out CheckRestore. The uploaded files are needed too, in case the previous version fails.
-func (s Store) checkRestore(job Job, m manifest) error {
-	previous, err := newHandle(fsutil.OpenAt(unix.AT_FDCWD, s.path(job.Upload, previousDir), unix.O_PATH))
-	if err != nil && job.WasInstalled {
-		return errFilesGone
+func (e entry) inspect() (bytes int64, err error) {
+	for !exists(e.dir()) { // The job would create the directory.
+		e.Path = e.dir()
 	}
+	dir, err := openDir(e.dir())
 	if err != nil {
-		return ignoreMissing(err)
+		return 0, err
 	}
-	defer previous.close()
+	defer dir.close()
+	if err := unix.Access(dir.path(), unix.W_OK); err != nil {
+		return 0, fmt.Errorf("cannot write to %s: %w", e.dir(), err)
+	}
+	if err := e.checkRights(dir); err != nil {
+		return 0, err
+	}
+	if bytes, err = measure(dir, e.name(), 0); err != nil {
+		return 0, describe("checking", e.Path, err)
+	}
+	if e.Writer == nil {
+		return bytes, nil
+	}
 
-	needs := map[string]int64{}
-	for i, f := range m.Files {
-		bytes, err := measure(previous, strconv.Itoa(i), 0)
-		if err != nil || bytes == 0 || !exists(s.path(job.Upload, strconv.Itoa(i))) {
-			return errFilesGone
+	// If the removal failed halfway, the rollback would fail at the same file.
+	return bytes, walkFiles(e.Path, func(parent, _ *handle, name string) error {
+		isOwn := int(parent.Uid) == e.Writer.UID && parent.Mode&0o700 == 0o700
+		if name == "." || isOwn || e.Writer.canChange(parent) {
+			return nil
 		}
-		if _, err := inspect(f.Change); err != nil {
-			return err
-		}
-		needs[filepath.Dir(f.Path)] += bytes
-	}
-	return checkSpace(needs)
-}
-
-// Destinations returns the paths that a sealed upload changes.
-func (s Store) Destinations(upload string) (paths []string) {
-	var m manifest
-	if CheckUploadID(upload) != nil || readJSON(s.path(upload, manifestFile), &m) != nil {
-		return nil
-	}
-	for _, f := range m.Files {
-		for _, name := range f.entries() {
-			paths = append(paths, filepath.Join(filepath.Dir(f.Path), name))
-		}
-	}
-	return paths
+		return refuse("make the service's user the owner of the directory", "the service's user cannot remove %s", filepath.Join(e.Path, name))
+	})
 }

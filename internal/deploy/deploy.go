@@ -6,12 +6,16 @@ package deploy
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"path"
 	"regexp"
 	"strings"
+	"time"
 	"unicode"
 
 	"hacluster/internal/cluster"
+	"hacluster/internal/drift"
+	"hacluster/internal/installation"
 )
 
 const (
@@ -31,6 +35,9 @@ const (
 	CheckRestore Action = "check-restore" // Check that an upload can still be reverted.
 	Install      Action = "install"       // Install a sealed upload.
 	Restore      Action = "restore"       // Put back what the upload has replaced.
+	Revert       Action = "revert"        // Like Restore, but prefer the versions from Adopt.
+	Export       Action = "export"        // Copy the version that Revert would install into another upload.
+	Adopt        Action = "adopt"         // Make Revert install a version from Export.
 )
 
 // A Job is one operation on an upload.
@@ -41,17 +48,85 @@ type Job struct {
 	Target Target                 // for Preview and Seal
 	// WasInstalled makes CheckRestore fail if the member has no record of the installation.
 	WasInstalled bool
+	Allow        Overrides
+	Transfer     Transfer // for Export and Adopt
 }
 
-// Target describes the directories of a resource on one member.
+// Overrides selects the checks that a job skips.
+type Overrides struct {
+	Unused bool `json:"unused,omitempty"` // Install a WAR file that Tomcat would not load.
+}
+
+// A Placement says what happens at a path of this member. Missing directories are created. Unless Remove or Link is set, a
+// link at Path stays, and the file that it leads to is replaced.
+type Placement struct {
+	Path   string
+	Remove bool
+	Link   string // Path becomes a symbolic link with this text.
+	// AsUser restricts the job to the rights of the service's user, who may have chosen the content.
+	AsUser bool
+	// IsTrusted means that only root can have chosen Path, even if it is outside the directories of the Target.
+	IsTrusted bool
+	// These fields are optional, and apply to a new file.
+	Owner, Group string
+	Mode         fs.FileMode
+}
+
+// A Transfer carries the earlier version of one file between members.
+type Transfer struct {
+	File    int     `json:"file"`             // the index in the deployment
+	Upload  string  `json:"upload"`           // a temporary upload, whose only file has the content
+	Version Version `json:"version,omitzero"` // the result of Export, for Adopt
+}
+
+// A Version identifies what a member had before a deployment. It is zero if there was no such file.
+type Version struct {
+	Name        string `json:"name,omitempty"` // set if the application had another number, as in "shop##004"
+	SHA256      string `json:"sha256,omitempty"`
+	IsDirectory bool   `json:"is_directory,omitempty"` // The application had no archive.
+	IsProtected bool   `json:"is_protected,omitempty"` // Only root can change the file. Only Export sets this field.
+}
+
+// Target describes the installation of a resource on one member.
 type Target struct {
-	// Base is CATALINA_BASE, if the resource may be a Tomcat, and Dirs lists further directories. They bound all writes,
-	// so they must not come from a file that the service's user can write.
+	// Base is the main directory of the service, such as CATALINA_BASE, and Dirs lists further directories and files. They
+	// bound what is written with root's rights, so Dirs must not come from a file that the service's user can write.
 	Base string
 	Dirs []string
-	// AppBases comes from server.xml. It selects a directory within those bounds.
-	AppBases []string
-	User     string // the service's account, or empty
+	// IsBaseUntrusted means that the service's user can have chosen Base.
+	IsBaseUntrusted bool
+	// Links maps links that the service's user can replace to the directories that root has chosen for them.
+	Links map[string]string
+
+	// The service's user may have chosen these values.
+	Paths        []string // further files and directories of the service
+	Hosts        []Host   // beginning with the default host
+	Applications []Application
+	AppBases     []string // set instead of Hosts by an agent of version 2.0
+
+	User   string // the service's account, or empty
+	Groups []string
+	// StartedAt is when the running service was started, by this member's wall clock. It is zero for a stopped service.
+	StartedAt time.Time
+	// Compared holds the [[group.files]] tables, for their excluded paths.
+	Compared []drift.Files
+}
+
+// Host is the part of an installation.AppBase that a job needs.
+type Host struct {
+	AppBase, WorkDir      string
+	UnpackWARs, IsScanned bool
+}
+
+// Application is the part of an installation.Application that a job needs.
+type Application struct {
+	Name       string            `json:"name"`
+	Source     string            `json:"source"`
+	Form       installation.Form `json:"form,omitempty"`
+	DeclaredIn string            `json:"declared_in,omitempty"`
+	AppBase    string            `json:"app_base,omitempty"`
+	Unpacked   string            `json:"unpacked,omitempty"`
+	WorkDir    string            `json:"work_dir,omitempty"`
 }
 
 // A Change describes what a job would do to one path.
@@ -63,11 +138,43 @@ type Change struct {
 	Existed bool `json:"existed,omitempty"`
 }
 
+// maxNamedFiles limits Detail.Lost.
+const maxNamedFiles = 10
+
+// A Detail describes what a check has found at the destination of one file.
+type Detail struct {
+	// Paths lists what the job changes, with and without links.
+	Paths []string `json:"paths,omitempty"`
+	// Application is the name of the application that the service loads from the file, if there is one.
+	Application string `json:"application,omitempty"`
+	// IsInstalled means that the member has the file already. IsCurrent also means that a deployment would change nothing:
+	// the unpacked directory is intact, and a running service has loaded the file.
+	IsInstalled bool `json:"is_installed,omitempty"`
+	IsCurrent   bool `json:"is_current,omitempty"`
+	// Earlier is what `hactl deploy --rollback` would install.
+	Earlier Version `json:"earlier,omitzero"`
+	// Superseded lists the other versions of the application that are removed.
+	Superseded []string `json:"superseded,omitempty"`
+	// Lost names the first files that were added or edited in a directory that is removed. MoreLost counts the rest.
+	Lost     []string `json:"lost,omitempty"`
+	MoreLost int      `json:"more_lost,omitempty"`
+	// KeepsFiles means that the job would move files to Result.KeptDir. These include logs and excluded paths.
+	KeepsFiles bool `json:"keeps_files,omitempty"`
+}
+
 // Result is the outcome of a Job.
 type Result struct {
 	Changes []Change `json:"changes,omitempty"` // one for each file
 	Error   string   `json:"error,omitempty"`
 	Remedy  string   `json:"remedy,omitempty"`
+
+	// Details has one element for each change. A member with version 2.0 sends none.
+	Details []Detail `json:"details,omitempty"`
+	// KeptDir is where the member keeps removed files for KeptDays.
+	KeptDir string `json:"kept_dir,omitempty"`
+	// LacksUpload accompanies the error of a member that has no record of the deployment, as after a revert to a snapshot.
+	LacksUpload bool    `json:"lacks_upload,omitempty"`
+	Exported    Version `json:"exported,omitzero"`
 }
 
 var (
@@ -94,7 +201,7 @@ func CheckFiles(files []cluster.DeployedFile) error {
 			return fmt.Errorf("%q is not a valid file name", f.Name)
 		case strings.ContainsFunc(f.Name+f.To, unicode.IsControl) || len(f.To) > 1024:
 			return fmt.Errorf("the name or the destination of %q is too long or contains a control character", f.Name)
-		case f.To == "" && !IsWAR(f):
+		case f.To == "" && !IsWAR(f) && path.Ext(f.Name) != ".jar":
 			return fmt.Errorf("%s is not a WAR file, so it needs a destination (--to PATH)", f.Name)
 		case f.Size < 0 || f.Size > MaxFileBytes:
 			return fmt.Errorf("%s is larger than %s", f.Name, FormatSize(MaxFileBytes))

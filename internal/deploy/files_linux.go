@@ -105,16 +105,6 @@ func openDir(path string) (*handle, error) {
 	return h, nil
 }
 
-// realDir returns the path of a directory without links.
-func realDir(path string) (string, error) {
-	h, err := openDir(path)
-	if err != nil {
-		return "", err
-	}
-	defer h.close()
-	return os.Readlink(h.path())
-}
-
 // measure returns how many bytes a copy of an entry takes, or 0 if there is no such entry. It fails at a mount point,
 // whose files must not be removed together with an application.
 func measure(dir *handle, name string, depth int) (bytes int64, err error) {
@@ -147,13 +137,26 @@ func forEachChild(dir *handle, depth int, visit func(name string) error) error {
 	if depth > maxDepth {
 		return errors.New("the directories are nested too deeply")
 	}
-	children, err := os.ReadDir(dir.path())
-	for _, child := range children {
-		if err := visit(child.Name()); err != nil {
+	list, err := os.Open(dir.path())
+	if err != nil {
+		return err
+	}
+	defer list.Close()
+
+	for { // A directory of uploads can have millions of entries.
+		names, err := list.Readdirnames(1024)
+		if errors.Is(err, io.EOF) {
+			return nil
+		}
+		if err != nil {
 			return err
 		}
+		for _, name := range names {
+			if err := visit(name); err != nil {
+				return err
+			}
+		}
 	}
-	return err
 }
 
 func ignoreMissing(err error) error {
@@ -197,13 +200,17 @@ func copyEntry(dir *handle, name, to string, depth int) error {
 	return errors.Join(copyPermissions(entry, to), os.Chtimes(to, time.Time{}, time.Unix(entry.Mtim.Unix())))
 }
 
-// copyContent creates a file. It writes to disk as it goes, so that it does not delay an fsync of the Raft log.
-func copyContent(from, to string) (err error) {
+func copyContent(from, to string) error {
 	source, err := os.OpenFile(from, os.O_RDONLY|unix.O_NONBLOCK, 0) // A file lease would block the call.
 	if err != nil {
 		return err
 	}
 	defer source.Close()
+	return writeContent(source, to)
+}
+
+// writeContent creates a file. It writes to disk as it goes, so that it does not delay an fsync of the Raft log.
+func writeContent(source io.Reader, to string) (err error) {
 	target, err := os.OpenFile(to, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return err

@@ -1,163 +1,120 @@
 package deploy
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 
 	"golang.org/x/sys/unix"
 
 	"hacluster/internal/fsutil"
+	"hacluster/internal/installation"
 )
 
 // afterStep is called after each change on disk. Tests use it to end the process there.
 var afterStep = func() {}
 
-// A destination is the open directory of one file. New entries are assembled in a private subdirectory, where the
-// service's user cannot interfere, and then renamed into place.
-type destination struct {
-	Change
-	dir, private *handle
-	privateName  string
-}
-
-func openDestination(c Change, number int) (*destination, error) {
-	dir, err := openDir(filepath.Dir(c.Path))
-	if err != nil {
-		return nil, err
-	}
-	d := &destination{Change: c, dir: dir, privateName: fmt.Sprintf(".had-deploy-%d", number)}
-
-	err = errors.Join(os.RemoveAll(dir.join(d.privateName)), os.Mkdir(dir.join(d.privateName), 0o700))
-	afterStep()
-	if err == nil {
-		d.private, err = dir.open(d.privateName)
-	}
-	if err == nil && (!d.private.is(unix.S_IFDIR) || !isTrustedOwner(&d.private.Stat_t) || d.private.Mode&0o077 != 0) {
-		err = errors.New("other users have access to the temporary directory")
-	}
-	if err != nil {
-		d.close()
-		return nil, describe("preparing", c, err)
-	}
-	return d, nil
-}
-
-func (d *destination) close() {
-	if d.private != nil {
-		d.private.close()
-	}
-	_ = os.RemoveAll(d.dir.join(d.privateName)) // The next job tries again.
-	_ = fsutil.SyncDir(d.dir.path())
-	d.dir.close()
-}
-
-// publish replaces the entries with those in the private directory, and removes those that it lacks.
-func (d *destination) publish() error {
-	for _, name := range d.entries() {
-		from, to := d.private.join(name), d.dir.join(name)
-		if err := syncEntry(from); err != nil {
-			return err
-		}
-
-		// Only a file can be replaced in one step.
-		current, err := os.Lstat(to)
-		if !exists(from) || err == nil && current.IsDir() {
-			if err := d.remove(name); err != nil {
-				return err
-			}
-		}
-		if exists(from) {
-			if err := os.Rename(from, to); err != nil {
-				return err
-			}
-		}
-		afterStep()
-	}
-	return fsutil.SyncDir(d.dir.path())
-}
-
-// remove deletes an entry without following links, unless it contains a mount point.
-func (d *destination) remove(name string) error {
-	defer afterStep()
-	if _, err := measure(d.dir, name, 0); err != nil {
-		return err
-	}
-	return os.RemoveAll(d.dir.join(name))
+// savedPath returns the directory with the entries that a file of an upload has replaced.
+func (s Store) savedPath(upload string, file int) string {
+	return filepath.Join(s.path(upload, previousDir), strconv.Itoa(file))
 }
 
 // install carries out Install. It can be interrupted and repeated at any point.
 func (s Store) install(upload string, m manifest) error {
-	// After the first change, the destinations no longer hold the previous version, so it is saved only once.
-	saved := s.path(upload, previousDir)
-	isFirstAttempt := !exists(saved)
-	if isFirstAttempt {
-		saved += ".partial"
-		if err := os.RemoveAll(saved); err != nil {
-			return err
+	all := workspaces{}
+	defer all.close()
+	stage := func(i int, f manifestItem) (err error) {
+		defer afterStep()
+		if f.hasContent() {
+			_, err = s.verify(upload, i, f.SHA256, false)
 		}
-		defer os.RemoveAll(saved)
+		if err == nil {
+			err = all.stageItem(f, s.path(upload, strconv.Itoa(i)))
+		}
+		if err != nil {
+			return describe("writing", f.Path, err)
+		}
+		return nil
 	}
 
 	// Everything that needs disk space comes first. If it fails, nothing has changed and nothing needs to be restored.
-	var destinations []*destination
 	for i, f := range m.Files {
-		dest, err := openDestination(f.Change, i)
-		if err != nil {
+		if m.isNested(f) {
+			continue
+		}
+		if err := stage(i, f); err != nil {
 			return err
 		}
-		defer dest.close()
-		destinations = append(destinations, dest)
+		if err := s.keepRemoved(upload, f, f.IsRemoved); err != nil {
+			return err
+		}
+	}
+	if err := s.syncKept(upload); err != nil {
+		return err
+	}
+	if err := s.savePrevious(upload, m); err != nil {
+		return err
+	}
 
-		savedDir := filepath.Join(saved, strconv.Itoa(i))
-		if isFirstAttempt {
-			if err := dest.save(savedDir); err != nil {
-				return describe("saving the previous version of", f.Change, err)
+	for i, f := range m.Files {
+		if m.isNested(f) { // Its directory has only just been published.
+			if err := stage(i, f); err != nil {
+				return err
 			}
 		}
-		if _, err = s.verify(upload, i, f.SHA256, false); err == nil {
-			err = dest.prepare(s.path(upload, strconv.Itoa(i)), savedDir, m.GID)
-		}
-		if err != nil {
-			return describe("writing", f.Change, err)
-		}
-		afterStep()
-	}
-
-	if isFirstAttempt {
-		if err := syncEntry(saved); err != nil {
-			return err
-		}
-		if err := os.Rename(saved, s.path(upload, previousDir)); err != nil {
-			return err
-		}
-		afterStep()
-	}
-	if err := fsutil.SyncDir(s.path(upload, "")); err != nil {
-		return err
-	}
-
-	for _, dest := range destinations {
-		if err := errors.Join(dest.publish(), removeCompiledPages(m.Base, dest.Change)); err != nil {
-			return describe("replacing", dest.Change, err)
+		if err := all.publishItem(m.Base, f); err != nil {
+			return describe("replacing", f.Path, err)
 		}
 	}
 	return nil
 }
 
-// save copies the current entries into a new directory. The unpacked directory is included, because it may be the only
+// savePrevious copies everything that an upload replaces. The unpacked directory is included, because it may be the only
 // form of the application, or contain files that an administrator has edited.
-func (d *destination) save(to string) error {
-	if _, err := inspect(d.Change); err != nil {
+func (s Store) savePrevious(upload string, m manifest) error {
+	// After the first change, the destinations no longer hold the previous version, so it is saved only once.
+	saved := s.path(upload, previousDir)
+	if exists(saved) {
+		return fsutil.SyncDir(s.path(upload, ""))
+	}
+	partial := saved + ".partial"
+	if err := errors.Join(os.RemoveAll(partial), os.MkdirAll(partial, 0o700)); err != nil {
 		return err
 	}
-	if err := os.MkdirAll(to, 0o700); err != nil {
+	defer os.RemoveAll(partial)
+
+	for i, f := range m.Files {
+		if err := f.save(filepath.Join(partial, strconv.Itoa(i))); err != nil {
+			return describe("saving the previous version of", f.Path, err)
+		}
+	}
+	if err := syncEntry(partial); err != nil {
 		return err
 	}
-	for _, name := range d.entries() {
-		if err := copyEntry(d.dir, name, filepath.Join(to, name), 0); err != nil {
+	defer afterStep()
+	return errors.Join(os.Rename(partial, saved), fsutil.SyncDir(s.path(upload, "")))
+}
+
+// save copies the current entries into a new directory.
+func (f manifestItem) save(to string) error {
+	if _, err := f.inspect(); err != nil {
+		return err
+	}
+	if err := os.Mkdir(to, 0o700); err != nil {
+		return err
+	}
+	for _, e := range f.entries() {
+		dir, err := openDir(e.dir())
+		if err == nil {
+			err = copyEntry(dir, e.name(), filepath.Join(to, e.name()), 0)
+			dir.close()
+		}
+		if ignoreMissing(err) != nil {
 			return err
 		}
 		afterStep()
@@ -165,89 +122,237 @@ func (d *destination) save(to string) error {
 	return nil
 }
 
-// prepare copies an uploaded file into the private directory, with the permissions of the file that it replaces.
-func (d *destination) prepare(uploaded, savedDir string, gid int) error {
-	name := filepath.Base(d.Path)
-	path := d.private.join(name)
-	if err := copyContent(uploaded, path); err != nil {
+// stageItem assembles the file of an item, with the permissions of the file that it replaces, and its unpacked directory.
+func (all workspaces) stageItem(f manifestItem, content string) error {
+	if f.IsRemoved {
+		return nil
+	}
+	staged, err := all.stage(f.File)
+	if err != nil {
+		return err
+	}
+	dir, writer := all[f.File.dir()].dir, f.File.Writer
+
+	// A new file may be a private key, so by default only the service gets access.
+	uid, gid := f.UID, f.GID
+	if uid < 0 {
+		uid = int(dir.Uid)
+	}
+	if gid < 0 {
+		gid = int(dir.Gid)
+	}
+	if writer != nil {
+		uid, gid = writer.UID, writer.GID
+	}
+	if f.Link != "" {
+		return errors.Join(os.Symlink(f.Link, staged), os.Lchown(staged, uid, gid))
+	}
+	if err := copyContent(content, staged); err != nil {
 		return err
 	}
 
-	previous, err := newHandle(fsutil.OpenAt(unix.AT_FDCWD, filepath.Join(savedDir, name), unix.O_PATH|unix.O_NOFOLLOW))
+	previous, err := dir.open(f.File.name())
 	if err == nil {
 		defer previous.close()
-		if previous.is(unix.S_IFREG) {
-			return copyPermissions(previous, path)
-		}
+	}
+	switch {
+	case err != nil || !previous.is(unix.S_IFREG):
+		err = errors.Join(ignoreMissing(err), os.Chown(staged, uid, gid), os.Chmod(staged, cmp.Or(f.Mode.Perm(), 0o640)))
+	case writer != nil && !writer.canOverwrite(previous): // The user could replace the file only by one of their own.
+		err = errors.Join(copyPermissions(previous, staged), os.Chown(staged, uid, gid))
+	default:
+		err = copyPermissions(previous, staged)
+	}
+	if err != nil {
+		return err
+	}
+	return all.stageUnpacked(f, staged)
+}
+
+// stageUnpacked unpacks a staged WAR file, as Tomcat would have done on a single server. A cold standby may not start for
+// weeks, and in the meantime Debian's package would fill a missing ROOT directory with its welcome page.
+func (all workspaces) stageUnpacked(f manifestItem, war string) error {
+	if f.Application.Unpacked == "" || f.Directory.Path == "" {
+		return nil
 	}
 
-	// A new file may be a private key, so only the service gets access.
-	if gid < 0 {
-		gid = int(d.dir.Gid)
+	// The previous tracker shows with which user and umask Tomcat creates files.
+	owner, mode := f.Account, fs.FileMode(0o750)
+	if tracker, exists := statEntry(filepath.Join(f.Directory.Path, installation.WARTracker)); exists {
+		owner = cmp.Or(owner, &account{UID: int(tracker.Uid), GID: int(tracker.Gid)})
+		mode = fs.FileMode(0o700 | tracker.Mode&0o064 | tracker.Mode&0o044>>2)
 	}
-	return errors.Join(ignoreMissing(err), os.Chown(path, int(d.dir.Uid), gid), os.Chmod(path, 0o640))
+	if owner == nil || len(readIndex(openStored(war))) == 0 {
+		return nil // Tomcat unpacks the file, or reports that a restored file is damaged.
+	}
+
+	staged, err := all.stage(f.Directory)
+	if err != nil || exists(staged) {
+		return err
+	}
+	if !f.Account.canChange(all[f.Directory.dir()].dir) {
+		return nil // An administrator has made the appBase read-only, so the service's user must own nothing in there.
+	}
+	return unpack(war, staged, *owner, mode)
+}
+
+func (all workspaces) publishItem(base string, f manifestItem) error {
+	for _, e := range f.entries() {
+		if !exists(e.dir()) && all[e.dir()] == nil {
+			continue // There is nothing to install and nothing to remove.
+		}
+		if err := all.publish(e); err != nil {
+			return err
+		}
+	}
+	return f.removeCompiledPages(base)
 }
 
 // restore carries out Restore. It can be interrupted and repeated at any point.
 func (s Store) restore(upload string, m manifest) error {
-	_, err := os.Lstat(s.path(upload, previousDir))
-	if err != nil {
-		for i, f := range m.Files { // An interrupted installation may have left its private directories behind.
-			if dest, err := openDestination(f.Change, i); err == nil {
-				dest.close()
+	m.Files = slices.Clone(m.Files)
+	for i := range m.Files {
+		m.Files[i].Earlier = nil
+	}
+	return s.revert(upload, m)
+}
+
+// revert carries out Revert. It can be interrupted and repeated at any point.
+func (s Store) revert(upload string, m manifest) error {
+	// A member that has never installed the upload may still have to install the earlier version of another member.
+	if slices.ContainsFunc(m.Files, func(f manifestItem) bool { return f.Earlier != nil }) {
+		if err := s.savePrevious(upload, m); err != nil {
+			return err
+		}
+	}
+
+	all := workspaces{}
+	defer all.close()
+	if _, err := os.Lstat(s.path(upload, previousDir)); err != nil {
+		for _, f := range m.Files { // An interrupted installation may have left its private directories behind.
+			for _, e := range f.entries() {
+				if exists(e.dir()) {
+					_, _ = all.open(e)
+				}
 			}
 		}
 		return ignoreMissing(err)
 	}
 
 	for i, f := range m.Files {
-		dest, err := openDestination(f.Change, i)
-		if err != nil {
+		if m.isNested(f) {
+			continue
+		}
+		wasChangedSince := checksumOf(openEntry(f.Path)) != f.SHA256
+		if err := errors.Join(s.keepRemoved(upload, f, wasChangedSince), s.syncKept(upload)); err != nil {
 			return err
 		}
-		err = dest.restore(filepath.Join(s.path(upload, previousDir), strconv.Itoa(i)))
-		dest.close()
-		if err := errors.Join(err, removeCompiledPages(m.Base, f.Change)); err != nil {
-			return describe("restoring", f.Change, err)
+
+		var err error
+		if f.Earlier != nil {
+			err = all.stageEarlier(f, s.earlierPath(upload, i))
+		} else {
+			err = all.stageSaved(f, s.savedPath(upload, i))
+		}
+		if err == nil {
+			err = all.publishItem(m.Base, f)
+		}
+		if err != nil {
+			return describe("restoring", f.Path, err)
 		}
 	}
 	return nil
 }
 
-func (d *destination) restore(savedDir string) error {
-	saved, err := newHandle(fsutil.OpenAt(unix.AT_FDCWD, savedDir, unix.O_PATH))
+// stageEarlier assembles the version that the item has adopted from another member.
+func (all workspaces) stageEarlier(f manifestItem, content string) error {
+	f.IsRemoved = f.Earlier.SHA256 == ""
+	if name := f.Earlier.Name; name != "" {
+		f.File, f.Directory = f.Directory.sibling(name+".war"), f.Directory.sibling(name)
+	}
+	return all.stageItem(f, content)
+}
+
+// stageSaved assembles the entries that the item has replaced on this member.
+func (all workspaces) stageSaved(f manifestItem, savedDir string) error {
+	saved, err := openStored(savedDir)
 	if err != nil {
 		return errFilesGone
 	}
 	defer saved.close()
 
 	// The unpacked new version may have filled the disk.
-	if d.IsApplication {
-		if err := d.remove(d.entries()[1]); err != nil {
+	if f.Directory.Path != "" {
+		if err := all.publish(f.Directory); err != nil {
 			return err
 		}
 	}
-	for _, name := range d.entries() {
-		if err := copyEntry(saved, name, d.private.join(name), 0); err != nil {
+	for _, e := range f.entries() {
+		if !exists(saved.join(e.name())) {
+			continue
+		}
+		staged, err := all.stage(e)
+		if err != nil {
+			return err
+		}
+		if err := copyEntry(saved, e.name(), staged, 0); err != nil {
 			return err
 		}
 		afterStep()
 	}
-	return d.publish()
-}
 
-// removeCompiledPages removes the classes of an application's JSPs from work/ENGINE/HOST/APPLICATION. Tomcat would keep
-// using them if the new pages have the same timestamps, as in a reproducible build. The saved sessions there must stay.
-func removeCompiledPages(base string, c Change) error {
-	if base == "" || !c.IsApplication {
+	// A cold standby may never have unpacked the previous version.
+	if f.Directory.Path == "" {
 		return nil
 	}
-	work, err := openDir(filepath.Join(base, "work"))
+	war, err := all.stage(f.File)
 	if err != nil {
-		return nil // The directory is missing, or behind a link that is not followed.
+		return err
 	}
-	defer work.close()
-	return removeMatches(work, "*", "*", c.entries()[1], "org")
+	return all.stageUnpacked(f, war)
+}
+
+// removeCompiledPages removes the classes of an application's JSPs from its work directory. Tomcat would keep using them if
+// the new pages have the same timestamps, as in a reproducible build. The saved sessions there must stay.
+func (f manifestItem) removeCompiledPages(base string) error {
+	if f.Directory.Path == "" {
+		return nil
+	}
+
+	// Root clears the standard place, work/ENGINE/HOST/APPLICATION, where a manual start may have left files of root.
+	if base != "" {
+		if work, err := openDir(filepath.Join(base, "work")); err == nil {
+			defer work.close()
+			if err := removeMatches(work, "*", "*", f.Directory.name(), "org"); err != nil {
+				return err
+			}
+		}
+	}
+
+	dirs := append([]string{f.Application.WorkDir}, f.OtherWorkDirs...)
+	for _, e := range f.Superseded {
+		dirs = append(dirs, filepath.Join(filepath.Dir(f.Application.WorkDir), e.name()))
+	}
+	for _, dir := range dirs {
+		if !filepath.IsAbs(dir) {
+			continue
+		}
+
+		// Without a known account, root follows the links. It removes only a directory that has the name of Jasper's package.
+		if f.Account == nil {
+			dir = evalLinks(dir)
+		}
+		work, err := f.Account.resolve(dir)
+		if err != nil {
+			continue // Tomcat cannot reach the directory either.
+		}
+		err = f.Account.do(func() error { return removeMatches(work, "org", "apache", "jsp") })
+		work.close()
+		if err != nil {
+			return fmt.Errorf("removing the compiled pages in %s: %v", dir, err)
+		}
+	}
+	return nil
 }
 
 // removeMatches removes the paths beneath dir that consist of the given names, where "*" stands for any name.
@@ -269,9 +374,9 @@ func removeMatches(dir *handle, names ...string) error {
 }
 
 // describe adds the destination to an error. It omits the paths in system errors, which are those of handles.
-func describe(action string, c Change, err error) error {
+func describe(action, path string, err error) error {
 	if errno, ok := errors.AsType[unix.Errno](err); ok {
 		err = errno
 	}
-	return fmt.Errorf("%s %s: %w", action, c.Path, err)
+	return fmt.Errorf("%s %s: %w", action, path, err)
 }

@@ -47,14 +47,15 @@ func TestMain(m *testing.M) {
 // fixture is a Tomcat with Debian's layout. Its webapps and work directories are writable by others.
 type fixture struct {
 	*testing.T
-	root  string
-	store Store
-	job   Job
+	root   string
+	store  Store
+	job    Job
+	result Result // of the latest job
 }
 
 func newFixture(t *testing.T) *fixture {
 	f := &fixture{T: t, root: t.TempDir(), store: Store{t.TempDir()}}
-	f.job = Job{Upload: testUpload, Target: Target{Base: f.at("base"), AppBases: []string{f.at("base/webapps")}}}
+	f.job = Job{Upload: testUpload, Allow: Overrides{Unused: true}, Target: Target{Base: f.at("base"), AppBases: []string{f.at("base/webapps")}}}
 	for _, name := range []string{"etc/key.pem", "outside/secret", "outside/org/file", "base/webapps/idm.war", "base/webapps/idm/edited",
 		"base/webapps/plain/index.jsp", "base/work/Catalina/localhost/idm/SESSIONS.ser"} {
 		f.write(name)
@@ -93,7 +94,8 @@ func (f *fixture) upload(name, to, content string) {
 
 func (f *fixture) run(action Action) error {
 	f.job.Action = action
-	_, err := f.store.run(f.job)
+	result, err := f.store.run(f.job)
+	f.result = result
 	return err
 }
 
@@ -210,7 +212,7 @@ func TestRefusalChangesNothing(t *testing.T) {
 		"outside":   {"../outside/", "outside the directories", func(*fixture) {}},
 		"dot name":  {"...war", "not a valid file name", func(*fixture) {}},
 		"appBase":   {"", "outside the directories", func(f *fixture) { f.job.Target.AppBases = []string{f.at("outside")} }},
-		"file link": {"", "special file", func(f *fixture) { f.link("base/webapps/idm.war", "outside/secret") }},
+		"file link": {"", "can replace", func(f *fixture) { f.link("base/webapps/idm.war", "outside/secret") }},
 		"pipe":      {"p.war", "special file", func(f *fixture) { f.must(unix.Mkfifo(f.at("base/webapps/p.war"), 0o600)) }},
 		"dir link":  {"webapps/x/", "can replace", func(f *fixture) { f.link("base/webapps/x", "etc") }},
 		"conf link": {"conf/", "can replace", func(f *fixture) { f.must(os.Chmod(f.at("base"), 0o775)) }},

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
 
@@ -65,12 +64,11 @@ func (s Store) Serve(jobFile string) error {
 	if err := readJSON(jobFile, &job); err != nil {
 		return err
 	}
-	changes, err := s.run(job)
-
-	result := Result{Changes: changes}
+	result, err := s.run(job)
+	result.KeptDir = s.keptPath(job.Upload)
 	if err != nil {
 		known, _ := errors.AsType[refusal](err)
-		result = Result{Error: text.Abbreviate(err.Error(), 500), Remedy: known.remedy}
+		result = Result{Error: text.Abbreviate(err.Error(), 500), Remedy: known.remedy, LacksUpload: errors.Is(err, errFilesGone)}
 	}
 	if errors.Is(err, errUntrustedLink) {
 		result.Remedy = "if you created the link, set catalina_base in cluster.toml to the real directory, or name the real " +
@@ -79,30 +77,38 @@ func (s Store) Serve(jobFile string) error {
 	return writeJSON(jobFile+".result", result)
 }
 
-func (s Store) run(job Job) ([]Change, error) {
+func (s Store) run(job Job) (Result, error) {
 	if err := CheckUploadID(job.Upload); err != nil {
-		return nil, err
+		return Result{}, err
+	}
+	for _, dir := range job.Target.AppBases {
+		job.Target.Hosts = append(job.Target.Hosts, Host{AppBase: dir, IsScanned: true})
 	}
 	if job.Action == Preview || job.Action == Seal {
 		return s.check(job)
 	}
 
-	var m manifest
-	switch err := readJSON(s.path(job.Upload, manifestFile), &m); {
-	case errors.Is(err, fs.ErrNotExist):
-		return nil, errFilesGone
-	case err != nil:
-		return nil, err
+	m, err := s.readManifest(job.Upload)
+	if err != nil {
+		return Result{}, err
 	}
 	switch job.Action {
 	case CheckRestore:
-		return m.changes(), s.checkRestore(job, m)
+		return s.checkRestore(job, m)
+	case Export:
+		return s.export(job, m)
+	case Adopt:
+		err = s.adopt(job, m)
 	case Install:
-		return m.changes(), s.install(job.Upload, m)
+		err = s.install(job.Upload, m)
 	case Restore:
-		return m.changes(), s.restore(job.Upload, m)
+		err = s.restore(job.Upload, m)
+	case Revert:
+		err = s.revert(job.Upload, m)
+	default:
+		err = fmt.Errorf("unknown action %q", job.Action)
 	}
-	return nil, fmt.Errorf("unknown action %q", job.Action)
+	return Result{Changes: m.changes()}, err
 }
 
 func readJSON(file string, v any) error {

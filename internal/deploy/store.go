@@ -25,6 +25,35 @@ const abandonedAfter = 15 * time.Minute
 
 func (s Store) path(upload, name string) string { return filepath.Join(s.Dir, upload, name) }
 
+// KeptDays is how long a member keeps the files that a job has removed.
+const KeptDays = 30
+
+// keptPath returns the directory for the files that the jobs of an upload have removed. It outlasts the upload.
+func (s Store) keptPath(upload string) string { return filepath.Join(s.Dir, "removed", upload) }
+
+func (s Store) create(upload string) error {
+	if err := CheckUploadID(upload); err != nil {
+		return err
+	}
+	return os.MkdirAll(s.path(upload, ""), 0o700)
+}
+
+// Open opens a file of an upload.
+func (s Store) Open(upload string, file int) (*os.File, error) {
+	if err := CheckUploadID(upload); err != nil {
+		return nil, err
+	}
+	return os.Open(s.path(upload, strconv.Itoa(file)))
+}
+
+// Discard removes an upload.
+func (s Store) Discard(upload string) error {
+	if err := CheckUploadID(upload); err != nil {
+		return err
+	}
+	return os.RemoveAll(s.path(upload, ""))
+}
+
 func exists(path string) bool {
 	_, err := os.Lstat(path)
 	return err == nil
@@ -43,7 +72,7 @@ func (s Store) WriteChunk(upload string, file int, offset int64, data []byte) er
 	}
 
 	dir := s.path(upload, "")
-	if err := os.MkdirAll(dir, 0o700); err != nil {
+	if err := s.create(upload); err != nil {
 		return err
 	}
 	if err := checkSpace(map[string]int64{s.Dir: int64(len(data))}); err != nil {
@@ -59,7 +88,7 @@ func (s Store) WriteChunk(upload string, file int, offset int64, data []byte) er
 	return errors.Join(err, f.Sync(), f.Close(), os.Chtimes(dir, time.Time{}, time.Now()))
 }
 
-// Prune removes the uploads that can no longer be installed or reverted. st must be current.
+// Prune removes the uploads that can no longer be installed or reverted, and expired kept files. st must be current.
 func (s Store) Prune(st cluster.State, now time.Time) error {
 	needed, ended := map[string]bool{}, map[string]bool{}
 	if d := st.RunningDeployment(); d != nil {
@@ -69,6 +98,15 @@ func (s Store) Prune(st cluster.State, now time.Time) error {
 		ended[d.Upload] = true
 		if revertible := st.RevertibleDeployment(d.Group, d.Resource); revertible != nil {
 			needed[revertible.Upload] = true
+		}
+	}
+
+	kept, _ := os.ReadDir(s.keptPath(""))
+	for _, entry := range kept {
+		if info, err := entry.Info(); err == nil && now.Sub(info.ModTime()) > KeptDays*24*time.Hour {
+			if err := os.RemoveAll(s.keptPath(entry.Name())); err != nil {
+				return fmt.Errorf("removing the kept files of upload %s: %w", entry.Name(), err)
+			}
 		}
 	}
 

@@ -34,29 +34,41 @@ func (r *budgetReader) ReadAt(p []byte, offset int64) (int, error) {
 	return r.ReaderAt.ReadAt(p, offset)
 }
 
-// CheckWAR decompresses every entry of an archive to verify its CRC. It returns how many bytes the unpacked files take.
-func CheckWAR(file io.ReaderAt, size int64) (unpacked int64, err error) {
+// openWAR reads the directory of an archive, and verifies that the archive is safe to unpack.
+func openWAR(file io.ReaderAt, size int64) (*zip.Reader, error) {
 	limited := &budgetReader{file, maxDirectoryBytes}
 	archive, err := zip.NewReader(limited, size)
 	switch {
 	case errors.Is(err, zip.ErrFormat):
-		return 0, errors.New("the file is incomplete or is not a ZIP archive")
+		return nil, errors.New("the file is incomplete or is not a ZIP archive")
 	case err != nil:
-		return 0, err
+		return nil, err
 	case len(archive.File) == 0:
-		return 0, errors.New("the archive is empty")
+		return nil, errors.New("the archive is empty")
 	}
 
 	limited.left = math.MaxInt64
+	var unpacked uint64
 	for _, entry := range archive.File {
 		if slices.Contains(strings.Split(entry.Name, "/"), "..") {
-			return 0, fmt.Errorf("entry %.200q is outside the application", entry.Name)
+			return nil, fmt.Errorf("entry %.200q is outside the application", entry.Name)
 		}
-		unpacked += int64(min(entry.UncompressedSize64, maxUnpackedBytes)) + blockBytes
+		unpacked += min(entry.UncompressedSize64, maxUnpackedBytes) + blockBytes
 		if unpacked > maxUnpackedBytes {
-			return 0, fmt.Errorf("the unpacked files are larger than %s", FormatSize(maxUnpackedBytes))
+			return nil, fmt.Errorf("the unpacked files are larger than %s", FormatSize(maxUnpackedBytes))
 		}
+	}
+	return archive, nil
+}
 
+// CheckWAR decompresses every entry of an archive to verify its CRC. It returns how many bytes the unpacked files take.
+func CheckWAR(file io.ReaderAt, size int64) (unpacked int64, err error) {
+	archive, err := openWAR(file, size)
+	if err != nil {
+		return 0, err
+	}
+	for _, entry := range archive.File {
+		unpacked += int64(entry.UncompressedSize64) + blockBytes
 		content, err := entry.Open()
 		if err == nil {
 			_, err = io.Copy(io.Discard, content)

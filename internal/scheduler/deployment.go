@@ -21,8 +21,8 @@ const (
 )
 
 // PlanDeployment returns the proposal that starts a deployment, or the reason why it cannot start now. The standbys come
-// first, so that the group moves only once.
-func PlanDeployment(s cluster.State, v View, now time.Time, d cluster.Deployment) (cluster.Proposal, catalog.Message) {
+// first, so that the group moves only once. The skipped members have the files already.
+func PlanDeployment(s cluster.State, v View, now time.Time, d cluster.Deployment, skipped ...string) (cluster.Proposal, catalog.Message) {
 	snap := newSnapshot(s.Policy, s, v, now)
 	g, _ := s.Policy.Group(d.Group)
 	gs := s.Groups[d.Group]
@@ -31,6 +31,7 @@ func PlanDeployment(s cluster.State, v View, now time.Time, d cluster.Deployment
 		return cluster.Proposal{}, why
 	}
 
+	members = slices.DeleteFunc(members, func(node string) bool { return slices.Contains(skipped, node) })
 	slices.SortStableFunc(members, func(a, b string) int { return compareBool(a == gs.Owner, b == gs.Owner) })
 	run := cluster.RollingRun{Deployment: &d, DrainTimeout: deploymentDrainTimeout, StartedBy: d.By}
 	for _, node := range members {

@@ -56,6 +56,14 @@ func (f FS) UID() int {
 	return f.always.UID
 }
 
+// IDs returns the account of an FS from ForUser. isKnown is false if the FS uses the account of this process.
+func (f FS) IDs() (uid, gid int, groups []int, isKnown bool) {
+	if f.always == nil {
+		return 0, 0, nil, false
+	}
+	return f.always.UID, f.always.GID, f.always.Groups, true
+}
+
 // isTrusted reports whether a user has the privileges of this process anyway.
 func isTrusted(uid int) bool { return uid == 0 || uid == os.Geteuid() }
 

@@ -20,7 +20,8 @@ func RunFileCommand(ctx context.Context, prefix string, command []string, timeou
 	if err != nil {
 		return err
 	}
-	const capabilities uint64 = 1<<unix.CAP_CHOWN | 1<<unix.CAP_DAC_OVERRIDE | 1<<unix.CAP_FOWNER | 1<<unix.CAP_FSETID
+	const capabilities uint64 = 1<<unix.CAP_CHOWN | 1<<unix.CAP_DAC_OVERRIDE | 1<<unix.CAP_FOWNER | 1<<unix.CAP_FSETID |
+		1<<unix.CAP_SETUID | 1<<unix.CAP_SETGID // to act as the user of a service
 	return runOneshot(ctx, conn, prefix, command,
 		sdbus.Property{Name: "CapabilityBoundingSet", Value: dbus.MakeVariant(capabilities)},
 		sdbus.Property{Name: "NoNewPrivileges", Value: dbus.MakeVariant(true)},

@@ -5,12 +5,10 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
-	"path"
 	"slices"
 	"strings"
 
 	"hacluster/internal/agent/controller"
-	"hacluster/internal/agent/deployer"
 	"hacluster/internal/api"
 	"hacluster/internal/cluster"
 	"hacluster/internal/config"
@@ -53,7 +51,6 @@ func (b *Backend) startDeployment(ctx context.Context, req api.DeployRequest) (a
 	}
 	d := cluster.Deployment{Upload: cmp.Or(req.Upload, rand.Text()), Group: group.Name, Resource: resource, Files: req.Files,
 		Reverts: req.Rollback, NoRollback: req.NoRollback, By: api.CallerName(ctx)}
-	wasInstalled := false
 	if req.Rollback {
 		last := st.RevertibleDeployment(d.Group, d.Resource)
 		if last == nil {
@@ -63,27 +60,27 @@ func (b *Backend) startDeployment(ctx context.Context, req api.DeployRequest) (a
 		if req.Upload != "" && req.Upload != last.Upload {
 			return api.Reply{}, api.Errorf(api.CodeRefused, "check `hactl deploy --list`", "another version was deployed in the meantime")
 		}
-		d.Upload, d.Files, wasInstalled = last.Upload, last.Files, last.Result == cluster.DeploymentSucceeded
+		d.Upload, d.Files = last.Upload, last.Files
 	}
 	if _, err := b.planDeployment(st, d); err != nil {
 		return api.Reply{}, err
 	}
 
-	members := st.PossibleOwners(group)
-	results := b.Deployer.CheckMembers(ctx, members, deployer.Check{Deployment: d, IsUploaded: !req.DryRun, WasInstalled: wasInstalled})
-	for i, result := range results {
-		if result.Error != "" {
-			return api.Reply{}, api.Errorf(api.CodeRefused, cmp.Or(result.Remedy, "correct the problem, and run the command again"),
-				"cannot deploy to resource %s on %s: %s. Nothing was changed", resource, members[i], result.Error)
-		}
+	check, err := b.checkDeployment(ctx, st, req, d)
+	if err != nil {
+		return api.Reply{}, err
 	}
+	if check.isUnchanged() {
+		return describeUnchanged(d), nil
+	}
+	members, skipped := check.members, check.skippedMembers()
 
 	// The checks can take minutes, and hold only for the members and the files that they have seen.
 	now := b.Raft.State()
 	if now.ConfigVersion != st.ConfigVersion || !slices.Equal(now.PossibleOwners(group), members) || lastNumber(now) != lastNumber(st) {
 		return api.Reply{}, api.Errorf(api.CodeRefused, "run the command again", "the cluster has changed while the files were checked")
 	}
-	proposal, err := b.planDeployment(now, d)
+	proposal, err := b.planDeployment(now, d, skipped...)
 	if err != nil {
 		return api.Reply{}, err
 	}
@@ -91,7 +88,7 @@ func (b *Backend) startDeployment(ctx context.Context, req api.DeployRequest) (a
 		return api.Reply{}, err
 	}
 
-	reply := describeChanges(d, members, results)
+	reply := check.reply
 	reply.Message, reply.Deployment = proposal.Reason.Message.String(), cmp.Or(b.findStarted(d.Upload, d.Reverts), &d)
 	if req.DryRun {
 		reply.Message = fmt.Sprintf("all members of resource %s have passed the checks", resource)
@@ -103,6 +100,9 @@ func (b *Backend) startDeployment(ctx context.Context, req api.DeployRequest) (a
 	switch {
 	case !group.IsWantedOnline(now.Groups[group.Name], resource):
 		reply.Warnings = append(reply.Warnings, fmt.Sprintf("resource %s is offline, so the cluster cannot check whether the files work", resource))
+	case len(skipped) > 0:
+		reply.KeepsOwner = true
+		reply.Effects = append(reply.Effects, fmt.Sprintf("The group stays on %s, which runs these files already.", skipped[0]))
 	case len(members) == 1:
 		reply.Outage = true
 		reply.Effects = append(reply.Effects, fmt.Sprintf("There is no standby, so %s is down until it has restarted with these files.", resource))
@@ -116,6 +116,14 @@ func (b *Backend) startDeployment(ctx context.Context, req api.DeployRequest) (a
 	return reply, nil
 }
 
+// describeUnchanged returns the reply for files that every member has already.
+func describeUnchanged(d cluster.Deployment) api.Reply {
+	// A client of version 2.0 waits for a result, unless the reply has one.
+	d.Result = cluster.DeploymentSucceeded
+	return api.Reply{Unchanged: true, Deployment: &d,
+		Message: fmt.Sprintf("all members already have this version of %s, so there is nothing to deploy", strings.Join(d.FileNames(), ", "))}
+}
+
 // lastNumber returns the number of the latest deployment that has ended, or 0.
 func lastNumber(st cluster.State) uint64 {
 	if len(st.Deployments) == 0 {
@@ -124,12 +132,12 @@ func lastNumber(st cluster.State) uint64 {
 	return st.Deployments[len(st.Deployments)-1].Number
 }
 
-func (b *Backend) planDeployment(st cluster.State, d cluster.Deployment) (cluster.Proposal, error) {
+func (b *Backend) planDeployment(st cluster.State, d cluster.Deployment, skipped ...string) (cluster.Proposal, error) {
 	view, leads := b.Controller.View()
 	if !leads {
 		return cluster.Proposal{}, controller.NoLeader()
 	}
-	proposal, why := scheduler.PlanDeployment(st, view, b.Clock(), d)
+	proposal, why := scheduler.PlanDeployment(st, view, b.Clock(), d, skipped...)
 	if !why.IsZero() {
 		return proposal, api.Errorf(api.CodeRefused, api.HintFor(why), "%s", why)
 	}
@@ -179,35 +187,4 @@ func selectResource(st cluster.State, req api.DeployRequest) (group cluster.Grou
 	groupName, resource, _ := strings.Cut(matching[0], "/")
 	group, _ = st.Policy.Group(groupName)
 	return group, resource, nil
-}
-
-// describeChanges returns a reply with one effect for each distinct change on the members.
-func describeChanges(d cluster.Deployment, members []string, results []deploy.Result) (reply api.Reply) {
-	var changes []deploy.Change
-	nodes := map[deploy.Change][]string{}
-	for i, result := range results {
-		for _, c := range result.Changes {
-			if nodes[c] == nil {
-				changes = append(changes, c)
-			}
-			nodes[c] = append(nodes[c], members[i])
-		}
-	}
-
-	for _, c := range changes {
-		verb, where := "Adds the new file", strings.Join(nodes[c], ", ")
-		switch {
-		case d.Reverts && c.Existed:
-			verb = "Restores the previous version of"
-		case d.Reverts:
-			verb = "Removes"
-		case c.Existed:
-			verb = "Replaces"
-		case c.IsApplication:
-			reply.Warnings = append(reply.Warnings, fmt.Sprintf("%s adds a NEW application on %s, and the existing applications stay as "+
-				"they are. To replace an application, name its file with --to NAME.war", path.Base(c.Path), where))
-		}
-		reply.Effects = append(reply.Effects, fmt.Sprintf("%s %s on %s.", verb, c.Path, where))
-	}
-	return reply
 }

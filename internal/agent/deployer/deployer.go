@@ -16,7 +16,9 @@ import (
 	"hacluster/internal/api"
 	"hacluster/internal/clock"
 	"hacluster/internal/cluster"
+	"hacluster/internal/config"
 	"hacluster/internal/deploy"
+	"hacluster/internal/drift"
 	"hacluster/internal/transport"
 	"hacluster/resources"
 )
@@ -110,7 +112,10 @@ func (d *Deployer) Run(ctx context.Context) {
 
 		// The job is finished even if its order is withdrawn, so that it leaves a complete version behind.
 		job := deploy.Job{Action: deploy.Install, Upload: order.Upload}
-		if order.Previous {
+		switch {
+		case order.Previous && order.Reverts:
+			job.Action = deploy.Revert
+		case order.Previous:
 			job.Action = deploy.Restore
 		}
 		result := d.run(ctx, job)
@@ -163,14 +168,16 @@ func (d *Deployer) run(ctx context.Context, job deploy.Job) deploy.Result {
 type Check struct {
 	Deployment cluster.Deployment `json:"deployment"`
 	// IsUploaded means that the member must have the files already. WasInstalled is as in deploy.Job.
-	IsUploaded   bool `json:"is_uploaded,omitempty"`
-	WasInstalled bool `json:"was_installed,omitempty"`
+	IsUploaded   bool             `json:"is_uploaded,omitempty"`
+	WasInstalled bool             `json:"was_installed,omitempty"`
+	Allow        deploy.Overrides `json:"allow,omitzero"`
 }
 
 var checkRPC = transport.Method[Check, deploy.Result]{Name: "check-deployment"}
 
 // RegisterHandlers makes s answer the checks of the leader.
 func (d *Deployer) RegisterHandlers(s *transport.Server) {
+	transport.Handle(s, storeRPC, d.handleStore)
 	transport.Handle(s, checkRPC, func(ctx context.Context, from string, c Check) (deploy.Result, error) {
 		if d.cfg.IsWitness(from) {
 			return deploy.Result{}, errors.New("a witness is not allowed to deploy files")
@@ -191,9 +198,10 @@ func (d *Deployer) checkLocally(ctx context.Context, c Check) deploy.Result {
 	if err != nil {
 		return deploy.Result{Error: err.Error()}
 	}
+	target.Compared = d.comparedFiles(c.Deployment.Group)
 
 	job := deploy.Job{Action: deploy.Preview, Upload: c.Deployment.Upload, Files: c.Deployment.Files, Target: target,
-		WasInstalled: c.WasInstalled}
+		WasInstalled: c.WasInstalled, Allow: c.Allow}
 	switch {
 	case c.Deployment.Reverts:
 		job.Action = deploy.CheckRestore
@@ -201,6 +209,17 @@ func (d *Deployer) checkLocally(ctx context.Context, c Check) deploy.Result {
 		job.Action = deploy.Seal
 	}
 	return d.run(ctx, job)
+}
+
+// comparedFiles returns the [[group.files]] tables of a group.
+func (d *Deployer) comparedFiles(group string) []drift.Files {
+	c, _ := config.ParseApplied(d.cfg.State()) // Without the tables, no path is excluded.
+	for _, g := range c.Groups {
+		if g.Name == group {
+			return g.Files
+		}
+	}
+	return nil
 }
 
 // CheckMembers runs a check on all given members, and returns their results in the same order.

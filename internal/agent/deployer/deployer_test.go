@@ -52,7 +52,7 @@ func TestOrderWaitsForStopAndIsRetried(t *testing.T) {
 		check(false, stopped, cluster.InstallReport{Number: 7})
 
 		st.Rolling.Deployment.Reverts, st.Rolling.Turns[0].Order = true, 8
-		check(false, stopped, cluster.InstallReport{Number: 8}, deploy.Restore)
+		check(false, stopped, cluster.InstallReport{Number: 8}, deploy.Revert)
 		st.Rolling = nil
 		check(false, stopped, none)
 	})

@@ -8,4 +8,5 @@ import (
 
 func TestFrozenFormats(t *testing.T) {
 	frozenrpc.Check(t, checkRPC)
+	frozenrpc.Check(t, storeRPC)
 }

@@ -4,21 +4,21 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"os"
 	"os/exec"
 	"slices"
 	"strings"
+	"time"
 
 	"golang.org/x/sys/unix"
 
+	"hacluster/internal/clock"
 	"hacluster/internal/deploy"
 	"hacluster/internal/proc"
-	"hacluster/internal/servicefs"
 	"hacluster/internal/text"
 	"hacluster/resources"
+	"hacluster/resources/driver"
 	"hacluster/resources/systemd"
-	"hacluster/resources/tomcat"
 )
 
 // jobArgument is the first argument of the process that carries out a job.
@@ -64,21 +64,30 @@ func isSandboxed() bool {
 	return err == nil && os.Geteuid() == 0 && errors.Is(unix.Access("/usr", unix.W_OK), unix.EROFS)
 }
 
-// apacheDirs holds the configuration directories of the units in Linux distributions.
-var apacheDirs = map[string][]string{"apache2.service": {"/etc/apache2"}, "httpd.service": {"/etc/httpd"}}
-
-// findTarget returns the directories of a resource, which need not run.
-func findTarget(ctx context.Context, spec resources.Spec) (target deploy.Target, err error) {
-	target.Dirs = spec.DeployDirs
-	start := resources.StartCheck{Command: spec.Command, Env: spec.Env, User: servicefs.User{Name: spec.User}}
-	if spec.Unit != "" {
-		unit := resources.UnitName(spec.Unit)
-		if start, err = systemd.ForUnit(unit, spec, slog.New(slog.DiscardHandler)).CheckStart(ctx); err != nil {
-			return target, fmt.Errorf("reading unit %s: %w", unit, err)
-		}
-		target.Dirs = slices.Concat(target.Dirs, apacheDirs[unit])
+// findTarget describes the installation of a resource, which need not run.
+func findTarget(ctx context.Context, spec resources.Spec) (deploy.Target, error) {
+	in, err := driver.DescribeInstallation(ctx, spec)
+	if err != nil {
+		return deploy.Target{}, fmt.Errorf("finding the files of resource %s: %w", spec.Name, err)
 	}
-	target.User = start.User.Name
-	target.Base, target.AppBases = tomcat.FindDirectories(start, spec, deploy.IsProtected)
+	if in.User, err = driver.ConfiguredUser(ctx, spec); err != nil {
+		return deploy.Target{}, fmt.Errorf("finding the user of resource %s: %w", spec.Name, err)
+	}
+	dirs := spec.DeployDirs
+	if spec.CatalinaBase != "" {
+		dirs = append(slices.Clone(dirs), spec.CatalinaBase)
+	}
+	target := deploy.NewTarget(in, dirs)
+
+	pids, err := driver.Processes(ctx, spec)
+	if err != nil {
+		return target, fmt.Errorf("finding the processes of resource %s: %w", spec.Name, err)
+	}
+	for _, pid := range pids {
+		if process, err := proc.Identify(pid); err == nil {
+			age := clock.Now().Sub(process.StartTime())
+			target.StartedAt = clock.Earliest(target.StartedAt, time.Now().Add(-age))
+		}
+	}
 	return target, nil
 }
