@@ -69,7 +69,7 @@ type shopSite struct {
 	*tomcatSite
 	shopOptions
 	protectOutput string
-	certificates  []string // Each certificate that was issued, in DER.
+	certificates  []string // Each certificate that was issued, in DER. Guarded by mu.
 }
 
 // A shopView is what a client gets. Each field is a version number.
@@ -223,8 +223,10 @@ func (s *shopSite) renewCertificate(daysLeft int, nodes ...string) int {
 	s.t.Helper()
 	certificate, key := s.newCertificate(daysLeft)
 	block, _ := pem.Decode(certificate)
+	s.mu.Lock()
 	s.certificates = append(s.certificates, string(block.Bytes))
 	number := len(s.certificates)
+	s.mu.Unlock()
 
 	for _, node := range nodes {
 		s.must(s.System(node).WriteFile(fmt.Sprintf("/etc/letsencrypt/archive/shop/fullchain%d.pem", number), certificate, 0o644))
@@ -253,7 +255,7 @@ func (s *shopSite) viewAt(addr string) (view shopView, err error) {
 		})
 		return conn, err
 	}
-	client := http.Client{Timeout: time.Minute,
+	client := http.Client{Timeout: 10 * time.Second,
 		Transport: &http.Transport{DialContext: dial, TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}
 	defer client.CloseIdleConnections()
 
@@ -264,7 +266,9 @@ func (s *shopSite) viewAt(addr string) (view shopView, err error) {
 		}
 		defer resp.Body.Close()
 		if resp.TLS != nil {
+			s.mu.Lock()
 			view.Certificate = 1 + slices.Index(s.certificates, string(resp.TLS.PeerCertificates[0].Raw))
+			s.mu.Unlock()
 		}
 
 		body, err := io.ReadAll(resp.Body)

@@ -1,0 +1,327 @@
+//go:build release
+
+package e2e
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"hacluster/internal/api"
+	"hacluster/internal/clock"
+)
+
+var (
+	sequenceSeedFlag  = flag.Int("sequences.seed", 1, "seed of the first sequence of TestPairActsLikeSingleServer")
+	sequenceCountFlag = flag.Int("sequences.n", 2, "number of sequences, with consecutive seeds")
+)
+
+// A singleServer is the model with which the pair is compared. It knows nothing about members or moves.
+//
+// To cover more that users can lose, add a field to shopView, read it in viewAt, and add an action that changes it.
+type singleServer struct {
+	view shopView
+
+	// These are versions of the application.
+	latestBuild int
+	deployed    int // What the latest deployment has installed.
+	replaced    int // What a rollback restores.
+}
+
+func (m *singleServer) install(version int) { m.view.Classes, m.view.JSP = version, version }
+
+func (m *singleServer) build() int {
+	m.latestBuild++
+	return m.latestBuild
+}
+
+func (m *singleServer) deploy(version int) {
+	if version != m.view.Classes {
+		m.replaced = m.view.Classes
+	}
+	m.deployed = version
+	m.install(version)
+}
+
+// An adminAction is something that administrators ordinarily do.
+type adminAction struct {
+	name    string
+	after   *adminAction        // An action that must come earlier in the sequence, or nil.
+	predict func(*singleServer) // Nil if clients notice nothing on a single server.
+	perform func(*sequence)
+}
+
+var (
+	actionDeploy = &adminAction{name: "deploy", perform: (*sequence).deploy,
+		predict: func(m *singleServer) { m.deploy(m.build()) }}
+	actionDeployAgain = &adminAction{name: "deploy the same again", after: actionDeploy, perform: (*sequence).deploy,
+		predict: func(m *singleServer) { m.deploy(m.deployed) }}
+	actionRollBack = &adminAction{name: "roll back", after: actionDeploy, perform: (*sequence).rollBack,
+		predict: func(m *singleServer) { m.install(m.replaced) }}
+	actionCopy = &adminAction{name: "copy a build to the owner", perform: (*sequence).copyToOwner,
+		predict: func(m *singleServer) { m.install(m.build()) }}
+	actionEdit = &adminAction{name: "edit a setting", perform: (*sequence).editOnOwner,
+		predict: func(m *singleServer) { m.view.Setting++ }}
+	actionRenew = &adminAction{name: "renew the certificate", perform: (*sequence).renewOnOwner,
+		predict: func(m *singleServer) { m.view.Certificate++ }}
+	actionPatch            = &adminAction{name: "patch night", perform: (*sequence).patch}
+	actionInterruptedPatch = &adminAction{name: "interrupted patch night", perform: (*sequence).patchOnlyStandby}
+	actionRevert           = &adminAction{name: "revert the standby", perform: (*sequence).revertStandby}
+	actionSwitchOver       = &adminAction{name: "switch over", perform: (*sequence).switchOver}
+)
+
+// chooseSite covers each layout with each kind of standby in any twelve consecutive seeds.
+func chooseSite(seed int) shopOptions {
+	layouts := []shopLayout{layoutDebian, layoutRootWAR, layoutRedHat, layoutUpstream, layoutDocBase, layoutJar}
+	round, position := seed/len(layouts), seed%len(layouts)
+	return shopOptions{Layout: layouts[position], Hot: (round+position)%2 == 0, Apache: seed%5 != 4}
+}
+
+// chooseActions returns twelve actions. They include each kind, and two patch nights in a row.
+func chooseActions(random *rand.Rand, hasCertificate bool) []*adminAction {
+	extras := []*adminAction{actionSwitchOver, actionSwitchOver, actionDeploy, actionCopy, actionRevert}
+	actions := []*adminAction{actionDeploy, actionDeployAgain, actionRollBack, actionCopy, actionEdit, actionPatch,
+		actionInterruptedPatch, actionRevert, extras[random.IntN(len(extras))]}
+	if hasCertificate {
+		actions = append(actions, actionRenew)
+	} else {
+		actions = append(actions, actionSwitchOver)
+	}
+
+	isTooEarly := func(a *adminAction) bool { return slices.Index(actions, a) < slices.Index(actions, a.after) }
+	for {
+		random.Shuffle(len(actions), func(i, j int) { actions[i], actions[j] = actions[j], actions[i] })
+		if !slices.ContainsFunc(actions, isTooEarly) {
+			break
+		}
+	}
+
+	// The final switchover shows what the last actions have left on the standby.
+	actions = slices.Insert(actions, slices.Index(actions, actionPatch), actionPatch)
+	return append(actions, actionSwitchOver)
+}
+
+// Whatever an administrator ordinarily does, clients of a pair get what a single server would give them (L6). A command
+// may be refused only if the standby really lacks a file, and the remedy that it prints must work.
+func TestPairActsLikeSingleServer(t *testing.T) {
+	t.Parallel()
+	for i := range *sequenceCountFlag {
+		seed := *sequenceSeedFlag + i
+		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
+			t.Parallel()
+			options := chooseSite(seed)
+			t.Logf("layout %s, hot standby: %v, Apache: %v", options.Layout.Name, options.Hot, options.Apache)
+			s := &sequence{shopSite: newShopSite(t, options), random: rand.New(rand.NewPCG(uint64(seed), 0))}
+			s.model = singleServer{view: s.viewOf(1), latestBuild: 1}
+			s.expectView(s.model.view)
+			s.takeSnapshots()
+
+			for number, action := range chooseActions(s.random, options.Apache) {
+				t.Logf("ACTION %d: %s", number+1, action.name)
+				s.apply(action)
+			}
+		})
+	}
+}
+
+// A sequence applies actions to a pair and to its model.
+type sequence struct {
+	*shopSite
+	random  *rand.Rand
+	model   singleServer // It already includes the current action.
+	before  shopView     // The view before the current action.
+	updates int
+
+	// mayLackBackup is set if a member never had, or has lost, the version that a rollback restores.
+	mayLackBackup bool
+}
+
+func (s *sequence) apply(action *adminAction) {
+	s.before = s.model.view
+	if action.predict != nil {
+		action.predict(&s.model)
+	}
+
+	defer s.watchClients(s.before, s.model.view)()
+	action.perform(s)
+	s.expectView(s.model.view)
+	s.waitIdle()
+	s.expectView(s.model.view)
+}
+
+// watchClients checks that clients never get a third view during an action, however briefly. Requests may fail.
+func (s *shopSite) watchClients(before, after shopView) (stop func()) {
+	// A view takes two requests, and a deployment can end between them.
+	between := before
+	between.JSP = after.JSP
+
+	ctx, cancel := context.WithCancel(s.ctx)
+	var watcher sync.WaitGroup
+	watcher.Go(func() {
+		for clock.Sleep(ctx, 500*time.Millisecond) {
+			got, err := s.viewAt(s.VIP.Addr().String())
+			if err == nil && !slices.Contains([]shopView{before, between, after}, got) {
+				s.t.Errorf("at %s a client got %+v, while a single server went from %+v to %+v",
+					time.Now().Format(time.TimeOnly), got, before, after)
+				return
+			}
+		}
+	})
+	return func() {
+		cancel()
+		watcher.Wait()
+	}
+}
+
+func (s *sequence) flipCoin() bool { return s.random.IntN(2) == 0 }
+
+func (s *sequence) chooseMember() string { return members[s.random.IntN(len(members))] }
+
+func (s *sequence) takeSnapshots() {
+	for _, node := range members {
+		s.must(s.Lab.Node(node).SnapshotDisk())
+	}
+}
+
+func (s *sequence) deploy() { s.deployFrom(s.chooseMember()) }
+
+// deployFrom deploys the version that the model has.
+func (s *sequence) deployFrom(node string) {
+	owner := s.owner()
+	starts := s.serviceStarts(owner)
+	isRunningAlready := s.model.view == s.before
+	if !isRunningAlready {
+		s.mayLackBackup = slices.Contains(s.differingFiles(), s.Layout.Archive)
+	}
+
+	s.runWithRemedy(node, "hactl deploy --yes "+s.writeVersion(node, s.model.view.Classes), s.reasonsAgainstDeployment())
+	s.expectSameArchive()
+
+	isDisturbed := s.owner() != owner || s.serviceStarts(owner) != starts
+	if isRunningAlready && isDisturbed {
+		s.t.Error("deploying the running version has moved or restarted the service")
+	}
+}
+
+func (s *sequence) rollBack() {
+	const command = "hactl deploy --rollback --yes"
+	node, reasons := s.chooseMember(), s.reasonsAgainstDeployment()
+	out, err := s.try(node, command)
+	if err != nil && findRemedy(out) != "" {
+		s.followRemedy(node, out, reasons)
+		out, err = s.try(node, command)
+	}
+
+	// Without a backup, the remedy is to deploy the earlier build.
+	if err != nil && s.mayLackBackup && strings.Contains(unwrapLines(out), "`hactl deploy") {
+		s.expectView(s.before)
+		s.deployFrom(node)
+		return
+	}
+	s.must(err)
+	s.expectSameArchive()
+}
+
+// reasonsAgainstDeployment returns the files that differ and that a deployment does not replace.
+func (s *sequence) reasonsAgainstDeployment() []string {
+	return slices.DeleteFunc(s.differingFiles(), func(file string) bool { return file == s.Layout.Archive })
+}
+
+func (s *sequence) expectSameArchive() {
+	s.t.Helper()
+	if slices.Contains(s.differingFiles(), s.Layout.Archive) {
+		s.t.Fatalf("the command has succeeded, but %s differs between the members", s.Layout.Archive)
+	}
+}
+
+func (s *sequence) copyToOwner() {
+	owner := s.owner()
+	s.copyVersion(owner, s.model.view.Classes)
+
+	switch s.Layout {
+	case layoutJar:
+		s.restart(owner)
+	case layoutDocBase:
+		// Tomcat only reloads such an application, and keeps the compiled JSPs. A single server needs these steps too.
+		s.run(owner, "systemctl stop tomcat10 && rm -rf /var/cache/tomcat10/Catalina/localhost/shop && systemctl start tomcat10")
+	}
+	s.waitView(s.model.view)
+}
+
+func (s *sequence) editOnOwner() {
+	owner := s.owner()
+	s.editSetting(owner, s.model.view.Setting)
+	s.restart(owner)
+}
+
+// restart restarts the service with the old habit or with the command of the cluster.
+func (s *sequence) restart(owner string) {
+	if s.flipCoin() {
+		s.run(owner, "systemctl restart "+s.Layout.Unit)
+		return
+	}
+
+	resource := "tomcat"
+	if s.Layout == layoutJar {
+		resource = s.Layout.Unit
+	}
+	s.run(owner, fmt.Sprintf("hactl resource restart %s --node %s --yes", resource, owner))
+}
+
+func (s *sequence) renewOnOwner() {
+	s.renewCertificate(90+s.model.view.Certificate, s.owner())
+	s.waitView(s.model.view)
+}
+
+// preparePatchNight returns the arguments of hactl node patch. Some administrators take snapshots first.
+func (s *sequence) preparePatchNight() (args []string) {
+	if s.flipCoin() {
+		s.t.Log("taking snapshots")
+		s.takeSnapshots()
+	}
+	if s.flipCoin() {
+		args = append(args, "--reboot")
+	}
+	s.updates++
+	return append(args, "--", s.prepareUpdate(s.updates))
+}
+
+func (s *sequence) patch() { s.patchBothMembers(s.preparePatchNight()...) }
+
+// patchOnlyStandby ends the owner's job before its turn, which leaves the members with different versions of Tomcat.
+func (s *sequence) patchOnlyStandby() {
+	owner, args := s.owner(), s.preparePatchNight()
+	s.startPatch(owner, args...)
+	onStandby := s.startPatch(OtherMember(owner), args...)
+	s.waitForStatus("the standby has the turn", func(st api.Status) bool { return st.Rolling != nil })
+	s.run(owner, "systemctl stop patch")
+	onStandby.waitSuccess()
+}
+
+// revertStandby restores the whole disk of the standby, including what had remembers.
+func (s *sequence) revertStandby() {
+	standby := OtherMember(s.owner())
+	s.must(s.Lab.Node(standby).RevertDisk())
+	time.Sleep(firmwareDelay)
+	s.must(s.PowerOn(standby))
+	s.mayLackBackup = true
+
+	s.within(shopWaitLimit, standby+" has rejoined", func() (bool, string) {
+		st, err := s.statusOf(s.ctx, standby)
+		return err == nil && isSettled(st), fmt.Sprint(err)
+	})
+}
+
+func (s *sequence) switchOver() {
+	owner := s.owner()
+	s.runWithRemedy(s.chooseMember(), "hactl switchover --yes --wait", s.differingFiles())
+	if s.owner() == owner {
+		s.t.Fatal("the group has not moved")
+	}
+}
