@@ -31,6 +31,9 @@ func (s Store) check(job Job) (result Result, err error) {
 		if err != nil {
 			return result, err
 		}
+		if err := f.checkCompiledPages(m.Base); err != nil {
+			return result, err
+		}
 
 		unpackedBytes := file.Size // an estimate until the file is here
 		if job.Action == Preview {
@@ -212,16 +215,34 @@ func (e entry) inspect() (bytes int64, err error) {
 	if bytes, err = measure(dir, e.name(), 0); err != nil {
 		return 0, describe("checking", e.Path, err)
 	}
-	if e.Writer == nil {
-		return bytes, nil
-	}
+	return bytes, e.checkRemovable()
+}
 
-	// If the removal failed halfway, the rollback would fail at the same file.
-	return bytes, walkFiles(e.Path, func(parent, _ *handle, name string) error {
+// checkRemovable verifies that the writer can empty a directory. If a job failed halfway, so would its rollback.
+func (e entry) checkRemovable() error {
+	if e.Writer == nil {
+		return nil
+	}
+	return walkFiles(e.Path, func(parent, _ *handle, name string) error {
 		isOwn := int(parent.Uid) == e.Writer.UID && parent.Mode&0o700 == 0o700
 		if name == "." || isOwn || e.Writer.canChange(parent) {
 			return nil
 		}
 		return refuse("make the service's user the owner of the directory", "the service's user cannot remove %s", filepath.Join(e.Path, name))
 	})
+}
+
+// checkCompiledPages verifies that removeCompiledPages will succeed.
+func (f manifestItem) checkCompiledPages(base string) error {
+	if f.Account == nil || f.Application.WorkDir == "" {
+		return nil
+	}
+	dir, err := f.Account.realPath(f.Application.WorkDir)
+	if err != nil {
+		return nil // Tomcat cannot reach the directory either.
+	}
+	if work, err := asRoot.realPath(base + "/work"); err == nil && base != "" && isBeneath(dir, work) {
+		return nil
+	}
+	return entry{Path: dir + "/org", Writer: f.Account}.checkRemovable()
 }

@@ -50,11 +50,8 @@ func (s Store) install(upload string, m manifest) error {
 		if err := stage(i, f); err != nil {
 			return err
 		}
-		if err := s.keepRemoved(upload, f, f.IsRemoved); err != nil {
-			return err
-		}
 	}
-	if err := s.syncKept(upload); err != nil {
+	if err := s.keepRemoved(upload, m, func(f manifestItem) bool { return f.IsRemoved }); err != nil {
 		return err
 	}
 	if err := s.savePrevious(upload, m); err != nil {
@@ -239,15 +236,13 @@ func (s Store) revert(upload string, m manifest) error {
 		return ignoreMissing(err)
 	}
 
+	if err := s.keepRemoved(upload, m, manifestItem.wasChangedSince); err != nil {
+		return err
+	}
 	for i, f := range m.Files {
 		if m.isNested(f) {
 			continue
 		}
-		wasChangedSince := checksumOf(openEntry(f.Path)) != f.SHA256
-		if err := errors.Join(s.keepRemoved(upload, f, wasChangedSince), s.syncKept(upload)); err != nil {
-			return err
-		}
-
 		var err error
 		if f.Earlier != nil {
 			err = all.stageEarlier(f, s.earlierPath(upload, i))
@@ -262,6 +257,11 @@ func (s Store) revert(upload string, m manifest) error {
 		}
 	}
 	return nil
+}
+
+// wasChangedSince reports whether the destination holds another file than the uploaded one.
+func (f manifestItem) wasChangedSince() bool {
+	return exists(f.Path) && checksumOf(openEntry(f.Path)) != f.SHA256
 }
 
 // stageEarlier assembles the version that the item has adopted from another member.

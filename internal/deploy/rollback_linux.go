@@ -116,7 +116,7 @@ func (s Store) checkRestore(job Job, m manifest) (result Result, err error) {
 		}
 
 		detail := s.newDetail(job.Upload, i, *f)
-		detail.KeepsFiles = exists(f.Path) && checksumOf(openEntry(f.Path)) != f.SHA256
+		detail.KeepsFiles = detail.KeepsFiles || f.wasChangedSince()
 		if _, err := f.findLosses(&detail, nil, job.Target.Compared); err != nil {
 			return result, err
 		}

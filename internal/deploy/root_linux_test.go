@@ -83,3 +83,42 @@ func TestFullDiskAndMountPointChangeNothing(t *testing.T) {
 		})
 	}
 }
+
+func TestChosenDestinationNeedsRightsOfUser(t *testing.T) {
+	if os.Geteuid() != 0 {
+		t.Skip("needs root")
+	}
+	for _, docBase := range []string{"outside/shop.war", "etc/shop.war"} {
+		f := newShop(t, "shop")
+		f.job.Target.User = "nobody"
+		user := f.job.Target.account()
+		f.must(os.Chmod(f.at(".."), 0o755), setOwner(f.at("base/webapps"), user.UID, user.GID, 0o755))
+		f.declare(docBase)
+		f.upload("shop.war", "", newWAR)
+		giveTo := func(uid int) { f.must(os.Chown(f.at(docBase), uid, 0)) }
+
+		giveTo(0)
+		f.wantRefusal(Seal, "cannot write")
+		giveTo(user.UID)
+		f.must(f.run(Seal))
+		giveTo(0)
+		f.wantRefusal(Install, "cannot write")
+
+		giveTo(user.UID)
+		before := f.snapshot("")
+		f.must(f.run(Install))
+		if page, _ := statEntry(f.at("base/webapps/shop/index.jsp")); f.read(docBase) != newWAR || int(page.Uid) != user.UID {
+			t.Errorf("after the installation: %q", f.snapshot(""))
+		}
+		f.must(f.run(Restore))
+		f.want("", before)
+	}
+}
+
+func TestSecretOfRootIsNotExported(t *testing.T) {
+	f := newRootFixture(t)
+	f.job.Target.User, f.job.Transfer.Upload = "nobody", "temporary"+testUpload
+	f.must(os.Chmod(f.at("base/webapps/idm.war"), 0o600), f.run(Seal))
+	f.wantRefusal(Export, "permission denied")
+	f.must(os.Chmod(f.at("base/webapps/idm.war"), 0o644), f.run(Export))
+}

@@ -17,6 +17,8 @@ var agentMutants = []mutation{
 		"isSettled := file.Sum != unreadable", tests("internal/drift", "TestOrderOfChanges")},
 	{"files-located-anywhere", "another member chooses the path that a sync reads or writes",
 		"if isInApplication || true {", tests("internal/drift", "TestLocateAcceptsOnlyComparedFiles")},
+	{"deploy-chosen-path", "root writes a deployed file to a path that the service's user has chosen",
+		"if err == nil && (isAssigned || !mustUseUser) {", tests("internal/deploy", "TestDocBaseIsReplacedOnlyIfAssigned")},
 	{"moved-while-held", "a service moves to a group on another node while it still runs on the old one",
 		"if true {", tests("internal/agent/apply", "TestRunningResourceCannotMoveAcrossOwners")},
 	{"added-while-stopping", "a service is started in another group while its former owner still stops it",
