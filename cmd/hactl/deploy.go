@@ -283,19 +283,7 @@ func (cmd *deployCmd) follow(ctx context.Context, reply api.Reply) error {
 		e.progressf("%s", sanitize(reply.Message))
 	}
 
-	e.ExtraWait = deployWaitTimeout
-	_, took, err := e.waitForGoal(ctx, func(st api.Status) (string, bool, error) {
-		if run := st.Rolling; run != nil && run.Deployment != nil && run.Deployment.Number == d.Number {
-			return describeDeploymentStep(st), false, nil
-		}
-
-		// The list is the agent's own copy, which may lag behind the status from the leader.
-		all, _ := callAgent(ctx, e, defaultTimeout, (*api.Client).Deployments)
-		if i := slices.IndexFunc(all, func(other cluster.Deployment) bool { return other.Number == d.Number }); i >= 0 {
-			d = all[i]
-		}
-		return "waiting for the result", d.Result != "", nil
-	})
+	d, took, err := cmd.awaitResult(ctx, d)
 	if err != nil {
 		return err
 	}
@@ -317,6 +305,25 @@ func (cmd *deployCmd) follow(ctx context.Context, reply api.Reply) error {
 	}
 	return refusef("check `hactl status`. Then deploy a corrected version, or run `hactl deploy --rollback`. "+databaseNote,
 		"the %s has failed and was not undone, so the members may have different files: %s", task, d.Failure)
+}
+
+// awaitResult shows the steps of a deployment, and returns its record when it has ended.
+func (cmd *deployCmd) awaitResult(ctx context.Context, d cluster.Deployment) (cluster.Deployment, time.Duration, error) {
+	e := cmd.env
+	e.ExtraWait = deployWaitTimeout
+	_, took, err := e.waitForGoal(ctx, func(st api.Status) (string, bool, error) {
+		if run := st.Rolling; run != nil && run.Deployment != nil && run.Deployment.Number == d.Number {
+			return describeDeploymentStep(st), false, nil
+		}
+
+		// The list is the agent's own copy, which may lag behind the status from the leader.
+		all, _ := callAgent(ctx, e, defaultTimeout, (*api.Client).Deployments)
+		if i := slices.IndexFunc(all, func(other cluster.Deployment) bool { return other.Number == d.Number }); i >= 0 {
+			d = all[i]
+		}
+		return "waiting for the result", d.Result != "", nil
+	})
+	return d, took, err
 }
 
 // describeDeploymentStep describes what the running deployment does now.
@@ -345,6 +352,11 @@ func (e *env) listDeployments(ctx context.Context) error {
 	}
 
 	for _, d := range all {
+		if d.Sync != nil {
+			e.printSync(d)
+			continue
+		}
+
 		kind := "Deployment"
 		if d.Reverts {
 			kind = "Rollback"

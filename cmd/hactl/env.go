@@ -310,6 +310,8 @@ func describePendingRequest(req api.Request) string {
 		return "waiting for the standby to confirm that it is ready"
 	case api.DeployRequest:
 		return "waiting for the members to check the files"
+	case api.SyncRequest:
+		return "waiting for the members to compare and transfer the files"
 	case api.FenceRequest, api.FenceCheckRequest:
 		return "waiting for the fence devices"
 	}

@@ -363,6 +363,9 @@ func nameDeploymentRun(d *cluster.Deployment) string {
 	if d.Reverts != d.IsRollingBack() {
 		return "rollback of " + files
 	}
+	if d.Sync != nil {
+		return nameSync(d)
+	}
 	return "deployment of " + files
 }
 

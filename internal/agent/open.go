@@ -367,6 +367,7 @@ func (n *Node) buildDeployer() {
 		},
 		IsWitness: n.directory.IsWitness,
 		Spec:      n.services.find,
+		Files:     n.drift.guard,
 		Wake:      n.waker.Wake,
 	})
 	n.deployer.RegisterHandlers(&n.network.Server)

@@ -330,6 +330,7 @@ func (a *apiChecker) uploadAndPlanDeployment() {
 	uploader := *a
 	uploader.names = map[string]string{"group": "web", "upload": "0123456789abcdef", "file": "0", "offset": "0"}
 	uploader.mustSucceed("PUT /v1/groups/{group}/uploads/{upload}/{file}/{offset}", "content")
+	uploader.mustSucceed("POST /v1/groups/{group}/sync", api.SyncRequest{DryRun: true})
 	a.mustSucceed("POST /v1/deployments", api.DeployRequest{DryRun: true,
 		Files: []cluster.DeployedFile{{Name: "file", To: a.c.dir, SHA256: strings.Repeat("0", 64)}}})
 }

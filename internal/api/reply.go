@@ -24,7 +24,7 @@ type Reply struct {
 	Notified  []NotifyResult `json:"notified,omitempty"`  // For NotifyTestRequest.
 	// DrainTimeout is how long the clients of a load balancer may take to leave a drained node.
 	DrainTimeout time.Duration `json:"drain_timeout_ns,omitempty"`
-	// Deployment is the deployment that a DeployRequest has started or would start.
+	// Deployment is the deployment that a DeployRequest or a SyncRequest has started or would start.
 	Deployment *cluster.Deployment `json:"deployment,omitempty"`
 	// NeedsUpload means that a check of a deployment depends on the content of the files. Repeat the dry run after the upload.
 	NeedsUpload bool `json:"needs_upload,omitempty"`

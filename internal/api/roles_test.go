@@ -41,6 +41,7 @@ func TestRoutesRequireRole(t *testing.T) {
 		{localsock.Admin, "GET", "/v1/tokens", true},
 		{localsock.Operator, "DELETE", "/v1/tokens/0123456789ab", false},
 		{localsock.Operator, "POST", "/v1/deployments", false},
+		{localsock.Operator, "POST", "/v1/groups/web/sync", false},
 		{localsock.Operator, "PUT", "/v1/groups/web/uploads/0123456789abcdef/0/0", false},
 		{"", "GET", "/v1/version", false},
 		{"king", "GET", "/v1/version", false},

@@ -143,6 +143,7 @@ var routes = []route{
 	writeRoute(localsock.Admin, func(Names) RemoveWitnessRequest { return RemoveWitnessRequest{} }),
 	{"GET", "/v1/deployments", localsock.Viewer, jsonHandler((*Server).handleDeployments)},
 	writeRoute(localsock.Admin, func(Names) DeployRequest { return DeployRequest{} }),
+	writeRoute(localsock.Admin, func(n Names) SyncRequest { return SyncRequest{Group: n.Group} }),
 	{"PUT", "/v1/groups/{group}/uploads/{upload}/{file}/{offset}", localsock.Admin, jsonHandler((*Server).handleUpload)},
 	writeRoute(localsock.Admin, func(Names) RotateKeysRequest { return RotateKeysRequest{} }),
 	writeRoute(localsock.Operator, func(Names) FenceCheckRequest { return FenceCheckRequest{} }),

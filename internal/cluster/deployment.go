@@ -48,6 +48,8 @@ type DeployedFile struct {
 	To     string `json:"to,omitempty"`
 	Size   int64  `json:"size"`   // in bytes
 	SHA256 string `json:"sha256"` // in hexadecimal
+	// IsRemoved means that a sync removes the file.
+	IsRemoved bool `json:"is_removed,omitempty" format:"1"`
 }
 
 // DeploymentResult says which files the members have after a Deployment.
@@ -105,6 +107,7 @@ type InstallOrder struct {
 	Number          uint64 // differs from that of every other order
 	Upload          string
 	Group, Resource string
+	IsSync          bool
 	// Previous selects the files that the upload has replaced. If it has replaced none on the member, nothing changes.
 	Previous bool
 	// Reverts means that an administrator has requested the rollback, so all members must end with the same files.
@@ -123,6 +126,6 @@ func (s State) InstallOrderFor(node string) (order InstallOrder, exists bool) {
 	if d == nil || turn == nil || turn.Node != node || turn.Step != RollingInstalling {
 		return InstallOrder{}, false
 	}
-	return InstallOrder{Number: turn.Order, Upload: d.Upload, Group: d.Group, Resource: d.Resource,
+	return InstallOrder{Number: turn.Order, Upload: d.Upload, Group: d.Group, Resource: d.Resource, IsSync: d.Sync != nil,
 		Previous: d.Reverts != d.IsRollingBack(), Reverts: d.Reverts}, true
 }

@@ -23,7 +23,11 @@ func (s Store) check(job Job) (result Result, err error) {
 	if err != nil {
 		return result, err
 	}
+	return s.checkManifest(job, m)
+}
 
+// checkManifest checks the destinations and the files of a job. For Seal, it then stores the manifest.
+func (s Store) checkManifest(job Job, m manifest) (result Result, err error) {
 	needs := map[string]int64{}
 	for i, file := range job.Files {
 		f := &m.Files[i]

@@ -50,6 +50,7 @@ type Job struct {
 	WasInstalled bool
 	Allow        Overrides
 	Transfer     Transfer // for Export and Adopt
+	Sync         *SyncJob // for the actions of a sync
 }
 
 // Overrides selects the checks that a job skips.
@@ -151,6 +152,7 @@ type Detail struct {
 	// the unpacked directory is intact, and a running service has loaded the file.
 	IsInstalled bool `json:"is_installed,omitempty"`
 	IsCurrent   bool `json:"is_current,omitempty"`
+	IsRemoved   bool `json:"is_removed,omitempty"` // A sync removes the file.
 	// Earlier is what `hactl deploy --rollback` would install.
 	Earlier Version `json:"earlier,omitzero"`
 	// Superseded lists the other versions of the application that are removed.

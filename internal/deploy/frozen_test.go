@@ -12,4 +12,5 @@ import (
 func TestFrozenFormats(t *testing.T) {
 	frozen.JSON[manifest](t, "deploy-manifest")
 	frozen.JSON[Job](t, "deploy-job")
+	frozen.JSON[SyncRecord](t, "deploy-sync-record")
 }

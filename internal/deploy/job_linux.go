@@ -84,6 +84,9 @@ func (s Store) run(job Job) (Result, error) {
 	for _, dir := range job.Target.AppBases {
 		job.Target.Hosts = append(job.Target.Hosts, Host{AppBase: dir, IsScanned: true})
 	}
+	if job.Sync != nil {
+		return s.runSync(job)
+	}
 	if job.Action == Preview || job.Action == Seal {
 		return s.check(job)
 	}

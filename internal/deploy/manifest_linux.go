@@ -138,6 +138,10 @@ func (s Store) Destinations(upload string) (paths []string) {
 	if CheckUploadID(upload) != nil {
 		return nil
 	}
+	if record, err := s.ReadSyncRecord(upload); err == nil {
+		return record.Paths
+	}
+
 	m, _ := s.readManifest(upload)
 	for _, f := range m.Files {
 		paths = append(paths, f.paths()...)

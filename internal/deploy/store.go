@@ -1,6 +1,7 @@
 package deploy
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -13,7 +14,10 @@ import (
 
 // A Store is a directory that only root can read. It has one subdirectory for each upload, which holds the uploaded
 // files under their numbers, and the following entries.
-type Store struct{ Dir string }
+type Store struct {
+	Dir     string
+	keptDir string // replaces the result of keptPath in the store for the stages of a sync
+}
 
 const (
 	manifestFile = "manifest.json" // exists when the upload is complete and checked
@@ -29,7 +33,9 @@ func (s Store) path(upload, name string) string { return filepath.Join(s.Dir, up
 const KeptDays = 30
 
 // keptPath returns the directory for the files that the jobs of an upload have removed. It outlasts the upload.
-func (s Store) keptPath(upload string) string { return filepath.Join(s.Dir, "removed", upload) }
+func (s Store) keptPath(upload string) string {
+	return cmp.Or(s.keptDir, filepath.Join(s.Dir, "removed", upload))
+}
 
 func (s Store) create(upload string) error {
 	if err := CheckUploadID(upload); err != nil {
@@ -64,10 +70,10 @@ func (s Store) WriteChunk(upload string, file int, offset int64, data []byte) er
 	if err := CheckUploadID(upload); err != nil {
 		return err
 	}
-	if file < 0 || file >= MaxFiles || offset < 0 || offset > MaxFileBytes {
+	if file < 0 || file >= MaxSyncedFiles || offset < 0 || offset > MaxFileBytes {
 		return errors.New("the file number or the offset is out of range")
 	}
-	if exists(s.path(upload, manifestFile)) {
+	if exists(s.path(upload, manifestFile)) || exists(s.path(upload, syncRecordFile)) {
 		return errors.New("the upload is complete and cannot be changed")
 	}
 

@@ -43,8 +43,16 @@ func NewTarget(in installation.Installation, dirs []string) Target {
 	}
 
 	for _, path := range in.Paths {
-		isBesideCertificate := slices.ContainsFunc(in.TLSFiles, func(file string) bool { return filepath.Dir(file) == filepath.Dir(path) })
-		add(path, isConfigTrusted && isBesideCertificate)
+		isDocBase := slices.ContainsFunc(in.Applications, func(app installation.Application) bool {
+			return app.DeclaredIn != "" && app.Source == path
+		})
+		switch {
+		case isDocBase: // Its descriptor decides, below.
+		case slices.Contains(in.Origins, path):
+			add(path, !t.IsBaseUntrusted)
+		default:
+			add(path, isConfigTrusted)
+		}
 	}
 	for _, apps := range in.AppBases {
 		add(apps.Dir, isConfigTrusted)
@@ -114,7 +122,8 @@ func (t Target) isTrusted(path string) bool {
 	return dirErr == nil && slices.ContainsFunc(roots, func(root string) bool {
 		resolved, err := asRoot.realPath(t.followPinned(root))
 		isInside := err == nil && isBeneath(filepath.Join(dir, filepath.Base(path)), resolved)
-		return isInside || path == root
+		isMatch, _ := filepath.Match(root, path)
+		return isInside || isMatch || path == root
 	})
 }
 

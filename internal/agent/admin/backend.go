@@ -217,6 +217,8 @@ func (b *Backend) dispatch(ctx context.Context, req api.Request) (api.Reply, err
 		return b.Applier.Apply(ctx, req)
 	case api.DeployRequest:
 		return b.startDeployment(ctx, req)
+	case api.SyncRequest:
+		return b.startSync(ctx, req)
 	case api.RestoreRequest:
 		return b.Applier.Restore(ctx, req)
 	case api.MoveRequest:

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"slices"
 	"sync"
 	"time"
 
@@ -42,6 +43,7 @@ type Config struct {
 	IsCurrent func() bool // reports whether State follows a leader
 	IsWitness func(node string) bool
 	Spec      func(group, resource string) (resources.Spec, bool)
+	Files     ComparedFiles
 	Wake      func() // requests a pass of the reconcile loop
 }
 
@@ -67,9 +69,12 @@ func New(cfg Config) *Deployer {
 // Sync is called in each pass of the reconcile loop with the report of that pass. It releases this node's install order
 // when the resource is verified to be stopped, and returns the result of that order. It does not block.
 func (d *Deployer) Sync(st cluster.State, isStale bool, report cluster.Report) cluster.InstallReport {
-	order, _ := st.InstallOrderFor(d.cfg.Node)
-	resource := report.Groups[order.Group].Resources[order.Resource]
-	isStopped := resource.IsVerifiedStopped()
+	order, hasOrder := st.InstallOrderFor(d.cfg.Node)
+	mayRun := func(name string) bool {
+		resource := report.Groups[order.Group].Resources[name]
+		return !resource.IsVerifiedStopped()
+	}
+	isStopped := hasOrder && !slices.ContainsFunc(st.RunningDeployment().StoppedResources(), mayRun)
 
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -118,7 +123,12 @@ func (d *Deployer) Run(ctx context.Context) {
 		case order.Previous:
 			job.Action = deploy.Restore
 		}
-		result := d.run(ctx, job)
+		var result deploy.Result
+		if order.IsSync {
+			result = d.installSync(ctx, order)
+		} else {
+			result = d.run(ctx, job)
+		}
 		if ctx.Err() != nil {
 			return // The next agent repeats the order.
 		}
@@ -177,6 +187,7 @@ var checkRPC = transport.Method[Check, deploy.Result]{Name: "check-deployment"}
 
 // RegisterHandlers makes s answer the checks of the leader.
 func (d *Deployer) RegisterHandlers(s *transport.Server) {
+	d.registerSyncHandlers(s)
 	transport.Handle(s, storeRPC, d.handleStore)
 	transport.Handle(s, checkRPC, func(ctx context.Context, from string, c Check) (deploy.Result, error) {
 		if d.cfg.IsWitness(from) {

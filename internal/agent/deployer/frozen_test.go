@@ -8,5 +8,8 @@ import (
 
 func TestFrozenFormats(t *testing.T) {
 	frozenrpc.Check(t, checkRPC)
+	frozenrpc.Check(t, offerRPC)
+	frozenrpc.Check(t, checkSyncRPC)
+	frozenrpc.Check(t, sendSyncRPC)
 	frozenrpc.Check(t, storeRPC)
 }

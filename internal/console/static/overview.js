@@ -204,7 +204,7 @@ const rollingPanel = run =>
   )
 
 function deploymentPanel({deployment, turns, waiting_for}) {
-  const {group, resource, files, by, since, failure, reverts} = deployment
+  const {group, resource, files, by, since, failure, reverts, sync} = deployment
   const isRollingBack = Boolean(failure) && !deployment.no_rollback
   const version = isRollingBack === Boolean(reverts) ? "new" : "previous"
   const steps = {
@@ -215,9 +215,11 @@ function deploymentPanel({deployment, turns, waiting_for}) {
   }
   const turnRow = ({node, step}) => ({cells: [nodeLink(node), steps[step] ?? formatState(step || "waiting")]})
   const outcome = isRollingBack ? "The deployment has failed and is being undone: " : "The deployment has failed: "
-  return panel("deployment", `${reverts ? "Rollback" : "Deployment"} of ${files.map(file => file.name).join(", ")}`, [
+  const kind = reverts ? "Rollback" : "Deployment"
+  const subject = sync ? ["From ", nodeLink(sync.from)] : ["Resource ", resourceLink(group, resource)]
+  return panel("deployment", `${sync ? "Sync" : kind} of ${files.map(file => file.name).join(", ")}`, [
     padded(
-      el("p", {}, "Resource ", resourceLink(group, resource), `, started ${formatTime(since)}`, by && ` by ${by}`),
+      el("p", {}, ...subject, `, started ${formatTime(since)}`, by && ` by ${by}`),
       failure && el("p", {class: "callout critical"}, icon("critical"), " ", outcome, prose(failure.text)),
       waiting_for && el("p", {class: "muted"}, prose(capitalize(waiting_for)))
     ),

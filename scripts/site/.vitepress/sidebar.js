@@ -82,6 +82,7 @@ export const sidebar = [
     switchover: 'Switchover',
     patch: 'Patch or reboot a node',
     'deploy-war': 'Deploy a WAR or a certificate',
+    sync: 'Copy changes to the standby',
     'keep-users-logged-in': 'Keep users logged in',
     configuration: 'Change the configuration',
     upgrade: 'Upgrade',

@@ -1,0 +1,247 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"path"
+	"runtime"
+	"slices"
+	"strings"
+
+	"hacluster/internal/agent/controller"
+	"hacluster/internal/agent/deployer"
+	"hacluster/internal/api"
+	"hacluster/internal/cluster"
+	"hacluster/internal/config"
+	"hacluster/internal/deploy"
+	"hacluster/internal/drift"
+	"hacluster/internal/scheduler"
+)
+
+// startSync compares the members of a group with the source, has the source send the files that they lack, and then hands
+// the sync to the scheduler.
+func (b *Backend) startSync(ctx context.Context, req api.SyncRequest) (api.Reply, error) {
+	if runtime.GOOS != "linux" {
+		return api.Reply{}, api.Errorf(api.CodeRefused, "copy the files that `hactl config drift` lists manually", "%v", deploy.ErrSyncUnsupported)
+	}
+	if err := b.Controller.CheckFormat(cluster.Format21); err != nil {
+		return api.Reply{}, err
+	}
+
+	// A client repeats its request if the response was lost.
+	if started := b.findStarted(req.Upload, false); started != nil && started.Sync != nil {
+		return api.Reply{Message: "the sync has already been started", Unchanged: true, Deployment: started}, nil
+	}
+
+	st := b.Raft.State()
+	plan, err := b.selectSyncedFiles(ctx, st, req)
+	if err != nil {
+		return api.Reply{}, err
+	}
+	if err := b.checkReceivers(ctx, plan, rand.Text(), false); err != nil {
+		return api.Reply{}, err
+	}
+	plan.dropUnusedFiles()
+	if len(plan.receivers) == 0 {
+		return plan.explainNothingToCopy()
+	}
+
+	// The ID of the upload ties the request to the plan that the administrator has confirmed.
+	upload := cmp.Or(req.Upload, plan.fingerprint()+rand.Text())
+	if !strings.HasPrefix(upload, plan.fingerprint()) {
+		return api.Reply{}, api.Errorf(api.CodeRefused, "run the command again", "the files have changed since the plan was made. Nothing was copied")
+	}
+	d, proposal, err := b.proposeSync(ctx, st, plan, upload)
+	if err != nil {
+		return api.Reply{}, err
+	}
+
+	if !req.DryRun {
+		if err := b.transferSyncedFiles(ctx, plan, upload); err != nil {
+			return api.Reply{}, err
+		}
+		if d, proposal, err = b.proposeSync(ctx, st, plan, upload); err != nil {
+			return api.Reply{}, err
+		}
+	}
+	if err := b.Controller.Submit(ctx, req, proposal); err != nil {
+		return api.Reply{}, err
+	}
+
+	reply := plan.describe(st, d)
+	reply.Message, reply.Deployment = proposal.Reason.Message.String(), cmp.Or(b.findStarted(upload, false), &d)
+	return reply, nil
+}
+
+// selectSyncedFiles compares each member with the source, and decides which files it receives.
+func (b *Backend) selectSyncedFiles(ctx context.Context, st cluster.State, req api.SyncRequest) (*syncPlan, error) {
+	if err := checkNamesExist(st, api.Names{Node: req.From}); err != nil {
+		return nil, err
+	}
+	group, _ := st.Policy.Group(req.Group)
+	members := st.PossibleOwners(group)
+	plan := &syncPlan{req: req, source: cmp.Or(req.From, st.Groups[req.Group].Owner)}
+	switch {
+	case plan.source == "":
+		return nil, api.Errorf(api.CodeRefused, "name the member that has the right files with --from, or select another group with --group",
+			"group %s has no owner whose files could be copied", req.Group)
+	case !slices.Contains(members, plan.source):
+		return nil, api.Errorf(api.CodeRefused, "name another member with --from, or select another group with --group",
+			"%s cannot run group %s, so it has no files to copy", plan.source, req.Group)
+	case st.RunningDeployment() != nil: // The files are changing.
+		return nil, api.Errorf(api.CodeNotReady, "run `hactl rolling status` to see its progress", "a deployment or a sync is in progress")
+	}
+
+	query := deployer.OfferQuery{Group: req.Group, Paths: req.Paths}
+	for _, member := range members {
+		if member == plan.source {
+			continue
+		}
+		for _, d := range b.CompareFiles(ctx, req.Group, member, plan.source) {
+			if d.Kind == drift.NotCompared {
+				return nil, api.Errorf(api.CodeNotReady, "check both members with `hactl status`, and run the command again",
+					"cannot compare the files of %s and %s: %s", plan.source, member, d.Why)
+			}
+			if d.State == "" || d.State == drift.Packaged {
+				continue
+			}
+			plan.differences = append(plan.differences, d)
+			if !slices.Contains(query.IDs, d.ID) {
+				query.IDs = append(query.IDs, d.ID)
+			}
+		}
+	}
+
+	offer, err := b.Deployer.QueryOffer(ctx, plan.source, query)
+	if err != nil {
+		return nil, syncRefusal(plan.source, err, "")
+	}
+	if len(offer.UnknownPaths) > 0 {
+		return nil, api.Errorf(api.CodeRefused, "check the path with `hactl config drift`. To compare more files, add them to [[group.files]]",
+			"the cluster compares no file at %s on %s. Nothing was copied", strings.Join(offer.UnknownPaths, ", "), plan.source)
+	}
+	plan.assignFiles(offer.Files)
+	return plan, nil
+}
+
+func syncRefusal(node string, err error, remedy string) error {
+	return api.Errorf(api.CodeRefused, cmp.Or(remedy, "correct the problem, and run the command again"),
+		"cannot sync the files on %s: %v. Nothing was changed", node, err)
+}
+
+// checkReceivers has each receiver choose and check the destinations of its files.
+func (b *Backend) checkReceivers(ctx context.Context, plan *syncPlan, upload string, isUploaded bool) (err error) {
+	for _, r := range plan.receivers {
+		r.check, err = b.Deployer.CheckSync(ctx, deployer.SyncCheck{SyncTransfer: plan.transferTo(r, upload), IsUploaded: isUploaded})
+		if err != nil {
+			return syncRefusal(r.node, err, "")
+		}
+		if r.check.Error != "" {
+			return syncRefusal(r.node, errors.New(r.check.Error), r.check.Remedy)
+		}
+	}
+	return nil
+}
+
+// transferSyncedFiles has the source send the files, and the receivers verify them.
+func (b *Backend) transferSyncedFiles(ctx context.Context, plan *syncPlan, upload string) (err error) {
+	for _, r := range plan.receivers {
+		r.files, err = b.Deployer.RequestTransfer(ctx, plan.source, plan.transferTo(r, upload))
+		if err != nil {
+			return syncRefusal(plan.source, err, "")
+		}
+	}
+	return b.checkReceivers(ctx, plan, upload, true)
+}
+
+// proposeSync returns the deployment for a plan, and the proposal that starts it. The plan was made in the state before.
+func (b *Backend) proposeSync(ctx context.Context, before cluster.State, plan *syncPlan,
+	upload string) (d cluster.Deployment, proposal cluster.Proposal, err error) {
+	view, leads := b.Controller.View()
+	if !leads {
+		return d, proposal, controller.NoLeader()
+	}
+
+	// A transfer can take minutes, and the direction holds only while the group stays where it is.
+	st, group := b.Raft.State(), plan.req.Group
+	owner := st.Groups[group].Owner
+	if st.ConfigVersion != before.ConfigVersion || owner != before.Groups[group].Owner || lastNumber(st) != lastNumber(before) {
+		return d, proposal, api.Errorf(api.CodeRefused, "run the command again", "the cluster has changed while the files were checked")
+	}
+	if err := plan.checkMoveFrom(owner); err != nil {
+		return d, proposal, err
+	}
+
+	c, err := config.ParseApplied(st)
+	if err != nil {
+		return d, proposal, err
+	}
+	var services []string
+	for _, g := range c.Groups {
+		for _, r := range g.Resources {
+			if g.Name == group && r.Spec.Kind.AcceptsDeployments() {
+				services = append(services, r.Name)
+			}
+		}
+	}
+
+	d = plan.buildDeployment(services)
+	d.Upload, d.By = upload, api.CallerName(ctx)
+	var receivers []string
+	for _, r := range plan.receivers {
+		receivers = append(receivers, r.node)
+	}
+	proposal, why := scheduler.PlanSync(st, view, b.Clock(), d, receivers)
+	if !why.IsZero() {
+		return d, proposal, api.Errorf(api.CodeRefused, api.HintFor(why), "%s", why)
+	}
+	proposal.Command.(cluster.StartRollingRun).Run.AllowOlder = plan.req.AllowOlder
+	return d, proposal, nil
+}
+
+// describe returns a reply with the effects and the warnings of a plan.
+func (p *syncPlan) describe(st cluster.State, d cluster.Deployment) api.Reply {
+	reply := api.Reply{Warnings: slices.Concat(p.warnings, p.newer, p.obstacles)}
+	group, _ := st.Policy.Group(d.Group)
+	gs := st.Groups[d.Group]
+	addEffect := func(format string, args ...any) { reply.Effects = append(reply.Effects, fmt.Sprintf(format, args...)) }
+
+	for _, r := range p.receivers {
+		for i, c := range r.check.Changes {
+			detail := r.check.Details[i]
+			if len(detail.Lost) > 0 {
+				reply.Warnings = append(reply.Warnings, fmt.Sprintf("the sync of %s also removes %d files that were added or edited on %s: %s",
+					c.Path, len(detail.Lost)+detail.MoreLost, r.node, strings.Join(detail.Lost, ", ")))
+			}
+
+			switch {
+			case detail.IsRemoved:
+				addEffect("Removes %s from %s.", c.Path, r.node)
+			case c.Existed:
+				addEffect("Replaces %s on %s with the file from %s.", c.Path, r.node, p.source)
+			default:
+				addEffect("Adds %s on %s, from %s.", c.Path, r.node, p.source)
+			}
+		}
+		for _, f := range r.check.Deferred {
+			addEffect("Copies %s from %s to %s, if the new configuration uses the file.", f.Path, p.source, r.node)
+		}
+		if slices.ContainsFunc(r.check.Details, func(detail deploy.Detail) bool { return detail.KeepsFiles }) {
+			addEffect("%s keeps the removed files for %d days in %s.", r.node, deploy.KeptDays, path.Join(path.Dir(r.check.KeptDir), d.Upload))
+		}
+
+		if r.node == gs.Owner {
+			reply.Outage = group.NeedsColdStart()
+			addEffect("Group %s first moves away from %s. During that move, %s.", d.Group, r.node, describeDowntime(&st, d.Group))
+		}
+		for _, name := range d.Sync.Resources {
+			if res, _ := group.Resource(name); res.RunOn == cluster.RunOnEveryNode && group.IsWantedOnline(gs, name) {
+				addEffect("Resource %s restarts on %s. If it then fails, the previous files are restored.", name, r.node)
+			}
+		}
+	}
+	return reply
+}

@@ -1,0 +1,190 @@
+package deployer
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"io"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"hacluster/internal/api"
+	"hacluster/internal/deploy"
+	"hacluster/internal/drift"
+	"hacluster/internal/servicefs"
+	"hacluster/internal/transport"
+)
+
+// An OfferQuery makes the source of a sync describe files.
+type OfferQuery struct {
+	Group string         `json:"group"`
+	IDs   []drift.FileID `json:"ids,omitempty"`
+	Paths []string       `json:"paths,omitempty"` // If it is set, only the files at or beneath these paths are described.
+}
+
+// An Offer is the response to an OfferQuery.
+type Offer struct {
+	Files []deploy.SyncedFile `json:"files,omitempty"`
+	// UnknownPaths lists the paths at which no group has a compared file.
+	UnknownPaths []string `json:"unknown_paths,omitempty"`
+}
+
+// QueryOffer returns the offer of a member.
+func (d *Deployer) QueryOffer(ctx context.Context, source string, q OfferQuery) (Offer, error) {
+	if source == d.cfg.Node {
+		return d.offerFiles(ctx, q)
+	}
+	return transport.Call(ctx, d.cfg.Links, source, offerRPC, q, api.DeployCheckTimeout)
+}
+
+func (d *Deployer) offerFiles(ctx context.Context, q OfferQuery) (offer Offer, err error) {
+	locations, targets, err := d.locate(ctx, q.Group, q.IDs)
+	if err != nil {
+		return offer, err
+	}
+	compared, err := d.cfg.Files.ListPaths(ctx)
+	if err != nil {
+		return offer, err
+	}
+	filter := newPathFilter(q.Paths, targets)
+
+	for i, at := range locations {
+		id := q.IDs[i]
+		if at.Path == "" {
+			if filter.selects(id.Name) {
+				offer.Files = append(offer.Files, deploy.SyncedFile{ID: id, IsUnused: true})
+			}
+			continue
+		}
+		if !filter.selects(at.Path) {
+			continue
+		}
+		if len(offer.Files) >= deploy.MaxSyncedFiles {
+			return Offer{}, fmt.Errorf("more than %d files differ. Name one directory at a time", deploy.MaxSyncedFiles)
+		}
+
+		f, err := deploy.ReadSynced(id, at, usersOf(targets), nil)
+		if err != nil {
+			f.Problem = err.Error()
+		}
+		if f.Link != "" {
+			linked, _ := filepath.EvalSymlinks(at.Path)
+			f.KeepsTarget = slices.Contains(compared, linked) || at.Installation.IsPackaged(linked)
+		}
+		offer.Files = append(offer.Files, f)
+	}
+
+	offer.UnknownPaths = filter.findUnknown(compared)
+	return offer, nil
+}
+
+func usersOf(targets map[string]deploy.Target) map[string]servicefs.User {
+	users := map[string]servicefs.User{}
+	for resource, t := range targets { // order-free: fills another map
+		users[resource] = servicefs.User{Name: t.User, Groups: t.Groups}
+	}
+	return users
+}
+
+// A pathFilter selects files by the paths that an administrator has named. Packages link their directories, so one file
+// can be /etc/tomcat10/web.xml to the administrator and /var/lib/tomcat10/conf/web.xml to the cluster.
+type pathFilter struct {
+	links     deploy.Target
+	spellings map[string][]string // by named path
+	unmatched map[string]bool
+}
+
+func newPathFilter(paths []string, targets map[string]deploy.Target) pathFilter {
+	f := pathFilter{links: deploy.Target{Links: map[string]string{}}, spellings: map[string][]string{}, unmatched: map[string]bool{}}
+	for _, t := range targets { // order-free: fills another map
+		maps.Copy(f.links.Links, t.Links)
+	}
+	for _, path := range paths {
+		f.spellings[path], f.unmatched[path] = f.links.Spellings(path), true
+	}
+	return f
+}
+
+// selects reports whether a file is at or beneath a named path, and notes that the path has matched.
+func (f pathFilter) selects(file string) (isSelected bool) {
+	if len(f.spellings) == 0 {
+		return true
+	}
+	for path, spellings := range f.spellings { // order-free: computes a set
+		if isAnyBeneath(f.links.Spellings(file), spellings) {
+			isSelected = true
+			delete(f.unmatched, path)
+		}
+	}
+	return isSelected
+}
+
+// findUnknown returns the named paths that match neither a selected file nor one of the compared files and directories.
+func (f pathFilter) findUnknown(compared []string) []string {
+	for _, file := range compared {
+		maps.DeleteFunc(f.unmatched, func(path string, _ bool) bool {
+			spellings := f.links.Spellings(file)
+			return isAnyBeneath(spellings, f.spellings[path]) || isAnyBeneath(f.spellings[path], spellings)
+		})
+	}
+	return slices.Sorted(maps.Keys(f.unmatched))
+}
+
+func isAnyBeneath(paths, dirs []string) bool {
+	return slices.ContainsFunc(paths, func(path string) bool {
+		return slices.ContainsFunc(dirs, func(dir string) bool { return strings.HasPrefix(path+"/", strings.TrimSuffix(dir, "/")+"/") })
+	})
+}
+
+// RequestTransfer makes the source send files from its offer, and returns them with their checksums.
+func (d *Deployer) RequestTransfer(ctx context.Context, source string, t SyncTransfer) ([]deploy.SyncedFile, error) {
+	if source == d.cfg.Node {
+		return d.sendSyncedFiles(ctx, t)
+	}
+	return transport.Call(ctx, d.cfg.Links, source, sendSyncRPC, t, api.SyncTimeout)
+}
+
+func (d *Deployer) sendSyncedFiles(ctx context.Context, t SyncTransfer) (sent []deploy.SyncedFile, err error) {
+	if d.cfg.IsWitness(t.To) {
+		return nil, fmt.Errorf("%s is a witness and cannot receive files", t.To)
+	}
+	var ids []drift.FileID
+	for _, f := range t.Files {
+		ids = append(ids, f.ID)
+	}
+	locations, targets, err := d.locate(ctx, t.Group, ids)
+	if err != nil {
+		return nil, err
+	}
+
+	var record deploy.SyncRecord
+	for number, offered := range t.Files {
+		at, hash := locations[number], sha256.New()
+		if at.Path == "" {
+			return nil, fmt.Errorf("%s is no longer compared", offered.Path)
+		}
+		f, err := deploy.ReadSynced(offered.ID, at, usersOf(targets), func(content io.Reader) error {
+			return d.send(ctx, t.Group, t.Upload, number, io.TeeReader(content, hash), []string{t.To})
+		})
+		if err != nil {
+			return nil, fmt.Errorf("sending %s: %w", at.Path, err)
+		}
+		if f.Stamp != offered.Stamp {
+			return nil, fmt.Errorf("%s has changed since the plan was made", at.Path)
+		}
+
+		if !f.IsRemoved {
+			f.SHA256, f.KeepsTarget = hex.EncodeToString(hash.Sum(nil)), offered.KeepsTarget
+		}
+		sent, record.Paths = append(sent, f), append(record.Paths, at.Path)
+	}
+
+	// If the owner receives these files, the group may move here even if they are older.
+	if t.To != d.cfg.State().Groups[t.Group].Owner {
+		return sent, nil
+	}
+	return sent, d.cfg.Store.WriteSyncRecord(t.Upload, record)
+}
