@@ -268,7 +268,10 @@ func (s Store) unpackIfNeeded(f manifestItem) error {
 		return err
 	}
 	owner := cmp.Or(f.Account, &account{UID: os.Geteuid(), GID: os.Getegid()})
-	if err := errors.Join(unpack(war.path(), staged, *owner, 0o750), s.keepRemoved(unpackStage, f, false), s.syncKept(unpackStage)); err != nil {
+	if err := unpack(war.path(), staged, *owner, 0o750); err != nil {
+		return err
+	}
+	if err := s.keepRemoved(unpackStage, manifest{Files: []manifestItem{f}}, func(manifestItem) bool { return false }); err != nil {
 		return err
 	}
 	return errors.Join(f.removeCompiledPages(""), all.publish(f.Directory))
