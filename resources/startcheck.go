@@ -19,6 +19,13 @@ type StartChecker interface {
 	CheckStart(ctx context.Context) (StartCheck, error)
 }
 
+// RunningChecker is implemented by drivers that can find a fault of a running service which its probes may not show, such
+// as a wrong version. CheckRunning is called every few seconds on a hot standby, and before each planned move to it. It
+// returns the zero Message unless it has observed a fault.
+type RunningChecker interface {
+	CheckRunning(ctx context.Context) catalog.Message
+}
+
 // StartCheck is the result of a StartChecker.
 type StartCheck struct {
 	// Problem is why a start would probably fail, or zero. Unlike Status.Ineligible, it does not prevent the attempt.

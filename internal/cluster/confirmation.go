@@ -19,7 +19,7 @@ type Confirmation struct {
 	Number uint64 `json:"number"`
 	// WriteTime is how long the member's own disk took to store the request.
 	WriteTime time.Duration `json:"write_time_ns,omitempty"`
-	// Pending means that a probe of a required hot service, or the start check of a cold service, has no result from a
+	// Pending means that a probe of a required hot service, or the readiness check of a service, has no result from a
 	// check that began after the request.
 	Pending bool `json:"pending,omitempty"`
 	// FailedProbes holds, by RESOURCE/PROBE, why the latest of those checks has not passed. It includes the probes that

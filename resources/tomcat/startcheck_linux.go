@@ -35,6 +35,19 @@ func (d *driver) CheckStart(ctx context.Context) (resources.StartCheck, error) {
 	return d.checkInstallation(ctx, check, systemJavaPatterns()), nil
 }
 
+// CheckRunning implements resources.RunningChecker. It reports a directory that Tomcat serves in place of a WAR file.
+func (d *driver) CheckRunning(ctx context.Context) catalog.Message {
+	checker, ok := d.Unit.(resources.StartChecker)
+	if !ok {
+		return catalog.Message{}
+	}
+	unit, err := checker.CheckStart(ctx)
+	if err != nil {
+		return catalog.Message{} // The status query reports that systemd does not respond.
+	}
+	return d.unpacked.Check(ctx, installation.Describe(unit, d.spec))
+}
+
 // systemJavaPatterns returns where the start scripts search for Java if no variable names it.
 func systemJavaPatterns() []string {
 	patterns := []string{"/usr/lib/jvm/*/bin/java"}

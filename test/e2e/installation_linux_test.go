@@ -58,6 +58,7 @@ install -d -o tomcat /srv/work && sed -i 's|unpackWARs="true"|unpackWARs="false"
 					s.runScript(node, c.script)
 				}
 			}})
+			s.runScript(members[0], "nsenter --mount --target $(systemctl show had --value -p MainPID) test ! -w /usr/local") // had has its sandbox.
 			if status, _ := s.requestShop("session", nil); status != http.StatusForbidden {
 				t.Fatalf("status without a login: %d", status)
 			}

@@ -83,9 +83,9 @@ func (r *Runner) handleEvent(e reconcile.Event) {
 func (r *Runner) stepLocked(e reconcile.Event) reconcile.Effects {
 	now := r.cfg.Clock()
 	r.recordExit(e)
-	wasStopped := r.machine.IsStopped()
+	wasCheckable := r.isCheckable()
 	effects := r.machine.Step(e, now, r.cfg.holdsLease())
-	if wasStopped != r.machine.IsStopped() {
+	if wasCheckable != r.isCheckable() {
 		r.restartStartChecks()
 	}
 	err := errors.Join(r.cfg.handover.saveNeeded(r.machine.IsNeeded()), r.cfg.handover.saveReadyStart(effects.ReadyStart))

@@ -25,7 +25,7 @@ const (
 	startCheckErrorThreshold = 2
 )
 
-// startCheck is the latest result of checking a stopped service. Runner.mu guards it.
+// startCheck is the latest result of checking a standby's service. Runner.mu guards it.
 type startCheck struct {
 	problem     catalog.Message
 	fingerprint string
@@ -39,7 +39,21 @@ func (c *Config) needsStartChecks() bool {
 	return c.PossibleOwner && c.Resource.RunOn == cluster.RunOnOwner && !c.Resource.ResourcePolicy.Address
 }
 
-// checkStartPeriodically checks the service while it is stopped, until the Runner is closed.
+// needsRunningChecks reports whether this node can be a hot standby for a resource whose driver checks more than the probes.
+func (c *Config) needsRunningChecks() bool {
+	_, canCheck := c.Driver.(resources.RunningChecker)
+	return canCheck && c.PossibleOwner && c.Resource.RunOn == cluster.RunOnEveryNode
+}
+
+// isCheckable reports whether the service is in the state in which a standby keeps it. The caller holds mu.
+func (r *Runner) isCheckable() bool {
+	if r.cfg.needsRunningChecks() {
+		return r.machine.IsRunning()
+	}
+	return r.machine.IsStopped()
+}
+
+// checkStartPeriodically checks a cold service while it is stopped and a hot service while it runs, until the Runner is closed.
 func (r *Runner) checkStartPeriodically() {
 	guard := fsutil.NewHangGuard()
 	for {
@@ -50,9 +64,9 @@ func (r *Runner) checkStartPeriodically() {
 		case <-time.After(startCheckInterval):
 		}
 		r.mu.Lock()
-		generation, request, stopped := r.startCheck.generation, r.confirmation, r.machine.IsStopped()
+		generation, request, isCheckable := r.startCheck.generation, r.confirmation, r.isCheckable()
 		r.mu.Unlock()
-		if stopped {
+		if isCheckable {
 			result, err := r.runStartCheck(guard)
 			result.request = request
 			r.storeStartCheck(generation, result, err)
@@ -71,6 +85,19 @@ func (r *Runner) restartStartChecks() {
 func (r *Runner) runStartCheck(guard fsutil.HangGuard) (startCheck, error) {
 	ctx, cancel := context.WithTimeout(r.ctx, statusTimeout)
 	defer cancel()
+
+	// The probes show that a hot service works, so only an observed fault counts against it. The result is not meant for the
+	// owner, where it would compete with the rules of recovery.
+	if r.cfg.needsRunningChecks() {
+		if r.cfg.holdsLease() {
+			return startCheck{}, nil
+		}
+		problem, _ := fsutil.RunGuarded(ctx, guard, func() catalog.Message {
+			return r.cfg.Driver.(resources.RunningChecker).CheckRunning(ctx)
+		})
+		return startCheck{problem: problem}, nil
+	}
+
 	type outcome struct {
 		check startCheck
 		err   error

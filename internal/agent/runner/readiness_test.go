@@ -1,13 +1,18 @@
 package runner
 
 import (
+	"context"
 	"os"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"hacluster/health"
 	"hacluster/internal/catalog"
+	"hacluster/internal/cluster"
 	"hacluster/internal/config"
+	"hacluster/internal/reconcile"
 	"hacluster/resources"
 )
 
@@ -30,4 +35,48 @@ func TestFingerprintChangesWithFilesAndSettings(t *testing.T) {
 	if fingerprint(res, files) == before {
 		t.Error("unchanged after a change of the file")
 	}
+}
+
+// checkedDriver finishes a check when the test sends its result.
+type checkedDriver struct {
+	*fakeDriver
+	results chan catalog.Code
+}
+
+func (d checkedDriver) CheckRunning(ctx context.Context) (problem catalog.Message) {
+	select {
+	case problem.Code = <-d.results:
+	case <-ctx.Done():
+	}
+	return problem
+}
+
+func TestHotStandbyIsCheckedAfterEachRequest(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		res, driver := service(), checkedDriver{newFakeDriver(), make(chan catalog.Code)}
+		res.RunOn, res.Exclusive = cluster.RunOnEveryNode, false
+		driver.set(true, false)
+		r := New(Config{Group: "web", Resource: res, Driver: driver, PossibleOwner: true, Log: discard(), Clock: time.Now,
+			Wake: func() {}, Leases: leasedIf(func() bool { return false })})
+		defer r.Close()
+		expect := func(request uint64, problem catalog.Code) {
+			t.Helper()
+			synctest.Wait()
+			got := wantState(t, r, cluster.StateOnline)
+			if !got.HasStartChecks || got.StartCheckRequest != request || got.FailedCheck.Code != problem {
+				t.Fatalf("got %+v, want request %d and %q", got, request, problem)
+			}
+		}
+
+		driver.results <- ""
+		sendView(r, reconcile.ClusterView{Confirmation: 1})
+		expect(0, "")
+		driver.results <- catalog.CheckWARHidden
+		expect(1, catalog.CheckWARHidden)
+
+		// A check that hangs does not disqualify a service that works.
+		sendView(r, reconcile.ClusterView{Confirmation: 2})
+		advanceTime(statusTimeout)
+		expect(2, "")
+	})
 }

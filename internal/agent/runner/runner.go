@@ -117,7 +117,7 @@ func New(c Config) *Runner {
 	if c.PossibleOwner {
 		r.workers.Go(r.adoptPeriodically)
 	}
-	if c.needsStartChecks() {
+	if c.needsStartChecks() || c.needsRunningChecks() {
 		r.workers.Go(r.checkStartPeriodically)
 	}
 	return r

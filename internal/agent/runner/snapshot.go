@@ -46,6 +46,9 @@ func (r *Runner) completeSnapshot(snap reconcile.Resource) reconcile.Resource {
 	}
 	snap.Fingerprint = r.startCheck.fingerprint
 	snap.HasStartChecks = r.cfg.needsStartChecks() && snap.State != cluster.StateOnline
+	if r.cfg.needsRunningChecks() {
+		snap.HasStartChecks = r.isCheckable()
+	}
 	snap.StartCheckRequest = r.startCheck.request
 	snap.SinceWall = r.stateChange.toWallClock(snap.Since, r.cfg.Clock())
 	return snap
