@@ -57,7 +57,7 @@ func (cmd *protectCmd) printDifferences(group string, all []drift.Difference) {
 
 	advise := func(format string, args ...any) { e.printf("  - %s\n", wrap(fmt.Sprintf(format, args...), 4, 4)) }
 	isSoftware := func(d drift.Difference) bool { return d.Kind == drift.Version || d.State == drift.Packaged }
-	isCopyable := func(d drift.Difference) bool { return !isSoftware(d) && d.State != "" && !d.HasPerNodeValues }
+	isCopyable := func(d drift.Difference) bool { return d.State.BlocksMove() && !d.HasPerNodeValues }
 	e.printf("What you can do:\n")
 	advise("To see the details, run `hactl config drift --values`.")
 	if i := slices.IndexFunc(all, isCopyable); i >= 0 {

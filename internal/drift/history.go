@@ -44,7 +44,8 @@ func (r Revision) isNewerThan(other Revision) bool {
 func orderFiles(here, there File) State {
 	// A package update must never stop a patch night, whichever member has had it.
 	isPackagedOrAbsent := func(f File) bool { return f.IsPackaged || f.Sum == absent }
-	if isPackagedOrAbsent(here) && isPackagedOrAbsent(there) {
+	isEnabledOnOne := here.IsOptional != there.IsOptional
+	if isPackagedOrAbsent(here) && isPackagedOrAbsent(there) && !isEnabledOnOne {
 		return Packaged
 	}
 

@@ -398,3 +398,12 @@ func FuzzHistoryFile(f *testing.F) {
 		p.expect()
 	})
 }
+
+func TestEnablingAPackagedModuleIsAChange(t *testing.T) {
+	enabled := File{Sum: "1", IsPackaged: true, IsOptional: true, Revision: Revision{ID: 1}}
+	updated := enabled
+	updated.Sum = "2"
+	if missing, older := orderFiles(File{}, enabled), orderFiles(enabled, updated); missing != Behind || older != Packaged {
+		t.Errorf("a missing module is %q, and an older one is %q", missing, older)
+	}
+}

@@ -33,6 +33,8 @@ type File struct {
 	IsPackaged bool      `json:"is_packaged,omitempty"`
 	IsTLS      bool      `json:"is_tls,omitempty"` // a certificate, a key or a keystore
 	Expiry     time.Time `json:"expiry,omitzero"`
+	// IsOptional means that an administrator has enabled this packaged file, as with a2enmod.
+	IsOptional bool `json:"is_optional,omitempty"`
 	// Unpacked is the key of the directory into which Tomcat unpacks this WAR file.
 	Unpacked string `json:"unpacked,omitempty"`
 

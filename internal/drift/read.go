@@ -259,7 +259,10 @@ func (r *reader) describe(ctx context.Context, out *reading, files servicefs.FS,
 		digest.packageCheckedAt = out.began
 	}
 	r.cache[key] = digest
-	return File{Sum: digest.sum, PerNode: digest.perNode, IsPackaged: digest.isPackaged, changeTime: digest.changeTime}, nil
+
+	isOptional := func(in installation.Installation) bool { return in.IsOptional(path) }
+	return File{Sum: digest.sum, PerNode: digest.perNode, IsPackaged: digest.isPackaged, changeTime: digest.changeTime,
+		IsOptional: digest.isPackaged && slices.ContainsFunc(out.installations, isOptional)}, nil
 }
 
 // readEntries returns the entries of a file, or nil if it is not text. It never discloses a file that is not compared.

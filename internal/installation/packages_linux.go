@@ -91,7 +91,13 @@ func (in Installation) IsOptional(path string) bool {
 	if in.Kind == Apache {
 		return strings.HasSuffix(filepath.Dir(path), "-enabled")
 	}
-	return strings.HasSuffix(path, ".jar") && !in.isTomcatJar(path)
+	if !strings.HasSuffix(path, ".jar") || tomcatJar.MatchString(filepath.Base(path)) {
+		return false
+	}
+
+	// A later release may add a jar whose name is unknown here.
+	target, _ := filepath.EvalSymlinks(path)
+	return strings.HasPrefix(target, sharedJarDir) && !strings.HasPrefix(target, sharedJarDir+"tomcat")
 }
 
 func (in Installation) isTomcatJar(path string) bool {
