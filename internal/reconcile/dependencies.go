@@ -69,12 +69,26 @@ func (p *groupPlanner) isChainUp(name string, maxDepth int, isUp func(Resource) 
 	return res.DependsOn.IsSatisfied(func(dep string) bool { return p.isChainUp(dep, maxDepth-1, isUp) })
 }
 
+// outlastsManualStop reports whether res is a virtual IP that stays although its dependencies may be down, because an
+// administrator has stopped or is restarting a service with the system's tools. A single server keeps its address too,
+// and `certbot renew --standalone` relies on that. The address still ends with the lease and with a move.
+func (p *groupPlanner) outlastsManualStop(res cluster.ResourcePolicy) bool {
+	if !res.Address || !p.isWanted(res) || !p.group.IsWantedOnline(p.state, res.Name) {
+		return false
+	}
+	return slices.ContainsFunc(p.group.Resources, func(service cluster.ResourcePolicy) bool {
+		snap := p.snapshots[service.Name]
+		isManual := snap.StoppedManually || snap.RestartedExternally
+		return isManual && p.isWanted(service) && p.state.Needs(p.group, service)
+	})
+}
+
 // dependents returns the resources that need res. It omits a wanted resource that can rely on an alternative.
 func (p *groupPlanner) dependents(res cluster.ResourcePolicy) []cluster.ResourcePolicy {
 	isAlternative := func(name string) bool { return name != res.Name && p.mayBeOnline(name) }
 	var dependents []cluster.ResourcePolicy
 	for _, other := range p.group.Resources {
-		if !other.DependsOn.Mentions(res.Name) {
+		if !other.DependsOn.Mentions(res.Name) || p.outlastsManualStop(other) {
 			continue
 		}
 		if p.isWanted(other) && other.DependsOn.IsSatisfied(isAlternative) {

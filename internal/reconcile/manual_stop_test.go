@@ -50,6 +50,39 @@ func TestPlanRespectsManualStop(t *testing.T) {
 	}
 }
 
+func TestVirtualIPOutlastsManualStop(t *testing.T) {
+	stopped := Resource{State: cluster.StateOffline, StoppedManually: true}
+	for name, c := range map[string]struct {
+		setup   func(f *fixture)
+		actions string
+	}{
+		"while the service is stopped": {func(*fixture) {}, ""},
+		"while it starts again": {func(f *fixture) {
+			f.set("tomcat", Resource{State: cluster.StateOnlinePending, Running: true, RestartedExternally: true})
+		}, ""},
+		"other dependents stop":        {func(f *fixture) { f.set("tomcat", online); f.set("disk", stopped) }, "stop tomcat"},
+		"not if that start fails":      {func(f *fixture) { f.setFailed("tomcat", 0) }, "stop ip"},
+		"not if the group moves":       {(*fixture).startRelease, "stop ip"},
+		"not after `resource offline`": {func(f *fixture) { f.setOffline("tomcat", "", true) }, "stop ip"},
+		"not without a lease":          {(*fixture).expireLease, "kill ip"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newFixture(t)
+			f.setOwnerOnly(online)
+			f.set("tomcat", stopped)
+			c.setup(f)
+
+			plan := PlanGroups(f.policy, f.state, f.local, f.now)
+			if got := formatActions(plan); got != c.actions {
+				t.Errorf("actions: got %q, want %q", got, c.actions)
+			}
+			if a := cluster.AssessNode(f.policy.Groups[0], f.state.Groups["web"], "n1", plan.Report.Groups["web"]); a.Availability == cluster.Up {
+				t.Error("the group counts as up")
+			}
+		})
+	}
+}
+
 func (f *fixture) setOffline(resource, node string, offline bool) {
 	f.state, _ = f.state.Apply(cluster.Proposal{
 		Command: cluster.SetGroupAdmin{Group: "web", Resource: resource, Node: node, Offline: offline},

@@ -203,7 +203,8 @@ func (p *groupPlanner) planWanted(res cluster.ResourcePolicy, snap Resource) {
 			p.addAction(res, Action{Kind: ActStart, Reason: catalog.New(catalog.ActionWanted)})
 		}
 	case cluster.StateOnline, cluster.StateOnlinePending:
-		if !res.DependsOn.IsSatisfied(p.mayBeOnline) && !p.hasRunningDependent(res) {
+		lacksDependency := !res.DependsOn.IsSatisfied(p.mayBeOnline) && !p.outlastsManualStop(res)
+		if lacksDependency && !p.hasRunningDependent(res) {
 			p.stop(res, snap, catalog.New(catalog.ActionDependencyDown))
 			return
 		}
