@@ -71,6 +71,9 @@ type Status struct {
 	// These lists come from a log that the service's user can write, so probes must confirm them.
 	FailedDeployments []FailedDeployment
 	FailedConnectors  []FailedConnector
+	// Redeploying names a web application that the running server is deploying again, or has just deployed. It comes from
+	// the same log, so it may postpone a recovery only for a limited time.
+	Redeploying string
 
 	// These fields are set for exclusive services only (package containment).
 	Boundary  Boundary

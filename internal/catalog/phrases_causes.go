@@ -38,6 +38,9 @@ var (
 		"resource {resource} was restarted on {node} outside the cluster, for example by an administrator or a package upgrade",
 		"Wait until the service has started. Before planned work, run `hactl maintenance on --group {group} --for 1h` to "+
 			"avoid this alert.")
+	CauseRedeployment = phraseWithRemedy("resource-redeploys",
+		"resource {resource} began to redeploy the application {application} on {node}[[: {details}]]",
+		"Wait until the application has started. Then run `hactl sync` to copy the new files to the standby.")
 	CauseUnhealthyEverywhere = phraseWithRemedy("resource-unhealthy-everywhere",
 		"resource {resource} is unhealthy on both {node} and {other}, so a failover would not help[[: {details}]]",
 		"Check shared dependencies, such as the database, and recent deployments.")

@@ -199,6 +199,8 @@ type ResourceReport struct {
 	// FailedParts describes the web applications and connectors of a running Tomcat that have failed to start, whether or
 	// not a probe requests them. A key is the name of an application, or a port such as ":8443".
 	FailedParts map[string]string `json:"failed_parts,omitempty"`
+	// Redeploying names a web application that a running Tomcat is deploying again or has just deployed, according to its log.
+	Redeploying string `json:"redeploying,omitempty"`
 	// HasWorked means that the service has worked since its latest start, or may have.
 	HasWorked bool            `json:"has_worked,omitempty"`
 	Detail    catalog.Message `json:"detail,omitzero"`
@@ -307,6 +309,7 @@ func (r ResourceReport) Equal(o ResourceReport) bool {
 		r.Detail.Equal(o.Detail) &&
 		r.Since.Equal(o.Since) &&
 		r.Finding == o.Finding &&
+		r.Redeploying == o.Redeploying &&
 		r.StoppedManually == o.StoppedManually &&
 		r.RestartedExternally == o.RestartedExternally &&
 		r.Next.Equal(o.Next) &&

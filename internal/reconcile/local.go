@@ -80,6 +80,7 @@ type Resource struct {
 	Restarting      bool                  // the manual stop is part of a restart
 	// RestartedExternally is true from the beginning of a restart that the agent did not initiate until its result.
 	RestartedExternally bool
+	Redeploying         string          // see cluster.ResourceReport
 	Blocked             catalog.Message // why a stop or a kill could not be confirmed
 	Ineligible          string          // why the resource cannot run on this node at the moment
 	Unmanaged           string          // describes a process of an exclusive service that runs although the resource is stopped

@@ -270,3 +270,19 @@ func TestResourceWithoutStatusIsIneligible(t *testing.T) {
 		t.Errorf("its script is on a disk that the owner has: ineligible %q", got)
 	}
 }
+
+// The waiting requests of a reload can occupy all threads. The log may be forged, so pending_timeout is the limit.
+func TestRedeploymentPostponesTheKillOfASilentServer(t *testing.T) {
+	const pendingTimeout = 3 * time.Minute
+	began := time.Unix(1_000_000, 0)
+	m := NewMachine(MachineConfig{Probes: []health.Spec{{Name: "web", Kind: health.KindHTTP, Fall: 3, Rise: 2}},
+		HungTimeout: 30 * time.Second, Policy: cluster.ResourcePolicy{PendingTimeout: pendingTimeout}})
+	for silence := time.Duration(0); silence <= pendingTimeout; silence += time.Second {
+		now := began.Add(silence)
+		m.Step(StatusReceived{Query: m.NextQuery(), Status: resources.Status{Running: true, Redeploying: "shop"}}, now, true)
+		m.Step(ProbeCompleted{health.Result{Probe: "web", Outcome: health.Timeout, At: now}}, now, true)
+		if state := m.TakeSnapshot(now).State; (state == cluster.StateFailed) != (silence == pendingTimeout) {
+			t.Fatalf("after %v: %s", silence, state)
+		}
+	}
+}

@@ -100,4 +100,13 @@ func (m *Machine) NextHealthChange() time.Time {
 	return earliest
 }
 
-func (m *Machine) hangDeadline() time.Time { return m.probes.tracker.HangDeadline(m.cfg.HungTimeout) }
+// hangDeadline returns when a service that responds to nothing is killed, or zero if it responds.
+func (m *Machine) hangDeadline() time.Time {
+	limit := m.cfg.HungTimeout
+
+	// Tomcat holds the requests for an application that it reloads, and they can occupy all of its threads.
+	if m.observed.status.Redeploying != "" {
+		limit = max(limit, m.cfg.Policy.PendingTimeout)
+	}
+	return m.probes.tracker.HangDeadline(limit)
+}

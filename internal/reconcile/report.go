@@ -79,6 +79,7 @@ func (p *groupPlanner) resourceReport(res cluster.ResourcePolicy, snap Resource)
 		FailedProbes:    snap.FailedProbes,
 		SuspectProbes:   snap.SuspectProbes,
 		FailedParts:     snap.FailedParts,
+		Redeploying:     snap.Redeploying,
 		HasWorked:       snap.HasWorked,
 		StoppedManually: snap.StoppedManually,
 		Since:           snap.SinceWall,

@@ -61,6 +61,7 @@ func (m *Machine) buildSnapshot(now time.Time) Resource {
 	m.addHealth(&snap, probes)
 	if snap.State == cluster.StateOnline {
 		snap.FailedParts, snap.UnconfirmedProbes = m.failedParts(), m.probes.tracker.UnconfirmedProbes()
+		snap.Redeploying = catalog.ValidText(st.Redeploying)
 	}
 	if m.observed.keepsFailing {
 		snap.FailedCheck = catalog.New(catalog.CheckStatusFails, "error", m.observed.queryError)

@@ -48,7 +48,7 @@ func (ins *inspector) resourceCause(g *cluster.GroupPolicy, node, resource strin
 	if !dependency.IsZero() && (r.Symptom == cluster.SymptomErrors || r.Symptom == cluster.SymptomNotDeployed) {
 		return dependency
 	}
-	if r.StoppedManually || r.RestartedExternally {
+	if r.StoppedManually || r.RestartedExternally || r.Redeploying != "" {
 		return cause
 	}
 	if len(r.FailedProbes) == 0 || !dependency.IsZero() {

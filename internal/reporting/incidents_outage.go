@@ -390,7 +390,8 @@ func (ins *inspector) outageArgs(g *cluster.GroupPolicy, gs cluster.GroupState, 
 	var configChanged time.Time
 	sinceChange := began.Sub(ins.snap.State.ConfigAt)
 	unrelated := []catalog.Code{catalog.CauseStoppedManually, catalog.CauseRestartedExternally, catalog.CauseLeaseExpired,
-		catalog.CauseOwnerLost, catalog.CauseOwnerRestarted, catalog.DependencyDown, catalog.DependencyReturned}
+		catalog.CauseOwnerLost, catalog.CauseOwnerRestarted, catalog.DependencyDown, catalog.DependencyReturned,
+		catalog.CauseRedeployment}
 	hasFailed := a.Resource != "" && !slices.Contains(unrelated, f.Cause.Code)
 	if gs.Reconfigured && hasFailed && 0 <= sinceChange && sinceChange < configSuspicionPeriod {
 		configChanged = ins.snap.State.ConfigAt

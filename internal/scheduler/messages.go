@@ -111,6 +111,8 @@ func DescribeResource(resource, node string, r cluster.ResourceReport) catalog.M
 		return catalog.New(catalog.CauseLeaseExpired, "node", node)
 	case r.State == cluster.StateFailed:
 		code = catalog.CauseResourceFailed
+	case r.Redeploying != "":
+		return catalog.New(catalog.CauseRedeployment, "resource", resource, "node", node, "application", r.Redeploying).With(r.Detail)
 	case r.Symptom == cluster.SymptomHung:
 		code = catalog.CauseResourceHung
 	case r.Symptom == cluster.SymptomSlow:

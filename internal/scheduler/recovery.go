@@ -125,6 +125,31 @@ func (p *planner) nextStep() step {
 	return p.retry(worst)
 }
 
+// awaitRedeployment postpones a step while Tomcat redeploys an application on the owner. A failover would take the clients
+// back to the version that is being replaced. The probes of a proxy fail too, so this applies to the whole group.
+func (p *planner) awaitRedeployment(next step) step {
+	// A redeployment does not explain a process that has exited, or a lost network link.
+	if slices.ContainsFunc(p.faults, func(f fault) bool { return f.report.Restart != "" }) {
+		return next
+	}
+
+	for _, res := range p.group.Resources {
+		application := p.report.Resources[res.Name].Redeploying
+		if application == "" {
+			continue
+		}
+
+		// Any application can write to Tomcat's log, so further lines must not extend the time (L1).
+		wait := p.waitFor(timerRedeploying, p.owner, res.PendingTimeout)
+		//safeguard:endless-redeployment
+		if wait > 0 {
+			return step{wait: wait, note: catalog.New(catalog.WaitRedeployment, "resource", res.Name, "owner", p.owner,
+				"application", application, "timeout", res.PendingTimeout)}
+		}
+	}
+	return next
+}
+
 // warmUpTime returns how long a service may respond with errors after its start before that counts as the result.
 func warmUpTime(f fault) time.Duration { return 2 * f.resource.RecoveryWait }
 

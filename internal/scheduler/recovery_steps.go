@@ -22,7 +22,7 @@ func (d *decider) recoverGroup(g *cluster.GroupPolicy, gs cluster.GroupState) (i
 	// The cluster does not work against an administrator who has stopped the owner's service.
 	hasActed := false
 	if len(p.faults) > 0 && p.report.StoppedManually == "" {
-		hasActed = p.takeStep(p.nextStep())
+		hasActed = p.takeStep(p.awaitRedeployment(p.nextStep()))
 		servesNobody := p.health == cluster.HealthDead || p.health == cluster.HealthStarting && p.record.InOutage()
 		if !hasActed && servesNobody {
 			hasActed = p.startStoppedStandby()

@@ -18,6 +18,7 @@ type logParser struct {
 	sawBeginning    bool     // whether this startup was read from its first line without gaps
 	deploying       []string // applications whose deployment is in progress, oldest first
 	failed          []failure
+	redeployments   redeployments
 
 	failedConnectors []connectorFailure
 	// oldConnectors is how many of failedConnectors belong to a startup whose initialization has ended. Tomcat logs
@@ -87,7 +88,7 @@ func (p *logParser) parseServerLine(line string) {
 		if strings.ContainsAny(message, "0123456789") {
 			p.sawStartup = true
 			p.startupComplete = true
-			p.deploying = nil
+			p.deploying, p.redeployments = nil, nil
 		}
 		p.oldConnectors = len(p.failedConnectors)
 	case class == lifecycleClass && method == "handleSubClassException", class == serviceClass && method != "stopInternal":
@@ -99,6 +100,9 @@ func (p *logParser) parseServerLine(line string) {
 		p.recordDeployment(appNameFromFile(args[0][1]), finished)
 	case class == hostConfigClass && method == "undeploy":
 		p.clearFailure(appNameFromContext(args[0][1]))
+		p.redeployments.record(appNameFromContext(args[0][1]), phaseUndeployed)
+	case class == contextClass && method == "reload":
+		p.redeployments.recordReload(appNameFromContext(args[0][1]))
 	case class == hostConfigClass && method == "reload":
 		p.suspect = appNameFromContext(args[0][1])
 		p.clearFailure(p.suspect)
@@ -130,11 +134,13 @@ func (p *logParser) recordDeployment(app string, finished bool) {
 	switch {
 	case finished && i >= 0:
 		p.deploying = slices.Delete(p.deploying, i, i+1)
+		p.redeployments.record(app, phaseFinished)
 	case finished:
 	case i >= 0:
 		p.suspect = app
 	default:
 		p.clearFailure(app)
+		p.redeployments.record(app, phaseDeploying)
 		p.deploying = append(p.deploying[max(0, len(p.deploying)-maxApps+1):], app)
 	}
 }

@@ -74,10 +74,14 @@ func (l *logReader) poll(st resources.Status) (newLines, usable bool) {
 			appLogs = append(appLogs, e)
 		}
 	}
+	isFirstRead := len(l.offsets) == 0
 	// The application logs come first, because they contain the causes of the failures in the server logs.
 	for _, e := range slices.Concat(appLogs, serverLogs) {
 		grew := l.readNewLines(filepath.Join(dir, e.Name()), e, st)
 		newLines = newLines || grew
+	}
+	if isFirstRead {
+		l.parser.redeployments.forgetPast()
 	}
 	if !l.startupConfirmed {
 		l.failedConnectors = slices.Clone(l.parser.failedConnectors)

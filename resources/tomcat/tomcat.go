@@ -221,6 +221,7 @@ func (d *driver) Status(ctx context.Context) (resources.Status, error) {
 		st.Progress = d.logs.lastActivity
 		return st, nil
 	}
+	st.Redeploying = d.logs.parser.findRedeployment(clock.Now(), d.pendingTimeout)
 	for _, f := range d.logs.parser.failed {
 		failed := resources.FailedDeployment{Application: f.app, Cause: f.why}
 		st.FailedDeployments = append(st.FailedDeployments, failed)

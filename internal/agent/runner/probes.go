@@ -5,6 +5,7 @@ import (
 
 	"hacluster/health"
 	"hacluster/internal/reconcile"
+	"hacluster/resources"
 	"hacluster/resources/driver"
 )
 
@@ -57,6 +58,9 @@ func (r *Runner) handleProbeResult(res health.Result) {
 	after := r.machine.Health(r.cfg.Clock())
 	r.updateExamination(res, after)
 	r.mu.Unlock()
+	if before.AllPass() && !after.AllPass() && r.cfg.Resource.Spec.Kind == resources.KindTomcat {
+		r.Refresh() // The log may show a redeployment, which must be known before the probe counts as failed.
+	}
 	if before.Health != after.Health || before.Symptom != after.Symptom {
 		r.cfg.Log.Info("resource health changed", "health", after.Health, "reason", after.Reason)
 	}
