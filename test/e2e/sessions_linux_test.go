@@ -33,7 +33,13 @@ var quickApp = databaseApp{Name: mainApp.Name}
 // sessionRecipe returns the code block of the manual's page that contains a text.
 func sessionRecipe(t *testing.T, containing string) string {
 	t.Helper()
-	page, err := os.ReadFile("../../docs/operate/keep-users-logged-in.md")
+	return recipeOfPage(t, "operate/keep-users-logged-in.md", containing)
+}
+
+// recipeOfPage is like sessionRecipe for any page.
+func recipeOfPage(t *testing.T, name, containing string) string {
+	t.Helper()
+	page, err := os.ReadFile("../../docs/" + name)
 	for _, block := range regexp.MustCompile("(?s)```\\w+\n(.*?)```").FindAllStringSubmatch(string(page), -1) {
 		if strings.Contains(block[1], containing) {
 			return block[1]

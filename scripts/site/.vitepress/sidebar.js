@@ -83,6 +83,7 @@ export const sidebar = [
     patch: 'Patch or reboot a node',
     'deploy-war': 'Deploy a WAR or a certificate',
     sync: 'Copy changes to the standby',
+    certificates: 'Renew certificates with certbot',
     'keep-users-logged-in': 'Keep users logged in',
     configuration: 'Change the configuration',
     upgrade: 'Upgrade',

@@ -1,0 +1,50 @@
+package lab
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+)
+
+// InstallPackages installs Debian packages on a node that runs the image with ServicePackages. Use it for packages that few
+// tests need. A node cannot reach an archive, so the host downloads them into the lab's cache once.
+func (s *System) InstallPackages(ctx context.Context, packages ...string) error {
+	base, _, err := BasePath(BaseOptions{Packages: ServicePackages})
+	if err != nil {
+		return err
+	}
+
+	// The status file of the image makes apt select the dependencies that the node lacks.
+	name := filepath.Base(base) + "-" + strings.Join(packages, "-")
+	downloads, err := Cached(name, func(dir string) error {
+		if err := os.MkdirAll(filepath.Join(dir, "partial"), 0o755); err != nil {
+			return err
+		}
+		return runCommand(ctx, "apt-get", append([]string{"install", "--download-only", "--yes", "--no-install-recommends",
+			"-o", "Debug::NoLocking=true", "-o", "Dir::Cache=" + dir, "-o", "Dir::Cache::archives=" + dir,
+			"-o", "Dir::State::status=" + filepath.Join(base, "var/lib/dpkg/status")}, packages...)...)
+	})
+	if err != nil {
+		return err
+	}
+
+	files, err := filepath.Glob(filepath.Join(downloads, "*.deb"))
+	if err != nil {
+		return err
+	}
+	args := []string{"DEBIAN_FRONTEND=noninteractive", "apt-get", "install", "--yes", "--no-install-recommends",
+		"-o", "Dir::Etc::SourceList=/dev/null", "-o", "Dpkg::Options::=--force-unsafe-io"}
+	for i, file := range files {
+		onNode := fmt.Sprintf("/var/tmp/%s-%d.deb", name, i)
+		if err := s.CopyIn(file, onNode); err != nil {
+			return err
+		}
+		args = append(args, onNode)
+	}
+	if out, err := s.Exec(ctx, "env", args...).CombinedOutput(); err != nil {
+		return fmt.Errorf("installing %s: %w: %s", strings.Join(packages, ", "), err, out)
+	}
+	return nil
+}
