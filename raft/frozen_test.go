@@ -230,6 +230,7 @@ func sampleHistory() (history []cluster.Proposal) {
 		cluster.EndPatch{ID: "p"},
 		cluster.StartRollingRun{Run: &cluster.RollingRun{Deployment: &cluster.Deployment{Group: "web", Resource: "ip"}, Turns: rollingRun.Turns}},
 		cluster.FailDeployment{Number: 1, Cause: catalog.New(catalog.DeployCanceled)},
+		cluster.AllowOlderVersions{Group: "web"},
 		cluster.SetBalancerRequest{Node: "n2", Request: cluster.BalancerDrain},
 		cluster.RecordBalancerMembers{Node: "n2", Disabled: true,
 			Members: []cluster.BalancerMember{{Node: "n2", Server: "http://192.0.2.3/jk", Balancer: "shop", Name: "n2"}}},

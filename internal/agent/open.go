@@ -371,7 +371,7 @@ func (n *Node) buildDeployer() {
 		Wake:      n.waker.Wake,
 	})
 	n.deployer.RegisterHandlers(&n.network.Server)
-	n.addLoops(n.deployer.Run)
+	n.addLoops(n.deployer.Run, n.deployer.Archives.Run)
 }
 
 // buildBackend creates the implementation of the API for administrators.

@@ -266,6 +266,7 @@ func (r *reconciler) decide(st cluster.State, behind bool) reconcile.Result {
 			InheritedLease: r.leases.InheritedExpiry(),
 			FilterEnforced: r.vips.filter.EnforcesLease(r.leases.Remaining() > 0),
 			Announcements:  r.node.announcer.Results(),
+			Archives:       r.node.deployer.Archives.Reports(&st),
 			LogWriteTime:   r.node.raft.LogWriteTime(),
 			MemberReturns:  r.leases.MemberReturnCount(),
 

@@ -52,6 +52,14 @@ var (
 	NodeHasManualStop = phraseWithRemedy("node-has-manual-stop",
 		"resource {resource} was stopped manually on {node}[[ ({obstacle})]]",
 		"To start it again, run `hactl resource online {resource}`.")
+	NodeMissedMigration = phraseWithRemedy("node-missed-migration",
+		"{node} has a version from before deployment {number}, which may have migrated the database (--no-rollback)",
+		"Run `hactl sync`, or copy the current version to {node} if the owner is lost. To run the older version with this "+
+			"database anyway, run `hactl switchover {group} --to {node} --allow-older --wait`.")
+	OlderVersionAllowed = phrase("older-version-allowed",
+		"group {group} may run the older version on {node}, although a deployment may have migrated the database")
+	OwnerHasOlderVersion = phrase("owner-has-older-version",
+		"the owner {node} has a version from before deployment {number}, so the standbys of group {group} may run that version too")
 	NodeHasManualRestart = phraseWithRemedy("node-has-manual-restart",
 		"resource {resource} is being restarted manually on {node}",
 		"Wait until the restart has finished.")

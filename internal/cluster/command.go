@@ -111,6 +111,7 @@ const (
 	CmdRolling         CommandKind = "rolling"          // StartRollingRun
 	CmdTurn            CommandKind = "rolling-step"     // AdvanceRollingRun
 	CmdFailDeployment  CommandKind = "fail-deployment"  // FailDeployment
+	CmdAllowOlder      CommandKind = "allow-older"      // AllowOlderVersions
 	CmdEndRolling      CommandKind = "end-rolling"      // EndRollingRun
 	CmdEndPatch        CommandKind = "end-patch"        // EndPatch
 	CmdTest            CommandKind = "test"             // InjectFailure

@@ -24,6 +24,8 @@ type Deployment struct {
 	Reverts bool `json:"reverts,omitempty"`
 	// NoRollback means that a failure leaves the new files in place, because they may have migrated a database.
 	NoRollback bool `json:"no_rollback,omitempty"`
+	// Migration is set with NoRollback, for as long as the previous versions must not run.
+	Migration *Migration `json:"migration,omitempty" format:"1"`
 	// WasOffline means that an administrator had stopped the group before the deployment, so the files are not checked.
 	WasOffline bool `json:"was_offline,omitempty"`
 	// WasStopped means that the resource did not run on an owner, so the next two fields are incomplete.

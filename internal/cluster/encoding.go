@@ -44,6 +44,7 @@ var decoders = map[CommandKind]func([]byte) (Command, error){
 	CmdRolling:         decode[StartRollingRun],
 	CmdTurn:            decode[AdvanceRollingRun],
 	CmdFailDeployment:  decode[FailDeployment],
+	CmdAllowOlder:      decode[AllowOlderVersions],
 	CmdEndRolling:      decode[EndRollingRun],
 	CmdEndPatch:        decode[EndPatch],
 	CmdTest:            decode[InjectFailure],

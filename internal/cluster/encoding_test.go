@@ -44,6 +44,7 @@ var logEntries = map[CommandKind]string{
 	CmdEndMaintenance: `"maintenance":{"node":"n"}`,
 	CmdRolling:        `"rolling":{"turns":[{"node":"n"}]}`,
 	CmdTurn:           `"turn":{"node":"n","step":"free"}`,
+	CmdAllowOlder:     `"group":"web","format":1`,
 	CmdFailDeployment: `"number":1,"cause":{"code":"deploy-canceled"}`,
 	CmdEndPatch:       `"id":"p","failure":{"code":"patch-interrupted"},"resume":true`,
 	CmdEndRolling:     `"by":"n"`,

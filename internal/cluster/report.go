@@ -98,7 +98,8 @@ type GroupReport struct {
 	Dependencies DependencyReport `json:"dependencies,omitzero"`
 	Confirmation Confirmation     `json:"confirmation,omitzero"`
 	// Files is zero if the group has no compared files, or if the member runs version 2.0.
-	Files FileReport `json:"files,omitzero"`
+	Files    FileReport    `json:"files,omitzero"`
+	Archives ArchiveReport `json:"archives,omitzero"`
 	// HasNewClients means that machines outside the cluster have recently connected to a virtual IP on the owner.
 	HasNewClients bool `json:"has_new_clients,omitempty"`
 	// Sessions follows from the configuration of the group's Tomcats on this node.
@@ -276,6 +277,7 @@ func (r GroupReport) equal(o GroupReport) bool {
 		slices.Equal(r.Dependencies.Unreachable, o.Dependencies.Unreachable) &&
 		r.Confirmation.equal(o.Confirmation) &&
 		r.Files.Equal(o.Files) &&
+		r.Archives.Equal(o.Archives) &&
 		r.HasNewClients == o.HasNewClients &&
 		r.Sessions == o.Sessions &&
 		r.SessionsLost == o.SessionsLost &&

@@ -177,6 +177,9 @@ type Result struct {
 	// LacksUpload accompanies the error of a member that has no record of the deployment, as after a revert to a snapshot.
 	LacksUpload bool    `json:"lacks_upload,omitempty"`
 	Exported    Version `json:"exported,omitzero"`
+
+	// ReplacedArchives is added by the agent, for a deployment that may migrate a database.
+	ReplacedArchives []cluster.Archive `json:"replaced_archives,omitempty"`
 }
 
 var (

@@ -34,6 +34,8 @@ type Local struct {
 	Stale bool
 	// Dependencies holds, by group, the results for the external dependencies.
 	Dependencies map[string]cluster.DependencyReport
+	// Archives holds the versions of the applications on this node, for the groups that have a cluster.Migration.
+	Archives map[string]cluster.ArchiveReport
 }
 
 // Tenure is the period in which a node has held one epoch of a group.

@@ -39,6 +39,7 @@ func PlanGroups(policy cluster.Policy, st cluster.State, local Local, now time.T
 			node:        st.Nodes[local.Node],
 			maintenance: st.Maintenance,
 			rolling:     st.Rolling,
+			migration:   findMigrationHold(&st, group.Name, &local),
 			local:       local,
 			snapshots:   local.Resources[group.Name],
 			now:         now,
@@ -56,6 +57,7 @@ type groupPlanner struct {
 	node        cluster.NodeState
 	maintenance cluster.Maintenances
 	rolling     *cluster.RollingRun
+	migration   migrationHold
 	local       Local
 	snapshots   map[string]Resource // by resource name
 	now         time.Time
@@ -160,7 +162,7 @@ func (p *groupPlanner) isWanted(res cluster.ResourcePolicy) bool {
 	if p.state.Offline || p.state.IsResourceOffline(res.Name, p.local.Node) {
 		return false
 	}
-	if p.rolling.IsStoppedForPatch(p.state, res, p.local.Node) {
+	if p.rolling.IsStoppedForPatch(p.state, res, p.local.Node) || p.migration.mustStop == res.Name {
 		return false
 	}
 	if res.RunOn == cluster.RunOnEveryNode {
@@ -174,7 +176,7 @@ func (p *groupPlanner) isWanted(res cluster.ResourcePolicy) bool {
 func (p *groupPlanner) canExecute(res cluster.ResourcePolicy, snap Resource) bool {
 	//safeguard:start-beside-kill
 	mayRunElsewhere := res.Exclusive && p.exclusiveFrom.After(p.now)
-	return snap.Action == "" && !mayRunElsewhere && res.DependsOn.IsSatisfied(p.isOnline)
+	return snap.Action == "" && !mayRunElsewhere && p.migration.allowsStart(res.Name) && res.DependsOn.IsSatisfied(p.isOnline)
 }
 
 func (p *groupPlanner) isInMaintenance(resource string) bool {

@@ -56,6 +56,7 @@ type Input struct {
 	Cleared        map[string]time.Time
 	InheritedLease time.Time
 	FilterEnforced bool
+	Archives       map[string]cluster.ArchiveReport
 
 	// SavedTenures holds, by group, the tenures that earlier agent processes saved since the node booted.
 	SavedTenures map[string]Tenure
@@ -144,6 +145,7 @@ func (r *Reconciler) Reconcile(in Input, now time.Time) Result {
 		InheritedLease: in.InheritedLease,
 		Stale:          in.Stale,
 		Dependencies:   dependencies.reports,
+		Archives:       in.Archives,
 	}
 
 	plan := PlanGroups(in.State.Policy, in.State, result.Local, now)

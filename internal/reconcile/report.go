@@ -17,6 +17,7 @@ func (p *groupPlanner) buildReport() cluster.GroupReport {
 		Resources:    map[string]cluster.ResourceReport{},
 		Ready:        p.isStandbyReady(),
 		Dependencies: p.local.Dependencies[p.group.Name],
+		Archives:     p.local.Archives[p.group.Name],
 	}
 	for _, res := range p.group.Resources {
 		snap := p.snapshots[res.Name]

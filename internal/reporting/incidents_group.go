@@ -267,6 +267,9 @@ func (ins *inspector) inspectStandby(g *cluster.GroupPolicy, gs cluster.GroupSta
 		resourceKey(catalog.ResourceBlocked, g.Name, resource, node),
 		resourceKey(catalog.ProbeNeverPassed, g.Name, resource, gs.Owner),
 	}
+	if cause.Code == catalog.NodeMissedMigration {
+		f.CoveredBy = nil // The other alerts do not say that the group cannot fail over, or how to override that.
+	}
 	ins.add(f)
 }
 
@@ -274,6 +277,11 @@ func (ins *inspector) inspectStandby(g *cluster.GroupPolicy, gs cluster.GroupSta
 // that is starting or was stopped recently does not count.
 func (ins *inspector) failedStandbyResource(g *cluster.GroupPolicy, gs cluster.GroupState, node string,
 	r *cluster.GroupReport) (resource string, cause catalog.Message) {
+	// In a running deployment, a member has the previous version until its turn.
+	if resource, cause := ins.snap.MissedMigration(g.Name, node); resource != "" && ins.snap.State.RunningDeployment() == nil {
+		return resource, cause
+	}
+
 	for _, res := range g.Resources {
 		if res.RunOn != cluster.RunOnEveryNode || gs.IsResourceOffline(res.Name, node) || g.IsOptional(res) {
 			continue

@@ -105,6 +105,7 @@ func runDecider(p cluster.Policy, s cluster.State, v View, now time.Time) (*deci
 	d.recordNodeChanges()
 	d.markGroupsDown(groups)
 	d.recordProvenProbes(groups)
+	d.endUndoneMigrations(groups)
 	for _, record := range d.records {
 		d.propose(cluster.Proposal{Command: record})
 	}

@@ -284,6 +284,7 @@ func (dp deployer) checkFiles(node string) verdict {
 	report, reachable := dp.snap.CurrentReport(node, dp.group.Name)
 	resource := dp.deployment.Resource
 	isOwner := node == dp.owner
+	_, missedMigration := dp.snap.MissedMigration(dp.group.Name, node)
 	switch {
 	case dp.state.Offline, !dp.group.IsPossibleOwner(node):
 		return verdict{}
@@ -293,6 +294,8 @@ func (dp deployer) checkFiles(node string) verdict {
 		return verdict{why: catalog.New(catalog.DeployAwaitsMove, "group", dp.group.Name)}
 	case dp.snap.View.Nodes[node].Report.Install.Number != 0: // The report is from before the start.
 		return verdict{why: catalog.New(catalog.DeployAwaitsStart, "resource", dp.deployment.StoppedResources(), "node", node)}
+	case !missedMigration.IsZero(): // The service will not start, because these files have not replaced its older version.
+		return verdict{why: missedMigration, hasFailed: true}
 	case dp.deployment.Sync != nil:
 		return dp.checkSyncedServices(node, report)
 	case report.StoppedManually == resource: // This report is from before the start too.

@@ -107,6 +107,10 @@ func (pl *placer) currentObstacle(c *candidate, g *cluster.GroupPolicy) catalog.
 	if !r.Blocked.IsZero() {
 		return describeBlocked(c.name, r.Blocked)
 	}
+	//safeguard:older-standby-takes-over
+	if why := pl.snap.migrationObstacle(g.Name, c.name); !why.IsZero() {
+		return why
+	}
 	if r.StoppedManually == "" {
 		// The node may not have learned of a recent request yet.
 		r.StoppedManually = resourceKeptOffline(g, pl.snap.State.Groups[g.Name], c.name)

@@ -269,6 +269,11 @@ func brokenApp(probe string) cluster.ResourceReport {
 		FailedProbes: []string{probe}, HasWorked: true}
 }
 
+func redeploying(r cluster.ResourceReport, application string) cluster.ResourceReport {
+	r.Redeploying = application
+	return r
+}
+
 func TestStepsOfAHotPair(t *testing.T) {
 	type moment struct {
 		after          time.Duration
@@ -289,6 +294,15 @@ func TestStepsOfAHotPair(t *testing.T) {
 			{0, errs, errs, ""}, {s, errs, up, ""}, {20 * s, up, up, ""}, {10 * s, errs, up, "release n2"}}},
 		"a hung owner gets no recovery_wait": {cluster.RestartFailoverFirst, []moment{
 			{0, errs, errs, ""}, {s, hungResource, errs, ""}, {s, hungResource, up, "release n2"}}},
+		"each redeployment gets pending_timeout": {cluster.RestartFailoverFirst, []moment{
+			{0, redeploying(errs, "a"), up, ""}, {179 * s, redeploying(hungResource, "a"), up, ""}, {s, redeploying(up, "a"), up, ""},
+			{s, redeploying(errs, "a"), up, ""}, {179 * s, redeploying(errs, "a"), up, ""}}},
+		"forged redeployments do not extend pending_timeout": {cluster.RestartFailoverFirst, []moment{
+			{0, redeploying(errs, "a"), up, ""}, {179 * s, redeploying(errs, "b"), up, ""}, {s, redeploying(errs, "c"), up, "release n2"}}},
+		"a failed redeployment fails over": {cluster.RestartFailoverFirst, []moment{
+			{0, redeploying(errs, "a"), up, ""}, {s, errs, up, "release n2"}}},
+		"a redeployment does not excuse an exit": {cluster.RestartFailoverFirst, []moment{
+			{0, redeploying(restartingResource, "a"), up, "release n2"}}},
 		"a slow owner stays": {cluster.RestartFailoverFirst, []moment{{0, slowResource, up, ""}, {time.Hour, slowResource, up, ""}}},
 		"one broken application is not exchanged for another": {cluster.RestartFailoverFirst, []moment{
 			{0, brokenApp("a"), brokenApp("b"), ""}, {s, brokenApp("a"), up, "release n2"}}},

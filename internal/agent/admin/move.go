@@ -23,6 +23,10 @@ import (
 // moveGroup handles `hactl switchover`. It starts or schedules a switchover. With Force, it kills the
 // resources that block a switchover in progress.
 func (b *Backend) moveGroup(ctx context.Context, req api.MoveRequest) (api.Reply, error) {
+	if reply, isAnswered, err := b.overrideMigration(ctx, req); isAnswered {
+		return reply, err
+	}
+
 	st := b.Raft.State()
 	if c, ok := scheduler.PlanKill(st, req.Group, req.Node); ok && req.Force {
 		gs := st.Groups[req.Group]

@@ -49,6 +49,8 @@ type Config struct {
 
 // Deployer is safe for concurrent use.
 type Deployer struct {
+	Archives *ArchiveWatcher // The caller runs it.
+
 	cfg      Config
 	runJob   func(context.Context, deploy.Job) (deploy.Result, error)
 	busy     chan struct{} // full while a job runs
@@ -63,7 +65,7 @@ type Deployer struct {
 // New returns a Deployer. Call Run to start it.
 func New(cfg Config) *Deployer {
 	return &Deployer{cfg: cfg, runJob: cfg.delegate, busy: make(chan struct{}, 1), newOrder: make(chan struct{}, 1),
-		clients: map[string]*api.Client{}}
+		clients: map[string]*api.Client{}, Archives: newArchiveWatcher(cfg)}
 }
 
 // Sync is called in each pass of the reconcile loop with the report of that pass. It releases this node's install order
@@ -139,6 +141,8 @@ func (d *Deployer) Run(ctx context.Context) {
 		} else {
 			log.Info("replaced the files of a resource")
 		}
+
+		d.Archives.refresh(ctx) // The service starts after the report, and its version must be known by then.
 
 		d.mu.Lock()
 		d.report = cluster.InstallReport{Number: order.Number, Error: result.Error}
@@ -219,7 +223,11 @@ func (d *Deployer) checkLocally(ctx context.Context, c Check) deploy.Result {
 	case c.IsUploaded:
 		job.Action = deploy.Seal
 	}
-	return d.run(ctx, job)
+	result := d.run(ctx, job)
+	if c.Deployment.NoRollback && c.IsUploaded {
+		result.ReplacedArchives = d.Archives.findReplaced(ctx, c.Deployment, result.Changes)
+	}
+	return result
 }
 
 // comparedFiles returns the [[group.files]] tables of a group.

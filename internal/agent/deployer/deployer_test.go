@@ -14,7 +14,8 @@ import (
 
 func TestOrderWaitsForStopAndIsRetried(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d := New(Config{Node: "a", Log: slog.New(slog.DiscardHandler), Wake: func() {}, IsCurrent: func() bool { return false }})
+		d := New(Config{State: func() cluster.State { return cluster.State{} },
+			Node: "a", Log: slog.New(slog.DiscardHandler), Wake: func() {}, IsCurrent: func() bool { return false }})
 		jobs := make(chan deploy.Action, 100)
 		isFirst := true
 		d.runJob = func(_ context.Context, job deploy.Job) (result deploy.Result, _ error) {

@@ -224,6 +224,29 @@ func TestDeploymentWithoutRollback(t *testing.T) {
 	d.expect(cluster.DeploymentSucceeded, goodVersion)
 }
 
+// The deployment continues on the remaining member, so the group needs no administrator.
+func TestPowerCutAfterMigrationNeverStartsThePreviousVersion(t *testing.T) {
+	d := newDeploymentTest(t, setup{standby: cluster.StandbyCold})
+	d.deploy(goodVersion, cluster.Deployment{NoRollback: true, Migration: &cluster.Migration{}})
+	for deadline := d.now + 10*time.Minute; d.members[1].process == nil; d.runUntil(d.now + 100*time.Millisecond) {
+		if d.now > deadline {
+			t.Fatal("the new version was not started")
+		}
+	}
+
+	d.members[1].powerOff()
+	d.poll(100*time.Millisecond, func() bool {
+		if d.members[0].process != nil && d.files["n1"] == oldVersion {
+			t.Fatal("the previous version was started")
+		}
+		return false
+	})
+	d.runUntil(d.now + 5*time.Minute)
+	if d.users.share < 1 {
+		t.Error("the remaining member does not serve users")
+	}
+}
+
 // atEveryMoment runs a test for each command that an undisturbed deployment commits, and for every tenth second.
 func atEveryMoment(t *testing.T, s setup, v version, test func(*deploymentTest)) {
 	undisturbed := newDeploymentTest(t, s)
