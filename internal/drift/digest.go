@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"hacluster/internal/clock"
+	"hacluster/internal/fsutil"
 	"hacluster/internal/servicefs"
 )
 
@@ -46,7 +47,7 @@ type fileDigest struct {
 }
 
 func (d fileDigest) isCurrent(info fs.FileInfo) bool {
-	return d.size == info.Size() && d.modTime.Equal(info.ModTime()) && d.changeTime.Equal(changeTime(info))
+	return d.size == info.Size() && d.modTime.Equal(info.ModTime()) && d.changeTime.Equal(fsutil.ChangeTime(info))
 }
 
 // readText reads up to maxTextBytes+1 bytes of a file. private is true unless the file is known to be
@@ -91,7 +92,7 @@ func isWorldReadable(name string, opened fs.FileInfo) bool {
 // digestFile computes the digest of a file by a method that depends on its size.
 func digestFile(ctx context.Context, files servicefs.FS, name string, info fs.FileInfo,
 	differ []Selector) (d fileDigest, err error) {
-	d = fileDigest{size: info.Size(), modTime: info.ModTime(), changeTime: changeTime(info), files: files}
+	d = fileDigest{size: info.Size(), modTime: info.ModTime(), changeTime: fsutil.ChangeTime(info), files: files}
 	switch {
 	case info.Size() <= maxTextBytes:
 		d.sum, d.perNode, err = hashSmallFile(files, name, differ)

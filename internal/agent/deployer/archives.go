@@ -195,7 +195,7 @@ func (w *ArchiveWatcher) hashFile(files servicefs.FS, path string) (archiveFile,
 }
 
 func isUnchanged(before, after fs.FileInfo) bool {
-	return os.SameFile(before, after) && before.Size() == after.Size() && before.ModTime().Equal(after.ModTime())
+	return os.SameFile(before, after) && before.Size() == after.Size() && fsutil.ChangeTime(before).Equal(fsutil.ChangeTime(after))
 }
 
 // findReplaced returns the archives that the changes of a deployment replace on this member.

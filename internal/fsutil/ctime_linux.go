@@ -1,4 +1,4 @@
-package drift
+package fsutil
 
 import (
 	"io/fs"
@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// changeTime returns the file's st_ctime. The modification time is not enough, because archives can give two
+// ChangeTime returns the file's st_ctime. The modification time is not enough, because archives can give two
 // versions of a file the same one.
-func changeTime(info fs.FileInfo) time.Time {
+func ChangeTime(info fs.FileInfo) time.Time {
 	if st, ok := info.Sys().(*syscall.Stat_t); ok {
 		return time.Unix(st.Ctim.Unix())
 	}

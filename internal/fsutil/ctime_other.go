@@ -1,0 +1,11 @@
+//go:build !linux
+
+package fsutil
+
+import (
+	"io/fs"
+	"time"
+)
+
+// ChangeTime returns the zero time, because the ctime is used only on Linux.
+func ChangeTime(fs.FileInfo) time.Time { return time.Time{} }
