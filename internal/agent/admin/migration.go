@@ -27,7 +27,7 @@ func (b *Backend) newMigration(st cluster.State, d cluster.Deployment, results [
 // is false if the switchover has to continue.
 func (b *Backend) overrideMigration(ctx context.Context, req api.MoveRequest) (reply api.Reply, isAnswered bool, err error) {
 	view, leads := b.Controller.View()
-	if !req.Force || !req.At.IsZero() || !leads {
+	if !req.AllowOlder || !req.At.IsZero() || !leads {
 		return api.Reply{}, false, nil
 	}
 	st := b.Raft.State()
