@@ -8,8 +8,8 @@ import (
 )
 
 var deployDirsKey = schema.Key{Name: "deploy_dirs", Type: schema.ListOf(schema.AbsolutePath), Example: `["/etc/ssl/idm"]`,
-	Doc: "Further directories in which `hactl deploy` may install files. Tomcat's own directories are always allowed, and so " +
-		"are /etc/apache2 and /etc/httpd for the units of those names."}
+	Doc: "Further directories in which `hactl deploy` may install files. The directories of Tomcat, Apache or an executable jar " +
+		"are always allowed."}
 
 func parseDeployDirs(t *schema.Table) (dirs []string) {
 	for _, dir := range t.List("deploy_dirs", deployDirsKey.Example) {

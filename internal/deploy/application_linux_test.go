@@ -198,6 +198,59 @@ func TestOnlyRequestedRollbackInstallsVersionOfOwner(t *testing.T) {
 	standby.wantWARs("shop##2.war")
 }
 
+func TestRollbackRepeatsEditsOfOwner(t *testing.T) {
+	const temporary, app = "temporary" + testUpload, "base/webapps/shop/"
+	owner, standby := newShop(t, "shop"), newShop(t, "shop")
+	owner.write(app + "WEB-INF/web.xml")
+	owner.must(os.Remove(owner.at(app + "old.png")))
+	want := owner.snapshot(app)
+	for _, f := range []*fixture{owner, standby} {
+		f.upload("shop.war", "", newWAR)
+		f.job.Transfer.Upload = temporary
+		f.must(f.run(Seal))
+	}
+	if owner.result.Details[0].Earlier == standby.result.Details[0].Earlier {
+		t.Error("the edits do not count as another version")
+	}
+
+	owner.must(owner.run(Export), os.Rename(owner.store.path(temporary, ""), standby.store.path(temporary, "")))
+	standby.job.Transfer.Version = owner.result.Exported
+	standby.must(standby.run(Adopt))
+	for _, f := range []*fixture{owner, standby} {
+		f.must(f.run(Install), f.run(Revert), f.run(CheckRestore))
+		f.want(app, want)
+	}
+	if owner.result.Details[0].Earlier != standby.result.Details[0].Earlier {
+		t.Error("the members report different versions")
+	}
+}
+
+func TestRollbackFollowsChangedLinks(t *testing.T) {
+	f := newShop(t, "shop")
+	f.write("outside/cert1.pem")
+	f.link("etc/cert.pem", "outside/cert1.pem")
+	f.upload("cert.pem", "conf/", "new")
+	f.upload("shop.war", "", newWAR)
+	f.must(f.run(Seal), f.run(Install))
+
+	f.must(os.Rename(f.at("base"), f.at("upgraded")), os.WriteFile(f.at("outside/cert2.pem"), []byte("renewed"), 0o644))
+	f.link("base", "upgraded")
+	f.link("etc/cert.pem", "outside/cert2.pem")
+	f.must(f.run(CheckRestore), f.run(Revert))
+	if f.read("etc/cert.pem") != "old" || f.read("upgraded/webapps/shop.war") != oldWAR || !f.isKept("outside/cert2.pem") {
+		t.Errorf("after the rollback: %q", f.snapshot(""))
+	}
+}
+
+func TestVersion20HasNotSavedOtherNumbers(t *testing.T) {
+	f := newShop(t, "shop##1", "shop##2")
+	f.upload("shop##2.war", "", oldWAR)
+	manifest := fmt.Appendf(nil, `{"files":[{"path":%q,"is_application":true}]}`, f.at("base/webapps/shop##2.war"))
+	f.must(os.MkdirAll(f.store.savedPath(testUpload, 0), 0o700), os.WriteFile(f.store.path(testUpload, manifestFile), manifest, 0o600))
+	f.must(f.run(CheckRestore), f.run(CheckRestore), f.run(Revert))
+	f.wantWARs("shop##1.war")
+}
+
 func TestUploadOfVersion20IsRolledBack(t *testing.T) {
 	const page = "cache/shop/org/apache/jsp/index_jsp.class"
 	f := newShop(t, "shop")

@@ -51,14 +51,21 @@ func (s Store) checkManifest(job Job, m manifest) (result Result, err error) {
 		needs[s.Dir] += previousBytes
 		needs[existingDir(f.Path)] += file.Size + unpackedBytes
 
-		detail := s.newDetail(job.Upload, i, *f)
+		detail := f.newDetail()
 		uploaded := readIndex(openStored(s.path(job.Upload, strconv.Itoa(i))))
-		isEdited, err := f.findLosses(&detail, uploaded, job.Target.Compared)
+		edited, err := f.findLosses(&detail, uploaded, job.Target.Compared)
 		if err != nil {
 			return result, err
 		}
-		detail.IsInstalled = detail.Earlier == Version{SHA256: f.SHA256}
-		detail.IsCurrent = detail.IsInstalled && !isEdited && len(f.Superseded) == 0 && f.isLoaded(job.Target.StartedAt)
+		if job.Action == Seal {
+			if err := f.packEdits(edited, s.editsPath(job.Upload, i)); err != nil {
+				return result, describe("saving the edits of", f.Path, err)
+			}
+		}
+
+		detail.Earlier = s.describeEarlier(job.Upload, i, *f)
+		detail.IsInstalled = detail.Earlier.Name == "" && detail.Earlier.SHA256 == f.SHA256
+		detail.IsCurrent = detail.IsInstalled && len(edited) == 0 && len(f.Superseded) == 0 && f.isLoaded(job.Target.StartedAt)
 		f.Existed, f.WasCurrent = previousBytes > 0, detail.IsCurrent
 		result.Details = append(result.Details, detail)
 	}
@@ -108,8 +115,8 @@ func (job Job) plan() (manifest, error) {
 	return m, nil
 }
 
-func (s Store) newDetail(upload string, i int, f manifestItem) Detail {
-	detail := Detail{Paths: f.paths(), Application: f.Application.Name, Earlier: s.describeEarlier(upload, i, f)}
+func (f manifestItem) newDetail() Detail {
+	detail := Detail{Paths: f.paths(), Application: f.Application.Name}
 	for _, e := range f.Superseded {
 		if exists(e.Path) && !exists(e.Path+".war") {
 			detail.Superseded = append(detail.Superseded, e.Path)

@@ -76,7 +76,7 @@ type Placement struct {
 // A Transfer carries the earlier version of one file between members.
 type Transfer struct {
 	File    int     `json:"file"`             // the index in the deployment
-	Upload  string  `json:"upload"`           // a temporary upload, whose only file has the content
+	Upload  string  `json:"upload"`           // a temporary upload, with the content as file 0 and any edits as file 1
 	Version Version `json:"version,omitzero"` // the result of Export, for Adopt
 }
 
@@ -84,7 +84,8 @@ type Transfer struct {
 type Version struct {
 	Name        string `json:"name,omitempty"` // set if the application had another number, as in "shop##004"
 	SHA256      string `json:"sha256,omitempty"`
-	IsDirectory bool   `json:"is_directory,omitempty"` // The application had no archive.
+	Edits       string `json:"edits,omitempty"`        // the SHA-256 of the edits in the unpacked directory, if there are any
+	IsDirectory bool   `json:"is_directory,omitempty"` // Tomcat served a directory that is not from an archive.
 	IsProtected bool   `json:"is_protected,omitempty"` // Only root can change the file. Only Export sets this field.
 }
 

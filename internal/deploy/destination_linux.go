@@ -192,7 +192,9 @@ func (t Target) place(p Placement) (f manifestItem, err error) {
 	app, isLoaded := t.applicationAt(p.Path)
 	isAppBaseAssigned := len(t.Hosts) == 0 || app.AppBase == t.Base+"/webapps" || slices.Contains(t.Dirs, app.AppBase)
 	isFoundInAppBase := isAppBaseAssigned && filepath.Dir(app.Source) == app.AppBase
-	isInAssignedDir := slices.ContainsFunc(t.Dirs, func(dir string) bool { return isBeneath(p.Path, dir) })
+	isInAssignedDir := slices.ContainsFunc(t.Dirs, func(dir string) bool {
+		return isBeneath(p.Path, dir) && evalLinks(dir) != evalLinks(t.Base)
+	})
 	if app.Form == installation.FormWAR && isLoaded && !isFoundInAppBase && !isInAssignedDir {
 		p.AsUser = true
 	}

@@ -108,7 +108,7 @@ func (f manifestItem) save(to string) error {
 	for _, e := range f.entries() {
 		dir, err := openDir(e.dir())
 		if err == nil {
-			err = copyEntry(dir, e.name(), filepath.Join(to, e.name()), 0)
+			err = copyEntry(dir, e.name(), filepath.Join(to, e.savedName()), 0)
 			dir.close()
 		}
 		if ignoreMissing(err) != nil {
@@ -245,7 +245,7 @@ func (s Store) revert(upload string, m manifest) error {
 		}
 		var err error
 		if f.Earlier != nil {
-			err = all.stageEarlier(f, s.earlierPath(upload, i))
+			err = all.stageEarlier(f, s.earlierPath(upload, i), s.editsPath(upload, i))
 		} else {
 			err = all.stageSaved(f, s.savedPath(upload, i))
 		}
@@ -265,12 +265,19 @@ func (f manifestItem) wasChangedSince() bool {
 }
 
 // stageEarlier assembles the version that the item has adopted from another member.
-func (all workspaces) stageEarlier(f manifestItem, content string) error {
+func (all workspaces) stageEarlier(f manifestItem, content, edits string) error {
 	f.IsRemoved = f.Earlier.SHA256 == ""
 	if name := f.Earlier.Name; name != "" {
 		f.File, f.Directory = f.Directory.sibling(name+".war"), f.Directory.sibling(name)
 	}
-	return all.stageItem(f, content)
+	if err := all.stageItem(f, content); err != nil || f.Directory.Path == "" {
+		return err
+	}
+	unpacked, err := all.stage(f.Directory)
+	if err != nil {
+		return err
+	}
+	return applyEdits(edits, unpacked)
 }
 
 // stageSaved assembles the entries that the item has replaced on this member.
@@ -288,14 +295,14 @@ func (all workspaces) stageSaved(f manifestItem, savedDir string) error {
 		}
 	}
 	for _, e := range f.entries() {
-		if !exists(saved.join(e.name())) {
+		if !exists(saved.join(e.savedName())) {
 			continue
 		}
 		staged, err := all.stage(e)
 		if err != nil {
 			return err
 		}
-		if err := copyEntry(saved, e.name(), staged, 0); err != nil {
+		if err := copyEntry(saved, e.savedName(), staged, 0); err != nil {
 			return err
 		}
 		afterStep()

@@ -39,7 +39,7 @@ func TestMain(m *testing.M) {
 			os.Exit(exitCut)
 		}
 	}
-	if _, err := (Store{os.Args[2]}).run(Job{Action: Action(os.Args[3]), Upload: testUpload}); err != nil {
+	if _, err := (Store{Dir: os.Args[2]}).run(Job{Action: Action(os.Args[3]), Upload: testUpload}); err != nil {
 		panic(err)
 	}
 }
@@ -54,7 +54,7 @@ type fixture struct {
 }
 
 func newFixture(t *testing.T) *fixture {
-	f := &fixture{T: t, root: t.TempDir(), store: Store{t.TempDir()}}
+	f := &fixture{T: t, root: t.TempDir(), store: Store{Dir: t.TempDir()}}
 	f.job = Job{Upload: testUpload, Allow: Overrides{Unused: true}, Target: Target{Base: f.at("base"), AppBases: []string{f.at("base/webapps")}}}
 	for _, name := range []string{"etc/key.pem", "outside/secret", "outside/org/file", "base/webapps/idm.war", "base/webapps/idm/edited",
 		"base/webapps/plain/index.jsp", "base/work/Catalina/localhost/idm/SESSIONS.ser"} {
@@ -315,7 +315,7 @@ func TestLateProcessDoesNothing(t *testing.T) {
 }
 
 func TestPrune(t *testing.T) {
-	s := Store{t.TempDir()}
+	s := Store{Dir: t.TempDir()}
 	upload := func(name string, result cluster.DeploymentResult) cluster.Deployment {
 		if err := s.WriteChunk(name+testUpload, 0, 0, nil); err != nil {
 			t.Fatal(err)

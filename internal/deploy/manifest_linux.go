@@ -1,6 +1,7 @@
 package deploy
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"io/fs"
@@ -42,6 +43,8 @@ type manifestItem struct {
 	Directory entry `json:"directory,omitzero"`
 	// Superseded lists the other versions of the application, which are removed.
 	Superseded []entry `json:"superseded,omitempty"`
+	// KeepsOtherVersions is set for a deployment of version 2.0, which has not saved the other versions.
+	KeepsOtherVersions bool `json:"keeps_other_versions,omitempty"`
 
 	// WasCurrent means that the member had the file before the deployment, so the member may have been skipped.
 	WasCurrent bool `json:"was_current,omitempty"`
@@ -55,10 +58,13 @@ type entry struct {
 	Alias string `json:"alias,omitempty"` // the path by which the service reaches the entry
 	// Writer is set if the service's user could have chosen the path. The job then does only what that user could do.
 	Writer *account `json:"writer,omitempty"`
+	// SavedAs is the name that the entry had at the deployment, if Path may have changed since.
+	SavedAs string `json:"saved_as,omitempty"`
 }
 
-func (e entry) name() string { return filepath.Base(e.Path) }
-func (e entry) dir() string  { return filepath.Dir(e.Path) }
+func (e entry) name() string      { return filepath.Base(e.Path) }
+func (e entry) savedName() string { return cmp.Or(e.SavedAs, e.name()) }
+func (e entry) dir() string       { return filepath.Dir(e.Path) }
 
 // sibling returns another entry of the same directory.
 func (e entry) sibling(name string) entry {

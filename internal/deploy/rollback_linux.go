@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"hacluster/internal/fsutil"
+	"hacluster/internal/installation"
 )
 
 // The members can have different files before a deployment, but a rollback must give all of them the files that users
@@ -63,7 +63,7 @@ func (s Store) openEarlier(upload string, i int, f manifestItem) (file *handle, 
 	slices.SortStableFunc(entries, func(a, b entry) int { return strings.Compare(nameOf(b), nameOf(a)) })
 	for _, e := range entries {
 		if exists(s.path(upload, previousDir)) {
-			file, _ = openStored(filepath.Join(s.savedPath(upload, i), e.name()))
+			file, _ = openStored(filepath.Join(s.savedPath(upload, i), e.savedName()))
 		} else {
 			file, _ = openEntry(e.Path)
 		}
@@ -84,7 +84,16 @@ func (s Store) describeEarlier(upload string, i int, f manifestItem) Version {
 		return Version{}
 	}
 	defer file.close()
-	return Version{Name: name, SHA256: file.checksum(), IsDirectory: !file.is(unix.S_IFREG)}
+
+	// A directory without a tracker hides the WAR file.
+	dir := f.Directory.Path
+	if exists(s.path(upload, previousDir)) {
+		dir = filepath.Join(s.savedPath(upload, i), f.Directory.savedName())
+	}
+	isOwnUnpacked := f.Earlier == nil && name == "" && f.Application.Unpacked != ""
+	isHidden := isOwnUnpacked && exists(dir) && !exists(filepath.Join(dir, installation.WARTracker))
+	return Version{Name: name, SHA256: file.checksum(), Edits: checksumOf(openStored(s.editsPath(upload, i))),
+		IsDirectory: isHidden || !file.is(unix.S_IFREG)}
 }
 
 // checkRestore carries out CheckRestore. The uploaded files are needed too, in case the previous version fails.
@@ -100,10 +109,7 @@ func (s Store) checkRestore(job Job, m manifest) (result Result, err error) {
 			return result, errFilesGone
 		}
 
-		// A manifest of version 2.0 lacks the work directory. A higher number that was copied later would hide the result.
-		if app, isLoaded := job.Target.applicationAt(f.Path); isLoaded && f.Application.Form == "" {
-			f.Application, f.Account, f.File.Alias = app, job.Target.account(), app.Source
-		} else if err := f.supersedeOtherVersions(); err != nil {
+		if err := f.relocate(job.Target, m.Base); err != nil {
 			return result, err
 		}
 		if _, err := f.inspect(); err != nil {
@@ -115,7 +121,8 @@ func (s Store) checkRestore(job Job, m manifest) (result Result, err error) {
 			saved.close()
 		}
 
-		detail := s.newDetail(job.Upload, i, *f)
+		detail := f.newDetail()
+		detail.Earlier = s.describeEarlier(job.Upload, i, *f)
 		detail.KeepsFiles = detail.KeepsFiles || f.wasChangedSince()
 		if _, err := f.findLosses(&detail, nil, job.Target.Compared); err != nil {
 			return result, err
@@ -128,6 +135,47 @@ func (s Store) checkRestore(job Job, m manifest) (result Result, err error) {
 		return result, err
 	}
 	return result, s.writeManifest(job.Upload, m)
+}
+
+// relocate points an item to where the service has the file now. Since the deployment, an upgrade may have moved Tomcat to
+// another directory, or certbot may have pointed its link to another file. oldBase is the Base of the deployment.
+func (f *manifestItem) relocate(t Target, oldBase string) error {
+	if t.Base == "" {
+		return nil
+	}
+	p := Placement{Path: f.File.Alias, AsUser: f.File.Writer != nil}
+	if oldBase != "" && isBeneath(p.Path, oldBase) {
+		p.Path = t.Base + strings.TrimPrefix(p.Path, oldBase)
+	}
+
+	// Version 2.0 may have installed a WAR file that a docBase overrides. Its rollback must not touch the loaded file.
+	_, isLoaded := t.applicationAt(p.Path)
+	for _, app := range t.Applications {
+		isSame := app.Name == f.Application.Name && app.Form == f.Application.Form
+		if isSame && !isLoaded {
+			p.Path, p.AsUser = app.Source, p.AsUser || app.DeclaredIn != ""
+		}
+	}
+	now, err := t.place(p)
+	if err != nil {
+		return err
+	}
+	now.File.SavedAs, now.Directory.SavedAs = f.File.savedName(), f.Directory.savedName()
+	f.Path, f.File, f.Account = now.Path, now.File, now.Account
+	if f.Directory.Path == "" || now.Directory.Path == "" {
+		return nil
+	}
+
+	isFromVersion20 := f.Application.Form == ""
+	f.KeepsOtherVersions = f.KeepsOtherVersions || isFromVersion20
+	f.Application, f.Directory, f.OtherWorkDirs = now.Application, now.Directory, now.OtherWorkDirs
+	for i, e := range f.Superseded {
+		f.Superseded[i] = f.Directory.sibling(e.name())
+	}
+	if f.KeepsOtherVersions {
+		return nil
+	}
+	return f.supersedeOtherVersions() // A higher number that was copied later would hide the restored version.
 }
 
 // export carries out Export.
@@ -157,7 +205,10 @@ func (s Store) export(job Job, m manifest) (result Result, err error) {
 		return result, err
 	}
 	result.Exported.SHA256 = checksumOf(openStored(s.path(t.Upload, "0")))
-	return result, nil
+
+	edits := s.editsPath(job.Upload, t.File)
+	result.Exported.Edits = checksumOf(openStored(edits))
+	return result, ignoreMissing(copyContent(edits, s.path(t.Upload, "1")))
 }
 
 // adopt carries out Adopt.
@@ -167,7 +218,7 @@ func (s Store) adopt(job Job, m manifest) error {
 		return err
 	}
 	f := &m.Files[t.File]
-	if !t.Version.IsProtected && IsProtected(f.Path) {
+	if t.Version.SHA256 != "" && !t.Version.IsProtected && IsProtected(f.Path) {
 		return fmt.Errorf("only root can change %s, but other users can change it on the other member", f.Path)
 	}
 	if name := t.Version.Name; name != "" {
@@ -177,18 +228,21 @@ func (s Store) adopt(job Job, m manifest) error {
 		f.supersede(name)
 	}
 
-	stored := s.earlierPath(job.Upload, t.File)
-	if t.Version.SHA256 == "" {
-		if err := ignoreMissing(os.Remove(stored)); err != nil {
+	receive := func(file int, checksum, stored string) error {
+		if checksum == "" {
+			return ignoreMissing(os.Remove(stored))
+		}
+		if _, err := s.verify(t.Upload, file, checksum, false); err != nil {
 			return err
 		}
-	} else {
-		if _, err := s.verify(t.Upload, 0, t.Version.SHA256, false); err != nil {
-			return err
-		}
-		if err := errors.Join(syncEntry(s.path(t.Upload, "0")), os.Rename(s.path(t.Upload, "0"), stored), fsutil.SyncDir(filepath.Dir(stored))); err != nil {
-			return err
-		}
+		received := s.path(t.Upload, strconv.Itoa(file))
+		return errors.Join(syncEntry(received), os.Rename(received, stored))
+	}
+	if err := receive(0, t.Version.SHA256, s.earlierPath(job.Upload, t.File)); err != nil {
+		return err
+	}
+	if err := receive(1, t.Version.Edits, s.editsPath(job.Upload, t.File)); err != nil {
+		return err
 	}
 	f.Earlier = &t.Version
 	return s.writeManifest(job.Upload, m)

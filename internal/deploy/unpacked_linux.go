@@ -225,8 +225,8 @@ func (f manifestItem) archiveOf(dir entry) string {
 var disposablePattern = regexp.MustCompile(`(?i)(^|/)(logs?|\.?caches?|te?mp)/|\.log([.-][\d.-]+)?(\.gz)?$|\.(tmp|lck|lock|pid|cache)$`)
 
 // findLosses adds the files to a Detail that exist only in the directories that the item removes. uploaded is the index of
-// the new WAR file. It reports whether a file from the installed WAR file was edited or removed.
-func (f manifestItem) findLosses(detail *Detail, uploaded archiveIndex, tables []drift.Files) (isEdited bool, err error) {
+// the new WAR file. It returns the files from the installed WAR file that were edited or removed.
+func (f manifestItem) findLosses(detail *Detail, uploaded archiveIndex, tables []drift.Files) (edited []string, err error) {
 	for _, dir := range f.entries()[1:] {
 		if !isDir(dir.Path) {
 			continue
@@ -245,7 +245,9 @@ func (f manifestItem) findLosses(detail *Detail, uploaded archiveIndex, tables [
 			if isIgnored(name) {
 				return nil
 			}
-			isEdited = isEdited || installed[name] != nil
+			if installed[name] != nil {
+				edited = append(edited, name)
+			}
 
 			// Without the archive that a directory came from, an edit looks like the version that is being replaced.
 			isProgram := uploaded[name] != nil || installation.IsProgramFile(name)
@@ -259,11 +261,13 @@ func (f manifestItem) findLosses(detail *Detail, uploaded archiveIndex, tables [
 			return nil
 		})
 		if err != nil {
-			return false, fmt.Errorf("checking %s: %w", dir.Path, err)
+			return nil, fmt.Errorf("checking %s: %w", dir.Path, err)
 		}
-		for name := range installed { // order-free: any removed file counts
-			isEdited = isEdited || !isIgnored(name)
+		for name := range installed { // order-free: the result is a set
+			if !isIgnored(name) {
+				edited = append(edited, name)
+			}
 		}
 	}
-	return isEdited, nil
+	return edited, nil
 }

@@ -18,7 +18,10 @@ const (
 	blockBytes        = 4096 // what a file takes on disk in addition to its content, at most
 )
 
-var errHugeDirectory = errors.New("the archive lists too many files")
+var (
+	errHugeDirectory = errors.New("the archive lists too many files")
+	errEmptyArchive  = errors.New("the archive is empty")
+)
 
 // budgetReader fails after it has read a number of bytes.
 type budgetReader struct {
@@ -44,7 +47,7 @@ func openWAR(file io.ReaderAt, size int64) (*zip.Reader, error) {
 	case err != nil:
 		return nil, err
 	case len(archive.File) == 0:
-		return nil, errors.New("the archive is empty")
+		return nil, errEmptyArchive
 	}
 
 	limited.left = math.MaxInt64

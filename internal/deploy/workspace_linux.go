@@ -150,13 +150,14 @@ func (all workspaces) publish(e entry) error {
 		return err
 	}
 	dir := all[e.dir()].dir
-	replacement, err := os.Lstat(staged)
+	replacement, err := openStored(staged)
 	if errors.Is(err, fs.ErrNotExist) {
 		return e.remove(dir)
 	}
 	if err != nil {
 		return err
 	}
+	defer replacement.close()
 
 	current, err := dir.open(e.name())
 	if err == nil {
@@ -165,13 +166,14 @@ func (all workspaces) publish(e entry) error {
 	switch {
 	case !e.Writer.canChange(dir):
 		// The user could change only the content. A rename has the same effect, and leaves no partial file after a crash.
-		if err != nil || !replacement.Mode().IsRegular() || !e.Writer.canOverwrite(current) {
+		isReadable := replacement.is(unix.S_IFREG) && e.Writer.tryOpen(replacement, unix.O_RDONLY) == nil
+		if err != nil || !isReadable || !e.Writer.canOverwrite(current) {
 			return e.refuseWriter()
 		}
 		err = copyPermissions(current, staged)
 	case err != nil:
 		err = ignoreMissing(err)
-	case current.is(unix.S_IFDIR) || replacement.IsDir(): // Only a file can be replaced in one step.
+	case current.is(unix.S_IFDIR) || replacement.is(unix.S_IFDIR): // Only a file can be replaced in one step.
 		err = e.remove(dir)
 	}
 	if err := errors.Join(err, syncEntry(staged)); err != nil {

@@ -295,16 +295,16 @@ func (c *deploymentCheck) alignRollback(ctx context.Context) error {
 
 			// Of two different records, as version 2.0 leaves them, nothing says which one users had.
 			canCopy := slices.Contains(c.lacksUpload, node) && !wanted.Earlier.IsDirectory
+			mayDifferOnPurpose := !own.IsInstalled && !c.needsEarlier(ctx, member, file)
 			problem := fmt.Errorf("%s and %s have different previous versions of %s", source, node, name)
 			switch {
-			case !canCopy, !own.IsInstalled && !c.needsEarlier(ctx, member, file):
+			case !canCopy, mayDifferOnPurpose:
 			case c.req.DryRun:
 				problem = nil
 			default:
 				problem = c.Deployer.CopyEarlier(ctx, c.deployment.Group, c.storedFile(c.reference, file), c.storedFile(member, file))
 			}
 
-			mayDifferOnPurpose := own.Application == "" && !own.IsInstalled
 			switch {
 			case problem == nil:
 				c.reply.Effects = append(c.reply.Effects, fmt.Sprintf("Copies the previous version of %s from %s to %s.", name, source, node))

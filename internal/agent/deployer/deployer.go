@@ -235,7 +235,8 @@ func (d *Deployer) comparedFiles(group string) []drift.Files {
 	c, _ := config.ParseApplied(d.cfg.State()) // Without the tables, no path is excluded.
 	for _, g := range c.Groups {
 		if g.Name == group {
-			return g.Files
+			// Turning off the whole comparison does not declare the application's data disposable.
+			return slices.DeleteFunc(slices.Clone(g.Files), func(f drift.Files) bool { return slices.Contains(f.Except, "*") })
 		}
 	}
 	return nil

@@ -49,8 +49,12 @@ func (d *Deployer) CopyEarlier(ctx context.Context, group string, from, to Store
 	if err != nil {
 		return err
 	}
-	if from.Member != to.Member && result.Exported.SHA256 != "" {
-		if _, err := d.callStore(ctx, from.Member, storeRequest{Step: stepSend, Group: group, Upload: temporary, To: to.Member}); err != nil {
+	for file, checksum := range []string{result.Exported.SHA256, result.Exported.Edits} {
+		if checksum == "" || from.Member == to.Member {
+			continue
+		}
+		send := storeRequest{Step: stepSend, Group: group, Upload: temporary, File: file, To: to.Member}
+		if _, err := d.callStore(ctx, from.Member, send); err != nil {
 			return err
 		}
 	}
