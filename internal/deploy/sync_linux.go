@@ -153,19 +153,22 @@ func (job *SyncJob) choosePlacements(item SyncItem) ([]Placement, error) {
 		}
 		return Placement{Path: path, Remove: item.IsRemoved, IsTrusted: item.IsListed, Owner: p.Owner, Group: p.Group, Mode: p.Mode}
 	}
-	file := fileAt(item.Destination)
+	file, pinned := fileAt(item.Destination), target.followPinned(item.Destination)
 
 	// What a service's user may have written must end up only where that user could have put it.
 	//safeguard:sync-user-content
 	if item.ChangeableBy != "" {
-		owner := job.Targets[item.ChangeableBy]
-		influence := servicefs.FindInfluence(servicefs.User{Name: owner.User, Groups: owner.Groups}, target.followPinned(file.Path))
+		service := job.Targets[item.ChangeableBy]
+		influence := service.findInfluence(pinned)
 		isCreatedByRoot := item.IsNameTrusted && !exists(file.Path)
 		if !influence.CanChange() && !isCreatedByRoot {
 			return nil, refuse("check the content of the file. Then give the file and its directory the same owner and mode on both members",
 				"the user of resource %s can change %s on the source, but not on this member", item.ChangeableBy, item.Path)
 		}
-		file.AsUser = influence.CanReplace || influence.CanWrite
+
+		// Root's own files can be beneath a directory of the user, as an application is in webapps. Only root can replace them.
+		isCreatedByUser := item.Permissions.Owner == service.User && !isCreatedByRoot
+		file.AsUser = isCreatedByUser || influence.CanReplace || influence.CanWrite
 		return []Placement{file}, nil
 	}
 
@@ -174,8 +177,8 @@ func (job *SyncJob) choosePlacements(item SyncItem) ([]Placement, error) {
 	hasSameLink := certbotNumber.ReplaceAllString(ownLink, "$1") == certbotNumber.ReplaceAllString(item.Link, "$1")
 	_, err := os.Stat(file.Path)
 	isLinked := hasSameLink && err == nil
-	isAssigned := item.IsListed || target.isTrusted(file.Path)
-	if item.Link == "" || isLinked || !isAssigned || !IsProtected(filepath.Dir(file.Path)) {
+	isAssigned := item.IsListed || target.isTrusted(pinned)
+	if item.Link == "" || isLinked || !isAssigned || !IsProtected(filepath.Dir(pinned)) {
 		return []Placement{file}, nil
 	}
 
@@ -183,7 +186,7 @@ func (job *SyncJob) choosePlacements(item SyncItem) ([]Placement, error) {
 	link, linked := file, item.Link
 	link.Link, link.Owner, link.Group = item.Link, "", ""
 	if !filepath.IsAbs(linked) {
-		linked = filepath.Join(evalLinks(filepath.Dir(file.Path)), linked)
+		linked = filepath.Join(evalLinks(filepath.Dir(pinned)), linked)
 	}
 	isPackaged := isBeneath(linked, "/usr/share") || isBeneath(linked, "/usr/lib")
 	keepsTarget := item.KeepsTarget || isPackaged || job.namesThisMember(linked)

@@ -6,11 +6,10 @@ import (
 	"io"
 
 	"hacluster/internal/drift"
-	"hacluster/internal/servicefs"
 )
 
 // ReadSynced returns ErrSyncUnsupported.
-func ReadSynced(drift.FileID, drift.Location, map[string]servicefs.User, func(io.Reader) error) (SyncedFile, error) {
+func ReadSynced(drift.FileID, drift.Location, map[string]Target, func(io.Reader) error) (SyncedFile, error) {
 	return SyncedFile{}, ErrSyncUnsupported
 }
 

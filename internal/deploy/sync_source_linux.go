@@ -19,8 +19,8 @@ import (
 )
 
 // ReadSynced describes a file of the source of a sync. It also passes the content to read, unless read is nil or the file
-// was removed. users holds the users of the group's services by resource. Only Location.Files opens the file.
-func ReadSynced(id drift.FileID, at drift.Location, users map[string]servicefs.User, read func(io.Reader) error) (SyncedFile, error) {
+// was removed. targets holds the group's services by resource. Only Location.Files opens the file.
+func ReadSynced(id drift.FileID, at drift.Location, targets map[string]Target, read func(io.Reader) error) (SyncedFile, error) {
 	f := SyncedFile{ID: id, Path: at.Path}
 
 	// A member that has not unpacked its WAR file would serve the content from that file.
@@ -29,8 +29,10 @@ func ReadSynced(id drift.FileID, at drift.Location, users map[string]servicefs.U
 	if isInArchive {
 		opened = at.Application.Source
 	}
-	for _, resource := range append([]string{id.Resource}, slices.Sorted(maps.Keys(users))...) {
-		if influence := servicefs.FindInfluence(users[resource], opened); influence.CanChange() {
+
+	opened = targets[id.Resource].followPinned(opened)
+	for _, resource := range append([]string{id.Resource}, slices.Sorted(maps.Keys(targets))...) {
+		if influence := targets[resource].findInfluence(opened); influence.CanChange() {
 			f.ChangeableBy, f.IsNameTrusted = resource, !influence.CanRedirect
 			break
 		}
@@ -59,8 +61,8 @@ func ReadSynced(id drift.FileID, at drift.Location, users map[string]servicefs.U
 		}
 		defer entry.Close()
 		content, f.Size = entry, size
-	} else if IsProtected(at.Path) {
-		f.Link, _ = os.Readlink(at.Path) // The call fails for a regular file.
+	} else if IsProtected(opened) {
+		f.Link, _ = os.Readlink(opened) // The call fails for a regular file.
 	}
 	if f.Size > MaxFileBytes {
 		return f, fmt.Errorf("the file is larger than %s", FormatSize(MaxFileBytes))
@@ -76,6 +78,10 @@ func ReadSynced(id drift.FileID, at drift.Location, users map[string]servicefs.U
 		err = errors.New("the file has changed while it was read")
 	}
 	return f, err
+}
+
+func (t Target) findInfluence(path string) servicefs.Influence {
+	return servicefs.FindInfluence(servicefs.User{Name: t.User, Groups: t.Groups}, path)
 }
 
 // openArchived opens one entry of a WAR file.

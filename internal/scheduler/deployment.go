@@ -317,7 +317,9 @@ func (dp deployer) checkFiles(node string) verdict {
 // checkServices looks for faults that the services on a node did not have before the deployment.
 func (dp deployer) checkServices(node string, report cluster.GroupReport) verdict {
 	faults := slices.DeleteFunc(findFaults(dp.group, dp.state, report), func(f fault) bool {
-		if sync := dp.deployment.Sync; sync != nil && !slices.Contains(sync.Resources, f.resource.Name) {
+		// A sync does not judge the other services. It only waits for a proxy that restarts together with Tomcat.
+		sync := dp.deployment.Sync
+		if sync != nil && !slices.Contains(sync.Resources, f.resource.Name) && f.health != cluster.HealthStarting {
 			return true
 		}
 		return f.resource.Address || node != dp.owner && f.resource.RunOn != cluster.RunOnEveryNode

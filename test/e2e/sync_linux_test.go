@@ -50,6 +50,7 @@ func TestSyncCopiesEveryKindOfChange(t *testing.T) {
 	s.renewCertificate(90, owner)
 	s.run(owner, `set -e; echo jsp=8 >`+page+`; rm /etc/tomcat10/removed.properties
 		mkdir -p /srv/shared/a/b; for i in $(seq 50); do echo $i >/srv/shared/a/b/$i; done; touch /srv/shared/empty
+		truncate -s 200M /srv/shared/large
 		mkdir /etc/ssl/second; cp /etc/letsencrypt/live/shop/*.pem /etc/ssl/second
 		printf '%s\n' '<VirtualHost *:8443>' 'SSLEngine on' 'SSLCertificateFile /etc/ssl/second/fullchain.pem' \
 			'SSLCertificateKeyFile /etc/ssl/second/privkey.pem' '</VirtualHost>' >/etc/apache2/sites-available/second.conf
@@ -61,6 +62,10 @@ func TestSyncCopiesEveryKindOfChange(t *testing.T) {
 	s.run(standby, "hactl node pause "+standby+" && hactl sync --yes && hactl node resume "+standby)
 	if s.run(owner, processes) != before {
 		t.Error("a service of the owner has restarted")
+	}
+	for _, node := range members { // No agent has held the large file in its memory.
+		s.run(node, `agent=$(cat /proc/$(systemctl show -P MainPID had)/task/*/children)
+			awk '/^VmHWM:/ { print; exit ($2 > 120000) }' /proc/${agent%% *}/status`)
 	}
 	s.expectSameOutput(`find /etc/apache2 /etc/ssl/second /etc/tomcat10/*.properties /srv/shared ! -type d -printf '%p %u:%g %m %l\n' | sort | cksum`)
 	s.run(standby, "test -L /etc/letsencrypt/live/shop/privkey.pem && runuser -u tomcat cat /srv/shared/a/b/50 && hactl config drift")
@@ -105,6 +110,18 @@ func TestSyncKeepsNewerFilesAndPerNodeValues(t *testing.T) {
 	s.run(owner, "hactl sync --yes --from "+standby)
 	s.expectView(shopView{Classes: 1, JSP: 1, Setting: 2})
 	s.expectSameOutput("cksum " + s.Layout.Settings)
+}
+
+func TestSyncInOtherLayouts(t *testing.T) {
+	for _, layout := range []shopLayout{layoutRedHat, layoutUpstream, layoutDocBase, layoutJar} {
+		t.Run(layout.Name, func(t *testing.T) {
+			s := newShopSite(t, shopOptions{Layout: layout})
+			s.copyVersion(members[0], 2)
+			s.editSetting(members[0], 2)
+			s.run(members[0], "hactl sync --yes "+layout.Archive+" "+layout.Settings+" && hactl switchover")
+			s.expectView(shopView{Classes: 2, JSP: 2, Setting: 2})
+		})
+	}
 }
 
 // The test acts as an intruder who has Tomcat's account on both members, while an administrator runs hactl sync.

@@ -234,8 +234,11 @@ func (p *syncPlan) describe(st cluster.State, d cluster.Deployment) api.Reply {
 		}
 
 		if r.node == gs.Owner {
+			addEffect("Group %s first moves away from %s.", d.Group, r.node)
 			reply.Outage = group.NeedsColdStart()
-			addEffect("Group %s first moves away from %s. During that move, %s.", d.Group, r.node, describeDowntime(&st, d.Group))
+			if reply.Outage {
+				addEffect("During that move, %s.", describeDowntime(&st, d.Group))
+			}
 		}
 		for _, name := range d.Sync.Resources {
 			if res, _ := group.Resource(name); res.RunOn == cluster.RunOnEveryNode && group.IsWantedOnline(gs, name) {

@@ -72,7 +72,7 @@ func (p *syncPlan) assignFiles(offered []deploy.SyncedFile) {
 				}
 				p.newer, p.newerOn = append(p.newer, fmt.Sprintf("%s %s newer on %s, so it is not copied", d.File, verb, member)), member
 			case d.HasPerNodeValues:
-				p.leaveFile(d, "it has per-node values ("+describeValues(differences)+")")
+				p.leaveFile(d, "it has per-node values. Other differences: "+describeValues(differences))
 			case f.Problem != "":
 				p.leaveFile(d, "on "+p.source+", "+f.Problem)
 			case f.IsUnused:

@@ -14,7 +14,6 @@ import (
 	"hacluster/internal/api"
 	"hacluster/internal/deploy"
 	"hacluster/internal/drift"
-	"hacluster/internal/servicefs"
 	"hacluster/internal/transport"
 )
 
@@ -66,7 +65,7 @@ func (d *Deployer) offerFiles(ctx context.Context, q OfferQuery) (offer Offer, e
 			return Offer{}, fmt.Errorf("more than %d files differ. Name one directory at a time", deploy.MaxSyncedFiles)
 		}
 
-		f, err := deploy.ReadSynced(id, at, usersOf(targets), nil)
+		f, err := deploy.ReadSynced(id, at, targets, nil)
 		if err != nil {
 			f.Problem = err.Error()
 		}
@@ -79,14 +78,6 @@ func (d *Deployer) offerFiles(ctx context.Context, q OfferQuery) (offer Offer, e
 
 	offer.UnknownPaths = filter.findUnknown(compared)
 	return offer, nil
-}
-
-func usersOf(targets map[string]deploy.Target) map[string]servicefs.User {
-	users := map[string]servicefs.User{}
-	for resource, t := range targets { // order-free: fills another map
-		users[resource] = servicefs.User{Name: t.User, Groups: t.Groups}
-	}
-	return users
 }
 
 // A pathFilter selects files by the paths that an administrator has named. Packages link their directories, so one file
@@ -166,7 +157,7 @@ func (d *Deployer) sendSyncedFiles(ctx context.Context, t SyncTransfer) (sent []
 		if at.Path == "" {
 			return nil, fmt.Errorf("%s is no longer compared", offered.Path)
 		}
-		f, err := deploy.ReadSynced(offered.ID, at, usersOf(targets), func(content io.Reader) error {
+		f, err := deploy.ReadSynced(offered.ID, at, targets, func(content io.Reader) error {
 			return d.send(ctx, t.Group, t.Upload, number, io.TeeReader(content, hash), []string{t.To})
 		})
 		if err != nil {
