@@ -18,7 +18,7 @@ var MoveBlocked = incidentKind(Kind{
 
 const (
 	olderFileList    = "{files}[[ and {more} more]][[ (the latest comparison has failed: {error})]]"
-	olderFilesRemedy = "Run `hactl sync[[ --from {source}]]` to copy the files from {from}."
+	olderFilesRemedy = "[[Run `hactl sync` to copy the files from {source_owner}.]][[Run `hactl sync --from {source}` to copy the files.]]"
 )
 
 var (

@@ -57,7 +57,9 @@ func (s *Snapshot) checkComparison(group, from, to string, compare func() (c clu
 	if c.More > 0 {
 		args = append(args, "more", c.More)
 	}
-	if from != s.State.Groups[group].Owner {
+	if from == s.State.Groups[group].Owner {
+		args = append(args, "source_owner", from)
+	} else {
 		args = append(args, "source", from)
 	}
 	if c.IsExpired {

@@ -1,0 +1,57 @@
+//go:build release
+
+package e2e
+
+import (
+	"strings"
+	"testing"
+)
+
+// expectOlderFilesRefusal runs a command that must fail because the standby lacks a change.
+func (s *shopSite) expectOlderFilesRefusal(command string) {
+	s.t.Helper()
+	out, err := s.try("n1", command)
+	if err == nil || !strings.Contains(out, "`hactl sync`") || !strings.Contains(out, "--allow-older") {
+		s.t.Fatalf("%s was not refused with the remedy and the override: %v\n%s", command, err, out)
+	}
+}
+
+// A restart shows the edit to the users, as on a single server, although a hot standby is ready.
+func TestEditOnAHotOwnerSurvivesPlannedWork(t *testing.T) {
+	for name, hasApache := range map[string]bool{"tomcat": false, "apache": true} {
+		t.Run(name, func(t *testing.T) {
+			s := newShopSite(t, shopOptions{Layout: layoutDebian, Hot: true, Apache: hasApache})
+			original := s.viewOf(1)
+			edited := original
+			for _, restart := range []string{"systemctl restart tomcat10", "hactl resource restart tomcat --yes"} {
+				edited.Setting++
+				s.editSetting("n1", edited.Setting)
+				s.run("n1", restart)
+				s.waitView(edited)
+			}
+
+			for _, command := range []string{"switchover", "switchover --dry-run", "node drain n1", "rolling run --nodes n1,n2 -- true",
+				"deploy --yes " + s.writeVersion("n1", 2)} {
+				s.expectOlderFilesRefusal("hactl " + command)
+			}
+			if out := s.run("n1", "hactl group list"); !strings.Contains(out, "n2 (older files)") {
+				t.Errorf("the status hides the older files:\n%s", out)
+			}
+			s.expectView(edited)
+
+			s.run("n1", "hactl node drain n1 --allow-older --wait")
+			s.waitView(original)
+		})
+	}
+}
+
+// Red Hat's directories are links, so the deployment and the comparison use different paths for the WAR.
+func TestDeploymentReplacesTheFileThatDiffers(t *testing.T) {
+	s := newShopSite(t, shopOptions{Layout: layoutRedHat})
+	s.copyVersion("n1", 2)
+	s.waitView(s.viewOf(2))
+	s.expectOlderFilesRefusal("hactl switchover")
+
+	s.run("n1", "hactl deploy --yes "+s.writeVersion("n1", 3))
+	s.expectView(s.viewOf(3))
+}
