@@ -46,12 +46,14 @@ func deployCommand(e *env) *cli.Command {
 			&cli.BoolFlag{Name: "allow-data-loss", Usage: "Remove files that were added or edited in the unpacked application"},
 			&cli.BoolFlag{Name: "allow-unused", Usage: "Install a WAR file even if Tomcat would not load it"},
 			&cli.BoolFlag{Name: "allow-different", Usage: "Continue even if the members would end with different versions"},
+			allowOlderFlag(),
 			&cli.BoolFlag{Name: "list", Usage: "Show who deployed which files, with their checksums"},
 			yesFlag(), e.dryRunFlag()},
 		Action: func(c *cli.Context) error {
 			cmd := &deployCmd{env: e, Paths: c.Args().Slice(), To: c.StringSlice("to"), Yes: c.Bool("yes"),
 				Request: api.DeployRequest{Resource: c.String("resource"), Rollback: c.Bool("rollback"), NoRollback: c.Bool("no-rollback"),
-					AllowDataLoss: c.Bool("allow-data-loss"), AllowUnused: c.Bool("allow-unused"), AllowDifferent: c.Bool("allow-different")}}
+					AllowDataLoss: c.Bool("allow-data-loss"), AllowUnused: c.Bool("allow-unused"), AllowDifferent: c.Bool("allow-different"),
+					AllowOlder: c.Bool("allow-older")}}
 			hasFiles, isRollback := len(cmd.Paths)+len(cmd.To) > 0, cmd.Request.Rollback
 			switch {
 			case c.Bool("list") && (hasFiles || isRollback || c.IsSet("resource")):

@@ -135,7 +135,7 @@ func (dc *driftChecker) compareLocal(ctx context.Context, q drift.Request) drift
 	ctx, cancel := context.WithTimeout(ctx, compareTimeout)
 	defer cancel()
 	if q.Group != "" {
-		return dc.guard.Compare(ctx, q.Group, q.Peer)
+		return dc.guard.Compare(ctx, q.Group, q.Peer).WithoutReplaced(q.Replaced)
 	}
 	return dc.guard.Scan(ctx)
 }
@@ -187,8 +187,8 @@ func (dc *driftChecker) compare(ctx context.Context, onlyNode string, q drift.Re
 }
 
 // compareMembers returns how the files of a group on node differ from those on peer. An empty peer means the owner.
-func (dc *driftChecker) compareMembers(ctx context.Context, group, node, peer string) []drift.Difference {
-	return dc.compare(ctx, node, drift.Request{Group: group, Peer: peer}).Differences
+func (dc *driftChecker) compareMembers(ctx context.Context, group, node, peer string, replaced ...string) []drift.Difference {
+	return dc.compare(ctx, node, drift.Request{Group: group, Peer: peer, Replaced: replaced}).Differences
 }
 
 // compareAll is compare for all members and all groups.

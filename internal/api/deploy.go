@@ -34,6 +34,8 @@ type DeployRequest struct {
 	AllowDataLoss  bool `json:"allow_data_loss,omitempty"` // Remove files that were added or edited in the unpacked application.
 	AllowUnused    bool `json:"allow_unused,omitempty"`    // Install a WAR file that Tomcat would not load.
 	AllowDifferent bool `json:"allow_different,omitempty"` // Proceed although the members would end with different versions.
+	// Proceed even if users then get older versions of files that the deployment does not replace.
+	AllowOlder bool `json:"allow_older,omitempty"`
 }
 
 // Info implements Request.

@@ -37,6 +37,8 @@ type Request struct {
 	Key  string `json:"key,omitempty"`
 	// Peer is the member with which to compare. If it is empty, that is the owner.
 	Peer string `json:"peer,omitempty"`
+	// Replaced lists the destinations of a planned deployment. See Report.WithoutReplaced.
+	Replaced []string `json:"replaced,omitempty"`
 }
 
 // Response describes the files, or holds the entries if the Request names a file.

@@ -111,10 +111,7 @@ func (r *reading) markReplaced(destinations, keys []string, remote *Inventory) {
 	if len(destinations) == 0 {
 		return
 	}
-	isDestination := map[string]bool{}
-	for _, path := range destinations {
-		isDestination[path] = true
-	}
+	isReplaced := matchDestinations(destinations)
 	keys = slices.AppendSeq(keys, maps.Keys(r.Files))
 	if remote != nil {
 		keys = slices.AppendSeq(keys, maps.Keys(remote.Files))
@@ -123,14 +120,37 @@ func (r *reading) markReplaced(destinations, keys []string, remote *Inventory) {
 
 	r.replaced = map[string]bool{}
 	for _, key := range slices.Compact(keys) {
+		r.replaced[key] = isReplaced(r.path(key))
+	}
+}
+
+// matchDestinations returns a function that reports whether a deployment with these destinations changes a file.
+func matchDestinations(destinations []string) func(path string) bool {
+	isDestination := map[string]bool{}
+	for _, path := range destinations {
+		isDestination[path] = true
+	}
+	return func(path string) bool {
 		// The destination is either the file that a link leads to, or the link itself.
-		path := r.path(key)
 		entry := filepath.Join(resolveLinks(filepath.Dir(path)), filepath.Base(path))
-		r.replaced[key] = slices.ContainsFunc([]string{path, entry, resolveLinks(entry)}, func(name string) bool {
+		return slices.ContainsFunc([]string{path, entry, resolveLinks(entry)}, func(name string) bool {
 			_, isInside := findAbove(isDestination, name)
 			return isInside || isDestination[name]
 		})
 	}
+}
+
+// WithoutReplaced returns a report of this member without the older files that a deployment with these destinations would
+// change.
+func (r Report) WithoutReplaced(destinations []string) Report {
+	if len(destinations) == 0 {
+		return r
+	}
+	isReplaced := matchDestinations(destinations)
+	r.Differences = slices.DeleteFunc(slices.Clone(r.Differences), func(d Difference) bool {
+		return d.State.BlocksMove() && isReplaced(d.File)
+	})
+	return r
 }
 
 // resolveLinks returns the path without links, as far as it exists. The result is only compared, and never opened.

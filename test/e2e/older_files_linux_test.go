@@ -10,7 +10,7 @@ import (
 // expectOlderFilesRefusal runs a command that must fail because the standby lacks a change.
 func (s *shopSite) expectOlderFilesRefusal(command string) {
 	s.t.Helper()
-	out, err := s.try("n1", command)
+	out, err := s.try("tomcat1", command)
 	if err == nil || !strings.Contains(out, "`hactl sync`") || !strings.Contains(out, "--allow-older") {
 		s.t.Fatalf("%s was not refused with the remedy and the override: %v\n%s", command, err, out)
 	}
@@ -25,21 +25,22 @@ func TestEditOnAHotOwnerSurvivesPlannedWork(t *testing.T) {
 			edited := original
 			for _, restart := range []string{"systemctl restart tomcat10", "hactl resource restart tomcat --yes"} {
 				edited.Setting++
-				s.editSetting("n1", edited.Setting)
-				s.run("n1", restart)
+				s.editSetting("tomcat1", edited.Setting)
+				s.run("tomcat1", restart)
 				s.waitView(edited)
 			}
 
-			for _, command := range []string{"switchover", "switchover --dry-run", "node drain n1", "rolling run --nodes n1,n2 -- true",
-				"deploy --yes " + s.writeVersion("n1", 2)} {
+			for _, command := range []string{"switchover", "switchover --dry-run", "node drain tomcat1",
+				"rolling run --nodes tomcat1,tomcat2 -- true",
+				"deploy --yes " + s.writeVersion("tomcat1", 2)} {
 				s.expectOlderFilesRefusal("hactl " + command)
 			}
-			if out := s.run("n1", "hactl group list"); !strings.Contains(out, "n2 (older files)") {
+			if out := s.run("tomcat1", "hactl group list"); !strings.Contains(out, "tomcat2 (older files)") {
 				t.Errorf("the status hides the older files:\n%s", out)
 			}
 			s.expectView(edited)
 
-			s.run("n1", "hactl node drain n1 --allow-older --wait")
+			s.run("tomcat1", "hactl node drain tomcat1 --allow-older --wait")
 			s.waitView(original)
 		})
 	}
@@ -48,10 +49,10 @@ func TestEditOnAHotOwnerSurvivesPlannedWork(t *testing.T) {
 // Red Hat's directories are links, so the deployment and the comparison use different paths for the WAR.
 func TestDeploymentReplacesTheFileThatDiffers(t *testing.T) {
 	s := newShopSite(t, shopOptions{Layout: layoutRedHat})
-	s.copyVersion("n1", 2)
+	s.copyVersion("tomcat1", 2)
 	s.waitView(s.viewOf(2))
 	s.expectOlderFilesRefusal("hactl switchover")
 
-	s.run("n1", "hactl deploy --yes "+s.writeVersion("n1", 3))
+	s.run("tomcat1", "hactl deploy --yes "+s.writeVersion("tomcat1", 3))
 	s.expectView(s.viewOf(3))
 }

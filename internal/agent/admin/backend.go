@@ -59,7 +59,8 @@ type Backend struct {
 	RefreshReport func() // makes this node build its report again, and does not block
 
 	// CompareFiles returns how the files of a group on node differ from those on peer now. An empty peer means the owner.
-	CompareFiles func(ctx context.Context, group, node, peer string) []drift.Difference
+	// Older files that a deployment to the paths in replaced would change on node are left out.
+	CompareFiles func(ctx context.Context, group, node, peer string, replaced ...string) []drift.Difference
 }
 
 // Raft is the part of this node's Raft instance that Backend uses.

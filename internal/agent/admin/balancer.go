@@ -8,7 +8,6 @@ import (
 	"hacluster/internal/api"
 	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
-	"hacluster/internal/scheduler"
 	"hacluster/internal/timefmt"
 )
 
@@ -42,7 +41,7 @@ func (b *Backend) setBalancerState(ctx context.Context, req api.BalancerRequest)
 			req.Node)}
 	}
 	if req.Action != "activate" && !req.AllowOlder {
-		keepsOwner := func(h scheduler.Handover) bool { return !st.Policy.RunsEverywhere(h.Group) }
+		keepsOwner := func(h handover) bool { return !st.Policy.RunsEverywhere(h.Group) }
 		warnings, err := b.refuseOlderFiles(ctx, slices.DeleteFunc(b.planHandovers("", req.Node, ""), keepsOwner))
 		if err != nil {
 			return api.Reply{}, err

@@ -75,6 +75,14 @@ func (b *Backend) startDeployment(ctx context.Context, req api.DeployRequest) (a
 	}
 	members, skipped := check.members, check.skippedMembers()
 
+	if !req.AllowOlder {
+		warnings, err := b.refuseOlderFiles(ctx, b.planDeploymentHandovers(d.Group, check))
+		if err != nil {
+			return api.Reply{}, err
+		}
+		check.reply.Warnings = append(check.reply.Warnings, warnings...)
+	}
+
 	// The checks can take minutes, and hold only for the members and the files that they have seen.
 	now := b.Raft.State()
 	if now.ConfigVersion != st.ConfigVersion || !slices.Equal(now.PossibleOwners(group), members) || lastNumber(now) != lastNumber(st) {
@@ -85,6 +93,7 @@ func (b *Backend) startDeployment(ctx context.Context, req api.DeployRequest) (a
 	if err != nil {
 		return api.Reply{}, err
 	}
+	proposal.Command.(cluster.StartRollingRun).Run.AllowOlder = req.AllowOlder
 	if err := b.Controller.Submit(ctx, req, proposal); err != nil {
 		return api.Reply{}, err
 	}

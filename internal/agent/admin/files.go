@@ -15,17 +15,49 @@ import (
 // The scheduler checks the files before each planned move (L6). A request that only leads to such a move gets the same
 // check in advance, so that it is refused before anything changes. That check writes nothing to the Raft log.
 
+// A handover is a move of clients that a request would cause.
+type handover struct {
+	scheduler.Handover
+	replaced map[string][]string // by member, the paths that the request itself changes
+}
+
 // planHandovers returns where the clients of a node go if it is drained. Unless they are empty, group selects one group,
 // and to is the requested target.
-func (b *Backend) planHandovers(group, node, to string) []scheduler.Handover {
+func (b *Backend) planHandovers(group, node, to string) []handover {
 	view, _ := b.Controller.View()
-	all := scheduler.PlanHandovers(b.Raft.State(), view, b.Clock(), node, to)
-	return slices.DeleteFunc(all, func(h scheduler.Handover) bool { return group != "" && h.Group != group })
+	var handovers []handover
+	for _, h := range scheduler.PlanHandovers(b.Raft.State(), view, b.Clock(), node, to) {
+		if group == "" || h.Group == group {
+			handovers = append(handovers, handover{Handover: h})
+		}
+	}
+	return handovers
+}
+
+// planDeploymentHandovers returns the handovers of a deployment that the members have checked.
+func (b *Backend) planDeploymentHandovers(group string, check *deploymentCheck) (handovers []handover) {
+	replaced := map[string][]string{}
+	for i, member := range check.members {
+		for _, detail := range check.results[i].Details {
+			replaced[member] = append(replaced[member], detail.Paths...)
+		}
+	}
+
+	for _, node := range check.members {
+		if slices.Contains(check.skippedMembers(), node) {
+			continue
+		}
+		for _, h := range b.planHandovers(group, node, "") {
+			h.replaced = replaced
+			handovers = append(handovers, h)
+		}
+	}
+	return handovers
 }
 
 // checkHandovers compares the files now. It returns why users would get older files, or the zero Message, and a warning
 // for each comparison that could not run.
-func (b *Backend) checkHandovers(ctx context.Context, handovers []scheduler.Handover) (older catalog.Message, warnings []string) {
+func (b *Backend) checkHandovers(ctx context.Context, handovers []handover) (older catalog.Message, warnings []string) {
 	ctx, cancel := context.WithTimeout(ctx, cluster.FileComparisonTimeout)
 	defer cancel()
 	st := b.Raft.State()
@@ -36,7 +68,7 @@ func (b *Backend) checkHandovers(ctx context.Context, handovers []scheduler.Hand
 	for i, h := range handovers {
 		all.Go(func() {
 			checks[i] = h.CheckNow(st, view, func(to string) cluster.FileComparison {
-				return drift.Summarize(b.CompareFiles(ctx, h.Group, to, h.From))
+				return drift.Summarize(b.CompareFiles(ctx, h.Group, to, h.From, h.replaced[to]...))
 			})
 		})
 	}
@@ -54,7 +86,7 @@ func (b *Backend) checkHandovers(ctx context.Context, handovers []scheduler.Hand
 }
 
 // refuseOlderFiles is checkHandovers for a request that older files refuse.
-func (b *Backend) refuseOlderFiles(ctx context.Context, handovers []scheduler.Handover) (warnings []string, err error) {
+func (b *Backend) refuseOlderFiles(ctx context.Context, handovers []handover) (warnings []string, err error) {
 	older, warnings := b.checkHandovers(ctx, handovers)
 	if !older.IsZero() {
 		return nil, olderFilesError(older)
