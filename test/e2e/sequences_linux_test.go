@@ -157,16 +157,16 @@ func (s *sequence) apply(action *adminAction) {
 
 // watchClients checks that clients never get a third view during an action, however briefly. Requests may fail.
 func (s *shopSite) watchClients(before, after shopView) (stop func()) {
-	// A view takes two requests, and a deployment can end between them.
-	between := before
-	between.JSP = after.JSP
+	// A view takes two requests, so the classes and the JSP need not change together.
+	onlyJSP, onlyClasses := before, before
+	onlyJSP.JSP, onlyClasses.Classes = after.JSP, after.Classes
 
 	ctx, cancel := context.WithCancel(s.ctx)
 	var watcher sync.WaitGroup
 	watcher.Go(func() {
 		for clock.Sleep(ctx, 500*time.Millisecond) {
 			got, err := s.viewAt(s.VIP.Addr().String())
-			if err == nil && !slices.Contains([]shopView{before, between, after}, got) {
+			if err == nil && !slices.Contains([]shopView{before, onlyJSP, onlyClasses, after}, got) {
 				s.t.Errorf("at %s a client got %+v, while a single server went from %+v to %+v",
 					time.Now().Format(time.TimeOnly), got, before, after)
 				return
@@ -248,8 +248,12 @@ func (s *sequence) copyToOwner() {
 	case layoutJar:
 		s.restart(owner)
 	case layoutDocBase:
-		// Tomcat only reloads such an application, and keeps the compiled JSPs. A single server needs these steps too.
-		s.run(owner, "systemctl stop tomcat10 && rm -rf /var/cache/tomcat10/Catalina/localhost/shop && systemctl start tomcat10")
+		// Tomcat only reloads such an application, and keeps the compiled JSPs. A single server needs this step too.
+		s.within(shopWaitLimit, "Tomcat has reloaded the application", func() (bool, string) {
+			got, err := s.viewAt(s.addr(owner))
+			return got.Classes == s.model.view.Classes, fmt.Sprint(got, err)
+		})
+		s.run(owner, "find /var/cache/tomcat10 -name 'page_jsp.*' -delete")
 	}
 	s.waitView(s.model.view)
 }
