@@ -25,8 +25,8 @@ import (
 // filesRPC queries the files of a group's owner, and driftRPC makes a node compare its files with the
 // owner's. Both can be slow when a large file is read for the first time.
 var (
-	filesRPC = transport.Method[drift.Request, drift.Response]{Name: "files"}
-	driftRPC = transport.Method[drift.Request, drift.Report]{Name: "drift"}
+	filesRPC = transport.Method[drift.Request, drift.Response]{Name: "files", Repeatable: true}
+	driftRPC = transport.Method[drift.Request, drift.Report]{Name: "drift", Repeatable: true}
 )
 
 const (

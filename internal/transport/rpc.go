@@ -74,6 +74,10 @@ var ErrUnknownMethod = errors.New("this agent does not support the request. Upgr
 type Method[Req, Resp any] struct {
 	Name   string // identifies the method on the wire
 	Inline bool   // the handler never blocks, so it runs on the goroutine that reads the connection
+
+	// Repeatable means that a request may safely arrive twice. Call then repeats it once, with a new timeout, if the
+	// connection breaks. After a peer has crashed and restarted, only a request reveals that its connection is dead.
+	Repeatable bool
 }
 
 // RemoteError is an error that the peer returned instead of a response.
@@ -90,6 +94,9 @@ func Call[Req, Resp any](ctx context.Context, client *Client, peer string, metho
 		return response, fmt.Errorf("encoding the request: %w", err)
 	}
 	f, err := client.forPeer(peer).call(ctx, frame{Method: method.Name, Body: body}, timeout)
+	if method.Repeatable && errors.Is(err, ErrConnectionLost) {
+		f, err = client.forPeer(peer).call(ctx, frame{Method: method.Name, Body: body}, timeout)
+	}
 	if err != nil {
 		return response, err
 	}

@@ -205,6 +205,30 @@ func TestBrokenConnectionFailsPendingCalls(t *testing.T) {
 	}
 }
 
+func TestOnlyRepeatableCallSurvivesBrokenConnection(t *testing.T) {
+	for isRepeatable, want := range map[bool]error{true: nil, false: ErrConnectionLost} {
+		synctest.Test(t, func(t *testing.T) {
+			f := newFakePeer()
+			client := &Client{Dial: func(ctx context.Context, _ string) (net.Conn, error) { return f.dial(ctx) }}
+			defer client.Close()
+			go func() {
+				dead := <-f.conns
+				readRequests(t, dead, 1)
+				dead.Close()
+				if isRepeatable {
+					c := <-f.conns
+					writeFrame(c, frame{ID: readRequests(t, c, 1)[0].ID, Body: json.RawMessage("1")})
+				}
+			}()
+
+			_, err := Call(t.Context(), client, "peer", Method[int, int]{Name: "hello", Repeatable: isRepeatable}, 0, time.Hour)
+			if !errors.Is(err, want) {
+				t.Errorf("repeatable %v: got %v, want %v", isRepeatable, err, want)
+			}
+		})
+	}
+}
+
 func TestCallTimesOutWhenPeerDoesNotRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakePeer()

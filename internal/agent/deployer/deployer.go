@@ -187,7 +187,7 @@ type Check struct {
 	Allow        deploy.Overrides `json:"allow,omitzero"`
 }
 
-var checkRPC = transport.Method[Check, deploy.Result]{Name: "check-deployment"}
+var checkRPC = transport.Method[Check, deploy.Result]{Name: "check-deployment", Repeatable: true}
 
 // RegisterHandlers makes s answer the checks of the leader.
 func (d *Deployer) RegisterHandlers(s *transport.Server) {

@@ -17,7 +17,7 @@ import (
 // The leader makes these calls for `hactl sync`: it queries the source for an offer, has the receivers check the files,
 // requests the transfers from the source, and has the receivers seal the upload.
 var (
-	offerRPC     = transport.Method[OfferQuery, Offer]{Name: "offer-sync"}
+	offerRPC     = transport.Method[OfferQuery, Offer]{Name: "offer-sync", Repeatable: true}
 	checkSyncRPC = transport.Method[SyncCheck, SyncCheckResult]{Name: "check-sync"}
 	sendSyncRPC  = transport.Method[SyncTransfer, []deploy.SyncedFile]{Name: "send-sync"}
 )
