@@ -239,7 +239,8 @@ func (e entry) checkRemovable() error {
 		if name == "." || isOwn || e.Writer.canChange(parent) {
 			return nil
 		}
-		return refuse("make the service's user the owner of the directory", "the service's user cannot remove %s", filepath.Join(e.Path, name))
+		return refuse("if that directory belongs to the application, correct its owner. Otherwise check who has changed Tomcat's settings",
+			"the service's user cannot remove %s", filepath.Join(e.Path, name))
 	})
 }
 

@@ -8,6 +8,42 @@ import (
 	"time"
 )
 
+// The test acts as a compromised Tomcat account that redirects the deployment of an administrator to files of root.
+func TestServiceAccountCannotWriteThroughDeployment(t *testing.T) {
+	t.Parallel()
+	s := newShopSite(t, shopOptions{})
+	standby := members[1]
+	s.runScript(standby, `install -d -o tomcat /etc/tomcat10/Catalina/localhost; mkdir -p /srv/vault/org/apache/jsp
+		touch /srv/vault/shop.war /srv/vault/org/apache/jsp/file /etc/tomcat10/shop.war`)
+	const list = "ls -lAR --full-time /srv/vault /etc/tomcat10/shop.war /etc/tomcat10/server.xml"
+	before := s.runScript(standby, list)
+	attack := func(script string) {
+		s.runCommand(standby, "setpriv", "--reuid=tomcat", "--regid=tomcat", "--init-groups", "sh", "-ec", "cd /var/lib/tomcat10; "+script)
+	}
+
+	const descriptor = "conf/Catalina/localhost/shop.xml"
+	for _, script := range []string{
+		`echo '<Context docBase="/srv/vault/shop.war"/>' >` + descriptor,
+		`echo '<Context docBase="/etc/tomcat10/shop.war"/>' >` + descriptor,
+		"rm " + descriptor + "; ln -sf /srv/vault/shop.war webapps/shop.war",
+		"ln -sf /etc/tomcat10/server.xml webapps/shop.war",
+	} {
+		attack(script)
+		s.expectDeployRefused(s.deployCommand(2), "the service's user cannot write")
+	}
+
+	s.copyVersion(standby, 1)
+	attack(`echo '<Context workDir="/srv/vault"/>' >` + descriptor)
+	s.expectDeployRefused(s.deployCommand(2), "the service's user cannot remove")
+
+	attack("rm " + descriptor + "; ln -s /srv/vault webapps/shop")
+	s.run(members[0], s.deployCommand(2)+" --allow-data-loss")
+	s.expectView(s.viewOf(2))
+	if after := s.runScript(standby, list); after != before {
+		t.Errorf("the files of root have changed from\n%s\nto\n%s", before, after)
+	}
+}
+
 // The test acts as a compromised Tomcat account that owns its configuration, as in an installation from the archive, and
 // as a viewer. Both try to make the agent read files that only root can read.
 func TestServiceAccountCannotReadThroughAgent(t *testing.T) {
