@@ -168,6 +168,8 @@ function Move-HaGroup {
     .PARAMETER Force
     Move immediately, even if the standby is not ready. If the group is already stopping, kill the resources that do not
     stop
+    .PARAMETER AllowOlder
+    Proceed even if users then get an older version, setting or certificate
     .PARAMETER Yes
     Do not ask for confirmation
     .PARAMETER Wait
@@ -182,6 +184,7 @@ function Move-HaGroup {
         [string] $PinUntil,
         [string] $DrainTimeout,
         [switch] $Force,
+        [switch] $AllowOlder,
         [switch] $Yes,
         [switch] $Wait,
         [string] $Timeout
@@ -197,6 +200,7 @@ function Move-HaGroup {
             PinUntil = '--pin-until'
             DrainTimeout = '--drain-timeout'
             Force = '--force'
+            AllowOlder = '--allow-older'
             Yes = '--yes'
             Wait = '--wait'
             Timeout = '--timeout'
@@ -337,6 +341,8 @@ function Suspend-HaNode {
     .PARAMETER Force
     Move immediately, even to a standby that is not ready. Groups that no other node can take go offline. Asks for
     confirmation
+    .PARAMETER AllowOlder
+    Proceed even if users then get an older version, setting or certificate
     .PARAMETER Yes
     Do not ask for confirmation
     #>
@@ -349,6 +355,7 @@ function Suspend-HaNode {
         [string] $To,
         [string] $DrainTimeout,
         [switch] $Force,
+        [switch] $AllowOlder,
         [switch] $Yes,
         [string] $Timeout
     )
@@ -363,6 +370,7 @@ function Suspend-HaNode {
             To = '--to'
             DrainTimeout = '--drain-timeout'
             Force = '--force'
+            AllowOlder = '--allow-older'
             Yes = '--yes'
             Timeout = '--timeout'
         }
@@ -379,6 +387,8 @@ function Resume-HaNode {
     .PARAMETER DrainTimeout
     Maximum time that open connections can continue on the previous owner of a hot standby group. Use 0 to close them
     immediately
+    .PARAMETER AllowOlder
+    Proceed even if users then get an older version, setting or certificate
     .PARAMETER Wait
     Wait until the operation is complete, at most for --timeout
     #>
@@ -388,6 +398,7 @@ function Resume-HaNode {
         [Alias('Name')] [string] $Node,
         [string] $Failback,
         [string] $DrainTimeout,
+        [switch] $AllowOlder,
         [switch] $Wait,
         [string] $Timeout
     )
@@ -399,6 +410,7 @@ function Resume-HaNode {
         Invoke-Hactl $command $PSBoundParameters @{
             Failback = '--failback'
             DrainTimeout = '--drain-timeout'
+            AllowOlder = '--allow-older'
             Wait = '--wait'
             Timeout = '--timeout'
         }
@@ -517,12 +529,15 @@ function Restart-HaResource {
     Stop a resource on one node and start it again
     .PARAMETER Node
     Restart the resource on NODE (default: the owner of its group)
+    .PARAMETER AllowOlder
+    Proceed even if users then get an older version, setting or certificate
     #>
     [CmdletBinding(SupportsShouldProcess, ConfirmImpact = 'High')]
     param(
         [Parameter(Mandatory, Position = 0, ValueFromPipeline, ValueFromPipelineByPropertyName)]
         [Alias('Name')] [string] $Resource,
         [Parameter(ValueFromPipelineByPropertyName)] [string] $Node,
+        [switch] $AllowOlder,
         [string] $Timeout
     )
     process {
@@ -533,6 +548,7 @@ function Restart-HaResource {
         else { $command += '--yes' }
         Invoke-Hactl $command $PSBoundParameters @{
             Node = '--node'
+            AllowOlder = '--allow-older'
             Timeout = '--timeout'
         }
     }
