@@ -104,25 +104,34 @@ func (s *Snapshot) needsFileCheck(g *cluster.GroupPolicy) bool {
 // allowsOlderFiles reports whether the request that takes the clients of a group away from a node overrides L6.
 func (s *Snapshot) allowsOlderFiles(group, node string, trigger cluster.Trigger) bool {
 	gs, run := s.State.Groups[group], s.State.Rolling
-	switch trigger {
-	case cluster.TriggerMove:
+	turn := run.Current()
+	hasTurn := turn != nil && turn.Node == node
+	switch {
+	case trigger == cluster.TriggerMove:
 		return gs.Plan != nil && gs.Plan.AllowOlder
-	case cluster.TriggerRestart:
-		return gs.ManualRestart.AllowOlder
-	case cluster.TriggerDrain:
-		if s.State.Nodes[node].DrainAllowsOlder {
+	case trigger == cluster.TriggerRestart:
+		return gs.ManualRestart.AllowOlder || ChecksFilesOnlyOnRequest(s.State, s.View)
+	case trigger != cluster.TriggerDrain:
+		return false
+	case hasTurn && run.Patch != nil:
+		return s.patchReport(node).AllowOlder
+	case hasTurn && run.AllowOlder:
+		return true
+	case hasTurn && run.Deployment != nil && !run.Deployment.Failure.IsZero():
+		return true // The purpose of a deployment's rollback is to return to the older files.
+	}
+	return s.State.Nodes[node].DrainAllowsOlder || ChecksFilesOnlyOnRequest(s.State, s.View)
+}
+
+// ChecksFilesOnlyOnRequest reports whether a node, such as the witness, is seen to run version 2.0. The Raft log then
+// cannot store the override of a drain, a restart or a run. So their files are checked when they are requested, but not
+// again before the move. A missing report does not count, because every election would then suspend the check.
+func ChecksFilesOnlyOnRequest(s cluster.State, v View) bool {
+	// order-free: any match gives the same result.
+	for node := range s.Nodes {
+		if r := v.Nodes[node].Report; r.Version != "" && r.Format < cluster.Format21 {
 			return true
 		}
-		if turn := run.Current(); turn == nil || turn.Node != node {
-			return false
-		}
-		if run.Patch != nil {
-			return s.patchReport(node).AllowOlder
-		}
-
-		// The purpose of a deployment's rollback is to return to the older files.
-		hasFailed := run.Deployment != nil && !run.Deployment.Failure.IsZero()
-		return run.AllowOlder || hasFailed
 	}
 	return false
 }
@@ -245,9 +254,6 @@ func (s *Snapshot) checkAwaitedFiles(move moveID, awaited awaitedConfirmation) F
 // that the reason is older files.
 func (d *decider) awaitHandovers(node string) (why catalog.Message, isBlocked bool) {
 	for _, h := range d.placer.findHandovers(node, "") {
-		if d.snap.allowsOlderFiles(h.Group, node, cluster.TriggerDrain) {
-			continue
-		}
 		check := h.checkTargets(func(to string) FileCheck { return d.awaitFiles(h.Group, node, to, "", comparisonWait) })
 		if !check.Older.IsZero() {
 			d.blocked = append(d.blocked, BlockedMove{Group: h.Group, From: node, Why: check.Older})

@@ -17,6 +17,7 @@ type fakeFiles struct {
 }
 
 func (w *fakeCluster) reportFiles(n *fakeNode, report *cluster.Report) {
+	report.Version = n.version
 	if n.files == nil || n.files.isOld {
 		return
 	}
@@ -248,6 +249,24 @@ func TestOlderFilesDelayNoUrgentOrOverriddenMove(t *testing.T) {
 			w.play("run 2s")
 			w.expectOwner("job", "n2")
 		})
+	}
+}
+
+// The log cannot hold the override yet, so a drain that was accepted has either passed the check or overridden it.
+func TestOlderWitnessLeavesTheCheckToTheRequest(t *testing.T) {
+	for name, owner := range map[string]string{"drain": "n2", "rolling": "n2", "patch": "n1", "failback": "n1", "scheduled": "n1"} {
+		w := newComparingCluster(t, hotJobPair)
+		w.nodes["w"].version = "2.0.0"
+		w.setBehind("n2", "n1")
+		w.play("run 1s")
+		compare := func(to string) cluster.FileComparison { return w.nodes[to].files.actual["n1"] }
+		if PlanHandovers(w.state, w.view(), w.clock(), "n1", "")[0].CheckNow(w.state, w.view(), compare).Older.IsZero() {
+			t.Fatal("a request without the override would be accepted")
+		}
+
+		plannedMoves[name](w)
+		w.play("run 4s")
+		w.expectOwner("job", owner)
 	}
 }
 

@@ -31,8 +31,10 @@ func (d *decider) advanceRollingRun() {
 	switch t.Step {
 	case cluster.RollingWaiting:
 		next = cluster.RollingDraining
-		if why = d.snap.indispensableReason(t.Node); why.IsZero() && d.snap.State.Rolling.Patch == nil {
-			why, _ = d.awaitHandovers(t.Node) // A patch has passed this check in order to get its turn.
+		why = d.snap.indispensableReason(t.Node)
+		isChecked := d.snap.State.Rolling.Patch != nil // A patch has passed the check of its files in order to get its turn.
+		if why.IsZero() && !isChecked && !d.snap.allowsOlderFiles("", t.Node, cluster.TriggerDrain) {
+			why, _ = d.awaitHandovers(t.Node)
 		}
 		event = catalog.RollingDraining
 	case cluster.RollingDraining:

@@ -93,7 +93,7 @@ func (b *Backend) startDeployment(ctx context.Context, req api.DeployRequest) (a
 	if err != nil {
 		return api.Reply{}, err
 	}
-	proposal.Command.(cluster.StartRollingRun).Run.AllowOlder = req.AllowOlder
+	proposal.Command.(cluster.StartRollingRun).Run.AllowOlder = req.AllowOlder && b.rechecksFiles()
 	if err := b.Controller.Submit(ctx, req, proposal); err != nil {
 		return api.Reply{}, err
 	}

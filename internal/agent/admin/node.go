@@ -75,7 +75,7 @@ func (b *Backend) setNodeState(ctx context.Context, admin cluster.Admin, req api
 			}
 		}
 
-		drain := cluster.DrainOptions{Timeout: req.Drain, To: req.To, AllowOlder: req.AllowOlder}
+		drain := cluster.DrainOptions{Timeout: req.Drain, To: req.To, AllowOlder: req.AllowOlder && b.rechecksFiles()}
 		c.Command = cluster.SetNodeAdmin{Node: req.Node, Admin: admin, Force: req.Force, Drain: drain}
 		reply.Message += b.previewMoves(c)
 		if hasMember, drainTimeout := b.Balancers.HasMember(req.Node); hasMember && !req.Force {

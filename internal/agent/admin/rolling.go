@@ -25,15 +25,22 @@ func (b *Backend) startRollingRun(ctx context.Context, req api.StartRollingReque
 		names = append(names, t.Node)
 	}
 
-	// Only the first member is checked now, because the command may give it the files that the later members have.
-	var warnings []string
-	isMember := func(node string) bool { return b.Raft.State().Nodes[node].Role == cluster.RoleMember }
-	if i := slices.IndexFunc(names, isMember); i >= 0 && !r.AllowOlder {
-		var err error
-		if warnings, err = b.refuseOlderFiles(ctx, b.planHandovers("", names[i], "")); err != nil {
-			return api.Reply{}, err
+	// The command may give the first member the files that the later members have, so those are checked in their turns.
+	var handovers []handover
+	for _, node := range names {
+		if r.AllowOlder || b.Raft.State().Nodes[node].Role != cluster.RoleMember {
+			continue
+		}
+		handovers = append(handovers, b.planHandovers("", node, "")...)
+		if b.rechecksFiles() {
+			break
 		}
 	}
+	warnings, err := b.refuseOlderFiles(ctx, handovers)
+	if err != nil {
+		return api.Reply{}, err
+	}
+	r.AllowOlder = r.AllowOlder && b.rechecksFiles()
 
 	event := catalog.New(catalog.RollingStarted, "command", api.QuoteCommand(api.HideArguments(r).Command), "nodes", names)
 	return api.Reply{Message: event.String(), Warnings: warnings}, b.Controller.Submit(ctx, req, cluster.Proposal{
