@@ -53,7 +53,7 @@ var (
 		"resource {resource} was stopped manually on {node}[[ ({obstacle})]]",
 		"To start it again, run `hactl resource online {resource}`.")
 	NodeMissedMigration = phraseWithRemedy("node-missed-migration",
-		"{node} has a version from before deployment {number}, which may have migrated the database (--no-rollback)",
+		"node {node} has a version from before deployment {number}, which may have migrated the database (--no-rollback)",
 		"Run `hactl sync`, or copy the current version to {node} if the owner is lost. To run the older version with this "+
 			"database anyway, run `hactl switchover {group} --to {node} --allow-older --wait`.")
 	OlderVersionAllowed = phrase("older-version-allowed",

@@ -19,6 +19,7 @@ type certbotSite struct{ *shopSite }
 
 // TestCertbotRecipe follows docs/operate/certificates.md.
 func TestCertbotRecipe(t *testing.T) {
+	t.Parallel()
 	const (
 		webroot    = "--webroot -w /var/www/html --deploy-hook 'systemctl reload apache2'"
 		standalone = "--standalone --pre-hook 'systemctl stop apache2' --post-hook 'systemctl start apache2'"
@@ -77,7 +78,8 @@ func (s certbotSite) obtainFirstCertificate(challenge string) {
 		s.must(s.System(node).InstallPackages(s.ctx, "certbot"))
 	}
 	s.run(members[0], fmt.Sprintf("printf '\\nno-verify-ssl = true\\n' >>/etc/letsencrypt/cli.ini && systemctl start apache2 && "+
-		"certbot certonly -q --agree-tos --register-unsafely-without-email --server https://%s:14000/dir -d app.example %s",
+		"PYTHONWARNINGS=ignore certbot certonly -q --agree-tos --register-unsafely-without-email --server https://%s:14000/dir "+
+		"-d app.example %s",
 		s.addr("witness"), challenge))
 	for _, node := range members {
 		s.runScript(node, "systemctl stop apache2 && sed -i s,live/shop,live/app.example, /etc/apache2/sites-enabled/shop.conf")
@@ -116,7 +118,7 @@ func (s certbotSite) recordNewCertificate(node string) int {
 
 func (s certbotSite) renewAndSwitchOver(owner, standby string) {
 	const (
-		renew    = "systemctl start certbot.service; result=$?; journalctl -o cat -n 25 -u certbot.service; exit $result"
+		renew    = "systemctl start certbot.service; result=$?; journalctl -o cat -n 10 -u certbot.service; exit $result"
 		intruder = "/etc/tomcat10/intruder.xml"
 	)
 	tomcat, before := s.tomcatInvocation(owner), s.lastEventSeq()

@@ -6,23 +6,25 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 )
 
 func TestRevertedStandbyDoesNotUseAMigratedDatabase(t *testing.T) {
+	t.Parallel()
 	for _, kind := range []cluster.Standby{cluster.StandbyHot, cluster.StandbyCold} {
 		t.Run(string(kind), func(t *testing.T) {
 			s := newShopSite(t, shopOptions{Hot: kind == cluster.StandbyHot})
 			standby, owner := members[0], members[1] // The deployment moves the group.
 
 			// The snapshot includes the state of had, so the member forgets the deployment.
-			const disk = "/var/lib/had /var/lib/tomcat10/webapps /var/cache/tomcat10"
-			s.runScript(standby, "systemctl freeze had && tar -cPf /root/snapshot.tar "+disk+" && systemctl thaw had")
+			s.must(s.Lab.Node(standby).SnapshotDisk())
 			revert := func() {
-				s.run(standby, "systemctl stop had && systemctl stop tomcat10 && rm -r "+disk+" && tar -xPf /root/snapshot.tar")
-				s.must(s.reboot(s.ctx, standby, "systemctl", "reboot"))
+				s.must(s.Lab.Node(standby).RevertDisk())
+				time.Sleep(firmwareDelay)
+				s.must(s.PowerOn(standby))
 				s.within(shopWaitLimit, "the standby is known to be older", func() (bool, string) {
 					out, _ := s.Shell(s.ctx, owner, "hactl", "why", Group)
 					return strings.Contains(out, "--no-rollback"), out
@@ -30,8 +32,8 @@ func TestRevertedStandbyDoesNotUseAMigratedDatabase(t *testing.T) {
 				s.waitVoters(len(Nodes))
 			}
 			expectNoStart := func() {
-				if id := strings.TrimSpace(s.runScript(standby, "systemctl show --value -p ExecMainStartTimestamp tomcat10")); id != "" {
-					t.Fatalf("the older version was started at %s", id)
+				if at := strings.TrimSpace(s.runScript(standby, "systemctl show --value -p ExecMainStartTimestamp tomcat10")); at != "" {
+					t.Fatalf("the older version was started at %s", at)
 				}
 			}
 

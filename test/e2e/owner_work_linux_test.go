@@ -28,6 +28,7 @@ func (s *shopSite) waitGroupDown() {
 }
 
 func TestRedeploymentByTomcatIsNoFailure(t *testing.T) {
+	t.Parallel()
 	const manager = "curl -sSf -u demo:demo http://%s:8080/manager/text/%s"
 	installManager := func(s *shopSite) {
 		for _, node := range members {
@@ -75,6 +76,7 @@ func TestRedeploymentByTomcatIsNoFailure(t *testing.T) {
 }
 
 func TestForgedRedeploymentsPostponeAFailoverOnlyOnce(t *testing.T) {
+	t.Parallel()
 	s := newShopSite(t, shopOptions{Hot: true})
 	owner := s.owner()
 	const forge = `while sleep 1; do
@@ -91,6 +93,7 @@ func TestForgedRedeploymentsPostponeAFailoverOnlyOnce(t *testing.T) {
 }
 
 func TestVirtualIPStaysAfterManualStop(t *testing.T) {
+	t.Parallel()
 	s := newShopSite(t, shopOptions{Apache: true})
 	owner := s.owner()
 	hasAddress := func() bool {
