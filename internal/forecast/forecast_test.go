@@ -320,3 +320,18 @@ func TestDatabaseOutageOfRealClusterContinues(t *testing.T) {
 		t.Errorf("%+v, %q", got, result.Notes)
 	}
 }
+
+func TestFailoverAfterMigrationDependsOnTheVersion(t *testing.T) {
+	for version, isDown := range map[string]bool{"v1": true, "v2": false} {
+		c := runningCluster(t)
+		c.State.Deployments = []cluster.Deployment{{Group: "web", Resource: "tomcat", Result: cluster.DeploymentSucceeded,
+			Migration: &cluster.Migration{Older: []cluster.Archive{{SHA256: "v1"}}}}}
+		report := c.Nodes["n2"].Report.Groups["web"]
+		report.Archives.Loaded = []cluster.Archive{{SHA256: version}}
+		c.Nodes["n2"].Report.Groups["web"] = report
+
+		if r := play(t, c, "n1 dies"); r.outcome("web").Down != isDown {
+			t.Errorf("with %s on the standby:\n%s", version, r)
+		}
+	}
+}

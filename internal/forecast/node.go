@@ -342,9 +342,13 @@ func (n *node) reconcileInput(now time.Time) reconcile.Input {
 		Cleared:        map[string]time.Time{},
 		InheritedLease: n.agent.inheritedLease,
 		Announcements:  n.announceResults(),
+		Archives:       map[string]cluster.ArchiveReport{},
 		Wall:           n.sim.wall(),
 	}
 	for group, gs := range n.agent.state.Groups {
+		// No file changes during a forecast.
+		in.Archives[group] = cluster.ArchiveReport{IsChecked: true, Loaded: n.sim.initial.Nodes[n.name].Report.Groups[group].Archives.Loaded}
+
 		clearedAt, cleared := n.agent.lease.Cleared(gs.TakeoverIndex)
 		if gs.Owner != n.name || !cleared || expiry.IsZero() {
 			continue
