@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"cmp"
+	"path"
 	"slices"
 
 	"hacluster/internal/catalog"
@@ -51,7 +52,10 @@ func (s State) NewMigration(d Deployment, replaced []Archive) *Migration {
 				continue
 			}
 			for _, f := range earlier.Files {
-				add(Archive{ContextPath: archive.ContextPath, SHA256: f.SHA256})
+				// Viewers can read a Migration, and could guess the password in a small file from its checksum.
+				if extension := path.Ext(f.Name); extension == ".war" || extension == ".jar" {
+					add(Archive{ContextPath: archive.ContextPath, SHA256: f.SHA256})
+				}
 			}
 		}
 	}

@@ -103,3 +103,12 @@ func TestOverrideKeepsAMigrationThatIsNoObstacle(t *testing.T) {
 		t.Errorf("got %+v", override)
 	}
 }
+
+func TestMigrationRevealsOnlyTheChecksumsOfArchives(t *testing.T) {
+	settings := deploymentOfVersion("secret")
+	settings.Files[0].Name = "database.properties"
+	s := cluster.State{Deployments: []cluster.Deployment{settings}}
+	if m := s.NewMigration(deploymentOfVersion("v2"), shopVersion("v1")); !slices.Equal(m.Older, shopVersion("v1")) {
+		t.Errorf("got %+v", m.Older)
+	}
+}
