@@ -137,9 +137,10 @@ func (e entry) checkRights(dir *handle) error {
 }
 
 func (e entry) refuseWriter() error {
-	return refuse(fmt.Sprintf("if the path is correct, add deploy_dirs = [%q] to the resource with `hactl config edit`, and name "+
-		"the path with --to", e.dir()), "the service's user cannot write %s. Root does not write it either, because that user can "+
-		"change the link or the setting that leads there", e.Path)
+	return refuse(fmt.Sprintf("if the path is correct, add deploy_dirs = [%q] to the resource with `hactl config edit`. If a link "+
+		"leads there, use the real path instead, in --to or in the service's configuration", e.dir()),
+		"the service's user cannot write %s. Root does not write it either, because that user can change the link or the setting "+
+			"that leads there", e.Path)
 }
 
 // publish replaces an entry with the staged one. If nothing is staged, it removes the entry.

@@ -1,0 +1,58 @@
+package main
+
+import (
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"hacluster/internal/api"
+	"hacluster/internal/api/apitest"
+	"hacluster/internal/cluster"
+)
+
+func TestSyncSucceedsOnlyIfNothingIsLeft(t *testing.T) {
+	for _, c := range []struct {
+		args       string
+		needed     int   // how many syncs make the files equal
+		afterwards error // the response to the comparison after those syncs
+		started    int
+		code       int
+		want       string
+	}{
+		{"--yes", 0, nil, 0, exitOK, "equal"},
+		{"--yes", 1, nil, 1, exitOK, "complete"},
+		{"--yes -o json", 2, nil, 2, exitOK, `"result": "succeeded"`},
+		{"--yes", 9, nil, maxSyncRounds, exitFailed, "still differ: shop.war"},
+		{"--yes", 1, api.Errorf(api.CodeRefused, "edit it", "per-node values"), 1, exitFailed, "edit it"},
+		{"--yes", 0, api.Errorf(api.CodeNotFound, "", "unknown API path"), 0, exitFailed, "runs version 2.0.0"},
+		{"--dry-run", 1, nil, 0, exitOK, "Replaces"},
+		{"", 1, nil, 0, exitUsage, "--yes"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			d := cluster.Deployment{Number: 1, Upload: "0123456789abcdef", Sync: &cluster.Sync{From: "n1"},
+				Files: []cluster.DeployedFile{{Name: "shop.war"}}, Result: cluster.DeploymentSucceeded}
+			backend, started := healthyBackend(), 0
+			backend.Update(func(s *api.Status) { s.Nodes[0].Version = "2.0.0" })
+			backend.OnWrite = func(_ *apitest.Backend, r api.Request) (api.Reply, error) {
+				if started == c.needed {
+					return api.Reply{Message: "equal", Unchanged: true}, c.afterwards
+				}
+				if !r.Info().DryRun {
+					started++
+				}
+				return api.Reply{Effects: []string{"Replaces shop.war."}, Deployment: &d}, nil
+			}
+
+			f := &fixture{pipe: make(pipeListener)}
+			server := api.NewServer(backend, api.Options{Deployments: func() []cluster.Deployment { return []cluster.Deployment{d} }}).HTTP()
+			server.ConnContext = apitest.AdminConnContext
+			go server.Serve(f.pipe)
+			defer server.Close()
+
+			code := f.env().run(t.Context(), strings.Fields("sync "+c.args))
+			if output := f.Out.String() + f.Err.String(); code != c.code || started != c.started || !strings.Contains(output, c.want) {
+				t.Errorf("%+v: exit code %d after %d syncs:\n%s", c, code, started, output)
+			}
+		})
+	}
+}
