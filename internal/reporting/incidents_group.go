@@ -51,6 +51,14 @@ func (ins *inspector) resourceCause(g *cluster.GroupPolicy, node, resource strin
 	if r.StoppedManually || r.RestartedExternally || r.Redeploying != "" {
 		return cause
 	}
+
+	// The probes of a proxy may notice a redeployment before those of its Tomcat do.
+	for _, backend := range g.Resources {
+		if report := ins.snap.Report(node, g.Name).Resources[backend.Name]; report.Redeploying != "" && r.Symptom == cluster.SymptomErrors {
+			return scheduler.DescribeResource(backend.Name, node, report)
+		}
+	}
+
 	if len(r.FailedProbes) == 0 || !dependency.IsZero() {
 		return cause.With(dependency) // A service may also hang or exit without its database.
 	}

@@ -58,7 +58,9 @@ func TestRedeploymentByTomcatIsNoFailure(t *testing.T) {
 				command := s.System(owner).Exec(s.ctx, "sh", "-c", step.command)
 				s.must(command.Start())
 				s.waitGroupDown()
-				s.run(owner, "hactl why "+Group)
+				if why := s.run(owner, "hactl why "+Group); strings.Contains(why, "hactl switchover") {
+					t.Error("the advice would take clients back to the previous version")
+				}
 				s.clearFlag(flagHoldStart, owner)
 				s.must(command.Wait())
 
