@@ -301,9 +301,9 @@ func (p *planner) awaitRestartInPlace(to string) catalog.Message {
 	request := p.state.ManualRestart
 	isRequested := request.Step == cluster.RestartStopped && request.Node == p.owner && request.Epoch == p.state.Epoch
 	isStarting := slices.ContainsFunc(p.faults, func(f fault) bool {
-		isFirstAttempt := isRequested && f.report.Restarts == 0
-		isIntended := isFirstAttempt || f.report.RestartedExternally
-		return isIntended && f.health == cluster.HealthStarting && !f.resource.Address
+		// A start that the agent has not initiated can be reported as failing until its probes pass.
+		isFirstAttempt := isRequested && f.report.Restarts == 0 && f.health == cluster.HealthStarting && !f.resource.Address
+		return isFirstAttempt || f.report.RestartedExternally
 	})
 	restart := Timer{condition: timerRestarting, group: p.group.Name, node: p.owner, epoch: p.state.Epoch}
 	_, wasRestarting := p.snap.View.Timers[restart]

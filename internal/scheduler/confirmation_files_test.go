@@ -363,8 +363,8 @@ func TestHotOwnerWithNewerFilesRestartsInPlace(t *testing.T) {
 		w.play("run " + duration)
 	}
 	starting := reconcile.Resource{State: cluster.StateOnlinePending, Running: true, Health: cluster.HealthStarting}
-	external := starting
-	external.RestartedExternally = true
+	external := reconcile.Resource{State: cluster.StateUnknown, Running: true, Health: cluster.HealthFailing,
+		FailedProbes: []string{"http"}, RestartedExternally: true}
 
 	for name, restart := range map[string]func(*fakeCluster){
 		"hactl": func(w *fakeCluster) {
