@@ -273,7 +273,7 @@ func (s *sequence) restart(owner string) {
 
 	resource := "tomcat"
 	if s.Layout == layoutJar {
-		resource = s.Layout.Unit
+		resource = "service"
 	}
 	s.run(owner, fmt.Sprintf("hactl resource restart %s --node %s --yes", resource, owner))
 }

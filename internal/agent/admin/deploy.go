@@ -154,13 +154,20 @@ func (b *Backend) planDeployment(st cluster.State, d cluster.Deployment, skipped
 	return proposal, nil
 }
 
+// proxyUnits are the usual units of the proxies that hactl protect adds to the group of an application.
+var proxyUnits = []string{"apache2", "httpd", "nginx", "haproxy"}
+
+func isJavaArchive(file cluster.DeployedFile) bool {
+	return strings.HasSuffix(file.Name, ".jar") || strings.HasSuffix(file.Name, ".war")
+}
+
 // selectResource returns the resource that a request names, or the only one that it can mean.
 func selectResource(st cluster.State, req api.DeployRequest) (group cluster.GroupPolicy, resource string, err error) {
 	c, err := config.ParseApplied(st)
 	if err != nil && st.ConfigVersion > 0 {
 		return group, "", err
 	}
-	var all, matching, likely []string
+	var all, matching, likely, withoutProxies []string
 	for _, g := range c.Groups {
 		for _, r := range g.Resources {
 			if r.Spec.Kind == resources.KindWindowsService {
@@ -175,6 +182,9 @@ func selectResource(st cluster.State, req api.DeployRequest) (group cluster.Grou
 				continue
 			}
 			matching = append(matching, name)
+			if !slices.Contains(proxyUnits, strings.TrimSuffix(r.Spec.Unit, ".service")) {
+				withoutProxies = append(withoutProxies, name)
+			}
 			isTomcat := r.Spec.Kind == resources.KindTomcat || strings.Contains(r.Name+r.Spec.Unit, "tomcat")
 			if !req.Rollback && isTomcat || req.Rollback && st.RevertibleDeployment(g.Name, r.Name) != nil {
 				likely = append(likely, name)
@@ -182,6 +192,10 @@ func selectResource(st cluster.State, req api.DeployRequest) (group cluster.Grou
 		}
 	}
 
+	// A proxy has no use for a Java archive.
+	if len(likely) == 0 && slices.ContainsFunc(req.Files, isJavaArchive) {
+		likely = withoutProxies
+	}
 	if len(likely) == 1 {
 		matching = likely
 	}
