@@ -26,6 +26,10 @@ func TestEditOnAHotOwnerSurvivesPlannedWork(t *testing.T) {
 			for _, restart := range []string{"systemctl restart tomcat10", "hactl resource restart tomcat --yes"} {
 				edited.Setting++
 				s.editSetting("tomcat1", edited.Setting)
+
+				// The start takes longer than the probes need to report a failure.
+				s.setFlag(flagHoldStart, "tomcat1")
+				s.run("tomcat1", "systemd-run sh -c 'sleep 40; rm "+siteFlagDir+string(flagHoldStart)+"'")
 				s.run("tomcat1", restart)
 				s.waitView(edited)
 			}
