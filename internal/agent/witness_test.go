@@ -121,8 +121,8 @@ func TestWitnessCannotRequestSessionCheck(t *testing.T) {
 func TestWitnessCannotQueryFiles(t *testing.T) {
 	for from, refused := range map[string]bool{"n2": false, "w": true} {
 		n := &members.Network{}
-		newDriftChecker(identity.Identity{Name: "n1"},
-			&members.Directory{Guests: onlyGuest("n2")}, n, &serviceList{}, func() {})
+		newDriftChecker(&Node{ctx: t.Context(), id: identity.Identity{Name: "n1"}, network: n, waker: &waker{},
+			directory: &members.Directory{Guests: onlyGuest("n2")}})
 		_, err := transport.Call(t.Context(), linksTo(t, &n.Server, from), "n1", filesRPC, drift.Request{}, time.Minute)
 		if (err != nil) != refused || refused && !strings.Contains(err.Error(), "witness") {
 			t.Errorf("%s: %v", from, err)
