@@ -82,6 +82,10 @@ func (p *syncPlan) assignFiles(offered []deploy.SyncedFile) {
 				if d.State == drift.Undecided && p.req.From == "" {
 					p.warnings = append(p.warnings, fmt.Sprintf("it is unknown whether %s is newer on %s or on %s", d.File, p.source, member))
 				}
+				if d.State == drift.Inherited {
+					p.warnings = append(p.warnings, fmt.Sprintf("%s has differed since the first comparison. If %s needs its own "+
+						"version, exclude the file in [[group.files]] before you sync", d.File, member))
+				}
 			}
 		}
 
@@ -144,8 +148,9 @@ func (r *syncReceiver) receives(d drift.Difference) bool {
 // explainNothingToCopy returns the result of a plan without receivers.
 func (p *syncPlan) explainNothingToCopy() (api.Reply, error) {
 	if len(p.obstacles) > 0 {
-		return api.Reply{}, api.Errorf(api.CodeRefused, "make the same change on that member manually, and run the command again. If the "+
-			"file differs on purpose, exclude it in [[group.files]]", "%s", joinFirst(p.obstacles, ". "))
+		return api.Reply{}, api.Errorf(api.CodeRefused, "make the same change on that member manually. If the service runs there, "+
+			"restart it. Then run the command again. If the file differs on purpose, exclude it in [[group.files]]",
+			"%s", joinFirst(p.obstacles, ". "))
 	}
 	if len(p.newer) > 0 && !p.req.SkipNewer {
 		commandFor := func(source string) string {

@@ -40,6 +40,15 @@ func TestSyncReplacesNewerFilesOnlyWithFrom(t *testing.T) {
 	}
 }
 
+func TestSyncWarnsBeforeItReplacesAMembersOwnKey(t *testing.T) {
+	for _, from := range []string{"", "a"} {
+		p := planSyncOf(api.SyncRequest{From: from}, drift.Difference{File: "key.pem", State: drift.Inherited})
+		if len(p.warnings) != 1 || !strings.Contains(p.warnings[0], "key.pem") {
+			t.Errorf("with --from %q, the warnings are %q", from, p.warnings)
+		}
+	}
+}
+
 func TestSyncNamesWhatDiffersBesidePerNodeValues(t *testing.T) {
 	p := planSyncOf(api.SyncRequest{From: "a"}, drift.Difference{File: "server.xml", State: drift.Behind, Key: "@port", HasPerNodeValues: true})
 	if _, err := p.explainNothingToCopy(); len(p.receivers) > 0 || err == nil || !strings.Contains(err.Error(), "@port") {
