@@ -23,7 +23,7 @@ type FileComparison struct {
 	// Request is the number of the latest ConfirmationRequest before both members began to read their files.
 	Request uint64 `json:"request,omitempty"`
 	// Behind names the first few files that are older on this member, or may be, and More counts the rest. Files that the
-	// running deployment replaces are left out.
+	// running deployment replaces are left out, unless it is a sync that does not move the group.
 	Behind []string `json:"behind,omitempty"`
 	More   int      `json:"more,omitempty"`
 	// IsExpired means that the first of those files is a certificate that has expired only on this member.

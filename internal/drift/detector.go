@@ -203,6 +203,15 @@ func (det *Detector) listReplaced(st cluster.State) []string {
 	return nil
 }
 
+// mayMoveGroup reports whether a move can be part of a deployment, which may be nil. During a sync to a standby, a move has
+// another cause, such as a drain that waits for the files.
+func mayMoveGroup(d *cluster.Deployment) bool {
+	if d == nil {
+		return false
+	}
+	return d.Sync == nil || d.Sync.MovesGroup
+}
+
 // readFiles reads this member's files and records their changes. If remote is not nil, its revisions become known.
 func (det *Detector) readFiles(ctx context.Context, g *group, remote *Inventory) (*reading, error) {
 	return useReader(ctx, g, func() (*reading, error) {
@@ -232,6 +241,7 @@ func (det *Detector) readFiles(ctx context.Context, g *group, remote *Inventory)
 		after, _ := det.cfg.Cluster.State()
 		local.ConfigVersion = version
 		local.markReplaced(slices.Concat(det.listReplaced(before), det.listReplaced(after)), det.listRecordedKeys(g), remote)
+		local.mayMove = mayMoveGroup(after.RunningDeployment())
 
 		det.mu.Lock()
 		defer det.mu.Unlock()
@@ -309,7 +319,7 @@ func (det *Detector) compareWith(ctx context.Context, g *group, peer string) (re
 		}
 
 		for _, d := range append(found, c.findEqualValues(key)...) {
-			d.File, d.ID, d.isBeingReplaced = path, local.identify(key), local.replaced[key]
+			d.File, d.ID, d.isBeingReplaced = path, local.identify(key), local.mayMove && local.replaced[key]
 			d.Required = isRequired && parseKey(key).Resource == "" && d.Kind != Nowhere
 			if isOldVersion {
 				d.State = ""

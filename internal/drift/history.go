@@ -75,6 +75,8 @@ const (
 	// maxRemovedBytes limits the records of files that this member does not have. The service can create and remove files.
 	maxRemovedBytes     = 512 << 10
 	recordOverheadBytes = 100
+	// maxSkippedBytes limits the records of files that are not read now. The service can hide one directory after another.
+	maxSkippedBytes = maxKeyBytes + maxFiles*recordOverheadBytes
 )
 
 // A history is what a member remembers about the files of one group.
@@ -109,7 +111,7 @@ func (h *history) update(local *reading, isOwner bool) {
 	if h.Files == nil {
 		h.Files = map[string]record{}
 	}
-	h.limitRemovedFiles()
+	h.limitUnseenFiles(local)
 	for key, r := range h.Files {
 		if _, exists := local.Files[key]; !exists && r.ID != 0 && local.covers(key) {
 			local.Files[key] = File{}
@@ -118,6 +120,11 @@ func (h *history) update(local *reading, isOwner bool) {
 
 	for key, file := range local.Files {
 		r := h.Files[key]
+
+		// A package manager records a file some time after it has replaced it. The update has then looked like an edit.
+		if file.Sum == r.Sum && file.IsPackaged && !r.IsPackaged {
+			r.Follows = nil
+		}
 
 		// If a deployment is undone, the restored file must not look like the latest change.
 		//safeguard:files-undone-is-newer
@@ -165,6 +172,10 @@ func (h *history) recordChange(old record, file File, source string) record {
 	// A disk was mounted again, or the configuration now names an old file. Neither makes the file new.
 	case old.Sum == absent && mayHaveExisted, old.Sum == absent && file.Sum == old.RemovedSum:
 		revision.Follows = nil
+
+	// The default from a newly installed package does not supersede an edit either.
+	case old.Sum == absent && file.IsPackaged:
+		revision.Follows = nil
 	}
 
 	next := record{Revision: revision, Sum: file.Sum, Known: withRevision(old.Known, revision.ID)}
@@ -183,6 +194,12 @@ func (h *history) learn(local *reading, remote *Inventory) {
 			continue
 		}
 
+		// The content from a running sync or deployment is recorded later, but it was chosen before this revision.
+		//safeguard:files-copy-is-newer
+		if local.replaced[key] {
+			continue
+		}
+
 		r := h.Files[key]
 		if !slices.Contains(r.Known, there.ID) {
 			r.Known, h.isDirty = withRevision(r.Known, there.ID), true
@@ -194,14 +211,19 @@ func (h *history) learn(local *reading, remote *Inventory) {
 	}
 }
 
-// limitRemovedFiles forgets absent files beyond maxRemovedBytes.
-func (h *history) limitRemovedFiles() {
-	size := 0
+// limitUnseenFiles forgets absent files beyond maxRemovedBytes, and those that local does not cover beyond maxSkippedBytes.
+func (h *history) limitUnseenFiles(local *reading) {
+	var removedBytes, skippedBytes int
 	maps.DeleteFunc(h.Files, func(key string, r record) bool {
-		if r.Sum != absent {
-			return false
+		_, isRead := local.Files[key]
+		switch {
+		case r.Sum == absent:
+			removedBytes += len(key) + recordOverheadBytes
+			return removedBytes > maxRemovedBytes
+		case !isRead && !local.covers(key):
+			skippedBytes += len(key) + recordOverheadBytes
+			return skippedBytes > maxSkippedBytes
 		}
-		size += len(key) + recordOverheadBytes
-		return size > maxRemovedBytes
+		return false
 	})
 }

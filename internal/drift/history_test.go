@@ -77,6 +77,13 @@ func (p pair) moveTo(n *node) {
 	p.n2.detector.Observe(n.state)
 }
 
+// startSync begins a sync of the WAR file from n1 to n2.
+func (p pair) startSync() {
+	source := *p.n1.state // The sync has no destinations on its source.
+	p.n1.state = &source
+	p.n2.state.Rolling = &cluster.RollingRun{Deployment: &cluster.Deployment{Upload: testWAR, Sync: &cluster.Sync{From: "n1"}}}
+}
+
 // expect checks the differences of n2 from n1, each as "FILE STATE".
 func (p pair) expect(want ...string) {
 	p.Helper()
@@ -178,6 +185,25 @@ func TestOrderOfChanges(t *testing.T) {
 			p.n2.state.Rolling = nil
 			p.expect("idm.war behind")
 		},
+		"changed on the owner again during a sync": func(p pair) {
+			p.install(2, p.n1)
+			p.scan()
+			p.startSync()
+			p.install(2, p.n2)
+			p.install(3, p.n1)
+			p.scan()
+			p.n2.state.Rolling = nil
+			p.expect("idm.war undecided")
+		},
+		"a sync is being undone while a drain waits": func(p pair) {
+			p.install(2, p.n1)
+			p.scan()
+			p.startSync()
+			p.scan()
+			if len(p.n2.detector.FileReport("idm").Peers["n1"].Behind) == 0 {
+				p.Error("the older file does not block a move")
+			}
+		},
 		"a disk of the standby is mounted again": func(p pair) {
 			p.install(2, p.n1)
 			p.must(os.Rename(p.n2.path("webapps"), p.n2.path("away")))
@@ -233,6 +259,49 @@ func TestPackageUpdateDoesNotSupersedeAnEdit(t *testing.T) {
 	}
 	if got := orderFiles(updated.Files[key], edited.Files[key]); !got.BlocksMove() {
 		t.Errorf("the updated default is %s, although the owner has an edit", got)
+	}
+}
+
+func TestNewDefaultDoesNotSupersedeAnEdit(t *testing.T) {
+	const key = "tomcat|manager.xml"
+	read := func(h *history, file File) *reading {
+		file.changeTime = time.Unix(2, 0)
+		r := &reading{began: time.Unix(1, 0), Inventory: Inventory{Files: map[string]File{key: file}, Sources: []string{"tomcat"}}}
+		h.update(r, false)
+		return r
+	}
+	for name, steps := range map[string][]File{
+		"the package is installed later":          {{}, {Sum: "1", IsPackaged: true}},
+		"the file is read before dpkg records it": {{Sum: "1", IsPackaged: true}, {Sum: "2"}, {Sum: "2", IsPackaged: true}},
+	} {
+		var owner, standby history
+		edited := read(&owner, File{Sum: "edited"})
+		var latest *reading
+		for _, file := range steps {
+			latest = read(&standby, file)
+			standby.learn(latest, &edited.Inventory)
+		}
+		if got := orderFiles(latest.Files[key], edited.Files[key]); !got.BlocksMove() {
+			t.Errorf("%s: the default is %s, although the owner has an edit", name, got)
+		}
+	}
+}
+
+// The service's user fills a new directory before each scan, and makes the earlier ones unreadable.
+func TestSkippedDirectoriesDoNotGrowTheHistory(t *testing.T) {
+	var h history
+	skipped := map[string]bool{}
+	for round := range 10 {
+		dir := fmt.Sprint("tomcat|", strings.Repeat("a", 150), round)
+		r := &reading{Inventory: Inventory{Files: map[string]File{}, Sources: []string{"tomcat"}, Skipped: skipped}}
+		for i := range maxDirectoryEntries {
+			r.Files[fmt.Sprintf("%s/%d.jsp", dir, i)] = File{Sum: "1"}
+		}
+		h.update(r, false)
+		skipped[dir] = true
+	}
+	if len(h.Files) > maxFiles+maxDirectoryEntries {
+		t.Errorf("the history has %d files", len(h.Files))
 	}
 }
 

@@ -80,6 +80,7 @@ type reading struct {
 	tables        []Files
 	installations []installation.Installation
 	replaced      map[string]bool // by key, whether the running deployment changes the file
+	mayMove       bool            // That deployment may move the group, so those files must not block a move.
 	keyBytes      int
 }
 

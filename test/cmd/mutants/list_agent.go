@@ -15,6 +15,8 @@ var agentMutants = []mutation{
 		"case len(here.Follows) > 0:", tests("internal/drift", "TestOrderOfChanges")},
 	{"files-undone-is-newer", "the file that a failed deployment has restored counts as the latest change",
 		"isSettled := file.Sum != unreadable", tests("internal/drift", "TestOrderOfChanges")},
+	{"files-copy-is-newer", "a synced file counts as newer than a change that the owner got during the sync",
+		"if false {", tests("internal/drift", "TestOrderOfChanges")},
 	{"files-located-anywhere", "another member chooses the path that a sync reads or writes",
 		"if isInApplication || true {", tests("internal/drift", "TestLocateAcceptsOnlyComparedFiles")},
 	{"deploy-chosen-path", "root writes a deployed file to a path that the service's user has chosen",
