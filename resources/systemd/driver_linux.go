@@ -87,14 +87,14 @@ func (d *Driver) Status(ctx context.Context) (resources.Status, error) {
 	if st.Freeze, err = p.freezeState(); err != nil {
 		return resources.Status{Detail: text.OneLine(err.Error())}, err
 	}
-	if st.Freeze.Active() && !st.Running && hasRestartJob(ctx, p) {
+	if st.Freeze.Active() && !st.Running && hasRestartJob(ctx, d.unit, p) {
 		// The kill will cancel this restart. The administrator did not ask for the unit to stay stopped.
 		d.runs.recordStop(p, false)
 	}
 	if !st.Running && d.runs.isManualStop(ctx, p) {
 		st.ManualStop = true
 		st.Failed = false
-		st.Restarting = hasRestartJob(ctx, p)
+		st.Restarting = hasRestartJob(ctx, d.unit, p)
 	}
 	if err := d.addContainerStatus(p, &st); err != nil {
 		return resources.Status{Detail: text.OneLine(err.Error())}, err

@@ -252,7 +252,7 @@ func wasStoppedByBinding(ctx context.Context, p unitProps) bool {
 
 // hasRestartJob reports whether the unit's current job will start it again. systemctl restart queues a job of
 // type restart, which later becomes a start job.
-func hasRestartJob(ctx context.Context, p unitProps) bool {
+func hasRestartJob(ctx context.Context, unit string, p unitProps) bool {
 	if p.Job == 0 {
 		return false
 	}
@@ -261,7 +261,13 @@ func hasRestartJob(ctx context.Context, p unitProps) bool {
 		return false
 	}
 	jobs, _ := conn.ListJobsContext(ctx)
-	return slices.ContainsFunc(jobs, func(j sdbus.JobStatus) bool { return j.Id == p.Job && j.JobType != "stop" })
+	if i := slices.IndexFunc(jobs, func(j sdbus.JobStatus) bool { return j.Id == p.Job }); i >= 0 {
+		return jobs[i].JobType != "stop"
+	}
+
+	// The job has finished since p was read, so its result shows what it was.
+	state, err := conn.GetUnitPropertyContext(ctx, unit, "ActiveState")
+	return err == nil && state.Value.Value() == "active"
 }
 
 // looksLikeRequestedStop reports whether an active unit began to stop before its main process exited, and
