@@ -51,7 +51,9 @@ func (ins *inspector) inspectBlockedMoves() {
 		if in.Code != catalog.MoveBlocked || !isQueued {
 			continue
 		}
-		isBehind := func(other string) bool { return len(ins.snap.Report(other, in.Subject.Group).Files.Peers[node].Behind) > 0 }
+		isBehind := func(other string) bool {
+			return len(ins.snap.Report(other, in.Subject.Group).Files.Peers[node].Behind) > 0
+		}
 		if run != nil || slices.ContainsFunc(ins.members, isBehind) {
 			ins.keep(in.Key())
 		}

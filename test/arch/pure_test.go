@@ -26,8 +26,8 @@ var purePackages = []string{"internal/lease", "internal/cluster", "internal/sche
 var dataPackages = []string{"health", "resources"}
 
 // pureImports are the standard library packages that a pure package may import.
-var pureImports = []string{"cmp", "encoding/json", "errors", "fmt", "maps", "math", "reflect", "slices", "strconv",
-	"strings", "time"}
+var pureImports = []string{"cmp", "encoding/json", "errors", "fmt", "maps", "math", "path", "reflect", "slices",
+	"strconv", "strings", "time"}
 
 // impureNames are the members of pureImports that use the clock, the time zone or the terminal.
 var impureNames = []string{"time.Now", "time.Since",
