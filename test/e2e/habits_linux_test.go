@@ -5,11 +5,12 @@ package e2e
 import (
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 
 	"hacluster/internal/catalog"
-	"hacluster/internal/notify"
+	"hacluster/internal/incident"
 )
 
 // The tests in this file come from the ways in which administrators deploy to, patch and edit a single server.
@@ -42,12 +43,12 @@ func TestPatchKeepsChangesOfOwner(t *testing.T) {
 			s.waitView(want)
 			defer s.watchClients(want, want)()
 
-			alert := s.waitNotification(2*shopWaitLimit, "a warning about "+habit.file, func(m notify.Message) bool {
-				return m.Code == catalog.FilesDiffer && !m.Resolved && strings.Contains(m.Text, habit.file)
+			s.within(shopWaitLimit, "a warning names the file and the remedy", func() (bool, string) {
+				st, err := s.Status(s.ctx)
+				return slices.ContainsFunc(st.Incidents, func(in incident.Description) bool {
+					return in.Code == catalog.FilesDiffer && strings.Contains(in.Cause, habit.file) && findRemedy(in.Remedy) != ""
+				}), fmt.Sprint(err)
 			})
-			if !strings.Contains(unwrapLines(alert.Text), "hactl sync") {
-				t.Errorf("the warning names no remedy:\n%s", alert.Text)
-			}
 
 			job := s.startPatch(owner, "--owner-delay=0s", "--", "true")
 			refusal := job.waitRefusal()
