@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
-	"errors"
 	"fmt"
 	"io"
 	"io/fs"
@@ -15,16 +14,11 @@ import (
 	"slices"
 	"time"
 
-	"hacluster/internal/clock"
 	"hacluster/internal/fsutil"
 	"hacluster/internal/servicefs"
 )
 
-const (
-	hashChunkBytes  = 1 << 20
-	maxHashedBytes  = 1 << 30 // Larger files, which may be sparse, are compared by size only.
-	hashSleepFactor = 3       // Sleeping 3 times as long as each chunk took limits hashing to 25% of a CPU.
-)
+const maxHashedBytes = 1 << 30 // Larger files, which may be sparse, are compared by size only.
 
 // These values take the place of a checksum.
 const (
@@ -135,17 +129,8 @@ func hashLargeFile(ctx context.Context, files servicefs.FS, name string) (string
 	}
 	defer f.Close()
 	h := sha256.New()
-	for {
-		start := time.Now()
-		_, err := io.CopyN(h, f, hashChunkBytes)
-		if errors.Is(err, io.EOF) {
-			return hex.EncodeToString(h.Sum(nil)), nil
-		}
-		if err != nil {
-			return "", fmt.Errorf("reading %s: %w", name, err)
-		}
-		if !clock.Sleep(ctx, hashSleepFactor*time.Since(start)) {
-			return "", ctx.Err()
-		}
+	if err := fsutil.CopyThrottled(ctx, h, f, maxHashedBytes); err != nil {
+		return "", fmt.Errorf("reading %s: %w", name, err)
 	}
+	return hex.EncodeToString(h.Sum(nil)), nil
 }

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"hash/crc32"
 	"hash/maphash"
-	"io"
 	"io/fs"
 	"path/filepath"
 	"slices"
@@ -14,6 +13,7 @@ import (
 	"sync"
 	"time"
 
+	"hacluster/internal/fsutil"
 	"hacluster/internal/servicefs"
 )
 
@@ -123,7 +123,7 @@ func (s *EditScanner) compare(ctx context.Context, files servicefs.FS, app Appli
 				return nil, ctx.Err()
 			}
 			path := filepath.Join(app.Unpacked, dir, name)
-			isEqual, err := s.matchesEntry(files, path, listed[name], entry)
+			isEqual, err := s.matchesEntry(ctx, files, path, listed[name], entry)
 			if ignoreMissing(err) != nil && !servicefs.IsDenied(err) {
 				return nil, err
 			}
@@ -153,7 +153,7 @@ func listSmallDirectory(files servicefs.FS, dir string) map[string]fs.FileInfo {
 }
 
 // matchesEntry reports whether a file has the content of an archive's entry. info describes the file, or is nil.
-func (s *EditScanner) matchesEntry(files servicefs.FS, path string, info fs.FileInfo, entry *zip.File) (_ bool, err error) {
+func (s *EditScanner) matchesEntry(ctx context.Context, files servicefs.FS, path string, info fs.FileInfo, entry *zip.File) (_ bool, err error) {
 	if info == nil {
 		if info, err = files.Stat(path); err != nil {
 			return false, err
@@ -181,7 +181,7 @@ func (s *EditScanner) matchesEntry(files servicefs.FS, path string, info fs.File
 	}
 	defer file.Close()
 	sum := crc32.NewIEEE()
-	if _, err := io.Copy(sum, io.LimitReader(file, min(info.Size(), maxArchiveBytes))); err != nil {
+	if err := fsutil.CopyThrottled(ctx, sum, file, min(info.Size(), maxArchiveBytes)); err != nil {
 		return false, err
 	}
 

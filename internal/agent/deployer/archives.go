@@ -5,7 +5,6 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
-	"io"
 	"io/fs"
 	"maps"
 	"os"
@@ -156,7 +155,7 @@ func (w *ArchiveWatcher) hashArchives(ctx context.Context, in installation.Insta
 		if app.Form == installation.FormDirectory || len(all) == maxArchives || ctx.Err() != nil {
 			continue
 		}
-		if f, err := w.hashFile(in.Files, app.Source); err == nil {
+		if f, err := w.hashFile(ctx, in.Files, app.Source); err == nil {
 			f.ContextPath = text.Abbreviate(app.ContextPath, maxContextPathLength)
 			all = append(all, f)
 		}
@@ -165,7 +164,7 @@ func (w *ArchiveWatcher) hashArchives(ctx context.Context, in installation.Insta
 }
 
 // hashFile reads a file only if it has changed since the previous call.
-func (w *ArchiveWatcher) hashFile(files servicefs.FS, path string) (archiveFile, error) {
+func (w *ArchiveWatcher) hashFile(ctx context.Context, files servicefs.FS, path string) (archiveFile, error) {
 	file, err := files.Open(path)
 	if err != nil {
 		return archiveFile{}, err
@@ -179,7 +178,7 @@ func (w *ArchiveWatcher) hashFile(files servicefs.FS, path string) (archiveFile,
 	f, isCached := w.checksums[path]
 	if !isCached || !isUnchanged(f.info, info) {
 		hash := sha256.New()
-		if _, err := io.Copy(hash, io.LimitReader(file, deploy.MaxFileBytes)); err != nil {
+		if err := fsutil.CopyThrottled(ctx, hash, file, deploy.MaxFileBytes); err != nil {
 			return archiveFile{}, err
 		}
 		f.SHA256 = hex.EncodeToString(hash.Sum(nil))
