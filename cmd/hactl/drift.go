@@ -140,6 +140,8 @@ func adviseOnDifferences(all []drift.Difference) (lines []string) {
 		case d.State.BlocksMove():
 			line = fmt.Sprintf("planned moves to %s are refused, because users could get older files there. Run `hactl sync` "+
 				"to copy the files of %s. If a file differs on purpose, add it to `exclude` in [[group.files]]", d.Node, d.Owner)
+		case d.Kind == drift.NotLoaded:
+			line = fmt.Sprintf("to load the changed files, run `hactl resource restart %s --node %s`", d.ID.Resource, d.Node)
 		case d.State == drift.Ahead:
 			line = fmt.Sprintf("to give all members the newer files of %[1]s, run `hactl sync --from %[1]s`", d.Node)
 		case d.State == drift.Packaged, d.Kind == drift.Version:

@@ -59,6 +59,7 @@ func newDriftChecker(n *Node) *driftChecker {
 		Cluster:       dc,
 		FileSystem:    n.services.fileSystem,
 		Installations: n.services.installations,
+		FindProcess:   n.services.findOldestProcess,
 		NodeNames:     dc.nodeNames,
 		OnChange:      n.waker.Wake,
 	})

@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"hacluster/internal/config"
+	"hacluster/internal/drift"
 	"hacluster/internal/installation"
 	"hacluster/internal/servicefs"
 	"hacluster/internal/tomcatlint"
@@ -74,6 +75,13 @@ func (l *serviceList) findProcesses(ctx context.Context) (all []tomcatlint.Servi
 		all = append(all, tomcatlint.Service{Unit: s.Unit, User: user.Name, PIDs: pids})
 	}
 	return all, nil
+}
+
+// findOldestProcess returns the running instance of a service.
+func (l *serviceList) findOldestProcess(ctx context.Context, group, resource string) (drift.Process, error) {
+	spec, _ := l.find(group, resource)
+	pid, startedAt, err := driver.OldestProcess(ctx, spec)
+	return drift.Process{PID: pid, StartedAt: startedAt}, err
 }
 
 // fileSystem returns the access to the configured files of a group. The services need not run.

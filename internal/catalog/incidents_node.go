@@ -173,7 +173,8 @@ var FilesDiffer = incidentKind(Kind{
 		"could get older files there.]][[ {ahead} has newer files than the owner.]]",
 	Remedy: "[[Run `hactl sync` to copy the owner's files to {behind}. ]][[To give all members the newer files, run " +
 		"`hactl sync --from {ahead}`. ]][[Install the same versions of Java, Tomcat and Apache on {packages} and on the " +
-		"owner. ]]Run `hactl config drift --values` to see the differences. Exclude intended differences under " +
+		"owner. ]][[To load the changed files, run `hactl resource restart {restart} --node {node}`. ]]" +
+		"Run `hactl config drift --values` to see the differences. Exclude intended differences under " +
 		"group.files in cluster.toml.",
 	NotifyAfter: 15 * time.Minute, ResolveAfter: 5 * time.Minute, ExpectedInMaintenance: true,
 })

@@ -26,6 +26,9 @@ var (
 		"node {node} lacks changes that {from} has: "+olderFileList, olderFilesRemedy)
 	NodeHasExpiredCertificate = phraseWithRemedy("node-has-expired-certificate",
 		"a certificate has expired on {node}, but not on {from}: "+olderFileList, olderFilesRemedy)
+	NodeRunsOlderFiles = phraseWithRemedy("node-runs-older-files",
+		"resource {resource} has not restarted on {node} since these files changed: "+olderFileList,
+		"Run `hactl resource restart {resource} --node {node}`.")
 	RankHasOlderFiles = phrase("rank-has-older-files",
 		"the node has older files than the owner")
 
@@ -46,5 +49,5 @@ var (
 
 // NamesOlderFiles reports whether a message or one of its details says that a member has older files.
 func (m Message) NamesOlderFiles() bool {
-	return m.Contains(NodeHasOlderFiles) || m.Contains(NodeHasExpiredCertificate)
+	return m.Contains(NodeHasOlderFiles) || m.Contains(NodeHasExpiredCertificate) || m.Contains(NodeRunsOlderFiles)
 }

@@ -28,6 +28,8 @@ type FileComparison struct {
 	More   int      `json:"more,omitempty"`
 	// IsExpired means that the first of those files is a certificate that has expired only on this member.
 	IsExpired bool `json:"is_expired,omitempty"`
+	// NeedsRestart names a resource if this member has those files, but the resource has not restarted since they changed.
+	NeedsRestart string `json:"needs_restart,omitempty"`
 	// Error is why the comparison could not run. The previous fields then keep the last known result.
 	Error string `json:"error,omitempty"`
 }
@@ -39,5 +41,5 @@ func (r FileReport) Equal(o FileReport) bool {
 
 func (c FileComparison) equal(o FileComparison) bool {
 	return c.Request == o.Request && slices.Equal(c.Behind, o.Behind) && c.More == o.More && c.IsExpired == o.IsExpired &&
-		c.Error == o.Error
+		c.NeedsRestart == o.NeedsRestart && c.Error == o.Error
 }

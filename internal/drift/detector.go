@@ -72,6 +72,8 @@ type Config struct {
 	FileSystem func(ctx context.Context, group string) (servicefs.FS, error)
 	// Installations returns the software of a group's services. It may block on a hung file system.
 	Installations func(ctx context.Context, group string) ([]installation.Installation, error)
+	// FindProcess returns the running instance of a service.
+	FindProcess func(ctx context.Context, group, resource string) (Process, error)
 	// NodeNames returns the names and addresses of the members. Values may differ in them.
 	NodeNames func() []string
 	OnChange  func() // Called when the result of Conditions or FileReport may have changed.
@@ -236,6 +238,9 @@ func (det *Detector) readFiles(ctx context.Context, g *group, remote *Inventory)
 		case err != nil:
 			return nil, temporaryError{err}
 		}
+		if err := det.markStartFiles(g.name, local); err != nil {
+			return nil, temporaryError{err}
+		}
 
 		// A deployment may have begun or ended during the reading.
 		after, _ := det.cfg.Cluster.State()
@@ -316,6 +321,9 @@ func (det *Detector) compareWith(ctx context.Context, g *group, peer string) (re
 			}
 		case d.Kind != "":
 			found = []Difference{d}
+		}
+		if len(found) == 0 && local.Files[key].Load == AwaitsRestart && remote.Inventory.Files[key].Load == Loaded {
+			found = []Difference{{Kind: NotLoaded}}
 		}
 
 		for _, d := range append(found, c.findEqualValues(key)...) {

@@ -126,6 +126,7 @@ const (
 	Unreadable  Kind = "unreadable"   // The service can read the file on only one of the nodes.
 	Equal       Kind = "equal"        // A value that must differ is the same on both nodes.
 	Nowhere     Kind = "nowhere"      // Neither node has the file, so the path may be wrong.
+	NotLoaded   Kind = "not-loaded"   // The files are equal, but the service on Node has not restarted since its file changed.
 	NotCompared Kind = "not-compared" // The comparison failed for the node or for one of its groups.
 )
 
@@ -150,6 +151,8 @@ func (d Difference) Text() string {
 		return "can be read by the service on only one of the nodes"
 	case NotCompared:
 		return "was not compared: " + d.Why
+	case NotLoaded:
+		return "was changed after " + d.ID.Resource + " had started on " + d.Node
 	case Nowhere:
 		return "does not exist on any node (check the path)"
 	case Equal:

@@ -94,9 +94,10 @@ type history struct {
 
 type record struct {
 	Revision
-	Sum        string `json:"sum,omitempty"`
-	RemovedSum string `json:"removed_sum,omitempty"` // the last content of an absent file
-	IsPackaged bool   `json:"is_packaged,omitempty"`
+	Sum        string       `json:"sum,omitempty"`
+	RemovedSum string       `json:"removed_sum,omitempty"` // the last content of an absent file
+	IsPackaged bool         `json:"is_packaged,omitempty"`
+	AtStart    startContent `json:"at_start,omitzero"`
 	// Known lists the revisions that the next change will follow, oldest first.
 	Known []RevisionID `json:"known,omitempty"`
 }
@@ -140,7 +141,7 @@ func (h *history) update(local *reading, isOwner bool) {
 			h.Files[key] = r
 		}
 
-		file.Revision = r.Revision
+		file.Revision, file.Load = r.Revision, r.findLoadState(file)
 		local.Files[key] = file
 	}
 
@@ -179,6 +180,9 @@ func (h *history) recordChange(old record, file File, source string) record {
 	}
 
 	next := record{Revision: revision, Sum: file.Sum, Known: withRevision(old.Known, revision.ID)}
+	if revision.Origin == OriginTracked {
+		next.AtStart = old.findStartContent(file)
+	}
 	if file.Sum == absent {
 		next.RemovedSum = old.Sum
 	}

@@ -367,6 +367,36 @@ func TestUploadsDoNotHideChangesOfAnApplicationDirectory(t *testing.T) {
 	p.expect("web.xml behind")
 }
 
+func TestHotStandbyMustHaveLoadedItsFiles(t *testing.T) {
+	p := newTomcatPair(t)
+	edit := func(n *node, value string) { n.write(t, "conf/catalina.properties", "self="+n.name+"\na="+value) }
+	restart := func(n *node) { n.process = Process{PID: n.process.PID + 1, StartedAt: time.Now()} }
+	expect := func(when, want string) {
+		t.Helper()
+		p.scan()
+		if got := p.n2.detector.FileReport("idm").Peers["n1"]; got.NeedsRestart != want || (len(got.Behind) > 0) != (want != "") {
+			t.Errorf("%s: %+v", when, got)
+		}
+	}
+	for _, n := range []*node{p.n1, p.n2} {
+		n.process = Process{PID: 1, StartedAt: time.Now().Add(-time.Hour)}
+		edit(n, "1")
+	}
+	expect("at the beginning", "")
+
+	edit(p.n2, "22")
+	expect("after an edit on the standby", "")
+	edit(p.n2, "1")
+	expect("after that edit was undone", "")
+	edit(p.n1, "333")
+	edit(p.n2, "333")
+	expect("before any restart", "")
+	restart(p.n1)
+	expect("after the restart of the owner", "tomcat")
+	restart(p.n2)
+	expect("after both restarts", "")
+}
+
 func TestPerNodeValuesAreMarked(t *testing.T) {
 	for _, c := range []struct {
 		file, owner, standby string

@@ -36,9 +36,11 @@ type File struct {
 	// IsOptional means that an administrator has enabled this packaged file, as with a2enmod.
 	IsOptional bool `json:"is_optional,omitempty"`
 	// Unpacked is the key of the directory into which Tomcat unpacks this WAR file.
-	Unpacked string `json:"unpacked,omitempty"`
+	Unpacked string    `json:"unpacked,omitempty"`
+	Load     LoadState `json:"load,omitempty"`
 
 	changeTime time.Time
+	readBy     Process // the running service, if it reads the file only at its start
 }
 
 // keySeparator cannot be part of the name of a resource.

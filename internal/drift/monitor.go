@@ -224,8 +224,8 @@ func summarize(all []Difference, previousScans map[string]int, isScan bool) resu
 	all = slices.SortedStableFunc(slices.Values(all), func(a, b Difference) int { return cmp.Compare(rank(a), rank(b)) })
 
 	r := result{scans: map[string]int{}}
-	var behind, confirmed []string
-	var behindNode, aheadNode, packagesNode string
+	var behind, notLoaded, confirmed []string
+	var behindNode, aheadNode, packagesNode, restarted string
 	for _, d := range all {
 		if _, isCounted := r.scans[d.File]; isCounted || d.isBeingReplaced {
 			continue
@@ -236,6 +236,9 @@ func summarize(all []Difference, previousScans map[string]int, isScan bool) resu
 			if d.wasServedByOwner {
 				r.outdated = append(r.outdated, d.File)
 			}
+		}
+		if d.Kind == NotLoaded {
+			notLoaded, restarted = append(notLoaded, d.File), d.ID.Resource
 		}
 
 		r.scans[d.File] = previousScans[d.File]
@@ -256,9 +259,14 @@ func summarize(all []Difference, previousScans map[string]int, isScan bool) resu
 		}
 	}
 
+	// A sync of other files may restart the service anyway.
+	if len(behind) == 0 {
+		behind, r.report.NeedsRestart = notLoaded, restarted
+	}
 	r.report.Behind, r.report.More = abbreviateFiles(behind)
 	if len(confirmed) > 0 {
-		r.warning = append(describeFiles(confirmed), "owner", all[0].Owner, "behind", behindNode, "ahead", aheadNode, "packages", packagesNode)
+		r.warning = append(describeFiles(confirmed), "owner", all[0].Owner, "behind", behindNode, "ahead", aheadNode, "packages", packagesNode,
+			"restart", restarted)
 	}
 	return r
 }

@@ -98,6 +98,20 @@ type Application struct {
 	Sessions        SessionStorage
 }
 
+// NeedsRestartAfterChange reports whether a running service is known to keep using the previous content of a file. It is
+// false for Apache, whose reload cannot be observed.
+func (in Installation) NeedsRestartAfterChange(path string) bool {
+	switch in.Kind {
+	case Jar:
+		return slices.ContainsFunc(in.Applications, func(app Application) bool { return app.Source == path })
+	case Tomcat:
+		isSetting := slices.Contains([]string{"catalina.properties", "setenv.sh"}, filepath.Base(path))
+		isLibrary := filepath.Ext(path) == ".jar" && filepath.Dir(path) == filepath.Join(in.Base, "lib")
+		return isSetting || isLibrary || path == in.ConfigFile || slices.Contains(in.Origins, path) || slices.Contains(in.TLSFiles, path)
+	}
+	return false
+}
+
 // A placeholder stands for a path that may differ between members, as while Tomcat is upgraded into a new directory.
 type placeholder struct{ name, path string }
 

@@ -62,6 +62,9 @@ func (s *Snapshot) checkComparison(group, from, to string, compare func() (c clu
 	} else {
 		args = append(args, "source", from)
 	}
+	if c.NeedsRestart != "" {
+		return FileCheck{Older: catalog.New(catalog.NodeRunsOlderFiles, append(args, "resource", c.NeedsRestart)...)}
+	}
 	if c.IsExpired {
 		return FileCheck{Older: catalog.New(catalog.NodeHasExpiredCertificate, args...)}
 	}

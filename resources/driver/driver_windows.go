@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"strings"
+	"time"
 
 	"hacluster/internal/installation"
 	"hacluster/internal/servicefs"
@@ -92,4 +93,9 @@ func Processes(context.Context, resources.Spec) ([]int, error) { return nil, nil
 // DescribeInstallation returns nothing, because the installation of a stopped service is found only on Linux.
 func DescribeInstallation(context.Context, resources.Spec) (installation.Installation, error) {
 	return installation.Installation{}, nil
+}
+
+// OldestProcess returns nothing, like Processes.
+func OldestProcess(context.Context, resources.Spec) (pid int, startedAt time.Time, err error) {
+	return 0, time.Time{}, nil
 }

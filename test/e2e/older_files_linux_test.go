@@ -50,6 +50,24 @@ func TestEditOnAHotOwnerSurvivesPlannedWork(t *testing.T) {
 	}
 }
 
+func TestEditOnAHotStandbyNeedsItsRestart(t *testing.T) {
+	s := newShopSite(t, shopOptions{Layout: layoutDebian, Hot: true})
+	edited := s.viewOf(1)
+	edited.Setting++
+	s.editSetting("tomcat1", edited.Setting)
+	s.run("tomcat1", "hactl resource restart tomcat --yes")
+	s.waitView(edited)
+
+	const remedy = "hactl resource restart tomcat --node tomcat2"
+	s.editSetting("tomcat2", edited.Setting)
+	if out := s.run("tomcat1", "! hactl switchover 2>&1"); !strings.Contains(strings.Join(strings.Fields(out), " "), remedy) {
+		t.Fatalf("the refusal does not name the restart:\n%s", out)
+	}
+	s.run("tomcat1", remedy)
+	s.run("tomcat1", "hactl switchover --wait")
+	s.expectView(edited)
+}
+
 // Red Hat's directories are links, so the deployment and the comparison use different paths for the WAR.
 func TestDeploymentReplacesTheFileThatDiffers(t *testing.T) {
 	s := newShopSite(t, shopOptions{Layout: layoutRedHat})

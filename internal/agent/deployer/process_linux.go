@@ -8,11 +8,9 @@ import (
 	"os/exec"
 	"slices"
 	"strings"
-	"time"
 
 	"golang.org/x/sys/unix"
 
-	"hacluster/internal/clock"
 	"hacluster/internal/deploy"
 	"hacluster/internal/proc"
 	"hacluster/internal/text"
@@ -79,15 +77,6 @@ func findTarget(ctx context.Context, spec resources.Spec) (deploy.Target, error)
 	}
 	target := deploy.NewTarget(in, dirs)
 
-	pids, err := driver.Processes(ctx, spec)
-	if err != nil {
-		return target, fmt.Errorf("finding the processes of resource %s: %w", spec.Name, err)
-	}
-	for _, pid := range pids {
-		if process, err := proc.Identify(pid); err == nil {
-			age := clock.Now().Sub(process.StartTime())
-			target.StartedAt = clock.Earliest(target.StartedAt, time.Now().Add(-age))
-		}
-	}
-	return target, nil
+	_, target.StartedAt, err = driver.OldestProcess(ctx, spec)
+	return target, err
 }

@@ -17,6 +17,8 @@ var agentMutants = []mutation{
 		"isSettled := file.Sum != unreadable", tests("internal/drift", "TestOrderOfChanges")},
 	{"files-copy-is-newer", "a synced file counts as newer than a change that the owner got during the sync",
 		"if false {", tests("internal/drift", "TestOrderOfChanges")},
+	{"files-equal-but-not-loaded", "a group moves to a hot standby that still runs with its previous settings",
+		"case false:", tests("internal/drift", "TestHotStandbyMustHaveLoadedItsFiles")},
 	{"files-located-anywhere", "another member chooses the path that a sync reads or writes",
 		"if isInApplication || true {", tests("internal/drift", "TestLocateAcceptsOnlyComparedFiles")},
 	{"deploy-chosen-path", "root writes a deployed file to a path that the service's user has chosen",
