@@ -3,15 +3,12 @@ package installation
 import (
 	"cmp"
 	"errors"
-	"io/fs"
 	"maps"
 	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
-	"syscall"
-	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -163,10 +160,6 @@ func (in *Installation) addEnvironmentFiles(paths []string) {
 			in.addPath(path)
 		}
 	}
-}
-
-func changeTime(info fs.FileInfo) time.Time {
-	return time.Unix(info.Sys().(*syscall.Stat_t).Ctim.Unix())
 }
 
 // versionPattern limits what a file of the service can put into a report.

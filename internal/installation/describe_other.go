@@ -2,15 +2,8 @@
 
 package installation
 
-import (
-	"io/fs"
-	"time"
-)
-
 // IsPackaged returns false, because packages are known only on Linux.
 func (in Installation) IsPackaged(string) bool { return false }
 
 // IsOptional returns false, because packages are known only on Linux.
 func (in Installation) IsOptional(string) bool { return false }
-
-func changeTime(info fs.FileInfo) time.Time { return info.ModTime() }

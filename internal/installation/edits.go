@@ -45,7 +45,7 @@ type checksum struct {
 type fileStamp struct{ size, modified, changed int64 }
 
 func stampOf(info fs.FileInfo) fileStamp {
-	return fileStamp{info.Size(), info.ModTime().UnixNano(), changeTime(info).UnixNano()}
+	return fileStamp{info.Size(), info.ModTime().UnixNano(), fsutil.ChangeTime(info).UnixNano()}
 }
 
 var pathSeed = maphash.MakeSeed()
@@ -174,7 +174,7 @@ func (s *EditScanner) matchesEntry(ctx context.Context, files servicefs.FS, path
 		return known.crc == entry.CRC32, nil
 	}
 
-	isSettled := time.Since(changeTime(info)).Abs() > stampResolution
+	isSettled := time.Since(fsutil.ChangeTime(info)).Abs() > stampResolution
 	file, err := files.Open(path)
 	if err != nil {
 		return false, err
