@@ -101,11 +101,11 @@ func TestPackageUpdateOnTheOwnerBlocksNoMove(t *testing.T) {
 	s.run(owner, "hactl maintenance on && cp /usr/share/tomcat10/lib/catalina.jar /root && echo >>/root/catalina.jar")
 	s.run(owner, "sh "+layoutScript+" update_debian 1 && sh "+layoutScript+" update_apache 1")
 	s.waitView(s.viewOf(1))
-	s.run(owner, "hactl maintenance off")
+	s.run(owner, "hactl maintenance off --all")
 	s.waitStandbyReady()
 
-	out := s.run(owner, "! hactl config drift")
-	for _, want := range []string{"catalina.jar", "03catalina.policy", "apache2.conf", "ssl.conf"} {
+	out := s.run(owner, "! hactl config drift --values")
+	for _, want := range []string{"catalina.jar", "web.xml", "03catalina.policy", "apache2.conf", "ssl.conf"} {
 		if !strings.Contains(out, want) {
 			t.Errorf("the update has not changed %s", want)
 		}
@@ -129,7 +129,9 @@ func TestDirectoryHidesTheWAROfAHotStandby(t *testing.T) {
 	s.run(standby, "systemctl start tomcat10")
 
 	s.waitStandbyCode(standby, catalog.CheckWARHidden)
-	s.run(standby, "! hactl switchover --wait")
+	if out := s.run(standby, "! hactl switchover"); !strings.Contains(out, "cannot move") {
+		t.Error("the switchover was not refused")
+	}
 
 	s.run(standby, "rm -r "+siteAppDir+"shop && systemctl restart tomcat10")
 	s.waitStandbyReady()

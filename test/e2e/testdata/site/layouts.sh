@@ -115,8 +115,8 @@ update_debian() {
   cp /root/catalina.jar "$tree$(realpath /usr/share/tomcat10/lib/catalina.jar)"
 
   unpack_package tomcat10 "$1"
-  sed -i -e "\$a<!-- update $1 -->" -e '/^<!-- update/d' "$tree/usr/share/tomcat10/etc/web.xml"
-  sed -i -e "\$a// update $1" -e '/^.. update/d' "$tree/etc/tomcat10/policy.d/03catalina.policy"
+  sed -i "s/<session-timeout>[0-9]*/<session-timeout>3$1/" "$tree/usr/share/tomcat10/etc/web.xml"
+  sed -i -e "\$agrant codeBase \"file:/update$1\" {};" -e '/file:.update/d' "$tree/etc/tomcat10/policy.d/03catalina.policy"
 
   for tree in /tmp/update/*; do dpkg-deb -Znone --build "$tree" >/dev/null; done
   DEBIAN_FRONTEND=noninteractive dpkg --force-confold --force-unsafe-io --install /tmp/update/*.deb
