@@ -78,8 +78,11 @@ func TestDeploymentThroughAPI(t *testing.T) {
 		t.Errorf("installed %q, %v", got, err)
 	}
 
-	c.mustWrite(api.DeployRequest{Rollback: true, DryRun: true})
-	c.nodes["b"].must(os.RemoveAll(filepath.Join(c.nodes["b"].cfg.DataDir, "deployments")))
+	// A rollback is possible as long as one member has the stored files.
+	for _, name := range []string{"b", "a"} {
+		c.mustWrite(api.DeployRequest{Rollback: true, DryRun: true})
+		c.nodes[name].must(os.RemoveAll(filepath.Join(c.nodes[name].cfg.DataDir, "deployments")))
+	}
 	_, err = c.write(api.DeployRequest{Rollback: true})
-	wantRefusal(t, err, api.CodeRefused, "on b: the files of the deployment are not stored", "hactl deploy FILE")
+	wantRefusal(t, err, api.CodeRefused, "the files of the deployment are not stored", "hactl deploy FILE")
 }
