@@ -100,6 +100,7 @@ func (cmd *statusCmd) printStatus(st api.Status) {
 	} else {
 		e.printGroups(condensed.Groups)
 		e.printVerifications(condensed.Groups)
+		e.printOlderFiles(condensed.Groups)
 	}
 	if omittedGroups != "" {
 		e.printParagraph(omittedGroups)
@@ -261,6 +262,17 @@ func (e *env) printVerifications(groups []api.GroupStatus) {
 	for _, g := range groups {
 		if summary := g.Verification.Summary; !summary.IsZero() && !g.Offline {
 			e.printParagraph(summary.Sentence(e.formatTime))
+		}
+	}
+}
+
+// printOlderFiles explains each standby that has older files. The incident about these files opens only later.
+func (e *env) printOlderFiles(groups []api.GroupStatus) {
+	for _, g := range groups {
+		for _, s := range g.Standbys {
+			if s.Ready && !s.OlderFiles.IsZero() {
+				e.printParagraph(s.OlderFiles.Sentence(e.formatTime) + " " + s.OlderFiles.Remedy(nil, nil))
+			}
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"hacluster/internal/api"
 	"hacluster/internal/api/apitest"
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 )
 
@@ -110,5 +111,14 @@ func TestIncidentTimesUseLocalZone(t *testing.T) {
 		if got := d.Out.String(); !strings.Contains(got, "14:04:30") || !strings.Contains(got, "13:59:00") {
 			t.Errorf("%s lacks the local time of the next attempt or of the start:\n%s", command, got)
 		}
+	}
+}
+
+func TestStatusExplainsOlderFiles(t *testing.T) {
+	older := catalog.New(catalog.NodeHasOlderFiles, "node", "n2", "from", "n1", "source_owner", "n1", "files", "shop.war")
+	d := newFixtureWithoutAgent()
+	d.env().printOlderFiles([]api.GroupStatus{{Standbys: []api.StandbyStatus{{Node: "n2", Ready: true, OlderFiles: older}}}})
+	if out := d.Out.String(); !strings.Contains(out, "shop.war. Run `hactl sync`") {
+		t.Errorf("the file or the remedy is missing:\n%s", out)
 	}
 }
