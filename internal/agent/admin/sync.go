@@ -95,6 +95,13 @@ func (b *Backend) selectSyncedFiles(ctx context.Context, st cluster.State, req a
 		return nil, api.Errorf(api.CodeNotReady, "run `hactl rolling status` to see its progress", "a deployment or a sync is in progress")
 	}
 
+	// A comparison with a member that is powered off would only time out, which hides the cause.
+	if status, err := b.Status(ctx); err == nil {
+		if err := checkMembersAreUp(status.Nodes, members); err != nil {
+			return nil, err
+		}
+	}
+
 	query := deployer.OfferQuery{Group: req.Group, Paths: req.Paths}
 	for _, member := range members {
 		if member == plan.source {
@@ -120,11 +127,23 @@ func (b *Backend) selectSyncedFiles(ctx context.Context, st cluster.State, req a
 		return nil, syncRefusal(plan.source, err, "")
 	}
 	if len(offer.UnknownPaths) > 0 {
-		return nil, api.Errorf(api.CodeRefused, "check the path with `hactl config drift`. To compare more files, add them to [[group.files]]",
+		return nil, api.Errorf(api.CodeRefused, "give the full path, as `hactl config drift --list` shows it. "+
+			"To compare more files, add them to [[group.files]]",
 			"the cluster compares no file at %s on %s. Nothing was copied", strings.Join(offer.UnknownPaths, ", "), plan.source)
 	}
 	plan.assignFiles(offer.Files)
 	return plan, nil
+}
+
+// checkMembersAreUp returns an error if one of the members is down. The error is temporary, because the member may be booting.
+func checkMembersAreUp(nodes []api.NodeStatus, members []string) error {
+	for _, n := range nodes {
+		if n.State == api.NodeDown && slices.Contains(members, n.Name) {
+			return api.Errorf(api.CodeNotReady, "start "+n.Name+", and run the command again. If users need a file before then, "+
+				"copy the file to the owner manually", "cannot sync while %s is down", n.Name)
+		}
+	}
+	return nil
 }
 
 func syncRefusal(node string, err error, remedy string) error {

@@ -156,7 +156,8 @@ func (p *syncPlan) explainNothingToCopy() (api.Reply, error) {
 		commandFor := func(source string) string {
 			return api.QuoteCommand(append([]string{"hactl", "sync", "--from", source}, p.req.Paths...))
 		}
-		return api.Reply{}, api.Errorf(api.CodeRefused, fmt.Sprintf("to copy the files of %s, run `%s`. To replace them, run `%s`",
+		return api.Reply{}, api.Errorf(api.CodeRefused, fmt.Sprintf(
+			"to give all members the newer files of %s, run `%s`. To discard the newer files, run `%s`",
 			p.newerOn, commandFor(p.newerOn), commandFor(p.source)), "%s", joinFirst(p.newer, ". "))
 	}
 	return api.Reply{Message: fmt.Sprintf("group %s has no files to copy from %s", p.req.Group, p.source), Unchanged: true,

@@ -40,6 +40,16 @@ func TestSyncReplacesNewerFilesOnlyWithFrom(t *testing.T) {
 	}
 }
 
+func TestSyncNamesAMemberThatIsDown(t *testing.T) {
+	nodes := []api.NodeStatus{{Name: "a", State: api.NodeUp}, {Name: "b", State: api.NodeDown}}
+	if err := checkMembersAreUp(nodes, []string{"a", "b"}); err == nil || !strings.Contains(err.Error(), "b is down") {
+		t.Errorf("a member is down: %v", err)
+	}
+	if err := checkMembersAreUp(nodes, []string{"a"}); err != nil {
+		t.Errorf("a node outside the group is down: %v", err)
+	}
+}
+
 func TestSyncWarnsBeforeItReplacesAMembersOwnKey(t *testing.T) {
 	for _, from := range []string{"", "a"} {
 		p := planSyncOf(api.SyncRequest{From: from}, drift.Difference{File: "key.pem", State: drift.Inherited})
