@@ -182,13 +182,15 @@ var FilesDiffer = incidentKind(Kind{
 var OwnerOutdated = incidentKind(Kind{
 	Code: "owner-outdated", EventID: 3152, Severity: Warning, Category: CategoryStandby,
 	Description: "The group has moved to a member that lacks a change of the previous owner, so users may get an older " +
-		"version, setting or certificate. This happens after a failover, a shutdown or a move with --allow-older. A " +
-		"change from the last minute before a power failure is found only when the previous owner is back.",
+		"version, setting or certificate. This happens after a failover, a shutdown, a manual stop of the service, or a " +
+		"move with --allow-older. A change from the last minute before a power failure is found only when the previous " +
+		"owner is back. The incident stays open until both members have compared their files again.",
 	Summary:  "group {group} runs on {node} without changes that {name} has",
 	Resolved: "group {group} no longer runs on {node} without changes that {name} has",
-	Cause:    "Users were served other versions of {files}[[ and {more} more]] before. Those files are on {name}.",
+	Cause:    "The previous owner, {name}, had other versions of {files}[[ and {more} more]] at the last comparison.",
 	Remedy: "When {name} is up, run `hactl sync --from {name}` to give all members its files. To keep the files " +
-		"of {node} instead, run `hactl sync --from {node}`.",
+		"of {node} instead, run `hactl sync --from {node}`. While {name} is down, you can repeat the change on " +
+		"{node} manually.",
 	NotifyAfter: time.Second, ResolveAfter: recheckTime,
 })
 
