@@ -4,6 +4,7 @@ package e2e
 
 import (
 	"fmt"
+	"net/netip"
 	"slices"
 	"strings"
 	"testing"
@@ -101,7 +102,7 @@ func TestVirtualIPStaysAfterManualStop(t *testing.T) {
 	hasAddress := func() bool {
 		addresses, err := s.Lab.Node(owner).Addrs()
 		s.must(err)
-		return slices.Contains(addresses, s.VIP)
+		return slices.ContainsFunc(addresses, func(a netip.Prefix) bool { return a.Addr() == s.VIP.Addr() })
 	}
 
 	s.run(owner, "systemctl stop apache2")
