@@ -63,7 +63,7 @@ func TestEditOnAHotStandbyNeedsItsRestart(t *testing.T) {
 	if out := s.run("tomcat1", "! hactl switchover 2>&1"); !strings.Contains(strings.Join(strings.Fields(out), " "), remedy) {
 		t.Fatalf("the refusal does not name the restart:\n%s", out)
 	}
-	s.run("tomcat1", remedy)
+	s.run("tomcat1", remedy+" --yes")
 	s.run("tomcat1", "hactl switchover --wait")
 	s.expectView(edited)
 }
