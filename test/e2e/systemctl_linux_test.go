@@ -47,6 +47,15 @@ func TestSystemdManualStopAndRestart(t *testing.T) {
 		out, _ := c.Hactl(ctx, Nodes[0], "events", "--since", "0")
 		return strings.Count(out, "failover")
 	}
+
+	// Without a delay, Apache can be back before the members have compared their files, and the group rightly stays.
+	const delayStart = `mkdir -p "$0" && printf '[Service]\nExecStartPre=/bin/sleep 3\n' >"$0/slow.conf" && systemctl daemon-reload`
+	for _, node := range members {
+		if _, err := c.Shell(ctx, node, "sh", "-c", delayStart, "/etc/systemd/system/apache2.service.d"); err != nil {
+			t.Fatal(err)
+		}
+	}
+
 	before := failovers() // The initial start may have caused a failover.
 	for range 3 {         // Three failures would exhaust the restart and failover limits.
 		expectMove("systemctl restart apache2", "restart")
