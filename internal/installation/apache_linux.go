@@ -125,7 +125,7 @@ func (r *apacheReader) readDirective(line string) {
 	case "include", "includeoptional":
 		r.in.addPath(path)
 		r.include(path)
-	case "jkworkersfile", "jkmountfile", "authuserfile", "authgroupfile":
+	case "jkworkersfile", "jkmountfile", "authgroupfile": // AuthUserFile is omitted, because htpasswd adds a random salt.
 		r.in.addPath(path)
 	case "sslcertificatefile":
 		r.in.certificates = appendPath(r.in.certificates, path)

@@ -142,6 +142,12 @@ func TestApache(t *testing.T) {
 		"live/shop/fullchain.pem": true, "live/shop/cert.pem": true, "old.conf": false})
 }
 
+// The manual has administrators run htpasswd on each server, which gives the same password different hashes.
+func TestPasswordFileOfApacheIsNotCompared(t *testing.T) {
+	dir := tree{"conf/httpd.conf": "AuthUserFile had.passwd\nAuthGroupFile groups"}.writeTo(t, newProtectedDir(t))
+	expectCompared(t, describeCommand(dir, startApache), dir, map[string]bool{"had.passwd": false, "groups": true})
+}
+
 func TestExecutableJar(t *testing.T) {
 	dir := tree{"config/application-prod.yml": "server:\n  ssl:\n    key-store: file:tls.p12"}.writeTo(t, t.TempDir())
 	for _, command := range []string{startJar, "@/shop.jar", "/bin/sh -c 'exec java -jar @/shop.jar'"} {
