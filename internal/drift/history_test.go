@@ -440,6 +440,7 @@ func TestRequestIsAnsweredInBoundedTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newTomcatPair(t)
 		go p.n2.detector.Loop(t.Context())
+		time.Sleep(settleDelay) // The first comparison must have read the state before the test changes it.
 		request := func(number uint64, wait time.Duration) cluster.FileComparison {
 			synctest.Wait()
 			p.n2.state.Groups["idm"] = cluster.GroupState{Owner: "n1", ConfirmationRequest: cluster.ConfirmationRequest{Number: number}}
