@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 
 	"hacluster/test/lab"
 )
@@ -123,10 +124,32 @@ func (c *Cluster) setUpHTTPD(ctx context.Context, name string, start bool) error
 			return err
 		}
 	}
-	_, err = c.Shell(ctx, name, "sh", "-c", modules+"cd /etc/apache2 && openssl req -x509 -newkey rsa:2048 -nodes "+
-		"-subj /CN=idm.example.org -days 30 -keyout idm.pem -out cert.pem 2>/dev/null && cat cert.pem >> idm.pem && "+
+	if err := c.installSiteCertificate(ctx, name); err != nil {
+		return err
+	}
+	_, err = c.Shell(ctx, name, "sh", "-c", modules+"cd /etc/apache2 && "+
 		"htpasswd -bcB had.passwd had "+statusPagePassword+" && apache2ctl configtest && "+then)
 	return err
+}
+
+// exampleCertificate holds the key and certificate of the site in the examples. All Apache servers present the same one.
+var exampleCertificate struct {
+	sync.Mutex
+	pem string
+}
+
+func (c *Cluster) installSiteCertificate(ctx context.Context, name string) error {
+	exampleCertificate.Lock()
+	defer exampleCertificate.Unlock()
+	if exampleCertificate.pem == "" {
+		created, err := c.Shell(ctx, name, "sh", "-c",
+			"openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=idm.example.org -days 30 -keyout - 2>/dev/null")
+		if err != nil {
+			return err
+		}
+		exampleCertificate.pem = created + "\n"
+	}
+	return c.systems[name].WriteFile("/etc/apache2/idm.pem", []byte(exampleCertificate.pem), 0o600)
 }
 
 // trustTomcats makes Apache trust the self-signed certificates of both Tomcats.
