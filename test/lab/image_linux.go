@@ -194,23 +194,32 @@ run systemctl mask apt-daily.timer apt-daily-upgrade.timer dpkg-db-backup.timer 
 run systemctl set-default multi-user.target
 `
 
-// Bootstrap runs debootstrap to install any Debian release in dir, using the host's apt archive.
-func Bootstrap(ctx context.Context, suite, dir string, packages ...string) error {
+// hostArchive returns the apt archive of the host's own release.
+func hostArchive(ctx context.Context) (aptSource, error) {
 	host, err := hostSuite()
 	if err != nil {
-		return err
+		return aptSource{}, err
 	}
 	sources, err := hostSources(ctx, host)
 	if err != nil {
-		return err
+		return aptSource{}, err
 	}
 	if len(sources) == 0 || sources[0].Release != host {
-		return fmt.Errorf("the host's apt configuration names no archive of its own release %q", host)
+		return aptSource{}, fmt.Errorf("the host's apt configuration names no archive of its own release %q", host)
+	}
+	return sources[0], nil
+}
+
+// Bootstrap runs debootstrap to install any Debian release in dir, using the host's apt archive.
+func Bootstrap(ctx context.Context, suite, dir string, packages ...string) error {
+	archive, err := hostArchive(ctx)
+	if err != nil {
+		return err
 	}
 	// debootstrap mounts /proc in dir. The private mount namespace ensures that the mount disappears even if
 	// debootstrap is interrupted. Otherwise dir could not be removed.
 	return runCommand(ctx, "unshare", "--mount", "--pid", "--fork", "--kill-child", "debootstrap", "--variant=minbase",
-		"--include="+strings.Join(packages, ","), suite, dir, sources[0].URI)
+		"--include="+strings.Join(packages, ","), suite, dir, archive.URI)
 }
 
 // buildBase builds a base image in dir.

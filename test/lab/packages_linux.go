@@ -48,3 +48,30 @@ func (s *System) InstallPackages(ctx context.Context, packages ...string) error 
 	}
 	return nil
 }
+
+// sourceScript downloads the upstream archive of the source package $3 from the apt source $2 into the directory $1. It
+// uses package lists of its own, because few hosts have those of source packages.
+const sourceScript = `set -eu
+mkdir -p "$1/apt/partial"
+cd "$1"
+echo "deb-src $2" >apt.list
+get() {
+	apt-get -o Dir::Etc::SourceList="$PWD/apt.list" -o Dir::Etc::SourceParts=- -o Dir::State::Lists="$PWD/apt" \
+		-o Dir::Cache="$PWD/apt" "$@"
+}
+get update
+get source --download-only --tar-only "$3"
+rm -r apt apt.list
+`
+
+// DownloadSource returns a cached directory with the file *.orig.tar.* of a source package of the host's release.
+func DownloadSource(ctx context.Context, name string) (string, error) {
+	archive, err := hostArchive(ctx)
+	if err != nil {
+		return "", err
+	}
+	return Cached("source-"+archive.Release+"-"+name, func(dir string) error {
+		source := fmt.Sprintf("%s %s %s", archive.URI, archive.Release, archive.Component)
+		return runCommand(ctx, "sh", "-c", sourceScript, "source", dir, source, name)
+	})
+}

@@ -37,6 +37,7 @@ var errTooManyDesktops = errors.New("killed the machine because explorer.exe kee
 // A Machine is a wine instance with its own disk, processes and service control manager. It uses the network
 // namespace of the thread that starts it.
 type Machine struct {
+	dir  string
 	cmd  *exec.Cmd
 	in   io.Closer
 	out  io.ReadCloser
@@ -66,6 +67,7 @@ func Start(ctx context.Context, dir string) (*Machine, error) {
 	if _, err := m.out.Read(make([]byte, 1)); err != nil { // The first output shows that wine is ready.
 		return nil, fmt.Errorf("starting a machine: wine exited: %w", errors.Join(err, m.Close()))
 	}
+	m.dir = dir
 	script := fmt.Sprintf(runScript, strings.Join(environment(disk), " "), m.cmd.Process.Pid)
 	if err := os.WriteFile(filepath.Join(dir, "run"), []byte(script), 0o755); err != nil {
 		return nil, errors.Join(fmt.Errorf("starting a machine: %w", err), m.Close())
@@ -160,6 +162,22 @@ func (m *Machine) countDesktops() (n int) {
 		}
 	}
 	return n
+}
+
+// Path converts an absolute Windows path to a path that works on Linux while the machine runs.
+func (m *Machine) Path(windowsPath string) string {
+	drive, rest, _ := strings.Cut(windowsPath, ":")
+	return fmt.Sprintf("/proc/%d/root%s/disk/drive_%s%s", m.cmd.Process.Pid, m.dir, strings.ToLower(drive),
+		strings.ReplaceAll(rest, `\`, "/"))
+}
+
+// AddDrive adds an empty drive, such as "D:".
+func (m *Machine) AddDrive(drive string) error {
+	dir := m.Path(drive)
+	if err := os.Mkdir(dir, 0o755); err != nil {
+		return err
+	}
+	return os.Symlink("../"+filepath.Base(dir), filepath.Join(dir, "../dosdevices", strings.ToLower(drive)))
 }
 
 // Done returns a channel that is closed when the machine has stopped, because of Close or a failure of wine.
