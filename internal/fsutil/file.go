@@ -13,7 +13,7 @@ import (
 )
 
 // Rename is like os.Rename, but retries while the file is in use.
-func Rename(from, to string) error { return retryWhileInUse(func() error { return rename(from, to) }) }
+func Rename(from, to string) error { return RetryWhileInUse(func() error { return rename(from, to) }) }
 
 // SyncDir makes a Rename in dir survive a power failure. A directory entry needs its own fsync(2), except on Windows,
 // where Rename returns only when the new name is on disk.
@@ -30,7 +30,7 @@ func SyncDir(dir string) error {
 
 // ReadFile is like os.ReadFile, but retries while the file is in use.
 func ReadFile(name string) (b []byte, err error) {
-	err = retryWhileInUse(func() error {
+	err = RetryWhileInUse(func() error {
 		b, err = os.ReadFile(name)
 		return err
 	})
@@ -39,7 +39,7 @@ func ReadFile(name string) (b []byte, err error) {
 
 // OpenFile is like os.OpenFile, but retries while the file is in use.
 func OpenFile(name string, flag int, perm os.FileMode) (f *os.File, err error) {
-	err = retryWhileInUse(func() error {
+	err = RetryWhileInUse(func() error {
 		f, err = os.OpenFile(name, flag, perm)
 		return err
 	})
@@ -50,7 +50,7 @@ func OpenFile(name string, flag int, perm os.FileMode) (f *os.File, err error) {
 // Opening a named pipe would block forever, and opening a watchdog device would arm it. On Linux it also refuses the
 // links of other users. Use it for configured paths, and package servicefs for the files of a known service.
 func OpenRegular(name string) (f *os.File, err error) {
-	err = retryWhileInUse(func() error {
+	err = RetryWhileInUse(func() error {
 		f, err = openRegular(name)
 		return err
 	})
@@ -66,13 +66,4 @@ func checkRegular(f *os.File) error {
 }
 
 // Remove is like os.Remove, but retries while the file is in use.
-func Remove(name string) error { return retryWhileInUse(func() error { return os.Remove(name) }) }
-
-// OpenIn is like root.Open, but retries while the file is in use.
-func OpenIn(root *os.Root, name string) (f *os.File, err error) {
-	err = retryWhileInUse(func() error {
-		f, err = root.Open(name)
-		return err
-	})
-	return f, err
-}
+func Remove(name string) error { return RetryWhileInUse(func() error { return os.Remove(name) }) }

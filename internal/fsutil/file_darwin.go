@@ -6,8 +6,8 @@ import (
 	"syscall"
 )
 
-// retryWhileInUse calls do once, because open files do not block other operations on macOS.
-func retryWhileInUse(do func() error) error { return do() }
+// RetryWhileInUse calls do once, because open files do not block other operations on macOS.
+func RetryWhileInUse(do func() error) error { return do() }
 
 func rename(from, to string) error { return os.Rename(from, to) }
 

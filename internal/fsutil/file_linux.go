@@ -9,8 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// retryWhileInUse calls do once, because open files do not block other operations on Linux.
-func retryWhileInUse(do func() error) error { return do() }
+// RetryWhileInUse calls do once, because open files do not block other operations on Linux.
+func RetryWhileInUse(do func() error) error { return do() }
 
 func rename(from, to string) error { return os.Rename(from, to) }
 

@@ -11,8 +11,8 @@ import (
 // inUseTimeout is far longer than other programs normally keep a file locked.
 const inUseTimeout = time.Second
 
-// retryWhileInUse repeats do while it fails because another process is using the file.
-func retryWhileInUse(do func() error) error {
+// RetryWhileInUse repeats do while it fails because another process is using the file.
+func RetryWhileInUse(do func() error) error {
 	deadline := time.Now().Add(inUseTimeout)
 	for {
 		err := do()

@@ -2,7 +2,7 @@
 //
 // The rule is that a path that a service's user can influence is opened with that user's IDs, by a helper process. If
 // there is no such user, as for a service that runs as root, this process opens the path and follows only links that
-// belong to root. On Windows, no path or link may leave the service's directories. See DESIGN.md.
+// belong to root. On Windows, no path may leave the service's directories, and no link is followed. See DESIGN.md.
 package servicefs
 
 import (
@@ -30,7 +30,7 @@ type FS struct {
 	dirs []string
 }
 
-// Within returns an FS that knows the service's directories. On Windows they are the boundary for all paths and links.
+// Within returns an FS that knows the service's directories. On Windows they are the boundary for all paths.
 // Without them, the boundary is the directory that contains the file.
 func (f FS) Within(dirs ...string) FS {
 	f.dirs = dirs
@@ -42,6 +42,9 @@ var ErrOutside = errors.New("the path is outside the directories of the service"
 
 // ErrExited means that the process whose view of the file system an FS has is gone.
 var ErrExited = errors.New("the process has exited")
+
+// ErrNeedsSelftest means that nothing is written or removed, because this Windows machine is not known to refuse links.
+var ErrNeedsSelftest = errors.New("the link check of `had selftest` has not passed on the node")
 
 var errNotRegular = errors.New("not a regular file")
 

@@ -1,5 +1,3 @@
-//go:build !linux
-
 package servicefs
 
 import (
@@ -8,8 +6,6 @@ import (
 	"os"
 	"path/filepath"
 	"syscall"
-
-	"hacluster/internal/fsutil"
 )
 
 // identity is empty, because only Linux has the helper process.
@@ -43,7 +39,7 @@ func (f FS) Open(name string) (file *os.File, err error) {
 		return nil, err
 	}
 	defer root.Close()
-	if file, err = fsutil.OpenIn(root, rest); err != nil {
+	if file, err = root.Open(rest); err != nil {
 		return nil, err
 	}
 	if info, err := file.Stat(); err != nil || !info.Mode().IsRegular() {
@@ -73,18 +69,10 @@ func (f FS) ReadDir(name string) ([]fs.FileInfo, error) {
 	if info, err := root.Stat(rest); err == nil && !info.IsDir() {
 		return nil, &fs.PathError{Op: "list", Path: name, Err: syscall.ENOTDIR}
 	}
-	dir, err := fsutil.OpenIn(root, rest)
+	dir, err := root.Open(rest)
 	if err != nil {
 		return nil, err
 	}
 	defer dir.Close()
-	entries, err := readEntries(dir)
-
-	// NTFS updates the size in a directory entry only when the writer closes the file.
-	for i, e := range entries {
-		if current, err := root.Lstat(filepath.Join(rest, e.Name())); err == nil {
-			entries[i] = current
-		}
-	}
-	return entries, err
+	return readEntries(dir)
 }
