@@ -60,15 +60,11 @@ func Search(ctx context.Context, services []Service, declared []string) Result {
 
 // Covers reports whether a path is one of the directories or is beneath one. It does not access the file system.
 func Covers(dirs []string, name string) bool {
-	return slices.ContainsFunc(dirs, func(dir string) bool { return isWithin(path.Clean(dir), name) })
-}
-
-func isWithin(dir, name string) bool {
-	return strings.HasPrefix(name+"/", strings.TrimSuffix(dir, "/")+"/")
+	return slices.ContainsFunc(dirs, func(dir string) bool { return fsutil.IsBeneath(name, dir) })
 }
 
 func (r *Result) covers(name string) bool {
-	return slices.ContainsFunc(r.Directories, func(d Directory) bool { return isWithin(d.Path, name) })
+	return slices.ContainsFunc(r.Directories, func(d Directory) bool { return fsutil.IsBeneath(name, d.Path) })
 }
 
 // add lists a directory in place of those that it contains.
@@ -84,7 +80,7 @@ func (r *Result) add(d Directory) {
 		return
 	}
 
-	r.Directories = slices.DeleteFunc(r.Directories, func(inner Directory) bool { return isWithin(d.Path, inner.Path) })
+	r.Directories = slices.DeleteFunc(r.Directories, func(inner Directory) bool { return fsutil.IsBeneath(inner.Path, d.Path) })
 	if len(r.Directories) == maxDirectories {
 		r.IsIncomplete = true
 		return

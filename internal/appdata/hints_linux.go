@@ -29,7 +29,7 @@ const (
 	maxOpenFiles = 4096
 )
 
-// process is what a process of the service reveals about its files. The process can forge the paths.
+// process holds the paths that /proc lists for a process of the service. The process can forge the paths.
 type process struct {
 	view
 	command   []string

@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"hacluster/internal/fsutil"
 	"hacluster/internal/servicefs"
 )
 
@@ -131,7 +132,7 @@ func (w *walker) walk(dir string, s scope) {
 	}
 
 	// If a person logs in to the account, most files in its home are not from the service.
-	if slices.ContainsFunc(entries, func(e entry) bool { return e.name == ".bash_history" }) && isWithin("/home", dir) {
+	if slices.ContainsFunc(entries, func(e entry) bool { return e.name == ".bash_history" }) && fsutil.IsBeneath(dir, "/home") {
 		s.use = forContent
 	}
 

@@ -83,7 +83,7 @@ func TestLongPauseWithoutQuorumKeepsTheService(t *testing.T) {
 	o.healAndExpectSameProcess()
 }
 
-// S2: although the supervisor handles the signal of systemd's watchdog, that signal still ends a service without a lease.
+// S2: if both processes of had are frozen until the lease expires, systemd's watchdog causes the service to be killed.
 func TestSystemdWatchdogEndsAStoppedHad(t *testing.T) {
 	f, owner, standby := newQuorumFixture(t, Options{Timing: "standard"})
 	o := findColdOwner(f.ctx, t, f.Cluster)
