@@ -20,6 +20,9 @@ var (
 		"the directory {directory} is on a local disk, not on a mounted share",
 		"Mount the share on {node}, and check that /etc/fstab lists it. A mount hides the local files, so first move any that you "+
 			"need, as described in \"Your application's files\" in the manual.")
+	ShareBehindLink = phraseWithRemedy("share-behind-link",
+		"the path {directory} contains a symbolic link that a user other than root can change",
+		"Declare the path that `realpath {directory}` prints on {node} instead. The application can keep using the link.")
 	ShareNotMounted = phraseWithRemedy("share-not-mounted",
 		"the share for {directory} is not mounted",
 		"Run `mount {mount}` on {node}, and correct the error that the command prints.")

@@ -60,9 +60,9 @@ func findRemoteLock(ctx context.Context, pid int) string {
 	return ""
 }
 
-// lockedMounts returns the mount ID of each open file that a process has locked. See proc_pid_fdinfo(5).
+// lockedMounts returns the mount ID of each open file that a process has locked.
 func lockedMounts(ctx context.Context, pid int) (ids []string) {
-	const maxFiles, maxInfoBytes = 1 << 16, 256 // The first lock follows four short lines.
+	const maxFiles = 1 << 16
 	dir, err := os.Open(fmt.Sprintf("/proc/%d/fdinfo", pid))
 	if err != nil {
 		return nil
@@ -74,7 +74,7 @@ func lockedMounts(ctx context.Context, pid int) (ids []string) {
 		if ctx.Err() != nil {
 			break
 		}
-		info := readStart(dir.Name()+"/"+name, maxInfoBytes)
+		info := ReadFileInfo(pid, name)
 		if strings.Contains(info, "\nlock:") {
 			ids = append(ids, StatusField(info, "mnt_id"))
 		}
@@ -82,13 +82,15 @@ func lockedMounts(ctx context.Context, pid int) (ids []string) {
 	return ids
 }
 
-// readStart returns the first bytes of a file in /proc, or "" if the process is gone.
-func readStart(name string, limit int64) string {
-	file, err := os.Open(name)
+// ReadFileInfo returns the first lines that the kernel has on an open file of a process, or "" if the file is closed.
+// StatusField parses them. See proc_pid_fdinfo(5).
+func ReadFileInfo(pid int, descriptor string) string {
+	const maxBytes = 256 // The first lock follows four short lines.
+	file, err := os.Open(fmt.Sprintf("/proc/%d/fdinfo/%s", pid, descriptor))
 	if err != nil {
 		return ""
 	}
 	defer file.Close()
-	text, _ := io.ReadAll(io.LimitReader(file, limit))
+	text, _ := io.ReadAll(io.LimitReader(file, maxBytes))
 	return string(text)
 }

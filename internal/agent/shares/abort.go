@@ -30,8 +30,11 @@ func (m *Monitor) unblockStop(ctx context.Context, s *share) {
 	}
 	table, err := m.sys.mounts(1)
 	at, locateErr := s.locate(m.sys)
+	if err != nil || locateErr != nil || at.hasUntrustedLink {
+		return
+	}
 	target := table.top(at.path)
-	if err != nil || locateErr != nil || !slices.Contains([]string{"nfs", "nfs4"}, target.FSType) {
+	if !slices.Contains([]string{"nfs", "nfs4"}, target.FSType) {
 		return // A forced unmount can disable other file systems permanently.
 	}
 

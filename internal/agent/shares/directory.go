@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io/fs"
 	"os"
+	"path"
 	"slices"
 	"strings"
 	"syscall"
@@ -35,6 +36,8 @@ type system interface {
 	// watchMounts calls changed after each mount and unmount, until ctx is canceled.
 	watchMounts(ctx context.Context, changed func()) error
 	isConfigured(point string) bool
+	// isProtected reports whether only root can change a local directory and those above it.
+	isProtected(dir string) bool
 	// mount mounts what is configured for a mount point. The attempt continues after ctx is done.
 	mount(ctx context.Context, point string) error
 	// keepMounted delays the unmount at a shutdown until the agent has handed over its groups.
@@ -94,7 +97,20 @@ func (d Directory) locate(sys system) (location, error) {
 	if err != nil {
 		return location{}, err
 	}
-	return table.locate(table.resolveLinks(d.Path, os.Readlink), sys.isConfigured), nil
+
+	hasUntrustedLink := false
+	resolved := table.resolveLinks(d.Path, func(name string) (string, error) {
+		target, err := os.Readlink(name)
+		//safeguard:service-selects-mount
+		if err == nil && !sys.isProtected(path.Dir(name)) {
+			hasUntrustedLink = true
+		}
+		return target, err
+	})
+
+	at := table.locate(resolved, sys.isConfigured)
+	at.hasUntrustedLink = hasUntrustedLink
+	return at, nil
 }
 
 // describeUnmounted explains a location that is not mounted.

@@ -215,11 +215,18 @@ func (m *Monitor) check(ctx context.Context, s *share) {
 		queryCtx, cancel := context.WithTimeout(ctx, systemdTimeout)
 		defer cancel()
 		next.problem = m.checkRunningService(queryCtx, s.Directory, s.writer, at)
-		if err := m.sys.keepMounted(queryCtx, at.mount.Point); err != nil {
-			m.cfg.Log.Warn("failed to delay the unmount of a share at shutdown", "mount", at.mount.Point, "err", err)
-		}
+		m.keepMounted(queryCtx, at)
 	}
 	m.store(ctx, s, next)
+}
+
+func (m *Monitor) keepMounted(ctx context.Context, at location) {
+	if at.hasUntrustedLink {
+		return
+	}
+	if err := m.sys.keepMounted(ctx, at.mount.Point); err != nil {
+		m.cfg.Log.Warn("failed to delay the unmount of a share at shutdown", "mount", at.mount.Point, "err", err)
+	}
 }
 
 func (m *Monitor) results(s *share) (result, comparison) {
@@ -260,7 +267,7 @@ func (m *Monitor) ensureMounted(ctx context.Context, s *share) (location, error)
 	}
 
 	isInMaintenance := m.cfg.State().Maintenance.Overlapping(s.group, m.cfg.Node) != nil
-	if isInMaintenance || time.Since(s.mountTriedAt) < mountInterval {
+	if isInMaintenance || at.hasUntrustedLink || time.Since(s.mountTriedAt) < mountInterval {
 		return at, nil
 	}
 	s.mountTriedAt = time.Now()

@@ -14,6 +14,7 @@ import (
 	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/internal/config"
+	"hacluster/internal/installation"
 	"hacluster/resources"
 )
 
@@ -57,6 +58,7 @@ func (f *fakeMachine) mount(context.Context, string) error {
 func (f *fakeMachine) watchMounts(context.Context, func()) error { return nil }
 func (f *fakeMachine) writtenMounts(int, string) []string        { return f.written }
 func (f *fakeMachine) isConfigured(point string) bool            { return point == uploads }
+func (f *fakeMachine) isProtected(dir string) bool               { return machine{}.isProtected(dir) }
 func (f *fakeMachine) keepMounted(context.Context, string) error { return nil }
 func (f *fakeMachine) CheckWritable(string) error                { return f.accessErr }
 
@@ -213,5 +215,28 @@ func TestWitnessCannotCheckDirectories(t *testing.T) {
 	m, _ := newMember("a")
 	if _, err := m.Serve(t.Context(), "w", Request{Action: CheckExists, Directory: Directory{Path: "/"}}); err == nil {
 		t.Error("the request was served")
+	}
+}
+
+func TestLinkOfServiceSelectsNoMount(t *testing.T) {
+	dir := t.TempDir()
+	if err := errors.Join(os.Chmod(dir, 0o777), os.Symlink(uploads, dir+"/link")); err != nil {
+		t.Fatal(err)
+	}
+	m, f := newMember("a")
+	f.tables[1], f.canMount = rootMount, true
+	m.cfg.Installation = func(context.Context, resources.Spec) (installation.Installation, error) {
+		return installation.Installation{}, nil
+	}
+	s := m.shares[0]
+	s.Path = dir + "/link"
+
+	m.check(t.Context(), s)
+	resp, err := m.Serve(t.Context(), "b", Request{Action: CheckShare, Directory: s.Directory})
+	if resp.Problem.Code != catalog.ShareBehindLink {
+		t.Errorf("got the problem %q and the error %v", resp.Problem, err)
+	}
+	if f.tables[1] != rootMount {
+		t.Error("the target of the link was mounted")
 	}
 }

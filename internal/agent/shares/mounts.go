@@ -130,6 +130,9 @@ type location struct {
 	isMounted bool     // mount is the share
 	pending   string   // the configured mount point that is not mounted, if any
 	bare      []string // the result of mount.identify for each directory that is at path while the share is not mounted
+
+	// hasUntrustedLink is set if a service may have redirected a link on the way to path. Root then leaves the mount alone.
+	hasUntrustedLink bool
 }
 
 // locate finds a path without links. isConfigured reports whether the machine is set up to mount something at a path.

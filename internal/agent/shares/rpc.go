@@ -78,6 +78,9 @@ func (m *Monitor) Serve(ctx context.Context, from string, r Request) (resp Respo
 	}
 
 	at, err := d.locate(m.sys)
+	if r.Action == CheckShare && at.hasUntrustedLink {
+		return Response{Problem: catalog.New(catalog.ShareBehindLink, "directory", d.Path)}, nil
+	}
 	if r.Action == CheckShare && at.pending != "" {
 		// A mount would hide the files of a service that is using the local directory.
 		if m.isUsedWithoutShare(ctx, d, at) {

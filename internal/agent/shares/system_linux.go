@@ -3,7 +3,6 @@ package shares
 import (
 	"context"
 	"fmt"
-	"io"
 	"os"
 	"strconv"
 	"strings"
@@ -27,7 +26,7 @@ func (machine) mounts(pid int) (mountTable, error) {
 
 // writtenMounts reads only what the kernel has in memory, so a silent file server does not block it.
 func (machine) writtenMounts(pid int, dir string) (ids []string) {
-	const maxFiles, maxInfoBytes = 4096, 256
+	const maxFiles = 4096
 	links, err := os.Open(fmt.Sprintf("/proc/%d/fd", pid))
 	if err != nil {
 		return nil
@@ -40,18 +39,13 @@ func (machine) writtenMounts(pid int, dir string) (ids []string) {
 		if !strings.HasPrefix(name, dir+"/") {
 			continue
 		}
-		file, err := os.Open(fmt.Sprintf("/proc/%d/fdinfo/%s", pid, fd))
-		if err != nil {
-			continue
-		}
-		info, _ := io.ReadAll(io.LimitReader(file, maxInfoBytes))
-		file.Close()
+		info := proc.ReadFileInfo(pid, fd)
 
 		// A busy service may have reused the number for another file in the meantime.
 		current, _ := os.Readlink(links.Name() + "/" + fd)
-		flags, _ := strconv.ParseUint(proc.StatusField(string(info), "flags"), 8, 64)
+		flags, _ := strconv.ParseUint(proc.StatusField(info, "flags"), 8, 64)
 		if current == name && flags&unix.O_ACCMODE != unix.O_RDONLY {
-			ids = append(ids, proc.StatusField(string(info), "mnt_id"))
+			ids = append(ids, proc.StatusField(info, "mnt_id"))
 		}
 	}
 	return ids
@@ -85,6 +79,16 @@ func (machine) watchMounts(ctx context.Context, changed func()) error {
 }
 
 func (machine) isConfigured(point string) bool { return systemd.IsMountConfigured(point) }
+
+func (machine) isProtected(dir string) bool {
+	for _, name := range pathsTo(dir) {
+		var file unix.Stat_t
+		if unix.Lstat(name, &file) != nil || file.Uid != 0 || file.Mode&(unix.S_IWGRP|unix.S_IWOTH) != 0 {
+			return false
+		}
+	}
+	return true
+}
 
 func (machine) mount(ctx context.Context, point string) error { return systemd.Mount(ctx, point) }
 
