@@ -120,7 +120,7 @@ func FuzzLog(f *testing.F) {
 			p.parseServerLine(line)
 			p.parseAppLine(line)
 		}
-		for _, x := range append(p.failed, failure{why: p.takeException()}) {
+		for _, x := range append(p.failed, failure{why: p.takeException(nil)}) {
 			if s := x.app + x.why; strings.ContainsAny(s, "\n\x00\x1b") || !utf8.ValidString(s) {
 				t.Errorf("%q", s)
 			}
@@ -269,7 +269,15 @@ func TestMessageOfJDBCDriverIsNotCutOff(t *testing.T) {
 	const exception = "org.postgresql.util.PSQLException: Connection to db.example.com:5432 refused. Check that the hostname and " +
 		"port are correct and that the postmaster is accepting TCP/IP connections."
 	p := logParser{unreadException: exception}
-	if got := p.takeException(); got != exception {
+	if got := p.takeException(nil); got != exception {
+		t.Errorf("got %q", got)
+	}
+}
+
+func TestAbbreviatedExceptionKeepsNoPartOfSecret(t *testing.T) {
+	key := strings.Repeat("k3y", maxExceptionLength)
+	p := logParser{unreadException: "a.LoginException: unknown client " + key}
+	if got := p.takeException(map[string]string{"page.X-Api": key}); strings.Contains(got, "k3y") {
 		t.Errorf("got %q", got)
 	}
 }

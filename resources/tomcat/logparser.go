@@ -226,8 +226,8 @@ func (p *logParser) recordException(line string, isCause bool) {
 }
 
 // takeException returns the latest exception since the previous call without secrets, or "".
-func (p *logParser) takeException() string {
-	line := p.unreadException
+func (p *logParser) takeException(secrets map[string]string) string {
+	line := secret.RedactKnown(p.unreadException, secrets)
 	p.unreadException = ""
 	return text.Abbreviate(sessionIDPattern.ReplaceAllString(secret.Redact(line), "(hidden)"), maxExceptionLength)
 }

@@ -21,6 +21,7 @@ import (
 type logReader struct {
 	parser  logParser
 	unit    string
+	secrets map[string]string // those of the probes, which an exception may quote
 	pid     int
 	base    string // CATALINA_BASE, or empty if it is unknown
 	files   servicefs.FS
@@ -47,7 +48,7 @@ const maxReadSize = 256 << 10
 // false if the logs cannot be located or listed, so that waiting for them is pointless.
 func (l *logReader) poll(st resources.Status) (newLines, usable bool) {
 	if st.PID != l.pid {
-		*l = logReader{unit: l.unit, pid: st.PID, offsets: map[string]int64{}, atLastStop: l.atLastStop}
+		*l = logReader{unit: l.unit, secrets: l.secrets, pid: st.PID, offsets: map[string]int64{}, atLastStop: l.atLastStop}
 	}
 	if l.pid == 0 || st.Since.IsZero() {
 		return false, st.Pending
@@ -81,7 +82,7 @@ func (l *logReader) poll(st resources.Status) (newLines, usable bool) {
 		l.parser.sessions = sessionErrors{}
 	}
 	l.parser.sessions.update(clock.Now())
-	if exception := l.parser.takeException(); exception != "" && !isFirstRead { // A file may begin with an earlier run.
+	if exception := l.parser.takeException(l.secrets); exception != "" && !isFirstRead { // A file may begin with an earlier run.
 		l.exception = resources.LoggedException{Text: exception, At: clock.Now()}
 	}
 	if !l.startupConfirmed {

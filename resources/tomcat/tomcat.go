@@ -20,7 +20,6 @@ import (
 	"hacluster/internal/incident"
 	"hacluster/internal/installation"
 	"hacluster/internal/java"
-	"hacluster/internal/secret"
 	"hacluster/resources"
 )
 
@@ -70,7 +69,7 @@ func Wrap(unit resources.NewDriver) resources.NewDriver {
 			return nil, err
 		}
 		name := strings.TrimSuffix(s.Unit, ".service")
-		return &driver{Unit: u.(Unit), spec: s, pendingTimeout: s.PendingTimeout, logs: logReader{unit: name}}, nil
+		return &driver{Unit: u.(Unit), spec: s, pendingTimeout: s.PendingTimeout, logs: logReader{unit: name, secrets: s.ProbeSecrets}}, nil
 	}
 }
 
@@ -229,7 +228,6 @@ func (d *driver) Status(ctx context.Context) (resources.Status, error) {
 	st.SessionError = cmp.Or(d.logs.parser.sessions.load.why, d.logs.parser.sessions.replicate.why)
 	if !d.logs.parser.isCauseOfFailure(d.logs.exception.Text) {
 		st.Exception = d.logs.exception
-		st.Exception.Text = secret.RedactKnown(st.Exception.Text, d.spec.ProbeSecrets)
 	}
 	st.Redeploying = d.logs.parser.findRedeployment(clock.Now(), d.pendingTimeout)
 	for _, f := range d.logs.parser.failed {
