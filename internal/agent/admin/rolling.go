@@ -79,6 +79,7 @@ func sortTurns(st cluster.State, turns []cluster.RollingTurn) []cluster.RollingT
 // advanceRollingRun records the progress that hactl reports for the current node of the rolling run.
 func (b *Backend) advanceRollingRun(ctx context.Context, req api.RollingTurnRequest) (api.Reply, error) {
 	t := req.Rolling.Turns[0]
+	t.Why = catalog.ValidText(t.Why) // Version 2.0 would not truncate it when it applies the command.
 	st := b.Raft.State()
 	if st.RunningDeployment() != nil {
 		return api.Reply{}, api.Errorf(api.CodeRefused, "run `hactl rolling status` to see its progress", "only the cluster can advance a deployment")
