@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"hacluster/internal/fsutil"
 	"hacluster/internal/servicefs"
 )
 
@@ -29,6 +30,7 @@ func (r *serverReader) addHost(engine engineElement, host hostElement) {
 	apps.DescriptorDir = cmp.Or(r.resolve(r.base, host.XMLBase), filepath.Join(r.base, "conf", apps.Engine, apps.Host))
 	apps.WorkDir = r.resolve(r.base, cmp.Or(host.WorkDir, filepath.Join("work", apps.Engine, apps.Host)))
 	r.AppBases = append(r.AppBases, apps)
+	r.admit(apps.Dir)
 
 	defaults := r.readContext(apps.DescriptorDir, "context.xml.default").withDefaults(r.readContext("conf", "context.xml"))
 	savesByDefault := r.savesSessionsByDefault()
@@ -87,7 +89,7 @@ func (r *serverReader) listDeployments(apps AppBase, host hostElement) (all []de
 
 	descriptors, _ := r.Files.ReadDir(apps.DescriptorDir) // Tomcat creates the directory at its first start.
 	for _, entry := range descriptors {
-		name, isDescriptor := strings.CutSuffix(entry.Name(), ".xml")
+		name, isDescriptor := cutExtension(entry.Name(), ".xml")
 		if !isDescriptor || !isNew(name) {
 			continue
 		}
@@ -102,7 +104,7 @@ func (r *serverReader) listDeployments(apps AppBase, host hostElement) (all []de
 	ignored, _ := regexp.Compile(fmt.Sprintf("^(?:%.256s)$", host.DeployIgnore)) // Java's syntax has more features.
 	entries, _ := r.Files.ReadDir(apps.Dir)
 	for _, entry := range entries {
-		name, isWAR := strings.CutSuffix(entry.Name(), ".war")
+		name, isWAR := cutExtension(entry.Name(), ".war")
 		isOtherFile := entry.Mode().IsRegular() && !isWAR
 		isIgnored := ignored != nil && ignored.MatchString(entry.Name())
 		isReserved := name == "WEB-INF" || name == "META-INF"
@@ -113,12 +115,21 @@ func (r *serverReader) listDeployments(apps AppBase, host hostElement) (all []de
 	return all
 }
 
+// cutExtension is like strings.CutSuffix, but ignores the case on Windows.
+func cutExtension(name, extension string) (stem string, found bool) {
+	if actual := filepath.Ext(name); fsutil.IsSamePath(actual, extension) {
+		return strings.TrimSuffix(name, actual), true
+	}
+	return name, false
+}
+
 // findSource determines from which file Tomcat loads a deployment, as its ContextConfig.fixDocBase does.
 func (r *serverReader) findSource(apps AppBase, d deployment) (app Application, exists bool) {
 	app = Application{Name: d.name, AppBase: apps, Source: filepath.Join(apps.Dir, d.name), Form: FormDirectory}
 	app.ContextPath, app.Version = ParseName(d.name)
 	if d.context != nil && d.context.DocBase != "" {
 		app.Source, app.DeclaredIn = r.resolve(apps.Dir, d.context.DocBase), d.file
+		r.admit(filepath.Dir(app.Source))
 	}
 	if app.Source == "" {
 		return app, false

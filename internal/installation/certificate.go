@@ -3,14 +3,15 @@ package installation
 import (
 	"crypto/x509"
 	"encoding/pem"
-	"slices"
 	"time"
+
+	"hacluster/internal/fsutil"
 )
 
 // CertificateExpiry returns when the certificate that the service presents from a PEM file expires. It returns the zero
 // Time for any other file, including a keystore and a file with certificate authorities.
 func (in Installation) CertificateExpiry(path string) time.Time {
-	if !slices.Contains(in.certificates, path) {
+	if !fsutil.ContainsPath(in.certificates, path) {
 		return time.Time{}
 	}
 	text, _ := in.Files.ReadFile(path, maxFileBytes)

@@ -80,18 +80,6 @@ func optionValue(command []string, option string) string {
 	return ""
 }
 
-// mayName reports whether the files in namedBy may make a path part of the installation.
-//
-// A unit that starts as root may switch to a user who can edit its configuration. No user's permissions limit Files then,
-// so such an edit must not select one of root's files.
-func (in Installation) mayName(path string, namedBy ...string) bool {
-	//safeguard:path-named-by-service
-	if in.Files.CheckInclude(path) == nil {
-		return true
-	}
-	return !slices.ContainsFunc(slices.Concat(in.Origins, namedBy), isUnprotected)
-}
-
 var errUnprotected = errors.New("a user other than root can change the file")
 
 // isUnprotected reports whether a user with fewer privileges than this process can write, replace or create a file.
@@ -117,18 +105,6 @@ func isUnprotected(path string) bool {
 		unix.Close(fd)
 	}
 	return isShared || ignoreMissing(err) != nil
-}
-
-// addPath makes a path one of the compared Paths, unless it exists only while the service runs.
-func (in *Installation) addPath(path string) {
-	if !resources.IsCreatedAtStart(path) {
-		in.Paths = appendPath(in.Paths, path)
-	}
-}
-
-func (in *Installation) addTLSFile(path string) {
-	in.TLSFiles = appendPath(in.TLSFiles, path)
-	in.addPath(path)
 }
 
 // addCertbotFiles completes each certificate in certbot's directory live/NAME. certbot renews a certificate only if its
@@ -162,9 +138,6 @@ func (in *Installation) addEnvironmentFiles(paths []string) {
 	}
 }
 
-// versionPattern limits what a file of the service can put into a report.
-var versionPattern = regexp.MustCompile(`^\d[\w.+-]{0,30}`)
-
 // readJavaVersion returns the version of the Java that the unit's program would use, or "" if that is unknown.
 func (in Installation) readJavaVersion(program string) string {
 	var candidates []string
@@ -193,3 +166,6 @@ func (in Installation) readJavaVersion(program string) string {
 	}
 	return ""
 }
+
+// isOnLocalDrive returns false, because only Windows has drives.
+func isOnLocalDrive(string) bool { return false }

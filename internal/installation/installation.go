@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"hacluster/internal/fsutil"
 	"hacluster/internal/servicefs"
 )
 
@@ -54,10 +55,22 @@ type Installation struct {
 	TLSFiles []string          // Keys, certificates and keystores.
 	Versions map[string]string // By a name such as "Java of RESOURCE". An unknown version is empty.
 
+	// Registry is zero except on Windows, where it takes the place of setenv.sh.
+	Registry RegistrySettings
+	// RefusedDirs lists the main directories that Files cannot open on Windows, for example because they are junctions.
+	RefusedDirs []string
+
 	Launcher string            // Tomcat's start script, or empty if it is not a known script.
 	Env      map[string]string // The variables of the unit and of the files that its start script reads.
 
 	certificates []string // The TLSFiles that begin with a certificate which the service presents.
+}
+
+// RegistrySettings holds the Java options, memory limits and variables of a Windows service.
+type RegistrySettings struct {
+	Key       string
+	Values    map[string]string // Tomcat's directories are replaced by placeholders, as in Installation.Name.
+	ChangedAt time.Time
 }
 
 // AppBase is the directory from which a host of Tomcat deploys applications.
@@ -112,13 +125,19 @@ type Application struct {
 func (in Installation) NeedsRestartAfterChange(path string) bool {
 	switch in.Kind {
 	case Jar:
-		return slices.ContainsFunc(in.Applications, func(app Application) bool { return app.Source == path })
+		return in.isArchive(path)
 	case Tomcat:
-		isSetting := slices.Contains([]string{"catalina.properties", "setenv.sh"}, filepath.Base(path))
-		isLibrary := filepath.Ext(path) == ".jar" && filepath.Dir(path) == filepath.Join(in.Base, "lib")
-		return isSetting || isLibrary || path == in.ConfigFile || slices.Contains(in.Origins, path) || slices.Contains(in.TLSFiles, path)
+		isSetting := fsutil.ContainsPath([]string{"catalina.properties", "setenv.sh"}, filepath.Base(path))
+		isLibrary := fsutil.IsSamePath(filepath.Ext(path), ".jar") && fsutil.IsSamePath(filepath.Dir(path), filepath.Join(in.Base, "lib"))
+		others := slices.Concat([]string{in.ConfigFile, in.Registry.Key}, in.Origins, in.TLSFiles)
+		return isSetting || isLibrary || fsutil.ContainsPath(others, path)
 	}
 	return false
+}
+
+// isArchive reports whether an application is loaded from a file.
+func (in Installation) isArchive(path string) bool {
+	return slices.ContainsFunc(in.Applications, func(app Application) bool { return fsutil.IsSamePath(app.Source, path) })
 }
 
 // A placeholder stands for a path that may differ between members, as while Tomcat is upgraded into a new directory.

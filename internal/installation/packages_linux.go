@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"hash"
 	"io"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -23,17 +22,10 @@ import (
 	"hacluster/resources"
 )
 
-var (
-	// tomcatJar matches the libraries of Tomcat 8.5 to 11, also under the names that Red Hat gives them.
-	tomcatJar = regexp.MustCompile(`^(catalina(-(ant|ha|ssi|storeconfig|tribes))?|jasper(-el|-jdt)?|ecj(-[\d.]+)?` +
-		`|(tomcat-)?(annotations|el|jaspic|jsp|servlet|websocket|websocket-client)(-[\d.]+)?-api|jakartaee-migration.*` +
-		`|tomcat-(api|coyote|coyote-ffm|dbcp|i18n-[\w-]+|jdbc|jni|juli|util|util-scan|websocket))\.jar$`)
-
-	// serverPackage matches the packages of Tomcat, Apache and their modules. An application that an administrator installs
-	// as a package must still be equal on all members.
-	serverPackage = regexp.MustCompile(`^(tomcat\d*(-(common|lib|admin|docs|examples|webapps|admin-webapps))?` +
-		`|apache2(-\w+)?|httpd(-\w+)?|libapache2-mod-.+|mod_.+|javascript-common|php[\d.]*(-\w+)?)$`)
-)
+// serverPackage matches the packages of Tomcat, Apache and their modules. An application that an administrator installs
+// as a package must still be equal on all members.
+var serverPackage = regexp.MustCompile(`^(tomcat\d*(-(common|lib|admin|docs|examples|webapps|admin-webapps))?` +
+	`|apache2(-\w+)?|httpd(-\w+)?|libapache2-mod-.+|mod_.+|javascript-common|php[\d.]*(-\w+)?)$`)
 
 // systemTrustStores are generated from the package ca-certificates.
 var systemTrustStores = []string{"/etc/ssl/certs/ca-certificates.crt", "/etc/ssl/certs/java/cacerts",
@@ -45,8 +37,7 @@ const sharedJarDir = "/usr/share/java/"
 // IsPackaged reports whether a file is one of Tomcat's own jars, or has the content that the package or upstream archive of
 // Tomcat or Apache has given it. Such files differ between members in the middle of every update. Links are followed.
 func (in Installation) IsPackaged(path string) bool {
-	isArchive := slices.ContainsFunc(in.Applications, func(app Application) bool { return app.Source == path })
-	if in.Kind == Jar || isArchive {
+	if in.Kind == Jar || in.isArchive(path) {
 		return false
 	}
 	if in.isTomcatJar(path) {
@@ -98,23 +89,6 @@ func (in Installation) IsOptional(path string) bool {
 	// A later release may add a jar whose name is unknown here.
 	target, _ := filepath.EvalSymlinks(path)
 	return strings.HasPrefix(target, sharedJarDir) && !strings.HasPrefix(target, sharedJarDir+"tomcat")
-}
-
-func (in Installation) isTomcatJar(path string) bool {
-	return in.Kind == Tomcat && filepath.Dir(path) == filepath.Join(in.Home, "lib") && tomcatJar.MatchString(filepath.Base(path))
-}
-
-// isFromUpstreamArchive relies on the fact that all files of a release have its build time, which tar and unzip restore.
-func (in Installation) isFromUpstreamArchive(info fs.FileInfo) bool {
-	jar := filepath.Join(in.Home, "lib", "catalina.jar")
-	jarInfo, err := in.Files.Stat(jar)
-	if err != nil || !jarInfo.ModTime().Equal(info.ModTime()) || info.ModTime().Nanosecond() != 0 {
-		return false
-	}
-
-	// A tool may have given all files another common time. The entries of the jar have the build time, without a time zone.
-	entries, _ := listArchive(in.Files, jar)
-	return len(entries) > 0 && entries[0].Modified.Sub(info.ModTime()).Abs() < 24*time.Hour
 }
 
 // hasDigest reports whether a file has one of the hexadecimal digests.

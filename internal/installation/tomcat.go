@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"hacluster/internal/fsutil"
 	"hacluster/internal/servicefs"
 )
 
@@ -51,14 +52,25 @@ type serverReader struct {
 	JVM
 	Server
 	base           string
+	dirs           []string // The boundary of Files.
 	openedArchives int
 	readBytes      int
 }
 
 func newServerReader(jvm JVM) *serverReader {
 	r := &serverReader{JVM: jvm, base: jvm.CatalinaBase()}
-	r.Files = r.Files.Within(r.base, jvm.properties()[homeProperty], filepath.Dir(r.path(r.serverXMLName())))
+	r.dirs = []string{r.base, jvm.properties()[homeProperty], filepath.Dir(r.path(r.serverXMLName()))}
+	r.Files = r.Files.Within(r.dirs...)
 	return r
+}
+
+// admit makes a directory readable on Windows, where applications are often on another drive. server.xml has been parsed by
+// then, so it cannot include a file from there.
+func (r *serverReader) admit(dir string) {
+	if isOnLocalDrive(dir) {
+		r.dirs = appendPath(r.dirs, dir)
+		r.Files = r.Files.Within(r.dirs...)
+	}
 }
 
 // ReadServer reads the configuration of the Tomcat in a JVM. Errors never quote the files.
@@ -99,7 +111,7 @@ func (r *serverReader) read() (_ Server, err error) {
 
 // appendPath adds a path to a list, unless the path is empty or listed, or the list is full.
 func appendPath(list []string, path string) []string {
-	if path == "" || len(path) > maxPathBytes || len(list) >= maxPaths || slices.Contains(list, path) {
+	if path == "" || len(path) > maxPathBytes || len(list) >= maxPaths || fsutil.ContainsPath(list, path) {
 		return list
 	}
 	return append(list, path)
@@ -130,6 +142,9 @@ func (r *serverReader) resolve(dir, value string) string {
 // literalPath makes a path absolute. It returns "" for a URL that names no file, and for a path with a variable.
 func literalPath(dir, name string) string {
 	name = strings.TrimPrefix(name, "file:")
+	if rest := strings.TrimLeft(name, "/"); isOnLocalDrive(rest) { // As in file:///D:/apps.
+		name = rest
+	}
 	if name == "" || len(name) > maxPathBytes || strings.ContainsAny(name[len(filepath.VolumeName(name)):], ":$`") {
 		return ""
 	}

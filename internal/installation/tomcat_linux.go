@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"hacluster/internal/java"
 	"hacluster/resources"
 )
 
@@ -57,11 +56,7 @@ func describeTomcat(in *Installation, unit resources.StartCheck, spec resources.
 	}
 	server, _ := reader.read() // Tomcat may understand a file that this parser does not.
 	in.addServer(server)
-
-	in.Versions = map[string]string{
-		"Java of " + spec.Name:   versionPattern.FindString(in.readJavaVersion(unit.Command[0])),
-		"Tomcat of " + spec.Name: versionPattern.FindString(in.readTomcatVersion()),
-	}
+	in.addVersions(in.readJavaVersion(unit.Command[0]))
 	return true
 }
 
@@ -96,57 +91,4 @@ func (in *Installation) locateTomcat(unit resources.StartCheck, spec resources.S
 	}
 	in.Base = filepath.Clean(in.Base)
 	return IsLiteralPath(in.Base)
-}
-
-// addServer adds what Tomcat's configuration names, as far as mayName allows it.
-func (in *Installation) addServer(server Server) {
-	in.ConfigSources = append(in.ConfigSources, server.sources...)
-	in.certificates = server.certificates
-
-	for _, apps := range server.AppBases {
-		if in.mayName(apps.Dir, in.ConfigSources...) {
-			in.AppBases = append(in.AppBases, apps)
-			in.addPath(filepath.Join(apps.Dir, "*.war"))
-		}
-	}
-
-	for _, app := range server.Applications {
-		namedBy := append(slices.Clone(in.ConfigSources), cmp.Or(app.DeclaredIn, in.ConfigFile))
-		if !slices.Contains(in.AppBases, app.AppBase) || !in.mayName(app.Source, namedBy...) {
-			continue
-		}
-		in.Applications = append(in.Applications, app)
-		if app.Form == FormWAR && filepath.Dir(app.Source) != app.AppBase.Dir {
-			in.addPath(app.Source)
-		}
-	}
-
-	for _, path := range server.tlsFiles {
-		if in.mayName(path, in.ConfigSources...) {
-			in.addTLSFile(path)
-		}
-	}
-
-	// These files are normally in conf and lib, which are listed already.
-	others := slices.Concat(server.sources, server.libraries)
-	for _, apps := range in.AppBases {
-		others = append(others, filepath.Join(apps.DescriptorDir, "*.xml"))
-	}
-	for _, path := range others {
-		isListed := slices.ContainsFunc(in.Paths, func(dir string) bool { return strings.HasPrefix(path, dir+"/") })
-		if !isListed && in.mayName(path, in.ConfigSources...) {
-			in.addPath(path)
-		}
-	}
-}
-
-// readTomcatVersion returns the version in catalina.jar, or "".
-func (in Installation) readTomcatVersion() string {
-	archive, file, err := OpenArchive(in.Files, filepath.Join(in.Home, "lib", "catalina.jar"))
-	if err != nil {
-		return ""
-	}
-	defer file.Close()
-	text := readEntry(archive, "org/apache/catalina/util/ServerInfo.properties")
-	return maps.Collect(java.Properties(string(text)))["server.number"]
 }

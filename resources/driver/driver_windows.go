@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"strings"
-	"time"
 
 	"hacluster/internal/installation"
 	"hacluster/internal/servicefs"
@@ -90,12 +89,11 @@ func ConfiguredUser(context.Context, resources.Spec) (servicefs.User, error) {
 // Processes returns nothing. On Windows, a service is inspected through its settings in the registry.
 func Processes(context.Context, resources.Spec) ([]int, error) { return nil, nil }
 
-// DescribeInstallation returns nothing, because the installation of a stopped service is found only on Linux.
-func DescribeInstallation(context.Context, resources.Spec) (installation.Installation, error) {
-	return installation.Installation{}, nil
-}
-
-// OldestProcess returns nothing, like Processes.
-func OldestProcess(context.Context, resources.Spec) (pid int, startedAt time.Time, err error) {
-	return 0, time.Time{}, nil
+// DescribeInstallation returns the installation of a resource, which need not run. The result is zero if the resource is
+// not a Tomcat service, or if its directory is unknown.
+func DescribeInstallation(_ context.Context, s resources.Spec) (installation.Installation, error) {
+	if s.Unit == "" {
+		return installation.Installation{}, nil
+	}
+	return installation.DescribeService(serviceName(s.Unit), s)
 }

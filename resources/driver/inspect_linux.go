@@ -2,13 +2,10 @@ package driver
 
 import (
 	"context"
-	"fmt"
 	"log/slog"
 	"os"
 	"slices"
-	"time"
 
-	"hacluster/internal/clock"
 	"hacluster/internal/installation"
 	"hacluster/internal/proc"
 	"hacluster/internal/servicefs"
@@ -50,26 +47,6 @@ func Processes(ctx context.Context, s resources.Spec) (pids []int, err error) {
 		pids = append(pids, p.PID)
 	}
 	return pids, err
-}
-
-// OldestProcess returns the first process of a resource and its start by the wall clock, or zeros if the resource is stopped.
-func OldestProcess(ctx context.Context, s resources.Spec) (pid int, startedAt time.Time, err error) {
-	pids, err := Processes(ctx, s)
-	if err != nil {
-		return 0, time.Time{}, fmt.Errorf("finding the processes of resource %s: %w", s.Name, err)
-	}
-
-	wall, now := time.Now(), clock.Now()
-	for _, candidate := range pids {
-		process, err := proc.Identify(candidate)
-		if err != nil {
-			continue // The process has just exited.
-		}
-		if at := wall.Add(process.StartTime().Sub(now)); pid == 0 || at.Before(startedAt) {
-			pid, startedAt = candidate, at
-		}
-	}
-	return pid, startedAt, nil
 }
 
 func unitProcesses(ctx context.Context, unit string, s resources.Spec) ([]proc.ID, error) {
