@@ -137,6 +137,14 @@ func adviseOnDifferences(all []drift.Difference) (lines []string) {
 	for _, d := range all {
 		var line string
 		switch {
+		case d.State.BlocksMove() && d.ID.IsRegistryKey():
+			line = fmt.Sprintf("planned moves to %s are refused until its Tomcat service has the same Java settings as on %s. "+
+				"If they differ on purpose, add \"Parameters\" to `exclude` in [[group.files]]", d.Node, d.Owner)
+		case d.State.BlocksMove() && d.NeedsManualCopy:
+			line = fmt.Sprintf("planned moves to %s are refused, because users could get older files there. Copy these files from %s, "+
+				"or repeat the change. If a file differs on purpose, add it to `exclude` in [[group.files]]", d.Node, d.Owner)
+		case d.State == drift.Ahead && d.NeedsManualCopy:
+			line = fmt.Sprintf("copy the newer files of %s to the other members, or repeat the change there", d.Node)
 		case d.State.BlocksMove():
 			line = fmt.Sprintf("planned moves to %s are refused, because users could get older files there. Run `hactl sync` "+
 				"to copy the files of %s. If a file differs on purpose, add it to `exclude` in [[group.files]]", d.Node, d.Owner)

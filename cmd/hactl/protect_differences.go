@@ -60,7 +60,10 @@ func (cmd *protectCmd) printDifferences(group string, all []drift.Difference) {
 	isCopyable := func(d drift.Difference) bool { return d.State.BlocksMove() && !d.HasPerNodeValues }
 	e.printf("What you can do:\n")
 	advise("To see the details, run `hactl config drift --values`.")
-	if i := slices.IndexFunc(all, isCopyable); i >= 0 {
+	switch i := slices.IndexFunc(all, isCopyable); {
+	case i >= 0 && all[i].NeedsManualCopy:
+		advise("Copy these files from %s to %s, or repeat the change there.", all[i].Owner, all[i].Node)
+	case i >= 0:
 		advise("To copy the files of %[1]s, run `hactl sync --from %[1]s`.", all[i].Owner)
 	}
 	if slices.ContainsFunc(all, func(d drift.Difference) bool { return d.HasPerNodeValues }) {

@@ -11,14 +11,15 @@ var MoveBlocked = incidentKind(Kind{
 	Summary:  "a patch or planned move of group {group} waits, because only {node} has the latest files",
 	Resolved: "no patch or planned move of group {group} waits for the files of {node} any more",
 	Cause:    "A file was changed only on {node}.",
-	Remedy:   "Run `hactl sync` to copy the files.",
+	Remedy:   "Run `hactl sync` to copy the files. On Windows, copy the files that `hactl config drift` lists manually.",
 	// The delay covers the new comparison that follows an election.
 	ResolveAfter: 30 * time.Second,
 })
 
 const (
 	olderFileList    = "{files}[[ and {more} more]][[ (the latest comparison has failed: {error})]]"
-	olderFilesRemedy = "[[Run `hactl sync` to copy the files from {source_owner}.]][[Run `hactl sync --from {source}` to copy the files.]]"
+	olderFilesRemedy = "[[Run `hactl sync` to copy the files from {source_owner}.]][[Run `hactl sync --from {source}` to copy the files.]]" +
+		"[[Copy {files} from {copy_from} to {node}, or repeat the change there. `hactl config drift` lists all differences.]]"
 )
 
 var (

@@ -40,7 +40,8 @@ var (
 			"avoid this alert.")
 	CauseRedeployment = phraseWithRemedy("resource-redeploys",
 		"resource {resource} began to redeploy the application {application} on {node}[[: {details}]]",
-		"Wait until the application has started. Then run `hactl sync` to copy the new files to the standby.")
+		"Wait until the application has started. Then run `hactl sync` to copy the new files to the standby. "+
+			"On Windows, copy them manually.")
 	CauseUnhealthyEverywhere = phraseWithRemedy("resource-unhealthy-everywhere",
 		"resource {resource} is unhealthy on both {node} and {other}, so a failover would not help[[: {details}]]",
 		"Check shared dependencies, such as the database, and recent deployments.")

@@ -14,6 +14,8 @@ const FileComparisonTimeout = 20 * time.Second
 type FileReport struct {
 	// IsCompared means that the group has compared files on this member, so results will follow each request.
 	IsCompared bool `json:"is_compared,omitempty"`
+	// NeedsManualCopy means that the member runs Windows, where `hactl sync` is not supported.
+	NeedsManualCopy bool `json:"needs_manual_copy,omitempty"`
 	// Peers holds the latest result for each of the other members.
 	Peers map[string]FileComparison `json:"peers,omitempty"`
 }
@@ -36,7 +38,8 @@ type FileComparison struct {
 
 // Equal reports whether two reports have the same content.
 func (r FileReport) Equal(o FileReport) bool {
-	return r.IsCompared == o.IsCompared && maps.EqualFunc(r.Peers, o.Peers, FileComparison.equal)
+	return r.IsCompared == o.IsCompared && r.NeedsManualCopy == o.NeedsManualCopy &&
+		maps.EqualFunc(r.Peers, o.Peers, FileComparison.equal)
 }
 
 func (c FileComparison) equal(o FileComparison) bool {

@@ -26,6 +26,9 @@ const (
 // ErrUnsupported is the result of every operation on a member that does not run Linux.
 var ErrUnsupported = errors.New("hactl deploy is not supported on Windows yet")
 
+// UnsupportedRemedy is the advice for ErrUnsupported and ErrSyncUnsupported.
+const UnsupportedRemedy = "copy the files to one node at a time with `hactl rolling run`. See \"Deploy on Windows\" in the manual"
+
 // Action selects what a Job does.
 type Action string
 

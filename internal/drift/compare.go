@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"slices"
 	"time"
+
+	"hacluster/internal/fsutil"
 )
 
 // compareVersions returns the programs whose versions differ, and the names of all that both members have.
@@ -31,6 +33,8 @@ type comparison struct {
 
 	archives     map[string]string // the key of each WAR file, by the keys of its unpacked directory
 	certificates map[string]State  // by resource, if a certificate has expired on only one member
+	// respelled holds the keys of files that both members have with the same content, under names that differ only in case.
+	respelled map[string]bool
 }
 
 func newComparison(here *reading, there *Inventory, perNode *regexp.Regexp, now time.Time) *comparison {
@@ -54,7 +58,29 @@ func newComparison(here *reading, there *Inventory, perNode *regexp.Regexp, now 
 			c.certificates[resource] = Ahead
 		}
 	}
+	if isWindows {
+		c.findRespelled()
+	}
 	return c
+}
+
+// findRespelled is needed because a copy over an existing file keeps the case of that file's name. In the names of
+// applications and of their files, the case matters to Tomcat on Windows too.
+func (c *comparison) findRespelled() {
+	onlyHere := map[string]string{}
+	for key, mine := range c.here.Files {
+		if mine.Sum != absent && c.there.Files[key].Sum == absent {
+			onlyHere[fsutil.FoldPath(key)] = key
+		}
+	}
+
+	c.respelled = map[string]bool{}
+	for key, theirs := range c.there.Files {
+		myKey, exists := onlyHere[fsutil.FoldPath(key)]
+		if exists && c.here.Files[myKey].Sum == theirs.Sum && !c.here.isInApplication(key) {
+			c.respelled[key], c.respelled[myKey] = true, true
+		}
+	}
 }
 
 // listKeys returns the files of either member, sorted.
@@ -67,6 +93,9 @@ func (c *comparison) listKeys() []string {
 // isCompared reports whether both members are expected to have the same file.
 func (c *comparison) isCompared(key string) bool {
 	mine, theirs := c.here.Files[key], c.there.Files[key]
+	if c.respelled[key] {
+		return false
+	}
 	if mine.IsListed || theirs.IsListed {
 		return true
 	}
@@ -80,7 +109,8 @@ func (c *comparison) isCompared(key string) bool {
 	// A file that is named after a node, such as its certificate, is not expected on the other node.
 	isOnOneNode := mine.Sum == absent || theirs.Sum == absent
 	isPerNode := isOnOneNode && !isCompiled(key) && c.perNode.MatchString(filepath.Base(key))
-	return !isNeverRead && !isPerNode
+	isOnlyOnWindows := isOnOneNode && parseKey(key).IsRegistryKey()
+	return !isNeverRead && !isPerNode && !isOnlyOnWindows
 }
 
 // compareFile returns how a whole file differs. The Kind is empty if it does not.

@@ -233,7 +233,7 @@ func (det *Detector) readFiles(ctx context.Context, g *group, remote *Inventory)
 		switch {
 		case errors.Is(err, fs.ErrPermission):
 			return nil, fmt.Errorf("%w. Allow the service to read the file, or list the file in `exclude`", err)
-		case errors.Is(err, errTooManyFiles):
+		case errors.Is(err, errTooManyFiles), errors.Is(err, errRefusedDir):
 			return nil, err
 		case err != nil:
 			return nil, temporaryError{err}
@@ -338,7 +338,7 @@ func (det *Detector) compareWith(ctx context.Context, g *group, peer string) (re
 
 	for i := range report.Differences {
 		d := &report.Differences[i]
-		d.Group, d.Node, d.Owner = g.name, det.cfg.Node, peer
+		d.Group, d.Node, d.Owner, d.NeedsManualCopy = g.name, det.cfg.Node, peer, isWindows
 	}
 	return report, isOldVersion, nil
 }

@@ -10,7 +10,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"time"
 
@@ -29,12 +28,13 @@ const (
 
 // fileDigest holds the checksums of a file, and the metadata that shows whether they are still current.
 type fileDigest struct {
-	size       int64
-	modTime    time.Time
-	changeTime time.Time // The ctime, which archives and copies cannot set. Zero if unavailable.
-	sum        string
-	perNode    map[string]string
-	files      servicefs.FS // The access by which the file was read.
+	size         int64
+	modTime      time.Time
+	changeTime   time.Time // The ctime, which archives and copies cannot set. Zero if unavailable.
+	changedAfter time.Time // On Windows, when the file was last seen with another content.
+	sum          string
+	perNode      map[string]string
+	files        servicefs.FS // The access by which the file was read.
 
 	isPackaged       bool
 	packageCheckedAt time.Time
@@ -57,8 +57,7 @@ func readText(files servicefs.FS, name string) (text []byte, private bool, err e
 		return nil, true, err
 	}
 	text, err = io.ReadAll(io.LimitReader(f, maxTextBytes+1))
-	modeUnreliable := runtime.GOOS == "windows"
-	return text, modeUnreliable || !isWorldReadable(name, info), err
+	return text, isWindows || !isWorldReadable(name, info), err // The mode means nothing on Windows.
 }
 
 // isWorldReadable reports whether all users can read the opened file and enter every directory above it.
@@ -109,6 +108,11 @@ func hashSmallFile(files servicefs.FS, name string, differ []Selector) (sum stri
 	if !isText {
 		return checksum(text), nil, nil
 	}
+	sum, perNode = hashEntries(name, entries, differ)
+	return sum, perNode, nil
+}
+
+func hashEntries(name string, entries []Entry, differ []Selector) (sum string, perNode map[string]string) {
 	perNode = map[string]string{}
 	var shared bytes.Buffer
 	for _, e := range entries {
@@ -118,7 +122,7 @@ func hashSmallFile(files servicefs.FS, name string, differ []Selector) (sum stri
 			shared.WriteString(e.Key + "\x00" + e.Sum + "\n")
 		}
 	}
-	return checksum(shared.Bytes()), perNode, nil
+	return checksum(shared.Bytes()), perNode
 }
 
 // hashLargeFile hashes a file in chunks, and sleeps between them to leave CPU time to the service.

@@ -7,12 +7,16 @@ package drift
 
 import (
 	"cmp"
-	"path"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"slices"
 	"strings"
+
+	"hacluster/internal/fsutil"
 )
+
+const isWindows = runtime.GOOS == "windows"
 
 // Files is one [[group.files]] table: files that must be identical on all nodes of a group.
 type Files struct {
@@ -36,7 +40,7 @@ var positionPattern = regexp.MustCompile(`\[\d+\]`)
 
 // matches reports whether the selector selects the entry with this key in file.
 func (s Selector) matches(file, key string) bool {
-	if ok, err := path.Match(s.File, path.Base(filepath.ToSlash(file))); !ok || err != nil {
+	if ok, err := fsutil.MatchPath(s.File, filepath.Base(file)); !ok || err != nil {
 		return false
 	}
 	if !positionPattern.MatchString(s.Path) { // A path without a position matches all elements of that name.
@@ -84,6 +88,8 @@ type Difference struct {
 	HasPerNodeValues bool `json:"has_per_node_values,omitempty"`
 	// Archive is the WAR file, if File is in the application that Tomcat has unpacked from it.
 	Archive string `json:"archive,omitempty"`
+	// NeedsManualCopy means that Node runs Windows, where `hactl sync` is not supported.
+	NeedsManualCopy bool `json:"needs_manual_copy,omitempty"`
 
 	isBeingReplaced  bool // by the running deployment
 	wasServedByOwner bool

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"hacluster/internal/fsutil"
 	"hacluster/internal/installation"
 )
 
@@ -106,6 +107,18 @@ func (r *reading) identify(key string) FileID {
 		}
 	}
 	return id
+}
+
+// isInApplication reports whether a file is the source of an application, or a part of that source.
+func (r *reading) isInApplication(key string) bool {
+	for _, in := range r.installations {
+		for _, app := range in.Applications {
+			if fsutil.IsBeneath(r.path(key), app.Source) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // markReplaced finds the files that the running deployment changes, among those of r, of remote and with the given keys.

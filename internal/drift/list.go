@@ -135,7 +135,16 @@ var leftoverPattern = regexp.MustCompile(`(?i)[~#]$|(^|[._-])(bak|bkp|backup|old
 	`\.(sw.|git|dpkg-\w+|ucf-\w+|rpmnew|rpmsave|log|pid|tmp|lock)$|\.(xml|properties|policy|jar|jks|p12|pfx|pem|crt|key)[._-]?\d[\dT:._-]*$`)
 
 // isLeftover reports whether a name is one that editors, package managers, administrators or running services leave behind.
-func isLeftover(path string) bool { return leftoverPattern.MatchString(filepath.Base(path)) }
+func isLeftover(path string) bool {
+	name := filepath.Base(path)
+	if isWindows && explorerPattern.MatchString(name) {
+		return true
+	}
+	return leftoverPattern.MatchString(name)
+}
+
+// explorerPattern matches what the File Explorer of Windows leaves behind. Tomcat would load a copy of a jar or WAR file.
+var explorerPattern = regexp.MustCompile(`(?i)^(desktop\.ini|thumbs\.db)$| - Copy( \(\d+\))?\.(xml|properties|policy|jks|p12|pfx)$`)
 
 // automaticSet returns the selection for the paths of an installation. The exceptions of all tables apply.
 func automaticSet(tables []Files, paths []string) fileSet {
@@ -158,7 +167,7 @@ func (f fileSet) isExcluded(path string) bool {
 	}
 	for _, pattern := range f.Except {
 		for rest, hasMore := path, true; hasMore; _, rest, hasMore = strings.Cut(rest, string(filepath.Separator)) {
-			if isMatch, _ := filepath.Match(pattern, rest); isMatch {
+			if isMatch, _ := fsutil.MatchPath(pattern, rest); isMatch {
 				return true
 			}
 		}
@@ -190,15 +199,20 @@ func IsExcludedBelow(tables []Files, root, path string) bool {
 	return false
 }
 
+// isExcludedWithParents is IsExcludedBelow for the root of the path's drive.
+func isExcludedWithParents(tables []Files, path string) bool {
+	return IsExcludedBelow(tables, filepath.VolumeName(path)+string(filepath.Separator), path)
+}
+
 // selects reports whether list would return a file if it existed.
 func (f fileSet) selects(path string) bool {
 	for ; path != filepath.Dir(path); path = filepath.Dir(path) {
 		isExcluded := f.isExcluded(path)
 		for _, root := range f.Paths {
-			if filepath.Clean(root) == path {
+			if fsutil.IsSamePath(filepath.Clean(root), path) {
 				return true
 			}
-			if isMatch, _ := filepath.Match(filepath.Clean(root), path); isMatch && !isExcluded {
+			if isMatch, _ := fsutil.MatchPath(filepath.Clean(root), path); isMatch && !isExcluded {
 				return true
 			}
 		}

@@ -267,6 +267,11 @@ func summarize(all []Difference, previousScans map[string]int, isScan bool) resu
 	if len(confirmed) > 0 {
 		r.warning = append(describeFiles(confirmed), "owner", all[0].Owner, "behind", behindNode, "ahead", aheadNode, "packages", packagesNode,
 			"restart", restarted)
+		if isWindows {
+			r.warning = append(r.warning, "copy_to", behindNode, "copy_from", aheadNode)
+		} else {
+			r.warning = append(r.warning, "sync_to", behindNode, "sync_from", aheadNode)
+		}
 	}
 	return r
 }
@@ -296,7 +301,7 @@ func (det *Detector) FileReport(group string) cluster.FileReport {
 		return cluster.FileReport{}
 	}
 
-	report := cluster.FileReport{IsCompared: true, Peers: map[string]cluster.FileComparison{}}
+	report := cluster.FileReport{IsCompared: true, NeedsManualCopy: isWindows, Peers: map[string]cluster.FileComparison{}}
 	for peer, r := range g.results {
 		report.Peers[peer] = r.report
 	}
@@ -322,10 +327,14 @@ func (det *Detector) Conditions() (all []incident.Condition) {
 		if g.owner != det.cfg.Node {
 			continue
 		}
+		source := "sync_from"
+		if isWindows {
+			source = "copy_from"
+		}
 		for _, peer := range slices.Sorted(maps.Keys(g.results)) {
 			if files := g.results[peer].outdated; len(files) > 0 {
 				subject.Name = peer
-				all = append(all, incident.New(catalog.OwnerOutdated, subject, describeFiles(files)...))
+				all = append(all, incident.New(catalog.OwnerOutdated, subject, append(describeFiles(files), source, peer)...))
 			}
 		}
 	}

@@ -3,6 +3,7 @@ package drift
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"maps"
 	"path/filepath"
@@ -85,9 +86,20 @@ func (r *reader) addTable(ctx context.Context, out *reading, files servicefs.FS,
 	return nil
 }
 
+var errRefusedDir = errors.New("the path has a junction or link, or SYSTEM may not read it. Name the real directory in Tomcat's " +
+	"settings, or list it in `exclude`")
+
 // addInstallation adds the files and versions of one service.
 func (r *reader) addInstallation(ctx context.Context, out *reading, in installation.Installation) error {
+	// Two members that see none of their applications would appear to be equal.
+	for _, dir := range in.RefusedDirs {
+		if !isExcludedWithParents(out.tables, dir) {
+			return fmt.Errorf("cannot read %s: %w", dir, errRefusedDir)
+		}
+	}
+
 	out.Sources = append(out.Sources, in.Resource)
+	r.addRegistry(out, in)
 	for name, version := range in.Versions {
 		if version != "" && !IsExcluded(out.tables, name) {
 			out.versions[name] = version
@@ -99,7 +111,7 @@ func (r *reader) addInstallation(ctx context.Context, out *reading, in installat
 		return err
 	}
 	for _, app := range in.Applications {
-		isData := app.IsStatic && IsExcludedBelow(out.tables, "/", app.Source) // A <Context> can publish uploads.
+		isData := app.IsStatic && isExcludedWithParents(out.tables, app.Source) // A <Context> can publish uploads.
 		if app.Form == installation.FormDirectory && !isData && !IsExcluded(out.tables, app.Source) {
 			r.listProgramFiles(out, in, app.Source, found)
 		}
@@ -116,7 +128,7 @@ func (r *reader) addInstallation(ctx context.Context, out *reading, in installat
 		if file.Sum == absent {
 			continue
 		}
-		if slices.Contains(in.TLSFiles, path) {
+		if fsutil.ContainsPath(in.TLSFiles, path) {
 			file.IsTLS, file.Expiry = true, in.CertificateExpiry(path)
 		}
 		out.Files[key] = file
@@ -248,6 +260,7 @@ func (r *reader) describe(ctx context.Context, out *reading, files servicefs.FS,
 	path := out.path(key)
 	digest, isCached := r.cache[key]
 	if !isCached || !digest.isCurrent(info) {
+		previous := digest
 		var err error
 		digest, err = digestFile(ctx, files, path, info, r.differ)
 		if errors.Is(err, fs.ErrNotExist) { // The file was just removed, perhaps by a deployment.
@@ -255,6 +268,11 @@ func (r *reader) describe(ctx context.Context, out *reading, files servicefs.FS,
 		}
 		if err != nil {
 			return File{}, err
+		}
+
+		// On Windows, a copy can even inherit the change time of its source.
+		if isWindows && isCached && r.latest != nil && digest.sum != previous.sum {
+			digest.changedAfter = r.latest.began
 		}
 	}
 
@@ -264,13 +282,17 @@ func (r *reader) describe(ctx context.Context, out *reading, files servicefs.FS,
 	}
 	r.cache[key] = digest
 
+	changeTime := slices.MaxFunc([]time.Time{digest.changeTime, digest.changedAfter}, time.Time.Compare)
 	isOptional := func(in installation.Installation) bool { return in.IsOptional(path) }
-	return File{Sum: digest.sum, PerNode: digest.perNode, IsPackaged: digest.isPackaged, changeTime: digest.changeTime,
+	return File{Sum: digest.sum, PerNode: digest.perNode, IsPackaged: digest.isPackaged, changeTime: changeTime,
 		IsOptional: digest.isPackaged && slices.ContainsFunc(out.installations, isOptional)}, nil
 }
 
 // readEntries returns the entries of a file, or nil if it is not text. It never discloses a file that is not compared.
 func (r *reader) readEntries(key string, perNode *regexp.Regexp) ([]Entry, error) {
+	if r.latest != nil && parseKey(key).IsRegistryKey() {
+		return r.latest.readRegistryEntries(key, perNode), nil
+	}
 	digest, isSelected := r.cache[key]
 	if !isSelected || r.latest == nil {
 		return nil, nil
@@ -282,8 +304,8 @@ func (r *reader) readEntries(key string, perNode *regexp.Regexp) ([]Entry, error
 	}
 
 	// Let the link's target determine the format. If a private key were parsed as properties, its lines would be
-	// disclosed as property names.
-	if isProperties(file) {
+	// disclosed as property names. On Windows, no link was followed.
+	if isProperties(file) && !isWindows {
 		if file, err = filepath.EvalSymlinks(file); err != nil {
 			return nil, err
 		}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"hacluster/internal/fsutil"
 	"hacluster/internal/text"
 )
 
@@ -90,7 +91,7 @@ func isConfiguration(file string) bool {
 
 // isCompiled reports whether a file is Java code, which has no values to compare.
 func isCompiled(file string) bool {
-	return slices.Contains([]string{".jar", ".war", ".class"}, filepath.Ext(file))
+	return slices.Contains([]string{".jar", ".war", ".class"}, fsutil.FoldPath(filepath.Ext(file)))
 }
 
 // perNodeKey matches the settings that identify a Tomcat among its peers.

@@ -44,7 +44,7 @@ func (g Group) TOML() string {
 	for _, r := range g.Resources {
 		b.WriteString("\n# The cluster starts, monitors and restarts this service. Do not enable its start at boot.\n")
 		fmt.Fprintf(&b, "[[group.resource]]\nname = %q\ntype = %q\nunit = %s\n", r.Name, r.Kind, quote(r.Unit))
-		if strings.HasPrefix(r.Tomcat.Base, "/") { // The key has no effect on Windows.
+		if strings.HasPrefix(r.Tomcat.Base, "/") { // On Windows, the registry names the directory.
 			b.WriteString("# The cluster compares Tomcat's files between the members. To copy them, run: hactl sync\n")
 			fmt.Fprintf(&b, "catalina_base = %s\n", quote(r.Tomcat.Base))
 		}

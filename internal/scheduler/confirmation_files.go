@@ -57,9 +57,12 @@ func (s *Snapshot) checkComparison(group, from, to string, compare func() (c clu
 	if c.More > 0 {
 		args = append(args, "more", c.More)
 	}
-	if from == s.State.Groups[group].Owner {
+	switch {
+	case report.NeedsManualCopy, s.Report(from, group).Files.NeedsManualCopy:
+		args = append(args, "copy_from", from)
+	case from == s.State.Groups[group].Owner:
 		args = append(args, "source_owner", from)
-	} else {
+	default:
 		args = append(args, "source", from)
 	}
 	if c.NeedsRestart != "" {

@@ -172,7 +172,7 @@ func selectResource(st cluster.State, req api.DeployRequest) (group cluster.Grou
 	for _, g := range c.Groups {
 		for _, r := range g.Resources {
 			if r.Spec.Kind == resources.KindWindowsService {
-				return group, "", api.Errorf(api.CodeRefused, "copy the files to one node at a time with `hactl rolling run`", "%v", deploy.ErrUnsupported)
+				return group, "", api.Errorf(api.CodeRefused, deploy.UnsupportedRemedy, "%v", deploy.ErrUnsupported)
 			}
 			if !r.Spec.Kind.AcceptsDeployments() {
 				continue

@@ -25,7 +25,8 @@ import (
 // the sync to the scheduler.
 func (b *Backend) startSync(ctx context.Context, req api.SyncRequest) (api.Reply, error) {
 	if runtime.GOOS != "linux" {
-		return api.Reply{}, api.Errorf(api.CodeRefused, "copy the files that `hactl config drift` lists manually", "%v", deploy.ErrSyncUnsupported)
+		return api.Reply{}, api.Errorf(api.CodeRefused, "list the differences with `hactl config drift`, and "+deploy.UnsupportedRemedy,
+			"%v", deploy.ErrSyncUnsupported)
 	}
 	if err := b.Controller.CheckFormat(cluster.Format21); err != nil {
 		return api.Reply{}, err

@@ -208,7 +208,7 @@ func (d *Deployer) checkLocally(ctx context.Context, c Check) deploy.Result {
 	}
 	target, err := findTarget(ctx, spec)
 	if errors.Is(err, deploy.ErrUnsupported) {
-		return deploy.Result{Error: err.Error(), Remedy: "copy the files to one node at a time with `hactl rolling run`"}
+		return deploy.Result{Error: err.Error(), Remedy: deploy.UnsupportedRemedy}
 	}
 	if err != nil {
 		return deploy.Result{Error: err.Error()}
