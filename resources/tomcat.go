@@ -11,7 +11,7 @@ var tomcatType = Type{
 		{Name: "unit", Type: schema.NonEmptyString, Required: true, Example: `"tomcat10"`,
 			Doc: `Name of the systemd unit or Windows service that runs Tomcat, such as "tomcat10".`},
 		{Name: "catalina_base", Type: schema.AbsolutePath, Example: `"/opt/tomcat"`,
-			Doc: "Directory that contains Tomcat's conf directory. On Linux, the readiness checks and the file comparison use it " +
+			Doc: "Directory that contains Tomcat's conf directory. The readiness checks and the file comparison use it " +
 				"if the unit does not name the directory, as with an init script."},
 		deployDirsKey,
 		{Name: "move_sessions", Type: schema.Boolean, Default: true,

@@ -1,4 +1,4 @@
-//go:build !linux
+//go:build !linux && !windows
 
 package fsutil
 
@@ -7,5 +7,5 @@ import (
 	"time"
 )
 
-// ChangeTime returns the zero time, because the ctime is used only on Linux.
+// ChangeTime returns the zero time, because the ctime is used only on nodes.
 func ChangeTime(fs.FileInfo) time.Time { return time.Time{} }

@@ -8,6 +8,7 @@ import (
 	"hash/maphash"
 	"io/fs"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -142,6 +143,9 @@ func (s *EditScanner) compare(ctx context.Context, files servicefs.FS, app Appli
 // listSmallDirectory describes the regular files of a directory, which is much cheaper than a request for each file. It
 // returns nothing if the directory cannot be read or is large, as when it also holds uploads.
 func listSmallDirectory(files servicefs.FS, dir string) map[string]fs.FileInfo {
+	if runtime.GOOS == "windows" {
+		return nil // A listing opens every entry there, and the size of a directory is not reliable.
+	}
 	if info, err := files.Stat(dir); err != nil || info.Size() > maxListedDirBytes {
 		return nil
 	}

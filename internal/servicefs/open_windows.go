@@ -100,7 +100,7 @@ func statResult(file *os.File, err error) (fs.FileInfo, error) {
 		return nil, err
 	}
 	defer file.Close()
-	return file.Stat()
+	return fsutil.StatWithChangeTime(file)
 }
 
 // OpenDir opens a directory for a caller that reads only some of its entries.

@@ -15,6 +15,8 @@ import (
 	"slices"
 	"strings"
 	"syscall"
+
+	"hacluster/internal/fsutil"
 )
 
 // User is the account that an administrator has configured for a service.
@@ -130,7 +132,7 @@ func (f FS) Glob(pattern string) (matches []string, err error) {
 			return nil, err
 		}
 		for _, e := range entries {
-			isMatch, err := filepath.Match(filepath.Base(pattern), e.Name())
+			isMatch, err := fsutil.MatchPath(filepath.Base(pattern), e.Name())
 			if err != nil {
 				return nil, err
 			}
