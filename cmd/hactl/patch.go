@@ -23,8 +23,11 @@ import (
 	"hacluster/internal/cluster"
 	"hacluster/internal/explain"
 	"hacluster/internal/incident"
+	"hacluster/internal/text"
 	"hacluster/internal/timefmt"
 )
+
+var patchExample = "hactl node patch --reboot -- " + text.Local.Choose("./install-updates", "msiexec /i update.msi /qn /norestart")
 
 func patchCommand(e *env) *cli.Command {
 	return &cli.Command{Name: "patch", Usage: "Wait for this node's turn, drain it, run a command, and resume it",
@@ -36,7 +39,7 @@ func patchCommand(e *env) *cli.Command {
 			"services of a hot standby are restarted afterwards. After a failure, the cluster sends an alert, and no node " +
 			"gets a turn until you run `hactl rolling end`.\n\n" +
 			"A witness takes no turn. It runs COMMAND and reboots only while all nodes are up and no member is being patched.",
-		UsageText: "hactl node patch --reboot -- ./install-updates",
+		UsageText: patchExample,
 		Flags: []cli.Flag{
 			&cli.BoolFlag{Name: "reboot", Usage: "Reboot the node after the command has succeeded"},
 			&cli.DurationFlag{Name: "owner-delay", Value: 30 * time.Second,
@@ -73,7 +76,7 @@ type patchCmd struct {
 func (cmd *patchCmd) run(ctx context.Context) error {
 	switch {
 	case len(cmd.Command) == 0:
-		return usagef("for example: `hactl node patch --reboot -- ./install-updates`", "\"node patch\" needs a command after --")
+		return usagef("for example: `"+patchExample+"`", "\"node patch\" needs a command after --")
 	case cmd.env.Remote != "":
 		return usagef("log in to the node, and run the command there", "\"node patch\" cannot be combined with --server")
 	case cmd.env.Timeout > 0:
@@ -336,6 +339,10 @@ func (cmd *patchCmd) reportFailure(ctx context.Context, cause error) error {
 	return patchFailure(cmd.node, catalog.Quote(cause.Error()))
 }
 
+// exitRebootRequired is ERROR_SUCCESS_REBOOT_REQUIRED, with which Windows installers report a success. Exit codes on
+// other systems end at 255.
+const exitRebootRequired = 3010
+
 // runCommand runs the user's command. The error omits the arguments, which may contain passwords.
 func (cmd *patchCmd) runCommand(ctx context.Context) error {
 	// A lost SSH connection must not leave packages half installed. The command inherits that SIGHUP is ignored, and
@@ -350,8 +357,17 @@ func (cmd *patchCmd) runCommand(ctx context.Context) error {
 	child := exec.CommandContext(ctx, cmd.Command[0], cmd.Command[1:]...)
 	child.Stdout, child.Stderr = output, output
 
+	err := runProcessTree(child)
+	if exit, ok := errors.AsType[*exec.ExitError](err); ok && exit.ExitCode() == exitRebootRequired {
+		if !cmd.request.Reboot {
+			cmd.env.warnf("%s has succeeded, but its changes need a reboot (exit code %d). To reboot this node, run "+
+				"`hactl node patch --reboot -- cmd /c exit`", name, exitRebootRequired)
+		}
+		return nil
+	}
+
 	// ErrWaitDelay means that the command has succeeded, and has started a daemon that keeps the pipe open.
-	if err := runProcessTree(child); err != nil && !errors.Is(err, exec.ErrWaitDelay) {
+	if err != nil && !errors.Is(err, exec.ErrWaitDelay) {
 		return fmt.Errorf("running %s: %w", name, err)
 	}
 	return nil

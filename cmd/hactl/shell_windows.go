@@ -9,8 +9,9 @@ import (
 	"hacluster/internal/proc"
 )
 
-// rebootCommand starts a graceful reboot.
-var rebootCommand = []string{"shutdown", "/r", "/t", "0"}
+// rebootCommand starts a reboot. Without /f, an application of a logged-in user could block it. Services still stop
+// gracefully.
+var rebootCommand = []string{"shutdown", "/r", "/f", "/t", "0"}
 
 // shellPrefix is the argument list that runs a command line. With /S, cmd.exe removes the outer quotes of the
 // line and keeps all others.

@@ -23,7 +23,7 @@ case $* in
   events) printf '{"seq": 1}\n{"seq": 2}\n' ;;
   "config check "*) test -e "$3" ;;
   "node drain n9") echo '{"error":{"message":"no node Größe"}}' >&2; exit 1 ;;
-  "rolling run "*) exit "${ROLLING:-0}" ;;
+  "node patch "*) exit "${PATCH:-0}" ;;
 esac
 `
 
@@ -141,43 +141,40 @@ maintenance|on|--reason=`,
 	})
 }
 
-func TestUpdateCluster(t *testing.T) {
-	const prelude = `function Update { try { & $env:EXAMPLES/Update-HaCluster.ps1 'C:\a b.ps1' @args; 'done' } catch { 'failed' } }
-`
-	const command = "--|powershell|-NoProfile|-NonInteractive|-File|/examples/powershell/Update-HaNode.ps1|" +
-		`-ComputerName|{node}|-UpdateCommand|C:\a b.ps1`
-	runCases(t, prelude, []scriptCase{
-		{"all nodes", "Update", "done", "status\nrolling|run|" + command},
-		{"preview", "Update -Nodes n1, n2 -WhatIf",
-			"What if: Performing the operation \"Patch and reboot\" on target \"n1, n2\".\ndone",
-			"status\nrolling|run|--nodes|n1,n2|--dry-run|" + command},
-		{"degraded cluster", "$env:HEALTH = 'degraded'; Update", "failed", "status"},
-		{"on a node", "Update -Nodes n1, ([Environment]::MachineName)", "failed", "status"},
-		{"failed run", "$env:ROLLING = 1; Update", "failed", "status\nrolling|run|" + command},
-	})
-}
-
-func TestUpdateNode(t *testing.T) {
+func TestPatchScript(t *testing.T) {
+	// One class stands in for all objects of Windows Update. The step that $env:FAIL names has the result "failed".
 	const prelude = `
-		function Invoke-Command($ComputerName, $ArgumentList, $ScriptBlock) {
-			Add-Content $env:CALLS "patch $ComputerName"
-			& $ScriptBlock $ArgumentList
+		class WindowsUpdate {
+			$Online; $Updates
+			[object] CreateUpdateSearcher() { return [WindowsUpdate]::new() }
+			[object] CreateUpdateDownloader() { return [WindowsUpdate]::new() }
+			[object] CreateUpdateInstaller() { return [WindowsUpdate]::new() }
+			[object] Search($criteria) { return $this.Record('search', "online=$($this.Online)") }
+			[object] Download() { return $this.Record('download', $this.Updates) }
+			[object] Install() { return $this.Record('install', $this.Updates) }
+			[object] Record($step, $detail) {
+				Add-Content $env:CALLS "$step $detail"
+				return @{ ResultCode = $step -eq $env:FAIL ? 4 : 2; Updates = $env:NONE ? @() : @('KB1') }
+			}
 		}
-		function Restart-Computer($ComputerName, [switch] $Wait) {
-			Add-Content $env:CALLS "reboot $ComputerName, wait $Wait"
-			if ($env:HANG) { Write-Error 'timeout' }
-		}
-		function Update($Source) {
-			Set-Content update.ps1 $Source
-			$ErrorActionPreference = 'Continue'
-			try { & $env:EXAMPLES/Update-HaNode.ps1 -ComputerName n1 -UpdateCommand ./update.ps1; 'done' } catch { 'failed' }
-		}
+		function New-Object { [WindowsUpdate]::new() }
+		function Patch { try { & $env:EXAMPLES/../patch-night/had-patch.ps1 @args; $LASTEXITCODE } catch { 'failed' } }
 `
-	const rebooted = "patch n1\nreboot n1, wait True"
+	const (
+		searched   = "search online=True"
+		downloaded = searched + "\ndownload KB1"
+		patched    = downloaded + "\nnode|patch|--reboot|--owner-delay|30m|--start-within|4h|--ready-within|1h|--|" +
+			"powershell|-NoProfile|-NonInteractive|-ExecutionPolicy|Bypass|-File|/examples/patch-night/had-patch.ps1|-Install"
+		installed = "search online=False\ninstall KB1"
+	)
 	runCases(t, prelude, []scriptCase{
-		{"success", "Update ''; Update 'exit 3010'", "done\ndone", rebooted + "\n" + rebooted},
-		{"failed update", "Update 'exit 1'; Update 'Write-Error no'", "failed\nfailed", "patch n1\npatch n1"},
-		{"failed reboot", "$env:HANG = 1; Update ''", "failed", rebooted},
+		{"no updates", "$env:NONE = 1; Patch", "No updates are available.\n0", searched},
+		{"failed search", "$env:NONE = 1; $env:FAIL = 'search'; Patch", "failed", searched},
+		{"failed download", "$env:FAIL = 'download'; Patch", "failed", downloaded},
+		{"updates", "Patch", "0", patched},
+		{"failed turn", "$env:PATCH = 1; Patch", "1", patched},
+		{"installation", "Patch -Install", "0", installed},
+		{"failed installation", "$env:FAIL = 'install'; Patch -Install", "failed", installed},
 	})
 }
 
