@@ -1,6 +1,9 @@
 package resources
 
-import "hacluster/internal/schema"
+import (
+	"hacluster/internal/schema"
+	"hacluster/internal/text"
+)
 
 // KindMonitor is a service that the cluster only probes, on every node. Another program, such as systemd or Docker,
 // starts and restarts it. The virtual IPs of its group go to a node on which the probes pass, as with keepalived's
@@ -14,6 +17,7 @@ var monitorType = Type{
 		if key != "unit" {
 			return ""
 		}
-		return `to monitor a unit, write probe = [{ type = "systemd", unit = "NAME" }]`
+		return text.Local.Choose(`to monitor a unit, write probe = [{ type = "systemd", unit = "NAME" }]`,
+			`to monitor a service, use a probe of type "tcp", "http" or "process"`)
 	},
 }

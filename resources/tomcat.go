@@ -1,6 +1,9 @@
 package resources
 
-import "hacluster/internal/schema"
+import (
+	"hacluster/internal/schema"
+	"hacluster/internal/text"
+)
 
 // KindTomcat is a Tomcat that runs as a systemd unit or a Windows service.
 const KindTomcat Kind = "tomcat"
@@ -25,7 +28,13 @@ var tomcatType = Type{
 		s.CatalinaBase = t.AbsolutePath("catalina_base")
 		s.MoveSessions = t.Bool("move_sessions", true)
 	},
-	ForeignKeyHint: unitSettingHint,
-	UsesJournal:    true,
-	Calls:          CallPolicy{TimesOutStart: true},
+	ForeignKeyHint: func(t *schema.Table, key string) string {
+		hint := unitSettingHint(t, key)
+		if hint == "" {
+			return ""
+		}
+		return text.Local.Choose(hint, "change the settings of the Tomcat service on every node instead, for example with Tomcat10w.exe")
+	},
+	UsesJournal: true,
+	Calls:       CallPolicy{TimesOutStart: true},
 }

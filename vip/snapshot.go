@@ -6,6 +6,8 @@ import (
 	"net/netip"
 	"slices"
 	"time"
+
+	"hacluster/internal/text"
 )
 
 // addressTable holds all addresses of this node at one moment. It is shared and must not be modified.
@@ -94,7 +96,8 @@ func (snap Snapshot) resolve(s Spec) (Link, error) {
 	if mayLackIPv6 && snap.isIPv6Disabled(link.Name) {
 		return Link{}, &InterfaceError{
 			Problem: "IPv6 is disabled for interface " + link.Name,
-			Hint:    "Check the sysctl setting disable_ipv6 and the kernel parameter ipv6.disable",
+			Hint: text.Local.Choose("Check the sysctl setting disable_ipv6 and the kernel parameter ipv6.disable",
+				"Enable IPv6 in the properties of the network adapter"),
 		}
 	}
 	return link, nil

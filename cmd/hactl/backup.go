@@ -17,6 +17,7 @@ import (
 	"hacluster/internal/config"
 	"hacluster/internal/fsutil"
 	"hacluster/internal/pki"
+	"hacluster/internal/text"
 )
 
 func backupCommand(e *env) *cli.Command {
@@ -26,7 +27,7 @@ func backupCommand(e *env) *cli.Command {
 			"when the new backup is complete. To restore the backup, use `hactl restore`.\n\n" +
 			"Keep the file secret, because it contains the secrets of cluster.toml and password hashes. It does " +
 			"not contain keys, had.toml, the secret files that cluster.toml refers to, or your application.",
-		UsageText: "hactl backup /root/idm.backup",
+		UsageText: text.Local.Choose("hactl backup /root/idm.backup", `hactl backup $HOME\idm.backup`),
 		Action:    withArg("file", func(c *cli.Context, file string) error { return e.writeBackup(c.Context, file) })}
 }
 

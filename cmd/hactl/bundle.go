@@ -39,7 +39,7 @@ func bundleCommand(e *env) *cli.Command {
 			"Run the command on the member that has the problem, even if its agent is not running. Check the " +
 			"archive before you share it, because a password in the log of a service may " +
 			"not be recognized.",
-		UsageText: "hactl support-bundle\nhactl support-bundle /tmp/support.tar.gz",
+		UsageText: "hactl support-bundle\nhactl support-bundle support.tar.gz",
 		Action: func(c *cli.Context) error {
 			v := &bundleCmd{env: e}
 			if c.Args().Present() {

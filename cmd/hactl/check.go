@@ -28,7 +28,7 @@ func checkCommand(e *env) *cli.Command {
 	return &cli.Command{Name: "check", Usage: "Check a cluster.toml or had.toml file for errors", ArgsUsage: "FILE",
 		Description: "Reports all errors and changes nothing. On a node of a running cluster, the command also checks " +
 			"the node names, units and addresses in cluster.toml against that cluster.",
-		UsageText: "hactl config check cluster.toml\nhactl config check /etc/had/had.toml",
+		UsageText: "hactl config check cluster.toml\nhactl config check " + text.Local.Choose("/etc/had/had.toml", `C:\ProgramData\had\had.toml`),
 		Action: withArg("file", func(c *cli.Context, file string) error {
 			return (&checkCmd{env: e, File: file}).run(c.Context)
 		})}

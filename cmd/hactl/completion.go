@@ -11,6 +11,7 @@ import (
 	"hacluster/internal/api"
 	"hacluster/internal/cliutil"
 	"hacluster/internal/config"
+	"hacluster/internal/text"
 )
 
 // completionScripts holds the script for each shell. They all delegate to `hactl __complete`.
@@ -57,7 +58,7 @@ func completionCommand(e *env) *cli.Command {
 			"  source <(hactl completion zsh)\n" +
 			"  hactl completion fish | source\n" +
 			"  hactl completion powershell | Out-String | Invoke-Expression",
-		UsageText: "hactl completion bash > /etc/bash_completion.d/hactl\n" +
+		UsageText: text.Local.Choose("hactl completion bash > /etc/bash_completion.d/hactl\n", "") +
 			"hactl completion powershell | Out-String | Invoke-Expression",
 		Action: withArg("shell (bash, zsh, fish or powershell)", func(c *cli.Context, shell string) error {
 			script, ok := completionScripts[shell]

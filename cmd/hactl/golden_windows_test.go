@@ -23,8 +23,8 @@ func matchesGolden(got, want string) bool {
 		"as "+text.AdminAccount, "as root",
 		filepath.ToSlash(text.TailLogCommand("had")), "journalctl -u had -n 50",
 		"./had.exe install --now", "install had hactl /usr/local/bin/ && systemctl restart had",
-		"apply your configuration: hactl apply cluster.toml", "protect your service. Give its systemd unit and an unused "+
-			"address for the virtual IP, for example: hactl protect tomcat10 --address 10.0.0.5/24",
+		"Give its service name", "Give its systemd unit",
+		"hactl protect Tomcat10", "hactl protect tomcat10",
 		filepath.ToSlash(n.DataDir), "/var/lib/had",
 		filepath.ToSlash(filepath.Dir(n.DataDir)), "/etc/had",
 	)

@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"runtime"
 	"slices"
 	"strings"
 	"time"
@@ -180,12 +179,9 @@ func (cmd *initCmd) printNextSteps(id identity.Identity, agentStarted bool, join
 		printStep("On the second server, join the cluster:", joinCommands[cluster.RoleMember])
 		printStep("On the witness, join the cluster. "+witnessPurpose, joinCommands[cluster.RoleWitness])
 	}
-	if runtime.GOOS == "linux" {
-		printStep("On this node, protect your service. Give its systemd unit and an unused address for the virtual IP, "+
-			"for example:", "hactl protect tomcat10 --address 10.0.0.5/24")
-	} else {
-		printStep("On this node, apply your configuration:", "hactl apply cluster.toml")
-	}
+	printStep("On this node, protect your service. Give its "+text.Local.Choose("systemd unit", "service name")+
+		" and an unused address for the virtual IP, for example:",
+		"hactl protect "+text.Local.Choose("tomcat10", "Tomcat10")+" --address 10.0.0.5/24")
 	if joinCommands != nil {
 		cmd.env.printf("\n%s\n", wrap("Keep the tokens secret. Each token works once and expires in one hour. "+
 			"To create another token, run `hactl token`.", 0, 0))

@@ -15,6 +15,7 @@ import (
 	"hacluster/internal/config"
 	"hacluster/internal/httpdconf"
 	"hacluster/internal/lease"
+	"hacluster/internal/text"
 )
 
 func renderCommand(e *env) *cli.Command {
@@ -41,8 +42,9 @@ func renderCommand(e *env) *cli.Command {
 		Description: "The ports and the context path come from the probes of the Tomcat. The last line on standard " +
 			"error shows which values were used. The generated text contains no secrets.\n\n" +
 			"Write the output to a new file, because a failed command would leave the file in use empty. " +
-			"Run `apachectl configtest` before you reload Apache.",
-		UsageText: "hactl config render mod_jk > tomcat.conf\nhactl config render server.xml --node tomcat2",
+			"Run `" + text.Local.Choose("apachectl configtest", "httpd.exe -t") + "` before you reload Apache.",
+		UsageText: "hactl config render mod_jk " + text.Local.Choose(">", "| Set-Content") + " tomcat.conf\n" +
+			"hactl config render server.xml --node tomcat2",
 		Subcommands: []*cli.Command{
 			verb("mod_jk", "Generate an Apache configuration that uses mod_jk", httpdconf.ModJK, limitFlags()...),
 			verb("mod_proxy", "Generate an Apache configuration that uses mod_proxy", httpdconf.ModProxy, limitFlags()...),
@@ -69,6 +71,8 @@ func poolFlags() []cli.Flag {
 		&cli.IntFlag{Name: "ajp-port", Usage: "AJP `PORT` of Tomcat (default: from the probe)"},
 		&cli.IntFlag{Name: "http-port", Usage: "HTTP `PORT` of Tomcat (default: from the probe)"},
 		&cli.IntFlag{Name: "https-port", Usage: "HTTPS `PORT` of Tomcat (default: from the probe)"},
+		&cli.StringFlag{Name: "os",
+			Usage: "Write the instructions in the comments for `SYSTEM`: linux or windows (default: the system of this machine)"},
 	}
 }
 
@@ -86,6 +90,7 @@ func limitFlags() []cli.Flag {
 func parseRenderFlags(c *cli.Context) httpdconf.Options {
 	return httpdconf.Options{Group: c.String("group"), Paths: splitPaths(c.StringSlice("path")), AJP: c.Int("ajp-port"),
 		HTTP: c.Int("http-port"), HTTPS: c.Int("https-port"), Replicate: c.Bool("replicate-sessions"),
+		System: text.System(cmp.Or(c.String("os"), text.Local.Choose("linux", "windows"))),
 		Timeouts: httpdconf.Timeouts{Ping: c.Duration("ping-timeout"), Reply: c.Duration("reply-timeout"),
 			Retry: c.Duration("retry")}}
 }
@@ -139,6 +144,9 @@ func (cmd *renderCmd) parseHosts(pairs []string) error {
 func (cmd *renderCmd) validateFlags() error {
 	if cmd.WriteDir != "" && cmd.env.JSON {
 		return usagef("remove --json", "--write cannot be combined with --json")
+	}
+	if system := cmd.options.System; system != text.Linux && system != text.Windows {
+		return usagef("use linux or windows", "invalid --os %q", system)
 	}
 	for _, path := range cmd.options.Paths {
 		if !pathPattern.MatchString(path) {

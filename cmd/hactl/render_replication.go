@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"hacluster/internal/httpdconf"
+	"hacluster/internal/text"
 )
 
 // sessionKeyVariable passes the key to the other members. Unlike an option, it is hidden from other users of a machine.
@@ -76,11 +77,11 @@ func (cmd *renderCmd) writeReplication(cluster string) error {
 	cmd.env.printf("It replicates only applications that have <distributable/> in web.xml. Check the result with `hactl validate`.\n")
 
 	if info, err := properties.file.Stat(); err == nil && info.Mode()&0o004 != 0 && runtime.GOOS != "windows" {
-		cmd.env.warnf("catalina.properties contains the key and is world-readable. Let only root and Tomcat read it")
+		cmd.env.warnf("catalina.properties contains the key and is world-readable. Let only %s and Tomcat read it", text.AdminAccount)
 	}
 	if givenKey == "" {
-		cmd.env.printf("\nAll members need the same secret key. On the other members, run this command with the variable:\n  %s=%s\n",
-			sessionKeyVariable, key)
+		cmd.env.printf("\nAll members need the same secret key. On the other members, run this command with the variable:\n  %s\n",
+			fmt.Sprintf(text.Local.Choose("%s=%s", "$env:%s = '%s'"), sessionKeyVariable, key))
 	}
 	return nil
 }

@@ -5,8 +5,11 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
+
+	"hacluster/internal/text"
 )
 
 // With -rewrite, this test updates the example files.
@@ -32,7 +35,7 @@ func TestExamplesMatchRenderOutput(t *testing.T) {
 	} {
 		dir := filepath.Join("../../examples", c.dir)
 		var out, errs buffer
-		args := append([]string{"config", "render"}, strings.Fields(c.args+addresses+" --file "+filepath.Join(dir, "cluster.toml"))...)
+		args := append([]string{"config", "render"}, strings.Fields(c.args+addresses+" --os linux --file "+filepath.Join(dir, "cluster.toml"))...)
 		if code := newEnv(&out, &errs).run(testContext(t), args); code != 0 {
 			t.Errorf("hactl %s: exit code %d: %s", strings.Join(args, " "), code, errs.String())
 			continue
@@ -46,6 +49,34 @@ func TestExamplesMatchRenderOutput(t *testing.T) {
 		if have, err := os.ReadFile(file); err != nil || string(have) != out.String() {
 			t.Errorf("%s is not what `hactl %s` prints (%v): go test ./cmd/hactl -rewrite", file, strings.Join(args, " "), err)
 		}
+	}
+}
+
+func TestRenderWritesInstructionsForOneSystem(t *testing.T) {
+	comments := regexp.MustCompile(`(?m)^\s*#.*\n|(?s:<!--.*?-->)`)
+	linuxAdvice := regexp.MustCompile(`umask|sysctl|openssl|a2enmod|apache2|net\.ipv4|/etc/|Linux|Debian`)
+	for _, verb := range []string{"mod_jk", "mod_proxy", "server.xml --node tomcat1 --replicate-sessions", "replication --node tomcat1"} {
+		render := func(option string, wantSuccess bool) string {
+			var out, errs buffer
+			args := "config render " + verb + " --address tomcat1=10.0.0.11 --address tomcat2=10.0.0.12 " +
+				"--file ../../examples/tomcat-mod_jk/cluster.toml " + option
+			if code := newEnv(&out, &errs).run(testContext(t), strings.Fields(args)); (code == 0) != wantSuccess {
+				t.Fatalf("hactl %s: exit code %d: %s", args, code, errs.String())
+			}
+			return out.String()
+		}
+
+		linux, windows := render("--os linux", true), render("--os windows", true)
+		if word := linuxAdvice.FindString(windows); word != "" {
+			t.Errorf("%s: the instructions for Windows contain %q", verb, word)
+		}
+		if comments.ReplaceAllString(linux, "") != comments.ReplaceAllString(windows, "") {
+			t.Errorf("%s: the systems differ in more than comments:\n%s", verb, windows)
+		}
+		if render("", true) != text.Local.Choose(linux, windows) {
+			t.Errorf("%s: the default is not the local system", verb)
+		}
+		render("--os debian", false)
 	}
 }
 

@@ -34,7 +34,7 @@ func restoreCommand(e *env) *cli.Command {
 			"member that it replaces.\n\n" +
 			"A restore into a new cluster is refused while a node of another cluster with the same name responds " +
 			"at an address in the backup, or while another machine uses a virtual IP.",
-		UsageText: "hactl restore /root/idm.backup --wait\nhactl restore /root/idm.backup --name tomcat1 --address 10.0.1.11",
+		UsageText: "hactl restore idm.backup --wait\nhactl restore idm.backup --name tomcat1 --address 10.0.1.11",
 		Flags: append([]cli.Flag{yesFlag(), waitFlag, e.dryRunFlag(),
 			&cli.BoolFlag{Name: "show-config", Usage: "Print the cluster.toml of the backup, and change nothing"},
 			&cli.StringFlag{Name: "cluster-toml",

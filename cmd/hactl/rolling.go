@@ -15,18 +15,23 @@ import (
 	"hacluster/internal/cluster"
 	"hacluster/internal/explain"
 	"hacluster/internal/lifecycle"
+	"hacluster/internal/text"
 	"hacluster/internal/timefmt"
 )
 
 func rollingCommand(e *env) *cli.Command {
+	// Without the quotes, PowerShell would treat {node} as a script block.
+	const windowsExample = `hactl rolling run -- powershell -File update.ps1 '{node}'`
+
 	return &cli.Command{Name: "rolling", Usage: "Patch or deploy one node at a time, without downtime",
-		UsageText: "hactl rolling run -- ssh {node} ./install-updates\nhactl rolling status",
+		UsageText: text.Local.Choose("hactl rolling run -- ssh {node} ./install-updates", windowsExample) + "\nhactl rolling status",
 		Subcommands: []*cli.Command{
 			{Name: "run", Usage: "Drain each node, run a command for it, and resume it", ArgsUsage: "-- COMMAND...",
 				Description: "COMMAND runs on this machine, once for each node. {node} and {address} are replaced with the " +
 					"name and the address of that node, which are also in the environment variables HAD_NODE and " +
 					"HAD_ADDRESS.\n\n" +
-					"COMMAND runs without a shell. To run several commands, use sh -c. The next node is drained only " +
+					"COMMAND runs without a shell. To run several commands, use " + text.Local.Choose("sh -c", "cmd /c") +
+					". The next node is drained only " +
 					"when the previous node is ready, every group is available, and the other nodes have quorum. With " +
 					"a cold standby, clients have to wait while the service starts on the other node. If it does not " +
 					"start there, the group returns and the run stops.\n\n" +
@@ -36,8 +41,9 @@ func rollingCommand(e *env) *cli.Command {
 					"Do not use --reboot with a command that waits for the reboot itself, because the node is resumed " +
 					"as soon as it is ready. Without --nodes, a run does not start while a node is paused, drained " +
 					"or in maintenance mode.",
-				UsageText: "hactl rolling run -- ansible-playbook patch.yml --limit {node}\n" +
-					"hactl rolling run --reboot -- ssh {address} shutdown -r now",
+				UsageText: text.Local.Choose("hactl rolling run -- ansible-playbook patch.yml --limit {node}", windowsExample) + "\n" +
+					text.Local.Choose("hactl rolling run --reboot -- ssh {address} shutdown -r now",
+						`hactl rolling run --reboot -- shutdown /r /f /t 0 /m '\\{address}'`),
 				Flags: []cli.Flag{
 					&cli.StringFlag{Name: "nodes",
 						Usage: "Process only `NODES`, separated by commas (default: all nodes, witnesses first and owners last)"},

@@ -24,7 +24,7 @@ func (cmd *releaseCommand) command() *cli.Command {
 			"agent.",
 		UsageText: "had release",
 		Flags: []cli.Flag{&cli.BoolFlag{Name: "unless-restarting", Destination: &cmd.unlessRestarting,
-			Usage: "Do nothing if systemd is about to restart had, because the lease stays valid during a restart"}},
+			Usage: "Do nothing if the service manager is about to restart had, because the lease stays valid during a restart"}},
 		Action: func(c *cli.Context) error {
 			if cmd.unlessRestarting && isRestartPending(c.Context) {
 				return nil

@@ -20,6 +20,7 @@ import (
 	"hacluster/internal/lease"
 	"hacluster/internal/proc"
 	"hacluster/internal/supervisor"
+	"hacluster/internal/text"
 	"hacluster/internal/watchdog"
 	"hacluster/raft"
 	"hacluster/raft/votes"
@@ -57,8 +58,10 @@ func (cmd *runCommand) command() *cli.Command {
 		},
 		Description: "The agent runs under a supervisor process. The supervisor restarts the agent if it crashes or hangs, " +
 			"and releases the resources of this node if the lease expires.\n\n" +
-			"SIGTERM moves the groups to other nodes and then stops the agent. SIGUSR1, or a restart through systemd, " +
-			"stops only the agent, and the resources keep running while the lease is valid. SIGHUP is ignored."}
+			text.Local.Choose("SIGTERM moves the groups to other nodes and then stops the agent. SIGUSR1, or a restart through systemd, "+
+				"stops only the agent, and the resources keep running while the lease is valid. SIGHUP is ignored.",
+				"Stopping the service moves the groups to other nodes and then stops the agent. `"+text.RestartAgentCommand+
+					"` restarts only the agent, and the resources keep running while the lease is valid.")}
 }
 
 // run loads the configuration and then acts as the agent if a supervisor started this process or --alone is

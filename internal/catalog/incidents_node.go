@@ -22,8 +22,8 @@ var DiskAlmostFull = incidentKind(Kind{
 	Resolved: "the disk of node {node} is no longer almost full",
 	Cause: "The file system of {directory} has [[less than {free_mb} MB of free space]][[fewer than " +
 		"{free_inodes} free inodes]]. If it fills up, the node cannot take over groups.",
-	Remedy: "Delete files that you no longer need, such as old logs. To check the free space and inodes, run " +
-		"`df -h {directory}` and `df -i {directory}` on {node}.",
+	Remedy: "Delete files that you no longer need, such as old logs, from that file system on {node}. Do not delete " +
+		"anything in {directory}.",
 	NotifyAfter: time.Minute, ResolveAfter: recheckTime, OnWitness: true,
 })
 
@@ -60,8 +60,8 @@ var KeysNotWritable = incidentKind(Kind{
 	Summary:  "node {node} cannot save the new cluster keys",
 	Resolved: "node {node} no longer fails to save the cluster keys",
 	Cause:    "Writing to {directory} failed: {error}.",
-	Remedy: "Allow had to write to {directory}. With systemd, run `had install` again on {node}, or add " +
-		"ReadWritePaths={directory} to the unit of had.",
+	Remedy: "Allow had to write to {directory}. Check the permissions of the directory, and run `had install` " +
+		"again on {node}.",
 	NotifyAfter: time.Minute, ResolveAfter: recheckTime, OnWitness: true,
 })
 

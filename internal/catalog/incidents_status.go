@@ -25,7 +25,7 @@ var FreezeUnavailable = incidentKind(Kind{
 	Summary:  "a long network outage would restart {groups} on node {node}, and users would lose their sessions",
 	Resolved: "node {node} no longer has services that it cannot freeze",
 	Cause:    "When its lease expires, {node} must kill services instead of freezing them: {error}.",
-	Remedy: "Use Linux 5.2 or later with cgroup v2 on {node}. To accept the restart instead, set " +
+	Remedy: "Failover is not affected. To accept the restart and remove this message, set " +
 		"`freeze_timeout = \"0s\"` for the services in cluster.toml.",
 	ResolveAfter: 10 * time.Second,
 })

@@ -4,6 +4,9 @@
 //
 // The package is pure. Its tables are filled during initialization and never change afterwards.
 //
+// Any machine may display a message about any node, so the wording must suit both Linux and Windows, unless only one of
+// them can raise the message. The affected node passes commands for its own system as arguments.
+//
 // # Templates
 //
 // In a template, {name} is replaced by an argument. {name:time} marks an argument that is a point in time, which can

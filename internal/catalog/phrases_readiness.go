@@ -31,7 +31,7 @@ var (
 			"Tomcat unpacks the WAR file at its next start. If the directory is the right version, remove {archive} on every member instead.")
 	CheckTimedOut = phraseWithRemedy("check-timed-out",
 		"the files of the service cannot be checked: {error}",
-		"Check that systemd, the disks and the network file systems of {node} respond.")
+		"Check that the service manager, the disks and the network file systems of {node} respond.")
 	CheckStatusFails = phraseWithRemedy("check-status-fails",
 		"the state of the service is unknown: {error}",
 		"Check that the service manager or the status command responds on {node}.")

@@ -7,6 +7,7 @@ import (
 
 	"hacluster/internal/drift"
 	"hacluster/internal/schema"
+	"hacluster/internal/text"
 )
 
 // elementIndexPattern matches the index in a path such as //Connector[2]/@port.
@@ -14,7 +15,7 @@ var elementIndexPattern = regexp.MustCompile(`\[\d+\]`)
 
 // parseFiles reads a [[group.files]].
 func parseFiles(t *schema.Table) drift.Files {
-	const example = `["/etc/tomcat10", "/var/lib/tomcat10/webapps/*.war"]`
+	example := text.Local.Choose(`["/etc/tomcat10", "/var/lib/tomcat10/webapps/*.war"]`, `['C:\Tomcat\conf', 'C:\Tomcat\webapps\*.war']`)
 	f := drift.Files{Require: t.Bool("require_match", false)}
 	paths := t.List("paths", example)
 	if len(paths) == 0 && (t.Has("paths") || f.Require) {

@@ -57,7 +57,7 @@ func TestInvalidFilesMatchGoldenErrors(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if withLinuxDirs(got) != filepath.ToSlash(string(want)) {
+			if withLinuxWording(got) != filepath.ToSlash(string(want)) {
 				t.Errorf("got\n%s\nwant\n%s\n(go test ./internal/config -rewrite, then read the difference)", got, want)
 			}
 			checkErrorsAreComplete(t, string(text), func() error { _, err := parse(file, text); return err }())
@@ -65,10 +65,16 @@ func TestInvalidFilesMatchGoldenErrors(t *testing.T) {
 	}
 }
 
-// withLinuxDirs replaces this system's default directories with those of Linux, which the golden files use.
-func withLinuxDirs(text string) string {
+// withLinuxWording replaces the directories and hints of this system with those in the golden files.
+func withLinuxWording(text string) string {
 	etc, data, _ := defaultDirs()
-	return filepath.ToSlash(strings.NewReplacer(data, "/var/lib/had", etc, "/etc/had").Replace(text))
+	return filepath.ToSlash(strings.NewReplacer(data, "/var/lib/had", etc, "/etc/had",
+		`['C:\Tools\program.exe',`, `["/usr/local/bin/program",`,
+		`the service, such as "Tomcat10"`, `the systemd unit, such as "tomcat10.service"`,
+		`valid unit name. Example: "Tomcat10"`, `valid systemd unit name. Example: "tomcat10.service"`,
+		`"windows-service" to let`, `"systemd" to let`,
+		`a service, use a probe of type "tcp", "http" or "process"`, `a unit, write probe = [{ type = "systemd", unit = "NAME" }]`,
+	).Replace(text))
 }
 
 // checkErrorsAreComplete verifies that the errors are sorted, and that each has a valid line, a key, a reason

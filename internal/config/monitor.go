@@ -5,6 +5,7 @@ import (
 
 	"hacluster/internal/cluster"
 	"hacluster/internal/schema"
+	"hacluster/internal/text"
 )
 
 // managementKeys are the keys of a resource that concern starting, stopping and restarting it.
@@ -15,7 +16,7 @@ var managementKeys = []string{"restart_action", "restart_threshold", "restart_pe
 func checkMonitor(t *schema.Table, r *Resource) {
 	for _, key := range managementKeys {
 		if t.Has(key) {
-			t.Errorf(key, `remove the key, or use type = "systemd" to let the cluster manage the service`,
+			t.Errorf(key, `remove the key, or use type = "`+text.Local.Choose("systemd", "windows-service")+`" to let the cluster manage the service`,
 				"the cluster never starts, stops or restarts a resource of type monitor")
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"hacluster/health"
 	"hacluster/internal/cluster"
 	"hacluster/internal/config"
+	"hacluster/internal/text"
 )
 
 // Pool describes the Tomcats of one group from a load balancer's point of view.
@@ -31,6 +32,8 @@ type Pool struct {
 	// Replicate enables session replication between the nodes.
 	Replicate bool
 	Timeouts  Timeouts
+	// System selects the commands and paths in the instructions. The directives are the same for all systems.
+	System text.System
 }
 
 // Member is a node of a pool. Its name is the jvmRoute of its Tomcat.
@@ -67,6 +70,8 @@ type Options struct {
 	// Replicate enables session replication between the nodes.
 	Replicate bool
 	Timeouts  Timeouts
+	// System selects the commands and paths in the instructions. The directives are the same for all systems.
+	System text.System
 }
 
 // FindPools returns a pool for each group that has a Tomcat. nodes lists the cluster's members, in case c
@@ -219,6 +224,7 @@ func newPool(g config.Group, r config.Resource, nodes []string, o Options) (Pool
 		HTTPS:     o.HTTPS,
 		HasVIP:    slices.ContainsFunc(g.Resources, func(r config.Resource) bool { return r.ResourcePolicy.Address }),
 		Replicate: o.Replicate,
+		System:    o.System,
 		Timeouts: Timeouts{
 			Ping:  o.Timeouts.Ping,
 			Reply: cmp.Or(o.Timeouts.Reply, DefaultTimeouts.Reply),

@@ -17,7 +17,7 @@ import (
 
 // ClusterElement returns the <Cluster> element for the node self, indented for its place inside <Engine>.
 func ClusterElement(pool Pool, self Member) string {
-	w := newXMLWriter()
+	w := newXMLWriter(pool.System)
 	w.indent = "      "
 	w.writeSessionReplication(pool, self)
 	return w.String()

@@ -31,7 +31,7 @@ probe = [%s { name = "plain", type = "http", url = "http://%s:8080/" }]`, c.othe
 		if err != nil {
 			t.Fatal(err)
 		}
-		g, p := cluster.Groups[0], newXMLWriter()
+		g, p := cluster.Groups[0], newXMLWriter(pool.System)
 		tomcat, err := newPool(g, g.Resources[0], nil, Options{})
 		if err != nil {
 			t.Fatal(err)

@@ -59,7 +59,7 @@ func (w *configWriter) writeChannel(tribes string, pool Pool, self Member) {
 	w.comment("Encrypt the replication traffic. Otherwise, anyone who can reach the port can read sessions and run "+
 		"code in Tomcat. Use the same key on all nodes. Add the output of this command to conf/catalina.properties, "+
 		"and make that file readable only by Tomcat:",
-		"echo session.key=$(openssl rand -hex 16)")
+		w.sessionKeyCommand())
 	w.commentf("replayWindowTime: Accept the messages that a pause has delayed. Older Tomcats ignore this attribute.")
 	w.write(`<Interceptor className="` + tribes + `group.interceptors.EncryptInterceptor" ` +
 		`encryptionKey="${session.key}" replayWindowTime="60000"/>`)

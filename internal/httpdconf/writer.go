@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"hacluster/internal/text"
 	"hacluster/internal/timefmt"
 )
 
@@ -15,17 +16,20 @@ type configWriter struct {
 	commentContinue string // Precedes each further line.
 	commentEnd      string // Follows the last line.
 	indent          string
+	system          text.System // The system on which the file will be used.
 }
 
 // commentWidth is the column at which comments are wrapped.
 const commentWidth = 100
 
 // newHTTPDWriter returns a writer for httpd's syntax, in which comments need lines of their own.
-func newHTTPDWriter() *configWriter { return &configWriter{commentStart: "# ", commentContinue: "# "} }
+func newHTTPDWriter(system text.System) *configWriter {
+	return &configWriter{system: system, commentStart: "# ", commentContinue: "# "}
+}
 
 // newXMLWriter returns a writer for XML. Comments must not contain "--".
-func newXMLWriter() *configWriter {
-	return &configWriter{commentStart: "<!-- ", commentContinue: "     ", commentEnd: " -->"}
+func newXMLWriter(system text.System) *configWriter {
+	return &configWriter{system: system, commentStart: "<!-- ", commentContinue: "     ", commentEnd: " -->"}
 }
 
 // commentf writes a formatted comment. Durations are printed as in cluster.toml.
@@ -50,7 +54,9 @@ func (w *configWriter) comment(text string, verbatim ...string) {
 	}
 	w.WriteString(strings.TrimRight(line, " "))
 	for _, c := range verbatim {
-		w.WriteString("\n" + w.indent + w.commentContinue + "    " + c)
+		for line := range strings.SplitSeq(c, "\n") {
+			w.WriteString("\n" + w.indent + w.commentContinue + "    " + line)
+		}
 	}
 	w.WriteString(w.commentEnd + "\n")
 }

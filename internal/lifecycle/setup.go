@@ -16,6 +16,7 @@ import (
 	"hacluster/internal/config"
 	"hacluster/internal/identity"
 	"hacluster/internal/pki"
+	"hacluster/internal/text"
 )
 
 // Setup describes the node that `init` or `join` creates.
@@ -127,20 +128,20 @@ func CheckOwnAddresses(all []string) error {
 	has := func(ip net.IP) bool {
 		return slices.ContainsFunc(own, func(a net.Addr) bool { n, ok := a.(*net.IPNet); return ok && n.IP.Equal(ip) })
 	}
-	for _, text := range all {
-		ips := []net.IP{net.ParseIP(text)}
+	for _, given := range all {
+		ips := []net.IP{net.ParseIP(given)}
 		if ips[0] == nil {
-			ips, _ = net.LookupIP(text)
+			ips, _ = net.LookupIP(given)
 			// OS installers often map the host name to a loopback address in /etc/hosts.
 			if i := slices.IndexFunc(ips, net.IP.IsLoopback); i >= 0 {
 				return usagef("use --address with one of: "+strings.Join(LocalAddresses(), ", ")+". "+
-					"Alternatively, correct /etc/hosts",
-					"on this machine, %s resolves to the loopback address %s, which other machines cannot reach", text, ips[i])
+					"Alternatively, correct "+text.Local.Choose("/etc/hosts", "the hosts file"),
+					"on this machine, %s resolves to the loopback address %s, which other machines cannot reach", given, ips[i])
 			}
 		}
 		if len(ips) > 0 && !slices.ContainsFunc(ips, has) {
 			return usagef("use --address with one of: "+strings.Join(LocalAddresses(), ", "),
-				"this machine does not have the address %s", text)
+				"this machine does not have the address %s", given)
 		}
 	}
 	return nil

@@ -47,7 +47,7 @@ func FreezerOf(dirs ...string) Freezer {
 func CheckFreezer() error {
 	dir, err := NewCgroup("check-" + rand.Text())
 	if errors.Is(err, errors.ErrUnsupported) {
-		return errors.New("the system does not use cgroup v2 (kernel parameter systemd.unified_cgroup_hierarchy=1)")
+		return errors.New("the system does not use cgroup v2 (set the kernel parameter systemd.unified_cgroup_hierarchy=1)")
 	}
 	if err != nil {
 		return err
@@ -56,7 +56,7 @@ func CheckFreezer() error {
 
 	err = writeCgroupFile(dir, "cgroup.freeze", "1")
 	if errors.Is(err, fs.ErrNotExist) {
-		return errors.New("the kernel has no cgroup v2 freezer (Linux 5.2)")
+		return errors.New("the kernel has no cgroup v2 freezer (use Linux 5.2 or later)")
 	}
 	return err
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"hacluster/internal/secret"
+	"hacluster/internal/text"
 )
 
 // Positive is the lower limit for Table.Duration that accepts any duration above zero.
@@ -18,8 +19,9 @@ const Positive = time.Nanosecond
 // "never" in practice.
 const maxDuration = 365 * 24 * time.Hour
 
+var commandExample = text.Local.Choose(`["/usr/local/bin/program", "argument"]`, `['C:\Tools\program.exe', "argument"]`)
+
 const (
-	commandExample   = `["/usr/local/bin/program", "argument"]`
 	paramNameHint    = "use a parameter name from the agent's metadata"
 	absolutePathHint = "use the full path, which must be the same on every node"
 )
@@ -70,7 +72,8 @@ func (t *Table) Unit(key, def string) string {
 	if !t.Has(key) && def != "" {
 		return def
 	}
-	unit, ok := t.RequiredStr(key, `set it to the name of the systemd unit, such as "tomcat10.service"`)
+	unit, ok := t.RequiredStr(key, text.Local.Choose(`set it to the name of the systemd unit, such as "tomcat10.service"`,
+		`set it to the name of the service, such as "Tomcat10"`))
 	if !ok {
 		return ""
 	}
@@ -78,7 +81,8 @@ func (t *Table) Unit(key, def string) string {
 		unit += ".service"
 	}
 	if !unitPattern.MatchString(unit) {
-		t.Errorf(key, `example: "tomcat10.service"`, "%s is not a valid systemd unit name", FormatValue(unit))
+		t.Errorf(key, text.Local.Choose(`example: "tomcat10.service"`, `example: "Tomcat10"`),
+			"%s is not a valid %s name", FormatValue(unit), text.Local.Choose("systemd unit", "unit"))
 	} else if name, suffix, template := strings.Cut(unit, "@."); template {
 		t.Errorf(key, fmt.Sprintf("use an instance of the template, such as %q", name+"@1."+suffix),
 			"%s is a template unit, which cannot be started", FormatValue(unit))

@@ -22,7 +22,7 @@ func TestListenTimesOutOnUnresponsiveDNS(t *testing.T) {
 	started := time.Now()
 	_, err := Listen([]string{"n1.example.org:0"}, Config{Credentials: newFixture(t).creds("n1")})
 	took := time.Since(started)
-	if err == nil || !strings.Contains(err.Error(), "/etc/hosts") || took > lookupTimeout+3*time.Second {
+	if err == nil || !strings.Contains(err.Error(), "hosts") || took > lookupTimeout+3*time.Second {
 		t.Errorf("after %v: %v", took, err)
 	}
 	started = time.Now()

@@ -13,6 +13,7 @@ import (
 
 	"hacluster/internal/clock"
 	"hacluster/internal/netutil"
+	"hacluster/internal/text"
 )
 
 const (
@@ -73,7 +74,8 @@ func (m *Mux) openSockets(addrs []string) (opened []string, err error) {
 		ln, err := m.listenWithFallback(ctx, a)
 		switch {
 		case errors.As(err, new(*net.DNSError)):
-			errs = append(errs, fmt.Errorf("listening on %s: %w. Add the name to /etc/hosts, or use an IP address", a, err))
+			errs = append(errs, fmt.Errorf("listening on %s: %w. Add the name to %s, or use an IP address", a, err,
+				text.Local.Choose("/etc/hosts", "the hosts file")))
 		case errors.Is(err, errPortTaken):
 			errs = append(errs, fmt.Errorf("listening on %s: %w. Another process, possibly another "+
 				"had, is using the port", a, err))

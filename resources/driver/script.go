@@ -165,8 +165,8 @@ func (d *scriptDriver) confirm(ctx context.Context, epoch uint64, verb string, w
 func (d *scriptDriver) ineffectiveStopError() error {
 	return fmt.Errorf("%w: the stop command (%s) succeeded, but the status command (%s) still exits with 0. Stop "+
 		"the service manually. Then change the stop command so that it waits for the service to exit and kills "+
-		"leftover processes (for catalina.sh, set CATALINA_PID and use: stop 60 -force)", ErrStillRunning,
-		strings.Join(d.spec.Stop, " "), strings.Join(d.spec.Status, " "))
+		"leftover processes%s", ErrStillRunning, strings.Join(d.spec.Stop, " "), strings.Join(d.spec.Status, " "),
+		text.Local.Choose(" (for catalina.sh, set CATALINA_PID and use: stop 60 -force)", ""))
 }
 
 // Status runs the status command. It returns an error for exit code 4 (unknown), for a code that LSB does not

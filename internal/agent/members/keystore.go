@@ -25,6 +25,7 @@ import (
 	"hacluster/internal/identity"
 	"hacluster/internal/incident"
 	"hacluster/internal/pki"
+	"hacluster/internal/text"
 )
 
 const (
@@ -101,8 +102,8 @@ func (s *KeyStore) checkWritable() error {
 		}
 		problem := incident.New(catalog.KeysNotWritable, incident.Subject{}, "directory", dir, "error", err)
 		s.writeProblem.Store(&problem)
-		return fmt.Errorf("cannot write the new cluster keys to %s: %w. Run `had install` again, or add "+
-			"ReadWritePaths=%[1]s to the systemd unit of had", dir, err)
+		return fmt.Errorf("cannot write the new cluster keys to %s: %w. Run `had install` again, or %s", dir, err,
+			text.Local.Choose("add ReadWritePaths="+dir+" to the systemd unit of had", "give SYSTEM full control of the directory"))
 	}
 	s.writeProblem.Store(nil)
 	return errors.Join(f.Close(), os.Remove(f.Name()))
