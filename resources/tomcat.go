@@ -18,7 +18,8 @@ var tomcatType = Type{
 				"if the unit does not name the directory, as with an init script."},
 		deployDirsKey,
 		{Name: "move_sessions", Type: schema.Boolean, Default: true,
-			Doc: "Whether the login sessions that Tomcat saves when it stops move to the next owner of a cold group. Linux only."},
+			Doc: "Whether the login sessions that Tomcat saves when it stops move to the next owner of a cold group. " +
+				"A Windows member needs `had selftest` first."},
 		exclusiveKey,
 		freezeTimeoutKey,
 	},

@@ -21,10 +21,8 @@ import (
 
 	"hacluster/health"
 	"hacluster/internal/api"
-	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/internal/config"
-	"hacluster/internal/installation"
 	"hacluster/internal/protect"
 	"hacluster/internal/schema"
 	"hacluster/internal/text"
@@ -461,10 +459,8 @@ func (cmd *protectCmd) printCoverage(group protect.Group, parsed config.Group, r
 	detected, undetected, restarts := group.Coverage(parsed)
 	cmd.env.printf("Detected:     %s\n", wrap(detected, indent, indent))
 	cmd.env.printf("Not detected: %s\n", wrap(undetected, indent, indent))
-	losesSessions := func(r protect.Resource) bool { return r.Tomcat.Sessions == installation.StorageLocal }
-	if group.Standby != cluster.StandbyHot && runtime.GOOS == "linux" && slices.ContainsFunc(group.Resources, losesSessions) {
-		advice := catalog.New(catalog.SessionsNotSaved, "group", group.Name).Remedy(nil, nil)
-		cmd.env.printf("Sessions:     %s\n", wrap("A switchover logs users out. "+advice, indent, indent))
+	if advice := adviseOnSessions(group); advice != "" {
+		cmd.env.printf("Sessions:     %s\n", wrap(advice, indent, indent))
 	}
 	cmd.printData(group, indent)
 	cmd.env.printf("Restarts:     %s\n\n", wrap(restarts, indent, indent))

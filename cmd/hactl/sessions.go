@@ -3,12 +3,37 @@ package main
 import (
 	"archive/zip"
 	"fmt"
+	"runtime"
 	"slices"
+	"strings"
 
 	"hacluster/internal/api"
 	"hacluster/internal/catalog"
+	"hacluster/internal/cluster"
 	"hacluster/internal/installation"
+	"hacluster/internal/protect"
 )
+
+// adviseOnSessions says what a new group needs to keep its users logged in, or returns "".
+func adviseOnSessions(group protect.Group) string {
+	if group.Standby == cluster.StandbyHot {
+		return ""
+	}
+	uses := func(storage installation.SessionStorage) bool {
+		return slices.ContainsFunc(group.Resources, func(r protect.Resource) bool { return r.Tomcat.Sessions == storage })
+	}
+
+	var advice []string
+	if uses(installation.StorageLocal) {
+		advice = append(advice, "A switchover logs users out.", catalog.New(catalog.SessionsNotSaved, "group", group.Name).Remedy(nil, nil))
+	}
+	needsMove := uses(installation.StorageLocal) || uses(installation.StorageSaved)
+	if needsMove && runtime.GOOS == "windows" {
+		advice = append(advice, "Saved sessions move only between members on which `had selftest` has passed. "+
+			"`hactl validate` names the members that still need it.")
+	}
+	return strings.Join(advice, " ")
+}
 
 // warnSessionsLost returns the observed reasons why the owner of a group lacks sessions after a move.
 func warnSessionsLost(st api.Status, group string) (warnings []string) {

@@ -2,12 +2,16 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
+	"os"
 
 	"golang.org/x/sys/windows"
 
 	"hacluster/internal/lease"
+	"hacluster/internal/pki"
+	"hacluster/internal/servicefs"
 	"hacluster/internal/text"
 	"hacluster/internal/timefmt"
 	"hacluster/vip"
@@ -22,6 +26,26 @@ func systemName() string {
 func (cmd *selftest) checkSystem(ctx context.Context) {
 	cmd.checkServices(ctx)
 	cmd.checkPermissions(ctx)
+	cmd.check(ctx, selftestCheck{"links-refused", "had follows no junction or link of a service"}, checkLinks)
+}
+
+// checkLinks stores whether the agent may write saved sessions. If nothing can be observed, the previous result remains.
+func checkLinks() finding {
+	dir, err := os.MkdirTemp("", testServiceName)
+	if err != nil {
+		return finding{err: skipReason(err.Error())}
+	}
+	defer os.RemoveAll(dir)
+	if err := pki.MakePrivateDir(dir); err != nil {
+		return finding{err: skipReason(err.Error())}
+	}
+
+	err = servicefs.ProbeLinks(dir)
+	if errors.Is(err, servicefs.ErrCannotProbe) {
+		return finding{err: skipReason("saved sessions move only after this check has passed; " + err.Error())}
+	}
+	saveErr := servicefs.SaveSelftest(err == nil)
+	return finding{seen: "yes, so saved sessions can move", err: errors.Join(err, saveErr)}
 }
 
 // checkRenewalOfMissing observes whether a late renewal brings back a removed address.

@@ -206,6 +206,8 @@ type GroupStatus struct {
 	Sessions cluster.Sessions `json:"sessions,omitempty"`
 	// Why the saved login sessions did not reach the current owner, if their transfer has failed.
 	SessionsLost string `json:"sessions_lost,omitempty"`
+	// The Windows members on which saved login sessions stay, because the link check of `had selftest` has not passed there.
+	SessionsNeedSelftest []string `json:"sessions_need_selftest,omitempty"`
 	// The error that Tomcat on the owner has logged in the last 10 minutes when it loaded or replicated sessions.
 	SessionError string `json:"session_error,omitempty"`
 	// The scheduled switchover: `at`, `to` and optionally `pin_until`.

@@ -22,6 +22,10 @@ var (
 			"without a restart")
 	SessionsNotMoved = phrase("sessions-not-moved",
 		"the login sessions could not be moved to {node}, so users must log in again[[: {details}]]")
+	SessionsNeedSelftest = phraseWithRemedy("sessions-need-selftest",
+		"the saved sessions of group {group} do not move, because the link check of `had selftest` has not passed on {nodes}",
+		"Run `had selftest` as an administrator on {nodes}. Until then, a switchover logs users out, and moving back can "+
+			"restore old logins.")
 	SessionsNotSaved = phraseWithRemedy("sessions-not-saved",
 		"a switchover of group {group} logs its users out",
 		`To move saved sessions with the group, put <Manager pathname="SESSIONS.ser" persistAuthentication="true"/> inside <Context> in `+

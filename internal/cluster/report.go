@@ -106,6 +106,8 @@ type GroupReport struct {
 	Sessions Sessions `json:"sessions,omitempty"`
 	// SessionsLost explains why the owner has started Tomcat in this epoch without the sessions that were saved.
 	SessionsLost string `json:"sessions_lost,omitempty"`
+	// SessionsNeedSelftest means that saved sessions would move if `had selftest` had passed on this Windows node.
+	SessionsNeedSelftest bool `json:"sessions_need_selftest,omitempty"`
 	// Absence is set while a Tomcat on this standby may lack replicated sessions.
 	Absence Absence `json:"absence,omitzero"`
 
@@ -290,6 +292,7 @@ func (r GroupReport) equal(o GroupReport) bool {
 		r.HasNewClients == o.HasNewClients &&
 		r.Sessions == o.Sessions &&
 		r.SessionsLost == o.SessionsLost &&
+		r.SessionsNeedSelftest == o.SessionsNeedSelftest &&
 		r.Absence == o.Absence &&
 		r.StoppedManually == o.StoppedManually &&
 		r.Restarting == o.Restarting &&

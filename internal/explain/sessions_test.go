@@ -21,3 +21,12 @@ func TestValidateAdvisesColdTomcatToSaveSessions(t *testing.T) {
 		}
 	}
 }
+
+func TestValidateNamesTheSelftestInsteadOfTheManager(t *testing.T) {
+	g := api.GroupStatus{Name: "web", Sessions: cluster.SessionsLost, SessionsNeedSelftest: []string{"b"},
+		Standbys: []api.StandbyStatus{{Node: "b", Cold: true}}}
+	checks := describeSessions(api.Status{Groups: []api.GroupStatus{g}})
+	if len(checks) != 1 || checks[0].Code != catalog.SessionsNeedSelftest || checks[0].Result != Warn {
+		t.Errorf("got %+v", checks)
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 
 	"hacluster/internal/api"
 	"hacluster/internal/catalog"
@@ -92,10 +93,15 @@ func Validate(st api.Status, found []tomcatlint.Finding) Validation {
 	return v
 }
 
-// describeSessions says how a cold Tomcat can keep its sessions. That is no warning, because the application may have no
-// sessions or store them itself.
+// describeSessions says how a cold Tomcat can keep its sessions. A Tomcat that saves none gets no warning, because the
+// application may have no sessions or store them itself.
 func describeSessions(st api.Status) (checks []Check) {
 	for _, g := range st.Groups {
+		if nodes := strings.Join(g.SessionsNeedSelftest, ", "); nodes != "" {
+			m := catalog.New(catalog.SessionsNeedSelftest, "group", g.Name, "nodes", nodes)
+			checks = append(checks, Check{Check: "session", Subject: g.Name, Result: Warn, Code: m.Code, Detail: m.Explain(nil)})
+			continue
+		}
 		if g.Sessions == cluster.SessionsLost && slices.ContainsFunc(g.Standbys, func(s api.StandbyStatus) bool { return s.Cold }) {
 			m := catalog.New(catalog.SessionsNotSaved, "group", g.Name)
 			checks = append(checks, Check{Check: "session", Subject: g.Name, Result: OK, Code: m.Code, Detail: m.Explain(nil)})

@@ -76,9 +76,14 @@ func ValidateOCFParams(context.Context, resources.Spec, *slog.Logger) string { r
 
 func unitLogTail(context.Context, string) string { return "" }
 
-// TomcatSessions returns nothing, because sessions are not moved on Windows.
-func TomcatSessions(context.Context, resources.Spec) (tomcat.Sessions, error) {
-	return tomcat.Sessions{}, nil
+// TomcatSessions returns where a resource of type tomcat keeps its login sessions. It need not run.
+func TomcatSessions(ctx context.Context, s resources.Spec) (tomcat.Sessions, error) {
+	in, err := DescribeInstallation(ctx, s)
+	if err != nil || in.Kind != installation.Tomcat {
+		return tomcat.Sessions{}, err
+	}
+	in.User.Name, err = winsvc.ReadAccount(serviceName(s.Unit))
+	return tomcat.FindSessions(in), err
 }
 
 // ConfiguredUser returns the zero User, because files are not opened as the service's user on Windows.

@@ -195,7 +195,7 @@ func TestWindowsClusterSurvivesFaults(t *testing.T) {
 	unused := netip.PrefixFrom(c.VIP.Addr().Next(), c.VIP.Bits())
 	page, _ := c.Witness.Run(filepath.Join(c.Dir, "had.exe"), "selftest", unused.String())
 	for _, want := range []string{"ok           an added address is usable", "another node takes over after",
-		"not checked  a neighbor"} {
+		"not checked  a neighbor", "not checked  had follows no junction"} {
 		if !strings.Contains(page, want) {
 			t.Errorf("had selftest does not say %q:\n%s", want, page)
 		}

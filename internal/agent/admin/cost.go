@@ -2,6 +2,7 @@ package admin
 
 import (
 	"fmt"
+	"strings"
 
 	"hacluster/internal/api"
 	"hacluster/internal/catalog"
@@ -26,6 +27,9 @@ func addMoveCost(reply *api.Reply, st *cluster.State, view scheduler.View, g api
 	if isRunning := g.State == api.GroupOnline || g.State == api.GroupPartial; isRunning && policy.NeedsColdStart() {
 		reply.Outage = true
 		reply.Effects = append(reply.Effects, describeDowntime(st, g.Name)+sessionEffects[g.Sessions])
+		if nodes := strings.Join(g.SessionsNeedSelftest, ", "); nodes != "" {
+			reply.Warnings = append(reply.Warnings, catalog.New(catalog.SessionsNeedSelftest, "group", g.Name, "nodes", nodes).Explain(nil))
+		}
 	}
 }
 

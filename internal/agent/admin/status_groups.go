@@ -115,6 +115,9 @@ func groupStatus(g cluster.GroupPolicy, st cluster.State, c config.Cluster, hear
 		if reports[node].Groups[g.Name].Sessions == cluster.SessionsLost { // The next owner must load them, too.
 			out.Sessions = cluster.SessionsLost
 		}
+		if reports[node].Groups[g.Name].SessionsNeedSelftest {
+			out.SessionsNeedSelftest = append(out.SessionsNeedSelftest, node)
+		}
 		if !reports[node].Groups[g.Name].Blocked.IsZero() {
 			out.Blocked = append(out.Blocked, node)
 		}

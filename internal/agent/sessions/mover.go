@@ -3,6 +3,7 @@ package sessions
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"path/filepath"
 	"slices"
@@ -15,6 +16,7 @@ import (
 	"hacluster/internal/config"
 	"hacluster/internal/fsutil"
 	"hacluster/internal/installation"
+	"hacluster/internal/servicefs"
 	"hacluster/resources"
 	"hacluster/resources/tomcat"
 )
@@ -136,6 +138,7 @@ func (m *Mover) Observe(st cluster.State, report *cluster.Report) {
 			if slices.Index(bestToWorst, n.outcome) > slices.Index(bestToWorst, g.Sessions) {
 				g.Sessions = n.outcome
 			}
+			g.SessionsNeedSelftest = g.SessionsNeedSelftest || n.needsSelftest
 			if n.failedIn == gs.Epoch && time.Since(n.failedAt) < failureShownFor {
 				g.SessionsLost = n.failure
 			}
@@ -216,15 +219,19 @@ func (m *Mover) inspect(ctx context.Context, s service) (tomcat.SessionFiles, er
 		return nil, err
 	}
 
-	outcome := cluster.SessionsLost
+	outcome, needsSelftest := cluster.SessionsLost, false
 	switch storage := found.Storage; {
 	case storage == installation.StorageUnknown:
 		outcome = ""
 	case storage == installation.StorageExternal, storage == installation.StorageReplicated && s.spec.EveryNode:
 		outcome = cluster.SessionsShared
-	case storage == installation.StorageSaved && s.moves && found.Files.CheckAccess() == nil:
-		outcome = cluster.SessionsMoved
+	case storage == installation.StorageSaved && s.moves:
+		err := found.Files.CheckAccess()
+		if err == nil {
+			outcome = cluster.SessionsMoved
+		}
+		needsSelftest = errors.Is(err, servicefs.ErrNeedsSelftest)
 	}
-	s.update(func(n *notes) { n.found, n.outcome = found, outcome })
+	s.update(func(n *notes) { n.found, n.outcome, n.needsSelftest = found, outcome, needsSelftest })
 	return found.Files, nil
 }

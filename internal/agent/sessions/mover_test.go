@@ -14,6 +14,7 @@ import (
 	"hacluster/internal/cluster"
 	"hacluster/internal/config"
 	"hacluster/internal/installation"
+	"hacluster/internal/servicefs"
 	"hacluster/internal/transport"
 	"hacluster/resources"
 	"hacluster/resources/tomcat"
@@ -27,9 +28,10 @@ type member struct {
 	file        string
 	unreachable bool
 	exportErr   error
+	accessErr   error
 }
 
-func (m *member) CheckAccess() error { return nil }
+func (m *member) CheckAccess() error { return m.accessErr }
 
 func (m *member) Export(w io.Writer) error {
 	_, err := io.WriteString(w, m.file)
@@ -125,6 +127,22 @@ func (s *site) observe(m *member, health cluster.Health, age time.Duration) clus
 func (s *site) serveAndSave(sessions string) {
 	s.observe(s.owner(), cluster.HealthHealthy, 0)
 	s.owner().file = sessions
+}
+
+func TestReportShowsMissingSelftestUntilItPasses(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t)
+		for _, err := range []error{servicefs.ErrNeedsSelftest, nil} {
+			s.owner().accessErr = err
+			time.Sleep(inspectInterval)
+			s.observe(s.owner(), cluster.HealthHealthy, time.Hour)
+
+			got, want := s.observe(s.owner(), cluster.HealthHealthy, time.Hour), err != nil
+			if isLost := got.Sessions == cluster.SessionsLost; isLost != want || got.SessionsNeedSelftest != want {
+				t.Errorf("with error %v: got %+v", err, got)
+			}
+		}
+	})
 }
 
 func TestStartLoadsSessionsOfLastInstanceThatServed(t *testing.T) {

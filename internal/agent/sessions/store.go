@@ -43,9 +43,10 @@ type notes struct {
 	// isCopyCurrent means that the next start will get the copy, whatever the running Tomcat saves.
 	isCopyCurrent bool
 
-	inspectedAt time.Time
-	found       tomcat.Sessions
-	outcome     cluster.Sessions
+	inspectedAt   time.Time
+	found         tomcat.Sessions
+	outcome       cluster.Sessions
+	needsSelftest bool // the reason for the outcome is servicefs.ErrNeedsSelftest
 
 	failedIn uint64 // the epoch of failure
 	failedAt time.Time

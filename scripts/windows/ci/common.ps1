@@ -78,7 +78,10 @@ function Invoke-Selftest([string[]] $Options = @()) {
     Set-Content "$results\selftest.json" $json
     Write-Host $json
     if ($code -ne 0) { throw "had selftest failed with exit code $code. See selftest.json." }
-    $json | ConvertFrom-Json
+    $report = $json | ConvertFrom-Json
+    $links = $report.checks | Where-Object id -eq 'links-refused'
+    if ($links.result -ne 'passed') { throw "The link check did not run: $($links.detail)" }
+    $report
 }
 
 # New-SingleNodeCluster starts a cluster with the group "web", which consists of $Resources and the virtual IP.

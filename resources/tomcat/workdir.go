@@ -7,14 +7,10 @@ import (
 	"io"
 	"io/fs"
 	"maps"
-	"os"
+	"path"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
-	"syscall"
-
-	"golang.org/x/sys/unix"
 
 	"hacluster/internal/installation"
 	"hacluster/internal/servicefs"
@@ -31,9 +27,10 @@ var errTooManySessions = fmt.Errorf("the saved sessions exceed the limit of %d M
 // workDir implements SessionFiles.
 type workDir struct {
 	files servicefs.FS
-	path  string // CATALINA_BASE/work
-	owner int
+	path  string                     // CATALINA_BASE/work
 	apps  []installation.Application // those whose work directory may be used
+
+	refusal error // why the sessions must not be copied, or nil
 }
 
 // FindSessions describes the sessions of an installation. The result is empty unless it is a Tomcat.
@@ -42,52 +39,31 @@ func FindSessions(in installation.Installation) Sessions {
 		return Sessions{}
 	}
 
-	// A unit that starts as root may switch to another user, who then owns the work directory.
-	w := workDir{files: in.Files, path: filepath.Join(in.Base, "work"), owner: in.Files.UID()}
-	if w.owner == os.Geteuid() {
-		w.owner = -1
-		if info, err := w.files.Stat(w.path); err == nil {
-			w.owner = int(info.Sys().(*syscall.Stat_t).Uid)
-			w.files = servicefs.ForUser(servicefs.User{Name: strconv.Itoa(w.owner)})
-		}
-	}
+	w := workDir{path: filepath.Join(in.Base, "work")}
 
 	// An application can choose its work directory. Unless the unit names the user, that choice must not lead out of
 	// CATALINA_BASE/work.
-	storage, needsHostView := installation.CombinedStorage(in.Applications), isReadOnly(w.path)
+	storage := installation.CombinedStorage(in.Applications)
 	for _, app := range in.Applications {
 		isAllowed := app.WorkDir != "" && in.Files.Within(w.path).CheckInclude(app.WorkDir) == nil
 		//safeguard:foreign-work-directory
 		if isAllowed {
 			w.apps = append(w.apps, app)
-			needsHostView = needsHostView || isReadOnly(app.WorkDir)
 		} else if app.Sessions == installation.StorageSaved {
 			storage = installation.StorageLocal
 		}
 	}
 
-	// The unit of had makes /usr read-only, including a Tomcat in /usr/local.
-	if needsHostView {
-		w.files = w.files.OutsideSandbox()
-	}
+	w.chooseAccess(in)
 
 	usesStore := func(app installation.Application) bool { return app.Sessions == installation.StorageExternal }
 	return Sessions{Storage: storage, Files: w, MembershipTimeout: installation.MembershipTimeout(in.Applications),
 		StoresBesideOthers: len(in.Applications) > 1 && slices.ContainsFunc(in.Applications, usesStore)}
 }
 
-// isReadOnly reports whether a directory, which need not exist, is on a mount that is read-only for this process.
-func isReadOnly(dir string) bool {
-	err := unix.Access(dir, unix.W_OK)
-	if errors.Is(err, unix.ENOENT) && dir != filepath.Dir(dir) {
-		return isReadOnly(filepath.Dir(dir))
-	}
-	return errors.Is(err, unix.EROFS)
-}
-
 func (w workDir) CheckAccess() error {
-	if w.files.UID() != w.owner {
-		return fmt.Errorf("%s is missing, or its owner is not in /etc/passwd", w.path)
+	if w.refusal != nil {
+		return w.refusal
 	}
 	if _, err := w.files.Stat(w.path); err != nil && !servicefs.IsMissing(err) {
 		return err
@@ -97,7 +73,7 @@ func (w workDir) CheckAccess() error {
 
 // archiveName returns the name of an application's sessions in the archive.
 func archiveName(app installation.Application) string {
-	return filepath.Join(app.AppBase.Engine, app.AppBase.Host, app.Name, installation.SessionFile)
+	return path.Join(app.AppBase.Engine, app.AppBase.Host, app.Name, installation.SessionFile)
 }
 
 // list returns the paths of the session files by their names in the archive.
@@ -105,15 +81,15 @@ func (w workDir) list() (map[string]string, error) {
 	// A deployment may have removed the application that has saved a file.
 	found, err := w.files.Glob(filepath.Join(w.path, sessionPattern))
 	paths := map[string]string{}
-	for _, path := range found {
-		paths[strings.TrimPrefix(path, w.path+"/")] = path
+	for _, file := range found {
+		paths[filepath.ToSlash(strings.TrimPrefix(file, w.path+string(filepath.Separator)))] = file
 	}
 
 	for _, app := range w.apps {
-		path := filepath.Join(app.WorkDir, installation.SessionFile)
+		file := filepath.Join(app.WorkDir, installation.SessionFile)
 		delete(paths, archiveName(app)) // A file in the default place is outdated if the application has another place.
-		if _, err := w.files.Stat(path); !servicefs.IsMissing(err) {
-			paths[archiveName(app)] = path
+		if _, err := w.files.Stat(file); !servicefs.IsMissing(err) {
+			paths[archiveName(app)] = file
 		}
 	}
 	return paths, err
@@ -122,10 +98,10 @@ func (w workDir) list() (map[string]string, error) {
 // destination returns where this member's Tomcat loads a file of the archive. If a deployment has replaced a numbered WAR
 // file, the latest version gets the sessions.
 func (w workDir) destination(name string) string {
-	hostDir, appName := filepath.Split(filepath.Dir(name))
+	hostDir, appName := path.Split(path.Dir(name))
 	contextPath, _ := installation.ParseName(appName)
 
-	path, latest := filepath.Join(w.path, name), ""
+	file, latest := filepath.Join(w.path, name), ""
 	for _, app := range w.apps {
 		own := filepath.Join(app.WorkDir, installation.SessionFile)
 		if archiveName(app) == name {
@@ -133,10 +109,10 @@ func (w workDir) destination(name string) string {
 		}
 		isOtherVersion := strings.HasPrefix(archiveName(app), hostDir) && app.ContextPath == contextPath
 		if isOtherVersion && app.Version >= latest {
-			path, latest = own, app.Version
+			file, latest = own, app.Version
 		}
 	}
-	return path
+	return file
 }
 
 func (w workDir) Export(out io.Writer) error {
@@ -191,8 +167,10 @@ func (w workDir) Import(in io.Reader) error {
 			return err
 		}
 
-		matches, _ := filepath.Match(sessionPattern, entry.Name)
-		if !matches || !fs.ValidPath(entry.Name) || entry.Typeflag != tar.TypeReg {
+		// On Windows, Localize also rejects backslashes, data streams and the names of devices.
+		_, err = filepath.Localize(entry.Name)
+		matches, _ := path.Match(sessionPattern, entry.Name)
+		if !matches || err != nil || entry.Typeflag != tar.TypeReg {
 			return errors.New("the archive contains a file that is not a session file")
 		}
 		remaining -= entry.Size
@@ -201,9 +179,9 @@ func (w workDir) Import(in io.Reader) error {
 		}
 
 		// The versions of an application are sorted, so the latest version replaces others that have the same destination.
-		path := w.destination(entry.Name)
-		_ = w.files.Remove(path) // WriteNew fails if the file remains.
-		if err := w.files.WriteNew(path, archive); err != nil {
+		file := w.destination(entry.Name)
+		_ = w.files.Remove(file) // WriteNew fails if the file remains.
+		if err := w.files.WriteNew(file, archive); err != nil {
 			return err
 		}
 	}
@@ -211,8 +189,11 @@ func (w workDir) Import(in io.Reader) error {
 
 func (w workDir) Remove() error {
 	paths, err := w.list()
-	for _, path := range slices.Compact(slices.Sorted(maps.Values(paths))) {
-		err = errors.Join(err, w.files.Remove(path))
+	for _, file := range slices.Sorted(maps.Values(paths)) {
+		// Two names can lead to one file, as when they differ only in case on Windows.
+		if removeErr := w.files.Remove(file); !errors.Is(removeErr, fs.ErrNotExist) {
+			err = errors.Join(err, removeErr)
+		}
 	}
 	return err
 }

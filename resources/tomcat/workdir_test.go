@@ -7,17 +7,21 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"path"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"hacluster/internal/installation"
+	"hacluster/internal/servicefs"
 )
 
 const testSessionFile = "Catalina/localhost/shop##2/SESSIONS.ser"
 
 func newWorkDir(t *testing.T) workDir {
-	return workDir{path: filepath.Join(t.TempDir(), "work"), owner: os.Geteuid()}
+	allowWriting(t)
+	base := t.TempDir()
+	return workDir{path: filepath.Join(base, "work"), files: servicefs.FS{}.Within(filepath.Dir(base))}
 }
 
 func TestSessionFilesAreCopiedUpToTheLimit(t *testing.T) {
@@ -38,7 +42,8 @@ func TestSessionFilesAreCopiedUpToTheLimit(t *testing.T) {
 }
 
 func FuzzImportWritesOnlySessionFiles(f *testing.F) {
-	for _, name := range []string{testSessionFile, "../a/b/SESSIONS.ser", "/a/b/SESSIONS.ser", "a/b/c/index_jsp.class"} {
+	for _, name := range []string{testSessionFile, "../a/b/SESSIONS.ser", "/a/b/SESSIONS.ser", "a/b/c/index_jsp.class",
+		`..\a/b/c/SESSIONS.ser`, "a/b/c:d/SESSIONS.ser"} {
 		var archive bytes.Buffer
 		if err := tar.NewWriter(&archive).WriteHeader(&tar.Header{Name: name}); err != nil {
 			f.Fatal(err)
@@ -49,7 +54,7 @@ func FuzzImportWritesOnlySessionFiles(f *testing.F) {
 		w := newWorkDir(t)
 		_ = w.Import(bytes.NewReader(archive))
 		_ = fs.WalkDir(os.DirFS(filepath.Dir(w.path)), ".", func(name string, entry fs.DirEntry, err error) error {
-			if matches, _ := filepath.Match("work/"+sessionPattern, name); err == nil && !entry.IsDir() && !matches {
+			if matches, _ := path.Match("work/"+sessionPattern, name); err == nil && !entry.IsDir() && !matches {
 				t.Errorf("%s was created", name)
 			}
 			return nil
@@ -80,17 +85,5 @@ func TestSessionsFollowTheApplication(t *testing.T) {
 	err = to.Remove()
 	if _, statErr := os.Stat(file); err != nil || statErr == nil {
 		t.Errorf("the file was not removed: %v", err)
-	}
-}
-
-func TestApplicationCannotDirectRootToAnotherWorkDirectory(t *testing.T) {
-	elsewhere := t.TempDir()
-	spec := newInstallation(t, `mkdir work; cd webapps/app; touch `+elsewhere+`/SESSIONS.ser
-echo '<Context workDir="`+elsewhere+`"><Manager pathname="SESSIONS.ser"/></Context>' >META-INF/context.xml`)
-	found := FindSessions(installation.Describe(initScript, spec))
-
-	err := found.Files.Remove()
-	if left, _ := os.ReadDir(elsewhere); err != nil || len(left) != 1 || found.Storage != installation.StorageLocal {
-		t.Errorf("remaining files: %v, storage: %d, error: %v", left, found.Storage, err)
 	}
 }
