@@ -47,6 +47,12 @@ func (c *dependencyChecker) results() map[reconcile.ExternalDependency]reconcile
 	return maps.Clone(c.latest)
 }
 
+// isDependencyUnreachable reports whether this node's latest check of an external dependency was made and has failed.
+func (n *Node) isDependencyUnreachable(group, endpoint string) bool {
+	result, isKnown := n.reconciler.dependencies.results()[reconcile.ExternalDependency{Group: group, Endpoint: endpoint}]
+	return isKnown && !result.Connected && !result.Skipped
+}
+
 func (c *dependencyChecker) record(attempt reconcile.DependencyAttempt, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -284,7 +284,7 @@ func (n *Node) buildRunners() error {
 		Record:         n.steps.add,
 		VIPs:           n.vips,
 		ProbeObservers: []runner.ProbeObserver{n.diagnostics.Latencies.Record},
-		Examiner:       diagnostics.NewCollector(n.cfg.DataDir, isDiskAlmostFull, n.log),
+		Examiner:       diagnostics.NewCollector(n.cfg.DataDir, isDiskAlmostFull, n.isDependencyUnreachable, n.log),
 		BeforeStart:    n.sessions.BeforeStart,
 		GuardShares:    n.shares.Guard,
 	})

@@ -3,7 +3,9 @@ package conns
 import (
 	"errors"
 	"net/netip"
+	"slices"
 
+	"hacluster/internal/netutil"
 	"hacluster/vip/internal/nl"
 )
 
@@ -11,17 +13,26 @@ import (
 var ErrResetUnsupported = errors.New("cannot reset connections on Windows, so clients must wait for their own " +
 	"timeouts when a virtual IP moves")
 
-// Table is a stub, because had does not manage connections on Windows.
+// Table can only list connections on Windows.
 type Table struct{}
 
-// NewTable returns the stub.
+// NewTable returns the table of this machine.
 func NewTable(nl.Namespace) *Table { return &Table{} }
 
 // Connections always fails on Windows.
 func (*Table) Connections(netip.Addr) ([]Conn, error) { return nil, nl.ErrWindows }
 
-// Accepted always fails on Windows.
-func (*Table) Accepted([]netip.Addr) ([]Conn, error) { return nil, nl.ErrWindows }
+// Accepted returns the TCP connections to the addresses whose handshake has completed, including closed ones in TIME-WAIT.
+func (*Table) Accepted(addrs []netip.Addr) (all []Conn, _ error) {
+	sockets, err := netutil.ListTCPSockets()
+	for _, s := range sockets {
+		wasEstablished := s.State >= netutil.TCPEstablished && s.State <= netutil.TCPTimeWait
+		if wasEstablished && slices.Contains(addrs, s.Local.Addr()) {
+			all = append(all, Conn{Local: s.Local, Remote: s.Remote})
+		}
+	}
+	return all, err
+}
 
 // ResetSupported always fails on Windows.
 func (*Table) ResetSupported() error { return ErrResetUnsupported }

@@ -48,13 +48,17 @@ type Collector struct {
 	slots      chan struct{} // semaphore for concurrent collections
 	waitSlots  chan struct{} // the same for FindAwaitedDependency, which must not queue behind collections
 	isDiskFull func(dir string) bool
+
+	isUnreachable func(group, dependency string) bool
 }
 
 // NewCollector returns a Collector that stores its reports below dataDir. While isDiskFull reports true for
-// the directory, only the summary of a report is written.
-func NewCollector(dataDir string, isDiskFull func(dir string) bool, log *slog.Logger) *Collector {
+// the directory, only the summary of a report is written. isUnreachable reports whether this node's latest check of an
+// external dependency has failed.
+func NewCollector(dataDir string, isDiskFull func(dir string) bool, isUnreachable func(group, dependency string) bool,
+	log *slog.Logger) *Collector {
 	return &Collector{dir: reportDir(dataDir), log: log, slots: make(chan struct{}, 2), waitSlots: make(chan struct{}, 4),
-		isDiskFull: isDiskFull}
+		isDiskFull: isDiskFull, isUnreachable: isUnreachable}
 }
 
 func reportDir(dataDir string) string { return filepath.Join(dataDir, "evidence") }

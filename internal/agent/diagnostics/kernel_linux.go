@@ -21,6 +21,8 @@ import (
 	"hacluster/resources/driver"
 )
 
+const hasThreadDumps = true
+
 // addKernelSections adds sections about the machine, the processes and their connections, and returns the
 // facts that may explain a hang. pids must not be empty.
 func (c *collection) addKernelSections(pids []int) (facts processFacts) {
@@ -33,7 +35,7 @@ func (c *collection) addKernelSections(pids []int) (facts processFacts) {
 }
 
 // listPeers returns the remote end of each TCP connection that a JVM has opened or is opening.
-func listPeers(jvm *java.JVM) (peers []netip.AddrPort) {
+func listPeers(jvm *java.JVM, _ []int) (peers []netip.AddrPort) {
 	own := map[string]bool{}
 	for _, target := range proc.OpenFiles(jvm.PID) {
 		own[target] = true

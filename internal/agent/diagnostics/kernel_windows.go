@@ -2,20 +2,44 @@ package diagnostics
 
 import (
 	"context"
+	"maps"
 	"net/netip"
+	"slices"
 
 	"hacluster/internal/java"
+	"hacluster/internal/netutil"
+	"hacluster/internal/proc"
 	"hacluster/resources"
 )
 
 // Windows has neither /proc nor a journal, so reports there lack the sections that come from them.
 
+// hasThreadDumps is false, because attaching to a JVM would require code injection.
+const hasThreadDumps = false
+
 func (c *collection) addKernelSections([]int) processFacts { return processFacts{} }
 
 func openLogs([]int, string) logFiles { return nil }
 
-func serviceProcesses(_ context.Context, _ resources.Spec, main int) []int { return []int{main} }
-
 func unitLog(context.Context, string, int) string { return "" }
 
-func listPeers(*java.JVM) []netip.AddrPort { return nil }
+// serviceProcesses returns the main process, followed by its descendants.
+func serviceProcesses(_ context.Context, _ resources.Spec, main int) []int {
+	if main == 0 {
+		return nil
+	}
+	tree, _ := proc.ListTree(main) // After an error, the main process must do.
+	delete(tree, main)
+	return slices.AppendSeq([]int{main}, maps.Keys(tree))
+}
+
+// listPeers returns the remote end of each TCP connection that the processes have opened or are opening.
+func listPeers(_ *java.JVM, pids []int) (peers []netip.AddrPort) {
+	sockets, _ := netutil.ListTCPSockets() // Without the table, there is no evidence.
+	for _, s := range sockets {
+		if s.State != netutil.TCPListen && slices.Contains(pids, s.PID) {
+			peers = append(peers, s.Remote)
+		}
+	}
+	return peers
+}

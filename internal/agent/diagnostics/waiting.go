@@ -13,7 +13,7 @@ import (
 	"hacluster/resources"
 )
 
-// A client is a Java library that talks to one kind of server.
+// A client is a Java library that talks to one kind of server. The zero value may talk to any server.
 type client struct {
 	prefix      string // of its frames
 	defaultPort uint16
@@ -41,7 +41,8 @@ const lookupTimeout = 2 * time.Second
 // wait, or "" if there is no evidence of that. pid is the service's main process, or 0 if it has none.
 //
 // The service can forge its thread dump. The result therefore contains no text of the dump, the kernel must confirm a
-// connection to the dependency, and the caller must limit how long it waits.
+// connection to the dependency, and the caller must limit how long it waits. Windows has no thread dumps, so the evidence
+// there is a connection to a dependency that this node cannot reach.
 func (c *Collector) FindAwaitedDependency(ctx context.Context, s resources.Spec, pid int, dependencies []string) string {
 	select {
 	case c.waitSlots <- struct{}{}:
@@ -54,16 +55,23 @@ func (c *Collector) FindAwaitedDependency(ctx context.Context, s resources.Spec,
 
 	pids := serviceProcesses(ctx, s, pid)
 	jvm := java.FindJVM(pids, configuredUser(ctx, s))
-	text, err := jvm.Execute(ctx, "threaddump")
-	if err != nil {
-		return ""
-	}
-	awaited, found := parseThreadDump(text).findAwaitedClient()
-	if !found {
-		return ""
+	var awaited client
+	if hasThreadDumps {
+		text, err := jvm.Execute(ctx, "threaddump")
+		if err != nil {
+			return ""
+		}
+		var found bool
+		if awaited, found = parseThreadDump(text).findAwaitedClient(); !found {
+			return ""
+		}
+	} else {
+		// A connection alone proves nothing, because a deadlocked service keeps its pool open too. But while this node
+		// cannot reach a server that the service uses, a restart would only end the sessions.
+		dependencies = slices.DeleteFunc(slices.Clone(dependencies), func(d string) bool { return !c.isUnreachable(s.Group, d) })
 	}
 
-	peers := listPeers(jvm)
+	peers := listPeers(jvm, pids)
 	lookup, cancelLookup := context.WithTimeout(ctx, lookupTimeout)
 	defer cancelLookup()
 	return awaited.pickDependency(dependencies, peers, func(host string) []netip.Addr {
@@ -165,7 +173,7 @@ func (c client) pickDependency(dependencies []string, peers []netip.AddrPort, re
 		number, _ := strconv.ParseUint(portText, 10, 16)
 		port := uint16(number)
 		isWellKnown := slices.ContainsFunc(clients, func(other client) bool { return other.defaultPort == port })
-		if isWellKnown && port != c.defaultPort {
+		if c != (client{}) && isWellKnown && port != c.defaultPort {
 			continue
 		}
 

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"net"
 	"net/netip"
+	"runtime"
 	"slices"
 	"time"
 
@@ -16,13 +17,21 @@ import (
 // The checks from outside can be wrong: a firewall may admit only the load balancer. While they fail, the owner
 // therefore watches whether clients still connect.
 
-const (
-	// newClientPeriod is how long one connection counts. It can be long, because a watch begins after the checks have
-	// begun to fail, and ignores the connections that exist by then.
-	newClientPeriod = 5 * time.Minute
-	// An administrator who logs in through the virtual IP to investigate an outage is not a client.
-	sshPort = 22
-)
+// newClientPeriod is how long one connection counts. It can be long, because a watch begins after the checks have
+// begun to fail, and ignores the connections that exist by then.
+const newClientPeriod = 5 * time.Minute
+
+// isAdminPort reports whether a port is for remote administration. An administrator who logs in through the virtual IP to
+// investigate an outage is not a client.
+func isAdminPort(port uint16) bool {
+	switch port {
+	case 22: // SSH
+		return true
+	case 135, 445, 3389, 5985, 5986: // RPC, SMB, Remote Desktop and WinRM
+		return runtime.GOOS == "windows"
+	}
+	return false
+}
 
 // A clientWatch compares successive lists of the connections to the virtual IPs of one group.
 type clientWatch struct {
@@ -75,7 +84,7 @@ func (w *clientWatch) record(current []conns.Conn, now time.Time) {
 	for _, c := range current {
 		known[c] = true
 		isFromNode := c.Remote.Addr() == c.Local.Addr() || slices.Contains(w.nodes, c.Remote.Addr())
-		if w.known != nil && !w.known[c] && !isFromNode && c.Local.Port() != sshPort {
+		if w.known != nil && !w.known[c] && !isFromNode && !isAdminPort(c.Local.Port()) {
 			w.lastClientAt = now
 		}
 	}
