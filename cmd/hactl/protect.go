@@ -401,8 +401,6 @@ func describeProtectError(err error) error {
 		hint = "Check the name, and install the service on every member"
 	case errors.Is(err, protect.ErrNotRunning):
 		hint = "Start the service with `" + text.StartCommand(failure.Unit) + "`, so that hactl can find its ports and pages"
-	case errors.Is(err, protect.ErrNeedsURL):
-		hint = "Give the page that users open, such as --url http://app.example:8080/idm/"
 	case errors.Is(err, protect.ErrURLFails):
 		hint = "Check the application and the URL, including whether it needs http or https. " +
 			"Behind a load balancer, you can give the scheme and the port of the service itself"

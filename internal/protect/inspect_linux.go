@@ -78,12 +78,8 @@ func inspectUnit(ctx context.Context, unit string) (Service, procfs.Procs, error
 	s.Processes = appdata.Service{User: service.User, PIDs: service.PIDs}
 	s.IsProxy = slices.ContainsFunc(processes, isProxy)
 
-	if tomcat, isTomcat := tomcatlint.ReadTomcat(service); isTomcat {
-		s.Kind, s.Tomcat = resources.KindTomcat, tomcat
-	}
-	isListening := func(c tomcatlint.Connector) bool { return s.listensOn(c.Port) }
-	if len(s.Tomcat.Connectors) > 0 && !slices.ContainsFunc(s.Tomcat.Connectors, isListening) {
-		return s, nil, ErrNotListening
+	if err := s.readTomcat(service); err != nil {
+		return s, nil, err
 	}
 	return s, processes, nil
 }
@@ -105,7 +101,7 @@ func javaOptions(p procfs.Proc) []string {
 
 func isProxy(p procfs.Proc) bool {
 	name, _ := p.Comm() // The process may have exited.
-	return slices.Contains([]string{"apache2", "httpd", "httpd-prefork", "nginx", "haproxy"}, name)
+	return slices.Contains(proxyPrograms, name)
 }
 
 // proxyUnits returns the system services that run Apache, nginx or HAProxy. Any user can give a process such a name,
@@ -182,8 +178,7 @@ func listenersOf(processes procfs.Procs) (found []netip.AddrPort, _ error) {
 			found = append(found, l.Address)
 		}
 	}
-	slices.SortFunc(found, func(a, b netip.AddrPort) int { return cmp.Or(cmp.Compare(a.Port(), b.Port()), a.Compare(b)) })
-	return slices.Compact(found), err
+	return sortListeners(found), err
 }
 
 // listConnections implements Machine.Connections, given the processes of each unit.

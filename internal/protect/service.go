@@ -25,7 +25,6 @@ var (
 	ErrNotInstalled = errors.New("the service is not installed")
 	ErrNotRunning   = errors.New("the service is not running")
 	ErrNotListening = errors.New("none of Tomcat's connectors is listening")
-	ErrNeedsURL     = errors.New("the ports of a Windows service are not detected")
 )
 
 // UnitError is the reason why a unit cannot be protected.

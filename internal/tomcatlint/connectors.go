@@ -28,6 +28,9 @@ const pingTimeout = time.Second
 // inspect reads the configuration of a Tomcat and compares it with what the process really does.
 func (p process) inspect(localAddrs []netip.Addr) Tomcat {
 	t := p.readConfig(localAddrs)
+	if t.Stops = p.stops; t.Stops.Service != "" {
+		t.Stops.measure(readRecentLog(p.files.Within(t.Base), t.Base))
+	}
 	if !p.listenersKnown {
 		return t
 	}

@@ -41,6 +41,8 @@ type Tomcat struct {
 	// MembershipTimeout is how long Tomcat keeps replicating sessions to a silent member, or 0 if that is unknown.
 	MembershipTimeout time.Duration `json:"membership_timeout,omitempty"`
 
+	Stops Stops `json:"stops,omitzero"` // It is set only on Windows.
+
 	Contexts []Context                   `json:"-"` // Everything that Tomcat deploys. Unlike Apps, it includes static content.
 	Sessions installation.SessionStorage `json:"-"`
 }
@@ -110,6 +112,11 @@ func CheckTomcats(nodes map[string]Facts, members []Member) (all []Finding) {
 			found := t.localProblems()
 			if t.ReadError == "" {
 				found = append(found, t.routingProblems(node, nodes, members)...)
+			}
+			if advice, isProblem := t.Stops.Advise(); isProblem {
+				found = append(found, t.Base+": "+advice)
+			} else if advice != "" {
+				all = append(all, Finding{Check: "tomcat", Subject: node, Text: t.Base + ": " + advice})
 			}
 			for _, text := range found {
 				all = append(all, Finding{Check: "tomcat", Subject: node, IsProblem: true,

@@ -23,7 +23,7 @@ func findTomcats(services []Service) (all []process) {
 			continue
 		}
 		if options, _, _ := k.GetStringsValue("Options"); (process{options: options}).base() != "" {
-			all = append(all, process{options: options})
+			all = append(all, process{options: options}.withService(name, s.PIDs))
 		}
 		k.Close()
 	}

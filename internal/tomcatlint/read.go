@@ -23,7 +23,7 @@ import (
 type Service struct {
 	Unit string // The name of the service on Windows.
 	User string // The configured user on Linux, or empty for root.
-	PIDs []int  // The processes on Linux.
+	PIDs []int  // Its current processes.
 }
 
 // process is a running Tomcat.
@@ -37,6 +37,7 @@ type process struct {
 	started        time.Time
 	listeners      []netip.AddrPort // Its listening TCP sockets.
 	listenersKnown bool
+	stops          Stops // The settings of procrun.
 }
 
 func (p process) jvm() installation.JVM {

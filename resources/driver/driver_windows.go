@@ -5,7 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
+	"slices"
 	"strings"
+
+	"golang.org/x/sys/windows"
 
 	"hacluster/internal/installation"
 	"hacluster/internal/servicefs"
@@ -91,8 +95,17 @@ func ConfiguredUser(context.Context, resources.Spec) (servicefs.User, error) {
 	return servicefs.User{}, nil
 }
 
-// Processes returns nothing. On Windows, a service is inspected through its settings in the registry.
-func Processes(context.Context, resources.Spec) ([]int, error) { return nil, nil }
+// Processes returns the processes of a Windows service, and nothing for other resources.
+func Processes(_ context.Context, s resources.Spec) ([]int, error) {
+	if s.Unit == "" {
+		return nil, nil
+	}
+	programs, err := winsvc.ListProcesses(serviceName(s.Unit))
+	if errors.Is(err, windows.ERROR_SERVICE_DOES_NOT_EXIST) {
+		return nil, nil
+	}
+	return slices.Sorted(maps.Keys(programs)), err
+}
 
 // DescribeInstallation returns the installation of a resource, which need not run. The result is zero if the resource is
 // not a Tomcat service, or if its directory is unknown.

@@ -343,6 +343,19 @@ func startTime(pid uint32) time.Time {
 	return id.StartTime()
 }
 
+// ListProcesses returns the program names of the processes of a service by PID. The result is empty if the service is
+// stopped or shares its process with other services.
+func ListProcesses(name string) (programs map[int]string, err error) {
+	err = withService(name, func(s *mgr.Service) error {
+		st, err := queryStatus(s)
+		if err == nil && hasOwnProcess(st) {
+			programs, err = proc.ListTree(int(st.ProcessId))
+		}
+		return err
+	})
+	return programs, err
+}
+
 // IsServiceMissing reports whether a service is not installed. If so, it also returns the installed services.
 func IsServiceMissing(name string) (missing bool, installed []string, err error) {
 	err = withService(name, func(*mgr.Service) error { return nil })

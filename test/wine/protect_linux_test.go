@@ -31,9 +31,8 @@ func TestProtectWindowsService(t *testing.T) {
 	if _, err := local.Run("net", "start", "web"); err != nil {
 		t.Fatal(err)
 	}
-	hactl(protect+" web", false, "--url")
-	hactl(protect+" --url http://app.invalid:8081/ web", false, "http://127.0.0.1:8081/")
-	hactl(protect+url+" web", true, "web is online on "+local.Name)
+	hactl(protect+" --url http://app.invalid:8081/ web", false, "the ports of the service are: 8080")
+	hactl(protect+" web", true, "web is online on "+local.Name)
 
 	if responses := local.Client.Responses(); len(responses) == 0 || responses[0].Instance != responses[len(responses)-1].Instance {
 		t.Error("the service did not keep running")
