@@ -183,8 +183,8 @@ func (c *Cluster) readyOwner(n *Node) *Node {
 	return nil
 }
 
-// waitReady waits until the cluster can tolerate a fault, and returns the owner of the group.
-func (c *Cluster) waitReady(t *testing.T) *Node {
+// WaitReady waits until the cluster can tolerate a fault, and returns the owner of the group.
+func (c *Cluster) WaitReady(t *testing.T) *Node {
 	t.Helper()
 	for end := time.Now().Add(2 * time.Minute); time.Now().Before(end); time.Sleep(500 * time.Millisecond) {
 		// Other nodes consider a killed agent alive until its lease expires, so the owner has to agree.

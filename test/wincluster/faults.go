@@ -31,7 +31,7 @@ type fault struct {
 func (c *Cluster) faults() []fault {
 	frozenPID := 0
 	return []fault{
-		{name: "service killed", inject: func(n *Node) error { return withProcess(n, serviceProcess, n.Kill) }},
+		{name: "service killed", inject: func(n *Node) error { return WithProcess(n, serviceProcess, n.Kill) }},
 		{name: "switchover", mustMove: true, inject: func(n *Node) error {
 			_, err := c.hactl(n, "switchover", "web")
 			return err
@@ -40,10 +40,10 @@ func (c *Cluster) faults() []fault {
 			_, err := c.had(n, "install", "--now")
 			return err
 		}},
-		{name: "agent killed", inject: func(n *Node) error { return withProcess(n, agentProcess, n.Kill) }},
+		{name: "agent killed", inject: func(n *Node) error { return WithProcess(n, agentProcess, n.Kill) }},
 		// The supervisor replaces a hung agent before the lease expires, so the service may stay.
 		{name: "agent frozen", inject: func(n *Node) error {
-			return withProcess(n, agentProcess, func(pid int) error {
+			return WithProcess(n, agentProcess, func(pid int) error {
 				frozenPID = pid
 				return n.Freeze(pid)
 			})
@@ -58,7 +58,7 @@ func (c *Cluster) faults() []fault {
 			return err
 		}},
 		{name: "supervisor killed", mustMove: !c.HasRecoveryActions, inject: func(n *Node) error {
-			return withProcess(n, supervisorProcess, n.Kill)
+			return WithProcess(n, supervisorProcess, n.Kill)
 		}, repair: func(n *Node) error {
 			if c.HasRecoveryActions {
 				return nil
@@ -70,8 +70,8 @@ func (c *Cluster) faults() []fault {
 	}
 }
 
-// withProcess calls do with the PID of the latest process whose command line matches pattern.
-func withProcess(n *Node, pattern *regexp.Regexp, do func(pid int) error) error {
+// WithProcess calls do with the PID of the latest process whose command line matches pattern.
+func WithProcess(n *Node, pattern *regexp.Regexp, do func(pid int) error) error {
 	processes, err := n.Processes()
 	if err != nil {
 		return err
@@ -92,11 +92,16 @@ func (c *Cluster) RunFaults(t *testing.T, table io.Writer) {
 		events, _ := c.hactl(c.Witness, "events", "--since", "0", "--long")
 		t.Logf("events:\n%s", events)
 	}()
-	c.waitReady(t)
+	c.WaitReady(t)
 	for _, f := range c.faults() {
 		t.Run(f.name, func(t *testing.T) { c.runFault(t, f, table) })
 	}
-	c.waitReady(t)
+	c.WaitReady(t)
+	c.CheckSingleService(t)
+}
+
+// CheckSingleService checks that the service has never responded on two nodes at the same time (S2).
+func (c *Cluster) CheckSingleService(t *testing.T) {
 	runs := c.serviceRuns()
 	for i, run := range runs {
 		t.Logf("%s ran from %s to %s", run.node.Name, run.began.Format(time.StampMilli), run.ended.Format(time.StampMilli))
@@ -109,7 +114,7 @@ func (c *Cluster) RunFaults(t *testing.T, table io.Writer) {
 }
 
 func (c *Cluster) runFault(t *testing.T, f fault, table io.Writer) {
-	owner := c.waitReady(t)
+	owner := c.WaitReady(t)
 	if f.repair != nil { // Repair even after a failure, because the next fault needs a healthy cluster.
 		defer func() {
 			if err := f.repair(owner); err != nil {
@@ -122,7 +127,7 @@ func (c *Cluster) runFault(t *testing.T, f fault, table io.Writer) {
 		t.Fatal(err)
 	}
 	run := c.waitForService(t, began, !f.mustMove)
-	fmt.Fprintf(table, "%6.1f s  %s on %s, then %s responds\n", longestGap(c.Client.Responses(), began).Seconds(),
+	fmt.Fprintf(table, "%6.1f s  %s on %s, then %s responds\n", LongestGap(c.Client.Responses(), began).Seconds(),
 		f.name, owner.Name, run.node.Name)
 	if f.mustMove && run.node == owner {
 		t.Error("the service did not move to the other member")
@@ -148,8 +153,8 @@ func (c *Cluster) waitForService(t *testing.T, since time.Time, allowSameRun boo
 	return serviceRun{}
 }
 
-// longestGap returns the longest time without a response after since.
-func longestGap(responses []Response, since time.Time) (longest time.Duration) {
+// LongestGap returns the longest time without a response after since.
+func LongestGap(responses []Response, since time.Time) (longest time.Duration) {
 	previous := since
 	for _, r := range responses {
 		if r.End.After(previous) {

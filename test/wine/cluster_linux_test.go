@@ -22,7 +22,7 @@ import (
 	"hacluster/test/wincluster"
 )
 
-var downtimeFile = flag.String("cluster", "", "run the tests that need wine, and write the measured downtimes to `file`")
+var downtimeFile = flag.String("cluster", "", "run the tests that need wine, and append the measured downtimes to `file`")
 
 // A host is a lab node with a wine machine. It implements wincluster.Host.
 type host struct {
@@ -123,7 +123,25 @@ func startClient(t *testing.T, l *lab.Lab, addr netip.Addr) client {
 	return client{c}
 }
 
-func newCluster(t *testing.T) (*wincluster.Cluster, *lab.Observer) {
+// openDowntimeTable opens the file of the flag -cluster for appending. Without the flag, it skips the test.
+func openDowntimeTable(t *testing.T) *os.File {
+	if *downtimeFile == "" {
+		t.Skip("needs -cluster; run ./scripts/test release wine")
+	}
+	table, err := os.OpenFile(*downtimeFile, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o644)
+	must(t, err)
+	t.Cleanup(func() { table.Close() })
+	return table
+}
+
+// A labCluster is a cluster of wine machines in a lab.
+type labCluster struct {
+	*wincluster.Cluster
+	lab      *lab.Lab
+	observer *lab.Observer
+}
+
+func newCluster(t *testing.T) *labCluster {
 	bin := t.TempDir()
 	overlay, err := WriteOverlay(t.TempDir())
 	if err != nil {
@@ -172,23 +190,17 @@ func newCluster(t *testing.T) (*wincluster.Cluster, *lab.Observer) {
 	if t.Failed() {
 		t.FailNow()
 	}
-	return &wincluster.Cluster{Members: [2]*wincluster.Node(nodes), Witness: nodes[2], VIP: l.VIP(0),
-		Client: startClient(t, l, l.VIP(0).Addr()), Dir: bin}, observer
+	c := &wincluster.Cluster{Members: [2]*wincluster.Node(nodes), Witness: nodes[2], VIP: l.VIP(0),
+		Client: startClient(t, l, l.VIP(0).Addr()), Dir: bin}
+	return &labCluster{Cluster: c, lab: l, observer: observer}
 }
 
 // The cluster must keep its service available through each fault, without running it twice (S2) or having the
 // VIP on two nodes (S1). The VIP is managed with Linux's ip(8), so the test verifies the order of had's
 // actions but not the Windows network stack.
 func TestWindowsClusterSurvivesFaults(t *testing.T) {
-	if *downtimeFile == "" {
-		t.Skip("needs -cluster; run ./scripts/test release wine")
-	}
-	table, err := os.Create(*downtimeFile)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer table.Close()
-	c, observer := newCluster(t)
+	table := openDowntimeTable(t)
+	c := newCluster(t)
 	c.Form(t)
 	c.RunFaults(t, table)
 	// Some self-test checks fail because wine lacks the features, but the self-test must run to completion.
@@ -200,7 +212,12 @@ func TestWindowsClusterSurvivesFaults(t *testing.T) {
 			t.Errorf("had selftest does not say %q:\n%s", want, page)
 		}
 	}
-	held, err := observer.Report(time.Time{})
+	c.checkSingleVIP(t)
+}
+
+// checkSingleVIP checks that the VIP has never been on two nodes (S1).
+func (c *labCluster) checkSingleVIP(t *testing.T) {
+	held, err := c.observer.Report(time.Time{})
 	if err != nil {
 		t.Error(err)
 	}

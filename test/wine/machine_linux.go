@@ -128,7 +128,7 @@ func (m *Machine) watch() {
 	defer close(m.done)
 	ended := make(chan error, 1)
 	go func() { ended <- m.cmd.Wait() }()
-	tick := time.NewTicker(time.Second)
+	tick := time.NewTicker(5 * time.Second)
 	defer tick.Stop()
 	for {
 		select {
@@ -147,17 +147,9 @@ func (m *Machine) watch() {
 
 // countDesktops returns the number of explorer.exe processes in the machine.
 func (m *Machine) countDesktops() (n int) {
-	own, err := os.Readlink(fmt.Sprintf("/proc/%d/ns/pid", m.cmd.Process.Pid))
-	if err != nil {
-		return 0
-	}
-	names, _ := filepath.Glob("/proc/[0-9]*/comm")
+	names, _ := filepath.Glob(fmt.Sprintf("/proc/%d/root/proc/[0-9]*/comm", m.cmd.Process.Pid))
 	for _, name := range names {
-		comm, err := os.ReadFile(name)
-		if err != nil || string(comm) != "explorer.exe\n" {
-			continue
-		}
-		if ns, err := os.Readlink(filepath.Join(filepath.Dir(name), "ns/pid")); err == nil && ns == own {
+		if comm, err := os.ReadFile(name); err == nil && string(comm) == "explorer.exe\n" {
 			n++
 		}
 	}

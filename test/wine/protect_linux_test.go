@@ -12,7 +12,7 @@ func TestProtectWindowsService(t *testing.T) {
 	if *downtimeFile == "" {
 		t.Skip("needs -cluster; run ./scripts/test release wine")
 	}
-	c, _ := newCluster(t)
+	c := newCluster(t)
 	c.Join(t)
 	local, standby := c.Members[1], c.Members[0]
 	hactl := func(args string, succeeds bool, want string) {

@@ -1,0 +1,195 @@
+//go:build release
+
+package wine
+
+import (
+	"flag"
+	"fmt"
+	"os"
+	"os/signal"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"hacluster/test/wincluster"
+)
+
+var keep = flag.Bool("keep", false, "keep the Tomcat cluster running for manual use, until the test is interrupted")
+
+var (
+	tomcatProcess = regexp.MustCompile(`Tomcat10\.exe"? +//RS`)
+	linuxAdvice   = regexp.MustCompile(`systemctl|systemd|journalctl|sudo |setenv\.sh|/etc/|Use Linux|\.service`)
+)
+
+// An administrator protects a Tomcat that has its applications on another drive. Planned moves and a database outage must
+// keep the users logged in, and the application must return after each fault.
+func TestTomcatOnWindows(t *testing.T) {
+	table := openDowntimeTable(t)
+	s := newSite(t)
+	if *keep {
+		defer s.waitForInterrupt(t)
+	}
+	defer s.try(t, s.Witness, "events", "--since", "0", "--long")
+	s.protect(t)
+
+	for _, scenario := range []struct {
+		name string
+		run  func(t *testing.T, owner *wincluster.Node)
+	}{
+		{"switchover and back", s.testSwitchover},
+		{"WAR only on the owner", s.testCopiedWAR},
+		{"power cut", s.testPowerCut},
+		{"database outage", s.testDatabaseOutage},
+		{"crash", s.testCrash},
+		{"hang", s.testHang},
+	} {
+		t.Run(scenario.name, func(t *testing.T) {
+			owner := s.WaitReady(t)
+			began := time.Now()
+			scenario.run(t, owner)
+
+			ended := time.Now()
+			waitUntil(t, "the measuring client gets a response", func() bool { return wincluster.LongestGap(s.Client.Responses(), ended) > 0 })
+			fmt.Fprintf(table, "%6.1f s  Tomcat: %s\n", wincluster.LongestGap(s.Client.Responses(), began).Seconds(), scenario.name)
+		})
+	}
+
+	for _, command := range []string{"status", "why web", "validate", "config drift"} {
+		out, _ := s.try(t, s.Members[0], strings.Fields(command)...) // The faults have left warnings.
+		expectNoLinuxAdvice(t, out)
+	}
+	s.CheckSingleService(t)
+	s.checkSingleVIP(t)
+}
+
+func (s *site) protect(t *testing.T) {
+	first := s.Members[0]
+	out := s.hactl(t, first, "protect", TomcatService, "--group", "web", "--address", s.VIP.String(), "--yes", "--url", "http://app.invalid:8080/")
+	expectNoLinuxAdvice(t, out)
+	for _, want := range []string{s.database().String(), "StopTimeout"} {
+		if !strings.Contains(out, want) {
+			t.Errorf("protect does not name %s", want)
+		}
+	}
+
+	s.WaitReady(t)
+	if page := s.logIn(t).get(t, "/"); !strings.Contains(page, first.Client.Responses()[0].Instance) {
+		t.Error("protect has restarted Tomcat")
+	}
+}
+
+func (s *site) switchOver(t *testing.T, from *wincluster.Node) {
+	t.Helper()
+	expectNoLinuxAdvice(t, s.hactl(t, from, "switchover", "--wait"))
+	if s.WaitReady(t) == from {
+		t.Fatal("the group has not moved")
+	}
+}
+
+func (s *site) testSwitchover(t *testing.T, owner *wincluster.Node) {
+	staying, leaving := s.logIn(t), s.logIn(t)
+	s.switchOver(t, owner)
+	staying.expectUser(t, "demo")
+	leaving.expectUser(t, "demo")
+
+	// The sessions that the first owner has saved are now out of date.
+	leaving.get(t, "/logout")
+	arriving := s.logIn(t)
+	s.switchOver(t, s.otherMember(owner))
+	staying.expectUser(t, "demo")
+	arriving.expectUser(t, "demo")
+	leaving.expectUser(t, "nobody")
+}
+
+// testCopiedWAR tests guarantee L6.
+func (s *site) testCopiedWAR(t *testing.T, owner *wincluster.Node) {
+	user := s.logIn(t)
+	s.copyWAR(t, owner, "second")
+	waitUntil(t, "Tomcat has deployed the WAR", func() bool { return user.get(t, "/version.txt") == "second" })
+	instance := user.get(t, "/")
+
+	out, err := s.try(t, owner, "switchover", "--wait")
+	if err == nil || !strings.Contains(out, shopWAR) {
+		t.Errorf("want a refusal that names %s", shopWAR)
+	}
+	expectNoLinuxAdvice(t, out)
+	if user.get(t, "/") != instance {
+		t.Error("the application has not kept running on the owner")
+	}
+
+	// The remedy is to copy the file.
+	s.copyWAR(t, s.otherMember(owner), "second")
+	s.switchOver(t, owner)
+	if version := user.get(t, "/version.txt"); version != "second" {
+		t.Errorf("users get the %s version after the switchover", version)
+	}
+}
+
+func (s *site) testPowerCut(t *testing.T, standby *wincluster.Node) {
+	// The member that takes over has once saved the session of a user who has logged out since.
+	user := s.logIn(t)
+	s.switchOver(t, standby)
+	user.get(t, "/logout")
+
+	owner := s.otherMember(standby)
+	must(t, owner.PowerCut())
+	defer func() { must(t, owner.Boot()) }()
+	user.expectUser(t, "nobody")
+}
+
+func (s *site) testDatabaseOutage(t *testing.T, owner *wincluster.Node) {
+	// If the cluster did not know the database, it would move the group after this time. The default is 5 minutes.
+	const failingTimeout = 30 * time.Second
+	file := filepath.Join(t.TempDir(), "cluster.toml")
+	must(t, os.WriteFile(file, []byte(s.hactl(t, owner, "config", "show")), 0o644))
+	replaceInFile(t, file, "[[group]]", fmt.Sprintf("[[group]]\nfailing_timeout = %q", failingTimeout))
+	s.hactl(t, owner, "config", "apply", file)
+
+	user := s.logIn(t)
+	instance := user.get(t, "/")
+	s.stopDatabase()
+	time.Sleep(2 * failingTimeout) // This is the length of the outage.
+	if out, _ := s.try(t, owner, "status"); !strings.Contains(out, s.database().String()) {
+		t.Error("the status does not name the database")
+	}
+
+	s.startDatabase(t)
+	user.expectUser(t, "demo")
+	if user.get(t, "/") != instance {
+		t.Error("Tomcat was restarted")
+	}
+}
+
+func (s *site) testCrash(t *testing.T, owner *wincluster.Node) {
+	user := s.logIn(t)
+	must(t, wincluster.WithProcess(owner, tomcatProcess, owner.Kill))
+	user.expectUser(t, "nobody") // A single server loses its sessions too.
+}
+
+func (s *site) testHang(t *testing.T, _ *wincluster.Node) {
+	user := s.logIn(t)
+	instance := user.get(t, "/hang")
+	if user.get(t, "/") == instance {
+		t.Error("the application did not hang")
+	}
+}
+
+func (s *site) waitForInterrupt(t *testing.T) {
+	for _, n := range s.Members {
+		t.Logf("%s: %s/run %s/hactl.exe status; drive C: is %s", n.Name, machineOf(n).dir, s.Dir, machineOf(n).Path("C:"))
+	}
+	t.Logf("waiting until process %d is interrupted", os.Getpid())
+	ctx, stop := signal.NotifyContext(t.Context(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	<-ctx.Done()
+}
+
+func expectNoLinuxAdvice(t *testing.T, output string) {
+	t.Helper()
+	if advice := linuxAdvice.FindString(output); advice != "" {
+		t.Errorf("the output contains advice for Linux: %q", advice)
+	}
+}
