@@ -417,8 +417,8 @@ func describeProtectError(err error) error {
 	case errors.Is(err, errors.ErrUnsupported):
 		hint = "This command needs systemd or Windows. Copy a cluster.toml from the examples, and apply it with `hactl apply`"
 	default:
-		hint = "Wait until the service has started, and run the command again. If the error remains, check `" +
-			text.TailLogCommand(failure.Unit) + "`"
+		hint = "Wait until the service has started, and run the command again. If the error remains, check " +
+			text.Local.Choose("`"+text.TailLogCommand(failure.Unit)+"`", "the log of the service")
 	}
 	return &localError{err: err, hint: "nothing was changed. " + hint, faults: failure.Tried}
 }

@@ -50,7 +50,7 @@ func checkUnitsInstalled(groups []*parsedGroup, missing map[string]MissingUnit) 
 			if a.Nearest != "" {
 				hint = fmt.Sprintf("did you mean %q?", a.Nearest)
 			}
-			r.table.Errorf("unit", hint, "unit %s is not installed on %s", r.resource.Spec.Unit, strings.Join(a.Nodes, " and "))
+			r.table.Errorf("unit", hint, "unit %s is not installed on %s", text.ServiceName(r.resource.Spec.Unit), strings.Join(a.Nodes, " and "))
 		}
 	}
 }

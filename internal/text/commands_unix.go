@@ -16,6 +16,9 @@ const PackagedUnitDir = "/usr/lib/systemd/system"
 // FenceAgentsAdvice is the advice for missing fence agents.
 const FenceAgentsAdvice = "install the missing fence agents on every node (Debian: apt-get install fence-agents)"
 
+// ServiceName returns the name that the system uses for a configured unit.
+func ServiceName(unit string) string { return unit }
+
 // StartCommand returns the command that starts a service.
 func StartCommand(service string) string { return "systemctl start " + service }
 

@@ -17,15 +17,15 @@ const FenceAgentsAdvice = "remove the fence devices from the configuration, beca
 // The commands are for PowerShell, where "sc" is an alias of Set-Content. "net" cannot restart a service.
 
 // StartCommand returns the command that starts a service.
-func StartCommand(service string) string { return "Start-Service " + quotePowerShell(service) }
+func StartCommand(service string) string { return "Start-Service " + quoteService(service) }
 
 // StopCommand returns the command that stops a service.
-func StopCommand(service string) string { return "Stop-Service " + quotePowerShell(service) }
+func StopCommand(service string) string { return "Stop-Service " + quoteService(service) }
 
 // ManualStartupCommand returns the command that sets a service's startup type to Manual, so that had can
 // start it and Windows does not.
 func ManualStartupCommand(service string) string {
-	return "Set-Service " + quotePowerShell(service) + " -StartupType Manual"
+	return "Set-Service " + quoteService(service) + " -StartupType Manual"
 }
 
 // EnableAgentCommand returns the command that starts the agent's service now and at each boot. A Windows
@@ -49,11 +49,11 @@ func InstallPackageCommand(version string, downgrade bool) string {
 const InstallBinariesCommand = `.\had.exe install --now`
 
 // StatusCommand returns the command that shows whether a service is running.
-func StatusCommand(service string) string { return "Get-Service " + quotePowerShell(service) }
+func StatusCommand(service string) string { return "Get-Service " + quoteService(service) }
 
 // LogCommand returns the command that shows a service's log.
 func LogCommand(service string) string {
-	return "Get-WinEvent -ProviderName " + quotePowerShell(service)
+	return "Get-WinEvent -ProviderName " + quoteService(service)
 }
 
 // TailLogCommand returns the command that shows a service's latest log messages.
@@ -63,6 +63,12 @@ func TailLogCommand(service string) string { return LogCommand(service) + " -Max
 func RemoveAddressCommand(address netip.Prefix, link string) string {
 	return fmt.Sprintf("Remove-NetIPAddress -IPAddress %s -InterfaceAlias '%s'", address.Addr(), link)
 }
+
+// ServiceName returns the name that the system uses for a configured unit. The configuration is the same on all systems,
+// and adds the suffix of systemd to the name of a Tomcat.
+func ServiceName(unit string) string { return strings.TrimSuffix(unit, ".service") }
+
+func quoteService(unit string) string { return quotePowerShell(ServiceName(unit)) }
 
 // quotePowerShell quotes name if it contains characters that may be special to PowerShell.
 func quotePowerShell(name string) string {

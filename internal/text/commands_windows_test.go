@@ -18,6 +18,7 @@ func TestInstallPackageCommandRejectsDowngrade(t *testing.T) {
 func TestServiceNamesAreQuoted(t *testing.T) {
 	for name, want := range map[string]string{
 		"Tomcat10":            "Start-Service Tomcat10",
+		"Tomcat10.service":    "Start-Service Tomcat10",
 		"Apache HTTP $1":      "Start-Service 'Apache HTTP $1'",
 		"the colleague's own": "Start-Service 'the colleague''s own'",
 	} {

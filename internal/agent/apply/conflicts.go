@@ -61,11 +61,12 @@ func checkRunningUnits(st cluster.State, old, next config.Cluster,
 			if unit == "" || r.RunOn != cluster.RunOnOwner || slices.Contains(known, unit) {
 				continue
 			}
+			name := text.ServiceName(unit)
 			var activeOn []string
 			for _, node := range slices.Sorted(maps.Keys(responses)) {
 				if r.Exclusive && slices.Contains(responses[node].StoppingUnits, unit) {
 					return nil, nil, api.Errorf(api.CodeRefused, "wait until the unit has stopped, then apply the file again",
-						"%s is still stopping on %s, so it could run on two nodes at the same time", unit, node)
+						"%s is still stopping on %s, so it could run on two nodes at the same time", name, node)
 				}
 				if slices.Contains(responses[node].ActiveUnits, unit) {
 					activeOn = append(activeOn, node)
@@ -79,17 +80,17 @@ func checkRunningUnits(st cluster.State, old, next config.Cluster,
 					fmt.Sprintf("first run `%s` on %s. If the unit is an alias of a unit that is already in a group, "+
 						"use that unit's name instead",
 						text.StopCommand(unit), strings.Join(others, " and ")),
-					"%s is running on %s, but group %s is on %s, so the unit would run on two nodes at the same time", unit, strings.Join(others, " and "),
+					"%s is running on %s, but group %s is on %s, so the unit would run on two nodes at the same time", name, strings.Join(others, " and "),
 					g.Name, owner)
 			case exists: // Only a new group is placed where its unit runs.
 			case len(activeOn) == 1:
 				runningOn[g.Name] = append(runningOn[g.Name], activeOn...)
 				effects = append(effects, fmt.Sprintf("group %s: is placed on %s, where %s is already running and keeps running",
-					g.Name, activeOn[0], unit))
+					g.Name, activeOn[0], name))
 			default:
 				runningOn[g.Name] = append(runningOn[g.Name], activeOn...)
 				effects = append(effects, fmt.Sprintf("group %s: %s is running on %s. It keeps running on the node "+
-					"that gets the group, and stops on the other nodes", g.Name, unit, strings.Join(activeOn, " and ")))
+					"that gets the group, and stops on the other nodes", g.Name, name, strings.Join(activeOn, " and ")))
 			}
 		}
 	}

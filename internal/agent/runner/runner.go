@@ -127,7 +127,8 @@ func New(c Config) *Runner {
 // logHint returns the command or the file with which an administrator can read the resource's log, or "".
 func logHint(s resources.Spec) string {
 	if s.Kind.Type().UsesJournal {
-		return text.TailLogCommand(s.Unit)
+		// On Windows, this can only be a Tomcat, which does not use the event log.
+		return text.Local.Choose(text.TailLogCommand(s.Unit), `CATALINA_BASE\logs`)
 	}
 	return driver.LogFile(s)
 }
