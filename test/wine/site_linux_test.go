@@ -55,7 +55,6 @@ func newSite(t *testing.T) *site {
 		// Under wine, the search for annotations in Tomcat's own jars is slow.
 		replaceInFile(t, m.Path(TomcatHome+`\conf\catalina.properties`), "jarsToSkip=", "jarsToSkip=*.jar,")
 		s.copyWAR(t, n, "first")
-		recordLinkCheck(t, n)
 	}
 
 	first := s.Members[0]

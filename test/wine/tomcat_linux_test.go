@@ -34,6 +34,7 @@ func TestTomcatOnWindows(t *testing.T) {
 	}
 	defer s.try(t, s.Witness, "events", "--since", "0", "--long")
 	s.protect(t)
+	s.passLinkCheck(t)
 
 	for _, scenario := range []struct {
 		name string
@@ -67,7 +68,7 @@ func TestTomcatOnWindows(t *testing.T) {
 
 func (s *site) protect(t *testing.T) {
 	first := s.Members[0]
-	out := s.hactl(t, first, "protect", TomcatService, "--group", "web", "--address", s.VIP.String(), "--yes", "--url", "http://app.invalid:8080/")
+	out := s.hactl(t, first, "protect", TomcatService, "--group", "web", "--address", s.VIP.String(), "--yes")
 	expectNoLinuxAdvice(t, out)
 	for _, want := range []string{s.database().String(), "StopTimeout"} {
 		if !strings.Contains(out, want) {
@@ -79,6 +80,20 @@ func (s *site) protect(t *testing.T) {
 	if page := s.logIn(t).get(t, "/"); !strings.Contains(page, first.Client.Responses()[0].Instance) {
 		t.Error("protect has restarted Tomcat")
 	}
+}
+
+// passLinkCheck allows the sessions to move. Until then, the cluster must say why they stay.
+func (s *site) passLinkCheck(t *testing.T) {
+	if out, _ := s.try(t, s.Members[0], "validate"); !strings.Contains(out, "link check") {
+		t.Error("validate does not say that the sessions need the link check")
+	}
+	for _, n := range s.Members {
+		recordLinkCheck(t, n)
+	}
+	waitUntil(t, "the cluster knows the result of the link check", func() bool {
+		out, _ := s.Witness.Run(filepath.Join(s.Dir, "hactl.exe"), "-o", "json", "status")
+		return strings.Contains(out, `"groups"`) && !strings.Contains(out, "sessions_need_selftest")
+	})
 }
 
 func (s *site) switchOver(t *testing.T, from *wincluster.Node) {
@@ -118,6 +133,12 @@ func (s *site) testCopiedWAR(t *testing.T, owner *wincluster.Node) {
 	expectNoLinuxAdvice(t, out)
 	if user.get(t, "/") != instance {
 		t.Error("the application has not kept running on the owner")
+	}
+
+	for _, command := range [][]string{{"sync", "--yes"}, {"deploy", "--yes", shopWAR}} {
+		if out, err := s.try(t, owner, command...); err == nil || !strings.Contains(out, "rolling run") {
+			t.Errorf("want hactl %s to refuse, and to point to rolling run", command[0])
+		}
 	}
 
 	// The remedy is to copy the file.

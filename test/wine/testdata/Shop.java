@@ -23,15 +23,17 @@ public class Shop extends HttpServlet {
     }
 
     response.getWriter().print("node=" + instance + " ");
+    HttpSession session = request.getSession(false);
     switch (request.getServletPath()) {
       case "/login":
         request.getSession().setAttribute("user", "demo");
         break;
       case "/logout":
-        request.getSession().invalidate();
+        if (session != null) {
+          session.invalidate();
+        }
         break;
       case "/account":
-        HttpSession session = request.getSession(false);
         response.getWriter().print("user=" + (session == null ? "nobody" : session.getAttribute("user")));
         break;
       case "/hang":
