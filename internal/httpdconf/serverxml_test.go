@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"hacluster/internal/config"
+	"hacluster/internal/text"
 )
 
 // If httpd uses another connector, plain HTTP is bound to loopback, unless that would break a probe.
@@ -31,7 +32,7 @@ probe = [%s { name = "plain", type = "http", url = "http://%s:8080/" }]`, c.othe
 		if err != nil {
 			t.Fatal(err)
 		}
-		g, p := cluster.Groups[0], newXMLWriter(pool.System)
+		g, p := cluster.Groups[0], newXMLWriter(text.Linux)
 		tomcat, err := newPool(g, g.Resources[0], nil, Options{})
 		if err != nil {
 			t.Fatal(err)
