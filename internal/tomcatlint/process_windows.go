@@ -1,31 +1,42 @@
 package tomcatlint
 
 import (
+	"math"
 	"strings"
+	"time"
 
 	"golang.org/x/sys/windows/registry"
-)
 
-// procrunKey is the key of Tomcat's service settings in the 32-bit registry view.
-const procrunKey = `SOFTWARE\Apache Software Foundation\Procrun 2.0`
+	"hacluster/internal/installation"
+	"hacluster/internal/netutil"
+)
 
 // findTomcats returns the Tomcats among the Windows services.
 func findTomcats(services []Service) (all []process) {
-	root, err := registry.OpenKey(registry.LOCAL_MACHINE, procrunKey, registry.ENUMERATE_SUB_KEYS|registry.WOW64_32KEY)
-	if err != nil {
-		return nil
-	}
-	defer root.Close()
 	for _, s := range services {
 		name := strings.TrimSuffix(s.Unit, ".service")
-		k, err := registry.OpenKey(root, name+`\Parameters\Java`, registry.QUERY_VALUE|registry.WOW64_32KEY)
-		if err != nil {
-			continue
+		settings, err := installation.ReadProcrun(name)
+		if p := (process{options: settings.JVM.Options, dir: settings.JVM.Dir}); err == nil && p.base() != "" {
+			all = append(all, p.withService(name, s.PIDs))
 		}
-		if options, _, _ := k.GetStringsValue("Options"); (process{options: options}).base() != "" {
-			all = append(all, process{options: options}.withService(name, s.PIDs))
-		}
-		k.Close()
 	}
 	return all
+}
+
+// withService adds the ports and the stop settings of a Windows service. pids is empty if the service is stopped.
+func (p process) withService(name string, pids []int) process {
+	if len(pids) > 0 {
+		sockets, err := netutil.ListTCPSockets()
+		p.listeners, p.listenersKnown = netutil.ListenersOf(sockets, pids), err == nil
+	}
+
+	key, err := registry.OpenKey(registry.LOCAL_MACHINE, installation.ProcrunKey(name)+`\Stop`,
+		registry.QUERY_VALUE|registry.WOW64_32KEY)
+	if err != nil {
+		return p
+	}
+	defer key.Close()
+	seconds, _, _ := key.GetIntegerValue("Timeout") // The value is optional.
+	p.stops = Stops{Service: name, Timeout: time.Duration(min(seconds, math.MaxUint32)) * time.Second}
+	return p
 }

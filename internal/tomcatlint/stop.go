@@ -14,8 +14,8 @@ import (
 )
 
 // On Windows, Tomcat runs in procrun, the service wrapper of Apache Commons Daemon. After Tomcat has stopped, procrun waits
-// for the threads that applications have left behind. Its StopTimeout can shorten that wait, but also limits the stop
-// itself, during which Tomcat saves the sessions. A value is therefore advised only on the basis of measured stops.
+// for the threads that applications have left behind. Since version 1.5, its StopTimeout shortens that wait. It also limits
+// the stop itself, during which Tomcat saves the sessions. A value is therefore advised only on the basis of measured stops.
 
 // procrunThreadWait is how long procrun waits for leftover threads by default.
 const procrunThreadWait = time.Minute
@@ -60,7 +60,8 @@ func (s Stops) Advise() (advice string, isProblem bool) {
 
 	// This is not a problem, because Tomcat also logs daemon threads, which delay nothing.
 	return fmt.Sprintf("an application left a thread running at the latest stop, which can delay each stop and switchover by a minute. "+
-		"Without that delay, the longest stop in Tomcat's log took %s. To shorten the delay, %s. %s, so use a higher value "+
+		"Without that delay, the longest stop in Tomcat's log took %s. StopTimeout shortens the delay only with procrun 1.5 or later. "+
+		"If logs\\commons-daemon.*.log shows such a version, %s. %s, so use a higher value "+
 		"if a stop with many users takes longer", longest, set(safe), risk), false
 }
 
