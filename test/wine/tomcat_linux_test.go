@@ -70,9 +70,9 @@ func (s *site) protect(t *testing.T) {
 	first := s.Members[0]
 	out := s.hactl(t, first, "protect", TomcatService, "--group", "web", "--address", s.VIP.String(), "--yes")
 	expectNoLinuxAdvice(t, out)
-	for _, want := range []string{s.database().String(), "StopTimeout"} {
+	for _, want := range []string{s.database().String(), "does not search for data"} {
 		if !strings.Contains(out, want) {
-			t.Errorf("protect does not name %s", want)
+			t.Errorf("protect does not say %q", want)
 		}
 	}
 
