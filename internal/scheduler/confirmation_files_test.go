@@ -12,6 +12,7 @@ import (
 
 // fakeFiles stands for the comparisons of one node. It notices a change only after a request or a scan.
 type fakeFiles struct {
+	isWindows        bool
 	actual, reported map[string]cluster.FileComparison // by peer
 	hangs, isOld     bool
 }
@@ -25,7 +26,7 @@ func (w *fakeCluster) reportFiles(n *fakeNode, report *cluster.Report) {
 		w.scanFiles(n.name)
 	}
 	group := report.Groups["job"]
-	group.Files = cluster.FileReport{IsCompared: true, Peers: maps.Clone(n.files.reported)}
+	group.Files = cluster.FileReport{IsCompared: true, NeedsManualCopy: n.files.isWindows, Peers: maps.Clone(n.files.reported)}
 	report.Groups["job"], report.Format = group, cluster.LatestFormat
 }
 
@@ -466,4 +467,17 @@ func TestColdStandbyNeedsAFreshStartCheck(t *testing.T) {
 		check(catalog.Message{})
 		expectDone(true)
 	}
+}
+
+func TestRemedyOnWindowsNamesFilesToCopy(t *testing.T) {
+	forEachPlannedMove(t, func(t *testing.T, w *fakeCluster, request func(*fakeCluster)) {
+		w.nodes["n2"].files.isWindows = true
+		w.setBehind("n2", "n1")
+		request(w)
+		w.play("run 3s")
+		alert, _ := w.state.Incidents.Latest(groupNodeKey(catalog.MoveBlocked, "job", "n1"))
+		if remedy := alert.Cause.Remedy(nil, nil); !strings.Contains(remedy, "shop.war") || strings.Contains(remedy, "hactl sync") {
+			t.Errorf("the remedy is %q", remedy)
+		}
+	})
 }
