@@ -89,7 +89,7 @@ func (s *store) withFiles(ctx context.Context, fn func(context.Context) error) e
 
 // reset removes the copy, so that Tomcat's own files count as the sessions of an epoch.
 func (s *store) reset(epoch uint64) {
-	if s.hasCopy() && os.Remove(s.copyPath()) != nil {
+	if s.hasCopy() && fsutil.Remove(s.copyPath()) != nil {
 		epoch = noEpoch
 	}
 	s.setEpoch(epoch)
@@ -128,7 +128,7 @@ func (s *store) writeCopy(write func(io.Writer) error) error {
 	if err := errors.Join(write(file), file.Close()); err != nil {
 		return err
 	}
-	return os.Rename(file.Name(), s.copyPath())
+	return fsutil.Rename(file.Name(), s.copyPath())
 }
 
 // installCopy replaces Tomcat's files with the copy.
