@@ -298,6 +298,12 @@ func (r *reader) readEntries(key string, perNode *regexp.Regexp) ([]Entry, error
 		return nil, nil
 	}
 	file := r.latest.path(key)
+	for _, in := range r.latest.installations {
+		if in.Resource == parseKey(key).Resource && !in.MayShowValues(file) {
+			return nil, nil
+		}
+	}
+
 	text, private, err := readText(digest.files, file)
 	if err != nil {
 		return nil, err

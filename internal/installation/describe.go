@@ -12,6 +12,7 @@ import (
 
 	"hacluster/internal/fsutil"
 	"hacluster/internal/java"
+	"hacluster/internal/servicefs"
 	"hacluster/resources"
 )
 
@@ -30,9 +31,26 @@ func (in Installation) mayName(path string, namedBy ...string) bool {
 // opaqueFile matches libraries, keys and certificates. On Windows, the comparison shows nothing of their content.
 var opaqueFile = regexp.MustCompile(`(?i)\.(jar|jks|keystore|truststore|p12|pfx|pem|crt|cer|key)$`)
 
+// isSingleLocalPath is isOnLocalDrive without wildcards, with which the service could make SYSTEM search a whole drive.
+func isSingleLocalPath(path string) bool { return isOnLocalDrive(path) && !servicefs.IsPattern(path) }
+
+// MayShowValues reports whether viewers may see the keys and values of a compared file.
+//
+// On Windows, the service can declare any directory to be unpacked from a WAR file of its own, whose entries then select
+// any file. Outside Tomcat's directories, only the code and the settings of an application are therefore shown.
+func (in Installation) MayShowValues(path string) bool {
+	if !isOnLocalDrive(path) || fsutil.IsBeneath(path, in.Base) || fsutil.IsBeneath(path, in.Home) {
+		return true
+	}
+	return !slices.ContainsFunc(in.Applications, func(app Application) bool {
+		rest, err := filepath.Rel(app.Unpacked, path)
+		return err == nil && filepath.IsLocal(rest) && !IsProgramFile(rest)
+	})
+}
+
 // mayNameFile reports whether Tomcat's configuration may make a file part of the installation.
 func (in Installation) mayNameFile(path string) bool {
-	isHarmless := isOnLocalDrive(path) && opaqueFile.MatchString(path)
+	isHarmless := isSingleLocalPath(filepath.Dir(path)) && opaqueFile.MatchString(path)
 	return isHarmless || in.mayName(path, in.ConfigSources...)
 }
 
@@ -57,7 +75,7 @@ func (in *Installation) addServer(server Server) {
 	in.certificates = server.certificates
 
 	for _, apps := range server.AppBases {
-		if isOnLocalDrive(apps.Dir) || in.mayName(apps.Dir, in.ConfigSources...) {
+		if isSingleLocalPath(apps.Dir) || in.mayName(apps.Dir, in.ConfigSources...) {
 			in.AppBases = append(in.AppBases, apps)
 			in.addPath(filepath.Join(apps.Dir, "*.war"))
 		}
@@ -65,7 +83,7 @@ func (in *Installation) addServer(server Server) {
 
 	for _, app := range server.Applications {
 		namedBy := append(slices.Clone(in.ConfigSources), cmp.Or(app.DeclaredIn, in.ConfigFile))
-		isAllowed := isOnLocalDrive(app.Source) || in.mayName(app.Source, namedBy...)
+		isAllowed := isSingleLocalPath(app.Source) || in.mayName(app.Source, namedBy...)
 		if !slices.Contains(in.AppBases, app.AppBase) || !isAllowed {
 			continue
 		}
