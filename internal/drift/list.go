@@ -143,8 +143,10 @@ func isLeftover(path string) bool {
 	return leftoverPattern.MatchString(name)
 }
 
-// explorerPattern matches what the File Explorer of Windows leaves behind. Tomcat would load a copy of a jar or WAR file.
-var explorerPattern = regexp.MustCompile(`(?i)^(desktop\.ini|thumbs\.db)$| - Copy( \(\d+\))?\.(xml|properties|policy|jks|p12|pfx)$`)
+// explorerPattern matches what the File Explorer of Windows leaves behind, in its common languages. Tomcat would load a
+// copy of a jar or WAR file.
+var explorerPattern = regexp.MustCompile(`(?i)^(desktop\.ini|thumbs\.db)$| [-–—] ` +
+	`(copy|copie|c[oó]pia|kopi[aeo]?|kopya|копия|копія|コピー|副本|複製|복사본)( \(\d+\))?\.(xml|properties|policy|jks|p12|pfx)$`)
 
 // automaticSet returns the selection for the paths of an installation. The exceptions of all tables apply.
 func automaticSet(tables []Files, paths []string) fileSet {

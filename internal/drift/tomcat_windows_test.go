@@ -1,8 +1,10 @@
 package drift
 
 import (
+	"archive/zip"
 	"crypto/rand"
 	"errors"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -112,6 +114,8 @@ func TestWindowsHabitsAreNoDifference(t *testing.T) {
 	p := newWindowsPair(t)
 	p.owner.write(t, "Tomcat 10/conf/server.xml", strings.ReplaceAll(windowsServerXML, "\n", "\r\n"))
 	p.owner.write(t, "Tomcat 10/conf/server - Copy.xml", windowsServerXML)
+	p.owner.write(t, "Tomcat 10/conf/server - Kopie (2).xml", windowsServerXML)
+	p.owner.write(t, "Tomcat 10/conf/server — копия.xml", windowsServerXML)
 	p.owner.write(t, "Tomcat 10/lib/Driver.JAR", "PK\x00")
 	p.standby.write(t, "Tomcat 10/lib/driver.jar", "PK\x00")
 	p.expect()
@@ -125,6 +129,70 @@ func TestWindowsHabitsAreNoDifference(t *testing.T) {
 func TestServerXMLSelectsNoForeignTextFile(t *testing.T) {
 	p := newWindowsPair(t)
 	p.owner.write(t, "My Apps/secret.xml", "<secret/>")
+	p.expect()
+}
+
+// writeWAR gives both members a WAR file in which the content of each entry is its name.
+func (p *windowsPair) writeWAR(path string, entries ...string) {
+	var content strings.Builder
+	archive := zip.NewWriter(&content)
+	for _, name := range entries {
+		entry, err := archive.Create(name)
+		p.check(err)
+		fmt.Fprint(entry, name)
+	}
+	p.check(archive.Close())
+	p.owner.write(p.T, path, content.String())
+	p.standby.write(p.T, path, content.String())
+}
+
+// backdate makes a directory too old for Tomcat to be unpacking into it.
+func (p *windowsPair) backdate(dir string) {
+	p.check(os.Chtimes(dir, time.Time{}, time.Now().Add(-time.Hour)))
+}
+
+func TestEntriesThatDifferOnlyInCaseAreNoEdit(t *testing.T) {
+	p := newWindowsPair(t)
+	p.writeWAR("My Apps/shop.war", "Images/Logo.png", "images/logo.png")
+	p.owner.write(t, "My Apps/shop/Images/Logo.png", "images/logo.png")
+	p.backdate(p.owner.path("My Apps/shop"))
+	p.expect()
+
+	p.owner.write(t, "My Apps/shop/Images/Logo.png", "edited")
+	p.expect("logo.png changed behind")
+}
+
+// The service can declare any directory to be the unpacked form of its own WAR file.
+func TestForgedWARShowsNoValuesOfForeignFile(t *testing.T) {
+	p := newWindowsPair(t)
+	p.writeWAR("Tomcat 10/temp/forged.war", "unattend.xml", "WEB-INF/web.xml")
+	for _, n := range []*node{p.owner, p.standby} {
+		n.write(t, "Tomcat 10/conf/Catalina/localhost/Panther.xml", `<Context docBase="${catalina.base}/temp/forged.war"/>`)
+		n.write(t, "My Apps/Panther/unattend.xml", `<account name="foreign`+n.name+`"/>`)
+		n.write(t, "My Apps/Panther/WEB-INF/web.xml", `<servlet name="setting`+n.name+`"/>`)
+		p.backdate(n.path("My Apps/Panther"))
+		p.describe(n)
+	}
+
+	shown := strings.Join(p.standby.scan(t), "\n")
+	if strings.Contains(shown, "foreignn1") || !strings.Contains(shown, "settingn1") {
+		t.Errorf("want only the values of web.xml, got:\n%s", shown)
+	}
+}
+
+func TestServerXMLStartsNoSearchOfTheDisk(t *testing.T) {
+	p := newWindowsPair(t)
+	search := strings.NewReplacer("keys/site.pfx", "My Apps/*/*.key", `\\server\share\apps`, "${data}/My Apps/*")
+	for _, n := range []*node{p.owner, p.standby} {
+		n.write(t, "Tomcat 10/conf/server.xml", search.Replace(windowsServerXML))
+	}
+	p.owner.write(t, "My Apps/private/other.key", "key")
+	p.expect()
+}
+
+func TestJavaOptionMayNameItsNode(t *testing.T) {
+	p := newWindowsPair(t)
+	p.options[p.owner], p.options[p.standby] = []string{`-Xloggc:D:\logs\n1.log`}, []string{`-Xloggc:D:\logs\n2.log`}
 	p.expect()
 }
 

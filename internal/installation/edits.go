@@ -110,10 +110,10 @@ func (s *EditScanner) compare(ctx context.Context, files servicefs.FS, app Appli
 		return nil, err
 	}
 
-	// If an archive repeats a name, the last entry counts.
+	// If an archive repeats a name, the last entry counts. On Windows, that includes names that differ only in case.
 	byDir := map[string]map[string]*zip.File{}
 	for _, entry := range entries {
-		dir, name := filepath.Split(filepath.Clean(entry.Name))
+		dir, name := filepath.Split(fsutil.FoldPath(filepath.Clean(entry.Name)))
 		if byDir[dir] == nil {
 			byDir[dir] = map[string]*zip.File{}
 		}
@@ -126,7 +126,7 @@ func (s *EditScanner) compare(ctx context.Context, files servicefs.FS, app Appli
 			if ctx.Err() != nil {
 				return nil, ctx.Err()
 			}
-			path := filepath.Join(app.Unpacked, dir, name)
+			path := filepath.Join(app.Unpacked, entry.Name)
 			isEqual, err := s.matchesEntry(ctx, files, path, listed[name], entry)
 			if ignoreMissing(err) != nil && !servicefs.IsDenied(err) {
 				return nil, err

@@ -138,6 +138,9 @@ func (p Procrun) listValues(in Installation) map[string]string {
 	for _, setting := range slices.Concat(options, p.memory, p.variables) {
 		setting = ownDirs.ReplaceAllLiteralString(strings.TrimSpace(setting), `$CATALINA_BASE\`)
 		name, value, _ := strings.Cut(strings.TrimPrefix(setting, "-D"), "=")
+		if file, isLog := strings.CutPrefix(setting, "-Xloggc:"); isLog { // Only a value may contain the name of its node.
+			name, value = "-Xloggc", file
+		}
 		values[name] = strings.TrimSpace(values[name] + " " + value) // An option such as --add-opens can be repeated.
 	}
 	return values
