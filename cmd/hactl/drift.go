@@ -139,6 +139,7 @@ func adviseOnDifferences(all []drift.Difference) (lines []string) {
 		switch {
 		case d.State.BlocksMove() && d.ID.IsRegistryKey():
 			line = fmt.Sprintf("planned moves to %s are refused until its Tomcat service has the same Java settings as on %s. "+
+				"Change them on the Java tab of the service's settings program, such as bin\\Tomcat10w.exe. "+
 				"If they differ on purpose, add \"Parameters\" to `exclude` in [[group.files]]", d.Node, d.Owner)
 		case d.State.BlocksMove() && d.NeedsManualCopy:
 			line = fmt.Sprintf("planned moves to %s are refused, because users could get older files there. Copy these files from %s, "+

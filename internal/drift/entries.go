@@ -44,7 +44,7 @@ const Hidden = "(hidden)"
 // Users who can view differences are not necessarily root.
 var nonSecretKeyPattern = regexp.MustCompile(`(?i)(^|[/@.])(port|address|host|protocol|scheme|secure|path|docBase|appBase|` +
 	`class(Name)?|jvmRoute|defaultHost|autoDeploy|deployOnStartup|unpackWARs|reloadable|SSLEnabled|redirectPort|name|` +
-	`level|(connection)?Timeout|(min|max)[a-z]*|acceptCount)$`)
+	`level|(connection)?Timeout|(min|max)[a-z]*|acceptCount|Jvm(Ms|Mx|Ss))$`)
 
 // entryParser collects the entries of one file.
 type entryParser struct {
