@@ -43,9 +43,9 @@ func TestTomcatOnWindows(t *testing.T) {
 		{"switchover and back", s.testSwitchover},
 		{"WAR only on the owner", s.testCopiedWAR},
 		{"power cut", s.testPowerCut},
-		{"database outage", s.testDatabaseOutage},
 		{"crash", s.testCrash},
 		{"hang", s.testHang},
+		{"database outage", s.testDatabaseOutage}, // Last, because it changes how the cluster treats the next fault.
 	} {
 		t.Run(scenario.name, func(t *testing.T) {
 			owner := s.WaitReady(t)
