@@ -5,6 +5,8 @@ package wine
 import (
 	"flag"
 	"fmt"
+	"net"
+	"net/netip"
 	"os"
 	"os/signal"
 	"path/filepath"
@@ -45,6 +47,7 @@ func TestTomcatOnWindows(t *testing.T) {
 		{"power cut", s.testPowerCut},
 		{"crash", s.testCrash},
 		{"hang", s.testHang},
+		{"silent database", s.testSilentDatabase},
 		{"database outage", s.testDatabaseOutage}, // Last, because it changes how the cluster treats the next fault.
 	} {
 		t.Run(scenario.name, func(t *testing.T) {
@@ -182,6 +185,35 @@ func (s *site) testDatabaseOutage(t *testing.T, owner *wincluster.Node) {
 	if user.get(t, "/") != instance {
 		t.Error("Tomcat was restarted")
 	}
+}
+
+// Requests that wait for the database occupy all 200 threads, so Tomcat responds to nothing for longer than hung_timeout.
+func (s *site) testSilentDatabase(t *testing.T, owner *wincluster.Node) {
+	user, client := s.logIn(t), s.lab.Client()
+	instance := user.get(t, "/")
+	drop := fmt.Sprintf("table ip outage { chain input { type filter hook input priority 0; tcp dport %d drop; }; }", databasePort)
+	must(t, client.Command(t.Context(), "nft", drop).Run())
+	for range 210 {
+		must(t, client.Do(func() error {
+			conn, err := net.Dial("tcp", netip.AddrPortFrom(s.VIP.Addr(), 8080).String())
+			if err == nil {
+				t.Cleanup(func() { conn.Close() })
+				_, err = fmt.Fprint(conn, "GET / HTTP/1.0\r\n\r\n")
+			}
+			return err
+		}))
+	}
+
+	time.Sleep(90 * time.Second) // This is the length of the outage.
+	must(t, client.Command(t.Context(), "nft", "delete table ip outage").Run())
+	user.expectUser(t, "demo")
+	if user.get(t, "/") != instance {
+		t.Error("Tomcat was restarted")
+	}
+	waitUntil(t, "the last outage is explained by the wait", func() bool {
+		out, _ := s.try(t, owner, "why", "web")
+		return strings.Contains(out, "is waiting for the database")
+	})
 }
 
 func (s *site) testCrash(t *testing.T, owner *wincluster.Node) {
