@@ -15,6 +15,7 @@ import (
 	"hacluster/internal/fence"
 	"hacluster/internal/lease"
 	"hacluster/internal/schema"
+	"hacluster/internal/text"
 	"hacluster/resources"
 )
 
@@ -242,13 +243,13 @@ func FuzzCluster(f *testing.F) {
 }
 
 func TestMissingUnitIsRejected(t *testing.T) {
-	text := "name = \"idm\"\n[[group]]\nname = \"idm\"\n[[group.resource]]\nname = \"tomcat\"\n" +
+	file := "name = \"idm\"\n[[group]]\nname = \"idm\"\n[[group.resource]]\nname = \"tomcat\"\n" +
 		"type = \"systemd\"\nunit = \"tomcat01\"\n"
 	near := NearestUnit("tomcat01.service", []string{"tomcat10.socket", "ssh.service", "tomcat10.service"})
-	_, err := ParseCluster("x.toml", []byte(text),
+	_, err := ParseCluster("x.toml", []byte(file),
 		Environment{MissingUnits: map[string]MissingUnit{"tomcat01.service": {Nodes: []string{"n1", "n2"}, Nearest: near}}})
-	want :=
-		`x.toml:7: group.resource.unit: unit tomcat01.service is not installed on n1 and n2. Did you mean "tomcat10.service"?`
+	want := "x.toml:7: group.resource.unit: unit " + text.Local.Choose("tomcat01.service", "tomcat01") +
+		` is not installed on n1 and n2. Did you mean "tomcat10.service"?`
 	if err == nil || err.Error() != want {
 		t.Errorf("%v\nwant %s", err, want)
 	}

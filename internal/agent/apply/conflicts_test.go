@@ -7,6 +7,7 @@ import (
 
 	"hacluster/internal/cluster"
 	"hacluster/internal/config"
+	"hacluster/internal/text"
 	"hacluster/resources"
 	"hacluster/vip"
 )
@@ -73,7 +74,8 @@ func TestCheckRunningUnits(t *testing.T) {
 		if err != nil {
 			effects = []string{err.Error()}
 		}
-		if got := strings.Join(effects, "\n"); got != c.want {
+		want := text.Local.Choose(c.want, strings.ReplaceAll(c.want, ".service", ""))
+		if got := strings.Join(effects, "\n"); got != want {
 			t.Errorf("%s: got %q", name, got)
 		}
 	}

@@ -59,9 +59,10 @@ func TestPassedProbeIsReportedAsProven(t *testing.T) {
 }
 
 func TestFailureDetailNamesLog(t *testing.T) {
+	tomcatLog := text.Local.Choose(text.TailLogCommand("tomcat10.service"), `CATALINA_BASE\logs`)
 	for want, spec := range map[string]resources.Spec{
-		text.TailLogCommand("tomcat10.service"): {Kind: resources.KindSystemd, Unit: "tomcat10.service"},
-		filepath.Join("/var/lib/x", "app.log"):  {Kind: resources.KindProcess, StateDir: "/var/lib/x", Name: "app"},
+		tomcatLog:                              {Kind: resources.KindTomcat, Unit: "tomcat10.service"},
+		filepath.Join("/var/lib/x", "app.log"): {Kind: resources.KindProcess, StateDir: "/var/lib/x", Name: "app"},
 	} {
 		m, now := reconcile.NewMachine(reconcile.MachineConfig{LogHint: logHint(spec)}), time.Unix(1000, 0)
 		sendStatus := func(st resources.Status) string {
