@@ -94,7 +94,8 @@ func (cmd *driftCmd) show(all []drift.Difference, compared int) error {
 		cmd.env.printMessage("no files were compared. List the files in a [[group.files]] table in cluster.toml. " +
 			"The group also needs a standby")
 	case len(all) == 0:
-		cmd.env.printMessage(fmt.Sprintf("no differences found (files and versions compared: %d)", compared))
+		cmd.env.printMessage(fmt.Sprintf("no differences found (files and versions compared: %d). "+
+			"To see which files are compared, add --list", compared))
 	case cmd.ShowValues:
 		cmd.printValues(all)
 	default:

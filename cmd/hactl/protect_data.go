@@ -41,7 +41,8 @@ func (cmd *protectCmd) printData(group protect.Group, indent int) {
 	case group.Data.IsIncomplete:
 		summary += " The search was incomplete, so check where the application stores its files."
 	default:
-		summary += " The search can miss a directory, such as one that is still empty."
+		summary += " The search can miss directories, so check where the application stores its files. " +
+			"Files on a local disk do not move with the group."
 	}
 
 	cmd.env.printf("%-*s%s\n", indent, "Data:", wrap(summary, indent, indent))

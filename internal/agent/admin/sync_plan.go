@@ -160,8 +160,10 @@ func (p *syncPlan) explainNothingToCopy() (api.Reply, error) {
 			"to give all members the newer files of %s, run `%s`. To discard the newer files, run `%s`",
 			p.newerOn, commandFor(p.newerOn), commandFor(p.source)), "%s", joinFirst(p.newer, ". "))
 	}
-	return api.Reply{Message: fmt.Sprintf("group %s has no files to copy from %s", p.req.Group, p.source), Unchanged: true,
-		Warnings: slices.Concat(p.warnings, p.newer)}, nil
+
+	message := fmt.Sprintf("group %s has no files to copy from %s. A sync covers only the files that `hactl config drift --list` shows",
+		p.req.Group, p.source)
+	return api.Reply{Message: message, Unchanged: true, Warnings: slices.Concat(p.warnings, p.newer)}, nil
 }
 
 // checkMoveFrom refuses to move the group away from an owner that has newer files besides those that it receives (L6).
