@@ -16,7 +16,9 @@ func Eventually(t testing.TB, what string, ok func() bool) {
 	EventuallyWithin(t, defaultTimeout, what, ok)
 }
 
-// EventuallyWithin polls until ok returns true and returns the elapsed time. It fails the test after limit.
+// EventuallyWithin polls until ok returns true and returns the elapsed time. It fails the test if a call that
+// began after limit returns false, so a delay of the test itself is not a failure. Use it only if the limit is part of
+// the tested behavior, and Eventually otherwise.
 func EventuallyWithin(t testing.TB, limit time.Duration, what string, ok func() bool) time.Duration {
 	t.Helper()
 	errNotMet := errors.New("condition not met")
@@ -37,11 +39,12 @@ func EventuallySucceeds(t testing.TB, what string, try func() error) {
 func poll(t testing.TB, limit time.Duration, what string, try func() error) time.Duration {
 	t.Helper()
 	for start := time.Now(); ; time.Sleep(2 * time.Millisecond) {
+		isLastAttempt := time.Since(start) > limit
 		err := try()
 		if err == nil {
 			return time.Since(start)
 		}
-		if time.Since(start) > limit {
+		if isLastAttempt {
 			t.Fatalf("timed out after %v waiting until %s: %v", limit, what, err)
 		}
 	}
