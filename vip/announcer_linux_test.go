@@ -5,6 +5,7 @@ package vip
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"net/netip"
 	"slices"
@@ -24,7 +25,7 @@ func TestAnnounceUpdatesClientCache(t *testing.T) {
 		ip := s.Address.Addr()
 		viptest.Must(t, w.m1.Add(s, 30*time.Second))
 		w.SendDatagram(ip)
-		testutil.EventuallyWithin(t, 3*time.Second, "the client resolves "+ip.String(),
+		testutil.Eventually(t, "the client resolves "+ip.String(),
 			func() bool { return w.CachedMAC(ip) == mac1 })
 		for _, move := range []struct {
 			from, to *node
@@ -70,12 +71,12 @@ func TestConflictReportsOnlyOtherHolders(t *testing.T) {
 		if h, found, err := w.m2.Conflict(ctx, s, 300*time.Millisecond); found || err != nil {
 			t.Errorf("%s: Conflict without a holder = %v, %v, %v", s, h, found, err)
 		}
-		if d := time.Since(start); d < 300*time.Millisecond || d > time.Second {
-			t.Errorf("%s: the probe waited %v, want 300ms", s, d)
+		if d := time.Since(start); d < 300*time.Millisecond {
+			t.Errorf("%s: the probe waited %v, want at least 300ms", s, d)
 		}
 		viptest.Must(t, w.m1.Add(s, 30*time.Second))
 		start = time.Now()
-		h, found, err := w.m2.Conflict(ctx, s, 3*time.Second)
+		h, found, err := w.m2.Conflict(ctx, s, viptest.ReplyTimeout)
 		if !found || err != nil || h.MAC.String() != w.MAC(w.N1) || h.Interface != "eth0" {
 			t.Errorf("%s: Conflict with a holder = %v, %v, %v, want %s", s, h, found, err, w.MAC(w.N1))
 		}
@@ -105,7 +106,7 @@ func TestConflictsWithManyAddresses(t *testing.T) {
 			s.Address = netip.PrefixFrom(s.Address.Addr().Next(), s.Address.Bits())
 		}
 	}
-	held, err := w.m2.Conflicts(t.Context(), specs, 600*time.Millisecond)
+	held, err := w.m2.Conflicts(t.Context(), specs, 3*time.Second)
 	if got := slices.SortedFunc(maps.Keys(held), netip.Addr.Compare); !slices.Equal(got, want) ||
 		!errors.Is(err, ErrNoInterface) {
 		t.Errorf("Conflicts = %v, %v, want %v and the missing interface", got, err, want)
@@ -154,39 +155,8 @@ func TestConflictEndsWithItsContext(t *testing.T) {
 	if _, _, err := w.m1.Conflict(ctx, w.v4, time.Minute); !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("Conflict = %v, want the context's error", err)
 	}
-	if d := time.Since(start); d > time.Second {
+	if d := time.Since(start); d >= time.Minute {
 		t.Errorf("Conflict ended %v after its context", d)
-	}
-}
-
-// The test logs the latencies. Its limit only catches gross regressions.
-func TestAddAnnounceRemoveLatency(t *testing.T) {
-	w := newAnnouncerFixture(t)
-	for _, s := range w.specs() {
-		var add, remove, renew []time.Duration
-		viptest.Must(t, w.m1.Add(s, 10*time.Second))
-		viptest.Must(t, w.m1.Announce(s)) // opens the socket
-		viptest.Must(t, w.m1.Remove(s))
-		for range 50 {
-			start := time.Now()
-			viptest.Must(t, w.m1.Add(s, 10*time.Second))
-			viptest.Must(t, w.m1.Announce(s))
-			add = append(add, time.Since(start))
-			start = time.Now()
-			viptest.Must(t, w.m1.Renew([]Spec{s}, 10*time.Second))
-			renew = append(renew, time.Since(start))
-			start = time.Now()
-			viptest.Must(t, w.m1.Remove(s))
-			remove = append(remove, time.Since(start))
-		}
-		for _, d := range [][]time.Duration{add, renew, remove} {
-			slices.Sort(d)
-		}
-		t.Logf("%s: median of 50: Add+Announce %v (max %v), Renew %v, Remove %v (max %v)",
-			s, add[25], add[49], renew[25], remove[25], remove[49])
-		if add[25] > 50*time.Millisecond || remove[25] > 50*time.Millisecond {
-			t.Errorf("moving %s takes far too long", s)
-		}
 	}
 }
 
@@ -194,14 +164,14 @@ func TestAddAnnounceRemoveLatency(t *testing.T) {
 func TestWatchConflictsReportsOtherHolder(t *testing.T) {
 	t.Parallel()
 	w := newAnnouncerFixture(t)
-	for _, s := range w.specs() {
+	for i, s := range w.specs() {
 		viptest.Must(t, w.m1.Add(s, 30*time.Second))
 		ctx, end := context.WithCancel(t.Context())
 		conflicts, ended := make(chan Holder, 100), make(chan error)
 		go func() { ended <- w.m1.WatchConflicts(ctx, s, func(h Holder) { conflicts <- h }) }()
 		expectConflict := func(what string, do func() error) {
 			t.Helper()
-			testutil.EventuallyWithin(t, 10*time.Second, what, func() bool {
+			testutil.Eventually(t, what, func() bool {
 				viptest.Must(t, do())
 				select {
 				case h := <-conflicts:
@@ -220,19 +190,20 @@ func TestWatchConflictsReportsOtherHolder(t *testing.T) {
 		viptest.Must(t, w.m2.Add(s, 30*time.Second))
 		expectConflict("it announces the address", func() error { return w.m2.Announce(s) })
 		viptest.Must(t, w.m2.Remove(s))
-		time.Sleep(50 * time.Millisecond) // let frames in flight arrive
-		for len(conflicts) > 0 {
-			<-conflicts
-		}
+
+		// A new MAC address distinguishes false reports from late reports of the real conflict.
+		formerMAC := w.MAC(w.N2)
+		w.IP(w.N2, "link", "set", "eth0", "address", fmt.Sprintf("02:00:00:00:01:%02x", i))
 		viptest.Must(t, w.m1.Announce(s))
 		viptest.Must(t, w.m2.Probe(s))
 		w.SendDatagram(s.Address.Addr())
-		select {
-		case h := <-conflicts:
-			t.Errorf("%s: detected %+v, but nobody else uses the address", s, h)
-		case <-time.After(200 * time.Millisecond):
-		}
+		time.Sleep(viptest.NoReplyTimeout)
 		end()
 		viptest.Must(t, <-ended)
+		for len(conflicts) > 0 {
+			if h := <-conflicts; h.MAC.String() != formerMAC {
+				t.Errorf("%s: detected %+v, but nobody else uses the address", s, h)
+			}
+		}
 	}
 }

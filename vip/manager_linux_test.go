@@ -28,7 +28,7 @@ func TestAddAndRemoveAreIdempotentAndReadBack(t *testing.T) {
 	w := newFixture(t)
 	for _, s := range w.specs() {
 		for range 3 {
-			viptest.Must(t, w.m1.Add(s, 10*time.Second))
+			viptest.Must(t, w.m1.Add(s, 10*time.Minute))
 		}
 		if ok, err := w.m1.Present(s); !ok || err != nil {
 			t.Errorf("Present(%s) = %v, %v after Add", s, ok, err)
@@ -44,8 +44,8 @@ func TestAddAndRemoveAreIdempotentAndReadBack(t *testing.T) {
 		if i < 0 || len(held) != 2 {
 			t.Fatalf("Held = %v, want two with %s", held, s.hostPrefix())
 		}
-		if h := held[i]; h.Interface != "eth0" || h.Valid < 8*time.Second || h.Valid > 10*time.Second {
-			t.Errorf("Held %+v, want eth0 with about 10s left", h)
+		if h := held[i]; h.Interface != "eth0" || h.Valid < 9*time.Minute || h.Valid > 10*time.Minute {
+			t.Errorf("Held %+v, want eth0 with about 10m left", h)
 		}
 	}
 	for _, s := range w.specs() {
@@ -108,6 +108,12 @@ func TestSourceAddressSelectionNeverUsesTheVIP(t *testing.T) {
 	}
 }
 
+// oneSecondLifetime is rounded down to 1 s. The rest may pass before the system call without causing ErrLifetime.
+const oneSecondLifetime = 1990 * time.Millisecond
+
+// expiryLimit is when an address with a lifetime of 1 s must be gone. The kernel rounds its timer by up to 250 ms.
+const expiryLimit = 1350 * time.Millisecond
+
 func TestKernelRemovesTheAddressAtTheEndOfItsLifetime(t *testing.T) {
 	t.Parallel()
 	w := newFixture(t)
@@ -115,8 +121,8 @@ func TestKernelRemovesTheAddressAtTheEndOfItsLifetime(t *testing.T) {
 		var took []time.Duration
 		for range 3 {
 			start := time.Now()
-			viptest.Must(t, w.m1.Add(s, 1900*time.Millisecond)) // rounded down to 1s
-			testutil.EventuallyWithin(t, 3*time.Second, "the kernel removes "+s.String(), func() bool {
+			viptest.Must(t, w.m1.Add(s, oneSecondLifetime))
+			testutil.Eventually(t, "the kernel removes "+s.String(), func() bool {
 				ok, err := w.m1.Present(s)
 				viptest.Must(t, err)
 				return !ok
@@ -124,9 +130,9 @@ func TestKernelRemovesTheAddressAtTheEndOfItsLifetime(t *testing.T) {
 			took = append(took, time.Since(start))
 		}
 		t.Logf("lifetime 1s of %s ended after %v", s, took)
-		slices.Sort(took) // use the median, because a single poll can be late on a busy machine
-		if took[0] < 900*time.Millisecond || took[1] > 1300*time.Millisecond {
-			t.Errorf("lifetime 1s of %s ended after %v, want 0.9s to 1.3s", s, took)
+		// A busy machine can only lengthen a measurement.
+		if shortest := slices.Min(took); shortest < 900*time.Millisecond || shortest > expiryLimit {
+			t.Errorf("lifetime 1s of %s ended after %v, want 0.9s to %v", s, took, expiryLimit)
 		}
 	}
 }
@@ -137,16 +143,13 @@ func TestForeignInsertionDelaysTheKernelByLessThanASecond(t *testing.T) {
 	t.Parallel()
 	w := newFixture(t)
 	start := time.Now()
-	viptest.Must(t, w.m1.Add(w.v4, 1050*time.Millisecond))
-	testutil.EventuallyWithin(t, time.Second, "0.8s pass", func() bool { return time.Since(start) > 800*time.Millisecond })
+	viptest.Must(t, w.m1.Add(w.v4, oneSecondLifetime))
+	time.Sleep(800 * time.Millisecond)
 	w.IP(w.N1, "addr", "add", "198.18.0.200/32", "dev", "eth0")
 	inserted := time.Now()
-	testutil.EventuallyWithin(t, 3*time.Second, "the kernel removes the address",
+	testutil.EventuallyWithin(t, expiryLimit, "the kernel removes the address",
 		func() bool { return !w.HasAddress(w.N1, w.v4.Address) })
 	t.Logf("lifetime 1s ended after %v, %v after a foreign insertion", time.Since(start), time.Since(inserted))
-	if d := time.Since(inserted); d > 1300*time.Millisecond {
-		t.Errorf("the address outlived a foreign insertion by %v, want at most 1s and the rounding of 250ms", d)
-	}
 }
 
 func TestLifetimeBelowASecondIsRefused(t *testing.T) {
@@ -170,11 +173,12 @@ func TestLifetimeBelowASecondIsRefused(t *testing.T) {
 func TestRenewKeepsAndNeverRecreates(t *testing.T) {
 	t.Parallel()
 	w := newFixture(t)
+	const lifetime = 4 * time.Second
 	for _, s := range w.specs() {
-		viptest.Must(t, w.m1.Add(s, 1100*time.Millisecond))
+		viptest.Must(t, w.m1.Add(s, lifetime))
 	}
-	for start := time.Now(); time.Since(start) < 2500*time.Millisecond; time.Sleep(100 * time.Millisecond) {
-		viptest.Must(t, w.m1.Renew(w.specs(), 1100*time.Millisecond))
+	for start := time.Now(); time.Since(start) < lifetime+time.Second; time.Sleep(100 * time.Millisecond) {
+		viptest.Must(t, w.m1.Renew(w.specs(), lifetime))
 	}
 	for _, s := range w.specs() {
 		if !w.HasAddress(w.N1, s.Address) {
@@ -182,7 +186,7 @@ func TestRenewKeepsAndNeverRecreates(t *testing.T) {
 		}
 	}
 	w.IP(w.N1, "addr", "del", w.v4.hostPrefix().String(), "dev", "eth0")
-	err := w.m1.Renew(w.specs(), 5*time.Second)
+	err := w.m1.Renew(w.specs(), time.Minute)
 	if !errors.Is(err, ErrGone) || !strings.Contains(err.Error(), w.v4.Address.String()) ||
 		strings.Contains(err.Error(), w.v6.Address.String()) {
 		t.Errorf("Renew after the IPv4 address was deleted: %v, want ErrGone for it only", err)
@@ -190,7 +194,7 @@ func TestRenewKeepsAndNeverRecreates(t *testing.T) {
 	if w.HasAddress(w.N1, w.v4.Address) {
 		t.Error("Renew created the address again")
 	}
-	if held, err := w.m1.Held(); err != nil || len(held) != 1 || held[0].Valid < 4*time.Second {
+	if held, err := w.m1.Held(); err != nil || len(held) != 1 || held[0].Valid <= lifetime {
 		t.Errorf("Held = %v, %v: want the other address renewed all the same", held, err)
 	}
 }
@@ -250,17 +254,11 @@ func TestRenewalFallsBackWithoutNoCreateFlag(t *testing.T) {
 func TestFrozenHolderLosesTheAddressAndDoesNotBringItBack(t *testing.T) {
 	t.Parallel()
 	w := newFixture(t)
-	holder := w.startHolder(w.N1, "1100ms")
+	holder := w.startHolder(w.N1, oneSecondLifetime.String())
 	viptest.Must(t, holder.cmd.Process.Signal(unix.SIGSTOP))
-	start := time.Now()
-	for _, s := range w.specs() {
-		testutil.EventuallyWithin(t, 2*time.Second, "the kernel removes "+s.String(),
-			func() bool { return !w.HasAddress(w.N1, s.Address) })
-	}
-	t.Logf("both addresses were gone %v after the freeze", time.Since(start))
-	if d := time.Since(start); d > 1350*time.Millisecond {
-		t.Errorf("the addresses outlived the freeze by %v, want at most 1.35s", d)
-	}
+	testutil.EventuallyWithin(t, expiryLimit, "the kernel removes both addresses", func() bool {
+		return !w.HasAddress(w.N1, w.v4.Address) && !w.HasAddress(w.N1, w.v6.Address)
+	})
 	viptest.Must(t, holder.cmd.Process.Signal(unix.SIGCONT))
 	for line := range holder.lines {
 		if line == "gone" {
@@ -285,8 +283,9 @@ func TestLateAddAndRenewalAreUndone(t *testing.T) {
 
 	w.m1.rtnl.mu.Lock() // simulates the pause
 	armed := make(chan []error)
-	go func() { armed <- w.m1.setLifetimes(copies, clock.Now().Add(1050*time.Millisecond)) }()
-	time.Sleep(1200 * time.Millisecond) // past the deadline
+	deadline := clock.Now().Add(3 * time.Second)
+	go func() { armed <- w.m1.setLifetimes(copies, deadline) }()
+	time.Sleep(3100 * time.Millisecond) // past the deadline
 	w.m1.rtnl.mu.Unlock()
 	if errs := <-armed; !errors.Is(errors.Join(errs...), ErrLate) {
 		t.Errorf("a late renewal: %v, want ErrLate", errs)

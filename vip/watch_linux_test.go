@@ -25,7 +25,7 @@ func (w *fixture) startWatch(m *Manager) <-chan bool {
 			if err != nil {
 				w.T.Errorf("Watch = %v", err)
 			}
-		case <-time.After(5 * time.Second):
+		case <-time.After(20 * time.Second):
 			w.T.Error("Watch did not end with its context")
 		}
 	})
@@ -36,7 +36,7 @@ func (w *fixture) startWatch(m *Manager) <-chan bool {
 // expectChange waits for a callback with the given value of links.
 func (w *fixture) expectChange(changes <-chan bool, what string, links bool) {
 	w.T.Helper()
-	end := time.After(5 * time.Second)
+	end := time.After(20 * time.Second)
 	for {
 		select {
 		case got := <-changes:
@@ -44,7 +44,7 @@ func (w *fixture) expectChange(changes <-chan bool, what string, links bool) {
 				return
 			}
 		case <-end:
-			w.T.Fatalf("%s was not reported within 5s", what)
+			w.T.Fatalf("%s was not reported", what)
 		}
 	}
 }
@@ -73,7 +73,7 @@ func TestWatchReportsExpiryByTheKernel(t *testing.T) {
 	w := newFixture(t)
 	changes := w.startWatch(w.m1)
 	for _, s := range w.specs() {
-		viptest.Must(t, w.m1.Add(s, 1100*time.Millisecond))
+		viptest.Must(t, w.m1.Add(s, oneSecondLifetime))
 	}
 	for range 2 * len(w.specs()) { // each VIP is added and expires
 		w.expectChange(changes, "an address", false)
@@ -135,7 +135,7 @@ func TestWatchResubscribesAfterLostEvents(t *testing.T) {
 	close(release)
 	select {
 	case <-resyncs:
-	case <-time.After(5 * time.Second):
+	case <-time.After(20 * time.Second):
 		t.Error("no second resync after events were lost")
 	}
 	cancel()

@@ -347,7 +347,7 @@ func TestDrainingAddressIgnoresARPAndNewConnections(t *testing.T) {
 	// Drain to a node that never takes the VIPs over.
 	for _, s := range d.specs() {
 		a := s.Address.Addr()
-		viptest.Must(t, d.m[0].DrainTo(a, d.peers[0][a], d.peers[1][a], 3*time.Second))
+		viptest.Must(t, d.m[0].DrainTo(a, d.peers[0][a], d.peers[1][a], 6*time.Second))
 	}
 	for i, a := range d.Addrs() {
 		if got, err := query(open[i], "name"); err != nil || got != "node0" {
@@ -382,7 +382,7 @@ func TestDrainingAddressIgnoresARPAndNewConnections(t *testing.T) {
 		t.Errorf("connections %v, %v, want the one from %s", n, err, open[0].LocalAddr())
 	}
 	// The kernel ends the drain without help from the agent.
-	testutil.EventuallyWithin(t, 5*time.Second, "the end of the drain", func() bool {
+	testutil.EventuallyWithin(t, 8*time.Second, "the end of the drain", func() bool {
 		left, err := d.m[0].Drains()
 		viptest.Must(t, err)
 		return len(left) == 0
@@ -452,7 +452,7 @@ func TestResetClosesDrainingConnections(t *testing.T) {
 		if n, err := d.m[0].resetWithin(a, time.Minute); err != nil || n != 1 {
 			t.Errorf("%s: reset %d: %v", a, n, err)
 		}
-		viptest.Must(t, old[i].SetDeadline(time.Now().Add(2*time.Second)))
+		viptest.Must(t, old[i].SetDeadline(time.Now().Add(10*time.Second)))
 		if _, err := old[i].Read(make([]byte, 1)); !errors.Is(err, unix.ECONNRESET) {
 			t.Errorf("%s: after the reset the client reads %v", a, err)
 		}
@@ -488,11 +488,14 @@ func TestSYNIsRelayedWhileBothFiltersAreClosed(t *testing.T) {
 		viptest.Must(t, <-opened)
 		viptest.Must(t, err)
 		defer between.Close()
+		if viptest.HasRetransmitted(t, between) {
+			t.Errorf("%s: the client had to repeat its SYN", a)
+		}
 		if got, err := query(between, "name"); err != nil || got != "node1" {
 			t.Errorf("%s: %q, %v", a, got, err)
 		}
-		if took < 50*time.Millisecond || took > 500*time.Millisecond {
-			t.Errorf("%s: the connection took %v", a, took)
+		if took < 50*time.Millisecond {
+			t.Errorf("%s: connected after %v, before the filter opened", a, took)
 		}
 		t.Logf("%s: opened 60ms after the first packet, connected after %v", a, took)
 		viptest.Must(t, d.m[1].Announce(s))
@@ -592,7 +595,7 @@ func TestClosedConnectionExpiresSooner(t *testing.T) {
 			t.Errorf("%s: an open connection is forgotten in %v", a, got)
 		}
 		c.Close()
-		testutil.EventuallyWithin(t, 5*time.Second, "its end is noted", func() bool { return left() <= closedConnTimeout })
+		testutil.Eventually(t, "its end is noted", func() bool { return left() <= closedConnTimeout })
 	}
 }
 

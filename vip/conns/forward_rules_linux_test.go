@@ -32,7 +32,7 @@ func TestClientWithStaleARPEntryIsForwarded(t *testing.T) {
 	}
 	d.switchOver()
 	for _, a := range d.Addrs() {
-		c, err := d.dialTimeout(a, 3*time.Second)
+		c, err := d.dial(a)
 		if err != nil {
 			t.Errorf("%s: %v", a, err)
 			continue
@@ -59,7 +59,7 @@ func TestConnectionSurvivesRepeatedSwitchovers(t *testing.T) {
 	d.switchOver()
 	open := map[netip.Addr]net.Conn{}
 	for _, a := range d.Addrs() {
-		c, err := d.dialTimeout(a, 3*time.Second)
+		c, err := d.dial(a)
 		viptest.Must(t, err)
 		defer c.Close()
 		open[a] = c
@@ -111,7 +111,7 @@ func TestHandshakeWithLostReplySurvivesSwitchover(t *testing.T) {
 		for range clients {
 			results.workers.Go(func() { d.runRequest(results, a) })
 		}
-		testutil.EventuallyWithin(t, 10*time.Second, "the handshakes have begun", func() bool {
+		testutil.Eventually(t, "the handshakes have begun", func() bool {
 			open, err := d.m[0].Connections(a)
 			return err == nil && len(open) == clients
 		})
@@ -127,16 +127,17 @@ func TestHandshakeWithLostReplySurvivesSwitchover(t *testing.T) {
 func TestForwardingToOldOwnerExpires(t *testing.T) {
 	t.Parallel()
 	d := newDrainFixture(t)
+	const period = 3 * time.Second
 	for _, s := range d.specs() {
 		a := s.Address.Addr()
-		viptest.Must(t, d.m[1].TakeFrom(a, d.peers[0][a], time.Second))
+		viptest.Must(t, d.m[1].TakeFrom(a, d.peers[0][a], period))
 	}
 	left, err := d.m[1].Drains()
 	viptest.Must(t, err)
-	if len(left) != 2 || !left[0].OldOwner.IsValid() || left[0].NewOwner.IsValid() || left[0].Remaining > time.Second {
-		t.Errorf("drains %+v, want both addresses taken, for a second", left)
+	if len(left) != 2 || !left[0].OldOwner.IsValid() || left[0].NewOwner.IsValid() || left[0].Remaining > period {
+		t.Errorf("drains %+v, want both addresses taken, for %v", left, period)
 	}
-	testutil.EventuallyWithin(t, 2*time.Second, "the end of forwarding", func() bool {
+	testutil.EventuallyWithin(t, period+time.Second, "the end of forwarding", func() bool {
 		left, err := d.m[1].Drains()
 		viptest.Must(t, err)
 		return len(left) == 0
@@ -225,7 +226,7 @@ func TestUnknownPacketDoesNotLoop(t *testing.T) {
 func (d *drainFixture) waitForLinkLocal() {
 	d.T.Helper()
 	for _, ns := range d.ns {
-		testutil.EventuallyWithin(d.T, 10*time.Second, "the link-local address is usable", func() bool {
+		testutil.Eventually(d.T, "the link-local address is usable", func() bool {
 			text := d.IP(ns, "-6", "addr", "show", "dev", "eth0", "scope", "link")
 			return strings.Contains(text, "fe80") && !strings.Contains(text, "tentative")
 		})

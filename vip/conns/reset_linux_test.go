@@ -40,7 +40,7 @@ func (w *fixture) dial(to netip.AddrPort) net.Conn {
 	w.T.Helper()
 	var c net.Conn
 	w.In(w.Client, func() (err error) {
-		c, err = net.DialTimeout("tcp", to.String(), 5*time.Second)
+		c, err = net.DialTimeout("tcp", to.String(), viptest.ReplyTimeout)
 		return err
 	})
 	w.T.Cleanup(func() { c.Close() })
@@ -126,8 +126,8 @@ func TestReleaseResetsIdleConnections(t *testing.T) {
 		t.Errorf("%d connections were reset, not %d", total, len(ends))
 	}
 	t.Logf("the release took %v", took)
-	if !viptest.Echo(t, other, "other", 2*time.Second) ||
-		!w.CanConnect(w.Client, netip.MustParseAddr("198.18.0.1"), 2*time.Second) {
+	if !viptest.Echo(t, other, "other", viptest.ReplyTimeout) ||
+		!w.CanConnect(w.Client, netip.MustParseAddr("198.18.0.1"), viptest.ReplyTimeout) {
 		t.Error("a connection of another address, or a listener, was ended too")
 	}
 }
@@ -140,7 +140,7 @@ func TestResetThousandConnections(t *testing.T) {
 		var ends []<-chan closeEvent
 		w.In(w.Client, func() error {
 			for range many {
-				c, err := net.DialTimeout("tcp", netip.AddrPortFrom(a, viptest.Port).String(), 5*time.Second)
+				c, err := net.DialTimeout("tcp", netip.AddrPortFrom(a, viptest.Port).String(), viptest.ReplyTimeout)
 				if err != nil {
 					return err
 				}
@@ -187,7 +187,7 @@ func TestResetDoesNothingAfterDeadline(t *testing.T) {
 	if n, err := s.reset(w.Addrs()[0]); n != 0 || !errors.Is(err, ErrResetTimeout) {
 		t.Errorf("reset when time has expired = %d, %v", n, err)
 	}
-	if !viptest.Echo(t, c, "still", 2*time.Second) {
+	if !viptest.Echo(t, c, "still", viptest.ReplyTimeout) {
 		t.Error("the connection was ended")
 	}
 }

@@ -93,7 +93,7 @@ func lostOwner(t *testing.T, listener bool) {
 	var own net.Conn
 	if listener {
 		w.Serve(w.N2)
-		if own, err = w.Connect(w.Client, v4, 5*time.Second); err != nil {
+		if own, err = w.Connect(w.Client, v4, viptest.ReplyTimeout); err != nil {
 			t.Fatal(err)
 		}
 		defer own.Close()
@@ -122,10 +122,10 @@ func lostOwner(t *testing.T, listener bool) {
 		select {
 		case e := <-end:
 			t.Logf("%s: %v after %v", kinds[i], e.err, e.at.Sub(begun))
-			if !errors.Is(e.err, unix.ECONNRESET) || e.at.Sub(begun) > time.Second {
+			if !errors.Is(e.err, unix.ECONNRESET) {
 				t.Errorf("%s: the connection ended with %v after %v", kinds[i], e.err, e.at.Sub(begun))
 			}
-		case <-time.After(2 * time.Second):
+		case <-time.After(10 * time.Second): // after 15 s, the client's keep-alive would cause a reset too
 			t.Errorf("%s: the client still waits", kinds[i])
 		}
 	}
@@ -136,7 +136,7 @@ func lostOwner(t *testing.T, listener bool) {
 		default:
 		}
 	}
-	if own != nil && !viptest.Echo(t, own, "own", 2*time.Second) {
+	if own != nil && !viptest.Echo(t, own, "own", viptest.ReplyTimeout) {
 		t.Error("a connection of the new owner was ended")
 	}
 }
@@ -150,10 +150,10 @@ func TestLocalConnectionsSurviveTickle(t *testing.T) {
 	}
 	w.Serve(w.N1)
 	for _, a := range w.Addrs() {
-		live, err := w.Connect(w.Client, a, 5*time.Second)
+		live, err := w.Connect(w.Client, a, viptest.ReplyTimeout)
 		viptest.Must(t, err)
 		defer live.Close()
-		over, err := w.Connect(w.Client, a, 5*time.Second)
+		over, err := w.Connect(w.Client, a, viptest.ReplyTimeout)
 		viptest.Must(t, err)
 		remote := func(c net.Conn) Conn {
 			return Conn{Local: netip.AddrPortFrom(a, viptest.Port), Remote: netip.MustParseAddrPort(c.LocalAddr().String())}
@@ -171,10 +171,10 @@ func TestLocalConnectionsSurviveTickle(t *testing.T) {
 		if n, err := tk.Send([]Conn{remote(live)}); n != 1 || err != nil {
 			t.Errorf("%d, %v", n, err)
 		}
-		if !viptest.Echo(t, live, "alive", 2*time.Second) {
+		if !viptest.Echo(t, live, "alive", viptest.ReplyTimeout) {
 			t.Errorf("%s: a connection of this node was ended", a)
 		}
-		testutil.EventuallyWithin(t, 2*time.Second, "the closed connection is not waited for", func() bool {
+		testutil.Eventually(t, "the closed connection is not waited for", func() bool {
 			all, err := w.m1.Waiting([]netip.Addr{a})
 			viptest.Must(t, err)
 			return len(all[a]) == 1 && all[a][0].Conn == remote(live) && all[a][0].Cookie != 0
@@ -224,7 +224,7 @@ func TestStaleTimeWaitSocketDoesNotBlockTickle(t *testing.T) {
 			return strings.Contains(testutil.Run(t, "ip", "netns", "exec", w.N1, "ss", "-tanH", "state", "time-wait", "sport",
 				fmt.Sprint(viptest.Port)), ":"+fmt.Sprint(40001+i))
 		}
-		testutil.EventuallyWithin(t, 2*time.Second, "the first connection is in time-wait", inTimeWait)
+		testutil.Eventually(t, "the first connection is in time-wait", inTimeWait)
 		viptest.Must(t, w.m1.Remove(spec))
 		viptest.Must(t, w.m2.Add(spec, time.Minute))
 		viptest.Must(t, w.m2.Announce(spec))
@@ -253,7 +253,7 @@ func TestStaleTimeWaitSocketDoesNotBlockTickle(t *testing.T) {
 			if !errors.Is(e.err, unix.ECONNRESET) {
 				t.Errorf("%s: the client got %v", a, e.err)
 			}
-		case <-time.After(2 * time.Second):
+		case <-time.After(10 * time.Second): // after 15 s, the client's keep-alive would cause a reset too
 			t.Errorf("%s: the client still waits", a)
 		}
 		viptest.Must(t, l.Close())
@@ -273,7 +273,7 @@ func TestWaitingIncludesHalfClosedConnections(t *testing.T) {
 	closeWait := func() bool {
 		return strings.Contains(testutil.Run(t, "ip", "netns", "exec", w.N1, "cat", "/proc/net/tcp"), " 08 ") // TCP_CLOSE_WAIT
 	}
-	testutil.EventuallyWithin(t, 2*time.Second, "the service has heard it", closeWait)
+	testutil.Eventually(t, "the service has heard it", closeWait)
 	all, err := w.m1.Waiting([]netip.Addr{a})
 	viptest.Must(t, err)
 	if len(all[a]) != 1 || !closeWait() {
@@ -310,7 +310,7 @@ func TestTickleRequiresHeldAddress(t *testing.T) {
 	if n, err := send(); n != 2 || err != nil {
 		t.Fatalf("while it is held: %d, %v", n, err)
 	}
-	testutil.EventuallyWithin(t, 2*time.Second, "both are seen on the wire", func() bool { return seen.Load() >= 2 })
+	testutil.Eventually(t, "both are seen on the wire", func() bool { return seen.Load() >= 2 })
 	viptest.Must(t, w.m1.Shut(w.Addrs()...))
 	settled := func() int64 { // waits until the capture is idle
 		last := seen.Load()
@@ -365,11 +365,11 @@ func TestWaitingGroupsByAddress(t *testing.T) {
 	}
 	at := []int{0, 1, 17, 38, 39}
 	for _, i := range at {
-		c, err := w.Connect(w.Client, addrs[i], 5*time.Second)
+		c, err := w.Connect(w.Client, addrs[i], viptest.ReplyTimeout)
 		viptest.Must(t, err)
 		defer c.Close()
 	}
-	c, err := w.Connect(w.Client, netip.MustParseAddr("198.18.0.1"), 5*time.Second)
+	c, err := w.Connect(w.Client, netip.MustParseAddr("198.18.0.1"), viptest.ReplyTimeout)
 	viptest.Must(t, err)
 	defer c.Close()
 	found, err := w.m1.Waiting(addrs)
@@ -412,16 +412,16 @@ func TestWaitingScansOnlyAfterAChange(t *testing.T) {
 	})
 
 	for _, a := range w.Addrs() {
-		c, err := w.Connect(w.Client, a, 5*time.Second)
+		c, err := w.Connect(w.Client, a, viptest.ReplyTimeout)
 		viptest.Must(t, err)
 		defer c.Close()
-		if !viptest.Echo(t, c, "accepted", 5*time.Second) {
+		if !viptest.Echo(t, c, "accepted", viptest.ReplyTimeout) {
 			t.Fatalf("%s: no response", a)
 		}
 		if all := list(); len(all[a]) != 1 {
 			t.Errorf("%s: the new client is missing from %v", a, all)
 		}
-		_, err = w.m1.Reset(a)
+		_, err = w.m1.resetWithin(a, time.Minute)
 		viptest.Must(t, err)
 	}
 }

@@ -32,7 +32,7 @@ func TestFilterBlocksOnlyClosedAddresses(t *testing.T) {
 	}
 	viptest.Must(t, w.m1.OpenUntil(w.Addrs(), viptest.FromNow(time.Minute)))
 	for _, a := range w.Addrs() {
-		if !w.CanConnect(w.Client, a, 2*time.Second) || !w.isOpen(w.m1, a) {
+		if !w.CanConnect(w.Client, a, viptest.ReplyTimeout) || !w.isOpen(w.m1, a) {
 			t.Errorf("%s is not reachable although it was opened", a)
 		}
 	}
@@ -45,7 +45,7 @@ func TestFilterBlocksOnlyClosedAddresses(t *testing.T) {
 		if w.CanConnect(w.Client, a, viptest.NoReplyTimeout) || w.isOpen(w.m1, a) {
 			t.Errorf("%s is reachable after it was shut", a)
 		}
-		testutil.EventuallyWithin(t, time.Second, "some datagrams", func() bool { return s.Sent.Load() > 50 })
+		testutil.Eventually(t, "some datagrams", func() bool { return s.Sent.Load() > 50 })
 		s.Stop()
 		if n := w.Received.Load() - received; n != 0 {
 			t.Errorf("%s: %d datagrams got in after it was shut", a, n)
@@ -55,7 +55,7 @@ func TestFilterBlocksOnlyClosedAddresses(t *testing.T) {
 		}
 	}
 	for _, a := range own {
-		if !w.CanConnect(w.Client, a, 2*time.Second) {
+		if !w.CanConnect(w.Client, a, viptest.ReplyTimeout) {
 			t.Errorf("%s, which is not guarded, is not reachable", a)
 		}
 	}
@@ -63,7 +63,7 @@ func TestFilterBlocksOnlyClosedAddresses(t *testing.T) {
 		viptest.Must(t, w.m1.Unguard(w.Addrs()...))
 	}
 	for _, a := range w.Addrs() {
-		if !w.CanConnect(w.Client, a, 2*time.Second) {
+		if !w.CanConnect(w.Client, a, viptest.ReplyTimeout) {
 			t.Errorf("%s is not reachable although it is not guarded any more", a)
 		}
 	}
@@ -72,28 +72,28 @@ func TestFilterBlocksOnlyClosedAddresses(t *testing.T) {
 func TestFilterClosesJustBeforeDeadline(t *testing.T) {
 	t.Parallel()
 	w := newGuardedFixture(t)
-	const d = 300 * time.Millisecond
+	const d = time.Second
 	for _, a := range w.Addrs() {
 		s := w.Stream(a, time.Millisecond)
 		var early []time.Duration
-		for range 20 {
+		for range 6 {
 			end := viptest.FromNow(d)
 			viptest.Must(t, w.m1.OpenUntil([]netip.Addr{a}, end))
 			testutil.EventuallyWithin(t, 2*time.Second, "the filter closes", func() bool { return !w.isOpen(w.m1, a) })
-			testutil.EventuallyWithin(t, 2*time.Second, "the lease ends",
+			testutil.Eventually(t, "the lease ends",
 				func() bool { return clock.Now().After(end.Add(20 * time.Millisecond)) })
 			early = append(early, time.Duration(end.UnixNano()-s.Last.Load()))
 		}
 		s.Stop()
 		slices.Sort(early)
-		t.Logf("%s: open for %v, last echo before the end: median %v, %v to %v", a, d, early[10], early[0], early[19])
+		t.Logf("%s: open for %v, last echo before the end: %v", a, d, early)
 		// Allow for the resolution of the kernel's clock.
 		if early[0] < -5*time.Millisecond {
 			t.Errorf("%s: an echo came %v after the end of the lease", a, -early[0])
 		}
-		// A busy machine leaves gaps in the stream that look like early closing, so use the lower quartile.
-		if early[5] > 2*ticketTimeout {
-			t.Errorf("%s: the filter closes %v too early", a, early[5])
+		// A busy machine leaves gaps in the stream that look like early closing, so use the best round.
+		if early[0] > 2*ticketTimeout {
+			t.Errorf("%s: the filter closes %v too early", a, early[0])
 		}
 	}
 }
@@ -101,16 +101,17 @@ func TestFilterClosesJustBeforeDeadline(t *testing.T) {
 func TestRenewalDropsNoPackets(t *testing.T) {
 	t.Parallel()
 	w := newGuardedFixture(t)
-	viptest.Must(t, w.m1.OpenUntil(w.Addrs(), viptest.FromNow(time.Second)))
+	const lease = 3 * time.Second
+	viptest.Must(t, w.m1.OpenUntil(w.Addrs(), viptest.FromNow(lease)))
 	var streams []*viptest.Stream
 	for _, a := range w.Addrs() {
 		// fills the neighbor cache
-		if !w.CanConnect(w.Client, a, 2*time.Second) {
+		if !w.CanConnect(w.Client, a, viptest.ReplyTimeout) {
 			t.Fatalf("%s is not reachable", a)
 		}
 		streams = append(streams, w.Stream(a, 500*time.Microsecond))
 	}
-	end := time.Now().Add(3 * time.Second)
+	end := time.Now().Add(lease + time.Second)
 	var lost, connects sync.Map
 	var clients sync.WaitGroup
 	for i, a := range w.Addrs() {
@@ -121,9 +122,15 @@ func TestRenewalDropsNoPackets(t *testing.T) {
 			for time.Now().Before(end) {
 				<-tick.C
 				n++
-				if !w.CanConnect(w.Client, a, 800*time.Millisecond) { // a lost SYN is retransmitted only after one second
+				c, err := w.Connect(w.Client, a, viptest.ReplyTimeout)
+				if err != nil {
+					bad++
+					continue
+				}
+				if viptest.HasRetransmitted(t, c) {
 					bad++
 				}
+				c.Close()
 			}
 			connects.Store(i, n)
 			lost.Store(i, bad)
@@ -133,9 +140,9 @@ func TestRenewalDropsNoPackets(t *testing.T) {
 	defer tick.Stop()
 	for time.Now().Before(end) {
 		<-tick.C
-		viptest.Must(t, w.m1.RenewUntil(w.Addrs(), viptest.FromNow(time.Second)))
+		viptest.Must(t, w.m1.RenewUntil(w.Addrs(), viptest.FromNow(lease)))
 	}
-	viptest.Must(t, w.m1.RenewUntil(w.Addrs(), viptest.FromNow(5*time.Second)))
+	viptest.Must(t, w.m1.RenewUntil(w.Addrs(), viptest.FromNow(time.Minute)))
 	clients.Wait()
 	for i, a := range w.Addrs() {
 		streams[i].Stop()
@@ -145,7 +152,7 @@ func TestRenewalDropsNoPackets(t *testing.T) {
 		if bad != 0 {
 			t.Errorf("%s: %v of %v connects were lost", a, bad, n)
 		}
-		testutil.EventuallyWithin(t, 2*time.Second, fmt.Sprintf("the last echoes of %s: %d of %d", a, streams[i].Got.Load(),
+		testutil.Eventually(t, fmt.Sprintf("the last echoes of %s: %d of %d", a, streams[i].Got.Load(),
 			streams[i].Sent.Load()), func() bool { return streams[i].Got.Load() == streams[i].Sent.Load() })
 	}
 }
@@ -159,16 +166,16 @@ func TestRenewalNeverReopensFilter(t *testing.T) {
 	if err := renew(a); !errors.Is(err, ErrClosed) || w.isOpen(w.m1, a) {
 		t.Errorf("renewing what was never open = %v, want ErrClosed", err)
 	}
-	viptest.Must(t, w.m1.OpenUntil([]netip.Addr{a}, viptest.FromNow(200*time.Millisecond)))
+	viptest.Must(t, w.m1.OpenUntil([]netip.Addr{a}, viptest.FromNow(time.Second)))
 	viptest.Must(t, w.m1.OpenUntil([]netip.Addr{b}, viptest.FromNow(time.Minute)))
-	testutil.EventuallyWithin(t, time.Second, "the filter closes", func() bool { return !w.isOpen(w.m1, a) })
+	testutil.EventuallyWithin(t, 2*time.Second, "the filter closes", func() bool { return !w.isOpen(w.m1, a) })
 	err := renew(a, b)
 	if !errors.Is(err, ErrClosed) || !strings.Contains(err.Error(), a.String()) ||
 		strings.Contains(err.Error(), b.String()) {
 		t.Errorf("renewing one that closed and one that is open = %v, want ErrClosed for %s only", err, a)
 	}
 	if w.isOpen(w.m1, a) || !w.isOpen(w.m1, b) || w.CanConnect(w.Client, a, viptest.NoReplyTimeout) ||
-		!w.CanConnect(w.Client, b, time.Second) {
+		!w.CanConnect(w.Client, b, viptest.ReplyTimeout) {
 		t.Errorf("after it: %s must be closed and %s open", a, b)
 	}
 	for _, e := range mustEntries(t, w.m1) {
@@ -191,8 +198,7 @@ func TestMessageInTransitTooLongIsRefused(t *testing.T) {
 		stops := 0
 		w.m1.beforeSend = func() { // pause on every attempt
 			stops++
-			begin := time.Now()
-			testutil.EventuallyWithin(t, time.Second, "the stop", func() bool { return time.Since(begin) > 2*ticketTimeout })
+			time.Sleep(2 * ticketTimeout)
 		}
 		if err := setDeadline(w.Addrs(), viptest.FromNow(30*time.Second)); !errors.Is(err, ErrLate) || stops != MaxAttempts {
 			t.Errorf("%s stopped %d times = %v, want ErrLate after %d tries", name, stops, err, MaxAttempts)
@@ -215,8 +221,7 @@ func TestMessageInTransitTooLongIsRefused(t *testing.T) {
 		checkDeadline(t, w.m1, end)
 		// A short pause is tolerated, and the filter still closes in time.
 		w.m1.beforeSend = func() {
-			begin := time.Now()
-			testutil.EventuallyWithin(t, time.Second, "the stop", func() bool { return time.Since(begin) > ticketTimeout/2 })
+			time.Sleep(ticketTimeout / 2)
 		}
 		end = viptest.FromNow(20 * time.Second)
 		retryIfLate(t, func() error { return setDeadline(w.Addrs(), end) })
@@ -234,10 +239,12 @@ func TestMessageInTransitTooLongIsRefused(t *testing.T) {
 // checkDeadline checks that the filter closes shortly before end, and never after it.
 func checkDeadline(t *testing.T, m *node, end time.Time) {
 	t.Helper()
-	left := end.Sub(clock.Now())
-	for _, e := range mustEntries(t, m) {
-		if e.Remaining > left || e.Remaining < left-150*time.Millisecond {
-			t.Errorf("%+v, but the lease has %v left", e, left)
+	leftBefore := end.Sub(clock.Now())
+	entries := mustEntries(t, m)
+	leftAfter := end.Sub(clock.Now())
+	for _, e := range entries {
+		if e.Remaining > leftBefore || e.Remaining < leftAfter-150*time.Millisecond {
+			t.Errorf("%+v, but the lease has %v to %v left", e, leftAfter, leftBefore)
 		}
 	}
 }
@@ -255,8 +262,8 @@ func TestRenewalCanShortenDeadline(t *testing.T) {
 	for name, next := range map[string]*node{"the same process": w.m1, "a new process": w.open(w.N1)} {
 		viptest.Must(t, w.m1.OpenUntil(w.Addrs(), viptest.FromNow(time.Minute)))
 		viptest.Must(t, w.m1.RenewUntil(w.Addrs(), viptest.FromNow(2*time.Minute)))
-		viptest.Must(t, next.RenewUntil(w.Addrs(), viptest.FromNow(200*time.Millisecond)))
-		testutil.EventuallyWithin(t, time.Second, name+" shortens the time", func() bool {
+		viptest.Must(t, next.RenewUntil(w.Addrs(), viptest.FromNow(time.Second)))
+		testutil.EventuallyWithin(t, 2*time.Second, name+" shortens the time", func() bool {
 			return !w.isOpen(w.m1, w.Addrs()[0]) && !w.isOpen(w.m1, w.Addrs()[1])
 		})
 	}
@@ -265,10 +272,10 @@ func TestRenewalCanShortenDeadline(t *testing.T) {
 func TestNewProcessAdoptsOpenFilter(t *testing.T) {
 	t.Parallel()
 	w := newGuardedFixture(t)
-	viptest.Must(t, w.m1.OpenUntil(w.Addrs(), viptest.FromNow(20*time.Second)))
+	viptest.Must(t, w.m1.OpenUntil(w.Addrs(), viptest.FromNow(2*time.Minute)))
 	var streams []*viptest.Stream
 	for _, a := range w.Addrs() {
-		if !w.CanConnect(w.Client, a, 2*time.Second) {
+		if !w.CanConnect(w.Client, a, viptest.ReplyTimeout) {
 			t.Fatalf("%s is not reachable", a)
 		}
 		streams = append(streams, w.Stream(a, 200*time.Microsecond))
@@ -277,16 +284,16 @@ func TestNewProcessAdoptsOpenFilter(t *testing.T) {
 		next := w.open(w.N1)
 		viptest.Must(t, next.SetUp())
 		viptest.Must(t, next.Guard(w.Addrs()...))
-		viptest.Must(t, next.RenewUntil(w.Addrs(), viptest.FromNow(20*time.Second)))
+		viptest.Must(t, next.RenewUntil(w.Addrs(), viptest.FromNow(2*time.Minute)))
 	}
 	for i, s := range streams {
 		s.Stop()
-		testutil.EventuallyWithin(t, 2*time.Second, fmt.Sprintf("stream %d: the last echoes", i),
+		testutil.Eventually(t, fmt.Sprintf("stream %d: the last echoes", i),
 			func() bool { return s.Got.Load() == s.Sent.Load() })
 		t.Logf("%d of %d datagrams answered", s.Got.Load(), s.Sent.Load())
 	}
 	for _, e := range mustEntries(t, w.m1) {
-		if !e.Alive || e.Remaining < 15*time.Second {
+		if !e.Alive || e.Remaining < time.Minute {
 			t.Errorf("after the takeover: %+v", e)
 		}
 	}
@@ -297,10 +304,10 @@ func TestClosedFilterBlocksEstablishedConnections(t *testing.T) {
 	w := newGuardedFixture(t)
 	viptest.Must(t, w.m1.OpenUntil(w.Addrs(), viptest.FromNow(time.Minute)))
 	for _, a := range w.Addrs() {
-		c, err := w.Connect(w.Client, a, 2*time.Second)
+		c, err := w.Connect(w.Client, a, viptest.ReplyTimeout)
 		viptest.Must(t, err)
 		t.Cleanup(func() { c.Close() })
-		if !viptest.Echo(t, c, "open", 2*time.Second) {
+		if !viptest.Echo(t, c, "open", viptest.ReplyTimeout) {
 			t.Fatalf("%s: no echo while open", a)
 		}
 		viptest.Must(t, w.m1.Shut(a))

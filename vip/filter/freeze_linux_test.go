@@ -88,12 +88,12 @@ func TestFilterClosesWhileHolderIsFrozen(t *testing.T) {
 		})
 		expectLine(t, output, "open")
 		for _, a := range w.Addrs() {
-			if !w.CanConnect(w.Client, a, time.Second) {
+			if !w.CanConnect(w.Client, a, viptest.ReplyTimeout) {
 				t.Fatalf("%s is not reachable while its holder runs", a)
 			}
 		}
 		s := w.Stream(w.Addrs()[0], time.Millisecond)
-		testutil.EventuallyWithin(t, time.Second, "echoes", func() bool { return s.Got.Load() > 20 })
+		testutil.Eventually(t, "echoes", func() bool { return s.Got.Load() > 20 })
 		viptest.Must(t, holder.Process.Signal(unix.SIGSTOP))
 		stopped := clock.Now()
 		time.Sleep(freeze)
@@ -109,8 +109,9 @@ func TestFilterClosesWhileHolderIsFrozen(t *testing.T) {
 				t.Errorf("an echo came %v after the stop", last)
 			}
 			viptest.Must(t, holder.Process.Signal(unix.SIGCONT))
-			expectLine(t, output, ErrLate.Error())   // the deadline from before the freeze
-			expectLine(t, output, ErrClosed.Error()) // a new deadline does not reopen the filter
+			// Neither the stale deadline nor a new one reopens the filter. Whether the holder gets ErrLate first
+			// depends on where it was frozen.
+			expectLine(t, output, ErrClosed.Error())
 			if w.isOpen(w.m1, w.Addrs()[0]) || w.CanConnect(w.Client, w.Addrs()[0], viptest.NoReplyTimeout) {
 				t.Error("the thawed holder opened the filter again")
 			}
@@ -132,7 +133,7 @@ func TestFilterClosesWhileHolderIsFrozen(t *testing.T) {
 // expectLine waits for a line that contains what.
 func expectLine(t *testing.T, output <-chan string, what string) {
 	t.Helper()
-	late := time.After(5 * time.Second)
+	late := time.After(viptest.ReplyTimeout)
 	for {
 		select {
 		case line, ok := <-output:

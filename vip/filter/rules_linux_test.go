@@ -66,19 +66,18 @@ func TestGuardedAddressOnTheInterfaceIsInvisible(t *testing.T) {
 		_, err = c.Write(w.v4.Address.Addr().AsSlice())
 		return err
 	})
-	testutil.EventuallyWithin(t, 2*time.Second, "the marker", func() bool { return seen.Load() > 0 })
-	marked := time.Now() // frames from different CPUs may be slightly reordered
-	testutil.EventuallyWithin(t, time.Second, "the rest", func() bool { return time.Since(marked) > viptest.NoReplyTimeout })
+	testutil.Eventually(t, "the marker", func() bool { return seen.Load() > 0 })
+	time.Sleep(viptest.NoReplyTimeout) // frames from different CPUs may be slightly reordered
 	if n := seen.Load() - 1; n != 0 {
 		t.Errorf("the node sent %d frames with a closed VIP in them", n)
 	}
 	viptest.Must(t, w.m1.OpenUntil(w.Addrs(), viptest.FromNow(time.Minute)))
 	announce()
-	testutil.EventuallyWithin(t, 2*time.Second, "the kernel announces both VIPs once they are open",
+	testutil.Eventually(t, "the kernel announces both VIPs once they are open",
 		func() bool { return seen.Load() >= 3 })
 	for _, a := range w.Addrs() {
 		w.SendDatagram(a)
-		testutil.EventuallyWithin(t, 5*time.Second, a.String()+" is resolved once it is open",
+		testutil.Eventually(t, a.String()+" is resolved once it is open",
 			func() bool { return w.CachedMAC(a) == w.MAC(w.N1) })
 	}
 }
@@ -133,7 +132,7 @@ func TestStandbyRoutesToOwnerAndReceivesAnnouncement(t *testing.T) {
 	w.IP(w.Client, "-6", "route", "add", "fd00:18::100/128", "via", "fd00:18::1")
 	for _, s := range w.specs() {
 		a := s.Address.Addr()
-		if !w.CanConnect(w.Client, a, 3*time.Second) {
+		if !w.CanConnect(w.Client, a, viptest.ReplyTimeout) {
 			t.Errorf("%s: a standby stops what it forwards to the owner", a)
 		}
 		w.IP(w.N1, "neigh", "replace", a.String(), "lladdr", "02:00:00:00:00:99", "dev", "eth0", "nud", "stale")

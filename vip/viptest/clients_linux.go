@@ -26,6 +26,8 @@ const (
 	Port = 7
 	// NoReplyTimeout is how long a client waits when no reply is expected.
 	NoReplyTimeout = 150 * time.Millisecond
+	// ReplyTimeout is how long a client waits for an expected reply. It only keeps a failing test from hanging.
+	ReplyTimeout = 30 * time.Second
 )
 
 // Addrs returns the IPv4 and the IPv6 VIP.
@@ -123,6 +125,18 @@ func (nw *Network) CanConnect(ns string, a netip.Addr, timeout time.Duration) bo
 		c.Close()
 	}
 	return err == nil
+}
+
+// HasRetransmitted reports whether c has sent any TCP segment twice, including its SYN. Unlike a slow response, this
+// tells a lost packet from a delayed test.
+func HasRetransmitted(t *testing.T, c net.Conn) bool {
+	t.Helper()
+	raw, err := c.(*net.TCPConn).SyscallConn()
+	Must(t, err)
+	var info *unix.TCPInfo
+	Must(t, raw.Control(func(fd uintptr) { info, err = unix.GetsockoptTCPInfo(int(fd), unix.SOL_TCP, unix.TCP_INFO) }))
+	Must(t, err)
+	return info.Total_retrans > 0
 }
 
 // Echo writes text and reports whether it comes back within the timeout.
