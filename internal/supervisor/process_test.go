@@ -60,9 +60,19 @@ func serviceSpec(dir string) resources.Spec {
 		PendingTimeout: time.Minute, KillTimeout: 5 * time.Second}
 }
 
-// runFakeAgent starts an exclusive service under a short lease, and then acts as behavior specifies.
+// leaseVariable replaces testLease in the fake agent.
+const leaseVariable = "SUPERVISOR_TEST_LEASE"
+
+// handoverLease is for tests in which a successor must start before the lease expires.
+const handoverLease = 6 * time.Second
+
+// runFakeAgent starts an exclusive service, acquires a short lease, and then acts as behavior specifies.
 func runFakeAgent(behavior string) int {
 	dir := os.Getenv("SUPERVISOR_TEST_DIR")
+	lease, err := time.ParseDuration(os.Getenv(leaseVariable))
+	if err != nil {
+		lease = testLease
+	}
 	client, err := Connect(nil)
 	if err != nil || client == nil {
 		fmt.Fprintln(os.Stderr, "no line", err)
@@ -89,7 +99,6 @@ func runFakeAgent(behavior string) int {
 	}
 	os.WriteFile(filepath.Join(dir, "once"), nil, 0o600)
 	client.SetKillList([]resources.Spec{serviceSpec(dir)})
-	client.SetDeadline(clock.Now().Add(testLease))
 	drv, err := driver.New(serviceSpec(dir), slog.New(slog.DiscardHandler))
 	if err == nil {
 		err = drv.Start(context.Background(), 1)
@@ -98,6 +107,7 @@ func runFakeAgent(behavior string) int {
 		fmt.Fprintln(os.Stderr, err)
 		return 1
 	}
+	client.SetDeadline(clock.Now().Add(lease)) // Only now, so that a slow start does not use up the lease.
 	client.Ready()
 	recordEvent(dir, "holds")
 	switch behavior {
@@ -130,7 +140,7 @@ func runFakeAgent(behavior string) int {
 		}
 	case "renews":
 		for i := 0; ; i++ {
-			client.SetDeadline(clock.Now().Add(testLease))
+			client.SetDeadline(clock.Now().Add(lease))
 			select {
 			case <-client.Gone():
 				recordEvent(dir, "orphaned")
@@ -233,15 +243,22 @@ func isServiceRunning(t *testing.T, dir string) bool {
 	return err == nil && st.Running
 }
 
+// expectNoEarlyKill fails the test if the service is gone although a lease acquired after began cannot have expired.
+func expectNoEarlyKill(t *testing.T, dir string, began time.Time) {
+	t.Helper()
+	if !isServiceRunning(t, dir) && time.Since(began) < testLease {
+		t.Fatal("the service ended before the lease")
+	}
+}
+
 // S2: exclusive services are killed when the lease expires, whatever happens to the agent.
 func TestExclusiveServiceIsKilledAtLeaseExpiry(t *testing.T) {
 	for _, behavior := range []string{"dies", "freezes", "stalls"} {
 		t.Run(behavior, func(t *testing.T) {
+			began := time.Now()
 			dir, _ := startSupervisor(t, behavior)
-			testutil.EventuallyWithin(t, 10*time.Second, "the agent holds the service", func() bool { return countEvents(dir, "holds") == 1 })
-			if !isServiceRunning(t, dir) {
-				t.Fatal("the service ended before the lease")
-			}
+			testutil.Eventually(t, "the agent holds the service", func() bool { return countEvents(dir, "holds") == 1 })
+			expectNoEarlyKill(t, dir, began)
 			took := testutil.EventuallyWithin(t, testLease+2*time.Second, "the service is gone", func() bool { return !isServiceRunning(t, dir) })
 			t.Logf("gone %s after the agent held it (lease %s)", took.Round(time.Millisecond), testLease)
 		})
@@ -261,7 +278,7 @@ func TestKillDoesNotWaitForVIPRemoval(t *testing.T) {
 	t.Cleanup(func() { _ = drv.Kill(context.Background()) })
 	defer func(real func() ([]vip.Held, error)) { removeAllVIPs = real }(removeAllVIPs)
 	removeAllVIPs = func() ([]vip.Held, error) {
-		testutil.EventuallyWithin(t, 10*time.Second, "the service is gone", func() bool { return !isServiceRunning(t, dir) })
+		testutil.Eventually(t, "the service is gone", func() bool { return !isServiceRunning(t, dir) })
 		return nil, nil
 	}
 	if gone, _ := (&Supervisor{Log: log}).release(deadline.Task{Kill: []resources.Spec{serviceSpec(dir)},
@@ -272,13 +289,12 @@ func TestKillDoesNotWaitForVIPRemoval(t *testing.T) {
 
 // S2: a supervisor that exits before the lease expires leaves an executor behind.
 func TestExecutorEnforcesDeadlineAfterSupervisorExit(t *testing.T) {
+	began := time.Now()
 	dir, parent := startSupervisor(t, "exits permanently")
 	if err := parent.Wait(); err == nil {
 		t.Fatal("the supervisor did not end with the agent's code")
 	}
-	if !isServiceRunning(t, dir) {
-		t.Fatal("the service ended before the lease")
-	}
+	expectNoEarlyKill(t, dir, began)
 	took := testutil.EventuallyWithin(t, testLease+2*time.Second, "the service is gone", func() bool { return !isServiceRunning(t, dir) })
 	t.Logf("gone %s after the supervisor", took.Round(time.Millisecond))
 }
@@ -294,6 +310,7 @@ func TestExecutorIgnoresLeaseOfExitedAgent(t *testing.T) {
 }
 
 func TestExecutorYieldsToSuccessor(t *testing.T) {
+	t.Setenv(leaseVariable, handoverLease.String())
 	dir, parent := startSupervisor(t, "exits permanently")
 	if err := parent.Wait(); err == nil {
 		t.Fatal("the supervisor did not end with the agent's code")
@@ -302,7 +319,7 @@ func TestExecutorYieldsToSuccessor(t *testing.T) {
 	leaseFile, _ := OpenLeaseFile(filepath.Join(dir, "lease"), now, time.Minute)
 	leaseFile.Write(now.Add(time.Minute))
 	leaseFile.Close()
-	for end := time.Now().Add(2 * testLease); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
+	for end := time.Now().Add(handoverLease + time.Second); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
 		if !isServiceRunning(t, dir) {
 			t.Fatal("the executor ended what a successor holds")
 		}
@@ -311,28 +328,28 @@ func TestExecutorYieldsToSuccessor(t *testing.T) {
 
 // L3: a crashed agent is restarted immediately, and its services keep running.
 func TestDeadAgentIsStartedAgain(t *testing.T) {
+	t.Setenv(leaseVariable, "1m")
 	dir, _ := startSupervisor(t, "dies")
-	took := testutil.EventuallyWithin(t, 10*time.Second, "a second agent", func() bool { return countEvents(dir, "started") == 2 })
+	testutil.Eventually(t, "a second agent", func() bool { return countEvents(dir, "started") == 2 })
 	if !isServiceRunning(t, dir) {
 		t.Error("the service was ended with the agent")
 	}
-	t.Log("started again", took.Round(time.Millisecond))
 }
 
 // L3: starting a program from a network disk hangs while the disk is unreachable. During that time the child
 // shares the agent's open files, including the connection to the supervisor and the output.
 func TestAnAgentIsStartedAgainAlthoughAChildHangs(t *testing.T) {
 	dir, _ := startSupervisor(t, "dies while it starts a child")
-	testutil.EventuallyWithin(t, 10*time.Second, "a second agent",
+	testutil.Eventually(t, "a second agent",
 		func() bool { return countEvents(dir, "started") == 2 && countEvents(dir, "hangs") == 1 })
 }
 
 func TestStoreFailureIsPassedToNextAgent(t *testing.T) {
 	dir, _ := startSupervisor(t, "breaks")
-	testutil.EventuallyWithin(t, 10*time.Second, "a second agent",
+	testutil.Eventually(t, "a second agent",
 		func() bool { return countEvents(dir, "started") == 2 && countEvents(dir, "warned") == 1 })
 	other, _ := startSupervisor(t, "dies")
-	testutil.EventuallyWithin(t, 10*time.Second, "a second agent", func() bool { return countEvents(other, "started") == 2 })
+	testutil.Eventually(t, "a second agent", func() bool { return countEvents(other, "started") == 2 })
 	if countEvents(other, "warned") != 0 {
 		t.Error("an agent was told of a broken store after an ordinary death")
 	}
@@ -348,20 +365,20 @@ func TestSupervisorExitsAfterRepeatedStoreFailures(t *testing.T) {
 	}
 	warned := countEvents(dir, "warned")
 	startSupervisorIn(t, dir, "finds no store")
-	testutil.EventuallyWithin(t, 10*time.Second, "the first agent of the next one",
+	testutil.Eventually(t, "the first agent of the next one",
 		func() bool { return countEvents(dir, "started") == 4 })
-	testutil.EventuallyWithin(t, 10*time.Second, "it is told of the store", func() bool { return countEvents(dir, "warned") == warned+1 })
+	testutil.Eventually(t, "it is told of the store", func() bool { return countEvents(dir, "warned") == warned+1 })
 }
 
 func TestHungAgentIsRestarted(t *testing.T) {
 	dir, _ := startSupervisor(t, "freezes")
-	testutil.EventuallyWithin(t, 15*time.Second, "a second agent", func() bool { return countEvents(dir, "started") == 2 })
+	testutil.Eventually(t, "a second agent", func() bool { return countEvents(dir, "started") == 2 })
 }
 
 // This test also checks that a deadline never fires while the lease is renewed.
 func TestAgentDetectsSupervisorDeath(t *testing.T) {
 	dir, parent := startSupervisor(t, "renews")
-	testutil.EventuallyWithin(t, 10*time.Second, "the agent holds the service", func() bool { return countEvents(dir, "holds") == 1 })
+	testutil.Eventually(t, "the agent holds the service", func() bool { return countEvents(dir, "holds") == 1 })
 	deadline := time.Now().Add(2 * testLease)
 	for time.Now().Before(deadline) {
 		if !isServiceRunning(t, dir) {
@@ -372,8 +389,7 @@ func TestAgentDetectsSupervisorDeath(t *testing.T) {
 	if err := parent.Process.Kill(); err != nil {
 		t.Fatal(err)
 	}
-	took := testutil.EventuallyWithin(t, 2*time.Second, "the agent knows", func() bool { return countEvents(dir, "orphaned") == 1 })
-	t.Log("known after", took.Round(time.Millisecond))
+	testutil.Eventually(t, "the agent knows", func() bool { return countEvents(dir, "orphaned") == 1 })
 }
 
 func TestTheSupervisorReportsItsKill(t *testing.T) {
@@ -426,13 +442,12 @@ func processID(t *testing.T, dir string) int {
 func TestNewSupervisorEnforcesInheritedDeadline(t *testing.T) {
 	for _, behavior := range []string{"says nothing", "knows nothing"} {
 		t.Run(behavior, func(t *testing.T) {
+			began := time.Now()
 			dir, parent := startSupervisor(t, "renews")
-			testutil.EventuallyWithin(t, 10*time.Second, "the agent holds the service", func() bool { return countEvents(dir, "holds") == 1 })
+			testutil.Eventually(t, "the agent holds the service", func() bool { return countEvents(dir, "holds") == 1 })
 			killBoth(t, dir, parent.Process.Pid)
 			parent.Wait()
-			if !isServiceRunning(t, dir) {
-				t.Fatal("the service ended before the lease")
-			}
+			expectNoEarlyKill(t, dir, began)
 			startSupervisorIn(t, dir, behavior)
 			took := testutil.EventuallyWithin(t, testLease+2*time.Second, "the service is gone", func() bool { return !isServiceRunning(t, dir) })
 			t.Logf("gone %s after both were killed (lease %s)", took.Round(time.Millisecond), testLease)
@@ -442,15 +457,16 @@ func TestNewSupervisorEnforcesInheritedDeadline(t *testing.T) {
 
 // L3: the service keeps running if the next agent acquires a lease in time.
 func TestNewLeaseKeepsInheritedService(t *testing.T) {
+	t.Setenv(leaseVariable, handoverLease.String())
 	dir, parent := startSupervisor(t, "renews")
-	testutil.EventuallyWithin(t, 10*time.Second, "the agent holds the service", func() bool { return countEvents(dir, "holds") == 1 })
+	testutil.Eventually(t, "the agent holds the service", func() bool { return countEvents(dir, "holds") == 1 })
 	before := processID(t, dir)
 	killBoth(t, dir, parent.Process.Pid)
 	parent.Wait()
 	startSupervisorIn(t, dir, "renews")
-	testutil.EventuallyWithin(t, 10*time.Second, "the second agent holds the service",
+	testutil.Eventually(t, "the second agent holds the service",
 		func() bool { return countEvents(dir, "holds") == 2 })
-	for end := time.Now().Add(2 * testLease); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
+	for end := time.Now().Add(handoverLease + time.Second); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
 		if after := processID(t, dir); after != before {
 			t.Fatalf("process %d runs, or none, and not %d: the deadline of the killed ones ended it", after, before)
 		}
@@ -460,7 +476,7 @@ func TestNewLeaseKeepsInheritedService(t *testing.T) {
 // A real supervisor process is paused past its deadline while its agent keeps renewing the lease.
 func TestResumedSupervisorKeepsRenewedService(t *testing.T) {
 	dir, parent := startSupervisor(t, "renews")
-	testutil.EventuallyWithin(t, 10*time.Second, "the agent holds the service", func() bool { return countEvents(dir, "holds") == 1 })
+	testutil.Eventually(t, "the agent holds the service", func() bool { return countEvents(dir, "holds") == 1 })
 	before := processID(t, dir)
 	for range 3 {
 		if err := freeze(parent.Process.Pid); err != nil {

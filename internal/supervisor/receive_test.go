@@ -65,7 +65,7 @@ func TestASlowReleaseDoesNotDelayTheNext(t *testing.T) {
 			end()
 		}
 		agent.SetDeadline(clock.Now().Add(time.Duration(lease-20) * time.Second))
-		testutil.EventuallyWithin(t, 5*time.Second, "the end of the lease is enforced", func() bool {
+		testutil.Eventually(t, "the end of the lease is enforced", func() bool {
 			clock.Wake(wakeups)
 			return begun.Load() > lease
 		})
