@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"hacluster/internal/testutil"
 )
 
 // childScheduling starts a process with run and describes its scheduling policy and priority.
@@ -92,6 +94,12 @@ func TestRaisePrioritySkipsStartingChild(t *testing.T) {
 
 // Both existing and newly created threads get real-time priority.
 func TestRaisePriorityCoversAllThreads(t *testing.T) {
+	// RaisePriority skips the threads of WithNormalPriority, which can outlive an earlier test.
+	testutil.Eventually(t, "no thread is starting a process", func() bool {
+		normalThreads.Lock()
+		defer normalThreads.Unlock()
+		return len(normalThreads.ids) == 0
+	})
 	mustRaisePriority(t)
 	done := make(chan struct{})
 	for range 8 { // These goroutines occupy threads in system calls and cause new threads to start.
