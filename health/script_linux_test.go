@@ -76,7 +76,7 @@ func TestScriptLeavesNoProcesses(t *testing.T) {
 		"at a normal exit": "sleep 600 & echo $! $$; exit 0",
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := runScriptCheck(t, Spec{Kind: KindScript, Command: shell(text), Timeout: time.Second})
+			r := runScriptCheck(t, Spec{Kind: KindScript, Command: shell(text), Timeout: 3 * time.Second})
 			detail := r.Detail[strings.LastIndex(r.Detail, ":")+1:]
 			pids := strings.Fields(detail)
 			if len(pids) != 2 {

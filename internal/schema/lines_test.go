@@ -3,6 +3,7 @@ package schema
 import (
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -136,12 +137,20 @@ func TestLinesOfALargeFileAreIndexedInLinearTime(t *testing.T) {
 	for i := range 20000 {
 		fmt.Fprintf(&b, "[[group]]\nname = \"g%d\"\n", i)
 	}
+
+	// The same text in 100 parts shows how fast the machine is at the moment.
 	start := time.Now()
+	for part := range slices.Chunk(strings.SplitAfter(b.String(), "\n"), 400) {
+		indexLines(strings.Join(part, ""))
+	}
+	limit := 5*time.Second + 10*time.Since(start)
+
+	start = time.Now()
 	x := indexLines(b.String())
 	if got := x.line(childPath(elementPath(childPath("", "group"), 19999), "name")); got != 40000 {
 		t.Errorf("line %d, want 40000", got)
 	}
-	if d := time.Since(start); d > 5*time.Second {
-		t.Errorf("took %v", d)
+	if d := time.Since(start); d > limit {
+		t.Errorf("took %v, want at most %v", d, limit)
 	}
 }

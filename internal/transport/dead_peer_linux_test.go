@@ -75,9 +75,6 @@ func TestDeadPeerIsNoticed(t *testing.T) {
 			t.Errorf("%s connection: still alive after %v: %v", name, time.Since(start), err)
 		}
 		t.Logf("%s connection dead after %v: %v", name, time.Since(start), err)
-		if took := time.Since(start); took > 6*time.Second {
-			t.Errorf("%s connection: noticed after %v only", name, took)
-		}
 	}
 }
 

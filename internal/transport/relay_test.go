@@ -93,12 +93,14 @@ func TestRelayRejectsUnknownTarget(t *testing.T) {
 	if _, err := d.Dial(t.Context(), "n1", ALPNLease); err == nil || !strings.Contains(err.Error(), closedPort) {
 		t.Errorf("got %v", err)
 	}
+	route := relayRoute{"n3", "n1"}
+	d.relayFailedAt[route] = d.relayFailedAt[route].Add(time.Minute) // The failure stays recent if the test is delayed.
 	_, err := d.tryRelay(t.Context(), "n3", "n1", ALPNLease)
 	if err == nil || !strings.Contains(err.Error(), "recently failed to reach") {
 		t.Errorf("n3 is asked again at once: %v", err)
 	}
-	d.relayFailedAt[relayRoute{"n3", "n1"}] = time.Now().Add(-350 * time.Millisecond) // as at Raft's next dial
-	if _, err = d.tryRelay(t.Context(), "n3", "n1", ALPNLease); err == nil || strings.Contains(err.Error(), "moment") {
+	d.relayFailedAt[route] = time.Now().Add(-350 * time.Millisecond) // as at Raft's next dial
+	if _, err = d.tryRelay(t.Context(), "n3", "n1", ALPNLease); err == nil || strings.Contains(err.Error(), "recently failed") {
 		t.Errorf("n3 is not asked again in time for an agent that restarts: %v", err)
 	}
 	if err := n3.Close(); err != nil || strings.Contains(log.String(), "refusing") {

@@ -59,6 +59,7 @@ func TestDialTimeoutSpeedsUpNextFallback(t *testing.T) {
 	}
 	defer silent.Close()
 	from1, from2 := w.dialer("n1", at2), w.dialer("n2", silent.Addr().String())
+	from2.Timeout = time.Minute
 	from2.Stagger = 10 * time.Second // The second dial uses a tenth of this.
 	from2.Router = fakeRouter{reverse: func(ctx context.Context, node, alpn string) (*Conn, error) {
 		return n2.AwaitReverse(ctx, node, alpn, func() error { return n1.DialReverse(ctx, from1, "n2", alpn) })
@@ -68,7 +69,7 @@ func TestDialTimeoutSpeedsUpNextFallback(t *testing.T) {
 	if _, err := from2.Dial(soon, "n1", ALPNLease); err == nil {
 		t.Fatal("who answers nothing was reached")
 	}
-	soon, cancel = context.WithTimeout(t.Context(), defaultHandshakeTimeout*3/4)
+	soon, cancel = context.WithTimeout(t.Context(), from2.Stagger*9/10)
 	defer cancel()
 	c, err := from2.Dial(soon, "n1", ALPNLease)
 	if err != nil {

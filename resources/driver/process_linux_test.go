@@ -233,20 +233,18 @@ func TestProcessStartKillsLeftovers(t *testing.T) {
 	}
 }
 
-func TestProcessExitWakesImmediately(t *testing.T) {
+func TestProcessExitWakesWatcher(t *testing.T) {
 	for name, adopt := range map[string]bool{"own child": false, "adopted process": true} {
 		t.Run(name, func(t *testing.T) {
-			drivertest.WantMedianBelow(t, 20*time.Millisecond, func() time.Duration {
-				d := newTestProcess(t, "wait", nil)
-				if adopt {
-					startByAgent(t, d)
-				} else {
-					drivertest.MustStart(t, d)
-				}
-				wakes := drivertest.Watch(t, d)
-				<-wakes // Watch wakes exactly once when it has opened the pidfd.
-				return drivertest.KillAndTimeWake(t, d, wakes)
-			})
+			d := newTestProcess(t, "wait", nil)
+			if adopt {
+				startByAgent(t, d)
+			} else {
+				drivertest.MustStart(t, d)
+			}
+			wakes := drivertest.Watch(t, d)
+			<-wakes // Watch wakes exactly once when it has opened the pidfd.
+			drivertest.KillAndExpectWake(t, d, wakes)
 		})
 	}
 }
@@ -425,7 +423,7 @@ func TestProcessReusedPIDIsIgnored(t *testing.T) {
 			if s, err := d.Status(context.Background()); err != nil || s.Running || s.PID != 0 {
 				t.Fatalf("Status: got %+v, %v, want not running", s, err)
 			}
-			if err := errors.Join(d.Stop(drivertest.Context(t, time.Second), 1), d.Kill(context.Background())); err != nil {
+			if err := errors.Join(d.Stop(drivertest.Context(t, 30*time.Second), 1), d.Kill(context.Background())); err != nil {
 				t.Fatal(err)
 			}
 			if !drivertest.Alive(st.PID) {

@@ -71,8 +71,8 @@ func TestScriptOutputExtendsStartTimeout(t *testing.T) {
 		"silent": {"sleep 30", false, 0, 600 * time.Millisecond},
 		"with progress": {"for i in 1 2 3 4 5 6 7 8 9 10; do echo deploying $i; sleep 0.4; done", true, 4 * time.Second,
 			3 * time.Second},
-		"without a newline": {"for i in 1 2 3 4 5 6; do printf .; sleep 0.2; done", false, 0, 600 * time.Millisecond},
-		"progress no end":   {"while :; do echo more; sleep 0.1; done", false, 3 * time.Second, 600 * time.Millisecond},
+		"without a newline": {"for i in 1 2 3 4 5 6; do printf .; sleep 0.4; done", false, 0, 600 * time.Millisecond},
+		"progress no end":   {"while :; do echo more; sleep 0.1; done", false, 7500 * time.Millisecond, 1500 * time.Millisecond},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

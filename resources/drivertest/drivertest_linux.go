@@ -179,14 +179,12 @@ func Run(m *testing.M, closeBus func()) int {
 // wakeTimeout only keeps a failing test from hanging.
 const wakeTimeout = 30 * time.Second
 
-func nextWake(t *testing.T, wakes <-chan time.Time) time.Time {
+func waitForWake(t *testing.T, wakes <-chan time.Time) {
 	t.Helper()
 	select {
-	case at := <-wakes:
-		return at
+	case <-wakes:
 	case <-time.After(wakeTimeout):
 		t.Fatal("the driver did not call wake")
-		return time.Time{}
 	}
 }
 
@@ -194,7 +192,7 @@ func nextWake(t *testing.T, wakes <-chan time.Time) time.Time {
 func WaitForFailure(t *testing.T, d resources.Driver, wakes <-chan time.Time) {
 	t.Helper()
 	for {
-		nextWake(t, wakes)
+		waitForWake(t, wakes)
 		st, err := d.Status(context.Background())
 		if err != nil {
 			t.Fatalf("Status: %v", err)
@@ -205,10 +203,9 @@ func WaitForFailure(t *testing.T, d resources.Driver, wakes <-chan time.Time) {
 	}
 }
 
-// KillAndTimeWake kills the main process and returns the time from its exit to the next wake call. That call must
-// already show the failure, or the agent would go back to sleep. The exit is observed with a second pidfd, so the
-// result excludes the time that a loaded kernel needs to tear the process down.
-func KillAndTimeWake(t *testing.T, d resources.Driver, wakes <-chan time.Time) time.Duration {
+// KillAndExpectWake kills the main process and waits for the next wake call. That call must already show the failure, or
+// the agent would go back to sleep.
+func KillAndExpectWake(t *testing.T, d resources.Driver, wakes <-chan time.Time) {
 	t.Helper()
 	main, err := proc.Identify(WantStatus(t, d, true, false).PID)
 	if err != nil {
@@ -223,22 +220,6 @@ func KillAndTimeWake(t *testing.T, d resources.Driver, wakes <-chan time.Time) t
 		t.Fatal(err)
 	}
 	<-exit.Done()
-	exited := time.Now()
-	woken := nextWake(t, wakes)
+	waitForWake(t, wakes)
 	WantStatus(t, d, false, true)
-	return max(0, woken.Sub(exited))
-}
-
-// WantMedianBelow fails the test if the median of ten measurements exceeds limit.
-func WantMedianBelow(t *testing.T, limit time.Duration, measure func() time.Duration) {
-	t.Helper()
-	var samples []time.Duration
-	for range 10 {
-		samples = append(samples, measure())
-	}
-	median := Median(samples)
-	t.Logf("median %v of %v", median, samples)
-	if median > limit {
-		t.Errorf("median %v, want under %v", median, limit)
-	}
 }

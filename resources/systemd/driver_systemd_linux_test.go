@@ -85,19 +85,18 @@ func TestSystemdStartHonorsDeadline(t *testing.T) {
 	}
 }
 
-func TestSystemdExitWakesImmediately(t *testing.T) {
+func TestSystemdExitWakesWatcher(t *testing.T) {
 	d, _ := newTestUnit(t, "ExecStart=sleep 1000")
 	wakes := drivertest.Watch(t, d)
-	drivertest.WantMedianBelow(t, 20*time.Millisecond, func() time.Duration {
+	for range 3 { // One subscription covers every run of the unit.
 		drivertest.MustStart(t, d)
 		drivertest.DrainWakes(wakes)
-		latency := drivertest.KillAndTimeWake(t, d, wakes)
+		drivertest.KillAndExpectWake(t, d, wakes)
 		testutil.Eventually(t, "systemd has stopped the unit", func() bool {
 			st, err := d.Status(context.Background())
 			return err == nil && !st.Pending && st.PID == 0
 		})
-		return latency
-	})
+	}
 }
 
 // Signals also report the changes of a unit that has no main process.
@@ -177,7 +176,7 @@ func TestSystemdWithoutABusDaemon(t *testing.T) {
 		}
 		<-wakes
 		drivertest.WantStatus(t, d, false, true)
-		if took := time.Since(began); took > 4*time.Second {
+		if took := time.Since(began); took >= dialTimeout {
 			t.Errorf("took %v, want no wait for a bus that is not there", took)
 		}
 		if err := d.Kill(context.Background()); err != nil {
