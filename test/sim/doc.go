@@ -38,7 +38,6 @@
 //   - The scenarios of recovery_test.go inject firewalls, lost routes, database outages and broken installations
 //     (client_faults.go). The nodes check each other over the network (outside.go), and E2 is checked (honesty.go).
 //   - Package longrun simulates hours of faults of the application, and checks L5.
-//   - [Year] measures the availability of a typical cluster.
 //
 // Restart and failover limits are always the configuration defaults. Probes run more often than by default.
 // Options.Weak disables a safeguard, to prove that the checks can fail.

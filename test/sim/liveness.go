@@ -77,7 +77,7 @@ func (w *World) checkLivenessRepeatedly() {
 		gp, _ := st.Policy.Group(name)
 		capable := ""
 		if stable && !st.Groups[name].Offline && gp.FailoverThreshold != 0 {
-			capable = w.findCapableNode(st, &gp, g, false)
+			capable = w.findCapableNode(st, &gp, g)
 		}
 		if capable == "" || w.isGroupAvailable(g) {
 			outage.since = 0
@@ -161,9 +161,8 @@ func (w *World) isIsolated(m *machine) bool {
 	return true
 }
 
-// findCapableNode returns the name of a node that could run group g, or "" if there is none. If ready is set,
-// the node's services must already be running and healthy.
-func (w *World) findCapableNode(st *cluster.State, gp *cluster.GroupPolicy, g int, ready bool) string {
+// findCapableNode returns the name of a node that could run group g, or "" if there is none.
+func (w *World) findCapableNode(st *cluster.State, gp *cluster.GroupPolicy, g int) string {
 	// A hung service that runs only on the owner is not replaced before hung_timeout.
 	for _, m := range w.nodes {
 		for i := range w.specs {
@@ -176,7 +175,7 @@ func (w *World) findCapableNode(st *cluster.State, gp *cluster.GroupPolicy, g in
 		if m.witness || m.unplugged || !w.isParticipating(m) {
 			continue
 		}
-		mustBeReady := ready
+		mustBeReady := false
 		if n := st.Nodes[m.name]; n.Admin != cluster.AdminUp && st.Groups[gp.Name].Owner != m.name {
 			if n.DrainForce || !gp.OnlyAddressesMove() {
 				continue

@@ -109,16 +109,3 @@ func (w *World) checkNoHarm(d time.Duration, pause func()) {
 	}
 	w.Stats.ToleratedPauses++
 }
-
-// pauseForSnapshot pauses a machine as a hypervisor does when it creates or deletes a snapshot.
-func (w *World) pauseForSnapshot(m *machine) {
-	d := w.livenessBetween(200*time.Millisecond, 7*time.Second)
-	if m == w.ownerOf(0) {
-		w.ownerSnapshotEnds = w.now + d
-	}
-	if d <= w.timing.PauseTolerance() {
-		w.checkNoHarm(d, func() { m.freeze(d) })
-	} else {
-		m.freeze(d)
-	}
-}

@@ -36,6 +36,15 @@ func closeAllPorts(p *pair) {
 	p.standby().setPortsClosed(true)
 }
 
+func (w *World) members() (out []*machine) {
+	for _, m := range w.nodes {
+		if !m.witness {
+			out = append(out, m)
+		}
+	}
+	return out
+}
+
 func loseDatabase(p *pair) {
 	for _, m := range p.world.members() {
 		p.world.after(p.world.upTo(time.Second), nil, func() { m.setDatabaseDown(true) })

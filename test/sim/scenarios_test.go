@@ -219,8 +219,7 @@ func TestGroupRecoversWithinBound(t *testing.T) {
 			}
 			c.do(p)
 			was := p.meter.reset()
-			t.Logf("%s without service in %d outages, the longest %s", was.total.Round(time.Millisecond), was.outages,
-				was.worst.Round(time.Millisecond))
+			t.Logf("%s without service in %d outages", was.total.Round(time.Millisecond), was.outages)
 			if p.world.violation != nil {
 				t.Fatal(p.world.violation)
 			}

@@ -203,7 +203,6 @@ func (w *World) addOptionalResource(all []cluster.ResourcePolicy) []cluster.Reso
 // does not affect leases or timers.
 func (w *World) skipTime(d time.Duration) {
 	w.log("skipping %s", d.Round(time.Minute))
-	w.skippedTime += d
 	w.skips = append(w.skips, timeSkip{at: w.now, duration: d})
 	for _, m := range w.nodes {
 		m.wallSkew += d

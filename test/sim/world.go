@@ -72,9 +72,7 @@ type World struct {
 	crashes             int // injected service crashes
 	agentRestarts       int // injected kills and upgrades of agents
 	skips               []timeSkip
-	skippedTime         time.Duration    // sum of all skips
 	startupRange        [2]time.Duration // minimum and maximum startup time of a service
-	ownerSnapshotEnds   time.Duration    // when the latest snapshot pause of an owner ends
 
 	// The scenarios with long faults (client_faults.go).
 	needsRestartAfterOutage bool // a service that has met a database outage responds with errors until its restart
@@ -304,3 +302,17 @@ var (
 	wallBase = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	bootBase = time.Unix(1_000_000, 0).UTC()
 )
+
+// resetLivelockLimits allows another maxEvents events and maxCommands commands.
+func (w *World) resetLivelockLimits() {
+	w.maxEvents = w.Stats.Events + maxEvents
+	w.maxCommands = len(w.committed) + maxCommands
+}
+
+// ownerOf returns the owner of group g, or the first node if the group has no owner.
+func (w *World) ownerOf(g int) *machine {
+	if m := w.byName[w.latestState().Groups[w.initialPolicy.Groups[g].Name].Owner]; m != nil {
+		return m
+	}
+	return w.nodes[0]
+}

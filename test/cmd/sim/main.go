@@ -38,7 +38,6 @@ func run(ctx context.Context, args []string, out, errs io.Writer) int {
 	weak := flags.String("weak", "", "disable the named safeguard")
 	profile := flags.String("profile", "", "run this fault profile only")
 	pairing := flags.String("pairing", "", "run only clusters of two members: with-witness, without-witness or with-witness-store")
-	year := flags.Bool("year", false, "only simulate a year of a typical cluster with each timing profile")
 	long := flags.Bool("long", false, "simulate pairs with default settings for hours, and compare them with a single server")
 	trace := flags.Bool("trace", false, "run only the first seed and print its trace")
 	write := flags.Bool("write", false, "write the figures into docs/project/testing.md")
@@ -57,11 +56,6 @@ func run(ctx context.Context, args []string, out, errs io.Writer) int {
 	if err := o.Validate(); err != nil {
 		fmt.Fprintln(errs, "sim:", err)
 		return exitUsage
-	}
-	if *year || flags.NFlag() == 0 {
-		if code := runYears(ctx, max(1, *first), out); code != 0 || *year {
-			return code
-		}
 	}
 	if *trace {
 		return traceSeed(o, *first, out)
