@@ -86,8 +86,8 @@ func measureSystem(t *testing.T, system year.System, queue []year.Key, commit st
 				queue = queue[1:]
 				cell := s.measure(key)
 				cell.Commit = commit
-				t.Logf("FIGURE %s: %.1f s without service, %.2f logouts, %.2f s with two active nodes, %d commands, skipped wait %+v, %+v",
-					key, cell.DowntimeSeconds, cell.LogoutsPerUser, cell.TwoActiveSeconds, len(cell.Commands), cell.SkippedWait, cell.Load)
+				t.Logf("FIGURE %s: %.1f s without service, %.2f logouts, %.2f s with two active nodes, skipped wait %+v, %+v",
+					key, cell.DowntimeSeconds, cell.LogoutsPerUser, cell.TwoActiveSeconds, cell.SkippedWait, cell.Load)
 				if *yearTrialFlag || t.Failed() {
 					continue
 				}
@@ -228,6 +228,10 @@ func (s *yearSite) deployVersion(broken bool) {
 		s.t.Fatalf("unexpected result of the deployment: %v", err)
 	}
 	if broken {
+		// A refusal is also an error, and would count as a rollback without downtime.
+		if s.system.Software == "had" && !strings.Contains(unwrapLines(err.Error()), "a required property is missing") {
+			s.t.Fatalf("the deployment has not failed with the application's exception: %v", err)
+		}
 		want = previous
 		s.must(s.administer(s.runbook.Rollback))
 	}

@@ -152,7 +152,7 @@ func (s *yearSite) follow(steps []string) error {
 	return nil
 }
 
-// administer is like follow, but counts the commands as work of the administrator.
+// administer is like follow, but records the commands as work of the administrator.
 func (s *yearSite) administer(steps []string) error {
 	for _, step := range steps {
 		s.t.Log(time.Now().UTC().Format(time.TimeOnly), step)

@@ -10,26 +10,35 @@ import (
 type category struct{ title, color string }
 
 var (
-	snapshots      = category{"Nightly snapshots", "#c9d1d9"}
-	sharedFailures = category{"Database and switch", "#8593a3"}
 	plannedWork    = category{"Deployments and patches", "#2f81f7"}
 	serverFailures = category{"Crashes, hangs, dead server", "#e8702a"}
+	unavoidable    = category{} // No system hides these events, so the chart omits them.
 
-	// The bars begin with the events that no cluster can hide, so that the differences are at their ends.
-	categories = []category{snapshots, sharedFailures, plannedWork, serverFailures}
+	// assumedWaiting has no events of its own. It is the part of the other categories that was not measured.
+	assumedWaiting = category{"Assumed waiting, not measured", "url(#hatch)"}
+)
+
+// The content of the chart.
+var (
+	chartCategories = []category{plannedWork, serverFailures}
+	chartEvents     = eventsIn(chartCategories...)
+	chartRows       = slices.Insert(slices.Clone(Systems), 1, restartedServer)
 )
 
 // Layout of the chart, in pixels.
 const (
-	chartWidth, chartHeight = 880, 384
+	chartWidth, chartHeight = 880, 482
 	margin                  = 24
-	barsLeft, barsTop       = 164, 96
-	longestBar, barHeight   = 450, 26
-	logoutsRight            = 765
-	commandsRight           = chartWidth - margin
+	barsLeft, barsTop       = 224, 108
+	longestBar, barHeight   = 510, 26
+	logoutsRight            = chartWidth - margin
+	legendTop, lineHeight   = 370, 18
 )
 
-// Chart returns an SVG image with the yearly totals. A system with missing results gets no bar.
+const hatchPattern = `<defs><pattern id="hatch" width="6" height="6" patternUnits="userSpaceOnUse" patternTransform="rotate(45)">` +
+	`<rect width="6" height="6" fill="#eef1f4"/><rect width="2" height="6" fill="#aab4bf"/></pattern></defs>` + "\n"
+
+// Chart returns an SVG image with the yearly totals of chartEvents. A system with missing results gets no bar.
 func (r Report) Chart() string {
 	const muted, right = `fill="#59636e" font-size="12"`, ` text-anchor="end"`
 	var b strings.Builder
@@ -43,21 +52,21 @@ func (r Report) Chart() string {
 	fmt.Fprintf(&b, `<svg xmlns="http://www.w3.org/2000/svg" width="%d" height="%d" viewBox="0 0 %[1]d %[2]d" `+
 		`font-family="Helvetica, Arial, sans-serif" font-size="14" fill="#1f2328">`+"\n"+
 		`<rect width="%[1]d" height="%[2]d" rx="8" fill="#fff" stroke="#d1d9e0"/>`+"\n", chartWidth, chartHeight)
-	text(margin, 38, `font-size="19" font-weight="bold"`, "Minutes without service in one year")
+	b.WriteString(hatchPattern)
+	text(margin, 38, `font-size="19" font-weight="bold"`, "Minutes without service per year: planned work, service and server failures")
 	text(margin, 58, muted, "A Tomcat application that starts in 40 seconds. Measured events, multiplied by assumed frequencies.")
-	text(logoutsRight, barsTop-24, muted+right, "Logouts")
-	text(logoutsRight, barsTop-10, muted+right, "per user")
-	text(commandsRight, barsTop-24, muted+right, "Commands")
-	text(commandsRight, barsTop-10, muted+right, "typed")
+	text(margin, 58+lineHeight, muted, "Not shown: snapshot pauses and failures of the database or the switch, which no system hides.")
+	text(logoutsRight, barsTop-22, muted+right, "Logouts")
+	text(logoutsRight, barsTop-8, muted+right, "per user *")
 
 	longest := 1.0
-	for _, system := range Systems {
-		longest = max(longest, r.costPerYear(system, downtime, Events...).value)
+	for _, system := range chartRows {
+		longest = max(longest, r.costPerYear(system, downtime, chartEvents...).value)
 	}
-	for i, system := range Systems {
-		// A line separates each pair of a peer and its counterpart from the previous rows.
-		top := float64(barsTop + i*(barHeight+10) + (i+1)/2*16)
-		if i%2 == 1 {
+	for i, system := range chartRows {
+		// Lines separate the pairs: single servers, cold standbys and hot standbys.
+		top := float64(barsTop + i*(barHeight+10) + i/2*16)
+		if i > 0 && i%2 == 0 {
 			box(margin, top-13, chartWidth-2*margin, 1, "#e6eaef")
 		}
 		baseline, weight := top+18, `font-weight="normal"`
@@ -65,32 +74,60 @@ func (r Report) Chart() string {
 			weight = `font-weight="bold"`
 		}
 		text(margin, baseline, weight, system.Title)
-		total := r.costPerYear(system, downtime, Events...)
+		total := r.costPerYear(system, downtime, chartEvents...)
 		if total.isMissing {
 			text(barsLeft, baseline, muted, notMeasured)
 			continue
 		}
 
 		x := float64(barsLeft)
-		for _, c := range categories {
-			events := slices.DeleteFunc(slices.Clone(Events), func(e Event) bool { return e.category != c })
-			width := r.costPerYear(system, downtime, events...).value / longest * longestBar
+		extendBar := func(seconds float64, c category) {
+			width := seconds / longest * longestBar
 			box(x, top, width, barHeight, c.color)
 			x += width
 		}
-		total.value /= 60
-		text(x+8, baseline, weight, total)
-		text(logoutsRight, baseline, weight+right, r.costPerYear(system, logouts, Events...))
-		text(commandsRight, baseline, weight+right, r.costPerYear(system, commands, Events...))
+		for _, c := range chartCategories {
+			cost := r.costPerYear(system, downtime, eventsIn(c)...)
+			extendBar(cost.value-cost.assumed, c)
+		}
+		extendBar(total.assumed, assumedWaiting)
+		text(x+8, baseline, weight, barLabel(system, total.inMinutes()))
+		text(logoutsRight, baseline, weight+right, r.costPerYear(system, logouts, chartEvents...))
 	}
 
 	x := float64(margin)
-	for _, c := range categories {
-		box(x, chartHeight-58, 12, 12, c.color)
-		text(x+18, chartHeight-48, muted, c.title)
+	for _, c := range append(slices.Clone(chartCategories), assumedWaiting) {
+		box(x, legendTop, 12, 12, c.color)
+		text(x+18, legendTop+10, muted, c.title)
 		x += float64(40 + 7*len(c.title))
 	}
-	text(margin, chartHeight-22, muted, fmt.Sprintf("† Includes an assumed %g minutes until an administrator reacts, "+
-		"and %g hours to repair a server. Cold and hot are the kinds of standby.", r.ReactionTime.Minutes(), r.RepairTime.Hours()))
+	for i, note := range r.chartNotes() {
+		text(margin, float64(legendTop+38+i*lineHeight), muted, note)
+	}
 	return b.String() + "</svg>\n"
+}
+
+// barLabel returns the text at the end of a bar. It omits fractions of a minute, which are within the noise of single runs.
+func barLabel(system System, minutes figure) string {
+	switch {
+	case system.restartsItself:
+		return fmt.Sprintf("%.0f ‡ (calculated)", minutes.value)
+	case minutes.assumed > 0:
+		return fmt.Sprintf("%.0f †", minutes.value)
+	case minutes.value < 1:
+		return "less than 1"
+	}
+	return fmt.Sprintf("%.0f", minutes.value)
+}
+
+// chartNotes returns the lines below the legend.
+func (a Assumptions) chartNotes() []string {
+	return []string{
+		fmt.Sprintf("† Assumes %g minutes until an administrator reacts, and %g more hours to repair a dead server.",
+			a.ReactionTime.Minutes(), a.RepairTime.Hours()),
+		fmt.Sprintf("‡ Assumes that a watchdog script kills a hung Tomcat after %g seconds, "+
+			"and a hypervisor restarts a dead machine after %g minutes.", a.WatchdogTime.Seconds(), a.HypervisorTime.Minutes()),
+		"* For an application whose sessions can move: Tomcat saves them when it stops, or replicates them to a hot standby.",
+		"Cold and hot are the kinds of standby. The events in this chart were selected after the measurement.",
+	}
 }

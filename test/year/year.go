@@ -21,6 +21,8 @@ type System struct {
 	Software    string // The directory in test/year/systems.
 	Machines    int
 	Hot         bool // Tomcat runs on both members and replicates its sessions.
+
+	restartsItself bool // A watchdog script and a hypervisor are assumed to act in place of the administrator.
 }
 
 // Systems lists the compared systems. Each peer is followed by its counterpart.
@@ -32,6 +34,9 @@ var Systems = []System{
 	{Name: "had-hot", Title: "had, hot", Software: "had", Machines: 3, Hot: true},
 }
 
+// restartedServer is never measured. It combines the results of the single server with shorter assumed waits.
+var restartedServer = System{Name: "single", Title: "Single server, auto-restart", restartsItself: true}
+
 // An Event is something that happens to every system during the year.
 type Event struct {
 	Name, Title string
@@ -42,23 +47,30 @@ type Event struct {
 // Events lists the events in the order of their measurement. The long database events separate the crash from the hang,
 // so that no system treats the hang as a repeated failure.
 var Events = []Event{
-	{"pause", "Snapshot pause", 5, snapshots},
+	{"pause", "Snapshot pause", 5, unavoidable},
 	{"deployment", "Deployment", 1, plannedWork},
 	{"broken-deployment", "Broken deployment", 1, plannedWork},
 	{"patch-night", "Patch night", 1, plannedWork},
 	{"crash", "JVM crash", 1, serverFailures},
-	{"slow-database", "Slow database", 1, sharedFailures},
-	{"database-outage", "Database outage", 1, sharedFailures},
+	{"slow-database", "Slow database", 1, unavoidable},
+	{"database-outage", "Database outage", 1, unavoidable},
 	{"hang", "JVM hang", 1, serverFailures},
-	{"switch-reboot", "Switch reboot", 1, sharedFailures},
+	{"switch-reboot", "Switch reboot", 1, unavoidable},
 	{"dead-server", "Dead server", 1, serverFailures},
+}
+
+// eventsIn returns the events of the given categories.
+func eventsIn(categories ...category) []Event {
+	return slices.DeleteFunc(slices.Clone(Events), func(e Event) bool { return !slices.Contains(categories, e.category) })
 }
 
 // Assumptions is the content of assumptions.toml, which describes the fields.
 type Assumptions struct {
-	ReactionTime time.Duration      `toml:"reaction_time"`
-	RepairTime   time.Duration      `toml:"repair_time"`
-	TimesPerYear map[string]float64 `toml:"times_per_year"`
+	ReactionTime   time.Duration      `toml:"reaction_time"`
+	RepairTime     time.Duration      `toml:"repair_time"`
+	WatchdogTime   time.Duration      `toml:"watchdog_time"`
+	HypervisorTime time.Duration      `toml:"hypervisor_time"`
+	TimesPerYear   map[string]float64 `toml:"times_per_year"`
 }
 
 // ReadAssumptions reads a file of assumptions. It returns an error unless every event has a frequency.
@@ -92,7 +104,7 @@ type Cell struct {
 	DowntimeSeconds  float64 // The average of all users, without SkippedWait.
 	LogoutsPerUser   float64
 	TwoActiveSeconds float64
-	Commands         []string     `json:",omitempty"`
+	Commands         []string     `json:",omitempty"` // A record of what the administrator has done.
 	SkippedWait      *SkippedWait `json:",omitempty"`
 }
 
@@ -189,47 +201,59 @@ func LostTime(succeeded bool, took, usual time.Duration) time.Duration {
 	return 0
 }
 
-// A metric is a cost that the report shows.
+// A metric is a quantity that the report shows.
 type metric int
 
 const (
 	downtime metric = iota // in seconds
 	logouts
 	twoActive // in seconds
-	commands
+	hostLoad
 )
 
 // A figure is the value of a metric.
 type figure struct {
-	value        float64
-	isMissing    bool // At least one run has no result, so the value means nothing.
-	isCalculated bool // The value includes an assumed wait.
+	value     float64
+	isMissing bool    // At least one run has no result, so the value means nothing.
+	assumed   float64 // The part of the value that is an assumed wait.
 }
 
 // A Report combines measurements and assumptions.
 type Report struct {
 	Assumptions
 	Results
+
+	Baseline Results // The runs of version 2.0.0 that a later measurement has replaced.
 }
 
-func (r Report) costOfRun(c Cell, m metric) figure {
+func (r Report) costOfRun(system System, c Cell, m metric) figure {
 	switch {
 	case m == logouts:
 		return figure{value: c.LogoutsPerUser}
 	case m == twoActive:
 		return figure{value: c.TwoActiveSeconds}
-	case m == commands:
-		return figure{value: float64(len(c.Commands))}
+	case m == hostLoad:
+		return figure{value: c.Load.Average}
 	case c.SkippedWait == nil:
 		return figure{value: c.DowntimeSeconds}
 	}
 
 	// The assumed wait replaces the time for which the benchmark has really waited.
-	wait := r.ReactionTime
-	if c.SkippedWait.NeedsRepair {
-		wait += r.RepairTime
+	wait := r.assumedWait(system, *c.SkippedWait).Seconds()
+	return figure{value: c.DowntimeSeconds - c.SkippedWait.AfterSeconds + wait, assumed: wait}
+}
+
+// assumedWait returns the time from a failure until Tomcat is killed, or until the dead server boots.
+func (a Assumptions) assumedWait(system System, skipped SkippedWait) time.Duration {
+	switch {
+	case system.restartsItself && skipped.NeedsRepair:
+		return a.HypervisorTime
+	case system.restartsItself:
+		return a.WatchdogTime
+	case skipped.NeedsRepair:
+		return a.ReactionTime + a.RepairTime
 	}
-	return figure{value: c.DowntimeSeconds - c.SkippedWait.AfterSeconds + wait.Seconds(), isCalculated: true}
+	return a.ReactionTime
 }
 
 // costOfEvent returns the median of the runs.
@@ -240,7 +264,7 @@ func (r Report) costOfEvent(system System, event Event, m metric) figure {
 		if !ok {
 			return figure{isMissing: true}
 		}
-		runs = append(runs, r.costOfRun(cell, m))
+		runs = append(runs, r.costOfRun(system, cell, m))
 	}
 	slices.SortFunc(runs, func(a, b figure) int { return cmp.Compare(a.value, b.value) })
 	return runs[len(runs)/2]
@@ -254,7 +278,7 @@ func (r Report) costPerYear(system System, m metric, events ...Event) (sum figur
 			return cost
 		}
 		sum.value += cost.value * r.TimesPerYear[event.Name]
-		sum.isCalculated = sum.isCalculated || cost.isCalculated
+		sum.assumed += cost.assumed * r.TimesPerYear[event.Name]
 	}
 	return sum
 }

@@ -3,6 +3,7 @@ package year
 import (
 	"errors"
 	"flag"
+	"fmt"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -28,7 +29,9 @@ func TestManualShowsSavedResults(t *testing.T) {
 	must(t, err)
 	results, err := ReadResults("results")
 	must(t, err)
-	r := Report{assumptions, results}
+	baseline, err := ReadResults("results/2.0.0")
+	must(t, err)
+	r := Report{assumptions, results, baseline}
 
 	report.CheckSection(t, "../../docs/project/year.md", "year", r.Tables(), *rewrite)
 	const chart = "../../docs/images/year.svg"
@@ -42,16 +45,15 @@ func TestManualShowsSavedResults(t *testing.T) {
 
 // exampleReport has all results of the single server.
 func exampleReport() Report {
-	r := Report{Assumptions{ReactionTime: 10 * time.Minute, RepairTime: time.Hour,
-		TimesPerYear: map[string]float64{"pause": 100, "hang": 2, "dead-server": 0.5}}, Results{}}
+	r := Report{Assumptions{ReactionTime: 10 * time.Minute, RepairTime: time.Hour, WatchdogTime: time.Minute, HypervisorTime: 3 * time.Minute,
+		TimesPerYear: map[string]float64{"pause": 100, "hang": 2, "dead-server": 0.5}}, Results{}, nil}
 	for _, key := range r.Missing(Systems[0]) {
 		r.Results[key] = Cell{}
 	}
 	for i, seconds := range []float64{90, 6, 4, 7, 5} {
 		r.Results[Key{"single", "pause", i + 1}] = Cell{DowntimeSeconds: seconds}
 	}
-	r.Results[Key{"single", "hang", 1}] = Cell{DowntimeSeconds: 120, LogoutsPerUser: 1, Commands: []string{"kill", "start"},
-		SkippedWait: &SkippedWait{AfterSeconds: 75}}
+	r.Results[Key{"single", "hang", 1}] = Cell{DowntimeSeconds: 120, LogoutsPerUser: 1, SkippedWait: &SkippedWait{AfterSeconds: 75}}
 	r.Results[Key{"single", "dead-server", 1}] = Cell{DowntimeSeconds: 130, LogoutsPerUser: 1, TwoActiveSeconds: 3,
 		SkippedWait: &SkippedWait{AfterSeconds: 80, NeedsRepair: true}}
 	return r
@@ -59,10 +61,9 @@ func exampleReport() Report {
 
 func TestYearIsWeightedSumOfMediansAndAssumedWaits(t *testing.T) {
 	for m, want := range map[metric]figure{
-		downtime:  {value: 100*6 + 2*(600+45) + 0.5*(600+3600+50), isCalculated: true},
+		downtime:  {value: 100*6 + 2*(600+45) + 0.5*(600+3600+50), assumed: 2*600 + 0.5*(600+3600)},
 		logouts:   {value: 2.5},
 		twoActive: {value: 1.5},
-		commands:  {value: 4},
 	} {
 		if got := exampleReport().costPerYear(Systems[0], m, Events...); got != want {
 			t.Errorf("%s: got %v, want %v", metricTitles[m], got, want)
@@ -70,9 +71,40 @@ func TestYearIsWeightedSumOfMediansAndAssumedWaits(t *testing.T) {
 	}
 }
 
+func TestAutoRestartShortensOnlyTheAssumedWaits(t *testing.T) {
+	want := figure{value: 2*(60+45) + 0.5*(180+50), assumed: 2*60 + 0.5*180}
+	if got := exampleReport().costPerYear(restartedServer, downtime, chartEvents...); got != want {
+		t.Errorf("got %#v, want %#v", got, want)
+	}
+}
+
+func TestChartHatchesAssumedWaiting(t *testing.T) {
+	const assumed, measured = 2*600 + 0.5*(600+3600), 2*45 + 0.5*50
+	chart := exampleReport().Chart()
+	for c, seconds := range map[category]float64{assumedWaiting: assumed, serverFailures: measured} {
+		want := fmt.Sprintf(`width="%.1f" height="%d.0" fill=%q`, seconds/(assumed+measured)*longestBar, barHeight, c.color)
+		if !strings.Contains(chart, want) {
+			t.Errorf("the chart lacks %s:\n%s", want, chart)
+		}
+	}
+}
+
+func TestRepeatedEventIsShownBesideItsBaseline(t *testing.T) {
+	r, key := exampleReport(), Key{"had-cold", "deployment", 1}
+	if strings.Contains(r.Tables(), "2.0.0") {
+		t.Errorf("the tables have a comparison although no event was repeated:\n%s", r.Tables())
+	}
+
+	r.Baseline = Results{key: {DowntimeSeconds: 44, Load: Load{Average: 3}}}
+	r.Results[key] = Cell{DowntimeSeconds: 46, LogoutsPerUser: 1, Load: Load{Average: 0.5}}
+	if want := "---: |\n| had, cold | Deployment | 44 | 46 | 0 | 1 | 3 | 0.5 |\n\n"; !strings.Contains(r.Tables(), want) {
+		t.Errorf("the tables lack the single row %q:\n%s", want, r.Tables())
+	}
+}
+
 func TestOneMissingRunHidesTheTotal(t *testing.T) {
 	r := exampleReport()
-	if !strings.Contains(r.Tables(), "| Seconds without service | 4015 † |") || !strings.Contains(r.Chart(), ">67 †<") {
+	if !strings.Contains(r.Tables(), "| Seconds without service | 4015 † |") || !strings.Contains(r.Chart(), ">57 †<") {
 		t.Errorf("a complete system has no total:\n%s\n%s", r.Tables(), r.Chart())
 	}
 
@@ -82,7 +114,9 @@ func TestOneMissingRunHidesTheTotal(t *testing.T) {
 			t.Errorf("the tables lack %q:\n%s", want, r.Tables())
 		}
 	}
-	if got := strings.Count(r.Chart(), notMeasured); got != len(Systems) {
+
+	delete(r.Results, Key{"single", "crash", 1})
+	if got := strings.Count(r.Chart(), ">"+notMeasured); got != len(chartRows) {
 		t.Errorf("the chart shows %d systems as not measured, want all", got)
 	}
 }
