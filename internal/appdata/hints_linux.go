@@ -276,19 +276,25 @@ func (w *walker) searchAccount(options []pathOption) {
 
 	// Often only the application's database or settings name the directory.
 	for _, parent := range w.resolveAll(usualParents...) {
-		w.searchOwnedDirs(parent)
+		w.searchOwnedDirs(parent, 2) // As in /var/lib/wiki/data.
 	}
-	w.searchOwnedDirs("/")
+	w.searchOwnedDirs("/", 1)
 }
 
-// searchOwnedDirs searches the subdirectories that belong to the service's user. Other services may have the same user.
-func (w *walker) searchOwnedDirs(parent string) {
-	if w.mounts.find(parent).networkFS != "" {
+// searchOwnedDirs searches the directories that belong to the service's user, down to a number of levels below parent.
+// Other services may have the same user.
+func (w *walker) searchOwnedDirs(parent string, levels int) {
+	if w.mounts.find(parent).networkFS != "" || Covers(w.skipped, parent) || w.isOutOfTime() {
 		return
 	}
 	for _, e := range w.list(parent) {
-		if e.is(unix.S_IFDIR) && int(e.Uid) == w.files.UID() {
-			w.follow(path.Join(parent, e.name), scope{use: forContent})
+		dir := path.Join(parent, e.name)
+		switch {
+		case !e.is(unix.S_IFDIR):
+		case int(e.Uid) == w.files.UID():
+			w.follow(dir, scope{use: forContent})
+		case levels > 1 && !isIgnoredDir(e.name) && !w.mounts.find(dir).isReadOnly:
+			w.searchOwnedDirs(dir, levels-1)
 		}
 	}
 }

@@ -133,6 +133,18 @@ func TestSearchHasOnlyThePermissionsOfTheService(t *testing.T) {
 	s.expect(Search(t.Context(), services, nil), "open")
 }
 
+// A package creates /var/lib/wiki for root, and gives only a subdirectory to the service.
+func TestSearchFindsDataBelowDirectoryOfRoot(t *testing.T) {
+	s := newSite(t)
+	all := usualParents
+	usualParents = []string{s.root}
+	t.Cleanup(func() { usualParents = all })
+
+	services := s.start("write wiki/data/pages.sqlite; unpack wiki/themes/logo.png", "")
+	s.must(os.Chown(s.root+"/wiki", 0, 0))
+	s.expect(Search(t.Context(), services, nil), "wiki/data")
+}
+
 func TestSearchLimitsItsFindings(t *testing.T) {
 	s := newSite(t)
 	r := Search(t.Context(), s.start("export HOME=$R; for i in $(seq 20); do write $i/a; done", ""), nil)
