@@ -61,7 +61,7 @@ var (
 		"To check a cold standby, move the group to it and run the command again.")
 	UncheckedUnreadable = phrase("unchecked-unreadable", "{base}: cannot read the Tomcat configuration: {error}")
 	UncheckedPorts      = phrase("unchecked-ports",
-		"{base}: the configuration files have no known problems, but the ports of the process could not be listed")
+		"{base}: the configuration files have no known problems, but Tomcat is stopped or its ports could not be listed")
 	UncheckedEdited = phraseWithRemedy("unchecked-edited",
 		"{base}: server.xml was changed after Tomcat started, so Tomcat may use other settings than those that were checked",
 		"Run the command again after the next restart of Tomcat.")
