@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/urfave/cli/v2"
+	"golang.org/x/mod/semver"
 
 	"hacluster/internal/api"
 	"hacluster/internal/cluster"
@@ -102,7 +103,7 @@ func (cmd *syncCmd) run(ctx context.Context, req api.SyncRequest) error {
 // explainMissingSync names the node to upgrade if an agent has not understood the request.
 func explainMissingSync(st api.Status, err error) error {
 	for _, node := range st.Nodes {
-		if api.AsError(err).Code == api.CodeNotFound && strings.HasPrefix(node.Version, "2.0.") {
+		if api.AsError(err).Code == api.CodeNotFound && semver.MajorMinor(node.Version) == "v2.0" {
 			return refusef("upgrade had on "+node.Name+", and try again",
 				"hactl sync needs had 2.1 on every node, but %s runs version %s", node.Name, node.Version)
 		}
