@@ -53,7 +53,7 @@ jobs:
     steps:
       - uses: actions/checkout@v5
         with:
-          fetch-depth: 0 # The upgrade test builds the latest release tag.
+          fetch-depth: 0 # The upgrade test builds the previous release.
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - if: matrix.stage == 'wine' # The script installs PowerShell with micromamba.
         uses: mamba-org/setup-micromamba@v2

@@ -28,6 +28,9 @@ type = "process"
 command = ["/bin/sh", "-c", "touch /root/batch-started; exec sleep infinity"]
 `
 
+// restoreJoinCommand matches a command that hactl restore prints, and captures the node on which to run it.
+var restoreJoinCommand = regexp.MustCompile(`hactl join .* --name (\S+)`)
+
 // This test follows docs/operate/backup.md with the Debian package: it makes a backup, restores it into the running
 // cluster, wipes all nodes, and restores it as a new cluster.
 func TestBackupAndRestore(t *testing.T) {
@@ -96,7 +99,7 @@ func TestBackupAndRestore(t *testing.T) {
 	since = time.Now()
 	out := run("tomcat1", "hactl restore "+file+" --yes --wait")
 	t.Logf("FIGURE the restored group is online on one node after %s", time.Since(since).Round(time.Millisecond))
-	joins := regexp.MustCompile(`hactl join .* --name (\S+)`).FindAllStringSubmatch(out, -1)
+	joins := restoreJoinCommand.FindAllStringSubmatch(out, -1)
 	if len(joins) != 2 {
 		t.Fatalf("got %d join commands, want 2", len(joins))
 	}
@@ -139,6 +142,7 @@ func (f *fixture) expectSameBackup(want backup.Backup, node string) backup.Backu
 	f.runScript(node, "hactl backup /root/latest.backup")
 	got := f.readBackup(node, "/root/latest.backup")
 	want.ClusterID, want.Created, want.ConfigVersion = got.ClusterID, got.Created, got.ConfigVersion
+	want.HadVersion = got.HadVersion
 	if diff := cmp.Diff(want, got); diff != "" {
 		f.t.Errorf("the cluster differs from its backup:\n%s", diff)
 	}

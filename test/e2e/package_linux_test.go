@@ -41,18 +41,6 @@ func buildPackage(t *testing.T, source, version string) debPackage {
 	return debPackage{filepath.Join(dir, fmt.Sprintf("had_%s_%s.deb", version, runtime.GOARCH)), version}
 }
 
-// repack returns a copy of a package of this source tree with another version. A second full build would spend more
-// time on compression than both installations take.
-func (p debPackage) repack(t *testing.T, version string) debPackage {
-	t.Helper()
-	tree := filepath.Join(t.TempDir(), "had_"+version)
-	runScript(t, `dpkg-deb --raw-extract "$1" "$2"
-		sed -i "s/^Version: .*/Version: $3/" "$2/DEBIAN/control"
-		CGO_ENABLED=0 go build -trimpath -ldflags "-s -w -X main.linkerVersion=v$3" -o "$2/usr/bin/" ./cmd/had ./cmd/hactl
-		dpkg-deb -Zgzip -z1 --build "$2" "$2.deb"`, p.file, tree, version)
-	return debPackage{tree + ".deb", version}
-}
-
 // The package is installed, removed, reinstalled and purged. The removal must move the group.
 func TestDebianPackageLifecycle(t *testing.T) {
 	t.Parallel()

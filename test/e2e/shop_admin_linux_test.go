@@ -185,7 +185,7 @@ func (s *shopSite) waitIdle() {
 	s.t.Helper()
 	s.within(shopWaitLimit, "the cluster is idle", func() (bool, string) {
 		st, err := s.Status(s.ctx)
-		return err == nil && isSettled(st) && st.Quorum.Alive == len(Nodes), fmt.Sprint(err)
+		return err == nil && isSettled(st) && st.Quorum.Alive == s.voters(), fmt.Sprint(err)
 	})
 }
 

@@ -52,7 +52,7 @@ const (
 	flagHoldStart siteFlag = "hold-start"
 )
 
-// shopOptions configures a shopSite. The zero value is Debian's Tomcat with a cold standby.
+// shopOptions configures a shopSite. The zero value is Debian's Tomcat with a cold standby and a witness.
 type shopOptions struct {
 	Layout shopLayout
 	Hot    bool
@@ -62,11 +62,14 @@ type shopOptions struct {
 	Distributable bool   // The application allows session replication.
 	ProtectFlags  string // Additional arguments of hactl protect.
 
+	Package   string // See siteOptions.
+	NoWitness bool
+
 	// Prepare is called when the files are installed on both members, before the services start.
 	Prepare func(*shopSite)
 }
 
-// A shopSite is a single server that hactl protect has turned into a pair with a witness. All settings are defaults.
+// A shopSite is a single server that hactl protect has turned into a pair. All settings are defaults.
 // The group is named Group and starts on tomcat1. Its application shows the version of each of its parts.
 type shopSite struct {
 	*tomcatSite
@@ -89,7 +92,8 @@ type shopView struct {
 func newShopSite(t *testing.T, o shopOptions) *shopSite {
 	t.Helper()
 	o.Layout = cmp.Or(o.Layout, layoutDebian)
-	s := &shopSite{tomcatSite: newEmptySite(t, siteOptions{Cold: !o.Hot}), shopOptions: o}
+	site := newEmptySite(t, siteOptions{Cold: !o.Hot, Package: o.Package, NoWitness: o.NoWitness})
+	s := &shopSite{tomcatSite: site, shopOptions: o}
 
 	units := o.Layout.Unit
 	for _, node := range members {
@@ -142,7 +146,7 @@ func (s *shopSite) installLayout(node string) {
 // addReceiver applies a configuration that has only the receiver of notifications.
 func (s *shopSite) addReceiver() {
 	s.t.Helper()
-	s.waitVoters(len(Nodes))
+	s.waitVoters(s.voters())
 	receiver := fmt.Sprintf("name = %q\n[[notify]]\nname = \"ops\"\ntype = \"webhook\"\nurl = \"http://%s/\"\n", Group, s.receiverAddr())
 	s.must(s.System(members[0]).WriteFile("/root/receiver.toml", []byte(receiver), 0o644))
 	s.runScript(members[0], "hactl apply /root/receiver.toml")
@@ -182,7 +186,7 @@ func (s *shopSite) waitStandbyReady() {
 	s.within(shopWaitLimit, "the group is up and its standby is ready", func() (bool, string) {
 		st, err := s.Status(s.ctx)
 		g := MainGroup(st)
-		hasAllNodes := err == nil && !st.Stale && st.Quorum.Alive == len(Nodes)
+		hasAllNodes := err == nil && !st.Stale && st.Quorum.Alive == s.voters()
 		return hasAllNodes && g.Availability == cluster.Up && g.HasReadyStandby(), fmt.Sprintf("%v, %+v", err, g.Standbys)
 	})
 }

@@ -40,6 +40,8 @@ type siteOptions struct {
 	ResourceTOML string // Additional keys and tables of the resource "tomcat".
 	Probes       string // Inline tables, separated by commas. The default is one HTTP probe of /health.
 	Networks     int    // The default is 1. The client and the virtual IP are on network 0.
+	Package      string // Path of a .deb that the nodes install. By default, they get the programs of this source tree.
+	NoWitness    bool   // The cluster consists of the two members.
 
 	// Prepare is called when the agents run and the application is installed, before the configuration is applied.
 	Prepare func(*tomcatSite)
@@ -82,10 +84,15 @@ func newEmptySite(t *testing.T, o siteOptions) *tomcatSite {
 	if _, err := os.Stat(javaCompilerJar); err != nil {
 		t.Skip("needs Debian's package tomcat10: ", err)
 	}
+	nodes := Nodes
+	if o.NoWitness {
+		nodes = members
+	}
+
 	// Cold keeps setUpNode from starting a Tomcat before the application is installed.
 	s := &tomcatSite{options: o, fixture: newSystemdFixture(t,
-		Options{OnlyBoot: true, Cold: true, SlowWaits: true, Networks: o.Networks})}
-	for _, node := range Nodes {
+		Options{OnlyBoot: true, Cold: true, SlowWaits: true, Networks: o.Networks, Members: nodes, Package: o.Package})}
+	for _, node := range nodes {
 		s.must(s.setUpNode(s.ctx, node))
 	}
 	s.opts.Cold = o.Cold
@@ -116,6 +123,14 @@ func newTomcatSite(t *testing.T, o siteOptions) *tomcatSite {
 	}
 	s.waitAvailable(time.Minute)
 	return s
+}
+
+// voters returns the number of votes in the healthy cluster. Without a witness, only the owner votes.
+func (s *tomcatSite) voters() int {
+	if s.options.NoWitness {
+		return 1
+	}
+	return len(Nodes)
 }
 
 // configText returns the cluster.toml of the site, which is also /root/cluster.toml on tomcat1.
@@ -243,7 +258,7 @@ func (s *tomcatSite) within(limit time.Duration, what string, ok func() (bool, s
 			return
 		}
 		if time.Since(started) > limit || !clock.Sleep(s.ctx, 250*time.Millisecond) {
-			status, _ := s.Hactl(s.ctx, "witness", "status")
+			status, _ := s.Hactl(s.ctx, s.nodeNames[len(s.nodeNames)-1], "status")
 			s.t.Fatalf("waiting %s until %s: %s\n%s\nnotifications:\n%s", limit, what, detail, status, s.notificationTitles())
 		}
 	}

@@ -3,96 +3,241 @@
 package e2e
 
 import (
-	"context"
 	"encoding/json"
-	"errors"
+	"flag"
 	"fmt"
-	"os/exec"
+	"net/netip"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"hacluster/internal/explain"
+	"hacluster/test/lab"
 )
 
-// upgradeTarget is the version that the upgrade test gives to this source tree. It is later than every release.
-const upgradeTarget = "2.999.0"
+const (
+	// previousVersion is the release from which clusters upgrade to this source tree. It is built from previousCommit.
+	previousVersion = "2.0.0"
+	previousCommit  = "84fc4a75"
+	// upgradeTarget is the version that the tests give to this source tree. It is later than every release.
+	upgradeTarget = "2.999.0"
 
-// buildUpgradePackages returns the packages of the latest release of version 2 and of this source tree. A tag on the
-// current commit does not count, because a release is tested against its predecessor. If there is no release, both
-// packages are built from this source tree.
+	upgradeBackup = "/root/before-upgrade.backup"
+)
+
+var (
+	olderFlag = flag.String("e2e.older", "", "absolute path of the .deb of the previous release. By default, it is built")
+	newerFlag = flag.String("e2e.newer", "", "absolute path of the .deb to upgrade to. By default, it is built")
+)
+
+// buildUpgradePackages returns the packages of the previous release and of this source tree.
 func buildUpgradePackages(t *testing.T) (older, newer debPackage) {
 	t.Helper()
-	newer = buildPackage(t, ".", upgradeTarget)
-	tag := runScript(t, `git tag --list 'v2.*' --merged HEAD --no-contains HEAD --sort=version:refname |
-		grep -v -e - | tail -n 1`)
-	if tag == "" {
-		t.Log("there is no earlier release tag of version 2, so both packages have the same source code")
-		return newer.repack(t, "2.0.0"), newer
+	if *olderFlag != "" {
+		older = readPackage(t, *olderFlag)
+	} else {
+		source := t.TempDir()
+		runScript(t, `git archive "$1" | tar -x -C "$2"`, previousCommit, source)
+		older = buildPackage(t, source, previousVersion)
 	}
-	source := t.TempDir()
-	runScript(t, `git clone --quiet --shared --branch "$1" . "$2"`, tag, source)
-	return buildPackage(t, source, strings.TrimPrefix(tag, "v")), newer
+
+	if *newerFlag != "" {
+		return older, readPackage(t, *newerFlag)
+	}
+	return older, buildPackage(t, ".", upgradeTarget)
 }
 
-// The test follows docs/operate/upgrade.md with default settings while a client sends requests. No installation may
-// fail a request or move the group. In the mixed cluster, the group must move in both directions, and a downgrade
-// must be possible.
-func TestRollingUpgrade(t *testing.T) {
+func readPackage(t *testing.T, file string) debPackage {
+	t.Helper()
+	version := runScript(t, `dpkg-deb --field "$1" Version`, file)
+	return debPackage{file, strings.Replace(version, "~", "-", 1)}
+}
+
+// An upgradeSite is a shop whose logged-in users keep sending requests.
+type upgradeSite struct {
+	*shopSite
+	users *lab.Users
+}
+
+// The test follows docs/operate/upgrade.md on a pair that the previous release has set up with default settings.
+func TestUpgradeFromPreviousRelease(t *testing.T) {
 	t.Parallel()
 	older, newer := buildUpgradePackages(t)
-	c, ctx := startSystemdTestCluster(t, Options{Package: older.file})
-	owner, err := c.Owner(ctx)
-	if err != nil {
-		t.Fatal(err)
-	}
-	standby := OtherMember(owner)
+	for name, noWitness := range map[string]bool{"witness": false, "two servers": true} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := &upgradeSite{shopSite: newShopSite(t, shopOptions{Package: older.file, NoWitness: noWitness})}
+			s.run(members[0], s.deployCommand(2))
+			s.expectEverywhere(2)
+			s.run(members[0], "cd /root && hactl user add anna --role operator && hactl backup "+upgradeBackup)
+			s.startUsers()
 
-	c.installOnNextNode(ctx, t, newer, "witness")
-	c.installOnNextNode(ctx, t, newer, standby)
-	c.checkScenario(ctx, t, Scenario{Name: "switchover to the newer version", MovesGroup: true, Inject: moveGroup})
-	c.checkScenario(ctx, t, Scenario{Name: "failover to the older version", MovesGroup: true, Inject: killService})
+			owner := s.owner()
+			standby := OtherMember(owner)
+			others := []string{"witness", standby}
+			if noWitness {
+				others = []string{standby}
+			}
 
-	c.installOnNextNode(ctx, t, older, "witness")
-	c.installOnNextNode(ctx, t, older, standby)
-	c.waitUpgradeStatus(ctx, t, older.version, "")
+			// Stop before the last node. Without a witness, the switchover also changes the version of the leader.
+			s.install(newer, others...)
+			s.expectSyncNamesOlderNode(owner, older)
+			s.switchOver(standby)
+			s.expectSyncNamesOlderNode(owner, older)
 
-	for _, node := range []string{"witness", standby, owner} {
-		c.installOnNextNode(ctx, t, newer, node)
-	}
-	c.waitUpgradeStatus(ctx, t, newer.version, "")
-	out, err := c.Hactl(ctx, owner, "validate")
-	t.Log(out)
-	var exit *exec.ExitError
-	hasOnlyWarnings := errors.As(err, &exit) && exit.ExitCode() == 1 // The AJP connector in the lab has no secret.
-	if err != nil && !hasOnlyWarnings {
-		t.Error(err)
+			// The group returns to the older version. Two servers alone survive only the loss of the standby.
+			if noWitness {
+				s.expectUnnoticed("power cut of the standby", func() {
+					s.powerOffAndWait(owner)
+					s.must(s.PowerOn(owner))
+				})
+				s.switchOver(owner)
+			} else {
+				s.observeUsers("power cut of the owner", func() {
+					s.powerOffAndWait(standby)
+					s.expectView(s.viewOf(2))
+					s.must(s.PowerOn(standby))
+				})
+			}
+
+			// The older version must read what the newer version has written in the meantime.
+			s.install(older, others...)
+			s.waitUpgradeStatus(older.version, "")
+
+			s.install(newer, append(others, owner)...)
+			s.waitUpgradeStatus(newer.version, "")
+			s.expectUnnoticed("checks after the upgrade", func() {
+				s.run(owner, "hactl validate || test $? = 1") // Exit code 1 means that there are only warnings.
+				s.run(owner, "hactl config drift && hactl sync --yes")
+			})
+			s.expectEverywhere(2)
+
+			s.expectSessionsKept("rollback", func() { s.run(owner, "hactl deploy --rollback --yes") })
+			s.expectEverywhere(1)
+			s.restoreBackup()
+		})
 	}
 }
 
-// installOnNextNode checks that hactl names the node as the next one, and installs the package there.
-func (c *Cluster) installOnNextNode(ctx context.Context, t *testing.T, deb debPackage, node string) {
-	t.Helper()
-	c.waitUpgradeStatus(ctx, t, deb.version, node)
-	c.checkScenario(ctx, t, Scenario{
-		Name:   fmt.Sprintf("%s installed on %s", deb.version, node),
-		Inject: func(ctx context.Context, c *Cluster, _ string) error { return c.Upgrade(ctx, node, deb.file) },
+func (s *upgradeSite) startUsers() {
+	url := "http://" + netip.AddrPortFrom(s.VIP.Addr(), Port).String() + s.Layout.URLPath + "login"
+	s.users = lab.StartUsers(lab.UserOptions{From: s.Lab.Client(), URL: url, Count: 20, Pause: 200 * time.Millisecond})
+	s.t.Cleanup(func() { s.users.Close() })
+	s.observeUsers("login", func() {})
+}
+
+// observeUsers runs a step, waits until the cluster is ready and every user has been served again, and returns what the
+// users have seen since the previous step.
+func (s *upgradeSite) observeUsers(what string, step func()) lab.UserReport {
+	s.t.Helper()
+	step()
+	s.mustBeReady()
+	ready := time.Now()
+	s.eventually("every user is served", func() (bool, string) {
+		return s.users.Answered(time.Since(ready)), s.users.Report().String()
 	})
+
+	report := s.users.Report()
+	s.users.Mark()
+	s.t.Logf("FIGURE %s: %s", what, report)
+	return report
+}
+
+// expectSessionsKept is like observeUsers, but every session must continue where it was.
+func (s *upgradeSite) expectSessionsKept(what string, step func()) lab.UserReport {
+	s.t.Helper()
+	report := s.observeUsers(what, step)
+	if report.Lost+report.Stale+report.Repeated > 0 {
+		s.t.Errorf("%s has damaged sessions: %s", what, report)
+	}
+	return report
+}
+
+// expectUnnoticed is like expectSessionsKept, but no request may fail, and the owner's Tomcat must keep running.
+func (s *upgradeSite) expectUnnoticed(what string, step func()) {
+	s.t.Helper()
+	owner := s.owner()
+	before := s.serviceStarts(owner)
+	if report := s.expectSessionsKept(what, step); report.Failed > 0 {
+		s.t.Errorf("%s has failed requests: %s", what, report)
+	}
+	if after := s.serviceStarts(owner); after != before {
+		s.t.Errorf("%s has stopped or restarted Tomcat: it was %q, and is %q", what, before, after)
+	}
+}
+
+// install installs a package on each node, when hactl names that node as the next one.
+func (s *upgradeSite) install(deb debPackage, nodes ...string) {
+	s.t.Helper()
+	for _, node := range nodes {
+		s.expectUnnoticed(fmt.Sprintf("installing %s on %s", deb.version, node), func() {
+			s.waitUpgradeStatus(deb.version, node)
+			s.must(s.Upgrade(s.ctx, node, deb.file))
+			s.eventually(node+" reports its new version", func() (bool, string) {
+				st, err := s.Status(s.ctx)
+				progress := explain.UpgradeStatus(st, deb.version).Nodes
+				isDone := func(n explain.UpgradeNode) bool { return n.Name == node && n.Done }
+				return slices.ContainsFunc(progress, isDone), fmt.Sprint(progress, err)
+			})
+		})
+	}
 }
 
 // waitUpgradeStatus waits until `hactl cluster upgrade-status` names the next node. If next is empty, it waits until
 // the command reports that all nodes run the version.
-func (c *Cluster) waitUpgradeStatus(ctx context.Context, t *testing.T, version, next string) {
-	t.Helper()
-	what := fmt.Sprintf("the next node for version %s is %q", version, next)
-	if err := c.waitUntil(ctx, what, func() (bool, string) {
-		out, exitErr := c.Hactl(ctx, Nodes[0], "cluster", "upgrade-status", version, "-o", "json")
+func (s *upgradeSite) waitUpgradeStatus(version, next string) {
+	s.t.Helper()
+	s.eventually(fmt.Sprintf("the next node for version %s is %q", version, next), func() (bool, string) {
+		out, exitErr := s.Hactl(s.ctx, members[0], "cluster", "upgrade-status", version, "-o", "json")
 		var status explain.Upgrade
 		if err := json.Unmarshal([]byte(out), &status); err != nil {
 			return false, fmt.Sprint(err, exitErr)
 		}
 		wantDone := next == ""
 		return status.Next == next && status.Done == wantDone && (exitErr == nil) == wantDone, out
-	}); err != nil {
-		t.Fatal(err)
+	})
+}
+
+// switchOver moves the group with the hactl of the target. Requests fail while the cold standby starts.
+func (s *upgradeSite) switchOver(target string) {
+	s.t.Helper()
+	s.expectSessionsKept("switchover to "+target, func() { s.run(target, "hactl switchover --yes --wait") })
+	if owner := s.owner(); owner != target {
+		s.t.Fatalf("%s owns the group after a switchover to %s", owner, target)
 	}
+	s.expectView(s.viewOf(2))
+}
+
+// expectSyncNamesOlderNode runs hactl sync on the other member, which has been upgraded.
+func (s *upgradeSite) expectSyncNamesOlderNode(node string, older debPackage) {
+	s.t.Helper()
+	want := node + " runs version v" + older.version
+	if out, err := s.try(OtherMember(node), "hactl sync --yes"); err == nil || !strings.Contains(unwrapLines(out), want) {
+		s.t.Errorf("hactl sync was not refused with %q", want)
+	}
+}
+
+// restoreBackup restores the backup of the previous release into the running cluster, and then as a new cluster.
+func (s *upgradeSite) restoreBackup() {
+	const restore = "hactl restore " + upgradeBackup + " --yes --wait"
+	first := members[0]
+	original := s.readBackup(first, upgradeBackup)
+
+	s.expectUnnoticed("restore", func() {
+		s.run(first, "hactl user remove anna --yes")
+		s.run(first, restore)
+	})
+	s.expectSameBackup(original, first)
+
+	// The standby stops first, so that the group has nowhere to move.
+	owner := s.owner()
+	for _, node := range append([]string{OtherMember(owner), owner}, s.nodeNames[len(members):]...) {
+		s.run(node, "systemctl stop had && systemctl stop "+s.Layout.Unit+" && rm -r /etc/had /var/lib/had")
+	}
+	for _, join := range restoreJoinCommand.FindAllStringSubmatch(s.run(first, restore), -1) {
+		s.run(join[1], join[0])
+	}
+	s.expectEverywhere(1)
+	s.expectSameBackup(original, first)
 }

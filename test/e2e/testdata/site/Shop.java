@@ -24,6 +24,15 @@ public class Shop extends HttpServlet {
     Files.write(upload(request), request.getInputStream().readAllBytes());
   }
 
+  /** Counts the requests of a session, for lab.Users. */
+  @Override
+  protected void doPost(HttpServletRequest request, HttpServletResponse response) throws IOException {
+    Integer before = (Integer) request.getSession().getAttribute("seen");
+    int seen = before == null ? 1 : before + 1;
+    request.getSession().setAttribute("seen", seen);
+    response.getWriter().printf("node=%s seen=%d%n", Files.readString(Path.of("/etc/hostname")).trim(), seen);
+  }
+
   @Override
   protected void doGet(HttpServletRequest request, HttpServletResponse response) throws IOException {
     if (Files.exists(Path.of("/srv/flags/database-down"))) {
