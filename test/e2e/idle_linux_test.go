@@ -19,24 +19,28 @@ import (
 	"hacluster/test/lab"
 )
 
+// readNumber returns the number that follows a key at the beginning of a line, in a file of /proc or /sys.
+func readNumber(file, key string) (int64, error) {
+	text, err := os.ReadFile(file)
+	if err != nil {
+		return 0, err
+	}
+	for line := range strings.Lines(string(text)) {
+		if f := strings.Fields(line); len(f) >= 2 && f[0] == key {
+			return strconv.ParseInt(f[1], 10, 64)
+		}
+	}
+	return 0, fmt.Errorf("%s has no line %q", file, key)
+}
+
 // readMemoryField returns a field of smaps_rollup in bytes. See proc_pid_smaps(5).
 func readMemoryField(t *testing.T, pid int, field string) int64 {
 	t.Helper()
-	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/smaps_rollup", pid))
+	kb, err := readNumber(fmt.Sprintf("/proc/%d/smaps_rollup", pid), field+":")
 	if err != nil {
 		t.Fatal(err)
 	}
-	for line := range strings.Lines(string(text)) {
-		if f := strings.Fields(line); len(f) == 3 && f[0] == field+":" {
-			kb, err := strconv.ParseInt(f[1], 10, 64)
-			if err != nil {
-				t.Fatal(err)
-			}
-			return kb << 10
-		}
-	}
-	t.Fatalf("no field %s in %q", field, text)
-	return 0
+	return kb << 10
 }
 
 // cpuTime returns the CPU time of all threads of a process. It reads schedstat, because the clock ticks of
