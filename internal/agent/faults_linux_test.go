@@ -108,7 +108,7 @@ func TestExpiredOwnerKillsServiceBeforeTakeover(t *testing.T) {
 		took := time.Since(begin)
 		a.breaker.set(false) // any earlier, and a might renew its lease before the promises expire
 		if died > d+supervisorDelay+500*time.Millisecond {
-			t.Errorf("the service lived for %v without an answer, the lease lasts %v", died, d)
+			t.Errorf("the service lived for %v without an answer, the lease lasts %v (S2)", died, d)
 		}
 		t.Logf("lease %v: ended after %v, served by b after %v", d, died.Round(time.Millisecond),
 			took.Round(time.Millisecond))

@@ -107,10 +107,16 @@ func TestAgentRestartLosesNoPackets(t *testing.T) {
 }
 
 // Each restart of nftables.service flushes the rule set. Clients must not be affected. The owner restores the
-// filter with its next renewal, and other nodes with their periodic check.
+// filter with its next renewal, and other nodes with their periodic check. TestFilterRestoreLatency has a strict
+// time limit.
 func TestFlushedFilterIsRestored(t *testing.T) {
 	t.Parallel()
-	g := startVIPCluster(t, filterTiming)
+	checkFilterRestored(t, lanTiming+"\nlease_enforcement = \"gate\"", ioTimeout)
+}
+
+// checkFilterRestored damages the filter in several ways. The owner must repair a flush within limit.
+func checkFilterRestored(t *testing.T, timing string, limit time.Duration) {
+	g := startVIPCluster(t, timing)
 	g.waitForOtherLeader("a")
 	p := g.ping(time.Millisecond)
 	defer p.close()
@@ -121,7 +127,7 @@ func TestFlushedFilterIsRestored(t *testing.T) {
 			flushed := time.Now()
 			g.waitFor(fmt.Sprintf("%s on %s is fixed", damage, node), func() error { return g.checkFilter(node, node == "a") })
 			t.Logf("%s on %s: fixed after %v", damage, node, time.Since(flushed).Round(time.Millisecond))
-			if node == "a" && i == 0 && time.Since(flushed) > time.Second {
+			if node == "a" && i == 0 && time.Since(flushed) > limit {
 				t.Errorf("the owner's filter was missing for %v", time.Since(flushed))
 			}
 		}
@@ -203,7 +209,7 @@ func TestSwitchoverClosesFilterAndReleaseRemovesIt(t *testing.T) {
 // offline. TestConnectionResetLatency has a strict time limit.
 func TestSwitchoverResetsConnections(t *testing.T) {
 	t.Parallel()
-	checkConnectionsReset(t, time.Second)
+	checkConnectionsReset(t, ioTimeout)
 }
 
 // checkConnectionsReset checks that a client gets the reset within limit after the last reply from the VIP.
@@ -227,7 +233,7 @@ func checkConnectionsReset(t *testing.T, limit time.Duration) {
 		g.waitForVIP(step.from)
 		var c net.Conn
 		if err := inNetns(g.client, func() (err error) {
-			c, err = net.DialTimeout("tcp", netip.AddrPortFrom(testVIP.Addr(), 80).String(), 5*time.Second)
+			c, err = silentDialer.Dial("tcp", netip.AddrPortFrom(testVIP.Addr(), 80).String())
 			return err
 		}); err != nil {
 			t.Fatal(err)
@@ -251,7 +257,7 @@ func checkConnectionsReset(t *testing.T, limit time.Duration) {
 				t.Errorf("%s: the connection ended with %v, %v after the last answer of %s", step.w.Info().Endpoint,
 					err, at.Sub(last), step.from)
 			}
-		case <-time.After(5 * time.Second):
+		case <-time.After(ioTimeout):
 			t.Errorf("%s: the client still waits", step.w.Info().Endpoint)
 		}
 		p.close()

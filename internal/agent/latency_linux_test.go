@@ -22,6 +22,14 @@ func TestConnectionResetLatency(t *testing.T) {
 	checkConnectionsReset(t, 50*time.Millisecond)
 }
 
+func TestFilterRestoreLatency(t *testing.T) {
+	checkFilterRestored(t, filterTiming, time.Second)
+}
+
+func TestTickleLatency(t *testing.T) {
+	checkClientsTickled(t, time.Second)
+}
+
 // With the filter, the unmodified fast profile has a lease of only 125 ms.
 func TestLeaseEnforcementChangeWithFastProfile(t *testing.T) {
 	checkLeaseEnforcementChange(t, `timing = "fast"`)

@@ -33,6 +33,7 @@ func TestOutageOfAllNodesIsRecorded(t *testing.T) {
 	c.mustWrite(api.ApplyRequest{Config: c.webConfig("") + fmt.Sprintf(
 		"probe = [{ type = \"http\", url = %q, interval = \"200ms\", timeout = \"150ms\" }]\n", web.URL)})
 	served := c.waitOnline("", 0)
+	lastOnline := time.Now()
 	for _, name := range c.order {
 		c.nodes[name].stop()
 	}
@@ -64,7 +65,11 @@ func TestOutageOfAllNodesIsRecorded(t *testing.T) {
 		}
 		return nil
 	})
-	if recorded := outage.Downtime.Total(time.Now()); (recorded - lasted).Abs() > 3*time.Second {
-		t.Errorf("the outage lasted %v, but %v are recorded: %+v", lasted, recorded, outage)
+
+	// The time that the agents take to stop, and to notice the recovery, may count as downtime.
+	const tolerance = 3 * time.Second
+	longest := time.Since(lastOnline)
+	if recorded := outage.Downtime.Total(time.Now()); recorded < lasted-tolerance || recorded > longest+tolerance {
+		t.Errorf("the outage lasted %v to %v, but %v are recorded: %+v", lasted, longest, recorded, outage)
 	}
 }

@@ -18,7 +18,7 @@ func TestRenewalNeedsNoFullPass(t *testing.T) {
 	n := g.nodes["a"].agent
 	grants, fullPasses := map[time.Time]bool{}, map[time.Time]bool{}
 	var behind []time.Duration // how long before the lease the filter would close
-	for end := clock.Now().Add(4 * time.Second); clock.Now().Before(end); time.Sleep(5 * time.Millisecond) {
+	for end := clock.Now().Add(ioTimeout); len(grants) < 40 && clock.Now().Before(end); time.Sleep(5 * time.Millisecond) {
 		until, _ := n.leases.Expiry("web")
 		grants[until], fullPasses[n.reconciler.lastFullPassTime()] = true, true
 		entries, err := n.stack.Filter.Entries()

@@ -37,6 +37,9 @@ import (
 // ioTimeout bounds waits that normally end immediately.
 const ioTimeout = 20 * time.Second
 
+// silentDialer opens connections without keepalive probes, which could cause the reset that a test expects from an agent.
+var silentDialer = net.Dialer{Timeout: ioTimeout, KeepAlive: -1}
+
 // Many clusters run in parallel, often with the race detector, so an agent may get no processor time for several
 // hundred milliseconds. With the timers of the lan and fast profiles, that would cause elections and make nodes
 // ineligible. The tests therefore keep short leases but use slower timers for everything else.

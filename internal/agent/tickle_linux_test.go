@@ -24,7 +24,7 @@ func (g *vipCluster) openIdleConnections(n int) (out []net.Conn) {
 	g.t.Helper()
 	for range n {
 		if err := inNetns(g.client, func() error {
-			c, err := net.DialTimeout("tcp4", netip.AddrPortFrom(testVIP.Addr(), 9).String(), 5*time.Second)
+			c, err := silentDialer.Dial("tcp4", netip.AddrPortFrom(testVIP.Addr(), 9).String())
 			if err == nil {
 				out = append(out, c)
 				g.t.Cleanup(func() { c.Close() })
@@ -84,9 +84,14 @@ func (g *vipCluster) connectionLists(node string) int {
 }
 
 // The standby knows the owner's connections, even after its own restart. When the owner is lost, tickle ACKs
-// reset the clients within a second of the takeover, and the record of the move counts them.
+// reset the clients, and the record of the move counts them. TestTickleLatency has a strict time limit.
 func TestTickleResetsClientsOfLostOwner(t *testing.T) {
 	t.Parallel()
+	checkClientsTickled(t, ioTimeout)
+}
+
+// checkClientsTickled checks that the clients of a lost owner are reset within limit after the takeover.
+func checkClientsTickled(t *testing.T, limit time.Duration) {
 	g := startVIPCluster(t, lanTiming)
 	g.startDiscardService()
 	g.waitForOtherLeader("a")
@@ -122,10 +127,10 @@ func TestTickleResetsClientsOfLostOwner(t *testing.T) {
 		select {
 		case at := <-ends:
 			t.Logf("a client noticed %v after the first answer of the new owner", at.Sub(taken))
-			if at.Sub(taken) > time.Second {
+			if at.Sub(taken) > limit {
 				t.Errorf("a client noticed after %v", at.Sub(taken))
 			}
-		case <-time.After(3 * time.Second):
+		case <-time.After(ioTimeout):
 			t.Fatal("a client was not reset")
 		}
 	}

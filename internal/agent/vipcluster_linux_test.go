@@ -270,7 +270,7 @@ func (g *vipCluster) wantAllAnsweredBy(p *pinger, node string) {
 		p.mu.Lock()
 		missing = p.sent - p.got[nodeTTL[node]]
 		p.mu.Unlock()
-		if missing > 0 && time.Since(since) < time.Second {
+		if missing > 0 && time.Since(since) < ioTimeout {
 			return fmt.Errorf("%d are missing", missing)
 		}
 		return nil

@@ -198,5 +198,5 @@ func TestStopResetsConnectionsOnBusyMachine(t *testing.T) {
 	if err := a.Stop(t.Context(), 1); err != nil {
 		t.Fatal(err)
 	}
-	a.AssertReset(client, 5*time.Second)
+	a.AssertReset(client)
 }

@@ -116,7 +116,7 @@ func TestDrainClosesIdleConnectionsButFinishesRequests(t *testing.T) {
 
 	// All other connections have been quiet for longer than the one that is closed.
 	b.confirmRelease(b.release(1, time.Minute))
-	b.AssertReset(idle, 10*time.Second)
+	b.AssertReset(idle)
 	if err := readResponse(post(unused, "/", "")); !errors.Is(err, unix.ECONNRESET) {
 		t.Errorf("a connection that was opened in advance got %v, want a reset", err)
 	}
@@ -141,9 +141,13 @@ func TestDrainResetsFrequentPollingBeforeTheServerSeesIt(t *testing.T) {
 		b.requests.Store(0)
 		b.confirmRelease(b.release(1, time.Minute))
 
+		maxResponses := int32(10)
+		if closesIdle {
+			maxResponses = 100 // The reset ends the loop.
+		}
 		var err error
 		var responses int32
-		for ; responses < 10; responses++ {
+		for ; responses < maxResponses; responses++ {
 			time.Sleep(300 * time.Millisecond)
 			if err = readResponse(post(c, "/", "")); err != nil {
 				break
@@ -161,7 +165,7 @@ func TestIdleConnectionWorksAgainWhenVIPReturns(t *testing.T) {
 	marked, idle := b.DialPort(80), b.dialUsed()
 	b.confirmRelease(b.release(1, time.Minute))
 	b.restartAgent(true)
-	b.AssertReset(idle, 10*time.Second)
+	b.AssertReset(idle)
 
 	b.start(3, b.newPlan("b", "a", 2, time.Minute))
 	if err := readResponse(post(marked, "/", "")); err != nil {

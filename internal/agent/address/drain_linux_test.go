@@ -6,10 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"os"
 	"os/exec"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -27,6 +27,7 @@ type drainFixture struct {
 	*Drainer
 	links      map[string]map[string]string
 	closesIdle bool
+	skipped    atomic.Int64 // how far the clock of the Drainer is ahead, in nanoseconds
 
 	stateMu sync.Mutex
 	gs      cluster.GroupState // returned by DrainPlan
@@ -52,9 +53,17 @@ func newDrainFixture(t *testing.T) *drainFixture {
 // attachDrainer gives the VIP a new Drainer.
 func (b *drainFixture) attachDrainer() {
 	b.Drainer = NewDrainer(DrainerConfig{Spec: b.Address.cfg.Spec, VIPs: b.Address.cfg.VIPs, Filter: b.Address.cfg.Filter,
-		Forwarder: b.Stack.Forwarder, Conns: b.Stack.Conns, Node: "a", Clock: clock.Now, Log: slog.New(slog.DiscardHandler),
+		Forwarder: b.Stack.Forwarder, Conns: b.Stack.Conns, Node: "a", Clock: b.now, Log: slog.New(slog.DiscardHandler),
 		Wake: func() {}, Plans: b})
 	b.Address.cfg.Drain = b.Drainer
+}
+
+func (b *drainFixture) now() time.Time { return clock.Now().Add(time.Duration(b.skipped.Load())) }
+
+// advance moves the clock of the Drainer forward, and gives the Drainer time to poll.
+func (b *drainFixture) advance(d time.Duration) {
+	b.skipped.Add(int64(d))
+	time.Sleep(3 * DrainPollInterval)
 }
 
 func (b *drainFixture) DrainPlan(string) (cluster.GroupState, bool) {
@@ -103,14 +112,10 @@ func (b *drainFixture) confirmRelease(d *cluster.Drain) {
 }
 
 // awaitDrainEnd waits for the drain to end, checks that it has cleaned up, and returns its report.
-func (b *drainFixture) awaitDrainEnd(bound time.Duration) cluster.DrainReport {
+func (b *drainFixture) awaitDrainEnd() cluster.DrainReport {
 	b.T.Helper()
-	end := time.Now().Add(bound)
 	testutil.EventuallySucceeds(b.T, "the drain has ended", func() error {
 		if r := b.Report(); r == nil || !r.Done {
-			if time.Now().After(end) {
-				b.T.Fatalf("not over after %v: %+v", bound, r)
-			}
 			return fmt.Errorf("report %+v", r)
 		}
 		return nil
@@ -135,8 +140,7 @@ func TestDrainTimeoutResetsRemainingConnections(t *testing.T) {
 	b := newDrainFixture(t)
 	b.start(1, nil)
 	finishes, stays, more := b.Dial(), b.Dial(), b.Dial()
-	const timeout = 1500 * time.Millisecond
-	began := time.Now()
+	const timeout = 10 * time.Minute
 	d := b.release(1, timeout)
 	b.confirmRelease(d)
 	b.AssertAlive(finishes)
@@ -151,12 +155,12 @@ func TestDrainTimeoutResetsRemainingConnections(t *testing.T) {
 		}
 		return nil
 	})
-	b.AssertReset(stays, timeout+time.Second)
-	if took := time.Since(began); took < timeout {
-		t.Errorf("reset after %v, before the time of %v had expired", took, timeout)
-	}
-	b.AssertReset(more, time.Second)
-	if r := b.awaitDrainEnd(time.Second); r.Total != 3 || r.Cut != 2 || r.Remaining != 0 {
+	b.advance(timeout - time.Minute)
+	b.AssertAlive(stays)
+	b.advance(time.Minute)
+	b.AssertReset(stays)
+	b.AssertReset(more)
+	if r := b.awaitDrainEnd(); r.Total != 3 || r.Cut != 2 || r.Remaining != 0 {
 		t.Errorf("report %+v, want 2 of 3 cut", r)
 	}
 }
@@ -167,29 +171,23 @@ func TestIdleDrainWaitsForNewOwner(t *testing.T) {
 	b.start(1, nil)
 	c := b.Dial()
 	d := b.release(1, time.Minute)
-	began := time.Now()
 	c.Close()
-	goesOn := func(until time.Duration) {
-		t.Helper()
-		for time.Since(began) < until {
-			if r := b.Report(); r == nil || r.Done {
-				t.Fatalf("over after %v: %+v", time.Since(began), r)
-			}
-			time.Sleep(10 * time.Millisecond)
-		}
+	time.Sleep(MinDrainDuration + 3*DrainPollInterval) // Give the drain time to end too early.
+	if r := b.Report(); r == nil || r.Done {
+		t.Fatalf("the drain has ended before the group has a new owner: %+v", r)
 	}
-	goesOn(MinDrainDuration * 13 / 10) // The group has no new owner yet.
 	b.confirmRelease(d)
-	if r := b.awaitDrainEnd(3 * time.Second); r.Total != 1 || r.Cut != 0 {
+	if r := b.awaitDrainEnd(); r.Total != 1 || r.Cut != 0 {
 		t.Errorf("report %+v, want none cut", r)
 	}
 	b.start(3, nil)
-	d = b.release(3, time.Minute)
-	b.confirmRelease(d)
-	began = time.Now()
-	goesOn(MinDrainDuration * 7 / 10) // Clients may not have received the announcement yet.
-	if r := b.awaitDrainEnd(3 * time.Second); r.Total != 0 || r.Epoch != 3 {
+	began := time.Now()
+	b.confirmRelease(b.release(3, time.Minute))
+	if r := b.awaitDrainEnd(); r.Total != 0 || r.Epoch != 3 {
 		t.Errorf("report %+v", r)
+	}
+	if took := time.Since(began); took < MinDrainDuration {
+		t.Errorf("the drain ended after %v, when clients may not have received the announcement yet", took)
 	}
 }
 
@@ -205,8 +203,8 @@ func TestDrainEndsWhenPlanIsRemoved(t *testing.T) {
 	time.Sleep(3 * DrainPollInterval) // Let the Drainer poll.
 	b.AssertAlive(c)                  // A state that may be stale must not end the drain.
 	b.locked(func() { b.stale = false })
-	b.AssertReset(c, 2*time.Second)
-	if r := b.awaitDrainEnd(time.Second); r.Cut != 1 {
+	b.AssertReset(c)
+	if r := b.awaitDrainEnd(); r.Cut != 1 {
 		t.Errorf("report %+v, want one cut", r)
 	}
 }
@@ -261,8 +259,8 @@ func TestCutResetsDrainingConnections(t *testing.T) {
 	b.AssertAlive(c) // No drain has started yet.
 	b.confirmRelease(b.release(1, time.Minute))
 	b.AbortDrain()
-	b.AssertReset(c, time.Second)
-	if r := b.awaitDrainEnd(time.Second); r.Cut != 1 {
+	b.AssertReset(c)
+	if r := b.awaitDrainEnd(); r.Cut != 1 {
 		t.Errorf("report %+v, want one that is cut", r)
 	}
 }
@@ -275,7 +273,7 @@ func TestDrainEndsAfterFilterFlush(t *testing.T) {
 	b.Dial()
 	b.confirmRelease(b.release(1, time.Minute))
 	testutil.Run(t, "ip", "netns", "exec", b.ServerNS, "nft", "flush ruleset")
-	b.awaitDrainEnd(2 * time.Second)
+	b.awaitDrainEnd()
 }
 
 // Forwarding rules can be left behind, because they cannot be removed while another program owns the filter's
@@ -336,7 +334,7 @@ func TestDisablingFilterKeepsDrainGuarded(t *testing.T) {
 	keep := b.assertStaysShut()
 	b.AssertAlive(c)
 	b.setState(cluster.GroupState{Owner: "b", Epoch: d.Epoch + 1, Phase: cluster.PhaseOwned})
-	b.awaitDrainEnd(2 * time.Second)
+	b.awaitDrainEnd()
 	keep()
 	if _, err := b.Stack.Filter.Entries(); !errors.Is(err, filter.ErrNotSetUp) {
 		t.Error("after the drain the filter is still there, which the configuration does without")
@@ -380,7 +378,7 @@ func TestRestartWithFilterDisabledKeepsDrainGuarded(t *testing.T) {
 	keep := b.assertStaysShut()
 	b.AssertAlive(c)
 	b.setState(cluster.GroupState{Owner: "b", Epoch: d.Epoch + 1, Phase: cluster.PhaseOwned})
-	b.awaitDrainEnd(2 * time.Second)
+	b.awaitDrainEnd()
 	keep()
 	if passes, err := b.Address.cfg.Filter.IsPassing(addresstest.Address.Addr()); !passes || err != nil {
 		t.Errorf("after the drain the kernel still has the filter, which the configuration does without: %v", err)
@@ -392,14 +390,15 @@ func TestRestartedAgentAdoptsOutgoingDrain(t *testing.T) {
 	b := newDrainFixture(t)
 	b.start(1, nil)
 	c := b.Dial()
-	b.confirmRelease(b.release(1, 2*time.Second))
+	b.confirmRelease(b.release(1, time.Minute))
 	b.restartAgent(true)
 	b.AssertAlive(c)
 	if !b.IsDraining() {
 		t.Error("the next process takes the address for one that lingers")
 	}
-	b.AssertReset(c, 4*time.Second)
-	if r := b.awaitDrainEnd(time.Second); r.Total != 1 || r.Cut != 1 || r.Epoch != 1 {
+	b.advance(time.Minute)
+	b.AssertReset(c)
+	if r := b.awaitDrainEnd(); r.Total != 1 || r.Cut != 1 || r.Epoch != 1 {
 		t.Errorf("report %+v, want the one connection cut", r)
 	}
 }
@@ -427,6 +426,7 @@ func (b *drainFixture) restartAgent(filtered bool) {
 func TestRestartedAgentAdoptsIncomingDrain(t *testing.T) {
 	t.Parallel()
 	b := newDrainFixture(t)
+	began := time.Now()
 	b.start(2, b.newPlan("b", "a", 1, time.Minute))
 	activeState := func() DrainState {
 		b.Drainer.mu.Lock()
@@ -439,7 +439,8 @@ func TestRestartedAgentAdoptsIncomingDrain(t *testing.T) {
 	until := activeState().Until
 	b.restartAgent(true)
 	adopted := activeState()
-	if adopted.Outgoing || adopted.Until.Sub(until).Abs() > DrainGracePeriod/2 {
+	tolerance := DrainGracePeriod/10 + time.Since(began) // The kernel and the Drainer read their clocks at different moments.
+	if adopted.Outgoing || adopted.Until.Sub(until).Abs() > tolerance {
 		t.Errorf("%+v, want to forward until %v", adopted, until)
 	}
 }
@@ -450,8 +451,7 @@ func TestMoveBackEndsDrain(t *testing.T) {
 	b := newDrainFixture(t)
 	b.start(1, nil)
 	c := b.Dial()
-	const first = time.Second
-	began := time.Now()
+	const first = time.Minute
 	b.confirmRelease(b.release(1, first))
 	former := b.current()
 	b.start(3, b.newPlan("b", "a", 2, time.Minute))
@@ -465,10 +465,8 @@ func TestMoveBackEndsDrain(t *testing.T) {
 		t.Errorf("%+v, %v, want only what belongs to b sent back", left, err)
 	}
 	b.AssertAlive(c)
-	b.confirmRelease(b.release(3, time.Minute))
-	for time.Since(began) < first+5*DrainPollInterval {
-		time.Sleep(DrainPollInterval) // Let the first drain's timeout pass.
-	}
+	b.confirmRelease(b.release(3, 10*first))
+	b.advance(first)
 	b.AssertAlive(c)
 	if r := b.Report(); r == nil || r.Done || r.Epoch != 3 {
 		t.Errorf("report %+v, want one of epoch 3 that goes on", r)
@@ -508,13 +506,9 @@ func TestNewOwnerForwardsUntilPlanIsRemoved(t *testing.T) {
 	}
 	c := b.Dial()
 	b.locked(func() { b.gs.Drain = nil })
-	end := time.Now().Add(3 * time.Second)
 	testutil.EventuallySucceeds(t, "it forwards no more", func() error {
 		if left, err := b.cfg.Forwarder.Drains(); err != nil || len(left) > 0 {
-			if time.Now().After(end) {
-				t.Fatalf("%+v is forwarded without a plan", left)
-			}
-			return errors.Join(err, os.ErrExist)
+			return fmt.Errorf("%+v is forwarded without a plan, %v", left, err)
 		}
 		return nil
 	})

@@ -142,8 +142,8 @@ func TestStartWaitsForInterface(t *testing.T) {
 func TestFailureClearsWhenConflictEnds(t *testing.T) {
 	a, _, other := newAddress(t)
 	a.cfg.Leases = fakeLeases{heldByLastOwner: false}
-	woken := make(chan time.Time, 9)
-	a.cfg.Wake = func() { woken <- time.Now() }
+	woken := make(chan struct{}, 9)
+	a.cfg.Wake = func() { woken <- struct{}{} }
 	testutil.Run(t, "ip", "-n", other, "addr", "add", testVIP.String(), "dev", "eth0")
 	if err := a.Start(t.Context(), 1); err == nil {
 		t.Fatal("started")
@@ -158,10 +158,7 @@ func TestFailureClearsWhenConflictEnds(t *testing.T) {
 		t.Fatal("the machine that has the address is forgotten")
 	}
 	testutil.Run(t, "ip", "-n", other, "addr", "del", testVIP.String(), "dev", "eth0")
-	freed := time.Now()
-	if took := (<-woken).Sub(freed); took > conflictProbeInterval+4*ConflictTimeout {
-		t.Errorf("seen after %v", took)
-	}
+	testutil.Eventually(t, "the end of the conflict wakes the agent", func() bool { return len(woken) > 0 })
 	if !a.TakeCauseResolved() || a.TakeCauseResolved() || a.AddEligibility(failed).Ineligible != "" {
 		t.Errorf("left of it: %+v", a.AddEligibility(failed))
 	}

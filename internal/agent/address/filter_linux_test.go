@@ -164,7 +164,8 @@ func TestFilterSync(t *testing.T) {
 		"stays until the lifetime ends with the lease": func(b *filterFixture) {
 			b.Configure(true, true, 0)
 			b.Sync([]FilterTarget{b.leasedTarget(time.Minute)})
-			if end, outlivesLease := b.LifetimeEnd(clock.Now(), b.addr); !outlivesLease || end.Before(clock.Now().Add(BackupLifetime-time.Second)) {
+			now := clock.Now()
+			if end, outlivesLease := b.LifetimeEnd(now, b.addr); !outlivesLease || end.Before(now.Add(BackupLifetime-time.Second)) {
 				b.t.Errorf("the lifetime ends in %v, outlivesLease %v", end.Sub(clock.Now()), outlivesLease)
 			}
 			b.Configure(false, false, 0)
@@ -233,14 +234,15 @@ func TestFilterSync(t *testing.T) {
 		},
 		"reports a VIP as unprotected when a required filter breaks": func(b *filterFixture) {
 			b.Configure(true, true, 0)
-			f := b.leasedTarget(3 * time.Second) // The lease must outlast the call of nft on a busy machine.
+			f := b.leasedTarget(time.Minute)
 			b.Sync([]FilterTarget{f})
 			b.nft("delete table inet had; add table inet had; add chain inet had mine")
-			f.Until = f.Until.Add(time.Minute) // The lease is still being renewed.
+			f.Until = f.Until.Add(time.Hour) // The lease is still being renewed.
 			b.Sync([]FilterTarget{f})
 			if lost := b.Unprotected([]FilterTarget{f}); len(lost) != 0 {
 				b.t.Errorf("lost before the end: %v", lost)
 			}
+			b.cfg.Clock = func() time.Time { return clock.Now().Add(time.Minute) }
 			testutil.EventuallySucceeds(b.t, "what was armed has expired", func() error {
 				if len(b.Unprotected([]FilterTarget{f})) == 0 {
 					return fmt.Errorf("not lost")

@@ -57,7 +57,7 @@ func TestRenewDoesNotBlockOnKernel(t *testing.T) {
 	})
 	select {
 	case <-kept:
-	case <-time.After(5 * time.Second):
+	case <-time.After(30 * time.Second):
 		t.Error("the reconcile loop waits for the kernel")
 	}
 	release()

@@ -163,7 +163,7 @@ func TestNewOwnerTicklesLostConnections(t *testing.T) {
 	}
 	b.lost = []conns.Conn{serverSide(waits), serverSide(own)}
 	b.start(4)
-	b.AssertReset(waits, time.Second)
+	b.AssertReset(waits)
 	b.awaitDone(4)
 	if n := b.tickledCount(); n != 1 {
 		t.Errorf("%d clients were counted", n)
@@ -183,7 +183,7 @@ func TestNewOwnerTicklesLostConnections(t *testing.T) {
 	}
 	b.Address.cfg.Tickle = b.Tickler
 	b.start(6)
-	b.AssertReset(second, time.Second)
+	b.AssertReset(second)
 	b.AssertAlive(own)
 	b.lost = nil
 	b.start(7)
@@ -233,14 +233,17 @@ func TestTickleRoundWithoutLeaseIsSkipped(t *testing.T) {
 	t.Parallel()
 	b := newTickleFixture(t)
 	b.start(3)
-	s := &recordingSender{then: func(times int) {
-		if times == 1 {
-			b.setLease(0)
-			time.AfterFunc((tickleSchedule[1]+tickleSchedule[2])/2, func() { b.setLease(time.Minute) })
-		}
+
+	// The lease is missing exactly once, at the first check after the first round.
+	var isExpired bool
+	s := &recordingSender{then: func(times int) { isExpired = times == 1 }}
+	b.Tickler.cfg.Leases = fakeLeases{expiry: func(string) (time.Time, bool) {
+		isHeld := !isExpired
+		isExpired = false
+		return clock.Now().Add(time.Minute), isHeld
 	}}
 	sent, err := b.sendAllRounds(t.Context(), s, someConns("198.18.0.100", "198.18.0.3", 2))
-	if n := 2 * len(tickleSchedule); sent >= n || sent < n-4 || err != nil {
+	if n := 2 * len(tickleSchedule); sent != n-2 || err != nil {
 		t.Errorf("%d of %d were sent, %v", sent, n, err)
 	}
 }
@@ -310,7 +313,7 @@ func TestInterruptedTicklesAreRepeated(t *testing.T) {
 	}
 	b.setLease(time.Minute)
 	announced()
-	b.AssertReset(waits, time.Second)
+	b.AssertReset(waits)
 	b.awaitDone(4)
 	b.lost = []conns.Conn{serverSide(other)}
 	announced() // The epoch is done, so nothing is sent.

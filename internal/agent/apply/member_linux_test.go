@@ -17,7 +17,7 @@ func TestHungStatusCommandDoesNotHideOthers(t *testing.T) {
 			Stop: []string{"true"}, Status: status, StateDir: t.TempDir(), RunDir: t.TempDir()}
 	}
 	m := &Member{Log: slog.New(slog.DiscardHandler)}
-	got := m.queryScripts(t.Context(), scriptStatusRequest{Timeout: 2 * time.Second,
+	got := m.queryScripts(t.Context(), scriptStatusRequest{Timeout: 5 * time.Second,
 		Specs: []resources.Spec{script("hangs", "sleep", "60"),
 			script("runs", "true"), script("stopped", "false")}})
 	if got["web/runs"] != (scriptStatus{Running: true}) || got["web/stopped"] != (scriptStatus{}) ||

@@ -68,10 +68,14 @@ func (f *fixture) serve(t *testing.T, node string) string {
 	return f.at
 }
 
+// readTimeout is so long that a test can tell a busy machine from a server that waits for a slow client.
+const readTimeout = time.Minute
+
 // run is like serve, but listens on the fixture's address.
 func (f *fixture) run(t *testing.T, node string) {
 	t.Helper()
 	srv := f.newServer(node)
+	srv.readTimeout = readTimeout
 	srv.ObserveProbe("web", "tomcat", health.Result{Probe: "http", Latency: 3 * time.Millisecond})
 	ctx, end := context.WithCancel(context.Background())
 	done := make(chan struct{})

@@ -33,10 +33,10 @@ func TestSlowClientsDoNotBlockOthers(t *testing.T) {
 	if got, text := fetch(t, "GET", "http://"+at+"/groups/web"); got != 200 {
 		t.Errorf("got %d %q", got, text)
 	}
-	if took := time.Since(begun); took > 2*time.Second { // shorter than any timeout of the server
+	if took := time.Since(begun); took > readTimeout/2 {
 		t.Errorf("a client waited for slow ones: %v", took)
 	}
-	if err := first.SetReadDeadline(begun.Add(2 * time.Second)); err != nil {
+	if err := first.SetReadDeadline(begun.Add(readTimeout / 2)); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := first.Read(make([]byte, 1)); errors.Is(err, os.ErrDeadlineExceeded) {

@@ -70,11 +70,13 @@ type Server struct {
 	events eventCounter
 	status cache[api.Status]
 	text   cache[[]byte]
+
+	readTimeout time.Duration // how long a client may take to send its request
 }
 
 // New returns a Server. Call Run to start it.
 func New(c Config) *Server {
-	srv := &Server{cfg: c, probes: newProbeHistogram()}
+	srv := &Server{cfg: c, probes: newProbeHistogram(), readTimeout: 5 * time.Second}
 	srv.status = cache[api.Status]{ttl: statusCacheTTL, load: c.Agent.LocalStatus}
 	srv.text = cache[[]byte]{ttl: scrapeCacheTTL, load: srv.scrape}
 	return srv
@@ -84,7 +86,7 @@ const maxConnections = 64
 
 // Run serves requests until ctx is canceled.
 func (srv *Server) Run(ctx context.Context) {
-	server := &http.Server{Handler: srv.handler(), ReadTimeout: 5 * time.Second, WriteTimeout: 10 * time.Second,
+	server := &http.Server{Handler: srv.handler(), ReadTimeout: srv.readTimeout, WriteTimeout: 10 * time.Second,
 		MaxHeaderBytes: 8 << 10, ErrorLog: slog.NewLogLogger(srv.cfg.Log.Handler(), slog.LevelDebug)}
 	server.SetKeepAlivesEnabled(false) // The oldest connection is then a slow client, which may be dropped at the limit.
 	netutil.Serve(ctx, srv.cfg.Listen, maxConnections, server, srv.cfg.OnListenError)

@@ -21,6 +21,9 @@ import (
 	"hacluster/vip/stack"
 )
 
+// ioTimeout bounds waits that normally end immediately. It is shorter than the drain timeouts of the tests.
+const ioTimeout = 30 * time.Second
+
 // Address is the virtual IP of every Network.
 var Address = netip.MustParsePrefix("198.18.0.100/24")
 
@@ -107,7 +110,8 @@ func (n *Network) echo(ln net.Listener) {
 func (n *Network) DialPort(port uint16) (c net.Conn) {
 	n.T.Helper()
 	n.inNamespace(n.ClientNS, func() (err error) {
-		c, err = net.DialTimeout("tcp4", netip.AddrPortFrom(Address.Addr(), port).String(), 5*time.Second)
+		dialer := net.Dialer{Timeout: ioTimeout, KeepAlive: -1} // A keepalive probe could cause the reset that a test expects.
+		c, err = dialer.Dial("tcp4", netip.AddrPortFrom(Address.Addr(), port).String())
 		return err
 	})
 	n.T.Cleanup(func() { c.Close() })
@@ -125,7 +129,7 @@ func (n *Network) Dial() net.Conn {
 // AssertAlive fails the test unless the echo server responds on the connection.
 func (n *Network) AssertAlive(c net.Conn) {
 	n.T.Helper()
-	err := c.SetDeadline(time.Now().Add(2 * time.Second))
+	err := c.SetDeadline(time.Now().Add(ioTimeout))
 	if err == nil {
 		_, err = fmt.Fprintln(c, "?")
 	}
@@ -137,10 +141,10 @@ func (n *Network) AssertAlive(c net.Conn) {
 	}
 }
 
-// AssertReset fails the test unless the server resets the connection within bound.
-func (n *Network) AssertReset(c net.Conn, bound time.Duration) {
+// AssertReset fails the test unless the server resets the connection.
+func (n *Network) AssertReset(c net.Conn) {
 	n.T.Helper()
-	err := c.SetDeadline(time.Now().Add(bound))
+	err := c.SetDeadline(time.Now().Add(ioTimeout))
 	if err == nil {
 		_, err = c.Read(make([]byte, 1))
 	}
