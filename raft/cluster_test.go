@@ -66,19 +66,25 @@ type testNode struct {
 // newCluster returns an empty cluster on an in-memory network, which works inside a synctest bubble.
 func newCluster(t *testing.T) *testCluster {
 	t.Helper()
-	c := newTLSCluster(t)
+	c := newClusterWithTimers(t, lease.Overrides{})
 	c.network = &memNetwork{listeners: map[string]*memListener{}}
 	return c
 }
 
-// newTLSCluster returns an empty cluster whose nodes connect over TLS on the loopback interface.
+// newTLSCluster returns an empty cluster whose nodes connect over TLS on the loopback interface. It runs on the real
+// clock, so its timers are slow enough that a busy machine causes no election.
 func newTLSCluster(t *testing.T) *testCluster {
+	t.Helper()
+	return newClusterWithTimers(t, lease.Overrides{RaftHeartbeat: time.Second})
+}
+
+func newClusterWithTimers(t *testing.T, timers lease.Overrides) *testCluster {
 	t.Helper()
 	ca, err := pki.NewCA("shop", clusterID)
 	if err != nil {
 		t.Fatal(err)
 	}
-	timing, err := lease.Derive(lease.LAN, lease.Address, lease.Overrides{})
+	timing, err := lease.Derive(lease.LAN, lease.Address, timers)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -10,12 +10,14 @@ import (
 	"time"
 
 	hraft "github.com/hashicorp/raft"
+
+	"hacluster/internal/lease"
 )
 
 // A log write on a slow disk can take longer than an election timeout. Proposals must wait instead of
 // failing.
 func TestLeaderWithSlowDiskKeepsLeading(t *testing.T) {
-	c := newTLSCluster(t)
+	c := newClusterWithTimers(t, lease.Overrides{}) // Five election timeouts must be shorter than enqueueTimeout.
 	n := c.add("n1")
 	c.must(Bootstrap(n.dir, "n1"))
 	c.must(n.start(true))
@@ -50,6 +52,7 @@ func TestLeaderWithSlowDiskKeepsLeading(t *testing.T) {
 
 // A leader with a hung disk cannot commit, so another node must take over.
 func TestLeaderWithHungDiskIsReplaced(t *testing.T) {
+	t.Parallel()
 	c := newTLSCluster(t)
 	leader := c.startThreeVoters()
 	write, err := leader.raft.store.db.Begin(true) // The open transaction blocks all other writes.
@@ -78,6 +81,7 @@ func TestLeaderWithHungDiskIsReplaced(t *testing.T) {
 
 // The leader reports the stall but does not step down, because the follower's disk may only be slow.
 func TestHungFollowerDiskStallsCommit(t *testing.T) {
+	t.Parallel()
 	c := newTLSCluster(t)
 	leader := c.startThreeVoters()
 	var followers []*testNode
@@ -107,6 +111,7 @@ func TestHungFollowerDiskStallsCommit(t *testing.T) {
 
 // A failure shuts the library down asynchronously. Close must wait for that before it closes the store.
 func TestCloseWaitsForShutdownAfterFailure(t *testing.T) {
+	t.Parallel()
 	c := newTLSCluster(t)
 	n := c.add("n1")
 	c.must(Bootstrap(n.dir, "n1"))
@@ -137,6 +142,7 @@ func TestCloseWaitsForShutdownAfterFailure(t *testing.T) {
 
 // The library never completes a transfer that was still queued at shutdown.
 func TestCloseDoesNotWaitForAbandonedTransfer(t *testing.T) {
+	t.Parallel()
 	c := newTLSCluster(t)
 	leader := c.startThreeVoters()
 	write, err := leader.raft.store.db.Begin(true) // The open transaction blocks all other writes.

@@ -49,6 +49,7 @@ func (n *testNode) impersonate(answer string) (answered *atomic.Int64) {
 }
 
 func TestResponseSizeIsLimited(t *testing.T) {
+	t.Parallel()
 	c, n1, _, _ := startWithWitness(newTLSCluster(t))
 	ask := func(name string) error {
 		return n1.raft.trans.RequestVote(hraft.ServerID(name), hraft.ServerAddress(name), &hraft.RequestVoteRequest{},
@@ -67,6 +68,7 @@ func TestResponseSizeIsLimited(t *testing.T) {
 
 // With NoRetryBackoff set in a rejection, the library retries immediately.
 func TestWitnessRejectionsAreRateLimited(t *testing.T) {
+	t.Parallel()
 	c, n1, _, n3 := startWithWitness(newTLSCluster(t))
 	started := time.Now()
 	answered := n3.impersonate("\xa0\x81\xaeNoRetryBackoff\xc3")
@@ -81,6 +83,7 @@ func TestWitnessRejectionsAreRateLimited(t *testing.T) {
 }
 
 func TestLeaderDiesAndReturns(t *testing.T) {
+	t.Parallel()
 	c := newTLSCluster(t)
 	old := c.startThreeVoters()
 	old.propose("before")
@@ -104,6 +107,7 @@ func TestLeaderDiesAndReturns(t *testing.T) {
 }
 
 func TestWrongIdentityIsRefused(t *testing.T) {
+	t.Parallel()
 	c := newTLSCluster(t)
 	leader := c.startThreeVoters()
 	n3 := c.nodes["n3"]
@@ -128,6 +132,7 @@ func TestWrongIdentityIsRefused(t *testing.T) {
 
 // A witness requests no votes, so it depends on detectRemovalLoop to see that its certificate is rejected.
 func TestWitnessDetectsItsRemoval(t *testing.T) {
+	t.Parallel()
 	c, n1, n2, n3 := startWithWitness(newTLSCluster(t))
 	n1.propose("one")
 	c.waitForEvent("one")
@@ -141,6 +146,7 @@ func TestWitnessDetectsItsRemoval(t *testing.T) {
 
 // A compromised witness requests votes and sends forged entries.
 func TestMembersRejectForgedWitnessRequests(t *testing.T) {
+	t.Parallel()
 	c, n1, n2, n3 := startWithWitness(newTLSCluster(t))
 	n1.propose("one")
 	c.waitForEvent("one")
