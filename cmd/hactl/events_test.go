@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"hacluster/internal/catalog"
@@ -50,9 +51,12 @@ func TestEventsFollow(t *testing.T) {
 			}
 		}
 	}
-	if code := d.hactl(testContext(t), "events", "-f", "--timeout", "30ms"); code != exitTimeout {
-		t.Fatalf("exit %d: %s", code, d.Err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		d := newPipeFixture(t, healthyBackend())
+		if code := d.hactl(testContext(t), "events", "-f", "--timeout", "30ms"); code != exitTimeout {
+			t.Fatalf("exit %d: %s", code, d.Err)
+		}
+	})
 }
 
 func TestEventsAlignLongCodes(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"hacluster/internal/api"
 	"hacluster/internal/api/apitest"
@@ -97,11 +98,13 @@ func TestPatchRunsNothingWithoutItsTurn(t *testing.T) {
 		calls := fakePrograms(t, map[string]string{"update": "", "systemctl": ""})
 		w := healthyBackend()
 		w.Update(change)
-		d := newFixture(t, w)
-		code := d.hactl(testContext(t), "node", "patch", "--reboot", "--start-within", "1ms", "--", "update")
-		if code == 0 || calls() != "" || !strings.Contains(d.Err.String(), want) {
-			t.Errorf("%s: exit code %d, calls %q: %s", want, code, calls(), d.Err)
-		}
+		synctest.Test(t, func(t *testing.T) {
+			d := newPipeFixture(t, w)
+			code := d.hactl(testContext(t), "node", "patch", "--reboot", "--start-within", "1ms", "--", "update")
+			if code == 0 || calls() != "" || !strings.Contains(d.Err.String(), want) {
+				t.Errorf("%s: exit code %d, calls %q: %s", want, code, calls(), d.Err)
+			}
+		})
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"hacluster/internal/api"
@@ -179,11 +180,13 @@ func TestRollingStopsWhenNodeIsNotReady(t *testing.T) {
 		w.Update(func(s *api.Status) { s.Rolling.Stopped = catalog.Quote("n1 is not ready") })
 		return api.Reply{Message: "m"}, nil
 	}
-	d := newFixture(t, w)
-	code := d.env().run(testContext(t), []string{"rolling", "run", "--continue", "--yes", "--ready-within", "100ms"})
-	if code != exitFailed || !strings.Contains(d.Err.String(), "the rolling run has stopped") {
-		t.Errorf("exit code %d: %s", code, d.Err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		d := newPipeFixture(t, w)
+		code := d.env().run(testContext(t), []string{"rolling", "run", "--continue", "--yes", "--ready-within", "100ms"})
+		if code != exitFailed || !strings.Contains(d.Err.String(), "the rolling run has stopped") {
+			t.Errorf("exit code %d: %s", code, d.Err)
+		}
+	})
 }
 
 // A nightly job must exit even if a machine never reboots or never returns.
@@ -193,11 +196,13 @@ func TestRollingRebootTimesOut(t *testing.T) {
 		s.Rolling = &api.RollingStatus{RollingRun: cluster.RollingRun{Command: []string{"true"}, Reboot: true,
 			Turns: []cluster.RollingTurn{{Node: "n1", Step: cluster.RollingRan}, {Node: "n2"}}}}
 	})
-	d := newFixture(t, w)
-	code := d.env().run(testContext(t), []string{"rolling", "run", "--continue", "--yes", "--ready-within", "100ms"})
-	if code != exitFailed || !strings.Contains(d.Err.String(), "n1 has not rebooted") {
-		t.Errorf("exit code %d: %s", code, d.Err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		d := newPipeFixture(t, w)
+		code := d.env().run(testContext(t), []string{"rolling", "run", "--continue", "--yes", "--ready-within", "100ms"})
+		if code != exitFailed || !strings.Contains(d.Err.String(), "n1 has not rebooted") {
+			t.Errorf("exit code %d: %s", code, d.Err)
+		}
+	})
 }
 
 func TestRollingInterruptSuggestsContinue(t *testing.T) {

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"hacluster/internal/api"
@@ -61,9 +62,12 @@ func TestStatusRechecksUncertainDown(t *testing.T) {
 func TestStatusWatch(t *testing.T) {
 	w := healthyBackend()
 	d := newFixture(t, w)
-	if code := d.hactl(testContext(t), "status", "--watch", "--timeout", "50ms"); code != exitTimeout {
-		t.Errorf("exit code %d after --timeout", code)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		d := newPipeFixture(t, healthyBackend())
+		if code := d.hactl(testContext(t), "status", "--watch", "--timeout", "50ms"); code != exitTimeout {
+			t.Errorf("exit code %d after --timeout", code)
+		}
+	})
 	for _, c := range []struct {
 		height int
 		args   []string

@@ -147,7 +147,7 @@ func (fx *watchdogFixture) run() {
 		}
 	})
 	applied := false
-	fx.waitFor(30*time.Second, "the service is online", func() bool {
+	fx.waitFor("the service is online", func() bool {
 		if !applied {
 			applied = exec.Command(fx.path("hactl"), "--socket", fx.path("run/had.sock"), "apply",
 				fx.path("cluster.toml")).Run() == nil
@@ -173,8 +173,9 @@ func (fx *watchdogFixture) agentPID(parent int) int {
 	return pid
 }
 
-func (fx *watchdogFixture) waitFor(limit time.Duration, what string, ok func() bool) {
+func (fx *watchdogFixture) waitFor(what string, ok func() bool) {
 	fx.t.Helper()
+	const limit = time.Minute
 	for end := time.Now().Add(limit); !ok(); time.Sleep(20 * time.Millisecond) {
 		if time.Now().After(end) {
 			fx.t.Fatalf("%s: not within %s\ncalls:\n%s\nhad:\n%s", what, limit, strings.Join(fx.deviceCalls(), "\n"), fx.log)
@@ -252,7 +253,7 @@ func TestNodeWatchdogLifecycle(t *testing.T) {
 	if list := fx.hactl("node", "list", "-o", "json"); !strings.Contains(list, "watchdog (pseudo, 5s)") {
 		t.Errorf("the node does not say that it has a watchdog:\n%s", list)
 	}
-	fx.waitFor(15*time.Second, "fed while healthy", func() bool { return len(fx.deviceCalls()) > 5 })
+	fx.waitFor("fed while healthy", func() bool { return len(fx.deviceCalls()) > 5 })
 
 	first := fx.agentPID(fx.cmd.Process.Pid)
 
@@ -261,12 +262,12 @@ func TestNodeWatchdogLifecycle(t *testing.T) {
 
 	// The supervisor restarts a killed agent.
 	syscall.Kill(first, syscall.SIGKILL)
-	fx.waitFor(20*time.Second, "another agent with a lease",
+	fx.waitFor("another agent with a lease",
 		func() bool { return strings.Count(fx.log.String(), "acquired the first lease") == 2 })
 	// The agent reports its deadline in its next reconcile pass, and writes it to the held file first.
 	readHeldFile := func() string { return fx.mustRun("cat", fx.path("run/held")) }
 	before := readHeldFile()
-	fx.waitFor(20*time.Second, "the new agent reports a deadline", func() bool { return readHeldFile() != before })
+	fx.waitFor("the new agent reports a deadline", func() bool { return readHeldFile() != before })
 
 	// had is restarted under its lease, as an upgrade does: the device stays armed, and the successor feeds it.
 	fx.stop(syscall.SIGUSR1)
@@ -308,22 +309,22 @@ func (fx *watchdogFixture) checkHungAgent() {
 	}
 	syscall.Kill(fx.agentPID(fx.cmd.Process.Pid), syscall.SIGSTOP)
 	// A real device would reset the machine at this point.
-	fx.waitFor(30*time.Second, "it starves", func() bool { return fx.sinceLastFeed() > 5*time.Second })
+	fx.waitFor("it starves", func() bool { return fx.sinceLastFeed() > 5*time.Second })
 	if !strings.Contains(fx.log.String(), "stopped feeding the watchdog") {
 		fx.t.Errorf("nothing says why:\n%s", fx.log)
 	}
 	os.Remove(fx.path("stuck"))
-	fx.waitFor(10*time.Second, "it is fed again when everything is gone, although there is no agent",
-		func() bool { return fx.sinceLastFeed() < time.Second })
+	fx.waitFor("it is fed again when everything is gone, although there is no agent",
+		func() bool { return fx.sinceLastFeed() < 5*time.Second })
 	if _, err := os.Stat(fx.path("runs")); err == nil {
 		fx.t.Error("fed although the service still runs")
 	}
 	if err := os.Rename(fx.path("had.away"), fx.path("had")); err != nil {
 		fx.t.Fatal(err)
 	}
-	fx.waitFor(30*time.Second, "the next agent starts the service again",
+	fx.waitFor("the next agent starts the service again",
 		func() bool { _, err := os.Stat(fx.path("runs")); return err == nil })
-	fx.waitFor(10*time.Second, "what the supervisor did is in the history", func() bool {
+	fx.waitFor("what the supervisor did is in the history", func() bool {
 		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 		defer cancel()
 		out, _ := exec.CommandContext(ctx, fx.path("hactl"), "--socket", fx.path("run/had.sock"), "events",

@@ -189,7 +189,7 @@ func flipBits(path string) error {
 func TestKilledMinorityLosesNothing(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, Options{Timing: "standard", DefaultProbe: true})
-	ctx, cancel := context.WithTimeout(f.ctx, 20*time.Second)
+	ctx, cancel := context.WithTimeout(f.ctx, 3*time.Minute)
 	defer cancel()
 	var mu sync.Mutex
 	confirmed := map[string]bool{}
@@ -211,12 +211,21 @@ func TestKilledMinorityLosesNothing(t *testing.T) {
 			}
 			mu.Unlock()
 			time.Sleep(5 * time.Millisecond)
+			if err != nil {
+				time.Sleep(100 * time.Millisecond) // A slow election must not use up the attempts.
+			}
 		}
 	})
 	seed := uint64(time.Now().UnixNano())
 	rnd := rand.New(rand.NewPCG(seed, 1))
 	kills := 0
-	for ctx.Err() == nil {
+	began := time.Now()
+	isEnough := func() bool {
+		mu.Lock()
+		defer mu.Unlock()
+		return len(confirmed) >= 50 && kills >= 3 && time.Since(began) >= 20*time.Second
+	}
+	for ctx.Err() == nil && !isEnough() {
 		victim := Nodes[rnd.IntN(len(Nodes))]
 		time.Sleep(time.Duration(rnd.IntN(300)) * time.Millisecond)
 		f.must(f.Lab.Node(victim).KillAll()) // This includes the supervisor.
@@ -228,6 +237,7 @@ func TestKilledMinorityLosesNothing(t *testing.T) {
 			return err == nil && !st.Stale && st.Quorum.Alive == len(Nodes), fmt.Sprint(err)
 		})
 	}
+	cancel()
 	writer.Wait()
 	f.waitVoters(3)
 	for _, node := range Nodes {
@@ -248,7 +258,7 @@ func TestKilledMinorityLosesNothing(t *testing.T) {
 		})
 	}
 	t.Logf("FIGURE seed %d: %d kills, %d proposals confirmed, %d not, none lost", seed, kills, len(confirmed), failed)
-	if len(confirmed) < 50 || kills < 3 {
+	if !isEnough() {
 		t.Errorf("too little happened: %d confirmed, %d kills", len(confirmed), kills)
 	}
 }

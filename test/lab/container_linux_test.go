@@ -37,7 +37,7 @@ func TestContainerIsolation(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	testutil.EventuallyWithin(t, 10*time.Second, "the container boots",
+	testutil.Eventually(t, "the container boots",
 		func() bool { _, err := os.Stat(marker); return err == nil })
 	out, err := c.Command(ctx, "sh", "-c",
 		"hostname; ls /run; cat /proc/1/comm; ls -d /proc/[0-9]* | wc -l; ip -o -4 addr show dev eth0").CombinedOutput()
@@ -80,7 +80,7 @@ func TestFailedContainerLeavesNoProcesses(t *testing.T) {
 	defer cancel()
 	c, err := l.Node("n1").StartContainer(ctx, ProcOptions{Name: "nothing", Args: []string{"/nonexistent"}})
 	if err == nil { // StartContainer saw PID 1 before it failed.
-		testutil.EventuallyWithin(t, 10*time.Second, "the container exits", func() bool {
+		testutil.Eventually(t, "the container exits", func() bool {
 			state, _ := c.Proc.State()
 			return state != ""
 		})
@@ -97,7 +97,7 @@ func TestPowerCutKillsProcessStartedOutside(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	testutil.EventuallyWithin(t, 10*time.Second, "the process runs", func() bool {
+	testutil.Eventually(t, "the process runs", func() bool {
 		comm, _ := os.ReadFile(fmt.Sprintf("/proc/%d/comm", p.PID()))
 		return string(comm) == "sleep\n"
 	})

@@ -14,19 +14,18 @@ import (
 	"time"
 )
 
-// medianRoundTrip returns the median round-trip time of nine pings.
-func medianRoundTrip(t *testing.T, from *Node, to netip.Addr) time.Duration {
+// shortestRoundTrip returns the shortest round-trip time of nine pings. A busy machine can only add to a round trip.
+func shortestRoundTrip(t *testing.T, from *Node, to netip.Addr) time.Duration {
 	t.Helper()
 	var list []time.Duration
 	for range 9 {
 		at := time.Now()
-		if err := from.Ping(to, 2*time.Second); err != nil {
+		if err := from.Ping(to, 30*time.Second); err != nil {
 			t.Fatal(err)
 		}
 		list = append(list, time.Since(at))
 	}
-	slices.Sort(list)
-	return list[len(list)/2]
+	return slices.Min(list)
 }
 
 // sendDatagrams sends numbered UDP datagrams and returns their numbers in the order of arrival.
@@ -77,14 +76,14 @@ func TestDisturbAndHeal(t *testing.T) {
 	waitReachable(t, n1, n2.Addr(0))
 	waitReachable(t, n1, n3.Addr(0))
 	waitReachable(t, n1, l.Client().Addr(0))
-	plain := medianRoundTrip(t, n1, n2.Addr(0))
+	plain := shortestRoundTrip(t, n1, n2.Addr(0))
 
 	must(t, l.Disturb("n1", "n2", Disturbance{Delay: 30 * time.Millisecond}))
-	one := medianRoundTrip(t, n1, n2.Addr(0))
+	one := shortestRoundTrip(t, n1, n2.Addr(0))
 	must(t, l.DisturbNode("n1", Disturbance{Delay: 30 * time.Millisecond, Jitter: 10 * time.Millisecond}))
-	two := medianRoundTrip(t, n1, n2.Addr(0))
-	others := medianRoundTrip(t, n2, n3.Addr(0))
-	client := medianRoundTrip(t, n1, l.Client().Addr(0))
+	two := shortestRoundTrip(t, n1, n2.Addr(0))
+	others := shortestRoundTrip(t, n2, n3.Addr(0))
+	client := shortestRoundTrip(t, n1, l.Client().Addr(0))
 	t.Logf("round trips: plain %s, 30ms one way %s, 30 to 40ms both ways %s; other nodes %s, client %s", plain,
 		one, two, others, client)
 	oneWayOK := one >= 30*time.Millisecond && one <= 45*time.Millisecond
@@ -117,7 +116,7 @@ func TestDisturbAndHeal(t *testing.T) {
 	must(t, n1.PowerCut())
 	must(t, n1.PowerOn())
 	waitReachable(t, n1, n2.Addr(0))
-	if again := medianRoundTrip(t, n1, n2.Addr(0)); again < 60*time.Millisecond || again > 95*time.Millisecond {
+	if again := shortestRoundTrip(t, n1, n2.Addr(0)); again < 60*time.Millisecond || again > 95*time.Millisecond {
 		t.Errorf("after a power cut: %s", again)
 	}
 	// A partition takes precedence over a disturbance.
@@ -130,7 +129,7 @@ func TestDisturbAndHeal(t *testing.T) {
 	if l.relay != nil {
 		t.Error("the relay is still running after Heal")
 	}
-	healed := medianRoundTrip(t, n1, n2.Addr(0))
+	healed := shortestRoundTrip(t, n1, n2.Addr(0))
 	if got = sendDatagrams(t, n1, n2, 100); len(got) != 100 || !slices.IsSorted(got) || healed > 20*time.Millisecond {
 		t.Errorf("healed: %d of 100 arrived, sorted %v, %s", len(got), slices.IsSorted(got), healed)
 	}
@@ -168,7 +167,7 @@ func TestRelayPreservesLargeTCPStream(t *testing.T) {
 	sent := make(chan error, 1)
 	go func() {
 		sent <- n1.Do(func() error {
-			c, err := net.DialTimeout("tcp4", ln.Addr().String(), 5*time.Second)
+			c, err := net.DialTimeout("tcp4", ln.Addr().String(), 30*time.Second)
 			if err != nil {
 				return err
 			}
@@ -176,7 +175,7 @@ func TestRelayPreservesLargeTCPStream(t *testing.T) {
 			return errors.Join(err, c.Close())
 		})
 	}()
-	ln.(*net.TCPListener).SetDeadline(time.Now().Add(10 * time.Second))
+	ln.(*net.TCPListener).SetDeadline(time.Now().Add(30 * time.Second))
 	c, err := ln.Accept()
 	if err != nil {
 		t.Fatal(err, <-sent)

@@ -29,7 +29,7 @@ func canPing(t *testing.T, from *Node, to netip.Addr) bool {
 // waitReachable waits until a ping is answered.
 func waitReachable(t *testing.T, from *Node, to netip.Addr) {
 	t.Helper()
-	testutil.EventuallyWithin(t, 5*time.Second, from.Name+" reaches "+to.String(), func() bool { return canPing(t, from, to) })
+	testutil.Eventually(t, from.Name+" reaches "+to.String(), func() bool { return canPing(t, from, to) })
 }
 
 func TestNewBuildsTopologyAndCloseRemovesIt(t *testing.T) {
@@ -64,15 +64,13 @@ func TestFreezeStopAndKillProcesses(t *testing.T) {
 	p := startService(t, n, "-ignore-term")
 	url := "http://" + n.Addr(0).String() + ":8080/"
 	ask := func() error {
-		ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
-		defer cancel()
-		return l.Node("n2").Command(ctx, "curl", "-sf", "--max-time", "0.2", url).Run()
+		return l.Node("n2").Command(t.Context(), "curl", "-sf", "--max-time", "0.2", url).Run()
 	}
 	if _, err := exec.LookPath("curl"); err != nil {
 		t.Skip("needs curl: ", err)
 	}
 	up := func() bool { return ask() == nil }
-	testutil.EventuallyWithin(t, 5*time.Second, "service answers", up)
+	testutil.Eventually(t, "service answers", up)
 	for name, f := range map[string]struct{ inject, undo func() error }{
 		"process": {p.Freeze, p.Thaw},
 		"pid":     {func() error { return n.Freeze(p.PID()) }, func() error { return n.Thaw(p.PID()) }},
@@ -82,11 +80,11 @@ func TestFreezeStopAndKillProcesses(t *testing.T) {
 		if err := f.inject(); err != nil {
 			t.Fatalf("freezing %s: %v", name, err)
 		}
-		testutil.EventuallyWithin(t, time.Second, name+" is frozen", func() bool { return !up() })
+		testutil.Eventually(t, name+" is frozen", func() bool { return !up() })
 		if err := f.undo(); err != nil {
 			t.Fatalf("thawing %s: %v", name, err)
 		}
-		testutil.EventuallyWithin(t, 5*time.Second, name+" is thawed", up)
+		testutil.Eventually(t, name+" is thawed", up)
 	}
 	if err := l.Node("n2").Kill9(p.PID()); err == nil {
 		t.Error("a node killed a process of another node")
@@ -224,7 +222,7 @@ func TestPowerCutKeepsOnlyFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 	stray := 0
-	testutil.EventuallyWithin(t, 5*time.Second, "a process outside of the network namespace", func() bool {
+	testutil.Eventually(t, "a process outside of the network namespace", func() bool {
 		b, _ := os.ReadFile(n.Path("stray.pid"))
 		stray, _ = strconv.Atoi(strings.TrimSpace(string(b)))
 		link, err := netnsID(stray)
@@ -314,7 +312,7 @@ func TestSweepStaleRemovesOnlyOrphanedLabs(t *testing.T) {
 		t.Fatal(err)
 	}
 	link := fmt.Sprintf("net:[%d]", st.Ino)
-	testutil.EventuallyWithin(t, 5*time.Second, "the holder's node runs a process",
+	testutil.Eventually(t, "the holder's node runs a process",
 		func() bool { return len(pidsIn(link)) > 0 })
 	cmd.Process.Kill()
 	cmd.Wait()
@@ -330,9 +328,7 @@ func TestSweepStaleRemovesOnlyOrphanedLabs(t *testing.T) {
 	if len(left)+len(dirs) > 0 {
 		t.Errorf("left: %v %v", left, dirs)
 	}
-	if !canPing(t, living.Node("n1"), hostAddr(0, 1)) {
-		t.Error("the sweep broke a lab that is in use")
-	}
+	waitReachable(t, living.Node("n1"), hostAddr(0, 1)) // The sweep must spare a lab that is in use.
 }
 
 func TestOnlySweepAllRemovesDetachedLab(t *testing.T) {

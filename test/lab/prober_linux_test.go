@@ -91,7 +91,7 @@ func testProber(t *testing.T, l *Lab, vip netip.Prefix) {
 	must(t, n2.AddAddr(vip))
 	since = time.Now()
 	must(t, n2.CableIn())
-	testutil.EventuallyWithin(t, 5*time.Second, "n2 is back", func() bool {
+	testutil.Eventually(t, "n2 is back", func() bool {
 		r, err := p.Report(since)
 		return err == nil && r.TotalOverlap > 20*time.Millisecond
 	})
@@ -113,7 +113,7 @@ func TestProberCountsFrozenNodeButNotFilteredVIP(t *testing.T) {
 	// expectOverlap retries with a fresh window, because a pause of the host leaves a gap in the probing.
 	expectOverlap := func(what string, window, want time.Duration) {
 		t.Helper()
-		testutil.EventuallyWithin(t, 10*time.Second, what, func() bool {
+		testutil.Eventually(t, what, func() bool {
 			since := time.Now()
 			time.Sleep(window)
 			r, err := p.Report(since)
@@ -136,7 +136,7 @@ func TestProberCountsFrozenNodeButNotFilteredVIP(t *testing.T) {
 	filter("table inet t {\nchain c {\ntype filter hook prerouting priority 0\nip daddr " +
 		vip.Addr().String() + " drop\n}\n}")
 	since := time.Now()
-	testutil.EventuallyWithin(t, 10*time.Second, "n2 answers a dozen probes", func() bool {
+	testutil.Eventually(t, "n2 answers a dozen probes", func() bool {
 		r, err := p.Report(since)
 		return err != nil || r.Answers["n2"] >= 12
 	})

@@ -62,7 +62,7 @@ func TestStarveLimitsCPUTime(t *testing.T) {
 		<-time.After(time.Second)
 		return float64(size()-from) / time.Since(at).Seconds()
 	}
-	testutil.EventuallyWithin(t, 5*time.Second, "ticks", func() bool { _, err := os.Stat(file); return err == nil })
+	testutil.Eventually(t, "ticks", func() bool { _, err := os.Stat(file); return err == nil })
 	shown := false
 	for try := 0; !shown && try < 5; try++ { // Other load on the host can distort a measurement.
 		full := rate()

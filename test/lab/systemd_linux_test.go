@@ -94,9 +94,7 @@ func TestSystemdNodeSurvivesRebootAndPowerCut(t *testing.T) {
 	if err := n.FreezeAll(); err != nil {
 		t.Fatal(err)
 	}
-	if !canPing(t, l.Client(), n.Addr(0)) {
-		t.Error("the kernel of a frozen node does not answer")
-	}
+	waitReachable(t, l.Client(), n.Addr(0)) // The kernel of a frozen node still answers.
 	if err := n.ThawAll(); err != nil {
 		t.Fatal(err)
 	}
