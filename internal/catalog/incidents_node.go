@@ -190,9 +190,8 @@ var OwnerOutdated = incidentKind(Kind{
 	Summary:  "group {group} runs on {node} without changes that {name} has",
 	Resolved: "group {group} no longer runs on {node} without changes that {name} has",
 	Cause:    "The previous owner, {name}, had other versions of {files}[[ and {more} more]] at the last comparison.",
-	Remedy: "[[When {name} is up, run `hactl sync --from {sync_from}` to give all members its files. To keep the files " +
-		"of {node} instead, run `hactl sync --from {node}`. ]][[When {name} is up, copy these files from {copy_from} to the " +
-		"other members. ]]While {name} is down, you can repeat the change on " +
+	Remedy: "When {name} is up, run `hactl sync --from {name}` to give all members its files. To keep the files " +
+		"of {node} instead, run `hactl sync --from {node}`. On Windows, or while {name} is down, repeat the change on " +
 		"{node} manually.",
 	NotifyAfter: time.Second, ResolveAfter: recheckTime,
 })

@@ -327,14 +327,10 @@ func (det *Detector) Conditions() (all []incident.Condition) {
 		if g.owner != det.cfg.Node {
 			continue
 		}
-		source := "sync_from"
-		if isWindows {
-			source = "copy_from"
-		}
 		for _, peer := range slices.Sorted(maps.Keys(g.results)) {
 			if files := g.results[peer].outdated; len(files) > 0 {
 				subject.Name = peer
-				all = append(all, incident.New(catalog.OwnerOutdated, subject, append(describeFiles(files), source, peer)...))
+				all = append(all, incident.New(catalog.OwnerOutdated, subject, describeFiles(files)...))
 			}
 		}
 	}
