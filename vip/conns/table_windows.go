@@ -22,7 +22,7 @@ func NewTable(nl.Namespace) *Table { return &Table{} }
 // Connections always fails on Windows.
 func (*Table) Connections(netip.Addr) ([]Conn, error) { return nil, nl.ErrWindows }
 
-// Accepted returns the TCP connections to the addresses whose handshake has completed, including closed ones in TIME-WAIT.
+// Accepted returns the TCP connections to addrs that were established, including closed ones in TIME-WAIT.
 func (*Table) Accepted(addrs []netip.Addr) (all []Conn, _ error) {
 	sockets, err := netutil.ListTCPSockets()
 	for _, s := range sockets {
