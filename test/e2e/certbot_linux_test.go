@@ -145,5 +145,9 @@ func (s certbotSite) renewAndSwitchOver(owner, standby string) {
 	s.run(owner, "hactl switchover --wait --yes")
 	s.expectView(want)
 	s.waitStandbyReady()
+	s.within(shopWaitLimit, "the previous owner has removed the virtual IP", func() (bool, string) {
+		listed := s.runScript(owner, "ip -o address show to "+s.VIP.Addr().String())
+		return listed == "", listed
+	})
 	s.t.Log("notifications:", s.notificationTitles())
 }
