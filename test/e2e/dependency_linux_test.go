@@ -91,10 +91,11 @@ func TestListedDatabaseWithPassingProbes(t *testing.T) {
 	}
 	waitNote(catalog.WaitSharedCause)
 	waitSingleServer(http.StatusNotFound)
-	s.blockDatabase("tomcat1")
+	owner := s.owner() // The group may have started on tomcat2, which was the last to reach the database.
+	s.blockDatabase(owner)
 	s.startDatabase()
 	waitNote(catalog.WaitOwnerConnects)
 	unblockDatabase()
-	s.waitAvailableOn("tomcat1", oneStart)
+	s.waitAvailableOn(owner, oneStart)
 	waitSingleServer(http.StatusNotFound) // Nobody restarts it.
 }
