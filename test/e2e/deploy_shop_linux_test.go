@@ -115,15 +115,16 @@ func TestDeployOntoLinksOfCertbot(t *testing.T) {
 	t.Parallel()
 	const live = "/etc/letsencrypt/live/shop/"
 	s := newShopSite(t, shopOptions{Apache: true})
-	renewed := s.viewOf(1)
-	renewed.Certificate = s.renewCertificate(80, s.owner())
-	s.waitView(renewed)
-
 	certificate, key := s.newCertificate(85)
 	s.must(s.System(members[0]).WriteFile("/root/fullchain.pem", certificate, 0o600))
 	s.must(s.System(members[0]).WriteFile("/root/privkey.pem", key, 0o600))
 	const deploy = "hactl deploy --yes --resource apache2 --to " + live + " /root/fullchain.pem"
 	s.expectDeployRefused(deploy, "does not match")
+
+	renewed := s.viewOf(1)
+	renewed.Certificate = s.renewCertificate(80, s.owner())
+	s.waitView(renewed)
+
 	s.run(members[0], deploy+" /root/privkey.pem")
 	for _, node := range members {
 		if got := s.runScript(node, "cd "+live+" && test -L fullchain.pem && cat fullchain.pem"); got != strings.TrimSpace(string(certificate)) {
