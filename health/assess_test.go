@@ -141,6 +141,9 @@ type episode struct {
 	isWhole      bool          // the rest of the server does not either
 }
 
+// phaseStep is the distance between the times at which the tests let a pause begin.
+const phaseStep = 300 * time.Millisecond
+
 // run connects a Runner to a Tracker. It returns when each verdict first occurred, and the most requests that were open.
 func (e episode) run(t *testing.T) (first map[verdict]time.Duration, mostOpen int) {
 	first = map[verdict]time.Duration{}
@@ -172,7 +175,9 @@ func (e episode) run(t *testing.T) (first map[verdict]time.Duration, mostOpen in
 			}
 		}
 		probe := newProbeWithCheck(spec, respond(e.takes, true))
-		probe.followUpCheck = respond(time.Millisecond, e.isWhole)
+
+		// One of the pauses must begin while a follow-up request is in flight, whatever the random delay of the first check is.
+		probe.followUpCheck = respond(min(e.takes, phaseStep), e.isWhole)
 
 		tracker := NewTracker([]Spec{spec}, 3*time.Minute).WithStart(begun)
 		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
@@ -208,7 +213,7 @@ func TestPausesAndHangsAtEveryPhase(t *testing.T) {
 	for takes, hangLimit := range map[time.Duration]time.Duration{
 		10 * time.Millisecond: 16 * time.Second, 1300 * time.Millisecond: 21 * time.Second, 8 * time.Second: 21 * time.Second,
 	} {
-		for from := time.Minute; from < 70*time.Second; from += 300 * time.Millisecond {
+		for from := time.Minute; from < 70*time.Second; from += phaseStep {
 			for _, isWhole := range []bool{true, false} {
 				first, _ := episode{takes, from, 10 * time.Second, isWhole}.run(t)
 				if first[failing]+first[hung]+first[recovering] > 0 || first[slow] > 0 && takes < defaultMaxLatency {

@@ -84,6 +84,7 @@ type probeState struct {
 	respondsSince  time.Time // the first response since the port was last closed, or zero
 	lastResponseAt time.Time
 	reactionTime   time.Duration // how long it has recently needed for the simplest request
+	isPageSlow     bool          // the latest check got its response after the follow-up request
 
 	// These fields track checks that could not run.
 	skips           int    // consecutive skips
@@ -131,6 +132,9 @@ func (p *probeState) recordResponse(r Result, starting bool) {
 	wasOvertaken := p.lastResponseAt.After(r.startedAt())
 	if !starting && !wasOvertaken {
 		p.reactionTime = max(r.Latency, p.reactionTime/2)
+	}
+	if r.Outcome != Alive {
+		p.isPageSlow = wasOvertaken && !starting
 	}
 	p.everResponded, p.lastResponseAt, p.respondsSince = true, r.At, cmp.Or(p.respondsSince, r.At)
 	p.silent, p.silentSince, p.unanswered, p.silentStarts = false, time.Time{}, 0, 0
@@ -218,6 +222,9 @@ func (p *probeState) applyThresholds(r Result, running int, starting bool) {
 			downAfter += 2 * p.usualLatency
 		}
 		silentAfter = p.reactionTime + max(silentAfter, p.reactionTime)
+		if p.isPageSlow {
+			silentAfter += p.cfg.pendingPeriod // No response was due before the follow-up request was sent.
+		}
 		if p.lastResponseAt.After(p.failures.since) {
 			silentFall = max(silentFall, 2) // The follow-up request must get its chance again.
 		}
