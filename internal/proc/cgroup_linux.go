@@ -156,13 +156,20 @@ func readPIDs(file string) ([]int, error) {
 	return pids, nil
 }
 
-// killCgroup kills all processes of a cgroup and its descendants, including concurrent forks (cgroup.kill,
-// Linux 5.14). It reports whether the kernel accepted the request.
-func killCgroup(dir string) bool {
-	if !isCgroup2(dir) {
-		return false
+// killCgroup sends SIGKILL to the known members of a cgroup, and then to the whole cgroup if the kernel supports that.
+func killCgroup(dir string, members []ID) (err error) {
+	// The signals come first. cgroup.kill needs the kernel's cgroup lock, which a freeze that has timed out may still
+	// hold: moving a process waits for an RCU grace period, and that can take seconds on a saturated processor.
+	//safeguard:kill-waits-for-freeze
+	for _, p := range members {
+		err = errors.Join(err, p.Signal(unix.SIGKILL))
 	}
-	return writeCgroupFile(dir, "cgroup.kill", "1") == nil
+
+	// cgroup.kill also reaches concurrent forks. Version 1 and kernels before 5.14 do not have it.
+	if writeCgroupFile(dir, "cgroup.kill", "1") == nil {
+		return nil
+	}
+	return err
 }
 
 // isOwnCgroup reports whether the name of a cgroup has the prefix that NewCgroup uses.
@@ -229,12 +236,7 @@ func killCgroupProcesses(dir string) (found int, err error) {
 		return 0, err
 	}
 	if len(procs) > 0 {
-		if accepted := killCgroup(dir); !accepted { // Version 1 and kernels before 5.14 have no cgroup.kill.
-			for _, p := range procs {
-				err = errors.Join(err, p.Signal(unix.SIGKILL))
-			}
-		}
-		return len(procs), err
+		return len(procs), killCgroup(dir, procs)
 	}
 	// Version 1 has no cgroup.events, but its process list includes exiting processes.
 	if !isCgroup2(dir) {

@@ -57,11 +57,11 @@ func (f Family) RequestStop(sig unix.Signal) error {
 	return nil
 }
 
-// Kill kills the whole cgroup if there is one and the kernel supports it. The caller must signal any
-// remaining members individually.
+// Kill kills the whole cgroup if there is one. The caller must signal any remaining members individually.
 func (f Family) Kill() {
-	if isOwnCgroup(f.Cgroup) {
-		killCgroup(f.Cgroup)
+	if isOwnCgroup(f.Cgroup) && isCgroup2(f.Cgroup) {
+		members, _ := CgroupProcesses(f.Cgroup) // The caller checks what is left.
+		_ = killCgroup(f.Cgroup, members)
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"path"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"hacluster/internal/backoff"
@@ -68,8 +69,20 @@ func findInSlices(root, name string) (dirs []string, err error) {
 	return dirs, err
 }
 
+// knownSystemdCgroup caches SystemdCgroup. Reading /proc/1/cgroup needs the lock that a kill must avoid; see killCgroup.
+var knownSystemdCgroup atomic.Pointer[string]
+
 // SystemdCgroup returns the cgroup path below which systemd keeps its units.
-func SystemdCgroup() string { return strings.TrimSuffix(systemdCgroupOf(1), "/init.scope") }
+func SystemdCgroup() string {
+	if known := knownSystemdCgroup.Load(); known != nil {
+		return *known
+	}
+	path, isSystemd := strings.CutSuffix(systemdCgroupOf(1), "/init.scope")
+	if isSystemd {
+		knownSystemdCgroup.Store(&path)
+	}
+	return path
+}
 
 // KillService kills the processes in the cgroup of a service until the kernel reports it as empty. If ctx is
 // done first, the error wraps ErrStillRunning.

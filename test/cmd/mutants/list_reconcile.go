@@ -126,6 +126,8 @@ var reconcileMutants = []mutation{
 		"if false {",
 		slices.Concat(tests("internal/agent/runner", "TestStatusErrorKeepsPreviousState"),
 			tests("test/sim", "TestSeeds", "-sim.n=1000", "-sim.profile=busy"))},
+	{"kill-waits-for-freeze", "a service keeps running while a slow freeze holds the kernel's cgroup lock",
+		"for _, p := range members[:0] {", tests("internal/proc", "TestKillDoesNotWaitForCgroupLock")},
 	{"escaped-counts-as-stopped", "a kill succeeds while the service runs outside its cgroup",
 		"if slices.ContainsFunc(known.killable, mayBeAlive) {",
 		tests("resources/containment", "TestUnprovenListenerBlocksAndSurvives")},
