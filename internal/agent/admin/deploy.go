@@ -89,7 +89,7 @@ func (b *Backend) startDeployment(ctx context.Context, req api.DeployRequest) (a
 	if now.ConfigVersion != st.ConfigVersion || !slices.Equal(now.PossibleOwners(group), members) || lastNumber(now) != lastNumber(st) {
 		return api.Reply{}, api.Errorf(api.CodeRefused, "run the command again", "the cluster has changed while the files were checked")
 	}
-	d.Migration = b.newMigration(now, d, check.results)
+	d.Migration = check.newMigration(now, d, b.Controller.CheckFormat(cluster.Format21))
 	proposal, err := b.planDeployment(now, d, skipped...)
 	if err != nil {
 		return api.Reply{}, err

@@ -6,18 +6,23 @@ import (
 
 	"hacluster/internal/api"
 	"hacluster/internal/cluster"
-	"hacluster/internal/deploy"
 	"hacluster/internal/scheduler"
 )
 
 // newMigration returns the Migration of a deployment that the members have checked. It is nil for an ordinary deployment,
-// and while a node has a version that cannot store it.
-func (b *Backend) newMigration(st cluster.State, d cluster.Deployment, results []deploy.Result) *cluster.Migration {
-	if !d.NoRollback || b.Controller.CheckFormat(cluster.Format21) != nil {
+// and while a node may be unable to store it. formatErr is the result of Controller.CheckFormat.
+func (c *deploymentCheck) newMigration(st cluster.State, d cluster.Deployment, formatErr error) *cluster.Migration {
+	if !d.NoRollback {
 		return nil
 	}
+	if formatErr != nil {
+		c.warnf("a node runs an older version of had or has not reported its version, so a member with the previous " +
+			"application can still take over. If this deployment does not finish, drain the members that it has not updated")
+		return nil
+	}
+
 	var replaced []cluster.Archive
-	for _, result := range results {
+	for _, result := range c.results {
 		replaced = append(replaced, result.ReplacedArchives...)
 	}
 	return st.NewMigration(d, replaced)
