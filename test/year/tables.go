@@ -125,7 +125,7 @@ func (r Report) baselineTable() string {
 	var b strings.Builder
 	b.WriteString("\n### Compared with version 2.0.0\n\n" +
 		"These events were measured again with a later version of `had`. The chart and the other tables use the new results.\n" +
-		"The other events and systems were not repeated. Tomcat starts sooner on a host with less load, which can hide a small cost.\n\n" +
+		"The other events and systems were not repeated.\n\n" +
 		"| System | Event | Seconds without service, 2.0.0 | New | Logouts, 2.0.0 | New | Load average, 2.0.0 | New |\n" +
 		"| --- | --- | ---: | ---: | ---: | ---: | ---: | ---: |\n")
 
