@@ -77,9 +77,12 @@ func (r *Runner) updateExamination(result health.Result, probes health.Assessmen
 	if !r.isExaminationDue(result, probes, now) {
 		return
 	}
-	state := r.machine.TakeSnapshot(now).State
-	if state == cluster.StateOfflinePending || state == cluster.StateOffline {
+	snap := r.machine.TakeSnapshot(now)
+	if snap.State == cluster.StateOfflinePending || snap.State == cluster.StateOffline {
 		return // A service that is being stopped closes its ports before it exits.
+	}
+	if snap.Action == reconcile.ActStart && r.machine.NextHealthChange().IsZero() {
+		return // If the driver reports no start time, the grace period begins only when the start command returns.
 	}
 	r.examination.running = true
 	r.examination.startedAt = now

@@ -144,6 +144,24 @@ func TestSlowStartIsExaminedBeforeKill(t *testing.T) {
 	})
 }
 
+// The probes begin when the service runs, which may be before its start command returns.
+func TestServiceIsNotExaminedBeforeGracePeriod(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "pid")
+	setup := func(m *fakeDriver) { m.start = hang(3*statusInterval, nil) }
+	withRunner(t, probedService(file), setup, func(t *testing.T, m *fakeDriver, r *Runner) {
+		x := &fakeExaminer{}
+		withLock(r, func() { r.cfg.Examiner = x })
+		perform(r, reconcile.ActStart)
+		m.set(true, false)
+		r.Refresh()
+
+		advanceTime(2 * statusInterval)
+		if files, _ := x.results(); len(files) > 0 {
+			t.Errorf("examined %v while the start command was running", files)
+		}
+	})
+}
+
 // A transient problem, such as a long garbage collection, may be the first symptom of one that ends with a
 // kill.
 func TestHangIsExaminedSoonAfterTransientProblem(t *testing.T) {
