@@ -16,8 +16,8 @@ func (c *deploymentCheck) newMigration(st cluster.State, d cluster.Deployment, f
 		return nil
 	}
 	if formatErr != nil {
-		c.warnf("a node runs an older version of had or has not reported its version, so a member with the previous " +
-			"application can still take over. If this deployment does not finish, drain the members that it has not updated")
+		c.warnf("a member with the previous application can still take over (%v). "+
+			"If this deployment does not finish, drain the members that it has not updated", formatErr)
 		return nil
 	}
 

@@ -2,6 +2,7 @@ package admin
 
 import (
 	"errors"
+	"strings"
 	"testing"
 
 	"hacluster/internal/cluster"
@@ -22,6 +23,11 @@ func TestUnprotectedMigrationWarns(t *testing.T) {
 		check.newMigration(cluster.State{}, cluster.Deployment{NoRollback: c.noRollback}, c.formatErr)
 		if got := check.reply.Warnings; len(got) != c.wantWarnings {
 			t.Errorf("%s: got the warnings %q, want %d", name, got, c.wantWarnings)
+		}
+		for _, warning := range check.reply.Warnings {
+			if !strings.Contains(warning, "witness") {
+				t.Errorf("%s: the warning %q does not name the node", name, warning)
+			}
 		}
 	}
 }
