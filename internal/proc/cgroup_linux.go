@@ -135,7 +135,7 @@ func systemdCgroupOf(pid int) string {
 // readPIDs parses a cgroup.procs file. A missing file counts as empty.
 func readPIDs(file string) ([]int, error) {
 	f, err := os.Open(file)
-	if errors.Is(err, fs.ErrNotExist) {
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ENODEV) {
 		return nil, nil
 	}
 	if err != nil {
@@ -150,7 +150,9 @@ func readPIDs(file string) ([]int, error) {
 			pids = append(pids, pid)
 		}
 	}
-	if err := sc.Err(); err != nil && !errors.Is(err, unix.ENODEV) { // ENODEV means that the cgroup was removed.
+
+	// ENODEV means that the cgroup was removed. EOPNOTSUPP means that it is threaded, so an ancestor lists its processes.
+	if err := sc.Err(); err != nil && !errors.Is(err, unix.ENODEV) && !errors.Is(err, unix.EOPNOTSUPP) {
 		return nil, err
 	}
 	return pids, nil

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"hacluster/internal/clock"
@@ -30,24 +31,30 @@ type SliceContents struct {
 	// Foreign is the name of a systemd service in the slice, or of the cgroup of this process. Such a cgroup is never
 	// killed, and a slice that contains one is never frozen.
 	Foreign string
+
+	processes []ID // of the containers
 }
 
-// Contents lists what runs in the slice.
+// Contents lists what runs in the slice. It does not need the kernel's cgroup lock.
 func (s Slice) Contents() (c SliceContents, err error) {
 	if s == "" {
 		return c, nil
 	}
-	own := ID{PID: os.Getpid()}.Cgroups()
+	isSelf := func(p ID) bool { return p.PID == os.Getpid() }
 	for _, mount := range ServiceMounts {
 		err := walkSlice(filepath.Join(mount, SystemdCgroup(), string(s)), func(dir string) error {
 			if populated, err := isPopulated(dir); err != nil || !populated {
 				return err
 			}
-			containsSelf := func(cgroup string) bool { return strings.HasPrefix(filepath.Join(mount, cgroup)+"/", dir+"/") }
-			if strings.HasSuffix(dir, ".service") || slices.ContainsFunc(own, containsSelf) {
+			members, err := CgroupProcesses(dir)
+			if err != nil {
+				return err
+			}
+			if strings.HasSuffix(dir, ".service") || slices.ContainsFunc(members, isSelf) {
 				c.Foreign = filepath.Base(dir)
 			} else {
 				c.Containers = append(c.Containers, dir)
+				c.processes = append(c.processes, members...)
 			}
 			return nil
 		})
@@ -176,6 +183,13 @@ func (s Slice) Close() error {
 	if err != nil {
 		return err
 	}
+
+	// Every later step may have to wait for the kernel's cgroup lock; see killCgroup.
+	//safeguard:container-kill-waits-for-freeze
+	for _, p := range c.processes {
+		_ = p.Signal(syscall.SIGKILL) // killCgroupProcesses reports a process that cannot be killed.
+	}
+
 	dir := s.unifiedDir()
 	frozen := false
 	if dir != "" && c.Foreign == "" {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"sync"
 	"time"
 
 	sdbus "github.com/coreos/go-systemd/v22/dbus"
@@ -33,9 +34,14 @@ var busConnect = Connect
 func (d *Driver) Kill(ctx context.Context) error {
 	ctx, cancel := d.spec.KillContext(ctx)
 	defer cancel()
-	// The containers must not run while systemd is slow to respond. After an error, the last step tries again.
-	_ = d.slice().Close()
+
+	// The containers must not run while systemd is slow to respond, and the unit must not run while Close waits for the
+	// kernel's cgroup lock. After an error, the last step tries again.
+	var closing sync.WaitGroup
+	closing.Go(func() { _ = d.slice().Close() })
 	unitErr := d.killUnit(ctx)
+	closing.Wait()
+
 	return errors.Join(unitErr, d.slice().Kill(ctx), d.stopTriggered(ctx, (*Driver).Kill))
 }
 

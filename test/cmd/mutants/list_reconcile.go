@@ -128,6 +128,8 @@ var reconcileMutants = []mutation{
 			tests("test/sim", "TestSeeds", "-sim.n=1000", "-sim.profile=busy"))},
 	{"kill-waits-for-freeze", "a service keeps running while a slow freeze holds the kernel's cgroup lock",
 		"for _, p := range members[:0] {", tests("internal/proc", "TestKillDoesNotWaitForCgroupLock")},
+	{"container-kill-waits-for-freeze", "a container keeps running while a slow freeze holds the kernel's cgroup lock",
+		"for _, p := range c.processes[:0] {", tests("internal/proc", "TestContainerKillDoesNotWaitForCgroupLock")},
 	{"escaped-counts-as-stopped", "a kill succeeds while the service runs outside its cgroup",
 		"if slices.ContainsFunc(known.killable, mayBeAlive) {",
 		tests("resources/containment", "TestUnprovenListenerBlocksAndSurvives")},
