@@ -22,6 +22,9 @@ type Budget struct {
 	mu sync.Mutex
 }
 
+// storedCounts is the content of Budget.File: the number of connections to each endpoint.
+type storedCounts map[string]int
+
 // Connect is like Check, but makes a complete connection. It returns ErrNotChecked if the budget is used up.
 func (b *Budget) Connect(ctx context.Context, endpoint string) error {
 	// The connection is recorded first, in case the agent is killed.
@@ -49,7 +52,7 @@ func (b *Budget) Reset(endpoint string) error {
 func (b *Budget) update(endpoint string, change func(used int) int) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	var counts map[string]int
+	var counts storedCounts
 	text, err := fsutil.ReadFile(b.File)
 	if err == nil {
 		err = json.Unmarshal(text, &counts)
@@ -63,7 +66,7 @@ func (b *Budget) update(endpoint string, change func(used int) int) error {
 		return nil
 	}
 	if counts == nil {
-		counts = map[string]int{}
+		counts = storedCounts{}
 	}
 	counts[endpoint] = used
 	if text, err = json.Marshal(counts); err != nil {
