@@ -90,6 +90,8 @@ func (e *env) printUpgrade(u explain.Upgrade) {
 	case explain.IsOlderVersion(u.To, u.Latest):
 		e.printItem("Note", "Before you downgrade, remove all settings that only "+u.Latest+" supports from the "+
 			"configuration, for example with `hactl config rollback`.")
+		e.printColoredItem(yellow, "Warning", "Some features prevent a downgrade once you have used them. The changelog lists them. "+
+			"If a downgraded node logs \"Upgrade had on this node\", reinstall "+u.Latest+" on that node.")
 	case explain.IsOlderVersion(u.Oldest, u.To):
 		e.printItem("Note", "Do not apply settings that are new in "+u.To+" until all nodes run that version.")
 		if done > 0 {
