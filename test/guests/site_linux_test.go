@@ -209,7 +209,7 @@ func (s *site) moveTo(t *testing.T, node string) {
 
 func (s *site) logDiagnostics(t *testing.T) {
 	console, _ := os.ReadFile(s.vm.node.Path("log", "qemu.log"))
-	out, _ := s.run(guest, "ip -o address; journalctl -n 80 --no-pager")
+	out, _ := s.run(guest, "ip -o address; journalctl -n 600 --no-pager")
 	t.Logf("--- guest\n%s\n%s", console, out)
 	if s.systems[witness] != nil {
 		out, _ = s.run(witness, "hactl status || true; hactl events")
