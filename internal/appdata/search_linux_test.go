@@ -56,16 +56,19 @@ func (s site) command(script string) *exec.Cmd {
 	return cmd
 }
 
-// start runs a script, and then a process with the options on its command line.
+// start runs a script, and then a process with the options on its command line. That process is a child of the script, so
+// the files of the script are older than the process, however long the script takes.
 func (s site) start(script, options string) []Service {
-	cmd := s.command(script + "\ncd /; exec sh -c 'echo; read line' " + options)
+	cmd := s.command(script + "\ncd /; sh -c 'echo $$; read line' " + options + "; exit")
 	stdin, _ := cmd.StdinPipe()
 	stdout, _ := cmd.StdoutPipe()
 	s.must(cmd.Start())
 	s.Cleanup(func() { stdin.Close(); _ = cmd.Wait() })
-	_, err := stdout.Read(make([]byte, 1))
+
+	var pid int
+	_, err := fmt.Fscanln(stdout, &pid)
 	s.must(err)
-	return []Service{{PIDs: []int{cmd.Process.Pid}}}
+	return []Service{{PIDs: []int{pid}}}
 }
 
 func (s site) expect(r Result, want string) {
