@@ -568,9 +568,9 @@ func (c *Cluster) WaitReady(ctx context.Context) error {
 	})
 }
 
-// waitTimeout returns the limit for one wait. Real web applications start slowly while other tests run.
+// waitTimeout returns the limit for one wait. A real Tomcat starts slowly while other tests run.
 func (c *Cluster) waitTimeout() time.Duration {
-	if c.opts.Example != "" || c.opts.Deploy != nil || c.opts.SlowWaits {
+	if c.opts.Service == "tomcat" || c.opts.SlowWaits {
 		return 4 * time.Minute
 	}
 	return time.Minute

@@ -91,7 +91,7 @@ func newEmptySite(t *testing.T, o siteOptions) *tomcatSite {
 
 	// Cold keeps setUpNode from starting a Tomcat before the application is installed.
 	s := &tomcatSite{options: o, fixture: newSystemdFixture(t,
-		Options{OnlyBoot: true, Cold: true, SlowWaits: true, Networks: o.Networks, Members: nodes, Package: o.Package})}
+		Options{OnlyBoot: true, Cold: true, Networks: o.Networks, Members: nodes, Package: o.Package})}
 	for _, node := range nodes {
 		s.must(s.setUpNode(s.ctx, node))
 	}

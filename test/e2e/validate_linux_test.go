@@ -58,7 +58,7 @@ func TestValidateFindsFailedConnectors(t *testing.T) {
 // The routes come from the environment, which is correct. Then Apache stops keeping sessions on one Tomcat.
 func TestValidateJudgesRoutingOfSessions(t *testing.T) {
 	t.Parallel()
-	c, ctx := startSystemdTestCluster(t, Options{Example: "tomcat-mod_jk", SlowWaits: true})
+	c, ctx := startSystemdTestCluster(t, Options{Example: "tomcat-mod_jk"})
 	run := func(node, script string) {
 		if out, err := c.Shell(ctx, node, "sh", "-ec", script); err != nil {
 			t.Fatal(err, out)

@@ -91,7 +91,7 @@ func (s *yearSite) bootMachines() {
 	s.must(err)
 
 	// Cold keeps setUpNode from starting a Tomcat before the application is installed.
-	s.Cluster, err = StartSystemdCluster(s.ctx, image, Options{OnlyBoot: true, Cold: true, SlowWaits: true, Bin: programs,
+	s.Cluster, err = StartSystemdCluster(s.ctx, image, Options{OnlyBoot: true, Cold: true, Bin: programs,
 		Prepare: func(l *lab.Lab) error { return os.Mkdir(l.SharedDir(), 0o755) }})
 	s.must(err)
 	s.t.Cleanup(func() {
