@@ -29,6 +29,9 @@ const (
 	maxOpenFiles = 4096
 )
 
+// initPID is the process whose mounts every service inherits. Tests replace it.
+var initPID = 1
+
 // process holds the paths that /proc lists for a process of the service. The process can forge the paths.
 type process struct {
 	view
@@ -253,7 +256,7 @@ func (w *walker) searchUnpacked(app installation.Application) {
 // searchAccount follows the hints that need not lead to data.
 func (w *walker) searchAccount(options []pathOption) {
 	// ReadWritePaths= and BindPaths= appear as mounts that only the service has.
-	if common, err := readMounts(1); err == nil {
+	if common, err := readMounts(initPID); err == nil {
 		for _, dir := range slices.Sorted(maps.Keys(w.mounts)) {
 			_, isCommon := common[dir]
 			isException := w.mounts.find(path.Dir(dir)).isReadOnly

@@ -29,8 +29,9 @@ func newSite(t *testing.T) site {
 	}
 	all := systemDirs
 	systemDirs = slices.DeleteFunc(slices.Clone(all), func(dir string) bool { return dir == "/tmp" })
+	initPID = os.Getpid() // In a chroot or a private mount namespace, PID 1 has other mounts than the test.
 	root, err := os.MkdirTemp("/tmp", "appdata")
-	t.Cleanup(func() { systemDirs = all; os.RemoveAll(root) })
+	t.Cleanup(func() { systemDirs, initPID = all, 1; os.RemoveAll(root) })
 	s := site{t, root}
 	s.must(err)
 	s.must(os.Chown(root, serviceUID, serviceUID))
