@@ -34,7 +34,8 @@ func TestSystemdDetectsManualStop(t *testing.T) {
 				t.Fatal(err)
 			}
 		}, false, false},
-		"the supervisor": {"ExecStart=sleep 1000", func(t *testing.T, d *Driver, _ string) {
+		// The SIGKILL may arrive before the SIGTERM of the stop job. Only a clean exit can be mistaken for a manual stop.
+		"the supervisor": {"ExecStart=sleep 1000\nSuccessExitStatus=SIGKILL", func(t *testing.T, d *Driver, _ string) {
 			other, err := New(d.spec, drivertest.Log(t))
 			if err == nil {
 				err = other.Kill(context.Background())
