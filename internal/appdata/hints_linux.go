@@ -29,7 +29,7 @@ const (
 	maxOpenFiles = 4096
 )
 
-// initPID is the process whose mounts every service inherits. Tests replace it.
+// initPID is the PID of init. A mount that init lacks was made for the service alone. Tests use their own PID.
 var initPID = 1
 
 // process holds the paths that /proc lists for a process of the service. The process can forge the paths.

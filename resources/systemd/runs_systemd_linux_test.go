@@ -34,7 +34,8 @@ func TestSystemdDetectsManualStop(t *testing.T) {
 				t.Fatal(err)
 			}
 		}, false, false},
-		// The SIGKILL may arrive before the SIGTERM of the stop job. Only a clean exit can be mistaken for a manual stop.
+		// Kill asks systemd to stop the unit and also sends SIGKILL, so either SIGTERM or SIGKILL ends the process.
+		// With SuccessExitStatus, systemd reports a clean exit in both cases, as it does after systemctl stop.
 		"the supervisor": {"ExecStart=sleep 1000\nSuccessExitStatus=SIGKILL", func(t *testing.T, d *Driver, _ string) {
 			other, err := New(d.spec, drivertest.Log(t))
 			if err == nil {

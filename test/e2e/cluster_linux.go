@@ -568,7 +568,7 @@ func (c *Cluster) WaitReady(ctx context.Context) error {
 	})
 }
 
-// waitTimeout returns the limit for one wait. A real Tomcat starts slowly while other tests run.
+// waitTimeout returns how long a test waits for a condition. On a busy machine, Tomcat needs up to a minute to start.
 func (c *Cluster) waitTimeout() time.Duration {
 	if c.opts.Service == "tomcat" || c.opts.SlowWaits {
 		return 4 * time.Minute
