@@ -8,7 +8,7 @@ import (
 	"io"
 	"net"
 
-	"hacluster/internal/schema"
+	"hacluster/internal/base/schema"
 )
 
 // These are the CPING (type 10) and CPONG (type 9) packets of AJP13, as defined in Tomcat's "ajpv13a"

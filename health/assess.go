@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"hacluster/internal/cluster"
+	"hacluster/internal/core/cluster"
 )
 
 // Assessment is what the probes show about a running service. cluster.ResourceReport documents the fields of the same name.

@@ -9,8 +9,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"hacluster/internal/clock"
-	"hacluster/internal/cluster"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/core/cluster"
 )
 
 // A verdict abbreviates an Assessment for the tables of the tests.

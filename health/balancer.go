@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
-	"hacluster/internal/httpd"
-	"hacluster/internal/schema"
+	"hacluster/internal/app/httpd"
+	"hacluster/internal/base/schema"
 )
 
 // KindBalancer reads the state of the load balancer members from the status page of Apache httpd.

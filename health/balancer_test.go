@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/httpd/httpdtest"
+	"hacluster/internal/app/httpd/httpdtest"
 )
 
 func TestBalancerRequiresUsableMember(t *testing.T) {

@@ -13,7 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"hacluster/internal/netutil"
+	"hacluster/internal/base/netutil"
 )
 
 // classifiedError is an error whose outcome is already known. classifyError passes that outcome through.

@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"hacluster/internal/clock"
+	"hacluster/internal/base/clock"
 )
 
 // A page that takes five seconds must not get the service killed, whatever the probe's timeout. A service

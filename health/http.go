@@ -19,9 +19,9 @@ import (
 	"strconv"
 	"strings"
 
-	"hacluster/internal/schema"
-	"hacluster/internal/secret"
-	"hacluster/internal/text"
+	"hacluster/internal/base/schema"
+	"hacluster/internal/base/secret"
+	"hacluster/internal/base/text"
 )
 
 // These are the maximum numbers of bytes that are read of a response.

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"unicode"
 
-	"hacluster/internal/schema"
-	"hacluster/internal/secret"
+	"hacluster/internal/base/schema"
+	"hacluster/internal/base/secret"
 )
 
 // These keys are read by parseURLAndTLS.

@@ -13,7 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"hacluster/internal/testutil"
+	"hacluster/internal/base/testutil"
 )
 
 func TestTentativeAddressIsNotLocal(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"time"
 
-	"hacluster/internal/schema"
+	"hacluster/internal/base/schema"
 )
 
 // KindPing sends ICMP echo requests to a host.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"hacluster/internal/proc"
+	"hacluster/internal/base/proc"
 )
 
 // portKeepers are programs that hold the listening sockets of unrelated services.

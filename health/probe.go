@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"hacluster/internal/text"
+	"hacluster/internal/base/text"
 )
 
 // cleanupTimeout is how long a check may take after its timeout to kill a script or close a connection. After

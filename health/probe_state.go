@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"hacluster/internal/cluster"
+	"hacluster/internal/core/cluster"
 )
 
 const (

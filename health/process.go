@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"hacluster/internal/schema"
-	"hacluster/internal/servicefs"
+	"hacluster/internal/base/schema"
+	"hacluster/internal/base/servicefs"
 )
 
 // KindProcess checks whether a process is running.

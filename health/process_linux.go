@@ -9,7 +9,7 @@ import (
 	"github.com/prometheus/procfs"
 	"golang.org/x/sys/unix"
 
-	"hacluster/internal/proc"
+	"hacluster/internal/base/proc"
 )
 
 // newProcessCheck returns a check that passes if the process exists and is not a zombie.

@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/proc"
-	"hacluster/internal/testutil"
+	"hacluster/internal/base/proc"
+	"hacluster/internal/base/testutil"
 )
 
 // startSleeper starts a process with a unique name.

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"hacluster/internal/clock"
+	"hacluster/internal/base/clock"
 )
 
 // Observer receives each result, one at a time. It must not block.

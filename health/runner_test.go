@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"hacluster/internal/clock"
+	"hacluster/internal/base/clock"
 )
 
 // fakeService gives each probe a latency and an outcome, which a test can change, and records the checks.

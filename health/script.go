@@ -7,9 +7,9 @@ import (
 	"os/exec"
 	"strings"
 
-	"hacluster/internal/proc"
-	"hacluster/internal/schema"
-	"hacluster/internal/secret"
+	"hacluster/internal/base/proc"
+	"hacluster/internal/base/schema"
+	"hacluster/internal/base/secret"
 )
 
 // waitDelay limits the wait for the output pipe, which a descendant outside the script's process group may

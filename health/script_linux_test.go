@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/proc"
-	"hacluster/internal/testutil"
+	"hacluster/internal/base/proc"
+	"hacluster/internal/base/testutil"
 )
 
 func shell(text string) []string { return []string{"/bin/sh", "-c", text} }

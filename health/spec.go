@@ -14,7 +14,7 @@ import (
 	"strings"
 	"time"
 
-	"hacluster/internal/schema"
+	"hacluster/internal/base/schema"
 )
 
 // Kind is the name of a probe Type, as written in cluster.toml.

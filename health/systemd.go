@@ -3,7 +3,7 @@ package health
 import (
 	"context"
 
-	"hacluster/internal/schema"
+	"hacluster/internal/base/schema"
 )
 
 // KindSystemd checks whether a systemd unit is active.

@@ -5,7 +5,7 @@ import (
 	"net"
 	"strconv"
 
-	"hacluster/internal/schema"
+	"hacluster/internal/base/schema"
 )
 
 // KindTCP checks whether a port accepts connections.

@@ -8,9 +8,9 @@ import (
 	"fmt"
 	"time"
 
-	"hacluster/internal/fsutil"
-	"hacluster/internal/secret"
-	"hacluster/internal/servicefs"
+	"hacluster/internal/base/fsutil"
+	"hacluster/internal/base/secret"
+	"hacluster/internal/base/servicefs"
 )
 
 // CertificateWarningPeriod is how long before its expiry a served certificate is reported.

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"hacluster/internal/backoff"
+	"hacluster/internal/base/backoff"
 )
 
 // Tracker collects the probe results of one resource, from which Assess determines its state. It is an immutable value

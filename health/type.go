@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"hacluster/internal/schema"
-	"hacluster/internal/timefmt"
+	"hacluster/internal/base/schema"
+	"hacluster/internal/base/timefmt"
 )
 
 // Types is the registry of probe types. Messages and the manual list them in this order.

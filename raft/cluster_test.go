@@ -13,12 +13,12 @@ import (
 	hraft "github.com/hashicorp/raft"
 	"go.uber.org/goleak"
 
-	"hacluster/internal/catalog"
-	"hacluster/internal/cluster"
-	"hacluster/internal/lease"
-	"hacluster/internal/pki"
-	"hacluster/internal/testutil"
-	"hacluster/internal/transport"
+	"hacluster/internal/base/testutil"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/lease"
+	"hacluster/internal/peer/pki"
+	"hacluster/internal/peer/transport"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

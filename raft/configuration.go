@@ -8,8 +8,8 @@ import (
 	"slices"
 	"time"
 
-	"hacluster/internal/clock"
-	"hacluster/internal/lease"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/core/lease"
 
 	hraft "github.com/hashicorp/raft"
 )

@@ -23,7 +23,7 @@ import (
 	hraft "github.com/hashicorp/raft"
 	"golang.org/x/sys/unix"
 
-	"hacluster/internal/testutil"
+	"hacluster/internal/base/testutil"
 )
 
 // tinyDisk mounts a 512 KiB file system and returns its directory.

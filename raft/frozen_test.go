@@ -13,10 +13,10 @@ import (
 	"github.com/hashicorp/go-hclog"
 	hraft "github.com/hashicorp/raft"
 
-	"hacluster/internal/catalog"
-	"hacluster/internal/cluster"
-	"hacluster/internal/cluster/clustertest"
-	"hacluster/internal/incident"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/cluster/clustertest"
+	"hacluster/internal/core/incident"
 	"hacluster/test/frozen"
 )
 

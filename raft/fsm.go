@@ -11,9 +11,9 @@ import (
 
 	hraft "github.com/hashicorp/raft"
 
-	"hacluster/internal/catalog"
-	"hacluster/internal/cluster"
-	"hacluster/internal/lease"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/lease"
 )
 
 // snapshotFormat returns the number that a snapshot of a format has in its file. Those numbers start at 1. Unknown numbers

@@ -11,7 +11,7 @@ import (
 
 	hraft "github.com/hashicorp/raft"
 
-	"hacluster/internal/cluster"
+	"hacluster/internal/core/cluster"
 )
 
 func newTestFSM(apply func(cluster.State, cluster.Proposal) (cluster.State, cluster.Result)) *fsm {

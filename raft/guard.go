@@ -10,7 +10,7 @@ import (
 
 	hraft "github.com/hashicorp/raft"
 
-	"hacluster/internal/clock"
+	"hacluster/internal/base/clock"
 	"hacluster/raft/votes"
 )
 

@@ -14,7 +14,7 @@ import (
 
 	hraft "github.com/hashicorp/raft"
 
-	"hacluster/internal/transport"
+	"hacluster/internal/peer/transport"
 )
 
 // TestHintLatency measures how long after Propose has returned a follower applies the entry.

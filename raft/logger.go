@@ -12,7 +12,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	hraft "github.com/hashicorp/raft"
 
-	"hacluster/internal/text"
+	"hacluster/internal/base/text"
 )
 
 // newLibraryLogger forwards the library's log to slog. Warnings and errors are rate limited per message and

@@ -8,7 +8,7 @@ import (
 
 	hraft "github.com/hashicorp/raft"
 
-	"hacluster/internal/lease"
+	"hacluster/internal/core/lease"
 )
 
 const (

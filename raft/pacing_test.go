@@ -5,7 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"hacluster/internal/lease"
+	"hacluster/internal/core/lease"
 )
 
 func (c *testCluster) deriveTiming(p lease.Profile) lease.Timing {

@@ -12,7 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"hacluster/internal/cluster"
+	"hacluster/internal/core/cluster"
 )
 
 // S1: in earlier states, a node with this name may have been the only voter and an owner.

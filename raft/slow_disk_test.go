@@ -11,7 +11,7 @@ import (
 
 	hraft "github.com/hashicorp/raft"
 
-	"hacluster/internal/lease"
+	"hacluster/internal/core/lease"
 )
 
 // A log write on a slow disk can take longer than an election timeout. Proposals must wait instead of

@@ -13,7 +13,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
-	"hacluster/internal/fsutil"
+	"hacluster/internal/base/fsutil"
 )
 
 const (

@@ -11,7 +11,7 @@ import (
 
 	hraft "github.com/hashicorp/raft"
 
-	"hacluster/internal/transport"
+	"hacluster/internal/peer/transport"
 )
 
 // streamLayer implements hraft.StreamLayer with node names as addresses. It tracks its connections, because

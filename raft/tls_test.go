@@ -13,7 +13,7 @@ import (
 
 	hraft "github.com/hashicorp/raft"
 
-	"hacluster/internal/transport"
+	"hacluster/internal/peer/transport"
 )
 
 // impersonate replaces a node with an attacker that sends the same msgpack response to every request.

@@ -10,8 +10,8 @@ import (
 	hraft "github.com/hashicorp/raft"
 	"golang.org/x/time/rate"
 
-	"hacluster/internal/backoff"
-	"hacluster/internal/clock"
+	"hacluster/internal/base/backoff"
+	"hacluster/internal/base/clock"
 )
 
 // peerTransport extends the library's transport. It restricts witnesses (see witness.go), feeds the commit

@@ -10,8 +10,8 @@ import (
 
 	hraft "github.com/hashicorp/raft"
 
-	"hacluster/internal/clock"
-	"hacluster/internal/transport"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/peer/transport"
 )
 
 // A witness votes but never leads. If it has entries that no running member has, it sends them to a

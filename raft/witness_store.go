@@ -8,7 +8,7 @@ import (
 
 	hraft "github.com/hashicorp/raft"
 
-	"hacluster/internal/lease"
+	"hacluster/internal/core/lease"
 )
 
 // A witness store is a voter without a process. While this member holds the witness vote, its transport grants that

@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"hacluster/internal/lease"
+	"hacluster/internal/core/lease"
 )
 
 func TestMemberLeadsAloneOnlyWithWitnessVote(t *testing.T) {

@@ -5,7 +5,7 @@ import (
 	"net/netip"
 	"strings"
 
-	"hacluster/internal/schema"
+	"hacluster/internal/base/schema"
 )
 
 // KindAddress is a virtual IP. It has no driver, because package internal/agent/address manages it.

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"hacluster/internal/schema"
+	"hacluster/internal/base/schema"
 )
 
 var cgroupKey = schema.Key{Name: "cgroup", Type: schema.NonEmptyString, Example: `"idm.slice"`,

@@ -4,7 +4,7 @@ import (
 	"path"
 	"slices"
 
-	"hacluster/internal/schema"
+	"hacluster/internal/base/schema"
 )
 
 var deployDirsKey = schema.Key{Name: "deploy_dirs", Type: schema.ListOf(schema.AbsolutePath), Example: `["/etc/ssl/idm"]`,

@@ -9,9 +9,9 @@ import (
 	"reflect"
 	"time"
 
-	"hacluster/internal/catalog"
-	"hacluster/internal/incident"
-	"hacluster/internal/text"
+	"hacluster/internal/base/text"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/incident"
 )
 
 // Driver runs one resource. Start and Stop block until the operating system confirms the result or ctx is

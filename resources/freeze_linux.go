@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"hacluster/internal/proc"
+	"hacluster/internal/base/proc"
 )
 
 // thawer is a proc.Freezer or a proc.Slice.

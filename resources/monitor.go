@@ -1,8 +1,8 @@
 package resources
 
 import (
-	"hacluster/internal/schema"
-	"hacluster/internal/text"
+	"hacluster/internal/base/schema"
+	"hacluster/internal/base/text"
 )
 
 // KindMonitor is a service that the cluster only probes, on every node. Another program, such as systemd or Docker,

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"hacluster/internal/schema"
+	"hacluster/internal/base/schema"
 )
 
 // Agent names an Open Cluster Framework (OCF) agent and holds the parameters of one resource.

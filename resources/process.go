@@ -3,7 +3,7 @@ package resources
 import (
 	"strings"
 
-	"hacluster/internal/schema"
+	"hacluster/internal/base/schema"
 )
 
 // KindProcess is one program that stays in the foreground.

@@ -1,6 +1,6 @@
 package resources
 
-import "hacluster/internal/schema"
+import "hacluster/internal/base/schema"
 
 // KindScript is a service with commands for start, stop and status.
 const KindScript Kind = "script"

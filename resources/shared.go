@@ -1,6 +1,6 @@
 package resources
 
-import "hacluster/internal/schema"
+import "hacluster/internal/base/schema"
 
 // KindShared refers to a unit that a resource of another group starts and stops. It restricts its own group
 // to nodes on which the unit runs.

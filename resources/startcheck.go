@@ -8,8 +8,8 @@ import (
 	"regexp"
 	"strings"
 
-	"hacluster/internal/catalog"
-	"hacluster/internal/servicefs"
+	"hacluster/internal/base/servicefs"
+	"hacluster/internal/core/catalog"
 )
 
 // StartChecker is implemented by drivers that can check whether a stopped service has what it needs in order to start.

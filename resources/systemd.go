@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"hacluster/internal/schema"
+	"hacluster/internal/base/schema"
 )
 
 // KindSystemd is a unit that systemd runs.

@@ -1,8 +1,8 @@
 package resources
 
 import (
-	"hacluster/internal/schema"
-	"hacluster/internal/text"
+	"hacluster/internal/base/schema"
+	"hacluster/internal/base/text"
 )
 
 // KindTomcat is a Tomcat that runs as a systemd unit or a Windows service.

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"hacluster/internal/schema"
+	"hacluster/internal/base/schema"
 )
 
 // Type describes one resource type of cluster.toml. Each type is defined in its own file and listed in Types.

@@ -3,7 +3,7 @@ package resources
 import (
 	"strings"
 
-	"hacluster/internal/schema"
+	"hacluster/internal/base/schema"
 )
 
 // KindWindowsService is a Windows service. Spec.Unit is its service name, not its display name, and

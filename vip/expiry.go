@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"time"
 
-	"hacluster/internal/clock"
-	"hacluster/internal/lease"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/core/lease"
 )
 
 // ExpiryDelay describes how long after the end of its lifetime this machine removes an address. For Linux the

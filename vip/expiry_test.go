@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/lease"
+	"hacluster/internal/core/lease"
 )
 
 func TestExpiryDelaySlack(t *testing.T) {

@@ -5,7 +5,7 @@ import (
 	"net"
 	"net/netip"
 
-	"hacluster/internal/netutil"
+	"hacluster/internal/base/netutil"
 )
 
 const (

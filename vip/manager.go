@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"hacluster/internal/clock"
+	"hacluster/internal/base/clock"
 )
 
 // Add is AddBy with a lifetime that starts now.

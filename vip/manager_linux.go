@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"hacluster/internal/clock"
+	"hacluster/internal/base/clock"
 	"hacluster/vip/internal/nl"
 )
 

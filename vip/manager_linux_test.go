@@ -18,8 +18,8 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"hacluster/internal/clock"
-	"hacluster/internal/testutil"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/base/testutil"
 	"hacluster/vip/viptest"
 )
 

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"hacluster/internal/clock"
+	"hacluster/internal/base/clock"
 	"hacluster/vip/internal/nl"
 )
 

@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/clock"
-	"hacluster/internal/testutil"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/base/testutil"
 )
 
 // These tests change the addresses of testInterface. Under Wine they prove nothing about Windows itself. See

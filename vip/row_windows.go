@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/windows"
 	"golang.org/x/sys/windows/registry"
 
-	"hacluster/internal/clock"
+	"hacluster/internal/base/clock"
 )
 
 // addressRow is an entry of the Windows unicast address table.

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"hacluster/internal/text"
+	"hacluster/internal/base/text"
 )
 
 // addressTable holds all addresses of this node at one moment. It is shared and must not be modified.

@@ -11,7 +11,7 @@ import (
 	rtnl "github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 
-	"hacluster/internal/clock"
+	"hacluster/internal/base/clock"
 	"hacluster/vip/internal/nl"
 )
 

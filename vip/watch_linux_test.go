@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/testutil"
+	"hacluster/internal/base/testutil"
 	"hacluster/vip/viptest"
 )
 

@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/windows"
 
-	"hacluster/internal/clock"
+	"hacluster/internal/base/clock"
 )
 
 // pollInterval is how often Watch rereads the tables in case a notification was missed.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"hacluster/internal/api"
+	"hacluster/internal/manage/api"
 )
 
 // A freshly installed machine has no agent that the user could start.

@@ -7,10 +7,10 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"hacluster/internal/api"
+	"hacluster/internal/base/schema"
 	"hacluster/internal/config"
-	"hacluster/internal/lease"
-	"hacluster/internal/schema"
+	"hacluster/internal/core/lease"
+	"hacluster/internal/manage/api"
 )
 
 // applyCmd implements `hactl apply`.

@@ -16,8 +16,8 @@ import (
 	"time"
 	"unicode"
 
-	"hacluster/internal/schema"
-	"hacluster/internal/secret"
+	"hacluster/internal/base/schema"
+	"hacluster/internal/base/secret"
 )
 
 // maxArchiveFileSize limits each file in an archive, in bytes. Longer files lose their beginning.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"hacluster/internal/cliutil"
+	"hacluster/internal/base/cliutil"
 )
 
 // withArg returns an action that requires exactly one argument. what names the argument in error messages.

@@ -12,12 +12,12 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"hacluster/internal/api"
-	"hacluster/internal/backup"
+	"hacluster/internal/base/fsutil"
+	"hacluster/internal/base/text"
 	"hacluster/internal/config"
-	"hacluster/internal/fsutil"
-	"hacluster/internal/pki"
-	"hacluster/internal/text"
+	"hacluster/internal/manage/api"
+	"hacluster/internal/manage/backup"
+	"hacluster/internal/peer/pki"
 )
 
 func backupCommand(e *env) *cli.Command {

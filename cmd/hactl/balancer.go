@@ -8,9 +8,9 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"hacluster/internal/api"
-	"hacluster/internal/balancer"
-	"hacluster/internal/httpd"
+	"hacluster/internal/app/balancer"
+	"hacluster/internal/app/httpd"
+	"hacluster/internal/manage/api"
 )
 
 func balancerCommand(e *env) *cli.Command {

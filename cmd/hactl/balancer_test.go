@@ -1,8 +1,8 @@
 package main
 
 import (
-	"hacluster/internal/api"
-	"hacluster/internal/balancer"
+	"hacluster/internal/app/balancer"
+	"hacluster/internal/manage/api"
 )
 
 // withBalancers adds load balancers for which n1 is drained and n2 is unreachable.

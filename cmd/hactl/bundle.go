@@ -16,14 +16,14 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"hacluster/internal/api"
-	"hacluster/internal/api/remote"
-	"hacluster/internal/cluster"
+	"hacluster/internal/base/text"
+	"hacluster/internal/base/timefmt"
 	"hacluster/internal/config"
-	"hacluster/internal/identity"
-	"hacluster/internal/pki"
-	"hacluster/internal/text"
-	"hacluster/internal/timefmt"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/manage/api"
+	"hacluster/internal/manage/api/remote"
+	"hacluster/internal/peer/identity"
+	"hacluster/internal/peer/pki"
 )
 
 // bundleCmd implements `hactl support-bundle`, which collects diagnostics from all nodes into a support archive.

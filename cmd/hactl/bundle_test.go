@@ -16,9 +16,9 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/api"
-	"hacluster/internal/catalog"
-	"hacluster/internal/cluster"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/manage/api"
 )
 
 // readBundle returns the files of a bundle by their path below its top directory.

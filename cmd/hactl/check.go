@@ -11,11 +11,11 @@ import (
 	"github.com/BurntSushi/toml"
 	"github.com/urfave/cli/v2"
 
-	"hacluster/internal/api"
+	"hacluster/internal/base/text"
 	"hacluster/internal/config"
-	"hacluster/internal/identity"
-	"hacluster/internal/text"
-	"hacluster/internal/watchdog"
+	"hacluster/internal/guard/watchdog"
+	"hacluster/internal/manage/api"
+	"hacluster/internal/peer/identity"
 )
 
 // checkCmd implements `hactl check`.

@@ -9,10 +9,10 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/api"
-	"hacluster/internal/api/apitest"
-	"hacluster/internal/cluster"
-	"hacluster/internal/identity"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/manage/api"
+	"hacluster/internal/manage/api/apitest"
+	"hacluster/internal/peer/identity"
 )
 
 // Moving a VIP that is also a node's address would disconnect that node.

@@ -8,10 +8,10 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"hacluster/internal/api"
-	"hacluster/internal/cliutil"
+	"hacluster/internal/base/cliutil"
+	"hacluster/internal/base/text"
 	"hacluster/internal/config"
-	"hacluster/internal/text"
+	"hacluster/internal/manage/api"
 )
 
 // completionScripts holds the script for each shell. They all delegate to `hactl __complete`.

@@ -9,9 +9,9 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"hacluster/internal/api"
 	"hacluster/internal/config"
-	"hacluster/internal/lease"
+	"hacluster/internal/core/lease"
+	"hacluster/internal/manage/api"
 )
 
 func configCommand(e *env) *cli.Command {

@@ -6,9 +6,9 @@ import (
 	"strings"
 	"testing"
 
-	"hacluster/internal/api"
-	"hacluster/internal/api/apitest"
 	"hacluster/internal/config"
+	"hacluster/internal/manage/api"
+	"hacluster/internal/manage/api/apitest"
 )
 
 func TestOnlyConfigExportShowsSecrets(t *testing.T) {

@@ -4,11 +4,11 @@ import (
 	"context"
 	"strings"
 
-	"hacluster/internal/timefmt"
+	"hacluster/internal/base/timefmt"
 
 	"github.com/urfave/cli/v2"
 
-	"hacluster/internal/api"
+	"hacluster/internal/manage/api"
 )
 
 func consoleCommand(e *env) *cli.Command {

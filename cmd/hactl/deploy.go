@@ -13,12 +13,12 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"hacluster/internal/api"
-	"hacluster/internal/catalog"
-	"hacluster/internal/cluster"
-	"hacluster/internal/deploy"
-	"hacluster/internal/explain"
-	"hacluster/internal/timefmt"
+	"hacluster/internal/app/deploy"
+	"hacluster/internal/base/timefmt"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/manage/api"
+	"hacluster/internal/manage/explain"
 )
 
 const (

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"hacluster/internal/catalog"
-	"hacluster/internal/cliutil/clitest"
+	"hacluster/internal/base/cliutil/clitest"
+	"hacluster/internal/core/catalog"
 	"hacluster/test/report"
 )
 

@@ -10,8 +10,8 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"hacluster/internal/api"
-	"hacluster/internal/drift"
+	"hacluster/internal/app/drift"
+	"hacluster/internal/manage/api"
 )
 
 // driftTimeout allows for the first, uncached scan of large web applications.

@@ -8,11 +8,11 @@ import (
 	"strings"
 	"testing"
 
-	"hacluster/internal/api"
-	"hacluster/internal/api/apitest"
-	"hacluster/internal/catalog"
-	"hacluster/internal/drift"
-	"hacluster/internal/incident"
+	"hacluster/internal/app/drift"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/incident"
+	"hacluster/internal/manage/api"
+	"hacluster/internal/manage/api/apitest"
 )
 
 func TestDriftOutput(t *testing.T) {

@@ -12,8 +12,8 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"hacluster/internal/api"
 	"hacluster/internal/config"
+	"hacluster/internal/manage/api"
 )
 
 func editCommand(e *env) *cli.Command {

@@ -9,8 +9,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"hacluster/internal/catalog"
-	"hacluster/internal/cluster"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
 )
 
 func TestEventsFollow(t *testing.T) {

@@ -8,10 +8,10 @@ import (
 	"fmt"
 	"io/fs"
 
-	"hacluster/internal/api"
-	"hacluster/internal/lifecycle"
-	"hacluster/internal/pki"
-	"hacluster/internal/text"
+	"hacluster/internal/base/text"
+	"hacluster/internal/manage/api"
+	"hacluster/internal/manage/lifecycle"
+	"hacluster/internal/peer/pki"
 )
 
 // The exit codes are a stable interface, which docs/reference/exit-codes.md and the help document.

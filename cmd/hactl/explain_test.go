@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"hacluster/internal/catalog"
+	"hacluster/internal/core/catalog"
 )
 
 func TestExplainWorksWithoutCluster(t *testing.T) {

@@ -8,11 +8,11 @@ import (
 	"strings"
 	"time"
 
-	"hacluster/internal/timefmt"
+	"hacluster/internal/base/timefmt"
 
 	"github.com/urfave/cli/v2"
 
-	"hacluster/internal/api"
+	"hacluster/internal/manage/api"
 )
 
 // fenceTimeout allows for two levels of slow devices with retries. The operation continues if hactl stops

@@ -5,8 +5,8 @@ import (
 	"regexp"
 	"strings"
 
+	"hacluster/internal/base/text"
 	"hacluster/internal/config"
-	"hacluster/internal/text"
 )
 
 // keyFileMode is the mode of any file on Windows, where the ACL of the directory protects keys.

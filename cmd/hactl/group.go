@@ -8,7 +8,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"hacluster/internal/api"
+	"hacluster/internal/manage/api"
 )
 
 var drainFlag = &cli.DurationFlag{Name: "drain-timeout", Value: 30 * time.Second,

@@ -7,8 +7,8 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"hacluster/internal/base/schema"
 	"hacluster/internal/config"
-	"hacluster/internal/schema"
 )
 
 const (

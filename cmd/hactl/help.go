@@ -3,7 +3,7 @@ package main
 import (
 	"github.com/urfave/cli/v2"
 
-	"hacluster/internal/cliutil"
+	"hacluster/internal/base/cliutil"
 )
 
 const appDescription = `Options can appear anywhere on the command line. The options on this page work with every ` +

@@ -6,9 +6,9 @@ import (
 	"strings"
 	"time"
 
-	"hacluster/internal/catalog"
-	"hacluster/internal/incident"
-	"hacluster/internal/timefmt"
+	"hacluster/internal/base/timefmt"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/incident"
 )
 
 // fieldWidth is the column at which the text of a field starts.

@@ -9,13 +9,13 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"hacluster/internal/api"
-	"hacluster/internal/clock"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/base/text"
 	"hacluster/internal/config"
-	"hacluster/internal/identity"
-	"hacluster/internal/lifecycle"
-	"hacluster/internal/pki"
-	"hacluster/internal/text"
+	"hacluster/internal/manage/api"
+	"hacluster/internal/manage/lifecycle"
+	"hacluster/internal/peer/identity"
+	"hacluster/internal/peer/pki"
 )
 
 // joinCmd implements `hactl join`, which adds this machine to an existing cluster.

@@ -13,14 +13,14 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"hacluster/internal/api"
-	"hacluster/internal/api/apitest"
-	"hacluster/internal/cluster"
 	"hacluster/internal/config"
-	"hacluster/internal/identity"
-	"hacluster/internal/lifecycle"
-	"hacluster/internal/pki"
-	"hacluster/internal/transport"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/manage/api"
+	"hacluster/internal/manage/api/apitest"
+	"hacluster/internal/manage/lifecycle"
+	"hacluster/internal/peer/identity"
+	"hacluster/internal/peer/pki"
+	"hacluster/internal/peer/transport"
 )
 
 // machine is a temporary directory that stands in for a machine's file system.

@@ -9,9 +9,9 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"hacluster/internal/api"
-	"hacluster/internal/api/apitest"
-	"hacluster/internal/cluster"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/manage/api"
+	"hacluster/internal/manage/api/apitest"
 )
 
 // Scripts parse all of stdout and iterate over lists without checking for null.

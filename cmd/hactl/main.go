@@ -19,8 +19,8 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"hacluster/internal/cliutil"
-	"hacluster/internal/text"
+	"hacluster/internal/base/cliutil"
+	"hacluster/internal/base/text"
 )
 
 // linkerVersion is set by the linker: -ldflags "-X main.linkerVersion=v1.2.3".

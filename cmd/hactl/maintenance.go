@@ -8,8 +8,8 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"hacluster/internal/api"
-	"hacluster/internal/cluster"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/manage/api"
 )
 
 func maintenanceCommand(e *env) *cli.Command {

@@ -7,8 +7,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"hacluster/internal/api"
-	"hacluster/internal/api/apitest"
+	"hacluster/internal/manage/api"
+	"hacluster/internal/manage/api/apitest"
 )
 
 func TestDrainExtendsWaitTimeout(t *testing.T) {

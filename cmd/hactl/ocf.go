@@ -6,12 +6,12 @@ import (
 	"errors"
 	"strings"
 
-	"hacluster/internal/timefmt"
+	"hacluster/internal/base/timefmt"
 
 	"github.com/urfave/cli/v2"
 
+	"hacluster/internal/base/text"
 	"hacluster/internal/config"
-	"hacluster/internal/text"
 	"hacluster/resources"
 	"hacluster/resources/ocf"
 )

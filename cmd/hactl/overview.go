@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"hacluster/internal/api"
-	"hacluster/internal/cluster"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/manage/api"
 )
 
 // These limits keep `hactl status` short unless --all is given.

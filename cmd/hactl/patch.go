@@ -17,14 +17,14 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"hacluster/internal/api"
-	"hacluster/internal/catalog"
-	"hacluster/internal/clock"
-	"hacluster/internal/cluster"
-	"hacluster/internal/explain"
-	"hacluster/internal/incident"
-	"hacluster/internal/text"
-	"hacluster/internal/timefmt"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/base/text"
+	"hacluster/internal/base/timefmt"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/incident"
+	"hacluster/internal/manage/api"
+	"hacluster/internal/manage/explain"
 )
 
 var patchExample = "hactl node patch --reboot -- " + text.Local.Choose("./install-updates", "msiexec /i update.msi /qn /norestart")

@@ -9,10 +9,10 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"hacluster/internal/api"
-	"hacluster/internal/api/apitest"
-	"hacluster/internal/catalog"
-	"hacluster/internal/cluster"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/manage/api"
+	"hacluster/internal/manage/api/apitest"
 )
 
 // fakePrograms makes shell scripts the only programs in the path. The result lists their calls.

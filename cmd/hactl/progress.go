@@ -8,8 +8,8 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"hacluster/internal/clock"
-	"hacluster/internal/timefmt"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/base/timefmt"
 )
 
 // progressReminder is the shortest time after which an unchanged step is printed again, if stderr is not a terminal.

@@ -20,12 +20,12 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"hacluster/health"
-	"hacluster/internal/api"
-	"hacluster/internal/cluster"
+	"hacluster/internal/base/schema"
+	"hacluster/internal/base/text"
 	"hacluster/internal/config"
-	"hacluster/internal/protect"
-	"hacluster/internal/schema"
-	"hacluster/internal/text"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/manage/api"
+	"hacluster/internal/manage/protect"
 )
 
 // memberWaitTimeout is how long protect waits for a member that has only just joined.

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"hacluster/internal/appdata"
-	"hacluster/internal/protect"
+	"hacluster/internal/app/appdata"
+	"hacluster/internal/manage/protect"
 )
 
 // printData prints the section "Data" of `hactl protect`, with its text at a column.

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"hacluster/internal/config"
-	"hacluster/internal/protect"
+	"hacluster/internal/manage/protect"
 )
 
 func TestProtectAsksAboutData(t *testing.T) {

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"slices"
 
-	"hacluster/internal/api"
-	"hacluster/internal/drift"
+	"hacluster/internal/app/drift"
+	"hacluster/internal/manage/api"
 )
 
 // maxShownDifferences keeps the output readable if a standby lacks a whole directory.

@@ -7,9 +7,9 @@ import (
 	"strings"
 	"testing"
 
-	"hacluster/internal/api"
-	"hacluster/internal/api/apitest"
-	"hacluster/internal/drift"
+	"hacluster/internal/app/drift"
+	"hacluster/internal/manage/api"
+	"hacluster/internal/manage/api/apitest"
 )
 
 func TestProtectGivesOnlyAdviceThatApplies(t *testing.T) {

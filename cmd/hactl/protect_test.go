@@ -14,12 +14,12 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"hacluster/internal/api"
-	"hacluster/internal/api/apitest"
-	"hacluster/internal/appdata"
+	"hacluster/internal/app/appdata"
+	"hacluster/internal/app/tomcatlint"
 	"hacluster/internal/config"
-	"hacluster/internal/protect"
-	"hacluster/internal/tomcatlint"
+	"hacluster/internal/manage/api"
+	"hacluster/internal/manage/api/apitest"
+	"hacluster/internal/manage/protect"
 	"hacluster/resources"
 )
 

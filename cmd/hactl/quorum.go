@@ -11,11 +11,11 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"hacluster/internal/api"
-	"hacluster/internal/cluster"
+	"hacluster/internal/base/text"
 	"hacluster/internal/config"
-	"hacluster/internal/lifecycle"
-	"hacluster/internal/text"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/manage/api"
+	"hacluster/internal/manage/lifecycle"
 	"hacluster/raft"
 )
 

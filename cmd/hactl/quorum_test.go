@@ -7,12 +7,12 @@ import (
 	"strings"
 	"testing"
 
-	"hacluster/internal/api"
-	"hacluster/internal/catalog"
-	"hacluster/internal/cluster"
-	"hacluster/internal/identity"
-	"hacluster/internal/lifecycle"
-	"hacluster/internal/pki"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/manage/api"
+	"hacluster/internal/manage/lifecycle"
+	"hacluster/internal/peer/identity"
+	"hacluster/internal/peer/pki"
 	"hacluster/raft"
 )
 

@@ -10,12 +10,12 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"hacluster/internal/api"
-	"hacluster/internal/api/apitest"
+	"hacluster/internal/base/text"
 	"hacluster/internal/config"
-	"hacluster/internal/identity"
-	"hacluster/internal/pki"
-	"hacluster/internal/text"
+	"hacluster/internal/manage/api"
+	"hacluster/internal/manage/api/apitest"
+	"hacluster/internal/peer/identity"
+	"hacluster/internal/peer/pki"
 )
 
 // newDamagedNode returns a running first node and a joined node whose store is damaged.

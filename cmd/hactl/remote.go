@@ -5,12 +5,12 @@ import (
 	"os"
 	"strconv"
 
-	"hacluster/internal/api"
-	"hacluster/internal/api/remote"
+	"hacluster/internal/base/text"
 	"hacluster/internal/config"
-	"hacluster/internal/pki"
-	"hacluster/internal/text"
-	"hacluster/internal/transport"
+	"hacluster/internal/manage/api"
+	"hacluster/internal/manage/api/remote"
+	"hacluster/internal/peer/pki"
+	"hacluster/internal/peer/transport"
 )
 
 // remoteClient returns a mutual TLS client for the member at addr. It authenticates with --cert or else with

@@ -11,15 +11,15 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"hacluster/internal/cluster"
+	"hacluster/internal/app/confgen"
+	"hacluster/internal/base/text"
 	"hacluster/internal/config"
-	"hacluster/internal/httpdconf"
-	"hacluster/internal/lease"
-	"hacluster/internal/text"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/lease"
 )
 
 func renderCommand(e *env) *cli.Command {
-	verb := func(name, usage string, text func([]httpdconf.Pool) string, flags ...cli.Flag) *cli.Command {
+	verb := func(name, usage string, text func([]confgen.Pool) string, flags ...cli.Flag) *cli.Command {
 		return &cli.Command{Name: name, Usage: usage, Flags: append(flags, poolFlags()...),
 			UsageText: "hactl config render " + name + " --group web",
 			Action: withoutArgs(func(c *cli.Context) error {
@@ -46,8 +46,8 @@ func renderCommand(e *env) *cli.Command {
 		UsageText: "hactl config render mod_jk " + text.Local.Choose(">", "| Set-Content") + " tomcat.conf\n" +
 			"hactl config render server.xml --node tomcat2",
 		Subcommands: []*cli.Command{
-			verb("mod_jk", "Generate an Apache configuration that uses mod_jk", httpdconf.ModJK, limitFlags()...),
-			verb("mod_proxy", "Generate an Apache configuration that uses mod_proxy", httpdconf.ModProxy, limitFlags()...),
+			verb("mod_jk", "Generate an Apache configuration that uses mod_jk", confgen.ModJK, limitFlags()...),
+			verb("mod_proxy", "Generate an Apache configuration that uses mod_proxy", confgen.ModProxy, limitFlags()...),
 			verb("server.xml", "Generate the Tomcat server.xml for one node", nil,
 				nodeFlag("Generate the file for `NODE` (default: the node that hactl connects to)"),
 				&cli.BoolFlag{Name: "replicate-sessions",
@@ -80,18 +80,18 @@ func limitFlags() []cli.Flag {
 	return []cli.Flag{
 		&cli.DurationFlag{Name: "ping-timeout", DefaultText: "16s with the standard timing",
 			Usage: "Maximum time that Apache waits for an unresponsive Tomcat before it uses another Tomcat"},
-		&cli.DurationFlag{Name: "reply-timeout", Value: httpdconf.DefaultTimeouts.Reply,
+		&cli.DurationFlag{Name: "reply-timeout", Value: confgen.DefaultTimeouts.Reply,
 			Usage: "Maximum time that Apache waits for the first byte of a response"},
-		&cli.DurationFlag{Name: "retry", Value: httpdconf.DefaultTimeouts.Retry,
+		&cli.DurationFlag{Name: "retry", Value: confgen.DefaultTimeouts.Retry,
 			Usage: "Time that Apache waits before it tries a failed Tomcat again"},
 	}
 }
 
-func parseRenderFlags(c *cli.Context) httpdconf.Options {
-	return httpdconf.Options{Group: c.String("group"), Paths: splitPaths(c.StringSlice("path")), AJP: c.Int("ajp-port"),
+func parseRenderFlags(c *cli.Context) confgen.Options {
+	return confgen.Options{Group: c.String("group"), Paths: splitPaths(c.StringSlice("path")), AJP: c.Int("ajp-port"),
 		HTTP: c.Int("http-port"), HTTPS: c.Int("https-port"), Replicate: c.Bool("replicate-sessions"),
 		System: text.System(cmp.Or(c.String("os"), text.Local.Choose("linux", "windows"))),
-		Timeouts: httpdconf.Timeouts{Ping: c.Duration("ping-timeout"), Reply: c.Duration("reply-timeout"),
+		Timeouts: confgen.Timeouts{Ping: c.Duration("ping-timeout"), Reply: c.Duration("reply-timeout"),
 			Retry: c.Duration("retry")}}
 }
 
@@ -114,8 +114,8 @@ var pathPattern = regexp.MustCompile(`^/[^\s"\\*?|]*$`)
 // renderCmd implements the subcommands of `hactl config render`.
 type renderCmd struct {
 	env       *env
-	options   httpdconf.Options
-	Render    func([]httpdconf.Pool) string
+	options   confgen.Options
+	Render    func([]confgen.Pool) string
 	ForApache bool   // The output is for Apache rather than Tomcat.
 	NeedsAJP  bool   // The module supports only AJP.
 	File      string // A cluster.toml to use instead of the current configuration.
@@ -171,20 +171,20 @@ func (cmd *renderCmd) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	pools, err := httpdconf.FindPools(c, nodes, cmd.options)
+	pools, err := confgen.FindPools(c, nodes, cmd.options)
 	if err != nil {
 		return refusef("supply the missing information with options. Run `hactl config render mod_jk --help` to see them", "%w", err)
 	}
-	if err := httpdconf.CheckConflicts(pools); cmd.ForApache && err != nil {
+	if err := confgen.CheckConflicts(pools); cmd.ForApache && err != nil {
 		return refusef("give each group's probe a URL under that group's own path, or render each group separately "+
 			"with --group and --path",
 			"%w", err)
 	}
-	if name := httpdconf.OverlongWorkerName(pools); cmd.NeedsAJP && name != "" {
+	if name := confgen.OverlongWorkerName(pools); cmd.NeedsAJP && name != "" {
 		return refusef("use a shorter group name", "the worker name %s is too long: mod_jk allows at most %d bytes", name,
-			httpdconf.MaxWorkerNameLength)
+			confgen.MaxWorkerNameLength)
 	}
-	if i := slices.IndexFunc(pools, func(p httpdconf.Pool) bool { return p.AJP == 0 }); cmd.NeedsAJP && i >= 0 {
+	if i := slices.IndexFunc(pools, func(p confgen.Pool) bool { return p.AJP == 0 }); cmd.NeedsAJP && i >= 0 {
 		return refusef("add a probe of type ajp, or specify the port, for example --ajp-port 8009", "cannot determine the AJP port of group %s: "+
 			"it has no AJP probe",
 			pools[i].Name)
@@ -212,16 +212,16 @@ func (cmd *renderCmd) run(ctx context.Context) error {
 	return nil
 }
 
-func (cmd *renderCmd) serverXML(pools []httpdconf.Pool) string {
+func (cmd *renderCmd) serverXML(pools []confgen.Pool) string {
 	for _, p := range pools {
 		for _, m := range p.Nodes {
 			if m.Name != cmd.Node {
 				continue
 			}
 			if cmd.OnlyReplication {
-				return httpdconf.ClusterElement(p, m)
+				return confgen.ClusterElement(p, m)
 			}
-			return httpdconf.ServerXML(p, m)
+			return confgen.ServerXML(p, m)
 		}
 	}
 	return ""

@@ -13,8 +13,8 @@ import (
 	"runtime"
 	"time"
 
-	"hacluster/internal/httpdconf"
-	"hacluster/internal/text"
+	"hacluster/internal/app/confgen"
+	"hacluster/internal/base/text"
 )
 
 // sessionKeyVariable passes the key to the other members. Unlike an option, it is hidden from other users of a machine.
@@ -48,17 +48,17 @@ func (cmd *renderCmd) writeReplication(cluster string) error {
 	// Prepare all edits first, so that a refusal changes nothing.
 	random := make([]byte, 16)
 	rand.Read(random)
-	key := cmp.Or(givenKey, httpdconf.SessionKey(properties.before), hex.EncodeToString(random))
+	key := cmp.Or(givenKey, confgen.SessionKey(properties.before), hex.EncodeToString(random))
 	if !sessionKeyPattern.MatchString(key) {
 		return refusef("correct "+sessionKeyVariable+", or session.key in catalina.properties",
 			"the key must have 32, 48 or 64 hexadecimal digits. Nothing was changed")
 	}
-	properties.after = httpdconf.SetSessionKey(properties.before, key)
-	if server.after, err = httpdconf.SetCluster(server.before, cluster); err != nil {
+	properties.after = confgen.SetSessionKey(properties.before, key)
+	if server.after, err = confgen.SetCluster(server.before, cluster); err != nil {
 		return refusef("run the command without --write, and copy its output into <Engine>",
 			"cannot edit server.xml: %w. Nothing was changed", err)
 	}
-	if context.after, err = httpdconf.RemoveManager(context.before); err != nil {
+	if context.after, err = confgen.RemoveManager(context.before); err != nil {
 		return refusef("correct the file, and run the command again", "cannot edit context.xml: %w. Nothing was changed", err)
 	}
 

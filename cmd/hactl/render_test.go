@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"hacluster/internal/text"
+	"hacluster/internal/base/text"
 )
 
 // With -rewrite, this test updates the example files.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"hacluster/internal/cliutil"
+	"hacluster/internal/base/cliutil"
 )
 
 // commandLine holds the words of a command line, grouped by their role.

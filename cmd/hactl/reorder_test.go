@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
-	"hacluster/internal/api"
-	"hacluster/internal/api/apitest"
+	"hacluster/internal/manage/api"
+	"hacluster/internal/manage/api/apitest"
 )
 
 // A mistake in a flag must not extend a request to all nodes, or run a scheduled switchover immediately.

@@ -11,9 +11,9 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"hacluster/internal/api"
-	"hacluster/internal/lifecycle"
-	"hacluster/internal/text"
+	"hacluster/internal/base/text"
+	"hacluster/internal/manage/api"
+	"hacluster/internal/manage/lifecycle"
 )
 
 // restoreCmd implements `hactl restore`.

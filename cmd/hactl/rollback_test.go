@@ -4,10 +4,10 @@ import (
 	"strings"
 	"testing"
 
-	"hacluster/internal/api"
-	"hacluster/internal/catalog"
-	"hacluster/internal/cluster"
-	"hacluster/internal/incident"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/incident"
+	"hacluster/internal/manage/api"
 )
 
 func TestDrainWaitsForVerificationAndFailsAfterRollback(t *testing.T) {

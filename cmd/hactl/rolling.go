@@ -11,12 +11,12 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"hacluster/internal/api"
-	"hacluster/internal/cluster"
-	"hacluster/internal/explain"
-	"hacluster/internal/lifecycle"
-	"hacluster/internal/text"
-	"hacluster/internal/timefmt"
+	"hacluster/internal/base/text"
+	"hacluster/internal/base/timefmt"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/manage/api"
+	"hacluster/internal/manage/explain"
+	"hacluster/internal/manage/lifecycle"
 )
 
 func rollingCommand(e *env) *cli.Command {

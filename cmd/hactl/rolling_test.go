@@ -11,11 +11,11 @@ import (
 	"testing/synctest"
 	"time"
 
-	"hacluster/internal/api"
-	"hacluster/internal/api/apitest"
-	"hacluster/internal/catalog"
-	"hacluster/internal/cluster"
-	"hacluster/internal/proc"
+	"hacluster/internal/base/proc"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/manage/api"
+	"hacluster/internal/manage/api/apitest"
 )
 
 // The agent may be on the node that is being worked on, and may never return.

@@ -11,9 +11,9 @@ import (
 	"strings"
 	"time"
 
-	"hacluster/internal/api"
-	"hacluster/internal/cluster"
-	"hacluster/internal/timefmt"
+	"hacluster/internal/base/timefmt"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/manage/api"
 )
 
 // advanceTurn does this process's part of the current step, if it has one.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"hacluster/internal/pki"
+	"hacluster/internal/peer/pki"
 )
 
 // maxSecretSize limits the length of a token or password, in bytes.

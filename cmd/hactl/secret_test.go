@@ -9,7 +9,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"hacluster/internal/pki"
+	"hacluster/internal/peer/pki"
 )
 
 func TestTokenSources(t *testing.T) {

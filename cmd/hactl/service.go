@@ -7,7 +7,7 @@ import (
 	"os/exec"
 
 	"hacluster/internal/config"
-	"hacluster/internal/lifecycle"
+	"hacluster/internal/manage/lifecycle"
 )
 
 // managesAgent reports whether the service manager runs the agent of this had.toml, so that hactl can stop and start it.

@@ -10,7 +10,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"hacluster/internal/text"
+	"hacluster/internal/base/text"
 )
 
 // startAgent enables and starts the agent of a new node, and reports whether it did. It does nothing unless a

@@ -7,11 +7,11 @@ import (
 	"slices"
 	"strings"
 
-	"hacluster/internal/api"
-	"hacluster/internal/catalog"
-	"hacluster/internal/cluster"
-	"hacluster/internal/installation"
-	"hacluster/internal/protect"
+	"hacluster/internal/app/installation"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/manage/api"
+	"hacluster/internal/manage/protect"
 )
 
 // adviseOnSessions says what a new group needs to keep its users logged in, or returns "".

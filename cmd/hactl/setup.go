@@ -9,12 +9,12 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"hacluster/internal/cluster"
+	"hacluster/internal/base/schema"
 	"hacluster/internal/config"
-	"hacluster/internal/identity"
-	"hacluster/internal/lifecycle"
-	"hacluster/internal/pki"
-	"hacluster/internal/schema"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/manage/lifecycle"
+	"hacluster/internal/peer/identity"
+	"hacluster/internal/peer/pki"
 )
 
 // nodeSetup describes the node that `init` or `join` creates, and how its agent is started.

@@ -9,12 +9,12 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"hacluster/internal/api"
-	"hacluster/internal/api/apitest"
-	"hacluster/internal/catalog"
-	"hacluster/internal/cluster"
-	"hacluster/internal/incident"
-	"hacluster/internal/pki"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/incident"
+	"hacluster/internal/manage/api"
+	"hacluster/internal/manage/api/apitest"
+	"hacluster/internal/peer/pki"
 )
 
 // isUnchanged returns the field "unchanged" of the last command's JSON output.

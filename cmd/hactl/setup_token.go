@@ -7,10 +7,10 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"hacluster/internal/api"
-	"hacluster/internal/lifecycle"
-	"hacluster/internal/pki"
-	"hacluster/internal/timefmt"
+	"hacluster/internal/base/timefmt"
+	"hacluster/internal/manage/api"
+	"hacluster/internal/manage/lifecycle"
+	"hacluster/internal/peer/pki"
 )
 
 // setupTimeout is how long `init` and `join` wait for other machines, which may still be installing their packages.

@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"hacluster/internal/proc"
+	"hacluster/internal/base/proc"
 )
 
 // rebootCommand starts a graceful reboot.

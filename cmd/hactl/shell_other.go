@@ -5,7 +5,7 @@ package main
 import (
 	"os/exec"
 
-	"hacluster/internal/lifecycle"
+	"hacluster/internal/manage/lifecycle"
 )
 
 // rebootCommand starts a graceful reboot.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"syscall"
 
-	"hacluster/internal/proc"
+	"hacluster/internal/base/proc"
 )
 
 // rebootCommand starts a reboot. Without /f, an application of a logged-in user could block it. Services still stop

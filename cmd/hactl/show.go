@@ -9,9 +9,9 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"hacluster/internal/api"
-	"hacluster/internal/incident"
-	"hacluster/internal/timefmt"
+	"hacluster/internal/base/timefmt"
+	"hacluster/internal/core/incident"
+	"hacluster/internal/manage/api"
 )
 
 func nodeShowCommand(e *env) *cli.Command {

@@ -8,13 +8,13 @@ import (
 	"strings"
 	"time"
 
-	"hacluster/internal/timefmt"
+	"hacluster/internal/base/timefmt"
 
 	"github.com/urfave/cli/v2"
 
-	"hacluster/internal/api"
-	"hacluster/internal/forecast"
-	"hacluster/internal/lease"
+	"hacluster/internal/core/lease"
+	"hacluster/internal/manage/api"
+	"hacluster/internal/manage/forecast"
 )
 
 // simulateCmd implements `hactl simulate`.

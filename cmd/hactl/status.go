@@ -9,13 +9,13 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"hacluster/internal/api"
-	"hacluster/internal/catalog"
-	"hacluster/internal/cluster"
-	"hacluster/internal/explain"
-	"hacluster/internal/incident"
-	"hacluster/internal/lease"
-	"hacluster/internal/timefmt"
+	"hacluster/internal/base/timefmt"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/incident"
+	"hacluster/internal/core/lease"
+	"hacluster/internal/manage/api"
+	"hacluster/internal/manage/explain"
 )
 
 // statusCmd implements `hactl status`. Its exit code reflects the health of the cluster.

@@ -8,10 +8,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"hacluster/internal/api"
-	"hacluster/internal/api/apitest"
-	"hacluster/internal/catalog"
-	"hacluster/internal/cluster"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/manage/api"
+	"hacluster/internal/manage/api/apitest"
 )
 
 // recoveringBackend first reports "down", for the reason that change sets, and then recovers.

@@ -5,9 +5,9 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"hacluster/internal/api"
-	"hacluster/internal/api/apitest"
-	"hacluster/internal/cluster"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/manage/api"
+	"hacluster/internal/manage/api/apitest"
 )
 
 func TestSyncSucceedsOnlyIfNothingIsLeft(t *testing.T) {

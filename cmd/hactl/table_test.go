@@ -7,7 +7,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"hacluster/internal/api"
+	"hacluster/internal/manage/api"
 )
 
 // FuzzTable checks that no line is wider than the terminal or contains control characters.

@@ -4,7 +4,7 @@ import (
 	"regexp"
 	"time"
 
-	"hacluster/internal/timefmt"
+	"hacluster/internal/base/timefmt"
 
 	"github.com/urfave/cli/v2"
 )

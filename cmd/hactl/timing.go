@@ -11,11 +11,11 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"hacluster/internal/api"
-	"hacluster/internal/catalog"
 	"hacluster/internal/config"
-	"hacluster/internal/forecast"
-	"hacluster/internal/lease"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/lease"
+	"hacluster/internal/manage/api"
+	"hacluster/internal/manage/forecast"
 )
 
 // timingCmd implements `hactl timing`.

@@ -8,10 +8,10 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/api"
-	"hacluster/internal/api/apitest"
-	"hacluster/internal/forecast"
-	"hacluster/internal/lease"
+	"hacluster/internal/core/lease"
+	"hacluster/internal/manage/api"
+	"hacluster/internal/manage/api/apitest"
+	"hacluster/internal/manage/forecast"
 )
 
 const probedGroups = `name = "prod"

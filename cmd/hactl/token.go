@@ -7,15 +7,15 @@ import (
 	"strings"
 	"time"
 
-	"hacluster/internal/timefmt"
+	"hacluster/internal/base/timefmt"
 
 	"github.com/urfave/cli/v2"
 
-	"hacluster/internal/api"
-	"hacluster/internal/cluster"
+	"hacluster/internal/base/text"
 	"hacluster/internal/config"
-	"hacluster/internal/pki"
-	"hacluster/internal/text"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/manage/api"
+	"hacluster/internal/peer/pki"
 )
 
 // tokenCmd implements `hactl token`.

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"hacluster/internal/api"
+	"hacluster/internal/manage/api"
 )
 
 // The printed command must work unchanged, and a witness is rejected without --role.

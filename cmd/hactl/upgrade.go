@@ -8,8 +8,8 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"hacluster/internal/explain"
-	"hacluster/internal/text"
+	"hacluster/internal/base/text"
+	"hacluster/internal/manage/explain"
 )
 
 func upgradeStatusCommand(e *env) *cli.Command {

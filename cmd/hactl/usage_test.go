@@ -7,9 +7,9 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"hacluster/internal/cliutil"
-	"hacluster/internal/cliutil/clitest"
-	"hacluster/internal/cluster"
+	"hacluster/internal/base/cliutil"
+	"hacluster/internal/base/cliutil/clitest"
+	"hacluster/internal/core/cluster"
 )
 
 func TestEveryHelpPageHasValidExamples(t *testing.T) {

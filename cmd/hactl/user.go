@@ -14,10 +14,10 @@ import (
 	"github.com/urfave/cli/v2"
 	"golang.org/x/term"
 
-	"hacluster/internal/api"
-	"hacluster/internal/localsock"
-	"hacluster/internal/pki"
-	"hacluster/internal/secret"
+	"hacluster/internal/base/localsock"
+	"hacluster/internal/base/secret"
+	"hacluster/internal/manage/api"
+	"hacluster/internal/peer/pki"
 )
 
 func userCommand(e *env) *cli.Command {

@@ -9,10 +9,10 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"hacluster/internal/api"
-	"hacluster/internal/drift"
-	"hacluster/internal/explain"
-	"hacluster/internal/tomcatlint"
+	"hacluster/internal/app/drift"
+	"hacluster/internal/app/tomcatlint"
+	"hacluster/internal/manage/api"
+	"hacluster/internal/manage/explain"
 )
 
 func validateCommand(e *env) *cli.Command {

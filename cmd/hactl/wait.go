@@ -10,15 +10,15 @@ import (
 	"strings"
 	"time"
 
-	"hacluster/internal/catalog"
-	"hacluster/internal/timefmt"
+	"hacluster/internal/base/timefmt"
+	"hacluster/internal/core/catalog"
 
 	"github.com/urfave/cli/v2"
 
-	"hacluster/internal/api"
-	"hacluster/internal/clock"
-	"hacluster/internal/cluster"
-	"hacluster/internal/explain"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/manage/api"
+	"hacluster/internal/manage/explain"
 )
 
 // dryRunFlag returns the --dry-run flag, which sets e.DryRun.

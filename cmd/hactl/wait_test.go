@@ -12,11 +12,11 @@ import (
 	"testing/synctest"
 	"time"
 
-	"hacluster/internal/api"
-	"hacluster/internal/api/apitest"
-	"hacluster/internal/catalog"
-	"hacluster/internal/cluster"
 	"hacluster/internal/config"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/manage/api"
+	"hacluster/internal/manage/api/apitest"
 )
 
 // stagedBackend advances through its stages, one for each status request after the first write.

@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"strings"
 
-	"hacluster/internal/clock"
+	"hacluster/internal/base/clock"
 )
 
 // watch prints the status repeatedly until Ctrl-C or --timeout. It redraws in place on a terminal, and prints

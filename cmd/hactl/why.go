@@ -7,10 +7,10 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"hacluster/internal/api"
-	"hacluster/internal/explain"
-	"hacluster/internal/incident"
-	"hacluster/internal/timefmt"
+	"hacluster/internal/base/timefmt"
+	"hacluster/internal/core/incident"
+	"hacluster/internal/manage/api"
+	"hacluster/internal/manage/explain"
 )
 
 // whyCmd implements `hactl why`, which explains the state of a group and what to do about it.

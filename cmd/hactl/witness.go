@@ -6,7 +6,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"hacluster/internal/api"
+	"hacluster/internal/manage/api"
 )
 
 // witnessSetTimeout is longer than the leader's test of a store.

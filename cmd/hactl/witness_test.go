@@ -3,7 +3,7 @@ package main
 import (
 	"testing"
 
-	"hacluster/internal/api"
+	"hacluster/internal/manage/api"
 )
 
 func TestWitnessSetWaitsUntilBothMembersCanUseTheNewStore(t *testing.T) {

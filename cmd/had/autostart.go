@@ -5,9 +5,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"hacluster/internal/catalog"
-	"hacluster/internal/clock"
-	"hacluster/internal/incident"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/incident"
 )
 
 // autostartMonitor warns if the service is not enabled at boot. Without the warning, the cluster would

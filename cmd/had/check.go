@@ -7,7 +7,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"hacluster/internal/config"
-	"hacluster/internal/watchdog"
+	"hacluster/internal/guard/watchdog"
 )
 
 // checkCommand returns `had check [FILE]`.

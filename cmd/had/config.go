@@ -6,10 +6,10 @@ import (
 	"io/fs"
 	"path/filepath"
 
+	"hacluster/internal/base/text"
 	"hacluster/internal/config"
-	"hacluster/internal/identity"
-	"hacluster/internal/pki"
-	"hacluster/internal/text"
+	"hacluster/internal/peer/identity"
+	"hacluster/internal/peer/pki"
 )
 
 // loadNode reads had.toml and verifies that this version may use the files of the node. It changes nothing, and must

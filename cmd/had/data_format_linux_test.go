@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"hacluster/internal/identity"
+	"hacluster/internal/peer/identity"
 )
 
 func writeOtherFormatData(t *testing.T, dir string) {

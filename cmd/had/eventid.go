@@ -4,7 +4,7 @@ import (
 	"regexp"
 	"strconv"
 
-	"hacluster/internal/notify"
+	"hacluster/internal/manage/notify"
 )
 
 // defaultEventID is the ID in the Windows event log of every line that is not about an incident.

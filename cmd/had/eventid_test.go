@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"hacluster/internal/config"
-	"hacluster/internal/notify"
+	"hacluster/internal/manage/notify"
 )
 
 func TestEventID(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"hacluster/internal/cliutil/clitest"
+	"hacluster/internal/base/cliutil/clitest"
 	"hacluster/test/report"
 )
 

@@ -15,10 +15,10 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"hacluster/internal/cluster"
+	"hacluster/internal/base/localsock"
+	"hacluster/internal/base/text"
 	"hacluster/internal/config"
-	"hacluster/internal/localsock"
-	"hacluster/internal/text"
+	"hacluster/internal/core/cluster"
 	"hacluster/resources/systemd"
 )
 

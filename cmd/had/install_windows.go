@@ -15,8 +15,8 @@ import (
 	"golang.org/x/sys/windows/svc/eventlog"
 	"golang.org/x/sys/windows/svc/mgr"
 
+	"hacluster/internal/base/text"
 	"hacluster/internal/config"
-	"hacluster/internal/text"
 	"hacluster/resources/driver"
 	"hacluster/resources/winsvc"
 )

@@ -7,9 +7,9 @@ import (
 	"path/filepath"
 	"strings"
 
+	"hacluster/internal/base/text"
 	"hacluster/internal/config"
-	"hacluster/internal/supervisor"
-	"hacluster/internal/text"
+	"hacluster/internal/guard/supervisor"
 )
 
 var errLocked = errors.New("locked")

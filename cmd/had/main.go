@@ -12,10 +12,10 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"hacluster/internal/cliutil"
+	"hacluster/internal/base/cliutil"
 	"hacluster/internal/config"
-	"hacluster/internal/identity"
-	"hacluster/internal/pki"
+	"hacluster/internal/peer/identity"
+	"hacluster/internal/peer/pki"
 	"hacluster/raft"
 )
 

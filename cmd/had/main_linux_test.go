@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"hacluster/internal/config"
-	"hacluster/internal/identity"
+	"hacluster/internal/peer/identity"
 	"hacluster/raft/votes"
 )
 

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/lease"
-	"hacluster/internal/watchdog"
+	"hacluster/internal/core/lease"
+	"hacluster/internal/guard/watchdog"
 )
 
 // L4: a tolerated pause triggers no watchdog, even if it begins just before the watchdog is fed.

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/testutil"
+	"hacluster/internal/base/testutil"
 	"hacluster/vip"
 	"hacluster/vip/stack"
 	"hacluster/vip/viptest"

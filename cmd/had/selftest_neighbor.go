@@ -22,7 +22,7 @@ import (
 	"net/netip"
 	"time"
 
-	"hacluster/internal/clock"
+	"hacluster/internal/base/clock"
 )
 
 const (

@@ -17,9 +17,9 @@ import (
 	"golang.org/x/sys/windows/svc/eventlog"
 	"golang.org/x/sys/windows/svc/mgr"
 
-	"hacluster/internal/catalog"
-	"hacluster/internal/localsock"
-	"hacluster/internal/pki"
+	"hacluster/internal/base/localsock"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/peer/pki"
 )
 
 // testServiceName names the temporary service and event source of `had selftest`.

@@ -9,7 +9,7 @@ import (
 	"net/netip"
 	"time"
 
-	"hacluster/internal/clock"
+	"hacluster/internal/base/clock"
 	"hacluster/vip"
 )
 

@@ -9,11 +9,11 @@ import (
 
 	"golang.org/x/sys/windows"
 
-	"hacluster/internal/lease"
-	"hacluster/internal/pki"
-	"hacluster/internal/servicefs"
-	"hacluster/internal/text"
-	"hacluster/internal/timefmt"
+	"hacluster/internal/base/servicefs"
+	"hacluster/internal/base/text"
+	"hacluster/internal/base/timefmt"
+	"hacluster/internal/core/lease"
+	"hacluster/internal/peer/pki"
 	"hacluster/vip"
 )
 

@@ -17,8 +17,8 @@ import (
 	godbus "github.com/godbus/dbus/v5"
 	"github.com/urfave/cli/v2"
 
-	"hacluster/internal/clock"
-	"hacluster/internal/supervisor"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/guard/supervisor"
 	"hacluster/resources/systemd"
 )
 

@@ -17,9 +17,9 @@ import (
 	"golang.org/x/sys/windows/svc/eventlog"
 	"golang.org/x/sys/windows/svc/mgr"
 
-	"hacluster/internal/clock"
-	"hacluster/internal/supervisor"
-	"hacluster/internal/text"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/base/text"
+	"hacluster/internal/guard/supervisor"
 )
 
 // keepSignal stops the agent but keeps its resources and VIPs. Windows cannot deliver this signal, so the

@@ -11,9 +11,9 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"hacluster/internal/config"
-	"hacluster/internal/supervisor"
-	"hacluster/internal/supervisor/deadline"
-	"hacluster/internal/watchdog"
+	"hacluster/internal/guard/supervisor"
+	"hacluster/internal/guard/supervisor/deadline"
+	"hacluster/internal/guard/watchdog"
 )
 
 // serviceState is a notification for the service manager, in the format of sd_notify(3).

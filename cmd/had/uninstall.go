@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"hacluster/internal/config"
-	"hacluster/internal/identity"
+	"hacluster/internal/peer/identity"
 )
 
 // membershipReminder returns a reminder that uninstalling does not remove the node from its cluster. file is

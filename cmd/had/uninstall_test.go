@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"hacluster/internal/cluster"
-	"hacluster/internal/identity"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/peer/identity"
 )
 
 // If the uninstalled node stays a voter, a cluster of three loses quorum at the next failure, and a cluster

@@ -6,7 +6,7 @@ import (
 
 	"github.com/coreos/go-systemd/v22/dbus"
 
-	"hacluster/internal/text"
+	"hacluster/internal/base/text"
 	"hacluster/resources/systemd"
 )
 

@@ -16,7 +16,7 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/clock"
+	"hacluster/internal/base/clock"
 )
 
 // watchdogFixture runs a one-node cluster with the real programs in a network namespace. Its watchdog device

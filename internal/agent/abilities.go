@@ -4,8 +4,8 @@ import (
 	"errors"
 	"slices"
 
-	"hacluster/internal/cluster"
-	"hacluster/internal/proc"
+	"hacluster/internal/base/proc"
+	"hacluster/internal/core/cluster"
 )
 
 // testAbilities finds out what this node can do. It tries each feature, because the version of a kernel says little:

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"hacluster/internal/agent/heartbeat"
-	"hacluster/internal/clock"
-	"hacluster/internal/cluster"
-	"hacluster/internal/pki"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/peer/pki"
 )
 
 // absencesFile, in the runtime directory, passes an absenceRecord to the next agent. A long pause of the machine makes

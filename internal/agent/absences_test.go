@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"hacluster/internal/agent/heartbeat"
-	"hacluster/internal/cluster"
+	"hacluster/internal/core/cluster"
 )
 
 func TestAbsenceSurvivesAgentButNotBoot(t *testing.T) {

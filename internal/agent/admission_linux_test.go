@@ -18,12 +18,12 @@ import (
 	"time"
 
 	"hacluster/internal/agent/heartbeat"
-	"hacluster/internal/api"
-	"hacluster/internal/cluster"
-	"hacluster/internal/identity"
-	"hacluster/internal/pki"
-	"hacluster/internal/testutil"
-	"hacluster/internal/transport"
+	"hacluster/internal/base/testutil"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/manage/api"
+	"hacluster/internal/peer/identity"
+	"hacluster/internal/peer/pki"
+	"hacluster/internal/peer/transport"
 )
 
 func TestNodeAuthentication(t *testing.T) {

@@ -10,10 +10,10 @@ import (
 	"testing"
 
 	"hacluster/internal/agent/heartbeat"
-	"hacluster/internal/api"
-	"hacluster/internal/cluster"
 	"hacluster/internal/config"
-	"hacluster/internal/lease"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/lease"
+	"hacluster/internal/manage/api"
 )
 
 // reportFilter makes a node report whether it supports the nftables filter. why is empty if it does.

@@ -3,9 +3,9 @@ package agent
 import (
 	"slices"
 
-	"hacluster/internal/balancer"
-	"hacluster/internal/cluster"
+	"hacluster/internal/app/balancer"
 	"hacluster/internal/config"
+	"hacluster/internal/core/cluster"
 )
 
 // buildBalancers creates the component that enables and disables nodes in the Apache load balancers.

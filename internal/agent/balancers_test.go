@@ -4,9 +4,9 @@ import (
 	"os"
 	"testing"
 
-	"hacluster/internal/balancer"
-	"hacluster/internal/cluster"
+	"hacluster/internal/app/balancer"
 	"hacluster/internal/config"
+	"hacluster/internal/core/cluster"
 )
 
 // Two applications have separate Tomcats. A failure of one must not take the other out of the load balancer.

@@ -4,9 +4,9 @@ import (
 	"context"
 	"time"
 
-	"hacluster/internal/catalog"
-	"hacluster/internal/cluster"
-	"hacluster/internal/identity"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/peer/identity"
 )
 
 // bootstrapCluster commits the first entries of a new cluster, retrying as needed. It does nothing unless

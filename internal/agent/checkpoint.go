@@ -10,8 +10,8 @@ import (
 	"path/filepath"
 	"time"
 
-	"hacluster/internal/cluster"
-	"hacluster/internal/pki"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/peer/pki"
 )
 
 // checkpointFile holds the state whose configuration this node applied last. A restarted agent replays its

@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"hacluster/internal/cluster"
+	"hacluster/internal/core/cluster"
 )
 
 func TestCheckpointIsSavedWhenDiskWorksAgain(t *testing.T) {

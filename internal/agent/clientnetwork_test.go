@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/cluster"
+	"hacluster/internal/core/cluster"
 	"hacluster/vip"
 )
 

@@ -9,9 +9,9 @@ import (
 	"slices"
 	"testing"
 
-	"hacluster/internal/api"
-	"hacluster/internal/catalog"
-	"hacluster/internal/incident"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/incident"
+	"hacluster/internal/manage/api"
 )
 
 // A copy of a machine is started at another address while the original is running.

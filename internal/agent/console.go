@@ -8,9 +8,9 @@ import (
 	"sync"
 	"time"
 
-	"hacluster/internal/cluster"
-	"hacluster/internal/console"
-	"hacluster/internal/pki"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/manage/console"
+	"hacluster/internal/peer/pki"
 )
 
 const (

@@ -16,9 +16,9 @@ import (
 	"strings"
 	"testing"
 
-	"hacluster/internal/api"
-	"hacluster/internal/pki"
-	"hacluster/internal/transport"
+	"hacluster/internal/manage/api"
+	"hacluster/internal/peer/pki"
+	"hacluster/internal/peer/transport"
 )
 
 // A stolen witness must not give access to the console of a member.

@@ -6,8 +6,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"hacluster/internal/cluster"
-	"hacluster/internal/pki"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/peer/pki"
 )
 
 func TestConsoleCertificateRenewal(t *testing.T) {

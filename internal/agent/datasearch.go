@@ -9,12 +9,12 @@ import (
 	"sync"
 	"time"
 
-	"hacluster/internal/appdata"
-	"hacluster/internal/catalog"
+	"hacluster/internal/app/appdata"
+	"hacluster/internal/app/tomcatlint"
 	"hacluster/internal/config"
-	"hacluster/internal/incident"
-	"hacluster/internal/tomcatlint"
-	"hacluster/internal/transport"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/incident"
+	"hacluster/internal/peer/transport"
 )
 
 // dataSearchRPC makes a member search for undeclared data now, and returns the resulting conditions.

@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"hacluster/internal/agent/address"
-	"hacluster/internal/clock"
-	"hacluster/internal/supervisor"
-	"hacluster/internal/supervisor/deadline"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/guard/supervisor"
+	"hacluster/internal/guard/supervisor/deadline"
 	"hacluster/resources"
 )
 

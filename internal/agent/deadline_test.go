@@ -6,9 +6,9 @@ import (
 
 	"hacluster/internal/agent/heartbeat"
 	"hacluster/internal/agent/runner"
-	"hacluster/internal/clock"
-	"hacluster/internal/cluster"
-	"hacluster/internal/reconcile"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/reconcile"
 )
 
 // recordingSupervisor records the deadlines that it receives.

@@ -9,8 +9,8 @@ import (
 	"syscall"
 
 	"hacluster/internal/agent/endpoints"
-	"hacluster/internal/fsutil"
-	"hacluster/internal/reconcile"
+	"hacluster/internal/base/fsutil"
+	"hacluster/internal/core/reconcile"
 )
 
 // connectionBudgetFile is the file of the endpoints.Budget in the data directory.

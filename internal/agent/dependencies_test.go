@@ -7,7 +7,7 @@ import (
 	"sync"
 	"testing"
 
-	"hacluster/internal/reconcile"
+	"hacluster/internal/core/reconcile"
 )
 
 func TestDependencyCheckerConnects(t *testing.T) {

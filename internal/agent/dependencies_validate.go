@@ -8,9 +8,9 @@ import (
 	"sync"
 
 	"hacluster/internal/agent/endpoints"
-	"hacluster/internal/catalog"
-	"hacluster/internal/tomcatlint"
-	"hacluster/internal/transport"
+	"hacluster/internal/app/tomcatlint"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/peer/transport"
 )
 
 // dependenciesRPC makes a member try its external dependencies. The caller cannot choose the endpoints, so a stolen

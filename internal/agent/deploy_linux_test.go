@@ -12,10 +12,10 @@ import (
 	"strings"
 	"testing"
 
-	"hacluster/internal/api"
-	"hacluster/internal/cluster"
-	"hacluster/internal/deploy"
-	"hacluster/internal/transport"
+	"hacluster/internal/app/deploy"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/manage/api"
+	"hacluster/internal/peer/transport"
 )
 
 // The members of this cluster share one file system, so the tests in package e2e check the installed files of each member.

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"hacluster/internal/agent/diagnostics"
-	"hacluster/internal/api"
+	"hacluster/internal/manage/api"
 	"hacluster/vip/filter"
 )
 

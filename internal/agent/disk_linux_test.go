@@ -10,11 +10,11 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/api"
-	"hacluster/internal/catalog"
-	"hacluster/internal/cluster"
-	"hacluster/internal/notify"
-	"hacluster/internal/testutil"
+	"hacluster/internal/base/testutil"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/manage/api"
+	"hacluster/internal/manage/notify"
 )
 
 // diskCluster is a cluster whose data directories can fail. Node a owns the group web.

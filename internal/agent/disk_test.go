@@ -9,8 +9,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"hacluster/internal/catalog"
-	"hacluster/internal/incident/incidenttest"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/incident/incidenttest"
 )
 
 func TestHungDiskWarning(t *testing.T) {

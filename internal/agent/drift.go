@@ -14,11 +14,11 @@ import (
 	"time"
 
 	"hacluster/internal/agent/members"
-	"hacluster/internal/cluster"
+	"hacluster/internal/app/drift"
 	"hacluster/internal/config"
-	"hacluster/internal/drift"
-	"hacluster/internal/identity"
-	"hacluster/internal/transport"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/peer/identity"
+	"hacluster/internal/peer/transport"
 	"hacluster/resources"
 )
 

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"hacluster/internal/agent/members"
-	"hacluster/internal/drift"
-	"hacluster/internal/identity"
-	"hacluster/internal/transport"
+	"hacluster/internal/app/drift"
+	"hacluster/internal/peer/identity"
+	"hacluster/internal/peer/transport"
 )
 
 // Reading a large file can time out, which closes the connection. That must not be the connection of the

@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/api"
-	"hacluster/internal/cluster"
-	"hacluster/internal/transport"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/manage/api"
+	"hacluster/internal/peer/transport"
 )
 
 // breaker can cut a node's outgoing RPC connections, which carry its heartbeats. Raft is not affected.

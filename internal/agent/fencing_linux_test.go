@@ -13,8 +13,8 @@ import (
 	"syscall"
 	"testing"
 
-	"hacluster/internal/api"
-	"hacluster/internal/clock"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/manage/api"
 )
 
 func TestApplyRefusesMissingFenceAgent(t *testing.T) {

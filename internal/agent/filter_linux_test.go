@@ -14,9 +14,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"hacluster/internal/api"
-	"hacluster/internal/clock"
-	"hacluster/internal/lease"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/core/lease"
+	"hacluster/internal/manage/api"
 	"hacluster/vip/filter"
 	"hacluster/vip/stack"
 )

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"hacluster/internal/cluster"
-	"hacluster/internal/proc"
+	"hacluster/internal/base/proc"
+	"hacluster/internal/core/cluster"
 )
 
 // If the agent thawed a service and then died, a supervisor that does not know the new lease would not stop it (S2).

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/catalog"
-	"hacluster/internal/explain"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/manage/explain"
 	"hacluster/vip"
 )
 

@@ -9,11 +9,11 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/api"
-	"hacluster/internal/clock"
-	"hacluster/internal/cluster"
-	"hacluster/internal/supervisor"
-	"hacluster/internal/testutil"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/base/testutil"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/guard/supervisor"
+	"hacluster/internal/manage/api"
 )
 
 // The tests in this file measure speed. They need a quiet machine, and do not run in parallel.

@@ -13,15 +13,15 @@ import (
 	"time"
 
 	"hacluster/internal/agent/metrics"
-	"hacluster/internal/api"
-	"hacluster/internal/catalog"
-	"hacluster/internal/cluster"
-	"hacluster/internal/incident"
-	"hacluster/internal/localsock"
-	"hacluster/internal/netutil"
-	"hacluster/internal/text"
-	"hacluster/internal/tomcatlint"
-	"hacluster/internal/transport"
+	"hacluster/internal/app/tomcatlint"
+	"hacluster/internal/base/localsock"
+	"hacluster/internal/base/netutil"
+	"hacluster/internal/base/text"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/incident"
+	"hacluster/internal/manage/api"
+	"hacluster/internal/peer/transport"
 )
 
 // buildMetrics creates the endpoint for monitoring and load balancers, if it is configured.

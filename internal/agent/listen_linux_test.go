@@ -7,9 +7,9 @@ import (
 	"net"
 	"testing"
 
-	"hacluster/internal/catalog"
-	"hacluster/internal/cluster"
-	"hacluster/internal/incident"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/incident"
 )
 
 // A standby that cannot open its port for load balancers looks healthy otherwise, until a failover.

@@ -12,7 +12,7 @@ import (
 
 	"go.uber.org/goleak"
 
-	"hacluster/internal/testutil"
+	"hacluster/internal/base/testutil"
 )
 
 func TestMain(m *testing.M) {

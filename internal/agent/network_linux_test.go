@@ -10,8 +10,8 @@ import (
 	"strings"
 	"testing"
 
-	"hacluster/internal/api"
-	"hacluster/internal/catalog"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/manage/api"
 )
 
 // dropNewConnections blocks new connections to a node's cluster port until allow is called or the test ends.

@@ -10,11 +10,11 @@ import (
 	"time"
 
 	"hacluster/internal/agent/controller"
-	"hacluster/internal/catalog"
-	"hacluster/internal/cluster"
-	"hacluster/internal/lease"
-	"hacluster/internal/notify"
-	"hacluster/internal/transport"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/lease"
+	"hacluster/internal/manage/notify"
+	"hacluster/internal/peer/transport"
 )
 
 // buildNotifier creates the component that sends notifications.

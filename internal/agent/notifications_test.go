@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"hacluster/internal/cluster"
+	"hacluster/internal/core/cluster"
 )
 
 func TestAssessOwnGroups(t *testing.T) {

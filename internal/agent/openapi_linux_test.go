@@ -23,14 +23,14 @@ import (
 	"github.com/getkin/kin-openapi/openapi3filter"
 	"github.com/getkin/kin-openapi/routers"
 
-	"hacluster/internal/api"
-	"hacluster/internal/cluster"
-	"hacluster/internal/httpd/httpdtest"
-	"hacluster/internal/localsock"
-	"hacluster/internal/pki"
-	"hacluster/internal/secret"
-	"hacluster/internal/testutil"
-	"hacluster/internal/transport"
+	"hacluster/internal/app/httpd/httpdtest"
+	"hacluster/internal/base/localsock"
+	"hacluster/internal/base/secret"
+	"hacluster/internal/base/testutil"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/manage/api"
+	"hacluster/internal/peer/pki"
+	"hacluster/internal/peer/transport"
 	"hacluster/raft/votes"
 )
 

@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/api"
-	"hacluster/internal/catalog"
-	"hacluster/internal/incident"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/incident"
+	"hacluster/internal/manage/api"
 )
 
 // All nodes go down together. The incident must show how long the group was unavailable: until its service

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/api"
-	"hacluster/internal/cluster"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/manage/api"
 )
 
 // requestPatchUntil repeats a request on a node, as hactl does, until the node's turn is at a step.

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"hacluster/internal/api"
+	"hacluster/internal/manage/api"
 )
 
 // A new probe has a wrong port. The apply command warns, and the working service is never killed for that

@@ -11,13 +11,13 @@ import (
 	"hacluster/internal/agent/endpoints"
 	"hacluster/internal/agent/heartbeat"
 	"hacluster/internal/agent/runner"
-	"hacluster/internal/catalog"
-	"hacluster/internal/clock"
-	"hacluster/internal/cluster"
+	"hacluster/internal/base/clock"
 	"hacluster/internal/config"
-	"hacluster/internal/incident"
-	"hacluster/internal/lease"
-	"hacluster/internal/reconcile"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/incident"
+	"hacluster/internal/core/lease"
+	"hacluster/internal/core/reconcile"
 )
 
 // maxIdleInterval is the longest time between two passes of the reconcile loop. It is only a safety net:

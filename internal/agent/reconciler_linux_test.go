@@ -10,12 +10,12 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/api"
-	"hacluster/internal/clock"
-	"hacluster/internal/cluster"
-	"hacluster/internal/lease"
-	"hacluster/internal/reconcile"
-	"hacluster/internal/testutil"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/base/testutil"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/lease"
+	"hacluster/internal/core/reconcile"
+	"hacluster/internal/manage/api"
 	"hacluster/resources/driver"
 )
 

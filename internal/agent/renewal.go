@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"hacluster/internal/agent/address"
-	"hacluster/internal/cluster"
-	"hacluster/internal/reconcile"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/reconcile"
 )
 
 // fullPassInterval is the longest time between two full passes while nothing but the lease changes. It bounds

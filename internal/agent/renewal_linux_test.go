@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/clock"
+	"hacluster/internal/base/clock"
 )
 
 // An idle node renews its lease and its filter ten times per second. Few of these renewals need a full pass.

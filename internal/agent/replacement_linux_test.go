@@ -7,8 +7,8 @@ import (
 	"os"
 	"testing"
 
-	"hacluster/internal/api"
-	"hacluster/internal/cluster"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/manage/api"
 )
 
 // replaceDisk does what an administrator does after the loss of a disk: `hactl token --rejoin`, then `hactl node

@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"slices"
 
-	"hacluster/internal/catalog"
-	"hacluster/internal/cluster"
-	"hacluster/internal/incident"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/incident"
 )
 
 // addToReport adds to a report the facts from the components outside the reconcile loop, which calls it in every

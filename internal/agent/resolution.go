@@ -11,11 +11,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"hacluster/internal/catalog"
-	"hacluster/internal/clock"
-	"hacluster/internal/cluster"
-	"hacluster/internal/incident"
-	"hacluster/internal/transport"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/incident"
+	"hacluster/internal/peer/transport"
 	"hacluster/vip"
 )
 

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"testing"
 
-	"hacluster/internal/api"
-	"hacluster/internal/cluster"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/manage/api"
 )
 
 func TestRestartNeedsOnlyOneRequest(t *testing.T) {

@@ -13,17 +13,17 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"hacluster/internal/api"
-	"hacluster/internal/backup"
-	"hacluster/internal/cluster"
-	"hacluster/internal/lifecycle"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/manage/api"
+	"hacluster/internal/manage/backup"
+	"hacluster/internal/manage/lifecycle"
 )
 
 // readEarlierBackup reads a file that a cluster has written while it ran commit 56b052ec. A backup is the only way from one
 // format of the data directory to the next, so these files must never be regenerated.
 func readEarlierBackup(t *testing.T, name string) backup.Backup {
 	t.Helper()
-	content, err := os.ReadFile("../backup/testdata/56b052ec/" + name)
+	content, err := os.ReadFile("../manage/backup/testdata/56b052ec/" + name)
 	if err != nil {
 		t.Fatal(err)
 	}

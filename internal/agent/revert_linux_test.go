@@ -9,10 +9,10 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/api"
-	"hacluster/internal/catalog"
-	"hacluster/internal/identity"
-	"hacluster/internal/supervisor"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/guard/supervisor"
+	"hacluster/internal/manage/api"
+	"hacluster/internal/peer/identity"
 )
 
 // startRevertedPair returns a pair whose group and vote have moved from a to b since a snapshot of a. The agent of a

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"testing"
 
-	"hacluster/internal/api"
-	"hacluster/internal/cluster"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/manage/api"
 )
 
 // A node was cleared for the command when hactl was interrupted. When hactl continues, the witness is down.

@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/api"
-	"hacluster/internal/cluster"
-	"hacluster/internal/pki"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/manage/api"
+	"hacluster/internal/peer/pki"
 )
 
 // waitForCurrentKeys waits until all running nodes have the current CA in memory and on disk, and can gossip

@@ -11,9 +11,9 @@ import (
 	"strings"
 	"testing"
 
-	"hacluster/internal/api"
-	"hacluster/internal/cluster"
-	"hacluster/internal/localsock"
+	"hacluster/internal/base/localsock"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/manage/api"
 )
 
 // Each command fails and prints its arguments, as a usage message or `set -x` does.

@@ -6,12 +6,12 @@ import (
 	"fmt"
 	"sync"
 
-	"hacluster/internal/appdata"
+	"hacluster/internal/app/appdata"
+	"hacluster/internal/app/drift"
+	"hacluster/internal/app/installation"
+	"hacluster/internal/app/tomcatlint"
+	"hacluster/internal/base/servicefs"
 	"hacluster/internal/config"
-	"hacluster/internal/drift"
-	"hacluster/internal/installation"
-	"hacluster/internal/servicefs"
-	"hacluster/internal/tomcatlint"
 	"hacluster/resources"
 	"hacluster/resources/driver"
 )

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/cluster"
+	"hacluster/internal/core/cluster"
 )
 
 // A stopping agent waits only while another node could still take its groups.

@@ -5,9 +5,9 @@ import (
 	"sync"
 	"time"
 
-	"hacluster/internal/catalog"
-	"hacluster/internal/cluster"
-	"hacluster/internal/supervisor"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/guard/supervisor"
 )
 
 // stepQueue holds local occurrences (cluster.Step), such as the escalation of a failed stop, until the leader

@@ -6,10 +6,10 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/cluster"
-	"hacluster/internal/reporting"
-	"hacluster/internal/scheduler"
-	"hacluster/internal/supervisor"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/reporting"
+	"hacluster/internal/core/scheduler"
+	"hacluster/internal/guard/supervisor"
 )
 
 func TestStepQueueDropsRecordedSteps(t *testing.T) {

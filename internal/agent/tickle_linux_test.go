@@ -15,7 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"hacluster/internal/api"
+	"hacluster/internal/manage/api"
 	"hacluster/vip"
 )
 

@@ -9,11 +9,11 @@ import (
 	"sync"
 	"time"
 
-	"hacluster/internal/balancer"
-	"hacluster/internal/catalog"
-	"hacluster/internal/cluster"
-	"hacluster/internal/tomcatlint"
-	"hacluster/internal/transport"
+	"hacluster/internal/app/balancer"
+	"hacluster/internal/app/tomcatlint"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/peer/transport"
 )
 
 // tomcatFactsRPC queries the settings of a node's Tomcats, and sessionRPC makes a node send a test request to

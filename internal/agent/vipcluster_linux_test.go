@@ -21,10 +21,10 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"hacluster/internal/api"
-	"hacluster/internal/clock"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/base/testutil"
 	"hacluster/internal/config"
-	"hacluster/internal/testutil"
+	"hacluster/internal/manage/api"
 	"hacluster/vip"
 	"hacluster/vip/stack"
 )

@@ -14,10 +14,10 @@ import (
 	"hacluster/internal/agent/heartbeat"
 	"hacluster/internal/agent/members"
 	"hacluster/internal/agent/runner"
-	"hacluster/internal/clock"
-	"hacluster/internal/cluster"
+	"hacluster/internal/base/clock"
 	"hacluster/internal/config"
-	"hacluster/internal/lease"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/lease"
 	"hacluster/resources"
 	"hacluster/vip/filter"
 )

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/api"
+	"hacluster/internal/manage/api"
 )
 
 // A non-voter holds a lease, keeps a group through many renewals, and gets a vote when a voter is removed.

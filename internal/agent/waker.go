@@ -5,7 +5,7 @@ import (
 	"log/slog"
 	"time"
 
-	"hacluster/internal/clock"
+	"hacluster/internal/base/clock"
 )
 
 // A waker wakes the reconcile loop. Its methods never block.

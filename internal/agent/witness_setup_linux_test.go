@@ -9,8 +9,8 @@ import (
 	"path/filepath"
 	"testing"
 
-	"hacluster/internal/api"
-	"hacluster/internal/witnessstore/storetest"
+	"hacluster/internal/manage/api"
+	"hacluster/internal/peer/witnessstore/storetest"
 )
 
 // setWitness sets a witness store and waits until both members can use it.

@@ -14,14 +14,14 @@ import (
 
 	"hacluster/internal/agent/heartbeat"
 	"hacluster/internal/agent/members"
-	"hacluster/internal/balancer"
-	"hacluster/internal/catalog"
-	"hacluster/internal/cluster"
-	"hacluster/internal/drift"
-	"hacluster/internal/identity"
-	"hacluster/internal/incident"
-	"hacluster/internal/tomcatlint"
-	"hacluster/internal/transport"
+	"hacluster/internal/app/balancer"
+	"hacluster/internal/app/drift"
+	"hacluster/internal/app/tomcatlint"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/incident"
+	"hacluster/internal/peer/identity"
+	"hacluster/internal/peer/transport"
 )
 
 func isWitness(node string) bool { return node == "w" }

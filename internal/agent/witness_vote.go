@@ -7,10 +7,10 @@ import (
 	"sync"
 	"time"
 
-	"hacluster/internal/cluster"
-	"hacluster/internal/incident"
-	"hacluster/internal/lease"
-	"hacluster/internal/witnessstore"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/incident"
+	"hacluster/internal/core/lease"
+	"hacluster/internal/peer/witnessstore"
 	"hacluster/raft/votes"
 )
 

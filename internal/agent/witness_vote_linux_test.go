@@ -8,11 +8,11 @@ import (
 	"os"
 	"testing"
 
-	"hacluster/internal/api"
-	"hacluster/internal/catalog"
-	"hacluster/internal/cluster"
-	"hacluster/internal/pki"
-	"hacluster/internal/witnessstore"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/manage/api"
+	"hacluster/internal/peer/pki"
+	"hacluster/internal/peer/witnessstore"
 	"hacluster/raft/votes"
 )
 

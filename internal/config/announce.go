@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
-	"hacluster/internal/cluster"
-	"hacluster/internal/schema"
+	"hacluster/internal/base/schema"
+	"hacluster/internal/core/cluster"
 )
 
 const defaultAnnounceTimeout = 30 * time.Second

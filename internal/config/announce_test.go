@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"hacluster/internal/cluster"
+	"hacluster/internal/core/cluster"
 )
 
 func TestAnnounceWithoutVirtualIP(t *testing.T) {

@@ -3,10 +3,10 @@ package config
 import (
 	"cmp"
 
-	"hacluster/internal/cluster"
-	"hacluster/internal/lease"
-	"hacluster/internal/notify"
-	"hacluster/internal/schema"
+	"hacluster/internal/base/schema"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/lease"
+	"hacluster/internal/manage/notify"
 )
 
 // AppliedLayer returns the kernel lease layer that was selected when the current configuration was applied.

@@ -3,8 +3,8 @@ package config
 import (
 	"testing"
 
-	"hacluster/internal/cluster"
-	"hacluster/internal/lease"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/lease"
 )
 
 // A state written before lease_enforcement existed has no layer.

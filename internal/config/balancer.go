@@ -6,9 +6,9 @@ import (
 	"slices"
 
 	"hacluster/health"
-	"hacluster/internal/balancer"
-	"hacluster/internal/schema"
-	"hacluster/internal/secret"
+	"hacluster/internal/app/balancer"
+	"hacluster/internal/base/schema"
+	"hacluster/internal/base/secret"
 )
 
 // passwordSecret names the secret with which had logs in to the status pages.

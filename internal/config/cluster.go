@@ -6,9 +6,9 @@ import (
 	"strings"
 	"time"
 
-	"hacluster/internal/cluster"
-	"hacluster/internal/fence"
-	"hacluster/internal/schema"
+	"hacluster/internal/base/schema"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/guard/fence"
 )
 
 // These are the defaults of cluster.toml. docs/reference/cluster-toml.md explains those that differ from Windows

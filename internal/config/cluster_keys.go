@@ -2,11 +2,11 @@ package config
 
 import (
 	"hacluster/health"
-	"hacluster/internal/balancer"
-	"hacluster/internal/fence"
-	"hacluster/internal/lease"
-	"hacluster/internal/notify"
-	"hacluster/internal/schema"
+	"hacluster/internal/app/balancer"
+	"hacluster/internal/base/schema"
+	"hacluster/internal/core/lease"
+	"hacluster/internal/guard/fence"
+	"hacluster/internal/manage/notify"
 	"hacluster/resources"
 )
 

@@ -11,11 +11,11 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"hacluster/health"
-	"hacluster/internal/cluster"
-	"hacluster/internal/fence"
-	"hacluster/internal/lease"
-	"hacluster/internal/schema"
-	"hacluster/internal/text"
+	"hacluster/internal/base/schema"
+	"hacluster/internal/base/text"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/lease"
+	"hacluster/internal/guard/fence"
 	"hacluster/resources"
 )
 

@@ -8,12 +8,12 @@ import (
 	"time"
 
 	"hacluster/health"
-	"hacluster/internal/balancer"
-	"hacluster/internal/cluster"
-	"hacluster/internal/drift"
-	"hacluster/internal/fence"
-	"hacluster/internal/lease"
-	"hacluster/internal/notify"
+	"hacluster/internal/app/balancer"
+	"hacluster/internal/app/drift"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/lease"
+	"hacluster/internal/guard/fence"
+	"hacluster/internal/manage/notify"
 	"hacluster/resources"
 )
 

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"unicode"
 
-	"hacluster/internal/schema"
+	"hacluster/internal/base/schema"
 )
 
 // The keys of a group that declare its data directories.

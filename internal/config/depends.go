@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"hacluster/internal/cluster"
-	"hacluster/internal/schema"
+	"hacluster/internal/base/schema"
+	"hacluster/internal/core/cluster"
 )
 
 // maxExprDepth limits the nesting of parentheses in a depends_on expression.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"hacluster/internal/cluster"
+	"hacluster/internal/core/cluster"
 )
 
 func TestVIPDoesNotDependOnSideResource(t *testing.T) {

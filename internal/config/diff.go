@@ -9,11 +9,11 @@ import (
 	"time"
 
 	"hacluster/health"
-	"hacluster/internal/balancer"
-	"hacluster/internal/fence"
-	"hacluster/internal/notify"
-	"hacluster/internal/schema"
-	"hacluster/internal/timefmt"
+	"hacluster/internal/app/balancer"
+	"hacluster/internal/base/schema"
+	"hacluster/internal/base/timefmt"
+	"hacluster/internal/guard/fence"
+	"hacluster/internal/manage/notify"
 )
 
 // Diff describes the changes from old to new, one per line, for an administrator who is about to apply them.

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"hacluster/health"
-	"hacluster/internal/schema"
+	"hacluster/internal/base/schema"
 	"hacluster/test/report"
 )
 

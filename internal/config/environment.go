@@ -6,8 +6,8 @@ import (
 	"path"
 	"strings"
 
-	"hacluster/internal/lease"
-	"hacluster/internal/text"
+	"hacluster/internal/base/text"
+	"hacluster/internal/core/lease"
 	"hacluster/resources"
 )
 

@@ -5,10 +5,10 @@ import (
 	"slices"
 	"time"
 
-	"hacluster/internal/cluster"
-	"hacluster/internal/fence"
-	"hacluster/internal/schema"
-	"hacluster/internal/timefmt"
+	"hacluster/internal/base/schema"
+	"hacluster/internal/base/timefmt"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/guard/fence"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 	"os"
 	"testing"
 
-	"hacluster/internal/fence"
+	"hacluster/internal/guard/fence"
 )
 
 // The parameters in the example must be known to the real fence agents.

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/fence"
+	"hacluster/internal/guard/fence"
 
 	"github.com/google/go-cmp/cmp"
 )

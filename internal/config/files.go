@@ -5,9 +5,9 @@ import (
 	"regexp"
 	"strings"
 
-	"hacluster/internal/drift"
-	"hacluster/internal/schema"
-	"hacluster/internal/text"
+	"hacluster/internal/app/drift"
+	"hacluster/internal/base/schema"
+	"hacluster/internal/base/text"
 )
 
 // elementIndexPattern matches the index in a path such as //Connector[2]/@port.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"hacluster/internal/schema"
+	"hacluster/internal/base/schema"
 )
 
 var rewrite = flag.Bool("rewrite", false, "rewrite the golden files in testdata, the JSON Schemas and the generated tables of the manual")

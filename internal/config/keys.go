@@ -5,9 +5,9 @@ import (
 	"strings"
 
 	"hacluster/health"
-	"hacluster/internal/cluster"
-	"hacluster/internal/schema"
-	"hacluster/internal/secret"
+	"hacluster/internal/base/schema"
+	"hacluster/internal/base/secret"
+	"hacluster/internal/core/cluster"
 	"hacluster/resources"
 )
 

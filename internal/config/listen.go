@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"hacluster/internal/cluster"
-	"hacluster/internal/schema"
+	"hacluster/internal/base/schema"
+	"hacluster/internal/core/cluster"
 )
 
 const (

@@ -3,9 +3,9 @@ package config
 import (
 	"slices"
 
-	"hacluster/internal/cluster"
-	"hacluster/internal/schema"
-	"hacluster/internal/text"
+	"hacluster/internal/base/schema"
+	"hacluster/internal/base/text"
+	"hacluster/internal/core/cluster"
 )
 
 // managementKeys are the keys of a resource that concern starting, stopping and restarting it.

@@ -3,7 +3,7 @@ package config
 import (
 	"testing"
 
-	"hacluster/internal/cluster"
+	"hacluster/internal/core/cluster"
 )
 
 // A monitor must detect a crash quickly, and must still tolerate a pause (L4).

@@ -12,10 +12,10 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"hacluster/internal/cluster"
-	"hacluster/internal/schema"
-	"hacluster/internal/timefmt"
-	"hacluster/internal/watchdog"
+	"hacluster/internal/base/schema"
+	"hacluster/internal/base/timefmt"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/guard/watchdog"
 )
 
 // NodeFile returns the default path of had.toml.

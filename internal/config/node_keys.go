@@ -1,9 +1,9 @@
 package config
 
 import (
-	"hacluster/internal/cluster"
-	"hacluster/internal/schema"
-	"hacluster/internal/watchdog"
+	"hacluster/internal/base/schema"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/guard/watchdog"
 )
 
 // NodeJSONSchema returns the JSON Schema of had.toml.

@@ -9,13 +9,13 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/cluster"
+	"hacluster/internal/core/cluster"
 
 	"github.com/google/go-cmp/cmp"
 	"pgregory.net/rapid"
 
-	"hacluster/internal/schema"
-	"hacluster/internal/watchdog"
+	"hacluster/internal/base/schema"
+	"hacluster/internal/guard/watchdog"
 )
 
 func TestNodeDefaults(t *testing.T) {

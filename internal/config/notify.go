@@ -12,11 +12,11 @@ import (
 	"strings"
 	"time"
 
-	"hacluster/internal/notify"
-	"hacluster/internal/schema"
-	"hacluster/internal/secret"
-	"hacluster/internal/text"
-	"hacluster/internal/timefmt"
+	"hacluster/internal/base/schema"
+	"hacluster/internal/base/secret"
+	"hacluster/internal/base/text"
+	"hacluster/internal/base/timefmt"
+	"hacluster/internal/manage/notify"
 )
 
 const maxNotifyTimeout = time.Minute

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"hacluster/internal/cluster"
+	"hacluster/internal/core/cluster"
 	"hacluster/resources"
 )
 

@@ -7,7 +7,7 @@ import (
 	"strconv"
 
 	"hacluster/health"
-	"hacluster/internal/schema"
+	"hacluster/internal/base/schema"
 )
 
 // parseVerifyURL reads the key verify_url of a group. The errors do not quote the URL, which may contain a password.

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"strings"
 
-	"hacluster/internal/cluster"
-	"hacluster/internal/lease"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/lease"
 	"hacluster/resources"
 )
 

@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"hacluster/health"
-	"hacluster/internal/lease"
-	"hacluster/internal/schema"
-	"hacluster/internal/timefmt"
+	"hacluster/internal/base/schema"
+	"hacluster/internal/base/timefmt"
+	"hacluster/internal/core/lease"
 	"hacluster/resources"
 )
 

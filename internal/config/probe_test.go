@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"hacluster/health"
-	"hacluster/internal/schema"
+	"hacluster/internal/base/schema"
 )
 
 func TestDefaultProbesOutlastTheToleratedPause(t *testing.T) {

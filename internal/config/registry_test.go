@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"hacluster/health"
-	"hacluster/internal/schema"
+	"hacluster/internal/base/schema"
 	"hacluster/resources"
 )
 

@@ -8,9 +8,9 @@ import (
 	"strings"
 
 	"hacluster/health"
-	"hacluster/internal/cluster"
-	"hacluster/internal/schema"
-	"hacluster/internal/text"
+	"hacluster/internal/base/schema"
+	"hacluster/internal/base/text"
+	"hacluster/internal/core/cluster"
 	"hacluster/resources"
 )
 

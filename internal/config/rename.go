@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"hacluster/internal/cluster"
+	"hacluster/internal/core/cluster"
 )
 
 // DetectRenames lists the groups and then the resources that a new configuration renames. Resources are

@@ -5,7 +5,7 @@ import (
 	"reflect"
 	"testing"
 
-	"hacluster/internal/cluster"
+	"hacluster/internal/core/cluster"
 )
 
 func TestRemovalStopsResourceButRenameDoesNot(t *testing.T) {

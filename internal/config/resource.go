@@ -5,8 +5,8 @@ import (
 	"strings"
 	"time"
 
-	"hacluster/internal/cluster"
-	"hacluster/internal/schema"
+	"hacluster/internal/base/schema"
+	"hacluster/internal/core/cluster"
 	"hacluster/resources"
 )
 

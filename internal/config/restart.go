@@ -1,8 +1,8 @@
 package config
 
 import (
-	"hacluster/internal/cluster"
-	"hacluster/internal/schema"
+	"hacluster/internal/base/schema"
+	"hacluster/internal/core/cluster"
 	"hacluster/resources"
 )
 

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"hacluster/health"
-	"hacluster/internal/schema"
+	"hacluster/internal/base/schema"
 )
 
 const withSecrets = `# our cluster

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
-	"hacluster/internal/lease"
-	"hacluster/internal/schema"
+	"hacluster/internal/base/schema"
+	"hacluster/internal/core/lease"
 )
 
 // LeaseEnforcement is the value of lease_enforcement. It selects how the kernel enforces lease expiry if the agent is

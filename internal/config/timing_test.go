@@ -7,7 +7,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"hacluster/internal/lease"
+	"hacluster/internal/core/lease"
 )
 
 const oneGroup = `[[group]]

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"hacluster/internal/cluster"
+	"hacluster/internal/core/cluster"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/cluster"
+	"hacluster/internal/core/cluster"
 )
 
 // viewOf returns a healthy cluster that a leads. Each letter is a node, and w is a witness.

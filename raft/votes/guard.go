@@ -3,7 +3,7 @@ package votes
 import (
 	"time"
 
-	"hacluster/internal/cluster"
+	"hacluster/internal/core/cluster"
 )
 
 // GuardWait is how long an only voter waits after a boot if the other member is unreachable.

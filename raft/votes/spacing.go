@@ -3,10 +3,10 @@ package votes
 import (
 	"time"
 
-	"hacluster/internal/cluster"
+	"hacluster/internal/core/cluster"
 )
 
-// Spacing keeps two changes of the voters apart (internal/lease/DESIGN.md, rule 8). Each new leader starts with the zero value.
+// Spacing keeps two changes of the voters apart (internal/core/lease/DESIGN.md, rule 8). Each new leader starts with the zero value.
 type Spacing struct {
 	voters       uint64    // index of the latest set of voters
 	appliedSince time.Time // since when a majority is known to have applied that set, or zero

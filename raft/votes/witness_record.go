@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"slices"
 
-	"hacluster/internal/cluster"
+	"hacluster/internal/core/cluster"
 )
 
 // witnessRecordFormat is the version of the encoding of WitnessRecord.

@@ -5,10 +5,10 @@ import (
 	"slices"
 	"time"
 
-	"hacluster/internal/catalog"
-	"hacluster/internal/cluster"
-	"hacluster/internal/incident"
-	"hacluster/internal/lease"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/incident"
+	"hacluster/internal/core/lease"
 )
 
 // witnessRefreshInterval is the longest time between two writes of a member. Reading alone would not reveal that the

@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/catalog"
-	"hacluster/internal/cluster"
-	"hacluster/internal/lease"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/lease"
 )
 
 // witnessFixture runs the WitnessVote of member a against a store in memory. Member b exists only as input.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"hacluster/internal/proc"
+	"hacluster/internal/base/proc"
 )
 
 // portPublishers are the programs that hold the published ports of containers on the host. They only forward

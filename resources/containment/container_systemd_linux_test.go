@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/clock"
-	"hacluster/internal/proc"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/base/proc"
 	"hacluster/resources"
 	"hacluster/resources/driver"
 	"hacluster/resources/drivertest"

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"hacluster/health"
-	"hacluster/internal/proc"
+	"hacluster/internal/base/proc"
 	"hacluster/resources"
 )
 

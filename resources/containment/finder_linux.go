@@ -12,10 +12,10 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"hacluster/internal/backoff"
-	"hacluster/internal/clock"
-	"hacluster/internal/proc"
-	"hacluster/internal/text"
+	"hacluster/internal/base/backoff"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/base/proc"
+	"hacluster/internal/base/text"
 	"hacluster/resources"
 )
 

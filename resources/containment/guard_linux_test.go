@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"hacluster/health"
-	"hacluster/internal/proc"
+	"hacluster/internal/base/proc"
 	"hacluster/resources"
 	"hacluster/resources/drivertest"
 	"hacluster/resources/systemd"

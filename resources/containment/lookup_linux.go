@@ -12,9 +12,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"hacluster/internal/clock"
-	"hacluster/internal/fsutil"
-	"hacluster/internal/proc"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/base/fsutil"
+	"hacluster/internal/base/proc"
 )
 
 // socketTable is the latest list of listening sockets.

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"hacluster/health"
-	"hacluster/internal/clock"
-	"hacluster/internal/incident/incidenttest"
-	"hacluster/internal/proc"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/base/proc"
+	"hacluster/internal/core/incident/incidenttest"
 	"hacluster/resources"
 	"hacluster/resources/driver"
 	"hacluster/resources/drivertest"

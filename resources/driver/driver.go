@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"hacluster/internal/proc"
+	"hacluster/internal/base/proc"
 	"hacluster/resources"
 )
 

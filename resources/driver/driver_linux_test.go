@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/proc"
+	"hacluster/internal/base/proc"
 	"hacluster/resources"
 	"hacluster/resources/drivertest"
 )

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"hacluster/internal/schema"
+	"hacluster/internal/base/schema"
 	"hacluster/resources"
 )
 

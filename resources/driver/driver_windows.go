@@ -11,8 +11,8 @@ import (
 
 	"golang.org/x/sys/windows"
 
-	"hacluster/internal/installation"
-	"hacluster/internal/servicefs"
+	"hacluster/internal/app/installation"
+	"hacluster/internal/base/servicefs"
 	"hacluster/resources"
 	"hacluster/resources/tomcat"
 	"hacluster/resources/winsvc"

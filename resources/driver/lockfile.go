@@ -6,7 +6,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"hacluster/internal/proc"
+	"hacluster/internal/base/proc"
 )
 
 // lockFile is the path of a file that names the process which holds a lock. The lock lapses when that process

@@ -14,9 +14,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"hacluster/internal/clock"
-	"hacluster/internal/proc"
-	"hacluster/internal/text"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/base/proc"
+	"hacluster/internal/base/text"
 	"hacluster/resources"
 	"hacluster/resources/ocf"
 	"hacluster/resources/systemd"

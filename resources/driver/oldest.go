@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"time"
 
-	"hacluster/internal/clock"
-	"hacluster/internal/proc"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/base/proc"
 	"hacluster/resources"
 )
 

@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 	"time"
 
-	"hacluster/internal/proc"
-	"hacluster/internal/secret"
+	"hacluster/internal/base/proc"
+	"hacluster/internal/base/secret"
 	"hacluster/resources"
 )
 

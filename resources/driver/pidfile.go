@@ -16,8 +16,8 @@ import (
 	"strings"
 	"sync"
 
-	"hacluster/internal/fsutil"
-	"hacluster/internal/proc"
+	"hacluster/internal/base/fsutil"
+	"hacluster/internal/base/proc"
 )
 
 // pidFile stores the record by which a restarted agent finds the program of a resource. If the file is

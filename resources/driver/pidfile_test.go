@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"hacluster/internal/proc"
+	"hacluster/internal/base/proc"
 )
 
 func FuzzRecord(f *testing.F) {

@@ -15,9 +15,9 @@ import (
 	"syscall"
 	"time"
 
-	"hacluster/internal/backoff"
-	"hacluster/internal/clock"
-	"hacluster/internal/proc"
+	"hacluster/internal/base/backoff"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/base/proc"
 	"hacluster/resources"
 )
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"hacluster/internal/proc"
+	"hacluster/internal/base/proc"
 	"hacluster/resources"
 )
 

@@ -21,9 +21,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"hacluster/internal/clock"
-	"hacluster/internal/proc"
-	"hacluster/internal/testutil"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/base/proc"
+	"hacluster/internal/base/testutil"
 	"hacluster/resources"
 	"hacluster/resources/drivertest"
 )

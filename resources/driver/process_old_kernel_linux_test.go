@@ -13,8 +13,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"hacluster/internal/proc"
-	"hacluster/internal/testutil"
+	"hacluster/internal/base/proc"
+	"hacluster/internal/base/testutil"
 	"hacluster/resources/drivertest"
 )
 

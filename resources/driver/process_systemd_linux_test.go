@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"testing"
 
-	"hacluster/internal/testutil"
+	"hacluster/internal/base/testutil"
 	"hacluster/resources/drivertest"
 )
 

@@ -11,7 +11,7 @@ import (
 	"slices"
 	"strconv"
 
-	"hacluster/internal/secret"
+	"hacluster/internal/base/secret"
 	"hacluster/resources"
 	"hacluster/resources/ocf"
 )

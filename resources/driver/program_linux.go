@@ -15,7 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"hacluster/internal/proc"
+	"hacluster/internal/base/proc"
 )
 
 // lookPath finds a program in the PATH that the resource will have, which differs from the agent's.

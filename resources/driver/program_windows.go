@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/windows"
 
-	"hacluster/internal/proc"
+	"hacluster/internal/base/proc"
 )
 
 // lookPath finds a program in the PATH. The name may omit the extension.

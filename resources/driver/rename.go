@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"hacluster/internal/fsutil"
+	"hacluster/internal/base/fsutil"
 	"hacluster/resources"
 )
 

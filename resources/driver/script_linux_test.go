@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/proc"
+	"hacluster/internal/base/proc"
 	"hacluster/resources"
 	"hacluster/resources/drivertest"
 )

@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"hacluster/internal/clock"
+	"hacluster/internal/base/clock"
 	"hacluster/resources"
 )
 

@@ -17,7 +17,7 @@ import (
 
 	"go.uber.org/goleak"
 
-	"hacluster/internal/proc"
+	"hacluster/internal/base/proc"
 	"hacluster/resources"
 )
 

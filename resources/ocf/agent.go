@@ -16,8 +16,8 @@ import (
 	"strings"
 	"time"
 
-	"hacluster/internal/proc"
-	"hacluster/internal/text"
+	"hacluster/internal/base/proc"
+	"hacluster/internal/base/text"
 	"hacluster/resources"
 )
 

@@ -15,8 +15,8 @@ import (
 	"strings"
 	"time"
 
-	"hacluster/internal/secret"
-	"hacluster/internal/text"
+	"hacluster/internal/base/secret"
+	"hacluster/internal/base/text"
 )
 
 // Metadata is an agent's description of itself (ra-api-1.dtd of resource-agents).

@@ -9,9 +9,9 @@ import (
 	"slices"
 	"strings"
 
-	"hacluster/internal/catalog"
-	"hacluster/internal/incident"
-	"hacluster/internal/proc"
+	"hacluster/internal/base/proc"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/incident"
 	"hacluster/resources"
 )
 

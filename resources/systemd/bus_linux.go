@@ -12,7 +12,7 @@ import (
 	sdbus "github.com/coreos/go-systemd/v22/dbus"
 	"github.com/godbus/dbus/v5"
 
-	"hacluster/internal/clock"
+	"hacluster/internal/base/clock"
 )
 
 const (

@@ -16,8 +16,8 @@ import (
 	sdbus "github.com/coreos/go-systemd/v22/dbus"
 	"github.com/godbus/dbus/v5"
 
-	"hacluster/internal/clock"
-	"hacluster/internal/proc"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/base/proc"
 )
 
 // Command is a command that systemd runs as a transient unit. A direct child would inherit the sandbox of

@@ -9,9 +9,9 @@ import (
 	"slices"
 	"strings"
 
-	"hacluster/internal/catalog"
-	"hacluster/internal/incident"
-	"hacluster/internal/text"
+	"hacluster/internal/base/text"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/incident"
 	"hacluster/resources"
 )
 

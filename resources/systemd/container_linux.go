@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"hacluster/internal/clock"
-	"hacluster/internal/proc"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/base/proc"
 	"hacluster/resources"
 )
 

@@ -11,9 +11,9 @@ import (
 
 	sdbus "github.com/coreos/go-systemd/v22/dbus"
 
-	"hacluster/internal/backoff"
-	"hacluster/internal/clock"
-	"hacluster/internal/text"
+	"hacluster/internal/base/backoff"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/base/text"
 	"hacluster/resources"
 )
 

@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"hacluster/internal/proc"
+	"hacluster/internal/base/proc"
 	"hacluster/resources"
 	"hacluster/resources/drivertest"
 )

@@ -15,11 +15,11 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"hacluster/internal/catalog"
-	"hacluster/internal/clock"
-	"hacluster/internal/incident/incidenttest"
-	"hacluster/internal/proc"
-	"hacluster/internal/testutil"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/base/proc"
+	"hacluster/internal/base/testutil"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/incident/incidenttest"
 	"hacluster/resources"
 	"hacluster/resources/drivertest"
 )

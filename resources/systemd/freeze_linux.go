@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"hacluster/internal/proc"
+	"hacluster/internal/base/proc"
 	"hacluster/resources"
 )
 

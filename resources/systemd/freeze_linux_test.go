@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/clock"
-	"hacluster/internal/testutil"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/base/testutil"
 	"hacluster/resources/drivertest"
 )
 

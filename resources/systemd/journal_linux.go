@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"hacluster/internal/proc"
+	"hacluster/internal/base/proc"
 )
 
 // journalTimeout limits reading the journal, which may be large.

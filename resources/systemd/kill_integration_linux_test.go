@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/proc"
+	"hacluster/internal/base/proc"
 	"hacluster/resources"
 	"hacluster/resources/drivertest"
 )

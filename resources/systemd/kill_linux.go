@@ -12,9 +12,9 @@ import (
 	sdbus "github.com/coreos/go-systemd/v22/dbus"
 	"golang.org/x/sys/unix"
 
-	"hacluster/internal/backoff"
-	"hacluster/internal/clock"
-	"hacluster/internal/proc"
+	"hacluster/internal/base/backoff"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/base/proc"
 	"hacluster/resources"
 )
 

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/testutil"
+	"hacluster/internal/base/testutil"
 	"hacluster/resources"
 	"hacluster/resources/drivertest"
 )

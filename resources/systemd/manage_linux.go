@@ -13,7 +13,7 @@ import (
 
 	sdbus "github.com/coreos/go-systemd/v22/dbus"
 
-	"hacluster/internal/proc"
+	"hacluster/internal/base/proc"
 	"hacluster/resources"
 )
 

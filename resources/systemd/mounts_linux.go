@@ -11,7 +11,7 @@ import (
 
 	sdunit "github.com/coreos/go-systemd/v22/unit"
 
-	"hacluster/internal/servicefs"
+	"hacluster/internal/base/servicefs"
 	"hacluster/resources"
 )
 

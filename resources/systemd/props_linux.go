@@ -10,8 +10,8 @@ import (
 	sdbus "github.com/coreos/go-systemd/v22/dbus"
 	"golang.org/x/sys/unix"
 
-	"hacluster/internal/clock"
-	"hacluster/internal/proc"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/base/proc"
 	"hacluster/resources"
 )
 

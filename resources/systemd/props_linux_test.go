@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"hacluster/internal/incident/incidenttest"
+	"hacluster/internal/core/incident/incidenttest"
 	"hacluster/resources"
 )
 

@@ -15,7 +15,7 @@ import (
 	"github.com/godbus/dbus/v5"
 	"golang.org/x/sys/unix"
 
-	"hacluster/internal/proc"
+	"hacluster/internal/base/proc"
 )
 
 // runTracker tracks when the current run of a unit started and who stopped the previous run. A run lasts from

@@ -13,10 +13,10 @@ import (
 	"strconv"
 	"strings"
 
-	"hacluster/internal/catalog"
-	"hacluster/internal/proc"
-	"hacluster/internal/servicefs"
-	"hacluster/internal/text"
+	"hacluster/internal/base/proc"
+	"hacluster/internal/base/servicefs"
+	"hacluster/internal/base/text"
+	"hacluster/internal/core/catalog"
 	"hacluster/resources"
 )
 

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/incident/incidenttest"
+	"hacluster/internal/core/incident/incidenttest"
 	"hacluster/resources"
 	"hacluster/resources/drivertest"
 )

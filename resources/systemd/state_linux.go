@@ -8,8 +8,8 @@ import (
 	"slices"
 	"time"
 
-	"hacluster/internal/proc"
-	"hacluster/internal/servicefs"
+	"hacluster/internal/base/proc"
+	"hacluster/internal/base/servicefs"
 	"hacluster/resources"
 )
 

@@ -9,8 +9,8 @@ import (
 	sdbus "github.com/coreos/go-systemd/v22/dbus"
 	"github.com/godbus/dbus/v5"
 
-	"hacluster/internal/backoff"
-	"hacluster/internal/clock"
+	"hacluster/internal/base/backoff"
+	"hacluster/internal/base/clock"
 	"hacluster/resources"
 )
 

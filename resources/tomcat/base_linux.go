@@ -6,9 +6,9 @@ import (
 	"strconv"
 	"strings"
 
-	"hacluster/internal/installation"
-	"hacluster/internal/proc"
-	"hacluster/internal/servicefs"
+	"hacluster/internal/app/installation"
+	"hacluster/internal/base/proc"
+	"hacluster/internal/base/servicefs"
 	"hacluster/resources"
 )
 

@@ -1,8 +1,8 @@
 package tomcat
 
 import (
-	"hacluster/internal/installation"
-	"hacluster/internal/servicefs"
+	"hacluster/internal/app/installation"
+	"hacluster/internal/base/servicefs"
 	"hacluster/resources"
 )
 

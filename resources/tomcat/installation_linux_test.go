@@ -12,8 +12,8 @@ import (
 	"testing"
 	"testing/fstest"
 
-	"hacluster/internal/catalog"
-	"hacluster/internal/installation"
+	"hacluster/internal/app/installation"
+	"hacluster/internal/core/catalog"
 	"hacluster/resources"
 )
 

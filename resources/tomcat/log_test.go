@@ -12,7 +12,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"hacluster/internal/clock"
+	"hacluster/internal/base/clock"
 	"hacluster/resources"
 )
 

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"strings"
 
-	"hacluster/internal/proc"
-	"hacluster/internal/secret"
-	"hacluster/internal/text"
+	"hacluster/internal/base/proc"
+	"hacluster/internal/base/secret"
+	"hacluster/internal/base/text"
 )
 
 // logParser derives the state of the web applications from Tomcat's log lines. The messages are localized, so

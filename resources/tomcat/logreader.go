@@ -11,9 +11,9 @@ import (
 	"strings"
 	"time"
 
-	"hacluster/internal/clock"
-	"hacluster/internal/incident"
-	"hacluster/internal/servicefs"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/base/servicefs"
+	"hacluster/internal/core/incident"
 	"hacluster/resources"
 )
 

@@ -5,10 +5,10 @@ import (
 	"strings"
 	"time"
 
-	"hacluster/internal/catalog"
-	"hacluster/internal/incident"
-	"hacluster/internal/secret"
-	"hacluster/internal/text"
+	"hacluster/internal/base/secret"
+	"hacluster/internal/base/text"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/incident"
 )
 
 // sessionErrorShownFor is how long an error is reported after Tomcat has logged it. Tomcat never logs a recovery.

@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"hacluster/internal/clock"
+	"hacluster/internal/base/clock"
 	"hacluster/resources"
 )
 

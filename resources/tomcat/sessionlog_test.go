@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/catalog"
+	"hacluster/internal/core/catalog"
 )
 
 func TestSessionErrors(t *testing.T) {

@@ -4,7 +4,7 @@ import (
 	"io"
 	"time"
 
-	"hacluster/internal/installation"
+	"hacluster/internal/app/installation"
 )
 
 // MaxSessionBytes limits the archive of a Tomcat's session files.

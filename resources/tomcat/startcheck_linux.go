@@ -11,10 +11,10 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"hacluster/internal/catalog"
-	"hacluster/internal/installation"
-	"hacluster/internal/proc"
-	"hacluster/internal/servicefs"
+	"hacluster/internal/app/installation"
+	"hacluster/internal/base/proc"
+	"hacluster/internal/base/servicefs"
+	"hacluster/internal/core/catalog"
 	"hacluster/resources"
 )
 

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"hacluster/internal/catalog"
+	"hacluster/internal/core/catalog"
 	"hacluster/resources"
 )
 

@@ -14,12 +14,12 @@ import (
 	"sync"
 	"time"
 
-	"hacluster/internal/backoff"
-	"hacluster/internal/catalog"
-	"hacluster/internal/clock"
-	"hacluster/internal/incident"
-	"hacluster/internal/installation"
-	"hacluster/internal/java"
+	"hacluster/internal/app/installation"
+	"hacluster/internal/app/java"
+	"hacluster/internal/base/backoff"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/incident"
 	"hacluster/resources"
 )
 

@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"hacluster/internal/incident"
+	"hacluster/internal/core/incident"
 	"hacluster/resources"
 )
 

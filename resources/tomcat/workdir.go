@@ -12,8 +12,8 @@ import (
 	"slices"
 	"strings"
 
-	"hacluster/internal/installation"
-	"hacluster/internal/servicefs"
+	"hacluster/internal/app/installation"
+	"hacluster/internal/base/servicefs"
 )
 
 // sessionPattern matches ENGINE/HOST/APPLICATION/SESSIONS.ser, which is a file's name in the archive and its default place

@@ -4,7 +4,7 @@ import (
 	"os"
 	"testing"
 
-	"hacluster/internal/installation"
+	"hacluster/internal/app/installation"
 )
 
 // allowWriting does nothing, because Linux needs no self-test.

@@ -12,8 +12,8 @@ import (
 	"strings"
 	"testing"
 
-	"hacluster/internal/installation"
-	"hacluster/internal/servicefs"
+	"hacluster/internal/app/installation"
+	"hacluster/internal/base/servicefs"
 )
 
 const testSessionFile = "Catalina/localhost/shop##2/SESSIONS.ser"

@@ -1,8 +1,8 @@
 package tomcat
 
 import (
-	"hacluster/internal/installation"
-	"hacluster/internal/servicefs"
+	"hacluster/internal/app/installation"
+	"hacluster/internal/base/servicefs"
 )
 
 // chooseAccess sets files and refusal. This process opens the files itself, so the machine must be known to refuse links.

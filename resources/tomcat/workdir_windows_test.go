@@ -5,8 +5,8 @@ import (
 	"io"
 	"testing"
 
-	"hacluster/internal/installation"
-	"hacluster/internal/servicefs"
+	"hacluster/internal/app/installation"
+	"hacluster/internal/base/servicefs"
 )
 
 func allowWriting(t *testing.T) { setSelftestResult(t, true) }

@@ -8,8 +8,8 @@ import (
 
 	"golang.org/x/sys/windows"
 
-	"hacluster/internal/clock"
-	"hacluster/internal/proc"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/base/proc"
 )
 
 // processTree holds handles to a process and its descendants, by PID. The handles keep Windows from reusing

@@ -13,9 +13,9 @@ import (
 	"golang.org/x/sys/windows/svc"
 	"golang.org/x/sys/windows/svc/mgr"
 
-	"hacluster/internal/clock"
-	"hacluster/internal/proc"
-	"hacluster/internal/text"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/base/proc"
+	"hacluster/internal/base/text"
 	"hacluster/resources"
 )
 

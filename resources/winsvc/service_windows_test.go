@@ -17,8 +17,8 @@ import (
 	"golang.org/x/sys/windows/svc"
 	"golang.org/x/sys/windows/svc/mgr"
 
-	"hacluster/internal/catalog"
-	"hacluster/internal/proc"
+	"hacluster/internal/base/proc"
+	"hacluster/internal/core/catalog"
 	"hacluster/resources"
 )
 

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/windows"
 	"golang.org/x/sys/windows/svc/mgr"
 
-	"hacluster/internal/clock"
+	"hacluster/internal/base/clock"
 )
 
 // resyncInterval is how often Watch reopens the service and calls wake without an event, in case one was

@@ -46,7 +46,7 @@ func anchor(heading string) string {
 func TestDocumentationLinksResolve(t *testing.T) {
 	t.Chdir("../..")
 	var docs []string
-	for _, pattern := range []string{"*.md", "*/*.md", "*/*/*.md", "internal/*/*/*.md"} {
+	for _, pattern := range []string{"*.md", "*/*.md", "*/*/*.md", "internal/*/*/*.md", "internal/*/*/*/*.md"} {
 		matches, err := filepath.Glob(pattern)
 		if err != nil {
 			t.Fatal(err)

@@ -24,14 +24,14 @@ func (l layer) String() string {
 }
 
 // utilityPackages know nothing about clusters.
-var utilityPackages = []string{"internal/backoff", "internal/cliutil", "internal/clock", "internal/fsutil",
-	"internal/localsock", "internal/netutil", "internal/proc", "internal/schema", "internal/secret", "internal/servicefs",
-	"internal/text", "internal/timefmt"}
+var utilityPackages = []string{"internal/base/backoff", "internal/base/cliutil", "internal/base/clock", "internal/base/fsutil",
+	"internal/base/localsock", "internal/base/netutil", "internal/base/proc", "internal/base/schema", "internal/base/secret", "internal/base/servicefs",
+	"internal/base/text", "internal/base/timefmt"}
 
 // wrappedLibraries maps a library to the only part of the product that may import it.
 var wrappedLibraries = map[string]string{
 	"github.com/hashicorp/raft":       "raft",
-	"github.com/hashicorp/memberlist": "internal/gossip",
+	"github.com/hashicorp/memberlist": "internal/peer/gossip",
 	"github.com/vishvananda/netlink":  "vip",
 	"github.com/mdlayher/netlink":     "vip",
 	"github.com/google/nftables":      "vip",
@@ -45,7 +45,7 @@ func isUnder(pkg, dir string) bool {
 // layerOf returns the layer of a package. A new package is a component unless its path says otherwise.
 func layerOf(pkg string) layer {
 	switch {
-	case isUnder(pkg, "test"), isUnder(pkg, "scripts"), strings.HasSuffix(pkg, "test"), pkg == "internal/testutil":
+	case isUnder(pkg, "test"), isUnder(pkg, "scripts"), strings.HasSuffix(pkg, "test"), pkg == "internal/base/testutil":
 		return testSupport
 	case isUnder(pkg, "cmd"):
 		return commands
@@ -90,11 +90,11 @@ func TestImportsFollowLayers(t *testing.T) {
 
 func TestCheckImportRejectsViolations(t *testing.T) {
 	for pkg, path := range map[string]string{
-		"internal/text":  "hacluster/internal/cluster",
-		"internal/api":   "hacluster/internal/agent/admin",
-		"internal/agent": "github.com/hashicorp/raft",
-		"cmd/had":        "hacluster/test/lab",
-		"cmd/hactl":      "hacluster/internal/api/apitest",
+		"internal/base/text":  "hacluster/internal/core/cluster",
+		"internal/manage/api": "hacluster/internal/agent/admin",
+		"internal/agent":      "github.com/hashicorp/raft",
+		"cmd/had":             "hacluster/test/lab",
+		"cmd/hactl":           "hacluster/internal/manage/api/apitest",
 	} {
 		if checkImport(pkg, path) == nil {
 			t.Errorf("%s was allowed to import %s", pkg, path)
@@ -105,7 +105,7 @@ func TestCheckImportRejectsViolations(t *testing.T) {
 // hactl runs on administrators' workstations, so it must not depend on code that manages a node.
 func TestHactlDoesNotLinkNodeCode(t *testing.T) {
 	linked := linkedPackages(sourceFiles(t), "cmd/hactl")
-	if !linked["internal/api"] {
+	if !linked["internal/manage/api"] {
 		t.Fatal("failed to follow the imports of hactl")
 	}
 	for pkg := range linked {

@@ -18,9 +18,9 @@ import (
 
 // purePackages make up the core. Their results depend only on their arguments, which lets the simulator run
 // them.
-var purePackages = []string{"internal/lease", "internal/cluster", "internal/scheduler", "internal/reconcile",
-	"internal/supervisor/deadline", "raft/votes", "internal/backoff", "internal/timefmt",
-	"internal/catalog", "internal/incident", "internal/reporting"}
+var purePackages = []string{"internal/core/lease", "internal/core/cluster", "internal/core/scheduler", "internal/core/reconcile",
+	"internal/guard/supervisor/deadline", "raft/votes", "internal/base/backoff", "internal/base/timefmt",
+	"internal/core/catalog", "internal/core/incident", "internal/core/reporting"}
 
 // dataPackages are not pure, but pure packages may use their plain data types.
 var dataPackages = []string{"health", "resources"}

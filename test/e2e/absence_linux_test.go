@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/cluster"
+	"hacluster/internal/core/cluster"
 )
 
 // installReplicationExample gives both Tomcats the server.xml of the example, which `hactl config render` has generated.

@@ -12,9 +12,9 @@ import (
 	"sync"
 	"testing"
 
-	"hacluster/internal/api"
-	"hacluster/internal/catalog"
-	"hacluster/internal/notify"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/manage/api"
+	"hacluster/internal/manage/notify"
 	"hacluster/test/lab"
 )
 

@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/api"
-	"hacluster/internal/catalog"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/manage/api"
 	"hacluster/test/lab"
 )
 

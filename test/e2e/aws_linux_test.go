@@ -18,7 +18,7 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/testutil"
+	"hacluster/internal/base/testutil"
 )
 
 // moto is a running instance of Moto, an open-source server that simulates the AWS API.

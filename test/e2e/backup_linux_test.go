@@ -11,8 +11,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"hacluster/internal/backup"
-	"hacluster/internal/cluster"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/manage/backup"
 )
 
 // offlineGroupConfig has a group that leaves a file behind if it starts even briefly. It names a node that has not joined

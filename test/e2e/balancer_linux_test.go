@@ -11,8 +11,8 @@ import (
 	"strings"
 	"testing"
 
-	"hacluster/internal/api"
-	"hacluster/internal/balancer"
+	"hacluster/internal/app/balancer"
+	"hacluster/internal/manage/api"
 )
 
 // Apache on the witness balances requests over both Tomcats, with both mod_jk and mod_proxy.

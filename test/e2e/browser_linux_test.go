@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/cluster"
+	"hacluster/internal/core/cluster"
 )
 
 // A browser keeps connections to the old owner and opens further ones to the new owner. Without close_idle_connections,

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/catalog"
+	"hacluster/internal/core/catalog"
 )
 
 // The faults follow each other in one cluster, so that an earlier incident gets the chance to confuse a later one.

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"hacluster/internal/cluster"
+	"hacluster/internal/core/cluster"
 )
 
 const certbotLiveDir = "/etc/letsencrypt/live/app.example"

@@ -15,10 +15,10 @@ import (
 	"strings"
 	"time"
 
-	"hacluster/internal/api"
-	"hacluster/internal/clock"
-	"hacluster/internal/lease"
-	"hacluster/internal/witnessstore/storetest"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/core/lease"
+	"hacluster/internal/manage/api"
+	"hacluster/internal/peer/witnessstore/storetest"
 	"hacluster/test/lab"
 
 	"golang.org/x/sys/unix"

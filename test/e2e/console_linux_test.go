@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"hacluster/internal/api"
+	"hacluster/internal/manage/api"
 	"hacluster/test/lab"
 )
 

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"hacluster/internal/catalog"
+	"hacluster/internal/core/catalog"
 )
 
 // The directories are empty when the service is protected, and get their first files later.

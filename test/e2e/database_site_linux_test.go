@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/clock"
+	"hacluster/internal/base/clock"
 )
 
 const (

@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/api"
-	"hacluster/internal/catalog"
-	"hacluster/internal/notify"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/manage/api"
+	"hacluster/internal/manage/notify"
 )
 
 // The probed page works without the database. The witness runs the same application as a single server.

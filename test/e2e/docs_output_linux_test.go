@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/catalog"
+	"hacluster/internal/core/catalog"
 	"hacluster/test/lab"
 )
 

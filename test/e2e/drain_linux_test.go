@@ -18,7 +18,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"hacluster/internal/catalog"
+	"hacluster/internal/core/catalog"
 	"hacluster/test/lab"
 )
 

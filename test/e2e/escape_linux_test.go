@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"hacluster/internal/api"
+	"hacluster/internal/manage/api"
 )
 
 const jobGroup = `

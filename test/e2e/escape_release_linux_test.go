@@ -11,7 +11,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"hacluster/internal/api"
+	"hacluster/internal/manage/api"
 )
 
 const boxGroup = `

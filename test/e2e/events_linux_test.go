@@ -8,9 +8,9 @@ import (
 	"strings"
 	"testing"
 
-	"hacluster/internal/catalog"
-	"hacluster/internal/cluster"
-	"hacluster/internal/incident"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/incident"
 	"hacluster/test/lab"
 )
 

@@ -14,9 +14,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"hacluster/internal/api"
-	"hacluster/internal/catalog"
-	"hacluster/internal/cluster"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/manage/api"
 )
 
 // powerStrip is a fence device that cuts the power of lab nodes. Its fence agent is a script that implements

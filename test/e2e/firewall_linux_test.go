@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/catalog"
+	"hacluster/internal/core/catalog"
 )
 
 // firewallRules drops new connections to the cluster ports but keeps established ones, like a host firewall

@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/api"
-	"hacluster/internal/cluster"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/manage/api"
 )
 
 // fixture is a Cluster that belongs to one test. Its helpers fail the test instead of returning errors.

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/cluster"
+	"hacluster/internal/core/cluster"
 )
 
 func findEvent(events []cluster.Event, kind string, rule cluster.Rule) *cluster.Event {

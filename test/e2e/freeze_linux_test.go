@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/testutil"
+	"hacluster/internal/base/testutil"
 )
 
 // coldOwner is the node that runs the exclusive service at the start of a scenario.

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/testutil"
+	"hacluster/internal/base/testutil"
 )
 
 // With default settings and a real Tomcat, a switch outage of 30 s costs no session.

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"hacluster/internal/catalog"
-	"hacluster/internal/incident"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/incident"
 )
 
 // The tests in this file come from the ways in which administrators deploy to, patch and edit a single server.

@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/clock"
+	"hacluster/internal/base/clock"
 	"hacluster/test/lab"
 )
 

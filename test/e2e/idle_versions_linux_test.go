@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/clock"
+	"hacluster/internal/base/clock"
 )
 
 var idleFlag = flag.Duration("e2e.idle", 2*time.Minute,

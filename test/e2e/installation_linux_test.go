@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"hacluster/internal/catalog"
+	"hacluster/internal/core/catalog"
 )
 
 // requestShop requests a page of the shop at the virtual IP, and returns the status and the new cookies.

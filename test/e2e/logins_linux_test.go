@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"hacluster/internal/catalog"
-	"hacluster/internal/cluster"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
 )
 
 const formLoginElements = `<security-constraint>

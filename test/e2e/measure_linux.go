@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"hacluster/internal/clock"
+	"hacluster/internal/base/clock"
 	"hacluster/test/lab"
 )
 

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/cluster"
+	"hacluster/internal/core/cluster"
 )
 
 // restartedNodes returns the nodes that were permitted to restart a service because of errors, in order.

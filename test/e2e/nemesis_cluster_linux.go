@@ -13,8 +13,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"hacluster/internal/api"
-	"hacluster/internal/witnessstore/storetest"
+	"hacluster/internal/manage/api"
+	"hacluster/internal/peer/witnessstore/storetest"
 	"hacluster/test/lab"
 )
 

@@ -10,7 +10,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"hacluster/internal/api"
+	"hacluster/internal/manage/api"
 )
 
 // logSizes returns the current size of each log file, by path.

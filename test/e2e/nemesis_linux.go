@@ -9,9 +9,9 @@ import (
 	"sync"
 	"time"
 
-	"hacluster/internal/api"
-	"hacluster/internal/catalog"
-	"hacluster/internal/clock"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/manage/api"
 	"hacluster/raft/votes"
 )
 

@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/catalog"
-	"hacluster/internal/cluster"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
 	"hacluster/test/lab"
 )
 

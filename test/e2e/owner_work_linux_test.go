@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"hacluster/internal/catalog"
-	"hacluster/internal/cluster"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
 )
 
 // These tests do on the owner what administrators do on a single server.

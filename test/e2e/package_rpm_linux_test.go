@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/testutil"
+	"hacluster/internal/base/testutil"
 )
 
 // An unsigned development build is installed, upgraded to a signed release, and removed. The node runs Debian, whose RPM

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/cluster"
-	"hacluster/internal/testutil"
+	"hacluster/internal/base/testutil"
+	"hacluster/internal/core/cluster"
 )
 
 // The owner is paused for longer than its lease, and longer than the supervisor waits for a silent agent.

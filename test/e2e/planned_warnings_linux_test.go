@@ -10,10 +10,10 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/api"
-	"hacluster/internal/catalog"
-	"hacluster/internal/clock"
-	"hacluster/internal/explain"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/manage/api"
+	"hacluster/internal/manage/explain"
 )
 
 // A deployment, a sync and a patch night with reboots raise no warning, and give no advice.

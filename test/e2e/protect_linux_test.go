@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"hacluster/internal/text"
+	"hacluster/internal/base/text"
 )
 
 var joinCommandPattern = regexp.MustCompile(`(?m)^ +(hactl join .*)$`)

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/api"
+	"hacluster/internal/manage/api"
 )
 
 // newQuorumFixture starts a cold-standby cluster on systemd nodes for a test of dynamic quorum.

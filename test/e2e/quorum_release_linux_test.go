@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/api"
-	"hacluster/internal/testutil"
+	"hacluster/internal/base/testutil"
+	"hacluster/internal/manage/api"
 	"hacluster/raft/votes"
 )
 

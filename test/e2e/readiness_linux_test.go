@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/api"
-	"hacluster/internal/catalog"
-	"hacluster/internal/clock"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/manage/api"
 )
 
 // waitStandbyCode waits until the node is the standby and its reason for not being ready contains the code. An empty

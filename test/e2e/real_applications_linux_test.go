@@ -18,7 +18,7 @@ import (
 	"strings"
 	"testing"
 
-	"hacluster/internal/catalog"
+	"hacluster/internal/core/catalog"
 	"hacluster/test/lab"
 )
 

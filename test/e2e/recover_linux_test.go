@@ -17,10 +17,10 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"hacluster/internal/api"
-	"hacluster/internal/catalog"
-	"hacluster/internal/cluster"
-	"hacluster/internal/timefmt"
+	"hacluster/internal/base/timefmt"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/manage/api"
 	"hacluster/test/lab"
 )
 

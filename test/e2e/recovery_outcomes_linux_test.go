@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/api"
-	"hacluster/internal/catalog"
-	"hacluster/internal/notify"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/manage/api"
+	"hacluster/internal/manage/notify"
 )
 
 const (

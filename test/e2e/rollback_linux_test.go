@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/api"
-	"hacluster/internal/catalog"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/manage/api"
 )
 
 // The run either finds the standby not ready, or moves the group there and back. It must never patch the intact node.

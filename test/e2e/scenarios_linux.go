@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"hacluster/internal/clock"
+	"hacluster/internal/base/clock"
 	"hacluster/test/lab"
 )
 

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/cluster"
+	"hacluster/internal/core/cluster"
 )
 
 // One leader schedules a switchover and the next one executes it, without client impact. The group must then

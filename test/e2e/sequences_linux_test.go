@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/api"
-	"hacluster/internal/clock"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/manage/api"
 )
 
 var (

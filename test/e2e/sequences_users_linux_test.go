@@ -13,8 +13,8 @@ import (
 	"sync"
 	"time"
 
-	"hacluster/internal/clock"
-	"hacluster/internal/notify"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/manage/notify"
 )
 
 // This file has the users of a sequence, who upload files and log in.

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/cluster"
+	"hacluster/internal/core/cluster"
 	"hacluster/test/lab"
 )
 

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/catalog"
-	"hacluster/internal/cluster"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
 )
 
 // A shape is one way in which administrators install Tomcat or a proxy.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"hacluster/internal/catalog"
+	"hacluster/internal/core/catalog"
 )
 
 const (

@@ -13,7 +13,7 @@ import (
 	"strings"
 	"time"
 
-	"hacluster/internal/catalog"
+	"hacluster/internal/core/catalog"
 )
 
 // This file has the procedures of an administrator of a shopSite, who reads the output of commands but not the manual.

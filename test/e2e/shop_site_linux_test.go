@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/cluster"
+	"hacluster/internal/core/cluster"
 	"hacluster/test/lab"
 )
 

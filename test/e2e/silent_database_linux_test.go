@@ -14,7 +14,7 @@ import (
 
 	"github.com/prometheus/procfs"
 
-	"hacluster/internal/clock"
+	"hacluster/internal/base/clock"
 )
 
 const (

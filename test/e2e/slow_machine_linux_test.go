@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/testutil"
+	"hacluster/internal/base/testutil"
 )
 
 func TestAgentStartsOnASlowDisk(t *testing.T) {

@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/testutil"
+	"hacluster/internal/base/testutil"
 	"hacluster/test/lab"
 )
 

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/catalog"
+	"hacluster/internal/core/catalog"
 )
 
 // selectScenarios filters the scenarios by -e2e.only and repeats them -e2e.n times.

@@ -117,7 +117,7 @@ func killAgentDuringStop(ctx context.Context, c *Cluster, owner string) error {
 	}
 	started := time.Now()
 	// Kill only the agent. Without its supervisor, an agent immediately kills exclusive services (see
-	// internal/supervisor/DESIGN.md).
+	// internal/guard/supervisor/DESIGN.md).
 	if _, err := c.Shell(ctx, owner, "sh", "-c",
 		"kill -KILL $(pgrep -P $(systemctl show --property=MainPID --value "+AgentUnit+"))"); err != nil {
 		return err

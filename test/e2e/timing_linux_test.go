@@ -13,7 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"hacluster/internal/lease"
+	"hacluster/internal/core/lease"
 )
 
 func TestTimingChangeFailsNoRequest(t *testing.T) {

@@ -25,9 +25,9 @@ import (
 	"testing/fstest"
 	"time"
 
-	"hacluster/internal/catalog"
-	"hacluster/internal/clock"
-	"hacluster/internal/notify"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/manage/notify"
 	"hacluster/test/lab"
 )
 

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/explain"
+	"hacluster/internal/manage/explain"
 	"hacluster/test/lab"
 )
 

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"testing"
 
-	"hacluster/internal/catalog"
-	"hacluster/internal/cluster"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
 )
 
 // Remote users may do what their role allows, until they are removed. Guessing join tokens is rate limited.

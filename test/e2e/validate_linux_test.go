@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"hacluster/internal/explain"
+	"hacluster/internal/manage/explain"
 )
 
 // waitForChecks waits until `hactl validate` on tomcat1 has a line for each pattern "CHECK SUBJECT RESULT|TEXT".

@@ -9,8 +9,8 @@ import (
 	"os"
 	"path/filepath"
 
-	"hacluster/internal/api"
-	"hacluster/internal/witnessstore/storetest"
+	"hacluster/internal/manage/api"
+	"hacluster/internal/peer/witnessstore/storetest"
 )
 
 // witnessStorePort is the port of the witness store on the machine "witness".

@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/api"
-	"hacluster/internal/catalog"
-	"hacluster/internal/witnessstore/storetest"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/manage/api"
+	"hacluster/internal/peer/witnessstore/storetest"
 	"hacluster/test/lab"
 )
 

@@ -22,7 +22,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"hacluster/internal/clock"
+	"hacluster/internal/base/clock"
 	"hacluster/test/lab"
 	"hacluster/test/year"
 )

@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/api"
-	"hacluster/internal/testutil"
+	"hacluster/internal/base/testutil"
+	"hacluster/internal/manage/api"
 	"hacluster/test/lab"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"hacluster/internal/testutil"
+	"hacluster/internal/base/testutil"
 )
 
 func TestClientFollowsMovedVIP(t *testing.T) {

@@ -13,7 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"hacluster/internal/testutil"
+	"hacluster/internal/base/testutil"
 )
 
 // newContainerLab creates a lab, or skips the test without the privileges for containers.

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/testutil"
+	"hacluster/internal/base/testutil"
 )
 
 // A fake debootstrap mounts /proc in the image, as the real one does, and is then interrupted.

@@ -9,7 +9,7 @@ import (
 	"net/netip"
 	"time"
 
-	"hacluster/internal/netutil"
+	"hacluster/internal/base/netutil"
 
 	"golang.org/x/sys/unix"
 )

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/testutil"
+	"hacluster/internal/base/testutil"
 )
 
 func TestProberMeasuresOverlap(t *testing.T) {

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/testutil"
+	"hacluster/internal/base/testutil"
 )
 
 func TestTomcatServesHTTPAndAJP(t *testing.T) {

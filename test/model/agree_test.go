@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/lease"
+	"hacluster/internal/core/lease"
 )
 
 func TestLeaseAgreesWithModel(t *testing.T) { compareWithLease(t, 300) }

@@ -3,9 +3,9 @@ package sim
 import (
 	"time"
 
-	"hacluster/internal/catalog"
-	"hacluster/internal/cluster"
-	"hacluster/internal/scheduler"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/scheduler"
 )
 
 // submitRandomCommand submits a random administrator command to the leader and reports whether it did.

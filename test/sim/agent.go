@@ -5,12 +5,12 @@ import (
 	"time"
 
 	"hacluster/internal/agent/address"
-	"hacluster/internal/cluster"
-	"hacluster/internal/lease"
-	"hacluster/internal/reconcile"
-	"hacluster/internal/reporting"
-	"hacluster/internal/scheduler"
-	"hacluster/internal/supervisor/deadline"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/lease"
+	"hacluster/internal/core/reconcile"
+	"hacluster/internal/core/reporting"
+	"hacluster/internal/core/scheduler"
+	"hacluster/internal/guard/supervisor/deadline"
 	"hacluster/raft/votes"
 	"hacluster/resources"
 )

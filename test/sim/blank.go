@@ -4,10 +4,10 @@ import (
 	"reflect"
 	"time"
 
-	"hacluster/internal/catalog"
-	"hacluster/internal/cluster"
-	"hacluster/internal/incident"
-	"hacluster/internal/scheduler"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/incident"
+	"hacluster/internal/core/scheduler"
 )
 
 // The checks in this file repeat each decision and each command without the history and the explanations. If every step

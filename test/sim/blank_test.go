@@ -3,7 +3,7 @@ package sim
 import (
 	"testing"
 
-	"hacluster/internal/cluster"
+	"hacluster/internal/core/cluster"
 )
 
 func TestDecisionsIgnoreHistoryAndExplanations(t *testing.T) {

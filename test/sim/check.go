@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"hacluster/internal/agent/address"
-	"hacluster/internal/cluster"
-	"hacluster/internal/cluster/clustertest"
-	"hacluster/internal/lease"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/cluster/clustertest"
+	"hacluster/internal/core/lease"
 )
 
 // checkStart checks S1 and S2 when resource i becomes active on m.

@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"hacluster/health"
-	"hacluster/internal/catalog"
-	"hacluster/internal/cluster"
-	"hacluster/internal/reconcile"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/reconcile"
 )
 
 // The faults in this file leave all processes running and all nodes connected, and still keep clients from using a

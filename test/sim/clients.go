@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"hacluster/internal/agent/address"
-	"hacluster/internal/cluster"
+	"hacluster/internal/core/cluster"
 )
 
 // Simulated clients keep short and long connections to a VIP and open new ones during a switchover. Each

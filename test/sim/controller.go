@@ -4,8 +4,8 @@ import (
 	"math"
 	"time"
 
-	"hacluster/internal/cluster"
-	"hacluster/internal/scheduler"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/scheduler"
 )
 
 // controller drives the scheduler.Leader of one agent, as package controller does in production.

@@ -4,8 +4,8 @@ import (
 	"time"
 
 	"hacluster/internal/agent/address"
-	"hacluster/internal/cluster"
-	"hacluster/internal/lease"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/lease"
 )
 
 // address.DrainState makes the decisions about a drain. The code below carries them out, as package address

@@ -5,9 +5,9 @@ import (
 	"time"
 
 	"hacluster/internal/agent/address"
-	"hacluster/internal/cluster"
-	"hacluster/internal/lease"
-	"hacluster/internal/reconcile"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/lease"
+	"hacluster/internal/core/reconcile"
 )
 
 // perform passes an action to the runner of its resource. Sometimes the agent is paused just before a start.

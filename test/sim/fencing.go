@@ -3,8 +3,8 @@ package sim
 import (
 	"time"
 
-	"hacluster/internal/cluster"
-	"hacluster/internal/scheduler"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/scheduler"
 )
 
 // fencing describes the fence devices of a run. A device may fail, be slow or act without confirming, but it

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/cluster"
+	"hacluster/internal/core/cluster"
 )
 
 // forFencedPairs runs a scenario with an exclusive service and working fence devices, with each kind of witness and

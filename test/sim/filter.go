@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"hacluster/internal/agent/address"
-	"hacluster/internal/lease"
+	"hacluster/internal/core/lease"
 	"hacluster/vip"
 	"hacluster/vip/filter"
 )

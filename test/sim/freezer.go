@@ -4,7 +4,7 @@ import (
 	"errors"
 	"time"
 
-	"hacluster/internal/supervisor/deadline"
+	"hacluster/internal/guard/supervisor/deadline"
 	"hacluster/resources"
 )
 

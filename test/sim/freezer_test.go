@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/cluster"
+	"hacluster/internal/core/cluster"
 )
 
 func TestSwitchOutageFreezesExclusiveService(t *testing.T) {

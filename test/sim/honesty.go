@@ -3,10 +3,10 @@ package sim
 import (
 	"time"
 
-	"hacluster/internal/catalog"
-	"hacluster/internal/cluster"
-	"hacluster/internal/incident"
-	"hacluster/internal/scheduler"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/incident"
+	"hacluster/internal/core/scheduler"
 )
 
 // E2: the leader reports a group as available and a standby as ready only if that was true within

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"hacluster/health"
-	"hacluster/internal/catalog"
-	"hacluster/internal/cluster"
-	"hacluster/internal/incident"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/incident"
 )
 
 // One event causes one alert, and the recorded downtime is what clients have lost.

@@ -4,7 +4,7 @@ import (
 	"net/netip"
 	"time"
 
-	"hacluster/internal/lease"
+	"hacluster/internal/core/lease"
 	"hacluster/vip/filter"
 )
 

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
-	"hacluster/internal/cluster"
-	"hacluster/internal/lease"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/lease"
 )
 
 // lease.Machine makes all decisions about leases. The code below provides its messages and timers, as package

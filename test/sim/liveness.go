@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"hacluster/health"
-	"hacluster/internal/cluster"
-	"hacluster/internal/lease"
-	"hacluster/internal/reconcile"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/lease"
+	"hacluster/internal/core/reconcile"
 )
 
 // Liveness runs check L1 continuously: while the cluster has quorum and some node could run a group, the

@@ -3,9 +3,9 @@ package sim
 import (
 	"time"
 
-	"hacluster/internal/cluster"
-	"hacluster/internal/reconcile"
-	"hacluster/internal/supervisor/deadline"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/reconcile"
+	"hacluster/internal/guard/supervisor/deadline"
 	"hacluster/resources"
 )
 

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/cluster"
-	"hacluster/internal/scheduler"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/scheduler"
 )
 
 // After the one request for a restart, nothing but the cluster acts.

@@ -3,7 +3,7 @@ package sim
 import (
 	"time"
 
-	"hacluster/internal/cluster"
+	"hacluster/internal/core/cluster"
 )
 
 // L4: a pause of any set of machines, of the network or of a service that ends within the tolerance of the timing

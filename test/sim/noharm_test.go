@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/cluster"
+	"hacluster/internal/core/cluster"
 )
 
 // defaultPair returns two healthy members and a witness with the default timing.

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"hacluster/internal/cluster"
-	"hacluster/internal/lease"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/lease"
 )
 
 // Weakening names a safeguard that is disabled on purpose. The empty string disables nothing.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"hacluster/internal/cluster"
+	"hacluster/internal/core/cluster"
 )
 
 // This file models package outside, which checks the virtual IP and the hot services of other nodes over the network.

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"hacluster/health"
-	"hacluster/internal/reconcile"
+	"hacluster/internal/core/reconcile"
 )
 
 // Services have probes only in liveness runs, where each has one HTTP probe. To save time, a healthy service

@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"time"
 
-	"hacluster/internal/lease"
+	"hacluster/internal/core/lease"
 	"hacluster/raft/votes"
 )
 

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/cluster"
+	"hacluster/internal/core/cluster"
 )
 
 // A recoveryCase is a long fault in a pair with default settings, whose service takes about 40 seconds to start.

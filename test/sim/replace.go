@@ -5,8 +5,8 @@ import (
 	"math/rand/v2"
 	"slices"
 
-	"hacluster/internal/cluster"
-	"hacluster/internal/reconcile"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/reconcile"
 )
 
 // In some runs an administrator keeps changing the settings of services, so that the agents have to replace them.

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"hacluster/health"
-	"hacluster/internal/cluster"
+	"hacluster/internal/core/cluster"
 )
 
 // The standby is restarted to find out whether that helps, but the owner keeps its sessions.

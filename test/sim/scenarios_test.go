@@ -5,9 +5,9 @@ import (
 	"time"
 
 	"hacluster/health"
-	"hacluster/internal/catalog"
-	"hacluster/internal/cluster"
-	"hacluster/internal/lease"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/lease"
 )
 
 // pair is a fixture of two members and a witness with the default limits.

@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"hacluster/health"
-	"hacluster/internal/cluster"
 	"hacluster/internal/config"
-	"hacluster/internal/reconcile"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/reconcile"
 )
 
 // A liveness run tests L1 with occasional faults of services, their dependencies, links, clocks and power. It

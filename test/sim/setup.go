@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"hacluster/health"
-	"hacluster/internal/cluster"
-	"hacluster/internal/lease"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/lease"
 )
 
 const (

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/lease"
+	"hacluster/internal/core/lease"
 )
 
 var (

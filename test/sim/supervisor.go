@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
-	"hacluster/internal/lease"
-	"hacluster/internal/supervisor/deadline"
+	"hacluster/internal/core/lease"
+	"hacluster/internal/guard/supervisor/deadline"
 	"hacluster/resources"
 )
 

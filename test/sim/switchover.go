@@ -4,9 +4,9 @@ import (
 	"slices"
 	"time"
 
-	"hacluster/internal/cluster"
-	"hacluster/internal/lease"
-	"hacluster/internal/scheduler"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/lease"
+	"hacluster/internal/core/scheduler"
 )
 
 // Switchovers with a drain use a separate random source, World.drainRNG, so that they do not affect the draws

@@ -4,8 +4,8 @@ import (
 	"strconv"
 	"time"
 
-	"hacluster/internal/catalog"
-	"hacluster/internal/cluster"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
 	"hacluster/raft/votes"
 )
 

@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/catalog"
-	"hacluster/internal/cluster"
-	"hacluster/internal/incident"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/incident"
 )
 
 func TestWitnessStoreUnderRandomFaults(t *testing.T) {

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"hacluster/internal/cluster"
-	"hacluster/internal/lease"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/lease"
 	"hacluster/raft/votes"
 )
 

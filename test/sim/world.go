@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"hacluster/health"
-	"hacluster/internal/cluster"
-	"hacluster/internal/incident"
-	"hacluster/internal/lease"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/incident"
+	"hacluster/internal/core/lease"
 )
 
 // World is one cluster in simulated time.

@@ -17,7 +17,7 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/proc"
+	"hacluster/internal/base/proc"
 	"hacluster/test/lab"
 	"hacluster/test/wincluster"
 )

@@ -22,7 +22,7 @@ import (
 	"github.com/google/nftables"
 	"golang.org/x/sys/unix"
 
-	"hacluster/internal/testutil"
+	"hacluster/internal/base/testutil"
 	"hacluster/vip"
 	"hacluster/vip/viptest"
 )

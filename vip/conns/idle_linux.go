@@ -12,7 +12,7 @@ import (
 	"github.com/mdlayher/netlink"
 	"golang.org/x/sys/unix"
 
-	"hacluster/internal/clock"
+	"hacluster/internal/base/clock"
 	"hacluster/vip/internal/nl"
 )
 

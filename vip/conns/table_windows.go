@@ -5,7 +5,7 @@ import (
 	"net/netip"
 	"slices"
 
-	"hacluster/internal/netutil"
+	"hacluster/internal/base/netutil"
 	"hacluster/vip/internal/nl"
 )
 

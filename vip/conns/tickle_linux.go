@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"hacluster/internal/netutil"
+	"hacluster/internal/base/netutil"
 	"hacluster/vip/internal/nl"
 )
 

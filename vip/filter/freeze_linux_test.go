@@ -16,8 +16,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"hacluster/internal/clock"
-	"hacluster/internal/testutil"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/base/testutil"
 	"hacluster/vip/internal/nl"
 	"hacluster/vip/viptest"
 )

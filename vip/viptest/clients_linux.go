@@ -17,8 +17,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"hacluster/internal/clock"
-	"hacluster/internal/testutil"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/base/testutil"
 )
 
 const (

@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/testutil"
+	"hacluster/internal/base/testutil"
 )
 
 // V4 and V6 are the VIPs.

@@ -22,9 +22,9 @@ import (
 
 	"golang.org/x/time/rate"
 
-	"hacluster/internal/clock"
-	"hacluster/internal/cluster"
-	"hacluster/internal/lease"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/lease"
 	"hacluster/resources"
 	"hacluster/vip"
 	"hacluster/vip/filter"

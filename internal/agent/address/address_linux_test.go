@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"hacluster/internal/agent/address/addresstest"
-	"hacluster/internal/clock"
-	"hacluster/internal/testutil"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/base/testutil"
 	"hacluster/vip"
 	"hacluster/vip/conns"
 	"hacluster/vip/filter"

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/cluster"
+	"hacluster/internal/core/cluster"
 )
 
 func TestExpiredVIPIsNotLoggedAsExternalRemoval(t *testing.T) {

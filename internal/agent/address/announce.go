@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"hacluster/internal/clock"
+	"hacluster/internal/base/clock"
 	"hacluster/vip"
 )
 

@@ -11,10 +11,10 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/catalog"
-	"hacluster/internal/clock"
-	"hacluster/internal/incident/incidenttest"
-	"hacluster/internal/testutil"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/base/testutil"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/incident/incidenttest"
 	"hacluster/vip"
 )
 

@@ -7,7 +7,7 @@ import (
 	"net/netip"
 	"slices"
 
-	"hacluster/internal/transport"
+	"hacluster/internal/peer/transport"
 	"hacluster/vip/conns"
 )
 

@@ -8,8 +8,8 @@ import (
 	"sync"
 	"time"
 
-	"hacluster/internal/clock"
-	"hacluster/internal/cluster"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/core/cluster"
 	"hacluster/vip"
 	"hacluster/vip/conns"
 )

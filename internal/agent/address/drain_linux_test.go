@@ -14,10 +14,10 @@ import (
 	"time"
 
 	"hacluster/internal/agent/address/addresstest"
-	"hacluster/internal/clock"
-	"hacluster/internal/cluster"
-	"hacluster/internal/reconcile"
-	"hacluster/internal/testutil"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/base/testutil"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/reconcile"
 	"hacluster/vip/filter"
 )
 

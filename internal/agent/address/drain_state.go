@@ -3,7 +3,7 @@ package address
 import (
 	"time"
 
-	"hacluster/internal/cluster"
+	"hacluster/internal/core/cluster"
 )
 
 const (

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/clock"
-	"hacluster/internal/cluster"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/core/cluster"
 )
 
 // The reconcile loop calls IsDraining in every pass, even while a start or stop ends the drain.

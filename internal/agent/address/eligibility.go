@@ -7,9 +7,9 @@ import (
 	"sync"
 	"time"
 
-	"hacluster/internal/clock"
-	"hacluster/internal/cluster"
-	"hacluster/internal/reconcile"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/reconcile"
 	"hacluster/vip"
 )
 

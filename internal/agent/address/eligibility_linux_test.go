@@ -9,11 +9,11 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/clock"
-	"hacluster/internal/cluster"
-	"hacluster/internal/incident/incidenttest"
-	"hacluster/internal/reconcile"
-	"hacluster/internal/testutil"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/base/testutil"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/incident/incidenttest"
+	"hacluster/internal/core/reconcile"
 )
 
 // A link problem is reported for exactly as long as it lasts, whether or not the node holds the VIP.

@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"hacluster/internal/clock"
-	"hacluster/internal/cluster"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/core/cluster"
 )
 
 // fakeLeases implements Leases. By default a lease always has one minute left.

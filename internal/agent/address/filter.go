@@ -8,8 +8,8 @@ import (
 	"sync"
 	"time"
 
-	"hacluster/internal/clock"
-	"hacluster/internal/lease"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/core/lease"
 	"hacluster/vip"
 	"hacluster/vip/conns"
 	"hacluster/vip/filter"

@@ -13,9 +13,9 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/clock"
-	"hacluster/internal/lease"
-	"hacluster/internal/testutil"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/base/testutil"
+	"hacluster/internal/core/lease"
 	"hacluster/vip"
 	"hacluster/vip/filter"
 )

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"hacluster/internal/clock"
-	"hacluster/internal/lease"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/core/lease"
 	"hacluster/vip/filter"
 )
 

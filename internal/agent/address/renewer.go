@@ -7,10 +7,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"hacluster/internal/clock"
-	"hacluster/internal/cluster"
-	"hacluster/internal/lease"
-	"hacluster/internal/reconcile"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/lease"
+	"hacluster/internal/core/reconcile"
 	"hacluster/vip"
 )
 

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/clock"
-	"hacluster/internal/lease"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/core/lease"
 )
 
 func TestNeedsRenewal(t *testing.T) {

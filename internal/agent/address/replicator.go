@@ -14,11 +14,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"hacluster/internal/backoff"
-	"hacluster/internal/clock"
-	"hacluster/internal/cluster"
-	"hacluster/internal/reconcile"
-	"hacluster/internal/transport"
+	"hacluster/internal/base/backoff"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/reconcile"
+	"hacluster/internal/peer/transport"
 	"hacluster/vip"
 	"hacluster/vip/conns"
 )

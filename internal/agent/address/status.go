@@ -5,9 +5,9 @@ import (
 	"errors"
 	"fmt"
 
-	"hacluster/internal/catalog"
-	"hacluster/internal/incident"
-	"hacluster/internal/text"
+	"hacluster/internal/base/text"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/incident"
 	"hacluster/resources"
 	"hacluster/vip"
 )

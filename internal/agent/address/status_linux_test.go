@@ -6,10 +6,10 @@ import (
 	"strings"
 	"testing"
 
-	"hacluster/internal/catalog"
-	"hacluster/internal/incident/incidenttest"
-	"hacluster/internal/reconcile"
-	"hacluster/internal/testutil"
+	"hacluster/internal/base/testutil"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/incident/incidenttest"
+	"hacluster/internal/core/reconcile"
 )
 
 // idleRunner is the Runner of a VIP that has not been started.

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"hacluster/internal/clock"
+	"hacluster/internal/base/clock"
 	"hacluster/vip"
 	"hacluster/vip/conns"
 )

@@ -16,8 +16,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"hacluster/internal/agent/address/addresstest"
-	"hacluster/internal/clock"
-	"hacluster/internal/testutil"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/base/testutil"
 	"hacluster/vip"
 	"hacluster/vip/conns"
 )

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"hacluster/internal/api"
-	"hacluster/internal/cluster"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/manage/api"
 )
 
 func TestUnknownNameErrorListsKnownNames(t *testing.T) {

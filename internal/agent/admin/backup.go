@@ -5,8 +5,8 @@ import (
 	"errors"
 	"time"
 
-	"hacluster/internal/api"
-	"hacluster/internal/backup"
+	"hacluster/internal/manage/api"
+	"hacluster/internal/manage/backup"
 )
 
 // Backup returns a backup of the leader's state. Without a leader it uses this node's copy, so that the last surviving

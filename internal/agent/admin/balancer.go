@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"slices"
 
-	"hacluster/internal/api"
-	"hacluster/internal/catalog"
-	"hacluster/internal/cluster"
-	"hacluster/internal/timefmt"
+	"hacluster/internal/base/timefmt"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/manage/api"
 )
 
 // setBalancerState handles `hactl balancer drain`, `disable` and `activate`.

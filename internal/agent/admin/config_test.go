@@ -5,10 +5,10 @@ import (
 	"strings"
 	"testing"
 
-	"hacluster/internal/api"
-	"hacluster/internal/cluster"
-	"hacluster/internal/drift"
-	"hacluster/internal/localsock"
+	"hacluster/internal/app/drift"
+	"hacluster/internal/base/localsock"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/manage/api"
 )
 
 // fakeRaft is a Raft with a fixed state.

@@ -4,11 +4,11 @@ import (
 	"fmt"
 	"strings"
 
-	"hacluster/internal/api"
-	"hacluster/internal/catalog"
-	"hacluster/internal/cluster"
-	"hacluster/internal/scheduler"
-	"hacluster/internal/timefmt"
+	"hacluster/internal/base/timefmt"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/scheduler"
+	"hacluster/internal/manage/api"
 )
 
 // sessionEffects holds the sentence that follows the description of a move.

@@ -5,11 +5,11 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/api"
-	"hacluster/internal/catalog"
-	"hacluster/internal/cluster"
-	"hacluster/internal/incident"
-	"hacluster/internal/scheduler"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/incident"
+	"hacluster/internal/core/scheduler"
+	"hacluster/internal/manage/api"
 )
 
 func TestMoveStatesItsCost(t *testing.T) {

@@ -9,11 +9,11 @@ import (
 	"strings"
 
 	"hacluster/internal/agent/controller"
-	"hacluster/internal/api"
-	"hacluster/internal/cluster"
+	"hacluster/internal/app/deploy"
 	"hacluster/internal/config"
-	"hacluster/internal/deploy"
-	"hacluster/internal/scheduler"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/scheduler"
+	"hacluster/internal/manage/api"
 	"hacluster/resources"
 )
 

@@ -9,10 +9,10 @@ import (
 	"strings"
 
 	"hacluster/internal/agent/deployer"
-	"hacluster/internal/api"
-	"hacluster/internal/cluster"
-	"hacluster/internal/deploy"
-	"hacluster/internal/drift"
+	"hacluster/internal/app/deploy"
+	"hacluster/internal/app/drift"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/manage/api"
 )
 
 // A deploymentCheck holds what the members have found for a deployment or a rollback.

@@ -8,10 +8,10 @@ import (
 	"sync"
 
 	"hacluster/internal/agent/controller"
-	"hacluster/internal/api"
-	"hacluster/internal/catalog"
-	"hacluster/internal/cluster"
-	"hacluster/internal/fence"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/guard/fence"
+	"hacluster/internal/manage/api"
 )
 
 // fenceNode starts a fence operation and waits for its result. The operation continues if the caller

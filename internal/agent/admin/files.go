@@ -5,11 +5,11 @@ import (
 	"slices"
 	"sync"
 
-	"hacluster/internal/api"
-	"hacluster/internal/catalog"
-	"hacluster/internal/cluster"
-	"hacluster/internal/drift"
-	"hacluster/internal/scheduler"
+	"hacluster/internal/app/drift"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/scheduler"
+	"hacluster/internal/manage/api"
 )
 
 // The scheduler checks the files before each planned move (L6). A request that only leads to such a move gets the same

@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"slices"
 
-	"hacluster/internal/api"
-	"hacluster/internal/catalog"
-	"hacluster/internal/cluster"
-	"hacluster/internal/scheduler"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/scheduler"
+	"hacluster/internal/manage/api"
 )
 
 // setGroupState takes a group offline or brings it online. If req names a resource, only that resource is affected.

@@ -5,8 +5,8 @@ import (
 	"fmt"
 
 	"hacluster/internal/agent/controller"
-	"hacluster/internal/api"
-	"hacluster/internal/scheduler"
+	"hacluster/internal/core/scheduler"
+	"hacluster/internal/manage/api"
 )
 
 // injectFailure makes a resource fail on purpose, so that an administrator can test the recovery.

@@ -6,10 +6,10 @@ import (
 	"strings"
 	"time"
 
-	"hacluster/internal/api"
-	"hacluster/internal/catalog"
-	"hacluster/internal/cluster"
-	"hacluster/internal/timefmt"
+	"hacluster/internal/base/timefmt"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/manage/api"
 )
 
 // setMaintenance turns maintenance mode on or off for a node, a group, a resource or the whole cluster.

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/api"
-	"hacluster/internal/cluster"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/manage/api"
 )
 
 // A scope that is in maintenance mode only as part of a larger scope stays in it, and the reply must say so.

@@ -4,9 +4,9 @@ import (
 	"context"
 	"fmt"
 
-	"hacluster/internal/api"
-	"hacluster/internal/cluster"
-	"hacluster/internal/scheduler"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/scheduler"
+	"hacluster/internal/manage/api"
 )
 
 // newMigration returns the Migration of a deployment that the members have checked. It is nil for an ordinary deployment,

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"hacluster/internal/cluster"
+	"hacluster/internal/core/cluster"
 )
 
 func TestUnprotectedMigrationWarns(t *testing.T) {

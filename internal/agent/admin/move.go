@@ -10,14 +10,14 @@ import (
 	"time"
 
 	"hacluster/internal/agent/controller"
-	"hacluster/internal/api"
-	"hacluster/internal/catalog"
-	"hacluster/internal/clock"
-	"hacluster/internal/cluster"
+	"hacluster/internal/app/drift"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/base/timefmt"
 	"hacluster/internal/config"
-	"hacluster/internal/drift"
-	"hacluster/internal/scheduler"
-	"hacluster/internal/timefmt"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/scheduler"
+	"hacluster/internal/manage/api"
 )
 
 // moveGroup handles `hactl switchover`. It starts or schedules a switchover. With Force, it kills the

@@ -8,13 +8,13 @@ import (
 	"strings"
 	"time"
 
-	"hacluster/internal/api"
-	"hacluster/internal/catalog"
-	"hacluster/internal/clock"
-	"hacluster/internal/cluster"
-	"hacluster/internal/scheduler"
-	"hacluster/internal/text"
-	"hacluster/internal/timefmt"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/base/text"
+	"hacluster/internal/base/timefmt"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/scheduler"
+	"hacluster/internal/manage/api"
 )
 
 var nodeStateMessages = map[cluster.Admin]string{

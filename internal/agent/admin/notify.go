@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	"hacluster/internal/api"
+	"hacluster/internal/manage/api"
 )
 
 // sendTestNotification sends a test notification to one receiver or to all, and reports the result for each.

@@ -4,9 +4,9 @@ import (
 	"sync"
 	"time"
 
-	"hacluster/internal/api"
-	"hacluster/internal/cluster"
-	"hacluster/internal/text"
+	"hacluster/internal/base/text"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/manage/api"
 )
 
 // maxPatchErrorBytes keeps the heartbeats small.

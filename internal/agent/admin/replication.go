@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"hacluster/internal/clock"
-	"hacluster/internal/cluster"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/core/cluster"
 )
 
 // storeTimeout bounds how long a command waits for the disk of a member that does not vote.

@@ -3,9 +3,9 @@ package admin
 import (
 	"slices"
 
-	"hacluster/internal/api"
-	"hacluster/internal/catalog"
-	"hacluster/internal/cluster"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/manage/api"
 )
 
 // latestMoves returns the latest change of owner of each group in the event log.

@@ -7,12 +7,12 @@ import (
 	"net/netip"
 	"slices"
 
-	"hacluster/internal/api"
-	"hacluster/internal/catalog"
-	"hacluster/internal/cluster"
-	"hacluster/internal/gossip"
-	"hacluster/internal/incident"
-	"hacluster/internal/netutil"
+	"hacluster/internal/base/netutil"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/incident"
+	"hacluster/internal/manage/api"
+	"hacluster/internal/peer/gossip"
 	"hacluster/raft/votes"
 )
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"hacluster/internal/cluster"
+	"hacluster/internal/core/cluster"
 )
 
 // mergePauses merges the pauses of node that the members have recorded within cluster.PauseRetention, oldest

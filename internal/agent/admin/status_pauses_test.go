@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/cluster"
+	"hacluster/internal/core/cluster"
 )
 
 func TestRecordsOfOnePauseAreMerged(t *testing.T) {

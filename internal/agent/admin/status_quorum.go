@@ -5,9 +5,9 @@ import (
 	"slices"
 	"time"
 
-	"hacluster/internal/api"
-	"hacluster/internal/cluster"
-	"hacluster/internal/gossip"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/manage/api"
+	"hacluster/internal/peer/gossip"
 	"hacluster/raft"
 )
 

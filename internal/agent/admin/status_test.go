@@ -7,14 +7,14 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/api"
-	"hacluster/internal/catalog"
-	"hacluster/internal/cluster"
 	"hacluster/internal/config"
-	"hacluster/internal/gossip"
-	"hacluster/internal/incident"
-	"hacluster/internal/lease"
-	"hacluster/internal/scheduler"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/incident"
+	"hacluster/internal/core/lease"
+	"hacluster/internal/core/scheduler"
+	"hacluster/internal/manage/api"
+	"hacluster/internal/peer/gossip"
 )
 
 func codesOf(messages []catalog.Message) (codes []catalog.Code) {

@@ -3,8 +3,8 @@ package admin
 import (
 	"testing"
 
-	"hacluster/internal/api"
-	"hacluster/internal/cluster"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/manage/api"
 )
 
 func TestSurvivableFailures(t *testing.T) {

@@ -3,10 +3,10 @@ package admin
 import (
 	"slices"
 
-	"hacluster/internal/api"
-	"hacluster/internal/catalog"
-	"hacluster/internal/cluster"
-	"hacluster/internal/incident"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/incident"
+	"hacluster/internal/manage/api"
 )
 
 // witnessStatus summarizes what the responding members report about the witness store. It returns nil if the cluster

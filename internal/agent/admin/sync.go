@@ -13,12 +13,12 @@ import (
 
 	"hacluster/internal/agent/controller"
 	"hacluster/internal/agent/deployer"
-	"hacluster/internal/api"
-	"hacluster/internal/cluster"
+	"hacluster/internal/app/deploy"
+	"hacluster/internal/app/drift"
 	"hacluster/internal/config"
-	"hacluster/internal/deploy"
-	"hacluster/internal/drift"
-	"hacluster/internal/scheduler"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/scheduler"
+	"hacluster/internal/manage/api"
 )
 
 // startSync compares the members of a group with the source, has the source send the files that they lack, and then hands

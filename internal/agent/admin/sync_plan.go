@@ -8,10 +8,10 @@ import (
 	"strings"
 
 	"hacluster/internal/agent/deployer"
-	"hacluster/internal/api"
-	"hacluster/internal/cluster"
-	"hacluster/internal/deploy"
-	"hacluster/internal/drift"
+	"hacluster/internal/app/deploy"
+	"hacluster/internal/app/drift"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/manage/api"
 )
 
 // maxNamedFiles is how many files the record of a sync or a refusal names.

@@ -5,9 +5,9 @@ import (
 	"strings"
 	"testing"
 
-	"hacluster/internal/api"
-	"hacluster/internal/deploy"
-	"hacluster/internal/drift"
+	"hacluster/internal/app/deploy"
+	"hacluster/internal/app/drift"
+	"hacluster/internal/manage/api"
 )
 
 // planSyncOf returns the plan for copying from member a to member b.

@@ -4,10 +4,10 @@ import (
 	"context"
 	"slices"
 
-	"hacluster/internal/api"
-	"hacluster/internal/catalog"
-	"hacluster/internal/cluster"
-	"hacluster/internal/incident"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/incident"
+	"hacluster/internal/manage/api"
 )
 
 // findUndeclaredData returns the undeclared data on the owners of all groups, if a request can move a group. It must be

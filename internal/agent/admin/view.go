@@ -3,7 +3,7 @@ package admin
 import (
 	"time"
 
-	"hacluster/internal/api"
+	"hacluster/internal/manage/api"
 )
 
 // View returns the input of the scheduler as this node knows it, for forecasts. It omits the events and

@@ -6,9 +6,9 @@ import (
 	"strings"
 	"time"
 
-	"hacluster/internal/cluster"
-	"hacluster/internal/transport"
-	"hacluster/internal/witnessstore"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/peer/transport"
+	"hacluster/internal/peer/witnessstore"
 )
 
 // storeRPC makes a member read or write a test record in a witness store.

@@ -18,12 +18,12 @@ import (
 	"sync"
 	"time"
 
-	"hacluster/internal/catalog"
-	"hacluster/internal/clock"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/base/proc"
+	"hacluster/internal/base/secret"
 	"hacluster/internal/config"
-	"hacluster/internal/proc"
-	"hacluster/internal/reconcile"
-	"hacluster/internal/secret"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/reconcile"
 )
 
 const (

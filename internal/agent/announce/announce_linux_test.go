@@ -8,9 +8,9 @@ import (
 	"sync"
 	"testing"
 
+	"hacluster/internal/base/testutil"
 	"hacluster/internal/config"
-	"hacluster/internal/reconcile"
-	"hacluster/internal/testutil"
+	"hacluster/internal/core/reconcile"
 )
 
 var testRun = reconcile.AnnounceRun{ID: 1, Target: reconcile.AnnounceTarget{Epoch: 7, Addresses: "10.9.0.5 fd00::5"}}

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"hacluster/internal/catalog"
-	"hacluster/internal/cluster"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
 )
 
 // warnMissingFreezers returns a warning for each member that would kill a service that next wants frozen.

@@ -5,11 +5,11 @@ import (
 	"strings"
 	"testing"
 
-	"hacluster/internal/api"
-	"hacluster/internal/cluster"
 	"hacluster/internal/config"
-	"hacluster/internal/lease"
-	"hacluster/internal/scheduler"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/lease"
+	"hacluster/internal/core/scheduler"
+	"hacluster/internal/manage/api"
 )
 
 // fakeRaft is a Raft with a fixed state.

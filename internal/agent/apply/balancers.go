@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"slices"
 
-	"hacluster/internal/balancer"
-	"hacluster/internal/cluster"
+	"hacluster/internal/app/balancer"
 	"hacluster/internal/config"
+	"hacluster/internal/core/cluster"
 )
 
 // warnAbandonedBalancerMembers warns about balancer members that the cluster has disabled on a web server

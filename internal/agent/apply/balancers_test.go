@@ -4,9 +4,9 @@ import (
 	"strings"
 	"testing"
 
-	"hacluster/internal/balancer"
-	"hacluster/internal/cluster"
+	"hacluster/internal/app/balancer"
 	"hacluster/internal/config"
+	"hacluster/internal/core/cluster"
 )
 
 func TestWarnAbandonedBalancerMembers(t *testing.T) {

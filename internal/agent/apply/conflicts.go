@@ -7,10 +7,10 @@ import (
 	"slices"
 	"strings"
 
-	"hacluster/internal/api"
-	"hacluster/internal/cluster"
+	"hacluster/internal/base/text"
 	"hacluster/internal/config"
-	"hacluster/internal/text"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/manage/api"
 	"hacluster/vip"
 )
 

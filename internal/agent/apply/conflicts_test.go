@@ -5,9 +5,9 @@ import (
 	"strings"
 	"testing"
 
-	"hacluster/internal/cluster"
+	"hacluster/internal/base/text"
 	"hacluster/internal/config"
-	"hacluster/internal/text"
+	"hacluster/internal/core/cluster"
 	"hacluster/resources"
 	"hacluster/vip"
 )

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"hacluster/health"
-	"hacluster/internal/cluster"
 	"hacluster/internal/config"
-	"hacluster/internal/transport"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/peer/transport"
 	"hacluster/resources"
 	"hacluster/resources/containment"
 	"hacluster/resources/driver"

@@ -7,10 +7,10 @@ import (
 	"strings"
 
 	"hacluster/internal/agent/shares"
-	"hacluster/internal/api"
-	"hacluster/internal/catalog"
-	"hacluster/internal/cluster"
 	"hacluster/internal/config"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/manage/api"
 )
 
 // checkDataDirectories checks the directories that next adds to shared_data and local_data. The members monitor the

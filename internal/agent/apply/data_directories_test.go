@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"hacluster/internal/agent/shares"
-	"hacluster/internal/catalog"
+	"hacluster/internal/core/catalog"
 )
 
 func TestDirectoryThatOnlyTheStandbyLacks(t *testing.T) {

@@ -6,9 +6,9 @@ import (
 	"strings"
 	"time"
 
-	"hacluster/internal/cluster"
 	"hacluster/internal/config"
-	"hacluster/internal/scheduler"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/scheduler"
 )
 
 // describeStartsAndStops describes the resources that next adds to existing groups, and those that will run

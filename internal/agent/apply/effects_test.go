@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/cluster"
 	"hacluster/internal/config"
-	"hacluster/internal/scheduler"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/scheduler"
 )
 
 func TestDescribeStartsAndStops(t *testing.T) {

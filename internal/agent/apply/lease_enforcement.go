@@ -5,10 +5,10 @@ import (
 	"maps"
 	"slices"
 
-	"hacluster/internal/api"
-	"hacluster/internal/cluster"
 	"hacluster/internal/config"
-	"hacluster/internal/lease"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/lease"
+	"hacluster/internal/manage/api"
 )
 
 // filterSupport describes whether one member supports the nftables filter.

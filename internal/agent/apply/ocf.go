@@ -8,8 +8,8 @@ import (
 	"sync"
 	"time"
 
-	"hacluster/internal/cluster"
 	"hacluster/internal/config"
+	"hacluster/internal/core/cluster"
 	"hacluster/resources"
 	"hacluster/resources/driver"
 	"hacluster/resources/ocf"

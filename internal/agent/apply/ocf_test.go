@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"hacluster/internal/agent/controller"
-	"hacluster/internal/lease"
-	"hacluster/internal/transport"
+	"hacluster/internal/core/lease"
+	"hacluster/internal/peer/transport"
 )
 
 // A machine without power does not refuse connections. Each call to it would take 5 s, and hactl waits only

@@ -3,9 +3,9 @@ package apply
 import (
 	"testing"
 
-	"hacluster/internal/api"
-	"hacluster/internal/cluster"
 	"hacluster/internal/config"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/manage/api"
 )
 
 type unchangingState cluster.State

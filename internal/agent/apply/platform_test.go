@@ -5,9 +5,9 @@ import (
 	"slices"
 	"testing"
 
-	"hacluster/internal/api"
-	"hacluster/internal/cluster"
 	"hacluster/internal/config"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/manage/api"
 	"hacluster/resources"
 )
 

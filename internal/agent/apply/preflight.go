@@ -9,9 +9,9 @@ import (
 	"strings"
 	"time"
 
-	"hacluster/internal/api"
-	"hacluster/internal/cluster"
 	"hacluster/internal/config"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/manage/api"
 	"hacluster/vip"
 )
 

@@ -8,8 +8,8 @@ import (
 
 	"hacluster/health"
 	"hacluster/internal/agent/endpoints"
-	"hacluster/internal/cluster"
 	"hacluster/internal/config"
+	"hacluster/internal/core/cluster"
 )
 
 // probeTrialTimeout bounds probesRPC. A node that does not respond in time causes no warning.

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"hacluster/internal/api"
 	"hacluster/internal/config"
+	"hacluster/internal/manage/api"
 )
 
 // The editor of the web console marks these lines.

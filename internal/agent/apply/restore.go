@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"slices"
 
-	"hacluster/internal/api"
-	"hacluster/internal/backup"
-	"hacluster/internal/cluster"
 	"hacluster/internal/config"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/manage/api"
+	"hacluster/internal/manage/backup"
 )
 
 // Restore applies the configuration of a backup with all the checks of Apply. The same Raft entry restores the users and

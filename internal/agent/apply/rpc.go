@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"hacluster/internal/config"
-	"hacluster/internal/transport"
+	"hacluster/internal/peer/transport"
 	"hacluster/resources"
 )
 

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"hacluster/internal/cluster"
 	"hacluster/internal/config"
+	"hacluster/internal/core/cluster"
 	"hacluster/resources"
 )
 

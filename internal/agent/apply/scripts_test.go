@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"hacluster/internal/cluster"
 	"hacluster/internal/config"
+	"hacluster/internal/core/cluster"
 	"hacluster/resources"
 )
 

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
-	"hacluster/internal/cluster"
 	"hacluster/internal/config"
+	"hacluster/internal/core/cluster"
 	"hacluster/resources"
 )
 

@@ -7,9 +7,9 @@ import (
 	"slices"
 	"strings"
 
-	"hacluster/internal/api"
-	"hacluster/internal/cluster"
 	"hacluster/internal/config"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/manage/api"
 )
 
 // draft is a proposed configuration in the form in which agents would receive it.

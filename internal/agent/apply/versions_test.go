@@ -4,9 +4,9 @@ import (
 	"strings"
 	"testing"
 
-	"hacluster/internal/api"
-	"hacluster/internal/cluster"
 	"hacluster/internal/config"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/manage/api"
 )
 
 func TestConfigUnparsableByMemberIsRefused(t *testing.T) {

@@ -3,10 +3,10 @@ package controller
 import (
 	"slices"
 
-	"hacluster/internal/catalog"
-	"hacluster/internal/cluster"
-	"hacluster/internal/incident"
-	"hacluster/internal/scheduler"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/incident"
+	"hacluster/internal/core/scheduler"
 )
 
 // Balancers reports on the load balancers in front of the nodes. Each blocker returns a reason to wait, or "". The

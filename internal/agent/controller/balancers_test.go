@@ -5,9 +5,9 @@ import (
 	"strings"
 	"testing"
 
-	"hacluster/internal/cluster"
-	"hacluster/internal/incident"
-	"hacluster/internal/scheduler"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/incident"
+	"hacluster/internal/core/scheduler"
 )
 
 // busyBalancer is a balancer that has requests in progress on the named node.

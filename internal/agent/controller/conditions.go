@@ -7,12 +7,12 @@ import (
 	"sync"
 	"time"
 
-	"hacluster/internal/catalog"
-	"hacluster/internal/cluster"
+	"hacluster/internal/base/schema"
 	"hacluster/internal/config"
-	"hacluster/internal/gossip"
-	"hacluster/internal/incident"
-	"hacluster/internal/schema"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/incident"
+	"hacluster/internal/peer/gossip"
 )
 
 // setupInspection holds what the leader needs to find problems in the membership and the setup of the cluster.

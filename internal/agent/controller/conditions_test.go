@@ -7,10 +7,10 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/catalog"
-	"hacluster/internal/cluster"
-	"hacluster/internal/gossip"
-	"hacluster/internal/incident"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/incident"
+	"hacluster/internal/peer/gossip"
 )
 
 // healthySetup returns two members and a witness that have been up for an hour.

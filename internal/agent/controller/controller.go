@@ -12,13 +12,13 @@ import (
 	"time"
 
 	"hacluster/internal/agent/heartbeat"
-	"hacluster/internal/clock"
-	"hacluster/internal/cluster"
-	"hacluster/internal/gossip"
-	"hacluster/internal/incident"
-	"hacluster/internal/lease"
-	"hacluster/internal/reporting"
-	"hacluster/internal/scheduler"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/incident"
+	"hacluster/internal/core/lease"
+	"hacluster/internal/core/reporting"
+	"hacluster/internal/core/scheduler"
+	"hacluster/internal/peer/gossip"
 	"hacluster/raft"
 )
 

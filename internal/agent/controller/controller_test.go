@@ -13,12 +13,12 @@ import (
 	"time"
 
 	"hacluster/internal/agent/heartbeat"
-	"hacluster/internal/catalog"
-	"hacluster/internal/clock"
-	"hacluster/internal/cluster"
+	"hacluster/internal/base/clock"
 	"hacluster/internal/config"
-	"hacluster/internal/gossip"
-	"hacluster/internal/lease"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/lease"
+	"hacluster/internal/peer/gossip"
 	"hacluster/raft"
 )
 

@@ -8,9 +8,9 @@ import (
 	"sync"
 	"time"
 
-	"hacluster/internal/catalog"
-	"hacluster/internal/fence"
-	"hacluster/internal/incident"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/incident"
+	"hacluster/internal/guard/fence"
 )
 
 const (

@@ -8,12 +8,12 @@ import (
 	"slices"
 	"time"
 
-	"hacluster/internal/api"
-	"hacluster/internal/catalog"
-	"hacluster/internal/clock"
-	"hacluster/internal/cluster"
-	"hacluster/internal/fence"
-	"hacluster/internal/scheduler"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/scheduler"
+	"hacluster/internal/guard/fence"
+	"hacluster/internal/manage/api"
 )
 
 var (

@@ -13,13 +13,13 @@ import (
 	"time"
 
 	"hacluster/internal/agent/heartbeat"
-	"hacluster/internal/catalog"
-	"hacluster/internal/cluster"
-	"hacluster/internal/fence"
-	"hacluster/internal/incident/incidenttest"
-	"hacluster/internal/lease"
-	"hacluster/internal/scheduler"
-	"hacluster/internal/testutil"
+	"hacluster/internal/base/testutil"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/incident/incidenttest"
+	"hacluster/internal/core/lease"
+	"hacluster/internal/core/scheduler"
+	"hacluster/internal/guard/fence"
 )
 
 // powerStripAgent is a fence agent that stores the state of each plug in a file. It blocks while DIR/hold

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"hacluster/internal/cluster"
-	"hacluster/internal/scheduler"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/scheduler"
 )
 
 // contactInterval is the minimum time between two calls to the same node, and the timeout of a connection attempt.

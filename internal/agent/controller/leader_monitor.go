@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"hacluster/internal/clock"
-	"hacluster/internal/cluster"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/core/cluster"
 )
 
 // LeaderSeenFile is the name of a file whose modification time records when this node last knew a leader. Its

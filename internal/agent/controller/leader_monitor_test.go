@@ -10,8 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"hacluster/internal/clock"
-	"hacluster/internal/cluster"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/core/cluster"
 )
 
 // fakeElection is a Raft whose leadership the test controls.

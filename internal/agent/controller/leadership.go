@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"hacluster/internal/cluster"
-	"hacluster/internal/scheduler"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/scheduler"
 	"hacluster/raft"
 )
 

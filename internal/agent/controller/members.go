@@ -7,11 +7,11 @@ import (
 	"sync"
 	"time"
 
-	"hacluster/internal/api"
-	"hacluster/internal/catalog"
-	"hacluster/internal/clock"
-	"hacluster/internal/cluster"
-	"hacluster/internal/lease"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/lease"
+	"hacluster/internal/manage/api"
 	"hacluster/raft"
 	"hacluster/raft/votes"
 )
@@ -184,7 +184,7 @@ func gossipAddresses(addresses, previous []string) (out []string) {
 }
 
 // canChangeVoters reports whether every lease that the previous set of voters granted has expired
-// (internal/lease/DESIGN.md, rule 8).
+// (internal/core/lease/DESIGN.md, rule 8).
 func (m *Members) canChangeVoters(st cluster.State) bool {
 	leads := !m.controller.leaderSince().IsZero()
 	now := m.controller.cfg.Clock()

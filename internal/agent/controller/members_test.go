@@ -4,8 +4,8 @@ import (
 	"slices"
 	"testing"
 
-	"hacluster/internal/cluster"
-	"hacluster/internal/gossip"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/peer/gossip"
 )
 
 // Any holder of the gossip key, such as a stolen witness, can announce false addresses for other nodes.

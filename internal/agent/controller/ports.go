@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
-	"hacluster/internal/clock"
-	"hacluster/internal/cluster"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/core/cluster"
 	"hacluster/raft"
 )
 

@@ -3,7 +3,7 @@ package controller
 import (
 	"testing"
 
-	"hacluster/internal/cluster"
+	"hacluster/internal/core/cluster"
 	"hacluster/raft"
 )
 

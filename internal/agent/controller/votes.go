@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"hacluster/internal/cluster"
+	"hacluster/internal/core/cluster"
 	"hacluster/raft"
 	"hacluster/raft/votes"
 )

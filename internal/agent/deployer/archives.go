@@ -14,13 +14,13 @@ import (
 	"sync"
 	"time"
 
-	"hacluster/internal/clock"
-	"hacluster/internal/cluster"
-	"hacluster/internal/deploy"
-	"hacluster/internal/fsutil"
-	"hacluster/internal/installation"
-	"hacluster/internal/servicefs"
-	"hacluster/internal/text"
+	"hacluster/internal/app/deploy"
+	"hacluster/internal/app/installation"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/base/fsutil"
+	"hacluster/internal/base/servicefs"
+	"hacluster/internal/base/text"
+	"hacluster/internal/core/cluster"
 	"hacluster/resources/driver"
 )
 

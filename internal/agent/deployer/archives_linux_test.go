@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 	"testing"
 
-	"hacluster/internal/deploy"
-	"hacluster/internal/installation"
+	"hacluster/internal/app/deploy"
+	"hacluster/internal/app/installation"
 )
 
 func TestArchiveIsIdentifiedByItsCurrentContent(t *testing.T) {

@@ -14,13 +14,13 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"hacluster/internal/api"
-	"hacluster/internal/clock"
-	"hacluster/internal/cluster"
+	"hacluster/internal/app/deploy"
+	"hacluster/internal/app/drift"
+	"hacluster/internal/base/clock"
 	"hacluster/internal/config"
-	"hacluster/internal/deploy"
-	"hacluster/internal/drift"
-	"hacluster/internal/transport"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/manage/api"
+	"hacluster/internal/peer/transport"
 	"hacluster/resources"
 )
 

@@ -8,8 +8,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"hacluster/internal/cluster"
-	"hacluster/internal/deploy"
+	"hacluster/internal/app/deploy"
+	"hacluster/internal/core/cluster"
 )
 
 func TestOrderWaitsForStopAndIsRetried(t *testing.T) {

@@ -11,9 +11,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"hacluster/internal/deploy"
-	"hacluster/internal/proc"
-	"hacluster/internal/text"
+	"hacluster/internal/app/deploy"
+	"hacluster/internal/base/proc"
+	"hacluster/internal/base/text"
 	"hacluster/resources"
 	"hacluster/resources/driver"
 	"hacluster/resources/systemd"

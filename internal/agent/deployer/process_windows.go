@@ -3,7 +3,7 @@ package deployer
 import (
 	"context"
 
-	"hacluster/internal/deploy"
+	"hacluster/internal/app/deploy"
 	"hacluster/resources"
 )
 

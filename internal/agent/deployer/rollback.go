@@ -7,10 +7,10 @@ import (
 	"fmt"
 	"io"
 
-	"hacluster/internal/api"
-	"hacluster/internal/cluster"
-	"hacluster/internal/deploy"
-	"hacluster/internal/transport"
+	"hacluster/internal/app/deploy"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/manage/api"
+	"hacluster/internal/peer/transport"
 )
 
 // A storeRequest is one step by which the leader gives a member what the member needs for a rollback. No step changes a

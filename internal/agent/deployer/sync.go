@@ -7,11 +7,11 @@ import (
 	"net"
 	"slices"
 
-	"hacluster/internal/api"
-	"hacluster/internal/cluster"
-	"hacluster/internal/deploy"
-	"hacluster/internal/drift"
-	"hacluster/internal/transport"
+	"hacluster/internal/app/deploy"
+	"hacluster/internal/app/drift"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/manage/api"
+	"hacluster/internal/peer/transport"
 )
 
 // The leader makes these calls for `hactl sync`: it queries the source for an offer, has the receivers check the files,

@@ -11,10 +11,10 @@ import (
 	"slices"
 	"strings"
 
-	"hacluster/internal/api"
-	"hacluster/internal/deploy"
-	"hacluster/internal/drift"
-	"hacluster/internal/transport"
+	"hacluster/internal/app/deploy"
+	"hacluster/internal/app/drift"
+	"hacluster/internal/manage/api"
+	"hacluster/internal/peer/transport"
 )
 
 // An OfferQuery makes the source of a sync describe files.

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"hacluster/internal/text"
-	"hacluster/internal/timefmt"
+	"hacluster/internal/base/text"
+	"hacluster/internal/base/timefmt"
 )
 
 // requestThreadName matches the request threads of Tomcat, Jetty and Undertow (WildFly).

@@ -21,10 +21,10 @@ import (
 	"strings"
 	"time"
 
-	"hacluster/internal/clock"
-	"hacluster/internal/java"
-	"hacluster/internal/proc"
-	"hacluster/internal/secret"
+	"hacluster/internal/app/java"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/base/proc"
+	"hacluster/internal/base/secret"
 	"hacluster/resources"
 	"hacluster/resources/driver"
 )

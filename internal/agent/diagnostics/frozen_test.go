@@ -3,7 +3,7 @@ package diagnostics
 import (
 	"testing"
 
-	"hacluster/internal/cluster"
+	"hacluster/internal/core/cluster"
 	"hacluster/test/frozen"
 	"hacluster/test/frozen/frozenrpc"
 )

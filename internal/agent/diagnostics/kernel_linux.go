@@ -14,9 +14,9 @@ import (
 
 	"github.com/prometheus/procfs"
 
-	"hacluster/internal/java"
-	"hacluster/internal/proc"
-	"hacluster/internal/servicefs"
+	"hacluster/internal/app/java"
+	"hacluster/internal/base/proc"
+	"hacluster/internal/base/servicefs"
 	"hacluster/resources"
 	"hacluster/resources/driver"
 )

@@ -6,9 +6,9 @@ import (
 	"net/netip"
 	"slices"
 
-	"hacluster/internal/java"
-	"hacluster/internal/netutil"
-	"hacluster/internal/proc"
+	"hacluster/internal/app/java"
+	"hacluster/internal/base/netutil"
+	"hacluster/internal/base/proc"
 	"hacluster/resources"
 )
 

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"hacluster/health"
-	"hacluster/internal/api"
+	"hacluster/internal/manage/api"
 )
 
 const (

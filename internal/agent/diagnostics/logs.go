@@ -5,7 +5,7 @@ import (
 	"os"
 	"time"
 
-	"hacluster/internal/proc"
+	"hacluster/internal/base/proc"
 	"hacluster/resources"
 	"hacluster/resources/driver"
 )

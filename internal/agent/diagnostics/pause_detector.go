@@ -12,7 +12,7 @@ package diagnostics
 import (
 	"time"
 
-	"hacluster/internal/cluster"
+	"hacluster/internal/core/cluster"
 )
 
 // jitter is the largest delay that counts as ordinary scheduling or network latency.

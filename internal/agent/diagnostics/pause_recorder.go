@@ -12,9 +12,9 @@ import (
 	"sync"
 	"time"
 
-	"hacluster/internal/clock"
-	"hacluster/internal/cluster"
-	"hacluster/internal/pki"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/peer/pki"
 )
 
 const (

@@ -7,9 +7,9 @@ import (
 	"sync"
 	"time"
 
-	"hacluster/internal/api"
-	"hacluster/internal/cluster"
-	"hacluster/internal/transport"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/manage/api"
+	"hacluster/internal/peer/transport"
 )
 
 type latencyRequest struct {

@@ -6,8 +6,8 @@ import (
 	"net"
 	"testing"
 
-	"hacluster/internal/cluster"
-	"hacluster/internal/transport"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/peer/transport"
 )
 
 func TestReportFromUnknownNodeIsRefused(t *testing.T) {

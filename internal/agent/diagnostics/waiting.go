@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"hacluster/internal/java"
+	"hacluster/internal/app/java"
 	"hacluster/resources"
 )
 

@@ -7,8 +7,8 @@ import (
 	"io/fs"
 	"sync"
 
-	"hacluster/internal/fsutil"
-	"hacluster/internal/pki"
+	"hacluster/internal/base/fsutil"
+	"hacluster/internal/peer/pki"
 )
 
 // maxConnections is half of the default of max_connect_errors.

@@ -11,8 +11,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"hacluster/internal/clock"
-	"hacluster/internal/reconcile"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/core/reconcile"
 )
 
 const tcpFlagsOffset, tcpFlagSYN = 13, 0x02

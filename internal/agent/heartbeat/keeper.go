@@ -13,11 +13,11 @@ import (
 	"time"
 
 	"hacluster/internal/agent/diagnostics"
-	"hacluster/internal/clock"
-	"hacluster/internal/cluster"
-	"hacluster/internal/lease"
-	"hacluster/internal/supervisor"
-	"hacluster/internal/transport"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/lease"
+	"hacluster/internal/guard/supervisor"
+	"hacluster/internal/peer/transport"
 	"hacluster/raft"
 )
 

@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"hacluster/internal/cluster"
-	"hacluster/internal/lease"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/lease"
 )
 
 // GroupLeases returns the lease expiry of each group that st assigns to this node and that the lease covers.

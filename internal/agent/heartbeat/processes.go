@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"hacluster/internal/catalog"
-	"hacluster/internal/incident"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/incident"
 )
 
 // maxProcesses limits how many processes of a node are remembered. No heartbeat is delayed for this many restarts.

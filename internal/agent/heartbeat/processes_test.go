@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/catalog"
+	"hacluster/internal/core/catalog"
 )
 
 // fakeProcess is an agent process of node b that sends heartbeats to one voter.

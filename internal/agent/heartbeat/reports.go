@@ -6,9 +6,9 @@ import (
 	"sync"
 	"time"
 
-	"hacluster/internal/clock"
-	"hacluster/internal/cluster"
-	"hacluster/internal/scheduler"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/scheduler"
 )
 
 // A Record is the latest heartbeat of a node, completed with its latest report and with facts about its

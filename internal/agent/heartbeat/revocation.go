@@ -3,8 +3,8 @@ package heartbeat
 import (
 	"time"
 
-	"hacluster/internal/cluster"
-	"hacluster/internal/lease"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/lease"
 )
 
 // handleRefusal processes a voter's refusal. If that revokes the lease, the reconcile loop stops everything

@@ -4,9 +4,9 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/cluster"
-	"hacluster/internal/lease"
-	"hacluster/internal/supervisor"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/lease"
+	"hacluster/internal/guard/supervisor"
 )
 
 func TestMemberRefusalRevokesLease(t *testing.T) {

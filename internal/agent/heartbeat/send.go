@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"hacluster/internal/agent/diagnostics"
-	"hacluster/internal/cluster"
-	"hacluster/internal/lease"
-	"hacluster/internal/transport"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/lease"
+	"hacluster/internal/peer/transport"
 )
 
 // Heartbeat is a heartbeat of the lease protocol, extended with the sender's report.

@@ -13,10 +13,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"hacluster/internal/clock"
-	"hacluster/internal/lease"
-	"hacluster/internal/pki"
-	"hacluster/internal/timefmt"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/base/timefmt"
+	"hacluster/internal/core/lease"
+	"hacluster/internal/peer/pki"
 	"hacluster/vip"
 )
 

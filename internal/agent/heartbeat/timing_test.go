@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"hacluster/internal/lease"
+	"hacluster/internal/core/lease"
 	"hacluster/vip"
 )
 

@@ -5,8 +5,8 @@ import (
 	"maps"
 	"sync"
 
-	"hacluster/internal/cluster"
-	"hacluster/internal/pki"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/peer/pki"
 )
 
 // Membership provides the latest nodes and users that this node knows. *Directory implements it.

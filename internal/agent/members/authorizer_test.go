@@ -4,9 +4,9 @@ import (
 	"errors"
 	"testing"
 
-	"hacluster/internal/api"
-	"hacluster/internal/cluster"
-	"hacluster/internal/pki"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/manage/api"
+	"hacluster/internal/peer/pki"
 )
 
 func TestAllowUser(t *testing.T) {

@@ -12,11 +12,11 @@ import (
 	"strconv"
 	"sync/atomic"
 
-	"hacluster/internal/cluster"
 	"hacluster/internal/config"
-	"hacluster/internal/gossip"
-	"hacluster/internal/identity"
-	"hacluster/internal/transport"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/peer/gossip"
+	"hacluster/internal/peer/identity"
+	"hacluster/internal/peer/transport"
 	"hacluster/raft"
 )
 

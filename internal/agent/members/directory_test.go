@@ -8,9 +8,9 @@ import (
 	"path/filepath"
 	"testing"
 
-	"hacluster/internal/cluster"
 	"hacluster/internal/config"
-	"hacluster/internal/identity"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/peer/identity"
 )
 
 // A power failure can leave the file empty. The file is only an aid, so it must not prevent a start.

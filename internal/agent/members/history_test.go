@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/cluster"
-	"hacluster/internal/cluster/clustertest"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/cluster/clustertest"
 )
 
 // stateWithoutHistory applies commands an hour apart to a member and a witness, and then drops all events.

@@ -9,14 +9,14 @@ import (
 	"time"
 
 	"hacluster/internal/agent/controller"
-	"hacluster/internal/api"
-	"hacluster/internal/catalog"
-	"hacluster/internal/cluster"
+	"hacluster/internal/base/text"
+	"hacluster/internal/base/timefmt"
 	"hacluster/internal/config"
-	"hacluster/internal/lease"
-	"hacluster/internal/pki"
-	"hacluster/internal/text"
-	"hacluster/internal/timefmt"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/lease"
+	"hacluster/internal/manage/api"
+	"hacluster/internal/peer/pki"
 )
 
 // Registrar admits nodes and manages users. Its methods must be called on the leader, and return refusals as

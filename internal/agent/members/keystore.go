@@ -18,14 +18,14 @@ import (
 	"sync/atomic"
 	"time"
 
-	"hacluster/internal/api"
-	"hacluster/internal/catalog"
-	"hacluster/internal/cluster"
+	"hacluster/internal/base/text"
 	"hacluster/internal/config"
-	"hacluster/internal/identity"
-	"hacluster/internal/incident"
-	"hacluster/internal/pki"
-	"hacluster/internal/text"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/incident"
+	"hacluster/internal/manage/api"
+	"hacluster/internal/peer/identity"
+	"hacluster/internal/peer/pki"
 )
 
 const (

@@ -6,11 +6,11 @@ import (
 	"strings"
 	"testing"
 
-	"hacluster/internal/cluster"
 	"hacluster/internal/config"
-	"hacluster/internal/identity"
-	"hacluster/internal/incident/incidenttest"
-	"hacluster/internal/pki"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/incident/incidenttest"
+	"hacluster/internal/peer/identity"
+	"hacluster/internal/peer/pki"
 )
 
 // newKeyringFactory returns the configuration of a node, and a function that creates valid keyrings for it.

@@ -10,11 +10,11 @@ import (
 	"sync"
 	"time"
 
-	"hacluster/internal/catalog"
-	"hacluster/internal/clock"
-	"hacluster/internal/cluster"
-	"hacluster/internal/text"
-	"hacluster/internal/transport"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/base/text"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/peer/transport"
 )
 
 // maxReportedLinks limits the addresses in a linkReport, both sent and accepted.

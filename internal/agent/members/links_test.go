@@ -9,9 +9,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"hacluster/internal/clock"
-	"hacluster/internal/lease"
-	"hacluster/internal/transport"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/core/lease"
+	"hacluster/internal/peer/transport"
 )
 
 // sentReport is a report that has reached a peer, which waits for the test to supply its answer.

@@ -11,12 +11,12 @@ import (
 	"time"
 
 	"hacluster/internal/agent/controller"
-	"hacluster/internal/cluster"
+	"hacluster/internal/base/text"
 	"hacluster/internal/config"
-	"hacluster/internal/lease"
-	"hacluster/internal/pki"
-	"hacluster/internal/text"
-	"hacluster/internal/transport"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/lease"
+	"hacluster/internal/peer/pki"
+	"hacluster/internal/peer/transport"
 )
 
 // rpcTimeout bounds a connection attempt or a small request to another node.

@@ -9,10 +9,10 @@ import (
 	"strings"
 	"testing"
 
-	"hacluster/internal/cluster"
-	"hacluster/internal/identity"
-	"hacluster/internal/pki"
-	"hacluster/internal/transport"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/peer/identity"
+	"hacluster/internal/peer/pki"
+	"hacluster/internal/peer/transport"
 )
 
 // A witness must not gain rights while it is being removed or is still unknown. The requests that are denied

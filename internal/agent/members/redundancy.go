@@ -10,10 +10,10 @@ import (
 	"sync"
 	"time"
 
-	"hacluster/internal/catalog"
-	"hacluster/internal/clock"
-	"hacluster/internal/incident"
-	"hacluster/internal/netutil"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/base/netutil"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/incident"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"hacluster/internal/incident/incidenttest"
+	"hacluster/internal/core/incident/incidenttest"
 )
 
 // The cluster continues over the other network, so only a warning shows that the next failure will partition

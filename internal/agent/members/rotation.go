@@ -11,12 +11,12 @@ import (
 	"sync"
 	"time"
 
-	"hacluster/internal/api"
-	"hacluster/internal/catalog"
-	"hacluster/internal/clock"
-	"hacluster/internal/cluster"
-	"hacluster/internal/pki"
-	"hacluster/internal/transport"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/manage/api"
+	"hacluster/internal/peer/pki"
+	"hacluster/internal/peer/transport"
 )
 
 // keysRequest requests the keys that belong to a CA.

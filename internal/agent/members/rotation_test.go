@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/cluster"
-	"hacluster/internal/transport"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/peer/transport"
 )
 
 // fakeRaft is a replicated state that the test sets directly.

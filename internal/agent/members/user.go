@@ -6,11 +6,11 @@ import (
 	"slices"
 	"time"
 
-	"hacluster/internal/api"
-	"hacluster/internal/catalog"
-	"hacluster/internal/cluster"
-	"hacluster/internal/pki"
-	"hacluster/internal/secret"
+	"hacluster/internal/base/secret"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/manage/api"
+	"hacluster/internal/peer/pki"
 )
 
 // AddUser issues a certificate for a user and registers the user's key with the cluster.

@@ -4,9 +4,9 @@ import (
 	"strings"
 	"testing"
 
-	"hacluster/internal/api"
-	"hacluster/internal/cluster"
-	"hacluster/internal/secret"
+	"hacluster/internal/base/secret"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/manage/api"
 )
 
 // An administrator who misspells a name while revoking access must learn how to find the right one.

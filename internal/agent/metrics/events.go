@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
-	"hacluster/internal/cluster"
-	"hacluster/internal/incident"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/incident"
 )
 
 // eventCounter counts the events of each group since the agent started. The cluster keeps only a limited

@@ -17,7 +17,7 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/testutil"
+	"hacluster/internal/base/testutil"
 )
 
 const examples = "../../../examples/monitoring/"

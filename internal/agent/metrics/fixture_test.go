@@ -11,10 +11,10 @@ import (
 	"time"
 
 	"hacluster/health"
-	"hacluster/internal/api"
-	"hacluster/internal/api/apitest"
-	"hacluster/internal/cluster"
-	"hacluster/internal/testutil"
+	"hacluster/internal/base/testutil"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/manage/api"
+	"hacluster/internal/manage/api/apitest"
 )
 
 // fixture fakes the agent and Raft for a healthy cluster of two members and a witness, in which n1 owns the

@@ -8,10 +8,10 @@ import (
 	"github.com/prometheus/common/expfmt"
 
 	"hacluster/health"
-	"hacluster/internal/api"
-	"hacluster/internal/catalog"
-	"hacluster/internal/cluster"
-	"hacluster/internal/incident"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/incident"
+	"hacluster/internal/manage/api"
 )
 
 var format = expfmt.NewFormat(expfmt.TypeTextPlain)

@@ -15,9 +15,9 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"hacluster/internal/api"
-	"hacluster/internal/cluster"
-	"hacluster/internal/netutil"
+	"hacluster/internal/base/netutil"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/manage/api"
 )
 
 const (

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"hacluster/internal/cluster"
+	"hacluster/internal/core/cluster"
 	"hacluster/vip"
 	"hacluster/vip/conns"
 )

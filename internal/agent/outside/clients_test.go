@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"hacluster/health"
-	"hacluster/internal/cluster"
+	"hacluster/internal/core/cluster"
 	"hacluster/vip/conns"
 )
 

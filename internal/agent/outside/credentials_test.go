@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"hacluster/health"
-	"hacluster/internal/cluster"
+	"hacluster/internal/core/cluster"
 )
 
 func TestWitnessNeedsNoClientCertificate(t *testing.T) {

@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"hacluster/health"
-	"hacluster/internal/cluster"
 	"hacluster/internal/config"
+	"hacluster/internal/core/cluster"
 )
 
 const testConfig = `

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"hacluster/internal/clock"
-	"hacluster/internal/incident"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/core/incident"
 	"hacluster/resources"
 )
 

@@ -5,9 +5,9 @@ import (
 	"time"
 
 	"hacluster/health"
-	"hacluster/internal/catalog"
-	"hacluster/internal/incident"
-	"hacluster/internal/text"
+	"hacluster/internal/base/text"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/incident"
 )
 
 // servedCertificates holds, by probe name, the server certificate that the probe has last received.

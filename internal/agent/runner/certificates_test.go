@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"hacluster/health"
-	"hacluster/internal/catalog"
+	"hacluster/internal/core/catalog"
 )
 
 func TestCertificateThatExpiresFirstIsReported(t *testing.T) {

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strings"
 
-	"hacluster/internal/cluster"
 	"hacluster/internal/config"
-	"hacluster/internal/reconcile"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/reconcile"
 	"hacluster/resources"
 	"hacluster/resources/driver"
 )

@@ -3,7 +3,7 @@ package runner
 import (
 	"slices"
 
-	"hacluster/internal/reconcile"
+	"hacluster/internal/core/reconcile"
 	"hacluster/resources"
 	"hacluster/resources/containment"
 )

@@ -6,8 +6,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"hacluster/internal/cluster"
-	"hacluster/internal/reconcile"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/reconcile"
 )
 
 // The owner keeps a hot service with its old settings until the group has left or the service is down.

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"hacluster/internal/clock"
-	"hacluster/internal/reconcile"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/core/reconcile"
 	"hacluster/resources"
 )
 

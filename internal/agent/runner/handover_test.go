@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"hacluster/health"
-	"hacluster/internal/clock"
-	"hacluster/internal/cluster"
-	"hacluster/internal/reconcile"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/reconcile"
 	"hacluster/resources"
 )
 

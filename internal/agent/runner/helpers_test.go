@@ -13,10 +13,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"hacluster/internal/catalog"
-	"hacluster/internal/cluster"
 	"hacluster/internal/config"
-	"hacluster/internal/reconcile"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/reconcile"
 	"hacluster/resources"
 )
 

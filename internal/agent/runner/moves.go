@@ -5,8 +5,8 @@ import (
 	"sync"
 	"time"
 
-	"hacluster/internal/clock"
-	"hacluster/internal/cluster"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/core/cluster"
 )
 
 // MoveTimer measures how long each move of a group to this node takes. Every node applies the whole log, so the new owner

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"hacluster/health"
-	"hacluster/internal/reconcile"
+	"hacluster/internal/core/reconcile"
 	"hacluster/resources"
 	"hacluster/resources/driver"
 )

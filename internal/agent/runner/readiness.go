@@ -9,11 +9,11 @@ import (
 	"slices"
 	"time"
 
-	"hacluster/internal/catalog"
-	"hacluster/internal/clock"
-	"hacluster/internal/cluster"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/base/fsutil"
 	"hacluster/internal/config"
-	"hacluster/internal/fsutil"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
 	"hacluster/resources"
 )
 

@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"hacluster/health"
-	"hacluster/internal/catalog"
-	"hacluster/internal/cluster"
 	"hacluster/internal/config"
-	"hacluster/internal/reconcile"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/reconcile"
 	"hacluster/resources"
 )
 

@@ -3,8 +3,8 @@ package runner
 import (
 	"testing"
 
-	"hacluster/internal/cluster"
-	"hacluster/internal/reconcile"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/reconcile"
 )
 
 // Renaming a resource or its group must not restart the service (L1).

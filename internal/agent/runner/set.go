@@ -10,12 +10,12 @@ import (
 	"sync"
 	"time"
 
-	"hacluster/internal/catalog"
-	"hacluster/internal/clock"
-	"hacluster/internal/cluster"
+	"hacluster/internal/base/clock"
 	"hacluster/internal/config"
-	"hacluster/internal/incident"
-	"hacluster/internal/reconcile"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/incident"
+	"hacluster/internal/core/reconcile"
 	"hacluster/resources"
 )
 

@@ -11,9 +11,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"hacluster/internal/cluster"
 	"hacluster/internal/config"
-	"hacluster/internal/reconcile"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/reconcile"
 	"hacluster/resources"
 )
 

@@ -4,9 +4,9 @@ import (
 	"reflect"
 	"time"
 
-	"hacluster/internal/clock"
-	"hacluster/internal/cluster"
-	"hacluster/internal/reconcile"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/reconcile"
 )
 
 // observedState is everything about a resource that affects a pass of the reconcile loop.

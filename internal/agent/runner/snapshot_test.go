@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"hacluster/internal/reconcile"
+	"hacluster/internal/core/reconcile"
 )
 
 func TestRunnerWakesLoopOnlyForChanges(t *testing.T) {

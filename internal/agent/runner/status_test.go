@@ -13,11 +13,11 @@ import (
 	"time"
 
 	"hacluster/health"
-	"hacluster/internal/catalog"
-	"hacluster/internal/cluster"
-	"hacluster/internal/incident"
-	"hacluster/internal/incident/incidenttest"
-	"hacluster/internal/reconcile"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/incident"
+	"hacluster/internal/core/incident/incidenttest"
+	"hacluster/internal/core/reconcile"
 	"hacluster/resources"
 )
 

@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 	"time"
 
-	"hacluster/internal/clock"
-	"hacluster/internal/reconcile"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/core/reconcile"
 )
 
 // tenureFile is in the runtime directory of a group. No resource name begins with a dot.

@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/cluster"
-	"hacluster/internal/reconcile"
-	"hacluster/internal/text"
+	"hacluster/internal/base/text"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/reconcile"
 	"hacluster/resources"
 )
 

@@ -11,12 +11,12 @@ import (
 	"sync"
 	"time"
 
-	"hacluster/internal/clock"
-	"hacluster/internal/cluster"
+	"hacluster/internal/app/installation"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/base/fsutil"
+	"hacluster/internal/base/servicefs"
 	"hacluster/internal/config"
-	"hacluster/internal/fsutil"
-	"hacluster/internal/installation"
-	"hacluster/internal/servicefs"
+	"hacluster/internal/core/cluster"
 	"hacluster/resources"
 	"hacluster/resources/tomcat"
 )

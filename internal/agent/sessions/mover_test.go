@@ -11,11 +11,11 @@ import (
 	"testing/synctest"
 	"time"
 
-	"hacluster/internal/cluster"
+	"hacluster/internal/app/installation"
+	"hacluster/internal/base/servicefs"
 	"hacluster/internal/config"
-	"hacluster/internal/installation"
-	"hacluster/internal/servicefs"
-	"hacluster/internal/transport"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/peer/transport"
 	"hacluster/resources"
 	"hacluster/resources/tomcat"
 )

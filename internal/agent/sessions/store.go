@@ -12,9 +12,9 @@ import (
 	"sync"
 	"time"
 
-	"hacluster/internal/cluster"
-	"hacluster/internal/fsutil"
-	"hacluster/internal/pki"
+	"hacluster/internal/base/fsutil"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/peer/pki"
 	"hacluster/resources/tomcat"
 )
 

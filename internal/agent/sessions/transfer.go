@@ -8,12 +8,12 @@ import (
 	"os"
 	"time"
 
-	"hacluster/internal/catalog"
-	"hacluster/internal/clock"
-	"hacluster/internal/cluster"
-	"hacluster/internal/installation"
-	"hacluster/internal/text"
-	"hacluster/internal/transport"
+	"hacluster/internal/app/installation"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/base/text"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/peer/transport"
 	"hacluster/resources"
 	"hacluster/resources/tomcat"
 )

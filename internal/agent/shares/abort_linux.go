@@ -8,8 +8,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"hacluster/internal/fsutil"
-	"hacluster/internal/proc"
+	"hacluster/internal/base/fsutil"
+	"hacluster/internal/base/proc"
 	"hacluster/resources/systemd"
 )
 

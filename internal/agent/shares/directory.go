@@ -11,11 +11,11 @@ import (
 	"syscall"
 	"time"
 
-	"hacluster/internal/catalog"
-	"hacluster/internal/clock"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/base/fsutil"
+	"hacluster/internal/base/servicefs"
 	"hacluster/internal/config"
-	"hacluster/internal/fsutil"
-	"hacluster/internal/servicefs"
+	"hacluster/internal/core/catalog"
 	"hacluster/resources"
 )
 

@@ -10,13 +10,13 @@ import (
 	"sync"
 	"time"
 
-	"hacluster/internal/catalog"
-	"hacluster/internal/clock"
-	"hacluster/internal/cluster"
+	"hacluster/internal/app/installation"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/base/fsutil"
 	"hacluster/internal/config"
-	"hacluster/internal/fsutil"
-	"hacluster/internal/incident"
-	"hacluster/internal/installation"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/incident"
 	"hacluster/resources"
 )
 

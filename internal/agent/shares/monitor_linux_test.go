@@ -11,10 +11,10 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/catalog"
-	"hacluster/internal/cluster"
+	"hacluster/internal/app/installation"
 	"hacluster/internal/config"
-	"hacluster/internal/installation"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
 	"hacluster/resources"
 )
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"hacluster/internal/proc"
+	"hacluster/internal/base/proc"
 )
 
 // mount adds the rules for shares to a proc.Mount.

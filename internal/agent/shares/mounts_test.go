@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"testing"
 
-	"hacluster/internal/proc"
+	"hacluster/internal/base/proc"
 )
 
 const (

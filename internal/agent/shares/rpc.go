@@ -10,11 +10,11 @@ import (
 	"slices"
 	"time"
 
-	"hacluster/internal/catalog"
-	"hacluster/internal/cluster"
-	"hacluster/internal/fsutil"
-	"hacluster/internal/servicefs"
-	"hacluster/internal/transport"
+	"hacluster/internal/base/fsutil"
+	"hacluster/internal/base/servicefs"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/peer/transport"
 	"hacluster/resources"
 )
 

@@ -9,8 +9,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"hacluster/internal/proc"
-	"hacluster/internal/servicefs"
+	"hacluster/internal/base/proc"
+	"hacluster/internal/base/servicefs"
 	"hacluster/resources"
 	"hacluster/resources/systemd"
 )

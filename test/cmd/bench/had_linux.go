@@ -49,7 +49,7 @@ func (h *had) Start(ctx context.Context) (_ *Testbed, err error) {
 }
 
 // WaitReady also waits until every agent has run for the longest lease. Until then an agent confirms no
-// takeover (internal/lease/DESIGN.md, rule 7), so the previous scenario would distort the next one.
+// takeover (internal/core/lease/DESIGN.md, rule 7), so the previous scenario would distort the next one.
 func (h *had) WaitReady(ctx context.Context) error {
 	if err := sleep(ctx, h.longestLease-time.Since(h.agentStarted)); err != nil {
 		return err

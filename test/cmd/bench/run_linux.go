@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"hacluster/internal/clock"
+	"hacluster/internal/base/clock"
 	"hacluster/test/e2e"
 )
 

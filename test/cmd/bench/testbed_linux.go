@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"hacluster/internal/clock"
+	"hacluster/internal/base/clock"
 	"hacluster/test/e2e"
 	"hacluster/test/lab"
 )

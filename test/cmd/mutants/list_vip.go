@@ -163,7 +163,7 @@ var vipMutants = []mutation{
 		tests("vip", "TestAddReplacesForeignAddress")},
 	{"supervisor-leaves-addresses", "the supervisor does not release the VIPs",
 		"swept, err := []vip.Held(nil), error(nil)",
-		tests("internal/supervisor", "TestReleaseRemovesAllVIPs")},
+		tests("internal/guard/supervisor", "TestReleaseRemovesAllVIPs")},
 	{"kernel-lifetime-rounded-up", "address lifetimes are rounded up instead of down",
 		"return uint32(min(int64(d/time.Second)+1, math.MaxUint32-1)), nil",
 		tests("vip", "TestLifetimesAreRoundedDown")},

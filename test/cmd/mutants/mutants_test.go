@@ -117,8 +117,8 @@ func TestSimulatorCoversEachStateMachine(t *testing.T) {
 			judged[path.Dir(m.file)] = true
 		}
 	}
-	for _, pkg := range []string{"internal/lease", "internal/cluster", "internal/scheduler", "internal/reconcile",
-		"internal/agent/address", "internal/supervisor/deadline"} {
+	for _, pkg := range []string{"internal/core/lease", "internal/core/cluster", "internal/core/scheduler", "internal/core/reconcile",
+		"internal/agent/address", "internal/guard/supervisor/deadline"} {
 		if !judged[pkg] {
 			t.Errorf("no mutant of %s has the simulator among its tests", pkg)
 		}

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// benchmarkColumns maps the sub-benchmarks of internal/scheduler to the columns of the table.
+// benchmarkColumns maps the sub-benchmarks of internal/core/scheduler to the columns of the table.
 var benchmarkColumns = []struct{ name, column string }{
 	{"decide-rest", "idle"}, {"decide-dead", "owner down"}, {"decide-start", "no owner"},
 	{"reconcile", "reconcile"}, {"check", "check"}, {"apply-takeover", "takeover"}, {"apply-config", "configuration"},
@@ -19,7 +19,7 @@ var benchmarkColumns = []struct{ name, column string }{
 var benchLine = regexp.MustCompile(
 	`^Benchmark\w+/([a-z-]+)/nodes=(\d+)/groups=(\d+)\S*\s+\d+\s+([0-9.e+]+) ns/op(?:\s+(\d+) bytes)?`)
 
-// renderBenchmarks turns the output of "go test -bench Scale ./internal/scheduler" into a Markdown section.
+// renderBenchmarks turns the output of "go test -bench Scale ./internal/core/scheduler" into a Markdown section.
 // It returns "" if the output has no results.
 func renderBenchmarks(text string) string {
 	type size struct{ nodes, groups int }

@@ -20,7 +20,7 @@ import (
 	"syscall"
 	"time"
 
-	"hacluster/internal/clock"
+	"hacluster/internal/base/clock"
 	"hacluster/test/lab"
 	"hacluster/test/report"
 )
@@ -80,10 +80,10 @@ func run(nodes, groups []int) error {
 	if err := lab.Build(ctx, bin, "hacluster/cmd/had", "hacluster/cmd/hactl"); err != nil {
 		return err
 	}
-	benchmarkOutput, err := exec.CommandContext(ctx, "go", "test", "./internal/scheduler", "-run", "^$", "-bench", "Scale",
+	benchmarkOutput, err := exec.CommandContext(ctx, "go", "test", "./internal/core/scheduler", "-run", "^$", "-bench", "Scale",
 		"-benchtime", "0.2s").Output()
 	if err != nil {
-		return fmt.Errorf("running the benchmarks of package internal/scheduler: %w", err)
+		return fmt.Errorf("running the benchmarks of package internal/core/scheduler: %w", err)
 	}
 	var cells []Cell
 	for _, n := range nodes {

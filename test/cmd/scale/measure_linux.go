@@ -10,9 +10,9 @@ import (
 	"strings"
 	"time"
 
-	"hacluster/internal/api"
-	"hacluster/internal/clock"
-	"hacluster/internal/cluster"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/manage/api"
 )
 
 // usage holds the resource counters of a node. All but pss are cumulative.

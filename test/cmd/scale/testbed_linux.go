@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"hacluster/internal/api"
-	"hacluster/internal/clock"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/manage/api"
 	"hacluster/test/e2e"
 )
 

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"hacluster/internal/forecast"
+	"hacluster/internal/manage/forecast"
 	"hacluster/test/e2e"
 	"hacluster/test/lab"
 )

@@ -23,8 +23,8 @@ import (
 	"syscall"
 	"time"
 
-	"hacluster/internal/clock"
-	"hacluster/internal/forecast"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/manage/forecast"
 	"hacluster/test/e2e"
 	"hacluster/test/lab"
 )

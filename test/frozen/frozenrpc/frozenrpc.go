@@ -5,7 +5,7 @@ package frozenrpc
 import (
 	"testing"
 
-	"hacluster/internal/transport"
+	"hacluster/internal/peer/transport"
 	"hacluster/test/frozen"
 )
 

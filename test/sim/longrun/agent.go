@@ -5,11 +5,11 @@ import (
 	"strconv"
 	"time"
 
-	"hacluster/internal/cluster"
 	"hacluster/internal/config"
-	"hacluster/internal/reconcile"
-	"hacluster/internal/reporting"
-	"hacluster/internal/scheduler"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/reconcile"
+	"hacluster/internal/core/reporting"
+	"hacluster/internal/core/scheduler"
 )
 
 // agent runs the reconcile loop of a node from a boot until the power goes off, as package agent does.

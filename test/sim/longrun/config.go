@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"hacluster/internal/cluster"
+	"hacluster/internal/core/cluster"
 )
 
 const (

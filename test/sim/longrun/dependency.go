@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"hacluster/internal/catalog"
+	"hacluster/internal/core/catalog"
 )
 
 // drawHiddenErrors returns setup.hidesErrors. It applies only to an application that fails quickly and reconnects.

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/catalog"
+	"hacluster/internal/core/catalog"
 )
 
 // Each member notices the return at its own next attempt.

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/cluster"
+	"hacluster/internal/core/cluster"
 )
 
 // deploymentTest is a pair on which a test starts deployments.

@@ -3,7 +3,7 @@ package longrun
 import (
 	"time"
 
-	"hacluster/internal/cluster"
+	"hacluster/internal/core/cluster"
 )
 
 // These are the times that docs/project/guarantees.md states. They are not taken from the code that is being judged.

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"hacluster/internal/cluster"
+	"hacluster/internal/core/cluster"
 )
 
 // This file checks what the manual promises about planned work and about the restarts of a standby.

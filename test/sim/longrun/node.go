@@ -3,9 +3,9 @@ package longrun
 import (
 	"time"
 
-	"hacluster/internal/api"
-	"hacluster/internal/cluster"
-	"hacluster/internal/scheduler"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/scheduler"
+	"hacluster/internal/manage/api"
 )
 
 const (

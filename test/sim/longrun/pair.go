@@ -4,10 +4,10 @@ import (
 	"time"
 
 	"hacluster/health"
-	"hacluster/internal/cluster"
 	"hacluster/internal/config"
-	"hacluster/internal/lease"
-	"hacluster/internal/scheduler"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/lease"
+	"hacluster/internal/core/scheduler"
 )
 
 const (

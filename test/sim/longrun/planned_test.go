@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/cluster"
+	"hacluster/internal/core/cluster"
 )
 
 // The judge checks that the drain lasts, that the version is accepted, and that the work ends after the resume.

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"hacluster/health"
-	"hacluster/internal/cluster"
-	"hacluster/internal/reconcile"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/reconcile"
 )
 
 // startupProbeInterval is how often a starting service is probed.

@@ -3,9 +3,9 @@ package longrun
 import (
 	"time"
 
-	"hacluster/internal/catalog"
-	"hacluster/internal/cluster"
 	"hacluster/internal/config"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
 )
 
 const (

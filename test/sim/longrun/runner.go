@@ -5,9 +5,9 @@ import (
 	"strconv"
 	"time"
 
-	"hacluster/internal/cluster"
 	"hacluster/internal/config"
-	"hacluster/internal/reconcile"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/reconcile"
 	"hacluster/resources"
 )
 

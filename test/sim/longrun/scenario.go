@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"hacluster/internal/cluster"
+	"hacluster/internal/core/cluster"
 )
 
 // warmUp is the time before a scenario begins. By then, the group runs on the first member.

@@ -4,7 +4,7 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"hacluster/internal/reconcile"
+	"hacluster/internal/core/reconcile"
 )
 
 // awaitsDatabase reports whether requests wait for a response of the database. With an exhausted pool, none gets that far.

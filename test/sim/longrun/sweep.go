@@ -13,7 +13,7 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"hacluster/internal/cluster"
+	"hacluster/internal/core/cluster"
 )
 
 // Options configures a sweep.

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/catalog"
-	"hacluster/internal/cluster"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
 )
 
 const (

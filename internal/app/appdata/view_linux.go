@@ -1,0 +1,100 @@
+package appdata
+
+import (
+	"path"
+	"slices"
+	"strings"
+	"syscall"
+
+	"hacluster/internal/base/proc"
+	"hacluster/internal/base/servicefs"
+)
+
+// networkTypes are the file systems that can wait for another machine. Access to an autofs directory would mount one.
+var networkTypes = strings.Fields(`nfs nfs4 cifs smb3 ceph gfs2 ocfs2 lustre gpfs afs autofs fuse`)
+
+type mount struct {
+	networkFS  string // Empty for a local file system.
+	isReadOnly bool
+}
+
+// mountTable has the visible mount for each mount point.
+type mountTable map[string]mount
+
+func readMounts(pid int) (mountTable, error) {
+	const maxBytes = 4 << 20
+	mounts, err := proc.ReadMounts(pid, maxBytes)
+	return newMountTable(mounts), err
+}
+
+func newMountTable(mounts []proc.Mount) mountTable {
+	table := mountTable{}
+	for _, m := range mounts {
+		visible := mount{isReadOnly: m.IsReadOnly}
+
+		// Any user can choose the subtype of a FUSE mount. The agent itself depends on the root file system.
+		kind, _, _ := strings.Cut(m.FSType, ".")
+		if slices.Contains(networkTypes, kind) && m.Point != "/" {
+			visible.networkFS = kind
+		}
+		table[m.Point] = visible
+	}
+	return table
+}
+
+// find returns the mount that contains an absolute path without links.
+func (t mountTable) find(name string) mount {
+	for {
+		if m, isMountPoint := t[name]; isMountPoint || name == path.Dir(name) {
+			return m
+		}
+		name = path.Dir(name)
+	}
+}
+
+// view is the file system as one process sees it.
+type view struct {
+	files  servicefs.FS
+	mounts mountTable
+}
+
+// resolve replaces the links in an absolute path, up to the point at which the path enters a network file system.
+func (v view) resolve(name string) (string, error) {
+	const maxSteps = 64
+	resolved, rest := "/", name
+	for range maxSteps {
+		if rest == "" {
+			return resolved, nil
+		}
+		var element string
+		element, rest, _ = strings.Cut(rest, "/")
+		next := path.Join(resolved, element)
+		if next == "/" || v.mounts.find(next).networkFS != "" {
+			resolved = next
+			continue
+		}
+
+		target, err := v.files.Readlink(next)
+		switch {
+		case err != nil:
+			return "", err
+		case target == "":
+			resolved = next
+		case path.IsAbs(target):
+			resolved, rest = "/", target+"/"+rest
+		default:
+			rest = target + "/" + rest
+		}
+	}
+	return "", syscall.ELOOP
+}
+
+// resolveAll resolves the paths that exist, and omits the others.
+func (v view) resolveAll(names ...string) (all []string) {
+	for _, name := range names {
+		if resolved, err := v.resolve(name); err == nil && resolved != "/" {
+			all = append(all, resolved)
+		}
+	}
+	return all
+}

@@ -1,0 +1,113 @@
+package deploy
+
+import (
+	"encoding/json"
+	"errors"
+	"io/fs"
+	"os"
+
+	"hacluster/internal/app/drift"
+	"hacluster/internal/peer/pki"
+)
+
+// MaxSyncedFiles limits the files of one sync, so that their descriptions fit into one message.
+const MaxSyncedFiles = 4000
+
+// ErrSyncUnsupported is the result of a sync on a member that does not run Linux.
+var ErrSyncUnsupported = errors.New("hactl sync is not supported on Windows yet")
+
+// A sync installs its files in two stages, because the files of the first stage can name further files.
+const (
+	PreviewSync Action = "preview-sync" // Like Preview.
+	SealSync    Action = "seal-sync"    // Like Seal, for the files whose place the member knows.
+	InstallSync Action = "install-sync" // Install the first stage.
+	FinishSync  Action = "finish-sync"  // Seal and install the files that only the new configuration names.
+	RestoreSync Action = "restore-sync" // Undo both stages.
+)
+
+// A SyncedFile describes a compared file on the source of a sync.
+type SyncedFile struct {
+	ID   drift.FileID `json:"id"`
+	Path string       `json:"path"` // on the source. The receiver only displays it.
+
+	IsUnused  bool   `json:"is_unused,omitempty"` // The source does not compare the file.
+	Problem   string `json:"problem,omitempty"`   // why the file cannot be read
+	IsRemoved bool   `json:"is_removed,omitempty"`
+
+	Size   int64  `json:"size,omitempty"`
+	Stamp  string `json:"stamp,omitempty"`  // changes whenever the file does
+	SHA256 string `json:"sha256,omitempty"` // is set when the file has been sent
+
+	// Permissions applies if the file is new on the receiver. InNewDirectory applies if its directory is new too, because
+	// every user can enter that directory.
+	Permissions    Permissions `json:"permissions,omitzero"`
+	InNewDirectory Permissions `json:"in_new_directory,omitzero"`
+
+	// Link is the text of the symbolic link at Path, if only root can have made the link. KeepsTarget means that an existing
+	// target must stay as it is, because it comes from a package or is compared under its own name.
+	Link        string `json:"link,omitempty"`
+	KeepsTarget bool   `json:"keeps_target,omitempty"`
+
+	// ChangeableBy names a resource whose user can change the file. IsNameTrusted means that the user cannot have created it.
+	ChangeableBy  string `json:"changeable_by,omitempty"`
+	IsNameTrusted bool   `json:"is_name_trusted,omitempty"`
+}
+
+// Permissions uses the names of accounts, because their IDs differ between members.
+type Permissions struct {
+	Mode  fs.FileMode `json:"mode,omitempty"`
+	Owner string      `json:"owner,omitempty"`
+	Group string      `json:"group,omitempty"`
+}
+
+// A SyncItem is a file for which the receiver has found a place in its own installation.
+type SyncItem struct {
+	SyncedFile
+	Number      int // of the uploaded file
+	Destination string
+	Target      string // the key in SyncJob.Targets
+	IsListed    bool   // [[group.files]] selects Destination.
+}
+
+// A SyncJob holds the arguments of the actions of a sync.
+type SyncJob struct {
+	Items   []SyncItem
+	Targets map[string]Target // by resource
+	// OwnNames holds the names and addresses of this member.
+	OwnNames []string
+}
+
+// A SyncRecord is what a member remembers about a sync in which it takes part.
+type SyncRecord struct {
+	// Paths lists this member's places of the files that it receives, or sends to the owner.
+	Paths []string `json:"paths"`
+	// Deferred holds the files of the second stage by their numbers.
+	Deferred map[int]SyncedFile `json:"deferred,omitempty"`
+}
+
+const syncRecordFile = "sync.json"
+
+// ReadSyncRecord returns the record of an upload. It fails if the upload does not belong to a sync.
+func (s Store) ReadSyncRecord(upload string) (record SyncRecord, err error) {
+	if err := CheckUploadID(upload); err != nil {
+		return record, err
+	}
+	content, err := os.ReadFile(s.path(upload, syncRecordFile))
+	if err != nil {
+		return record, err
+	}
+	err = json.Unmarshal(content, &record)
+	return record, err
+}
+
+// WriteSyncRecord durably stores the record of an upload.
+func (s Store) WriteSyncRecord(upload string, record SyncRecord) error {
+	content, err := json.Marshal(record)
+	if err := errors.Join(err, CheckUploadID(upload)); err != nil {
+		return err
+	}
+	if err := os.MkdirAll(s.path(upload, ""), 0o700); err != nil {
+		return err
+	}
+	return pki.WriteFile(s.path(upload, syncRecordFile), content)
+}

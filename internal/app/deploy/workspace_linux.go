@@ -1,0 +1,193 @@
+package deploy
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"golang.org/x/sys/unix"
+
+	"hacluster/internal/base/fsutil"
+)
+
+const (
+	privateName = ".had-deploy-0"
+	// stagingName is the only entry of a private directory. The service's user can give any directory of root the name of
+	// the private directory, so nothing else in there is removed with root's rights.
+	stagingName = ".had-staging"
+)
+
+// A workspace is an open directory of the service. New entries are assembled in a private subdirectory, where the
+// service's user cannot interfere, and then renamed into place.
+type workspace struct {
+	dir, private *handle
+	writer       *account
+}
+
+// workspaces holds the workspaces of a job by directory.
+type workspaces map[string]*workspace
+
+// open returns the workspace for an entry, and creates the missing directories above the entry.
+func (all workspaces) open(e entry) (*workspace, error) {
+	if w := all[e.dir()]; w != nil {
+		return w, nil
+	}
+	dir, err := makeDir(e.dir(), e.Writer)
+	if err != nil {
+		return nil, err
+	}
+	if err := e.checkRights(dir); err != nil {
+		dir.close()
+		return nil, err
+	}
+
+	w := &workspace{dir: dir, writer: e.Writer}
+	w.removePrivate()
+	err = os.Mkdir(dir.join(privateName), 0o700)
+	afterStep()
+	if err == nil {
+		w.private, err = w.openPrivate()
+	}
+	if err != nil {
+		dir.close()
+		return nil, err
+	}
+	all[e.dir()] = w
+	return w, os.Mkdir(w.private.join(stagingName), 0o700)
+}
+
+// stage returns the path at which the replacement for an entry is assembled.
+func (all workspaces) stage(e entry) (string, error) {
+	w, err := all.open(e)
+	if err != nil {
+		return "", err
+	}
+	return w.private.join(stagingName + "/" + e.name()), nil
+}
+
+func (all workspaces) close() {
+	for _, w := range all { // order-free: closes all
+		w.private.close()
+		w.removePrivate()
+		_ = fsutil.SyncDir(w.dir.path())
+		w.dir.close()
+	}
+}
+
+func (w *workspace) openPrivate() (*handle, error) {
+	private, err := w.dir.open(privateName)
+	if err != nil {
+		return nil, err
+	}
+	if !private.is(unix.S_IFDIR) || !isTrustedOwner(&private.Stat_t) || private.Mode&0o077 != 0 {
+		private.close()
+		return nil, errors.New("other users have access to the temporary directory")
+	}
+	return private, nil
+}
+
+// removePrivate removes the private directory. After an error, the next job tries again.
+func (w *workspace) removePrivate() {
+	if private, err := w.openPrivate(); err == nil {
+		_ = os.RemoveAll(private.join(stagingName))
+		_ = unix.Rmdir(w.dir.join(privateName))
+		private.close()
+	}
+	_ = w.writer.do(func() error { return os.RemoveAll(w.dir.join(privateName)) })
+}
+
+// makeDir opens a directory. A missing directory is created by the writer, or else by the owner of its parent.
+func makeDir(path string, writer *account) (*handle, error) {
+	if dir, err := openDir(path); !errors.Is(err, fs.ErrNotExist) {
+		return dir, err
+	}
+	parent, err := makeDir(filepath.Dir(path), writer)
+	if err != nil {
+		return nil, err
+	}
+	defer parent.close()
+
+	// Root must not set an owner in a directory where the service's user can exchange the entry.
+	if writer == nil && !isTrustedOwner(&parent.Stat_t) {
+		writer = &account{UID: int(parent.Uid), GID: int(parent.Gid)}
+	}
+	if err := writer.do(func() error { return os.Mkdir(parent.join(filepath.Base(path)), 0o755) }); err != nil {
+		return nil, err
+	}
+	if err := fsutil.SyncDir(parent.path()); err != nil {
+		return nil, err
+	}
+	return openDir(path)
+}
+
+// checkRights verifies that the writer of an entry could replace the entry in its directory, or at least its content.
+func (e entry) checkRights(dir *handle) error {
+	if e.Writer.canChange(dir) {
+		return nil
+	}
+	if file, err := dir.open(e.name()); err == nil {
+		defer file.close()
+		if e.Writer.canOverwrite(file) {
+			return nil
+		}
+	}
+	return e.refuseWriter()
+}
+
+func (e entry) refuseWriter() error {
+	return refuse(fmt.Sprintf("if the path is correct, add deploy_dirs = [%q] to the resource with `hactl config edit`. If a link "+
+		"leads there, use the real path instead, in --to or in the service's configuration", e.dir()),
+		"the service's user cannot write %s. Root does not write it either, because that user can change the link or the setting "+
+			"that leads there", e.Path)
+}
+
+// publish replaces an entry with the staged one. If nothing is staged, it removes the entry.
+func (all workspaces) publish(e entry) error {
+	defer afterStep()
+	staged, err := all.stage(e)
+	if err != nil {
+		return err
+	}
+	dir := all[e.dir()].dir
+	replacement, err := openStored(staged)
+	if errors.Is(err, fs.ErrNotExist) {
+		return e.remove(dir)
+	}
+	if err != nil {
+		return err
+	}
+	defer replacement.close()
+
+	current, err := dir.open(e.name())
+	if err == nil {
+		defer current.close()
+	}
+	switch {
+	case !e.Writer.canChange(dir):
+		// The user could change only the content. A rename has the same effect, and leaves no partial file after a crash.
+		isReadable := replacement.is(unix.S_IFREG) && e.Writer.tryOpen(replacement, unix.O_RDONLY) == nil
+		if err != nil || !isReadable || !e.Writer.canOverwrite(current) {
+			return e.refuseWriter()
+		}
+		err = copyPermissions(current, staged)
+	case err != nil:
+		err = ignoreMissing(err)
+	case current.is(unix.S_IFDIR) || replacement.is(unix.S_IFDIR): // Only a file can be replaced in one step.
+		err = e.remove(dir)
+	}
+	if err := errors.Join(err, syncEntry(staged)); err != nil {
+		return err
+	}
+	return errors.Join(os.Rename(staged, dir.join(e.name())), fsutil.SyncDir(dir.path()))
+}
+
+// remove deletes an entry from its directory without following links, unless the entry contains a mount point.
+func (e entry) remove(dir *handle) error {
+	defer afterStep()
+	if _, err := measure(dir, e.name(), 0); err != nil {
+		return err
+	}
+	return errors.Join(e.Writer.do(func() error { return os.RemoveAll(dir.join(e.name())) }), fsutil.SyncDir(dir.path()))
+}

@@ -1,0 +1,498 @@
+package drift
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"maps"
+	"path/filepath"
+	"slices"
+	"sync"
+	"time"
+
+	"hacluster/internal/app/installation"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/base/fsutil"
+	"hacluster/internal/base/servicefs"
+	"hacluster/internal/core/cluster"
+)
+
+const (
+	// maxDetailedFiles is the number of files, besides the configuration, that are compared value by value.
+	maxDetailedFiles = 20
+	// readTimeout limits the wait for the file system. It exceeds the time that a peer waits for a response.
+	readTimeout = 15 * time.Second
+)
+
+// Request queries a node for a group's files, or makes it compare them.
+type Request struct {
+	Group string `json:"group"`
+	// WantsInventory is set by every version after 2.0.
+	WantsInventory bool `json:"wants_inventory,omitempty"`
+	// If File is set, the entries of that file are requested instead. Version 2.0 does not know its Key.
+	File string `json:"file,omitempty"`
+	Key  string `json:"key,omitempty"`
+	// Peer is the member with which to compare. If it is empty, that is the owner.
+	Peer string `json:"peer,omitempty"`
+	// Replaced lists the destinations of a planned deployment. See Report.WithoutReplaced.
+	Replaced []string `json:"replaced,omitempty"`
+}
+
+// Response describes the files, or holds the entries if the Request names a file.
+type Response struct {
+	Checksums
+	Inventory *Inventory `json:"inventory,omitempty"`
+	Entries   []Entry    `json:"entries,omitempty"`
+	// IsTemporary means that the Error may be gone in a moment.
+	IsTemporary bool `json:"is_temporary,omitempty"`
+}
+
+// Cluster gives a Detector access to the rest of the cluster.
+type Cluster interface {
+	// State returns the replicated state, and whether it has reached the end of this node's log.
+	State() (st cluster.State, isCaughtUp bool)
+	// Destinations returns the files and directories that an upload changes on this member.
+	Destinations(upload string) []string
+	// QueryFiles calls HandleRequest on another node.
+	QueryFiles(ctx context.Context, node string, req Request) (Response, error)
+}
+
+// Config configures a Detector. All fields are required.
+type Config struct {
+	// Ctx ends when the agent stops. Hashing outlives the request that began it, so that the next request finds the result.
+	Ctx         context.Context
+	Node        string
+	Log         *slog.Logger
+	HistoryFile string
+	Cluster     Cluster
+	// FileSystem returns the access to the files of a group, which depends on the users of its services.
+	FileSystem func(ctx context.Context, group string) (servicefs.FS, error)
+	// Installations returns the software of a group's services. It may block on a hung file system.
+	Installations func(ctx context.Context, group string) ([]installation.Installation, error)
+	// FindProcess returns the running instance of a service.
+	FindProcess func(ctx context.Context, group, resource string) (Process, error)
+	// NodeNames returns the names and addresses of the members. Values may differ in them.
+	NodeNames func() []string
+	OnChange  func() // Called when the result of Conditions or FileReport may have changed.
+}
+
+// Detector compares this member's files with those of the other members. It is safe for concurrent use.
+type Detector struct {
+	cfg            Config
+	historyUpdated chan struct{}
+	groupsDue      chan struct{}
+
+	mu            sync.Mutex // It is never held during I/O.
+	configVersion uint64
+	groups        map[string]*group
+	histories     map[string]*history
+	comparisons   uint64 // how many have begun
+}
+
+// group holds the settings and results of one group. Detector.mu protects all but the reader.
+type group struct {
+	name   string
+	reader *reader
+	tables []Files
+	// hasFiles means that there are tables, or that the latest reading has found an installation.
+	hasFiles bool
+
+	owner    string
+	occasion occasion
+	isDue    bool              // The occasion has changed, and no comparison has begun yet.
+	isUrgent bool              // That comparison must not wait for settleDelay.
+	results  map[string]result // by member
+}
+
+// New returns a Detector without any files. See Configure.
+func New(c Config) *Detector {
+	return &Detector{cfg: c, historyUpdated: make(chan struct{}, 1), groupsDue: make(chan struct{}, 1),
+		groups: map[string]*group{}, histories: map[string]*history{}}
+}
+
+// Configure sets the [[group.files]] tables of a configuration version, by group. A group without any is listed so that
+// its installations are compared.
+func (det *Detector) Configure(version uint64, groups map[string][]Files) {
+	det.mu.Lock()
+	defer det.mu.Unlock()
+	det.configVersion = version
+	for name := range det.groups {
+		if _, isKept := groups[name]; !isKept {
+			delete(det.groups, name)
+			delete(det.histories, name)
+		}
+	}
+	for name, tables := range groups {
+		g := det.groups[name]
+		if g == nil {
+			g = &group{name: name, reader: &reader{guard: fsutil.NewHangGuard()}, results: map[string]result{}}
+			det.groups[name] = g
+		}
+		g.tables, g.hasFiles = tables, g.hasFiles || len(tables) > 0
+	}
+}
+
+// HasFiles reports whether this node has any files to compare.
+func (det *Detector) HasFiles() bool { return slices.ContainsFunc(det.listGroups(), det.hasFiles) }
+
+func (det *Detector) hasFiles(g *group) bool {
+	det.mu.Lock()
+	defer det.mu.Unlock()
+	return g.hasFiles
+}
+
+func (det *Detector) listGroups() []*group {
+	det.mu.Lock()
+	defer det.mu.Unlock()
+	return slices.SortedFunc(maps.Values(det.groups), func(a, b *group) int { return cmp.Compare(a.name, b.name) })
+}
+
+func (det *Detector) findGroup(name string) *group {
+	det.mu.Lock()
+	defer det.mu.Unlock()
+	return det.groups[name]
+}
+
+// A temporaryError may be gone in a moment, as while a new WAR file is hashed.
+type temporaryError struct{ error }
+
+func isTemporary(err error) bool {
+	_, found := errors.AsType[temporaryError](err)
+	return found
+}
+
+var errNotConfigured = temporaryError{errors.New("the node has not loaded the current configuration")}
+
+// useReader calls read with exclusive access to the reader of a group, and returns in time even if a file system hangs.
+func useReader[T any](ctx context.Context, g *group, read func() (T, error)) (T, error) {
+	type outcome struct {
+		value T
+		err   error
+	}
+	ctx, cancel := context.WithTimeout(ctx, readTimeout)
+	defer cancel()
+
+	o, err := fsutil.RunGuarded(ctx, g.reader.guard, func() outcome {
+		value, err := read()
+		return outcome{value, err}
+	})
+	if err != nil {
+		return o.value, temporaryError{err}
+	}
+	return o.value, o.err
+}
+
+// findFiles returns the access to the configured files of a group, and its installations.
+func (det *Detector) findFiles(group string) (servicefs.FS, []installation.Installation, error) {
+	ctx, cancel := context.WithTimeout(det.cfg.Ctx, readTimeout)
+	defer cancel()
+	files, err := det.cfg.FileSystem(ctx, group)
+	if err != nil {
+		return files, nil, err
+	}
+	installations, err := det.cfg.Installations(ctx, group)
+	return files, installations, err
+}
+
+// listReplaced returns the paths that the running deployment changes on this member.
+func (det *Detector) listReplaced(st cluster.State) []string {
+	if d := st.RunningDeployment(); d != nil {
+		return det.cfg.Cluster.Destinations(d.Upload)
+	}
+	return nil
+}
+
+// mayMoveGroup reports whether a move can be part of a deployment, which may be nil. During a sync to a standby, a move has
+// another cause, such as a drain that waits for the files.
+func mayMoveGroup(d *cluster.Deployment) bool {
+	if d == nil {
+		return false
+	}
+	return d.Sync == nil || d.Sync.MovesGroup
+}
+
+// readFiles reads this member's files and records their changes. If remote is not nil, its revisions become known.
+func (det *Detector) readFiles(ctx context.Context, g *group, remote *Inventory) (*reading, error) {
+	return useReader(ctx, g, func() (*reading, error) {
+		before, isCaughtUp := det.cfg.Cluster.State()
+		if !isCaughtUp {
+			return nil, errNotConfigured
+		}
+		det.mu.Lock()
+		tables, version := g.tables, det.configVersion
+		det.mu.Unlock()
+
+		files, installations, err := det.findFiles(g.name)
+		if err != nil {
+			return nil, temporaryError{err}
+		}
+		local, err := g.reader.read(det.cfg.Ctx, files, tables, installations)
+		switch {
+		case errors.Is(err, fs.ErrPermission):
+			return nil, fmt.Errorf("%w. Allow the service to read the file, or list the file in `exclude`", err)
+		case errors.Is(err, errTooManyFiles), errors.Is(err, errRefusedDir):
+			return nil, err
+		case err != nil:
+			return nil, temporaryError{err}
+		}
+		if err := det.markStartFiles(g.name, local); err != nil {
+			return nil, temporaryError{err}
+		}
+
+		// A deployment may have begun or ended during the reading.
+		after, _ := det.cfg.Cluster.State()
+		local.ConfigVersion = version
+		local.markReplaced(slices.Concat(det.listReplaced(before), det.listReplaced(after)), det.listRecordedKeys(g), remote)
+		local.mayMove = mayMoveGroup(after.RunningDeployment())
+
+		det.mu.Lock()
+		defer det.mu.Unlock()
+		g.hasFiles = len(local.Sources) > 0
+		if !g.hasFiles {
+			return local, nil
+		}
+		h := cmp.Or(det.histories[g.name], &history{})
+		det.histories[g.name] = h
+		h.update(local, after.Groups[g.name].Owner == det.cfg.Node)
+		if remote != nil && remote.ConfigVersion == version {
+			h.learn(local, remote)
+		}
+		clock.Wake(det.historyUpdated)
+		return local, nil
+	})
+}
+
+func (det *Detector) listRecordedKeys(g *group) []string {
+	det.mu.Lock()
+	defer det.mu.Unlock()
+	if h := det.histories[g.name]; h != nil {
+		return slices.Collect(maps.Keys(h.Files))
+	}
+	return nil
+}
+
+// compareWith compares the files of a group with those of another member. The order of the changes is unknown if that
+// member runs version 2.0, which isOldVersion reports.
+func (det *Detector) compareWith(ctx context.Context, g *group, peer string) (report Report, isOldVersion bool, err error) {
+	if !det.hasFiles(g) {
+		if local, err := det.readFiles(ctx, g, nil); err != nil || len(local.Sources) == 0 {
+			return Report{}, false, err
+		}
+	}
+
+	// The order matters: see history.learn.
+	remote, remoteErr := det.query(ctx, peer, Request{Group: g.name, WantsInventory: true})
+	local, err := det.readFiles(ctx, g, remote.Inventory)
+	if err := cmp.Or(err, remoteErr); err != nil {
+		return Report{}, false, err
+	}
+	isOldVersion = remote.Inventory == nil && remote.Files != nil
+	if isOldVersion {
+		local, remote.Inventory = local.convertChecksums(remote.Checksums)
+	}
+	if remote.Inventory == nil || remote.Inventory.ConfigVersion != local.ConfigVersion {
+		return Report{}, false, temporaryError{fmt.Errorf("%s uses a different configuration version", peer)}
+	}
+
+	report = compareVersions(local.versions, remote.Versions)
+	c := newComparison(local, remote.Inventory, perNodePattern(det.cfg.NodeNames()), time.Now())
+	isRequired := slices.ContainsFunc(local.tables, func(f Files) bool { return f.Require })
+	detailed := 0
+	for _, key := range c.listKeys() {
+		if !c.isCompared(key) {
+			continue
+		}
+		path := local.path(key)
+		report.Compared = append(report.Compared, path)
+
+		var found []Difference
+		d := c.compareFile(key)
+		d.File = path
+		hasValues := d.Kind == Changed && !isCompiled(path) && local.Files[key].Sum != remote.Inventory.Files[key].Sum
+		isWorthReading := isConfiguration(path) || detailed < maxDetailedFiles
+		switch {
+		case hasValues && isWorthReading:
+			detailed++
+			if found, err = det.compareValues(ctx, g, peer, key, d, local.tables); err != nil {
+				return Report{}, false, err
+			}
+		case d.Kind != "":
+			found = []Difference{d}
+		}
+		if len(found) == 0 && local.Files[key].Load == AwaitsRestart && remote.Inventory.Files[key].Load == Loaded {
+			found = []Difference{{Kind: NotLoaded}}
+		}
+
+		for _, d := range append(found, c.findEqualValues(key)...) {
+			d.File, d.ID, d.isBeingReplaced = path, local.identify(key), local.mayMove && local.replaced[key]
+			d.Required = isRequired && parseKey(key).Resource == "" && d.Kind != Nowhere
+			if isOldVersion {
+				d.State = ""
+			}
+			report.Differences = append(report.Differences, d)
+		}
+	}
+
+	for i := range report.Differences {
+		d := &report.Differences[i]
+		d.Group, d.Node, d.Owner, d.NeedsManualCopy = g.name, det.cfg.Node, peer, isWindows
+	}
+	return report, isOldVersion, nil
+}
+
+// query returns the response of another member, or its error.
+func (det *Detector) query(ctx context.Context, peer string, req Request) (Response, error) {
+	resp, err := det.cfg.Cluster.QueryFiles(ctx, peer, req)
+	switch {
+	case err != nil:
+		return resp, temporaryError{fmt.Errorf("%s did not respond: %w", peer, err)}
+	case resp.IsTemporary:
+		return resp, temporaryError{fmt.Errorf("on %s: %s", peer, resp.Error)}
+	case resp.Error != "":
+		return resp, fmt.Errorf("on %s: %s", peer, resp.Error)
+	}
+	return resp, nil
+}
+
+// compareValues returns the values that differ in a changed file, or just d if the file has none on either member.
+func (det *Detector) compareValues(ctx context.Context, g *group, peer, key string, d Difference, tables []Files) ([]Difference, error) {
+	here, err := det.readEntries(ctx, g, key)
+	if err != nil {
+		return nil, err
+	}
+	there, err := det.query(ctx, peer, Request{Group: g.name, File: d.File, Key: key})
+	if err != nil {
+		return nil, err
+	}
+
+	mustDiffer := automaticSet(tables, nil).Differ
+	d.HasPerNodeValues = hasPerNodeValues(d.File, here, there.Entries, mustDiffer)
+	if len(here) == 0 || len(there.Entries) == 0 {
+		return []Difference{d}, nil
+	}
+	return compareEntries(d, here, there.Entries, mustDiffer), nil
+}
+
+func (det *Detector) readEntries(ctx context.Context, g *group, key string) ([]Entry, error) {
+	entries, err := useReader(ctx, g, func() ([]Entry, error) { return g.reader.readEntries(key, perNodePattern(det.cfg.NodeNames())) })
+	if err != nil {
+		return nil, temporaryError{err} // The file was readable a moment ago.
+	}
+	return entries, nil
+}
+
+// HandleRequest responds to another member.
+func (det *Detector) HandleRequest(ctx context.Context, req Request) Response {
+	resp, err := det.respond(ctx, req)
+	if err != nil {
+		resp.Error, resp.IsTemporary = err.Error(), isTemporary(err)
+	}
+	return resp
+}
+
+func (det *Detector) respond(ctx context.Context, req Request) (Response, error) {
+	g := det.findGroup(req.Group)
+	if g == nil {
+		return Response{}, errNotConfigured
+	}
+	if req.File != "" {
+		entries, err := det.readEntries(ctx, g, cmp.Or(req.Key, FileID{Name: req.File}.key()))
+		return Response{Entries: entries}, err
+	}
+
+	local, err := det.readFiles(ctx, g, nil)
+	switch {
+	case err != nil:
+		return Response{}, err
+	case req.WantsInventory:
+		return Response{Checksums: Checksums{Versions: local.versions}, Inventory: &local.Inventory}, nil
+	}
+	return Response{Checksums: local.toChecksums()}, nil
+}
+
+// ListPaths returns the compared files of all groups on this member, and the directories of the unpacked applications.
+func (det *Detector) ListPaths(ctx context.Context) (paths []string, err error) {
+	for _, g := range det.listGroups() {
+		local, err := det.readFiles(ctx, g, nil)
+		if err != nil {
+			return nil, err
+		}
+		for key, file := range local.Files {
+			paths = append(paths, local.path(key))
+			if file.Unpacked != "" {
+				paths = append(paths, local.path(file.Unpacked))
+			}
+		}
+	}
+	slices.Sort(paths)
+	return paths, nil
+}
+
+// A Location is where a compared file belongs on this member.
+type Location struct {
+	Path  string       // It is empty if this member does not compare such a file.
+	Files servicefs.FS // Opens Path with no more rights than whoever may have chosen it.
+	// IsConfigured means that [[group.files]] selects the file.
+	IsConfigured bool
+	// Installation is zero if the file belongs to no resource.
+	Installation installation.Installation
+	// Application is set if the file is in the unpacked directory of that application.
+	Application *installation.Application
+}
+
+// Locate returns the place of each file, which need not exist. The IDs may come from another member, so the places follow
+// only from this member's own installations and from cluster.toml.
+func (det *Detector) Locate(ctx context.Context, group string, ids []FileID) ([]Location, error) {
+	g := det.findGroup(group)
+	if g == nil {
+		return nil, errNotConfigured
+	}
+	det.mu.Lock()
+	tables := g.tables
+	det.mu.Unlock()
+
+	return useReader(ctx, g, func() (all []Location, err error) {
+		files, installations, err := det.findFiles(group)
+		if err != nil {
+			return nil, err
+		}
+		for _, id := range ids {
+			all = append(all, locate(id, files, tables, installations))
+		}
+		return all, nil
+	})
+}
+
+func locate(id FileID, configured servicefs.FS, tables []Files, all []installation.Installation) Location {
+	var in installation.Installation
+	if i := slices.IndexFunc(all, func(in installation.Installation) bool { return in.Resource == id.Resource }); i >= 0 {
+		in = all[i]
+	}
+	found := Location{Path: filepath.Clean(in.Path(id.Name)), Files: in.Files, Installation: in}
+	if !filepath.IsAbs(found.Path) {
+		return Location{}
+	}
+	for _, app := range in.Applications {
+		if fsutil.IsBeneath(found.Path, app.Unpacked) {
+			found.Application = &app
+		}
+	}
+
+	for _, table := range tables {
+		if (fileSet{Files: table}).selects(found.Path) {
+			found.Files, found.IsConfigured = table.fileSystem(configured), true
+			return found
+		}
+	}
+
+	dir := findApplicationDir(in, found.Path)
+	isInApplication := dir != "" && !IsExcludedBelow(tables, dir, found.Path)
+	//safeguard:files-located-anywhere
+	if isInApplication || automaticSet(tables, in.Paths).selects(found.Path) {
+		return found
+	}
+	return Location{}
+}

@@ -1,0 +1,219 @@
+package drift
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/xml"
+	"errors"
+	"io"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+	"unicode/utf8"
+
+	"hacluster/internal/app/java"
+	"hacluster/internal/base/secret"
+)
+
+// Entry is one value in a file: an XML attribute or element, a property or a line.
+type Entry struct {
+	Key        string `json:"key"`
+	Sum        string `json:"sum"`
+	NeutralSum string `json:"neutral_sum,omitempty"`  // Like Sum, without the parts that normally differ between nodes.
+	PerNodeSum string `json:"per_node_sum,omitempty"` // The checksum of those parts, if there are any.
+	Display    string `json:"display,omitempty"`      // The value, redacted and truncated.
+}
+
+const (
+	maxTextBytes = 1 << 20 // Larger files are not split into entries.
+	maxDepth     = 100     // The maximum nesting of XML elements.
+	// maxPath limits an element's path in bytes, and maxEntries the entries of a file. They bound memory use:
+	// each key repeats the whole path, and the service may control the file.
+	maxPath, maxEntries = 1 << 10, 50_000
+	maxDisplayRunes     = 80
+
+	lineKeyPrefix = "line "
+)
+
+// Hidden replaces a value that must not be shown.
+const Hidden = "(hidden)"
+
+// nonSecretKeyPattern matches the keys whose values may be shown even if the file is not world-readable.
+// Users who can view differences are not necessarily root.
+var nonSecretKeyPattern = regexp.MustCompile(`(?i)(^|[/@.])(port|address|host|protocol|scheme|secure|path|docBase|appBase|` +
+	`class(Name)?|jvmRoute|defaultHost|autoDeploy|deployOnStartup|unpackWARs|reloadable|SSLEnabled|redirectPort|name|` +
+	`level|(connection)?Timeout|(min|max)[a-z]*|acceptCount|Jvm(Ms|Mx|Ss))$`)
+
+// entryParser collects the entries of one file.
+type entryParser struct {
+	private       bool           // The file is not world-readable.
+	checksumsOnly bool           // Leave Display empty. Redaction takes 100 times as long as parsing.
+	perNode       *regexp.Regexp // See perNodePattern. If it is nil, NeutralSum stays empty.
+	entries       []Entry
+}
+
+// add appends an entry. secretContext means that the surrounding text marks the value as a secret, for
+// example an element named "password".
+func (ep *entryParser) add(key, value string, secretContext bool) {
+	entry := Entry{Key: key, Sum: checksum([]byte(value))}
+	if ep.checksumsOnly {
+		ep.entries = append(ep.entries, entry)
+		return
+	}
+	if ep.perNode != nil {
+		neutral := ep.perNode.ReplaceAllString(value, "\x00")
+		parts := ep.perNode.FindAllString(value, -1)
+		if perNodeKey.MatchString(key) {
+			neutral, parts = "", []string{value}
+		}
+		if len(parts) > 0 {
+			entry.PerNodeSum = checksum([]byte(strings.Join(parts, " ")))
+		}
+		entry.NeutralSum = checksum([]byte(neutral))
+	}
+	entry.Display = strings.Join(strings.Fields(secret.Redact(value)), " ")
+	if entry.Display != "" && (secretContext || ep.isSecretKey(key)) {
+		entry.Display = Hidden
+	}
+	if runes := []rune(entry.Display); len(runes) > maxDisplayRunes {
+		entry.Display = string(runes[:maxDisplayRunes-3]) + "..."
+	}
+	ep.entries = append(ep.entries, entry)
+}
+
+// isSecretKey reports whether the value of key must be hidden. In a private file, that is the default.
+func (ep *entryParser) isSecretKey(key string) bool {
+	if secret.IsSensitiveName(key) {
+		return true
+	}
+	return ep.private && !nonSecretKeyPattern.MatchString(key)
+}
+
+func checksum(b []byte) string {
+	s := sha256.Sum256(b)
+	return hex.EncodeToString(s[:12])
+}
+
+// suggestsSecret reports whether text looks like the name of a secret. It is always false with checksumsOnly.
+func (ep *entryParser) suggestsSecret(text string) bool {
+	return !ep.checksumsOnly && secret.IsSensitiveName(text)
+}
+
+// parse splits a file into XML values, properties or lines, depending on its name. It returns false if the file is
+// binary or too large. XML that is malformed or too complex is treated as plain text.
+func (ep *entryParser) parse(name string, text []byte) ([]Entry, bool) {
+	if len(text) > maxTextBytes || bytes.Count(text, []byte("\n")) > maxEntries {
+		return nil, false
+	}
+	validEncoding := utf8.Valid(text) || isProperties(name) || strings.EqualFold(filepath.Ext(name), ".xml")
+	if !validEncoding || bytes.IndexByte(text, 0) >= 0 {
+		return nil, false
+	}
+	switch strings.ToLower(filepath.Ext(name)) {
+	case ".xml":
+		if err := ep.parseXML(text); err != nil {
+			ep.entries = nil
+			ep.parseLines(string(text), "")
+		}
+	case ".properties":
+		for key, value := range java.Properties(string(text)) {
+			ep.add(key, value, false)
+		}
+	case ".sh", ".conf", ".cfg", ".yaml", ".yml", "":
+		ep.parseLines(string(text), "#")
+	case ".policy":
+		ep.parseLines(string(text), "//")
+	default:
+		ep.parseLines(string(text), "")
+	}
+	return ep.entries, true
+}
+
+// parseLines adds an entry for each line. If the format has comments, it skips them and empty lines.
+func (ep *entryParser) parseLines(text, commentPrefix string) {
+	hasPrivateKey := strings.Contains(text, "PRIVATE KEY")
+	previous := ""
+	for i, line := range strings.Split(strings.TrimRight(text, "\r\n"), "\n") {
+		line = strings.TrimRight(line, "\r")
+		content := strings.TrimSpace(line)
+		if commentPrefix != "" && (content == "" || strings.HasPrefix(content, commentPrefix)) {
+			continue
+		}
+		ep.add(lineKeyPrefix+strconv.Itoa(i+1), line, hasPrivateKey || ep.isSecretLine(previous, line))
+		previous = content
+	}
+}
+
+// isSecretLine reports whether a line must be hidden entirely.
+func (ep *entryParser) isSecretLine(previous, line string) bool {
+	// In YAML, the value of "password: |" is on the next line.
+	continuesPrevious := strings.TrimRight(previous, ">|:") != previous
+	if continuesPrevious && ep.suggestsSecret(previous) {
+		return true
+	}
+	// The line mentions a secret, but redaction cannot find the value.
+	return ep.suggestsSecret(line) && secret.Redact(line) == line
+}
+
+// isProperties reports whether name is a Java properties file. Such files are text even if they are not
+// UTF-8.
+func isProperties(name string) bool { return strings.EqualFold(filepath.Ext(name), ".properties") }
+
+// parseXML adds an entry for each attribute and element. It ignores comments and surrounding white space.
+func (ep *entryParser) parseXML(text []byte) error {
+	type level struct {
+		path   string
+		seen   map[string]int // The number of children so far, by name.
+		text   strings.Builder
+		secret bool // The element's values must be hidden.
+	}
+	d := java.NewXMLDecoder(text)
+	stack := []*level{{seen: map[string]int{}}}
+	for {
+		token, err := d.Token()
+		if errors.Is(err, io.EOF) {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		top := stack[len(stack)-1]
+		switch t := token.(type) {
+		case xml.StartElement:
+			name := t.Name.Local
+			top.seen[name]++
+			if n := top.seen[name]; n > 1 {
+				name += "[" + strconv.Itoa(n) + "]"
+			}
+			if len(stack) > maxDepth || len(top.path)+len(name) > maxPath || len(ep.entries)+len(t.Attr) > maxEntries {
+				return errors.New("too large")
+			}
+			l := &level{path: top.path + "/" + name, seen: map[string]int{}, secret: top.secret}
+			for _, a := range t.Attr { // name="password" hides the other attributes, but secret="${ajp.secret}" does not.
+				if ep.suggestsSecret(a.Value) && !secret.IsSensitiveName(a.Name.Local) {
+					l.secret = true
+				}
+			}
+			for _, a := range t.Attr {
+				ep.add(l.path+"/@"+a.Name.Local, a.Value, l.secret && !strings.EqualFold(a.Name.Local, "name"))
+			}
+			stack = append(stack, l)
+		case xml.Directive: // The entities that it declares may hold passwords.
+			if bytes.Contains(t, []byte("<!ENTITY")) {
+				ep.add("DOCTYPE", strings.Join(strings.Fields(string(t)), " "), true)
+			}
+		case xml.CharData:
+			top.text.Write(t)
+		case xml.EndElement:
+			value := strings.TrimSpace(top.text.String())
+			ep.add(top.path, value, top.secret)
+			stack = stack[:len(stack)-1]
+			// In <name>password</name><value>..., a leaf element marks its later siblings as secret.
+			if len(top.seen) == 0 && ep.suggestsSecret(value) {
+				stack[len(stack)-1].secret = true
+			}
+		}
+	}
+}

@@ -1,0 +1,231 @@
+package drift
+
+import (
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"hacluster/internal/app/installation"
+	"hacluster/internal/base/fsutil"
+)
+
+// An Inventory describes the compared files of one group on one member.
+type Inventory struct {
+	ConfigVersion uint64 `json:"config_version"`
+	// Files includes the files that the member has removed. Of an unpacked application, it has only the edited files.
+	// See FileID.key for the keys.
+	Files map[string]File `json:"files"`
+	// Sources lists the resources whose installation the member has found. The empty name stands for [[group.files]].
+	Sources []string `json:"sources"`
+	// Skipped holds the keys of directories whose content is unknown, for example because they have too many files.
+	Skipped map[string]bool `json:"skipped,omitempty"`
+}
+
+// A File is one entry of an Inventory. The zero File is one that the member has never had.
+type File struct {
+	Sum string `json:"sum,omitempty"`
+	Revision
+	// PerNode holds the checksums of the values that must differ, which Sum omits.
+	PerNode map[string]string `json:"per_node,omitempty"`
+	// IsListed means that [[group.files]] selects the path, whether or not it exists.
+	IsListed   bool      `json:"is_listed,omitempty"`
+	IsPackaged bool      `json:"is_packaged,omitempty"`
+	IsTLS      bool      `json:"is_tls,omitempty"` // a certificate, a key or a keystore
+	Expiry     time.Time `json:"expiry,omitzero"`
+	// IsOptional means that an administrator has enabled this packaged file, as with a2enmod.
+	IsOptional bool `json:"is_optional,omitempty"`
+	// Unpacked is the key of the directory into which Tomcat unpacks this WAR file.
+	Unpacked string    `json:"unpacked,omitempty"`
+	Load     LoadState `json:"load,omitempty"`
+
+	changeTime time.Time
+	readBy     Process // the running service, if it reads the file only at its start
+}
+
+// keySeparator cannot be part of the name of a resource.
+const keySeparator = "|"
+
+// key returns the index into an Inventory. A file that [[group.files]] selects is stored without its resource, so that it
+// has the same key on a member whose service does not use it.
+func (id FileID) key() string { return id.Resource + keySeparator + id.Name }
+
+func parseKey(key string) FileID {
+	resource, name, _ := strings.Cut(key, keySeparator)
+	return FileID{Resource: resource, Name: name}
+}
+
+// findAbove returns the value for the nearest directory above a key.
+func findAbove[V any](byDirectory map[string]V, key string) (value V, found bool) {
+	for !found {
+		end := strings.LastIndexAny(key, `/\`)
+		if end < 0 {
+			break
+		}
+		key = key[:end]
+		value, found = byDirectory[key]
+	}
+	return value, found
+}
+
+// covers reports whether the inventory would have the file if it existed.
+func (inv *Inventory) covers(key string) bool {
+	_, isSkipped := findAbove(inv.Skipped, key)
+	return !isSkipped && slices.Contains(inv.Sources, parseKey(key).Resource)
+}
+
+// A reading is this member's Inventory, together with what only this member needs to know about it.
+type reading struct {
+	Inventory
+	began         time.Time
+	versions      map[string]string
+	tables        []Files
+	installations []installation.Installation
+	replaced      map[string]bool // by key, whether the running deployment changes the file
+	mayMove       bool            // That deployment may move the group, so those files must not block a move.
+	keyBytes      int
+}
+
+// path returns where a file belongs on this member.
+func (r *reading) path(key string) string {
+	id := parseKey(key)
+	for _, in := range r.installations {
+		if in.Resource == id.Resource {
+			return in.Path(id.Name)
+		}
+	}
+	return id.Name
+}
+
+// identify returns the ID for a key, with the resource that uses the file if there is one.
+func (r *reading) identify(key string) FileID {
+	id := parseKey(key)
+	for _, in := range r.installations {
+		if id.Resource == "" && isPartOf(in, id.Name) {
+			id.Resource = in.Resource
+		}
+	}
+	return id
+}
+
+// isInApplication reports whether a file is the source of an application, or a part of that source.
+func (r *reading) isInApplication(key string) bool {
+	for _, in := range r.installations {
+		for _, app := range in.Applications {
+			if fsutil.IsBeneath(r.path(key), app.Source) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// markReplaced finds the files that the running deployment changes, among those of r, of remote and with the given keys.
+// remote may be nil. The call can block on a hung file system.
+func (r *reading) markReplaced(destinations, keys []string, remote *Inventory) {
+	if len(destinations) == 0 {
+		return
+	}
+	isReplaced := matchDestinations(destinations)
+	keys = slices.AppendSeq(keys, maps.Keys(r.Files))
+	if remote != nil {
+		keys = slices.AppendSeq(keys, maps.Keys(remote.Files))
+	}
+	slices.Sort(keys)
+
+	r.replaced = map[string]bool{}
+	for _, key := range slices.Compact(keys) {
+		r.replaced[key] = isReplaced(r.path(key))
+	}
+}
+
+// matchDestinations returns a function that reports whether a deployment with these destinations changes a file.
+func matchDestinations(destinations []string) func(path string) bool {
+	isDestination := map[string]bool{}
+	for _, path := range destinations {
+		isDestination[path] = true
+	}
+	return func(path string) bool {
+		// The destination is either the file that a link leads to, or the link itself.
+		entry := filepath.Join(resolveLinks(filepath.Dir(path)), filepath.Base(path))
+		return slices.ContainsFunc([]string{path, entry, resolveLinks(entry)}, func(name string) bool {
+			_, isInside := findAbove(isDestination, name)
+			return isInside || isDestination[name]
+		})
+	}
+}
+
+// WithoutReplaced returns a report of this member without the older files that a deployment with these destinations would
+// change.
+func (r Report) WithoutReplaced(destinations []string) Report {
+	if len(destinations) == 0 {
+		return r
+	}
+	isReplaced := matchDestinations(destinations)
+	r.Differences = slices.DeleteFunc(slices.Clone(r.Differences), func(d Difference) bool {
+		return d.State.BlocksMove() && isReplaced(d.File)
+	})
+	return r
+}
+
+// resolveLinks returns the path without links, as far as it exists. The result is only compared, and never opened.
+func resolveLinks(path string) string {
+	resolved, err := filepath.EvalSymlinks(path)
+	switch parent := filepath.Dir(path); {
+	case err == nil:
+		return resolved
+	case parent == path:
+		return path
+	default:
+		return filepath.Join(resolveLinks(parent), filepath.Base(path))
+	}
+}
+
+// Checksums is how version 2.0 describes its files. Later versions use only Versions and Error among themselves.
+type Checksums struct {
+	Files     map[string]string `json:"files"`               // By path. Values that must differ are excluded.
+	PerNode   map[string]string `json:"per_node,omitempty"`  // The values that must differ, by "PATH KEY".
+	Installed map[string]string `json:"installed,omitempty"` // Like Files, for the installations.
+	Versions  map[string]string `json:"versions,omitempty"`  // By the name of the program.
+	Error     string            `json:"error,omitempty"`
+}
+
+// toChecksums describes the files for version 2.0. It omits the installations, because that version reads fewer of their
+// files, and would report the others as missing.
+func (r *reading) toChecksums() Checksums {
+	sums := Checksums{Files: map[string]string{}, PerNode: map[string]string{}, Versions: r.versions}
+	for key, file := range r.Files {
+		if !file.IsListed {
+			continue
+		}
+		sums.Files[r.path(key)] = file.Sum
+		for name, sum := range file.PerNode {
+			sums.PerNode[r.path(key)+" "+name] = sum
+		}
+	}
+	return sums
+}
+
+// convertChecksums returns the inventory of a member that runs version 2.0, and the part of r that it can be compared with.
+func (r reading) convertChecksums(sums Checksums) (local *reading, remote *Inventory) {
+	remote = &Inventory{ConfigVersion: r.ConfigVersion, Files: map[string]File{}, Sources: r.Sources}
+	for path, sum := range sums.Files {
+		remote.Files[FileID{Name: path}.key()] = File{Sum: sum, IsListed: true}
+	}
+
+	r.Files = maps.Clone(r.Files)
+	maps.DeleteFunc(r.Files, func(key string, file File) bool { return !file.IsListed && sums.Installed[r.path(key)] == absent })
+	for key, here := range r.Files {
+		there := remote.Files[key]
+		if !here.IsListed {
+			there.Sum = sums.Installed[r.path(key)]
+		}
+		there.PerNode = map[string]string{}
+		for name := range here.PerNode {
+			there.PerNode[name] = sums.PerNode[r.path(key)+" "+name]
+		}
+		remote.Files[key] = there
+	}
+	return &r, remote
+}

@@ -1,0 +1,338 @@
+package drift
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"strconv"
+	"sync"
+	"time"
+
+	"hacluster/internal/base/clock"
+	"hacluster/internal/base/text"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/incident"
+)
+
+// This file decides when a member compares its files, and turns the results into its report.
+
+const (
+	scanInterval  = time.Minute
+	retryInterval = 500 * time.Millisecond
+	// settleDelay keeps a comparison from competing with a move or with the start of the agent.
+	settleDelay = time.Second
+	// confirmingScans is the number of scans that must find a difference before it causes a warning. One scan may catch
+	// an administrator who copies a file to one member after the other.
+	confirmingScans = 2
+	// failedScanThreshold is the number of consecutive failed scans that causes a warning. Single failures
+	// are normal while a new WAR file is hashed or during a failover.
+	failedScanThreshold = 3
+	// These limits protect the heartbeats, because the service chooses the names of files.
+	maxFilesInReport  = 3
+	maxReportedLength = 300
+)
+
+// An occasion changes whenever a group must be compared before the next scan.
+type occasion struct {
+	request, epoch, config, deployment uint64
+	peers                              int
+}
+
+// A result is what this member last knew about its differences from another member. It is immutable.
+type result struct {
+	number uint64 // orders the comparisons by their beginning
+	report cluster.FileComparison
+
+	scans       map[string]int // by file that differs, the number of consecutive scans that have found it
+	failedScans int
+	scanError   string
+
+	warning  []any    // the arguments of the incident files-differ, or nil
+	outdated []string // the files that the other member has served, and that are older here
+}
+
+// listPeers returns the other possible owners of a group.
+func (det *Detector) listPeers(st *cluster.State, group string) []string {
+	policy, _ := st.Policy.Group(group)
+	return slices.DeleteFunc(slices.Clone(st.PossibleOwners(policy)), func(node string) bool { return node == det.cfg.Node })
+}
+
+// Observe starts the comparisons that a new state requires. It does not block.
+func (det *Detector) Observe(st *cluster.State) {
+	det.mu.Lock()
+	defer det.mu.Unlock()
+	for name, g := range det.groups {
+		gs := st.Groups[name]
+		now := occasion{request: gs.ConfirmationRequest.Number, epoch: gs.Epoch, config: det.configVersion, peers: len(st.Nodes)}
+		if d := st.LatestDeployment(name); d != nil {
+			now.deployment = d.Number
+		}
+		g.owner = gs.Owner
+		if now == g.occasion {
+			continue
+		}
+
+		isAwaited := now.request != g.occasion.request || now.deployment != g.occasion.deployment
+		hasJustStarted := g.occasion == occasion{}
+		if isAwaited && !hasJustStarted {
+			g.isUrgent = true
+		}
+		g.occasion, g.isDue = now, true
+
+		peers := det.listPeers(st, name)
+		maps.DeleteFunc(g.results, func(node string, _ result) bool { return !slices.Contains(peers, node) })
+		clock.Wake(det.groupsDue)
+	}
+}
+
+// Loop compares the files periodically and on the occasions that Observe finds, until ctx is canceled.
+func (det *Detector) Loop(ctx context.Context) {
+	var tasks sync.WaitGroup
+	defer tasks.Wait()
+	tasks.Go(func() { det.saveHistories(ctx) })
+	tasks.Go(func() {
+		for clock.Sleep(ctx, scanInterval) {
+			det.Scan(ctx)
+		}
+	})
+
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-det.groupsDue:
+		}
+
+		st, _ := det.cfg.Cluster.State()
+		for _, g := range det.listGroups() {
+			det.mu.Lock()
+			isDue, isUrgent := g.isDue, g.isUrgent
+			g.isDue, g.isUrgent = false, false
+			det.mu.Unlock()
+			if !isDue {
+				continue
+			}
+
+			// Each member has its own task, so that a dead member does not delay a move between two others.
+			for _, peer := range det.listPeers(&st, g.name) {
+				tasks.Go(func() {
+					if isUrgent || clock.Sleep(ctx, settleDelay) {
+						det.refresh(ctx, g, peer, false)
+					}
+				})
+			}
+		}
+	}
+}
+
+// Compare compares the files of one group with those of another member now. An empty peer means the owner.
+func (det *Detector) Compare(ctx context.Context, group, peer string) Report {
+	st, _ := det.cfg.Cluster.State()
+	g, peer := det.findGroup(group), cmp.Or(peer, st.Groups[group].Owner)
+	if g == nil || !slices.Contains(det.listPeers(&st, group), peer) {
+		return Report{}
+	}
+	return det.refresh(ctx, g, peer, false)
+}
+
+// Scan compares all groups with all other members, and updates the warnings. It returns the differences from the owners.
+func (det *Detector) Scan(ctx context.Context) (all Report) {
+	for _, g := range det.listGroups() {
+		st, _ := det.cfg.Cluster.State()
+		owner := st.Groups[g.name].Owner
+
+		var tasks sync.WaitGroup
+		for _, peer := range det.listPeers(&st, g.name) {
+			tasks.Go(func() {
+				if report := det.refresh(ctx, g, peer, true); peer == owner {
+					all.Add(report)
+				}
+			})
+		}
+		tasks.Wait()
+
+		// A group without an owner causes no warning, but the caller must not conclude that its files are equal.
+		if owner == "" && det.hasFiles(g) {
+			all.Differences = append(all.Differences, Difference{Group: g.name, Node: det.cfg.Node, Kind: NotCompared,
+				Why: "group " + g.name + " has no owner to compare with"})
+		}
+	}
+	return all
+}
+
+// refresh compares a group with another member and stores the result.
+func (det *Detector) refresh(ctx context.Context, g *group, peer string, isScan bool) Report {
+	st, _ := det.cfg.Cluster.State()
+	request := st.Groups[g.name].ConfirmationRequest.Number
+	det.mu.Lock()
+	det.comparisons++
+	number := det.comparisons
+	det.mu.Unlock()
+
+	// A planned move proceeds if the comparison fails, so only a scan gives up after the first attempt.
+	bounded, cancel := context.WithTimeout(ctx, cluster.FileComparisonTimeout)
+	defer cancel()
+	report, isOldVersion, err := det.compareWith(bounded, g, peer)
+	for !isScan && isTemporary(err) && clock.Sleep(bounded, retryInterval) {
+		report, isOldVersion, err = det.compareWith(bounded, g, peer)
+	}
+
+	det.mu.Lock()
+	r := g.results[peer]
+	switch {
+	case number < r.number: // A later comparison has finished first.
+	case err == nil:
+		r = summarize(report.Differences, r.scans, isScan)
+		r.number, r.report.Request = number, request
+		if isOldVersion {
+			r.report.Error = peer + " runs an older version of had"
+		}
+
+	// The known differences probably still exist. After a failover, they are all that the new owner knows.
+	case isScan:
+		r.failedScans, r.scanError = r.failedScans+1, text.Abbreviate(err.Error(), maxReportedLength)
+	case ctx.Err() == nil:
+		r.report.Request, r.report.Error = max(request, r.report.Request), text.Abbreviate(err.Error(), maxReportedLength)
+	}
+	g.results[peer] = r
+	det.mu.Unlock()
+	det.cfg.OnChange()
+
+	if err != nil {
+		report.Differences = []Difference{{Group: g.name, Node: det.cfg.Node, Owner: peer, Kind: NotCompared, Why: err.Error()}}
+	}
+	return report
+}
+
+// Summarize returns what a member reports if a comparison has these differences.
+func Summarize(all []Difference) cluster.FileComparison {
+	report := summarize(all, nil, false).report
+	if i := slices.IndexFunc(all, func(d Difference) bool { return d.Kind == NotCompared }); i >= 0 {
+		report.Error = all[i].Why
+	}
+	return report
+}
+
+// summarize reduces the differences from one member to what the heartbeats carry.
+func summarize(all []Difference, previousScans map[string]int, isScan bool) result {
+	// The files that matter most come first, because only a few are named.
+	rank := func(d Difference) int {
+		return slices.Index([]bool{d.State == Expired, d.State.BlocksMove(), d.State == Ahead, true}, true)
+	}
+	all = slices.SortedStableFunc(slices.Values(all), func(a, b Difference) int { return cmp.Compare(rank(a), rank(b)) })
+
+	r := result{scans: map[string]int{}}
+	var behind, notLoaded, confirmed []string
+	var behindNode, aheadNode, packagesNode, restarted string
+	for _, d := range all {
+		if _, isCounted := r.scans[d.File]; isCounted || d.isBeingReplaced {
+			continue
+		}
+		if d.State.BlocksMove() {
+			behind = append(behind, d.File)
+			r.report.IsExpired = r.report.IsExpired || d.State == Expired
+			if d.wasServedByOwner {
+				r.outdated = append(r.outdated, d.File)
+			}
+		}
+		if d.Kind == NotLoaded {
+			notLoaded, restarted = append(notLoaded, d.File), d.ID.Resource
+		}
+
+		r.scans[d.File] = previousScans[d.File]
+		if isScan {
+			r.scans[d.File]++
+		}
+		if r.scans[d.File] < confirmingScans {
+			continue
+		}
+		confirmed = append(confirmed, d.File)
+		switch {
+		case d.State.BlocksMove():
+			behindNode = d.Node
+		case d.State == Ahead:
+			aheadNode = d.Node
+		case d.State == Packaged, d.Kind == Version:
+			packagesNode = d.Node
+		}
+	}
+
+	// A sync of other files may restart the service anyway.
+	if len(behind) == 0 {
+		behind, r.report.NeedsRestart = notLoaded, restarted
+	}
+	r.report.Behind, r.report.More = abbreviateFiles(behind)
+	if len(confirmed) > 0 {
+		r.warning = append(describeFiles(confirmed), "owner", all[0].Owner, "behind", behindNode, "ahead", aheadNode, "packages", packagesNode,
+			"restart", restarted)
+		if isWindows {
+			r.warning = append(r.warning, "copy_to", behindNode, "copy_from", aheadNode)
+		} else {
+			r.warning = append(r.warning, "sync_to", behindNode, "sync_from", aheadNode)
+		}
+	}
+	return r
+}
+
+func abbreviateFiles(files []string) (first []string, more int) {
+	for _, file := range files[:min(len(files), maxFilesInReport)] {
+		first = append(first, text.Abbreviate(file, maxReportedLength))
+	}
+	return first, len(files) - len(first)
+}
+
+// describeFiles returns the arguments "files" and "more" of an incident.
+func describeFiles(files []string) []any {
+	first, more := abbreviateFiles(files)
+	if more == 0 {
+		return []any{"files", first}
+	}
+	return []any{"files", first, "more", strconv.Itoa(more)}
+}
+
+// FileReport returns the changes that this member lacks in a group.
+func (det *Detector) FileReport(group string) cluster.FileReport {
+	det.mu.Lock()
+	defer det.mu.Unlock()
+	g := det.groups[group]
+	if g == nil {
+		return cluster.FileReport{}
+	}
+
+	report := cluster.FileReport{IsCompared: true, NeedsManualCopy: isWindows, Peers: map[string]cluster.FileComparison{}}
+	for peer, r := range g.results {
+		report.Peers[peer] = r.report
+	}
+	return report
+}
+
+// Conditions describes the groups whose files differ from the owner's or cannot be compared, and those that this member
+// owns with outdated files.
+func (det *Detector) Conditions() (all []incident.Condition) {
+	groups := det.listGroups()
+	det.mu.Lock()
+	defer det.mu.Unlock()
+	for _, g := range groups {
+		subject := incident.Subject{Group: g.name}
+		fromOwner := g.results[g.owner]
+		if fromOwner.failedScans >= failedScanThreshold {
+			all = append(all, incident.New(catalog.FilesNotCompared, subject, "error", fromOwner.scanError))
+		}
+		if fromOwner.warning != nil {
+			all = append(all, incident.New(catalog.FilesDiffer, subject, fromOwner.warning...))
+		}
+
+		if g.owner != det.cfg.Node {
+			continue
+		}
+		for _, peer := range slices.Sorted(maps.Keys(g.results)) {
+			if files := g.results[peer].outdated; len(files) > 0 {
+				subject.Name = peer
+				all = append(all, incident.New(catalog.OwnerOutdated, subject, describeFiles(files)...))
+			}
+		}
+	}
+	return all
+}

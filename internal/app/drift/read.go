@@ -1,0 +1,327 @@
+package drift
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"time"
+
+	"hacluster/internal/app/installation"
+	"hacluster/internal/base/fsutil"
+	"hacluster/internal/base/servicefs"
+)
+
+const (
+	// An application may keep a million uploads beside its code, and the other files must still be compared.
+	maxApplicationEntries = 20_000
+	maxDirectoryEntries   = 3_000
+	maxApplicationFiles   = maxFiles / 2
+	maxSkippedDirectories = 1_000
+	// maxRelativeDirBytes limits the path of a directory within an application, which the key of each entry repeats.
+	maxRelativeDirBytes = 512
+	// packageSettleTime is how long a package manager may take to record a file that it has replaced.
+	packageSettleTime = 30 * time.Minute
+)
+
+// reader reads the files of one group, and hashes only those that have changed. Its guard protects all of its fields.
+type reader struct {
+	guard   fsutil.HangGuard
+	differ  []Selector
+	cache   map[string]fileDigest // by key
+	edits   installation.EditScanner
+	crowded map[string]bool // the directories with more than maxDirectoryEntries, by key
+	latest  *reading
+}
+
+// read describes the selected files. configured opens the paths of the tables.
+func (r *reader) read(ctx context.Context, configured servicefs.FS, tables []Files, all []installation.Installation) (*reading, error) {
+	if differ := automaticSet(tables, nil).Differ; r.cache == nil || !slices.Equal(differ, r.differ) {
+		r.differ, r.cache, r.crowded = differ, map[string]fileDigest{}, map[string]bool{}
+	}
+	out := &reading{began: time.Now(), versions: map[string]string{}, tables: tables, installations: all}
+	out.Files, out.Skipped = map[string]File{}, map[string]bool{}
+	defer func() {
+		maps.DeleteFunc(r.cache, func(key string, _ fileDigest) bool { return out.Files[key].Sum == absent })
+		maps.DeleteFunc(r.crowded, func(key string, _ bool) bool { return !out.Skipped[key] })
+	}()
+
+	for _, table := range tables {
+		if err := r.addTable(ctx, out, table.fileSystem(configured), table); err != nil {
+			return nil, err
+		}
+	}
+	for _, in := range all {
+		if err := r.addInstallation(ctx, out, in); err != nil {
+			return nil, err
+		}
+	}
+	r.latest = out
+	return out, nil
+}
+
+// addTable adds the files of one [[group.files]] table.
+func (r *reader) addTable(ctx context.Context, out *reading, files servicefs.FS, table Files) error {
+	if len(table.Paths) > 0 && !slices.Contains(out.Sources, "") {
+		out.Sources = append(out.Sources, "")
+	}
+	found, err := fileSet{Files: table}.list(ctx, files)
+	if err != nil {
+		return err
+	}
+
+	for path, info := range found {
+		key := FileID{Name: path}.key()
+		file, err := r.describe(ctx, out, files, key, info)
+		if err != nil {
+			return err
+		}
+		file.IsListed = true
+		out.Files[key] = file
+	}
+	return nil
+}
+
+var errRefusedDir = errors.New("the path has a junction or link, or SYSTEM may not read it. Name the real directory in Tomcat's " +
+	"settings, or list it in `exclude`")
+
+// addInstallation adds the files and versions of one service.
+func (r *reader) addInstallation(ctx context.Context, out *reading, in installation.Installation) error {
+	// Two members that see none of their applications would appear to be equal.
+	for _, dir := range in.RefusedDirs {
+		if !isExcludedWithParents(out.tables, dir) {
+			return fmt.Errorf("cannot read %s: %w", dir, errRefusedDir)
+		}
+	}
+
+	out.Sources = append(out.Sources, in.Resource)
+	r.addRegistry(out, in)
+	for name, version := range in.Versions {
+		if version != "" && !IsExcluded(out.tables, name) {
+			out.versions[name] = version
+		}
+	}
+
+	found, err := automaticSet(out.tables, in.Paths).list(ctx, in.Files)
+	if err != nil {
+		return err
+	}
+	for _, app := range in.Applications {
+		isData := app.IsStatic && isExcludedWithParents(out.tables, app.Source) // A <Context> can publish uploads.
+		if app.Form == installation.FormDirectory && !isData && !IsExcluded(out.tables, app.Source) {
+			r.listProgramFiles(out, in, app.Source, found)
+		}
+	}
+
+	for path, info := range found {
+		key := out.keyOf(in, path)
+		file, isListed := out.Files[key]
+		if !isListed {
+			if file, err = r.describeInstalled(ctx, out, in, key, info); err != nil {
+				return err
+			}
+		}
+		if file.Sum == absent {
+			continue
+		}
+		if fsutil.ContainsPath(in.TLSFiles, path) {
+			file.IsTLS, file.Expiry = true, in.CertificateExpiry(path)
+		}
+		out.Files[key] = file
+	}
+
+	for _, app := range in.Applications {
+		if err := r.addEdits(ctx, out, in, app); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func installedKey(in installation.Installation, path string) string {
+	return FileID{Resource: in.Resource, Name: in.Name(path)}.key()
+}
+
+// keyOf returns the key for a file of an installation. If a table has selected the file, it is compared only once.
+func (r *reading) keyOf(in installation.Installation, path string) string {
+	if key := (FileID{Name: path}).key(); r.Files[key].IsListed {
+		return key
+	}
+	return installedKey(in, path)
+}
+
+// listProgramFiles adds the code and the settings of an application that has no WAR file to found.
+func (r *reader) listProgramFiles(out *reading, in installation.Installation, root string, found map[string]fs.FileInfo) {
+	remaining := maxApplicationEntries
+	for queue := []string{"."}; len(queue) > 0; {
+		relDir := queue[0]
+		queue = queue[1:]
+		dir := filepath.Join(root, relDir)
+		key := installedKey(in, dir)
+
+		if len(out.Skipped) >= maxSkippedDirectories {
+			out.Skipped[installedKey(in, root)] = true
+			return
+		}
+		isTooDeep := len(relDir) > maxRelativeDirBytes
+		if r.crowded[key] || isTooDeep || remaining <= 0 || len(out.Files)+len(found) > maxApplicationFiles {
+			out.Skipped[key] = true
+			continue
+		}
+		entries, err := in.Files.ReadDir(dir)
+		if servicefs.IsMissing(err) {
+			continue
+		}
+		r.crowded[key] = len(entries) > maxDirectoryEntries || errors.Is(err, servicefs.ErrTooManyEntries)
+		if err != nil || r.crowded[key] {
+			out.Skipped[key] = true
+			continue
+		}
+
+		remaining -= len(entries)
+		for _, entry := range entries {
+			relPath, path := filepath.Join(relDir, entry.Name()), filepath.Join(dir, entry.Name())
+			switch {
+			case IsExcluded(out.tables, path):
+			case entry.IsDir() && fsutil.IsBeneath(relPath, "WEB-INF"): // The code comes first, in case the limits are reached.
+				queue = slices.Insert(queue, 0, relPath)
+			case isLeftover(path):
+			case entry.IsDir():
+				queue = append(queue, relPath)
+			case entry.Mode().IsRegular() && installation.IsProgramFile(filepath.ToSlash(relPath)):
+				found[path] = entry
+			}
+		}
+	}
+}
+
+// addEdits adds the files of an unpacked application that no longer match its WAR file.
+func (r *reader) addEdits(ctx context.Context, out *reading, in installation.Installation, app installation.Application) error {
+	archiveKey := out.keyOf(in, app.Source)
+	archive, isCompared := out.Files[archiveKey]
+	if app.Unpacked == "" || !isCompared {
+		return nil
+	}
+	archive.Unpacked = installedKey(in, app.Unpacked)
+	out.Files[archiveKey] = archive
+
+	// The WAR file may be half copied, which its own checksum shows.
+	edits, err := r.edits.Edits(ctx, in.Files, app)
+	if err != nil || len(edits) > maxDirectoryEntries {
+		out.Skipped[archive.Unpacked] = true
+		return ctx.Err()
+	}
+
+	for _, edit := range edits {
+		if IsExcludedBelow(out.tables, app.Unpacked, edit.Path) {
+			continue
+		}
+		key := installedKey(in, edit.Path)
+		info, err := in.Files.Stat(edit.Path)
+		if err != nil || !info.Mode().IsRegular() {
+			info = nil
+		}
+		file, err := r.describeInstalled(ctx, out, in, key, info)
+		if err != nil {
+			return err
+		}
+		if file.Sum == absent {
+			file = File{Sum: removed, changeTime: out.began}
+		}
+		file.IsPackaged = false
+		out.Files[key] = file
+	}
+	return nil
+}
+
+// describeInstalled is describe for a file that no administrator has selected, so it may be unreadable.
+func (r *reader) describeInstalled(ctx context.Context, out *reading, in installation.Installation, key string, info fs.FileInfo) (File, error) {
+	file, err := r.describe(ctx, out, in.Files, key, info)
+	if servicefs.IsDenied(err) {
+		return File{Sum: unreadable}, nil
+	}
+	return file, err
+}
+
+// describe returns the entry for a file, and reads the file only if its metadata has changed. info is nil if it is absent.
+func (r *reader) describe(ctx context.Context, out *reading, files servicefs.FS, key string, info fs.FileInfo) (File, error) {
+	out.keyBytes += len(key)
+	if len(out.Files) >= maxFiles || out.keyBytes > maxKeyBytes {
+		return File{}, errTooManyFiles
+	}
+	if info == nil {
+		return File{}, nil
+	}
+
+	path := out.path(key)
+	digest, isCached := r.cache[key]
+	if !isCached || !digest.isCurrent(info) {
+		previous := digest
+		var err error
+		digest, err = digestFile(ctx, files, path, info, r.differ)
+		if errors.Is(err, fs.ErrNotExist) { // The file was just removed, perhaps by a deployment.
+			return File{}, nil
+		}
+		if err != nil {
+			return File{}, err
+		}
+
+		// On Windows, a copy can even inherit the change time of its source.
+		if isWindows && isCached && r.latest != nil && digest.sum != previous.sum {
+			digest.changedAfter = r.latest.began
+		}
+	}
+
+	if !digest.isPackaged && digest.packageCheckedAt.Before(digest.changeTime.Add(packageSettleTime)) {
+		digest.isPackaged = slices.ContainsFunc(out.installations, func(in installation.Installation) bool { return in.IsPackaged(path) })
+		digest.packageCheckedAt = out.began
+	}
+	r.cache[key] = digest
+
+	changeTime := slices.MaxFunc([]time.Time{digest.changeTime, digest.changedAfter}, time.Time.Compare)
+	isOptional := func(in installation.Installation) bool { return in.IsOptional(path) }
+	return File{Sum: digest.sum, PerNode: digest.perNode, IsPackaged: digest.isPackaged, changeTime: changeTime,
+		IsOptional: digest.isPackaged && slices.ContainsFunc(out.installations, isOptional)}, nil
+}
+
+// readEntries returns the entries of a file, or nil if it is not text. It never discloses a file that is not compared.
+func (r *reader) readEntries(key string, perNode *regexp.Regexp) ([]Entry, error) {
+	if r.latest != nil && parseKey(key).IsRegistryKey() {
+		return r.latest.readRegistryEntries(key, perNode), nil
+	}
+	digest, isSelected := r.cache[key]
+	if !isSelected || r.latest == nil {
+		return nil, nil
+	}
+	file := r.latest.path(key)
+	for _, in := range r.latest.installations {
+		if in.Resource == parseKey(key).Resource && !in.MayShowValues(file) {
+			return nil, nil
+		}
+	}
+
+	text, private, err := readText(digest.files, file)
+	if err != nil {
+		return nil, err
+	}
+
+	// Let the link's target determine the format. If a private key were parsed as properties, its lines would be
+	// disclosed as property names. On Windows, no link was followed.
+	if isProperties(file) && !isWindows {
+		if file, err = filepath.EvalSymlinks(file); err != nil {
+			return nil, err
+		}
+	}
+	entries, _ := (&entryParser{private: private, perNode: perNode}).parse(file, text)
+	if len(entries) > maxSentEntries {
+		return nil, nil
+	}
+	return entries, nil
+}
+
+// maxSentEntries keeps the entries of a file within the size of one message.
+const maxSentEntries = 10_000

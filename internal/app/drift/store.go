@@ -1,0 +1,83 @@
+package drift
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"io/fs"
+	"os"
+
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/peer/pki"
+)
+
+// historyFile is the content of Config.HistoryFile. Its loss is safe: differences then have no known order.
+type historyFile struct {
+	Groups map[string]*history `json:"groups"`
+}
+
+// LoadHistory reads what the previous process has recorded. Call it before any other method. previous is the
+// state that the previous process has left. If the node has groups but no history, it was upgraded from version 2.0.
+func (det *Detector) LoadHistory(previous cluster.State) {
+	var stored historyFile
+	text, err := os.ReadFile(det.cfg.HistoryFile)
+	if err == nil {
+		err = json.Unmarshal(text, &stored)
+	}
+
+	det.mu.Lock()
+	defer det.mu.Unlock()
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		for name := range previous.Groups {
+			det.histories[name] = &history{IsUpgraded: true}
+		}
+	case err != nil:
+		det.cfg.Log.Warn("failed to load the history of the compared files", "file", det.cfg.HistoryFile, "err", err)
+	default:
+		for name, h := range stored.Groups {
+			if h != nil {
+				det.histories[name] = h
+			}
+		}
+	}
+}
+
+// saveHistories writes the history after each change until ctx ends. No comparison waits for the disk.
+func (det *Detector) saveHistories(ctx context.Context) {
+	hasFailed := false
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-det.historyUpdated:
+		}
+
+		err := det.saveHistory(hasFailed)
+		if err != nil && !hasFailed {
+			det.cfg.Log.Warn("failed to save the history of the compared files; it will be retried", "err", err)
+		}
+		hasFailed = err != nil
+	}
+}
+
+// saveHistory writes the history if it has changed, or if force is set.
+func (det *Detector) saveHistory(force bool) error {
+	det.mu.Lock()
+	isNeeded := force
+	for _, h := range det.histories {
+		isNeeded = isNeeded || h.isDirty
+		h.isDirty = false
+	}
+	if !isNeeded {
+		det.mu.Unlock()
+		return nil
+	}
+	text, err := json.Marshal(historyFile{Groups: det.histories})
+	det.mu.Unlock()
+
+	if err != nil {
+		return err
+	}
+	return pki.WriteFile(det.cfg.HistoryFile, text)
+}

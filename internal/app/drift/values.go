@@ -1,0 +1,111 @@
+package drift
+
+import (
+	"cmp"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"hacluster/internal/base/fsutil"
+	"hacluster/internal/base/text"
+)
+
+// maxDifferencesPerFile limits how many differing values are reported for one file.
+const maxDifferencesPerFile = 20
+
+// compareEntries refines the Difference d of a file into one for each value, except those that are selected by differ or
+// normally differ between nodes. Both lists must have entries.
+func compareEntries(d Difference, here, there []Entry, differ []Selector) (all []Difference) {
+	add := func(a, b Entry) {
+		key := cmp.Or(a.Key, b.Key)
+		isEquivalent := a.NeutralSum != "" && a.NeutralSum == b.NeutralSum
+		if a.Sum == b.Sum || isEquivalent || len(all) >= maxDifferencesPerFile {
+			return
+		}
+		if !slices.ContainsFunc(differ, func(v Selector) bool { return v.matches(d.File, key) }) {
+			d.Key, d.NodeValue, d.OwnerValue = text.Abbreviate(key, maxReportedLength), a.Display, b.Display
+			all = append(all, d)
+		}
+	}
+
+	// Comments change the numbers of lines, so lines are paired by position. After a difference, all may have shifted.
+	if strings.HasPrefix(here[0].Key, lineKeyPrefix) {
+		here, there = append(here, Entry{}), append(there, Entry{})
+		for i := 0; i < min(len(here), len(there)) && len(all) == 0; i++ {
+			add(here[i], there[i])
+		}
+		return all
+	}
+
+	// If a property is set twice, the last value counts.
+	mine, theirs := map[string]Entry{}, map[string]Entry{}
+	for _, e := range here {
+		mine[e.Key] = e
+	}
+	for _, e := range there {
+		theirs[e.Key] = e
+	}
+	for _, e := range slices.Concat(here, there) {
+		add(mine[e.Key], theirs[e.Key])
+		delete(mine, e.Key)
+		delete(theirs, e.Key)
+	}
+	return all
+}
+
+// hasPerNodeValues reports whether copying one file over the other would replace a value that identifies a member, or
+// would spread such a value.
+func hasPerNodeValues(file string, here, there []Entry, differ []Selector) bool {
+	listOwnValues := func(entries, others []Entry) (values []string) {
+		shared := map[[2]string]bool{}
+		identify := func(e Entry) [2]string {
+			if strings.HasPrefix(e.Key, lineKeyPrefix) { // Lines may have shifted.
+				e.Key = ""
+			}
+			return [2]string{e.Key, e.Sum}
+		}
+		for _, e := range others {
+			shared[identify(e)] = true
+		}
+
+		for _, e := range entries {
+			switch {
+			case shared[identify(e)]:
+			case slices.ContainsFunc(differ, func(s Selector) bool { return s.matches(file, e.Key) }):
+				values = append(values, e.Sum)
+			case e.PerNodeSum != "" && isConfiguration(file):
+				values = append(values, e.PerNodeSum)
+			}
+		}
+		return values
+	}
+	return !slices.Equal(listOwnValues(here, there), listOwnValues(there, here))
+}
+
+// isConfiguration reports whether a file holds settings. In a key or a script of a page, a node's name is a coincidence.
+func isConfiguration(file string) bool {
+	extensions := []string{"", ".xml", ".properties", ".sh", ".bat", ".conf", ".cfg", ".config", ".env", ".ini", ".json", ".toml", ".yaml", ".yml"}
+	return slices.Contains(extensions, strings.ToLower(filepath.Ext(file)))
+}
+
+// isCompiled reports whether a file is Java code, which has no values to compare.
+func isCompiled(file string) bool {
+	return slices.Contains([]string{".jar", ".war", ".class"}, fsutil.FoldPath(filepath.Ext(file)))
+}
+
+// perNodeKey matches the settings that identify a Tomcat among its peers.
+var perNodeKey = regexp.MustCompile(`(^|[@.])(?i:jvm[._]?route)$|Member(\[\d+\])?/@uniqueId$`)
+
+// perNodePattern returns a pattern for the parts of a value that normally differ between nodes.
+func perNodePattern(nodeNames []string) *regexp.Regexp {
+	choices := []string{`[\w.]*jvm[._]?route=[\w.-]+`}
+	for _, name := range nodeNames {
+		if name != "" {
+			choices = append(choices, regexp.QuoteMeta(name))
+		}
+	}
+	pattern := regexp.MustCompile(`(?i)\b(` + strings.ToValidUTF8(strings.Join(choices, "|"), "") + `)\b`)
+	pattern.Longest()
+	return pattern
+}

@@ -1,0 +1,157 @@
+package installation
+
+import (
+	"cmp"
+	"io/fs"
+	"maps"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"hacluster/internal/app/java"
+	"hacluster/internal/base/fsutil"
+	"hacluster/internal/base/servicefs"
+	"hacluster/resources"
+)
+
+// mayName reports whether the files in namedBy may make a path part of the installation.
+//
+// A unit that starts as root may switch to a user who can edit its configuration. No user's permissions limit Files then,
+// so such an edit must not select one of root's files.
+func (in Installation) mayName(path string, namedBy ...string) bool {
+	//safeguard:path-named-by-service
+	if in.Files.CheckInclude(path) == nil {
+		return true
+	}
+	return !slices.ContainsFunc(slices.Concat(in.Origins, namedBy), isUnprotected)
+}
+
+// opaqueFile matches libraries, keys and certificates. On Windows, the comparison shows nothing of their content.
+var opaqueFile = regexp.MustCompile(`(?i)\.(jar|jks|keystore|truststore|p12|pfx|pem|crt|cer|key)$`)
+
+// isSingleLocalPath is isOnLocalDrive without wildcards, with which the service could make SYSTEM search a whole drive.
+func isSingleLocalPath(path string) bool { return isOnLocalDrive(path) && !servicefs.IsPattern(path) }
+
+// MayShowValues reports whether viewers may see the keys and values of a compared file.
+//
+// On Windows, the service can declare any directory to be unpacked from a WAR file of its own, whose entries then select
+// any file. Outside Tomcat's directories, only the code and the settings of an application are therefore shown.
+func (in Installation) MayShowValues(path string) bool {
+	if !isOnLocalDrive(path) || fsutil.IsBeneath(path, in.Base) || fsutil.IsBeneath(path, in.Home) {
+		return true
+	}
+	return !slices.ContainsFunc(in.Applications, func(app Application) bool {
+		rest, err := filepath.Rel(app.Unpacked, path)
+		return err == nil && filepath.IsLocal(rest) && !IsProgramFile(rest)
+	})
+}
+
+// mayNameFile reports whether Tomcat's configuration may make a file part of the installation.
+func (in Installation) mayNameFile(path string) bool {
+	isHarmless := isSingleLocalPath(filepath.Dir(path)) && opaqueFile.MatchString(path)
+	return isHarmless || in.mayName(path, in.ConfigSources...)
+}
+
+// addPath makes a path one of the compared Paths, unless it exists only while the service runs.
+func (in *Installation) addPath(path string) {
+	if !resources.IsCreatedAtStart(path) {
+		in.Paths = appendPath(in.Paths, path)
+	}
+}
+
+func (in *Installation) addTLSFile(path string) {
+	in.TLSFiles = appendPath(in.TLSFiles, path)
+	in.addPath(path)
+}
+
+// versionPattern limits what a file of the service can put into a report.
+var versionPattern = regexp.MustCompile(`^\d[\w.+-]{0,30}`)
+
+// addServer adds what Tomcat's configuration names, as far as it is allowed to. See "Trust" in DESIGN.md.
+func (in *Installation) addServer(server Server) {
+	in.ConfigSources = append(in.ConfigSources, server.sources...)
+	in.certificates = server.certificates
+
+	for _, apps := range server.AppBases {
+		if isSingleLocalPath(apps.Dir) || in.mayName(apps.Dir, in.ConfigSources...) {
+			in.AppBases = append(in.AppBases, apps)
+			in.addPath(filepath.Join(apps.Dir, "*.war"))
+		}
+	}
+
+	for _, app := range server.Applications {
+		namedBy := append(slices.Clone(in.ConfigSources), cmp.Or(app.DeclaredIn, in.ConfigFile))
+		isAllowed := isSingleLocalPath(app.Source) || in.mayName(app.Source, namedBy...)
+		if !slices.Contains(in.AppBases, app.AppBase) || !isAllowed {
+			continue
+		}
+		in.Applications = append(in.Applications, app)
+		if app.Form == FormWAR && !fsutil.IsSamePath(filepath.Dir(app.Source), app.AppBase.Dir) {
+			in.addPath(app.Source)
+		}
+	}
+
+	for _, path := range server.tlsFiles {
+		if in.mayNameFile(path) {
+			in.addTLSFile(path)
+		}
+	}
+
+	// These files are normally in conf and lib, which are listed already.
+	others := slices.Concat(server.sources, server.libraries)
+	for _, apps := range in.AppBases {
+		others = append(others, filepath.Join(apps.DescriptorDir, "*.xml"))
+	}
+	for _, path := range others {
+		isListed := slices.ContainsFunc(in.Paths, func(dir string) bool {
+			return strings.HasPrefix(fsutil.FoldPath(path), fsutil.FoldPath(dir+"/"))
+		})
+		if !isListed && in.mayNameFile(path) {
+			in.addPath(path)
+		}
+	}
+}
+
+// addVersions records the versions of Tomcat and of its Java.
+func (in *Installation) addVersions(javaVersion string) {
+	in.Versions = map[string]string{
+		"Java of " + in.Resource:   versionPattern.FindString(javaVersion),
+		"Tomcat of " + in.Resource: versionPattern.FindString(in.readTomcatVersion()),
+	}
+}
+
+// readTomcatVersion returns the version in catalina.jar, or "".
+func (in Installation) readTomcatVersion() string {
+	archive, file, err := OpenArchive(in.Files, filepath.Join(in.Home, "lib", "catalina.jar"))
+	if err != nil {
+		return ""
+	}
+	defer file.Close()
+	text := readEntry(archive, "org/apache/catalina/util/ServerInfo.properties")
+	return maps.Collect(java.Properties(string(text)))["server.number"]
+}
+
+// tomcatJar matches the libraries of Tomcat 8.5 to 11, also under the names that Red Hat gives them.
+var tomcatJar = regexp.MustCompile(`^(catalina(-(ant|ha|ssi|storeconfig|tribes))?|jasper(-el|-jdt)?|ecj(-[\d.]+)?` +
+	`|(tomcat-)?(annotations|el|jaspic|jsp|servlet|websocket|websocket-client)(-[\d.]+)?-api|jakartaee-migration.*` +
+	`|tomcat-(api|coyote|coyote-ffm|dbcp|i18n-[\w-]+|jdbc|jni|juli|util|util-scan|websocket))\.jar$`)
+
+func (in Installation) isTomcatJar(path string) bool {
+	isInLib := fsutil.IsSamePath(filepath.Dir(path), filepath.Join(in.Home, "lib"))
+	return in.Kind == Tomcat && isInLib && tomcatJar.MatchString(filepath.Base(path))
+}
+
+// isFromUpstreamArchive relies on the fact that all files of a release have its build time, which tar and unzip restore.
+func (in Installation) isFromUpstreamArchive(info fs.FileInfo) bool {
+	jar := filepath.Join(in.Home, "lib", "catalina.jar")
+	jarInfo, err := in.Files.Stat(jar)
+	if err != nil || !jarInfo.ModTime().Equal(info.ModTime()) || info.ModTime().Nanosecond() != 0 {
+		return false
+	}
+
+	// A tool may have given all files another common time. The entries of the jar have the build time, without a time zone.
+	entries, _ := listArchive(in.Files, jar)
+	return len(entries) > 0 && entries[0].Modified.Sub(info.ModTime()).Abs() < 24*time.Hour
+}

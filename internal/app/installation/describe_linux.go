@@ -1,0 +1,171 @@
+package installation
+
+import (
+	"cmp"
+	"errors"
+	"maps"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"hacluster/internal/base/fsutil"
+	"hacluster/internal/base/proc"
+	"hacluster/internal/base/servicefs"
+	"hacluster/resources"
+)
+
+// Describe returns the installation that a unit or command starts. The result is zero if the software or its directory
+// is unknown.
+func Describe(unit resources.StartCheck, spec resources.Spec) Installation {
+	unit.Command = expandCommand(unit.Command, unit.Env)
+	if len(unit.Command) == 0 {
+		return Installation{}
+	}
+
+	for _, describe := range []func(*Installation, resources.StartCheck, resources.Spec) bool{describeApache, describeTomcat, describeJar} {
+		in := Installation{Resource: spec.Name, User: unit.User, Files: servicefs.ForUser(unit.User),
+			Origins: slices.Clone(unit.EnvFiles), Env: map[string]string{}}
+		maps.Copy(in.Env, unit.Env)
+		if describe(&in, unit, spec) {
+			in.addCertbotFiles()
+			in.addEnvironmentFiles(unit.EnvFiles)
+			return in
+		}
+	}
+	return Installation{}
+}
+
+var variablePattern = regexp.MustCompile(`\$(\w+|\{\w+\})`)
+
+// expandCommand returns the words of a command line after systemd, or a shell with the option -c, has processed it.
+func expandCommand(command []string, env map[string]string) (words []string) {
+	for i, arg := range command {
+		expanded := variablePattern.ReplaceAllStringFunc(arg, func(reference string) string {
+			return cmp.Or(env[strings.Trim(reference, "${}")], reference)
+		})
+		isScript := i > 0 && command[i-1] == "-c"
+		isList := strings.HasPrefix(arg, "$") && !strings.HasPrefix(arg, "${")
+		if isScript || isList {
+			words = append(words, splitWords(expanded)...)
+		} else {
+			words = append(words, expanded)
+		}
+	}
+	return words
+}
+
+var wordPattern = regexp.MustCompile(`(?:"[^"]*"|'[^']*'|[^\s"'])+`)
+
+var quoteRemover = strings.NewReplacer(`"`, "", "'", "")
+
+// splitWords splits a line at the blanks outside quotes, and removes the quotes.
+func splitWords(line string) []string {
+	const maxWords = 1024
+	words := wordPattern.FindAllString(line, maxWords)
+	for i, word := range words {
+		words[i] = quoteRemover.Replace(word)
+	}
+	return words
+}
+
+// optionValue returns the argument that follows an option, or "".
+func optionValue(command []string, option string) string {
+	if i := slices.Index(command, option); i >= 0 && i+1 < len(command) {
+		return command[i+1]
+	}
+	return ""
+}
+
+var errUnprotected = errors.New("a user other than root can change the file")
+
+// isUnprotected reports whether a user with fewer privileges than this process can write, replace or create a file.
+func isUnprotected(path string) bool {
+	root, err := fsutil.OpenAt(unix.AT_FDCWD, "/", unix.O_PATH|unix.O_DIRECTORY)
+	if err != nil {
+		return true
+	}
+	defer unix.Close(root)
+
+	// In a sticky directory such as /tmp, others can create a file but cannot replace one.
+	isShared := false
+	fd, err := fsutil.Resolve(root, path, func(_, entry *unix.Stat_t) error {
+		isForeign := entry.Uid != 0 && int(entry.Uid) != os.Geteuid()
+		isWritable := entry.Mode&0o022 != 0 && entry.Mode&unix.S_IFMT != unix.S_IFLNK
+		isShared = isWritable && entry.Mode&(unix.S_IFMT|unix.S_ISVTX) == unix.S_IFDIR|unix.S_ISVTX
+		if isForeign || isWritable != isShared {
+			return errUnprotected
+		}
+		return nil
+	})
+	if err == nil {
+		unix.Close(fd)
+	}
+	return isShared || ignoreMissing(err) != nil
+}
+
+// addCertbotFiles completes each certificate in certbot's directory live/NAME. certbot renews a certificate only if its
+// four files belong together.
+func (in *Installation) addCertbotFiles() {
+	names := []string{"cert.pem", "chain.pem", "fullchain.pem", "privkey.pem"}
+	for _, path := range in.TLSFiles {
+		dir := filepath.Dir(path)
+		if filepath.Base(filepath.Dir(dir)) != "live" || !slices.Contains(names, filepath.Base(path)) {
+			continue
+		}
+		for _, name := range names {
+			in.addPath(filepath.Join(dir, name))
+		}
+	}
+}
+
+// addEnvironmentFiles compares the files of EnvironmentFile=, except those that only systemd may read.
+func (in *Installation) addEnvironmentFiles(paths []string) {
+	conf, _ := filepath.EvalSymlinks(filepath.Join(in.Base, "conf"))
+	for _, path := range paths {
+		file, err := in.Files.Open(path)
+		if err == nil {
+			file.Close()
+		}
+		_, isInConf := relativeTo(conf, path)
+		isListed := in.Kind == Tomcat && isInConf
+		if !servicefs.IsDenied(err) && !isListed {
+			in.addPath(path)
+		}
+	}
+}
+
+// readJavaVersion returns the version of the Java that the unit's program would use, or "" if that is unknown.
+func (in Installation) readJavaVersion(program string) string {
+	var candidates []string
+	switch home := cmp.Or(in.Env["JRE_HOME"], in.Env["JAVA_HOME"]); {
+	case filepath.Base(program) == "java":
+		candidates = []string{program}
+	case home != "":
+		candidates = []string{filepath.Join(home, "bin", "java")}
+	case filepath.Base(in.Launcher) == debianLauncher:
+		candidates, _ = filepath.Glob("/usr/lib/jvm/java-[1-9][0-9]-openjdk-*/bin/java")
+		candidates = append(candidates, "/usr/lib/jvm/default-java/bin/java")
+		slices.Reverse(candidates)
+	case in.Launcher != "":
+		for _, dir := range filepath.SplitList(cmp.Or(in.Env["PATH"], proc.SearchPath)) {
+			candidates = append(candidates, filepath.Join(dir, "java"))
+		}
+	}
+
+	for _, candidate := range candidates {
+		if program, err := filepath.EvalSymlinks(candidate); err == nil && filepath.IsAbs(program) {
+			read := func(release string) string {
+				return resources.ReadVariables(in.Files, filepath.Join(filepath.Dir(program), release))["JAVA_VERSION"]
+			}
+			return cmp.Or(read("../release"), read("../../release")) // Java 8 has its program in jre/bin.
+		}
+	}
+	return ""
+}
+
+// isOnLocalDrive returns false, because only Windows has drives.
+func isOnLocalDrive(string) bool { return false }

@@ -1,0 +1,117 @@
+package installation
+
+import (
+	"maps"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"hacluster/internal/app/java"
+	"hacluster/internal/base/secret"
+)
+
+const (
+	propertiesFile = "conf/catalina.properties"
+
+	baseProperty = "catalina.base"
+	homeProperty = "catalina.home"
+
+	// sourceProperty lists the classes that resolve ${NAME} in server.xml. The first class that knows a name wins, and
+	// the system properties come last unless they are listed.
+	sourceProperty    = "org.apache.tomcat.util.digester.PROPERTY_SOURCE"
+	systemSource      = "org.apache.tomcat.util.digester.SystemPropertySource"
+	environmentSource = "org.apache.tomcat.util.digester.EnvironmentPropertySource"
+	// oldEnvironmentSource is the name of environmentSource in early releases of Tomcat 8.5 and 9.
+	oldEnvironmentSource = "org.apache.tomcat.util.digester.Digester$EnvironmentPropertySource"
+)
+
+// systemProperties returns the -Dname=value options of a JVM.
+func systemProperties(options []string) map[string]string {
+	all := map[string]string{}
+	for _, o := range options {
+		if name, value, ok := strings.Cut(o, "="); ok && strings.HasPrefix(name, "-D") {
+			all[name[2:]] = value
+		}
+	}
+	return all
+}
+
+// properties returns the system properties from the command line and from the variables that the JVM reads itself.
+func (j JVM) properties() map[string]string {
+	fromVariable := func(name string) []string { return strings.Fields(j.Env[name]) }
+	return systemProperties(slices.Concat(fromVariable("JAVA_TOOL_OPTIONS"), fromVariable("JDK_JAVA_OPTIONS"), j.Options,
+		fromVariable("_JAVA_OPTIONS")))
+}
+
+// CatalinaBase returns CATALINA_BASE, or "" if the process is not a Tomcat.
+func (j JVM) CatalinaBase() string {
+	properties := j.properties()
+	base := properties[baseProperty]
+	if base == "" {
+		base = properties[homeProperty]
+	}
+	if base != "" && j.Dir != "" && !filepath.IsAbs(base) {
+		return filepath.Join(j.Dir, base)
+	}
+	return base
+}
+
+// Properties holds the values for ${NAME} in server.xml.
+type Properties struct {
+	All map[string]string
+	// Public lacks the sensitive properties. Viewers see the findings, so only Public is used for strings that are
+	// reported.
+	Public       map[string]string
+	IsIncomplete bool // Tomcat also uses a source that cannot be read, such as a password vault.
+}
+
+// readProperties collects the properties from the same sources as Tomcat.
+func (r *serverReader) readProperties() Properties {
+	system := r.properties()
+	system[baseProperty] = r.base
+	if text, err := r.readFile(r.path(propertiesFile)); err == nil {
+		maps.Insert(system, java.Properties(string(text)))
+	}
+	out := Properties{All: maps.Clone(system)}
+	for _, class := range slices.Backward(strings.Split(system[sourceProperty], ",")) {
+		switch strings.TrimSpace(class) {
+		case "":
+		case systemSource:
+			maps.Copy(out.All, system)
+		case environmentSource, oldEnvironmentSource:
+			maps.Copy(out.All, r.Env)
+			out.IsIncomplete = out.IsIncomplete || r.Env == nil
+		default:
+			out.IsIncomplete = true
+		}
+	}
+	out.Public = maps.Clone(out.All)
+	maps.DeleteFunc(out.Public, func(name, _ string) bool { return secret.IsSensitiveName(name) })
+	return out
+}
+
+// HasReference reports whether ExpandProperties has left a reference in text.
+func HasReference(text string) bool { return strings.Contains(text, "${") }
+
+var propertyPattern = regexp.MustCompile(`\$\{([^}:]*)(?::-([^}]*))?\}`)
+
+// ExpandProperties replaces ${NAME} and ${NAME:-DEFAULT} as Tomcat does. The total size of the inserted
+// values is limited, because the service controls both the text and the properties.
+func ExpandProperties(text string, properties map[string]string) string {
+	budget := 256 // In bytes; enough for a path.
+	return propertyPattern.ReplaceAllStringFunc(text, func(reference string) string {
+		m := propertyPattern.FindStringSubmatch(reference)
+		if value, ok := properties[m[1]]; ok && len(value) <= budget {
+			budget -= len(value)
+			return value
+		}
+		if strings.Contains(reference, ":-") {
+			return m[2]
+		}
+		return reference
+	})
+}
+
+// IsReference reports whether text consists of one reference to a property.
+func IsReference(text string) bool { return text != "" && propertyPattern.FindString(text) == text }

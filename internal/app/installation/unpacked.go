@@ -1,0 +1,179 @@
+package installation
+
+import (
+	"context"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"hacluster/internal/base/servicefs"
+	"hacluster/internal/base/text"
+	"hacluster/internal/core/catalog"
+)
+
+// WARTracker is the file that Tomcat creates when it has unpacked a WAR file. It has the modification time of that file.
+// Tomcat unpacks the file again if the times differ, but never if the tracker is missing.
+const WARTracker = "META-INF/war-tracker"
+
+// unpackState says what Tomcat's next start does with the unpacked directory of an application.
+type unpackState int
+
+const (
+	notUnpacked unpackState = iota // The directory is missing, or Tomcat replaces it.
+	tracked                        // Tomcat has unpacked the current WAR file.
+	untracked                      // Tomcat serves the directory, whatever the WAR file contains.
+)
+
+func readUnpackState(files servicefs.FS, app Application) unpackState {
+	if app.Unpacked == "" {
+		return notUnpacked
+	}
+	if _, err := files.Stat(app.Unpacked); err != nil {
+		return notUnpacked
+	}
+	tracker, err := files.Stat(filepath.Join(app.Unpacked, WARTracker))
+	if servicefs.IsMissing(err) || servicefs.IsDenied(err) {
+		return untracked
+	}
+	war, warErr := files.Stat(app.Source)
+	if err != nil || warErr != nil {
+		return notUnpacked
+	}
+
+	// Java keeps milliseconds, but early releases of Java 8 keep only seconds.
+	for _, precision := range []time.Duration{time.Millisecond, time.Second} {
+		if tracker.ModTime().Truncate(time.Millisecond).Equal(war.ModTime().Truncate(precision)) {
+			return tracked
+		}
+	}
+	return notUnpacked
+}
+
+// IsUnpacked reports whether an application has an unpacked directory that Tomcat's next start would keep.
+func IsUnpacked(files servicefs.FS, app Application) bool {
+	return readUnpackState(files, app) != notUnpacked
+}
+
+// unpackTime is how long a running Tomcat is assumed to need for removing or filling a directory.
+const unpackTime = time.Minute
+
+// mayBeUnpacking reports whether an untracked directory has changed so recently that Tomcat may be at work in it.
+func mayBeUnpacking(files servicefs.FS, app Application) bool {
+	return slices.ContainsFunc([]string{".", "META-INF", "WEB-INF/lib"}, func(name string) bool {
+		info, err := files.Stat(filepath.Join(app.Unpacked, name))
+		return err == nil && time.Since(info.ModTime()).Abs() < unpackTime
+	})
+}
+
+// UnpackChecker finds WAR files in whose place Tomcat would serve an incomplete or foreign directory. The zero value is
+// ready for use, and it is safe for concurrent use.
+type UnpackChecker struct {
+	mu sync.Mutex
+	// complete identifies the tracked directories that have passed the check, by their names and times. An application can
+	// have thousands of files, which are not checked again.
+	complete map[string]bool
+	scanner  EditScanner
+}
+
+// Check returns the problem of one application, or the zero Message.
+func (c *UnpackChecker) Check(ctx context.Context, in Installation) (problem catalog.Message) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+
+	complete := map[string]bool{}
+	for _, app := range in.Applications {
+		state := readUnpackState(in.Files, app)
+		if state == notUnpacked {
+			continue
+		}
+		war, warErr := in.Files.Stat(app.Source)
+		dir, dirErr := in.Files.Stat(app.Unpacked)
+		if warErr != nil || dirErr != nil {
+			continue
+		}
+
+		if state == untracked {
+			if found := c.checkUntracked(ctx, in.Files, app, war.ModTime()); !found.IsZero() {
+				problem = found
+			}
+			continue
+		}
+		key := fmt.Sprint(app.Unpacked, war.ModTime(), dir.ModTime())
+		if !c.complete[key] {
+			if file := findEmptyProgram(in.Files, app); file != "" {
+				problem = catalog.New(catalog.CheckPartlyUnpacked, "directory", app.Unpacked, "file", file)
+				continue
+			}
+		}
+		complete[key] = true
+	}
+	c.complete = complete
+	return problem
+}
+
+func isCompiled(name string) bool {
+	return strings.HasSuffix(name, ".jar") || strings.HasSuffix(name, ".class")
+}
+
+func isEssential(name string) bool { return isCompiled(name) || name == "WEB-INF/web.xml" }
+
+// checkUntracked returns a problem unless an untracked directory is a complete copy of the WAR file.
+// Administrators also unpack WAR files manually and then edit settings or remove pages, which is accepted.
+func (c *UnpackChecker) checkUntracked(ctx context.Context, files servicefs.FS, app Application, builtAt time.Time) catalog.Message {
+	edits, _ := c.scanner.compare(ctx, files, app) // Tomcat may understand an archive that this program does not.
+	for _, edit := range edits {
+		name, _ := relativeTo(app.Unpacked, edit.Path)
+		info, err := files.Stat(edit.Path)
+		hasContent := err == nil && info.Size() > 0
+
+		isIncomplete := !hasContent && isEssential(name)
+		isOfEarlierVersion := hasContent && info.ModTime().Before(builtAt) && !isSetting(name) && IsProgramFile(name)
+		isDamage := isCompiled(name) || isIncomplete || edit.showsInterruption() || isOfEarlierVersion
+		//safeguard:hidden-war
+		if !isDamage {
+			continue
+		}
+
+		name = text.Abbreviate(name, maxNameBytes)
+		if !hasContent && !hasForeignEntry(files, app) {
+			return catalog.New(catalog.CheckPartlyUnpacked, "directory", app.Unpacked, "file", name)
+		}
+		return catalog.New(catalog.CheckWARHidden, "directory", app.Unpacked, "archive", app.Source, "file", name)
+	}
+	return catalog.Message{}
+}
+
+// hasForeignEntry reports whether the top of an unpacked directory has a name that Tomcat would not have created.
+func hasForeignEntry(files servicefs.FS, app Application) bool {
+	expected := map[string]bool{"META-INF": true}
+	entries, _ := listArchive(files, app.Source)
+	for _, entry := range entries {
+		top, _, _ := strings.Cut(entry.Name, "/")
+		expected[top] = true
+	}
+	found, _ := files.ReadDir(app.Unpacked)
+	return slices.ContainsFunc(found, func(info fs.FileInfo) bool { return !expected[info.Name()] })
+}
+
+func isSetting(name string) bool {
+	return slices.Contains([]string{".xml", ".properties", ".yml", ".yaml", ".conf"}, filepath.Ext(name))
+}
+
+// findEmptyProgram names an entry of the WAR file that is empty in a tracked directory, as after a power failure, or "".
+// A missing or smaller file is accepted, because administrators edit unpacked files.
+func findEmptyProgram(files servicefs.FS, app Application) string {
+	entries, _ := listArchive(files, app.Source)
+	for _, entry := range slices.Backward(entries) {
+		if entry.UncompressedSize64 == 0 || !isEssential(entry.Name) {
+			continue
+		}
+		if info, err := files.Stat(filepath.Join(app.Unpacked, entry.Name)); err == nil && info.Size() == 0 {
+			return text.Abbreviate(entry.Name, maxNameBytes)
+		}
+	}
+	return ""
+}

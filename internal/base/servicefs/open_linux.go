@@ -1,0 +1,280 @@
+package servicefs
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"golang.org/x/sys/unix"
+
+	"hacluster/internal/base/fsutil"
+)
+
+// An operation turns a path into a descriptor.
+type operation byte
+
+const (
+	opStat operation = iota
+	opRead
+	opList
+	opConnect
+	opCreate
+	opRemove
+	opMkdir
+	opTouch
+	opCheckWritable
+	opLstat
+)
+
+// Open opens a regular file for reading.
+func (f FS) Open(name string) (*os.File, error) { return f.open(opRead, name) }
+
+// Stat describes a file, or the target of a link.
+func (f FS) Stat(name string) (fs.FileInfo, error) {
+	file, err := f.open(opStat, name)
+	if err != nil {
+		return nil, err
+	}
+	defer file.Close()
+	return file.Stat()
+}
+
+// ReadDir describes the entries of a directory without following links, sorted by name.
+func (f FS) ReadDir(name string) ([]fs.FileInfo, error) {
+	dir, err := f.open(opList, name)
+	if err != nil {
+		return nil, err
+	}
+	defer dir.Close()
+	return readEntries(dir)
+}
+
+// OpenDir opens a directory for a caller that reads only some of its entries.
+func (f FS) OpenDir(name string) (*os.File, error) { return f.open(opList, name) }
+
+// Readlink returns the text of a symbolic link without accessing its target. It returns "" for any other file.
+func (f FS) Readlink(name string) (string, error) {
+	link, err := f.open(opLstat, name)
+	if err != nil {
+		return "", err
+	}
+	defer link.Close()
+	if info, err := link.Stat(); err != nil || info.Mode()&fs.ModeSymlink == 0 {
+		return "", err
+	}
+
+	target := make([]byte, unix.PathMax)
+	n, err := unix.Readlinkat(int(link.Fd()), "", target)
+	if err != nil {
+		return "", &fs.PathError{Op: "readlink", Path: name, Err: err}
+	}
+	return string(target[:n]), nil
+}
+
+// Dial connects to a Unix socket on which the process of ForProcess listens.
+func (f FS) Dial(name string) (net.Conn, error) {
+	socket, err := f.open(opConnect, name)
+	if err != nil {
+		return nil, err
+	}
+	defer socket.Close()
+
+	// In a shared /tmp, any user could have created the socket.
+	peer, err := unix.GetsockoptUcred(int(socket.Fd()), unix.SOL_SOCKET, unix.SO_PEERCRED)
+	if err != nil || int(peer.Pid) != f.pid {
+		return nil, fmt.Errorf("socket %s does not belong to process %d", name, f.pid)
+	}
+	return net.FileConn(socket)
+}
+
+// Create creates an empty file. It fails if the name exists.
+func (f FS) Create(name string) error { return closeResult(f.open(opCreate, name)) }
+
+// Touch is like Create, but the helper closes the file, which can hang on a network file system.
+func (f FS) Touch(name string) error { return closeResult(f.open(opTouch, name)) }
+
+// CheckExists returns an error unless the path leads to a file.
+func (f FS) CheckExists(name string) error { return closeResult(f.open(opStat, name)) }
+
+// CheckWritable returns an error unless the file system responds and permits new files in a directory. It writes nothing.
+func (f FS) CheckWritable(dir string) error { return closeResult(f.open(opCheckWritable, dir)) }
+
+// WriteNew creates a file that only its owner can read, and the missing directories above it. It fails if the name exists.
+func (f FS) WriteNew(name string, content io.Reader) error {
+	if err := f.mkdirAll(filepath.Dir(name)); err != nil {
+		return err
+	}
+	file, err := f.open(opCreate, name)
+	if err != nil {
+		return err
+	}
+	_, err = io.Copy(file, content)
+	return errors.Join(err, file.Close())
+}
+
+func (f FS) mkdirAll(dir string) error {
+	if _, err := f.Stat(dir); !errors.Is(err, fs.ErrNotExist) || dir == filepath.Dir(dir) {
+		return err
+	}
+	if err := f.mkdirAll(filepath.Dir(dir)); err != nil {
+		return err
+	}
+	return closeResult(f.open(opMkdir, dir))
+}
+
+// Remove removes a file or a link.
+func (f FS) Remove(name string) error { return closeResult(f.open(opRemove, name)) }
+
+func closeResult(file *os.File, err error) error {
+	if err != nil {
+		return err
+	}
+	return file.Close()
+}
+
+// IsDenied reports whether an error means that permissions or the rule of this package forbid the access.
+func IsDenied(err error) bool {
+	return errors.Is(err, fs.ErrPermission) || errors.Is(err, fsutil.ErrForeignLink)
+}
+
+var errInfluenced = errors.New("a service's user can influence the path")
+
+// open performs an operation with the permissions that the rule of this package prescribes.
+func (f FS) open(op operation, name string) (*os.File, error) {
+	rootDir := "/"
+	if f.pid != 0 {
+		rootDir = fmt.Sprintf("/proc/%d/root", f.pid)
+	}
+	path, err := filepath.Abs(name)
+	if err != nil {
+		return nil, err
+	}
+	root, err := fsutil.OpenAt(unix.AT_FDCWD, rootDir, unix.O_PATH|unix.O_DIRECTORY)
+	if errors.Is(err, unix.ENOENT) || errors.Is(err, unix.ESRCH) {
+		err = ErrExited
+	}
+	if err != nil {
+		return nil, &fs.PathError{Op: "open", Path: name, Err: err}
+	}
+	defer unix.Close(root)
+
+	// This process follows the path until it meets something that another user controls.
+	fd, as := -1, f.always
+	if as == nil {
+		fd, err = perform(op, root, path, func(dir, entry *unix.Stat_t) error {
+			i := slices.IndexFunc(f.accounts, func(a account) bool { return a.canReplace(dir, entry) })
+			linkErr := fsutil.RefuseForeignLink(dir, entry)
+			switch {
+			case i >= 0:
+				as = &f.accounts[i]
+			case linkErr != nil && len(f.accounts) == 1: // A deployment account may have linked the current release.
+				as = &f.accounts[0]
+			default:
+				return linkErr
+			}
+			return errInfluenced
+		})
+	}
+
+	// The helper starts again from the beginning of the path.
+	if as != nil {
+		fd, err = helperFor(*as).call(op, root, path)
+		if errors.Is(err, fs.ErrPermission) {
+			err = fmt.Errorf("%w for the service's user (ID %d)", err, as.UID)
+		}
+	}
+	if err != nil {
+		return nil, &fs.PathError{Op: "open", Path: name, Err: err}
+	}
+	return os.NewFile(uintptr(fd), name), nil
+}
+
+// perform carries out an operation with the permissions of this process, and returns a new descriptor.
+func perform(op operation, root int, path string, check fsutil.StepCheck) (int, error) {
+	var base string
+	if op == opCreate || op == opRemove || op == opMkdir || op == opLstat || op == opTouch {
+		path, base = filepath.Split(path)
+	}
+	handle, err := fsutil.Resolve(root, path, check)
+	if err != nil {
+		return -1, err
+	}
+	defer unix.Close(handle)
+	if err := checkType(op, handle); err != nil {
+		return -1, err
+	}
+
+	// This name leads to the file that was checked, even if the path has changed since.
+	checked := fmt.Sprintf("/proc/self/fd/%d", handle)
+	switch op {
+	case opRead, opList:
+		return fsutil.OpenAt(unix.AT_FDCWD, checked, unix.O_RDONLY|unix.O_NONBLOCK) // A file lease would block the call.
+	case opConnect:
+		return connect(checked)
+	case opCreate:
+		return fsutil.OpenAt(handle, base, unix.O_CREAT|unix.O_EXCL|unix.O_WRONLY)
+	case opLstat:
+		return fsutil.OpenAt(handle, base, unix.O_PATH|unix.O_NOFOLLOW)
+	case opTouch:
+		file, err := fsutil.OpenAt(handle, base, unix.O_CREAT|unix.O_EXCL|unix.O_WRONLY)
+		if err != nil {
+			return -1, err
+		}
+		unix.Close(file)
+	case opCheckWritable:
+		// An NFS client answers access(2) from its cache, but sends each statfs(2) to the server.
+		if err := unix.Fstatfs(handle, new(unix.Statfs_t)); err != nil {
+			return -1, err
+		}
+		if err := unix.Access(checked+"/", unix.W_OK|unix.X_OK); err != nil {
+			return -1, err
+		}
+	case opMkdir:
+		if err := unix.Mkdirat(handle, base, 0o750); err != nil {
+			return -1, err
+		}
+	case opRemove:
+		if err := unix.Unlinkat(handle, base, 0); err != nil {
+			return -1, err
+		}
+	}
+	return unix.FcntlInt(uintptr(handle), unix.F_DUPFD_CLOEXEC, 0)
+}
+
+// checkType rejects files that are unsafe to open or to read. A pipe blocks, opening a watchdog device arms it, and the
+// contents of some files in /proc depend on the privileges of the reader.
+func checkType(op operation, fd int) error {
+	if op != opRead && op != opList {
+		return nil
+	}
+	var file unix.Stat_t
+	var system unix.Statfs_t
+	if err := errors.Join(unix.Fstat(fd, &file), unix.Fstatfs(fd, &system)); err != nil {
+		return err
+	}
+	switch kind := file.Mode & unix.S_IFMT; {
+	case op == opList && kind != unix.S_IFDIR:
+		return unix.ENOTDIR
+	case op == opRead && kind != unix.S_IFREG, system.Type == unix.PROC_SUPER_MAGIC:
+		return errNotRegular
+	}
+	return nil
+}
+
+// connect fails instead of waiting if the listener's queue is full.
+func connect(path string) (int, error) {
+	fd, err := unix.Socket(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, 0)
+	if err != nil {
+		return -1, err
+	}
+	if err := unix.Connect(fd, &unix.SockaddrUnix{Name: path}); err != nil {
+		unix.Close(fd)
+		return -1, err
+	}
+	return fd, nil
+}

@@ -1,0 +1,111 @@
+package reconcile
+
+import (
+	"time"
+
+	"hacluster/health"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
+	"hacluster/resources"
+)
+
+// Event is an input of Machine.Step. It is one of the types in this file.
+type Event interface{ event() }
+
+// ActionRequested starts an action. It is ignored while the same action or one that takes precedence is in progress.
+type ActionRequested struct{ Action Action }
+
+// CallReturned is the result of a driver call. The caller must send it for every call, even for a canceled one.
+type CallReturned struct {
+	Call uint64 // Call.Number
+	Err  error  // nil if the operating system has confirmed the goal of the call
+}
+
+// StatusReceived is the result of a status query.
+type StatusReceived struct {
+	Query  uint64 // from Machine.NextQuery or Effects.Query
+	Status resources.Status
+	Err    error
+}
+
+// StatusChanged is a notification from the operating system that the status may have changed.
+type StatusChanged struct{}
+
+// ProbeCompleted is the result of one check by a probe.
+type ProbeCompleted struct{ Result health.Result }
+
+// ClusterView is what the replicated state says about the resource. The caller sends it in every pass.
+type ClusterView struct {
+	NotOwner       bool     // the group is on another node or on none
+	Unwanted       bool     // an up-to-date state has the group elsewhere or the resource offline
+	OnlineRequests uint64   // how often administrators have requested to bring the resource online
+	Proven         []string // fingerprints of the probes that have passed on some node
+	TestFailure    cluster.InjectedFailure
+	RestartOrder   uint64 // see cluster.GroupState.RestartOrderFor
+	Confirmation   uint64 // the number of the latest cluster.ConfirmationRequest
+
+	// AwaitsDependency means that this node has evidence that the service, if it hangs, waits for an external dependency.
+	// It is set only while that dependency is unreachable, or while the backend that needs it is failing.
+	AwaitsDependency bool
+	// FailingTimeout is how long the service may wait for a dependency that accepts connections. 0 means no limit.
+	FailingTimeout time.Duration
+
+	// CauseResolved comes from the driver: the external cause of the failure, such as a lost carrier, is gone.
+	CauseResolved bool
+}
+
+// LogCollected carries what the resource logged before it failed.
+type LogCollected struct{ Lines string }
+
+// ThreadsInspected is the result of Effects.InspectThreads.
+type ThreadsInspected struct {
+	Inspection        uint64
+	AwaitedDependency string // the external dependency for which the request threads wait, or ""
+}
+
+// Tick means that the time in Effects.Wake has come.
+type Tick struct{}
+
+func (ActionRequested) event()  {}
+func (CallReturned) event()     {}
+func (StatusReceived) event()   {}
+func (StatusChanged) event()    {}
+func (ProbeCompleted) event()   {}
+func (ClusterView) event()      {}
+func (LogCollected) event()     {}
+func (ThreadsInspected) event() {}
+func (Tick) event()             {}
+
+// Effects is the result of Machine.Step. A field with its zero value requires nothing.
+type Effects struct {
+	// The caller must carry out these effects, in this order.
+	Cancel    bool      // cancel all driver calls in progress
+	Call      Call      // make this driver call
+	Query     uint64    // query the status now, even if another query is in progress
+	Wake      time.Time // send a Tick at this time
+	Reconcile bool      // run a pass of the reconcile loop, because an action has finished or is blocked
+	// CheckProbes means that every probe must begin a check now, or after the check that is in progress.
+	CheckProbes bool
+	// InspectThreads is the number of a request to find out what a silent service waits for. A caller that cannot do so
+	// ignores it.
+	InspectThreads uint64
+
+	// These fields describe what has happened.
+	Accepted   bool            // the requested action has begun
+	Finished   ActionKind      // the action that has finished
+	Err        error           // the error of that action
+	Failure    catalog.Message // why the resource has just failed
+	ReadyStart time.Time       // the new value of MachineConfig.ReadyStart, to be saved for the next agent
+	Steps      []cluster.Step  // entries for the cluster's history; the caller adds names and time
+}
+
+// Call describes a driver call.
+type Call struct {
+	Number uint64 // starts at 1
+	Kind   ActionKind
+	Epoch  uint64
+	// AfterFailedStop marks a kill that follows a failed stop. A script then gets only the kill timeout.
+	AfterFailedStop bool
+	// LeaseEnd is copied from the Action.
+	LeaseEnd time.Time
+}

@@ -1,0 +1,329 @@
+package scheduler
+
+import (
+	"slices"
+	"time"
+
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
+)
+
+// This file is the part of a confirmation that keeps guarantee L6: a planned move never takes users back to older files.
+// The members compare their files and decide which ones are older. checkComparison is the one check of their result.
+
+const (
+	// comparisonWait is how long a planned move waits for a comparison. A member normally reports its own timeout first.
+	comparisonWait = cluster.FileComparisonTimeout + 2*time.Second
+	// restartComparisonWait applies instead while a service restarts on the owner, because clients are waiting.
+	restartComparisonWait = 3 * time.Second
+)
+
+// A FileCheck says whether the clients of one member may go to another member. The zero value means that they may.
+type FileCheck struct {
+	Older     catalog.Message // names the older files that forbid the move; its remedy names the repair
+	IsPending bool            // the members are still comparing their files
+	Warning   catalog.Message // why the move proceeds without a comparison
+}
+
+// checkComparison decides whether the clients of a group may go from one member to another. compare describes the files
+// of to. It is called only if both members can compare them.
+func (s *Snapshot) checkComparison(group, from, to string, compare func() (c cluster.FileComparison, isPending bool)) FileCheck {
+	report := s.Report(to, group).Files
+	if !report.IsCompared && !s.Report(from, group).Files.IsCompared {
+		return FileCheck{}
+	}
+	if min(s.View.Nodes[from].Report.Format, s.View.Nodes[to].Report.Format) < cluster.Format21 {
+		return FileCheck{Warning: catalog.New(catalog.MoveComparisonNeedsUpgrade, "node", to, "from", from)}
+	}
+	c, isPending := compare()
+	if isPending {
+		return FileCheck{IsPending: true}
+	}
+
+	// Files that were known to be older still count after a failed comparison. Otherwise a move that has waited for hours
+	// would start as soon as a backup slows down a disk.
+	var warning catalog.Message
+	if failure := c.Error; failure != "" {
+		warning = catalog.New(catalog.MoveFilesNotCompared, "node", to, "from", from, "error", failure)
+		c = report.Peers[from]
+		c.Error = failure
+	}
+	//safeguard:move-to-older-files
+	if len(c.Behind) == 0 {
+		return FileCheck{Warning: warning}
+	}
+
+	args := []any{"node", to, "from", from, "files", c.Behind, "error", c.Error}
+	if c.More > 0 {
+		args = append(args, "more", c.More)
+	}
+	switch {
+	case report.NeedsManualCopy, s.Report(from, group).Files.NeedsManualCopy:
+		args = append(args, "copy_from", from)
+	case from == s.State.Groups[group].Owner:
+		args = append(args, "source_owner", from)
+	default:
+		args = append(args, "source", from)
+	}
+	if c.NeedsRestart != "" {
+		return FileCheck{Older: catalog.New(catalog.NodeRunsOlderFiles, append(args, "resource", c.NeedsRestart)...)}
+	}
+	if c.IsExpired {
+		return FileCheck{Older: catalog.New(catalog.NodeHasExpiredCertificate, args...)}
+	}
+	return FileCheck{Older: catalog.New(catalog.NodeHasOlderFiles, args...)}
+}
+
+// checkFiles checks the comparison that a member reports for the ConfirmationRequest with a number or a later one.
+func (s *Snapshot) checkFiles(group, from, to string, number uint64, isOverdue bool) FileCheck {
+	return s.checkComparison(group, from, to, func() (cluster.FileComparison, bool) {
+		if c := s.Report(to, group).Files.Peers[from]; c.Request >= number {
+			return c, false
+		}
+		return cluster.FileComparison{Error: "the comparison timed out"}, !isOverdue
+	})
+}
+
+// olderFiles names the files that were older on one member than on another at their latest comparison, or returns the
+// zero Message.
+func (s *Snapshot) olderFiles(group, from, to string) catalog.Message {
+	if len(s.Report(to, group).Files.Peers[from].Behind) == 0 {
+		return catalog.Message{} // This case must be fast, because it is part of every ranking.
+	}
+	return s.checkFiles(group, from, to, 0, false).Older
+}
+
+// needsFileCheck reports whether L6 applies to a planned move of a group. It does not if the owner has failed, or if the
+// owner makes no difference to clients. It does while an administrator has stopped the service, perhaps to change files.
+func (s *Snapshot) needsFileCheck(g *cluster.GroupPolicy) bool {
+	gs := s.State.Groups[g.Name]
+	report, isReachable := s.CurrentReport(gs.Owner, g.Name)
+	if !isReachable || gs.Phase != cluster.PhaseOwned || gs.Offline || g.RunsEverywhere() {
+		return false
+	}
+
+	faults := findFaults(g, gs, report)
+	isDead := len(faults) > 0 && faults[0].health == cluster.HealthDead
+	return !isDead || report.StoppedManually != ""
+}
+
+// allowsOlderFiles reports whether the request that takes the clients of a group away from a node overrides L6.
+func (s *Snapshot) allowsOlderFiles(group, node string, trigger cluster.Trigger) bool {
+	gs, run := s.State.Groups[group], s.State.Rolling
+	turn := run.Current()
+	hasTurn := turn != nil && turn.Node == node
+	switch {
+	case trigger == cluster.TriggerMove:
+		return gs.Plan != nil && gs.Plan.AllowOlder
+	case trigger == cluster.TriggerRestart:
+		return gs.ManualRestart.AllowOlder || ChecksFilesOnlyOnRequest(s.State, s.View)
+	case trigger != cluster.TriggerDrain:
+		return false
+	case hasTurn && run.Patch != nil:
+		return s.patchReport(node).AllowOlder
+	case hasTurn && run.AllowOlder:
+		return true
+	case hasTurn && run.Deployment != nil && !run.Deployment.Failure.IsZero():
+		return true // The purpose of a deployment's rollback is to return to the older files.
+	}
+	return s.State.Nodes[node].DrainAllowsOlder || ChecksFilesOnlyOnRequest(s.State, s.View)
+}
+
+// ChecksFilesOnlyOnRequest reports whether a node, such as the witness, is seen to run version 2.0. The Raft log then
+// cannot store --allow-older for a drain, a restart or a rolling run. So the files are checked when such an operation is
+// requested, but not again before the move. A missing report does not count, because every election would then suspend
+// the check.
+func ChecksFilesOnlyOnRequest(s cluster.State, v View) bool {
+	// order-free: any match gives the same result.
+	for node := range s.Nodes {
+		if r := v.Nodes[node].Report; r.Version != "" && r.Format < cluster.Format21 {
+			return true
+		}
+	}
+	return false
+}
+
+// A Handover describes where the clients of a group go when they have to leave a member.
+type Handover struct {
+	Group, From string
+	To          []string // the members that would do equally well, the best first; never empty
+}
+
+// checkTargets returns the best result that check has for any of the targets.
+func (h Handover) checkTargets(check func(to string) FileCheck) (result FileCheck) {
+	for _, to := range h.To {
+		c := check(to)
+		if c.Older.IsZero() && !c.IsPending {
+			return c
+		}
+		result = FileCheck{Older: FirstMessage(result.Older, c.Older), IsPending: result.IsPending || c.IsPending}
+	}
+	if result.IsPending {
+		return FileCheck{IsPending: true}
+	}
+	return result
+}
+
+// CheckNow checks a handover with comparisons that the caller makes.
+func (h Handover) CheckNow(s cluster.State, v View, compare func(to string) cluster.FileComparison) FileCheck {
+	snap := &Snapshot{Policy: s.Policy, State: s, View: v}
+	return h.checkTargets(func(to string) FileCheck {
+		return snap.checkComparison(h.Group, h.From, to, func() (cluster.FileComparison, bool) { return compare(to), false })
+	})
+}
+
+// PlanHandovers returns the handovers that L6 applies to if a node is drained. preferred is the requested target, or "".
+func PlanHandovers(s cluster.State, v View, now time.Time, node, preferred string) []Handover {
+	pl := newPlacer(newSnapshot(s.Policy, s, v, now))
+	pl.countCurrentPlacements(s.Policy.Groups)
+	return pl.findHandovers(node, preferred)
+}
+
+func (pl *placer) findHandovers(node, preferred string) (handovers []Handover) {
+	snap := pl.snap
+	for _, g := range snap.Policy.Groups {
+		h := Handover{Group: g.Name, From: node}
+		switch {
+		// Every member serves clients, so it is enough that one member with the same files remains.
+		case g.RunsEverywhere() && snap.isInRotation(&g, node):
+			for _, other := range snap.State.PossibleOwners(g) {
+				if other != node && snap.isInRotation(&g, other) {
+					h.To = append(h.To, other)
+				}
+			}
+
+		case snap.State.Groups[g.Name].Owner != node, !snap.needsFileCheck(&g):
+		case pl.suitability(&g, preferred).Level >= Doubtful:
+			h.To = []string{preferred}
+		default:
+			level := Doubtful
+			for _, s := range pl.rankNodes(&g, node) {
+				if s.Level >= level {
+					h.To, level = append(h.To, s.Node), s.Level
+				}
+			}
+		}
+		if len(h.To) > 0 {
+			handovers = append(handovers, h)
+		}
+	}
+	return handovers
+}
+
+// isInRotation reports whether a node serves the clients of a group that runs everywhere.
+func (s *Snapshot) isInRotation(g *cluster.GroupPolicy, node string) bool {
+	isDrained := s.State.Nodes[node].Admin == cluster.AdminDrain || s.State.Balancing.Requests[node] != ""
+	return !isDrained && g.IsPossibleOwner(node) && s.assessHotServices(g, node).responds
+}
+
+// A BlockedMove is a planned move that waits, because it would take the clients of a node to older files.
+type BlockedMove struct {
+	Group, From string
+	Trigger     cluster.Trigger // empty before the drain of a rolling run or a patch
+	Why         catalog.Message // FileCheck.Older
+}
+
+// awaitFiles obtains a comparison that is newer than the first of an uninterrupted series of calls, one in each decision.
+// It waits for at most limit.
+func (d *decider) awaitFiles(group, from, to string, trigger cluster.Trigger, limit time.Duration) FileCheck {
+	switch isPreview := d.snap.View.IsPreview; {
+	case isPreview && trigger == cluster.TriggerDrain: // The request has just passed Handover.CheckNow.
+		return FileCheck{}
+	case isPreview:
+		return FileCheck{Older: d.snap.olderFiles(group, from, to)}
+	}
+
+	// The members repeat their comparison by themselves, so older files need no further requests. After the repair, one
+	// more request shows that nothing else has changed.
+	gs := d.snap.State.Groups[group]
+	move := moveID{group: group, trigger: trigger, epoch: gs.Epoch, config: d.snap.State.ConfigVersion, filesOf: from, filesOn: to}
+	awaited, isKnown := d.snap.View.PendingMoves[move]
+	isRepaired := awaited.foundOlderFiles && d.snap.olderFiles(group, from, to).IsZero()
+	if !isKnown || isRepaired {
+		awaited = awaitedConfirmation{node: to, number: gs.ConfirmationRequest.Number + 1, deadline: d.snap.Now.Add(limit)}
+	}
+
+	check := d.snap.checkAwaitedFiles(move, awaited)
+	if check.IsPending {
+		d.requestConfirmation(group, awaited.number)
+		d.wakeAt(awaited.deadline)
+	}
+	awaited.foundOlderFiles = !check.Older.IsZero()
+	d.keepPending(move, awaited)
+	return check
+}
+
+func (s *Snapshot) checkAwaitedFiles(move moveID, awaited awaitedConfirmation) FileCheck {
+	return s.checkFiles(move.group, move.filesOf, move.filesOn, awaited.number, !s.Now.Before(awaited.deadline))
+}
+
+// awaitHandovers returns why a patch or a rolling run must not drain a node yet, or the zero Message. isBlocked means
+// that the reason is older files.
+func (d *decider) awaitHandovers(node string) (why catalog.Message, isBlocked bool) {
+	for _, h := range d.placer.findHandovers(node, "") {
+		check := h.checkTargets(func(to string) FileCheck { return d.awaitFiles(h.Group, node, to, "", comparisonWait) })
+		if !check.Older.IsZero() {
+			d.blocked = append(d.blocked, BlockedMove{Group: h.Group, From: node, Why: check.Older})
+			return check.Older, true
+		}
+		if check.IsPending {
+			why = catalog.New(catalog.MoveComparisonPending)
+		}
+	}
+	return why, false
+}
+
+// blockedMoveReason returns the older files that have blocked a move away from a node in this decision, or the zero
+// Message. An empty group stands for any group.
+func (d *decider) blockedMoveReason(group, node string, trigger cluster.Trigger) catalog.Message {
+	for _, b := range d.blocked {
+		isSameGroup := group == "" || b.Group == group
+		if isSameGroup && b.From == node && b.Trigger == trigger {
+			return b.Why
+		}
+	}
+	return catalog.Message{}
+}
+
+// awaitRestartTarget returns why a group stays on an owner whose service an administrator is restarting, or the zero
+// Message. The usual reason for such a restart is a changed file, which a move to the hot standby would undo.
+func (d *decider) awaitRestartTarget(g *cluster.GroupPolicy, to string) catalog.Message {
+	if g.RunsEverywhere() {
+		return catalog.Message{}
+	}
+
+	owner := d.snap.State.Groups[g.Name].Owner
+	switch check := d.awaitFiles(g.Name, owner, to, cluster.TriggerManualStop, restartComparisonWait); {
+	case check.IsPending:
+		return catalog.New(catalog.MoveComparisonPending)
+	case !check.Older.IsZero():
+		return catalog.New(catalog.RestartStaysOnOwner, "group", g.Name, "owner", owner).With(check.Older)
+	}
+	return catalog.Message{}
+}
+
+// awaitRestartInPlace is awaitRestartTarget for the start that follows the stop. It returns the zero Message if the faults
+// of the owner have another cause, or if that start has failed.
+func (p *planner) awaitRestartInPlace(to string) catalog.Message {
+	request := p.state.ManualRestart
+	isRequested := request.Step == cluster.RestartStopped && request.Node == p.owner && request.Epoch == p.state.Epoch
+	isStarting := slices.ContainsFunc(p.faults, func(f fault) bool {
+		// A start that the agent has not initiated can be reported as failing until its probes pass.
+		isFirstAttempt := isRequested && f.report.Restarts == 0 && f.health == cluster.HealthStarting && !f.resource.Address
+		return isFirstAttempt || f.report.RestartedExternally
+	})
+	restart := Timer{condition: timerRestarting, group: p.group.Name, node: p.owner, epoch: p.state.Epoch}
+	_, wasRestarting := p.snap.View.Timers[restart]
+
+	switch {
+	case p.health == cluster.HealthDead:
+		return catalog.Message{}
+	case isStarting:
+	case !wasRestarting:
+		return catalog.Message{}
+	case p.waitFor(timerRestarted, p.owner, warmUpTime(p.faults[0])) == 0: // A proxy fails its probes a little longer.
+		return catalog.Message{}
+	}
+	p.keepTimer(restart)
+	return p.awaitRestartTarget(p.group, to)
+}

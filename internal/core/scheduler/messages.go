@@ -1,0 +1,141 @@
+package scheduler
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
+)
+
+// This file builds the messages that several decisions share. A function that returns a reason returns the zero
+// Message if there is none.
+
+// explainRejected returns the reasons why the nodes were not chosen, without those that a reader takes for granted.
+func explainRejected(rejected []cluster.Rejected) []catalog.Message {
+	var reasons []catalog.Message
+	for _, r := range rejected {
+		if r.Ineligible && r.Why.Code != catalog.NodeIsWitness {
+			reasons = append(reasons, r.Why)
+		}
+	}
+	return reasons
+}
+
+// noOtherNode explains that only the current owner could run a group.
+func noOtherNode(rejected []cluster.Rejected) catalog.Message {
+	return catalog.New(catalog.NoOtherNode).With(explainRejected(rejected)...)
+}
+
+func describeSilence(node string, silence time.Duration) catalog.Message {
+	return catalog.New(catalog.NodeIsUnreachable, "node", node, "duration", silence)
+}
+
+func describeBlocked(node string, blocked cluster.Obstacle) catalog.Message {
+	return catalog.New(catalog.NodeHasBlockedResource, "node", node, "resource", blocked.Resource).With(blocked.Why)
+}
+
+// describeManualStop states which resource was stopped or restarted outside the cluster.
+func describeManualStop(node string, r cluster.GroupReport) catalog.Message {
+	if r.Restarting {
+		return catalog.New(catalog.NodeHasManualRestart, "node", node, "resource", r.StoppedManually)
+	}
+	// Something else may prevent the start as well, for example because the unit is masked.
+	obstacle := r.Resources[r.StoppedManually].Detail.Args["obstacle"]
+	return catalog.New(catalog.NodeHasManualStop, "node", node, "resource", r.StoppedManually, "obstacle", obstacle)
+}
+
+// describeState returns the health status of a resource that is online or starting, and otherwise its state.
+func describeState(r cluster.ResourceReport) string {
+	isRunning := r.State == cluster.StateOnline || r.Health == cluster.HealthStarting
+	if r.Health != "" && isRunning {
+		return string(r.Health)
+	}
+	return string(cmp.Or(r.State, cluster.StateUnknown))
+}
+
+// describeNotReady names the first resource that keeps a hot standby from being ready.
+func describeNotReady(g cluster.GroupPolicy, node string, r cluster.GroupReport) catalog.Message {
+	for _, res := range g.Resources {
+		rr, reported := r.Resources[res.Name]
+		if res.RunOn == cluster.RunOnEveryNode && rr.Health == cluster.HealthHealthy && len(rr.SuspectProbes) > 0 {
+			return catalog.New(catalog.NodeFailsProbe, "node", node, "resource", res.Name).With(rr.Detail)
+		}
+		if reported && res.RunOn == cluster.RunOnEveryNode && !rr.IsHealthy() {
+			return catalog.New(catalog.NodeResourceNotReady, "node", node, "resource", res.Name,
+				"state", describeState(rr)).With(rr.Detail)
+		}
+	}
+	return catalog.New(catalog.NodeNotReady, "node", node)
+}
+
+// LastStartDuration returns how long the group's last measured start took, or 0 if the event log has none. It is for
+// display only.
+func LastStartDuration(s *cluster.State, group string) time.Duration {
+	gs := s.Groups[group]
+	for i := len(s.Events) - 1; i >= 0; i-- {
+		e := &s.Events[i]
+		if e.Group != group || e.Took.Start == 0 {
+			continue
+		}
+		if wasAdopted := e.Epoch == gs.InitialEpoch+1 && slices.Contains(gs.FoundRunningOn, e.To); !wasAdopted {
+			return e.Took.Start
+		}
+	}
+	return 0
+}
+
+// ceilToMillisecond rounds up, so that a duration that has reached a limit is not displayed as less than the
+// limit.
+func ceilToMillisecond(d time.Duration) time.Duration {
+	return (d + time.Millisecond - 1).Truncate(time.Millisecond)
+}
+
+// describeTakeover states where a group runs after a takeover, and why.
+func describeTakeover(g cluster.GroupPolicy, to string, why catalog.Message) catalog.Message {
+	if g.RunsEverywhere() {
+		return catalog.New(catalog.TakenOverByAll, "group", g.Name).With(why)
+	}
+	return catalog.New(catalog.TakenOver, "group", g.Name, "to", to).With(why)
+}
+
+// DescribeResource explains what is wrong with a resource according to its report.
+func DescribeResource(resource, node string, r cluster.ResourceReport) catalog.Message {
+	code := catalog.CauseResourceNotRunning
+	switch {
+	case r.RestartedExternally:
+		return catalog.New(catalog.CauseRestartedExternally, "resource", resource, "node", node)
+	case r.StoppedManually:
+		return catalog.New(catalog.CauseStoppedManually, "resource", resource, "node", node)
+	case r.State == cluster.StateFrozen:
+		return catalog.New(catalog.CauseLeaseExpired, "node", node)
+	case r.State == cluster.StateFailed:
+		code = catalog.CauseResourceFailed
+	case r.Redeploying != "":
+		return catalog.New(catalog.CauseRedeployment, "resource", resource, "node", node, "application", r.Redeploying).With(r.Detail)
+	case r.AwaitedDependency != "":
+		return catalog.New(catalog.DependencyAwaited, "resource", resource, "node", node).With(catalog.NameDependency(r.AwaitedDependency))
+	case r.Symptom == cluster.SymptomHung:
+		code = catalog.CauseResourceHung
+	case r.Symptom == cluster.SymptomSlow:
+		code = catalog.CauseResourceSlow
+	case r.Symptom == cluster.SymptomWarning:
+		code = catalog.CauseResourceWarning
+	case r.Health == cluster.HealthImpaired, r.Health.IsDown():
+		code = catalog.CauseResourceErrors
+	case r.Ineligible != "":
+		return catalog.New(catalog.CauseCannotStart, "resource", resource, "node", node).With(catalog.Quote(r.Ineligible))
+	}
+	return catalog.New(code, "resource", resource, "node", node).With(r.Detail)
+}
+
+// FirstMessage returns the first message that is not zero.
+func FirstMessage(messages ...catalog.Message) catalog.Message {
+	for _, m := range messages {
+		if !m.IsZero() {
+			return m
+		}
+	}
+	return catalog.Message{}
+}

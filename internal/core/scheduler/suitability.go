@@ -1,0 +1,220 @@
+package scheduler
+
+import (
+	"slices"
+	"time"
+
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
+)
+
+// Level says how well a node could run a group. Every kind of move names the lowest level that it accepts.
+type Level int
+
+const (
+	// Impossible means that the node cannot or must not run the group.
+	Impossible Level = iota
+	// Reserved means that the node is paused, drained or about to be fenced, but could take the group without harm. It is
+	// the lowest level for a group that is down.
+	Reserved
+	// Doubtful means that the group would probably not work there. A check can be wrong, so a forced move accepts it.
+	Doubtful
+	// NoWorse means that a hot standby is failing, but only on probes that the owner also fails. It is the lowest level
+	// for the planned work of an administrator, who may be deploying the repair.
+	NoWorse
+	// Untested means that nothing is known against the node. It is the lowest level of a ready standby.
+	Untested
+	// SeenWorking means that all services run on the node, and pass every probe that the owner passes.
+	SeenWorking
+)
+
+// Suitability is the only answer to the question whether a node may take a group.
+type Suitability struct {
+	Node  string
+	Level Level
+	Why   catalog.Message // why Level is lower than Untested
+	// OlderFiles names the changes of the owner that the node lacks. They do not lower Level, because a failover ignores them.
+	OlderFiles catalog.Message
+
+	hot             hotServices
+	isUnreachable   bool // other nodes cannot use the hot services
+	isOnlySuspended bool // the node could take the group if it were not paused, drained or being fenced
+	rank
+}
+
+// IsReady reports whether the node is a ready standby.
+func (s Suitability) IsReady() bool { return s.Level >= Untested }
+
+// hotServices summarizes the required services of a group that run on every node. Without any, all is well.
+type hotServices struct {
+	health        cluster.Health // the worst
+	responds      bool           // all are online, and none hangs
+	works         bool           // they serve clients, or did so when their probes last had a result
+	failedProbes  []string       // the deciding probes that are down, as RESOURCE/PROBE
+	doubtedProbes []string       // the same, and those whose latest check has failed
+}
+
+func (s *Snapshot) assessHotServices(g *cluster.GroupPolicy, node string) hotServices {
+	report, _ := s.CurrentReport(node, g.Name)
+	offline := s.State.Groups[g.Name].OfflineResources
+	hot := hotServices{health: cluster.HealthHealthy, responds: true, works: true}
+	for _, res := range g.Resources {
+		if res.RunOn != cluster.RunOnEveryNode || offline[res.Name] || g.IsOptional(res) {
+			continue
+		}
+		r := report.Resources[res.Name]
+		if r.OverallHealth().IsWorseThan(hot.health) {
+			hot.health = r.OverallHealth()
+		}
+		hot.responds = hot.responds && r.State == cluster.StateOnline && r.Health != cluster.HealthDead
+		hot.works = hot.responds && report.Ready
+		hot.failedProbes = append(hot.failedProbes, qualify(res.Name, r.FailedProbes)...)
+		hot.doubtedProbes = slices.Concat(hot.doubtedProbes, qualify(res.Name, r.FailedProbes), qualify(res.Name, r.SuspectProbes))
+	}
+	return hot
+}
+
+// suitability rates a node as the next owner of a group.
+func (pl *placer) suitability(g *cluster.GroupPolicy, node string) Suitability {
+	c := pl.candidateByName[node]
+	if c == nil {
+		return Suitability{Node: node, Why: catalog.New(catalog.NoSuchNode, "node", node)}
+	}
+	return pl.rateCandidate(g, c)
+}
+
+// suitabilityIfResumed is like suitability, but ignores a pause or a drain, which says nothing about the result of a
+// deployment or a patch.
+func (pl *placer) suitabilityIfResumed(g *cluster.GroupPolicy, node string) Suitability {
+	c := pl.candidateByName[node]
+	if c == nil || !c.isPaused {
+		return pl.suitability(g, node)
+	}
+	resumed := *c
+	resumed.isPaused, resumed.suspended = false, catalog.Message{}
+	return pl.rateCandidate(g, &resumed)
+}
+
+func (pl *placer) rateCandidate(g *cluster.GroupPolicy, c *candidate) Suitability {
+	node := c.name
+	if c.isWitness || !g.IsPossibleOwner(node) {
+		return Suitability{Node: node, Why: c.cannotOwnReason()}
+	}
+	snap := pl.snap
+	gs := snap.State.Groups[g.Name]
+	unreachable := snap.unreachableStandbyReason(g, node)
+	s := Suitability{Node: node, hot: snap.assessHotServices(g, node), isUnreachable: !unreachable.IsZero(), rank: pl.rankCandidate(c, g)}
+	if s.hasOlderFiles {
+		s.OlderFiles = snap.olderFiles(g.Name, gs.Owner, node)
+	}
+
+	s.Why = pl.currentObstacle(c, g)
+	if s.Why.IsZero() && g.EnforceAntiAffinity && s.antiAffinityConflict {
+		s.Why = catalog.New(catalog.NodeAntiAffinity, "node", node)
+	}
+
+	// Work on a suspended node must not be disturbed, so it takes only a virtual IP, for a service that already runs. No
+	// work has begun while the group is on trial. A fence device can take minutes, and if it still acts, the group
+	// fails over again.
+	if c.isSuspended() {
+		s.isOnlySuspended, s.Why = s.Why.IsZero(), c.suspended
+		isUntouched := gs.Recovery.Trial.From == node && gs.Owner != node && snap.State.Maintenance.Overlapping(g.Name, node) == nil
+		canTakeBack := isUntouched && s.hot.responds
+		needsOnlyAddress := g.OnlyAddressesMove() && s.hot.works
+		isUsable := canTakeBack || needsOnlyAddress
+		//safeguard:drained-idles
+		isFallback := isUsable && !s.isUnreachable && !snap.State.Nodes[node].DrainForce
+		//safeguard:fenced-idles
+		awaitsFencing := c.isBeingFenced() && !snap.isConfirmedOff(node)
+		isLastResort := isFallback || awaitsFencing
+		if s.isOnlySuspended && isLastResort {
+			s.Level = Reserved
+		}
+	}
+	if !s.Why.IsZero() {
+		return s
+	}
+
+	report := c.reports[g.Name]
+	_, failedCheck := snap.failedCheck(g, node)
+	failsMore := len(s.hot.doubtedProbes) > 0 && !containsAll(snap.assessHotServices(g, gs.Owner).doubtedProbes, s.hot.doubtedProbes)
+	s.Level = Doubtful
+	switch {
+	case snap.View.Nodes[node].Report.DiskFailing:
+		s.Why = catalog.New(catalog.NodeDiskNotWritable, "node", node)
+	case !failedCheck.IsZero():
+		s.Why = failedCheck
+	case g.HasHotStandby() && snap.hasOldConfig(node): // The new configuration may restart its service.
+		s.Why = catalog.New(catalog.NodeHasOldConfig, "node", node, "version", snap.State.ConfigVersion)
+	// A stopping owner cannot wait for the pending restart, which is then deferred (see State.DefersRestart).
+	case report.StaleConfig && !snap.View.Nodes[gs.Owner].Report.Leaving:
+		s.Why = catalog.New(catalog.NodeHasOldSettings, "node", node)
+	case s.isUnreachable:
+		s.Why = unreachable
+	case failsMore, !s.hot.works:
+		s.Why = describeNotReady(*g, node, report)
+		if !failsMore && s.hot.responds && s.hot.health == cluster.HealthFailing {
+			s.Level = NoWorse
+		}
+	case g.OnlyAddressesMove():
+		s.Level = SeenWorking
+	default:
+		s.Level = Untested
+	}
+	return s
+}
+
+// failedCheck returns a resource that would probably not work on a node although no probe shows that, and the reason.
+func (s *Snapshot) failedCheck(g *cluster.GroupPolicy, node string) (resource string, why catalog.Message) {
+	report, gs := s.Report(node, g.Name), s.State.Groups[g.Name]
+	if check := report.FailedCheck; !check.IsZero() {
+		return check.Resource, catalog.New(catalog.NodeFailsCheck, "resource", check.Resource, "node", node).With(check.Why)
+	}
+
+	// Until the owner has a result for this outage, the dependency may be down for all nodes.
+	owner := s.Report(gs.Owner, g.Name).Dependencies
+	for _, endpoint := range report.Dependencies.Unreachable {
+		if !slices.Contains(owner.Unreachable, endpoint) && !owner.Check.Before(gs.Recovery.Since) && g.NeedsColdStart() {
+			return mainService(g), catalog.New(catalog.DependencyCutOff, "nodes", node).With(catalog.NameDependency(endpoint))
+		}
+	}
+	if f := gs.Recovery.Failures[node]; f.Persists() {
+		code := catalog.NodeFailedLastStart
+		if f.Kind == cluster.FailedUnreachable {
+			code = catalog.NodeWasUnreachable
+		}
+		return f.Resource, catalog.New(code, "group", g.Name, "resource", f.Resource, "node", node, "at", f.At).With(f.Why)
+	}
+	return "", catalog.Message{}
+}
+
+// mayReturnTo reports whether a planned move away from a node can be undone.
+func (pl *placer) mayReturnTo(g *cluster.GroupPolicy, node string) bool {
+	s := pl.suitability(g, node)
+	return s.Level >= Reserved && s.hot.responds && pl.snap.State.Maintenance.Overlapping(g.Name, node) == nil
+}
+
+// switchoverWaitReason returns why a planned move to a node should wait, or the zero Message. If the group does not run
+// on its owner, the move costs clients nothing.
+func (s *Snapshot) switchoverWaitReason(g cluster.GroupPolicy, gs cluster.GroupState, to Suitability) catalog.Message {
+	if why := s.sessionWaitReason(&g, to.Node); !why.IsZero() {
+		return FirstMessage(to.Why, why)
+	}
+	if to.Level >= NoWorse || !s.RunsOnOwner(g, gs) {
+		return catalog.Message{}
+	}
+	return to.Why
+}
+
+// Standbys returns for each group the suitability of its possible owners other than the current one, the best first.
+func Standbys(p cluster.Policy, s cluster.State, v View, now time.Time) map[string][]Suitability {
+	pl := newPlacer(newSnapshot(p, s, v, now))
+	pl.countCurrentPlacements(p.Groups)
+	out := make(map[string][]Suitability, len(p.Groups))
+	for _, g := range p.Groups {
+		out[g.Name] = slices.DeleteFunc(pl.rankNodes(&g, s.Groups[g.Name].Owner), func(other Suitability) bool {
+			return pl.candidateByName[other.Node].isWitness || !g.IsPossibleOwner(other.Node)
+		})
+	}
+	return out
+}

@@ -1,0 +1,282 @@
+// Package explain interprets the status and events of a cluster for administrators. It implements `hactl why`
+// (Group), `hactl validate` (Validate) and `hactl cluster upgrade-status` (UpgradeStatus).
+package explain
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/incident"
+	"hacluster/internal/manage/api"
+)
+
+// Explanation describes the state of one group, how it came about and what to do.
+type Explanation struct {
+	Group        string               `json:"group"`        // The name of the group.
+	Availability cluster.Availability `json:"availability"` // As in the status of the group.
+	Summary      string               `json:"summary"`      // Where the group is and which nodes can take over.
+	// Which nodes reach the group at which URL, or why that is not known. May be absent if the group is not online.
+	Verification string `json:"verification,omitempty"`
+	// The active incidents of the group, the nodes and the cluster, the most severe first.
+	Incidents  []Incident   `json:"incidents"`
+	Notes      []string     `json:"notes,omitempty"`       // Further information and advice.
+	LastChange *OwnerChange `json:"last_change,omitempty"` // The latest change of owner.
+	LastOutage *Incident    `json:"last_outage,omitempty"` // The latest outage that has ended.
+	// The planned downtime directly before or after `last_outage`, such as the switchover to a version that then failed.
+	AdjoiningDowntime time.Duration `json:"adjoining_downtime_ns,omitempty"`
+	// The latest other failure of the group, if it has ended and is more recent than the change and the outage.
+	LastFailure *Incident `json:"last_failure,omitempty"`
+}
+
+// Incident is an incident together with what the nodes recorded at that time.
+type Incident struct {
+	incident.Description
+	Diagnostics []Diagnostic `json:"diagnostics,omitempty"` // Log lines, thread dump findings, kills and pauses.
+}
+
+// Group explains the state of g from the cluster's status and events. formatTime may be nil.
+func Group(st api.Status, events []cluster.Event, g api.GroupStatus, formatTime catalog.TimeFormat) Explanation {
+	x := explainer{st: st, g: g, events: events, formatTime: formatTime, shown: map[Diagnostic]bool{}}
+	e := Explanation{Group: g.Name, Availability: g.Availability, Summary: x.summarize(), Incidents: []Incident{},
+		Notes: x.notes()}
+	// e.Summary already states whether the group is online, so the reason VerifyNotRunning is not repeated.
+	if summary := g.Verification.Summary; !summary.IsZero() && !g.Offline && !summary.Contains(catalog.VerifyNotRunning) {
+		e.Verification = summary.Sentence(formatTime)
+	}
+	for _, in := range st.Incidents {
+		if in.Subject.Group == g.Name || in.Subject.Group == "" {
+			e.Incidents = append(e.Incidents, *x.diagnoseIncident(in))
+		}
+	}
+	e.LastChange = x.lastChange()
+	if g.LastOutage != nil {
+		e.LastOutage = x.diagnoseIncident(*g.LastOutage)
+		e.AdjoiningDowntime = x.plannedDowntimeAround(g.LastOutage)
+	}
+	if in, found := x.lastFailure(); found {
+		e.LastFailure = x.diagnoseIncident(in)
+	}
+	return e
+}
+
+// explainer holds the inputs of an Explanation.
+type explainer struct {
+	st         api.Status
+	g          api.GroupStatus
+	events     []cluster.Event
+	formatTime catalog.TimeFormat
+	shown      map[Diagnostic]bool // the diagnostics that an earlier part of the explanation has
+}
+
+// summarize describes the present state of the group in a few sentences.
+func (x explainer) summarize() string {
+	g := x.g
+	switch {
+	case g.Availability == cluster.Offline:
+		return fmt.Sprintf("Group %s is offline.", g.Name)
+	case x.st.Stale && g.Owner == x.st.Node:
+		return fmt.Sprintf("Group %s is %s on %s. That node cannot reach a leader, so it does not know whether another node "+
+			"has taken over.", g.Name, describeAvailability(g.Availability), g.Owner)
+	case x.st.Stale:
+		return fmt.Sprintf("The state of group %s is unknown, because %s cannot reach a leader.", g.Name, x.st.Node)
+	case g.Owner == "" && !g.Why.Everywhere:
+		return fmt.Sprintf("Group %s is down and has no owner.", g.Name)
+	}
+	var ready []string
+	for _, s := range g.Standbys {
+		if s.Ready {
+			ready = append(ready, s.Node)
+		}
+	}
+	if g.Why.Everywhere {
+		if g.OwnerAvailability.IsAvailable() {
+			ready = append([]string{g.Owner}, ready...)
+		}
+		summary := fmt.Sprintf("Group %s is %s.", g.Name, describeAvailability(g.Availability))
+		if len(ready) > 0 {
+			summary += " Requests are handled by " + strings.Join(ready, " and ") + "."
+		}
+		return summary + x.describeCausingResource()
+	}
+	summary := fmt.Sprintf("Group %s is %s on %s.", g.Name, describeAvailability(g.Availability), g.Owner)
+	if outage, _ := x.groupIncident(catalog.GroupDown); outage.Progress != "" {
+		summary = fmt.Sprintf("Group %s is starting on %s.", g.Name, g.Owner)
+	}
+	if g.Phase == cluster.PhaseReleasing {
+		summary = fmt.Sprintf("Group %s is moving away from %s.", g.Name, g.Owner)
+	}
+	summary += x.describeCausingResource()
+	if len(ready) == 0 {
+		return summary + " No other node is ready to take over."
+	}
+	return summary + " Node " + strings.Join(ready, " or ") + " is ready to take over."
+}
+
+// describeAvailability returns the words for an availability after "the group is".
+func describeAvailability(a cluster.Availability) string {
+	switch a {
+	case cluster.Up:
+		return "online"
+	case cluster.Impaired:
+		return "online but impaired"
+	case cluster.Unknown:
+		return "in an unknown state"
+	}
+	return string(a)
+}
+
+// describeCausingResource returns a sentence about the resource that keeps the group from being up, or "" if an
+// incident covers it. A planned start has no incident, and a failure gets one only after a moment.
+func (x explainer) describeCausingResource() string {
+	if _, isDown := x.groupIncident(catalog.GroupDown); isDown {
+		return ""
+	}
+	for _, r := range x.g.Resources {
+		if r.Name != x.g.CausedBy || r.Node != x.g.Owner || x.st.HasIncidentAbout(r) {
+			continue
+		}
+		state := string(r.State)
+		if r.State == cluster.StateOnline {
+			state = string(r.Health)
+		}
+		if r.Detail != "" {
+			state += " (" + r.Detail + ")"
+		}
+		return fmt.Sprintf(" Resource %s is %s.", r.Name, state)
+	}
+	return ""
+}
+
+func (x explainer) groupIncident(code catalog.Code) (incident.Description, bool) {
+	for _, in := range x.st.Incidents {
+		if in.Code == code && in.Subject.Group == x.g.Name {
+			return in, true
+		}
+	}
+	return incident.Description{}, false
+}
+
+// notes returns the information and advice that the incidents do not contain.
+func (x explainer) notes() (notes []string) {
+	if op := CurrentOperation(x.st); op != nil {
+		notes = append(notes, op.String())
+	}
+	messages := Notes(x.st, x.g)
+	for _, m := range ManualMaintenance(x.st) {
+		if m.Group == "" || m.Group == x.g.Name {
+			messages = append(messages, api.MaintenanceNote(m))
+		}
+	}
+	for _, r := range x.g.Resources {
+		if r.Node == x.g.Owner && r.Health == cluster.HealthImpaired && x.g.CausedBy != r.Name && !x.st.HasIncidentAbout(r) {
+			messages = append(messages, catalog.New(catalog.NoteImpaired, "resource", r.Name, "node", r.Node, "detail", r.Detail))
+		}
+	}
+	isTakingOver := x.g.Availability == cluster.Starting && x.g.Why.Rule == cluster.RuleNodeLost
+	isWaiting := !slices.ContainsFunc(x.g.Resources, func(r api.ResourceStatus) bool { return r.State == cluster.StateOnlinePending })
+	if isTakingOver && isWaiting && x.g.Move != nil && !x.g.Move.Done {
+		messages = append(messages, catalog.New(catalog.NoteExclusiveTakeover, "node", x.g.Owner))
+	}
+	// A service that responds with errors may have a broken new version, which the standby does not have.
+	outage, _ := x.groupIncident(catalog.GroupDown)
+	_, isCauseShared := x.g.FindNote(catalog.WaitSharedCause)
+	wasTried := x.g.Why.Cause == cluster.CauseFailing && x.g.Since.After(outage.Start)
+	isWorthTrying := x.g.HasReadyStandby() && x.st.Rolling == nil && !isCauseShared && !wasTried
+	if outage.CauseCode == catalog.CauseResourceErrors && isWorthTrying && !x.g.Why.Everywhere {
+		best := x.g.Standbys[slices.IndexFunc(x.g.Standbys, func(s api.StandbyStatus) bool { return s.Ready })]
+		messages = append(messages, catalog.New(catalog.NoteTrySwitchover, "group", x.g.Name, "node", best.Node))
+	}
+	for _, m := range messages {
+		notes = append(notes, m.Explain(x.formatTime))
+	}
+	return notes
+}
+
+// Notes returns the notes about the nodes and the given groups, and the reasons why their standbys are not ready. It
+// leaves out repetitions and what an incident or the current Operation already says.
+func Notes(st api.Status, groups ...api.GroupStatus) (notes []catalog.Message) {
+	add := func(note catalog.Message) {
+		isInIncident := slices.ContainsFunc(st.Incidents, func(in incident.Description) bool {
+			return in.CauseMessage.Equal(note) || statesNextStep(in, note)
+		})
+		if !note.IsZero() && !isInIncident && !slices.ContainsFunc(notes, note.Equal) {
+			notes = append(notes, note)
+		}
+	}
+	op := CurrentOperation(st)
+	for _, g := range groups {
+		for _, note := range g.Notes {
+			if !op.coversNote(g, note) {
+				add(op.adaptNote(g, note))
+			}
+		}
+		for _, s := range g.Standbys {
+			if !s.Ready && !g.Offline && !op.HasNode(s.Node) && !isStandbyExplained(st, g.Name, s.Node) {
+				add(s.Why)
+			}
+		}
+	}
+	for _, n := range st.Nodes {
+		for _, note := range n.Notes {
+			add(note)
+		}
+	}
+	return notes
+}
+
+// statesNextStep reports whether the remedy of an incident contains the step that a note announces.
+func statesNextStep(in incident.Description, note catalog.Message) bool {
+	step := catalog.NextStepArgs(note)
+	for name, value := range step { // order-free: all must match
+		if in.Args[name] != value {
+			return false
+		}
+	}
+	return step != nil && in.Subject.Group == note.Args["group"]
+}
+
+// isStandbyExplained reports whether the state of a node or an incident shows why the node cannot take over a group.
+func isStandbyExplained(st api.Status, group, node string) bool {
+	if n, _ := st.FindNode(node); n.State != api.NodeUp || st.Stale {
+		return true
+	}
+	return slices.ContainsFunc(st.Incidents, func(in incident.Description) bool {
+		isAboutStandby := in.Code == catalog.NoStandby || in.Code == catalog.StandbyFailed && in.Subject.Node == node
+		return in.Subject.Group == group && isAboutStandby
+	})
+}
+
+// lastFailure returns the latest resolved failure of a resource, unless the group has moved or been down since it began.
+func (x explainer) lastFailure() (incident.Description, bool) {
+	var after time.Time
+	if x.g.Move != nil && !x.g.Why.Everywhere {
+		after = x.g.Move.Time
+	}
+	if x.g.LastOutage != nil && x.g.LastOutage.End.After(after) {
+		after = x.g.LastOutage.End
+	}
+	for _, e := range slices.Backward(x.events) {
+		if e.Group != x.g.Name || e.Incident == nil || e.Incident.Transition != incident.Resolved {
+			continue
+		}
+		in := e.Incident.Incident.Describe(x.st.At, nil)
+		if isFailure(in) && in.Code != catalog.GroupFailedOver && in.Code != catalog.GroupDown && in.Start.After(after) {
+			return in, true
+		}
+	}
+	return incident.Description{}, false
+}
+
+// isFailure reports whether an incident means that something in a group has failed, so that diagnostics may exist.
+func isFailure(in incident.Description) bool {
+	switch in.Code {
+	case catalog.GroupDown, catalog.GroupImpaired, catalog.GroupFailedOver, catalog.StandbyFailed, catalog.ResourceRestarted,
+		catalog.ResourceBlocked, catalog.OptionalResourceDown, catalog.MoveRolledBack, catalog.VIPConflict:
+		return true
+	}
+	return false
+}

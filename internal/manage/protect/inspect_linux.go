@@ -1,0 +1,213 @@
+package protect
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net/netip"
+	"net/url"
+	"os/exec"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/prometheus/procfs"
+
+	"hacluster/internal/app/appdata"
+	"hacluster/internal/app/tomcatlint"
+	"hacluster/internal/base/proc"
+	"hacluster/resources"
+)
+
+// Inspect describes systemd services that run on this machine. It needs root to read the sockets and files of their
+// processes. Its error is a *UnitError, which wraps errors.ErrUnsupported on a machine without systemd.
+func Inspect(ctx context.Context, units []string, _ *url.URL) (Machine, error) {
+	m := Machine{SearchData: appdata.Search}
+	processes := map[string]procfs.Procs{}
+	for i, unit := range slices.Concat(units, proxyUnits()) {
+		s, own, err := inspectUnit(ctx, unit)
+		_, isKnown := processes[s.Unit]
+		isNamed := i < len(units)
+		switch {
+		case err != nil && isNamed:
+			return m, &UnitError{Unit: s.Unit, Err: err}
+		case err != nil, isKnown:
+			continue
+		case isNamed:
+			m.Services = append(m.Services, s)
+		case len(s.Listeners) > 0:
+			m.Proxies = append(m.Proxies, s)
+		}
+		processes[s.Unit] = own
+	}
+	m.Connections = func() []Connection { return listConnections(processes) }
+
+	for _, command := range [][]string{{"iptables-save", "-t", "nat"}, {"nft", "-nn", "list", "ruleset"}} {
+		out, _ := exec.CommandContext(ctx, command[0], command[1:]...).Output() // The program may not be installed.
+		m.PortRules = append(m.PortRules, parsePortRules(string(out))...)
+	}
+	return m, nil
+}
+
+func inspectUnit(ctx context.Context, unit string) (Service, procfs.Procs, error) {
+	properties, err := showUnit(ctx, unit)
+	s := Service{Unit: cmp.Or(properties["Id"], unit), Kind: resources.KindSystemd}
+	switch {
+	case err != nil:
+		return s, nil, err
+	case properties["LoadState"] == "not-found":
+		return s, nil, ErrNotInstalled
+	case properties["ActiveState"] != "active":
+		return s, nil, fmt.Errorf("%w: systemd reports it as %s", ErrNotRunning, properties["ActiveState"])
+	}
+
+	processes, err := processesIn(properties["ControlGroup"])
+	if err != nil {
+		return s, nil, fmt.Errorf("listing its processes: %w", err)
+	}
+	if s.Listeners, err = listenersOf(processes); err != nil {
+		return s, nil, fmt.Errorf("listing its ports: %w", err)
+	}
+	service := tomcatlint.Service{User: properties["User"]}
+	for _, p := range processes {
+		service.PIDs = append(service.PIDs, p.PID)
+		s.JavaOptions = append(s.JavaOptions, javaOptions(p)...)
+	}
+	s.Processes = appdata.Service{User: service.User, PIDs: service.PIDs}
+	s.IsProxy = slices.ContainsFunc(processes, isProxy)
+
+	if err := s.readTomcat(service); err != nil {
+		return s, nil, err
+	}
+	return s, processes, nil
+}
+
+// javaOptions returns the command line of a JVM with the options from its environment, or nil for another process.
+func javaOptions(p procfs.Proc) []string {
+	if name, _ := p.Comm(); name != "java" && name != "jsvc" {
+		return nil
+	}
+	options, _ := p.CmdLine() // The process may have exited.
+	variables, _ := p.Environ()
+	for _, variable := range variables {
+		if name, value, _ := strings.Cut(variable, "="); strings.Contains(name, "JAVA_") && strings.HasSuffix(name, "_OPTIONS") {
+			options = append(options, strings.Fields(value)...)
+		}
+	}
+	return options
+}
+
+func isProxy(p procfs.Proc) bool {
+	name, _ := p.Comm() // The process may have exited.
+	return slices.Contains(proxyPrograms, name)
+}
+
+// proxyUnits returns the system services that run Apache, nginx or HAProxy. Any user can give a process such a name,
+// for example in cron.service, so only the processes of root count.
+func proxyUnits() (units []string) {
+	all, _ := procfs.AllProcs() // inspectUnit reports this error.
+	for _, p := range all {
+		if !isProxy(p) {
+			continue
+		}
+		if status, err := p.NewStatus(); err != nil || status.UIDs[0] != 0 {
+			continue
+		}
+		cgroups, _ := p.Cgroups()
+		for _, c := range cgroups {
+			if unit := path.Base(c.Path); strings.HasSuffix(unit, ".service") && !slices.Contains(units, unit) {
+				units = append(units, unit)
+			}
+		}
+	}
+	return units
+}
+
+// showUnit returns the properties of a unit that Inspect needs.
+func showUnit(ctx context.Context, unit string) (map[string]string, error) {
+	out, err := exec.CommandContext(ctx, "systemctl", "show", "--property=Id,LoadState,ActiveState,ControlGroup,User", "--",
+		unit).CombinedOutput()
+	if errors.Is(err, exec.ErrNotFound) {
+		return nil, errors.ErrUnsupported
+	}
+	if err != nil {
+		return nil, fmt.Errorf("running systemctl show %s: %w: %s", unit, err, strings.TrimSpace(string(out)))
+	}
+	properties := map[string]string{}
+	for line := range strings.Lines(string(out)) {
+		name, value, _ := strings.Cut(strings.TrimSpace(line), "=")
+		properties[name] = value
+	}
+	return properties, nil
+}
+
+// processesIn returns the processes in a cgroup and its children. A unit without processes has no cgroup.
+func processesIn(cgroup string) (procfs.Procs, error) {
+	if cgroup == "" {
+		return nil, nil
+	}
+	all, err := procfs.AllProcs()
+	if err != nil {
+		return nil, err
+	}
+	return slices.DeleteFunc(all, func(p procfs.Proc) bool {
+		cgroups, _ := p.Cgroups() // The process may have exited.
+		return !slices.ContainsFunc(cgroups, func(c procfs.Cgroup) bool { return strings.HasPrefix(c.Path+"/", cgroup+"/") })
+	}), nil
+}
+
+// socketName returns the target of the link in /proc/PID/fd for a socket.
+func socketName(inode uint64) string { return fmt.Sprintf("socket:[%d]", inode) }
+
+// listenersOf returns the TCP sockets on which the processes listen in this network namespace, sorted by port.
+func listenersOf(processes procfs.Procs) (found []netip.AddrPort, _ error) {
+	var files []string
+	for _, p := range processes {
+		// OpenFiles ignores links that it may not read, which would hide a lack of privileges.
+		if _, err := p.Executable(); errors.Is(err, fs.ErrPermission) {
+			return nil, err
+		}
+		files = append(files, proc.OpenFiles(p.PID)...)
+	}
+
+	all, err := proc.Listeners()
+	for _, l := range all {
+		if slices.Contains(files, socketName(l.Inode)) {
+			found = append(found, l.Address)
+		}
+	}
+	return sortListeners(found), err
+}
+
+// listConnections implements Machine.Connections, given the processes of each unit.
+func listConnections(processes map[string]procfs.Procs) (all []Connection) {
+	units := map[string]string{}
+	for unit, own := range processes {
+		for _, p := range own {
+			for _, file := range proc.OpenFiles(p.PID) {
+				units[file] = unit
+			}
+		}
+	}
+
+	system, err := procfs.NewDefaultFS()
+	if err != nil {
+		return nil
+	}
+	//lint:ignore SA1019 The files in /proc are sufficient for a few queries, and the suggested library is much larger.
+	sockets, _ := system.NetTCP() // listenersOf has read the same file.
+	//lint:ignore SA1019 See above.
+	sockets6, _ := system.NetTCP6() // IPv6 may be disabled.
+	for _, s := range append(sockets, sockets6...) {
+		local, _ := netip.AddrFromSlice(s.LocalAddr)
+		remote, _ := netip.AddrFromSlice(s.RemAddr)
+		if s.RemPort != 0 {
+			all = append(all, Connection{Unit: units[socketName(s.Inode)],
+				Local:  netip.AddrPortFrom(local.Unmap(), uint16(s.LocalPort)),
+				Remote: netip.AddrPortFrom(remote.Unmap(), uint16(s.RemPort))})
+		}
+	}
+	return all
+}
