@@ -17,7 +17,6 @@ import (
 	"hacluster/internal/config"
 	"hacluster/internal/manage/api"
 	"hacluster/internal/manage/backup"
-	"hacluster/internal/peer/pki"
 )
 
 func backupCommand(e *env) *cli.Command {
@@ -58,7 +57,7 @@ func (e *env) writeBackup(ctx context.Context, file string) error {
 	if err != nil {
 		return fmt.Errorf("encoding the backup: %w", err)
 	}
-	if err := pki.WriteFile(file, data); err != nil {
+	if err := fsutil.WritePrivateFile(file, data); err != nil {
 		return err
 	}
 	// A configuration that only a newer version can parse is still worth saving.

@@ -8,10 +8,10 @@ import (
 	"fmt"
 	"io/fs"
 
+	"hacluster/internal/base/fsutil"
 	"hacluster/internal/base/text"
 	"hacluster/internal/manage/api"
 	"hacluster/internal/manage/lifecycle"
-	"hacluster/internal/peer/pki"
 )
 
 // The exit codes are a stable interface, which docs/reference/exit-codes.md and the help document.
@@ -57,7 +57,7 @@ func classifyError(err error) (int, *api.Error) {
 		}
 		return exitFailed, shown
 	}
-	if untrusted, ok := errors.AsType[*pki.UntrustedError](err); ok {
+	if untrusted, ok := errors.AsType[*fsutil.UntrustedError](err); ok {
 		return exitFailed, &api.Error{Code: api.CodeRefused, Message: err.Error(), Hint: untrusted.Remedy()}
 	}
 	shown := api.AsError(err)

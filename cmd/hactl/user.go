@@ -14,6 +14,7 @@ import (
 	"github.com/urfave/cli/v2"
 	"golang.org/x/term"
 
+	"hacluster/internal/base/fsutil"
 	"hacluster/internal/base/localsock"
 	"hacluster/internal/base/secret"
 	"hacluster/internal/manage/api"
@@ -126,7 +127,7 @@ func (cmd *userCmd) renew(ctx context.Context) error {
 
 // saveCertificate writes the key and the certificate in the reply to the user's file.
 func (cmd *userCmd) saveCertificate(key []byte, r api.Reply) error {
-	if err := pki.WriteFile(cmd.File, slices.Concat(key, r.Cert)); err != nil {
+	if err := fsutil.WritePrivateFile(cmd.File, slices.Concat(key, r.Cert)); err != nil {
 		return refusef("run `hactl user renew "+cmd.Name+"` with another --file", "writing the certificate: %w", err)
 	}
 	if cmd.env.JSON {

@@ -13,9 +13,9 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"hacluster/internal/base/cliutil"
+	"hacluster/internal/base/fsutil"
 	"hacluster/internal/config"
 	"hacluster/internal/peer/identity"
-	"hacluster/internal/peer/pki"
 	"hacluster/raft"
 )
 
@@ -152,7 +152,7 @@ func instructions(err error) string {
 	if errors.Is(err, identity.ErrOtherFormat) {
 		return "\n  " + strings.Join(identity.OtherFormatSteps(), "\n  ")
 	}
-	if untrusted, ok := errors.AsType[*pki.UntrustedError](err); ok {
+	if untrusted, ok := errors.AsType[*fsutil.UntrustedError](err); ok {
 		return "\n  what to do: " + untrusted.Remedy()
 	}
 	return ""

@@ -17,9 +17,9 @@ import (
 	"golang.org/x/sys/windows/svc/eventlog"
 	"golang.org/x/sys/windows/svc/mgr"
 
+	"hacluster/internal/base/fsutil"
 	"hacluster/internal/base/localsock"
 	"hacluster/internal/core/catalog"
-	"hacluster/internal/peer/pki"
 )
 
 // testServiceName names the temporary service and event source of `had selftest`.
@@ -168,7 +168,7 @@ func (cmd *selftest) checkPermissions(ctx context.Context) {
 
 // checkDirPermissions restricts dir as had does, and reads the permissions back.
 func checkDirPermissions(dir string) error {
-	if err := pki.MakePrivateDir(dir); err != nil {
+	if err := fsutil.MakePrivateDir(dir); err != nil {
 		return err
 	}
 	sd, err := windows.GetNamedSecurityInfo(dir, windows.SE_FILE_OBJECT, windows.DACL_SECURITY_INFORMATION)

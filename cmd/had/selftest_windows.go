@@ -9,11 +9,11 @@ import (
 
 	"golang.org/x/sys/windows"
 
+	"hacluster/internal/base/fsutil"
 	"hacluster/internal/base/servicefs"
 	"hacluster/internal/base/text"
 	"hacluster/internal/base/timefmt"
 	"hacluster/internal/core/lease"
-	"hacluster/internal/peer/pki"
 	"hacluster/vip"
 )
 
@@ -36,7 +36,7 @@ func checkLinks() finding {
 		return finding{err: skipReason(err.Error())}
 	}
 	defer os.RemoveAll(dir)
-	if err := pki.MakePrivateDir(dir); err != nil {
+	if err := fsutil.MakePrivateDir(dir); err != nil {
 		return finding{err: skipReason(err.Error())}
 	}
 

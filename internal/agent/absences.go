@@ -11,8 +11,8 @@ import (
 
 	"hacluster/internal/agent/heartbeat"
 	"hacluster/internal/base/clock"
+	"hacluster/internal/base/fsutil"
 	"hacluster/internal/core/cluster"
-	"hacluster/internal/peer/pki"
 )
 
 // absencesFile, in the runtime directory, passes an absenceRecord to the next agent. A long pause of the machine makes
@@ -104,7 +104,7 @@ func (m *absenceMonitor) runWriter(ctx context.Context) {
 	save := func() {
 		text, err := json.Marshal(latest)
 		if err == nil {
-			err = pki.WriteFile(filepath.Join(m.dir, absencesFile), text)
+			err = fsutil.WritePrivateFile(filepath.Join(m.dir, absencesFile), text)
 		}
 		if err != nil && !hasFailed {
 			m.log.Warn("failed to save the contacts with other nodes", "file", absencesFile, "err", err)

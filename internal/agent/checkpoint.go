@@ -10,8 +10,8 @@ import (
 	"path/filepath"
 	"time"
 
+	"hacluster/internal/base/fsutil"
 	"hacluster/internal/core/cluster"
-	"hacluster/internal/peer/pki"
 )
 
 // checkpointFile holds the state whose configuration this node applied last. A restarted agent replays its
@@ -78,7 +78,7 @@ func (s *checkpointStore) runWriter(ctx context.Context) {
 		st.Events, st.Seq, st.Tokens, st.State.PreviousConfigs = nil, 0, nil, nil
 		text, err := json.Marshal(st)
 		if err == nil {
-			err = pki.WriteFile(filepath.Join(s.dir, checkpointFile), text)
+			err = fsutil.WritePrivateFile(filepath.Join(s.dir, checkpointFile), text)
 		}
 		if err == nil {
 			retry = nil

@@ -24,10 +24,10 @@ import (
 	"hacluster/internal/agent/shares"
 	"hacluster/internal/app/deploy"
 	"hacluster/internal/base/clock"
+	"hacluster/internal/base/fsutil"
 	"hacluster/internal/core/lease"
 	"hacluster/internal/guard/supervisor"
 	"hacluster/internal/peer/identity"
-	"hacluster/internal/peer/pki"
 	"hacluster/internal/peer/transport"
 	"hacluster/raft"
 	"hacluster/resources/driver"
@@ -365,7 +365,7 @@ func (n *Node) openRaft() error {
 		return identity.ErrIncarnation
 	}
 	if fresh {
-		return pki.WriteFile(filepath.Join(dir, startedFile), []byte(time.Now().Format(time.RFC3339)+"\n"))
+		return fsutil.WritePrivateFile(filepath.Join(dir, startedFile), []byte(time.Now().Format(time.RFC3339)+"\n"))
 	}
 	return nil
 }

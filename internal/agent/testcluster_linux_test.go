@@ -21,6 +21,7 @@ import (
 	"time"
 
 	"hacluster/internal/base/clock"
+	"hacluster/internal/base/fsutil"
 	"hacluster/internal/base/testutil"
 	"hacluster/internal/config"
 	"hacluster/internal/core/cluster"
@@ -315,12 +316,12 @@ func (m *testNode) saveIdentity(id identity.Identity, ca, caKey, cert, key, goss
 	m.c.t.Helper()
 	t := m.cfg.TLS
 	m.must(os.MkdirAll(filepath.Dir(t.CA), 0o700))
-	m.must(pki.WriteFile(t.CA, ca))
+	m.must(fsutil.WritePrivateFile(t.CA, ca))
 	if caKey != nil {
-		m.must(pki.WriteFile(filepath.Join(filepath.Dir(t.CA), "ca.key"), caKey))
+		m.must(fsutil.WritePrivateFile(filepath.Join(filepath.Dir(t.CA), "ca.key"), caKey))
 	}
-	m.must(pki.WriteFile(t.Cert, cert))
-	m.must(pki.WriteFile(t.Key, key))
+	m.must(fsutil.WritePrivateFile(t.Cert, cert))
+	m.must(fsutil.WritePrivateFile(t.Key, key))
 	m.must(identity.SaveGossipKey(t.GossipKey, gossip))
 	m.must(identity.Save(m.cfg.DataDir, id))
 	m.saveInitialTiming()

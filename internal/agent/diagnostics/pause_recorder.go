@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"hacluster/internal/base/clock"
+	"hacluster/internal/base/fsutil"
 	"hacluster/internal/core/cluster"
-	"hacluster/internal/peer/pki"
 )
 
 const (
@@ -89,7 +89,7 @@ func (r *PauseRecorder) Run(ctx context.Context) {
 func (r *PauseRecorder) save() {
 	text, err := json.Marshal(r.Pauses())
 	if err == nil {
-		err = pki.WriteFile(r.path, text)
+		err = fsutil.WritePrivateFile(r.path, text)
 	}
 	if err != nil {
 		r.log.Warn("failed to save the recorded pauses", "file", r.path, "err", err)

@@ -8,7 +8,6 @@ import (
 	"sync"
 
 	"hacluster/internal/base/fsutil"
-	"hacluster/internal/peer/pki"
 )
 
 // maxConnections is half of the default of max_connect_errors.
@@ -72,5 +71,5 @@ func (b *Budget) update(endpoint string, change func(used int) int) error {
 	if text, err = json.Marshal(counts); err != nil {
 		return err
 	}
-	return pki.WriteFile(b.File, text)
+	return fsutil.WritePrivateFile(b.File, text)
 }

@@ -14,9 +14,9 @@ import (
 	"time"
 
 	"hacluster/internal/base/clock"
+	"hacluster/internal/base/fsutil"
 	"hacluster/internal/base/timefmt"
 	"hacluster/internal/core/lease"
-	"hacluster/internal/peer/pki"
 	"hacluster/vip"
 )
 
@@ -195,7 +195,7 @@ func (t *TimingStore) Run(ctx context.Context, k *Keeper) {
 func (t *TimingStore) saveAndApply(next savedTiming, k *Keeper) {
 	text, err := json.MarshalIndent(next, "", "  ")
 	if err == nil {
-		err = pki.WriteFile(filepath.Join(t.dir, timingFile), append(text, '\n'))
+		err = fsutil.WritePrivateFile(filepath.Join(t.dir, timingFile), append(text, '\n'))
 	}
 	t.saved = next
 	//safeguard:refused-timing-counts

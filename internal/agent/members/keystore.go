@@ -18,6 +18,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"hacluster/internal/base/fsutil"
 	"hacluster/internal/base/text"
 	"hacluster/internal/config"
 	"hacluster/internal/core/catalog"
@@ -236,7 +237,7 @@ func (s *KeyStore) stage(k keyring) error {
 	if err != nil {
 		return err
 	}
-	return pki.WriteFile(filepath.Join(s.cfg.DataDir, identity.PendingKeysFileName), text)
+	return fsutil.WritePrivateFile(filepath.Join(s.cfg.DataDir, identity.PendingKeysFileName), text)
 }
 
 func loadStagedKeys(dir string) (k keyring, err error) {
@@ -272,15 +273,15 @@ func writeKeys(files config.TLSFiles, k keyring) error {
 	if len(k.CAKey) > 0 {
 		path := caKeyFile(files)
 		if old, err := os.ReadFile(path); err == nil && !bytes.Equal(old, k.CAKey) { // equal after an interrupted attempt
-			if err := pki.WriteFile(path+previousKeySuffix, old); err != nil {
+			if err := fsutil.WritePrivateFile(path+previousKeySuffix, old); err != nil {
 				return err
 			}
 		}
-		if err := pki.WriteFile(path, k.CAKey); err != nil {
+		if err := fsutil.WritePrivateFile(path, k.CAKey); err != nil {
 			return err
 		}
 	}
-	if err := errors.Join(pki.WriteFile(files.CA, k.CA), pki.WriteFile(files.Cert, k.Cert)); err != nil {
+	if err := errors.Join(fsutil.WritePrivateFile(files.CA, k.CA), fsutil.WritePrivateFile(files.Cert, k.Cert)); err != nil {
 		return err
 	}
 	return identity.SaveGossipKey(files.GossipKey, k.Gossip)

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"hacluster/internal/base/fsutil"
 	"hacluster/internal/config"
 	"hacluster/internal/core/cluster"
 	"hacluster/internal/core/incident/incidenttest"
@@ -22,7 +23,7 @@ func newKeyringFactory(t *testing.T) (config.Node, func() keyring) {
 		Key: file("node.key"), GossipKey: file("gossip.key")}}
 	key, csr, err := pki.NewCSR("a")
 	if err == nil {
-		err = pki.WriteFile(cfg.TLS.Key, key)
+		err = fsutil.WritePrivateFile(cfg.TLS.Key, key)
 	}
 	if err != nil {
 		t.Fatal(err)

@@ -14,7 +14,6 @@ import (
 
 	"hacluster/internal/base/fsutil"
 	"hacluster/internal/core/cluster"
-	"hacluster/internal/peer/pki"
 	"hacluster/resources/tomcat"
 )
 
@@ -102,7 +101,7 @@ func (s *store) setEpoch(epoch uint64) {
 	}
 	s.epoch = epoch
 	_ = os.MkdirAll(filepath.Dir(s.path), 0o700)
-	if pki.WriteFile(s.path+".epoch", strconv.AppendUint(nil, epoch, 10)) != nil {
+	if fsutil.WritePrivateFile(s.path+".epoch", strconv.AppendUint(nil, epoch, 10)) != nil {
 		_ = os.Remove(s.path + ".epoch")
 	}
 }

@@ -15,7 +15,6 @@ import (
 	"hacluster/internal/base/fsutil"
 	"hacluster/internal/core/catalog"
 	"hacluster/internal/core/incident"
-	"hacluster/internal/peer/pki"
 )
 
 // The pause after a search is pauseFactor times its duration, within these limits.
@@ -128,7 +127,7 @@ func (m *Monitor) searchGroups(ctx context.Context) {
 		return
 	}
 	text, _ := json.Marshal(storedFindings{Groups: found}) // The findings are plain data.
-	if err := pki.WriteFile(m.cfg.File, text); err != nil {
+	if err := fsutil.WritePrivateFile(m.cfg.File, text); err != nil {
 		m.cfg.Log.Warn("failed to save the list of data directories; it will be retried", "err", err)
 		return
 	}

@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	"hacluster/internal/base/fsutil"
-	"hacluster/internal/peer/pki"
 )
 
 // A manifest fixes the destinations of an upload, so that no later change of the service's files can redirect it.
@@ -131,7 +130,7 @@ func (s Store) writeManifest(upload string, m manifest) error {
 	if err := s.create(upload); err != nil {
 		return err
 	}
-	return errors.Join(pki.WriteFile(s.path(upload, manifestFile), text), fsutil.SyncDir(s.Dir), fsutil.SyncDir(filepath.Dir(s.Dir)))
+	return errors.Join(fsutil.WritePrivateFile(s.path(upload, manifestFile), text), fsutil.SyncDir(s.Dir), fsutil.SyncDir(filepath.Dir(s.Dir)))
 }
 
 // Destinations returns the paths that a sealed upload changes, with and without their links.

@@ -7,7 +7,7 @@ import (
 	"os"
 
 	"hacluster/internal/app/drift"
-	"hacluster/internal/peer/pki"
+	"hacluster/internal/base/fsutil"
 )
 
 // MaxSyncedFiles limits the files of one sync, so that their descriptions fit into one message.
@@ -109,5 +109,5 @@ func (s Store) WriteSyncRecord(upload string, record SyncRecord) error {
 	if err := os.MkdirAll(s.path(upload, ""), 0o700); err != nil {
 		return err
 	}
-	return pki.WriteFile(s.path(upload, syncRecordFile), content)
+	return fsutil.WritePrivateFile(s.path(upload, syncRecordFile), content)
 }

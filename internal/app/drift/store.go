@@ -7,8 +7,8 @@ import (
 	"io/fs"
 	"os"
 
+	"hacluster/internal/base/fsutil"
 	"hacluster/internal/core/cluster"
-	"hacluster/internal/peer/pki"
 )
 
 // historyFile is the content of Config.HistoryFile. Its loss is safe: differences then have no known order.
@@ -79,5 +79,5 @@ func (det *Detector) saveHistory(force bool) error {
 	if err != nil {
 		return err
 	}
-	return pki.WriteFile(det.cfg.HistoryFile, text)
+	return fsutil.WritePrivateFile(det.cfg.HistoryFile, text)
 }

@@ -1,4 +1,5 @@
-// Package fsutil provides file operations that tolerate briefly locked files and hung file systems.
+// Package fsutil writes private files atomically, and provides file operations that tolerate briefly locked files and hung
+// file systems.
 //
 // On Windows a file cannot be replaced while another process reads it, and cannot be read while a backup
 // program or virus scanner has it open exclusively. The wrappers around package os retry there for up to one

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"hacluster/internal/base/fsutil"
 	"hacluster/internal/config"
 	"hacluster/internal/manage/api"
 	"hacluster/internal/peer/identity"
@@ -23,7 +24,7 @@ type existingNode struct {
 // a node. Other settings and incomplete files are an error.
 func (n Setup) findExisting() (*existingNode, error) {
 	inUse := n.checkUnused()
-	if _, untrusted := errors.AsType[*pki.UntrustedError](inUse); inUse == nil || untrusted {
+	if _, untrusted := errors.AsType[*fsutil.UntrustedError](inUse); inUse == nil || untrusted {
 		return nil, inUse
 	}
 	var node existingNode

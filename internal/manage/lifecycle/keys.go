@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"path/filepath"
 
+	"hacluster/internal/base/fsutil"
 	"hacluster/internal/config"
 	"hacluster/internal/manage/api"
 	"hacluster/internal/peer/identity"
@@ -32,7 +33,7 @@ func (m keyMaterial) write(t config.TLSFiles) error {
 		if len(f.data) == 0 {
 			continue // A witness does not get the CA key.
 		}
-		if err := pki.WriteFile(f.path, f.data); err != nil {
+		if err := fsutil.WritePrivateFile(f.path, f.data); err != nil {
 			return err
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"hacluster/internal/base/clock"
+	"hacluster/internal/base/fsutil"
 	"hacluster/internal/base/text"
 	"hacluster/internal/config"
 	"hacluster/internal/core/cluster"
@@ -226,7 +227,7 @@ func replaceNodeFiles(n config.Node, backupDir string, s keyMaterial, id identit
 	for _, path := range []string{caKeyPath(n.TLS), n.TLS.CA, n.TLS.Key, n.TLS.Cert, n.TLS.GossipKey} {
 		was, err := os.ReadFile(path)
 		if err == nil {
-			err = pki.WriteFile(filepath.Join(tls, filepath.Base(path)), was)
+			err = fsutil.WritePrivateFile(filepath.Join(tls, filepath.Base(path)), was)
 		}
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err

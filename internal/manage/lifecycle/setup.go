@@ -12,11 +12,11 @@ import (
 	"strconv"
 	"strings"
 
+	"hacluster/internal/base/fsutil"
 	"hacluster/internal/base/text"
 	"hacluster/internal/config"
 	"hacluster/internal/manage/api"
 	"hacluster/internal/peer/identity"
-	"hacluster/internal/peer/pki"
 )
 
 // Setup describes the node that `init` or `join` creates.
@@ -31,7 +31,7 @@ func (n Setup) ConfigPath() string { return filepath.Join(n.Dir, "had.toml") }
 // checkUnused returns an error if this machine has any files of a node, so that no key is ever overwritten.
 func (n Setup) checkUnused() error {
 	for _, dir := range []string{n.Dir, n.Node.DataDir} {
-		if err := pki.CheckOwnerRecursively(dir); err != nil {
+		if err := fsutil.CheckOwnerRecursively(dir); err != nil {
 			return err
 		}
 	}
@@ -84,7 +84,7 @@ func CheckDataFormat(dataDir string) error {
 // incomplete files.
 func (n Setup) writeFiles(s keyMaterial, id identity.Identity, saveMembership func() error) error {
 	for _, dir := range []string{n.Dir, filepath.Dir(n.Node.TLS.Key), n.Node.DataDir} {
-		if err := pki.MakePrivateDir(dir); err != nil {
+		if err := fsutil.MakePrivateDir(dir); err != nil {
 			return fmt.Errorf("creating the directories of the node: %w", err)
 		}
 	}
@@ -97,7 +97,7 @@ func (n Setup) writeFiles(s keyMaterial, id identity.Identity, saveMembership fu
 	if err := saveMembership(); err != nil {
 		return err
 	}
-	return pki.WriteFile(n.ConfigPath(), n.Node.Encode())
+	return fsutil.WritePrivateFile(n.ConfigPath(), n.Node.Encode())
 }
 
 // RaftAddresses returns the host and cluster port of each network.

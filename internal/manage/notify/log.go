@@ -13,7 +13,6 @@ import (
 	"hacluster/internal/core/catalog"
 	"hacluster/internal/core/cluster"
 	"hacluster/internal/core/incident"
-	"hacluster/internal/peer/pki"
 )
 
 // IncidentLogger writes the start and the end of each incident to the log of one node. All fields are required.
@@ -74,7 +73,7 @@ func (l *IncidentLogger) loadPosition() (seq uint64, known bool) {
 }
 
 func (l *IncidentLogger) savePosition(seq uint64) {
-	if err := pki.WriteFile(l.File, fmt.Appendln(nil, seq)); err != nil {
+	if err := fsutil.WritePrivateFile(l.File, fmt.Appendln(nil, seq)); err != nil {
 		l.Log.Warn("failed to save the position in the event history; incidents may be logged again after a restart", "err", err)
 	}
 }

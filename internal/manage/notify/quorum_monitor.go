@@ -11,7 +11,6 @@ import (
 	"hacluster/internal/base/clock"
 	"hacluster/internal/base/fsutil"
 	"hacluster/internal/core/incident"
-	"hacluster/internal/peer/pki"
 )
 
 // Run watches this node's quorum and disk until ctx is canceled. Call it after Open.
@@ -175,7 +174,7 @@ func (n *Notifier) saveQuorumLoss(previous string) string {
 	case content == nil:
 		err = fsutil.Remove(n.cfg.QuorumAlertFile)
 	default:
-		err = pki.WriteFile(n.cfg.QuorumAlertFile, content)
+		err = fsutil.WritePrivateFile(n.cfg.QuorumAlertFile, content)
 	}
 	if err != nil {
 		n.cfg.Log.Warn("failed to save the state of the quorum alert", "err", err)

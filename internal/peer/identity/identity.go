@@ -286,5 +286,5 @@ func writeFile(path string, data []byte) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return fmt.Errorf("creating the directory of %s: %w", path, err)
 	}
-	return pki.WriteFile(path, data)
+	return fsutil.WritePrivateFile(path, data)
 }

@@ -1,4 +1,4 @@
-package pki
+package fsutil
 
 import (
 	"os"
@@ -17,7 +17,7 @@ func TestFilesAreForAdministrators(t *testing.T) {
 		t.Fatal(err)
 	}
 	key, inherits := filepath.Join(folder, "node.key"), filepath.Join(folder, "raft.db")
-	if err := WriteFile(key, []byte("secret")); err != nil {
+	if err := WritePrivateFile(key, []byte("secret")); err != nil {
 		t.Fatal(err)
 	}
 	if err := os.WriteFile(inherits, nil, 0o600); err != nil {
@@ -41,9 +41,9 @@ func TestFilesAreForAdministrators(t *testing.T) {
 	}
 }
 
-func TestWriteFileWaitsForReader(t *testing.T) {
+func TestWritePrivateFileWaitsForReader(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "peers.json")
-	if err := WriteFile(file, []byte("old")); err != nil {
+	if err := WritePrivateFile(file, []byte("old")); err != nil {
 		t.Fatal(err)
 	}
 	reader, err := os.Open(file)
@@ -51,7 +51,7 @@ func TestWriteFileWaitsForReader(t *testing.T) {
 		t.Fatal(err)
 	}
 	time.AfterFunc(100*time.Millisecond, func() { reader.Close() })
-	if err := WriteFile(file, []byte("new")); err != nil {
+	if err := WritePrivateFile(file, []byte("new")); err != nil {
 		t.Error(err)
 	}
 }

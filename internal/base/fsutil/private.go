@@ -1,21 +1,19 @@
-package pki
+package fsutil
 
 import (
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
-
-	"hacluster/internal/base/fsutil"
 )
 
-// WriteFile replaces a file atomically and durably: after a crash it has either the old or the new content.
+// WritePrivateFile replaces a file atomically and durably: after a crash it has either the old or the new content.
 // Only its owner can read the file (on Windows, SYSTEM and administrators).
-func WriteFile(path string, data []byte) error {
+func WritePrivateFile(path string, data []byte) error {
 	if err := replaceFile(path, data); err != nil {
 		return fmt.Errorf("writing %s: %w", path, err)
 	}
-	if err := fsutil.SyncDir(filepath.Dir(path)); err != nil {
+	if err := SyncDir(filepath.Dir(path)); err != nil {
 		return fmt.Errorf("writing %s: syncing its directory: %w", path, err)
 	}
 	return nil
@@ -44,7 +42,7 @@ func replaceFile(path string, data []byte) (err error) {
 	if err = f.Close(); err != nil {
 		return err
 	}
-	return fsutil.Rename(f.Name(), path)
+	return Rename(f.Name(), path)
 }
 
 func ignoreClosed(err error) error {
