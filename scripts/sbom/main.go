@@ -70,10 +70,10 @@ func linkedModules(programs []string) ([]module, error) {
 		}
 		versions[stdlib] = strings.TrimPrefix(info.GoVersion, "go")
 		for _, d := range info.Deps {
-			if d.Replace != nil {
-				return nil, fmt.Errorf("%s is replaced: its license cannot be found", d.Path)
+			if d.Replace != nil && d.Replace.Path != d.Path {
+				return nil, fmt.Errorf("%s is replaced by another module: its license cannot be found", d.Path)
 			}
-			versions[d.Path] = d.Version
+			versions[d.Path] = cmp.Or(d.Replace, d).Version
 		}
 	}
 	var all []module
