@@ -358,6 +358,41 @@ func TestWitnessIsReadOnly(t *testing.T) {
 	}
 }
 
+// Every method has a sample (TestEveryRPCMethodHasSample), so this test also covers methods that are added later.
+func TestWitnessMayCallOnlyDeclaredMethods(t *testing.T) {
+	t.Parallel()
+	allowed := []string{
+		"heartbeat", "hello", "links", "may-stop", // to vote, and to keep its connections
+		"keys",                                        // to rotate its keys
+		"quorum-alert",                                // to send the alert only if no member does
+		"dependencies", "drift", "latency", "tomcats", // for `hactl validate`, `config drift` and `why` on the witness
+	}
+	samples, _ := filepath.Glob("../../test/frozen/testdata/*/rpc-*.json")
+	methods := map[string]bool{}
+	for _, path := range samples {
+		methods[strings.TrimSuffix(strings.TrimPrefix(filepath.Base(path), "rpc-"), ".json")] = true
+	}
+	if len(methods) <= len(allowed) {
+		t.Fatalf("found only the methods %v", methods)
+	}
+
+	// No method takes a number. A call that is admitted therefore fails when it is decoded, and runs no handler.
+	c := startCluster(t, "a", "b", "w")
+	for name := range methods {
+		for caller, isAllowed := range map[string]bool{"b": true, "w": slices.Contains(allowed, name)} {
+			want := transport.ErrWitnessRefused.Error()
+			if isAllowed {
+				want = "decoding the request"
+			}
+			method := transport.Method[float64, struct{}]{Name: name}
+			_, err := transport.Call(t.Context(), c.nodes[caller].agent.network.Slow, "a", method, 0.5, time.Minute)
+			if err == nil || !strings.Contains(err.Error(), want) {
+				t.Errorf("%s calls %s: got %v, want %q", caller, name, err, want)
+			}
+		}
+	}
+}
+
 func TestOpenRefusesWipedDataDir(t *testing.T) {
 	t.Parallel()
 	testutil.RequireIsolatedNetwork(t)

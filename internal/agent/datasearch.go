@@ -2,7 +2,6 @@ package agent
 
 import (
 	"context"
-	"errors"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -32,10 +31,7 @@ func (n *Node) buildDataSearch() {
 		Services: n.services.findGroupProcesses, OnChange: n.waker.Wake})
 	n.addLoops(n.dataSearch.Run)
 
-	transport.Handle(&n.network.Server, dataSearchRPC, func(ctx context.Context, from string, _ struct{}) ([]incident.Condition, error) {
-		if n.directory.IsWitness(from) {
-			return nil, errors.New("a witness is not allowed to start a search")
-		}
+	transport.Handle(&n.network.Server, dataSearchRPC, func(ctx context.Context, _ string, _ struct{}) ([]incident.Condition, error) {
 		return n.searchLocalData(ctx), nil
 	})
 }

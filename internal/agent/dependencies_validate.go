@@ -15,7 +15,7 @@ import (
 
 // dependenciesRPC makes a member try its external dependencies. The caller cannot choose the endpoints, so a stolen
 // witness cannot scan the members' network.
-var dependenciesRPC = transport.Method[struct{}, map[string]endpoints.Trial]{Name: "dependencies"}
+var dependenciesRPC = transport.Method[struct{}, map[string]endpoints.Trial]{Name: "dependencies", AllowsWitness: true}
 
 // tryDependencies handles dependenciesRPC.
 func (n *Node) tryDependencies(ctx context.Context, _ string, _ struct{}) (map[string]endpoints.Trial, error) {

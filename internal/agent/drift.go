@@ -2,7 +2,6 @@ package agent
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net"
 	"net/netip"
@@ -26,7 +25,7 @@ import (
 // owner's. Both can be slow when a large file is read for the first time.
 var (
 	filesRPC = transport.Method[drift.Request, drift.Response]{Name: "files", Repeatable: true}
-	driftRPC = transport.Method[drift.Request, drift.Report]{Name: "drift", Repeatable: true}
+	driftRPC = transport.Method[drift.Request, drift.Report]{Name: "drift", Repeatable: true, AllowsWitness: true}
 )
 
 const (
@@ -111,11 +110,8 @@ func (dc *driftChecker) QueryFiles(ctx context.Context, node string, q drift.Req
 	return transport.Call(ctx, dc.links, node, filesRPC, q, filesRPCTimeout)
 }
 
-// handleFiles answers filesRPC. It refuses witnesses, because a stolen one could guess passwords from the checksums.
-func (dc *driftChecker) handleFiles(ctx context.Context, from string, q drift.Request) (drift.Response, error) {
-	if dc.directory.IsWitness(from) {
-		return drift.Response{}, errors.New("a witness has no files to compare")
-	}
+// handleFiles answers filesRPC. It is not for witnesses, because a stolen one could guess passwords from the checksums.
+func (dc *driftChecker) handleFiles(ctx context.Context, _ string, q drift.Request) (drift.Response, error) {
 	return dc.guard.HandleRequest(ctx, q), nil
 }
 

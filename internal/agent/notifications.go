@@ -44,7 +44,7 @@ func (n *Node) logIncidents(ctx context.Context) {
 
 // handleRelay sends a notification on behalf of the leader. It refuses all other callers.
 func (n *Node) handleRelay(ctx context.Context, from string, e notify.RelayRequest) (string, error) {
-	if from != n.raft.Leader() || n.directory.IsWitness(from) {
+	if from != n.raft.Leader() {
 		return "", controller.ErrNotLeader
 	}
 	return n.notifier.Send(ctx, e)
@@ -72,7 +72,7 @@ func (n *Node) RelayNotification(ctx context.Context, e notify.RelayRequest, lim
 }
 
 // quorumAlertRPC queries whether a node handles the quorum alert for a receiver.
-var quorumAlertRPC = transport.Method[string, bool]{Name: "quorum-alert"}
+var quorumAlertRPC = transport.Method[string, bool]{Name: "quorum-alert", AllowsWitness: true}
 
 // quorumAlertTimeout is how long a node waits for the responses to quorumAlertRPC.
 const quorumAlertTimeout = 2 * time.Second

@@ -407,7 +407,7 @@ func (n *Node) buildBackend() {
 	rotation.RegisterHandlers(&n.network.Server)
 	n.addLoops(rotation.Run)
 
-	storeChecker := &admin.StoreChecker{Node: n.id.Name, Links: n.network.Slow, State: n.raft.State}
+	storeChecker := &admin.StoreChecker{Node: n.id.Name, Links: n.network.Slow}
 	storeChecker.RegisterHandlers(&n.network.Server)
 
 	registrar := &members.Registrar{Keys: n.keys, Raft: n.raft, Controller: n.controller, Timing: n.timing.Current}
@@ -497,6 +497,6 @@ func (n *Node) registerHandlers() {
 			return struct{}{}, n.vips.tickles.Receive(from, l)
 		})
 	transport.Handle(server, dependenciesRPC, n.tryDependencies)
-	registerLintHandlers(server, &n.services, n.directory.IsWitness)
-	n.diagnostics.RegisterHandlers(server, n.directory.IsWitness)
+	registerLintHandlers(server, &n.services)
+	n.diagnostics.RegisterHandlers(server)
 }

@@ -2,7 +2,6 @@ package agent
 
 import (
 	"context"
-	"errors"
 	"log/slog"
 	"maps"
 	"net"
@@ -31,10 +30,7 @@ const (
 // returned, because a bond or a second interface may reply for the VIP.
 var ownerMACsRPC = transport.Method[netip.Prefix, []string]{Name: "owner-macs"}
 
-func (n *Node) handleOwnerMACs(_ context.Context, from string, address netip.Prefix) (macs []string, err error) {
-	if n.directory.IsWitness(from) {
-		return nil, errors.New("a witness cannot query MAC addresses")
-	}
+func (n *Node) handleOwnerMACs(_ context.Context, _ string, address netip.Prefix) (macs []string, err error) {
 	snapshot, err := n.stack.VIPs.Snapshot()
 	if err != nil {
 		return nil, err

@@ -133,7 +133,7 @@ func catchUpTimeout(longest, uptime time.Duration, caughtUp bool, leader string)
 }
 
 // mayStopRPC carries the ID of the agent process to the leader. The answer is true when the node may stop.
-var mayStopRPC = transport.Method[string, bool]{Name: "may-stop"}
+var mayStopRPC = transport.Method[string, bool]{Name: "may-stop", AllowsWitness: true}
 
 // ReleaseVote follows Leave. With dynamic quorum or a witness store, it waits until the remaining member keeps quorum
 // without this node, or until ctx ends. Then it hands the leadership over.

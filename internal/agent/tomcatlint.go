@@ -3,7 +3,6 @@ package agent
 import (
 	"cmp"
 	"context"
-	"errors"
 	"net"
 	"slices"
 	"sync"
@@ -17,9 +16,9 @@ import (
 )
 
 // tomcatFactsRPC queries the settings of a node's Tomcats, and sessionRPC makes a node send a test request to
-// one of them.
+// one of them. The second is not for a witness, because a Tomcat may trust requests from its own machine.
 var (
-	tomcatFactsRPC = transport.Method[struct{}, tomcatlint.Facts]{Name: "tomcats"}
+	tomcatFactsRPC = transport.Method[struct{}, tomcatlint.Facts]{Name: "tomcats", AllowsWitness: true}
 	sessionRPC     = transport.Method[tomcatlint.Session, tomcatlint.Session]{Name: "session"}
 )
 
@@ -31,15 +30,11 @@ const (
 
 // registerLintHandlers makes s answer the requests of tomcatLinter. A Tomcat may trust requests from its own
 // machine, so a witness must not be able to trigger one.
-func registerLintHandlers(s *transport.Server, services *serviceList, isWitness func(node string) bool) {
+func registerLintHandlers(s *transport.Server, services *serviceList) {
 	transport.Handle(s, tomcatFactsRPC, func(ctx context.Context, _ string, _ struct{}) (tomcatlint.Facts, error) {
 		return localTomcatFacts(ctx, services)
 	})
-	transport.Handle(s, sessionRPC, func(ctx context.Context, from string,
-		s tomcatlint.Session) (tomcatlint.Session, error) {
-		if isWitness(from) {
-			return s, errors.New("a witness is not allowed to test sessions; run the command on a member")
-		}
+	transport.Handle(s, sessionRPC, func(ctx context.Context, _ string, s tomcatlint.Session) (tomcatlint.Session, error) {
 		ctx, cancel := context.WithTimeout(ctx, sessionTimeout)
 		defer cancel()
 		return tryLocalSession(ctx, services, s)

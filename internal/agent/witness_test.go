@@ -13,14 +13,11 @@ import (
 	"time"
 
 	"hacluster/internal/agent/heartbeat"
-	"hacluster/internal/agent/members"
 	"hacluster/internal/app/balancer"
-	"hacluster/internal/app/drift"
 	"hacluster/internal/app/tomcatlint"
 	"hacluster/internal/core/catalog"
 	"hacluster/internal/core/cluster"
 	"hacluster/internal/core/incident"
-	"hacluster/internal/peer/identity"
 	"hacluster/internal/peer/transport"
 )
 
@@ -104,30 +101,6 @@ func linksTo(t *testing.T, s *transport.Server, from string) *transport.Client {
 	}}
 	t.Cleanup(l.Close)
 	return l
-}
-
-// A Tomcat may trust requests from its own machine.
-func TestWitnessCannotRequestSessionCheck(t *testing.T) {
-	s := &transport.Server{}
-	registerLintHandlers(s, &serviceList{}, isWitness)
-	l := linksTo(t, s, "w")
-	_, err := transport.Call(t.Context(), l, "n1", sessionRPC, tomcatlint.Session{Page: "/manager"}, time.Minute)
-	if err == nil || !strings.Contains(err.Error(), "witness") {
-		t.Errorf("%v", err)
-	}
-}
-
-// A stolen witness could guess passwords from the checksums of files.
-func TestWitnessCannotQueryFiles(t *testing.T) {
-	for from, refused := range map[string]bool{"n2": false, "w": true} {
-		n := &members.Network{}
-		newDriftChecker(&Node{ctx: t.Context(), id: identity.Identity{Name: "n1"}, network: n, waker: &waker{},
-			directory: &members.Directory{Guests: onlyGuest("n2")}})
-		_, err := transport.Call(t.Context(), linksTo(t, &n.Server, from), "n1", filesRPC, drift.Request{}, time.Minute)
-		if (err != nil) != refused || refused && !strings.Contains(err.Error(), "witness") {
-			t.Errorf("%s: %v", from, err)
-		}
-	}
 }
 
 func TestTomcatsOfWitnessAreIgnored(t *testing.T) {

@@ -11,7 +11,8 @@ import (
 	"hacluster/vip/conns"
 )
 
-// ConnListMethod is the RPC that sends a ConnList to a possible owner.
+// ConnListMethod is the RPC that sends a ConnList to a possible owner. It is not for a witness, which could claim the
+// highest epoch and so block the lists of every real owner.
 var ConnListMethod = transport.Method[ConnList, struct{}]{Name: "connections"}
 
 // ConnList lists the open connections of a VIP. The owner sends it to the other possible owners. Each list

@@ -262,8 +262,7 @@ func (r *ConnReplicator) Receive(peer string, l ConnList) error {
 	if !groupExists || !resourceExists || !res.Address {
 		return fmt.Errorf("group %q has no virtual IP resource %q on this node", l.Group, l.Resource)
 	}
-	// A compromised witness could claim the highest epoch, which would block the lists of every real owner.
-	if peer == r.cfg.Node || st.Nodes[peer].Role != cluster.RoleMember {
+	if peer == r.cfg.Node {
 		return errNotOwner
 	}
 	// The sender may know of a later epoch than this node does.

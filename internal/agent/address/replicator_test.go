@@ -2,7 +2,6 @@ package address
 
 import (
 	"encoding/json"
-	"math"
 	"net/netip"
 	"slices"
 	"testing"
@@ -65,24 +64,6 @@ func TestInvalidConnListIsRejected(t *testing.T) {
 		if got, err := l.decode(); err == nil {
 			t.Errorf("%s: %v", name, got)
 		}
-	}
-}
-
-// A compromised witness could send a list with the highest epoch, which would block the lists of every real
-// owner.
-func TestConnListFromWitnessIsRejected(t *testing.T) {
-	st := cluster.State{Nodes: map[string]cluster.NodeState{"a": {Role: cluster.RoleMember},
-		"w": {Role: cluster.RoleWitness}}, Groups: map[string]cluster.GroupState{"web": {Owner: "a", Epoch: 3}},
-		Policy: cluster.Policy{Groups: []cluster.GroupPolicy{{Name: "web",
-			Resources: []cluster.ResourcePolicy{{Name: "ip", Address: true}}}}}}
-	b := NewConnReplicator(ReplicatorConfig{Node: "b", Cluster: fixedState(st)})
-	l := listOf("198.18.0.100", nil)
-	if err := b.Receive("a", l); err != nil {
-		t.Error(err)
-	}
-	l.Epoch = math.MaxUint64
-	if b.Receive("w", l) == nil {
-		t.Error("a witness was believed")
 	}
 }
 

@@ -193,10 +193,7 @@ var checkRPC = transport.Method[Check, deploy.Result]{Name: "check-deployment", 
 func (d *Deployer) RegisterHandlers(s *transport.Server) {
 	d.registerSyncHandlers(s)
 	transport.Handle(s, storeRPC, d.handleStore)
-	transport.Handle(s, checkRPC, func(ctx context.Context, from string, c Check) (deploy.Result, error) {
-		if d.cfg.IsWitness(from) {
-			return deploy.Result{}, errors.New("a witness is not allowed to deploy files")
-		}
+	transport.Handle(s, checkRPC, func(ctx context.Context, _ string, c Check) (deploy.Result, error) {
 		return d.checkLocally(ctx, c), nil
 	})
 }

@@ -102,11 +102,7 @@ func (d *Deployer) callStore(ctx context.Context, member string, r storeRequest)
 	return result, nil
 }
 
-func (d *Deployer) handleStore(ctx context.Context, from string, r storeRequest) (deploy.Result, error) {
-	if d.cfg.IsWitness(from) {
-		return deploy.Result{}, errors.New("a witness is not allowed to deploy files")
-	}
-
+func (d *Deployer) handleStore(ctx context.Context, _ string, r storeRequest) (deploy.Result, error) {
 	// A client can repeat its request while the first one is starting the deployment.
 	if running := d.cfg.State().RunningDeployment(); running != nil && running.Upload == r.Upload {
 		return deploy.Result{}, errors.New("the deployment has already been started")

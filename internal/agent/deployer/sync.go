@@ -2,7 +2,6 @@ package deployer
 
 import (
 	"context"
-	"errors"
 	"maps"
 	"net"
 	"slices"
@@ -50,18 +49,13 @@ type SyncCheckResult struct {
 }
 
 func (d *Deployer) registerSyncHandlers(s *transport.Server) {
-	handleSyncCall(d, s, offerRPC, d.offerFiles)
-	handleSyncCall(d, s, checkSyncRPC, d.checkSyncLocally)
-	handleSyncCall(d, s, sendSyncRPC, d.sendSyncedFiles)
+	transport.Handle(s, offerRPC, ignoringCaller(d.offerFiles))
+	transport.Handle(s, checkSyncRPC, ignoringCaller(d.checkSyncLocally))
+	transport.Handle(s, sendSyncRPC, ignoringCaller(d.sendSyncedFiles))
 }
 
-func handleSyncCall[Q, R any](d *Deployer, s *transport.Server, method transport.Method[Q, R], handle func(context.Context, Q) (R, error)) {
-	transport.Handle(s, method, func(ctx context.Context, from string, query Q) (none R, _ error) {
-		if d.cfg.IsWitness(from) {
-			return none, errors.New("a witness is not allowed to sync files")
-		}
-		return handle(ctx, query)
-	})
+func ignoringCaller[Q, R any](handle func(context.Context, Q) (R, error)) func(context.Context, string, Q) (R, error) {
+	return func(ctx context.Context, _ string, query Q) (R, error) { return handle(ctx, query) }
 }
 
 // CheckSync runs a check on its receiver.

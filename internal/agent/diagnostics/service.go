@@ -19,7 +19,7 @@ type latencyRequest struct {
 
 // A Service calls these methods on other nodes.
 var (
-	latencyRPC = transport.Method[latencyRequest, []api.Latency]{Name: "latency"}
+	latencyRPC = transport.Method[latencyRequest, []api.Latency]{Name: "latency", AllowsWitness: true}
 	reportRPC  = transport.Method[string, string]{Name: "evidence"}
 )
 
@@ -37,14 +37,11 @@ type Service struct {
 
 // RegisterHandlers registers the RPC handlers through which other nodes read this node's latencies and
 // reports.
-func (svc *Service) RegisterHandlers(s *transport.Server, isWitness func(node string) bool) {
+func (svc *Service) RegisterHandlers(s *transport.Server) {
 	transport.Handle(s, latencyRPC, func(_ context.Context, _ string, q latencyRequest) ([]api.Latency, error) {
 		return svc.Latencies.Around(q.Group, q.At), nil
 	})
-	transport.Handle(s, reportRPC, func(_ context.Context, from, file string) (string, error) {
-		if isWitness(from) { // Logs and thread dumps require the operator role, and a witness only has read access.
-			return "", errors.New("a witness is not allowed to read diagnostics; run the command on a member")
-		}
+	transport.Handle(s, reportRPC, func(_ context.Context, _, file string) (string, error) {
 		return readReport(svc.DataDir, file)
 	})
 }

@@ -43,7 +43,7 @@ type Answer struct {
 }
 
 // RPC carries a heartbeat to a voter.
-var RPC = transport.Method[Heartbeat, Answer]{Name: "heartbeat", Inline: true}
+var RPC = transport.Method[Heartbeat, Answer]{Name: "heartbeat", Inline: true, AllowsWitness: true}
 
 // maxInFlight limits the unanswered heartbeats to one address of a voter.
 const maxInFlight = 8

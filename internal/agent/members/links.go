@@ -58,7 +58,7 @@ type LinkConfig struct {
 }
 
 // linksRPC delivers a linkReport.
-var linksRPC = transport.Method[linkReport, struct{}]{Name: "links"}
+var linksRPC = transport.Method[linkReport, struct{}]{Name: "links", AllowsWitness: true}
 
 // NewLinkMonitor creates a LinkMonitor and registers its handler for the reports of other nodes.
 func NewLinkMonitor(n *Network, c LinkConfig) *LinkMonitor {

@@ -26,7 +26,7 @@ const rpcTimeout = time.Second
 const slowHandshakeTimeout = 10 * time.Second
 
 // helloRPC does nothing. It is used to open or test a connection.
-var helloRPC = transport.Method[struct{}, struct{}]{Name: "hello", Inline: true}
+var helloRPC = transport.Method[struct{}, struct{}]{Name: "hello", Inline: true, AllowsWitness: true}
 
 // addressesRPC queries the addresses at which a node listens.
 var addressesRPC = transport.Method[struct{}, []string]{Name: "addresses"}
@@ -125,7 +125,7 @@ func (n *Network) configureServer() {
 		id, ok := transport.PeerOf(c)
 		return id.Name, ok
 	}
-	n.Server.IsRestricted = n.cfg.Directory.IsWitness
+	n.Server.IsWitness = n.cfg.Directory.IsWitness
 	transport.Handle(&n.Server, helloRPC, func(context.Context, string, struct{}) (struct{},
 		error) {
 		return struct{}{}, nil

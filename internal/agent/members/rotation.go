@@ -185,7 +185,7 @@ func (r *Rotation) awaitKeys(ctx context.Context, fingerprint string) []string {
 	}
 }
 
-var keysRPC = transport.Method[keysRequest, keyring]{Name: "keys"}
+var keysRPC = transport.Method[keysRequest, keyring]{Name: "keys", AllowsWitness: true}
 
 // RegisterHandlers makes s answer other nodes' requests for keys.
 func (r *Rotation) RegisterHandlers(s *transport.Server) {

@@ -69,7 +69,7 @@ func newSite(t *testing.T) *site {
 func (s *site) state() cluster.State {
 	member := cluster.NodeState{Role: cluster.RoleMember}
 	return cluster.State{Groups: map[string]cluster.GroupState{"web": s.group},
-		Nodes: map[string]cluster.NodeState{"a": member, "b": member, "c": member, "witness": {Role: cluster.RoleWitness}}}
+		Nodes: map[string]cluster.NodeState{"a": member, "b": member, "c": member}}
 }
 
 func (s *site) restartAgents() {
@@ -261,7 +261,7 @@ func TestOnlyTheNextOwnerMayFetch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSite(t)
 		s.move("b")
-		for node, want := range map[string]string{"b": "one", "c": "", "witness": ""} {
+		for node, want := range map[string]string{"b": "one", "c": ""} {
 			chunk, err := s.members["a"].Serve(t.Context(), node, Request{Group: "web", Resource: "tomcat", Epoch: 1})
 			if string(chunk.Data) != want {
 				t.Errorf("%s got %q, %v", node, chunk.Data, err)

@@ -175,10 +175,6 @@ func (m *Mover) callWithRetries(ctx context.Context, node string, r Request) (Ch
 
 // Serve answers RPC.
 func (m *Mover) Serve(ctx context.Context, from string, r Request) (Chunk, error) {
-	if m.cfg.State().Nodes[from].Role == cluster.RoleWitness {
-		return Chunk{}, errors.New("a witness must not read sessions")
-	}
-
 	// This node may not have applied the change of owner yet, or its agent may just have started.
 	var s service
 	isNextOwner := waitUntil(ctx, CallTimeout/2, func() bool {

@@ -88,7 +88,7 @@ func (f *fakeMachine) Remove(name string) error {
 // newMember returns a member that has mounted a share of its own. The owner of the group is "a".
 func newMember(node string) (*Monitor, *fakeMachine) {
 	st := cluster.State{
-		Nodes:  map[string]cluster.NodeState{"a": {Role: cluster.RoleMember}, "b": {Role: cluster.RoleMember}, "w": {Role: cluster.RoleWitness}},
+		Nodes:  map[string]cluster.NodeState{"a": {Role: cluster.RoleMember}, "b": {Role: cluster.RoleMember}},
 		Groups: map[string]cluster.GroupState{"web": {Owner: "a"}},
 	}
 	m := NewMonitor(Config{Node: node, Log: slog.New(slog.DiscardHandler), State: func() cluster.State { return st }, Wake: func() {},
@@ -208,13 +208,6 @@ func TestStandbyReadiness(t *testing.T) {
 		if len(f.files) > 0 {
 			t.Errorf("%s: files were left: %v", name, f.files)
 		}
-	}
-}
-
-func TestWitnessCannotCheckDirectories(t *testing.T) {
-	m, _ := newMember("a")
-	if _, err := m.Serve(t.Context(), "w", Request{Action: CheckExists, Directory: Directory{Path: "/"}}); err == nil {
-		t.Error("the request was served")
 	}
 }
 

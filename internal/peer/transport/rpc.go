@@ -70,10 +70,17 @@ func readFrame(r *bufio.Reader, maxSize uint32) (frame, int, error) {
 // ErrUnknownMethod is the error that a Server sends for a method without a handler.
 var ErrUnknownMethod = errors.New("this agent does not support the request. Upgrade had on this node")
 
+// ErrWitnessRefused is the error that a Server sends to a witness for a method without AllowsWitness.
+var ErrWitnessRefused = errors.New("a witness is not allowed to make this request; run the command on a member")
+
 // Method describes an RPC with its request and response types, which are encoded as JSON.
 type Method[Req, Resp any] struct {
 	Name   string // identifies the method on the wire
 	Inline bool   // the handler never blocks, so it runs on the goroutine that reads the connection
+
+	// AllowsWitness lets a witness call the method. A witness often runs on a less protected machine, so the handler
+	// must then be safe against a compromised caller, and its response must contain no secrets.
+	AllowsWitness bool
 
 	// Repeatable means that a request may safely arrive twice. Call then repeats it once, with a new timeout, if the
 	// connection breaks. After a peer has crashed and restarted, only a request reveals that its connection is dead.

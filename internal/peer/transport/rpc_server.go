@@ -21,15 +21,16 @@ const (
 
 var errBusy = fmt.Errorf("the peer is already handling %d requests from this node", maxConcurrentRequests)
 
-// Server handles RPC requests from peers. Register all handlers with Handle before calling Serve. Each
-// handler is responsible for authorizing its caller.
+// Server handles RPC requests from peers. Register all handlers with Handle before calling Serve. A member may
+// call every method, and a witness only those with AllowsWitness.
 type Server struct {
 	// Authenticate is required and returns the name in the peer's certificate. It is called before every request.
 	Authenticate func(net.Conn) (peer string, ok bool)
-	// IsRestricted optionally reports whether a peer's requests are limited in size and rate. It is meant for
-	// witnesses: a compromised witness could otherwise keep a member busy until its lease expires.
-	IsRestricted func(peer string) bool
-	limiter      *rate.Limiter // bytes from all restricted peers
+	// IsWitness reports whether a peer has only the rights of a witness. If it is nil, all peers are members. The
+	// requests of a witness are also limited in size and rate, because a compromised witness could otherwise keep a
+	// member busy until its lease expires.
+	IsWitness func(peer string) bool
+	limiter   *rate.Limiter // bytes from all witnesses
 
 	handlers map[string]handler
 
@@ -39,8 +40,9 @@ type Server struct {
 }
 
 type handler struct {
-	inline bool
-	serve  func(ctx context.Context, from string, body json.RawMessage) (any, error)
+	inline        bool
+	allowsWitness bool
+	serve         func(ctx context.Context, from string, body json.RawMessage) (any, error)
 }
 
 // Handle registers the handler for a method. The caller receives an error from serve as a RemoteError.
@@ -51,7 +53,8 @@ func Handle[Req, Resp any](s *Server, method Method[Req, Resp],
 		s.limiter = rate.NewLimiter(restrictedBytesPerSecond, 2*maxRestrictedFrameSize)
 	}
 	s.handlers[method.Name] = handler{
-		inline: method.Inline,
+		inline:        method.Inline,
+		allowsWitness: method.AllowsWitness,
 		serve: func(ctx context.Context, from string, body json.RawMessage) (any, error) {
 			var request Req
 			if err := json.Unmarshal(body, &request); err != nil {
@@ -111,7 +114,7 @@ func (s *Server) ServeConn(ctx context.Context, conn net.Conn) {
 	}
 	r := bufio.NewReader(conn)
 	maxSize := uint32(maxFrameSize)
-	restricted := s.IsRestricted != nil && s.IsRestricted(peer)
+	restricted := s.isWitness(peer)
 	if restricted {
 		maxSize = maxRestrictedFrameSize
 	}
@@ -145,6 +148,8 @@ func (s *Server) ServeConn(ctx context.Context, conn net.Conn) {
 		})
 	}
 }
+
+func (s *Server) isWitness(peer string) bool { return s.IsWitness != nil && s.IsWitness(peer) }
 
 // waitForRateLimit waits until a restricted peer may send size bytes. It returns false if that would take
 // longer than maxRateLimitDelay. Otherwise a compromised witness could reserve minutes of capacity and so
@@ -181,6 +186,11 @@ func (s *Server) dispatch(ctx context.Context, peer string, f frame) frame {
 	h, known := s.handlers[f.Method]
 	if !known {
 		return frame{ID: f.ID, Error: ErrUnknownMethod.Error()}
+	}
+	// The role is checked for each request, because it can change while the connection is open.
+	//safeguard:witness-calls-any-method
+	if !h.allowsWitness && s.isWitness(peer) {
+		return frame{ID: f.ID, Error: ErrWitnessRefused.Error()}
 	}
 	a, err := h.serve(ctx, peer, f.Body)
 	if err != nil {

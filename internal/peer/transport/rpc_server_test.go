@@ -211,8 +211,8 @@ func TestUnauthenticatedConnectionIsClosed(t *testing.T) {
 
 // A compromised witness sends requests as fast as the network allows.
 func TestRestrictedPeerIsRateLimited(t *testing.T) {
-	s := &Server{IsRestricted: func(string) bool { return true }}
-	length := Method[string, int]{Name: "length"}
+	s := &Server{IsWitness: func(string) bool { return true }}
+	length := Method[string, int]{Name: "length", AllowsWitness: true}
 	Handle(s, length, func(_ context.Context, _, q string) (int, error) { return len(q), nil })
 	withServer(t, s, func(t *testing.T, l *Client) {
 		if _, err := Call(t.Context(), l, "a", length, strings.Repeat("x", maxRestrictedFrameSize), time.Second); err == nil {
@@ -231,8 +231,8 @@ func TestRestrictedPeerIsRateLimited(t *testing.T) {
 }
 
 func TestRateLimitCountsWholeFrame(t *testing.T) {
-	s := &Server{IsRestricted: func(string) bool { return true }}
-	padded := Method[int, int]{Name: strings.Repeat("x", 31*frameOverhead)}
+	s := &Server{IsWitness: func(string) bool { return true }}
+	padded := Method[int, int]{Name: strings.Repeat("x", 31*frameOverhead), AllowsWitness: true}
 	Handle(s, padded, func(context.Context, string, int) (int, error) { return 0, nil })
 	withServer(t, s, func(t *testing.T, l *Client) {
 		started := time.Now()

@@ -75,6 +75,8 @@ var accessMutants = []mutation{
 		"_ = d.Router.Relays(node)", tests("internal/peer/transport", "TestDialFallsBackToRelay")},
 	{"new-connection-dropped", "the connection to a distant witness is dropped as soon as it is made",
 		"if errors.Is(ctx.Err(), context.DeadlineExceeded) {", tests("internal/peer/transport", "TestClientReconnectsToHighLatencyPeer")},
+	{"witness-calls-any-method", "a compromised witness reads sessions and checksums, and deploys files",
+		"if false {", tests("internal/agent", "TestWitnessMayCallOnlyDeclaredMethods")},
 	{"witness-talks", "requests from a witness are not rate limited",
 		"if false {", tests("internal/peer/transport", "TestRestrictedPeerIsRateLimited")},
 }
