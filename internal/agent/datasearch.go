@@ -62,7 +62,7 @@ func (n *Node) searchLocalData(ctx context.Context) []incident.Condition {
 }
 
 // searchOwnersData returns the undeclared data that each group has on its owner now. The periodic search would miss
-// an upload just before a switchover. Owners that do not respond, or that run version 2.0, are omitted.
+// an upload just before a switchover. Owners that do not respond are omitted.
 func (n *Node) searchOwnersData(ctx context.Context) []incident.Condition {
 	st := n.state()
 	var owners []string

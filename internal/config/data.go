@@ -21,9 +21,6 @@ const (
 func parseData(t *schema.Table) (shared, local []string) {
 	listedIn := map[string]string{}
 	parse := func(key, example string) (dirs []string) {
-		if t.Has(key) {
-			dirs = []string{} // See HasDataKeys.
-		}
 		for _, entry := range t.List(key, example) {
 			dir := path.Clean(entry.Value)
 			switch {
@@ -41,11 +38,6 @@ func parseData(t *schema.Table) (shared, local []string) {
 		return dirs
 	}
 	return parse(keySharedData, `["/srv/uploads"]`), parse(keyLocalData, `["/var/cache/shop"]`)
-}
-
-// HasDataKeys reports whether a group sets shared_data or local_data, even to an empty list. Version 2.0 cannot parse that.
-func (c Cluster) HasDataKeys() bool {
-	return slices.ContainsFunc(c.Groups, func(g Group) bool { return g.SharedData != nil || g.LocalData != nil })
 }
 
 // DeclareData returns the text of a cluster.toml in which a group lists a clean path in shared_data or in local_data, and

@@ -18,10 +18,11 @@ import (
 
 const (
 	// previousVersion is the release from which clusters upgrade to this source tree. It is built from previousCommit.
-	previousVersion = "2.0.0"
-	previousCommit  = "84fc4a75"
-	// upgradeTarget is the version that the tests give to this source tree. It is later than every release.
-	upgradeTarget = "2.999.0"
+	previousVersion = "2.1.0"
+	previousCommit  = "7239f931"
+	// upgradeTarget is the version that the tests give to this source tree. It is the next minor version, and later than
+	// all its releases.
+	upgradeTarget = "2.2.999"
 
 	upgradeBackup = "/root/before-upgrade.backup"
 )
@@ -35,17 +36,24 @@ var (
 func buildUpgradePackages(t *testing.T) (older, newer debPackage) {
 	t.Helper()
 	if *olderFlag != "" {
-		older = readPackage(t, *olderFlag)
-	} else {
-		source := t.TempDir()
-		runScript(t, `git archive "$1" | tar -x -C "$2"`, previousCommit, source)
-		older = buildPackage(t, source, previousVersion)
+		return readPackage(t, *olderFlag), buildUpgradeTarget(t)
 	}
+	return buildRelease(t, previousCommit, previousVersion), buildUpgradeTarget(t)
+}
 
+func buildRelease(t *testing.T, commit, version string) debPackage {
+	t.Helper()
+	source := t.TempDir()
+	runScript(t, `git archive "$1" | tar -x -C "$2"`, commit, source)
+	return buildPackage(t, source, version)
+}
+
+func buildUpgradeTarget(t *testing.T) debPackage {
+	t.Helper()
 	if *newerFlag != "" {
-		return older, readPackage(t, *newerFlag)
+		return readPackage(t, *newerFlag)
 	}
-	return older, buildPackage(t, ".", upgradeTarget)
+	return buildPackage(t, ".", upgradeTarget)
 }
 
 func readPackage(t *testing.T, file string) debPackage {
@@ -82,9 +90,7 @@ func TestUpgradeFromPreviousRelease(t *testing.T) {
 
 			// Stop before the last node. Without a witness, the switchover also changes the version of the leader.
 			s.install(newer, others...)
-			s.expectSyncNamesOlderNode(owner, older)
-			s.switchOver(standby)
-			s.expectSyncNamesOlderNode(owner, older)
+			s.syncAndSwitchOver(standby)
 
 			// The group returns to the older version. Two servers alone survive only the loss of the standby.
 			if noWitness {
@@ -92,7 +98,7 @@ func TestUpgradeFromPreviousRelease(t *testing.T) {
 					s.powerOffAndWait(owner)
 					s.must(s.PowerOn(owner))
 				})
-				s.switchOver(owner)
+				s.syncAndSwitchOver(owner)
 			} else {
 				s.observeUsers("power cut of the owner", func() {
 					s.powerOffAndWait(standby)
@@ -118,6 +124,35 @@ func TestUpgradeFromPreviousRelease(t *testing.T) {
 			s.restoreBackup()
 		})
 	}
+}
+
+// An administrator installs this version on a cluster that runs the version before the previous one. Users must not notice,
+// and the printed advice must lead to a supported cluster.
+func TestUpgradeThatSkipsARelease(t *testing.T) {
+	t.Parallel()
+	oldest := buildRelease(t, "84fc4a75", "2.0.0")
+	older, newer := buildUpgradePackages(t)
+	s := &upgradeSite{shopSite: newShopSite(t, shopOptions{Package: oldest.file})}
+	s.startUsers()
+	owner := s.owner()
+	standby := OtherMember(owner)
+
+	advice := owner + " to version 2.1 first"
+	s.expectUnnoticed("skipping a release", func() {
+		for _, node := range []string{"witness", standby} {
+			s.must(s.Upgrade(s.ctx, node, newer.file))
+			s.mustBeReady()
+		}
+		for _, command := range []string{"hactl status", "hactl cluster upgrade-status", "hactl config drift", "journalctl -u had | grep unsupported"} {
+			s.eventually(command+" gives the advice", func() (bool, string) {
+				out, _ := s.try(standby, command)
+				return strings.Contains(unwrapLines(out), advice), out
+			})
+		}
+	})
+
+	s.install(older, "witness", standby, owner)
+	s.waitUpgradeStatus(older.version, "")
 }
 
 func (s *upgradeSite) startUsers() {
@@ -199,23 +234,25 @@ func (s *upgradeSite) waitUpgradeStatus(version, next string) {
 	})
 }
 
-// switchOver moves the group with the hactl of the target. Requests fail while the cold standby starts.
-func (s *upgradeSite) switchOver(target string) {
+// syncAndSwitchOver changes a file on the owner, and moves the group with the hactl of the target. The two versions must
+// find the difference, and copy the file. Requests fail while the cold standby starts.
+func (s *upgradeSite) syncAndSwitchOver(target string) {
 	s.t.Helper()
-	s.expectSessionsKept("switchover to "+target, func() { s.run(target, "hactl switchover --yes --wait") })
+	const switchover = "hactl switchover --yes --wait"
+	s.expectUnnoticed("sync to "+target, func() {
+		s.run(OtherMember(target), fmt.Sprintf("echo shop.before.%s=1 >> %s", target, s.Layout.Settings))
+		refusal, err := s.try(target, switchover)
+		if err == nil {
+			s.t.Fatal("the switchover to an older file was not refused")
+		}
+		s.followRemedy(target, refusal, []string{s.Layout.Settings})
+	})
+
+	s.expectSessionsKept("switchover to "+target, func() { s.run(target, switchover) })
 	if owner := s.owner(); owner != target {
 		s.t.Fatalf("%s owns the group after a switchover to %s", owner, target)
 	}
 	s.expectView(s.viewOf(2))
-}
-
-// expectSyncNamesOlderNode runs hactl sync on the other member, which has been upgraded.
-func (s *upgradeSite) expectSyncNamesOlderNode(node string, older debPackage) {
-	s.t.Helper()
-	want := node + " runs version v" + older.version
-	if out, err := s.try(OtherMember(node), "hactl sync --yes"); err == nil || !strings.Contains(unwrapLines(out), want) {
-		s.t.Errorf("hactl sync was not refused with %q", want)
-	}
 }
 
 // restoreBackup restores the backup of the previous release into the running cluster, and then as a new cluster.

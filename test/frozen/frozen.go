@@ -12,6 +12,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 
 	"golang.org/x/mod/semver"
@@ -27,6 +28,12 @@ const (
 	adviceNew = `Follow "Keep versions compatible" in CONTRIBUTING.md, and then run ./scripts/freeze with the version ` +
 		`of the next release.`
 )
+
+// retiredFields lists, by sample, the fields of messages that only a version which can no longer be a peer has used. The
+// current code may lose them. Stored data has no such fields.
+var retiredFields = map[string][]string{
+	"rpc-files.json": {".response.files.", ".response.installed.", ".response.per_node."}, // Version 2.0 compared these.
+}
 
 // JSON checks the JSON encoding of type T against the samples NAME.json.
 func JSON[T any](t *testing.T, name string) {
@@ -83,7 +90,11 @@ func Files(t *testing.T, name string, write func(dir string), check func(t *test
 // CheckNothingLost fails the test unless the JSON encoding of current has every value of a sample file.
 func CheckNothingLost(t *testing.T, path string, current any) {
 	t.Helper()
-	if lost := missingValues(decodeJSON(t, ReadFile(t, path)), decodeJSON(t, encodeJSON(t, current)), ""); len(lost) > 0 {
+	lost := missingValues(decodeJSON(t, ReadFile(t, path)), decodeJSON(t, encodeJSON(t, current)), "")
+	for _, field := range retiredFields[filepath.Base(path)] {
+		lost = slices.DeleteFunc(lost, func(value string) bool { return strings.HasPrefix(value, field) })
+	}
+	if len(lost) > 0 {
 		t.Errorf("the current code loses or changes these values of %s: %q\n%s", path, lost, adviceLost)
 	}
 }

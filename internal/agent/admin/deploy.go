@@ -89,12 +89,12 @@ func (b *Backend) startDeployment(ctx context.Context, req api.DeployRequest) (a
 	if now.ConfigVersion != st.ConfigVersion || !slices.Equal(now.PossibleOwners(group), members) || lastNumber(now) != lastNumber(st) {
 		return api.Reply{}, api.Errorf(api.CodeRefused, "run the command again", "the cluster has changed while the files were checked")
 	}
-	d.Migration = check.newMigration(now, d, b.Controller.CheckFormat(cluster.Format21))
+	d.Migration = check.newMigration(now, d)
 	proposal, err := b.planDeployment(now, d, skipped...)
 	if err != nil {
 		return api.Reply{}, err
 	}
-	proposal.Command.(cluster.StartRollingRun).Run.AllowOlder = req.AllowOlder && b.rechecksFiles()
+	proposal.Command.(cluster.StartRollingRun).Run.AllowOlder = req.AllowOlder
 	if err := b.Controller.Submit(ctx, req, proposal); err != nil {
 		return api.Reply{}, err
 	}

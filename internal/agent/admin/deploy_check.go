@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"hacluster/internal/agent/controller"
 	"hacluster/internal/agent/deployer"
 	"hacluster/internal/app/deploy"
 	"hacluster/internal/app/drift"
@@ -53,15 +54,15 @@ func (b *Backend) checkDeployment(ctx context.Context, st cluster.State, req api
 			return nil, api.Errorf(api.CodeRefused, cmp.Or(result.Remedy, "correct the problem, and run the command again"),
 				"cannot deploy to resource %s on %s: %s. Nothing was changed", d.Resource, c.members[i], result.Error)
 		}
+		if len(result.Details) != len(d.Files) { // Only version 2.0 does not describe each file.
+			return nil, controller.UnsupportedPeerError(c.members[i])
+		}
 	}
 	if c.isUnchanged() {
 		return c, nil
 	}
 
 	c.describeChanges()
-	if err := c.checkOlderMembers(); err != nil {
-		return nil, err
-	}
 	if err := c.checkLosses(); err != nil {
 		return nil, err
 	}
@@ -85,15 +86,10 @@ func (c *deploymentCheck) checkRestore(ctx context.Context) []deploy.Result {
 	return c.Deployer.CheckMembers(ctx, c.members, check)
 }
 
-// hasDetails reports whether a member has described each file, which version 2.0 does not do.
-func (c *deploymentCheck) hasDetails(member int) bool {
-	return len(c.results[member].Details) == len(c.deployment.Files)
-}
-
 // isCurrent reports whether a member has the files already, and works with them if it runs the service.
 func (c *deploymentCheck) isCurrent(member int) bool {
 	d, node := c.deployment, c.members[member]
-	if d.Reverts || !c.hasDetails(member) {
+	if d.Reverts {
 		return false
 	}
 	view, _ := c.Controller.View()
@@ -134,32 +130,6 @@ func (c *deploymentCheck) warnf(format string, args ...any) {
 	c.reply.Warnings = append(c.reply.Warnings, fmt.Sprintf(format, args...))
 }
 
-// checkOlderMembers refuses a deployment that a member with version 2.0 would not carry out like the others.
-func (c *deploymentCheck) checkOlderMembers() error {
-	for older, node := range c.members {
-		if c.hasDetails(older) {
-			continue
-		}
-		c.warnf("node %s runs an older version of had. It keeps no removed files beyond the next deployment, and a rollback "+
-			"restores its own previous files, which are not compared", node)
-		if c.deployment.Reverts || c.req.AllowDifferent {
-			continue
-		}
-
-		for _, result := range c.results {
-			for i, detail := range result.Details {
-				isIgnoredThere := c.results[older].Changes[i].IsApplication && !result.Changes[i].IsApplication
-				if isIgnoredThere || len(detail.Superseded) > 0 {
-					return api.Errorf(api.CodeRefused, "upgrade had on that node. To deploy anyway, add --allow-different",
-						"node %s runs an older version of had, which would not replace the file from which Tomcat loads %s. "+
-							"Nothing was changed", node, detail.Application)
-				}
-			}
-		}
-	}
-	return nil
-}
-
 // checkLosses refuses a deployment that would remove files which exist only in an unpacked application.
 func (c *deploymentCheck) checkLosses() error {
 	var losses []string
@@ -197,9 +167,6 @@ func (c *deploymentCheck) checkLosses() error {
 // needsEarlier reports whether a rollback of a file must give a member the earlier version of the reference. Applications
 // must be equal on all members. Other files may differ on purpose, unless the comparison reports them.
 func (c *deploymentCheck) needsEarlier(ctx context.Context, member, file int) bool {
-	if !c.hasDetails(member) || !c.hasDetails(c.reference) {
-		return false
-	}
 	own, wanted := c.results[member].Details[file], c.results[c.reference].Details[file]
 	if own.Earlier == wanted.Earlier {
 		return false
@@ -227,7 +194,7 @@ func (c *deploymentCheck) prepareRollback(ctx context.Context) {
 	// If the owner has the files already, the deployment only repairs a member. The version to roll back to must stay.
 	var last []deploy.Result
 	isNew := func(d deploy.Detail) bool { return !d.IsInstalled }
-	if c.hasDetails(c.reference) && !slices.ContainsFunc(c.results[c.reference].Details, isNew) {
+	if !slices.ContainsFunc(c.results[c.reference].Details, isNew) {
 		last = c.checkRestore(ctx)
 	}
 	findInLast := func(member, file int) (deployer.StoredFile, bool) {
@@ -260,8 +227,9 @@ func (c *deploymentCheck) prepareRollback(ctx context.Context) {
 
 // replaceLostUploads lets the members take part in a rollback that were reverted or rebuilt since the deployment.
 func (c *deploymentCheck) replaceLostUploads(ctx context.Context) (err error) {
-	if !c.hasDetails(c.reference) {
-		holder := slices.IndexFunc(c.results, func(r deploy.Result) bool { return len(r.Details) > 0 })
+	hasUpload := func(r deploy.Result) bool { return len(r.Details) > 0 }
+	if !hasUpload(c.results[c.reference]) {
+		holder := slices.IndexFunc(c.results, hasUpload)
 		if holder < 0 {
 			return nil
 		}
@@ -338,11 +306,8 @@ func (c *deploymentCheck) describeChanges() {
 		result := c.results[member]
 		isPreviewOnly := slices.Contains(c.lacksUpload, node)
 		for i, change := range result.Changes {
-			var detail deploy.Detail
-			if c.hasDetails(member) {
-				detail = result.Details[i]
-				change.Existed = detail.Earlier != deploy.Version{}
-			}
+			detail := result.Details[i]
+			change.Existed = detail.Earlier != deploy.Version{}
 			c.reply.EndsSessions = c.reply.EndsSessions || detail.Earlier.Name != ""
 			if detail.IsReplicated && !slices.Contains(c.reply.ReplicatedFiles, i) {
 				c.reply.ReplicatedFiles = append(c.reply.ReplicatedFiles, i)

@@ -94,12 +94,6 @@ func (b *Backend) refuseOlderFiles(ctx context.Context, handovers []handover) (w
 	return warnings, nil
 }
 
-// rechecksFiles reports whether the scheduler repeats the check of a request, and must therefore know of an override.
-func (b *Backend) rechecksFiles() bool {
-	view, _ := b.Controller.View()
-	return !scheduler.ChecksFilesOnlyOnRequest(b.Raft.State(), view)
-}
-
 func olderFilesError(older catalog.Message) error {
 	return api.Errorf(api.CodeRefused, api.HintFor(older)+". Then repeat this command. To accept the older files instead, add "+
 		"--allow-older", "%s. Nothing was changed", older)

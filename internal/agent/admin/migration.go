@@ -9,15 +9,9 @@ import (
 	"hacluster/internal/manage/api"
 )
 
-// newMigration returns the Migration of a deployment that the members have checked. It is nil for an ordinary deployment,
-// and while a node may be unable to store it. formatErr is the result of Controller.CheckFormat.
-func (c *deploymentCheck) newMigration(st cluster.State, d cluster.Deployment, formatErr error) *cluster.Migration {
+// newMigration returns the Migration of a deployment that the members have checked. It is nil for an ordinary deployment.
+func (c *deploymentCheck) newMigration(st cluster.State, d cluster.Deployment) *cluster.Migration {
 	if !d.NoRollback {
-		return nil
-	}
-	if formatErr != nil {
-		c.warnf("a member with the previous application can still take over (%v). "+
-			"If this deployment does not finish, drain the members that it has not updated", formatErr)
 		return nil
 	}
 

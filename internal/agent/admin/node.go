@@ -48,8 +48,7 @@ func (b *Backend) setNodeState(ctx context.Context, admin cluster.Admin, req api
 	hasTurn := state.Rolling.Current() != nil && slices.ContainsFunc(state.Rolling.Turns, func(t cluster.RollingTurn) bool {
 		return t.Node == req.Node // The rollback of a deployment repeats a finished turn.
 	})
-	conflictsWithRun := hasTurn && state.AdminAfterTurn(req.Node) != admin
-	outlastsRun := conflictsWithRun && b.Controller.CheckFormat(cluster.Format21) == nil
+	outlastsRun := hasTurn && state.AdminAfterTurn(req.Node) != admin
 
 	unchanged := !outlastsRun && node.Admin == admin && node.DrainForce == req.Force && node.DrainTo == req.To &&
 		node.DrainAllowsOlder == req.AllowOlder
@@ -84,7 +83,7 @@ func (b *Backend) setNodeState(ctx context.Context, admin cluster.Admin, req api
 			}
 		}
 
-		drain := cluster.DrainOptions{Timeout: req.Drain, To: req.To, AllowOlder: req.AllowOlder && b.rechecksFiles()}
+		drain := cluster.DrainOptions{Timeout: req.Drain, To: req.To, AllowOlder: req.AllowOlder}
 		c.Command = cluster.SetNodeAdmin{Node: req.Node, Admin: admin, Force: req.Force, Drain: drain, OutlastsRun: outlastsRun}
 		reply.Message += b.previewMoves(c)
 		if hasMember, drainTimeout := b.Balancers.HasMember(req.Node); hasMember && !req.Force {
@@ -108,10 +107,6 @@ func (b *Backend) setNodeState(ctx context.Context, admin cluster.Admin, req api
 			reply.Warnings = []string{"services that fail on " + req.Node + " are not restarted, and no notification is sent: " +
 				api.MaintenanceNote(*m).Explain(nil)}
 		}
-	}
-	if conflictsWithRun && !outlastsRun && admin != cluster.AdminUp {
-		reply.Warnings = append(reply.Warnings, "the run in progress may resume "+req.Node+", because not every node is known to "+
-			"run had 2.1 or later. Repeat this command when `hactl rolling status` shows that the run has ended")
 	}
 	if reply.Unchanged {
 		return reply, nil

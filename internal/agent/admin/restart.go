@@ -29,9 +29,7 @@ func (b *Backend) restartResource(ctx context.Context, req api.RestartResourceRe
 	switch {
 	case plan.MovesTo == "":
 	case req.AllowOlder:
-		if b.rechecksFiles() {
-			plan = plan.AllowingOlder()
-		}
+		plan = plan.AllowingOlder()
 	default:
 		var older catalog.Message
 		if older, warnings = b.checkHandovers(ctx, b.planHandovers(req.Group, node, plan.MovesTo)); !older.IsZero() {

@@ -27,31 +27,19 @@ func (b *Backend) startRollingRun(ctx context.Context, req api.StartRollingReque
 
 	// The command may give the first member the files that the later members have, so those are checked in their turns.
 	var handovers []handover
-	for _, node := range names {
-		if r.AllowOlder || b.Raft.State().Nodes[node].Role != cluster.RoleMember {
-			continue
-		}
-		handovers = append(handovers, b.planHandovers("", node, "")...)
-		if b.rechecksFiles() {
-			break
-		}
+	isMember := func(node string) bool { return b.Raft.State().Nodes[node].Role == cluster.RoleMember }
+	if first := slices.IndexFunc(names, isMember); first >= 0 && !r.AllowOlder {
+		handovers = b.planHandovers("", names[first], "")
 	}
 	warnings, err := b.refuseOlderFiles(ctx, handovers)
 	if err != nil {
 		return api.Reply{}, err
 	}
-	r.AllowOlder = r.AllowOlder && b.rechecksFiles()
 
-	r.Requested = nil
-	suspended := b.Raft.State().SuspendedNodes()
-	if b.Controller.CheckFormat(cluster.Format21) == nil {
-		r.Requested = suspended
-	}
+	r.Requested = b.Raft.State().SuspendedNodes()
 	for _, node := range names {
 		if r.Requested[node] != "" {
 			warnings = append(warnings, "node "+node+" is paused or drained, and stays so until you run `hactl node resume "+node+"`")
-		} else if suspended[node] != "" {
-			warnings = append(warnings, "node "+node+" is paused or drained, and the run resumes it after its turn")
 		}
 	}
 
@@ -79,7 +67,7 @@ func sortTurns(st cluster.State, turns []cluster.RollingTurn) []cluster.RollingT
 // advanceRollingRun records the progress that hactl reports for the current node of the rolling run.
 func (b *Backend) advanceRollingRun(ctx context.Context, req api.RollingTurnRequest) (api.Reply, error) {
 	t := req.Rolling.Turns[0]
-	t.Why = catalog.ValidText(t.Why) // Version 2.0 would not truncate it when it applies the command.
+	t.Why = catalog.ValidText(t.Why) // The output of a command must not inflate the Raft log.
 	st := b.Raft.State()
 	if st.RunningDeployment() != nil {
 		return api.Reply{}, api.Errorf(api.CodeRefused, "run `hactl rolling status` to see its progress", "only the cluster can advance a deployment")

@@ -218,7 +218,7 @@ func (b *Backend) proposeSync(ctx context.Context, before cluster.State, plan *s
 	if !why.IsZero() {
 		return d, proposal, api.Errorf(api.CodeRefused, api.HintFor(why), "%s", why)
 	}
-	proposal.Command.(cluster.StartRollingRun).Run.AllowOlder = plan.req.AllowOlder && b.rechecksFiles()
+	proposal.Command.(cluster.StartRollingRun).Run.AllowOlder = plan.req.AllowOlder
 	return d, proposal, nil
 }
 

@@ -98,9 +98,6 @@ func (l *Leader) apply(ctx context.Context, req api.ApplyRequest, from *backup.B
 		return api.Reply{}, err
 	}
 	old, _ := config.ParseApplied(st) // empty if there is none yet, or if this version cannot parse it
-	if err := checkNewKeys(old, next, l.Controller.CheckFormat); err != nil {
-		return api.Reply{}, err
-	}
 	findings, err := l.runPreflight(ctx, st, old, next)
 	if err != nil {
 		return api.Reply{}, err

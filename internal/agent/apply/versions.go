@@ -2,14 +2,12 @@ package apply
 
 import (
 	"context"
-	"errors"
 	"maps"
 	"slices"
 	"strings"
 
 	"hacluster/internal/config"
 	"hacluster/internal/core/cluster"
-	"hacluster/internal/manage/api"
 )
 
 // draft is a proposed configuration in the form in which agents would receive it.
@@ -47,19 +45,6 @@ func (l *Leader) checkVersions(ctx context.Context, st cluster.State, d draft) e
 		}
 	}
 	return refuseUnparsable(callNodes(ctx, l, requests, parseRPC, parseErrors, preflightTimeout))
-}
-
-// checkNewKeys refuses the first use of keys that version 2.0 cannot parse, unless every node is known to be newer. Unlike
-// checkVersions, it covers the witness and the nodes that are down. Later changes must remain possible while a node is down.
-func checkNewKeys(old, next config.Cluster, checkFormat func(cluster.Format) error) error {
-	if old.HasDataKeys() || !next.HasDataKeys() {
-		return nil
-	}
-	err := checkFormat(cluster.Format21)
-	if refusal, ok := errors.AsType[*api.Error](err); ok {
-		refusal.Message = "cannot set shared_data or local_data: " + refusal.Message
-	}
-	return err
 }
 
 // refuseUnparsable returns a refusal for the first node that reported parse errors, or nil.

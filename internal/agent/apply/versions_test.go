@@ -4,9 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"hacluster/internal/config"
 	"hacluster/internal/core/cluster"
-	"hacluster/internal/manage/api"
 )
 
 func TestConfigUnparsableByMemberIsRefused(t *testing.T) {
@@ -25,32 +23,6 @@ func TestMixedVersionHint(t *testing.T) {
 		got := mixedVersionHint("a", map[string]cluster.Report{"a": {Version: "1.0.0"}, "b": {Version: other}})
 		if strings.Contains(got, "a may run an older version") != suspected {
 			t.Errorf("beside %s: %q", other, got)
-		}
-	}
-}
-
-func TestFirstUseOfDataKeysNeedsEveryNodeUpgraded(t *testing.T) {
-	parse := func(line string) config.Cluster {
-		c, err := config.ParseApplied(cluster.State{ConfigText: "name = 'idm'\n[[group]]\nname = 'web'\n" + line +
-			"\nresource = [{ name = 'a', type = 'systemd', unit = 'a.service' }]"})
-		if err != nil {
-			t.Fatal(err)
-		}
-		return c
-	}
-	oldWitness := func(cluster.Format) error { return api.Errorf(api.CodeRefused, "upgrade", "witness is old") }
-
-	for _, c := range []struct {
-		old, next string
-		isRefused bool
-	}{
-		{"", "", false},
-		{"", "shared_data = ['/a']", true},
-		{"", "local_data = []", true},
-		{"local_data = ['/a']", "local_data = ['/b']", false},
-	} {
-		if err := checkNewKeys(parse(c.old), parse(c.next), oldWitness); (err != nil) != c.isRefused {
-			t.Errorf("%+v: %v", c, err)
 		}
 	}
 }

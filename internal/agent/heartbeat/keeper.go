@@ -14,6 +14,7 @@ import (
 
 	"hacluster/internal/agent/diagnostics"
 	"hacluster/internal/base/clock"
+	"hacluster/internal/base/text"
 	"hacluster/internal/core/cluster"
 	"hacluster/internal/core/lease"
 	"hacluster/internal/guard/supervisor"
@@ -87,7 +88,8 @@ type Keeper struct {
 	cfg        Config
 	leader     Leader
 	sender     sender
-	timerReset chan struct{} // signals that nextTick has moved to an earlier time
+	timerReset chan struct{}   // signals that nextTick has moved to an earlier time
+	versionLog text.LogLimiter // for the warning about a peer that is too old
 
 	mu                sync.Mutex
 	replica           replica

@@ -3,6 +3,7 @@ package heartbeat
 import (
 	"log/slog"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -123,6 +124,23 @@ func TestNotCaughtUpUntilLatestStateArrives(t *testing.T) {
 	f.Applied(f.st)
 	if up, _ := f.CaughtUp(); !up {
 		t.Error("it has caught up, and does not act")
+	}
+}
+
+func TestPeerWithVersion20IsReportedAndKeepsItsLease(t *testing.T) {
+	f := newFixture(t)
+	var log strings.Builder
+	f.cfg.Log = slog.New(slog.NewTextHandler(&log, nil))
+	f.assignToB() // This heartbeat has no report, which says nothing about the version.
+	if log.Len() > 0 {
+		t.Errorf("logged %q", log.String())
+	}
+
+	f.number++
+	a, err := f.HandleHeartbeat(t.Context(), "b", Heartbeat{Version: 1, Report: &cluster.Report{Version: "v2.0.0"},
+		Heartbeat: lease.Heartbeat{Process: "of b", Number: f.number, Bound: f.timing.Lease, Applied: f.st.Index, Voters: f.st.Voters.Index}})
+	if err != nil || a.Promise == nil || !strings.Contains(log.String(), "Upgrade b to version 2.1 first") {
+		t.Errorf("got %+v, %v and the log %q", a, err, log.String())
 	}
 }
 

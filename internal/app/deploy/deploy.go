@@ -180,7 +180,7 @@ type Result struct {
 	Error   string   `json:"error,omitempty"`
 	Remedy  string   `json:"remedy,omitempty"`
 
-	// Details has one element for each change. A member with version 2.0 sends none.
+	// Details has one element for each change.
 	Details []Detail `json:"details,omitempty"`
 	// KeptDir is where the member keeps removed files for KeptDays.
 	KeptDir string `json:"kept_dir,omitempty"`

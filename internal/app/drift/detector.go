@@ -17,6 +17,7 @@ import (
 	"hacluster/internal/base/clock"
 	"hacluster/internal/base/fsutil"
 	"hacluster/internal/base/servicefs"
+	"hacluster/internal/core/catalog"
 	"hacluster/internal/core/cluster"
 )
 
@@ -30,9 +31,9 @@ const (
 // Request queries a node for a group's files, or makes it compare them.
 type Request struct {
 	Group string `json:"group"`
-	// WantsInventory is set by every version after 2.0.
+	// WantsInventory must be set to get the inventory. Only version 2.0 omits it.
 	WantsInventory bool `json:"wants_inventory,omitempty"`
-	// If File is set, the entries of that file are requested instead. Version 2.0 does not know its Key.
+	// If File is set, the entries of that file are requested instead.
 	File string `json:"file,omitempty"`
 	Key  string `json:"key,omitempty"`
 	// Peer is the member with which to compare. If it is empty, that is the owner.
@@ -43,9 +44,10 @@ type Request struct {
 
 // Response describes the files, or holds the entries if the Request names a file.
 type Response struct {
-	Checksums
-	Inventory *Inventory `json:"inventory,omitempty"`
-	Entries   []Entry    `json:"entries,omitempty"`
+	Versions  map[string]string `json:"versions,omitempty"` // By the name of the program.
+	Inventory *Inventory        `json:"inventory,omitempty"`
+	Entries   []Entry           `json:"entries,omitempty"`
+	Error     string            `json:"error,omitempty"`
 	// IsTemporary means that the Error may be gone in a moment.
 	IsTemporary bool `json:"is_temporary,omitempty"`
 }
@@ -274,12 +276,11 @@ func (det *Detector) listRecordedKeys(g *group) []string {
 	return nil
 }
 
-// compareWith compares the files of a group with those of another member. The order of the changes is unknown if that
-// member runs version 2.0, which isOldVersion reports.
-func (det *Detector) compareWith(ctx context.Context, g *group, peer string) (report Report, isOldVersion bool, err error) {
+// compareWith compares the files of a group with those of another member.
+func (det *Detector) compareWith(ctx context.Context, g *group, peer string) (Report, error) {
 	if !det.hasFiles(g) {
 		if local, err := det.readFiles(ctx, g, nil); err != nil || len(local.Sources) == 0 {
-			return Report{}, false, err
+			return Report{}, err
 		}
 	}
 
@@ -287,17 +288,16 @@ func (det *Detector) compareWith(ctx context.Context, g *group, peer string) (re
 	remote, remoteErr := det.query(ctx, peer, Request{Group: g.name, WantsInventory: true})
 	local, err := det.readFiles(ctx, g, remote.Inventory)
 	if err := cmp.Or(err, remoteErr); err != nil {
-		return Report{}, false, err
+		return Report{}, err
 	}
-	isOldVersion = remote.Inventory == nil && remote.Files != nil
-	if isOldVersion {
-		local, remote.Inventory = local.convertChecksums(remote.Checksums)
+	if remote.Inventory == nil {
+		return Report{}, errors.New(catalog.NewUnsupportedPeer(peer).Explain(nil))
 	}
-	if remote.Inventory == nil || remote.Inventory.ConfigVersion != local.ConfigVersion {
-		return Report{}, false, temporaryError{fmt.Errorf("%s uses a different configuration version", peer)}
+	if remote.Inventory.ConfigVersion != local.ConfigVersion {
+		return Report{}, temporaryError{fmt.Errorf("%s uses a different configuration version", peer)}
 	}
 
-	report = compareVersions(local.versions, remote.Versions)
+	report := compareVersions(local.versions, remote.Versions)
 	c := newComparison(local, remote.Inventory, perNodePattern(det.cfg.NodeNames()), time.Now())
 	isRequired := slices.ContainsFunc(local.tables, func(f Files) bool { return f.Require })
 	detailed := 0
@@ -317,7 +317,7 @@ func (det *Detector) compareWith(ctx context.Context, g *group, peer string) (re
 		case hasValues && isWorthReading:
 			detailed++
 			if found, err = det.compareValues(ctx, g, peer, key, d, local.tables); err != nil {
-				return Report{}, false, err
+				return Report{}, err
 			}
 		case d.Kind != "":
 			found = []Difference{d}
@@ -329,9 +329,6 @@ func (det *Detector) compareWith(ctx context.Context, g *group, peer string) (re
 		for _, d := range append(found, c.findEqualValues(key)...) {
 			d.File, d.ID, d.isBeingReplaced = path, local.identify(key), local.mayMove && local.replaced[key]
 			d.Required = isRequired && parseKey(key).Resource == "" && d.Kind != Nowhere
-			if isOldVersion {
-				d.State = ""
-			}
 			report.Differences = append(report.Differences, d)
 		}
 	}
@@ -340,7 +337,7 @@ func (det *Detector) compareWith(ctx context.Context, g *group, peer string) (re
 		d := &report.Differences[i]
 		d.Group, d.Node, d.Owner, d.NeedsManualCopy = g.name, det.cfg.Node, peer, isWindows
 	}
-	return report, isOldVersion, nil
+	return report, nil
 }
 
 // query returns the response of another member, or its error.
@@ -394,23 +391,23 @@ func (det *Detector) HandleRequest(ctx context.Context, req Request) Response {
 }
 
 func (det *Detector) respond(ctx context.Context, req Request) (Response, error) {
+	if !req.WantsInventory && req.Key == "" {
+		return Response{}, errors.New(catalog.NewUnsupportedPeer("the requesting node").Explain(nil))
+	}
 	g := det.findGroup(req.Group)
 	if g == nil {
 		return Response{}, errNotConfigured
 	}
 	if req.File != "" {
-		entries, err := det.readEntries(ctx, g, cmp.Or(req.Key, FileID{Name: req.File}.key()))
+		entries, err := det.readEntries(ctx, g, req.Key)
 		return Response{Entries: entries}, err
 	}
 
 	local, err := det.readFiles(ctx, g, nil)
-	switch {
-	case err != nil:
+	if err != nil {
 		return Response{}, err
-	case req.WantsInventory:
-		return Response{Checksums: Checksums{Versions: local.versions}, Inventory: &local.Inventory}, nil
 	}
-	return Response{Checksums: local.toChecksums()}, nil
+	return Response{Versions: local.versions, Inventory: &local.Inventory}, nil
 }
 
 // ListPaths returns the compared files of all groups on this member, and the directories of the unpacked applications.

@@ -40,8 +40,7 @@ type node struct {
 	peers     map[string]*node
 	installed []installation.Installation
 
-	process      Process
-	isOldVersion bool
+	process Process
 }
 
 func (n *node) path(name string) string { return filepath.Join(n.dir, name) }
@@ -70,7 +69,6 @@ func (n *node) QueryFiles(ctx context.Context, to string, req Request) (Response
 	if peer == nil {
 		return Response{}, errors.New("no route")
 	}
-	req.WantsInventory = req.WantsInventory && !peer.isOldVersion
 	return transmit(peer.detector.HandleRequest(ctx, transmit(req, n, peer)), peer, n), nil
 }
 

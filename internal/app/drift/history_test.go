@@ -2,6 +2,7 @@ package drift
 
 import (
 	"archive/zip"
+	"context"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -461,12 +462,24 @@ func TestRequestIsAnsweredInBoundedTime(t *testing.T) {
 	})
 }
 
-func TestVersion20IsComparedWithoutOrder(t *testing.T) {
+// version20 answers as a member with version 2.0 does, which sends no inventory.
+type version20 struct{ Cluster }
+
+func (version20) QueryFiles(context.Context, string, Request) (Response, error) {
+	return Response{}, nil
+}
+
+// Neither side may conclude that the other side lacks its files, because require_match would then prevent a failover.
+func TestVersion20IsNotCompared(t *testing.T) {
+	const advice = "to version 2.1 first"
 	owner, standby := newPair(t, testFiles)
-	owner.isOldVersion = true
-	owner.write(t, "webapps/new.war", "PK\x00")
+	if got := owner.detector.HandleRequest(t.Context(), Request{Group: "idm"}); !strings.Contains(got.Error, advice) {
+		t.Errorf("version 2.0 gets %+v", got)
+	}
+
+	standby.detector.cfg.Cluster = version20{standby}
 	got := standby.detector.Scan(t.Context()).Differences
-	if len(got) != 1 || !got[0].Required || got[0].State != "" || standby.detector.FileReport("idm").Peers["n1"].Error == "" {
+	if len(got) != 1 || got[0].Kind != NotCompared || got[0].Required || !strings.Contains(got[0].Why, advice) {
 		t.Errorf("unexpected result %+v", got)
 	}
 }

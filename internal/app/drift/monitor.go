@@ -174,9 +174,9 @@ func (det *Detector) refresh(ctx context.Context, g *group, peer string, isScan 
 	// A planned move proceeds if the comparison fails, so only a scan gives up after the first attempt.
 	bounded, cancel := context.WithTimeout(ctx, cluster.FileComparisonTimeout)
 	defer cancel()
-	report, isOldVersion, err := det.compareWith(bounded, g, peer)
+	report, err := det.compareWith(bounded, g, peer)
 	for !isScan && isTemporary(err) && clock.Sleep(bounded, retryInterval) {
-		report, isOldVersion, err = det.compareWith(bounded, g, peer)
+		report, err = det.compareWith(bounded, g, peer)
 	}
 
 	det.mu.Lock()
@@ -186,9 +186,6 @@ func (det *Detector) refresh(ctx context.Context, g *group, peer string, isScan 
 	case err == nil:
 		r = summarize(report.Differences, r.scans, isScan)
 		r.number, r.report.Request = number, request
-		if isOldVersion {
-			r.report.Error = peer + " runs an older version of had"
-		}
 
 	// The known differences probably still exist. After a failover, they are all that the new owner knows.
 	case isScan:

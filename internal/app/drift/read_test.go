@@ -40,7 +40,7 @@ func TestHungFileSystemDoesNotBlockCallers(t *testing.T) {
 		standby.detector.Loop(end)
 		close(hangs)
 		synctest.Wait()
-		if a := standby.detector.HandleRequest(ctx, Request{Group: "idm"}); a.Error != "" || len(a.Files) == 0 {
+		if a := standby.detector.HandleRequest(ctx, Request{Group: "idm", WantsInventory: true}); a.Error != "" || len(a.Inventory.Files) == 0 {
 			t.Errorf("unexpected response after the file system recovered: %+v", a)
 		}
 	})

@@ -185,7 +185,7 @@ func (t Tomcat) localProblems() (found []string) {
 	}
 	var notReplicated, overridden, loggedOut, packed []string
 	for _, a := range t.Apps {
-		if t.ReplicatesSessions && !a.Distributable && !a.Packed { // Version 2.0 does not read the web.xml in a WAR file.
+		if t.ReplicatesSessions && !a.Distributable {
 			notReplicated = append(notReplicated, a.Path)
 		}
 		if a.OverridesCluster {

@@ -46,6 +46,9 @@ var (
 	NoteOutOfRotation = phraseWithRemedy("node-out-of-rotation",
 		"node {node} is out of rotation and receives no requests from the load balancers",
 		"To put it back, run `hactl balancer activate {node}`.")
+	NoteUnsupportedVersion = phraseWithRemedy("unsupported-version",
+		"had {old} on {nodes} cannot run beside version {new}",
+		"Upgrade {nodes} to version {next} first. To see the order, run `hactl cluster upgrade-status {next}`.")
 	NoteMustRejoin = phraseWithRemedy("node-must-rejoin",
 		"node {node} must rejoin, because quorum was forced without it",
 		"If {node} was the only voter, start it with its network connected. Otherwise keep had disabled there until it "+
@@ -82,3 +85,8 @@ var (
 	NodeWasPaused = phrase("node-was-paused",
 		"node {node} was paused for {duration}, which is longer than the timing profile tolerates ({tolerance})")
 )
+
+// NewUnsupportedPeer returns the NoteUnsupportedVersion about a node that this agent has found to be too old.
+func NewUnsupportedPeer(node string) Message {
+	return New(NoteUnsupportedVersion, "nodes", node, "old", "2.0", "next", "2.1", "new", "2.2")
+}

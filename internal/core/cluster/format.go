@@ -21,6 +21,8 @@ const (
 	Format20 Format = 0
 	Format21 Format = 1
 
+	// OldestPeerFormat is the format of the previous minor version, which is the oldest that may run beside this one.
+	OldestPeerFormat = Format21
 	// LatestFormat is the highest format that this version knows.
 	LatestFormat = Format21
 )
@@ -60,11 +62,17 @@ func isEmpty(v reflect.Value) bool {
 	return v.IsZero()
 }
 
-// FindOlderNode returns the first node, possibly the witness, that is not known to read a format. It returns "" if the
-// format may be used. reportOf returns the latest report of a node, or the zero Report, which counts as version 2.0.
+// ReadsFormat reports whether the sender of a report can read a format. The zero Report stands for a node that has sent
+// none, which is assumed to have OldestPeerFormat.
+func (r Report) ReadsFormat(format Format) bool {
+	return format <= r.Format || r.Version == "" && format <= OldestPeerFormat
+}
+
+// FindOlderNode returns the first node, possibly the witness, that cannot read a format. It returns "" if the format may
+// be used. reportOf returns the latest report of a node, or the zero Report.
 func (s State) FindOlderNode(format Format, reportOf func(node string) Report) string {
 	for _, node := range slices.Sorted(maps.Keys(s.Nodes)) {
-		if reportOf(node).Format < format {
+		if !reportOf(node).ReadsFormat(format) {
 			return node
 		}
 	}

@@ -34,18 +34,19 @@ func TestEntryHasAHigherFormatOnlyIfItUsesANewField(t *testing.T) {
 	}
 }
 
-func TestNodeWithoutAReportCountsAsOld(t *testing.T) {
+func TestNodeWithoutAReportCountsAsThePreviousVersion(t *testing.T) {
 	s := State{Nodes: map[string]NodeState{"a": {}, "witness": {Role: RoleWitness}}}
-	reports := map[string]Report{"a": {Format: Format21}}
+	reports := map[string]Report{"a": {Version: "new", Format: OldestPeerFormat + 1}}
 	check := func(format Format, want string) {
 		t.Helper()
 		if got := s.FindOlderNode(format, func(node string) Report { return reports[node] }); got != want {
 			t.Errorf("the node that lacks format %d is %q, want %q", format, got, want)
 		}
 	}
+	check(OldestPeerFormat, "")
+	check(OldestPeerFormat+1, "witness")
+
+	reports["witness"] = Report{Version: "v2.0.0"}
 	check(Format20, "")
 	check(Format21, "witness")
-
-	reports["witness"] = Report{Format: Format21}
-	check(Format21, "")
 }

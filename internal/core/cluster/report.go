@@ -97,7 +97,7 @@ type GroupReport struct {
 	RestartOrder uint64           `json:"restart_order,omitempty"`
 	Dependencies DependencyReport `json:"dependencies,omitzero"`
 	Confirmation Confirmation     `json:"confirmation,omitzero"`
-	// Files is zero if the group has no compared files, or if the member runs version 2.0.
+	// Files is zero if the group has no compared files.
 	Files    FileReport    `json:"files,omitzero"`
 	Archives ArchiveReport `json:"archives,omitzero"`
 	// HasNewClients means that machines outside the cluster have recently connected to a virtual IP on the owner.

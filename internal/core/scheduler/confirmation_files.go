@@ -26,14 +26,11 @@ type FileCheck struct {
 }
 
 // checkComparison decides whether the clients of a group may go from one member to another. compare describes the files
-// of to. It is called only if both members can compare them.
+// of to. It is called only if one of the members has files to compare.
 func (s *Snapshot) checkComparison(group, from, to string, compare func() (c cluster.FileComparison, isPending bool)) FileCheck {
 	report := s.Report(to, group).Files
 	if !report.IsCompared && !s.Report(from, group).Files.IsCompared {
 		return FileCheck{}
-	}
-	if min(s.View.Nodes[from].Report.Format, s.View.Nodes[to].Report.Format) < cluster.Format21 {
-		return FileCheck{Warning: catalog.New(catalog.MoveComparisonNeedsUpgrade, "node", to, "from", from)}
 	}
 	c, isPending := compare()
 	if isPending {
@@ -116,7 +113,7 @@ func (s *Snapshot) allowsOlderFiles(group, node string, trigger cluster.Trigger)
 	case trigger == cluster.TriggerMove:
 		return gs.Plan != nil && gs.Plan.AllowOlder
 	case trigger == cluster.TriggerRestart:
-		return gs.ManualRestart.AllowOlder || ChecksFilesOnlyOnRequest(s.State, s.View)
+		return gs.ManualRestart.AllowOlder
 	case trigger != cluster.TriggerDrain:
 		return false
 	case hasTurn && run.Patch != nil:
@@ -126,21 +123,7 @@ func (s *Snapshot) allowsOlderFiles(group, node string, trigger cluster.Trigger)
 	case hasTurn && run.Deployment != nil && !run.Deployment.Failure.IsZero():
 		return true // The purpose of a deployment's rollback is to return to the older files.
 	}
-	return s.State.Nodes[node].DrainAllowsOlder || ChecksFilesOnlyOnRequest(s.State, s.View)
-}
-
-// ChecksFilesOnlyOnRequest reports whether a node, such as the witness, is seen to run version 2.0. The Raft log then
-// cannot store --allow-older for a drain, a restart or a rolling run. So the files are checked when such an operation is
-// requested, but not again before the move. A missing report does not count, because every election would then suspend
-// the check.
-func ChecksFilesOnlyOnRequest(s cluster.State, v View) bool {
-	// order-free: any match gives the same result.
-	for node := range s.Nodes {
-		if r := v.Nodes[node].Report; r.Version != "" && r.Format < cluster.Format21 {
-			return true
-		}
-	}
-	return false
+	return s.State.Nodes[node].DrainAllowsOlder
 }
 
 // A Handover describes where the clients of a group go when they have to leave a member.

@@ -14,12 +14,11 @@ import (
 type fakeFiles struct {
 	isWindows        bool
 	actual, reported map[string]cluster.FileComparison // by peer
-	hangs, isOld     bool
+	hangs            bool
 }
 
 func (w *fakeCluster) reportFiles(n *fakeNode, report *cluster.Report) {
-	report.Version = n.version
-	if n.files == nil || n.files.isOld {
+	if n.files == nil {
 		return
 	}
 	if n.files.reported[n.name].Request != w.state.Groups["job"].ConfirmationRequest.Number && !n.files.hangs {
@@ -27,7 +26,7 @@ func (w *fakeCluster) reportFiles(n *fakeNode, report *cluster.Report) {
 	}
 	group := report.Groups["job"]
 	group.Files = cluster.FileReport{IsCompared: true, NeedsManualCopy: n.files.isWindows, Peers: maps.Clone(n.files.reported)}
-	report.Groups["job"], report.Format = group, cluster.LatestFormat
+	report.Groups["job"] = group
 }
 
 func (w *fakeCluster) scanFiles(node string) {
@@ -153,9 +152,8 @@ func TestPlannedMoveWithoutAComparisonWarns(t *testing.T) {
 		damage  func(*fakeFiles)
 		warning catalog.Code
 	}{
-		"fails":     {func(f *fakeFiles) { f.actual["n1"] = cluster.FileComparison{Error: "I/O error"} }, catalog.MoveFilesNotCompared},
-		"hangs":     {func(f *fakeFiles) { f.hangs = true }, catalog.MoveFilesNotCompared},
-		"older had": {func(f *fakeFiles) { f.isOld = true }, catalog.MoveComparisonNeedsUpgrade},
+		"fails": {func(f *fakeFiles) { f.actual["n1"] = cluster.FileComparison{Error: "I/O error"} }, catalog.MoveFilesNotCompared},
+		"hangs": {func(f *fakeFiles) { f.hangs = true }, catalog.MoveFilesNotCompared},
 	} {
 		t.Run(name, func(t *testing.T) {
 			forEachPlannedMove(t, func(_ *testing.T, w *fakeCluster, request func(*fakeCluster)) {
@@ -250,24 +248,6 @@ func TestOlderFilesDelayNoUrgentOrOverriddenMove(t *testing.T) {
 			w.play("run 2s")
 			w.expectOwner("job", "n2")
 		})
-	}
-}
-
-// The log cannot hold the override yet, so a drain that was accepted has either passed the check or overridden it.
-func TestOlderWitnessLeavesTheCheckToTheRequest(t *testing.T) {
-	for name, owner := range map[string]string{"drain": "n2", "rolling": "n2", "patch": "n1", "failback": "n1", "scheduled": "n1"} {
-		w := newComparingCluster(t, hotJobPair)
-		w.nodes["w"].version = "2.0.0"
-		w.setBehind("n2", "n1")
-		w.play("run 1s")
-		compare := func(to string) cluster.FileComparison { return w.nodes[to].files.actual["n1"] }
-		if PlanHandovers(w.state, w.view(), w.clock(), "n1", "")[0].CheckNow(w.state, w.view(), compare).Older.IsZero() {
-			t.Fatal("a request without the override would be accepted")
-		}
-
-		plannedMoves[name](w)
-		w.play("run 4s")
-		w.expectOwner("job", owner)
 	}
 }
 

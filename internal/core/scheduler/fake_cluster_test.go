@@ -78,7 +78,6 @@ type fakeNode struct {
 	unchecked              map[string]bool   // by group: requested checks do not end
 	failedChecks           map[string]string // what requested checks find
 	files                  *fakeFiles        // nil if the node compares no files
-	version                string
 }
 
 func newFakeCluster(t *testing.T) *fakeCluster {

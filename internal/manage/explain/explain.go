@@ -225,6 +225,7 @@ func Notes(st api.Status, groups ...api.GroupStatus) (notes []catalog.Message) {
 			add(note)
 		}
 	}
+	add(findUnsupportedVersion(st, UpgradeStatus(st, "").Latest))
 	return notes
 }
 

@@ -143,6 +143,8 @@ func TestNotes(t *testing.T) {
 			h.g.Resources[1].Health, h.g.Resources[1].Detail = cluster.HealthImpaired, "disk 95%"
 		},
 			"disk 95%"},
+		"a node has skipped a minor version": {func(h *history) { h.st.Nodes[0].Version, h.st.Nodes[1].Version = "v2.0.0", "v2.2.0" },
+			"Upgrade a to version 2.1 first"},
 		"the standby is not ready": {func(h *history) { h.g.Standbys[0] = notReady }, "tomcat is starting"},
 		"an incident says so": {func(h *history) {
 			h.g.Standbys[0] = notReady

@@ -110,9 +110,41 @@ func IsOlderVersion(a, b string) bool {
 	return semver.IsValid(a) && semver.IsValid(b) && semver.Compare(a, b) < 0
 }
 
+// findUnsupportedVersion returns a note about the nodes that would skip a minor version on their way to target, or the
+// zero Message. It uses only the versions in the status, so it also works if one of those nodes is the leader.
+func findUnsupportedVersion(st api.Status, target string) catalog.Message {
+	var oldest string
+	for _, n := range st.Nodes {
+		if n.Responds() && IsOlderVersion(n.Version, cmp.Or(oldest, target)) {
+			oldest = n.Version
+		}
+	}
+	minorOf := func(version string) string { return semver.MajorMinor(normalizeVersion(version)) }
+	var major, minor int
+	if _, err := fmt.Sscanf(minorOf(oldest), "v%d.%d", &major, &minor); err != nil {
+		return catalog.Message{}
+	}
+	next := fmt.Sprintf("%d.%d", major, minor+1)
+	isSameMajor := semver.Major(minorOf(target)) == semver.Major(minorOf(oldest))
+	if !isSameMajor || !IsOlderVersion(next, minorOf(target)) {
+		return catalog.Message{}
+	}
+
+	var nodes []string
+	for _, n := range st.Nodes {
+		if n.Responds() && minorOf(n.Version) == minorOf(oldest) {
+			nodes = append(nodes, n.Name)
+		}
+	}
+	return catalog.New(catalog.NoteUnsupportedVersion, "nodes", nodes, "old", minorOf(oldest)[1:], "next", next, "new", minorOf(target)[1:])
+}
+
 // blockers returns the problems to fix before the next agent is restarted, since the restart could turn them
 // into an outage.
 func (u Upgrade) blockers(st api.Status, next UpgradeNode) (blockers []string) {
+	if note := findUnsupportedVersion(st, u.To); !note.IsZero() {
+		return []string{note.Explain(nil)}
+	}
 	for _, n := range st.Nodes {
 		switch {
 		case slices.Contains(n.Flags, api.FlagMustRejoin):
