@@ -82,14 +82,15 @@ func TestDocBaseIsReplacedOnlyIfAssigned(t *testing.T) {
 }
 
 func TestServiceCannotDirectRootToCompiledPages(t *testing.T) {
+	if os.Geteuid() != 0 {
+		t.Skip("needs root")
+	}
 	const foreignPage = "outside/other/org/apache/jsp/index_jsp.class"
 	for _, workDir := range []string{"outside/other", "cache/shop"} {
 		f := newShop(t, "shop")
 		f.write(foreignPage)
 		f.must(os.MkdirAll(f.at("cache"), 0o755), os.Symlink(f.at("outside/other"), f.at("cache/shop")))
-		if err := os.Chown(f.at("cache"), 65534, 65534); err != nil {
-			t.Skip("only root can give a directory to another user")
-		}
+		f.must(os.Chown(f.at("cache"), 65534, 65534))
 
 		host := installation.AppBase{Dir: f.at("base/webapps"), WorkDir: f.at("cache"), UnpackWARs: true, IsScanned: true}
 		app := installation.Application{Name: "shop", Source: host.Dir + "/shop.war", Form: installation.FormWAR,
