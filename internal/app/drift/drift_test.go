@@ -294,7 +294,7 @@ func TestSymlinkDoesNotLeakPrivateKey(t *testing.T) {
 		t.Fatal(made, err)
 	}
 	owner.scan(t)
-	a := owner.detector.HandleRequest(t.Context(), Request{Group: "idm", File: link})
+	a := owner.detector.HandleRequest(t.Context(), Request{Group: "idm", File: link, Key: FileID{Name: link}.key()})
 	if len(a.Entries) == 0 || strings.Contains(fmt.Sprint(a), "GEHEIM") {
 		t.Errorf("unexpected result %+v", a.Entries)
 	}
@@ -305,6 +305,7 @@ func TestOnlyConfiguredFilesAreServed(t *testing.T) {
 	owner.write(t, "key.pem", "x")
 	owner.scan(t)
 	req := Request{Group: "idm", File: filepath.Join(owner.dir, "key.pem")}
+	req.Key = FileID{Name: req.File}.key()
 	if a := owner.detector.HandleRequest(t.Context(), req); len(a.Entries) > 0 {
 		t.Errorf("unexpected result %+v", a)
 	}

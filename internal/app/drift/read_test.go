@@ -32,7 +32,7 @@ func TestHungFileSystemDoesNotBlockCallers(t *testing.T) {
 			}
 			cancel()
 		}
-		if a := standby.detector.HandleRequest(ctx, Request{Group: "idm"}); !strings.Contains(a.Error, "reading the files timed out") {
+		if a := standby.detector.HandleRequest(ctx, Request{Group: "idm", WantsInventory: true}); !strings.Contains(a.Error, "reading the files timed out") {
 			t.Errorf("unexpected result %+v", a)
 		}
 		end, cancel := context.WithTimeout(ctx, time.Minute)
@@ -111,7 +111,7 @@ func TestScanToleratesVanishingFiles(t *testing.T) {
 			going = false
 		default:
 		}
-		if a := standby.detector.HandleRequest(t.Context(), Request{Group: "idm"}); a.Error != "" {
+		if a := standby.detector.HandleRequest(t.Context(), Request{Group: "idm", WantsInventory: true}); a.Error != "" {
 			t.Fatal(a.Error)
 		}
 	}

@@ -47,7 +47,7 @@ var (
 		"node {node} is out of rotation and receives no requests from the load balancers",
 		"To put it back, run `hactl balancer activate {node}`.")
 	NoteUnsupportedVersion = phraseWithRemedy("unsupported-version",
-		"had {old} on {nodes} cannot run beside version {new}",
+		"version {old} of had on {nodes} cannot run beside version {new}",
 		"Upgrade {nodes} to version {next} first. To see the order, run `hactl cluster upgrade-status {next}`.")
 	NoteMustRejoin = phraseWithRemedy("node-must-rejoin",
 		"node {node} must rejoin, because quorum was forced without it",
