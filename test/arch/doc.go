@@ -1,3 +1,3 @@
-// Package arch tests rules that apply to the whole source tree: the import layers, the purity of the core,
+// Package arch tests rules that apply to the whole source tree: the imports of each directory, the purity of the core,
 // and the links and generated tables in the documentation.
 package arch

@@ -16,11 +16,11 @@ import (
 	"testing"
 )
 
-// purePackages make up the core. Their results depend only on their arguments, which lets the simulator run
-// them.
-var purePackages = []string{"internal/core/lease", "internal/core/cluster", "internal/core/scheduler", "internal/core/reconcile",
-	"internal/guard/supervisor/deadline", "raft/votes", "internal/base/backoff", "internal/base/timefmt",
-	"internal/core/catalog", "internal/core/incident", "internal/core/reporting"}
+// pureDirectories hold the packages whose results depend only on their arguments, which lets the simulator run them.
+var pureDirectories = []string{"internal/core", "internal/guard/supervisor/deadline", "raft/votes", "internal/base/backoff",
+	"internal/base/timefmt"}
+
+func isPure(pkg string) bool { return isUnder(pkg, pureDirectories...) && !isTestSupport(pkg) }
 
 // dataPackages are not pure, but pure packages may use their plain data types.
 var dataPackages = []string{"health", "resources"}
@@ -79,20 +79,21 @@ func (d shallowImporter) Import(name string) (*types.Package, error) {
 }
 
 func TestPurePackagesStayPure(t *testing.T) {
-	files := sourceFiles(t)
-	for _, pkg := range purePackages {
-		var parsed []*ast.File
-		texts := map[string][]byte{}
-		for _, f := range files {
-			if f.pkg == pkg && !f.isTest {
-				parsed = append(parsed, f.file)
-				texts[f.path] = f.text
-			}
+	packages := map[string][]*ast.File{}
+	texts := map[string][]byte{}
+	for _, f := range sourceFiles(t) {
+		if isPure(f.pkg) && !f.isTest {
+			packages[f.pkg], texts[f.path] = append(packages[f.pkg], f.file), f.text
 		}
-		if len(parsed) == 0 {
-			t.Fatalf("package %s has no files", pkg)
+	}
+	for _, dir := range pureDirectories {
+		if !slices.ContainsFunc(sourceFiles(t), func(f source) bool { return isUnder(f.pkg, dir) }) {
+			t.Errorf("%s has no files", dir)
 		}
-		for _, fault := range findImpurities(t, pkg, parsed, texts) {
+	}
+
+	for pkg, files := range packages {
+		for _, fault := range findImpurities(t, pkg, files, texts) {
 			t.Error(fault)
 		}
 	}
@@ -146,8 +147,9 @@ func findImpurities(t *testing.T, pkg string, files []*ast.File, texts map[strin
 	}
 	for _, file := range files {
 		for _, spec := range file.Imports {
-			if p, _ := strconv.Unquote(spec.Path.Value); !slices.Contains(pureImports, p) &&
-				!slices.Contains(slices.Concat(purePackages, dataPackages), strings.TrimPrefix(p, module+"/")) {
+			p, _ := strconv.Unquote(spec.Path.Value)
+			own := strings.TrimPrefix(p, module+"/")
+			if !slices.Contains(pureImports, p) && !isPure(own) && !slices.Contains(dataPackages, own) {
 				report(spec.Pos(), "imports %s: a pure package may not", p)
 			}
 		}
