@@ -11,7 +11,6 @@ import (
 	"strings"
 
 	"github.com/urfave/cli/v2"
-	"golang.org/x/mod/semver"
 
 	"hacluster/internal/core/cluster"
 	"hacluster/internal/manage/api"
@@ -81,7 +80,7 @@ func (cmd *syncCmd) run(ctx context.Context, req api.SyncRequest) error {
 	for _, req.Group = range groups {
 		reply, err := cmd.syncGroup(ctx, req)
 		if err != nil {
-			failures = append(failures, explainMissingSync(st, err))
+			failures = append(failures, err)
 			continue
 		}
 		messages, result.Effects = append(messages, reply.Message), append(result.Effects, reply.Effects...)
@@ -98,17 +97,6 @@ func (cmd *syncCmd) run(ctx context.Context, req api.SyncRequest) error {
 		result.Warnings = cmd.warnings
 	}
 	return e.handleReply(ctx, result, false, nil)
-}
-
-// explainMissingSync names the node to upgrade if an agent has not understood the request.
-func explainMissingSync(st api.Status, err error) error {
-	for _, node := range st.Nodes {
-		if api.AsError(err).Code == api.CodeNotFound && semver.MajorMinor(node.Version) == "v2.0" {
-			return refusef("upgrade had on "+node.Name+", and try again",
-				"hactl sync needs had 2.1 on every node, but %s runs version %s", node.Name, node.Version)
-		}
-	}
-	return err
 }
 
 // syncGroup copies the files of one group. It succeeds only if a new comparison finds nothing more to copy.

@@ -24,7 +24,6 @@ func TestSyncSucceedsOnlyIfNothingIsLeft(t *testing.T) {
 		{"--yes -o json", 2, nil, 2, exitOK, `"result": "succeeded"`},
 		{"--yes", 9, nil, maxSyncRounds, exitFailed, "still differ: shop.war"},
 		{"--yes", 1, api.Errorf(api.CodeRefused, "edit it", "per-node values"), 1, exitFailed, "edit it"},
-		{"--yes", 0, api.Errorf(api.CodeNotFound, "", "unknown API path"), 0, exitFailed, "runs version v2.0.0"},
 		{"--dry-run", 1, nil, 0, exitOK, "Replaces"},
 		{"", 1, nil, 0, exitUsage, "--yes"},
 	} {
@@ -32,7 +31,6 @@ func TestSyncSucceedsOnlyIfNothingIsLeft(t *testing.T) {
 			d := cluster.Deployment{Number: 1, Upload: "0123456789abcdef", Sync: &cluster.Sync{From: "n1"},
 				Files: []cluster.DeployedFile{{Name: "shop.war"}}, Result: cluster.DeploymentSucceeded}
 			backend, started := healthyBackend(), 0
-			backend.Update(func(s *api.Status) { s.Nodes[0].Version = "v2.0.0" })
 			backend.OnWrite = func(_ *apitest.Backend, r api.Request) (api.Reply, error) {
 				if started == c.needed {
 					return api.Reply{Message: "equal", Unchanged: true}, c.afterwards

@@ -19,7 +19,7 @@ func upgradeStatusCommand(e *env) *cli.Command {
 			"cluster has no leader.\n\n" +
 			"VERSION defaults to the latest version that any node runs. Specify VERSION before you upgrade " +
 			"the first node, and during a downgrade.",
-		UsageText: "hactl cluster upgrade-status v2.1.0",
+		UsageText: "hactl cluster upgrade-status v2.2.0",
 		Action: func(c *cli.Context) error {
 			if !c.Args().Present() {
 				return e.upgradeStatus(c.Context, "")
@@ -87,9 +87,10 @@ func (e *env) printUpgrade(u explain.Upgrade) {
 		e.printColoredItem(yellow, "Blocked", w)
 	}
 	switch {
+	case u.SkipsVersion(): // The blocker has the only next step.
 	case explain.IsOlderVersion(u.To, u.Latest):
-		e.printItem("Note", "Before you downgrade, remove all settings that only "+u.Latest+" supports from the "+
-			"configuration, for example with `hactl config rollback`.")
+		e.printItem("Note", "If you have added settings that only "+u.Latest+" supports, remove them with `hactl config edit` "+
+			"before you downgrade.")
 		e.printColoredItem(yellow, "Warning", "Some features prevent a downgrade once you have used them. The changelog lists them. "+
 			"If a downgraded node logs \"Upgrade had on this node\", reinstall "+u.Latest+" on that node.")
 	case explain.IsOlderVersion(u.Oldest, u.To):

@@ -28,8 +28,7 @@ const (
 	lintTimeout        = 15 * time.Second // for the checks of all nodes together
 )
 
-// registerLintHandlers makes s answer the requests of tomcatLinter. A Tomcat may trust requests from its own
-// machine, so a witness must not be able to trigger one.
+// registerLintHandlers makes s answer the requests of tomcatLinter.
 func registerLintHandlers(s *transport.Server, services *serviceList) {
 	transport.Handle(s, tomcatFactsRPC, func(ctx context.Context, _ string, _ struct{}) (tomcatlint.Facts, error) {
 		return localTomcatFacts(ctx, services)

@@ -160,11 +160,6 @@ func TestWitnessTextsAreTruncated(t *testing.T) {
 	}
 }
 
-// onlyGuest is a list of guests with one name.
-type onlyGuest string
-
-func (g onlyGuest) IsGuest(node string) bool { return node == string(g) }
-
 // fixedDirectory is a nodeDirectory with a constant state, in which w is the only witness.
 type fixedDirectory cluster.State
 

@@ -89,7 +89,8 @@ func checkImport(pkg, path string) error {
 	subject := subjectOf(pkg)
 	allowed, err := readAllowedImports(subject)
 	if err == nil && inModule && !isUnder(imported, append(allowed, subject)...) {
-		return fmt.Errorf("%s/README.md does not allow the import of %s", subject, imported)
+		return fmt.Errorf("%s/README.md does not allow the import of %s. Move the code, pass the value as an argument, "+
+			"or extend the sentence \"May import:\"", subject, imported)
 	}
 	return err
 }
@@ -99,9 +100,10 @@ func TestImportsFollowDirectoryRules(t *testing.T) {
 		if f.isTest {
 			continue
 		}
-		for _, path := range f.imports() {
+		for _, path := range append(f.imports(), "unsafe") { // A file without imports needs a rule too.
 			if err := checkImport(f.pkg, path); err != nil {
 				t.Errorf("%s: %v", f.path, err)
+				break
 			}
 		}
 	}

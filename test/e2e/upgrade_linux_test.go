@@ -137,7 +137,7 @@ func TestUpgradeThatSkipsARelease(t *testing.T) {
 	owner := s.owner()
 	standby := OtherMember(owner)
 
-	advice := owner + " to version 2.1 first"
+	advice := owner + " must be upgraded to version 2.1 first"
 	s.expectUnnoticed("skipping a release", func() {
 		for _, node := range []string{"witness", standby} {
 			s.must(s.Upgrade(s.ctx, node, newer.file))

@@ -98,6 +98,10 @@ func (l *Leader) apply(ctx context.Context, req api.ApplyRequest, from *backup.B
 		return api.Reply{}, err
 	}
 	old, _ := config.ParseApplied(st) // empty if there is none yet, or if this version cannot parse it
+	// An unsupported node may not know every key, and the parser of a witness or of a stopped node cannot be queried.
+	if err := l.Controller.CheckFormat(cluster.OldestPeerFormat); err != nil {
+		return api.Reply{}, err
+	}
 	findings, err := l.runPreflight(ctx, st, old, next)
 	if err != nil {
 		return api.Reply{}, err

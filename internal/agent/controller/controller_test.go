@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -449,3 +450,19 @@ type nopWaker struct{}
 
 func (nopWaker) Wake()                  {}
 func (nopWaker) LeaseChanged(time.Time) {}
+
+func TestNewerEntriesAreRefusedOnlyBesideAReportedVersion20(t *testing.T) {
+	f := newFixture(t, testConfig)
+	if err := f.CheckFormat(cluster.Format21); err != nil {
+		t.Errorf("without reports: %v", err)
+	}
+
+	old := heartbeat.Heartbeat{Heartbeat: lease.Heartbeat{Process: "old", Number: 1}, Version: 1, Report: &cluster.Report{Version: "v2.0.0"}}
+	f.advance(time.Hour)
+	if _, err := f.leases.HandleHeartbeat(t.Context(), "c", old); err != nil {
+		t.Fatal(err)
+	}
+	if err := f.CheckFormat(cluster.Format21); err == nil || !strings.Contains(err.Error(), "c must be upgraded to version 2.1 first") {
+		t.Errorf("beside version 2.0: %v", err)
+	}
+}

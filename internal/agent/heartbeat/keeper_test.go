@@ -139,7 +139,7 @@ func TestPeerWithVersion20IsReportedAndKeepsItsLease(t *testing.T) {
 	f.number++
 	a, err := f.HandleHeartbeat(t.Context(), "b", Heartbeat{Version: 1, Report: &cluster.Report{Version: "v2.0.0"},
 		Heartbeat: lease.Heartbeat{Process: "of b", Number: f.number, Bound: f.timing.Lease, Applied: f.st.Index, Voters: f.st.Voters.Index}})
-	if err != nil || a.Promise == nil || !strings.Contains(log.String(), "Upgrade b to version 2.1 first") {
+	if err != nil || a.Promise == nil || !strings.Contains(log.String(), "b must be upgraded to version 2.1 first") {
 		t.Errorf("got %+v, %v and the log %q", a, err, log.String())
 	}
 }

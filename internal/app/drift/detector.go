@@ -392,7 +392,7 @@ func (det *Detector) HandleRequest(ctx context.Context, req Request) Response {
 
 func (det *Detector) respond(ctx context.Context, req Request) (Response, error) {
 	if !req.WantsInventory && req.Key == "" {
-		return Response{}, errors.New(catalog.NewUnsupportedPeer("the requesting node").Explain(nil))
+		return Response{}, errors.New(catalog.NewUnsupportedPeer("the other member").Explain(nil))
 	}
 	g := det.findGroup(req.Group)
 	if g == nil {

@@ -47,8 +47,8 @@ var (
 		"node {node} is out of rotation and receives no requests from the load balancers",
 		"To put it back, run `hactl balancer activate {node}`.")
 	NoteUnsupportedVersion = phraseWithRemedy("unsupported-version",
-		"version {old} of had on {nodes} cannot run beside version {new}",
-		"Upgrade {nodes} to version {next} first. To see the order, run `hactl cluster upgrade-status {next}`.")
+		"version {old} on {nodes} must be upgraded to version {next} first, because had {new} does not support it",
+		"Install version {next} on every node, also on those that run {new}. To see the order, run `hactl cluster upgrade-status {next}.0`.")
 	NoteMustRejoin = phraseWithRemedy("node-must-rejoin",
 		"node {node} must rejoin, because quorum was forced without it",
 		"If {node} was the only voter, start it with its network connected. Otherwise keep had disabled there until it "+

@@ -32,6 +32,11 @@ func (s *Snapshot) checkComparison(group, from, to string, compare func() (c clu
 	if !report.IsCompared && !s.Report(from, group).Files.IsCompared {
 		return FileCheck{}
 	}
+	for _, node := range []string{from, to} {
+		if !s.View.Nodes[node].Report.ReadsFormat(cluster.OldestPeerFormat) {
+			return FileCheck{Warning: catalog.NewUnsupportedPeer(node)}
+		}
+	}
 	c, isPending := compare()
 	if isPending {
 		return FileCheck{IsPending: true}

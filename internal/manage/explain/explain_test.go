@@ -144,7 +144,7 @@ func TestNotes(t *testing.T) {
 		},
 			"disk 95%"},
 		"a node has skipped a minor version": {func(h *history) { h.st.Nodes[0].Version, h.st.Nodes[1].Version = "v2.0.0", "v2.2.0" },
-			"Upgrade a to version 2.1 first"},
+			"a must be upgraded to version 2.1 first"},
 		"the standby is not ready": {func(h *history) { h.g.Standbys[0] = notReady }, "tomcat is starting"},
 		"an incident says so": {func(h *history) {
 			h.g.Standbys[0] = notReady

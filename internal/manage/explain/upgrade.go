@@ -110,6 +110,27 @@ func IsOlderVersion(a, b string) bool {
 	return semver.IsValid(a) && semver.IsValid(b) && semver.Compare(a, b) < 0
 }
 
+// minorOf returns a version such as "2.1", or "" if the version is not comparable.
+func minorOf(version string) string {
+	return strings.TrimPrefix(semver.MajorMinor(normalizeVersion(version)), "v")
+}
+
+// findSkippedVersion returns the first minor version between two versions of the same major version, or "".
+func findSkippedVersion(from, to string) string {
+	var major, minor int
+	if _, err := fmt.Sscanf(minorOf(from), "%d.%d", &major, &minor); err != nil {
+		return ""
+	}
+	next := fmt.Sprintf("%d.%d", major, minor+1)
+	if !strings.HasPrefix(minorOf(to), fmt.Sprint(major, ".")) || !IsOlderVersion(next, minorOf(to)) {
+		return ""
+	}
+	return next
+}
+
+// SkipsVersion reports whether a node would skip a minor version on its way to the target.
+func (u Upgrade) SkipsVersion() bool { return findSkippedVersion(u.Oldest, u.To) != "" }
+
 // findUnsupportedVersion returns a note about the nodes that would skip a minor version on their way to target, or the
 // zero Message. It uses only the versions in the status, so it also works if one of those nodes is the leader.
 func findUnsupportedVersion(st api.Status, target string) catalog.Message {
@@ -119,14 +140,8 @@ func findUnsupportedVersion(st api.Status, target string) catalog.Message {
 			oldest = n.Version
 		}
 	}
-	minorOf := func(version string) string { return semver.MajorMinor(normalizeVersion(version)) }
-	var major, minor int
-	if _, err := fmt.Sscanf(minorOf(oldest), "v%d.%d", &major, &minor); err != nil {
-		return catalog.Message{}
-	}
-	next := fmt.Sprintf("%d.%d", major, minor+1)
-	isSameMajor := semver.Major(minorOf(target)) == semver.Major(minorOf(oldest))
-	if !isSameMajor || !IsOlderVersion(next, minorOf(target)) {
+	next := findSkippedVersion(oldest, target)
+	if next == "" {
 		return catalog.Message{}
 	}
 
@@ -136,7 +151,7 @@ func findUnsupportedVersion(st api.Status, target string) catalog.Message {
 			nodes = append(nodes, n.Name)
 		}
 	}
-	return catalog.New(catalog.NoteUnsupportedVersion, "nodes", nodes, "old", minorOf(oldest)[1:], "next", next, "new", minorOf(target)[1:])
+	return catalog.New(catalog.NoteUnsupportedVersion, "nodes", nodes, "old", minorOf(oldest), "next", next, "new", minorOf(target))
 }
 
 // blockers returns the problems to fix before the next agent is restarted, since the restart could turn them

@@ -33,8 +33,8 @@ func TestUpgrade(t *testing.T) {
 		"back to the former version": {versions("v1.0.0", "v1.0.0", "v1.1.0"), "v1.0.0", "w1", ""},
 		"commits have no order":      {versions("3b55572", "3b55572", "93b8388"), "", "", "cannot determine which of "},
 		"one of them is named":       {versions("3b55572", "3b55572", "93b8388"), "93b8388", "n2", ""},
-		"a minor version is skipped": {versions("v2.0.0", "v2.0.1", "v2.2.0"), "", "", "Version 2.0 of had on n1, n2 cannot run beside version 2.2"},
-		"one would be skipped":       {versions("v2.0.0", "v2.0.0", "v2.0.0"), "2.2.0", "", "Version 2.0 of had on n1, n2, w1 cannot run"},
+		"a minor version is skipped": {versions("v2.0.0", "v2.0.1", "v2.2.0"), "", "", "Version 2.0 on n1, n2 must be upgraded to version 2.1 first"},
+		"one would be skipped":       {versions("v2.0.0", "v2.0.0", "v2.0.0"), "2.2.0", "", "Version 2.0 on n1, n2, w1 must be upgraded"},
 		"the skipped one is named":   {versions("v2.0.0", "v2.0.0", "v2.2.0"), "2.1", "w1", ""},
 		"a candidate skips none":     {versions("v2.1.0-rc.1", "v2.1.0", "v2.2.0-dev.1"), "", "n2", ""},
 		"a node is down": {func(s *api.Status) {
