@@ -33,6 +33,8 @@ type Request struct {
 	Group string `json:"group"`
 	// WantsInventory must be set to get the inventory. Only version 2.0 omits it.
 	WantsInventory bool `json:"wants_inventory,omitempty"`
+	// Version is the InventoryVersion of the requester.
+	Version int `json:"version,omitempty"`
 	// If File is set, the entries of that file are requested instead.
 	File string `json:"file,omitempty"`
 	Key  string `json:"key,omitempty"`
@@ -285,7 +287,7 @@ func (det *Detector) compareWith(ctx context.Context, g *group, peer string) (Re
 	}
 
 	// The order matters: see history.learn.
-	remote, remoteErr := det.query(ctx, peer, Request{Group: g.name, WantsInventory: true})
+	remote, remoteErr := det.query(ctx, peer, Request{Group: g.name, WantsInventory: true, Version: InventoryVersion})
 	local, err := det.readFiles(ctx, g, remote.Inventory)
 	if err := cmp.Or(err, remoteErr); err != nil {
 		return Report{}, err

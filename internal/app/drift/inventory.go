@@ -11,8 +11,12 @@ import (
 	"hacluster/internal/base/fsutil"
 )
 
+// InventoryVersion identifies what this version compares. Version 2.1 sends 0.
+const InventoryVersion = 1
+
 // An Inventory describes the compared files of one group on one member.
 type Inventory struct {
+	Version       int    `json:"version,omitempty"` // see InventoryVersion
 	ConfigVersion uint64 `json:"config_version"`
 	// Files includes the files that the member has removed. Of an unpacked application, it has only the edited files.
 	// See FileID.key for the keys.

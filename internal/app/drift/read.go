@@ -44,6 +44,7 @@ func (r *reader) read(ctx context.Context, configured servicefs.FS, tables []Fil
 		r.differ, r.cache, r.crowded = differ, map[string]fileDigest{}, map[string]bool{}
 	}
 	out := &reading{began: time.Now(), versions: map[string]string{}, tables: tables, installations: all}
+	out.Version = InventoryVersion
 	out.Files, out.Skipped = map[string]File{}, map[string]bool{}
 	defer func() {
 		maps.DeleteFunc(r.cache, func(key string, _ fileDigest) bool { return out.Files[key].Sum == absent })
