@@ -30,7 +30,7 @@ type Origin string
 const (
 	OriginTracked  Origin = ""         // The member has seen the file change, or has seen it equal on another member.
 	OriginFound    Origin = "found"    // The file was there when the member first read the installation.
-	OriginUpgraded Origin = "upgraded" // The same, on a member that had run version 2.0 until then.
+	OriginUpgraded Origin = "upgraded" // The file was there when an upgrade of had made the member compare it.
 )
 
 func (r Revision) isNewerThan(other Revision) bool {
@@ -85,7 +85,7 @@ type history struct {
 	// Sources lists the resources whose files have been read before. The empty name stands for [[group.files]].
 	Sources  []string `json:"sources,omitempty"`
 	WasOwner bool     `json:"was_owner,omitempty"` // at the previous reading
-	// IsUpgraded means that the group was configured under version 2.0, and its files have not been read since.
+	// IsUpgraded means that the group was configured under an earlier InventoryVersion, and its files have not been read since.
 	IsUpgraded bool `json:"is_upgraded,omitempty"`
 
 	readAt  time.Time // when the previous reading began, or zero
@@ -150,7 +150,7 @@ func (h *history) update(local *reading, isOwner bool) {
 			h.Sources, h.isDirty = append(h.Sources, source), true
 		}
 	}
-	h.isDirty = h.isDirty || h.WasOwner != isOwner
+	h.isDirty = h.isDirty || h.WasOwner != isOwner || h.IsUpgraded
 	h.WasOwner, h.IsUpgraded, h.readAt = isOwner, false, local.began
 }
 
@@ -165,7 +165,7 @@ func (h *history) recordChange(old record, file File, source string) record {
 	revision := Revision{ID: RevisionID(max(1, rand.Uint32())), Follows: old.Known, WasServed: h.WasOwner}
 	mayHaveExisted := h.readAt.IsZero() || file.changeTime.Before(h.readAt)
 	switch {
-	case h.IsUpgraded:
+	case h.IsUpgraded && old.ID == 0:
 		revision.Origin, revision.Follows = OriginUpgraded, nil
 	case !slices.Contains(h.Sources, source):
 		revision.Origin, revision.Follows = OriginFound, nil

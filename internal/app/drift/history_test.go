@@ -3,6 +3,7 @@ package drift
 import (
 	"archive/zip"
 	"context"
+	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -538,4 +539,43 @@ func TestDataIsComparedOnlyIfATableNamesIt(t *testing.T) {
 		p.n1.write(t, name, "22")
 	}
 	p.expect("named.html behind")
+}
+
+// restartAfterUpgrade restarts the agent of a node with the history as version 2.1 would have left it.
+func (p pair) restartAfterUpgrade(n *node) {
+	text, err := json.Marshal(map[string]any{"groups": n.detector.histories})
+	p.must(err)
+	n.write(p.T, "history.json", string(text))
+	n.start(p.T, *n.state)
+}
+
+func TestFilesThatAreComparedForTheFirstTimeOnlyWarnUntilTheyChange(t *testing.T) {
+	p := newTomcatPair(t)
+	p.scan()
+	p.n1.write(t, "extra/a.conf", "one")
+	p.n1.write(t, "extra/b.conf", "one")
+	p.n2.write(t, "extra/a.conf", "two")
+	p.install(2, p.n1) // Version 2.1 knew this file, so its change counts.
+	for _, n := range []*node{p.n2, p.n1} {
+		n.installed[0].Paths = append(n.installed[0].Paths, n.path("extra"))
+		p.restartAfterUpgrade(n)
+	}
+	p.scan()
+	p.expect("a.conf inherited", "b.conf inherited", "idm.war behind")
+
+	// Only the first start is an upgrade.
+	p.must(p.n1.detector.saveHistory(false))
+	p.n1.write(t, "extra/a.conf", "three")
+	p.n1.write(t, "extra/c.conf", "new")
+	p.n1.start(t, *p.n1.state)
+	p.expect("a.conf behind", "b.conf inherited", "c.conf behind", "idm.war behind")
+}
+
+// Version 2.1 found no files in a group whose Tomcat had depends_on.
+func TestGroupThatIsComparedForTheFirstTimeOnlyWarns(t *testing.T) {
+	p := newTomcatPair(t)
+	p.install(2, p.n1)
+	p.restartAfterUpgrade(p.n1)
+	p.restartAfterUpgrade(p.n2)
+	p.expect("idm.war inherited")
 }

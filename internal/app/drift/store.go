@@ -1,6 +1,7 @@
 package drift
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -13,11 +14,12 @@ import (
 
 // historyFile is the content of Config.HistoryFile. Its loss is safe: differences then have no known order.
 type historyFile struct {
-	Groups map[string]*history `json:"groups"`
+	Version int                 `json:"version,omitempty"` // see InventoryVersion
+	Groups  map[string]*history `json:"groups"`
 }
 
 // LoadHistory reads what the previous process has recorded. Call it before any other method. previous is the
-// state that the previous process has left. If the node has groups but no history, it was upgraded from version 2.0.
+// state that the previous process has left.
 func (det *Detector) LoadHistory(previous cluster.State) {
 	var stored historyFile
 	text, err := os.ReadFile(det.cfg.HistoryFile)
@@ -25,20 +27,24 @@ func (det *Detector) LoadHistory(previous cluster.State) {
 		err = json.Unmarshal(text, &stored)
 	}
 
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		det.cfg.Log.Warn("failed to load the history of the compared files", "file", det.cfg.HistoryFile, "err", err)
+		return
+	}
+
 	det.mu.Lock()
 	defer det.mu.Unlock()
-	switch {
-	case errors.Is(err, fs.ErrNotExist):
-		for name := range previous.Groups {
-			det.histories[name] = &history{IsUpgraded: true}
+	for name, h := range stored.Groups {
+		if h != nil {
+			det.histories[name] = h
 		}
-	case err != nil:
-		det.cfg.Log.Warn("failed to load the history of the compared files", "file", det.cfg.HistoryFile, "err", err)
-	default:
-		for name, h := range stored.Groups {
-			if h != nil {
-				det.histories[name] = h
-			}
+	}
+
+	// An earlier version compared fewer files. Version 2.0 wrote no history, and 2.1 none for a group without files.
+	if stored.Version < InventoryVersion {
+		for name := range previous.Groups {
+			det.histories[name] = cmp.Or(det.histories[name], &history{})
+			det.histories[name].IsUpgraded = true
 		}
 	}
 }
@@ -73,7 +79,7 @@ func (det *Detector) saveHistory(force bool) error {
 		det.mu.Unlock()
 		return nil
 	}
-	text, err := json.Marshal(historyFile{Groups: det.histories})
+	text, err := json.Marshal(historyFile{Version: InventoryVersion, Groups: det.histories})
 	det.mu.Unlock()
 
 	if err != nil {
