@@ -36,8 +36,6 @@ type system interface {
 	// watchMounts calls changed after each mount and unmount, until ctx is canceled.
 	watchMounts(ctx context.Context, changed func()) error
 	isConfigured(point string) bool
-	// isProtected reports whether only root can change a local directory and those above it.
-	isProtected(dir string) bool
 	// mount mounts what is configured for a mount point. The attempt continues after ctx is done.
 	mount(ctx context.Context, point string) error
 	// keepMounted delays the unmount at a shutdown until the agent has handed over its groups.
@@ -102,7 +100,7 @@ func (d Directory) locate(sys system) (location, error) {
 	resolved := table.resolveLinks(d.Path, func(name string) (string, error) {
 		target, err := os.Readlink(name)
 		//safeguard:service-selects-mount
-		if err == nil && !sys.isProtected(path.Dir(name)) {
+		if err == nil && !servicefs.IsRootsAlone(path.Dir(name)) {
 			hasUntrustedLink = true
 		}
 		return target, err

@@ -58,7 +58,6 @@ func (f *fakeMachine) mount(context.Context, string) error {
 func (f *fakeMachine) watchMounts(context.Context, func()) error { return nil }
 func (f *fakeMachine) writtenMounts(int, string) []string        { return f.written }
 func (f *fakeMachine) isConfigured(point string) bool            { return point == uploads }
-func (f *fakeMachine) isProtected(dir string) bool               { return machine{}.isProtected(dir) }
 func (f *fakeMachine) keepMounted(context.Context, string) error { return nil }
 func (f *fakeMachine) CheckWritable(string) error                { return f.accessErr }
 

@@ -80,16 +80,6 @@ func (machine) watchMounts(ctx context.Context, changed func()) error {
 
 func (machine) isConfigured(point string) bool { return systemd.IsMountConfigured(point) }
 
-func (machine) isProtected(dir string) bool {
-	for _, name := range pathsTo(dir) {
-		var file unix.Stat_t
-		if unix.Lstat(name, &file) != nil || file.Uid != 0 || file.Mode&(unix.S_IWGRP|unix.S_IWOTH) != 0 {
-			return false
-		}
-	}
-	return true
-}
-
 func (machine) mount(ctx context.Context, point string) error { return systemd.Mount(ctx, point) }
 
 func (machine) keepMounted(ctx context.Context, point string) error {

@@ -17,7 +17,6 @@ type machine struct{}
 func (machine) mounts(int) (mountTable, error)            { return nil, errLinuxOnly }
 func (machine) watchMounts(context.Context, func()) error { return errLinuxOnly }
 func (machine) isConfigured(string) bool                  { return false }
-func (machine) isProtected(string) bool                   { return false }
 func (machine) mount(context.Context, string) error       { return errLinuxOnly }
 func (machine) keepMounted(context.Context, string) error { return errLinuxOnly }
 

@@ -24,9 +24,13 @@ type account struct {
 // asRoot is the nil account.
 var asRoot *account
 
+func (t Target) user() servicefs.User { return servicefs.User{Name: t.User, Groups: t.Groups} }
+
 // account returns the service's user, or nil if that user is root or unknown.
-func (t Target) account() *account {
-	uid, gid, groups, isKnown := servicefs.ForUser(servicefs.User{Name: t.User, Groups: t.Groups}).IDs()
+func (t Target) account() *account { return findAccount(t.user()) }
+
+func findAccount(u servicefs.User) *account {
+	uid, gid, groups, isKnown := servicefs.ForUser(u).IDs()
 	if !isKnown {
 		return nil
 	}
@@ -63,8 +67,7 @@ func (a *account) do(call func() error) error {
 // resolve opens a path as the account, and follows every link. The nil account follows only links that root controls.
 func (a *account) resolve(path string) (h *handle, err error) {
 	if a == nil {
-		h, _, err = resolve(path)
-		return h, err
+		return newHandle(servicefs.ResolveAsRoot(path))
 	}
 	root, err := newHandle(fsutil.OpenAt(unix.AT_FDCWD, "/", unix.O_PATH))
 	if err != nil {

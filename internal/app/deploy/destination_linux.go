@@ -146,10 +146,10 @@ func (t Target) findDeclared(name, appBase string) (Application, bool) {
 // applicationAt returns the application that the service loads from an archive, or would load if the archive existed.
 func (t Target) applicationAt(path string) (Application, bool) {
 	name, isWAR := strings.CutSuffix(filepath.Base(path), ".war")
-	resolved, dir := evalLinks(path), evalLinks(filepath.Dir(path))
+	resolved, dir := fsutil.EvalLinks(path), fsutil.EvalLinks(filepath.Dir(path))
 	for _, app := range t.Applications {
 		isArchive := app.Form != installation.FormDirectory && filepath.Ext(app.Source) == filepath.Ext(path)
-		if isArchive && evalLinks(app.Source) == resolved {
+		if isArchive && fsutil.EvalLinks(app.Source) == resolved {
 			return app, true
 		}
 	}
@@ -161,9 +161,9 @@ func (t Target) applicationAt(path string) (Application, bool) {
 	for _, host := range t.Hosts {
 		isLoaded := host.IsScanned
 		if declared, isDeclared := t.findDeclared(name, host.AppBase); isDeclared {
-			isLoaded = evalLinks(declared.Source) == filepath.Join(dir, name)
+			isLoaded = fsutil.EvalLinks(declared.Source) == filepath.Join(dir, name)
 		}
-		if !isLoaded || evalLinks(host.AppBase) != dir {
+		if !isLoaded || fsutil.EvalLinks(host.AppBase) != dir {
 			continue
 		}
 
@@ -194,7 +194,7 @@ func (t Target) place(p Placement) (f manifestItem, err error) {
 	isAppBaseAssigned := len(t.Hosts) == 0 || app.AppBase == t.Base+"/webapps" || slices.Contains(t.Dirs, app.AppBase)
 	isFoundInAppBase := isAppBaseAssigned && filepath.Dir(app.Source) == app.AppBase
 	isInAssignedDir := slices.ContainsFunc(t.Dirs, func(dir string) bool {
-		return fsutil.IsBeneath(p.Path, dir) && evalLinks(dir) != evalLinks(t.Base)
+		return fsutil.IsBeneath(p.Path, dir) && fsutil.EvalLinks(dir) != fsutil.EvalLinks(t.Base)
 	})
 	if app.Form == installation.FormWAR && isLoaded && !isFoundInAppBase && !isInAssignedDir {
 		p.AsUser = true

@@ -23,8 +23,6 @@ const (
 	maxDepth     = 100       // of an unpacked application
 )
 
-var errUntrustedLink = errors.New("the path contains a symbolic link that a user other than root can replace")
-
 // A handle identifies a file or directory, whatever happens to its path afterwards.
 type handle struct {
 	fd int // opened with O_PATH, so a pipe or a device is never opened
@@ -57,44 +55,8 @@ func (h *handle) open(name string) (*handle, error) {
 	return newHandle(fsutil.OpenAt(h.fd, name, unix.O_PATH|unix.O_NOFOLLOW))
 }
 
-func isTrustedOwner(file *unix.Stat_t) bool { return file.Uid == 0 || int(file.Uid) == os.Geteuid() }
-
-// resolve opens an absolute path. It follows a link only if no other user could have influenced the path up to there.
-// The owner of the link does not show that, because a user can rename root's links in a writable directory.
-func resolve(path string) (h *handle, isInfluenced bool, err error) {
-	root, err := newHandle(fsutil.OpenAt(unix.AT_FDCWD, "/", unix.O_PATH))
-	if err != nil {
-		return nil, false, err
-	}
-	defer root.close()
-
-	h, err = newHandle(fsutil.Resolve(root.fd, path, func(dir, entry *unix.Stat_t) error {
-		// The group bits include what an ACL grants. In a sticky directory, only the owner can replace an entry.
-		isShared := dir.Mode&0o022 != 0 && (dir.Mode&unix.S_ISVTX == 0 || !isTrustedOwner(entry))
-		isInfluenced = isInfluenced || isShared || !isTrustedOwner(dir)
-		if isInfluenced && entry.Mode&unix.S_IFMT == unix.S_IFLNK {
-			return errUntrustedLink
-		}
-		return nil
-	}))
-	return h, isInfluenced, err
-}
-
-// IsProtected reports whether only root can write, replace or create a file.
-func IsProtected(path string) bool {
-	h, isInfluenced, err := resolve(path)
-	if errors.Is(err, fs.ErrNotExist) {
-		return IsProtected(filepath.Dir(path))
-	}
-	if err != nil {
-		return false
-	}
-	defer h.close()
-	return !isInfluenced && isTrustedOwner(&h.Stat_t) && h.Mode&0o022 == 0
-}
-
 func openDir(path string) (*handle, error) {
-	h, _, err := resolve(path)
+	h, err := asRoot.resolve(path)
 	if err == nil && !h.is(unix.S_IFDIR) {
 		h.close()
 		err = unix.ENOTDIR

@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"hacluster/internal/base/servicefs"
 	"hacluster/internal/base/text"
 )
 
@@ -70,7 +71,7 @@ func (s Store) Serve(jobFile string) error {
 		known, _ := errors.AsType[refusal](err)
 		result = Result{Error: text.Abbreviate(err.Error(), 500), Remedy: known.remedy, LacksUpload: errors.Is(err, errFilesGone)}
 	}
-	if errors.Is(err, errUntrustedLink) {
+	if errors.Is(err, servicefs.ErrUntrustedLink) {
 		result.Remedy = "if you created the link, set catalina_base in cluster.toml to the real directory, or name the real " +
 			"directory in deploy_dirs and in --to"
 	}

@@ -14,6 +14,7 @@ import (
 
 	"hacluster/internal/app/installation"
 	"hacluster/internal/base/fsutil"
+	"hacluster/internal/base/servicefs"
 )
 
 // The members can have different files before a deployment, but a rollback must give all of them the files that users
@@ -199,7 +200,7 @@ func (s Store) export(job Job, m manifest) (result Result, err error) {
 	}
 
 	// The service's user could have moved a secret of root here, and would be able to read it on the other member.
-	result.Exported = Version{Name: name, IsProtected: IsProtected(f.Path) && f.File.Writer == nil}
+	result.Exported = Version{Name: name, IsProtected: servicefs.IsRootsAlone(f.Path) && f.File.Writer == nil}
 	if !result.Exported.IsProtected && f.Earlier == nil {
 		if err := f.Account.tryOpen(file, unix.O_RDONLY); err != nil {
 			return result, describe("reading as the service's user", f.Path, err)
@@ -222,7 +223,7 @@ func (s Store) adopt(job Job, m manifest) error {
 		return err
 	}
 	f := &m.Files[t.File]
-	if t.Version.SHA256 != "" && !t.Version.IsProtected && IsProtected(f.Path) {
+	if t.Version.SHA256 != "" && !t.Version.IsProtected && servicefs.IsRootsAlone(f.Path) {
 		return fmt.Errorf("only root can change %s, but other users can change it on the other member", f.Path)
 	}
 	if name := t.Version.Name; name != "" {

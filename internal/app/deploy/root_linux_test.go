@@ -51,18 +51,6 @@ func TestOwnerAndACLAreKept(t *testing.T) {
 	f.want("", before)
 }
 
-func TestDirectoryOfAnotherUserIsNotProtected(t *testing.T) {
-	f := newRootFixture(t)
-	for _, uid := range []int{0, 1234} {
-		f.must(os.Chown(f.at("base"), uid, 0))
-		for _, name := range []string{"base/conf/key.pem", "base/missing"} {
-			if got := IsProtected(f.at(name)); got != (uid == 0) {
-				t.Errorf("%s in a directory of user %d: %v", name, uid, got)
-			}
-		}
-	}
-}
-
 func TestFullDiskAndMountPointChangeNothing(t *testing.T) {
 	for dir, want := range map[string]string{"base/webapps": "1 MB free", "base/webapps/idm": "mount point"} {
 		t.Run(want, func(t *testing.T) {

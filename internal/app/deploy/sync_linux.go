@@ -163,7 +163,7 @@ func (job *SyncJob) choosePlacements(item SyncItem) ([]Placement, error) {
 	//safeguard:sync-user-content
 	if item.ChangeableBy != "" {
 		service := job.Targets[item.ChangeableBy]
-		influence := service.findInfluence(pinned)
+		influence := servicefs.FindControl(pinned).InfluenceOf(service.user())
 		isCreatedByRoot := item.IsNameTrusted && !exists(file.Path)
 		if !influence.CanChange() && !isCreatedByRoot {
 			return nil, refuse("check the content of the file. Then give the file and its directory the same owner and mode on both members",
@@ -182,7 +182,7 @@ func (job *SyncJob) choosePlacements(item SyncItem) ([]Placement, error) {
 	_, err := os.Stat(file.Path)
 	isLinked := hasSameLink && err == nil
 	isAssigned := item.IsListed || target.isTrusted(pinned)
-	if item.Link == "" || isLinked || !isAssigned || !IsProtected(filepath.Dir(pinned)) {
+	if item.Link == "" || isLinked || !isAssigned || !servicefs.IsRootsAlone(filepath.Dir(pinned)) {
 		return []Placement{file}, nil
 	}
 
@@ -190,7 +190,7 @@ func (job *SyncJob) choosePlacements(item SyncItem) ([]Placement, error) {
 	link, linked := file, item.Link
 	link.Link, link.Owner, link.Group = item.Link, "", ""
 	if !filepath.IsAbs(linked) {
-		linked = filepath.Join(evalLinks(filepath.Dir(pinned)), linked)
+		linked = filepath.Join(fsutil.EvalLinks(filepath.Dir(pinned)), linked)
 	}
 	isPackaged := fsutil.IsBeneath(linked, "/usr/share") || fsutil.IsBeneath(linked, "/usr/lib")
 	keepsTarget := item.KeepsTarget || isPackaged || job.namesThisMember(linked)

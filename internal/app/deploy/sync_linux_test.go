@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"hacluster/internal/app/drift"
+	"hacluster/internal/app/installation"
 	"hacluster/internal/base/servicefs"
 )
 
@@ -21,6 +22,9 @@ type syncFixture struct {
 	*testing.T
 	dir   string
 	files servicefs.FS
+
+	application *installation.Application // in whose unpacked directory the source has the file
+	isListed    bool
 }
 
 const syncedServiceUID = 65534
@@ -29,7 +33,7 @@ func newSyncFixture(t *testing.T) syncFixture {
 	if os.Geteuid() != 0 {
 		t.Skip("needs root")
 	}
-	f := syncFixture{t, t.TempDir(), servicefs.ForConfiguredPaths(servicefs.User{Name: "nobody"})}
+	f := syncFixture{T: t, dir: t.TempDir(), files: servicefs.ForConfiguredPaths(servicefs.User{Name: "nobody"})}
 	f.must(os.Chmod(filepath.Dir(f.dir), 0o755), os.Chmod(f.dir, 0o755))
 	f.write("source/file", "new")
 	f.write("receiver/file", "old")
@@ -60,8 +64,9 @@ func (f syncFixture) expect(name, want string) {
 func (f syncFixture) sync(name string, further ...Action) error {
 	const upload = "0123456789abcdef"
 	store, targets := Store{Dir: f.TempDir()}, map[string]Target{"service": {Base: f.at("receiver"), User: "nobody"}}
+	at := drift.Location{Path: f.at("source/" + name), Files: f.files, Application: f.application}
 	var content []byte
-	file, err := ReadSynced(drift.FileID{Resource: "service"}, drift.Location{Path: f.at("source/" + name), Files: f.files}, targets,
+	file, err := ReadSynced(drift.FileID{Resource: "service"}, at, targets,
 		func(r io.Reader) (err error) {
 			content, err = io.ReadAll(r)
 			return errors.Join(err, store.WriteChunk(upload, 0, 0, content))
@@ -72,7 +77,7 @@ func (f syncFixture) sync(name string, further ...Action) error {
 	file.SHA256, _, _ = Checksum(strings.NewReader(string(content)))
 
 	job := &SyncJob{Targets: targets, OwnNames: []string{"tomcat2"},
-		Items: []SyncItem{{SyncedFile: file, Destination: f.at("receiver/" + name), Target: "service"}}}
+		Items: []SyncItem{{SyncedFile: file, Destination: f.at("receiver/" + name), Target: "service", IsListed: f.isListed}}}
 	for _, action := range append([]Action{SealSync, InstallSync}, further...) {
 		if _, err := store.run(Job{Action: action, Upload: upload, Sync: job}); err != nil {
 			return err
@@ -140,4 +145,51 @@ func TestSyncedFileFromAPrivateDirectoryStaysPrivate(t *testing.T) {
 	if _, err := servicefs.ForUser(servicefs.User{Name: "nobody"}).ReadFile(f.at("receiver/private/key"), 1); !errors.Is(err, os.ErrPermission) {
 		t.Errorf("another user reads the key: %v", err)
 	}
+}
+
+// The service declares that a directory of root is unpacked from an archive, whose entries then stand for the files there.
+func TestSyncKeepsEntriesOfArchivesOutOfRootsDirectories(t *testing.T) {
+	for name, c := range map[string]struct {
+		archiveOwner, baseOwner int
+		prefix                  string
+	}{
+		"archive of the service in a directory of root": {archiveOwner: syncedServiceUID},
+		"archive of root": {},
+		"archive that only the service's process finds": {archiveOwner: syncedServiceUID, baseOwner: syncedServiceUID, prefix: "/proc/self/fd/6"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newSyncFixture(t)
+			f.write("own.war", makeWAR("x.sh"))
+			f.write("receiver/extra/a.conf", "")
+			f.must(os.Chown(f.at("own.war"), c.archiveOwner, 0), os.Chown(f.at("receiver"), c.baseOwner, 0))
+			f.files = servicefs.ForUser(servicefs.User{Name: "nobody"})
+			f.application = &installation.Application{Source: c.prefix + f.at("own.war"), Unpacked: f.at("source/extra")}
+
+			if err := f.sync("extra/x.sh"); err == nil || exists(f.at("receiver/extra/x.sh")) {
+				t.Errorf("the sync was not refused: %v", err)
+			}
+			if c.prefix == "" {
+				f.must(os.Chown(f.at("receiver/extra"), syncedServiceUID, 0), f.sync("extra/x.sh"))
+			}
+		})
+	}
+}
+
+func TestSyncFollowsLinkOfThirdAccountWithItsRights(t *testing.T) {
+	const daemon = 1
+	f := newSyncFixture(t)
+	f.isListed = true
+	for _, member := range []string{"source", "receiver"} {
+		f.must(os.Chown(f.at(member), daemon, daemon), os.Chown(f.at(member+"/file"), daemon, daemon), os.Chmod(f.at(member+"/file"), 0o600))
+		f.must(os.Symlink("file", f.at(member+"/link")), os.Lchown(f.at(member+"/link"), daemon, daemon))
+	}
+	f.must(f.sync("link"))
+	f.expect("receiver/file", "new")
+
+	f.write("vault/file", "of root")
+	f.must(os.Remove(f.at("receiver/link")), os.Symlink("../vault/file", f.at("receiver/link")))
+	if f.sync("link") == nil {
+		t.Error("the sync was not refused")
+	}
+	f.expect("vault/file", "of root")
 }

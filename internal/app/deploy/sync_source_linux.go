@@ -15,6 +15,7 @@ import (
 
 	"hacluster/internal/app/drift"
 	"hacluster/internal/app/installation"
+	"hacluster/internal/base/fsutil"
 	"hacluster/internal/base/servicefs"
 )
 
@@ -31,11 +32,20 @@ func ReadSynced(id drift.FileID, at drift.Location, targets map[string]Target, r
 	}
 
 	opened = targets[id.Resource].followPinned(opened)
+	control := servicefs.FindControl(opened)
 	for _, resource := range append([]string{id.Resource}, slices.Sorted(maps.Keys(targets))...) {
-		if influence := targets[resource].findInfluence(opened); influence.CanChange() {
+		if influence := control.InfluenceOf(targets[resource].user()); influence.CanChange() {
 			f.ChangeableBy, f.IsNameTrusted = resource, !influence.CanRedirect
 			break
 		}
+	}
+
+	// An entry stands for a file that Tomcat would create as its user. Whoever owns the archive, that user may have chosen
+	// the directory into which it is unpacked.
+	isUnpackedByUser := isInArchive && targets[id.Resource].account() != nil
+	//safeguard:sync-entry-of-archive
+	if isUnpackedByUser {
+		f.ChangeableBy, f.IsNameTrusted, f.Permissions.Owner = id.Resource, false, targets[id.Resource].User
 	}
 
 	//safeguard:sync-reads-as-root
@@ -50,7 +60,10 @@ func ReadSynced(id drift.FileID, at drift.Location, targets map[string]Target, r
 		return f, err
 	}
 	f.Size, f.Stamp, f.Permissions = info.Size(), stampOf(info), permissionsOf(info)
-	f.InNewDirectory = restrictLikeParents(f.Permissions, evalLinks(opened))
+	if isUnpackedByUser {
+		f.Permissions.Owner = targets[id.Resource].User
+	}
+	f.InNewDirectory = restrictLikeParents(f.Permissions, fsutil.EvalLinks(opened))
 
 	var content io.Reader = file
 	if isInArchive {
@@ -61,7 +74,7 @@ func ReadSynced(id drift.FileID, at drift.Location, targets map[string]Target, r
 		}
 		defer entry.Close()
 		content, f.Size = entry, size
-	} else if IsProtected(opened) {
+	} else if servicefs.IsRootsAlone(opened) {
 		f.Link, _ = os.Readlink(opened) // The call fails for a regular file.
 	}
 	if f.Size > MaxFileBytes {
@@ -78,10 +91,6 @@ func ReadSynced(id drift.FileID, at drift.Location, targets map[string]Target, r
 		err = errors.New("the file has changed while it was read")
 	}
 	return f, err
-}
-
-func (t Target) findInfluence(path string) servicefs.Influence {
-	return servicefs.FindInfluence(servicefs.User{Name: t.User, Groups: t.Groups}, path)
 }
 
 // openArchived opens one entry of a WAR file.

@@ -1,6 +1,7 @@
 package deploy
 
 import (
+	"cmp"
 	"os"
 	"path/filepath"
 	"slices"
@@ -8,6 +9,7 @@ import (
 
 	"hacluster/internal/app/installation"
 	"hacluster/internal/base/fsutil"
+	"hacluster/internal/base/servicefs"
 )
 
 // NewTarget returns the target for an installation, and decides which of its paths only root can have chosen. dirs lists
@@ -18,7 +20,7 @@ func NewTarget(in installation.Installation, dirs []string) Target {
 	// In Red Hat's layout, Tomcat's user can replace the links to the package's directories. The user cannot have chosen
 	// where such a link leads if it still leads where the package has pointed it. The same holds for cluster.toml.
 	pin := func(link, dir string) {
-		if exists(dir) && evalLinks(link) == dir {
+		if exists(dir) && fsutil.EvalLinks(link) == dir {
 			t.Links[link] = dir
 		}
 	}
@@ -33,7 +35,7 @@ func NewTarget(in installation.Installation, dirs []string) Target {
 		}
 	}
 
-	isWritable := func(file string) bool { return file != "" && !IsProtected(t.followPinned(file)) }
+	isWritable := func(file string) bool { return file != "" && !servicefs.IsRootsAlone(t.followPinned(file)) }
 	t.IsBaseUntrusted = slices.ContainsFunc(in.Origins, isWritable)
 	isConfigTrusted := !t.IsBaseUntrusted && !slices.ContainsFunc(in.ConfigSources, isWritable)
 	add := func(path string, isTrusted bool) {
@@ -99,15 +101,6 @@ func (t Target) followPinned(path string) string {
 	return path
 }
 
-// evalLinks follows every link in a path, which need not exist. Use the result only to compare paths.
-func evalLinks(path string) string {
-	resolved, err := filepath.EvalSymlinks(path)
-	if err == nil || filepath.Dir(path) == path {
-		return resolved
-	}
-	return filepath.Join(evalLinks(filepath.Dir(path)), filepath.Base(path))
-}
-
 func isDir(path string) bool {
 	info, err := os.Stat(path)
 	return err == nil && info.IsDir()
@@ -124,7 +117,7 @@ func (t Target) baseDirs() []string {
 // contains reports whether a path belongs to the resource. That prevents mistakes, and grants no right.
 func (t Target) contains(path string) bool {
 	return slices.ContainsFunc(slices.Concat(t.baseDirs(), t.Dirs, t.Paths), func(root string) bool {
-		return fsutil.IsBeneath(path, root) || fsutil.IsBeneath(evalLinks(path), evalLinks(root))
+		return fsutil.IsBeneath(path, root) || fsutil.IsBeneath(fsutil.EvalLinks(path), fsutil.EvalLinks(root))
 	})
 }
 
@@ -163,6 +156,14 @@ func (t Target) locate(p Placement) (entry, error) {
 		return entry{Path: resolved, Alias: p.Path}, nil
 	}
 
+	// A deployment user or an ACME client has a link on the way, and gains nothing if its own rights apply.
+	if isAssigned && !mustUseUser {
+		control := servicefs.FindControl(path)
+		if owner, isKnown := control.Owner(); isKnown && !control.InfluenceOf(t.user()).CanChange() {
+			user = cmp.Or(findAccount(owner), user)
+		}
+	}
+
 	switch {
 	case user != nil:
 		resolved, err = realPath(user)
@@ -178,9 +179,9 @@ func (t Target) findAlias(path string) string {
 	if slices.ContainsFunc(t.Paths, func(root string) bool { return fsutil.IsBeneath(path, root) }) {
 		return path
 	}
-	resolved := evalLinks(path)
+	resolved := fsutil.EvalLinks(path)
 	for _, root := range t.Paths {
-		if rest, err := filepath.Rel(evalLinks(root), resolved); err == nil && filepath.IsLocal(rest) {
+		if rest, err := filepath.Rel(fsutil.EvalLinks(root), resolved); err == nil && filepath.IsLocal(rest) {
 			return filepath.Join(root, rest)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"hacluster/internal/base/fsutil"
+	"hacluster/internal/base/servicefs"
 )
 
 const (
@@ -81,7 +82,7 @@ func (w *workspace) openPrivate() (*handle, error) {
 	if err != nil {
 		return nil, err
 	}
-	if !private.is(unix.S_IFDIR) || !isTrustedOwner(&private.Stat_t) || private.Mode&0o077 != 0 {
+	if !private.is(unix.S_IFDIR) || !servicefs.IsRoot(int(private.Uid)) || private.Mode&0o077 != 0 {
 		private.close()
 		return nil, errors.New("other users have access to the temporary directory")
 	}
@@ -110,7 +111,7 @@ func makeDir(path string, writer *account) (*handle, error) {
 	defer parent.close()
 
 	// Root must not set an owner in a directory where the service's user can exchange the entry.
-	if writer == nil && !isTrustedOwner(&parent.Stat_t) {
+	if writer == nil && !servicefs.IsRoot(int(parent.Uid)) {
 		writer = &account{UID: int(parent.Uid), GID: int(parent.Gid)}
 	}
 	if err := writer.do(func() error { return os.Mkdir(parent.join(filepath.Base(path)), 0o755) }); err != nil {

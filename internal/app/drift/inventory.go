@@ -152,8 +152,8 @@ func matchDestinations(destinations []string) func(path string) bool {
 	}
 	return func(path string) bool {
 		// The destination is either the file that a link leads to, or the link itself.
-		entry := filepath.Join(resolveLinks(filepath.Dir(path)), filepath.Base(path))
-		return slices.ContainsFunc([]string{path, entry, resolveLinks(entry)}, func(name string) bool {
+		entry := filepath.Join(fsutil.EvalLinks(filepath.Dir(path)), filepath.Base(path))
+		return slices.ContainsFunc([]string{path, entry, fsutil.EvalLinks(entry)}, func(name string) bool {
 			_, isInside := findAbove(isDestination, name)
 			return isInside || isDestination[name]
 		})
@@ -171,17 +171,4 @@ func (r Report) WithoutReplaced(destinations []string) Report {
 		return d.State.BlocksMove() && isReplaced(d.File)
 	})
 	return r
-}
-
-// resolveLinks returns the path without links, as far as it exists. The result is only compared, and never opened.
-func resolveLinks(path string) string {
-	resolved, err := filepath.EvalSymlinks(path)
-	switch parent := filepath.Dir(path); {
-	case err == nil:
-		return resolved
-	case parent == path:
-		return path
-	default:
-		return filepath.Join(resolveLinks(parent), filepath.Base(path))
-	}
 }

@@ -30,7 +30,7 @@ func describeApache(in *Installation, unit resources.StartCheck, _ resources.Spe
 	// Debian's apachectl reads the variables that the configuration uses.
 	envvars := filepath.Join(in.Base, "envvars")
 	in.addPath(envvars)
-	if !isUnprotected(envvars) {
+	if servicefs.IsRootsAlone(envvars) {
 		maps.Copy(in.Env, resources.ReadVariables(in.Files, envvars))
 	}
 

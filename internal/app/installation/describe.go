@@ -25,7 +25,7 @@ func (in Installation) mayName(path string, namedBy ...string) bool {
 	if in.Files.CheckInclude(path) == nil {
 		return true
 	}
-	return !slices.ContainsFunc(slices.Concat(in.Origins, namedBy), isUnprotected)
+	return !slices.ContainsFunc(slices.Concat(in.Origins, namedBy), func(file string) bool { return !servicefs.IsRootsAlone(file) })
 }
 
 // opaqueFile matches libraries, keys and certificates. On Windows, the comparison shows nothing of their content.

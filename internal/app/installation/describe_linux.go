@@ -2,17 +2,12 @@ package installation
 
 import (
 	"cmp"
-	"errors"
 	"maps"
-	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 
-	"golang.org/x/sys/unix"
-
-	"hacluster/internal/base/fsutil"
 	"hacluster/internal/base/proc"
 	"hacluster/internal/base/servicefs"
 	"hacluster/resources"
@@ -78,33 +73,6 @@ func optionValue(command []string, option string) string {
 		return command[i+1]
 	}
 	return ""
-}
-
-var errUnprotected = errors.New("a user other than root can change the file")
-
-// isUnprotected reports whether a user with fewer privileges than this process can write, replace or create a file.
-func isUnprotected(path string) bool {
-	root, err := fsutil.OpenAt(unix.AT_FDCWD, "/", unix.O_PATH|unix.O_DIRECTORY)
-	if err != nil {
-		return true
-	}
-	defer unix.Close(root)
-
-	// In a sticky directory such as /tmp, others can create a file but cannot replace one.
-	isShared := false
-	fd, err := fsutil.Resolve(root, path, func(_, entry *unix.Stat_t) error {
-		isForeign := entry.Uid != 0 && int(entry.Uid) != os.Geteuid()
-		isWritable := entry.Mode&0o022 != 0 && entry.Mode&unix.S_IFMT != unix.S_IFLNK
-		isShared = isWritable && entry.Mode&(unix.S_IFMT|unix.S_ISVTX) == unix.S_IFDIR|unix.S_ISVTX
-		if isForeign || isWritable != isShared {
-			return errUnprotected
-		}
-		return nil
-	})
-	if err == nil {
-		unix.Close(fd)
-	}
-	return isShared || ignoreMissing(err) != nil
 }
 
 // addCertbotFiles completes each certificate in certbot's directory live/NAME. certbot renews a certificate only if its

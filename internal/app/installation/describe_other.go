@@ -20,9 +20,6 @@ func (in Installation) IsPackaged(path string) bool {
 // IsOptional returns false, because packages are known only on Linux.
 func (in Installation) IsOptional(string) bool { return false }
 
-// isUnprotected returns true, because Tomcat's installer for Windows lets the service write its own configuration.
-func isUnprotected(string) bool { return true }
-
 // isOnLocalDrive reports whether a path starts with a drive letter. Any other path may name a device, or a server to
 // which Windows would log in with the machine's account.
 func isOnLocalDrive(path string) bool {

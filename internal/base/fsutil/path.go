@@ -7,3 +7,16 @@ func IsBeneath(path, dir string) bool {
 	rest, err := filepath.Rel(dir, path)
 	return dir != "" && err == nil && filepath.IsLocal(rest)
 }
+
+// EvalLinks follows every link in a path, as far as the path exists. Use the result only to compare paths, and never open it.
+func EvalLinks(path string) string {
+	resolved, err := filepath.EvalSymlinks(path)
+	switch parent := filepath.Dir(path); {
+	case err == nil:
+		return resolved
+	case parent == path:
+		return path
+	default:
+		return filepath.Join(EvalLinks(parent), filepath.Base(path))
+	}
+}

@@ -1,6 +1,7 @@
 package fsutil
 
 import (
+	"cmp"
 	"errors"
 	"os"
 	"strings"
@@ -28,6 +29,22 @@ const maxSteps = 128
 // Resolve returns an O_PATH descriptor, which identifies a file without opening it. Links and ".." stay below root.
 // openat2(2) has no hook for check, and systemd blocks that call in units with RestrictSUIDSGID=.
 func Resolve(root int, path string, check StepCheck) (int, error) {
+	return Walk(root, path, func(step Step) error {
+		if step.Entry == nil {
+			return nil
+		}
+		return check(step.Dir, step.Entry)
+	})
+}
+
+// A Step is the lookup of one name in a directory.
+type Step struct {
+	DirFD      int
+	Dir, Entry *unix.Stat_t // Entry is nil if the name does not exist.
+}
+
+// Walk is like Resolve, but also visits the step at which the path turns out not to exist.
+func Walk(root int, path string, visit func(Step) error) (int, error) {
 	trail := []int{root}
 	rest := strings.Split(path, "/")
 	for steps := 0; len(rest) > 0; steps++ {
@@ -43,20 +60,27 @@ func Resolve(root int, path string, check StepCheck) (int, error) {
 			continue
 		}
 
+		var dirStat, entryStat unix.Stat_t
+		if err := unix.Fstat(dir, &dirStat); err != nil {
+			return -1, err
+		}
+
 		// Only O_DIRECTORY triggers an automount.
 		entry, err := OpenAt(dir, name, unix.O_PATH|unix.O_NOFOLLOW|unix.O_DIRECTORY)
 		if errors.Is(err, unix.ENOTDIR) {
 			entry, err = OpenAt(dir, name, unix.O_PATH|unix.O_NOFOLLOW)
 		}
+		if errors.Is(err, unix.ENOENT) {
+			return -1, cmp.Or(visit(Step{DirFD: dir, Dir: &dirStat}), err)
+		}
 		if err != nil {
 			return -1, err
 		}
 		defer unix.Close(entry)
-		var dirStat, entryStat unix.Stat_t
-		if err := errors.Join(unix.Fstat(dir, &dirStat), unix.Fstat(entry, &entryStat)); err != nil {
+		if err := unix.Fstat(entry, &entryStat); err != nil {
 			return -1, err
 		}
-		if err := check(&dirStat, &entryStat); err != nil {
+		if err := visit(Step{DirFD: dir, Dir: &dirStat, Entry: &entryStat}); err != nil {
 			return -1, err
 		}
 		if entryStat.Mode&unix.S_IFMT != unix.S_IFLNK {

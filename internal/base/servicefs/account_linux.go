@@ -10,8 +10,6 @@ import (
 	"strconv"
 	"strings"
 
-	"golang.org/x/sys/unix"
-
 	"hacluster/internal/base/proc"
 )
 
@@ -30,23 +28,13 @@ func newAccount(uid, gid int, groups []int) account {
 	return account{UID: uid, GID: gid, Groups: slices.Compact(groups)}
 }
 
-// canReplace reports whether the account can replace an entry of a directory.
-func (a account) canReplace(dir, entry *unix.Stat_t) bool {
-	if int(dir.Uid) == a.UID {
-		return true
-	}
-	if dir.Mode&unix.S_ISVTX != 0 && entry.Mode&unix.S_IFMT == unix.S_IFDIR { // As in /tmp.
-		return int(entry.Uid) == a.UID
-	}
-	asMember := dir.Mode&unix.S_IWGRP != 0 && slices.Contains(a.Groups, int(dir.Gid))
-	return asMember || dir.Mode&unix.S_IWOTH != 0
-}
-
 // identity determines with whose permissions an FS opens a path.
 type identity struct {
 	pid      int       // The process whose view of the file system applies, or 0 for this process.
 	always   *account  // The account that opens every path, or nil.
 	accounts []account // Each of these accounts opens the paths that it can influence.
+	// usesOwners means that a path of any other account, such as a deployment user, is opened as that account.
+	usesOwners bool
 }
 
 func (id identity) isUnprivileged() bool { return id.always != nil }
@@ -67,13 +55,11 @@ func (f FS) IDs() (uid, gid int, groups []int, isKnown bool) {
 	return f.always.UID, f.always.GID, f.always.Groups, true
 }
 
-// isTrusted reports whether a user has the privileges of this process anyway.
-func isTrusted(uid int) bool { return uid == 0 || uid == os.Geteuid() }
-
 // ForConfiguredPaths returns an FS for paths that an administrator has chosen. Such a path is opened as one of the users
-// if it passes through a directory which that user can modify. Users that are not in /etc/passwd are ignored, so their
-// links are refused.
+// if it passes through a directory which that user can modify, and otherwise as the account that owns its directories.
+// Users that are not in /etc/passwd are ignored, so their links are refused.
 func ForConfiguredPaths(users ...User) (f FS) {
+	f.usesOwners = true
 	for _, u := range users {
 		found, err := lookupUser(u.Name)
 		if err != nil {
@@ -86,7 +72,7 @@ func ForConfiguredPaths(users ...User) (f FS) {
 			}
 			groups = append(groups, name)
 		}
-		if ids := parseIDs([]string{found.Uid, found.Gid}); len(ids) == 2 && !isTrusted(ids[0]) {
+		if ids := parseIDs([]string{found.Uid, found.Gid}); len(ids) == 2 && !IsRoot(ids[0]) {
 			f.accounts = append(f.accounts, newAccount(ids[0], ids[1], parseIDs(groups)))
 		}
 	}
@@ -97,9 +83,10 @@ func ForConfiguredPaths(users ...User) (f FS) {
 // the user. For root, and for a user that is not in /etc/passwd, the result is the zero FS.
 func ForUser(u User) FS {
 	f := ForConfiguredPaths(u)
-	if len(f.accounts) == 1 {
-		f.always = &f.accounts[0]
+	if len(f.accounts) == 0 {
+		return FS{}
 	}
+	f.always = &f.accounts[0]
 	return f
 }
 
@@ -166,7 +153,7 @@ func ForProcess(pid int, configuredUser string) (FS, error) {
 	}
 
 	f := FS{identity: identity{pid: pid}}
-	if !isTrusted(uid) {
+	if !IsRoot(uid) {
 		f.always = new(newAccount(uid, gids[0], ids("Groups")))
 	}
 	return f, nil

@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"syscall"
 
+	"hacluster/internal/base/fsutil"
+
 	"golang.org/x/sys/unix"
 )
 
@@ -72,7 +74,7 @@ func serve() {
 	if !ok {
 		return
 	}
-	allowAll := func(_, _ *unix.Stat_t) error { return nil } // The kernel checks the user's permissions.
+	allowAll := func(fsutil.Step) error { return nil } // The kernel checks the user's permissions.
 	for {
 		request, root, err := receive(conn, 1+unix.PathMax)
 		if err != nil {

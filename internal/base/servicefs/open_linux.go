@@ -142,7 +142,7 @@ func IsDenied(err error) bool {
 	return errors.Is(err, fs.ErrPermission) || errors.Is(err, fsutil.ErrForeignLink)
 }
 
-var errInfluenced = errors.New("a service's user can influence the path")
+var errInfluenced = errors.New("another account can influence the path")
 
 // open performs an operation with the permissions that the rule of this package prescribes.
 func (f FS) open(op operation, name string) (*os.File, error) {
@@ -163,22 +163,9 @@ func (f FS) open(op operation, name string) (*os.File, error) {
 	}
 	defer unix.Close(root)
 
-	// This process follows the path until it meets something that another user controls.
 	fd, as := -1, f.always
 	if as == nil {
-		fd, err = perform(op, root, path, func(dir, entry *unix.Stat_t) error {
-			i := slices.IndexFunc(f.accounts, func(a account) bool { return a.canReplace(dir, entry) })
-			linkErr := fsutil.RefuseForeignLink(dir, entry)
-			switch {
-			case i >= 0:
-				as = &f.accounts[i]
-			case linkErr != nil && len(f.accounts) == 1: // A deployment account may have linked the current release.
-				as = &f.accounts[0]
-			default:
-				return linkErr
-			}
-			return errInfluenced
-		})
+		fd, as, err = f.performAsRoot(op, root, path)
 	}
 
 	// The helper starts again from the beginning of the path.
@@ -194,13 +181,57 @@ func (f FS) open(op operation, name string) (*os.File, error) {
 	return os.NewFile(uintptr(fd), name), nil
 }
 
+// performAsRoot follows a path until it meets something that another account controls. It then returns that account
+// instead of a descriptor.
+func (f FS) performAsRoot(op operation, root int, path string) (fd int, as *account, err error) {
+	isOwnerDue := f.usesOwners
+	fd, err = perform(op, root, path, func(step fsutil.Step) error {
+		if step.Entry == nil {
+			return nil
+		}
+		if as = f.findAccount(findReplacers(step)); as != nil {
+			return errInfluenced
+		}
+
+		// A deployment user or an ACME client owns this part of the path, but a service may control a later part.
+		linkErr := fsutil.RefuseForeignLink(step.Dir, step.Entry)
+		isForeign := linkErr != nil || !IsRoot(int(step.Dir.Uid))
+		if isForeign && isOwnerDue {
+			isOwnerDue = false
+			c := findControl(root, path)
+			as = f.findAccount(c.redirect)
+			if owner, isKnown := c.Owner(); isKnown && as == nil {
+				as = ForUser(owner).always
+			}
+		}
+
+		// No single account controls the path, as when the owner of the link is not in /etc/passwd.
+		if as == nil && linkErr != nil && len(f.accounts) == 1 {
+			as = &f.accounts[0]
+		}
+		if as != nil {
+			return errInfluenced
+		}
+		return linkErr
+	})
+	return fd, as, err
+}
+
+// findAccount returns the first account of a service that is among the writers, or nil.
+func (f FS) findAccount(w writers) *account {
+	if i := slices.IndexFunc(f.accounts, w.include); i >= 0 {
+		return &f.accounts[i]
+	}
+	return nil
+}
+
 // perform carries out an operation with the permissions of this process, and returns a new descriptor.
-func perform(op operation, root int, path string, check fsutil.StepCheck) (int, error) {
+func perform(op operation, root int, path string, visit func(fsutil.Step) error) (int, error) {
 	var base string
 	if op == opCreate || op == opRemove || op == opMkdir || op == opLstat || op == opTouch {
 		path, base = filepath.Split(path)
 	}
-	handle, err := fsutil.Resolve(root, path, check)
+	handle, err := fsutil.Walk(root, path, visit)
 	if err != nil {
 		return -1, err
 	}

@@ -1,0 +1,51 @@
+package servicefs
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"testing"
+)
+
+func TestOnlyResolvedPathIsRootsAlone(t *testing.T) {
+	dir := t.TempDir()
+	if err := errors.Join(os.Chmod(dir, 0o755), os.Mkdir(dir+"/open", 0o755), os.Mkdir(dir+"/open/inner", 0o755), os.Chmod(dir+"/open", 0o775),
+		os.WriteFile(dir+"/file", nil, 0o644), os.Symlink("file", dir+"/link"), os.Symlink("open/missing", dir+"/dangling"),
+		os.Symlink("loop", dir+"/loop"), os.Symlink("/proc/self/fd/999", dir+"/descriptor")); err != nil {
+		t.Fatal(err)
+	}
+	for name, want := range map[string]bool{
+		"file": true, "link": true, "missing/file": true,
+		"open": false, "open/inner": false, "open/missing": false, "dangling": false, "loop": false, "file/below": false, "descriptor/file": false,
+	} {
+		if got := IsRootsAlone(filepath.Join(dir, name)); got != want {
+			t.Errorf("%s: got %v", name, got)
+		}
+	}
+}
+
+func TestPathOfThirdAccountIsOpenedAsThatAccount(t *testing.T) {
+	if os.Geteuid() != 0 {
+		t.Skip("needs root")
+	}
+	const daemon, nobody = 1, 65534
+	dir := t.TempDir()
+	create := func(name string, uid int) error {
+		return errors.Join(os.WriteFile(dir+name, nil, 0o600), os.Chown(dir+name, uid, 0))
+	}
+	link := func(name, target string, uid int) error {
+		return errors.Join(os.Symlink(target, dir+name), os.Lchown(dir+name, uid, 0))
+	}
+	if err := errors.Join(os.Chmod(filepath.Dir(dir), 0o755), os.Chmod(dir, 0o755), os.Chown(dir, daemon, 0),
+		create("/key", daemon), create("/secret", 0), link("/current", "key", daemon),
+		os.Mkdir(dir+"/uploads", 0o755), os.Chown(dir+"/uploads", nobody, 0), link("/uploads/stolen", "../key", nobody)); err != nil {
+		t.Fatal(err)
+	}
+
+	files := ForConfiguredPaths(User{Name: "nobody"})
+	for name, want := range map[string]error{"/key": nil, "/current": nil, "/secret": os.ErrPermission, "/uploads/stolen": os.ErrPermission} {
+		if _, err := files.ReadFile(dir+name, 1); !errors.Is(err, want) {
+			t.Errorf("%s: got %v, want %v", name, err, want)
+		}
+	}
+}
