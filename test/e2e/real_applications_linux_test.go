@@ -362,7 +362,7 @@ func (s *packagedSite) expectProjects(projects refineProjects) {
 // moveFilesToShare follows docs/setup/application-files.md. Only the line in /etc/fstab differs.
 func (s *packagedSite) moveFilesToShare(dir, user, nodeWithFiles string) lab.Share {
 	s.t.Helper()
-	adapt := strings.NewReplacer("/srv/uploads", dir, "-u tomcat", "-u "+user, "group offline", "group offline --yes")
+	adapt := strings.NewReplacer("/var/lib/shop/data", dir, "mv /srv/uploads ", "mv "+dir+" ", "-u tomcat", "-u "+user, "group offline", "group offline --yes")
 	step := func(containing string) string {
 		return adapt.Replace(recipeOfPage(s.t, "setup/application-files.md", containing))
 	}
@@ -372,17 +372,18 @@ func (s *packagedSite) moveFilesToShare(dir, user, nodeWithFiles string) lab.Sha
 
 	s.run(nodeWithFiles, step("group offline"))
 	for _, node := range members {
-		s.run(node, fmt.Sprintf("echo '%s %s none bind,nofail 0 0' >>/etc/fstab", share.Source, dir))
+		s.run(node, fmt.Sprintf("echo '%s %s none bind,nofail 0 0' >>/etc/fstab", share.Source, shopUploadDir))
 		dropIn := "/etc/systemd/system/" + s.Layout.Unit + ".service.d/override.conf"
 		s.must(s.System(node).WriteFile(dropIn, []byte(step("ReadWritePaths")), 0o644))
 		s.run(node, "systemctl daemon-reload") // This is a part of systemctl edit.
 		s.run(node, step("mount /srv/uploads"))
+		s.run(node, step("ln -sT"))
 	}
 	s.run(nodeWithFiles, step("cp -a"))
 	s.run(nodeWithFiles, "set -e\n"+step("group online"))
 
 	for _, node := range members {
-		s.run(node, "rm -r "+dir+".local")
+		s.run(node, "rm -r "+shopUploadDir+".local")
 	}
 	return share
 }

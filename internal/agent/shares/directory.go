@@ -1,6 +1,7 @@
 package shares
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io/fs"
@@ -109,6 +110,27 @@ func (d Directory) locate(sys system) (location, error) {
 	at := table.locate(resolved, sys.isConfigured)
 	at.hasUntrustedLink = hasUntrustedLink
 	return at, nil
+}
+
+// checkMountPoint returns a message unless the parent of the mount point is root's alone. Any other user could replace the
+// mount point by a link while systemd mounts the share, and so cover any directory. An error means that the result is unknown.
+func (at location) checkMountPoint(ctx context.Context) (problem catalog.Message, err error) {
+	if at.pending == "" && !at.isMounted {
+		return problem, nil
+	}
+	point := cmp.Or(at.pending, at.mount.Point)
+
+	// The parent may itself be on a file server.
+	ctx, cancel := context.WithTimeout(ctx, accessTimeout)
+	defer cancel()
+	isRootsAlone, err := fsutil.ReadGuarded(ctx, path.Dir(point), func(parent string) (bool, error) {
+		return servicefs.IsRootsAlone(parent), nil
+	})
+	//safeguard:mount-below-service
+	if err == nil && !isRootsAlone {
+		problem = catalog.New(catalog.ShareInUnprotectedDir, "mount", point)
+	}
+	return problem, err
 }
 
 // describeUnmounted explains a location that is not mounted.

@@ -81,6 +81,7 @@ type result struct {
 	storage        string // see location.storage; empty unless the share is mounted
 	isUnmounted    bool
 	isUnresponsive bool
+	unprotected    catalog.Message // the result of location.checkMountPoint
 }
 
 // comparison is the outcome of the latest comparison with the group's owner.
@@ -192,13 +193,21 @@ func (m *Monitor) check(ctx context.Context, s *share) {
 	if err != nil {
 		return
 	}
+	previous, _ := m.results(s)
+	unprotected, err := at.checkMountPoint(ctx)
+	if err != nil {
+		unprotected = previous.unprotected
+	}
 	if !at.isMounted {
-		m.store(ctx, s, result{problem: s.describeUnmounted(at), isUnmounted: true})
+		problem := unprotected // An administrator must not be advised to mount the share there either.
+		if problem.IsZero() {
+			problem = s.describeUnmounted(at)
+		}
+		m.store(ctx, s, result{problem: problem, isUnmounted: true})
 		return
 	}
 
 	// Queries to systemd cost more than the access, so they are frequent only while a repair is expected.
-	previous, _ := m.results(s)
 	isSetupDue := !previous.problem.IsZero() || previous.storage != at.storage() || time.Since(s.setupAt) >= setupInterval
 	isSetupDue = isSetupDue && !previous.isUnresponsive
 	if isSetupDue {
@@ -207,7 +216,7 @@ func (m *Monitor) check(ctx context.Context, s *share) {
 		}
 	}
 
-	next := result{storage: at.storage()}
+	next := result{storage: at.storage(), unprotected: unprotected}
 	if s.writer.files != nil {
 		next.problem, next.isUnresponsive = s.checkAccess(ctx, s.writer, at)
 	}
@@ -268,6 +277,9 @@ func (m *Monitor) ensureMounted(ctx context.Context, s *share) (location, error)
 
 	isInMaintenance := m.cfg.State().Maintenance.Overlapping(s.group, m.cfg.Node) != nil
 	if isInMaintenance || at.hasUntrustedLink || time.Since(s.mountTriedAt) < mountInterval {
+		return at, nil
+	}
+	if problem, err := at.checkMountPoint(ctx); err != nil || !problem.IsZero() {
 		return at, nil
 	}
 	s.mountTriedAt = time.Now()
@@ -389,6 +401,12 @@ func (m *Monitor) AddToReport(st *cluster.State, report *cluster.Report) {
 		g, exists := report.Groups[s.group]
 		isOwner := st.Groups[s.group].Owner == m.cfg.Node
 		latest, compared := m.results(s)
+
+		if exists && !latest.unprotected.IsZero() {
+			condition := incident.New(catalog.MountPointUnprotected, incident.Subject{Group: s.group, Name: s.Path})
+			condition.Cause = latest.unprotected
+			report.Conditions = append(report.Conditions, condition)
+		}
 
 		problem := latest.problem
 		differs := !isOwner && compared.storage == latest.storage && !compared.problem.IsZero()

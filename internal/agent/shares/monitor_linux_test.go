@@ -1,12 +1,14 @@
 package shares
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io/fs"
 	"log/slog"
 	"os"
 	"slices"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -27,6 +29,7 @@ type fakeMachine struct {
 	tables    map[int]string
 	tornRead  string // replaces the next reading of the service's table
 	written   []string
+	point     string // the configured mount point, if it is not uploads
 	canMount  bool
 	files     map[string]bool
 	accessErr error
@@ -57,7 +60,7 @@ func (f *fakeMachine) mount(context.Context, string) error {
 
 func (f *fakeMachine) watchMounts(context.Context, func()) error { return nil }
 func (f *fakeMachine) writtenMounts(int, string) []string        { return f.written }
-func (f *fakeMachine) isConfigured(point string) bool            { return point == uploads }
+func (f *fakeMachine) isConfigured(point string) bool            { return point == cmp.Or(f.point, uploads) }
 func (f *fakeMachine) keepMounted(context.Context, string) error { return nil }
 func (f *fakeMachine) CheckWritable(string) error                { return f.accessErr }
 
@@ -230,5 +233,39 @@ func TestLinkOfServiceSelectsNoMount(t *testing.T) {
 	}
 	if f.tables[1] != rootMount {
 		t.Error("the target of the link was mounted")
+	}
+}
+
+func TestShareBelowDirectoryOfServiceIsNotMounted(t *testing.T) {
+	dir := t.TempDir()
+	if err := os.Chmod(dir, 0o777); err != nil {
+		t.Fatal(err)
+	}
+	m, f := newMember("a")
+	m.cfg.Installation = func(context.Context, resources.Spec) (installation.Installation, error) {
+		return installation.Installation{}, nil
+	}
+	s := m.shares[0]
+	s.Path, f.point, f.canMount = dir+"/uploads", dir+"/uploads", true
+
+	for table, isMounted := range map[string]bool{rootMount: false, rootMount + strings.ReplaceAll(shareMount, uploads, s.Path): true} {
+		f.tables[1] = table
+		resp, err := m.Serve(t.Context(), "b", Request{Action: CheckShare, Directory: s.Directory})
+		if resp.Problem.Code != catalog.ShareInUnprotectedDir {
+			t.Errorf("mounted: %v: the declaration got the problem %q and the error %v", isMounted, resp.Problem, err)
+		}
+
+		// A share that was declared earlier is used while it is mounted.
+		var status resources.Status
+		m.Guard(t.Context(), service, &status)
+		m.check(t.Context(), s)
+		report := cluster.Report{Groups: map[string]cluster.GroupReport{"web": {}}}
+		m.AddToReport(new(m.cfg.State()), &report)
+		if f.tables[1] != table || (status.Ineligible == "") != isMounted || report.Groups["web"].Ineligible.Why.IsZero() != isMounted {
+			t.Errorf("mounted: %v: got the mounts %q and the obstacle %q", isMounted, f.tables[1], status.Ineligible)
+		}
+		if len(report.Conditions) != 1 || report.Conditions[0].Cause.Code != catalog.ShareInUnprotectedDir {
+			t.Errorf("mounted: %v: got the conditions %v", isMounted, report.Conditions)
+		}
 	}
 }

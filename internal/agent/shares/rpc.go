@@ -75,6 +75,11 @@ func (m *Monitor) Serve(ctx context.Context, _ string, r Request) (resp Response
 	if r.Action == CheckShare && at.hasUntrustedLink {
 		return Response{Problem: catalog.New(catalog.ShareBehindLink, "directory", d.Path)}, nil
 	}
+	if r.Action == CheckShare {
+		if problem, err := at.checkMountPoint(ctx); err != nil || !problem.IsZero() {
+			return Response{Problem: problem}, err
+		}
+	}
 	if r.Action == CheckShare && at.pending != "" {
 		// A mount would hide the files of a service that is using the local directory.
 		if m.isUsedWithoutShare(ctx, d, at) {

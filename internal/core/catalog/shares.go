@@ -11,6 +11,17 @@ var SharedDataUnusable = incidentKind(Kind{
 	NotifyAfter: setupGrace, ResolveAfter: recheckTime, ExpectedInMaintenance: true,
 })
 
+var MountPointUnprotected = incidentKind(Kind{
+	Code: "mount-point-unprotected", EventID: 3351, Severity: Warning, Category: CategorySystem,
+	Description: "The share for a directory of `shared_data` is mounted below a directory that a user other than root can change. " +
+		"That user could redirect the mount to any other directory. The service keeps using the share, but `had` does not mount it again.",
+	Summary:     "the share for {name} of group {group} is mounted in an unsafe place on {node}",
+	Resolved:    "the share for {name} is no longer mounted in an unsafe place on {node}",
+	Cause:       "A user other than root can replace the mount point, so the cluster does not mount the share.",
+	Remedy:      "Mount the share directly below /srv, as described in \"Your application's files\" in the manual.",
+	NotifyAfter: setupGrace, ResolveAfter: recheckTime, ExpectedInMaintenance: true,
+})
+
 // Reasons why a member cannot use a data directory.
 var (
 	DataDirectoryMissing = phraseWithRemedy("data-directory-missing",
@@ -23,6 +34,10 @@ var (
 	ShareBehindLink = phraseWithRemedy("share-behind-link",
 		"the path {directory} contains a symbolic link that a user other than root can change",
 		"Declare the path that `realpath {directory}` prints on {node} instead. The application can keep using the link.")
+	ShareInUnprotectedDir = phraseWithRemedy("share-in-unprotected-directory",
+		"a user other than root can replace the mount point {mount}, so the cluster does not mount a share there",
+		"Mount the share directly below /srv, such as on /srv/uploads, and declare that directory instead. The application can "+
+			"reach it through a symbolic link. See \"Your application's files\" in the manual.")
 	ShareNotMounted = phraseWithRemedy("share-not-mounted",
 		"the share for {directory} is not mounted",
 		"Run `mount {mount}` on {node}, and correct the error that the command prints.")
