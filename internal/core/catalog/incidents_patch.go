@@ -22,9 +22,9 @@ var PatchFailed = incidentKind(Kind{
 var PatchStalled = incidentKind(Kind{
 	Code: "patch-stalled", EventID: 1111, Severity: Warning, Category: CategorySystem,
 	Description: "`hactl node patch` has waited for an hour to start its command, or the command has run for an hour. The " +
-		"cluster does not stop the command.",
+		"cluster does not stop the command. If `hactl` gives up waiting, the incident stays open until the cause is gone.",
 	Summary:    "patching {node} has made no progress for an hour",
-	Resolved:   "`hactl node patch` on {node} has continued or exited",
+	Resolved:   "`hactl node patch` on {node} is no longer held up. If it has given up, run it again",
 	Cause:      "The command has not finished, or the node cannot be taken out of service.",
 	Remedy:     "Run `hactl status`, and check the output of `hactl node patch` on {node}.",
 	RaiseAfter: time.Hour,

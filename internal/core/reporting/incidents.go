@@ -39,6 +39,7 @@ func trackIncidents(snap *scheduler.Situation) ([]cluster.Proposal, time.Time) {
 	}
 	ins.inspectPatches()
 	ins.inspectBlockedMoves()
+	ins.keepStalledPatches()
 	ins.inspectDataLeftBehind()
 	ins.inspectNodes()
 

@@ -1,12 +1,14 @@
 package scheduler
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"hacluster/internal/core/catalog"
 	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/incident"
 )
 
 // requestPatch changes what the `hactl node patch` on a node reports. A word is an option, a step or "killed".
@@ -141,5 +143,43 @@ func TestPatchNeedsTheWitnessStore(t *testing.T) {
 		if why := newSnapshot(w.policy, w.state, w.view(), w.clock()).missingVoteReason("n2"); why.IsZero() != isUsable {
 			t.Errorf("usable = %t: the reason is %q", isUsable, why)
 		}
+	}
+}
+
+func TestAlertOutlastsAPatchThatGivesUp(t *testing.T) {
+	blocked, stalled := groupNodeKey(catalog.MoveBlocked, "job", "n1"), groupNodeKey(catalog.PatchStalled, "", "n1")
+	olderFiles := func(w *fakeCluster) { w.setBehind("n2", "n1") }
+	patchAnyway := func(w *fakeCluster) {
+		w.play("patch n1")
+		w.nodes["n1"].patch.AllowOlder = true
+		w.play("run 5s\npatch n1 running\nrun 1s\npatch n1 ran\nrun 20s\npatch n1 killed")
+	}
+	for name, c := range map[string]struct {
+		block, repair func(*fakeCluster)
+		alerts        []incident.Key
+	}{
+		"the files are synced": {olderFiles, func(w *fakeCluster) { w.syncFiles("n2") }, []incident.Key{blocked, stalled}},
+		"the node is patched":  {olderFiles, patchAnyway, []incident.Key{blocked, stalled}},
+		"the standby is resumed": {func(w *fakeCluster) { w.play("pause n2") }, func(w *fakeCluster) { w.play("resume n2") },
+			[]incident.Key{stalled}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newComparingCluster(t, coldPair)
+			expectOpen := func(want bool) {
+				t.Helper()
+				for _, key := range c.alerts {
+					if slices.ContainsFunc(w.state.Incidents.Open, func(in incident.Incident) bool { return in.Key() == key }) != want {
+						t.Errorf("%s: open = %t. Alerts: %s", key.Code, !want, notifications(w.state))
+					}
+				}
+			}
+
+			c.block(w)
+			w.play("patch n1\nrun 3s\nwait 62m\npatch n1 killed\nrun 10m")
+			expectOpen(true)
+			c.repair(w)
+			w.play("run 10m")
+			expectOpen(false)
+		})
 	}
 }

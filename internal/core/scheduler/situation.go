@@ -20,8 +20,9 @@ type Situation struct {
 	Notes   []Note
 	Blocked []BlockedMove
 
-	placer    *placer
-	keepTimer func(Timer) time.Time
+	placer          *placer
+	keepTimer       func(Timer) time.Time
+	patchWaitReason func(node string) catalog.Message
 }
 
 // An Omission is an action that the leader could not take for a group.
@@ -50,7 +51,7 @@ func (s *Snapshot) withDefaultTiming() *Snapshot {
 func DecideAndReport(p cluster.Policy, s cluster.State, v View, now time.Time, report Reporter) Decision {
 	d, groups := runDecider(p, s, v, now)
 	situation := &Situation{Snapshot: d.snap.withDefaultTiming(), Groups: groups, Omitted: d.omitted, Notes: d.decision.Notes,
-		placer: d.placer, Blocked: d.blocked, keepTimer: d.keepTimer}
+		placer: d.placer, Blocked: d.blocked, keepTimer: d.keepTimer, patchWaitReason: d.patchWaitReason}
 
 	proposals, wake := report(situation)
 	d.decision.Commands = append(d.decision.Commands, proposals...)
@@ -109,3 +110,6 @@ func (s *Situation) MaintenanceNode(owner string) string { return s.maintenanceN
 func (s *Situation) IsWaitPending(until time.Time, maxWait time.Duration) bool {
 	return s.isWaitPending(until, maxWait)
 }
+
+// WouldPatchWait reports whether a node would have to wait for its patch turn, whichever files the members have.
+func (s *Situation) WouldPatchWait(node string) bool { return !s.patchWaitReason(node).IsZero() }
