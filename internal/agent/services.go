@@ -125,29 +125,19 @@ func (l *serviceList) installations(ctx context.Context, group string) ([]instal
 	g := l.groups[group]
 	l.mu.Unlock()
 
-	var all, independent []installation.Installation
-	mayMount := false
+	var all []installation.Installation
 	for _, r := range g.Resources {
-		var in installation.Installation
-		if spec, found := l.find(group, r.Name); found && mayHaveInstallation(r) {
-			var err error
-			if in, err = driver.DescribeInstallation(ctx, spec); err != nil {
-				return nil, fmt.Errorf("finding the files of resource %s: %w", r.Name, err)
-			}
-		}
-		if in.Kind == "" {
-			mayMount = mayMount || g.IsColdService(r.ResourcePolicy)
+		spec, found := l.find(group, r.Name)
+		if !found || !mayHaveInstallation(r) || r.MayBeOnMovingDisk {
 			continue
 		}
-
-		all = append(all, in)
-		if r.DependsOn == nil {
-			independent = append(independent, in)
+		in, err := driver.DescribeInstallation(ctx, spec)
+		if err != nil {
+			return nil, fmt.Errorf("finding the files of resource %s: %w", r.Name, err)
 		}
-	}
-
-	if mayMount {
-		return independent, nil
+		if in.Kind != "" {
+			all = append(all, in)
+		}
 	}
 	return all, nil
 }

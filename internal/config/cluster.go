@@ -155,6 +155,7 @@ func parseGroup(t *schema.Table) *parsedGroup {
 	p.setDefaultStandby()
 	p.setDefaultDependencies()
 	p.setDefaultRestartActions()
+	p.markMovingDisks()
 	parseFreezeTimeouts(p.resources)
 	for _, r := range p.resources {
 		p.group.Resources = append(p.group.Resources, r.resource)
@@ -283,6 +284,21 @@ func (p *parsedGroup) setDefaultDependencies() {
 			r.resource.DependsOn = &services[0]
 		} else {
 			r.resource.DependsOn = &cluster.Dependency{All: slices.Clone(services)}
+		}
+	}
+}
+
+// markMovingDisks sets Resource.MayBeOnMovingDisk.
+func (p *parsedGroup) markMovingDisks() {
+	graph := p.dependencyGraph()
+	for _, disk := range p.resources {
+		if !p.group.IsColdService(disk.resource.ResourcePolicy) || !disk.resource.Spec.MayBeStorage() {
+			continue
+		}
+		for _, r := range p.resources {
+			if r != disk && !r.resource.ResourcePolicy.Address && hasPath(graph, r.resource.Name, disk.resource.Name) {
+				r.resource.MayBeOnMovingDisk = true
+			}
 		}
 	}
 }

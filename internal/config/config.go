@@ -86,4 +86,7 @@ type Resource struct {
 	HungTimeout     time.Duration // a service that responds to no probe for this long is killed and restarted
 	DeadlockTimeout time.Duration // a driver call that exceeds its timeout by this much is abandoned
 	Probes          []health.Spec
+	// MayBeOnMovingDisk means that the resource's files may be on a disk that only the owner mounts: it depends, directly or
+	// not, on a cold resource that may be storage. A standby can then neither compare nor check these files.
+	MayBeOnMovingDisk bool `json:",omitempty"`
 }

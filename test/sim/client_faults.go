@@ -113,11 +113,15 @@ func (m *machine) startError() error {
 // addStartCheck adds what the real runner finds out about a stopped cold service.
 func (m *machine) addStartCheck(i int, observed *reconcile.Resource) {
 	spec := &m.world.specs[i]
+	mayBeOnMovingDisk := spec.policy.DependsOn.Mentions("disk")
+	if mayBeOnMovingDisk {
+		observed.FailedCheck = catalog.Message{}
+	}
 	if spec.isVIP || spec.everyNode || observed.State != cluster.StateOffline && observed.State != cluster.StateFailed {
 		return
 	}
 	observed.Fingerprint = strconv.Itoa(m.installations)
-	if m.installation == missingJava && m.world.opt.Weak != WeakNoStartChecks {
+	if m.installation == missingJava && m.world.opt.Weak != WeakNoStartChecks && !mayBeOnMovingDisk {
 		observed.FailedCheck = catalog.New(catalog.CheckJavaMissing)
 	}
 }

@@ -122,7 +122,8 @@ func (c driverCalls) status(ctx context.Context) (st resources.Status, err error
 	if err == nil {
 		st = <-result
 	}
-	// Missing programs do not make the node ineligible if a dependency may still mount them.
+	// An ineligible node gets no failover, so MayBeOnMovingDisk is not cautious enough here: any dependency, such as a
+	// oneshot service, may still provide a missing program.
 	runsPrograms := c.cfg.Resource.Spec.IsScripted() || len(c.cfg.Resource.Spec.Programs()) > 0
 	if runsPrograms && c.cfg.Resource.DependsOn != nil {
 		st.Ineligible = ""

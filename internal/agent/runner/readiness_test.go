@@ -80,3 +80,14 @@ func TestHotStandbyIsCheckedAfterEachRequest(t *testing.T) {
 		expect(2, "")
 	})
 }
+
+func TestFailedCheckIsIgnoredOnlyOnAMovingDisk(t *testing.T) {
+	for _, isOnDisk := range []bool{false, true} {
+		r := &Runner{cfg: Config{Resource: service(), Clock: time.Now}}
+		r.cfg.Resource.DependsOn, r.cfg.Resource.MayBeOnMovingDisk = &cluster.Dependency{Name: "other"}, isOnDisk
+		r.startCheck.problem = catalog.New(catalog.CheckJavaMissing)
+		if got := r.completeSnapshot(reconcile.Resource{}).FailedCheck; got.IsZero() != isOnDisk {
+			t.Errorf("on a moving disk: %t, failed check: %q", isOnDisk, got)
+		}
+	}
+}

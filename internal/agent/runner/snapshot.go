@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"hacluster/internal/base/clock"
+	"hacluster/internal/core/catalog"
 	"hacluster/internal/core/cluster"
 	"hacluster/internal/core/reconcile"
 )
@@ -43,6 +44,9 @@ func (r *Runner) completeSnapshot(snap reconcile.Resource) reconcile.Resource {
 	}
 	if snap.FailedCheck.IsZero() {
 		snap.FailedCheck = r.startCheck.problem
+	}
+	if r.cfg.Resource.MayBeOnMovingDisk {
+		snap.FailedCheck = catalog.Message{} // A standby does not see the files.
 	}
 	snap.Fingerprint = r.startCheck.fingerprint
 	snap.HasStartChecks = r.cfg.needsStartChecks() && snap.State != cluster.StateOnline

@@ -7,7 +7,6 @@ import (
 	"log/slog"
 	"path/filepath"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -68,7 +67,7 @@ func (m *Mover) Configure(c config.Cluster, specOf func(string, config.Resource)
 	onMovingDisk := map[string][]string{}
 	for _, g := range c.Groups {
 		for _, r := range g.Resources {
-			if mayBeOnMovingDisk(g, r) {
+			if r.MayBeOnMovingDisk { // The disk then brings the sessions with it.
 				onMovingDisk[g.Name] = append(onMovingDisk[g.Name], r.Name)
 				continue
 			}
@@ -88,13 +87,6 @@ func (m *Mover) Configure(c config.Cluster, specOf func(string, config.Resource)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.services, m.onMovingDisk = services, onMovingDisk
-}
-
-// mayBeOnMovingDisk reports whether a dependency may mount Tomcat's directory, which then brings the sessions with it.
-func mayBeOnMovingDisk(g config.Group, r config.Resource) bool {
-	return r.DependsOn != nil && slices.ContainsFunc(g.Resources, func(other config.Resource) bool {
-		return g.IsColdService(other.ResourcePolicy) && (other.Spec.IsScripted() || strings.HasSuffix(other.Spec.Unit, ".mount"))
-	})
 }
 
 func (m *Mover) all() []service {

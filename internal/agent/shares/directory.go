@@ -8,7 +8,6 @@ import (
 	"os"
 	"path"
 	"slices"
-	"strings"
 	"syscall"
 	"time"
 
@@ -78,12 +77,11 @@ func NewDirectory(g config.Group, path string) Directory {
 
 // mayMount reports whether a resource may be the one that mounts the share, so that it must start without the share.
 func mayMount(g config.Group, r config.Resource) bool {
-	if strings.HasSuffix(r.Spec.Unit, ".mount") {
-		return true
-	}
-	return r.Spec.IsScripted() && slices.ContainsFunc(g.Resources, func(other config.Resource) bool {
+	// A script that no service waits for is a service itself.
+	isAwaited := slices.ContainsFunc(g.Resources, func(other config.Resource) bool {
 		return !other.ResourcePolicy.Address && other.DependsOn.Mentions(r.Name)
 	})
+	return r.Spec.MayBeStorage() && (isAwaited || !r.Spec.IsScripted())
 }
 
 // locate finds the directory as a service that starts now would. It does not access the share.

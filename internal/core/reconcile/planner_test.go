@@ -410,6 +410,9 @@ func TestGroupReport(t *testing.T) {
 	}{
 		"a standby that is ready": {func(f *fixture) {},
 			func(r cluster.GroupReport) bool { return r.Ready && !r.Holding }},
+		"the failed check of a service with a dependency": {func(f *fixture) {
+			f.set("tomcat", Resource{State: cluster.StateOffline, FailedCheck: catalog.New(catalog.CheckJavaMissing)})
+		}, func(r cluster.GroupReport) bool { return r.FailedCheck.Resource == "tomcat" }},
 		"a standby that is not ready": {func(f *fixture) {
 			f.set("log",
 				Resource{State: cluster.StateOnline, Running: true})

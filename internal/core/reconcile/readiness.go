@@ -35,9 +35,8 @@ func (p *groupPlanner) failedCheck(res cluster.ResourcePolicy, snap Resource) ca
 	if snap.FailedCheck.IsZero() || !p.state.Needs(p.group, res) {
 		return catalog.Message{}
 	}
-	// The programs may be on a disk that another resource mounts only on the owner.
-	mayMount := func(other cluster.ResourcePolicy) bool { return other.Name != res.Name && p.group.IsColdService(other) }
-	if res.DependsOn != nil && slices.ContainsFunc(p.group.Resources, mayMount) {
+	// A virtual IP that waits for a cold service is not needed before that service has started.
+	if res.Address && res.DependsOn != nil && slices.ContainsFunc(p.group.Resources, p.group.IsColdService) {
 		return catalog.Message{}
 	}
 	return snap.FailedCheck
