@@ -67,6 +67,11 @@ func (l *serviceList) find(group, resource string) (resources.Spec, bool) {
 func (l *serviceList) findProcesses(ctx context.Context) (all []tomcatlint.Service, err error) {
 	for _, s := range l.all() {
 		user, err := driver.ConfiguredUser(ctx, s)
+		if err == nil && user.IsRoot() && s.Kind.AcceptsDeployments() { // Apache's configuration names its user.
+			var in installation.Installation
+			in, err = driver.DescribeInstallation(ctx, s)
+			user = in.User
+		}
 		if err != nil {
 			return nil, fmt.Errorf("finding the user of resource %s: %w", s.Name, err)
 		}

@@ -68,8 +68,10 @@ func findTarget(ctx context.Context, spec resources.Spec) (deploy.Target, error)
 	if err != nil {
 		return deploy.Target{}, fmt.Errorf("finding the files of resource %s: %w", spec.Name, err)
 	}
-	if in.User, err = driver.ConfiguredUser(ctx, spec); err != nil {
-		return deploy.Target{}, fmt.Errorf("finding the user of resource %s: %w", spec.Name, err)
+	if in.Kind == "" {
+		if in.User, err = driver.ConfiguredUser(ctx, spec); err != nil {
+			return deploy.Target{}, fmt.Errorf("finding the user of resource %s: %w", spec.Name, err)
+		}
 	}
 	dirs := spec.DeployDirs
 	if spec.CatalinaBase != "" {

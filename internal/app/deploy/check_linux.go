@@ -91,7 +91,7 @@ func (s Store) checkManifest(job Job, m manifest) (result Result, err error) {
 // plan returns the destinations of a job's files.
 func (job Job) plan() (manifest, error) {
 	t := job.Target
-	m := manifest{GID: primaryGroup(t.User)}
+	m := manifest{GID: t.groupOfNewFiles()}
 	if !t.IsBaseUntrusted {
 		m.Base = t.Base
 	}
@@ -162,11 +162,15 @@ func existingDir(path string) string {
 	return existingDir(dir)
 }
 
-// primaryGroup returns the group ID of an account, or -1 if the account is unknown.
-func primaryGroup(name string) int {
-	account, err := user.Lookup(name)
+// groupOfNewFiles returns the group ID through which the service reads a new file, or -1 if the account is unknown. Apache
+// reads its keys as root, and its workers must not get them.
+func (t Target) groupOfNewFiles() int {
+	if t.StartsAsRoot {
+		return -1
+	}
+	account, err := user.Lookup(t.User)
 	if err != nil {
-		account, err = user.LookupId(name)
+		account, err = user.LookupId(t.User)
 	}
 	if err != nil {
 		return -1

@@ -111,6 +111,8 @@ type Target struct {
 
 	User   string // the service's account, or empty
 	Groups []string
+	// StartsAsRoot is as in installation.Installation.
+	StartsAsRoot bool
 	// StartedAt is when the running service was started, by this member's wall clock. It is zero for a stopped service.
 	StartedAt time.Time
 	// Compared holds the [[group.files]] tables, for their excluded paths.

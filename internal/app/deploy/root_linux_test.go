@@ -8,6 +8,9 @@ import (
 	"strings"
 	"testing"
 
+	"hacluster/internal/app/installation"
+	"hacluster/internal/base/servicefs"
+
 	"golang.org/x/sys/unix"
 )
 
@@ -109,4 +112,18 @@ func TestSecretOfRootIsNotExported(t *testing.T) {
 	f.must(os.Chmod(f.at("base/webapps/idm.war"), 0o600), f.run(Seal))
 	f.wantRefusal(Export, "permission denied")
 	f.must(os.Chmod(f.at("base/webapps/idm.war"), 0o644), f.run(Export))
+}
+
+// Apache reads its keys as root, and its workers must not be able to.
+func TestNewFileOfApacheIsNotGivenToItsWorkers(t *testing.T) {
+	if os.Geteuid() != 0 {
+		t.Skip("needs root")
+	}
+	f := newFixture(t)
+	f.job.Target = NewTarget(installation.Installation{Base: f.at("base"), User: servicefs.User{Name: "nobody"}, StartsAsRoot: true}, nil)
+	f.upload("new.pem", "conf/", "key")
+	f.must(f.run(Seal), f.run(Install))
+	if key, _ := statEntry(f.at("etc/new.pem")); key.Uid != 0 || key.Gid != 0 || key.Mode&0o777 != 0o640 {
+		t.Errorf("the key belongs to %d:%d, and has the mode %o", key.Uid, key.Gid, key.Mode)
+	}
 }

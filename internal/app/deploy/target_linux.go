@@ -15,7 +15,8 @@ import (
 // NewTarget returns the target for an installation, and decides which of its paths only root can have chosen. dirs lists
 // the directories that cluster.toml names for the resource.
 func NewTarget(in installation.Installation, dirs []string) Target {
-	t := Target{Base: in.Base, Dirs: slices.Clone(dirs), User: in.User.Name, Groups: in.User.Groups, Links: map[string]string{}}
+	t := Target{Base: in.Base, Dirs: slices.Clone(dirs), User: in.User.Name, Groups: in.User.Groups, StartsAsRoot: in.StartsAsRoot,
+		Links: map[string]string{}}
 
 	// In Red Hat's layout, Tomcat's user can replace the links to the package's directories. The user cannot have chosen
 	// where such a link leads if it still leads where the package has pointed it. The same holds for cluster.toml.

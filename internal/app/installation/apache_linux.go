@@ -35,6 +35,7 @@ func describeApache(in *Installation, unit resources.StartCheck, _ resources.Spe
 	}
 
 	in.addPath(in.ConfigFile)
+	in.StartsAsRoot = unit.User.IsRoot()
 	reader := apacheReader{in: in, root: in.Base, visited: map[string]bool{}}
 	reader.include(in.ConfigFile)
 	in.Home = in.Base
@@ -110,6 +111,7 @@ func (r *apacheReader) readDirective(line string) {
 	if len(words) < 2 {
 		return
 	}
+	r.readAccount(strings.ToLower(words[0]), words[1])
 	path := literalPath(r.root, words[1])
 	if path == "" {
 		return
@@ -138,4 +140,21 @@ func (r *apacheReader) readDirective(line string) {
 		"sslproxymachinecertificatefile":
 		r.in.addTLSFile(path)
 	}
+}
+
+// readAccount applies the directives User and Group, which have an effect only if Apache starts as root. From then on, Files
+// opens the paths that this account can influence as that account. Root still opens its own configuration and keys.
+func (r *apacheReader) readAccount(directive, value string) {
+	if !r.in.StartsAsRoot {
+		return
+	}
+	switch name := strings.TrimPrefix(value, "#"); directive { // "#33" is a numeric ID.
+	case "user":
+		r.in.User.Name = name
+	case "group":
+		r.in.User.Groups = []string{name}
+	default:
+		return
+	}
+	r.in.Files = servicefs.ForConfiguredPaths(r.in.User)
 }

@@ -273,3 +273,19 @@ func FuzzDescribe(f *testing.F) {
 		}
 	})
 }
+
+func TestApacheReadsFilesOfItsWorkersAsTheirUser(t *testing.T) {
+	if os.Geteuid() != 0 {
+		t.Skip("needs root")
+	}
+	dir := tree{"envvars": "export RUN_USER=nobody", "conf/httpd.conf": "User ${RUN_USER}\nGroup #1", "conf/key.pem": "key",
+		"www/secret": "moved here", "www/page": "text"}.writeTo(t, newProtectedDir(t))
+	runScript(t, dir, "chmod 755 . ..; chmod 600 conf/key.pem www/secret; chgrp 1 www/page; chmod 640 www/page; chown nobody www")
+
+	in := describeCommand(dir, startApache)
+	for name, isReadable := range map[string]bool{"conf/key.pem": true, "www/page": true, "www/secret": false} {
+		if _, err := in.Files.ReadFile(filepath.Join(dir, name), 1); (err == nil) != isReadable {
+			t.Errorf("%s with the user %+v: got %v", name, in.User, err)
+		}
+	}
+}

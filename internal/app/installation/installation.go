@@ -31,6 +31,8 @@ type Installation struct {
 	Kind     Kind
 	Files    servicefs.FS // Opens the paths, with no more rights than whoever has chosen them.
 	User     servicefs.User
+	// StartsAsRoot means that the service reads its configuration as root, and that only its workers run as User.
+	StartsAsRoot bool
 
 	// Base and Home are CATALINA_BASE and CATALINA_HOME. For the other kinds, both are Apache's ServerRoot or the directory
 	// of the jar.

@@ -25,6 +25,9 @@ type User struct {
 	Groups []string // The groups that the service has in addition to those of the account.
 }
 
+// IsRoot reports whether the service is started as root.
+func (u User) IsRoot() bool { return u.Name == "" || u.Name == "root" || u.Name == "0" }
+
 // FS opens the files of a service. The zero FS is for configured paths whose service is unknown. Calls can block on a
 // hung file system, but not on a pipe, a device or a stopped helper.
 type FS struct {
