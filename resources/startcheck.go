@@ -39,6 +39,8 @@ type StartCheck struct {
 	User    servicefs.User
 	// EnvFiles lists the files from which Env was read.
 	EnvFiles []string
+	// DropInDirs lists the directories in which an administrator overrides the unit. They need not exist.
+	DropInDirs []string
 }
 
 // IsProgramMissing reports whether a file is known not to be an executable program on a Unix system.

@@ -145,6 +145,17 @@ func writeDropIn(ctx context.Context, unit string, containers proc.Slice) error 
 	return nil
 }
 
+// Reload makes systemd read its units again, as `systemctl daemon-reload` does.
+func Reload(ctx context.Context) error {
+	manageMu.Lock()
+	defer manageMu.Unlock()
+	conn, err := Connect(ctx)
+	if err != nil {
+		return err
+	}
+	return reload(ctx, conn)
+}
+
 // reload makes systemd read its units again.
 func reload(ctx context.Context, conn *sdbus.Conn) error {
 	return retryOnNoReply(ctx, func() error { return conn.ReloadContext(ctx) })

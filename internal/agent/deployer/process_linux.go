@@ -82,3 +82,5 @@ func findTarget(ctx context.Context, spec resources.Spec) (deploy.Target, error)
 	_, target.StartedAt, err = driver.OldestProcess(ctx, spec)
 	return target, err
 }
+
+func reloadSystemd(ctx context.Context) error { return systemd.Reload(ctx) }

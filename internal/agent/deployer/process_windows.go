@@ -14,3 +14,5 @@ func (Config) delegate(context.Context, deploy.Job) (deploy.Result, error) {
 func findTarget(context.Context, resources.Spec) (deploy.Target, error) {
 	return deploy.Target{}, deploy.ErrUnsupported
 }
+
+func reloadSystemd(context.Context) error { return nil }

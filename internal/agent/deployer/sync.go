@@ -4,7 +4,9 @@ import (
 	"context"
 	"maps"
 	"net"
+	"path/filepath"
 	"slices"
+	"strings"
 
 	"hacluster/internal/app/deploy"
 	"hacluster/internal/app/drift"
@@ -149,16 +151,16 @@ func (d *Deployer) findTargets(ctx context.Context, group string) (targets map[s
 // installSync carries out the install order of a sync.
 func (d *Deployer) installSync(ctx context.Context, order cluster.InstallOrder) deploy.Result {
 	job := deploy.Job{Action: deploy.InstallSync, Upload: order.Upload, Sync: &deploy.SyncJob{}}
+	record, err := d.cfg.Store.ReadSyncRecord(order.Upload)
 	if order.Previous {
 		job.Action = deploy.RestoreSync
-		return d.run(ctx, job)
+		return d.runAndReload(ctx, job, record)
 	}
 
-	record, err := d.cfg.Store.ReadSyncRecord(order.Upload)
 	if err != nil {
 		return deploy.Result{Error: "the files of the sync are not stored on this node: " + err.Error()}
 	}
-	if result := d.run(ctx, job); result.Error != "" || len(record.Deferred) == 0 {
+	if result := d.runAndReload(ctx, job, record); result.Error != "" || len(record.Deferred) == 0 {
 		return result
 	}
 
@@ -169,4 +171,21 @@ func (d *Deployer) installSync(ctx context.Context, order cluster.InstallOrder) 
 		return deploy.Result{Error: err.Error()}
 	}
 	return d.run(ctx, job)
+}
+
+// runAndReload runs a job of a sync, and reloads systemd if the sync changes a drop-in. The service would otherwise start
+// with the previous drop-in, and an environment file that only the new one names would stay unknown.
+func (d *Deployer) runAndReload(ctx context.Context, job deploy.Job, record deploy.SyncRecord) deploy.Result {
+	result := d.run(ctx, job)
+	isDropIn := func(path string) bool { return strings.HasSuffix(filepath.Dir(path), ".service.d") }
+	if result.Error != "" || !slices.ContainsFunc(record.Paths, isDropIn) {
+		return result
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, jobTimeout)
+	defer cancel()
+	if err := reloadSystemd(ctx); err != nil {
+		result.Error = "reloading systemd: " + err.Error()
+	}
+	return result
 }

@@ -5,6 +5,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"hacluster/internal/app/installation"
 )
 
 // systemDirs hold the operating system, settings, logs and temporary files.
@@ -15,8 +17,8 @@ var systemDirs = strings.Fields(`/bin /boot /dev /etc /lib /lib64 /proc /run /sb
 var usualParents = []string{"/data", "/mnt", "/opt", "/srv", "/var", "/var/lib", "/var/opt"}
 
 var (
-	// ignoredDirs hold logs, work files, and the files of tools.
-	ignoredDirs = strings.Fields(`log logs tmp temp work cachedir lost+found node_modules __pycache__ meta-inf .ansible .cache .config .git
+	// ignoredDirs hold work files and the files of tools.
+	ignoredDirs = strings.Fields(`work cachedir lost+found node_modules __pycache__ meta-inf .ansible .config .git
 		.gnupg .gradle .java .m2 .npm .oracle_jre_usage .pki .ssh .svn .well-known`)
 	// programDirs are the parts of an installed program.
 	programDirs = strings.Fields(`bin lib conf config classes webapps webapps.dist webapps-javaee policy legal jre jdk js css vendor plugins`)
@@ -28,9 +30,10 @@ var (
 	siteExtensions = strings.Fields(`.xml .properties .yml .yaml .toml .conf .cfg .ini .env .policy .pem .crt .key .jks .p12 .pfx
 		.html .htm .css .js`)
 
-	// transientFile matches logs, dumps, locks, saved sessions, backup copies and hidden files.
-	transientFile = regexp.MustCompile(`(?i)^\.|~$|(^|[._-])log([._-]|$)|^core(\.\d+)?$|\.(war|jar|xml|properties)[._-]|` +
-		`\.(out|err|pid|lock|lck|tmp|ser|session|hprof|jfr|bak|old|orig)([.-][\d.-]*(gz)?)?$`)
+	// byproductFile matches what a program or its administrator leaves anywhere on a disk: hidden files, output, dumps,
+	// saved sessions and renamed code.
+	byproductFile = regexp.MustCompile(`(?i)^\.|(^|[._-])log([._-]|$)|^core(\.\d+)?$|\.(war|jar|xml|properties)[._-]|` +
+		`\.(out|err|ser|session|hprof|jfr)([.-][\d.-]*(gz)?)?$`)
 	// databaseFile matches the files of H2, SQLite, Berkeley DB, Lucene and JSPWiki's accounts.
 	databaseFile = regexp.MustCompile(`\.((mv|h2)\.db|sqlite3?|jdb)$|^segments_\w+$|^(user|group)database\.xml$`)
 	// uploadDir matches the name of a directory that programs do not use for their own files.
@@ -42,7 +45,7 @@ var (
 )
 
 func isIgnoredDir(name string) bool {
-	return slices.Contains(ignoredDirs, strings.ToLower(name)) || strings.HasPrefix(name, ".had")
+	return slices.Contains(ignoredDirs, strings.ToLower(name)) || strings.HasPrefix(name, ".had") || installation.IsTransient(name+"/")
 }
 
 func hasExtension(name string, extensions []string) bool {
@@ -56,5 +59,6 @@ func isPartOfProgram(name string) bool {
 
 // canBeData reports whether the name of a file permits that it is data.
 func canBeData(name string) bool {
-	return !hasExtension(name, codeExtensions) && !transientFile.MatchString(name)
+	isLeftover := installation.IsTransient(name) || installation.IsBackup(name) || byproductFile.MatchString(name)
+	return !hasExtension(name, codeExtensions) && !isLeftover
 }

@@ -9,7 +9,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"time"
 
@@ -221,9 +220,6 @@ func (f manifestItem) archiveOf(dir entry) string {
 	return dir.Path + ".war"
 }
 
-// disposablePattern matches the paths of logs, caches and temporary files within an application.
-var disposablePattern = regexp.MustCompile(`(?i)(^|/)(logs?|\.?caches?|te?mp)/|\.log([.-][\d.-]+)?(\.gz)?$|\.(tmp|lck|lock|pid|cache)$`)
-
 // findLosses adds the files to a Detail that exist only in the directories that the item removes. uploaded is the index of
 // the new WAR file. It returns the files from the installed WAR file that were edited or removed.
 func (f manifestItem) findLosses(detail *Detail, uploaded archiveIndex, tables []drift.Files) (edited []string, err error) {
@@ -233,7 +229,7 @@ func (f manifestItem) findLosses(detail *Detail, uploaded archiveIndex, tables [
 		}
 		installed, state := readIndex(openEntry(f.archiveOf(dir))), findUnpackState(f.archiveOf(dir), dir.Path)
 		isIgnored := func(name string) bool {
-			return disposablePattern.MatchString(name) || drift.IsExcludedBelow(tables, dir.Alias, filepath.Join(dir.Alias, name))
+			return installation.IsTransient(name) || drift.IsExcludedBelow(tables, dir.Alias, filepath.Join(dir.Alias, name))
 		}
 
 		err := walkFiles(dir.Path, func(_, file *handle, name string) error {

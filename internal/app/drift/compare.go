@@ -100,6 +100,10 @@ func (c *comparison) isCompared(key string) bool {
 		return true
 	}
 
+	if isSpare(mine, theirs) || !c.here.isKnownTo(c.there.Version, key) {
+		return false
+	}
+
 	// An installation may be on a disk that only the owner has mounted.
 	if !c.here.covers(key) || !c.there.covers(key) {
 		return false

@@ -409,7 +409,7 @@ func (det *Detector) respond(ctx context.Context, req Request) (Response, error)
 	if err != nil {
 		return Response{}, err
 	}
-	return Response{Versions: local.versions, Inventory: &local.Inventory}, nil
+	return Response{Versions: local.versions, Inventory: local.inventoryFor(req.Version)}, nil
 }
 
 // ListPaths returns the compared files of all groups on this member, and the directories of the unpacked applications.
@@ -434,7 +434,7 @@ func (det *Detector) ListPaths(ctx context.Context) (paths []string, err error) 
 type Location struct {
 	Path  string       // It is empty if this member does not compare such a file.
 	Files servicefs.FS // Opens Path with no more rights than whoever may have chosen it.
-	// IsConfigured means that [[group.files]] selects the file.
+	// IsConfigured means that root has selected the file, in [[group.files]] or as one of Installation.UnitFiles.
 	IsConfigured bool
 	// Installation is zero if the file belongs to no resource.
 	Installation installation.Installation
@@ -485,6 +485,11 @@ func locate(id FileID, configured servicefs.FS, tables []Files, all []installati
 			found.Files, found.IsConfigured = table.fileSystem(configured), true
 			return found
 		}
+	}
+
+	if automaticSet(tables, in.UnitFiles).selects(found.Path) && in.IsUnitFile(found.Path) {
+		found.Files, found.IsConfigured = servicefs.ForConfiguredPaths(in.User), true
+		return found
 	}
 
 	dir := findApplicationDir(in, found.Path)

@@ -6,7 +6,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -131,23 +130,6 @@ func (l *fileLister) addTree(ctx context.Context, root, relPath string, info fs.
 	return nil
 }
 
-var leftoverPattern = regexp.MustCompile(`(?i)[~#]$|(^|[._-])(bak|bkp|backup|old|orig|original|save)[\d._-]*$|^\.had-|` +
-	`\.(sw.|git|dpkg-\w+|ucf-\w+|rpmnew|rpmsave|log|pid|tmp|lock)$|\.(xml|properties|policy|jar|jks|p12|pfx|pem|crt|key)[._-]?\d[\dT:._-]*$`)
-
-// isLeftover reports whether a name is one that editors, package managers, administrators or running services leave behind.
-func isLeftover(path string) bool {
-	name := filepath.Base(path)
-	if isWindows && explorerPattern.MatchString(name) {
-		return true
-	}
-	return leftoverPattern.MatchString(name)
-}
-
-// explorerPattern matches what the File Explorer of Windows leaves behind, in its common languages. Tomcat would load a
-// copy of a jar or WAR file.
-var explorerPattern = regexp.MustCompile(`(?i)^(desktop\.ini|thumbs\.db)$| [-–—] ` +
-	`(copy|copie|c[oó]pia|kopi[aeo]?|kopya|копия|копія|コピー|副本|複製|복사본)( \(\d+\))?\.(xml|properties|policy|jks|p12|pfx)$`)
-
 // automaticSet returns the selection for the paths of an installation. The exceptions of all tables apply.
 func automaticSet(tables []Files, paths []string) fileSet {
 	var selection fileSet
@@ -227,7 +209,7 @@ func (f fileSet) selects(path string) bool {
 
 // isPartOf reports whether a file, which need not exist, belongs to an installation.
 func isPartOf(in installation.Installation, path string) bool {
-	return automaticSet(nil, in.Paths).selects(path) || findApplicationDir(in, path) != ""
+	return automaticSet(nil, in.Paths).selects(path) || in.IsUnitFile(path) || findApplicationDir(in, path) != ""
 }
 
 // findApplicationDir returns the directory of the application that contains a path, or "". The application may be new.

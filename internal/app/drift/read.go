@@ -135,6 +135,11 @@ func (r *reader) addInstallation(ctx context.Context, out *reading, in installat
 		out.Files[key] = file
 	}
 
+	if err := r.addUnitFiles(ctx, out, in); err != nil {
+		return err
+	}
+	out.markSpareFiles(in)
+
 	for _, app := range in.Applications {
 		if err := r.addEdits(ctx, out, in, app); err != nil {
 			return err

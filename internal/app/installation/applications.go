@@ -224,7 +224,7 @@ var (
 		`|^((js|css|scripts|styles|static|assets|WEB-INF/templates|WEB-INF/views)/.*|[^/]*)\.(html?|m?js|css)$`)
 
 	// dataDirectory matches the directories to which applications usually write.
-	dataDirectory = regexp.MustCompile(`(?i)(^|/)(uploads?|attachments|caches?|te?mp|work|logs?|generated)/`)
+	dataDirectory = regexp.MustCompile(`(?i)(^|/)(uploads?|attachments|work|generated)/`)
 )
 
 // IsProgramFile reports whether a file of an application that is only a directory is code or a setting, rather than
@@ -232,6 +232,6 @@ var (
 func IsProgramFile(relPath string) bool {
 	name := filepath.ToSlash(relPath)
 	isCode := strings.HasPrefix(name, "WEB-INF/classes/") || strings.HasSuffix(name, ".jsp") // A package may be named "cache".
-	isData := !isCode && dataDirectory.MatchString(name)
+	isData := !isCode && (dataDirectory.MatchString(name) || IsTransient(name))
 	return !isData && programFile.MatchString(name)
 }

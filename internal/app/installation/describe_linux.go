@@ -28,6 +28,11 @@ func Describe(unit resources.StartCheck, spec resources.Spec) Installation {
 		if describe(&in, unit, spec) {
 			in.addCertbotFiles()
 			in.addEnvironmentFiles(unit.EnvFiles)
+			for _, dir := range unit.DropInDirs {
+				if servicefs.IsRootsAlone(dir) {
+					in.UnitFiles = append(in.UnitFiles, filepath.Join(strings.ReplaceAll(dir, `\`, `\\`), "*.conf"))
+				}
+			}
 			return in
 		}
 	}
@@ -90,7 +95,7 @@ func (in *Installation) addCertbotFiles() {
 	}
 }
 
-// addEnvironmentFiles compares the files of EnvironmentFile=, except those that only systemd may read.
+// addEnvironmentFiles compares the files of EnvironmentFile=.
 func (in *Installation) addEnvironmentFiles(paths []string) {
 	conf, _ := filepath.EvalSymlinks(filepath.Join(in.Base, "conf"))
 	for _, path := range paths {
@@ -100,8 +105,11 @@ func (in *Installation) addEnvironmentFiles(paths []string) {
 		}
 		_, isInConf := relativeTo(conf, path)
 		isListed := in.Kind == Tomcat && isInConf
-		if !servicefs.IsDenied(err) && !isListed {
+		switch {
+		case !servicefs.IsDenied(err) && !isListed:
 			in.addPath(path)
+		case servicefs.IsDenied(err) && servicefs.IsRootsAlone(path) && !resources.IsCreatedAtStart(path):
+			in.UnitFiles = appendPath(in.UnitFiles, path)
 		}
 	}
 }

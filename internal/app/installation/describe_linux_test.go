@@ -19,6 +19,7 @@ import (
 	"testing"
 	"time"
 
+	"hacluster/internal/base/servicefs"
 	"hacluster/resources"
 )
 
@@ -287,5 +288,19 @@ func TestApacheReadsFilesOfItsWorkersAsTheirUser(t *testing.T) {
 		if _, err := in.Files.ReadFile(filepath.Join(dir, name), 1); (err == nil) != isReadable {
 			t.Errorf("%s with the user %+v: got %v", name, in.User, err)
 		}
+	}
+}
+
+func TestFilesThatOnlySystemdReadsNeedAPathOfRoot(t *testing.T) {
+	if os.Geteuid() != 0 {
+		t.Skip("needs root")
+	}
+	dir := tree{"root.env": "", "open/root.env": "", "open/a.d/x.conf": ""}.writeTo(t, newProtectedDir(t))
+	runScript(t, dir, "chmod 600 root.env open/root.env && chmod 755 . .. && chown nobody open")
+
+	unit := resources.StartCheck{Command: []string{"java", "-jar", dir + "/shop.jar"}, User: servicefs.User{Name: "nobody"},
+		EnvFiles: []string{dir + "/root.env", dir + "/open/root.env"}, DropInDirs: []string{dir + "/a.d", dir + "/open/a.d"}}
+	if got := Describe(unit, resources.Spec{Name: "shop"}).UnitFiles; !slices.Equal(got, []string{dir + "/root.env", dir + "/a.d/*.conf"}) {
+		t.Errorf("the files are %q", got)
 	}
 }

@@ -57,6 +57,10 @@ type Installation struct {
 	TLSFiles []string          // Keys, certificates and keystores.
 	Versions map[string]string // By a name such as "Java of RESOURCE". An unknown version is empty.
 
+	// UnitFiles lists what must be equal besides Paths: the pattern of the unit's drop-ins, and the environment files that
+	// the service cannot read. Only systemd reads these files, and their paths are root's alone.
+	UnitFiles []string
+
 	// Registry is zero except on Windows, where it takes the place of setenv.sh.
 	Registry RegistrySettings
 	// RefusedDirs lists the main directories that Files cannot open on Windows, for example because they are junctions.
@@ -123,8 +127,11 @@ type Application struct {
 }
 
 // NeedsRestartAfterChange reports whether a running service is known to keep using the previous content of a file. It is
-// false for Apache, whose reload cannot be observed.
+// false for Apache's own files, because a reload cannot be observed.
 func (in Installation) NeedsRestartAfterChange(path string) bool {
+	if in.IsUnitFile(path) {
+		return true
+	}
 	switch in.Kind {
 	case Jar:
 		return in.isArchive(path)
@@ -135,6 +142,14 @@ func (in Installation) NeedsRestartAfterChange(path string) bool {
 		return isSetting || isLibrary || fsutil.ContainsPath(others, path)
 	}
 	return false
+}
+
+// IsUnitFile reports whether UnitFiles selects a file, which need not exist.
+func (in Installation) IsUnitFile(path string) bool {
+	return slices.ContainsFunc(in.UnitFiles, func(pattern string) bool {
+		isMatch, _ := fsutil.MatchPath(pattern, path)
+		return isMatch
+	})
 }
 
 // isArchive reports whether an application is loaded from a file.
