@@ -124,7 +124,7 @@ func startSystemdTestCluster(t *testing.T, o Options) (*Cluster, context.Context
 	if !made {
 		t.Skip("needs a base tree in ", dir, ": go run ./test/cmd/labctl base ", treeFlag)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 	t.Cleanup(cancel)
 	if dir, err = lab.SystemdBase(ctx, tree); err != nil {
 		t.Fatal(err)

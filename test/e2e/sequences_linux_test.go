@@ -6,7 +6,9 @@ import (
 	"context"
 	"flag"
 	"fmt"
+	"maps"
 	"math/rand/v2"
+	"path"
 	"slices"
 	"strings"
 	"sync"
@@ -20,6 +22,8 @@ import (
 var (
 	sequenceSeedFlag  = flag.Int("sequences.seed", 1, "seed of the first sequence of TestPairActsLikeSingleServer")
 	sequenceCountFlag = flag.Int("sequences.n", 2, "number of sequences, with consecutive seeds")
+	sequenceDebFlag   = flag.String("sequences.deb", "", "absolute path of a .deb to judge instead of this source tree")
+	sequenceSmallFlag = flag.Bool("sequences.small", false, "use the small application with every seed")
 )
 
 // A singleServer is the model with which the pair is compared. It knows nothing about members or moves.
@@ -77,25 +81,33 @@ var (
 	actionInterruptedPatch = &adminAction{name: "interrupted patch night", perform: (*sequence).patchOnlyStandby}
 	actionRevert           = &adminAction{name: "revert the standby", perform: (*sequence).revertStandby}
 	actionSwitchOver       = &adminAction{name: "switch over", perform: (*sequence).switchOver}
+	actionRestartAgent     = &adminAction{name: "restart the standby's agent and switch over", perform: (*sequence).restartAgentAndSwitchOver}
+	actionSpareCopy        = &adminAction{name: "leave a spare copy", perform: (*sequence).leaveSpareCopy}
+	actionDamage           = &adminAction{name: "damage files", perform: (*sequence).damageFiles}
 )
 
-// chooseSite covers each layout with each kind of standby in any twelve consecutive seeds.
+// chooseSite covers each layout with each kind of standby in any twelve consecutive seeds. Two of the layouts get a
+// large application.
 func chooseSite(seed int) shopOptions {
-	layouts := []shopLayout{layoutDebian, layoutRootWAR, layoutRedHat, layoutUpstream, layoutDocBase, layoutJar}
+	layouts := []shopLayout{layoutDebian, layoutRootWAR, layoutRPM, layoutUpstream, layoutDocBase, layoutJar}
 	round, position := seed/len(layouts), seed%len(layouts)
-	return shopOptions{Layout: layouts[position], Hot: (round+position)%2 == 0, Apache: seed%5 != 4,
-		Uploads: uploadsShared, ProtectFlags: "--shared-data " + shopUploadDir, Distributable: true}
+	o := shopOptions{Layout: layouts[position], Hot: (round+position)%2 == 0, Apache: seed%5 != 4,
+		Uploads: uploadsShared, ProtectFlags: "--shared-data " + shopUploadDir, Distributable: true,
+		Package: *sequenceDebFlag, Prepare: (*shopSite).installSeparately}
+
+	if !*sequenceSmallFlag && (o.Layout == layoutDebian || o.Layout == layoutRPM) {
+		o.Assets = shopAssets{Files: 10_000, Megabytes: 300}
+	}
+	return o
 }
 
-// chooseActions returns twelve actions. They include each kind, and two patch nights in a row.
+// chooseActions returns each kind of action, and two patch nights in a row.
 func chooseActions(random *rand.Rand, hasCertificate bool) []*adminAction {
 	extras := []*adminAction{actionSwitchOver, actionSwitchOver, actionDeploy, actionCopy, actionRevert}
 	actions := []*adminAction{actionDeploy, actionDeployAgain, actionRollBack, actionCopy, actionEdit, actionPatch,
-		actionInterruptedPatch, actionRevert, extras[random.IntN(len(extras))]}
+		actionInterruptedPatch, actionRevert, actionSpareCopy, actionDamage, extras[random.IntN(len(extras))]}
 	if hasCertificate {
 		actions = append(actions, actionRenew)
-	} else {
-		actions = append(actions, actionSwitchOver)
 	}
 
 	isTooEarly := func(a *adminAction) bool { return slices.Index(actions, a) < slices.Index(actions, a.after) }
@@ -106,13 +118,17 @@ func chooseActions(random *rand.Rand, hasCertificate bool) []*adminAction {
 		}
 	}
 
+	// The restarted agent has a difference to find.
+	change := []*adminAction{actionEdit, actionCopy}[random.IntN(2)]
+	actions = slices.Insert(actions, slices.Index(actions, change)+1, actionRestartAgent)
+
 	// The final switchover shows what the last actions have left on the standby.
 	actions = slices.Insert(actions, slices.Index(actions, actionPatch), actionPatch)
 	return append(actions, actionSwitchOver)
 }
 
 // Whatever an administrator ordinarily does, clients of a pair get what a single server would give them (L6). A command
-// may be refused only if the standby really lacks a file, and the remedy that it prints must work.
+// may be refused only if the standby really lacks a file, and the remedy that it prints must work and lose nothing.
 func TestPairActsLikeSingleServer(t *testing.T) {
 	t.Parallel()
 	for i := range *sequenceCountFlag {
@@ -120,11 +136,13 @@ func TestPairActsLikeSingleServer(t *testing.T) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			t.Parallel()
 			options := chooseSite(seed)
-			t.Logf("layout %s, hot standby: %v, Apache: %v", options.Layout.Name, options.Hot, options.Apache)
+			t.Logf("layout %s, hot standby: %v, Apache: %v, assets: %+v", options.Layout.Name, options.Hot, options.Apache,
+				options.Assets)
 			s := &sequence{shopSite: newShopSite(t, options), random: rand.New(rand.NewPCG(uint64(seed), 0))}
 			if options.Hot && options.Layout != layoutJar {
 				s.replicateSessions()
 			}
+			s.addCache()
 			s.model = singleServer{view: s.viewOf(1), latestBuild: 1}
 			s.expectView(s.model.view)
 			s.takeSnapshots()
@@ -133,6 +151,7 @@ func TestPairActsLikeSingleServer(t *testing.T) {
 				t.Logf("ACTION %d: %s", number+1, action.name)
 				s.apply(action)
 			}
+			s.expectKeptCopies()
 			s.expectNoDataOrSessionAlert(s.notifications())
 		})
 	}
@@ -213,6 +232,7 @@ func (s *sequence) chooseMember() string { return members[s.random.IntN(len(memb
 
 func (s *sequence) takeSnapshots() {
 	for _, node := range members {
+		s.runScript(node, "rm -rf /srv/v[0-9]*") // Large builds would slow the snapshot down.
 		s.must(s.Lab.Node(node).SnapshotDisk())
 	}
 }
@@ -241,8 +261,8 @@ func (s *sequence) rollBack() {
 	const command = "hactl deploy --rollback --yes"
 	node, reasons := s.chooseMember(), s.reasonsAgainstDeployment()
 	out, err := s.try(node, command)
-	if err != nil && findRemedy(out) != "" {
-		s.followRemedy(node, out, reasons)
+	for err != nil && findRemedy(out) != "" {
+		reasons = s.followRemedy(node, out, reasons)
 		out, err = s.try(node, command)
 	}
 
@@ -343,16 +363,62 @@ func (s *sequence) revertStandby() {
 	time.Sleep(firmwareDelay)
 	s.must(s.PowerOn(standby))
 	s.mayLackBackup = true
-
-	s.within(shopWaitLimit, standby+" has rejoined", func() (bool, string) {
-		st, err := s.statusOf(s.ctx, standby)
-		return err == nil && isSettled(st), fmt.Sprint(err)
-	})
+	delete(s.replaced, standby)
+	s.waitRejoined(standby)
 }
 
-func (s *sequence) switchOver() {
+func (s *sequence) restartAgentAndSwitchOver() {
+	reasons := s.differingFiles()
+	s.restartAgent(OtherMember(s.owner()))
+	s.switchOverDespite(reasons)
+}
+
+// leaveSpareCopy leaves a file that nothing reads. It is no reason to refuse the next move.
+func (s *sequence) leaveSpareCopy() {
+	original := s.confPath("server.xml")
+	if s.Layout == layoutJar {
+		original = s.Layout.Settings
+	}
+	s.run(s.owner(), fmt.Sprintf("cp -p %s %[1]s%s", original, spareSuffix))
+}
+
+// damageFiles empties a key and cuts server.xml in half on the owner, as a full disk does. The administrator syncs without
+// having noticed, and later restores the files from a backup. The running service reads neither.
+func (s *sequence) damageFiles() {
 	owner := s.owner()
-	s.runWithRemedy(s.chooseMember(), "hactl switchover --yes --wait", s.differingFiles())
+	sizes := map[string]string{s.confPath(siteKey): "0"}
+	if s.Layout != layoutJar {
+		sizes[s.confPath("server.xml")] = "$(($(stat -c %s " + s.confPath("server.xml") + ") / 2))"
+	}
+	files := slices.Sorted(maps.Keys(sizes))
+	intact := s.checksums(OtherMember(owner), files...)
+
+	defer s.watchFiles()()
+	for _, file := range files {
+		s.run(owner, fmt.Sprintf("cp %s /root && truncate --size %s %[1]s", file, sizes[file]))
+	}
+	for _, file := range files {
+		// The jvmRoute is another reason not to copy server.xml.
+		out, err := s.try(owner, "hactl sync --yes "+file)
+		if err == nil || (path.Base(file) == siteKey && !strings.Contains(out, "damaged")) {
+			s.t.Errorf("the sync of %s was not refused for its damage", file)
+		}
+	}
+	_, _ = s.try(owner, "hactl sync --yes") // It may copy other files.
+	if got := s.checksums(OtherMember(owner), files...); !maps.Equal(got, intact) {
+		s.t.Fatalf("a sync has damaged the standby: it had %v, and now has %v", intact, got)
+	}
+
+	for _, file := range files {
+		s.run(owner, fmt.Sprintf("cat /root/%s >%s", path.Base(file), file))
+	}
+}
+
+func (s *sequence) switchOver() { s.switchOverDespite(s.differingFiles()) }
+
+func (s *sequence) switchOverDespite(reasons []string) {
+	owner := s.owner()
+	s.runWithRemedy(s.chooseMember(), "hactl switchover --yes --wait", reasons)
 	if s.owner() == owner {
 		s.t.Fatal("the group has not moved")
 	}

@@ -67,7 +67,7 @@ func (s *sequence) replicateSessions() {
 
 	owner := s.owner()
 	output := configure(OtherMember(owner), "")
-	s.run(owner, "hactl switchover --yes --wait")
+	s.runWithRemedy(owner, "hactl switchover --yes --wait", s.differingFiles())
 	configure(owner, regexp.MustCompile(`HACTL_SESSION_KEY=\w+`).FindString(output))
 }
 

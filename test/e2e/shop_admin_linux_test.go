@@ -7,8 +7,6 @@ import (
 	"bytes"
 	"fmt"
 	"os"
-	"path"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -20,66 +18,10 @@ import (
 
 const (
 	shopCertificate = "/etc/letsencrypt/live/shop/fullchain.pem"
+	shopKey         = "/etc/letsencrypt/live/shop/privkey.pem"
 	patchLog        = "/root/patch.log"
 	patchExitCode   = "/root/patch.exit"
 )
-
-var syncAdvice = regexp.MustCompile("`(hactl sync[^`]*)`")
-
-// findRemedy returns the first hactl sync command that an output recommends, or "". It never returns an override.
-func findRemedy(output string) string {
-	for _, match := range syncAdvice.FindAllStringSubmatch(unwrapLines(output), -1) {
-		if !strings.Contains(match[1], "--allow-") {
-			return match[1]
-		}
-	}
-	return ""
-}
-
-// differingFiles compares the files that the tests change. It reads the disks, and does not ask the cluster.
-func (s *shopSite) differingFiles() []string {
-	files := []string{s.Layout.Archive, s.Layout.Settings}
-	if s.Apache {
-		files = append(files, shopCertificate)
-	}
-	return slices.DeleteFunc(files, func(file string) bool {
-		return s.runScript(members[0], "sha256sum "+file) == s.runScript(members[1], "sha256sum "+file)
-	})
-}
-
-// followRemedy runs the command that a refusal recommends. The refusal must name one of the files that justify it.
-func (s *shopSite) followRemedy(node, refusal string, reasons []string) {
-	s.t.Helper()
-	if len(reasons) == 0 {
-		s.t.Fatalf("the standby lacks nothing that this command needs, but it printed:\n%s", refusal)
-	}
-	isNamed := func(file string) bool { return strings.Contains(refusal, path.Base(file)) }
-	if !slices.ContainsFunc(reasons, isNamed) {
-		s.t.Errorf("the refusal names none of %v:\n%s", reasons, refusal)
-	}
-	remedy := findRemedy(refusal)
-	if remedy == "" {
-		s.t.Fatalf("the refusal names no remedy:\n%s", refusal)
-	}
-	s.run(node, strings.Replace(remedy, "hactl sync", "hactl sync --yes", 1))
-}
-
-// runWithRemedy runs a command. If it is refused for one of the reasons, it must succeed after the printed remedy.
-func (s *shopSite) runWithRemedy(node, command string, reasons []string) {
-	s.t.Helper()
-	owner := s.owner()
-	starts := s.serviceStarts(owner)
-	out, err := s.try(node, command)
-	if err == nil {
-		return
-	}
-
-	s.followRemedy(node, out, reasons)
-	if s.owner() != owner || s.serviceStarts(owner) != starts {
-		s.t.Error("the refused command or its remedy has disturbed the owner")
-	}
-	s.run(node, command)
-}
 
 // prepareUpdate returns a command that updates Tomcat on a member. Each update needs a higher number.
 func (s *shopSite) prepareUpdate(number int) string {
@@ -147,10 +89,13 @@ func (j patchJob) hasSucceeded() bool {
 }
 
 // waitRefusal returns the output of the job when it asks for a person, or "" if it ends without one.
-func (j patchJob) waitRefusal() (refusal string) {
+func (j patchJob) waitRefusal() string { return j.waitRefusalAfter("", nil) }
+
+// waitRefusalAfter is like waitRefusal for the output that follows an earlier one. If there are files, it must name one.
+func (j patchJob) waitRefusalAfter(earlier string, files []string) (refusal string) {
 	j.site.within(shopWaitLimit, "the patch of "+j.node+" ends or names a remedy", func() (bool, string) {
-		output := j.read(patchLog)
-		if findRemedy(output) != "" {
+		output := strings.TrimPrefix(j.read(patchLog), earlier)
+		if findRemedy(output) != "" && (files == nil || namesAny(output, files)) {
 			refusal = output
 		}
 		return j.hasSucceeded() || refusal != "", output
@@ -172,9 +117,19 @@ func (s *shopSite) patchBothMembers(args ...string) {
 	onOwner, onStandby := s.startPatch(owner, args...), s.startPatch(OtherMember(owner), args...)
 
 	onStandby.waitSuccess()
-	if refusal := onOwner.waitRefusal(); refusal != "" {
+
+	// The job continues as soon as a remedy has worked, and may reboot the owner. The files are checked afterwards.
+	output, refusal := "", onOwner.waitRefusal()
+	if refusal != "" {
 		s.waitIdle()
-		s.followRemedy(owner, refusal, reasons)
+		defer s.watchFiles()()
+	}
+	for refusal != "" {
+		output += refusal
+		if reasons = s.runRemedies(owner, refusal, reasons); len(reasons) == 0 {
+			break
+		}
+		refusal = onOwner.waitRefusalAfter(output, reasons)
 	}
 	onOwner.waitSuccess()
 	s.waitIdle()
@@ -187,6 +142,21 @@ func (s *shopSite) waitIdle() {
 		st, err := s.Status(s.ctx)
 		return err == nil && isSettled(st) && st.Quorum.Alive == s.voters(), fmt.Sprint(err)
 	})
+}
+
+// waitRejoined waits until a node that has restarted sees an idle cluster.
+func (s *shopSite) waitRejoined(node string) {
+	s.t.Helper()
+	s.within(shopWaitLimit, node+" has rejoined", func() (bool, string) {
+		st, err := s.statusOf(s.ctx, node)
+		return err == nil && isSettled(st), fmt.Sprint(err)
+	})
+}
+
+func (s *shopSite) restartAgent(node string) {
+	s.t.Helper()
+	s.run(node, "systemctl restart "+AgentUnit)
+	s.waitRejoined(node)
 }
 
 // waitHealthy waits until the cluster has no incident that needs attention.

@@ -3,12 +3,19 @@
 package e2e
 
 import (
+	"archive/zip"
+	"bufio"
+	"bytes"
 	"cmp"
+	"compress/flate"
 	"context"
 	"encoding/pem"
+	"errors"
 	"fmt"
 	"io"
+	"math/rand/v2"
 	"net/http"
+	"os"
 	"path"
 	"slices"
 	"strings"
@@ -27,6 +34,7 @@ type shopLayout struct {
 	Archive  string // The WAR or jar that is loaded.
 	Settings string // The file with the property shop.setting, which is read at the start.
 	URLPath  string
+	Needs    string // A Debian package that the image lacks, or "".
 }
 
 var (
@@ -38,6 +46,8 @@ var (
 		Archive: "/opt/shop/war/shop.war", Settings: "/etc/tomcat10/catalina.properties"}
 	layoutRedHat = shopLayout{Name: "red_hat", Update: "update_red_hat", Unit: "tomcat", URLPath: "/shop/",
 		Archive: "/var/lib/tomcat/webapps/shop.war", Settings: "/etc/tomcat/catalina.properties"}
+	layoutRPM = shopLayout{Name: "red_hat_rpm", Update: "update_red_hat_rpm", Unit: "tomcat", URLPath: "/shop/",
+		Archive: layoutRedHat.Archive, Settings: layoutRedHat.Settings, Needs: "rpm"}
 	layoutUpstream = shopLayout{Name: "upstream", Update: "update_upstream", Unit: "tomcat", URLPath: "/shop/",
 		Archive: "/opt/tomcat/latest/webapps/shop.war", Settings: "/opt/tomcat/latest/conf/catalina.properties"}
 	layoutJar = shopLayout{Name: "jar", Update: "update_debian", Unit: "shop", URLPath: "/",
@@ -58,6 +68,7 @@ type shopOptions struct {
 	Hot    bool
 	Apache bool // Clients use HTTPS through Apache, whose certificate is behind links like those of certbot.
 
+	Assets        shopAssets
 	Uploads       uploadStorage
 	Distributable bool   // The application allows session replication.
 	ProtectFlags  string // Additional arguments of hactl protect.
@@ -69,6 +80,45 @@ type shopOptions struct {
 	Prepare func(*shopSite)
 }
 
+// shopAssets are static files that make the application large. They are the same in every version.
+type shopAssets struct{ Files, Megabytes int }
+
+// assetName returns the path of a static file in the application. Each directory has ten files.
+func assetName(number int) string { return fmt.Sprintf("static/%d/%d.js", number/10, number) }
+
+// writeArchive writes a ZIP archive with the assets and the entries of another archive.
+func (a shopAssets) writeArchive(w io.Writer, other []byte) error {
+	entries, err := zip.NewReader(bytes.NewReader(other), int64(len(other)))
+	if err != nil {
+		return err
+	}
+	buffer := bufio.NewWriterSize(w, 1<<20)
+	archive := zip.NewWriter(buffer)
+	for _, entry := range entries.File {
+		if err := archive.Copy(entry); err != nil {
+			return err
+		}
+	}
+
+	// Random bytes cannot be compressed, so an attempt would only take time.
+	compressor, _ := flate.NewWriter(nil, flate.NoCompression)
+	archive.RegisterCompressor(zip.Deflate, func(w io.Writer) (io.WriteCloser, error) {
+		compressor.Reset(w)
+		return compressor, nil
+	})
+	random := rand.NewChaCha8([32]byte{})
+	for i := range a.Files {
+		entry, err := archive.CreateHeader(&zip.FileHeader{Name: assetName(i), Method: zip.Deflate, Modified: time.Unix(1e9, 0)})
+		if err != nil {
+			return err
+		}
+		if _, err := io.CopyN(entry, random, int64(a.Megabytes)*1e6/int64(a.Files)); err != nil {
+			return err
+		}
+	}
+	return errors.Join(archive.Close(), buffer.Flush())
+}
+
 // A shopSite is a single server that hactl protect has turned into a pair. All settings are defaults.
 // The group is named Group and starts on tomcat1. Its application shows the version of each of its parts.
 type shopSite struct {
@@ -76,7 +126,13 @@ type shopSite struct {
 	shopOptions
 	protectOutput string
 	share         lab.Share // Set with uploadsShared.
-	certificates  []string  // Each certificate that was issued, in DER. Guarded by mu.
+
+	// ownFiles are meant to differ between the members. undeclared are those of which the cluster has not been told yet.
+	ownFiles, undeclared []string
+	// replaced has the settings and keys that remedies have replaced, by member.
+	replaced map[string]fileSet
+
+	certificates []string // Each certificate that was issued, in DER. Guarded by mu.
 }
 
 // A shopView is what a client gets. Each field is a version number.
@@ -93,7 +149,7 @@ func newShopSite(t *testing.T, o shopOptions) *shopSite {
 	t.Helper()
 	o.Layout = cmp.Or(o.Layout, layoutDebian)
 	site := newEmptySite(t, siteOptions{Cold: !o.Hot, Package: o.Package, NoWitness: o.NoWitness})
-	s := &shopSite{tomcatSite: site, shopOptions: o}
+	s := &shopSite{tomcatSite: site, shopOptions: o, replaced: map[string]fileSet{}}
 
 	units := o.Layout.Unit
 	for _, node := range members {
@@ -139,6 +195,9 @@ func newShopSite(t *testing.T, o shopOptions) *shopSite {
 
 func (s *shopSite) installLayout(node string) {
 	s.t.Helper()
+	if s.Layout.Needs != "" {
+		s.must(s.System(node).InstallPackages(s.ctx, s.Layout.Needs))
+	}
 	s.must(s.System(node).CopyIn("testdata/site/layouts.sh", layoutScript))
 	s.runScript(node, fmt.Sprintf("mkdir -p %s && sh %s %s", siteFlagDir, layoutScript, s.Layout.Name))
 }
@@ -227,6 +286,11 @@ func (s *shopSite) writeVersion(node string, version int) string {
 
 	file := fmt.Sprintf("/srv/v%d/%s", version, path.Base(s.Layout.Archive))
 	s.must(s.System(node).WriteFile(file, archive, 0o644))
+	if s.Assets.Files > 0 {
+		large, err := os.Create(s.hostPath(node, file))
+		s.must(err)
+		s.must(errors.Join(s.Assets.writeArchive(large, archive), large.Close()))
+	}
 	return file
 }
 

@@ -56,6 +56,47 @@ END
   unit tomcat EnvironmentFile=/etc/tomcat/tomcat.conf "ExecStart=/usr/libexec/tomcat/server start"
 }
 
+# The same with Tomcat in a real RPM package, and with 1,000 static files that root has just copied to webapps.
+red_hat_rpm() {
+  red_hat
+  install -D -m 644 /dev/stdin /etc/rpm/macros <<END
+%_dbpath /var/lib/rpm
+END
+  install_rpm 0 /usr/share/java/tomcat/catalina.jar
+
+  mkdir /var/lib/tomcat/webapps/static
+  for i in $(seq 1000); do echo "$i" >"/var/lib/tomcat/webapps/static/$i.txt"; done
+}
+
+# install_rpm NUMBER JAR builds and installs a release of the package tomcat, with its own web.xml and with JAR as catalina.jar.
+install_rpm() {
+  cat >/tmp/tomcat.spec <<END
+Name: tomcat
+Version: 10.1
+Release: $1
+Summary: test
+License: test
+BuildArch: noarch
+AutoReqProv: no
+%define __os_install_post %nil
+%define _binary_payload w0.ufdio
+%description
+%install
+install -D -m 644 -t %buildroot/usr/share/java/tomcat /usr/share/java/tomcat/*.jar
+install -m 644 $2 %buildroot/usr/share/java/tomcat/catalina.jar
+mkdir -p %buildroot/etc/tomcat
+sed 's/<session-timeout>[0-9]*/<session-timeout>3$1/' /etc/tomcat10/web.xml >%buildroot/etc/tomcat/web.xml
+%postun
+systemctl try-restart tomcat
+%files
+/usr/share/java/tomcat
+%config(noreplace) %attr(644,root,tomcat) /etc/tomcat/web.xml
+END
+  rpmbuild --quiet -bb --define '_topdir /tmp/rpmbuild' /tmp/tomcat.spec
+  if [ "$1" = 0 ]; then rm /etc/tomcat/web.xml; fi
+  rpm --upgrade --nodeps "/tmp/rpmbuild/RPMS/noarch/tomcat-10.1-$1.noarch.rpm"
+}
+
 upstream() {
   debian
   home=/opt/tomcat/apache-tomcat-0
@@ -113,6 +154,21 @@ END
   a2enmod -q ssl proxy_http
 }
 
+# separate DIRECTORY ID-FILE adds what an installation by hand leaves: a key and an ID for this node alone, a key that all nodes
+# share, and a cache.
+separate() {
+  umask 027
+  head -c 2000 /dev/urandom >"$1/node.p12"
+  echo the-only-key >"$1/site.p12"
+  printf '%s\n' "instance.id=$(od -An -N4 -tx4 /dev/urandom | tr -d ' ')" "server.ssl.key-store=$1/node.p12" \
+    "server.ssl.trust-store=$1/site.p12" >"$2"
+  chgrp tomcat "$1/node.p12" "$1/site.p12" "$2"
+
+  umask 022
+  unit cache User=nobody "ExecStart=/bin/sleep infinity"
+  systemctl daemon-reload
+}
+
 # ---- Updates. The argument is the number of the update, and /root/catalina.jar is its new library.
 
 # unpack_package NAME NUMBER copies an installed package to /tmp/update/NAME and raises its version.
@@ -157,7 +213,11 @@ update_openrefine() {
   DEBIAN_FRONTEND=noninteractive dpkg --force-confold --force-unsafe-io --install "$tree.deb"
 }
 
-# The nodes have no rpm. This is what the package and its script %postun do.
+update_red_hat_rpm() {
+  install_rpm "$1" /root/catalina.jar
+}
+
+# This layout has no rpm. This is what the package and its script %postun do.
 update_red_hat() {
   install -m 644 /root/catalina.jar /usr/share/java/tomcat/catalina.jar
   systemctl try-restart tomcat
