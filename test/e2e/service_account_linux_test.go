@@ -3,9 +3,15 @@
 package e2e
 
 import (
+	"archive/zip"
+	"bytes"
+	"fmt"
+	"path"
 	"strings"
 	"testing"
 	"time"
+
+	"hacluster/internal/core/catalog"
 )
 
 // The test acts as a compromised Tomcat account that redirects the deployment of an administrator to files of root.
@@ -126,4 +132,91 @@ func TestServiceAccountCannotReadThroughAgent(t *testing.T) {
 	}
 	s.runCommand(owner, "sh", "-c", "grep Rss /proc/$(pgrep -nx had-open)/status; ps -C had-open -o user,cls,ni,args")
 	s.expectSession(session)
+}
+
+// The test acts as a compromised Tomcat account that presents the entries of its own WAR file as files in directories of root.
+func TestServiceAccountCannotWriteThroughSync(t *testing.T) {
+	t.Parallel()
+	const extra = "/var/lib/tomcat10/conf/extra"
+	owner, standby := members[0], members[1]
+	s := newTomcatSite(t, siteOptions{Cold: true, GroupTOML: "[[group.files]]\npaths = [\"/etc/shop\"]",
+		Prepare: func(s *tomcatSite) {
+			for _, node := range members {
+				s.runScript(node, `set -e; chown tomcat /etc/tomcat10 /etc/tomcat10/server.xml; cp /etc/tomcat10/server.xml /srv/server.xml
+					mkdir -p /etc/shop /opt/apps `+extra+`; echo a=1 | tee /etc/shop/a.conf >`+extra+`/a.conf
+					install -o tomcat /dev/null /opt/apps/own.war`)
+			}
+		}})
+
+	for dir, war := range map[string]string{"/etc/shop": "/opt/apps/own.war", extra: "/var/log/tomcat10/own.war"} {
+		var content bytes.Buffer
+		archive := zip.NewWriter(&content)
+		for _, name := range []string{"x.sh", dir + "/x.sh", "a.conf"} {
+			entry, err := archive.Create(name)
+			s.must(err)
+			fmt.Fprintln(entry, "chosen by tomcat")
+		}
+		s.must(archive.Close())
+		s.must(s.System(owner).WriteFile("/srv/own.war", content.Bytes(), 0o644))
+
+		// This descriptor is "/" in the helper that opens the files of the service, and something else in the agent.
+		prefix := ""
+		if dir == extra {
+			prefix = "/proc/self/fd/6"
+		}
+		const host = `<Host name="%s" appBase="%s" deployOnStartup="false" autoDeploy="false"><Context path="/%s" docBase="%s"/></Host>`
+		hosts := fmt.Sprintf(host, "h0", path.Dir(dir), path.Base(dir), war) + fmt.Sprintf(host, "h1", dir, "x.sh", prefix+war)
+		s.runCommand(owner, "setpriv", "--reuid=tomcat", "--regid=tomcat", "--init-groups", "sh", "-ec",
+			"cat /srv/own.war >"+war+"; sed 's|</Engine>|"+hosts+"&|' /srv/server.xml >/etc/tomcat10/server.xml")
+
+		s.within(shopWaitLimit, "the sync of "+dir+" is refused", func() (bool, string) {
+			output := s.runScript(owner, "hactl sync --yes "+dir+" 2>&1 || true")
+			if files := s.runScript(standby, "ls "+dir+"; cat "+dir+"/*"); strings.Contains(files, "x.sh") || strings.Contains(files, "tomcat") {
+				t.Fatalf("root has written the files of the service to %s:\n%s\n%s", dir, files, output)
+			}
+			output = unwrapLines(output)
+			return strings.Contains(output, "but not on this member") || strings.Contains(output, "the service's user cannot write"), output
+		})
+	}
+}
+
+// Tomcat's account could replace a mount point in its own directory by a link while systemd mounts the share.
+func TestServiceAccountCannotRedirectShare(t *testing.T) {
+	t.Parallel()
+	const parent, dir = "/srv/shop", "/srv/shop/uploads"
+	s := newShopSite(t, shopOptions{})
+	share, err := s.Lab.NewShare("uploads")
+	s.must(err)
+	s.runCommand(members[0], "chown", "tomcat:", share.Source)
+	for _, node := range members {
+		dropIn := "/etc/systemd/system/" + s.Layout.Unit + ".service.d/uploads.conf"
+		s.must(s.System(node).WriteFile(dropIn, []byte("[Service]\nReadWritePaths="+parent+"\n"), 0o644))
+		s.runScript(node, fmt.Sprintf("set -e; mkdir -p %s; chown tomcat %s; echo '%s %s none bind,nofail 0 0' >>/etc/fstab; "+
+			"systemctl daemon-reload", dir, parent, share.Source, dir))
+	}
+	declare := "hactl group data web --shared " + dir
+	s.expectCommandRefused(declare, "a user other than root can replace the mount point "+dir)
+
+	// The share was declared while its place was safe, or by an earlier version.
+	s.run(members[0], "hactl group offline --yes web --wait")
+	for _, node := range members {
+		s.run(node, "chown root "+parent)
+	}
+	s.run(members[0], declare+" && hactl group online web --wait")
+	standby := members[1]
+	s.run(standby, "chown tomcat "+parent)
+	waitOutput := func(command, text string) {
+		s.within(time.Minute, command+" shows "+text, func() (bool, string) {
+			output := s.runScript(standby, command+" || true")
+			return strings.Contains(output, text), output
+		})
+	}
+	waitOutput("hactl status -o json", string(catalog.MountPointUnprotected))
+	s.run(members[0], "hactl group data web --local /var/cache/tomcat10")
+
+	s.run(standby, "umount "+dir)
+	waitOutput("journalctl -u had | grep 'shared directory is not usable'", "can replace the mount point")
+	if mounts := s.runScript(standby, "cat /proc/1/mountinfo"); strings.Contains(mounts, dir) {
+		t.Errorf("root has mounted the share:\n%s", mounts)
+	}
 }
