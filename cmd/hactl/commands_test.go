@@ -170,7 +170,7 @@ func TestCompletionCandidates(t *testing.T) {
 		want  string
 	}{
 		{[]string{"st"}, "status"},
-		{[]string{"group", ""}, "list show move data cancel clear-failure online offline"},
+		{[]string{"group", ""}, "list show move data exclude cancel clear-failure online offline"},
 		{[]string{"cluster", ""}, "rotate-keys force-quorum upgrade-status"},
 		{[]string{"failover", ""}, "web"},
 		{[]string{"group", "move", ""}, "web"},

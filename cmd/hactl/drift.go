@@ -11,6 +11,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"hacluster/internal/app/drift"
+	"hacluster/internal/base/text"
 	"hacluster/internal/manage/api"
 )
 
@@ -104,7 +105,7 @@ func (cmd *driftCmd) show(all []drift.Difference, compared int) error {
 			if d.Kind == drift.Changed {
 				d.Key = ""
 			}
-			t.add(d.Group, d.Node, d.Owner, d.File, describeDifference(d))
+			t.add(d.Group, d.Node, d.Owner, text.WithoutBackticks(d.File), describeDifference(d))
 		}
 		cmd.env.printTable(t)
 	}
@@ -148,12 +149,9 @@ func adviseOnDifferences(all []drift.Difference) (lines []string) {
 		case d.State == drift.Ahead && d.NeedsManualCopy:
 			line = fmt.Sprintf("copy the newer files of %s to the other members, or repeat the change there", d.Node)
 		case d.State.BlocksMove():
-			line = fmt.Sprintf("planned moves to %s are refused, because users could get older files there. Run `hactl sync` "+
-				"to copy the files of %s. If a file differs on purpose, add it to `exclude` in [[group.files]]", d.Node, d.Owner)
+			line = fmt.Sprintf("planned moves to %s are refused, because users could get older files there", d.Node)
 		case d.Kind == drift.NotLoaded:
 			line = fmt.Sprintf("to load the changed files, run `hactl resource restart %s --node %s`", d.ID.Resource, d.Node)
-		case d.State == drift.Ahead:
-			line = fmt.Sprintf("to give all members the newer files of %[1]s, run `hactl sync --from %[1]s`", d.Node)
 		case d.State == drift.Packaged, d.Kind == drift.Version:
 			line = "differences in packages do not prevent a move. Install the same updates on all members"
 		}
@@ -161,13 +159,38 @@ func adviseOnDifferences(all []drift.Difference) (lines []string) {
 			lines = append(lines, line)
 		}
 	}
+	return append(lines, adviseOnEachFile(all)...)
+}
+
+// adviseOnEachFile names the commands for the first few files that a sync can copy.
+func adviseOnEachFile(all []drift.Difference) (lines []string) {
+	for _, d := range all {
+		var line string
+		switch path := text.QuotePath(d.File); {
+		case d.NeedsManualCopy:
+		case d.State.BlocksMove(), d.State == drift.Inherited:
+			line = d.DescribeChoice()
+		case d.State == drift.Ahead && path != "":
+			line = fmt.Sprintf("To give all members the newer file of %[1]s, run `hactl sync --from %[1]s %[2]s`.", d.Node, path)
+			if command := d.ExcludeCommand(); command != "" {
+				line += " If the file differs on purpose, run `" + command + "` instead."
+			}
+		}
+		if line == "" || slices.Contains(lines, line) {
+			continue
+		}
+		if len(lines) == maxShownDifferences {
+			return append(lines, "More files differ. To copy all files that are newer on the owner, run `hactl sync`.")
+		}
+		lines = append(lines, line)
+	}
 	return lines
 }
 
 func (cmd *driftCmd) printValues(all []drift.Difference) {
 	last := ""
 	for _, d := range all {
-		head := d.File + " on " + d.Node + " (group " + d.Group + ")"
+		head := text.WithoutBackticks(d.File) + " on " + d.Node + " (group " + d.Group + ")"
 		if d.Kind == drift.NotCompared {
 			head = "files on " + d.Node
 		}

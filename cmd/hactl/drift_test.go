@@ -60,7 +60,8 @@ func TestDriftSaysIfNothingWasCompared(t *testing.T) {
 }
 
 func TestDriftNamesTheRepair(t *testing.T) {
-	for state, want := range map[drift.State]string{drift.Behind: "`hactl sync`", drift.Ahead: "`hactl sync --from n2`"} {
+	for state, want := range map[drift.State]string{drift.Behind: "`hactl sync /shop.war`",
+		drift.Ahead: "`hactl sync --from n2 /shop.war`", drift.Undecided: "`hactl sync --from n1 /shop.war`"} {
 		report := drift.Report{Compared: []string{"/equal", "/shop.war"},
 			Differences: []drift.Difference{{Node: "n2", Owner: "n1", File: "/shop.war", Kind: drift.Changed, State: state}}}
 		f := &fixture{sock: apitest.Serve(t, healthyBackend(), api.Options{Node: "n1",

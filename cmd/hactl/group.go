@@ -39,6 +39,7 @@ func groupCommand(e *env) *cli.Command {
 				Action:    withArg("group", func(c *cli.Context, group string) error { return e.showGroup(c.Context, group) })},
 			groupMoveCommand(e),
 			groupDataCommand(e),
+			groupExcludeCommand(e),
 			{Name: "cancel", Usage: "Cancel the scheduled switchover of a group and unpin the group", ArgsUsage: "GROUP",
 				UsageText: "hactl group cancel web",
 				Flags:     []cli.Flag{e.dryRunFlag()}, Action: withArg("group", func(c *cli.Context, group string) error {

@@ -59,8 +59,8 @@ func parseDataFlags(c *cli.Context, sharedFlag, localFlag string) (shared, local
 	return shared, local, nil
 }
 
-// declareData adds data directories to a group of the current configuration, and applies the result.
-func (cmd *applyCmd) declareData(ctx context.Context, group string, shared, local []string) error {
+// loadCurrent makes the current configuration the text to apply, if it has the group.
+func (cmd *applyCmd) loadCurrent(ctx context.Context, group string) error {
 	st, err := cmd.env.fetchStatus(ctx)
 	if err != nil {
 		return err
@@ -74,6 +74,14 @@ func (cmd *applyCmd) declareData(ctx context.Context, group string, shared, loca
 	}
 
 	cmd.File, cmd.Text, cmd.IfVersion = "cluster.toml", config.StripOrigin(versions[0].Text), versions[0].Version
+	return nil
+}
+
+// declareData adds data directories to a group of the current configuration, and applies the result.
+func (cmd *applyCmd) declareData(ctx context.Context, group string, shared, local []string) (err error) {
+	if err := cmd.loadCurrent(ctx, group); err != nil {
+		return err
+	}
 	for _, dir := range slices.Concat(shared, local) {
 		if cmd.Text, err = config.DeclareData(cmd.Text, group, dir, slices.Contains(shared, dir)); err != nil {
 			return refusef("set shared_data or local_data with `hactl config edit`", "%w", err)

@@ -59,7 +59,7 @@ var cmdlets = []struct {
 // notInModule lists the commands that set up or test a machine, prompt, write a file, print no JSON or need
 // Linux.
 var notInModule = []string{"config show", "config export", "config history", "config diff", "config rollback",
-	"config edit", "group data", "support-bundle", "switchover", "init", "protect", "token", "token prepare", "join",
+	"config edit", "group data", "group exclude", "support-bundle", "switchover", "init", "protect", "token", "token prepare", "join",
 	"cluster force-quorum", "cluster rotate-keys", "node rejoin", "node patch",
 	"node fence", "resource fail", "simulate", "config plan", "config render mod_jk", "config render mod_proxy",
 	"config render server.xml", "config render replication", "notify test", "balancer drain", "balancer disable", "balancer activate",

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"hacluster/internal/app/drift"
+	"hacluster/internal/base/text"
 	"hacluster/internal/manage/api"
 )
 
@@ -42,7 +43,7 @@ func (cmd *protectCmd) printDifferences(group string, all []drift.Difference) {
 	files := slices.CompactFunc(slices.Clone(all), func(a, b drift.Difference) bool { return a.Compare(b) == 0 })
 	for _, d := range files[:min(len(files), maxShownDifferences)] {
 		d.Key = ""
-		line := d.File + " " + d.Text()
+		line := text.WithoutBackticks(d.File) + " " + d.Text()
 		if d.Kind == drift.Changed {
 			line += " (" + d.Owner + ", " + d.Node + ")"
 		}
@@ -60,11 +61,11 @@ func (cmd *protectCmd) printDifferences(group string, all []drift.Difference) {
 	isCopyable := func(d drift.Difference) bool { return d.State.BlocksMove() && !d.HasPerNodeValues }
 	e.printf("What you can do:\n")
 	advise("To see the details, run `hactl config drift --values`.")
-	switch i := slices.IndexFunc(all, isCopyable); {
-	case i >= 0 && all[i].NeedsManualCopy:
+	if i := slices.IndexFunc(all, isCopyable); i >= 0 && all[i].NeedsManualCopy {
 		advise("Copy these files from %s to %s, or repeat the change there.", all[i].Owner, all[i].Node)
-	case i >= 0:
-		advise("To copy the files of %[1]s, run `hactl sync --from %[1]s`.", all[i].Owner)
+	}
+	for _, line := range adviseOnEachFile(files) {
+		advise("%s", line)
 	}
 	if slices.ContainsFunc(all, func(d drift.Difference) bool { return d.HasPerNodeValues }) {
 		advise("Correct a file with per-node values, such as jvmRoute, in an editor. Such a file is never copied.")
@@ -72,8 +73,7 @@ func (cmd *protectCmd) printDifferences(group string, all []drift.Difference) {
 	if slices.ContainsFunc(all, isSoftware) {
 		advise("Install the same software versions on all members. Different versions cause only a warning.")
 	}
-	if others := slices.DeleteFunc(files, isSoftware); len(others) > 0 {
-		advise("If a file differs on purpose, run `hactl config edit`, and exclude it at the end of group %s, for example:", group)
-		e.printf("      [[group.files]]\n      exclude = [%q]\n", sanitize(others[0].File))
+	if slices.ContainsFunc(all, func(d drift.Difference) bool { return d.NeedsManualCopy && !isSoftware(d) }) {
+		advise("If a setting or a key differs on purpose, run `hactl group exclude %s PATH`.", group)
 	}
 }

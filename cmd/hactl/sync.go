@@ -12,6 +12,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"hacluster/internal/base/text"
 	"hacluster/internal/core/cluster"
 	"hacluster/internal/manage/api"
 )
@@ -25,6 +26,8 @@ func syncCommand(e *env) *cli.Command {
 		Description: "The cluster copies the files that `hactl config drift` compares, and removes those that were removed on the " +
 			"owner. A PATH limits the command to that file or directory. The owner keeps running. A service that runs on the " +
 			"standby restarts, and gets its previous files back if it then fails.\n\n" +
+			"A file that has always differed, or of which it is unknown which member has the newer version, is replaced only if a " +
+			"PATH selects it. The standby keeps the previous settings and keys for 30 days.\n\n" +
 			"A file that is newer on the standby is replaced only with --from. If --from names a standby, the group moves " +
 			"before its owner receives files. Files with per-node values, such as jvmRoute, and files from the packages of " +
 			"Tomcat and Apache are never copied.\n\n" +
@@ -129,8 +132,8 @@ func (cmd *syncCmd) syncGroup(ctx context.Context, req api.SyncRequest) (api.Rep
 			break
 		}
 	}
-	return plan, refusef("run `hactl config drift`. If the application writes these files, exclude them in [[group.files]]",
-		"files were copied, but these files still differ: %s", strings.Join(plan.Deployment.FileNames(), ", "))
+	return plan, refusef("run `hactl config drift`. If the application writes these files, exclude them as that command shows",
+		"files were copied, but these files still differ: %s", text.WithoutBackticks(strings.Join(plan.Deployment.FileNames(), ", ")))
 }
 
 // carryOut shows a plan, asks for confirmation, and waits for the result.

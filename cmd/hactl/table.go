@@ -287,7 +287,7 @@ func wrapTo(width int, text string, first, indent int) string {
 }
 
 // joinCommands joins the words of each command in backticks, so that it stays on one line and can be copied. A command
-// that is longer than maxWidth is left as it is.
+// that is longer than maxWidth is left as it is, unless it has a path.
 func joinCommands(words []string, maxWidth int) (joined []string) {
 	hasOneBacktick := func(word string) bool { return strings.Count(word, "`") == 1 }
 	for len(words) > 0 {
@@ -295,7 +295,10 @@ func joinCommands(words []string, maxWidth int) (joined []string) {
 		if hasOneBacktick(words[0]) {
 			count += 1 + slices.IndexFunc(words[1:], hasOneBacktick)
 		}
-		if command := strings.Join(words[:count], " "); utf8.RuneCountInString(command) <= maxWidth {
+
+		// A shell would run the first line without its paths, and then execute the file on the second line.
+		command := strings.Join(words[:count], " ")
+		if utf8.RuneCountInString(command) <= maxWidth || strings.Contains(command, "/") {
 			joined = append(joined, command)
 		} else {
 			joined = append(joined, words[:count]...)

@@ -75,9 +75,10 @@ func TestNodeFlagsAreNotTruncated(t *testing.T) {
 
 func TestWrapKeepsCommandsOnOneLine(t *testing.T) {
 	for text, want := range map[string]string{
-		"To undo it, run `hactl resume n2`.":    "To undo it, run\n`hactl resume n2`.",
-		"Run `a command longer than one line`.": "Run `a command longer\nthan one line`.",
-		"An unpaired `backtick wraps as usual":  "An unpaired `backtick\nwraps as usual",
+		"To undo it, run `hactl resume n2`.":      "To undo it, run\n`hactl resume n2`.",
+		"Run `a command longer than one line`.":   "Run `a command longer\nthan one line`.",
+		"Run `hactl sync /etc/tomcat10/web.xml`.": "Run\n`hactl sync /etc/tomcat10/web.xml`.",
+		"An unpaired `backtick wraps as usual":    "An unpaired `backtick\nwraps as usual",
 	} {
 		if got := wrapTo(24, text, 0, 0); got != want {
 			t.Errorf("got %q, want %q", got, want)

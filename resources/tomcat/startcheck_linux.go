@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"hacluster/internal/app/installation"
+	"hacluster/internal/app/java"
 	"hacluster/internal/base/proc"
 	"hacluster/internal/base/servicefs"
 	"hacluster/internal/core/catalog"
@@ -80,12 +81,22 @@ func (d *driver) checkInstallation(ctx context.Context, check resources.StartChe
 		programs, javaProblem = findJava(in.Env, systemJava)
 		check.Files = append(check.Files, programs...)
 	}
-	for _, problem := range []catalog.Message{javaProblem, checkWritable(in.Base), checkTLSFiles(in), d.unpacked.Check(ctx, in)} {
+	for _, problem := range []catalog.Message{javaProblem, checkWritable(in.Base), checkServerXML(in), checkTLSFiles(in), d.unpacked.Check(ctx, in)} {
 		if check.Problem.IsZero() {
 			check.Problem = problem
 		}
 	}
 	return check
+}
+
+// checkServerXML returns a problem if no Tomcat can parse server.xml.
+func checkServerXML(in installation.Installation) catalog.Message {
+	const maxBytes = 1 << 20
+	text, err := in.Files.ReadFile(in.ConfigFile, maxBytes)
+	if err != nil || len(text) >= maxBytes || !java.IsBrokenXML(text) {
+		return catalog.Message{}
+	}
+	return catalog.New(catalog.CheckConfigBroken, "file", in.ConfigFile)
 }
 
 // checkTLSFiles returns a problem if the user cannot open a key, a keystore or a certificate. Tomcat would start without

@@ -52,3 +52,20 @@ func TestMissingJavaIsReportedOnlyIfCertain(t *testing.T) {
 		})
 	}
 }
+
+func TestBrokenServerXMLIsAProblem(t *testing.T) {
+	base := t.TempDir()
+	if err := os.Mkdir(filepath.Join(base, "conf"), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	for text, isBroken := range map[string]bool{"<Server><Service>": true, `<?xml version="1.1"?><Server/>`: false} {
+		if err := os.WriteFile(filepath.Join(base, "conf/server.xml"), []byte(text), 0o644); err != nil {
+			t.Fatal(err)
+		}
+		check := new(driver).checkInstallation(t.Context(), resources.StartCheck{Command: []string{"java", "-Dcatalina.base=" + base,
+			"org.apache.catalina.startup.Bootstrap"}, Env: map[string]string{"CATALINA_BASE": base}}, nil)
+		if (check.Problem.Code == catalog.CheckConfigBroken) != isBroken {
+			t.Errorf("%s: the problem is %q", text, check.Problem)
+		}
+	}
+}

@@ -39,6 +39,7 @@ var linuxOnlyTexts = map[string]string{
 	// These features exist only on Linux, so the text is about a Linux node wherever it is displayed.
 	"cmd/hactl/group_data.go":                                  "shared_data",
 	"cmd/hactl/sync.go:syncCommand":                            "hactl sync",
+	"cmd/hactl/group_exclude.go:groupExcludeCommand":           "an example of a path",
 	"health/systemd.go":                                        "probes of type systemd",
 	"internal/agent/admin/deploy.go:selectResource":            "hactl deploy",
 	"internal/agent/apply/data_directories.go:findProblem":     "shared_data",

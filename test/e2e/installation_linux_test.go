@@ -86,10 +86,10 @@ func TestProtectShowsDifferencesAndItsAdviceWorks(t *testing.T) {
 		}
 	}
 
-	// The example accepts the first difference, and the command removes the second.
-	table := regexp.MustCompile(`\[\[group.files]]\n.*`).FindString(s.protectOutput)
-	s.run(members[0], "hactl config show >/root/c.toml && echo '"+table+"' >>/root/c.toml && hactl apply --wait /root/c.toml")
-	s.run(members[0], regexp.MustCompile(`hactl sync --from \w+`).FindString(s.protectOutput)+" --yes")
+	// One command accepts the first difference, and another command removes the second.
+	for _, pattern := range []string{`hactl group exclude \S+ \S+/ports.conf`, `hactl sync --from \w+ \S+/catalina.properties`} {
+		s.run(members[0], regexp.MustCompile(pattern).FindString(s.protectOutput)+" --yes")
+	}
 	s.run(members[1], "grep 'Timeout 77' /etc/apache2/ports.conf && hactl config drift && hactl switchover --wait")
 	s.expectView(s.viewOf(1))
 }

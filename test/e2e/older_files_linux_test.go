@@ -11,7 +11,7 @@ import (
 func (s *shopSite) expectOlderFilesRefusal(command string) {
 	s.t.Helper()
 	out, err := s.try("tomcat1", command)
-	if err == nil || !strings.Contains(out, "`hactl sync`") || !strings.Contains(out, "--allow-older") {
+	if err == nil || findRemedy(out) == "" || !strings.Contains(out, "--allow-older") {
 		s.t.Fatalf("%s was not refused with the remedy and the override: %v\n%s", command, err, out)
 	}
 }

@@ -3,6 +3,8 @@
 package e2e
 
 import (
+	"fmt"
+	"regexp"
 	"strings"
 	"testing"
 )
@@ -112,6 +114,43 @@ func TestSyncKeepsNewerFilesAndPerNodeValues(t *testing.T) {
 	s.expectSameOutput("cksum " + s.Layout.Settings)
 }
 
+func TestFollowingTheAdviceLosesNothing(t *testing.T) {
+	const conf, hostile = "/var/lib/tomcat10/conf/", `/etc/tomcat10/'-a  *;$(touch x).properties'`
+	s := newShopSite(t, shopOptions{Prepare: func(s *shopSite) {
+		for i, node := range members {
+			s.run(node, fmt.Sprintf("cd /etc/tomcat10; head -c 2000 /dev/urandom >node.p12; echo id=%d | tee id.properties >%s", i, hostile))
+			s.run(node, "cd /etc/tomcat10; echo key >site.p12; echo password=old >db.properties")
+		}
+	}})
+	owner, standby := members[0], members[1]
+	const describeOwnFiles = "cksum /etc/tomcat10/node.p12 /etc/tomcat10/id.properties " + hostile
+	before := s.run(standby, describeOwnFiles)
+
+	// The previous settings outlast later syncs, and a new password is as private as on the owner.
+	s.run(owner, "cd /etc/tomcat10; chgrp tomcat db.properties; chmod 640 db.properties; echo password=new >db.properties")
+	refusal, _ := s.try(owner, "hactl switchover")
+	if remedy := findRemedy(refusal); remedy != "hactl sync "+conf+"db.properties" {
+		t.Fatalf("the remedy is %q", remedy)
+	}
+	s.run(owner, "hactl sync --yes "+conf+"db.properties && echo password=newer >"+conf+"db.properties && hactl sync --yes --from "+owner)
+	s.run(standby, "grep -rx password=old /var/lib/had/deployments/removed && runuser -u tomcat grep newer "+conf+"db.properties")
+	s.run(standby, "! runuser -u nobody cat /etc/tomcat10/db.properties")
+
+	advice, _ := s.try(owner, "hactl sync --yes")
+	for _, match := range regexp.MustCompile("`hactl group exclude ([^`]*)`").FindAllStringSubmatch(advice, -1) {
+		s.run(owner, "bash -e <<'END'\nhactl group exclude --yes "+match[1]+"\nEND")
+	}
+	s.run(owner, "hactl config drift")
+	if s.run(standby, describeOwnFiles) != before {
+		t.Error("the standby has lost its own files")
+	}
+
+	s.run(owner, ": >/etc/tomcat10/site.p12")
+	s.refuseSync("", "site.p12 is damaged")
+	s.run(owner, "echo key >/etc/tomcat10/site.p12; truncate -s 3000 /etc/tomcat10/server.xml")
+	s.refuseSync("", "server.xml is damaged")
+}
+
 func TestSyncInOtherLayouts(t *testing.T) {
 	for _, layout := range []shopLayout{layoutRedHat, layoutUpstream, layoutDocBase, layoutJar} {
 		t.Run(layout.Name, func(t *testing.T) {
@@ -147,7 +186,7 @@ func TestSyncGivesTheServiceAccountNoRights(t *testing.T) {
 
 	// A link on the receiver does not lead root to another file.
 	asIntruder(standby, "ln -s /srv/victim/a.xml "+contexts+"a.xml")
-	s.refuseSync("--from "+owner, "a.xml")
+	s.refuseSync("--from "+owner+" "+contexts, "a.xml")
 	asIntruder(standby, "rm "+contexts+"a.xml")
 	asIntruder(owner, "rm -f "+contexts+"a.xml")
 

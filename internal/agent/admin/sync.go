@@ -15,6 +15,7 @@ import (
 	"hacluster/internal/agent/deployer"
 	"hacluster/internal/app/deploy"
 	"hacluster/internal/app/drift"
+	"hacluster/internal/base/text"
 	"hacluster/internal/config"
 	"hacluster/internal/core/cluster"
 	"hacluster/internal/core/scheduler"
@@ -123,7 +124,7 @@ func (b *Backend) selectSyncedFiles(ctx context.Context, st cluster.State, req a
 		}
 	}
 
-	offer, err := b.Deployer.QueryOffer(ctx, plan.source, query)
+	offer, err := b.queryOffer(ctx, plan, query)
 	if err != nil {
 		return nil, syncRefusal(plan.source, err, "")
 	}
@@ -133,7 +134,33 @@ func (b *Backend) selectSyncedFiles(ctx context.Context, st cluster.State, req a
 			"the cluster compares no file at %s on %s. Nothing was copied", strings.Join(offer.UnknownPaths, ", "), plan.source)
 	}
 	plan.assignFiles(offer.Files)
-	return plan, nil
+	return plan, plan.checkDamage(offer.Files, func(member string, id drift.FileID) bool {
+		own, _ := b.Deployer.QueryOffer(ctx, member, deployer.OfferQuery{Group: req.Group, IDs: []drift.FileID{id}})
+		return len(own.Files) == 1 && own.Files[0].IsBrokenXML
+	})
+}
+
+// queryOffer returns the offer of the source. A remedy names a file by its path on the receiver, which may have Tomcat in
+// another directory, so such a path selects the file too.
+func (b *Backend) queryOffer(ctx context.Context, plan *syncPlan, query deployer.OfferQuery) (deployer.Offer, error) {
+	offer, err := b.Deployer.QueryOffer(ctx, plan.source, query)
+	byID := deployer.OfferQuery{Group: query.Group}
+	for _, d := range plan.differences {
+		if i := slices.Index(offer.UnknownPaths, d.File); i >= 0 {
+			offer.UnknownPaths, byID.IDs = slices.Delete(offer.UnknownPaths, i, i+1), append(byID.IDs, d.ID)
+		}
+	}
+	if err != nil || len(byID.IDs) == 0 {
+		return offer, err
+	}
+
+	more, err := b.Deployer.QueryOffer(ctx, plan.source, byID)
+	for _, f := range more.Files {
+		if !slices.ContainsFunc(offer.Files, func(other deploy.SyncedFile) bool { return other.ID == f.ID }) {
+			offer.Files = append(offer.Files, f)
+		}
+	}
+	return offer, err
 }
 
 // checkMembersAreUp returns an error if one of the members is down. The error is temporary, because the member may be booting.
@@ -224,10 +251,12 @@ func (b *Backend) proposeSync(ctx context.Context, before cluster.State, plan *s
 
 // describe returns a reply with the effects and the warnings of a plan.
 func (p *syncPlan) describe(st cluster.State, d cluster.Deployment) api.Reply {
-	reply := api.Reply{Warnings: slices.Concat(p.warnings, p.newer, p.obstacles)}
+	reply := api.Reply{Warnings: slices.Concat(p.listWarnings(), p.obstacles)}
 	group, _ := st.Policy.Group(d.Group)
 	gs := st.Groups[d.Group]
-	addEffect := func(format string, args ...any) { reply.Effects = append(reply.Effects, fmt.Sprintf(format, args...)) }
+	addEffect := func(format string, args ...any) {
+		reply.Effects = append(reply.Effects, text.WithoutBackticks(fmt.Sprintf(format, args...)))
+	}
 
 	for _, r := range p.receivers {
 		for i, c := range r.check.Changes {
@@ -249,8 +278,18 @@ func (p *syncPlan) describe(st cluster.State, d cluster.Deployment) api.Reply {
 		for _, f := range r.check.Deferred {
 			addEffect("Copies %s from %s to %s, if the new configuration uses the file.", f.Path, p.source, r.node)
 		}
+		var changeable []string
+		for _, f := range r.files {
+			if f.ChangeableBy != "" && !f.IsRemoved {
+				changeable = append(changeable, f.Path)
+			}
+		}
+		if len(changeable) > 0 {
+			addEffect("The service's user can have written these files on %s, so check that they are not an intruder's: %s.",
+				p.source, joinFirst(changeable, ", "))
+		}
 		if slices.ContainsFunc(r.check.Details, func(detail deploy.Detail) bool { return detail.KeepsFiles }) {
-			addEffect("%s keeps the removed files for %d days in %s.", r.node, deploy.KeptDays, path.Join(path.Dir(r.check.KeptDir), d.Upload))
+			addEffect("%s keeps its previous files for up to %d days in %s.", r.node, deploy.KeptDays, path.Join(path.Dir(r.check.KeptDir), d.Upload))
 		}
 
 		if r.node == gs.Owner {

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"fmt"
 	"path"
@@ -10,6 +11,7 @@ import (
 	"hacluster/internal/agent/deployer"
 	"hacluster/internal/app/deploy"
 	"hacluster/internal/app/drift"
+	"hacluster/internal/base/text"
 	"hacluster/internal/core/cluster"
 	"hacluster/internal/manage/api"
 )
@@ -24,10 +26,12 @@ type syncPlan struct {
 	differences []drift.Difference // between each member and the source, also outside the requested paths
 	receivers   []*syncReceiver
 
-	newer     []string // describes the files that only --from replaces
-	newerOn   string   // a member that has such a file
-	obstacles []string // describes the files that block a move, but cannot be copied
+	newer     []drift.Difference // the files that only --from replaces
+	undecided []drift.Difference // the files that may differ on purpose, which only a path selects
+	obstacles []string           // describes the files that block a move, but cannot be copied
 	warnings  []string
+	// remedy replaces the general remedy for the obstacles.
+	remedy string
 }
 
 type syncReceiver struct {
@@ -63,14 +67,13 @@ func (p *syncPlan) assignFiles(offered []deploy.SyncedFile) {
 
 			d := differences[0]
 			mayBeNewer := d.State == drift.Ahead || d.State == drift.Diverged
+			isLeftToAdministrator := d.MayBeIntended() && len(p.req.Paths) == 0
 			switch {
+			case isLeftToAdministrator && !d.HasPerNodeValues && !f.IsUnused:
+				p.undecided = append(p.undecided, d)
 			//safeguard:sync-replaces-newer
 			case mayBeNewer && p.req.From == "":
-				verb := "is"
-				if d.State == drift.Diverged {
-					verb = "may be"
-				}
-				p.newer, p.newerOn = append(p.newer, fmt.Sprintf("%s %s newer on %s, so it is not copied", d.File, verb, member)), member
+				p.newer = append(p.newer, d)
 			case d.HasPerNodeValues:
 				p.leaveFile(d, "it has per-node values. Other differences: "+describeValues(differences))
 			case f.Problem != "":
@@ -79,15 +82,12 @@ func (p *syncPlan) assignFiles(offered []deploy.SyncedFile) {
 				unused = append(unused, d)
 			default:
 				r.files = append(r.files, f)
-				if d.State == drift.Undecided && p.req.From == "" {
-					p.warnings = append(p.warnings, fmt.Sprintf("it is unknown whether %s is newer on %s or on %s", d.File, p.source, member))
-				}
-				if d.State == drift.Inherited {
-					p.warnings = append(p.warnings, fmt.Sprintf("%s has differed since the first comparison. If %s needs its own "+
-						"version, exclude the file in [[group.files]] before you sync", d.File, member))
+				if d.MayBeIntended() && p.req.From == "" {
+					p.warnings = append(p.warnings, describeUndecided(d))
 				}
 			}
 		}
+		p.keepCompanionsTogether(r)
 
 		// A file that only the member's previous configuration names is no longer compared after the sync.
 		if len(r.files) > 0 {
@@ -100,14 +100,80 @@ func (p *syncPlan) assignFiles(offered []deploy.SyncedFile) {
 	}
 }
 
+// keepCompanionsTogether takes a certificate, key, keystore or password from a receiver that would not get the rest.
+func (p *syncPlan) keepCompanionsTogether(r *syncReceiver) {
+	all := slices.DeleteFunc(slices.Clone(p.differences), func(d drift.Difference) bool { return d.Node != r.node })
+	for _, d := range all {
+		if !r.receives(d) || drift.FindKeyRole(d.File) == "" && !keyPassword.MatchString(d.Key) {
+			continue
+		}
+		companions := findCompanions(d, all)
+		if !slices.ContainsFunc(companions, func(other drift.Difference) bool { return !r.receives(other) }) {
+			continue
+		}
+
+		var paths []string
+		isCopyable := true
+		for _, other := range companions {
+			isSame := func(d drift.Difference) bool { return d.ID == other.ID && d.Node == r.node }
+			r.files = slices.DeleteFunc(r.files, func(f deploy.SyncedFile) bool { return f.ID == other.ID })
+			p.undecided = slices.DeleteFunc(p.undecided, isSame)
+			paths, isCopyable = append(paths, other.File), isCopyable && !other.HasPerNodeValues
+		}
+		p.obstacles = append(p.obstacles, fmt.Sprintf("these files belong together, so none of them is copied to %s: %s",
+			r.node, text.WithoutBackticks(strings.Join(paths, ", "))))
+		if words := text.QuotePaths(paths); words != "" && isCopyable {
+			p.remedy = fmt.Sprintf("to copy them together, run `hactl sync --from %s %s`. If each member needs its own, "+
+				"run `hactl group exclude %s %[2]s` instead", p.source, words, p.req.Group)
+		}
+	}
+}
+
 // leaveFile records why a file cannot be copied.
 func (p *syncPlan) leaveFile(d drift.Difference, why string) {
-	text := fmt.Sprintf("%s is not copied to %s, because %s", d.File, d.Node, why)
-	if d.State == drift.Inherited {
-		p.warnings = append(p.warnings, text)
-	} else {
-		p.obstacles = append(p.obstacles, text)
+	reason := text.WithoutBackticks(fmt.Sprintf("%s is not copied to %s, because %s", d.File, d.Node, why))
+	if command := d.ExcludeCommand(); command != "" {
+		reason += ". If the file differs on purpose, run `" + command + "`"
 	}
+	if d.State == drift.Inherited {
+		p.warnings = append(p.warnings, reason)
+	} else {
+		p.obstacles = append(p.obstacles, reason)
+	}
+}
+
+// describeUndecided says why a file may differ on purpose.
+func describeUndecided(d drift.Difference) string {
+	name := text.WithoutBackticks(d.File)
+	if d.State == drift.Inherited || d.State == drift.Behind {
+		return fmt.Sprintf("%s has always differed between %s and %s", name, d.Owner, d.Node)
+	}
+	return fmt.Sprintf("it is unknown whether %s is newer on %s or on %s", name, d.Owner, d.Node)
+}
+
+// describeNewer returns a text for each file that stays because it is newer on its member.
+func (p *syncPlan) describeNewer() (texts []string) {
+	for _, d := range p.newer {
+		verb := "is"
+		if d.State == drift.Diverged {
+			verb = "may be"
+		}
+		texts = append(texts, fmt.Sprintf("%s %s newer on %s, so it is not copied", text.WithoutBackticks(d.File), verb, d.Node))
+	}
+	return texts
+}
+
+// listWarnings describes the files that the sync leaves without failing, and names the commands for the undecided ones.
+func (p *syncPlan) listWarnings() []string {
+	warnings := slices.Concat(p.warnings, p.describeNewer())
+	for i, d := range p.undecided {
+		if i == maxNamedFiles {
+			return append(warnings, fmt.Sprintf("%d more such files are not copied. To copy all files of a directory, name the directory",
+				len(p.undecided)-i))
+		}
+		warnings = append(warnings, describeUndecided(d)+", so the file is not copied. "+d.DescribeChoice())
+	}
+	return warnings
 }
 
 // describeValues says what differs in one file. The comparison has hidden the secrets.
@@ -148,22 +214,77 @@ func (r *syncReceiver) receives(d drift.Difference) bool {
 // explainNothingToCopy returns the result of a plan without receivers.
 func (p *syncPlan) explainNothingToCopy() (api.Reply, error) {
 	if len(p.obstacles) > 0 {
-		return api.Reply{}, api.Errorf(api.CodeRefused, "make the same change on that member manually. If the service runs there, "+
-			"restart it. Then run the command again. If the file differs on purpose, exclude it in [[group.files]]",
-			"%s", joinFirst(p.obstacles, ". "))
+		return api.Reply{}, api.Errorf(api.CodeRefused, cmp.Or(p.remedy, "make the same change on that member manually. If the service "+
+			"runs there, restart it. Then run the command again"), "%s", joinFirst(p.obstacles, ". "))
 	}
 	if len(p.newer) > 0 && !p.req.SkipNewer {
-		commandFor := func(source string) string {
-			return api.QuoteCommand(append([]string{"hactl", "sync", "--from", source}, p.req.Paths...))
+		return api.Reply{}, api.Errorf(api.CodeRefused, p.adviseOnNewer(), "%s", joinFirst(p.describeNewer(), ". "))
+	}
+
+	var reasons, choices []string
+	for _, d := range p.undecided {
+		if d.State.BlocksMove() {
+			reasons, choices = append(reasons, describeUndecided(d)), append(choices, d.DescribeChoice())
 		}
-		return api.Reply{}, api.Errorf(api.CodeRefused, fmt.Sprintf(
-			"to give all members the newer files of %s, run `%s`. To discard the newer files, run `%s`",
-			p.newerOn, commandFor(p.newerOn), commandFor(p.source)), "%s", joinFirst(p.newer, ". "))
+	}
+	if len(reasons) > 0 && !p.req.SkipNewer {
+		return api.Reply{}, api.Errorf(api.CodeRefused, "decide for each file. "+strings.TrimSuffix(joinFirst(choices, " "), "."),
+			"%s. Nothing was copied", joinFirst(reasons, "; "))
 	}
 
 	message := fmt.Sprintf("group %s has no files to copy from %s. A sync covers only the files that `hactl config drift --list` shows",
 		p.req.Group, p.source)
-	return api.Reply{Message: message, Unchanged: true, Warnings: slices.Concat(p.warnings, p.newer)}, nil
+	return api.Reply{Message: message, Unchanged: true, Warnings: p.listWarnings()}, nil
+}
+
+// adviseOnNewer names the commands for the first few newer files of one member. They have paths, because --from alone would
+// replace other files too.
+func (p *syncPlan) adviseOnNewer() string {
+	member := p.newer[0].Node
+	var paths []string
+	for _, d := range p.newer {
+		if d.Node == member && len(paths) < maxNamedFiles && text.QuotePath(d.File) != "" {
+			paths = append(paths, d.File)
+		}
+	}
+	if len(paths) == 0 {
+		return "rename or remove the files manually"
+	}
+	return fmt.Sprintf("to give all members the newer files of %[1]s, run `hactl sync --from %[1]s %[3]s`. To discard the newer files, "+
+		"run `hactl sync --from %[2]s %[3]s`", member, p.source, text.QuotePaths(paths))
+}
+
+// checkDamage refuses to replace an intact key or XML file with a damaged one. isBrokenOn reports whether a receiver's
+// version of an XML file is malformed too.
+func (p *syncPlan) checkDamage(offered []deploy.SyncedFile, isBrokenOn func(member string, id drift.FileID) bool) error {
+	for _, f := range offered {
+		isEmptyKey := f.Stamp != "" && f.Size == 0 && !f.IsRemoved && f.Problem == "" && drift.FindKeyRole(f.Path) != ""
+		if !isEmptyKey && !f.IsBrokenXML {
+			continue
+		}
+		for _, r := range p.listAffected(f) {
+			problem := "is empty"
+			if f.IsBrokenXML {
+				problem = "is no longer well-formed XML"
+			}
+			if isEmptyKey || !isBrokenOn(r, f.ID) {
+				return api.Errorf(api.CodeRefused, fmt.Sprintf("repair the file on %s before its service restarts. %s still has an earlier version",
+					p.source, r), "%s is damaged on %s: the file %s. Nothing was copied", text.WithoutBackticks(f.Path), p.source, problem)
+			}
+		}
+	}
+	return nil
+}
+
+// listAffected returns the members that have their own version of a file, and that a sync or its advice would give the source's.
+func (p *syncPlan) listAffected(f deploy.SyncedFile) (members []string) {
+	for _, d := range p.differences {
+		isKept := d.State == drift.Ahead && p.req.From == ""
+		if d.ID == f.ID && d.Kind == drift.Changed && !isKept {
+			members = append(members, d.Node)
+		}
+	}
+	return slices.Compact(members)
 }
 
 // checkMoveFrom refuses to move the group away from an owner that has newer files besides those that it receives (L6).
@@ -177,13 +298,13 @@ func (p *syncPlan) checkMoveFrom(owner string) error {
 	for _, d := range p.differences {
 		mayBeNewer := d.State == drift.Ahead || d.State == drift.Undecided || d.State == drift.Diverged
 		if d.Node == owner && mayBeNewer && !p.receivers[i].receives(d) {
-			files = append(files, d.File)
+			files = append(files, text.WithoutBackticks(d.File))
 		}
 	}
 	if len(files) == 0 {
 		return nil
 	}
-	return api.Errorf(api.CodeRefused, "first copy these files with `hactl sync`, or add --allow-older",
+	return api.Errorf(api.CodeRefused, "first copy or exclude these files as `hactl config drift` shows, or add --allow-older",
 		"group %s would have to move to %s, where these files may be older: %s", p.req.Group, p.source, joinFirst(slices.Compact(files), ", "))
 }
 

@@ -7,6 +7,7 @@ import (
 
 	"hacluster/internal/app/deploy"
 	"hacluster/internal/app/drift"
+	"hacluster/internal/core/cluster"
 	"hacluster/internal/manage/api"
 )
 
@@ -15,8 +16,8 @@ func planSyncOf(req api.SyncRequest, differences ...drift.Difference) *syncPlan 
 	p := &syncPlan{req: req, source: "a"}
 	var offered []deploy.SyncedFile
 	for _, d := range differences {
-		d.Owner, d.Node, d.ID.Name = "a", "b", d.File
-		p.differences, offered = append(p.differences, d), append(offered, deploy.SyncedFile{ID: d.ID, Path: d.File})
+		d.Group, d.Owner, d.Node, d.ID.Name = "web", "a", "b", d.File
+		p.differences, offered = append(p.differences, d), append(offered, deploy.SyncedFile{ID: d.ID, Path: d.File, Stamp: "1", Size: 1})
 	}
 	p.assignFiles(offered)
 	return p
@@ -25,17 +26,17 @@ func planSyncOf(req api.SyncRequest, differences ...drift.Difference) *syncPlan 
 func TestSyncReplacesNewerFilesOnlyWithFrom(t *testing.T) {
 	var all []drift.Difference
 	for _, state := range []drift.State{drift.Behind, drift.Ahead, drift.Undecided, drift.Diverged, drift.Expired, drift.Inherited} {
-		all = append(all, drift.Difference{File: string(state), State: state})
+		all = append(all, drift.Difference{File: "/" + string(state), State: state})
 	}
 	for from, want := range map[string]string{"": "behind undecided expired inherited", "a": "behind ahead undecided diverged expired inherited"} {
-		d := planSyncOf(api.SyncRequest{From: from}, all...).buildDeployment(nil)
+		d := planSyncOf(api.SyncRequest{From: from, Paths: []string{"/"}}, all...).buildDeployment(nil)
 		if got := strings.Join(d.FileNames(), " "); got != want {
 			t.Errorf("with --from %q, the sync copies %s, want %s", from, got, want)
 		}
 	}
 
 	_, err := planSyncOf(api.SyncRequest{Paths: []string{"/etc"}}, all[1]).explainNothingToCopy()
-	if err == nil || !strings.Contains(api.AsError(err).Hint, "`hactl sync --from b /etc`") {
+	if err == nil || !strings.Contains(api.AsError(err).Hint, "`hactl sync --from b /ahead`") {
 		t.Errorf("the only difference is a newer file: %+v", err)
 	}
 }
@@ -50,12 +51,95 @@ func TestSyncNamesAMemberThatIsDown(t *testing.T) {
 	}
 }
 
-func TestSyncWarnsBeforeItReplacesAMembersOwnKey(t *testing.T) {
+func listCopied(p *syncPlan) string {
+	d := p.buildDeployment(nil)
+	return strings.Join(d.FileNames(), " ")
+}
+
+func TestSyncWithoutAPathLeavesWhatMayDifferOnPurpose(t *testing.T) {
 	for _, from := range []string{"", "a"} {
-		p := planSyncOf(api.SyncRequest{From: from}, drift.Difference{File: "key.pem", State: drift.Inherited})
-		if len(p.warnings) != 1 || !strings.Contains(p.warnings[0], "key.pem") {
-			t.Errorf("with --from %q, the warnings are %q", from, p.warnings)
+		for _, own := range []drift.Difference{{State: drift.Inherited}, {State: drift.Undecided}, {State: drift.Diverged},
+			{State: drift.Behind, HasAlwaysDiffered: true}, {State: drift.Undecided, Kind: drift.Extra}} {
+			own.File = "/node.p12"
+			p := planSyncOf(api.SyncRequest{From: from}, own, drift.Difference{File: "/changed.xml", State: drift.Behind},
+				drift.Difference{File: "/new.xml", State: drift.Undecided, Kind: drift.Missing})
+			if got := listCopied(p); got != "changed.xml new.xml" {
+				t.Errorf("%s with --from %q: the sync copies %s", own.State, from, got)
+			}
+
+			advice := []string{strings.Join(p.listWarnings(), " ")}
+			_, err := planSyncOf(api.SyncRequest{From: from}, own).explainNothingToCopy()
+			if (err != nil) != own.State.BlocksMove() {
+				t.Errorf("%s: the sync of only that file returns %v", own.State, err)
+			}
+			if err != nil {
+				advice = append(advice, api.AsError(err).Hint)
+			}
+			for _, text := range advice {
+				if !strings.Contains(text, "`hactl sync --from a /node.p12`") || !strings.Contains(text, "`hactl group exclude web /node.p12`") {
+					t.Errorf("%s: the advice is %q", own.State, text)
+				}
+			}
 		}
+	}
+}
+
+func TestSyncCopiesAKeyOnlyWithItsCompanions(t *testing.T) {
+	changed := func(file, key string) drift.Difference {
+		return drift.Difference{File: file, Key: key, State: drift.Behind}
+	}
+	own := func(file string) drift.Difference { return drift.Difference{File: file, State: drift.Inherited} }
+	for _, c := range []struct {
+		all            []drift.Difference
+		copied, remedy string
+	}{
+		{[]drift.Difference{changed("/certs/shop.crt", ""), own("/private/tls.key"), changed("/a.xml", "")}, "a.xml", "/certs/shop.crt /private/tls.key"},
+		{[]drift.Difference{changed("/live/privkey.pem", ""), changed("/live/cert.pem", ""), own("/live/fullchain.pem")}, "",
+			"/live/privkey.pem /live/cert.pem /live/fullchain.pem"},
+		{[]drift.Difference{changed("/server.xml", "/@port"), changed("/server.xml", "/@keystorePass"), own("/site.p12")}, "", "/server.xml /site.p12"},
+		{[]drift.Difference{changed("/a.crt", ""), changed("/a.key", ""), own("/b.crt"), own("/b.key")}, "a.crt a.key", ""},
+		{[]drift.Difference{changed("/server.xml", "/@port"), changed("/site.p12", ""), own("/node.p12")}, "server.xml site.p12", ""},
+	} {
+		p := planSyncOf(api.SyncRequest{}, c.all...)
+		if got := listCopied(p); got != c.copied {
+			t.Errorf("the sync copies %q, want %q", got, c.copied)
+		}
+		if (p.remedy == "") != (c.remedy == "") || c.remedy != "" && !strings.Contains(p.remedy, "`hactl sync --from a "+c.remedy+"`") {
+			t.Errorf("the remedy is %q, want one for %q", p.remedy, c.remedy)
+		}
+	}
+}
+
+func TestSyncRefusesADamagedSource(t *testing.T) {
+	for _, c := range []struct {
+		file                 deploy.SyncedFile
+		kind                 drift.Kind
+		wasBroken, isRefused bool
+	}{
+		{deploy.SyncedFile{Path: "/site.p12"}, drift.Changed, false, true},
+		{deploy.SyncedFile{Path: "/site.p12", Size: 1}, drift.Changed, false, false},
+		{deploy.SyncedFile{Path: "/empty.properties"}, drift.Changed, false, false},
+		{deploy.SyncedFile{Path: "/server.xml", IsBrokenXML: true}, drift.Changed, false, true},
+		{deploy.SyncedFile{Path: "/template.xml", IsBrokenXML: true}, drift.Changed, true, false},
+		{deploy.SyncedFile{Path: "/template.xml", IsBrokenXML: true}, drift.Missing, false, false},
+	} {
+		c.file.ID.Name, c.file.Stamp = c.file.Path, "1"
+		p := planSyncOf(api.SyncRequest{}, drift.Difference{File: c.file.Path, Kind: c.kind, State: drift.Behind})
+		if err := p.checkDamage([]deploy.SyncedFile{c.file}, func(string, drift.FileID) bool { return c.wasBroken }); (err != nil) != c.isRefused {
+			t.Errorf("%+v: %v", c, err)
+		}
+	}
+}
+
+func TestSyncPlanNamesFilesOfTheServiceAndTheKeptFiles(t *testing.T) {
+	p := planSyncOf(api.SyncRequest{}, drift.Difference{File: "/of-root.xml", State: drift.Behind}, drift.Difference{File: "/x.jsp", State: drift.Behind})
+	r := p.receivers[0]
+	r.files[1].ChangeableBy = "tomcat"
+	r.check.KeptDir, r.check.Details = "/removed/preview", []deploy.Detail{{KeepsFiles: true}}
+
+	effects := strings.Join(p.describe(cluster.State{}, cluster.Deployment{Upload: "id", Sync: &cluster.Sync{}}).Effects, " ")
+	if !strings.Contains(effects, "/x.jsp") || strings.Contains(effects, "/of-root.xml") || !strings.Contains(effects, "/removed/id") {
+		t.Errorf("the plan is %q", effects)
 	}
 }
 

@@ -13,6 +13,8 @@ import (
 
 	"hacluster/internal/app/deploy"
 	"hacluster/internal/app/drift"
+	"hacluster/internal/app/java"
+	"hacluster/internal/base/fsutil"
 	"hacluster/internal/manage/api"
 	"hacluster/internal/peer/transport"
 )
@@ -65,7 +67,7 @@ func (d *Deployer) offerFiles(ctx context.Context, q OfferQuery) (offer Offer, e
 			return Offer{}, fmt.Errorf("more than %d files differ. Name one directory at a time", deploy.MaxSyncedFiles)
 		}
 
-		f, err := deploy.ReadSynced(id, at, targets, nil)
+		f, err := describeSynced(id, at, targets)
 		if err != nil {
 			f.Problem = err.Error()
 		}
@@ -78,6 +80,27 @@ func (d *Deployer) offerFiles(ctx context.Context, q OfferQuery) (offer Offer, e
 
 	offer.UnknownPaths = filter.findUnknown(compared)
 	return offer, nil
+}
+
+// describeSynced describes a file for an offer, and checks the syntax of XML.
+func describeSynced(id drift.FileID, at drift.Location, targets map[string]deploy.Target) (deploy.SyncedFile, error) {
+	const maxXMLBytes = 4 << 20
+	if !strings.EqualFold(filepath.Ext(at.Path), ".xml") {
+		return deploy.ReadSynced(id, at, targets, nil)
+	}
+	var isBroken bool
+	f, err := deploy.ReadSynced(id, at, targets, func(content io.Reader) error {
+		text, err := io.ReadAll(io.LimitReader(content, maxXMLBytes))
+		isBroken = err == nil && len(text) < maxXMLBytes && java.IsBrokenXML(text)
+		return err
+	})
+
+	// Content with which the service has started is never a fault.
+	if isBroken {
+		info, statErr := at.Files.Stat(at.Path)
+		f.IsBrokenXML = statErr != nil || !fsutil.ChangeTime(info).Before(targets[id.Resource].StartedAt)
+	}
+	return f, err
 }
 
 // A pathFilter selects files by the paths that an administrator has named. Packages link their directories, so one file

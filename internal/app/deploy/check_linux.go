@@ -82,7 +82,7 @@ func (s Store) checkManifest(job Job, m manifest) (result Result, err error) {
 	if err := checkSpace(needs); err != nil || job.Action == Preview {
 		return result, err
 	}
-	if err := s.checkKeyPairs(job.Upload, m); err != nil {
+	if err := s.checkKeyPairs(job.Upload, m, job.KeyFiles); err != nil {
 		return result, err
 	}
 	return result, s.writeManifest(job.Upload, m)
@@ -201,7 +201,7 @@ func (s Store) verify(upload string, file int, checksum string, asWAR bool) (unp
 func (f manifestItem) inspect() (bytes int64, err error) {
 	if file, err := openEntry(f.Path); err == nil {
 		defer file.close()
-		isReplacedLink := file.is(unix.S_IFLNK) && !f.hasContent()
+		isReplacedLink := file.is(unix.S_IFLNK) && (!f.hasContent() || f.ReplacesLink)
 		if !file.is(unix.S_IFREG) && !isReplacedLink {
 			return 0, refuse("replace it with a regular file, or name the real file with --to", "%s is a broken link or another special file", f.Path)
 		}

@@ -53,6 +53,7 @@ type Job struct {
 	WasInstalled bool
 	Allow        Overrides
 	Transfer     Transfer // for Export and Adopt
+	KeyFiles     []string // for Seal: the keys and certificates that the services use
 	Sync         *SyncJob // for the actions of a sync
 }
 
@@ -67,6 +68,8 @@ type Placement struct {
 	Path   string
 	Remove bool
 	Link   string // Path becomes a symbolic link with this text.
+	// ReplacesLink makes the file take the place of a link at Path.
+	ReplacesLink bool
 	// AsUser restricts the job to the rights of the service's user, who may have chosen the content.
 	AsUser bool
 	// IsTrusted means that only root can have chosen Path, even if it is outside the directories of the Target.
@@ -172,7 +175,7 @@ type Detail struct {
 	// Lost names the first files that were added or edited in a directory that is removed. MoreLost counts the rest.
 	Lost     []string `json:"lost,omitempty"`
 	MoreLost int      `json:"more_lost,omitempty"`
-	// KeepsFiles means that the job would move files to Result.KeptDir. These include logs and excluded paths.
+	// KeepsFiles means that the job would keep files in Result.KeptDir. These include logs and excluded paths.
 	KeepsFiles bool `json:"keeps_files,omitempty"`
 }
 

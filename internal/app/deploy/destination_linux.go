@@ -181,7 +181,8 @@ func (t Target) applicationAt(path string) (Application, bool) {
 
 // place returns the item for a placement, without its checksum.
 func (t Target) place(p Placement) (f manifestItem, err error) {
-	f = manifestItem{IsRemoved: p.Remove, Link: p.Link, Account: t.account(), UID: -1, GID: t.groupOfNewFiles(), Mode: p.Mode}
+	f = manifestItem{IsRemoved: p.Remove, Link: p.Link, ReplacesLink: p.ReplacesLink,
+		Account: t.account(), UID: -1, GID: t.groupOfNewFiles(), Mode: p.Mode}
 	if owner, err := user.Lookup(p.Owner); err == nil {
 		f.UID, _ = strconv.Atoi(owner.Uid)
 	}

@@ -51,7 +51,7 @@ func (s Store) install(upload string, m manifest) error {
 			return err
 		}
 	}
-	if err := s.keepRemoved(upload, m, func(f manifestItem) bool { return f.IsRemoved }); err != nil {
+	if err := s.keepRemoved(upload, m, func(manifestItem) bool { return false }); err != nil {
 		return err
 	}
 	if err := s.savePrevious(upload, m); err != nil {
@@ -209,7 +209,7 @@ func (all workspaces) publishItem(base string, f manifestItem) error {
 func (s Store) restore(upload string, m manifest) error {
 	m.Files = slices.Clone(m.Files)
 	for i := range m.Files {
-		m.Files[i].Earlier = nil
+		m.Files[i].Earlier, m.Files[i].File.Readers = nil, nil
 	}
 	return s.revert(upload, m)
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -47,11 +48,102 @@ func (s Store) keepRemoved(upload string, m manifest, keepsFile func(manifestIte
 			}
 		}
 	}
+	return s.syncKept(upload, root)
+}
 
+// syncKept makes a directory with kept files durable, if there is one.
+func (s Store) syncKept(upload, root string) error {
 	if !exists(root) {
 		return nil
 	}
-	return errors.Join(syncEntry(root), fsutil.SyncDir(s.keptPath(upload)), fsutil.SyncDir(s.keptPath("")), fsutil.SyncDir(s.Dir))
+	removed := filepath.Dir(s.keptPath(upload))
+	return errors.Join(syncEntry(root), fsutil.SyncDir(s.keptPath(upload)), fsutil.SyncDir(removed), fsutil.SyncDir(filepath.Dir(removed)))
+}
+
+const (
+	// replacedDir holds the files that a sync has replaced or removed, in the directory of keptPath.
+	replacedDir = "previous"
+	// Settings and keys are no larger than maxSettingBytes. Of a larger file, only the last version is kept.
+	maxSettingBytes = 1 << 20
+)
+
+// keptReserveBytes stays free when large files are kept. It leaves room for the next deployment. Tests change it.
+var keptReserveBytes int64 = 5 * reserveBytes
+
+// keepReplaced keeps the files that a stage of a sync is about to replace or remove. They have their full paths.
+func (s Store) keepReplaced(stage string, m manifest) error {
+	if exists(s.path(stage, previousDir)) {
+		return nil // The destinations may have the new content already.
+	}
+	root := filepath.Join(s.keptPath(stage), replacedDir)
+	for _, f := range m.Files {
+		err := walkFiles(f.Path, func(dir, file *handle, name string) error {
+			if name != "." || file.Size > maxSettingBytes && s.lacksRoomToKeep(file.Size) {
+				return nil
+			}
+			// An interrupted job may have left a partial copy.
+			return errors.Join(ignoreMissing(removeBeneath(root, f.Path)), keepFile(dir, file, root, f.Path))
+		})
+		if err != nil {
+			return describe("keeping the previous version of", f.Path, err)
+		}
+	}
+	return s.syncKept(stage, root)
+}
+
+func removeBeneath(root, path string) error {
+	confined, err := os.OpenRoot(root)
+	if err != nil {
+		return err
+	}
+	defer confined.Close()
+	return confined.Remove("." + path)
+}
+
+// lacksRoomToKeep reports whether the disk would be nearly full with further bytes.
+func (s Store) lacksRoomToKeep(bytes int64) bool {
+	free, err := freeBytes(s.Dir)
+	return err == nil && free-bytes < keptReserveBytes
+}
+
+// pruneLargeFiles removes the large files that syncs have kept, if a later version is kept or the disk is nearly full.
+func (s Store) pruneLargeFiles() error {
+	type keptSync struct {
+		root string
+		at   time.Time
+	}
+	var syncs []keptSync
+	uploads, _ := os.ReadDir(s.keptPath(""))
+	for _, upload := range uploads {
+		root := filepath.Join(s.keptPath(upload.Name()), replacedDir)
+		if info, err := os.Lstat(root); err == nil {
+			syncs = append(syncs, keptSync{root, info.ModTime()})
+		}
+	}
+	slices.SortFunc(syncs, func(a, b keptSync) int { return b.at.Compare(a.at) })
+
+	var failures []error
+	var remaining []string // beginning with the latest
+	hasLaterVersion := map[string]bool{}
+	for _, kept := range syncs {
+		failures = append(failures, walkFiles(kept.root, func(_, file *handle, name string) error {
+			if file.Size <= maxSettingBytes {
+				return nil
+			}
+			if hasLaterVersion[name] {
+				return os.Remove(filepath.Join(kept.root, name))
+			}
+			hasLaterVersion[name], remaining = true, append(remaining, filepath.Join(kept.root, name))
+			return nil
+		}))
+	}
+
+	for _, path := range slices.Backward(remaining) {
+		if s.lacksRoomToKeep(0) {
+			failures = append(failures, os.Remove(path))
+		}
+	}
+	return errors.Join(failures...)
 }
 
 // isKept reports whether an earlier job has kept a file. A job that fails is repeated, and must not fill the disk.

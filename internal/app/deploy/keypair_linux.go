@@ -10,6 +10,8 @@ import (
 	"strconv"
 
 	"golang.org/x/sys/unix"
+
+	"hacluster/internal/base/fsutil"
 )
 
 const (
@@ -21,8 +23,9 @@ const (
 type pemFiles map[string][]byte
 
 // checkKeyPairs refuses to replace only one half of a certificate and its private key. Tomcat starts with such files and
-// logs no error, but every handshake fails. It knows only unencrypted PEM files in the directories of the destinations.
-func (s Store) checkKeyPairs(upload string, m manifest) error {
+// logs no error, but every handshake fails. It knows only unencrypted PEM files in the directories of the destinations
+// and among keyFiles.
+func (s Store) checkKeyPairs(upload string, m manifest, keyFiles []string) error {
 	before, uploaded := pemFiles{}, pemFiles{}
 	for i, f := range m.Files {
 		uploaded.read(f.Path, s.path(upload, strconv.Itoa(i)))
@@ -33,12 +36,20 @@ func (s Store) checkKeyPairs(upload string, m manifest) error {
 			before.readDir(filepath.Dir(f.Path))
 		}
 	}
+	for _, path := range keyFiles {
+		if file, err := openEntry(path); err == nil {
+			if file.is(unix.S_IFREG) && len(uploaded) > 0 {
+				before.read(fsutil.EvalLinks(path), file.path())
+			}
+			file.close()
+		}
+	}
 	after := maps.Clone(before)
 	maps.Copy(after, uploaded)
 
 	for _, f := range m.Files {
 		if other := before.findOtherHalf(f.Path); other != "" && after.findOtherHalf(f.Path) == "" {
-			return refuse("deploy the certificate and its private key in one command", "the new %s does not match %s", f.Path, other)
+			return refuse("copy the certificate and its private key in one command. If each member has its own key, exclude the certificate too", "the new %s does not match %s", f.Path, other)
 		}
 	}
 	return nil

@@ -29,6 +29,8 @@ type manifestItem struct {
 	IsRemoved bool     `json:"is_removed,omitempty"`
 	Link      string   `json:"link,omitempty"`
 	Account   *account `json:"account,omitempty"` // the service's user
+	// ReplacesLink means that the uploaded file takes the place of a link.
+	ReplacesLink bool `json:"replaces_link,omitempty"`
 	// These fields apply to a new file. An ID of -1 selects that of the directory.
 	UID  int         `json:"uid,omitempty"`
 	GID  int         `json:"gid,omitempty"`
@@ -57,6 +59,8 @@ type entry struct {
 	Alias string `json:"alias,omitempty"` // the path by which the service reaches the entry
 	// Writer is set if the service's user could have chosen the path. The job then does only what that user could do.
 	Writer *account `json:"writer,omitempty"`
+	// Readers is set if a sync brings content that not everyone may read.
+	Readers *readers `json:"readers,omitempty"`
 	// SavedAs is the name that the entry had at the deployment, if Path may have changed since.
 	SavedAs string `json:"saved_as,omitempty"`
 }

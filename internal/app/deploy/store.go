@@ -129,5 +129,5 @@ func (s Store) Prune(st cluster.State, now time.Time) error {
 			}
 		}
 	}
-	return nil
+	return s.pruneLargeFiles()
 }

@@ -4,5 +4,7 @@ package deploy
 
 func checkSpace(map[string]int64) error { return ErrUnsupported }
 
+func (Store) pruneLargeFiles() error { return nil }
+
 // Destinations returns nothing, because only Linux members install files.
 func (Store) Destinations(string) []string { return nil }

@@ -33,20 +33,27 @@ type SyncedFile struct {
 	IsUnused  bool   `json:"is_unused,omitempty"` // The source does not compare the file.
 	Problem   string `json:"problem,omitempty"`   // why the file cannot be read
 	IsRemoved bool   `json:"is_removed,omitempty"`
+	// IsBrokenXML means that the file is malformed XML, and that the running service has not started with it.
+	IsBrokenXML bool `json:"is_broken_xml,omitempty"`
 
 	Size   int64  `json:"size,omitempty"`
 	Stamp  string `json:"stamp,omitempty"`  // changes whenever the file does
 	SHA256 string `json:"sha256,omitempty"` // is set when the file has been sent
 
-	// Permissions applies if the file is new on the receiver. InNewDirectory applies if its directory is new too, because
+	// Permissions applies if the file is new on the receiver, and limits who can read a replaced file.
+	// InNewDirectory applies if its directory is new too, because
 	// every user can enter that directory.
 	Permissions    Permissions `json:"permissions,omitzero"`
 	InNewDirectory Permissions `json:"in_new_directory,omitzero"`
+	// HiddenFrom lists the resources whose users cannot read the file.
+	HiddenFrom []string `json:"hidden_from,omitempty"`
 
 	// Link is the text of the symbolic link at Path, if only root can have made the link. KeepsTarget means that an existing
 	// target must stay as it is, because it comes from a package or is compared under its own name.
 	Link        string `json:"link,omitempty"`
 	KeepsTarget bool   `json:"keeps_target,omitempty"`
+	// RealName is the name of the file that Path leads to, whoever has made the links. It is never written.
+	RealName string `json:"real_name,omitempty"`
 
 	// ChangeableBy names a resource whose user can change the file. IsNameTrusted means that the user cannot have created it.
 	ChangeableBy  string `json:"changeable_by,omitempty"`

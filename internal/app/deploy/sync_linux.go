@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"hacluster/internal/app/drift"
 	"hacluster/internal/base/fsutil"
 	"hacluster/internal/base/servicefs"
 	"hacluster/internal/core/cluster"
@@ -77,6 +78,14 @@ func (s Store) checkStage(job Job, stage string) (Result, error) {
 		check.Files = append(check.Files, cluster.DeployedFile{Name: filepath.Base(step.from.Destination), Size: step.from.Size,
 			SHA256: step.SHA256})
 	}
+	// The leader cannot keep a certificate together with a key that is excluded from the comparison.
+	for _, target := range job.Sync.Targets { // order-free: fills a set
+		for _, path := range target.Paths {
+			if drift.FindKeyRole(path) != "" {
+				check.KeyFiles = append(check.KeyFiles, target.followPinned(path))
+			}
+		}
+	}
 	unpacked, err := job.Sync.findEditedArchives(m)
 	if err != nil {
 		return Result{}, err
@@ -106,7 +115,8 @@ func (s Store) checkStage(job Job, stage string) (Result, error) {
 
 	result, err := store.checkManifest(check, m)
 	for i := range result.Details {
-		result.Details[i].IsRemoved = steps[i].IsRemoved
+		detail := &result.Details[i]
+		detail.IsRemoved, detail.KeepsFiles = steps[i].IsRemoved, detail.KeepsFiles || exists(steps[i].Path)
 	}
 	return result, err
 }
@@ -130,6 +140,9 @@ func (job *SyncJob) plan() (steps []syncStep, err error) {
 				return nil, err
 			}
 			f.SHA256 = item.SHA256
+			if f.hasContent() {
+				f.File.Readers = job.findReaders(item, f.Path)
+			}
 
 			// A file can be compared under several names. The name that root has chosen decides.
 			switch i, isKnown := indexOf[f.Path]; {
@@ -159,6 +172,12 @@ func (job *SyncJob) choosePlacements(item SyncItem) ([]Placement, error) {
 	}
 	file, pinned := fileAt(item.Destination), target.followPinned(item.Destination)
 
+	// If app.jar leads to app-3.11.jar here, the content of another version must not get that name.
+	ownLink, _ := os.Readlink(file.Path)
+	ownName := filepath.Base(fsutil.EvalLinks(file.Path))
+	isOtherVersion := item.RealName != "" && item.RealName != ownName && releaseSuffix.MatchString(ownName)
+	file.ReplacesLink = ownLink != "" && isOtherVersion && drift.FindKeyRole(ownName) == ""
+
 	// What a service's user may have written must end up only where that user could have put it.
 	//safeguard:sync-user-content
 	if item.ChangeableBy != "" {
@@ -177,10 +196,9 @@ func (job *SyncJob) choosePlacements(item SyncItem) ([]Placement, error) {
 	}
 
 	// The content goes through a link that this member has already.
-	ownLink, _ := os.Readlink(file.Path)
 	hasSameLink := certbotNumber.ReplaceAllString(ownLink, "$1") == certbotNumber.ReplaceAllString(item.Link, "$1")
 	_, err := os.Stat(file.Path)
-	isLinked := hasSameLink && err == nil
+	isLinked := hasSameLink && err == nil && !file.ReplacesLink
 	isAssigned := item.IsListed || target.isTrusted(pinned)
 	if item.Link == "" || isLinked || !isAssigned || !servicefs.IsRootsAlone(filepath.Dir(pinned)) {
 		return []Placement{file}, nil
@@ -239,6 +257,9 @@ func (s Store) installStage(stage string) error {
 	m, stageErr := s.readManifest(stage)
 	archives, archivesErr := s.readManifest(unpackStage)
 	if err := cmp.Or(stageErr, archivesErr); err != nil {
+		return err
+	}
+	if err := s.keepReplaced(stage, m); err != nil {
 		return err
 	}
 	for _, f := range archives.Files {

@@ -3,12 +3,17 @@
 package deploy
 
 import (
+	"crypto/rand"
 	"errors"
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
+	"time"
+
+	"hacluster/internal/core/cluster"
 
 	"golang.org/x/sys/unix"
 
@@ -22,6 +27,7 @@ type syncFixture struct {
 	*testing.T
 	dir   string
 	files servicefs.FS
+	store Store
 
 	application *installation.Application // in whose unpacked directory the source has the file
 	isListed    bool
@@ -33,7 +39,7 @@ func newSyncFixture(t *testing.T) syncFixture {
 	if os.Geteuid() != 0 {
 		t.Skip("needs root")
 	}
-	f := syncFixture{T: t, dir: t.TempDir(), files: servicefs.ForConfiguredPaths(servicefs.User{Name: "nobody"})}
+	f := syncFixture{T: t, dir: t.TempDir(), store: Store{Dir: t.TempDir()}, files: servicefs.ForConfiguredPaths(servicefs.User{Name: "nobody"})}
 	f.must(os.Chmod(filepath.Dir(f.dir), 0o755), os.Chmod(f.dir, 0o755))
 	f.write("source/file", "new")
 	f.write("receiver/file", "old")
@@ -62,8 +68,9 @@ func (f syncFixture) expect(name, want string) {
 
 // sync transfers, seals and installs one file, and then carries out further actions.
 func (f syncFixture) sync(name string, further ...Action) error {
-	const upload = "0123456789abcdef"
-	store, targets := Store{Dir: f.TempDir()}, map[string]Target{"service": {Base: f.at("receiver"), User: "nobody"}}
+	upload := rand.Text()
+	store, targets := f.store, map[string]Target{"service": {Base: f.at("receiver"), User: "nobody",
+		Paths: []string{f.at("receiver/private/own.key")}}}
 	at := drift.Location{Path: f.at("source/" + name), Files: f.files, Application: f.application}
 	var content []byte
 	file, err := ReadSynced(drift.FileID{Resource: "service"}, at, targets,
@@ -192,4 +199,142 @@ func TestSyncFollowsLinkOfThirdAccountWithItsRights(t *testing.T) {
 		t.Error("the sync was not refused")
 	}
 	f.expect("vault/file", "of root")
+}
+
+// listKept returns the first byte of each kept version of the receiver's file, sorted.
+func (f syncFixture) listKept() string {
+	paths, _ := filepath.Glob(f.store.keptPath("") + "/*/*" + f.at("receiver/file"))
+	var versions []byte
+	for _, path := range paths {
+		content, err := os.ReadFile(path)
+		f.must(err)
+		versions = append(versions, content[0])
+		if f.canRead("nobody", path) {
+			f.Errorf("the service can read %s", path)
+		}
+	}
+	slices.Sort(versions)
+	return string(versions)
+}
+
+func (f syncFixture) canRead(name, path string) bool {
+	_, err := servicefs.ForUser(servicefs.User{Name: name}).ReadFile(path, 100)
+	return err == nil
+}
+
+func TestSyncKeepsPreviousSettingsFor30Days(t *testing.T) {
+	f := newSyncFixture(t)
+	f.must(os.Chmod(f.store.Dir, 0o755))
+	f.write("receiver/file", "1")
+	for _, version := range []string{"2", "3"} {
+		f.write("source/file", version)
+		f.must(f.sync("file", InstallSync))
+	}
+	f.must(os.Remove(f.at("source/file")), f.sync("file"))
+
+	for _, c := range []struct {
+		days time.Duration
+		want string
+	}{{29, "123"}, {31, ""}} {
+		f.must(f.store.Prune(cluster.State{}, time.Now().Add(c.days*24*time.Hour)))
+		if got := f.listKept(); got != c.want {
+			t.Errorf("after %d days, the kept versions are %q, want %q", c.days, got, c.want)
+		}
+	}
+}
+
+func TestSyncKeepsTheLastLargeFileWhileThereIsRoom(t *testing.T) {
+	defer func(bytes int64) { keptReserveBytes = bytes }(keptReserveBytes)
+	keptReserveBytes = 0
+	f := newSyncFixture(t)
+	f.write("receiver/file", "1")
+	syncLarge := func(version string) {
+		f.write("source/file", strings.Repeat(version, 2<<20))
+		f.must(f.sync("file"))
+	}
+	expectKept := func(want string) {
+		t.Helper()
+		if got := f.listKept(); got != want {
+			t.Errorf("the kept versions are %q, want %q", got, want)
+		}
+	}
+
+	for _, version := range []string{"2", "3", "4"} {
+		syncLarge(version)
+	}
+	f.must(f.store.Prune(cluster.State{}, time.Now()))
+	expectKept("13")
+
+	keptReserveBytes = 1 << 60
+	syncLarge("5")
+	expectKept("13")
+	f.must(f.store.Prune(cluster.State{}, time.Now()))
+	expectKept("1")
+}
+
+func TestSyncDisclosesNoPrivateContent(t *testing.T) {
+	const daemon = 1
+	for name, c := range map[string]struct {
+		prepare         func(f syncFixture) error
+		isForTheService bool
+	}{
+		"group of the service": {func(f syncFixture) error {
+			return errors.Join(os.Chown(f.at("source/file"), 0, Target{User: "nobody"}.account().GID), os.Chmod(f.at("source/file"), 0o640))
+		}, true},
+		"ACL": {func(f syncFixture) error {
+			return unix.Setxattr(f.at("source/file"), "system.posix_acl_access", encodeACL(0o600, []int{syncedServiceUID}), 0)
+		}, true},
+		"file of the service in a directory of root": {func(f syncFixture) error {
+			return errors.Join(os.Chown(f.at("source/file"), syncedServiceUID, 0), os.Chmod(f.at("source/file"), 0o600),
+				os.Chown(f.at("receiver/file"), syncedServiceUID, 0))
+		}, true},
+		"only root":         {func(f syncFixture) error { return os.Chmod(f.at("source/file"), 0o600) }, false},
+		"private directory": {func(f syncFixture) error { return os.Chmod(f.at("source"), 0o700) }, false},
+		"another owner and group": {func(f syncFixture) error {
+			return errors.Join(os.Chmod(f.at("source/file"), 0o640), os.Chmod(f.at("receiver/file"), 0o640),
+				os.Chown(f.at("receiver/file"), daemon, daemon))
+		}, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newSyncFixture(t)
+			f.must(c.prepare(f), f.sync("file"))
+			f.expect("receiver/file", "new")
+			if f.canRead("daemon", f.at("receiver/file")) {
+				t.Error("another account can read the file")
+			}
+			if got := f.canRead("nobody", f.at("receiver/file")); got != c.isForTheService {
+				t.Errorf("the service can read the file: %v", got)
+			}
+		})
+	}
+}
+
+func TestSyncLeavesTheFileOfTheOldVersion(t *testing.T) {
+	for _, owner := range []int{0, syncedServiceUID} {
+		f := newSyncFixture(t)
+		for member, name := range map[string]string{"source": "app-3.12.jar", "receiver": "app-3.11.jar"} {
+			f.write(member+"/"+name, name)
+			f.must(os.Symlink(name, f.at(member+"/app.jar")), os.Chown(f.at(member), owner, 0))
+		}
+		f.must(f.sync("app.jar", RestoreSync))
+		if link, _ := os.Readlink(f.at("receiver/app.jar")); link != "app-3.11.jar" {
+			t.Errorf("the restored link is %q", link)
+		}
+
+		f.must(f.sync("app.jar"))
+		f.expect("receiver/app.jar", "app-3.12.jar")
+		f.expect("receiver/app-3.11.jar", "app-3.11.jar")
+	}
+}
+
+func TestSyncLeavesTheCertificateOfAnExcludedKey(t *testing.T) {
+	f := newSyncFixture(t)
+	for _, member := range []string{"source", "receiver"} {
+		certificate, key := newFixture(t).newKeyPair()
+		f.write(member+"/certs/site.crt", string(certificate))
+		f.write(member+"/private/own.key", string(key))
+	}
+	if err := f.sync("certs/site.crt"); err == nil || !strings.Contains(err.Error(), "own.key") {
+		t.Errorf("got %v", err)
+	}
 }

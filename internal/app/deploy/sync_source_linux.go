@@ -64,6 +64,10 @@ func ReadSynced(id drift.FileID, at drift.Location, targets map[string]Target, r
 		f.Permissions.Owner = targets[id.Resource].User
 	}
 	f.InNewDirectory = restrictLikeParents(f.Permissions, fsutil.EvalLinks(opened))
+	f.RealName = filepath.Base(fsutil.EvalLinks(opened))
+	if f.InNewDirectory.Mode&syscall.S_IROTH == 0 {
+		f.HiddenFrom = findHidden(opened, targets)
+	}
 
 	var content io.Reader = file
 	if isInArchive {

@@ -141,7 +141,7 @@ func (t Target) isTrusted(path string) bool {
 func (t Target) locate(p Placement) (entry, error) {
 	path := t.followPinned(filepath.Clean(p.Path))
 	realPath := func(a *account) (string, error) {
-		if !p.Remove && p.Link == "" {
+		if !p.Remove && p.Link == "" && !p.ReplacesLink {
 			return a.realPath(path)
 		}
 		dir, err := a.realPath(filepath.Dir(path))

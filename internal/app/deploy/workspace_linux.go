@@ -178,7 +178,7 @@ func (all workspaces) publish(e entry) error {
 	case current.is(unix.S_IFDIR) || replacement.is(unix.S_IFDIR): // Only a file can be replaced in one step.
 		err = e.remove(dir)
 	}
-	if err := errors.Join(err, syncEntry(staged)); err != nil {
+	if err := errors.Join(err, e.Readers.restrict(staged), syncEntry(staged)); err != nil {
 		return err
 	}
 	return errors.Join(os.Rename(staged, dir.join(e.name())), fsutil.SyncDir(dir.path()))

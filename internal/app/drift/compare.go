@@ -121,6 +121,7 @@ func (c *comparison) isCompared(key string) bool {
 func (c *comparison) compareFile(key string) Difference {
 	mine, theirs := c.here.Files[key], c.there.Files[key]
 	d := Difference{Kind: classify(mine, theirs), State: orderFiles(mine, theirs), wasServedByOwner: theirs.WasServed}
+	d.HasAlwaysDiffered = d.Kind == Changed && mine.Origin != OriginTracked && !mine.IsPackaged && IsSettingOrKey(parseKey(key).Name)
 	archive, isUnpacked := findAbove(c.archives, key)
 
 	switch {
@@ -164,7 +165,7 @@ func (c *comparison) compareEdit(d Difference, key, archive string) Difference {
 	// A new WAR file replaces all edits, as on a single server. The other member's edits belong to its WAR file.
 	if myArchive, theirArchive := c.here.Files[archive], c.there.Files[archive]; myArchive.Sum != theirArchive.Sum {
 		if state := orderFiles(myArchive, theirArchive); state == Ahead || state.BlocksMove() {
-			mine, d.State = absent, state
+			mine, d.State, d.HasAlwaysDiffered = absent, state, false
 		}
 	}
 

@@ -188,6 +188,9 @@ func isExcludedWithParents(tables []Files, path string) bool {
 	return IsExcludedBelow(tables, filepath.VolumeName(path)+string(filepath.Separator), path)
 }
 
+// Selects reports whether the paths of the table include a file, which need not exist.
+func (f Files) Selects(path string) bool { return fileSet{Files: f}.selects(path) }
+
 // selects reports whether list would return a file if it existed.
 func (f fileSet) selects(path string) bool {
 	for ; path != filepath.Dir(path); path = filepath.Dir(path) {

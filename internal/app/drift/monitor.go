@@ -49,8 +49,8 @@ type result struct {
 	failedScans int
 	scanError   string
 
-	warning  []any    // the arguments of the incident files-differ, or nil
-	outdated []string // the files that the other member has served, and that are older here
+	warning  []any // the arguments of the incident files-differ, or nil
+	outdated []any // the arguments of the incident owner-outdated, or nil
 }
 
 // listPeers returns the other possible owners of a group.
@@ -221,17 +221,18 @@ func summarize(all []Difference, previousScans map[string]int, isScan bool) resu
 	all = slices.SortedStableFunc(slices.Values(all), func(a, b Difference) int { return cmp.Compare(rank(a), rank(b)) })
 
 	r := result{scans: map[string]int{}}
-	var behind, notLoaded, confirmed []string
+	var blocking, outdated []Difference
+	var ahead, notLoaded, confirmed []string
 	var behindNode, aheadNode, packagesNode, restarted string
 	for _, d := range all {
 		if _, isCounted := r.scans[d.File]; isCounted || d.isBeingReplaced {
 			continue
 		}
 		if d.State.BlocksMove() {
-			behind = append(behind, d.File)
+			blocking = append(blocking, d)
 			r.report.IsExpired = r.report.IsExpired || d.State == Expired
 			if d.wasServedByOwner {
-				r.outdated = append(r.outdated, d.File)
+				outdated = append(outdated, d)
 			}
 		}
 		if d.Kind == NotLoaded {
@@ -250,13 +251,19 @@ func summarize(all []Difference, previousScans map[string]int, isScan bool) resu
 		case d.State.BlocksMove():
 			behindNode = d.Node
 		case d.State == Ahead:
-			aheadNode = d.Node
+			aheadNode, ahead = d.Node, append(ahead, d.File)
 		case d.State == Packaged, d.Kind == Version:
 			packagesNode = d.Node
 		}
 	}
 
+	r.report.Advice = Advise(blocking)
+	if len(outdated) > 0 {
+		r.outdated = append(describeFiles(listFiles(outdated)), "paths", Advise(outdated).Paths)
+	}
+
 	// A sync of other files may restart the service anyway.
+	behind := listFiles(blocking)
 	if len(behind) == 0 {
 		behind, r.report.NeedsRestart = notLoaded, restarted
 	}
@@ -267,15 +274,45 @@ func summarize(all []Difference, previousScans map[string]int, isScan bool) resu
 		if isWindows {
 			r.warning = append(r.warning, "copy_to", behindNode, "copy_from", aheadNode)
 		} else {
-			r.warning = append(r.warning, "sync_to", behindNode, "sync_from", aheadNode)
+			r.warning = append(r.warning, describeRemedies(all, r.report.Advice, behindNode, aheadNode, ahead)...)
 		}
 	}
 	return r
 }
 
+// describeRemedies returns the arguments of the commands in the incident files-differ. ahead lists the newer files of aheadNode.
+func describeRemedies(all []Difference, advice cluster.FileAdvice, behindNode, aheadNode string, ahead []string) (args []any) {
+	// A file that has always differed blocks nothing, but its warning needs a remedy too.
+	if i := slices.IndexFunc(all, func(d Difference) bool { return d.State == Inherited }); i >= 0 && behindNode == "" {
+		advice, behindNode = Advise(all[i:i+1]), all[i].Node
+	}
+	if behindNode != "" {
+		args = advice.Args(all[0].Owner, true)
+		if advice.Paths == "" {
+			args = append(args, "sync_to", behindNode)
+		}
+	}
+
+	// Without paths, --from would also replace the owner's newer files, so those must be copied first.
+	if paths := quoteForReport(ahead); paths != "" {
+		return append(args, "ahead_paths", paths)
+	}
+	if behindNode == "" {
+		return append(args, "sync_from", aheadNode)
+	}
+	return args
+}
+
+func listFiles(differences []Difference) (files []string) {
+	for _, d := range differences {
+		files = append(files, d.File)
+	}
+	return files
+}
+
 func abbreviateFiles(files []string) (first []string, more int) {
 	for _, file := range files[:min(len(files), maxFilesInReport)] {
-		first = append(first, text.Abbreviate(file, maxReportedLength))
+		first = append(first, text.Abbreviate(text.WithoutBackticks(file), maxReportedLength))
 	}
 	return first, len(files) - len(first)
 }
@@ -325,9 +362,9 @@ func (det *Detector) Conditions() (all []incident.Condition) {
 			continue
 		}
 		for _, peer := range slices.Sorted(maps.Keys(g.results)) {
-			if files := g.results[peer].outdated; len(files) > 0 {
+			if args := g.results[peer].outdated; args != nil {
 				subject.Name = peer
-				all = append(all, incident.New(catalog.OwnerOutdated, subject, describeFiles(files)...))
+				all = append(all, incident.New(catalog.OwnerOutdated, subject, args...))
 			}
 		}
 	}

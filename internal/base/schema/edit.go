@@ -1,9 +1,11 @@
 package schema
 
 import (
+	"fmt"
 	"regexp"
-	"strconv"
+	"slices"
 	"strings"
+	"unicode"
 )
 
 // A ListEditor changes a list of strings in the text of a valid TOML file, and keeps the layout and the comments. It does not
@@ -20,7 +22,53 @@ func (e ListEditor) pathOf(key string) string {
 
 // Append adds a value to the end of the list. A missing key is inserted below the name of the table.
 func (e ListEditor) Append(text, value string) string {
-	index, list, quoted := indexLines(text), e.pathOf(e.Key), strconv.Quote(value)
+	return e.appendTo(text, e.pathOf(e.Key), e.pathOf("name"), value)
+}
+
+// AppendInChild is like Append for the list in table n of an array of tables within the table. If there is no such table,
+// it adds one.
+func (e ListEditor) AppendInChild(text, children string, n int, value string) string {
+	index, child := indexLines(text), elementPath(e.pathOf(children), n)
+	if _, exists := index.lineByPath[child]; exists {
+		return e.appendTo(text, childPath(child, e.Key), child, value)
+	}
+
+	// The new table goes before the next table of the top-level array, and before the comments that introduce it.
+	lines := strings.SplitAfter(text, "\n")
+	at := len(lines)
+	if next, exists := index.lineByPath[elementPath(childPath("", e.Tables), e.Index+1)]; exists {
+		for at = next - 1; at > 0 && commentOrBlank.MatchString(lines[at-1]); {
+			at--
+		}
+	}
+	table := "\n[[" + e.Tables + "." + children + "]]\n" + e.Key + " = [" + quote(value) + "]\n"
+	if strings.Contains(text, "\r\n") {
+		table = strings.ReplaceAll(table, "\n", "\r\n")
+	}
+	return strings.Join(slices.Insert(lines, at, table), "")
+}
+
+var commentOrBlank = regexp.MustCompile(`^\s*(#|$)`)
+
+// quote returns a TOML string. TOML lacks several escapes of Go, such as \a.
+func quote(value string) string {
+	var quoted strings.Builder
+	for _, r := range value {
+		switch {
+		case r == '"', r == '\\':
+			quoted.WriteString(`\` + string(r))
+		case unicode.IsPrint(r):
+			quoted.WriteRune(r)
+		default:
+			fmt.Fprintf(&quoted, `\U%08X`, r)
+		}
+	}
+	return `"` + quoted.String() + `"`
+}
+
+// appendTo adds a value to the list at a path. A missing key is inserted below the line of the path anchor.
+func (e ListEditor) appendTo(text, list, anchor, value string) string {
+	index, quoted := indexLines(text), quote(value)
 	if at, exists := index.arrayStarts[list]; exists {
 		separator := ""
 		for _, span := range index.spans {
@@ -32,13 +80,13 @@ func (e ListEditor) Append(text, value string) string {
 	}
 
 	lines := strings.SplitAfter(text, "\n")
-	nameLine := &lines[index.line(e.pathOf("name"))-1]
-	indent := strings.TrimSuffix(*nameLine, strings.TrimLeft(*nameLine, " \t"))
-	lineEnd := strings.TrimPrefix(*nameLine, strings.TrimRight(*nameLine, "\r\n"))
+	anchorLine := &lines[index.line(anchor)-1]
+	indent := strings.TrimSuffix(*anchorLine, strings.TrimLeft(*anchorLine, " \t"))
+	lineEnd := strings.TrimPrefix(*anchorLine, strings.TrimRight(*anchorLine, "\r\n"))
 	if lineEnd == "" {
-		*nameLine += "\n"
+		*anchorLine += "\n"
 	}
-	*nameLine += indent + e.Key + " = [" + quoted + "]" + lineEnd
+	*anchorLine += indent + e.Key + " = [" + quoted + "]" + lineEnd
 	return strings.Join(lines, "")
 }
 

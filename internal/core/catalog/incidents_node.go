@@ -171,13 +171,14 @@ var FilesDiffer = incidentKind(Kind{
 	Resolved: "files of group {group} on {node} no longer differ",
 	Cause: "There are differences in {files}[[ and {more} more]].[[ Planned moves to {behind} are refused, because users " +
 		"could get older files there.]][[ {ahead} has newer files than the owner.]]",
-	Remedy: "[[Run `hactl sync` to copy the owner's files to {sync_to}. ]][[To give all members the newer files, run " +
-		"`hactl sync --from {sync_from}`. ]][[Copy the changed files from the owner to {copy_to}. ]]" +
+	Remedy: ownFileRemedy + "[[Run `hactl sync {sync_args}` to copy from the owner. ]]" +
+		"[[Run `hactl sync` to copy the owner's files to {sync_to}. ]]" + settingRemedy +
+		"[[To give all members the newer files, run `hactl sync --from {ahead} {ahead_paths}`. ]]" +
+		"[[To give all members the newer files, run `hactl sync --from {sync_from}`. ]][[Copy the changed files from the owner to {copy_to}. ]]" +
 		"[[Copy the newer files from {copy_from} to the other members. ]]" +
 		"[[Install the same versions of Java, Tomcat and Apache on {packages} and on the " +
 		"owner. ]][[To load the changed files, run `hactl resource restart {restart} --node {node}`. ]]" +
-		"Run `hactl config drift --values` to see the differences. Exclude intended differences under " +
-		"group.files in cluster.toml.",
+		"Run `hactl config drift --values` to see the differences and their remedies.",
 	NotifyAfter: 15 * time.Minute, ResolveAfter: 5 * time.Minute, ExpectedInMaintenance: true,
 })
 
@@ -190,8 +191,8 @@ var OwnerOutdated = incidentKind(Kind{
 	Summary:  "group {group} runs on {node} without changes that {name} has",
 	Resolved: "group {group} no longer runs on {node} without changes that {name} has",
 	Cause:    "The previous owner, {name}, had other versions of {files}[[ and {more} more]] at the last comparison.",
-	Remedy: "When {name} is up, run `hactl sync --from {name}` to give all members its files. To keep the files " +
-		"of {node} instead, run `hactl sync --from {node}`. On Windows, or while {name} is down, repeat the change on " +
+	Remedy: "When {name} is up, run `hactl sync --from {name}[[ {paths}]]` to give all members its files. To keep the files " +
+		"of {node} instead, run `hactl sync --from {node}[[ {paths}]]`. On Windows, or while {name} is down, repeat the change on " +
 		"{node} manually.",
 	NotifyAfter: time.Second, ResolveAfter: recheckTime,
 })

@@ -18,8 +18,14 @@ var MoveBlocked = incidentKind(Kind{
 
 const (
 	olderFileList    = "{files}[[ and {more} more]][[ (the latest comparison has failed: {error})]]"
-	olderFilesRemedy = "[[Run `hactl sync` to copy the files from {source_owner}.]][[Run `hactl sync --from {source}` to copy the files.]]" +
-		"[[Copy {files} from {copy_from} to {node}, or repeat the change there. `hactl config drift` lists all differences.]]"
+	olderFilesRemedy = ownFileRemedy + "[[Run `hactl sync {sync_args}` to copy from {from}. ]]" +
+		"[[Run `hactl sync` to copy the files from {source_owner}. ]][[Run `hactl sync --from {source}` to copy the files. ]]" +
+		"[[Copy {files} from {copy_from} to {node}, or repeat the change there. `hactl config drift` lists all differences. ]]" +
+		settingRemedy
+
+	// A copy is the likely remedy for a change, but not for a file that may always have differed. See cluster.FileAdvice.
+	ownFileRemedy = "[[If each member needs its own {own_file}, run `hactl group exclude {group} {own_file}`, and do not copy the file. ]]"
+	settingRemedy = "[[If {setting} differs on purpose, run `hactl group exclude {group} {setting}` instead. ]]"
 )
 
 var (

@@ -17,6 +17,9 @@ var (
 	CheckDirectoryNotWritable = phraseWithRemedy("check-directory-not-writable",
 		"the file system of {directory} is full or read-only",
 		"Check the disk and the free space on {node}.")
+	CheckConfigBroken = phraseWithRemedy("check-config-broken",
+		"{file} is not well-formed XML",
+		"On {node}, correct {file}, or restore its previous version. The cluster detects the repair automatically.")
 	CheckTLSFileUnreadable = phraseWithRemedy("check-tls-file-unreadable",
 		"the user {user} cannot read {file}, which Tomcat needs for HTTPS",
 		"On {node}, check that {file} exists, and that the user {user} can read the file and enter its directories. "+

@@ -28,12 +28,39 @@ type FileComparison struct {
 	// running deployment replaces are left out, unless it is a sync that does not move the group.
 	Behind []string `json:"behind,omitempty"`
 	More   int      `json:"more,omitempty"`
+	// Advice names the files for the remedy. Version 2.1 omits it.
+	Advice FileAdvice `json:"advice,omitzero"`
 	// IsExpired means that the first of those files is a certificate that has expired only on this member.
 	IsExpired bool `json:"is_expired,omitempty"`
 	// NeedsRestart names a resource if this member has those files, but the resource has not restarted since they changed.
 	NeedsRestart string `json:"needs_restart,omitempty"`
 	// Error is why the comparison could not run. The previous fields then keep the last known result.
 	Error string `json:"error,omitempty"`
+}
+
+// A FileAdvice holds the arguments of the commands that remove a difference. They are quoted for a shell.
+type FileAdvice struct {
+	// Paths names the files to copy. It is empty if there are too many for one message.
+	Paths string `json:"paths,omitempty"`
+	// Setting names the first of those files that is a setting or a key, which an administrator may let differ.
+	Setting string `json:"setting,omitempty"`
+	// MayBeIntended means that Paths is a single file which has always differed, or whose order is unknown.
+	MayBeIntended bool `json:"may_be_intended,omitempty"`
+}
+
+// Args returns the arguments of a message that recommends copying the files from a member.
+func (a FileAdvice) Args(source string, isOwner bool) []any {
+	args := []any{"setting", a.Setting}
+	if a.MayBeIntended {
+		args[0] = "own_file"
+	}
+	switch {
+	case a.Paths == "":
+		return args
+	case isOwner && !a.MayBeIntended:
+		return append(args, "sync_args", a.Paths)
+	}
+	return append(args, "sync_args", "--from "+source+" "+a.Paths)
 }
 
 // Equal reports whether two reports have the same content.
@@ -44,5 +71,5 @@ func (r FileReport) Equal(o FileReport) bool {
 
 func (c FileComparison) equal(o FileComparison) bool {
 	return c.Request == o.Request && slices.Equal(c.Behind, o.Behind) && c.More == o.More && c.IsExpired == o.IsExpired &&
-		c.NeedsRestart == o.NeedsRestart && c.Error == o.Error
+		c.Advice == o.Advice && c.NeedsRestart == o.NeedsRestart && c.Error == o.Error
 }

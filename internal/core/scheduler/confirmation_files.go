@@ -59,10 +59,16 @@ func (s *Snapshot) checkComparison(group, from, to string, compare func() (c clu
 	if c.More > 0 {
 		args = append(args, "more", c.More)
 	}
+	isOwner := from == s.State.Groups[group].Owner
+	if c.Advice.Setting != "" {
+		args = append(args, "group", group)
+	}
+	args = append(args, c.Advice.Args(from, isOwner)...)
 	switch {
 	case report.NeedsManualCopy, s.Report(from, group).Files.NeedsManualCopy:
 		args = append(args, "copy_from", from)
-	case from == s.State.Groups[group].Owner:
+	case c.Advice.Paths != "": // The advice has named the files and the source.
+	case isOwner:
 		args = append(args, "source_owner", from)
 	default:
 		args = append(args, "source", from)

@@ -2,6 +2,7 @@ package scheduler
 
 import (
 	"maps"
+	"slices"
 	"strings"
 	"testing"
 
@@ -181,6 +182,30 @@ func TestKnownOlderFilesOutlastAFailedComparison(t *testing.T) {
 	w.nodes["n2"].files.hangs = true
 	w.play("patch n1\nrun 90s")
 	w.expectOwner("job", "n1")
+}
+
+func TestRefusalNamesTheCommandsForAFile(t *testing.T) {
+	w := newComparingCluster(t, hotJobPair)
+	for advice, want := range map[cluster.FileAdvice][]string{
+		{}:                {"hactl sync"}, // from version 2.1
+		{Paths: "/a.war"}: {"hactl sync /a.war"},
+		{Paths: "/a.war /b.xml", Setting: "/b.xml"}:         {"hactl sync /a.war /b.xml", "hactl group exclude job /b.xml"},
+		{Paths: "/id", Setting: "/id", MayBeIntended: true}: {"hactl group exclude job /id", "hactl sync --from n1 /id"},
+	} {
+		w.nodes["n2"].files.actual["n1"] = cluster.FileComparison{Behind: []string{"file"}, Advice: advice}
+		w.mustApply(cluster.Proposal{Command: cluster.RequestConfirmation{Group: "job"}})
+		w.play("run 1s")
+
+		var got []string
+		for i, part := range strings.Split(Standbys(w.policy, w.state, w.view(), w.clock())["job"][0].OlderFiles.Remedy(nil, nil), "`") {
+			if i%2 == 1 {
+				got = append(got, part)
+			}
+		}
+		if !slices.Equal(got, want) {
+			t.Errorf("the commands are %q, want %q", got, want)
+		}
+	}
 }
 
 func TestSwitchoverChecksTheFiles(t *testing.T) {

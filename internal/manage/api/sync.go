@@ -15,11 +15,11 @@ type SyncRequest struct {
 	Group string `json:"-"`
 	// The member whose files are copied, even if they are older. The default is the owner, and newer files then stay.
 	From string `json:"from,omitempty"`
-	// Absolute paths of files or directories. The default is all compared files.
+	// Absolute paths of files or directories. The default is all compared files, except those that may differ on purpose.
 	Paths []string `json:"paths,omitempty"`
 	// The ID of the upload, from the reply to a dry run. The request is refused if the files have changed since.
 	Upload string `json:"upload,omitempty"`
-	// Do not refuse the request if the only files that differ are newer on another member. They stay as they are.
+	// Do not refuse the request if the only files that differ are newer on another member, or may differ on purpose. They stay as they are.
 	SkipNewer bool `json:"skip_newer,omitempty"`
 	// If the owner receives files, move the group even if other files are older on its next owner.
 	AllowOlder bool `json:"allow_older,omitempty"`

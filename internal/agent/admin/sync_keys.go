@@ -1,0 +1,76 @@
+package admin
+
+import (
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+
+	"hacluster/internal/app/drift"
+)
+
+// A service needs a certificate together with its key, and a keystore together with its password. The leader sees no
+// content, so it finds these pairs by the names of the files and of the values that differ.
+
+var keyPassword = regexp.MustCompile(`(?i)key.?(store)?.?pass`)
+
+// findCompanions returns the files that must be copied together with one file, including that file. all holds the differences
+// of one member.
+func findCompanions(file drift.Difference, all []drift.Difference) []drift.Difference {
+	all = slices.DeleteFunc(slices.Clone(all), func(d drift.Difference) bool {
+		return drift.FindKeyRole(d.File) == "" && !keyPassword.MatchString(d.Key)
+	})
+	found := []drift.Difference{file}
+	for i := 0; i < len(found); i++ {
+		for _, d := range all {
+			if d.ID != found[i].ID {
+				continue
+			}
+			for _, other := range all {
+				isNew := !slices.ContainsFunc(found, func(known drift.Difference) bool { return known.ID == other.ID })
+				if isNew && (needs(d, other, all) || needs(other, d, all)) {
+					found = append(found, other)
+				}
+			}
+		}
+	}
+	return found
+}
+
+// needs reports whether a key or a keystore is useless without the other file.
+func needs(key, other drift.Difference, all []drift.Difference) bool {
+	role := drift.FindKeyRole(key.File)
+	isSameService := key.ID.Resource == other.ID.Resource || key.ID.Resource == "" || other.ID.Resource == ""
+	switch {
+	case !isSameService, role == "", role == drift.Certificate:
+		return false
+	case keyPassword.MatchString(other.Key):
+		return true
+	}
+
+	// A server can have several certificates, each of which belongs to the key with the most similar path.
+	similarity := rateKeyPair(key.File, other.File)
+	return similarity > 0 && !slices.ContainsFunc(all, func(d drift.Difference) bool {
+		return rateKeyPair(key.File, d.File) > similarity || rateKeyPair(d.File, other.File) > similarity
+	})
+}
+
+// rateKeyPair returns 0 unless the files are a private key and a certificate, and more the better their paths match.
+func rateKeyPair(key, certificate string) int {
+	if drift.FindKeyRole(key) != drift.PrivateKey || drift.FindKeyRole(certificate) != drift.Certificate {
+		return 0
+	}
+	stem := func(file string) string {
+		name := strings.TrimSuffix(path.Base(file), path.Ext(file))
+		return strings.NewReplacer("privkey", "", "key", "", "fullchain", "", "chain", "", "cert", "", "crt", "").Replace(name)
+	}
+
+	similarity := 1
+	if path.Dir(key) == path.Dir(certificate) {
+		similarity++
+	}
+	if stem(key) == stem(certificate) {
+		similarity += 2
+	}
+	return similarity
+}
