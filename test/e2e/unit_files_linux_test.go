@@ -35,6 +35,6 @@ func TestSettingsOfAUnitWithADependency(t *testing.T) {
 	}
 	s.run(owner, "hactl sync --yes")
 	s.waitStandbyReady()
-	s.run(owner, "hactl switchover")
+	s.run(owner, "hactl switchover --wait")
 	s.run(standby, `grep -az ^DATABASE=second /proc/$(systemctl show -P MainPID tomcat10)/environ`)
 }
