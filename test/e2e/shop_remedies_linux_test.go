@@ -131,6 +131,11 @@ func (s *shopSite) runWithRemedy(node, command string, reasons []string) {
 	starts := s.serviceStarts(owner)
 	for {
 		out, err := s.try(node, command)
+		if err != nil && strings.Contains(unwrapLines(out), "the leader has changed") {
+			// A member that has just returned takes the leadership from the owner. The advice is to try again.
+			s.waitIdle()
+			out, err = s.try(node, command)
+		}
 		if err == nil {
 			return
 		}
