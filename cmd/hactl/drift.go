@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -43,7 +44,7 @@ func driftCommand(e *env) *cli.Command {
 }
 
 func (cmd *driftCmd) run(ctx context.Context) error {
-	report, err := callAgent(ctx, cmd.env, driftTimeout, (*api.Client).Drift)
+	report, err := cmd.env.compareFiles(ctx)
 	if err != nil {
 		return err
 	}
@@ -55,6 +56,12 @@ func (cmd *driftCmd) run(ctx context.Context) error {
 		err = cmd.listCompared(compared, all)
 	} else {
 		err = cmd.show(all, len(compared))
+	}
+
+	for _, o := range report.Omitted {
+		if !cmd.env.JSON && (cmd.File == "" || isUnder(o.Path, cmd.File) || isUnder(cmd.File, o.Path)) {
+			cmd.env.warnf("not compared: %s", o)
+		}
 	}
 
 	isEqual := len(all) == 0 && len(compared) > 0
@@ -203,5 +210,20 @@ func (cmd *driftCmd) printValues(all []drift.Difference) {
 			cmd.env.printf("    %s: %s\n    %s: %s\n", d.Node, sanitize(cmp.Or(d.NodeValue, "none")), d.Owner,
 				sanitize(cmp.Or(d.OwnerValue, "none")))
 		}
+	}
+}
+
+// compareFiles compares the files of all groups. It shows the progress for as long as a member is reading.
+func (e *env) compareFiles(ctx context.Context) (drift.Report, error) {
+	retryCtx, cancel := e.withTimeout(ctx, math.MaxInt64)
+	defer cancel()
+	progress := e.newProgress()
+	for {
+		report, err := callAgent(ctx, e, driftTimeout, (*api.Client).Drift)
+		reading := report.Summarize().Progress
+		if err != nil || !reading.IsReading() || !e.waitForNextPoll(retryCtx) {
+			return report, err
+		}
+		progress.show("waiting: " + reading.Describe().String())
 	}
 }

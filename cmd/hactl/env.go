@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"math"
 	"os"
 	"slices"
 	"time"
@@ -288,13 +289,24 @@ func (e *env) sendWithTimeout(ctx context.Context, limit time.Duration, req api.
 	if e.DryRun {
 		req = api.AsDryRun(req)
 	}
-	reply, err := callAgent(ctx, e, limit, func(c *api.Client, ctx context.Context) (api.Reply, error) {
+	write := func(c *api.Client, ctx context.Context) (api.Reply, error) {
 		return retryUntilLeader(ctx, e, func() (api.Reply, error) {
 			stop := e.newProgress().showUntil(describePendingRequest(req))
 			defer stop()
 			return c.Write(ctx, req)
 		})
-	})
+	}
+
+	// The comparison of a large application can take minutes, so only --timeout limits this wait.
+	retryCtx, cancel := e.withTimeout(ctx, math.MaxInt64)
+	defer cancel()
+	progress := e.newProgress()
+	reply, err := callAgent(ctx, e, limit, write)
+	for err != nil && api.AsError(err).InProgress && e.waitForNextPoll(retryCtx) {
+		progress.show("waiting: " + api.AsError(err).Message)
+		reply, err = callAgent(ctx, e, limit, write)
+	}
+
 	if reply.StoredOnlyOn != "" && !e.JSON {
 		e.warnf("%s", api.OneDiskWarning(reply.StoredOnlyOn))
 	}

@@ -7,7 +7,6 @@ import (
 
 	"hacluster/internal/app/drift"
 	"hacluster/internal/base/text"
-	"hacluster/internal/manage/api"
 )
 
 // maxShownDifferences keeps the output readable if a standby lacks a whole directory.
@@ -16,7 +15,7 @@ const maxShownDifferences = 10
 // compareMembers shows how the members of the new group differ, so that the first refused move is no surprise. The group
 // already works, so a failure is only reported.
 func (cmd *protectCmd) compareMembers(ctx context.Context, group string) {
-	report, err := callAgent(ctx, cmd.env, driftTimeout, (*api.Client).Drift)
+	report, err := cmd.env.compareFiles(ctx)
 	if err != nil {
 		report.Differences = []drift.Difference{{Node: "the members", Kind: drift.NotCompared, Why: err.Error()}}
 	}

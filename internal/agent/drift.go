@@ -29,8 +29,8 @@ var (
 )
 
 const (
-	filesRPCTimeout = 10 * time.Second
-	driftRPCTimeout = 2 * filesRPCTimeout
+	filesRPCMargin  = 17 * time.Second // in addition to Request.Patience; version 2.1 ignores that, and reads for 15 seconds
+	driftRPCTimeout = 20 * time.Second
 	compareTimeout  = driftRPCTimeout - 2*time.Second // leaves time for the response to driftRPC to arrive
 )
 
@@ -55,6 +55,7 @@ func newDriftChecker(n *Node) *driftChecker {
 		Node:          n.id.Name,
 		Log:           n.log,
 		HistoryFile:   filepath.Join(n.cfg.DataDir, fileHistoryFile),
+		ChecksumFile:  filepath.Join(n.cfg.DataDir, "file-checksums.json"),
 		Cluster:       dc,
 		FileSystem:    n.services.fileSystem,
 		Installations: n.services.installations,
@@ -107,7 +108,7 @@ func (dc *driftChecker) Destinations(upload string) []string {
 
 // QueryFiles implements drift.Cluster.
 func (dc *driftChecker) QueryFiles(ctx context.Context, node string, q drift.Request) (drift.Response, error) {
-	return transport.Call(ctx, dc.links, node, filesRPC, q, filesRPCTimeout)
+	return transport.Call(ctx, dc.links, node, filesRPC, q, q.Patience+filesRPCMargin)
 }
 
 // handleFiles answers filesRPC. It is not for witnesses, because a stolen one could guess passwords from the checksums.
@@ -184,8 +185,8 @@ func (dc *driftChecker) compare(ctx context.Context, onlyNode string, q drift.Re
 }
 
 // compareMembers returns how the files of a group on node differ from those on peer. An empty peer means the owner.
-func (dc *driftChecker) compareMembers(ctx context.Context, group, node, peer string, replaced ...string) []drift.Difference {
-	return dc.compare(ctx, node, drift.Request{Group: group, Peer: peer, Replaced: replaced}).Differences
+func (dc *driftChecker) compareMembers(ctx context.Context, group, node, peer string, replaced ...string) drift.Report {
+	return dc.compare(ctx, node, drift.Request{Group: group, Peer: peer, Replaced: replaced})
 }
 
 // compareAll is compare for all members and all groups.

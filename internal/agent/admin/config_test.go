@@ -46,8 +46,8 @@ resource = [{ name = "vip", type = "address", address = "10.0.0.5/24" }]`
 		{Kind: drift.NotCompared}:                           true, // The node does not respond.
 		{Group: "mail", Kind: drift.NotCompared}:            false,
 	} {
-		b.CompareFiles = func(context.Context, string, string, string, ...string) []drift.Difference {
-			return []drift.Difference{found}
+		b.CompareFiles = func(context.Context, string, string, string, ...string) drift.Report {
+			return drift.Report{Differences: []drift.Difference{found}}
 		}
 		if err := b.checkRequiredFiles(t.Context(), api.MoveRequest{Group: "web"}, "n2"); (err != nil) != refused {
 			t.Errorf("%+v: %v", found, err)

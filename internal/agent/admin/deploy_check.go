@@ -176,7 +176,7 @@ func (c *deploymentCheck) needsEarlier(ctx context.Context, member, file int) bo
 	}
 
 	if _, isCompared := c.differences[member]; !isCompared {
-		c.differences[member] = c.CompareFiles(ctx, c.deployment.Group, c.members[member], c.members[c.reference])
+		c.differences[member] = c.CompareFiles(ctx, c.deployment.Group, c.members[member], c.members[c.reference]).Differences
 	}
 	return slices.ContainsFunc(c.differences[member], func(d drift.Difference) bool {
 		isChange := d.State.BlocksMove() || d.State == drift.Ahead

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"sync"
 
-	"hacluster/internal/app/drift"
 	"hacluster/internal/core/catalog"
 	"hacluster/internal/core/cluster"
 	"hacluster/internal/core/scheduler"
@@ -55,9 +54,9 @@ func (b *Backend) planDeploymentHandovers(group string, check *deploymentCheck) 
 	return handovers
 }
 
-// checkHandovers compares the files now. It returns why users would get older files, or the zero Message, and a warning
-// for each comparison that could not run.
-func (b *Backend) checkHandovers(ctx context.Context, handovers []handover) (older catalog.Message, warnings []string) {
+// checkHandovers compares the files now. It returns why users could get older files, or the zero Message, and warnings about
+// what was not compared. The error is that of readingError.
+func (b *Backend) checkHandovers(ctx context.Context, handovers []handover) (older catalog.Message, warnings []string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, cluster.FileComparisonTimeout)
 	defer cancel()
 	st := b.Raft.State()
@@ -68,7 +67,7 @@ func (b *Backend) checkHandovers(ctx context.Context, handovers []handover) (old
 	for i, h := range handovers {
 		all.Go(func() {
 			checks[i] = h.CheckNow(st, view, func(to string) cluster.FileComparison {
-				return drift.Summarize(b.CompareFiles(ctx, h.Group, to, h.From, h.replaced[to]...))
+				return b.CompareFiles(ctx, h.Group, to, h.From, h.replaced[to]...).Summarize()
 			})
 		})
 	}
@@ -76,25 +75,38 @@ func (b *Backend) checkHandovers(ctx context.Context, handovers []handover) (old
 
 	for i, check := range checks {
 		if !check.Older.IsZero() {
-			return catalog.New(catalog.MoveToOlderFiles, "group", handovers[i].Group).With(check.Older), nil
+			return catalog.New(catalog.MoveToOlderFiles, "group", handovers[i].Group).With(check.Older), nil, nil
+		}
+		if check.IsPending {
+			err = readingError(check.Progress)
 		}
 		if !check.Warning.IsZero() {
 			warnings = append(warnings, check.Warning.String())
 		}
 	}
-	return catalog.Message{}, warnings
+	return catalog.Message{}, warnings, err
+}
+
+// readingError makes hactl show the progress of a comparison, and repeat its request.
+func readingError(progress cluster.FileProgress) error {
+	err := api.Errorf(api.CodeNotReady, "run the command again in a moment", "%s", progress.Describe())
+	err.InProgress = true
+	return err
 }
 
 // refuseOlderFiles is checkHandovers for a request that older files refuse.
 func (b *Backend) refuseOlderFiles(ctx context.Context, handovers []handover) (warnings []string, err error) {
-	older, warnings := b.checkHandovers(ctx, handovers)
+	older, warnings, err := b.checkHandovers(ctx, handovers)
 	if !older.IsZero() {
 		return nil, olderFilesError(older)
 	}
-	return warnings, nil
+	return warnings, err
 }
 
 func olderFilesError(older catalog.Message) error {
+	if older.Contains(catalog.NodeFilesUnknown) { // Its remedy names the override.
+		return api.Errorf(api.CodeRefused, api.HintFor(older), "%s. Nothing was changed", older)
+	}
 	return api.Errorf(api.CodeRefused, api.HintFor(older)+". Then repeat this command. To accept the older files instead, add "+
 		"--allow-older", "%s. Nothing was changed", older)
 }

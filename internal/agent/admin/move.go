@@ -52,7 +52,7 @@ func (b *Backend) moveGroup(ctx context.Context, req api.MoveRequest) (api.Reply
 			refusal = &scheduler.Refusal{Why: catalog.Quote(driftErr.Message + ". The setting require_match does not apply at the scheduled time")}
 		}
 		if refusal == nil && c.Command != nil && checksFiles {
-			if older, _ := b.checkHandovers(ctx, b.planHandovers(req.Group, st.Groups[req.Group].Owner, to)); !older.IsZero() {
+			if older, _, _ := b.checkHandovers(ctx, b.planHandovers(req.Group, st.Groups[req.Group].Owner, to)); !older.IsZero() {
 				refusal = &scheduler.Refusal{Why: older}
 			}
 		}
@@ -127,13 +127,21 @@ func (b *Backend) confirmMove(ctx context.Context, req api.MoveRequest, to strin
 		if !refusal.AwaitsConfirmation {
 			return cluster.Proposal{}, moveError(refusal)
 		}
+		// A member that hashes changed files can take minutes. One that only checks stamps would start again for each request.
+		progress := refusal.FileProgress
+		if progress.ReadMB > 0 {
+			return cluster.Proposal{}, readingError(progress)
+		}
 
 		if st.Groups[req.Group].ConfirmationRequest.Number < number {
 			if err := b.Controller.Commit(ctx, cluster.Proposal{Command: cluster.RequestConfirmation{Group: req.Group}}); err != nil {
 				break
 			}
 		}
-		if !clock.Sleep(ctx, pollInterval) {
+		switch isWaiting := clock.Sleep(ctx, pollInterval); {
+		case !isWaiting && progress.IsReading():
+			return cluster.Proposal{}, readingError(progress)
+		case !isWaiting:
 			return cluster.Proposal{}, moveError(refusal)
 		}
 	}
@@ -193,7 +201,10 @@ func (b *Backend) checkRequiredFiles(ctx context.Context, req api.MoveRequest, t
 		return nil
 	}
 	var names []string
-	for _, d := range b.CompareFiles(ctx, req.Group, to, "") {
+	for _, d := range b.CompareFiles(ctx, req.Group, to, "").Differences {
+		if d.Progress.IsReading() {
+			return readingError(d.Progress)
+		}
 		if d.Kind == drift.NotCompared && cmp.Or(d.Group, req.Group) == req.Group {
 			return api.Errorf(api.CodeRefused, "run `hactl config drift` to check the comparison and try again, "+
 				"or add --force",

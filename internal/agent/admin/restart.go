@@ -31,8 +31,14 @@ func (b *Backend) restartResource(ctx context.Context, req api.RestartResourceRe
 	case req.AllowOlder:
 		plan = plan.AllowingOlder()
 	default:
-		var older catalog.Message
-		if older, warnings = b.checkHandovers(ctx, b.planHandovers(req.Group, node, plan.MovesTo)); !older.IsZero() {
+		older, notCompared, err := b.checkHandovers(ctx, b.planHandovers(req.Group, node, plan.MovesTo))
+		warnings = notCompared
+		switch {
+		case err != nil:
+			return api.Reply{}, err
+		case older.Contains(catalog.NodeFilesUnknown): // Without a known difference, the downtime would be for nothing.
+			return api.Reply{}, olderFilesError(older)
+		case !older.IsZero():
 			plan = plan.InPlace()
 			stays := catalog.New(catalog.RestartStaysOnOwner, "group", req.Group, "owner", node).With(older.Details...)
 			warnings = []string{stays.String() + ". For a restart without downtime, first " + api.HintFor(older)}

@@ -109,7 +109,10 @@ func (b *Backend) selectSyncedFiles(ctx context.Context, st cluster.State, req a
 		if member == plan.source {
 			continue
 		}
-		for _, d := range b.CompareFiles(ctx, req.Group, member, plan.source) {
+		for _, d := range b.CompareFiles(ctx, req.Group, member, plan.source).Differences {
+			if d.Progress.IsReading() {
+				return nil, readingError(d.Progress)
+			}
 			if d.Kind == drift.NotCompared {
 				return nil, api.Errorf(api.CodeNotReady, "check both members with `hactl status`, and run the command again",
 					"cannot compare the files of %s and %s: %s", plan.source, member, d.Why)

@@ -2,8 +2,6 @@ package deployer
 
 import (
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"errors"
 	"io/fs"
 	"maps"
@@ -40,8 +38,7 @@ type ArchiveWatcher struct {
 	cfg      Config
 	requests chan struct{}
 
-	guard     fsutil.HangGuard
-	checksums map[string]archiveFile // by path; guarded by guard
+	guard fsutil.HangGuard
 
 	refreshing sync.Mutex // keeps an older result from replacing a newer one
 
@@ -58,7 +55,7 @@ type archiveFile struct {
 }
 
 func newArchiveWatcher(cfg Config) *ArchiveWatcher {
-	return &ArchiveWatcher{cfg: cfg, requests: make(chan struct{}, 1), guard: fsutil.NewHangGuard(), checksums: map[string]archiveFile{}}
+	return &ArchiveWatcher{cfg: cfg, requests: make(chan struct{}, 1), guard: fsutil.NewHangGuard()}
 }
 
 // Reports returns the latest results by group, and requests those that are missing. It does not block.
@@ -145,56 +142,24 @@ func (w *ArchiveWatcher) read(ctx context.Context, group, resource string) ([]ar
 	}
 	o, err := fsutil.RunGuarded(ctx, w.guard, func() outcome {
 		in, err := driver.DescribeInstallation(ctx, spec)
-		return outcome{w.hashArchives(ctx, in), err}
+		return outcome{hashArchives(ctx, in), err}
 	})
 	return o.files, errors.Join(err, o.err)
 }
 
-func (w *ArchiveWatcher) hashArchives(ctx context.Context, in installation.Installation) (all []archiveFile) {
+func hashArchives(ctx context.Context, in installation.Installation) (all []archiveFile) {
 	for _, app := range in.Applications {
 		if app.Form == installation.FormDirectory || len(all) == maxArchives || ctx.Err() != nil {
 			continue
 		}
-		if f, err := w.hashFile(ctx, in.Files, app.Source); err == nil {
-			f.ContextPath = text.Abbreviate(app.ContextPath, maxContextPathLength)
-			all = append(all, f)
+		info, statErr := in.Files.Stat(app.Source)
+		sum, err := installation.Checksum(ctx, in.Files, app.Source)
+		if statErr == nil && err == nil {
+			archive := cluster.Archive{ContextPath: text.Abbreviate(app.ContextPath, maxContextPathLength), SHA256: sum}
+			all = append(all, archiveFile{Archive: archive, path: app.Source, info: info, files: in.Files})
 		}
 	}
 	return all
-}
-
-// hashFile reads a file only if it has changed since the previous call.
-func (w *ArchiveWatcher) hashFile(ctx context.Context, files servicefs.FS, path string) (archiveFile, error) {
-	file, err := files.Open(path)
-	if err != nil {
-		return archiveFile{}, err
-	}
-	defer file.Close()
-	info, err := file.Stat()
-	if err != nil {
-		return archiveFile{}, err
-	}
-
-	f, isCached := w.checksums[path]
-	if !isCached || !isUnchanged(f.info, info) {
-		hash := sha256.New()
-		if err := fsutil.CopyThrottled(ctx, hash, file, deploy.MaxFileBytes); err != nil {
-			return archiveFile{}, err
-		}
-		f.SHA256 = hex.EncodeToString(hash.Sum(nil))
-	}
-	f.path, f.info, f.files = path, info, files
-
-	const maxCached = 1024
-	if len(w.checksums) > maxCached {
-		clear(w.checksums)
-	}
-	w.checksums[path] = f
-	return f, nil
-}
-
-func isUnchanged(before, after fs.FileInfo) bool {
-	return os.SameFile(before, after) && before.Size() == after.Size() && fsutil.ChangeTime(before).Equal(fsutil.ChangeTime(after))
 }
 
 // findReplaced returns the archives that the changes of a deployment replace on this member.

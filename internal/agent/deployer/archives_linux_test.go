@@ -19,13 +19,12 @@ func TestArchiveIsIdentifiedByItsCurrentContent(t *testing.T) {
 		{Source: filepath.Join(dir, "missing.war"), Form: installation.FormWAR},
 	}}
 
-	w := newArchiveWatcher(Config{})
 	var found []archiveFile
 	for _, content := range []string{"old", "repaired"} {
 		if err := os.WriteFile(war, []byte(content), 0o644); err != nil {
 			t.Fatal(err)
 		}
-		found = w.hashArchives(t.Context(), in)
+		found = hashArchives(t.Context(), in)
 		if len(found) != 1 || found[0].SHA256 != fmt.Sprintf("%x", sha256.Sum256([]byte(content))) {
 			t.Fatalf("%s: got %+v", content, found)
 		}

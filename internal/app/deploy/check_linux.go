@@ -138,9 +138,9 @@ func (f manifestItem) newDetail() Detail {
 func (f manifestItem) isLoaded(startedAt time.Time) bool {
 	if f.Directory.Path != "" {
 		switch findUnpackState(f.Path, f.Directory.Path) {
-		case unpackedCurrent: // A running Tomcat unpacks a copied file when it loads that file.
+		case installation.Tracked: // A running Tomcat unpacks a copied file when it loads that file.
 			return true
-		case foreignDirectory, unpackedStale:
+		case installation.Untracked, installation.Stale:
 			return false
 		}
 	}

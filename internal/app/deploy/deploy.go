@@ -19,8 +19,8 @@ import (
 )
 
 const (
-	MaxFiles     = 32      // in one deployment
-	MaxFileBytes = 4 << 30 // of one file
+	MaxFiles     = 32                           // in one deployment
+	MaxFileBytes = installation.MaxArchiveBytes // of one file
 )
 
 // ErrUnsupported is the result of every operation on a member that does not run Linux.

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strconv"
 
+	"hacluster/internal/app/installation"
+
 	"golang.org/x/sys/unix"
 )
 
@@ -28,7 +30,7 @@ func (s Store) editsPath(upload string, file int) string {
 
 // packEdits writes the named files of the unpacked directory to an archive. Equal edits result in equal archives.
 func (f manifestItem) packEdits(names []string, to string) (err error) {
-	if len(names) == 0 || findUnpackState(f.Path, f.Directory.Path) != unpackedCurrent {
+	if len(names) == 0 || findUnpackState(f.Path, f.Directory.Path) != installation.Tracked {
 		return ignoreMissing(os.Remove(to))
 	}
 	output, err := os.OpenFile(to, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)

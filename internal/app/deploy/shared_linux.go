@@ -7,6 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"hacluster/internal/app/installation"
 	"hacluster/internal/base/fsutil"
 )
 
@@ -64,7 +65,7 @@ func checkSyncKeepsSharedData(changed, archives manifest, shared []string) error
 		}
 	}
 	for _, f := range archives.Files {
-		if findUnpackState(f.Path, f.Directory.Path) != unpackedStale {
+		if findUnpackState(f.Path, f.Directory.Path) != installation.Stale {
 			continue
 		}
 		if _, err := f.Directory.inspect(); err != nil {

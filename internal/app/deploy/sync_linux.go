@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"hacluster/internal/app/drift"
+	"hacluster/internal/app/installation"
 	"hacluster/internal/base/fsutil"
 	"hacluster/internal/base/servicefs"
 	"hacluster/internal/core/cluster"
@@ -272,7 +273,7 @@ func (s Store) installStage(stage string) error {
 
 // unpackIfNeeded does what the next start of Tomcat would do. That start would otherwise discard the edited files.
 func (s Store) unpackIfNeeded(f manifestItem) error {
-	if state := findUnpackState(f.Path, f.Directory.Path); state != notUnpacked && state != unpackedStale {
+	if state := findUnpackState(f.Path, f.Directory.Path); state != installation.NotUnpacked && state != installation.Stale {
 		return nil
 	}
 

@@ -112,11 +112,7 @@ func openArchived(war io.ReaderAt, warSize int64, name string) (content io.ReadC
 	return nil, 0, fs.ErrNotExist
 }
 
-// stampOf uses the change time, which no user can set.
-func stampOf(info fs.FileInfo) string {
-	stat := info.Sys().(*syscall.Stat_t)
-	return fmt.Sprint(stat.Ino, stat.Size, stat.Ctim.Nano())
-}
+func stampOf(info fs.FileInfo) string { return fmt.Sprint(fsutil.StampOf(info)) }
 
 func permissionsOf(info fs.FileInfo) Permissions {
 	stat, p := info.Sys().(*syscall.Stat_t), Permissions{Mode: info.Mode().Perm()}

@@ -1,7 +1,6 @@
 package deploy
 
 import (
-	"archive/zip"
 	"errors"
 	"fmt"
 	"hash/crc32"
@@ -113,32 +112,15 @@ func (h *handle) read() (*os.File, error) {
 	return os.OpenFile(h.path(), os.O_RDONLY|unix.O_NONBLOCK, 0) // A file lease would block the call.
 }
 
-// unpackState says what a directory has to do with a WAR file.
-type unpackState int
-
-const (
-	notUnpacked      unpackState = iota // There is no directory.
-	unpackedCurrent                     // Tomcat serves the directory, which is from the WAR file.
-	unpackedStale                       // Tomcat deletes the directory at its next start.
-	foreignDirectory                    // Tomcat serves the directory, and ignores any WAR file.
-)
-
-func findUnpackState(war, dir string) unpackState {
-	archive, hasArchive := statEntry(war)
-	tracker, hasTracker := statEntry(filepath.Join(dir, installation.WARTracker))
-	switch {
-	case !exists(dir):
-		return notUnpacked
-	case !hasArchive || !hasTracker:
-		return foreignDirectory
-	case archive.Mtim.Sec == tracker.Mtim.Sec: // Older versions of Java drop the fraction.
-		return unpackedCurrent
-	}
-	return unpackedStale
+func findUnpackState(war, dir string) installation.UnpackState {
+	return installation.FindUnpackState(war, dir, func(path string) (time.Time, bool) {
+		info, exists := statEntry(path)
+		return time.Unix(info.Mtim.Unix()), exists
+	})
 }
 
 // archiveIndex holds the files of an archive by their paths.
-type archiveIndex map[string]*zip.File
+type archiveIndex map[string]*installation.ArchiveEntry
 
 // readIndex lists the files of a WAR file. The index of a missing or damaged file is empty.
 func readIndex(war *handle, err error) archiveIndex {
@@ -157,10 +139,8 @@ func readIndex(war *handle, err error) archiveIndex {
 	}
 
 	index := archiveIndex{}
-	for _, entry := range archive.File {
-		if !strings.HasSuffix(entry.Name, "/") {
-			index[filepath.Join(".", entry.Name)] = entry
-		}
+	for _, entry := range installation.ListEntries(archive) {
+		index[entry.Name] = &entry
 	}
 	return index
 }
@@ -173,7 +153,7 @@ func openStored(path string) (*handle, error) {
 // has reports whether the archive contains a file with this name and content.
 func (index archiveIndex) has(name string, file *handle) bool {
 	entry := index[name]
-	if entry == nil || entry.UncompressedSize64 != uint64(file.Size) {
+	if entry == nil || entry.Size != file.Size {
 		return false
 	}
 	content, err := file.read()
@@ -183,7 +163,7 @@ func (index archiveIndex) has(name string, file *handle) bool {
 	defer content.Close()
 	sum := crc32.NewIEEE()
 	_, err = io.CopyN(sum, content, file.Size)
-	return err == nil && sum.Sum32() == entry.CRC32
+	return err == nil && entry.Matches(file.Size, sum.Sum32())
 }
 
 // A fileVisitor gets a file or link, its directory, and its path relative to the root of the walk.
@@ -248,7 +228,7 @@ func (f manifestItem) findLosses(detail *Detail, uploaded archiveIndex, tables [
 			// Without the archive that a directory came from, an edit looks like the version that is being replaced.
 			isProgram := uploaded[name] != nil || installation.IsProgramFile(name)
 			switch {
-			case state == unpackedStale, state == foreignDirectory && isProgram, uploaded.has(name, file):
+			case state == installation.Stale, state == installation.Untracked && isProgram, uploaded.has(name, file):
 			case len(detail.Lost) < maxNamedFiles:
 				detail.Lost = append(detail.Lost, filepath.Join(dir.Path, name))
 			default:

@@ -93,7 +93,9 @@ func (c *comparison) listKeys() []string {
 // isCompared reports whether both members are expected to have the same file.
 func (c *comparison) isCompared(key string) bool {
 	mine, theirs := c.here.Files[key], c.there.Files[key]
-	if c.respelled[key] {
+	// If a member has omitted a path of a table, the files there may have the keys of its installation.
+	listedKey := FileID{Name: c.here.path(key)}.key()
+	if c.respelled[key] || c.here.skips(listedKey) || c.there.skips(listedKey) {
 		return false
 	}
 	if mine.IsListed || theirs.IsListed {

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"log/slog"
 	"maps"
 	"path/filepath"
@@ -17,16 +16,11 @@ import (
 	"hacluster/internal/base/clock"
 	"hacluster/internal/base/fsutil"
 	"hacluster/internal/base/servicefs"
-	"hacluster/internal/core/catalog"
 	"hacluster/internal/core/cluster"
 )
 
-const (
-	// maxDetailedFiles is the number of files, besides the configuration, that are compared value by value.
-	maxDetailedFiles = 20
-	// readTimeout limits the wait for the file system. It exceeds the time that a peer waits for a response.
-	readTimeout = 15 * time.Second
-)
+// maxDetailedFiles is the number of files, besides the configuration, that are compared value by value.
+const maxDetailedFiles = 20
 
 // Request queries a node for a group's files, or makes it compare them.
 type Request struct {
@@ -38,6 +32,8 @@ type Request struct {
 	// If File is set, the entries of that file are requested instead.
 	File string `json:"file,omitempty"`
 	Key  string `json:"key,omitempty"`
+	// Patience is how long the member may read before it responds with its progress. Version 2.1 neither sets nor reads it.
+	Patience time.Duration `json:"patience_ns,omitempty"`
 	// Peer is the member with which to compare. If it is empty, that is the owner.
 	Peer string `json:"peer,omitempty"`
 	// Replaced lists the destinations of a planned deployment. See Report.WithoutReplaced.
@@ -52,6 +48,8 @@ type Response struct {
 	Error     string            `json:"error,omitempty"`
 	// IsTemporary means that the Error may be gone in a moment.
 	IsTemporary bool `json:"is_temporary,omitempty"`
+	// Progress accompanies the Error of a member that is still reading.
+	Progress cluster.FileProgress `json:"progress,omitzero"`
 }
 
 // Cluster gives a Detector access to the rest of the cluster.
@@ -67,11 +65,12 @@ type Cluster interface {
 // Config configures a Detector. All fields are required.
 type Config struct {
 	// Ctx ends when the agent stops. Hashing outlives the request that began it, so that the next request finds the result.
-	Ctx         context.Context
-	Node        string
-	Log         *slog.Logger
-	HistoryFile string
-	Cluster     Cluster
+	Ctx          context.Context
+	Node         string
+	Log          *slog.Logger
+	HistoryFile  string
+	ChecksumFile string // see installation.SaveChecksums
+	Cluster      Cluster
 	// FileSystem returns the access to the files of a group, which depends on the users of its services.
 	FileSystem func(ctx context.Context, group string) (servicefs.FS, error)
 	// Installations returns the software of a group's services. It may block on a hung file system.
@@ -98,17 +97,19 @@ type Detector struct {
 
 // group holds the settings and results of one group. Detector.mu protects all but the reader.
 type group struct {
-	name   string
-	reader *reader
-	tables []Files
+	name, node string
+	reader     *reader
+	tables     []Files
 	// hasFiles means that there are tables, or that the latest reading has found an installation.
 	hasFiles bool
 
-	owner    string
-	occasion occasion
-	isDue    bool              // The occasion has changed, and no comparison has begun yet.
-	isUrgent bool              // That comparison must not wait for settleDelay.
-	results  map[string]result // by member
+	owner        string
+	occasion     occasion
+	isDue        bool                          // The occasion has changed, and no comparison has begun yet.
+	isUrgent     bool                          // That comparison must not wait for settleDelay.
+	results      map[string]result             // by member
+	waiting      map[string]waitingComparisons // by member
+	checkedFiles int                           // in the unpacked applications, at the latest reading
 }
 
 // New returns a Detector without any files. See Configure.
@@ -132,7 +133,8 @@ func (det *Detector) Configure(version uint64, groups map[string][]Files) {
 	for name, tables := range groups {
 		g := det.groups[name]
 		if g == nil {
-			g = &group{name: name, reader: &reader{guard: fsutil.NewHangGuard()}, results: map[string]result{}}
+			g = &group{name: name, node: det.cfg.Node, reader: &reader{guard: fsutil.NewHangGuard()},
+				results: map[string]result{}, waiting: map[string]waitingComparisons{}}
 			det.groups[name] = g
 		}
 		g.tables, g.hasFiles = tables, g.hasFiles || len(tables) > 0
@@ -158,35 +160,6 @@ func (det *Detector) findGroup(name string) *group {
 	det.mu.Lock()
 	defer det.mu.Unlock()
 	return det.groups[name]
-}
-
-// A temporaryError may be gone in a moment, as while a new WAR file is hashed.
-type temporaryError struct{ error }
-
-func isTemporary(err error) bool {
-	_, found := errors.AsType[temporaryError](err)
-	return found
-}
-
-var errNotConfigured = temporaryError{errors.New("the node has not loaded the current configuration")}
-
-// useReader calls read with exclusive access to the reader of a group, and returns in time even if a file system hangs.
-func useReader[T any](ctx context.Context, g *group, read func() (T, error)) (T, error) {
-	type outcome struct {
-		value T
-		err   error
-	}
-	ctx, cancel := context.WithTimeout(ctx, readTimeout)
-	defer cancel()
-
-	o, err := fsutil.RunGuarded(ctx, g.reader.guard, func() outcome {
-		value, err := read()
-		return outcome{value, err}
-	})
-	if err != nil {
-		return o.value, temporaryError{err}
-	}
-	return o.value, o.err
 }
 
 // findFiles returns the access to the configured files of a group, and its installations.
@@ -219,8 +192,8 @@ func mayMoveGroup(d *cluster.Deployment) bool {
 }
 
 // readFiles reads this member's files and records their changes. If remote is not nil, its revisions become known.
-func (det *Detector) readFiles(ctx context.Context, g *group, remote *Inventory) (*reading, error) {
-	return useReader(ctx, g, func() (*reading, error) {
+func (det *Detector) readFiles(ctx context.Context, g *group, remote *Inventory, patience time.Duration) (*reading, error) {
+	return useReader(ctx, g, patience, func() (*reading, error) {
 		before, isCaughtUp := det.cfg.Cluster.State()
 		if !isCaughtUp {
 			return nil, errNotConfigured
@@ -234,12 +207,7 @@ func (det *Detector) readFiles(ctx context.Context, g *group, remote *Inventory)
 			return nil, temporaryError{err}
 		}
 		local, err := g.reader.read(det.cfg.Ctx, files, tables, installations)
-		switch {
-		case errors.Is(err, fs.ErrPermission):
-			return nil, fmt.Errorf("%w. Allow the service to read the file, or list the file in `exclude`", err)
-		case errors.Is(err, errTooManyFiles), errors.Is(err, errRefusedDir):
-			return nil, err
-		case err != nil:
+		if err != nil {
 			return nil, temporaryError{err}
 		}
 		if err := det.markStartFiles(g.name, local); err != nil {
@@ -254,7 +222,7 @@ func (det *Detector) readFiles(ctx context.Context, g *group, remote *Inventory)
 
 		det.mu.Lock()
 		defer det.mu.Unlock()
-		g.hasFiles = len(local.Sources) > 0
+		g.hasFiles, g.checkedFiles = len(local.Sources) > 0, local.checkedFiles
 		if !g.hasFiles {
 			return local, nil
 		}
@@ -279,27 +247,36 @@ func (det *Detector) listRecordedKeys(g *group) []string {
 }
 
 // compareWith compares the files of a group with those of another member.
-func (det *Detector) compareWith(ctx context.Context, g *group, peer string) (Report, error) {
+func (det *Detector) compareWith(ctx context.Context, g *group, peer string, patience time.Duration) (Report, error) {
 	if !det.hasFiles(g) {
-		if local, err := det.readFiles(ctx, g, nil); err != nil || len(local.Sources) == 0 {
+		if local, err := det.readFiles(ctx, g, nil, patience); err != nil {
 			return Report{}, err
+		} else if len(local.Sources) == 0 {
+			return Report{Omitted: local.Omitted}, nil
 		}
 	}
 
 	// The order matters: see history.learn.
-	remote, remoteErr := det.query(ctx, peer, Request{Group: g.name, WantsInventory: true, Version: InventoryVersion})
-	local, err := det.readFiles(ctx, g, remote.Inventory)
-	if err := cmp.Or(err, remoteErr); err != nil {
+	remote, remoteErr := det.query(ctx, peer, Request{Group: g.name, WantsInventory: true, Version: InventoryVersion}, patience)
+	local, err := det.readFiles(ctx, g, remote.Inventory, patience)
+	if err := combineErrors(err, remoteErr); err != nil {
 		return Report{}, err
 	}
 	if remote.Inventory == nil {
-		return Report{}, errors.New(catalog.NewUnsupportedPeer(peer).Explain(nil))
+		return Report{}, newUnsupportedError(peer)
 	}
 	if remote.Inventory.ConfigVersion != local.ConfigVersion {
 		return Report{}, temporaryError{fmt.Errorf("%s uses a different configuration version", peer)}
 	}
 
 	report := compareVersions(local.versions, remote.Versions)
+	report.Add(Report{Omitted: slices.Concat(local.Omitted, remote.Inventory.Omitted)})
+	for _, source := range slices.Concat(local.Sources, remote.Inventory.Sources) {
+		isOnBoth := slices.Contains(local.Sources, source) && slices.Contains(remote.Inventory.Sources, source)
+		if !isOnBoth && remote.Inventory.Version == local.Version {
+			report.Add(Report{Omitted: []Omission{{Path: "resource " + source, Why: "its files were found on only one member"}}})
+		}
+	}
 	c := newComparison(local, remote.Inventory, perNodePattern(det.cfg.NodeNames()), time.Now())
 	isRequired := slices.ContainsFunc(local.tables, func(f Files) bool { return f.Require })
 	detailed := 0
@@ -318,7 +295,7 @@ func (det *Detector) compareWith(ctx context.Context, g *group, peer string) (Re
 		switch {
 		case hasValues && isWorthReading:
 			detailed++
-			if found, err = det.compareValues(ctx, g, peer, key, d, local.tables); err != nil {
+			if found, err = det.compareValues(ctx, g, peer, key, d, local.tables, patience); err != nil {
 				return Report{}, err
 			}
 		case d.Kind != "":
@@ -342,12 +319,23 @@ func (det *Detector) compareWith(ctx context.Context, g *group, peer string) (Re
 	return report, nil
 }
 
+// combineErrors returns the error that counts. There is no point in waiting for one member if the other one has failed.
+func combineErrors(local, remote error) error {
+	if progress := findProgress(local); progress.IsReading() && remote != nil && !findProgress(remote).IsReading() {
+		return remote
+	}
+	return cmp.Or(local, remote)
+}
+
 // query returns the response of another member, or its error.
-func (det *Detector) query(ctx context.Context, peer string, req Request) (Response, error) {
+func (det *Detector) query(ctx context.Context, peer string, req Request, patience time.Duration) (Response, error) {
+	req.Patience = limitPatience(ctx, patience)
 	resp, err := det.cfg.Cluster.QueryFiles(ctx, peer, req)
 	switch {
 	case err != nil:
 		return resp, temporaryError{fmt.Errorf("%s did not respond: %w", peer, err)}
+	case resp.Progress.IsReading():
+		return resp, temporaryError{readingError{resp.Progress}}
 	case resp.IsTemporary:
 		return resp, temporaryError{fmt.Errorf("on %s: %s", peer, resp.Error)}
 	case resp.Error != "":
@@ -357,12 +345,13 @@ func (det *Detector) query(ctx context.Context, peer string, req Request) (Respo
 }
 
 // compareValues returns the values that differ in a changed file, or just d if the file has none on either member.
-func (det *Detector) compareValues(ctx context.Context, g *group, peer, key string, d Difference, tables []Files) ([]Difference, error) {
-	here, err := det.readEntries(ctx, g, key)
+func (det *Detector) compareValues(ctx context.Context, g *group, peer, key string, d Difference, tables []Files,
+	patience time.Duration) ([]Difference, error) {
+	here, err := det.readEntries(ctx, g, key, patience)
 	if err != nil {
 		return nil, err
 	}
-	there, err := det.query(ctx, peer, Request{Group: g.name, File: d.File, Key: key})
+	there, err := det.query(ctx, peer, Request{Group: g.name, File: d.File, Key: key}, patience)
 	if err != nil {
 		return nil, err
 	}
@@ -375,8 +364,10 @@ func (det *Detector) compareValues(ctx context.Context, g *group, peer, key stri
 	return compareEntries(d, here, there.Entries, mustDiffer), nil
 }
 
-func (det *Detector) readEntries(ctx context.Context, g *group, key string) ([]Entry, error) {
-	entries, err := useReader(ctx, g, func() ([]Entry, error) { return g.reader.readEntries(key, perNodePattern(det.cfg.NodeNames())) })
+func (det *Detector) readEntries(ctx context.Context, g *group, key string, patience time.Duration) ([]Entry, error) {
+	entries, err := useReader(ctx, g, patience, func() ([]Entry, error) {
+		return g.reader.readEntries(key, perNodePattern(det.cfg.NodeNames()))
+	})
 	if err != nil {
 		return nil, temporaryError{err} // The file was readable a moment ago.
 	}
@@ -387,27 +378,32 @@ func (det *Detector) readEntries(ctx context.Context, g *group, key string) ([]E
 func (det *Detector) HandleRequest(ctx context.Context, req Request) Response {
 	resp, err := det.respond(ctx, req)
 	if err != nil {
-		resp.Error, resp.IsTemporary = err.Error(), isTemporary(err)
+		resp.Error, resp.IsTemporary, resp.Progress = err.Error(), isTemporary(err), findProgress(err)
 	}
 	return resp
 }
 
 func (det *Detector) respond(ctx context.Context, req Request) (Response, error) {
 	if !req.WantsInventory && req.Key == "" {
-		return Response{}, errors.New(catalog.NewUnsupportedPeer("the other member").Explain(nil))
+		return Response{}, newUnsupportedError("the other member")
 	}
 	g := det.findGroup(req.Group)
 	if g == nil {
 		return Response{}, errNotConfigured
 	}
+	patience := min(cmp.Or(req.Patience, defaultPatience), maxPatience)
 	if req.File != "" {
-		entries, err := det.readEntries(ctx, g, req.Key)
+		entries, err := det.readEntries(ctx, g, req.Key, patience)
 		return Response{Entries: entries}, err
 	}
 
-	local, err := det.readFiles(ctx, g, nil)
+	local, err := det.readFiles(ctx, g, nil, patience)
 	if err != nil {
 		return Response{}, err
+	}
+	// Version 2.1 would take the omitted files of a table for missing ones.
+	if req.Version == 0 && local.omittedListed.Path != "" {
+		return Response{}, errors.New(local.omittedListed.String())
 	}
 	return Response{Versions: local.versions, Inventory: local.inventoryFor(req.Version)}, nil
 }
@@ -415,7 +411,7 @@ func (det *Detector) respond(ctx context.Context, req Request) (Response, error)
 // ListPaths returns the compared files of all groups on this member, and the directories of the unpacked applications.
 func (det *Detector) ListPaths(ctx context.Context) (paths []string, err error) {
 	for _, g := range det.listGroups() {
-		local, err := det.readFiles(ctx, g, nil)
+		local, err := det.readFiles(ctx, g, nil, maxPatience)
 		if err != nil {
 			return nil, err
 		}
@@ -453,7 +449,7 @@ func (det *Detector) Locate(ctx context.Context, group string, ids []FileID) ([]
 	tables := g.tables
 	det.mu.Unlock()
 
-	return useReader(ctx, g, func() (all []Location, err error) {
+	return useReader(ctx, g, maxPatience, func() (all []Location, err error) {
 		files, installations, err := det.findFiles(group)
 		if err != nil {
 			return nil, err

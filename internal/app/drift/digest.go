@@ -3,8 +3,6 @@ package drift
 import (
 	"bytes"
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"fmt"
 	"io"
 	"io/fs"
@@ -13,11 +11,12 @@ import (
 	"slices"
 	"time"
 
+	"hacluster/internal/app/installation"
 	"hacluster/internal/base/fsutil"
 	"hacluster/internal/base/servicefs"
 )
 
-const maxHashedBytes = 1 << 30 // Larger files, which may be sparse, are compared by size only.
+const maxHashedBytes = 1 << 30 // Larger files, which may be sparse, are compared by size only, as version 2.1 expects.
 
 // These values take the place of a checksum.
 const (
@@ -28,20 +27,15 @@ const (
 
 // fileDigest holds the checksums of a file, and the metadata that shows whether they are still current.
 type fileDigest struct {
-	size         int64
-	modTime      time.Time
-	changeTime   time.Time // The ctime, which archives and copies cannot set. Zero if unavailable.
-	changedAfter time.Time // On Windows, when the file was last seen with another content.
+	stamp        fsutil.Stamp // It is zero if the file had just changed when it was read.
+	changeTime   time.Time    // The ctime, which archives and copies cannot set. Zero if unavailable.
+	changedAfter time.Time    // On Windows, when the file was last seen with another content.
 	sum          string
 	perNode      map[string]string
 	files        servicefs.FS // The access by which the file was read.
 
 	isPackaged       bool
 	packageCheckedAt time.Time
-}
-
-func (d fileDigest) isCurrent(info fs.FileInfo) bool {
-	return d.size == info.Size() && d.modTime.Equal(info.ModTime()) && d.changeTime.Equal(fsutil.ChangeTime(info))
 }
 
 // readText reads up to maxTextBytes+1 bytes of a file. private is true unless the file is known to be
@@ -85,12 +79,15 @@ func isWorldReadable(name string, opened fs.FileInfo) bool {
 // digestFile computes the digest of a file by a method that depends on its size.
 func digestFile(ctx context.Context, files servicefs.FS, name string, info fs.FileInfo,
 	differ []Selector) (d fileDigest, err error) {
-	d = fileDigest{size: info.Size(), modTime: info.ModTime(), changeTime: fsutil.ChangeTime(info), files: files}
+	d = fileDigest{changeTime: fsutil.ChangeTime(info), files: files}
+	if stamp := fsutil.StampOf(info); stamp.IsSettled(time.Now()) {
+		d.stamp = stamp
+	}
 	switch {
 	case info.Size() <= maxTextBytes:
 		d.sum, d.perNode, err = hashSmallFile(files, name, differ)
 	case info.Size() <= maxHashedBytes:
-		d.sum, err = hashLargeFile(ctx, files, name)
+		d.sum, err = installation.Checksum(ctx, files, name)
 	default:
 		d.sum = fmt.Sprint("size ", info.Size())
 	}
@@ -123,18 +120,4 @@ func hashEntries(name string, entries []Entry, differ []Selector) (sum string, p
 		}
 	}
 	return checksum(shared.Bytes()), perNode
-}
-
-// hashLargeFile hashes a file in chunks, and sleeps between them to leave CPU time to the service.
-func hashLargeFile(ctx context.Context, files servicefs.FS, name string) (string, error) {
-	f, err := files.Open(name)
-	if err != nil {
-		return "", err
-	}
-	defer f.Close()
-	h := sha256.New()
-	if err := fsutil.CopyThrottled(ctx, h, f, maxHashedBytes); err != nil {
-		return "", fmt.Errorf("reading %s: %w", name, err)
-	}
-	return hex.EncodeToString(h.Sum(nil)), nil
 }

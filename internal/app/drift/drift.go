@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"hacluster/internal/base/fsutil"
+	"hacluster/internal/core/cluster"
 )
 
 const isWindows = runtime.GOOS == "windows"
@@ -56,7 +57,20 @@ func (s Selector) matches(file, key string) bool {
 type Report struct {
 	Compared    []string     `json:"compared"` // The files and programs that were compared, whether they differ or not.
 	Differences []Difference `json:"differences"`
+	// Omitted lists the first files and directories that cannot be compared for a lasting reason. They block no move.
+	Omitted []Omission `json:"omitted,omitempty"`
 }
+
+// An Omission is a file, directory or resource that is not compared.
+type Omission struct {
+	Path string `json:"path"`   // The path, or the name of a resource.
+	Why  string `json:"reason"` // The reason, as a phrase.
+}
+
+// maxOmissions limits the omissions that a member describes.
+const maxOmissions = 20
+
+func (o Omission) String() string { return o.Path + " (" + o.Why + ")" }
 
 // Add merges another report into r.
 func (r *Report) Add(other Report) {
@@ -64,6 +78,9 @@ func (r *Report) Add(other Report) {
 	r.Compared = append(r.Compared, other.Compared...)
 	slices.Sort(r.Compared)
 	r.Compared = slices.Compact(r.Compared)
+	r.Omitted = append(r.Omitted, other.Omitted...)
+	slices.SortStableFunc(r.Omitted, func(a, b Omission) int { return cmp.Compare(a.Path, b.Path) })
+	r.Omitted = slices.CompactFunc(r.Omitted, func(a, b Omission) bool { return a.Path == b.Path })
 }
 
 // Difference is one file, or one value in it, that differs from the owner's.
@@ -79,6 +96,9 @@ type Difference struct {
 	OwnerValue string `json:"owner_value,omitempty"`
 	Why        string `json:"reason,omitempty"`   // The reason for NotCompared.
 	Required   bool   `json:"required,omitempty"` // The difference blocks a switchover to Node.
+
+	// Progress is set for NotCompared if a member is still reading its files.
+	Progress cluster.FileProgress `json:"progress,omitzero"`
 
 	// State says what the difference means for a planned move from Owner to Node.
 	State State `json:"state,omitempty"`

@@ -53,7 +53,7 @@ func (n *node) Destinations(upload string) []string { return []string{n.path(upl
 // start replaces the detector, as a restart of the agent does.
 func (n *node) start(t *testing.T, previous cluster.State) {
 	n.detector = New(Config{Ctx: t.Context(), Node: n.name, Cluster: n, OnChange: func() {},
-		Log: slog.New(slog.DiscardHandler), HistoryFile: n.path("history.json"),
+		Log: slog.New(slog.DiscardHandler), ChecksumFile: n.dir + "-checksums.json", HistoryFile: n.path("history.json"),
 		FindProcess:   func(context.Context, string, string) (Process, error) { return n.process, nil },
 		NodeNames:     func() []string { return []string{"n1", "n2", "192.0.2.1", "192.0.2.2"} },
 		Installations: func(context.Context, string) ([]installation.Installation, error) { return n.installed, nil },

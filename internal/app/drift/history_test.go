@@ -457,7 +457,7 @@ func TestRequestIsAnsweredInBoundedTime(t *testing.T) {
 			t.Errorf("first request: %+v", got)
 		}
 		p.n1.detector.findGroup("idm").reader.guard <- struct{}{}
-		if got := request(2, cluster.FileComparisonTimeout); got.Request != 2 || got.Error == "" {
+		if got := request(2, cluster.FileComparisonTimeout+minPatience); got.Request != 2 || got.Error == "" {
 			t.Errorf("with a hung file system: %+v", got)
 		}
 	})

@@ -9,6 +9,7 @@ import (
 
 	"hacluster/internal/app/installation"
 	"hacluster/internal/base/fsutil"
+	"hacluster/internal/base/text"
 )
 
 // InventoryVersion identifies what this version compares. Version 2.1 sends 0.
@@ -23,8 +24,10 @@ type Inventory struct {
 	Files map[string]File `json:"files"`
 	// Sources lists the resources whose installation the member has found. The empty name stands for [[group.files]].
 	Sources []string `json:"sources"`
-	// Skipped holds the keys of directories whose content is unknown, for example because they have too many files.
+	// Skipped holds the keys of files and directories whose content is unknown, for example because they have too many files.
 	Skipped map[string]bool `json:"skipped,omitempty"`
+	// Omitted describes the first few of them.
+	Omitted []Omission `json:"omitted,omitempty"`
 }
 
 // A File is one entry of an Inventory. The zero File is one that the member has never had.
@@ -77,8 +80,12 @@ func findAbove[V any](byDirectory map[string]V, key string) (value V, found bool
 
 // covers reports whether the inventory would have the file if it existed.
 func (inv *Inventory) covers(key string) bool {
-	_, isSkipped := findAbove(inv.Skipped, key)
-	return !isSkipped && slices.Contains(inv.Sources, parseKey(key).Resource)
+	return !inv.skips(key) && slices.Contains(inv.Sources, parseKey(key).Resource)
+}
+
+func (inv *Inventory) skips(key string) bool {
+	_, isBeneath := findAbove(inv.Skipped, key)
+	return isBeneath || inv.Skipped[key]
 }
 
 // A reading is this member's Inventory, together with what only this member needs to know about it.
@@ -91,6 +98,34 @@ type reading struct {
 	replaced      map[string]bool // by key, whether the running deployment changes the file
 	mayMove       bool            // That deployment may move the group, so those files must not block a move.
 	keyBytes      int
+	checkedFiles  int      // in the unpacked applications
+	omittedListed Omission // the first omission among the files of [[group.files]], if there is one
+}
+
+// omit leaves a file or directory out of the comparison, and records why.
+func (r *reading) omit(key, why string) {
+	r.Skipped[key] = true
+	r.noteOmission(r.path(key), why)
+	if parseKey(key).Resource == "" && r.omittedListed.Path == "" {
+		r.omittedListed = Omission{Path: r.path(key), Why: why}
+	}
+}
+
+// omitFile is like omit, but omits the whole directory once there are many omissions, which must fit into one message.
+func (r *reading) omitFile(key, why string) {
+	if end := strings.LastIndexAny(key, `/\`); end > 0 && len(r.Skipped) >= maxSkippedDirectories {
+		key = key[:end]
+	}
+	if !r.skips(key) {
+		r.omit(key, why)
+	}
+}
+
+// noteOmission only tells administrators that something is not compared.
+func (r *reading) noteOmission(path, why string) {
+	if len(r.Omitted) < maxOmissions {
+		r.Omitted = append(r.Omitted, Omission{Path: text.Abbreviate(path, maxReportedLength), Why: why})
+	}
 }
 
 // path returns where a file belongs on this member.

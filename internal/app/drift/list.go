@@ -2,12 +2,14 @@ package drift
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 
 	"hacluster/internal/app/installation"
 	"hacluster/internal/base/fsutil"
@@ -18,7 +20,31 @@ const (
 	maxFiles    = 10_000 // For each group.
 	maxVisited  = 10 * maxFiles
 	maxKeyBytes = 150 * maxFiles // The names of all files, which must fit into one message.
+	// reservedFiles is what the installations may have beyond maxFiles, so that no table can displace them.
+	reservedFiles = 1_000
+	// maxOmittedBytes limits the paths that one listing omits one by one.
+	maxOmittedBytes = 64 << 10
 )
+
+// These are the reasons of an Omission.
+const (
+	whyTooManyFiles = "too many files"
+	whyForeignLink  = "a link that does not belong to root"
+	whyDenied       = "the service cannot read it"
+)
+
+// explainLasting returns the reason of an Omission for an error that another attempt would not cure, or "".
+func explainLasting(err error) string {
+	switch {
+	case errors.Is(err, servicefs.ErrTooManyEntries):
+		return whyTooManyFiles
+	case errors.Is(err, fsutil.ErrForeignLink):
+		return whyForeignLink
+	case servicefs.IsDenied(err):
+		return whyDenied
+	}
+	return ""
+}
 
 // fileSet selects the files of a table or of an installation.
 type fileSet struct {
@@ -27,19 +53,11 @@ type fileSet struct {
 	isAutomatic bool
 }
 
-// tolerates reports whether the comparison continues after an error.
-func (f fileSet) tolerates(err error) bool { return f.isAutomatic && servicefs.IsDenied(err) }
-
-var errTooManyFiles = fmt.Errorf("more than %d files are selected for comparison. Select fewer files, or exclude some "+
-	"with `exclude`", maxFiles)
-
 // fileSystem returns the access to the files. On Windows, links must stay within the configured directories.
 func (f Files) fileSystem(files servicefs.FS) servicefs.FS {
 	var dirs []string
 	for _, path := range f.Paths {
-		for servicefs.IsPattern(path) && path != filepath.Dir(path) {
-			path = filepath.Dir(path)
-		}
+		path = trimPatterns(path)
 		if info, err := os.Lstat(path); err != nil || info.Mode().IsRegular() {
 			path = filepath.Dir(path)
 		}
@@ -48,86 +66,126 @@ func (f Files) fileSystem(files servicefs.FS) servicefs.FS {
 	return files.Within(dirs...)
 }
 
-// list expands Paths and describes each file. A path that does not exist is included with a nil value, so that it can be
-// reported. So is a pattern whose directory does not exist.
-func (f fileSet) list(ctx context.Context, files servicefs.FS) (map[string]fs.FileInfo, error) {
-	l := &fileLister{selection: f, files: files, found: map[string]fs.FileInfo{}}
+// A listing holds the files of a fileSet.
+type listing struct {
+	// files has a nil value for a path that does not exist, so that it can be reported. The same holds for a pattern whose
+	// directory does not exist.
+	files   map[string]fs.FileInfo
+	omitted []Omission
+}
+
+// list expands Paths and describes up to limit files. It follows links only to files. What cannot be listed for a lasting
+// reason is omitted. visited counts the entries.
+func (f fileSet) list(ctx context.Context, files servicefs.FS, limit int, visited *atomic.Int64) (listing, error) {
+	l := listing{files: map[string]fs.FileInfo{}}
+	type pending struct{ root, path string }
+	var dirs []pending
+	var fileBytes, omittedBytes, entryCount int
+
+	// handle returns only the errors that end the listing. What the service cannot read is no part of its installation.
+	handle := func(at pending, err error) error {
+		why := explainLasting(err)
+		switch {
+		case err == nil, servicefs.IsMissing(err), why == whyDenied && f.isAutomatic:
+		case why == "":
+			return err
+		case omittedBytes < maxOmittedBytes:
+			l.omitted, omittedBytes = append(l.omitted, Omission{at.path, why}), omittedBytes+len(at.path)
+		case !slices.Contains(l.omitted, Omission{at.root, why}):
+			l.omitted = append(l.omitted, Omission{at.root, why})
+		}
+		return nil
+	}
+	add := func(at pending, info fs.FileInfo) {
+		if info.IsDir() {
+			dirs = append(dirs, at)
+		} else if info.Mode().IsRegular() {
+			l.files[at.path], fileBytes = info, fileBytes+len(at.path)
+		}
+	}
+	hasRoom := func(count, bytes int) bool {
+		return len(l.files)+count <= limit && fileBytes+bytes <= limit*(maxKeyBytes/maxFiles)
+	}
+
 	for _, path := range f.Paths {
 		roots := []string{path}
 		if servicefs.IsPattern(path) {
 			matches, err := files.Glob(path)
-			if err != nil && !f.tolerates(err) {
-				return nil, fmt.Errorf("%s: %w", path, err)
+			roots = slices.DeleteFunc(matches, f.isExcluded)
+			if err == nil && !hasRoom(len(roots), len(strings.Join(roots, ""))) {
+				roots, err = nil, servicefs.ErrTooManyEntries
 			}
-			roots = slices.DeleteFunc(matches, func(match string) bool { return f.isExcluded(match) })
+			if err := handle(pending{trimPatterns(path), trimPatterns(path)}, err); err != nil {
+				return l, fmt.Errorf("%s: %w", path, err)
+			}
 			if dirs, err := files.Glob(filepath.Dir(path)); err == nil && len(dirs) == 0 {
-				l.found[path] = nil
+				l.files[path] = nil
 			}
 		}
-
 		for _, root := range roots {
+			visited.Add(1)
 			info, err := files.Stat(root)
-			if servicefs.IsMissing(err) || f.tolerates(err) {
-				l.found[root] = nil
+			if err == nil {
+				add(pending{root, root}, info)
 				continue
 			}
-			if err != nil {
-				return nil, err
+			if err := handle(pending{root, root}, err); err != nil {
+				return l, err
 			}
-			if err := l.addTree(ctx, root, ".", info); err != nil {
-				return nil, err
+			l.files[root] = nil
+		}
+	}
+
+	// The walk is breadth-first, so that one crowded tree does not use up the limit before the top of the others is read.
+	for ; len(dirs) > 0; dirs = dirs[1:] {
+		if ctx.Err() != nil {
+			return l, ctx.Err()
+		}
+		dir := dirs[0]
+		visited.Add(1)
+		var entries []fs.FileInfo
+		err := error(servicefs.ErrTooManyEntries)
+		if entryCount <= maxVisited {
+			entries, err = files.ReadDir(dir.path)
+		}
+		entryCount += len(entries)
+		entries = slices.DeleteFunc(entries, func(e fs.FileInfo) bool { return f.isExcluded(filepath.Join(dir.path, e.Name())) })
+		bytes := 0
+		for _, e := range entries {
+			bytes += len(dir.path) + len(e.Name())
+		}
+		if err == nil && !hasRoom(len(entries), bytes) {
+			entries, err = nil, servicefs.ErrTooManyEntries
+		}
+		if err := handle(dir, err); err != nil {
+			return l, err
+		}
+
+		for _, info := range entries {
+			at := pending{dir.root, filepath.Join(dir.path, info.Name())}
+			if info.Mode()&fs.ModeSymlink == 0 {
+				add(at, info)
+				continue
+			}
+			visited.Add(1)
+			target, err := files.Stat(at.path)
+			if err == nil && !target.IsDir() {
+				add(at, target)
+			}
+			if err := handle(at, err); err != nil {
+				return l, err
 			}
 		}
 	}
-	return l.found, nil
+	return l, nil
 }
 
-// fileLister collects files from several directory trees under a common limit.
-type fileLister struct {
-	selection fileSet
-	files     servicefs.FS
-	found     map[string]fs.FileInfo
-	visited   int // Includes directories and excluded files.
-}
-
-// addTree adds the regular files at or below the entry relPath of root. It follows links only to files.
-func (l *fileLister) addTree(ctx context.Context, root, relPath string, info fs.FileInfo) error {
-	path := filepath.Join(root, relPath)
-	l.visited++
-	switch {
-	case ctx.Err() != nil:
-		return ctx.Err()
-	case len(l.found) > maxFiles, l.visited > maxVisited:
-		return errTooManyFiles
-	case relPath != "." && l.selection.isExcluded(path):
-		return nil
+// trimPatterns returns the part of a path before its first wildcard.
+func trimPatterns(path string) string {
+	for servicefs.IsPattern(path) && path != filepath.Dir(path) {
+		path = filepath.Dir(path)
 	}
-
-	var entries []fs.FileInfo
-	var err error
-	switch {
-	case info.IsDir():
-		entries, err = l.files.ReadDir(path)
-	case info.Mode()&fs.ModeSymlink != 0:
-		info, err = l.files.Stat(path)
-	}
-	// A link may be broken, or an entry may be removed during the walk.
-	if servicefs.IsMissing(err) || l.selection.tolerates(err) {
-		return nil
-	}
-	if err != nil {
-		return err
-	}
-
-	if info.Mode().IsRegular() {
-		l.found[path] = info
-	}
-	for _, e := range entries {
-		if err := l.addTree(ctx, root, filepath.Join(relPath, e.Name()), e); err != nil {
-			return err
-		}
-	}
-	return nil
+	return path
 }
 
 // automaticSet returns the selection for the paths of an installation. The exceptions of all tables apply.

@@ -19,15 +19,19 @@ import (
 // This file decides when a member compares its files, and turns the results into its report.
 
 const (
-	scanInterval  = time.Minute
-	retryInterval = 500 * time.Millisecond
+	scanInterval = time.Minute
+	// filesPerScanInterval is the number of unpacked files for which the scans wait another scanInterval. An idle member then
+	// uses about the same processor time for any application.
+	filesPerScanInterval = 15_000
+	maxScanDelay         = 5 * time.Minute
+	retryInterval        = 500 * time.Millisecond
 	// settleDelay keeps a comparison from competing with a move or with the start of the agent.
 	settleDelay = time.Second
 	// confirmingScans is the number of scans that must find a difference before it causes a warning. One scan may catch
 	// an administrator who copies a file to one member after the other.
 	confirmingScans = 2
 	// failedScanThreshold is the number of consecutive failed scans that causes a warning. Single failures
-	// are normal while a new WAR file is hashed or during a failover.
+	// are normal during a failover.
 	failedScanThreshold = 3
 	// These limits protect the heartbeats, because the service chooses the names of files.
 	maxFilesInReport  = 3
@@ -93,7 +97,7 @@ func (det *Detector) Loop(ctx context.Context) {
 	defer tasks.Wait()
 	tasks.Go(func() { det.saveHistories(ctx) })
 	tasks.Go(func() {
-		for clock.Sleep(ctx, scanInterval) {
+		for clock.Sleep(ctx, det.nextScanDelay()) {
 			det.Scan(ctx)
 		}
 	})
@@ -119,7 +123,7 @@ func (det *Detector) Loop(ctx context.Context) {
 			for _, peer := range det.listPeers(&st, g.name) {
 				tasks.Go(func() {
 					if isUrgent || clock.Sleep(ctx, settleDelay) {
-						det.refresh(ctx, g, peer, false)
+						det.refresh(ctx, g, peer, forOccasion)
 					}
 				})
 			}
@@ -127,14 +131,31 @@ func (det *Detector) Loop(ctx context.Context) {
 	}
 }
 
-// Compare compares the files of one group with those of another member now. An empty peer means the owner.
+// nextScanDelay returns the time until the next scan. A planned move may be waiting for the scan after a failure.
+func (det *Detector) nextScanDelay() time.Duration {
+	det.mu.Lock()
+	defer det.mu.Unlock()
+	files := 0
+	for _, g := range det.groups { // order-free: a sum
+		files += g.checkedFiles
+		for _, r := range g.results { // order-free: any failure counts
+			if r.report.Error != "" {
+				return scanInterval
+			}
+		}
+	}
+	return min(scanInterval*time.Duration(1+files/filesPerScanInterval), maxScanDelay)
+}
+
+// Compare compares the files of one group with those of another member now. An empty peer means the owner. While a member
+// is hashing changed files, the result is its progress.
 func (det *Detector) Compare(ctx context.Context, group, peer string) Report {
 	st, _ := det.cfg.Cluster.State()
 	g, peer := det.findGroup(group), cmp.Or(peer, st.Groups[group].Owner)
 	if g == nil || !slices.Contains(det.listPeers(&st, group), peer) {
 		return Report{}
 	}
-	return det.refresh(ctx, g, peer, false)
+	return det.refresh(ctx, g, peer, forCaller)
 }
 
 // Scan compares all groups with all other members, and updates the warnings. It returns the differences from the owners.
@@ -146,7 +167,7 @@ func (det *Detector) Scan(ctx context.Context) (all Report) {
 		var tasks sync.WaitGroup
 		for _, peer := range det.listPeers(&st, g.name) {
 			tasks.Go(func() {
-				if report := det.refresh(ctx, g, peer, true); peer == owner {
+				if report := det.refresh(ctx, g, peer, forScan); peer == owner {
 					all.Add(report)
 				}
 			})
@@ -162,30 +183,80 @@ func (det *Detector) Scan(ctx context.Context) (all Report) {
 	return all
 }
 
+// A purpose says who waits for a comparison.
+type purpose int
+
+const (
+	forScan     purpose = iota // The next scan is soon enough for another attempt.
+	forOccasion                // A planned move may wait for the member's report.
+	forCaller                  // A command waits for the result, and shows the progress.
+)
+
+// waitingComparisons describes the comparisons with one member that wait for a reading.
+type waitingComparisons struct {
+	count    int
+	progress cluster.FileProgress
+}
+
 // refresh compares a group with another member and stores the result.
-func (det *Detector) refresh(ctx context.Context, g *group, peer string, isScan bool) Report {
+func (det *Detector) refresh(ctx context.Context, g *group, peer string, why purpose) Report {
 	st, _ := det.cfg.Cluster.State()
-	request := st.Groups[g.name].ConfirmationRequest.Number
+	request, isScan := st.Groups[g.name].ConfirmationRequest.Number, why == forScan
 	det.mu.Lock()
 	det.comparisons++
 	number := det.comparisons
 	det.mu.Unlock()
 
-	// A planned move proceeds if the comparison fails, so only a scan gives up after the first attempt.
-	bounded, cancel := context.WithTimeout(ctx, cluster.FileComparisonTimeout)
-	defer cancel()
-	report, err := det.compareWith(bounded, g, peer)
-	for !isScan && isTemporary(err) && clock.Sleep(bounded, retryInterval) {
-		report, err = det.compareWith(bounded, g, peer)
+	var report Report
+	var err error
+	isWaiting := false
+	for patience, giveUpAt := minPatience, time.Now().Add(cluster.FileComparisonTimeout); ; {
+		report, err = det.compareWith(ctx, g, peer, patience)
+		progress := findProgress(err)
+		if !progress.IsReading() {
+			if isScan || !isTemporary(err) || time.Now().After(giveUpAt) || !clock.Sleep(ctx, retryInterval) {
+				break
+			}
+			continue
+		}
+
+		// The progress stays in the report until the result takes its place. The leader would take a gap for a hang.
+		det.mu.Lock()
+		waiting := g.waiting[peer]
+		if !isWaiting {
+			waiting.count, isWaiting = waiting.count+1, true
+		}
+		waiting.progress = progress
+		g.waiting[peer] = waiting
+		det.mu.Unlock()
+		det.cfg.OnChange()
+
+		isHashing := progress.ReadMB > 0
+		if isHashing {
+			patience, giveUpAt = minPatience, time.Now().Add(cluster.FileComparisonTimeout)
+		} else {
+			patience = min(2*patience, maxPatience)
+		}
+		st, _ := det.cfg.Cluster.State()
+		isSuperseded := why == forOccasion && waiting.count > 1 && st.Groups[g.name].ConfirmationRequest.Number > request
+		hasTimeLeft := ctx.Err() == nil && limitPatience(ctx, patience) >= minPatience
+		if isSuperseded || !hasTimeLeft || why == forCaller && isHashing {
+			break
+		}
 	}
 
 	det.mu.Lock()
+	if waiting := g.waiting[peer]; isWaiting {
+		waiting.count--
+		g.waiting[peer] = waiting
+	}
 	r := g.results[peer]
 	switch {
 	case number < r.number: // A later comparison has finished first.
+	case findProgress(err).IsReading():
 	case err == nil:
 		r = summarize(report.Differences, r.scans, isScan)
-		r.number, r.report.Request = number, request
+		r.number, r.report.Request, r.report.Omitted = number, request, describeOmissions(report.Omitted)
 
 	// The known differences probably still exist. After a failover, they are all that the new owner knows.
 	case isScan:
@@ -198,18 +269,35 @@ func (det *Detector) refresh(ctx context.Context, g *group, peer string, isScan 
 	det.cfg.OnChange()
 
 	if err != nil {
-		report.Differences = []Difference{{Group: g.name, Node: det.cfg.Node, Owner: peer, Kind: NotCompared, Why: err.Error()}}
+		report.Differences = []Difference{{Group: g.name, Node: det.cfg.Node, Owner: peer, Kind: NotCompared, Why: err.Error(),
+			Progress: findProgress(err)}}
 	}
 	return report
 }
 
-// Summarize returns what a member reports if a comparison has these differences.
-func Summarize(all []Difference) cluster.FileComparison {
-	report := summarize(all, nil, false).report
-	if i := slices.IndexFunc(all, func(d Difference) bool { return d.Kind == NotCompared }); i >= 0 {
-		report.Error = all[i].Why
+// Summarize returns what a member reports after a comparison with this result.
+func (r Report) Summarize() cluster.FileComparison {
+	summary := summarize(r.Differences, nil, false).report
+	summary.Omitted = describeOmissions(r.Omitted)
+	for _, d := range r.Differences {
+		if d.Kind == NotCompared && d.Progress.IsReading() {
+			summary.Progress = d.Progress
+		} else if d.Kind == NotCompared {
+			summary.Error = d.Why
+		}
 	}
-	return report
+	return summary
+}
+
+// describeOmissions returns FileComparison.Omitted.
+func describeOmissions(all []Omission) (described []string) {
+	for _, o := range all[:min(len(all), maxFilesInReport)] {
+		described = append(described, o.String())
+	}
+	if len(all) > len(described) {
+		described = append(described, "and more that `hactl config drift` lists")
+	}
+	return described
 }
 
 // summarize reduces the differences from one member to what the heartbeats carry.
@@ -335,9 +423,15 @@ func (det *Detector) FileReport(group string) cluster.FileReport {
 		return cluster.FileReport{}
 	}
 
-	report := cluster.FileReport{IsCompared: true, NeedsManualCopy: isWindows, Peers: map[string]cluster.FileComparison{}}
+	report := cluster.FileReport{IsCompared: true, ReportsProgress: true, NeedsManualCopy: isWindows, Peers: map[string]cluster.FileComparison{}}
 	for peer, r := range g.results {
 		report.Peers[peer] = r.report
+	}
+	for peer, waiting := range g.waiting {
+		if c := report.Peers[peer]; waiting.count > 0 {
+			c.Progress = waiting.progress
+			report.Peers[peer] = c
+		}
 	}
 	return report
 }

@@ -1,9 +1,9 @@
 package drift
 
 import (
+	"archive/zip"
 	"context"
 	"errors"
-	"fmt"
 	"io/fs"
 	"maps"
 	"path/filepath"
@@ -28,13 +28,13 @@ const (
 	packageSettleTime = 30 * time.Minute
 )
 
-// reader reads the files of one group, and hashes only those that have changed. Its guard protects all of its fields.
+// reader reads the files of one group, and hashes only those that have changed. Its guard protects the fields after meter.
 type reader struct {
 	guard   fsutil.HangGuard
+	meter   progressMeter
 	differ  []Selector
 	cache   map[string]fileDigest // by key
-	edits   installation.EditScanner
-	crowded map[string]bool // the directories with more than maxDirectoryEntries, by key
+	crowded map[string]bool       // the directories with more than maxDirectoryEntries, by key
 	latest  *reading
 }
 
@@ -70,14 +70,20 @@ func (r *reader) addTable(ctx context.Context, out *reading, files servicefs.FS,
 	if len(table.Paths) > 0 && !slices.Contains(out.Sources, "") {
 		out.Sources = append(out.Sources, "")
 	}
-	found, err := fileSet{Files: table}.list(ctx, files)
+	found, err := fileSet{Files: table}.list(ctx, files, maxFiles-len(out.Files), &r.meter.steps)
 	if err != nil {
 		return err
 	}
-
-	for path, info := range found {
+	for _, o := range found.omitted {
+		out.omit(FileID{Name: o.Path}.key(), o.Why)
+	}
+	for _, path := range slices.Sorted(maps.Keys(found.files)) {
 		key := FileID{Name: path}.key()
-		file, err := r.describe(ctx, out, files, key, info)
+		file, err := r.describe(ctx, out, files, key, found.files[path])
+		if why := explainLasting(err); why != "" {
+			out.omitFile(key, why)
+			continue
+		}
 		if err != nil {
 			return err
 		}
@@ -87,15 +93,12 @@ func (r *reader) addTable(ctx context.Context, out *reading, files servicefs.FS,
 	return nil
 }
 
-var errRefusedDir = errors.New("the path has a junction or link, or SYSTEM may not read it. Name the real directory in Tomcat's " +
-	"settings, or list it in `exclude`")
-
 // addInstallation adds the files and versions of one service.
 func (r *reader) addInstallation(ctx context.Context, out *reading, in installation.Installation) error {
 	// Two members that see none of their applications would appear to be equal.
 	for _, dir := range in.RefusedDirs {
 		if !isExcludedWithParents(out.tables, dir) {
-			return fmt.Errorf("cannot read %s: %w", dir, errRefusedDir)
+			out.omit(installedKey(in, dir), "a junction or link, or SYSTEM may not read it")
 		}
 	}
 
@@ -107,14 +110,20 @@ func (r *reader) addInstallation(ctx context.Context, out *reading, in installat
 		}
 	}
 
-	found, err := automaticSet(out.tables, in.Paths).list(ctx, in.Files)
+	listed, err := automaticSet(out.tables, in.Paths).list(ctx, in.Files, maxFiles+reservedFiles-len(out.Files), &r.meter.steps)
 	if err != nil {
 		return err
 	}
+	for _, o := range listed.omitted {
+		out.omit(installedKey(in, o.Path), o.Why)
+	}
+	found := listed.files
 	for _, app := range in.Applications {
 		isData := app.IsStatic && isExcludedWithParents(out.tables, app.Source) // A <Context> can publish uploads.
 		if app.Form == installation.FormDirectory && !isData && !IsExcluded(out.tables, app.Source) {
-			r.listProgramFiles(out, in, app.Source, found)
+			if err := r.listProgramFiles(out, in, app.Source, found); err != nil {
+				return err
+			}
 		}
 	}
 
@@ -161,7 +170,7 @@ func (r *reading) keyOf(in installation.Installation, path string) string {
 }
 
 // listProgramFiles adds the code and the settings of an application that has no WAR file to found.
-func (r *reader) listProgramFiles(out *reading, in installation.Installation, root string, found map[string]fs.FileInfo) {
+func (r *reader) listProgramFiles(out *reading, in installation.Installation, root string, found map[string]fs.FileInfo) error {
 	remaining := maxApplicationEntries
 	for queue := []string{"."}; len(queue) > 0; {
 		relDir := queue[0]
@@ -170,22 +179,29 @@ func (r *reader) listProgramFiles(out *reading, in installation.Installation, ro
 		key := installedKey(in, dir)
 
 		if len(out.Skipped) >= maxSkippedDirectories {
-			out.Skipped[installedKey(in, root)] = true
-			return
+			out.omit(installedKey(in, root), whyTooManyFiles)
+			return nil
 		}
 		isTooDeep := len(relDir) > maxRelativeDirBytes
 		if r.crowded[key] || isTooDeep || remaining <= 0 || len(out.Files)+len(found) > maxApplicationFiles {
-			out.Skipped[key] = true
+			out.omit(key, whyTooManyFiles)
 			continue
 		}
+		r.meter.steps.Add(1)
 		entries, err := in.Files.ReadDir(dir)
 		if servicefs.IsMissing(err) {
 			continue
 		}
 		r.crowded[key] = len(entries) > maxDirectoryEntries || errors.Is(err, servicefs.ErrTooManyEntries)
-		if err != nil || r.crowded[key] {
-			out.Skipped[key] = true
+		if r.crowded[key] {
+			err = servicefs.ErrTooManyEntries
+		}
+		if why := explainLasting(err); why != "" {
+			out.omit(key, why)
 			continue
+		}
+		if err != nil {
+			return err
 		}
 
 		remaining -= len(entries)
@@ -203,6 +219,7 @@ func (r *reader) listProgramFiles(out *reading, in installation.Installation, ro
 			}
 		}
 	}
+	return nil
 }
 
 // addEdits adds the files of an unpacked application that no longer match its WAR file.
@@ -215,17 +232,25 @@ func (r *reader) addEdits(ctx context.Context, out *reading, in installation.Ins
 	archive.Unpacked = installedKey(in, app.Unpacked)
 	out.Files[archiveKey] = archive
 
-	// The WAR file may be half copied, which its own checksum shows.
-	edits, err := r.edits.Edits(ctx, in.Files, app)
-	if err != nil || len(edits) > maxDirectoryEntries {
+	edits, checked, err := installation.FindEdits(ctx, in.Files, app)
+	out.checkedFiles += checked
+	edits = slices.DeleteFunc(edits, func(e installation.Edit) bool { return IsExcludedBelow(out.tables, app.Unpacked, e.Path) })
+	why := explainLasting(err)
+	switch {
+	case errors.Is(err, zip.ErrFormat): // The WAR file may be half copied, which its own checksum shows.
 		out.Skipped[archive.Unpacked] = true
-		return ctx.Err()
+		return nil
+	case errors.Is(err, installation.ErrArchiveTooLarge), len(edits) > maxDirectoryEntries:
+		why = whyTooManyFiles
+	case why == "" && err != nil && !servicefs.IsMissing(err):
+		return err
+	}
+	if why != "" {
+		out.omit(archive.Unpacked, why)
+		return nil
 	}
 
 	for _, edit := range edits {
-		if IsExcludedBelow(out.tables, app.Unpacked, edit.Path) {
-			continue
-		}
 		key := installedKey(in, edit.Path)
 		info, err := in.Files.Stat(edit.Path)
 		if err != nil || !info.Mode().IsRegular() {
@@ -234,6 +259,9 @@ func (r *reader) addEdits(ctx context.Context, out *reading, in installation.Ins
 		file, err := r.describeInstalled(ctx, out, in, key, info)
 		if err != nil {
 			return err
+		}
+		if out.skips(key) {
+			continue
 		}
 		if file.Sum == absent {
 			file = File{Sum: removed, changeTime: out.began}
@@ -250,22 +278,27 @@ func (r *reader) describeInstalled(ctx context.Context, out *reading, in install
 	if servicefs.IsDenied(err) {
 		return File{Sum: unreadable}, nil
 	}
+	if errors.Is(err, servicefs.ErrTooManyEntries) {
+		out.omitFile(key, whyTooManyFiles)
+		return File{}, nil
+	}
 	return file, err
 }
 
 // describe returns the entry for a file, and reads the file only if its metadata has changed. info is nil if it is absent.
 func (r *reader) describe(ctx context.Context, out *reading, files servicefs.FS, key string, info fs.FileInfo) (File, error) {
-	out.keyBytes += len(key)
-	if len(out.Files) >= maxFiles || out.keyBytes > maxKeyBytes {
-		return File{}, errTooManyFiles
+	r.meter.steps.Add(1)
+	if len(out.Files) >= maxFiles+reservedFiles || out.keyBytes+len(key) > maxKeyBytes+maxKeyBytes/maxFiles*reservedFiles {
+		return File{}, servicefs.ErrTooManyEntries
 	}
+	out.keyBytes += len(key)
 	if info == nil {
 		return File{}, nil
 	}
 
 	path := out.path(key)
 	digest, isCached := r.cache[key]
-	if !isCached || !digest.isCurrent(info) {
+	if !isCached || digest.stamp != fsutil.StampOf(info) {
 		previous := digest
 		var err error
 		digest, err = digestFile(ctx, files, path, info, r.differ)
@@ -287,6 +320,9 @@ func (r *reader) describe(ctx context.Context, out *reading, files servicefs.FS,
 		digest.packageCheckedAt = out.began
 	}
 	r.cache[key] = digest
+	if info.Size() > maxHashedBytes {
+		out.noteOmission(path, "it is larger than 1 GiB, so only its size is compared")
+	}
 
 	changeTime := slices.MaxFunc([]time.Time{digest.changeTime, digest.changedAfter}, time.Time.Compare)
 	isOptional := func(in installation.Installation) bool { return in.IsOptional(path) }

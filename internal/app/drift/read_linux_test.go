@@ -28,3 +28,21 @@ func TestFileInRestrictedDirectoryIsPrivate(t *testing.T) {
 		}
 	}
 }
+
+func TestForeignLinkIsOmittedAndTheRestIsCompared(t *testing.T) {
+	if os.Geteuid() != 0 {
+		t.Skip("needs root")
+	}
+	owner, standby := newPair(t, testFiles)
+	standby.write(t, "webapps/link", "x")
+	owner.write(t, "webapps/new.war", "PK\x00")
+	link := filepath.Join(owner.dir, "webapps/link")
+	if err := errors.Join(os.Symlink("/etc/shadow", link), os.Lchown(link, 54321, 54321)); err != nil {
+		t.Fatal(err)
+	}
+
+	got := standby.detector.Compare(t.Context(), "idm", "n1")
+	if len(got.Differences) != 1 || got.Differences[0].Kind != Missing || len(got.Omitted) != 1 || filepath.Base(got.Omitted[0].Path) != "link" {
+		t.Errorf("unexpected result %+v", got)
+	}
+}

@@ -9,12 +9,14 @@ import (
 	"runtime"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"hacluster/internal/base/fsutil"
 	"hacluster/internal/base/servicefs"
+	"hacluster/internal/core/cluster"
 	"hacluster/internal/core/incident/incidenttest"
 )
 
@@ -25,7 +27,8 @@ func TestHungFileSystemDoesNotBlockCallers(t *testing.T) {
 		_, standby := newPair(t, testFiles)
 		hangs, ctx := make(chan struct{}), t.Context()
 		r := standby.detector.findGroup("idm").reader
-		for range 3 {
+		r.meter.begin()
+		for range 15 {
 			wait, cancel := context.WithTimeout(ctx, time.Second)
 			if _, err := fsutil.RunGuarded(wait, r.guard, func() any { return <-hangs }); err == nil {
 				t.Error("a hung read returned no error")
@@ -121,7 +124,7 @@ func TestListStopsOnCancel(t *testing.T) {
 	_, standby := newPair(t, testFiles)
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if _, err := (fileSet{Files: Files{Paths: []string{standby.dir}}}).list(ctx, servicefs.FS{}); err == nil {
+	if _, err := (fileSet{Files: Files{Paths: []string{standby.dir}}}).list(ctx, servicefs.FS{}, maxFiles, new(atomic.Int64)); err == nil {
 		t.Error("list ignored the canceled context")
 	}
 }
@@ -140,5 +143,53 @@ func TestChecksumsOnlySkipsDisplayValues(t *testing.T) {
 		if !reflect.DeepEqual(sums, shown) {
 			t.Errorf("%s: %+v, want %+v", name, sums, shown)
 		}
+	}
+}
+
+func TestLongReadingReportsProgressUntilItHasAResult(t *testing.T) {
+	for _, where := range []string{"n1", "n2"} {
+		synctest.Test(t, func(t *testing.T) {
+			owner, standby := newPair(t, testFiles)
+			owner.write(t, "webapps/new.war", "PK\x00")
+			r := map[string]*node{"n1": owner, "n2": standby}[where].detector.findGroup("idm").reader
+			r.guard <- struct{}{}
+			r.meter.begin()
+			go standby.detector.refresh(t.Context(), standby.detector.findGroup("idm"), "n1", forOccasion)
+
+			readFor := func(duration time.Duration) cluster.FileComparison {
+				for range duration / time.Second {
+					time.Sleep(time.Second)
+					r.meter.steps.Add(1)
+				}
+				return standby.detector.FileReport("idm").Peers["n1"]
+			}
+			if got := readFor(time.Minute); got.Progress != (cluster.FileProgress{Node: where}) || got.Error != "" {
+				t.Errorf("after a minute: %+v", got)
+			}
+			if got := readFor(slowReadingTime); !got.Progress.IsSlow || got.Error != "" {
+				t.Errorf("after minutes: %+v", got)
+			}
+			<-r.guard
+			if got := readFor(time.Second); got.Progress.IsReading() || len(got.Behind) != 1 {
+				t.Errorf("at the end: %+v", got)
+			}
+		})
+	}
+}
+
+func TestCrowdedDirectoryIsOmittedAndTheRestIsCompared(t *testing.T) {
+	owner, standby := newPair(t, testFiles)
+	standby.write(t, "webapps/uploads/0", "x")
+	for i := range maxFiles {
+		owner.write(t, fmt.Sprint("webapps/uploads/", i), "")
+	}
+	owner.write(t, "webapps/new.war", "PK\x00")
+
+	got := standby.detector.Compare(t.Context(), "idm", "n1").Summarize()
+	if len(got.Behind) != 1 || got.More != 0 || got.Error != "" || len(got.Omitted) != 1 || !strings.Contains(got.Omitted[0], "uploads (too many files)") {
+		t.Errorf("unexpected result %+v", got)
+	}
+	if a := owner.detector.HandleRequest(t.Context(), Request{Group: "idm", WantsInventory: true}); a.Error == "" {
+		t.Error("version 2.1 would take the omitted files for missing ones")
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 
+	"hacluster/internal/app/installation"
 	"hacluster/internal/base/fsutil"
 	"hacluster/internal/core/cluster"
 )
@@ -21,6 +22,8 @@ type historyFile struct {
 // LoadHistory reads what the previous process has recorded. Call it before any other method. previous is the
 // state that the previous process has left.
 func (det *Detector) LoadHistory(previous cluster.State) {
+	installation.LoadChecksums(det.cfg.ChecksumFile)
+
 	var stored historyFile
 	text, err := os.ReadFile(det.cfg.HistoryFile)
 	if err == nil {
@@ -64,6 +67,9 @@ func (det *Detector) saveHistories(ctx context.Context) {
 			det.cfg.Log.Warn("failed to save the history of the compared files; it will be retried", "err", err)
 		}
 		hasFailed = err != nil
+		if err := installation.SaveChecksums(det.cfg.ChecksumFile); err != nil {
+			det.cfg.Log.Debug("failed to save the checksums of the compared files", "err", err) // That only costs time.
+		}
 	}
 }
 

@@ -12,11 +12,14 @@ import (
 // addUnitFiles adds the files that systemd reads for a service. The service itself may be unable to read them.
 func (r *reader) addUnitFiles(ctx context.Context, out *reading, in installation.Installation) error {
 	in.Files = servicefs.ForConfiguredPaths(in.User)
-	found, err := automaticSet(out.tables, in.UnitFiles).list(ctx, in.Files)
+	found, err := automaticSet(out.tables, in.UnitFiles).list(ctx, in.Files, maxFiles+reservedFiles-len(out.Files), &r.meter.steps)
 	if err != nil {
 		return err
 	}
-	for path, info := range found {
+	for _, o := range found.omitted {
+		out.omit(installedKey(in, o.Path), o.Why)
+	}
+	for path, info := range found.files {
 		key := out.keyOf(in, path)
 		if info == nil || out.Files[key].IsListed {
 			continue
@@ -25,7 +28,9 @@ func (r *reader) addUnitFiles(ctx context.Context, out *reading, in installation
 		if err != nil {
 			return err
 		}
-		out.Files[key] = file
+		if file.Sum != absent {
+			out.Files[key] = file
+		}
 	}
 	return nil
 }

@@ -6,16 +6,13 @@ import (
 	"encoding/binary"
 	"errors"
 	"io"
-	"path/filepath"
 	"slices"
-	"strings"
 
 	"hacluster/internal/base/servicefs"
 )
 
 // These limits bound the memory that an archive of the service can take.
 const (
-	maxArchiveBytes     = 2 << 30
 	maxArchiveReadBytes = 8 << 20 // enough for the names of about 60,000 files
 	maxArchiveEntries   = 400_000
 )
@@ -58,7 +55,7 @@ func OpenArchive(files servicefs.FS, name string) (archive *zip.Reader, _ io.Clo
 		return nil, nil, err
 	}
 	info, err := file.Stat()
-	if err == nil && info.Size() > maxArchiveBytes {
+	if err == nil && info.Size() > MaxArchiveBytes {
 		err = ErrArchiveTooLarge
 	}
 	if err == nil {
@@ -71,16 +68,14 @@ func OpenArchive(files servicefs.FS, name string) (archive *zip.Reader, _ io.Clo
 	return archive, file, nil
 }
 
-// listArchive returns the files that Tomcat unpacks from a WAR file, in their order. They cannot be opened.
-func listArchive(files servicefs.FS, name string) ([]*zip.File, error) {
+// listArchive is ListEntries for the name of a WAR file.
+func listArchive(files servicefs.FS, name string) ([]ArchiveEntry, error) {
 	archive, file, err := OpenArchive(files, name)
 	if err != nil {
 		return nil, err
 	}
 	defer file.Close()
-	return slices.DeleteFunc(archive.File, func(f *zip.File) bool {
-		return !filepath.IsLocal(f.Name) || strings.HasSuffix(f.Name, "/") || f.Name == WARTracker
-	}), nil
+	return ListEntries(archive), nil
 }
 
 // readEntry returns the beginning of a file in an archive, or nil if it cannot be read.

@@ -1,6 +1,7 @@
 package installation
 
 import (
+	"archive/zip"
 	"cmp"
 	"io/fs"
 	"maps"
@@ -152,6 +153,11 @@ func (in Installation) isFromUpstreamArchive(info fs.FileInfo) bool {
 	}
 
 	// A tool may have given all files another common time. The entries of the jar have the build time, without a time zone.
-	entries, _ := listArchive(in.Files, jar)
-	return len(entries) > 0 && entries[0].Modified.Sub(info.ModTime()).Abs() < 24*time.Hour
+	archive, file, err := OpenArchive(in.Files, jar)
+	if err != nil {
+		return false
+	}
+	defer file.Close()
+	first := slices.IndexFunc(archive.File, func(f *zip.File) bool { return !strings.HasSuffix(f.Name, "/") })
+	return first >= 0 && archive.File[first].Modified.Sub(info.ModTime()).Abs() < 24*time.Hour
 }

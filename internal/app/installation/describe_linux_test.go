@@ -244,7 +244,7 @@ func TestIsPackaged(t *testing.T) {
 			t.Errorf("%s: want %t", name, isPackaged)
 		}
 	}
-	if got := parseRPMFiles("tomcat  /etc\ntomcat 1 /etc/a\ntomcat 2 /etc/b\nshop 3 /etc/b\n", "/etc/b"); !slices.Equal(got, []string{"2"}) {
+	if got := parseRPMFiles("tomcat  /etc\ntomcat 1 /etc/a\ntomcat 2 /etc/b\nshop 3 /etc/b\n")["/etc/b"]; !slices.Equal(got, []string{"2"}) {
 		t.Errorf("digests from RPM: %q", got)
 	}
 }

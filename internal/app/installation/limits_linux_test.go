@@ -64,7 +64,7 @@ func TestLongDirectoryIsNotRepeatedForEachEntry(t *testing.T) {
 	}
 	base := tree{"a.war": war.pack()}.writeTo(t, t.TempDir())
 	app := Application{Source: base + "/a.war", Unpacked: base + strings.Repeat("/"+strings.Repeat("d", 200), 5)}
-	expectAllocationBelow(t, 30, func() { _, _ = new(EditScanner).compare(t.Context(), servicefs.FS{}, app) })
+	expectAllocationBelow(t, 30, func() { _, _, _ = compareUnpacked(t.Context(), servicefs.FS{}, app) })
 }
 
 func TestLongHostNameIsNotRepeatedForEachApplication(t *testing.T) {

@@ -15,9 +15,9 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"syscall"
 	"time"
 
+	"hacluster/internal/base/fsutil"
 	"hacluster/internal/base/proc"
 	"hacluster/resources"
 )
@@ -69,11 +69,7 @@ func (in Installation) IsPackaged(path string) bool {
 		return true
 	}
 
-	// The service's user must not be able to cause thousands of queries.
-	belongsToRoot := info.Sys().(*syscall.Stat_t).Uid == 0
-	isInConf := filepath.Dir(filepath.Dir(realPath)) == "/etc"
-	mayBeFromRPM := belongsToRoot || isInConf
-	return mayBeFromRPM && hasDigest(file, sha256.New(), queryRPM(realPath))
+	return hasDigest(file, sha256.New(), rpmPackages.lookUp(realPath))
 }
 
 // IsOptional reports whether an administrator decides if a packaged file exists, as with the links of a2enmod or a link to
@@ -101,26 +97,68 @@ func hasDigest(file *os.File, sum hash.Hash, digests []string) bool {
 	return err == nil && slices.Contains(digests, hex.EncodeToString(sum.Sum(nil)))
 }
 
-// queryRPM returns the SHA-256 that the RPM database has for a file of a server's package.
-func queryRPM(path string) []string {
-	const program = "/usr/bin/rpm"
-	if resources.IsProgramMissing(program) {
-		return nil
+// readStamps returns the stamps of those of the named files in dir that exist.
+func readStamps(dir string, names ...string) (stamps []fsutil.Stamp) {
+	for _, name := range names {
+		if info, err := os.Stat(filepath.Join(dir, name)); err == nil {
+			stamps = append(stamps, fsutil.StampOf(info))
+		}
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
-	defer cancel()
-	const format = `[%{=NAME} %{FILEDIGESTS} %{FILENAMES}\n]`
-	return parseRPMFiles(proc.Output(ctx, maxFileBytes, program, "--query", "--queryformat", format, "--file", path), path)
+	return stamps
 }
 
-func parseRPMFiles(output, path string) (digests []string) {
+// rpmIndex holds the SHA-256 digests that the RPM database has for the files of servers. It starts rpm once after each
+// change of that database, and once for each shared jar, of which the service's user cannot create any.
+type rpmIndex struct {
+	dir   string                      // Contains the database.
+	query func(args ...string) string // Runs rpm.
+
+	mu      sync.Mutex
+	stamps  []fsutil.Stamp // Of the database when it was read.
+	readAt  time.Time
+	digests map[string][]string
+}
+
+var rpmPackages = &rpmIndex{dir: "/var/lib/rpm", query: runRPM}
+
+func runRPM(args ...string) string {
+	const program = "/usr/bin/rpm"
+	if resources.IsProgramMissing(program) {
+		return ""
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+	defer cancel()
+	const format = `[%{=NAME} %{FILEDIGESTS} %{FILENAMES}
+]`
+	return proc.Output(ctx, maxReadBytes, program, append([]string{"--query", "--queryformat", format}, args...)...)
+}
+
+func (x *rpmIndex) lookUp(path string) []string {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+
+	// The age covers a query that has failed, and a database in another place.
+	const maxAge = time.Minute
+	stamps := readStamps(x.dir, "rpmdb.sqlite", "Packages", "Packages.db")
+	mayBeOutdated := (len(stamps) == 0 || len(x.digests) == 0) && time.Since(x.readAt) > maxAge
+	if mayBeOutdated || !slices.Equal(stamps, x.stamps) {
+		x.stamps, x.readAt = stamps, time.Now()
+		x.digests = parseRPMFiles(x.query("--all", "tomcat*", "apache2*", "httpd*", "mod_*", "php*"))
+	}
+
+	if _, isKnown := x.digests[path]; !isKnown && filepath.Dir(path)+"/" == sharedJarDir {
+		x.digests[path] = parseRPMFiles(x.query("--file", path))[path]
+	}
+	return x.digests[path]
+}
+
+// parseRPMFiles returns the digests of the servers' files and of shared jars, by path.
+func parseRPMFiles(output string) map[string][]string {
+	digests := map[string][]string{}
 	for line := range strings.Lines(output) {
 		fields := strings.Fields(line)
-		if len(fields) != 3 || fields[2] != path {
-			continue
-		}
-		if serverPackage.MatchString(fields[0]) || filepath.Dir(path)+"/" == sharedJarDir {
-			digests = append(digests, fields[1])
+		if len(fields) == 3 && (serverPackage.MatchString(fields[0]) || filepath.Dir(fields[2])+"/" == sharedJarDir) {
+			digests[fields[2]] = append(digests[fields[2]], fields[1])
 		}
 	}
 	return digests
@@ -131,7 +169,7 @@ type debianIndex struct {
 	dir string // Contains the databases.
 
 	mu      sync.Mutex
-	stamps  []fileStamp // Of the databases when they were read.
+	stamps  []fsutil.Stamp // Of the databases when they were read.
 	digests map[string][]string
 }
 
@@ -142,12 +180,7 @@ func (x *debianIndex) lookUp(path string) []string {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 
-	var stamps []fileStamp
-	for _, name := range []string{"dpkg/status", "dpkg/updates", "ucf/hashfile"} {
-		if info, err := os.Stat(filepath.Join(x.dir, name)); err == nil {
-			stamps = append(stamps, stampOf(info))
-		}
-	}
+	stamps := readStamps(x.dir, "dpkg/status", "dpkg/updates", "ucf/hashfile")
 	if slices.Equal(stamps, x.stamps) {
 		return x.digests[path]
 	}

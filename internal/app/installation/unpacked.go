@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"hacluster/internal/base/fsutil"
 	"hacluster/internal/base/servicefs"
 	"hacluster/internal/base/text"
 	"hacluster/internal/core/catalog"
@@ -19,43 +20,63 @@ import (
 // Tomcat unpacks the file again if the times differ, but never if the tracker is missing.
 const WARTracker = "META-INF/war-tracker"
 
-// unpackState says what Tomcat's next start does with the unpacked directory of an application.
-type unpackState int
+// UnpackState says what Tomcat's next start does with the unpacked directory of a WAR file.
+type UnpackState int
 
 const (
-	notUnpacked unpackState = iota // The directory is missing, or Tomcat replaces it.
-	tracked                        // Tomcat has unpacked the current WAR file.
-	untracked                      // Tomcat serves the directory, whatever the WAR file contains.
+	NotUnpacked UnpackState = iota // There is no directory.
+	Tracked                        // Tomcat has unpacked the current WAR file.
+	Stale                          // Tomcat replaces the directory.
+	Untracked                      // Tomcat serves the directory, whatever the WAR file contains.
 )
 
-func readUnpackState(files servicefs.FS, app Application) unpackState {
-	if app.Unpacked == "" {
-		return notUnpacked
+// IsServed reports whether Tomcat's next start keeps the directory.
+func (s UnpackState) IsServed() bool { return s == Tracked || s == Untracked }
+
+// FindUnpackState returns the state of the directory dir. modTime returns the modification time of a file, or false if the
+// file does not exist.
+func FindUnpackState(war, dir string, modTime func(path string) (time.Time, bool)) UnpackState {
+	if _, exists := modTime(dir); !exists {
+		return NotUnpacked
 	}
-	if _, err := files.Stat(app.Unpacked); err != nil {
-		return notUnpacked
-	}
-	tracker, err := files.Stat(filepath.Join(app.Unpacked, WARTracker))
-	if servicefs.IsMissing(err) || servicefs.IsDenied(err) {
-		return untracked
-	}
-	war, warErr := files.Stat(app.Source)
-	if err != nil || warErr != nil {
-		return notUnpacked
+	tracker, hasTracker := modTime(filepath.Join(dir, WARTracker))
+	archive, hasArchive := modTime(war)
+	if !hasTracker || !hasArchive {
+		return Untracked
 	}
 
 	// Java keeps milliseconds, but early releases of Java 8 keep only seconds.
 	for _, precision := range []time.Duration{time.Millisecond, time.Second} {
-		if tracker.ModTime().Truncate(time.Millisecond).Equal(war.ModTime().Truncate(precision)) {
-			return tracked
+		if tracker.Truncate(time.Millisecond).Equal(archive.Truncate(precision)) {
+			return Tracked
 		}
 	}
-	return notUnpacked
+	return Stale
+}
+
+// readUnpackState returns NotUnpacked if the WAR file is missing or the state cannot be read.
+func readUnpackState(files servicefs.FS, app Application) UnpackState {
+	if app.Unpacked == "" {
+		return NotUnpacked
+	}
+	isKnown := true
+	state := FindUnpackState(app.Source, app.Unpacked, func(path string) (time.Time, bool) {
+		info, err := files.Stat(path)
+		if err != nil {
+			isKnown = isKnown && path != app.Source && (servicefs.IsMissing(err) || servicefs.IsDenied(err))
+			return time.Time{}, false
+		}
+		return info.ModTime(), true
+	})
+	if !isKnown {
+		return NotUnpacked
+	}
+	return state
 }
 
 // IsUnpacked reports whether an application has an unpacked directory that Tomcat's next start would keep.
 func IsUnpacked(files servicefs.FS, app Application) bool {
-	return readUnpackState(files, app) != notUnpacked
+	return readUnpackState(files, app).IsServed()
 }
 
 // unpackTime is how long a running Tomcat is assumed to need for removing or filling a directory.
@@ -73,10 +94,9 @@ func mayBeUnpacking(files servicefs.FS, app Application) bool {
 // ready for use, and it is safe for concurrent use.
 type UnpackChecker struct {
 	mu sync.Mutex
-	// complete identifies the tracked directories that have passed the check, by their names and times. An application can
+	// complete identifies the tracked directories that have passed the check, by their names and stamps. An application can
 	// have thousands of files, which are not checked again.
 	complete map[string]bool
-	scanner  EditScanner
 }
 
 // Check returns the problem of one application, or the zero Message.
@@ -87,7 +107,7 @@ func (c *UnpackChecker) Check(ctx context.Context, in Installation) (problem cat
 	complete := map[string]bool{}
 	for _, app := range in.Applications {
 		state := readUnpackState(in.Files, app)
-		if state == notUnpacked {
+		if !state.IsServed() {
 			continue
 		}
 		war, warErr := in.Files.Stat(app.Source)
@@ -96,15 +116,15 @@ func (c *UnpackChecker) Check(ctx context.Context, in Installation) (problem cat
 			continue
 		}
 
-		if state == untracked {
-			if found := c.checkUntracked(ctx, in.Files, app, war.ModTime()); !found.IsZero() {
+		if state == Untracked {
+			if found := checkUntracked(ctx, in.Files, app, war.ModTime()); !found.IsZero() {
 				problem = found
 			}
 			continue
 		}
-		key := fmt.Sprint(app.Unpacked, war.ModTime(), dir.ModTime())
+		key := fmt.Sprint(app.Unpacked, fsutil.StampOf(war), fsutil.StampOf(dir))
 		if !c.complete[key] {
-			if file := findEmptyProgram(in.Files, app); file != "" {
+			if file := findEmptyProgram(ctx, in.Files, app); file != "" {
 				problem = catalog.New(catalog.CheckPartlyUnpacked, "directory", app.Unpacked, "file", file)
 				continue
 			}
@@ -123,8 +143,8 @@ func isEssential(name string) bool { return isCompiled(name) || name == "WEB-INF
 
 // checkUntracked returns a problem unless an untracked directory is a complete copy of the WAR file.
 // Administrators also unpack WAR files manually and then edit settings or remove pages, which is accepted.
-func (c *UnpackChecker) checkUntracked(ctx context.Context, files servicefs.FS, app Application, builtAt time.Time) catalog.Message {
-	edits, _ := c.scanner.compare(ctx, files, app) // Tomcat may understand an archive that this program does not.
+func checkUntracked(ctx context.Context, files servicefs.FS, app Application, builtAt time.Time) catalog.Message {
+	edits, _, _ := compareUnpacked(ctx, files, app) // Tomcat may understand an archive that this program does not.
 	for _, edit := range edits {
 		name, _ := relativeTo(app.Unpacked, edit.Path)
 		info, err := files.Stat(edit.Path)
@@ -152,7 +172,7 @@ func hasForeignEntry(files servicefs.FS, app Application) bool {
 	expected := map[string]bool{"META-INF": true}
 	entries, _ := listArchive(files, app.Source)
 	for _, entry := range entries {
-		top, _, _ := strings.Cut(entry.Name, "/")
+		top, _, _ := strings.Cut(filepath.ToSlash(entry.Name), "/")
 		expected[top] = true
 	}
 	found, _ := files.ReadDir(app.Unpacked)
@@ -165,14 +185,20 @@ func isSetting(name string) bool {
 
 // findEmptyProgram names an entry of the WAR file that is empty in a tracked directory, as after a power failure, or "".
 // A missing or smaller file is accepted, because administrators edit unpacked files.
-func findEmptyProgram(files servicefs.FS, app Application) string {
+func findEmptyProgram(ctx context.Context, files servicefs.FS, app Application) string {
+	var names []string
 	entries, _ := listArchive(files, app.Source)
 	for _, entry := range slices.Backward(entries) {
-		if entry.UncompressedSize64 == 0 || !isEssential(entry.Name) {
-			continue
+		if name := filepath.ToSlash(entry.Name); entry.Size > 0 && isEssential(name) {
+			names = append(names, name)
 		}
-		if info, err := files.Stat(filepath.Join(app.Unpacked, entry.Name)); err == nil && info.Size() == 0 {
-			return text.Abbreviate(entry.Name, maxNameBytes)
+	}
+	for batch := range slices.Chunk(names, servicefs.MaxBatchFiles) {
+		found, _ := files.Describe(ctx, app.Unpacked, batch, -1)
+		for i, file := range found {
+			if file.State == servicefs.Regular && file.Stamp.Size == 0 {
+				return text.Abbreviate(batch[i], maxNameBytes)
+			}
 		}
 	}
 	return ""

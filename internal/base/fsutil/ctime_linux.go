@@ -14,3 +14,10 @@ func ChangeTime(info fs.FileInfo) time.Time {
 	}
 	return time.Time{}
 }
+
+func inodeOf(info fs.FileInfo) uint64 {
+	if st, ok := info.Sys().(*syscall.Stat_t); ok {
+		return st.Ino
+	}
+	return 0
+}

@@ -9,3 +9,5 @@ import (
 
 // ChangeTime returns the zero time, because the ctime is used only on nodes.
 func ChangeTime(fs.FileInfo) time.Time { return time.Time{} }
+
+func inodeOf(fs.FileInfo) uint64 { return 0 }

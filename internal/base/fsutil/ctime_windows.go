@@ -40,3 +40,5 @@ func ChangeTime(info fs.FileInfo) time.Time {
 	extended, _ := info.(infoWithChangeTime)
 	return extended.changeTime
 }
+
+func inodeOf(fs.FileInfo) uint64 { return 0 }

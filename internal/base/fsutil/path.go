@@ -1,6 +1,9 @@
 package fsutil
 
-import "path/filepath"
+import (
+	"errors"
+	"path/filepath"
+)
 
 // IsBeneath reports whether path is dir or is inside it. It compares only the names. Nothing is beneath an empty dir.
 func IsBeneath(path, dir string) bool {
@@ -20,3 +23,6 @@ func EvalLinks(path string) string {
 		return filepath.Join(EvalLinks(parent), filepath.Base(path))
 	}
 }
+
+// ErrForeignLink means that another user may have redirected a path. It occurs only on Linux.
+var ErrForeignLink = errors.New("the path contains a symbolic link that does not belong to root")

@@ -9,9 +9,6 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ErrForeignLink means that another user may have redirected a path.
-var ErrForeignLink = errors.New("the path contains a symbolic link that does not belong to root")
-
 // RefuseForeignLink is the StepCheck that accepts only the links of root and of this process's user.
 func RefuseForeignLink(_, entry *unix.Stat_t) error {
 	if entry.Mode&unix.S_IFMT == unix.S_IFLNK && entry.Uid != 0 && int(entry.Uid) != os.Geteuid() {

@@ -8,9 +8,9 @@ import (
 	"strconv"
 	"syscall"
 
-	"hacluster/internal/base/fsutil"
-
 	"golang.org/x/sys/unix"
+
+	"hacluster/internal/base/fsutil"
 )
 
 // helperName is the name of the helper in the process list.
@@ -26,10 +26,19 @@ func init() {
 	if err := json.Unmarshal([]byte(os.Args[1]), &a); err != nil {
 		os.Exit(2)
 	}
+	if a.Purpose == hashingPurpose { // This function stays on the main thread.
+		_ = unix.Setpriority(unix.PRIO_PROCESS, 0, hashingNice) // It fails if the priority is even lower.
+	}
+
+	// Only the hashing for a service without an account of its own keeps the IDs of the agent.
+	if a.Purpose == hashingPurpose && a.UID == os.Geteuid() {
+		serve(refuseForeignLink)
+		os.Exit(0)
+	}
 	if err := dropPrivileges(a); err != nil {
 		os.Exit(1)
 	}
-	serve()
+	serve(func(fsutil.Step) error { return nil }) // The kernel checks the user's permissions.
 	os.Exit(0)
 }
 
@@ -68,19 +77,23 @@ func dropPrivileges(a account) error {
 }
 
 // serve answers the requests on standard input until the parent closes the socket or exits.
-func serve() {
+func serve(check func(fsutil.Step) error) {
 	stdin, _ := net.FileConn(os.Stdin)
 	conn, ok := stdin.(*net.UnixConn)
 	if !ok {
 		return
 	}
-	allowAll := func(fsutil.Step) error { return nil } // The kernel checks the user's permissions.
 	for {
-		request, root, err := receive(conn, 1+unix.PathMax)
+		request, root, err := receive(conn, maxDigestMessage)
 		if err != nil {
 			return
 		}
-		fd, err := perform(operation(request[0]), root, string(request[1:]), allowAll)
+		if operation(request[0]) >= opStamps {
+			_, _ = conn.Write(answerDigest(request, root, check))
+			unix.Close(root)
+			continue
+		}
+		fd, err := perform(operation(request[0]), root, string(request[1:]), check)
 		unix.Close(root)
 
 		reply, rights := byte(replyNotRegular), []byte(nil)

@@ -64,33 +64,40 @@ func (h *helper) call(op operation, root int, path string) (int, error) {
 	if len(path) >= unix.PathMax {
 		return -1, unix.ENAMETOOLONG
 	}
+	reply, fd, err := h.roundTrip(append([]byte{byte(op)}, path...), root, 1, callTimeout)
+	if err != nil {
+		return -1, err
+	}
+	if err := checkReply(op, reply, fd); err != nil {
+		unix.Close(fd)
+		return -1, err
+	}
+	return fd, nil
+}
+
+// roundTrip sends a request with a descriptor, and returns up to limit bytes of the reply with its descriptor, or -1.
+func (h *helper) roundTrip(request []byte, root, limit int, timeout time.Duration) (reply []byte, fd int, err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if time.Since(h.failedAt) < restartDelay {
-		return -1, h.failure
+		return nil, -1, h.failure
 	}
 
 	// A helper that has died since the previous call is no failure. Stop scripts kill all processes of their user.
-	request := append([]byte{byte(op)}, path...)
 	wasStarted := h.cmd != nil
-	reply, fd, err := h.exchange(request, root)
+	reply, fd, err = h.exchange(request, root, limit, timeout)
 	if wasStarted && errors.Is(err, unix.EPIPE) {
 		h.stop()
-		reply, fd, err = h.exchange(request, root)
+		reply, fd, err = h.exchange(request, root, limit, timeout)
 	}
 	if err != nil {
 		h.stop()
 		// The cause is not wrapped, so that callers cannot mistake it for a missing or forbidden file.
 		h.failure = fmt.Errorf("the process that opens files as the service's user failed: %v", err)
 		h.failedAt = time.Now()
-		return -1, h.failure
+		return nil, -1, h.failure
 	}
-
-	if err := checkReply(op, reply, fd); err != nil {
-		unix.Close(fd)
-		return -1, err
-	}
-	return fd, nil
+	return reply, fd, nil
 }
 
 // checkReply returns the error that a reply reports. It does not rely on the checks of the helper.
@@ -109,18 +116,18 @@ func checkReply(op operation, reply []byte, fd int) error {
 }
 
 // exchange sends a request and waits for the reply. It starts the process if necessary.
-func (h *helper) exchange(request []byte, root int) (reply []byte, fd int, err error) {
+func (h *helper) exchange(request []byte, root, limit int, timeout time.Duration) (reply []byte, fd int, err error) {
 	if h.cmd == nil {
 		if err := h.start(); err != nil {
 			return nil, -1, err
 		}
 	}
 	h.idle.Reset(idleTimeout)
-	_ = h.conn.SetDeadline(time.Now().Add(callTimeout)) // It fails only on a closed connection.
+	_ = h.conn.SetDeadline(time.Now().Add(timeout)) // It fails only on a closed connection.
 	if _, _, err := h.conn.WriteMsgUnix(request, unix.UnixRights(root), nil); err != nil {
 		return nil, -1, err
 	}
-	return receive(h.conn, 1)
+	return receive(h.conn, limit)
 }
 
 // receive reads up to limit bytes of a message. fd is its first descriptor, or -1.

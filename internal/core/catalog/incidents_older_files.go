@@ -7,8 +7,9 @@ import "time"
 var MoveBlocked = incidentKind(Kind{
 	Code: "move-blocked", EventID: 1112, Severity: Warning, Category: CategorySystem,
 	Description: "A patch turn, a failback or another planned move waits, because users would get an older version, setting " +
-		"or certificate. It continues when the other member has the files. A failover is still possible.",
-	Summary:  "a patch or planned move of group {group} waits, because only {node} has the latest files",
+		"or certificate, or because the files cannot be compared. It continues when the other member is known to have the files. " +
+		"A failover is still possible.",
+	Summary:  "a patch or planned move of group {group} waits, because only {node} is known to have the latest files",
 	Resolved: "no patch or planned move of group {group} waits for the files of {node} any more",
 	Cause:    "A file was changed only on {node}.",
 	Remedy:   "Run `hactl sync` to copy the files. On Windows, copy the files that `hactl config drift` lists manually.",
@@ -40,7 +41,7 @@ var (
 		"the node has older files than the owner")
 
 	MoveToOlderFiles = phrase("move-to-older-files",
-		"the users of group {group} would get older files, because {details}")
+		"the users of group {group} could get older files, because {details}")
 	WaitOlderFiles = phrase("wait-older-files",
 		"group {group} stays on {owner}, because {details}")
 	RestartStaysOnOwner = phrase("restart-stays-on-owner",
@@ -48,6 +49,16 @@ var (
 
 	MoveComparisonPending = phrase("move-comparison-pending",
 		"the members are comparing their files")
+	MoveFilesBeingRead = phrase("move-files-being-read",
+		"{node} is reading its files for the comparison[[ ({megabytes} MB so far)]]")
+	MoveFilesReadSlowly = phraseWithRemedy("move-files-read-slowly",
+		"{node} has been reading its files for several minutes, so they are not compared yet",
+		"Check the disk of {node}. To move without a comparison, repeat the command with --allow-older.")
+	MoveFilesOmitted = phrase("move-files-omitted",
+		"not compared between {from} and {node}: {files}")
+	NodeFilesUnknown = phraseWithRemedy("node-files-unknown",
+		"the files of {node} and {from} could not be compared: {error}",
+		"Run `hactl config drift` to try the comparison again. To move without a comparison, repeat the command with --allow-older.")
 	MoveFilesNotCompared = phrase("move-files-not-compared",
 		"cannot check whether {node} has older files than {from}: {error}")
 	// MoveComparisonNeedsUpgrade occurs only in the events that version 2.1 has stored.
@@ -55,7 +66,8 @@ var (
 		"cannot check whether {node} has older files than {from} until both nodes run had 2.1 or later")
 )
 
-// NamesOlderFiles reports whether a message or one of its details says that a member has older files.
+// NamesOlderFiles reports whether a message or one of its details says that a member has older files, or may have.
 func (m Message) NamesOlderFiles() bool {
-	return m.Contains(NodeHasOlderFiles) || m.Contains(NodeHasExpiredCertificate) || m.Contains(NodeRunsOlderFiles)
+	return m.Contains(NodeHasOlderFiles) || m.Contains(NodeHasExpiredCertificate) || m.Contains(NodeRunsOlderFiles) ||
+		m.Contains(NodeFilesUnknown)
 }

@@ -4,9 +4,12 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"hacluster/internal/core/catalog"
 )
 
-// FileComparisonTimeout is how long a member compares its files after a ConfirmationRequest. It then reports an error.
+// FileComparisonTimeout is how long a member repeats a comparison that fails after a ConfirmationRequest. It then reports
+// the error. A comparison that is making progress has no limit.
 const FileComparisonTimeout = 20 * time.Second
 
 // A FileReport says which changes a member lacks. The member compares its files with those of every other possible owner
@@ -14,6 +17,8 @@ const FileComparisonTimeout = 20 * time.Second
 type FileReport struct {
 	// IsCompared means that the group has compared files on this member, so results will follow each request.
 	IsCompared bool `json:"is_compared,omitempty"`
+	// ReportsProgress is set by every version after 2.1. Without it, a missing result may only mean a large application.
+	ReportsProgress bool `json:"reports_progress,omitempty"`
 	// NeedsManualCopy means that the member runs Windows, where `hactl sync` is not supported.
 	NeedsManualCopy bool `json:"needs_manual_copy,omitempty"`
 	// Peers holds the latest result for each of the other members.
@@ -36,6 +41,28 @@ type FileComparison struct {
 	NeedsRestart string `json:"needs_restart,omitempty"`
 	// Error is why the comparison could not run. The previous fields then keep the last known result.
 	Error string `json:"error,omitempty"`
+	// Omitted describes the first few files or directories that cannot be compared for a lasting reason.
+	Omitted []string `json:"omitted,omitempty"`
+	// Progress is set while a newer comparison waits for a member that is reading its files.
+	Progress FileProgress `json:"progress,omitzero"`
+}
+
+// FileProgress describes a member that is still reading its files.
+type FileProgress struct {
+	Node   string `json:"node"`              // The member that is reading.
+	ReadMB int    `json:"read_mb,omitempty"` // The changed content that it has read so far, in MiB.
+	IsSlow bool   `json:"is_slow,omitempty"` // The member has been reading for minutes.
+}
+
+// IsReading reports whether p is not the zero value.
+func (p FileProgress) IsReading() bool { return p.Node != "" }
+
+// Describe returns the message about p.
+func (p FileProgress) Describe() catalog.Message {
+	if p.ReadMB == 0 {
+		return catalog.New(catalog.MoveFilesBeingRead, "node", p.Node)
+	}
+	return catalog.New(catalog.MoveFilesBeingRead, "node", p.Node, "megabytes", p.ReadMB)
 }
 
 // A FileAdvice holds the arguments of the commands that remove a difference. They are quoted for a shell.
@@ -65,11 +92,12 @@ func (a FileAdvice) Args(source string, isOwner bool) []any {
 
 // Equal reports whether two reports have the same content.
 func (r FileReport) Equal(o FileReport) bool {
-	return r.IsCompared == o.IsCompared && r.NeedsManualCopy == o.NeedsManualCopy &&
+	return r.IsCompared == o.IsCompared && r.ReportsProgress == o.ReportsProgress && r.NeedsManualCopy == o.NeedsManualCopy &&
 		maps.EqualFunc(r.Peers, o.Peers, FileComparison.equal)
 }
 
 func (c FileComparison) equal(o FileComparison) bool {
 	return c.Request == o.Request && slices.Equal(c.Behind, o.Behind) && c.More == o.More && c.IsExpired == o.IsExpired &&
-		c.Advice == o.Advice && c.NeedsRestart == o.NeedsRestart && c.Error == o.Error
+		c.Advice == o.Advice && c.NeedsRestart == o.NeedsRestart && c.Error == o.Error &&
+		slices.Equal(c.Omitted, o.Omitted) && c.Progress == o.Progress
 }

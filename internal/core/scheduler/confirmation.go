@@ -173,7 +173,7 @@ func (d *decider) keepPending(move moveID, awaited awaitedConfirmation) {
 }
 
 // awaitTarget returns why a planned move must wait for the files or the confirmation of its target, or the zero Message.
-// If the files cannot be compared, it adds a warning to the evidence of the move.
+// If some files are not compared, it adds a warning to the evidence of the move.
 func (d *decider) awaitTarget(g cluster.GroupPolicy, move *cluster.Proposal) (why catalog.Message) {
 	if d.suppressingMaintenance(*move) != nil {
 		return catalog.Message{}
@@ -196,7 +196,7 @@ func (d *decider) awaitTarget(g cluster.GroupPolicy, move *cluster.Proposal) (wh
 			d.blocked = append(d.blocked, BlockedMove{Group: g.Name, From: gs.Owner, Trigger: move.Trigger, Why: files.Older})
 			return files.Older
 		case files.IsPending:
-			why = catalog.New(catalog.MoveComparisonPending)
+			why = files.describePending()
 		case !files.Warning.IsZero():
 			move.Reason.Evidence = append(move.Reason.Evidence, files.Warning)
 		}
@@ -251,15 +251,16 @@ func PlanConfirmedMove(s cluster.State, v View, now time.Time, req Switchover) (
 		result = snap.checkConfirmation(g.Name, to, req.Number)
 	}
 	why := result.why
+	var progress cluster.FileProgress
 
 	if snap.needsFileCheck(&g) && !req.AllowOlder {
 		latest := gs.ConfirmationRequest
 		isOverdue := latest.Number >= req.Number && v.Wall.Sub(latest.At) >= comparisonWait
-		switch files := snap.checkFiles(g.Name, gs.Owner, to, req.Number, isOverdue); {
+		switch files := snap.checkFiles(g.Name, gs.Owner, to, req.Number, isOverdue, false); {
 		case !files.Older.IsZero():
 			return move, &Refusal{Why: catalog.New(catalog.MoveToOlderFiles, "group", g.Name).With(files.Older)}
 		case files.IsPending:
-			why = FirstMessage(why, catalog.New(catalog.MoveComparisonPending))
+			why, progress = FirstMessage(why, files.describePending()), files.Progress
 		case !files.Warning.IsZero():
 			move.Reason.Evidence = append(move.Reason.Evidence, files.Warning)
 		}
@@ -268,6 +269,6 @@ func PlanConfirmedMove(s cluster.State, v View, now time.Time, req Switchover) (
 	if why.IsZero() {
 		return move, nil
 	}
-	return move, &Refusal{AwaitsConfirmation: !result.isRefused,
+	return move, &Refusal{AwaitsConfirmation: !result.isRefused, FileProgress: progress,
 		Why: catalog.New(catalog.MoveUnconfirmed, "group", g.Name, "owner", gs.Owner, "to", to).With(why)}
 }

@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -12,7 +13,8 @@ import (
 // The members compare their files and decide which ones are older. checkComparison is the one check of their result.
 
 const (
-	// comparisonWait is how long a planned move waits for a comparison. A member normally reports its own timeout first.
+	// comparisonWait is how long a planned move waits for a comparison that shows no progress. A member normally reports
+	// its own failure first.
 	comparisonWait = cluster.FileComparisonTimeout + 2*time.Second
 	// restartComparisonWait applies instead while a service restarts on the owner, because clients are waiting.
 	restartComparisonWait = 3 * time.Second
@@ -20,14 +22,37 @@ const (
 
 // A FileCheck says whether the clients of one member may go to another member. The zero value means that they may.
 type FileCheck struct {
-	Older     catalog.Message // names the older files that forbid the move; its remedy names the repair
-	IsPending bool            // the members are still comparing their files
-	Warning   catalog.Message // why the move proceeds without a comparison
+	// Older forbids the move. It names the older files, or says that there is no result. Its remedy names the repair.
+	Older     catalog.Message
+	IsPending bool                 // the members are still comparing their files
+	Progress  cluster.FileProgress // may accompany IsPending
+	Warning   catalog.Message      // what has not been compared, although the move proceeds
+}
+
+// describePending returns the reason to wait for a pending check.
+func (c FileCheck) describePending() catalog.Message {
+	if c.Progress.IsReading() {
+		return c.Progress.Describe()
+	}
+	return catalog.New(catalog.MoveComparisonPending)
+}
+
+// requiresResult reports whether a move must not proceed without a comparison. It may if the users of the member from
+// are waiting anyway. It also may beside version 2.1, which cannot tell a large application from a hang.
+func (s *Snapshot) requiresResult(group, from, to string) bool {
+	for _, node := range []string{from, to} {
+		if files := s.Report(node, group).Files; files.IsCompared && !files.ReportsProgress {
+			return false
+		}
+	}
+	g, _ := s.Policy.Group(group)
+	isUnavailable := func(f fault) bool { return f.health.IsDown() || f.health == cluster.HealthStarting }
+	return !slices.ContainsFunc(findFaults(&g, s.State.Groups[group], s.Report(from, group)), isUnavailable)
 }
 
 // checkComparison decides whether the clients of a group may go from one member to another. compare describes the files
-// of to. It is called only if one of the members has files to compare.
-func (s *Snapshot) checkComparison(group, from, to string, compare func() (c cluster.FileComparison, isPending bool)) FileCheck {
+// of to. It is called only if one of the members has files to compare. isUrgent means that users are waiting for the move.
+func (s *Snapshot) checkComparison(group, from, to string, isUrgent bool, compare func() (c cluster.FileComparison, isPending bool)) FileCheck {
 	report := s.Report(to, group).Files
 	if !report.IsCompared && !s.Report(from, group).Files.IsCompared {
 		return FileCheck{}
@@ -38,21 +63,34 @@ func (s *Snapshot) checkComparison(group, from, to string, compare func() (c clu
 		}
 	}
 	c, isPending := compare()
-	if isPending {
+	progress, failure := c.Progress, c.Error
+	if isPending && !progress.IsReading() {
 		return FileCheck{IsPending: true}
 	}
 
-	// Files that were known to be older still count after a failed comparison. Otherwise a move that has waited for hours
-	// would start as soon as a backup slows down a disk.
-	var warning catalog.Message
-	if failure := c.Error; failure != "" {
-		warning = catalog.New(catalog.MoveFilesNotCompared, "node", to, "from", from, "error", failure)
+	// Without a new result, the files that were known to be older still count, and refuse the move at once.
+	if progress.IsReading() || failure != "" {
 		c = report.Peers[from]
 		c.Error = failure
 	}
+
 	//safeguard:move-to-older-files
 	if len(c.Behind) == 0 {
-		return FileCheck{Warning: warning}
+		requiresResult := !isUrgent && s.requiresResult(group, from, to)
+		switch {
+		case progress.IsReading() && (requiresResult || isPending):
+			return FileCheck{IsPending: true, Progress: progress}
+		case progress.IsReading():
+			return FileCheck{Warning: catalog.New(catalog.MoveFilesNotCompared, "node", to, "from", from, "error", "the comparison has not finished")}
+		//safeguard:move-without-result
+		case failure != "" && requiresResult:
+			return FileCheck{Older: catalog.New(catalog.NodeFilesUnknown, "node", to, "from", from, "error", failure)}
+		case failure != "":
+			return FileCheck{Warning: catalog.New(catalog.MoveFilesNotCompared, "node", to, "from", from, "error", failure)}
+		case len(c.Omitted) > 0:
+			return FileCheck{Warning: catalog.New(catalog.MoveFilesOmitted, "node", to, "from", from, "files", c.Omitted)}
+		}
+		return FileCheck{}
 	}
 
 	args := []any{"node", to, "from", from, "files", c.Behind, "error", c.Error}
@@ -83,10 +121,14 @@ func (s *Snapshot) checkComparison(group, from, to string, compare func() (c clu
 }
 
 // checkFiles checks the comparison that a member reports for the ConfirmationRequest with a number or a later one.
-func (s *Snapshot) checkFiles(group, from, to string, number uint64, isOverdue bool) FileCheck {
-	return s.checkComparison(group, from, to, func() (cluster.FileComparison, bool) {
-		if c := s.Report(to, group).Files.Peers[from]; c.Request >= number {
+func (s *Snapshot) checkFiles(group, from, to string, number uint64, isOverdue, isUrgent bool) FileCheck {
+	return s.checkComparison(group, from, to, isUrgent, func() (cluster.FileComparison, bool) {
+		switch c := s.Report(to, group).Files.Peers[from]; {
+		case c.Request >= number:
+			c.Progress = cluster.FileProgress{} // It belongs to a later comparison.
 			return c, false
+		case c.Progress.IsReading():
+			return cluster.FileComparison{Progress: c.Progress}, !isOverdue
 		}
 		return cluster.FileComparison{Error: "the comparison timed out"}, !isOverdue
 	})
@@ -98,7 +140,7 @@ func (s *Snapshot) olderFiles(group, from, to string) catalog.Message {
 	if len(s.Report(to, group).Files.Peers[from].Behind) == 0 {
 		return catalog.Message{} // This case must be fast, because it is part of every ranking.
 	}
-	return s.checkFiles(group, from, to, 0, false).Older
+	return s.checkFiles(group, from, to, 0, false, false).Older
 }
 
 // needsFileCheck reports whether L6 applies to a planned move of a group. It does not if the owner has failed, or if the
@@ -150,10 +192,11 @@ func (h Handover) checkTargets(check func(to string) FileCheck) (result FileChec
 		if c.Older.IsZero() && !c.IsPending {
 			return c
 		}
-		result = FileCheck{Older: FirstMessage(result.Older, c.Older), IsPending: result.IsPending || c.IsPending}
+		result = FileCheck{Older: FirstMessage(result.Older, c.Older), IsPending: result.IsPending || c.IsPending,
+			Progress: cmp.Or(result.Progress, c.Progress)}
 	}
 	if result.IsPending {
-		return FileCheck{IsPending: true}
+		return FileCheck{IsPending: true, Progress: result.Progress}
 	}
 	return result
 }
@@ -162,7 +205,7 @@ func (h Handover) checkTargets(check func(to string) FileCheck) (result FileChec
 func (h Handover) CheckNow(s cluster.State, v View, compare func(to string) cluster.FileComparison) FileCheck {
 	snap := &Snapshot{Policy: s.Policy, State: s, View: v}
 	return h.checkTargets(func(to string) FileCheck {
-		return snap.checkComparison(h.Group, h.From, to, func() (cluster.FileComparison, bool) { return compare(to), false })
+		return snap.checkComparison(h.Group, h.From, to, false, func() (cluster.FileComparison, bool) { return compare(to), false })
 	})
 }
 
@@ -214,11 +257,12 @@ func (s *Snapshot) isInRotation(g *cluster.GroupPolicy, node string) bool {
 type BlockedMove struct {
 	Group, From string
 	Trigger     cluster.Trigger // empty before the drain of a rolling run or a patch
-	Why         catalog.Message // FileCheck.Older
+	Why         catalog.Message // FileCheck.Older, unless IsReading is set
+	IsReading   bool            // The move only waits for a reading that takes minutes.
 }
 
 // awaitFiles obtains a comparison that is newer than the first of an uninterrupted series of calls, one in each decision.
-// It waits for at most limit.
+// It waits for at most limit, unless a member is reading and the move requires a result.
 func (d *decider) awaitFiles(group, from, to string, trigger cluster.Trigger, limit time.Duration) FileCheck {
 	switch isPreview := d.snap.View.IsPreview; {
 	case isPreview && trigger == cluster.TriggerDrain: // The request has just passed Handover.CheckNow.
@@ -232,7 +276,8 @@ func (d *decider) awaitFiles(group, from, to string, trigger cluster.Trigger, li
 	gs := d.snap.State.Groups[group]
 	move := moveID{group: group, trigger: trigger, epoch: gs.Epoch, config: d.snap.State.ConfigVersion, filesOf: from, filesOn: to}
 	awaited, isKnown := d.snap.View.PendingMoves[move]
-	isRepaired := awaited.foundOlderFiles && d.snap.olderFiles(group, from, to).IsZero()
+	latest := d.snap.Report(to, group).Files.Peers[from]
+	isRepaired := awaited.foundOlderFiles && len(latest.Behind) == 0 && latest.Error == "" && latest.Request >= awaited.number
 	if !isKnown || isRepaired {
 		awaited = awaitedConfirmation{node: to, number: gs.ConfirmationRequest.Number + 1, deadline: d.snap.Now.Add(limit)}
 	}
@@ -240,7 +285,13 @@ func (d *decider) awaitFiles(group, from, to string, trigger cluster.Trigger, li
 	check := d.snap.checkAwaitedFiles(move, awaited)
 	if check.IsPending {
 		d.requestConfirmation(group, awaited.number)
-		d.wakeAt(awaited.deadline)
+		if d.snap.Now.Before(awaited.deadline) {
+			d.wakeAt(awaited.deadline)
+		}
+	}
+	if check.Progress.IsSlow {
+		d.blocked = append(d.blocked, BlockedMove{Group: group, From: from, Trigger: trigger, IsReading: true,
+			Why: catalog.New(catalog.MoveFilesReadSlowly, "node", check.Progress.Node)})
 	}
 	awaited.foundOlderFiles = !check.Older.IsZero()
 	d.keepPending(move, awaited)
@@ -248,7 +299,8 @@ func (d *decider) awaitFiles(group, from, to string, trigger cluster.Trigger, li
 }
 
 func (s *Snapshot) checkAwaitedFiles(move moveID, awaited awaitedConfirmation) FileCheck {
-	return s.checkFiles(move.group, move.filesOf, move.filesOn, awaited.number, !s.Now.Before(awaited.deadline))
+	isOverdue, isUrgent := !s.Now.Before(awaited.deadline), move.trigger == cluster.TriggerManualStop
+	return s.checkFiles(move.group, move.filesOf, move.filesOn, awaited.number, isOverdue, isUrgent)
 }
 
 // awaitHandovers returns why a patch or a rolling run must not drain a node yet, or the zero Message. isBlocked means
@@ -261,7 +313,7 @@ func (d *decider) awaitHandovers(node string) (why catalog.Message, isBlocked bo
 			return check.Older, true
 		}
 		if check.IsPending {
-			why = catalog.New(catalog.MoveComparisonPending)
+			why = check.describePending()
 		}
 	}
 	return why, false
@@ -272,7 +324,7 @@ func (d *decider) awaitHandovers(node string) (why catalog.Message, isBlocked bo
 func (d *decider) blockedMoveReason(group, node string, trigger cluster.Trigger) catalog.Message {
 	for _, b := range d.blocked {
 		isSameGroup := group == "" || b.Group == group
-		if isSameGroup && b.From == node && b.Trigger == trigger {
+		if isSameGroup && b.From == node && b.Trigger == trigger && !b.IsReading {
 			return b.Why
 		}
 	}

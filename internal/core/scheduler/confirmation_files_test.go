@@ -15,6 +15,8 @@ import (
 type fakeFiles struct {
 	isWindows        bool
 	actual, reported map[string]cluster.FileComparison // by peer
+	isVersion21      bool
+	progress         cluster.FileProgress // A node that is reading also hangs.
 	hangs            bool
 }
 
@@ -26,7 +28,12 @@ func (w *fakeCluster) reportFiles(n *fakeNode, report *cluster.Report) {
 		w.scanFiles(n.name)
 	}
 	group := report.Groups["job"]
-	group.Files = cluster.FileReport{IsCompared: true, NeedsManualCopy: n.files.isWindows, Peers: maps.Clone(n.files.reported)}
+	group.Files = cluster.FileReport{IsCompared: true, ReportsProgress: !n.files.isVersion21,
+		NeedsManualCopy: n.files.isWindows, Peers: maps.Clone(n.files.reported)}
+	for peer, c := range group.Files.Peers {
+		c.Progress = n.files.progress
+		group.Files.Peers[peer] = c
+	}
 	report.Groups["job"] = group
 }
 
@@ -148,7 +155,7 @@ func TestRepairCountsBeforeTheNextScan(t *testing.T) {
 	})
 }
 
-func TestPlannedMoveWithoutAComparisonWarns(t *testing.T) {
+func TestPlannedMoveWithoutAComparisonOnlyWarnsBesideVersion21(t *testing.T) {
 	for name, c := range map[string]struct {
 		damage  func(*fakeFiles)
 		warning catalog.Code
@@ -159,6 +166,7 @@ func TestPlannedMoveWithoutAComparisonWarns(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			forEachPlannedMove(t, func(_ *testing.T, w *fakeCluster, request func(*fakeCluster)) {
 				c.damage(w.nodes["n2"].files)
+				w.nodes["n1"].files.isVersion21 = true
 				request(w)
 				w.play("run 4s")
 				if name == "hangs" {
@@ -171,6 +179,103 @@ func TestPlannedMoveWithoutAComparisonWarns(t *testing.T) {
 				}
 			})
 		})
+	}
+}
+
+func TestPlannedMoveWaitsForAFailedComparison(t *testing.T) {
+	for name, damage := range map[string]func(*fakeFiles){
+		"fails": func(f *fakeFiles) { f.actual["n1"] = cluster.FileComparison{Error: "I/O error"} },
+		"hangs": func(f *fakeFiles) { f.hangs = true },
+	} {
+		t.Run(name, func(t *testing.T) {
+			forEachPlannedMove(t, func(t *testing.T, w *fakeCluster, request func(*fakeCluster)) {
+				files := w.nodes["n2"].files
+				damage(files)
+				request(w)
+				w.play("run 60s")
+				w.expectOwner("job", "n1")
+				alert, _ := w.state.Incidents.Latest(groupNodeKey(catalog.MoveBlocked, "job", "n1"))
+				if !alert.Notified || !strings.Contains(alert.Cause.Explain(nil), "--allow-older") {
+					t.Errorf("the alert is %+v", alert)
+				}
+				if requests := w.state.Groups["job"].ConfirmationRequest.Number; requests > 3 {
+					t.Errorf("%d comparisons were requested", requests)
+				}
+
+				// The next scan of the member is enough. No person is needed.
+				files.hangs, files.actual["n1"] = false, cluster.FileComparison{}
+				w.scanFiles("n2")
+				w.play("run 5s")
+				w.expectOwner("job", "n2")
+			})
+		})
+	}
+}
+
+func TestPlannedMoveWaitsWhileAMemberIsReading(t *testing.T) {
+	forEachPlannedMove(t, func(t *testing.T, w *fakeCluster, request func(*fakeCluster)) {
+		files := w.nodes["n2"].files
+		isAlerted := func() bool {
+			alert, _ := w.state.Incidents.Latest(groupNodeKey(catalog.MoveBlocked, "job", "n1"))
+			return alert.Notified && strings.Contains(alert.Cause.Explain(nil), "--allow-older")
+		}
+		w.scanFiles("n2")
+		files.hangs, files.progress = true, cluster.FileProgress{Node: "n2", ReadMB: 100}
+		request(w)
+		w.play("run 60s")
+		w.expectOwner("job", "n1")
+		if isAlerted() {
+			t.Error("an ordinary reading has raised the alert")
+		}
+
+		files.progress.IsSlow = true
+		w.play("run 10s")
+		if !isAlerted() {
+			t.Error("a reading that takes minutes has raised no alert")
+		}
+
+		files.hangs, files.progress = false, cluster.FileProgress{}
+		w.play("run 5s")
+		w.expectOwner("job", "n2")
+	})
+}
+
+func TestOutcomesOfAComparison(t *testing.T) {
+	reading := cluster.FileComparison{Progress: cluster.FileProgress{Node: "n2", ReadMB: 100}}
+	failed := cluster.FileComparison{Error: "I/O error"}
+	for name, c := range map[string]struct {
+		isKnown bool // An earlier comparison has found an older file.
+		result  cluster.FileComparison
+		want    catalog.Code // of the refusal or warning; empty if the check is pending
+	}{
+		"reading":                         {result: reading},
+		"reading with a known difference": {result: reading, isKnown: true, want: catalog.NodeHasOlderFiles},
+		"failed":                          {result: failed, want: catalog.NodeFilesUnknown},
+		"omitted":                         {result: cluster.FileComparison{Omitted: []string{"/srv/a"}}, want: catalog.MoveFilesOmitted},
+	} {
+		for _, areUsersWaiting := range []bool{false, true} {
+			w := newComparingCluster(t, coldPair)
+			if c.isKnown {
+				w.setBehind("n2", "n1")
+				w.scanFiles("n2")
+			}
+			w.play("run 1s")
+			view, want := w.view(), c.want
+			if areUsersWaiting {
+				app := view.Nodes["n1"].Report.Groups["job"].Resources["app"]
+				app.Health = cluster.HealthFailing
+				view.Nodes["n1"].Report.Groups["job"].Resources["app"] = app
+				if want == "" || want == catalog.NodeFilesUnknown {
+					want = catalog.MoveFilesNotCompared
+				}
+			}
+
+			h := Handover{Group: "job", From: "n1", To: []string{"n2"}}
+			got := h.CheckNow(w.state, view, func(string) cluster.FileComparison { return c.result })
+			if FirstMessage(got.Older, got.Warning).Code != want || got.IsPending != (want == "") {
+				t.Errorf("%s (users are waiting: %t): got %+v, want %q", name, areUsersWaiting, got, want)
+			}
+		}
 	}
 }
 

@@ -22,6 +22,8 @@ type Error struct {
 	Lines []int `json:"lines,omitempty"`
 	// Retryable means that the request never reached a leader, so it is safe to retry.
 	Retryable bool `json:"retryable,omitempty"`
+	// InProgress accompanies the code not-ready while the cluster is working on what the request needs. Repeat the request.
+	InProgress bool `json:"in_progress,omitempty"`
 
 	cause error // The local cause, which is never sent.
 }
