@@ -290,10 +290,16 @@ func wrapTo(width int, text string, first, indent int) string {
 // that is longer than maxWidth is left as it is, unless it has a path.
 func joinCommands(words []string, maxWidth int) (joined []string) {
 	hasOneBacktick := func(word string) bool { return strings.Count(word, "`") == 1 }
+	opensCommand := func(word string) bool {
+		return hasOneBacktick(word) && strings.HasPrefix(strings.TrimLeft(word, "("), "`")
+	}
 	for len(words) > 0 {
+		// A stray backtick, as in the name of a file, must not pair with the beginning of the next command.
 		count := 1
-		if hasOneBacktick(words[0]) {
-			count += 1 + slices.IndexFunc(words[1:], hasOneBacktick)
+		if opensCommand(words[0]) {
+			if end := 1 + slices.IndexFunc(words[1:], hasOneBacktick); !opensCommand(words[end]) {
+				count += end
+			}
 		}
 
 		// A shell would run the first line without its paths, and then execute the file on the second line.

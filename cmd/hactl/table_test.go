@@ -78,6 +78,7 @@ func TestWrapKeepsCommandsOnOneLine(t *testing.T) {
 		"To undo it, run `hactl resume n2`.":      "To undo it, run\n`hactl resume n2`.",
 		"Run `a command longer than one line`.":   "Run `a command longer\nthan one line`.",
 		"Run `hactl sync /etc/tomcat10/web.xml`.": "Run\n`hactl sync /etc/tomcat10/web.xml`.",
+		"Bad `x. Run `hactl sync /etc/web.xml`":   "Bad `x. Run\n`hactl sync /etc/web.xml`",
 		"An unpaired `backtick wraps as usual":    "An unpaired `backtick\nwraps as usual",
 	} {
 		if got := wrapTo(24, text, 0, 0); got != want {

@@ -266,7 +266,7 @@ func (p *syncPlan) describe(st cluster.State, d cluster.Deployment) api.Reply {
 			detail := r.check.Details[i]
 			if len(detail.Lost) > 0 {
 				reply.Warnings = append(reply.Warnings, fmt.Sprintf("the sync of %s also removes %d files that were added or edited on %s: %s",
-					c.Path, len(detail.Lost)+detail.MoreLost, r.node, strings.Join(detail.Lost, ", ")))
+					text.WithoutBackticks(c.Path), len(detail.Lost)+detail.MoreLost, r.node, text.WithoutBackticks(strings.Join(detail.Lost, ", "))))
 			}
 
 			switch {

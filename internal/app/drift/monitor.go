@@ -304,7 +304,8 @@ func describeOmissions(all []Omission) (described []string) {
 func summarize(all []Difference, previousScans map[string]int, isScan bool) result {
 	// The files that matter most come first, because only a few are named.
 	rank := func(d Difference) int {
-		return slices.Index([]bool{d.State == Expired, d.State.BlocksMove(), d.State == Ahead, true}, true)
+		isKnownChange := d.State.BlocksMove() && !d.MayBeIntended()
+		return slices.Index([]bool{d.State == Expired, isKnownChange, d.State.BlocksMove(), d.State == Ahead, true}, true)
 	}
 	all = slices.SortedStableFunc(slices.Values(all), func(a, b Difference) int { return cmp.Compare(rank(a), rank(b)) })
 
