@@ -352,7 +352,10 @@ func formatFiles(g Group) string {
 			}
 			text += "; must_differ: " + schema.FormatList(values)
 		}
-		all = append(all, text+"; require_match: "+strconv.FormatBool(f.Require))
+		if len(f.Paths) > 0 {
+			text += "; require_match: " + strconv.FormatBool(f.Require)
+		}
+		all = append(all, strings.TrimPrefix(text, "; "))
 	}
 	return strings.Join(all, " | ")
 }
