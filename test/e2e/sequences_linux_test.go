@@ -248,7 +248,11 @@ func (s *sequence) deployFrom(node string) {
 		s.mayLackBackup = slices.Contains(s.differingFiles(), s.Layout.Archive)
 	}
 
-	s.runWithRemedy(node, "hactl deploy --yes "+s.writeVersion(node, s.model.view.Classes), s.reasonsAgainstDeployment())
+	command := "hactl deploy --yes "
+	if s.Layout == layoutJar {
+		command += "--resource service " // The cache has the same type.
+	}
+	s.runWithRemedy(node, command+s.writeVersion(node, s.model.view.Classes), s.reasonsAgainstDeployment())
 	s.expectSameArchive()
 
 	isDisturbed := s.owner() != owner || s.serviceStarts(owner) != starts
