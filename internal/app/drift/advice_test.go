@@ -16,7 +16,7 @@ func TestAdviceSeparatesChangesFromOwnFiles(t *testing.T) {
 	p.scan()
 	expect := func(want cluster.FileAdvice) {
 		t.Helper()
-		if got := Summarize(p.n2.detector.Compare(t.Context(), "idm", "n1").Differences).Advice; got != want {
+		if got := summarize(p.n2.detector.Compare(t.Context(), "idm", "n1").Differences, nil, false).report.Advice; got != want {
 			t.Errorf("the advice is %+v, want %+v", got, want)
 		}
 	}
@@ -34,7 +34,7 @@ func TestAdviceSeparatesChangesFromOwnFiles(t *testing.T) {
 }
 
 func TestReportAbbreviatesNoPathOfACommand(t *testing.T) {
-	report := Summarize([]Difference{{File: "/`reboot`" + strings.Repeat("a", maxReportedLength) + ".xml", State: Behind}})
+	report := summarize([]Difference{{File: "/`reboot`" + strings.Repeat("a", maxReportedLength) + ".xml", State: Behind}}, nil, false).report
 	if report.Advice != (cluster.FileAdvice{}) || strings.Contains(report.Behind[0], "`") {
 		t.Errorf("the report is %+v", report)
 	}
