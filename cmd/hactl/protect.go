@@ -169,6 +169,7 @@ func (cmd *protectCmd) run(ctx context.Context) error {
 	if err != nil {
 		return describeProtectError(err)
 	}
+	group.WarnOfUncompared(parsedGroup)
 
 	if cmd.PrintOnly {
 		if current.Version > 0 {

@@ -51,17 +51,18 @@ type driftChecker struct {
 func newDriftChecker(n *Node) *driftChecker {
 	dc := &driftChecker{node: n, id: n.id, directory: n.directory, links: n.network.Slow, services: &n.services}
 	dc.guard = drift.New(drift.Config{
-		Ctx:           n.ctx,
-		Node:          n.id.Name,
-		Log:           n.log,
-		HistoryFile:   filepath.Join(n.cfg.DataDir, fileHistoryFile),
-		ChecksumFile:  filepath.Join(n.cfg.DataDir, "file-checksums.json"),
-		Cluster:       dc,
-		FileSystem:    n.services.fileSystem,
-		Installations: n.services.installations,
-		FindProcess:   n.services.findOldestProcess,
-		NodeNames:     dc.nodeNames,
-		OnChange:      n.waker.Wake,
+		Ctx:            n.ctx,
+		Node:           n.id.Name,
+		Log:            n.log,
+		HistoryFile:    filepath.Join(n.cfg.DataDir, fileHistoryFile),
+		ChecksumFile:   filepath.Join(n.cfg.DataDir, "file-checksums.json"),
+		Cluster:        dc,
+		FileSystem:     n.services.fileSystem,
+		Installations:  n.services.installations,
+		ListUncompared: n.services.listUncompared,
+		FindProcess:    n.services.findOldestProcess,
+		NodeNames:      dc.nodeNames,
+		OnChange:       n.waker.Wake,
 	})
 	transport.Handle(&n.network.Server, filesRPC, dc.handleFiles)
 	transport.Handle(&n.network.Server, driftRPC, dc.handleDrift)

@@ -147,4 +147,11 @@ func (l *serviceList) installations(ctx context.Context, group string) ([]instal
 	return all, nil
 }
 
+// listUncompared returns the applications of a group that the result of installations does not cover.
+func (l *serviceList) listUncompared(group string, found []installation.Installation) []drift.Omission {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.groups[group].ListUncompared(found)
+}
+
 func mayHaveInstallation(r config.Resource) bool { return r.Spec.Kind.AcceptsDeployments() }

@@ -3,9 +3,11 @@ package config
 import (
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 
 	"hacluster/internal/app/drift"
+	"hacluster/internal/app/installation"
 	"hacluster/internal/base/schema"
 	"hacluster/internal/base/text"
 )
@@ -45,4 +47,40 @@ func parseFiles(t *schema.Table) drift.Files {
 	}
 	t.RejectUnknownKeys()
 	return f
+}
+
+// ListUncompared returns the applications of a group whose files the members do not compare. found holds the installations
+// that they do compare. The result is empty if an administrator has selected the files, or has turned off the comparison.
+func (g Group) ListUncompared(found []installation.Installation) (all []drift.Omission) {
+	if slices.ContainsFunc(g.Files, func(f drift.Files) bool { return len(f.Paths) > 0 || slices.Contains(f.Except, "*") }) {
+		return nil
+	}
+
+	// Jetty's archive is started as a jar too, but start.jar is not the application.
+	found = slices.DeleteFunc(slices.Clone(found), func(in installation.Installation) bool {
+		return in.Kind == installation.Jar && slices.ContainsFunc(in.Applications, func(app installation.Application) bool {
+			return app.Name == "start"
+		})
+	})
+
+	// Beside a Java application, an unknown service is most likely a cache or a proxy.
+	hasApplication := slices.ContainsFunc(found, func(in installation.Installation) bool { return in.Kind != installation.Apache }) ||
+		slices.ContainsFunc(g.Resources, func(r Resource) bool { return r.MayBeOnMovingDisk })
+
+	for _, r := range g.Resources {
+		i := slices.IndexFunc(found, func(in installation.Installation) bool { return in.Resource == r.Name })
+		omit := func(what, why string) {
+			all = append(all, drift.Omission{Path: what + " of resource " + r.Name, Why: why})
+		}
+		switch {
+		case !r.Spec.Kind.AcceptsDeployments():
+		case r.MayBeOnMovingDisk:
+			omit("the files", "they may be on a disk that moves; list those on local disks in [[group.files]]")
+		case i < 0 && !hasApplication:
+			omit("the files", "their location is unknown; list them in [[group.files]]")
+		case i >= 0 && found[i].RunsPHP():
+			omit("the PHP files", "only Apache's settings are compared; list the files in [[group.files]]")
+		}
+	}
+	return all
 }

@@ -8,7 +8,7 @@ import (
 )
 
 func TestSettingsOfAUnitWithADependency(t *testing.T) {
-	s := newShopSite(t, shopOptions{Prepare: func(s *shopSite) {
+	s := newShopSite(t, shopOptions{Apache: true, Prepare: func(s *shopSite) {
 		for _, node := range members {
 			s.run(node, `printf '[Service]\nExecStart=/bin/sleep infinity\n' >/etc/systemd/system/cache.service; systemctl daemon-reload`)
 		}
@@ -35,6 +35,8 @@ func TestSettingsOfAUnitWithADependency(t *testing.T) {
 	}
 	s.run(owner, "hactl sync --yes")
 	s.waitStandbyReady()
-	s.run(owner, "hactl switchover --wait")
+	if out := s.run(owner, "hactl switchover --wait"); strings.Contains(out, "not compared") {
+		t.Error("the switchover warns of the cache")
+	}
 	s.run(standby, `grep -az ^DATABASE=second /proc/$(systemctl show -P MainPID tomcat10)/environ`)
 }

@@ -185,7 +185,7 @@ func (d *Deployer) runAndReload(ctx context.Context, job deploy.Job, record depl
 	ctx, cancel := context.WithTimeout(ctx, jobTimeout)
 	defer cancel()
 	if err := reloadSystemd(ctx); err != nil {
-		result.Error = "reloading systemd: " + err.Error()
+		result.Error = "reloading the service manager: " + err.Error()
 	}
 	return result
 }

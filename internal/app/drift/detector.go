@@ -75,6 +75,8 @@ type Config struct {
 	FileSystem func(ctx context.Context, group string) (servicefs.FS, error)
 	// Installations returns the software of a group's services. It may block on a hung file system.
 	Installations func(ctx context.Context, group string) ([]installation.Installation, error)
+	// ListUncompared returns the applications of a group that its installations do not cover.
+	ListUncompared func(group string, found []installation.Installation) []Omission
 	// FindProcess returns the running instance of a service.
 	FindProcess func(ctx context.Context, group, resource string) (Process, error)
 	// NodeNames returns the names and addresses of the members. Values may differ in them.
@@ -209,6 +211,9 @@ func (det *Detector) readFiles(ctx context.Context, g *group, remote *Inventory,
 		local, err := g.reader.read(det.cfg.Ctx, files, tables, installations)
 		if err != nil {
 			return nil, temporaryError{err}
+		}
+		for _, o := range det.cfg.ListUncompared(g.name, installations) {
+			local.noteOmission(o.Path, o.Why)
 		}
 		if err := det.markStartFiles(g.name, local); err != nil {
 			return nil, temporaryError{err}

@@ -33,12 +33,13 @@ func parseEntries(name string, text []byte, private bool) ([]Entry, bool) {
 
 // node is a test node whose root is a temporary directory.
 type node struct {
-	name, dir string
-	state     *cluster.State // shared by the nodes
-	table     Files
-	detector  *Detector
-	peers     map[string]*node
-	installed []installation.Installation
+	name, dir  string
+	state      *cluster.State // shared by the nodes
+	table      Files
+	detector   *Detector
+	peers      map[string]*node
+	installed  []installation.Installation
+	uncompared []Omission
 
 	process Process
 }
@@ -54,10 +55,11 @@ func (n *node) Destinations(upload string) []string { return []string{n.path(upl
 func (n *node) start(t *testing.T, previous cluster.State) {
 	n.detector = New(Config{Ctx: t.Context(), Node: n.name, Cluster: n, OnChange: func() {},
 		Log: slog.New(slog.DiscardHandler), ChecksumFile: n.dir + "-checksums.json", HistoryFile: n.path("history.json"),
-		FindProcess:   func(context.Context, string, string) (Process, error) { return n.process, nil },
-		NodeNames:     func() []string { return []string{"n1", "n2", "192.0.2.1", "192.0.2.2"} },
-		Installations: func(context.Context, string) ([]installation.Installation, error) { return n.installed, nil },
-		FileSystem:    func(context.Context, string) (servicefs.FS, error) { return servicefs.FS{}, nil }})
+		ListUncompared: func(string, []installation.Installation) []Omission { return n.uncompared },
+		FindProcess:    func(context.Context, string, string) (Process, error) { return n.process, nil },
+		NodeNames:      func() []string { return []string{"n1", "n2", "192.0.2.1", "192.0.2.2"} },
+		Installations:  func(context.Context, string) ([]installation.Installation, error) { return n.installed, nil },
+		FileSystem:     func(context.Context, string) (servicefs.FS, error) { return servicefs.FS{}, nil }})
 	n.detector.LoadHistory(previous)
 	n.detector.Configure(1, map[string][]Files{"idm": {n.table}})
 	n.detector.Observe(n.state)
@@ -341,4 +343,13 @@ func FuzzParts(f *testing.F) {
 			}
 		}
 	})
+}
+
+func TestGroupWithoutKnownFilesSaysSoAndBlocksNothing(t *testing.T) {
+	_, n2 := newPair(t, Files{})
+	n2.uncompared = []Omission{{"the files of resource jetty", "their location is unknown"}}
+	n2.detector.Scan(t.Context())
+	if c := n2.detector.FileReport("idm").Peers["n1"]; len(c.Omitted) != 1 || len(c.Behind) > 0 || c.Error != "" {
+		t.Errorf("the result is %+v", c)
+	}
 }

@@ -152,6 +152,13 @@ func (in Installation) IsUnitFile(path string) bool {
 	})
 }
 
+// RunsPHP reports whether Apache includes the settings that the packages of PHP install, such as php8.2.load.
+func (in Installation) RunsPHP() bool {
+	return in.Kind == Apache && slices.ContainsFunc(in.ConfigSources, func(path string) bool {
+		return strings.HasPrefix(strings.TrimLeft(filepath.Base(path), "0123456789-"), "php")
+	})
+}
+
 // isArchive reports whether an application is loaded from a file.
 func (in Installation) isArchive(path string) bool {
 	return slices.ContainsFunc(in.Applications, func(app Application) bool { return fsutil.IsSamePath(app.Source, path) })

@@ -16,8 +16,10 @@ import (
 	"github.com/prometheus/procfs"
 
 	"hacluster/internal/app/appdata"
+	"hacluster/internal/app/installation"
 	"hacluster/internal/app/tomcatlint"
 	"hacluster/internal/base/proc"
+	"hacluster/internal/base/servicefs"
 	"hacluster/resources"
 )
 
@@ -77,11 +79,28 @@ func inspectUnit(ctx context.Context, unit string) (Service, procfs.Procs, error
 	}
 	s.Processes = appdata.Service{User: service.User, PIDs: service.PIDs}
 	s.IsProxy = slices.ContainsFunc(processes, isProxy)
+	s.Installation = describeInstallation(properties, processes)
 
 	if err := s.readTomcat(service); err != nil {
 		return s, nil, err
 	}
 	return s, processes, nil
+}
+
+// describeInstallation returns what the agent will find for a unit. The variables come from the running service.
+func describeInstallation(properties map[string]string, processes procfs.Procs) installation.Installation {
+	_, command, _ := strings.Cut(properties["ExecStart"], "argv[]=")
+	command, _, _ = strings.Cut(command, " ; ")
+	start := resources.StartCheck{Command: strings.Fields(command), Env: map[string]string{},
+		Dir: strings.TrimLeft(properties["WorkingDirectory"], "!-"), User: servicefs.User{Name: properties["User"]}}
+	if len(processes) > 0 {
+		variables, _ := processes[0].Environ() // The process may have exited.
+		for _, variable := range variables {
+			name, value, _ := strings.Cut(variable, "=")
+			start.Env[name] = value
+		}
+	}
+	return installation.Describe(start, resources.Spec{Unit: properties["Id"]})
 }
 
 // javaOptions returns the command line of a JVM with the options from its environment, or nil for another process.
@@ -127,8 +146,8 @@ func proxyUnits() (units []string) {
 
 // showUnit returns the properties of a unit that Inspect needs.
 func showUnit(ctx context.Context, unit string) (map[string]string, error) {
-	out, err := exec.CommandContext(ctx, "systemctl", "show", "--property=Id,LoadState,ActiveState,ControlGroup,User", "--",
-		unit).CombinedOutput()
+	out, err := exec.CommandContext(ctx, "systemctl", "show", "--property=Id,LoadState,ActiveState,ControlGroup,User",
+		"--property=ExecStart,WorkingDirectory", "--", unit).CombinedOutput()
 	if errors.Is(err, exec.ErrNotFound) {
 		return nil, errors.ErrUnsupported
 	}

@@ -10,9 +10,11 @@ import (
 	"time"
 
 	"hacluster/health"
+	"hacluster/internal/app/installation"
 	"hacluster/internal/base/timefmt"
 	"hacluster/internal/config"
 	"hacluster/internal/core/cluster"
+	"hacluster/resources"
 )
 
 // slowPage is the response time from which a page is worth a warning.
@@ -55,6 +57,24 @@ func (g *Group) RunProbes(ctx context.Context, parsed config.Group) (results []s
 		}
 	}
 	return results, nil
+}
+
+// WarnOfUncompared adds a warning for each service whose files the members will not compare. parsed is as in RunProbes.
+func (g *Group) WarnOfUncompared(parsed config.Group) {
+	var found []installation.Installation
+	for _, r := range g.Resources {
+		in := r.Installation
+		in.Resource = r.Name
+		if r.Kind == resources.KindTomcat || len(r.Tomcat.Contexts) > 0 {
+			in.Kind = installation.Tomcat
+		}
+		if in.Kind != "" {
+			found = append(found, in)
+		}
+	}
+	for _, o := range parsed.ListUncompared(found) {
+		g.warnf("The members will not compare %s.", o)
+	}
 }
 
 func (s Service) describePorts() string { return cmp.Or(joinList(s.ports(), strconv.Itoa), "none") }

@@ -16,6 +16,7 @@ import (
 	"strings"
 
 	"hacluster/internal/app/appdata"
+	"hacluster/internal/app/installation"
 	"hacluster/internal/app/tomcatlint"
 	"hacluster/resources"
 )
@@ -59,6 +60,8 @@ type Service struct {
 	Processes   appdata.Service   // It is empty on Windows.
 	JavaOptions []string          // The command lines of its JVMs.
 	Tomcat      tomcatlint.Tomcat // It is empty unless the service is a Tomcat.
+
+	Installation installation.Installation // What the unit starts. It may be zero for a Tomcat.
 }
 
 // Connection is one end of a TCP connection.
