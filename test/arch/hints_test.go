@@ -58,6 +58,8 @@ var linuxOnlyTexts = map[string]string{
 	// Only a Linux node can observe these conditions.
 	"internal/agent/address/filter.go:handleFlush":                "a deleted filter",
 	"internal/agent/apply/lease_enforcement.go:resolveLayer":      "a Windows member has its own lease",
+	"internal/app/drift/list.go:whyForeignLink":                   "a link of another user",
+	"internal/base/fsutil/path.go:ErrForeignLink":                 "a link of another user",
 	"internal/core/catalog/incidents_status.go:FilterUnavailable": "a Windows member has its own lease",
 	"internal/agent/diagnostics/analysis.go:likelyCause":          "a full conntrack table",
 	"resources/containment/containment.go":                        "a process outside its cgroup",
