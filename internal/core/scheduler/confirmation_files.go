@@ -68,18 +68,21 @@ func (s *Snapshot) checkComparison(group, from, to string, isUrgent bool, compar
 		return FileCheck{IsPending: true}
 	}
 
-	// Without a new result, the files that were known to be older still count, and refuse the move at once.
+	// Without a new result, the files that were known to be older still count. They refuse the move at once, unless the
+	// target may just have received new ones.
 	if progress.IsReading() || failure != "" {
 		c = report.Peers[from]
 		c.Error = failure
 	}
+	requiresResult := !isUrgent && s.requiresResult(group, from, to)
+	mayBeUpToDate := len(c.Behind) == 0 || progress.Node == to || s.State.RunningDeployment() != nil
+	if progress.IsReading() && mayBeUpToDate && (requiresResult || isPending) {
+		return FileCheck{IsPending: true, Progress: progress}
+	}
 
 	//safeguard:move-to-older-files
 	if len(c.Behind) == 0 {
-		requiresResult := !isUrgent && s.requiresResult(group, from, to)
 		switch {
-		case progress.IsReading() && (requiresResult || isPending):
-			return FileCheck{IsPending: true, Progress: progress}
 		case progress.IsReading():
 			return FileCheck{Warning: catalog.New(catalog.MoveFilesNotCompared, "node", to, "from", from, "error", "the comparison has not finished")}
 		//safeguard:move-without-result
