@@ -88,7 +88,10 @@ func (s *shopSite) runRemedies(node, refusal string, reasons []string) (remainin
 			commands = append(commands, command)
 		}
 	}
-	if namesAny(refusal, s.undeclared) && len(commands) == 0 {
+
+	// A refusal treats the known changes first.
+	changed := slices.DeleteFunc(slices.Clone(reasons), func(file string) bool { return slices.Contains(s.ownFiles, file) })
+	if !namesAny(refusal, changed) && len(commands) == 0 {
 		s.t.Errorf("the refusal offers no command that lets one of %v differ:\n%s", s.undeclared, refusal)
 	}
 	for _, command := range findAdvice(syncAdvice, refusal) {
@@ -131,11 +134,6 @@ func (s *shopSite) runWithRemedy(node, command string, reasons []string) {
 	starts := s.serviceStarts(owner)
 	for {
 		out, err := s.try(node, command)
-		if err != nil && strings.Contains(unwrapLines(out), "the leader has changed") {
-			// A member that has just returned takes the leadership from the owner. The advice is to try again.
-			s.waitIdle()
-			out, err = s.try(node, command)
-		}
 		if err == nil {
 			return
 		}
