@@ -27,11 +27,6 @@ func (fakeLeases) Renew(context.Context, string) (time.Time, error) {
 
 func (l fakeLeases) WasHeldByLastOwner(string) bool { return l.heldByLastOwner }
 
-// fixedState is a StateSource that never changes.
-type fixedState cluster.State
-
-func (s fixedState) State() cluster.State { return cluster.State(s) }
-
 // stalePlans is the DrainPlanSource of a node that has not caught up.
 type stalePlans struct{}
 
