@@ -41,7 +41,6 @@ func TestCostOfLargeApplication(t *testing.T) {
 	clock.Sleep(t.Context(), min(time.Minute, *largeIdleFlag))
 	compareIdleUsage(t, tiny, large)
 
-	// A known difference refuses at once, so only the other two cases need a complete comparison.
 	for _, restartsAgent := range []bool{false, true} {
 		state := "warm"
 		if restartsAgent {

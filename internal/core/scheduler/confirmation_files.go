@@ -68,16 +68,16 @@ func (s *Snapshot) checkComparison(group, from, to string, isUrgent bool, compar
 		return FileCheck{IsPending: true}
 	}
 
-	// Without a new result, the files that were known to be older still count. They refuse the move at once, unless the
-	// target may just have received new ones.
+	// A member reads only what has changed, and that may be the repair of a known difference.
+	requiresResult := !isUrgent && s.requiresResult(group, from, to)
+	if progress.IsReading() && (requiresResult || isPending) {
+		return FileCheck{IsPending: true, Progress: progress}
+	}
+
+	// Without a new result, the files that were known to be older still count.
 	if progress.IsReading() || failure != "" {
 		c = report.Peers[from]
 		c.Error = failure
-	}
-	requiresResult := !isUrgent && s.requiresResult(group, from, to)
-	mayBeUpToDate := len(c.Behind) == 0 || progress.Node == to || s.State.RunningDeployment() != nil
-	if progress.IsReading() && mayBeUpToDate && (requiresResult || isPending) {
-		return FileCheck{IsPending: true, Progress: progress}
 	}
 
 	//safeguard:move-to-older-files

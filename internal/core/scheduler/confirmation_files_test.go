@@ -242,18 +242,14 @@ func TestPlannedMoveWaitsWhileAMemberIsReading(t *testing.T) {
 
 func TestOutcomesOfAComparison(t *testing.T) {
 	reading := cluster.FileComparison{Progress: cluster.FileProgress{Node: "n2", ReadMB: 100}}
-	sourceReading := cluster.FileComparison{Progress: cluster.FileProgress{Node: "n1", ReadMB: 100}}
 	failed := cluster.FileComparison{Error: "I/O error"}
 	for name, c := range map[string]struct {
-		isKnown     bool // An earlier comparison has found an older file.
-		isDeploying bool
-		result      cluster.FileComparison
-		want        catalog.Code // of the refusal or warning; empty if the check is pending
+		isKnown bool // An earlier comparison has found an older file.
+		result  cluster.FileComparison
+		want    catalog.Code // of the refusal or warning; empty if the check is pending
 	}{
 		"reading":                         {result: reading},
-		"reading with a known difference": {result: sourceReading, isKnown: true, want: catalog.NodeHasOlderFiles},
-		"reading what may repair it":      {result: reading, isKnown: true},
-		"reading during a deployment":     {result: sourceReading, isKnown: true, isDeploying: true},
+		"reading with a known difference": {result: reading, isKnown: true}, // A large WAR file may just have arrived.
 		"failed":                          {result: failed, want: catalog.NodeFilesUnknown},
 		"omitted":                         {result: cluster.FileComparison{Omitted: []string{"/srv/a"}}, want: catalog.MoveFilesOmitted},
 	} {
@@ -275,9 +271,6 @@ func TestOutcomesOfAComparison(t *testing.T) {
 				if c.isKnown {
 					want = catalog.NodeHasOlderFiles
 				}
-			}
-			if c.isDeploying {
-				w.state.Rolling = &cluster.RollingRun{Deployment: &cluster.Deployment{}}
 			}
 
 			h := Handover{Group: "job", From: "n1", To: []string{"n2"}}
