@@ -59,7 +59,7 @@ func (cmd *driftCmd) run(ctx context.Context) error {
 	}
 
 	for _, o := range report.Omitted {
-		if !cmd.env.JSON && (cmd.File == "" || isUnder(o.Path, cmd.File) || isUnder(cmd.File, o.Path)) {
+		if cmd.File == "" || isUnder(o.Path, cmd.File) || isUnder(cmd.File, o.Path) {
 			cmd.env.warnf("not compared: %s", o)
 		}
 	}

@@ -79,7 +79,7 @@ func TestServiceAccountCannotReadThroughAgent(t *testing.T) {
 			t.Errorf("%s: the secret was disclosed", attack)
 		}
 		if !strings.Contains(output, evidence) {
-			t.Errorf("%s: the output lacks %q", attack, evidence)
+			t.Errorf("%s: the output lacks %q:\n%s", attack, evidence, output)
 		}
 	}
 	writeServerXML := func(path string) string {
@@ -108,7 +108,7 @@ func TestServiceAccountCannotReadThroughAgent(t *testing.T) {
 
 	runAs("tomcat", owner, "echo name=a >"+base+"/webapps/a.properties")
 	runAs("tomcat", standby, "ln -s /srv/vault/app.properties "+base+"/webapps/a.properties")
-	expectHidden("linked file in a comparison", s.runScript(owner, "hactl config drift -o json || true"), "permission denied")
+	expectHidden("linked file in a comparison", s.runScript(owner, "hactl config drift -o json 2>&1 || true"), "the service cannot read it")
 
 	// The logs are read in the order of their names, so the second failure proves that the first file was tried.
 	failure := func(app string) string {
@@ -127,7 +127,7 @@ func TestServiceAccountCannotReadThroughAgent(t *testing.T) {
 
 	// The account can stop or kill the helper, but that affects neither the agent nor the service.
 	for _, signal := range []string{"STOP", "KILL"} {
-		runAs("tomcat", owner, "kill -"+signal+" $(pgrep -x had-open); "+failure(signal)+" >>"+base+"/logs/catalina.b.log")
+		runAs("tomcat", owner, "kill -"+signal+" $(pgrep -u tomcat -x had-open); "+failure(signal)+" >>"+base+"/logs/catalina.b.log")
 		waitReported(signal)
 	}
 	s.runCommand(owner, "sh", "-c", "grep Rss /proc/$(pgrep -nx had-open)/status; ps -C had-open -o user,cls,ni,args")
