@@ -102,7 +102,8 @@ func killAgentDuringStop(ctx context.Context, c *Cluster, owner string) error {
 	if _, err := c.Shell(ctx, owner, "systemctl", "daemon-reload"); err != nil {
 		return err
 	}
-	if _, err := c.Hactl(ctx, "witness", "group", "move", Group, "--to", OtherMember(owner)); err != nil {
+	// Only the owner has the drop-in.
+	if _, err := c.Hactl(ctx, "witness", "group", "move", Group, "--to", OtherMember(owner), "--allow-older"); err != nil {
 		return err
 	}
 	hasState := func(want string) func() (bool, string) {
