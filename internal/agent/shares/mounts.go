@@ -1,10 +1,12 @@
 package shares
 
 import (
+	"cmp"
 	"path"
 	"slices"
 	"strings"
 
+	"hacluster/internal/base/fsutil"
 	"hacluster/internal/base/proc"
 )
 
@@ -98,29 +100,13 @@ func (t mountTable) top(dir string) mount {
 
 // resolveLinks follows the symbolic links of a path until the path enters a remote file system, which it never accesses.
 func (t mountTable) resolveLinks(dir string, readLink func(string) (string, error)) string {
-	const maxLinks = 16
-	for range maxLinks {
-		before := dir
-		for _, name := range pathsTo(dir) {
-			if t.top(name).isRemote() {
-				return dir
-			}
-			target, err := readLink(name)
-			if err != nil {
-				continue
-			}
-
-			if !path.IsAbs(target) {
-				target = path.Join(path.Dir(name), target)
-			}
-			dir = path.Join(target, strings.TrimPrefix(dir, name))
-			break
+	resolved, _ := fsutil.ReplaceLinks(dir, func(link string) (target string, _ error) {
+		if link != "/" && !t.top(link).isRemote() {
+			target, _ = readLink(link) // The path need not exist.
 		}
-		if dir == before {
-			break
-		}
-	}
-	return dir
+		return target, nil
+	})
+	return cmp.Or(resolved, dir)
 }
 
 // A location says where a directory is on this machine.

@@ -4,8 +4,8 @@ import (
 	"path"
 	"slices"
 	"strings"
-	"syscall"
 
+	"hacluster/internal/base/fsutil"
 	"hacluster/internal/base/proc"
 	"hacluster/internal/base/servicefs"
 )
@@ -60,33 +60,12 @@ type view struct {
 
 // resolve replaces the links in an absolute path, up to the point at which the path enters a network file system.
 func (v view) resolve(name string) (string, error) {
-	const maxSteps = 64
-	resolved, rest := "/", name
-	for range maxSteps {
-		if rest == "" {
-			return resolved, nil
+	return fsutil.ReplaceLinks(name, func(link string) (string, error) {
+		if link == "/" || v.mounts.find(link).networkFS != "" {
+			return "", nil
 		}
-		var element string
-		element, rest, _ = strings.Cut(rest, "/")
-		next := path.Join(resolved, element)
-		if next == "/" || v.mounts.find(next).networkFS != "" {
-			resolved = next
-			continue
-		}
-
-		target, err := v.files.Readlink(next)
-		switch {
-		case err != nil:
-			return "", err
-		case target == "":
-			resolved = next
-		case path.IsAbs(target):
-			resolved, rest = "/", target+"/"+rest
-		default:
-			rest = target + "/" + rest
-		}
-	}
-	return "", syscall.ELOOP
+		return v.files.Readlink(link)
+	})
 }
 
 // resolveAll resolves the paths that exist, and omits the others.

@@ -2,7 +2,10 @@ package fsutil
 
 import (
 	"errors"
+	"path"
 	"path/filepath"
+	"strings"
+	"syscall"
 )
 
 // IsBeneath reports whether path is dir or is inside it. It compares only the names. Nothing is beneath an empty dir.
@@ -22,6 +25,32 @@ func EvalLinks(path string) string {
 	default:
 		return filepath.Join(EvalLinks(parent), filepath.Base(path))
 	}
+}
+
+// ReplaceLinks is like EvalLinks for a caller that must not access some file systems. The path is absolute and has slashes.
+// readLink returns the text of a link, or "" for any other file and for a file that must not be accessed.
+func ReplaceLinks(name string, readLink func(string) (string, error)) (string, error) {
+	const maxLinks = 16
+	resolved, rest := "/", name
+	for links := 0; rest != ""; {
+		var element string
+		element, rest, _ = strings.Cut(rest, "/")
+		next := path.Join(resolved, element)
+		target, err := readLink(next)
+		switch {
+		case err != nil:
+			return "", err
+		case target == "":
+			resolved = next
+			continue
+		case links == maxLinks:
+			return "", syscall.ELOOP
+		case path.IsAbs(target):
+			resolved = "/"
+		}
+		rest, links = target+"/"+rest, links+1
+	}
+	return resolved, nil
 }
 
 // ErrForeignLink means that another user may have redirected a path. It occurs only on Linux.
