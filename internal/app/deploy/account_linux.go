@@ -6,11 +6,9 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"runtime"
 
 	"golang.org/x/sys/unix"
 
-	"hacluster/internal/base/fsutil"
 	"hacluster/internal/base/servicefs"
 )
 
@@ -37,48 +35,18 @@ func findAccount(u servicefs.User) *account {
 	return &account{UID: uid, GID: gid, Groups: groups}
 }
 
-// do calls a function with the account's access to files. The function must not start goroutines. It must not have the
-// kernel follow a foreign link either, because /proc still treats the thread as this process.
-func (a *account) do(call func() error) error {
-	if a == nil {
-		return call()
-	}
-	ownGroups, err := unix.Getgroups()
-	if err != nil {
-		return err
-	}
-
-	// These calls affect only this thread, and do not allow the user to signal or trace it. See setfsuid(2).
-	become := func(uid, gid int, groups []int) error {
-		err := errors.Join(unix.Setgroups(groups), unix.Setfsgid(gid), unix.Setfsuid(uid))
-		if current, _ := unix.SetfsuidRetUid(-1); err != nil || current != uid {
-			return fmt.Errorf("cannot switch to the user with ID %d", uid)
-		}
-		return nil
-	}
-	runtime.LockOSThread()
-	defer runtime.UnlockOSThread()
-	if err = become(a.UID, a.GID, a.Groups); err == nil {
-		err = call()
-	}
-	return errors.Join(err, become(os.Geteuid(), os.Getegid(), ownGroups))
-}
+// files returns the process that acts for the account, which must not be nil.
+func (a *account) files() servicefs.FS { return servicefs.ForIDs(a.UID, a.GID, a.Groups) }
 
 // resolve opens a path as the account, and follows every link. The nil account follows only links that root controls.
-func (a *account) resolve(path string) (h *handle, err error) {
+func (a *account) resolve(path string) (*handle, error) {
 	if a == nil {
 		return newHandle(servicefs.ResolveAsRoot(path))
 	}
-	root, err := newHandle(fsutil.OpenAt(unix.AT_FDCWD, "/", unix.O_PATH))
-	if err != nil {
-		return nil, err
+	h, err := newHandle(a.files().Resolve(path))
+	if pathErr, ok := errors.AsType[*fs.PathError](err); ok { // The callers name the path.
+		err = pathErr.Err
 	}
-	defer root.close()
-
-	err = a.do(func() (err error) {
-		h, err = newHandle(fsutil.Resolve(root.fd, path, func(_, _ *unix.Stat_t) error { return nil }))
-		return err
-	})
 	return h, err
 }
 
@@ -96,32 +64,38 @@ func (a *account) realPath(path string) (string, error) {
 	return os.Readlink(h.path())
 }
 
-// tryOpen returns the error with which the kernel denies the account an access to a file.
-func (a *account) tryOpen(file *handle, flags int) error {
-	return a.do(func() error {
-		fd, err := fsutil.OpenAt(unix.AT_FDCWD, file.path(), flags|unix.O_NONBLOCK)
-		if err == nil {
-			unix.Close(fd)
-		}
-		return err
-	})
+// removeAll removes an entry of a directory, as the account.
+func (a *account) removeAll(dir *handle, name string) error {
+	if a == nil {
+		return os.RemoveAll(dir.join(name))
+	}
+	return a.files().Below(dir.fd).RemoveAll("/" + name)
 }
 
-// canChange reports whether the account can create, replace and remove any entry of a directory.
-func (a *account) canChange(dir *handle) bool {
+// mkdir creates an entry of a directory, as the account.
+func (a *account) mkdir(dir *handle, name string) error {
+	if a == nil {
+		return os.Mkdir(dir.join(name), 0o755)
+	}
+	return a.files().Below(dir.fd).Mkdir("/" + name)
+}
+
+// checkRead returns the error with which the kernel denies the account to read a file.
+func (a *account) checkRead(file *handle) error {
+	if a == nil {
+		return nil
+	}
+	return a.files().Below(file.fd).CheckRead("/")
+}
+
+// canReplace reports whether the kernel lets the account replace the content of a file, or any entry of a directory.
+func (a *account) canReplace(file *handle) bool {
 	if a == nil {
 		return true
 	}
-	if dir.Mode&unix.S_ISVTX != 0 && int(dir.Uid) != a.UID {
-		return false
-	}
-
-	// access(2) would check root. O_TMPFILE leaves no trace, and the kernel checks the permission before the support.
-	err := a.tryOpen(dir, unix.O_TMPFILE|unix.O_WRONLY)
-	return err == nil || errors.Is(err, unix.EOPNOTSUPP) || errors.Is(err, unix.ENOSPC)
+	isSharedDir := file.is(unix.S_IFDIR) && file.Mode&unix.S_ISVTX != 0 && int(file.Uid) != a.UID
+	return !isSharedDir && a.files().Below(file.fd).CheckWrite("/") == nil
 }
 
-// canOverwrite reports whether the account can replace the content of a file.
-func (a *account) canOverwrite(file *handle) bool {
-	return file.is(unix.S_IFREG) && a.tryOpen(file, unix.O_WRONLY) == nil
-}
+// canOverwrite is canReplace for a regular file.
+func (a *account) canOverwrite(file *handle) bool { return file.is(unix.S_IFREG) && a.canReplace(file) }

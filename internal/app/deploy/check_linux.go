@@ -54,6 +54,9 @@ func (s Store) checkManifest(job Job, m manifest) (result Result, err error) {
 			}
 		}
 		needs[s.Dir] += previousBytes
+		if file, isReplaced := statEntry(f.Path); isReplaced && job.Sync != nil { // See keepReplaced.
+			needs[s.Dir] += file.Size
+		}
 		needs[existingDir(f.Path)] += file.Size + unpackedBytes
 
 		detail := f.newDetail()
@@ -248,7 +251,7 @@ func (e entry) checkRemovable() error {
 	}
 	return walkFiles(e.Path, func(parent, _ *handle, name string) error {
 		isOwn := int(parent.Uid) == e.Writer.UID && parent.Mode&0o700 == 0o700
-		if name == "." || isOwn || e.Writer.canChange(parent) {
+		if name == "." || isOwn || e.Writer.canReplace(parent) {
 			return nil
 		}
 		return refuse("if that directory belongs to the application, correct its owner. Otherwise check who has changed Tomcat's settings",

@@ -4,11 +4,9 @@ import (
 	"cmp"
 	"fmt"
 	"os"
-	"os/user"
 	"path/filepath"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 
 	"hacluster/internal/app/installation"
@@ -182,12 +180,9 @@ func (t Target) applicationAt(path string) (Application, bool) {
 // place returns the item for a placement, without its checksum.
 func (t Target) place(p Placement) (f manifestItem, err error) {
 	f = manifestItem{IsRemoved: p.Remove, Link: p.Link, ReplacesLink: p.ReplacesLink,
-		Account: t.account(), UID: -1, GID: t.groupOfNewFiles(), Mode: p.Mode}
-	if owner, err := user.Lookup(p.Owner); err == nil {
-		f.UID, _ = strconv.Atoi(owner.Uid)
-	}
-	if group, err := user.LookupGroup(p.Group); err == nil {
-		f.GID, _ = strconv.Atoi(group.Gid)
+		Account: t.account(), UID: findUID(p.Owner), GID: findGID(p.Group), Mode: p.Mode}
+	if f.GID < 0 {
+		f.GID = t.groupOfNewFiles()
 	}
 
 	// A docBase or appBase that the service's user has written must not select a directory of root, not even one of Tomcat's.

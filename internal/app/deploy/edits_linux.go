@@ -50,7 +50,7 @@ func (f manifestItem) packEdits(names []string, to string) (err error) {
 		defer file.close()
 
 		// Links, large data and files that the service cannot read stay on this member.
-		if !file.is(unix.S_IFREG) || file.Size > left || f.Account.tryOpen(file, unix.O_RDONLY) != nil {
+		if !file.is(unix.S_IFREG) || file.Size > left || f.Account.checkRead(file) != nil {
 			return nil
 		}
 		left -= file.Size

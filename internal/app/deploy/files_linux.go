@@ -210,7 +210,7 @@ func copyPermissions(from *handle, to string) error {
 
 	const label = "security.selinux"
 	value := make([]byte, 64<<10)
-	for _, name := range []string{"system.posix_acl_access", "system.posix_acl_default", label} {
+	for _, name := range []string{fsutil.ACLAttribute, "system.posix_acl_default", label} {
 		n, err := unix.Getxattr(from.path(), name, value)
 		if err != nil {
 			_ = unix.Removexattr(to, name) // The copy may have inherited an ACL.

@@ -187,7 +187,7 @@ func (all workspaces) stageUnpacked(f manifestItem, war string) error {
 	if err != nil || exists(staged) {
 		return err
 	}
-	if !f.Account.canChange(all[f.Directory.dir()].dir) {
+	if !f.Account.canReplace(all[f.Directory.dir()].dir) {
 		return nil // An administrator has made the appBase read-only, so the service's user must own nothing in there.
 	}
 	return unpack(war, staged, *owner, mode)
@@ -330,7 +330,7 @@ func (f manifestItem) removeCompiledPages(base string) error {
 	if base != "" {
 		if work, err := openDir(filepath.Join(base, "work")); err == nil {
 			defer work.close()
-			if err := removeMatches(work, "*", "*", f.Directory.name(), "org"); err != nil {
+			if err := asRoot.removeMatches(work, "*", "*", f.Directory.name(), "org"); err != nil {
 				return err
 			}
 		}
@@ -349,7 +349,7 @@ func (f manifestItem) removeCompiledPages(base string) error {
 		if err != nil {
 			continue // Tomcat cannot reach the directory either.
 		}
-		err = f.Account.do(func() error { return removeMatches(work, "org", "apache", "jsp") })
+		err = f.Account.removeMatches(work, "org", "apache", "jsp")
 		work.close()
 		if err != nil {
 			return fmt.Errorf("removing the compiled pages in %s: %v", dir, err)
@@ -359,20 +359,20 @@ func (f manifestItem) removeCompiledPages(base string) error {
 }
 
 // removeMatches removes the paths beneath dir that consist of the given names, where "*" stands for any name.
-func removeMatches(dir *handle, names ...string) error {
+func (a *account) removeMatches(dir *handle, names ...string) error {
 	return forEachChild(dir, 0, func(name string) error {
 		if names[0] != "*" && names[0] != name {
 			return nil
 		}
 		if len(names) == 1 {
-			return errors.Join(os.RemoveAll(dir.join(name)), fsutil.SyncDir(dir.path()))
+			return errors.Join(a.removeAll(dir, name), fsutil.SyncDir(dir.path()))
 		}
 		child, err := dir.open(name)
 		if err != nil {
 			return ignoreMissing(err)
 		}
 		defer child.close()
-		return removeMatches(child, names[1:]...)
+		return a.removeMatches(child, names[1:]...)
 	})
 }
 

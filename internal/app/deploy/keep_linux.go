@@ -67,10 +67,11 @@ const (
 	maxSettingBytes = 1 << 20
 )
 
-// keptReserveBytes stays free when large files are kept. It leaves room for the next deployment. Tests change it.
-var keptReserveBytes int64 = 5 * reserveBytes
+// nearlyFullBytes is the free space below which a large file is no longer kept. Tests change it.
+var nearlyFullBytes int64 = reserveBytes
 
 // keepReplaced keeps the files that a stage of a sync is about to replace or remove. They have their full paths.
+// checkManifest has verified that there is room for them.
 func (s Store) keepReplaced(stage string, m manifest) error {
 	if exists(s.path(stage, previousDir)) {
 		return nil // The destinations may have the new content already.
@@ -78,7 +79,7 @@ func (s Store) keepReplaced(stage string, m manifest) error {
 	root := filepath.Join(s.keptPath(stage), replacedDir)
 	for _, f := range m.Files {
 		err := walkFiles(f.Path, func(dir, file *handle, name string) error {
-			if name != "." || file.Size > maxSettingBytes && s.lacksRoomToKeep(file.Size) {
+			if name != "." {
 				return nil
 			}
 			// An interrupted job may have left a partial copy.
@@ -98,12 +99,6 @@ func removeBeneath(root, path string) error {
 	}
 	defer confined.Close()
 	return confined.Remove("." + path)
-}
-
-// lacksRoomToKeep reports whether the disk would be nearly full with further bytes.
-func (s Store) lacksRoomToKeep(bytes int64) bool {
-	free, err := freeBytes(s.Dir)
-	return err == nil && free-bytes < keptReserveBytes
 }
 
 // pruneLargeFiles removes the large files that syncs have kept, if a later version is kept or the disk is nearly full.
@@ -139,7 +134,7 @@ func (s Store) pruneLargeFiles() error {
 	}
 
 	for _, path := range slices.Backward(remaining) {
-		if s.lacksRoomToKeep(0) {
+		if free, err := freeBytes(s.Dir); err == nil && free < nearlyFullBytes {
 			failures = append(failures, os.Remove(path))
 		}
 	}

@@ -1,7 +1,6 @@
 package deploy
 
 import (
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -13,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"hacluster/internal/base/fsutil"
 	"hacluster/internal/base/servicefs"
 )
 
@@ -21,7 +21,7 @@ import (
 
 // readers says who can read a private file on the source of a sync, in the IDs of this member.
 type readers struct {
-	UID      int        `json:"uid"`
+	UID      int        `json:"uid"` // is -1 if this member lacks the account
 	GID      int        `json:"gid"` // is -1 if no group can
 	Services []*account `json:"services,omitempty"`
 }
@@ -51,12 +51,9 @@ func (job *SyncJob) findReaders(item SyncItem, path string) *readers {
 		return nil
 	}
 
-	r := &readers{GID: -1}
-	if owner, err := user.Lookup(p.Owner); err == nil {
-		r.UID, _ = strconv.Atoi(owner.Uid)
-	}
-	if group, err := user.LookupGroup(p.Group); err == nil && p.Mode&unix.S_IRGRP != 0 {
-		r.GID, _ = strconv.Atoi(group.Gid)
+	r := &readers{UID: findUID(p.Owner), GID: -1}
+	if p.Mode&unix.S_IRGRP != 0 {
+		r.GID = findGID(p.Group)
 	}
 	for _, resource := range slices.Sorted(maps.Keys(job.Targets)) {
 		if service := job.Targets[resource].account(); service != nil && !slices.Contains(item.HiddenFrom, resource) {
@@ -77,15 +74,17 @@ func (r *readers) restrict(staged string) error {
 	}
 	defer file.close()
 	uid, gid := int(file.Uid), int(file.Gid)
-	hasOtherReaders := file.Mode&unix.S_IROTH != 0 || file.Mode&unix.S_IRGRP != 0 && gid != r.GID
+	mayOwnerRead := uid == r.UID || slices.ContainsFunc(r.Services, func(service *account) bool { return service.UID == uid })
+	isRootsSecret := servicefs.IsRoot(r.UID) && !mayOwnerRead
+	hasOtherReaders := isRootsSecret || file.Mode&unix.S_IROTH != 0 || file.Mode&unix.S_IRGRP != 0 && gid != r.GID
 	if !file.is(unix.S_IFREG) || !hasOtherReaders {
 		return nil
 	}
-	cannotRead := func(service *account) bool { return service.tryOpen(file, unix.O_RDONLY) != nil }
+	cannotRead := func(service *account) bool { return service.checkRead(file) != nil }
 	services := slices.DeleteFunc(slices.Clone(r.Services), cannotRead)
 
 	// No account gains the right to write. The owner thus stays, or becomes root.
-	if uid != r.UID && !slices.ContainsFunc(r.Services, func(service *account) bool { return service.UID == uid }) {
+	if !mayOwnerRead {
 		uid = os.Geteuid()
 	}
 	mode := file.Mode & unix.S_IRWXU
@@ -96,8 +95,7 @@ func (r *readers) restrict(staged string) error {
 	default:
 		gid, mode = r.GID, mode|unix.S_IRGRP|file.Mode&unix.S_IXGRP
 	}
-	const aclName = "system.posix_acl_access"
-	_ = unix.Removexattr(staged, aclName) // Most files have none.
+	_ = unix.Removexattr(staged, fsutil.ACLAttribute) // Most files have none.
 	if err := errors.Join(os.Chown(staged, uid, gid), unix.Chmod(staged, mode)); err != nil {
 		return err
 	}
@@ -112,26 +110,60 @@ func (r *readers) restrict(staged string) error {
 	if len(uids) == 0 {
 		return nil
 	}
-	if err := unix.Setxattr(staged, aclName, encodeACL(mode, uids), 0); err != nil {
+	if err := fsutil.WriteACL(staged, addReaders(mode, uids)); err != nil {
 		return fmt.Errorf("letting the service read the file, whose owner or group differs between the members: %v", err)
 	}
 	return nil
 }
 
-// encodeACL returns an ACL that adds readers to a mode. See linux/posix_acl_xattr.h.
-func encodeACL(mode uint32, uids []int) []byte {
-	const version, owner, namedUser, group, mask, others = 2, 0x01, 0x02, 0x04, 0x10, 0x20
-	acl := binary.LittleEndian.AppendUint32(nil, version)
-	add := func(tag, rights uint32, id int) {
-		acl = binary.LittleEndian.AppendUint32(binary.LittleEndian.AppendUint32(acl, tag|rights&7<<16), uint32(id))
-	}
-
-	add(owner, mode>>6, -1)
+// addReaders returns an ACL that adds readers to a mode.
+func addReaders(mode uint32, uids []int) []fsutil.ACLEntry {
+	owner, group := uint16(mode>>6&7), uint16(mode>>3&7)
+	acl := []fsutil.ACLEntry{{Tag: fsutil.ACLOwner, Rights: owner}}
 	for _, uid := range slices.Compact(slices.Sorted(slices.Values(uids))) {
-		add(namedUser, unix.R_OK, uid)
+		acl = append(acl, fsutil.ACLEntry{Tag: fsutil.ACLUser, Rights: unix.R_OK, ID: uint32(uid)})
 	}
-	add(group, mode>>3, -1)
-	add(mask, mode>>3|unix.R_OK, -1)
-	add(others, 0, -1)
-	return acl
+	return append(acl, fsutil.ACLEntry{Tag: fsutil.ACLOwningGroup, Rights: group},
+		fsutil.ACLEntry{Tag: fsutil.ACLMask, Rights: group | unix.R_OK}, fsutil.ACLEntry{Tag: fsutil.ACLOthers})
+}
+
+// limitGroupToACL returns the mode of an open file with the rights that its group really has. If the file has an ACL, the
+// group bits show only the most that any entry grants.
+func limitGroupToACL(mode fs.FileMode, file *os.File) fs.FileMode {
+	acl, _ := fsutil.ReadACL(int(file.Fd()))
+	for _, entry := range acl {
+		if entry.Tag == fsutil.ACLOwningGroup {
+			mode &= 0o707 | fs.FileMode(entry.Rights)<<3
+		}
+	}
+	return mode
+}
+
+// findUID returns this member's ID for Permissions.Owner, or -1. An account from a directory service has the same ID on all
+// members, and no name that this program can look up.
+func findUID(name string) int {
+	if found, err := user.Lookup(name); err == nil {
+		name = found.Uid
+	} else if _, err := user.LookupId(name); err == nil {
+		return -1
+	}
+	return parseID(name)
+}
+
+// findGID is like findUID for Permissions.Group.
+func findGID(name string) int {
+	if found, err := user.LookupGroup(name); err == nil {
+		name = found.Gid
+	} else if _, err := user.LookupGroupId(name); err == nil {
+		return -1
+	}
+	return parseID(name)
+}
+
+func parseID(text string) int {
+	id, err := strconv.Atoi(text)
+	if err != nil {
+		return -1
+	}
+	return id
 }

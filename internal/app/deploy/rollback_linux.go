@@ -202,7 +202,7 @@ func (s Store) export(job Job, m manifest) (result Result, err error) {
 	// The service's user could have moved a secret of root here, and would be able to read it on the other member.
 	result.Exported = Version{Name: name, IsProtected: servicefs.IsRootsAlone(f.Path) && f.File.Writer == nil}
 	if !result.Exported.IsProtected && f.Earlier == nil {
-		if err := f.Account.tryOpen(file, unix.O_RDONLY); err != nil {
+		if err := f.Account.checkRead(file); err != nil {
 			return result, describe("reading as the service's user", f.Path, err)
 		}
 	}

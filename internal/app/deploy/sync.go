@@ -58,9 +58,11 @@ type SyncedFile struct {
 	// ChangeableBy names a resource whose user can change the file. IsNameTrusted means that the user cannot have created it.
 	ChangeableBy  string `json:"changeable_by,omitempty"`
 	IsNameTrusted bool   `json:"is_name_trusted,omitempty"`
+	// IsNameForeign means that an account other than root can have created the file, such as a deployment user.
+	IsNameForeign bool `json:"is_name_foreign,omitempty"`
 }
 
-// Permissions uses the names of accounts, because their IDs differ between members.
+// Permissions uses the names of local accounts, because their IDs differ between members. Other accounts have their numbers.
 type Permissions struct {
 	Mode  fs.FileMode `json:"mode,omitempty"`
 	Owner string      `json:"owner,omitempty"`

@@ -3,6 +3,7 @@ package deploy
 import (
 	"cmp"
 	"errors"
+	"maps"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -73,7 +74,7 @@ func (s Store) checkStage(job Job, stage string) (Result, error) {
 		return Result{}, err
 	}
 	var m manifest
-	check := Job{Action: Preview, Upload: job.Upload, Target: job.Target}
+	check := Job{Action: Preview, Upload: job.Upload, Target: job.Target, Sync: job.Sync}
 	for _, step := range steps {
 		m.Files = append(m.Files, step.manifestItem)
 		check.Files = append(check.Files, cluster.DeployedFile{Name: filepath.Base(step.from.Destination), Size: step.from.Size,
@@ -127,6 +128,7 @@ func (job *SyncJob) plan() (steps []syncStep, err error) {
 	indexOf := map[string]int{}
 	for _, item := range job.Items {
 		target := job.Targets[item.Target]
+		job.distrustOlderSource(&item.SyncedFile)
 		placements, err := job.choosePlacements(item)
 		if err != nil {
 			return nil, err
@@ -158,6 +160,24 @@ func (job *SyncJob) plan() (steps []syncStep, err error) {
 	return steps, nil
 }
 
+// distrustOlderSource corrects a description from version 2.1, which has no RealName. That version can take an entry of the
+// service's own archive for a file of root, or for a name that root has chosen.
+func (job *SyncJob) distrustOlderSource(f *SyncedFile) {
+	//safeguard:sync-older-source
+	if f.RealName != "" {
+		return
+	}
+	f.IsNameTrusted = false
+	for _, resource := range slices.Sorted(maps.Keys(job.Targets)) {
+		if service := job.Targets[resource].account(); f.ChangeableBy == "" && service != nil && service.UID == findUID(f.Permissions.Owner) {
+			f.ChangeableBy = resource
+		}
+	}
+}
+
+// sameOwnerRemedy is the advice if an account would gain a right on the receiver.
+const sameOwnerRemedy = "check the content of the file. Then give the file and its directory the same owner and mode on both members"
+
 // certbotNumber matches the end of a name in certbot's archive, which each member counts by itself.
 var certbotNumber = regexp.MustCompile(`(/archive/[^/]+/[a-z]+)\d+\.pem$`)
 
@@ -186,7 +206,7 @@ func (job *SyncJob) choosePlacements(item SyncItem) ([]Placement, error) {
 		influence := servicefs.FindControl(pinned).InfluenceOf(service.user())
 		isCreatedByRoot := item.IsNameTrusted && !exists(file.Path)
 		if !influence.CanChange() && !isCreatedByRoot {
-			return nil, refuse("check the content of the file. Then give the file and its directory the same owner and mode on both members",
+			return nil, refuse(sameOwnerRemedy,
 				"the user of resource %s can change %s on the source, but not on this member", item.ChangeableBy, item.Path)
 		}
 
@@ -194,6 +214,11 @@ func (job *SyncJob) choosePlacements(item SyncItem) ([]Placement, error) {
 		isCreatedByUser := item.Permissions.Owner == service.User && !isCreatedByRoot
 		file.AsUser = isCreatedByUser || influence.CanReplace || influence.CanWrite
 		return []Placement{file}, nil
+	}
+
+	//safeguard:sync-third-account
+	if item.IsNameForeign && servicefs.IsRootsAlone(pinned) {
+		return nil, refuse(sameOwnerRemedy, "an account other than root can create %s on the source, but not on this member", item.Path)
 	}
 
 	// The content goes through a link that this member has already.
@@ -286,7 +311,7 @@ func (s Store) unpackIfNeeded(f manifestItem) error {
 	if !war.is(unix.S_IFREG) {
 		return errors.New("it is not a regular file")
 	}
-	if err := f.Account.tryOpen(war, unix.O_RDONLY); err != nil {
+	if err := f.Account.checkRead(war); err != nil {
 		return err
 	}
 

@@ -19,6 +19,7 @@ import (
 
 	"hacluster/internal/app/drift"
 	"hacluster/internal/app/installation"
+	"hacluster/internal/base/fsutil"
 	"hacluster/internal/base/servicefs"
 )
 
@@ -31,6 +32,7 @@ type syncFixture struct {
 
 	application *installation.Application // in whose unpacked directory the source has the file
 	isListed    bool
+	alter       func(*SyncedFile) // changes the description on its way to the receiver
 }
 
 const syncedServiceUID = 65534
@@ -82,6 +84,9 @@ func (f syncFixture) sync(name string, further ...Action) error {
 		return err
 	}
 	file.SHA256, _, _ = Checksum(strings.NewReader(string(content)))
+	if f.alter != nil {
+		f.alter(&file)
+	}
 
 	job := &SyncJob{Targets: targets, OwnNames: []string{"tomcat2"},
 		Items: []SyncItem{{SyncedFile: file, Destination: f.at("receiver/" + name), Target: "service", IsListed: f.isListed}}}
@@ -201,6 +206,88 @@ func TestSyncFollowsLinkOfThirdAccountWithItsRights(t *testing.T) {
 	f.expect("vault/file", "of root")
 }
 
+func TestSyncKeepsFilesOfThirdAccountOutOfRootsDirectories(t *testing.T) {
+	const daemon = 1
+	f := newSyncFixture(t)
+	f.isListed = true
+	f.write("source/new.sh", "chosen")
+	f.must(os.Chown(f.at("source"), daemon, daemon))
+	if err := f.sync("new.sh"); err == nil || !strings.Contains(err.Error(), "other than root") {
+		t.Errorf("got %v", err)
+	}
+	f.expect("receiver/new.sh", "")
+
+	f.must(os.Chown(f.at("receiver"), daemon, daemon), f.sync("new.sh"))
+	f.expect("receiver/new.sh", "chosen")
+
+	// Root has moved the file of an administrator into its own directory.
+	f = newSyncFixture(t)
+	f.must(os.Chown(f.at("source/file"), daemon, daemon), f.sync("file"))
+	f.expect("receiver/file", "new")
+}
+
+func TestSyncDistrustsWhatVersion21SaysAboutFilesOfTheService(t *testing.T) {
+	for name, alter := range map[string]func(*SyncedFile){
+		"trusted name":   func(f *SyncedFile) { f.RealName, f.IsNameTrusted = "", true },
+		"trusted source": func(f *SyncedFile) { f.RealName, f.ChangeableBy = "", "" },
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newSyncFixture(t)
+			f.isListed, f.alter = true, alter
+			f.write("source/x.sh", "chosen")
+			f.must(os.Chown(f.at("source/x.sh"), syncedServiceUID, 0))
+			if f.sync("x.sh") == nil {
+				t.Error("the sync was not refused")
+			}
+			f.expect("receiver/x.sh", "")
+
+			f.must(f.sync("file"))
+			f.expect("receiver/file", "new")
+		})
+	}
+}
+
+func TestSyncOfRootsKeyInDirectoryOfAnotherAccount(t *testing.T) {
+	for name, uid := range map[string]int{"nobody": syncedServiceUID, "daemon": 1} {
+		for _, file := range []string{"file", "new.key"} {
+			t.Run(name+"/"+file, func(t *testing.T) {
+				f := newSyncFixture(t)
+				f.isListed, f.files = true, servicefs.ForWorkers(servicefs.User{Name: "nobody"})
+				f.write("source/"+file, "key")
+				f.must(os.Chown(f.at("source"), uid, 0), os.Chown(f.at("receiver"), uid, 0), os.Chmod(f.at("source/"+file), 0o600),
+					os.Chmod(f.at("receiver/file"), 0o600), f.sync(file))
+				f.expect("receiver/"+file, "key")
+				if f.canRead(name, f.at("receiver/"+file)) {
+					t.Error("the owner of the directory can read the key")
+				}
+
+				// The account cannot bring another secret there.
+				f.must(os.WriteFile(f.at("secret"), []byte("secret"), 0o600))
+				for link, create := range map[string]func(string, string) error{"hard": os.Link, "symbolic": os.Symlink} {
+					f.must(create(f.at("secret"), f.at("source/"+link)))
+					if err := f.sync(link); !errors.Is(err, os.ErrPermission) {
+						t.Errorf("%s link: got %v", link, err)
+					}
+					f.must(os.Remove(f.at("source/" + link)))
+				}
+			})
+		}
+	}
+}
+
+// An account from LDAP is not in /etc/passwd, but has the same ID on all members.
+func TestSyncKeepsAccessOfAccountFromDirectoryService(t *testing.T) {
+	const id = 201_234
+	f := newSyncFixture(t)
+	for _, file := range []string{"source/file", "receiver/file"} {
+		f.must(os.Chown(f.at(file), 0, id), os.Chmod(f.at(file), 0o640))
+	}
+	f.must(f.sync("file"))
+	if file, _ := statEntry(f.at("receiver/file")); file.Gid != id || file.Mode&0o777 != 0o640 {
+		t.Errorf("the file has the group %d and the mode %o", file.Gid, file.Mode)
+	}
+}
+
 // listKept returns the first byte of each kept version of the receiver's file, sorted.
 func (f syncFixture) listKept() string {
 	paths, _ := filepath.Glob(f.store.keptPath("") + "/*/*" + f.at("receiver/file"))
@@ -244,8 +331,7 @@ func TestSyncKeepsPreviousSettingsFor30Days(t *testing.T) {
 }
 
 func TestSyncKeepsTheLastLargeFileWhileThereIsRoom(t *testing.T) {
-	defer func(bytes int64) { keptReserveBytes = bytes }(keptReserveBytes)
-	keptReserveBytes = 0
+	defer func(bytes int64) { nearlyFullBytes = bytes }(nearlyFullBytes)
 	f := newSyncFixture(t)
 	f.write("receiver/file", "1")
 	syncLarge := func(version string) {
@@ -265,9 +351,9 @@ func TestSyncKeepsTheLastLargeFileWhileThereIsRoom(t *testing.T) {
 	f.must(f.store.Prune(cluster.State{}, time.Now()))
 	expectKept("13")
 
-	keptReserveBytes = 1 << 60
+	nearlyFullBytes = 1 << 60
 	syncLarge("5")
-	expectKept("13")
+	expectKept("134")
 	f.must(f.store.Prune(cluster.State{}, time.Now()))
 	expectKept("1")
 }
@@ -282,8 +368,14 @@ func TestSyncDisclosesNoPrivateContent(t *testing.T) {
 			return errors.Join(os.Chown(f.at("source/file"), 0, Target{User: "nobody"}.account().GID), os.Chmod(f.at("source/file"), 0o640))
 		}, true},
 		"ACL": {func(f syncFixture) error {
-			return unix.Setxattr(f.at("source/file"), "system.posix_acl_access", encodeACL(0o600, []int{syncedServiceUID}), 0)
+			return fsutil.WriteACL(f.at("source/file"), addReaders(0o600, []int{syncedServiceUID}))
 		}, true},
+		"ACL that grants the group nothing": {func(f syncFixture) error {
+			return errors.Join(os.Chown(f.at("source/file"), 0, daemon), fsutil.WriteACL(f.at("source/file"), addReaders(0o600, []int{syncedServiceUID})))
+		}, true},
+		"only root, and another owner on the receiver": {func(f syncFixture) error {
+			return errors.Join(os.Chmod(f.at("source/file"), 0o600), os.Chmod(f.at("receiver/file"), 0o600), os.Chown(f.at("receiver/file"), daemon, 0))
+		}, false},
 		"file of the service in a directory of root": {func(f syncFixture) error {
 			return errors.Join(os.Chown(f.at("source/file"), syncedServiceUID, 0), os.Chmod(f.at("source/file"), 0o600),
 				os.Chown(f.at("receiver/file"), syncedServiceUID, 0))

@@ -33,6 +33,7 @@ func ReadSynced(id drift.FileID, at drift.Location, targets map[string]Target, r
 
 	opened = targets[id.Resource].followPinned(opened)
 	control := servicefs.FindControl(opened)
+	f.IsNameForeign = !control.IsNameRootsAlone()
 	for _, resource := range append([]string{id.Resource}, slices.Sorted(maps.Keys(targets))...) {
 		if influence := control.InfluenceOf(targets[resource].user()); influence.CanChange() {
 			f.ChangeableBy, f.IsNameTrusted = resource, !influence.CanRedirect
@@ -60,6 +61,7 @@ func ReadSynced(id drift.FileID, at drift.Location, targets map[string]Target, r
 		return f, err
 	}
 	f.Size, f.Stamp, f.Permissions = info.Size(), stampOf(info), permissionsOf(info)
+	f.Permissions.Mode = limitGroupToACL(f.Permissions.Mode, file)
 	if isUnpackedByUser {
 		f.Permissions.Owner = targets[id.Resource].User
 	}
@@ -115,11 +117,12 @@ func openArchived(war io.ReaderAt, warSize int64, name string) (content io.ReadC
 func stampOf(info fs.FileInfo) string { return fmt.Sprint(fsutil.StampOf(info)) }
 
 func permissionsOf(info fs.FileInfo) Permissions {
-	stat, p := info.Sys().(*syscall.Stat_t), Permissions{Mode: info.Mode().Perm()}
-	if owner, err := user.LookupId(fmt.Sprint(stat.Uid)); err == nil {
+	stat := info.Sys().(*syscall.Stat_t)
+	p := Permissions{Mode: info.Mode().Perm(), Owner: fmt.Sprint(stat.Uid), Group: fmt.Sprint(stat.Gid)}
+	if owner, err := user.LookupId(p.Owner); err == nil {
 		p.Owner = owner.Username
 	}
-	if group, err := user.LookupGroupId(fmt.Sprint(stat.Gid)); err == nil {
+	if group, err := user.LookupGroupId(p.Group); err == nil {
 		p.Group = group.Name
 	}
 	return p

@@ -96,7 +96,7 @@ func (w *workspace) removePrivate() {
 		_ = unix.Rmdir(w.dir.join(privateName))
 		private.close()
 	}
-	_ = w.writer.do(func() error { return os.RemoveAll(w.dir.join(privateName)) })
+	_ = w.writer.removeAll(w.dir, privateName)
 }
 
 // makeDir opens a directory. A missing directory is created by the writer, or else by the owner of its parent.
@@ -114,7 +114,7 @@ func makeDir(path string, writer *account) (*handle, error) {
 	if writer == nil && !servicefs.IsRoot(int(parent.Uid)) {
 		writer = &account{UID: int(parent.Uid), GID: int(parent.Gid)}
 	}
-	if err := writer.do(func() error { return os.Mkdir(parent.join(filepath.Base(path)), 0o755) }); err != nil {
+	if err := writer.mkdir(parent, filepath.Base(path)); err != nil {
 		return nil, err
 	}
 	if err := fsutil.SyncDir(parent.path()); err != nil {
@@ -125,7 +125,7 @@ func makeDir(path string, writer *account) (*handle, error) {
 
 // checkRights verifies that the writer of an entry could replace the entry in its directory, or at least its content.
 func (e entry) checkRights(dir *handle) error {
-	if e.Writer.canChange(dir) {
+	if e.Writer.canReplace(dir) {
 		return nil
 	}
 	if file, err := dir.open(e.name()); err == nil {
@@ -166,9 +166,9 @@ func (all workspaces) publish(e entry) error {
 		defer current.close()
 	}
 	switch {
-	case !e.Writer.canChange(dir):
+	case !e.Writer.canReplace(dir):
 		// The user could change only the content. A rename has the same effect, and leaves no partial file after a crash.
-		isReadable := replacement.is(unix.S_IFREG) && e.Writer.tryOpen(replacement, unix.O_RDONLY) == nil
+		isReadable := replacement.is(unix.S_IFREG) && e.Writer.checkRead(replacement) == nil
 		if err != nil || !isReadable || !e.Writer.canOverwrite(current) {
 			return e.refuseWriter()
 		}
@@ -190,5 +190,5 @@ func (e entry) remove(dir *handle) error {
 	if _, err := measure(dir, e.name(), 0); err != nil {
 		return err
 	}
-	return errors.Join(e.Writer.do(func() error { return os.RemoveAll(dir.join(e.name())) }), fsutil.SyncDir(dir.path()))
+	return errors.Join(e.Writer.removeAll(dir, e.name()), fsutil.SyncDir(dir.path()))
 }

@@ -156,5 +156,5 @@ func (r *apacheReader) readAccount(directive, value string) {
 	default:
 		return
 	}
-	r.in.Files = servicefs.ForConfiguredPaths(r.in.User)
+	r.in.Files = servicefs.ForWorkers(r.in.User)
 }

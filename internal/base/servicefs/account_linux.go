@@ -35,6 +35,9 @@ type identity struct {
 	accounts []account // Each of these accounts opens the paths that it can influence.
 	// usesOwners means that a path of any other account, such as a deployment user, is opened as that account.
 	usesOwners bool
+	// startsAsRoot means that the service reads the files of root before it changes to one of the accounts.
+	startsAsRoot bool
+	start        *int // The descriptor at which paths begin, or nil for the root directory.
 }
 
 func (id identity) isUnprivileged() bool { return id.always != nil }
@@ -87,6 +90,26 @@ func ForUser(u User) FS {
 		return FS{}
 	}
 	f.always = &f.accounts[0]
+	return f
+}
+
+// ForWorkers is ForConfiguredPaths for a service that starts as root and runs its workers as a user, as Apache does.
+func ForWorkers(u User) FS {
+	f := ForConfiguredPaths(u)
+	f.startsAsRoot = true
+	return f
+}
+
+// ForIDs is like ForUser for a job that changes files. It waits minutes for a slow disk, so the agent must not use it.
+func ForIDs(uid, gid int, groups []int) FS {
+	a := newAccount(uid, gid, slices.Clone(groups))
+	a.Purpose = jobPurpose
+	return FS{identity: identity{always: &a}}
+}
+
+// Below returns an FS in which "/" is an open file or directory. The user needs no access to the directories above it.
+func (f FS) Below(fd int) FS {
+	f.start = &fd
 	return f
 }
 

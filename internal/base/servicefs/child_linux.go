@@ -38,8 +38,20 @@ func init() {
 	if err := dropPrivileges(a); err != nil {
 		os.Exit(1)
 	}
+	if a.Purpose == jobPurpose {
+		go exitWithParent()
+	}
 	serve(func(fsutil.Step) error { return nil }) // The kernel checks the user's permissions.
 	os.Exit(0)
+}
+
+// exitWithParent ends this process when the socket is closed. A long removal must not continue beside the next job.
+func exitWithParent() {
+	for {
+		if n, _ := unix.Poll([]unix.PollFd{{Fd: int32(unix.Stdin), Events: unix.POLLRDHUP}}, -1); n > 0 {
+			os.Exit(0)
+		}
+	}
 }
 
 // dropPrivileges permanently gives this process the IDs of an account. If the parent changed the IDs before it executed

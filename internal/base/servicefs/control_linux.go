@@ -1,9 +1,7 @@
 package servicefs
 
 import (
-	"encoding/binary"
 	"errors"
-	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -96,6 +94,9 @@ func IsRootsAlone(path string) bool {
 	return c.redirect.isEmpty() && c.write.isEmpty()
 }
 
+// IsNameRootsAlone reports whether only root can have chosen where the path leads. Others may still write to the file.
+func (c Control) IsNameRootsAlone() bool { return c.redirect.isEmpty() }
+
 // Owner returns the account that controls the path, if exactly one account besides root owns directories or links on the way.
 func (c Control) Owner() (owner User, isKnown bool) {
 	if len(c.owners) != 1 {
@@ -134,9 +135,13 @@ func ResolveAsRoot(path string) (fd int, err error) {
 		return -1, err
 	}
 	defer unix.Close(root)
+	return fsutil.Walk(root, path, followRootsLinks())
+}
 
+// followRootsLinks returns the check of ResolveAsRoot for one walk.
+func followRootsLinks() func(fsutil.Step) error {
 	var c Control
-	return fsutil.Walk(root, path, func(step fsutil.Step) error {
+	return func(step fsutil.Step) error {
 		if err := c.addStep(step); err != nil {
 			return err
 		}
@@ -144,7 +149,7 @@ func ResolveAsRoot(path string) (fd int, err error) {
 			return ErrUntrustedLink
 		}
 		return nil
-	})
+	}
 }
 
 // writers is a set of users other than root.
@@ -197,25 +202,17 @@ func findWriters(fd int, file *unix.Stat_t) (w writers) {
 		return w
 	}
 	w.groups = append(w.groups, int(file.Gid))
-	acl := make([]byte, 4<<10)
-	size, err := unix.Getxattr(fmt.Sprintf("/proc/self/fd/%d", fd), "system.posix_acl_access", acl)
-	if errors.Is(err, unix.ENODATA) || errors.Is(err, unix.ENOTSUP) {
-		return w
-	}
+	acl, err := fsutil.ReadACL(fd)
 	if err != nil {
 		return everyone
 	}
-
-	// See linux/posix_acl_xattr.h.
-	const headerBytes, entryBytes, namedUser, namedGroup = 4, 8, 0x02, 0x08
-	for at := headerBytes; at+entryBytes <= size; at += entryBytes {
-		tag, rights, id := acl[at], acl[at+2], binary.LittleEndian.Uint32(acl[at+4:])
+	for _, entry := range acl {
 		switch {
-		case rights&unix.W_OK == 0:
-		case tag == namedUser:
-			w.addUser(id)
-		case tag == namedGroup:
-			w.groups = append(w.groups, int(id))
+		case entry.Rights&unix.W_OK == 0:
+		case entry.Tag == fsutil.ACLUser:
+			w.addUser(entry.ID)
+		case entry.Tag == fsutil.ACLGroup:
+			w.groups = append(w.groups, int(entry.ID))
 		}
 	}
 	return w

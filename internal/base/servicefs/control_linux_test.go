@@ -37,13 +37,16 @@ func TestPathOfThirdAccountIsOpenedAsThatAccount(t *testing.T) {
 		return errors.Join(os.Symlink(target, dir+name), os.Lchown(dir+name, uid, 0))
 	}
 	if err := errors.Join(os.Chmod(filepath.Dir(dir), 0o755), os.Chmod(dir, 0o755), os.Chown(dir, daemon, 0),
-		create("/key", daemon), create("/secret", 0), link("/current", "key", daemon),
-		os.Mkdir(dir+"/uploads", 0o755), os.Chown(dir+"/uploads", nobody, 0), link("/uploads/stolen", "../key", nobody)); err != nil {
+		create("/key", daemon), create("/key-of-root", 0), create("/secret", 0), os.Link(dir+"/secret", dir+"/second-name"),
+		link("/to-root", "key-of-root", daemon), create("/of-nobody", nobody), link("/current", "key", daemon),
+		os.Mkdir(dir+"/uploads", 0o755), os.Chown(dir+"/uploads", nobody, 0), link("/uploads/stolen", "../key", nobody),
+		create("/uploads/secret", 0)); err != nil {
 		t.Fatal(err)
 	}
 
 	files := ForConfiguredPaths(User{Name: "nobody"})
-	for name, want := range map[string]error{"/key": nil, "/current": nil, "/secret": os.ErrPermission, "/uploads/stolen": os.ErrPermission} {
+	for name, want := range map[string]error{"/key": nil, "/current": nil, "/key-of-root": nil, "/second-name": os.ErrPermission,
+		"/to-root": os.ErrPermission, "/of-nobody": os.ErrPermission, "/uploads/stolen": os.ErrPermission, "/uploads/secret": os.ErrPermission} {
 		if _, err := files.ReadFile(dir+name, 1); !errors.Is(err, want) {
 			t.Errorf("%s: got %v, want %v", name, err, want)
 		}

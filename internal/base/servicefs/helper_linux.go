@@ -20,6 +20,9 @@ import (
 
 const (
 	callTimeout = 2 * time.Second
+	// jobTimeout applies instead to the helper with jobPurpose, which may have to remove a large application.
+	jobTimeout = 5 * time.Minute
+	jobPurpose = "job"
 	// restartDelay follows a failure, so that a user who keeps killing or stopping the helper causes little work.
 	restartDelay = time.Second
 	// idleTimeout is longer than the interval of every periodic reader, so that polling starts no processes.
@@ -60,11 +63,11 @@ func helperFor(a account) *helper {
 }
 
 // call has the helper perform an operation, and returns a descriptor of the right type.
-func (h *helper) call(op operation, root int, path string) (int, error) {
+func (h *helper) call(op operation, root int, path string, timeout time.Duration) (int, error) {
 	if len(path) >= unix.PathMax {
 		return -1, unix.ENAMETOOLONG
 	}
-	reply, fd, err := h.roundTrip(append([]byte{byte(op)}, path...), root, 1, callTimeout)
+	reply, fd, err := h.roundTrip(append([]byte{byte(op)}, path...), root, 1, timeout)
 	if err != nil {
 		return -1, err
 	}

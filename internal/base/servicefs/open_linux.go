@@ -29,10 +29,17 @@ const (
 	opTouch
 	opCheckWritable
 	opLstat
+	opMkdirForAll
+	opRemoveAll
+	opCheckRead
+	opCheckWrite
 )
 
 // Open opens a regular file for reading.
 func (f FS) Open(name string) (*os.File, error) { return f.open(opRead, name) }
+
+// Resolve returns an O_PATH descriptor for a file, or for the target of a link.
+func (f FS) Resolve(name string) (fd int, err error) { return f.descriptor(opStat, name) }
 
 // Stat describes a file, or the target of a link.
 func (f FS) Stat(name string) (fs.FileInfo, error) {
@@ -104,6 +111,23 @@ func (f FS) CheckExists(name string) error { return closeResult(f.open(opStat, n
 // CheckWritable returns an error unless the file system responds and permits new files in a directory. It writes nothing.
 func (f FS) CheckWritable(dir string) error { return closeResult(f.open(opCheckWritable, dir)) }
 
+// CheckRead returns an error unless the kernel lets the user of an FS from ForUser read a file.
+func (f FS) CheckRead(name string) error { return closeResult(f.open(opCheckRead, name)) }
+
+// CheckWrite is like CheckRead for writing. For a directory, it checks the right to add entries.
+func (f FS) CheckWrite(name string) error { return closeResult(f.open(opCheckWrite, name)) }
+
+// Mkdir creates a directory that every user can enter.
+func (f FS) Mkdir(name string) error { return closeResult(f.open(opMkdirForAll, name)) }
+
+// RemoveAll is like os.RemoveAll.
+func (f FS) RemoveAll(name string) error {
+	if err := closeResult(f.open(opRemoveAll, name)); !IsMissing(err) {
+		return err
+	}
+	return nil
+}
+
 // WriteNew creates a file that only its owner can read, and the missing directories above it. It fails if the name exists.
 func (f FS) WriteNew(name string, content io.Reader) error {
 	if err := f.mkdirAll(filepath.Dir(name)); err != nil {
@@ -144,22 +168,23 @@ func IsDenied(err error) bool {
 
 var errInfluenced = errors.New("another account can influence the path")
 
-// open performs an operation with the permissions that the rule of this package prescribes.
 func (f FS) open(op operation, name string) (*os.File, error) {
-	rootDir := "/"
-	if f.pid != 0 {
-		rootDir = fmt.Sprintf("/proc/%d/root", f.pid)
-	}
-	path, err := filepath.Abs(name)
+	fd, err := f.descriptor(op, name)
 	if err != nil {
 		return nil, err
 	}
-	root, err := fsutil.OpenAt(unix.AT_FDCWD, rootDir, unix.O_PATH|unix.O_DIRECTORY)
-	if errors.Is(err, unix.ENOENT) || errors.Is(err, unix.ESRCH) {
-		err = ErrExited
-	}
+	return os.NewFile(uintptr(fd), name), nil
+}
+
+// descriptor performs an operation with the permissions that the rule of this package prescribes.
+func (f FS) descriptor(op operation, name string) (int, error) {
+	path, err := filepath.Abs(name)
 	if err != nil {
-		return nil, &fs.PathError{Op: "open", Path: name, Err: err}
+		return -1, err
+	}
+	root, err := f.openRoot()
+	if err != nil {
+		return -1, &fs.PathError{Op: "open", Path: name, Err: err}
 	}
 	defer unix.Close(root)
 
@@ -170,15 +195,63 @@ func (f FS) open(op operation, name string) (*os.File, error) {
 
 	// The helper starts again from the beginning of the path.
 	if as != nil {
-		fd, err = helperFor(*as).call(op, root, path)
-		if errors.Is(err, fs.ErrPermission) {
-			err = fmt.Errorf("%w for the service's user (ID %d)", err, as.UID)
+		timeout := callTimeout
+		if as.Purpose == jobPurpose {
+			timeout = jobTimeout
 		}
+		fd, err = helperFor(*as).call(op, root, path, timeout)
+	}
+	if as != nil && errors.Is(err, fs.ErrPermission) {
+		if own, isOpen := f.openRootsFile(op, root, path, *as); isOpen {
+			return own, nil
+		}
+		err = fmt.Errorf("%w for the service's user (ID %d)", err, as.UID)
 	}
 	if err != nil {
-		return nil, &fs.PathError{Op: "open", Path: name, Err: err}
+		return -1, &fs.PathError{Op: "open", Path: name, Err: err}
 	}
-	return os.NewFile(uintptr(fd), name), nil
+	return fd, nil
+}
+
+// openRoot returns a new descriptor for the file at which paths begin.
+func (f FS) openRoot() (int, error) {
+	if f.start != nil {
+		return unix.FcntlInt(uintptr(*f.start), unix.F_DUPFD_CLOEXEC, 0)
+	}
+	dir := "/"
+	if f.pid != 0 {
+		dir = fmt.Sprintf("/proc/%d/root", f.pid)
+	}
+	root, err := fsutil.OpenAt(unix.AT_FDCWD, dir, unix.O_PATH|unix.O_DIRECTORY)
+	if errors.Is(err, unix.ENOENT) || errors.Is(err, unix.ESRCH) {
+		err = ErrExited
+	}
+	return root, err
+}
+
+// openRootsFile is the one exception to the rule of this package. Root reads a file of its own, such as Apache's key, in a
+// directory of an account that may not read it. That account cannot have brought the file from outside its directories,
+// because the path has no link of its making and the file has no second name. A service that never runs as root has no use for
+// such a file.
+func (f FS) openRootsFile(op operation, root int, path string, denied account) (fd int, isOpen bool) {
+	isService := slices.ContainsFunc(f.accounts, func(a account) bool { return a.UID == denied.UID })
+	if f.always != nil || isService && !f.startsAsRoot || op != opStat && op != opRead && op != opList {
+		return -1, false
+	}
+	fd, err := perform(op, root, path, followRootsLinks())
+	if err != nil {
+		return -1, false
+	}
+
+	var file unix.Stat_t
+	err = unix.Fstat(fd, &file)
+	hasSecondName := file.Mode&unix.S_IFMT != unix.S_IFDIR && file.Nlink > 1
+	//safeguard:root-reads-linked-secret
+	if err != nil || hasSecondName || !IsRoot(int(file.Uid)) {
+		unix.Close(fd)
+		return -1, false
+	}
+	return fd, true
 }
 
 // performAsRoot follows a path until it meets something that another account controls. It then returns that account
@@ -228,7 +301,7 @@ func (f FS) findAccount(w writers) *account {
 // perform carries out an operation with the permissions of this process, and returns a new descriptor.
 func perform(op operation, root int, path string, visit func(fsutil.Step) error) (int, error) {
 	var base string
-	if op == opCreate || op == opRemove || op == opMkdir || op == opLstat || op == opTouch {
+	if slices.Contains([]operation{opCreate, opRemove, opRemoveAll, opMkdir, opMkdirForAll, opLstat, opTouch}, op) {
 		path, base = filepath.Split(path)
 	}
 	handle, err := fsutil.Walk(root, path, visit)
@@ -259,20 +332,26 @@ func perform(op operation, root int, path string, visit func(fsutil.Step) error)
 		unix.Close(file)
 	case opCheckWritable:
 		// An NFS client answers access(2) from its cache, but sends each statfs(2) to the server.
-		if err := unix.Fstatfs(handle, new(unix.Statfs_t)); err != nil {
-			return -1, err
+		if err = unix.Fstatfs(handle, new(unix.Statfs_t)); err == nil {
+			err = unix.Access(checked+"/", unix.W_OK|unix.X_OK)
 		}
-		if err := unix.Access(checked+"/", unix.W_OK|unix.X_OK); err != nil {
-			return -1, err
+	case opCheckRead:
+		err = unix.Access(checked, unix.R_OK)
+	case opCheckWrite:
+		if err = unix.Access(checked+"/", unix.W_OK|unix.X_OK); errors.Is(err, unix.ENOTDIR) {
+			err = unix.Access(checked, unix.W_OK)
 		}
 	case opMkdir:
-		if err := unix.Mkdirat(handle, base, 0o750); err != nil {
-			return -1, err
-		}
+		err = unix.Mkdirat(handle, base, 0o750)
+	case opMkdirForAll:
+		err = unix.Mkdirat(handle, base, 0o755)
 	case opRemove:
-		if err := unix.Unlinkat(handle, base, 0); err != nil {
-			return -1, err
-		}
+		err = unix.Unlinkat(handle, base, 0)
+	case opRemoveAll:
+		err = os.RemoveAll(checked + "/" + base)
+	}
+	if err != nil {
+		return -1, err
 	}
 	return unix.FcntlInt(uintptr(handle), unix.F_DUPFD_CLOEXEC, 0)
 }
