@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 
 	"hacluster/internal/app/appdata"
@@ -126,9 +127,10 @@ func (l *serviceList) fileSystem(ctx context.Context, group string) (servicefs.F
 // installations returns the software of a group's services, which need not run. It omits a service whose files may be on a
 // disk that another resource mounts only on the owner.
 func (l *serviceList) installations(ctx context.Context, group string) ([]installation.Installation, error) {
-	l.mu.Lock()
-	g := l.groups[group]
-	l.mu.Unlock()
+	g, err := l.findGroup(ctx, group)
+	if err != nil {
+		return nil, err
+	}
 
 	var all []installation.Installation
 	for _, r := range g.Resources {
@@ -148,10 +150,26 @@ func (l *serviceList) installations(ctx context.Context, group string) ([]instal
 }
 
 // listUncompared returns the applications of a group that the result of installations does not cover.
-func (l *serviceList) listUncompared(group string, found []installation.Installation) []drift.Omission {
+func (l *serviceList) listUncompared(ctx context.Context, group string, found []installation.Installation) ([]drift.Omission, error) {
+	g, err := l.findGroup(ctx, group)
+	return g.ListUncompared(found), err
+}
+
+// findGroup returns the configuration of a group, in which MayBeOnMovingDisk also considers the oneshot services.
+func (l *serviceList) findGroup(ctx context.Context, group string) (config.Group, error) {
 	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.groups[group].ListUncompared(found)
+	g := l.groups[group]
+	l.mu.Unlock()
+
+	g.Resources = slices.Clone(g.Resources)
+	for i, r := range g.Resources {
+		mayMount, err := driver.HasOneshot(ctx, r.AwaitedUnits)
+		if err != nil {
+			return g, fmt.Errorf("inspecting the dependencies of resource %s: %w", r.Name, err)
+		}
+		g.Resources[i].MayBeOnMovingDisk = r.MayBeOnMovingDisk || mayMount
+	}
+	return g, nil
 }
 
 func mayHaveInstallation(r config.Resource) bool { return r.Spec.Kind.AcceptsDeployments() }

@@ -288,16 +288,20 @@ func (p *parsedGroup) setDefaultDependencies() {
 	}
 }
 
-// markMovingDisks sets Resource.MayBeOnMovingDisk.
+// markMovingDisks sets Resource.MayBeOnMovingDisk and Resource.AwaitedUnits.
 func (p *parsedGroup) markMovingDisks() {
 	graph := p.dependencyGraph()
 	for _, disk := range p.resources {
-		if !p.group.IsColdService(disk.resource.ResourcePolicy) || !disk.resource.Spec.MayBeStorage() {
+		if !p.group.IsColdService(disk.resource.ResourcePolicy) {
 			continue
 		}
 		for _, r := range p.resources {
-			if r != disk && !r.resource.ResourcePolicy.Address && hasPath(graph, r.resource.Name, disk.resource.Name) {
+			switch spec := disk.resource.Spec; {
+			case r == disk, r.resource.ResourcePolicy.Address, !hasPath(graph, r.resource.Name, disk.resource.Name):
+			case spec.MayBeStorage():
 				r.resource.MayBeOnMovingDisk = true
+			case spec.Unit != "":
+				r.resource.AwaitedUnits = append(r.resource.AwaitedUnits, spec.Unit)
 			}
 		}
 	}

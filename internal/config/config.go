@@ -89,4 +89,7 @@ type Resource struct {
 	// MayBeOnMovingDisk means that the resource's files may be on a disk that only the owner mounts: it depends, directly or
 	// not, on a cold resource that may be storage. A standby can then neither compare nor check these files.
 	MayBeOnMovingDisk bool `json:",omitempty"`
+	// AwaitedUnits lists the other units on which the resource depends in that way. Only systemd knows whether one of them is a
+	// oneshot service, which may mount a disk too.
+	AwaitedUnits []string `json:"-"`
 }

@@ -95,6 +95,9 @@ func ConfiguredUser(context.Context, resources.Spec) (servicefs.User, error) {
 	return servicefs.User{}, nil
 }
 
+// HasOneshot returns false, because only systemd has such services.
+func HasOneshot(context.Context, []string) (bool, error) { return false, nil }
+
 // Processes returns the processes of a Windows service, and nothing for other resources.
 func Processes(_ context.Context, s resources.Spec) ([]int, error) {
 	if s.Unit == "" {

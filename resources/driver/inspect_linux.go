@@ -23,6 +23,16 @@ func ConfiguredUser(ctx context.Context, s resources.Spec) (servicefs.User, erro
 	return state.User(), err
 }
 
+// HasOneshot reports whether one of the units only runs a command, which may mount a disk.
+func HasOneshot(ctx context.Context, units []string) (bool, error) {
+	for _, unit := range units {
+		if state, err := queryUnit(ctx, unit, resources.Spec{}); err != nil || state.IsOneshot() {
+			return err == nil, err
+		}
+	}
+	return false, nil
+}
+
 func queryUnit(ctx context.Context, unit string, s resources.Spec) (systemd.State, error) {
 	return systemd.ForUnit(resources.UnitName(unit), s, slog.New(slog.DiscardHandler)).State(ctx)
 }

@@ -28,6 +28,9 @@ func (d *Driver) StartTime(s State) time.Time { return d.runs.startTime(s.props)
 // Starting reports whether the unit was activating.
 func (s State) Starting() bool { return s.props.ActiveState == "activating" }
 
+// IsOneshot reports whether the unit only runs a command, and has no process afterwards.
+func (s State) IsOneshot() bool { return s.props.Type == "oneshot" }
+
 // User returns the account with which systemd starts the unit.
 func (s State) User() servicefs.User {
 	return servicefs.User{Name: s.props.Start.User, Groups: s.props.Start.Groups}

@@ -40,3 +40,26 @@ func TestSettingsOfAUnitWithADependency(t *testing.T) {
 	}
 	s.run(standby, `grep -az ^DATABASE=second /proc/$(systemctl show -P MainPID tomcat10)/environ`)
 }
+
+// The standby has an empty directory where the owner has the application. A bind mount stands for the disk.
+func TestDiskThatAOneshotServiceMountsBlocksNoMove(t *testing.T) {
+	s := newShopSite(t, shopOptions{})
+	owner, standby := members[0], members[1]
+	for _, node := range members {
+		s.run(node, `set -e; cp -a `+siteAppDir+` /srv/disk
+			printf '[Service]\nType=oneshot\nRemainAfterExit=yes\nExecStart=/bin/mount --bind /srv/disk %s\nExecStop=/bin/umount %s\n' `+
+			siteAppDir+` `+siteAppDir+` >/etc/systemd/system/disk.service; systemctl daemon-reload`)
+	}
+	s.run(owner, `set -e; cd /root; hactl config export >c.toml
+		sed -i '0,/^ *unit *= *"tomcat10.*/s//&\ndepends_on = "disk"/' c.toml; grep -q 'depends_on = "disk"' c.toml
+		printf '[[group.resource]]\nname = "disk"\ntype = "systemd"\nunit = "disk.service"\n' >>c.toml; hactl apply --yes --wait c.toml`)
+	s.run(standby, "rm -r "+siteAppDir+"*")
+
+	for range members {
+		s.waitStandbyReady()
+		if out := s.run(owner, "hactl switchover --yes --wait"); !strings.Contains(unwrapLines(out), "on a disk that moves") {
+			t.Error("the switchover does not say that the files are not compared")
+		}
+		s.expectView(s.viewOf(1))
+	}
+}

@@ -126,6 +126,35 @@ func TestUpgradeFromPreviousRelease(t *testing.T) {
 	}
 }
 
+// A patch night updates Tomcat and the cluster software, and reboots. No member has read the large application with the new
+// version before, and the owner has a drop-in that the previous release has not compared.
+func TestPatchNightUpgradesFromPreviousRelease(t *testing.T) {
+	t.Parallel()
+	older, newer := buildUpgradePackages(t)
+	s := &upgradeSite{shopSite: newShopSite(t, shopOptions{Package: older.file, Assets: shopAssets{Files: 10_000, Megabytes: 300}})}
+	s.run(s.owner(), `set -e; mkdir -p /etc/systemd/system/tomcat10.service.d
+		printf '[Service]\nLimitNOFILE=8000\n' >/etc/systemd/system/tomcat10.service.d/limit.conf; systemctl daemon-reload`)
+	s.startUsers()
+
+	for night := range 2 {
+		script := "set -e; dpkg -i /root/had.deb; " + s.prepareUpdate(night+1)
+		s.expectSessionsKept(fmt.Sprint("patch night ", night+1), func() {
+			var jobs []patchJob
+			for _, node := range members {
+				s.must(s.System(node).CopyIn(newer.file, "/root/had.deb"))
+				s.must(s.System(node).WriteFile("/root/update.sh", []byte(script), 0o644))
+				jobs = append(jobs, s.startPatch(node, "--reboot", "--", "sh", "/root/update.sh"))
+			}
+			for _, job := range jobs {
+				job.waitSuccess()
+			}
+			s.waitIdle()
+		})
+		s.expectView(s.viewOf(1))
+	}
+	s.waitUpgradeStatus(newer.version, "witness")
+}
+
 // An administrator installs this version on a cluster that runs the version before the previous one. Users must not notice,
 // and the printed advice must lead to a supported cluster.
 func TestUpgradeThatSkipsARelease(t *testing.T) {

@@ -15,6 +15,7 @@ import (
 	"hacluster/internal/core/catalog"
 	"hacluster/internal/core/cluster"
 	"hacluster/resources"
+	"hacluster/resources/driver"
 )
 
 const (
@@ -107,6 +108,11 @@ func (r *Runner) runStartCheck(guard fsutil.HangGuard) (startCheck, error) {
 		var err error
 		if checker, ok := r.cfg.Driver.(resources.StartChecker); ok {
 			found, err = checker.CheckStart(ctx)
+		}
+		if !found.Problem.IsZero() {
+			if mayMount, _ := driver.HasOneshot(ctx, r.cfg.Resource.AwaitedUnits); mayMount {
+				found.Problem = catalog.Message{} // A standby may not see the files.
+			}
 		}
 		return outcome{startCheck{problem: found.Problem, fingerprint: fingerprint(r.cfg.Resource, found)}, err}
 	})

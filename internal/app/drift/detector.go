@@ -76,7 +76,7 @@ type Config struct {
 	// Installations returns the software of a group's services. It may block on a hung file system.
 	Installations func(ctx context.Context, group string) ([]installation.Installation, error)
 	// ListUncompared returns the applications of a group that its installations do not cover.
-	ListUncompared func(group string, found []installation.Installation) []Omission
+	ListUncompared func(ctx context.Context, group string, found []installation.Installation) ([]Omission, error)
 	// FindProcess returns the running instance of a service.
 	FindProcess func(ctx context.Context, group, resource string) (Process, error)
 	// NodeNames returns the names and addresses of the members. Values may differ in them.
@@ -176,6 +176,12 @@ func (det *Detector) findFiles(group string) (servicefs.FS, []installation.Insta
 	return files, installations, err
 }
 
+func (det *Detector) listUncompared(group string, found []installation.Installation) ([]Omission, error) {
+	ctx, cancel := context.WithTimeout(det.cfg.Ctx, readTimeout)
+	defer cancel()
+	return det.cfg.ListUncompared(ctx, group, found)
+}
+
 // listReplaced returns the paths that the running deployment changes on this member.
 func (det *Detector) listReplaced(st cluster.State) []string {
 	if d := st.RunningDeployment(); d != nil {
@@ -212,7 +218,11 @@ func (det *Detector) readFiles(ctx context.Context, g *group, remote *Inventory,
 		if err != nil {
 			return nil, temporaryError{err}
 		}
-		for _, o := range det.cfg.ListUncompared(g.name, installations) {
+		uncompared, err := det.listUncompared(g.name, installations)
+		if err != nil {
+			return nil, temporaryError{err}
+		}
+		for _, o := range uncompared {
 			local.noteOmission(o.Path, o.Why)
 		}
 		if err := det.markStartFiles(g.name, local); err != nil {

@@ -55,11 +55,13 @@ func (n *node) Destinations(upload string) []string { return []string{n.path(upl
 func (n *node) start(t *testing.T, previous cluster.State) {
 	n.detector = New(Config{Ctx: t.Context(), Node: n.name, Cluster: n, OnChange: func() {},
 		Log: slog.New(slog.DiscardHandler), ChecksumFile: n.dir + "-checksums.json", HistoryFile: n.path("history.json"),
-		ListUncompared: func(string, []installation.Installation) []Omission { return n.uncompared },
-		FindProcess:    func(context.Context, string, string) (Process, error) { return n.process, nil },
-		NodeNames:      func() []string { return []string{"n1", "n2", "192.0.2.1", "192.0.2.2"} },
-		Installations:  func(context.Context, string) ([]installation.Installation, error) { return n.installed, nil },
-		FileSystem:     func(context.Context, string) (servicefs.FS, error) { return servicefs.FS{}, nil }})
+		ListUncompared: func(context.Context, string, []installation.Installation) ([]Omission, error) {
+			return n.uncompared, nil
+		},
+		FindProcess:   func(context.Context, string, string) (Process, error) { return n.process, nil },
+		NodeNames:     func() []string { return []string{"n1", "n2", "192.0.2.1", "192.0.2.2"} },
+		Installations: func(context.Context, string) ([]installation.Installation, error) { return n.installed, nil },
+		FileSystem:    func(context.Context, string) (servicefs.FS, error) { return servicefs.FS{}, nil }})
 	n.detector.LoadHistory(previous)
 	n.detector.Configure(1, map[string][]Files{"idm": {n.table}})
 	n.detector.Observe(n.state)
