@@ -50,11 +50,12 @@ func parseFiles(t *schema.Table) drift.Files {
 }
 
 // ListUncompared returns the applications of a group whose files the members do not compare. found holds the installations
-// that they do compare. The result is empty if an administrator has selected the files, or has turned off the comparison.
+// that they do compare. The result is empty if an administrator has turned off the comparison.
 func (g Group) ListUncompared(found []installation.Installation) (all []drift.Omission) {
-	if slices.ContainsFunc(g.Files, func(f drift.Files) bool { return len(f.Paths) > 0 || slices.Contains(f.Except, "*") }) {
+	if slices.ContainsFunc(g.Files, func(f drift.Files) bool { return slices.Contains(f.Except, "*") }) {
 		return nil
 	}
+	hasListedFiles := slices.ContainsFunc(g.Files, func(f drift.Files) bool { return len(f.Paths) > 0 })
 
 	// Jetty's archive is started as a jar too, but start.jar is not the application.
 	found = slices.DeleteFunc(slices.Clone(found), func(in installation.Installation) bool {
@@ -76,6 +77,7 @@ func (g Group) ListUncompared(found []installation.Installation) (all []drift.Om
 		case !r.Spec.Kind.AcceptsDeployments():
 		case r.MayBeOnMovingDisk:
 			omit("the files", "they may be on a disk that moves; list those on local disks in [[group.files]]")
+		case hasListedFiles:
 		case i < 0 && !hasApplication:
 			omit("the files", "their location is unknown; list them in [[group.files]]")
 		case i >= 0 && found[i].RunsPHP():

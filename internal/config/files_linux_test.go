@@ -29,9 +29,10 @@ func TestListUncompared(t *testing.T) {
 		"Jetty":              {resources: app, want: []string{"the files of resource app"}},
 		"Jetty as a jar": {resources: app, want: []string{"the files of resource app"},
 			found: []installation.Installation{{Resource: "app", Kind: installation.Jar, Applications: []installation.Application{{Name: "start"}}}}},
-		"a disk that moves":     {resources: disk + "," + cache, want: []string{"the files of resource app"}},
-		"the comparison is off": {resources: app, files: `files = [{ exclude = ["*"] }]`},
-		"files are selected":    {resources: app, files: `files = [{ paths = ["/opt/jetty"] }]`},
+		"a disk that moves":        {resources: disk + "," + cache, want: []string{"the files of resource app"}},
+		"a disk and a listed file": {resources: disk, files: `files = [{ paths = ["/etc/shop.pem"] }]`, want: []string{"the files of resource app"}},
+		"the comparison is off":    {resources: app, files: `files = [{ exclude = ["*"] }]`},
+		"files are selected":       {resources: app, files: `files = [{ paths = ["/opt/jetty"] }]`},
 	} {
 		text := "name = 'c'\n[[group]]\nname = 'web'\nresource = [" + c.resources + "]\n" + c.files
 		parsed, err := ParseCluster("cluster.toml", []byte(text), Environment{})

@@ -197,7 +197,7 @@ func moveReply(req api.MoveRequest, c cluster.Proposal, gs cluster.GroupState, n
 // checkRequiredFiles refuses a switchover to a node whose required files differ from the owner's or could not
 // be compared.
 func (b *Backend) checkRequiredFiles(ctx context.Context, req api.MoveRequest, to string) error {
-	if req.Force || !hasRequiredFiles(b.Raft.State(), req.Group) {
+	if req.Force || !slices.ContainsFunc(listFileTables(b.Raft.State(), req.Group), func(f drift.Files) bool { return f.Require }) {
 		return nil
 	}
 	var names []string
@@ -228,11 +228,13 @@ func (b *Backend) checkRequiredFiles(ctx context.Context, req api.MoveRequest, t
 		"required files on %s differ from those on the owner: %s%s", to, strings.Join(names, ", "), more)
 }
 
-// hasRequiredFiles reports whether a group requires files to be equal on all nodes. It ignores an invalid configuration,
-// which is reported elsewhere.
-func hasRequiredFiles(st cluster.State, group string) bool {
+// listFileTables returns the [[group.files]] of a group. It ignores an invalid configuration, which is reported elsewhere.
+func listFileTables(st cluster.State, group string) []drift.Files {
 	c, _ := config.ParseApplied(st)
-	return slices.ContainsFunc(c.Groups, func(g config.Group) bool {
-		return g.Name == group && slices.ContainsFunc(g.Files, func(f drift.Files) bool { return f.Require })
-	})
+	for _, g := range c.Groups {
+		if g.Name == group {
+			return g.Files
+		}
+	}
+	return nil
 }

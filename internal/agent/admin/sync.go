@@ -104,6 +104,9 @@ func (b *Backend) selectSyncedFiles(ctx context.Context, st cluster.State, req a
 		}
 	}
 
+	for _, table := range listFileTables(st, req.Group) {
+		plan.excluded = append(plan.excluded, table.Except...)
+	}
 	query := deployer.OfferQuery{Group: req.Group, Paths: req.Paths}
 	for _, member := range members {
 		if member == plan.source {

@@ -12,7 +12,10 @@ import (
 // A service needs a certificate together with its key, and a keystore together with its password. The leader sees no
 // content, so it finds these pairs by the names of the files and of the values that differ.
 
-var keyPassword = regexp.MustCompile(`(?i)key.?(store)?.?pass`)
+var (
+	keyPassword   = regexp.MustCompile(`(?i)key.?(store)?.?pass`)
+	authorityName = regexp.MustCompile(`(?i)(^|[-_.])(root)?ca(certs?)?[-_.]`)
+)
 
 // findCompanions returns the files that must be copied together with one file, including that file. all holds the differences
 // of one member.
@@ -40,9 +43,10 @@ func findCompanions(file drift.Difference, all []drift.Difference) []drift.Diffe
 // needs reports whether a key or a keystore is useless without the other file.
 func needs(key, other drift.Difference, all []drift.Difference) bool {
 	role := drift.FindKeyRole(key.File)
-	isSameService := key.ID.Resource == other.ID.Resource || key.ID.Resource == "" || other.ID.Resource == ""
+	isSameService := key.ID.Resource != "" && key.ID.Resource == other.ID.Resource
+	isRelated := isSameService || path.Dir(key.File) == path.Dir(other.File) || stem(key.File) == stem(other.File)
 	switch {
-	case !isSameService, role == "", role == drift.Certificate:
+	case !isRelated, role == "", role == drift.Certificate:
 		return false
 	case keyPassword.MatchString(other.Key):
 		return true
@@ -57,12 +61,9 @@ func needs(key, other drift.Difference, all []drift.Difference) bool {
 
 // rateKeyPair returns 0 unless the files are a private key and a certificate, and more the better their paths match.
 func rateKeyPair(key, certificate string) int {
-	if drift.FindKeyRole(key) != drift.PrivateKey || drift.FindKeyRole(certificate) != drift.Certificate {
+	isOfAuthority := authorityName.MatchString(path.Base(certificate)) && stem(key) != stem(certificate)
+	if drift.FindKeyRole(key) != drift.PrivateKey || drift.FindKeyRole(certificate) != drift.Certificate || isOfAuthority {
 		return 0
-	}
-	stem := func(file string) string {
-		name := strings.TrimSuffix(path.Base(file), path.Ext(file))
-		return strings.NewReplacer("privkey", "", "key", "", "fullchain", "", "chain", "", "cert", "", "crt", "").Replace(name)
 	}
 
 	similarity := 1
@@ -73,4 +74,25 @@ func rateKeyPair(key, certificate string) int {
 		similarity += 2
 	}
 	return similarity
+}
+
+// stem returns what the names of a key and of its certificate usually have in common.
+func stem(file string) string {
+	name := strings.TrimSuffix(path.Base(file), path.Ext(file))
+	return strings.NewReplacer("privkey", "", "key", "", "fullchain", "", "chain", "", "cert", "", "crt", "").Replace(name)
+}
+
+// findOwnKeystore returns an excluded keystore that the changed password in a file may belong to, or "". The receiver could
+// not open that keystore after a copy. differences holds the values of the file.
+func (p *syncPlan) findOwnKeystore(differences []drift.Difference) string {
+	if !slices.ContainsFunc(differences, func(d drift.Difference) bool { return keyPassword.MatchString(d.Key) }) {
+		return ""
+	}
+	file := differences[0].File
+	for _, pattern := range p.excluded {
+		if drift.FindKeyRole(pattern) == drift.Keystore && (path.Base(file) == "server.xml" || path.Dir(file) == path.Dir(pattern)) {
+			return pattern
+		}
+	}
+	return ""
 }

@@ -25,6 +25,7 @@ type syncPlan struct {
 	source      string
 	differences []drift.Difference // between each member and the source, also outside the requested paths
 	receivers   []*syncReceiver
+	excluded    []string // the patterns of the files that the group does not compare
 
 	newer     []drift.Difference // the files that only --from replaces
 	undecided []drift.Difference // the files that may differ on purpose, which only a path selects
@@ -76,6 +77,8 @@ func (p *syncPlan) assignFiles(offered []deploy.SyncedFile) {
 				p.newer = append(p.newer, d)
 			case d.HasPerNodeValues:
 				p.leaveFile(d, "it has per-node values. Other differences: "+describeValues(differences))
+			case p.findOwnKeystore(differences) != "":
+				p.leaveFile(d, "it changes the password of a keystore, and each member keeps its own "+p.findOwnKeystore(differences))
 			case f.Problem != "":
 				p.leaveFile(d, "on "+p.source+", "+f.Problem)
 			case f.IsUnused:
@@ -254,33 +257,45 @@ func (p *syncPlan) adviseOnNewer() string {
 		"run `hactl sync --from %[2]s %[3]s`", member, p.source, text.QuotePaths(paths))
 }
 
-// checkDamage refuses to replace an intact key or XML file with a damaged one. isBrokenOn reports whether a receiver's
+// checkDamage refuses to replace an intact key or XML file with a damaged or missing one. isBrokenOn reports whether a receiver's
 // version of an XML file is malformed too.
 func (p *syncPlan) checkDamage(offered []deploy.SyncedFile, isBrokenOn func(member string, id drift.FileID) bool) error {
 	for _, f := range offered {
 		isEmptyKey := f.Stamp != "" && f.Size == 0 && !f.IsRemoved && f.Problem == "" && drift.FindKeyRole(f.Path) != ""
-		if !isEmptyKey && !f.IsBrokenXML {
+		var problem string
+		switch {
+		case isEmptyKey:
+			problem = "is empty"
+		case f.IsBrokenXML:
+			problem = "is no longer well-formed XML"
+		case f.IsNeeded:
+			problem = "is missing, although the service needs it"
+		default:
 			continue
 		}
 		for _, r := range p.listAffected(f) {
-			problem := "is empty"
-			if f.IsBrokenXML {
-				problem = "is no longer well-formed XML"
-			}
-			if isEmptyKey || !isBrokenOn(r, f.ID) {
-				return api.Errorf(api.CodeRefused, fmt.Sprintf("repair the file on %s before its service restarts. %s still has an earlier version",
-					p.source, r), "%s is damaged on %s: the file %s. Nothing was copied", text.WithoutBackticks(f.Path), p.source, problem)
+			if !f.IsBrokenXML || !isBrokenOn(r, f.ID) {
+				return api.Errorf(api.CodeRefused, p.adviseOnDamage(f, r), "%s is damaged on %s: the file %s. Nothing was copied", text.WithoutBackticks(f.Path), p.source, problem)
 			}
 		}
 	}
 	return nil
 }
 
+func (p *syncPlan) adviseOnDamage(f deploy.SyncedFile, intact string) string {
+	advice := fmt.Sprintf("repair the file on %s before its service restarts. %s still has an earlier version", p.source, intact)
+	if path := text.QuotePath(f.Path); path != "" {
+		advice += fmt.Sprintf(". To return to that version, run `hactl sync --from %s %s`", intact, path)
+	}
+	return advice
+}
+
 // listAffected returns the members that have their own version of a file, and that a sync or its advice would give the source's.
 func (p *syncPlan) listAffected(f deploy.SyncedFile) (members []string) {
 	for _, d := range p.differences {
 		isKept := d.State == drift.Ahead && p.req.From == ""
-		if d.ID == f.ID && d.Kind == drift.Changed && !isKept {
+		isKept = isKept || d.Kind == drift.Extra && d.State != drift.Behind && len(p.req.Paths) == 0
+		if d.ID == f.ID && (d.Kind == drift.Changed || d.Kind == drift.Extra) && !isKept {
 			members = append(members, d.Node)
 		}
 	}

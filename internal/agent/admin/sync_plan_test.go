@@ -89,11 +89,18 @@ func TestSyncCopiesAKeyOnlyWithItsCompanions(t *testing.T) {
 		return drift.Difference{File: file, Key: key, State: drift.Behind}
 	}
 	own := func(file string) drift.Difference { return drift.Difference{File: file, State: drift.Inherited} }
+	ofApache := func(d drift.Difference) drift.Difference {
+		d.ID.Resource = "apache"
+		return d
+	}
 	for _, c := range []struct {
 		all            []drift.Difference
 		copied, remedy string
 	}{
-		{[]drift.Difference{changed("/certs/shop.crt", ""), own("/private/tls.key"), changed("/a.xml", "")}, "a.xml", "/certs/shop.crt /private/tls.key"},
+		{[]drift.Difference{changed("/certs/shop.crt", ""), own("/private/shop.key"), changed("/a.xml", "")}, "a.xml", "/certs/shop.crt /private/shop.key"},
+		{[]drift.Difference{ofApache(changed("/certs/shop.crt", "")), ofApache(own("/private/tls.key"))}, "", "/certs/shop.crt /private/tls.key"},
+		{[]drift.Difference{changed("/shop/ldap-ca.crt", ""), own("/shop/node.key")}, "ldap-ca.crt", ""},
+		{[]drift.Difference{changed("/shop/shop.properties", "saml.keystore.password"), own("/tomcat/node.p12")}, "shop.properties", ""},
 		{[]drift.Difference{changed("/live/privkey.pem", ""), changed("/live/cert.pem", ""), own("/live/fullchain.pem")}, "",
 			"/live/privkey.pem /live/cert.pem /live/fullchain.pem"},
 		{[]drift.Difference{changed("/server.xml", "/@port"), changed("/server.xml", "/@keystorePass"), own("/site.p12")}, "", "/server.xml /site.p12"},
@@ -118,6 +125,8 @@ func TestSyncRefusesADamagedSource(t *testing.T) {
 	}{
 		{deploy.SyncedFile{Path: "/site.p12"}, drift.Changed, false, true},
 		{deploy.SyncedFile{Path: "/site.p12", Size: 1}, drift.Changed, false, false},
+		{deploy.SyncedFile{Path: "/server.xml", IsRemoved: true, IsNeeded: true}, drift.Extra, false, true},
+		{deploy.SyncedFile{Path: "/old.p12", IsRemoved: true}, drift.Extra, false, false},
 		{deploy.SyncedFile{Path: "/empty.properties"}, drift.Changed, false, false},
 		{deploy.SyncedFile{Path: "/server.xml", IsBrokenXML: true}, drift.Changed, false, true},
 		{deploy.SyncedFile{Path: "/template.xml", IsBrokenXML: true}, drift.Changed, true, false},
@@ -170,6 +179,17 @@ func TestSyncDoesNotMoveAwayFromOtherNewerFiles(t *testing.T) {
 		p.differences = append(p.differences, drift.Difference{Node: "b", File: "web.xml", State: drift.Ahead})
 		if err := p.checkMoveFrom("b"); (err == nil) != allowOlder {
 			t.Errorf("with allow-older %v: %v", allowOlder, err)
+		}
+	}
+}
+
+func TestSyncLeavesThePasswordOfAnExcludedKeystore(t *testing.T) {
+	for key, isCopied := range map[string]bool{"/@port": true, "/@certificateKeystorePassword": false} {
+		d := drift.Difference{Node: "b", File: "/conf/server.xml", Key: key, State: drift.Behind}
+		p := &syncPlan{source: "a", differences: []drift.Difference{d}, excluded: []string{"/etc/ssl/node.p12"}}
+		p.assignFiles([]deploy.SyncedFile{{Path: d.File}})
+		if got := len(p.receivers) > 0; got != isCopied {
+			t.Errorf("with a change of %s, the file is copied: %v", key, got)
 		}
 	}
 }

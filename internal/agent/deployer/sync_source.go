@@ -82,18 +82,20 @@ func (d *Deployer) offerFiles(ctx context.Context, q OfferQuery) (offer Offer, e
 	return offer, nil
 }
 
-// describeSynced describes a file for an offer, and checks the syntax of XML.
+// describeSynced describes a file for an offer, and checks whether it is damaged.
 func describeSynced(id drift.FileID, at drift.Location, targets map[string]deploy.Target) (deploy.SyncedFile, error) {
 	const maxXMLBytes = 4 << 20
-	if !strings.EqualFold(filepath.Ext(at.Path), ".xml") {
-		return deploy.ReadSynced(id, at, targets, nil)
-	}
 	var isBroken bool
-	f, err := deploy.ReadSynced(id, at, targets, func(content io.Reader) error {
-		text, err := io.ReadAll(io.LimitReader(content, maxXMLBytes))
-		isBroken = err == nil && len(text) < maxXMLBytes && java.IsBrokenXML(text)
-		return err
-	})
+	var read func(io.Reader) error
+	if strings.EqualFold(filepath.Ext(at.Path), ".xml") {
+		read = func(content io.Reader) error {
+			text, err := io.ReadAll(io.LimitReader(content, maxXMLBytes))
+			isBroken = err == nil && len(text) < maxXMLBytes && java.IsBrokenXML(text)
+			return err
+		}
+	}
+	f, err := deploy.ReadSynced(id, at, targets, read)
+	f.IsNeeded = f.IsRemoved && (at.Path == at.Installation.ConfigFile || slices.Contains(at.Installation.TLSFiles, at.Path))
 
 	// Content with which the service has started is never a fault.
 	if isBroken {

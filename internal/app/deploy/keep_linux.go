@@ -41,7 +41,7 @@ func (s Store) keepRemoved(upload string, m manifest, keepsFile func(manifestIte
 				if name == installation.WARTracker || installed.has(name, file) || isKept(earlier, path, file) {
 					return nil
 				}
-				return keepFile(dir, file, root, path)
+				return keepFile(dir, file, root, path, true)
 			})
 			if err != nil {
 				return describe("keeping the files of", e.Path, err)
@@ -83,7 +83,7 @@ func (s Store) keepReplaced(stage string, m manifest) error {
 				return nil
 			}
 			// An interrupted job may have left a partial copy.
-			return errors.Join(ignoreMissing(removeBeneath(root, f.Path)), keepFile(dir, file, root, f.Path))
+			return errors.Join(ignoreMissing(removeBeneath(root, f.Path)), keepFile(dir, file, root, f.Path, false))
 		})
 		if err != nil {
 			return describe("keeping the previous version of", f.Path, err)
@@ -152,8 +152,8 @@ func isKept(roots []string, path string, file *handle) bool {
 	return false
 }
 
-// keepFile stores a file or link of a directory beneath root.
-func keepFile(dir, file *handle, root, path string) error {
+// keepFile stores a file or link of a directory beneath root. With mayLink, a later write to the original changes the copy.
+func keepFile(dir, file *handle, root, path string, mayLink bool) error {
 	// If the service's user exchanges a link and a directory during the walk, the path leads through a kept link.
 	if err := os.MkdirAll(root, 0o700); err != nil {
 		return err
@@ -168,7 +168,7 @@ func keepFile(dir, file *handle, root, path string) error {
 	}
 
 	// A hard link needs no space, which matters if the failed version has filled the disk.
-	if file.is(unix.S_IFREG) {
+	if mayLink && file.is(unix.S_IFREG) {
 		if err := unix.Linkat(unix.AT_FDCWD, file.path(), unix.AT_FDCWD, root+path, unix.AT_SYMLINK_FOLLOW); err == nil {
 			return nil
 		}

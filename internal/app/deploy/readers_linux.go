@@ -24,6 +24,9 @@ type readers struct {
 	UID      int        `json:"uid"` // is -1 if this member lacks the account
 	GID      int        `json:"gid"` // is -1 if no group can
 	Services []*account `json:"services,omitempty"`
+	// Hidden lists the services that cannot read the file there. HasACL means that further accounts may be able to.
+	Hidden []*account `json:"hidden,omitempty"`
+	HasACL bool       `json:"has_acl,omitempty"`
 }
 
 // findHidden returns the resources whose users cannot open a file.
@@ -42,21 +45,27 @@ func findHidden(path string, targets map[string]Target) (resources []string) {
 
 // findReaders returns who may read the content of an item at a path, or nil for everyone who can reach the path.
 func (job *SyncJob) findReaders(item SyncItem, path string) *readers {
-	p := item.Permissions
-	isReachableByAll := restrictLikeParents(Permissions{Mode: unix.S_IROTH}, path).Mode&unix.S_IROTH != 0
-	if isReachableByAll {
-		p = item.InNewDirectory
+	// The file itself must be private, unless its directories protect it as on the source, and nobody can exchange them.
+	p := item.InNewDirectory
+	isDirReliable := len(item.HiddenFrom) == 0 || servicefs.FindControl(path).IsNameRootsAlone()
+	if isDirReliable && restrictLikeParents(item.Permissions, path) == p {
+		p = item.Permissions
 	}
-	if p.Mode&unix.S_IROTH != 0 {
+	isUnknown := p.Owner == "" || p.Group == "" // Version 2.1 omits the accounts of a directory service.
+	if p.Mode&unix.S_IROTH != 0 || isUnknown {
 		return nil
 	}
 
-	r := &readers{UID: findUID(p.Owner), GID: -1}
+	r := &readers{UID: findUID(p.Owner), GID: -1, HasACL: item.HasACL || item.RealPath == ""}
 	if p.Mode&unix.S_IRGRP != 0 {
 		r.GID = findGID(p.Group)
 	}
 	for _, resource := range slices.Sorted(maps.Keys(job.Targets)) {
-		if service := job.Targets[resource].account(); service != nil && !slices.Contains(item.HiddenFrom, resource) {
+		switch service := job.Targets[resource].account(); {
+		case service == nil:
+		case slices.Contains(item.HiddenFrom, resource):
+			r.Hidden = append(r.Hidden, service)
+		default:
 			r.Services = append(r.Services, service)
 		}
 	}
@@ -75,13 +84,18 @@ func (r *readers) restrict(staged string) error {
 	defer file.close()
 	uid, gid := int(file.Uid), int(file.Gid)
 	mayOwnerRead := uid == r.UID || slices.ContainsFunc(r.Services, func(service *account) bool { return service.UID == uid })
-	isRootsSecret := servicefs.IsRoot(r.UID) && !mayOwnerRead
-	hasOtherReaders := isRootsSecret || file.Mode&unix.S_IROTH != 0 || file.Mode&unix.S_IRGRP != 0 && gid != r.GID
-	if !file.is(unix.S_IFREG) || !hasOtherReaders {
+	canRead := func(service *account) bool { return service.checkRead(file) == nil }
+	acl, _ := fsutil.ReadACL(file.fd)
+	switch {
+	case !file.is(unix.S_IFREG):
+		return nil
+	case !mayOwnerRead && !servicefs.IsRoot(uid):
+	case file.Mode&unix.S_IROTH != 0, file.Mode&unix.S_IRGRP != 0 && gid != r.GID:
+	case acl != nil && !r.HasACL, slices.ContainsFunc(r.Hidden, canRead):
+	default:
 		return nil
 	}
-	cannotRead := func(service *account) bool { return service.checkRead(file) != nil }
-	services := slices.DeleteFunc(slices.Clone(r.Services), cannotRead)
+	services := slices.DeleteFunc(slices.Clone(r.Services), func(service *account) bool { return !canRead(service) })
 
 	// No account gains the right to write. The owner thus stays, or becomes root.
 	if !mayOwnerRead {
@@ -103,7 +117,7 @@ func (r *readers) restrict(staged string) error {
 	// On the source, a service may have its access from an ACL, or from a group that it lacks on this member.
 	var uids []int
 	for _, service := range services {
-		if cannotRead(service) {
+		if !canRead(service) {
 			uids = append(uids, service.UID)
 		}
 	}
@@ -127,10 +141,9 @@ func addReaders(mode uint32, uids []int) []fsutil.ACLEntry {
 		fsutil.ACLEntry{Tag: fsutil.ACLMask, Rights: group | unix.R_OK}, fsutil.ACLEntry{Tag: fsutil.ACLOthers})
 }
 
-// limitGroupToACL returns the mode of an open file with the rights that its group really has. If the file has an ACL, the
-// group bits show only the most that any entry grants.
-func limitGroupToACL(mode fs.FileMode, file *os.File) fs.FileMode {
-	acl, _ := fsutil.ReadACL(int(file.Fd()))
+// limitGroupToACL returns a mode with the rights that the group really has. If a file has an ACL, the group bits show only
+// the most that any entry grants.
+func limitGroupToACL(mode fs.FileMode, acl []fsutil.ACLEntry) fs.FileMode {
 	for _, entry := range acl {
 		if entry.Tag == fsutil.ACLOwningGroup {
 			mode &= 0o707 | fs.FileMode(entry.Rights)<<3

@@ -33,6 +33,8 @@ type SyncedFile struct {
 	IsUnused  bool   `json:"is_unused,omitempty"` // The source does not compare the file.
 	Problem   string `json:"problem,omitempty"`   // why the file cannot be read
 	IsRemoved bool   `json:"is_removed,omitempty"`
+	// IsNeeded means that the removed file is the main configuration file, or a key that the configuration still names.
+	IsNeeded bool `json:"is_needed,omitempty"`
 	// IsBrokenXML means that the file is malformed XML, and that the running service has not started with it.
 	IsBrokenXML bool `json:"is_broken_xml,omitempty"`
 
@@ -45,6 +47,7 @@ type SyncedFile struct {
 	// every user can enter that directory.
 	Permissions    Permissions `json:"permissions,omitzero"`
 	InNewDirectory Permissions `json:"in_new_directory,omitzero"`
+	HasACL         bool        `json:"has_acl,omitempty"`
 	// HiddenFrom lists the resources whose users cannot read the file.
 	HiddenFrom []string `json:"hidden_from,omitempty"`
 
@@ -52,8 +55,8 @@ type SyncedFile struct {
 	// target must stay as it is, because it comes from a package or is compared under its own name.
 	Link        string `json:"link,omitempty"`
 	KeepsTarget bool   `json:"keeps_target,omitempty"`
-	// RealName is the name of the file that Path leads to, whoever has made the links. It is never written.
-	RealName string `json:"real_name,omitempty"`
+	// RealPath is where Path leads, whoever has made the links. It is never written.
+	RealPath string `json:"real_path,omitempty"`
 
 	// ChangeableBy names a resource whose user can change the file. IsNameTrusted means that the user cannot have created it.
 	ChangeableBy  string `json:"changeable_by,omitempty"`

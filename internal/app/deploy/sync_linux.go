@@ -138,6 +138,13 @@ func (job *SyncJob) plan() (steps []syncStep, err error) {
 		}
 
 		for _, p := range placements {
+			if p.Link == "" && item.isOtherVersionAt(p.Path) {
+				link, _ := os.Readlink(p.Path)
+				if p.ReplacesLink = link != ""; !p.ReplacesLink {
+					return nil, refuse("install the new version on this member manually, and run the command again",
+						"%s would replace the file of another version, %s", item.RealPath, fsutil.EvalLinks(p.Path))
+				}
+			}
 			f, err := target.place(p)
 			if err != nil {
 				return nil, err
@@ -160,11 +167,25 @@ func (job *SyncJob) plan() (steps []syncStep, err error) {
 	return steps, nil
 }
 
-// distrustOlderSource corrects a description from version 2.1, which has no RealName. That version can take an entry of the
+// isOtherVersionAt reports whether links lead from a path to the name of another version than the source's, such as
+// app-3.11.jar or releases/3.11/app.jar. The new content must not get that name.
+func (f SyncedFile) isOtherVersionAt(path string) bool {
+	own := fsutil.EvalLinks(path)
+	differs := func(own, source string) bool {
+		return filepath.Base(own) != filepath.Base(source) && releaseSuffix.MatchString("-"+filepath.Base(own))
+	}
+	if f.RealPath == "" || own == path || drift.FindKeyRole(own) != "" {
+		return false
+	}
+	isArchive := filepath.Ext(own) == ".jar" || filepath.Ext(own) == ".war"
+	return differs(own, f.RealPath) || isArchive && differs(filepath.Dir(own), filepath.Dir(f.RealPath))
+}
+
+// distrustOlderSource corrects a description from version 2.1, which has no RealPath. That version can take an entry of the
 // service's own archive for a file of root, or for a name that root has chosen.
 func (job *SyncJob) distrustOlderSource(f *SyncedFile) {
 	//safeguard:sync-older-source
-	if f.RealName != "" {
+	if f.RealPath != "" {
 		return
 	}
 	f.IsNameTrusted = false
@@ -193,12 +214,6 @@ func (job *SyncJob) choosePlacements(item SyncItem) ([]Placement, error) {
 	}
 	file, pinned := fileAt(item.Destination), target.followPinned(item.Destination)
 
-	// If app.jar leads to app-3.11.jar here, the content of another version must not get that name.
-	ownLink, _ := os.Readlink(file.Path)
-	ownName := filepath.Base(fsutil.EvalLinks(file.Path))
-	isOtherVersion := item.RealName != "" && item.RealName != ownName && releaseSuffix.MatchString(ownName)
-	file.ReplacesLink = ownLink != "" && isOtherVersion && drift.FindKeyRole(ownName) == ""
-
 	// What a service's user may have written must end up only where that user could have put it.
 	//safeguard:sync-user-content
 	if item.ChangeableBy != "" {
@@ -222,9 +237,10 @@ func (job *SyncJob) choosePlacements(item SyncItem) ([]Placement, error) {
 	}
 
 	// The content goes through a link that this member has already.
+	ownLink, _ := os.Readlink(file.Path)
 	hasSameLink := certbotNumber.ReplaceAllString(ownLink, "$1") == certbotNumber.ReplaceAllString(item.Link, "$1")
 	_, err := os.Stat(file.Path)
-	isLinked := hasSameLink && err == nil && !file.ReplacesLink
+	isLinked := hasSameLink && err == nil && !item.isOtherVersionAt(file.Path)
 	isAssigned := item.IsListed || target.isTrusted(pinned)
 	if item.Link == "" || isLinked || !isAssigned || !servicefs.IsRootsAlone(filepath.Dir(pinned)) {
 		return []Placement{file}, nil

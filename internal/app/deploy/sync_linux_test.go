@@ -228,8 +228,8 @@ func TestSyncKeepsFilesOfThirdAccountOutOfRootsDirectories(t *testing.T) {
 
 func TestSyncDistrustsWhatVersion21SaysAboutFilesOfTheService(t *testing.T) {
 	for name, alter := range map[string]func(*SyncedFile){
-		"trusted name":   func(f *SyncedFile) { f.RealName, f.IsNameTrusted = "", true },
-		"trusted source": func(f *SyncedFile) { f.RealName, f.ChangeableBy = "", "" },
+		"trusted name":   func(f *SyncedFile) { f.RealPath, f.IsNameTrusted = "", true },
+		"trusted source": func(f *SyncedFile) { f.RealPath, f.ChangeableBy = "", "" },
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := newSyncFixture(t)
@@ -373,6 +373,16 @@ func TestSyncDisclosesNoPrivateContent(t *testing.T) {
 		"ACL that grants the group nothing": {func(f syncFixture) error {
 			return errors.Join(os.Chown(f.at("source/file"), 0, daemon), fsutil.WriteACL(f.at("source/file"), addReaders(0o600, []int{syncedServiceUID})))
 		}, true},
+		"ACL on the receiver": {func(f syncFixture) error {
+			return errors.Join(os.Chmod(f.at("source/file"), 0o640), fsutil.WriteACL(f.at("receiver/file"), addReaders(0o640, []int{daemon, syncedServiceUID})))
+		}, false},
+		"third account, and the service on the receiver": {func(f syncFixture) error {
+			return errors.Join(os.Chmod(f.at("source/file"), 0o600), os.Chown(f.at("source/file"), 2, 2), os.Chmod(f.at("receiver/file"), 0o600),
+				os.Chown(f.at("receiver/file"), syncedServiceUID, 0))
+		}, false},
+		"private directory, and one of the service's group on the receiver": {func(f syncFixture) error {
+			return errors.Join(os.Chmod(f.at("source"), 0o700), os.Chmod(f.at("receiver"), 0o750), os.Chown(f.at("receiver"), 0, Target{User: "nobody"}.account().GID))
+		}, false},
 		"only root, and another owner on the receiver": {func(f syncFixture) error {
 			return errors.Join(os.Chmod(f.at("source/file"), 0o600), os.Chmod(f.at("receiver/file"), 0o600), os.Chown(f.at("receiver/file"), daemon, 0))
 		}, false},
@@ -428,5 +438,47 @@ func TestSyncLeavesTheCertificateOfAnExcludedKey(t *testing.T) {
 	}
 	if err := f.sync("certs/site.crt"); err == nil || !strings.Contains(err.Error(), "own.key") {
 		t.Errorf("got %v", err)
+	}
+}
+
+func TestSyncedFileFromAPrivateDirectoryInTheDocumentRootStaysPrivate(t *testing.T) {
+	f := newSyncFixture(t)
+	f.isListed, f.files = true, servicefs.ForWorkers(servicefs.User{Name: "nobody"})
+	f.write("source/private/secret", "secret")
+	for _, member := range []string{"source", "receiver"} {
+		f.must(os.Chown(f.at(member), syncedServiceUID, 0), os.Chmod(f.at(member), 0o750))
+	}
+	f.must(os.Chmod(f.at("source/private"), 0o700), f.sync("private/secret"))
+	f.expect("receiver/private/secret", "secret")
+	if f.canRead("nobody", f.at("receiver/private/secret")) {
+		t.Error("the service can read the file")
+	}
+}
+
+func TestSyncLeavesTheOldVersionBehindSeveralLinks(t *testing.T) {
+	f := newSyncFixture(t)
+	for member, version := range map[string]string{"source": "3.12", "receiver": "3.11"} {
+		f.write(member+"/app-"+version+".jar", version)
+		f.write(member+"/"+version+"/app.jar", version)
+		f.must(os.Symlink("app-"+version+".jar", f.at(member+"/current.jar")), os.Symlink("current.jar", f.at(member+"/app.jar")),
+			os.Symlink(version, f.at(member+"/current")))
+	}
+	f.must(f.sync("app.jar"))
+	f.expect("receiver/app.jar", "3.12")
+	f.expect("receiver/app-3.11.jar", "3.11")
+
+	if err := f.sync("current/app.jar"); err == nil || !strings.Contains(err.Error(), "another version") {
+		t.Errorf("got %v", err)
+	}
+	f.expect("receiver/3.11/app.jar", "3.11")
+}
+
+func TestKeptFileIsIndependentOfTheOriginal(t *testing.T) {
+	f := newSyncFixture(t)
+	f.write("receiver/file", "1")
+	f.must(os.Link(f.at("receiver/file"), f.at("second-name")), f.sync("file"))
+	f.write("second-name", "2")
+	if got := f.listKept(); got != "1" {
+		t.Errorf("the kept version is %q", got)
 	}
 }

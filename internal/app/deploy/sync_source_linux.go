@@ -61,12 +61,13 @@ func ReadSynced(id drift.FileID, at drift.Location, targets map[string]Target, r
 		return f, err
 	}
 	f.Size, f.Stamp, f.Permissions = info.Size(), stampOf(info), permissionsOf(info)
-	f.Permissions.Mode = limitGroupToACL(f.Permissions.Mode, file)
+	acl, _ := fsutil.ReadACL(int(file.Fd()))
+	f.Permissions.Mode, f.HasACL = limitGroupToACL(f.Permissions.Mode, acl), acl != nil
 	if isUnpackedByUser {
 		f.Permissions.Owner = targets[id.Resource].User
 	}
-	f.InNewDirectory = restrictLikeParents(f.Permissions, fsutil.EvalLinks(opened))
-	f.RealName = filepath.Base(fsutil.EvalLinks(opened))
+	f.RealPath = fsutil.EvalLinks(opened)
+	f.InNewDirectory = restrictLikeParents(f.Permissions, f.RealPath)
 	if f.InNewDirectory.Mode&syscall.S_IROTH == 0 {
 		f.HiddenFrom = findHidden(opened, targets)
 	}
@@ -79,7 +80,7 @@ func ReadSynced(id drift.FileID, at drift.Location, targets map[string]Target, r
 			return f, ignoreMissing(err)
 		}
 		defer entry.Close()
-		content, f.Size = entry, size
+		content, f.Size, f.RealPath = entry, size, at.Path
 	} else if servicefs.IsRootsAlone(opened) {
 		f.Link, _ = os.Readlink(opened) // The call fails for a regular file.
 	}

@@ -38,14 +38,13 @@ func FindKeyRole(path string) KeyRole {
 
 // IsSettingOrKey reports whether the members may have good reasons for different versions of a file. They have none for code.
 func IsSettingOrKey(path string) bool {
-	switch name := strings.ToLower(filepath.Base(path)); filepath.Ext(name) {
-	case ".sh", ".bat":
-		return strings.HasPrefix(name, "setenv.")
-	case ".policy", ".id", ".txt", ".keytab", ".secret", ".license", ".lic", ".htpasswd":
-		return true
-	}
-	return isConfiguration(path) || FindKeyRole(path) != ""
+	name := strings.ToLower(filepath.Base(path))
+	return strings.HasPrefix(name, "setenv.") || !slices.Contains(codeExtensions, filepath.Ext(name))
 }
+
+// codeExtensions belong to programs and to the pages that they serve. A key or an ID can have any name.
+var codeExtensions = strings.Fields(`.jar .war .class .so .dll .exe .sh .bat .php .py .pl .groovy .jsp .jspx .jspf .tag .tld .xhtml
+	.ftl .vm .html .htm .js .mjs .css .map .png .jpg .jpeg .gif .svg .ico .webp .woff .woff2 .ttf`)
 
 // MayBeIntended reports whether Node may need its own version of the file, so that a sync copies the file only by name.
 func (d Difference) MayBeIntended() bool {

@@ -123,7 +123,7 @@ func (c *comparison) isCompared(key string) bool {
 func (c *comparison) compareFile(key string) Difference {
 	mine, theirs := c.here.Files[key], c.there.Files[key]
 	d := Difference{Kind: classify(mine, theirs), State: orderFiles(mine, theirs), wasServedByOwner: theirs.WasServed}
-	d.HasAlwaysDiffered = d.Kind == Changed && mine.Origin != OriginTracked && !mine.IsPackaged && IsSettingOrKey(parseKey(key).Name)
+	d.HasAlwaysDiffered = d.Kind == Changed && mine.isOwn && !mine.IsPackaged && IsSettingOrKey(parseKey(key).Name)
 	archive, isUnpacked := findAbove(c.archives, key)
 
 	switch {

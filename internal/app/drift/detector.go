@@ -16,6 +16,7 @@ import (
 	"hacluster/internal/base/clock"
 	"hacluster/internal/base/fsutil"
 	"hacluster/internal/base/servicefs"
+	"hacluster/internal/base/text"
 	"hacluster/internal/core/cluster"
 )
 
@@ -287,8 +288,7 @@ func (det *Detector) compareWith(ctx context.Context, g *group, peer string, pat
 	report := compareVersions(local.versions, remote.Versions)
 	report.Add(Report{Omitted: slices.Concat(local.Omitted, remote.Inventory.Omitted)})
 	for _, source := range slices.Concat(local.Sources, remote.Inventory.Sources) {
-		isOnBoth := slices.Contains(local.Sources, source) && slices.Contains(remote.Inventory.Sources, source)
-		if !isOnBoth && remote.Inventory.Version == local.Version {
+		if !slices.Contains(local.Sources, source) || !slices.Contains(remote.Inventory.Sources, source) {
 			report.Add(Report{Omitted: []Omission{{Path: "resource " + source, Why: "its files were found on only one member"}}})
 		}
 	}
@@ -305,6 +305,9 @@ func (det *Detector) compareWith(ctx context.Context, g *group, peer string, pat
 		var found []Difference
 		d := c.compareFile(key)
 		d.File = path
+		if d.Kind == Unreadable && len(report.Omitted) < maxOmissions {
+			report.Omitted = append(report.Omitted, Omission{Path: text.Abbreviate(path, maxReportedLength), Why: whyDenied + " on one member"})
+		}
 		hasValues := d.Kind == Changed && !isCompiled(path) && local.Files[key].Sum != remote.Inventory.Files[key].Sum
 		isWorthReading := isConfiguration(path) || detailed < maxDetailedFiles
 		switch {

@@ -106,7 +106,7 @@ type Difference struct {
 	ID FileID `json:"id,omitzero"`
 	// HasPerNodeValues means that the file also differs on purpose, for example in jvmRoute, so it must not be copied.
 	HasPerNodeValues bool `json:"has_per_node_values,omitempty"`
-	// HasAlwaysDiffered means that Node still has the setting or key with which it was installed, and that no other member has had it.
+	// HasAlwaysDiffered means that the members have never had the same version of this setting or key.
 	HasAlwaysDiffered bool `json:"has_always_differed,omitempty"`
 	// Archive is the WAR file, if File is in the application that Tomcat has unpacked from it.
 	Archive string `json:"archive,omitempty"`

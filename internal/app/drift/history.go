@@ -98,6 +98,8 @@ type record struct {
 	RemovedSum string       `json:"removed_sum,omitempty"` // the last content of an absent file
 	IsPackaged bool         `json:"is_packaged,omitempty"`
 	AtStart    startContent `json:"at_start,omitzero"`
+	// IsOwn means that no content of the file has ever been seen on another member.
+	IsOwn bool `json:"is_own,omitempty"`
 	// Known lists the revisions that the next change will follow, oldest first.
 	Known []RevisionID `json:"known,omitempty"`
 }
@@ -141,7 +143,7 @@ func (h *history) update(local *reading, isOwner bool) {
 			h.Files[key] = r
 		}
 
-		file.Revision, file.Load = r.Revision, r.findLoadState(file)
+		file.Revision, file.Load, file.isOwn = r.Revision, r.findLoadState(file), r.IsOwn || r.Origin != OriginTracked
 		local.Files[key] = file
 	}
 
@@ -180,6 +182,7 @@ func (h *history) recordChange(old record, file File, source string) record {
 	}
 
 	next := record{Revision: revision, Sum: file.Sum, Known: withRevision(old.Known, revision.ID)}
+	next.IsOwn = !old.IsPackaged && (old.ID == 0 || old.IsOwn || old.Origin != OriginTracked)
 	if revision.Origin == OriginTracked {
 		next.AtStart = old.findStartContent(file)
 	}
@@ -208,8 +211,8 @@ func (h *history) learn(local *reading, remote *Inventory) {
 		if !slices.Contains(r.Known, there.ID) {
 			r.Known, h.isDirty = withRevision(r.Known, there.ID), true
 		}
-		if r.Sum == there.Sum && r.Origin != OriginTracked {
-			r.Origin, h.isDirty = OriginTracked, true
+		if r.Sum == there.Sum && (r.Origin != OriginTracked || r.IsOwn) {
+			r.Origin, r.IsOwn, h.isDirty = OriginTracked, false, true
 		}
 		h.Files[key] = r
 	}

@@ -43,6 +43,7 @@ type File struct {
 	Expiry     time.Time `json:"expiry,omitzero"`
 	// IsOptional means that an administrator has enabled this packaged file, as with a2enmod.
 	IsOptional bool `json:"is_optional,omitempty"`
+	isOwn      bool // see record.IsOwn
 	// IsSpare means that nothing reads the file, so it is not compared.
 	IsSpare bool `json:"is_spare,omitempty"`
 	// Unpacked is the key of the directory into which Tomcat unpacks this WAR file.

@@ -96,9 +96,9 @@ func (r *reader) addTable(ctx context.Context, out *reading, files servicefs.FS,
 // addInstallation adds the files and versions of one service.
 func (r *reader) addInstallation(ctx context.Context, out *reading, in installation.Installation) error {
 	// Two members that see none of their applications would appear to be equal.
-	for _, dir := range in.RefusedDirs {
-		if !isExcludedWithParents(out.tables, dir) {
-			out.omit(installedKey(in, dir), "a junction or link, or SYSTEM may not read it")
+	for _, path := range slices.Sorted(maps.Keys(in.Omitted)) {
+		if !isExcludedWithParents(out.tables, path) {
+			out.omit(installedKey(in, path), in.Omitted[path])
 		}
 	}
 
@@ -251,6 +251,10 @@ func (r *reader) addEdits(ctx context.Context, out *reading, in installation.Ins
 	}
 
 	for _, edit := range edits {
+		if edit.IsAdded { // The application may have written the file, so it must not stop a patch.
+			out.noteOmission(edit.Path, "it is not part of the WAR file")
+			continue
+		}
 		key := installedKey(in, edit.Path)
 		info, err := in.Files.Stat(edit.Path)
 		if err != nil || !info.Mode().IsRegular() {

@@ -8,7 +8,7 @@ import (
 
 func TestSpareCopyIsNotCompared(t *testing.T) {
 	for name, isSpare := range map[string]bool{
-		"server.xml.before-ssl": true, "server.xml.new": true, "server.xml_anna": true, "audit.log.1": true,
+		"server-old.xml": true, "old-server.xml": true, "server.xml.before-ssl": true, "server.xml.new": true, "server.xml_anna": true, "audit.log.1": true,
 		"shop.properties": false, "cert.pem.key": false, "a.conf.conf": false, "other.xml.new": false,
 		"users.xml.prod": false, "cert.pem.next": false, "a.conf.test": false,
 	} {

@@ -71,7 +71,10 @@ func (in *Installation) addTLSFile(path string) {
 var versionPattern = regexp.MustCompile(`^\d[\w.+-]{0,30}`)
 
 // addServer adds what Tomcat's configuration names, as far as it is allowed to. See "Trust" in DESIGN.md.
-func (in *Installation) addServer(server Server) {
+func (in *Installation) addServer(server Server, err error) {
+	if err != nil { // Tomcat may understand a file that this parser does not.
+		in.omit(filepath.Join(in.Base, "webapps"), filepath.Base(in.ConfigFile)+" is damaged or unreadable on a member")
+	}
 	in.ConfigSources = append(in.ConfigSources, server.sources...)
 	in.certificates = server.certificates
 
@@ -160,4 +163,12 @@ func (in Installation) isFromUpstreamArchive(info fs.FileInfo) bool {
 	defer file.Close()
 	first := slices.IndexFunc(archive.File, func(f *zip.File) bool { return !strings.HasSuffix(f.Name, "/") })
 	return first >= 0 && archive.File[first].Modified.Sub(info.ModTime()).Abs() < 24*time.Hour
+}
+
+// omit records why a file or directory is not compared.
+func (in *Installation) omit(path, why string) {
+	if in.Omitted == nil {
+		in.Omitted = map[string]string{}
+	}
+	in.Omitted[path] = why
 }

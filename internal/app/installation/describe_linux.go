@@ -31,6 +31,8 @@ func Describe(unit resources.StartCheck, spec resources.Spec) Installation {
 			for _, dir := range unit.DropInDirs {
 				if servicefs.IsRootsAlone(dir) {
 					in.UnitFiles = append(in.UnitFiles, filepath.Join(strings.ReplaceAll(dir, `\`, `\\`), "*.conf"))
+				} else {
+					in.omit(dir, whyUnprotected)
 				}
 			}
 			return in
@@ -38,6 +40,8 @@ func Describe(unit resources.StartCheck, spec resources.Spec) Installation {
 	}
 	return Installation{}
 }
+
+const whyUnprotected = "systemd reads it as root, but another account can replace it"
 
 var variablePattern = regexp.MustCompile(`\$(\w+|\{\w+\})`)
 
@@ -108,8 +112,11 @@ func (in *Installation) addEnvironmentFiles(paths []string) {
 		switch {
 		case !servicefs.IsDenied(err) && !isListed:
 			in.addPath(path)
-		case servicefs.IsDenied(err) && servicefs.IsRootsAlone(path) && !resources.IsCreatedAtStart(path):
+		case !servicefs.IsDenied(err), resources.IsCreatedAtStart(path):
+		case servicefs.IsRootsAlone(path):
 			in.UnitFiles = appendPath(in.UnitFiles, path)
+		default:
+			in.omit(path, whyUnprotected)
 		}
 	}
 }

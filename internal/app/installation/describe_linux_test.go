@@ -281,10 +281,11 @@ func TestApacheReadsFilesOfItsWorkersAsTheirUser(t *testing.T) {
 	}
 	dir := tree{"envvars": "export RUN_USER=nobody", "conf/httpd.conf": "User ${RUN_USER}\nGroup #1", "conf/key.pem": "key",
 		"www/secret": "moved here", "www/page": "text"}.writeTo(t, newProtectedDir(t))
-	runScript(t, dir, "chmod 755 . ..; chmod 600 conf/key.pem www/secret; chgrp 1 www/page; chmod 640 www/page; chown nobody www")
+	runScript(t, dir, "chmod 755 . ..; chmod 600 conf/key.pem www/secret; chgrp 1 www/page; chmod 640 www/page; chown nobody www; "+
+		"cp -p conf/key.pem www/own.pem; ln www/secret conf/secret")
 
 	in := describeCommand(dir, startApache)
-	for name, isReadable := range map[string]bool{"conf/key.pem": true, "www/page": true, "www/secret": false} {
+	for name, isReadable := range map[string]bool{"conf/key.pem": true, "www/page": true, "www/own.pem": true, "www/secret": false} {
 		if _, err := in.Files.ReadFile(filepath.Join(dir, name), 1); (err == nil) != isReadable {
 			t.Errorf("%s with the user %+v: got %v", name, in.User, err)
 		}

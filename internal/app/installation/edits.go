@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
+	"maps"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -14,10 +15,11 @@ import (
 	"hacluster/internal/base/servicefs"
 )
 
-// Edit is a file from a WAR file that was changed or removed in the unpacked directory.
+// Edit is a file in which the unpacked directory differs from its WAR file.
 type Edit struct {
 	Path      string // Absolute.
 	IsRemoved bool
+	IsAdded   bool // The WAR file lacks this setting or program. Only FindEdits sets it.
 
 	isLastEntry bool
 }
@@ -29,7 +31,7 @@ func (e Edit) showsInterruption() bool { return e.IsRemoved && e.isLastEntry }
 const maxEditPathBytes = 16 << 20
 
 // FindEdits returns the files from an application's WAR file that were changed or removed in its unpacked directory, sorted
-// by path, and how many files it has checked. There are no edits while Tomcat unpacks the WAR file, or if its next start
+// by path, then the settings that were added, and how many files it has checked. There are no edits while Tomcat unpacks the WAR file, or if its next start
 // would do so. It never visits a directory that the WAR file lacks. ErrArchiveTooLarge and zip.ErrFormat mean that the
 // application cannot be checked.
 func FindEdits(ctx context.Context, files servicefs.FS, app Application) (edits []Edit, checked int, _ error) {
@@ -58,7 +60,43 @@ func FindEdits(ctx context.Context, files servicefs.FS, app Application) (edits 
 	if wasReplaced || isForeign {
 		return nil, 0, nil
 	}
+	if compareErr == nil {
+		edits = append(edits, findAdded(ctx, files, app)...)
+	}
 	return edits, checked, compareErr
+}
+
+// findAdded looks only where vendors tell their users to put settings and drivers. It follows compareUnpacked.
+func findAdded(ctx context.Context, files servicefs.FS, app Application) (added []Edit) {
+	candidates := map[string]bool{}
+	for _, dir := range []string{"WEB-INF", "WEB-INF/classes", "WEB-INF/lib"} {
+		entries, _ := files.ReadDir(filepath.Join(app.Unpacked, dir))
+		for _, e := range entries {
+			name := filepath.Join(dir, e.Name())
+			if e.Mode().IsRegular() && (isSetting(name) || filepath.Ext(name) == ".jar") && !IsBackup(e.Name()) {
+				candidates[name] = true
+			}
+		}
+	}
+
+	p, _, err := checksums.acquire(ctx, app.Unpacked)
+	if err != nil {
+		return nil
+	}
+	defer p.release()
+	index := p.index
+	if index == nil { // The WAR file has only just changed.
+		if index, err = listArchive(files, app.Source); err != nil {
+			return nil
+		}
+	}
+	for _, entry := range index {
+		delete(candidates, entry.Name)
+	}
+	for _, name := range slices.Sorted(maps.Keys(candidates)) {
+		added = append(added, Edit{Path: filepath.Join(app.Unpacked, name), IsAdded: true})
+	}
+	return added
 }
 
 func ignoreMissing(err error) error {

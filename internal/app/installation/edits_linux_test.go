@@ -16,13 +16,15 @@ var shop = tree{"WEB-INF/classes/A.class": "1", "WEB-INF/web.xml": "1", "a.jsp":
 func TestUnpackedDirectory(t *testing.T) {
 	const untrack = "rm -r META-INF; touch -d @1 .; "
 	for script, want := range map[string]struct {
-		edits   string // A removed file has the prefix "-".
+		edits   string // A removed file has the prefix "-", and an added one "+".
 		problem catalog.Code
 	}{
 		"true":                                  {},
 		"touch a.jsp upload.png":                {},
 		"rm -r ../a":                            {},
 		"printf 2 >a.jsp; touch -d @1 ../a.war": {},
+
+		"cd WEB-INF; touch db.properties classes/app.yml state.dat web.bak.log": {edits: "+WEB-INF/classes/app.yml +WEB-INF/db.properties"},
 
 		"rm a.jsp; echo 2 >z.jsp":                          {edits: "-a.jsp z.jsp"},
 		"cp -p a.jsp t; printf 2 >a.jsp; touch -r t a.jsp": {edits: "a.jsp"},
@@ -48,6 +50,8 @@ func TestUnpackedDirectory(t *testing.T) {
 			name := strings.TrimPrefix(edit.Path, dir+"/")
 			if edit.IsRemoved {
 				name = "-" + name
+			} else if edit.IsAdded {
+				name = "+" + name
 			}
 			names = append(names, name)
 		}
@@ -117,5 +121,15 @@ func TestRPMIsStartedOncePerChangeOfItsDatabase(t *testing.T) {
 	runScript(t, x.dir, "echo update >>rpmdb.sqlite")
 	if got := x.lookUp("/etc/tomcat/server.xml"); !slices.Equal(got, []string{"2"}) {
 		t.Errorf("got the digests %q after %d queries", got, queries)
+	}
+}
+
+func TestFailedQueryOfRPMIsRepeated(t *testing.T) {
+	output := ""
+	x := &rpmIndex{dir: tree{"rpmdb.sqlite": "1"}.writeTo(t, t.TempDir()), query: func(...string) string { return output }}
+	x.lookUp(sharedJarDir + "postgresql.jar")
+	output, x.readAt = "tomcat 1 /etc/tomcat/web.xml\n", x.readAt.Add(-time.Hour)
+	if x.lookUp("/etc/tomcat/web.xml") == nil {
+		t.Error("the file of the package is still unknown")
 	}
 }

@@ -60,11 +60,11 @@ type Installation struct {
 	// UnitFiles lists what must be equal besides Paths: the pattern of the unit's drop-ins, and the environment files that
 	// the service cannot read. Only systemd reads these files, and their paths are root's alone.
 	UnitFiles []string
+	// Omitted has the files and directories that belong to the service but cannot be compared, with the reason as a phrase.
+	Omitted map[string]string
 
 	// Registry is zero except on Windows, where it takes the place of setenv.sh.
 	Registry RegistrySettings
-	// RefusedDirs lists the main directories that Files cannot open on Windows, for example because they are junctions.
-	RefusedDirs []string
 
 	Launcher string            // Tomcat's start script, or empty if it is not a known script.
 	Env      map[string]string // The variables of the unit and of the files that its start script reads.

@@ -37,9 +37,14 @@ var loadedExtensions = strings.Fields(`.jar .war .class .so .dll .sh .bat .xml .
 	.json .toml .yaml .yml .pem .crt .cer .key .jks .keystore .truststore .p12 .pfx`)
 
 // IsSpareCopy reports whether a name extends that of a neighbor, as server.xml.before-ssl does, and has thereby lost its
-// type. exists reports whether the directory has a file. The caller must check that no configuration names the copy.
+// type, or is a variant of server.xml. exists reports whether the directory has a file. The caller must check that no configuration names the copy.
 func IsSpareCopy(name string, exists func(name string) bool) bool {
 	hasLoadedType := func(name string) bool { return slices.Contains(loadedExtensions, strings.ToLower(filepath.Ext(name))) }
+
+	// Tomcat reads one server.xml. For other files, a longer name may be a profile, as in shop-prod.properties.
+	if name != "server.xml" && strings.Contains(name, "server") && filepath.Ext(name) == ".xml" {
+		return exists("server.xml")
+	}
 	if hasLoadedType(name) {
 		return false
 	}

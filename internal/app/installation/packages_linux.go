@@ -113,10 +113,11 @@ type rpmIndex struct {
 	dir   string                      // Contains the database.
 	query func(args ...string) string // Runs rpm.
 
-	mu      sync.Mutex
-	stamps  []fsutil.Stamp // Of the database when it was read.
-	readAt  time.Time
-	digests map[string][]string
+	mu       sync.Mutex
+	stamps   []fsutil.Stamp // Of the database when it was read.
+	readAt   time.Time
+	wasEmpty bool // The query has returned nothing.
+	digests  map[string][]string
 }
 
 var rpmPackages = &rpmIndex{dir: "/var/lib/rpm", query: runRPM}
@@ -140,10 +141,11 @@ func (x *rpmIndex) lookUp(path string) []string {
 	// The age covers a query that has failed, and a database in another place.
 	const maxAge = time.Minute
 	stamps := readStamps(x.dir, "rpmdb.sqlite", "Packages", "Packages.db")
-	mayBeOutdated := (len(stamps) == 0 || len(x.digests) == 0) && time.Since(x.readAt) > maxAge
+	mayBeOutdated := (len(stamps) == 0 || x.wasEmpty) && time.Since(x.readAt) > maxAge
 	if mayBeOutdated || !slices.Equal(stamps, x.stamps) {
 		x.stamps, x.readAt = stamps, time.Now()
 		x.digests = parseRPMFiles(x.query("--all", "tomcat*", "apache2*", "httpd*", "mod_*", "php*"))
+		x.wasEmpty = len(x.digests) == 0
 	}
 
 	if _, isKnown := x.digests[path]; !isKnown && filepath.Dir(path)+"/" == sharedJarDir {

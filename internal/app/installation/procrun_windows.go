@@ -102,8 +102,7 @@ func DescribeService(service string, spec resources.Spec) (Installation, error) 
 	options := append(slices.Clone(p.JVM.Options), "-Dcatalina.base="+in.Base, "-Dcatalina.home="+in.Home)
 	reader := newServerReader(JVM{Options: options, Env: in.Env})
 	in.Files, in.ConfigFile = reader.Files, reader.path(reader.serverXMLName())
-	server, _ := reader.read() // Tomcat may understand a file that this parser does not.
-	in.addServer(server)
+	in.addServer(reader.read())
 	in.addVersions(p.readJavaVersion())
 
 	// The boundary grows only now, so that an appBase such as C:\ does not make addServer accept every file.
@@ -117,7 +116,7 @@ func DescribeService(service string, spec resources.Spec) (Installation, error) 
 	}
 	for _, dir := range mainDirs {
 		if _, err := in.Files.Stat(dir); servicefs.IsDenied(err) {
-			in.RefusedDirs = append(in.RefusedDirs, dir)
+			in.omit(dir, "a junction or link, or SYSTEM may not read it")
 		}
 	}
 	return in, nil

@@ -54,8 +54,7 @@ func describeTomcat(in *Installation, unit resources.StartCheck, spec resources.
 	if spec.Kind != resources.KindTomcat && !isRegularFile(in.Files, in.ConfigFile) {
 		return false // Other products have start scripts with the same names.
 	}
-	server, _ := reader.read() // Tomcat may understand a file that this parser does not.
-	in.addServer(server)
+	in.addServer(reader.read())
 	in.addVersions(in.readJavaVersion(unit.Command[0]))
 	return true
 }

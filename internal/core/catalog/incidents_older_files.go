@@ -25,7 +25,8 @@ const (
 		settingRemedy
 
 	// A copy is the likely remedy for a change, but not for a file that may always have differed. See cluster.FileAdvice.
-	ownFileRemedy = "[[If each member needs its own {own_file}, run `hactl group exclude {group} {own_file}`, and do not copy the file. ]]"
+	ownFileRemedy = "[[If each member needs its own {own_file}, run `hactl group exclude {group} {own_file}`. ]]" +
+		"[[If all members need the same file, run `hactl sync {replace_args}`. ]]"
 	settingRemedy = "[[If {setting} differs on purpose, run `hactl group exclude {group} {setting}` instead. ]]"
 )
 

@@ -86,6 +86,8 @@ func (a FileAdvice) Args(source string, isOwner bool) []any {
 		return args
 	case isOwner && !a.MayBeIntended:
 		return append(args, "sync_args", a.Paths)
+	case a.MayBeIntended && a.Setting != "":
+		return append(args, "replace_args", "--from "+source+" "+a.Paths)
 	}
 	return append(args, "sync_args", "--from "+source+" "+a.Paths)
 }
