@@ -16,6 +16,9 @@ const (
 	attemptTime = 2 * time.Minute
 	// errorTolerance is how long a new service may respond with errors before a planned move is undone.
 	errorTolerance = time.Minute
+	// trialTime is how long the new owner may respond before a planned move is final. The time in which it does not respond,
+	// as during its start or while it waits for a database, shows nothing about the move.
+	trialTime = attemptTime + errorTolerance
 	// detectionTime is how long the cluster may act on a condition that has ended.
 	detectionTime = 30 * time.Second
 	// steadyTime is how long a service must work until its earlier trouble no longer counts.
@@ -68,6 +71,7 @@ type judge struct {
 	defective   time.Duration // some member
 	workExcused time.Duration // there was no planned work, or it had to wait for an administrator
 
+	triedFor      time.Duration // how long the owner has responded since plannedMove
 	troubledSince time.Duration
 	changes       int // repairs and boots that have not been used to justify an interruption
 	guesses       int // since the owner last passed its probes
@@ -158,6 +162,9 @@ func (j *judge) sample() {
 
 		if n.name == owner {
 			mark(&j.responded, !n.isDead())
+			if !n.isDead() {
+				j.triedFor += time.Second
+			}
 			isWithheld = !n.hasVIP && !n.isDead() && n.servedShare() > 0
 			works = n.hasVIP && !isFailing && n.servedShare() > 0
 		}
@@ -242,7 +249,7 @@ func (j *judge) checkInterruption(n *node) {
 	p, h := j.pair, &n.history
 	isRequested := n.isAskedToLeave() || n.isRestartRequested || j.isRecent(h.askedToLeave)
 	if isRequested {
-		j.plannedMove, j.guesses = p.now, 0
+		j.plannedMove, j.triedFor, j.guesses = p.now, 0, 0
 	}
 	if !n.hasVIP || n.servedShare() == 0 {
 		return
@@ -250,7 +257,7 @@ func (j *judge) checkInterruption(n *node) {
 
 	isFailing := j.isRecent(h.failing)
 	hasNeverWorked := isFailing && h.worked < n.process.readyAt+detectionTime
-	isFirstStartAfterMove := (n.process.startedAt - j.plannedMove).Abs() < detectionTime
+	isOnTrial := j.plannedMove != never && j.triedFor < trialTime
 	isPeerUntried := p.setup.standby == cluster.StandbyCold && n.peer().history.failing <= j.worked
 	guessDelay := min(firstGuessDelay<<min(max(0, j.guesses-1), 4), longestGuessDelay)
 	isGuessDue := p.now-j.troubledSince >= firstGuessDelay && (j.guesses == 0 || p.now-j.lastGuess >= guessDelay)
@@ -263,7 +270,7 @@ func (j *judge) checkInterruption(n *node) {
 		allowed = caseBetterNode
 	case isFailing && p.setup.namesDatabase && j.isRecent(h.aloneCutOff):
 		allowed = caseDependency
-	case p.now-j.plannedMove < attemptTime+errorTolerance && (h.passed < j.plannedMove || isFailing):
+	case isOnTrial && (h.passed < j.plannedMove || isFailing):
 		allowed, j.plannedMove = caseUndo, never
 	case hasNeverWorked && j.changes > 0 && (!isGuessDue || p.now-j.lastChange < attemptTime):
 		allowed = caseChange
@@ -277,8 +284,6 @@ func (j *judge) checkInterruption(n *node) {
 		allowed = caseJustRepaired
 	case len(p.config.Groups[0].Resources) > 2: // A third resource never starts.
 		allowed = caseOtherService
-	case isFirstStartAfterMove && h.passed < n.process.startedAt: // The start has waited for the database.
-		allowed, j.plannedMove = caseUndo, never
 	default:
 		p.violate("L5: the cluster interrupts the service on %s, which serves users", n.name)
 		return

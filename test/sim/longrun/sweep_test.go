@@ -5,6 +5,7 @@ import (
 	"runtime/debug"
 	"strings"
 	"testing"
+	"time"
 )
 
 var (
@@ -60,5 +61,33 @@ func TestWeakenedPolicyIsCaught(t *testing.T) {
 		if got := run(""); len(got) > 0 {
 			t.Errorf("without %s: %v", c.weak, got)
 		}
+	}
+}
+
+// The time in which the new owner responds ends the trial of a planned move, and the time in which it waits does not.
+func TestJudgeLimitsUndo(t *testing.T) {
+	for name, c := range map[string]struct {
+		waits     time.Duration // for the database, from the start on the new owner
+		isAllowed bool
+	}{
+		"after a long wait": {110 * time.Second, true},
+		"too late":          {time.Second, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			// The probe fails on both members, so the cluster itself undoes nothing.
+			p := newPair(scenario{setup: setup{standby: cold, waitsForDatabase: true, fillsThreads: true},
+				faults: []fault{{probeBroken, both, 0, hour}, {switchover, first, 30 * time.Second, 0},
+					{databaseDown, both, 40 * time.Second, c.waits}}}, Options{})
+			p.runUntil(warmUp + 280*time.Second)
+			owner := p.members[1]
+			if !owner.hasVIP || owner.servedShare() == 0 || len(p.violations) > 0 {
+				t.Fatalf("the move has failed: %v", p.violations)
+			}
+
+			p.judge.checkInterruption(owner)
+			if isAllowed := len(p.violations) == 0; isAllowed != c.isAllowed {
+				t.Errorf("got %v, %v", p.judge.interruptions, p.violations)
+			}
+		})
 	}
 }
