@@ -49,9 +49,11 @@ func (r *Runner) adoptPeriodically() {
 // queryConditions returns nil if the driver does not return in time.
 func queryConditions(ctx context.Context, reporter resources.ConditionReporter) []incident.Condition {
 	result := make(chan []incident.Condition, 1) // An abandoned call may still send its result.
-	err := callWithTimeout(ctx, statusTimeout, func(ctx context.Context) error {
-		result <- reporter.Conditions(ctx)
-		return nil
+	err := abandonAtClose(ctx, func() error {
+		return callWithTimeout(ctx, statusTimeout, func(ctx context.Context) error {
+			result <- reporter.Conditions(ctx)
+			return nil
+		})
 	})
 	if err != nil {
 		return nil

@@ -17,6 +17,8 @@ import (
 const (
 	statusTimeout   = 10 * time.Second // limits one status query
 	deadlockTimeout = 30 * time.Second // applies unless the resource sets deadlock_timeout; as DeadlockTimeout in WSFC
+	// closeTimeout is how long a closing Runner waits for a call that only reads. The lease is not renewed meanwhile (L3).
+	closeTimeout = time.Second
 	// leaseCheckInterval is how often the lease is checked during a long kill.
 	leaseCheckInterval = 100 * time.Millisecond
 
@@ -114,10 +116,12 @@ func (c driverCalls) thaw(ctx context.Context, leaseEnd time.Time) error {
 func (c driverCalls) status(ctx context.Context) (st resources.Status, err error) {
 	result := make(chan resources.Status, 1) // An abandoned call may still send its result.
 	limit := cmp.Or(c.cfg.Resource.Spec.Kind.Type().Calls.StatusTimeout, statusTimeout)
-	err = c.queries.call(ctx, limit, deadlockTimeout, func(ctx context.Context) error {
-		st, err := c.cfg.guardedDriver().Status(ctx)
-		result <- st
-		return err
+	err = abandonAtClose(ctx, func() error {
+		return c.queries.call(ctx, limit, deadlockTimeout, func(ctx context.Context) error {
+			st, err := c.cfg.guardedDriver().Status(ctx)
+			result <- st
+			return err
+		})
 	})
 	if err == nil {
 		st = <-result
@@ -203,6 +207,12 @@ func (l callLimiter) call(ctx context.Context, limit, abandonDelay time.Duration
 // callWithTimeout is callOrAbandon with the default delay.
 func callWithTimeout(ctx context.Context, limit time.Duration, fn func(context.Context) error) error {
 	return callOrAbandon(ctx, limit, deadlockTimeout, fn)
+}
+
+// abandonAtClose runs a query that limits its own duration, but waits only for closeTimeout after ctx is canceled.
+func abandonAtClose(ctx context.Context, query func() error) error {
+	const noLimit = 24 * time.Hour
+	return callOrAbandon(ctx, noLimit, closeTimeout, func(context.Context) error { return query() })
 }
 
 // callOrAbandon runs fn with a time limit. If fn has not returned abandonDelay after its context was

@@ -126,7 +126,7 @@ func (r *Runner) examine(pid int) {
 		r.wakeIfChanged()
 	}
 	file := make(chan string, 1)
-	_ = callOrAbandon(r.ctx, examineInterval, time.Second, func(ctx context.Context) error {
+	_ = callOrAbandon(r.ctx, examineInterval, closeTimeout, func(ctx context.Context) error {
 		file <- r.cfg.Examiner.Examine(ctx, r.cfg.Spec, pid, report)
 		return nil
 	})
@@ -145,7 +145,7 @@ func (r *Runner) examine(pid int) {
 // inspectThreads carries out reconcile.Effects.InspectThreads.
 func (r *Runner) inspectThreads(number uint64, pid int) {
 	found := make(chan string, 1)
-	_ = callOrAbandon(r.ctx, inspectionTimeout, time.Second, func(ctx context.Context) error {
+	_ = callOrAbandon(r.ctx, inspectionTimeout, closeTimeout, func(ctx context.Context) error {
 		found <- r.cfg.Examiner.FindAwaitedDependency(ctx, r.cfg.Spec, pid, r.cfg.Resource.ExternalDependencies)
 		return nil
 	})

@@ -5,9 +5,11 @@ import (
 	"errors"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/incident"
 	"hacluster/internal/core/reconcile"
 	"hacluster/resources"
 )
@@ -48,4 +50,43 @@ func TestHungDriverCallsAreLimited(t *testing.T) {
 		advanceTime(time.Minute)
 		wantState(t, r, cluster.StateOnline)
 	})
+}
+
+// hungReporter is a driver whose conditions wait for a file server.
+type hungReporter struct{ *fakeDriver }
+
+func (hungReporter) Conditions(context.Context) []incident.Condition {
+	time.Sleep(time.Hour)
+	return nil
+}
+
+// L3: the next agent must start before the lease expires, even if the logs of the services are on a silent file server.
+func TestHungQueriesDoNotDelayExit(t *testing.T) {
+	for name, newDriver := range map[string]func(*fakeDriver) resources.Driver{
+		"status": func(m *fakeDriver) resources.Driver {
+			m.status = func(context.Context) (resources.Status, error) {
+				time.Sleep(time.Hour)
+				return resources.Status{}, nil
+			}
+			return m
+		},
+		"conditions": func(m *fakeDriver) resources.Driver { return hungReporter{m} },
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s := NewSet(SetConfig{})
+				for range 3 {
+					s.runners[&reconcile.Instance{}] = newTestRunner(service(), newDriver(newFakeDriver()), discard(), func() {})
+				}
+				synctest.Wait()
+
+				before := time.Now()
+				s.Close()
+				if took := time.Since(before); took > time.Second {
+					t.Errorf("took %v", took)
+				}
+				time.Sleep(time.Hour) // Let the abandoned calls return.
+			})
+		})
+	}
 }

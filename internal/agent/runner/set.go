@@ -107,7 +107,7 @@ func (s *Set) AddProbeObserver(observer ProbeObserver) {
 // Close stops all goroutines. The resources keep running.
 func (s *Set) Close() {
 	for _, r := range s.runners {
-		r.Close()
+		s.closing.Go(r.Close) // The waits for hung calls must not add up (L3).
 	}
 	s.closing.Wait()
 }
