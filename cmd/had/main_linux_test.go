@@ -247,8 +247,8 @@ func TestTheUnitAndTheProgramAgree(t *testing.T) {
 	for line := range strings.Lines(agentUnit) {
 		fmt.Sscanf(line, "TimeoutStopSec=%d", &budget)
 	}
-	if time.Duration(budget)*time.Second <= leaveTimeout+votes.ShutdownWait {
-		t.Errorf("systemd kills after %ds an agent that may take %v to hand over", budget, leaveTimeout+votes.ShutdownWait)
+	if time.Duration(budget)*time.Second <= jobQueryTimeout+leaveTimeout+votes.ShutdownWait {
+		t.Errorf("systemd kills after %ds an agent that may take %v to hand over", budget, jobQueryTimeout+leaveTimeout+votes.ShutdownWait)
 	}
 }
 

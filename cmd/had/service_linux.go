@@ -133,6 +133,10 @@ func describeService(ctx context.Context) string {
 	return b.String()
 }
 
+// jobQueryTimeout outlasts a reload of systemd on a busy machine. Without a reply, a restart would move the groups (L3). The
+// agent renews its lease while it waits. TimeoutStopSec= must cover this time too.
+const jobQueryTimeout = 10 * time.Second
+
 // isRestartPending reports whether systemd will start the agent again as soon as it has exited. That is the
 // case if the unit has a restart job, or if the agent exited on its own and Restart= applies. If in doubt, it
 // returns false.
@@ -140,7 +144,7 @@ func isRestartPending(ctx context.Context) bool {
 	if !isUnderSystemd() {
 		return false
 	}
-	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+	ctx, cancel := context.WithTimeout(ctx, jobQueryTimeout)
 	defer cancel()
 	conn, unit, err := ownUnit(ctx)
 	if err != nil {
