@@ -190,6 +190,24 @@ func hasLeftovers(name string) (bool, error) {
 	return !gone, err
 }
 
+// killTracked kills a service without the service control manager, which has failed with refusal. It returns that error
+// unless the tracked main process was still running, because the service may otherwise have a newer one (S2).
+func killTracked(ctx context.Context, name string, refusal error) error {
+	jobs.Lock()
+	j, isTracked := jobs.byService[name]
+	jobs.Unlock()
+
+	tree, err := openProcessTree(uint32(j.main.PID)) // From here on, Windows cannot reuse the PID.
+	if err != nil {
+		return err
+	}
+	defer tree.close()
+	if isAlive, _ := j.main.Alive(); !isTracked || !isAlive {
+		return errors.Join(refusal, killLeftovers(ctx, name))
+	}
+	return errors.Join(tree.kill(), tree.wait(ctx), killLeftovers(ctx, name))
+}
+
 // killLeftovers terminates the job object of a service and waits until it is empty.
 func killLeftovers(ctx context.Context, name string) error {
 	f, known, err := loadFamily(name)

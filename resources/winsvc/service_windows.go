@@ -50,8 +50,11 @@ func withService(name string, do func(*mgr.Service) error) error {
 	}
 }
 
+// connect opens the service control manager. Tests replace it.
+var connect = mgr.Connect
+
 func withServiceOnce(name string, do func(*mgr.Service) error) error {
-	m, err := mgr.Connect()
+	m, err := connect()
 	if err != nil {
 		return fmt.Errorf("connecting to the service control manager: %w", err)
 	}
@@ -254,8 +257,12 @@ func (d *driver) Kill(ctx context.Context) error {
 	ctx, cancel := d.spec.KillContext(ctx)
 	defer cancel()
 	err := withService(d.spec.Unit, func(s *mgr.Service) error { return killService(ctx, s) })
-	if errors.Is(err, windows.ERROR_SERVICE_DOES_NOT_EXIST) {
+	switch {
+	case errors.Is(err, windows.ERROR_SERVICE_DOES_NOT_EXIST):
 		err = killLeftovers(ctx, d.spec.Unit)
+	case errors.Is(err, windows.ERROR_SHUTDOWN_IN_PROGRESS):
+		// Windows waits for the agent before it stops other services, so the handover cannot wait for Windows.
+		err = killTracked(ctx, d.spec.Unit, err)
 	}
 	if err != nil {
 		return fmt.Errorf("killing the service %s: %w", d.spec.Unit, err)

@@ -394,3 +394,50 @@ func TestWatchedServiceCanBeReinstalled(t *testing.T) {
 	cancel()
 	<-ended
 }
+
+// beginShutdown makes the service control manager refuse every call until the test ends.
+func beginShutdown(t *testing.T) {
+	connect = func() (*mgr.Mgr, error) { return nil, windows.ERROR_SHUTDOWN_IN_PROGRESS }
+	t.Cleanup(func() { connect = mgr.Connect })
+}
+
+// A node hands a cold service over only after it has confirmed a stop or a kill.
+func TestKillDuringShutdown(t *testing.T) {
+	d, file := installService(t, "had-test-shutdown")
+	if err := d.Start(t.Context(), 1); err != nil {
+		t.Fatal(err)
+	}
+	pid := wantStatus(t, d, resources.Status{Running: true, Detail: "running"}).PID
+
+	beginShutdown(t)
+	if err := d.Stop(t.Context(), 1); !errors.Is(err, windows.ERROR_SHUTDOWN_IN_PROGRESS) {
+		t.Errorf("the stop returned %v", err)
+	}
+	if err := d.Kill(t.Context()); err != nil {
+		t.Error(err)
+	}
+	if !isProcessGone(uint32(pid)) {
+		t.Error("the service is still running")
+	}
+	wantNoChild(t, file)
+}
+
+// S2: an administrator has just started the service again, so its process is unknown.
+func TestKillOfUnknownRunIsUnconfirmedDuringShutdown(t *testing.T) {
+	d, _ := installService(t, "had-test-unknown")
+	startManually := func(s *mgr.Service) error {
+		if err := s.Start(); err != nil {
+			return err
+		}
+		_, err := waitForState(t.Context(), s, windows.SERVICE_RUNNING)
+		return err
+	}
+	if err := errors.Join(d.Start(t.Context(), 1), d.Stop(t.Context(), 1), withService(d.spec.Unit, startManually)); err != nil {
+		t.Fatal(err)
+	}
+
+	beginShutdown(t)
+	if err := d.Kill(t.Context()); !errors.Is(err, windows.ERROR_SHUTDOWN_IN_PROGRESS) {
+		t.Errorf("the kill returned %v", err)
+	}
+}

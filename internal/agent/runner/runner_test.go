@@ -103,6 +103,26 @@ func TestStopTimeoutEscalatesToKill(t *testing.T) {
 	})
 }
 
+// During a shutdown, Windows may refuse the stop and every status query. The group is released if the kill succeeds.
+func TestKillNeedsNoStatus(t *testing.T) {
+	withRunner(t, service(), func(m *fakeDriver) { m.running = true }, func(t *testing.T, m *fakeDriver, r *Runner) {
+		refusal := errors.New("a system shutdown is in progress")
+		m.stop = hang(0, refusal)
+		m.setStatusHook(func(context.Context) (resources.Status, error) { return resources.Status{}, refusal })
+		advanceTime(2 * statusInterval)
+		wantState(t, r, cluster.StateOnline)
+
+		perform(r, reconcile.ActStop)
+		wantCalls(t, m, "10s stop 7, 10s kill")
+		for range 2 {
+			if snap := wantState(t, r, cluster.StateOffline); snap.Running || !snap.Blocked.IsZero() {
+				t.Errorf("the service still holds its group: %+v", snap)
+			}
+			advanceTime(time.Minute)
+		}
+	})
+}
+
 func TestFailedStopEscalatesToKill(t *testing.T) {
 	withRunner(t, service(), func(m *fakeDriver) { m.running = true }, func(t *testing.T, m *fakeDriver, r *Runner) {
 		m.stop = hang(0, errors.New("no such verb"))
