@@ -149,6 +149,15 @@ func (cmd *protectCmd) run(ctx context.Context) error {
 	for i, s := range machine.Proxies {
 		machine.Proxies[i].Group = groupOfUnit(existing, s.Unit)
 	}
+	for i, g := range existing.Groups {
+		if slices.ContainsFunc(g.VirtualIPs(), func(vip netip.Prefix) bool { return vip.Addr() == cmd.VIP.Addr() }) {
+			return cmd.refuseUsedAddress(ctx, machine, g, existing.Groups[i+1:])
+		}
+	}
+	if slices.ContainsFunc(existing.Groups, func(g config.Group) bool { return g.Name == cmd.Name }) {
+		return refusef("choose another name with --group. To add the service to that group instead, give the group's virtual IP with --address",
+			"the cluster already has a group named %q", cmd.Name)
+	}
 	group, err := protect.Propose(ctx, machine, cmd.Request)
 	if err != nil {
 		return describeProtectError(err)
@@ -367,7 +376,7 @@ func groupOfUnit(c config.Cluster, unit string) string {
 	return ""
 }
 
-// checkNotProtected returns an error if the configuration already has a unit, the name or the address of the new group.
+// checkNotProtected returns an error if the configuration already has one of the services.
 func (cmd *protectCmd) checkNotProtected(c config.Cluster, services []protect.Service) error {
 	for _, s := range services {
 		if name := groupOfUnit(c, s.Unit); name != "" {
@@ -378,16 +387,38 @@ func (cmd *protectCmd) checkNotProtected(c config.Cluster, services []protect.Se
 			return refusef(hint, "%s is already protected by group %q", s.Unit, name)
 		}
 	}
-	const extend = ". To add the service to that group instead, run `hactl config edit`"
-	for _, g := range c.Groups {
-		if g.Name == cmd.Name {
-			return refusef("choose another name with --group"+extend, "the cluster already has a group named %q", g.Name)
-		}
-		if slices.Contains(g.VirtualIPs(), cmd.VIP) {
-			return refusef("choose an unused address"+extend, "%s is the virtual IP of group %q", cmd.VIP.Addr(), g.Name)
-		}
-	}
 	return nil
+}
+
+// refuseUsedAddress returns an error with the lines that add the services to the group that has the requested address.
+// following are the groups after that group in the file.
+func (cmd *protectCmd) refuseUsedAddress(ctx context.Context, machine protect.Machine, g config.Group, following []config.Group) error {
+	req := cmd.Request
+	req.Name, req.Standby = g.Name, g.Standby
+	for _, r := range g.Resources {
+		req.TakenNames = append(req.TakenNames, r.Name)
+	}
+
+	// The users' URL may lead to a proxy that is already in the group. The services are then probed at their own ports.
+	if slices.ContainsFunc(machine.Proxies, func(s protect.Service) bool { return s.Group == g.Name }) {
+		req.URL = nil
+	}
+	addition, err := protect.Propose(ctx, machine, req)
+	if err != nil {
+		return describeProtectError(err)
+	}
+
+	units, place := strings.Join(addition.Units(), " and "), "at the end of the file"
+	if len(following) > 0 {
+		place = fmt.Sprintf("above the line [[group]] of group %q", following[0].Name)
+	}
+	return &localError{
+		err: fmt.Errorf("%s is the virtual IP of group %q, so nothing was changed. These lines add %s to that group:",
+			cmd.VIP.Addr(), g.Name, units),
+		faults: strings.Split(addition.ServicesTOML(), "\n"),
+		hint: fmt.Sprintf("install %s on every member, and disable the start at boot there. Then run `hactl config edit`, and insert "+
+			"the lines %s. For a group that fails over separately, choose an unused address instead", units, place),
+	}
 }
 
 // describeProtectError adds advice, and the requests that were tried, to an error of package protect.
@@ -408,7 +439,7 @@ func describeProtectError(err error) error {
 	case errors.Is(err, protect.ErrNotForwarded):
 		hint = "Check the port in the URL. If users do connect through that proxy, name both units in the command"
 	case errors.Is(err, protect.ErrProxyInGroup):
-		hint = "Add the service to that group with `hactl config edit`, so that it fails over together with its proxy"
+		hint = "Give the virtual IP of that group with --address, so that the service fails over together with its proxy"
 	case errors.Is(err, protect.ErrNoPage):
 		hint = "Wait until the application works, or give the page that users open with --url"
 	case errors.Is(err, health.ErrClientCertificateRequired):

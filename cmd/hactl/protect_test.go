@@ -169,6 +169,47 @@ func TestProtectOutput(t *testing.T) {
 	checkGolden(t, "protect", output)
 }
 
+func TestProtectPrintsTheLinesForAnExistingGroup(t *testing.T) {
+	const shop = `name = "prod"
+[[group]]
+name = "shop"
+standby = "hot"
+[[group.resource]]
+name = "tomcat"
+type = "tomcat"
+unit = "tomcat@a.service"
+run_on = "every-node"
+[[group.resource]]
+name = "vip"
+type = "address"
+address = "10.0.0.5/24"
+`
+	for place, rest := range map[string]string{
+		"at the end of the file":                  "",
+		`above the line [[group]] of group "web"`: strings.TrimPrefix(configWithApache, `name = "prod"`),
+	} {
+		backend := newProtectBackend()
+		backend.ConfigText = shop + rest
+		d := newFixture(t, backend)
+		code := runProtect(t, d, "", "tomcat10", "--address", "10.0.0.5/24", "--yes")
+		output := d.transcript(nil, code)
+		if code != exitFailed || len(backend.Writes()) > 0 || !strings.Contains(strings.Join(strings.Fields(output), " "), place) {
+			t.Fatalf("requests: %v, output:\n%s", backend.Writes(), output)
+		}
+
+		lines := regexp.MustCompile(`(?s)\[\[group\.resource]].*\n.*what to do`).FindString(output)
+		edited := shop + lines[:strings.LastIndex(lines, "\n")+1] + rest
+		c, err := config.ParseCluster("cluster.toml", []byte(edited), config.Environment{})
+		if err != nil {
+			t.Fatalf("%v\n%s", err, edited)
+		}
+		added := c.Groups[0].Resources[2]
+		if added.Spec.Unit != "tomcat10.service" || added.RunOn != c.Groups[0].Resources[0].RunOn || len(added.Probes) == 0 {
+			t.Errorf("the lines add %+v", added)
+		}
+	}
+}
+
 func TestProtectWaitsOnlyForTheNewGroup(t *testing.T) {
 	backend := newProtectBackend()
 	backend.Update(func(st *api.Status) {

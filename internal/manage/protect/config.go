@@ -41,6 +41,16 @@ func (g Group) TOML() string {
 	}
 	b.WriteString(g.DataTOML())
 
+	b.WriteString(g.ServicesTOML())
+
+	b.WriteString("\n# Clients connect to this virtual IP. It comes online after the service has started.\n")
+	fmt.Fprintf(&b, "[[group.resource]]\nname = %q\ntype = %q\naddress = %q\n", vipResource, resources.KindAddress, g.VIP)
+	return b.String()
+}
+
+// ServicesTOML returns the tables of the services and their probes. They can be appended to any group.
+func (g Group) ServicesTOML() string {
+	var b strings.Builder
 	for _, r := range g.Resources {
 		b.WriteString("\n# The cluster starts, monitors and restarts this service. Do not enable its start at boot.\n")
 		fmt.Fprintf(&b, "[[group.resource]]\nname = %q\ntype = %q\nunit = %s\n", r.Name, r.Kind, quote(r.Unit))
@@ -65,9 +75,6 @@ func (g Group) TOML() string {
 			p.writeTOML(&b, len(r.Probes) > 1 || r.Kind == resources.KindTomcat)
 		}
 	}
-
-	b.WriteString("\n# Clients connect to this virtual IP. It comes online after the service has started.\n")
-	fmt.Fprintf(&b, "[[group.resource]]\nname = %q\ntype = %q\naddress = %q\n", vipResource, resources.KindAddress, g.VIP)
 	return b.String()
 }
 

@@ -23,6 +23,7 @@ type Request struct {
 	CertFile, KeyFile string   // The client certificate, if any.
 	SharedData        []string // The data directories that the members share.
 	LocalData         []string // The data directories of which each member has its own.
+	TakenNames        []string // The resources that the group already has.
 
 	Owners      []string     // The preferred owners, with this node first.
 	NodeAddr    netip.Addr   // The address of this node in the cluster, if it is known.
@@ -217,7 +218,8 @@ func (g *Group) addResource(p *prober) {
 		r.Name = DefaultGroupName(r.Unit)
 	}
 	r.Name = uniqueName(r.Name, func(name string) bool {
-		return name == vipResource || slices.ContainsFunc(g.Resources, func(o Resource) bool { return o.Name == name })
+		isTaken := name == vipResource || slices.Contains(g.TakenNames, name)
+		return isTaken || slices.ContainsFunc(g.Resources, func(o Resource) bool { return o.Name == name })
 	})
 	for _, behind := range g.Resources {
 		if !r.IsProxy || behind.IsProxy {
