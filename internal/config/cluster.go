@@ -258,7 +258,7 @@ func (p *parsedGroup) policy() (g cluster.GroupPolicy) {
 
 // setDefaultDependencies makes each VIP without depends_on depend on all services of its group, so that
 // clients only reach a node where the services are online. It skips a VIP that a service depends on in order
-// to bind to it. Side resources are left out: their failure would remove the VIP without causing a restart or
+// to bind to it. Side resources are left out: their failure would hold back the VIP without causing a restart or
 // failover.
 func (p *parsedGroup) setDefaultDependencies() {
 	group := p.policy()
@@ -280,6 +280,7 @@ func (p *parsedGroup) setDefaultDependencies() {
 		if slices.ContainsFunc(services, dependsOnVIP) {
 			continue
 		}
+		r.resource.StaysWithGroup = r.resource.RunOn == cluster.RunOnOwner
 		if len(services) == 1 {
 			r.resource.DependsOn = &services[0]
 		} else {

@@ -87,7 +87,7 @@ address = "10.0.0.5/24"`)
 					{Name: "tcp", Kind: health.KindTCP, Level: health.LooksAlive, Interval: 300 * time.Millisecond,
 						Timeout: 300 * time.Millisecond, Fall: 3, Rise: 2, Host: "127.0.0.1", Port: 8080},
 				}},
-				{ResourcePolicy: vip, Spec: address, HungTimeout: 30 * time.Second, DeadlockTimeout: 30 * time.Second},
+				{ResourcePolicy: vip, Spec: address, HungTimeout: 30 * time.Second, DeadlockTimeout: 30 * time.Second, StaysWithGroup: true},
 			},
 		}}}
 	if d := cmp.Diff(want, c, cmp.Comparer(func(a, b netip.Prefix) bool { return a == b })); d != "" {

@@ -92,4 +92,7 @@ type Resource struct {
 	// AwaitedUnits lists the other units on which the resource depends in that way. Only systemd knows whether one of them is a
 	// oneshot service, which may mount a disk too.
 	AwaitedUnits []string `json:"-"`
+	// StaysWithGroup marks a virtual IP whose DependsOn is the default. It waits for the services when the group arrives, but
+	// does not stop with them. Each node derives this from the text, so it also holds for a policy that version 2.1 has stored.
+	StaysWithGroup bool `json:"-"`
 }

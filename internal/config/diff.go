@@ -260,9 +260,13 @@ func flattenResource(r Resource) diffObject {
 	if s.PendingTimeout == 0 {
 		pending = "OCF agent default"
 	}
+	dependsOn := formatExpr(r.DependsOn)
+	if r.StaysWithGroup {
+		dependsOn += " (default)"
+	}
 	return diffObject{summary: " (" + what + ")", properties: append(schema.Properties(s), []schema.Property{
 		{Name: "arp", Value: strconv.FormatBool(!s.NoARP)},
-		{Name: "depends_on", Value: formatExpr(r.DependsOn)},
+		{Name: "depends_on", Value: dependsOn},
 		{Name: "external_dependencies", Value: schema.FormatList(r.ExternalDependencies)},
 		{Name: "run_on", Value: string(r.RunOn)},
 		{Name: "exclusive", Value: strconv.FormatBool(r.Exclusive)},

@@ -67,7 +67,7 @@ func TestMonitorOnly(t *testing.T) {
 		t.Fatalf("the group is on %s, want %s", outcome.To, second)
 	}
 
-	// Without any working service, the virtual IP waits for the first node whose probes pass.
+	// Without any working service, the virtual IP stays on the owner until the probes pass on a node.
 	for _, node := range []string{first, second} {
 		f.must(services[node].Kill9())
 		f.waitForStatus("the service has failed on "+node, func(st api.Status) bool {
@@ -76,9 +76,10 @@ func TestMonitorOnly(t *testing.T) {
 			})
 		})
 	}
-	f.eventually("the virtual IP is removed", func() (bool, string) {
-		return f.checkNoVIP(first) == nil && f.checkNoVIP(second) == nil, "a node still has it"
-	})
+	f.must(f.checkNoVIP(first))
+	if f.checkNoVIP(second) == nil {
+		t.Error("the virtual IP has left its owner")
+	}
 	report, _ := f.Hactl(f.ctx, first, "status")
 	t.Log(report)
 	startService(first)

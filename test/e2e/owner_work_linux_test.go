@@ -3,12 +3,16 @@
 package e2e
 
 import (
+	"context"
 	"fmt"
 	"net/netip"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
+	"hacluster/internal/base/clock"
 	"hacluster/internal/core/catalog"
 	"hacluster/internal/core/cluster"
 )
@@ -99,11 +103,6 @@ func TestVirtualIPStaysAfterManualStop(t *testing.T) {
 	t.Parallel()
 	s := newShopSite(t, shopOptions{Apache: true})
 	owner := s.owner()
-	hasAddress := func() bool {
-		addresses, err := s.Lab.Node(owner).Addrs()
-		s.must(err)
-		return slices.ContainsFunc(addresses, func(a netip.Prefix) bool { return a.Addr() == s.VIP.Addr() })
-	}
 
 	s.run(owner, "systemctl stop apache2")
 	s.waitAlert(catalog.GroupDown, shopWaitLimit)
@@ -114,13 +113,151 @@ func TestVirtualIPStaysAfterManualStop(t *testing.T) {
 
 	s.run(owner, "systemctl stop tomcat10")
 	s.waitGroupDown()
-	if !hasAddress() {
+	if !s.hasVirtualIP(owner) {
 		t.Fatal("the virtual IP was removed together with Tomcat")
 	}
 
 	s.run(owner, "hactl switchover --wait --yes")
 	s.expectView(s.viewOf(1))
-	if hasAddress() {
+	if s.hasVirtualIP(owner) {
 		t.Error("the virtual IP has stayed on the previous owner")
+	}
+}
+
+// A clientLoss is what a client has lost that sends one request after the other.
+type clientLoss struct {
+	Requests, Failures int
+	LongestGap         time.Duration // between two successful requests
+}
+
+// keepRequesting requests the start page at the virtual IP. The returned function ends that after a last request.
+func (s *shopSite) keepRequesting() (finish func() clientLoss) {
+	ctx, cancel := context.WithCancel(s.ctx)
+	s.t.Cleanup(cancel)
+	result := make(chan clientLoss, 1)
+	go func() {
+		var loss clientLoss
+		for lastSuccess, isLast := time.Now(), false; !isLast; {
+			isLast = !clock.Sleep(ctx, 20*time.Millisecond)
+			_, err := s.viewAt(s.VIP.Addr().String())
+			loss.Requests++
+			loss.LongestGap = max(loss.LongestGap, time.Since(lastSuccess))
+			if err != nil {
+				loss.Failures++
+			} else {
+				lastSuccess = time.Now()
+			}
+		}
+		result <- loss
+	}()
+	return func() clientLoss {
+		cancel()
+		loss := <-result
+		s.t.Logf("client: %+v", loss)
+		return loss
+	}
+}
+
+func (s *shopSite) hasVirtualIP(node string) bool {
+	addresses, err := s.Lab.Node(node).Addrs()
+	s.must(err)
+	return slices.ContainsFunc(addresses, func(a netip.Prefix) bool { return a.Addr() == s.VIP.Addr() })
+}
+
+// crashAndHoldStart kills a Tomcat, and returns when the start of its successor waits for flagHoldStart.
+func (s *shopSite) crashAndHoldStart(node, unit string) {
+	s.t.Helper()
+	invocation := "systemctl show --value -p InvocationID " + unit
+	crashed := s.runScript(node, invocation)
+	s.setFlag(flagHoldStart, node)
+	s.run(node, "systemctl kill -s KILL "+unit)
+	s.within(shopWaitLimit, unit+" starts again", func() (bool, string) {
+		current := s.runScript(node, invocation)
+		return current != crashed && strings.TrimSpace(current) != "", current
+	})
+}
+
+func TestVirtualIPStaysWhileItsGroupStays(t *testing.T) {
+	t.Parallel()
+	const installSecond = `mkdir -p /srv/b/logs /srv/b/temp /srv/b/work /srv/b/webapps
+		cp -rL /etc/tomcat10 /srv/b/conf
+		sed -i 's/port="8080"/port="8082"/' /srv/b/conf/server.xml
+		cp /srv/v1/shop.war /srv/b/webapps
+		chown -R tomcat: /srv/b
+		printf '%s\n' [Service] User=tomcat SuccessExitStatus=143 'ExecStart=/usr/share/tomcat10/bin/catalina.sh run' \
+			'Environment=CATALINA_HOME=/usr/share/tomcat10 CATALINA_BASE=/srv/%i JAVA_OPTS=-XX:TieredStopAtLevel=1' \
+			>/etc/systemd/system/tomcat@.service
+		systemctl daemon-reload`
+	s := newShopSite(t, shopOptions{})
+	owner := s.owner()
+
+	// With one service, clients wait for its start as on a single server.
+	s.crashAndHoldStart(owner, s.Layout.Unit)
+	if !s.hasVirtualIP(owner) {
+		t.Error("the virtual IP was removed together with the only service")
+	}
+	s.clearFlag(flagHoldStart, owner)
+	s.expectView(s.viewOf(1))
+	s.waitStandbyReady()
+
+	// The administrator adds a second instance with the lines that protect prints.
+	for _, node := range members {
+		s.runScript(node, installSecond)
+	}
+	s.run(owner, "systemctl start tomcat@b && curl -sSf --retry 100 --retry-delay 1 --retry-all-errors -o /dev/null http://127.0.0.1:8082/shop/")
+	out, _ := s.try(owner, fmt.Sprintf("hactl protect tomcat@b --address %s --yes", s.VIP))
+	lines := regexp.MustCompile(`(?s)(\[\[group\.resource]].*)what to do`).FindStringSubmatch(out)
+	if lines == nil {
+		t.Fatal("protect has printed no lines")
+	}
+	s.must(s.System(owner).WriteFile("/root/lines.toml", []byte("\n"+lines[1]), 0o644))
+	finish := s.keepRequesting()
+	s.run(owner, "hactl config show | cat - /root/lines.toml >/root/cluster.toml && hactl apply /root/cluster.toml --yes --wait")
+	s.waitStandbyReady()
+
+	s.crashAndHoldStart(owner, "tomcat@b")
+	if _, err := s.viewAt(s.VIP.Addr().String()); err != nil {
+		t.Errorf("the healthy instance is unreachable while the other one starts: %v", err)
+	}
+	s.clearFlag(flagHoldStart, owner)
+	s.waitStandbyReady()
+	if loss := finish(); loss.Failures > 0 || s.owner() != owner {
+		t.Errorf("the clients of the healthy instance have lost %+v, and the owner is %s", loss, s.owner())
+	}
+
+	// The address still ends with the lease, and waits for the services on the next owner.
+	s.setFlag(flagHoldStart, members[1])
+	s.run(owner, "systemctl stop tomcat@b")
+	s.must(s.Lab.IsolateFromPeers(owner))
+	s.within(shopWaitLimit, "clients no longer reach the isolated owner", func() (bool, string) {
+		_, err := s.viewAt(s.VIP.Addr().String())
+		return err != nil && !s.hasVirtualIP(owner), fmt.Sprint(err)
+	})
+	next := members[1]
+	s.within(shopWaitLimit, "the standby starts Tomcat", func() (bool, string) {
+		state := s.runScript(next, "systemctl show --value -p ActiveState tomcat@b")
+		return strings.TrimSpace(state) == "active", state
+	})
+	if s.hasVirtualIP(next) {
+		t.Error("the virtual IP has arrived before its services")
+	}
+	s.clearFlag(flagHoldStart, members...)
+	s.expectView(s.viewOf(1))
+}
+
+func TestCrashOnAHotPairMovesTheVirtualIP(t *testing.T) {
+	t.Parallel()
+	s := newShopSite(t, shopOptions{Hot: true})
+	for range 3 {
+		owner := s.owner()
+		finish := s.keepRequesting()
+		s.crashAndHoldStart(owner, s.Layout.Unit)
+		s.expectView(s.viewOf(1)) // Only the standby can answer.
+		finish()
+		if s.hasVirtualIP(owner) {
+			t.Error("the virtual IP has stayed on the previous owner")
+		}
+		s.clearFlag(flagHoldStart, owner)
+		s.waitStandbyReady()
 	}
 }

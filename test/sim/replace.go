@@ -107,7 +107,7 @@ func (w *World) isolateWithoutSupervisor(m *machine) {
 func (w *World) define(s settings) reconcile.Definition {
 	spec := &w.specs[s.resource]
 	return reconcile.Definition{Key: reconcile.Key{Group: spec.group, Resource: spec.resource}, Policy: spec.policy,
-		Settings: s}
+		Settings: s, StaysWithGroup: spec.isVIP && spec.policy.DependsOn != nil}
 }
 
 // restoreRunners opens the runners of a new agent with the settings that the previous agent saved.

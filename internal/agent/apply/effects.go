@@ -105,7 +105,7 @@ func blockedByNewDependency(old config.Cluster, g config.Group, down map[config.
 	}
 	for _, r := range g.EssentialResources() {
 		was, _ := old.Resource(g.Name, r.Name)
-		if runs(r.Name) && was.DependsOn.IsSatisfied(runs) &&
+		if runs(r.Name) && !r.StaysWithGroup && was.DependsOn.IsSatisfied(runs) &&
 			!r.DependsOn.IsSatisfied(runs) {
 			names = append(names, r.Name)
 		}

@@ -71,6 +71,8 @@ func (s *Set) define(st cluster.State, group string, res config.Resource) reconc
 	return reconcile.Definition{
 		Key:    reconcile.Key{Group: group, Resource: res.Name},
 		Policy: res.ResourcePolicy,
+
+		StaysWithGroup: res.StaysWithGroup,
 		Settings: &settings{
 			resource:      res,
 			possibleOwner: exists && slices.Contains(st.PossibleOwners(policy), s.cfg.Node),

@@ -69,13 +69,18 @@ func (p *groupPlanner) isChainUp(name string, maxDepth int, isUp func(Resource) 
 	return res.DependsOn.IsSatisfied(func(dep string) bool { return p.isChainUp(dep, maxDepth-1, isUp) })
 }
 
-// outlastsManualStop reports whether res is a virtual IP that stays although its dependencies may be down, because an
-// administrator has stopped or is restarting a service with the system's tools. A single server keeps its address too,
-// and `certbot renew --standalone` relies on that. The address still ends with the lease and with a move.
-func (p *groupPlanner) outlastsManualStop(res cluster.ResourcePolicy) bool {
+// outlastsDependencies reports whether res is a virtual IP that stays although its dependencies may be down. A single
+// server keeps its address too: its other services remain reachable, and `certbot renew --standalone` relies on that.
+// The address still leaves with the group, with the lease, and when an administrator takes a dependency offline.
+func (p *groupPlanner) outlastsDependencies(res cluster.ResourcePolicy) bool {
 	if !res.Address || !p.isWanted(res) || !p.group.IsWantedOnline(p.state, res.Name) {
 		return false
 	}
+	if p.snapshots[res.Name].StaysWithGroup {
+		return res.DependsOn.IsSatisfied(func(name string) bool { return !p.state.IsTakenOffline(name, p.local.Node) })
+	}
+
+	// A depends_on in the configuration yields only to a stop or a restart with the system's tools.
 	return slices.ContainsFunc(p.group.Resources, func(service cluster.ResourcePolicy) bool {
 		snap := p.snapshots[service.Name]
 		isManual := snap.StoppedManually || snap.RestartedExternally
@@ -83,12 +88,22 @@ func (p *groupPlanner) outlastsManualStop(res cluster.ResourcePolicy) bool {
 	})
 }
 
+// isBeingRestored reports whether res is a virtual IP that has arrived in this epoch and has only just disappeared. It
+// does not wait for its services again.
+func (p *groupPlanner) isBeingRestored(res cluster.ResourcePolicy, snap Resource) bool {
+	if !snap.StaysWithGroup || !restoreDeadline(snap).After(p.now) {
+		return false
+	}
+	tenure := p.local.Tenures[p.group.Name]
+	return tenure.Epoch == p.state.Epoch && snap.LastHeld.After(tenure.Since) && p.outlastsDependencies(res)
+}
+
 // dependents returns the resources that need res. It omits a wanted resource that can rely on an alternative.
 func (p *groupPlanner) dependents(res cluster.ResourcePolicy) []cluster.ResourcePolicy {
 	isAlternative := func(name string) bool { return name != res.Name && p.mayBeOnline(name) }
 	var dependents []cluster.ResourcePolicy
 	for _, other := range p.group.Resources {
-		if !other.DependsOn.Mentions(res.Name) || p.outlastsManualStop(other) {
+		if !other.DependsOn.Mentions(res.Name) || p.outlastsDependencies(other) {
 			continue
 		}
 		if p.isWanted(other) && other.DependsOn.IsSatisfied(isAlternative) {

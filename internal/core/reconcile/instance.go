@@ -29,6 +29,8 @@ type Definition struct {
 	Key      Key
 	Policy   cluster.ResourcePolicy
 	Settings Settings
+	// StaysWithGroup marks a virtual IP that needs its dependencies only to arrive, because the configuration names none.
+	StaysWithGroup bool
 }
 
 // Instance is a resource with one particular definition on this node. The caller keeps a driver and a Machine for each

@@ -92,6 +92,7 @@ type Resource struct {
 	// These fields are set for virtual IPs only.
 	AddressConflict bool      // Ineligible is set because another machine uses the address
 	LastHeld        time.Time // when the address was last online here; zero if this process has never held it
+	StaysWithGroup  bool      // see Definition
 
 	// The probes determine these fields.
 	Health                      cluster.Health // this field and the next six are described in cluster.ResourceReport

@@ -3,6 +3,7 @@ package reconcile
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"hacluster/internal/core/cluster"
 )
@@ -78,6 +79,52 @@ func TestVirtualIPOutlastsManualStop(t *testing.T) {
 			}
 			if a := cluster.AssessNode(f.policy.Groups[0], f.state.Groups["web"], "n1", plan.Report.Groups["web"]); a.Availability == cluster.Up {
 				t.Error("the group counts as up")
+			}
+		})
+	}
+}
+
+func TestVirtualIPStaysWithItsGroup(t *testing.T) {
+	setIP := func(f *fixture, snap Resource) {
+		snap.StaysWithGroup = true
+		f.set("ip", snap)
+	}
+	removeIP := func(f *fixture, heldAgo, arrivedAgo time.Duration) {
+		setIP(f, Resource{State: cluster.StateOffline, LastHeld: f.now.Add(-heldAgo)})
+		f.local.Tenures = map[string]Tenure{"web": {Epoch: f.state.Groups["web"].Epoch, Since: f.now.Add(-arrivedAgo)}}
+	}
+	for name, c := range map[string]struct {
+		setup   func(f *fixture)
+		actions string
+	}{
+		"while the service starts":             {func(*fixture) {}, ""},
+		"the restart does not wait for it":     {func(f *fixture) { f.setFailed("tomcat", time.Minute) }, "restart tomcat"},
+		"other dependents stop":                {func(f *fixture) { f.set("tomcat", online); f.setFailed("disk", 0) }, "stop tomcat"},
+		"it is restored after another program": {func(f *fixture) { removeIP(f, time.Millisecond, time.Hour) }, "start ip"},
+		"during `resource restart`": {func(f *fixture) {
+			f.set("tomcat", online)
+			f.editGroup(func(g *cluster.GroupState) {
+				g.ManualRestart = cluster.ManualRestart{Resource: "tomcat", Node: "n1", Step: cluster.RestartStopping}
+			})
+		}, "stop tomcat"},
+
+		"it waits when it arrives":            {func(f *fixture) { setIP(f, Resource{State: cluster.StateOffline}) }, ""},
+		"it waits when it returns":            {func(f *fixture) { removeIP(f, 2*time.Millisecond, time.Millisecond) }, ""},
+		"not with depends_on":                 {func(f *fixture) { f.set("ip", online) }, "stop ip"},
+		"not if the group moves":              {(*fixture).startRelease, "stop ip"},
+		"not after `resource offline`":        {func(f *fixture) { f.setOffline("tomcat", "", true) }, "stop ip"},
+		"not after `resource offline --node`": {func(f *fixture) { f.setOffline("tomcat", "n1", true) }, "stop ip"},
+		"not without a lease":                 {(*fixture).expireLease, "kill ip, kill tomcat"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newFixture(t)
+			f.setOwnerOnly(online)
+			setIP(f, online)
+			f.set("tomcat", Resource{State: cluster.StateOnlinePending, Running: true, Action: ActStart})
+			c.setup(f)
+
+			if got := formatActions(PlanGroups(f.policy, f.state, f.local, f.now)); got != c.actions {
+				t.Errorf("actions: got %q, want %q", got, c.actions)
 			}
 		})
 	}

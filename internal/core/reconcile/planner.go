@@ -176,7 +176,8 @@ func (p *groupPlanner) isWanted(res cluster.ResourcePolicy) bool {
 func (p *groupPlanner) canExecute(res cluster.ResourcePolicy, snap Resource) bool {
 	//safeguard:start-beside-kill
 	mayRunElsewhere := res.Exclusive && p.exclusiveFrom.After(p.now)
-	return snap.Action == "" && !mayRunElsewhere && p.migration.allowsStart(res.Name) && res.DependsOn.IsSatisfied(p.isOnline)
+	hasDependencies := res.DependsOn.IsSatisfied(p.isOnline) || p.isBeingRestored(res, snap)
+	return snap.Action == "" && !mayRunElsewhere && p.migration.allowsStart(res.Name) && hasDependencies
 }
 
 func (p *groupPlanner) isInMaintenance(resource string) bool {
@@ -205,7 +206,7 @@ func (p *groupPlanner) planWanted(res cluster.ResourcePolicy, snap Resource) {
 			p.addAction(res, Action{Kind: ActStart, Reason: catalog.New(catalog.ActionWanted)})
 		}
 	case cluster.StateOnline, cluster.StateOnlinePending:
-		lacksDependency := !res.DependsOn.IsSatisfied(p.mayBeOnline) && !p.outlastsManualStop(res)
+		lacksDependency := !res.DependsOn.IsSatisfied(p.mayBeOnline) && !p.outlastsDependencies(res)
 		if lacksDependency && !p.hasRunningDependent(res) {
 			p.stop(res, snap, catalog.New(catalog.ActionDependencyDown))
 			return

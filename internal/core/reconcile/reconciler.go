@@ -199,6 +199,7 @@ func (r *Reconciler) snapshots(wall time.Time) map[string]map[string]Resource {
 	for _, inst := range r.active {
 		snapshot := inst.Observed.Resource
 		snapshot.Outdated = inst.deferred != nil
+		snapshot.StaysWithGroup = inst.StaysWithGroup
 		add(inst.Key, snapshot)
 	}
 	// A waiting instance appears to be stopping, so that neither it nor its dependents are started.

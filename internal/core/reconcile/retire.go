@@ -30,7 +30,7 @@ func (r *Reconciler) retire(old *Instance, renames map[Key]Key) {
 	}
 	isAnotherResource := func(name string) bool { return name != old.Key.Resource }
 	for _, inst := range r.active {
-		if inst.Key.Group != old.Key.Group || inst.Policy.DependsOn.IsSatisfied(isAnotherResource) {
+		if inst.Key.Group != old.Key.Group || inst.StaysWithGroup || inst.Policy.DependsOn.IsSatisfied(isAnotherResource) {
 			continue
 		}
 		old.retirement.dependents = append(old.retirement.dependents, inst.Key)

@@ -28,6 +28,7 @@ type resource struct {
 	probeScheduled     map[int]bool  // by probe index
 	earlierRestarts    []time.Time   // restarts that the real node had reported before the forecast
 	failedAsIneligible bool          // the latest failure had an external cause, such as a lost carrier
+	staysWithGroup     bool          // see reconcile.Definition
 }
 
 // actualState is the true condition of a resource, which the agent learns only through status queries and probes.
@@ -65,6 +66,7 @@ func newResource(n *node, group string, settings config.Resource, report cluster
 		node:           n,
 		group:          group,
 		cfg:            cfg,
+		staysWithGroup: settings.StaysWithGroup,
 		machine:        reconcile.NewMachine(cfg),
 		actual:         actualState{failingChecks: map[int]int{}, startedAt: bootTime.Add(-time.Hour)},
 		probeScheduled: map[int]bool{},
@@ -100,6 +102,8 @@ func (r *resource) open() {
 	r.instance = r.node.agent.reconciler.Restore(reconcile.Definition{
 		Key:    reconcile.Key{Group: r.group, Resource: r.cfg.Policy.Name},
 		Policy: r.cfg.Policy,
+
+		StaysWithGroup: r.staysWithGroup,
 	})
 	clear(r.probeScheduled)
 	r.queryStatus()

@@ -143,7 +143,7 @@ func (a *agent) reconcile() reconcile.Plan {
 		var c reconcile.Configuration
 		for _, res := range p.config.Groups[0].Resources {
 			c.Resources = append(c.Resources, reconcile.Definition{Key: reconcile.Key{Group: groupName, Resource: res.Name},
-				Policy: res.ResourcePolicy, Settings: settings{res}})
+				Policy: res.ResourcePolicy, StaysWithGroup: res.StaysWithGroup, Settings: settings{res}})
 		}
 		a.reconciler.Configure(c)
 	}

@@ -40,6 +40,6 @@ func (s setup) configText() string {
 	if s.reports == reportsOnlyAlert {
 		line("alert_only = true")
 	}
-	line("[[group.resource]]\nname = 'vip'\ntype = 'address'\naddress = '192.0.2.5/24'\ndepends_on = %q", serviceName)
+	line("[[group.resource]]\nname = 'vip'\ntype = 'address'\naddress = '192.0.2.5/24'")
 	return b.String()
 }

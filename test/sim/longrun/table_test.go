@@ -212,7 +212,8 @@ func TestStandbyStoppedByHandStartsWhenOwnerIsLost(t *testing.T) {
 }
 
 func TestRollbackOfFailedResourceMovesNothing(t *testing.T) {
-	const brokenResource = "[[group.resource]]\nname = 'extra'\ntype = 'systemd'\nunit = 'extra.service'\n"
+	// The first line belongs to the virtual IP, which would otherwise wait for the broken resource on each new owner.
+	const brokenResource = "depends_on = 'tomcat'\n[[group.resource]]\nname = 'extra'\ntype = 'systemd'\nunit = 'extra.service'\n"
 	for _, delay := range []time.Duration{1200 * time.Millisecond, 3 * minute} {
 		hotAndCold(t, setup{}, func(t *testing.T, s setup) {
 			o := play(t, s, 0)
