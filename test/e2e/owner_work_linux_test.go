@@ -261,3 +261,42 @@ func TestCrashOnAHotPairMovesTheVirtualIP(t *testing.T) {
 		s.waitStandbyReady()
 	}
 }
+
+func TestStopCopyStartEndsOnTheNewVersion(t *testing.T) {
+	t.Parallel()
+	s := newShopSite(t, shopOptions{Hot: true})
+	owner := s.owner()
+	expectNote := func(isExpected bool) {
+		s.within(shopWaitLimit, fmt.Sprintf("the return is announced: %t", isExpected), func() (bool, string) {
+			st, err := s.Status(s.ctx)
+			_, isAnnounced := MainGroup(st).FindNote(catalog.WaitReturnAfterStop)
+			return err == nil && isAnnounced == isExpected, fmt.Sprint(MainGroup(st).Notes, err)
+		})
+	}
+	stop := func() {
+		s.run(owner, "systemctl stop tomcat10")
+		expectNote(true)
+		s.expectView(s.viewOf(1))
+	}
+
+	// A test of the cluster changes no file, and the group stays on the standby.
+	stop()
+	s.run(owner, "hactl status; systemctl start tomcat10")
+	s.waitStandbyReady()
+	expectNote(false)
+	if s.owner() == owner {
+		t.Fatal("the group has returned without newer files")
+	}
+
+	owner = s.owner()
+	stop()
+	finish := s.keepRequesting()
+	s.copyVersion(owner, 2)
+	// The JSP has the same date in every version, so Tomcat would not compile it again.
+	s.run(owner, "rm -r /var/lib/tomcat10/work/Catalina && systemctl start tomcat10")
+	s.waitView(s.viewOf(2))
+	if loss := finish(); loss.Failures > 0 {
+		t.Errorf("the return has cost the clients %+v", loss)
+	}
+	s.run(owner, "hactl status; hactl why "+Group+"; hactl events | tail")
+}

@@ -25,6 +25,8 @@ var (
 			"restart with the new settings")
 	MoveBack = phrase("move-back",
 		"group {group} fails back from {owner} to its preferred owner {to}")
+	MoveBackToNewerFiles = phrase("move-back-to-newer-files",
+		"group {group} returns to {to}, because the service was started again there and has newer files than on {owner}")
 	MoveAbandoned = phrase("move-abandoned",
 		"group {group} stays on {owner}, because its move could not be completed[[: {details}]]")
 	OfflineRequested = phrase("offline-requested",
@@ -101,6 +103,8 @@ var (
 		"the agent on {owner} is stopping, but keeps group {group} until a standby is ready: {details}")
 	WaitManualStop = phrase("wait-manual-stop",
 		"group {group} does not move, because no hot standby is ready: {details}")
+	WaitReturnAfterStop = phrase("wait-return-after-stop",
+		"group {group} returns to {to} if the service [[is started there before {until:time}, ]]works and has newer files than on {owner}")
 	WaitMovedManually = phraseWithRemedy("wait-moved-manually",
 		"group {group} does not fail back, because an administrator moved it to {owner}",
 		"To move it back, run `hactl switchover {group} --to {to}`.")

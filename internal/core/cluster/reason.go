@@ -16,7 +16,7 @@ const (
 	RuleFailover    Rule = "failover"           // A resource has failed.
 	RuleNodeLost    Rule = "node-lost"          // The owner's lease has expired.
 	RuleDrain       Rule = "drain"              // The owner is being drained.
-	RuleFailback    Rule = "failback"           // A group returns to a preferred owner (auto_failback).
+	RuleFailback    Rule = "failback"           // A group returns to a preferred owner, or to newer files after a manual stop.
 	RuleOffline     Rule = "offline"            // An administrator takes a group or resource offline.
 	RuleOnline      Rule = "online"             // An administrator brings a group or resource online.
 	RuleNotPossible Rule = "not-possible-owner" // The configuration no longer allows the owner.

@@ -214,7 +214,9 @@ func (d *decider) decideOwned(g cluster.GroupPolicy, gs cluster.GroupState) {
 	}
 	if r.StaleConfig {
 		d.switchOverForNewConfig(g, gs)
-	} else {
+		return
+	}
+	if isReturning := d.returnAfterManualStop(g, gs); !isReturning {
 		d.failBack(g, gs)
 	}
 }

@@ -7,6 +7,74 @@ import (
 	"hacluster/internal/core/cluster"
 )
 
+// manualStopWindow is how long after a manual stop a start counts as the end of the same work.
+const manualStopWindow = 10 * time.Minute
+
+// returnAfterManualStop completes a deployment by "stop, copy, start" on a hot pair. The stop has moved the group to the
+// previous version, so the group returns when the service works again with newer files. The function reports whether
+// that move has been proposed or waits for its confirmation.
+//
+// Every later move replaces the group's trigger, including this one. The group therefore returns at most once.
+func (d *decider) returnAfterManualStop(g cluster.GroupPolicy, gs cluster.GroupState) (isReturning bool) {
+	to := gs.LastOwner
+	if gs.Trigger != cluster.TriggerManualStop || to == gs.Owner || !g.OnlyAddressesMove() {
+		return false
+	}
+	hasOtherRequest := gs.MovedManually || gs.Plan != nil || d.snap.State.Rolling.Current() != nil
+	report, _ := d.snap.CurrentReport(to, g.Name)
+	if hasOtherRequest || !report.Files.IsCompared {
+		return false
+	}
+
+	// A start that has begun in time may finish later. Only this leader remembers that start.
+	startedAgain := Timer{condition: timerStartedAgain, group: g.Name, node: to, epoch: gs.Epoch}
+	limit := manualStopWindow
+	if _, hasStarted := d.snap.View.Timers[startedAgain]; hasStarted {
+		limit += maxScheduleDelay
+	}
+	if !d.snap.isRecent(gs.Since, limit) {
+		return false
+	}
+	d.wakeAtWallTime(gs.Since.Add(limit))
+
+	args := []any{"group", g.Name, "owner", gs.Owner, "to", to}
+	switch {
+	case report.StoppedManually != "":
+		d.note(g, catalog.New(catalog.WaitReturnAfterStop, append(args, "until", gs.Since.Add(manualStopWindow))...))
+		return false
+	case !d.snap.assessHotServices(&g, to).works:
+		d.keepTimer(startedAgain)
+		d.note(g, catalog.New(catalog.WaitReturnAfterStop, args...))
+		return false
+	case !d.placer.isFailbackTarget(to, gs.Owner, &g):
+		return false
+	}
+
+	// The latest periodic comparison may be older than the copy, so both members compare again.
+	check := d.awaitFiles(g.Name, to, gs.Owner, cluster.TriggerFailback, comparisonWait)
+	onOwner, onTarget := d.snap.Report(gs.Owner, g.Name).Files.Peers[to], report.Files.Peers[gs.Owner]
+	if check.IsPending || onTarget.Request < onOwner.Request {
+		d.keepTimer(startedAgain)
+		d.note(g, catalog.New(catalog.WaitReturnAfterStop, args...))
+		return false
+	}
+
+	// If each member lacks a change, or the order is unknown, neither member has the newer files.
+	if len(onOwner.Behind) == 0 || len(onTarget.Behind) > 0 {
+		return false
+	}
+
+	d.keepTimer(startedAgain)
+	move := cluster.Proposal{
+		Command: cluster.Release{Group: g.Name, Epoch: gs.Epoch, To: to, Trial: d.snap.planTrial(&g, gs)},
+		Trigger: cluster.TriggerFailback,
+		Reason:  cluster.Reason{Rule: cluster.RuleFailback, Message: catalog.New(catalog.MoveBackToNewerFiles, args...)},
+	}
+	PlanDrain(d.snap.Policy, d.snap.State, d.snap.View, &move, automaticDrainTimeout)
+	d.proposePlannedMove(g, move)
+	return true
+}
+
 // failBack moves a group to a more preferred owner if auto_failback allows it.
 func (d *decider) failBack(g cluster.GroupPolicy, gs cluster.GroupState) {
 	if !g.AutoFailback || d.snap.isPinned(gs) || gs.Recovery.Guesses > 0 {

@@ -413,18 +413,19 @@ type Timer struct {
 type timerCondition int
 
 const (
-	timerWorking     timerCondition = iota // the group works on the node
-	timerStarting                          // the node is starting a service that is ready elsewhere
-	timerFailing                           // a service fails its probes on the node
-	timerWorse                             // the node fails a probe that passed before a planned move
-	timerCutOff                            // the node reaches a dependency that the owner lacks
-	timerNeeded                            // the node is a stopped standby of a group that serves nobody
-	timerDeployed                          // the node fails a check with the files of a deployment
-	timerRestarting                        // an administrator restarts a hot service on the owner
-	timerRestarted                         // that service has started, but the group is not healthy yet
-	timerRedeploying                       // the node has a fault while its Tomcat redeploys an application
-	timerDown                              // the group is unavailable
-	timerReturned                          // the node may have missed sessions, and could be restarted
+	timerWorking      timerCondition = iota // the group works on the node
+	timerStarting                           // the node is starting a service that is ready elsewhere
+	timerFailing                            // a service fails its probes on the node
+	timerWorse                              // the node fails a probe that passed before a planned move
+	timerCutOff                             // the node reaches a dependency that the owner lacks
+	timerNeeded                             // the node is a stopped standby of a group that serves nobody
+	timerDeployed                           // the node fails a check with the files of a deployment
+	timerRestarting                         // an administrator restarts a hot service on the owner
+	timerRestarted                          // that service has started, but the group is not healthy yet
+	timerRedeploying                        // the node has a fault while its Tomcat redeploys an application
+	timerDown                               // the group is unavailable
+	timerReturned                           // the node may have missed sessions, and could be restarted
+	timerStartedAgain                       // the node has started its service in time to get the group back
 )
 
 // continueTimer keeps a timer running for one more decision, and returns when it was started.
