@@ -51,7 +51,9 @@ red_hat() {
   echo "CATALINA_HOME=\"$home\"" >/etc/tomcat/tomcat.conf
   install -D /dev/stdin /usr/libexec/tomcat/server <<END
 #!/bin/sh
-exec java $jvm -cp '$home/bin/*' -Dcatalina.base=$home -Dcatalina.home=$home org.apache.catalina.startup.Bootstrap start
+exec java $jvm -cp '$home/bin/*' -Dcatalina.base=$home -Dcatalina.home=$home \
+  -Djava.util.logging.config.file=$home/conf/logging.properties -Djava.util.logging.manager=org.apache.juli.ClassLoaderLogManager \
+  org.apache.catalina.startup.Bootstrap start
 END
   unit tomcat EnvironmentFile=/etc/tomcat/tomcat.conf "ExecStart=/usr/libexec/tomcat/server start"
 }
