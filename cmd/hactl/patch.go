@@ -6,13 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"os/exec"
-	"os/signal"
 	"path/filepath"
 	"slices"
 	"sync"
-	"syscall"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -347,8 +344,7 @@ const exitRebootRequired = 3010
 func (cmd *patchCmd) runCommand(ctx context.Context) error {
 	// A lost SSH connection must not leave packages half installed. The command inherits that SIGHUP is ignored, and
 	// writes to a pipe that stays open.
-	signal.Ignore(syscall.SIGHUP)
-	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
+	surviveClosedTerminal()
 	output := lossyWriter{cmd.env.Err}
 
 	name := filepath.Base(cmd.Command[0])

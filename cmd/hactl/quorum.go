@@ -26,6 +26,9 @@ type forceQuorumCmd struct {
 	Lost        []string // The lost nodes. If it is empty, the user is prompted.
 	SkipPrompts bool     // Skip all confirmations.
 	AllowStale  bool     // Proceed even if this node's log may not be the latest.
+
+	node      lifecycle.StoppedNode // The node before quorum was forced.
+	backupDir string
 }
 
 func forceQuorumCommand(e *env) *cli.Command {
@@ -50,52 +53,49 @@ func forceQuorumCommand(e *env) *cli.Command {
 }
 
 func (cmd *forceQuorumCmd) run(ctx context.Context) error {
-	var local lifecycle.StoppedNode
-	var backupDir string
-	started, err := cmd.env.withAgentStopped(ctx, cmd.SkipPrompts, func() (err error) {
-		if local, err = lifecycle.Inspect(ctx, cmd.env.Config); err != nil {
-			return err
-		}
-		surveyCtx, cancel := cmd.env.withTimeout(ctx, 5*time.Second)
-		defer cancel()
-		survey, err := lifecycle.SurveyCluster(surveyCtx, local, cmd.AllowStale)
-		if err != nil {
-			return err
-		}
-		plan, err := cmd.planAndConfirm(ctx, survey)
-		if err != nil {
-			return err
-		}
-		backupDir, err = plan.Commit(cmd.env.Now())
-		return err
-	})
+	started, err := cmd.env.runRepair(ctx, cmd)
 	if err != nil {
 		return err
 	}
-	return cmd.printNextSteps(ctx, local, backupDir, started)
+	return cmd.printNextSteps(ctx, cmd.node, cmd.backupDir, started)
 }
 
-// planAndConfirm shows the state of the nodes, asks which nodes are lost, and has the user confirm the plan.
-func (cmd *forceQuorumCmd) planAndConfirm(ctx context.Context, survey lifecycle.Survey) (*lifecycle.ForceQuorumPlan, error) {
+func (cmd *forceQuorumCmd) survey(ctx context.Context, local lifecycle.StoppedNode) (lifecycle.Survey, error) {
+	ctx, cancel := cmd.env.withTimeout(ctx, 5*time.Second)
+	defer cancel()
+	return lifecycle.SurveyCluster(ctx, local, cmd.AllowStale)
+}
+
+func (cmd *forceQuorumCmd) ask(ctx context.Context, local lifecycle.StoppedNode) error {
+	survey, err := cmd.survey(ctx, local)
+	if err != nil {
+		return err
+	}
+	return cmd.confirmSurvey(ctx, survey)
+}
+
+// confirmSurvey shows the state of the nodes, asks which nodes are lost, and has the user confirm the plan.
+func (cmd *forceQuorumCmd) confirmSurvey(ctx context.Context, survey lifecycle.Survey) error {
 	local := survey.Node
 	if !cmd.env.JSON {
 		cmd.printNodeLogs(local, survey.Peers)
 	}
 	if err := survey.CheckQuorumIsLost(); err != nil {
-		return nil, err
+		return err
 	}
 
 	prompt := cmd.env.newPrompter()
 	if err := cmd.determineLostNodes(ctx, prompt, survey); err != nil {
-		return nil, err
+		return err
 	}
 	plan, err := lifecycle.PlanForceQuorum(survey, cmd.Lost)
 	if err != nil {
-		return nil, err
+		return err
 	}
 
+	cmd.env.warnOfRestart(local)
 	if len(survey.Peers) == 0 {
-		return plan, cmd.confirmAlone(ctx, prompt, local)
+		return cmd.confirmAlone(ctx, prompt, local)
 	}
 	if plan.HasLatestLog && !cmd.env.JSON {
 		cmd.env.printItem("State", "No surviving node has newer cluster state than "+local.Identity.Name+
@@ -103,9 +103,23 @@ func (cmd *forceQuorumCmd) planAndConfirm(ctx context.Context, survey lifecycle.
 		cmd.env.printf("\n")
 	}
 	if voter := local.OtherSoleVoter(); voter != "" {
-		return plan, cmd.confirmPoweredOff(ctx, prompt, voter)
+		return cmd.confirmPoweredOff(ctx, prompt, voter)
 	}
-	return plan, cmd.confirmRisks(ctx, prompt, local)
+	return cmd.confirmRisks(ctx, prompt, local)
+}
+
+func (cmd *forceQuorumCmd) commit(ctx context.Context, local lifecycle.StoppedNode) error {
+	survey, err := cmd.survey(ctx, local)
+	if err != nil {
+		return err
+	}
+	plan, err := lifecycle.PlanForceQuorum(survey, cmd.Lost)
+	if err != nil {
+		return err
+	}
+	cmd.node = local
+	cmd.backupDir, err = plan.Commit(cmd.env.Now())
+	return err
 }
 
 // determineLostNodes fills in Lost if --lost was not given. It prompts unless the only voter is lost, or the cluster

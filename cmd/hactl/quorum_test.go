@@ -71,7 +71,7 @@ func TestForceQuorumChecksAndPrompts(t *testing.T) {
 			if tc.change != nil {
 				tc.change(v, others)
 			}
-			_, err := v.planAndConfirm(testContext(t), lifecycle.Survey{Node: r, Peers: others, AllowStale: v.AllowStale})
+			err := v.confirmSurvey(testContext(t), lifecycle.Survey{Node: r, Peers: others, AllowStale: v.AllowStale})
 			if tc.want == "" && err != nil || tc.want != "" && (err == nil || !strings.Contains(err.Error(), tc.want)) {
 				t.Fatalf("got %v, want %q\n%s", err, tc.want, d.Out)
 			}
@@ -109,7 +109,7 @@ func TestForceQuorumWithWitnessStore(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			_, err = cmd.planAndConfirm(testContext(t), survey)
+			err = cmd.confirmSurvey(testContext(t), survey)
 			if (err == nil) != (c.wantError == "") || err != nil && !strings.Contains(err.Error(), c.wantError) {
 				t.Fatalf("got %v, want %q\n%s", err, c.wantError, d.Out)
 			}

@@ -21,6 +21,9 @@ type rejoinCmd struct {
 	Member string    // The host:port of a member. The default is all known members.
 	Token  pki.Token // If it is zero, the old certificate is used to request a token.
 	Yes    bool
+
+	plan     *lifecycle.RejoinPlan
+	identity identity.Identity // The new one.
 }
 
 func rejoinCommand(e *env) *cli.Command {
@@ -50,47 +53,42 @@ func rejoinCommand(e *env) *cli.Command {
 		}}
 }
 
-// confirmAndCommit shows the plan, asks for confirmation, and replaces the identity of the node.
-func (cmd *rejoinCmd) confirmAndCommit(ctx context.Context, plan *lifecycle.RejoinPlan) (identity.Identity, error) {
+// ask shows the plan and asks for confirmation.
+func (cmd *rejoinCmd) ask(ctx context.Context, local lifecycle.StoppedNode) (err error) {
+	cmd.plan, err = lifecycle.PlanRejoin(local, lifecycle.RejoinOptions{Member: cmd.Member, Token: cmd.Token, Version: version,
+		AttemptTimeout: cmd.env.Timeout}, cmd.env.Now())
+	if err != nil {
+		return err
+	}
 	if !cmd.env.JSON {
-		cmd.printPlan(plan.Node, plan.BackupDir, cmd.Token.ID != "")
+		cmd.printPlan(local, cmd.plan.BackupDir, cmd.Token.ID != "")
 	}
-	if !cmd.Yes {
-		if err := cmd.env.confirm(ctx); err != nil {
-			return identity.Identity{}, err
-		}
+	if cmd.Yes {
+		return nil
 	}
+	return cmd.env.confirm(ctx)
+}
 
+// commit replaces the identity of the node.
+func (cmd *rejoinCmd) commit(ctx context.Context, local lifecycle.StoppedNode) (err error) {
 	ctx, cancel := cmd.env.withTimeout(ctx, lifecycle.RejoinTimeout)
 	defer cancel()
-	return plan.Commit(ctx, func() {
+	cmd.plan.Node = local
+	cmd.identity, err = cmd.plan.Commit(ctx, func() {
 		if !cmd.env.JSON {
 			cmd.env.progressf("waiting: the other nodes have blocked this machine for up to one minute, because " +
 				"they rejected its agent too many times")
 		}
 	})
+	return err
 }
 
 func (cmd *rejoinCmd) run(ctx context.Context) error {
-	var local lifecycle.StoppedNode
-	var id identity.Identity
-	var backupDir string
-	running, err := cmd.env.withAgentStopped(ctx, cmd.Yes, func() (err error) {
-		if local, err = lifecycle.Inspect(ctx, cmd.env.Config); err != nil {
-			return err
-		}
-		plan, err := lifecycle.PlanRejoin(local, lifecycle.RejoinOptions{Member: cmd.Member, Token: cmd.Token, Version: version,
-			AttemptTimeout: cmd.env.Timeout}, cmd.env.Now())
-		if err != nil {
-			return err
-		}
-		backupDir = plan.BackupDir
-		id, err = cmd.confirmAndCommit(ctx, plan)
-		return err
-	})
+	running, err := cmd.env.runRepair(ctx, cmd)
 	if err != nil {
 		return err
 	}
+	local, id, backupDir := cmd.plan.Node, cmd.identity, cmd.plan.BackupDir
 	if running && !cmd.env.JSON {
 		cmd.env.printf("\nNode %s has rejoined cluster %s, and had is running. Check it with `hactl status`.\nThe "+
 			"previous files are in %s.\n",
@@ -135,4 +133,5 @@ func (cmd *rejoinCmd) printPlan(local lifecycle.StoppedNode, backupDir string, b
 	cmd.env.printItem("", "2. The cluster admits a new identity with the same name, authorized by "+proof+".")
 	cmd.env.printItem("", "3. The previous files are moved to "+backupDir+
 		". Nothing is deleted.")
+	cmd.env.warnOfRestart(local)
 }

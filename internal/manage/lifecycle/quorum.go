@@ -48,6 +48,10 @@ func SurveyCluster(ctx context.Context, local StoppedNode, allowStale bool) (Sur
 // CheckQuorumIsLost returns an error if the cluster has quorum, or would have it once this node starts.
 func (survey Survey) CheckQuorumIsLost() error {
 	local := survey.Node
+	instead := "start the agent on this node instead: `" + text.StartCommand("had") + "`"
+	if local.IsRunning {
+		instead = "run `hactl status` to see why this node has no leader"
+	}
 	voters, alive := 0, 0
 	if local.IsVoter() {
 		alive++
@@ -59,7 +63,7 @@ func (survey Survey) CheckQuorumIsLost() error {
 	}
 	for _, h := range survey.Peers {
 		if h.Status != nil && h.Status.Leader != "" {
-			return refusef("start the agent on this node instead: `"+text.StartCommand("had")+"`",
+			return refusef(instead,
 				"the cluster already has quorum: %s reports that %s is the leader", h.Name, h.Status.Leader)
 		}
 		if h.Voter && h.Status != nil {
@@ -67,7 +71,7 @@ func (survey Survey) CheckQuorumIsLost() error {
 		}
 	}
 	if need := voters/2 + 1; alive >= need && local.Identity.SupersededBy == "" {
-		return refusef("start the agent on this node instead: `"+text.StartCommand("had")+"`",
+		return refusef(instead,
 			"there is no need to force quorum: including this node, %d of %d voters are available, and %d are required", alive, voters, need)
 	}
 	return nil

@@ -13,12 +13,15 @@ import (
 	"hacluster/internal/base/localsock"
 	"hacluster/internal/base/text"
 	"hacluster/internal/config"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/lease"
+	"hacluster/internal/manage/api"
 	"hacluster/internal/peer/identity"
 	"hacluster/internal/peer/pki"
 	"hacluster/raft"
 )
 
-// StoppedNode is what could be read from the disk of a stopped node.
+// StoppedNode is what could be read from the disk of a stopped node, or what a running one expects to have there.
 type StoppedNode struct {
 	ConfigFile  string // The path of had.toml.
 	Config      config.Node
@@ -26,6 +29,7 @@ type StoppedNode struct {
 	Credentials *pki.Credentials  // It is nil if the certificate is unreadable.
 	Store       raft.DiskState
 	StoreErr    error // Why the Raft store or the identity is unusable.
+	IsRunning   bool  // Store comes from the agent, and lacks the text of the configuration. A plan must not be committed.
 }
 
 // checkAgentStopped returns an error if had is running with this configuration.
@@ -44,6 +48,36 @@ func checkAgentStopped(ctx context.Context, configFile string, n config.Node) er
 
 // Inspect reads the files of the stopped local node without changing them.
 func Inspect(ctx context.Context, configFile string) (StoppedNode, error) {
+	return inspect(configFile, func(local *StoppedNode) error {
+		if err := checkAgentStopped(ctx, configFile, local.Config); err != nil {
+			return err
+		}
+		local.Store, local.StoreErr = raft.ReadDiskState(local.Config.DataDir)
+		if errors.Is(local.StoreErr, raft.ErrInUse) {
+			return refusef("run `"+text.StopCommand(ServiceName(configFile))+"` first", "had is running on this node: %v", local.StoreErr)
+		}
+		return nil
+	})
+}
+
+// InspectRunning is like Inspect, but takes the content of the Raft store from the responses of the agent, which has locked it.
+func InspectRunning(configFile string, st api.Status, state cluster.State) (StoppedNode, error) {
+	return inspect(configFile, func(local *StoppedNode) error {
+		local.IsRunning, local.Store.State = true, state
+		if at := st.Log; at != nil {
+			local.Store.Position = raft.Position{Term: at.Term, Index: at.Index, Applied: at.Applied}
+		}
+		for _, n := range st.Nodes {
+			local.Store.Servers = append(local.Store.Servers, raft.Server{Name: n.Name, Voter: n.Voter})
+		}
+		if w := st.Quorum.Witness; w != nil && w.Voter {
+			local.Store.Servers = append(local.Store.Servers, raft.Server{Name: lease.WitnessStoreVoter(""), Voter: true})
+		}
+		return nil
+	})
+}
+
+func inspect(configFile string, readStore func(*StoppedNode) error) (StoppedNode, error) {
 	n, err := config.LoadNode(configFile)
 	if err != nil {
 		return StoppedNode{}, refusef("give the path of had.toml with --config. To replace a node with this machine, "+
@@ -53,13 +87,8 @@ func Inspect(ctx context.Context, configFile string) (StoppedNode, error) {
 	if err := CheckDataFormat(n.DataDir); err != nil {
 		return local, err
 	}
-	if err := checkAgentStopped(ctx, configFile, n); err != nil {
+	if err := readStore(&local); err != nil {
 		return local, err
-	}
-	local.Store, local.StoreErr = raft.ReadDiskState(n.DataDir)
-	if errors.Is(local.StoreErr, raft.ErrInUse) {
-		return local, refusef("run `"+text.StopCommand(ServiceName(configFile))+"` first", "had is running on this node: %v",
-			local.StoreErr)
 	}
 	local.Credentials, _ = pki.LoadCredentials(n.TLS.CA, n.TLS.Cert, n.TLS.Key)
 	id, err := identity.Load(n.DataDir)
