@@ -108,7 +108,7 @@ func (cmd *applyCmd) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return cmd.env.handleReply(ctx, reply, cmd.Wait, appliedGoal(reply.Version, before, cmd.env.Now))
+	return cmd.env.handleReply(ctx, reply, cmd.Wait, cmd.env.appliedGoal(reply.Version, before))
 }
 
 // readConfig returns the text of the configuration after validating it.

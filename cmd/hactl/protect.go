@@ -253,7 +253,7 @@ func (cmd *protectCmd) apply(ctx context.Context, group protect.Group, warnings 
 	} else {
 		reply.Warnings = slices.DeleteFunc(reply.Warnings, func(w string) bool { return slices.Contains(plan.Warnings, w) })
 	}
-	if err := e.handleReply(ctx, reply, true, appliedGoal(reply.Version, before, e.Now, group.Name)); err != nil {
+	if err := e.handleReply(ctx, reply, true, e.appliedGoal(reply.Version, before, group.Name)); err != nil {
 		return err
 	}
 	if !e.JSON {

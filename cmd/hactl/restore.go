@@ -221,7 +221,7 @@ func (cmd *restoreCmd) restore(ctx context.Context) error {
 		cmd.printJoinCommands(result.JoinCommands)
 	}
 	if cmd.Wait {
-		progress, _, err := e.waitForGoal(ctx, appliedGoal(result.Version, before, e.Now))
+		progress, _, err := e.waitForGoal(ctx, e.appliedGoal(result.Version, before))
 		if err != nil {
 			return err
 		}

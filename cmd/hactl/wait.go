@@ -304,15 +304,18 @@ func isFullyAvailable(g api.GroupStatus) bool {
 }
 
 // manualFixGrace is how long `apply --wait` waits for problems that may need a manual fix, such as a probe
-// that has never passed or a standby that was already not ready.
+// that has never passed or a standby that is not ready.
 const manualFixGrace = 10 * time.Second
 
-// appliedGoal is reached when all nodes use the configuration, every group is in its wanted state, and every
-// standby that was ready is ready again. A group that had already failed gets time to recover, because the
-// new configuration may fix it. If only names a group, the other groups are ignored.
-func appliedGoal(version uint64, before api.Status, now func() time.Time, only ...string) goal {
+// appliedGoal is reached when all nodes use the configuration, and every group is in its wanted state. A group that had
+// already failed gets time to recover, because the new configuration may fix it. A standby gets time to become ready, and
+// then causes a warning. If only names a group, the other groups are ignored.
+func (e *env) appliedGoal(version uint64, before api.Status, only ...string) goal {
+	now := e.Now
 	started := now()
+	unreadySince := map[[2]string]time.Time{} // by group and node
 	return func(st api.Status) (string, bool, error) {
+		e.goalWarnings = nil
 		if pending := pendingConfigNode(st, version); pending != "" {
 			return pending, false, nil
 		}
@@ -339,10 +342,13 @@ func appliedGoal(version uint64, before api.Status, now func() time.Time, only .
 					continue
 				}
 				unready := fmt.Sprintf("%s is not ready to take over group %s: %s", s.Node, g.Name, s.Why)
-				if !graceOver || isReadyOn(old, s.Node) || isStartingOn(g, s.Node) {
+				key := [2]string{g.Name, s.Node}
+				unreadySince[key] = cmp.Or(unreadySince[key], now())
+				mayReturn := isReadyOn(old, s.Node) && now().Sub(unreadySince[key]) < manualFixGrace
+				if !graceOver || mayReturn || isStartingOn(g, s.Node) {
 					return describeGroup(g) + "; " + unready, false, nil
 				}
-				summary += "; " + unready
+				e.goalWarnings = append(e.goalWarnings, unready)
 			}
 		}
 		if st.Quorum.Pending != "" {

@@ -439,13 +439,13 @@ func TestApplyDoesNotWaitForManualFix(t *testing.T) {
 	st := apitest.HealthyStatus(noon)
 	st.Nodes[0].State, st.Groups[0].Owner = "up", "n2"
 	st.Groups[0].Standbys = []api.StandbyStatus{{Node: "n1", Why: catalog.Quote("tomcat is failed")}}
-	look := appliedGoal(st.Config, st, func() time.Time { return now })
+	e := &env{Now: func() time.Time { return now }}
+	look := e.appliedGoal(st.Config, st)
 	if progress, done, err := look(st); done || err != nil || !strings.Contains(progress, "n1 is not ready to take") {
 		t.Errorf("at first: %q, %v, %v", progress, done, err)
 	}
 	now = now.Add(manualFixGrace)
-	if progress, done, err := look(st); !done || err != nil ||
-		!strings.Contains(progress, "requested state; n1 is not ready to take") {
+	if progress, done, err := look(st); !done || err != nil || !strings.Contains(strings.Join(e.goalWarnings, ""), "n1 is not ready to take") {
 		t.Errorf("later: %q, %v, %v", progress, done, err)
 	}
 	for _, r := range []api.ResourceStatus{{State: cluster.StateOnlinePending},
@@ -464,13 +464,31 @@ func TestApplyDoesNotWaitForManualFix(t *testing.T) {
 	}
 }
 
+// The new configuration names a unit that only the standby has, so the group moves there.
+func TestApplyWarnsOfPreviousOwnerThatIsNoLongerReady(t *testing.T) {
+	now, before, st := noon, apitest.HealthyStatus(noon), apitest.HealthyStatus(noon)
+	e := &env{Now: func() time.Time { return now }}
+	look := e.appliedGoal(st.Config, before)
+	g := &st.Groups[0]
+	g.Owner, g.Standbys = "n2", []api.StandbyStatus{{Node: g.Owner, Why: catalog.Quote("the unit is missing")}}
+
+	now = now.Add(time.Minute)
+	if progress, done, err := look(st); done || err != nil {
+		t.Errorf("just after the move: %q, %v, %v", progress, done, err)
+	}
+	now = now.Add(manualFixGrace)
+	if progress, done, err := look(st); !done || err != nil || len(e.goalWarnings) != 1 {
+		t.Errorf("later: %q, %v, %v, with the warnings %q", progress, done, err, e.goalWarnings)
+	}
+}
+
 func TestApplyWaitsForStartingOwner(t *testing.T) {
 	st := apitest.HealthyStatus(noon)
 	g := &st.Groups[0]
 	g.OwnerAvailability = cluster.Starting
 	g.Why.Everywhere, g.State, g.Standbys = true, "partial-online", []api.StandbyStatus{{Node: "n2", Ready: true}}
 	g.Resources = []api.ResourceStatus{{Node: g.Owner, Name: "tomcat", State: cluster.StateOnlinePending}}
-	if progress, done, err := appliedGoal(st.Config, st, time.Now)(st); done || err != nil {
+	if progress, done, err := (&env{Now: time.Now}).appliedGoal(st.Config, st)(st); done || err != nil {
 		t.Errorf("%q, %v, %v", progress, done, err)
 	}
 }
@@ -480,7 +498,8 @@ func TestApplyWaitsWhileProbeFails(t *testing.T) {
 	g := &st.Groups[0]
 	g.Standbys, g.Resources = nil, []api.ResourceStatus{{Node: g.Owner, Name: "tomcat", State: cluster.StateOnline,
 		Health: cluster.HealthHealthy, SuspectProbes: []string{"http"}, Detail: "http failed, 1 in a row"}}
-	look := appliedGoal(st.Config, st, func() time.Time { return now })
+	e := &env{Now: func() time.Time { return now }}
+	look := e.appliedGoal(st.Config, st)
 	for range 2 {
 		if progress, done, err := look(st); done || err != nil || !strings.Contains(progress, "http failed") {
 			t.Errorf("after %v: %q, %v, %v", now.Sub(noon), progress, done, err)
@@ -601,7 +620,7 @@ func TestApplyWaitsUntilJoinedNodesVote(t *testing.T) {
 	st := apitest.HealthyStatus(noon)
 	for pending, want := range map[string]bool{"": true, "n3 is waiting for its vote": false} {
 		st.Quorum.Pending = pending
-		if progress, done, err := appliedGoal(st.Config, st, time.Now)(st); done != want || err != nil {
+		if progress, done, err := (&env{Now: time.Now}).appliedGoal(st.Config, st)(st); done != want || err != nil {
 			t.Errorf("pending %q: %q, %v, %v", pending, progress, done, err)
 		}
 	}
