@@ -192,6 +192,7 @@ func (n *Node) buildMonitors() {
 		OnChange:  n.waker.Wake,
 	}
 	n.links = members.NewLinkMonitor(n.network, members.LinkConfig{
+		Node:          n.id.Name,
 		Process:       n.leases.Process,
 		DownAddresses: n.stack.VIPs.Unplugged,
 		Clock:         n.clock,

@@ -31,7 +31,7 @@ func (n *Node) addToReport(r *cluster.Report) {
 		r.Groups[name] = g
 	}
 	r.Leaderless = n.leaderless.RecentGap()
-	r.Pauses = n.pauses.Pauses()
+	r.Pauses, r.LinkLosses = n.pauses.Pauses(), n.links.RecentLosses()
 	r.SentQuorumAlert = n.notifier.SentQuorumAlert()
 	if n.id.Role == cluster.RoleWitness {
 		*r = dropMemberOnlyFields(*r)

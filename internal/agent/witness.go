@@ -47,7 +47,7 @@ func sanitizeWitnessHeartbeat(witness string, hb heartbeat.Heartbeat) heartbeat.
 // witness also applies it to its own report, which in a large cluster would exceed the size that members accept from a
 // witness.
 func dropMemberOnlyFields(r cluster.Report) cluster.Report {
-	r.Groups, r.Steps, r.Pauses, r.Abilities = nil, nil, nil, nil
+	r.Groups, r.Steps, r.Pauses, r.LinkLosses, r.Abilities = nil, nil, nil, nil, nil
 	r.Outside = boundWitnessObservations(r.Outside)
 	r.Witness = cluster.WitnessReport{}
 	r.Patch, r.Install = cluster.PatchReport{}, cluster.InstallReport{}

@@ -126,6 +126,8 @@ func quorumLostCondition(s api.Status, c connectivity) incident.Condition {
 		reachable++
 	}
 	switch voter := s.Quorum.OnlyVoter; {
+	case len(c.networkProblems) > 0 && c.networkProblems[0].Code == catalog.AddressNotConfigured:
+		condition.Cause = catalog.New(catalog.QuorumAddressGone, "node", s.Node, "previous", c.networkProblems[0].Args["address"])
 	case len(c.networkProblems) > 0:
 		condition.Cause = catalog.New(catalog.QuorumNodeDisconnected, "node", s.Node).With(c.networkProblems...)
 	case c.diskFailing && len(missing) == 0:

@@ -42,7 +42,11 @@ func (r *StatusReader) nodeStatuses(st cluster.State, heartbeatAges map[string]t
 			ns.LastSeen = r.lastSeen(st, name)
 		}
 		ns.Groups = groupsOwnedBy(st, name)
-		ns.Pauses = mergePauses(name, reports, time.Now())
+		var pauses []cluster.Pause
+		for _, report := range reports {
+			pauses = append(pauses, report.Pauses...)
+		}
+		ns.Pauses = cluster.MergePauses(name, time.Now().Add(-cluster.PauseRetention), pauses)
 		unreachable := !seen || age > timing.Suspect
 		switch {
 		case leading && !seen && !established:

@@ -239,7 +239,10 @@ func TestCauseOfLostQuorum(t *testing.T) {
 		want       catalog.Code
 		arg, value string
 	}{
-		"the cable is out":       {network: connectivity{networkProblems: noCarrier, otherVoters: nobody}, want: catalog.QuorumNodeDisconnected},
+		"the cable is out": {network: connectivity{networkProblems: noCarrier, otherVoters: nobody}, want: catalog.QuorumNodeDisconnected},
+		"the own address is gone": {network: connectivity{otherVoters: nobody,
+			networkProblems: []catalog.Message{catalog.New(catalog.AddressNotConfigured, "address", "10.0.0.1")}},
+			want: catalog.QuorumAddressGone, arg: "previous", value: "10.0.0.1"},
 		"no other node responds": {network: connectivity{otherVoters: nobody}, want: catalog.QuorumNodeAlone, arg: "missing", value: "b, w"},
 		"enough voters respond": {network: connectivity{port: 7401, otherVoters: map[string]bool{"b": true, "w": false}},
 			want: catalog.QuorumNoLeader, arg: "port", value: "7401"},

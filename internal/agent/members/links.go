@@ -47,10 +47,12 @@ type LinkMonitor struct {
 	local     linkReport            // this node's latest report; Seq is 0 if no link was ever down
 	downSince time.Time             // since when at least one link has been down
 	peers     map[string]linkReport // latest report of each other node
+	losses    []cluster.Pause       // see RecentLosses; replaced, never modified
 }
 
 // LinkConfig configures a LinkMonitor. All fields are required.
 type LinkConfig struct {
+	Node          string
 	Process       string                       // ID of this agent process
 	DownAddresses func() ([]netip.Addr, error) // returns the local addresses whose interface has no carrier
 	Clock         clock.Clock
@@ -184,16 +186,27 @@ func (l *LinkMonitor) handleReport(from string, report linkReport) {
 // recordRecovery records a link outage after it has ended, when the leader is reachable again. Brief outages
 // are ignored.
 func (l *LinkMonitor) recordRecovery(addresses string, downtime time.Duration) {
-	const minRecorded = time.Second
-	if downtime >= minRecorded {
-		l.cfg.Record(cluster.Step{
-			Resource: addresses,
-			Kind:     cluster.StepLink,
-			Why:      catalog.New(catalog.NoCarrier, "addresses", addresses),
-			For:      downtime,
-			At:       time.Now(),
-		})
+	if downtime < cluster.MinInterruption {
+		return
 	}
+	now := time.Now()
+	l.cfg.Record(cluster.Step{Resource: addresses, Kind: cluster.StepLink, Why: catalog.New(catalog.NoCarrier, "addresses", addresses),
+		For: downtime, At: now})
+
+	const maxLosses = 32
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.losses = append(slices.Clone(l.losses[max(0, len(l.losses)+1-maxLosses):]), cluster.Pause{Node: l.cfg.Node, End: now.UTC(), Length: downtime})
+}
+
+// RecentLosses returns the result for cluster.Report.LinkLosses. The caller must not modify it.
+func (l *LinkMonitor) RecentLosses() []cluster.Pause {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for len(l.losses) > 0 && time.Since(l.losses[0].End) > cluster.InterruptionWindow {
+		l.losses = l.losses[1:]
+	}
+	return l.losses
 }
 
 func joinAddresses(all []netip.Addr) string {

@@ -201,6 +201,18 @@ var NodeQuarantined = incidentKind(Kind{
 		"`hactl node resume {node}`.",
 })
 
+var NodeUnstable = incidentKind(Kind{
+	Code: "node-unstable", EventID: 1202, Severity: Warning, Category: CategoryNode,
+	Description: "A node was paused or lost a network link at least three times in 10 minutes, each time for a second or more. " +
+		"A short interruption causes no failover, but the clients of that node wait each time.",
+	Summary:  "node {node} was interrupted {count} times in 10 minutes, for {duration} in total",
+	Resolved: "node {node} is no longer interrupted repeatedly",
+	Cause:    "The machine was paused, or its network link was down.",
+	Remedy: "Check the cable, the switch port and the hypervisor of {node}. `hactl events` lists each lost link, and " +
+		"`hactl node show {node}` the latest pause.",
+	ResolveAfter: recheckTime, ExpectedInMaintenance: true,
+})
+
 var QuorumLost = incidentKind(Kind{
 	Code: "quorum-lost", EventID: 1300, Severity: Critical, Category: CategoryQuorum,
 	Description: "A node cannot reach more than half of the voters. When its lease expires, the node releases its " +

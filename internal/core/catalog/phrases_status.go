@@ -32,6 +32,10 @@ var (
 		"the address of node {node} has changed. If the addresses of all nodes have changed, the nodes cannot find each other",
 		"On each machine, add its previous address next to the new one until `hactl status -o wide` shows the new "+
 			"addresses. The previous address of {node} was {previous}.")
+	QuorumAddressGone = phraseWithRemedy("node-address-gone",
+		"node {node} no longer has its address {previous}. The other nodes may continue without it",
+		"If all nodes have new addresses, go to each machine and add its previous address next to the new one. Then follow "+
+			`"Change addresses" in the manual. Otherwise repair the network of {node}, and run `+"`hactl status` on another node.")
 )
 
 // These phrases describe the events that record a step in the life of an incident.

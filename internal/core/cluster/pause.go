@@ -1,7 +1,9 @@
 package cluster
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
 	"time"
 )
 
@@ -10,6 +12,10 @@ const (
 	PauseRetention = 14 * 24 * time.Hour
 	// MinPause is the length of the shortest pause that is recorded.
 	MinPause = 250 * time.Millisecond
+	// MinInterruption is the length from which clients notice a pause or a lost link.
+	MinInterruption = time.Second
+	// InterruptionWindow is the time within which the interruptions of a node are counted.
+	InterruptionWindow = 10 * time.Minute
 )
 
 // Pause is a period in which a node's agent did not run, as another node measured it. No decision depends on it.
@@ -29,4 +35,20 @@ func (p Pause) String() string {
 		precision = time.Second
 	}
 	return fmt.Sprintf("%s was paused for %.6g s", p.Node, p.Length.Round(precision).Seconds())
+}
+
+// MergePauses returns the pauses of a node that have ended after a time, oldest first. Overlapping records describe the same
+// pause, and the longest one is kept.
+func MergePauses(node string, after time.Time, records []Pause) (merged []Pause) {
+	records = slices.DeleteFunc(slices.Clone(records), func(p Pause) bool { return p.Node != node || !p.End.After(after) })
+	slices.SortFunc(records, func(a, b Pause) int { return cmp.Or(a.Start().Compare(b.Start()), a.End.Compare(b.End)) })
+	for _, p := range records {
+		last := len(merged) - 1
+		if last < 0 || p.Start().After(merged[last].End) {
+			merged = append(merged, p)
+		} else if p.Length > merged[last].Length {
+			merged[last] = p
+		}
+	}
+	return merged
 }

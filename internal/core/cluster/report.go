@@ -57,6 +57,8 @@ type Report struct {
 	Outside map[string][]Observation `json:"outside,omitempty"`
 	// Pauses lists the pauses of other nodes that this node has observed.
 	Pauses []Pause `json:"pauses,omitempty"`
+	// LinkLosses lists the latest periods in which a link of this node had no carrier.
+	LinkLosses []Pause `json:"link_losses,omitempty"`
 	// Conditions lists what is wrong on this node now. The leader turns them into incidents. No placement decision
 	// depends on them.
 	Conditions []incident.Condition `json:"conditions,omitempty"`
@@ -270,7 +272,7 @@ func (r Report) Equal(o Report) bool {
 		r.BootID == o.BootID &&
 		slices.EqualFunc(r.Steps, o.Steps, Step.Equal) &&
 		slices.Equal(r.UnreachableNodes, o.UnreachableNodes) &&
-		slices.Equal(r.Pauses, o.Pauses) &&
+		slices.Equal(r.Pauses, o.Pauses) && slices.Equal(r.LinkLosses, o.LinkLosses) &&
 		slices.EqualFunc(r.Conditions, o.Conditions, incident.Condition.Equal) &&
 		r.SentQuorumAlert == o.SentQuorumAlert &&
 		maps.EqualFunc(r.Outside, o.Outside, slices.Equal) &&

@@ -211,6 +211,7 @@ func (ins *inspector) inspectNodes() {
 			ins.add(newFinding(nodeKey(catalog.NodeQuarantined, node), catalog.Message{}, "until", n.QuarantinedUntil))
 		}
 		ins.inspectFencing(node)
+		ins.inspectInterruptions(node)
 		if reachable {
 			ins.addReported(ins.snap.View.Nodes[node].Report.Conditions)
 		}
@@ -279,6 +280,29 @@ func (ins *inspector) addNodeDown(node string) {
 			f.CoveredBy = append(f.CoveredBy, groupKey(catalog.GroupDown, name), failover)
 		}
 	}
+	ins.add(f)
+}
+
+// inspectInterruptions finds a node whose pauses and lost links add up, although each one is too short for a failover.
+func (ins *inspector) inspectInterruptions(node string) {
+	const minCount = 3 // A snapshot pauses a machine twice.
+	records := slices.Clone(ins.snap.View.Nodes[node].Report.LinkLosses)
+	for _, member := range ins.members {
+		records = append(records, ins.snap.View.Nodes[member].Report.Pauses...)
+	}
+	records = slices.DeleteFunc(records, func(p cluster.Pause) bool { return p.Length < cluster.MinInterruption })
+	recent := cluster.MergePauses(node, ins.snap.View.Wall.Add(-cluster.InterruptionWindow), records)
+	if len(recent) < minCount {
+		return
+	}
+
+	var total time.Duration
+	for _, p := range recent {
+		total += p.Length
+	}
+	ins.wakeAt(recent[0].End.Add(cluster.InterruptionWindow))
+	f := newFinding(nodeKey(catalog.NodeUnstable, node), catalog.Message{}, "count", len(recent), "duration", total.Round(time.Second))
+	f.CoveredBy = []incident.Key{nodeKey(catalog.NodeDown, node)}
 	ins.add(f)
 }
 

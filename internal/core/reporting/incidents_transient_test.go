@@ -62,3 +62,40 @@ func TestImpairmentIsNotResolvedByAnOutage(t *testing.T) {
 		t.Errorf("open after the recovery: %+v", open)
 	}
 }
+
+func TestShortInterruptionsAddUp(t *testing.T) {
+	fx := newIncidentFixture(t)
+	interrupt := func(node string, length time.Duration, isPaused, losesLink bool) {
+		fx.run(length + 20*time.Second)
+		record := cluster.Pause{Node: node, End: fx.view.Wall, Length: length}
+		fx.editNodeReport(map[string]string{"n1": "n2", "n2": "n1"}[node], func(r *cluster.Report) {
+			if isPaused {
+				r.Pauses = append(r.Pauses, record)
+			}
+		})
+		fx.editNodeReport(node, func(r *cluster.Report) {
+			if losesLink {
+				r.LinkLosses = append(r.LinkLosses, record)
+			}
+		})
+		fx.run(time.Second)
+	}
+
+	// A snapshot of each node, in which the link may go down too, and some load.
+	for _, node := range []string{"n1", "n2", "n1", "n2"} {
+		interrupt(node, 4*time.Second, true, true)
+		interrupt(node, 300*time.Millisecond, true, false)
+	}
+	if opened := fx.state.Incidents.LastID; opened > 0 {
+		t.Fatalf("the snapshots opened %d incidents", opened)
+	}
+
+	interrupt("n1", 5*time.Second, false, true)
+	if active, sent := fx.active(), notifications(fx.state); active != "node-unstable" || sent != "+node-unstable" {
+		t.Errorf("after the third interruption, %q is active, and %q was sent", active, sent)
+	}
+	fx.run(cluster.InterruptionWindow)
+	if active := fx.active(); active != "" || fx.state.Groups["web"].Owner != "n1" {
+		t.Errorf("later, %q is active", active)
+	}
+}
