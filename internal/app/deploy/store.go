@@ -1,6 +1,7 @@
 package deploy
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -74,7 +75,7 @@ func (s Store) WriteChunk(upload string, file int, offset int64, data []byte) er
 		return errors.New("the file number or the offset is out of range")
 	}
 	if exists(s.path(upload, manifestFile)) || exists(s.path(upload, syncRecordFile)) {
-		return errors.New("the upload is complete and cannot be changed")
+		return s.checkRepeated(upload, file, offset, data)
 	}
 
 	dir := s.path(upload, "")
@@ -92,6 +93,20 @@ func (s Store) WriteChunk(upload string, file int, offset int64, data []byte) er
 	}
 	_, err = f.WriteAt(data, offset)
 	return errors.Join(err, f.Sync(), f.Close(), os.Chtimes(dir, time.Time{}, time.Now()))
+}
+
+// checkRepeated accepts a chunk of a complete upload if it changes nothing. A new leader repeats the whole transfer of a sync.
+func (s Store) checkRepeated(upload string, file int, offset int64, data []byte) error {
+	stored := make([]byte, len(data))
+	f, err := s.Open(upload, file)
+	if err == nil {
+		defer f.Close()
+		_, err = f.ReadAt(stored, offset)
+	}
+	if err != nil || !bytes.Equal(stored, data) {
+		return errors.New("the upload is complete and cannot be changed")
+	}
+	return nil
 }
 
 // Prune removes the uploads that can no longer be installed or reverted, and expired kept files. st must be current.
