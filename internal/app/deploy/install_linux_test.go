@@ -151,7 +151,7 @@ func TestInstallAndRestore(t *testing.T) {
 			t.Errorf("%s was not removed", name)
 		}
 	}
-	if f.store.WriteChunk(testUpload, 0, 0, nil) == nil || f.run(Seal) == nil {
+	if f.store.WriteChunk(testUpload, 0, 0, []byte("other")) == nil || f.run(Seal) == nil {
 		t.Error("an installed upload can be changed")
 	}
 
