@@ -230,8 +230,13 @@ func (ins *inspector) unrecordedOutages(g *cluster.GroupPolicy, gs cluster.Group
 		if gs.Phase == cluster.PhaseOwned {
 			o.From = latest(o.From, earliest(gs.Since, ins.snap.View.Wall)) // This limits the error if the clock is behind.
 		}
-		if leaderless := ins.snap.View.Nodes[gs.Owner].Report.Leaderless; o.AtAgentStart && !leaderless.Since.IsZero() {
-			o.From = earliest(o.From, leaderless.Since)
+
+		// No leader saw the outage begin if quorum was lost. The owner's own time without a leader proves nothing, because
+		// its disk may come from a snapshot or from another machine.
+		loss := cmp.Or(ins.update.QuorumLoss, &ins.snap.State.QuorumLoss)
+		leaderless := ins.snap.View.Nodes[gs.Owner].Report.Leaderless
+		if o.AtAgentStart && !leaderless.Since.IsZero() && leaderless.Until.Sub(loss.Until).Abs() < time.Minute {
+			o.From = earliest(o.From, latest(loss.Since, leaderless.Since))
 		}
 		if o.IsOngoing() {
 			ongoing = &o

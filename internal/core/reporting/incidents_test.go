@@ -566,6 +566,22 @@ func TestOutageIncludesTimeWithoutPower(t *testing.T) {
 	}
 }
 
+// A machine that was restored or cloned has not known a leader for a long time, although the group was available.
+func TestOutageExcludesTimeInWhichOnlyTheOwnerKnewNoLeader(t *testing.T) {
+	fx := newIncidentFixture(t)
+	fx.run(time.Hour)
+	fx.setLeaderless(map[string][2]int{"n1": {149, 0}, "n2": {}, "n3": {}, "w": {}}, true)
+	fx.setService("n1", startingResource)
+	fx.measure(1, -1, cluster.Outage{AtAgentStart: true})
+	fx.run(48 * time.Second)
+	fx.setService("n1", upResource)
+	fx.measure(49, 0, cluster.Outage{AtAgentStart: true})
+	fx.run(time.Minute)
+	if got := fx.outage().Downtime.Total(fx.view.Wall); got != 49*time.Second {
+		t.Errorf("the downtime is %v", got)
+	}
+}
+
 // A standby that fails every 30 seconds for an hour must not flood the receivers.
 func TestFlappingStandbyIsDamped(t *testing.T) {
 	fx := newIncidentFixture(t)
