@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"math"
 	"os"
+	"path/filepath"
 	"slices"
 	"time"
 
@@ -19,6 +20,7 @@ import (
 	"hacluster/internal/config"
 	"hacluster/internal/core/cluster"
 	"hacluster/internal/manage/api"
+	"hacluster/internal/manage/lifecycle"
 	"hacluster/internal/peer/identity"
 	"hacluster/internal/peer/pki"
 )
@@ -212,9 +214,7 @@ func (e *env) connect() (*api.Client, error) {
 		switch {
 		case err == nil:
 			path = n.Socket
-			if id, err := identity.Load(n.DataDir); err == nil && id.SupersededBy != "" {
-				noAgentHint = id.CheckNotSuperseded().Error()
-			}
+			noAgentHint = explainStoppedAgent(e.Config, n.DataDir)
 		case e.ConfigIsExplicit: // The default socket could belong to another cluster's agent.
 			return nil, err
 		default: // The user may not read had.toml, or this machine has none.
@@ -228,6 +228,21 @@ func (e *env) connect() (*api.Client, error) {
 	e.client = api.NewSocketClient(path)
 	e.client.NoAgentHint = noAgentHint
 	return e.client, nil
+}
+
+// explainStoppedAgent returns advice if the data directory shows that the agent refuses to start, and "" otherwise.
+func explainStoppedAgent(configFile, dataDir string) string {
+	id, err := identity.Load(dataDir)
+	if err != nil {
+		return ""
+	}
+	if record, isCopy := identity.LoadCopy(dataDir, id); isCopy {
+		return record.Advice(id.Name, dataDir, filepath.Dir(configFile), lifecycle.ServiceName(configFile))
+	}
+	if err := id.CheckNotSuperseded(); err != nil {
+		return err.Error()
+	}
+	return ""
 }
 
 func (e *env) close() {

@@ -125,7 +125,7 @@ func (cmd *runCommand) runAgent(ctx context.Context, cfg config.Node, parent *su
 		select {
 		case err := <-ended:
 			// A restart would fail again.
-			if errors.Is(err, raft.ErrNewerVersion) || errors.Is(err, identity.ErrSuperseded) {
+			if errors.Is(err, raft.ErrNewerVersion) || errors.Is(err, identity.ErrSuperseded) || errors.Is(err, identity.ErrCopy) {
 				err = configError{err}
 			}
 			return err
@@ -195,7 +195,7 @@ func (cmd *runCommand) openNode(cfg config.Node, parent *supervisor.Client, log 
 // needsAdministrator reports whether err is a problem with the node's files that would recur at every start.
 func needsAdministrator(err error) bool {
 	permanent := []error{identity.ErrWiped, identity.ErrMismatch, identity.ErrNotMember, identity.ErrIncarnation,
-		identity.ErrDamaged, identity.ErrSuperseded, raft.ErrDamaged, raft.ErrWiped, raft.ErrNewerVersion}
+		identity.ErrDamaged, identity.ErrSuperseded, identity.ErrCopy, raft.ErrDamaged, raft.ErrWiped, raft.ErrNewerVersion}
 	return slices.ContainsFunc(permanent, func(target error) bool { return errors.Is(err, target) })
 }
 

@@ -18,6 +18,9 @@ func membershipReminder(file string) string {
 	if err != nil {
 		return ""
 	}
+	if _, isCopy := identity.LoadCopy(n.DataDir, id); isCopy {
+		return "" // The node is another machine, which must stay in the cluster.
+	}
 	return fmt.Sprintf("%[1]s may still be a node of cluster %[2]s. Run `hactl status` on another node.\n"+
 		"If %[1]s is down and you will neither reinstall nor replace it, run on the other node: hactl node remove "+
 		"%[1]s\nIf the cluster has lost quorum without %[1]s, all groups are down. "+

@@ -280,12 +280,22 @@ func (n *Node) withHistory(next http.Handler) http.Handler {
 // diverged distinguishes a diverged history from a forced quorum.
 func (n *Node) stopSuperseded(by string, diverged bool) {
 	n.log.Error("the cluster continued without this node; stopping all groups", "member", by)
-	n.leases.Revoke()
-	n.vips.releaseAll()
-	supervisor.KillAll(n.deadline.exclusiveResources(), 0, n.log)
+	n.revokeGroups()
 	id := n.id
 	id.SupersededBy, id.Diverged = by, diverged
 	n.logError("failed to record that this node must rejoin", identity.Save(n.cfg.DataDir, id))
+	n.failWhenStopped(id.CheckNotSuperseded())
+}
+
+// revokeGroups permanently ends this process's lease, removes its virtual IPs and kills its exclusive resources.
+func (n *Node) revokeGroups() {
+	n.leases.Revoke()
+	n.vips.releaseAll()
+	supervisor.KillAll(n.deadline.exclusiveResources(), 0, n.log)
+}
+
+// failWhenStopped follows revokeGroups. It waits until the remaining resources have stopped, and makes Run return err.
+func (n *Node) failWhenStopped(err error) {
 	ctx, cancel := context.WithTimeout(n.ctx, supersededStopTimeout)
 	defer cancel()
 	for holdsGroups(n.leases.Report()) {
@@ -293,5 +303,5 @@ func (n *Node) stopSuperseded(by string, diverged bool) {
 			break
 		}
 	}
-	n.fail(id.CheckNotSuperseded())
+	n.fail(err)
 }

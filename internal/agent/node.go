@@ -123,6 +123,7 @@ type Node struct {
 	// Monitors, which mainly contribute to this node's report.
 	disk         *diskMonitor
 	links        *members.LinkMonitor
+	copies       *members.CopyDetector
 	outside      *outside.Monitor
 	clientNet    *clientNetworkMonitor
 	resolution   *resolutionMonitor

@@ -60,6 +60,9 @@ func (n *Node) open() (err error) {
 	if err := n.openNetwork(); err != nil {
 		return err
 	}
+	if err := n.directory.CheckCopyRecord(); err != nil {
+		return err
+	}
 	if n.stack, err = n.opts.openStack(n.log); err != nil {
 		return fmt.Errorf("opening the virtual IP manager: %w", err)
 	}
@@ -78,6 +81,9 @@ func (n *Node) open() (err error) {
 	}
 	n.buildReconciler()
 	if err := n.openRaft(); err != nil {
+		return err
+	}
+	if err := n.openCopyDetector(); err != nil {
 		return err
 	}
 
@@ -150,6 +156,7 @@ func (n *Node) buildLeases() {
 		Alternates:     n.network.Alternates,
 		Router:         n.network,
 		Pauses:         n.pauses,
+		Machine:        n.directory.DescribeMachine(),
 		Waker:          n.waker,
 	})
 	saveTiming := func(ctx context.Context) { n.timing.Run(ctx, n.leases) }
@@ -369,6 +376,28 @@ func (n *Node) openRaft() error {
 		return fsutil.WritePrivateFile(filepath.Join(dir, startedFile), []byte(time.Now().Format(time.RFC3339)+"\n"))
 	}
 	return nil
+}
+
+// openCopyDetector returns an error if this machine is a copy of a running node, and otherwise keeps checking that.
+func (n *Node) openCopyDetector() error {
+	n.copies = &members.CopyDetector{Network: n.network, Process: n.leases.Process, Clock: n.clock, OnCopy: func() {
+		n.vips.announceAgain() // The copy may have announced them.
+		n.waker.Wake()
+	}}
+	n.copies.RegisterHandlers(&n.network.Server)
+	n.addLoops(func(ctx context.Context) {
+		if err := n.copies.Watch(ctx); err != nil {
+			n.log.Error("another machine is running as this node; stopping all groups")
+			n.revokeGroups()
+			n.failWhenStopped(err)
+		}
+	})
+
+	// A restarted agent must not wait for the check, because the lease of the previous process is running out (L3).
+	if !n.leases.InheritedExpiry().IsZero() {
+		return nil
+	}
+	return n.copies.Check(n.ctx)
 }
 
 // buildDeployer creates the component that receives and installs the files of deployments.

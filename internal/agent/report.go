@@ -45,6 +45,7 @@ func (n *Node) conditions() []incident.Condition {
 		n.disk.Conditions(),
 		n.resolution.Conditions(),
 		n.keys.Conditions(),
+		n.copies.Conditions(),
 		n.network.Redundancy.Conditions(),
 		n.drift.guard.Conditions(),
 		n.balancers.NodeConditions(),

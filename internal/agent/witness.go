@@ -33,6 +33,7 @@ func withWitnessSanitizing(isWitness func(node string) bool, next heartbeatHandl
 func sanitizeWitnessHeartbeat(witness string, hb heartbeat.Heartbeat) heartbeat.Heartbeat {
 	// The record of a takeover quotes every entry, so duplicates could inflate it.
 	hb.Expired = slices.Compact(slices.Sorted(slices.Values(hb.Expired)))
+	hb.Machine = text.Abbreviate(hb.Machine, maxWitnessTextBytes)
 	if hb.Report != nil {
 		r := dropMemberOnlyFields(*hb.Report)
 		r.Conditions = sanitizeWitnessConditions(witness, r.Conditions)

@@ -43,6 +43,9 @@ const ConsolePort = 7403
 
 // Options configures a test cluster. The zero value is valid.
 type Options struct {
+	// SpareMachine names a further machine on the network. It is not booted, and is not a node of the cluster.
+	SpareMachine string
+
 	Name        string   // Name of the cluster. The default is "drill".
 	Members     []string // Names of all nodes. The default is Nodes.
 	Timing      string   // Timing profile. StartCluster defaults to "lan".
@@ -116,7 +119,11 @@ func newCluster(ctx context.Context, o Options) (c *Cluster, err error) {
 	if o.StorageNetwork {
 		networks = 2
 	}
-	if c.Lab, err = lab.New(ctx, lab.Options{Name: "e2e", Nodes: c.nodeNames, Client: true, IPv6: o.IPv6,
+	machines := c.nodeNames
+	if o.SpareMachine != "" {
+		machines = append(slices.Clone(machines), o.SpareMachine)
+	}
+	if c.Lab, err = lab.New(ctx, lab.Options{Name: "e2e", Nodes: machines, Client: true, IPv6: o.IPv6,
 		Networks: networks}); err != nil {
 		return nil, err
 	}

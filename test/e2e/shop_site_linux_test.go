@@ -73,8 +73,9 @@ type shopOptions struct {
 	Distributable bool   // The application allows session replication.
 	ProtectFlags  string // Additional arguments of hactl protect.
 
-	Package   string // See siteOptions.
-	NoWitness bool
+	Package      string // See siteOptions.
+	NoWitness    bool
+	SpareMachine string
 
 	// Prepare is called when the files are installed on both members, before the services start.
 	Prepare func(*shopSite)
@@ -148,7 +149,7 @@ type shopView struct {
 func newShopSite(t *testing.T, o shopOptions) *shopSite {
 	t.Helper()
 	o.Layout = cmp.Or(o.Layout, layoutDebian)
-	site := newEmptySite(t, siteOptions{Cold: !o.Hot, Package: o.Package, NoWitness: o.NoWitness})
+	site := newEmptySite(t, siteOptions{Cold: !o.Hot, Package: o.Package, NoWitness: o.NoWitness, SpareMachine: o.SpareMachine})
 	s := &shopSite{tomcatSite: site, shopOptions: o, replaced: map[string]fileSet{}}
 
 	units := o.Layout.Unit

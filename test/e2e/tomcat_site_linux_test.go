@@ -42,6 +42,7 @@ type siteOptions struct {
 	Networks     int    // The default is 1. The client and the virtual IP are on network 0.
 	Package      string // Path of a .deb that the nodes install. By default, they get the programs of this source tree.
 	NoWitness    bool   // The cluster consists of the two members.
+	SpareMachine string // See Options.
 
 	// Prepare is called when the agents run and the application is installed, before the configuration is applied.
 	Prepare func(*tomcatSite)
@@ -91,7 +92,7 @@ func newEmptySite(t *testing.T, o siteOptions) *tomcatSite {
 
 	// Cold keeps setUpNode from starting a Tomcat before the application is installed.
 	s := &tomcatSite{options: o, fixture: newSystemdFixture(t,
-		Options{OnlyBoot: true, Cold: true, Networks: o.Networks, Members: nodes, Package: o.Package})}
+		Options{OnlyBoot: true, Cold: true, Networks: o.Networks, Members: nodes, Package: o.Package, SpareMachine: o.SpareMachine})}
 	for _, node := range nodes {
 		s.must(s.setUpNode(s.ctx, node))
 	}

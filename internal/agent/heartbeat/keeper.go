@@ -32,6 +32,7 @@ const abandonedTickInterval = 2 * time.Second
 type Config struct {
 	Ctx            context.Context // cancels the heartbeats in flight when the agent stops
 	Name           string
+	Machine        string    // optional: describes this machine in the alert about a duplicate node
 	StartedAt      time.Time // when this process started, by Clock
 	Clock          clock.Clock
 	Suspend        *clock.SuspendDetector // must not be shared, because each suspend is reported only once

@@ -26,6 +26,8 @@ type processHistory struct {
 	// reinstated means that the current process had been replaced, and has proven that it is still running.
 	reinstated  bool
 	duplicateAt time.Time // when two processes were last proven to run at the same time
+	// currentMachine is the Heartbeat.Machine of a reinstated process, and otherMachine is that of its duplicate.
+	currentMachine, otherMachine string
 }
 
 // observe processes a heartbeat and reports whether its sender is the current process afterwards. currentIsSilent
@@ -43,12 +45,13 @@ func (h *processHistory) observe(hb Heartbeat, now time.Time, currentIsSilent bo
 		return false
 	}
 	if h.reinstated {
-		h.duplicateAt = now
+		h.duplicateAt, h.otherMachine = now, hb.Machine
 	}
 	// The original machine is usually running before its clone is, so the older process is preferred.
 	if currentIsSilent || position < slices.Index(h.seen, h.current) {
 		h.makeCurrent(hb.Process)
 		h.reinstated = true
+		h.currentMachine, h.otherMachine = hb.Machine, h.currentMachine
 		return true
 	}
 	h.challenges[hb.Process] = newChallenge() // Each proof counts once.
@@ -107,9 +110,15 @@ func (r *Reports) Conditions() (out []incident.Condition) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, node := range slices.Sorted(maps.Keys(r.processes)) {
-		if r.processes[node].isDuplicated(r.clock()) {
-			out = append(out, incident.New(catalog.DuplicateNode, incident.Subject{Node: node}))
+		h := r.processes[node]
+		if !h.isDuplicated(r.clock()) {
+			continue
 		}
+		var machines string
+		if h.currentMachine != "" && h.otherMachine != "" { // Version 2.1 does not describe its machine.
+			machines = min(h.currentMachine, h.otherMachine) + " and " + max(h.currentMachine, h.otherMachine)
+		}
+		out = append(out, incident.New(catalog.DuplicateNode, incident.Subject{Node: node}, "machines", machines))
 	}
 	return out
 }

@@ -16,7 +16,7 @@ type fakeProcess struct {
 // next returns the next heartbeat without delivering it.
 func (p *fakeProcess) next() Heartbeat {
 	p.number++
-	hb := Heartbeat{Echo: p.echo}
+	hb := Heartbeat{Echo: p.echo, Machine: p.id}
 	hb.Process, hb.Number = p.id, p.number
 	return hb
 }
@@ -56,7 +56,8 @@ func TestCloneIsDetectedAndDoesNotDisplaceOriginal(t *testing.T) {
 	v.run(time.Second, original)
 	v.run(time.Second, original, clone)
 	v.expect(t, "both run", "original", true)
-	if c := v.Conditions(); len(c) != 1 || c[0].Code != catalog.DuplicateNode || c[0].Subject.Node != "b" {
+	if c := v.Conditions(); len(c) != 1 || c[0].Code != catalog.DuplicateNode || c[0].Subject.Node != "b" ||
+		c[0].Args["machines"] != "clone and original" {
 		t.Errorf("conditions %+v", c)
 	}
 	v.run(duplicateHoldTime, original)

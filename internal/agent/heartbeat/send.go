@@ -28,6 +28,8 @@ type Heartbeat struct {
 	Running time.Duration `json:"running_ns"`
 	// Echo repeats the latest Answer.Challenge of the receiver.
 	Echo uint64 `json:"echo,omitempty"`
+	// Machine describes the sender's machine for administrators. It is sent only together with Echo.
+	Machine string `json:"machine,omitempty"`
 }
 
 // Answer is a voter's answer to a heartbeat.
@@ -120,7 +122,9 @@ func (k *Keeper) send(links *transport.Client, voter, route string, hb Heartbeat
 		report := k.sender.report
 		hb.Report = &report
 	}
-	hb.Echo = to.challenge
+	if to.challenge != 0 {
+		hb.Echo, hb.Machine = to.challenge, k.cfg.Machine
+	}
 	k.sender.inFlight.Go(func() {
 		defer func() { <-to.slots }()
 		a, err := transport.Call(k.cfg.Ctx, links, route, RPC, hb, k.cfg.Timing().Suspect)

@@ -38,6 +38,8 @@ type Directory struct {
 	hosts  *transport.HostCache
 	raft   atomic.Pointer[raft.Raft] // nil until SetRaft; connections may arrive before that
 	gossip atomic.Pointer[gossip.Membership]
+
+	lastHeld atomic.Pointer[[]netip.Addr] // see identity.Peers.Held
 }
 
 // OpenDirectory loads the saved peer list. A damaged list is treated as empty: the log also has the nodes,
@@ -48,6 +50,7 @@ func OpenDirectory(cfg config.Node, id identity.Identity, log *slog.Logger) *Dir
 		log.Warn("failed to load the saved list of nodes; ignoring it", "err", err)
 	}
 	d := &Directory{cfg: cfg, id: id, log: log, saved: saved, hosts: transport.NewHostCache(saved.IPs)}
+	d.lastHeld.Store(&saved.Held)
 	for _, text := range cfg.Addresses {
 		if a, err := netip.ParseAddr(text); err == nil {
 			d.IPs = append(d.IPs, a.Unmap().WithZone(""))
@@ -222,8 +225,7 @@ func (d *Directory) IsClusterAddress(a netip.Addr) bool {
 	for _, nodes := range []map[string]cluster.NodeState{d.State().Nodes, d.saved.Nodes} {
 		for _, node := range nodes {
 			for _, text := range node.Addresses {
-				at, err := netip.ParseAddrPort(cmp.Or(d.hosts.IP(text), text))
-				if err == nil && at.Addr().Unmap().WithZone("") == a {
+				if ip := d.ipOf(text); ip.IsValid() && ip == a {
 					return true
 				}
 			}
@@ -242,8 +244,9 @@ func (d *Directory) PersistPeers(ctx context.Context) {
 		changed := r.Changed()
 		st := r.State()
 		next := d.peers(st)
-		same := reflect.DeepEqual(next.Nodes, last.Nodes) && maps.Equal(next.IPs, last.IPs)
+		same := reflect.DeepEqual(next.Nodes, last.Nodes) && maps.Equal(next.IPs, last.IPs) && slices.Equal(next.Held, last.Held)
 		if st.Index >= d.saved.Index && len(next.Nodes) > 0 && !same {
+			d.lastHeld.Store(&next.Held)
 			if err := identity.SavePeers(d.cfg.DataDir, next); err != nil {
 				d.log.Warn("failed to save the list of nodes; it will be retried at the next change", "err", err)
 			} else {
@@ -262,6 +265,9 @@ func (d *Directory) PersistPeers(ctx context.Context) {
 func (d *Directory) peers(st cluster.State) identity.Peers {
 	next := identity.Peers{Index: st.Index, Nodes: maps.Clone(st.Nodes), IPs: map[string]string{}}
 	delete(next.Nodes, d.id.Name)
+	if next.Held = d.heldIPs(st); next.Held == nil {
+		next.Held = *d.lastHeld.Load()
+	}
 	addresses := d.localAddresses()
 	for name, node := range next.Nodes {
 		node.Lost, node.Admin = false, "" // a change of status should not cause a write

@@ -9,6 +9,7 @@ import (
 
 func TestFrozenFormats(t *testing.T) {
 	frozen.JSON[keyring](t, "file-pending-keys")
+	frozenrpc.Check(t, originalRPC)
 	frozenrpc.Check(t, linksRPC)
 	frozenrpc.Check(t, helloRPC)
 	frozenrpc.Check(t, addressesRPC)

@@ -145,7 +145,8 @@ var NodeAddressMissing = incidentKind(Kind{
 	Summary:  "node {node} has lost its address {addresses}",
 	Resolved: "the address {addresses} is no longer missing on node {node}",
 	Cause:    "No interface has the address {addresses}, which the other nodes use to connect to this node.",
-	Remedy: "Restore the address. If it was changed on purpose and the other nodes have quorum, update `addresses` in had.toml " +
+	Remedy: "Is the machine a copy of {node}, such as a clone for a test? Then disconnect the copy from the network. " +
+		"Otherwise restore the address. If it was changed on purpose and the other nodes have quorum, update `addresses` in had.toml " +
 		"and restart had instead.",
 	NotifyAfter: time.Minute, ResolveAfter: recheckTime, OnWitness: true, ExpectedInMaintenance: true,
 })

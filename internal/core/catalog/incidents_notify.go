@@ -41,12 +41,15 @@ var NotificationNotSetUp = incidentKind(Kind{
 var DuplicateNode = incidentKind(Kind{
 	Code: "duplicate-node", EventID: 2600, Severity: Critical, Category: CategoryConflict,
 	Description: "Two agents with the same name and key are running at the same time. This happens when a clone or a " +
-		"restored backup of a node is connected to the network. The cluster cannot prevent a split brain between the " +
-		"two machines: both may use the virtual IP and run an exclusive service.",
-	Summary:  "two machines are running as node {node}",
+		"restored backup of a node is connected to the network. If only one machine has the addresses of the node, had " +
+		"stops on the other machine and does not start there again. Otherwise both machines may use the virtual IP and " +
+		"run an exclusive service.",
+	Summary:  "two machines are running as node {node}[[: {machines}]]",
 	Resolved: "only one machine is running as node {node} again",
-	Cause:    "Two agents send heartbeats with the identity of {node}. One of the machines is probably a clone or a restored backup.",
-	Remedy: "Power off the copy, or disconnect it from the network. Before you connect it again, disable the had " +
-		"service and the clustered services on it. If {node} owned a group, check the data of its services.",
-	ResolveAfter: 30 * time.Second,
+	Cause: "Two agents have the identity of {node}. One of the machines is probably a clone or a restored backup." +
+		"[[ The machine {copy} does not have the addresses of {node}, so had has stopped there.]]",
+	Remedy: "[[Run `hactl status` on {copy} for instructions. ]]If had is still running on the copy, disconnect the copy from the " +
+		"network. Before you connect it again, disable the had service and the clustered services on it. If {node} owned a group, " +
+		"check the data of its services.",
+	ResolveAfter: 30 * time.Second, OnWitness: true,
 })

@@ -19,5 +19,6 @@ func TestFrozenIdentity(t *testing.T) {
 
 func TestFrozenFormats(t *testing.T) {
 	frozen.JSON[Bootstrap](t, "file-bootstrap")
+	frozen.JSON[Copy](t, "file-copy")
 	frozen.JSON[Peers](t, "file-peers")
 }

@@ -11,6 +11,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"strings"
@@ -89,6 +90,8 @@ type Peers struct {
 	Nodes map[string]cluster.NodeState `json:"nodes"` // by name
 	// IPs maps each hostname:port, including this node's, to its last known IP:port.
 	IPs map[string]string `json:"ips,omitempty"`
+	// Held lists this node's recorded addresses as of the last time that this machine had all of them.
+	Held []netip.Addr `json:"held,omitempty"`
 }
 
 // Load reads the identity. The error wraps fs.ErrNotExist when there is none.
