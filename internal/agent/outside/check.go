@@ -202,15 +202,23 @@ func (c check) run(ctx context.Context, send sendFunc) (result health.Result, en
 		result = health.Result{Outcome: health.Wrong, Err: &tls.CertificateVerificationError{Err: expired}}
 	}
 
-	endpoint = net.JoinHostPort(p.TargetHost(), strconv.Itoa(p.TargetPort()))
 	if c.id.node != "" {
-		return result, endpoint
+		return result, targetOf(p)
 	}
+	return result, serviceEndpoint(p)
+}
+
+func targetOf(p health.Spec) string {
+	return net.JoinHostPort(p.TargetHost(), strconv.Itoa(p.TargetPort()))
+}
+
+// serviceEndpoint returns the value of cluster.Observation.Endpoint for a probe of the service address.
+func serviceEndpoint(p health.Spec) string {
 	if p.URL == "" {
-		return result, string(p.Kind) + "://" + endpoint
+		return string(p.Kind) + "://" + targetOf(p)
 	}
-	endpoint, _, _ = strings.Cut(p.URL, "?")
-	return result, endpoint
+	endpoint, _, _ := strings.Cut(p.URL, "?")
+	return endpoint
 }
 
 // classifyError returns why a check has received no response, or zero.

@@ -14,11 +14,11 @@ import (
 	"hacluster/vip/conns"
 )
 
-// The checks from outside can be wrong: a firewall may admit only the load balancer. While they fail, the owner
-// therefore watches whether clients still connect.
+// The checks from outside can be wrong: a firewall may admit only the load balancer. While they fail, and after
+// a planned move, the owner therefore watches whether clients still connect.
 
-// newClientPeriod is how long one connection counts. It can be long, because a watch begins after the checks have
-// begun to fail, and ignores the connections that exist by then.
+// newClientPeriod is how long one connection counts. It can be long, because a watch ignores the connections from before
+// the failure of the checks or the move.
 const newClientPeriod = 5 * time.Minute
 
 // isAdminPort reports whether a port is for remote administration. An administrator who logs in through the virtual IP to
@@ -56,12 +56,31 @@ func (l *loop) watchClients(ctx context.Context, st cluster.State) {
 	l.watches = map[string]*clientWatch{}
 	for _, g := range *l.plannedProbes {
 		gs := st.Groups[g.group]
-		if gs.Owner != l.Node || len(g.service) == 0 || !l.mayChecksBeFailing(st, g.group) {
+		isOnTrial := gs.Recovery.Trial.From != "" && gs.Phase == cluster.PhaseOwned
+		if len(g.service) == 0 || st.Nodes[l.Node].Role == cluster.RoleWitness {
 			continue
 		}
+		if gs.Owner != l.Node {
+			l.noteLeftovers(g)
+			continue
+		}
+		leftovers := l.leftovers[g.group]
+		delete(l.leftovers, g.group)
+
+		// The trial may end before the first check has timed out, and the clients that it has seen must still count then.
 		w := previous[g.group]
+		awaitsResult := w != nil && slices.ContainsFunc(l.observationsOfOthers(st, g.group), func(o cluster.Observation) bool {
+			return o.Result == cluster.OutsidePending
+		})
+		if !isOnTrial && !awaitsResult && !l.mayChecksBeFailing(st, g.group) {
+			continue
+		}
 		if w == nil || w.epoch != gs.Epoch {
 			w = &clientWatch{epoch: gs.Epoch, nodes: l.nodeAddresses(ctx, st, g.group)}
+			// A load balancer reconnects in the first moment after a move, and may then keep its connections for hours.
+			if isOnTrial {
+				w.known = leftovers
+			}
 		}
 		l.watches[g.group] = w
 
@@ -79,6 +98,21 @@ func (l *loop) watchClients(ctx context.Context, st cluster.State) {
 	}
 }
 
+// noteLeftovers lists once which connections remain from the time when this node owned a group. They say nothing about the
+// clients if the group returns soon.
+func (l *loop) noteLeftovers(g groupProbes) {
+	if l.leftovers[g.group] != nil {
+		return
+	}
+	var w clientWatch
+	current, _ := l.Connections(g.virtualIPs) // After an error, leftovers count as clients, which causes no move.
+	w.record(current, time.Now())
+	if l.leftovers == nil {
+		l.leftovers = map[string]map[conns.Conn]bool{}
+	}
+	l.leftovers[g.group] = w.known
+}
+
 func (w *clientWatch) record(current []conns.Conn, now time.Time) {
 	known := make(map[conns.Conn]bool, len(current))
 	for _, c := range current {
@@ -94,12 +128,9 @@ func (w *clientWatch) record(current []conns.Conn, now time.Time) {
 // mayChecksBeFailing reports whether another node's check of a group's service address has stopped passing. Only voters
 // receive reports, so any other node has to assume that.
 func (l *loop) mayChecksBeFailing(st cluster.State, group string) bool {
-	for name, node := range st.Nodes {
-		for _, o := range l.ReportOf(name).Outside[group] {
-			isFailing := o.Result == cluster.OutsideFailing || o.Result == cluster.OutsideFailed
-			if isFailing && o.Node == "" && o.Epoch == st.Groups[group].Epoch && !node.Lost {
-				return true
-			}
+	for _, o := range l.observationsOfOthers(st, group) {
+		if o.Result == cluster.OutsideFailing || o.Result == cluster.OutsideFailed {
+			return true
 		}
 	}
 	return !slices.Contains(st.Voters.Names, l.Node)

@@ -58,3 +58,33 @@ func TestOwnerWatchesClientsOnlyWhileChecksFail(t *testing.T) {
 		}
 	})
 }
+
+// A load balancer reconnects before the new owner has looked, and keeps that connection.
+func TestClientsOfAPlannedMove(t *testing.T) {
+	connection := func(from string) conns.Conn {
+		return conns.Conn{Local: netip.MustParseAddrPort("10.0.0.5:8080"), Remote: netip.MustParseAddrPort(from)}
+	}
+	leftover, fresh := connection("10.9.0.1:1"), connection("10.9.0.1:2")
+	for want, afterMove := range map[bool][]conns.Conn{false: {leftover}, true: {leftover, fresh}} {
+		st := cluster.State{Groups: map[string]cluster.GroupState{"web": {Owner: "b"}}, Nodes: map[string]cluster.NodeState{"b": {}}}
+		st.Voters.Names = []string{"a"}
+		open := []conns.Conn{leftover}
+		l := loop{plannedProbes: &[]groupProbes{{group: "web", service: []health.Spec{{}}}}, Monitor: &Monitor{
+			Node:     "a",
+			OnChange: func() {},
+			ReportOf: func(string) cluster.Report {
+				return cluster.Report{Outside: map[string][]cluster.Observation{"web": {{Result: cluster.OutsidePending, Epoch: 1}}}}
+			},
+			Connections: func([]netip.Addr) ([]conns.Conn, error) { return open, nil },
+		}}
+		l.watchClients(t.Context(), st)
+
+		open = afterMove
+		for _, trial := range []cluster.Trial{{From: "b"}, {}} {
+			st.Groups["web"] = cluster.GroupState{Owner: "a", Epoch: 1, Phase: cluster.PhaseOwned, Recovery: cluster.Recovery{Trial: trial}}
+			if l.watchClients(t.Context(), st); l.HasNewClients("web") != want {
+				t.Errorf("connections %v, trial %+v: want %t", afterMove, trial, want)
+			}
+		}
+	}
+}

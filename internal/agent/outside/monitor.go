@@ -80,6 +80,11 @@ type trackedCheck struct {
 	hasPassed bool      // at any time since this agent started
 	endpoint  string
 
+	// worked means that the service address was reachable when last known, apart from the planned move on trial.
+	worked bool
+	// isOnTrial means that a planned move can still be undone, and isRecheck is cluster.Observation.IsRecheck.
+	isOnTrial, isRecheck bool
+
 	result       cluster.OutsideResult // empty while the check is not wanted
 	passingSince time.Time
 	failingSince time.Time
@@ -107,10 +112,11 @@ func (c *trackedCheck) record(r health.Result, now time.Time, failAfter time.Dur
 			c.passingSince = now
 		}
 		c.result, c.hasPassed, c.failures = cluster.OutsidePassed, true, 0
+		c.worked, c.isRecheck = true, false
 	case !outcome.Failed() && !hasLostName:
 		c.result, c.failures = cluster.OutsideSkipped, 0
-	case !c.hasPassed:
-		c.result = cluster.OutsideNeverPassed
+	case !c.hasPassed && !c.isRecheck:
+		c.result, c.failures = cluster.OutsideNeverPassed, 0
 	default:
 		if c.failures == 0 {
 			c.failingSince, c.firstLatency, c.gotResponse = now, r.Latency, false
@@ -125,6 +131,11 @@ func (c *trackedCheck) record(r health.Result, now time.Time, failAfter time.Dur
 			c.result = cluster.OutsideFailed
 		}
 	}
+
+	isUnreachable := c.result == cluster.OutsideFailed || c.result == cluster.OutsideNeverPassed
+	if isUnreachable && !c.isOnTrial {
+		c.worked = false
+	}
 }
 
 // completion is the outcome of one run of a check.
@@ -138,9 +149,10 @@ type completion struct {
 // loop is the state of Monitor.run.
 type loop struct {
 	*Monitor
-	checks  []*trackedCheck // ordered by group, and the service address first
-	running int
-	watches map[string]*clientWatch // by group
+	checks    []*trackedCheck // ordered by group, and the service address first
+	running   int
+	watches   map[string]*clientWatch        // by group
+	leftovers map[string]map[conns.Conn]bool // by group that another node owns; see noteLeftovers
 
 	plannedProbes *[]groupProbes // what checks was derived from
 	plannedIndex  uint64
@@ -159,6 +171,9 @@ func (m *Monitor) run(ctx context.Context, newSender func() sendFunc) {
 			return
 		case done := <-completions:
 			l.complete(done)
+			if done.check.isOnTrial { // An administrator is waiting.
+				l.publishObservations()
+			}
 		case <-ticker.C:
 			st := m.State()
 			l.plan(st)
@@ -218,8 +233,13 @@ func (l *loop) beginDueChecks(st cluster.State) (due []*trackedCheck) {
 		case c.id.node == "":
 			isWanted = isWanted && canCheckService(st, c.id.group, l.Node)
 			if c.epoch != gs.Epoch {
-				c.epoch = gs.Epoch
+				c.epoch, c.isRecheck = gs.Epoch, c.worked
 				c.reset("")
+			}
+			c.isOnTrial = gs.Recovery.Trial.From != ""
+			c.isRecheck = c.isRecheck && c.isOnTrial
+			if gs.Owner == l.Node {
+				l.learnFromOtherNodes(c, st)
 			}
 			isFailing[c.id.group] = isFailing[c.id.group] || c.failures > 0
 		case c.id.connects:
@@ -247,6 +267,33 @@ func (l *loop) beginDueChecks(st cluster.State) (due []*trackedCheck) {
 	return due
 }
 
+// learnFromOtherNodes updates trackedCheck.worked on the owner, which cannot make the check itself. Without a witness, it is
+// the only node that can check the next owner.
+func (l *loop) learnFromOtherNodes(c *trackedCheck, st cluster.State) {
+	var hasPassed, hasFailed bool
+	for _, o := range l.observationsOfOthers(st, c.id.group) {
+		// This node may never have been able to reach the other ports of the group.
+		isSameCheck := c.hasPassed || o.Endpoint == serviceEndpoint(c.probe)
+		hasPassed = hasPassed || o.Result == cluster.OutsidePassed && isSameCheck
+		hasFailed = hasFailed || o.Result == cluster.OutsideFailed || o.Result == cluster.OutsideNeverPassed
+	}
+	if hasPassed || hasFailed {
+		c.worked = hasPassed
+	}
+}
+
+// observationsOfOthers returns what the other nodes report about the service address of a group on its current owner.
+func (l *loop) observationsOfOthers(st cluster.State, group string) (all []cluster.Observation) {
+	for name, node := range st.Nodes {
+		for _, o := range l.ReportOf(name).Outside[group] {
+			if o.Node == "" && o.Epoch == st.Groups[group].Epoch && !node.Lost {
+				all = append(all, o)
+			}
+		}
+	}
+	return all
+}
+
 // canCheckService reports whether a check of a group's service address from a node would say something about the
 // network.
 func canCheckService(st cluster.State, group, node string) bool {
@@ -272,9 +319,16 @@ var significance = []cluster.OutsideResult{cluster.OutsideSkipped, cluster.Outsi
 
 // publishObservations combines the checks into one observation for each address.
 func (l *loop) publishObservations() {
+	isReached := map[string]bool{} // by group, whether a check of the service address passes
+	for _, c := range l.checks {
+		isReached[c.id.group] = isReached[c.id.group] || c.id.node == "" && c.result == cluster.OutsidePassed
+	}
+
 	byGroup := map[string][]cluster.Observation{}
 	for _, c := range l.checks {
-		if c.result == "" {
+		// A port that is closed on purpose must not delay the result after every move until its check has timed out.
+		isExpectedToFail := c.id.node == "" && c.result == cluster.OutsidePending && !c.hasPassed && !c.isRecheck
+		if c.result == "" || isExpectedToFail && isReached[c.id.group] {
 			continue
 		}
 		observations := byGroup[c.id.group]
@@ -299,10 +353,11 @@ func (c *trackedCheck) addTo(o *cluster.Observation) {
 		}
 		return
 	}
+	o.IsRecheck = o.IsRecheck || c.isRecheck
 	if slices.Index(significance, c.result) <= slices.Index(significance, o.Result) {
 		return
 	}
-	*o = cluster.Observation{Node: o.Node, Epoch: o.Epoch, Connects: o.Connects, Result: c.result, Endpoint: c.endpoint}
+	*o = cluster.Observation{Node: o.Node, Epoch: o.Epoch, Connects: o.Connects, IsRecheck: o.IsRecheck, Result: c.result, Endpoint: c.endpoint}
 	o.WrongResponse = c.result == cluster.OutsideFailed && c.gotResponse
 	if c.id.node != "" {
 		return

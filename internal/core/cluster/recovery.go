@@ -17,7 +17,8 @@ type Recovery struct {
 	Failures map[string]Failure `json:"failures,omitempty"`
 	// HasRun means that the cold services have worked on the current owner.
 	HasRun bool `json:"has_run,omitempty"`
-	// Trial is set from a planned move until the group has first worked on its next owner.
+	// Trial is set from a planned move until the group has first worked on its next owner, and the other nodes have
+	// checked it there.
 	Trial Trial `json:"trial,omitzero"`
 
 	// StepAt is the time of the latest move or restart of the owner. The counters determine the backoff.

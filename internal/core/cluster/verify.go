@@ -45,6 +45,9 @@ type Observation struct {
 	FailedAfter uint32 `json:"after,omitempty"`
 	// Epoch is the epoch of the group in which the service address was checked.
 	Epoch uint64 `json:"epoch,omitempty"`
+	// IsRecheck means that the service address passed just before the planned move that is on trial, and has not passed
+	// since. For the previous owner, which could not check itself, the results of the other nodes count.
+	IsRecheck bool `json:"recheck,omitempty"`
 	// Since is when the service address began to pass, in Unix seconds on the observer's clock. It is for display.
 	Since uint32 `json:"since,omitempty"`
 	// Connects means that the cluster port of Node accepts connections on the network of the virtual IP. A witness checks
@@ -119,6 +122,12 @@ func (o Observer) find(group, node string) Observation {
 	return Observation{}
 }
 
+// HasResult reports whether the observer has completed a check of the service address in an epoch of a group.
+func (o Observer) HasResult(group string, epoch uint64) bool {
+	observation := o.find(group, "")
+	return observation.Epoch == epoch && observation.Result != "" && observation.Result != OutsidePending
+}
+
 // reaches reports whether the observer has a working path to a node's own address.
 func (o Observer) reaches(group, node string) bool {
 	observation := o.find(group, node)
@@ -167,6 +176,9 @@ type Verification struct {
 	Why catalog.Message
 	// CutOff lists the nodes that cannot reach the group because their own network path is broken.
 	CutOff []string
+	// AwaitsRecheck means that a check which passed before a planned move may yet make the group Unreachable, and
+	// FailsRecheck that it has. See Observation.IsRecheck.
+	AwaitsRecheck, FailsRecheck bool
 
 	targets      []string // see JustifiesMoveTo
 	isIncomplete bool     // results that could show a failure are still missing
@@ -225,6 +237,8 @@ func Verify(g GroupPolicy, s *State, a Assessment, reports Reports, observers []
 	}
 	passed := byResult[OutsidePassed]
 
+	isRecheck := func(o Observer) bool { return o.find(g.Name, "").IsRecheck }
+
 	var failed, cutOff []Observer
 	for _, o := range byResult[OutsideFailed] {
 		isWitness := s.Nodes[o.Node].Role == RoleWitness
@@ -253,8 +267,8 @@ func Verify(g GroupPolicy, s *State, a Assessment, reports Reports, observers []
 		gotResponse := func(o Observer) bool { return o.find(g.Name, "").WrongResponse }
 		return Verification{State: Unreachable, By: observerNames(failed), Endpoint: failed[0].find(g.Name, "").Endpoint,
 			WrongResponse: slices.ContainsFunc(failed, gotResponse), Disputed: len(passed) > 0,
-			FailedAfter: min(time.Duration(failed[0].find(g.Name, "").FailedAfter)*time.Second, maxFailedAfter),
-			targets:     justifiedTargets(g, s, failed, observers)}
+			FailedAfter:  min(time.Duration(failed[0].find(g.Name, "").FailedAfter)*time.Second, maxFailedAfter),
+			FailsRecheck: slices.ContainsFunc(failed, isRecheck), targets: justifiedTargets(g, s, failed, observers)}
 	case !a.Availability.IsAvailable():
 		return notVerified(catalog.VerifyNotRunning)
 	}
@@ -291,6 +305,10 @@ func Verify(g GroupPolicy, s *State, a Assessment, reports Reports, observers []
 	default:
 		v = notVerified(catalog.VerifyNoObserver)
 	}
+	v.AwaitsRecheck = slices.ContainsFunc(slices.Concat(failing, byResult[OutsidePending]), func(o Observer) bool {
+		isOutvoted := len(passed) > 0 && s.Nodes[o.Node].Role != RoleWitness
+		return isRecheck(o) && !isOutvoted
+	})
 	v.isIncomplete = isAwaitingResult || hasNoObserver || isTooEarly
 	return v
 }

@@ -85,7 +85,7 @@ func (p *planner) nextStep() step {
 
 	// Rule 2. A planned move has made things worse.
 	if from := record.Trial.From; from != "" && p.placer.mayReturnTo(p.group, from) {
-		if worst.health == cluster.HealthDead {
+		if worst.health == cluster.HealthDead || p.hasLostAccess() {
 			return step{rule: cluster.CauseRollback, node: from, fault: worst}
 		}
 		if f, found := p.findNewProbeFailure(); found {

@@ -216,8 +216,9 @@ func (p *planner) observeStart() {
 	}
 	if record.Trial.From != "" {
 		_, isWorse := p.findNewProbeFailure()
-		isWorse = isWorse && p.waitSince(p.state.Since, trialTimeout) > 0
-		if !isWorse && !cluster.AssessNode(*p.group, p.state, p.owner, p.report).AwaitsAnnounce {
+		isUndecided := isWorse || p.hasLostAccess() || p.awaitsAccessCheck()
+		isUndecided = isUndecided && p.waitSince(p.state.Since, trialTimeout) > 0
+		if !isUndecided && !cluster.AssessNode(*p.group, p.state, p.owner, p.report).AwaitsAnnounce {
 			record.Trial = cluster.Trial{}
 		}
 	}
@@ -417,6 +418,7 @@ const (
 	timerStarting                           // the node is starting a service that is ready elsewhere
 	timerFailing                            // a service fails its probes on the node
 	timerWorse                              // the node fails a probe that passed before a planned move
+	timerArrived                            // the group works on the node after a planned move, and other nodes can check it
 	timerCutOff                             // the node reaches a dependency that the owner lacks
 	timerNeeded                             // the node is a stopped standby of a group that serves nobody
 	timerDeployed                           // the node fails a check with the files of a deployment

@@ -2,14 +2,63 @@ package scheduler
 
 import (
 	"slices"
+	"time"
 
 	"hacluster/internal/core/catalog"
 	"hacluster/internal/core/cluster"
 )
 
+// firstResultTimeout is how long a planned move waits for the other nodes if nothing suggests that clients are shut out.
+const firstResultTimeout = 5 * time.Second
+
 // verify combines the checks that other nodes have made of a group. a is the group's assessment.
 func (s *Snapshot) verify(g *cluster.GroupPolicy, a cluster.Assessment) cluster.Verification {
 	return cluster.Verify(*g, &s.State, a, s, s.observers)
+}
+
+// hasLostAccess reports whether the planned move on trial has shut out the clients: a check from another node passed
+// before the move and has now failed, and no client connects.
+func (p *planner) hasLostAccess() bool {
+	return p.verification.FailsRecheck && p.verification.JustifiesMoveTo(p.record.Trial.From) && p.hasSeenNoClient()
+}
+
+// hasSeenNoClient reports whether the owner would see clients that connect, and has seen none. After an announce command,
+// clients and nodes may use the previous route or DNS record for any length of time.
+func (p *planner) hasSeenNoClient() bool {
+	hasVirtualIP := slices.ContainsFunc(p.group.Resources, func(res cluster.ResourcePolicy) bool { return res.Address })
+	return hasVirtualIP && !p.group.Announce.IsSet() && !p.report.HasNewClients
+}
+
+// awaitsAccessCheck reports whether the planned move on trial, which works on its owner, waits for the other nodes.
+func (p *planner) awaitsAccessCheck() bool {
+	if !p.group.HasOutsideCheck {
+		return false
+	}
+	isVerified := p.verification.State == cluster.Verified
+
+	// The previous owner cannot check the virtual IP while it has connections to that address.
+	if p.state.Drain != nil && !isVerified {
+		return true
+	}
+
+	// A check has failed after three attempts, each of which may take as long as a tolerated pause.
+	if p.verification.AwaitsRecheck {
+		limit := firstResultTimeout
+		if p.hasSeenNoClient() {
+			limit = unreachableDelay + 3*p.snap.Policy.PauseTolerance
+		}
+		return p.waitFor(timerArrived, p.owner, limit) > 0
+	}
+
+	// A witness may be in the network of the clients, so its result matters even if a member reaches the group.
+	lacksResult := slices.ContainsFunc(p.placer.candidates, func(c *candidate) bool {
+		matters := c.isWitness || c.name == p.record.Trial.From && !isVerified
+		hasResult := slices.ContainsFunc(p.snap.observers, func(o cluster.Observer) bool {
+			return o.Node == c.name && o.HasResult(p.group.Name, p.state.Epoch)
+		})
+		return matters && !hasResult && p.snap.IsReachable(c.name)
+	})
+	return lacksResult && p.waitFor(timerArrived, p.owner, firstResultTimeout) > 0
 }
 
 // unreachableStandbyReason explains why other nodes can no longer reach a hot standby that is ready by its own account.

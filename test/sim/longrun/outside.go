@@ -19,6 +19,8 @@ type outsideCheck struct {
 	epoch        uint64
 	hasPassed    bool
 	failingSince time.Duration // 0 if the latest check passed
+
+	worked, isRecheck bool // see the fields of the same names in package outside
 }
 
 // checkOutsideRepeatedly checks the virtual IP and the other members at every outsideInterval.
@@ -28,11 +30,23 @@ func (a *agent) checkOutsideRepeatedly() {
 	var all []cluster.Observation
 
 	isWanted := gs.Phase == cluster.PhaseOwned && gs.Owner != a.node.name && !p.state.IsGroupDown(groupName)
+	isOnTrial := gs.Recovery.Trial.From != ""
+	if vip.epoch != gs.Epoch {
+		vip.isRecheck = vip.worked
+	}
+	vip.isRecheck = vip.isRecheck && isOnTrial
 	if !isWanted || vip.epoch != gs.Epoch {
 		vip.epoch, vip.failingSince = gs.Epoch, 0
 	}
 	if isWanted {
-		all = append(all, a.checkOutside(vip, p.addressedServer()))
+		o := a.checkOutside(vip, p.addressedServer())
+		if o.Result == cluster.OutsidePassed || o.Result != cluster.OutsideFailing && !isOnTrial {
+			vip.worked, vip.isRecheck = o.Result == cluster.OutsidePassed, false
+		}
+		o.IsRecheck = vip.isRecheck
+		all = append(all, o)
+	} else if a.node.isOwner() && !isOnTrial {
+		vip.worked = slices.ContainsFunc(p.nodes, func(n *node) bool { return n != a.node && n.up && n.agent.outsideChecks[""].worked })
 	}
 
 	checksPath := a.node.role == cluster.RoleWitness && vip.failingSince != 0
@@ -58,7 +72,7 @@ func (a *agent) checkOutsideRepeatedly() {
 func (a *agent) watchClients() {
 	isFailing := func(n *node) bool { return n.up && n.agent.outsideChecks[""].failingSince != 0 }
 	switch n := a.node; {
-	case !n.isOwner() || !slices.ContainsFunc(a.pair.nodes, isFailing):
+	case !n.isOwner() || a.pair.group().Recovery.Trial.From == "" && !slices.ContainsFunc(a.pair.nodes, isFailing):
 		a.lastClientAt = 0
 	case n.hasVIP && n.process != nil && !n.has(portsClosed):
 		a.lastClientAt = a.pair.now
@@ -84,7 +98,8 @@ func (a *agent) checkOutside(c *outsideCheck, target *server) cluster.Observatio
 	case got == correct:
 		c.hasPassed, c.failingSince = true, 0
 		o.Result = cluster.OutsidePassed
-	case !c.hasPassed:
+	case !c.hasPassed && !c.isRecheck:
+		c.failingSince = 0
 		o.Result = cluster.OutsideNeverPassed
 	case c.failingSince == 0:
 		c.failingSince = now

@@ -167,6 +167,22 @@ func TestFirewallThatAdmitsClientsOnlyAlerts(t *testing.T) {
 	})
 }
 
+func TestPlannedMoveToClosedPortIsUndone(t *testing.T) {
+	hotAndCold(t, setup{}, func(t *testing.T, s setup) {
+		for _, work := range []fault{{switchover, first, 0, 0}, {drain, first, 0, hour}} {
+			o := play(t, s, 5*minute, fault{portsClosed, second, 0, hour}, work).endsOn("n1")
+			o.want(o.fired[string(cluster.CauseRollback)], "%s: the move was not undone", faultTable[work.kind].name)
+		}
+	})
+}
+
+func TestPlannedMoveStaysIfOnlyNodesAreShutOut(t *testing.T) {
+	hotAndCold(t, setup{}, func(t *testing.T, s setup) {
+		o := play(t, s, 20*minute, fault{nodesShutOut, second, 0, hour}, fault{switchover, first, 0, 0}).endsOn("n2")
+		o.want(o.moves == 1, "%d moves", o.moves)
+	})
+}
+
 func TestDatabaseOutageWithBadEditOnOwner(t *testing.T) {
 	for _, s := range []setup{{}, {deployNeedsDatabase: true}, {deployNeedsDatabase: true, namesDatabase: true}} {
 		hotAndCold(t, s, func(t *testing.T, s setup) {
