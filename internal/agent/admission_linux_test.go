@@ -363,10 +363,10 @@ func TestWitnessMayCallOnlyDeclaredMethods(t *testing.T) {
 	t.Parallel()
 	allowed := []string{
 		"heartbeat", "hello", "links", "may-stop", // to vote, and to keep its connections
-		"keys",                                        // to rotate its keys
-		"original",                                    // to find out whether it is a copy
-		"quorum-alert",                                // to send the alert only if no member does
-		"dependencies", "drift", "latency", "tomcats", // for `hactl validate`, `config drift` and `why` on the witness
+		"keys",                                                         // to rotate its keys
+		"original",                                                     // to find out whether it is a copy
+		"quorum-alert",                                                 // to send the alert only if no member does
+		"dependencies", "drift", "latency", "service-ports", "tomcats", // for `hactl validate`, `config drift` and `why` on the witness
 	}
 	samples, _ := filepath.Glob("../../test/frozen/testdata/*/rpc-*.json")
 	methods := map[string]bool{}

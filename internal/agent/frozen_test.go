@@ -19,5 +19,6 @@ func TestFrozenFormats(t *testing.T) {
 	frozenrpc.Check(t, mayStopRPC)
 	frozenrpc.Check(t, tomcatFactsRPC)
 	frozenrpc.Check(t, dependenciesRPC)
+	frozenrpc.Check(t, servicePortsRPC)
 	frozenrpc.Check(t, sessionRPC)
 }

@@ -128,8 +128,9 @@ func (n *Node) buildAPIServers() (full, join *api.Server) {
 		Lint: func(ctx context.Context) []tomcatlint.Finding {
 			dependencies := make(chan []tomcatlint.Finding)
 			go func() { dependencies <- n.lintDependencies(ctx) }()
-			found := append(linter.lint(ctx), n.lintData(ctx)...)
-			return append(found, <-dependencies...)
+			firewalls := make(chan []tomcatlint.Finding)
+			go func() { firewalls <- n.lintFirewalls(ctx) }()
+			return slices.Concat(linter.lint(ctx), n.lintData(ctx), <-dependencies, <-firewalls)
 		},
 		View:       n.backend.View,
 		Backup:     n.backend.Backup,

@@ -527,6 +527,7 @@ func (n *Node) registerHandlers() {
 			return struct{}{}, n.vips.tickles.Receive(from, l)
 		})
 	transport.Handle(server, dependenciesRPC, n.tryDependencies)
+	transport.Handle(server, servicePortsRPC, n.tryServicePorts)
 	registerLintHandlers(server, &n.services)
 	n.diagnostics.RegisterHandlers(server)
 }

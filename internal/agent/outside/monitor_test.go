@@ -7,16 +7,21 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"net/netip"
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"hacluster/health"
+	"hacluster/internal/base/clock"
 	"hacluster/internal/config"
 	"hacluster/internal/core/cluster"
+	"hacluster/vip/conns"
 )
 
 const testConfig = `
@@ -180,5 +185,81 @@ func TestDNSErrorFailsACheckThatHasPassed(t *testing.T) {
 	var o cluster.Observation
 	if c.addTo(&o); o.Result != cluster.OutsideFailed || o.Error != cluster.CheckNameNotResolved {
 		t.Errorf("got %+v", o)
+	}
+}
+
+// Node a owns the group, and then is the only node that can check the next owner.
+func TestPreviousOwnerRechecks(t *testing.T) {
+	const page, login = 8080, 8081
+	for name, c := range map[string]struct {
+		before            cluster.OutsideResult // what node b has found
+		closedPort        int
+		atOnce, afterward cluster.OutsideResult
+	}{
+		"the port is closed":          {cluster.OutsidePassed, page, cluster.OutsidePending, cluster.OutsideFailed},
+		"another port is closed":      {cluster.OutsidePassed, login, cluster.OutsidePassed, cluster.OutsidePassed},
+		"the port was closed already": {cluster.OutsideNeverPassed, page, cluster.OutsidePassed, cluster.OutsidePassed},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			parsed, err := config.ParseCluster("cluster.toml", fmt.Appendf(nil, testConfig, ""), config.Environment{})
+			if err != nil {
+				t.Fatal(err)
+			}
+			var group atomic.Pointer[cluster.GroupState]
+			m := &Monitor{Node: "a", HasLease: func() bool { return true }, IsUnready: func(string, string) bool { return true },
+				OnChange:    func() {},
+				Connections: func([]netip.Addr) ([]conns.Conn, error) { return nil, nil },
+				ReportOf: func(string) cluster.Report {
+					return cluster.Report{Outside: map[string][]cluster.Observation{"web": {
+						{Result: c.before, Epoch: 1, Endpoint: "http://10.0.0.5:8080/health"}}}}
+				},
+				State: func() cluster.State {
+					return cluster.State{Policy: parsed.Policy(), Groups: map[string]cluster.GroupState{"web": *group.Load()},
+						Nodes: map[string]cluster.NodeState{"a": {Role: cluster.RoleMember}, "b": {Role: cluster.RoleMember}}}
+				}}
+			m.Configure(parsed)
+			group.Store(&cluster.GroupState{Owner: "a", Epoch: 1, Phase: cluster.PhaseOwned})
+			send := func(ctx context.Context, p health.Spec) health.Result {
+				if p.TargetPort() != c.closedPort {
+					return health.Result{Outcome: health.Pass}
+				}
+				clock.Sleep(ctx, p.Timeout)
+				return health.Result{Outcome: health.Timeout}
+			}
+			go m.run(t.Context(), func() sendFunc { return send })
+			time.Sleep(time.Minute)
+
+			group.Store(&cluster.GroupState{Owner: "b", Epoch: 2, Phase: cluster.PhaseOwned,
+				Recovery: cluster.Recovery{Trial: cluster.Trial{From: "a"}}})
+			for i, want := range []cluster.OutsideResult{c.atOnce, c.afterward} {
+				time.Sleep(1500*time.Millisecond + time.Duration(i)*time.Minute)
+				if got := m.Observations()["web"][0]; got.Result != want || got.IsRecheck != (want != cluster.OutsidePassed) {
+					t.Errorf("%s: got %+v, want %s", name, got, want)
+				}
+			}
+		})
+	}
+}
+
+func TestTryPorts(t *testing.T) {
+	for name, c := range map[string]struct {
+		clusterPort, servicePort error
+		isOpen, isFiltered       bool
+	}{
+		"running":  {isOpen: true},
+		"stopped":  {servicePort: syscall.ECONNREFUSED},
+		"dropped":  {servicePort: context.DeadlineExceeded, isFiltered: true},
+		"rejected": {servicePort: syscall.EHOSTUNREACH, isFiltered: true},
+		"down":     {clusterPort: syscall.EHOSTUNREACH, servicePort: syscall.EHOSTUNREACH},
+	} {
+		got := startWitness(t, "", false).tryPorts(t.Context(), func(_ context.Context, address netip.AddrPort) error {
+			if address.Port() == 7400 {
+				return c.clusterPort
+			}
+			return c.servicePort
+		})
+		if len(got) != 2 || got[0] != (PortTrial{Group: "web", Node: "b", Port: 8080, IsOpen: c.isOpen, IsFiltered: c.isFiltered}) {
+			t.Errorf("%s: got %+v", name, got)
+		}
 	}
 }

@@ -87,12 +87,15 @@ type Member struct {
 
 // Finding is the result of one check, whether it passed or not.
 type Finding struct {
-	Check      string `json:"check"`   // clock, tomcat, sticky or session
+	Check      string `json:"check"`   // For example clock, firewall, tomcat, sticky or session.
 	Subject    string `json:"subject"` // The node, or empty if the finding is not about one node.
 	IsProblem  bool   `json:"problem"`
 	NotChecked bool   `json:"not_checked,omitempty"` // True if the check could not be performed. The text gives the reason.
 	Text       string `json:"text"`                  // The description, including advice.
 }
+
+// CheckFirewall is the Finding.Check for a port that is filtered on a standby.
+const CheckFirewall = "firewall"
 
 // Unchecked returns the finding for a check that could not be performed.
 func Unchecked(check, subject string, reason catalog.Message) Finding {

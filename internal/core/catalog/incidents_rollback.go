@@ -11,8 +11,8 @@ var MoveRolledBack = incidentKind(Kind{
 		"node is a ready standby again, when you clear its failure, or when you repeat the move.",
 	Summary:  "group {group} did not work on {node} and was moved back to {from}",
 	Resolved: "the failed move of group {group} to {node} is no longer reported",
-	Cause:    "The service failed or responded with errors after the group had moved.",
-	Remedy:   "Do not patch or reboot {from}. Repair the service on {node}, and then repeat the switchover or the drain.",
+	Cause:    "The service failed, responded with errors or could not be reached after the group had moved.",
+	Remedy:   "Do not patch or reboot {from}. Repair the service or the firewall on {node}, and then repeat the switchover or the drain.",
 	Hints:    "To close this incident without another attempt, run `hactl group clear-failure {group} --node {node}`.",
 	// The delay lets the outage be recorded first, so that the notification says whether clients are affected.
 	NotifyAfter: time.Second,
@@ -36,14 +36,14 @@ var (
 		"group {group} did not work on {owner} after a planned move, so it returns to {to}")
 	SwitchoverFailed = phraseWithRemedy("switchover-failed",
 		"group {group} did not work on {node} and was moved back to {from}: {details}",
-		"Repair the service on {node}, and then repeat the switchover.")
+		"Repair the service or the firewall on {node}, and then repeat the switchover.")
 	DrainFailed = phraseWithRemedy("drain-failed",
 		"the drain of {from} was canceled, because group {group} did not work on {node} and was moved back: {details}",
-		"Do not patch or reboot {from}. Repair the service on {node}, and then repeat the drain.")
+		"Do not patch or reboot {from}. Repair the service or the firewall on {node}, and then repeat the drain.")
 	RollingDrainFailed = phraseWithRemedy("rolling-drain-failed",
 		"group {group} did not work on {node} and was moved back, so the rolling run stopped before it changed "+
 			"{from}: {details}",
-		"Do not patch or reboot {from}. Run `hactl rolling end`, repair the service on {node}, and then repeat the "+
+		"Do not patch or reboot {from}. Run `hactl rolling end`, repair the service or the firewall on {node}, and then repeat the "+
 			"work for the remaining nodes.")
 	NoteStartUnverified = phrase("start-unverified",
 		"group {group} returns to {drained} unless it is verified to work on its new owner")

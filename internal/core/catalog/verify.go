@@ -33,6 +33,13 @@ var (
 	GroupNotReached  = phrase("group-not-reached", "group {group} cannot be reached at {endpoint}[[ from {nodes}]]")
 	GroupChecksFail  = phrase("group-checks-fail", "the checks of group {group} at {endpoint} fail from {nodes}: {details}")
 
+	AccessNotVerified = phraseWithRemedy("access-not-verified",
+		"access to group {group} on {owner} was not verified: {details}",
+		"Check that a client can connect.")
+	AdvicePortFiltered = phraseWithRemedy("port-filtered",
+		"port {port} of group {group} is open on {owner} but filtered on {node}, so clients may not be served after a failover",
+		"Allow inbound TCP to port {port} in the firewall of {node}, as on {owner}.")
+
 	CauseStandbyUnreachable = phraseWithRemedy("standby-unreachable",
 		"the service on {node} can no longer be reached at {endpoint} from {observer}",
 		"Check the firewall, the routes and the network connection of {node}. If you have closed the port on purpose, "+
