@@ -322,7 +322,7 @@ func (cmd *deployCmd) follow(ctx context.Context, reply api.Reply) error {
 			reply.Warnings = nil // The plan has shown them.
 		}
 		if st, err := e.fetchStatus(ctx); err == nil {
-			reply.Warnings = append(reply.Warnings, warnSessionsLost(st, d.Group)...)
+			reply.Warnings = slices.Concat(reply.Warnings, warnSessionsLost(st, d.Group), warnAccessNotVerified(st, d.Group))
 		}
 		return e.handleReply(ctx, reply, false, nil)
 	case cluster.DeploymentRolledBack:

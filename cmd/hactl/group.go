@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -253,7 +254,7 @@ func (cmd *moveCmd) goal(target string, before api.GroupStatus) goal {
 				"group. If %[1]s is powered off, group %[2]s stops too. To move all groups and the vote, run "+
 				"`hactl node drain %[1]s --wait`", before.Owner, cmd.Group)}
 		}
-		cmd.env.goalWarnings = append(cmd.env.goalWarnings, warnSessionsLost(st, cmd.Group)...)
+		cmd.env.goalWarnings = slices.Concat(cmd.env.goalWarnings, warnSessionsLost(st, cmd.Group), warnAccessNotVerified(st, cmd.Group))
 		return progress, true, nil
 	}
 }

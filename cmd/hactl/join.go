@@ -12,6 +12,7 @@ import (
 	"hacluster/internal/base/clock"
 	"hacluster/internal/base/text"
 	"hacluster/internal/config"
+	"hacluster/internal/core/catalog"
 	"hacluster/internal/manage/api"
 	"hacluster/internal/manage/lifecycle"
 	"hacluster/internal/peer/identity"
@@ -146,6 +147,9 @@ func (cmd *joinCmd) run(ctx, waitCtx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if agentStarted {
+		cmd.awaitFirstHeartbeat(ctx)
+	}
 	if cmd.env.JSON {
 		return cmd.env.printJSON(newSetupResult(id, cmd.setup.ConfigPath(), cmd.setup.Node.DataDir))
 	}
@@ -160,6 +164,29 @@ func (cmd *joinCmd) run(ctx, waitCtx context.Context) error {
 	}
 	cmd.env.printf("To check the cluster, run: hactl%s status\n", instance)
 	return nil
+}
+
+// awaitFirstHeartbeat warns unless the cluster reaches the agent that has just started. The request to join has tested only
+// the other direction.
+func (cmd *joinCmd) awaitFirstHeartbeat(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, memberWaitTimeout)
+	defer cancel()
+	agent := api.NewSocketClient(cmd.setup.Node.Socket)
+	defer agent.Close()
+
+	name, progress := cmd.setup.Node.Name, cmd.env.newProgress()
+	for {
+		st, err := agent.Status(ctx)
+		if self, missing := st.FindNode(name); err == nil && missing == nil && !st.Stale && self.Responds() {
+			return
+		}
+		progress.show("waiting for the cluster to connect to " + name)
+		if !cmd.env.waitForNextPoll(ctx) {
+			cmd.env.warnf("%s", catalog.New(catalog.NoteJoining, "node", name, "addresses", cmd.setup.RaftAddresses(),
+				"gossip", cmd.setup.GossipAddresses()).Explain(nil))
+			return
+		}
+	}
 }
 
 // sourceAddressFor returns the local address from which this machine connects to member, or nil if there is none that

@@ -304,6 +304,7 @@ func (cmd *nodeCmd) drainedGroupsOnline(st api.Status, n api.NodeStatus) (string
 	if st.ShutdownLosesQuorum(n.Name) { // Another voter may have failed during the drain.
 		cmd.env.goalWarnings = []string{n.Name + " must not be stopped, because the cluster needs its vote for quorum"}
 	}
+	cmd.env.goalWarnings = append(cmd.env.goalWarnings, warnAccessNotVerified(st, cmd.drainedGroups...)...)
 	return progress, true, nil
 }
 
@@ -323,6 +324,15 @@ func rollbackError(st api.Status, n api.NodeStatus) error {
 // wasDrainedFrom reports whether the group's last move was caused by draining node.
 func wasDrainedFrom(g api.GroupStatus, node string) bool {
 	return g.Move != nil && g.Move.From == node && g.Move.Reason.Rule == cluster.RuleDrain
+}
+
+// warnAccessAfterDrain warns about the groups that the drain of a node has moved, before the work on that node begins.
+func (e *env) warnAccessAfterDrain(st api.Status, node string) {
+	for _, g := range st.Groups {
+		if wasDrainedFrom(g, node) {
+			e.printWarnings(api.Reply{Warnings: warnAccessNotVerified(st, g.Name)})
+		}
+	}
 }
 
 // drainProgress reports whether the node has neither groups nor draining connections left.

@@ -162,6 +162,7 @@ func (cmd *patchCmd) checkTurn(st api.Status) (waitsFor string, err error) {
 		cmd.requestStep(cluster.RollingWaiting, "") // The leader may have canceled the turn.
 		return joinProgress("waiting for the turn of "+cmd.node, self.PatchWaitsFor), nil
 	case turn.Step == cluster.RollingRunning:
+		cmd.env.warnAccessAfterDrain(st, cmd.node)
 		return "", nil
 	case turn.Step == cluster.RollingFree:
 		cmd.requestStep(cluster.RollingRunning, "")

@@ -20,9 +20,11 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"hacluster/health"
+	"hacluster/internal/app/tomcatlint"
 	"hacluster/internal/base/schema"
 	"hacluster/internal/base/text"
 	"hacluster/internal/config"
+	"hacluster/internal/core/catalog"
 	"hacluster/internal/core/cluster"
 	"hacluster/internal/manage/api"
 	"hacluster/internal/manage/protect"
@@ -276,7 +278,18 @@ func (cmd *protectCmd) apply(ctx context.Context, group protect.Group, warnings 
 		}
 		cmd.compareMembers(ctx, group.Name)
 	}
+	cmd.warnOfFilteredPorts(ctx)
 	return nil
+}
+
+// warnOfFilteredPorts prints the findings of `hactl validate` about firewalls, before the first move runs into one.
+func (cmd *protectCmd) warnOfFilteredPorts(ctx context.Context) {
+	found, _ := callAgent(ctx, cmd.env, tomcatCheckTimeout, (*api.Client).LintFindings) // The group works even without this check.
+	for _, f := range found {
+		if f.Check == tomcatlint.CheckFirewall {
+			cmd.env.warnf("%s", f.Text)
+		}
+	}
 }
 
 // fetchCluster returns the status and the configuration of the cluster. Both are empty if the proposal is only printed
@@ -313,7 +326,13 @@ func (cmd *protectCmd) waitForMembers(ctx context.Context, st api.Status) (api.S
 		}
 		progress.show("waiting for " + st.Nodes[i].Name + " to respond")
 		if !cmd.env.waitForNextPoll(wait) {
-			return st, refusef("start had on that node, check `hactl status`, and run the command again",
+			hint := "start had on that node, check `hactl status`, and run the command again"
+			for _, note := range st.Nodes[i].Notes {
+				if note.Code == catalog.NoteJoining {
+					hint = api.HintFor(note) + ". Then run the command again"
+				}
+			}
+			return st, refusef(hint,
 				"cannot protect %s: member %s is unreachable, so the service cannot be disabled there", cmd.Units[0], st.Nodes[i].Name)
 		}
 		var err error

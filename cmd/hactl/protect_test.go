@@ -17,6 +17,7 @@ import (
 	"hacluster/internal/app/appdata"
 	"hacluster/internal/app/tomcatlint"
 	"hacluster/internal/config"
+	"hacluster/internal/core/catalog"
 	"hacluster/internal/manage/api"
 	"hacluster/internal/manage/api/apitest"
 	"hacluster/internal/manage/protect"
@@ -135,6 +136,21 @@ func TestProtectRefusesUnreachableMember(t *testing.T) {
 		code := runProtect(t, d, "", "apache2", "--address", "10.0.0.5/24", "--yes")
 		if code != exitFailed || !strings.Contains(d.Err.String(), "unreachable") || len(backend.Writes()) > 0 {
 			t.Errorf("exit code %d, requests %v\n%s", code, backend.Writes(), d.Err)
+		}
+	})
+}
+
+func TestProtectNamesThePortsOfAJoiningMember(t *testing.T) {
+	runWithFakeClock(t, "joining", func(t *testing.T) {
+		backend := newProtectBackend()
+		backend.Update(func(st *api.Status) {
+			st.Nodes[0].State = api.NodeJoining
+			st.Nodes[0].Notes = []catalog.Message{catalog.New(catalog.NoteJoining, "node", st.Nodes[0].Name, "addresses", "10.0.0.2:7400")}
+		})
+		d := newPipeFixture(t, backend)
+		code := runProtect(t, d, "", "apache2", "--address", "10.0.0.5/24", "--yes")
+		if code != exitFailed || !strings.Contains(d.Err.String(), "10.0.0.2:7400") {
+			t.Errorf("exit code %d\n%s", code, d.Err)
 		}
 	})
 }

@@ -52,3 +52,19 @@ func TestSwitchoverWaitsForVerificationAndFailsAfterRollback(t *testing.T) {
 		t.Errorf("after the rollback: error %v", err)
 	}
 }
+
+func TestMoveWarnsUnlessAccessIsVerified(t *testing.T) {
+	for state, want := range map[cluster.VerificationState]int{cluster.Verified: 0, cluster.NotVerified: 1, cluster.Doubtful: 1} {
+		st := api.Status{Nodes: []api.NodeStatus{{Name: "n1", Flags: []string{api.FlagDrained}}},
+			Groups: []api.GroupStatus{{Name: "web", Owner: "n2", Epoch: 2, Phase: cluster.PhaseOwned, OwnerAvailability: cluster.Up,
+				Verification: api.Verification{State: state, Summary: cluster.Verification{State: state}.Summary("web")}}}}
+		move := &moveCmd{env: &env{}, Group: "web"}
+		drain := &nodeCmd{env: &env{}, Action: nodeDrain, Node: "n1", drainedGroups: []string{"web"}}
+		for e, reached := range map[*env]goal{move.env: move.goal("n2", api.GroupStatus{Owner: "n1", Epoch: 1}), drain.env: drain.goal} {
+			_, done, err := reached(st)
+			if !done || err != nil || strings.Count(strings.Join(e.goalWarnings, "\n"), "was not verified") != want {
+				t.Errorf("%s: done = %t, error %v, warnings %q", state, done, err, e.goalWarnings)
+			}
+		}
+	}
+}

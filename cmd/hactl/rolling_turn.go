@@ -65,6 +65,7 @@ func (cmd *rollingCmd) runTurn(ctx context.Context, st api.Status, turn cluster.
 		return err
 	}
 	cmd.lastStarted = turn.Node
+	cmd.env.warnAccessAfterDrain(st, turn.Node)
 	err := cmd.runShell(ctx, st, turn.Node, r.Pre)
 	if err == nil {
 		err = cmd.runCommand(ctx, st, turn.Node, r.Command)

@@ -206,10 +206,18 @@ func movedGoal(name, target string, before api.GroupStatus) goal {
 		switch {
 		case g.Epoch > before.Epoch && g.Why.Cause == cluster.CauseRollback:
 			why := g.Why.Message.With(g.Why.Evidence[:min(1, len(g.Why.Evidence))]...)
-			return "", false, refusef("repair the service, and then repeat the switchover. Run `hactl status` to follow the "+
+			repair := "repair the service"
+			if why.Contains(catalog.GroupNotReached) {
+				repair = "allow the clients and the other nodes to connect in the firewall of " + g.Why.Message.Args["owner"]
+			}
+			return "", false, refusef(repair+", and then repeat the switchover. Run `hactl status` to follow the "+
 				"return of the group", "%s", why)
 		case settled && onTarget && g.IsComplete() && isOnTrial:
-			return fmt.Sprintf("verifying that %s works on %s", g.Name, g.Owner), false, nil
+			progress := fmt.Sprintf("verifying that %s works on %s", g.Name, g.Owner)
+			if note, isDraining := g.FindNote(catalog.NoteConnectionsDraining); isDraining {
+				progress += "; " + note.String()
+			}
+			return progress, false, nil
 		case settled && onTarget && g.IsComplete():
 			return fmt.Sprintf("%s is online on %s", g.Name, g.Owner), true, nil
 		case settled && g.BackingOff, wasTakenOffline(g, before):
@@ -221,6 +229,21 @@ func movedGoal(name, target string, before api.GroupStatus) goal {
 		}
 		return describeGroup(g), false, nil
 	}
+}
+
+// warnAccessNotVerified returns a warning for each of the moved groups that no other node is known to reach.
+func warnAccessNotVerified(st api.Status, groups ...string) (warnings []string) {
+	for _, g := range st.Groups {
+		why := g.Verification.Summary
+		if !slices.Contains(groups, g.Name) || g.Verification.State == cluster.Verified || why.IsZero() || !g.IsComplete() {
+			continue
+		}
+		if why.Code == catalog.GroupNotVerified && len(why.Details) > 0 {
+			why = why.Details[0]
+		}
+		warnings = append(warnings, catalog.New(catalog.AccessNotVerified, "group", g.Name, "owner", g.Owner).With(why).Explain(nil))
+	}
+	return warnings
 }
 
 // isVoteMovingFrom reports whether quorum needs a node only until dynamic quorum has finished a change of voters.

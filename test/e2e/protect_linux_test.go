@@ -14,18 +14,23 @@ import (
 
 var joinCommandPattern = regexp.MustCompile(`(?m)^ +(hactl join .*)$`)
 
-// TestFourCommandsProtectTomcat follows a new user from installed packages to a protected Tomcat. The Debian package has
-// enabled and started Tomcat on both members.
-func TestFourCommandsProtectTomcat(t *testing.T) {
-	t.Parallel()
-	f := newSystemdFixture(t, Options{OnlyBoot: true, Cold: true})
+// copyPackagedFiles gives every node the files of the package that it needs. Building the package would take minutes.
+func (f *fixture) copyPackagedFiles() {
 	for _, node := range Nodes {
-		s := f.System(node) // These are the files of the package that a node needs. Building it would take minutes.
+		s := f.System(node)
 		f.must(errors.Join(
 			s.CopyIn(filepath.Join(f.Bin, "had"), "/usr/bin/had"),
 			s.CopyIn(filepath.Join(f.Bin, "hactl"), "/usr/bin/hactl"),
 			s.CopyIn(filepath.Join(moduleRoot(), "cmd", "had", AgentUnit), filepath.Join(text.PackagedUnitDir, AgentUnit))))
 	}
+}
+
+// TestFourCommandsProtectTomcat follows a new user from installed packages to a protected Tomcat. The Debian package has
+// enabled and started Tomcat on both members.
+func TestFourCommandsProtectTomcat(t *testing.T) {
+	t.Parallel()
+	f := newSystemdFixture(t, Options{OnlyBoot: true, Cold: true})
+	f.copyPackagedFiles()
 	for _, node := range members {
 		f.must(f.configureTomcat(node))
 		f.must(deployCounterApp(f.System(node), "/var/lib/tomcat10/webapps/idm"))

@@ -163,6 +163,10 @@ func describeUsers(groups []api.GroupStatus) string {
 		return slices.ContainsFunc(groups, func(g api.GroupStatus) bool { return g.Availability == a })
 	}
 	down := slices.IndexFunc(groups, func(g api.GroupStatus) bool { return g.Availability.IsUnavailable() })
+	isBeingChecked := slices.ContainsFunc(groups, func(g api.GroupStatus) bool {
+		why := g.Verification.Summary
+		return g.TrialFrom != "" && (why.Contains(catalog.VerifyPending) || why.Contains(catalog.VerifyFailing))
+	})
 	switch {
 	case len(groups) == 0:
 		return ""
@@ -170,7 +174,7 @@ func describeUsers(groups []api.GroupStatus) string {
 		return "users of " + groups[down].Name + " are not served"
 	case down >= 0:
 		return "users are not served"
-	case has(cluster.Unknown):
+	case has(cluster.Unknown), isBeingChecked:
 		return "it is unknown whether users are served"
 	case has(cluster.Impaired):
 		return "users are served, but some checks fail"

@@ -66,3 +66,12 @@ func TestFailureAtTheEndOfAMoveIsOneOutage(t *testing.T) {
 		t.Errorf("the outage includes %s of the move", x.AdjoiningDowntime)
 	}
 }
+
+func TestUsersAreNotCalledServedWhileChecksFailAfterAMove(t *testing.T) {
+	served := api.GroupStatus{Availability: cluster.Up, TrialFrom: "n1"}
+	failing := served
+	failing.Verification.Summary = catalog.New(catalog.GroupNotVerified).With(catalog.New(catalog.VerifyFailing))
+	if got := describeUsers([]api.GroupStatus{failing}); got == describeUsers([]api.GroupStatus{served}) {
+		t.Errorf("got %q", got)
+	}
+}

@@ -76,7 +76,7 @@ func (p *InitPlan) Commit(ctx context.Context) error {
 		}
 	}
 
-	boot := identity.Bootstrap{Addresses: p.setup.RaftAddresses(), Gossip: p.setup.gossipAddresses(), Tokens: p.tokens}
+	boot := identity.Bootstrap{Addresses: p.setup.RaftAddresses(), Gossip: p.setup.GossipAddresses(), Tokens: p.tokens}
 	return p.setup.writeFiles(p.keys, p.Identity, func() error { return identity.SaveBootstrap(p.setup.Node.DataDir, boot) })
 }
 

@@ -143,7 +143,7 @@ func (p *JoinPlan) sendRequest(ctx context.Context, now time.Time) (j api.JoinRe
 		client := api.NewClient("the node at "+p.Member, joinDialer(p.Member, p.Token))
 		defer client.Close()
 		j, err = client.PostJoin(ctx, api.JoinRequest{Token: p.Token.String(), Name: node.Name, Role: node.Role, CSR: p.csr,
-			Version: p.Version, Addresses: p.Setup.RaftAddresses(), Gossip: p.Setup.gossipAddresses()})
+			Version: p.Version, Addresses: p.Setup.RaftAddresses(), Gossip: p.Setup.GossipAddresses()})
 	}
 	if e, ok := errors.AsType[*api.Error](err); ok && e.Code == api.CodeUnreachable {
 		e.Hint = unreachableHint(p.Member, err)

@@ -103,7 +103,7 @@ func (p *RejoinPlan) Commit(ctx context.Context, onBlocked func()) (identity.Ide
 	}
 	setup := Setup{Node: p.Node.Config}
 	want := api.JoinRequest{Name: p.Node.Identity.Name, Role: p.Node.Identity.Role, CSR: csr, Version: p.Version,
-		Addresses: setup.RaftAddresses(), Gossip: setup.gossipAddresses()}
+		Addresses: setup.RaftAddresses(), Gossip: setup.GossipAddresses()}
 	j, err := p.joinWithRetry(ctx, want, onBlocked)
 	if err != nil {
 		return identity.Identity{}, err

@@ -103,7 +103,7 @@ func (n Setup) writeFiles(s keyMaterial, id identity.Identity, saveMembership fu
 // RaftAddresses returns the host and cluster port of each network.
 func (n Setup) RaftAddresses() []string { return n.addressesWithPort(n.Node.Port) }
 
-func (n Setup) gossipAddresses() []string { return n.addressesWithPort(n.Node.GossipPort) }
+func (n Setup) GossipAddresses() []string { return n.addressesWithPort(n.Node.GossipPort) }
 
 // addressesWithPort returns the node's addresses with a port.
 func (n Setup) addressesWithPort(port int) []string {
