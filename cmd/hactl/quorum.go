@@ -61,9 +61,15 @@ func (cmd *forceQuorumCmd) run(ctx context.Context) error {
 }
 
 func (cmd *forceQuorumCmd) survey(ctx context.Context, local lifecycle.StoppedNode) (lifecycle.Survey, error) {
-	ctx, cancel := cmd.env.withTimeout(ctx, 5*time.Second)
+	surveyCtx, cancel := cmd.env.withTimeout(ctx, 5*time.Second)
 	defer cancel()
-	return lifecycle.SurveyCluster(ctx, local, cmd.AllowStale)
+	survey, err := lifecycle.SurveyCluster(surveyCtx, local, cmd.AllowStale)
+
+	// After Ctrl-C, every node appears to be unreachable.
+	if ctx.Err() != nil {
+		return lifecycle.Survey{}, errNoAnswer
+	}
+	return survey, err
 }
 
 func (cmd *forceQuorumCmd) ask(ctx context.Context, local lifecycle.StoppedNode) error {

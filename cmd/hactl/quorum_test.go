@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"net/http"
 	"net/http/httptest"
@@ -183,5 +184,16 @@ func TestWitnessIsLiveOnlyWithCertificate(t *testing.T) {
 		if (h.LiveAddress != "") != c.there || (h.Status != nil) != c.tells {
 			t.Errorf("%s: %+v", c.name, h)
 		}
+	}
+}
+
+func TestInterruptedForceQuorumCommitsNothing(t *testing.T) {
+	local, _ := fiveNodeSurvivors()
+	local.Identity.NodeID, local.Credentials, local.Config.DataDir = "n1", new(pki.Credentials), t.TempDir()
+	cmd := &forceQuorumCmd{env: newFixtureWithoutAgent().env(), Lost: []string{"n2", "n3", "n4", "n5"}}
+	ctx, interrupt := context.WithCancel(t.Context())
+	interrupt()
+	if err := cmd.commit(ctx, local); !errors.Is(err, errNoAnswer) {
+		t.Errorf("got %v", err)
 	}
 }
