@@ -105,7 +105,7 @@ func (d *Directory) CheckCopyRecord() error {
 	if !found {
 		return nil
 	}
-	if !d.hasIPs(record.IPs) {
+	if !d.hasIPs(record.IPs) && !d.hasIPs(*d.lastHeld.Load()) {
 		return record.Err(d.id.Name)
 	}
 	if err := identity.ClearCopy(d.cfg.DataDir); err != nil {
@@ -142,6 +142,11 @@ func (c *CopyDetector) Check(ctx context.Context) error {
 	self := c.describeSelf()
 	other, err := c.callOriginal(ctx, self)
 	if err != nil || !other.isOriginalOf(self) || d.hasIPs(other.IPs) {
+		return nil
+	}
+
+	// That also holds while one of the original's networks is down.
+	if slices.ContainsFunc(*d.lastHeld.Load(), func(ip netip.Addr) bool { return !slices.Contains(other.IPs, ip) && d.hasIPs([]netip.Addr{ip}) }) {
 		return nil
 	}
 	record := identity.Copy{NodeID: d.id.NodeID, Original: other.Description, IPs: other.IPs}

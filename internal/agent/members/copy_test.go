@@ -55,3 +55,15 @@ func TestRecordOfCopyIsVoidAfterRejoin(t *testing.T) {
 		}
 	}
 }
+
+// The verdict may be from a moment at which the original lacked an address.
+func TestRecordOfCopyIsVoidOnMachineWithItsOwnAddresses(t *testing.T) {
+	cfg, id := config.Node{DataDir: t.TempDir(), Addresses: []string{"127.0.0.1"}, Port: 7400}, identity.Identity{Name: "a", NodeID: "id"}
+	if err := errors.Join(identity.SavePeers(cfg.DataDir, identity.Peers{Held: []netip.Addr{netip.MustParseAddr("127.0.0.1")}}),
+		identity.SaveCopy(cfg.DataDir, identity.Copy{NodeID: id.NodeID, IPs: []netip.Addr{netip.MustParseAddr("192.0.2.1")}})); err != nil {
+		t.Fatal(err)
+	}
+	if err := OpenDirectory(cfg, id, slog.New(slog.DiscardHandler)).CheckCopyRecord(); err != nil {
+		t.Error(err)
+	}
+}
