@@ -273,7 +273,7 @@ func (l *loop) learnFromOtherNodes(c *trackedCheck, st cluster.State) {
 	var hasPassed, hasFailed bool
 	for _, o := range l.observationsOfOthers(st, c.id.group) {
 		// This node may never have been able to reach the other ports of the group.
-		isSameCheck := c.hasPassed || o.Endpoint == serviceEndpoint(c.probe)
+		isSameCheck := c.hasPassed || o.PassesAll || o.Endpoint == serviceEndpoint(c.probe)
 		hasPassed = hasPassed || o.Result == cluster.OutsidePassed && isSameCheck
 		hasFailed = hasFailed || o.Result == cluster.OutsideFailed || o.Result == cluster.OutsideNeverPassed
 	}
@@ -337,6 +337,11 @@ func (l *loop) publishObservations() {
 			byGroup[c.id.group] = observations
 		}
 		c.addTo(&observations[len(observations)-1])
+	}
+	for group, observations := range byGroup { // order-free: each group has its own entry
+		observations[0].PassesAll = observations[0].Node == "" && !slices.ContainsFunc(l.checks, func(c *trackedCheck) bool {
+			return c.id.group == group && c.id.node == "" && c.result != cluster.OutsidePassed
+		})
 	}
 	if !maps.EqualFunc(l.Observations(), byGroup, slices.Equal) {
 		l.observations.Store(&byGroup)

@@ -196,9 +196,10 @@ func TestPreviousOwnerRechecks(t *testing.T) {
 		closedPort        int
 		atOnce, afterward cluster.OutsideResult
 	}{
-		"the port is closed":          {cluster.OutsidePassed, page, cluster.OutsidePending, cluster.OutsideFailed},
-		"another port is closed":      {cluster.OutsidePassed, login, cluster.OutsidePassed, cluster.OutsidePassed},
-		"the port was closed already": {cluster.OutsideNeverPassed, page, cluster.OutsidePassed, cluster.OutsidePassed},
+		"the port is closed":           {cluster.OutsidePassed, page, cluster.OutsidePending, cluster.OutsideFailed},
+		"another port is closed":       {cluster.OutsidePassed, login, cluster.OutsidePassed, cluster.OutsidePassed},
+		"another port that had passed": {cluster.OutsidePassed, login, cluster.OutsidePending, cluster.OutsideFailed},
+		"the port was closed already":  {cluster.OutsideNeverPassed, page, cluster.OutsidePassed, cluster.OutsidePassed},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			parsed, err := config.ParseCluster("cluster.toml", fmt.Appendf(nil, testConfig, ""), config.Environment{})
@@ -211,7 +212,7 @@ func TestPreviousOwnerRechecks(t *testing.T) {
 				Connections: func([]netip.Addr) ([]conns.Conn, error) { return nil, nil },
 				ReportOf: func(string) cluster.Report {
 					return cluster.Report{Outside: map[string][]cluster.Observation{"web": {
-						{Result: c.before, Epoch: 1, Endpoint: "http://10.0.0.5:8080/health"}}}}
+						{Result: c.before, Epoch: 1, Endpoint: "http://10.0.0.5:8080/health", PassesAll: strings.HasSuffix(name, "had passed")}}}}
 				},
 				State: func() cluster.State {
 					return cluster.State{Policy: parsed.Policy(), Groups: map[string]cluster.GroupState{"web": *group.Load()},

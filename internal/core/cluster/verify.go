@@ -48,6 +48,8 @@ type Observation struct {
 	// IsRecheck means that the service address passed just before the planned move that is on trial, and has not passed
 	// since. For the previous owner, which could not check itself, the results of the other nodes count.
 	IsRecheck bool `json:"recheck,omitempty"`
+	// PassesAll means that every check of the service address passes, and not only the one of Endpoint.
+	PassesAll bool `json:"passes_all,omitempty"`
 	// Since is when the service address began to pass, in Unix seconds on the observer's clock. It is for display.
 	Since uint32 `json:"since,omitempty"`
 	// Connects means that the cluster port of Node accepts connections on the network of the virtual IP. A witness checks
@@ -126,6 +128,14 @@ func (o Observer) find(group, node string) Observation {
 func (o Observer) HasResult(group string, epoch uint64) bool {
 	observation := o.find(group, "")
 	return observation.Epoch == epoch && observation.Result != "" && observation.Result != OutsidePending
+}
+
+// IsNeverReached reports whether the checks of a group's hot services at the own address of a node have only ever failed.
+func IsNeverReached(group, node string, observers []Observer) bool {
+	has := func(result OutsideResult) bool {
+		return slices.ContainsFunc(observers, func(o Observer) bool { return o.find(group, node).Result == result })
+	}
+	return has(OutsideNeverPassed) && !has(OutsidePassed)
 }
 
 // reaches reports whether the observer has a working path to a node's own address.

@@ -20,7 +20,7 @@ func (d *decider) returnAfterManualStop(g cluster.GroupPolicy, gs cluster.GroupS
 	if gs.Trigger != cluster.TriggerManualStop || to == gs.Owner || !g.OnlyAddressesMove() {
 		return false
 	}
-	hasOtherRequest := gs.MovedManually || gs.Plan != nil || d.snap.State.Rolling.Current() != nil
+	hasOtherRequest := gs.MovedManually || d.snap.isPinned(gs) || d.snap.isPlanDue(gs) || d.snap.State.Rolling.Current() != nil
 	report, _ := d.snap.CurrentReport(to, g.Name)
 	if hasOtherRequest || !report.Files.IsCompared {
 		return false
@@ -80,12 +80,14 @@ func (d *decider) failBack(g cluster.GroupPolicy, gs cluster.GroupState) {
 	if !g.AutoFailback || d.snap.isPinned(gs) || gs.Recovery.Guesses > 0 {
 		return
 	}
-	if gs.Plan != nil && !gs.Plan.At.After(d.snap.View.Wall) {
-		return // A scheduled switchover is due and takes precedence.
+	if d.snap.isPlanDue(gs) {
+		return
 	}
 	morePreferred := g.PreferredOwners[:preferenceIndex(&g, gs.Owner)]
 	for _, node := range morePreferred {
-		if !d.placer.isFailbackTarget(node, gs.Owner, &g) {
+		// A hot standby counts as ready although its port is closed, so the same move would be undone again and again.
+		wasUndone := gs.Why.Cause == cluster.CauseRollback && gs.LastOwner == node
+		if !d.placer.isFailbackTarget(node, gs.Owner, &g) || wasUndone && cluster.IsNeverReached(g.Name, node, d.snap.observers) {
 			continue
 		}
 		if gs.MovedManually && gs.PinnedUntil.IsZero() {
@@ -106,6 +108,11 @@ func (d *decider) failBack(g cluster.GroupPolicy, gs cluster.GroupState) {
 		})
 		return
 	}
+}
+
+// isPlanDue reports whether a scheduled switchover is due, which takes precedence over a return.
+func (s *Snapshot) isPlanDue(gs cluster.GroupState) bool {
+	return gs.Plan != nil && !gs.Plan.At.After(s.View.Wall)
 }
 
 // isFailbackTarget reports whether a node is fully ready for the group and no worse a choice than the current

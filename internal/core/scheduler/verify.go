@@ -37,7 +37,7 @@ func (p *planner) awaitsAccessCheck() bool {
 	isVerified := p.verification.State == cluster.Verified
 
 	// The previous owner cannot check the virtual IP while it has connections to that address.
-	if p.state.Drain != nil && !isVerified {
+	if p.state.Drain != nil && !isVerified && p.hasSeenNoClient() {
 		return true
 	}
 

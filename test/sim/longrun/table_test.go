@@ -176,6 +176,19 @@ func TestPlannedMoveToClosedPortIsUndone(t *testing.T) {
 	})
 }
 
+func TestFailbackToClosedPortIsNotRepeated(t *testing.T) {
+	hotAndCold(t, setup{}, func(t *testing.T, s setup) {
+		// The judge knows no failback, so only the moves count.
+		p := newPair(scenario{setup: s, faults: []fault{{portsClosed, second, time.Second - warmUp, 10 * hour}}}, Options{})
+		p.runUntil(warmUp)
+		p.applyConfig(strings.Replace(s.configText(), "['n1', 'n2']", "['n2', 'n1']\nauto_failback = 'allow'", 1))
+		p.runUntil(p.now + 2*hour)
+		if p.moves != 2 || p.group().Owner != "n1" {
+			t.Errorf("after %d moves, %s owns the group", p.moves, p.group().Owner)
+		}
+	})
+}
+
 func TestPlannedMoveStaysIfOnlyNodesAreShutOut(t *testing.T) {
 	hotAndCold(t, setup{}, func(t *testing.T, s setup) {
 		o := play(t, s, 20*minute, fault{nodesShutOut, second, 0, hour}, fault{switchover, first, 0, 0}).endsOn("n2")
