@@ -152,7 +152,8 @@ func (j *judge) sample() {
 		mark(&h.flawed, !shopPasses || !reportsPass)
 		mark(&h.flawless, shopPasses && (reportsPass || !reportsDecide))
 		mark(&h.passed, n.hasVIP && shopPasses && (reportsPass || !reportsDecide))
-		mark(&h.worseThanHot, isWorseAt(probedPage) || reportsDecide && isWorseAt(reportsPage) ||
+		isStillStarting := n.hasVIP && n.process != nil && p.now < n.process.readyAt && peer.servedShare() > 0
+		mark(&h.worseThanHot, isStillStarting || isWorseAt(probedPage) || reportsDecide && isWorseAt(reportsPage) ||
 			p.setup.probesLogin && isWorseAt(loginPage))
 		mark(&h.aloneCutOff, n.has(databaseDown) && !peer.has(databaseDown))
 		mark(&h.useless, n.has(portsClosed) || n.responds() && n.isDead())
