@@ -76,6 +76,10 @@ func TestPlannedMoveToClosedPort(t *testing.T) {
 				}
 				s.waitVerifiedOn("tomcat1")
 				s.expectView(s.viewOf(1))
+				if command == switchover && !c.options.Hot {
+					refusal, _ := s.try("tomcat1", command)
+					expect(refusal, "hactl group clear-failure "+Group+" --node tomcat2", true)
+				}
 				_, _ = s.try("tomcat1", "hactl rolling end; hactl group clear-failure "+Group)
 				s.waitStandbyReady()
 			}

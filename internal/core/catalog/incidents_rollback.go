@@ -13,7 +13,7 @@ var MoveRolledBack = incidentKind(Kind{
 	Resolved: "the failed move of group {group} to {node} is no longer reported",
 	Cause:    "The service failed, responded with errors or could not be reached after the group had moved.",
 	Remedy:   "Do not patch or reboot {from}. Repair the service or the firewall on {node}, and then repeat the switchover or the drain.",
-	Hints:    "To close this incident without another attempt, run `hactl group clear-failure {group} --node {node}`.",
+	Hints:    "If {node} is still not ready after the repair, or to close this incident, run `hactl group clear-failure {group} --node {node}`.",
 	// The delay lets the outage be recorded first, so that the notification says whether clients are affected.
 	NotifyAfter: time.Second,
 })
