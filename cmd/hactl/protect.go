@@ -432,7 +432,7 @@ func (cmd *protectCmd) refuseUsedAddress(ctx context.Context, machine protect.Ma
 		place = fmt.Sprintf("above the line [[group]] of group %q", following[0].Name)
 	}
 	return &localError{
-		err: fmt.Errorf("%s is the virtual IP of group %q, so nothing was changed. These lines add %s to that group:",
+		err: fmt.Errorf("%s is the virtual IP of group %q, so nothing was changed. These lines add %s to that group",
 			cmd.VIP.Addr(), g.Name, units),
 		faults: strings.Split(addition.ServicesTOML(), "\n"),
 		hint: fmt.Sprintf("install %s on every member, and disable the start at boot there. Then run `hactl config edit`, and insert "+
