@@ -56,6 +56,11 @@ func TestSystemdManualStopAndRestart(t *testing.T) {
 		}
 	}
 
+	// The group does not move to a standby that has not loaded its drop-in.
+	if _, err := c.Shell(ctx, OtherMember(c.readyOwner(ctx, t)), "systemctl", "restart", ApacheUnit); err != nil {
+		t.Fatal(err)
+	}
+
 	before := failovers() // The initial start may have caused a failover.
 	for range 3 {         // Three failures would exhaust the restart and failover limits.
 		expectMove("systemctl restart apache2", "restart")
