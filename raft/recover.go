@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -42,8 +43,33 @@ type DiskState struct {
 // ReadDiskState reads a data directory without changing it. An empty log is not an error. Errors wrap
 // ErrWiped or ErrStorage. The latter comes with ErrDamaged for corrupt data, and with ErrInUse while an agent
 // is running.
-func ReadDiskState(dir string) (_ DiskState, err error) {
-	s, err := openReadOnly(filepath.Join(dir, StoreFile))
+func ReadDiskState(dir string) (DiskState, error) {
+	return readDiskState(dir, filepath.Join(dir, StoreFile))
+}
+
+// PreviewDiskState is like ReadDiskState while an agent has locked the store. It reads a temporary copy, so a write at the same
+// moment can cause an error that says nothing about the store.
+func PreviewDiskState(dir string) (DiskState, error) {
+	store, err := os.Open(filepath.Join(dir, StoreFile))
+	if err != nil {
+		return DiskState{}, err
+	}
+	defer store.Close()
+	preview, err := os.CreateTemp(dir, "preview-")
+	if err != nil {
+		return DiskState{}, err
+	}
+	defer os.Remove(preview.Name())
+
+	_, err = io.Copy(preview, store)
+	if err := errors.Join(err, preview.Close()); err != nil {
+		return DiskState{}, err
+	}
+	return readDiskState(dir, preview.Name())
+}
+
+func readDiskState(dir, storeFile string) (_ DiskState, err error) {
+	s, err := openReadOnly(storeFile)
 	if err != nil {
 		return DiskState{}, err
 	}

@@ -13,7 +13,6 @@ import (
 
 	"hacluster/internal/config"
 	"hacluster/internal/core/cluster"
-	"hacluster/internal/manage/api"
 	"hacluster/internal/manage/lifecycle"
 )
 
@@ -98,12 +97,7 @@ func (e *env) inspectNode(ctx context.Context, isManaged bool) (lifecycle.Stoppe
 		return lifecycle.StoppedNode{}, refusef("check `hactl status`. To continue anyway, stop had on this node first",
 			"had is running on this node, and the cluster has quorum with the leader %s", st.Leader)
 	}
-	view, err := callAgent(ctx, e, defaultTimeout, (*api.Client).View)
-	if err != nil {
-		return lifecycle.StoppedNode{}, err
-	}
-	view.State.Events, _ = e.fetchEvents(ctx, 1) // The latest event is only shown.
-	return lifecycle.InspectRunning(e.Config, st, view.State)
+	return lifecycle.InspectRunning(e.Config)
 }
 
 // warnOfRestart says what a repair costs on a node that owns a group.

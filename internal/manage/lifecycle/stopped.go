@@ -13,15 +13,12 @@ import (
 	"hacluster/internal/base/localsock"
 	"hacluster/internal/base/text"
 	"hacluster/internal/config"
-	"hacluster/internal/core/cluster"
-	"hacluster/internal/core/lease"
-	"hacluster/internal/manage/api"
 	"hacluster/internal/peer/identity"
 	"hacluster/internal/peer/pki"
 	"hacluster/raft"
 )
 
-// StoppedNode is what could be read from the disk of a stopped node, or what a running one expects to have there.
+// StoppedNode is what could be read from the disk of a stopped node, or of a node that is about to be stopped.
 type StoppedNode struct {
 	ConfigFile  string // The path of had.toml.
 	Config      config.Node
@@ -29,7 +26,7 @@ type StoppedNode struct {
 	Credentials *pki.Credentials  // It is nil if the certificate is unreadable.
 	Store       raft.DiskState
 	StoreErr    error // Why the Raft store or the identity is unusable.
-	IsRunning   bool  // Store comes from the agent, and lacks the text of the configuration. A plan must not be committed.
+	IsRunning   bool  // Store is only a preview, so a plan must not be committed.
 }
 
 // checkAgentStopped returns an error if had is running with this configuration.
@@ -60,18 +57,14 @@ func Inspect(ctx context.Context, configFile string) (StoppedNode, error) {
 	})
 }
 
-// InspectRunning is like Inspect, but takes the content of the Raft store from the responses of the agent, which has locked it.
-func InspectRunning(configFile string, st api.Status, state cluster.State) (StoppedNode, error) {
-	return inspect(configFile, func(local *StoppedNode) error {
-		local.IsRunning, local.Store.State = true, state
-		if at := st.Log; at != nil {
-			local.Store.Position = raft.Position{Term: at.Term, Index: at.Index, Applied: at.Applied}
-		}
-		for _, n := range st.Nodes {
-			local.Store.Servers = append(local.Store.Servers, raft.Server{Name: n.Name, Voter: n.Voter})
-		}
-		if w := st.Quorum.Witness; w != nil && w.Voter {
-			local.Store.Servers = append(local.Store.Servers, raft.Server{Name: lease.WitnessStoreVoter(""), Voter: true})
+// InspectRunning is like Inspect while the agent runs. The agent's own state would not do, because it stays empty after a
+// restart until there is a leader.
+func InspectRunning(configFile string) (StoppedNode, error) {
+	return inspect(configFile, func(local *StoppedNode) (err error) {
+		local.IsRunning = true
+		if local.Store, err = raft.PreviewDiskState(local.Config.DataDir); err != nil {
+			return refusef("run the command again. If it fails again, run `"+text.StopCommand(ServiceName(configFile))+"` first",
+				"cannot read the cluster state while had is running: %v", err)
 		}
 		return nil
 	})
