@@ -56,7 +56,8 @@ func (p *planner) awaitsAccessCheck() bool {
 		hasResult := slices.ContainsFunc(p.snap.observers, func(o cluster.Observer) bool {
 			return o.Node == c.name && o.HasResult(p.group.Name, p.state.Epoch)
 		})
-		return matters && !hasResult && p.snap.IsReachable(c.name)
+		// A new leader may not have heard from the node yet. In a pair, the leadership moves during every trial.
+		return matters && !hasResult && !p.snap.State.Nodes[c.name].Lost
 	})
 	return lacksResult && p.waitFor(timerArrived, p.owner, firstResultTimeout) > 0
 }

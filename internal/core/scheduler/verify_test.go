@@ -36,6 +36,8 @@ func TestPlannedMoveAwaitsOtherNodes(t *testing.T) {
 	isDraining := func(fx *incidentFixture) {
 		fx.editGroup(func(gs *cluster.GroupState) { gs.Drain = &cluster.Drain{Node: "n2", To: "n1", Timeout: time.Hour} })
 	}
+	// In a pair, the vote and the leadership follow the group, and only voters receive reports.
+	hasNewLeader := func(fx *incidentFixture) { delete(fx.view.Nodes, "n2") }
 	for name, c := range map[string]struct {
 		n2, n3, w seen
 		after     time.Duration
@@ -45,6 +47,8 @@ func TestPlannedMoveAwaitsOtherNodes(t *testing.T) {
 		"the check passes":                {n2: passed, want: stays},
 		"no result yet":                   {after: 4 * time.Second, want: waits},
 		"no result at all":                {after: 5 * time.Second, want: stays},
+		"a new leader has no report yet":  {edit: hasNewLeader, want: waits},
+		"a new leader gets no report":     {after: 5 * time.Second, edit: hasNewLeader, want: stays},
 		"the check has never passed":      {n2: seen{Result: cluster.OutsideNeverPassed}, want: stays},
 		"the check failed before too":     {n2: seen{Result: cluster.OutsideFailed}, want: stays},
 		"the check hangs":                 {n2: recheck(cluster.OutsidePending), after: 9 * time.Second, want: waits},
