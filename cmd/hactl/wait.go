@@ -249,7 +249,8 @@ func warnAccessNotVerified(st api.Status, groups ...string) (warnings []string) 
 // isVoteMovingFrom reports whether quorum needs a node only until dynamic quorum has finished a change of voters.
 func isVoteMovingFrom(st api.Status, node string) bool {
 	q := st.Quorum
-	return q.Dynamic && q.Voters < 3 && q.Pending != "" && st.CrashLosesQuorum(node)
+	awaitsHeartbeat := q.Alive < q.Needed // A new leader shows the other voter as down for a moment.
+	return q.Dynamic && q.Voters < 3 && q.Pending != "" && (awaitsHeartbeat || st.CrashLosesQuorum(node))
 }
 
 // connectionsDrainedGoal is reached when moved is reached and the previous owner has no open connections, so
