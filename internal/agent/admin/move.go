@@ -159,8 +159,10 @@ func moveError(refusal *scheduler.Refusal) error {
 	if refusal.Why.NamesOlderFiles() {
 		return olderFilesError(refusal.Why)
 	}
-	if refusal.Why.Contains(catalog.NodeWasUnreachable) { // Nothing on a cold standby shows that its firewall is open again.
-		return api.Errorf(api.CodeRefused, api.HintFor(refusal.Why)+". Then repeat this command", "%s", refusal.Why)
+	for _, detail := range refusal.Why.Details {
+		if detail.Contains(catalog.NodeWasUnreachable) { // Nothing on a cold standby shows that its firewall is open again.
+			return api.Errorf(api.CodeRefused, api.HintFor(detail)+". Then repeat this command", "%s", refusal.Why)
+		}
 	}
 	if refusal.NeedsRepair { // A waiting switchover would begin in the middle of the repair, when the first file changes.
 		return api.Errorf(api.CodeRefused, "repair the standby, and try again when `hactl status` shows that it is ready. If "+
