@@ -139,7 +139,11 @@ func (f *fixture) readBackup(node, file string) backup.Backup {
 // expectSameBackup makes another backup on a node, checks that it has the same settings as want, and returns it.
 func (f *fixture) expectSameBackup(want backup.Backup, node string) backup.Backup {
 	f.t.Helper()
-	f.runScript(node, "hactl backup /root/latest.backup")
+	// While the leadership moves away from the owner, hactl refuses to replace an earlier backup.
+	f.eventually("the backup is written", func() (bool, string) {
+		out, err := f.System(node).Exec(f.ctx, "hactl", "backup", "/root/latest.backup").CombinedOutput()
+		return err == nil, string(out)
+	})
 	got := f.readBackup(node, "/root/latest.backup")
 	want.ClusterID, want.Created, want.ConfigVersion = got.ClusterID, got.Created, got.ConfigVersion
 	want.HadVersion = got.HadVersion

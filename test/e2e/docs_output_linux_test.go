@@ -171,6 +171,8 @@ var variableOutput = []struct {
 	{regexp.MustCompile(`quorum is lost[^\n]*(\n +[^\n]*)*`), "NO QUORUM"},
 	// The checks from outside take a few seconds after each change.
 	{regexp.MustCompile(`(?m)^ *Group \S+ is (not known to be )?reachable(?s:.*?)\.$`), ""},
+	// A failover states its downtime only if the outage was too short for a notification of its own.
+	{regexp.MustCompile(`\s+after\s+\S+\s+of\s+downtime\s+\(`), " ("},
 	// The latest event varies.
 	{regexp.MustCompile(`Last event: [^\n]*(\n +[^\n]*)*`), "LAST EVENT"},
 	// A move is measured only when it is complete.
