@@ -227,8 +227,10 @@ func (f *firstNode) listen(t *testing.T) {
 		Diagnose: func(context.Context) api.Diagnosis { return f.diagnosis }}).HTTP(),
 		api.NewJoinServer(f.backend, api.Options{}).HTTP()
 	full.ConnContext = apitest.AdminConnContext
-	go func() { done <- full.Serve(mux.Listener(transport.ALPNAPI)) }()
-	go func() { done <- join.Serve(mux.Listener(transport.ALPNJoin)) }()
+	// The mux closes the connections of a protocol that has no listener yet.
+	apiListener, joinListener := mux.Listener(transport.ALPNAPI), mux.Listener(transport.ALPNJoin)
+	go func() { done <- full.Serve(apiListener) }()
+	go func() { done <- join.Serve(joinListener) }()
 	t.Cleanup(func() {
 		full.Close()
 		join.Close()
