@@ -130,7 +130,7 @@ type clientLoss struct {
 	LongestGap         time.Duration // between two successful requests
 }
 
-// keepRequesting requests the start page at the virtual IP. The returned function ends that after a last request.
+// keepRequesting requests the start page at the virtual IP repeatedly. finish sends one more request, and then stops.
 func (s *shopSite) keepRequesting() (finish func() clientLoss) {
 	ctx, cancel := context.WithCancel(s.ctx)
 	s.t.Cleanup(cancel)

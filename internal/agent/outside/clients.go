@@ -98,8 +98,8 @@ func (l *loop) watchClients(ctx context.Context, st cluster.State) {
 	}
 }
 
-// noteLeftovers lists once which connections remain from the time when this node owned a group. They say nothing about the
-// clients if the group returns soon.
+// noteLeftovers records the connections that are still open after a group has left this node. If the group returns soon,
+// they do not prove that clients can connect.
 func (l *loop) noteLeftovers(g groupProbes) {
 	if l.leftovers[g.group] != nil {
 		return

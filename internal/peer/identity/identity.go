@@ -90,7 +90,7 @@ type Peers struct {
 	Nodes map[string]cluster.NodeState `json:"nodes"` // by name
 	// IPs maps each hostname:port, including this node's, to its last known IP:port.
 	IPs map[string]string `json:"ips,omitempty"`
-	// Held lists this node's recorded addresses as of the last time that this machine had all of them.
+	// Held lists the addresses that the cluster has recorded for this node. It is updated only while this machine has all of them.
 	Held []netip.Addr `json:"held,omitempty"`
 }
 
