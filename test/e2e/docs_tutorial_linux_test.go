@@ -198,6 +198,11 @@ func (r *tutorialRun) performAction(action string) {
 		for _, node := range Nodes {
 			r.must(r.System(node).CopyIn(r.opts.Package, "/tmp/"+filepath.Base(r.opts.Package)))
 		}
+	case "wait until the cluster is healthy":
+		r.eventually("the new nodes are voters", func() (bool, string) {
+			out, err := r.Shell(r.ctx, "tomcat1", "hactl", "status")
+			return err == nil, out
+		})
 	case "wait until the standby is ready":
 		r.waitForStandby()
 	case "power off tomcat2":
