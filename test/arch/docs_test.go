@@ -27,12 +27,13 @@ func codeBlocks(text, language string) (out []string) {
 	return out
 }
 
-func TestReadmeShowsMinimalExample(t *testing.T) {
+func TestManualShowsMinimalExample(t *testing.T) {
 	t.Chdir("../..")
-	got := codeBlocks(readFile(t, "README.md"), "toml")
+	const page = "docs/setup/hot-standby.md"
+	got := codeBlocks(readFile(t, page), "toml")
 	want := readFile(t, "examples/minimal/cluster.toml")
 	if len(got) != 1 || got[0] != want {
-		t.Errorf("README.md shows %q, examples/minimal/cluster.toml is %q", got, want)
+		t.Errorf("%s shows %q, examples/minimal/cluster.toml is %q", page, got, want)
 	}
 }
 

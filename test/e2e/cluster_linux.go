@@ -79,7 +79,7 @@ type Options struct {
 	Automation bool
 	// SlowWaits gives each wait enough time for the delays of notifications.
 	SlowWaits bool
-	// Minimal makes systemd nodes use the configuration of the README (examples/minimal).
+	// Minimal makes systemd nodes use the configuration in examples/minimal.
 	Minimal bool
 	// Containers boots systemd nodes from the image that has Docker and Podman instead of Apache.
 	Containers bool

@@ -11,7 +11,7 @@ import (
 )
 
 // The tests in this file check the guarantees with what users get: the installed binaries, the systemd unit and the
-// configuration of the README, with the default timing and probe intervals. TestKilledMinorityLosesNothing checks S4.
+// minimal configuration, with the default timing and probe intervals. TestKilledMinorityLosesNothing checks S4.
 
 // TestHotStandbyWithDefaults checks S1, S3, L1, L2, L3 and E1.
 func TestHotStandbyWithDefaults(t *testing.T) {

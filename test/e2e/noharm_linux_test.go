@@ -78,7 +78,7 @@ func rebootStandbyWithoutWitness(ctx context.Context, c *Cluster, owner string) 
 	return c.PowerOn("witness")
 }
 
-// TestNoWorseThanASingleServer checks L4 with real Tomcats, the configuration of the README, and an application that
+// TestNoWorseThanASingleServer checks L4 with real Tomcats, the minimal configuration, and an application that
 // takes 40 seconds to start and holds sessions. A single server without a cluster goes through the same events at the
 // same time, as the control.
 func TestNoWorseThanASingleServer(t *testing.T) {

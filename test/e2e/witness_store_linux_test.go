@@ -16,7 +16,7 @@ import (
 	"hacluster/test/lab"
 )
 
-// The tests in this file run two members with a witness store, the configuration of the README and the default timing.
+// The tests in this file run two members with a witness store, the minimal configuration and the default timing.
 
 // storeFixture is a cluster that sends its notifications to the test.
 type storeFixture struct {
