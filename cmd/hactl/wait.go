@@ -249,8 +249,7 @@ func warnAccessNotVerified(st api.Status, groups ...string) (warnings []string) 
 // isVoteMovingFrom reports whether quorum needs a node only until dynamic quorum has finished a change of voters.
 func isVoteMovingFrom(st api.Status, node string) bool {
 	q := st.Quorum
-	awaitsHeartbeat := q.Alive < q.Needed // A new leader shows the other voter as down for a moment.
-	return q.Dynamic && q.Voters < 3 && q.Pending != "" && (awaitsHeartbeat || st.CrashLosesQuorum(node))
+	return q.Dynamic && q.Voters < 3 && q.Pending != "" && st.CrashLosesQuorum(node)
 }
 
 // connectionsDrainedGoal is reached when moved is reached and the previous owner has no open connections, so

@@ -635,7 +635,6 @@ func TestSwitchoverAndDrainWaitForTheVote(t *testing.T) {
 	}{
 		"the vote is about to move":  {[]string{"n1"}, "n2 is waiting for its vote", false},
 		"both members vote":          {[]string{"n1", "n2"}, "the voters are changing", false},
-		"the leader is new":          {[]string{"n1", "n2"}, "the voters are changing", false},
 		"the vote has moved":         {[]string{"n2"}, "", true},
 		"the votes will be restored": {[]string{"n2"}, "n1 is waiting for its vote", true},
 		"the vote stays":             {[]string{"n1"}, "", true},
@@ -647,9 +646,6 @@ func TestSwitchoverAndDrainWaitForTheVote(t *testing.T) {
 		for _, node := range []string{"n1", "n2"} {
 			st.Nodes = append(st.Nodes, api.NodeStatus{Name: node, Role: cluster.RoleMember, State: api.NodeUp,
 				Voter: slices.Contains(c.voters, node)})
-		}
-		if name == "the leader is new" { // It has not received a heartbeat yet.
-			st.Nodes[0].State, st.Quorum.Alive = api.NodeDown, 1
 		}
 		drain := &nodeCmd{env: &env{}, Action: nodeDrain, Node: "n1", drainedGroups: []string{"web"}}
 		move := &moveCmd{env: &env{}, Group: "web"}

@@ -466,3 +466,23 @@ func TestNewerEntriesAreRefusedOnlyBesideAReportedVersion20(t *testing.T) {
 		t.Errorf("beside version 2.0: %v", err)
 	}
 }
+
+// In a pair, a member receives no heartbeats until it gets the vote, and it may become the leader directly afterward.
+func TestNewLeaderAwaitsHeartbeatsDespiteOldReports(t *testing.T) {
+	d := newFixture(t, testConfig)
+	d.sendHeartbeat("b")
+	d.advance(time.Minute)
+	d.sendHeartbeat("c")
+	d.replica.term++
+	if !d.establishLeadership(t.Context()) {
+		t.Fatal("it does not lead")
+	}
+
+	if d.hasInitialHeartbeats() {
+		t.Error("the status would show b as down before it could send a heartbeat")
+	}
+	d.sendHeartbeat("b")
+	if !d.hasInitialHeartbeats() {
+		t.Error("the leader still waits after all heartbeats")
+	}
+}

@@ -85,9 +85,12 @@ func (c *Controller) hasInitialHeartbeats() bool {
 	if elected.IsZero() {
 		return false
 	}
+
+	// A node receives no heartbeats while it has no vote, so an old report says as little as a missing one.
+	now, suspect := c.cfg.Clock(), c.cfg.Timing.Current().Suspect
 	for name := range c.raft.State().Nodes {
-		if c.cfg.Leases.Reports.Get(name).At.IsZero() {
-			return c.cfg.Clock().Sub(elected) > c.cfg.Timing.Current().Suspect
+		if at := c.cfg.Leases.Reports.Get(name).At; at.IsZero() || now.Sub(at) > suspect {
+			return now.Sub(elected) > suspect
 		}
 	}
 	return true
