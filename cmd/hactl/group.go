@@ -33,7 +33,7 @@ func groupCommand(e *env) *cli.Command {
 							e.printf("%s\n", noGroupsMessage(st))
 							return
 						}
-						e.printGroups(all)
+						e.printGroups(all, false)
 					})},
 			{Name: "show", Usage: "Show the details of a group", ArgsUsage: "GROUP",
 				UsageText: "hactl group show web",

@@ -9,6 +9,7 @@ import (
 	"hacluster/internal/base/timefmt"
 	"hacluster/internal/core/catalog"
 	"hacluster/internal/core/incident"
+	"hacluster/internal/manage/explain"
 )
 
 // fieldWidth is the column at which the text of a field starts.
@@ -37,45 +38,109 @@ func severityColor(s catalog.Severity) string {
 // maxEffectsShown limits the effects of one fault, unless all are requested. A lost node has two for each of its groups.
 const maxEffectsShown = 6
 
-// printStory prints an active incident with its effects beneath it. In full, it prints all effects and what each adds to
-// the cause.
-func (e *env) printStory(story incident.Story, inFull bool) {
-	in := story.Localized(e.formatTime)
-	for _, effect := range story.Effects { // A fault is as severe as its worst effect.
-		if effect.Severity.Rank() > in.Severity.Rank() {
-			in.Severity = effect.Severity
-		}
-	}
-	tag := "[" + strings.ToUpper(string(in.Severity)) + "]"
-	e.printf("\n%s %s\n", e.colorize(severityColor(in.Severity), tag), e.colorize(bold, wrap(in.Summary, len(tag)+1, 2)))
-	e.printField("Since", e.formatMoment(in.Start))
-	e.printField("Downtime", formatDowntime(in.Downtime))
-	e.printField("Cause", in.Cause)
-	e.printField("Now", in.Progress)
+// A storyView is a story together with what is printed of it.
+type storyView struct {
+	incident.Story
+	// Outage is the incident that the line above the story has already stated, if it is the story or one of its effects.
+	Outage *incident.Description
+	InFull bool   // Print all effects, and what each adds to the cause.
+	Detail func() // It prints the evidence between the cause and the remedy. It may be nil.
+}
 
-	causes, hints := []string{in.Cause}, []string{in.Hints}
-	for i, effect := range story.Effects {
-		if i == maxEffectsShown && !inFull {
-			e.printField("", "To see "+pluralize(len(story.Effects)-i, "more effect")+", run `hactl status --all`.")
-			break
-		}
+// printStory prints an active incident: the cause, its effects and the remedy.
+func (e *env) printStory(v storyView) {
+	story := incident.Story{Description: v.Localized(e.formatTime)}
+	cause, progress := story.Cause, story.Progress
+	switch {
+	case v.Outage == nil:
+		e.printf("\n")
+		e.printStoryHeading(v.Story, "")
+	case v.Outage.ID != story.ID:
+		cause, progress = story.DescribeAsCause(), v.Outage.Progress
+	}
+	e.printField("Cause", cause)
+	e.printField("Now", progress)
+
+	causes, hints := []string{story.Cause}, []string{story.Hints}
+	code := string(story.Code)
+	for i, effect := range v.Effects {
 		effect = effect.Localized(e.formatTime)
-		e.printField("Effect", fmt.Sprintf("%s (%s, %s, %s)", effect.Summary, effect.Severity, effect.Code, e.formatTime(effect.Start)))
-		if inFull && !slices.Contains(causes, effect.Cause) {
-			causes = append(causes, effect.Cause)
-			e.printField("", effect.Cause)
-		}
-		e.printField("", effect.Progress)
 		if !slices.Contains(hints, effect.Hints) {
 			hints = append(hints, effect.Hints)
 		}
+		switch {
+		case v.Outage != nil && effect.ID == v.Outage.ID:
+			code += ", " + string(effect.Code)
+		case v.InFull && !slices.Contains(causes, effect.Cause):
+			causes = append(causes, effect.Cause)
+			e.printField("Effect", fmt.Sprintf("%s (%s). %s %s", effect.Summary, effect.Code, effect.Cause, effect.Progress))
+		case v.InFull || i < maxEffectsShown:
+			e.printField("Effect", fmt.Sprintf("%s (%s)", effect.Summary, effect.Code))
+		case i == maxEffectsShown:
+			e.printField("", "To see "+pluralize(len(v.Effects)-i, "more effect")+", run `hactl status --all`.")
+		}
+	}
+	if v.Outage == nil {
+		e.printField("Downtime", formatDowntime(story.Downtime))
+	}
+	if v.Detail != nil {
+		v.Detail()
 	}
 
-	e.printField("Remedy", in.Remedy)
-	for _, hint := range hints[1:] {
-		e.printField("", hint)
+	e.printField("Remedy", strings.Join(append([]string{story.Remedy}, hints[1:]...), " "))
+	if !story.Start.IsZero() {
+		code += ", since " + e.formatMoment(story.Start)
 	}
-	e.printField("Code", string(in.Code))
+	e.printField("Code", code)
+}
+
+// printStoryHeading prints the severity and the summary. A fault is as severe as its worst effect.
+func (e *env) printStoryHeading(story incident.Story, suffix string) {
+	severity := story.Severity
+	for _, effect := range story.Effects {
+		if effect.Severity.Rank() > severity.Rank() {
+			severity = effect.Severity
+		}
+	}
+	tag := "[" + strings.ToUpper(string(severity)) + "]"
+	summary := story.Localized(e.formatTime).Summary + suffix
+	e.printf("%s %s\n", e.colorize(severityColor(severity), tag), e.colorize(bold, wrap(summary, len(tag)+1, 2)))
+}
+
+// arrangeStories returns the stories to print after the answer about a service. If that answer is an outage, its story
+// continues the answer. The other stories are then only listed, unless they are critical or all are requested.
+func arrangeStories(incidents []incident.Description, s explain.Service, all bool) (shown []storyView, listed []incident.Story) {
+	isOutage := s.State == explain.Down && s.Incident.Code != ""
+	isStated := func(in incident.Description) bool {
+		return isOutage && in.ID == s.Incident.ID && in.Code == s.Incident.Code
+	}
+	for _, story := range incident.Stories(incidents) {
+		v := storyView{Story: story, InFull: all}
+		switch {
+		case isStated(story.Description) || slices.ContainsFunc(story.Effects, isStated):
+			v.Outage = &s.Incident
+			shown = slices.Insert(shown, 0, v)
+		case isOutage && !all && story.Severity != catalog.Critical:
+			listed = append(listed, story)
+		default:
+			shown = append(shown, v)
+		}
+	}
+	return shown, listed
+}
+
+// printListed prints one line for each of the stories. command shows them in full.
+func (e *env) printListed(stories []incident.Story, command string) {
+	if len(stories) == 0 {
+		return
+	}
+	e.printf("\nAlso open (for details, run `%s`):\n", command)
+	for _, story := range stories[:min(len(stories), maxIncidentsShown)] {
+		e.printStoryHeading(story, " ("+string(story.Code)+")")
+	}
+	if more := len(stories) - maxIncidentsShown; more > 0 {
+		e.printf("and %d more\n", more)
+	}
 }
 
 // formatMoment formats a time together with its age. It returns "" for the zero time.

@@ -39,7 +39,7 @@ func nodeCommand(e *env) *cli.Command {
 			{Name: "list", Usage: "List all nodes",
 				UsageText: "hactl node list",
 				Action: listAction(e, func(st api.Status) []api.NodeStatus { return st.Nodes },
-					func(st api.Status, all []api.NodeStatus) { e.printNodes(all, explain.CurrentOperation(st)) })},
+					func(st api.Status, all []api.NodeStatus) { e.printNodes(all, explain.CurrentOperation(st), false) })},
 			nodeShowCommand(e),
 			{Name: "pause", Usage: "Prevent a node from taking over more groups", ArgsUsage: "NODE",
 				Description: "The groups that the node owns stay on it. To undo this, run `hactl node resume`.",

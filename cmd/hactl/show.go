@@ -39,7 +39,7 @@ func selectIncidents(st api.Status, matches func(incident.Description) bool) []i
 
 func (e *env) printIncidents(incidents []incident.Description) {
 	for _, story := range incident.Stories(incidents) {
-		e.printStory(story, false)
+		e.printStory(storyView{Story: story})
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/urfave/cli/v2"
 
@@ -26,16 +27,16 @@ type statusCmd struct {
 }
 
 func statusCommand(e *env) *cli.Command {
-	return &cli.Command{Name: "status", Usage: "Show the health, incidents, groups, nodes and resources of the cluster",
+	return &cli.Command{Name: "status", Usage: "Show whether users are served, and what needs attention",
 		Description: "The exit code is 0 if the cluster is healthy, 1 if it is degraded, and 2 if a group is down or " +
-			"quorum is lost. With -o wide, the tables also show addresses, leases and probe results.\n\n" +
+			"quorum is lost. With -o wide, it also shows what is in order: quorum, versions, resources and probe results.\n\n" +
 			"The cluster is degraded if a warning or critical incident is open, a node is down, or a group is " +
 			"not fully online or has no ready standby. A group whose service responds with errors counts as " +
 			"down. Without quorum, the command shows the local copy of the state, which may be out of date.",
 		UsageText: "hactl status\nhactl status --watch\nhactl status -o wide",
 		Flags: []cli.Flag{
 			&cli.BoolFlag{Name: "watch", Aliases: []string{"w"}, Usage: "Refresh the status every second until Ctrl-C or --timeout"},
-			&cli.BoolFlag{Name: "all", Aliases: []string{"a"}, Usage: "Show all groups and incidents, even if they do not fit on a screen"},
+			&cli.BoolFlag{Name: "all", Aliases: []string{"a"}, Usage: "Show all groups, and all incidents in full"},
 		},
 		Action: withoutArgs(func(c *cli.Context) error {
 			return (&statusCmd{env: e, Watch: c.Bool("watch"), All: c.Bool("all")}).run(c.Context)
@@ -89,80 +90,77 @@ func noGroupsMessage(st api.Status) string {
 	return "No groups are configured yet. To add one, run `hactl protect` or `hactl apply cluster.toml`."
 }
 
+// printStatus prints whether users are served, then what is wrong, and then the tables. What is in order appears only
+// with -o wide.
 func (cmd *statusCmd) printStatus(st api.Status) {
 	e := cmd.env
-	cmd.printHeader(st)
-	cmd.printIncidents(st)
+	service := explain.AssessService(st, st.Groups...)
+	cmd.printAnswer(st, service)
+
+	stories, listed := arrangeStories(explain.SortIncidents(st), service, cmd.All)
+	for i, story := range stories {
+		if i < maxIncidentsShown || cmd.All {
+			e.printStory(story)
+		} else {
+			listed = slices.Insert(listed, i-maxIncidentsShown, story.Story)
+		}
+	}
+	e.printListed(listed, "hactl status --all")
 
 	condensed, omittedGroups := condenseStatus(st, cmd.All)
+	cmd.printNotes(st, condensed.Groups)
 	e.printf("\n")
 	if len(st.Groups) == 0 {
 		e.printParagraph(noGroupsMessage(st))
 	} else {
-		e.printGroups(condensed.Groups)
-		e.printVerifications(condensed.Groups)
-		e.printOlderFiles(condensed.Groups)
+		e.printGroups(condensed.Groups, !e.Wide)
 	}
 	if omittedGroups != "" {
 		e.printParagraph(omittedGroups)
 	}
 	e.printf("\n")
-	e.printNodes(condensed.Nodes, explain.CurrentOperation(st))
-	if resources := condensed.AllResources(); len(resources) > 0 {
-		for i, r := range resources {
-			isSelfExplanatory := !needsAttention(r) || st.HasIncidentAbout(r)
-			if isSelfExplanatory && !e.Wide {
-				resources[i].Detail = ""
-			}
-		}
+	e.printNodes(condensed.Nodes, explain.CurrentOperation(st), !e.Wide)
+	if resources := cmd.selectResources(condensed); len(resources) > 0 {
 		e.printf("\n")
 		e.printResources(resources)
 	}
-	cmd.printNotes(st, condensed.Groups)
 	cmd.printFooter(st)
 }
 
-// printHeader prints the lines about the cluster as a whole.
-func (cmd *statusCmd) printHeader(st api.Status) {
-	e := cmd.env
-	e.printf("%s  %s  %s\n", e.colorize(bold, "Cluster"), truncate(sanitize(st.Cluster), 40),
-		e.colorize(stateColor(string(st.Health)), strings.ToUpper(string(st.Health))))
-	if op := explain.CurrentOperation(st); op != nil {
-		e.printItem("Task", op.String())
+// printAnswer prints the first sentences, which say whether users are served.
+func (cmd *statusCmd) printAnswer(st api.Status, service explain.Service) {
+	name := "Cluster " + truncate(st.Cluster, 40)
+	answer := name + " is " + strings.ToUpper(string(st.Health)) + ". " + explain.Summarize(st, st.Groups...)
+	switch {
+	case service.State == explain.NoGroups:
+		answer = name + " is " + strings.ToUpper(string(st.Health)) + "."
+	case service.State == explain.Down, st.Stale:
+		answer = name + ": " + service.Text + "."
 	}
-	color := ""
-	if st.Quorum.Alive < st.Quorum.Needed {
-		color = red
-	}
-	e.printColoredItem(color, "Quorum", st.Quorum.Summary())
-	if st.Quorum.FaultTolerance != "" {
-		e.printItem("", st.Quorum.FaultTolerance)
-	}
-	if st.Quorum.Witness != nil {
-		e.printItem("Witness", st.Quorum.Witness.Summary())
-	}
-	if st.Stale {
-		e.printColoredItem(yellow, "Warning", fmt.Sprintf("Node %s cannot reach a leader, so this status may be out of date.", st.Node))
-	}
+	cmd.env.printf("%s\n", cmd.env.colorize(stateColor(string(st.Health)), wrap(answer, 0, 0)))
 }
 
-func (cmd *statusCmd) printIncidents(st api.Status) {
-	stories := incident.Stories(st.Incidents)
-	shown := stories
-	if !cmd.All {
-		shown = shown[:min(len(shown), maxIncidentsShown)]
+// selectResources returns the resources that have a problem which nothing above has stated, or all with -o wide.
+func (cmd *statusCmd) selectResources(st api.Status) []api.ResourceStatus {
+	resources := st.AllResources()
+	if cmd.env.Wide {
+		return resources
 	}
-	for _, story := range shown {
-		cmd.env.printStory(story, cmd.All)
-	}
-	if more := len(stories) - len(shown); more > 0 {
-		cmd.env.printf("\nTo see %s, run `hactl status --all`.\n", pluralize(more, "more incident"))
-	}
+	return slices.DeleteFunc(resources, func(r api.ResourceStatus) bool {
+		g, _ := st.FindGroup(r.Group)
+		node, _ := st.FindNode(r.Node)
+		isExpected := g.Offline || !node.Responds() || g.Availability == cluster.Down && r.State == cluster.StateOffline
+		return !needsAttention(r) || isExpected || st.HasIncidentAbout(r)
+	})
 }
 
 // printNotes prints the information about the shown groups, the nodes and the work in progress that is not an incident.
 func (cmd *statusCmd) printNotes(st api.Status, groups []api.GroupStatus) {
+	e := cmd.env
 	var notes []string
+	if op := explain.CurrentOperation(st); op != nil {
+		notes = append(notes, op.String())
+	}
 	if advice := adviseOnRun(st.Rolling); advice != "" {
 		notes = append(notes, advice)
 	}
@@ -172,12 +170,33 @@ func (cmd *statusCmd) printNotes(st api.Status, groups []api.GroupStatus) {
 	for _, note := range explain.Notes(st, groups...) {
 		notes = append(notes, note.Explain(cmd.env.formatTime))
 	}
+	for _, g := range groups {
+		if e.Wide && !g.Verification.Summary.IsZero() && !g.Offline || hasUnreportedCheckFailure(st, g) {
+			notes = append(notes, g.Verification.Summary.Sentence(e.formatTime))
+		}
+		notes = append(notes, e.describeOlderFiles(st, g)...)
+	}
+	e.printNotes(notes)
+}
+
+func (e *env) printNotes(notes []string) {
 	if len(notes) > 0 {
-		cmd.env.printf("\n")
+		e.printf("\n")
 	}
 	for _, note := range notes {
-		cmd.env.printItem("Note", note)
+		e.printItem("Note", note)
 	}
+}
+
+// hasUnreportedCheckFailure reports whether the checks of a group from other nodes do not pass, and no incident says so.
+func hasUnreportedCheckFailure(st api.Status, g api.GroupStatus) bool {
+	why := g.Verification.Summary
+	hasNoResult := slices.ContainsFunc([]catalog.Code{catalog.VerifyNotRunning, catalog.VerifyPending, catalog.VerifyNoCheck,
+		catalog.VerifyNoObserver}, why.Contains)
+	isReported := slices.ContainsFunc(st.Incidents, func(in incident.Description) bool {
+		return in.Subject.Group == g.Name && (in.Code == catalog.GroupUnreachable || in.Code == catalog.OutsideChecksFail)
+	})
+	return !why.IsZero() && g.Verification.State != cluster.Verified && !hasNoResult && !isReported && !g.Offline
 }
 
 // adviseOnRun says how to continue or end a rolling run. It returns "" if the cluster does that by itself.
@@ -193,25 +212,49 @@ func adviseOnRun(r *api.RollingStatus) string {
 	return fmt.Sprintf("The rolling run of `%s` has stopped: %s. To end it, run `hactl rolling end`.", api.QuoteCommand(r.Command), r.Stopped)
 }
 
-// printFooter prints the settings of the cluster and the latest event.
+// printFooter prints the quorum and the settings of the cluster if they need attention, and always with -o wide.
 func (cmd *statusCmd) printFooter(st api.Status) {
-	e := cmd.env
-	e.printf("\n")
-	protection := "address lifetime"
-	if st.Timing.Layer == lease.Filter {
-		protection = "nftables"
+	e, q := cmd.env, st.Quorum
+	var lines []string
+	isAtRisk := len(st.Nodes) > 1 && (q.FailureTolerance() <= 0 || q.Alive < q.Voters || q.Pending != "")
+	if e.Wide || isAtRisk && !st.Stale {
+		lines = append(lines, "Quorum: "+q.Summary()+".")
+		if e.Wide || q.Voters < 3 {
+			lines[0] += " " + q.FaultTolerance
+		}
 	}
-	e.printParagraph("Split-brain protection: " + protection)
-	if st.Config == 0 {
-		e.printParagraph("Configuration: not applied yet")
-	} else {
-		e.printParagraph(fmt.Sprintf("Configuration: version %d, timing profile %s", st.Config, st.Profile))
+	if q.Witness != nil { // The table of the nodes has no row for a store.
+		lines = append(lines, "Witness: "+q.Witness.Summary())
 	}
+	if st.Timing.Layer != lease.Filter && (e.Wide || len(st.Groups) > 0) {
+		lines = append(lines, "Split-brain protection: address lifetime")
+	} else if e.Wide {
+		lines = append(lines, "Split-brain protection: nftables")
+	}
+
+	// An administrator who was called about an outage may arrive after its end.
+	for _, g := range st.Groups {
+		if in := g.LastOutage; in != nil && len(st.Groups) == 1 && st.Health == api.HealthOK && st.At.Sub(in.End) < 24*time.Hour {
+			lines = append(lines, "The last outage ended "+e.formatAgo(in.End)+". For its cause, run `hactl why`.")
+		}
+	}
+
 	if e.Wide {
-		e.printParagraph(fmt.Sprintf("Reported by: %s at %s", st.Node, e.formatTime(st.At)))
+		configuration := fmt.Sprintf("version %d, timing profile %s", st.Config, st.Profile)
+		if st.Config == 0 {
+			configuration = "not applied yet"
+		}
+		lines = append(lines, "Configuration: "+configuration, fmt.Sprintf("Reported by: %s at %s", st.Node, e.formatTime(st.At)))
+		if ev := st.LastEvent; ev != nil {
+			lines = append(lines, fmt.Sprintf("Last event: %s, %s", e.formatAgo(ev.Time), e.describeEvent(*ev).Format(e.formatTime)))
+		}
 	}
-	if ev := st.LastEvent; ev != nil {
-		e.printf("%s\n", wrap(fmt.Sprintf("Last event: %s, %s", e.formatAgo(ev.Time), e.describeEvent(*ev).Format(e.formatTime)), 0, 2))
+
+	if len(lines) > 0 {
+		e.printf("\n")
+	}
+	for _, line := range lines {
+		e.printf("%s\n", wrap(line, 0, 2))
 	}
 }
 
@@ -229,14 +272,15 @@ func displayState(g api.GroupStatus) string {
 	return string(g.Availability)
 }
 
-func (e *env) printGroups(groups []api.GroupStatus) {
+// printGroups prints the table of the groups. In brief, it says only of an untested cold standby when it last ran.
+func (e *env) printGroups(groups []api.GroupStatus, inBrief bool) {
 	t := table{head: []string{"GROUP", "STATE", "OWNER", "SINCE", "VIRTUAL IP", "STANDBY", "RAN THERE"},
 		intact: "VIRTUAL IP", oneLineIfPiped: true}
 	for _, g := range groups {
 		owner := cmp.Or(g.Owner, "-")
 		var standbys, lastRuns []string
 		for _, s := range g.Standbys {
-			if s.Cold {
+			if s.Cold && (!inBrief || slices.ContainsFunc(g.Standbys, hasNeverRun)) {
 				lastRuns = append(lastRuns, e.formatLastRun(s))
 			}
 			switch {
@@ -258,24 +302,19 @@ func (e *env) printGroups(groups []api.GroupStatus) {
 	e.printTable(t)
 }
 
-// printVerifications states for each group that should be online whether other nodes can reach it.
-func (e *env) printVerifications(groups []api.GroupStatus) {
-	for _, g := range groups {
-		if summary := g.Verification.Summary; !summary.IsZero() && !g.Offline {
-			e.printParagraph(summary.Sentence(e.formatTime))
-		}
-	}
-}
+func hasNeverRun(s api.StandbyStatus) bool { return s.Cold && s.LastRan.IsZero() }
 
-// printOlderFiles explains each standby that has older files. The incident about these files opens only later.
-func (e *env) printOlderFiles(groups []api.GroupStatus) {
-	for _, g := range groups {
-		for _, s := range g.Standbys {
-			if s.Ready && !s.OlderFiles.IsZero() {
-				e.printParagraph(s.OlderFiles.Sentence(e.formatTime) + " " + s.OlderFiles.Remedy(nil, nil))
-			}
+// describeOlderFiles explains each standby that has older files, until the incident about these files opens.
+func (e *env) describeOlderFiles(st api.Status, g api.GroupStatus) (notes []string) {
+	for _, s := range g.Standbys {
+		isReported := slices.ContainsFunc(st.Incidents, func(in incident.Description) bool {
+			return in.Subject.Group == g.Name && (in.Code == catalog.FilesDiffer || in.Code == catalog.OwnerOutdated)
+		})
+		if s.Ready && !s.OlderFiles.IsZero() && !isReported {
+			notes = append(notes, s.OlderFiles.Explain(e.formatTime))
 		}
 	}
+	return notes
 }
 
 // formatLastRun returns when the service last ran on a cold standby.
@@ -286,11 +325,24 @@ func (e *env) formatLastRun(s api.StandbyStatus) string {
 	return e.formatAgo(s.LastRan)
 }
 
-// printNodes prints the table of the nodes. op may be nil.
-func (e *env) printNodes(nodes []api.NodeStatus, op *explain.Operation) {
+// printNodes prints the table of the nodes. op may be nil. In brief, it leaves out the groups, the leader, and the versions
+// if they are equal.
+func (e *env) printNodes(nodes []api.NodeStatus, op *explain.Operation, inBrief bool) {
+	versions := map[string]bool{}
+	for _, n := range nodes {
+		versions[n.Version] = true
+	}
+	delete(versions, "")
+
 	t := table{head: []string{"NODE", "ROLE", "STATE", "OWNS", "VERSION", "LAST SEEN", "LEASE", "ADDRESS", "DETAILS"},
 		shrink: []string{"OWNS"}}
 	for _, n := range nodes {
+		if inBrief {
+			n.Groups, n.Leader = nil, false
+		}
+		if inBrief && len(versions) < 2 {
+			n.Version = ""
+		}
 		state, details := describeNodeState(n)
 		if op.HasNode(n.Name) {
 			state, details = op.NodeState, slices.DeleteFunc(details, api.IsDrainFlag)

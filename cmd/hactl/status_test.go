@@ -120,9 +120,8 @@ func TestIncidentTimesUseLocalZone(t *testing.T) {
 
 func TestStatusExplainsOlderFiles(t *testing.T) {
 	older := catalog.New(catalog.NodeHasOlderFiles, "node", "n2", "from", "n1", "source_owner", "n1", "files", "shop.war")
-	d := newFixtureWithoutAgent()
-	d.env().printOlderFiles([]api.GroupStatus{{Standbys: []api.StandbyStatus{{Node: "n2", Ready: true, OlderFiles: older}}}})
-	if out := d.Out.String(); !strings.Contains(out, "shop.war. Run `hactl sync`") {
+	g := api.GroupStatus{Standbys: []api.StandbyStatus{{Node: "n2", Ready: true, OlderFiles: older}}}
+	if out := strings.Join(newFixtureWithoutAgent().env().describeOlderFiles(api.Status{}, g), ""); !strings.Contains(out, "shop.war. Run `hactl sync`") {
 		t.Errorf("the file or the remedy is missing:\n%s", out)
 	}
 }

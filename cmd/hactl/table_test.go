@@ -42,7 +42,7 @@ func TestColorIsOptional(t *testing.T) {
 	d.color = true
 	d.hactl(testContext(t), "status")
 	colored := d.Out.String()
-	if !strings.Contains(colored, green+"HEALTHY"+resetColor) {
+	if !strings.Contains(colored, green+"Cluster prod is HEALTHY") {
 		t.Fatalf("no colours: %q", colored)
 	}
 	for _, c := range []string{red, green, yellow, bold, faint, resetColor} {
@@ -96,7 +96,7 @@ func TestGroupTableKeepsAddressesWhole(t *testing.T) {
 				d := newFixtureWithoutAgent()
 				e := d.env()
 				e.Piped = piped
-				e.printGroups([]api.GroupStatus{{Name: "tomcat10", Offline: true, Since: noon, Addresses: addresses, Standbys: standbys}})
+				e.printGroups([]api.GroupStatus{{Name: "tomcat10", Offline: true, Since: noon, Addresses: addresses, Standbys: standbys}}, false)
 				out := d.Out.String()
 				for _, address := range addresses {
 					if !strings.Contains(out, address) {

@@ -8,6 +8,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"hacluster/internal/base/timefmt"
+	"hacluster/internal/core/catalog"
 	"hacluster/internal/core/incident"
 	"hacluster/internal/manage/api"
 	"hacluster/internal/manage/explain"
@@ -17,16 +18,17 @@ import (
 type whyCmd struct {
 	env   *env
 	Group string // It may be empty if there is only one group.
-	Long  bool   // Also show the nodes that were not chosen and the duration of the last move.
+	Long  bool   // Show all incidents in full and the whole history.
 }
 
 func whyCommand(e *env) *cli.Command {
 	return &cli.Command{Name: "why", Usage: "Explain the state of a group, its cause and what to do", ArgsUsage: "[GROUP]",
-		Description: "Shows the open incidents with their cause and remedy, the last change of owner and the last outage. " +
+		Description: "Shows whether users are served, and the open incidents with their cause and remedy. If nothing is " +
+			"wrong now, it shows the last outage or change of owner. " +
 			"You can omit GROUP if the cluster has only one group.",
 		UsageText: "hactl why\nhactl why web --long",
 		Flags: []cli.Flag{&cli.BoolFlag{Name: "long", Aliases: []string{"l"},
-			Usage: "Also show why other nodes were not chosen, and how long the last move took"}},
+			Usage: "Show all incidents in full, the last outage, and the details of the last move"}},
 		Action: withOptionalArg("group", func(c *cli.Context, group string) error {
 			return (&whyCmd{env: e, Group: group, Long: c.Bool("long")}).run(c.Context)
 		})}
@@ -51,7 +53,7 @@ func (cmd *whyCmd) run(ctx context.Context) error {
 			Move *api.Move `json:"move"`
 		}{explain.Group(st, events, g, nil), g.Move})
 	}
-	cmd.printExplanation(explain.Group(st, events, g, cmd.env.formatTime), g.Move)
+	cmd.printExplanation(st, g, explain.Group(st, events, g, cmd.env.formatTime))
 	return nil
 }
 
@@ -68,54 +70,80 @@ func (cmd *whyCmd) selectGroup(st api.Status) (api.GroupStatus, error) {
 	return st.Groups[0], nil
 }
 
-func (cmd *whyCmd) printExplanation(x explain.Explanation, move *api.Move) {
+// printExplanation prints whether users are served, then what is wrong now, and then what has happened last.
+func (cmd *whyCmd) printExplanation(st api.Status, g api.GroupStatus, x explain.Explanation) {
 	e := cmd.env
 	e.printParagraph(x.Summary)
-	if x.Verification != "" {
-		e.printParagraph(x.Verification)
+	cmd.printStories(x, explain.AssessService(st, g))
+
+	notes := append(x.Notes, e.describeOlderFiles(st, g)...)
+	if x.Verification != "" && (cmd.Long || hasUnreportedCheckFailure(st, g)) {
+		notes = append(notes, x.Verification)
 	}
-	if len(x.Incidents) == 0 {
-		e.printParagraph("There are no open incidents.")
+	e.printNotes(notes)
+
+	history := x.SelectHistory()
+	if cmd.Long {
+		history = explain.History{Change: x.LastChange, Outage: x.LastOutage, Failure: x.LastFailure}
 	}
-	cmd.printStories(x.Incidents)
-	if len(x.Notes) > 0 {
-		e.printf("\n")
+	cmd.printHistory(history, x.AdjoiningDowntime, g.Move)
+}
+
+// printStories prints each fault with the diagnostics of all its incidents.
+func (cmd *whyCmd) printStories(x explain.Explanation, service explain.Service) {
+	var descriptions []incident.Description
+	for _, in := range x.Incidents {
+		descriptions = append(descriptions, in.Description)
 	}
-	for _, note := range x.Notes {
-		e.printItem("Note", note)
+	stories, listed := arrangeStories(descriptions, service, cmd.Long)
+	for _, story := range stories {
+		var diagnostics []explain.Diagnostic
+		for _, in := range x.Incidents {
+			isCause := in.Code == story.Code && in.Subject == story.Subject
+			if !isCause && (in.CausedBy == 0 || in.CausedBy != story.ID) {
+				continue
+			}
+			diagnostics = append(diagnostics, in.Diagnostics...)
+			if in.Code == catalog.GroupFailedOver && x.LastOutage != nil && in.Args["downtime"] == "" && x.LastOutage.Includes(in.Start) {
+				story.Downtime = max(story.Downtime, x.LastOutage.Downtime)
+			}
+		}
+		story.Detail = func() { cmd.printDiagnostics(diagnostics) }
+		cmd.env.printStory(story)
 	}
-	if change := x.LastChange; change != nil {
+	cmd.env.printListed(listed, "hactl why --long")
+}
+
+// printHistory prints what has happened, the latest first. planned is the downtime directly before or after the outage.
+func (cmd *whyCmd) printHistory(h explain.History, planned time.Duration, move *api.Move) {
+	cmd.printResolved("Last failure", h.Failure, 0) // It is always the latest.
+
+	// A failover is the end of its outage, and has the same cause.
+	change := h.Change
+	if change != nil && h.Outage != nil && h.Outage.Includes(change.Time) && change.From != "" && change.To != "" && !cmd.Long {
+		cmd.printResolved("Last outage", h.Outage, planned)
+		cmd.printDiagnostics(change.Diagnostics)
+		cmd.env.printField("Result", change.Reason)
+		return
+	}
+
+	isOutageLater := change == nil || h.Outage != nil && h.Outage.Start.After(change.Time)
+	if isOutageLater {
+		cmd.printResolved("Last outage", h.Outage, planned)
+	}
+	if change != nil && (cmd.Long || h.Failure == nil && !isOutageLater) {
 		if move != nil {
 			cmd.printHeading("Last change of owner", describeOwnerChange(change.From, change.To))
 		} else { // The change of owner is no longer in the history.
 			cmd.printHeading("Last decision", string(change.Rule))
 		}
-		// While there are incidents, the evidence of an earlier change would only distract from them.
-		cmd.printChange(*change, cmd.Long || len(x.Incidents) == 0)
-	}
-	if cmd.Long && move != nil {
-		cmd.printMoveDetails(*move)
-	}
-	cmd.printResolved("Last outage", x.LastOutage, x.AdjoiningDowntime)
-	cmd.printResolved("Last failure", x.LastFailure, 0)
-}
-
-// printStories prints each fault with the diagnostics of all its incidents.
-func (cmd *whyCmd) printStories(incidents []explain.Incident) {
-	var descriptions []incident.Description
-	for _, in := range incidents {
-		descriptions = append(descriptions, in.Description)
-	}
-	for _, story := range incident.Stories(descriptions) {
-		var diagnostics []explain.Diagnostic
-		for _, in := range incidents {
-			isCause := in.Code == story.Code && in.Subject == story.Subject
-			if isCause || in.CausedBy != 0 && in.CausedBy == story.ID {
-				diagnostics = append(diagnostics, in.Diagnostics...)
-			}
+		cmd.printChange(*change)
+		if cmd.Long && move != nil {
+			cmd.printMoveDetails(*move)
 		}
-		cmd.env.printStory(story, true)
-		cmd.printDiagnostics(diagnostics)
+	}
+	if !isOutageLater {
+		cmd.printResolved("Last outage", h.Outage, planned)
 	}
 }
 
@@ -131,20 +159,18 @@ func (cmd *whyCmd) printDiagnostics(diagnostics []explain.Diagnostic) {
 	}
 }
 
-func (cmd *whyCmd) printChange(change explain.OwnerChange, withEvidence bool) {
+func (cmd *whyCmd) printChange(change explain.OwnerChange) {
 	e := cmd.env
-	e.printField("Time", e.formatMoment(change.Time))
 	e.printField("Reason", change.Reason)
 	if change.RequestedBy != "" {
 		e.printField("", "This was requested by "+change.RequestedBy+".")
 	}
-	e.printField("Downtime", describeMoveDowntime(change))
-	if withEvidence {
-		for _, evidence := range change.Evidence {
-			e.printField("Evidence", evidence)
-		}
-		cmd.printDiagnostics(change.Diagnostics)
+	for _, evidence := range change.Evidence {
+		e.printField("Evidence", evidence)
 	}
+	cmd.printDiagnostics(change.Diagnostics)
+	e.printField("Downtime", describeMoveDowntime(change))
+	e.printField("Time", e.formatMoment(change.Time))
 }
 
 // describeMoveDowntime returns "" if the downtime is not known.
@@ -176,9 +202,9 @@ func (cmd *whyCmd) printResolved(heading string, in *explain.Incident, planned t
 	if planned >= time.Second {
 		period += ", plus " + timefmt.Duration(planned) + " of planned work"
 	}
-	e.printField("Time", period)
 	e.printField("Cause", in.Cause)
 	cmd.printDiagnostics(in.Diagnostics)
+	e.printField("Time", period)
 }
 
 func describeOwnerChange(from, to string) string {

@@ -13,6 +13,7 @@ import (
 	"hacluster/internal/core/catalog"
 	"hacluster/internal/core/cluster"
 	"hacluster/internal/core/lease"
+	"hacluster/internal/manage/explain"
 	"hacluster/internal/manage/notify"
 	"hacluster/internal/peer/transport"
 )
@@ -101,16 +102,9 @@ func (n *Node) PeerHandlesQuorumAlert(ctx context.Context, receiver string) bool
 	return handled.Load()
 }
 
-// ObserveGroups returns what the status shows about each group, or nil if this node is not the leader.
-func (n *Node) ObserveGroups() (groups []notify.GroupObservation) {
-	if _, leads := n.controller.View(); !leads {
-		return nil
-	}
-	for _, g := range n.backend.StatusReader.Status().Groups {
-		groups = append(groups, notify.GroupObservation{Name: g.Name, Availability: g.Availability,
-			IsReachable: g.Verification.State == cluster.Verified, Reachability: g.Verification.Summary})
-	}
-	return groups
+// AssessService returns the answer of the status in the terms of a notification.
+func (n *Node) AssessService() notify.Service {
+	return explain.AssessImpact(n.backend.StatusReader.Status())
 }
 
 // QuorumStatus returns what this node knows about its own quorum, lease and groups.

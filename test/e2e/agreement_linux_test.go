@@ -192,13 +192,17 @@ func (f *fixture) findDisagreement(node string, alert notify.Message, health api
 	case in.ID != alert.ID || in.Severity != alert.Severity || in.Subject != alert.Subject:
 		return fmt.Sprintf("the status has %+v, but the alert has %+v", in, alert.Description)
 	}
-	if want := fmt.Sprintf("[%s] %s: %s", strings.ToUpper(string(in.Severity)), st.Cluster, alert.Summary); alert.Title != want {
-		return fmt.Sprintf("the title of the alert is %q, want %q", alert.Title, want)
+	prefix := fmt.Sprintf("[%s] %s: ", strings.ToUpper(string(in.Severity)), st.Cluster)
+	if !strings.HasPrefix(alert.Title, prefix) || !strings.HasSuffix(alert.Title, alert.Summary) {
+		return fmt.Sprintf("the title of the alert is %q, want %q and %q", alert.Title, prefix, alert.Summary)
 	}
 	for _, output := range []string{status, why} {
-		if text := strings.ToLower(unwrapLines(output)); !strings.Contains(text, strings.ToLower(in.Summary)) ||
-			!strings.Contains(text, string(in.Code)) {
-			return fmt.Sprintf("%q is missing from:\n%s", in.Summary, output)
+		answer, _, _ := strings.Cut(output, "\n")
+		if isDown := strings.Contains(answer, "DOWN"); isDown != (health == api.HealthDown) {
+			return "the first line does not say whether users are served:\n" + output
+		}
+		if !strings.Contains(output, string(in.Code)) {
+			return fmt.Sprintf("%q is missing from:\n%s", in.Code, output)
 		}
 	}
 	metrics := f.scrapeAll()

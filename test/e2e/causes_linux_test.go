@@ -26,19 +26,19 @@ func TestWhyNamesTheCauseOfColdOutages(t *testing.T) {
 	}
 	expect("outside the cluster", "has been starting on tomcat1")
 	s.waitAvailable(3 * time.Minute)
-	expect("no open incidents", "outside the cluster")
+	expect("Last outage", "outside the cluster")
 
 	s.stopDatabase()
 	expect(databaseEndpoint + " is unreachable")
 	s.startDatabase()
-	expect("no open incidents", databaseEndpoint)
+	expect("Last outage", databaseEndpoint)
 
 	s.runCommand("tomcat1", "hactl", "group", "move", Group, "--to", "tomcat2", "--wait")
 	s.mustBeReady()
 	s.powerOffAndWait("tomcat2")
-	expect("[CRITICAL] node tomcat2 is down", "has been starting on tomcat1", "The last start took")
+	expect("has been DOWN", "Node tomcat2 is down", "has been starting on tomcat1", "The last start took")
 	s.waitAvailableOn("tomcat1", 3*time.Minute)
-	expect("is online on tomcat1", "tomcat2 stopped responding")
+	expect("on tomcat1, but no standby is ready", "node tomcat2 is down", "Downtime")
 	for _, m := range s.notifications() {
 		t.Log(m.Text)
 	}
@@ -52,5 +52,5 @@ func TestWhyNamesTheConnectorThatFailedOnTheTarget(t *testing.T) {
 	s.expectWhy("connector", "Address already in use")
 
 	t.Log(s.waitAlert(catalog.MoveRolledBack, time.Minute).Text)
-	s.expectWhy("is online on tomcat1", "Address already in use", "clear-failure")
+	s.expectWhy("on tomcat1, ", "Address already in use", "clear-failure")
 }

@@ -148,7 +148,7 @@ func (in stagedIncident) missingFrom(out string) (missing []string) {
 			missing = append(missing, want)
 		}
 	}
-	const maxLines = 50
+	const maxLines = 30
 	if lines := strings.Count(out, "\n") - 3; lines > maxLines {
 		missing = append(missing, fmt.Sprintf("an end after %d lines: there are %d", maxLines, lines))
 	}
@@ -219,7 +219,7 @@ var incidents = []stagedIncident{
 	// This one must be first. It causes no outage, so `hactl why` would report the outage of the previous
 	// incident.
 	{name: "firewall",
-		wantPhrases: []string{"cluster-port-blocked", "is online on tomcat1", "in the firewall of tomcat1"},
+		wantPhrases: []string{"cluster-port-blocked", "on tomcat1, and tomcat2 is ready", "in the firewall of tomcat1"},
 		title:       "A firewall blocks the cluster port",
 		description: "New firewall rules on tomcat1 blocked incoming connections to the ports of `had`.",
 		inject: func(f *fixture) {
@@ -231,7 +231,7 @@ var incidents = []stagedIncident{
 			f.waitForGroup("the warning is gone", func(st api.Status, _ api.GroupStatus) bool { return len(st.Incidents) == 0 })
 		}},
 	{name: "killed",
-		wantPhrases: []string{"killed by SIGKILL", "tomcat1 -> tomcat2", "is online on tomcat2"},
+		wantPhrases: []string{"killed by SIGKILL", "on tomcat2, "},
 		title:       "Tomcat crashes",
 		description: "The Tomcat process on tomcat1 was killed with `kill -9`.",
 		inject: func(f *fixture) {
@@ -239,7 +239,7 @@ var incidents = []stagedIncident{
 			f.waitOnlineOn("tomcat2", true)
 		}},
 	{name: "hangs",
-		wantPhrases: []string{"is not responding on tomcat1", "timed out", "tomcat1 -> tomcat2", "group-failed-over"},
+		wantPhrases: []string{"is not responding on tomcat1", "timed out", "from tomcat1 to tomcat2", "group-failed-over"},
 		title:       "Tomcat hangs",
 		description: "Tomcat on tomcat1 was still running, but had stopped responding to requests.",
 		inject: func(f *fixture) {
@@ -248,7 +248,7 @@ var incidents = []stagedIncident{
 		},
 		repair: func(f *fixture) { f.must(f.signalService("tomcat1", (*lab.Node).Thaw)) }},
 	{name: "memory",
-		wantPhrases: []string{"java.lang.OutOfMemoryError", "tomcat1 -> tomcat2", "is online on tomcat2"},
+		wantPhrases: []string{"java.lang.OutOfMemoryError", "on tomcat2, "},
 		title:       "Tomcat runs out of memory",
 		description: "Tomcat on tomcat1 exited after an `OutOfMemoryError`, as it does with `-XX:+ExitOnOutOfMemoryError`.",
 		inject: func(f *fixture) {
@@ -256,7 +256,7 @@ var incidents = []stagedIncident{
 			f.waitOnlineOn("tomcat2", true)
 		}},
 	{name: "port",
-		wantPhrases: []string{"killed by SIGKILL", "tomcat1 -> tomcat2", "address already in use"},
+		wantPhrases: []string{"killed by SIGKILL", "on tomcat2, ", "address already in use"},
 		title:       "The Tomcat port is already in use",
 		description: "Tomcat on tomcat1 was killed. It could not restart, because a manually started Tomcat had taken its port.",
 		inject: func(f *fixture) {
@@ -268,7 +268,7 @@ var incidents = []stagedIncident{
 		},
 		repair: func(f *fixture) { f.runScript("tomcat1", "systemctl stop by-hand") }},
 	{name: "database",
-		wantPhrases: []string{"status 500", "group web is down", "Check shared dependencies"},
+		wantPhrases: []string{"status 500", "has been DOWN", "Check shared dependencies"},
 		title:       "The database is down",
 		description: "The shared database was unavailable, so the health check returned HTTP status 500 on both nodes.",
 		inject: func(f *fixture) {
@@ -291,7 +291,7 @@ var incidents = []stagedIncident{
 			}
 		}},
 	{name: "power",
-		wantPhrases: []string{"node tomcat1 is down", "tomcat1 -> tomcat2", "is powered on"},
+		wantPhrases: []string{"node tomcat1 is down", "from tomcat1 to tomcat2", "is powered on"},
 		title:       "The active node loses power",
 		description: "The active node, tomcat1, was powered off without a shutdown.",
 		inject: func(f *fixture) {
@@ -301,7 +301,7 @@ var incidents = []stagedIncident{
 		},
 		repair: powerOnNodes("tomcat1")},
 	{name: "cable",
-		wantPhrases: []string{"node tomcat1 is down", "tomcat1 -> tomcat2", "its network works"},
+		wantPhrases: []string{"node tomcat1 is down", "from tomcat1 to tomcat2", "its network works"},
 		title:       "A network cable is unplugged",
 		description: "The network cable of the active node, tomcat1, was unplugged.",
 		inject: func(f *fixture) {
@@ -311,7 +311,7 @@ var incidents = []stagedIncident{
 		},
 		repair: func(f *fixture) { f.must(f.Lab.Node("tomcat1").CableIn()) }},
 	{name: "switch",
-		wantPhrases: []string{"cannot reach any other voter", "whether another node has taken over", "check the cable, the switch port"},
+		wantPhrases: []string{"cannot reach any other voter", "unless other nodes have taken over", "check the cable, the switch port"},
 		title:       "The network switch fails",
 		description: "The switch failed and isolated all nodes from each other. The command was run on tomcat1.",
 		queryNode:   "tomcat1",
@@ -323,7 +323,7 @@ var incidents = []stagedIncident{
 		},
 		repair: healNetwork},
 	{name: "witness",
-		wantPhrases: []string{"node witness is down", "is online on tomcat1", "is powered on"},
+		wantPhrases: []string{"node witness is down", "on tomcat1, and tomcat2 is ready", "is powered on"},
 		title:       "The witness is down",
 		description: "The witness lost power. Clients were not affected.",
 		inject:      func(f *fixture) { f.powerOffAndWait("witness"); f.waitIncident(catalog.NodeDown) },
@@ -339,7 +339,7 @@ var incidents = []stagedIncident{
 		},
 		repair: powerOnNodes("tomcat1", "witness")},
 	{name: "disk",
-		wantPhrases: []string{"disk-failing", "online on tomcat1"},
+		wantPhrases: []string{"disk-failing", "on tomcat1, "},
 		title:       "The disk is full",
 		description: "The file system that holds `/var/lib/had` on tomcat1 ran out of space.",
 		inject: func(f *fixture) {
@@ -367,7 +367,7 @@ var incidents = []stagedIncident{
 				"umount /var/lib/had && cp -a /root/had/. /var/lib/had && systemctl start had")
 		}},
 	{name: "masked",
-		wantPhrases: []string{"stopped manually on tomcat1", "tomcat1 -> tomcat2", "systemctl unmask tomcat10.service"},
+		wantPhrases: []string{"stopped manually on tomcat1", "on tomcat2, ", "systemctl unmask tomcat10.service"},
 		title:       "The systemd unit is masked",
 		description: "An administrator ran `systemctl mask --now tomcat10` on tomcat1.",
 		inject: func(f *fixture) {
@@ -402,7 +402,7 @@ var incidents = []stagedIncident{
 		},
 		repair: func(f *fixture) { f.hactlOnTomcat2("node", "resume", "tomcat1") }},
 	{name: "stopped",
-		wantPhrases: []string{"stopped manually on tomcat1", "tomcat1 -> tomcat2", "hactl resource online tomcat"},
+		wantPhrases: []string{"stopped manually on tomcat1", "on tomcat2, ", "hactl resource online tomcat"},
 		title:       "Tomcat was stopped manually",
 		description: "An administrator ran `systemctl stop tomcat10` on tomcat1.",
 		inject: func(f *fixture) {
@@ -419,7 +419,7 @@ var incidents = []stagedIncident{
 		},
 		repair: func(f *fixture) { f.hactlOnTomcat2("group", "online", Group, "--wait") }},
 	{name: "frozen",
-		wantPhrases: []string{"node tomcat1 is down", "tomcat1 -> tomcat2", "the had service is running"},
+		wantPhrases: []string{"node tomcat1 is down", "from tomcat1 to tomcat2", "the had service is running"},
 		title:       "The agent hangs",
 		description: "The agent and its supervisor on tomcat1 were suspended with `SIGSTOP`.",
 		inject: func(f *fixture) {
@@ -429,7 +429,7 @@ var incidents = []stagedIncident{
 		},
 		repair: func(f *fixture) { f.runScript("tomcat1", "systemctl kill --signal=CONT had") }},
 	{name: "flapping",
-		wantPhrases: []string{"is quarantined", "is online on tomcat2", "hactl node resume tomcat1"},
+		wantPhrases: []string{"is quarantined", "on tomcat2, ", "hactl node resume tomcat1"},
 		title:       "A network link is flapping",
 		description: "The network link of tomcat1 went down three times within a few minutes, as it does with a loose cable.",
 		inject: func(f *fixture) {
@@ -451,7 +451,7 @@ var incidents = []stagedIncident{
 		},
 		repair: func(f *fixture) { f.hactlOnTomcat2("node", "resume", "tomcat1") }},
 	{name: "budget",
-		wantPhrases: []string{"exit status 1", "group web is down", "the licence has expired"},
+		wantPhrases: []string{"exit status 1", "has been DOWN", "the licence has expired"},
 		title:       "The application does not start on any node",
 		description: "In a group with a cold standby, the application failed to start on both nodes because its license had expired.",
 		inject: func(f *fixture) {

@@ -63,7 +63,7 @@ func TestMissingJavaIsReportedBeforeFailover(t *testing.T) {
 	if alert.Subject.Node != "tomcat2" || !alert.CauseMessage.Contains(catalog.CheckJavaMissing) {
 		t.Errorf("unexpected alert: %+v", alert)
 	}
-	s.expectWhy("Install Java on tomcat2", "No other node is ready")
+	s.expectWhy("Install Java on tomcat2", "no standby is ready")
 	s.expectSession(session)
 
 	s.runScript("tomcat2", "for j in /usr/lib/jvm/*/bin/java.removed; do if [ -e $j ]; then mv $j ${j%.removed}; fi; done")
@@ -181,7 +181,7 @@ func TestFailedStartScriptIsExplained(t *testing.T) {
 	}})
 	s.runScript("tomcat2", "install -d -o tomcat /var/cache/tomcat10 && echo 1 >"+pidFile+" && chown tomcat "+pidFile)
 	s.tryStandby()
-	s.expectWhy("startup.sh", "Start aborted", "Repair the service on tomcat2", "No other node is ready")
+	s.expectWhy("startup.sh", "Start aborted", "Repair the service on tomcat2", "no standby is ready")
 	s.runCommand(Nodes[0], "hactl", "group", "clear-failure", Group, "--node", "tomcat2")
 	s.waitStandbyCode("tomcat2", "")
 }

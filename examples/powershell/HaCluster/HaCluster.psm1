@@ -77,9 +77,9 @@ function Invoke-Hactl([string[]] $Command, [System.Collections.IDictionary] $Giv
 function Get-HaCluster {
     <#
     .SYNOPSIS
-    Show the health, incidents, groups, nodes and resources of the cluster
+    Show whether users are served, and what needs attention
     .PARAMETER All
-    Show all groups and incidents, even if they do not fit on a screen
+    Show all groups, and all incidents in full
     #>
     [CmdletBinding()]
     param(
@@ -770,7 +770,7 @@ function Get-HaReason {
     .SYNOPSIS
     Explain the state of a group, its cause and what to do
     .PARAMETER Long
-    Also show why other nodes were not chosen, and how long the last move took
+    Show all incidents in full, the last outage, and the details of the last move
     #>
     [CmdletBinding()]
     param(

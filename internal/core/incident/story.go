@@ -118,6 +118,14 @@ type Story struct {
 	Effects []Description
 }
 
+// DescribeAsCause returns the sentences that explain one of the effects of the story.
+func (s Story) DescribeAsCause() string {
+	if s.Code == catalog.MoveRolledBack || s.Code == catalog.GroupDownInMaintenance { // Their cause includes their summary.
+		return s.Cause
+	}
+	return catalog.Sentence(s.Summary) + " " + s.Cause
+}
+
 // Stories groups incidents by Description.CausedBy, in the order in which each story first appears. An incident whose
 // cause is not in the list is a story of its own.
 func Stories(incidents []Description) (stories []Story) {

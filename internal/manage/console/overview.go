@@ -82,7 +82,7 @@ func newPageState(st api.Status, formatTime catalog.TimeFormat) pageState {
 	for i := range st.Nodes {
 		st.Nodes[i].LastSeen, st.Nodes[i].Lease = 0, 0
 	}
-	st.Incidents = append([]incident.Description{}, st.Incidents...)
+	st.Incidents = explain.SortIncidents(st)
 	for i, in := range st.Incidents {
 		st.Incidents[i] = in.Localized(formatTime)
 		st.Incidents[i].Downtime = 0
@@ -189,63 +189,46 @@ func listNotices(st api.Status, formatTime catalog.TimeFormat) []notice {
 	return notices
 }
 
-// serviceTile states whether clients can use the groups.
+// serviceTile states whether users are served, in the words of `hactl status`.
 func serviceTile(st api.Status) tile {
-	atLevel := func(l level) string {
-		return listGroups(st, func(g api.GroupStatus) bool { return groupLevel(g) == l })
+	s := explain.AssessService(st, st.Groups...)
+	t := map[explain.ServiceState]tile{
+		explain.NoGroups: {Level: levelNeutral, Headline: "No groups"},
+		explain.Served:   {Level: levelOK, Headline: "Serving users"},
+		explain.Running:  {Level: levelOK, Headline: "Running"},
+		explain.Offline:  {Level: levelWarning, Headline: "Offline"},
+		explain.Doubtful: {Level: levelWarning, Headline: "Impaired"},
+		explain.Unknown:  {Level: levelWarning, Headline: "Unknown"},
+		explain.Impaired: {Level: levelWarning, Headline: "Impaired"},
+		explain.Starting: {Level: levelWarning, Headline: "Starting"},
+		explain.Down:     {Level: levelCritical, Headline: "Down"},
+	}[s.State]
+	if st.Stale {
+		t.Level = levelCritical
 	}
-	down, impaired, offline := atLevel(levelCritical), atLevel(levelWarning), atLevel(levelNeutral)
-	starting := listGroups(st, func(g api.GroupStatus) bool { return g.Availability == cluster.Starting })
-	unknown := listGroups(st, func(g api.GroupStatus) bool { return g.Availability == cluster.Unknown })
-	outage, hasOutage := st.FindIncident(catalog.GroupDown)
-	switch {
-	case st.Stale:
-		return tile{levelCritical, "Unknown", "Node " + st.Node + " cannot reach a leader, so this status may be outdated."}
-	case len(st.Groups) == 0:
-		return tile{levelNeutral, "No groups", "To add a group, run `hactl protect` or `hactl apply`."}
-	case isRecovering(st):
-		return tile{levelCritical, "Starting", "Clients cannot use " + cmp.Or(down, starting, outage.Subject.Group) + " yet. " + outage.Progress}
-	case down != "" || hasOutage:
-		return tile{levelCritical, "Down", "Clients cannot use " + cmp.Or(down, outage.Subject.Group) + "."}
-	case starting != "":
-		return tile{levelWarning, "Starting", "Clients cannot use " + starting + " yet."}
-	case unknown != "":
-		return tile{levelWarning, "Unknown", "There is no current report about " + unknown + "."}
-	case impaired != "":
-		return tile{levelWarning, "Impaired", "Not fully online: " + impaired + "."}
-	case offline != "" && atLevel(levelOK) == "":
-		return tile{levelWarning, "Offline", "Taken offline: " + offline + "."}
-	case offline != "":
-		return tile{levelWarning, "Partly offline", "Taken offline: " + offline + "."}
-	case len(st.Groups) == 1:
-		return tile{levelOK, "Online", fmt.Sprintf("Group %s is online on %s.", st.Groups[0].Name, st.Groups[0].Owner)}
-	}
-	return tile{levelOK, "Online", fmt.Sprintf("All %d groups are online.", len(st.Groups))}
+	t.Detail = catalog.Sentence(s.Text)
+	return t
 }
 
 // redundancyTile states whether the cluster would recover from the failure of a node.
 func redundancyTile(st api.Status) tile {
-	inMaintenance := listGroups(st, func(g api.GroupStatus) bool { return isFailoverSuspended(st, g) })
+	inMaintenance := listGroups(st, func(g api.GroupStatus) bool { return explain.IsFailoverSuspended(st, g) })
 	withoutStandby := listGroups(st, func(g api.GroupStatus) bool { return !g.Offline && !g.HasReadyStandby() })
 	switch {
 	case st.Stale || st.Quorum.FailureTolerance() < 0:
 		return tile{levelCritical, "No quorum", "Groups cannot fail over until quorum is restored."}
 	case withoutStandby != "":
 		return tile{levelWarning, "Not redundant", "No standby is ready for " + withoutStandby + "."}
+	case explain.AssessService(st, st.Groups...).State == explain.Down:
+		return tile{levelWarning, "Unknown", "The standby may have the same problem as the owner."}
+	case len(st.Groups) == 0:
+		return tile{levelNeutral, "No groups", "To add a group, run `hactl protect`."}
 	case st.Quorum.FailureTolerance() == 0:
 		return tile{levelWarning, "Not redundant", "The failure of one more voter would cause a loss of quorum."}
 	case inMaintenance != "":
 		return tile{levelWarning, "Suspended", "Maintenance mode prevents the failover of " + inMaintenance + "."}
 	}
 	return tile{levelOK, "Redundant", "Any one node can fail."}
-}
-
-func isFailoverSuspended(st api.Status, g api.GroupStatus) bool {
-	return slices.ContainsFunc(st.Maintenance, func(m cluster.Maintenance) bool {
-		coversOwner := m.Node == "" || m.Node == g.Owner
-		coversGroup := m.Group == "" || m.Group == g.Name
-		return m.Resource == "" && coversOwner && coversGroup
-	})
 }
 
 // actionTile states whether an administrator has to do something.

@@ -28,7 +28,7 @@ func TestTiles(t *testing.T) {
 		"maintenance mode": {func(st *api.Status) { st.Maintenance = cluster.Maintenances{{}} },
 			[3]level{levelOK, levelWarning, levelInfo}},
 		"group down": {func(st *api.Status) { st.Health, st.Groups[0].Availability = api.HealthDown, cluster.Down },
-			[3]level{levelCritical, levelOK, levelCritical}},
+			[3]level{levelCritical, levelWarning, levelCritical}},
 		"cold failover": {func(st *api.Status) { apitest.StartColdFailover(st, "n2") },
 			[3]level{levelCritical, levelWarning, levelInfo}},
 		"overdue start": {func(st *api.Status) { apitest.StartColdFailover(st, "n2"); st.Incidents[0].Recovering = false },

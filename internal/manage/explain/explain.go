@@ -5,7 +5,6 @@ package explain
 import (
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"hacluster/internal/core/catalog"
@@ -18,10 +17,10 @@ import (
 type Explanation struct {
 	Group        string               `json:"group"`        // The name of the group.
 	Availability cluster.Availability `json:"availability"` // As in the status of the group.
-	Summary      string               `json:"summary"`      // Where the group is and which nodes can take over.
+	Summary      string               `json:"summary"`      // Whether users are served, where, and which nodes can take over.
 	// Which nodes reach the group at which URL, or why that is not known. May be absent if the group is not online.
 	Verification string `json:"verification,omitempty"`
-	// The active incidents of the group, the nodes and the cluster, the most severe first.
+	// The active incidents of the group, the nodes and the cluster. Those that affect users come first.
 	Incidents  []Incident   `json:"incidents"`
 	Notes      []string     `json:"notes,omitempty"`       // Further information and advice.
 	LastChange *OwnerChange `json:"last_change,omitempty"` // The latest change of owner.
@@ -38,16 +37,21 @@ type Incident struct {
 	Diagnostics []Diagnostic `json:"diagnostics,omitempty"` // Log lines, thread dump findings, kills and pauses.
 }
 
+// Includes reports whether a time is part of an incident that has ended.
+func (in *Incident) Includes(t time.Time) bool {
+	return t.After(in.Start.Add(-outageMargin)) && t.Before(in.End.Add(outageMargin))
+}
+
 // Group explains the state of g from the cluster's status and events. formatTime may be nil.
 func Group(st api.Status, events []cluster.Event, g api.GroupStatus, formatTime catalog.TimeFormat) Explanation {
 	x := explainer{st: st, g: g, events: events, formatTime: formatTime, shown: map[Diagnostic]bool{}}
-	e := Explanation{Group: g.Name, Availability: g.Availability, Summary: x.summarize(), Incidents: []Incident{},
-		Notes: x.notes()}
+	e := Explanation{Group: g.Name, Availability: g.Availability, Summary: Summarize(st, g) + x.describeCausingResource(),
+		Incidents: []Incident{}, Notes: x.notes()}
 	// e.Summary already states whether the group is online, so the reason VerifyNotRunning is not repeated.
 	if summary := g.Verification.Summary; !summary.IsZero() && !g.Offline && !summary.Contains(catalog.VerifyNotRunning) {
 		e.Verification = summary.Sentence(formatTime)
 	}
-	for _, in := range st.Incidents {
+	for _, in := range SortIncidents(st) {
 		if in.Subject.Group == g.Name || in.Subject.Group == "" {
 			e.Incidents = append(e.Incidents, *x.diagnoseIncident(in))
 		}
@@ -72,67 +76,10 @@ type explainer struct {
 	shown      map[Diagnostic]bool // the diagnostics that an earlier part of the explanation has
 }
 
-// summarize describes the present state of the group in a few sentences.
-func (x explainer) summarize() string {
-	g := x.g
-	switch {
-	case g.Availability == cluster.Offline:
-		return fmt.Sprintf("Group %s is offline.", g.Name)
-	case x.st.Stale && g.Owner == x.st.Node:
-		return fmt.Sprintf("Group %s is %s on %s. That node cannot reach a leader, so it does not know whether another node "+
-			"has taken over.", g.Name, describeAvailability(g.Availability), g.Owner)
-	case x.st.Stale:
-		return fmt.Sprintf("The state of group %s is unknown, because %s cannot reach a leader.", g.Name, x.st.Node)
-	case g.Owner == "" && !g.Why.Everywhere:
-		return fmt.Sprintf("Group %s is down and has no owner.", g.Name)
-	}
-	var ready []string
-	for _, s := range g.Standbys {
-		if s.Ready {
-			ready = append(ready, s.Node)
-		}
-	}
-	if g.Why.Everywhere {
-		if g.OwnerAvailability.IsAvailable() {
-			ready = append([]string{g.Owner}, ready...)
-		}
-		summary := fmt.Sprintf("Group %s is %s.", g.Name, describeAvailability(g.Availability))
-		if len(ready) > 0 {
-			summary += " Requests are handled by " + strings.Join(ready, " and ") + "."
-		}
-		return summary + x.describeCausingResource()
-	}
-	summary := fmt.Sprintf("Group %s is %s on %s.", g.Name, describeAvailability(g.Availability), g.Owner)
-	if outage, _ := x.groupIncident(catalog.GroupDown); outage.Progress != "" {
-		summary = fmt.Sprintf("Group %s is starting on %s.", g.Name, g.Owner)
-	}
-	if g.Phase == cluster.PhaseReleasing {
-		summary = fmt.Sprintf("Group %s is moving away from %s.", g.Name, g.Owner)
-	}
-	summary += x.describeCausingResource()
-	if len(ready) == 0 {
-		return summary + " No other node is ready to take over."
-	}
-	return summary + " Node " + strings.Join(ready, " or ") + " is ready to take over."
-}
-
-// describeAvailability returns the words for an availability after "the group is".
-func describeAvailability(a cluster.Availability) string {
-	switch a {
-	case cluster.Up:
-		return "online"
-	case cluster.Impaired:
-		return "online but impaired"
-	case cluster.Unknown:
-		return "in an unknown state"
-	}
-	return string(a)
-}
-
 // describeCausingResource returns a sentence about the resource that keeps the group from being up, or "" if an
 // incident covers it. A planned start has no incident, and a failure gets one only after a moment.
 func (x explainer) describeCausingResource() string {
-	if _, isDown := x.groupIncident(catalog.GroupDown); isDown {
+	if _, isDown := x.groupIncident(catalog.GroupDown); isDown || x.st.Stale {
 		return ""
 	}
 	for _, r := range x.g.Resources {
@@ -280,4 +227,46 @@ func isFailure(in incident.Description) bool {
 		return true
 	}
 	return false
+}
+
+// History is the part of an Explanation's past that a reader needs now. Each field may be nil.
+type History struct {
+	Change          *OwnerChange
+	Outage, Failure *Incident
+}
+
+// SelectHistory leaves out what happened before the latest open failure began, and what the open incidents already state.
+// While nothing has failed, the reader is asking about the past.
+func (e Explanation) SelectHistory() History {
+	if e.Availability == cluster.Offline {
+		return History{Change: e.LastChange}
+	}
+
+	var since time.Time
+	for _, in := range e.Incidents {
+		if effectOnUsers(in.Description) == Down || in.Code == catalog.QuorumLost {
+			return History{}
+		}
+		isFault := isFailure(in.Description) || in.Code == catalog.NodeDown || in.Code == catalog.NoStandby
+		if isFault && in.Start.After(since) {
+			since = in.Start
+		}
+	}
+
+	// A failover follows the loss of a node only when its lease has expired.
+	isLater := func(t time.Time) bool { return t.After(since.Add(time.Minute)) }
+	var h History
+	if c := e.LastChange; c != nil {
+		namesWhoDrained := c.Rule == cluster.RuleDrain && c.Time.Sub(since).Abs() < time.Minute
+		if isLater(c.Time) || namesWhoDrained {
+			h.Change = c
+		}
+	}
+	if e.LastOutage != nil && isLater(e.LastOutage.Start) {
+		h.Outage = e.LastOutage
+	}
+	if e.LastFailure != nil && isLater(e.LastFailure.Start) {
+		h.Failure = e.LastFailure
+	}
+	return h
 }

@@ -87,31 +87,6 @@ func (h *history) explain() Explanation { return Group(h.st, h.events, *h.g, nil
 
 var web = incident.Subject{Group: "web"}
 
-func TestSummary(t *testing.T) {
-	for want, change := range map[string]func(*history){
-		"Group web is online on b. Node a is ready to take over.":        func(*history) {},
-		"Group web is online on b. No other node is ready to take over.": func(h *history) { h.g.Standbys[0].Ready = false },
-		"Group web is online. Requests are handled by b and a.":          func(h *history) { h.g.Why.Everywhere = true },
-		"Group web is offline.":                                               func(h *history) { h.g.Availability = cluster.Offline },
-		"Group web is down and has no owner.":                                 func(h *history) { h.g.Availability, h.g.Owner = cluster.Down, "" },
-		"The state of group web is unknown, because a cannot reach a leader.": func(h *history) { h.st.Stale, h.st.Node = true, "a" },
-		"Group web is down on b. Resource tomcat is failed (killed by SIGKILL). Node a is ready to take over.": func(h *history) {
-			h.g.Availability, h.g.CausedBy = cluster.Down, "tomcat" // The leader has not recorded an incident yet.
-			h.g.Resources[1].State, h.g.Resources[1].Detail = cluster.StateFailed, "killed by SIGKILL"
-		},
-		"Group web is down on b. Node a is ready to take over.": func(h *history) {
-			h.g.Availability, h.g.CausedBy = cluster.Down, "tomcat"
-			h.open(newIncident(catalog.GroupDown, web, time.Hour))
-		},
-	} {
-		h := afterFailover(t)
-		change(h)
-		if got := h.explain().Summary; got != want {
-			t.Errorf("got %q, want %q", got, want)
-		}
-	}
-}
-
 func TestIncidentsOfOtherGroupsAreOmitted(t *testing.T) {
 	h := afterFailover(t)
 	h.open(newIncident(catalog.GroupDown, incident.Subject{Group: "shop"}, 0))

@@ -32,7 +32,7 @@ func CurrentOperation(st api.Status) *Operation {
 		return g.Offline || isUntouched
 	})
 
-	op := &Operation{Name: run.Name(), Step: describeStep(run, turn), Users: describeUsers(groups), Detail: run.WaitingFor}
+	op := &Operation{Name: run.Name(), Step: describeStep(run, turn), Users: describeUsers(st, groups), Detail: run.WaitingFor}
 	if turn.Step == cluster.RollingDraining && run.OlderFiles.IsZero() {
 		op.describeMove(groups, turn.Node)
 	}
@@ -157,27 +157,22 @@ func DescribeTransition(g api.GroupStatus) string {
 	return ""
 }
 
-// describeUsers says what the users of the worst of the groups get.
-func describeUsers(groups []api.GroupStatus) string {
-	has := func(a cluster.Availability) bool {
-		return slices.ContainsFunc(groups, func(g api.GroupStatus) bool { return g.Availability == a })
-	}
-	down := slices.IndexFunc(groups, func(g api.GroupStatus) bool { return g.Availability.IsUnavailable() })
+// describeUsers abbreviates the answer about the groups for a line of progress.
+func describeUsers(st api.Status, groups []api.GroupStatus) string {
 	isBeingChecked := slices.ContainsFunc(groups, func(g api.GroupStatus) bool {
-		why := g.Verification.Summary
-		return g.TrialFrom != "" && (why.Contains(catalog.VerifyPending) || why.Contains(catalog.VerifyFailing))
+		return g.TrialFrom != "" && g.Verification.Summary.Contains(catalog.VerifyPending)
 	})
-	switch {
-	case len(groups) == 0:
+	switch s := AssessService(st, groups...); {
+	case len(groups) == 0 || s.State == Offline:
 		return ""
-	case down >= 0 && len(groups) > 1:
-		return "users of " + groups[down].Name + " are not served"
-	case down >= 0:
+	case s.State >= Starting && len(groups) > 1:
+		return s.Text
+	case s.State >= Starting:
 		return "users are not served"
-	case has(cluster.Unknown), isBeingChecked:
+	case s.State == Unknown, isBeingChecked:
 		return "it is unknown whether users are served"
-	case has(cluster.Impaired):
-		return "users are served, but some checks fail"
+	case s.State >= Doubtful:
+		return "users may get errors"
 	}
 	return "users are served"
 }

@@ -71,7 +71,7 @@ func TestUsersAreNotCalledServedWhileChecksFailAfterAMove(t *testing.T) {
 	served := api.GroupStatus{Availability: cluster.Up, TrialFrom: "n1"}
 	failing := served
 	failing.Verification.Summary = catalog.New(catalog.GroupNotVerified).With(catalog.New(catalog.VerifyFailing))
-	if got := describeUsers([]api.GroupStatus{failing}); got == describeUsers([]api.GroupStatus{served}) {
+	if got := describeUsers(api.Status{}, []api.GroupStatus{failing}); got == describeUsers(api.Status{}, []api.GroupStatus{served}) {
 		t.Errorf("got %q", got)
 	}
 }

@@ -44,7 +44,8 @@ type Message struct {
 	Title string `json:"title"` // One line that starts with the severity. It is the subject of an email.
 	Text  string `json:"text"`  // The title and all details, on labeled lines.
 
-	story incident.Story // the fault that the incident is a part of, if other incidents are too
+	service Service
+	story   incident.Story // the fault that the incident is a part of, if other incidents are too
 }
 
 // Impact states whether clients are affected.
@@ -65,18 +66,17 @@ type OtherIncident struct {
 	CausedBy uint64           `json:"caused_by,omitempty"`
 }
 
-// GroupObservation is what the probes and the checks from other nodes show about a group.
-type GroupObservation struct {
-	Name         string
-	Availability cluster.Availability
-	IsReachable  bool            // The checks from other nodes pass.
-	Reachability catalog.Message // The result of those checks, or why there is none.
+// Service is the answer of `hactl status` to the question of whether users are served.
+type Service struct {
+	Impact   Impact
+	Text     string // a clause, such as "group web serves users on tomcat1"
+	Incident uint64 // the ID of the incident that causes the answer, or 0
 }
 
 // situation is the state of the cluster when a message is sent.
 type situation struct {
 	incidents incident.Log
-	groups    []GroupObservation
+	service   Service
 }
 
 // maxListed limits each list in a message, because chat services reject long messages.
@@ -155,12 +155,9 @@ func diskMessage(clusterName string, in incident.Incident, own QuorumStatus, cur
 			func(o incident.Incident) bool { return o.Key() == in.Key() })
 		m = m.withSituation(current, now)
 	case len(own.Owned) > 0 && len(own.Unavailable) == 0 && own.Lease > 0:
-		m.Impact = ImpactUnknown
-		m.Clients = fmt.Sprintf("Unknown. Group %s keeps running on %s, but this node cannot check that it is reachable.",
-			strings.Join(own.Owned, ", "), in.Subject.Node)
+		m = m.withService(Service{Impact: ImpactUnknown, Text: "group " + strings.Join(own.Owned, ", ") + " still runs on " + in.Subject.Node})
 	default:
-		m.Impact = ImpactUnknown
-		m.Clients = "Unknown. A disk failure alone stops no service. To check the groups, run `hactl status`."
+		m = m.withService(Service{Impact: ImpactUnknown, Text: "it is unknown whether users are served"})
 	}
 	return m.withText()
 }
@@ -173,11 +170,9 @@ func quorumMessage(clusterName string, in incident.Incident, current situation, 
 	case in.Resolved:
 		m = m.withSituation(current, now)
 	case groups != "":
-		m.Impact = ImpactAffected
-		m.Clients = fmt.Sprintf("Affected. Group %s is down, unless the other nodes have quorum and have taken over.", groups)
+		m = m.withService(Service{Impact: ImpactAffected, Text: "group " + groups + " is DOWN, unless other nodes have taken over"})
 	default:
-		m.Impact = ImpactUnknown
-		m.Clients = fmt.Sprintf("Unknown. The groups are down, unless the other nodes have quorum without %s.", in.Subject.Node)
+		m = m.withService(Service{Impact: ImpactUnknown, Text: "the groups are DOWN, unless the other nodes have quorum"})
 	}
 	return m.withText()
 }
@@ -212,7 +207,7 @@ func testMessage(clusterName string, current situation, now time.Time) Message {
 func (m Message) withSituation(current situation, now time.Time) Message {
 	active := slices.DeleteFunc(incident.DescribeAll(current.incidents.Active(), now),
 		func(d incident.Description) bool { return d.Severity == catalog.Info })
-	m.Impact, m.Clients = describeImpact(active, current.groups)
+	m = m.withService(current.service)
 
 	m.Progress, m.Recovering = "", false // The message may have waited in the queue.
 	for _, d := range active {
@@ -230,45 +225,13 @@ func (m Message) withSituation(current situation, now time.Time) Message {
 	return m
 }
 
-// describeImpact states what was observed about the clients. The absence of an incident does not show that they are
-// served, and a planned start has no incident at all.
-func describeImpact(active []incident.Description, groups []GroupObservation) (Impact, string) {
-	var affected, unknown, reachable, offline []string
-	hasOutage := map[string]bool{}
-	for _, d := range active {
-		kind, _ := catalog.Lookup(d.Code)
-		affectsClients := kind.Category == catalog.CategoryOutage || d.Code == catalog.VIPConflict
-		if repeatsGroupDown := d.Code == catalog.GroupDownInMaintenance; affectsClients && !repeatsGroupDown {
-			affected = append(affected, d.Summary)
-			hasOutage[d.Subject.Group] = true
-		}
-		switch d.Code {
-		case catalog.ConnectorFailed, catalog.DeploymentFailed, catalog.ServiceCertificateExpired: // The checks may pass despite these.
-			unknown = append(unknown, catalog.Sentence(d.Summary))
-		}
+// withService sets the fields about the clients.
+func (m Message) withService(s Service) Message {
+	m.service, m.Impact, m.Clients = s, s.Impact, catalog.Sentence(s.Text)
+	if s.Impact == ImpactUnknown {
+		m.Clients += " Try to connect from a client."
 	}
-	for _, g := range groups {
-		switch {
-		case hasOutage[g.Name]:
-		case g.Availability == cluster.Offline:
-			offline = append(offline, "Group "+g.Name+" is offline.")
-		case g.Availability.IsUnavailable():
-			affected = append(affected, fmt.Sprintf("group %s is %s", g.Name, g.Availability))
-		case g.IsReachable:
-			reachable = append(reachable, g.Reachability.Sentence(nil))
-		default:
-			unknown = append(unknown, g.Reachability.Sentence(nil))
-		}
-	}
-
-	switch {
-	case len(affected) > 0:
-		return ImpactAffected, "Affected now: " + strings.Join(limitList(affected), ", ") + "."
-	case len(unknown) > 0 || len(reachable) == 0:
-		sentences := slices.Concat([]string{"Unknown."}, limitList(append(unknown, offline...)), []string{"Try to connect from a client."})
-		return ImpactUnknown, strings.Join(sentences, " ")
-	}
-	return ImpactNone, strings.Join(limitList(append(offline, reachable...)), " ")
+	return m
 }
 
 func limitList[T any](list []T) []T { return list[:min(len(list), maxListed)] }
@@ -281,6 +244,12 @@ func (m Message) withText() Message {
 	}
 	if m.AlertSkipped && m.Downtime > 0 {
 		headline += " after an outage of " + timefmt.Duration(m.Downtime)
+	}
+
+	// The title begins with whether users are served now, unless the incident says just that.
+	isAnswer := m.Code == catalog.GroupDown && (m.Resolved && m.Impact != ImpactAffected || m.ID == m.service.Incident)
+	if !isAnswer {
+		headline = m.service.Text + "; " + headline
 	}
 	m.Title = fmt.Sprintf("[%s] %s: %s", tag, m.Cluster, text.OneLine(headline))
 
@@ -299,11 +268,7 @@ func (m Message) withText() Message {
 	}
 	cause, remedy := m.Cause, m.Remedy
 	if m.CausedBy != 0 {
-		cause = catalog.Sentence(m.story.Summary) + " " + m.story.Cause
-		if m.story.Code == catalog.MoveRolledBack { // Its cause includes its summary.
-			cause = m.story.Cause
-		}
-		remedy = m.story.Remedy
+		cause, remedy = m.story.DescribeAsCause(), m.story.Remedy
 		if m.Hints != m.story.Hints {
 			remedy += " " + m.Hints
 		}
@@ -315,7 +280,9 @@ func (m Message) withText() Message {
 	for _, effect := range limitList(m.story.Effects) {
 		line("Effect", catalog.Sentence(effect.Summary)+" "+effect.Progress)
 	}
-	line("Clients", m.Clients)
+	if isAnswer && m.Resolved || m.Impact == ImpactUnknown {
+		line("Clients", m.Clients)
+	}
 	if m.Resolved {
 		line("If it happens again", m.Remedy)
 	} else {

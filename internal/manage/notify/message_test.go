@@ -69,12 +69,16 @@ var (
 		Reason: because(cluster.RuleFenceFailed, cluster.CauseStaysOff, "the device failed to power on the node")}
 )
 
-var reachableGroup = GroupObservation{Name: "web", Availability: cluster.Up, IsReachable: true,
-	Reachability: catalog.Quote("Group web is reachable from witness.")}
+var served = Service{Impact: ImpactNone, Text: "group web serves users on tomcat2"}
 
 // messageAbout returns the message about an event, sent 10 seconds after start while some incidents are open.
 func messageAbout(e cluster.Event, open ...incident.Incident) Message {
-	current := situation{incident.Log{Open: open}, []GroupObservation{reachableGroup}}
+	current := situation{incident.Log{Open: open}, served}
+	for _, in := range open {
+		if in.Code == catalog.GroupDown && in.IsActive() {
+			current.service = Service{Impact: ImpactAffected, Text: "group web is DOWN", Incident: in.ID}
+		}
+	}
 	return eventMessage("idm", history(e).Events[0], current, start.Add(10*time.Second))
 }
 
@@ -97,8 +101,8 @@ func TestMessageTexts(t *testing.T) {
 		messageAbout(switchover),
 		messageAbout(missedSwitchover),
 		messageAbout(staysOff),
-		omissionMessage("idm", queue{omitted: 20}, 1, situation{}, start),
-		testMessage("idm", situation{}, start),
+		omissionMessage("idm", queue{omitted: 20}, 1, situation{service: served}, start),
+		testMessage("idm", situation{service: served}, start),
 	} {
 		got.WriteString(m.Text + "-----\n")
 	}
@@ -130,40 +134,18 @@ func TestDedupKeyIdentifiesIncident(t *testing.T) {
 }
 
 // A message may wait in the queue, so it describes the clients at the time it is sent.
-func TestImpactFollowsOpenIncidents(t *testing.T) {
-	recovering := groupDown(2, "web")
-	recovering.End = start.Add(time.Second)
-	for name, c := range map[string]struct {
-		open   []incident.Incident
-		want   Impact
-		others int
-	}{
-		"only the incident itself":  {[]incident.Incident{nodeDown(1)}, ImpactNone, 0},
-		"a group is down":           {[]incident.Incident{nodeDown(1), groupDown(2, "web")}, ImpactAffected, 1},
-		"the outage has just ended": {[]incident.Incident{recovering}, ImpactNone, 0},
-		"a group was taken offline": {[]incident.Incident{newIncident(2, catalog.GroupOffline, incident.Subject{Group: "web"})}, ImpactNone, 0},
+func TestTitleBeginsWithWhetherUsersAreServed(t *testing.T) {
+	outage := groupDown(2, "web")
+	for want, m := range map[string]Message{
+		"[WARNING] idm: " + served.Text + "; node":  messageAbout(alert(nodeDown(1)), nodeDown(1)),
+		"[WARNING] idm: group web is DOWN; node":    messageAbout(alert(nodeDown(1)), nodeDown(1), outage),
+		"[CRITICAL] idm: group web is down":         messageAbout(alert(outage), outage),
+		"[CRITICAL] idm: " + served.Text + ";":      messageAbout(alert(outage)),
+		"[RESOLVED] idm: group web is no longer":    messageAbout(resolution(outage)),
+		"[RESOLVED] idm: group web is DOWN; group ": messageAbout(resolution(outage), groupDown(3, "web")),
 	} {
-		if m := messageAbout(alert(nodeDown(1)), c.open...); m.Impact != c.want || len(m.OtherIncidents) != c.others {
-			t.Errorf("%s: impact %s, other incidents %+v", name, m.Impact, m.OtherIncidents)
-		}
-	}
-}
-
-func TestImpactIsNoneOnlyIfThatWasObserved(t *testing.T) {
-	connector := []incident.Description{{Code: catalog.ConnectorFailed}}
-	for name, c := range map[string]struct {
-		active []incident.Description
-		groups []GroupObservation
-		want   Impact
-	}{
-		"other nodes reach the group":  {nil, []GroupObservation{reachableGroup}, ImpactNone},
-		"the sender is not the leader": {nil, nil, ImpactUnknown},
-		"only local probes pass":       {nil, []GroupObservation{reachableGroup, {Name: "shop", Availability: cluster.Up}}, ImpactUnknown},
-		"a cold switchover":            {nil, []GroupObservation{{Name: "web", Availability: cluster.Starting}}, ImpactAffected},
-		"the TLS key is unreadable":    {connector, []GroupObservation{reachableGroup}, ImpactUnknown},
-	} {
-		if got, text := describeImpact(c.active, c.groups); got != c.want {
-			t.Errorf("%s: got %s: %s", name, got, text)
+		if !strings.HasPrefix(m.Title, want) {
+			t.Errorf("the title is %q, want the prefix %q", m.Title, want)
 		}
 	}
 }

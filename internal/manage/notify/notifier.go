@@ -32,8 +32,8 @@ type Election interface {
 type Agent interface {
 	// QuorumStatus returns the current status of this node. It must not block.
 	QuorumStatus() QuorumStatus
-	// ObserveGroups returns what is known about each group now, or nil if this node is not the leader.
-	ObserveGroups() []GroupObservation
+	// AssessService returns whether users are served now.
+	AssessService() Service
 	// PeerHandlesQuorumAlert reports whether HandlesQuorumAlert is true on any other member that can be reached.
 	PeerHandlesQuorumAlert(ctx context.Context, receiver string) bool
 	// RelayNotification calls Send on other nodes. It returns the receiver's response and whether any node succeeded.
@@ -86,7 +86,7 @@ func New(c Config) *Notifier {
 func (n *Notifier) Open(l ReplicatedState, e Election) { n.state, n.election = l, e }
 
 func (n *Notifier) observe() situation {
-	return situation{incidents: n.state.State().Incidents, groups: n.cfg.Agent.ObserveGroups()}
+	return situation{incidents: n.state.State().Incidents, service: n.cfg.Agent.AssessService()}
 }
 
 // Configure replaces the set of receivers. Senders of unchanged receivers keep running.

@@ -190,7 +190,7 @@ func (m member) leads() bool {
 	return m.leader == m.name && !m.behind
 }
 
-func (member) ObserveGroups() []GroupObservation { return nil }
+func (member) AssessService() Service { return served }
 
 func (m member) QuorumStatus() QuorumStatus {
 	m.mu.Lock()

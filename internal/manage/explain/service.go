@@ -1,0 +1,254 @@
+package explain
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"hacluster/internal/base/timefmt"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/incident"
+	"hacluster/internal/manage/api"
+	"hacluster/internal/manage/notify"
+)
+
+// ServiceState says what the users of a group get, as far as the cluster has observed it. A higher value is more urgent.
+type ServiceState int
+
+const (
+	NoGroups ServiceState = iota
+	Served                // Another node has reached the group as a client does.
+	Running               // The probes on the owner pass, but no other node has reached the group.
+	Offline               // An administrator took the group offline.
+	Doubtful              // The group runs, but there are signs that some users get errors.
+	Unknown               // There is no current report.
+	Impaired              // An incident states that some users get errors or have to wait.
+	Starting              // The group is not available because of a planned start or move.
+	Down
+)
+
+// A Service is the answer to the question of whether users are served, and where. `hactl status`, `hactl why`, the console
+// and the notifications all begin with it.
+type Service struct {
+	State ServiceState
+	// Text is the answer as a clause, such as "group web serves users on tomcat1".
+	Text string
+	// Incident is the incident that causes State. Its Code is empty if there is none.
+	Incident incident.Description
+}
+
+// AssessService returns the answer for the most urgent of the groups.
+func AssessService(st api.Status, groups ...api.GroupStatus) Service {
+	switch {
+	case len(groups) == 0 && st.Stale:
+		return Service{State: Unknown, Text: "it is unknown whether users are served, because " + st.Node + " cannot reach a leader"}
+	case len(groups) == 0:
+		return Service{Text: "no service is protected yet"}
+	}
+
+	incidents := map[string][]incident.Description{} // by group; a cluster may have a thousand groups
+	for _, in := range SortIncidents(st) {
+		if effectOnUsers(in) > Offline {
+			incidents[in.Subject.Group] = append(incidents[in.Subject.Group], in)
+		}
+	}
+	var worst Service
+	others := 0
+	for _, g := range groups {
+		s := assessGroup(st, g, slices.Concat(incidents[g.Name], incidents[""]))
+		if s.State > worst.State {
+			worst, others = s, 0
+		} else if s.State == worst.State {
+			others++
+		}
+	}
+
+	switch {
+	case len(groups) > 1 && worst.State == Served:
+		worst.Text = fmt.Sprintf("all %d groups serve users", len(groups))
+	case len(groups) > 1 && worst.State == Running:
+		worst.Text = fmt.Sprintf("all %d groups are running", len(groups))
+	case others > 0:
+		worst.Text += fmt.Sprintf(" (%d groups are in this state)", others+1)
+	}
+	return worst
+}
+
+// AssessImpact returns the answer for a notification. It ignores groups that were taken offline, unless all were.
+func AssessImpact(st api.Status) notify.Service {
+	groups := slices.DeleteFunc(slices.Clone(st.Groups), func(g api.GroupStatus) bool { return g.Availability == cluster.Offline })
+	if len(groups) == 0 {
+		groups = st.Groups
+	}
+	s := AssessService(st, groups...)
+
+	impact := notify.ImpactUnknown
+	if s.State == Served {
+		impact = notify.ImpactNone
+	} else if s.State >= Impaired {
+		impact = notify.ImpactAffected
+	}
+	return notify.Service{Impact: impact, Text: s.Text, Incident: s.Incident.ID}
+}
+
+// assessGroup returns the answer for one group. incidents are those that affect its users.
+func assessGroup(st api.Status, g api.GroupStatus, incidents []incident.Description) Service {
+	var s Service
+	for _, in := range incidents {
+		// A service that is faulty only on a standby has no users.
+		isOnStandby := in.Subject.Resource != "" && in.Subject.Node != g.Owner && !g.Why.Everywhere
+		if state := effectOnUsers(in); state > s.State && !isOnStandby {
+			s = Service{State: state, Incident: in}
+		}
+	}
+	say := func(state ServiceState, predicate string) Service {
+		s.State, s.Text = state, "group "+g.Name+" "+predicate
+		return s
+	}
+	where := strings.Join(servingNodes(g), " and ")
+
+	// Without a leader, the recorded incidents may be outdated. The node knows only about itself.
+	if st.Stale {
+		s.Incident = incident.Description{}
+		switch {
+		case g.Availability == cluster.Offline:
+			return say(Offline, "is offline")
+		case g.Owner == st.Node && g.Availability.IsAvailable():
+			return say(Unknown, "still runs on "+st.Node+", which cannot reach a leader")
+		case g.Owner == st.Node && g.Availability.IsUnavailable():
+			return say(Down, "is DOWN, unless other nodes have taken over from "+st.Node)
+		}
+		return say(Unknown, "may be down: "+st.Node+" cannot reach a leader, so it does not know")
+	}
+
+	down := "is DOWN"
+	if s.State == Down && s.Incident.Downtime > 0 {
+		down = "has been DOWN for " + timefmt.Duration(s.Incident.Downtime)
+	}
+	why := g.Verification.Summary
+	switch {
+	case g.Availability == cluster.Offline, g.Offline:
+		s.Incident = incident.Description{}
+		return say(Offline, "is offline")
+	case s.Incident.Code == catalog.BalancerDown:
+		return say(Down, "is DOWN for the users of load balancer "+s.Incident.Subject.Name)
+	case g.Verification.State == cluster.Unreachable || s.Incident.Code == catalog.GroupUnreachable:
+		return say(Down, down+": it runs on "+cmp.Or(where, g.Owner)+", but cannot be reached")
+	case s.State == Down || g.Availability == cluster.Down:
+		return say(Down, down+describePlace(g, s.Incident.Progress != ""))
+	case g.Availability == cluster.Starting:
+		return say(Starting, "is not available"+describePlace(g, true))
+	case !g.Availability.IsAvailable():
+		return say(Unknown, "may be down: there is no current report from "+cmp.Or(g.Owner, "its nodes"))
+	case s.State > Offline || g.Availability == cluster.Impaired || why.Contains(catalog.VerifyFailing):
+		return say(max(s.State, Doubtful), "runs on "+where+", but users may get errors")
+	case g.Verification.State == cluster.Verified:
+		return say(Served, "serves users on "+where)
+	}
+	return say(Running, "runs on "+where)
+}
+
+// describePlace continues a sentence about a group that is not available.
+func describePlace(g api.GroupStatus, isStarting bool) string {
+	switch {
+	case g.Why.Everywhere:
+		return ""
+	case g.Owner == "":
+		return " and has no owner"
+	case g.Phase == cluster.PhaseReleasing:
+		return " and is moving away from " + g.Owner
+	case isStarting:
+		return " and is starting on " + g.Owner
+	}
+	return " on " + g.Owner
+}
+
+// servingNodes returns the nodes that handle the requests of an available group.
+func servingNodes(g api.GroupStatus) (nodes []string) {
+	if !g.Why.Everywhere {
+		return []string{g.Owner}
+	}
+	if g.OwnerAvailability.IsAvailable() {
+		nodes = append(nodes, g.Owner)
+	}
+	nodes = append(nodes, readyStandbys(g)...)
+	if len(nodes) == 0 {
+		return []string{"another node"}
+	}
+	return nodes
+}
+
+func readyStandbys(g api.GroupStatus) (nodes []string) {
+	for _, s := range g.Standbys {
+		if s.Ready {
+			nodes = append(nodes, s.Node)
+		}
+	}
+	return nodes
+}
+
+// effectOnUsers returns the state that an incident implies for its group, or zero if it implies none.
+func effectOnUsers(in incident.Description) ServiceState {
+	switch in.Code {
+	case catalog.GroupDown, catalog.GroupUnreachable, catalog.BalancerDown:
+		return Down
+	case catalog.GroupImpaired, catalog.DependencyUnreachable, catalog.VIPConflict:
+		return Impaired
+	case catalog.ConnectorFailed, catalog.DeploymentFailed, catalog.ServiceCertificateExpired, catalog.OutsideChecksFail:
+		return Doubtful // The probes may pass despite these.
+	case catalog.GroupOffline:
+		return Offline
+	}
+	return 0
+}
+
+// SortIncidents returns the incidents in the order in which they are shown: those that affect users come first. Without a
+// leader the order stays, because the reason for that comes first, and a recorded outage may have ended.
+func SortIncidents(st api.Status) []incident.Description {
+	sorted := append([]incident.Description{}, st.Incidents...)
+	rank := func(in incident.Description) ServiceState {
+		if effect := effectOnUsers(in); effect != Offline || len(st.Groups) == 1 {
+			return effect
+		}
+		return 0 // One of several groups may be offline for months.
+	}
+	if !st.Stale {
+		slices.SortStableFunc(sorted, func(a, b incident.Description) int { return cmp.Compare(rank(b), rank(a)) })
+	}
+	return sorted
+}
+
+// Summarize answers in one sentence whether the users of the groups are served. If there is only one group and nothing more
+// urgent, it adds whether a standby is ready.
+func Summarize(st api.Status, groups ...api.GroupStatus) string {
+	s := AssessService(st, groups...)
+	works := s.State == Served || s.State == Running
+	if !works || len(groups) > 1 || groups[0].Why.Everywhere {
+		return catalog.Sentence(s.Text)
+	}
+
+	g := groups[0]
+	ready := strings.Join(readyStandbys(g), " or ")
+	switch {
+	case ready == "":
+		s.Text += ", but no standby is ready"
+	case IsFailoverSuspended(st, g):
+		s.Text += ", but maintenance mode prevents a failover"
+	case st.CrashLosesQuorum(g.Owner):
+		s.Text += ", and " + ready + " is ready, but not for an automatic failover"
+	default:
+		s.Text += ", and " + ready + " is ready to take over"
+	}
+	return catalog.Sentence(s.Text)
+}
+
+// IsFailoverSuspended reports whether maintenance mode keeps a group from failing over.
+func IsFailoverSuspended(st api.Status, g api.GroupStatus) bool {
+	return slices.ContainsFunc(st.Maintenance, func(m cluster.Maintenance) bool {
+		coversOwner := m.Node == "" || m.Node == g.Owner
+		coversGroup := m.Group == "" || m.Group == g.Name
+		return m.Resource == "" && coversOwner && coversGroup
+	})
+}
