@@ -123,9 +123,8 @@ func (n Setup) awaitRollCall(ctx context.Context, keys keyMaterial, tokens map[s
 	var serving sync.WaitGroup
 	defer serving.Wait()
 	defer server.Close()
-	serving.Go(func() {
-		_ = server.Serve(&netutil.LimitListener{Listener: mux.Listener(transport.ALPNJoin), MaxConns: transport.MaxJoinConns})
-	})
+	listener := &netutil.LimitListener{Listener: mux.Listener(transport.ALPNJoin), MaxConns: transport.MaxJoinConns}
+	serving.Go(func() { _ = server.Serve(listener) })
 	select {
 	case <-call.complete:
 		return nil
