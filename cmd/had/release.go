@@ -7,6 +7,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"hacluster/internal/agent/motd"
 	"hacluster/vip/filter"
 	"hacluster/vip/stack"
 )
@@ -26,6 +27,7 @@ func (cmd *releaseCommand) command() *cli.Command {
 		Flags: []cli.Flag{&cli.BoolFlag{Name: "unless-restarting", Destination: &cmd.unlessRestarting,
 			Usage: "Do nothing if the service manager is about to restart had, because the lease stays valid during a restart"}},
 		Action: func(c *cli.Context) error {
+			_ = motd.Remove(motdFile()) // The path is set when systemd runs this command after had has exited.
 			if cmd.unlessRestarting && isRestartPending(c.Context) {
 				return nil
 			}

@@ -174,6 +174,7 @@ func (cmd *runCommand) openNode(cfg config.Node, parent *supervisor.Client, log 
 		RecentLog:       cmd.recentLog.String,
 		Conditions:      autostart.conditions,
 		OnTiming:        followTiming,
+		MOTDFile:        motdFile(),
 	}
 	if parent != nil {
 		o.Supervisor, o.Watchdog = parent, parent.Watchdog()

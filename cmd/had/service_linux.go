@@ -33,6 +33,12 @@ var stopSignals = []os.Signal{syscall.SIGTERM, syscall.SIGINT, keepSignal}
 // notifyServiceManager sends a state to systemd (sd_notify(3)). It does nothing outside systemd.
 func notifyServiceManager(s serviceState) { _, _ = daemon.SdNotify(false, string(s)) }
 
+// motdFile returns the path of the login message, or "" if there is none. Only had.service names a path, because only
+// its ExecStopPost= removes the file after the supervisor and the agent were both killed.
+//
+// The file is no link into /run/had, because SELinux policies let sshd read /run/motd.d but not all of /run.
+func motdFile() string { return os.Getenv("HAD_MOTD_FILE") }
+
 // crashOutput returns the destination for the stack trace of a crashed agent.
 func crashOutput() io.Writer { return os.Stderr }
 

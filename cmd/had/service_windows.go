@@ -64,6 +64,9 @@ func errorOutput() io.Writer {
 	return os.Stderr
 }
 
+// motdFile returns "", because Windows has no login message.
+func motdFile() string { return "" }
+
 // crashOutput returns the destination for the stack trace of a crashed agent. The event log receives the
 // trace as one event.
 func crashOutput() io.Writer {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"hacluster/internal/agent/motd"
 	"hacluster/internal/config"
 	"hacluster/internal/guard/supervisor"
 	"hacluster/internal/guard/supervisor/deadline"
@@ -84,6 +85,7 @@ func runSupervisor(ctx context.Context, file string, cfg config.Node, log *slog.
 		LeaseFile:       supervisor.LeaseFilePath(cfg.Socket),
 		Watchdog:        device,
 		OnMessage:       relay.forward,
+		OnAgentGone:     func() { _ = motd.Remove(motdFile()) },
 		Restarts: deadline.RestartPolicy{
 			FatalCodes:           []int{exitConfig, exitUsage},
 			StoreFailureCode:     exitStoreFailure,

@@ -58,6 +58,8 @@ type Options struct {
 
 	OnTiming func(lease.Timing) // is called with the initial timing and after each change; must not block
 
+	MOTDFile string // where to write the message for pam_motd; empty for no message
+
 	// The remaining options are for tests.
 	clock         clock.Clock                                 // replaces clock.Now
 	suspendedTime func() time.Duration                        // replaces the measured time in suspend since boot

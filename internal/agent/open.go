@@ -95,6 +95,9 @@ func (n *Node) open() (err error) {
 	n.buildMetrics()
 	n.registerHandlers()
 	n.addLoops((&bootGuard{n: n}).run, n.bootstrapCluster)
+	if n.opts.MOTDFile != "" && n.cfg.MOTD {
+		n.addLoops(n.maintainMOTD)
+	}
 	return n.directory.StartGossip(n.opts.Version, n.keys.GossipKey(), n.controller.TriggerRound)
 }
 

@@ -32,6 +32,7 @@ type Node struct {
 	GossipPort int      // UDP and TCP
 	DataDir    string
 	Socket     string // path of the control socket for hactl
+	MOTD       bool   // whether to show the node's role at a login
 	TLS        TLSFiles
 	Log        Log
 	Watchdog   Watchdog

@@ -52,6 +52,7 @@ func DefaultInstance(instance string) Node {
 		GossipPort: 7401,
 		DataDir:    data,
 		Socket:     filepath.Join(run, "had.sock"),
+		MOTD:       true,
 		TLS: TLSFiles{
 			CA:        filepath.Join(tls, "ca.crt"),
 			Cert:      filepath.Join(tls, "node.crt"),
@@ -101,6 +102,7 @@ func ParseNode(file string, text []byte) (Node, error) {
 	}
 	n.DataDir = parseFilePath(t, "data_dir", n.DataDir)
 	n.Socket = parseFilePath(t, "socket", n.Socket)
+	n.MOTD = t.Bool("motd", n.MOTD)
 	tls := t.Sub("tls")
 	n.TLS.CA = parseFilePath(tls, "ca", n.TLS.CA)
 	n.TLS.Cert = parseFilePath(tls, "cert", n.TLS.Cert)
@@ -221,6 +223,9 @@ func (n Node) Encode() []byte {
 	printf("# Directory for this node's copy of the cluster state. Never copy it to another node.\ndata_dir = %s\n\n", quote(n.DataDir))
 	printf("# Local socket for hactl. The permissions of its directory control who can connect.\nsocket = %s\n\n",
 		quote(n.Socket))
+	if !n.MOTD { // Version 2.1 rejects this key, so the default is not written.
+		printf("# Whether to show the role of this node and open incidents at a login.\nmotd = false\n\n")
+	}
 	printf("# Certificates and keys, created by `hactl init` or `hactl join`.\n"+
 		"[tls]\nca = %s\ncert = %s\nkey = %s\ngossip_key = %s\n\n",
 		quote(n.TLS.CA), quote(n.TLS.Cert), quote(n.TLS.Key), quote(n.TLS.GossipKey))

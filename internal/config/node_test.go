@@ -96,6 +96,13 @@ func TestLoadNodeReportsUnreadableFile(t *testing.T) {
 	}
 }
 
+// Version 2.1 rejects the key, so a new node could not be downgraded.
+func TestDefaultMOTDIsNotEncoded(t *testing.T) {
+	if text := string(DefaultNode().Encode()); strings.Contains(text, "motd") {
+		t.Error(text)
+	}
+}
+
 // Encode and ParseNode are inverse for every node with absolute paths.
 func TestEncodedNodeReadsBack(t *testing.T) {
 	name := rapid.StringMatching(`[a-z0-9]([a-z0-9-]{0,20}[a-z0-9])?`)
@@ -113,6 +120,7 @@ func TestEncodedNodeReadsBack(t *testing.T) {
 			GossipPort: port.Draw(t, "gossip port"),
 			DataDir:    path.Draw(t, "data dir"),
 			Socket:     path.Draw(t, "socket"),
+			MOTD:       rapid.Bool().Draw(t, "motd"),
 			TLS:        TLSFiles{path.Draw(t, "ca"), path.Draw(t, "cert"), path.Draw(t, "key"), path.Draw(t, "gossip key")},
 			Watchdog: Watchdog{rapid.SampledFrom(watchdog.Modes).Draw(t, "watchdog"),
 				path.Draw(t, "watchdog device"), time.Duration(rapid.IntRange(5, 600).Draw(t, "watchdog timeout")) * time.Second},

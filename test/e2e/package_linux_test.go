@@ -67,7 +67,7 @@ func checkPurge(ctx context.Context, t *testing.T, c *Cluster) {
 	if out, err := c.Shell(ctx, node, "dpkg", "--purge", "had"); err != nil {
 		t.Errorf("%v: %s", err, out)
 	}
-	for _, pattern := range []string{"/etc/had*", "/var/lib/had*", "/run/had*", "/usr/bin/had", "/usr/share/doc/had",
+	for _, pattern := range []string{"/etc/had*", "/var/lib/had*", "/run/had*", "/run/motd.d/had*", "/usr/bin/had", "/usr/share/doc/had",
 		"/etc/systemd/system/multi-user.target.wants/had*"} {
 		if out, err := c.Shell(ctx, node, "sh", "-c", fmt.Sprintf("ls -d %s", pattern)); err == nil {
 			t.Errorf("left: %s", strings.TrimSpace(out))

@@ -66,6 +66,7 @@ func (s *Supervisor) runTask(task deadline.Task, agent *os.Process, done chan<- 
 	if task.RestartAgent && agent != nil {
 		s.Log.Error("the agent is unresponsive; killing and restarting it")
 		_ = agent.Kill()
+		s.reportAgentGone() // An agent that waits for a hung disk does not exit.
 	}
 }
 

@@ -169,6 +169,7 @@ func runSupervisor() int {
 		ExecutorCommand: []string{os.Args[0], "execute"}, LeaseFile: filepath.Join(os.Getenv("SUPERVISOR_TEST_DIR"), "lease"),
 		// forces a pipe, as on Windows
 		Log: slog.New(slog.NewTextHandler(os.Stderr, nil)), Stderr: struct{ io.Writer }{os.Stderr}}
+	s.OnAgentGone = func() { recordEvent(os.Getenv("SUPERVISOR_TEST_DIR"), "agent-gone") }
 	code, err := s.Run(context.Background())
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
@@ -333,6 +334,9 @@ func TestDeadAgentIsStartedAgain(t *testing.T) {
 	testutil.Eventually(t, "a second agent", func() bool { return countEvents(dir, "started") == 2 })
 	if !isServiceRunning(t, dir) {
 		t.Error("the service was ended with the agent")
+	}
+	if countEvents(dir, "agent-gone") == 0 {
+		t.Error("OnAgentGone was not called")
 	}
 }
 

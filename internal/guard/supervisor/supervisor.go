@@ -36,6 +36,7 @@ type Supervisor struct {
 	Log          *slog.Logger
 	Stderr       io.Writer              // receives the agent's standard error; may be nil
 	OnMessage    func(deadline.Message) // called, possibly concurrently, after messages of the agent; may be nil
+	OnAgentGone  func()                 // called, possibly twice, when an agent has exited or is killed; may be nil
 	Restarts     deadline.RestartPolicy
 	Signals      <-chan os.Signal
 	// ExecutorCommand is a command that calls RunExecutor. It is started if the supervisor exits while a
@@ -173,6 +174,7 @@ func (s *Supervisor) runAgent(ctx context.Context) (int, error) {
 	var receiver sync.WaitGroup
 	receiver.Go(func() { s.receiveLoop(conn) })
 	err = s.waitForAgent(ctx, cmd)
+	s.reportAgentGone()
 
 	s.mu.Lock()
 	conn.shutdown() // A child of the agent that hangs in exec, as on a network disk, still has the other end open.
@@ -188,6 +190,12 @@ func (s *Supervisor) runAgent(ctx context.Context) (int, error) {
 		return 1, err
 	}
 	return cmd.ProcessState.ExitCode(), nil
+}
+
+func (s *Supervisor) reportAgentGone() {
+	if s.OnAgentGone != nil {
+		s.OnAgentGone()
+	}
 }
 
 // newAgentCmd returns the command for the next agent, with the supervisor's settings in its environment.
