@@ -146,7 +146,7 @@ func (s Spec) requestPage(ctx context.Context, v *visitor) (obs Observation) {
 		}
 		isLocal := next != nil && (strings.EqualFold(next.Hostname(), origin.Hostname()) || next.Hostname() == first.URL.Hostname())
 		if !s.FollowRedirects || !isLocal {
-			obs = s.classifyResponse(resp)
+			obs = s.classifyResponse(resp, &page)
 			resp.Body.Close()
 			if s.FollowRedirects && next != nil && obs.Outcome == Wrong { // A new login server is no reason for a restart.
 				return observef(Warn, "the page now redirects to the host %s, which the probe does not request", next.Hostname())
@@ -329,10 +329,12 @@ func setBasicAuthFromURL(req *http.Request) {
 }
 
 // classifyResponse compares resp with the expected status, headers and body. It reads the body even if no
-// pattern is configured, because a server can also hang in the middle of a response.
-func (s Spec) classifyResponse(resp *http.Response) Observation {
+// pattern is configured, because a server can also hang in the middle of a response. It sets page.Body.
+func (s Spec) classifyResponse(resp *http.Response, page *Page) Observation {
 	if !s.acceptsStatus(resp.StatusCode) {
-		return observef(Wrong, "HTTP status %s%s", strings.TrimSpace(resp.Status), s.bodyExcerpt(resp.Body))
+		body, _ := io.ReadAll(io.LimitReader(resp.Body, maxBody))
+		page.Body = string(body)
+		return observef(Wrong, "HTTP status %s%s", strings.TrimSpace(resp.Status), s.bodyExcerpt(page.Body))
 	}
 	for _, name := range slices.Sorted(maps.Keys(s.WantHeader)) { // Sorted, so that each check reports the same header.
 		matches := func(value string) bool { return matchesPattern(s.WantHeader[name], value) }
@@ -348,6 +350,7 @@ func (s Spec) classifyResponse(resp *http.Response) Observation {
 		return classifyError(wrongResponseOrTimeout(resp.Request.Context(), err))
 	}
 	if !matchesPattern(s.Body, string(body)) {
+		page.Body = string(body)
 		return observef(Wrong, "HTTP status %s, but the first %d bytes of the body do not match %q",
 			resp.Status, len(body), s.Body)
 	}
@@ -359,12 +362,11 @@ var tomcatExceptionPattern = regexp.MustCompile(`</b></p><pre>(?:\w+\.servlet\.S
 
 // bodyExcerpt returns ": " and the redacted beginning of an error response, which often names the problem. It
 // returns "" for an empty body and for HTML other than Tomcat's report of an exception.
-func (s Spec) bodyExcerpt(body io.Reader) string {
-	content, _ := io.ReadAll(io.LimitReader(body, maxBody))
-	if m := tomcatExceptionPattern.FindSubmatch(content); m != nil {
-		content = []byte(html.UnescapeString(string(m[1])))
+func (s Spec) bodyExcerpt(body string) string {
+	if m := tomcatExceptionPattern.FindStringSubmatch(body); m != nil {
+		body = html.UnescapeString(m[1])
 	}
-	line := text.Abbreviate(secret.Redact(secret.RedactKnown(string(content), s.Secrets())), 120)
+	line := text.Abbreviate(secret.Redact(secret.RedactKnown(body, s.Secrets())), 120)
 	if line == "" || line[0] == '<' {
 		return ""
 	}

@@ -200,7 +200,7 @@ func TestEchoedCredentialsAreRedacted(t *testing.T) {
 func TestExcerptOfTomcatErrorPageIsTheException(t *testing.T) {
 	const page = `<!doctype html><p><b>Exception</b></p><pre>jakarta.servlet.ServletException: java.sql.SQLException: ` +
 		"no connection to db1:5432&#47;idm\n\tApp.doGet(App.java:9)</pre>"
-	if got := (Spec{}).bodyExcerpt(strings.NewReader(page)); got != ": java.sql.SQLException: no connection to db1:5432/idm" {
+	if got := (Spec{}).bodyExcerpt(page); got != ": java.sql.SQLException: no connection to db1:5432/idm" {
 		t.Errorf("got %q", got)
 	}
 }

@@ -56,6 +56,7 @@ type Page struct {
 	HTTPStatus  int               // 0 if there was no response
 	Location    string            // the absolute target of a redirect that was not followed
 	NewCookie   bool              // a response has set a cookie that the probe did not have
+	Body        string            // the beginning of a response that has failed the check, with its secrets
 	Certificate *x509.Certificate // the server's certificate, even if it was rejected; nil without TLS
 }
 

@@ -56,7 +56,6 @@ func SettingsUnchecked(err error) incident.Condition {
 type Status struct {
 	Running bool
 	Failed  bool // exited or crashed since it was started
-	Exited  bool // with Failed: the program exited by itself and was not killed, so its output may explain why
 	Pending bool // starting or stopping
 	// Leftovers reports that the main process has exited but other processes may still run. Only a successful
 	// Kill proves that none does.
@@ -127,10 +126,6 @@ type FailedConnector struct {
 func (f FailedConnector) String() string {
 	return fmt.Sprintf("the connector on port %d failed to start: %s", f.Port, cmp.Or(f.Cause, "see the Tomcat log for the cause"))
 }
-
-// ErrExited is matched by the error of a command that exited by itself with a nonzero code, so its output may explain
-// why.
-var ErrExited = errors.New("the command exited with an error")
 
 // ErrNoLease reports that a start or a thaw was abandoned because the lease expired. It is not a failure of
 // the resource.

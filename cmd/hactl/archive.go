@@ -53,15 +53,6 @@ func writeArchive(path, dir string, files map[string]string, at time.Time) (size
 	return size, nil
 }
 
-// These patterns match join tokens and PEM keys. In a log, a key may be interleaved with other text or lack
-// its end marker. An attacker can also cause "-----BEGIN" to be logged, so only the base64 lines of a block
-// are redacted.
-var (
-	tokenPattern = regexp.MustCompile(`had2\.[0-9a-f]+\.[0-9a-f]+|had2-setup:[\w:,.-]+`)
-	pemBlock     = regexp.MustCompile(`(?s)-----BEGIN.*?(-----END|$)`)
-	pemLine      = regexp.MustCompile(`[A-Za-z0-9+/]{20,}=*|[A-Za-z0-9+/=]+(\s|\\+[rn])*-----END`)
-)
-
 // redactor removes secrets and control characters from text.
 type redactor struct{ known *strings.Replacer }
 
@@ -101,10 +92,7 @@ func (rd redactor) redactFile(name, content string) string {
 }
 
 func (rd redactor) redact(text string) string {
-	text = tokenPattern.ReplaceAllString(rd.known.Replace(text), schema.Hidden)
-	text = pemBlock.ReplaceAllStringFunc(text, func(block string) string {
-		return pemLine.ReplaceAllString(block, schema.Hidden)
-	})
+	text = secret.RedactKeys(rd.known.Replace(text), schema.Hidden)
 	return strings.Map(func(r rune) rune { // A terminal would interpret control characters.
 		if unicode.IsControl(r) && r != '\n' && r != '\t' {
 			return ' '

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -47,13 +48,15 @@ func (cmd *whyCmd) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	excerpts := cmd.env.fetchExcerpts(ctx, st, g)
 	if cmd.env.JSON {
 		return cmd.env.printJSON(struct {
 			explain.Explanation
-			Move *api.Move `json:"move"`
-		}{explain.Group(st, events, g, nil), g.Move})
+			Move     *api.Move     `json:"move"`
+			Excerpts []api.Excerpt `json:"excerpts,omitempty"`
+		}{explain.Group(st, events, g, nil), g.Move, excerpts})
 	}
-	cmd.printExplanation(st, g, explain.Group(st, events, g, cmd.env.formatTime))
+	cmd.printExplanation(st, g, explain.Group(st, events, g, cmd.env.formatTime), excerpts)
 	return nil
 }
 
@@ -71,10 +74,14 @@ func (cmd *whyCmd) selectGroup(st api.Status) (api.GroupStatus, error) {
 }
 
 // printExplanation prints whether users are served, then what is wrong now, and then what has happened last.
-func (cmd *whyCmd) printExplanation(st api.Status, g api.GroupStatus, x explain.Explanation) {
+func (cmd *whyCmd) printExplanation(st api.Status, g api.GroupStatus, x explain.Explanation, excerpts []api.Excerpt) {
 	e := cmd.env
 	e.printParagraph(x.Summary)
 	cmd.printStories(x, explain.AssessService(st, g))
+	isFailing := slices.ContainsFunc(x.Incidents, func(in explain.Incident) bool { return in.Code.IsFailure() })
+	if isFailing {
+		e.printExcerpts(excerpts)
+	}
 
 	notes := append(x.Notes, e.describeOlderFiles(st, g)...)
 	if x.Verification != "" && (cmd.Long || hasUnreportedCheckFailure(st, g)) {
@@ -87,6 +94,9 @@ func (cmd *whyCmd) printExplanation(st api.Status, g api.GroupStatus, x explain.
 		history = explain.History{Change: x.LastChange, Outage: x.LastOutage, Failure: x.LastFailure}
 	}
 	cmd.printHistory(history, x.AdjoiningDowntime, g.Move)
+	if !isFailing && (history.Outage != nil || history.Failure != nil) {
+		e.printExcerpts(excerpts)
+	}
 }
 
 // printStories prints each fault with the diagnostics of all its incidents.

@@ -347,6 +347,8 @@ func TestWitnessIsReadOnly(t *testing.T) {
 			wantRefusal(t, err, api.CodeTooLarge, "too large", "at most")
 			_, err := client.Diagnosis(t.Context())
 			wantRefusal(t, err, api.CodeRefused, "cannot read the logs", "on a member")
+			_, err = client.Excerpts(t.Context(), "web")
+			wantRefusal(t, err, api.CodeRefused, "cannot read the logs", "on a member")
 		}
 		if r, err := client.Write(t.Context(), api.TokenRequest{Rejoin: "w"}); err != nil || r.Token == "" {
 			t.Errorf("%s gives no token with which the witness comes back: %v", name, err)

@@ -213,6 +213,7 @@ func (n *Node) buildMonitors() {
 		DataDir: n.cfg.DataDir,
 		State:   n.directory.State,
 		Client:  n.network.Slow,
+		Saved:   diagnostics.NewExcerpts(n.clock, func() string { return n.state().ConfigText }),
 	}
 	n.clientNet = &clientNetworkMonitor{nodeName: n.id.Name, state: n.state, prober: n.stack.ARP, onChange: n.waker.Wake}
 	n.resolution = &resolutionMonitor{nodeName: n.id.Name, clock: n.clock, log: n.log, state: n.state,
@@ -295,7 +296,7 @@ func (n *Node) buildRunners() error {
 		Record:         n.steps.add,
 		VIPs:           n.vips,
 		ProbeObservers: []runner.ProbeObserver{n.diagnostics.Latencies.Record},
-		Examiner:       diagnostics.NewCollector(n.cfg.DataDir, isDiskAlmostFull, n.isDependencyUnreachable, n.log),
+		Examiner:       diagnostics.NewCollector(n.cfg.DataDir, n.diagnostics.Saved, isDiskAlmostFull, n.isDependencyUnreachable, n.log),
 		BeforeStart:    n.sessions.BeforeStart,
 		GuardShares:    n.shares.Guard,
 	})

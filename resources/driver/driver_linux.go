@@ -2,6 +2,7 @@ package driver
 
 import (
 	"context"
+	"time"
 
 	"hacluster/resources"
 	"hacluster/resources/systemd"
@@ -66,4 +67,6 @@ func UnmanageableReason(ctx context.Context, unit string) string {
 // DisableUnit disables the start of a unit at boot. The unit keeps running.
 func DisableUnit(ctx context.Context, unit string) error { return systemd.Disable(ctx, unit) }
 
-func unitLogTail(ctx context.Context, unit string) string { return systemd.JournalTail(ctx, unit) }
+func unitLogTail(ctx context.Context, unit string, since time.Time) string {
+	return systemd.JournalTail(ctx, unit, since)
+}

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"golang.org/x/sys/windows"
 
@@ -78,7 +79,7 @@ func UnmanageAll() ([]string, error) { return winsvc.UnmanageAll() }
 // ValidateOCFParams returns "", because OCF agents do not run on Windows.
 func ValidateOCFParams(context.Context, resources.Spec, *slog.Logger) string { return "" }
 
-func unitLogTail(context.Context, string) string { return "" }
+func unitLogTail(context.Context, string, time.Time) string { return "" }
 
 // TomcatSessions returns where a resource of type tomcat keeps its login sessions. It need not run.
 func TomcatSessions(ctx context.Context, s resources.Spec) (tomcat.Sessions, error) {

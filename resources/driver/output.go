@@ -24,24 +24,21 @@ func LogFile(s resources.Spec) string {
 	return filepath.Join(s.StateDir, s.Name+".log")
 }
 
-// LastErrorLine returns the log lines that best explain a failure, with secrets masked, or "".
-// A log file is read only if exited is true, which means that the program was not killed.
-func LastErrorLine(ctx context.Context, s resources.Spec, exited bool) string {
+// LogTail returns the end of a resource's output, or "" if it has written nothing since the given time. For a unit, that
+// is the journal of its latest run. Secrets are not masked.
+func LogTail(ctx context.Context, s resources.Spec, since time.Time) string {
 	if s.Unit != "" {
-		return proc.SummarizeFailedRun(MaskSecrets(unitLogTail(ctx, resources.UnitName(s.Unit)), s))
-	}
-	if !exited || LogFile(s) == "" {
-		return ""
-	}
-	if s.Kind == resources.KindOCF { // The failure already contains the exit reason of the OCF agent.
-		return ""
+		return unitLogTail(ctx, resources.UnitName(s.Unit), since)
 	}
 	f, err := os.Open(LogFile(s))
 	if err != nil {
 		return ""
 	}
 	defer f.Close()
-	return proc.LastErrorLine(MaskSecrets(proc.ReadTail(f, 8<<10), s))
+	if info, err := f.Stat(); err != nil || info.ModTime().Before(since) {
+		return ""
+	}
+	return proc.DropPartialLine(proc.ReadTail(f, proc.LogTailLimit), proc.LogTailLimit)
 }
 
 // MaskSecrets masks secrets in the output of a resource, which may end up in the event log.

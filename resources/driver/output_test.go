@@ -1,14 +1,13 @@
 package driver
 
 import (
-	"os"
 	"testing"
 
 	"hacluster/resources"
 )
 
 // Every user with read access sees the event log, so it must not reveal the environment of a service.
-func TestLastErrorLineMasksSecrets(t *testing.T) {
+func TestMaskSecrets(t *testing.T) {
 	s := resources.Spec{Kind: resources.KindProcess, Group: "g", Name: "app", StateDir: t.TempDir(),
 		Env:          map[string]string{"PASSWORD": "s3cret", "HAD_RESOURCE": "tomcat"},
 		ProbeSecrets: map[string]string{"page.X-Api": "k3y-of-probe"}}
@@ -17,14 +16,8 @@ func TestLastErrorLineMasksSecrets(t *testing.T) {
 		"login failed for idm:s3cret":                            "login failed for idm:$PASSWORD",
 		"no such driver for jdbc:postgresql://idm:geheim@db/idm": "no such driver for jdbc:postgresql://idm:(hidden)@db/idm",
 	} {
-		if err := os.WriteFile(LogFile(s), []byte(said+"\n"), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		if got := LastErrorLine(t.Context(), s, true); got != want {
+		if got := MaskSecrets(said, s); got != want {
 			t.Errorf("got %q", got)
-		}
-		if got := LastErrorLine(t.Context(), s, false); got != "" {
-			t.Errorf("the log of a killed program was quoted: %q", got)
 		}
 	}
 }

@@ -490,7 +490,7 @@ func (d *processDriver) status() (resources.Status, error) {
 	d.mu.Lock()
 	exit := d.exits[obs.main]
 	d.mu.Unlock()
-	return resources.Status{Failed: true, Exited: exit != nil && exit.Exited(), Leftovers: !empty,
+	return resources.Status{Failed: true, Leftovers: !empty,
 		Detail: describeFailure(obs, exit, err)}, nil
 }
 

@@ -472,7 +472,7 @@ func TestProcessStatusReportsExitCode(t *testing.T) {
 	drivertest.MustStart(t, d)
 	testutil.Eventually(t, "exit status 3", func() bool {
 		st, err := d.Status(context.Background())
-		return err == nil && st.Failed && st.Exited && strings.Contains(st.Detail, "exit status 3")
+		return err == nil && st.Failed && strings.Contains(st.Detail, "exit status 3")
 	})
 	r, err := d.pidFile.Read()
 	if err != nil {

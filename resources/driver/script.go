@@ -272,8 +272,7 @@ type exitError struct {
 	output string // with secrets masked
 }
 
-func (e *exitError) Error() string        { return e.text }
-func (e *exitError) Is(target error) bool { return target == resources.ErrExited }
+func (e *exitError) Error() string { return e.text }
 
 // run executes one command in its own session. When ctx is done, it kills the command and its descendants.
 func (d *scriptDriver) run(ctx context.Context, argv []string, epoch uint64) error {

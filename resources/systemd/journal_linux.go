@@ -12,13 +12,13 @@ import (
 // journalTimeout limits reading the journal, which may be large.
 const journalTimeout = 5 * time.Second
 
-// JournalTail returns the last journal lines of a unit's latest run if that run failed with an exit code, and
-// "" otherwise. It does not mask secrets.
-func JournalTail(ctx context.Context, unit string) string {
+// JournalTail returns the last lines that the latest run of a unit has written to the journal, or "" if it has written
+// nothing since the given time. It does not mask secrets.
+func JournalTail(ctx context.Context, unit string, since time.Time) string {
 	ctx, cancel := context.WithTimeout(ctx, journalTimeout)
 	defer cancel()
 	conn, p, err := showUnit(ctx, unit)
-	if err != nil || p.Result != "exit-code" {
+	if err != nil {
 		return ""
 	}
 	run, err := conn.GetUnitPropertyContext(ctx, unit, "InvocationID")
@@ -26,7 +26,21 @@ func JournalTail(ctx context.Context, unit string) string {
 		return ""
 	}
 	id, _ := run.Value.Value().([]byte)
-	proc.Output(ctx, 0, "journalctl", "--sync") // If this fails, the latest lines may be missing.
-	return proc.Output(ctx, 64<<10, "journalctl", "--quiet", "--no-pager", "--output=cat",
-		fmt.Sprint("--lines=", proc.RunSearchLines), "_SYSTEMD_INVOCATION_ID="+hex.EncodeToString(id))
+	if len(id) == 0 {
+		return ""
+	}
+
+	if p.Result != "success" { // The last lines before an exit may still be on their way to the journal.
+		proc.Output(ctx, 0, "journalctl", "--sync")
+	}
+
+	read := func(selection ...string) string {
+		args := append(selection, "--quiet", "--no-pager", "--output=cat", "_SYSTEMD_INVOCATION_ID="+hex.EncodeToString(id))
+		return proc.Output(ctx, proc.LogTailLimit, "journalctl", args...)
+	}
+	// With --since, some versions of journalctl count --lines from the beginning.
+	if read("--lines=1", fmt.Sprint("--since=@", since.Unix())) == "" {
+		return ""
+	}
+	return proc.DropPartialLine(read("--lines=1000"), proc.LogTailLimit)
 }

@@ -1,7 +1,6 @@
 package tomcat
 
 import (
-	"regexp"
 	"strings"
 	"time"
 
@@ -60,9 +59,6 @@ func (p *logParser) recordSessionError(line, class, method, message string) bool
 	return true
 }
 
-// sessionIDPattern matches a session ID, with which a viewer of the status could take over a login.
-var sessionIDPattern = regexp.MustCompile(`[0-9A-F]{16,}`)
-
 // update dates the errors that the parser has found since the previous call, and forgets old errors.
 func (e *sessionErrors) update(now time.Time) {
 	for _, err := range []*sessionError{&e.save, &e.load, &e.replicate} {
@@ -73,7 +69,7 @@ func (e *sessionErrors) update(now time.Time) {
 			continue
 		}
 		if err.why == "" {
-			err.why = strings.TrimRight(sessionIDPattern.ReplaceAllString(err.unread, "(hidden)"), ".")
+			err.why = strings.TrimRight(secret.RedactSessionIDs(err.unread), ".")
 		}
 		err.unread, err.seenAt = "", now
 	}

@@ -69,7 +69,7 @@ func TestMissingJavaIsReportedBeforeFailover(t *testing.T) {
 	s.runScript("tomcat2", "for j in /usr/lib/jvm/*/bin/java.removed; do if [ -e $j ]; then mv $j ${j%.removed}; fi; done")
 	s.waitStandbyCode("tomcat2", "")
 
-	// The first error in the log explains a failed start. The failure outlives the agent, but not the repair.
+	// The end of the log explains a failed start. The failure outlives the agent, but not the repair.
 	s.runScript("tomcat2", "cp /etc/tomcat10/server.xml /root/ && sed -i 's|</Service>||' /etc/tomcat10/server.xml")
 	s.tryStandby()
 	s.expectWhy("SAXParseException", "Cannot start server")

@@ -3,8 +3,9 @@
 //   - Collector writes a report about a service that stops responding: thread dumps, heap usage, connections,
 //     system load and logs. It runs in the background as soon as a probe fails, and delays neither a failover
 //     nor a kill.
+//   - Excerpts keeps the end of the log and the error page from the latest failure of each service.
 //   - Latencies keeps one day of probe latencies.
-//   - Service makes the reports and latencies of all nodes available on each node.
+//   - Service makes the reports, excerpts and latencies of all nodes available on each node.
 //   - PauseRecorder records when other nodes were paused.
 package diagnostics
 
@@ -43,6 +44,8 @@ const (
 
 // Collector writes reports about the unresponsive services of this node. It is safe for concurrent use.
 type Collector struct {
+	*Excerpts
+
 	dir        string // created on first use
 	log        *slog.Logger
 	slots      chan struct{} // semaphore for concurrent collections
@@ -55,18 +58,13 @@ type Collector struct {
 // NewCollector returns a Collector that stores its reports below dataDir. While isDiskFull reports true for
 // the directory, only the summary of a report is written. isUnreachable reports whether this node's latest check of an
 // external dependency has failed.
-func NewCollector(dataDir string, isDiskFull func(dir string) bool, isUnreachable func(group, dependency string) bool,
-	log *slog.Logger) *Collector {
+func NewCollector(dataDir string, excerpts *Excerpts, isDiskFull func(dir string) bool,
+	isUnreachable func(group, dependency string) bool, log *slog.Logger) *Collector {
 	return &Collector{dir: reportDir(dataDir), log: log, slots: make(chan struct{}, 2), waitSlots: make(chan struct{}, 4),
-		isDiskFull: isDiskFull, isUnreachable: isUnreachable}
+		Excerpts: excerpts, isDiskFull: isDiskFull, isUnreachable: isUnreachable}
 }
 
 func reportDir(dataDir string) string { return filepath.Join(dataDir, "evidence") }
-
-// LastLogLines returns the part of a failed service's log that explains its exit.
-func (c *Collector) LastLogLines(ctx context.Context, s resources.Spec, exited bool) string {
-	return driver.LastErrorLine(ctx, s, exited)
-}
 
 // collection is a report that is being collected.
 type collection struct {

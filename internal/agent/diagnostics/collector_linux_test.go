@@ -30,7 +30,7 @@ func startProcess(t *testing.T, name string, args ...string) int {
 func TestReportsAreWrittenWithinLimits(t *testing.T) {
 	dataDir := t.TempDir()
 	room := true
-	c := NewCollector(dataDir, func(string) bool { return !room }, nil, slog.New(slog.DiscardHandler))
+	c := NewCollector(dataDir, nil, func(string) bool { return !room }, nil, slog.New(slog.DiscardHandler))
 	s := resources.Spec{Kind: resources.KindProcess, Group: "web", Name: "app", StateDir: t.TempDir(),
 		Env: map[string]string{"KEY": "s3cret"}}
 	log := "key s3cret -DdbPassword=geheim\n"
@@ -99,7 +99,7 @@ func TestOutOfMemoryOfEarlierProcessIsIgnored(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(s.StateDir, "app.log"), []byte(log), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	c := NewCollector(t.TempDir(), func(string) bool { return false }, nil, slog.New(slog.DiscardHandler))
+	c := NewCollector(t.TempDir(), nil, func(string) bool { return false }, nil, slog.New(slog.DiscardHandler))
 	c.Examine(t.Context(), s, startProcess(t, "sleep", "60"), func(found string) {
 		if found != "" {
 			t.Errorf("found %q", found)

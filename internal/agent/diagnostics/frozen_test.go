@@ -12,4 +12,5 @@ func TestFrozenFormats(t *testing.T) {
 	frozen.JSON[[]cluster.Pause](t, "file-pauses")
 	frozenrpc.Check(t, latencyRPC)
 	frozenrpc.Check(t, reportRPC)
+	frozenrpc.Check(t, excerptRPC)
 }

@@ -21,11 +21,12 @@ type latencyRequest struct {
 var (
 	latencyRPC = transport.Method[latencyRequest, []api.Latency]{Name: "latency", AllowsWitness: true}
 	reportRPC  = transport.Method[string, string]{Name: "evidence"}
+	excerptRPC = transport.Method[string, []agedExcerpt]{Name: "excerpts", Repeatable: true}
 )
 
 const rpcTimeout = 3 * time.Second
 
-// Service provides the probe latencies and the reports of all nodes. All fields except Latencies are
+// Service provides the probe latencies, the reports and the excerpts of all nodes. All fields except Latencies are
 // required.
 type Service struct {
 	Node      string // name of this node
@@ -33,16 +34,20 @@ type Service struct {
 	State     func() cluster.State
 	Client    *transport.Client
 	Latencies Latencies
+	Saved     *Excerpts
 }
 
-// RegisterHandlers registers the RPC handlers through which other nodes read this node's latencies and
-// reports.
+// RegisterHandlers registers the RPC handlers through which other nodes read this node's latencies,
+// reports and excerpts.
 func (svc *Service) RegisterHandlers(s *transport.Server) {
 	transport.Handle(s, latencyRPC, func(_ context.Context, _ string, q latencyRequest) ([]api.Latency, error) {
 		return svc.Latencies.Around(q.Group, q.At), nil
 	})
 	transport.Handle(s, reportRPC, func(_ context.Context, _, file string) (string, error) {
 		return readReport(svc.DataDir, file)
+	})
+	transport.Handle(s, excerptRPC, func(_ context.Context, _, group string) ([]agedExcerpt, error) {
+		return svc.Saved.list(group), nil
 	})
 }
 
@@ -87,4 +92,44 @@ func (svc *Service) Evidence(ctx context.Context, node, file string) (string, er
 		return "", errors.New("the cluster has no node with that name")
 	}
 	return transport.Call(ctx, svc.Client, node, reportRPC, file, rpcTimeout)
+}
+
+// excerptTimeout is short, because `hactl why` waits for it while a node is down.
+const excerptTimeout = time.Second
+
+// Excerpts returns what the services of a group have said about its current failure, or else about its last one. A member
+// that is unreachable or runs version 2.1 contributes nothing.
+func (svc *Service) Excerpts(ctx context.Context, group string) []api.Excerpt {
+	state := svc.State()
+	failure, hasFailed := findFailure(state.Incidents, group)
+	if !hasFailed {
+		return []api.Excerpt{}
+	}
+
+	var mu sync.Mutex
+	var wg sync.WaitGroup
+	var all []api.Excerpt
+	for name, n := range state.Nodes {
+		if n.Role != cluster.RoleMember {
+			continue
+		}
+		wg.Go(func() {
+			var found []agedExcerpt
+			if name == svc.Node {
+				found = svc.Saved.list(group)
+			} else {
+				found, _ = transport.Call(ctx, svc.Client, name, excerptRPC, group, excerptTimeout)
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			for _, x := range found {
+				if at := time.Now().Add(-x.Age); failure.includes(at) {
+					all = append(all, api.Excerpt{Nodes: []string{name}, Resource: x.Resource, Kind: x.Kind, Service: x.Service,
+						Source: x.Source, Time: at, Lines: x.Lines})
+				}
+			}
+		})
+	}
+	wg.Wait()
+	return mergeExcerpts(all)
 }

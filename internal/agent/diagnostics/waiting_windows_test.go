@@ -17,7 +17,7 @@ func TestOnlyUnreachableDependencyWithConnectionIsAwaited(t *testing.T) {
 	defer database.Close()
 	address := database.Addr().String()
 	find := func(isUnreachable bool) string {
-		c := NewCollector(t.TempDir(), nil, func(_, _ string) bool { return isUnreachable }, slog.New(slog.DiscardHandler))
+		c := NewCollector(t.TempDir(), nil, nil, func(_, _ string) bool { return isUnreachable }, slog.New(slog.DiscardHandler))
 		return c.FindAwaitedDependency(t.Context(), resources.Spec{}, os.Getpid(), []string{"127.0.0.1:389", address})
 	}
 	if got := find(true); got != "" {

@@ -5,10 +5,10 @@ import (
 	"errors"
 	"time"
 
+	"hacluster/health"
 	"hacluster/internal/core/catalog"
 	"hacluster/internal/core/cluster"
 	"hacluster/internal/core/reconcile"
-	"hacluster/resources"
 )
 
 // Perform starts an action and returns without waiting for it. A stop interrupts a start, and a kill
@@ -82,7 +82,6 @@ func (r *Runner) handleEvent(e reconcile.Event) {
 // stepLocked passes an event to the machine and carries out the effects. The caller holds mu.
 func (r *Runner) stepLocked(e reconcile.Event) reconcile.Effects {
 	now := r.cfg.Clock()
-	r.recordExit(e)
 	wasCheckable := r.isCheckable()
 	effects := r.machine.Step(e, now, r.cfg.holdsLease())
 	if wasCheckable != r.isCheckable() {
@@ -125,11 +124,7 @@ func (r *Runner) stepLocked(e reconcile.Event) reconcile.Effects {
 	}
 	r.logEffects(effects)
 	if !effects.Failure.IsZero() && r.cfg.Examiner != nil {
-		exited := r.programExited
-		r.spawn(func() {
-			lines := r.cfg.Examiner.LastLogLines(r.ctx, r.cfg.Spec, exited)
-			r.handleEvent(reconcile.LogCollected{Lines: lines})
-		})
+		r.saveExcerpt(health.Result{})
 	}
 	return effects
 }
@@ -155,23 +150,9 @@ func (r *Runner) logEffects(effects reconcile.Effects) {
 			r.cfg.Log.Info("service was thawed", "frozen_for", s.For)
 		case cluster.StepNotFrozen:
 			r.cfg.Log.Warn("cannot freeze the service; killing it instead", "reason", s.Why)
-		case cluster.StepLastOutput:
-			r.cfg.Log.Error("last log lines of the failed resource", "output", s.Why)
 		default:
 			r.cfg.Log.Warn("resource did not stop normally; escalating", "step", s.Kind, "reason", s.Why)
 		}
 		r.record(s)
-	}
-}
-
-// recordExit updates programExited if the event is a result of the driver. The caller holds mu.
-func (r *Runner) recordExit(e reconcile.Event) {
-	switch e := e.(type) {
-	case reconcile.StatusReceived:
-		r.programExited = e.Status.Exited
-	case reconcile.CallReturned:
-		if e.Err != nil {
-			r.programExited = errors.Is(e.Err, resources.ErrExited)
-		}
 	}
 }

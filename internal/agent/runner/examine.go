@@ -15,9 +15,9 @@ import (
 
 // Examiner collects diagnostics about a failing service. It may take long, because no decision waits for it.
 type Examiner interface {
-	// LastLogLines returns what the service has logged about a failure, or "". exited means that the program exited by
-	// itself and was not killed.
-	LastLogLines(ctx context.Context, spec resources.Spec, exited bool) string
+	// SaveExcerpt keeps the end of a failed service's log on this node, and the error page if a probe has received one.
+	// pid is 0 if the service has no main process.
+	SaveExcerpt(ctx context.Context, spec resources.Spec, pid int, failed health.Result)
 	// Examine inspects a service that does not respond. It passes notable findings to report as soon as it has them, and
 	// returns the file with the full diagnostics, or "".
 	Examine(ctx context.Context, spec resources.Spec, pid int, report func(finding string)) (file string)
@@ -37,6 +37,8 @@ const (
 	examineBeforeTimeout = 10 * time.Second
 	// inspectionTimeout limits Examiner.FindAwaitedDependency.
 	inspectionTimeout = 10 * time.Second
+	// excerptInterval is how often the excerpt is renewed while a probe keeps failing. It also limits Examiner.SaveExcerpt.
+	excerptInterval = 15 * time.Second
 )
 
 // examination holds the diagnostics for the current problem of a service. Runner.mu guards it.
@@ -183,4 +185,28 @@ func (r *Runner) recordExamination() {
 	finding := cmp.Or(x.finding, "no likely cause found")
 	r.cfg.Log.Warn("service is not responding; collected diagnostics", "likely_cause", finding, "file", x.file)
 	r.record(cluster.Step{Kind: cluster.StepHangDiagnostics, Why: catalog.Quote(finding), File: x.file})
+}
+
+// updateExcerpt saves an excerpt while a probe counts as failed. The caller holds mu.
+func (r *Runner) updateExcerpt(result health.Result, probes health.Assessment) {
+	if r.cfg.Examiner == nil || checksOtherHost(r.cfg.Resource.Probes, result.Probe) {
+		return
+	}
+	isBad := result.Outcome.Failed() || result.Outcome == health.Pending
+	counts := probes.Health.IsDown() || len(probes.FailedProbes) > 0
+	if now := r.cfg.Clock(); isBad && counts && !now.Before(r.nextExcerpt[result.Probe]) {
+		r.nextExcerpt[result.Probe] = now.Add(excerptInterval)
+		r.saveExcerpt(result)
+	}
+}
+
+// saveExcerpt calls the Examiner in the background. failed is zero unless a probe has failed. The caller holds mu.
+func (r *Runner) saveExcerpt(failed health.Result) {
+	pid := r.machine.PID()
+	r.spawn(func() {
+		_ = callOrAbandon(r.ctx, excerptInterval, closeTimeout, func(ctx context.Context) error {
+			r.cfg.Examiner.SaveExcerpt(ctx, r.cfg.Spec, pid, failed)
+			return nil
+		})
+	})
 }

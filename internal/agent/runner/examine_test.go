@@ -9,6 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"hacluster/health"
@@ -26,18 +27,17 @@ var (
 	seenHung     = health.Assessment{Health: cluster.HealthDead, Symptom: cluster.SymptomHung}
 )
 
-func (x *fakeExaminer) LastLogLines(_ context.Context, _ resources.Spec, exited bool) string {
-	if x.logLines == nil {
-		return ""
-	}
-	return x.logLines(exited)
+func (x *fakeExaminer) SaveExcerpt(_ context.Context, _ resources.Spec, _ int, failed health.Result) {
+	x.Lock()
+	defer x.Unlock()
+	x.excerpts = append(x.excerpts, failed.Body)
 }
 
 // fakeExaminer reports a finding immediately and returns after five seconds.
 type fakeExaminer struct {
 	sync.Mutex
 	files, discarded []string
-	logLines         func(exited bool) string // optional
+	excerpts         []string // the error page of each call of SaveExcerpt
 }
 
 func (x *fakeExaminer) Examine(ctx context.Context, _ resources.Spec, pid int, tell func(string)) string {
@@ -292,4 +292,26 @@ func TestSpecIncludesProbeSecrets(t *testing.T) {
 	if spec.ProbeSecrets["page.X-Api"] != "k3y-of-probe" {
 		t.Errorf("got %q", spec.ProbeSecrets)
 	}
+}
+
+func TestExcerptIsRenewedWhileProbeFails(t *testing.T) {
+	withRunner(t, service(), nil, func(t *testing.T, _ *fakeDriver, r *Runner) {
+		examiner := &fakeExaminer{}
+		r.cfg.Examiner = examiner
+		respond := func(body string, probes health.Assessment) {
+			r.mu.Lock()
+			r.updateExcerpt(health.Result{Probe: "page", Outcome: health.Wrong, Page: health.Page{Body: body}}, probes)
+			r.mu.Unlock()
+			synctest.Wait()
+		}
+		respond("during the start", seenStarting)
+		respond("a single failure", seenSuspect)
+		respond("first", seenFailing)
+		respond("too soon", seenFailing)
+		advanceTime(excerptInterval)
+		respond("second", seenFailing)
+		if !slices.Equal(examiner.excerpts, []string{"first", "second"}) {
+			t.Errorf("saved %q", examiner.excerpts)
+		}
+	})
 }

@@ -57,6 +57,7 @@ func (r *Runner) handleProbeResult(res health.Result) {
 	r.stepLocked(reconcile.ProbeCompleted{Result: res})
 	after := r.machine.Health(r.cfg.Clock())
 	r.updateExamination(res, after)
+	r.updateExcerpt(res, after)
 	r.mu.Unlock()
 	if before.AllPass() && !after.AllPass() && r.cfg.Resource.Spec.Kind == resources.KindTomcat {
 		r.Refresh() // The log may show a redeployment, which must be known before the probe counts as failed.

@@ -85,7 +85,7 @@ type Runner struct {
 	stateChange      stateChange
 	lastObserved     observedState // what the latest pass of the reconcile loop has seen
 	driverConditions []incident.Condition
-	programExited    bool // according to the latest result of the driver; see resources.Status.Exited
+	nextExcerpt      map[string]time.Time // by probe: when its failure may be saved again
 	examination      examination
 	startCheck       startCheck
 	confirmation     uint64    // the number of the latest cluster.ConfirmationRequest
@@ -99,6 +99,7 @@ func New(c Config) *Runner {
 		c.Examiner = nil // Neither the process nor the log of the service is known.
 	}
 	r := &Runner{cfg: c, refreshRequests: make(chan struct{}, 1), startCheckRequests: make(chan struct{}, 1)}
+	r.nextExcerpt = map[string]time.Time{}
 	r.machine = reconcile.NewMachine(reconcile.MachineConfig{
 		Policy:       c.Resource.ResourcePolicy,
 		Probes:       c.Resource.Probes,

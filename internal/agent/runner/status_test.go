@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -248,43 +247,17 @@ func TestKillTimeoutDependsOnDriverAndLease(t *testing.T) {
 	}
 }
 
-// The log explains more than the exit status. It is read after the failure has been reported, so that it
-// delays nothing.
-func TestFailureDetailIncludesLastLogLines(t *testing.T) {
+func TestLogOfFailedServiceStaysOutOfHistory(t *testing.T) {
 	withRunner(t, service(), nil, func(t *testing.T, m *fakeDriver, r *Runner) {
-		r.cfg.Examiner = &fakeExaminer{logLines: func(exited bool) string {
-			if exited {
-				t.Error("the driver did not report an exit code")
-			}
-			return "address already in use"
-		}}
-		var steps []cluster.Step
-		r.cfg.Record = func(s cluster.Step) { steps = append(steps, s) }
+		examiner := &fakeExaminer{}
+		r.cfg.Examiner = examiner
+		r.cfg.Record = func(s cluster.Step) { t.Errorf("for the history: %+v", s) }
 		perform(r, reconcile.ActStart)
 		m.set(false, true)
 		synctest.Wait()
-		if snap := wantState(t, r, cluster.StateFailed); !slices.ContainsFunc(snap.Detail.Details,
-			catalog.New(catalog.LogLines, "lines", "address already in use").Equal) {
-			t.Error(snap.Detail)
-		}
-		if len(steps) != 1 || steps[0].Kind != cluster.StepLastOutput {
-			t.Errorf("for the history: %+v", steps)
-		}
-		perform(r, reconcile.ActStart)
-		if snap := wantState(t, r, cluster.StateOnline); snap.Detail.Contains(catalog.LogLines) {
-			t.Error(snap.Detail)
+		wantState(t, r, cluster.StateFailed)
+		if len(examiner.excerpts) != 1 {
+			t.Errorf("%d excerpts were saved", len(examiner.excerpts))
 		}
 	})
-}
-
-func TestLogIsReadAfterStartCommandExits(t *testing.T) {
-	var r Runner
-	r.recordExit(reconcile.CallReturned{Err: fmt.Errorf("running the start command: %w", resources.ErrExited)})
-	if !r.programExited {
-		t.Error("the exit of the start command was not recorded")
-	}
-	r.recordExit(reconcile.StatusReceived{Status: resources.Status{Failed: true}})
-	if r.programExited {
-		t.Error("a later kill counts as an exit")
-	}
 }

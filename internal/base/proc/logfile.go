@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 	"time"
 )
@@ -39,6 +40,18 @@ func ReadTail(f *os.File, limit int64) string {
 	}
 	text, _ := io.ReadAll(io.LimitReader(f, limit))
 	return string(text)
+}
+
+// LogTailLimit is how many bytes at the end of a log can explain a failure. It allows for a few Java stack traces.
+const LogTailLimit = 64 << 10
+
+// DropPartialLine removes the first line from the end of a log that was cut to limit bytes. That line may begin within a
+// secret, which could then no longer be recognized.
+func DropPartialLine(tail string, limit int) string {
+	if len(tail) >= limit {
+		_, tail, _ = strings.Cut(tail, "\n")
+	}
+	return tail
 }
 
 // FollowLog copies everything that is appended to a log file from now on to w. The stop function copies the

@@ -5,8 +5,6 @@ import (
 	"context"
 	"os/exec"
 	"regexp"
-	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -14,17 +12,8 @@ import (
 	"hacluster/internal/base/text"
 )
 
-// The last output of a program often explains a failure better than its exit status does.
-const (
-	ErrorSearchLines   = 20  // number of lines that LastErrorLine searches
-	maxErrorLineLength = 160 // maximum length of its result, in bytes
-)
-
 // TailLimit is how many bytes are kept from the end of a command's output.
 const TailLimit = 4096
-
-// errorPattern matches log lines that report an error.
-var errorPattern = regexp.MustCompile(`(?i)error|exception|fatal|severe|panic|cannot|failed|denied|expired|in use|no such`)
 
 var (
 	connectErrorPattern = regexp.MustCompile(`^(Caused by: )?java\.net\.(Connect|SocketTimeout|NoRouteToHost)Exception`)
@@ -35,56 +24,6 @@ var (
 // exception names. The outer exception is then the better explanation.
 func OmitsServer(cause, outer string) bool {
 	return connectErrorPattern.MatchString(cause) && serverPattern.MatchString(outer)
-}
-
-// LastErrorLine returns the last line near the end of log that reports an error, or "" if there is none. It
-// skips the frames of Java stack traces.
-func LastErrorLine(log string) (last string) {
-	lines := strings.Split(strings.TrimRight(log, "\n"), "\n")
-	for _, line := range lines[max(0, len(lines)-ErrorSearchLines):] {
-		line = text.OneLine(line)
-		if !strings.HasPrefix(line, "at ") && errorPattern.MatchString(line) && !OmitsServer(line, last) {
-			last = line
-		}
-	}
-	return text.Abbreviate(last, maxErrorLineLength)
-}
-
-// RunSearchLines is the number of lines that SummarizeFailedRun needs. It allows for a few Java stack traces.
-const RunSearchLines = 200
-
-// firstErrorPatterns find the error that began a failure, best first. They are stricter than errorPattern, because the
-// beginning of a log lists options such as -XX:+ExitOnOutOfMemoryError.
-var firstErrorPatterns = []*regexp.Regexp{
-	regexp.MustCompile(`\.\w+Exception[:;] `),
-	regexp.MustCompile(`(?i)\b(error|fatal|severe)\b`),
-}
-
-// SummarizeFailedRun explains in one line why a program exited with an error, given the last RunSearchLines lines of
-// that run. The last error is often only a consequence, so the first one is included if the log is complete. Without a
-// recognizable error, the result is the end of the log.
-func SummarizeFailedRun(log string) string {
-	const fallbackLines, maxLength = 5, 2 * maxErrorLineLength
-	lines := strings.Split(strings.TrimSpace(log), "\n")
-	last := LastErrorLine(log)
-	if last == "" {
-		return text.Abbreviate(text.OneLine(strings.Join(lines[max(0, len(lines)-fallbackLines):], " ")), maxLength)
-	}
-	if len(lines) >= RunSearchLines {
-		return last
-	}
-	for _, pattern := range firstErrorPatterns {
-		i := slices.IndexFunc(lines, pattern.MatchString)
-		if i < 0 {
-			continue
-		}
-		first := text.OneLine(lines[i])
-		if text.Abbreviate(first, maxErrorLineLength) == last {
-			break
-		}
-		return text.Abbreviate(first, maxLength) + " ... " + last
-	}
-	return last
 }
 
 // TailBuffer keeps the end of a program's output. It is not safe for concurrent use.

@@ -49,56 +49,6 @@ func FuzzTailBuffer(f *testing.F) {
 	})
 }
 
-func TestLastErrorLine(t *testing.T) {
-	const bind = "testservice: listening for HTTP: bind: address already in use"
-	const caused = "Caused by: java.net.BindException: Address already in use"
-	const sql = "Caused by: org.postgresql.util.PSQLException: Connection to db1:5432 refused."
-	for log, want := range map[string]string{
-		sql + "\nCaused by: java.net.ConnectException: Connection refused": sql,
-		"":                              "",
-		"serving node=a on [::]:8080\n": "",
-		"starting\n" + bind + "\n":      bind,
-		"org.apache.catalina.LifecycleException: Protocol handler initialization failed\n" +
-			"\tat org.apache.catalina.connector.Connector.initInternal(Connector.java:1)\n" + caused +
-			"\n\tat sun.nio.ch.Net.bind0(Native Method)\nINFO Server startup in [201] milliseconds\n": caused,
-		"error: of the run before" + strings.Repeat("\nfine", ErrorSearchLines): "",
-		"error \x1b[31mred\x00\xff": "error [31mred ?",
-		"error " + strings.Repeat("x", 200): "error " + strings.Repeat("x",
-			maxErrorLineLength-9) + "...",
-	} {
-		if got := LastErrorLine(log); got != want {
-			t.Errorf("%q: got %q, want %q", log, got, want)
-		}
-	}
-}
-
-func TestSummarizeFailedRun(t *testing.T) {
-	const parse = "org.xml.sax.SAXParseException; systemId: file:/conf/server.xml; lineNumber: 3"
-	const last = "Cannot start server. Server instance is not configured."
-	trace := strings.Repeat("\tat a.b.C.d(C.java:1)\n", 40)
-	for log, want := range map[string]string{
-		"": "",
-		"-XX:+ExitOnOutOfMemoryError\nParse fatal error\n" + parse + "\n" + trace + last + "\n": parse + " ... " + last,
-		"starting\n" + parse + "\n":                               parse,
-		parse + "\n" + strings.Repeat(trace, 5) + last:            last, // The beginning of the run is unknown.
-		"Existing PID file found during start.\nStart aborted.\n": "Existing PID file found during start. Start aborted.",
-	} {
-		if got := SummarizeFailedRun(log); got != want {
-			t.Errorf("%q: got %q, want %q", log, got, want)
-		}
-	}
-}
-
-func FuzzLastErrorLine(f *testing.F) {
-	f.Add("error\nat x\n\xff")
-	f.Fuzz(func(t *testing.T, log string) {
-		if got := LastErrorLine(log); strings.ContainsAny(got, "\n\x1b\x00") || !utf8.ValidString(got) ||
-			len(got) > maxErrorLineLength {
-			t.Errorf("%q", got)
-		}
-	})
-}
-
 func TestTailBufferMasksUnknownPasswords(t *testing.T) {
 	out := &TailBuffer{Limit: TailLimit}
 	fmt.Fprintln(out, "no driver for jdbc:postgresql://db/x?user=u&password=hunter2")

@@ -88,3 +88,24 @@ func RedactKnown(text string, secrets map[string]string) string {
 	}
 	return strings.NewReplacer(pairs...).Replace(text)
 }
+
+// These patterns match join tokens and PEM keys. In a log, a key may be interleaved with other text or lack
+// its end marker. An attacker can also cause "-----BEGIN" to be logged, so only the base64 lines of a block
+// are redacted.
+var (
+	tokenPattern = regexp.MustCompile(`had2\.[0-9a-f]+\.[0-9a-f]+|had2-setup:[\w:,.-]+`)
+	pemBlock     = regexp.MustCompile(`(?s)-----BEGIN.*?(-----END|$)`)
+	pemLine      = regexp.MustCompile(`[A-Za-z0-9+/]{20,}=*|[A-Za-z0-9+/=]+(\s|\\+[rn])*-----END`)
+)
+
+// RedactKeys replaces join tokens and the content of PEM blocks.
+func RedactKeys(text, replacement string) string {
+	return pemBlock.ReplaceAllStringFunc(tokenPattern.ReplaceAllString(text, replacement), func(block string) string {
+		return pemLine.ReplaceAllString(block, replacement)
+	})
+}
+
+var sessionIDPattern = regexp.MustCompile(`[0-9A-F]{16,}`)
+
+// RedactSessionIDs hides Tomcat's session IDs, with which a reader could take over a login.
+func RedactSessionIDs(text string) string { return sessionIDPattern.ReplaceAllString(text, "(hidden)") }

@@ -162,3 +162,14 @@ func (k Kind) DescribeNotification() string {
 	}
 	return when + "."
 }
+
+// IsFailure reports whether an incident with this code means that something in a group has failed, so that diagnostics
+// may exist.
+func (c Code) IsFailure() bool {
+	switch c {
+	case GroupDown, GroupImpaired, GroupFailedOver, StandbyFailed, ResourceRestarted, ResourceBlocked, OptionalResourceDown,
+		MoveRolledBack, VIPConflict:
+		return true
+	}
+	return false
+}

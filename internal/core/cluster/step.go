@@ -32,7 +32,7 @@ const (
 	// all exclusive services.
 	StepKilled StepKind = "killed"
 
-	// StepLastOutput carries the last log lines of a service that exited unexpectedly.
+	// StepLastOutput carries log lines of a failed service. Only version 2.1 reports it, but the leader must record it.
 	StepLastOutput StepKind = "last-output"
 
 	// StepHangDiagnostics describes what a service was doing while it did not respond.

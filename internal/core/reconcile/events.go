@@ -54,9 +54,6 @@ type ClusterView struct {
 	CauseResolved bool
 }
 
-// LogCollected carries what the resource logged before it failed.
-type LogCollected struct{ Lines string }
-
 // ThreadsInspected is the result of Effects.InspectThreads.
 type ThreadsInspected struct {
 	Inspection        uint64
@@ -72,7 +69,6 @@ func (StatusReceived) event()   {}
 func (StatusChanged) event()    {}
 func (ProbeCompleted) event()   {}
 func (ClusterView) event()      {}
-func (LogCollected) event()     {}
 func (ThreadsInspected) event() {}
 func (Tick) event()             {}
 

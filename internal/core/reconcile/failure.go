@@ -13,9 +13,8 @@ import (
 
 // failureState describes the current failure of a resource and the history that its restart limits need.
 type failureState struct {
-	reason   catalog.Message // why the resource counts as failed; empty if it does not
-	logLines string          // what the resource logged before it failed
-	symptom  cluster.Symptom // of the latest failure; it outlives the process
+	reason  catalog.Message // why the resource counts as failed; empty if it does not
+	symptom cluster.Symptom // of the latest failure; it outlives the process
 	// awaitsFirstSuccess is set from a start until the service passes its probes, or until it runs if it has none.
 	awaitsFirstSuccess bool
 
@@ -205,7 +204,6 @@ func (m *Machine) markFailed(reason catalog.Message) {
 	m.failure.reason = reason
 	m.failure.at = m.step.now
 	m.failure.symptom = ""
-	m.failure.logLines = ""
 	m.failure.noteSymptom(m.step.now) // The status may arrive before the StatusChanged event.
 	m.observed.expectRunning = false
 	m.step.effects.Failure = reason

@@ -98,11 +98,6 @@ func (m *Machine) Step(event Event, now time.Time, leased bool) Effects {
 	case ClusterView:
 		m.handleConfirmationRequest(e.Confirmation)
 		m.handleView(e)
-	case LogCollected:
-		m.failure.logLines = e.Lines
-		if e.Lines != "" {
-			m.record(cluster.Step{Kind: cluster.StepLastOutput, Why: catalog.Quote(e.Lines)})
-		}
 	case ThreadsInspected:
 		m.handleInspection(e)
 	case Tick:

@@ -166,8 +166,5 @@ func (m *Machine) logReferences(snap *Resource) []catalog.Message {
 	if m.cfg.LogHint != "" && (failed || snap.Health.IsDown()) {
 		references = append(references, catalog.New(catalog.LogLocation, "location", m.cfg.LogHint))
 	}
-	if failed && m.failure.logLines != "" {
-		references = append(references, catalog.New(catalog.LogLines, "lines", m.failure.logLines))
-	}
 	return references
 }

@@ -191,16 +191,12 @@ func (p *planner) observeStart() {
 	own, hasFailed := record.Failures[p.owner]
 
 	// A hot standby shows its condition by itself, but a cold one needs the record, also if an administrator moves the
-	// group. The log lines arrive shortly after the failure.
+	// group.
 	if p.health.IsDown() {
 		f, counts := p.newFailure(p.faults[0])
-		addsLogLines := f.Why.Contains(catalog.LogLines) && !own.Why.Contains(catalog.LogLines)
 		isRecorded := own.Kind == f.Kind && record.WasTried(p.owner)
 		if counts && !p.group.OnlyAddressesMove() && !isRecorded {
 			*record = record.WithFailure(p.owner, f)
-		} else if isRecorded && addsLogLines {
-			own.Why = f.Why
-			*record = record.WithFailure(p.owner, own)
 		}
 	}
 

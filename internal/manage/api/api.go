@@ -56,6 +56,29 @@ type Evidence struct {
 	Text string `json:"text"` // The content of the file.
 }
 
+// Excerpt is what a service has said about its failure. GET /v1/groups/{group}/excerpts returns a list of them. The text
+// comes from the service and must not be trusted.
+type Excerpt struct {
+	Nodes    []string    `json:"nodes"`    // The text is from the first node. On the others, only numbers such as times differ.
+	Resource string      `json:"resource"` // The name of the resource.
+	Service  string      `json:"service"`  // The name for a heading: "Tomcat", or else the name of the resource.
+	Kind     ExcerptKind `json:"kind"`     // Where the text is from.
+	Source   string      `json:"source"`   // The command or file that has the whole log, or the URL of the page.
+	Time     time.Time   `json:"time"`     // When the text was read.
+	Lines    []string    `json:"lines"`    // Oldest first, without stack frames, control characters and known secrets.
+}
+
+// ExcerptKind says where an Excerpt is from.
+type ExcerptKind string
+
+const (
+	ExcerptPage ExcerptKind = "page" // The message of the error page that a probe has received.
+	ExcerptLog  ExcerptKind = "log"  // The end of the service's log.
+)
+
+// ShortExcerptLines is the number of lines at the end of an Excerpt that a short display shows.
+const ShortExcerptLines = 8
+
 // ConsoleLink is the response to GET /v1/console. It contains a single-use link that signs the caller in to
 // the web console.
 type ConsoleLink struct {

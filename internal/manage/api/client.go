@@ -95,6 +95,11 @@ func (c *Client) Diagnosis(ctx context.Context) (Diagnosis, error) {
 	return get[Diagnosis](ctx, c, "/v1/diagnosis")
 }
 
+// Excerpts returns what the services of a group have said about its current or last failure.
+func (c *Client) Excerpts(ctx context.Context, group string) ([]Excerpt, error) {
+	return get[[]Excerpt](ctx, c, "/v1/groups/"+url.PathEscape(group)+"/excerpts")
+}
+
 // Console creates a sign-in link for the web console.
 func (c *Client) Console(ctx context.Context) (ConsoleLink, error) {
 	return get[ConsoleLink](ctx, c, "/v1/console")

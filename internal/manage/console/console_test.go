@@ -96,6 +96,14 @@ func (fakeDiagnostics) Evidence(_ context.Context, node, file string) (string, e
 	return "thread dump of " + file + " on " + node, nil
 }
 
+func (fakeDiagnostics) Excerpts(_ context.Context, group string) []api.Excerpt {
+	if group != "shop" {
+		return []api.Excerpt{}
+	}
+	return []api.Excerpt{{Nodes: []string{"tomcat1", "tomcat2"}, Service: "Tomcat", Kind: api.ExcerptLog, Time: time.Now(),
+		Source: "journalctl -u tomcat10", Lines: []string{"Unrecognized VM option <b>Fast</b>", "Error: Could not create the JVM."}}}
+}
+
 // browser returns a client that keeps cookies and accepts any certificate.
 func (s *fixture) browser(t *testing.T) *http.Client {
 	jar, err := cookiejar.New(nil)

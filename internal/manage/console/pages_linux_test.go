@@ -203,6 +203,20 @@ func TestColdFailoverIsOneStory(t *testing.T) {
 	capturePage(t, p.ctx, "cold-failover")
 }
 
+func TestLogOfFailedServiceIsShownAsText(t *testing.T) {
+	p := openTab(t, localsock.Operator)
+	p.backend.Update(func(st *api.Status) {
+		st.Groups[0].Name = "shop"
+		apitest.AddIncident(st, incident.Condition{Code: catalog.GroupDown, Since: time.Now(), Subject: incident.Subject{Group: "shop"}})
+	})
+	for route, title := range map[string]string{"incidents": "Incidents", "group/shop": "Group shop"} {
+		p.visit(route)
+		p.expect("h1", title)
+		p.expect("#excerpts-shop", "Tomcat's log on tomcat1 and tomcat2", "Unrecognized VM option <b>Fast</b>")
+	}
+	capturePage(t, p.ctx, "excerpts")
+}
+
 func TestSwitchoverByKeyboard(t *testing.T) {
 	p := openTab(t, localsock.Operator)
 	p.tabTo("#skip")

@@ -55,7 +55,7 @@ func (x explainer) lastChange() *OwnerChange {
 		change.Downtime, change.Partial = m.Total, reason.IsFailure() // The detection of the failure is missing.
 	}
 	if reason.IsFailure() {
-		change.Diagnostics = x.diagnose(failure{node: m.From, start: m.Time, end: m.Time, causes: reason.Evidence})
+		change.Diagnostics = x.diagnose(failure{node: m.From, start: m.Time, end: m.Time})
 	}
 	return change
 }

@@ -31,16 +31,15 @@ const (
 type failure struct {
 	node       string // empty if it may be any node
 	start, end time.Time
-	causes     []catalog.Message
 }
 
 // diagnoseIncident adds the diagnostics to an incident.
 func (x explainer) diagnoseIncident(in incident.Description) *Incident {
 	diagnosed := &Incident{Description: in.Localized(x.formatTime)}
-	if !isFailure(in) {
+	if !in.Code.IsFailure() {
 		return diagnosed
 	}
-	f := failure{node: in.Subject.Node, start: in.Start, end: cmp.Or(in.End, x.st.At), causes: []catalog.Message{in.CauseMessage}}
+	f := failure{node: in.Subject.Node, start: in.Start, end: cmp.Or(in.End, x.st.At)}
 	switch in.Code {
 	case catalog.GroupFailedOver, catalog.MoveRolledBack:
 		f.end = in.Start // The incident lasts until the node is ready again, but the failure was a single moment.
@@ -90,7 +89,6 @@ func (x explainer) findRecords(f failure) (found []Diagnostic) {
 	}
 	seen := map[kind]bool{}
 	from := x.earliestRecordTime(f)
-	hasExited := slices.ContainsFunc(f.causes, func(m catalog.Message) bool { return m.Contains(catalog.ExitedUnexpectedly) })
 	for _, e := range slices.Backward(x.events) {
 		if !x.isRecord(e) || f.node != "" && e.Node != f.node {
 			continue
@@ -100,9 +98,7 @@ func (x explainer) findRecords(f failure) (found []Diagnostic) {
 			in := e.Incident.Incident.Describe(e.Time, x.formatTime)
 			m = catalog.Quote(catalog.Sentence(in.Summary) + " " + in.Cause)
 		}
-		// If a service exits repeatedly with the same output, only the first exit has an event.
-		mayBeEarlier := m.Code == catalog.LastOutput && hasExited && f.node != ""
-		if e.Time.Before(from) && !mayBeEarlier || e.Time.After(x.reportingTime(e.Node, f.end).Add(recordedAfter)) {
+		if e.Time.Before(from) || e.Time.After(x.reportingTime(e.Node, f.end).Add(recordedAfter)) {
 			continue
 		}
 		k := kind{m.Code, e.Node, m.Args["resource"]}

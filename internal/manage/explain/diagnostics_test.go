@@ -38,7 +38,6 @@ func TestDiagnosticsOfFailover(t *testing.T) {
 		}
 	}
 	planned := func(h *history) { h.g.Move.Reason.Rule = cluster.RuleMove }
-	exited := func(h *history) { h.g.Move.Reason.Evidence[0] = catalog.New(catalog.ExitedUnexpectedly) }
 	earlierOutage := func(h *history) { h.resolve(newIncident(catalog.GroupDown, web, -3*time.Minute), -time.Minute) }
 	newConfig := func(h *history) { h.add(-time.Minute, cluster.Event{Kind: string(cluster.CmdConfig)}) }
 	for name, c := range map[string]struct {
@@ -54,8 +53,7 @@ func TestDiagnosticsOfFailover(t *testing.T) {
 		"a thread dump days before":            {[]change{dump(-48*time.Hour, "a")}, ""},
 		"a thread dump of an earlier outage":   {[]change{dump(-2*time.Minute, "a"), earlierOutage}, ""},
 		"a thread dump with other settings":    {[]change{dump(-2*time.Minute, "a"), newConfig}, ""},
-		"the log lines of an exit":             {[]change{exited, output(time.Second)}, catalog.LastOutput},
-		"the log lines of an identical exit":   {[]change{exited, output(-time.Hour)}, catalog.LastOutput},
+		"log lines from version 2.1":           {[]change{output(time.Second)}, catalog.LastOutput},
 		"old log lines before a hang":          {[]change{output(-time.Hour)}, ""},
 		"a kill during the failover":           {[]change{kill(time.Second)}, catalog.ServiceKilled},
 		"a kill the night after":               {[]change{kill(24 * time.Hour)}, ""},

@@ -212,21 +212,11 @@ func (x explainer) lastFailure() (incident.Description, bool) {
 			continue
 		}
 		in := e.Incident.Incident.Describe(x.st.At, nil)
-		if isFailure(in) && in.Code != catalog.GroupFailedOver && in.Code != catalog.GroupDown && in.Start.After(after) {
+		if in.Code.IsFailure() && in.Code != catalog.GroupFailedOver && in.Code != catalog.GroupDown && in.Start.After(after) {
 			return in, true
 		}
 	}
 	return incident.Description{}, false
-}
-
-// isFailure reports whether an incident means that something in a group has failed, so that diagnostics may exist.
-func isFailure(in incident.Description) bool {
-	switch in.Code {
-	case catalog.GroupDown, catalog.GroupImpaired, catalog.GroupFailedOver, catalog.StandbyFailed, catalog.ResourceRestarted,
-		catalog.ResourceBlocked, catalog.OptionalResourceDown, catalog.MoveRolledBack, catalog.VIPConflict:
-		return true
-	}
-	return false
 }
 
 // History is the part of an Explanation's past that a reader needs now. Each field may be nil.
@@ -247,7 +237,7 @@ func (e Explanation) SelectHistory() History {
 		if effectOnUsers(in.Description) == Down || in.Code == catalog.QuorumLost {
 			return History{}
 		}
-		isFault := isFailure(in.Description) || in.Code == catalog.NodeDown || in.Code == catalog.NoStandby
+		isFault := in.Code.IsFailure() || in.Code == catalog.NodeDown || in.Code == catalog.NoStandby
 		if isFault && in.Start.After(since) {
 			since = in.Start
 		}

@@ -139,7 +139,7 @@ func (r *runner) queryStatus(query uint64) {
 		st.Running = n.hasVIP
 	case r.resource.Name != serviceName:
 	case n.process == nil:
-		st = resources.Status{Failed: n.crashed, Exited: n.crashed, ManualStop: n.stoppedManually}
+		st = resources.Status{Failed: n.crashed, ManualStop: n.stoppedManually}
 	default:
 		st = resources.Status{Running: true, Since: clockBase.Add(n.process.startedAt)}
 		if n.process.notDeployed && n.world.now >= n.process.readyAt {

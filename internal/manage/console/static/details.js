@@ -5,7 +5,7 @@ import {groupActions, nodeActions, resourceActions} from "./actions.js"
 import {latencyChart} from "./chart.js"
 import {callAPI} from "./dialog.js"
 import {recentEvents} from "./events.js"
-import {incidentList, noticePanel} from "./incidents.js"
+import {excerptPanel, incidentList, noticePanel} from "./incidents.js"
 import {nodeState, resourceMatrix, roleInGroup} from "./overview.js"
 import {age, bullets, buttons, empty, facts, groupBadge, groupLink, healthBadge, join, link} from "./widgets.js"
 import {loadFailure, muted, nodeLink, notFound, padded, pageHead, panel, prose, resourceLink} from "./widgets.js"
@@ -39,6 +39,7 @@ export function groupPage(context, name) {
     }),
     why === null && loadFailure(),
     incidentPanel(why?.incidents ?? status.incidents.filter(incident => incident.subject.group === name)),
+    excerptPanel(context, name),
     noticePanel(status, why?.notes?.map(text => ({text})) ?? []),
     panel(
       "resources",

@@ -1,9 +1,9 @@
 // This module shows incidents and notices.
 import {el} from "./dom.js"
-import {capitalize, formatDuration, formatState} from "./format.js"
+import {capitalize, formatDuration, formatState, joinPath} from "./format.js"
 import {canOperate, endMaintenanceButton} from "./actions.js"
 import {age, badge, bullets, empty, facts, groupLink, icon, join, link, loadFailure, nodeLink} from "./widgets.js"
-import {pageHead, panel, prose, resourceLink, table, timestamp} from "./widgets.js"
+import {padded, pageHead, panel, prose, resourceLink, table, timestamp} from "./widgets.js"
 
 export const severityBadge = severity => badge(severity, formatState(severity))
 
@@ -68,6 +68,18 @@ const incidentItem = incident =>
     link(["help", incident.code], "Help: " + incident.code, {class: "incident-help"})
   )
 
+// excerptPanel shows the log and the error page from a group's current or last failure. Viewers may not read them.
+export function excerptPanel({status, load}, group) {
+  const excerpts = (canOperate(status) && load(joinPath("v1", "groups", group, "excerpts"))) || []
+  const show = ({service, kind, nodes, source, time, lines}) =>
+    padded(
+      el("h3", {}, `${service}'s ${kind === "page" ? "error page" : "log"} on ${nodes.join(" and ")}`),
+      el("p", {class: "muted"}, el("code", {}, source), ", read ", age(time)),
+      el("pre", {tabindex: 0}, lines.join("\n"))
+    )
+  return excerpts.length > 0 && panel("excerpts-" + group, "Latest failure of " + group, excerpts.map(show))
+}
+
 // noticePanel shows states that are not incidents, or nothing if there are none.
 export function noticePanel(status, notices) {
   const item = notice =>
@@ -82,6 +94,8 @@ export function noticePanel(status, notices) {
 }
 
 export function incidentsPage({status, load}) {
+  const failures = status.incidents.filter(each => ["group-down", "group-impaired"].includes(each.code))
+  const failedGroups = [...new Set(failures.map(each => each.subject.group))].slice(0, effectLimit)
   return [
     pageHead({title: "Incidents", subtitle: "Problems that exist now, and those that have ended recently."}),
     panel(
@@ -89,6 +103,7 @@ export function incidentsPage({status, load}) {
       "Open incidents",
       status.incidents.length > 0 ? incidentList(status.incidents) : empty("No incidents are open.")
     ),
+    ...failedGroups.map(group => excerptPanel({status, load}, group)),
     panel("resolved", "Resolved incidents", resolvedTable(load("v1/incidents")))
   ]
 }

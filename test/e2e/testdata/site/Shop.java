@@ -36,7 +36,7 @@ public class Shop extends HttpServlet {
   @Override
   protected void doGet(HttpServletRequest request, HttpServletResponse response) throws IOException {
     if (Files.exists(Path.of("/srv/flags/database-down"))) {
-      response.sendError(500);
+      response.sendError(500, "password authentication failed for user shop");
       return;
     }
 

@@ -1,0 +1,295 @@
+package diagnostics
+
+import (
+	"cmp"
+	"context"
+	"html"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+	"unicode"
+
+	"hacluster/health"
+	"hacluster/internal/base/clock"
+	"hacluster/internal/base/proc"
+	"hacluster/internal/base/secret"
+	"hacluster/internal/base/text"
+	"hacluster/internal/config"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/incident"
+	"hacluster/internal/manage/api"
+	"hacluster/resources"
+	"hacluster/resources/driver"
+)
+
+const (
+	maxExcerptLines = 20
+	maxLineBytes    = 400
+)
+
+// Excerpts keeps what each service of this node has said about its latest failure. A service may be compromised, and its
+// log may contain personal data. The text therefore stays in this node's memory, and never enters a report or an event.
+// Excerpts is safe for concurrent use.
+type Excerpts struct {
+	clock      clock.Clock
+	configText func() string
+	slots      chan struct{} // semaphore for reading logs, because hundreds of services may fail together
+
+	mu    sync.Mutex
+	saved map[excerptKey]savedExcerpt
+}
+
+type excerptKey struct {
+	group, resource string
+	kind            api.ExcerptKind
+}
+
+type savedExcerpt struct {
+	service, source string
+	lines           []string
+	at              time.Time // by the boot-time clock
+}
+
+// agedExcerpt is an excerpt on its way to another node. It has an age instead of a time, because the clocks may differ.
+type agedExcerpt struct {
+	Resource string          `json:"resource"`
+	Service  string          `json:"service"`
+	Kind     api.ExcerptKind `json:"kind"`
+	Source   string          `json:"source"`
+	Lines    []string        `json:"lines"`
+	Age      time.Duration   `json:"age_ns"`
+}
+
+// NewExcerpts returns an empty store. configText returns the current cluster.toml, whose secrets are masked.
+func NewExcerpts(now clock.Clock, configText func() string) *Excerpts {
+	return &Excerpts{clock: now, configText: configText, slots: make(chan struct{}, 4), saved: map[excerptKey]savedExcerpt{}}
+}
+
+// SaveExcerpt keeps the end of a failed service's log, and the message of the error page if a probe has received one. pid
+// is the service's main process, or 0.
+func (x *Excerpts) SaveExcerpt(ctx context.Context, s resources.Spec, pid int, failed health.Result) {
+	at := x.clock()
+	if failed.Probe == "" { // The service has exited or is dead, so its error page belongs to an earlier problem.
+		x.mu.Lock()
+		delete(x.saved, excerptKey{s.Group, s.Name, api.ExcerptPage})
+		x.mu.Unlock()
+	}
+
+	select {
+	case x.slots <- struct{}{}:
+		defer func() { <-x.slots }()
+	case <-ctx.Done():
+		return
+	}
+
+	// The log comes first, because the service may be about to be restarted.
+	log, source := readLatestLog(ctx, s, pid)
+	mask := x.newMask(s)
+	x.save(s, api.ExcerptLog, at, mask(source), lastLines(log, mask))
+
+	// The detail of the probe already has an exception or a short text.
+	message := messageLine(failed.Body, mask)
+	if !strings.Contains(failed.Detail, message) {
+		x.save(s, api.ExcerptPage, at, mask(failed.URL), []string{message})
+	}
+}
+
+func (x *Excerpts) save(s resources.Spec, kind api.ExcerptKind, at time.Time, source string, lines []string) {
+	service := s.Name
+	if s.Kind == resources.KindTomcat {
+		service = "Tomcat"
+	}
+
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	key := excerptKey{s.Group, s.Name, kind}
+	if len(lines) > 0 && !at.Before(x.saved[key].at) {
+		x.saved[key] = savedExcerpt{service: service, source: text.Abbreviate(source, maxLineBytes), lines: lines, at: at}
+	}
+}
+
+func (x *Excerpts) list(group string) (found []agedExcerpt) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	for key, saved := range x.saved {
+		if key.group == group {
+			found = append(found, agedExcerpt{Resource: key.resource, Service: saved.service, Kind: key.kind,
+				Source: saved.source, Lines: saved.lines, Age: x.clock().Sub(saved.at)})
+		}
+	}
+	return found
+}
+
+// newMask returns a function that hides the secrets of a resource and of the cluster's configuration, and anything that
+// looks like a password, a key or a session ID.
+func (x *Excerpts) newMask(s resources.Spec) func(string) string {
+	_, values := config.Redact(x.configText())
+	known := map[string]string{}
+	for i, value := range values {
+		if len(value) >= secret.MinRedactLength {
+			known["secret"+strconv.Itoa(i+1)] = value
+		}
+	}
+	return func(text string) string {
+		text = driver.MaskSecrets(secret.RedactKnown(text, known), s)
+		return secret.RedactSessionIDs(secret.RedactKeys(text, "(hidden)"))
+	}
+}
+
+// messageLogPattern matches the names of logs with messages. Services also keep statistics in their log directories.
+var (
+	messageLogPattern = regexp.MustCompile(`[._](log|out)$`)
+	gcLogPattern      = regexp.MustCompile(`(?i)(^|[^a-z])gc([^a-z]|$)`)
+)
+
+// readLatestLog returns the end of the log to which a service has written last, and the command or file that shows that
+// log. Only a running service has open log files.
+func readLatestLog(ctx context.Context, s resources.Spec, pid int) (log, source string) {
+	since := time.Now().Add(-maxLogAge)
+	if pid != 0 && isAlive(pid) {
+		files := openLogs(serviceProcesses(ctx, s, pid), configuredUser(ctx, s))
+		defer files.close()
+		for _, f := range files {
+			name := filepath.Base(f.name)
+			if !messageLogPattern.MatchString(name) || gcLogPattern.MatchString(name) || f.changed.Before(since) {
+				continue
+			}
+			if log = proc.DropPartialLine(f.tail(), logBytes); log != "" {
+				// Debian's Tomcat writes the same messages to a file and to the journal, which is the familiar place.
+				if driver.LogTail(ctx, s, f.changed.Add(-time.Second)) == "" {
+					return log, f.name
+				}
+				break
+			}
+		}
+	}
+
+	source = driver.LogFile(s)
+	if s.Unit != "" {
+		source = text.LogCommand(s.Unit)
+	}
+	return driver.LogTail(ctx, s, since), source
+}
+
+var (
+	// escapePattern matches the terminal sequences that set a color or a title (ECMA-48: CSI and OSC).
+	escapePattern = regexp.MustCompile(`\x1b(\[[0-?]*[ -/]*[@-~]|\][^\x07\x1b\n]*(\x07|\x1b\\))`)
+	// framePattern matches a frame of a Java stack trace, and the note about omitted frames. Tomcat's warnings about leaked
+	// threads list frames without "at".
+	framePattern = regexp.MustCompile(`^((at )?[\w$.@/<>+-]+\.[\w$<>]+\([\w$. :-]*\)( ~?\[.*\])?|\.\.\. \d+ (more|common frames omitted))$`)
+)
+
+// sanitize removes escape sequences, invisible characters and secrets, and keeps the line breaks. It masks twice: a secret
+// can contain a removed character, and a removed character can split a secret.
+func sanitize(untrusted string, mask func(string) string) string {
+	return mask(strings.Map(func(r rune) rune {
+		if unicode.IsPrint(r) || unicode.IsSpace(r) {
+			return r
+		}
+		return -1
+	}, escapePattern.ReplaceAllString(mask(untrusted), "")))
+}
+
+// lastLines returns the end of a log. It leaves out stack frames and repetitions, which would displace the messages.
+func lastLines(log string, mask func(string) string) (lines []string) {
+	for line := range strings.Lines(sanitize(log, mask)) {
+		if line = text.OneLine(line); line != "" && !framePattern.MatchString(line) {
+			lines = append(lines, text.Abbreviate(line, maxLineBytes))
+		}
+	}
+	lines = slices.Compact(lines)
+	return slices.Clone(lines[max(0, len(lines)-maxExcerptLines):])
+}
+
+var (
+	// tomcatPagePattern matches Tomcat's error page in any language. Its paragraphs are the type, the message if there is one,
+	// and a description of the status code.
+	tomcatPagePattern = regexp.MustCompile(`<hr class="line" /><p><b>[^<]*</b> [^<]*</p>(?:<p><b>[^<]*</b> ([^<]*)</p>)?<p><b>[^<]*</b> `)
+	markupPattern     = regexp.MustCompile(`(?is)<head\b.*?</head>|<script\b.*?(</script>|$)|<style\b.*?(</style>|$)|<!--.*?(-->|$)|<[^>]*(>|$)`)
+)
+
+// messageLine returns the message of an error page as one line that is safe to show.
+func messageLine(body string, mask func(string) string) string {
+	return text.Abbreviate(sanitize(pageMessage(body), mask), maxLineBytes)
+}
+
+// pageMessage returns the message of Tomcat's error page, or the visible text of any other response.
+func pageMessage(body string) string {
+	if m := tomcatPagePattern.FindStringSubmatch(body); m != nil {
+		return html.UnescapeString(m[1])
+	}
+	if !strings.HasPrefix(strings.TrimSpace(body), "<") {
+		return body
+	}
+	// Redact needs the tags to recognize <password>value</password>.
+	return html.UnescapeString(markupPattern.ReplaceAllString(secret.Redact(body), " "))
+}
+
+// failurePeriod is the time in which a group had a failure. end is zero while the failure lasts.
+type failurePeriod struct{ start, end time.Time }
+
+// includes allows for the time between the first symptom and the incident, and for a difference between the clocks.
+func (p failurePeriod) includes(t time.Time) bool {
+	const margin = 20 * time.Second
+	return t.After(p.start.Add(-margin)) && (p.end.IsZero() || t.Before(p.end.Add(margin)))
+}
+
+// findFailure returns the period of a group's current failure, or else of its last one.
+func findFailure(log incident.Log, group string) (period failurePeriod, found bool) {
+	failures := slices.DeleteFunc(slices.Concat(log.Recent, log.Open), func(in incident.Incident) bool {
+		return in.Subject.Group != group || !in.Code.IsFailure()
+	})
+	if len(failures) == 0 {
+		return period, false
+	}
+
+	latest := slices.MaxFunc(failures, func(a, b incident.Incident) int {
+		switch {
+		case a.IsActive() == b.IsActive():
+			return a.Since.Compare(b.Since)
+		case a.IsActive():
+			return 1
+		}
+		return -1
+	})
+	period = failurePeriod{latest.Since, latest.End}
+
+	// A failover, or a failed start on the standby, is part of the outage in which it happens.
+	for _, in := range failures {
+		outage := failurePeriod{in.Since, in.End}
+		if in.Code == catalog.GroupDown && latest.Code != catalog.GroupDown && in.Since.Before(period.start) && outage.includes(latest.Since) {
+			period.start = in.Since
+		}
+	}
+	return period, true
+}
+
+var numberPattern = regexp.MustCompile(`\d+`)
+
+// mergeExcerpts puts the error pages first, and combines the excerpts whose ends differ only in numbers, such as times
+// and process IDs.
+func mergeExcerpts(all []api.Excerpt) []api.Excerpt {
+	slices.SortFunc(all, func(a, b api.Excerpt) int {
+		return cmp.Or(cmp.Compare(b.Kind, a.Kind), cmp.Compare(a.Nodes[0], b.Nodes[0]), cmp.Compare(a.Resource, b.Resource))
+	})
+
+	merged := []api.Excerpt{}
+	indexes := map[string]int{}
+	for _, x := range all {
+		end := strings.Join(x.Lines[max(0, len(x.Lines)-api.ShortExcerptLines):], "\n")
+		key := string(x.Kind) + numberPattern.ReplaceAllString(end, "0")
+		i, isRepeated := indexes[key]
+		switch {
+		case !isRepeated:
+			indexes[key] = len(merged)
+			merged = append(merged, x)
+		case !slices.Contains(merged[i].Nodes, x.Nodes[0]): // Apache passes on the error page of its Tomcat.
+			merged[i].Nodes = append(merged[i].Nodes, x.Nodes[0])
+		}
+	}
+	return merged
+}

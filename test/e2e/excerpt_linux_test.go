@@ -1,0 +1,84 @@
+//go:build release
+
+package e2e
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+// refusedPassword is the message of the shop's error page while flagDatabaseDown is set.
+const refusedPassword = "password authentication failed for user shop"
+
+func TestWhyShowsErrorPageAndLog(t *testing.T) {
+	s := newShopSite(t, shopOptions{})
+
+	s.setFlag(flagDatabaseDown, members...)
+	s.waitExcerpt("tomcat2", refusedPassword)
+	s.expectPrivate(refusedPassword)
+	s.clearFlag(flagDatabaseDown, members...)
+	s.waitStandbyReady()
+
+	const rejectedOption = "Unrecognized VM option 'UseConcMarkSweepGC'"
+	for _, node := range members {
+		s.run(node, `echo 'JAVA_OPTS=-XX:+UseConcMarkSweepGC' >>/etc/default/tomcat10`)
+	}
+	s.run("tomcat1", "systemctl restart tomcat10")
+	out := s.waitExcerpt("tomcat2", rejectedOption, "log on tomcat1 and tomcat2")
+	if strings.Contains(out, refusedPassword) {
+		t.Error("the error page of the earlier failure is still shown")
+	}
+	s.expectPrivate("Could not create the Java Virtual Machine")
+}
+
+func TestWhyShowsLogFilesOfTomcatAndApache(t *testing.T) {
+	s := newShopSite(t, shopOptions{Layout: layoutUpstream, Apache: true})
+
+	s.setFlag(flagDatabaseDown, members...)
+	s.waitExcerpt("tomcat1", refusedPassword, "/logs/catalina.", "Server startup in")
+	s.clearFlag(flagDatabaseDown, members...)
+	s.waitStandbyReady()
+
+	for _, node := range members {
+		s.run(node, "echo NoSuchDirective on >>/etc/apache2/apache2.conf")
+	}
+	s.run("tomcat1", "systemctl kill --signal=KILL apache2")
+	s.waitExcerpt("tomcat2", "Invalid command 'NoSuchDirective'")
+}
+
+// waitExcerpt returns the output of `hactl why` as soon as it has all texts. The first text must appear only once.
+func (s *shopSite) waitExcerpt(node string, texts ...string) (out string) {
+	s.t.Helper()
+	s.within(shopWaitLimit/2, fmt.Sprintf("hactl why shows %q", texts), func() (bool, string) {
+		out, _ = s.Shell(s.ctx, node, "hactl", "why")
+		for _, text := range texts {
+			if !strings.Contains(out, text) {
+				return false, out
+			}
+		}
+		return true, out
+	})
+	s.t.Log(out)
+	if n := strings.Count(out, texts[0]); n != 1 {
+		s.t.Errorf("%q appears %d times", texts[0], n)
+	}
+	return out
+}
+
+// expectPrivate checks that a text of the service has reached neither the replicated state nor a witness nor a receiver.
+func (s *shopSite) expectPrivate(text string) {
+	s.t.Helper()
+	for _, node := range []string{"tomcat1", "witness"} {
+		out, _ := s.Shell(s.ctx, node, "sh", "-c", "hactl status -o json; hactl events -o json")
+		if !strings.Contains(out, "group-down") || strings.Contains(out, text) {
+			s.t.Errorf("the status and the events on %s lack the outage or contain %q:\n%s", node, text, out)
+		}
+	}
+	if out, err := s.Shell(s.ctx, "witness", "hactl", "why"); err != nil || strings.Contains(out, text) {
+		s.t.Errorf("hactl why on the witness: %v\n%s", err, out)
+	}
+	if strings.Contains(fmt.Sprint(s.notifications()), text) {
+		s.t.Errorf("a notification contains %q", text)
+	}
+}
