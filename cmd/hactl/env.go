@@ -75,6 +75,10 @@ type env struct {
 	confirmed    api.Reply // The dry run that the user has seen. Its warnings and effects are not repeated.
 	liveLine     string    // The unfinished last line on the terminal. See progressPrinter.
 	writeErr     error     // The last error from writing to Out.
+
+	// needsWholeWord makes a confirmation require "yes", because "y" is easy to type without reading the question. Commands
+	// set it if they switch power, change the quorum, restore a backup or run commands from an earlier request.
+	needsWholeWord bool
 }
 
 func newEnv(stdout, stderr io.Writer) *env {

@@ -79,6 +79,7 @@ func (cmd *fenceCmd) run(ctx context.Context) error {
 		cmd.printImpact(n, st)
 	}
 	if !cmd.Yes {
+		cmd.env.needsWholeWord = true
 		if err := cmd.env.confirm(ctx); err != nil {
 			return err
 		}

@@ -20,6 +20,7 @@ func nodeCommand(e *env) *cli.Command {
 		return withArg("node", func(c *cli.Context, node string) error {
 			cmd := &nodeCmd{env: e, Action: action, Node: node, Drain: c.Duration("drain-timeout"), Force: c.Bool("force"),
 				Wait: c.Bool("wait"), To: c.String("to"), Failback: c.String("failback"), AllowOlder: c.Bool("allow-older")}
+			e.needsWholeWord = action == nodeRemove
 			if question := cmd.question(); question != "" {
 				if err := e.confirmRequest(c, cmd.request(), question); err != nil {
 					return err

@@ -60,17 +60,34 @@ func readWithContext[T any](ctx context.Context, read func() (T, error)) (text T
 	}
 }
 
-// confirm asks a question and returns an error unless the answer is "yes". It does not accept "y", which is easy to
-// type without reading the question.
-func (p *prompter) confirm(ctx context.Context, question, flags string) error {
-	text, err := p.readLine(ctx, question+" [yes/no]", flags)
-	if err != nil {
-		return err
+// maxQuestions limits how often a question is asked, because a program may send the same answer forever.
+const maxQuestions = 5
+
+// choose asks a question until the answer is one of the choices or of the abbreviations, and returns it in lowercase.
+func (p *prompter) choose(ctx context.Context, question, flags string, choices []string, abbreviations ...string) (string, error) {
+	list := " [" + strings.Join(choices, "/") + "]"
+	for range maxQuestions {
+		answer, err := p.readLine(ctx, question+list, flags)
+		answer = strings.ToLower(answer)
+		if err != nil || slices.Contains(choices, answer) || slices.Contains(abbreviations, answer) {
+			return answer, err
+		}
+		question = "Type one of these words in full:"
 	}
-	if !strings.EqualFold(text, "yes") {
+	return "", errNoAnswer
+}
+
+// confirm asks a question and returns an error unless the answer is "yes" or, without env.needsWholeWord, "y".
+func (p *prompter) confirm(ctx context.Context, question, flags string) error {
+	abbreviations := []string{"n"}
+	if !p.env.needsWholeWord {
+		abbreviations = append(abbreviations, "y")
+	}
+	answer, err := p.choose(ctx, question, flags, []string{"yes", "no"}, abbreviations...)
+	if err == nil && answer != "yes" && answer != "y" {
 		return refusef(`to continue, run the command again and type "yes"`, "canceled; nothing was changed")
 	}
-	return nil
+	return err
 }
 
 // yesFlag returns the flag that skips the confirmation prompt.

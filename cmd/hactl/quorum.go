@@ -82,6 +82,7 @@ func (cmd *forceQuorumCmd) ask(ctx context.Context, local lifecycle.StoppedNode)
 
 // confirmSurvey shows the state of the nodes, asks which nodes are lost, and has the user confirm the plan.
 func (cmd *forceQuorumCmd) confirmSurvey(ctx context.Context, survey lifecycle.Survey) error {
+	cmd.env.needsWholeWord = true
 	local := survey.Node
 	if !cmd.env.JSON {
 		cmd.printNodeLogs(local, survey.Peers)

@@ -66,6 +66,7 @@ func (cmd *rejoinCmd) ask(ctx context.Context, local lifecycle.StoppedNode) (err
 	if cmd.Yes {
 		return nil
 	}
+	cmd.env.needsWholeWord = true
 	return cmd.env.confirm(ctx)
 }
 

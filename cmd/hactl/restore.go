@@ -61,6 +61,7 @@ func restoreCommand(e *env) *cli.Command {
 
 func (cmd *restoreCmd) run(c *cli.Context) error {
 	ctx, b := c.Context, cmd.Backup
+	cmd.env.needsWholeWord = true
 	if !cmd.env.JSON {
 		cmd.env.printf("%s\n", wrap(fmt.Sprintf("Backup of cluster %s from %s: %s.", b.Cluster,
 			cmd.env.formatTime(b.Created), describeBackup(b)), 0, 0))

@@ -329,6 +329,7 @@ func (cmd *rollingCmd) adoptRun(ctx context.Context, r cluster.RollingRun) error
 	lines := slices.DeleteFunc([]string{r.Pre, api.QuoteCommand(r.Command), r.Post}, func(s string) bool {
 		return s == ""
 	})
+	cmd.env.needsWholeWord = true
 	return cmd.env.newPrompter().confirm(ctx, sanitize("This run was started by "+by+": "+strings.Join(lines, "; "))+
 		"\nRun these commands on this machine with your privileges?", "--yes")
 }

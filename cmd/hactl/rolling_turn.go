@@ -97,6 +97,7 @@ func (cmd *rollingCmd) confirmRerun(ctx context.Context, node string) error {
 		return refusef("run `hactl rolling status` to see the progress", "another hactl process has taken over this rolling run")
 	}
 	if !cmd.Yes {
+		cmd.env.needsWholeWord = true
 		if err := cmd.env.newPrompter().confirm(ctx, "The command for "+node+
 			" was started, but its result is unknown. Check that it is not still running on the machine where the run was "+
 			"started.\nRun the command again?",

@@ -78,6 +78,7 @@ func witnessRemoveCommand(e *env) *cli.Command {
 			"after a server crash is not automatic. Asks for confirmation.",
 		UsageText: "hactl witness remove",
 		Flags:     []cli.Flag{yesFlag(), e.dryRunFlag()}, Action: withoutArgs(func(c *cli.Context) error {
+			e.needsWholeWord = true
 			if err := e.confirmRequest(c, api.RemoveWitnessRequest{}, "Remove the witness store?"); err != nil {
 				return err
 			}
