@@ -6,7 +6,6 @@ import (
 	"encoding/hex"
 	"fmt"
 	"path"
-	"slices"
 	"strings"
 
 	"hacluster/internal/base/proc"
@@ -35,7 +34,7 @@ func parseLaunch(unit, service map[string]any) (l unitLaunch) {
 			argv, _ := c[argvField].([]string)
 			pid, _ := c[pidField].(uint32)
 			if l.Delegate == "" {
-				l.Delegate, l.Command = delegatingCommand(argv), strings.Join(argv, " ")
+				l.Delegate, l.Command = resources.DelegatingCommand(argv), strings.Join(argv, " ")
 			}
 			l.PID = cmp.Or(pid, l.PID)
 		}
@@ -67,65 +66,6 @@ func (p unitProps) beforeFirstProcess() uint64 {
 	return min(p.Condition, p.InactiveExit)
 }
 
-// delegators are the programs that start a service outside the caller's cgroup, with the subcommands that do so.
-var delegators = map[string][]string{
-	"docker":         {"run", "start", "restart", "exec", "up"},
-	"docker-compose": {"run", "start", "restart", "exec", "up"},
-	"podman":         {"run", "start", "restart", "exec", "up", "play"},
-	"podman-compose": {"run", "start", "restart", "exec", "up"},
-	"nerdctl":        {"run", "start", "restart", "exec", "up"},
-	"ctr":            {"run", "start"},
-	"lxc":            {"start", "launch", "exec"},
-	"incus":          {"start", "launch", "exec"},
-	"machinectl":     {"start", "shell"},
-	"virsh":          {"start", "create"},
-	"supervisorctl":  {"start", "restart"},
-	"systemctl":      {"start", "restart"},
-}
-
-// containerClients are the delegators that can put a container into a given slice.
-var containerClients = []string{"docker", "docker-compose", "podman", "podman-compose", "nerdctl"}
-
-// wrappers are the programs that run a command from their arguments.
-var wrappers = []string{"sh", "bash", "dash", "env", "exec", "nice", "nohup", "flock", "timeout", "su", "sudo", "runuser"}
-
-// delegatingCommand returns the part of a command line that hands the service to another daemon, or "".
-func delegatingCommand(argv []string) string {
-	if len(argv) == 0 {
-		return ""
-	}
-	if !slices.Contains(wrappers, path.Base(argv[0])) {
-		return delegatingProgram(argv)
-	}
-	isSeparator := func(r rune) bool { return strings.ContainsRune(";&|()\n", r) }
-	for command := range strings.FieldsFuncSeq(strings.Join(argv, " "), isSeparator) {
-		words := strings.Fields(command)
-		for i := range words {
-			if found := delegatingProgram(words[i:]); found != "" {
-				return found
-			}
-		}
-	}
-	return ""
-}
-
-func delegatingProgram(argv []string) string {
-	program := path.Base(argv[0])
-	if program == "systemd-run" {
-		return program
-	}
-	// With this option, which Quadlet sets, the container stays below the cgroup of the unit (podman-run(1)).
-	if program == "podman" && strings.Contains(strings.Join(argv, "=")+"=", "=--cgroups=split=") {
-		return ""
-	}
-	for _, arg := range argv[1:] {
-		if slices.Contains(delegators[program], arg) {
-			return program + " " + arg
-		}
-	}
-	return ""
-}
-
 // Delegation returns why the unit of a resource cannot run an exclusive service, and what to do. Both are empty if no
 // reason is known, or if systemd does not respond.
 func Delegation(ctx context.Context, s resources.Spec) (cause, remedy string) {
@@ -142,7 +82,7 @@ func (p unitProps) delegation() (cause, remedy string) {
 		return "", ""
 	}
 	remedy = "run the service directly in the unit"
-	if program, _, _ := strings.Cut(p.Launch.Delegate, " "); slices.Contains(containerClients, program) {
+	if resources.StartsContainer(p.Launch.Delegate) {
 		remedy = fmt.Sprintf("create the container with --cgroup-parent=%s, and set cgroup = %[1]q in a resource of "+
 			`type "systemd"`, resources.SuggestCgroup(p.ID))
 	}

@@ -1,4 +1,4 @@
-package systemd
+package resources
 
 import (
 	"strings"
@@ -21,7 +21,7 @@ var delegationCases = map[string]string{
 
 func TestDelegatingCommand(t *testing.T) {
 	for line, want := range delegationCases {
-		if got := delegatingCommand(strings.Split(line, ",")); got != want {
+		if got := DelegatingCommand(strings.Split(line, ",")); got != want {
 			t.Errorf("%s: got %q, want %q", line, got, want)
 		}
 	}
@@ -32,7 +32,7 @@ func FuzzDelegatingCommand(f *testing.F) {
 		f.Add(line)
 	}
 	f.Fuzz(func(t *testing.T, line string) {
-		for word := range strings.FieldsSeq(delegatingCommand(strings.Split(line, ","))) {
+		for word := range strings.FieldsSeq(DelegatingCommand(strings.Split(line, ","))) {
 			if !strings.Contains(line, word) {
 				t.Errorf("%q does not occur in %q", word, line)
 			}
