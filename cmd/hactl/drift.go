@@ -169,6 +169,9 @@ func adviseOnDifferences(all []drift.Difference) (lines []string) {
 	return append(lines, adviseOnEachFile(all)...)
 }
 
+// maxShownDifferences keeps the output readable if a standby lacks a whole directory.
+const maxShownDifferences = 10
+
 // adviseOnEachFile names the commands for the first few files that a sync can copy.
 func adviseOnEachFile(all []drift.Difference) (lines []string) {
 	for _, d := range all {

@@ -28,6 +28,7 @@ import (
 	"hacluster/internal/core/cluster"
 	"hacluster/internal/manage/api"
 	"hacluster/internal/manage/protect"
+	"hacluster/resources"
 )
 
 // memberWaitTimeout is how long protect waits for a member that has only just joined.
@@ -69,7 +70,7 @@ func newProtectCommand(cmd protectCmd) *cli.Command {
 			&cli.StringFlag{Name: "group", Usage: "`NAME` of the new group (default: the name of the first unit)"},
 			&cli.StringSliceFlag{Name: "shared-data", Usage: sharedDataUsage},
 			&cli.StringSliceFlag{Name: "local-data", Usage: localDataUsage},
-			&cli.BoolFlag{Name: "print", Usage: "Print the proposed cluster.toml and change nothing"},
+			&cli.BoolFlag{Name: "print", Usage: "Print the proposed cluster.toml with all probes, and change nothing"},
 			yesFlag(),
 		},
 		Action: func(c *cli.Context) error {
@@ -131,13 +132,13 @@ func (cmd *protectCmd) parseFlags(c *cli.Context) (err error) {
 }
 
 func (cmd *protectCmd) run(ctx context.Context) error {
-	machine, err := cmd.inspect(ctx, cmd.Units, cmd.URL)
-	if err != nil {
-		return describeProtectError(err)
-	}
 	st, current, err := cmd.fetchCluster(ctx)
 	if err != nil {
 		return err
+	}
+	machine, err := cmd.inspect(ctx, cmd.Units, cmd.URL)
+	if err != nil {
+		return describeProtectError(err)
 	}
 	cmd.Name = cmp.Or(cmd.Name, protect.DefaultGroupName(machine.Services[0].Unit))
 	cmd.Owners, cmd.NodeAddr, cmd.MemberAddrs = membersLocalFirst(st), localNodeAddr(st), memberAddrs(ctx, st)
@@ -160,6 +161,10 @@ func (cmd *protectCmd) run(ctx context.Context) error {
 		return refusef("choose another name with --group. To add the service to that group instead, give the group's virtual IP with --address",
 			"the cluster already has a group named %q", cmd.Name)
 	}
+	obstacles := cmd.findObstacles(machine)
+	if len(obstacles) > 0 && !cmd.PrintOnly { // A printed proposal can be corrected in an editor.
+		return obstacles[0]
+	}
 	group, err := protect.Propose(ctx, machine, cmd.Request)
 	if err != nil {
 		return describeProtectError(err)
@@ -176,8 +181,7 @@ func (cmd *protectCmd) run(ctx context.Context) error {
 		return invalidProposalError(err)
 	}
 	parsedGroup := parsed.Groups[len(parsed.Groups)-1]
-	results, err := group.RunProbes(ctx, parsedGroup)
-	if err != nil {
+	if err := group.RunProbes(ctx, parsedGroup); err != nil {
 		return describeProtectError(err)
 	}
 	group.WarnOfUncompared(parsedGroup)
@@ -186,18 +190,10 @@ func (cmd *protectCmd) run(ctx context.Context) error {
 		if current.Version > 0 {
 			proposal = config.WithOrigin(proposal, current.Version)
 		}
+		for _, o := range obstacles {
+			group.Warnings = append(group.Warnings, fmt.Sprintf("%v. What to do: %s.", o, o.hint))
+		}
 		return cmd.printProposal(proposal, append(group.Warnings, group.DataWarnings()...))
-	}
-	if !cmd.env.JSON {
-		for _, r := range group.Resources {
-			cmd.env.printf("%s\n", wrap(r.Describe(), 0, 2))
-		}
-		if current.Version == 0 {
-			cmd.env.printf("\nProposed cluster.toml:\n\n%s\n", indentLines(proposal))
-		} else {
-			cmd.env.printf("\nProposed addition to configuration version %d:\n%s\n", current.Version, indentLines(group.TOML()))
-		}
-		cmd.printCoverage(group, parsedGroup, results)
 	}
 
 	if err := cmd.askAboutData(ctx, &group); err != nil {
@@ -212,11 +208,40 @@ func (cmd *protectCmd) run(ctx context.Context) error {
 	if runtime.GOOS != "windows" { // There, the agent changes the startup type when it adopts a service.
 		req.DisableUnits = group.Units()
 	}
-	return cmd.apply(ctx, group, group.Warnings, req)
+	return cmd.apply(ctx, group, summarizeGroup(group, parsed, st), req)
+}
+
+// findObstacles returns the reasons for which the leader would refuse the proposal, as far as this machine shows them.
+func (cmd *protectCmd) findObstacles(m protect.Machine) (found []*localError) {
+	for _, s := range m.Services {
+		if s.Delegate == "" || cmd.Standby == cluster.StandbyHot { // A hot standby may run on all members.
+			continue
+		}
+		hint := "name the unit that runs the service itself, or change the unit so that it runs the service directly"
+		if resources.StartsContainer(s.Delegate) {
+			hint = `follow "Tomcat in Docker or Podman" in the manual. A container needs settings that this command does not make`
+		}
+		found = append(found, &localError{code: api.CodeInvalid, hint: hint, err: fmt.Errorf(
+			"cannot protect %s: it starts the service with `%s`, so had cannot kill it and it could run on two nodes", s.Unit, s.Delegate)})
+	}
+
+	if len(m.Networks) > 0 && !slices.ContainsFunc(m.Networks, cmd.VIP.Overlaps) {
+		var networks []string
+		for _, n := range m.Networks {
+			if !n.Addr().IsLinkLocalUnicast() {
+				networks = append(networks, n.String())
+			}
+		}
+		found = append(found, &localError{code: api.CodeInvalid,
+			err: fmt.Errorf("%s is outside the networks of this node: %s", cmd.VIP, strings.Join(networks, ", ")),
+			hint: "give an unused address of the network in which clients reach this node. " +
+				`For a cloud or a routed address, see "Networks without ARP" in the manual`})
+	}
+	return found
 }
 
 // apply shows the plan, asks for confirmation, applies the configuration and waits until the group is online.
-func (cmd *protectCmd) apply(ctx context.Context, group protect.Group, warnings []string, req api.ApplyRequest) error {
+func (cmd *protectCmd) apply(ctx context.Context, group protect.Group, summary []summaryRow, req api.ApplyRequest) error {
 	e := cmd.env
 	req.DryRun = true
 	plan, err := e.send(ctx, req)
@@ -226,12 +251,13 @@ func (cmd *protectCmd) apply(ctx context.Context, group protect.Group, warnings 
 	if plan.Version != req.IfVersion { // The leader does not compare the version 0.
 		return refusef("run the command again", "the configuration was changed while the service was being inspected")
 	}
+	warnings := group.Warnings
 	if plan.Outage {
 		warnings = append(warnings, "This change causes downtime.")
 	}
 	if !e.JSON {
-		cmd.printPlan(group, plan)
-		e.printWarnings(api.Reply{Warnings: slices.Concat(warnings, plan.Warnings)})
+		cmd.printSummary(plan, summary)
+		e.printWarnings(api.Reply{Warnings: slices.Concat(plan.Warnings, warnings)}) // The application's come last, beside the question.
 	}
 	if !cmd.Yes {
 		if err := cmd.prompter.confirm(ctx, "Continue?", "--yes"); err != nil {
@@ -259,24 +285,12 @@ func (cmd *protectCmd) apply(ctx context.Context, group protect.Group, warnings 
 		return err
 	}
 	if !e.JSON {
-		summary := fmt.Sprintf("The cluster now manages %s. Clients can connect to %s", strings.Join(group.Units(), " and "),
-			cmp.Or(group.ClientURL, group.VIP.Addr().String()))
-		e.printf("\n%s\n", wrap(summary, 0, 0))
+		e.printf("\n")
+		e.printParagraph("Clients can connect to " + cmp.Or(group.ClientURL, group.VIP.Addr().String()))
 		if cmd.URL != nil && cmd.URL.Hostname() != group.VIP.Addr().String() {
 			e.printf("Make sure that DNS or your load balancer sends the users to %s.\n", group.VIP.Addr())
 		}
-		e.printf("  Check the cluster:         hactl status\n")
-		e.printf("  Test a switchover:         hactl switchover %s\n", group.Name)
-		e.printf("  Change the configuration:  hactl config edit\n")
-		if group.Standby == cluster.StandbyCold {
-			e.printf("With a cold standby, a switchover causes downtime while the service starts.\n")
-		}
-		for _, d := range group.UndeclaredData() {
-			if d.NetworkFS == "" {
-				e.printf("%s\n", wrap("A switchover does not copy the files in "+d.Path+".", 0, 0))
-			}
-		}
-		cmd.compareMembers(ctx, group.Name)
+		e.printParagraph(cmd.adviseNextStep(ctx, group.Name))
 	}
 	cmd.warnOfFilteredPorts(ctx)
 	return nil
@@ -302,7 +316,8 @@ func (cmd *protectCmd) fetchCluster(ctx context.Context) (st api.Status, current
 		return st, current, err
 	}
 	if self, _ := st.FindNode(st.Node); self.Role == cluster.RoleWitness {
-		return st, current, refusef("run the command on a member", "node %s is a witness and cannot run services", st.Node)
+		return st, current, refusef("run the command on the server on which the service runs: "+strings.Join(membersLocalFirst(st), " or "),
+			"node %s is a witness and cannot run services", st.Node)
 	}
 	if !cmd.PrintOnly {
 		if st, err = cmd.waitForMembers(ctx, st); err != nil {
@@ -494,45 +509,4 @@ func (cmd *protectCmd) printProposal(proposal string, warnings []string) error {
 	cmd.env.printf("%s", proposal)
 	cmd.env.printWarnings(api.Reply{Warnings: warnings})
 	return nil
-}
-
-func (cmd *protectCmd) printCoverage(group protect.Group, parsed config.Group, results []string) {
-	if len(results) > 0 {
-		cmd.env.printf("The probes pass on this node:\n")
-		for _, result := range results {
-			cmd.env.printf("  - %s\n", wrap(result, 4, 4))
-		}
-		cmd.env.printf("\n")
-	}
-	const indent = len("Not detected: ")
-	detected, undetected, restarts := group.Coverage(parsed)
-	cmd.env.printf("Detected:     %s\n", wrap(detected, indent, indent))
-	cmd.env.printf("Not detected: %s\n", wrap(undetected, indent, indent))
-	if advice := adviseOnSessions(group); advice != "" {
-		cmd.env.printf("Sessions:     %s\n", wrap(advice, indent, indent))
-	}
-	cmd.printData(group, indent)
-	cmd.env.printf("Restarts:     %s\n\n", wrap(restarts, indent, indent))
-}
-
-func (cmd *protectCmd) printPlan(group protect.Group, plan api.Reply) {
-	steps := []string{fmt.Sprintf("group %s is created with the virtual IP %s; its preferred owner is %s", group.Name,
-		group.VIP, group.Owners[0])}
-	cmd.env.printf("Plan:\n")
-	for _, step := range append(steps, plan.Effects...) {
-		cmd.env.printf("  - %s\n", wrap(step, 4, 4))
-	}
-	cmd.env.printf("\n")
-}
-
-// indentLines indents the lines of text that are not empty.
-func indentLines(text string) string {
-	var b strings.Builder
-	for line := range strings.Lines(text) {
-		if line != "\n" {
-			b.WriteString("    ")
-		}
-		b.WriteString(line)
-	}
-	return b.String()
 }

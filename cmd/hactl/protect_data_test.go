@@ -14,14 +14,14 @@ func TestProtectAsksAboutData(t *testing.T) {
 	for _, c := range []struct {
 		input, flags  string
 		shared, local string
-		warnings      int
+		undeclared    string
 		isCanceled    bool
 	}{
 		{input: "shared\nlocal\nyes", shared: uploads, local: thumbs},
-		{input: "yes\n\nLocal\nshared\nlater\nyes", local: uploads, warnings: 1},
-		{input: "later\nyes", flags: "--shared-data /srv/", shared: "/srv", warnings: 1},
+		{input: "yes\n\nLocal\nshared\nlater\nyes", local: uploads, undeclared: thumbs},
+		{input: "later\nyes", flags: "--shared-data /srv/", shared: "/srv", undeclared: thumbs},
 		{flags: "--yes --local-data /srv --local-data /var/lib", local: "/srv /var/lib"},
-		{input: "local", flags: "--yes", warnings: 2},
+		{input: "local", flags: "--yes", undeclared: uploads + " " + thumbs},
 		{input: "shared\nlocal\nno", isCanceled: true},
 		{input: "yes", isCanceled: true},
 	} {
@@ -43,8 +43,11 @@ func TestProtectAsksAboutData(t *testing.T) {
 		if g := parsed.Groups[1]; !slices.Equal(g.SharedData, strings.Fields(c.shared)) || !slices.Equal(g.LocalData, strings.Fields(c.local)) {
 			t.Errorf("%+v: shared %q, local %q", c, g.SharedData, g.LocalData)
 		}
-		if strings.Count(d.Err.String(), "hactl group data forum --local") != c.warnings {
-			t.Errorf("%+v:\n%s", c, d.Err)
+		_, warning, _ := strings.Cut(d.Err.String(), "warning: ")
+		for _, dir := range []string{uploads, thumbs} {
+			if strings.Contains(warning, dir) != strings.Contains(c.undeclared, dir) {
+				t.Errorf("%+v:\n%s", c, d.Err)
+			}
 		}
 	}
 }
@@ -73,9 +76,7 @@ func TestProtectKeepsEarlierAnswers(t *testing.T) {
 }
 
 func TestProtectSaysThatItHasNotSearched(t *testing.T) {
-	d := newFixture(t, newProtectBackend())
-	(&protectCmd{env: d.env()}).printData(protect.Group{}, 0)
-	if !strings.Contains(d.Out.String(), "does not search") {
-		t.Error(d.Out)
+	if row := summarizeData(protect.Group{}); !strings.Contains(row, "does not search") {
+		t.Error(row)
 	}
 }

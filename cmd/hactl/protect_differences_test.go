@@ -13,17 +13,15 @@ import (
 )
 
 func TestProtectGivesOnlyAdviceThatApplies(t *testing.T) {
-	const refusal, copying, excluding, failure = "is refused", "hactl sync", "hactl group exclude", "not compared"
+	const refusal, details, failure, move = "is refused", "hactl config drift", "not compared", "hactl switchover"
 	for name, c := range map[string]struct {
 		found drift.Difference
 		want  []string
 	}{
-		"setting":         {drift.Difference{Kind: drift.Changed, State: drift.Undecided}, []string{refusal, copying, excluding}},
-		"per-node values": {drift.Difference{Kind: drift.Changed, State: drift.Undecided, HasPerNodeValues: true}, []string{refusal, excluding}},
-		"code":            {drift.Difference{File: "/shop.war", Kind: drift.Changed, State: drift.Undecided}, []string{refusal, copying}},
-		"package":         {drift.Difference{Kind: drift.Changed, State: drift.Packaged}, nil},
-		"another group":   {drift.Difference{Group: "web", Kind: drift.Changed, State: drift.Behind}, nil},
-		"no result":       {drift.Difference{Kind: drift.NotCompared}, []string{failure}},
+		"setting":       {drift.Difference{Kind: drift.Changed, State: drift.Undecided}, []string{refusal, details}},
+		"package":       {drift.Difference{Kind: drift.Changed, State: drift.Packaged}, []string{details}},
+		"another group": {drift.Difference{Group: "web", Kind: drift.Changed, State: drift.Behind}, []string{move}},
+		"no result":     {drift.Difference{Kind: drift.NotCompared}, []string{failure, details}},
 	} {
 		c.found.Group, c.found.File = cmp.Or(c.found.Group, "tomcat10"), cmp.Or(c.found.File, "/etc/shop.xml")
 		f := &fixture{sock: apitest.Serve(t, newProtectBackend(), api.Options{Node: "n1",
@@ -32,8 +30,8 @@ func TestProtectGivesOnlyAdviceThatApplies(t *testing.T) {
 			t.Fatalf("%s: exit code %d: %s", name, code, f.Err)
 		}
 
-		_, out, _ := strings.Cut(f.Out.String(), "The cluster now manages")
-		for _, phrase := range []string{refusal, copying, excluding, failure} {
+		_, out, _ := strings.Cut(f.Out.String(), "Clients can connect")
+		for _, phrase := range []string{refusal, details, failure, move} {
 			if strings.Contains(out, phrase) != slices.Contains(c.want, phrase) {
 				t.Errorf("%s: the advice %q is wrong or missing in:\n%s", name, phrase, out)
 			}

@@ -15,9 +15,11 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"hacluster/internal/app/appdata"
+	"hacluster/internal/app/installation"
 	"hacluster/internal/app/tomcatlint"
 	"hacluster/internal/config"
 	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
 	"hacluster/internal/manage/api"
 	"hacluster/internal/manage/api/apitest"
 	"hacluster/internal/manage/protect"
@@ -33,12 +35,14 @@ type = "systemd"
 unit = "apache2.service"
 `
 
-// inspectTestService knows a Tomcat with one application, a forum with data, an Apache and a stopped service.
+// inspectTestService knows a Tomcat with one application, a forum with data, an Apache, a container and a stopped service.
 func inspectTestService(t *testing.T, unit string) (protect.Machine, error) {
 	s := protect.Service{Unit: unit + ".service", Kind: resources.KindSystemd}
 	var data appdata.Result
+	var connections []protect.Connection
 	switch unit {
 	case "forum":
+		connections = []protect.Connection{{Unit: s.Unit, Remote: netip.MustParseAddrPort("192.0.2.20:5432")}}
 		data.Directories = []appdata.Directory{{Path: "/srv/uploads", Example: "a.png"},
 			{Path: "/var/lib/tomcat10/webapps/idm/thumbs", IsUnpacked: true}}
 	case "tomcat10":
@@ -52,12 +56,15 @@ func inspectTestService(t *testing.T, unit string) (protect.Machine, error) {
 		s.Kind, s.Listeners = resources.KindTomcat, []netip.AddrPort{netip.AddrPortFrom(netip.IPv6Unspecified(), port)}
 		s.Tomcat.Contexts = []tomcatlint.Context{{Path: "/idm"}}
 	case "apache2":
+	case "container":
+		s.Delegate = "docker run"
 	case "stopped":
 		return protect.Machine{}, &protect.UnitError{Unit: s.Unit, Err: protect.ErrNotRunning}
 	default:
 		return protect.Machine{}, &protect.UnitError{Unit: s.Unit, Err: protect.ErrNotInstalled}
 	}
-	return protect.Machine{Services: []protect.Service{s}, Connections: func() []protect.Connection { return nil },
+	return protect.Machine{Services: []protect.Service{s}, Connections: func() []protect.Connection { return connections },
+		Networks:   []netip.Prefix{netip.MustParsePrefix("10.0.0.0/24"), netip.MustParsePrefix("fe80::/64")},
 		SearchData: func(context.Context, []appdata.Service, []string) appdata.Result { return data }}, nil
 }
 
@@ -102,7 +109,7 @@ func TestProtectAddsGroupAfterConfirmation(t *testing.T) {
 		answer  string
 		flag    string
 		applies bool
-	}{{"yes", "", true}, {"no", "", false}, {"", "--yes", true}, {"", "", false}, {"", "--print", false}} {
+	}{{"yes", "", true}, {"y", "", true}, {"no", "", false}, {"", "--yes", true}, {"", "", false}, {"", "--print", false}} {
 		backend := newProtectBackend()
 		d := newFixture(t, backend)
 		code := runProtect(t, d, c.answer, strings.Fields("tomcat10 --address 10.0.0.5/24 "+c.flag)...)
@@ -165,6 +172,8 @@ func TestProtectOutput(t *testing.T) {
 		"forum --address 10.0.0.5/24 --local-data /var/cache/forum",
 		"forum --address 10.0.0.5/24 --shared-data uploads",
 		"apache2 --address 10.0.0.5/24 --shared-data /srv/uploads",
+		"container --address 10.0.0.5/24",
+		"tomcat10 --address 10.0.1.5/24",
 		"tomcat10 --address 10.0.0.5",
 		"tomcat10 --address 10.0.0.0/24",
 		"tomcat10 --address 10.0.0.5/24 --standby warm",
@@ -179,7 +188,10 @@ func TestProtectOutput(t *testing.T) {
 		got.WriteString(d.transcript(append([]string{"protect"}, args...), code))
 	}
 	output := got.String()
-	for pattern, fixed := range map[string]string{`copy=\w+`: "copy=RANDOM", `\b\d{5}\b`: "18080", ` in [\d.]+m?s`: " in 1ms"} {
+	for pattern, fixed := range map[string]string{
+		`copy=\w+`: "copy=RANDOM", `\b\d{5}\b`: "18080",
+		`from now on, .*\n`: "", // Only Windows prints this line.
+	} {
 		output = regexp.MustCompile(pattern).ReplaceAllString(output, fixed)
 	}
 	checkGolden(t, "protect", output)
@@ -248,6 +260,53 @@ func TestProtectNeedsRunningService(t *testing.T) {
 		code := runProtect(t, d, "", unit, "--address", "10.0.0.5/24", "--yes")
 		if code != exitFailed || !strings.Contains(d.Err.String(), want.Error()) || len(backend.Writes()) > 0 {
 			t.Errorf("%s: exit code %d\n%s", unit, code, d.Err)
+		}
+	}
+}
+
+func TestProtectStopsBeforeItProposes(t *testing.T) {
+	for _, c := range []struct {
+		line, want string
+		code       int
+	}{
+		{"tomcat10 --address 10.0.1.5/24 --yes", "10.0.0.0/24", exitFailed},
+		{"container --address 10.0.0.5/24 --yes", "Docker or Podman", exitFailed},
+		// These commands remain possible, because the leader accepts them, or the user edits the proposal.
+		{"tomcat10 --address 10.0.0.5/32 --yes", "", exitOK},
+		{"container --address 10.0.0.5/24 --standby hot --yes", "", exitOK},
+		{"container --address 10.0.1.5/24 --print", "Networks without ARP", exitOK},
+	} {
+		backend := newProtectBackend()
+		d := newFixture(t, backend)
+		code := runProtect(t, d, "", strings.Fields(c.line)...)
+		hasProposed := d.Out.String() != "" || len(backend.Writes()) > 0
+		if code != c.code || !strings.Contains(d.Err.String(), c.want) || hasProposed != (c.code == exitOK) {
+			t.Errorf("%s: exit code %d\n%s%s", c.line, code, d.Out, d.Err)
+		}
+	}
+}
+
+func TestProtectOnWitnessDoesNotAdviseAnInstallation(t *testing.T) {
+	backend := newProtectBackend()
+	backend.Update(func(st *api.Status) { st.Nodes[1].Role = cluster.RoleWitness })
+	d := newFixture(t, backend)
+	code := runProtect(t, d, "", "tomcat9", "--address", "10.0.0.5/24", "--yes")
+	if code != exitFailed || !strings.Contains(d.Err.String(), "is a witness") {
+		t.Errorf("exit code %d\n%s", code, d.Err)
+	}
+}
+
+func TestProtectSaysWhenLoginsAreLost(t *testing.T) {
+	for storage, keptBy := range map[installation.SessionStorage]cluster.Standby{
+		installation.StorageUnknown: "", installation.StorageLocal: "",
+		installation.StorageSaved: cluster.StandbyCold, installation.StorageReplicated: cluster.StandbyHot,
+	} {
+		for _, standby := range []cluster.Standby{cluster.StandbyCold, cluster.StandbyHot} {
+			tomcat := protect.Resource{Service: protect.Service{Tomcat: tomcatlint.Tomcat{Sessions: storage}}}
+			row := summarizeLogins(protect.Group{Request: protect.Request{Standby: standby}, Resources: []protect.Resource{tomcat, {}}})
+			if strings.Contains(row, "lost at each move") == (standby == keptBy) {
+				t.Errorf("storage %d, %s standby: %s", storage, standby, row)
+			}
 		}
 	}
 }

@@ -2,10 +2,10 @@ package main
 
 import (
 	"archive/zip"
+	"cmp"
 	"fmt"
 	"runtime"
 	"slices"
-	"strings"
 
 	"hacluster/internal/app/installation"
 	"hacluster/internal/core/catalog"
@@ -14,25 +14,28 @@ import (
 	"hacluster/internal/manage/protect"
 )
 
-// adviseOnSessions says what a new group needs to keep its users logged in, or returns "".
-func adviseOnSessions(group protect.Group) string {
-	if group.Standby == cluster.StandbyHot {
-		return ""
-	}
-	uses := func(storage installation.SessionStorage) bool {
-		return slices.ContainsFunc(group.Resources, func(r protect.Resource) bool { return r.Tomcat.Sessions == storage })
+// summarizeLogins says what a move does to the login sessions of a new group, and how to keep them.
+func summarizeLogins(group protect.Group) string {
+	var storage installation.SessionStorage // The lowest that is known.
+	for _, r := range group.Resources {
+		storage = cmp.Or(min(storage, r.Tomcat.Sessions), storage, r.Tomcat.Sessions)
 	}
 
-	var advice []string
-	if uses(installation.StorageLocal) {
-		advice = append(advice, "A switchover logs users out.", catalog.New(catalog.SessionsNotSaved, "group", group.Name).Remedy(nil, nil))
+	switch isHot := group.Standby == cluster.StandbyHot; {
+	case storage == installation.StorageUnknown:
+		return "may be lost at each move"
+	case storage == installation.StorageExternal:
+		return "left to Tomcat's session store. Test them with a switchover"
+	case storage == installation.StorageReplicated && isHot:
+		return "replicated by Tomcat. Test them with a switchover"
+	case storage == installation.StorageSaved && !isHot && runtime.GOOS == "windows":
+		return "lost in a crash. A switchover keeps them only after `had selftest` has passed on each member"
+	case storage == installation.StorageSaved && !isHot:
+		return "saved for a switchover, but lost in a crash"
+	case storage == installation.StorageLocal && !isHot:
+		return "lost at each move. Afterward, `hactl validate` shows a remedy"
 	}
-	needsMove := uses(installation.StorageLocal) || uses(installation.StorageSaved)
-	if needsMove && runtime.GOOS == "windows" {
-		advice = append(advice, "Saved sessions move only between members on which `had selftest` has passed. "+
-			"`hactl validate` names the members that still need it.")
-	}
-	return strings.Join(advice, " ")
+	return `lost at each move. See "Keep users logged in" in the manual`
 }
 
 // warnSessionsLost returns the observed reasons why the owner of a group lacks sessions after a move.

@@ -80,15 +80,17 @@ func TestProtectShowsDifferencesAndItsAdviceWorks(t *testing.T) {
 		s.editSetting(members[1], 7)
 		s.runScript(members[1], "echo 'Timeout 77' >>/etc/apache2/ports.conf")
 	}})
-	for _, want := range []string{`unit = "apache2.service"`, "catalina.properties", "ports.conf"} {
+	for _, want := range []string{"apache2.service joins", "hactl config drift", "catalina.properties", "ports.conf"} {
 		if !strings.Contains(s.protectOutput, want) {
 			t.Fatalf("the output of protect lacks %s", want)
 		}
 	}
 
+	advice, _ := s.try(members[0], "hactl config drift")
+
 	// One command accepts the first difference, and another command removes the second.
 	for _, pattern := range []string{`hactl group exclude \S+ \S+/ports.conf`, `hactl sync --from \w+ \S+/catalina.properties`} {
-		s.run(members[0], regexp.MustCompile(pattern).FindString(s.protectOutput)+" --yes")
+		s.run(members[0], regexp.MustCompile(pattern).FindString(advice)+" --yes")
 	}
 	s.run(members[1], "grep 'Timeout 77' /etc/apache2/ports.conf && hactl config drift && hactl switchover --wait")
 	s.expectView(s.viewOf(1))

@@ -50,6 +50,20 @@ func TestFourCommandsProtectTomcat(t *testing.T) {
 	}
 	f.runCommand(standby, strings.Fields(joins[0][1])...)
 	f.runCommand("witness", strings.Fields(joins[1][1])...)
+
+	// Each mistake gets only its error. A script stands in for Docker.
+	f.must(f.System(local).WriteFile("/usr/local/bin/docker", []byte("#!/bin/sh\nexec sleep infinity\n"), 0o755))
+	f.runCommand(local, "systemd-run", "--unit=container", "/usr/local/bin/docker", "run", "idm")
+	for _, c := range []struct{ node, unit, address, want string }{
+		{local, "tomcat10", "192.0.2.5/24", f.VIP.Masked().String()},
+		{local, "container", f.VIP.String(), "Docker or Podman"},
+		{"witness", "tomcat10", f.VIP.String(), "is a witness"},
+	} {
+		out := f.runScript(c.node, "! hactl protect "+c.unit+" --address "+c.address+" --yes 2>&1")
+		if !strings.Contains(out, c.want) || !strings.HasPrefix(out, "hactl: ") {
+			t.Errorf("%+v:\n%s", c, out)
+		}
+	}
 	f.runCommand(local, "hactl", "protect", "tomcat10", "--address", f.VIP.String(), "--yes")
 
 	f.mustBeReady()

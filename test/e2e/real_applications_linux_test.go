@@ -261,7 +261,7 @@ func testExamplesKeepLogins(t *testing.T, app packagedApplication) {
 	t.Parallel()
 	s := newPackagedSite(t, app)
 	output := s.protect("--yes --url " + app.StartURL + "servlets/servlet/HelloWorldExample")
-	s.expectNoClaim(output, `--shared-data /`)
+	s.expectNoClaim(output, string(catalog.DataUndeclared))
 	s.waitStandbyReady()
 
 	// The manual says to edit the standby, switch over, and edit the other member.
@@ -401,7 +401,7 @@ func TestOpenRefineKeepsProjects(t *testing.T) {
 	s.run(first, "systemctl stop openrefine")
 	s.startSingleServer()
 
-	dir := s.findAdvice(s.protect("--yes"), `Data: .*? - (/\S+)`)
+	dir := s.findAdvice(s.protect("--yes"), `does not copy the files in (/[^\s,]+)`)
 	s.waitAlert(catalog.DataUndeclared, shopWaitLimit)
 	s.waitStandbyReady()
 

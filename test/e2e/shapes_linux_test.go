@@ -22,7 +22,7 @@ type shape struct {
 	bindsVIP bool             // The service is unreachable until the cluster adds the virtual IP.
 
 	protect string   // The arguments of hactl protect.
-	prints  []string // Its output, as patterns for expectMatches.
+	prints  []string // Its output with and without --print, as patterns for expectMatches.
 	// printsWithoutFlags is the output of a first attempt, which has only the units and --print.
 	printsWithoutFlags []string
 
@@ -35,13 +35,13 @@ var shapeFamilies = map[string][]shape{
 		{name: "embedded-tomcat", setup: "spring_boot", units: "app", url: "http://app.example:8080/page",
 			protect: "app", prints: []string{`url = "\S+/actuator/health`}, story: breakApplication},
 		{name: "start-page-redirects", setup: "login_redirect", units: "app", url: "http://app.example:8080/",
-			protect: "app", prints: []string{`url = "\S+/status"`, `cookie`}, story: countSessionsThenBreak},
+			protect: "app", prints: []string{`url = "\S+/status"`}, story: countSessionsThenBreak},
 		{name: "long-maintenance-task", setup: "plain", units: "app", url: "http://app.example:8080/app/",
 			protect: "app", prints: []string{`5 minutes`, `hactl maintenance on`}, story: breakApplication},
 		{name: "optional-health-part", setup: "actuator", units: "app", url: "http://app.example:8080/app/",
 			protect: "app", prints: []string{`url = "\S+/actuator/health/readiness"`}, story: failOptionalHealthPart},
 		{name: "slow-start-page", setup: "plain", prepare: slowDownShape, units: "app", url: "http://app.example:8080/app/",
-			protect: "app", prints: []string{`200\D+[1-9]\.\d+ ?s`}, story: serveSlowly},
+			protect: "app", prints: []string{`is slow: it took [1-9]`}, story: serveSlowly},
 		{name: "slow-start-page-hot", setup: "plain", units: "app", url: "http://app.example:8080/app/",
 			protect: "app --standby hot", story: serveSlowly},
 	},
@@ -108,9 +108,11 @@ func (s *shapeSite) protectShape() {
 		out, _ := s.runProtect(s.units + " --print") // The advice may be part of an error.
 		s.expectMatches(out, s.printsWithoutFlags...)
 	}
+	proposal, err := s.runProtect(s.protect + " --print")
+	s.must(err)
 	out, err := s.runProtect(s.protect + " --yes")
 	s.must(err)
-	s.expectMatches(out, s.prints...)
+	s.expectMatches(proposal+" "+out, s.prints...)
 
 	s.waitProtected()
 	s.expectMatches(s.runScript(shapeOwner, "hactl validate || true"), `!hactl\s+group\s+data`) // No shape keeps data.

@@ -74,7 +74,7 @@ func (s *site) protect(t *testing.T) {
 	out := s.hactl(t, first, "protect", TomcatService, "--group", "web", "--address", s.VIP.String(), "--yes")
 	expectNoLinuxAdvice(t, out)
 	for _, want := range []string{s.database().String(), "does not search for data"} {
-		if !strings.Contains(out, want) {
+		if !strings.Contains(strings.Join(strings.Fields(out), " "), want) {
 			t.Errorf("protect does not say %q", want)
 		}
 	}

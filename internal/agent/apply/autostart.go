@@ -47,22 +47,25 @@ func (l *Leader) disableUnits(ctx context.Context, st cluster.State, units []str
 		responses = callNodes(ctx, l, requests, disableUnitsRPC, l.Self.disableUnits, time.Duration(len(units))*disableUnitTimeout)
 	}
 
+	var disabled []string
 	for _, unit := range units {
-		var disabled []string
+		hasFailed := false
 		for _, node := range members {
 			failure, responded := responses[node][unit]
 			if dryRun || responded && failure == "" {
-				disabled = append(disabled, node)
 				continue
 			}
+			hasFailed = true
 			reply.Warnings = append(reply.Warnings, fmt.Sprintf("failed to disable the start of %s at boot on %s: %s. "+
 				"On that node, run `%s`, and make sure that no other unit starts the service",
 				unit, node, cmp.Or(failure, "the node did not respond"), text.ManualStartupCommand(unit)))
 		}
-		if len(disabled) > 0 {
-			reply.Effects = append(reply.Effects, fmt.Sprintf("%s will no longer start at boot on %s, because the cluster starts it",
-				unit, strings.Join(disabled, " and ")))
+		if !hasFailed {
+			disabled = append(disabled, unit)
 		}
+	}
+	if len(disabled) > 0 {
+		reply.Effects = append(reply.Effects, "from now on, the cluster starts and stops "+strings.Join(disabled, " and ")+", also at boot")
 	}
 }
 

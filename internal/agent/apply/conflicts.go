@@ -85,12 +85,11 @@ func checkRunningUnits(st cluster.State, old, next config.Cluster,
 			case exists: // Only a new group is placed where its unit runs.
 			case len(activeOn) == 1:
 				runningOn[g.Name] = append(runningOn[g.Name], activeOn...)
-				effects = append(effects, fmt.Sprintf("group %s: is placed on %s, where %s is already running and keeps running",
-					g.Name, activeOn[0], name))
+				effects = append(effects, fmt.Sprintf("%s keeps running on %s, which gets group %s", name, activeOn[0], g.Name))
 			default:
 				runningOn[g.Name] = append(runningOn[g.Name], activeOn...)
-				effects = append(effects, fmt.Sprintf("group %s: %s is running on %s. It keeps running on the node "+
-					"that gets the group, and stops on the other nodes", g.Name, name, strings.Join(activeOn, " and ")))
+				effects = append(effects, fmt.Sprintf("%s runs on %s, and will be stopped on the standby",
+					name, strings.Join(activeOn, " and ")))
 			}
 		}
 	}

@@ -60,10 +60,9 @@ func TestCheckRunningUnits(t *testing.T) {
 	}{
 		"nowhere": {cluster.State{}, map[string]preflightResponse{"n1": {}}, ""},
 		"on one": {cluster.State{}, map[string]preflightResponse{"n1": {}, "n2": runs},
-			"group web: is placed on n2, where apache2.service is already running and keeps running"},
+			"apache2.service keeps running on n2, which gets group web"},
 		"on two": {cluster.State{}, map[string]preflightResponse{"n1": runs, "n2": runs},
-			"group web: apache2.service is running on n1 and n2. It keeps running on the node that gets the group, and " +
-				"stops on the other nodes"},
+			"apache2.service runs on n1 and n2, and will be stopped on the standby"},
 		"on the owner": {owned, map[string]preflightResponse{"n1": runs, "n2": {}}, ""},
 		"it is still stopping": {cluster.State{}, map[string]preflightResponse{"n2": {StoppingUnits: runs.ActiveUnits}},
 			"apache2.service is still stopping on n2, so it could run on two nodes at the same time"},

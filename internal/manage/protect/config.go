@@ -39,7 +39,7 @@ func (g Group) TOML() string {
 		b.WriteString("# The other nodes request this URL. It cannot be tested before the virtual IP is online.\n")
 		fmt.Fprintf(&b, "verify_url = %s\n", quote(g.VerifyURL))
 	}
-	b.WriteString(g.DataTOML())
+	b.WriteString(g.dataTOML())
 
 	b.WriteString(g.ServicesTOML())
 

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"hacluster/internal/app/appdata"
+	"hacluster/internal/core/catalog"
 )
 
 // findData searches the services of the group, including a proxy that has joined it, for undeclared data directories.
@@ -31,36 +32,39 @@ func (g Group) UndeclaredData() []appdata.Directory {
 	return slices.DeleteFunc(slices.Clone(g.Data.Directories), func(d appdata.Directory) bool { return appdata.Covers(declared, d.Path) })
 }
 
-// DataWarnings returns a warning with a remedy for each undeclared directory.
-func (g Group) DataWarnings() (warnings []string) {
+// DataWarnings returns a warning if directories are undeclared.
+func (g Group) DataWarnings() []string {
+	var local, unpacked, mounted []string
 	for _, d := range g.UndeclaredData() {
-		argument := d.Path
-		if strings.Contains(argument, " ") {
-			argument = "'" + argument + "'"
-		}
-		declareShared := fmt.Sprintf("`hactl group data %s --shared %s`", g.Name, argument)
-		declareLocal := fmt.Sprintf("`hactl group data %s --local %s`", g.Name, argument)
-
-		var warning string
 		switch {
 		case d.IsUnpacked:
-			warning = fmt.Sprintf("The cluster does not copy the files in %s, and Tomcat deletes them when the WAR file changes, "+
-				"even behind a link or a mount. Move them out of the unpacked application. If they are only a cache, run %s.",
-				d.Path, declareLocal)
+			unpacked = append(unpacked, d.Path)
 		case d.NetworkFS != "":
-			warning = fmt.Sprintf("The cluster does not check that every member has mounted %s. To turn on that check, run %s.",
-				d.Path, declareShared)
+			mounted = append(mounted, d.Path)
 		default:
-			warning = fmt.Sprintf("The cluster does not copy the files in %s, so users may miss them after a switchover or failover. "+
-				"Move them to a file share, and run %s. If they are only a cache, run %s.", d.Path, declareShared, declareLocal)
+			local = append(local, d.Path)
 		}
-		warnings = append(warnings, warning+` See "Your application's files" in the manual.`)
 	}
-	return warnings
+
+	var warning string
+	if len(local) > 0 {
+		warning += fmt.Sprintf("The cluster does not copy the files in %s, so users may miss them after a move. ", ListFew(local))
+	}
+	if len(unpacked) > 0 {
+		warning += fmt.Sprintf("The files in %s are not copied, and Tomcat deletes them when the WAR file changes, "+
+			"even behind a link or a mount. Move them out of the unpacked application. ", ListFew(unpacked))
+	}
+	if len(mounted) > 0 {
+		warning += fmt.Sprintf("The cluster does not check that every member has mounted %s. ", ListFew(mounted))
+	}
+	if warning == "" {
+		return nil
+	}
+	return []string{warning + "For the remedy, run `hactl explain " + string(catalog.DataUndeclared) + "`."}
 }
 
-// DataTOML returns the lines of the group's table that declare its data directories.
-func (g Group) DataTOML() string {
+// dataTOML returns the lines of the group's table that declare its data directories.
+func (g Group) dataTOML() string {
 	var b strings.Builder
 	if len(g.SharedData) > 0 {
 		b.WriteString("# The cluster checks that these directories are the same storage on all members.\n")

@@ -4,6 +4,7 @@ package protect
 
 import (
 	"cmp"
+	"net"
 	"net/netip"
 	"slices"
 
@@ -30,4 +31,16 @@ func (s *Service) readTomcat(service tomcatlint.Service) error {
 func sortListeners(found []netip.AddrPort) []netip.AddrPort {
 	slices.SortFunc(found, func(a, b netip.AddrPort) int { return cmp.Or(cmp.Compare(a.Port(), b.Port()), a.Compare(b)) })
 	return slices.Compact(found)
+}
+
+// listNetworks returns Machine.Networks.
+func listNetworks() (networks []netip.Prefix) {
+	addrs, _ := net.InterfaceAddrs() // The leader checks the virtual IP again.
+	for _, addr := range addrs {
+		if p, err := netip.ParsePrefix(addr.String()); err == nil && !p.Addr().IsLoopback() {
+			networks = append(networks, p.Masked())
+		}
+	}
+	slices.SortFunc(networks, netip.Prefix.Compare)
+	return slices.Compact(networks)
 }

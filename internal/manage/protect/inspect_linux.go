@@ -26,7 +26,7 @@ import (
 // Inspect describes systemd services that run on this machine. It needs root to read the sockets and files of their
 // processes. Its error is a *UnitError, which wraps errors.ErrUnsupported on a machine without systemd.
 func Inspect(ctx context.Context, units []string, _ *url.URL) (Machine, error) {
-	m := Machine{SearchData: appdata.Search}
+	m := Machine{SearchData: appdata.Search, Networks: listNetworks()}
 	processes := map[string]procfs.Procs{}
 	for i, unit := range slices.Concat(units, proxyUnits()) {
 		s, own, err := inspectUnit(ctx, unit)
@@ -79,7 +79,11 @@ func inspectUnit(ctx context.Context, unit string) (Service, procfs.Procs, error
 	}
 	s.Processes = appdata.Service{User: service.User, PIDs: service.PIDs}
 	s.IsProxy = slices.ContainsFunc(processes, isProxy)
-	s.Installation = describeInstallation(properties, processes)
+	var command []string
+	for _, command = range parseCommands(properties["ExecStart"]) {
+		s.Delegate = cmp.Or(s.Delegate, resources.DelegatingCommand(command))
+	}
+	s.Installation = describeInstallation(command, properties, processes)
 
 	if err := s.readTomcat(service); err != nil {
 		return s, nil, err
@@ -87,11 +91,18 @@ func inspectUnit(ctx context.Context, unit string) (Service, procfs.Procs, error
 	return s, processes, nil
 }
 
+// parseCommands returns the words of each command in a property such as ExecStart. systemctl does not quote arguments.
+func parseCommands(property string) (commands [][]string) {
+	for _, entry := range strings.Split(property, " ; argv[]=")[1:] {
+		command, _, _ := strings.Cut(entry, " ; ignore_errors=")
+		commands = append(commands, strings.Fields(command))
+	}
+	return commands
+}
+
 // describeInstallation returns what the agent will find for a unit. The variables come from the running service.
-func describeInstallation(properties map[string]string, processes procfs.Procs) installation.Installation {
-	_, command, _ := strings.Cut(properties["ExecStart"], "argv[]=")
-	command, _, _ = strings.Cut(command, " ; ")
-	start := resources.StartCheck{Command: strings.Fields(command), Env: map[string]string{},
+func describeInstallation(command []string, properties map[string]string, processes procfs.Procs) installation.Installation {
+	start := resources.StartCheck{Command: command, Env: map[string]string{},
 		Dir: strings.TrimLeft(properties["WorkingDirectory"], "!-"), User: servicefs.User{Name: properties["User"]}}
 	if len(processes) > 0 {
 		variables, _ := processes[0].Environ() // The process may have exited.
@@ -157,7 +168,7 @@ func showUnit(ctx context.Context, unit string) (map[string]string, error) {
 	properties := map[string]string{}
 	for line := range strings.Lines(string(out)) {
 		name, value, _ := strings.Cut(strings.TrimSpace(line), "=")
-		properties[name] = value
+		properties[name] += value // Each command of ExecStart has its own line.
 	}
 	return properties, nil
 }

@@ -4,6 +4,7 @@ import (
 	"net"
 	"net/netip"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/prometheus/procfs"
@@ -34,5 +35,13 @@ func TestSocketsBelongToTheProcesses(t *testing.T) {
 	}
 	if got, err := listenersOf(nil); err != nil || len(got) > 0 {
 		t.Errorf("without processes: got %v, %v", got, err)
+	}
+}
+
+func TestParseCommands(t *testing.T) {
+	const property = "{ path=/bin/true ; argv[]=/bin/true ; ignore_errors=no ; pid=0 }" +
+		"{ path=/bin/sh ; argv[]=/bin/sh -c cd /srv ; docker run app ; ignore_errors=no ; pid=0 }"
+	if got := parseCommands(property); len(got) != 2 || strings.Join(got[1], " ") != "/bin/sh -c cd /srv ; docker run app" {
+		t.Errorf("got %q", got)
 	}
 }

@@ -28,6 +28,7 @@ func Inspect(_ context.Context, units []string, users *url.URL) (m Machine, _ er
 	if err != nil {
 		return m, &UnitError{Unit: units[0], Err: err}
 	}
+	m.Networks = listNetworks()
 	unitsByPID := map[int]string{}
 	for _, unit := range units {
 		s, pids, err := inspectService(unit, sockets)

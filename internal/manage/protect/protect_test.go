@@ -121,8 +121,9 @@ func (r *rig) propose(m Machine, req Request, users string) (Group, config.Group
 	if err != nil {
 		r.t.Fatalf("%v in:\n%s", err, g.TOML())
 	}
-	results, err := g.RunProbes(r.t.Context(), parsed.Groups[0])
-	if out := fmt.Sprint(g.TOML(), g.Warnings, results); strings.ContainsFunc(out, func(c rune) bool { return c != '\n' && !unicode.IsPrint(c) }) {
+	err = g.RunProbes(r.t.Context(), parsed.Groups[0])
+	checks, _ := g.Coverage(parsed.Groups[0])
+	if out := fmt.Sprint(g.TOML(), g.Warnings, checks); strings.ContainsFunc(out, func(c rune) bool { return c != '\n' && !unicode.IsPrint(c) }) {
 		r.t.Errorf("unprintable output: %q", out)
 	}
 	return g, parsed.Groups[0], err

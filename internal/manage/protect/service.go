@@ -43,6 +43,7 @@ type Machine struct {
 	Services  []Service // The services that the administrator has named.
 	Proxies   []Service // The other web servers that are running.
 	PortRules []PortRule
+	Networks  []netip.Prefix // The networks of its interfaces, without loopback. It is empty if they are unknown.
 
 	// Connections lists the current TCP connections, including those that were closed a moment ago.
 	Connections func() []Connection
@@ -57,6 +58,7 @@ type Service struct {
 	Kind        resources.Kind
 	Listeners   []netip.AddrPort  // The TCP sockets on which its processes listen, sorted by port.
 	IsProxy     bool              // It runs Apache, nginx or HAProxy.
+	Delegate    string            // The command with which the unit has another daemon run the service, such as "docker run".
 	Processes   appdata.Service   // It is empty on Windows.
 	JavaOptions []string          // The command lines of its JVMs.
 	Tomcat      tomcatlint.Tomcat // It is empty unless the service is a Tomcat.
