@@ -85,6 +85,8 @@ type Status struct {
 	Boundary  Boundary
 	Escaped   bool   // with Failed and Leftovers: the service runs outside Boundary; Detail has cause and remedy
 	Unmanaged string // describes an instance that runs although the resource is stopped; empty if there is none
+	// PortTaken names the program, other than the service, that listens on the port of a stopped resource.
+	PortTaken catalog.Message
 
 	// Since is when the current run was started, by the boot-time clock. It does not change during a run. It
 	// is zero if nothing runs or the time is unknown, as for a script.

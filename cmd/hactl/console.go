@@ -28,7 +28,7 @@ func (e *env) printConsoleLink(ctx context.Context) error {
 		return e.printJSON(link)
 	}
 	e.printf("%s\n", strings.Join(link.URLs, "\n"))
-	e.progressf("The link is valid for %s and works only once. If the browser shows a certificate warning, import the "+
-		"node's tls/ca.crt into the browser.", timefmt.Setting(link.TTL))
+	e.progressf("The link is valid for %s and works only once. To avoid a certificate warning in the browser, set `cert` "+
+		"and `key` under [console] in had.toml to a certificate from your organization.", timefmt.Setting(link.TTL))
 	return nil
 }

@@ -10,6 +10,7 @@ import (
 
 	"hacluster/health"
 	"hacluster/internal/base/proc"
+	"hacluster/internal/core/catalog"
 	"hacluster/resources"
 )
 
@@ -77,6 +78,7 @@ type outsider struct {
 	proc.ID
 	name, cgroup string
 	evidence     string // what connects it to the service, for messages
+	port         int    // the probed port on which it listens, or 0
 	inPIDFile    bool
 }
 
@@ -95,6 +97,8 @@ type escape struct {
 // Violation explains why a service cannot be exclusive.
 type Violation struct {
 	Cause, Remedy string
+
+	portTaken catalog.Message // set if the process is another program, and not an instance of the service
 }
 
 func (v Violation) Error() string { return v.Cause + "; " + v.Remedy }
@@ -109,12 +113,12 @@ func (e *escape) violation(spec resources.Spec) Violation {
 	case len(e.unproven) > 0 && !e.inSession && spec.Cgroup != "":
 		v.Remedy = fmt.Sprintf("stop that container, and create it with --cgroup-parent=%s", spec.Cgroup)
 	case len(e.unproven) > 0 && !e.inSession:
-		v.Remedy = "stop that process and let the resource run the service directly, or set exclusive = false. " +
+		v.Remedy = "stop that process and let the resource run the service directly, or set exclusive = false if two instances may run at the same time. " +
 			otherProgramRemedy
 	case spec.Unit != "":
-		v.Remedy = "set User= in the unit instead of using su or a similar command, or set exclusive = false"
+		v.Remedy = "set User= in the unit instead of using su or a similar command, or set exclusive = false if two instances may run at the same time"
 	default:
-		v.Remedy = "set user in the resource instead of using su or a similar command, or set exclusive = false"
+		v.Remedy = "set user in the resource instead of using su or a similar command, or set exclusive = false if two instances may run at the same time"
 	}
 	if e.inSession {
 		v.Remedy += ". If the process is still running and belongs to the service, stop the process"

@@ -16,6 +16,7 @@ import (
 	"hacluster/internal/base/clock"
 	"hacluster/internal/base/proc"
 	"hacluster/internal/base/text"
+	"hacluster/internal/core/catalog"
 	"hacluster/resources"
 )
 
@@ -153,7 +154,29 @@ func (f *finder) findUnmanaged(ctx context.Context, b resources.Boundary, maxAge
 	if f.service.Spec.IsScripted() && !f.service.portProbesPass(ctx) {
 		return nil
 	}
-	return unmanagedViolation(f.service.Spec, fp.outsiders[0].String())
+
+	first := fp.outsiders[0]
+	if f.mayBeService(ctx, fp.outsiders) {
+		return unmanagedViolation(f.service.Spec, first.String())
+	}
+	taken := catalog.New(catalog.CheckPortTaken, "program", text.WithoutBackticks(first.name), "pid", first.PID, "port", first.port)
+	return &Violation{Cause: fmt.Sprintf("%s cannot start, because %s", f.service.Spec.Name, taken), portTaken: taken,
+		Remedy: "move that program to another port. " + otherProgramRemedy}
+}
+
+// tomcatMainClass is in the command line of every Tomcat that a script, a unit or jsvc has started.
+const tomcatMainClass = "org.apache.catalina.startup.Bootstrap"
+
+// mayBeService reports whether anything besides the port suggests that the outsiders are an instance of the service. A Tomcat
+// is recognized even while it is starting or failing.
+func (f *finder) mayBeService(ctx context.Context, outsiders []outsider) bool {
+	switch spec := f.service.Spec; {
+	case spec.IsScripted(), slices.ContainsFunc(outsiders, func(o outsider) bool { return o.inPIDFile }):
+		return true
+	case spec.Kind == resources.KindTomcat && spec.Cgroup == "": // The port of a container may belong to docker-proxy.
+		return slices.ContainsFunc(outsiders, func(o outsider) bool { return slices.Contains(proc.CommandLine(o.PID), tomcatMainClass) })
+	}
+	return f.service.portProbesPass(ctx)
 }
 
 // killEscaped kills the known processes and the sessions of the run, and waits until they are gone.
@@ -253,6 +276,7 @@ func (f *finder) footprint(ctx context.Context, b resources.Boundary, maxAge tim
 		case !slices.Contains(f.service.Neighbors().Ports, port) && !slices.ContainsFunc(holders, f.isNeighbor):
 			for _, p := range holders {
 				if o, ok := newOutsider(p, fmt.Sprintf("listening on port %d", port)); ok {
+					o.port = port
 					fp.outsiders = append(fp.outsiders, o)
 				}
 			}

@@ -113,7 +113,11 @@ func (g *Guard) Status(ctx context.Context) (resources.Status, error) {
 	}
 	idle := !s.active && s.calls == 0 && isStopped(st)
 	if idle && time.Since(s.stopped) >= searchDelayAfterStop {
-		st.Unmanaged = g.describeUnmanaged(ctx, st)
+		if v := g.findUnmanaged(ctx, st); v != nil && v.portTaken.IsZero() {
+			st.Unmanaged = v.Error()
+		} else if v != nil {
+			st.PortTaken = v.portTaken
+		}
 	}
 	return st, nil
 }
@@ -185,17 +189,17 @@ func (g *Guard) verify(ctx context.Context, before state, st resources.Status) s
 	})
 }
 
-// describeUnmanaged describes an instance that runs although the driver reports the service as stopped.
-func (g *Guard) describeUnmanaged(ctx context.Context, st resources.Status) string {
+// findUnmanaged returns what runs in place of a service that the driver reports as stopped, or nil.
+func (g *Guard) findUnmanaged(ctx context.Context, st resources.Status) *Violation {
 	v := g.finder.findUnmanaged(ctx, st.Boundary, standbyInterval)
 	if v == nil {
-		return ""
+		return nil
 	}
 	// The service may have been started properly since its status was read.
 	if again, err := g.driver.Status(ctx); err == nil && !isStopped(again) {
-		return ""
+		return nil
 	}
-	return v.Error()
+	return v
 }
 
 // Freeze implements resources.Freezer. It fails if a process could keep running, so that the caller kills the service.

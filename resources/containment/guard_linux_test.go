@@ -13,6 +13,7 @@ import (
 
 	"hacluster/health"
 	"hacluster/internal/base/proc"
+	"hacluster/internal/core/catalog"
 	"hacluster/resources"
 	"hacluster/resources/drivertest"
 	"hacluster/resources/systemd"
@@ -45,6 +46,12 @@ func (u *emptyUnit) Status(context.Context) (resources.Status, error) {
 // startListener starts a process that holds a listening socket on a free port.
 func startListener(t *testing.T, host string) (cmd *exec.Cmd, port int) {
 	t.Helper()
+	return startListenerAs(t, host, "sleep")
+}
+
+// startListenerAs also sets the first word of the command line.
+func startListenerAs(t *testing.T, host, command string) (cmd *exec.Cmd, port int) {
+	t.Helper()
 	l, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.ParseIP(host)})
 	must(t, err)
 	defer l.Close()
@@ -52,7 +59,7 @@ func startListener(t *testing.T, host string) (cmd *exec.Cmd, port int) {
 	must(t, err)
 	defer socket.Close()
 	cmd = exec.Command("sleep", "600")
-	cmd.ExtraFiles = []*os.File{socket}
+	cmd.Args[0], cmd.ExtraFiles = command, []*os.File{socket}
 	must(t, cmd.Start())
 	t.Cleanup(func() { _, _ = cmd.Process.Kill(), cmd.Wait() })
 	return cmd, l.Addr().(*net.TCPAddr).Port
@@ -125,6 +132,32 @@ func TestUnmanagedInstance(t *testing.T) {
 	} {
 		if v := Inspect(t.Context(), c.service, resources.Status{}); (v != nil) != c.want {
 			t.Errorf("%s: got %v, want a violation: %v", name, v, c.want)
+		}
+	}
+}
+
+func TestAnotherProgramIsNotMistakenForTheService(t *testing.T) {
+	for name, c := range map[string]struct {
+		kind      resources.Kind
+		probe     health.Kind
+		command   string
+		isService bool
+	}{
+		"a Tomcat that does not respond yet":         {resources.KindTomcat, health.KindAJP, tomcatMainClass, true},
+		"another program that passes Tomcat's probe": {resources.KindTomcat, health.KindTCP, "sleep", false},
+		"a program that passes the probes":           {resources.KindSystemd, health.KindTCP, "sleep", true},
+		"a program that fails the probes":            {resources.KindSystemd, health.KindAJP, "sleep", false},
+	} {
+		listener, port := startListenerAs(t, "127.0.0.1", c.command)
+		s := service(health.Spec{Kind: c.probe, Host: "127.0.0.1", Port: port, Timeout: 200 * time.Millisecond})
+		s.Spec.Kind = c.kind
+		listeners(0) // A standby would use a list that is some seconds old.
+
+		st, err := NewGuard(&emptyUnit{}, s, func() bool { return false }).Status(t.Context())
+		must(t, err)
+		want := catalog.New(catalog.CheckPortTaken, "program", "sleep", "pid", listener.Process.Pid, "port", port)
+		if (st.Unmanaged != "") != c.isService || st.PortTaken.Equal(want) == c.isService {
+			t.Errorf("%s: unmanaged is %q, and the port is taken by %q", name, st.Unmanaged, st.PortTaken)
 		}
 	}
 }

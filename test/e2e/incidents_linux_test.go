@@ -377,7 +377,7 @@ var incidents = []stagedIncident{
 		},
 		repair: func(f *fixture) { f.runScript("tomcat1", "systemctl unmask tomcat10 && systemctl start tomcat10") }},
 	{name: "config",
-		wantPhrases: []string{"connection refused", "probe-never-passed", "hactl config rollback"},
+		wantPhrases: []string{"connection refused", "probe-never-passed", "hactl config edit"},
 		title:       "A health check uses the wrong port",
 		description: "A configuration change pointed the AJP probe at a port on which Tomcat does not listen.",
 		inject: func(f *fixture) {
@@ -429,7 +429,7 @@ var incidents = []stagedIncident{
 		},
 		repair: func(f *fixture) { f.runScript("tomcat1", "systemctl kill --signal=CONT had") }},
 	{name: "flapping",
-		wantPhrases: []string{"is quarantined", "on tomcat2, ", "hactl node resume tomcat1"},
+		wantPhrases: []string{"is quarantined", "on tomcat2, ", "Check the network of tomcat1"},
 		title:       "A network link is flapping",
 		description: "The network link of tomcat1 went down three times within a few minutes, as it does with a loose cable.",
 		inject: func(f *fixture) {

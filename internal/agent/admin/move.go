@@ -165,8 +165,8 @@ func moveError(refusal *scheduler.Refusal) error {
 		}
 	}
 	if refusal.NeedsRepair { // A waiting switchover would begin in the middle of the repair, when the first file changes.
-		return api.Errorf(api.CodeRefused, "repair the standby, and try again when `hactl status` shows that it is ready. If "+
-			"the cause was elsewhere, add --force", "%s", refusal.Why)
+		return api.Errorf(api.CodeRefused, "repair the standby, and try again when `hactl status` shows that it is ready. Only if "+
+			"you know that the service works there, add --force", "%s", refusal.Why)
 	}
 	code := api.CodeRefused
 	if refusal.StandbyNotReady {
@@ -211,8 +211,8 @@ func (b *Backend) checkRequiredFiles(ctx context.Context, req api.MoveRequest, t
 			return readingError(d.Progress)
 		}
 		if d.Kind == drift.NotCompared && cmp.Or(d.Group, req.Group) == req.Group {
-			return api.Errorf(api.CodeRefused, "run `hactl config drift` to check the comparison and try again, "+
-				"or add --force",
+			return api.Errorf(api.CodeRefused, "run `hactl config drift` to check the comparison and try again. "+
+				"Only if you know that the files match, add --force",
 				"cannot verify that the required files on %s match those on the owner: %s", to, d.Why)
 		}
 		if d.Group == req.Group && d.Required && !slices.Contains(names, d.File) {

@@ -3,7 +3,7 @@ package catalog
 import "time"
 
 const announceRemedy = "Correct the command, its permissions or its network access on {node}. The cluster keeps " +
-	"retrying, and the service keeps running. If the command works on another node, run `hactl switchover {group}`."
+	"retrying, and the service keeps running."
 
 var AnnounceFailed = incidentKind(Kind{
 	Code: "announce-failed", EventID: 3520, Severity: Warning, Category: CategorySystem,

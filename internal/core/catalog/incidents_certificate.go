@@ -2,7 +2,7 @@ package catalog
 
 import "time"
 
-const renewCertificate = "Install a new certificate on every member. Then restart or reload the service, or switch over."
+const renewCertificate = "Install a new certificate on every member. Then reload the service, or restart it when users can be interrupted."
 
 var ServiceCertificateExpires = incidentKind(Kind{
 	Code: "service-certificate-expires", EventID: 1040, Severity: Warning, Category: CategoryResource,

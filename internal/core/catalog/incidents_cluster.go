@@ -6,7 +6,7 @@ import "time"
 // 1999.
 
 const frozenLocksHint = "[[If {frozen_on} is only disconnected, its frozen service can keep database locks for up to " +
-	"{freeze_timeout}. To release them sooner, end its sessions in the database. ]]"
+	"{freeze_timeout}. To release them sooner, close the connections from {frozen_on} in the database. ]]"
 
 var GroupDown = incidentKind(Kind{
 	Code: "group-down", EventID: 1000, Severity: Critical, Category: CategoryOutage,
@@ -17,11 +17,12 @@ var GroupDown = incidentKind(Kind{
 	Summary:  "group {group} is down[[ on {owner}]]",
 	Resolved: "group {group} is no longer down[[ and runs on {recovered_on}]][[ but was taken {state}]]",
 	Cause:    "The owner has failed, or a resource that clients need is not available.",
-	Remedy:   "Check the log of the service[[ on {owner}]]. `hactl why {group}` also shows any diagnostics.",
+	Remedy:   "Check the log of the service[[ on {owner}]].",
 	Hints: frozenLocksHint +
 		"[[Maintenance mode is on for {maintenance}, so the cluster does not restart or move the group. ]]" +
 		nextStepHints +
-		"[[If the configuration change at {config_changed:time} is the cause, run `hactl config rollback`.]]",
+		"[[The group has not worked since the configuration change at {config_changed:time}. To undo that change, run " +
+		"`hactl config rollback`.]]",
 	RaiseAfter: time.Second, NotifyAfter: 8 * time.Second, ResolveAfter: 10 * time.Second, ExpectedInMaintenance: true,
 })
 
@@ -44,7 +45,7 @@ var DependencyUnreachable = incidentKind(Kind{
 	Summary:      "group {group} cannot reach a dependency, so its users may get errors",
 	Resolved:     "group {group} no longer lacks a dependency",
 	Cause:        "The server is down, the network to it has failed, or the address in external_dependencies is wrong.",
-	Remedy:       "Check that server and the network to it. If another member reaches it, you can run `hactl group move {group}`.",
+	Remedy:       "Check that server and the network to it.",
 	ResolveAfter: 30 * time.Second, ExpectedInMaintenance: true, WorsensTo: GroupDown,
 })
 
@@ -55,7 +56,7 @@ var GroupFailedOver = incidentKind(Kind{
 	Summary:  "group {group} failed over from {from} to {to}[[ after {downtime} of downtime]]",
 	Resolved: "group {group} has recovered from the failover from {from} to {to}",
 	Cause:    "The previous owner or one of its resources failed.",
-	Remedy:   "Find and fix the cause on {from}, so that it can take over again. Run `hactl why {group}` for details.",
+	Remedy:   "Find and fix the cause on {from}, so that it can take over again.",
 	Hints:    frozenLocksHint,
 })
 
@@ -76,8 +77,8 @@ var GroupUnreachable = incidentKind(Kind{
 	Summary:  "group {group} cannot be reached at {endpoint}",
 	Resolved: "other nodes no longer report that group {group} cannot be reached",
 	Cause:    "The service is healthy on {owner}, but requests from {reporters} to {endpoint} fail.",
-	Remedy: "Try to connect from a client. Check the firewall and the default route of {owner}, and the address that " +
-		"the service listens on. To move the group to another node, run `hactl switchover {group}`.",
+	Remedy: "Try to connect from a client. If that fails, check the firewall and the default route of {owner}, and the address that " +
+		"the service listens on.",
 	Hints:                 nextStepHints,
 	ExpectedInMaintenance: true,
 })
@@ -90,7 +91,7 @@ var NoStandby = incidentKind(Kind{
 	Resolved: "the standby warning for group {group} is closed" +
 		"[[, but the group still has no ready standby: see the incident about {failed}]]",
 	Cause:       "No other node is ready to run the group.",
-	Remedy:      "Resume the standby with `hactl node resume NODE`, or wait until its service has started.",
+	Remedy:      "Wait until the standby has started, or check why it is not ready with `hactl group show {group}`.",
 	NotifyAfter: time.Hour, ExpectedInMaintenance: true,
 })
 
@@ -131,15 +132,14 @@ var ResourceRestarted = incidentKind(Kind{
 
 var ResourceBlocked = incidentKind(Kind{
 	Code: "resource-blocked", EventID: 1101, Severity: Critical, Category: CategoryResource,
-	Description: "A service should not run on a node, but the cluster cannot stop it or cannot verify that it has " +
-		"stopped. On the owner, this keeps the group from moving. On a standby, the service may be running on two " +
-		"nodes at the same time (split brain).",
+	Description: "A service should not run on a node, but the cluster cannot stop it or cannot verify that it has stopped. On the " +
+		"owner, this keeps the group from moving. On a standby, the service may be running on two nodes at the same time (split " +
+		"brain). If the processes cannot be killed, power off the machine. If the service ran on two nodes, check its data.",
 	Summary:  "resource {resource} of group {group} may still be running on {node} and cannot be stopped",
 	Resolved: "resource {resource} of group {group} is no longer blocked on {node}",
 	Cause:    "The attempts to stop and to kill the resource have failed.",
-	Remedy: "Stop the remaining processes on {node} manually, or power off that machine. Do not stop or restart had " +
-		"on {node} before that, because the group could then start on another node. If the service ran on two nodes, " +
-		"check its data.",
+	Remedy: "Stop the remaining processes of {resource} on {node}. Until then, do not stop or restart had there, because the group " +
+		"could start on another node.",
 	ExpectedInMaintenance: true,
 })
 
@@ -167,38 +167,35 @@ var ProbeNeverPassed = incidentKind(Kind{
 	Code: "probe-never-passed", EventID: 1104, Severity: Warning, Category: CategoryResource,
 	Description: "A probe fails and has not passed on any node since it was configured. The probe may be wrong, so the " +
 		"cluster does not restart or move the service because of it.",
-	Summary:  "a probe of resource {resource} has never passed on {node}",
-	Resolved: "resource {resource} on {node} no longer has a probe that never passed",
-	Cause:    "The probe has failed every time since it was configured.",
-	Remedy: "If the service works, correct the address, port or path of the probe. To undo the last configuration " +
-		"change, run `hactl config rollback`.",
+	Summary:     "a probe of resource {resource} has never passed on {node}",
+	Resolved:    "resource {resource} on {node} no longer has a probe that never passed",
+	Cause:       "The probe has failed every time since it was configured.",
+	Remedy:      "If the service works for its users, correct the address, port or path of the probe with `hactl config edit`.",
 	NotifyAfter: 8 * time.Second, ExpectedInMaintenance: true,
 })
 
 var NodeDown = incidentKind(Kind{
 	Code: "node-down", EventID: 1200, Severity: Warning, Category: CategoryNode,
-	Description: "The leader has not received a heartbeat from a node for longer than the pause that the timing " +
-		"profile tolerates. The machine is off or paused, had is not running there, or the network is interrupted. " +
-		"After a graceful shutdown or restart, the notification is sent only if the node stays away for a minute. " +
-		"The reboot in a patch or a rolling run opens the incident only if it is overdue.",
-	Summary:  "node {node} is down",
-	Resolved: "node {node} is no longer down",
-	Cause:    "The node does not send heartbeats.",
-	Remedy: "Check that node {node} is powered on, that its network works and that the had service is running there. If " +
-		"the machine is lost, replace it: `hactl token --rejoin {node}` prints the steps. If you no longer need the " +
-		"node, run `hactl node remove {node}`.",
+	Description: "The leader has not received a heartbeat from a node for longer than the pause that the timing profile tolerates. " +
+		"The machine is off or paused, had is not running there, or the network is interrupted. After a graceful shutdown or " +
+		"restart, the notification is sent only if the node stays away for a minute. The reboot in a patch or a rolling run opens " +
+		"the incident only if it is overdue. If the machine is permanently lost, `hactl token --rejoin NODE` prints the steps to " +
+		"replace it. If you no longer need the node, `hactl node remove NODE` removes it permanently.",
+	Summary:     "node {node} is down",
+	Resolved:    "node {node} is no longer down",
+	Cause:       "The node does not send heartbeats.",
+	Remedy:      "Check that node {node} is powered on, that its network works and that the had service is running there.",
 	NotifyAfter: time.Second, ExpectedInMaintenance: true,
 })
 
 var NodeQuarantined = incidentKind(Kind{
 	Code: "node-quarantined", EventID: 1201, Severity: Info, Category: CategoryNode,
-	Description: "A node was lost several times within a short period. For a while, it gets a group only if no other " +
-		"node can run the group.",
+	Description: "A node was lost several times within a short period. For a while, it gets a group only if no other node can run " +
+		"the group. After a repair, `hactl node resume NODE` ends the quarantine early.",
 	Summary:  "node {node} is quarantined[[ until {until:time}]]",
 	Resolved: "node {node} is no longer quarantined",
 	Cause:    "The node was lost several times within a short period.",
-	Remedy: "Check the network of {node} and whether the machine is paused regularly. To end the quarantine now, run " +
-		"`hactl node resume {node}`.",
+	Remedy:   "Check the network of {node} and whether the machine is paused regularly.",
 })
 
 var NodeUnstable = incidentKind(Kind{

@@ -26,12 +26,13 @@ var DataUndeclared = incidentKind(Kind{
 
 var DataLeftBehind = incidentKind(Kind{
 	Code: "data-left-behind", EventID: 1131, Severity: Warning, Category: CategoryFailover,
-	Description: "A group has moved away from a node that has undeclared data on its local disk. The incident ends when " +
-		"the group returns, the directory is declared, or its files are removed. The cluster never merges the files.",
+	Description: "A group has moved away from a node that has undeclared data on its local disk. The incident ends when the group " +
+		"returns, the directory is declared, or its files are removed. The cluster never merges the files. A switchover to the " +
+		"previous owner makes its files available again, but not those that the new owner has stored since.",
 	Summary:      "group {group} has moved to {to}, but its data in {local} stayed on {node}",
 	Resolved:     "group {group} has returned to {node}, or its data on that node was declared or removed",
 	Cause:        "The service on {to} does not have these files, and stores new files on its own disk.",
-	Remedy:       "Keep the files of both nodes. A switchover to {node} makes its files available again. " + declareDataRemedy,
+	Remedy:       "Keep the files of both nodes. " + declareDataRemedy,
 	ResolveAfter: 10 * time.Second,
 })
 

@@ -18,12 +18,13 @@ var DeployFailed = incidentKind(Kind{
 
 var DeployStalled = incidentKind(Kind{
 	Code: "deploy-command-stalled", EventID: 1071, Severity: Warning, Category: CategoryStandby,
-	Description: "A deployment has not ended after 20 minutes. The members may have different versions, and no other " +
-		"deployment or patch can start. The deployment continues as soon as the cause is gone.",
+	Description: "A deployment has not ended after 20 minutes. The members may have different versions, and no other deployment or " +
+		"patch can start. The deployment continues as soon as the cause is gone. `hactl rolling end` cancels it and restores the " +
+		"previous files.",
 	Summary:  "the {task:or=deployment} of {files} to group {group} is waiting for {name}",
 	Resolved: "the {task:or=deployment} of {files} is no longer waiting for {name}",
 	Cause:    "A member is down, or cannot complete its step.",
-	Remedy:   "Run `hactl rolling status` to see the cause. To cancel the deployment, run `hactl rolling end`.",
+	Remedy:   "Run `hactl rolling status` to see the cause.",
 })
 
 // Events and results.
@@ -81,19 +82,19 @@ var (
 var (
 	DeployInProgress = phraseWithRemedy("deploy-in-progress",
 		"a deployment or a sync is in progress",
-		"Run `hactl rolling status` to see its progress. To cancel it, run `hactl rolling end`.")
+		"Wait until it has finished. `hactl rolling status` shows its progress.")
 	DeployDuringPatch = phraseWithRemedy("deploy-during-patch",
 		"cannot deploy, because `hactl node patch` on {node} is running or has failed",
 		"Run `hactl rolling status`. After a failure, repair {node}, and run `hactl rolling end`.")
 	DeployNodeUnreachable = phraseWithRemedy("deploy-node-unreachable",
 		"cannot deploy while {node} is unreachable",
-		"Start {node}. If it will not come back, remove it with `hactl node remove {node}`.")
+		"Start {node} and its had service, or repair its network.")
 	DeployNodeSuspended = phraseWithRemedy("deploy-node-suspended",
 		"cannot deploy while {node} is paused or drained",
 		"Run `hactl node resume {node}`. The deployment drains each node by itself.")
 	DeployInMaintenance = phraseWithRemedy("deploy-in-maintenance",
 		"cannot deploy while maintenance mode is on for the group on {node}, because it would prevent a rollback",
-		"Run `hactl maintenance list`, and turn it off with `hactl maintenance off`.")
+		"Turn off maintenance mode first. `hactl maintenance list` shows where it is on.")
 	DeployResourceOffline = phraseWithRemedy("deploy-resource-offline",
 		"cannot deploy while an administrator keeps resource {resource} offline on {node}",
 		"Run `hactl resource online {resource}`. To deploy without a start, take the whole group offline instead.")

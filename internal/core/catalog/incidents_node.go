@@ -48,8 +48,8 @@ var DataFileDeleted = incidentKind(Kind{
 	Summary:  "the cluster state file on node {node} was deleted",
 	Resolved: "the cluster state file on node {node} is no longer missing",
 	Cause:    "The file {file} no longer exists, so had cannot start again on this node.",
-	Remedy: "Make sure that all other nodes are up. Then run `hactl node drain {node}`, stop had on {node}, " +
-		"and run `hactl node rejoin` there.",
+	Remedy: "If {node} owns a group, run `hactl node drain {node} --wait`. Then, while all other nodes are up, run `hactl node " +
+		"rejoin` on {node}.",
 	NotifyAfter: time.Minute, ResolveAfter: recheckTime, OnWitness: true,
 })
 
@@ -69,11 +69,10 @@ var PortUnavailable = incidentKind(Kind{
 	Code: "port-unavailable", EventID: 3004, Severity: Warning, Category: CategorySystem,
 	Description: "A node cannot open a port that is configured in had.toml, such as the port for metrics or for the " +
 		"health checks of an external load balancer. It keeps trying.",
-	Summary:  "node {node} cannot open the port {address}",
-	Resolved: "node {node} no longer fails to open the port {address}",
-	Cause:    "The port in the [{table}] table of had.toml cannot be opened: {error}.",
-	Remedy: "Stop the program that uses the port. Alternatively, change `listen` under [{table}] in had.toml " +
-		"on {node} and restart had.",
+	Summary:     "node {node} cannot open the port {address}",
+	Resolved:    "node {node} no longer fails to open the port {address}",
+	Cause:       "The port in the [{table}] table of had.toml cannot be opened: {error}.",
+	Remedy:      "Set `listen` under [{table}] in had.toml on {node} to a free port, and restart had.",
 	NotifyAfter: time.Minute, ResolveAfter: recheckTime, OnWitness: true,
 })
 
@@ -122,7 +121,7 @@ var ConfigUnreadable = incidentKind(Kind{
 	Resolved: "node {node} no longer fails to read the configuration",
 	Cause: "Version {version} of the configuration cannot be parsed on this node. The log of had on {node} " +
 		"has the error.",
-	Remedy:      "Upgrade had on {node}, or return to the previous configuration with `hactl config rollback`.",
+	Remedy:      "Upgrade had on {node}.",
 	NotifyAfter: time.Minute, ResolveAfter: recheckTime, OnWitness: true,
 })
 
@@ -174,8 +173,8 @@ var FilesDiffer = incidentKind(Kind{
 		"could get older files there.]][[ {ahead} has newer files than the owner.]]",
 	Remedy: ownFileRemedy + "[[Run `hactl sync {sync_args}` to copy from the owner. ]]" +
 		"[[Run `hactl sync` to copy the owner's files to {sync_to}. ]]" + settingRemedy +
-		"[[To give all members the newer files, run `hactl sync --from {ahead} {ahead_paths}`. ]]" +
-		"[[To give all members the newer files, run `hactl sync --from {sync_from}`. ]][[Copy the changed files from the owner to {copy_to}. ]]" +
+		"[[If users should get the newer files, run `hactl sync --from {ahead} {ahead_paths}`. ]]" +
+		"[[If users should get the newer files, run `hactl sync --from {sync_from}`. ]][[Copy the changed files from the owner to {copy_to}. ]]" +
 		"[[Copy the newer files from {copy_from} to the other members. ]]" +
 		"[[Install the same versions of Java, Tomcat and Apache on {packages} and on the " +
 		"owner. ]][[To load the changed files, run `hactl resource restart {restart} --node {node}`. ]]" +
@@ -185,16 +184,16 @@ var FilesDiffer = incidentKind(Kind{
 
 var OwnerOutdated = incidentKind(Kind{
 	Code: "owner-outdated", EventID: 3152, Severity: Warning, Category: CategoryStandby,
-	Description: "The group has moved to a member that lacks a change of the previous owner, so users may get an older " +
-		"version, setting or certificate. This happens after a failover, a shutdown, a manual stop of the service, or a " +
-		"move with --allow-older. A change from the last minute before a power failure is found only when the previous " +
-		"owner is back. The incident stays open until both members have compared their files again.",
+	Description: "The group has moved to a member that lacks a change of the previous owner, so users may get an older version, " +
+		"setting or certificate. This happens after a failover, a shutdown, a manual stop of the service, or a move with " +
+		"--allow-older. A change from the last minute before a power failure is found only when the previous owner is back. The " +
+		"incident stays open until both members have compared their files again. After a manual stop, the incident is opened only " +
+		"after 5 minutes. To discard the change instead, run `hactl sync --from NODE` with the name of the current owner.",
 	Summary:  "group {group} runs on {node} without changes that {name} has",
 	Resolved: "group {group} no longer runs on {node} without changes that {name} has",
 	Cause:    "The previous owner, {name}, had other versions of {files}[[ and {more} more]] at the last comparison.",
-	Remedy: "When {name} is up, run `hactl sync --from {name}[[ {paths}]]` to give all members its files. To keep the files " +
-		"of {node} instead, run `hactl sync --from {node}[[ {paths}]]`. On Windows, or while {name} is down, repeat the change on " +
-		"{node} manually.",
+	Remedy: "When {name} is up, run `hactl sync --from {name}[[ {paths}]]`, which moves the group and copies the files. On Windows, " +
+		"or while {name} is down, repeat the change on {node} manually.",
 	NotifyAfter: time.Second, ResolveAfter: recheckTime,
 })
 
@@ -295,13 +294,14 @@ var DeploymentFailed = incidentKind(Kind{
 
 var ConnectorFailed = incidentKind(Kind{
 	Code: "connector-failed", EventID: 3330, Severity: Warning, Category: CategoryResource,
-	Description: "Tomcat is running, but its log shows that a connector failed to start. Clients cannot use the port " +
-		"of that connector.",
+	Description: "Tomcat is running, but its log shows that a connector failed to start. Clients cannot use the port of that " +
+		"connector. Tomcat tries the connector again only at its next start. It can only use an address that exists at that time, " +
+		"so do not bind a connector to the virtual IP, unless Tomcat depends on the virtual IP.",
 	Summary:  "Tomcat connector {name} failed to start on {node}",
 	Resolved: "Tomcat connector {name} is no longer reported as failed on {node}",
 	Cause:    "The log of resource {resource} reports a failed connector.[[ Error: {error}.]]",
-	Remedy: "On {node}, check that the port is free, that Tomcat can read the TLS key, and that the <Connector> element " +
-		"in server.xml is correct. Then restart Tomcat. " + virtualIPBindRemedy,
+	Remedy: "On {node}, check that the port is free, that Tomcat can read the TLS key, and that the <Connector> element in " +
+		"server.xml is correct.",
 	NotifyAfter: time.Minute, ResolveAfter: recheckTime, ExpectedInMaintenance: true,
 })
 

@@ -38,6 +38,10 @@ var (
 	NodeRunsOlderFiles = phraseWithRemedy("node-runs-older-files",
 		"resource {resource} has not restarted on {node} since these files changed: "+olderFileList,
 		"Run `hactl resource restart {resource} --node {node}`.")
+	OlderFilesAwaitUpdate = phraseWithRemedy("older-files-await-update", "{details}",
+		"Wait until the update of {node} has finished.")
+	OlderFilesAwaitComparison = phraseWithRemedy("older-files-await-comparison", "{details}",
+		"Wait until the members have compared their files again.")
 	RankHasOlderFiles = phrase("rank-has-older-files",
 		"the node has older files than the owner")
 
@@ -54,12 +58,14 @@ var (
 		"{node} is reading its files for the comparison[[ ({megabytes} MB so far)]]")
 	MoveFilesReadSlowly = phraseWithRemedy("move-files-read-slowly",
 		"{node} has been reading its files for several minutes, so they are not compared yet",
-		"Check the disk of {node}. To move without a comparison, repeat the command with --allow-older.")
+		"Check the disk of {node}. Only if you know that the members have the same files, repeat the command with "+
+			"--allow-older.")
 	MoveFilesOmitted = phrase("move-files-omitted",
 		"not compared between {from} and {node}: {files}")
 	NodeFilesUnknown = phraseWithRemedy("node-files-unknown",
 		"the files of {node} and {from} could not be compared: {error}",
-		"Run `hactl config drift` to try the comparison again. To move without a comparison, repeat the command with --allow-older.")
+		"Run `hactl config drift` to try the comparison again. Only if you know that the members have the same files, repeat "+
+			"the command with --allow-older.")
 	MoveFilesNotCompared = phrase("move-files-not-compared",
 		"cannot check whether {node} has older files than {from}: {error}")
 	// MoveComparisonNeedsUpgrade occurs only in the events that version 2.1 has stored.

@@ -13,7 +13,7 @@ var MoveRolledBack = incidentKind(Kind{
 	Resolved: "the failed move of group {group} to {node} is no longer reported",
 	Cause:    "The service failed, responded with errors or could not be reached after the group had moved.",
 	Remedy:   "Do not patch or reboot {from}. Repair the service or the firewall on {node}, and then repeat the switchover or the drain.",
-	Hints:    "If {node} is still not ready after the repair, or to close this incident, run `hactl group clear-failure {group} --node {node}`.",
+	Hints:    "If {node} is still not ready after the repair, run `hactl group clear-failure {group} --node {node}`.",
 	// The delay lets the outage be recorded first, so that the notification says whether clients are affected.
 	NotifyAfter: time.Second,
 })
@@ -26,8 +26,8 @@ var GroupDownInMaintenance = incidentKind(Kind{
 	Summary:  "group {group} is down[[ on {owner}]], and maintenance mode prevents its recovery",
 	Resolved: "maintenance mode no longer prevents the recovery of group {group}",
 	Cause:    "A service has failed or the owner was lost while maintenance mode is on.",
-	Remedy: "Run `hactl maintenance list`. If the work is finished, turn off maintenance mode with " +
-		"`hactl maintenance off --all`. The cluster then restarts or moves the group.",
+	Remedy: "If nobody is working on the cluster any more, run `hactl maintenance off --all`. The cluster then restarts or moves " +
+		"the group.",
 	NotifyAfter: 90 * time.Second,
 })
 
@@ -51,6 +51,6 @@ var (
 		"group {group} has not yet been verified to work on its new owner")
 	CauseMaintenance = phraseWithRemedy("recovery-suppressed",
 		"the cluster does not restart or move the group while maintenance mode is on: {details}",
-		"Run `hactl maintenance list`. If the work is finished, turn off maintenance mode with "+
-			"`hactl maintenance off --all`. The cluster then restarts or moves the group.")
+		"If nobody is working on the cluster any more, run `hactl maintenance off --all`. The cluster then restarts or moves "+
+			"the group.")
 )

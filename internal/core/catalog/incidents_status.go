@@ -8,25 +8,24 @@ import "time"
 
 var FilterUnavailable = incidentKind(Kind{
 	Code: "nftables-unavailable", EventID: 2000, Severity: Warning, Category: CategorySystem,
-	Description: "The cluster uses the nftables filter to prevent a split brain, but the filter does not work on one " +
-		"member. That member cannot own groups.",
-	Summary:  "node {node} cannot own groups, because its nftables filter does not work",
-	Resolved: "the problem with the nftables filter on node {node} has ended",
-	Cause:    "The cluster requires the nftables filter, but the kernel of {node} does not support it.[[ Error: {error}]]",
-	Remedy: "Load the nf_tables kernel module on {node} and restart had there. Alternatively, set " +
-		"`lease_enforcement = \"auto\"` in cluster.toml and apply the file again.",
+	Description: "The cluster uses the nftables filter to prevent a split brain, but the filter does not work on one member. That " +
+		"member cannot own groups. If the kernel cannot support the filter, set `lease_enforcement = \"auto\"` in cluster.toml.",
+	Summary:     "node {node} cannot own groups, because its nftables filter does not work",
+	Resolved:    "the problem with the nftables filter on node {node} has ended",
+	Cause:       "The cluster requires the nftables filter, but the kernel of {node} does not support it.[[ Error: {error}]]",
+	Remedy:      "Load the nf_tables kernel module on {node} and restart had there.",
 	NotifyAfter: time.Minute, ResolveAfter: time.Minute, ExpectedInMaintenance: true,
 })
 
 var FreezeUnavailable = incidentKind(Kind{
 	Code: "freeze-unavailable", EventID: 2060, Severity: Info, Category: CategorySystem,
-	Description: "A member cannot freeze services. If it owns a group and loses its lease, for example while a switch " +
-		"reboots, it kills the exclusive services and starts them again later. Failover is not affected.",
-	Summary:  "a long network outage would restart {groups} on node {node}, and users would lose their sessions",
-	Resolved: "node {node} no longer has services that it cannot freeze",
-	Cause:    "When its lease expires, {node} must kill services instead of freezing them: {error}.",
-	Remedy: "Failover is not affected. To accept the restart and remove this message, set " +
-		"`freeze_timeout = \"0s\"` for the services in cluster.toml.",
+	Description: "A member cannot freeze services. If it owns a group and loses its lease, for example while a switch reboots, it " +
+		"kills the exclusive services and starts them again later. Failover is not affected. `freeze_timeout = \"0s\"` removes this " +
+		"message, but makes every member kill the services instead of freezing them.",
+	Summary:      "a long network outage would restart {groups} on node {node}, and users would lose their sessions",
+	Resolved:     "node {node} no longer has services that it cannot freeze",
+	Cause:        "When its lease expires, {node} must kill services instead of freezing them: {error}.",
+	Remedy:       "No action is needed. Failover is not affected.",
 	ResolveAfter: 10 * time.Second,
 })
 
@@ -89,17 +88,18 @@ var TwoVoters = incidentKind(Kind{
 
 var StartBlocked = incidentKind(Kind{
 	Code: "start-blocked", EventID: 2006, Severity: Warning, Category: CategoryQuorum, IsLocal: true,
-	Description: "The only voter of a cluster with two members has booted and cannot reach the other member. It waits " +
-		"before it starts groups, because quorum may have been forced on the other member in the meantime, or because " +
-		"this node may have been reverted to a snapshot.",
+	Description: "The only voter of a cluster with two members has booted and cannot reach the other member. It waits before it " +
+		"starts groups, because quorum may have been forced on the other member in the meantime, or because this node may have been " +
+		"reverted to a snapshot. If the other member was reinstalled, stop had there, and join it again after the groups have " +
+		"started. If `hactl status` on the other member shows that the cluster has continued there, run `hactl token --rejoin NODE` " +
+		"there, and rejoin the waiting node.",
 	Summary:  "node {node} is waiting for {partner} before it starts any group",
 	Resolved: "node {node} is no longer waiting to start its groups",
 	Cause: "The cluster may have continued on {partner} while {node} was down. The groups start when {partner} has " +
 		"confirmed the state, or when it has been unreachable for {wait} while the network link is up and no machine " +
 		"uses a virtual IP.",
-	Remedy: "Check the network between the members, and run `hactl status` on {partner}. If had is stopped there, start " +
-		"it. If {partner} was reinstalled, stop had there, and join it again after the groups have started. If the " +
-		"cluster continued on {partner}, run `hactl token --rejoin {node}` there, and rejoin {node}.",
+	Remedy: "Start {partner} and its had service, or repair the network between the members. If the groups still do not start, run " +
+		"`hactl explain start-blocked`.",
 })
 
 var NodeRejected = incidentKind(Kind{

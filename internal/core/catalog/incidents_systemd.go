@@ -16,10 +16,11 @@ var UnitTriggered = incidentKind(Kind{
 	Code: "unit-triggered", EventID: 3314, Severity: Warning, Category: CategorySystem,
 	Description: "A socket, timer or path unit can start a unit that the cluster manages. The service could then " +
 		"run on a node that does not own its group.",
-	Summary:     "unit {name} can be started outside the control of the cluster on {node}",
-	Resolved:    "unit {name} can no longer be triggered on {node}",
-	Cause:       "The unit is triggered by {triggers}.",
-	Remedy:      "Run `systemctl disable --now {triggers}` on {node}.",
+	Summary:  "unit {name} can be started outside the control of the cluster on {node}",
+	Resolved: "unit {name} can no longer be triggered on {node}",
+	Cause:    "The unit is triggered by {triggers}.",
+	Remedy: "While the service is not running on {node}, run `systemctl disable --now {triggers}` there. Stopping a socket unit can " +
+		"also stop its service.",
 	NotifyAfter: setupGrace, ResolveAfter: recheckTime, ExpectedInMaintenance: true,
 })
 
@@ -60,15 +61,15 @@ var UnitIsAlias = incidentKind(Kind{
 
 var ServiceOutsideUnit = incidentKind(Kind{
 	Code: "service-outside-unit", EventID: 3320, Severity: Warning, Category: CategorySystem,
-	Description: "The processes of an exclusive service run outside its systemd unit. The cluster cannot kill them " +
-		"when the lease expires, so the service could run on two nodes (split brain).",
+	Description: "The processes of an exclusive service run outside its systemd unit. The cluster cannot kill them when the lease " +
+		"expires, so the service could run on two nodes (split brain). If it is safe to run two instances, you can set exclusive = " +
+		"false for the resource instead.",
 	Summary:  "the service of unit {name} runs outside that unit on {node}",
 	Resolved: "the service of unit {name} no longer runs outside that unit on {node}",
 	Cause: "[[The unit starts the service with `{launcher}`.]][[The unit seems to have started the service in " +
 		"the login session {session}.]] The cluster cannot kill the service, so it could run on two nodes.",
-	Remedy: "Run the service directly in the unit, and use User= instead of su, runuser or sudo. For Docker or " +
-		"Podman, create the container with --cgroup-parent and set the key cgroup. If it is safe " +
-		"to run two instances, set exclusive = false for resource {resource} instead.",
+	Remedy: "Run the service directly in the unit, and use User= instead of su, runuser or sudo. For Docker or Podman, create the " +
+		"container with --cgroup-parent and set the key cgroup.",
 	NotifyAfter: setupGrace, ResolveAfter: recheckTime,
 })
 

@@ -13,16 +13,14 @@ var (
 		"Check the network between the nodes, and whether several machines were paused or down at the same time.")
 	CauseAgentStopped = phraseWithRemedy("agent-was-stopped",
 		"the had service on {node} was stopped, or the machine was shut down",
-		"Start the machine and the had service. Before planned work, run `hactl maintenance on --node {node}` to "+
-			"avoid this notification.")
+		"Start the machine and the had service.")
 
 	CauseResourceFailed = phraseWithRemedy("resource-has-failed",
 		"resource {resource} failed on {node}[[: {details}]]",
-		"Check the log of the service on {node}. `hactl why {group}` also shows any diagnostics.")
+		"Check the log of the service on {node}.")
 	CauseResourceHung = phraseWithRemedy("resource-is-hung",
 		"resource {resource} is not responding on {node}[[: {details}]]",
-		"The cluster restarts the service if it stays hung for `hung_timeout`. Run `hactl why {group}` to see what "+
-			"the service was doing, and check its log on {node}.")
+		"Check the log of the service on {node}. The cluster restarts the service if it stays hung for `hung_timeout`.")
 	CauseResourceErrors = phraseWithRemedy("resource-returns-errors",
 		"resource {resource} is unhealthy on {node}[[: {details}]]",
 		"Check the log of the service on {node}, its database and recent deployments.")
@@ -36,19 +34,17 @@ var (
 		"To start the resource, run `hactl resource online {group}/{resource}`.")
 	CauseRestartedExternally = phraseWithRemedy("resource-restarted-externally",
 		"resource {resource} was restarted on {node} outside the cluster, for example by an administrator or a package upgrade",
-		"Wait until the service has started. Before planned work, run `hactl maintenance on --group {group} --for 1h` to "+
-			"avoid this alert.")
+		"Wait until the service has started.")
 	CauseRedeployment = phraseWithRemedy("resource-redeploys",
 		"resource {resource} began to redeploy the application {application} on {node}[[: {details}]]",
-		"Wait until the application has started. Then run `hactl sync` to copy the new files to the standby. "+
-			"On Windows, copy them manually.")
+		"Wait until the application has started.")
 	CauseUnhealthyEverywhere = phraseWithRemedy("resource-unhealthy-everywhere",
 		"resource {resource} is unhealthy on both {node} and {other}, so a failover would not help[[: {details}]]",
 		"Check shared dependencies, such as the database, and recent deployments.")
 	CauseProbeNeverPassed = phrase("probe-always-failed", "the probe has failed every time since it was configured[[: {details}]]")
 	CauseSlowStop         = phraseWithRemedy("resource-stops-slowly",
 		"the group cannot move, because resource {resource} has not stopped on {node} after 30 seconds",
-		"Wait for the stop to finish, or kill the service with `hactl switchover {group} --force`.")
+		"Wait. The cluster kills the service if it does not stop in time.")
 	CauseStopNotVerified = phrase("stop-not-verified", "the cluster cannot verify that the resource has stopped[[: {details}]]")
 	CauseNoReadyStandby  = phrase("standbys-not-ready", "no other node can take over now: {details}")
 

@@ -29,7 +29,7 @@ var (
 		"To replace the user, run `hactl user remove {user}` first.")
 	RemovedGroupRunning = phraseWithRemedy("removed-group-running",
 		"group {group} cannot be removed, because it is still running on {owner}",
-		"Run `hactl group offline {group}` first, or put the group back into the file.")
+		"Put the group back into the file. Only if its users no longer need it, run `hactl group offline {group}` first.")
 	RenamedGroupMoving = phraseWithRemedy("renamed-group-moving",
 		"group {group} cannot be renamed while it is moving away from {owner}",
 		"Apply the file again when the move has finished.")

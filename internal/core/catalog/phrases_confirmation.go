@@ -10,7 +10,7 @@ var (
 		"probe {probe} fails on {node}, but not on the owner[[: {error}]]")
 	MoveUnconfirmed = phraseWithRemedy("move-unconfirmed",
 		"group {group} stays on {owner}: {details}",
-		"Check the disk and the services on {to}, and then repeat the switchover. To move the group anyway, add --force.")
+		"Check the disk and the services on {to}, and then repeat the switchover.")
 	WaitConfirmation = phrase("wait-confirmation",
 		"group {group} stays on {owner} until {to} is ready: {details}")
 	RankUnconfirmed = phrase("rank-unconfirmed",

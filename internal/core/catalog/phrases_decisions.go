@@ -95,35 +95,31 @@ var (
 			"{details}")
 	WaitDrainNoTarget = phraseWithRemedy("wait-drain-no-target",
 		"group {group} stays on the drained node {owner}, because {details}",
-		"Resume or repair another node. To take the group offline instead, run `hactl node drain {owner} --force`.")
-	WaitDrainStandby = phraseWithRemedy("wait-drain-standby",
-		"group {group} stays on the drained node {owner} until a standby is ready: {details}",
-		"To move the group without waiting, run `hactl node drain {owner} --force`.")
+		"Resume or repair another node.")
+	WaitDrainStandby = phrase("wait-drain-standby",
+		"group {group} stays on the drained node {owner} until a standby is ready: {details}")
 	WaitStoppingOwner = phrase("wait-stopping-owner",
 		"the agent on {owner} is stopping, but keeps group {group} until a standby is ready: {details}")
 	WaitManualStop = phrase("wait-manual-stop",
 		"group {group} does not move, because no hot standby is ready: {details}")
 	WaitReturnAfterStop = phrase("wait-return-after-stop",
 		"group {group} returns to {to} if the service [[is started there before {until:time}, ]]works and has newer files than on {owner}")
-	WaitMovedManually = phraseWithRemedy("wait-moved-manually",
-		"group {group} does not fail back, because an administrator moved it to {owner}",
-		"To move it back, run `hactl switchover {group} --to {to}`.")
+	WaitMovedManually = phrase("wait-moved-manually",
+		"group {group} does not fail back, because an administrator moved it to {owner}")
 	WaitFailbackWindow = phrase("wait-failback-window",
 		"group {group} will fail back to {to} between {from_hour}:00 and {to_hour}:00")
 	WaitNewSettings = phraseWithRemedy("wait-new-settings",
 		"group {group} keeps its previous settings on {owner} until another node is ready with the new settings: "+
 			"{details}",
-		"If the new settings are wrong, correct the file and apply it again. To restart the group now, with downtime, "+
-			"run `hactl group offline {group}` and then `hactl group online {group}`.")
+		"If the new settings are wrong, correct the file and apply it again.")
 	WaitPinned = phraseWithRemedy("wait-pinned",
 		"group {group} is pinned to {owner} until {until:time}, unless it fails there",
 		"To remove the pin, run `hactl group cancel {group}`.")
 	WaitBlockedStop = phraseWithRemedy("wait-blocked-stop",
 		"group {group} cannot move: {details}",
-		"Stop the remaining processes on {owner} manually, or power off that machine.")
-	WaitSlowStop = phraseWithRemedy("wait-slow-stop",
-		"resource {resource} is still stopping on {owner} and will be killed at {at:time}",
-		"To kill it now, run `hactl switchover {group} --force`.")
+		"Stop the remaining processes on {owner}. Power off that machine only if they cannot be killed.")
+	WaitSlowStop = phrase("wait-slow-stop",
+		"resource {resource} is still stopping on {owner} and will be killed at {at:time}")
 	WaitPreferredOwner = phrase("wait-preferred-owner",
 		"group {group} waits up to {duration} for its preferred owner: {details}")
 	WaitDependency = phrase("wait-dependency",

@@ -10,10 +10,10 @@ var (
 		"Choose another node, or add {node} to `possible_owners` in cluster.toml.")
 	NodeIsPaused = phraseWithRemedy("node-is-paused",
 		"node {node} is paused",
-		"To let {node} run groups again, run `hactl node resume {node}`.")
+		"When the work on {node} is finished, run `hactl node resume {node}`.")
 	NodeIsDrained = phraseWithRemedy("node-is-drained",
 		"node {node} is drained",
-		"To let {node} run groups again, run `hactl node resume {node}`.")
+		"When the work on {node} is finished, run `hactl node resume {node}`.")
 	NodeIsBeingFenced = phraseWithRemedy("node-is-being-fenced",
 		"node {node} is being fenced",
 		"Wait until the fence operation has finished. `hactl events` shows its result.")
@@ -54,8 +54,8 @@ var (
 		"To start it again, run `hactl resource online {resource}`.")
 	NodeMissedMigration = phraseWithRemedy("node-missed-migration",
 		"node {node} has a version from before deployment {number}, which may have migrated the database (--no-rollback)",
-		"Run `hactl sync`, or copy the current version to {node} if the owner is lost. To run the older version with this "+
-			"database anyway, run `hactl switchover {group} --to {node} --allow-older --wait`.")
+		"Run `hactl sync`, or copy the current version to {node} if the owner is lost. Only if you know that the older version "+
+			"can use the migrated database, run `hactl switchover {group} --to {node} --allow-older --wait`.")
 	OlderVersionAllowed = phrase("older-version-allowed",
 		"group {group} may run the older version on {node}, although a deployment may have migrated the database")
 	OwnerHasOlderVersion = phrase("owner-has-older-version",

@@ -32,6 +32,9 @@ var (
 		"the directory {directory} hides {archive}, and is not a complete copy of it ({file} is missing or differs)",
 		"On {node}, remove the directory {directory}, after saving any files that you have changed in it. "+
 			"Tomcat unpacks the WAR file at its next start. If the directory is the right version, remove {archive} on every member instead.")
+	CheckPortTaken = phraseWithRemedy("check-port-taken",
+		"another program, {program} (process {pid}), listens on port {port}",
+		"On {node}, move {program} to another port, or stop it if you do not need it.")
 	CheckTimedOut = phraseWithRemedy("check-timed-out",
 		"the files of the service cannot be checked: {error}",
 		"Check that the service manager, the disks and the network file systems of {node} respond.")

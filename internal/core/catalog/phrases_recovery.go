@@ -30,14 +30,13 @@ var (
 var (
 	WaitFailover = phraseWithRemedy("wait-failover",
 		"if group {group} has not recovered on {owner} by {at:time}, it moves to {to}",
-		"To move the group now, run `hactl switchover {group}`. To prevent the move, run "+
-			"`hactl maintenance on --group {group} --for 1h`.")
+		"Only if you need more time for a repair, run `hactl maintenance on --group {group} --for 1h`.")
 	WaitOwnerRestart = phraseWithRemedy("wait-owner-restart",
 		"if group {group} has not recovered by {at:time}, its service is restarted on {owner}",
-		"To prevent the restart, run `hactl maintenance on --group {group} --for 1h`.")
+		"Only if you need more time for a repair, run `hactl maintenance on --group {group} --for 1h`.")
 	WaitRetry = phraseWithRemedy("wait-retry",
 		"group {group} has failed, and the next attempt to start it is on {to} at {at:time}",
-		"To try on {owner} now, run `hactl group online {group}`.")
+		"After a repair, run `hactl group online {group}`.")
 	WaitSharedCause = phraseWithRemedy("wait-shared-cause",
 		"group {group} is not restarted or moved before {until:time}, because {details}",
 		"Check shared dependencies, such as the database, and recent deployments.")
@@ -47,17 +46,17 @@ var (
 		"resource {resource} is not restarted on {owner}, because it still serves clients")
 	WaitTurnedOff = phraseWithRemedy("wait-turned-off",
 		"group {group} is not restarted or moved automatically, because {key} is set to \"never\"",
-		"Fix the cause. Then run `hactl group online {group}` if the service has stopped, or `hactl switchover {group}`.")
+		"Fix the cause. If the service has stopped, then run `hactl group online {group}`.")
 	WaitRecoverySuppressed = phrase("wait-recovery-suppressed",
 		"group {group} is not restarted or moved while maintenance mode is on for {scope}")
 )
 
 // nextStepHints repeats those notes in an incident, because the reader of an alert does not see the status.
-const nextStepHints = "[[If the group has not recovered by {move_at:time}, it moves to {to}. To prevent the move, run " +
+const nextStepHints = "[[If the group has not recovered by {move_at:time}, it moves to {to}. Only if you need more time for a repair, run " +
 	"`hactl maintenance on --group {group} --for 1h`. ]]" +
-	"[[If the group has not recovered by {restart_at:time}, its service is restarted. To prevent the restart, run " +
+	"[[If the group has not recovered by {restart_at:time}, its service is restarted. Only if you need more time for a repair, run " +
 	"`hactl maintenance on --group {group} --for 1h`. ]]" +
-	"[[The cluster tries again on {to} at {retry_at:time}. To try now, run `hactl group online {group}`. ]]" +
+	"[[The cluster tries again on {to} at {retry_at:time}. After a repair, run `hactl group online {group}`. ]]" +
 	"[[While the cause is outside the owner, the group is not restarted or moved before {wait_until:time}. ]]" +
 	"[[The group is not restarted or moved automatically, because {turned_off} is set to \"never\". ]]"
 

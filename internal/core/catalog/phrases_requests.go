@@ -11,8 +11,7 @@ var (
 			"{node}, which causes a failover.")
 	MoveInProgress = phraseWithRemedy("move-in-progress",
 		"group {group} is already moving away from {owner}[[ ({details})]]",
-		"Wait until the group is online again. To kill the resources that are still stopping, run `hactl switchover "+
-			"{group} --force`.")
+		"Wait until the group is online again.")
 	MoveNoTarget = phraseWithRemedy("move-no-target",
 		"cannot move group {group}: {details}",
 		"Start or repair another possible owner, or resume one with `hactl node resume NODE`.")
@@ -20,7 +19,7 @@ var (
 		"cannot move group {group} to {to}: {details}")
 	MoveTargetNotReady = phraseWithRemedy("move-target-not-ready",
 		"cannot move group {group} to {to} yet: {details}",
-		"Wait until the standby is ready, or repair it. To move the group anyway, add --force.")
+		"Wait until the standby is ready, or repair it.")
 	MoveInMaintenance = phraseWithRemedy("move-in-maintenance",
 		"maintenance mode is on for {scope}",
 		"Turn off maintenance mode first. `hactl maintenance list` shows where it is on.")

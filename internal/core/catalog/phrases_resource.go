@@ -6,7 +6,7 @@ var (
 		"resource {resource} on {node} did not stop gracefully, so it is being killed[[: {details}]]")
 	KillUnconfirmed = phraseWithRemedy("kill-unconfirmed",
 		"resource {resource} on {node} could not be killed and may still be running[[: {details}]]",
-		"Stop its processes on {node} manually, or power off that machine.")
+		"Stop its processes on {node}. Power off that machine only if they cannot be killed.")
 	VIPRemovedEarly = phrase("vip-removed-early",
 		"virtual IP {resource} was removed from {node} before the services that use it had stopped[[: {details}]]")
 	SupervisorActed = phrase("supervisor-acted",
@@ -133,7 +133,7 @@ var (
 
 	StopUnconfirmed = phraseWithRemedy("stop-unconfirmed",
 		"could not be stopped and may still be running: {error}",
-		"Stop the remaining processes manually, or power off the machine.")
+		"Stop the remaining processes. Power off the machine only if they cannot be killed.")
 	ManuallyStopped = phraseWithRemedy("manually-stopped",
 		"stopped manually[[; {obstacle}]]",
 		"To start it again, run `hactl resource online {resource}`[[ or `{command}`]].")

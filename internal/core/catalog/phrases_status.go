@@ -26,8 +26,8 @@ var (
 	QuorumOnlyVoterMissing = phraseWithRemedy("only-voter-unreachable",
 		"node {node} cannot reach {voter}, which is the only voter. If only the network has failed, {voter} is still "+
 			"running its groups",
-		"Check the network. If {voter} has crashed, start it again, or make sure that it is powered off and run "+
-			"`hactl cluster force-quorum` on {survivor}.")
+		"Start {voter}, or repair the network. Only if {voter} is powered off and cannot be started, run `hactl cluster "+
+			"force-quorum` on {survivor}.")
 	QuorumAddressChanged = phraseWithRemedy("node-address-changed",
 		"the address of node {node} has changed. If the addresses of all nodes have changed, the nodes cannot find each other",
 		"On each machine, add its previous address next to the new one until `hactl status -o wide` shows the new "+
@@ -42,14 +42,14 @@ var (
 var (
 	IncidentOpened   = phrase("incident-opened", "{summary}")
 	IncidentAlerted  = phrase("incident-alerted", "this incident has lasted long enough for a notification: {summary}")
-	IncidentResolved = phrase("incident-resolved", "{summary}[[ (downtime: {downtime})]]")
+	IncidentResolved = phrase("incident-resolved", "{summary}[[ (unplanned downtime: {downtime})]]")
 )
 
 // These phrases are notes in the status of a node.
 var (
 	NoteOutOfRotation = phraseWithRemedy("node-out-of-rotation",
 		"node {node} is out of rotation and receives no requests from the load balancers",
-		"To put it back, run `hactl balancer activate {node}`.")
+		"When the work on {node} is finished, run `hactl balancer activate {node}`.")
 	NoteUnsupportedVersion = phraseWithRemedy("unsupported-version",
 		"version {old} on {nodes} must be upgraded to version {next} first, because had {new} does not support it",
 		"Install version {next} on every node, also on those that run {new}. To see the order, run `hactl cluster upgrade-status {next}.0`.")
@@ -72,16 +72,13 @@ var (
 			"failovers may be delayed by a few minutes, unless a hot standby is ready")
 	NoteFailedOnStandby = phraseWithRemedy("failed-on-standby",
 		"group {group} failed on {node} at {at:time} and has not run there since",
-		"To test that node, run `hactl switchover {group} --to {node}`. The group is down while it starts.")
+		"Check the log of the service on {node}.")
 	NoteStandbyUnknown = phrase("standby-unknown", "the state of node {node} is unknown without a leader")
 	NoteMaintenance    = phraseWithRemedy("maintenance-is-on",
 		"maintenance mode is on for {scope}[[ until {until:time}]][[ ({reason})]], which prevents automatic restarts "+
 			"and failover",
-		"To turn it off, run `{command}`.")
-	NoteImpaired      = phrase("resource-impaired", "resource {resource} on {node} is impaired, but still serves clients[[: {detail}]]")
-	NoteTrySwitchover = phraseWithRemedy("standby-may-work",
-		"the standby {node} is ready, and may not have the same problem",
-		"To move the group there, run `hactl switchover {group} --to {node}`.")
+		"When the work is finished, run `{command}`.")
+	NoteImpaired  = phrase("resource-impaired", "resource {resource} on {node} is impaired, but still serves clients[[: {detail}]]")
 	StartProgress = phrase("start-progress",
 		"resource {resource} has been starting on {node} for {duration}[[. The last start took {last}]]")
 	NoteExclusiveTakeover = phrase("takeover-in-progress",

@@ -58,7 +58,7 @@ var (
 	UncheckedClocks   = phrase("unchecked-clocks", "no other node responded, so there is no clock to compare with")
 	UncheckedNoTomcat = phraseWithRemedy("unchecked-no-tomcat",
 		"no running Tomcat was found on this node",
-		"To check a cold standby, move the group to it and run the command again.")
+		"To check a cold standby, run the command again after the next switchover.")
 	UncheckedUnreadable = phrase("unchecked-unreadable", "{base}: cannot read the Tomcat configuration: {error}")
 	UncheckedPorts      = phrase("unchecked-ports",
 		"{base}: the configuration files have no known problems, but Tomcat is stopped or its ports could not be listed")

@@ -49,16 +49,17 @@ var (
 		"Check the mount options on {node} and the export options on the file server.")
 	ShareRestricted = phraseWithRemedy("share-restricted",
 		"the setting {setting} of unit {unit} forbids writing to {directory}",
-		"Run `systemctl edit {unit}` on {node}, and add ReadWritePaths={path} under [Service]. Restart the service if it is running.")
+		"Run `systemctl edit {unit}` on {node}, and add ReadWritePaths={path} under [Service]. A running service gets the setting at its next start.")
 	ShareDenied = phraseWithRemedy("share-denied",
 		"the user {user} cannot write to {directory}",
 		"Give the user {user} write access to the directory, and check that `id {user}` prints the same numbers on all members.")
 	ShareNeedsRestart = phraseWithRemedy("share-needs-restart",
 		"the running unit {unit} has no write access to the share at {directory}",
-		"Run `systemctl restart {unit}` on {node}, so that the service gets the current mounts and unit settings.")
+		"When users can be interrupted, run `systemctl restart {unit}` on {node}, so that the service gets the current mounts "+
+			"and unit settings.")
 	ShareHidesOpenFiles = phraseWithRemedy("share-hides-open-files",
 		"the running unit {unit} still uses local files in {directory}, which it opened for writing before the share was mounted",
-		"The share does not get the changes to these files. Stop the service on {node}, and unmount the share to see them. Then move "+
+		"The share does not get the changes to these files. When users can be interrupted, stop the service on {node}, and unmount the share to see them. Then move "+
 			"those that you need, as described in \"Your application's files\" in the manual.")
 	ShareDiffers = phraseWithRemedy("share-differs",
 		"the directory {directory} is not the same storage as on {peer}, which does not see a test file from {member}",

@@ -42,8 +42,8 @@ var (
 	WitnessLogTooOld = phraseWithRemedy("witness-log-too-old",
 		"node {node} lacks decisions that the witness store has recorded, so it may have been restored from a backup "+
 			"or a snapshot",
-		"Start the other member, from which {node} then catches up. If the other member is permanently lost, run "+
-			"`hactl cluster force-quorum` on {node}.")
+		"Start the other member, from which {node} then catches up. Only if the other member is powered off and cannot be "+
+			"started, run `hactl cluster force-quorum` on {node}.")
 )
 
 // The causes of QuorumLost in a cluster with a witness store.
@@ -54,12 +54,12 @@ var (
 	QuorumWitnessVoteHeld = phraseWithRemedy("witness-vote-held",
 		"node {node} cannot reach {other}, which holds the witness vote. If only the network has failed, {other} is "+
 			"running the groups",
-		"Check the network. If {other} is down, start it again, or make sure that it is powered off and run "+
-			"`hactl cluster force-quorum` on {node}.")
+		"Start {other}, or repair the network. Only if {other} is powered off and cannot be started, run `hactl cluster "+
+			"force-quorum` on {node}.")
 	QuorumWitnessStoreMissing = phraseWithRemedy("witness-store-and-member-unreachable",
 		"node {node} can neither reach {other} nor use the witness store",
-		"Check the network of {node}. Quorum returns when {other} or the witness store is available again. If both "+
-			"are permanently lost, make sure that {other} is powered off and run `hactl cluster force-quorum` on {node}.")
+		"Check the network of {node}, and start {other} or the witness store. Only if {other} is powered off and neither can be "+
+			"started, run `hactl cluster force-quorum` on {node}.")
 )
 
 var (

@@ -88,6 +88,7 @@ type Resource struct {
 	Blocked             catalog.Message // why a stop or a kill could not be confirmed
 	Ineligible          string          // why the resource cannot run on this node at the moment
 	Unmanaged           string          // describes a process of an exclusive service that runs although the resource is stopped
+	PortTaken           catalog.Message // names another program that listens on the port of a stopped exclusive service
 
 	// These fields are set for virtual IPs only.
 	AddressConflict bool      // Ineligible is set because another machine uses the address

@@ -127,6 +127,9 @@ func (p *groupPlanner) reportObstacles(report *cluster.GroupReport, res cluster.
 		report.Ineligible = cluster.Obstacle{Resource: res.Name, Why: catalog.Quote(snap.Ineligible)}
 		report.VIPInUse = snap.AddressConflict
 	}
+	if !snap.PortTaken.IsZero() && p.isStandby() {
+		report.Ineligible, report.VIPInUse = cluster.Obstacle{Resource: res.Name, Why: snap.PortTaken}, false
+	}
 }
 
 // isStoppedByAdmin reports whether an administrator keeps a resource that the group needs offline on this node only.
@@ -143,7 +146,12 @@ func (p *groupPlanner) isStoppedByAdmin(res cluster.ResourcePolicy, snap Resourc
 // isUnmanagedOnStandby reports whether this node is a standby on which an exclusive service runs outside the cluster's
 // control.
 func (p *groupPlanner) isUnmanagedOnStandby(snap Resource) bool {
-	return snap.Unmanaged != "" && p.state.Owner != p.local.Node && p.group.IsPossibleOwner(p.local.Node)
+	return snap.Unmanaged != "" && p.isStandby()
+}
+
+// isStandby reports whether this node may own the group, but does not.
+func (p *groupPlanner) isStandby() bool {
+	return p.state.Owner != p.local.Node && p.group.IsPossibleOwner(p.local.Node)
 }
 
 // needsConflictCheck reports whether the next owner must probe the network before it uses a virtual IP (RFC 5227). That

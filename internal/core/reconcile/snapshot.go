@@ -46,6 +46,7 @@ func (m *Machine) buildSnapshot(now time.Time) Resource {
 		Blocked:         m.killError,
 		Ineligible:      st.Ineligible,
 		Unmanaged:       st.Unmanaged,
+		PortTaken:       st.PortTaken,
 		Proven:          m.probes.proven,
 		Failure:         m.failure.reason,
 		FailedAt:        m.failure.at,

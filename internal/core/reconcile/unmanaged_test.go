@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"hacluster/internal/core/catalog"
 	"hacluster/internal/core/cluster"
 )
 
@@ -25,6 +26,21 @@ func TestUnmanagedInstanceBlocksOnlyAStandby(t *testing.T) {
 		}
 		if report.Holding || len(plan.Actions) > 0 {
 			t.Errorf("%s: treats the instance as its own: %+v", node, plan)
+		}
+	}
+}
+
+func TestProgramOnThePortOnlyKeepsAStandbyFromTakingOver(t *testing.T) {
+	var service cluster.ResourcePolicy
+	service.Name, service.RunOn, service.Exclusive = "job", cluster.RunOnOwner, true
+	policy := cluster.Policy{Groups: []cluster.GroupPolicy{{Name: "g", Resources: []cluster.ResourcePolicy{service}}}}
+	state := cluster.State{Groups: map[string]cluster.GroupState{"g": {Owner: "owner", Phase: cluster.PhaseOwned, Epoch: 3}}}
+	found := map[string]map[string]Resource{"g": {"job": {State: cluster.StateOffline, PortTaken: catalog.New(catalog.CheckPortTaken)}}}
+
+	for node, want := range map[string]bool{"owner": false, "standby": true} {
+		report := PlanGroups(policy, state, Local{Node: node, Resources: found}, time.Unix(1, 0)).Report.Groups["g"]
+		if report.HasLocalObstacle() != want || !report.Blocked.IsZero() {
+			t.Errorf("%s reports %+v", node, report)
 		}
 	}
 }

@@ -247,6 +247,9 @@ func (ins *inspector) needsReportOf(in incident.Incident) bool {
 func (ins *inspector) addReported(conditions []incident.Condition) {
 	for _, c := range conditions {
 		c.Subject.Name = catalog.ValidText(c.Subject.Name)
+		if ins.active(c.Key()) == nil && ins.isExpectedDifference(c) {
+			continue
+		}
 		f := incident.Finding{Condition: c, MayFluctuate: true}
 		f.Muted = c.Code == catalog.DiskFailing && ins.snap.View.Nodes[c.Subject.Node].Report.SentDiskAlert
 		if c.Kind().Severity != catalog.Critical {

@@ -17,8 +17,10 @@ const (
 	catchUpTime = 5 * time.Second
 	// slowStopAlertDelay is how long a switchover may wait for a service to stop before that counts as an outage.
 	slowStopAlertDelay = 30 * time.Second
-	// configSuspicionPeriod is how long after a configuration change an outage is blamed on that change.
-	configSuspicionPeriod = 10 * time.Minute
+	// configEffectTime is how soon after a configuration change a group must have become unavailable for the change to be blamed.
+	configEffectTime = 15 * time.Second
+	// reprobeTime is how long the probes of a restarted agent may take to confirm that an outage continues.
+	reprobeTime = time.Minute
 	// An outage is recorded without the check of the dependencies if that check is not requested within
 	// dependencyRequestWait of the first symptom, or has no result within dependencyResultWait.
 	dependencyRequestWait, dependencyResultWait = 30 * time.Second, 3 * time.Second
@@ -42,7 +44,7 @@ func (ins *inspector) inspectOutage(g *cluster.GroupPolicy, gs cluster.GroupStat
 	ended, ongoing := ins.unrecordedOutages(g, gs)
 	current, isDown := ins.currentDowntime(g, gs, a, ongoing)
 	ins.recordPlannedOutage(g, gs, a, current, isDown)
-	if !isDown && a.Availability == cluster.Unknown {
+	if !isDown && (a.Availability == cluster.Unknown || ins.awaitsProbesOfNewAgent(g, gs)) {
 		ins.keep(key)
 		ins.keep(groupKey(catalog.GroupDownInMaintenance, g.Name))
 		return
@@ -91,6 +93,22 @@ func (ins *inspector) inspectOutage(g *cluster.GroupPolicy, gs cluster.GroupStat
 		f.CoveredBy = []incident.Key{resourceKey(catalog.ResourceBlocked, g.Name, blocked.Resource, gs.Owner)}
 	}
 	ins.add(ins.withNextStep(f))
+}
+
+// awaitsProbesOfNewAgent reports whether an outage only seems to have ended, because the owner's agent has restarted. That
+// agent has no record of the outage, and its probes need several checks to find the service unhealthy again.
+func (ins *inspector) awaitsProbesOfNewAgent(g *cluster.GroupPolicy, gs cluster.GroupState) bool {
+	in, report := ins.active(groupKey(catalog.GroupDown, g.Name)), ins.snap.Report(gs.Owner, g.Name)
+	if in == nil || gs.Offline || in.Args["owner"] != gs.Owner || len(report.Outages) > 0 {
+		return false
+	}
+
+	isUnconfirmed := slices.ContainsFunc(g.Resources, func(res cluster.ResourcePolicy) bool {
+		r := report.Resources[res.Name]
+		return r.State == cluster.StateOnline && !g.IsOptional(res) && (r.Health == cluster.HealthUnknown || len(r.SuspectProbes) > 0)
+	})
+	type reprobeTimer struct{ group string }
+	return isUnconfirmed && !ins.hasPassed(ins.snap.ObservedSince(reprobeTimer{g.Name}), reprobeTime)
 }
 
 // awaitsDependencyCheck reports whether the owner is about to find out if its service fails because of a dependency. The
@@ -395,13 +413,25 @@ func (ins *inspector) outageArgs(g *cluster.GroupPolicy, gs cluster.GroupState, 
 	if in := ins.open[f.Key()]; in != nil {
 		began = in.Since
 	}
+
+	// A rollback restarts the service again, so it is advised only if the group has not worked since the change. The start
+	// with the new settings counts as planned until it fails.
+	for _, o := range slices.Backward(gs.History.Outages) {
+		if o.Planned && o.From.Before(began) && began.Sub(o.To) <= time.Second {
+			began = o.From
+		}
+	}
+	if planned := gs.History.Planned; planned != nil {
+		began = earliest(began, planned.From)
+	}
 	var configChanged time.Time
 	sinceChange := began.Sub(ins.snap.State.ConfigAt)
 	unrelated := []catalog.Code{catalog.CauseStoppedManually, catalog.CauseRestartedExternally, catalog.CauseLeaseExpired,
 		catalog.CauseOwnerLost, catalog.CauseOwnerRestarted, catalog.DependencyDown, catalog.DependencyReturned,
 		catalog.CauseRedeployment}
-	hasFailed := a.Resource != "" && !slices.Contains(unrelated, f.Cause.Code)
-	if gs.Reconfigured && hasFailed && 0 <= sinceChange && sinceChange < configSuspicionPeriod {
+	hasWorked := ins.snap.Report(a.Node, g.Name).Resources[a.Resource].HasWorked
+	hasFailed := a.Resource != "" && !hasWorked && !slices.Contains(unrelated, f.Cause.Code)
+	if gs.Reconfigured && hasFailed && 0 <= sinceChange && sinceChange < configEffectTime {
 		configChanged = ins.snap.State.ConfigAt
 	}
 	return catalog.NewArgs("owner", downOn, "maintenance", maintenance, "config_changed", configChanged)

@@ -117,3 +117,21 @@ func (ins *inspector) isRebootingAsPlanned(node string) bool {
 	isWitness := ins.snap.State.Nodes[node].Role == cluster.RoleWitness
 	return isWitness && ins.snap.HasAnnouncedShutdown(node) && !ins.hasPassed(lastContact(ins.snap, node), absenceAlertDelay)
 }
+
+// manualUpdateTime is how long an administrator may take to stop the service, copy files and start it on each member in turn.
+const manualUpdateTime = 5 * time.Minute
+
+// isExpectedDifference reports whether a condition only says that work in progress has not reached all members yet. Its
+// remedy would copy files in the middle of that work.
+func (ins *inspector) isExpectedDifference(c incident.Condition) bool {
+	if c.Code != catalog.FilesDiffer && c.Code != catalog.OwnerOutdated {
+		return false
+	}
+
+	gs := ins.snap.State.Groups[c.Subject.Group]
+	if c.Code == catalog.OwnerOutdated {
+		return gs.Trigger == cluster.TriggerManualStop && !ins.hasPassed(gs.Since, manualUpdateTime)
+	}
+	isUpdating := ins.snap.AwaitsUpdate(c.Subject.Node) || ins.snap.AwaitsUpdate(gs.Owner)
+	return isUpdating && !ins.hasPassed(ins.snap.ObservedSince(c.Key()), maxPlannedAbsence)
+}

@@ -146,6 +146,30 @@ func (s *Snapshot) olderFiles(group, from, to string) catalog.Message {
 	return s.checkFiles(group, from, to, 0, false, false).Older
 }
 
+// describeOlderStandby is olderFiles for the status. It names no repair while the difference may go away by itself. A member
+// compares its files again at the end of its turn, and the previous result is outdated until then.
+func (s *Snapshot) describeOlderStandby(group, node string) catalog.Message {
+	gs := s.State.Groups[group]
+	older := s.olderFiles(group, gs.Owner, node)
+	switch {
+	case s.AwaitsUpdate(node):
+		return catalog.New(catalog.OlderFilesAwaitUpdate, "node", node).With(older)
+	case s.Report(node, group).Files.Peers[gs.Owner].Request < gs.ConfirmationRequest.Number:
+		return catalog.New(catalog.OlderFilesAwaitComparison).With(older)
+	}
+	return older
+}
+
+// AwaitsUpdate reports whether a patch, a deployment or a rolling run is changing a node, or is about to.
+func (s *Snapshot) AwaitsUpdate(node string) bool {
+	if run := s.State.Rolling; run.Current() != nil {
+		if i := slices.IndexFunc(run.Turns, func(t cluster.RollingTurn) bool { return t.Node == node }); i >= 0 {
+			return !run.Turns[i].IsFinished()
+		}
+	}
+	return s.patchReport(node).IsWaiting()
+}
+
 // needsFileCheck reports whether L6 applies to a planned move of a group. It does not if the owner has failed, or if the
 // owner makes no difference to clients. It does while an administrator has stopped the service, perhaps to change files.
 func (s *Snapshot) needsFileCheck(g *cluster.GroupPolicy) bool {

@@ -594,3 +594,38 @@ func TestRemedyOnWindowsNamesFilesToCopy(t *testing.T) {
 		}
 	})
 }
+
+func TestStatusAdvisesNoSyncWhileTheStandbyIsUpdated(t *testing.T) {
+	w := newComparingCluster(t, hotJobPair)
+	w.nodes["n2"].files.actual["n1"] = cluster.FileComparison{Behind: []string{"server.xml"}}
+	w.mustApply(cluster.Proposal{Command: cluster.RequestConfirmation{Group: "job"}})
+	w.play("run 1s")
+
+	for name, c := range map[string]struct {
+		work func(*cluster.State, *cluster.Report)
+		want bool
+	}{
+		"no work":             {func(*cluster.State, *cluster.Report) {}, true},
+		"a patch that queues": {func(_ *cluster.State, r *cluster.Report) { r.Patch.ID = "id" }, false},
+		"a later turn": {func(s *cluster.State, _ *cluster.Report) {
+			s.Rolling = &cluster.RollingRun{Turns: []cluster.RollingTurn{{Node: "n1"}, {Node: "n2"}}}
+		}, false},
+		"a finished turn": {func(s *cluster.State, _ *cluster.Report) {
+			s.Rolling = &cluster.RollingRun{Turns: []cluster.RollingTurn{{Node: "n2", Step: cluster.RollingDone}, {Node: "n1"}}}
+		}, true},
+		"the comparison at the end of the turn": {func(s *cluster.State, _ *cluster.Report) {
+			*s, _ = s.Apply(cluster.Proposal{Command: cluster.RequestConfirmation{Group: "job"}})
+		}, false},
+	} {
+		state, view := w.state, w.view()
+		view.Nodes = maps.Clone(view.Nodes)
+		standby := view.Nodes["n2"]
+		c.work(&state, &standby.Report)
+		view.Nodes["n2"] = standby
+
+		older := Standbys(w.policy, state, view, w.clock())["job"][0].OlderFiles
+		if older.IsZero() || strings.Contains(older.Explain(nil), "hactl sync") != c.want {
+			t.Errorf("%s: the status says %q", name, older.Explain(nil))
+		}
+	}
+}

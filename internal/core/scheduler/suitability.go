@@ -105,7 +105,7 @@ func (pl *placer) rateCandidate(g *cluster.GroupPolicy, c *candidate) Suitabilit
 	unreachable := snap.unreachableStandbyReason(g, node)
 	s := Suitability{Node: node, hot: snap.assessHotServices(g, node), isUnreachable: !unreachable.IsZero(), rank: pl.rankCandidate(c, g)}
 	if s.hasOlderFiles {
-		s.OlderFiles = snap.olderFiles(g.Name, gs.Owner, node)
+		s.OlderFiles = snap.describeOlderStandby(g.Name, node)
 	}
 
 	s.Why = pl.currentObstacle(c, g)

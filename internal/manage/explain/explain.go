@@ -128,15 +128,6 @@ func (x explainer) notes() (notes []string) {
 	if isTakingOver && isWaiting && x.g.Move != nil && !x.g.Move.Done {
 		messages = append(messages, catalog.New(catalog.NoteExclusiveTakeover, "node", x.g.Owner))
 	}
-	// A service that responds with errors may have a broken new version, which the standby does not have.
-	outage, _ := x.groupIncident(catalog.GroupDown)
-	_, isCauseShared := x.g.FindNote(catalog.WaitSharedCause)
-	wasTried := x.g.Why.Cause == cluster.CauseFailing && x.g.Since.After(outage.Start)
-	isWorthTrying := x.g.HasReadyStandby() && x.st.Rolling == nil && !isCauseShared && !wasTried
-	if outage.CauseCode == catalog.CauseResourceErrors && isWorthTrying && !x.g.Why.Everywhere {
-		best := x.g.Standbys[slices.IndexFunc(x.g.Standbys, func(s api.StandbyStatus) bool { return s.Ready })]
-		messages = append(messages, catalog.New(catalog.NoteTrySwitchover, "group", x.g.Name, "node", best.Node))
-	}
 	for _, m := range messages {
 		notes = append(notes, m.Explain(x.formatTime))
 	}

@@ -137,7 +137,7 @@ func TestNotes(t *testing.T) {
 		"a takeover is in progress": {func(h *history) {
 			h.g.Availability, h.g.Why.Rule, h.g.Move.Done = cluster.Starting, cluster.RuleNodeLost, false
 		}, "kill_timeout"},
-		"the service responds with errors": {outage(catalog.New(catalog.CauseResourceErrors)), "`hactl switchover web --to a`"},
+		"the service responds with errors": {outage(catalog.New(catalog.CauseResourceErrors)), ""},
 		"the service only has to start":    {outage(catalog.New(catalog.CauseResourceRestarting)), ""},
 	} {
 		h := afterFailover(t)

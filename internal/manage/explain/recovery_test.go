@@ -89,3 +89,16 @@ func TestOutageStatesCauseAndNextStep(t *testing.T) {
 		})
 	}
 }
+
+// A cold standby probably has the same fault, such as a wrong database password, and the move would end all logins.
+func TestErrorsAloneAreNoReasonForASwitchover(t *testing.T) {
+	alert, notes := runUntilAlert(t, 5*time.Minute, nil)
+	g := api.GroupStatus{Name: "web", Owner: "n1", Availability: cluster.Down, Notes: notes,
+		Standbys: []api.StandbyStatus{{Node: "n2", Ready: true}}}
+	for _, incidents := range [][]incident.Description{nil, {alert}} {
+		why := Group(api.Status{Incidents: incidents}, nil, g, nil)
+		if advice := alert.Remedy + strings.Join(why.Notes, " "); strings.Contains(advice, "hactl switchover") {
+			t.Errorf("the advice is: %s", advice)
+		}
+	}
+}

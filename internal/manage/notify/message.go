@@ -308,6 +308,9 @@ func (m Message) withText() Message {
 			line("Downtime", timefmt.Duration(m.Downtime))
 		}
 		line("Incident", fmt.Sprintf("%s (%s)", m.Code, m.Severity))
+		if m.Subject.Group != "" {
+			line("Diagnostics", "hactl why "+m.Subject.Group)
+		}
 		line("More information", "hactl explain "+string(m.Code))
 	}
 	m.Text = body.String()
