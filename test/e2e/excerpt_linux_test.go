@@ -47,6 +47,21 @@ func TestWhyShowsLogFilesOfTomcatAndApache(t *testing.T) {
 	s.waitExcerpt("tomcat2", "Invalid command 'NoSuchDirective'")
 }
 
+func TestWhyShowsCatalinaOutAfterExit(t *testing.T) {
+	s := newShopSite(t, shopOptions{Layout: layoutUpstream})
+	const logs = "/opt/tomcat/latest/logs"
+	for _, node := range members {
+		s.run(node, "echo JAVA_OPTS=-XX:+UseConcMarkSweepGC >>/opt/tomcat/latest/bin/setenv.sh")
+	}
+	// A compromised Tomcat must not make root read a file for it.
+	s.run("tomcat1", "echo only-for-root >/root/private && ln -s /root/private "+logs+"/z.log && touch -h -d tomorrow "+logs+"/z.log")
+	s.run("tomcat1", "systemctl kill --signal=KILL tomcat")
+	out := s.waitExcerpt("tomcat2", "Unrecognized VM option 'UseConcMarkSweepGC'", "on tomcat2 ("+logs+"/catalina.out)")
+	if strings.Contains(out, "only-for-root") {
+		t.Error("a link was followed as root")
+	}
+}
+
 // waitExcerpt returns the output of `hactl why` as soon as it has all texts. The first text must appear only once.
 func (s *shopSite) waitExcerpt(node string, texts ...string) (out string) {
 	s.t.Helper()

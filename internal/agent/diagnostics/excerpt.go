@@ -29,6 +29,8 @@ import (
 const (
 	maxExcerptLines = 20
 	maxLineBytes    = 400
+
+	tomcatService = "Tomcat" // api.Excerpt.Service
 )
 
 // Excerpts keeps what each service of this node has said about its latest failure. A service may be compromised, and its
@@ -86,7 +88,6 @@ func (x *Excerpts) SaveExcerpt(ctx context.Context, s resources.Spec, pid int, f
 		return
 	}
 
-	// The log comes first, because the service may be about to be restarted.
 	log, source := readLatestLog(ctx, s, pid)
 	mask := x.newMask(s)
 	x.save(s, api.ExcerptLog, at, mask(source), lastLines(log, mask))
@@ -101,7 +102,7 @@ func (x *Excerpts) SaveExcerpt(ctx context.Context, s resources.Spec, pid int, f
 func (x *Excerpts) save(s resources.Spec, kind api.ExcerptKind, at time.Time, source string, lines []string) {
 	service := s.Name
 	if s.Kind == resources.KindTomcat {
-		service = "Tomcat"
+		service = tomcatService
 	}
 
 	x.mu.Lock()
@@ -124,15 +125,17 @@ func (x *Excerpts) list(group string) (found []agedExcerpt) {
 	return found
 }
 
+var hostPattern = regexp.MustCompile(`^[a-z0-9-]+(\.[a-z0-9-]+)+(:\d+)?$`)
+
 // newMask returns a function that hides the secrets of a resource and of the cluster's configuration, and anything that
 // looks like a password, a key or a session ID.
 func (x *Excerpts) newMask(s resources.Spec) func(string) string {
 	_, values := config.Redact(x.configText())
+	// The configuration also counts the Host header of a probe as a secret, but a log is useless without host names.
+	values = slices.DeleteFunc(values, func(v string) bool { return len(v) < secret.MinRedactLength || hostPattern.MatchString(v) })
 	known := map[string]string{}
 	for i, value := range values {
-		if len(value) >= secret.MinRedactLength {
-			known["secret"+strconv.Itoa(i+1)] = value
-		}
+		known["secret"+strconv.Itoa(i+1)] = value
 	}
 	return func(text string) string {
 		text = driver.MaskSecrets(secret.RedactKnown(text, known), s)
@@ -140,39 +143,49 @@ func (x *Excerpts) newMask(s resources.Spec) func(string) string {
 	}
 }
 
-// messageLogPattern matches the names of logs with messages. Services also keep statistics in their log directories.
 var (
-	messageLogPattern = regexp.MustCompile(`[._](log|out)$`)
-	gcLogPattern      = regexp.MustCompile(`(?i)(^|[^a-z])gc([^a-z]|$)`)
+	logNamePattern    = regexp.MustCompile(`[._](log|out)$`)
+	statisticsPattern = regexp.MustCompile(`(?i)access|(^|[^a-z])gc([^a-z]|$)`)
 )
 
-// readLatestLog returns the end of the log to which a service has written last, and the command or file that shows that
-// log. Only a running service has open log files.
-func readLatestLog(ctx context.Context, s resources.Spec, pid int) (log, source string) {
-	since := time.Now().Add(-maxLogAge)
-	if pid != 0 && isAlive(pid) {
-		files := openLogs(serviceProcesses(ctx, s, pid), configuredUser(ctx, s))
-		defer files.close()
-		for _, f := range files {
-			name := filepath.Base(f.name)
-			if !messageLogPattern.MatchString(name) || gcLogPattern.MatchString(name) || f.changed.Before(since) {
-				continue
-			}
-			if log = proc.DropPartialLine(f.tail(), logBytes); log != "" {
-				// Debian's Tomcat writes the same messages to a file and to the journal, which is the familiar place.
-				if driver.LogTail(ctx, s, f.changed.Add(-time.Second)) == "" {
-					return log, f.name
-				}
-				break
-			}
-		}
-	}
+// isMessageLog reports whether a file is named like a log, other than that of the requests or the garbage collector.
+func isMessageLog(file string) bool {
+	return logNamePattern.MatchString(file) && !statisticsPattern.MatchString(filepath.Base(file))
+}
 
-	source = driver.LogFile(s)
+// readLatestLog returns the end of the log to which a service has written last, and the command or file that shows that
+// log.
+func readLatestLog(ctx context.Context, s resources.Spec, pid int) (log, source string) {
+	// The output comes first, because a restart replaces the latest run of a unit.
+	since := time.Now().Add(-maxLogAge)
+	log, source = driver.LogTail(ctx, s, since), driver.LogFile(s)
 	if s.Unit != "" {
 		source = text.LogCommand(s.Unit)
 	}
-	return driver.LogTail(ctx, s, since), source
+
+	var files logFiles
+	if pid != 0 && isAlive(pid) {
+		files = openLogs(serviceProcesses(ctx, s, pid), configuredUser(ctx, s))
+	} else if s.CatalinaBase != "" {
+		files = openLatestLog(filepath.Join(s.CatalinaBase, "logs"), configuredUser(ctx, s))
+	}
+	defer files.close()
+
+	for _, f := range files {
+		tail := proc.DropPartialLine(f.tail(), logBytes)
+		if !isMessageLog(f.name) || f.changed.Before(since) || tail == "" {
+			continue
+		}
+
+		// This is the last line of startup.sh, which sends all output of Java to catalina.out.
+		isRedirected := strings.HasSuffix(log, "Tomcat started.\n")
+		// Debian's Tomcat writes the same messages to a file and to the journal, which also has the errors of Java itself.
+		if log == "" || isRedirected || driver.LogTail(ctx, s, f.changed.Add(-time.Second)) == "" {
+			return tail, f.name
+		}
+		break
+	}
+	return log, source
 }
 
 var (
@@ -273,8 +286,15 @@ var numberPattern = regexp.MustCompile(`\d+`)
 // mergeExcerpts puts the error pages first, and combines the excerpts whose ends differ only in numbers, such as times
 // and process IDs.
 func mergeExcerpts(all []api.Excerpt) []api.Excerpt {
+	rank := func(x api.Excerpt) int { // A web server usually fails because of the Tomcat behind it.
+		if x.Service == tomcatService {
+			return 0
+		}
+		return 1
+	}
 	slices.SortFunc(all, func(a, b api.Excerpt) int {
-		return cmp.Or(cmp.Compare(b.Kind, a.Kind), cmp.Compare(a.Nodes[0], b.Nodes[0]), cmp.Compare(a.Resource, b.Resource))
+		return cmp.Or(cmp.Compare(b.Kind, a.Kind), cmp.Compare(rank(a), rank(b)), cmp.Compare(a.Nodes[0], b.Nodes[0]),
+			cmp.Compare(a.Resource, b.Resource))
 	})
 
 	merged := []api.Excerpt{}

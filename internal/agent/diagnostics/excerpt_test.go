@@ -32,7 +32,8 @@ func tomcatPage(message string) string {
 // failWith returns the excerpts of a group that is down, after its service has written a log and failed a probe.
 func failWith(t *testing.T, log string, failed health.Result) map[api.ExcerptKind]string {
 	t.Helper()
-	const configText = "name = \"c\"\n[[notify]]\nname = \"ops\"\ntype = \"webhook\"\nurl = \"https://ops:h00k-w0rd@example.org/\"\n"
+	const configText = "name = \"c\"\n[[notify]]\nname = \"ops\"\ntype = \"webhook\"\nurl = \"https://ops:h00k-w0rd@example.org/\"\n" +
+		"[[group]]\n[[group.resource]]\n[[group.resource.probe]]\ntype = \"http\"\nheader = { Host = \"app.example\" }\n"
 	spec := resources.Spec{Kind: resources.KindProcess, Group: "web", Name: "app", StateDir: t.TempDir(),
 		ProbeSecrets: map[string]string{"key": "k3y-of-probe"}}
 	if err := os.WriteFile(driver.LogFile(spec), []byte(log), 0o600); err != nil {
@@ -75,6 +76,7 @@ func TestExcerptOfLog(t *testing.T) {
 		"a secret of a probe":   {"got k3y-of-probe", "got $key"},
 		"a secret with a color": {"got k3y-\x1b[1mof-\u200bprobe", "got $key"},
 		"a secret of a webhook": {"got h00k-w0rd", "got $secret"},
+		"the host of a probe":   {"unknown host app.example", "unknown host app.example"},
 		"labeled passwords":     {"password=abc jdbc:mysql://shop:abc@db", "password=(hidden) jdbc:mysql://shop:(hidden)@db"},
 		"a session ID":          {"session 0123456789ABCDEF0123 expired", "session (hidden) expired"},
 		"a key":                 {"-----BEGIN KEY-----\n" + strings.Repeat("aB", 32), "-----BEGIN KEY-----\n(hidden)"},

@@ -3,6 +3,7 @@ package diagnostics
 import (
 	"context"
 	"fmt"
+	"io/fs"
 	"math"
 	"net/netip"
 	"os"
@@ -181,6 +182,28 @@ func openLog(pid int, user, name string) (logFile, error) {
 	}
 	f, err := files.Open(name)
 	return logFile{name: name, file: f, changed: info.ModTime()}, err
+}
+
+// openLatestLog opens the log that has changed last in the directory of a service that has exited. The service can put a
+// link there, so the file is opened as its user, and never as root.
+func openLatestLog(dir, user string) logFiles {
+	files := servicefs.ForUser(servicefs.User{Name: user})
+	if files.UID() == 0 {
+		return nil
+	}
+	entries, _ := files.ReadDir(dir)
+	entries = slices.DeleteFunc(entries, func(e fs.FileInfo) bool { return !isMessageLog(e.Name()) || e.Size() == 0 })
+	if len(entries) == 0 {
+		return nil
+	}
+
+	latest := slices.MaxFunc(entries, func(a, b fs.FileInfo) int { return a.ModTime().Compare(b.ModTime()) })
+	name := filepath.Join(dir, latest.Name())
+	f, err := files.Open(name)
+	if err != nil {
+		return nil
+	}
+	return logFiles{{name: name, file: f, changed: latest.ModTime()}}
 }
 
 // writableLogName returns the target of a link in /proc/PID/fd, and whether it is open for writing and looks like a log

@@ -21,6 +21,8 @@ func (c *collection) addKernelSections([]int) processFacts { return processFacts
 
 func openLogs([]int, string) logFiles { return nil }
 
+func openLatestLog(string, string) logFiles { return nil }
+
 func unitLog(context.Context, string, int) string { return "" }
 
 // serviceProcesses returns the main process, followed by its descendants.
