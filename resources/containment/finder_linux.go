@@ -174,7 +174,13 @@ func (f *finder) mayBeService(ctx context.Context, outsiders []outsider) bool {
 	case spec.IsScripted(), slices.ContainsFunc(outsiders, func(o outsider) bool { return o.inPIDFile }):
 		return true
 	case spec.Kind == resources.KindTomcat && spec.Cgroup == "": // The port of a container may belong to docker-proxy.
-		return slices.ContainsFunc(outsiders, func(o outsider) bool { return slices.Contains(proc.CommandLine(o.PID), tomcatMainClass) })
+		if slices.ContainsFunc(outsiders, func(o outsider) bool { return slices.Contains(proc.CommandLine(o.PID), tomcatMainClass) }) {
+			return true
+		}
+		// An executable jar embeds Tomcat, and has its own main class.
+		if !slices.ContainsFunc(outsiders, func(o outsider) bool { return o.name == "java" }) {
+			return false
+		}
 	}
 	return f.service.portProbesPass(ctx)
 }

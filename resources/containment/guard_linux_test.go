@@ -49,7 +49,7 @@ func startListener(t *testing.T, host string) (cmd *exec.Cmd, port int) {
 	return startListenerAs(t, host, "sleep")
 }
 
-// startListenerAs also sets the first word of the command line.
+// startListenerAs also sets the name of the process and the first word of its command line.
 func startListenerAs(t *testing.T, host, command string) (cmd *exec.Cmd, port int) {
 	t.Helper()
 	l, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.ParseIP(host)})
@@ -58,7 +58,11 @@ func startListenerAs(t *testing.T, host, command string) (cmd *exec.Cmd, port in
 	socket, err := l.File()
 	must(t, err)
 	defer socket.Close()
-	cmd = exec.Command("sleep", "600")
+	sleep, err := exec.LookPath("sleep")
+	must(t, err)
+	program := filepath.Join(t.TempDir(), command)
+	must(t, os.Symlink(sleep, program))
+	cmd = exec.Command(program, "600")
 	cmd.Args[0], cmd.ExtraFiles = command, []*os.File{socket}
 	must(t, cmd.Start())
 	t.Cleanup(func() { _, _ = cmd.Process.Kill(), cmd.Wait() })
@@ -145,6 +149,7 @@ func TestAnotherProgramIsNotMistakenForTheService(t *testing.T) {
 	}{
 		"a Tomcat that does not respond yet":         {resources.KindTomcat, health.KindAJP, tomcatMainClass, true},
 		"another program that passes Tomcat's probe": {resources.KindTomcat, health.KindTCP, "sleep", false},
+		"an executable jar":                          {resources.KindTomcat, health.KindTCP, "java", true},
 		"a program that passes the probes":           {resources.KindSystemd, health.KindTCP, "sleep", true},
 		"a program that fails the probes":            {resources.KindSystemd, health.KindAJP, "sleep", false},
 	} {
