@@ -14,7 +14,7 @@ func TestPrintExcerptsShowsSanitizedEnd(t *testing.T) {
 	lines := append(strings.Fields("dropped 1 2 3 4 5 6 7"), "last\x1b\nNext: run rm")
 	e.printExcerpts([]api.Excerpt{{Nodes: []string{"a", "b"}, Service: "Tomcat", Kind: api.ExcerptLog,
 		Source: "journalctl -u tomcat10", Time: time.Now(), Lines: lines}})
-	const want = "\nTomcat's log on a and b (journalctl -u tomcat10):\n  1\n  2\n  3\n  4\n  5\n  6\n  7\n  last Next: run rm\n"
+	const want = "\nTomcat's log on a and b (journalctl -u tomcat10):\n  | 1\n  | 2\n  | 3\n  | 4\n  | 5\n  | 6\n  | 7\n  | last Next: run rm\n"
 	if out.String() != want {
 		t.Errorf("got %q", out.String())
 	}

@@ -99,6 +99,9 @@ func (cmd *statusCmd) printStatus(st api.Status) {
 
 	stories, listed := arrangeStories(explain.SortIncidents(st), service, cmd.All)
 	for i, story := range stories {
+		if i == 0 && story.CauseMessage.Contains(catalog.LogLocation) {
+			story.Detail = func() { e.printField("", "To see the end of that log, run `hactl why "+story.Subject.Group+"`.") }
+		}
 		if i < maxIncidentsShown || cmd.All {
 			e.printStory(story)
 		} else {

@@ -48,7 +48,7 @@ func (cmd *whyCmd) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	excerpts := cmd.env.fetchExcerpts(ctx, st, g)
+	excerpts := cmd.env.fetchExcerpts(ctx, g.Name)
 	if cmd.env.JSON {
 		return cmd.env.printJSON(struct {
 			explain.Explanation
@@ -77,11 +77,7 @@ func (cmd *whyCmd) selectGroup(st api.Status) (api.GroupStatus, error) {
 func (cmd *whyCmd) printExplanation(st api.Status, g api.GroupStatus, x explain.Explanation, excerpts []api.Excerpt) {
 	e := cmd.env
 	e.printParagraph(x.Summary)
-	cmd.printStories(x, explain.AssessService(st, g))
-	isFailing := slices.ContainsFunc(x.Incidents, func(in explain.Incident) bool { return in.Code.IsFailure() })
-	if isFailing {
-		e.printExcerpts(excerpts)
-	}
+	excerpts = cmd.printStories(x, explain.AssessService(st, g), excerpts)
 
 	notes := append(x.Notes, e.describeOlderFiles(st, g)...)
 	if x.Verification != "" && (cmd.Long || hasUnreportedCheckFailure(st, g)) {
@@ -94,13 +90,15 @@ func (cmd *whyCmd) printExplanation(st api.Status, g api.GroupStatus, x explain.
 		history = explain.History{Change: x.LastChange, Outage: x.LastOutage, Failure: x.LastFailure}
 	}
 	cmd.printHistory(history, x.AdjoiningDowntime, g.Move)
-	if !isFailing && (history.Outage != nil || history.Failure != nil) {
+	isAfterFailure := history.Change != nil && g.Move != nil && g.Move.Reason.IsFailure()
+	if history.Outage != nil || history.Failure != nil || isAfterFailure {
 		e.printExcerpts(excerpts)
 	}
 }
 
-// printStories prints each fault with the diagnostics of all its incidents.
-func (cmd *whyCmd) printStories(x explain.Explanation, service explain.Service) {
+// printStories prints each fault with the diagnostics of all its incidents. The first failure also gets the excerpts.
+// If there is none, they are returned.
+func (cmd *whyCmd) printStories(x explain.Explanation, service explain.Service, excerpts []api.Excerpt) []api.Excerpt {
 	var descriptions []incident.Description
 	for _, in := range x.Incidents {
 		descriptions = append(descriptions, in.Description)
@@ -118,10 +116,25 @@ func (cmd *whyCmd) printStories(x explain.Explanation, service explain.Service) 
 				story.Downtime = max(story.Downtime, x.LastOutage.Downtime)
 			}
 		}
-		story.Detail = func() { cmd.printDiagnostics(diagnostics) }
+
+		var own []api.Excerpt
+		if story.HasFailure() {
+			own, excerpts = excerpts, nil
+		}
+		if slices.ContainsFunc(own, func(x api.Excerpt) bool { return x.Kind == api.ExcerptLog }) { // Its heading names the log.
+			story.CauseMessage = story.CauseMessage.Without(catalog.LogLocation)
+		}
+		story.Detail = func() {
+			cmd.printDiagnostics(diagnostics)
+			cmd.env.printExcerpts(own)
+			if len(own) > 0 {
+				cmd.env.printf("\n")
+			}
+		}
 		cmd.env.printStory(story)
 	}
 	cmd.env.printListed(listed, "hactl why --long")
+	return excerpts
 }
 
 // printHistory prints what has happened, the latest first. planned is the downtime directly before or after the outage.

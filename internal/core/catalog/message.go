@@ -167,6 +167,18 @@ func (m Message) Brief() Message {
 	return m
 }
 
+// Without returns a copy of the message that lacks the details with the code, at any depth.
+func (m Message) Without(code Code) Message {
+	details := m.Details
+	m.Details = nil
+	for _, detail := range details {
+		if detail.Code != code {
+			m.Details = append(m.Details, detail.Without(code))
+		}
+	}
+	return m
+}
+
 // With returns a copy of the message with further details. It skips zero messages.
 func (m Message) With(details ...Message) Message {
 	m.Details = slices.DeleteFunc(slices.Concat(m.Details, details), Message.IsZero)

@@ -118,6 +118,11 @@ type Story struct {
 	Effects []Description
 }
 
+// HasFailure reports whether a service may have logged something about the story.
+func (s Story) HasFailure() bool {
+	return s.Code.IsFailure() || slices.ContainsFunc(s.Effects, func(d Description) bool { return d.Code.IsFailure() })
+}
+
 // DescribeAsCause returns the sentences that explain one of the effects of the story.
 func (s Story) DescribeAsCause() string {
 	if s.Code == catalog.MoveRolledBack || s.Code == catalog.GroupDownInMaintenance { // Their cause includes their summary.
