@@ -256,7 +256,7 @@ var incidents = []stagedIncident{
 			f.waitOnlineOn("tomcat2", true)
 		}},
 	{name: "port",
-		wantPhrases: []string{"killed by SIGKILL", "on tomcat2, ", "address already in use"},
+		wantPhrases: []string{"exited unexpectedly", "on tomcat2, ", "address already in use"},
 		title:       "The Tomcat port is already in use",
 		description: "Tomcat on tomcat1 was killed. It could not restart, because a manually started Tomcat had taken its port.",
 		inject: func(f *fixture) {
@@ -264,7 +264,10 @@ var incidents = []stagedIncident{
 				"'until /usr/local/bin/testservice -name by-hand -listen :8080 -ajp :8009; do :; done'")
 			f.must(f.signalService("tomcat1", (*lab.Node).Kill9))
 			f.waitOnlineOn("tomcat2", false)
-			f.waitStandbyReason("in use")
+			f.eventually("the log of the failed restart has been read", func() (bool, string) {
+				out, _ := f.Hactl(f.ctx, "tomcat2", "why", Group)
+				return strings.Contains(out, "in use"), out
+			})
 		},
 		repair: func(f *fixture) { f.runScript("tomcat1", "systemctl stop by-hand") }},
 	{name: "database",

@@ -70,7 +70,7 @@ func TestMissingJavaIsReportedBeforeFailover(t *testing.T) {
 	s.waitStandbyCode("tomcat2", "")
 
 	// The end of the log explains a failed start. The failure outlives the agent, but not the repair.
-	s.runScript("tomcat2", "cp /etc/tomcat10/server.xml /root/ && sed -i 's|</Service>||' /etc/tomcat10/server.xml")
+	s.runScript("tomcat2", "cp /etc/tomcat10/server.xml /root/ && sed -i 's|</Service>|&<Listener className=\"Missing\"/>|' /etc/tomcat10/server.xml")
 	s.tryStandby()
 	s.expectWhy("SAXParseException", "Cannot start server")
 	s.runScript("tomcat2", "systemctl restart had")
@@ -181,7 +181,7 @@ func TestFailedStartScriptIsExplained(t *testing.T) {
 	}})
 	s.runScript("tomcat2", "install -d -o tomcat /var/cache/tomcat10 && echo 1 >"+pidFile+" && chown tomcat "+pidFile)
 	s.tryStandby()
-	s.expectWhy("startup.sh", "Start aborted", "Repair the service on tomcat2", "no standby is ready")
+	s.expectWhy("startup.sh", "Start aborted", "Repair the service", "no standby is ready")
 	s.runCommand(Nodes[0], "hactl", "group", "clear-failure", Group, "--node", "tomcat2")
 	s.waitStandbyCode("tomcat2", "")
 }
