@@ -23,7 +23,7 @@ func summarizeLogins(group protect.Group) string {
 
 	switch isHot := group.Standby == cluster.StandbyHot; {
 	case storage == installation.StorageUnknown:
-		return "may be lost at each move"
+		return `may be lost at each move. See "Keep users logged in" in the manual`
 	case storage == installation.StorageExternal:
 		return "left to Tomcat's session store. Test them with a switchover"
 	case storage == installation.StorageReplicated && isHot:
