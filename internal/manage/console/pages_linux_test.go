@@ -158,7 +158,7 @@ func TestEachPageInEachState(t *testing.T) {
 		{"overview", "Overview", [3][]string{
 			{"Redundant", "3 of 3 voters", "Online, healthy", "Standby, ready", "Nothing needs your attention"},
 			{"Not redundant", "Online, dead (hung)", "Standby, not ready", hung, "Remedy:"},
-			{"Clients cannot use batch", "Yes, now", "Drained", "Turn off maintenance mode"}}},
+			{"Group batch is DOWN", "Yes, now", "Drained", "Turn off maintenance mode"}}},
 		{"group/idm", "Overview", [3][]string{
 			{"tomcat2 is ready to take over", "100 ms", "failed checks (×) in 1 minute"},
 			{hung, "Online, dead (hung)"}, {"Last change of owner"}}},
@@ -197,7 +197,7 @@ func TestGroupPageListsOutages(t *testing.T) {
 func TestColdFailoverIsOneStory(t *testing.T) {
 	p := openTab(t, localsock.Admin)
 	p.backend.Update(func(st *api.Status) { apitest.StartColdFailover(st, "tomcat2") })
-	p.expect(".tiles", "Starting", "Not yet")
+	p.expect(".tiles", "is DOWN and is starting on tomcat1", "Not yet")
 	p.expect("#incidents", "Open incidents (1)", "Node tomcat2 is down")
 	p.expect(".effects", "has been starting on tomcat1 for 20s", "The last start took 26s", "failed over from tomcat2")
 	capturePage(t, p.ctx, "cold-failover")
