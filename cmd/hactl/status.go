@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/urfave/cli/v2"
 
@@ -234,10 +233,8 @@ func (cmd *statusCmd) printFooter(st api.Status) {
 	} else if e.Wide {
 		lines = append(lines, "Split-brain protection: nftables")
 	}
-
-	// An administrator who was called about an outage may arrive after its end.
 	for _, g := range st.Groups {
-		if in := g.LastOutage; in != nil && len(st.Groups) == 1 && st.Health == api.HealthOK && st.At.Sub(in.End) < 24*time.Hour {
+		if in := g.LastOutage; in != nil && len(st.Groups) == 1 && st.Health == api.HealthOK && st.At.Sub(in.End) < recentOutageAge {
 			lines = append(lines, "The last outage ended "+e.formatAgo(in.End)+". For its cause, run `hactl why`.")
 		}
 	}

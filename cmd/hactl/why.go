@@ -15,6 +15,9 @@ import (
 	"hacluster/internal/manage/explain"
 )
 
+// recentOutageAge is for how long an outage that has ended is mentioned. An administrator may arrive only the next morning.
+const recentOutageAge = 24 * time.Hour
+
 // whyCmd implements `hactl why`, which explains the state of a group and what to do about it.
 type whyCmd struct {
 	env   *env
@@ -90,6 +93,9 @@ func (cmd *whyCmd) printExplanation(st api.Status, g api.GroupStatus, x explain.
 		history = explain.History{Change: x.LastChange, Outage: x.LastOutage, Failure: x.LastFailure}
 	}
 	cmd.printHistory(history, x.AdjoiningDowntime, g.Move)
+	if history.Omitted != nil && st.At.Sub(history.Omitted.End) < recentOutageAge {
+		e.printf("\nAn earlier outage ended %s. To see it, add --long.\n", e.formatAgo(history.Omitted.End))
+	}
 	isAfterFailure := history.Change != nil && g.Move != nil && g.Move.Reason.IsFailure()
 	if history.Outage != nil || history.Failure != nil || isAfterFailure {
 		e.printExcerpts(excerpts)
@@ -144,8 +150,9 @@ func (cmd *whyCmd) printHistory(h explain.History, planned time.Duration, move *
 	// A failover is the end of its outage, and has the same cause.
 	change := h.Change
 	if change != nil && h.Outage != nil && h.Outage.Includes(change.Time) && change.From != "" && change.To != "" && !cmd.Long {
-		cmd.printResolved("Last outage", h.Outage, planned)
-		cmd.printDiagnostics(change.Diagnostics)
+		outage := *h.Outage
+		outage.Diagnostics = slices.Concat(change.Diagnostics, outage.Diagnostics)
+		cmd.printResolved("Last outage", &outage, planned)
 		cmd.env.printField("Result", change.Reason)
 		return
 	}

@@ -124,7 +124,10 @@ func (f *fixture) resetForIncident() {
 			return err == nil, fmt.Sprint(err)
 		})
 	}
-	f.waitForGroup("the previous incidents have ended", func(st api.Status, _ api.GroupStatus) bool { return len(st.Incidents) == 0 })
+	f.waitForGroup("the previous incidents have ended", func(st api.Status, g api.GroupStatus) bool {
+		outage, _ := catalog.Lookup(catalog.GroupDown) // Until it is resolved, the next failure would continue it.
+		return len(st.Incidents) == 0 && (g.LastOutage == nil || st.At.Sub(g.LastOutage.End) > outage.ResolveAfter+time.Second)
+	})
 	f.waitDistinctOwnerAndLeader()
 }
 
@@ -214,10 +217,7 @@ func TestManualListsEveryIncident(t *testing.T) {
 	}
 }
 
-// incidents is in the order of docs/troubleshoot/incident-examples.md.
 var incidents = []stagedIncident{
-	// This one must be first. It causes no outage, so `hactl why` would report the outage of the previous
-	// incident.
 	{name: "firewall",
 		wantPhrases: []string{"cluster-port-blocked", "on tomcat1, and tomcat2 is ready", "in the firewall of tomcat1"},
 		title:       "A firewall blocks the cluster port",
@@ -431,28 +431,6 @@ var incidents = []stagedIncident{
 			f.waitIncident(catalog.NodeDown)
 		},
 		repair: func(f *fixture) { f.runScript("tomcat1", "systemctl kill --signal=CONT had") }},
-	{name: "flapping",
-		wantPhrases: []string{"is quarantined", "on tomcat2, ", "Check the network of tomcat1"},
-		title:       "A network link is flapping",
-		description: "The network link of tomcat1 went down three times within a few minutes, as it does with a loose cable.",
-		inject: func(f *fixture) {
-			for i := range 3 {
-				since := f.lastEventSeq()
-				f.must(f.Lab.Node("tomcat1").CableOut())
-				f.waitNodeLostEvent("tomcat1", since)
-				f.waitOnlineOn("tomcat2", false)
-				f.must(f.Lab.Node("tomcat1").CableIn())
-				if i < 2 {
-					lost := time.Now()
-					f.mustBeReady()
-					f.eventually("the next loss counts as another one", func() (bool, string) {
-						return time.Since(lost) > 30*time.Second, ""
-					})
-				}
-			}
-			f.waitOnlineOn("tomcat2", true)
-		},
-		repair: func(f *fixture) { f.hactlOnTomcat2("node", "resume", "tomcat1") }},
 	{name: "budget",
 		wantPhrases: []string{"exit status 1", "has been DOWN", "the licence has expired"},
 		title:       "The application does not start on any node",
@@ -492,4 +470,27 @@ var incidents = []stagedIncident{
 			f.waitIncident(catalog.VIPConflict)
 		},
 		repair: func(f *fixture) { f.must(f.Lab.Client().DelAddr(f.VIP)) }},
+	// This one must be last, because its warning stays open for 10 minutes.
+	{name: "flapping",
+		wantPhrases: []string{"is quarantined", "on tomcat2, ", "Check the network of tomcat1"},
+		title:       "A network link is flapping",
+		description: "The network link of tomcat1 went down three times within a few minutes, as it does with a loose cable.",
+		inject: func(f *fixture) {
+			for i := range 3 {
+				since := f.lastEventSeq()
+				f.must(f.Lab.Node("tomcat1").CableOut())
+				f.waitNodeLostEvent("tomcat1", since)
+				f.waitOnlineOn("tomcat2", false)
+				f.must(f.Lab.Node("tomcat1").CableIn())
+				if i < 2 {
+					lost := time.Now()
+					f.mustBeReady()
+					f.eventually("the next loss counts as another one", func() (bool, string) {
+						return time.Since(lost) > 30*time.Second, ""
+					})
+				}
+			}
+			f.waitOnlineOn("tomcat2", true)
+		},
+		repair: func(f *fixture) { f.hactlOnTomcat2("node", "resume", "tomcat1") }},
 }

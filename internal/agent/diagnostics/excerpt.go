@@ -251,7 +251,10 @@ func (p failurePeriod) includes(t time.Time) bool {
 	return t.After(p.start.Add(-margin)) && (p.end.IsZero() || t.Before(p.end.Add(margin)))
 }
 
-// findFailure returns the period of a group's current failure, or else of its last one.
+// machineFailures are the causes about which a service has nothing to say.
+var machineFailures = []catalog.Code{catalog.CauseOwnerLost, catalog.CauseOwnerRestarted, catalog.CauseLeaseExpired, catalog.CauseAgentStopped}
+
+// findFailure returns the period of a group's current failure, or else of its last one, if that is a failure of a service.
 func findFailure(log incident.Log, group string) (period failurePeriod, found bool) {
 	failures := slices.DeleteFunc(slices.Concat(log.Recent, log.Open), func(in incident.Incident) bool {
 		return in.Subject.Group != group || !in.Code.IsFailure()
@@ -269,6 +272,9 @@ func findFailure(log incident.Log, group string) (period failurePeriod, found bo
 		}
 		return -1
 	})
+	if latest.Code == catalog.VIPConflict || slices.Contains(machineFailures, latest.Cause.Code) {
+		return period, false
+	}
 	period = failurePeriod{latest.Since, latest.End}
 
 	// A failover, or a failed start on the standby, is part of the outage in which it happens.

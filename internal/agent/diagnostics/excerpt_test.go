@@ -162,3 +162,11 @@ func TestEqualExcerptsAreMerged(t *testing.T) {
 		t.Errorf("got %q", got)
 	}
 }
+
+func TestLossOfANodeHasNoExcerpt(t *testing.T) {
+	outage := incident.Incident{Condition: incident.New(catalog.GroupDown, incident.Subject{Group: "web"})}
+	outage.Cause = catalog.New(catalog.CauseOwnerLost, "node", "a")
+	if period, found := findFailure(incident.Log{Open: []incident.Incident{outage}}, "web"); found {
+		t.Errorf("the log of an earlier failure would be shown for %v", period)
+	}
+}

@@ -182,9 +182,8 @@ func (r *Runner) recordExamination() {
 		return
 	}
 	x.recorded = true
-	finding := cmp.Or(x.finding, "no likely cause found")
-	r.cfg.Log.Warn("service is not responding; collected diagnostics", "likely_cause", finding, "file", x.file)
-	r.record(cluster.Step{Kind: cluster.StepHangDiagnostics, Why: catalog.Quote(finding), File: x.file})
+	r.cfg.Log.Warn("service is not responding; collected diagnostics", "likely_cause", cmp.Or(x.finding, "none found"), "file", x.file)
+	r.record(cluster.Step{Kind: cluster.StepHangDiagnostics, Why: catalog.Quote(x.finding), File: x.file})
 }
 
 // updateExcerpt saves an excerpt while a probe counts as failed. The caller holds mu.

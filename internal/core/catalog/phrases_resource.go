@@ -34,7 +34,7 @@ var (
 	LastOutput = phrase("last-output",
 		"last log lines of resource {resource} on {node}: {details}")
 	HangDiagnostics = phrase("hang-diagnostics",
-		"diagnostics of resource {resource} on {node}, which failed its probes: {details}")
+		"diagnostics of resource {resource} on {node}, which failed its probes[[: {details}]]")
 	DiagnosticsFile = phrase("diagnostics-file",
 		"the full diagnostics are on {node} in {file}")
 	LinkWasDown = phrase("link-was-down",

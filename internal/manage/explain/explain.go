@@ -139,7 +139,7 @@ func (x explainer) notes() (notes []string) {
 func Notes(st api.Status, groups ...api.GroupStatus) (notes []catalog.Message) {
 	add := func(note catalog.Message) {
 		isInIncident := slices.ContainsFunc(st.Incidents, func(in incident.Description) bool {
-			return in.CauseMessage.Equal(note) || statesNextStep(in, note)
+			return in.CauseMessage.Equal(note) || slices.ContainsFunc(in.CauseMessage.Details, note.Equal) || statesNextStep(in, note)
 		})
 		if !note.IsZero() && !isInIncident && !slices.ContainsFunc(notes, note.Equal) {
 			notes = append(notes, note)
@@ -214,10 +214,12 @@ func (x explainer) lastFailure() (incident.Description, bool) {
 type History struct {
 	Change          *OwnerChange
 	Outage, Failure *Incident
+	// Omitted is an outage that had ended before an open warning began. It may still be what the reader asks about.
+	Omitted *Incident
 }
 
-// SelectHistory leaves out what happened before the latest open failure began, and what the open incidents already state.
-// While nothing has failed, the reader is asking about the past.
+// SelectHistory leaves out what happened before the latest open warning began, and what the open incidents already state.
+// While nothing is wrong, the reader is asking about the past.
 func (e Explanation) SelectHistory() History {
 	if e.Availability == cluster.Offline {
 		return History{Change: e.LastChange}
@@ -228,8 +230,7 @@ func (e Explanation) SelectHistory() History {
 		if effectOnUsers(in.Description) == Down || in.Code == catalog.QuorumLost {
 			return History{}
 		}
-		isFault := in.Code.IsFailure() || in.Code == catalog.NodeDown || in.Code == catalog.NoStandby
-		if isFault && in.Start.After(since) {
+		if in.Severity != catalog.Info && in.Start.After(since) {
 			since = in.Start
 		}
 	}
@@ -243,8 +244,10 @@ func (e Explanation) SelectHistory() History {
 			h.Change = c
 		}
 	}
-	if e.LastOutage != nil && isLater(e.LastOutage.Start) {
-		h.Outage = e.LastOutage
+	if outage := e.LastOutage; outage != nil && isLater(outage.Start) {
+		h.Outage = outage
+	} else if outage != nil && !slices.ContainsFunc(e.Incidents, func(in Incident) bool { return in.Code.IsFailure() }) {
+		h.Omitted = outage
 	}
 	if e.LastFailure != nil && isLater(e.LastFailure.Start) {
 		h.Failure = e.LastFailure

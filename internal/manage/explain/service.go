@@ -120,7 +120,7 @@ func assessGroup(st api.Status, g api.GroupStatus, incidents []incident.Descript
 		case g.Owner == st.Node && g.Availability.IsUnavailable():
 			return say(Down, "is DOWN, unless other nodes have taken over from "+st.Node)
 		}
-		return say(Unknown, "may be down: "+st.Node+" cannot reach a leader, so it does not know")
+		return say(Unknown, "may be down: "+st.Node+" cannot reach a leader")
 	}
 
 	down := "is DOWN"

@@ -53,7 +53,7 @@ func TestAnswerSaysOnlyWhatWasObserved(t *testing.T) {
 			h.open(newIncident(catalog.BalancerDown, incident.Subject{Name: "front"}, 0))
 		}},
 		{"Group web may be down: there is no current report from b.", unknown, func(h *history) { h.g.Availability = cluster.Unknown }},
-		{"Group web may be down: a cannot reach a leader, so it does not know.", unknown, func(h *history) {
+		{"Group web may be down: a cannot reach a leader.", unknown, func(h *history) {
 			h.st.Stale, h.st.Node = true, "a"
 			h.open(newIncident(catalog.GroupDown, web, 0)) // It may have ended long ago.
 		}},
@@ -100,15 +100,15 @@ func TestOutageComesBeforeOtherCriticalIncidents(t *testing.T) {
 	}
 }
 
-func TestEarlierOutageAppearsOnlyIfNothingHasFailedSince(t *testing.T) {
+func TestEarlierOutageAppearsOnlyIfNothingHasGoneWrongSince(t *testing.T) {
 	for name, c := range map[string]struct {
 		open    incident.Incident
 		isShown bool
 	}{
-		"a new outage":            {newIncident(catalog.GroupDown, web, time.Hour), false},
-		"a later failure":         {newIncident(catalog.StandbyFailed, web, time.Hour), false},
-		"a node was down before":  {newIncident(catalog.NodeDown, incident.Subject{Node: "w"}, -time.Hour), true},
-		"a warning about a setup": {newIncident(catalog.FilesDiffer, web, time.Hour), true},
+		"a new outage":           {newIncident(catalog.GroupDown, web, time.Hour), false},
+		"a later failure":        {newIncident(catalog.StandbyFailed, web, time.Hour), false},
+		"a node was down before": {newIncident(catalog.NodeDown, incident.Subject{Node: "w"}, -time.Hour), true},
+		"a later warning":        {newIncident(catalog.FilesDiffer, web, time.Hour), false},
 	} {
 		h := servedOnB(t)
 		h.g.LastOutage = &incident.Description{Code: catalog.GroupDown, Start: night.Add(-time.Second), End: night}

@@ -93,9 +93,13 @@ export function noticePanel(status, notices) {
   return notices.length > 0 && panel("notices", "Notices", el("ul", {class: "notices"}, notices.map(item)))
 }
 
+// outageExcerpts returns the excerpt panels of the first groups that are down or impaired.
+export function outageExcerpts(context, limit) {
+  const failures = context.status.incidents.filter(each => ["group-down", "group-impaired"].includes(each.code))
+  return [...new Set(failures.map(each => each.subject.group))].slice(0, limit).map(group => excerptPanel(context, group))
+}
+
 export function incidentsPage({status, load}) {
-  const failures = status.incidents.filter(each => ["group-down", "group-impaired"].includes(each.code))
-  const failedGroups = [...new Set(failures.map(each => each.subject.group))].slice(0, effectLimit)
   return [
     pageHead({title: "Incidents", subtitle: "Problems that exist now, and those that have ended recently."}),
     panel(
@@ -103,7 +107,7 @@ export function incidentsPage({status, load}) {
       "Open incidents",
       status.incidents.length > 0 ? incidentList(status.incidents) : empty("No incidents are open.")
     ),
-    ...failedGroups.map(group => excerptPanel({status, load}, group)),
+    ...outageExcerpts({status, load}, effectLimit),
     panel("resolved", "Resolved incidents", resolvedTable(load("v1/incidents")))
   ]
 }

@@ -3,7 +3,7 @@ import {el} from "./dom.js"
 import {capitalize, formatState, formatTime, plural} from "./format.js"
 import {groupActions, isInMaintenance, nodeActions} from "./actions.js"
 import {recentEvents} from "./events.js"
-import {incidentList, noticePanel, stories} from "./incidents.js"
+import {incidentList, noticePanel, outageExcerpts, stories} from "./incidents.js"
 import {healthBadge} from "./shell.js"
 import {badge, button, buttons, empty, groupBadge, groupLink, icon, join, link, muted, nodeBadge} from "./widgets.js"
 import {nodeLink, padded, pageHead, panel, prose, resourceLink, resourceSummary, table, tag} from "./widgets.js"
@@ -40,6 +40,7 @@ export function overviewPage({status, load, redraw}) {
         incidentList(status.incidents, incidentLimit),
         link(["incidents"], "All incidents")
       ),
+    ...outageExcerpts({status, load}, 1),
     noticePanel(status, status.notices),
     panel(
       "resources",
