@@ -188,11 +188,13 @@ func TestIncidents(t *testing.T) {
 				defer in.repair(f)
 			}
 			in.inject(f)
-			out := f.explainIncident(in)
+			var out string
+			f.eventually("hactl why explains the incident", func() (bool, string) { // It is recorded a moment after the failure.
+				out = f.explainIncident(in)
+				missing := in.missingFrom(out)
+				return len(missing) == 0, fmt.Sprintf("it lacks %q:\n%s", missing, out)
+			})
 			t.Logf("%s\n%s", in.description, out)
-			if missing := in.missingFrom(out); len(missing) > 0 {
-				t.Errorf("it lacks %q", missing)
-			}
 			if !*rewriteFlag {
 				return
 			}

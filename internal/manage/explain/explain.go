@@ -184,7 +184,8 @@ func isStandbyExplained(st api.Status, group, node string) bool {
 		return true
 	}
 	return slices.ContainsFunc(st.Incidents, func(in incident.Description) bool {
-		isAboutStandby := in.Code == catalog.NoStandby || in.Code == catalog.StandbyFailed && in.Subject.Node == node
+		isAboutStandby := in.Code == catalog.NoStandby || in.Code == catalog.GroupDown && in.CauseMessage.Args["node"] == node ||
+			in.Code == catalog.StandbyFailed && in.Subject.Node == node
 		return in.Subject.Group == group && isAboutStandby
 	})
 }

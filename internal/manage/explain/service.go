@@ -136,6 +136,8 @@ func assessGroup(st api.Status, g api.GroupStatus, incidents []incident.Descript
 		return say(Down, "is DOWN for the users of load balancer "+s.Incident.Subject.Name)
 	case g.Verification.State == cluster.Unreachable || s.Incident.Code == catalog.GroupUnreachable:
 		return say(Down, down+": it runs on "+cmp.Or(where, g.Owner)+", but cannot be reached")
+	case s.State == Down && g.Availability.IsAvailable(): // The owner may have taken over only a moment ago.
+		return say(Down, down)
 	case s.State == Down || g.Availability == cluster.Down:
 		return say(Down, down+describePlace(g, s.Incident.Progress != ""))
 	case g.Availability == cluster.Starting:
