@@ -156,7 +156,7 @@ func (f *finder) findUnmanaged(ctx context.Context, b resources.Boundary, maxAge
 	}
 
 	first := fp.outsiders[0]
-	if f.mayBeService(ctx, fp.outsiders) {
+	if slices.ContainsFunc(fp.outsiders, f.mayBeService) {
 		return unmanagedViolation(f.service.Spec, first.String())
 	}
 	taken := catalog.New(catalog.CheckPortTaken, "program", text.WithoutBackticks(first.name), "pid", first.PID, "port", first.port)
@@ -167,22 +167,20 @@ func (f *finder) findUnmanaged(ctx context.Context, b resources.Boundary, maxAge
 // tomcatMainClass is in the command line of every Tomcat that a script, a unit or jsvc has started.
 const tomcatMainClass = "org.apache.catalina.startup.Bootstrap"
 
-// mayBeService reports whether anything besides the port suggests that the outsiders are an instance of the service. A Tomcat
-// is recognized even while it is starting or failing.
-func (f *finder) mayBeService(ctx context.Context, outsiders []outsider) bool {
-	switch spec := f.service.Spec; {
-	case spec.IsScripted(), slices.ContainsFunc(outsiders, func(o outsider) bool { return o.inPIDFile }):
+// mayBeService reports whether an outsider can be an instance of the service. It is false only if the program of the service
+// is known and differs. A probe cannot decide this: an instance may be starting, and a stranger would get the credentials.
+func (f *finder) mayBeService(o outsider) bool {
+	spec := f.service.Spec
+	isApache := func(name string) bool { return strings.HasPrefix(name, "apache2") || strings.HasPrefix(name, "httpd") }
+	switch {
+	case o.inPIDFile, spec.Cgroup != "": // The port of a container may belong to docker-proxy.
 		return true
-	case spec.Kind == resources.KindTomcat && spec.Cgroup == "": // The port of a container may belong to docker-proxy.
-		if slices.ContainsFunc(outsiders, func(o outsider) bool { return slices.Contains(proc.CommandLine(o.PID), tomcatMainClass) }) {
-			return true
-		}
-		// An executable jar embeds Tomcat, and has its own main class.
-		if !slices.ContainsFunc(outsiders, func(o outsider) bool { return o.name == "java" }) {
-			return false
-		}
+	case spec.Kind == resources.KindTomcat:
+		return o.name == "java" || slices.Contains(proc.CommandLine(o.PID), tomcatMainClass)
+	case isApache(spec.Unit):
+		return isApache(o.name)
 	}
-	return f.service.portProbesPass(ctx)
+	return true
 }
 
 // killEscaped kills the known processes and the sessions of the run, and waits until they are gone.

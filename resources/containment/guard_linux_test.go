@@ -142,20 +142,21 @@ func TestUnmanagedInstance(t *testing.T) {
 
 func TestAnotherProgramIsNotMistakenForTheService(t *testing.T) {
 	for name, c := range map[string]struct {
-		kind      resources.Kind
-		probe     health.Kind
-		command   string
-		isService bool
+		kind          resources.Kind
+		unit, command string
+		isService     bool
 	}{
-		"a Tomcat that does not respond yet":         {resources.KindTomcat, health.KindAJP, tomcatMainClass, true},
-		"another program that passes Tomcat's probe": {resources.KindTomcat, health.KindTCP, "sleep", false},
-		"an executable jar":                          {resources.KindTomcat, health.KindTCP, "java", true},
-		"a program that passes the probes":           {resources.KindSystemd, health.KindTCP, "sleep", true},
-		"a program that fails the probes":            {resources.KindSystemd, health.KindAJP, "sleep", false},
+		"a Tomcat under jsvc":           {resources.KindTomcat, "tomcat10", tomcatMainClass, true},
+		"an executable jar":             {resources.KindTomcat, "shop", "java", true},
+		"a program on Tomcat's port":    {resources.KindTomcat, "tomcat10", "sleep", false},
+		"an Apache without its Tomcat":  {resources.KindSystemd, "apache2", "apache2", true},
+		"a program on Apache's port":    {resources.KindSystemd, "apache2", "sleep", false},
+		"the program of any other unit": {resources.KindSystemd, "shop", "sleep", true},
 	} {
+		// The listener never responds, so the probe would fail.
 		listener, port := startListenerAs(t, "127.0.0.1", c.command)
-		s := service(health.Spec{Kind: c.probe, Host: "127.0.0.1", Port: port, Timeout: 200 * time.Millisecond})
-		s.Spec.Kind = c.kind
+		s := service(health.Spec{Kind: health.KindAJP, Host: "127.0.0.1", Port: port, Timeout: 200 * time.Millisecond})
+		s.Spec.Kind, s.Spec.Unit = c.kind, c.unit
 		listeners(0) // A standby would use a list that is some seconds old.
 
 		st, err := NewGuard(&emptyUnit{}, s, func() bool { return false }).Status(t.Context())
