@@ -4,6 +4,7 @@ import (
 	"context"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"hacluster/internal/base/text"
 	"hacluster/internal/manage/api"
@@ -21,9 +22,10 @@ func (e *env) fetchExcerpts(ctx context.Context, group string) []api.Excerpt {
 	return excerpts
 }
 
-// printExcerpts prints a blank line, a heading and the last lines of each excerpt. The lines are marked and not wrapped,
-// so that a service cannot imitate the advice of hactl.
+// printExcerpts prints a blank line, a heading and the last lines of each excerpt. Each row on a terminal begins
+// with a mark, so that a service cannot imitate the advice of hactl.
 func (e *env) printExcerpts(excerpts []api.Excerpt) {
+	const mark = "  | "
 	for _, x := range excerpts {
 		what := "log"
 		if x.Kind == api.ExcerptPage {
@@ -36,7 +38,13 @@ func (e *env) printExcerpts(excerpts []api.Excerpt) {
 
 		e.printf("\n%s (%s):\n", e.colorize(bold, text.OneLine(heading)), text.OneLine(x.Source))
 		for _, line := range x.Lines[max(0, len(x.Lines)-api.ShortExcerptLines):] {
-			e.printf("  | %s\n", text.OneLine(line))
+			line = text.OneLine(line)
+			for !e.Piped && e.Width > len(mark) && utf8.RuneCountInString(line) > e.Width-len(mark) {
+				row := string([]rune(line)[:e.Width-len(mark)])
+				e.printf("%s%s\n", mark, row)
+				line = line[len(row):]
+			}
+			e.printf("%s%s\n", mark, line)
 		}
 	}
 }

@@ -19,3 +19,12 @@ func TestPrintExcerptsShowsSanitizedEnd(t *testing.T) {
 		t.Errorf("got %q", out.String())
 	}
 }
+
+func TestEachRowOfAnExcerptIsMarked(t *testing.T) {
+	var out strings.Builder
+	e := &env{Out: &out, Now: time.Now, Zone: time.UTC, Width: 10}
+	e.printExcerpts([]api.Excerpt{{Time: time.Now(), Lines: []string{"SEVERERemedy"}}})
+	if !strings.HasSuffix(out.String(), "\n  | SEVERE\n  | Remedy\n") {
+		t.Errorf("got %q", out.String())
+	}
+}

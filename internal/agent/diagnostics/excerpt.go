@@ -125,18 +125,27 @@ func (x *Excerpts) list(group string) (found []agedExcerpt) {
 	return found
 }
 
-var hostPattern = regexp.MustCompile(`^[a-z0-9-]+(\.[a-z0-9-]+)+(:\d+)?$`)
+// hostHeaderPattern matches the Host header of a probe in cluster.toml.
+var hostHeaderPattern = regexp.MustCompile(`(?i)\bhost["']?\s*=\s*["']([^"']+)`)
 
 // newMask returns a function that hides the secrets of a resource and of the cluster's configuration, and anything that
 // looks like a password, a key or a session ID.
 func (x *Excerpts) newMask(s resources.Spec) func(string) string {
-	_, values := config.Redact(x.configText())
+	configText := x.configText()
+	_, values := config.Redact(configText)
+
 	// The configuration also counts the Host header of a probe as a secret, but a log is useless without host names.
-	values = slices.DeleteFunc(values, func(v string) bool { return len(v) < secret.MinRedactLength || hostPattern.MatchString(v) })
+	isHost := map[string]bool{}
+	for _, m := range hostHeaderPattern.FindAllStringSubmatch(configText, -1) {
+		isHost[m[1]] = true
+	}
 	known := map[string]string{}
 	for i, value := range values {
-		known["secret"+strconv.Itoa(i+1)] = value
+		if len(value) >= secret.MinRedactLength && !isHost[value] {
+			known["secret"+strconv.Itoa(i+1)] = value
+		}
 	}
+
 	return func(text string) string {
 		text = driver.MaskSecrets(secret.RedactKnown(text, known), s)
 		return secret.RedactSessionIDs(secret.RedactKeys(text, "(hidden)"))
@@ -222,7 +231,8 @@ var (
 	// tomcatPagePattern matches Tomcat's error page in any language. Its paragraphs are the type, the message if there is one,
 	// and a description of the status code.
 	tomcatPagePattern = regexp.MustCompile(`<hr class="line" /><p><b>[^<]*</b> [^<]*</p>(?:<p><b>[^<]*</b> ([^<]*)</p>)?<p><b>[^<]*</b> `)
-	markupPattern     = regexp.MustCompile(`(?is)<head\b.*?</head>|<script\b.*?(</script>|$)|<style\b.*?(</style>|$)|<!--.*?(-->|$)|<[^>]*(>|$)`)
+	// Each alternative also ends at the end of the text. Otherwise, repeated opening tags would take quadratic time.
+	markupPattern = regexp.MustCompile(`(?is)<head\b.*?(</head>|<body\b[^>]*>|$)|<script\b.*?(</script>|$)|<style\b.*?(</style>|$)|<!--.*?(-->|$)|<[^>]*(>|$)`)
 )
 
 // messageLine returns the message of an error page as one line that is safe to show.
@@ -263,16 +273,21 @@ func findFailure(log incident.Log, group string) (period failurePeriod, found bo
 		return period, false
 	}
 
-	latest := slices.MaxFunc(failures, func(a, b incident.Incident) int {
+	// An open failure of a service counts even if a node was lost later: the service may fail to start on the new owner.
+	isAboutService := func(in incident.Incident) bool {
+		return in.Code != catalog.VIPConflict && !slices.Contains(machineFailures, in.Cause.Code)
+	}
+	rank := func(in incident.Incident) int {
 		switch {
-		case a.IsActive() == b.IsActive():
-			return a.Since.Compare(b.Since)
-		case a.IsActive():
+		case !in.IsActive():
+			return 0
+		case !isAboutService(in):
 			return 1
 		}
-		return -1
-	})
-	if latest.Code == catalog.VIPConflict || slices.Contains(machineFailures, latest.Cause.Code) {
+		return 2
+	}
+	latest := slices.MaxFunc(failures, func(a, b incident.Incident) int { return cmp.Or(rank(a)-rank(b), a.Since.Compare(b.Since)) })
+	if !isAboutService(latest) {
 		return period, false
 	}
 	period = failurePeriod{latest.Since, latest.End}

@@ -170,3 +170,33 @@ func TestLossOfANodeHasNoExcerpt(t *testing.T) {
 		t.Errorf("the log of an earlier failure would be shown for %v", period)
 	}
 }
+
+func TestFailedStartAfterTheLossOfANodeHasAnExcerpt(t *testing.T) {
+	outage := incident.Incident{Condition: incident.New(catalog.GroupDown, incident.Subject{Group: "web"})}
+	outage.Cause, outage.Since = catalog.New(catalog.CauseResourceFailed, "node", "b"), time.Now().Add(-time.Minute)
+	failover := incident.Incident{Condition: incident.New(catalog.GroupFailedOver, incident.Subject{Group: "web", Node: "a"})}
+	failover.Cause, failover.Since = catalog.New(catalog.CauseOwnerLost, "node", "a"), time.Now()
+	if _, found := findFailure(incident.Log{Open: []incident.Incident{outage, failover}}, "web"); !found {
+		t.Error("the log of the new owner would not be shown")
+	}
+}
+
+// If an unclosed tag matched nothing, each of its repetitions would scan the rest of the page.
+func TestUnclosedTagsAreRemovedInOneMatch(t *testing.T) {
+	for _, tag := range []string{"<head>", "<script>", "<style>", "<!--", "<"} {
+		if n := len(markupPattern.FindAllString(strings.Repeat(tag, 100), -1)); n != 1 {
+			t.Errorf("%s: %d matches", tag, n)
+		}
+	}
+}
+
+func TestOnlyTheHostHeaderStaysReadable(t *testing.T) {
+	const configText = `[[group]]
+[[group.resource]]
+probe = [{ type = "http", url = "http://mon:winter.2026@127.0.0.1/", header = { Host = "shop.example.org", X-Api-Key = "a81f9c.77d2" } }]`
+	mask := NewExcerpts(time.Now, func() string { return configText }).newMask(resources.Spec{})
+	got := mask("shop.example.org rejects winter.2026 and a81f9c.77d2")
+	if !strings.Contains(got, "shop.example.org") || strings.Contains(got, "winter") || strings.Contains(got, "a81f9c") {
+		t.Errorf("got %q", got)
+	}
+}

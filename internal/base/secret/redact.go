@@ -17,11 +17,12 @@ var (
 	namePattern = regexp.MustCompile(`(?i)` + secretNames + `|community|hexadecimal_kg|^key_value$`)
 	// assignmentPattern matches a sensitive name and its value: name=value, name: value or name="value". An
 	// unquoted value extends to the next whitespace, because a password may contain a comma.
-	assignmentPattern = regexp.MustCompile(`(?i)([\w.-]*(?:` + secretNames + `|jsessionid|[._-]pass\b)[\w.-]*` +
+	assignmentPattern = regexp.MustCompile(`(?i)([\w.-]*(?:` + secretNames + `|jsessionid|(?:[._-]|-D)(?:pass|pwd)\b)[\w.-]*` +
 		`(?:["']?\s*=\s*|["']\s*:\s*|:\s+))(?:(")(?:\\.|[^"\\\n])*|(')(?:\\.|[^'\\\n])*|[^\s"']\S*)`)
-	xmlElementPattern  = regexp.MustCompile(`(?i)(<[^<>\n]*(?:` + secretNames + `)[^<>\n]*>)[^<>\n]+(</)`) // <password>value</password>
-	authHeaderPattern  = regexp.MustCompile(`(?i)(authorization["']?\s*[:=]\s*["'\[]?\w+\s+)[^\s"',;\]]+`)
-	urlPasswordPattern = regexp.MustCompile(`(://[^/\s:@]*:|jdbc:oracle:\w+:\w+/)[^/\s]+@`)
+	xmlElementPattern   = regexp.MustCompile(`(?i)(<[^<>\n]*(?:` + secretNames + `)[^<>\n]*>)[^<>\n]+(</)`) // <password>value</password>
+	cookieHeaderPattern = regexp.MustCompile(`(?i)(\bcookie:[ \t]*)[^\s;]+(?:;[ \t]*[^\s;=]+=[^\s;]*)+`)    // several cookies
+	authHeaderPattern   = regexp.MustCompile(`(?i)(authorization["']?\s*[:=]\s*["'\[]?\w+\s+)[^\s"',;\]]+`)
+	urlPasswordPattern  = regexp.MustCompile(`(://[^/\s:@]*:|jdbc:oracle:\w+:\w+/)[^/\s]+@`)
 	// queryParamPattern matches one query parameter of a URL that may be enclosed in quotes.
 	queryParamPattern = regexp.MustCompile(`[?&](?:amp;)?[\w.-]+=[^&#"']+`)
 	// queryNamePattern matches names that indicate a secret in a URL query, but are too common elsewhere.
@@ -47,6 +48,7 @@ func RedactQuery(url, replacement string) string {
 // Redact hides likely secrets in free-form text: values with sensitive names, authorization headers and
 // passwords in URLs.
 func Redact(text string) string {
+	text = cookieHeaderPattern.ReplaceAllString(text, "${1}(hidden)")
 	text = assignmentPattern.ReplaceAllString(text, "${1}${2}${3}(hidden)")
 	text = xmlElementPattern.ReplaceAllString(text, "${1}(hidden)${2}")
 	text = queryPattern.ReplaceAllStringFunc(text, func(query string) string { return RedactQuery(query, "(hidden)") })

@@ -1,6 +1,9 @@
 package secret
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
 
 func TestRedact(t *testing.T) {
 	const code = "at org.idm.TokenFilter.doFilter(TokenFilter.java:12)"
@@ -48,5 +51,14 @@ func TestRedactKnownMatchesSingleLines(t *testing.T) {
 	known := map[string]string{"KEY": "first-line\n  second-line\n1\n"}
 	if got := RedactKnown("first-line second-line 1", known); got != "$KEY $KEY 1" {
 		t.Error(got)
+	}
+}
+
+// Tomcat logs the options of Java at each start, and an error page may repeat the headers of a request.
+func TestRedactJavaOptionsAndCookies(t *testing.T) {
+	for _, text := range []string{"-DDB_PWD=s3cr3t", "-Dpass=s3cr3t", "Cookie: theme=dark; SESSION=s3cr3t; remember-me=s3cr3t"} {
+		if got := Redact(text); strings.Contains(got, "s3cr3t") {
+			t.Errorf("%q became %q", text, got)
+		}
 	}
 }
