@@ -219,7 +219,8 @@ func (cmd *statusCmd) printFooter(st api.Status) {
 	e, q := cmd.env, st.Quorum
 	var lines []string
 	isAtRisk := len(st.Nodes) > 1 && (q.FailureTolerance() <= 0 || q.Alive < q.Voters || q.Pending != "")
-	if e.Wide || isAtRisk && !st.Stale {
+	isInAnswer := st.Health == api.HealthOK && len(st.Groups) == 1 && q.Voters == 1 // A pair without a witness.
+	if e.Wide || isAtRisk && !st.Stale && !isInAnswer {
 		lines = append(lines, "Quorum: "+q.Summary()+".")
 		if e.Wide || q.Voters < 3 {
 			lines[0] += " " + q.FaultTolerance

@@ -334,7 +334,7 @@ var incidents = []stagedIncident{
 		inject:      func(f *fixture) { f.powerOffAndWait("witness"); f.waitIncident(catalog.NodeDown) },
 		repair:      powerOnNodes("witness")},
 	{name: "alone",
-		wantPhrases: []string{"cannot reach any other voter", "cannot reach a leader", "Start the nodes that are down"},
+		wantPhrases: []string{"cannot reach any other voter", "cannot reach enough nodes", "Start the nodes that are down"},
 		title:       "Two of three nodes are down",
 		description: "Both tomcat1 and the witness lost power, which left tomcat2 without quorum.",
 		inject: func(f *fixture) {

@@ -77,7 +77,7 @@ func TestInstallerInstallsUpgradesAndRemoves(t *testing.T) {
 	waitForOutput("index.md", "cmd", "/c", "dir", `C:\Program Files\had\manual\docs`)
 	waitForOutput("with its first node", hactl, "init", "--cluster", "shop", "--name", "n1", "--address", h.Addr(0).String())
 	waitForOutput("had", "sc", "start", "had")
-	waitForOutput("v1.0.1", hactl, "status")
+	waitForOutput("v1.0.1", hactl, "status", "-o", "wide")
 	waitForOutput("", "sc", "create", "web", "start=", "auto", "binPath=", fmt.Sprintf("%s -service -name n1 -listen :%d",
 		filepath.Join(dist, "testservice.exe"), wincluster.ServicePort))
 	file := filepath.Join(dist, "cluster.toml")
@@ -95,7 +95,7 @@ unit = "web"
 	waitForOutput("online", hactl, "group", "show", "web")
 	expectStartType("0x3")   // manual
 	installer("/i", "1.0.2") // The stopping agent waits for a standby longer than Windows Installer waits for it.
-	waitForOutput("v1.0.2", hactl, "status")
+	waitForOutput("v1.0.2", hactl, "status", "-o", "wide")
 	waitForOutput("online", hactl, "group", "show", "web")
 	installer("/x", "1.0.2")
 	expectStartType("0x2") // automatic

@@ -39,13 +39,20 @@ type Service struct {
 	Incident incident.Description
 }
 
-// AssessService returns the answer for the most urgent of the groups.
+// AssessService returns the answer for the most urgent of the groups. A group that was taken offline counts only if all were,
+// because it may stay offline for months.
 func AssessService(st api.Status, groups ...api.GroupStatus) Service {
 	switch {
 	case len(groups) == 0 && st.Stale:
-		return Service{State: Unknown, Text: "it is unknown whether users are served, because " + st.Node + " cannot reach a leader"}
+		return Service{State: Unknown, Text: "it is unknown whether users are served, because " + st.Node + " " + describeStale(st)}
 	case len(groups) == 0:
 		return Service{Text: "no service is protected yet"}
+	}
+
+	wanted := slices.DeleteFunc(slices.Clone(groups), func(g api.GroupStatus) bool { return g.Availability == cluster.Offline })
+	offline := len(groups) - len(wanted)
+	if len(wanted) > 0 {
+		groups = wanted
 	}
 
 	incidents := map[string][]incident.Description{} // by group; a cluster may have a thousand groups
@@ -57,7 +64,7 @@ func AssessService(st api.Status, groups ...api.GroupStatus) Service {
 	var worst Service
 	others := 0
 	for _, g := range groups {
-		s := assessGroup(st, g, slices.Concat(incidents[g.Name], incidents[""]))
+		s := assessGroup(st, g, incidents[g.Name])
 		if s.State > worst.State {
 			worst, others = s, 0
 		} else if s.State == worst.State {
@@ -65,24 +72,26 @@ func AssessService(st api.Status, groups ...api.GroupStatus) Service {
 		}
 	}
 
-	switch {
+	// The status does not say which groups are behind a load balancer.
+	switch balancer, isBalancerDown := st.FindIncident(catalog.BalancerDown); {
+	case isBalancerDown && !st.Stale && worst.State < Down:
+		return Service{State: Down, Incident: balancer, Text: "load balancer " + balancer.Subject.Name + " is DOWN, so its users are not served"}
 	case len(groups) > 1 && worst.State == Served:
-		worst.Text = fmt.Sprintf("all %d groups serve users", len(groups))
+		worst.Text = fmt.Sprintf("%d groups serve users", len(groups))
 	case len(groups) > 1 && worst.State == Running:
-		worst.Text = fmt.Sprintf("all %d groups are running", len(groups))
+		worst.Text = fmt.Sprintf("%d groups are running", len(groups))
 	case others > 0:
 		worst.Text += fmt.Sprintf(" (%d groups are in this state)", others+1)
+	}
+	if offline > 0 && len(wanted) > 0 {
+		worst.Text += fmt.Sprintf(" (%d of %d groups offline)", offline, offline+len(wanted))
 	}
 	return worst
 }
 
-// AssessImpact returns the answer for a notification. It ignores groups that were taken offline, unless all were.
+// AssessImpact returns the answer for a notification.
 func AssessImpact(st api.Status) notify.Service {
-	groups := slices.DeleteFunc(slices.Clone(st.Groups), func(g api.GroupStatus) bool { return g.Availability == cluster.Offline })
-	if len(groups) == 0 {
-		groups = st.Groups
-	}
-	s := AssessService(st, groups...)
+	s := AssessService(st, st.Groups...)
 
 	impact := notify.ImpactUnknown
 	if s.State == Served {
@@ -116,11 +125,11 @@ func assessGroup(st api.Status, g api.GroupStatus, incidents []incident.Descript
 		case g.Availability == cluster.Offline:
 			return say(Offline, "is offline")
 		case g.Owner == st.Node && g.Availability.IsAvailable():
-			return say(Unknown, "still runs on "+st.Node+", which cannot reach a leader")
+			return say(Unknown, "still runs on "+st.Node+", which "+describeStale(st))
 		case g.Owner == st.Node && g.Availability.IsUnavailable():
 			return say(Down, "is DOWN, unless other nodes have taken over from "+st.Node)
 		}
-		return say(Unknown, "may be down: "+st.Node+" cannot reach a leader")
+		return say(Unknown, "may be down: "+st.Node+" "+describeStale(st))
 	}
 
 	down := "is DOWN"
@@ -132,8 +141,6 @@ func assessGroup(st api.Status, g api.GroupStatus, incidents []incident.Descript
 	case g.Availability == cluster.Offline, g.Offline:
 		s.Incident = incident.Description{}
 		return say(Offline, "is offline")
-	case s.Incident.Code == catalog.BalancerDown:
-		return say(Down, "is DOWN for the users of load balancer "+s.Incident.Subject.Name)
 	case g.Verification.State == cluster.Unreachable || s.Incident.Code == catalog.GroupUnreachable:
 		return say(Down, down+": it runs on "+cmp.Or(where, g.Owner)+", but cannot be reached")
 	case s.State == Down && g.Availability.IsAvailable(): // The owner may have taken over only a moment ago.
@@ -150,6 +157,14 @@ func assessGroup(st api.Status, g api.GroupStatus, incidents []incident.Descript
 		return say(Served, "serves users on "+where)
 	}
 	return say(Running, "runs on "+where)
+}
+
+// describeStale says why the responding node has no current status.
+func describeStale(st api.Status) string {
+	if st.Leader == "" {
+		return "cannot reach enough nodes"
+	}
+	return "gets no response from the leader"
 }
 
 // describePlace continues a sentence about a group that is not available.
@@ -238,8 +253,10 @@ func Summarize(st api.Status, groups ...api.GroupStatus) string {
 		s.Text += ", but no standby is ready"
 	case IsFailoverSuspended(st, g):
 		s.Text += ", but maintenance mode prevents a failover"
+	case st.CrashLosesQuorum(g.Owner) && len(st.Nodes) == 2 && st.Quorum.Witness == nil:
+		s.Text += ", and " + ready + " is ready. Without a witness, a crash of " + g.Owner + " needs a manual failover"
 	case st.CrashLosesQuorum(g.Owner):
-		s.Text += ", and " + ready + " is ready, but not for an automatic failover"
+		s.Text += ", and " + ready + " is ready, but a crash of " + g.Owner + " would cause a loss of quorum"
 	default:
 		s.Text += ", and " + ready + " is ready to take over"
 	}

@@ -1,6 +1,7 @@
 package explain
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -38,7 +39,7 @@ func TestAnswerSaysOnlyWhatWasObserved(t *testing.T) {
 		{"Group web serves users on b, but maintenance mode prevents a failover.", none, func(h *history) {
 			h.st.Maintenance = cluster.Maintenances{{}}
 		}},
-		{"Group web serves users on b, and a is ready, but not for an automatic failover.", none, func(h *history) {
+		{"Group web serves users on b, and a is ready. Without a witness, a crash of b needs a manual failover.", none, func(h *history) {
 			h.st.Nodes[1].Voter, h.st.Quorum = true, api.Quorum{Voters: 1, Alive: 1, Needed: 1}
 		}},
 		{"Group web serves users on b and a.", none, func(h *history) { h.g.Why.Everywhere = true }},
@@ -49,12 +50,12 @@ func TestAnswerSaysOnlyWhatWasObserved(t *testing.T) {
 		{"Group web is DOWN: it runs on b, but cannot be reached.", affected, func(h *history) {
 			h.g.Availability, h.g.Verification.State = cluster.Down, cluster.Unreachable
 		}},
-		{"Group web is DOWN for the users of load balancer front.", affected, func(h *history) {
+		{"Load balancer front is DOWN, so its users are not served.", affected, func(h *history) {
 			h.open(newIncident(catalog.BalancerDown, incident.Subject{Name: "front"}, 0))
 		}},
 		{"Group web may be down: there is no current report from b.", unknown, func(h *history) { h.g.Availability = cluster.Unknown }},
-		{"Group web may be down: a cannot reach a leader.", unknown, func(h *history) {
-			h.st.Stale, h.st.Node = true, "a"
+		{"Group web may be down: a cannot reach enough nodes.", unknown, func(h *history) {
+			h.st.Stale, h.st.Node, h.st.Leader = true, "a", ""
 			h.open(newIncident(catalog.GroupDown, web, 0)) // It may have ended long ago.
 		}},
 		{"Group web is DOWN on b. Resource tomcat is failed (killed by SIGKILL).", affected, func(h *history) {
@@ -86,7 +87,8 @@ func TestAnswerIsAboutTheMostUrgentGroup(t *testing.T) {
 	}
 
 	h.st.Groups[1].Availability = cluster.Down
-	if got := AssessService(h.st, h.st.Groups...); got.State != Down {
+	h.open(newIncident(catalog.BalancerDown, incident.Subject{Name: "front"}, 0))
+	if got := AssessService(h.st, h.st.Groups...); !strings.HasPrefix(got.Text, "group shop is DOWN") {
 		t.Errorf("a healthy group hides an outage: %+v", got)
 	}
 }

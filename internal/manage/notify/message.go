@@ -248,7 +248,10 @@ func (m Message) withText() Message {
 
 	// The title begins with whether users are served now, unless the incident says just that.
 	isAnswer := m.Code == catalog.GroupDown && (m.Resolved && m.Impact != ImpactAffected || m.ID == m.service.Incident)
-	if !isAnswer {
+	switch {
+	case m.Resolved && m.Impact == ImpactAffected: // The tag must not seem to be about the outage.
+		headline += ", but now " + m.service.Text
+	case !isAnswer:
 		headline = m.service.Text + "; " + headline
 	}
 	m.Title = fmt.Sprintf("[%s] %s: %s", tag, m.Cluster, text.OneLine(headline))

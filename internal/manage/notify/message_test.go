@@ -137,12 +137,12 @@ func TestDedupKeyIdentifiesIncident(t *testing.T) {
 func TestTitleBeginsWithWhetherUsersAreServed(t *testing.T) {
 	outage := groupDown(2, "web")
 	for want, m := range map[string]Message{
-		"[WARNING] idm: " + served.Text + "; node":  messageAbout(alert(nodeDown(1)), nodeDown(1)),
-		"[WARNING] idm: group web is DOWN; node":    messageAbout(alert(nodeDown(1)), nodeDown(1), outage),
-		"[CRITICAL] idm: group web is down":         messageAbout(alert(outage), outage),
-		"[CRITICAL] idm: " + served.Text + ";":      messageAbout(alert(outage)),
-		"[RESOLVED] idm: group web is no longer":    messageAbout(resolution(outage)),
-		"[RESOLVED] idm: group web is DOWN; group ": messageAbout(resolution(outage), groupDown(3, "web")),
+		"[WARNING] idm: " + served.Text + "; node":                               messageAbout(alert(nodeDown(1)), nodeDown(1)),
+		"[WARNING] idm: group web is DOWN; node":                                 messageAbout(alert(nodeDown(1)), nodeDown(1), outage),
+		"[CRITICAL] idm: group web is down":                                      messageAbout(alert(outage), outage),
+		"[CRITICAL] idm: " + served.Text + ";":                                   messageAbout(alert(outage)),
+		"[RESOLVED] idm: group web is no longer":                                 messageAbout(resolution(outage)),
+		"[RESOLVED] idm: group web is no longer down, but now group web is DOWN": messageAbout(resolution(outage), groupDown(3, "web")),
 	} {
 		if !strings.HasPrefix(m.Title, want) {
 			t.Errorf("the title is %q, want the prefix %q", m.Title, want)
