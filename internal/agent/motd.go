@@ -28,8 +28,9 @@ func (n *Node) maintainMOTD(ctx context.Context) {
 		}
 
 		// Without a quorum or a working disk, the groups may have moved without this node's knowledge.
-		message := motd.RoleUnknown
-		if caughtUp && n.QuorumStatus().HasQuorum && !n.disk.hasFailed() {
+		quorum := n.QuorumStatus()
+		message := motd.MessageWithoutState(quorum, n.leaderless.IsStarting())
+		if caughtUp && quorum.HasQuorum && !n.disk.hasFailed() {
 			message = motd.Message(n.state(), n.id.Name, time.Now())
 		}
 		err := motd.Write(file, message)

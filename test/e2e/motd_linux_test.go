@@ -47,7 +47,7 @@ func TestLoginMessage(t *testing.T) {
 	}
 	must(c.System(node).InstallPackages(ctx, "openssh-server"))
 	run(node, sshSetup)
-	expect("a healthy standby", "^.*STANDBY.* runs on "+owner+`\.$`)
+	expect("a healthy standby", "^.*STANDBY.* active node is "+owner+`\.$`)
 
 	run(owner, "hactl switchover "+Group+" --wait --yes")
 	expect("after a switchover", "^.*ACTIVE.*")
@@ -55,13 +55,17 @@ func TestLoginMessage(t *testing.T) {
 	run(owner, "hactl switchover "+Group+" --wait --yes")
 	must(c.WaitReady(ctx))
 
+	run(owner, "hactl maintenance on --reason secret")
+	expect("in maintenance mode", `STANDBY.*\n.*MAINTENANCE mode is on for the cluster\.$`)
+	run(owner, "hactl maintenance off")
+
 	must(c.Lab.Node("witness").Silence())
 	expect("the witness is down", "STANDBY.*\n.*WARNING: node witness is down")
 	must(c.Lab.Node("witness").Unsilence())
 	must(c.WaitReady(ctx))
 
 	must(c.Lab.Node(node).Silence())
-	expect("the node is cut off", "^.*role of this node is unknown.*$")
+	expect("the node is cut off", "^.*CRITICAL: this node cannot reach enough nodes.*$")
 	must(c.Lab.Node(node).Unsilence())
 	expect("the node is back", "STANDBY")
 

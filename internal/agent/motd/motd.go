@@ -15,20 +15,27 @@ import (
 	"hacluster/internal/core/catalog"
 	"hacluster/internal/core/cluster"
 	"hacluster/internal/core/incident"
+	"hacluster/internal/manage/notify"
 )
 
-// RoleUnknown is the message of a node that cannot tell whether its state is current.
-const RoleUnknown = "had: WARNING: the role of this node is unknown. Run: hactl status\n"
+// MessageWithoutState returns the message of a node that cannot tell whether its state is current.
+func MessageWithoutState(quorum notify.QuorumStatus, isStarting bool) string {
+	hasOtherCause := isStarting || quorum.Removed || quorum.DiskFailure.Code != ""
+	if !quorum.HasQuorum && !hasOtherCause {
+		return "had: CRITICAL: this node cannot reach enough nodes. The service may be down. Run: hactl status\n"
+	}
+	return "had: WARNING: the role of this node is unknown. Run: hactl status\n"
+}
 
 // maxListedGroups is the number of groups up to which each group gets a line.
 const maxListedGroups = 3
 
-// Message returns the role of a node, and one line for the open incidents. st must be the current state.
+// Message returns the role of a node, any maintenance, and one line for the open incidents. st must be the current state.
 func Message(st cluster.State, node string, now time.Time) string {
 	incidents := slices.DeleteFunc(incident.DescribeAll(st.Incidents.Active(), now), func(d incident.Description) bool {
 		return d.Severity == catalog.Info
 	})
-	lines := describeRoles(st, node, incidents)
+	lines := append(describeRoles(st, node), describeMaintenance(st, node)...)
 	if len(incidents) > 0 {
 		lines = append(lines, describeIncidents(st, incidents))
 	}
@@ -40,7 +47,7 @@ func Message(st cluster.State, node string, now time.Time) string {
 	return message.String()
 }
 
-func describeRoles(st cluster.State, node string, incidents []incident.Description) (lines []string) {
+func describeRoles(st cluster.State, node string) (lines []string) {
 	if st.Nodes[node].Role == cluster.RoleWitness {
 		return []string{fmt.Sprintf("this node is the WITNESS of cluster %s.", st.Cluster)}
 	}
@@ -54,9 +61,6 @@ func describeRoles(st cluster.State, node string, incidents []incident.Descripti
 		if gs.Owner == node && !gs.Offline {
 			owned++
 		}
-		isCritical := slices.ContainsFunc(incidents, func(d incident.Description) bool {
-			return d.Severity == catalog.Critical && d.Subject.Group == g.Name
-		})
 
 		var line string
 		switch {
@@ -70,15 +74,34 @@ func describeRoles(st cluster.State, node string, incidents []incident.Descripti
 			line = fmt.Sprintf("this node is the ACTIVE node of %s.", g.Name)
 		case !g.IsPossibleOwner(node):
 			line = fmt.Sprintf("the active node of %s is %s.", g.Name, gs.Owner)
-		case gs.Down || isCritical: // The group may not be running.
+		default: // The group may not be running.
 			line = fmt.Sprintf("this node is the STANDBY of %s. The active node is %s.", g.Name, gs.Owner)
-		default:
-			line = fmt.Sprintf("this node is the STANDBY of %s, which runs on %s.", g.Name, gs.Owner)
 		}
 		lines = append(lines, line)
 	}
 	if len(lines) > maxListedGroups {
 		return []string{fmt.Sprintf("this node is the active node of %d of the %d groups of cluster %s.", owned, len(lines), st.Cluster)}
+	}
+	return lines
+}
+
+// describeMaintenance says what currently restricts failover. It omits reasons, which are free text.
+func describeMaintenance(st cluster.State, node string) (lines []string) {
+	switch {
+	case st.Rolling.IsWorkingOn(node) && st.Rolling.Patch != nil:
+		lines = append(lines, "this node is being patched.")
+	case st.Nodes[node].Admin == cluster.AdminDrain:
+		lines = append(lines, "this node is DRAINED.")
+	case st.Nodes[node].Admin == cluster.AdminPaused:
+		lines = append(lines, "this node is PAUSED.")
+	}
+
+	var scopes []string
+	for _, m := range st.Maintenance {
+		scopes = append(scopes, m.Scope.String())
+	}
+	if len(scopes) > 0 {
+		lines = append(lines, "MAINTENANCE mode is on for "+strings.Join(scopes, ", ")+".")
 	}
 	return lines
 }

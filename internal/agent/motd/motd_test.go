@@ -11,6 +11,7 @@ import (
 	"hacluster/internal/core/catalog"
 	"hacluster/internal/core/cluster"
 	"hacluster/internal/core/incident"
+	"hacluster/internal/manage/notify"
 )
 
 // newState returns a cluster in which n1 owns the group web.
@@ -38,6 +39,15 @@ func TestMessage(t *testing.T) {
 		st.Groups["web"] = gs
 		return st
 	}
+	withAdmin := func(admin cluster.Admin) cluster.State {
+		st := newState()
+		st.Nodes["n2"] = cluster.NodeState{Role: cluster.RoleMember, Admin: admin}
+		return st
+	}
+	patched := withAdmin(cluster.AdminDrain)
+	patched.Rolling = &cluster.RollingRun{Patch: &cluster.Patch{}, Turns: []cluster.RollingTurn{{Node: "n2", Step: cluster.RollingRunning}}}
+	inMaintenance := newState()
+	inMaintenance.Maintenance = cluster.Maintenances{{Reason: "secret"}, {Scope: cluster.Scope{Node: "n2"}}}
 	many := newState()
 	for _, name := range []string{"a", "b", "c"} {
 		many.Policy.Groups = append(many.Policy.Groups, cluster.GroupPolicy{Name: name})
@@ -50,7 +60,12 @@ func TestMessage(t *testing.T) {
 		want       string // a regular expression
 	}{
 		{"owner", "n1", newState(), 1, "ACTIVE .* web"},
-		{"standby", "n2", newState(), 1, "STANDBY .* runs on n1"},
+		{"standby", "n2", newState(), 1, `STANDBY of web\. The active node is n1\.`},
+		{"paused", "n2", withAdmin(cluster.AdminPaused), 2, "PAUSED"},
+		{"drained", "n2", withAdmin(cluster.AdminDrain), 2, "DRAINED"},
+		{"another node is drained", "n1", withAdmin(cluster.AdminDrain), 1, "ACTIVE"},
+		{"patched", "n2", patched, 2, "being patched"},
+		{"maintenance mode, without its reason", "n1", inMaintenance, 2, `mode is on for the cluster, node n2\.\n$`},
 		{"witness", "w", newState(), 1, "WITNESS"},
 		{"offline", "n1", withGroup(cluster.GroupState{Owner: "n1", Offline: true}), 1, "OFFLINE"},
 		{"no owner", "n1", withGroup(cluster.GroupState{}), 1, "no active node"},
@@ -62,6 +77,23 @@ func TestMessage(t *testing.T) {
 		got := Message(c.state, c.node, time.Now())
 		if !regexp.MustCompile(c.want).MatchString(got) || strings.Count(got, "\n") != c.lines {
 			t.Errorf("%s: want %d lines that match %q, got:\n%s", c.name, c.lines, c.want, got)
+		}
+	}
+}
+
+func TestMessageWithoutState(t *testing.T) {
+	for name, c := range map[string]struct {
+		quorum     notify.QuorumStatus
+		isStarting bool
+		want       string
+	}{
+		"no quorum":   {notify.QuorumStatus{}, false, "CRITICAL"},
+		"starting":    {notify.QuorumStatus{}, true, "WARNING"},
+		"catching up": {notify.QuorumStatus{HasQuorum: true}, false, "WARNING"},
+		"removed":     {notify.QuorumStatus{Removed: true}, false, "WARNING"},
+	} {
+		if got := MessageWithoutState(c.quorum, c.isStarting); !strings.Contains(got, c.want) {
+			t.Errorf("%s: %s", name, got)
 		}
 	}
 }
