@@ -94,8 +94,15 @@ func (cmd *maintenanceCmd) run(ctx context.Context) error {
 	case cmd.All && named > 0:
 		return usagef("use only one of them", "--all cannot be combined with --node, --group or --resource")
 	case cmd.Off && !cmd.All && named == 0:
-		return usagef("add --node, --group or --resource, or add --all to turn off maintenance mode everywhere. "+
-			"`hactl maintenance list` shows what is in maintenance mode", `"maintenance off" needs a target`)
+		// Without a target, the command undoes only `maintenance on` without a target.
+		st, err := cmd.env.fetchStatus(ctx)
+		if err != nil {
+			return err
+		}
+		if all := st.Maintenance; len(all) != 1 || all[0].Scope != (cluster.Scope{}) || all[0].ForRollingRun {
+			return usagef("add --node, --group or --resource, or add --all to turn off maintenance mode everywhere. "+
+				"`hactl maintenance list` shows what is in maintenance mode", `"maintenance off" needs a target`)
+		}
 	case cmd.For < 0:
 		return usagef("use a duration such as 30m, 2h or 3d", "--for must be positive, but is %v", cmd.For)
 	}

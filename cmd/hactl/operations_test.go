@@ -109,6 +109,27 @@ func TestCommandLineBecomesRequest(t *testing.T) {
 	}
 }
 
+func TestMaintenanceOffWithoutTarget(t *testing.T) {
+	onNode := cluster.Maintenance{Scope: cluster.Scope{Node: "n2"}}
+	for _, c := range []struct {
+		active []cluster.Maintenance
+		code   int
+	}{
+		{[]cluster.Maintenance{{}}, exitOK},
+		{[]cluster.Maintenance{{}, onNode}, exitUsage},
+		{[]cluster.Maintenance{onNode}, exitUsage},
+		{[]cluster.Maintenance{{ForRollingRun: true}}, exitUsage},
+	} {
+		backend := healthyBackend()
+		backend.Update(func(st *api.Status) { st.Maintenance = c.active })
+		d := newFixture(t, backend)
+		code := d.hactl(testContext(t), "maintenance", "off")
+		if code != c.code || (len(backend.Writes()) == 1) != (c.code == exitOK) {
+			t.Errorf("%+v: exit code %d, requests %v: %s", c.active, code, backend.Writes(), d.Err)
+		}
+	}
+}
+
 func TestServerFromEnvironment(t *testing.T) {
 	t.Setenv(serverVariable, "env-host")
 	t.Setenv(certVariable, "env.pem")
