@@ -136,19 +136,33 @@ func (cmd *protectCmd) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	machine, err := cmd.inspect(ctx, cmd.Units, cmd.URL)
-	if err != nil {
-		return describeProtectError(err)
-	}
-	cmd.Name = cmp.Or(cmd.Name, protect.DefaultGroupName(machine.Services[0].Unit))
 	cmd.Owners, cmd.NodeAddr, cmd.MemberAddrs = membersLocalFirst(st), localNodeAddr(st), memberAddrs(ctx, st)
 
 	// Errors in the current configuration are reported when the whole proposal is parsed.
 	environment := config.Environment{AllowHiddenSecrets: true}
 	existing, _ := config.ParseCluster("cluster.toml", []byte(current.Text), environment)
-	if err := cmd.checkNotProtected(existing, machine.Services); err != nil {
-		return err
+
+	// On a cold standby, the inspection would advise starting the service.
+	for _, unit := range cmd.Units {
+		if err := cmd.checkNotProtected(existing, unit); err != nil {
+			return err
+		}
 	}
+	if slices.Contains(cmd.MemberAddrs, cmd.VIP.Addr()) {
+		return &localError{code: api.CodeInvalid, err: fmt.Errorf("%s is the address of a node, so it cannot be the virtual IP", cmd.VIP.Addr()),
+			hint: "give an unused address of the same network with --address"}
+	}
+
+	machine, err := cmd.inspect(ctx, cmd.Units, cmd.URL)
+	if err != nil {
+		return describeProtectError(err)
+	}
+	for _, s := range machine.Services { // The command may name an alias.
+		if err := cmd.checkNotProtected(existing, s.Unit); err != nil {
+			return err
+		}
+	}
+	cmd.Name = cmp.Or(cmd.Name, protect.DefaultGroupName(machine.Services[0].Unit))
 	for i, s := range machine.Proxies {
 		machine.Proxies[i].Group = groupOfUnit(existing, s.Unit)
 	}
@@ -185,6 +199,7 @@ func (cmd *protectCmd) run(ctx context.Context) error {
 		return describeProtectError(err)
 	}
 	group.WarnOfUncompared(parsedGroup)
+	group.WarnOfPrefixLength(machine.Networks)
 
 	if cmd.PrintOnly {
 		if current.Version > 0 {
@@ -246,7 +261,7 @@ func (cmd *protectCmd) apply(ctx context.Context, group protect.Group, summary [
 	req.DryRun = true
 	plan, err := e.send(ctx, req)
 	if err != nil {
-		return err
+		return describeRefusedProposal(err, req.File)
 	}
 	if plan.Version != req.IfVersion { // The leader does not compare the version 0.
 		return refusef("run the command again", "the configuration was changed while the service was being inspected")
@@ -256,7 +271,7 @@ func (cmd *protectCmd) apply(ctx context.Context, group protect.Group, summary [
 		warnings = append(warnings, "This change causes downtime.")
 	}
 	if !e.JSON {
-		cmd.printSummary(plan, summary)
+		cmd.printSummary(plan, group, summary)
 		e.printWarnings(api.Reply{Warnings: slices.Concat(plan.Warnings, warnings)}) // The application's come last, beside the question.
 	}
 	if !cmd.Yes {
@@ -410,18 +425,17 @@ func groupOfUnit(c config.Cluster, unit string) string {
 	return ""
 }
 
-// checkNotProtected returns an error if the configuration already has one of the services.
-func (cmd *protectCmd) checkNotProtected(c config.Cluster, services []protect.Service) error {
-	for _, s := range services {
-		if name := groupOfUnit(c, s.Unit); name != "" {
-			hint := "to change the group, run `hactl config edit`"
-			if len(cmd.SharedData)+len(cmd.LocalData) > 0 {
-				hint = "to declare a data directory, run `hactl group data " + name + " --shared DIR`, or the same with --local"
-			}
-			return refusef(hint, "%s is already protected by group %q", s.Unit, name)
-		}
+// checkNotProtected returns an error if the configuration already has the unit.
+func (cmd *protectCmd) checkNotProtected(c config.Cluster, unit string) error {
+	name := groupOfUnit(c, unit)
+	if name == "" {
+		return nil
 	}
-	return nil
+	hint := "to change the group, run `hactl config edit`"
+	if len(cmd.SharedData)+len(cmd.LocalData) > 0 {
+		hint = "to declare a data directory, run `hactl group data " + name + " --shared DIR`, or the same with --local"
+	}
+	return refusef(hint, "%s is already protected by group %q", unit, name)
 }
 
 // refuseUsedAddress returns an error with the lines that add the services to the group that has the requested address.
@@ -495,6 +509,20 @@ func invalidProposalError(err error) error {
 		hint: "check the values of --address and --group"}
 	for _, problem := range schema.Errors(err) {
 		invalid.faults = append(invalid.faults, problem.Key+": "+problem.Reason+": "+problem.Hint)
+	}
+	return invalid
+}
+
+// describeRefusedProposal does the same for the errors that the leader has found.
+func describeRefusedProposal(err error, file string) error {
+	refusal, ok := errors.AsType[*api.Error](err)
+	if !ok || refusal.Code != api.CodeInvalid || len(refusal.Lines) != len(refusal.Details) || len(refusal.Lines) == 0 {
+		return err
+	}
+	invalid := &localError{err: errors.New("the proposed configuration is invalid"), code: api.CodeInvalid,
+		hint: "correct the listed problems, and run the command again"}
+	for i, problem := range refusal.Details {
+		invalid.faults = append(invalid.faults, strings.TrimPrefix(problem, fmt.Sprintf("%s:%d: ", file, refusal.Lines[i])))
 	}
 	return invalid
 }

@@ -5,7 +5,9 @@ import (
 	"slices"
 	"strings"
 
+	"hacluster/internal/base/text"
 	"hacluster/internal/config"
+	"hacluster/internal/core/catalog"
 	"hacluster/internal/core/cluster"
 	"hacluster/internal/manage/api"
 	"hacluster/internal/manage/protect"
@@ -72,13 +74,17 @@ func summarizeGroup(group protect.Group, proposal config.Cluster, st api.Status)
 }
 
 // printSummary prints the effects that the leader predicts, and then the rows.
-func (cmd *protectCmd) printSummary(plan api.Reply, rows []summaryRow) {
+func (cmd *protectCmd) printSummary(plan api.Reply, group protect.Group, rows []summaryRow) {
 	e := cmd.env
 	for _, effect := range plan.Effects {
-		e.printf("%s\n", wrap(effect, 0, 2))
+		sentence := catalog.Sentence(effect)
+		if slices.ContainsFunc(group.Units(), func(unit string) bool { return strings.HasPrefix(effect, text.ServiceName(unit)+" ") }) {
+			sentence = effect + "." // A name keeps its case.
+		}
+		e.printf("%s\n", wrap(sentence, 0, 2))
 	}
 	if runtime.GOOS == "windows" { // On Linux, this is one of the effects.
-		e.printf("from now on, the cluster starts and stops the service, also at boot\n")
+		e.printf("From now on, the cluster starts and stops the service, also at boot.\n")
 	}
 
 	const column = len("  Health check  ")

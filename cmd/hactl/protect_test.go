@@ -190,7 +190,7 @@ func TestProtectOutput(t *testing.T) {
 	output := got.String()
 	for pattern, fixed := range map[string]string{
 		`copy=\w+`: "copy=RANDOM", `\b\d{5}\b`: "18080",
-		`from now on, .*\n`: "", // Only Windows prints this line.
+		`From now on, .*\n`: "", // Only Windows prints this line.
 	} {
 		output = regexp.MustCompile(pattern).ReplaceAllString(output, fixed)
 	}
@@ -308,5 +308,61 @@ func TestProtectSaysWhenLoginsAreLost(t *testing.T) {
 				t.Errorf("storage %d, %s standby: %s", storage, standby, row)
 			}
 		}
+	}
+}
+
+// The advice to start the service would be harmful on a cold standby.
+func TestProtectOnStandbySaysAlreadyProtected(t *testing.T) {
+	backend := newProtectBackend()
+	backend.ConfigText = strings.Replace(configWithApache, "apache2", "stopped", 1)
+	d := newFixture(t, backend)
+	code := runProtect(t, d, "", "stopped", "--address", "10.0.0.5/24", "--yes")
+	if code != exitFailed || !strings.Contains(d.Err.String(), "already protected") {
+		t.Errorf("exit code %d\n%s", code, d.Err)
+	}
+}
+
+func TestProtectRefusesAddressOfMember(t *testing.T) {
+	backend := newProtectBackend()
+	backend.Update(func(st *api.Status) { st.Nodes[0].Addresses = []string{"10.0.0.11:7400"} })
+	d := newFixture(t, backend)
+	code := runProtect(t, d, "", "tomcat10", "--address", "10.0.0.11/24", "--yes")
+	if code != exitFailed || !strings.Contains(d.Err.String(), "--address") || len(backend.Writes()) > 0 {
+		t.Errorf("exit code %d\n%s", code, d.Err)
+	}
+}
+
+func TestProtectDoesNotReferToAFile(t *testing.T) {
+	backend := newProtectBackend()
+	backend.OnWrite = func(*apitest.Backend, api.Request) (api.Reply, error) {
+		return api.Reply{}, &api.Error{Code: api.CodeInvalid, Message: "the configuration is invalid", Hint: "correct the file",
+			Details: []string{"cluster.toml:34: group.resource.address: the reason"}, Lines: []int{34}}
+	}
+	d := newFixture(t, backend)
+	code := runProtect(t, d, "", "tomcat10", "--address", "10.0.0.5/24", "--yes")
+	if got := d.Err.String(); code != exitFailed || !strings.Contains(got, "the reason") || regexp.MustCompile("file|toml").MatchString(got) {
+		t.Errorf("exit code %d\n%s", code, got)
+	}
+}
+
+func TestProtectWarnsOfAnotherPrefixLength(t *testing.T) {
+	for length, warns := range map[string]bool{"16": true, "25": true, "24": false, "32": false} {
+		d := newFixture(t, newProtectBackend())
+		code := runProtect(t, d, "", "tomcat10", "--address", "10.0.0.5/"+length, "--print")
+		if code != exitOK || strings.Contains(d.Err.String(), "10.0.0.0/24") != warns {
+			t.Errorf("/%s: exit code %d\n%s", length, code, d.Err)
+		}
+	}
+}
+
+func TestValidateShowsTheRemedyThatProtectPromises(t *testing.T) {
+	backend := healthyBackend()
+	backend.Update(func(st *api.Status) {
+		st.Groups[0].Sessions, st.Groups[0].Standbys[0].Cold = cluster.SessionsLost, true
+	})
+	d := newFixture(t, backend)
+	d.hactl(testContext(t), "validate")
+	if !strings.Contains(strings.Join(strings.Fields(d.Out.String()), " "), `<Manager pathname="SESSIONS.ser" persistAuthentication="true"/>`) {
+		t.Errorf("%s%s", d.Out, d.Err)
 	}
 }

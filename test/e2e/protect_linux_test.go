@@ -56,6 +56,7 @@ func TestFourCommandsProtectTomcat(t *testing.T) {
 	f.runCommand(local, "systemd-run", "--unit=container", "/usr/local/bin/docker", "run", "idm")
 	for _, c := range []struct{ node, unit, address, want string }{
 		{local, "tomcat10", "192.0.2.5/24", f.VIP.Masked().String()},
+		{local, "tomcat10", f.addr(local) + "/24", "address of a node"},
 		{local, "container", f.VIP.String(), "Docker or Podman"},
 		{"witness", "tomcat10", f.VIP.String(), "is a witness"},
 	} {
@@ -64,13 +65,19 @@ func TestFourCommandsProtectTomcat(t *testing.T) {
 			t.Errorf("%+v:\n%s", c, out)
 		}
 	}
-	f.runCommand(local, "hactl", "protect", "tomcat10", "--address", f.VIP.String(), "--yes")
+	summary := f.runCommand(local, "hactl", "protect", "tomcat10", "--address", f.VIP.String(), "--yes")
+	if !strings.Contains(summary, "stopped on "+standby+".\nFrom now on") {
+		t.Errorf("the summary does not name the standby:\n%s", summary)
+	}
 
 	f.mustBeReady()
 	if f.serviceInvocation(f.ctx, t, local) != invocation {
 		t.Errorf("Tomcat was restarted on %s", local)
 	}
 	f.eventually("Tomcat has stopped on the standby", func() (bool, string) { return !f.hasServiceProcess(standby), "it runs" })
+	if out := f.runScript(standby, "! hactl protect tomcat10 --address "+f.VIP.String()+" 2>&1"); !strings.Contains(out, "already protected") {
+		t.Errorf("on the standby:\n%s", out)
+	}
 	for _, node := range members {
 		expectOutput(f.ctx, t, f.Cluster, node, "UnitFileState=disabled", "systemctl", "show", "--property=UnitFileState", TomcatUnit)
 	}

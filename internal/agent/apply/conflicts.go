@@ -65,7 +65,7 @@ func checkRunningUnits(st cluster.State, old, next config.Cluster,
 			var activeOn []string
 			for _, node := range slices.Sorted(maps.Keys(responses)) {
 				if r.Exclusive && slices.Contains(responses[node].StoppingUnits, unit) {
-					return nil, nil, api.Errorf(api.CodeRefused, "wait until the unit has stopped, then apply the file again",
+					return nil, nil, api.Errorf(api.CodeRefused, "wait until the unit has stopped, then try again",
 						"%s is still stopping on %s, so it could run on two nodes at the same time", name, node)
 				}
 				if slices.Contains(responses[node].ActiveUnits, unit) {
@@ -88,12 +88,23 @@ func checkRunningUnits(st cluster.State, old, next config.Cluster,
 				effects = append(effects, fmt.Sprintf("%s keeps running on %s, which gets group %s", name, activeOn[0], g.Name))
 			default:
 				runningOn[g.Name] = append(runningOn[g.Name], activeOn...)
-				effects = append(effects, fmt.Sprintf("%s runs on %s, and will be stopped on the standby",
-					name, strings.Join(activeOn, " and ")))
+				effects = append(effects, fmt.Sprintf("%s runs on %s, and will be stopped on %s",
+					name, strings.Join(activeOn, " and "), describeStandbys(st, g.PreferredOwners, activeOn)))
 			}
 		}
 	}
 	return runningOn, effects, nil
+}
+
+// describeStandbys names the nodes on which the unit of a new group will be stopped, if the preferred owner keeps it.
+func describeStandbys(st cluster.State, preferred, activeOn []string) string {
+	if len(preferred) == 0 || !slices.Contains(activeOn, preferred[0]) {
+		return "the standby"
+	}
+	if admin := st.Nodes[preferred[0]].Admin; admin == cluster.AdminPaused || admin == cluster.AdminDrain {
+		return "the standby"
+	}
+	return strings.Join(slices.DeleteFunc(slices.Clone(activeOn), func(n string) bool { return n == preferred[0] }), " and ")
 }
 
 // previousGroupName returns the name that a group of the new configuration has in the current one.

@@ -45,7 +45,7 @@ func TestConflictingVIPIsRefused(t *testing.T) {
 func TestCheckRunningUnits(t *testing.T) {
 	file := func(group string) config.Cluster {
 		c, err := config.ParseCluster("cluster.toml", []byte("name = \"lab\"\n[[group]]\nname = \""+group+
-			"\"\n[[group.resource]]\nname = \"apache\"\ntype = \"systemd\"\nunit = \"apache2\"\n"), config.Environment{})
+			"\"\npreferred_owners = [\"n2\", \"n1\"]\n[[group.resource]]\nname = \"apache\"\ntype = \"systemd\"\nunit = \"apache2\"\n"), config.Environment{})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -62,7 +62,9 @@ func TestCheckRunningUnits(t *testing.T) {
 		"on one": {cluster.State{}, map[string]preflightResponse{"n1": {}, "n2": runs},
 			"apache2.service keeps running on n2, which gets group web"},
 		"on two": {cluster.State{}, map[string]preflightResponse{"n1": runs, "n2": runs},
-			"apache2.service runs on n1 and n2, and will be stopped on the standby"},
+			"apache2.service runs on n1 and n2, and will be stopped on n1"},
+		"on two, and the preferred owner is paused": {cluster.State{Nodes: map[string]cluster.NodeState{"n2": {Admin: cluster.AdminPaused}}},
+			map[string]preflightResponse{"n1": runs, "n2": runs}, "apache2.service runs on n1 and n2, and will be stopped on the standby"},
 		"on the owner": {owned, map[string]preflightResponse{"n1": runs, "n2": {}}, ""},
 		"it is still stopping": {cluster.State{}, map[string]preflightResponse{"n2": {StoppingUnits: runs.ActiveUnits}},
 			"apache2.service is still stopping on n2, so it could run on two nodes at the same time"},

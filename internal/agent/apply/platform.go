@@ -54,7 +54,7 @@ func checkTypes(next config.Cluster, requested []requirement, owners map[string]
 		}
 	}
 	if problems != nil {
-		return nil, refuseIfAny(problems, "correct the file and apply it again",
+		return nil, refuseIfAny(problems, "correct the listed problems, and try again",
 			"the configuration has resources that no node can run")
 	}
 	return warnings, nil

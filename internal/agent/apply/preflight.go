@@ -112,7 +112,7 @@ func respondingOwners(st cluster.State, next config.Cluster, newUnits []string,
 		for _, r := range g.Resources {
 			if owners[g.Name] == nil && st.Groups[g.Name].Owner != "" && slices.Contains(newUnits, r.Spec.Unit) {
 				return nil, api.Errorf(api.CodeRefused,
-					"nothing was changed. Apply the file again, and run `hactl status` if the error persists",
+					"nothing was changed. Try again, and run `hactl status` if the error persists",
 					"no possible owner of group %s responded in time, so it is unknown whether unit %s is installed", g.Name, r.Spec.Unit)
 			}
 		}

@@ -61,7 +61,7 @@ func checkUnitsManageable(owners map[string][]string, responses map[string]prefl
 		problems = append(problems, responses[node].UnitErrors...)
 	}
 	slices.Sort(problems)
-	return refuseIfAny(slices.Compact(problems), "correct the file and apply it again", "the cluster cannot manage a "+
+	return refuseIfAny(slices.Compact(problems), "correct the listed problems, and try again", "the cluster cannot manage a "+
 		"unit of this configuration")
 }
 

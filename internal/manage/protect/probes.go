@@ -333,6 +333,8 @@ func (p *prober) addApplication(a application, decides bool) {
 		case a.hasHealthPage(), !decides, p.isPassThrough:
 		case a.start.evidence == needsLogin:
 			p.warnf("The probe of %s accepts status %d, %s", request, a.start.result.HTTPStatus, advice)
+		case a.start.evidence == staticFile && len(p.Owners) > 1 && p.URL == nil:
+			p.warnf("The probe of %s gets a static file, %s If the application is on another server, run this command there.", request, advice)
 		case a.start.evidence == staticFile:
 			p.warnf("The probe of %s gets a static file, %s", request, advice)
 		}

@@ -174,7 +174,7 @@ func TestProbesOfOneService(t *testing.T) {
 		"403 with a login page":           {a: pages{"*": "403", "/login": "200"}, probes: "http:{a}/, http:{a}/login"},
 		"401 everywhere":                  {a: pages{"*": "401"}, probes: "http:{a}/", warning: "401"},
 		"no page":                         {a: pages{}, probes: "http:{a}/", warning: "404"},
-		"static start page":               {a: pages{"/": "file"}, probes: "http:{a}/", warning: "static"},
+		"static start page":               {a: pages{"/": "file"}, probes: "http:{a}/", warning: "with --url. If the application is on another server"},
 		"single-page application":         {a: pages{"*": "html", "/api/health": "200"}, probes: "http:{a}/, http:{a}/api/health"},
 		"slow page":                       {a: pages{"/": "slow"}, probes: "http:{a}/", warning: "slow"},
 		"a session per request":           {a: pages{"/": "session"}, probes: "http:{a}/", warning: "cookie"},

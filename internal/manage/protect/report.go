@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
@@ -67,6 +68,20 @@ func (g *Group) WarnOfUncompared(parsed config.Group) {
 	}
 	for _, o := range parsed.ListUncompared(found) {
 		g.warnf("The members will not compare %s.", o)
+	}
+}
+
+// WarnOfPrefixLength adds a warning if the virtual IP has another prefix length than the node's network. A single address,
+// such as /32, gets none, because it adds no route, and clouds need it.
+func (g *Group) WarnOfPrefixLength(networks []netip.Prefix) {
+	if g.VIP.IsSingleIP() || slices.Contains(networks, g.VIP.Masked()) {
+		return
+	}
+	for _, n := range slices.Backward(networks) { // The narrowest network comes last.
+		if !n.IsSingleIP() && n.Overlaps(g.VIP) {
+			g.warnf("The network of this node is %s, so --address should probably end in /%d.", n, n.Bits())
+			return
+		}
 	}
 }
 
