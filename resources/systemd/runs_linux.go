@@ -184,9 +184,17 @@ func (r *runTracker) isManualStop(ctx context.Context, p unitProps) bool {
 	if p.ActiveState == "active" || p.ActiveState == "reloading" || p.ActiveState == "refreshing" {
 		return false
 	}
-	if record, known := r.findStop(p); known {
+
+	// A start that fails in ExecStartPre= begins no new run, but it shows that the unit was not meant to stay stopped.
+	record, known := r.findStop(p)
+	if record.Manual && p.ActiveState == "failed" && p.InactiveExit > p.ActiveEnter {
+		r.resetForStart(p)
+		return false
+	}
+	if known {
 		return record.Manual
 	}
+
 	if !p.looksLikeRequestedStop() {
 		return false
 	}

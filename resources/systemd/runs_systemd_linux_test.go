@@ -233,3 +233,24 @@ func TestSystemdClusterStopOfQueuedStart(t *testing.T) {
 		}
 	}
 }
+
+// The main process never starts, so systemd still shows the run that the administrator has stopped.
+func TestSystemdRestartThatFailsBeforeExecStartIsNoManualStop(t *testing.T) {
+	broken := filepath.Join(t.TempDir(), "broken")
+	d, unit := newTestUnit(t, "ExecStartPre=test ! -e "+broken+"\nExecStart=sleep 1000")
+	drivertest.Watch(t, d)
+	drivertest.MustStart(t, d)
+	drivertest.Shell(t, "systemctl stop "+unit)
+	if st, err := d.Status(t.Context()); err != nil || !st.ManualStop {
+		t.Fatalf("after the stop: got %+v, %v", st, err)
+	}
+
+	drivertest.Shell(t, "touch "+broken+"; ! systemctl start "+unit)
+	if st, err := d.Status(t.Context()); err != nil || st.ManualStop || !st.Failed {
+		t.Errorf("after the failed start: got %+v, %v", st, err)
+	}
+	drivertest.Shell(t, "systemctl reset-failed "+unit)
+	if st, err := d.Status(t.Context()); err != nil || st.ManualStop {
+		t.Errorf("after the cleanup: got %+v, %v", st, err)
+	}
+}
