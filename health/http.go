@@ -334,7 +334,8 @@ func (s Spec) classifyResponse(resp *http.Response, page *Page) Observation {
 	if !s.acceptsStatus(resp.StatusCode) {
 		body, _ := io.ReadAll(io.LimitReader(resp.Body, maxBody))
 		page.Body = string(body)
-		return observef(Wrong, "HTTP status %s%s", strings.TrimSpace(resp.Status), s.bodyExcerpt(page.Body))
+		status := strings.TrimSpace(fmt.Sprint(resp.StatusCode, " ", http.StatusText(resp.StatusCode))) // Tomcat sends only the number.
+		return observef(Wrong, "HTTP status %s%s", status, s.bodyExcerpt(page.Body))
 	}
 	for _, name := range slices.Sorted(maps.Keys(s.WantHeader)) { // Sorted, so that each check reports the same header.
 		matches := func(value string) bool { return matchesPattern(s.WantHeader[name], value) }

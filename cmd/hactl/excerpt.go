@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"time"
 	"unicode/utf8"
@@ -47,4 +48,13 @@ func (e *env) printExcerpts(excerpts []api.Excerpt) {
 			e.printf("%s%s\n", mark, line)
 		}
 	}
+}
+
+// dropOtherLogs leaves out the logs of other nodes if there is one from the node that the cause names.
+func dropOtherLogs(excerpts []api.Excerpt, node string) []api.Excerpt {
+	isOther := func(x api.Excerpt) bool { return x.Kind == api.ExcerptLog && !slices.Contains(x.Nodes, node) }
+	if !slices.ContainsFunc(excerpts, func(x api.Excerpt) bool { return x.Kind == api.ExcerptLog && !isOther(x) }) {
+		return excerpts
+	}
+	return slices.DeleteFunc(excerpts, isOther)
 }

@@ -44,7 +44,7 @@ type storyView struct {
 	// Outage is the incident that the line above the story has already stated, if it is the story or one of its effects.
 	Outage *incident.Description
 	InFull bool   // Print all effects, and what each adds to the cause.
-	Detail func() // It prints the evidence between the cause and the remedy. It may be nil.
+	Detail func() // It prints the evidence for the cause. It may be nil.
 }
 
 // printStory prints an active incident: the cause, its effects and the remedy.
@@ -60,6 +60,9 @@ func (e *env) printStory(v storyView) {
 	}
 	e.printField("Cause", cause)
 	e.printField("Now", progress)
+	if v.Detail != nil {
+		v.Detail()
+	}
 
 	causes, hints := []string{story.Cause}, []string{story.Hints}
 	code := string(story.Code)
@@ -71,6 +74,7 @@ func (e *env) printStory(v storyView) {
 		switch {
 		case v.Outage != nil && effect.ID == v.Outage.ID:
 			code += ", " + string(effect.Code)
+		case v.Outage != nil && effect.Code == catalog.GroupFailedOver && !v.InFull: // It has not ended the outage.
 		case v.InFull && !slices.Contains(causes, effect.Cause):
 			causes = append(causes, effect.Cause)
 			e.printField("Effect", fmt.Sprintf("%s (%s). %s %s", effect.Summary, effect.Code, effect.Cause, effect.Progress))
@@ -82,9 +86,6 @@ func (e *env) printStory(v storyView) {
 	}
 	if v.Outage == nil {
 		e.printField("Downtime", formatDowntime(story.Downtime))
-	}
-	if v.Detail != nil {
-		v.Detail()
 	}
 
 	e.printField("Remedy", strings.Join(append([]string{story.Remedy}, hints[1:]...), " "))

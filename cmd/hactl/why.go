@@ -80,6 +80,25 @@ func (cmd *whyCmd) selectGroup(st api.Status) (api.GroupStatus, error) {
 func (cmd *whyCmd) printExplanation(st api.Status, g api.GroupStatus, x explain.Explanation, excerpts []api.Excerpt) {
 	e := cmd.env
 	e.printParagraph(x.Summary)
+
+	history := x.SelectHistory()
+	if cmd.Long {
+		history = explain.History{Change: x.LastChange, Outage: x.LastOutage, Failure: x.LastFailure}
+	}
+	printPast := func() {
+		cmd.printHistory(history, x.AdjoiningDowntime, g.Move)
+		isAfterFailure := history.Change != nil && g.Move != nil && g.Move.Reason.IsFailure()
+		if history.Outage != nil || history.Failure != nil || isAfterFailure {
+			e.printExcerpts(excerpts)
+			excerpts = nil
+		}
+	}
+
+	// An outage comes before any warning, also shortly after its end.
+	isPastFirst := !cmd.Long && history.Outage != nil && st.At.Sub(history.Outage.End) < time.Hour
+	if isPastFirst {
+		printPast()
+	}
 	excerpts = cmd.printStories(x, explain.AssessService(st, g), excerpts)
 
 	notes := append(x.Notes, e.describeOlderFiles(st, g)...)
@@ -88,17 +107,11 @@ func (cmd *whyCmd) printExplanation(st api.Status, g api.GroupStatus, x explain.
 	}
 	e.printNotes(notes)
 
-	history := x.SelectHistory()
-	if cmd.Long {
-		history = explain.History{Change: x.LastChange, Outage: x.LastOutage, Failure: x.LastFailure}
+	if !isPastFirst {
+		printPast()
 	}
-	cmd.printHistory(history, x.AdjoiningDowntime, g.Move)
 	if history.Omitted != nil && st.At.Sub(history.Omitted.End) < recentOutageAge {
 		e.printf("\nAn earlier outage ended %s. To see it, add --long.\n", e.formatAgo(history.Omitted.End))
-	}
-	isAfterFailure := history.Change != nil && g.Move != nil && g.Move.Reason.IsFailure()
-	if history.Outage != nil || history.Failure != nil || isAfterFailure {
-		e.printExcerpts(excerpts)
 	}
 }
 
@@ -126,6 +139,9 @@ func (cmd *whyCmd) printStories(x explain.Explanation, service explain.Service, 
 		var own []api.Excerpt
 		if story.HasFailure() {
 			own, excerpts = excerpts, nil
+		}
+		if !cmd.Long {
+			own = dropOtherLogs(own, story.CauseMessage.Args["node"])
 		}
 		if slices.ContainsFunc(own, func(x api.Excerpt) bool { return x.Kind == api.ExcerptLog }) { // Its heading names the log.
 			story.CauseMessage = story.CauseMessage.Without(catalog.LogLocation)

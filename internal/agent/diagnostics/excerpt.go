@@ -223,8 +223,18 @@ func lastLines(log string, mask func(string) string) (lines []string) {
 			lines = append(lines, text.Abbreviate(line, maxLineBytes))
 		}
 	}
-	lines = slices.Compact(lines)
-	return slices.Clone(lines[max(0, len(lines)-maxExcerptLines):])
+
+	// A failing service logs the same lines for each request, with other times and thread numbers. The latest are kept.
+	var kept []string
+	seen := map[string]bool{}
+	for _, line := range slices.Backward(lines) {
+		if key := numberPattern.ReplaceAllString(line, "0"); !seen[key] && len(kept) < maxExcerptLines {
+			seen[key] = true
+			kept = append(kept, line)
+		}
+	}
+	slices.Reverse(kept)
+	return kept
 }
 
 var (

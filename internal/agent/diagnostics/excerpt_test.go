@@ -200,3 +200,10 @@ probe = [{ type = "http", url = "http://mon:winter.2026@127.0.0.1/", header = { 
 		t.Errorf("got %q", got)
 	}
 }
+
+func TestRepeatedMessagesAppearOnce(t *testing.T) {
+	got := lastLines("started\n12:01 accept failed\ntoo many files\n12:02 accept failed\ntoo many files\n", strings.Clone)
+	if want := []string{"started", "12:02 accept failed", "too many files"}; !slices.Equal(got, want) {
+		t.Errorf("got %q", got)
+	}
+}

@@ -300,8 +300,8 @@ var ConnectorFailed = incidentKind(Kind{
 	Summary:  "Tomcat connector {name} failed to start on {node}",
 	Resolved: "Tomcat connector {name} is no longer reported as failed on {node}",
 	Cause:    "The log of resource {resource} reports a failed connector.[[ Error: {error}.]]",
-	Remedy: "On {node}, check that the port is free, that Tomcat can read the TLS key, and that the <Connector> element in " +
-		"server.xml is correct.",
+	Remedy: "On {node}, check that the port is free, that Tomcat can read the TLS key, and that the password and the other settings of the " +
+		"<Connector> element in server.xml are correct.",
 	NotifyAfter: time.Minute, ResolveAfter: recheckTime, ExpectedInMaintenance: true,
 })
 

@@ -23,7 +23,7 @@ var (
 		"Check the log of the service on {node}. The cluster restarts the service if it stays hung for `hung_timeout`.")
 	CauseResourceErrors = phraseWithRemedy("resource-returns-errors",
 		"resource {resource} is unhealthy on {node}[[: {details}]]",
-		"Check the log of the service on {node}, its database and recent deployments.")
+		"Check the log of the service on {node}, and what has changed recently.")
 	CauseResourceWarning    = phrase("resource-has-warning", "resource {resource} works on {node}, but a probe warns[[: {details}]]")
 	CauseResourceSlow       = phrase("resource-is-slow", "resource {resource} responds slowly on {node}[[: {details}]]")
 	CauseResourceNotRunning = phrase("resource-not-running", "resource {resource} is not running on {node}[[: {details}]]")

@@ -31,7 +31,7 @@ const (
 type failure struct {
 	node       string // empty if it may be any node
 	start, end time.Time
-	hasErrors  bool // The service has responded with errors, so a thread dump without a finding says nothing.
+	isHung     bool // Even a thread dump without a finding may help.
 }
 
 // diagnoseIncident adds the diagnostics to an incident.
@@ -41,7 +41,7 @@ func (x explainer) diagnoseIncident(in incident.Description) *Incident {
 		return diagnosed
 	}
 	f := failure{node: in.Subject.Node, start: in.Start, end: cmp.Or(in.End, x.st.At)}
-	f.hasErrors = slices.Contains([]catalog.Code{catalog.CauseResourceErrors, catalog.CauseUnhealthyEverywhere, catalog.DependencyDown}, in.CauseCode)
+	f.isHung = in.CauseCode == catalog.CauseResourceHung || in.CauseMessage.Contains(catalog.ProbesHung)
 	switch in.Code {
 	case catalog.GroupFailedOver, catalog.MoveRolledBack:
 		f.end = in.Start // The incident lasts until the node is ready again, but the failure was a single moment.
@@ -104,7 +104,9 @@ func (x explainer) findRecords(f failure) (found []Diagnostic) {
 			continue
 		}
 		k := kind{m.Code, e.Node, m.Args["resource"]}
-		if seen[k] || f.hasErrors && m.Code == catalog.HangDiagnostics && len(m.Details) == 0 {
+		hasNoFinding := m.Code == catalog.HangDiagnostics && len(m.Details) == 0 && !f.isHung
+		isCleanup := m.Code == catalog.ServiceKilled && m.Contains(catalog.ActionCleanUp) // It follows every failure.
+		if seen[k] || hasNoFinding || isCleanup {
 			continue
 		}
 		seen[k] = true

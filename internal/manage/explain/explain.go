@@ -231,7 +231,14 @@ func (e Explanation) SelectHistory() History {
 		if effectOnUsers(in.Description) == Down || in.Code == catalog.QuorumLost {
 			return History{}
 		}
-		if in.Severity != catalog.Info && in.Start.After(since) {
+		if in.Severity == catalog.Info {
+			continue
+		}
+
+		// A warning about files or a connector that begins at the end of an outage does not say what has failed.
+		describesFault := in.Code.IsFailure() || in.Code == catalog.NodeDown || in.Code == catalog.NoStandby
+		followsOutage := e.LastOutage != nil && in.Start.Sub(e.LastOutage.End) < time.Minute
+		if in.Start.After(since) && (describesFault || !followsOutage) {
 			since = in.Start
 		}
 	}

@@ -107,10 +107,11 @@ func TestEarlierOutageAppearsOnlyIfNothingHasGoneWrongSince(t *testing.T) {
 		open    incident.Incident
 		isShown bool
 	}{
-		"a new outage":           {newIncident(catalog.GroupDown, web, time.Hour), false},
-		"a later failure":        {newIncident(catalog.StandbyFailed, web, time.Hour), false},
-		"a node was down before": {newIncident(catalog.NodeDown, incident.Subject{Node: "w"}, -time.Hour), true},
-		"a later warning":        {newIncident(catalog.FilesDiffer, web, time.Hour), false},
+		"a new outage":                           {newIncident(catalog.GroupDown, web, time.Hour), false},
+		"a later failure":                        {newIncident(catalog.StandbyFailed, web, time.Hour), false},
+		"a node was down before":                 {newIncident(catalog.NodeDown, incident.Subject{Node: "w"}, -time.Hour), true},
+		"a warning that the failover has caused": {newIncident(catalog.OwnerOutdated, web, time.Second), true},
+		"a later warning":                        {newIncident(catalog.FilesDiffer, web, time.Hour), false},
 	} {
 		h := servedOnB(t)
 		h.g.LastOutage = &incident.Description{Code: catalog.GroupDown, Start: night.Add(-time.Second), End: night}

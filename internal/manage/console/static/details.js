@@ -39,7 +39,7 @@ export function groupPage(context, name) {
     }),
     why === null && loadFailure(),
     incidentPanel(why?.incidents ?? status.incidents.filter(incident => incident.subject.group === name)),
-    excerptPanel(context, name),
+    group.level !== "ok" && excerptPanel(context, name),
     noticePanel(status, why?.notes?.map(text => ({text})) ?? []),
     panel(
       "resources",
@@ -71,6 +71,7 @@ export function groupPage(context, name) {
       ),
       why?.last_change && changePanel(why.last_change, why.move)
     ),
+    group.level === "ok" && excerptPanel(context, name),
     why?.uptime && uptimePanel(why.uptime),
     latencyPanel(context, name, why, () => true),
     eventPanel(load, event => event.group === name)
