@@ -124,13 +124,7 @@ func (b *Backend) abortRollingRun(ctx context.Context, req api.AbortRollingReque
 	if r == nil {
 		return api.Reply{Message: "no rolling run is in progress", Unchanged: true}, nil
 	}
-	event := catalog.New(catalog.RollingAborted)
-	if current := r.Current(); current != nil && st.Nodes[current.Node].Admin == cluster.AdminDrain {
-		event = catalog.New(catalog.RollingAborted, "node", current.Node)
-	}
-	if r.Deployment != nil {
-		event = catalog.New(catalog.DeployCanceled)
-	}
+	event := describeAbort(st)
 	return api.Reply{Message: event.String()}, b.Controller.Submit(ctx, req, cluster.Proposal{
 		Command: cluster.EndRollingRun{},
 		Reason:  cluster.Reason{Rule: cluster.RuleRolling, Message: event},
@@ -149,4 +143,17 @@ func describeTurn(t cluster.RollingTurn) catalog.Message {
 		code = catalog.RollingNodeFailed
 	}
 	return catalog.New(code, "node", t.Node, "error", t.Why)
+}
+
+// describeAbort returns the event for the cancellation of the rolling run.
+func describeAbort(st cluster.State) catalog.Message {
+	r := st.Rolling
+	if r.Deployment != nil {
+		return catalog.New(catalog.DeployCanceled)
+	}
+	var drained string
+	if current := r.Current(); current != nil && st.Nodes[current.Node].Admin == cluster.AdminDrain {
+		drained = current.Node
+	}
+	return catalog.New(catalog.RollingAborted, "work", r.Name(), "node", drained)
 }

@@ -32,6 +32,9 @@ var (
 	CauseStoppedManually    = phraseWithRemedy("resource-was-stopped",
 		"an administrator stopped resource {resource} on {node}, so the cluster does not restart it",
 		"To start the resource, run `hactl resource online {group}/{resource}`.")
+	CauseStartedAfterStop = phraseWithRemedy("resource-starts-after-stop",
+		"an administrator stopped resource {resource} on {node}, and the resource is now starting again",
+		"Wait until the service has started.")
 	CauseRestartedExternally = phraseWithRemedy("resource-restarted-externally",
 		"resource {resource} was restarted on {node} outside the cluster, for example by an administrator or a package upgrade",
 		"Wait until the service has started.")

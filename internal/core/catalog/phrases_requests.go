@@ -176,7 +176,7 @@ var (
 	RollingNodeDone = phrase("rolling-node-done",
 		"the rolling run has finished node {node}")
 	RollingAborted = phrase("rolling-aborted",
-		"an administrator aborted the rolling run[[; {node} stays drained until you run `hactl node resume {node}`]]")
+		"an administrator aborted the {work:or=rolling run}[[; {node} stays drained until you run `hactl node resume {node}`]]")
 )
 
 // Changes to the members of load balancers.

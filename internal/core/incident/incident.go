@@ -134,7 +134,14 @@ func (in Incident) Describe(now time.Time, formatTime catalog.TimeFormat) Descri
 	args := catalog.NewArgs("node", s.Node, "group", s.Group, "resource", s.Resource, "name", s.Name)
 	maps.Copy(args, in.Args)
 	kind := in.Kind()
-	wording := kind.Describe(args, in.Cause, formatTime)
+
+	// The stop remains the cause of the outage, but its remedy has already been followed.
+	cause := in.Cause
+	if in.IsActive() && cause.Code == catalog.CauseStoppedManually && args["starting"] == cause.Args["resource"] && args["starting"] != "" {
+		cause = catalog.New(catalog.CauseStartedAfterStop, "resource", cause.Args["resource"], "node", cause.Args["node"])
+	}
+
+	wording := kind.Describe(args, cause, formatTime)
 	d := Description{
 		ID: in.ID, Code: in.Code, Severity: kind.Severity, Subject: s, Start: in.Since, End: in.End,
 		Summary: wording.Summary, Cause: wording.Cause, Remedy: wording.Remedy,

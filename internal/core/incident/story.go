@@ -15,7 +15,8 @@ const sameFaultWindow = 5 * time.Minute
 // there are no cycles.
 var causalOrder = []catalog.Code{
 	catalog.GroupDownInMaintenance, catalog.NodeDown, catalog.DiskFailing, catalog.DeployFailed, catalog.MoveRolledBack,
-	catalog.ConnectorFailed, catalog.DeploymentFailed, catalog.GroupDown, catalog.GroupUnreachable, catalog.GroupImpaired, catalog.StandbyFailed,
+	catalog.PatchFailed, catalog.ConnectorFailed, catalog.DeploymentFailed, catalog.GroupDown, catalog.GroupUnreachable,
+	catalog.GroupImpaired, catalog.StandbyFailed,
 }
 
 // DescribeAll describes active incidents in the same order, and sets Description.CausedBy.
@@ -58,6 +59,7 @@ func (in *Incident) explains(effect *Incident) bool {
 		return effect.Subject.Node == node && slices.Contains(codes, effect.Code)
 	}
 	isOutage := effect.Code == catalog.GroupDown || effect.Code == catalog.GroupImpaired
+	lostStandby := effect.Code == catalog.NoStandby && len(effect.Cause.Details) == 1 && effect.Cause.Details[0].Args["node"] == node
 	coincides := effect.Since.Sub(in.Since).Abs() < sameFaultWindow
 
 	switch in.Code {
@@ -67,8 +69,10 @@ func (in *Incident) explains(effect *Incident) bool {
 	case catalog.NodeDown:
 		// What the node reported about its standby before it was lost is no longer the reason.
 		lostOwner := effect.Cause.Code == catalog.CauseOwnerLost && effect.Blames(node)
-		lostStandby := effect.Code == catalog.NoStandby && len(effect.Cause.Details) == 1 && effect.Cause.Details[0].Args["node"] == node
 		return lostOwner || lostStandby || isOnNode(catalog.StandbyFailed)
+
+	case catalog.PatchFailed:
+		return lostStandby
 
 	case catalog.DataLeftBehind:
 		return isOnNode(catalog.DataUndeclared)

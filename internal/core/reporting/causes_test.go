@@ -186,6 +186,11 @@ func TestEachFaultIsOneStory(t *testing.T) {
 			fx.run(time.Minute)
 			fx.silent["n2"] = true
 		}, "node-down > standby-failed"},
+		"a patch fails": {func(fx *incidentFixture) {
+			fx.state.Rolling = &cluster.RollingRun{Patch: &cluster.Patch{}, Stopped: catalog.Quote("exit status 1"),
+				Turns: []cluster.RollingTurn{{Node: "n2", Step: cluster.RollingFailed}}}
+			fx.editNode("n2", func(n *cluster.NodeState) { n.Admin = cluster.AdminDrain })
+		}, "patch-failed > no-standby"},
 		"the witness is lost during an outage": {func(fx *incidentFixture) {
 			fx.setService("n1", failedResource)
 			fx.silent["w"] = true

@@ -139,7 +139,8 @@ func (x explainer) notes() (notes []string) {
 func Notes(st api.Status, groups ...api.GroupStatus) (notes []catalog.Message) {
 	add := func(note catalog.Message) {
 		isInIncident := slices.ContainsFunc(st.Incidents, func(in incident.Description) bool {
-			return in.CauseMessage.Equal(note) || slices.ContainsFunc(in.CauseMessage.Details, note.Equal) || statesNextStep(in, note)
+			return in.CauseMessage.Equal(note) || slices.ContainsFunc(in.CauseMessage.Details, note.Equal) ||
+				statesNextStep(in, note) || statesManualStop(in, note)
 		})
 		if !note.IsZero() && !isInIncident && !slices.ContainsFunc(notes, note.Equal) {
 			notes = append(notes, note)
@@ -176,6 +177,12 @@ func statesNextStep(in incident.Description, note catalog.Message) bool {
 		}
 	}
 	return step != nil && in.Subject.Group == note.Args["group"]
+}
+
+// statesManualStop reports whether an incident and a note are both about a service that was stopped manually.
+func statesManualStop(in incident.Description, note catalog.Message) bool {
+	return note.Code == catalog.WaitManualStop && in.Code == catalog.GroupDown && in.CauseMessage.Code == catalog.CauseStoppedManually &&
+		in.Subject.Group == note.Args["group"]
 }
 
 // isStandbyExplained reports whether the state of a node or an incident shows why the node cannot take over a group.

@@ -134,6 +134,10 @@ func TestNotes(t *testing.T) {
 			h.g.Notes = []catalog.Message{catalog.New(catalog.NoEligibleNode)}
 			outage(h.g.Notes[0])(h)
 		}, ""},
+		"the service was stopped manually": {func(h *history) {
+			h.g.Notes = []catalog.Message{catalog.New(catalog.WaitManualStop, "group", "web")}
+			outage(catalog.New(catalog.CauseStoppedManually))(h)
+		}, ""},
 		"a takeover is in progress": {func(h *history) {
 			h.g.Availability, h.g.Why.Rule, h.g.Move.Done = cluster.Starting, cluster.RuleNodeLost, false
 		}, "kill_timeout"},
