@@ -153,6 +153,8 @@ func adviseOnDifferences(all []drift.Difference) (lines []string) {
 		case d.State.BlocksMove() && d.NeedsManualCopy:
 			line = fmt.Sprintf("planned moves to %s are refused, because users could get older files there. Copy these files from %s, "+
 				"or repeat the change. If a file differs on purpose, add it to `exclude` in [[group.files]]", d.Node, d.Owner)
+		case d.State == drift.Ahead && d.HasFailedOnNode:
+			line = d.DescribeFailure()
 		case d.State == drift.Ahead && d.NeedsManualCopy:
 			line = fmt.Sprintf("copy the newer files of %s to the other members, or repeat the change there", d.Node)
 		case d.State.BlocksMove():
@@ -180,7 +182,7 @@ func adviseOnEachFile(all []drift.Difference) (lines []string) {
 		case d.NeedsManualCopy:
 		case d.State.BlocksMove(), d.State == drift.Inherited:
 			line = d.DescribeChoice()
-		case d.State == drift.Ahead && path != "":
+		case d.State == drift.Ahead && path != "" && !d.HasFailedOnNode:
 			line = fmt.Sprintf("To give all members the newer file of %[1]s, run `hactl sync --from %[1]s %[2]s`.", d.Node, path)
 			if command := d.ExcludeCommand(); command != "" {
 				line += " If the file differs on purpose, run `" + command + "` instead."

@@ -287,6 +287,8 @@ func (e *env) printGroups(groups []api.GroupStatus, inBrief bool) {
 			switch {
 			case s.Ready && g.Why.Everywhere: // The standby handles requests like the owner.
 				owner += ", " + s.Node
+			case s.Ready && s.OlderFiles.Contains(catalog.NodeHasOtherFiles):
+				standbys = append(standbys, s.Node+" (files differ)")
 			case s.Ready && !s.OlderFiles.IsZero():
 				standbys = append(standbys, s.Node+" (older files)")
 			case s.Ready:

@@ -134,7 +134,9 @@ func (b *Backend) selectSyncedFiles(ctx context.Context, st cluster.State, req a
 	if err != nil {
 		return nil, syncRefusal(plan.source, err, "")
 	}
-	if len(offer.UnknownPaths) > 0 {
+
+	// hactl sets SkipNewer to check the result of a sync, which may have removed the last copy of a named file.
+	if len(offer.UnknownPaths) > 0 && !req.SkipNewer {
 		return nil, api.Errorf(api.CodeRefused, "give the full path, as `hactl config drift --list` shows it. "+
 			"To compare more files, add them to [[group.files]]",
 			"the cluster compares no file at %s on %s. Nothing was copied", strings.Join(offer.UnknownPaths, ", "), plan.source)

@@ -243,6 +243,10 @@ func (p *syncPlan) explainNothingToCopy() (api.Reply, error) {
 // adviseOnNewer names the commands for the first few newer files of one member. They have paths, because --from alone would
 // replace other files too.
 func (p *syncPlan) adviseOnNewer() string {
+	if d := p.newer[0]; d.HasFailedOnNode {
+		return strings.TrimSuffix(d.DescribeFailure(), ".")
+	}
+
 	member := p.newer[0].Node
 	var paths []string
 	for _, d := range p.newer {

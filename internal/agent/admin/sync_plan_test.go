@@ -75,8 +75,12 @@ func TestSyncWithoutAPathLeavesWhatMayDifferOnPurpose(t *testing.T) {
 			if err != nil {
 				advice = append(advice, api.AsError(err).Hint)
 			}
+			command := "`hactl sync --from a /node.p12`"
+			if own.Kind == drift.Extra { // That command would remove the only copy.
+				command = "`hactl sync --from b /node.p12`"
+			}
 			for _, text := range advice {
-				if !strings.Contains(text, "`hactl sync --from a /node.p12`") || !strings.Contains(text, "`hactl group exclude web /node.p12`") {
+				if !strings.Contains(text, command) || !strings.Contains(text, "`hactl group exclude web /node.p12`") {
 					t.Errorf("%s: the advice is %q", own.State, text)
 				}
 			}

@@ -57,6 +57,11 @@ func (d Difference) MayBeIntended() bool {
 	return d.State == Diverged
 }
 
+// isOnlyCopy reports whether only Node has the file, and nothing shows that Owner has removed it. No remedy may remove such a file.
+func (d Difference) isOnlyCopy() bool {
+	return d.Kind == Extra && d.State != Behind && d.MayBeIntended()
+}
+
 // ExcludeCommand returns the command that lets the file differ, or "" for code and for a path that cannot be quoted.
 func (d Difference) ExcludeCommand() string {
 	path := text.QuotePath(d.File)
@@ -77,7 +82,12 @@ func (d Difference) DescribeChoice() string {
 	if command := d.ExcludeCommand(); command != "" {
 		sentences = append(sentences, fmt.Sprintf("If each member needs its own %s, run `%s`.", path, command))
 	}
-	if !d.HasPerNodeValues {
+	switch {
+	case d.isOnlyCopy() && d.HasFailedOnNode:
+		sentences = append(sentences, d.DescribeFailure())
+	case d.isOnlyCopy():
+		sentences = append(sentences, fmt.Sprintf("If all members need the file that only %[1]s has, run `hactl sync --from %[1]s %[2]s`.", d.Node, path))
+	case !d.HasPerNodeValues:
 		arguments := path
 		if d.MayBeIntended() {
 			arguments = "--from " + d.Owner + " " + path
@@ -87,13 +97,24 @@ func (d Difference) DescribeChoice() string {
 	return strings.Join(sentences, " ")
 }
 
+// DescribeFailure returns the sentences that replace the advice to copy a file from a member with HasFailedOnNode.
+func (d Difference) DescribeFailure() string {
+	return fmt.Sprintf("Group %s has failed on %[2]s, so do not copy %[3]s from %[2]s. Correct or undo the change on %[2]s.",
+		d.Group, d.Node, text.WithoutBackticks(d.File))
+}
+
 // Advise selects the files for the next command from the differences that block a move. Known changes come first. Files that
 // may differ on purpose follow one at a time, because each needs its own decision.
 func Advise(blocking []Difference) (advice cluster.FileAdvice) {
 	selected := slices.DeleteFunc(slices.Clone(blocking), Difference.MayBeIntended)
 	if len(selected) == 0 && len(blocking) > 0 {
 		selected, advice.MayBeIntended = blocking[:1], true
+		if selected[0].isOnlyCopy() {
+			advice.OnlyOn = selected[0].Node
+		}
 	}
+	isOlder := func(d Difference) bool { return d.State == Behind || d.State == Expired }
+	advice.IsOrderUnknown = len(blocking) > 0 && !slices.ContainsFunc(blocking, isOlder)
 
 	var paths []string
 	for _, d := range selected {

@@ -3,8 +3,11 @@ package drift
 import (
 	"strings"
 	"testing"
+	"time"
 
+	"hacluster/internal/core/catalog"
 	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/incident"
 )
 
 func TestAdviceSeparatesChangesFromOwnFiles(t *testing.T) {
@@ -21,7 +24,7 @@ func TestAdviceSeparatesChangesFromOwnFiles(t *testing.T) {
 		}
 	}
 	own, same, war := p.n2.path("conf/own.properties"), p.n2.path("conf/same.properties"), p.n2.path(testWAR)
-	expect(cluster.FileAdvice{Paths: own, Setting: own, MayBeIntended: true})
+	expect(cluster.FileAdvice{Paths: own, Setting: own, MayBeIntended: true, IsOrderUnknown: true})
 
 	// A change on the owner does not make the standby's own file dispensable.
 	p.n1.write(t, "conf/own.properties", "id=changed")
@@ -37,5 +40,21 @@ func TestReportAbbreviatesNoPathOfACommand(t *testing.T) {
 	report := summarize([]Difference{{File: "/`reboot`" + strings.Repeat("a", maxReportedLength) + ".xml", State: Behind}}, nil, false).report
 	if report.Advice != (cluster.FileAdvice{}) || strings.Contains(report.Behind[0], "`") {
 		t.Errorf("the report is %+v", report)
+	}
+}
+
+func TestNoRemedyRemovesTheOnlyCopy(t *testing.T) {
+	for _, state := range []State{Undecided, Diverged, Inherited} {
+		d := Difference{Group: "idm", Node: "n2", Owner: "n1", File: "/shop.war", Kind: Extra, State: state, wasServedByOwner: true}
+		r := summarize([]Difference{d}, map[string]int{d.File: confirmingScans}, true)
+		warning := incident.Incident{Condition: incident.New(catalog.FilesDiffer, incident.Subject{Group: "idm", Node: "n2"}, r.warning...)}
+		for _, remedy := range []string{d.DescribeChoice(), warning.Describe(time.Time{}, nil).Remedy} {
+			if strings.Contains(remedy, "--from n1") || !isWindows && !strings.Contains(remedy, "`hactl sync --from n2 /shop.war`") {
+				t.Errorf("%s: %s", state, remedy)
+			}
+		}
+		if r.outdated != nil {
+			t.Errorf("%s: as an owner, n2 would report %v", state, r.outdated)
+		}
 	}
 }

@@ -330,9 +330,11 @@ func (det *Detector) compareWith(ctx context.Context, g *group, peer string, pat
 		}
 	}
 
+	st, _ := det.cfg.Cluster.State()
+	hasFailed := st.Groups[g.name].HasFailedOnStandby(det.cfg.Node)
 	for i := range report.Differences {
 		d := &report.Differences[i]
-		d.Group, d.Node, d.Owner, d.NeedsManualCopy = g.name, det.cfg.Node, peer, isWindows
+		d.Group, d.Node, d.Owner, d.NeedsManualCopy, d.HasFailedOnNode = g.name, det.cfg.Node, peer, isWindows, hasFailed
 	}
 	return report, nil
 }

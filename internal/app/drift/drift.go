@@ -112,6 +112,8 @@ type Difference struct {
 	Archive string `json:"archive,omitempty"`
 	// NeedsManualCopy means that Node runs Windows, where `hactl sync` is not supported.
 	NeedsManualCopy bool `json:"needs_manual_copy,omitempty"`
+	// HasFailedOnNode means that the group has failed on Node, so the file must not be copied from there.
+	HasFailedOnNode bool `json:"has_failed_on_node,omitempty"`
 
 	isBeingReplaced  bool // by the running deployment
 	wasServedByOwner bool

@@ -320,7 +320,7 @@ func summarize(all []Difference, previousScans map[string]int, isScan bool) resu
 		if d.State.BlocksMove() {
 			blocking = append(blocking, d)
 			r.report.IsExpired = r.report.IsExpired || d.State == Expired
-			if d.wasServedByOwner {
+			if d.wasServedByOwner && !d.isOnlyCopy() {
 				outdated = append(outdated, d)
 			}
 		}

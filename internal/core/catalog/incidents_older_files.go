@@ -26,13 +26,20 @@ const (
 
 	// A copy is the likely remedy for a change, but not for a file that may always have differed. See cluster.FileAdvice.
 	ownFileRemedy = "[[If each member needs its own {own_file}, run `hactl group exclude {group} {own_file}`. ]]" +
-		"[[If all members need the same file, run `hactl sync {replace_args}`. ]]"
+		"[[If all members need the same file, run `hactl sync {replace_args}`. ]]" +
+		"[[If all members need the file that only {only_on} has, run `hactl sync --from {only_on} {only_path}`. ]]"
 	settingRemedy = "[[If {setting} differs on purpose, run `hactl group exclude {group} {setting}` instead. ]]"
 )
 
 var (
 	NodeHasOlderFiles = phraseWithRemedy("node-has-older-files",
 		"node {node} lacks changes that {from} has: "+olderFileList, olderFilesRemedy)
+	NodeHasOtherFiles = phraseWithRemedy("node-has-other-files",
+		"files differ between {node} and {from}, and it is unknown which are newer: "+olderFileList, olderFilesRemedy)
+	NodeFailedWithFiles = phraseWithRemedy("node-failed-with-files",
+		"group {group} has failed on {node}, and these files differ there: {files}[[ and {more} more]]",
+		"Do not copy these files from {node}. Run `hactl config drift --values` to see the differences, and correct or undo "+
+			"the change on {node}.")
 	NodeHasExpiredCertificate = phraseWithRemedy("node-has-expired-certificate",
 		"a certificate has expired on {node}, but not on {from}: "+olderFileList, olderFilesRemedy)
 	NodeRunsOlderFiles = phraseWithRemedy("node-runs-older-files",
@@ -43,7 +50,7 @@ var (
 	OlderFilesAwaitComparison = phraseWithRemedy("older-files-await-comparison", "{details}",
 		"Wait until the members have compared their files again.")
 	RankHasOlderFiles = phrase("rank-has-older-files",
-		"the node has older files than the owner")
+		"the node may have older files than the owner")
 
 	MoveToOlderFiles = phrase("move-to-older-files",
 		"the users of group {group} could get older files, because {details}")
@@ -76,5 +83,5 @@ var (
 // NamesOlderFiles reports whether a message or one of its details says that a member has older files, or may have.
 func (m Message) NamesOlderFiles() bool {
 	return m.Contains(NodeHasOlderFiles) || m.Contains(NodeHasExpiredCertificate) || m.Contains(NodeRunsOlderFiles) ||
-		m.Contains(NodeFilesUnknown)
+		m.Contains(NodeHasOtherFiles) || m.Contains(NodeFailedWithFiles) || m.Contains(NodeFilesUnknown)
 }

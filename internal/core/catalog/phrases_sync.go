@@ -9,6 +9,9 @@ var (
 	SyncSourceSuspended = phraseWithRemedy("sync-source-suspended",
 		"group {group} must leave its owner for this sync, but {node} is paused or drained",
 		"Run `hactl node resume {node}`, and try again.")
+	SyncSourceFailed = phraseWithRemedy("sync-source-failed",
+		"group {group} has failed on {node}, so the files of {node} could make the service fail on all members",
+		"Run `hactl config drift --values` to see the differences, and correct or undo the change on {node}.")
 	SyncLeftInPlace = phraseWithRemedy("sync-left-in-place",
 		"sync {number} has failed and was not undone: {details}",
 		"Check `hactl config drift`, and run `hactl sync` again.")

@@ -73,6 +73,10 @@ type FileAdvice struct {
 	Setting string `json:"setting,omitempty"`
 	// MayBeIntended means that Paths is a single file which has always differed, or whose order is unknown.
 	MayBeIntended bool `json:"may_be_intended,omitempty"`
+	// OnlyOn names the reporting member if the other member does not have that file. A copy to OnlyOn would remove the file.
+	OnlyOn string `json:"only_on,omitempty"`
+	// IsOrderUnknown means that none of the files is known to be older on the reporting member.
+	IsOrderUnknown bool `json:"is_order_unknown,omitempty"`
 }
 
 // Args returns the arguments of a message that recommends copying the files from a member.
@@ -84,6 +88,8 @@ func (a FileAdvice) Args(source string, isOwner bool) []any {
 	switch {
 	case a.Paths == "":
 		return args
+	case a.OnlyOn != "":
+		return append(args, "only_on", a.OnlyOn, "only_path", a.Paths)
 	case isOwner && !a.MayBeIntended:
 		return append(args, "sync_args", a.Paths)
 	case a.MayBeIntended && a.Setting != "":

@@ -77,6 +77,12 @@ func (g GroupState) HasFailureToClear(node string) bool {
 	return g.Recovery.HasPersistentFailure(node) || g.Rollback.hasFailedOn(node)
 }
 
+// HasFailedOnStandby reports whether the group has failed on a node other than its owner, and nothing shows a repair yet.
+// The files of that node may be the cause, so they must not be copied to the other members.
+func (g GroupState) HasFailedOnStandby(node string) bool {
+	return node != "" && node != g.Owner && g.HasFailureToClear(node)
+}
+
 func (r *Rollback) hasFailedOn(node string) bool {
 	return r != nil && (node == "" || node == r.FailedOn)
 }

@@ -99,3 +99,49 @@ func TestFilesMayDifferDuringPlannedWork(t *testing.T) {
 		}
 	}
 }
+
+func TestNoRemedyCopiesFromAMemberThatHasFailed(t *testing.T) {
+	rollBack := func(gs *cluster.GroupState) { gs.Rollback = &cluster.Rollback{From: "n1", FailedOn: "n2"} }
+	failToStart := func(gs *cluster.GroupState) {
+		gs.Recovery.Failures = map[string]cluster.Failure{"n2": {Kind: cluster.FailedToStart, Resource: "tomcat"}}
+	}
+	standby := incident.Subject{Group: "web", Node: "n2"}
+	ahead := incident.New(catalog.FilesDiffer, standby, "owner", "n1", "files", "/f", "ahead", "n2", "ahead_paths", "/f")
+	behind := incident.New(catalog.FilesDiffer, standby, "owner", "n1", "files", "/f", "behind", "n2", "sync_args", "/f")
+	outdated := incident.New(catalog.OwnerOutdated, incident.Subject{Group: "web", Node: "n1", Name: "n2"}, "files", "/f")
+	for name, c := range map[string]struct {
+		stage         func(*cluster.GroupState)
+		condition     incident.Condition
+		opens, copies bool
+	}{
+		"newer files":                      {func(*cluster.GroupState) {}, ahead, true, true},
+		"newer files after a rollback":     {rollBack, ahead, true, false},
+		"older files after a rollback":     {rollBack, behind, true, true},
+		"users never had the files":        {rollBack, outdated, false, false},
+		"the previous owner did not start": {failToStart, outdated, true, false},
+	} {
+		fx := newColdFixture(t)
+		fx.editGroup(c.stage)
+		fx.editNodeReport(c.condition.Subject.Node, func(r *cluster.Report) { r.Conditions = []incident.Condition{c.condition} })
+		fx.run(time.Second)
+		in, opens := fx.state.Incidents.Latest(c.condition.Key())
+		remedy := in.Describe(fx.view.Wall, nil).Remedy
+		if opens != c.opens || strings.Contains(remedy, "hactl sync") != c.copies {
+			t.Errorf("%s: open %t with the remedy %q", name, opens, remedy)
+		}
+	}
+}
+
+func TestStartAfterAManualStopNeedsNoCommand(t *testing.T) {
+	fx := newColdFixture(t)
+	fx.setService("n1", cluster.ResourceReport{State: cluster.StateOffline, StoppedManually: true})
+	fx.run(20 * time.Second)
+	if d := fx.describeOutage(); !strings.Contains(d.Remedy, "hactl resource online") {
+		t.Errorf("while the service is stopped: %+v", d)
+	}
+	fx.setService("n1", startingResource)
+	fx.run(10 * time.Second)
+	if d := fx.describeOutage(); strings.Contains(d.Remedy, "hactl resource online") || strings.Contains(d.Cause, "does not restart") {
+		t.Errorf("while the service starts: %s %s", d.Cause, d.Remedy)
+	}
+}

@@ -250,7 +250,7 @@ func (ins *inspector) addReported(conditions []incident.Condition) {
 		if ins.active(c.Key()) == nil && ins.isExpectedDifference(c) {
 			continue
 		}
-		f := incident.Finding{Condition: c, MayFluctuate: true}
+		f := incident.Finding{Condition: ins.withoutHarmfulCopy(c), MayFluctuate: true}
 		f.Muted = c.Code == catalog.DiskFailing && ins.snap.View.Nodes[c.Subject.Node].Report.SentDiskAlert
 		if c.Kind().Severity != catalog.Critical {
 			f.CoveredBy = []incident.Key{nodeKey(catalog.NodeDown, c.Subject.Node), nodeKey(catalog.NodeDown, c.Subject.Name)}

@@ -120,6 +120,12 @@ func (s *Snapshot) checkComparison(group, from, to string, isUrgent bool, compar
 	if c.IsExpired {
 		return FileCheck{Older: catalog.New(catalog.NodeHasExpiredCertificate, args...)}
 	}
+	if c.Advice.OnlyOn != "" && s.State.Groups[group].HasFailedOnStandby(to) {
+		return FileCheck{Older: catalog.New(catalog.NodeFailedWithFiles, "group", group, "node", to, "files", c.Behind)}
+	}
+	if c.Advice.IsOrderUnknown {
+		return FileCheck{Older: catalog.New(catalog.NodeHasOtherFiles, args...)}
+	}
 	return FileCheck{Older: catalog.New(catalog.NodeHasOlderFiles, args...)}
 }
 

@@ -629,3 +629,15 @@ func TestStatusAdvisesNoSyncWhileTheStandbyIsUpdated(t *testing.T) {
 		}
 	}
 }
+
+func TestUnknownOrderIsNotCalledOlder(t *testing.T) {
+	w := newComparingCluster(t, hotJobPair)
+	w.nodes["n2"].files.actual["n1"] = cluster.FileComparison{Behind: []string{"/a.war"},
+		Advice: cluster.FileAdvice{Paths: "/a.war", MayBeIntended: true, OnlyOn: "n2", IsOrderUnknown: true}}
+	w.mustApply(cluster.Proposal{Command: cluster.RequestConfirmation{Group: "job"}})
+	w.play("run 1s")
+	got := Standbys(w.policy, w.state, w.view(), w.clock())["job"][0].OlderFiles
+	if got.Code != catalog.NodeHasOtherFiles || !got.NamesOlderFiles() || strings.Contains(got.Explain(nil), "--from n1") {
+		t.Error(got.Explain(nil))
+	}
+}

@@ -95,3 +95,18 @@ func TestForgottenMaintenanceMode(t *testing.T) {
 		}
 	}
 }
+
+func TestSyncFromTheTargetOfARollbackIsRefused(t *testing.T) {
+	w := newFakeCluster(t)
+	w.play(coldPair + "broken n2 job app\ndrain n1\nrun 30s")
+	plan := func(from, to string) catalog.Message {
+		_, why := PlanSync(w.state, w.view(), w.clock(), cluster.Deployment{Group: "job", Sync: &cluster.Sync{From: from}}, []string{to})
+		return why
+	}
+	if plan("n2", "n1").IsZero() {
+		t.Error("the files with which the group has failed may be copied")
+	}
+	if why := plan("n1", "n2"); !why.IsZero() {
+		t.Errorf("the repair is refused: %s", why)
+	}
+}

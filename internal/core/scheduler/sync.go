@@ -59,6 +59,8 @@ func (s *Snapshot) syncRefusal(d cluster.Deployment, receivers []string) catalog
 		return catalog.New(catalog.DeployInProgress)
 	case s.State.Rolling != nil:
 		return catalog.New(catalog.RollingRunExists)
+	case s.State.Groups[d.Group].HasFailedOnStandby(d.Sync.From):
+		return catalog.New(catalog.SyncSourceFailed, "group", d.Group, "node", d.Sync.From)
 	case d.Sync.MovesGroup && s.State.Nodes[d.Sync.From].Admin != cluster.AdminUp:
 		return catalog.New(catalog.SyncSourceSuspended, "group", d.Group, "node", d.Sync.From)
 	}
