@@ -94,12 +94,15 @@ func (cmd *whyCmd) printExplanation(st api.Status, g api.GroupStatus, x explain.
 		}
 	}
 
-	// An outage comes before any warning, also shortly after its end.
-	isPastFirst := !cmd.Long && history.Outage != nil && st.At.Sub(history.Outage.End) < time.Hour
+	// An outage that has just ended comes before the warnings, unless something affects the users now.
+	service := explain.AssessService(st, g)
+	isCritical := slices.ContainsFunc(x.Incidents, func(in explain.Incident) bool { return in.Severity == catalog.Critical })
+	isPastFirst := !cmd.Long && !isCritical && service.State <= explain.Running &&
+		history.Outage != nil && st.At.Sub(history.Outage.End) < time.Hour
 	if isPastFirst {
 		printPast()
 	}
-	excerpts = cmd.printStories(x, explain.AssessService(st, g), excerpts)
+	excerpts = cmd.printStories(x, service, excerpts)
 
 	notes := append(x.Notes, e.describeOlderFiles(st, g)...)
 	if x.Verification != "" && (cmd.Long || hasUnreportedCheckFailure(st, g)) {

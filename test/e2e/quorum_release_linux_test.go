@@ -215,8 +215,11 @@ func TestBootGuardExplainsAReinstalledMember(t *testing.T) {
 	f.runCommand(standby, "systemd-run", "--unit=stranger", "/usr/local/bin/testservice", "-name", standby, "-listen", ":7400")
 	f.must(f.PowerOn(owner))
 	f.expectBootGuardHolds(owner)
-	if status := f.logCommand(owner, "hactl", "status"); !strings.Contains(status, "reinstalled") {
-		t.Fatal("the status does not mention a reinstalled member")
+	if status := f.logCommand(owner, "hactl", "status"); !strings.Contains(status, "`hactl explain start-blocked`") {
+		t.Fatal("the status does not lead to the explanation")
+	}
+	if !strings.Contains(f.logCommand(owner, "hactl", "explain", "start-blocked"), "reinstalled") {
+		t.Fatal("the explanation does not mention a reinstalled member")
 	}
 	f.runCommand(standby, "systemctl", "stop", "stranger")
 	f.eventually("the only voter runs the service", func() (bool, string) { return f.hasServiceProcess(owner), "" })
