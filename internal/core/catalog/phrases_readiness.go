@@ -10,7 +10,7 @@ var (
 		"Restore {file} on {node}, or correct the unit. The cluster detects the repair automatically.")
 	CheckUserMissing = phraseWithRemedy("check-user-missing",
 		"the user {user} of the unit does not exist",
-		"Create the user {user} on {node}. The cluster detects the repair automatically.")
+		"Correct the name of the user on {node}, or create {user} there. The cluster detects the repair automatically.")
 	CheckJavaMissing = phraseWithRemedy("check-java-missing",
 		"Java is not installed[[ ({file} does not exist)]]",
 		"Install Java on {node}, or correct JAVA_HOME. The cluster detects the repair automatically.")
