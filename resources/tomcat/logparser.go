@@ -11,7 +11,7 @@ import (
 )
 
 // logParser derives the state of the web applications from Tomcat's log lines. The messages are localized, so
-// it relies only on the logging method and on the paths in brackets.
+// it relies on the logging method, the level and the arguments in brackets. testdata/translations.txt has the texts.
 type logParser struct {
 	startupComplete bool     // whether every application has been deployed or has failed
 	sawStartup      bool     // whether any line of this startup was seen
@@ -51,6 +51,20 @@ var headerPattern = regexp.MustCompile(`^\S+ (\d\d:\d\d:\d\d\.\d+) .*?\[[^\]]*\]
 
 // bracketPattern matches the arguments in the text of a message.
 var bracketPattern = regexp.MustCompile(`\[([^\]]*)\]`)
+
+// durationPattern matches a number in the format of any locale.
+var durationPattern = regexp.MustCompile(`^\pN[^\pL]*$`)
+
+// The names of two levels in all languages into which Java translates them.
+var (
+	levelSevere  = []string{"SEVERE", "SCHWERWIEGEND", "GRAVE", "ALLVARLIG", "重大", "심각", "严重", "嚴重"}
+	levelWarning = []string{"WARNING", "WARNUNG", "AVERTISSEMENT", "ADVERTENCIA", "ADVERTÊNCIA", "AVVERTENZA", "VARNING", "警告", "경고"}
+)
+
+// hasLevel reports whether the level of a line that matches headerPattern has one of the names.
+func hasLevel(line string, names []string) bool {
+	return slices.Contains(names, strings.SplitN(line, " ", 4)[2])
+}
 
 const (
 	hostConfigClass    = "org.apache.catalina.startup.HostConfig"
@@ -101,16 +115,20 @@ func (p *logParser) parseServerLine(line string) {
 		p.oldConnectors = len(p.failedConnectors)
 	case class == lifecycleClass && method == "handleSubClassException", class == serviceClass && method != "stopInternal":
 		p.recordConnectorFailure(message)
+	case class == contextClass && method == "reload":
+		if !hasLevel(line, levelSevere) { // A reload continues after an error.
+			p.recordReload(message)
+		}
 	case len(args) == 0: // The message is not about an application.
 	case class == hostConfigClass && strings.HasPrefix(method, "deploy"):
 		p.sawStartup = true
-		finished := len(args) > 1 // The second argument is the duration.
-		p.recordDeployment(appNameFromFile(args[0][1]), finished)
+		finished := len(args) > 1 && durationPattern.MatchString(args[1][1])
+		if len(args) == 1 || finished { // Other messages are warnings, with arguments in an order that depends on the language.
+			p.recordDeployment(appNameFromFile(args[0][1]), finished)
+		}
 	case class == hostConfigClass && method == "undeploy":
 		p.clearFailure(appNameFromContext(args[0][1]))
 		p.redeployments.record(appNameFromContext(args[0][1]), phaseUndeployed)
-	case class == contextClass && method == "reload":
-		p.redeployments.recordReload(appNameFromContext(args[0][1]))
 	case class == hostConfigClass && method == "reload":
 		p.suspect = appNameFromContext(args[0][1])
 		p.clearFailure(p.suspect)
@@ -119,6 +137,19 @@ func (p *logParser) parseServerLine(line string) {
 		if *why == "" {
 			*why = p.causeAt(timeOfDay)
 		}
+	}
+}
+
+// recordReload records the beginning or the end of a reload. Some translations omit the application or its brackets.
+func (p *logParser) recordReload(message string) {
+	m := bracketPattern.FindStringSubmatch(message)
+	switch {
+	case m != nil:
+		p.redeployments.recordReload(appNameFromContext(m[1]))
+	case strings.Contains(message, "開始"): // "Started". Only the Japanese of Tomcat 9 omits the application at the beginning.
+		p.redeployments.record("(unknown)", phaseReloading)
+	default:
+		p.redeployments.finishLatestReload()
 	}
 }
 

@@ -56,6 +56,16 @@ func (l *redeployments) recordReload(app string) {
 	l.record(app, phaseReloading)
 }
 
+// finishLatestReload notes the end of a reload whose message names no application.
+func (l *redeployments) finishLatestReload() {
+	for _, r := range slices.Backward(*l) {
+		if r.phase == phaseReloading {
+			l.record(r.app, phaseFinished)
+			return
+		}
+	}
+}
+
 func (l *redeployments) forget(app string) {
 	*l = slices.DeleteFunc(*l, func(r redeployment) bool { return r.app == app })
 }

@@ -42,15 +42,15 @@ func (p *logParser) recordSessionError(line, class, method, message string) bool
 		"ha.session.DeltaSession.doWriteObject", "ha.tcp.ReplicationValve.sendReplicationMessage":
 		p.traceTarget = &p.sessions.replicate.unread
 
-	// These failures may lack a stack trace. Levels are localized, so the last two are found only in an English log.
+	// These failures may lack a stack trace.
 	case "tribes.group.interceptors.EncryptInterceptor.messageReceived":
 		record(&p.sessions.replicate)
 	case "ha.session.DeltaManager.waitForSendAllSessions":
-		if strings.Contains(line, " SEVERE [") {
+		if hasLevel(line, levelSevere) {
 			record(&p.sessions.replicate)
 		}
 	case "session.StandardSession.doReadObject":
-		if strings.Contains(line, " WARNING [") {
+		if hasLevel(line, levelWarning) {
 			record(&p.sessions.load)
 		}
 	default:
