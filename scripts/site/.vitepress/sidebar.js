@@ -7,6 +7,7 @@ function section(text, directory, titles) {
 }
 
 export const sidebar = [
+  { items: [{ text: 'Common questions', link: '/questions' }] },
   {
     ...section('Introduction', 'introduction', {
       'what-is-had': 'What is had?',
