@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -58,7 +59,13 @@ var exampleSetups = map[string]func(f *fixture, s *powerStrip){
 			return st.HasIncident(catalog.ResourceRestarted) || MainGroup(st).LastOutage != nil && MainGroup(st).LastOutage.End.After(killed), fmt.Sprint(MainGroup(st).State, err)
 		})
 	},
-	"the witness has lost its power": func(f *fixture, _ *powerStrip) { f.powerOffAndWait("witness") },
+	"the witness has lost its power": func(f *fixture, _ *powerStrip) {
+		f.powerOffAndWait("witness")
+		f.eventually("tomcat1 reaches the group", func() (bool, string) {
+			st, err := f.Status(f.ctx)
+			return slices.Contains(MainGroup(st).Verification.By, "tomcat1"), fmt.Sprint(MainGroup(st).Verification, err)
+		})
+	},
 	"the cluster is healthy again": func(f *fixture, _ *powerStrip) {
 		f.must(f.PowerOn("witness"))
 		_, err := f.Hactl(f.ctx, "tomcat1", "node", "resume", "tomcat1")
@@ -170,11 +177,10 @@ var variableOutput = []struct {
 	// The cause of a lost quorum depends on what the node has detected so far.
 	{regexp.MustCompile(`quorum is lost[^\n]*(\n +[^\n]*)*`), "NO QUORUM"},
 	// The checks from outside take a few seconds after each change.
-	{regexp.MustCompile(`(?m)^ *Group \S+ is (not known to be )?reachable(?s:.*?)\.$`), ""},
+	{regexp.MustCompile(`serves\s+users\s+on`), "runs on"},
 	// A failover states its downtime only if the outage was too short for a notification of its own.
 	{regexp.MustCompile(`\s+after\s+\S+\s+of\s+downtime\s+\(`), " ("},
-	// The latest event varies.
-	{regexp.MustCompile(`Last event: [^\n]*(\n +[^\n]*)*`), "LAST EVENT"},
+	{regexp.MustCompile(`\(group-failed-over\)\s+Downtime\s+\S+`), "(group-failed-over)"},
 	// A move is measured only when it is complete.
 	{regexp.MustCompile(`(?m)^  (Duration|Clients) +[^\n]*(\n {8,}[^\n]*)*`), ""},
 	{regexp.MustCompile(`(?m)^ +Duration: .*\n`), ""},
