@@ -17,10 +17,19 @@ import (
 
 // Conditions implements resources.ConditionReporter.
 func (d *Driver) Conditions(ctx context.Context) []incident.Condition {
+	if p, ok := d.recentProps(); ok && len(d.findConditions(ctx, p)) == 0 {
+		return nil
+	}
+
 	_, p, err := d.show(ctx)
 	if err != nil {
 		return []incident.Condition{resources.SettingsUnchecked(err)}
 	}
+	return d.findConditions(ctx, p)
+}
+
+// findConditions returns the problems of a unit with the given properties. It may query other units.
+func (d *Driver) findConditions(ctx context.Context, p unitProps) []incident.Condition {
 	found := append(p.conditions(d.unit, d.spec.EveryNode), d.boundaryConditions(p)...)
 	subject := incident.Subject{Name: d.unit}
 

@@ -28,6 +28,8 @@ type Driver struct {
 	runs *runTracker
 	// runWithContainer identifies the latest run in which a container was seen in Spec.Cgroup (unitProps.RunStart).
 	runWithContainer atomic.Uint64
+	// lastStatus is the result of the latest status query. It is nil after an error or an event.
+	lastStatus atomic.Pointer[queryResult]
 
 	replyTimeout time.Duration // unresponsiveTimeout, except in tests
 }
@@ -64,8 +66,11 @@ func (d *Driver) Name() string { return d.unit }
 func (d *Driver) Status(ctx context.Context) (resources.Status, error) {
 	_, p, err := d.show(ctx)
 	if err != nil {
+		d.lastStatus.Store(nil)
 		return resources.Status{Detail: text.OneLine(err.Error())}, err
 	}
+	d.lastStatus.Store(&queryResult{props: p, at: clock.Now()})
+
 	st := p.status()
 	st.User = p.Start.User
 	if st.Running {

@@ -10,6 +10,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -389,6 +391,33 @@ func TestSystemdWarnings(t *testing.T) {
 	once, _ := newTestUnit(t, "Type=oneshot\nExecStart=true")
 	if w := incidenttest.Text(t, once.Conditions(context.Background())); !strings.Contains(w, "RemainAfterExit=yes") {
 		t.Errorf("oneshot: got %q", w)
+	}
+}
+
+func TestSystemdChecksSettingsWithoutQueryUntilTheyChange(t *testing.T) {
+	d, unit := newTestUnit(t, "ExecStart=sleep 1000")
+	if err := d.Adopt(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	var events atomic.Int32
+	var watcher sync.WaitGroup
+	t.Cleanup(watcher.Wait)
+	watcher.Go(func() { d.Watch(t.Context(), func() { events.Add(1) }) })
+	testutil.Eventually(t, "subscribed", func() bool { return events.Load() > 0 })
+
+	// A query would fail with this context. Late events of the adoption may make the first attempts query systemd.
+	canceled, cancel := context.WithCancel(t.Context())
+	cancel()
+	testutil.Eventually(t, "no query after that of the status", func() bool {
+		drivertest.WantStatus(t, d, false, false)
+		return d.Adopt(canceled) == nil && len(d.Conditions(canceled)) == 0
+	})
+
+	before := events.Load()
+	drivertest.Shell(t, "systemctl enable "+unit)
+	testutil.Eventually(t, "an event for the reload", func() bool { return events.Load() > before })
+	if w := incidenttest.Text(t, d.Conditions(t.Context())); !strings.Contains(w, string(catalog.ServiceStartsAtBoot)) {
+		t.Errorf("enabled: got %q", w)
 	}
 }
 

@@ -205,7 +205,12 @@ func UnmanageAll() (units []string, err error) {
 }
 
 // Adopt implements resources.Adopter.
-func (d *Driver) Adopt(ctx context.Context) error { return manage(ctx, d.unit, d.slice()) }
+func (d *Driver) Adopt(ctx context.Context) error {
+	if p, ok := d.recentProps(); ok && p.hasClusterSettings() && p.hasContainerSettings() {
+		return nil
+	}
+	return manage(ctx, d.unit, d.slice())
+}
 
 // Disown implements resources.Adopter.
 func (d *Driver) Disown(ctx context.Context) error {

@@ -210,6 +210,13 @@ func (r *runTracker) setSignalConn(c *dbus.Conn) {
 	r.signals = c
 }
 
+// isWatched reports whether the unit's signals arrive.
+func (r *runTracker) isWatched() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.signals != nil
+}
+
 // handleSignal takes the body of a PropertiesChanged signal and records whether the unit had a job when it
 // left the active state.
 func (r *runTracker) handleSignal(body []any) {

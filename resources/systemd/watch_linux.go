@@ -41,7 +41,11 @@ func (d *Driver) Watch(ctx context.Context, wake func()) error {
 }
 
 // watch handles one subscription until it is lost.
-func (d *Driver) watch(ctx context.Context, wake func()) error {
+func (d *Driver) watch(ctx context.Context, onEvent func()) error {
+	wake := func() {
+		d.lastStatus.Store(nil)
+		onEvent()
+	}
 	unit := unitObject(resources.UnitName(d.unit))
 	sub, release, err := subscribeToUnit(ctx, d.unit)
 	if err != nil {
@@ -89,6 +93,25 @@ func (d *Driver) watch(ctx context.Context, wake func()) error {
 			}
 		}
 	}
+}
+
+// maxReuseAge is slightly longer than the time between the agent's status queries.
+const maxReuseAge = 6 * time.Second
+
+// queryResult holds the properties of a unit, and when they were received on the boot-time clock.
+type queryResult struct {
+	props unitProps
+	at    time.Time
+}
+
+// recentProps returns the properties from the latest status query, if that is recent and no event has followed it.
+// They may be outdated, so callers use them only to confirm that there is nothing to do.
+func (d *Driver) recentProps() (p unitProps, ok bool) {
+	last := d.lastStatus.Load()
+	if last == nil || !d.runs.isWatched() || clock.Now().Sub(last.at) > maxReuseAge {
+		return unitProps{}, false
+	}
+	return last.props, true
 }
 
 // unitObject returns the path of the D-Bus object that sends the unit's signals.
