@@ -24,6 +24,7 @@ const (
 	minPollInterval    = 200 * time.Millisecond // The minimum delay between two passes.
 	activePollInterval = 500 * time.Millisecond // Applies while any member is out of rotation or about to change.
 	idlePollInterval   = 5 * time.Second
+	unusedPollInterval = time.Minute // Applies without web servers. A new configuration or state wakes the loop.
 
 	// stableAfter is how long the condition of a service must last before the Manager acts on it. Probes may
 	// not have noticed a restart yet, and a restarting agent is briefly unreachable.
@@ -162,7 +163,7 @@ func (mgr *Manager) reconcile(ctx context.Context) time.Duration {
 	switch {
 	case !mgr.hasWork(balancers):
 		mgr.reset()
-		return idlePollInterval
+		return unusedPollInterval
 	case isLeader:
 		return mgr.reconcileAsLeader(ctx, balancers)
 	case mgr.election.Leader() == mgr.cfg.Node:

@@ -167,6 +167,14 @@ func TestDrainWaitsForClients(t *testing.T) {
 	}
 }
 
+func TestManagerWithoutWebServersPollsRarely(t *testing.T) {
+	s := newFixture(t)
+	s.Configure(nil)
+	if next := s.reconcile(t.Context()); next < time.Minute {
+		t.Errorf("the next pass is due in %s", next)
+	}
+}
+
 func TestIdleNodeDrainsEarly(t *testing.T) {
 	s := newFixture(t)
 	s.setAdmin("tomcat1", cluster.AdminDrain)
