@@ -21,8 +21,10 @@ import (
 )
 
 const (
-	// inspectInterval is how often Tomcat's configuration is read for the status.
+	// inspectInterval is how often Tomcat's configuration is read for the status, so that a repair shows soon.
 	inspectInterval = 30 * time.Second
+	// slowInspectInterval applies while the sessions survive a switchover. Each start and deployment also causes a reading.
+	slowInspectInterval = 2 * time.Minute
 	// servingAfter is when a Tomcat that responds but fails its probes is assumed to have served users.
 	servingAfter = 2 * time.Minute
 	// failureShownFor is how long the status shows a failed transfer.
@@ -193,7 +195,11 @@ func (m *Mover) Run(ctx context.Context) {
 		for _, s := range m.all() {
 			// After an error, the next pass tries again, and the next start reports it.
 			_ = s.withFiles(ctx, func(ctx context.Context) error {
-				if time.Since(s.read().inspectedAt) < inspectInterval {
+				n, interval := s.read(), inspectInterval
+				if n.outcome == cluster.SessionsMoved || n.outcome == cluster.SessionsShared {
+					interval = slowInspectInterval
+				}
+				if time.Since(n.inspectedAt) < interval {
 					return nil
 				}
 				_, err := m.inspect(ctx, s)

@@ -134,7 +134,11 @@ func TestReportShowsMissingSelftestUntilItPasses(t *testing.T) {
 		s := newSite(t)
 		for _, err := range []error{servicefs.ErrNeedsSelftest, nil} {
 			s.owner().accessErr = err
-			time.Sleep(inspectInterval)
+			wait := slowInspectInterval
+			if err == nil { // A repair shows sooner.
+				wait = inspectInterval
+			}
+			time.Sleep(wait)
 			s.observe(s.owner(), cluster.HealthHealthy, time.Hour)
 
 			got, want := s.observe(s.owner(), cluster.HealthHealthy, time.Hour), err != nil
@@ -143,6 +147,30 @@ func TestReportShowsMissingSelftestUntilItPasses(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestWorkingConfigurationIsReadRarelyUnlessTomcatStarts(t *testing.T) {
+	for name, c := range map[string]struct {
+		idle, uptime time.Duration
+		want         cluster.Sessions
+	}{
+		"idle":      {time.Minute, time.Hour, cluster.SessionsMoved},
+		"long idle": {2 * time.Minute, time.Hour, cluster.SessionsLost},
+		"started":   {time.Second, 0, cluster.SessionsLost},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s := newSite(t)
+				s.owner().accessErr = errors.New("permission denied")
+				time.Sleep(c.idle)
+				s.observe(s.owner(), cluster.HealthHealthy, c.uptime)
+
+				if got := s.observe(s.owner(), cluster.HealthHealthy, time.Hour).Sessions; got != c.want {
+					t.Errorf("got %q, want %q", got, c.want)
+				}
+			})
+		})
+	}
 }
 
 func TestStartLoadsSessionsOfLastInstanceThatServed(t *testing.T) {
