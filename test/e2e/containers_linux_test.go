@@ -39,7 +39,7 @@ const (
 			--change 'ENV JAVA_OPTS=-XX:TieredStopAtLevel=1' /srv/image.tar ` + containerImage
 )
 
-// containerFixture is a cluster that runs one of the examples tomcat-docker and tomcat-podman.
+// containerFixture is a cluster that runs one of the examples tomcat-docker, tomcat-compose and tomcat-podman.
 type containerFixture struct {
 	*fixture
 	runtime string

@@ -26,7 +26,7 @@ type BaseOptions struct {
 var ServicePackages = []string{"default-jre-headless", "tomcat10", "apache2", "libapache2-mod-jk", "nginx", "haproxy", "iptables"}
 
 // ContainerPackages lists the packages of a separate image, for the tests that run Tomcat in a container.
-var ContainerPackages = []string{"default-jre-headless", "tomcat10", "docker.io", "podman", "crun"}
+var ContainerPackages = []string{"default-jre-headless", "tomcat10", "docker.io", "docker-compose", "podman", "crun"}
 
 var basePackages = []string{"systemd", "systemd-sysv", "dbus", "iproute2", "procps", "curl",
 	"ca-certificates", "nftables", "libpam-systemd"}

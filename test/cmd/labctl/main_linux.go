@@ -73,7 +73,7 @@ func runBase(ctx context.Context, args []string, stdout io.Writer) error {
 	fs := flag.NewFlagSet("base", flag.ContinueOnError)
 	services := fs.Bool("services", false, "include Tomcat, Java, Apache and mod_jk")
 	automation := fs.Bool("automation", false, "include Apache, Python, cloud-init, firewalld and NetworkManager")
-	containers := fs.Bool("containers", false, "include Tomcat, Java, Docker and Podman")
+	containers := fs.Bool("containers", false, "include Tomcat, Java, Docker, Docker Compose and Podman")
 	if err := fs.Parse(args); err != nil {
 		return err
 	}
