@@ -65,6 +65,7 @@ const (
 // shopOptions configures a shopSite. The zero value is Debian's Tomcat with a cold standby and a witness.
 type shopOptions struct {
 	Layout shopLayout
+	Target javaTarget
 	Hot    bool
 	Apache bool // Clients use HTTPS through Apache, whose certificate is behind links like those of certbot.
 
@@ -266,7 +267,7 @@ const shopDescriptor = `<web-app xmlns="https://jakarta.ee/xml/ns/jakartaee" ver
 func (s *shopSite) writeVersion(node string, version int) string {
 	s.t.Helper()
 	stampClass := func(name string) string {
-		class, err := loadClass(name)
+		class, err := s.Target.loadClass(name)
 		s.must(err)
 		return strings.ReplaceAll(string(class), "@@@@", fmt.Sprintf("%4d", version))
 	}
@@ -276,9 +277,10 @@ func (s *shopSite) writeVersion(node string, version int) string {
 		files["META-INF/MANIFEST.MF"] = "Manifest-Version: 1.0\nMain-Class: ShopJar\n"
 		files["ShopJar.class"] = stampClass("ShopJar")
 	} else {
-		files["WEB-INF/web.xml"] = shopDescriptor
+		descriptor := s.Target.port(shopDescriptor)
+		files["WEB-INF/web.xml"] = descriptor
 		if s.Distributable {
-			files["WEB-INF/web.xml"] = strings.Replace(shopDescriptor, "</web-app>", "<distributable/></web-app>", 1)
+			files["WEB-INF/web.xml"] = strings.Replace(descriptor, "</web-app>", "<distributable/></web-app>", 1)
 		}
 		files["WEB-INF/classes/Shop.class"] = stampClass("Shop")
 	}

@@ -51,17 +51,23 @@ func newBusySite(t *testing.T, urlParameters, poolAttributes string) busySite {
 			s.runScript("witness", fmt.Sprintf("echo %s db1 >>/etc/hosts; systemctl restart %s", s.Lab.Client().Addr(0), TomcatUnit))
 		}})}
 	s.waitForSingleServer()
+	s.startLoad(func() { s.get("/") })
+	s.startLoad(func() { s.getFromSingleServer("/") })
+	return s
+}
 
+// startLoad begins 20 requests per second, until stop is called or the test ends.
+func (s *tomcatSite) startLoad(request func()) (stop func()) {
 	ctx, cancel := context.WithCancel(s.ctx)
 	var requests sync.WaitGroup
 	requests.Go(func() {
 		for clock.Sleep(ctx, 50*time.Millisecond) {
-			requests.Go(func() { s.get("/") })
-			requests.Go(func() { s.getFromSingleServer("/") })
+			requests.Go(request)
 		}
 	})
-	t.Cleanup(func() { cancel(); requests.Wait() })
-	return s
+	stop = func() { cancel(); requests.Wait() }
+	s.t.Cleanup(stop)
+	return stop
 }
 
 func (s busySite) getFromSingleServer(path string, cookies ...*http.Cookie) siteResponse {
@@ -77,7 +83,7 @@ func (s busySite) waitForSingleServer() {
 }
 
 // signalDatabase sends a signal to the processes of this site's PostgreSQL whose title contains a text.
-func (s busySite) signalDatabase(signal syscall.Signal, title string) {
+func (s *databaseSite) signalDatabase(signal syscall.Signal, title string) {
 	all, err := procfs.AllProcs()
 	s.must(err)
 	for _, p := range all {
@@ -114,8 +120,8 @@ func (s busySite) expectSessionsSurvive(begin, end func(), lasts time.Duration, 
 	s.mustBeReady()
 }
 
-func (s busySite) freezeDatabase() { s.signalDatabase(syscall.SIGSTOP, "") }
-func (s busySite) thawDatabase()   { s.signalDatabase(syscall.SIGCONT, "") }
+func (s *databaseSite) freezeDatabase() { s.signalDatabase(syscall.SIGSTOP, "") }
+func (s *databaseSite) thawDatabase()   { s.signalDatabase(syscall.SIGCONT, "") }
 
 // waitForRestart waits until Tomcat has been started again on some member.
 func (s busySite) waitForRestart(limit time.Duration, after string) {

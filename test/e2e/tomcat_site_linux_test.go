@@ -401,15 +401,33 @@ const siteDescriptor = `<web-app xmlns="https://jakarta.ee/xml/ns/jakartaee" ver
 </web-app>
 `
 
+// A javaTarget says which server an application is built for. The zero value is Tomcat 10 or later.
+type javaTarget struct {
+	JavaxJars string // A pattern for the libraries of Tomcat 9. If it is set, the build is for that Tomcat and for Java 8.
+}
+
+// port adapts a Java source or a descriptor. On Java 8, the pages that call other methods of Java 11 fail.
+func (j javaTarget) port(text string) string {
+	if j.JavaxJars == "" {
+		return text
+	}
+	return strings.NewReplacer("jakarta.servlet", "javax.servlet", "Path.of(", "java.nio.file.Paths.get(",
+		`"https://jakarta.ee/xml/ns/jakartaee" version="6.0"`, `"http://xmlns.jcp.org/xml/ns/javaee" version="4.0"`).Replace(text)
+}
+
 // buildWAR returns an application that consists of one class of testdata/site and a context.xml.
 func buildWAR(class, contextXML string) ([]byte, error) {
-	compiled, err := loadClass(class)
+	return javaTarget{}.buildWAR(class, contextXML)
+}
+
+func (j javaTarget) buildWAR(class, contextXML string) ([]byte, error) {
+	compiled, err := j.loadClass(class)
 	if err != nil {
 		return nil, err
 	}
 	return buildArchive(map[string]string{
 		"META-INF/context.xml":                contextXML,
-		"WEB-INF/web.xml":                     fmt.Sprintf(siteDescriptor, class),
+		"WEB-INF/web.xml":                     j.port(fmt.Sprintf(siteDescriptor, class)),
 		"WEB-INF/classes/" + class + ".class": string(compiled),
 	})
 }
@@ -431,19 +449,20 @@ func buildArchive(contentByName map[string]string) ([]byte, error) {
 }
 
 // loadClass compiles a class of testdata/site. The result stays in the lab's cache until the source changes.
-func loadClass(class string) ([]byte, error) {
+func (j javaTarget) loadClass(class string) ([]byte, error) {
 	code, err := siteSources.ReadFile("testdata/site/" + class + ".java")
 	if err != nil {
 		return nil, err
 	}
-	dir, err := lab.Cached(fmt.Sprintf("site-%.8x", sha256.Sum256(code)), func(dir string) error { return compileClass(dir, class, code) })
+	code = []byte(j.port(string(code)))
+	dir, err := lab.Cached(fmt.Sprintf("site-%.8x", sha256.Sum256(code)), func(dir string) error { return j.compileClass(dir, class, code) })
 	if err != nil {
 		return nil, err
 	}
 	return os.ReadFile(filepath.Join(dir, class+".class"))
 }
 
-func compileClass(dir, class string, code []byte) error {
+func (j javaTarget) compileClass(dir, class string, code []byte) error {
 	source := filepath.Join(dir, class+".java")
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
@@ -451,8 +470,13 @@ func compileClass(dir, class string, code []byte) error {
 	if err := os.WriteFile(source, code, 0o644); err != nil {
 		return err
 	}
-	jars, _ := filepath.Glob(tomcatJars)
-	out, err := exec.Command("java", "-cp", javaCompilerJar, "org.eclipse.jdt.internal.compiler.batch.Main", "-11", "-proc:none",
+
+	release, pattern := "-11", tomcatJars
+	if j.JavaxJars != "" {
+		release, pattern = "-8", j.JavaxJars
+	}
+	jars, _ := filepath.Glob(pattern)
+	out, err := exec.Command("java", "-cp", javaCompilerJar, "org.eclipse.jdt.internal.compiler.batch.Main", release, "-proc:none",
 		"-cp", strings.Join(jars, ":"), "-d", dir, source).CombinedOutput()
 	if err != nil {
 		return fmt.Errorf("compiling the test application: %w: %s", err, out)

@@ -55,7 +55,7 @@ func SystemdBase(ctx context.Context, o BaseOptions) (string, error) {
 // image.
 func BasePath(o BaseOptions) (dir string, exists bool, err error) {
 	name, err := o.cacheKey()
-	dir = filepath.Join(cacheDir(), name)
+	dir = filepath.Join(CacheDir(), name)
 	_, statErr := os.Stat(dir)
 	return dir, statErr == nil, err
 }
@@ -63,13 +63,13 @@ func BasePath(o BaseOptions) (dir string, exists bool, err error) {
 // Cached returns the named directory in the cache. If it is missing, Cached calls fill to create it under a
 // temporary name, so that an interrupted build never looks complete.
 func Cached(name string, fill func(dir string) error) (dir string, err error) {
-	dir = filepath.Join(cacheDir(), name)
+	dir = filepath.Join(CacheDir(), name)
 	defer func() {
 		if err != nil {
 			err = fmt.Errorf("making %s: %w", dir, err)
 		}
 	}()
-	if err := os.MkdirAll(cacheDir(), 0o755); err != nil {
+	if err := os.MkdirAll(CacheDir(), 0o755); err != nil {
 		return dir, err
 	}
 	lock, err := os.OpenFile(dir+".lock", os.O_CREATE|os.O_RDWR|unix.O_CLOEXEC, 0o644)
@@ -93,8 +93,8 @@ func Cached(name string, fill func(dir string) error) (dir string, err error) {
 	return dir, os.Rename(part, dir)
 }
 
-// cacheDir returns the directory in which images are kept between runs.
-func cacheDir() string {
+// CacheDir returns the directory in which images are kept between runs.
+func CacheDir() string {
 	if dir := os.Getenv("HAD_LAB_CACHE"); dir != "" {
 		return dir
 	}

@@ -49,18 +49,20 @@ func (s *System) InstallPackages(ctx context.Context, packages ...string) error 
 	return nil
 }
 
-// sourceScript downloads the upstream archive of the source package $3 from the apt source $2 into the directory $1. It
-// uses package lists of its own, because few hosts have those of source packages.
-const sourceScript = `set -eu
+// aptScript runs the commands $3 in the directory $1, with the remaining arguments. Their function get is apt-get for the apt
+// source $2. It uses package lists of its own, because few hosts have those of source packages or of other releases.
+const aptScript = `set -eu
 mkdir -p "$1/apt/partial"
 cd "$1"
-echo "deb-src $2" >apt.list
+echo "$2" >apt.list
+commands=$3
+shift 3
 get() {
 	apt-get -o Dir::Etc::SourceList="$PWD/apt.list" -o Dir::Etc::SourceParts=- -o Dir::State::Lists="$PWD/apt" \
-		-o Dir::Cache="$PWD/apt" "$@"
+		-o Dir::Cache="$PWD/apt" -o Dir::State::status=/dev/null "$@"
 }
 get update
-get source --download-only --tar-only "$3"
+eval "$commands"
 rm -r apt apt.list
 `
 
@@ -71,7 +73,20 @@ func DownloadSource(ctx context.Context, name string) (string, error) {
 		return "", err
 	}
 	return Cached("source-"+archive.Release+"-"+name, func(dir string) error {
-		source := fmt.Sprintf("%s %s %s", archive.URI, archive.Release, archive.Component)
-		return runCommand(ctx, "sh", "-c", sourceScript, "source", dir, source, name)
+		source := fmt.Sprintf("deb-src %s %s %s", archive.URI, archive.Release, archive.Component)
+		return runCommand(ctx, "sh", "-c", aptScript, "source", dir, source, `get source --download-only --tar-only "$1"`, name)
+	})
+}
+
+// UnpackPackages returns a cached directory with the files of packages of any Debian release, without their dependencies.
+func UnpackPackages(ctx context.Context, suite string, packages ...string) (string, error) {
+	archive, err := hostArchive(ctx)
+	if err != nil {
+		return "", err
+	}
+	return Cached("files-"+suite+"-"+strings.Join(packages, "-"), func(dir string) error {
+		const unpack = `get download "$@"; for file in *.deb; do dpkg-deb --extract "$file" .; rm "$file"; done`
+		source := fmt.Sprintf("deb %s %s %s", archive.URI, suite, archive.Component)
+		return runCommand(ctx, "sh", append([]string{"-c", aptScript, "unpack", dir, source, unpack}, packages...)...)
 	})
 }

@@ -116,6 +116,25 @@ upstream() {
     ExecStart=$link/bin/startup.sh ExecStop=$link/bin/shutdown.sh
 }
 
+# other_version NUMBER LANGUAGE replaces the Tomcat of the layout upstream. Debian's packages of that major version are
+# unpacked in /root/tomcat, and its Java is in /opt/java.
+other_version() {
+  home=/opt/tomcat/apache-tomcat-0
+  from=/root/tomcat/usr/share/tomcat$1
+  rm -r $home/bin $home/lib
+  find "$from/lib" -xtype l -delete
+  cp -rL "$from/bin" "$from/lib" $home
+  cp /root/tomcat/usr/share/java/eclipse-jdt-core*[0-9].jar $home/lib
+
+  cp "$from"/etc/* $home/conf
+  sed -i 's,</Context>,<Manager pathname="SESSIONS.ser"/>&,' $home/conf/context.xml
+  sed -i 's/<Server port="-1"/<Server port="8005"/' $home/conf/server.xml
+  printf '%s\n' 'tomcat.util.scan.StandardJarScanFilter.jarsToSkip=*.jar' shop.setting=1 >>$home/conf/catalina.properties
+  java=$(realpath /opt/java/bin/java)
+  printf '%s\n' "JRE_HOME=${java%/bin/java}" "JAVA_OPTS='$jvm -Duser.language=$2'" 'export LANG=C.UTF-8' >$home/bin/setenv.sh
+  chown -R tomcat: $home
+}
+
 jar() {
   install -d -o tomcat -g tomcat /opt/shop
   echo shop.setting=1 >/opt/shop/application.properties
