@@ -230,7 +230,7 @@ func TestPageToleratesFailedRequests(t *testing.T) {
 	until("after a click without an end", `document.querySelector("#group-idm td:last-child").innerText === "Owner"`)
 
 	s.backend.Update(func(st *api.Status) { st.Groups[0].State, st.Groups[0].Availability = "pending", cluster.Down })
-	until("a failover that hangs", `document.querySelector(".tiles").innerText.includes("Clients cannot use idm, batch")`)
+	until("a failover that hangs", `/Group idm is DOWN.*2 groups/.test(document.querySelector(".tiles").innerText)`)
 
 	run(`fault = (path, real) =>
 			path.includes("/a/") ? real().then(r => new Promise(go => globalThis.late = () => go(r))) : undefined
