@@ -273,15 +273,15 @@ func displayState(g api.GroupStatus) string {
 	return string(g.Availability)
 }
 
-// printGroups prints the table of the groups. In brief, it says only of an untested cold standby when it last ran.
-func (e *env) printGroups(groups []api.GroupStatus, inBrief bool) {
+// printGroups prints the table of the groups. The compact table shows the last run only if a cold standby is untested.
+func (e *env) printGroups(groups []api.GroupStatus, isCompact bool) {
 	t := table{head: []string{"GROUP", "STATE", "OWNER", "SINCE", "VIRTUAL IP", "STANDBY", "RAN THERE"},
 		intact: "VIRTUAL IP", oneLineIfPiped: true}
 	for _, g := range groups {
 		owner := cmp.Or(g.Owner, "-")
 		var standbys, lastRuns []string
 		for _, s := range g.Standbys {
-			if s.Cold && (!inBrief || slices.ContainsFunc(g.Standbys, hasNeverRun)) {
+			if s.Cold && (!isCompact || slices.ContainsFunc(g.Standbys, hasNeverRun)) {
 				lastRuns = append(lastRuns, e.formatLastRun(s))
 			}
 			switch {
@@ -328,9 +328,9 @@ func (e *env) formatLastRun(s api.StandbyStatus) string {
 	return e.formatAgo(s.LastRan)
 }
 
-// printNodes prints the table of the nodes. op may be nil. In brief, it leaves out the groups, the leader, and the versions
-// if they are equal.
-func (e *env) printNodes(nodes []api.NodeStatus, op *explain.Operation, inBrief bool) {
+// printNodes prints the table of the nodes. op may be nil. The compact table leaves out the groups, the leader, and the
+// versions if they are equal.
+func (e *env) printNodes(nodes []api.NodeStatus, op *explain.Operation, isCompact bool) {
 	versions := map[string]bool{}
 	for _, n := range nodes {
 		versions[n.Version] = true
@@ -340,10 +340,10 @@ func (e *env) printNodes(nodes []api.NodeStatus, op *explain.Operation, inBrief 
 	t := table{head: []string{"NODE", "ROLE", "STATE", "OWNS", "VERSION", "LAST SEEN", "LEASE", "ADDRESS", "DETAILS"},
 		shrink: []string{"OWNS"}}
 	for _, n := range nodes {
-		if inBrief {
+		if isCompact {
 			n.Groups, n.Leader = nil, false
 		}
-		if inBrief && len(versions) < 2 {
+		if isCompact && len(versions) < 2 {
 			n.Version = ""
 		}
 		state, details := describeNodeState(n)

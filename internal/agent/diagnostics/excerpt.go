@@ -33,7 +33,7 @@ const (
 	tomcatService = "Tomcat" // api.Excerpt.Service
 )
 
-// Excerpts keeps what each service of this node has said about its latest failure. A service may be compromised, and its
+// Excerpts keeps what each service of this node has logged about its latest failure. A service may be compromised, and its
 // log may contain personal data. The text therefore stays in this node's memory, and never enters a report or an event.
 // Excerpts is safe for concurrent use.
 type Excerpts struct {

@@ -30,10 +30,10 @@ var (
 var (
 	WaitFailover = phraseWithRemedy("wait-failover",
 		"if group {group} has not recovered on {owner} by {at:time}, it moves to {to}",
-		"To postpone that while you repair the service, run `hactl maintenance on --group {group} --for 1h`.")
+		"To postpone the move while you repair the service, run `hactl maintenance on --group {group} --for 1h`.")
 	WaitOwnerRestart = phraseWithRemedy("wait-owner-restart",
 		"if group {group} has not recovered by {at:time}, its service is restarted on {owner}",
-		"To postpone that while you repair the service, run `hactl maintenance on --group {group} --for 1h`.")
+		"To postpone the restart while you repair the service, run `hactl maintenance on --group {group} --for 1h`.")
 	WaitRetry = phraseWithRemedy("wait-retry",
 		"group {group} has failed, and the next attempt to start it is on {to} at {at:time}",
 		"After a repair, run `hactl group online {group}`.")
@@ -52,9 +52,9 @@ var (
 )
 
 // nextStepHints repeats those notes in an incident, because the reader of an alert does not see the status.
-const nextStepHints = "[[If the group has not recovered by {move_at:time}, it moves to {to}. To postpone that while you repair the service, run " +
+const nextStepHints = "[[If the group has not recovered by {move_at:time}, it moves to {to}. To postpone the move while you repair the service, run " +
 	"`hactl maintenance on --group {group} --for 1h`. ]]" +
-	"[[If the group has not recovered by {restart_at:time}, its service is restarted. To postpone that while you repair the service, run " +
+	"[[If the group has not recovered by {restart_at:time}, its service is restarted. To postpone the restart while you repair the service, run " +
 	"`hactl maintenance on --group {group} --for 1h`. ]]" +
 	"[[The cluster tries again on {to} at {retry_at:time}. After a repair, run `hactl group online {group}`. ]]" +
 	"[[While the cause is outside the owner, the group is not restarted or moved before {wait_until:time}. ]]" +

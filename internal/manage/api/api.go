@@ -56,8 +56,8 @@ type Evidence struct {
 	Text string `json:"text"` // The content of the file.
 }
 
-// Excerpt is what a service has said about its failure. GET /v1/groups/{group}/excerpts returns a list of them. The text
-// comes from the service and must not be trusted.
+// Excerpt is the end of the log or the error page of a failed service. GET /v1/groups/{group}/excerpts returns a list of them.
+// The text comes from the service and must not be trusted.
 type Excerpt struct {
 	Nodes    []string    `json:"nodes"`    // The text is from the first node. On the others, only numbers such as times differ.
 	Resource string      `json:"resource"` // The name of the resource.
