@@ -52,8 +52,8 @@ var headerPattern = regexp.MustCompile(`^\S+ (\d\d:\d\d:\d\d\.\d+) .*?\[[^\]]*\]
 // bracketPattern matches the arguments in the text of a message.
 var bracketPattern = regexp.MustCompile(`\[([^\]]*)\]`)
 
-// durationPattern matches a number in the format of any locale.
-var durationPattern = regexp.MustCompile(`^\pN[^\pL]*$`)
+// durationPattern matches a number in the format of any locale. It is negative if the clock was set back.
+var durationPattern = regexp.MustCompile(`^[-−]?\pN[^\pL]*$`)
 
 // The names of two levels in all languages into which Java translates them.
 var (

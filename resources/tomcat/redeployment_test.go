@@ -2,6 +2,7 @@ package tomcat
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 )
@@ -25,6 +26,7 @@ func TestRedeploymentIsFoundInTheLog(t *testing.T) {
 	for name, steps := range map[string][]step{
 		"startup":        {{0, deploys + deployed + startedLog, ""}},
 		"copied WAR":     {{0, undeploys, "shop"}, {time.Minute, deploys, "shop"}, {time.Minute, deployed, "shop"}, {redeploymentWarmUp, "", ""}},
+		"clock step":     {{0, undeploys + deploys + strings.Replace(deployed, "[9]", "[-3,512]", 1), "shop"}, {redeploymentWarmUp, "", ""}},
 		"edited web.xml": {{0, notices + reloads, "shop"}, {time.Minute, "", "shop"}, {0, reloaded, "shop"}, {redeploymentWarmUp, "", ""}},
 		"failed reload":  {{0, reloads, "shop"}, {0, fails + reloaded, ""}},
 		"repaired WAR":   {{0, undeploys + deploys + fails + deployed, ""}, {time.Hour, undeploys + deploys, "shop"}},
