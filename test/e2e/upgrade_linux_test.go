@@ -79,6 +79,9 @@ func TestUpgradeFromPreviousRelease(t *testing.T) {
 			s.run(members[0], s.deployCommand(2))
 			s.expectEverywhere(2)
 			s.run(members[0], "cd /root && hactl user add anna --role operator && hactl backup "+upgradeBackup)
+			for i, node := range members {
+				s.run(node, writeLimitDropIn(8000+i))
+			}
 			s.startUsers()
 
 			owner := s.owner()
@@ -113,6 +116,10 @@ func TestUpgradeFromPreviousRelease(t *testing.T) {
 
 			s.install(newer, append(others, owner)...)
 			s.waitUpgradeStatus(newer.version, "")
+
+			// The previous release has not compared the drop-ins, so their difference must not prevent a move.
+			s.expectSessionsKept("switchover after the upgrade", func() { s.run(owner, "hactl switchover --yes --wait") })
+			s.run(members[1], writeLimitDropIn(8000))
 			s.expectUnnoticed("checks after the upgrade", func() {
 				s.run(owner, "hactl validate || test $? = 1") // Exit code 1 means that there are only warnings.
 				s.run(owner, "hactl config drift && hactl sync --yes")
@@ -132,8 +139,7 @@ func TestPatchNightUpgradesFromPreviousRelease(t *testing.T) {
 	t.Parallel()
 	older, newer := buildUpgradePackages(t)
 	s := &upgradeSite{shopSite: newShopSite(t, shopOptions{Package: older.file, Assets: shopAssets{Files: 10_000, Megabytes: 300}})}
-	s.run(s.owner(), `set -e; mkdir -p /etc/systemd/system/tomcat10.service.d
-		printf '[Service]\nLimitNOFILE=8000\n' >/etc/systemd/system/tomcat10.service.d/limit.conf; systemctl daemon-reload`)
+	s.run(s.owner(), writeLimitDropIn(8000))
 	s.startUsers()
 
 	for night := range 2 {
@@ -182,6 +188,12 @@ func TestUpgradeThatSkipsARelease(t *testing.T) {
 
 	s.install(older, "witness", standby, owner)
 	s.waitUpgradeStatus(older.version, "")
+}
+
+// writeLimitDropIn returns a command that sets Tomcat's limit of open files.
+func writeLimitDropIn(limit int) string {
+	return fmt.Sprintf(`set -e; mkdir -p /etc/systemd/system/tomcat10.service.d
+		printf '[Service]\nLimitNOFILE=%d\n' >/etc/systemd/system/tomcat10.service.d/limit.conf; systemctl daemon-reload`, limit)
 }
 
 func (s *upgradeSite) startUsers() {

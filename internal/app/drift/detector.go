@@ -246,7 +246,7 @@ func (det *Detector) readFiles(ctx context.Context, g *group, remote *Inventory,
 		det.histories[g.name] = h
 		h.update(local, after.Groups[g.name].Owner == det.cfg.Node)
 		if remote != nil && remote.ConfigVersion == version {
-			h.learn(local, remote)
+			h.learn(local, remote, len(det.listPeers(&after, g.name)) == 1)
 		}
 		clock.Wake(det.historyUpdated)
 		return local, nil

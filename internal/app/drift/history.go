@@ -58,10 +58,12 @@ func orderFiles(here, there File) State {
 	}
 
 	// An upgrade of had must not turn an old warning into a refusal. Keys that were never equal probably differ on purpose.
-	predatesUpgrade := func(f File) bool { return f.Origin == OriginUpgraded || f.ID == 0 }
+	predatesUpgrade := func(f, other File) bool {
+		return f.Origin == OriginUpgraded && (other.Origin != OriginTracked || other.ID == 0)
+	}
 	isOwnKey := func(f File) bool { return f.IsTLS && f.Origin != OriginTracked }
 	switch {
-	case predatesUpgrade(here) && predatesUpgrade(there), isOwnKey(here) && isOwnKey(there):
+	case predatesUpgrade(here, there), predatesUpgrade(there, here), isOwnKey(here) && isOwnKey(there):
 		return Inherited
 	case here.WasServed:
 		return Diverged
@@ -167,7 +169,8 @@ func (h *history) recordChange(old record, file File, source string) record {
 	revision := Revision{ID: RevisionID(max(1, rand.Uint32())), Follows: old.Known, WasServed: h.WasOwner}
 	mayHaveExisted := h.readAt.IsZero() || file.changeTime.Before(h.readAt)
 	switch {
-	case h.IsUpgraded && old.ID == 0:
+	// After a downgrade, the earlier version has recorded the files that it does not compare as removed.
+	case h.IsUpgraded && old.Sum == absent:
 		revision.Origin, revision.Follows = OriginUpgraded, nil
 	case !slices.Contains(h.Sources, source):
 		revision.Origin, revision.Follows = OriginFound, nil
@@ -193,8 +196,8 @@ func (h *history) recordChange(old record, file File, source string) record {
 }
 
 // learn notes the revisions of another member. local must have been read after remote, so that every change that this
-// member has yet to notice is later than those revisions.
-func (h *history) learn(local *reading, remote *Inventory) {
+// member has yet to notice is later than those revisions. isPair means that the group has no third member.
+func (h *history) learn(local *reading, remote *Inventory, isPair bool) {
 	for key, there := range remote.Files {
 		here := local.Files[key]
 		if there.ID == 0 || here.Sum == unreadable || !local.covers(key) {
@@ -211,7 +214,8 @@ func (h *history) learn(local *reading, remote *Inventory) {
 		if !slices.Contains(r.Known, there.ID) {
 			r.Known, h.isDirty = withRevision(r.Known, there.ID), true
 		}
-		if r.Sum == there.Sum && (r.Origin != OriginTracked || r.IsOwn) {
+		mayDifferOnThird := r.Origin == OriginUpgraded && !isPair
+		if r.Sum == there.Sum && (r.Origin != OriginTracked || r.IsOwn) && !mayDifferOnThird {
 			r.Origin, r.IsOwn, h.isDirty = OriginTracked, false, true
 		}
 		h.Files[key] = r

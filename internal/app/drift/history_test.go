@@ -253,7 +253,7 @@ func TestPackageUpdateDoesNotSupersedeAnEdit(t *testing.T) {
 	original := File{Sum: "1", IsPackaged: true}
 	before := read(&owner, original)
 	edited := read(&owner, File{Sum: "edited"})
-	standby.learn(read(&standby, original), &edited.Inventory)
+	standby.learn(read(&standby, original), &edited.Inventory, true)
 	updated := read(&standby, File{Sum: "2", IsPackaged: true})
 
 	if got := orderFiles(before.Files[key], updated.Files[key]); got != Packaged {
@@ -281,7 +281,7 @@ func TestNewDefaultDoesNotSupersedeAnEdit(t *testing.T) {
 		var latest *reading
 		for _, file := range steps {
 			latest = read(&standby, file)
-			standby.learn(latest, &edited.Inventory)
+			standby.learn(latest, &edited.Inventory, true)
 		}
 		if got := orderFiles(latest.Files[key], edited.Files[key]); !got.BlocksMove() {
 			t.Errorf("%s: the default is %s, although the owner has an edit", name, got)

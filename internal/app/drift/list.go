@@ -82,11 +82,12 @@ func (f fileSet) list(ctx context.Context, files servicefs.FS, limit int, visite
 	var dirs []pending
 	var fileBytes, omittedBytes, entryCount int
 
-	// handle returns only the errors that end the listing. What the service cannot read is no part of its installation.
+	// handle returns only the errors that end the listing. What the service cannot read is no part of its installation,
+	// unless its configuration names that path.
 	handle := func(at pending, err error) error {
 		why := explainLasting(err)
 		switch {
-		case err == nil, servicefs.IsMissing(err), why == whyDenied && f.isAutomatic:
+		case err == nil, servicefs.IsMissing(err), why == whyDenied && f.isAutomatic && at.path != at.root:
 		case why == "":
 			return err
 		case omittedBytes < maxOmittedBytes:

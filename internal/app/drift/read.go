@@ -141,6 +141,9 @@ func (r *reader) addInstallation(ctx context.Context, out *reading, in installat
 		if fsutil.ContainsPath(in.TLSFiles, path) {
 			file.IsTLS, file.Expiry = true, in.CertificateExpiry(path)
 		}
+		if file.IsTLS && file.Sum == unreadable {
+			out.noteOmission(path, whyDenied)
+		}
 		out.Files[key] = file
 	}
 

@@ -223,8 +223,9 @@ var (
 		`|\.(jsp[xf]?|tagx?|tld|xhtml|ftlh?|vm)$` +
 		`|^((js|css|scripts|styles|static|assets|WEB-INF/templates|WEB-INF/views)/.*|[^/]*)\.(html?|m?js|css)$`)
 
-	// dataDirectory matches the directories to which applications usually write.
-	dataDirectory = regexp.MustCompile(`(?i)(^|/)(uploads?|attachments|work|generated)/`)
+	// dataDirectory matches the directories to which applications usually write. It must not grow, because a member with
+	// an earlier version would believe that the files in those directories were removed.
+	dataDirectory = regexp.MustCompile(`(?i)(^|/)(uploads?|attachments|caches?|te?mp|work|logs?|generated)/`)
 )
 
 // IsProgramFile reports whether a file of an application that is only a directory is code or a setting, rather than
@@ -232,6 +233,6 @@ var (
 func IsProgramFile(relPath string) bool {
 	name := filepath.ToSlash(relPath)
 	isCode := strings.HasPrefix(name, "WEB-INF/classes/") || strings.HasSuffix(name, ".jsp") // A package may be named "cache".
-	isData := !isCode && (dataDirectory.MatchString(name) || IsTransient(name))
+	isData := !isCode && dataDirectory.MatchString(name)
 	return !isData && programFile.MatchString(name)
 }

@@ -195,7 +195,8 @@ func TestNamesAreEqualOnAllMembers(t *testing.T) {
 
 func TestIsProgramFile(t *testing.T) {
 	for name, want := range map[string]bool{"WEB-INF/web.xml": true, "WEB-INF/classes/a/cache/B.class": true, "a/b.jsp": true,
-		"js/app.js": true, "WEB-INF/classes/app.log": false, "WEB-INF/data/users.xml": false, "static/uploads/a.html": false, "a.png": false} {
+		"js/app.js": true, "WEB-INF/classes/app.log": false, "WEB-INF/data/users.xml": false, "static/uploads/a.html": false, "a.png": false,
+		"assets/.cache/app.js": true, "assets/cache/app.js": false} {
 		if IsProgramFile(name) != want {
 			t.Errorf("%s: want %t", name, want)
 		}
