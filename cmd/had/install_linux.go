@@ -213,10 +213,11 @@ func (cmd *uninstallCommand) run(c *cli.Context) error {
 			return err
 		}
 	}
-	if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
+	if err := os.Remove(path); err == nil {
+		fmt.Fprintln(c.App.Writer, "removed", path)
+	} else if !errors.Is(err, os.ErrNotExist) { // A package has its unit in another directory.
 		return err
 	}
-	fmt.Fprintln(c.App.Writer, "removed", path)
 	if !isLiveSystem(cmd.root) {
 		return nil
 	}

@@ -105,9 +105,8 @@ func TestInstallWritesTheUnitAndUninstallRemovesIt(t *testing.T) {
 	if info, err := os.Stat(path); err != nil || info.Mode().Perm() != 0o644 {
 		t.Errorf("mode %v, %v", info.Mode(), err)
 	}
-	for range 2 { // A missing unit is not an error.
-		expectRun(t, exitOK, []string{"uninstall", "--root", root}, "removed "+path)
-	}
+	expectRun(t, exitOK, []string{"uninstall", "--root", root}, "removed "+path)
+	expectRun(t, exitOK, []string{"uninstall", "--root", root}) // A missing unit is not an error.
 	if _, err := os.Stat(path); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("the unit is left: %v", err)
 	}
