@@ -89,8 +89,8 @@ func (e *env) printUpgrade(u explain.Upgrade) {
 	switch {
 	case u.SkipsVersion(): // The blocker has the only next step.
 	case explain.IsOlderVersion(u.To, u.Latest):
-		e.printItem("Note", "If you have added settings that only "+u.Latest+" supports, remove them with `hactl config edit` "+
-			"before you downgrade.")
+		e.printItem("Note", "If you have added settings that only "+u.Latest+" supports, remove them before you downgrade: "+
+			"with `hactl config edit`, and from had.toml on each node.")
 		e.printColoredItem(yellow, "Warning", "Some features prevent a downgrade once you have used them. The changelog lists them. "+
 			"If a downgraded node logs \"Upgrade had on this node\", reinstall "+u.Latest+" on that node.")
 	case explain.IsOlderVersion(u.Oldest, u.To):
