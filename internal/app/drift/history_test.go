@@ -438,6 +438,18 @@ func TestOwnerReportsOnlyChangesThatUsersHaveLost(t *testing.T) {
 	}
 }
 
+func TestOutdatedOwnerMayNeedItsOwnFile(t *testing.T) {
+	p := newTomcatPair(t)
+	p.n1.write(t, "conf/node.properties", "id=1")
+	p.n2.write(t, "conf/node.properties", "id=2")
+	p.scan()
+	p.moveTo(p.n2)
+	p.n2.detector.Scan(t.Context())
+	if got := p.n2.detector.Conditions(); len(got) != 1 || got[0].Args["own_file"] != p.n2.path("conf/node.properties") {
+		t.Errorf("after the failover: %v", got)
+	}
+}
+
 func TestRequestIsAnsweredInBoundedTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newTomcatPair(t)

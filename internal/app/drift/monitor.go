@@ -348,7 +348,11 @@ func summarize(all []Difference, previousScans map[string]int, isScan bool) resu
 
 	r.report.Advice = Advise(blocking)
 	if len(outdated) > 0 {
-		r.outdated = append(describeFiles(listFiles(outdated)), "paths", Advise(outdated).Paths)
+		advice := Advise(outdated)
+		r.outdated = append(describeFiles(listFiles(outdated)), "paths", advice.Paths)
+		if advice.MayBeIntended {
+			r.outdated = append(r.outdated, "own_file", advice.Setting)
+		}
 	}
 
 	// A sync of other files may restart the service anyway.

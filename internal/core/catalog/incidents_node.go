@@ -192,7 +192,8 @@ var OwnerOutdated = incidentKind(Kind{
 	Summary:  "group {group} runs on {node} without changes that {name} has",
 	Resolved: "group {group} no longer runs on {node} without changes that {name} has",
 	Cause:    "The previous owner, {name}, had other versions of {files}[[ and {more} more]] at the last comparison.",
-	Remedy: "When {name} is up, run `hactl sync --from {name}[[ {paths}]]`, which moves the group and copies the files. On Windows, " +
+	Remedy: "[[If each member needs its own {own_file}, run only `hactl group exclude {group} {own_file}`. ]]" +
+		"When {name} is up, run `hactl sync --from {name}[[ {paths}]]`, which moves the group and copies the files. On Windows, " +
 		"or while {name} is down, repeat the change on {node} manually.",
 	NotifyAfter: time.Second, ResolveAfter: recheckTime,
 })
