@@ -120,6 +120,9 @@ func (b *Backend) selectSyncedFiles(ctx context.Context, st cluster.State, req a
 				return nil, api.Errorf(api.CodeNotReady, "check both members with `hactl status`, and run the command again",
 					"cannot compare the files of %s and %s: %s", plan.source, member, d.Why)
 			}
+			if d.Kind == drift.Version {
+				plan.versions = append(plan.versions, d)
+			}
 			if d.State == "" || d.State == drift.Packaged {
 				continue
 			}
@@ -142,6 +145,9 @@ func (b *Backend) selectSyncedFiles(ctx context.Context, st cluster.State, req a
 			"the cluster compares no file at %s on %s. Nothing was copied", strings.Join(offer.UnknownPaths, ", "), plan.source)
 	}
 	plan.assignFiles(offer.Files)
+	if err := plan.checkVersions(); err != nil {
+		return nil, err
+	}
 	return plan, plan.checkDamage(offer.Files, func(member string, id drift.FileID) bool {
 		own, _ := b.Deployer.QueryOffer(ctx, member, deployer.OfferQuery{Group: req.Group, IDs: []drift.FileID{id}})
 		return len(own.Files) == 1 && own.Files[0].IsBrokenXML

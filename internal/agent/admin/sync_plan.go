@@ -11,6 +11,7 @@ import (
 	"hacluster/internal/agent/deployer"
 	"hacluster/internal/app/deploy"
 	"hacluster/internal/app/drift"
+	"hacluster/internal/app/installation"
 	"hacluster/internal/base/text"
 	"hacluster/internal/core/cluster"
 	"hacluster/internal/manage/api"
@@ -24,6 +25,7 @@ type syncPlan struct {
 	req         api.SyncRequest
 	source      string
 	differences []drift.Difference // between each member and the source, also outside the requested paths
+	versions    []drift.Difference // the programs that differ between each member and the source
 	receivers   []*syncReceiver
 	excluded    []string // the patterns of the files that the group does not compare
 
@@ -259,6 +261,22 @@ func (p *syncPlan) adviseOnNewer() string {
 	}
 	return fmt.Sprintf("to give all members the newer files of %[1]s, run `hactl sync --from %[1]s %[3]s`. To discard the newer files, "+
 		"run `hactl sync --from %[2]s %[3]s`", member, p.source, text.QuotePaths(paths))
+}
+
+// checkVersions refuses to give a member the application or the settings of another major version of Tomcat. That member would
+// look ready, but could fail to start. Certificates must still be renewed.
+func (p *syncPlan) checkVersions() error {
+	dependsOnVersion := func(f deploy.SyncedFile) bool { return drift.FindKeyRole(f.Path) == "" }
+	for _, r := range p.receivers {
+		for _, d := range p.versions {
+			if d.Node == r.node && installation.IsOtherMajorTomcat(d.File, d.NodeValue, d.OwnerValue) && slices.ContainsFunc(r.files, dependsOnVersion) {
+				return api.Errorf(api.CodeRefused, "first finish the upgrade of Tomcat on all members. Until then, make each change on every member manually",
+					"the files of %s could break the service on %s, because %[1]s has Tomcat %[3]s and %[2]s has Tomcat %[4]s. Nothing was copied",
+					d.Owner, d.Node, d.OwnerValue, d.NodeValue)
+			}
+		}
+	}
+	return nil
 }
 
 // checkDamage refuses to replace an intact key or XML file with a damaged or missing one. isBrokenOn reports whether a receiver's

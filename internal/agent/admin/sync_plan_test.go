@@ -197,3 +197,22 @@ func TestSyncLeavesThePasswordOfAnExcludedKeystore(t *testing.T) {
 		}
 	}
 }
+
+func TestSyncCopiesOnlyKeysToAnotherMajorVersionOfTomcat(t *testing.T) {
+	for _, c := range []struct {
+		program, version, file string
+		isRefused              bool
+	}{
+		{"Tomcat of web", "9.0.43.0", "/webapps/shop.war", true},
+		{"Tomcat of web", "11.0.22.0", "/conf/server.xml", true},
+		{"Tomcat of web", "9.0.43.0", "/conf/cert.pem", false},
+		{"Tomcat of web", "10.1.6.0", "/webapps/shop.war", false},
+		{"Java of web", "8.0.1", "/webapps/shop.war", false},
+	} {
+		p := planSyncOf(api.SyncRequest{}, drift.Difference{File: c.file, State: drift.Behind})
+		p.versions = []drift.Difference{{Kind: drift.Version, File: c.program, Owner: "a", OwnerValue: "10.1.60.0", Node: "b", NodeValue: c.version}}
+		if err := p.checkVersions(); (err != nil) != c.isRefused {
+			t.Errorf("%+v: %v", c, err)
+		}
+	}
+}

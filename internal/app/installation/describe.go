@@ -121,9 +121,18 @@ func (in *Installation) addServer(server Server, err error) {
 // addVersions records the versions of Tomcat and of its Java.
 func (in *Installation) addVersions(javaVersion string) {
 	in.Versions = map[string]string{
-		"Java of " + in.Resource:   versionPattern.FindString(javaVersion),
-		"Tomcat of " + in.Resource: versionPattern.FindString(in.readTomcatVersion()),
+		"Java of " + in.Resource: versionPattern.FindString(javaVersion),
+		tomcatOf + in.Resource:   versionPattern.FindString(in.readTomcatVersion()),
 	}
+}
+
+const tomcatOf = "Tomcat of "
+
+// IsOtherMajorTomcat reports whether two values of the entry name in [Installation.Versions] are different major versions of Tomcat.
+func IsOtherMajorTomcat(name, a, b string) bool {
+	majorA, _, _ := strings.Cut(a, ".")
+	majorB, _, _ := strings.Cut(b, ".")
+	return strings.HasPrefix(name, tomcatOf) && majorA != majorB
 }
 
 // readTomcatVersion returns the version in catalina.jar, or "".
