@@ -25,6 +25,10 @@ func TestCommonQuestions(t *testing.T) {
 			s.must(s.System(node).WriteFile("/etc/systemd/system/tomcat.service", []byte(s.answer("[Service]")), 0o644))
 			s.runScript(node, "systemctl daemon-reload")
 			s.filterAccessLogs(node)
+
+			// Root has started Tomcat before.
+			s.runScript(node, "cd "+upstreamHome+" && chown -R root: logs temp webapps work && chmod -R o= logs temp webapps work")
+			s.runScript(node, s.answer("chown -R"))
 		}
 	}})
 	first, second := members[0], members[1]
@@ -36,19 +40,26 @@ func TestCommonQuestions(t *testing.T) {
 	s.expectNoProbesLogged(first)
 
 	// The members are upgraded one at a time, with a switchover in between.
-	s.prepareUpdate(1)
+	s.writeTomcatLibrary("11.0.201")
 	s.upgradeUpstreamTomcat(second)
 	s.run(first, "hactl switchover "+Group+" --wait --yes")
 	s.expectView(s.viewOf(1))
-	s.run(second, "curl -s http://127.0.0.1:8080/missing | grep -o Tomcat/10.1.201")
+	s.run(second, "curl -s http://127.0.0.1:8080/missing | grep -o Tomcat/11.0.201")
 	s.expectCronJobOnlyOn(second, first)
 	s.expectSourceAddresses(second, first)
+
+	// The member with the previous version is the way back, so it must not get the files for the new one.
+	s.run(second, "echo shop.new=1 >> "+s.Layout.Settings)
+	if out, err := s.try(second, "hactl sync --yes"); err == nil || !strings.Contains(unwrapLines(out), "has Tomcat 11.0.201") {
+		t.Fatalf("the sync to another major version was not refused: %v\n%s", err, out)
+	}
 	s.upgradeUpstreamTomcat(first)
+	s.run(second, "hactl sync --yes")
 
 	// After a failover, the new owner runs the job and connects from the virtual IP.
 	s.powerOffAndWait(second)
 	s.expectView(s.viewOf(1))
-	s.run(first, "curl -s http://127.0.0.1:8080/missing | grep -o Tomcat/10.1.201")
+	s.run(first, "curl -s http://127.0.0.1:8080/missing | grep -o Tomcat/11.0.201")
 	s.expectCronJobOnlyOn(first)
 	s.expectSourceAddresses(first)
 }
@@ -172,7 +183,7 @@ func (s *shopSite) expectSourceAddresses(owner string, standbys ...string) {
 	}
 }
 
-// upgradeUpstreamTomcat installs the library of prepareUpdate in a new directory, and activates that directory.
+// upgradeUpstreamTomcat installs the library of writeTomcatLibrary in a new directory, and activates that directory.
 func (s *shopSite) upgradeUpstreamTomcat(standby string) {
 	s.t.Helper()
 	const home = "/opt/tomcat/apache-tomcat-NEW"

@@ -25,6 +25,12 @@ const (
 
 // prepareUpdate returns a command that updates Tomcat on a member. Each update needs a higher number.
 func (s *shopSite) prepareUpdate(number int) string {
+	s.writeTomcatLibrary(fmt.Sprint("10.1.", 200+number))
+	return fmt.Sprintf("sh %s %s %d", layoutScript, s.Layout.Update, number)
+}
+
+// writeTomcatLibrary gives each member a /root/catalina.jar that differs from the installed one only in its version number.
+func (s *shopSite) writeTomcatLibrary(number string) {
 	const versionFile = "org/apache/catalina/util/ServerInfo.properties"
 	original, err := zip.OpenReader(s.baseImage + "/usr/share/tomcat10/lib/catalina.jar")
 	s.must(err)
@@ -39,13 +45,12 @@ func (s *shopSite) prepareUpdate(number int) string {
 	}
 	version, err := updated.Create(versionFile)
 	s.must(err)
-	fmt.Fprintf(version, "server.info=Apache Tomcat/10.1.%[1]d\nserver.number=10.1.%[1]d.0\n", 200+number)
+	fmt.Fprintf(version, "server.info=Apache Tomcat/%[1]s\nserver.number=%[1]s.0\n", number)
 	s.must(updated.Close())
 
 	for _, node := range members {
 		s.must(s.System(node).WriteFile("/root/catalina.jar", jar.Bytes(), 0o644))
 	}
-	return fmt.Sprintf("sh %s %s %d", layoutScript, s.Layout.Update, number)
 }
 
 // A patchJob is one hactl node patch. It runs in a unit, as if a timer had started it.
