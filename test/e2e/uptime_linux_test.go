@@ -35,12 +35,12 @@ func TestOutagesAreListedAndMonitored(t *testing.T) {
 	s.runScript(node, "useradd --system had-check")
 	expectPlugin("3 UNKNOWN")
 	s.runScript(node, "usermod -aG had-view had-check")
-	expectPlugin("0 Cluster " + Group)
+	expectPlugin("0 Cluster " + Group + " is HEALTHY. Group " + Group + " serves users on tomcat1, and tomcat2 is ready to take over.")
 
 	s.runScript(node, "hactl resource restart tomcat --yes")
 	expectOutage(1, true)
 	s.runScript(node, "hactl group offline "+Group+" --yes --wait")
-	expectPlugin("1 Cluster " + Group + " DEGRADED")
+	expectPlugin("1 Cluster " + Group + " is DEGRADED")
 	s.runScript(node, "hactl group online "+Group+" --wait")
 	expectOutage(2, true)
 	s.runScript(node, "hactl switchover --to tomcat2 --wait")
@@ -50,7 +50,7 @@ func TestOutagesAreListedAndMonitored(t *testing.T) {
 	}
 
 	s.must(s.Lab.Node("tomcat2").PowerCut())
-	expectPlugin("2 Cluster " + Group + " DOWN [")
+	expectPlugin("2 Cluster " + Group + ": group " + Group + " ")
 	expectOutage(4, false)
 	t.Log(s.runScript(node, "hactl group show "+Group))
 }
