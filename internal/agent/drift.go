@@ -139,16 +139,16 @@ func (dc *driftChecker) compareLocal(ctx context.Context, q drift.Request) drift
 	return dc.guard.Scan(ctx)
 }
 
-// configure selects the files to compare: those of the groups that this node can own.
-func (dc *driftChecker) configure(version uint64, c config.Cluster) {
+// configure selects the files to compare: those of the groups that this node owns or can own.
+func (dc *driftChecker) configure(st cluster.State, c config.Cluster) {
 	groups := map[string][]drift.Files{}
 	for _, g := range c.Groups {
 		hasFiles := len(g.Files) > 0 || slices.ContainsFunc(g.Resources, mayHaveInstallation)
-		if hasFiles && dc.id.Role == cluster.RoleMember && g.IsPossibleOwner(dc.id.Name) {
+		if hasFiles && dc.id.Role == cluster.RoleMember && st.OwnsOrMayOwn(dc.id.Name, g.GroupPolicy) {
 			groups[g.Name] = drift.WithoutData(g.Files, slices.Concat(g.SharedData, g.LocalData))
 		}
 	}
-	dc.guard.Configure(version, groups)
+	dc.guard.Configure(st.ConfigVersion, groups)
 }
 
 // compare collects from the members how their files differ from the owners' files. onlyNode and the fields of q

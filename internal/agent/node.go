@@ -188,12 +188,12 @@ func (n *Node) onConfigChange(st cluster.State, c *config.Cluster) {
 		n.sessions.Configure(*c, n.runners.Spec)
 		n.shares.Configure(*c)
 		n.clientNet.configure(*c)
-		n.services.configure(*c, n.id.Name, n.runners.Spec)
+		n.services.configure(st, *c, n.id.Name, n.runners.Spec)
 		n.announcer.Configure(*c)
 		n.configureDataSearch(*c)
 	}
 	n.notifier.Configure(c.Receivers) // also on a witness, which may be the last node left
-	n.drift.configure(st.ConfigVersion, *c)
+	n.drift.configure(st, *c)
 	n.outside.Configure(*c)
 }
 

@@ -13,6 +13,7 @@ import (
 	"hacluster/internal/app/tomcatlint"
 	"hacluster/internal/base/servicefs"
 	"hacluster/internal/config"
+	"hacluster/internal/core/cluster"
 	"hacluster/resources"
 	"hacluster/resources/driver"
 )
@@ -25,11 +26,11 @@ type serviceList struct {
 }
 
 // configure selects the resources that a member can run, and the units that their probes monitor.
-func (l *serviceList) configure(c config.Cluster, node string, specOf func(string, config.Resource) resources.Spec) {
+func (l *serviceList) configure(st cluster.State, c config.Cluster, node string, specOf func(string, config.Resource) resources.Spec) {
 	var specs []resources.Spec
 	groups := map[string]config.Group{}
 	for _, g := range c.Groups {
-		if !g.IsPossibleOwner(node) {
+		if !st.OwnsOrMayOwn(node, g.GroupPolicy) {
 			continue
 		}
 		groups[g.Name] = g

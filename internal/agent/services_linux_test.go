@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"hacluster/internal/config"
+	"hacluster/internal/core/cluster"
 	"hacluster/resources"
 )
 
@@ -25,7 +26,7 @@ resource = [{ name = "vip", type = "address", address = "10.0.0.5/24", depends_o
 		t.Fatal(err)
 	}
 	var l serviceList
-	l.configure(c, "n1", func(group string, r config.Resource) resources.Spec {
+	l.configure(cluster.State{}, c, "n1", func(group string, r config.Resource) resources.Spec {
 		r.Spec.Group, r.Spec.Name = group, r.Name
 		return r.Spec
 	})

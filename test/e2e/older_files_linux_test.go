@@ -3,6 +3,7 @@
 package e2e
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 )
@@ -77,4 +78,33 @@ func TestDeploymentReplacesTheFileThatDiffers(t *testing.T) {
 
 	s.run("tomcat1", "hactl deploy --yes "+s.writeVersion("tomcat1", 3))
 	s.expectView(s.viewOf(3))
+}
+
+// The owner still has the files that users get, although the configuration no longer lists it.
+func TestExcludedOwnerKeepsTheGroupUntilItsEditIsCopied(t *testing.T) {
+	t.Parallel()
+	s := newShopSite(t, shopOptions{Layout: layoutDebian})
+	edited := s.viewOf(1)
+	edited.Setting++
+	s.editSetting("tomcat1", edited.Setting)
+	s.run("tomcat1", "hactl resource restart tomcat --yes")
+	s.waitView(edited)
+
+	s.run("tomcat1", `set -e; cd /root; hactl config export >c.toml
+		sed -i -e '/^preferred_owners/d' -e '/^type = "address"/a possible_owners = ["tomcat2"]' c.toml; hactl apply c.toml`)
+	var status string
+	s.eventually("the status asks for a sync", func() (bool, string) {
+		status, _ = s.try("tomcat1", "hactl status")
+		return strings.Contains(unwrapLines(status), "`hactl sync"), status
+	})
+	if s.owner() != "tomcat1" {
+		t.Fatalf("the group has moved to older files:\n%s", status)
+	}
+
+	s.run("tomcat1", "hactl sync --yes")
+	s.eventually("the group has moved", func() (bool, string) {
+		owner, err := s.Owner(s.ctx)
+		return owner == "tomcat2", fmt.Sprint(owner, err)
+	})
+	s.waitView(edited)
 }

@@ -90,7 +90,7 @@ func (b *Backend) selectSyncedFiles(ctx context.Context, st cluster.State, req a
 	case plan.source == "":
 		return nil, api.Errorf(api.CodeRefused, "name the member that has the right files with --from, or select another group with --group",
 			"group %s has no owner whose files could be copied", req.Group)
-	case !slices.Contains(members, plan.source):
+	case !slices.Contains(members, plan.source) && plan.source != st.Groups[req.Group].Owner:
 		return nil, api.Errorf(api.CodeRefused, "name another member with --from, or select another group with --group",
 			"%s cannot run group %s, so it has no files to copy", plan.source, req.Group)
 	case st.RunningDeployment() != nil: // The files are changing.

@@ -57,10 +57,13 @@ type result struct {
 	outdated []any // the arguments of the incident owner-outdated, or nil
 }
 
-// listPeers returns the other possible owners of a group.
+// listPeers returns the members with which this member compares the files of a group.
 func (det *Detector) listPeers(st *cluster.State, group string) []string {
 	policy, _ := st.Policy.Group(group)
-	return slices.DeleteFunc(slices.Clone(st.PossibleOwners(policy)), func(node string) bool { return node == det.cfg.Node })
+	if !st.OwnsOrMayOwn(det.cfg.Node, policy) {
+		return nil
+	}
+	return slices.DeleteFunc(st.Members(), func(node string) bool { return node == det.cfg.Node || !st.OwnsOrMayOwn(node, policy) })
 }
 
 // Observe starts the comparisons that a new state requires. It does not block.

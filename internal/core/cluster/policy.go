@@ -145,6 +145,12 @@ func (s State) PossibleOwners(g GroupPolicy) []string {
 	return out
 }
 
+// OwnsOrMayOwn is like IsPossibleOwner, but also holds for an owner that a new configuration has excluded. That owner keeps
+// the group until the group can move.
+func (s State) OwnsOrMayOwn(node string, g GroupPolicy) bool {
+	return g.IsPossibleOwner(node) || s.Groups[g.Name].Owner == node
+}
+
 // groupNames returns the set of configured groups. Calling Group in a loop instead would take quadratic time.
 func (p Policy) groupNames() map[string]bool {
 	names := make(map[string]bool, len(p.Groups))
