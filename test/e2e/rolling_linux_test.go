@@ -144,7 +144,7 @@ require_match = true
 		}
 		return
 	}
-	if err == nil || strings.Count(out, " /") != 1 || !strings.Contains(out, file) {
+	if err == nil || strings.Count(out, "\n"+Group+" ") != 1 || !strings.Contains(out, file) {
 		t.Errorf("%s (%v), want only %s", out, err, file)
 	}
 	if _, err := c.Hactl(ctx, Nodes[0], "group", "move", Group, "--dry-run"); err == nil {
