@@ -482,3 +482,16 @@ func TestKeptFileIsIndependentOfTheOriginal(t *testing.T) {
 		t.Errorf("the kept version is %q", got)
 	}
 }
+
+func TestCompleteUploadAcceptsOnlyItsOwnChunks(t *testing.T) {
+	const upload = "abcdefghijklmnopqrstuvwxyz"
+	s := Store{Dir: t.TempDir()}
+	if err := errors.Join(s.WriteChunk(upload, 0, 0, []byte("content")), s.WriteSyncRecord(upload, SyncRecord{})); err != nil {
+		t.Fatal(err)
+	}
+	for data, isAccepted := range map[string]bool{"content": true, "changed": false, "content and more": false} {
+		if err := s.WriteChunk(upload, 0, 0, []byte(data)); (err == nil) != isAccepted {
+			t.Errorf("%s: %v", data, err)
+		}
+	}
+}
