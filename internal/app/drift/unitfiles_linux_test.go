@@ -134,8 +134,8 @@ func TestKeyThatCannotBeReadIsReportedAsNotCompared(t *testing.T) {
 				in, key := &n.installed[0], n.path("keys/key.pem")
 				in.Paths, in.TLSFiles, in.Files = []string{key}, []string{key}, servicefs.ForUser(servicefs.User{Name: "nobody"})
 				n.write(t, "keys/key.pem", "key")
-				for dir, mode := range map[string]os.FileMode{filepath.Dir(n.dir): 0o755, n.dir: 0o755, n.path("keys"): 0o755, key: 0o644} {
-					p.must(os.Chmod(dir, mode))
+				for path, mode := range map[string]os.FileMode{n.dir: 0o755, n.path("keys"): 0o755, key: 0o644} {
+					p.must(os.Chmod(path, mode))
 				}
 			}
 			p.scan()
