@@ -155,7 +155,7 @@ func (s *site) testAbilities(t *testing.T) {
 
 	for command, warning := range map[string]string{
 		"hactl validate -o json || true":                                            string(catalog.FreezeUnavailable),
-		"sed s/4s/5s/ /cluster.toml >/next.toml; hactl apply --dry-run /next.toml":  "freeze_timeout",
+		"sed s/4s/5s/ /cluster.toml >/next.toml; hactl apply --dry-run /next.toml":  "instead of freezing them",
 		"hactl simulate -o json peer dies, witness dies, after 30s witness returns": string(catalog.ForecastKill),
 	} {
 		if out := s.shell(t, peer, command); strings.Contains(out, warning) == s.canFreeze {
