@@ -135,6 +135,9 @@ func (cmd *selftest) checkHold(ctx context.Context) finding {
 	}
 	defer l.Close()
 	client, err := net.DialTimeout("tcp", l.Addr().String(), 5*time.Second)
+	if err != nil { // On a busy machine, Linux can add the local route of an IPv6 address after the address can be bound.
+		client, err = net.DialTimeout("tcp", l.Addr().String(), 5*time.Second)
+	}
 	if err != nil {
 		return finding{err: err}
 	}
