@@ -80,7 +80,7 @@ func TestDeploymentReplacesTheFileThatDiffers(t *testing.T) {
 	s.expectView(s.viewOf(3))
 }
 
-// The owner still has the files that users get, although the configuration no longer lists it.
+// Removing the owner from possible_owners moves the group, but only after the standby has received the edited file.
 func TestExcludedOwnerKeepsTheGroupUntilItsEditIsCopied(t *testing.T) {
 	t.Parallel()
 	s := newShopSite(t, shopOptions{Layout: layoutDebian})

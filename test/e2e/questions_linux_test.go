@@ -48,7 +48,7 @@ func TestCommonQuestions(t *testing.T) {
 	s.expectCronJobOnlyOn(second, first)
 	s.expectSourceAddresses(second, first)
 
-	// The member with the previous version is the way back, so it must not get the files for the new one.
+	// A failover must still work on the member with the older Tomcat, so it must not get the files for the newer Tomcat.
 	s.run(second, "echo shop.new=1 >> "+s.Layout.Settings)
 	if out, err := s.try(second, "hactl sync --yes"); err == nil || !strings.Contains(unwrapLines(out), "has Tomcat 11.0.201") {
 		t.Fatalf("the sync to another major version was not refused: %v\n%s", err, out)

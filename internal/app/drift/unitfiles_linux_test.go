@@ -122,7 +122,7 @@ func TestReinstalledMemberNeedsTheDropInThatThePairHadBeforeAnUpgrade(t *testing
 	p.expect("override.conf behind")
 }
 
-// A key that cannot be read has not been removed, and it is not known to be equal.
+// An unreadable key must be reported neither as removed nor as equal on both members.
 func TestKeyThatCannotBeReadIsReportedAsNotCompared(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("needs root")

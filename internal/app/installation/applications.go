@@ -223,8 +223,8 @@ var (
 		`|\.(jsp[xf]?|tagx?|tld|xhtml|ftlh?|vm)$` +
 		`|^((js|css|scripts|styles|static|assets|WEB-INF/templates|WEB-INF/views)/.*|[^/]*)\.(html?|m?js|css)$`)
 
-	// dataDirectory matches the directories to which applications usually write. It must not grow, because a member with
-	// an earlier version would believe that the files in those directories were removed.
+	// dataDirectory matches the directories to which applications usually write. Do not add names: during an upgrade,
+	// a member with an earlier version of had would report the files in those directories as removed on this member.
 	dataDirectory = regexp.MustCompile(`(?i)(^|/)(uploads?|attachments|caches?|te?mp|work|logs?|generated)/`)
 )
 
