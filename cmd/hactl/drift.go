@@ -134,7 +134,7 @@ func describeDifference(d drift.Difference) string {
 	case drift.Undecided, drift.Diverged:
 		return d.Text() + " (unknown which is newer)"
 	case drift.Inherited:
-		return d.Text() + " (has always differed)"
+		return d.Text() + " (since the first comparison)"
 	case drift.Packaged:
 		return d.Text() + " (from a package)"
 	}
