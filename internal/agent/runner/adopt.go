@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"hacluster/internal/base/clock"
+	"hacluster/internal/core/catalog"
 	"hacluster/internal/core/incident"
 	"hacluster/resources"
 )
@@ -22,7 +23,7 @@ func (r *Runner) adoptPeriodically() {
 		return
 	}
 	var loggedError string
-	for r.ctx.Err() == nil {
+	for isFirst := true; r.ctx.Err() == nil; isFirst = false {
 		var err error
 		if isAdopter {
 			err = callWithTimeout(r.ctx, statusTimeout, adopter.Adopt)
@@ -30,6 +31,9 @@ func (r *Runner) adoptPeriodically() {
 		var conditions []incident.Condition
 		if isReporter {
 			conditions = queryConditions(r.ctx, reporter)
+		}
+		if isFirst { // `hactl protect` disables the unit only after its configuration has created this runner.
+			conditions = slices.DeleteFunc(conditions, func(c incident.Condition) bool { return c.Code == catalog.ServiceStartsAtBoot })
 		}
 		if r.ctx.Err() != nil {
 			return

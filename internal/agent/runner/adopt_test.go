@@ -4,8 +4,12 @@ import (
 	"context"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"hacluster/internal/config"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/incident"
 	"hacluster/resources"
 )
 
@@ -38,4 +42,31 @@ func TestUnitIsDisownedOnlyWithItsLastResource(t *testing.T) {
 			}
 		})
 	}
+}
+
+// enabledUnit is a unit that starts at boot and restarts itself.
+type enabledUnit struct{ *fakeDriver }
+
+func (enabledUnit) Conditions(context.Context) []incident.Condition {
+	subject := incident.Subject{Name: "tomcat10.service"}
+	return []incident.Condition{incident.New(catalog.ServiceStartsAtBoot, subject), incident.New(catalog.UnitRestartsItself, subject)}
+}
+
+// The first check can come before `hactl protect` has disabled the unit.
+func TestStartAtBootIsReportedFromTheSecondCheck(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		unit := config.Resource{Spec: resources.Spec{Kind: resources.KindSystemd, Unit: "tomcat10.service"}}
+		r := newTestRunner(unit, enabledUnit{newFakeDriver()}, discard(), func() {})
+		defer r.Close()
+
+		synctest.Wait()
+		if got := r.conditions(); len(got) != 1 || got[0].Code != catalog.UnitRestartsItself {
+			t.Errorf("after the first check: %v, want only %s", got, catalog.UnitRestartsItself)
+		}
+		time.Sleep(adoptInterval)
+		synctest.Wait()
+		if got := r.conditions(); len(got) != 2 {
+			t.Errorf("after the second check: %v, want both conditions", got)
+		}
+	})
 }
