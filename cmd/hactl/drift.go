@@ -134,7 +134,7 @@ func describeDifference(d drift.Difference) string {
 	case drift.Undecided, drift.Diverged:
 		return d.Text() + " (unknown which is newer)"
 	case drift.Inherited:
-		return d.Text() + " (since the first comparison)"
+		return d.Text() + " (already different when first compared)"
 	case drift.Packaged:
 		return d.Text() + " (from a package)"
 	}

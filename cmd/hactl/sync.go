@@ -26,8 +26,8 @@ func syncCommand(e *env) *cli.Command {
 		Description: "The cluster copies the files that `hactl config drift` compares, and removes those that were removed on the " +
 			"owner. A PATH limits the command to that file or directory. The owner keeps running. A service that runs on the " +
 			"standby restarts, and gets its previous files back if it then fails.\n\n" +
-			"A file that has differed since the first comparison, or of which it is unknown which member has the newer version, " +
-			"is replaced only if a PATH selects it. The standby keeps the previous settings and keys for 30 days.\n\n" +
+			"If a file was already different when the cluster first compared it, or the cluster cannot tell which copy is newer, " +
+			"you must give its PATH to replace it. The standby keeps the previous settings and keys for 30 days.\n\n" +
 			"A file that is newer on the standby is replaced only with --from. If --from names a standby, the group moves " +
 			"before its owner receives files. Files with per-node values, such as jvmRoute, and files from the packages of " +
 			"Tomcat and Apache are never copied.\n\n" +

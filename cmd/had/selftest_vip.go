@@ -135,7 +135,7 @@ func (cmd *selftest) checkHold(ctx context.Context) finding {
 	}
 	defer l.Close()
 	client, err := net.DialTimeout("tcp", l.Addr().String(), 5*time.Second)
-	if err != nil { // On a busy machine, Linux can add the local route of an IPv6 address after the address can be bound.
+	if err != nil { // Seen with IPv6 on a busy machine, probably because Linux had not yet added the local route.
 		client, err = net.DialTimeout("tcp", l.Addr().String(), 5*time.Second)
 	}
 	if err != nil {

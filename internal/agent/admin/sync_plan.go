@@ -151,7 +151,7 @@ func (p *syncPlan) leaveFile(d drift.Difference, why string) {
 func describeUndecided(d drift.Difference) string {
 	name := text.WithoutBackticks(d.File)
 	if d.State == drift.Inherited || d.State == drift.Behind {
-		return fmt.Sprintf("%s has differed between %s and %s since the first comparison", name, d.Owner, d.Node)
+		return fmt.Sprintf("%s was already different on %s and %s when the cluster first compared it", name, d.Owner, d.Node)
 	}
 	return fmt.Sprintf("it is unknown whether %s is newer on %s or on %s", name, d.Owner, d.Node)
 }

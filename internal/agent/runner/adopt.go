@@ -32,7 +32,7 @@ func (r *Runner) adoptPeriodically() {
 		if isReporter {
 			conditions = queryConditions(r.ctx, reporter)
 		}
-		if isFirst { // `hactl protect` disables the unit only after its configuration has created this runner.
+		if isFirst { // `hactl protect` disables the unit just after it has added the resource, so this warning may be premature.
 			conditions = slices.DeleteFunc(conditions, func(c incident.Condition) bool { return c.Code == catalog.ServiceStartsAtBoot })
 		}
 		if r.ctx.Err() != nil {

@@ -44,7 +44,7 @@ func TestUnitIsDisownedOnlyWithItsLastResource(t *testing.T) {
 	}
 }
 
-// enabledUnit is a unit that starts at boot and restarts itself.
+// enabledUnit is a fake driver for a systemd unit that is enabled and has Restart= set. Each setting causes a warning.
 type enabledUnit struct{ *fakeDriver }
 
 func (enabledUnit) Conditions(context.Context) []incident.Condition {
@@ -52,7 +52,7 @@ func (enabledUnit) Conditions(context.Context) []incident.Condition {
 	return []incident.Condition{incident.New(catalog.ServiceStartsAtBoot, subject), incident.New(catalog.UnitRestartsItself, subject)}
 }
 
-// The first check can come before `hactl protect` has disabled the unit.
+// `hactl protect` disables the systemd unit just after it has added the resource. A warning in between would be false.
 func TestStartAtBootIsReportedFromTheSecondCheck(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		unit := config.Resource{Spec: resources.Spec{Kind: resources.KindSystemd, Unit: "tomcat10.service"}}
