@@ -80,6 +80,7 @@ ci_race() {
 
 needs_ci_scenarios() {
   needs_systemd_nodes
+  needs_tomcat
   need /usr/lib/ocf/resource.d/heartbeat/Dummy resource-agents # The manual has commands that describe these agents.
 }
 

@@ -20,9 +20,15 @@ needs_systemd_nodes() {
   need debootstrap debootstrap
 }
 
-needs_web_servers() {
+# Tomcat's program files, without its service. The tests compile their web applications with these.
+needs_tomcat() {
   need java default-jre-headless
   need /usr/share/tomcat10/bin/bootstrap.jar tomcat10-common
+  need /usr/share/java/eclipse-jdt-core.jar libeclipse-jdt-core-java
+}
+
+needs_web_servers() {
+  needs_tomcat
   need apache2 apache2-bin
   need /usr/lib/apache2/modules/mod_jk.so libapache2-mod-jk
   need haproxy haproxy

@@ -40,7 +40,6 @@ needs_release_e2e() {
   needs_web_servers
   needs_packaging
   need rpm rpm
-  need /usr/share/java/eclipse-jdt-core.jar libeclipse-jdt-core-java
   need gpg gpg
   need gpg-agent gpg-agent
   need ar binutils

@@ -209,3 +209,35 @@ func watchExclusive(t *testing.T, interval time.Duration, runsOn func(node strin
 		watcher.Wait()
 	}
 }
+
+// powerOffAndWait cuts the power of a node and waits until the status shows the loss.
+func (f *fixture) powerOffAndWait(node string) {
+	f.must(f.Lab.Node(node).PowerCut())
+	f.eventually(node+" is reported lost", func() (bool, string) {
+		st, err := f.Status(f.ctx)
+		for _, n := range st.Nodes {
+			isLost := n.State == "down" || (st.Stale && n.State != "up")
+			if n.Name == node && isLost {
+				return true, ""
+			}
+		}
+		return false, fmt.Sprint(err)
+	})
+	time.Sleep(2 * time.Second) // Allow time for the resulting events to be recorded.
+}
+
+// expectRollingRunSucceeds waits for the end of the run and checks that no request has failed.
+func (c *Cluster) expectRollingRunSucceeds(ctx context.Context, t *testing.T, what string, since time.Time) {
+	t.Helper()
+	if err := c.waitRollingDone(ctx); err != nil {
+		t.Error(err)
+	}
+	if err := c.WaitReady(ctx); err != nil {
+		t.Error(err)
+	}
+	r, err := c.Client.Report(since)
+	t.Logf("%s, clients: %s (%v)", what, r, err)
+	if err != nil || r.Failed > 0 {
+		t.Errorf("%s: clients noticed it: %s", what, r)
+	}
+}

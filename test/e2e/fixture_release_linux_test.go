@@ -47,22 +47,6 @@ func (c *Cluster) readyOwner(ctx context.Context, t *testing.T) string {
 	return owner
 }
 
-// powerOffAndWait cuts the power of a node and waits until the status shows the loss.
-func (f *fixture) powerOffAndWait(node string) {
-	f.must(f.Lab.Node(node).PowerCut())
-	f.eventually(node+" is reported lost", func() (bool, string) {
-		st, err := f.Status(f.ctx)
-		for _, n := range st.Nodes {
-			isLost := n.State == "down" || (st.Stale && n.State != "up")
-			if n.Name == node && isLost {
-				return true, ""
-			}
-		}
-		return false, fmt.Sprint(err)
-	})
-	time.Sleep(2 * time.Second) // Allow time for the resulting events to be recorded.
-}
-
 // findProcesses returns the processes of a node whose command line contains text. Spaces and NUL bytes are
 // equivalent.
 func (c *Cluster) findProcesses(node, text string) (pids []int) {

@@ -3,38 +3,13 @@
 package e2e
 
 import (
-	"context"
 	"fmt"
-	"net"
-	"net/http"
 	"regexp"
 	"strings"
 	"testing"
 
 	"hacluster/internal/core/catalog"
 )
-
-// requestShop requests a page of the shop at the virtual IP, and returns the status and the new cookies.
-func (s *shopSite) requestShop(page string, cookies []*http.Cookie) (int, []*http.Cookie) {
-	s.t.Helper()
-	dial := func(_ context.Context, network, _ string) (conn net.Conn, err error) {
-		err = s.Lab.Client().Do(func() (err error) {
-			conn, err = net.Dial(network, net.JoinHostPort(s.VIP.Addr().String(), "8080"))
-			return err
-		})
-		return conn, err
-	}
-	req, err := http.NewRequestWithContext(s.ctx, http.MethodGet, s.url()+page, nil)
-	s.must(err)
-	for _, cookie := range cookies {
-		req.AddCookie(cookie)
-	}
-
-	resp, err := (&http.Transport{DialContext: dial, DisableKeepAlives: true}).RoundTrip(req)
-	s.must(err)
-	resp.Body.Close()
-	return resp.StatusCode, resp.Cookies()
-}
 
 func TestSavedSessionsMoveInEveryLayout(t *testing.T) {
 	// The link belongs to the service's user, as after chown -R.
@@ -59,18 +34,7 @@ install -d -o tomcat /srv/work && sed -i 's|unpackWARs="true"|unpackWARs="false"
 				}
 			}})
 			s.runScript(members[0], "nsenter --mount --target $(systemctl show had --value -p MainPID) test ! -w /usr/local") // had has its sandbox.
-			if status, _ := s.requestShop("session", nil); status != http.StatusForbidden {
-				t.Fatalf("status without a login: %d", status)
-			}
-
-			for range members {
-				_, cookies := s.requestShop("login", nil)
-				s.run(members[0], "hactl switchover --wait")
-				s.waitStandbyReady()
-				if status, _ := s.requestShop("session", cookies); status != http.StatusOK {
-					t.Fatalf("the user was logged out: status %d", status)
-				}
-			}
+			s.expectSwitchoversKeepLogins()
 		})
 	}
 }

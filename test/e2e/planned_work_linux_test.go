@@ -96,11 +96,6 @@ func (s *protectedSite) waitSettled() {
 	})
 }
 
-func isSettled(st api.Status) bool {
-	g := MainGroup(st)
-	return !st.Stale && st.Rolling == nil && g.Availability == cluster.Up && g.HasReadyStandby()
-}
-
 // writeNextVersion writes /root/ROOT.war on a node and returns its checksum.
 func (s *protectedSite) writeNextVersion(node string, broken bool) string {
 	s.app.StartTime += time.Millisecond

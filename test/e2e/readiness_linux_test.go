@@ -10,23 +10,7 @@ import (
 
 	"hacluster/internal/base/clock"
 	"hacluster/internal/core/catalog"
-	"hacluster/internal/manage/api"
 )
-
-// waitStandbyCode waits until the node is the standby and its reason for not being ready contains the code. An empty
-// code waits until the standby is ready.
-func (s *tomcatSite) waitStandbyCode(node string, code catalog.Code) (standby api.StandbyStatus) {
-	s.t.Helper()
-	s.within(2*time.Minute, fmt.Sprintf("standby %s has the reason %q", node, code), func() (bool, string) {
-		st, err := s.Status(s.ctx)
-		if err != nil || len(st.Groups) == 0 || len(st.Groups[0].Standbys) == 0 {
-			return false, fmt.Sprint("no standby: ", err)
-		}
-		standby = st.Groups[0].Standbys[0]
-		return standby.Node == node && standby.Why.Contains(code), fmt.Sprintf("%+v", standby)
-	})
-	return standby
-}
 
 // expectWhy checks that `hactl why` mentions each phrase.
 func (s *tomcatSite) expectWhy(phrases ...string) {

@@ -5,12 +5,6 @@ package e2e
 import (
 	"archive/zip"
 	"bytes"
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
-	"crypto/x509"
-	"crypto/x509/pkix"
-	"encoding/pem"
 	"fmt"
 	"io/fs"
 	"os"
@@ -80,21 +74,6 @@ func (s *shapeSite) writeCertificate(daysLeft int) {
 	certificate, key := s.newCertificate(daysLeft)
 	s.writeShapeFile("tls.crt", certificate)
 	s.writeShapeFile("tls.key", key)
-}
-
-// newCertificate returns a self-signed certificate for app.example and its key.
-func (s *tomcatSite) newCertificate(daysLeft int) (certificatePEM, keyPEM []byte) {
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	s.must(err)
-	template := &x509.Certificate{Subject: pkix.Name{CommonName: "app.example"},
-		NotBefore: time.Now().AddDate(-1, 0, 0), NotAfter: time.Now().AddDate(0, 0, daysLeft)}
-	certificate, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
-	s.must(err)
-	encodedKey, err := x509.MarshalPKCS8PrivateKey(key)
-	s.must(err)
-
-	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: certificate}),
-		pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: encodedKey})
 }
 
 // install sets the shape up on both members, and starts it on shapeOwner.

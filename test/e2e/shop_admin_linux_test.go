@@ -1,4 +1,4 @@
-//go:build release
+//go:build integration
 
 package e2e
 
@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/manage/api"
 )
 
 // This file has the procedures of an administrator of a shopSite, who reads the output of commands but not the manual.
@@ -185,4 +187,9 @@ func (s *shopSite) serviceStarts(nodes ...string) (starts string) {
 		starts += s.runScript(node, "systemctl show --property=InvocationID,ActiveState "+s.Layout.Unit)
 	}
 	return starts
+}
+
+func isSettled(st api.Status) bool {
+	g := MainGroup(st)
+	return !st.Stale && st.Rolling == nil && g.Availability == cluster.Up && g.HasReadyStandby()
 }

@@ -1,4 +1,4 @@
-//go:build release
+//go:build integration
 
 package e2e
 
@@ -14,6 +14,7 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
+	"net"
 	"net/http"
 	"os"
 	"path"
@@ -397,4 +398,26 @@ func (s *shopSite) waitView(want shopView) {
 		got, err := s.viewAt(s.VIP.Addr().String())
 		return err == nil && got == want, fmt.Sprintf("it gets %+v, %v", got, err)
 	})
+}
+
+// requestShop requests a page of the shop at the virtual IP, and returns the status and the new cookies.
+func (s *shopSite) requestShop(page string, cookies []*http.Cookie) (int, []*http.Cookie) {
+	s.t.Helper()
+	dial := func(_ context.Context, network, _ string) (conn net.Conn, err error) {
+		err = s.Lab.Client().Do(func() (err error) {
+			conn, err = net.Dial(network, net.JoinHostPort(s.VIP.Addr().String(), "8080"))
+			return err
+		})
+		return conn, err
+	}
+	req, err := http.NewRequestWithContext(s.ctx, http.MethodGet, s.url()+page, nil)
+	s.must(err)
+	for _, cookie := range cookies {
+		req.AddCookie(cookie)
+	}
+
+	resp, err := (&http.Transport{DialContext: dial, DisableKeepAlives: true}).RoundTrip(req)
+	s.must(err)
+	resp.Body.Close()
+	return resp.StatusCode, resp.Cookies()
 }

@@ -1,4 +1,4 @@
-//go:build release
+//go:build integration
 
 package e2e
 

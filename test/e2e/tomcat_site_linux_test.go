@@ -1,4 +1,4 @@
-//go:build release
+//go:build integration
 
 package e2e
 
@@ -7,9 +7,15 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
 	"crypto/sha256"
+	"crypto/x509"
+	"crypto/x509/pkix"
 	"embed"
 	"encoding/json"
+	"encoding/pem"
 	"fmt"
 	"io"
 	"net"
@@ -27,6 +33,7 @@ import (
 
 	"hacluster/internal/base/clock"
 	"hacluster/internal/core/catalog"
+	"hacluster/internal/manage/api"
 	"hacluster/internal/manage/notify"
 	"hacluster/test/lab"
 )
@@ -484,16 +491,32 @@ func (j javaTarget) compileClass(dir, class string, code []byte) error {
 	return nil
 }
 
-// A database outage that affects both nodes causes a critical alert. It moves nothing and ends no session.
-func TestSiteKeepsSessionsDuringDatabaseOutage(t *testing.T) {
-	t.Parallel()
-	s := newTomcatSite(t, siteOptions{})
-	session := s.logIn()
-	s.setFlag(flagDatabaseDown, "tomcat2", "tomcat1")
-	if alert := s.waitAlertOfSeverity(catalog.Critical, 2*time.Minute); alert.Code != catalog.GroupDown {
-		t.Errorf("unexpected alert: %s", alert.Title)
-	}
-	s.clearFlag(flagDatabaseDown, members...)
-	s.waitAvailableOn("tomcat1", time.Minute)
-	s.expectSession(session)
+// waitStandbyCode waits until the node is the standby and its reason for not being ready contains the code. An empty
+// code waits until the standby is ready.
+func (s *tomcatSite) waitStandbyCode(node string, code catalog.Code) (standby api.StandbyStatus) {
+	s.t.Helper()
+	s.within(2*time.Minute, fmt.Sprintf("standby %s has the reason %q", node, code), func() (bool, string) {
+		st, err := s.Status(s.ctx)
+		if err != nil || len(st.Groups) == 0 || len(st.Groups[0].Standbys) == 0 {
+			return false, fmt.Sprint("no standby: ", err)
+		}
+		standby = st.Groups[0].Standbys[0]
+		return standby.Node == node && standby.Why.Contains(code), fmt.Sprintf("%+v", standby)
+	})
+	return standby
+}
+
+// newCertificate returns a self-signed certificate for app.example and its key.
+func (s *tomcatSite) newCertificate(daysLeft int) (certificatePEM, keyPEM []byte) {
+	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	s.must(err)
+	template := &x509.Certificate{Subject: pkix.Name{CommonName: "app.example"},
+		NotBefore: time.Now().AddDate(-1, 0, 0), NotAfter: time.Now().AddDate(0, 0, daysLeft)}
+	certificate, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
+	s.must(err)
+	encodedKey, err := x509.MarshalPKCS8PrivateKey(key)
+	s.must(err)
+
+	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: certificate}),
+		pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: encodedKey})
 }
