@@ -76,6 +76,11 @@ type Status struct {
 	// Redeploying names a web application that the running server is deploying again, or has just deployed. It comes from
 	// the same log, so it may postpone a recovery only for a limited time.
 	Redeploying string
+	// ApplicationMissing means that the server has undeployed that application, and that its file is gone. Deploying means
+	// that the startup or a redeployment has not finished. StartupTook is the duration of this run's startup, or 0. These
+	// fields also come from the log, and are only for display.
+	ApplicationMissing, Deploying bool
+	StartupTook                   time.Duration
 	// SessionError is why the server has recently failed to load or replicate sessions. It is only for display.
 	SessionError string
 	// Exception is the latest exception that this run has logged, unless a field above has it. It is only for display.

@@ -3,7 +3,9 @@ package tomcat
 import (
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
+	"time"
 
 	"hacluster/internal/base/proc"
 	"hacluster/internal/base/secret"
@@ -20,6 +22,9 @@ type logParser struct {
 	failed          []failure
 	redeployments   redeployments
 	sessions        sessionErrors
+
+	startupTook time.Duration     // as logged at the end of the startup, or 0
+	sources     map[string]string // the files from which at most maxApps applications were deployed, by name
 
 	failedConnectors []connectorFailure
 	// oldConnectors is how many of failedConnectors belong to a startup whose initialization has ended. Tomcat logs
@@ -109,7 +114,7 @@ func (p *logParser) parseServerLine(line string) {
 		// Only the message for a successful startup contains a number, its duration.
 		if strings.ContainsAny(message, "0123456789") {
 			p.sawStartup = true
-			p.startupComplete = true
+			p.startupComplete, p.startupTook = true, parseMilliseconds(message)
 			p.deploying, p.redeployments = nil, nil
 		}
 		p.oldConnectors = len(p.failedConnectors)
@@ -124,6 +129,7 @@ func (p *logParser) parseServerLine(line string) {
 		p.sawStartup = true
 		finished := len(args) > 1 && durationPattern.MatchString(args[1][1])
 		if len(args) == 1 || finished { // Other messages are warnings, with arguments in an order that depends on the language.
+			p.recordSource(args[0][1])
 			p.recordDeployment(appNameFromFile(args[0][1]), finished)
 		}
 	case class == hostConfigClass && method == "undeploy":
@@ -137,6 +143,34 @@ func (p *logParser) parseServerLine(line string) {
 		if *why == "" {
 			*why = p.causeAt(timeOfDay)
 		}
+	}
+}
+
+// numberPattern matches a number whose digits are grouped as in any locale, with its sign.
+var numberPattern = regexp.MustCompile(`[-−]?\d[^\pL\]]*`)
+
+// parseMilliseconds returns the duration in a message such as "Server startup in [1,234] milliseconds", or 0.
+func parseMilliseconds(message string) time.Duration {
+	digits := strings.Map(func(r rune) rune {
+		if strings.ContainsRune("-−0123456789", r) {
+			return r
+		}
+		return -1
+	}, numberPattern.FindString(message))
+	n, err := strconv.ParseUint(digits, 10, 24) // The number is negative or huge if the clock was set during the startup.
+	if err != nil {
+		return 0
+	}
+	return time.Duration(n) * time.Millisecond
+}
+
+// recordSource records the WAR file, descriptor or directory from which an application is deployed.
+func (p *logParser) recordSource(path string) {
+	if p.sources == nil {
+		p.sources = map[string]string{}
+	}
+	if app := appNameFromFile(path); p.sources[app] != "" || len(p.sources) < maxApps {
+		p.sources[app] = strings.Clone(path) // The line is a part of a large buffer.
 	}
 }
 

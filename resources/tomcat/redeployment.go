@@ -2,8 +2,12 @@ package tomcat
 
 import (
 	"cmp"
+	"path/filepath"
 	"slices"
+	"strings"
 	"time"
+
+	"hacluster/internal/base/servicefs"
 )
 
 // A running Tomcat deploys an application again when its WAR file is replaced, when a watched file such as web.xml
@@ -75,9 +79,9 @@ func (l *redeployments) forgetPast() {
 	*l = slices.DeleteFunc(*l, func(r redeployment) bool { return r.phase == phaseFinished || r.phase == phaseUndeployed })
 }
 
-// findRedeployment returns an application that Tomcat is redeploying or has just redeployed, or "". A redeployment that
+// findRedeployment returns a redeployment that is in progress or has just finished. A redeployment that
 // has failed or has exceeded the timeout does not count. The caller must have read the log just before now.
-func (p *logParser) findRedeployment(now time.Time, timeout time.Duration) (app string) {
+func (p *logParser) findRedeployment(now time.Time, timeout time.Duration) (latest redeployment, found bool) {
 	for i := range p.redeployments {
 		r := &p.redeployments[i]
 		r.began = cmp.Or(r.began, now)
@@ -94,8 +98,22 @@ func (p *logParser) findRedeployment(now time.Time, timeout time.Duration) (app 
 		isOver := !r.finished.IsZero() && now.Sub(r.finished) >= redeploymentWarmUp
 		hasFailed := slices.ContainsFunc(p.failed, func(f failure) bool { return f.app == r.app })
 		if !isOverdue && !isOver && !hasFailed {
-			app = r.app
+			latest, found = *r, true
 		}
 	}
-	return app
+	return latest, found
+}
+
+// isMissing reports whether the file from which Tomcat has deployed an application no longer exists. Tomcat logs the same
+// line for a WAR file that was removed as for one that was replaced.
+func (l *logReader) isMissing(app string) bool {
+	// The line about the deployment may no longer be in the log.
+	source := cmp.Or(l.parser.sources[app], filepath.Join(l.base, "webapps", app+".war"))
+
+	// The service chooses the path, and must not make this process log in to a file server.
+	if !filepath.IsAbs(source) || !strings.EqualFold(filepath.VolumeName(source), filepath.VolumeName(l.base)) {
+		return false
+	}
+	_, err := l.files.Stat(source)
+	return servicefs.IsMissing(err)
 }

@@ -2,6 +2,8 @@ package tomcat
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -38,8 +40,8 @@ func TestRedeploymentIsFoundInTheLog(t *testing.T) {
 		for i, s := range steps {
 			now = now.Add(s.after)
 			readAll(&p, s.lines)
-			if got := p.findRedeployment(now, timeout); got != s.want {
-				t.Errorf("%s, step %d: got %q, want %q", name, i+1, got, s.want)
+			if got, _ := p.findRedeployment(now, timeout); got.app != s.want {
+				t.Errorf("%s, step %d: got %q, want %q", name, i+1, got.app, s.want)
 			}
 		}
 	}
@@ -52,5 +54,51 @@ func TestRedeploymentListIsBounded(t *testing.T) {
 	}
 	if len(p.redeployments) != maxApps {
 		t.Errorf("%d entries, want %d", len(p.redeployments), maxApps)
+	}
+}
+
+func TestRemovedWARIsMissing(t *testing.T) {
+	const header = "22-Dec-2026 06:53:09.400 INFO [Catalina-utility-1] org.apache.catalina.startup.HostConfig."
+	war := filepath.Join(t.TempDir(), "shop.war") // outside the default appBase
+	if err := os.WriteFile(war, nil, 0o644); err != nil {
+		t.Fatal(err)
+	}
+	d := &driver{Unit: &flakyUnit{queries: 1}, pendingTimeout: time.Minute}
+	d.logs.base = t.TempDir()
+	readAll(&d.logs.parser, header+"deployWAR Deploying web application archive ["+war+"]\n"+startedLog+header+"undeploy Undeploying context [/shop]\n")
+
+	if st, _ := d.Status(t.Context()); st.Redeploying != "shop" || st.ApplicationMissing || !st.Deploying {
+		t.Errorf("while the WAR file is being replaced: %+v", st)
+	}
+	if err := os.Remove(war); err != nil {
+		t.Fatal(err)
+	}
+	if st, _ := d.Status(t.Context()); st.Redeploying != "shop" || !st.ApplicationMissing || st.Deploying {
+		t.Errorf("after its removal: %+v", st)
+	}
+}
+
+func TestDurationOfTheStartupIsRead(t *testing.T) {
+	for message, want := range map[string]time.Duration{
+		"Server startup in [639] milliseconds":               639 * time.Millisecond,
+		"Server startup in 41234 ms":                         41234 * time.Millisecond,
+		"Serverstart in [41.234] Millisekunden":              41234 * time.Millisecond,
+		"Le démarrage du serveur a pris [41\u202f234] ms":    41234 * time.Millisecond,
+		"Server startup in [-3,512] milliseconds":            0,
+		"Server startup in [1,700,000,000,000] milliseconds": 0,
+	} {
+		var p logParser
+		p.parseServerLine("22-Dec-2026 06:53:09.400 INFO [main] " + catalinaClass + ".start " + message)
+		if p.startupTook != want {
+			t.Errorf("%s: got %v", message, p.startupTook)
+		}
+	}
+}
+
+func TestStartingTomcatReportsItsException(t *testing.T) {
+	d := &driver{Unit: &flakyUnit{queries: 1}, starting: true}
+	d.logs.exception.Text = "java.lang.OutOfMemoryError: Java heap space"
+	if st, _ := d.Status(t.Context()); !st.Pending || !st.Deploying || st.Exception != d.logs.exception {
+		t.Errorf("got %+v", st)
 	}
 }

@@ -218,18 +218,24 @@ func (d *driver) Status(ctx context.Context) (resources.Status, error) {
 	if !d.starting && d.logs.isStarting(st, d.pendingTimeout) {
 		d.logs.confirmWithJVM(st, func() (bool, error) { return isStartupComplete(ctx, st) })
 	}
+	if !d.logs.parser.isCauseOfFailure(d.logs.exception.Text) {
+		st.Exception = d.logs.exception
+	}
 	if d.starting || d.logs.isStarting(st, d.pendingTimeout) {
 		st.Running = false
 		st.Pending = true
+		st.Deploying = true
 		st.Detail = d.logs.activity()
 		st.Progress = d.logs.lastActivity
 		return st, nil
 	}
 	st.SessionError = cmp.Or(d.logs.parser.sessions.load.why, d.logs.parser.sessions.replicate.why)
-	if !d.logs.parser.isCauseOfFailure(d.logs.exception.Text) {
-		st.Exception = d.logs.exception
+	st.StartupTook = d.logs.parser.startupTook
+	if r, found := d.logs.parser.findRedeployment(clock.Now(), d.pendingTimeout); found {
+		st.Redeploying = r.app
+		st.ApplicationMissing = r.phase == phaseUndeployed && d.logs.isMissing(r.app)
+		st.Deploying = r.phase != phaseFinished && !st.ApplicationMissing
 	}
-	st.Redeploying = d.logs.parser.findRedeployment(clock.Now(), d.pendingTimeout)
 	for _, f := range d.logs.parser.failed {
 		failed := resources.FailedDeployment{Application: f.app, Cause: f.why}
 		st.FailedDeployments = append(st.FailedDeployments, failed)

@@ -131,8 +131,8 @@ func (tr translation) testReload(t *testing.T) {
 		t.Helper()
 		p.findRedeployment(now, timeout)
 		now = now.Add(after)
-		if app := p.findRedeployment(now, timeout); (app != "") != want {
-			t.Errorf("%s: redeploying %q", when, app)
+		if r, found := p.findRedeployment(now, timeout); found != want {
+			t.Errorf("%s: redeploying %q", when, r.app)
 		}
 	}
 

@@ -39,7 +39,7 @@ func describeDowntime(st *cluster.State, group string) string {
 	if policy, _ := st.Policy.Group(group); !policy.NeedsColdStart() {
 		return text // The moves of a hot group include no start of its service.
 	}
-	if took := scheduler.LastStartDuration(st, group); took > 0 {
+	if took := st.LastStartDuration(group); took > 0 {
 		return text + ". Its last start took " + timefmt.Duration(took)
 	}
 	return text + ". Its start time has not been measured yet"

@@ -199,6 +199,19 @@ func (r *Runner) updateExcerpt(result health.Result, probes health.Assessment) {
 	}
 }
 
+// updateStartExcerpt saves an excerpt while a start is overdue and no probe runs, as when Tomcat never finishes its
+// deployments. The caller holds mu.
+func (r *Runner) updateStartExcerpt(snap reconcile.Resource) {
+	if r.cfg.Examiner == nil || snap.OverdueAfter == 0 || r.probes.prober != nil {
+		return
+	}
+	const noProbe = ""
+	if now := r.cfg.Clock(); !now.Before(r.nextExcerpt[noProbe]) {
+		r.nextExcerpt[noProbe] = now.Add(excerptInterval)
+		r.saveExcerpt(health.Result{})
+	}
+}
+
 // saveExcerpt calls the Examiner in the background. failed is zero unless a probe has failed. The caller holds mu.
 func (r *Runner) saveExcerpt(failed health.Result) {
 	pid := r.machine.PID()

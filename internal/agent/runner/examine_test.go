@@ -315,3 +315,25 @@ func TestExcerptIsRenewedWhileProbeFails(t *testing.T) {
 		}
 	})
 }
+
+// No probe runs while Tomcat deploys, so no failed probe can trigger the excerpt.
+func TestExcerptIsSavedWhileStartIsOverdue(t *testing.T) {
+	res := service()
+	res.PendingTimeout = 3 * time.Minute
+	status := func(context.Context) (resources.Status, error) { return resources.Status{Pending: true, PID: 42}, nil }
+	withRunner(t, res, func(m *fakeDriver) { m.status = status }, func(t *testing.T, _ *fakeDriver, r *Runner) {
+		examiner := &fakeExaminer{}
+		withLock(r, func() { r.cfg.Examiner = examiner })
+		for _, step := range []struct {
+			wait time.Duration
+			want int
+		}{{80 * time.Second, 0}, {20 * time.Second, 1}, {excerptInterval, 2}} {
+			advanceTime(step.wait)
+			examiner.Lock()
+			if len(examiner.excerpts) != step.want {
+				t.Errorf("%d excerpts, want %d", len(examiner.excerpts), step.want)
+			}
+			examiner.Unlock()
+		}
+	})
+}

@@ -101,6 +101,7 @@ func (r *Runner) observeLocked() reconcile.Observation {
 	observation := r.machine.Observe(r.cfg.Clock())
 	observation.Resource = r.completeSnapshot(observation.Resource)
 	observation.Lingers = r.IsOrphaned()
+	r.updateStartExcerpt(observation.Resource)
 	return observation
 }
 

@@ -41,6 +41,15 @@ var (
 	CauseRedeployment = phraseWithRemedy("resource-redeploys",
 		"resource {resource} began to redeploy the application {application} on {node}[[: {details}]]",
 		"Wait until the application has started.")
+	CauseStartOverdue = phraseWithRemedy("resource-start-overdue",
+		"resource {resource} did not work within {limit} of its start on {node}[[: {details}]]",
+		"Check the log of the service on {node}, and what has changed recently.")
+	CauseRedeploymentOverdue = phraseWithRemedy("resource-redeployment-overdue",
+		"the application {application} has not worked since Tomcat began to redeploy it on {node}[[: {details}]]",
+		"Check the log of the service on {node}, and what has changed recently.")
+	CauseApplicationMissing = phraseWithRemedy("application-missing",
+		"the WAR file or directory of the application {application} is missing on {node}, so Tomcat has undeployed it",
+		"Put the application back on {node}.")
 	CauseUnhealthyEverywhere = phraseWithRemedy("resource-unhealthy-everywhere",
 		"resource {resource} is unhealthy on both {node} and {other}, so a failover would not help[[: {details}]]",
 		"Check shared dependencies, such as the database, and recent deployments.")

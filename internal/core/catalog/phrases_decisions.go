@@ -73,7 +73,7 @@ var (
 	WaitResourceStarting = phrase("wait-resource-starting",
 		"resource {resource} is still starting on {owner}")
 	WaitRedeployment = phrase("wait-redeployment",
-		"resource {resource} is redeploying {application} on {owner}. The cluster waits for up to {timeout} (pending_timeout)")
+		"the cluster gives resource {resource} on {owner} up to {timeout} (pending_timeout) to deploy a working version of {application}")
 	WaitNoBetterNode = phrase("wait-no-better-node",
 		"resource {resource} is unhealthy on {owner}, and no other node is known to be healthier")
 	WaitIneligibleOwner = phraseWithRemedy("wait-ineligible-owner",

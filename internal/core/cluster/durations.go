@@ -37,6 +37,22 @@ func (s State) findUnmeasuredEvent(m MeasuredMove) (index int, found bool) {
 	return index, s.Events[index].ChangesOwner() && s.Events[index].Took.Start == 0
 }
 
+// LastStartDuration returns how long the group's last measured start took, or 0 if the event log has none. It is for
+// display only.
+func (s *State) LastStartDuration(group string) time.Duration {
+	gs := s.Groups[group]
+	for i := len(s.Events) - 1; i >= 0; i-- {
+		e := &s.Events[i]
+		if e.Group != group || e.Took.Start == 0 {
+			continue
+		}
+		if wasAdopted := e.Epoch == gs.InitialEpoch+1 && slices.Contains(gs.FoundRunningOn, e.To); !wasAdopted {
+			return e.Took.Start
+		}
+	}
+	return 0
+}
+
 // RecordDurations adds the durations of completed moves to their events.
 type RecordDurations struct {
 	Moves []MeasuredMove `json:"moves"`

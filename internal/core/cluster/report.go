@@ -209,6 +209,12 @@ type ResourceReport struct {
 	FailedParts map[string]string `json:"failed_parts,omitempty"`
 	// Redeploying names a web application that a running Tomcat is deploying again or has just deployed, according to its log.
 	Redeploying string `json:"redeploying,omitempty"`
+	// ApplicationMissing means that Tomcat has undeployed that application, and that its WAR file or directory is gone.
+	ApplicationMissing bool `json:"application_missing,omitempty"`
+	// Deploying means that Tomcat has not finished its start or a redeployment, according to its log.
+	Deploying bool `json:"deploying,omitempty"`
+	// OverdueAfter is the time that the start or redeployment in progress has exceeded, or 0. See IsStartOverdue.
+	OverdueAfter time.Duration `json:"overdue_after_ns,omitempty"`
 	// AwaitedDependency is the external dependency for which the request threads wait, according to a recent thread dump.
 	AwaitedDependency string `json:"awaited_dependency,omitempty"`
 	// SessionError is why a running Tomcat has recently failed to load or replicate sessions, according to its log.
@@ -242,6 +248,14 @@ type ResourceReport struct {
 func (r ResourceReport) IsVerifiedStopped() bool {
 	return r.State == StateOffline || r.State == StateFailed && !r.MayStillRun
 }
+
+// IsStartOverdue reports whether a start, or a redeployment whose probes fail, has taken twice as long as the last good
+// start, and at least 15 seconds. If no good start is known, the limit is half of pending_timeout. A node of version 2.2
+// never reports an overdue start.
+//
+// The result only changes what administrators are told. No restart or move may depend on it, because a slow start may be
+// migrating a database.
+func (r ResourceReport) IsStartOverdue() bool { return r.OverdueAfter > 0 }
 
 // IsHealthy reports whether the resource is online, and has no probes or passes them without a warning.
 func (r ResourceReport) IsHealthy() bool {
@@ -329,6 +343,9 @@ func (r ResourceReport) Equal(o ResourceReport) bool {
 		r.Finding == o.Finding &&
 		r.SessionError == o.SessionError &&
 		r.Redeploying == o.Redeploying &&
+		r.ApplicationMissing == o.ApplicationMissing &&
+		r.Deploying == o.Deploying &&
+		r.OverdueAfter == o.OverdueAfter &&
 		r.StoppedManually == o.StoppedManually &&
 		r.RestartedExternally == o.RestartedExternally &&
 		r.Next.Equal(o.Next) &&

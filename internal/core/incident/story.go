@@ -88,7 +88,8 @@ func (in *Incident) explains(effect *Incident) bool {
 		return isOutage && effect.Blames(node) || isOnNode(catalog.StandbyFailed)
 
 	case catalog.ConnectorFailed, catalog.DeploymentFailed:
-		failsProbes := effect.Cause.Code == catalog.CauseResourceErrors || effect.Cause.Contains(catalog.ProbesDead)
+		failsProbes := effect.Cause.Code == catalog.CauseResourceErrors || effect.Cause.Code == catalog.CauseStartOverdue ||
+			effect.Cause.Contains(catalog.ProbesDead)
 		return coincides && failsProbes && effect.Blames(node)
 
 	case catalog.GroupDown, catalog.GroupUnreachable, catalog.GroupImpaired:

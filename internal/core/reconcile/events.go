@@ -50,6 +50,9 @@ type ClusterView struct {
 	// FailingTimeout is how long the service may wait for a dependency that accepts connections. 0 means no limit.
 	FailingTimeout time.Duration
 
+	// LastStart is how long a cold service took to start after the group's latest move, or 0. It is set only during a start.
+	LastStart time.Duration
+
 	// CauseResolved comes from the driver: the external cause of the failure, such as a lost carrier, is gone.
 	CauseResolved bool
 }

@@ -152,7 +152,7 @@ func (m *Machine) quoteException() catalog.Message {
 
 	// There is no first symptom while another application works.
 	isRecent := st.Exception.At.After(cmp.Or(m.failure.firstSymptom, m.step.now).Add(-lead))
-	if !isRecent && !m.failure.awaitsFirstSuccess {
+	if !isRecent && !m.failure.awaitsFirstSuccess && m.hasRunPassedProbes() {
 		return catalog.Message{}
 	}
 	return catalog.New(catalog.LoggedException, "exception", st.Exception.Text)

@@ -84,7 +84,9 @@ type Resource struct {
 	Restarting      bool                  // the manual stop is part of a restart
 	// RestartedExternally is true from the beginning of a restart that the agent did not initiate until its result.
 	RestartedExternally bool
-	Redeploying         string          // see cluster.ResourceReport
+	Redeploying         string // this field and the next two are described in cluster.ResourceReport
+	ApplicationMissing  bool
+	Deploying           bool
 	Blocked             catalog.Message // why a stop or a kill could not be confirmed
 	Ineligible          string          // why the resource cannot run on this node at the moment
 	Unmanaged           string          // describes a process of an exclusive service that runs although the resource is stopped
@@ -112,8 +114,9 @@ type Resource struct {
 	RestartOrdered bool
 	// Checks is set for a hot service.
 	Checks RequestedChecks
-	// AwaitedDependency is described in cluster.ResourceReport.
+	// AwaitedDependency and OverdueAfter are described in cluster.ResourceReport.
 	AwaitedDependency string
+	OverdueAfter      time.Duration
 	// Finding is a preliminary diagnosis of a service that fails its probes. The caller adds it.
 	Finding string
 

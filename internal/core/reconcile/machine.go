@@ -37,6 +37,7 @@ type Machine struct {
 	probes            probeState
 	failure           failureState
 	wait              dependencyWait
+	starts            startTimer
 	readyStart        time.Time // see MachineConfig.ReadyStart
 	unavailableProbes unavailableProbes
 
@@ -119,6 +120,7 @@ func (m *Machine) handleView(view ClusterView) {
 	if view.Unwanted {
 		m.needed = false
 	}
+	m.starts.lastGoodOfGroup = view.LastStart
 	m.trackDependencyWait(view)
 	m.injectFailure(view.TestFailure)
 	m.handleRestartOrder(view.RestartOrder)

@@ -114,6 +114,10 @@ func (r *Reconciler) View(inst *Instance, st *cluster.State, stale bool) (Cluste
 	group, resource := inst.Key.Group, inst.Key.Resource
 	gs := st.Groups[group]
 	isOwner := gs.Owner == r.node
+	var lastStart time.Duration
+	if inst.Policy.RunOn == cluster.RunOnOwner && inst.Observed.Resource.State == cluster.StateOnlinePending {
+		lastStart = st.LastStartDuration(group)
+	}
 	return ClusterView{
 		NotOwner:       !isOwner,
 		Unwanted:       !stale && (!isOwner || gs.IsResourceOffline(resource, r.node)),
@@ -125,6 +129,7 @@ func (r *Reconciler) View(inst *Instance, st *cluster.State, stale bool) (Cluste
 
 		AwaitsDependency: r.awaitsDependency(inst, st) || r.mayAwaitBackend(inst),
 		FailingTimeout:   failingTimeout(inst, st),
+		LastStart:        lastStart,
 	}, true
 }
 

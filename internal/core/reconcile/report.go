@@ -83,7 +83,10 @@ func (p *groupPlanner) resourceReport(res cluster.ResourcePolicy, snap Resource)
 		FailedParts:   snap.FailedParts,
 		Redeploying:   snap.Redeploying,
 
-		AwaitedDependency: snap.AwaitedDependency,
+		AwaitedDependency:  snap.AwaitedDependency,
+		ApplicationMissing: snap.ApplicationMissing,
+		Deploying:          snap.Deploying,
+		OverdueAfter:       snap.OverdueAfter,
 
 		HasWorked:       snap.HasWorked,
 		StoppedManually: snap.StoppedManually,

@@ -11,7 +11,8 @@ import (
 // TakeSnapshot returns the state of the resource at now. The Machine remembers what it has reported, because later
 // snapshots depend on that: since when the state has been the same, and whether the resource was online or ready.
 func (m *Machine) TakeSnapshot(now time.Time) Resource {
-	snap := m.buildSnapshot(now)
+	probes := m.Health(now)
+	snap := m.buildSnapshot(probes, now)
 	if snap.State != m.reportedState {
 		m.reportedState = snap.State
 		m.reportedSince = now
@@ -29,12 +30,17 @@ func (m *Machine) TakeSnapshot(now time.Time) Resource {
 	isRestarting := m.op.isIdle() && (snap.Restarting || isStarting && !snap.StoppedManually)
 	m.observed.restartedExternally = m.observed.restartedExternally && isRestarting
 	snap.RestartedExternally = m.observed.restartedExternally
+
+	m.timeStart(&snap, probes, now)
+	snap.Detail = m.detail(&snap, probes)
+	if !snap.Detail.IsZero() {
+		snap.Detail = snap.Detail.With(m.logReferences(&snap)...)
+	}
 	return snap
 }
 
-func (m *Machine) buildSnapshot(now time.Time) Resource {
+func (m *Machine) buildSnapshot(probes health.Assessment, now time.Time) Resource {
 	st := &m.observed.status
-	probes := m.Health(now)
 	snap := Resource{
 		State:           m.state(probes.Health),
 		Action:          m.op.kind,
@@ -43,6 +49,7 @@ func (m *Machine) buildSnapshot(now time.Time) Resource {
 		Freeze:          m.freezeState(),
 		StoppedManually: st.ManualStop && !m.manualStopOverridden && m.op.isIdle(),
 		Restarting:      st.Restarting,
+		Deploying:       st.Deploying,
 		Blocked:         m.killError,
 		Ineligible:      st.Ineligible,
 		Unmanaged:       st.Unmanaged,
@@ -65,15 +72,11 @@ func (m *Machine) buildSnapshot(now time.Time) Resource {
 	if snap.State == cluster.StateOnline {
 		snap.FailedParts, snap.UnconfirmedProbes = m.failedParts(), m.probes.tracker.UnconfirmedProbes()
 		snap.AwaitedDependency = m.wait.awaitedDependency(now)
-		snap.Redeploying = catalog.ValidText(st.Redeploying)
+		snap.Redeploying, snap.ApplicationMissing = catalog.ValidText(st.Redeploying), st.ApplicationMissing
 		snap.SessionError = catalog.ValidText(st.SessionError)
 	}
 	if m.observed.keepsFailing {
 		snap.FailedCheck = catalog.New(catalog.CheckStatusFails, "error", m.observed.queryError)
-	}
-	snap.Detail = m.detail(&snap, probes)
-	if !snap.Detail.IsZero() {
-		snap.Detail = snap.Detail.With(m.logReferences(&snap)...)
 	}
 	return snap
 }
@@ -142,7 +145,7 @@ func (m *Machine) detail(snap *Resource, probes health.Assessment) catalog.Messa
 		return catalog.New(catalog.ManuallyStopped, "resource", m.cfg.Policy.Name, "obstacle", st.Ineligible,
 			"command", m.cfg.StartCommand)
 	case snap.Health != "" && !probes.AllPass() && !m.hasFailed():
-		if snap.Health.IsDown() && probes.Health == cluster.HealthStarting {
+		if (snap.Health.IsDown() || snap.OverdueAfter > 0) && probes.Health == cluster.HealthStarting {
 			probes.Reason = m.probes.tracker.AwaitedProbes()
 		}
 		if len(st.FailedDeployments)+len(st.FailedConnectors) > 0 {
@@ -159,12 +162,12 @@ func (m *Machine) detail(snap *Resource, probes health.Assessment) catalog.Messa
 
 // logReferences returns where the log of a failed or unhealthy resource is, and what it says.
 func (m *Machine) logReferences(snap *Resource) []catalog.Message {
-	failed := snap.State == cluster.StateFailed
+	failed, isOverdue := snap.State == cluster.StateFailed, snap.OverdueAfter > 0
 	var references []catalog.Message
-	if len(snap.FailedProbes)+len(snap.UnconfirmedProbes) > 0 && !failed {
+	if len(snap.FailedProbes)+len(snap.UnconfirmedProbes) > 0 && !failed || isOverdue {
 		references = append(references, m.quoteException())
 	}
-	if m.cfg.LogHint != "" && (failed || snap.Health.IsDown()) {
+	if m.cfg.LogHint != "" && (failed || isOverdue || snap.Health.IsDown()) {
 		references = append(references, catalog.New(catalog.LogLocation, "location", m.cfg.LogHint))
 	}
 	return references

@@ -50,6 +50,9 @@ func (ins *inspector) resourceCause(g *cluster.GroupPolicy, node, resource strin
 	if !dependency.IsZero() && (r.Symptom == cluster.SymptomErrors || r.Symptom == cluster.SymptomNotDeployed) {
 		return dependency
 	}
+	if r.IsStartOverdue() {
+		return cause.With(dependency)
+	}
 	if r.StoppedManually || r.RestartedExternally || r.Redeploying != "" || r.AwaitedDependency != "" {
 		return cause
 	}

@@ -26,7 +26,8 @@ const (
 	dependencyRequestWait, dependencyResultWait = 30 * time.Second, 3 * time.Second
 	// reconnectPeriod is how long after the return of a dependency the errors of a service are still blamed on it.
 	reconnectPeriod = time.Minute
-	// startMargin is how much longer than twice its last duration a start may take before it is overdue.
+	// startMargin is how much longer than twice its last duration a start is expected to end an outage at most. It matters
+	// for an owner of version 2.2, which does not report an overdue start.
 	startMargin = 90 * time.Second
 )
 
@@ -81,6 +82,7 @@ func (ins *inspector) inspectOutage(g *cluster.GroupPolicy, gs cluster.GroupStat
 	}
 	f.Args = ins.outageArgs(g, gs, a, f)
 	if isDown {
+		maps.Copy(f.Args, catalog.NewArgs("overdue_on", ins.findOverdueNode(g, a)))
 		maps.Copy(f.Args, ins.startArgs(g, gs, a, ongoing))
 		f = ins.withLockWarning(g, gs, f)
 	}
@@ -136,6 +138,12 @@ func (ins *inspector) continuedCause(g *cluster.GroupPolicy, gs cluster.GroupSta
 	isRestart := f.Cause.Code == catalog.CauseRestartedExternally
 
 	switch recorded.Code {
+	case catalog.CauseStartOverdue:
+		// If the service has come up after all, the history needs the failure that made the start necessary.
+		starts := []catalog.Code{catalog.CauseRestartedExternally, catalog.CauseResourceRestarting, catalog.CauseStoppedManually}
+		if !f.End.IsZero() && !slices.Contains(starts, f.Cause.Code) {
+			return f.Cause
+		}
 	case catalog.CauseStoppedManually, catalog.CauseResourceRestarting:
 		// Only the start shows that the stop was the first half of a restart.
 		if isRestart {
@@ -157,7 +165,11 @@ func (ins *inspector) continuedCause(g *cluster.GroupPolicy, gs cluster.GroupSta
 		}
 	}
 
-	// A start is only the consequence of the failure. So is the stop of the other resources.
+	if f.Cause.Code == catalog.CauseStartOverdue && len(gs.Recovery.Unreachable) == 0 {
+		return f.Cause
+	}
+
+	// A start that is not overdue is only the consequence of the failure. So is the stop of the other resources.
 	isStart := isRestart || a.Availability == cluster.Starting && ins.stranded[g.Name].IsZero()
 	isStop := f.Cause.Code == catalog.CauseResourceNotRunning && recorded.Code == catalog.CauseResourceFailed
 	if isStart || isStop || !f.End.IsZero() {
@@ -182,17 +194,30 @@ func (ins *inspector) startArgs(g *cluster.GroupPolicy, gs cluster.GroupState, a
 		since = latest(since, r.Since)
 	}
 	args := catalog.NewArgs("starting", res.Name, "starting_on", a.Node, "starting_since", since)
-	last := scheduler.LastStartDuration(&ins.snap.State, g.Name).Round(time.Second)
+	last := ins.snap.State.LastStartDuration(g.Name).Round(time.Second)
 	if last > 0 && g.IsColdService(res) {
 		maps.Copy(args, catalog.NewArgs("last_start", last))
 	}
 
 	record := gs.Recovery
 	hasFailedBefore := record.HasPersistentFailure(a.Node) || record.Retries+record.Guesses > 1 || r.Restarts > 1
-	if !hasFailedBefore && len(record.Unreachable) == 0 && !ins.hasPassed(since, 2*last+startMargin) {
+	repeatsOverdueStart := ins.findOverdueNode(g, a) == a.Node && !r.RestartedExternally // An administrator's restart may be the repair.
+	isOverdue := r.IsStartOverdue() || ins.hasPassed(since, 2*last+startMargin)
+	if !hasFailedBefore && !repeatsOverdueStart && !isOverdue && len(record.Unreachable) == 0 {
 		args["recovering"] = "true"
 	}
 	return args
+}
+
+// findOverdueNode returns the node on which a start was last overdue during the current outage, or "".
+func (ins *inspector) findOverdueNode(g *cluster.GroupPolicy, a cluster.Assessment) string {
+	if ins.snap.Report(a.Node, g.Name).Resources[a.Resource].IsStartOverdue() {
+		return a.Node
+	}
+	if in := ins.active(groupKey(catalog.GroupDown, g.Name)); in != nil {
+		return in.Args["overdue_on"]
+	}
+	return ""
 }
 
 // markOutageNotified records that the owner's latest outage is part of a notified incident, if it is. That incident can
@@ -310,7 +335,7 @@ func (ins *inspector) currentDowntime(g *cluster.GroupPolicy, gs cluster.GroupSt
 	}
 	switch {
 	case a.AwaitsAnnounce && a.Availability == cluster.Down: // However the outage began, the command now prolongs it.
-	case current.cause.Code == catalog.CauseRestartedExternally:
+	case current.cause.Code == catalog.CauseRestartedExternally, current.cause.Code == catalog.CauseStartOverdue:
 	case ongoing != nil && (a.Availability == cluster.Starting || ongoing.LeaseExpired):
 		current.cause = ins.outageCause(gs, *ongoing)
 	}
@@ -428,7 +453,7 @@ func (ins *inspector) outageArgs(g *cluster.GroupPolicy, gs cluster.GroupState, 
 	sinceChange := began.Sub(ins.snap.State.ConfigAt)
 	unrelated := []catalog.Code{catalog.CauseStoppedManually, catalog.CauseRestartedExternally, catalog.CauseLeaseExpired,
 		catalog.CauseOwnerLost, catalog.CauseOwnerRestarted, catalog.DependencyDown, catalog.DependencyReturned,
-		catalog.CauseRedeployment}
+		catalog.CauseRedeployment, catalog.CauseRedeploymentOverdue, catalog.CauseApplicationMissing}
 	hasWorked := ins.snap.Report(a.Node, g.Name).Resources[a.Resource].HasWorked
 	hasFailed := a.Resource != "" && !hasWorked && !slices.Contains(unrelated, f.Cause.Code)
 	if gs.Reconfigured && hasFailed && 0 <= sinceChange && sinceChange < configEffectTime {

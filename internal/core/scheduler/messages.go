@@ -2,7 +2,6 @@ package scheduler
 
 import (
 	"cmp"
-	"slices"
 	"time"
 
 	"hacluster/internal/core/catalog"
@@ -70,22 +69,6 @@ func describeNotReady(g cluster.GroupPolicy, node string, r cluster.GroupReport)
 	return catalog.New(catalog.NodeNotReady, "node", node)
 }
 
-// LastStartDuration returns how long the group's last measured start took, or 0 if the event log has none. It is for
-// display only.
-func LastStartDuration(s *cluster.State, group string) time.Duration {
-	gs := s.Groups[group]
-	for i := len(s.Events) - 1; i >= 0; i-- {
-		e := &s.Events[i]
-		if e.Group != group || e.Took.Start == 0 {
-			continue
-		}
-		if wasAdopted := e.Epoch == gs.InitialEpoch+1 && slices.Contains(gs.FoundRunningOn, e.To); !wasAdopted {
-			return e.Took.Start
-		}
-	}
-	return 0
-}
-
 // ceilToMillisecond rounds up, so that a duration that has reached a limit is not displayed as less than the
 // limit.
 func ceilToMillisecond(d time.Duration) time.Duration {
@@ -104,6 +87,12 @@ func describeTakeover(g cluster.GroupPolicy, to string, why catalog.Message) cat
 func DescribeResource(resource, node string, r cluster.ResourceReport) catalog.Message {
 	code := catalog.CauseResourceNotRunning
 	switch {
+	case r.ApplicationMissing:
+		return catalog.New(catalog.CauseApplicationMissing, "resource", resource, "node", node, "application", r.Redeploying)
+	case r.IsStartOverdue() && r.Redeploying != "":
+		return catalog.New(catalog.CauseRedeploymentOverdue, "resource", resource, "node", node, "application", r.Redeploying).With(r.Detail)
+	case r.IsStartOverdue():
+		return catalog.New(catalog.CauseStartOverdue, "resource", resource, "node", node, "limit", r.OverdueAfter).With(r.Detail)
 	case r.RestartedExternally:
 		return catalog.New(catalog.CauseRestartedExternally, "resource", resource, "node", node)
 	case r.StoppedManually:

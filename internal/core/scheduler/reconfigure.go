@@ -73,7 +73,7 @@ func PlanRestarts(s cluster.State, v View, now time.Time, restarts []cluster.Res
 			}
 		}
 		var lastStart any
-		if took := LastStartDuration(&s, g.Name); took > 0 {
+		if took := s.LastStartDuration(g.Name); took > 0 {
 			lastStart = took
 		}
 		if !g.IsPossibleOwner(owner) && !g.HasHotStandby() {
