@@ -41,6 +41,7 @@ export const sidebar = [
   }),
   section('Set up', 'setup', {
     install: 'Install on Linux',
+    'rhel-ubuntu': 'RHEL, Ubuntu and SELinux',
     'install-windows': 'Install on Windows',
     unattended: 'Unattended installation',
     ansible: 'Install with Ansible',
