@@ -5,6 +5,7 @@ package e2e
 import (
 	"fmt"
 	"net"
+	"strings"
 	"testing"
 	"time"
 
@@ -60,6 +61,8 @@ var shapeFamilies = map[string][]shape{
 		{name: "port-redirect", setup: "port_redirect", units: "nginx", url: "http://app.example:443/",
 			printsWithoutFlags: []string{`REDIRECT`, `DNAT`, `verify_url`},
 			protect:            "nginx --standby hot --url http://app.example:443/", story: removePortRedirect},
+		{name: "apache-and-tomcat", setup: "cold_pair", prepare: followColdPairRecipe, units: "tomcat10 apache2",
+			url: "https://idm.example.org/idm/", prints: []string{`!(?i)clients cannot`}, story: switchOverWithClosedPort},
 	},
 	"products": {
 		{name: "jira", setup: "jira", prepare: startRemoteDatabase, units: "jira", url: "http://app.example:8080/",
@@ -189,6 +192,41 @@ func trustClientCertificate(s *shapeSite) {
 
 func removePortRedirect(s *shapeSite) {
 	s.expectOutageReport(catalog.GroupUnreachable, func() { s.runScript(shapeOwner, "iptables -t nat -F") })
+}
+
+// followColdPairRecipe takes the settings and the arguments of hactl protect from the manual's example for Apache and Tomcat.
+func followColdPairRecipe(s *shapeSite) {
+	recipe := func(containing string) string { return recipeOfPage(s.t, "setup/protect.md", containing) }
+
+	s.writeShapeFile("proxy.conf", []byte(recipe("ProxyPass")))
+	for _, node := range members {
+		s.runScript(node, recipe("<Connector"))
+	}
+
+	// runProtect supplies the command, the group and the address.
+	s.protect = strings.NewReplacer("hactl protect", "", "--group idm", "", "--address 10.0.0.5/24", "").
+		Replace(recipe("hactl protect tomcat10 apache2"))
+}
+
+// switchOverWithClosedPort checks that clients reach Tomcat only through Apache, and that both services move together.
+func switchOverWithClosedPort(s *shapeSite) {
+	expectOnlyApacheReachable := func(owner string) {
+		const connectionRefused = 7 // The exit code of curl.
+		for _, addr := range []string{s.addr(owner), s.VIP.Addr().String()} {
+			curl := s.Lab.Client().Command(s.ctx, "curl", "--max-time", "5", "--noproxy", "*", "http://"+addr+":8080/idm/")
+			if out, _ := curl.CombinedOutput(); curl.ProcessState.ExitCode() != connectionRefused {
+				s.t.Errorf("port 8080 of %s is not closed: %s", addr, out)
+			}
+		}
+		s.expectMatches(s.runScript(OtherMember(owner), "systemctl is-active "+s.units+" || true"), `!(?m)^active`)
+	}
+
+	s.expectUndisturbed(cluster.Up)
+	expectOnlyApacheReachable(shapeOwner)
+
+	s.runCommand(shapeOwner, "hactl", "switchover", s.name, "--wait")
+	s.waitServedByStandby()
+	expectOnlyApacheReachable(OtherMember(shapeOwner))
 }
 
 func startRemoteDatabase(s *shapeSite) {

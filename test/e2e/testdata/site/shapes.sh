@@ -202,6 +202,25 @@ cas() {
   pages '/cas redirect=/cas/' '/cas/ redirect=/cas/login' /cas/login
 }
 
+# ---- Shapes from the manual
+
+# Debian's Tomcat, and a site of Apache with HTTPS. The test takes proxy.conf and the other steps from the manual.
+cold_pair() {
+  base=/var/lib/tomcat10
+  deploy idm
+  pages /idm/
+  a2enmod -q ssl proxy_http
+  cat >/etc/apache2/sites-enabled/idm.conf <<END
+<VirtualHost *:443>
+  ServerName idm.example.org
+  SSLEngine on
+  SSLCertificateFile /srv/shape/tls.crt
+  SSLCertificateKeyFile /srv/shape/tls.key
+  Include /srv/shape/proxy.conf
+</VirtualHost>
+END
+}
+
 # Remove what the previous shape has left.
 rm -rf /opt/* /srv/flags/*
 mkdir -p /srv/flags
