@@ -43,6 +43,7 @@ export const sidebar = [
     install: 'Install on Linux',
     'rhel-ubuntu': 'RHEL, Ubuntu and SELinux',
     'install-windows': 'Install on Windows',
+    witness: 'Choose and set up a witness',
     unattended: 'Unattended installation',
     ansible: 'Install with Ansible',
     probes: 'Health checks (probes)',
@@ -73,9 +74,6 @@ export const sidebar = [
     'load-balancers': 'Load balancers',
     clouds: 'AWS, Azure and Google Cloud',
     'dns-failover': 'Failover with a DNS record',
-    'witness-store': 'File share or cloud witness',
-    'witness-node': 'Witness on an existing server',
-    'two-servers': 'Two servers without a witness',
   }),
   section('Migrate', 'setup', {
     'migrate-keepalived': 'From keepalived',
