@@ -62,7 +62,7 @@ func TestHungDiskOnStandby(t *testing.T) {
 	start := time.Now()
 	owner, standby := f.waitDistinctOwnerAndLeader()
 	thaw := f.hangDisk(standby)
-	// docs/concepts/failures.md allows 7 s more than usual. The rest is for the start of the service.
+	// docs/concepts/timing.md allows 7 s more than usual. The rest is for the start of the service.
 	f.expectOutageWithin("the owner's service killed", 10*time.Second, func() { f.killProcesses(owner, "/testservice") })
 	f.eventually("no voter may fail", func() (bool, string) {
 		st, err := f.Status(f.ctx)

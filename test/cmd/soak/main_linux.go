@@ -1,6 +1,6 @@
 // Command soak runs a cluster of three systemd nodes through simulated months of faults and maintenance, in
 // random order and with active users. It fails if an agent leaks resources, or if the impact on clients
-// exceeds what docs/concepts/failures.md describes. Run it with scripts/soak.
+// exceeds what docs/concepts/timing.md describes. Run it with scripts/soak.
 //
 // The instruments and most scenarios come from test/e2e. This package adds the schedule, the leak detection
 // and the evaluation.

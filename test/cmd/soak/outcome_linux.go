@@ -26,7 +26,7 @@ const (
 type outcome struct {
 	name           string
 	seamless       bool          // no request may fail unless the host is overloaded or stalls
-	expectedOutage time.Duration // the worst case according to `hactl timing` and docs/concepts/failures.md
+	expectedOutage time.Duration // the worst case according to `hactl timing` and docs/concepts/timing.md
 	outage         time.Duration
 	failedRequests int
 	repeated       int // user requests that were executed twice
@@ -37,7 +37,7 @@ type outcome struct {
 	cpuPressure    int           // percent of the time during which some task waited for a processor
 }
 
-// problem describes how the outcome is worse than docs/concepts/failures.md allows, or returns "".
+// problem describes how the outcome is worse than docs/concepts/timing.md allows, or returns "".
 func (o outcome) problem() string {
 	allowed := o.expectedOutage + outageMargin + o.stall
 	note := ""
