@@ -29,7 +29,7 @@ func codeBlocks(text, language string) (out []string) {
 
 func TestManualShowsMinimalExample(t *testing.T) {
 	t.Chdir("../..")
-	const page = "docs/setup/hot-standby.md"
+	const page = "docs/setup/protect.md"
 	got := codeBlocks(readFile(t, page), "toml")
 	want := readFile(t, "examples/minimal/cluster.toml")
 	if len(got) != 1 || got[0] != want {

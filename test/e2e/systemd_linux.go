@@ -21,7 +21,7 @@ const (
 )
 
 // StartSystemdCluster is like StartCluster, but each node boots systemd from the image base (see
-// lab.SystemdBase). It follows docs/setup/hot-standby.md and applies the cluster.toml of
+// lab.SystemdBase). It follows docs/setup/protect.md and applies the cluster.toml of
 // examples/tomcat-two-nodes-witness, unless the options select another example.
 //
 // Options.Service is "tomcat" (default), "apache2", or "test" for a fake Tomcat that starts immediately. The
