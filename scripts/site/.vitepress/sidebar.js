@@ -56,11 +56,8 @@ export const sidebar = [
   section('Topologies', 'setup', {
     topologies: 'Choose a topology',
     protect: 'Protect a running service',
-    'mod-jk': 'Apache with mod_jk',
-    'mod-proxy': 'Apache with mod_proxy',
-    'two-apache-servers': 'Two Apache servers',
+    'active-active': 'Two active Tomcats behind Apache',
     'session-replication': 'Session replication',
-    'two-applications': 'Two applications',
     containers: 'Docker or Podman',
     'apache-windows': 'Apache on Windows',
     'load-balancers': 'Load balancers',
