@@ -28,7 +28,6 @@ export const sidebar = [
     architecture: 'How had works',
     recovery: 'Automatic recovery',
     'split-brain': 'Quorum and split-brain protection',
-    announce: 'Networks without ARP',
     verification: 'How availability is verified',
     'data-search': 'The search for data directories',
     timing: 'Failover timing and failures',
@@ -61,8 +60,7 @@ export const sidebar = [
     containers: 'Docker or Podman',
     'apache-windows': 'Apache on Windows',
     'load-balancers': 'Load balancers',
-    clouds: 'AWS, Azure and Google Cloud',
-    'dns-failover': 'Failover with a DNS record',
+    clouds: 'Clouds, DNS and other networks without ARP',
   }),
   section('Migrate', 'setup', {
     'migrate-keepalived': 'From keepalived',
