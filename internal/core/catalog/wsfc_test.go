@@ -10,7 +10,7 @@ import (
 
 // Administrators copy the event IDs from the WSFC mapping into their alert rules.
 func TestWSFCMappingHasCurrentEventIDs(t *testing.T) {
-	page, err := os.ReadFile("../../../docs/reference/wsfc.md")
+	page, err := os.ReadFile("../../../docs/setup/migrate-wsfc.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -20,7 +20,6 @@ export const sidebar = [
     ...section('Get started', 'get-started', {
       demo: 'Try the demo',
       linux: 'Your first cluster on Linux',
-      windows: 'Your first cluster on Windows',
     }),
     collapsed: false,
   },
@@ -58,7 +57,6 @@ export const sidebar = [
     'active-active': 'Two active Tomcats behind Apache',
     'session-replication': 'Session replication',
     containers: 'Docker or Podman',
-    'apache-windows': 'Apache on Windows',
     'load-balancers': 'Load balancers',
     clouds: 'Clouds, DNS and other networks without ARP',
   }),
@@ -106,7 +104,6 @@ export const sidebar = [
     'exit-codes': 'Exit codes',
     'files-and-ports': 'Files and ports',
     powershell: 'PowerShell',
-    wsfc: 'WSFC mapping',
     platforms: 'Linux and Windows',
     compatibility: 'Compatibility',
     glossary: 'Glossary',
