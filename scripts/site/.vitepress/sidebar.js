@@ -7,10 +7,9 @@ function section(text, directory, titles) {
 }
 
 export const sidebar = [
-  { items: [{ text: 'Common questions', link: '/questions' }] },
+  { items: [{ text: 'What is had?', link: '/index' }, { text: 'Common questions', link: '/questions' }] },
   {
     ...section('Introduction', 'introduction', {
-      'what-is-had': 'What is had?',
       comparison: 'Comparison with other products',
       requirements: 'Requirements',
     }),
