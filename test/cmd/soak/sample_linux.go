@@ -15,7 +15,7 @@ import (
 	"hacluster/test/lab"
 )
 
-// metricsPort is the port on which the agents export metrics (docs/setup/prometheus.md).
+// metricsPort is the port on which the agents export metrics (docs/setup/monitoring.md).
 const metricsPort = "7402"
 
 // sampleNode reads the resource usage of had on a node. It returns nil if had is not running or restarts
