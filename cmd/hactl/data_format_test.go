@@ -23,7 +23,7 @@ func TestCommandsLeaveOtherFormatDataUnchanged(t *testing.T) {
 		"cluster force-quorum": {"--config", m.path("etc/had.toml"), "cluster", "force-quorum"},
 	} {
 		d := newFixtureWithoutAgent()
-		if code := d.hactl(testContext(t), args...); code == 0 || !strings.Contains(d.Err.String(), "hactl backup FILE") {
+		if code := d.hactl(testContext(t), args...); code == 0 || !strings.Contains(d.Err.String(), "hactl config export") {
 			t.Errorf("%s: exit code %d without the instructions: %s", name, code, d.Err)
 		}
 		if !reflect.DeepEqual(m.snapshot(t), before) {

@@ -23,12 +23,12 @@ func writeOtherFormatData(t *testing.T, dir string) {
 func TestOtherFormatDataIsRefusedAndLeftUnchanged(t *testing.T) {
 	file, n := writeNodeConfig(t)
 	writeOtherFormatData(t, n.DataDir)
-	expectRun(t, exitConfig, []string{"check", file}, n.DataDir, "hactl backup FILE")
-	expectRun(t, exitConfig, []string{"run", "--alone", "--config", file}, n.DataDir, "hactl backup FILE")
+	expectRun(t, exitConfig, []string{"check", file}, n.DataDir, "hactl config export")
+	expectRun(t, exitConfig, []string{"run", "--alone", "--config", file}, n.DataDir, "hactl config export")
 	if _, err := loadNodeForInstall(file); err == nil {
 		t.Fatal("had install would replace the running agent")
 	}
-	expectRun(t, exitConfig, []string{"run", "--config", file}, n.DataDir, "hactl backup FILE")
+	expectRun(t, exitConfig, []string{"run", "--config", file}, n.DataDir, "hactl config export")
 	if files, err := os.ReadDir(n.DataDir); err != nil || len(files) != 1 {
 		t.Errorf("the data directory has changed: %v, %v", files, err)
 	}
