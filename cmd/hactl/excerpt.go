@@ -15,7 +15,7 @@ import (
 const excerptTimeout = 3 * time.Second
 
 // fetchExcerpts returns what the services of a group have said about its current or last failure. It returns nothing to a
-// viewer, on a witness, and from an agent of version 2.1, because the rest of an explanation is still useful.
+// viewer and on a witness, because the rest of an explanation is still useful.
 func (e *env) fetchExcerpts(ctx context.Context, group string) []api.Excerpt {
 	excerpts, _ := callAgent(ctx, e, excerptTimeout, func(c *api.Client, ctx context.Context) ([]api.Excerpt, error) {
 		return c.Excerpts(ctx, group)

@@ -29,7 +29,7 @@ var (
 )
 
 const (
-	filesRPCMargin  = 17 * time.Second // in addition to Request.Patience; version 2.1 ignores that, and reads for 15 seconds
+	filesRPCMargin  = 17 * time.Second // in addition to Request.Patience, for a large inventory on a slow network
 	driftRPCTimeout = 20 * time.Second
 	compareTimeout  = driftRPCTimeout - 2*time.Second // leaves time for the response to driftRPC to arrive
 )
@@ -113,8 +113,8 @@ func (dc *driftChecker) QueryFiles(ctx context.Context, node string, q drift.Req
 }
 
 // handleFiles answers filesRPC. It is not for witnesses, because a stolen one could guess passwords from the checksums.
-func (dc *driftChecker) handleFiles(ctx context.Context, _ string, q drift.Request) (drift.Response, error) {
-	return dc.guard.HandleRequest(ctx, q), nil
+func (dc *driftChecker) handleFiles(ctx context.Context, from string, q drift.Request) (drift.Response, error) {
+	return dc.guard.HandleRequest(ctx, from, q), nil
 }
 
 // handleDrift answers driftRPC. A witness learns what differs, but not the values.

@@ -35,7 +35,7 @@ func (n *Node) lintFirewalls(ctx context.Context) []tomcatlint.Finding {
 	trials := map[string][]outside.PortTrial{}
 	for _, member := range st.PossibleOwners(cluster.GroupPolicy{}) {
 		wg.Go(func() {
-			// Other checks report a member that does not respond. Version 2.1 lacks the method.
+			// Other checks report a member that does not respond.
 			var found []outside.PortTrial
 			if member == n.id.Name {
 				found, _ = n.tryServicePorts(ctx, member, struct{}{})

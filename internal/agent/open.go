@@ -457,6 +457,7 @@ func (n *Node) buildBackend() {
 		Rotation:     rotation,
 		Notifier:     n.notifier,
 		CompareFiles: n.drift.compareMembers,
+		CheckPeer:    n.drift.guard.CheckPeer,
 		SearchData:   n.searchOwnersData,
 		Balancers:    n.balancers,
 		Deployer:     n.deployer,

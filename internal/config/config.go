@@ -94,6 +94,6 @@ type Resource struct {
 	// oneshot service, which may mount a disk too.
 	AwaitedUnits []string `json:"-"`
 	// StaysWithGroup marks a virtual IP whose DependsOn is the default. It waits for the services when the group arrives, but
-	// does not stop with them. Each node derives this from the text, so it also holds for a policy that version 2.1 has stored.
+	// does not stop with them. Each node derives this from the text, so it also holds for a policy that was stored without it.
 	StaysWithGroup bool `json:"-"`
 }

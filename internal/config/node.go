@@ -223,7 +223,7 @@ func (n Node) Encode() []byte {
 	printf("# Directory for this node's copy of the cluster state. Never copy it to another node.\ndata_dir = %s\n\n", quote(n.DataDir))
 	printf("# Local socket for hactl. The permissions of its directory control who can connect.\nsocket = %s\n\n",
 		quote(n.Socket))
-	if !n.MOTD { // Version 2.1 rejects this key, so the default is not written.
+	if !n.MOTD {
 		printf("# Whether to show the role of this node and open incidents at a login.\nmotd = false\n\n")
 	}
 	printf("# Certificates and keys, created by `hactl init` or `hactl join`.\n"+

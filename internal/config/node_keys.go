@@ -39,8 +39,7 @@ func nodeFileKeys() []schema.Key {
 		{Name: "socket", Type: path, DefaultDoc: `/run/had/had.sock on Linux, C:\ProgramData\had\run\had.sock on Windows`,
 			Doc: "Local socket through which hactl connects to the agent."},
 		{Name: "motd", Type: schema.Boolean, Default: defaults.MOTD,
-			Doc: "Whether to show the role of this node and open incidents at a login. Linux only. " +
-				"Remove this key before a downgrade to version 2.1, which does not start with it."},
+			Doc: "Whether to show the role of this node and open incidents at a login. Linux only."},
 		{Name: "tls", Doc: "Certificates and keys. `hactl init` and `hactl join` create these files.",
 			Type: schema.TableOf([]schema.Key{
 				{Name: "ca", Type: path, DefaultDoc: tlsFile("ca.crt"),

@@ -96,7 +96,6 @@ func TestLoadNodeReportsUnreadableFile(t *testing.T) {
 	}
 }
 
-// Version 2.1 rejects the key, so a new node could not be downgraded.
 func TestDefaultMOTDIsNotEncoded(t *testing.T) {
 	if text := string(DefaultNode().Encode()); strings.Contains(text, "motd") {
 		t.Error(text)

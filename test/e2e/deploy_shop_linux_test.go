@@ -85,7 +85,7 @@ func TestRollbackRestoresWhatUsersHad(t *testing.T) {
 	s.run(members[0], "hactl deploy --rollback --yes")
 	s.expectEverywhere(2)
 
-	// Version 2.0 can leave different previous files.
+	// The members may have kept different previous files.
 	s.run(members[0], s.deployCommand(5))
 	s.runScript(members[0], "tee /var/lib/had/deployments/*/previous/0/shop.war </srv/v1/shop.war >/dev/null")
 	s.expectDeployRefused("hactl deploy --rollback --yes", "--allow-different")

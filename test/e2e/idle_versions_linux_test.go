@@ -126,7 +126,7 @@ func TestIdleUsageBesidePreviousRelease(t *testing.T) {
 	for _, deb := range []debPackage{older, newer} {
 		site := newShopSite(t, shopOptions{Package: deb.file})
 		site.mustBeReady()
-		site.waitHealthy() // Version 2.1.0 can warn about the start at boot for 10 seconds.
+		site.waitHealthy()
 		for _, node := range Nodes {
 			meters = append(meters, &meter{site: site.fixture, system: deb.version, node: node, cgroup: agentCgroup})
 		}

@@ -18,11 +18,11 @@ import (
 
 const (
 	// previousVersion is the release from which clusters upgrade to this source tree. It is built from previousCommit.
-	previousVersion = "2.1.0"
-	previousCommit  = "7239f931"
+	previousVersion = "2.2.0"
+	previousCommit  = "d0627096"
 	// upgradeTarget is the version that the tests give to this source tree. It is the next minor version, and later than
 	// all its releases.
-	upgradeTarget = "2.2.999"
+	upgradeTarget = "2.3.999"
 
 	upgradeBackup = "/root/before-upgrade.backup"
 )
@@ -79,9 +79,6 @@ func TestUpgradeFromPreviousRelease(t *testing.T) {
 			s.run(members[0], s.deployCommand(2))
 			s.expectEverywhere(2)
 			s.run(members[0], "cd /root && hactl user add anna --role operator && hactl backup "+upgradeBackup)
-			for i, node := range members {
-				s.run(node, writeLimitDropIn(8000+i))
-			}
 			s.startUsers()
 
 			owner := s.owner()
@@ -117,9 +114,7 @@ func TestUpgradeFromPreviousRelease(t *testing.T) {
 			s.install(newer, append(others, owner)...)
 			s.waitUpgradeStatus(newer.version, "")
 
-			// The previous release has not compared the drop-ins, so their difference must not prevent a move.
 			s.expectSessionsKept("switchover after the upgrade", func() { s.run(owner, "hactl switchover --yes --wait") })
-			s.run(members[1], writeLimitDropIn(8000))
 			s.expectUnnoticed("checks after the upgrade", func() {
 				s.run(owner, "hactl validate || test $? = 1") // Exit code 1 means that there are only warnings.
 				s.run(owner, "hactl config drift && hactl sync --yes")
@@ -134,12 +129,11 @@ func TestUpgradeFromPreviousRelease(t *testing.T) {
 }
 
 // A patch night updates Tomcat and the cluster software, and reboots. No member has read the large application with the new
-// version before, and the owner has a drop-in that the previous release has not compared.
+// version before.
 func TestPatchNightUpgradesFromPreviousRelease(t *testing.T) {
 	t.Parallel()
 	older, newer := buildUpgradePackages(t)
 	s := &upgradeSite{shopSite: newShopSite(t, shopOptions{Package: older.file, Assets: shopAssets{Files: 10_000, Megabytes: 300}})}
-	s.run(s.owner(), writeLimitDropIn(8000))
 	s.startUsers()
 
 	for night := range 2 {
@@ -165,20 +159,23 @@ func TestPatchNightUpgradesFromPreviousRelease(t *testing.T) {
 // and the printed advice must lead to a supported cluster.
 func TestUpgradeThatSkipsARelease(t *testing.T) {
 	t.Parallel()
-	oldest := buildRelease(t, "84fc4a75", "2.0.0")
+	oldest := buildRelease(t, "7239f931", "2.1.0")
 	older, newer := buildUpgradePackages(t)
 	s := &upgradeSite{shopSite: newShopSite(t, shopOptions{Package: oldest.file})}
 	s.startUsers()
 	owner := s.owner()
 	standby := OtherMember(owner)
 
-	advice := owner + " must be upgraded to version 2.1 first"
+	upgradeFirst, tooOld := owner+" must be upgraded to version 2.2 first", owner+" runs a version of had before 2.2"
 	s.expectUnnoticed("skipping a release", func() {
 		for _, node := range []string{"witness", standby} {
 			s.must(s.Upgrade(s.ctx, node, newer.file))
 			s.mustBeReady()
 		}
-		for _, command := range []string{"hactl status", "hactl cluster upgrade-status", "hactl config drift", "journalctl -u had | grep unsupported"} {
+		s.run(owner, "echo shop.changed=1 >> "+s.Layout.Settings)
+		for command, advice := range map[string]string{
+			"hactl status": upgradeFirst, "hactl cluster upgrade-status": upgradeFirst, "hactl config drift": tooOld, "hactl sync --yes": tooOld,
+		} {
 			s.eventually(command+" gives the advice", func() (bool, string) {
 				out, _ := s.try(standby, command)
 				return strings.Contains(unwrapLines(out), advice), out
@@ -188,12 +185,6 @@ func TestUpgradeThatSkipsARelease(t *testing.T) {
 
 	s.install(older, "witness", standby, owner)
 	s.waitUpgradeStatus(older.version, "")
-}
-
-// writeLimitDropIn returns a command that sets Tomcat's limit of open files.
-func writeLimitDropIn(limit int) string {
-	return fmt.Sprintf(`set -e; mkdir -p /etc/systemd/system/tomcat10.service.d
-		printf '[Service]\nLimitNOFILE=%d\n' >/etc/systemd/system/tomcat10.service.d/limit.conf; systemctl daemon-reload`, limit)
 }
 
 func (s *upgradeSite) startUsers() {

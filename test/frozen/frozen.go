@@ -32,7 +32,7 @@ const (
 // retiredFields lists, by sample, the fields of messages that only a version which can no longer be a peer has used. The
 // current code may lose them. Stored data has no such fields.
 var retiredFields = map[string][]string{
-	"rpc-files.json": {".response.files.", ".response.installed.", ".response.per_node."}, // Version 2.0 compared these.
+	"deploy-job.json": {".Target.AppBases", ".Sync.Targets.text.AppBases"},
 }
 
 // JSON checks the JSON encoding of type T against the samples NAME.json.

@@ -214,7 +214,7 @@ func (r *replica) isUpToDate(l ConnList) bool {
 }
 
 // sendToPeer sends lists to one peer. It backs off if the peer does not accept them, for example because it
-// is down or runs an older version.
+// is down.
 func (r *ConnReplicator) sendToPeer(ctx context.Context, p *replica, lists []ConnList) {
 	for _, l := range lists {
 		if _, err := transport.Call(ctx, r.cfg.Links, p.name, ConnListMethod, l, sendTimeout); err != nil {

@@ -62,6 +62,8 @@ type Backend struct {
 	// CompareFiles returns how the files of a group on node differ from those on peer now. An empty peer means the owner.
 	// Older files that a deployment to the paths in replaced would change on node are left out.
 	CompareFiles func(ctx context.Context, group, node, peer string, replaced ...string) drift.Report
+	// CheckPeer is drift.Detector.CheckPeer.
+	CheckPeer func(ctx context.Context, group, member string) error
 	// SearchData returns the undeclared data that the groups have on their owners now. It may be nil.
 	SearchData func(context.Context) []incident.Condition
 }

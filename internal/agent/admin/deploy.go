@@ -129,7 +129,6 @@ func (b *Backend) startDeployment(ctx context.Context, req api.DeployRequest) (a
 
 // describeUnchanged returns the reply for files that every member has already.
 func describeUnchanged(d cluster.Deployment) api.Reply {
-	// A client of version 2.0 waits for a result, unless the reply has one.
 	d.Result = cluster.DeploymentSucceeded
 	return api.Reply{Unchanged: true, Deployment: &d,
 		Message: fmt.Sprintf("all members already have this version of %s, so there is nothing to deploy", strings.Join(d.FileNames(), ", "))}

@@ -3,12 +3,12 @@ package admin
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"path"
 	"slices"
 	"strings"
 
-	"hacluster/internal/agent/controller"
 	"hacluster/internal/agent/deployer"
 	"hacluster/internal/app/deploy"
 	"hacluster/internal/app/drift"
@@ -40,6 +40,12 @@ func (b *Backend) checkDeployment(ctx context.Context, st cluster.State, req api
 	c.reference = max(0, slices.Index(c.members, st.Groups[d.Group].Owner))
 	c.differences = map[int][]drift.Difference{}
 
+	for _, member := range c.members {
+		if unsupported, found := errors.AsType[drift.UnsupportedPeerError](b.CheckPeer(ctx, d.Group, member)); found {
+			return nil, api.Errorf(api.CodeRefused, api.HintFor(unsupported.Why), "%s. Nothing was changed", unsupported.Why)
+		}
+	}
+
 	if d.Reverts {
 		c.results = c.checkRestore(ctx)
 		if err := c.replaceLostUploads(ctx); err != nil {
@@ -54,8 +60,8 @@ func (b *Backend) checkDeployment(ctx context.Context, st cluster.State, req api
 			return nil, api.Errorf(api.CodeRefused, cmp.Or(result.Remedy, "correct the problem, and run the command again"),
 				"cannot deploy to resource %s on %s: %s. Nothing was changed", d.Resource, c.members[i], result.Error)
 		}
-		if len(result.Details) != len(d.Files) { // Only version 2.0 does not describe each file.
-			return nil, controller.UnsupportedPeerError(c.members[i])
+		if len(result.Details) != len(d.Files) { // The later steps index the details by file.
+			return nil, api.Errorf(api.CodeRefused, "check `hactl cluster upgrade-status`", "%s has not checked every file. Nothing was changed", c.members[i])
 		}
 	}
 	if c.isUnchanged() {
@@ -261,7 +267,7 @@ func (c *deploymentCheck) alignRollback(ctx context.Context) error {
 				continue
 			}
 
-			// Of two different records, as version 2.0 leaves them, nothing says which one users had.
+			// If the members have kept different files, nothing says which one users had.
 			canCopy := slices.Contains(c.lacksUpload, node) && !wanted.Earlier.IsDirectory
 			mayDifferOnPurpose := !own.IsInstalled && !c.needsEarlier(ctx, member, file)
 			problem := fmt.Errorf("%s and %s have different previous versions of %s", source, node, name)

@@ -29,9 +29,6 @@ func (b *Backend) startSync(ctx context.Context, req api.SyncRequest) (api.Reply
 		return api.Reply{}, api.Errorf(api.CodeRefused, "list the differences with `hactl config drift`, and "+deploy.UnsupportedRemedy,
 			"%v", deploy.ErrSyncUnsupported)
 	}
-	if err := b.Controller.CheckFormat(cluster.Format21); err != nil {
-		return api.Reply{}, err
-	}
 
 	// A client repeats its request if the response was lost.
 	if started := b.findStarted(req.Upload, false); started != nil && started.Sync != nil {

@@ -451,7 +451,7 @@ type nopWaker struct{}
 func (nopWaker) Wake()                  {}
 func (nopWaker) LeaseChanged(time.Time) {}
 
-func TestNewerEntriesAreRefusedOnlyBesideAReportedVersion20(t *testing.T) {
+func TestEntriesAreRefusedOnlyBesideANodeThatReportsAnOlderFormat(t *testing.T) {
 	f := newFixture(t, testConfig)
 	if err := f.CheckFormat(cluster.Format21); err != nil {
 		t.Errorf("without reports: %v", err)
@@ -462,8 +462,8 @@ func TestNewerEntriesAreRefusedOnlyBesideAReportedVersion20(t *testing.T) {
 	if _, err := f.leases.HandleHeartbeat(t.Context(), "c", old); err != nil {
 		t.Fatal(err)
 	}
-	if err := f.CheckFormat(cluster.Format21); err == nil || !strings.Contains(err.Error(), "c must be upgraded to version 2.1 first") {
-		t.Errorf("beside version 2.0: %v", err)
+	if err := f.CheckFormat(cluster.Format21); err == nil || !strings.Contains(err.Error(), "c runs version v2.0.0") {
+		t.Errorf("beside an older format: %v", err)
 	}
 }
 

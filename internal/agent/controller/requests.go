@@ -41,21 +41,12 @@ func (c *Controller) CheckFormat(format cluster.Format) error {
 		return nil
 	}
 
-	if report := reportOf(node); !report.ReadsFormat(cluster.OldestPeerFormat) {
-		return UnsupportedPeerError(node)
-	}
 	if version := reportOf(node).Version; version != "" {
 		return api.Errorf(api.CodeRefused, "upgrade had on "+node+", and try again",
 			"this request needs a newer version of had on every node, but %s runs version %s", node, version)
 	}
 	return api.Errorf(api.CodeRefused, "start had on "+node+", or remove the node from the cluster",
 		"this request needs a recent version of had on every node, but %s has not reported its version", node)
-}
-
-// UnsupportedPeerError returns the refusal of a request that a node older than cluster.OldestPeerFormat cannot take part in.
-func UnsupportedPeerError(node string) error {
-	why := catalog.NewUnsupportedPeer(node)
-	return api.Errorf(api.CodeRefused, api.HintFor(why), "%s", why)
 }
 
 // Commit proposes an administrator's command and waits for the result. Any failure is returned as an API

@@ -98,7 +98,7 @@ func (svc *Service) Evidence(ctx context.Context, node, file string) (string, er
 const excerptTimeout = time.Second
 
 // Excerpts returns what the services of a group have said about its current failure, or else about its last one. A member
-// that is unreachable or runs version 2.1 contributes nothing.
+// that is unreachable contributes nothing.
 func (svc *Service) Excerpts(ctx context.Context, group string) []api.Excerpt {
 	state := svc.State()
 	failure, hasFailed := findFailure(state.Incidents, group)

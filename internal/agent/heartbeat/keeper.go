@@ -14,7 +14,6 @@ import (
 
 	"hacluster/internal/agent/diagnostics"
 	"hacluster/internal/base/clock"
-	"hacluster/internal/base/text"
 	"hacluster/internal/core/cluster"
 	"hacluster/internal/core/lease"
 	"hacluster/internal/guard/supervisor"
@@ -89,8 +88,7 @@ type Keeper struct {
 	cfg        Config
 	leader     Leader
 	sender     sender
-	timerReset chan struct{}   // signals that nextTick has moved to an earlier time
-	versionLog text.LogLimiter // for the warning about a peer that is too old
+	timerReset chan struct{} // signals that nextTick has moved to an earlier time
 
 	mu                sync.Mutex
 	replica           replica

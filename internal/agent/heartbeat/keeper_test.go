@@ -3,7 +3,6 @@ package heartbeat
 import (
 	"log/slog"
 	"path/filepath"
-	"strings"
 	"testing"
 	"time"
 
@@ -127,20 +126,15 @@ func TestNotCaughtUpUntilLatestStateArrives(t *testing.T) {
 	}
 }
 
-func TestPeerWithVersion20IsReportedAndKeepsItsLease(t *testing.T) {
+func TestUnsupportedPeerKeepsItsLease(t *testing.T) {
 	f := newFixture(t)
-	var log strings.Builder
-	f.cfg.Log = slog.New(slog.NewTextHandler(&log, nil))
-	f.assignToB() // This heartbeat has no report, which says nothing about the version.
-	if log.Len() > 0 {
-		t.Errorf("logged %q", log.String())
-	}
+	f.assignToB()
 
 	f.number++
 	a, err := f.HandleHeartbeat(t.Context(), "b", Heartbeat{Version: 1, Report: &cluster.Report{Version: "v2.0.0"},
 		Heartbeat: lease.Heartbeat{Process: "of b", Number: f.number, Bound: f.timing.Lease, Applied: f.st.Index, Voters: f.st.Voters.Index}})
-	if err != nil || a.Promise == nil || !strings.Contains(log.String(), "b must be upgraded to version 2.1 first") {
-		t.Errorf("got %+v, %v and the log %q", a, err, log.String())
+	if err != nil || a.Promise == nil {
+		t.Errorf("got %+v, %v", a, err)
 	}
 }
 

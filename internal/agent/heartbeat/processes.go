@@ -115,7 +115,7 @@ func (r *Reports) Conditions() (out []incident.Condition) {
 			continue
 		}
 		var machines string
-		if h.currentMachine != "" && h.otherMachine != "" { // Version 2.1 does not describe its machine.
+		if h.currentMachine != "" && h.otherMachine != "" {
 			machines = min(h.currentMachine, h.otherMachine) + " and " + max(h.currentMachine, h.otherMachine)
 		}
 		out = append(out, incident.New(catalog.DuplicateNode, incident.Subject{Node: node}, "machines", machines))

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"hacluster/internal/agent/diagnostics"
-	"hacluster/internal/core/catalog"
 	"hacluster/internal/core/cluster"
 	"hacluster/internal/core/lease"
 	"hacluster/internal/peer/transport"
@@ -198,11 +197,6 @@ func (k *Keeper) recordHeartbeat(node string, hb Heartbeat, index uint64) uint64
 		k.replica.log.ResendCommitHint(node) // the node does not know the commit index yet, or has missed an update
 	}
 	reportChanged := newProcess || old.Version != latest.Version
-	if reportChanged && !latest.Content().ReadsFormat(cluster.OldestPeerFormat) {
-		if _, isDue := k.versionLog.Allow(node, time.Now()); isDue {
-			k.cfg.Log.Warn("peer runs an unsupported version of had", "node", node, "cause", catalog.NewUnsupportedPeer(node).Explain(nil))
-		}
-	}
 	leaseFactsChanged := old.ShuttingDown != latest.ShuttingDown || !slices.Equal(old.Expired, latest.Expired)
 	firstAfterGap := latest.At.Equal(latest.Since)
 	if reportChanged || leaseFactsChanged || firstAfterGap {

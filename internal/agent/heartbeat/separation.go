@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// Presence is what each heartbeat and each answer says about its sender. It is zero in an answer of version 2.0.
+// Presence is what each heartbeat and each answer says about its sender.
 type Presence struct {
 	Process string        `json:"process"`
 	Running time.Duration `json:"running_ns"` // see Heartbeat.Running
@@ -36,10 +36,6 @@ type Contact struct {
 
 // observe records a message that has arrived from a node.
 func (s *Separations) observe(node string, p Presence, now time.Time) {
-	if p.Process == "" {
-		return // Version 2.0 describes itself only in its heartbeats.
-	}
-
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.peers == nil {

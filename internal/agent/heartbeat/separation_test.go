@@ -35,14 +35,3 @@ func TestSeparations(t *testing.T) {
 		t.Errorf("after catching up: got %s", got)
 	}
 }
-
-func TestAnswerOfVersion20DoesNotHideSeparation(t *testing.T) {
-	start := time.Unix(1000, 0)
-	s := Separations{startedAt: start}
-	s.observe("owner", Presence{Process: "p", Running: time.Hour}, start)
-	s.observe("owner", Presence{}, start.Add(time.Minute))
-	s.observe("owner", Presence{Process: "p", Running: time.Hour + time.Minute}, start.Add(time.Minute))
-	if got := s.Take(0)["owner"]; got != time.Minute {
-		t.Errorf("got %v", got)
-	}
-}

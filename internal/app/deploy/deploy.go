@@ -110,7 +110,6 @@ type Target struct {
 	Paths        []string // further files and directories of the service
 	Hosts        []Host   // beginning with the default host
 	Applications []Application
-	AppBases     []string // set instead of Hosts by an agent of version 2.0
 
 	User   string // the service's account, or empty
 	Groups []string

@@ -55,7 +55,7 @@ type fixture struct {
 
 func newFixture(t *testing.T) *fixture {
 	f := &fixture{T: t, root: t.TempDir(), store: Store{Dir: t.TempDir()}}
-	f.job = Job{Upload: testUpload, Allow: Overrides{Unused: true}, Target: Target{Base: f.at("base"), AppBases: []string{f.at("base/webapps")}}}
+	f.job = Job{Upload: testUpload, Allow: Overrides{Unused: true}, Target: Target{Base: f.at("base"), Hosts: []Host{{AppBase: f.at("base/webapps"), IsScanned: true}}}}
 	for _, name := range []string{"etc/key.pem", "outside/secret", "outside/org/file", "base/webapps/idm.war", "base/webapps/idm/edited",
 		"base/webapps/plain/index.jsp", "base/work/Catalina/localhost/idm/SESSIONS.ser"} {
 		f.write(name)
@@ -211,7 +211,7 @@ func TestRefusalChangesNothing(t *testing.T) {
 	}{
 		"outside":   {"../outside/", "outside the directories", func(*fixture) {}},
 		"dot name":  {"...war", "not a valid file name", func(*fixture) {}},
-		"appBase":   {"", "outside the directories", func(f *fixture) { f.job.Target.AppBases = []string{f.at("outside")} }},
+		"appBase":   {"", "outside the directories", func(f *fixture) { f.job.Target.Hosts[0].AppBase = f.at("outside") }},
 		"file link": {"", "can replace", func(f *fixture) { f.link("base/webapps/idm.war", "outside/secret") }},
 		"pipe":      {"p.war", "special file", func(f *fixture) { f.must(unix.Mkfifo(f.at("base/webapps/p.war"), 0o600)) }},
 		"dir link":  {"webapps/x/", "can replace", func(f *fixture) { f.link("base/webapps/x", "etc") }},

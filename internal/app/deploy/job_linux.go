@@ -82,9 +82,6 @@ func (s Store) run(job Job) (Result, error) {
 	if err := CheckUploadID(job.Upload); err != nil {
 		return Result{}, err
 	}
-	for _, dir := range job.Target.AppBases {
-		job.Target.Hosts = append(job.Target.Hosts, Host{AppBase: dir, IsScanned: true})
-	}
 	if job.Sync != nil {
 		return s.runSync(job)
 	}

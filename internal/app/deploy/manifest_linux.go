@@ -111,7 +111,7 @@ func (s Store) readManifest(upload string) (m manifest, err error) {
 		return m, errFilesGone
 	}
 
-	// Version 2.0 wrote everything as root, and knew only WAR files that are unpacked beside themselves.
+	// A stored manifest of version 2.0 has no File. Its files belong to root, and its WAR files are unpacked beside themselves.
 	for i := range m.Files {
 		f := &m.Files[i]
 		if f.File.Path != "" {

@@ -51,12 +51,11 @@ func (job *SyncJob) findReaders(item SyncItem, path string) *readers {
 	if isDirReliable && restrictLikeParents(item.Permissions, path) == p {
 		p = item.Permissions
 	}
-	isUnknown := p.Owner == "" || p.Group == "" // Version 2.1 omits the accounts of a directory service.
-	if p.Mode&unix.S_IROTH != 0 || isUnknown {
+	if p.Mode&unix.S_IROTH != 0 {
 		return nil
 	}
 
-	r := &readers{UID: findUID(p.Owner), GID: -1, HasACL: item.HasACL || item.RealPath == ""}
+	r := &readers{UID: findUID(p.Owner), GID: -1, HasACL: item.HasACL}
 	if p.Mode&unix.S_IRGRP != 0 {
 		r.GID = findGID(p.Group)
 	}

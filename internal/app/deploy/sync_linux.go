@@ -3,7 +3,6 @@ package deploy
 import (
 	"cmp"
 	"errors"
-	"maps"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -128,7 +127,6 @@ func (job *SyncJob) plan() (steps []syncStep, err error) {
 	indexOf := map[string]int{}
 	for _, item := range job.Items {
 		target := job.Targets[item.Target]
-		job.distrustOlderSource(&item.SyncedFile)
 		placements, err := job.choosePlacements(item)
 		if err != nil {
 			return nil, err
@@ -179,21 +177,6 @@ func (f SyncedFile) isOtherVersionAt(path string) bool {
 	}
 	isArchive := filepath.Ext(own) == ".jar" || filepath.Ext(own) == ".war"
 	return differs(own, f.RealPath) || isArchive && differs(filepath.Dir(own), filepath.Dir(f.RealPath))
-}
-
-// distrustOlderSource corrects a description from version 2.1, which has no RealPath. That version can take an entry of the
-// service's own archive for a file of root, or for a name that root has chosen.
-func (job *SyncJob) distrustOlderSource(f *SyncedFile) {
-	//safeguard:sync-older-source
-	if f.RealPath != "" {
-		return
-	}
-	f.IsNameTrusted = false
-	for _, resource := range slices.Sorted(maps.Keys(job.Targets)) {
-		if service := job.Targets[resource].account(); f.ChangeableBy == "" && service != nil && service.UID == findUID(f.Permissions.Owner) {
-			f.ChangeableBy = resource
-		}
-	}
 }
 
 // sameOwnerRemedy is the advice if an account would gain a right on the receiver.

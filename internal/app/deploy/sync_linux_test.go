@@ -32,7 +32,6 @@ type syncFixture struct {
 
 	application *installation.Application // in whose unpacked directory the source has the file
 	isListed    bool
-	alter       func(*SyncedFile) // changes the description on its way to the receiver
 }
 
 const syncedServiceUID = 65534
@@ -84,9 +83,6 @@ func (f syncFixture) sync(name string, further ...Action) error {
 		return err
 	}
 	file.SHA256, _, _ = Checksum(strings.NewReader(string(content)))
-	if f.alter != nil {
-		f.alter(&file)
-	}
 
 	job := &SyncJob{Targets: targets, OwnNames: []string{"tomcat2"},
 		Items: []SyncItem{{SyncedFile: file, Destination: f.at("receiver/" + name), Target: "service", IsListed: f.isListed}}}
@@ -224,27 +220,6 @@ func TestSyncKeepsFilesOfThirdAccountOutOfRootsDirectories(t *testing.T) {
 	f = newSyncFixture(t)
 	f.must(os.Chown(f.at("source/file"), daemon, daemon), f.sync("file"))
 	f.expect("receiver/file", "new")
-}
-
-func TestSyncDistrustsWhatVersion21SaysAboutFilesOfTheService(t *testing.T) {
-	for name, alter := range map[string]func(*SyncedFile){
-		"trusted name":   func(f *SyncedFile) { f.RealPath, f.IsNameTrusted = "", true },
-		"trusted source": func(f *SyncedFile) { f.RealPath, f.ChangeableBy = "", "" },
-	} {
-		t.Run(name, func(t *testing.T) {
-			f := newSyncFixture(t)
-			f.isListed, f.alter = true, alter
-			f.write("source/x.sh", "chosen")
-			f.must(os.Chown(f.at("source/x.sh"), syncedServiceUID, 0))
-			if f.sync("x.sh") == nil {
-				t.Error("the sync was not refused")
-			}
-			f.expect("receiver/x.sh", "")
-
-			f.must(f.sync("file"))
-			f.expect("receiver/file", "new")
-		})
-	}
 }
 
 func TestSyncOfRootsKeyInDirectoryOfAnotherAccount(t *testing.T) {

@@ -3,7 +3,6 @@ package drift
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -22,36 +21,6 @@ import (
 
 // maxDetailedFiles is the number of files, besides the configuration, that are compared value by value.
 const maxDetailedFiles = 20
-
-// Request queries a node for a group's files, or makes it compare them.
-type Request struct {
-	Group string `json:"group"`
-	// WantsInventory must be set to get the inventory. Only version 2.0 omits it.
-	WantsInventory bool `json:"wants_inventory,omitempty"`
-	// Version is the InventoryVersion of the requester.
-	Version int `json:"version,omitempty"`
-	// If File is set, the entries of that file are requested instead.
-	File string `json:"file,omitempty"`
-	Key  string `json:"key,omitempty"`
-	// Patience is how long the member may read before it responds with its progress. Version 2.1 neither sets nor reads it.
-	Patience time.Duration `json:"patience_ns,omitempty"`
-	// Peer is the member with which to compare. If it is empty, that is the owner.
-	Peer string `json:"peer,omitempty"`
-	// Replaced lists the destinations of a planned deployment. See Report.WithoutReplaced.
-	Replaced []string `json:"replaced,omitempty"`
-}
-
-// Response describes the files, or holds the entries if the Request names a file.
-type Response struct {
-	Versions  map[string]string `json:"versions,omitempty"` // By the name of the program.
-	Inventory *Inventory        `json:"inventory,omitempty"`
-	Entries   []Entry           `json:"entries,omitempty"`
-	Error     string            `json:"error,omitempty"`
-	// IsTemporary means that the Error may be gone in a moment.
-	IsTemporary bool `json:"is_temporary,omitempty"`
-	// Progress accompanies the Error of a member that is still reading.
-	Progress cluster.FileProgress `json:"progress,omitzero"`
-}
 
 // Cluster gives a Detector access to the rest of the cluster.
 type Cluster interface {
@@ -273,13 +242,10 @@ func (det *Detector) compareWith(ctx context.Context, g *group, peer string, pat
 	}
 
 	// The order matters: see history.learn.
-	remote, remoteErr := det.query(ctx, peer, Request{Group: g.name, WantsInventory: true, Version: InventoryVersion}, patience)
+	remote, remoteErr := det.queryInventory(ctx, g.name, peer, patience)
 	local, err := det.readFiles(ctx, g, remote.Inventory, patience)
 	if err := combineErrors(err, remoteErr); err != nil {
 		return Report{}, err
-	}
-	if remote.Inventory == nil {
-		return Report{}, newUnsupportedError(peer)
 	}
 	if remote.Inventory.ConfigVersion != local.ConfigVersion {
 		return Report{}, temporaryError{fmt.Errorf("%s uses a different configuration version", peer)}
@@ -347,23 +313,6 @@ func combineErrors(local, remote error) error {
 	return cmp.Or(local, remote)
 }
 
-// query returns the response of another member, or its error.
-func (det *Detector) query(ctx context.Context, peer string, req Request, patience time.Duration) (Response, error) {
-	req.Patience = limitPatience(ctx, patience)
-	resp, err := det.cfg.Cluster.QueryFiles(ctx, peer, req)
-	switch {
-	case err != nil:
-		return resp, temporaryError{fmt.Errorf("%s did not respond: %w", peer, err)}
-	case resp.Progress.IsReading():
-		return resp, temporaryError{readingError{resp.Progress}}
-	case resp.IsTemporary:
-		return resp, temporaryError{fmt.Errorf("on %s: %s", peer, resp.Error)}
-	case resp.Error != "":
-		return resp, fmt.Errorf("on %s: %s", peer, resp.Error)
-	}
-	return resp, nil
-}
-
 // compareValues returns the values that differ in a changed file, or just d if the file has none on either member.
 func (det *Detector) compareValues(ctx context.Context, g *group, peer, key string, d Difference, tables []Files,
 	patience time.Duration) ([]Difference, error) {
@@ -392,40 +341,6 @@ func (det *Detector) readEntries(ctx context.Context, g *group, key string, pati
 		return nil, temporaryError{err} // The file was readable a moment ago.
 	}
 	return entries, nil
-}
-
-// HandleRequest responds to another member.
-func (det *Detector) HandleRequest(ctx context.Context, req Request) Response {
-	resp, err := det.respond(ctx, req)
-	if err != nil {
-		resp.Error, resp.IsTemporary, resp.Progress = err.Error(), isTemporary(err), findProgress(err)
-	}
-	return resp
-}
-
-func (det *Detector) respond(ctx context.Context, req Request) (Response, error) {
-	if !req.WantsInventory && req.Key == "" {
-		return Response{}, newUnsupportedError("the other member")
-	}
-	g := det.findGroup(req.Group)
-	if g == nil {
-		return Response{}, errNotConfigured
-	}
-	patience := min(cmp.Or(req.Patience, defaultPatience), maxPatience)
-	if req.File != "" {
-		entries, err := det.readEntries(ctx, g, req.Key, patience)
-		return Response{Entries: entries}, err
-	}
-
-	local, err := det.readFiles(ctx, g, nil, patience)
-	if err != nil {
-		return Response{}, err
-	}
-	// Version 2.1 would take the omitted files of a table for missing ones.
-	if req.Version == 0 && local.omittedListed.Path != "" {
-		return Response{}, errors.New(local.omittedListed.String())
-	}
-	return Response{Versions: local.versions, Inventory: local.inventoryFor(req.Version)}, nil
 }
 
 // ListPaths returns the compared files of all groups on this member, and the directories of the unpacked applications.

@@ -16,7 +16,7 @@ import (
 	"hacluster/internal/base/servicefs"
 )
 
-const maxHashedBytes = 1 << 30 // Larger files, which may be sparse, are compared by size only, as version 2.1 expects.
+const maxHashedBytes = 1 << 30 // Larger files, which may be sparse, are compared by size only.
 
 // These values take the place of a checksum.
 const (

@@ -73,7 +73,7 @@ func (n *node) QueryFiles(ctx context.Context, to string, req Request) (Response
 	if peer == nil {
 		return Response{}, errors.New("no route")
 	}
-	return transmit(peer.detector.HandleRequest(ctx, transmit(req, n, peer)), peer, n), nil
+	return transmit(peer.detector.HandleRequest(ctx, n.name, transmit(req, n, peer)), peer, n), nil
 }
 
 func transmit[T any](message T, from, to *node) (received T) {
@@ -298,7 +298,7 @@ func TestSymlinkDoesNotLeakPrivateKey(t *testing.T) {
 		t.Fatal(made, err)
 	}
 	owner.scan(t)
-	a := owner.detector.HandleRequest(t.Context(), Request{Group: "idm", File: link, Key: FileID{Name: link}.key()})
+	a := owner.detector.HandleRequest(t.Context(), "n2", Request{Group: "idm", File: link, Key: FileID{Name: link}.key()})
 	if len(a.Entries) == 0 || strings.Contains(fmt.Sprint(a), "GEHEIM") {
 		t.Errorf("unexpected result %+v", a.Entries)
 	}
@@ -310,7 +310,7 @@ func TestOnlyConfiguredFilesAreServed(t *testing.T) {
 	owner.scan(t)
 	req := Request{Group: "idm", File: filepath.Join(owner.dir, "key.pem")}
 	req.Key = FileID{Name: req.File}.key()
-	if a := owner.detector.HandleRequest(t.Context(), req); len(a.Entries) > 0 {
+	if a := owner.detector.HandleRequest(t.Context(), "n2", req); len(a.Entries) > 0 {
 		t.Errorf("unexpected result %+v", a)
 	}
 }

@@ -169,7 +169,7 @@ func (h *history) recordChange(old record, file File, source string) record {
 	revision := Revision{ID: RevisionID(max(1, rand.Uint32())), Follows: old.Known, WasServed: h.WasOwner}
 	mayHaveExisted := h.readAt.IsZero() || file.changeTime.Before(h.readAt)
 	switch {
-	// After a downgrade, the earlier version has recorded the files that it does not compare as removed.
+	// After a downgrade, the previous version has recorded the files that it does not compare as removed.
 	case h.IsUpgraded && old.Sum == absent:
 		revision.Origin, revision.Follows = OriginUpgraded, nil
 	case !slices.Contains(h.Sources, source):

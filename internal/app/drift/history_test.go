@@ -2,7 +2,6 @@ package drift
 
 import (
 	"archive/zip"
-	"context"
 	"encoding/json"
 	"fmt"
 	"os"
@@ -475,28 +474,6 @@ func TestRequestIsAnsweredInBoundedTime(t *testing.T) {
 	})
 }
 
-// version20 answers as a member with version 2.0 does, which sends no inventory.
-type version20 struct{ Cluster }
-
-func (version20) QueryFiles(context.Context, string, Request) (Response, error) {
-	return Response{}, nil
-}
-
-// Neither side may conclude that the other side lacks its files, because require_match would then prevent a failover.
-func TestVersion20IsNotCompared(t *testing.T) {
-	const advice = "to version 2.1 first"
-	owner, standby := newPair(t, testFiles)
-	if got := owner.detector.HandleRequest(t.Context(), Request{Group: "idm"}); !strings.Contains(got.Error, advice) {
-		t.Errorf("version 2.0 gets %+v", got)
-	}
-
-	standby.detector.cfg.Cluster = version20{standby}
-	got := standby.detector.Scan(t.Context()).Differences
-	if len(got) != 1 || got[0].Kind != NotCompared || got[0].Required || !strings.Contains(got[0].Why, advice) {
-		t.Errorf("unexpected result %+v", got)
-	}
-}
-
 func TestLocateAcceptsOnlyComparedFiles(t *testing.T) {
 	p := newTomcatPair(t)
 	for name, want := range map[string]string{
@@ -553,7 +530,7 @@ func TestDataIsComparedOnlyIfATableNamesIt(t *testing.T) {
 	p.expect("named.html behind")
 }
 
-// restartAfterUpgrade restarts the agent of a node with the history as version 2.1 would have left it.
+// restartAfterUpgrade restarts the agent of a node with the history as a lower InventoryVersion would have left it.
 func (p pair) restartAfterUpgrade(n *node) {
 	text, err := json.Marshal(map[string]any{"groups": n.detector.histories})
 	p.must(err)
@@ -567,7 +544,7 @@ func TestFilesThatAreComparedForTheFirstTimeOnlyWarnUntilTheyChange(t *testing.T
 	p.n1.write(t, "extra/a.conf", "one")
 	p.n1.write(t, "extra/b.conf", "one")
 	p.n2.write(t, "extra/a.conf", "two")
-	p.install(2, p.n1) // Version 2.1 knew this file, so its change counts.
+	p.install(2, p.n1) // The previous version knew this file, so its change counts.
 	for _, n := range []*node{p.n2, p.n1} {
 		n.installed[0].Paths = append(n.installed[0].Paths, n.path("extra"))
 		p.restartAfterUpgrade(n)
@@ -583,7 +560,6 @@ func TestFilesThatAreComparedForTheFirstTimeOnlyWarnUntilTheyChange(t *testing.T
 	p.expect("a.conf behind", "b.conf inherited", "c.conf behind", "idm.war behind")
 }
 
-// Version 2.1 found no files in a group whose Tomcat had depends_on.
 func TestGroupThatIsComparedForTheFirstTimeOnlyWarns(t *testing.T) {
 	p := newTomcatPair(t)
 	p.install(2, p.n1)

@@ -12,7 +12,7 @@ import (
 	"hacluster/internal/base/text"
 )
 
-// InventoryVersion identifies what this version compares. Version 2.1 sends 0.
+// InventoryVersion identifies what this version compares. See checkPeerVersion for the lowest that it accepts.
 const InventoryVersion = 1
 
 // An Inventory describes the compared files of one group on one member.
@@ -99,17 +99,13 @@ type reading struct {
 	replaced      map[string]bool // by key, whether the running deployment changes the file
 	mayMove       bool            // That deployment may move the group, so those files must not block a move.
 	keyBytes      int
-	checkedFiles  int      // in the unpacked applications
-	omittedListed Omission // the first omission among the files of [[group.files]], if there is one
+	checkedFiles  int // in the unpacked applications
 }
 
 // omit leaves a file or directory out of the comparison, and records why.
 func (r *reading) omit(key, why string) {
 	r.Skipped[key] = true
 	r.noteOmission(r.path(key), why)
-	if parseKey(key).Resource == "" && r.omittedListed.Path == "" {
-		r.omittedListed = Omission{Path: r.path(key), Why: why}
-	}
 }
 
 // omitFile is like omit, but omits the whole directory once there are many omissions, which must fit into one message.

@@ -9,7 +9,6 @@ import (
 
 	"hacluster/internal/app/installation"
 	"hacluster/internal/base/fsutil"
-	"hacluster/internal/core/catalog"
 	"hacluster/internal/core/cluster"
 )
 
@@ -24,8 +23,6 @@ const (
 	// needs a new reading, and an overloaded machine must be able to finish one.
 	minPatience = 3 * time.Second
 	maxPatience = 24 * time.Second
-	// defaultPatience is for version 2.1, which closes its connection if it has no response after 10 seconds.
-	defaultPatience = 8 * time.Second
 )
 
 // A temporaryError may be gone in a moment.
@@ -113,8 +110,3 @@ func useReader[T any](ctx context.Context, g *group, patience time.Duration, rea
 }
 
 var errNotConfigured = temporaryError{errors.New("the node has not loaded the current configuration")}
-
-// newUnsupportedError returns the error about a member with version 2.0.
-func newUnsupportedError(node string) error {
-	return errors.New(catalog.NewUnsupportedPeer(node).Explain(nil))
-}

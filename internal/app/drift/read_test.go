@@ -35,7 +35,7 @@ func TestHungFileSystemDoesNotBlockCallers(t *testing.T) {
 			}
 			cancel()
 		}
-		if a := standby.detector.HandleRequest(ctx, Request{Group: "idm", WantsInventory: true}); !strings.Contains(a.Error, "reading the files timed out") {
+		if a := standby.detector.HandleRequest(ctx, "n2", Request{Group: "idm", Version: InventoryVersion}); !strings.Contains(a.Error, "reading the files timed out") {
 			t.Errorf("unexpected result %+v", a)
 		}
 		end, cancel := context.WithTimeout(ctx, time.Minute)
@@ -43,7 +43,7 @@ func TestHungFileSystemDoesNotBlockCallers(t *testing.T) {
 		standby.detector.Loop(end)
 		close(hangs)
 		synctest.Wait()
-		if a := standby.detector.HandleRequest(ctx, Request{Group: "idm", WantsInventory: true}); a.Error != "" || len(a.Inventory.Files) == 0 {
+		if a := standby.detector.HandleRequest(ctx, "n2", Request{Group: "idm", Version: InventoryVersion}); a.Error != "" || len(a.Inventory.Files) == 0 {
 			t.Errorf("unexpected response after the file system recovered: %+v", a)
 		}
 	})
@@ -114,7 +114,7 @@ func TestScanToleratesVanishingFiles(t *testing.T) {
 			going = false
 		default:
 		}
-		if a := standby.detector.HandleRequest(t.Context(), Request{Group: "idm", WantsInventory: true}); a.Error != "" {
+		if a := standby.detector.HandleRequest(t.Context(), "n2", Request{Group: "idm", Version: InventoryVersion}); a.Error != "" {
 			t.Fatal(a.Error)
 		}
 	}
@@ -188,8 +188,5 @@ func TestCrowdedDirectoryIsOmittedAndTheRestIsCompared(t *testing.T) {
 	got := standby.detector.Compare(t.Context(), "idm", "n1").Summarize()
 	if len(got.Behind) != 1 || got.More != 0 || got.Error != "" || len(got.Omitted) != 1 || !strings.Contains(got.Omitted[0], "uploads (too many files)") {
 		t.Errorf("unexpected result %+v", got)
-	}
-	if a := owner.detector.HandleRequest(t.Context(), Request{Group: "idm", WantsInventory: true}); a.Error == "" {
-		t.Error("version 2.1 would take the omitted files for missing ones")
 	}
 }

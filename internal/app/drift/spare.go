@@ -11,8 +11,8 @@ import (
 	"hacluster/resources"
 )
 
-// isLeftover reports whether a file of an installation is not even listed. Version 2.1 omits the same files, and would take
-// a further one for a removal, so markSpareFiles handles all others.
+// isLeftover reports whether a file of an installation is not even listed. A member with the previous version of had would
+// take a further omission for a removal, so markSpareFiles handles all other files.
 func isLeftover(path string) bool {
 	return installation.IsBackup(filepath.Base(path)) ||
 		slices.Contains([]string{".log", ".pid", ".tmp", ".lock"}, strings.ToLower(filepath.Ext(path)))

@@ -40,8 +40,8 @@ func TestSpareCopyCountsWhenItIsUsed(t *testing.T) {
 	p.n1.write(t, "conf/server.xml.new", "one")
 	p.expect()
 
-	// Version 2.1 must not see a removal.
-	inventory := p.n1.detector.HandleRequest(t.Context(), Request{Group: "idm", WantsInventory: true}).Inventory
+	// The other member must not see a removal.
+	inventory := p.n1.detector.HandleRequest(t.Context(), "n2", Request{Group: "idm", Version: InventoryVersion}).Inventory
 	if file := inventory.Files["tomcat|$CATALINA_BASE/conf/server.xml.new"]; file.Sum == absent {
 		t.Errorf("the inventory has %+v", file)
 	}

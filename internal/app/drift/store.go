@@ -43,7 +43,7 @@ func (det *Detector) LoadHistory(previous cluster.State) {
 		}
 	}
 
-	// An earlier version compared fewer files. Version 2.0 wrote no history, and 2.1 none for a group without files.
+	// The version that wrote the file compared fewer files, and may have no history for a group.
 	if stored.Version < InventoryVersion {
 		for name := range previous.Groups {
 			det.histories[name] = cmp.Or(det.histories[name], &history{})

@@ -1,7 +1,6 @@
 package drift
 
 import (
-	"context"
 	"os"
 	"path/filepath"
 	"slices"
@@ -65,7 +64,7 @@ func TestSecondUpgradeKeepsOldDifferencesAsWarnings(t *testing.T) {
 	p.restartAfterUpgrade(p.n2)
 	p.scan()
 
-	// After a downgrade, version 2.1 records the files of the unit as removed.
+	// After a downgrade, the previous version records the files of the unit as removed.
 	unitFiles := p.n2.installed[0].UnitFiles
 	p.n2.installed[0].UnitFiles = nil
 	p.scan()
@@ -75,7 +74,6 @@ func TestSecondUpgradeKeepsOldDifferencesAsWarnings(t *testing.T) {
 	p.expect("secrets.env inherited", "override.conf inherited")
 }
 
-// Version 2.1 has accepted every difference if its comparison failed on one member.
 func TestFileThatOnlyOneMemberHadReadBeforeTheUpgradeOnlyWarns(t *testing.T) {
 	p := newTomcatPair(t)
 	p.install(1, p.n1)
@@ -154,29 +152,15 @@ func TestKeyThatCannotBeReadIsReportedAsNotCompared(t *testing.T) {
 	}
 }
 
-// oldPeer makes the other member respond as version 2.1 does.
-type oldPeer struct{ *node }
-
-func (n oldPeer) QueryFiles(ctx context.Context, to string, req Request) (Response, error) {
-	req.Version = 0
-	resp, err := n.node.QueryFiles(ctx, to, req)
-	if resp.Inventory != nil {
-		resp.Inventory.Version = 0
-	}
-	return resp, err
-}
-
-func TestUnitFilesAreNotComparedWithVersion21(t *testing.T) {
+func TestInventoryLeavesOutWhatALowerVersionDoesNotList(t *testing.T) {
 	p := newPairWithUnitFiles(t)
-	p.n2.detector.cfg.Cluster = oldPeer{p.n2}
-	p.scan()
-
-	// Version 2.1 neither receives the drop-in, nor appears to lack it.
 	p.n1.write(t, testDropIn, "[Service]\n")
-	p.n2.write(t, "tomcat.service.d/other.conf", "[Service]\n")
-	p.expect()
-	inventory := p.n1.detector.HandleRequest(t.Context(), Request{Group: "idm", WantsInventory: true}).Inventory
-	if file, isSent := inventory.Files["tomcat|"+p.n1.path(testDropIn)]; isSent {
-		t.Errorf("version 2.1 receives %+v", file)
+	local, err := p.n1.detector.readFiles(t.Context(), p.n1.detector.groups["idm"], nil, time.Minute)
+	p.must(err)
+
+	for version, want := range map[int]bool{0: false, InventoryVersion: true} {
+		if _, isSent := local.inventoryFor(version).Files["tomcat|"+p.n1.path(testDropIn)]; isSent != want {
+			t.Errorf("version %d receives the drop-in: %v", version, isSent)
+		}
 	}
 }

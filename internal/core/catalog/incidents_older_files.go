@@ -75,7 +75,7 @@ var (
 			"the command with --allow-older.")
 	MoveFilesNotCompared = phrase("move-files-not-compared",
 		"cannot check whether {node} has older files than {from}: {error}")
-	// MoveComparisonNeedsUpgrade occurs only in the events that version 2.1 has stored.
+	// MoveComparisonNeedsUpgrade occurs only in stored events.
 	MoveComparisonNeedsUpgrade = phrase("move-comparison-needs-upgrade",
 		"cannot check whether {node} has older files than {from} until both nodes run had 2.1 or later")
 )

@@ -30,7 +30,7 @@ var (
 		"a switchover of group {group} logs its users out",
 		`To move saved sessions with the group, put <Manager pathname="SESSIONS.ser" persistAuthentication="true"/> inside <Context> in `+
 			`Tomcat's context.xml on every member, in place of any other <Manager>. See "Keep users logged in" in the manual.`)
-	// Only nodes of version 2.1 report LastOutput and LogLines.
+	// LastOutput and LogLines occur only in stored events and incidents.
 	LastOutput = phrase("last-output",
 		"last log lines of resource {resource} on {node}: {details}")
 	HangDiagnostics = phrase("hang-diagnostics",

@@ -53,6 +53,9 @@ var (
 	NoteUnsupportedVersion = phraseWithRemedy("unsupported-version",
 		"version {old} on {nodes} must be upgraded to version {next} first, because had {new} does not support it",
 		"Install version {next} on every node, also on those that run {new}. To see the order, run `hactl cluster upgrade-status {next}.0`.")
+	PeerTooOld = phraseWithRemedy("peer-too-old",
+		"node {node} runs a version of had before 2.2, which cannot compare or exchange files with this version",
+		"Run `hactl cluster upgrade-status` to see which version to install first.")
 	NoteMustRejoin = phraseWithRemedy("node-must-rejoin",
 		"node {node} must rejoin, because quorum was forced without it",
 		"If {node} was the only voter, start it with its network connected. Otherwise keep had disabled there until it "+
@@ -86,8 +89,3 @@ var (
 	NodeWasPaused = phrase("node-was-paused",
 		"node {node} was paused for {duration}, which is longer than the timing profile tolerates ({tolerance})")
 )
-
-// NewUnsupportedPeer returns the NoteUnsupportedVersion about a node that this agent has found to be too old.
-func NewUnsupportedPeer(node string) Message {
-	return New(NoteUnsupportedVersion, "nodes", node, "old", "2.0", "next", "2.1", "new", "2.2")
-}

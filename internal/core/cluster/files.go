@@ -17,7 +17,7 @@ const FileComparisonTimeout = 20 * time.Second
 type FileReport struct {
 	// IsCompared means that the group has compared files on this member, so results will follow each request.
 	IsCompared bool `json:"is_compared,omitempty"`
-	// ReportsProgress is set by every version after 2.1. Without it, a missing result may only mean a large application.
+	// ReportsProgress is always set. Without it, a leader with version 2.2 would move the group without a comparison.
 	ReportsProgress bool `json:"reports_progress,omitempty"`
 	// NeedsManualCopy means that the member runs Windows, where `hactl sync` is not supported.
 	NeedsManualCopy bool `json:"needs_manual_copy,omitempty"`
@@ -33,7 +33,7 @@ type FileComparison struct {
 	// running deployment replaces are left out, unless it is a sync that does not move the group.
 	Behind []string `json:"behind,omitempty"`
 	More   int      `json:"more,omitempty"`
-	// Advice names the files for the remedy. Version 2.1 omits it.
+	// Advice names the files for the remedy.
 	Advice FileAdvice `json:"advice,omitzero"`
 	// IsExpired means that the first of those files is a certificate that has expired only on this member.
 	IsExpired bool `json:"is_expired,omitempty"`

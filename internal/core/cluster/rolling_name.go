@@ -39,7 +39,7 @@ func (d *Deployment) describeFiles() string {
 	return strings.Join(d.FileNames(), ", ")
 }
 
-// Task returns the argument "task" of the messages about d. It is empty except for a sync, so that the log of version 2.0
+// Task returns the argument "task" of the messages about d. It is empty except for a sync, so that a stored log
 // still results in the same events.
 func (d *Deployment) Task() string {
 	if d.Sync != nil {

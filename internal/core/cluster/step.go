@@ -32,9 +32,6 @@ const (
 	// all exclusive services.
 	StepKilled StepKind = "killed"
 
-	// StepLastOutput carries log lines of a failed service. Only version 2.1 reports it, but the leader must record it.
-	StepLastOutput StepKind = "last-output"
-
 	// StepHangDiagnostics describes what a service was doing while it did not respond.
 	StepHangDiagnostics StepKind = "hang-diagnostics"
 
@@ -81,7 +78,6 @@ var stepEvents = map[StepKind]struct {
 	StepNotFrozen:       {RuleEscalation, CauseKilled, catalog.ServiceKilled},
 	StepKilled:          {RuleEscalation, CauseKilled, catalog.ServiceKilled},
 	StepThawed:          {RuleObserved, CauseOther, catalog.ServiceThawed},
-	StepLastOutput:      {RuleDiagnostics, CauseOther, catalog.LastOutput},
 	StepHangDiagnostics: {RuleDiagnostics, CauseOther, catalog.HangDiagnostics},
 	StepLink:            {RuleObserved, CauseOther, catalog.LinkWasDown},
 	StepSessionsLost:    {RuleObserved, CauseOther, catalog.SessionsNotMoved},
@@ -92,10 +88,7 @@ func (s Step) Reason(node string) Reason {
 	// The milliseconds distinguish steps that are otherwise equal.
 	evidence := []catalog.Message{catalog.New(catalog.ObservedAt, "node", node,
 		"at", s.At.UTC().Format("2006-01-02T15:04:05.000Z07:00"))}
-	switch s.Kind {
-	case StepLastOutput: // The time is omitted, so that repeated exits with the same output are recorded once.
-		evidence = nil
-	case StepHangDiagnostics:
+	if s.Kind == StepHangDiagnostics {
 		evidence = []catalog.Message{catalog.New(catalog.DiagnosticsFile, "node", node, "file", s.File)}
 	}
 	event, known := stepEvents[s.Kind]

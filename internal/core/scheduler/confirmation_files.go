@@ -38,13 +38,8 @@ func (c FileCheck) describePending() catalog.Message {
 }
 
 // requiresResult reports whether a move must not proceed without a comparison. It may if the users of the member from
-// are waiting anyway. It also may beside version 2.1, which cannot tell a large application from a hang.
-func (s *Snapshot) requiresResult(group, from, to string) bool {
-	for _, node := range []string{from, to} {
-		if files := s.Report(node, group).Files; files.IsCompared && !files.ReportsProgress {
-			return false
-		}
-	}
+// are waiting anyway.
+func (s *Snapshot) requiresResult(group, from string) bool {
 	g, _ := s.Policy.Group(group)
 	isUnavailable := func(f fault) bool { return f.health.IsDown() || f.health == cluster.HealthStarting }
 	return !slices.ContainsFunc(findFaults(&g, s.State.Groups[group], s.Report(from, group)), isUnavailable)
@@ -57,11 +52,6 @@ func (s *Snapshot) checkComparison(group, from, to string, isUrgent bool, compar
 	if !report.IsCompared && !s.Report(from, group).Files.IsCompared {
 		return FileCheck{}
 	}
-	for _, node := range []string{from, to} {
-		if !s.View.Nodes[node].Report.ReadsFormat(cluster.OldestPeerFormat) {
-			return FileCheck{Warning: catalog.NewUnsupportedPeer(node)}
-		}
-	}
 	c, isPending := compare()
 	progress, failure := c.Progress, c.Error
 	if isPending && !progress.IsReading() {
@@ -69,7 +59,7 @@ func (s *Snapshot) checkComparison(group, from, to string, isUrgent bool, compar
 	}
 
 	// A member reads only what has changed, and that may be the repair of a known difference.
-	requiresResult := !isUrgent && s.requiresResult(group, from, to)
+	requiresResult := !isUrgent && s.requiresResult(group, from)
 	if progress.IsReading() && (requiresResult || isPending) {
 		return FileCheck{IsPending: true, Progress: progress}
 	}

@@ -15,8 +15,7 @@ import (
 type fakeFiles struct {
 	isWindows        bool
 	actual, reported map[string]cluster.FileComparison // by peer
-	isVersion21      bool
-	progress         cluster.FileProgress // A node that is reading also hangs.
+	progress         cluster.FileProgress              // A node that is reading also hangs.
 	hangs            bool
 }
 
@@ -28,7 +27,7 @@ func (w *fakeCluster) reportFiles(n *fakeNode, report *cluster.Report) {
 		w.scanFiles(n.name)
 	}
 	group := report.Groups["job"]
-	group.Files = cluster.FileReport{IsCompared: true, ReportsProgress: !n.files.isVersion21,
+	group.Files = cluster.FileReport{IsCompared: true, ReportsProgress: true,
 		NeedsManualCopy: n.files.isWindows, Peers: maps.Clone(n.files.reported)}
 	for peer, c := range group.Files.Peers {
 		c.Progress = n.files.progress
@@ -155,33 +154,6 @@ func TestRepairCountsBeforeTheNextScan(t *testing.T) {
 	})
 }
 
-func TestPlannedMoveWithoutAComparisonOnlyWarnsBesideVersion21(t *testing.T) {
-	for name, c := range map[string]struct {
-		damage  func(*fakeFiles)
-		warning catalog.Code
-	}{
-		"fails": {func(f *fakeFiles) { f.actual["n1"] = cluster.FileComparison{Error: "I/O error"} }, catalog.MoveFilesNotCompared},
-		"hangs": {func(f *fakeFiles) { f.hangs = true }, catalog.MoveFilesNotCompared},
-	} {
-		t.Run(name, func(t *testing.T) {
-			forEachPlannedMove(t, func(_ *testing.T, w *fakeCluster, request func(*fakeCluster)) {
-				c.damage(w.nodes["n2"].files)
-				w.nodes["n1"].files.isVersion21 = true
-				request(w)
-				w.play("run 4s")
-				if name == "hangs" {
-					w.expectOwner("job", "n1")
-					w.play("run 45s")
-				}
-				w.expectOwner("job", "n2")
-				if why := w.state.Groups["job"].Why; !why.Message.With(why.Evidence...).Contains(c.warning) {
-					w.t.Errorf("the reason has no warning: %+v", why)
-				}
-			})
-		})
-	}
-}
-
 func TestPlannedMoveWaitsForAFailedComparison(t *testing.T) {
 	for name, damage := range map[string]func(*fakeFiles){
 		"fails": func(f *fakeFiles) { f.actual["n1"] = cluster.FileComparison{Error: "I/O error"} },
@@ -295,7 +267,7 @@ func TestKnownOlderFilesOutlastAFailedComparison(t *testing.T) {
 func TestRefusalNamesTheCommandsForAFile(t *testing.T) {
 	w := newComparingCluster(t, hotJobPair)
 	for advice, want := range map[cluster.FileAdvice][]string{
-		{}:                {"hactl sync"}, // from version 2.1
+		{}:                {"hactl sync"}, // too many files to name
 		{Paths: "/a.war"}: {"hactl sync /a.war"},
 		{Paths: "/a.war /b.xml", Setting: "/b.xml"}:         {"hactl sync /a.war /b.xml", "hactl group exclude job /b.xml"},
 		{Paths: "/id", Setting: "/id", MayBeIntended: true}: {"hactl group exclude job /id", "hactl sync --from n1 /id"},

@@ -136,11 +136,7 @@ func (d *decider) advanceDeployment() {
 // keepsGuesses reports whether a failing service keeps its backoff when a node resumes. New files get their attempt from
 // the deployment itself, and are no reason for further restarts.
 func (dp deployer) keepsGuesses() bool {
-	if dp.turn.Step != cluster.RollingResuming || dp.record.Guesses == 0 {
-		return false
-	}
-	reportOf := func(node string) cluster.Report { return dp.snap.View.Nodes[node].Report }
-	return dp.snap.State.FindOlderNode(cluster.Format21, reportOf) == ""
+	return dp.turn.Step == cluster.RollingResuming && dp.record.Guesses > 0
 }
 
 func (dp deployer) proposeWithEvent(c cluster.Command, event catalog.Message) {

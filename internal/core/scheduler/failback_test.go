@@ -35,7 +35,6 @@ func TestGroupReturnsAfterStopCopyStart(t *testing.T) {
 		"at once":                     {func(*fakeCluster) {}, "40s", "n1"},
 		"the start ends after 10m":    {func(w *fakeCluster) { w.play("wait 590s") }, "40s", "n1"},
 		"with another leader":         {func(w *fakeCluster) { w.play("leader w"); w.moves = nil }, "40s", "n1"},
-		"with a member of 2.1":        {func(w *fakeCluster) { w.nodes["n2"].files.isVersion21 = true }, "40s", "n1"},
 		"a switchover is planned":     {func(w *fakeCluster) { w.play("plan job n2 160h 1h\nrun 2s") }, "40s", "n1"},
 		"a later start":               {func(w *fakeCluster) { w.play("wait 610s") }, "40s", "n2"},
 		"it does not work for long":   {func(*fakeCluster) {}, "21m", "n2"},

@@ -18,13 +18,20 @@ func codesOf(diagnostics []Diagnostic) (codes []catalog.Code) {
 	return codes
 }
 
+// addStoredLogLines adds an event that only an upgraded cluster has in its history.
+func (h *history) addStoredLogLines(after time.Duration, node string) {
+	lines := catalog.New(catalog.LastOutput, "resource", "tomcat", "node", node).With(catalog.Quote("SEVERE"))
+	h.add(after, cluster.Event{Kind: string(cluster.CmdNote), Group: "web", Node: node,
+		Reason: cluster.Reason{Rule: cluster.RuleDiagnostics, Cause: cluster.CauseOther, Message: lines}})
+}
+
 func TestDiagnosticsOfFailover(t *testing.T) {
 	type change func(*history)
 	dump := func(after time.Duration, node string) change {
 		return func(h *history) { h.addStep(after, node, cluster.StepHangDiagnostics) }
 	}
 	output := func(after time.Duration) change {
-		return func(h *history) { h.addStep(after, "a", cluster.StepLastOutput) }
+		return func(h *history) { h.addStoredLogLines(after, "a") }
 	}
 	kill := func(after time.Duration) change {
 		return func(h *history) { h.addStep(after, "a", cluster.StepKilled) }
@@ -53,7 +60,7 @@ func TestDiagnosticsOfFailover(t *testing.T) {
 		"a thread dump days before":            {[]change{dump(-48*time.Hour, "a")}, ""},
 		"a thread dump of an earlier outage":   {[]change{dump(-2*time.Minute, "a"), earlierOutage}, ""},
 		"a thread dump with other settings":    {[]change{dump(-2*time.Minute, "a"), newConfig}, ""},
-		"log lines from version 2.1":           {[]change{output(time.Second)}, catalog.LastOutput},
+		"log lines in a stored event":          {[]change{output(time.Second)}, catalog.LastOutput},
 		"old log lines before a hang":          {[]change{output(-time.Hour)}, ""},
 		"a kill during the failover":           {[]change{kill(time.Second)}, catalog.ServiceKilled},
 		"a kill the night after":               {[]change{kill(24 * time.Hour)}, ""},
@@ -82,7 +89,7 @@ func TestDiagnosticsOfFailover(t *testing.T) {
 func TestDiagnosticsAppearOnceWithTheirIncident(t *testing.T) {
 	h := afterFailover(t)
 	h.addStep(time.Second, "a", cluster.StepHangDiagnostics)
-	h.addStep(time.Hour+time.Second, "b", cluster.StepLastOutput)
+	h.addStoredLogLines(time.Hour+time.Second, "b")
 	h.open(newIncident(catalog.GroupDown, web, time.Hour))
 	h.open(newIncident(catalog.GroupFailedOver, incident.Subject{Group: "web", Node: "a"}, 0))
 	x := h.explain()
