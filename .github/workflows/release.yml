@@ -23,7 +23,7 @@ jobs:
         run: test "v$(./scripts/version)" = "$GITHUB_REF_NAME"
       - uses: actions/setup-go@v6
         with:
-          go-version-file: go.mod
+          go-version-file: scripts/go-version.txt
           cache: false # A release must not depend on files that another run has written.
       - run: sudo apt-get update && sudo apt-get install -y wixl msitools zip
       - run: ./scripts/package "${GITHUB_REF_NAME#v}"

@@ -19,7 +19,7 @@ jobs:
       - uses: actions/checkout@v5
       - uses: actions/setup-go@v6
         with:
-          go-version-file: go.mod
+          go-version-file: go.mod # The oldest Go that must run the tests.
       - run: go test ./...
 
   ci:

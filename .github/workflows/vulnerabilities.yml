@@ -25,7 +25,6 @@ jobs:
       - uses: actions/checkout@v5
       - uses: actions/setup-go@v6
         with:
-          go-version: "1.26" # go.mod names the first patch release, whose standard library has known vulnerabilities.
-          check-latest: true
+          go-version-file: scripts/go-version.txt # Releases are built with it. Raise it if the scan reports the standard library.
       - run: go install golang.org/x/vuln/cmd/govulncheck@v1.10.0
       - run: GOOS=${{ matrix.os }} govulncheck ./cmd/...

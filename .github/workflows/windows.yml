@@ -19,7 +19,7 @@ jobs:
       - uses: actions/checkout@v5
       - uses: actions/setup-go@v6
         with:
-          go-version-file: go.mod
+          go-version-file: scripts/go-version.txt
       - run: sudo apt-get update && sudo apt-get install -y wixl msitools zip
       - name: Build two versions, to test the upgrade
         run: |
@@ -45,7 +45,7 @@ jobs:
       - uses: actions/checkout@v5
       - uses: actions/setup-go@v6
         with:
-          go-version-file: go.mod
+          go-version-file: scripts/go-version.txt
       - run: .\scripts\windows\ci\go-tests.ps1
         shell: powershell
 
@@ -94,7 +94,7 @@ jobs:
       - uses: actions/checkout@v5
       - uses: actions/setup-go@v6
         with:
-          go-version-file: go.mod
+          go-version-file: scripts/go-version.txt
       - run: Start-Service docker; docker pull $env:IMAGE
       - run: go build -o C:\had\ ./cmd/had ./cmd/hactl ./test/cmd/testservice
       - run: go test ./test/wincluster -tags release -v -timeout 40m -programs C:\had -image $env:IMAGE
