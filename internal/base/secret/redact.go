@@ -11,14 +11,32 @@ import (
 const secretNames = `pass(?:w(?:or)?d|phrase)|\bpwd\b|(?:key|store)pass\b|secret|token|cookie|credential|` +
 	`(?:api|access|private|signing|encryption|master)[._-]?key`
 
+const (
+	// abbreviatedNames matches an abbreviation of "password" as a word of a name, as in db.pw, dbPass and dbpwd. "bypass" and
+	// "passive" do not match.
+	abbreviatedNames = `(?:\b|_|-D|db)(?:pass|pwd?|ps+wd?|passcode|creds?)(?:\b|[_\d])|(?-i:[a-z\d](?:Pass|PASS|P[wW][dD]?|Ps+wd?|Creds?)(?:\b|[A-Z_\d]))`
+	// propertyName matches more names for a Java system property. Tomcat logs all of them at each start, and a value that
+	// is hidden without need costs little.
+	propertyName = `-D[\w.-]*(?:(?:` + secretNames + `|pass|pw|psw|cred)[\w.-]*|key|[._-]pin|(?-i:Pin)|auth|salt)=`
+)
+
 var (
 	// namePattern matches the names of OCF agent parameters, fence agent parameters and Tomcat settings that
 	// hold secrets.
 	namePattern = regexp.MustCompile(`(?i)` + secretNames + `|community|hexadecimal_kg|^key_value$`)
 	// assignmentPattern matches a sensitive name and its value: name=value, name: value or name="value". An
 	// unquoted value extends to the next whitespace, because a password may contain a comma.
-	assignmentPattern = regexp.MustCompile(`(?i)([\w.-]*(?:` + secretNames + `|jsessionid|(?:[._-]|-D)(?:pass|pwd)\b)[\w.-]*` +
+	assignmentPattern = regexp.MustCompile(`(?i)(` + propertyName + `|[\w.-]*(?:` + secretNames + `|jsessionid|` + abbreviatedNames + `)[\w.-]*` +
 		`(?:["']?\s*=\s*|["']\s*:\s*|:\s+))(?:(")(?:\\.|[^"\\\n])*|(')(?:\\.|[^'\\\n])*|[^\s"']\S*)`)
+	// loggedArgumentPattern matches Tomcat's "Command line argument: -Dname=value" in any language. The value may have spaces.
+	loggedArgumentPattern = regexp.MustCompile(`(?i)([:：] *` + propertyName + `)[^\r\n]+`)
+	// digesterPattern matches Tomcat's warning "Match [Server/Service] failed to set property [name] to [value]" in any language.
+	// Every value is hidden, because the warning is usually about a misspelled name.
+	digesterPattern = regexp.MustCompile(`(\[(?:Server|Context|tomcat-users)[\w/]*\][^\[\n]{1,40}\[[\w.:-]+\][^\[\n]{1,8}\[)[^\r\n]*(\])`)
+	// settingPattern matches a sensitive name and its value in the other messages about a property that could not be set:
+	// "[password] to [value]", and "'password' to 'value'" before Tomcat 9.
+	settingPattern = regexp.MustCompile(`(?i)([\['][\w.:-]*(?:` + secretNames + `|` + abbreviatedNames + `)[\w.-]*[\]'][^\['\n]{1,8}[\['])[^\r\n]*([\]'])`)
+
 	xmlElementPattern   = regexp.MustCompile(`(?i)(<[^<>\n]*(?:` + secretNames + `)[^<>\n]*>)[^<>\n]+(</)`) // <password>value</password>
 	cookieHeaderPattern = regexp.MustCompile(`(?i)(\bcookie:[ \t]*)[^\s;]+(?:;[ \t]*[^\s;=]+=[^\s;]*)+`)    // several cookies
 	authHeaderPattern   = regexp.MustCompile(`(?i)(authorization["']?\s*[:=]\s*["'\[]?\w+\s+)[^\s"',;\]]+`)
@@ -49,6 +67,9 @@ func RedactQuery(url, replacement string) string {
 // passwords in URLs.
 func Redact(text string) string {
 	text = cookieHeaderPattern.ReplaceAllString(text, "${1}(hidden)")
+	text = loggedArgumentPattern.ReplaceAllString(text, "${1}(hidden)")
+	text = digesterPattern.ReplaceAllString(text, "${1}(hidden)${2}")
+	text = settingPattern.ReplaceAllString(text, "${1}(hidden)${2}")
 	text = assignmentPattern.ReplaceAllString(text, "${1}${2}${3}(hidden)")
 	text = xmlElementPattern.ReplaceAllString(text, "${1}(hidden)${2}")
 	text = queryPattern.ReplaceAllStringFunc(text, func(query string) string { return RedactQuery(query, "(hidden)") })

@@ -1,6 +1,7 @@
 package secret
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 )
@@ -59,6 +60,50 @@ func TestRedactJavaOptionsAndCookies(t *testing.T) {
 	for _, text := range []string{"-DDB_PWD=s3cr3t", "-Dpass=s3cr3t", "Cookie: theme=dark; SESSION=s3cr3t; remember-me=s3cr3t"} {
 		if got := Redact(text); strings.Contains(got, "s3cr3t") {
 			t.Errorf("%q became %q", text, got)
+		}
+	}
+}
+
+func TestRedactAbbreviatedNames(t *testing.T) {
+	for _, name := range strings.Fields(`dbPass db.pw DB_PW dbpw dbpass dbPwd ldap.bindPW smtp-pass mail.pswd jdbcPsw pw db.pass2
+		dbPassEnc keystore.passcode aws.creds`) {
+		for _, format := range []string{"java -D%s=s3cr3t -Xmx1g", "%s=s3cr3t", `<Resource %s="s3cr3t"/>`, "property [%s] to [s3cr3t]"} {
+			if got := Redact(fmt.Sprintf(format, name)); strings.Contains(got, "s3cr3t") {
+				t.Errorf("got %s", got)
+			}
+		}
+	}
+	for _, name := range strings.Fields("adminpass ldappw jwt.key licenseKey hsm.pin smtp.auth hash.salt") {
+		if got := Redact("-D" + name + "=s3cr3t"); strings.Contains(got, "s3cr3t") {
+			t.Errorf("got %s", got)
+		}
+	}
+}
+
+func TestRedactMessagesOfTomcat(t *testing.T) {
+	for _, text := range []string{
+		"Command line argument: -DdbPass=two s3cr3t words",
+		"命令行参数：       -Ddb.pw=two s3cr3t",
+		"Match [Server/Service/Connector] failed to set property [password] to [s3cr3t]",
+		"Match [Server/Service/Connector] failed to set property [keystorPas] to [a] s3cr3t]",
+		"La correspondance [Context/Manager] n'a pu fixer la propriété [motDePasse] à [s3cr3t]",
+		"マッチしたパターン [Server/Service/Connector] でプロパティ [kennwort] に [s3cr3t] を設定できません。",
+		"Error setting property [connectionPassword] to [s3cr3t] on class [a.B]",
+		"[SetAllPropertiesRule]{Server/Service/Connector} Setting property 'secret' to 's3cr3t' did not find a matching property.",
+	} {
+		if got := Redact(text); strings.Contains(got, "s3cr3t") {
+			t.Errorf("got %s", got)
+		}
+	}
+	for _, text := range []string{
+		"Command line argument: -Djdk.tls.ephemeralDHKeySize=2048",
+		"-Djavax.net.ssl.keyStore=/srv/tls.p12 -Dcatalina.base=/var/lib/tomcat10",
+		"passive=true compass=north passes=3",
+		"Servlet.service() for servlet [token] in context with path [/shop] threw exception [no database]",
+		"java.io.IOException: keystore password was incorrect",
+	} {
+		if got := Redact(text); got != text {
+			t.Errorf("got %s", got)
 		}
 	}
 }
