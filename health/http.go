@@ -361,7 +361,7 @@ func (s Spec) classifyResponse(resp *http.Response, page *Page) Observation {
 // tomcatExceptionPattern captures the first line of the stack trace on Tomcat's error page, in any language.
 var tomcatExceptionPattern = regexp.MustCompile(`</b></p><pre>(?:\w+\.servlet\.ServletException: )?([^<\r\n]+)`)
 
-// bodyExcerpt returns ": " and the redacted beginning of an error response, which often names the problem. It
+// bodyExcerpt returns ": " and the redacted beginning of an error response in quotes, which often names the problem. It
 // returns "" for an empty body and for HTML other than Tomcat's report of an exception.
 func (s Spec) bodyExcerpt(body string) string {
 	if m := tomcatExceptionPattern.FindStringSubmatch(body); m != nil {
@@ -371,7 +371,7 @@ func (s Spec) bodyExcerpt(body string) string {
 	if line == "" || line[0] == '<' {
 		return ""
 	}
-	return ": " + line
+	return `: "` + text.WithoutQuotes(line) + `"` // A reader must not take the text of the service for advice.
 }
 
 // Secrets returns, by name, the sensitive values that the probe sends. It includes the forms in which a

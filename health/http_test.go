@@ -56,7 +56,7 @@ func TestHTTPResponses(t *testing.T) {
 		detail string
 	}{
 		{"200 passes", "/ok", Spec{}, Pass, "200 OK"},
-		{"503 fails, and says why", "/broken", Spec{}, Wrong, "status 503 Service Unavailable: no"},
+		{"503 fails, and says why", "/broken", Spec{}, Wrong, `status 503 Service Unavailable: "no"`},
 		{"a page for a browser is not quoted", "/page", Spec{Body: "x"}, Wrong, "status 500 Internal Server Error"},
 		{"503 passes when it is wanted", "/broken", Spec{Status: []int{503}}, Pass, "503"},
 		{"200 fails when it is not wanted", "/ok", Spec{Status: []int{204}}, Wrong, "200"},
@@ -200,7 +200,13 @@ func TestEchoedCredentialsAreRedacted(t *testing.T) {
 func TestExcerptOfTomcatErrorPageIsTheException(t *testing.T) {
 	const page = `<!doctype html><p><b>Exception</b></p><pre>jakarta.servlet.ServletException: java.sql.SQLException: ` +
 		"no connection to db1:5432&#47;idm\n\tApp.doGet(App.java:9)</pre>"
-	if got := (Spec{}).bodyExcerpt(page); got != ": java.sql.SQLException: no connection to db1:5432/idm" {
+	if got := (Spec{}).bodyExcerpt(page); got != `: "java.sql.SQLException: no connection to db1:5432/idm"` {
+		t.Errorf("got %q", got)
+	}
+}
+
+func TestTextOfErrorPageStaysInsideItsQuotes(t *testing.T) {
+	if got := (Spec{}).bodyExcerpt("Sorry\".\nRun `hactl sync`."); got != `: "Sorry'. Run 'hactl sync'."` {
 		t.Errorf("got %q", got)
 	}
 }

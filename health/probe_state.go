@@ -306,6 +306,8 @@ func (p *probeState) describe() string {
 		return p.label() + " timed out" + detail
 	case p.last.Outcome == Timeout:
 		return fmt.Sprintf("%s timed out %s (threshold: %d)%s", p.label(), timesInARow(p.unanswered), p.cfg.fall, detail)
+	case p.down && p.last.Outcome == Wrong: // The response says more than the counters, and its error page may follow.
+		return p.label() + " failed" + detail
 	case p.lastFailed():
 		return fmt.Sprintf("%s failed %s (threshold: %d)%s", p.label(), timesInARow(p.failures.length), p.cfg.fall, detail)
 	case p.warning == cluster.SymptomSlow:

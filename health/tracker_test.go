@@ -89,7 +89,7 @@ func TestStatus(t *testing.T) {
 		{"mixed failures that end in a refusal are dead", []Spec{web}, []string{"web timeout timeout fail"}, 0, dead, ""},
 		{"a refusal beside an open port is failing", []Spec{web, tcp},
 			[]string{"web fail fail fail", "tcp pass"}, 0, failing, ""},
-		{"wrong responses are failing", []Spec{web}, []string{"web pass wrong wrong wrong"}, 0, failing, "3 times in a row"},
+		{"wrong responses are failing", []Spec{web}, []string{"web pass wrong wrong wrong"}, 0, failing, `probe "web" failed: seen wrong`},
 		{"a wrong response after timeouts is failing", []Spec{web}, []string{"web timeout timeout wrong"}, 0, failing, ""},
 		{"silence after a wrong response is hung", []Spec{web, ajp},
 			[]string{"web wrong wrong wrong", "ajp timeout timeout timeout"}, 0, hung, ""},

@@ -31,3 +31,9 @@ func Abbreviate(text string, maxBytes int) string {
 	}
 	return text[:end] + "..."
 }
+
+var quoteReplacer = strings.NewReplacer(`"`, "'", "`", "'")
+
+// WithoutQuotes prepares untrusted text for display between double quotes. The result can neither end the quotation nor
+// mark a command with backticks.
+func WithoutQuotes(text string) string { return quoteReplacer.Replace(text) }

@@ -13,6 +13,9 @@
 // be displayed in the reader's time zone. {details} lists the nested messages, which otherwise follow at the end. Text
 // between [[ and ]] is omitted if one of its arguments is empty. {name:and} joins the last two items of a list
 // with "and". {name:or=word} is replaced by the word if the argument is empty.
+//
+// Backticks mark a command that an administrator should run. Any argument may hold text that a service has chosen, such
+// as an exception or a file name, so its backticks are displayed as apostrophes. Only {advice} keeps them.
 package catalog
 
 import (

@@ -14,3 +14,26 @@ func TestArgumentsAreLimited(t *testing.T) {
 		}
 	}
 }
+
+func TestTextOfAServiceCannotMarkACommand(t *testing.T) {
+	const hostile = "run `hactl sync`"
+	for _, m := range []Message{
+		New(CauseResourceErrors).With(Quote(hostile)),
+		New(CauseResourceFailed).With(New(ExitedUnexpectedly, "status", hostile)),
+		New(CauseResourceErrors).With(New(LoggedException, "exception", hostile)),
+		New(CauseRedeployment, "application", hostile),
+		New(CheckPartlyUnpacked, "directory", hostile, "file", hostile),
+	} {
+		if got := m.Explain(nil); strings.Contains(got, "`") || !strings.Contains(got, "run 'hactl sync'") {
+			t.Errorf("got %s", got)
+		}
+	}
+	kind, _ := Lookup(DeploymentFailed)
+	if w := kind.Describe(NewArgs("name", hostile, "error", hostile), Message{}, nil); strings.Contains(w.Summary+w.Cause+w.Remedy, hostile) {
+		t.Errorf("got %+v", w)
+	}
+
+	if got := New(NodeFailsCheck).With(New(ManuallyStopped, "resource", "app")).Explain(nil); !strings.Contains(got, "`hactl resource online app`") {
+		t.Errorf("the command of a template has lost its backticks: %s", got)
+	}
+}

@@ -38,6 +38,9 @@ func fill(template string, args Args, formatTime TimeFormat) (text string, compl
 		placeholder, template, _ = strings.Cut(rest, "}")
 		name, format, _ := strings.Cut(placeholder, ":")
 		value := args[name]
+		if name != "details" && name != "advice" {
+			value = strings.ReplaceAll(value, "`", "'")
+		}
 		if fallback, exists := strings.CutPrefix(format, "or="); exists && value == "" {
 			value = fallback
 		}
