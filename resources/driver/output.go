@@ -25,7 +25,7 @@ func LogFile(s resources.Spec) string {
 }
 
 // LogTail returns the end of a resource's output, or "" if it has written nothing since the given time. For a unit, that
-// is the journal of its latest run. Secrets are not masked.
+// is the journal of its latest run, in which errors and warnings begin with a priority such as "<3>". Secrets are not masked.
 func LogTail(ctx context.Context, s resources.Spec, since time.Time) string {
 	if s.Unit != "" {
 		return unitLogTail(ctx, resources.UnitName(s.Unit), since)

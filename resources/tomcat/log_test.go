@@ -281,3 +281,16 @@ func TestAbbreviatedExceptionKeepsNoPartOfSecret(t *testing.T) {
 		t.Errorf("got %q", got)
 	}
 }
+
+func TestWrongKeystorePasswordIsTheCauseOfAFailedConnector(t *testing.T) {
+	var p logParser
+	readAll(&p, `05-Jan-2027 09:52:01.165 SEVERE [main] `+lifecycleClass+`.handleSubClassException Failed to initialize component [Connector["https-jsse-nio-8443"]]
+	org.apache.catalina.LifecycleException: Protocol handler initialization failed
+	Caused by: java.lang.IllegalArgumentException: Error creating SSLContext
+	Caused by: java.io.IOException: keystore password was incorrect
+	Caused by: java.security.UnrecoverableKeyException: failed to decrypt safe contents entry: javax.crypto.BadPaddingException: Given final block not properly padded.
+`)
+	if len(p.failedConnectors) != 1 || p.failedConnectors[0].why != "java.io.IOException: keystore password was incorrect" {
+		t.Errorf("got %+v", p.failedConnectors)
+	}
+}

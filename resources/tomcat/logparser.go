@@ -265,6 +265,9 @@ func (p *logParser) parseTraceLine(line string) {
 	if !exceptionPattern.MatchString(root) {
 		return
 	}
+	if caused && strings.Contains(root, "BadPaddingException") {
+		return // It is the cause of "keystore password was incorrect", which says more.
+	}
 	p.recordException(root, caused)
 	if p.suspect != "" {
 		p.traceTarget = p.recordFailure(p.suspect)

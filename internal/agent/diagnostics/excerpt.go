@@ -20,6 +20,7 @@ import (
 	"hacluster/internal/base/text"
 	"hacluster/internal/config"
 	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
 	"hacluster/internal/core/incident"
 	"hacluster/internal/manage/api"
 	"hacluster/resources"
@@ -27,8 +28,7 @@ import (
 )
 
 const (
-	maxExcerptLines = 20
-	maxLineBytes    = 400
+	maxLineBytes = 400
 
 	tomcatService = "Tomcat" // api.Excerpt.Service
 )
@@ -71,7 +71,7 @@ func NewExcerpts(now clock.Clock, configText func() string) *Excerpts {
 	return &Excerpts{clock: now, configText: configText, slots: make(chan struct{}, 4), saved: map[excerptKey]savedExcerpt{}}
 }
 
-// SaveExcerpt keeps the end of a failed service's log, and the message of the error page if a probe has received one. pid
+// SaveExcerpt keeps the errors in a failed service's log, and the message of the error page if a probe has received one. pid
 // is the service's main process, or 0.
 func (x *Excerpts) SaveExcerpt(ctx context.Context, s resources.Spec, pid int, failed health.Result) {
 	at := x.clock()
@@ -90,11 +90,11 @@ func (x *Excerpts) SaveExcerpt(ctx context.Context, s resources.Spec, pid int, f
 
 	log, source := readLatestLog(ctx, s, pid)
 	mask := x.newMask(s)
-	x.save(s, api.ExcerptLog, at, mask(source), lastLines(log, mask))
+	x.save(s, api.ExcerptLog, at, mask(source), selectLines(log, mask))
 
 	// The detail of the probe already has an exception or a short text.
 	message := messageLine(failed.Body, mask)
-	if !strings.Contains(failed.Detail, message) {
+	if !strings.Contains(failed.Detail, text.WithoutQuotes(message)) {
 		x.save(s, api.ExcerptPage, at, mask(failed.URL), []string{message})
 	}
 }
@@ -197,13 +197,8 @@ func readLatestLog(ctx context.Context, s resources.Spec, pid int) (log, source 
 	return log, source
 }
 
-var (
-	// escapePattern matches the terminal sequences that set a color or a title (ECMA-48: CSI and OSC).
-	escapePattern = regexp.MustCompile(`\x1b(\[[0-?]*[ -/]*[@-~]|\][^\x07\x1b\n]*(\x07|\x1b\\))`)
-	// framePattern matches a frame of a Java stack trace, and the note about omitted frames. Tomcat's warnings about leaked
-	// threads list frames without "at".
-	framePattern = regexp.MustCompile(`^((at )?[\w$.@/<>+-]+\.[\w$<>]+\([\w$. :-]*\)( ~?\[.*\])?|\.\.\. \d+ (more|common frames omitted))$`)
-)
+// escapePattern matches the terminal sequences that set a color or a title (ECMA-48: CSI and OSC).
+var escapePattern = regexp.MustCompile(`\x1b(\[[0-?]*[ -/]*[@-~]|\][^\x07\x1b\n]*(\x07|\x1b\\))`)
 
 // sanitize removes escape sequences, invisible characters and secrets, and keeps the line breaks. It masks twice: a secret
 // can contain a removed character, and a removed character can split a secret.
@@ -214,27 +209,6 @@ func sanitize(untrusted string, mask func(string) string) string {
 		}
 		return -1
 	}, escapePattern.ReplaceAllString(mask(untrusted), "")))
-}
-
-// lastLines returns the end of a log. It leaves out stack frames and repetitions, which would displace the messages.
-func lastLines(log string, mask func(string) string) (lines []string) {
-	for line := range strings.Lines(sanitize(log, mask)) {
-		if line = text.OneLine(line); line != "" && !framePattern.MatchString(line) {
-			lines = append(lines, text.Abbreviate(line, maxLineBytes))
-		}
-	}
-
-	// A failing service logs the same lines for each request, with other times and thread numbers. The latest are kept.
-	var kept []string
-	seen := map[string]bool{}
-	for _, line := range slices.Backward(lines) {
-		if key := numberPattern.ReplaceAllString(line, "0"); !seen[key] && len(kept) < maxExcerptLines {
-			seen[key] = true
-			kept = append(kept, line)
-		}
-	}
-	slices.Reverse(kept)
-	return kept
 }
 
 var (
@@ -273,6 +247,18 @@ func (p failurePeriod) includes(t time.Time) bool {
 
 // machineFailures are the causes about which a service has nothing to say.
 var machineFailures = []catalog.Code{catalog.CauseOwnerLost, catalog.CauseOwnerRestarted, catalog.CauseLeaseExpired, catalog.CauseAgentStopped}
+
+// findPeriod returns the time from which the excerpts of a group are shown. A planned start opens no incident, so the
+// last failure may be long over while an overdue start keeps users waiting.
+func findPeriod(state cluster.State, group string, now time.Time) (period failurePeriod, found bool) {
+	hasOutage := slices.ContainsFunc(state.Incidents.Active(), func(in incident.Incident) bool {
+		return in.Subject.Group == group && in.Code == catalog.GroupDown
+	})
+	if state.IsGroupDown(group) && !hasOutage && !state.Groups[group].Offline {
+		return failurePeriod{start: now}, true
+	}
+	return findFailure(state.Incidents, group)
+}
 
 // findFailure returns the period of a group's current failure, or else of its last one, if that is a failure of a service.
 func findFailure(log incident.Log, group string) (period failurePeriod, found bool) {

@@ -112,7 +112,7 @@ func FuzzExcerpt(f *testing.F) {
 	f.Add("<script><!-- <a")
 	mask := NewExcerpts(time.Now, func() string { return "" }).newMask(resources.Spec{})
 	f.Fuzz(func(t *testing.T, untrusted string) {
-		lines := lastLines(untrusted, mask)
+		lines := selectLines(untrusted, mask)
 		if len(lines) > maxExcerptLines {
 			t.Errorf("%d lines", len(lines))
 		}
@@ -202,8 +202,17 @@ probe = [{ type = "http", url = "http://mon:winter.2026@127.0.0.1/", header = { 
 }
 
 func TestRepeatedMessagesAppearOnce(t *testing.T) {
-	got := lastLines("started\n12:01 accept failed\ntoo many files\n12:02 accept failed\ntoo many files\n", strings.Clone)
+	got := selectLines("started\n12:01 accept failed\ntoo many files\n12:02 accept failed\ntoo many files\n", strings.Clone)
 	if want := []string{"started", "12:02 accept failed", "too many files"}; !slices.Equal(got, want) {
 		t.Errorf("got %q", got)
+	}
+}
+
+func TestPlannedStartHasOnlyCurrentExcerpts(t *testing.T) {
+	now := time.Now()
+	earlier := failure(catalog.GroupDown, now.Add(-time.Hour), now.Add(-50*time.Minute))
+	state := cluster.State{Groups: map[string]cluster.GroupState{"web": {Down: true}}, Incidents: incident.Log{Recent: []incident.Incident{earlier}}}
+	if period, found := findPeriod(state, "web", now); !found || !period.includes(now) || period.includes(earlier.End) {
+		t.Errorf("got %v, %t", period, found)
 	}
 }

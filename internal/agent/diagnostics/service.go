@@ -101,7 +101,7 @@ const excerptTimeout = time.Second
 // that is unreachable contributes nothing.
 func (svc *Service) Excerpts(ctx context.Context, group string) []api.Excerpt {
 	state := svc.State()
-	failure, hasFailed := findFailure(state.Incidents, group)
+	failure, hasFailed := findPeriod(state, group, time.Now())
 	if !hasFailed {
 		return []api.Excerpt{}
 	}

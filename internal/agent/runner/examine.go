@@ -15,7 +15,7 @@ import (
 
 // Examiner collects diagnostics about a failing service. It may take long, because no decision waits for it.
 type Examiner interface {
-	// SaveExcerpt keeps the end of a failed service's log on this node, and the error page if a probe has received one.
+	// SaveExcerpt keeps the errors in a failed service's log on this node, and the error page if a probe has received one.
 	// pid is 0 if the service has no main process.
 	SaveExcerpt(ctx context.Context, spec resources.Spec, pid int, failed health.Result)
 	// Examine inspects a service that does not respond. It passes notable findings to report as soon as it has them, and

@@ -56,7 +56,7 @@ type Evidence struct {
 	Text string `json:"text"` // The content of the file.
 }
 
-// Excerpt is the end of the log or the error page of a failed service. GET /v1/groups/{group}/excerpts returns a list of them.
+// Excerpt is a part of the log or the error page of a failed service. GET /v1/groups/{group}/excerpts returns a list of them.
 // The text comes from the service and must not be trusted.
 type Excerpt struct {
 	Nodes    []string    `json:"nodes"`    // The text is from the first node. On the others, only numbers such as times differ.
@@ -73,7 +73,7 @@ type ExcerptKind string
 
 const (
 	ExcerptPage ExcerptKind = "page" // The message of the error page that a probe has received.
-	ExcerptLog  ExcerptKind = "log"  // The end of the service's log.
+	ExcerptLog  ExcerptKind = "log"  // The errors and warnings in the service's log, or else its end.
 )
 
 // ShortExcerptLines is the number of lines at the end of an Excerpt that a short display shows.

@@ -195,7 +195,7 @@ func (s *Server) handleLatency(r *http.Request) ([]Latency, error) {
 	return s.opt.Memory.Latency(r.Context(), r.PathValue("group"), at), nil
 }
 
-// handleExcerpts returns the end of the log and the message of the error page from the current failure of a group, or
+// handleExcerpts returns the errors in the log and the message of the error page from the current failure of a group, or
 // else from its last failure. A node that is unreachable contributes nothing.
 func (s *Server) handleExcerpts(r *http.Request) ([]Excerpt, error) {
 	if s.opt.Memory == nil {
