@@ -119,3 +119,6 @@ func DescribeInstallation(_ context.Context, s resources.Spec) (installation.Ins
 	}
 	return installation.DescribeService(serviceName(s.Unit), s)
 }
+
+// ListSettingsFiles returns nothing, because only Tomcat's files are known on Windows.
+func ListSettingsFiles(resources.StartCheck, resources.Spec) []string { return nil }

@@ -98,3 +98,13 @@ func DescribeInstallation(ctx context.Context, s resources.Spec) (installation.I
 	}
 	return installation.Describe(start, s), nil
 }
+
+// ListSettingsFiles returns the configuration and the keys of an Apache or a jar, whose change may repair a failed start.
+// The driver of a Tomcat lists such files itself.
+func ListSettingsFiles(start resources.StartCheck, s resources.Spec) []string {
+	if s.Kind == resources.KindTomcat {
+		return nil
+	}
+	in := installation.Describe(start, s)
+	return slices.Concat(in.ConfigSources, in.Paths)
+}

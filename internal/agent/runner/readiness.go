@@ -108,6 +108,7 @@ func (r *Runner) runStartCheck(guard fsutil.HangGuard) (startCheck, error) {
 		var err error
 		if checker, ok := r.cfg.Driver.(resources.StartChecker); ok {
 			found, err = checker.CheckStart(ctx)
+			found.Files = append(found.Files, driver.ListSettingsFiles(found, r.cfg.Spec)...)
 		}
 		if !found.Problem.IsZero() {
 			if mayMount, _ := driver.HasOneshot(ctx, r.cfg.Resource.AwaitedUnits); mayMount {
