@@ -24,6 +24,8 @@ type Entry struct {
 	NeutralSum string `json:"neutral_sum,omitempty"`  // Like Sum, without the parts that normally differ between nodes.
 	PerNodeSum string `json:"per_node_sum,omitempty"` // The checksum of those parts, if there are any.
 	Display    string `json:"display,omitempty"`      // The value, redacted and truncated.
+	// HasSyntaxError marks the line of an XML file at which parsing has failed.
+	HasSyntaxError bool `json:"has_syntax_error,omitempty"`
 }
 
 const (
@@ -116,6 +118,9 @@ func (ep *entryParser) parse(name string, text []byte) ([]Entry, bool) {
 		if err := ep.parseXML(text); err != nil {
 			ep.entries = nil
 			ep.parseLines(string(text), "")
+			if syntax, ok := errors.AsType[*xml.SyntaxError](err); ok {
+				ep.entries[min(syntax.Line, len(ep.entries))-1].HasSyntaxError = true
+			}
 		}
 	case ".properties":
 		for key, value := range java.Properties(string(text)) {

@@ -18,3 +18,16 @@ func TestXMLWithEntitiesOrLatin1HasValues(t *testing.T) {
 		}
 	}
 }
+
+func TestTypoInXMLIsReportedWithItsLine(t *testing.T) {
+	valid := "<Server>\n" + strings.Repeat("<!-- comment -->\n", 29) + `<Connector port="8080"/>` + "\n</Server>\n"
+	good, _ := parseEntries("server.xml", []byte(valid), false)
+	broken, _ := parseEntries("server.xml", []byte(strings.Replace(valid, `"8080"`, "8080", 1)), false)
+	const want = "error in line 31: <Connector port=8080/>"
+	if all := compareEntries(Difference{}, broken, good, nil); len(all) != 1 || all[0].NodeValue != want {
+		t.Errorf("with the typo on the standby: %+v", all)
+	}
+	if all := compareEntries(Difference{}, good, broken, nil); len(all) != 1 || all[0].OwnerValue != want {
+		t.Errorf("with the typo on the owner: %+v", all)
+	}
+}

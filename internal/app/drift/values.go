@@ -29,8 +29,14 @@ func compareEntries(d Difference, here, there []Entry, differ []Selector) (all [
 		}
 	}
 
+	// Malformed XML has lines in place of values, and those cannot be compared with the values of the other file.
+	if hasLines(here) != hasLines(there) {
+		d.Key, d.NodeValue, d.OwnerValue = "XML syntax", describeSyntax(here), describeSyntax(there)
+		return []Difference{d}
+	}
+
 	// Comments change the numbers of lines, so lines are paired by position. After a difference, all may have shifted.
-	if strings.HasPrefix(here[0].Key, lineKeyPrefix) {
+	if hasLines(here) {
 		here, there = append(here, Entry{}), append(there, Entry{})
 		for i := 0; i < min(len(here), len(there)) && len(all) == 0; i++ {
 			add(here[i], there[i])
@@ -52,6 +58,20 @@ func compareEntries(d Difference, here, there []Entry, differ []Selector) (all [
 		delete(theirs, e.Key)
 	}
 	return all
+}
+
+func hasLines(entries []Entry) bool { return strings.HasPrefix(entries[0].Key, lineKeyPrefix) }
+
+// describeSyntax says whether the entries are those of a well-formed XML file, or else where its error is.
+func describeSyntax(entries []Entry) string {
+	if !hasLines(entries) {
+		return "well-formed"
+	}
+	i := slices.IndexFunc(entries, func(e Entry) bool { return e.HasSyntaxError })
+	if i < 0 { // The file is too complex, or the member runs version 2.2.
+		return "cannot be parsed"
+	}
+	return text.Abbreviate("error in "+entries[i].Key+": "+entries[i].Display, maxReportedLength)
 }
 
 // hasPerNodeValues reports whether copying one file over the other would replace a value that identifies a member, or
