@@ -89,6 +89,15 @@ func AssessService(st api.Status, groups ...api.GroupStatus) Service {
 	return worst
 }
 
+// HasSymptoms reports whether users of a group wait or may get errors now. That is so before an incident opens, because
+// a probe must fail several times.
+func HasSymptoms(st api.Status, g api.GroupStatus) bool {
+	state := AssessService(st, g).State
+	return state == Doubtful || state >= Impaired || slices.ContainsFunc(g.Resources, func(r api.ResourceStatus) bool {
+		return r.Node == g.Owner && len(r.SuspectProbes) > 0
+	})
+}
+
 // AssessImpact returns the answer for a notification.
 func AssessImpact(st api.Status) notify.Service {
 	s := AssessService(st, st.Groups...)
@@ -99,7 +108,7 @@ func AssessImpact(st api.Status) notify.Service {
 	} else if s.State >= Impaired {
 		impact = notify.ImpactAffected
 	}
-	return notify.Service{Impact: impact, Text: s.Text, Incident: s.Incident.ID}
+	return notify.Service{Impact: impact, IsDown: s.State == Down, Text: s.Text, Incident: s.Incident.ID}
 }
 
 // assessGroup returns the answer for one group. incidents are those that affect its users.

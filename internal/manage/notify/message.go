@@ -69,6 +69,7 @@ type OtherIncident struct {
 // Service is the answer of `hactl status` to the question of whether users are served.
 type Service struct {
 	Impact   Impact
+	IsDown   bool   // whether users get nothing
 	Text     string // a clause, such as "group web serves users on tomcat1"
 	Incident uint64 // the ID of the incident that causes the answer, or 0
 }
@@ -249,6 +250,11 @@ func (m Message) withText() Message {
 	// The title begins with whether users are served now, unless the incident says just that.
 	isAnswer := m.Code == catalog.GroupDown && (m.Resolved && m.Impact != ImpactAffected || m.ID == m.service.Incident)
 	switch {
+	case m.Resolved && m.service.IsDown: // A reader who sees only the beginning must not go back to sleep.
+		tag, headline = "UPDATE", m.service.Text+"; resolved: "+headline
+		if m.Code == catalog.GroupDown {
+			headline = m.service.Text + "; an earlier outage of group " + m.Subject.Group + " had ended"
+		}
 	case m.Resolved && m.Impact == ImpactAffected: // The tag must not seem to be about the outage.
 		headline += ", but now " + m.service.Text
 	case !isAnswer:

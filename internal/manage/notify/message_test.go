@@ -76,7 +76,7 @@ func messageAbout(e cluster.Event, open ...incident.Incident) Message {
 	current := situation{incident.Log{Open: open}, served}
 	for _, in := range open {
 		if in.Code == catalog.GroupDown && in.IsActive() {
-			current.service = Service{Impact: ImpactAffected, Text: "group web is DOWN", Incident: in.ID}
+			current.service = Service{Impact: ImpactAffected, IsDown: true, Text: "group web is DOWN", Incident: in.ID}
 		}
 	}
 	return eventMessage("idm", history(e).Events[0], current, start.Add(10*time.Second))
@@ -137,13 +137,17 @@ func TestDedupKeyIdentifiesIncident(t *testing.T) {
 func TestTitleBeginsWithWhetherUsersAreServed(t *testing.T) {
 	outage := groupDown(2, "web")
 	for want, m := range map[string]Message{
-		"[WARNING] idm: " + served.Text + "; node":                               messageAbout(alert(nodeDown(1)), nodeDown(1)),
-		"[WARNING] idm: group web is DOWN; node":                                 messageAbout(alert(nodeDown(1)), nodeDown(1), outage),
-		"[CRITICAL] idm: group web is down":                                      messageAbout(alert(outage), outage),
-		"[CRITICAL] idm: " + served.Text + ";":                                   messageAbout(alert(outage)),
-		"[RESOLVED] idm: group web is no longer":                                 messageAbout(resolution(outage)),
-		"[RESOLVED] idm: group web is no longer down, but now group web is DOWN": messageAbout(resolution(outage), groupDown(3, "web")),
+		"[WARNING] idm: " + served.Text + "; node":           messageAbout(alert(nodeDown(1)), nodeDown(1)),
+		"[WARNING] idm: group web is DOWN; node":             messageAbout(alert(nodeDown(1)), nodeDown(1), outage),
+		"[CRITICAL] idm: group web is down":                  messageAbout(alert(outage), outage),
+		"[CRITICAL] idm: " + served.Text + ";":               messageAbout(alert(outage)),
+		"[RESOLVED] idm: group web is no longer":             messageAbout(resolution(outage)),
+		"[UPDATE] idm: group web is DOWN; an earlier outage": messageAbout(resolution(outage), groupDown(3, "web")),
+		"[UPDATE] idm: group web is DOWN; resolved: node":    messageAbout(resolution(nodeDown(1)), outage),
 	} {
+		if m.Resolved == (m.Resolution == "") {
+			t.Errorf("%q has resolved = %t", m.Title, m.Resolved)
+		}
 		if !strings.HasPrefix(m.Title, want) {
 			t.Errorf("the title is %q, want the prefix %q", m.Title, want)
 		}
