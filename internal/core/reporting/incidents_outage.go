@@ -194,6 +194,12 @@ func (ins *inspector) startArgs(g *cluster.GroupPolicy, gs cluster.GroupState, a
 		since = latest(since, r.Since)
 	}
 	args := catalog.NewArgs("starting", res.Name, "starting_on", a.Node, "starting_since", since)
+
+	// After a restart outside the cluster, the state changes once more when Tomcat has deployed and the probes begin.
+	if in := ins.active(groupKey(catalog.GroupDown, g.Name)); in != nil && r.State == cluster.StateUnknown && in.Args["starting_on"] == a.Node {
+		args["starting_since"] = in.Args["starting_since"]
+	}
+
 	last := ins.snap.State.LastStartDuration(g.Name).Round(time.Second)
 	if last > 0 && g.IsColdService(res) {
 		maps.Copy(args, catalog.NewArgs("last_start", last))

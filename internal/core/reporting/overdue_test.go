@@ -22,9 +22,15 @@ func TestOverdueStartEndsTheAdviceToWait(t *testing.T) {
 	fx.measure(0, -1, cluster.Outage{Symptom: restarted})
 	fx.run(10 * time.Second)
 
-	fx.setService("n1", overdue(restarted))
+	probed := overdue(restarted)
+	probed.State, probed.Health, probed.Since = cluster.StateUnknown, cluster.HealthFailing, fx.view.Wall
+	began := fx.describeOutage().Args["starting_since"]
+	fx.setService("n1", probed)
 	fx.run(10 * time.Second)
 	d := fx.describeOutage()
+	if d.Args["starting_since"] != began {
+		t.Errorf("the start began at %s, but got %s", began, d.Progress)
+	}
 	if d.CauseCode != catalog.CauseStartOverdue || d.Recovering || !strings.Contains(d.Cause, "connection refused") {
 		t.Errorf("got %+v", d)
 	}
