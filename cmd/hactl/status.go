@@ -99,7 +99,7 @@ func (cmd *statusCmd) printStatus(st api.Status) {
 	stories, listed := arrangeStories(explain.SortIncidents(st), service, cmd.All)
 	for i, story := range stories {
 		if i == 0 && story.CauseMessage.Contains(catalog.LogLocation) {
-			story.Detail = func() { e.printField("", "To see the end of that log, run `hactl why "+story.Subject.Group+"`.") }
+			story.Detail = func() { e.printField("", adviseOnLog(st, story.Description)) }
 		}
 		if i < maxIncidentsShown || cmd.All {
 			e.printStory(story)
@@ -127,6 +127,15 @@ func (cmd *statusCmd) printStatus(st api.Status) {
 		e.printResources(resources)
 	}
 	cmd.printFooter(st)
+}
+
+// adviseOnLog says how to see the log that the cause of an incident names. A witness may not read the logs of services.
+func adviseOnLog(st api.Status, in incident.Description) string {
+	advice := "To see the errors in that log, run `hactl why " + in.Subject.Group + "`"
+	if self, _ := st.FindNode(st.Node); self.Role == cluster.RoleWitness {
+		advice += " on " + cmp.Or(in.CauseMessage.Args["node"], in.Subject.Node, "a member")
+	}
+	return advice + "."
 }
 
 // printAnswer prints the first sentences, which say whether users are served.

@@ -10,6 +10,7 @@ import (
 
 	"hacluster/internal/core/catalog"
 	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/incident"
 	"hacluster/internal/manage/api"
 	"hacluster/internal/manage/api/apitest"
 )
@@ -123,5 +124,22 @@ func TestStatusExplainsOlderFiles(t *testing.T) {
 	g := api.GroupStatus{Standbys: []api.StandbyStatus{{Node: "n2", Ready: true, OlderFiles: older}}}
 	if out := strings.Join(newFixtureWithoutAgent().env().describeOlderFiles(api.Status{}, g), ""); !strings.Contains(out, "shop.war. Run `hactl sync`") {
 		t.Errorf("the file or the remedy is missing:\n%s", out)
+	}
+}
+
+func TestStatusOnAWitnessNamesAMemberForTheLog(t *testing.T) {
+	for node, want := range map[string]string{"n2": "`hactl why web`.", "w1": "`hactl why web` on n1."} {
+		w := healthyBackend()
+		w.Update(func(s *api.Status) {
+			outage := incident.New(catalog.GroupDown, incident.Subject{Group: "web"})
+			outage.Cause = catalog.New(catalog.CauseResourceFailed, "resource", "tomcat", "node", "n1").With(catalog.New(catalog.LogLocation))
+			s.Node = node
+			apitest.AddIncident(s, outage)
+		})
+		d := newFixture(t, w)
+		d.hactl(testContext(t), "status")
+		if !strings.Contains(d.Out.String(), want) {
+			t.Errorf("on %s:\n%s", node, d.Out)
+		}
 	}
 }

@@ -102,7 +102,11 @@ func (cmd *whyCmd) printExplanation(st api.Status, g api.GroupStatus, x explain.
 	if isPastFirst {
 		printPast()
 	}
-	excerpts = cmd.printStories(x, service, excerpts)
+	if service.State == explain.Starting && !cmd.Long { // A planned start has no incident, even if it is overdue.
+		e.printExcerpts(slices.DeleteFunc(excerpts, func(x api.Excerpt) bool { return st.At.Sub(x.Time) > time.Minute }))
+		excerpts = nil
+	}
+	excerpts = cmd.printStories(x, service, explain.HasSymptoms(st, g), excerpts)
 
 	notes := append(x.Notes, e.describeOlderFiles(st, g)...)
 	if x.Verification != "" && (cmd.Long || hasUnreportedCheckFailure(st, g)) {
@@ -120,13 +124,19 @@ func (cmd *whyCmd) printExplanation(st api.Status, g api.GroupStatus, x explain.
 
 // printStories prints each fault with the diagnostics of all its incidents. The first failure also gets the excerpts.
 // If there is none, they are returned.
-func (cmd *whyCmd) printStories(x explain.Explanation, service explain.Service, excerpts []api.Excerpt) []api.Excerpt {
+func (cmd *whyCmd) printStories(x explain.Explanation, service explain.Service, hasSymptoms bool, excerpts []api.Excerpt) []api.Excerpt {
 	var descriptions []incident.Description
 	for _, in := range x.Incidents {
 		descriptions = append(descriptions, in.Description)
 	}
 	stories, listed := arrangeStories(descriptions, service, cmd.Long)
 	for _, story := range stories {
+		// The cause of an earlier failover does not explain the errors that users get now.
+		if story.Code == catalog.GroupFailedOver && hasSymptoms && !cmd.Long {
+			listed = append(listed, story.Story)
+			continue
+		}
+
 		var diagnostics []explain.Diagnostic
 		for _, in := range x.Incidents {
 			isCause := in.Code == story.Code && in.Subject == story.Subject

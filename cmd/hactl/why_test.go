@@ -7,7 +7,9 @@ import (
 
 	"hacluster/internal/core/catalog"
 	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/incident"
 	"hacluster/internal/manage/api"
+	"hacluster/internal/manage/api/apitest"
 )
 
 // withTimedMove adds a move that was measured.
@@ -65,5 +67,22 @@ func TestWhyNeedsGroupIfThereAreSeveral(t *testing.T) {
 	d := newFixture(t, w)
 	if code := d.hactl(testContext(t), "why"); code != exitUsage || !strings.Contains(d.Err.String(), "hactl why web") {
 		t.Errorf("exit code %d: %s", code, d.Err)
+	}
+}
+
+func TestWhyDoesNotBlameAnEarlierFailoverForNewErrors(t *testing.T) {
+	for _, suspect := range [][]string{nil, {"http"}} {
+		w := healthyBackend()
+		w.Update(func(s *api.Status) {
+			failover := incident.New(catalog.GroupFailedOver, incident.Subject{Group: "web", Node: "n2"}, "from", "n2", "to", "n1")
+			failover.Cause = catalog.Quote("the earlier cause")
+			apitest.AddIncident(s, failover)
+			s.Groups[0].Resources[1].SuspectProbes = suspect
+		})
+		d := newFixture(t, w)
+		d.hactl(testContext(t), "why")
+		if got := d.Out.String(); strings.Contains(got, "earlier cause") != (suspect == nil) || !strings.Contains(got, "group-failed-over") {
+			t.Errorf("with the suspect probes %v:\n%s", suspect, got)
+		}
 	}
 }

@@ -77,6 +77,9 @@ func fieldsOf(t *testing.T, file, name string) (out [][2]string) {
 				out = append(out, fieldsOf(t, file, field.Type.(*ast.Ident).Name)...)
 				continue
 			}
+			if !field.Names[0].IsExported() {
+				continue
+			}
 			tag, _ := strconv.Unquote(field.Tag.Value)
 			key, _, _ := strings.Cut(reflect.StructTag(tag).Get("json"), ",")
 			comment := strings.Join(strings.Fields(field.Doc.Text()+" "+field.Comment.Text()), " ")

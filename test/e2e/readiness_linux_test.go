@@ -97,8 +97,8 @@ echo a=b >>/etc/tomcat10/catalina.properties; echo renewed >>/srv/tls.pem; touch
 	// Tomcat was stopped just after it had begun to unpack the application.
 	s.runScript("tomcat2", "install -d -o tomcat "+siteAppDir+"ROOT "+siteAppDir+"ROOT/META-INF")
 	s.waitStandbyCode("tomcat2", catalog.CheckPartlyUnpacked)
-	s.expectWhy("remove the directory")
-	s.runScript("tomcat2", "rm -r "+siteAppDir+"ROOT")
+	s.expectWhy("move the directory", "Keep it")
+	s.runScript("tomcat2", "mv "+siteAppDir+"ROOT /srv/ROOT.partial")
 	s.waitStandbyCode("tomcat2", "")
 
 	// What Tomcat has unpacked passes the check.

@@ -39,9 +39,7 @@ func (r *StatusReader) groupStatuses(s api.Status, st cluster.State, heartbeatAg
 			standby.Cold = slices.ContainsFunc(g.Resources, g.IsColdService)
 			standby.LastRan = st.Groups[g.Name].LastRan[standby.Node]
 		}
-		if !gs.BackingOff && !gs.Offline {
-			gs.Notes = append(gs.Notes, budgetNotes(g.Name, scheduler.FailoverBudgetAt(st, g, s.At))...)
-		}
+		gs.Notes = append(gs.Notes, budgetNotes(gs, scheduler.FailoverBudgetAt(st, g, s.At))...)
 		gs.Notes = append(gs.Notes, failedStandbyNotes(g, gs, st.Groups[g.Name].Recovery)...)
 		if outage, found := outages[g.Name]; found {
 			described := outage.Describe(s.At, nil)
@@ -276,14 +274,15 @@ func groupNotes(g cluster.GroupPolicy, st cluster.State, reports map[string]clus
 	return out
 }
 
-// budgetNotes states how many failovers a group has left, so that reaching the limit is no surprise. It returns nil if
-// none has been used.
-func budgetNotes(group string, b scheduler.FailoverBudget) []catalog.Message {
-	if b.Used == 0 || b.Limit == 0 {
+// budgetNotes names failover_threshold while that limit delays a failover, and otherwise returns nil.
+func budgetNotes(g api.GroupStatus, b scheduler.FailoverBudget) []catalog.Message {
+	awaitsFailover := slices.ContainsFunc(g.Notes, func(note catalog.Message) bool {
+		return note.Code == catalog.WaitRetry && note.Args["to"] != g.Owner
+	})
+	if !awaitsFailover || b.Used < b.Limit {
 		return nil
 	}
-	return []catalog.Message{catalog.New(catalog.NoteFailoversLeft, "group", group, "left", max(0, b.Limit-b.Used),
-		"limit", b.Limit, "until", b.Until)}
+	return []catalog.Message{catalog.New(catalog.NoteFailoversLeft, "group", g.Name, "left", 0, "limit", b.Limit, "until", b.Until)}
 }
 
 // suitabilityNames holds the values of api.StandbyStatus.Suitability.

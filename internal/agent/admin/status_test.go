@@ -145,12 +145,24 @@ func TestPlanAndPinAreShownUntilExpiry(t *testing.T) {
 	}
 }
 
-func TestBudgetNoteAppearsAfterFailover(t *testing.T) {
-	if got := budgetNotes("web", scheduler.FailoverBudget{Limit: 2}); got != nil {
-		t.Errorf("before a failover: %v", got)
-	}
-	if got := budgetNotes("web", scheduler.FailoverBudget{Used: 1, Limit: 3}); len(got) != 1 || got[0].Args["left"] != "2" {
-		t.Errorf("after a failover: %v", got)
+func TestBudgetNoteAppearsOnlyWhileTheLimitDelaysAFailover(t *testing.T) {
+	for name, c := range map[string]struct {
+		used      int
+		retryOn   string
+		isDelayed bool
+	}{
+		"the group works after a failover": {used: 1},
+		"a restart on the owner waits":     {used: 1, retryOn: "n1"},
+		"the limit is not reached":         {retryOn: "n2"},
+		"a failover waits":                 {used: 1, retryOn: "n2", isDelayed: true},
+	} {
+		g := api.GroupStatus{Name: "web", Owner: "n1"}
+		if c.retryOn != "" {
+			g.Notes = []catalog.Message{catalog.New(catalog.WaitRetry, "to", c.retryOn)}
+		}
+		if got := budgetNotes(g, scheduler.FailoverBudget{Used: c.used, Limit: 1}); (got != nil) != c.isDelayed {
+			t.Errorf("%s: got %v", name, got)
+		}
 	}
 }
 

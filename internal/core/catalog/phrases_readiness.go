@@ -1,5 +1,9 @@
 package catalog
 
+// moveAsideRemedy must not advise a new name in the same place, because Tomcat would deploy that as another application.
+const moveAsideRemedy = "On {node}, move the directory {directory} to a place outside its parent directory. Keep it, because it " +
+	"may hold uploads or edited files. Tomcat unpacks the WAR file at its next start."
+
 // Reasons why a readiness check of a standby has failed.
 var (
 	CheckProgramMissing = phraseWithRemedy("check-program-missing",
@@ -26,12 +30,10 @@ var (
 			"The cluster detects the repair automatically.")
 	CheckPartlyUnpacked = phraseWithRemedy("check-partly-unpacked",
 		"the application in {directory} is only partly unpacked ({file} is missing or incomplete)",
-		"On {node}, remove the directory {directory}, after saving any files that you have changed in it. "+
-			"Tomcat unpacks the WAR file again at its next start.")
+		moveAsideRemedy)
 	CheckWARHidden = phraseWithRemedy("check-war-hidden",
 		"the directory {directory} hides {archive}, and is not a complete copy of it ({file} is missing or differs)",
-		"On {node}, remove the directory {directory}, after saving any files that you have changed in it. "+
-			"Tomcat unpacks the WAR file at its next start. If the directory is the right version, remove {archive} on every member instead.")
+		moveAsideRemedy+" If the directory is the right version, remove {archive} on every member instead.")
 	CheckPortTaken = phraseWithRemedy("check-port-taken",
 		"another program, {program} (process {pid}), listens on port {port}",
 		"On {node}, move {program} to another port, or stop it if you do not need it.")

@@ -71,8 +71,8 @@ var (
 	NoteConnectionsDraining = phrase("connections-draining",
 		"open connections of group {group} on its previous owner {node}: {count}. They may finish until {until:time}")
 	NoteFailoversLeft = phrase("failovers-left",
-		"group {group} has {left} of {limit} immediate failovers left until {until:time} (failover_threshold). Further "+
-			"failovers may be delayed by a few minutes, unless a hot standby is ready")
+		"group {group} has {left} of {limit} immediate failovers left until {until:time} (failover_threshold), so its "+
+			"next failover is delayed")
 	NoteFailedOnStandby = phraseWithRemedy("failed-on-standby",
 		"group {group} failed on {node} at {at:time} and has not run there since",
 		"Check the log of the service on {node}.")

@@ -29,6 +29,8 @@ type Explanation struct {
 	AdjoiningDowntime time.Duration `json:"adjoining_downtime_ns,omitempty"`
 	// The latest other failure of the group, if it has ended and is more recent than the change and the outage.
 	LastFailure *Incident `json:"last_failure,omitempty"`
+
+	hasSymptoms bool // see HasSymptoms
 }
 
 // Incident is an incident together with what the nodes recorded at that time.
@@ -42,11 +44,13 @@ func (in *Incident) Includes(t time.Time) bool {
 	return t.After(in.Start.Add(-outageMargin)) && t.Before(in.End.Add(outageMargin))
 }
 
+func (in Incident) isOutage() bool { return effectOnUsers(in.Description) == Down }
+
 // Group explains the state of g from the cluster's status and events. formatTime may be nil.
 func Group(st api.Status, events []cluster.Event, g api.GroupStatus, formatTime catalog.TimeFormat) Explanation {
 	x := explainer{st: st, g: g, events: events, formatTime: formatTime, shown: map[Diagnostic]bool{}}
 	e := Explanation{Group: g.Name, Availability: g.Availability, Summary: Summarize(st, g) + x.describeCausingResource(),
-		Incidents: []Incident{}, Notes: x.notes()}
+		Incidents: []Incident{}, Notes: x.notes(), hasSymptoms: HasSymptoms(st, g)}
 	// e.Summary already states whether the group is online, so the reason VerifyNotRunning is not repeated.
 	if summary := g.Verification.Summary; !summary.IsZero() && !g.Offline && !summary.Contains(catalog.VerifyNotRunning) {
 		e.Verification = summary.Sentence(formatTime)
@@ -233,9 +237,16 @@ func (e Explanation) SelectHistory() History {
 		return History{Change: e.LastChange}
 	}
 
+	// The reader would take the cause of the previous outage for that of the errors. Only a start may be due to the last move.
+	if e.hasSymptoms && e.Availability == cluster.Starting && !slices.ContainsFunc(e.Incidents, Incident.isOutage) {
+		return History{Change: e.LastChange}
+	} else if e.hasSymptoms {
+		return History{}
+	}
+
 	var since time.Time
 	for _, in := range e.Incidents {
-		if effectOnUsers(in.Description) == Down || in.Code == catalog.QuorumLost {
+		if in.isOutage() || in.Code == catalog.QuorumLost {
 			return History{}
 		}
 		if in.Severity == catalog.Info {

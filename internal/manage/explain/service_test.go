@@ -121,3 +121,19 @@ func TestEarlierOutageAppearsOnlyIfNothingHasGoneWrongSince(t *testing.T) {
 		}
 	}
 }
+
+func TestEarlierOutageIsNotShownWhileUsersGetErrors(t *testing.T) {
+	for name, stage := range map[string]func(h *history){
+		"the first check has failed":   func(h *history) { h.g.Resources[1].SuspectProbes = []string{"http"} },
+		"the incident is not open yet": func(h *history) { h.g.Availability = cluster.Down },
+		"a planned start":              func(h *history) { h.g.Availability = cluster.Starting },
+		"one application has failed":   func(h *history) { h.open(newIncident(catalog.DeploymentFailed, web, 30*time.Second)) },
+	} {
+		h := servedOnB(t)
+		h.g.LastOutage = &incident.Description{Code: catalog.GroupDown, Start: night.Add(-time.Second), End: night}
+		stage(h)
+		if got := h.explain().SelectHistory(); got.Outage != nil {
+			t.Errorf("%s: got %+v", name, got)
+		}
+	}
+}
