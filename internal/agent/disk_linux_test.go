@@ -103,52 +103,51 @@ func (c *diskCluster) waitForDiskMessage(node string, resolved bool) {
 
 var diskTopologies = []string{"witness node", "witness store", "two servers"}
 
+// The release tier has the other topologies and scopes.
 func TestDiskFailureKeepsService(t *testing.T) {
 	t.Parallel()
-	for _, topology := range diskTopologies {
-		for _, scope := range []string{"owner", "all"} {
-			t.Run(topology+"/"+scope, func(t *testing.T) {
-				t.Parallel()
-				c := startDiskCluster(t, topology)
-				broken := c.order
-				if scope == "owner" {
-					broken = []string{"a"}
-				}
+	checkDiskFailureKeepsService(t, "two servers", "owner")
+}
 
-				repairs := c.breakDisks(broken...)
-				for _, name := range broken {
-					c.waitForDiskMessage(name, false)
-				}
-				for _, m := range c.running() {
-					c.waitFor("the status on "+m.name+" shows a running group and the disk", func() error {
-						st, err := m.client.Status(t.Context())
-						group := webStatus(st).State
-						if !st.HasIncident(catalog.DiskFailing) || st.Health != api.HealthDegraded || group != api.GroupOnline {
-							return fmt.Errorf("health %s, group %s, error %v: %+v", st.Health, group, err, st.Incidents)
-						}
-						return nil
-					})
-				}
-
-				if topology == "two servers" {
-					_, err := c.writeOnce(api.MoveRequest{Group: "web", Node: "b"})
-					wantRefusal(t, err, api.CodeNoQuorum, "cannot write to its disk", "the disk of a")
-				}
-
-				for _, repair := range repairs {
-					repair()
-				}
-				for _, name := range broken {
-					c.waitForDiskMessage(name, true)
-				}
-				if got := c.receiver.all(); len(got) != 2*len(broken) {
-					t.Errorf("got %d notifications, want one alert and one resolution for each of %v", len(got), broken)
-				}
-				c.mustWrite(api.MoveRequest{Group: "web", Node: "b"})
-				c.waitOnline("b", c.service.epoch)
-			})
-		}
+// checkDiskFailureKeepsService breaks and repairs disks. The scope is "owner" or "all".
+func checkDiskFailureKeepsService(t *testing.T, topology, scope string) {
+	c := startDiskCluster(t, topology)
+	broken := c.order
+	if scope == "owner" {
+		broken = []string{"a"}
 	}
+
+	repairs := c.breakDisks(broken...)
+	for _, name := range broken {
+		c.waitForDiskMessage(name, false)
+	}
+	for _, m := range c.running() {
+		c.waitFor("the status on "+m.name+" shows a running group and the disk", func() error {
+			st, err := m.client.Status(t.Context())
+			group := webStatus(st).State
+			if !st.HasIncident(catalog.DiskFailing) || st.Health != api.HealthDegraded || group != api.GroupOnline {
+				return fmt.Errorf("health %s, group %s, error %v: %+v", st.Health, group, err, st.Incidents)
+			}
+			return nil
+		})
+	}
+
+	if topology == "two servers" {
+		_, err := c.writeOnce(api.MoveRequest{Group: "web", Node: "b"})
+		wantRefusal(t, err, api.CodeNoQuorum, "cannot write to its disk", "the disk of a")
+	}
+
+	for _, repair := range repairs {
+		repair()
+	}
+	for _, name := range broken {
+		c.waitForDiskMessage(name, true)
+	}
+	if got := c.receiver.all(); len(got) != 2*len(broken) {
+		t.Errorf("got %d notifications, want one alert and one resolution for each of %v", len(got), broken)
+	}
+	c.mustWrite(api.MoveRequest{Group: "web", Node: "b"})
+	c.waitOnline("b", c.service.epoch)
 }
 
 // An owner that cannot store the decision to release its group must not wait for that decision.
@@ -202,23 +201,4 @@ func TestServiceFailsOverFromFailedDisk(t *testing.T) {
 			c.waitOnline("b", c.service.epoch)
 		})
 	}
-}
-
-// Voters renew only the lease of a node that knows the current set of voters.
-func TestVotersDoNotChangeWhileOwnersDiskFails(t *testing.T) {
-	t.Parallel()
-	c := startDiskCluster(t, "witness node")
-	repairs := c.breakDisks("a")
-	for _, name := range []string{"c", "d"} {
-		m := c.add(name)
-		joined, key, id, err := m.requestJoinVia(c.nodes["b"], c.newToken(m.cfg.Role), name)
-		m.must(err)
-		m.saveJoin(joined, key, id)
-		m.start()
-	}
-	c.waitForDiskMessage("a", false)
-
-	repairs[0]()
-	c.waitAllVoting()
-	c.requireUndisturbedService()
 }

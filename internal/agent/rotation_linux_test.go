@@ -8,7 +8,6 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -107,23 +106,4 @@ func TestKeyRotationWithoutOutage(t *testing.T) {
 	}
 	c.waitForCurrentKeys()
 	c.leader()
-}
-
-// Several administrators rotate the keys concurrently. Every node must end up with the committed keys, which
-// at first exist only on the leader's disk.
-func TestConcurrentKeyRotations(t *testing.T) {
-	t.Parallel()
-	c := startCluster(t, "a", "b", "w")
-	for range 5 {
-		var both sync.WaitGroup
-		for range 3 {
-			both.Go(func() {
-				if _, err := c.write(api.RotateKeysRequest{}); err != nil {
-					t.Log(err)
-				}
-			})
-		}
-		both.Wait()
-		c.waitForCurrentKeys()
-	}
 }

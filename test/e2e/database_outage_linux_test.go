@@ -9,7 +9,7 @@ import (
 	"hacluster/internal/core/catalog"
 )
 
-// A database outage that affects both nodes causes a critical alert. It moves nothing and ends no session.
+// A database outage that affects both nodes causes a critical alert. It moves nothing and ends no session (L5).
 func TestSiteKeepsSessionsDuringDatabaseOutage(t *testing.T) {
 	t.Parallel()
 	s := newTomcatSite(t, siteOptions{})

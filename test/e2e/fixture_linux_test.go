@@ -225,19 +225,3 @@ func (f *fixture) powerOffAndWait(node string) {
 	})
 	time.Sleep(2 * time.Second) // Allow time for the resulting events to be recorded.
 }
-
-// expectRollingRunSucceeds waits for the end of the run and checks that no request has failed.
-func (c *Cluster) expectRollingRunSucceeds(ctx context.Context, t *testing.T, what string, since time.Time) {
-	t.Helper()
-	if err := c.waitRollingDone(ctx); err != nil {
-		t.Error(err)
-	}
-	if err := c.WaitReady(ctx); err != nil {
-		t.Error(err)
-	}
-	r, err := c.Client.Report(since)
-	t.Logf("%s, clients: %s (%v)", what, r, err)
-	if err != nil || r.Failed > 0 {
-		t.Errorf("%s: clients noticed it: %s", what, r)
-	}
-}

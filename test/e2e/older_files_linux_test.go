@@ -16,6 +16,7 @@ func (s *shopSite) expectOlderFilesRefusal(command string) {
 	}
 }
 
+// A switchover to an older WAR is refused (L6), but a deployment that replaces this WAR is not.
 // Red Hat's directories are links, so the deployment and the comparison use different paths for the WAR.
 func TestDeploymentReplacesTheFileThatDiffers(t *testing.T) {
 	t.Parallel()

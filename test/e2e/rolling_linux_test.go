@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 )
 
 func (c *Cluster) mustStartRollingRun(ctx context.Context, t *testing.T, on string, options ...string) {
@@ -25,6 +26,22 @@ func (c *Cluster) mustWaitRollingTurn(ctx context.Context, t *testing.T, on stri
 		t.Fatalf("%v\n%s", err, out)
 	}
 	return node
+}
+
+// expectRollingRunSucceeds waits for the end of the run and checks that no request has failed.
+func (c *Cluster) expectRollingRunSucceeds(ctx context.Context, t *testing.T, what string, since time.Time) {
+	t.Helper()
+	if err := c.waitRollingDone(ctx); err != nil {
+		t.Error(err)
+	}
+	if err := c.WaitReady(ctx); err != nil {
+		t.Error(err)
+	}
+	r, err := c.Client.Report(since)
+	t.Logf("%s, clients: %s (%v)", what, r, err)
+	if err != nil || r.Failed > 0 {
+		t.Errorf("%s: clients noticed it: %s", what, r)
+	}
 }
 
 // TestRollingRuns reboots all nodes and changes their files under client load.

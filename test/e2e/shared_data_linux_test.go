@@ -42,6 +42,7 @@ func (s *shopSite) waitTomcatStopped(node string) {
 	})
 }
 
+// Tomcat runs only where it has the share, and a standby without the share is not reported as ready (E2).
 func TestSharedDirectoryOfColdPair(t *testing.T) {
 	t.Parallel()
 	s := newShopSite(t, shopOptions{Uploads: uploadsShared})

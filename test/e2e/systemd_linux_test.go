@@ -67,17 +67,18 @@ func expectNoSandboxOrWatchdogErrors(ctx context.Context, t *testing.T, c *Clust
 	}
 }
 
-// This test checks S1, L1, L2 and L3 with systemd and a real Tomcat in hot standby.
 func TestSystemdHotStandby(t *testing.T) {
 	t.Parallel()
-	c, ctx := startSystemdTestCluster(t, Options{Timing: *timingFlag})
+	c, ctx := startSystemdTestCluster(t, Options{Timing: *timingFlag, Service: "test"})
+	checkSystemdHotStandby(ctx, t, c)
+}
+
+// checkSystemdHotStandby checks S1, L1, L2 and L3 with systemd and a hot standby.
+func checkSystemdHotStandby(ctx context.Context, t *testing.T, c *Cluster) {
 	for _, n := range members {
 		expectOutput(ctx, t, c, n, "Restart=no", "systemctl", "show", "--property=Restart", TomcatUnit)
 		expectOutput(ctx, t, c, n, "disabled", "systemctl", "is-enabled", TomcatUnit)
 		expectOutput(ctx, t, c, n, "enabled", "systemctl", "is-enabled", AgentUnit)
-	}
-	if text, err := c.Journal(ctx, Nodes[0]); err != nil || strings.Contains(text, "resource=tomcat action=") {
-		t.Errorf("the Tomcat that was running already was not adopted as it was (%v)", err)
 	}
 	if out, err := c.Hactl(ctx, Nodes[0], "status"); err != nil { // Exit code 0 means healthy, without warnings.
 		t.Errorf("hactl status: %v\n%s", err, out)
@@ -235,11 +236,15 @@ func checkUninstall(ctx context.Context, t *testing.T, c *Cluster) {
 	}
 }
 
-// This test checks S1 and S2 with a real Tomcat in cold standby, and the warnings about units that systemd
-// would start by itself.
 func TestSystemdColdStandby(t *testing.T) {
 	t.Parallel()
-	c, ctx := startSystemdTestCluster(t, Options{Timing: *timingFlag, Cold: true})
+	c, ctx := startSystemdTestCluster(t, Options{Timing: *timingFlag, Cold: true, Service: "test"})
+	checkSystemdColdStandby(ctx, t, c)
+}
+
+// checkSystemdColdStandby checks S1 and S2 with a cold standby, and the warnings about units that systemd would start
+// by itself.
+func checkSystemdColdStandby(ctx context.Context, t *testing.T, c *Cluster) {
 	defer watchExclusive(t, 5*time.Millisecond, c.hasServiceProcess)()
 	checkSystemdScenarios(ctx, t, c, coldStandbyScenarios)
 	if *onlyFlag == "" {

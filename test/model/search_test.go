@@ -1,4 +1,4 @@
-//go:build integration
+//go:build release
 
 package main
 
@@ -20,5 +20,3 @@ func TestChecksHaveExpectedResults(t *testing.T) {
 		}
 	}
 }
-
-func TestLeaseAgreesWithModelOnManySeeds(t *testing.T) { compareWithLease(t, 3000) }
