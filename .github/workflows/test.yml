@@ -49,7 +49,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        stage: [packages, docs, simulator, e2e, guests, nemesis, mutants, bench, wine]
+        stage: [packages, docs, race, simulator, e2e, guests, nemesis, mutants, bench, wine]
     steps:
       - uses: actions/checkout@v5
         with:

@@ -3,7 +3,7 @@
 # ---- The main tests. They compile the source tree once: their build tags only select test files. A stage that needs
 # other compiler flags or another operating system belongs to the rest of the CI tier.
 
-tested_separately='test/(model|arch|sim|sim/longrun|cmd/sim|wine|lab|e2e)'
+tested_separately='test/(model|arch|sim|sim/longrun|cmd/sim|wine|e2e)'
 main_e2e_tests='^Test(HotStandbyWithDefaults|ColdStandbyWithDefaults|FourCommandsProtectTomcat|InstrumentsDetectSplitBrain)$'
 
 needs_ci_packages() {
@@ -49,16 +49,18 @@ ci_lint() {
   check "build the unit tests without tags" go vet ./...
   # With -matrix, code counts as unused only if neither operating system uses it. Staticcheck compares the two results
   # by absolute file name, so each checkout needs its own cache: results from another directory would match nothing.
+  # With the default GOGC, it spends a third of its time on garbage collection.
   local cache
   cache=${XDG_CACHE_HOME:-$HOME/.cache}/staticcheck/$(pwd -P | cksum | cut -d' ' -f1)
-  check "staticcheck" env STATICCHECK_CACHE="$cache" go tool staticcheck -matrix ./... <<<"linux: GOOS=linux -tags=$all_tags
+  check "staticcheck" env STATICCHECK_CACHE="$cache" GOGC=400 GOMEMLIMIT=2GiB \
+    go tool staticcheck -matrix ./... <<<"linux: GOOS=linux -tags=$all_tags
 windows: GOOS=windows"
 }
 
 # These tests are deterministic and only compute, so they run without the race detector and are never retried.
 ci_model() {
   go_test "model and source tree" "./test/model ./test/arch ./test/cmd/sim ./test/wine" -labctl= -- -tags integration
-  go_test "simulator, 500 seeds" ./test/sim -labctl= -- -tags integration -sim.n=500
+  go_test "simulator, 100 seeds" ./test/sim -labctl= -- -tags integration -sim.n=100
   go_test "simulator, 60 long runs" ./test/sim/longrun -labctl= -- -tags integration -long.n=60
 }
 
@@ -67,16 +69,20 @@ needs_ci_race() {
   needs_race_detector
 }
 
+# The release tier runs the race detector on the other packages.
 ci_race() {
   local packages integration
-  packages=$(packages_except "$tested_separately")
+  packages=$(packages_except "$tested_separately" | grep -xF "$(concurrent_packages)")
   CGO_ENABLED=1 check "compile the tests with the race detector" compile_tests "$packages" -race
-  # With the race detector, the unit tests keep all processors busy for minutes. Real agents must not run beside them.
-  integration=$(grep -rl --include '*_test.go' '^//go:build integration' -- * | xargs dirname | sed 's,^,hacluster/,')
-  CGO_ENABLED=1 go_test "unit tests with the race detector" "$(grep -vxF "$integration" <<<"$packages")" -- -race -p 2
-  CGO_ENABLED=1 go_test "kernel and agent tests with the race detector" "$(grep -xF "$integration" <<<"$packages")" -- \
-    -tags integration -race -p 2 -parallel 4
+  # With the race detector, the unit tests keep all processors busy. Real agents must not run beside them.
+  integration=$(packages_matching '^//go:build integration')
+  race_test "unit tests with the race detector" "$(grep -vxF "$integration" <<<"$packages")" -p 2
+  race_test "kernel and agent tests with the race detector" "$(grep -xF "$integration" <<<"$packages")" \
+    -tags integration -p 3 -parallel 4
 }
+
+# concurrent_packages lists the packages whose code or tests start a goroutine, or use a lock or an atomic variable.
+concurrent_packages() { packages_matching '^\s*go [[:alnum:]_.]+\(|\.(Go|AfterFunc)\(|"sync(/atomic)?"'; }
 
 needs_ci_scenarios() {
   needs_systemd_nodes
@@ -86,8 +92,7 @@ needs_ci_scenarios() {
 
 ci_scenarios() {
   build_node_image
-  go_test "the lab" ./test/lab -- -tags integration
-  go_test "further end-to-end tests" ./test/e2e -- -tags integration -parallel 3 -skip "$main_e2e_tests"
+  go_test "further end-to-end tests" ./test/e2e -- -tags integration -parallel 4 -skip "$main_e2e_tests"
 }
 
 needs_ci_demo() { needs_namespaces; }

@@ -17,7 +17,9 @@ needs_release_packages() {
 release_packages() {
   step "find SeaweedFS" find_conda_program weed seaweedfs=4.18
   step "find Azurite" find_npm_program azurite-blob azurite@3.35.0
-  release_test "browser, third-party programs and slow tests" "$(packages_except 'test/(sim|sim/longrun|e2e|guests|wine|powershell|cmd/bench|cmd/mutants)')" -p 1
+  build_node_image
+  release_test "browser, third-party programs and slow tests" \
+    "$(packages_except 'test/(model|sim|sim/longrun|e2e|guests|wine|powershell|cmd/bench|cmd/mutants)')" -p 1
 }
 
 release_docs() {
@@ -26,13 +28,22 @@ release_docs() {
   check "GitHub Actions workflows" go run github.com/rhysd/actionlint/cmd/actionlint@v1.7.12 -shellcheck= -pyflakes=
 }
 
+needs_release_race() { needs_ci_race; }
+
+# A package without goroutines of its own can still have a data race through the packages that it calls.
+release_race() {
+  race_test "the race detector on the packages without goroutines" \
+    "$(packages_except "$tested_separately" | grep -vxF "$(concurrent_packages)")" -tags integration -p 2
+}
+
 needs_release_simulator() { needs_race_detector; }
 
 release_simulator() {
+  go_test "exhaustive search of the model" ./test/model -labctl= -only release -- -tags integration,release
   go_test "simulator, 2000 seeds from $seed" ./test/sim -labctl= -- \
     -tags integration,release -timeout 0 -sim.n=2000 -sim.seed="$seed"
   go_test "simulator, 2000 long runs" ./test/sim/longrun -labctl= -- -timeout 0 -run '^TestLongRuns$' -long.n=2000
-  CGO_ENABLED=1 go_test "simulator with the race detector" ./test/sim -- -race -run '^TestSeeds$' -sim.n=50
+  race_test "simulator with the race detector" ./test/sim -run '^TestSeeds$' -sim.n=50
 }
 
 needs_release_e2e() {

@@ -52,7 +52,14 @@ go_test() {
 # release_test NAME PACKAGES [GO-TEST-FLAG...] runs the tests that have the build tag "release".
 release_test() { go_test "$1" "$2" -only release -- -tags integration,release -timeout 0 "${@:3}"; }
 
+# race_test NAME PACKAGES [GO-TEST-FLAG...] runs tests with the race detector, whose default is to sleep for a second
+# at the end of each process.
+race_test() { CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 go_test "$1" "$2" -- -race "${@:3}"; }
+
 packages_except() { go list -e ./... | grep -vxE "hacluster/($1)"; }
+
+# packages_matching REGEXP lists the packages in which a line of a Go file matches.
+packages_matching() { grep -rlE --include '*.go' "$1" -- * | xargs dirname | sort -u | sed 's,^,hacluster/,'; }
 
 build_node_image() { check "Debian image for systemd nodes" "$tmp/labctl" base --services; }
 
