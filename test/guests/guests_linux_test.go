@@ -20,7 +20,7 @@ import (
 	"hacluster/test/lab"
 )
 
-var packageFlag = flag.String("guests.package", "", "absolute path of the Debian package to test; built by default")
+var packageFlag = flag.String("guests.package", "", "absolute path of the amd64 package to test; built by default")
 
 // A platform is an operating system of the guest.
 type platform struct {
@@ -89,15 +89,20 @@ func TestDebian12(t *testing.T) {
 	})
 }
 
+// buildPackage returns the path of a Debian package of this source tree.
+func buildPackage(t *testing.T, architecture string) string {
+	dist := t.TempDir()
+	testutil.Run(t, "../../scripts/package", "-o", dist, "-only", "linux/"+architecture, "2.0.0")
+	return dist + "/had_2.0.0_" + architecture + ".deb"
+}
+
 func testPlatform(t *testing.T, p platform) {
 	if _, err := exec.LookPath("qemu-system-x86_64"); err != nil || runtime.GOARCH != "amd64" || os.Getuid() != 0 {
 		t.Skip("needs root and qemu-system-x86 on amd64")
 	}
 	files, deb := t.TempDir(), *packageFlag
 	if deb == "" {
-		dist := t.TempDir()
-		testutil.Run(t, "../../scripts/package", "-o", dist, "-only", "linux/amd64", "2.0.0")
-		deb = dist + "/had_2.0.0_amd64.deb"
+		deb = buildPackage(t, "amd64")
 	}
 	testutil.Run(t, "cp", deb, files+"/had.deb")
 	must(t, lab.Build(t.Context(), files, lab.TestService))
