@@ -86,6 +86,16 @@ var (
 	actionDamage           = &adminAction{name: "damage files", perform: (*sequence).damageFiles}
 )
 
+// actionBreak makes a bad change on the owner. Once the printed remedy has been followed, clients get what they had before.
+func actionBreak(change badChange) *adminAction {
+	return &adminAction{name: change.name, endsSessions: true, perform: func(s *sequence) {
+		s.syncWorkingFiles()
+		// Only a hot standby, or a service that does not start, gets a failover within a minute or so.
+		waitsForFailover := s.flipCoin() && (change.isFatal || s.Hot && change.name != removedWAR.name)
+		s.breakAndFollowAdvice(change, waitsForFailover)
+	}}
+}
+
 // chooseSite covers each layout with each kind of standby in any twelve consecutive seeds. Two of the layouts get a
 // large application.
 func chooseSite(seed int) shopOptions {
@@ -102,12 +112,15 @@ func chooseSite(seed int) shopOptions {
 }
 
 // chooseActions returns each kind of action, and two patch nights in a row.
-func chooseActions(random *rand.Rand, hasCertificate bool) []*adminAction {
+func chooseActions(random *rand.Rand, hasCertificate bool, badChanges []badChange) []*adminAction {
 	extras := []*adminAction{actionSwitchOver, actionSwitchOver, actionDeploy, actionCopy, actionRevert}
 	actions := []*adminAction{actionDeploy, actionDeployAgain, actionRollBack, actionCopy, actionEdit, actionPatch,
 		actionInterruptedPatch, actionRevert, actionSpareCopy, actionDamage, extras[random.IntN(len(extras))]}
 	if hasCertificate {
 		actions = append(actions, actionRenew)
+	}
+	for _, change := range badChanges {
+		actions = append(actions, actionBreak(change))
 	}
 
 	isTooEarly := func(a *adminAction) bool { return slices.Index(actions, a) < slices.Index(actions, a.after) }
@@ -128,7 +141,8 @@ func chooseActions(random *rand.Rand, hasCertificate bool) []*adminAction {
 }
 
 // Whatever an administrator ordinarily does, clients of a pair get what a single server would give them (L6). A command
-// may be refused only if the standby really lacks a file, and the remedy that it prints must work and lose nothing.
+// may be refused only if the standby really lacks a file, and the remedy that it prints must work and lose nothing. After a
+// change that breaks the service, no printed command may lengthen the outage or remove the last working version.
 func TestPairActsLikeSingleServer(t *testing.T) {
 	t.Parallel()
 	for i := range *sequenceCountFlag {
@@ -147,7 +161,7 @@ func TestPairActsLikeSingleServer(t *testing.T) {
 			s.expectView(s.model.view)
 			s.takeSnapshots()
 
-			for number, action := range chooseActions(s.random, options.Apache) {
+			for number, action := range chooseActions(s.random, options.Apache, s.listBadChanges()) {
 				t.Logf("ACTION %d: %s", number+1, action.name)
 				s.apply(action)
 			}
@@ -416,6 +430,14 @@ func (s *sequence) damageFiles() {
 	for _, file := range files {
 		s.run(owner, fmt.Sprintf("cat /root/%s >%s", path.Base(file), file))
 	}
+}
+
+// syncWorkingFiles gives the standby what clients get now, so that the way back from a bad change leads to the same view.
+func (s *sequence) syncWorkingFiles() {
+	if reasons := s.differingFiles(); len(reasons) > 0 {
+		s.runWithRemedy(s.chooseMember(), "hactl switchover --dry-run", reasons)
+	}
+	s.waitIdle()
 }
 
 func (s *sequence) switchOver() { s.switchOverDespite(s.differingFiles()) }
