@@ -13,6 +13,8 @@ import (
 
 	"hacluster/internal/app/drift"
 	"hacluster/internal/base/text"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
 	"hacluster/internal/manage/api"
 )
 
@@ -25,6 +27,8 @@ type driftCmd struct {
 	File       string // If set, only this file or directory is shown.
 	ShowValues bool
 	List       bool // Show what was compared instead of the differences.
+
+	advice []catalog.Message // see drift.Report
 }
 
 func driftCommand(e *env) *cli.Command {
@@ -52,6 +56,9 @@ func (cmd *driftCmd) run(ctx context.Context) error {
 	all := slices.DeleteFunc(report.Differences, func(d drift.Difference) bool {
 		return cmd.File != "" && d.Kind != drift.NotCompared && !isUnder(d.File, cmd.File)
 	})
+	if len(all) > 0 {
+		cmd.advice = report.Advice
+	}
 	if cmd.List {
 		err = cmd.listCompared(compared, all)
 	} else {
@@ -117,6 +124,10 @@ func (cmd *driftCmd) show(all []drift.Difference, compared int) error {
 		cmd.env.printTable(t)
 	}
 
+	for _, advice := range cmd.advice {
+		cmd.env.printf("\n")
+		cmd.env.printParagraph(advice.Explain(cmd.env.formatTime))
+	}
 	for _, advice := range adviseOnDifferences(all) {
 		cmd.env.printf("\n")
 		cmd.env.printMessage(advice)
@@ -150,11 +161,10 @@ func adviseOnDifferences(all []drift.Difference) (lines []string) {
 			line = fmt.Sprintf("planned moves to %s are refused until its Tomcat service has the same Java settings as on %s. "+
 				"Change them on the Java tab of the service's settings program, such as bin\\Tomcat10w.exe. "+
 				"If they differ on purpose, add \"Parameters\" to `exclude` in [[group.files]]", d.Node, d.Owner)
-		case d.State.BlocksMove() && d.NeedsManualCopy:
+		case d.State.BlocksMove() && d.NeedsManualCopy && d.Direction.AdvisesCopy():
 			line = fmt.Sprintf("planned moves to %s are refused, because users could get older files there. Copy these files from %s, "+
 				"or repeat the change. If a file differs on purpose, add it to `exclude` in [[group.files]]", d.Node, d.Owner)
-		case d.State == drift.Ahead && d.HasFailedOnNode:
-			line = d.DescribeFailure()
+		case d.State == drift.Ahead && !d.Direction.AdvisesCopy():
 		case d.State == drift.Ahead && d.NeedsManualCopy:
 			line = fmt.Sprintf("copy the newer files of %s to the other members, or repeat the change there", d.Node)
 		case d.State.BlocksMove():
@@ -171,6 +181,8 @@ func adviseOnDifferences(all []drift.Difference) (lines []string) {
 	return append(lines, adviseOnEachFile(all)...)
 }
 
+func isAdvisedAgainst(d drift.Difference) bool { return !d.Direction.AdvisesCopy() }
+
 // maxShownDifferences keeps the output readable if a standby lacks a whole directory.
 const maxShownDifferences = 10
 
@@ -179,10 +191,10 @@ func adviseOnEachFile(all []drift.Difference) (lines []string) {
 	for _, d := range all {
 		var line string
 		switch path := text.QuotePath(d.File); {
-		case d.NeedsManualCopy:
+		case d.NeedsManualCopy, d.Direction == cluster.DirectionUndo: // Report.Advice has the way back.
 		case d.State.BlocksMove(), d.State == drift.Inherited:
 			line = d.DescribeChoice()
-		case d.State == drift.Ahead && path != "" && !d.HasFailedOnNode:
+		case d.State == drift.Ahead && path != "" && d.Direction.AdvisesCopy():
 			line = fmt.Sprintf("To give all members the newer file of %[1]s, run `hactl sync --from %[1]s %[2]s`.", d.Node, path)
 			if command := d.ExcludeCommand(); command != "" {
 				line += " If the file differs on purpose, run `" + command + "` instead."
@@ -190,6 +202,9 @@ func adviseOnEachFile(all []drift.Difference) (lines []string) {
 		}
 		if line == "" || slices.Contains(lines, line) {
 			continue
+		}
+		if len(lines) == maxShownDifferences && slices.ContainsFunc(all, isAdvisedAgainst) {
+			return append(lines, "More files differ.")
 		}
 		if len(lines) == maxShownDifferences {
 			return append(lines, "More files differ. To copy all files that are newer on the owner, run `hactl sync`.")

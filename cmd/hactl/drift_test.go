@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -119,7 +120,7 @@ func TestValidateWarnsAboutDrift(t *testing.T) {
 				return drift.Report{Differences: c.found}
 			}})}
 		code, out := d.hactl(testContext(t), "validate"), d.Out.String()
-		if slices.Equal(c.found, unread) && !strings.Contains(out, "1 not checked") {
+		if reflect.DeepEqual(c.found, unread) && !strings.Contains(out, "1 not checked") {
 			t.Errorf("%s: the failed comparison is not listed in\n%s", name, out)
 		}
 		if code != min(1, len(c.want)) || !strings.Contains(out, fmt.Sprintf(" %d warning", len(c.want))) ||

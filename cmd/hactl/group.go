@@ -50,7 +50,8 @@ func groupCommand(e *env) *cli.Command {
 				Description: "A cold standby is not ready if its last start failed, or if the group was unreachable there. " +
 					"The cluster clears a failed start " +
 					"automatically when the files or the configuration of the service change. Use this command if you " +
-					"have fixed another cause, such as a firewall. The command starts and moves nothing by itself.",
+					"have fixed another cause, such as a firewall. It also allows a sync from a standby on which the group has " +
+					"failed in any way. The command starts and moves nothing by itself.",
 				UsageText: "hactl group clear-failure web --node tomcat2",
 				Flags: []cli.Flag{&cli.StringFlag{Name: "node", Usage: "Clear the failure only on `NODE` (default: all nodes)"},
 					e.dryRunFlag()},

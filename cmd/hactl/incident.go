@@ -45,6 +45,8 @@ type storyView struct {
 	Outage *incident.Description
 	InFull bool   // Print all effects, and what each adds to the cause.
 	Detail func() // It prints the evidence for the cause. It may be nil.
+	// OmitsChange means that the changed files and the way back have already been printed.
+	OmitsChange bool
 }
 
 // printStory prints an active incident: the cause, its effects and the remedy.
@@ -58,8 +60,18 @@ func (e *env) printStory(v storyView) {
 	case v.Outage.ID != story.ID:
 		cause, progress = story.DescribeAsCause(), v.Outage.Progress
 	}
+
+	// The way back comes before the evidence, because it may end the outage.
+	if !v.OmitsChange {
+		e.printField("Changed", story.Changed)
+	}
 	e.printField("Cause", cause)
 	e.printField("Now", progress)
+	remedyLabel := "Remedy"
+	if story.WayBack != "" && !v.OmitsChange {
+		e.printField(remedyLabel, story.WayBack)
+		remedyLabel = "Otherwise"
+	}
 	if v.Detail != nil {
 		v.Detail()
 	}
@@ -88,7 +100,7 @@ func (e *env) printStory(v storyView) {
 		e.printField("Downtime", formatDowntime(story.Downtime))
 	}
 
-	e.printField("Remedy", strings.Join(append([]string{story.Remedy}, hints[1:]...), " "))
+	e.printField(remedyLabel, strings.Join(append([]string{story.OwnRemedy()}, hints[1:]...), " "))
 	if !story.Start.IsZero() {
 		code += ", since " + e.formatMoment(story.Start)
 	}
@@ -126,6 +138,10 @@ func arrangeStories(incidents []incident.Description, s explain.Service, all boo
 		default:
 			shown = append(shown, v)
 		}
+	}
+
+	for i, v := range shown {
+		shown[i].OmitsChange = slices.ContainsFunc(shown[:i], func(earlier storyView) bool { return earlier.HasSameChange(v.Description) })
 	}
 	return shown, listed
 }

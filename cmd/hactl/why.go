@@ -23,6 +23,9 @@ type whyCmd struct {
 	env   *env
 	Group string // It may be empty if there is only one group.
 	Long  bool   // Show all incidents in full and the whole history.
+
+	// curedChange is an open incident about the changed files that an outage has named, if that outage is printed first.
+	curedChange incident.Description
 }
 
 func whyCommand(e *env) *cli.Command {
@@ -100,6 +103,9 @@ func (cmd *whyCmd) printExplanation(st api.Status, g api.GroupStatus, x explain.
 	isPastFirst := !cmd.Long && !isCritical && service.State <= explain.Running &&
 		history.Outage != nil && st.At.Sub(history.Outage.End) < time.Hour
 	if isPastFirst {
+		if i := slices.IndexFunc(x.Incidents, func(in explain.Incident) bool { return in.HasSameChange(history.Outage.Description) }); i >= 0 {
+			cmd.curedChange = x.Incidents[i].Localized(e.formatTime)
+		}
 		printPast()
 	}
 	if service.State == explain.Starting && !cmd.Long { // A planned start has no incident, even if it is overdue.
@@ -159,6 +165,7 @@ func (cmd *whyCmd) printStories(x explain.Explanation, service explain.Service, 
 		if slices.ContainsFunc(own, func(x api.Excerpt) bool { return x.Kind == api.ExcerptLog }) { // Its heading names the log.
 			story.CauseMessage = story.CauseMessage.Without(catalog.LogLocation)
 		}
+		story.OmitsChange = story.OmitsChange || cmd.curedChange.HasSameChange(story.Description)
 		story.Detail = func() {
 			cmd.printDiagnostics(diagnostics)
 			cmd.env.printExcerpts(own)
@@ -261,7 +268,11 @@ func (cmd *whyCmd) printResolved(heading string, in *explain.Incident, planned t
 	if planned >= time.Second {
 		period += ", plus " + timefmt.Duration(planned) + " of planned work"
 	}
+	e.printField("Changed", in.Changed)
 	e.printField("Cause", in.Cause)
+	if cmd.curedChange.HasSameChange(in.Description) {
+		e.printField("Remedy", cmd.curedChange.WayBack)
+	}
 	cmd.printDiagnostics(in.Diagnostics)
 	e.printField("Time", period)
 }

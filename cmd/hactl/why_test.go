@@ -86,3 +86,33 @@ func TestWhyDoesNotBlameAnEarlierFailoverForNewErrors(t *testing.T) {
 		}
 	}
 }
+
+func TestWhyBeginsWithTheChangedFile(t *testing.T) {
+	const wayBack = "`hactl sync --from n2 /shop.war`"
+	change := []any{"changed", "/shop.war", "changed_on", "n1", "unchanged_on", "n2", "undo_paths", "/shop.war"}
+	outage := incident.New(catalog.GroupDown, incident.Subject{Group: "web"}, change...)
+	outage.Cause = catalog.Quote(strings.Repeat("a long cause ", 40))
+	warning := incident.New(catalog.OwnerOutdated, incident.Subject{Group: "web", Node: "n2", Name: "n1"}, change...)
+	warning.Cause = catalog.New(catalog.CauseChangeSuspected, "group", "web", "node", "n1")
+
+	for name, prepare := range map[string]func(*api.Status){
+		"during the outage": func(s *api.Status) { apitest.AddIncident(s, outage) },
+		"after a failover": func(s *api.Status) {
+			ended := incident.Incident{Condition: outage, End: s.At.Add(-time.Second)}
+			ended.Since = ended.End.Add(-time.Minute)
+			s.Groups[0].LastOutage = new(ended.Describe(s.At, nil))
+		},
+	} {
+		w := healthyBackend()
+		w.Update(func(s *api.Status) {
+			apitest.AddIncident(s, warning)
+			prepare(s)
+		})
+		d := newFixture(t, w)
+		d.hactl(testContext(t), "why")
+		got := d.Out.String()
+		if first := strings.Join(strings.SplitN(got, "\n", 6)[:5], " "); !strings.Contains(first, "/shop.war") || strings.Count(got, wayBack) != 1 {
+			t.Errorf("%s:\n%s", name, got)
+		}
+	}
+}

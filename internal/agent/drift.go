@@ -25,7 +25,7 @@ import (
 // owner's. Both can be slow when a large file is read for the first time.
 var (
 	filesRPC = transport.Method[drift.Request, drift.Response]{Name: "files", Repeatable: true}
-	driftRPC = transport.Method[drift.Request, drift.Report]{Name: "drift", Repeatable: true, AllowsWitness: true}
+	driftRPC = transport.Method[drift.Request, drift.PeerReport]{Name: "drift", Repeatable: true, AllowsWitness: true}
 )
 
 const (
@@ -118,14 +118,14 @@ func (dc *driftChecker) handleFiles(ctx context.Context, from string, q drift.Re
 }
 
 // handleDrift answers driftRPC. A witness learns what differs, but not the values.
-func (dc *driftChecker) handleDrift(ctx context.Context, from string, q drift.Request) (drift.Report, error) {
+func (dc *driftChecker) handleDrift(ctx context.Context, from string, q drift.Request) (drift.PeerReport, error) {
 	report := dc.compareLocal(ctx, q)
 	if dc.directory.IsWitness(from) {
 		for i := range report.Differences {
 			report.Differences[i].NodeValue, report.Differences[i].OwnerValue = drift.Hidden, drift.Hidden
 		}
 	}
-	return report, nil
+	return report.ForPeer(), nil
 }
 
 // compareLocal compares this node's files for one group, or for all groups if q names none. It has a
@@ -168,7 +168,9 @@ func (dc *driftChecker) compare(ctx context.Context, onlyNode string, q drift.Re
 			if name == dc.id.Name {
 				found = dc.compareLocal(ctx, q)
 			} else {
-				found, err = transport.Call(ctx, dc.links, name, driftRPC, q, driftRPCTimeout)
+				var sent drift.PeerReport
+				sent, err = transport.Call(ctx, dc.links, name, driftRPC, q, driftRPCTimeout)
+				found = sent.Received()
 			}
 			// An unreachable node matters only if it was named, or if there are files to compare.
 			if err != nil && (onlyNode != "" || dc.guard.HasFiles()) {
@@ -182,6 +184,7 @@ func (dc *driftChecker) compare(ctx context.Context, onlyNode string, q drift.Re
 	}
 	wg.Wait()
 	slices.SortStableFunc(all.Differences, drift.Difference.Compare)
+	all.Advise(new(dc.directory.State()))
 	return all
 }
 

@@ -326,6 +326,7 @@ func (r *reconciler) completeReport(report *cluster.Report, st cluster.State, ca
 		r.node.sessions.Observe(st, report)
 		r.absences.addToReport(&st, report)
 		r.node.drift.guard.Observe(&st)
+		r.node.drift.guard.ObserveServices(&st, report, time.Now())
 	}
 	r.moves.AddToReport(*report, st, r.runners.Active())
 	r.node.shares.AddToReport(&st, report)

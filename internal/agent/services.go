@@ -105,8 +105,16 @@ func (l *serviceList) findGroupProcesses(ctx context.Context, group string) (all
 // findOldestProcess returns the running instance of a service.
 func (l *serviceList) findOldestProcess(ctx context.Context, group, resource string) (drift.Process, error) {
 	spec, _ := l.find(group, resource)
-	pid, startedAt, err := driver.OldestProcess(ctx, spec)
-	return drift.Process{PID: pid, StartedAt: startedAt}, err
+	all, err := driver.ProcessesByAge(ctx, spec)
+	if len(all) == 0 {
+		return drift.Process{}, err
+	}
+
+	process := drift.Process{PID: all[0].PID, StartedAt: all[0].StartedAt}
+	if len(all) > 1 {
+		process.ReloadedAt = all[1].StartedAt
+	}
+	return process, nil
 }
 
 // fileSystem returns the access to the configured files of a group. The services need not run.

@@ -3,6 +3,7 @@ package driver
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"hacluster/internal/base/clock"
@@ -10,22 +11,36 @@ import (
 	"hacluster/resources"
 )
 
-// OldestProcess returns the first process of a resource and its start by the wall clock, or zeros if the resource is stopped.
-func OldestProcess(ctx context.Context, s resources.Spec) (pid int, startedAt time.Time, err error) {
+// A StartedProcess is a process of a resource, with its start by the wall clock.
+type StartedProcess struct {
+	PID       int
+	StartedAt time.Time
+}
+
+// ProcessesByAge returns the processes of a resource, the oldest first.
+func ProcessesByAge(ctx context.Context, s resources.Spec) (all []StartedProcess, err error) {
 	pids, err := Processes(ctx, s)
 	if err != nil {
-		return 0, time.Time{}, fmt.Errorf("finding the processes of resource %s: %w", s.Name, err)
+		return nil, fmt.Errorf("finding the processes of resource %s: %w", s.Name, err)
 	}
 
 	wall, now := time.Now(), clock.Now()
-	for _, candidate := range pids {
-		process, err := proc.Identify(candidate)
+	for _, pid := range pids {
+		process, err := proc.Identify(pid)
 		if err != nil {
 			continue // The process has just exited.
 		}
-		if at := wall.Add(process.StartTime().Sub(now)); pid == 0 || at.Before(startedAt) {
-			pid, startedAt = candidate, at
-		}
+		all = append(all, StartedProcess{PID: pid, StartedAt: wall.Add(process.StartTime().Sub(now))})
 	}
-	return pid, startedAt, nil
+	slices.SortStableFunc(all, func(a, b StartedProcess) int { return a.StartedAt.Compare(b.StartedAt) })
+	return all, nil
+}
+
+// OldestProcess returns the first process of a resource and its start by the wall clock, or zeros if the resource is stopped.
+func OldestProcess(ctx context.Context, s resources.Spec) (pid int, startedAt time.Time, err error) {
+	all, err := ProcessesByAge(ctx, s)
+	if len(all) == 0 {
+		return 0, time.Time{}, err
+	}
+	return all[0].PID, all[0].StartedAt, nil
 }

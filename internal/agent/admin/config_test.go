@@ -40,14 +40,14 @@ files = [{ paths = ["/srv"], require_match = true }]
 resource = [{ name = "vip", type = "address", address = "10.0.0.5/24" }]`
 	b := &Backend{Raft: fakeRaft{state: cluster.State{ConfigVersion: 1,
 		ConfigText: text, Groups: map[string]cluster.GroupState{"web": {Owner: "n1"}}}}}
-	for found, refused := range map[drift.Difference]bool{
+	for found, refused := range map[*drift.Difference]bool{
 		{Group: "web", Kind: drift.Changed, Required: true}: true,
 		{Group: "web", Kind: drift.NotCompared}:             true,
 		{Kind: drift.NotCompared}:                           true, // The node does not respond.
 		{Group: "mail", Kind: drift.NotCompared}:            false,
 	} {
 		b.CompareFiles = func(context.Context, string, string, string, ...string) drift.Report {
-			return drift.Report{Differences: []drift.Difference{found}}
+			return drift.Report{Differences: []drift.Difference{*found}}
 		}
 		if err := b.checkRequiredFiles(t.Context(), api.MoveRequest{Group: "web"}, "n2"); (err != nil) != refused {
 			t.Errorf("%+v: %v", found, err)

@@ -49,7 +49,21 @@ func (b *Backend) clearStartFailure(ctx context.Context, req api.ClearFailureReq
 	if req.Node != "" {
 		subject += " on " + req.Node
 	}
-	if !b.Raft.State().Groups[req.Group].HasFailureToClear(req.Node) {
+	gs := b.Raft.State().Groups[req.Group]
+
+	// Another kind of failure leaves a standby ready, but can prevent a sync from there. ClearFailure would ignore it.
+	cleared := gs.Recovery
+	for node := range gs.Recovery.Failures { // order-free: removes a set
+		if node != gs.Owner && (req.Node == "" || req.Node == node) {
+			cleared = cleared.WithoutFailure(node)
+		}
+	}
+	if !gs.HasFailureToClear(req.Node) && !cleared.Equal(gs.Recovery) {
+		return api.Reply{Message: "cleared the failure of " + subject}, b.Controller.Submit(ctx, req, cluster.Proposal{
+			Command: cluster.RecordRecovery{Group: req.Group, Epoch: gs.Epoch, Recovery: cleared}})
+	}
+
+	if !gs.HasFailureToClear(req.Node) {
 		return api.Reply{Message: "no failed start is recorded for " + subject, Unchanged: true}, nil
 	}
 	return api.Reply{Message: "cleared the failed start of " + subject}, b.Controller.Submit(ctx, req, cluster.Proposal{

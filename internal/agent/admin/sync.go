@@ -109,7 +109,9 @@ func (b *Backend) selectSyncedFiles(ctx context.Context, st cluster.State, req a
 		if member == plan.source {
 			continue
 		}
-		for _, d := range b.CompareFiles(ctx, req.Group, member, plan.source).Differences {
+		report := b.CompareFiles(ctx, req.Group, member, plan.source)
+		plan.advice = append(plan.advice, report.Advice...)
+		for _, d := range report.Differences {
 			if d.Progress.IsReading() {
 				return nil, readingError(d.Progress)
 			}
@@ -145,10 +147,14 @@ func (b *Backend) selectSyncedFiles(ctx context.Context, st cluster.State, req a
 	if err := plan.checkVersions(); err != nil {
 		return nil, err
 	}
-	return plan, plan.checkDamage(offer.Files, func(member string, id drift.FileID) bool {
+	err = plan.checkDamage(offer.Files, func(member string, id drift.FileID) bool {
 		own, _ := b.Deployer.QueryOffer(ctx, member, deployer.OfferQuery{Group: req.Group, IDs: []drift.FileID{id}})
 		return len(own.Files) == 1 && own.Files[0].IsBrokenXML
 	})
+	if err != nil {
+		return nil, err
+	}
+	return plan, plan.checkDirection(&st)
 }
 
 // queryOffer returns the offer of the source. A remedy names a file by its path on the receiver, which may have Tomcat in

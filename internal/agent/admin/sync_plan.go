@@ -13,6 +13,7 @@ import (
 	"hacluster/internal/app/drift"
 	"hacluster/internal/app/installation"
 	"hacluster/internal/base/text"
+	"hacluster/internal/core/catalog"
 	"hacluster/internal/core/cluster"
 	"hacluster/internal/manage/api"
 )
@@ -26,6 +27,7 @@ type syncPlan struct {
 	source      string
 	differences []drift.Difference // between each member and the source, also outside the requested paths
 	versions    []drift.Difference // the programs that differ between each member and the source
+	advice      []catalog.Message  // about the differences that should not simply be copied
 	receivers   []*syncReceiver
 	excluded    []string // the patterns of the files that the group does not compare
 
@@ -123,7 +125,7 @@ func (p *syncPlan) keepCompanionsTogether(r *syncReceiver) {
 			isSame := func(d drift.Difference) bool { return d.ID == other.ID && d.Node == r.node }
 			r.files = slices.DeleteFunc(r.files, func(f deploy.SyncedFile) bool { return f.ID == other.ID })
 			p.undecided = slices.DeleteFunc(p.undecided, isSame)
-			paths, isCopyable = append(paths, other.File), isCopyable && !other.HasPerNodeValues
+			paths, isCopyable = append(paths, other.File), isCopyable && !other.HasPerNodeValues && other.Direction.AdvisesCopy()
 		}
 		p.obstacles = append(p.obstacles, fmt.Sprintf("these files belong together, so none of them is copied to %s: %s",
 			r.node, text.WithoutBackticks(strings.Join(paths, ", "))))
@@ -245,14 +247,14 @@ func (p *syncPlan) explainNothingToCopy() (api.Reply, error) {
 // adviseOnNewer names the commands for the first few newer files of one member. They have paths, because --from alone would
 // replace other files too.
 func (p *syncPlan) adviseOnNewer() string {
-	if d := p.newer[0]; d.HasFailedOnNode {
-		return strings.TrimSuffix(d.DescribeFailure(), ".")
+	if !p.newer[0].Direction.AdvisesCopy() && len(p.advice) > 0 {
+		return api.HintFor(p.advice[len(p.advice)-1]) // The advice about a receiver's files follows that about the source's.
 	}
 
 	member := p.newer[0].Node
 	var paths []string
 	for _, d := range p.newer {
-		if d.Node == member && len(paths) < maxNamedFiles && text.QuotePath(d.File) != "" {
+		if d.Node == member && d.Direction.AdvisesCopy() && len(paths) < maxNamedFiles && text.QuotePath(d.File) != "" {
 			paths = append(paths, d.File)
 		}
 	}

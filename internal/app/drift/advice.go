@@ -10,8 +10,8 @@ import (
 	"hacluster/internal/core/cluster"
 )
 
-// The last change to a file is not always wanted on the other member. This file decides which commands a message
-// recommends, so that an administrator who runs them without thinking loses nothing.
+// The last change to a file is not always wanted on the other member. This file decides which files a command
+// may name, so that an administrator who runs it without thinking loses nothing. direction.go covers whether it is offered.
 
 // KeyRole says which part of a TLS identity a file holds.
 type KeyRole string
@@ -43,8 +43,11 @@ func IsSettingOrKey(path string) bool {
 }
 
 // codeExtensions belong to programs and to the pages that they serve. A key or an ID can have any name.
-var codeExtensions = strings.Fields(`.jar .war .class .so .dll .exe .sh .bat .php .py .pl .groovy .jsp .jspx .jspf .tag .tld .xhtml
-	.ftl .vm .html .htm .js .mjs .css .map .png .jpg .jpeg .gif .svg .ico .webp .woff .woff2 .ttf`)
+var codeExtensions = append(strings.Fields(`.jar .war .class .so .dll .exe .sh .bat .py .pl .groovy .tld .ftl .vm`), pageExtensions...)
+
+// pageExtensions belong to the files that a server reads when they are requested.
+var pageExtensions = strings.Fields(`.php .jsp .jspx .jspf .tag .xhtml .html .htm .js .mjs .css .map .png .jpg .jpeg .gif .svg .ico
+	.webp .woff .woff2 .ttf`)
 
 // MayBeIntended reports whether Node may need its own version of the file, so that a sync copies the file only by name.
 func (d Difference) MayBeIntended() bool {
@@ -83,8 +86,7 @@ func (d Difference) DescribeChoice() string {
 		sentences = append(sentences, fmt.Sprintf("If each member needs its own %s, run `%s`.", path, command))
 	}
 	switch {
-	case d.isOnlyCopy() && d.HasFailedOnNode:
-		sentences = append(sentences, d.DescribeFailure())
+	case !d.Direction.AdvisesCopy(): // Report.Advice says why.
 	case d.isOnlyCopy():
 		sentences = append(sentences, fmt.Sprintf("If all members need the file that only %[1]s has, run `hactl sync --from %[1]s %[2]s`.", d.Node, path))
 	case !d.HasPerNodeValues:
@@ -95,12 +97,6 @@ func (d Difference) DescribeChoice() string {
 		sentences = append(sentences, fmt.Sprintf("To make the file on %s the same as on %s, run `hactl sync %s`.", d.Node, d.Owner, arguments))
 	}
 	return strings.Join(sentences, " ")
-}
-
-// DescribeFailure returns the sentences that replace the advice to copy a file from a member with HasFailedOnNode.
-func (d Difference) DescribeFailure() string {
-	return fmt.Sprintf("Group %s has failed on %[2]s, so do not copy %[3]s from %[2]s. Correct or undo the change on %[2]s.",
-		d.Group, d.Node, text.WithoutBackticks(d.File))
 }
 
 // Advise selects the files for the next command from the differences that block a move. Known changes come first. Files that

@@ -30,6 +30,7 @@ type comparison struct {
 	here    *reading
 	there   *Inventory
 	perNode *regexp.Regexp // see perNodePattern
+	now     time.Time
 
 	archives     map[string]string // the key of each WAR file, by the keys of its unpacked directory
 	certificates map[string]State  // by resource, if a certificate has expired on only one member
@@ -38,7 +39,7 @@ type comparison struct {
 }
 
 func newComparison(here *reading, there *Inventory, perNode *regexp.Regexp, now time.Time) *comparison {
-	c := &comparison{here: here, there: there, perNode: perNode, archives: map[string]string{}, certificates: map[string]State{}}
+	c := &comparison{here: here, there: there, perNode: perNode, now: now, archives: map[string]string{}, certificates: map[string]State{}}
 	for _, key := range c.listKeys() {
 		mine, theirs := here.Files[key], there.Files[key]
 		for _, dir := range []string{theirs.Unpacked, mine.Unpacked} {

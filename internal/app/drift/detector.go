@@ -81,7 +81,10 @@ type group struct {
 	isUrgent     bool                          // That comparison must not wait for settleDelay.
 	results      map[string]result             // by member
 	waiting      map[string]waitingComparisons // by member
-	checkedFiles int                           // in the unpacked applications, at the latest reading
+	observed     observation
+	member       cluster.MemberCondition
+	observedAt   time.Time // when the observation last caused a comparison
+	checkedFiles int       // in the unpacked applications, at the latest reading
 }
 
 // New returns a Detector without any files. See Configure.
@@ -106,7 +109,7 @@ func (det *Detector) Configure(version uint64, groups map[string][]Files) {
 		g := det.groups[name]
 		if g == nil {
 			g = &group{name: name, node: det.cfg.Node, reader: &reader{guard: fsutil.NewHangGuard()},
-				results: map[string]result{}, waiting: map[string]waitingComparisons{}}
+				observed: observation{runs: map[string]serviceRun{}}, results: map[string]result{}, waiting: map[string]waitingComparisons{}}
 			det.groups[name] = g
 		}
 		g.tables, g.hasFiles = tables, g.hasFiles || len(tables) > 0
@@ -217,6 +220,8 @@ func (det *Detector) readFiles(ctx context.Context, g *group, remote *Inventory,
 		if remote != nil && remote.ConfigVersion == version {
 			h.learn(local, remote, len(det.listPeers(&after, g.name)) == 1)
 		}
+		h.judgeFiles(local, &g.observed)
+		local.Member = g.member
 		clock.Wake(det.historyUpdated)
 		return local, nil
 	})
@@ -252,6 +257,7 @@ func (det *Detector) compareWith(ctx context.Context, g *group, peer string, pat
 	}
 
 	report := compareVersions(local.versions, remote.Versions)
+	versions := slices.Clone(report.Differences)
 	report.Add(Report{Omitted: slices.Concat(local.Omitted, remote.Inventory.Omitted)})
 	for _, source := range slices.Concat(local.Sources, remote.Inventory.Sources) {
 		if !slices.Contains(local.Sources, source) || !slices.Contains(remote.Inventory.Sources, source) {
@@ -282,6 +288,9 @@ func (det *Detector) compareWith(ctx context.Context, g *group, peer string, pat
 			if found, err = det.compareValues(ctx, g, peer, key, d, local.tables, patience); err != nil {
 				return Report{}, err
 			}
+			if len(found) == 0 {
+				det.noteEqualValues(g.name, key, local.Files[key], remote.Inventory.Files[key])
+			}
 		case d.Kind != "":
 			found = []Difference{d}
 		}
@@ -292,10 +301,12 @@ func (det *Detector) compareWith(ctx context.Context, g *group, peer string, pat
 		for _, d := range append(found, c.findEqualValues(key)...) {
 			d.File, d.ID, d.isBeingReplaced = path, local.identify(key), local.mayMove && local.replaced[key]
 			d.Required = isRequired && parseKey(key).Resource == "" && d.Kind != Nowhere
+			d.Evidence = c.gatherEvidence(d, key, versions)
 			report.Differences = append(report.Differences, d)
 		}
 	}
 
+	// A requester with version 2.2 does not call Report.Advise.
 	st, _ := det.cfg.Cluster.State()
 	hasFailed := st.Groups[g.name].HasFailedOnStandby(det.cfg.Node)
 	for i := range report.Differences {

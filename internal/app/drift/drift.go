@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"hacluster/internal/base/fsutil"
+	"hacluster/internal/core/catalog"
 	"hacluster/internal/core/cluster"
 )
 
@@ -59,6 +60,8 @@ type Report struct {
 	Differences []Difference `json:"differences"`
 	// Omitted lists the first files and directories that cannot be compared for a lasting reason. They block no move.
 	Omitted []Omission `json:"omitted,omitempty"`
+	// Advice says what to do about the differences whose direction is not "copy".
+	Advice []catalog.Message `json:"advice,omitempty"`
 }
 
 // An Omission is a file, directory or resource that is not compared.
@@ -114,6 +117,10 @@ type Difference struct {
 	NeedsManualCopy bool `json:"needs_manual_copy,omitempty"`
 	// HasFailedOnNode means that the group has failed on Node, so the file must not be copied from there.
 	HasFailedOnNode bool `json:"has_failed_on_node,omitempty"`
+	// Direction says what to do about the newer file. It is one of copy, restart-first, wait, do-not-copy or undo.
+	Direction cluster.Direction `json:"direction,omitempty"`
+	// Evidence is what the direction follows from. It is not part of the API. See PeerReport.
+	Evidence Evidence `json:"-"`
 
 	isBeingReplaced  bool // by the running deployment
 	wasServedByOwner bool

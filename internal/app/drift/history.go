@@ -1,10 +1,13 @@
 package drift
 
 import (
+	"cmp"
 	"maps"
 	"math/rand/v2"
 	"slices"
 	"time"
+
+	"hacluster/internal/core/cluster"
 )
 
 // Neither clocks nor counters can order the changes of two members: clocks differ, `cp -p` keeps old dates, and a
@@ -104,6 +107,7 @@ type record struct {
 	IsOwn bool `json:"is_own,omitempty"`
 	// Known lists the revisions that the next change will follow, oldest first.
 	Known []RevisionID `json:"known,omitempty"`
+	Trial trial        `json:"trial,omitzero"`
 }
 
 func withRevision(known []RevisionID, id RevisionID) []RevisionID {
@@ -188,11 +192,27 @@ func (h *history) recordChange(old record, file File, source string) record {
 	next.IsOwn = !old.IsPackaged && (old.ID == 0 || old.IsOwn || old.Origin != OriginTracked)
 	if revision.Origin == OriginTracked {
 		next.AtStart = old.findStartContent(file)
+		next.Trial = h.beginTrial(old, file)
 	}
 	if file.Sum == absent {
 		next.RemovedSum = old.Sum
 	}
 	return next
+}
+
+// beginTrial returns the trial of a content that this member has seen appear.
+func (h *history) beginTrial(old record, file File) trial {
+	// A removal leaves no time behind. It has happened after the previous reading.
+	changedAt := file.changeTime
+	if file.Sum == absent || file.Sum == removed {
+		changedAt = cmp.Or(h.readAt, time.Now())
+	}
+
+	// The group has run without a file that is new.
+	if old.ID == 0 && !h.readAt.IsZero() && changedAt.After(h.readAt.Add(-startTolerance)) {
+		old.Trial.Outcome = cluster.OutcomeWorked
+	}
+	return old.Trial.afterChange(old.Sum, file.Sum, changedAt)
 }
 
 // learn notes the revisions of another member. local must have been read after remote, so that every change that this
@@ -219,6 +239,7 @@ func (h *history) learn(local *reading, remote *Inventory, isPair bool) {
 			r.Origin, r.IsOwn, h.isDirty = OriginTracked, false, true
 		}
 		h.Files[key] = r
+		h.adoptOutcome(key, there, r.Sum == there.Sum)
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"hacluster/internal/app/installation"
 	"hacluster/internal/base/fsutil"
 	"hacluster/internal/base/text"
+	"hacluster/internal/core/cluster"
 )
 
 // InventoryVersion identifies what this version compares. See checkPeerVersion for the lowest that it accepts.
@@ -28,6 +29,8 @@ type Inventory struct {
 	Skipped map[string]bool `json:"skipped,omitempty"`
 	// Omitted describes the first few of them.
 	Omitted []Omission `json:"omitted,omitempty"`
+	// Member describes the member at the time of the reading. Version 2.2 does not send it.
+	Member cluster.MemberCondition `json:"member,omitzero"`
 }
 
 // A File is one entry of an Inventory. The zero File is one that the member has never had.
@@ -49,6 +52,8 @@ type File struct {
 	// Unpacked is the key of the directory into which Tomcat unpacks this WAR file.
 	Unpacked string    `json:"unpacked,omitempty"`
 	Load     LoadState `json:"load,omitempty"`
+	// Trial says whether the group has worked with the content. Version 2.2 does not send it.
+	Trial trial `json:"trial,omitzero"`
 
 	changeTime time.Time
 	readBy     Process // the running service, if it reads the file only at its start
@@ -96,8 +101,9 @@ type reading struct {
 	versions      map[string]string
 	tables        []Files
 	installations []installation.Installation
-	replaced      map[string]bool // by key, whether the running deployment changes the file
-	mayMove       bool            // That deployment may move the group, so those files must not block a move.
+	processes     map[string]Process // by resource
+	replaced      map[string]bool    // by key, whether the running deployment changes the file
+	mayMove       bool               // That deployment may move the group, so those files must not block a move.
 	keyBytes      int
 	checkedFiles  int // in the unpacked applications
 }

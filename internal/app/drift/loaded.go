@@ -3,6 +3,8 @@ package drift
 import (
 	"context"
 	"time"
+
+	"hacluster/internal/app/installation"
 )
 
 // Equal files are not enough on a hot standby. If an administrator repeats an edit of server.xml there and forgets the
@@ -15,6 +17,8 @@ const startTolerance = 100 * time.Millisecond
 type Process struct {
 	PID       int
 	StartedAt time.Time // by this member's wall clock
+	// ReloadedAt is when the oldest of the other processes began. Apache replaces all its workers when it reloads.
+	ReloadedAt time.Time
 }
 
 // LoadState says whether a running service uses a file. It is empty unless the service reads the file only at its start.
@@ -35,11 +39,17 @@ type startContent struct {
 func (det *Detector) markStartFiles(group string, local *reading) error {
 	ctx, cancel := context.WithTimeout(det.cfg.Ctx, readTimeout)
 	defer cancel()
+	local.processes = map[string]Process{}
 	for _, in := range local.installations {
 		process, err := det.cfg.FindProcess(ctx, group, in.Resource)
 		if err != nil {
 			return err
 		}
+		if in.Kind != installation.Apache {
+			process.ReloadedAt = time.Time{}
+		}
+		local.processes[in.Resource] = process
+
 		for key, file := range local.Files {
 			if process.PID != 0 && !file.IsPackaged && in.NeedsRestartAfterChange(local.path(key)) {
 				file.readBy = process

@@ -27,6 +27,8 @@ const (
 	retryInterval        = 500 * time.Millisecond
 	// settleDelay keeps a comparison from competing with a move or with the start of the agent.
 	settleDelay = time.Second
+	// minObservedInterval limits the comparisons that a service causes, for example by crashing again and again.
+	minObservedInterval = 3 * time.Second
 	// confirmingScans is the number of scans that must find a difference before it causes a warning. One scan may catch
 	// an administrator who copies a file to one member after the other.
 	confirmingScans = 2
@@ -91,6 +93,28 @@ func (det *Detector) Observe(st *cluster.State) {
 		peers := det.listPeers(st, name)
 		maps.DeleteFunc(g.results, func(node string, _ result) bool { return !slices.Contains(peers, node) })
 		clock.Wake(det.groupsDue)
+	}
+}
+
+// ObserveServices notes how the services fare according to this member's report, and starts a comparison if that may change
+// the advice about a file. It does not block.
+func (det *Detector) ObserveServices(st *cluster.State, report *cluster.Report, now time.Time) {
+	det.mu.Lock()
+	defer det.mu.Unlock()
+	for _, policy := range st.Policy.Groups {
+		g := det.groups[policy.Name]
+		if g == nil || !g.hasFiles {
+			continue
+		}
+		own := report.Groups[g.name]
+		g.observed.observe(policy, st.Groups[g.name], g.node, own, now)
+		g.member = cluster.MemberCondition{Service: g.observed.service, NeedsManualCopy: isWindows,
+			MissedMigration: st.FindMissedMigration(g.name, g.node, own.Archives) != nil}
+
+		if g.observed.isNew && now.Sub(g.observedAt).Abs() >= minObservedInterval {
+			g.observed.isNew, g.observedAt, g.isDue = false, now, true
+			clock.Wake(det.groupsDue)
+		}
 	}
 }
 
@@ -350,6 +374,7 @@ func summarize(all []Difference, previousScans map[string]int, isScan bool) resu
 	}
 
 	r.report.Advice = Advise(blocking)
+	r.report.Lacked, r.report.Own = summarizeChanges(all, fromOwner, quoteForReport), summarizeChanges(all, fromNode, quoteForReport)
 	if len(outdated) > 0 {
 		advice := Advise(outdated)
 		r.outdated = append(describeFiles(listFiles(outdated)), "paths", advice.Paths)
@@ -431,7 +456,8 @@ func (det *Detector) FileReport(group string) cluster.FileReport {
 		return cluster.FileReport{}
 	}
 
-	report := cluster.FileReport{IsCompared: true, ReportsProgress: true, NeedsManualCopy: isWindows, Peers: map[string]cluster.FileComparison{}}
+	report := cluster.FileReport{IsCompared: true, ReportsProgress: true, NeedsManualCopy: isWindows, Member: g.member,
+		Peers: map[string]cluster.FileComparison{}}
 	for peer, r := range g.results {
 		report.Peers[peer] = r.report
 	}
@@ -452,12 +478,12 @@ func (det *Detector) Conditions() (all []incident.Condition) {
 	defer det.mu.Unlock()
 	for _, g := range groups {
 		subject := incident.Subject{Group: g.name}
-		fromOwner := g.results[g.owner]
-		if fromOwner.failedScans >= failedScanThreshold {
-			all = append(all, incident.New(catalog.FilesNotCompared, subject, "error", fromOwner.scanError))
+		withOwner := g.results[g.owner]
+		if withOwner.failedScans >= failedScanThreshold {
+			all = append(all, incident.New(catalog.FilesNotCompared, subject, "error", withOwner.scanError))
 		}
-		if fromOwner.warning != nil {
-			all = append(all, incident.New(catalog.FilesDiffer, subject, fromOwner.warning...))
+		if withOwner.warning != nil {
+			all = append(all, incident.New(catalog.FilesDiffer, subject, withOwner.warning...))
 		}
 
 		if g.owner != det.cfg.Node {

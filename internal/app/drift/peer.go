@@ -43,6 +43,30 @@ type Response struct {
 	Progress cluster.FileProgress `json:"progress,omitzero"`
 }
 
+// A PeerReport is a Report on its way to the node that has requested the comparison.
+type PeerReport struct {
+	Report
+	// Evidence has an entry for each difference. Version 2.2 does not send it.
+	Evidence []Evidence `json:"evidence,omitempty"`
+}
+
+// ForPeer returns the report in the form in which another node receives it.
+func (r Report) ForPeer() PeerReport {
+	sent := PeerReport{Report: r}
+	for _, d := range r.Differences {
+		sent.Evidence = append(sent.Evidence, d.Evidence)
+	}
+	return sent
+}
+
+// Received is the inverse of Report.ForPeer.
+func (r PeerReport) Received() Report {
+	for i := range min(len(r.Differences), len(r.Evidence)) {
+		r.Differences[i].Evidence = r.Evidence[i]
+	}
+	return r.Report
+}
+
 // An UnsupportedPeerError means that another member runs a version of had whose descriptions of files cannot be trusted.
 type UnsupportedPeerError struct{ Why catalog.Message }
 

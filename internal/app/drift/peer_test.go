@@ -5,6 +5,8 @@ import (
 	"errors"
 	"strings"
 	"testing"
+
+	"hacluster/internal/core/cluster"
 )
 
 // fixedPeer gives every request the same response.
@@ -67,4 +69,19 @@ func (p recordingPeer) QueryFiles(ctx context.Context, node string, req Request)
 		*p.first = req
 	}
 	return p.Cluster.QueryFiles(ctx, node, req)
+}
+
+// peerWithoutEvidence makes the other member respond as version 2.2 does.
+type peerWithoutEvidence struct{ Cluster }
+
+func (p peerWithoutEvidence) QueryFiles(ctx context.Context, node string, req Request) (Response, error) {
+	resp, err := p.Cluster.QueryFiles(ctx, node, req)
+	if resp.Inventory != nil {
+		resp.Inventory.Member = cluster.MemberCondition{}
+		for key, file := range resp.Inventory.Files {
+			file.Trial = trial{}
+			resp.Inventory.Files[key] = file
+		}
+	}
+	return resp, err
 }

@@ -171,7 +171,7 @@ var FilesDiffer = incidentKind(Kind{
 	Resolved: "files of group {group} on {node} no longer differ",
 	Cause: "There are differences in {files}[[ and {more} more]].[[ Planned moves to {behind} are refused, because users " +
 		"could get older files there.]][[ {ahead} has newer files than the owner.]]",
-	Remedy: ownFileRemedy + "[[Run `hactl sync {sync_args}` to copy from the owner. ]]" +
+	Remedy: restartFirstRemedy + ownFileRemedy + "[[Run `hactl sync {sync_args}` to copy from the owner. ]]" +
 		"[[Run `hactl sync` to copy the owner's files to {sync_to}. ]]" + settingRemedy +
 		"[[If users should get the newer files, run `hactl sync --from {ahead} {ahead_paths}`. ]]" +
 		"[[If users should get the newer files, run `hactl sync --from {sync_from}`. ]][[Copy the changed files from the owner to {copy_to}. ]]" +

@@ -19,7 +19,7 @@ var MoveBlocked = incidentKind(Kind{
 
 const (
 	olderFileList    = "{files}[[ and {more} more]][[ (the latest comparison has failed: {error})]]"
-	olderFilesRemedy = ownFileRemedy + "[[Run `hactl sync {sync_args}` to copy from {from}. ]]" +
+	olderFilesRemedy = restartFirstRemedy + ownFileRemedy + "[[Run `hactl sync {sync_args}` to copy from {from}. ]]" +
 		"[[Run `hactl sync` to copy the files from {source_owner}. ]][[Run `hactl sync --from {source}` to copy the files. ]]" +
 		"[[Copy {files} from {copy_from} to {node}, or repeat the change there. `hactl config drift` lists all differences. ]]" +
 		settingRemedy
@@ -37,7 +37,7 @@ var (
 	NodeHasOtherFiles = phraseWithRemedy("node-has-other-files",
 		"files differ between {node} and {from}, and it is unknown which are newer: "+olderFileList, olderFilesRemedy)
 	NodeFailedWithFiles = phraseWithRemedy("node-failed-with-files",
-		"group {group} has failed on {node}, and these files differ there: {files}[[ and {more} more]]",
+		"[[{details}; ]]group {group} has failed on {node}[[, and these files differ there: {files}]][[ and {more} more]]",
 		"Do not copy these files from {node}. Run `hactl config drift --values` to see the differences, and correct or undo "+
 			"the change on {node}.")
 	NodeHasExpiredCertificate = phraseWithRemedy("node-has-expired-certificate",

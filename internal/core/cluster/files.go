@@ -13,7 +13,7 @@ import (
 const FileComparisonTimeout = 20 * time.Second
 
 // A FileReport says which changes a member lacks. The member compares its files with those of every other possible owner
-// once a minute, and immediately after a ConfirmationRequest, a move, a deployment or `hactl config drift`.
+// once a minute, and immediately after a ConfirmationRequest, a move, a deployment, a failure or `hactl config drift`.
 type FileReport struct {
 	// IsCompared means that the group has compared files on this member, so results will follow each request.
 	IsCompared bool `json:"is_compared,omitempty"`
@@ -21,6 +21,8 @@ type FileReport struct {
 	ReportsProgress bool `json:"reports_progress,omitempty"`
 	// NeedsManualCopy means that the member runs Windows, where `hactl sync` is not supported.
 	NeedsManualCopy bool `json:"needs_manual_copy,omitempty"`
+	// Member is zero in the report of version 2.2.
+	Member MemberCondition `json:"member,omitzero"`
 	// Peers holds the latest result for each of the other members.
 	Peers map[string]FileComparison `json:"peers,omitempty"`
 }
@@ -35,6 +37,9 @@ type FileComparison struct {
 	More   int      `json:"more,omitempty"`
 	// Advice names the files for the remedy.
 	Advice FileAdvice `json:"advice,omitzero"`
+	// Lacked describes the changes of the other member, and Own those of this member. Version 2.2 sends neither.
+	Lacked FileChange `json:"lacked,omitzero"`
+	Own    FileChange `json:"own,omitzero"`
 	// IsExpired means that the first of those files is a certificate that has expired only on this member.
 	IsExpired bool `json:"is_expired,omitempty"`
 	// NeedsRestart names a resource if this member has those files, but the resource has not restarted since they changed.
@@ -101,11 +106,11 @@ func (a FileAdvice) Args(source string, isOwner bool) []any {
 // Equal reports whether two reports have the same content.
 func (r FileReport) Equal(o FileReport) bool {
 	return r.IsCompared == o.IsCompared && r.ReportsProgress == o.ReportsProgress && r.NeedsManualCopy == o.NeedsManualCopy &&
-		maps.EqualFunc(r.Peers, o.Peers, FileComparison.equal)
+		r.Member == o.Member && maps.EqualFunc(r.Peers, o.Peers, FileComparison.equal)
 }
 
 func (c FileComparison) equal(o FileComparison) bool {
 	return c.Request == o.Request && slices.Equal(c.Behind, o.Behind) && c.More == o.More && c.IsExpired == o.IsExpired &&
 		c.Advice == o.Advice && c.NeedsRestart == o.NeedsRestart && c.Error == o.Error &&
-		slices.Equal(c.Omitted, o.Omitted) && c.Progress == o.Progress
+		slices.Equal(c.Omitted, o.Omitted) && c.Progress == o.Progress && c.Lacked.equal(o.Lacked) && c.Own.equal(o.Own)
 }

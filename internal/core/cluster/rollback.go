@@ -78,7 +78,7 @@ func (g GroupState) HasFailureToClear(node string) bool {
 }
 
 // HasFailedOnStandby reports whether the group has failed on a node other than its owner, and nothing shows a repair yet.
-// The files of that node may be the cause, so they must not be copied to the other members.
+// A sync from that node is refused. See AdviseOnCopy.
 func (g GroupState) HasFailedOnStandby(node string) bool {
 	return node != "" && node != g.Owner && g.HasFailureToClear(node)
 }

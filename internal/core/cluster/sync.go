@@ -1,6 +1,10 @@
 package cluster
 
-import "slices"
+import (
+	"slices"
+
+	"hacluster/internal/core/catalog"
+)
 
 // A Sync makes a Deployment copy the files of one member (`hactl sync`). Only the members that receive files have a turn.
 // Such a deployment has no Resource, so it never takes the place of the deployment that a rollback would undo.
@@ -22,6 +26,34 @@ func (d *Deployment) StoppedResources() []string {
 		return d.Sync.Resources
 	}
 	return []string{d.Resource}
+}
+
+// RefuseSync returns why a sync must not start, or the zero Message.
+func (s *State) RefuseSync(d Deployment, receivers []string) catalog.Message {
+	switch {
+	case s.Rolling.PatchedNode() != "":
+		return catalog.New(catalog.DeployDuringPatch, "node", s.Rolling.PatchedNode())
+	case s.RunningDeployment() != nil:
+		return catalog.New(catalog.DeployInProgress)
+	case s.Rolling != nil:
+		return catalog.New(catalog.RollingRunExists)
+	case s.Groups[d.Group].HasFailedOnStandby(d.Sync.From):
+		return catalog.New(catalog.SyncSourceFailed, "group", d.Group, "node", d.Sync.From)
+	case d.Sync.MovesGroup && s.Nodes[d.Sync.From].Admin != AdminUp:
+		return catalog.New(catalog.SyncSourceSuspended, "group", d.Group, "node", d.Sync.From)
+	}
+
+	for _, node := range receivers {
+		if s.Maintenance.Overlapping(d.Group, node) != nil {
+			return catalog.New(catalog.DeployInMaintenance, "node", node)
+		}
+		for _, resource := range d.Sync.Resources {
+			if s.Groups[d.Group].IsResourceOffline(resource, node) {
+				return catalog.New(catalog.DeployResourceOffline, "node", node, "resource", resource)
+			}
+		}
+	}
+	return catalog.Message{}
 }
 
 // hasResourcesOf reports whether the group and the resources of a deployment are configured.

@@ -108,6 +108,10 @@ type Description struct {
 	Summary  string           `json:"summary"`      // The problem in one line.
 	Cause    string           `json:"cause"`        // Why it happened.
 	Remedy   string           `json:"remedy"`       // What to do.
+	// The files that were changed on only one member before the failure, and with which the group has never worked.
+	Changed string `json:"changed,omitempty"`
+	// The first part of the remedy, which is about those files. It says how to undo the change, if there is a way.
+	WayBack string `json:"way_back,omitempty"`
 	// The last part of the remedy, which does not depend on the cause. It includes the cluster's next step.
 	Hints string `json:"hints,omitempty"`
 	// The ID of the open incident that is the root cause of this one, if there is one.
@@ -147,19 +151,31 @@ func (in Incident) Describe(now time.Time, formatTime catalog.TimeFormat) Descri
 		Summary: wording.Summary, Cause: wording.Cause, Remedy: wording.Remedy,
 		CauseCode: in.Cause.Code, CauseMessage: in.Cause, Args: in.Args, Downtime: in.Downtime.Total(now),
 	}
+	changed, wayBack := catalog.DescribeChange(args, formatTime)
+	d.Changed = changed
 	if !in.IsActive() {
 		d.Resolution = wording.Resolved
 		return d
 	}
 
 	// These parts describe the present, so they would be wrong in the history.
-	d.Hints, d.Remedy = wording.Hints, strings.TrimSpace(wording.Remedy+" "+wording.Hints)
+	d.WayBack, d.Hints, d.Remedy = wayBack, wording.Hints, strings.TrimSpace(wayBack+" "+wording.Remedy+" "+wording.Hints)
 	if since, err := time.Parse(time.RFC3339, args["starting_since"]); err == nil {
 		d.Progress = catalog.New(catalog.StartProgress, "resource", args["starting"], "node", args["starting_on"],
 			"duration", max(time.Second, now.Sub(since).Truncate(time.Second)), "last", args["last_start"]).Sentence(formatTime)
 		d.Recovering = args["recovering"] == "true"
 	}
 	return d
+}
+
+// OwnRemedy returns the remedy without the way back.
+func (d Description) OwnRemedy() string {
+	return strings.TrimSpace(strings.TrimPrefix(d.Remedy, d.WayBack))
+}
+
+// HasSameChange reports whether two incidents name the same changed files as a possible cause.
+func (d Description) HasSameChange(o Description) bool {
+	return d.Changed != "" && d.Args["changed"] == o.Args["changed"] && d.Args["changed_on"] == o.Args["changed_on"]
 }
 
 // Localized returns the description with the times in its texts in another format. It keeps the texts of an incident
@@ -171,7 +187,7 @@ func (d Description) Localized(formatTime catalog.TimeFormat) Description {
 	condition := Condition{Code: d.Code, Subject: d.Subject, Args: d.Args, Cause: d.CauseMessage}
 	local := Incident{Condition: condition, End: d.End}.Describe(d.End, formatTime)
 	d.Summary, d.Cause, d.Remedy, d.Resolution = local.Summary, local.Cause, local.Remedy, local.Resolution
-	d.Hints = local.Hints
+	d.Changed, d.WayBack, d.Hints = local.Changed, local.WayBack, local.Hints
 	return d
 }
 

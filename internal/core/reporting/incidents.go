@@ -42,6 +42,7 @@ func trackIncidents(snap *scheduler.Situation) ([]cluster.Proposal, time.Time) {
 	ins.keepStalledPatches()
 	ins.inspectDataLeftBehind()
 	ins.inspectNodes()
+	ins.nameChangedFiles()
 
 	changes, wake := incident.Track(snap.State.Incidents, incident.Input{
 		Findings:       ins.findings,
@@ -250,7 +251,10 @@ func (ins *inspector) addReported(conditions []incident.Condition) {
 		if ins.active(c.Key()) == nil && ins.isExpectedDifference(c) {
 			continue
 		}
-		f := incident.Finding{Condition: ins.withoutHarmfulCopy(c), MayFluctuate: true}
+		f := incident.Finding{Condition: ins.withCopyAdvice(c), MayFluctuate: true}
+		if in := ins.open[c.Key()]; in != nil && isAboutFiles(c.Code) && in.Cause.Code != f.Cause.Code {
+			f.MayFluctuate = false // A remedy that has become harmful must not stay until the next update.
+		}
 		f.Muted = c.Code == catalog.DiskFailing && ins.snap.View.Nodes[c.Subject.Node].Report.SentDiskAlert
 		if c.Kind().Severity != catalog.Critical {
 			f.CoveredBy = []incident.Key{nodeKey(catalog.NodeDown, c.Subject.Node), nodeKey(catalog.NodeDown, c.Subject.Name)}

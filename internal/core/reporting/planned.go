@@ -124,7 +124,7 @@ const manualUpdateTime = 5 * time.Minute
 // isExpectedDifference reports whether a condition only says that work in progress has not reached all members yet, or
 // was undone. Its remedy would copy files in the middle of that work.
 func (ins *inspector) isExpectedDifference(c incident.Condition) bool {
-	if c.Code != catalog.FilesDiffer && c.Code != catalog.OwnerOutdated {
+	if !isAboutFiles(c.Code) {
 		return false
 	}
 
@@ -135,20 +135,4 @@ func (ins *inspector) isExpectedDifference(c incident.Condition) bool {
 	}
 	isUpdating := ins.snap.AwaitsUpdate(c.Subject.Node) || ins.snap.AwaitsUpdate(gs.Owner)
 	return isUpdating && !ins.hasPassed(ins.snap.ObservedSince(c.Key()), maxPlannedAbsence)
-}
-
-// withoutHarmfulCopy replaces the cause and the remedy of a condition that advises copying files from a member on which the
-// group has failed.
-func (ins *inspector) withoutHarmfulCopy(c incident.Condition) incident.Condition {
-	var source string
-	switch c.Code {
-	case catalog.FilesDiffer:
-		source = cmp.Or(c.Args["ahead"], c.Args["only_on"])
-	case catalog.OwnerOutdated:
-		source = c.Subject.Name
-	}
-	if group := c.Subject.Group; ins.snap.State.Groups[group].HasFailedOnStandby(source) {
-		c.Cause = catalog.New(catalog.NodeFailedWithFiles, "group", group, "node", source, "files", c.Args["files"], "more", c.Args["more"])
-	}
-	return c
 }

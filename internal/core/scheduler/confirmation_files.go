@@ -67,7 +67,7 @@ func (s *Snapshot) checkComparison(group, from, to string, isUrgent bool, compar
 	// Without a new result, the files that were known to be older still count.
 	if progress.IsReading() || failure != "" {
 		c = report.Peers[from]
-		c.Error = failure
+		c.Error, c.Lacked = failure, s.findChange(group, from, to)
 	}
 
 	//safeguard:move-to-older-files
@@ -86,37 +86,7 @@ func (s *Snapshot) checkComparison(group, from, to string, isUrgent bool, compar
 		return FileCheck{}
 	}
 
-	args := []any{"node", to, "from", from, "files", c.Behind, "error", c.Error}
-	if c.More > 0 {
-		args = append(args, "more", c.More)
-	}
-	isOwner := from == s.State.Groups[group].Owner
-	if c.Advice.Setting != "" {
-		args = append(args, "group", group)
-	}
-	args = append(args, c.Advice.Args(from, isOwner)...)
-	switch {
-	case report.NeedsManualCopy, s.Report(from, group).Files.NeedsManualCopy:
-		args = append(args, "copy_from", from)
-	case c.Advice.Paths != "": // The advice has named the files and the source.
-	case isOwner:
-		args = append(args, "source_owner", from)
-	default:
-		args = append(args, "source", from)
-	}
-	if c.NeedsRestart != "" {
-		return FileCheck{Older: catalog.New(catalog.NodeRunsOlderFiles, append(args, "resource", c.NeedsRestart)...)}
-	}
-	if c.IsExpired {
-		return FileCheck{Older: catalog.New(catalog.NodeHasExpiredCertificate, args...)}
-	}
-	if c.Advice.OnlyOn != "" && s.State.Groups[group].HasFailedOnStandby(to) {
-		return FileCheck{Older: catalog.New(catalog.NodeFailedWithFiles, "group", group, "node", to, "files", c.Behind)}
-	}
-	if c.Advice.IsOrderUnknown {
-		return FileCheck{Older: catalog.New(catalog.NodeHasOtherFiles, args...)}
-	}
-	return FileCheck{Older: catalog.New(catalog.NodeHasOlderFiles, args...)}
+	return FileCheck{Older: s.describeOlderFiles(group, from, to, c)}
 }
 
 // checkFiles checks the comparison that a member reports for the ConfirmationRequest with a number or a later one.
@@ -124,6 +94,7 @@ func (s *Snapshot) checkFiles(group, from, to string, number uint64, isOverdue, 
 	return s.checkComparison(group, from, to, isUrgent, func() (cluster.FileComparison, bool) {
 		switch c := s.Report(to, group).Files.Peers[from]; {
 		case c.Request >= number:
+			c.Lacked = s.findChange(group, from, to)
 			c.Progress = cluster.FileProgress{} // It belongs to a later comparison.
 			return c, false
 		case c.Progress.IsReading():

@@ -613,3 +613,34 @@ func TestUnknownOrderIsNotCalledOlder(t *testing.T) {
 		t.Error(got.Explain(nil))
 	}
 }
+
+func TestRefusalAdvisesACopyOnlyIfTheFileWorks(t *testing.T) {
+	const copyCommand = "`hactl sync /a.war`"
+	for _, c := range []struct {
+		owner       cluster.ServiceCondition
+		change      cluster.FileChange
+		want        string
+		advisesCopy bool
+	}{
+		{cluster.ServiceWorks, cluster.FileChange{Outcome: cluster.OutcomeLoaded}, "", true},
+		{cluster.ServiceWorks, cluster.FileChange{Outcome: cluster.OutcomeNotLoaded, AwaitsRestart: "app"}, "`hactl resource restart job/app --node n1`", true},
+		{cluster.ServiceStarting, cluster.FileChange{Outcome: cluster.OutcomeLoaded}, "until the group works", false},
+		{cluster.ServiceFailing, cluster.FileChange{Outcome: cluster.OutcomeFailed, HasPrevious: true}, "`hactl sync --from n2 /a.war`", false},
+	} {
+		w := newComparingCluster(t, coldPair)
+		c.change.Files, c.change.Paths = []string{"/a.war"}, "/a.war"
+		snap := newSnapshot(w.state.Policy, w.state, w.view(), w.view().LeaderSince)
+		for node, service := range map[string]cluster.ServiceCondition{"n1": c.owner, "n2": cluster.ServiceIdle} {
+			report := snap.View.Nodes[node].Report.Groups["job"]
+			report.Files.Member.Service = service
+			snap.View.Nodes[node].Report.Groups["job"] = report
+		}
+
+		why := snap.describeOlderFiles("job", "n1", "n2",
+			cluster.FileComparison{Behind: c.change.Files, Advice: cluster.FileAdvice{Paths: "/a.war"}, Lacked: c.change})
+		text := why.Explain(nil)
+		if !why.NamesOlderFiles() || !strings.Contains(text, c.want) || strings.Contains(text, copyCommand) != c.advisesCopy {
+			t.Errorf("the owner is %s with %+v: %s", c.owner, c.change, text)
+		}
+	}
+}

@@ -19,8 +19,13 @@ func PlanSync(s cluster.State, v View, now time.Time, d cluster.Deployment, rece
 	gs := s.Groups[d.Group]
 	d.Sync = new(*d.Sync)
 	d.Sync.MovesGroup, d.Sync.Suspended = slices.Contains(receivers, gs.Owner), map[string]cluster.Admin{}
-	if why := snap.syncRefusal(d, receivers); !why.IsZero() {
+	if why := s.RefuseSync(d, receivers); !why.IsZero() {
 		return cluster.Proposal{}, why
+	}
+	for _, node := range receivers {
+		if !snap.IsReachable(node) {
+			return cluster.Proposal{}, catalog.New(catalog.DeployNodeUnreachable, "node", node)
+		}
 	}
 
 	receivers = slices.Clone(receivers)
@@ -48,37 +53,6 @@ func PlanSync(s cluster.State, v View, now time.Time, d cluster.Deployment, rece
 	event := catalog.New(catalog.SyncStarted, "files", d.FileNames(), "from", d.Sync.From, "nodes", receivers)
 	return cluster.Proposal{Command: cluster.StartRollingRun{Run: &run}, Reason: cluster.Reason{Rule: cluster.RuleRolling, Message: event}},
 		catalog.Message{}
-}
-
-// syncRefusal returns why a sync must not start, or the zero Message.
-func (s *Snapshot) syncRefusal(d cluster.Deployment, receivers []string) catalog.Message {
-	switch {
-	case s.State.Rolling.PatchedNode() != "":
-		return catalog.New(catalog.DeployDuringPatch, "node", s.State.Rolling.PatchedNode())
-	case s.State.RunningDeployment() != nil:
-		return catalog.New(catalog.DeployInProgress)
-	case s.State.Rolling != nil:
-		return catalog.New(catalog.RollingRunExists)
-	case s.State.Groups[d.Group].HasFailedOnStandby(d.Sync.From):
-		return catalog.New(catalog.SyncSourceFailed, "group", d.Group, "node", d.Sync.From)
-	case d.Sync.MovesGroup && s.State.Nodes[d.Sync.From].Admin != cluster.AdminUp:
-		return catalog.New(catalog.SyncSourceSuspended, "group", d.Group, "node", d.Sync.From)
-	}
-
-	for _, node := range receivers {
-		if !s.IsReachable(node) {
-			return catalog.New(catalog.DeployNodeUnreachable, "node", node)
-		}
-		if s.State.Maintenance.Overlapping(d.Group, node) != nil {
-			return catalog.New(catalog.DeployInMaintenance, "node", node)
-		}
-		for _, resource := range d.Sync.Resources {
-			if s.State.Groups[d.Group].IsResourceOffline(resource, node) {
-				return catalog.New(catalog.DeployResourceOffline, "node", node, "resource", resource)
-			}
-		}
-	}
-	return catalog.Message{}
 }
 
 // hasReceiverTakenOver reports whether the group has failed over to a member whose files a sync was about to replace. The

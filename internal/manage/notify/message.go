@@ -214,6 +214,7 @@ func (m Message) withSituation(current situation, now time.Time) Message {
 	for _, d := range active {
 		if d.ID == m.ID {
 			m.CausedBy, m.Progress, m.Recovering = d.CausedBy, d.Progress, d.Recovering
+			m.Changed, m.WayBack, m.Remedy = d.Changed, d.WayBack, strings.TrimSpace(d.WayBack+" "+m.OwnRemedy())
 		} else if len(m.OtherIncidents) < maxListed {
 			m.OtherIncidents = append(m.OtherIncidents, OtherIncident{d.ID, d.Code, d.Severity, d.Summary, d.CausedBy})
 		}
@@ -282,6 +283,7 @@ func (m Message) withText() Message {
 			remedy += " " + m.Hints
 		}
 	}
+	line("Changed", m.Changed)
 	line("Cause", cause)
 	if m.CausedBy == 0 {
 		line("Now", m.Progress)

@@ -206,3 +206,20 @@ func TestQueueIsBounded(t *testing.T) {
 		t.Errorf("unexpected result %+v", q)
 	}
 }
+
+// The comparison may end, or the way back may close, while an alert waits in the queue.
+func TestAlertHasTheCurrentWayBack(t *testing.T) {
+	const wayBack = "`hactl sync --from tomcat2 /shop.war`"
+	plain, changed := groupDown(1, "web"), groupDown(1, "web")
+	changed.Args = changed.Args.WithChange(catalog.NewArgs("changed", "/shop.war", "changed_on", "tomcat1", "unchanged_on", "tomcat2",
+		"undo_paths", "/shop.war"))
+
+	m := eventMessage("idm", alert(plain), situation{incidents: incident.Log{Open: []incident.Incident{changed}}}, start)
+	if !strings.Contains(m.Text, "Changed: /shop.war") || !strings.Contains(m.Text, wayBack) {
+		t.Error(m.Text)
+	}
+	m = eventMessage("idm", alert(changed), situation{incidents: incident.Log{Open: []incident.Incident{plain}}}, start)
+	if strings.Contains(m.Text, "shop.war") || !strings.HasPrefix(m.Remedy, "Check the log") {
+		t.Error(m.Text)
+	}
+}

@@ -51,6 +51,7 @@ const incidentItem = incident =>
       el("h3", {}, capitalize(incident.summary)),
       el("span", {class: "muted"}, age(incident.start))
     ),
+    incident.changed && el("p", {}, el("strong", {}, "Changed: "), incident.changed),
     el("p", {}, prose(incident.cause), " ", incident.progress),
     incident.effects.length > 0 && effectList(incident.effects),
     el("p", {}, el("strong", {}, "Remedy: "), prose(remedyOf(incident))),
