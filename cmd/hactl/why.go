@@ -24,8 +24,7 @@ type whyCmd struct {
 	Group string // It may be empty if there is only one group.
 	Long  bool   // Show all incidents in full and the whole history.
 
-	// curedChange is an open incident about the changed files that an outage has named, if that outage is printed first.
-	curedChange incident.Description
+	shownChange incident.Description // the incident whose changed files follow the summary, if there is one
 }
 
 func whyCommand(e *env) *cli.Command {
@@ -97,15 +96,14 @@ func (cmd *whyCmd) printExplanation(st api.Status, g api.GroupStatus, x explain.
 		}
 	}
 
-	// An outage that has just ended comes before the warnings, unless something affects the users now.
 	service := explain.AssessService(st, g)
+	cmd.printChangedFiles(x, service)
+
+	// An outage that has just ended comes before the warnings, unless something affects the users now.
 	isCritical := slices.ContainsFunc(x.Incidents, func(in explain.Incident) bool { return in.Severity == catalog.Critical })
 	isPastFirst := !cmd.Long && !isCritical && service.State <= explain.Running &&
 		history.Outage != nil && st.At.Sub(history.Outage.End) < time.Hour
 	if isPastFirst {
-		if i := slices.IndexFunc(x.Incidents, func(in explain.Incident) bool { return in.HasSameChange(history.Outage.Description) }); i >= 0 {
-			cmd.curedChange = x.Incidents[i].Localized(e.formatTime)
-		}
 		printPast()
 	}
 	if service.State == explain.Starting && !cmd.Long { // A planned start has no incident, even if it is overdue.
@@ -128,6 +126,18 @@ func (cmd *whyCmd) printExplanation(st api.Status, g api.GroupStatus, x explain.
 	}
 }
 
+// printChangedFiles continues the summary with the files that may have caused a failure, and with the way back. The story of
+// an outage does that by itself.
+func (cmd *whyCmd) printChangedFiles(x explain.Explanation, service explain.Service) {
+	i := slices.IndexFunc(x.Incidents, func(in explain.Incident) bool { return in.Changed != "" })
+	if i < 0 || service.State == explain.Down && service.Incident.Code != "" {
+		return
+	}
+	cmd.shownChange = x.Incidents[i].Localized(cmd.env.formatTime)
+	cmd.env.printField("Changed", cmd.shownChange.Changed)
+	cmd.env.printField("Remedy", cmd.shownChange.WayBack)
+}
+
 // printStories prints each fault with the diagnostics of all its incidents. The first failure also gets the excerpts.
 // If there is none, they are returned.
 func (cmd *whyCmd) printStories(x explain.Explanation, service explain.Service, hasSymptoms bool, excerpts []api.Excerpt) []api.Excerpt {
@@ -139,6 +149,13 @@ func (cmd *whyCmd) printStories(x explain.Explanation, service explain.Service, 
 	for _, story := range stories {
 		// The cause of an earlier failover does not explain the errors that users get now.
 		if story.Code == catalog.GroupFailedOver && hasSymptoms && !cmd.Long {
+			listed = append(listed, story.Story)
+			continue
+		}
+
+		// A warning about differing files adds nothing to the way back.
+		story.OmitsChange = story.OmitsChange || cmd.shownChange.HasSameChange(story.Description)
+		if story.OmitsChange && story.CauseCode == catalog.CauseChangeSuspected && !cmd.Long {
 			listed = append(listed, story.Story)
 			continue
 		}
@@ -165,7 +182,6 @@ func (cmd *whyCmd) printStories(x explain.Explanation, service explain.Service, 
 		if slices.ContainsFunc(own, func(x api.Excerpt) bool { return x.Kind == api.ExcerptLog }) { // Its heading names the log.
 			story.CauseMessage = story.CauseMessage.Without(catalog.LogLocation)
 		}
-		story.OmitsChange = story.OmitsChange || cmd.curedChange.HasSameChange(story.Description)
 		story.Detail = func() {
 			cmd.printDiagnostics(diagnostics)
 			cmd.env.printExcerpts(own)
@@ -268,11 +284,10 @@ func (cmd *whyCmd) printResolved(heading string, in *explain.Incident, planned t
 	if planned >= time.Second {
 		period += ", plus " + timefmt.Duration(planned) + " of planned work"
 	}
-	e.printField("Changed", in.Changed)
-	e.printField("Cause", in.Cause)
-	if cmd.curedChange.HasSameChange(in.Description) {
-		e.printField("Remedy", cmd.curedChange.WayBack)
+	if !cmd.shownChange.HasSameChange(in.Description) {
+		e.printField("Changed", in.Changed)
 	}
+	e.printField("Cause", in.Cause)
 	cmd.printDiagnostics(in.Diagnostics)
 	e.printField("Time", period)
 }
