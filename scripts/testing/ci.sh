@@ -78,7 +78,7 @@ ci_race() {
   integration=$(packages_matching '^//go:build integration')
   race_test "unit tests with the race detector" "$(grep -vxF "$integration" <<<"$packages")" -p 2
   race_test "kernel and agent tests with the race detector" "$(grep -xF "$integration" <<<"$packages")" \
-    -tags integration -p 3 -parallel 4
+    -tags integration -p 2 -parallel 4
 }
 
 # concurrent_packages lists the packages whose code or tests start a goroutine, or use a lock or an atomic variable.
@@ -92,7 +92,7 @@ needs_ci_scenarios() {
 
 ci_scenarios() {
   build_node_image
-  go_test "further end-to-end tests" ./test/e2e -- -tags integration -parallel 4 -skip "$main_e2e_tests"
+  go_test "further end-to-end tests" ./test/e2e -- -tags integration -parallel 3 -skip "$main_e2e_tests"
 }
 
 needs_ci_demo() { needs_namespaces; }
