@@ -107,11 +107,13 @@ func (s *shopSite) waitUntilProven(node string) {
 
 var printedCommand = regexp.MustCompile("`(hactl [^`]*)`")
 
-// listRemedies returns the commands that change something in an output, except overrides and those that let a file differ.
+// listRemedies returns the commands in an output that change something. It leaves out the overrides, which include letting a
+// file differ and postponing the cluster's own recovery.
 func (s *shopSite) listRemedies(output string) []string {
 	return slices.DeleteFunc(findAdvice(printedCommand, output), func(command string) bool {
-		harmless := []string{"hactl why", "hactl status", "hactl config drift", "hactl events", "hactl group show", "hactl group exclude"}
-		return slices.ContainsFunc(harmless, func(prefix string) bool { return strings.HasPrefix(command, prefix) }) || namesAny(command, s.ownFiles)
+		skipped := []string{"hactl why", "hactl status", "hactl config drift", "hactl events", "hactl group show", "hactl group exclude",
+			"hactl maintenance on"}
+		return slices.ContainsFunc(skipped, func(prefix string) bool { return strings.HasPrefix(command, prefix) }) || namesAny(command, s.ownFiles)
 	})
 }
 

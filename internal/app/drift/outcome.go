@@ -285,7 +285,11 @@ func (o *observation) judge(t trial, use fileUse, changedAt time.Time) trial {
 
 	// A failure that had ended before the change says nothing about it.
 	case (o.isInOutage || o.failedAt.After(changedAt)) && o.mayHaveCaused(use, changedAt, o.failedAt, failed):
-		t.Outcome, t.Lead = cluster.OutcomeFailed, o.failedAt.Sub(changedAt)
+		// Tomcat logs a failed deployment before the probes notice it, so that was the beginning.
+		if faultAt.IsZero() || faultAt.After(o.failedAt) {
+			faultAt = o.failedAt
+		}
+		t.Outcome, t.Lead = cluster.OutcomeFailed, faultAt.Sub(changedAt)
 
 	// A failure stays on record until the content has worked. A part that works again has shown that much.
 	case t.Outcome == cluster.OutcomeFailed, hasFailed && o.service != cluster.ServiceWorks:
