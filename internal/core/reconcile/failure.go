@@ -132,13 +132,18 @@ func (m *Machine) describeDeath(probes health.Assessment) catalog.Message {
 		code = catalog.ProbesHung
 	}
 	failure := catalog.New(code, "probes", probes.Reason)
-	if len(m.observed.status.FailedConnectors) > 0 && m.failure.awaitsFirstSuccess {
+	if len(m.observed.status.FailedConnectors) > 0 && m.hasNeverWorked() {
 		return failure.With(m.describeLoggedFailures())
 	}
 	if timeout := m.cfg.Policy.PendingTimeout; timeout > 0 && !m.probes.tracker.HasComeUp() {
 		failure = failure.With(catalog.New(catalog.NeverBecameReady, "timeout", timeout))
 	}
 	return failure.With(m.quoteException())
+}
+
+// hasNeverWorked reports whether the current run has not passed its probes yet, whoever has started it.
+func (m *Machine) hasNeverWorked() bool {
+	return m.failure.awaitsFirstSuccess || !m.hasRunPassedProbes()
 }
 
 // quoteException returns the latest exception in the service's log, or the zero Message if it is older than the current
@@ -152,7 +157,7 @@ func (m *Machine) quoteException() catalog.Message {
 
 	// There is no first symptom while another application works.
 	isRecent := st.Exception.At.After(cmp.Or(m.failure.firstSymptom, m.step.now).Add(-lead))
-	if !isRecent && !m.failure.awaitsFirstSuccess && m.hasRunPassedProbes() {
+	if !isRecent && !m.hasNeverWorked() {
 		return catalog.Message{}
 	}
 	return catalog.New(catalog.LoggedException, "exception", st.Exception.Text)

@@ -113,3 +113,12 @@ func TestRedeploymentIsOverdueOnlyWhileProbesFail(t *testing.T) {
 		t.Errorf("its next version is overdue after %v", at)
 	}
 }
+
+func TestFailedConnectorExplainsAFailedRestartOutsideTheCluster(t *testing.T) {
+	s := newTimedService(2 * time.Second)
+	s.restartExternally()
+	s.run.FailedConnectors = []resources.FailedConnector{{Port: 8443, Cause: "keystore password was incorrect"}}
+	if _, snap := s.respond(health.Fail, 4*time.Minute); !strings.Contains(snap.Failure.String(), "keystore password") {
+		t.Errorf("got %q", snap.Failure)
+	}
+}
