@@ -132,6 +132,8 @@ var (
 		`(SEVERE|ERROR|FATAL|CRITICAL|SCHWERWIEGEND|GRAVE|ALLVARLIG|重大|심각|严重|嚴重|(?:error|crit|alert|emerg)\]|^Error)|` +
 		`(WARN(?:ING|UNG)?|AVERTISSEMENT|ADVERT[EÊ]NCIA|AVVERTENZA|VARNING|警告|경고|warn\])|` +
 		`(INFO\p{Lu}*|DEBUG|TRACE|CONFIG|FINE[RST]*|NOTE|情報|信息|資訊|정보|(?:notice|info|debug)\]))(?:[ \]:]|$)`)
+	// routinePattern matches the last messages of Tomcat's start and stop, which have no level in the journal.
+	routinePattern = regexp.MustCompile(`^(Server startup in |(Starting|Pausing|Stopping|Destroying) ProtocolHandler \[)`)
 	// problemPattern matches the words with which a line without a level reports a problem.
 	problemPattern = regexp.MustCompile(`(?i)\b(errors?|exception|fail(s|ed|ure)?|fatal|panic|cannot|could not|unable|invalid|denied|refused)\b`)
 )
@@ -146,7 +148,7 @@ func classifyLine(line, priority string) severity {
 		return severityError
 	case level != nil && level[2] != "":
 		return severityWarning
-	case level != nil, strings.HasPrefix(line, "Server startup in "): // The journal has no level for Tomcat's routine messages.
+	case level != nil, routinePattern.MatchString(line):
 		return severityRoutine
 	case problemPattern.MatchString(line):
 		return severityWarning

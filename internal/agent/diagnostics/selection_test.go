@@ -83,10 +83,12 @@ func TestExcerptOfALongLog(t *testing.T) {
 		"an error of Java itself":            {routine + rejectedOption, strings.Split(rejectedOption, "\n")},
 		"last words without a level":         {"WARN old\n" + routine + "disk is gone", []string{"disk is gone"}},
 		"an uncaught exception":              {`Exception in thread "main" java.lang.OutOfMemoryError: Metaspace` + "\n" + routine, []string{"Metaspace"}},
+		"the stop after an error":            {"<2>no port\n" + routine + `Pausing ProtocolHandler ["http-nio-8080"]`, []string{"no port"}},
 		"no levels at all":                   {repeat("step %s"), []string{"step a", "step l"}},
 	} {
 		got := strings.Join(selectLines(c.log, strings.Clone), "\n")
-		if slices.ContainsFunc(c.want, func(text string) bool { return !strings.Contains(got, text) }) || strings.Contains(got, "INFO") {
+		if slices.ContainsFunc(c.want, func(text string) bool { return !strings.Contains(got, text) }) || strings.Contains(got, "INFO") ||
+			strings.Contains(got, "Pausing") {
 			t.Errorf("%s:\n%s", name, got)
 		}
 	}
