@@ -133,7 +133,7 @@ func (m *Machine) describeDeath(probes health.Assessment) catalog.Message {
 	}
 	failure := catalog.New(code, "probes", probes.Reason)
 	if len(m.observed.status.FailedConnectors) > 0 && m.hasNeverWorked() {
-		return failure.With(m.describeLoggedFailures())
+		return m.describeLoggedFailures().With(failure)
 	}
 	if timeout := m.cfg.Policy.PendingTimeout; timeout > 0 && !m.probes.tracker.HasComeUp() {
 		failure = failure.With(catalog.New(catalog.NeverBecameReady, "timeout", timeout))

@@ -118,7 +118,7 @@ func TestFailedConnectorExplainsAFailedRestartOutsideTheCluster(t *testing.T) {
 	s := newTimedService(2 * time.Second)
 	s.restartExternally()
 	s.run.FailedConnectors = []resources.FailedConnector{{Port: 8443, Cause: "keystore password was incorrect"}}
-	if _, snap := s.respond(health.Fail, 4*time.Minute); !strings.Contains(snap.Failure.String(), "keystore password") {
+	if _, snap := s.respond(health.Fail, 4*time.Minute); !strings.HasPrefix(snap.Failure.String(), "the connector") {
 		t.Errorf("got %q", snap.Failure)
 	}
 }
