@@ -54,6 +54,7 @@ type savedExcerpt struct {
 	service, source string
 	lines           []string
 	at              time.Time // by the boot-time clock
+	hasRecovered    bool
 }
 
 // agedExcerpt is an excerpt on its way to another node. It has an age instead of a time, because the clocks may differ.
@@ -64,6 +65,8 @@ type agedExcerpt struct {
 	Source   string          `json:"source"`
 	Lines    []string        `json:"lines"`
 	Age      time.Duration   `json:"age_ns"`
+	// HasRecovered means that the service has passed its probes on this node since.
+	HasRecovered bool `json:"has_recovered,omitempty"`
 }
 
 // NewExcerpts returns an empty store. configText returns the current cluster.toml, whose secrets are masked.
@@ -113,13 +116,26 @@ func (x *Excerpts) save(s resources.Spec, kind api.ExcerptKind, at time.Time, so
 	}
 }
 
+// NoteRecovery records that a service passes its probes again, so that its excerpts do not explain a later outage.
+func (x *Excerpts) NoteRecovery(s resources.Spec) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	for _, kind := range []api.ExcerptKind{api.ExcerptLog, api.ExcerptPage} {
+		key := excerptKey{s.Group, s.Name, kind}
+		if saved, exists := x.saved[key]; exists {
+			saved.hasRecovered = true
+			x.saved[key] = saved
+		}
+	}
+}
+
 func (x *Excerpts) list(group string) (found []agedExcerpt) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	for key, saved := range x.saved {
 		if key.group == group {
 			found = append(found, agedExcerpt{Resource: key.resource, Service: saved.service, Kind: key.kind,
-				Source: saved.source, Lines: saved.lines, Age: x.clock().Sub(saved.at)})
+				Source: saved.source, Lines: saved.lines, Age: x.clock().Sub(saved.at), HasRecovered: saved.hasRecovered})
 		}
 	}
 	return found
@@ -251,13 +267,16 @@ var machineFailures = []catalog.Code{catalog.CauseOwnerLost, catalog.CauseOwnerR
 // findPeriod returns the time from which the excerpts of a group are shown. A planned start opens no incident, so the
 // last failure may be long over while an overdue start keeps users waiting.
 func findPeriod(state cluster.State, group string, now time.Time) (period failurePeriod, found bool) {
-	hasOutage := slices.ContainsFunc(state.Incidents.Active(), func(in incident.Incident) bool {
-		return in.Subject.Group == group && in.Code == catalog.GroupDown
-	})
-	if state.IsGroupDown(group) && !hasOutage && !state.Groups[group].Offline {
+	if state.IsGroupDown(group) && !hasOutage(state.Incidents, group) && !state.Groups[group].Offline {
 		return failurePeriod{start: now}, true
 	}
 	return findFailure(state.Incidents, group)
+}
+
+func hasOutage(log incident.Log, group string) bool {
+	return slices.ContainsFunc(log.Active(), func(in incident.Incident) bool {
+		return in.Subject.Group == group && in.Code == catalog.GroupDown
+	})
 }
 
 // findFailure returns the period of a group's current failure, or else of its last one, if that is a failure of a service.

@@ -216,3 +216,20 @@ func TestPlannedStartHasOnlyCurrentExcerpts(t *testing.T) {
 		t.Errorf("got %v, %t", period, found)
 	}
 }
+
+func TestErrorPageOfARecoveredServiceDoesNotExplainTheNextOutage(t *testing.T) {
+	spec := resources.Spec{Kind: resources.KindProcess, Group: "web", Name: "app"}
+	state := cluster.State{Nodes: map[string]cluster.NodeState{"a": {Role: cluster.RoleMember}},
+		Incidents: incident.Log{Open: []incident.Incident{failure(catalog.GroupDown, time.Now(), time.Time{})}}}
+	svc := Service{Node: "a", State: func() cluster.State { return state }, Saved: NewExcerpts(time.Now, func() string { return "" })}
+	svc.Saved.SaveExcerpt(t.Context(), spec, 0, health.Result{Probe: "page", Page: health.Page{Body: "no database"}})
+	svc.Saved.NoteRecovery(spec)
+
+	for _, end := range []time.Time{time.Now(), {}} {
+		state.Incidents.Open[0].End = end
+		isDown := end.IsZero()
+		if got := svc.Excerpts(t.Context(), "web"); (len(got) == 0) != isDown {
+			t.Errorf("the group is down: %t, got %+v", isDown, got)
+		}
+	}
+}

@@ -86,7 +86,8 @@ func selectLines(log string, mask func(string) string) []string {
 
 var (
 	// priorityPattern matches the prefix with which driver.LogTail marks an error or a warning in the journal.
-	priorityPattern = regexp.MustCompile(`^<([0-4])>`)
+	// Debian's Tomcat also writes such prefixes if its output goes to a file.
+	priorityPattern = regexp.MustCompile(`^<[0-7]>`)
 	// framePattern matches a frame of a Java stack trace, and the note about omitted frames. Tomcat's warnings about leaked
 	// threads list frames without "at".
 	framePattern = regexp.MustCompile(`^((at )?[\w$.@/<>+-]+\.[\w$<>]+\([\w$. :-]*\)( ~?\[.*\])?|\.\.\. \d+ (more|common frames omitted))$`)
@@ -142,6 +143,8 @@ var (
 func classifyLine(line, priority string) severity {
 	level := levelPattern.FindStringSubmatch(line)
 	switch {
+	case priority > "<4>":
+		return severityRoutine
 	case priority == "<4>":
 		return severityWarning
 	case priority != "", exceptionPattern.MatchString(line), level != nil && level[1] != "":

@@ -84,6 +84,7 @@ func TestExcerptOfALongLog(t *testing.T) {
 		"last words without a level":         {"WARN old\n" + routine + "disk is gone", []string{"disk is gone"}},
 		"an uncaught exception":              {`Exception in thread "main" java.lang.OutOfMemoryError: Metaspace` + "\n" + routine, []string{"Metaspace"}},
 		"the stop after an error":            {"<2>no port\n" + routine + `Pausing ProtocolHandler ["http-nio-8080"]`, []string{"no port"}},
+		"priorities in a file":               {"<2>no port\n" + repeat("<6>INFO step %s") + "<6>Pausing", []string{"no port"}},
 		"no levels at all":                   {repeat("step %s"), []string{"step a", "step l"}},
 	} {
 		got := strings.Join(selectLines(c.log, strings.Clone), "\n")

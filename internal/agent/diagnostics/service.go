@@ -105,6 +105,7 @@ func (svc *Service) Excerpts(ctx context.Context, group string) []api.Excerpt {
 	if !hasFailed {
 		return []api.Excerpt{}
 	}
+	isDown := state.IsGroupDown(group) || hasOutage(state.Incidents, group)
 
 	var mu sync.Mutex
 	var wg sync.WaitGroup
@@ -123,7 +124,9 @@ func (svc *Service) Excerpts(ctx context.Context, group string) []api.Excerpt {
 			mu.Lock()
 			defer mu.Unlock()
 			for _, x := range found {
-				if at := time.Now().Add(-x.Age); failure.includes(at) {
+				// An incident continues if the group fails again within seconds, possibly for another reason.
+				isOutdated := x.HasRecovered && isDown
+				if at := time.Now().Add(-x.Age); failure.includes(at) && !isOutdated {
 					all = append(all, api.Excerpt{Nodes: []string{name}, Resource: x.Resource, Kind: x.Kind, Service: x.Service,
 						Source: x.Source, Time: at, Lines: x.Lines})
 				}

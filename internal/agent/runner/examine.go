@@ -18,6 +18,8 @@ type Examiner interface {
 	// SaveExcerpt keeps the errors in a failed service's log on this node, and the error page if a probe has received one.
 	// pid is 0 if the service has no main process.
 	SaveExcerpt(ctx context.Context, spec resources.Spec, pid int, failed health.Result)
+	// NoteRecovery records that a service passes its probes again. It does not block.
+	NoteRecovery(spec resources.Spec)
 	// Examine inspects a service that does not respond. It passes notable findings to report as soon as it has them, and
 	// returns the file with the full diagnostics, or "".
 	Examine(ctx context.Context, spec resources.Spec, pid int, report func(finding string)) (file string)
@@ -191,6 +193,11 @@ func (r *Runner) updateExcerpt(result health.Result, probes health.Assessment) {
 	if r.cfg.Examiner == nil || checksOtherHost(r.cfg.Resource.Probes, result.Probe) {
 		return
 	}
+	if probes.AllPass() {
+		r.cfg.Examiner.NoteRecovery(r.cfg.Spec)
+		clear(r.nextExcerpt)
+	}
+
 	isBad := result.Outcome.Failed() || result.Outcome == health.Pending
 	counts := probes.Health.IsDown() || len(probes.FailedProbes) > 0
 	if now := r.cfg.Clock(); isBad && counts && !now.Before(r.nextExcerpt[result.Probe]) {

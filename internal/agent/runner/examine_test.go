@@ -33,11 +33,18 @@ func (x *fakeExaminer) SaveExcerpt(_ context.Context, _ resources.Spec, _ int, f
 	x.excerpts = append(x.excerpts, failed.Body)
 }
 
+func (x *fakeExaminer) NoteRecovery(resources.Spec) {
+	x.Lock()
+	defer x.Unlock()
+	x.hasRecovered = true
+}
+
 // fakeExaminer reports a finding immediately and returns after five seconds.
 type fakeExaminer struct {
 	sync.Mutex
 	files, discarded []string
 	excerpts         []string // the error page of each call of SaveExcerpt
+	hasRecovered     bool
 }
 
 func (x *fakeExaminer) Examine(ctx context.Context, _ resources.Spec, pid int, tell func(string)) string {
@@ -310,7 +317,9 @@ func TestExcerptIsRenewedWhileProbeFails(t *testing.T) {
 		respond("too soon", seenFailing)
 		advanceTime(excerptInterval)
 		respond("second", seenFailing)
-		if !slices.Equal(examiner.excerpts, []string{"first", "second"}) {
+		withLock(r, func() { r.updateExcerpt(health.Result{Probe: "page", Outcome: health.Pass}, seenHealthy) })
+		respond("a new failure", seenFailing)
+		if !slices.Equal(examiner.excerpts, []string{"first", "second", "a new failure"}) || !examiner.hasRecovered {
 			t.Errorf("saved %q", examiner.excerpts)
 		}
 	})
