@@ -23,7 +23,7 @@ func TestTypoInXMLIsReportedWithItsLine(t *testing.T) {
 	valid := "<Server>\n" + strings.Repeat("<!-- comment -->\n", 29) + `<Connector port="8080"/>` + "\n</Server>\n"
 	good, _ := parseEntries("server.xml", []byte(valid), false)
 	broken, _ := parseEntries("server.xml", []byte(strings.Replace(valid, `"8080"`, "8080", 1)), false)
-	const want = "error in line 31: <Connector port=8080/>"
+	const want = "error in line 31"
 	if all := compareEntries(Difference{}, broken, good, nil); len(all) != 1 || all[0].NodeValue != want {
 		t.Errorf("with the typo on the standby: %+v", all)
 	}

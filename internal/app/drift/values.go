@@ -71,7 +71,7 @@ func describeSyntax(entries []Entry) string {
 	if i < 0 { // The file is too complex, or the member runs version 2.2.
 		return "cannot be parsed"
 	}
-	return text.Abbreviate("error in "+entries[i].Key+": "+entries[i].Display, maxReportedLength)
+	return "error in " + entries[i].Key // The line may be the password that has broken the syntax.
 }
 
 // hasPerNodeValues reports whether copying one file over the other would replace a value that identifies a member, or

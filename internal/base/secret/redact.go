@@ -17,7 +17,7 @@ const (
 	abbreviatedNames = `(?:\b|_|-D|db)(?:pass|pwd?|ps+wd?|passcode|creds?)(?:\b|[_\d])|(?-i:[a-z\d](?:Pass|PASS|P[wW][dD]?|Ps+wd?|Creds?)(?:\b|[A-Z_\d]))`
 	// propertyName matches more names for a Java system property. Tomcat logs all of them at each start, and a value that
 	// is hidden without need costs little.
-	propertyName = `-D[\w.-]*(?:(?:` + secretNames + `|pass|pw|psw|cred)[\w.-]*|key|[._-]pin|(?-i:Pin)|auth|salt)=`
+	propertyName = `-D[\w.\[\]-]*(?:(?:` + secretNames + `|pass|pw|psw|cred)[\w.-]*|key|[._-]pin|(?-i:Pin)|auth|salt)=`
 )
 
 var (
@@ -30,6 +30,11 @@ var (
 		`(?:["']?\s*=\s*|["']\s*:\s*|:\s+))(?:(")(?:\\.|[^"\\\n])*|(')(?:\\.|[^'\\\n])*|[^\s"']\S*)`)
 	// loggedArgumentPattern matches Tomcat's "Command line argument: -Dname=value" in any language. The value may have spaces.
 	loggedArgumentPattern = regexp.MustCompile(`(?i)([:：] *` + propertyName + `)[^\r\n]+`)
+	// quotedArgumentPattern matches such an argument in quotes, and bracedValuePattern a value in the braces of a JDBC URL.
+	quotedArgumentPattern = regexp.MustCompile(`(?i)(["']` + propertyName + `)[^"'\r\n]+`)
+	bracedValuePattern    = regexp.MustCompile(`(?i)((?:` + secretNames + `)=)\{(?:\}\}|[^}\r\n])*\}`)
+	// entityPattern matches the errors of Java's XML parser about an ampersand, which quote the rest of a password.
+	entityPattern = regexp.MustCompile(`(\b(?:entity|Entity|Entität) ")[^"\r\n]+`)
 	// digesterPattern matches Tomcat's warning "Match [Server/Service] failed to set property [name] to [value]" in any language.
 	// Every value is hidden, because the warning is usually about a misspelled name.
 	digesterPattern = regexp.MustCompile(`(\[(?:Server|Context|tomcat-users)[\w/]*\][^\[\n]{1,40}\[[\w.:-]+\][^\[\n]{1,8}\[)[^\r\n]*(\])`)
@@ -40,7 +45,7 @@ var (
 	xmlElementPattern   = regexp.MustCompile(`(?i)(<[^<>\n]*(?:` + secretNames + `)[^<>\n]*>)[^<>\n]+(</)`) // <password>value</password>
 	cookieHeaderPattern = regexp.MustCompile(`(?i)(\bcookie:[ \t]*)[^\s;]+(?:;[ \t]*[^\s;=]+=[^\s;]*)+`)    // several cookies
 	authHeaderPattern   = regexp.MustCompile(`(?i)(authorization["']?\s*[:=]\s*["'\[]?\w+\s+)[^\s"',;\]]+`)
-	urlPasswordPattern  = regexp.MustCompile(`(://[^/\s:@]*:|jdbc:oracle:\w+:\w+/)[^/\s]+@`)
+	urlPasswordPattern  = regexp.MustCompile(`(://[^/\s:@]*:|jdbc:oracle:\w+:\w+/)(?:[^/\s]+|[^/\s]*[^\d/\s][^/\s]*/\S*)@`)
 	// queryParamPattern matches one query parameter of a URL that may be enclosed in quotes.
 	queryParamPattern = regexp.MustCompile(`[?&](?:amp;)?[\w.-]+=[^&#"']+`)
 	// queryNamePattern matches names that indicate a secret in a URL query, but are too common elsewhere.
@@ -68,6 +73,9 @@ func RedactQuery(url, replacement string) string {
 func Redact(text string) string {
 	text = cookieHeaderPattern.ReplaceAllString(text, "${1}(hidden)")
 	text = loggedArgumentPattern.ReplaceAllString(text, "${1}(hidden)")
+	text = quotedArgumentPattern.ReplaceAllString(text, "${1}(hidden)")
+	text = bracedValuePattern.ReplaceAllString(text, "${1}(hidden)")
+	text = entityPattern.ReplaceAllString(text, "${1}(hidden)")
 	text = digesterPattern.ReplaceAllString(text, "${1}(hidden)${2}")
 	text = settingPattern.ReplaceAllString(text, "${1}(hidden)${2}")
 	text = assignmentPattern.ReplaceAllString(text, "${1}${2}${3}(hidden)")

@@ -26,6 +26,12 @@ func TestRedact(t *testing.T) {
 		"error at /h?Key=s3cret&full=1 key=a":             "error at /h?Key=(hidden)&full=1 key=a",
 		"<p>/h?a=1&amp;key=s</p>no-db":                    "<p>/h?a=1&amp;key=(hidden)",
 		"/h;v=1?key=a<b":                                  "/h;v=1?key=(hidden)",
+		"argument: -Ddb[0].password=a b":                  "argument: -Ddb[0].password=(hidden)",
+		`"-DdbPass=a b" -Xmx1g`:                           `"-DdbPass=(hidden) -Xmx1g`,
+		"jdbc:sqlserver://db;password={a b}":              "jdbc:sqlserver://db;password=(hidden)",
+		"jdbc:mysql://u:a/b@h":                            "jdbc:mysql://u:(hidden)@h",
+		"http://h:8080/users/a@b":                         "http://h:8080/users/a@b",
+		`The reference to entity "x1" must end`:           `The reference to entity "(hidden)" must end`,
 		code:                                              code,
 		"http://127.0.0.1:8080/idm":                       "http://127.0.0.1:8080/idm",
 	} {
