@@ -25,6 +25,7 @@ type startTimer struct {
 	}
 
 	lastGood        time.Duration // the latest start on this node that ended with passing probes, or 0
+	lastLogged      time.Duration // what Tomcat has logged for such a start, after which an application may still be starting
 	lastGoodOfGroup time.Duration // see ClusterView.LastStart
 }
 
@@ -47,8 +48,8 @@ func (m *Machine) timeStart(snap *Resource, probes health.Assessment, now time.T
 
 	if snap.Ready && !t.began.IsZero() {
 		t.lastGood = now.Sub(t.began)
-	} else if snap.Ready && t.lastGood == 0 {
-		t.lastGood = st.StartupTook
+	} else if snap.Ready {
+		t.lastLogged = st.StartupTook
 	}
 	t.began = time.Time{}
 	if isWatched {
@@ -68,7 +69,7 @@ func (m *Machine) timeStart(snap *Resource, probes health.Assessment, now time.T
 
 	// Without a good start to compare with, only the administrator's own estimate is known.
 	limit := m.cfg.Policy.PendingTimeout / 2
-	if last := cmp.Or(t.lastGood, t.lastGoodOfGroup); last > 0 {
+	if last := cmp.Or(t.lastGood, max(t.lastLogged, t.lastGoodOfGroup)); last > 0 {
 		limit = 2 * last
 	}
 	limit = max(limit, minOverdueAfter).Round(time.Second)

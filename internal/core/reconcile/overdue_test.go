@@ -46,11 +46,12 @@ func (s *timedService) restartExternally() { s.run = resources.Status{Running: t
 
 func TestStartIsOverdueAfterTwiceTheLastGoodOne(t *testing.T) {
 	for name, c := range map[string]struct{ logged, measured, ofGroup, want time.Duration }{
-		"measured":               {logged: time.Second, measured: 40 * time.Second, ofGroup: time.Second, want: 80 * time.Second},
-		"a quick application":    {measured: 2 * time.Second, want: 15 * time.Second},
-		"only in Tomcat's log":   {logged: 20 * time.Second, want: 40 * time.Second},
-		"only on another member": {ofGroup: 60 * time.Second, want: 120 * time.Second},
-		"no good start is known": {want: 90 * time.Second},
+		"measured":                   {logged: time.Second, measured: 40 * time.Second, ofGroup: time.Second, want: 80 * time.Second},
+		"the log covers only a part": {logged: time.Second, ofGroup: 40 * time.Second, want: 80 * time.Second},
+		"a quick application":        {measured: 2 * time.Second, want: 15 * time.Second},
+		"only in Tomcat's log":       {logged: 20 * time.Second, want: 40 * time.Second},
+		"only on another member":     {ofGroup: 60 * time.Second, want: 120 * time.Second},
+		"no good start is known":     {want: 90 * time.Second},
 	} {
 		s := newTimedService(c.logged)
 		s.Step(ClusterView{LastStart: c.ofGroup, Proven: s.probes.proven}, s.now, true)
