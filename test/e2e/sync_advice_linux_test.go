@@ -31,5 +31,5 @@ func TestSyncAdviceLosesNothing(t *testing.T) {
 	s.run(owner, "! hactl switchover --wait")
 	s.waitView(s.viewOf(1))
 	expectNoCopyFrom(standby, "hactl config drift", "hactl sync --yes", "hactl status", "hactl why")
-	s.refuseSync("--from "+standby+" "+defaults, "has failed on "+standby)
+	s.refuseSync("--from "+standby+" "+defaults, "hactl sync --from "+owner)
 }

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"fmt"
 	"slices"
 
 	"hacluster/internal/app/drift"
@@ -17,15 +18,15 @@ func (p *syncPlan) checkDirection(st *cluster.State) error {
 			if !r.receives(d) {
 				continue
 			}
-			advice := d.AdviseOnSync(st, all)
-			why := advice.Describe()
-
-			switch {
-			case advice.IsRefused:
-				return api.Errorf(api.CodeRefused, api.HintFor(why)+". If the files are not the cause, run `hactl group clear-failure "+
-					p.req.Group+" --node "+p.source+"`, and repeat this command", "%s. Nothing was copied", why)
-			case advice.NeedsFrom && p.req.From == "":
-				return api.Errorf(api.CodeRefused, api.HintFor(why)+". To copy it anyway, add --from "+p.source, "%s. Nothing was copied", why)
+			advice := d.AdviseOnSync(st)
+			if advice.IsRefused || advice.NeedsFrom && p.req.From == "" {
+				override := "To copy it anyway, add --from " + p.source
+				if advice.IsRefused {
+					override = fmt.Sprintf("If the files are not the cause, run `hactl group clear-failure %s --node %s`, and repeat this command",
+						p.req.Group, p.source)
+				}
+				why := drift.DescribeRefusedSync(st, all)
+				return api.Errorf(api.CodeRefused, api.HintFor(why)+". "+override, "%s. Nothing was copied", why)
 			}
 
 			if warning := describeRisk(advice); warning != "" && !slices.Contains(p.warnings, warning) {

@@ -64,7 +64,8 @@ type Detector struct {
 	configVersion uint64
 	groups        map[string]*group
 	histories     map[string]*history
-	comparisons   uint64 // how many have begun
+	comparisons   uint64    // how many have begun
+	observedAt    time.Time // of the latest ObserveServices, with its monotonic reading
 }
 
 // group holds the settings and results of one group. Detector.mu protects all but the reader.
@@ -81,9 +82,8 @@ type group struct {
 	isUrgent     bool                          // That comparison must not wait for settleDelay.
 	results      map[string]result             // by member
 	waiting      map[string]waitingComparisons // by member
-	observed     observation
 	member       cluster.MemberCondition
-	observedAt   time.Time // when the observation last caused a comparison
+	comparedAt   time.Time // when the observation last caused a comparison
 	checkedFiles int       // in the unpacked applications, at the latest reading
 }
 
@@ -109,7 +109,7 @@ func (det *Detector) Configure(version uint64, groups map[string][]Files) {
 		g := det.groups[name]
 		if g == nil {
 			g = &group{name: name, node: det.cfg.Node, reader: &reader{guard: fsutil.NewHangGuard()},
-				observed: observation{runs: map[string]serviceRun{}}, results: map[string]result{}, waiting: map[string]waitingComparisons{}}
+				results: map[string]result{}, waiting: map[string]waitingComparisons{}}
 			det.groups[name] = g
 		}
 		g.tables, g.hasFiles = tables, g.hasFiles || len(tables) > 0
@@ -220,7 +220,7 @@ func (det *Detector) readFiles(ctx context.Context, g *group, remote *Inventory,
 		if remote != nil && remote.ConfigVersion == version {
 			h.learn(local, remote, len(det.listPeers(&after, g.name)) == 1)
 		}
-		h.judgeFiles(local, &g.observed)
+		h.judgeFiles(local, time.Now().Round(0))
 		local.Member = g.member
 		clock.Wake(det.historyUpdated)
 		return local, nil

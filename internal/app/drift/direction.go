@@ -7,6 +7,7 @@ import (
 
 	"hacluster/internal/app/installation"
 	"hacluster/internal/base/text"
+	"hacluster/internal/core/catalog"
 	"hacluster/internal/core/cluster"
 )
 
@@ -75,7 +76,7 @@ func (c *comparison) gatherEvidence(d Difference, key string, versions []Differe
 		hasWorked := func(f File) bool {
 			return changed.Trial.hasWorkedWith(f.Sum, changed.Sum) || other.Trial.hasWorkedWith(f.Sum, other.Sum)
 		}
-		change := cluster.FileChange{Outcome: changed.Trial.Outcome, Lead: changed.Trial.Lead, IsKey: isKey,
+		change := cluster.FileChange{Outcome: changed.Trial.Outcome, Lead: roundAway(changed.Trial.Lead), IsKey: isKey,
 			IsApplication: use.application != "", IsRemoved: changed.Sum == absent && d.Archive == "" || changed.Sum == removed}
 		if change.Outcome != "" && hasWorked(changed) {
 			change.Outcome, change.Lead = cluster.OutcomeWorked, 0
@@ -87,7 +88,7 @@ func (c *comparison) gatherEvidence(d Difference, key string, versions []Differe
 		// A member's own key or ID is not the previous version of the other member's.
 		isOwn := d.HasAlwaysDiffered && !d.HasPerNodeValues
 		hasExpired := !other.Expiry.IsZero() && other.Expiry.Before(c.now)
-		change.HasPrevious, change.PreviousExpiry = hasWorked(other) && !isOwn && !hasExpired, other.Expiry
+		change.HasPrevious, change.PreviousExpiry = (hasWorked(other) || other.Sum == absent && changed.Trial.IsAdded) && !isOwn && !hasExpired, other.Expiry
 		change.NeedsManualUndo = d.HasPerNodeValues || isOtherTomcat && !isKey || text.QuotePath(d.File) == ""
 		return change
 	}
@@ -100,6 +101,14 @@ func (c *comparison) gatherEvidence(d Difference, key string, versions []Differe
 		e.OnOwner = describe(theirs, mine)
 	}
 	return e
+}
+
+// roundAway rounds to whole seconds, but keeps the sign. The files of one change then have the same evidence.
+func roundAway(d time.Duration) time.Duration {
+	if d < 0 {
+		return min(-time.Second, d.Round(time.Second))
+	}
+	return d.Round(time.Second)
 }
 
 // rankChange orders changes by how much they speak against a copy.
@@ -121,7 +130,7 @@ func summarizeChanges(all []Difference, from side, quote func([]string) string) 
 	// The latest change before a failure is its most likely cause.
 	slices.SortStableFunc(all, func(a, b Difference) int {
 		return cmp.Or(cmp.Compare(rankChange(changeOf(a)), rankChange(changeOf(b))),
-			cmp.Compare(changeOf(a).Lead.Abs().Truncate(time.Second), changeOf(b).Lead.Abs().Truncate(time.Second)))
+			cmp.Compare(changeOf(a).Lead.Abs(), changeOf(b).Lead.Abs()))
 	})
 	merged = changeOf(all[0])
 	rank := rankChange(merged)
@@ -201,15 +210,16 @@ func adviseOnAll(st *cluster.State, all []Difference, from side) cluster.CopyAdv
 	return advice
 }
 
-// AdviseOnSync returns the advice for a copy of one file from Owner to Node. all holds the differences between the two members.
-// If the advice has a way back, it covers their other files too.
-func (d Difference) AdviseOnSync(st *cluster.State, all []Difference) cluster.CopyAdvice {
+// AdviseOnSync returns the advice for a copy of this file from Owner to Node.
+func (d Difference) AdviseOnSync(st *cluster.State) cluster.CopyAdvice {
 	if !d.mayBeNewer(fromOwner) {
 		return cluster.CopyAdvice{}
 	}
-	advice := st.AdviseOnCopy(d.copyFrom(fromOwner))
-	if advice.NeedsFrom || advice.IsRefused {
-		return adviseOnAll(st, all, fromOwner)
-	}
-	return advice
+	return st.AdviseOnCopy(d.copyFrom(fromOwner))
+}
+
+// DescribeRefusedSync explains why the files of Owner are not copied. Its way back covers all files that may be the cause. all
+// holds the differences between two members.
+func DescribeRefusedSync(st *cluster.State, all []Difference) catalog.Message {
+	return adviseOnAll(st, all, fromOwner).Describe()
 }

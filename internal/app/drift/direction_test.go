@@ -1,6 +1,7 @@
 package drift
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"slices"
@@ -73,31 +74,20 @@ func (p *servingPair) startTomcat(n *node, result cluster.ResourceReport) {
 func (p *servingPair) wait(d time.Duration) {
 	p.scan()
 	for _, n := range []*node{p.n1, p.n2} {
-		moveBack := func(times ...*time.Time) {
-			for _, t := range times {
-				if !t.IsZero() {
-					*t = t.Add(-d)
-				}
-			}
-		}
-		o, h := &n.detector.groups["idm"].observed, n.detector.histories["idm"]
-		moveBack(&o.worksSince, &o.failedAt, &n.process.StartedAt, &h.readAt)
-		for name, run := range o.runs {
-			for _, t := range []*loadTimes{&run.loaded, &run.proven, &run.failed} {
-				moveBack(&t.start, &t.reload, &t.page)
-			}
-			o.runs[name] = run
-		}
-		for f, since := range o.faults {
-			o.faults[f] = since.Add(-d)
-		}
-		for key, r := range h.Files {
-			moveBack(&r.Trial.ChangedAt)
-			h.Files[key] = r
+		n.detector.histories["idm"].shiftTimes(-d)
+		if n.process.PID != 0 {
+			n.process.StartedAt = n.process.StartedAt.Add(-d)
 		}
 		p.report(n, p.reports[n])
 	}
 	p.scan()
+}
+
+func (p *servingPair) restartAgent(n *node) {
+	p.scan()
+	p.must(n.detector.saveHistory(false))
+	n.start(p.T, *n.state)
+	p.report(n, p.reports[n])
 }
 
 // redeploy copies a WAR file to n1, whose running Tomcat then deploys it with a result.
@@ -154,8 +144,7 @@ func (p *servingPair) expectAdvice(direction cluster.Direction, offersWayBack bo
 
 // syncAdvice returns the advice for a sync of the first file from n1 to n2.
 func (p *servingPair) syncAdvice() cluster.CopyAdvice {
-	all := p.n2.detector.Compare(p.Context(), "idm", "n1").Differences
-	return all[0].AdviseOnSync(p.n2.state, all)
+	return p.n2.detector.Compare(p.Context(), "idm", "n1").Differences[0].AdviseOnSync(p.n2.state)
 }
 
 func (p *servingPair) expectSyncAccepted() {
@@ -279,10 +268,7 @@ func TestDirectionOfACopy(t *testing.T) {
 			p.expectSyncAccepted()
 
 			// A new agent must not take its own start for the beginning of the failure.
-			p.must(p.n1.detector.saveHistory(false))
-			p.n1.start(p.T, *p.n1.state)
-			p.scan()
-			p.report(p.n1, tomcatFails)
+			p.restartAgent(p.n1)
 			p.expectAdvice(cluster.DirectionWait, false)
 		},
 		"the owner has long worked with the file": func(p *servingPair) {
@@ -433,4 +419,109 @@ func TestFileThatHasAlwaysDifferedIsNoChange(t *testing.T) {
 	p.scan()
 	p.startTomcat(p.n1, tomcatIsDead)
 	p.expectAdvice(cluster.DirectionWait, false)
+}
+
+// A wrong "has worked" spreads a bad file, and a wrong "has failed" refuses a sync.
+func TestOutcomeOfAFile(t *testing.T) {
+	const properties = "conf/shop.properties"
+	withBrokenWiki := tomcatWorks
+	withBrokenWiki.FailedParts = map[string]string{"wiki": "broken"}
+
+	for name, c := range map[string]struct {
+		run  func(*servingPair)
+		want cluster.Outcome
+	}{
+		"a file that was added and has worked is removed": {func(p *servingPair) {
+			p.n1.write(p.T, properties, "a=1")
+			p.n2.write(p.T, properties, "a=1")
+			p.wait(time.Second)
+			p.startTomcat(p.n1, tomcatWorks)
+			p.wait(time.Hour)
+			p.must(os.Remove(p.n1.path(properties)))
+			p.startTomcat(p.n1, tomcatIsDead)
+		}, cluster.OutcomeFailed},
+		"a link leads to a file from before the start": {func(p *servingPair) {
+			p.n1.write(p.T, "staged", "PK\x00\x02")
+			p.startTomcat(p.n1, tomcatWorks)
+			p.scan()
+			p.must(errors.Join(os.Remove(p.n1.path(testWAR)), os.Symlink(p.n1.path("staged"), p.n1.path(testWAR))))
+			p.wait(time.Hour)
+		}, cluster.OutcomeNotLoaded},
+		"another application is redeployed": {func(p *servingPair) {
+			p.install(2, p.n1)
+			p.wait(time.Second)
+			other := tomcatWorks
+			other.Redeploying = "wiki"
+			p.report(p.n1, other, tomcatWorks)
+			p.wait(time.Hour)
+		}, cluster.OutcomeNotLoaded},
+		"the agent restarts after a redeployment": {func(p *servingPair) {
+			p.redeploy(2, tomcatWorks)
+			p.restartAgent(p.n1)
+			p.wait(time.Hour)
+		}, cluster.OutcomeWorked},
+		"the change is from before the upgrade": {func(p *servingPair) {
+			p.install(2, p.n1)
+			p.scan()
+			h := p.n1.detector.histories["idm"]
+			for key, r := range h.Files {
+				r.Trial = trial{}
+				h.Files[key] = r
+			}
+			p.wait(time.Hour)
+		}, cluster.OutcomeWorked},
+		"another application has failed since before the agent started": {func(p *servingPair) {
+			p.report(p.n1, withBrokenWiki)
+			p.wait(time.Hour)
+			p.n1.write(p.T, testSettings, "a=22")
+			p.wait(time.Second)
+			p.restartAgent(p.n1)
+			p.startTomcat(p.n1, withBrokenWiki)
+			p.wait(time.Hour)
+		}, cluster.OutcomeWorked},
+		"the service crashes directly after an edit": {func(p *servingPair) {
+			p.n1.write(p.T, properties, "a=1")
+			p.wait(30 * time.Second)
+			p.report(p.n1, tomcatIsDead)
+		}, cluster.OutcomeNotLoaded},
+		"the service returns errors directly after an edit": {func(p *servingPair) {
+			p.n1.write(p.T, properties, "a=1")
+			p.wait(30 * time.Second)
+			p.report(p.n1, tomcatFails)
+		}, cluster.OutcomeFailed},
+		"a cold standby has an obstacle directly after a copy": {func(p *servingPair) {
+			p.failOver("")
+			p.install(2, p.n1)
+			p.wait(time.Second)
+			unplugged := cluster.GroupReport{Ineligible: cluster.Obstacle{Resource: "vip"}}
+			p.n1.detector.ObserveServices(p.n1.state, &cluster.Report{Groups: map[string]cluster.GroupReport{"idm": unplugged}}, time.Now())
+		}, cluster.OutcomeNotLoaded},
+	} {
+		t.Run(name, func(t *testing.T) {
+			p := newServingPair(t)
+			c.run(p)
+			if got := p.syncAdvice().Change.Outcome; got != c.want {
+				t.Errorf("the outcome is %q, want %q", got, c.want)
+			}
+		})
+	}
+}
+
+func TestRepairIsNotBlamedAfterARestartOfTheAgent(t *testing.T) {
+	p := newServingPair(t)
+	p.report(p.n1, tomcatFails)
+	p.wait(time.Minute)
+	p.n1.write(t, testSettings, "a=22")
+	p.wait(time.Minute)
+	p.restartAgent(p.n1)
+	p.startTomcat(p.n1, tomcatFails)
+	p.expectAdvice(cluster.DirectionWait, false)
+}
+
+func TestEvidenceOfManyFilesIsSentOnce(t *testing.T) {
+	d := Difference{Evidence: Evidence{OnOwner: cluster.FileChange{Outcome: cluster.OutcomeFailed}}}
+	sent := Report{Differences: append(slices.Repeat([]Difference{d}, maxFiles), Difference{})}.ForPeer()
+	if len(sent.Evidence) != 2 {
+		t.Errorf("the report has %d entries", len(sent.Evidence))
+	}
 }

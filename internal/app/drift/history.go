@@ -1,13 +1,10 @@
 package drift
 
 import (
-	"cmp"
 	"maps"
 	"math/rand/v2"
 	"slices"
 	"time"
-
-	"hacluster/internal/core/cluster"
 )
 
 // Neither clocks nor counters can order the changes of two members: clocks differ, `cp -p` keeps old dates, and a
@@ -92,9 +89,12 @@ type history struct {
 	WasOwner bool     `json:"was_owner,omitempty"` // at the previous reading
 	// IsUpgraded means that the group was configured under an earlier InventoryVersion, and its files have not been read since.
 	IsUpgraded bool `json:"is_upgraded,omitempty"`
+	// Observed says how the services have fared.
+	Observed observation `json:"observed,omitzero"`
 
-	readAt  time.Time // when the previous reading began, or zero
-	isDirty bool      // The history differs from its copy on disk.
+	settledAt time.Time // like readAt, for the last reading during which no deployment was replacing files
+	readAt    time.Time // when the previous reading began, or zero
+	isDirty   bool      // The history differs from its copy on disk.
 }
 
 type record struct {
@@ -160,6 +160,9 @@ func (h *history) update(local *reading, isOwner bool) {
 	}
 	h.isDirty = h.isDirty || h.WasOwner != isOwner || h.IsUpgraded
 	h.WasOwner, h.IsUpgraded, h.readAt = isOwner, false, local.began
+	if len(local.replaced) == 0 {
+		h.settledAt = local.began.Round(0)
+	}
 }
 
 // recordChange returns the record for the new content of a file.
@@ -198,21 +201,6 @@ func (h *history) recordChange(old record, file File, source string) record {
 		next.RemovedSum = old.Sum
 	}
 	return next
-}
-
-// beginTrial returns the trial of a content that this member has seen appear.
-func (h *history) beginTrial(old record, file File) trial {
-	// A removal leaves no time behind. It has happened after the previous reading.
-	changedAt := file.changeTime
-	if file.Sum == absent || file.Sum == removed {
-		changedAt = cmp.Or(h.readAt, time.Now())
-	}
-
-	// The group has run without a file that is new.
-	if old.ID == 0 && !h.readAt.IsZero() && changedAt.After(h.readAt.Add(-startTolerance)) {
-		old.Trial.Outcome = cluster.OutcomeWorked
-	}
-	return old.Trial.afterChange(old.Sum, file.Sum, changedAt)
 }
 
 // learn notes the revisions of another member. local must have been read after remote, so that every change that this

@@ -101,18 +101,29 @@ func (det *Detector) Observe(st *cluster.State) {
 func (det *Detector) ObserveServices(st *cluster.State, report *cluster.Report, now time.Time) {
 	det.mu.Lock()
 	defer det.mu.Unlock()
+
+	// The wall clock has been set if it has advanced by another amount than the monotonic clock.
+	wall := now.Round(0)
+	if step := wall.Sub(det.observedAt.Round(0)) - now.Sub(det.observedAt); !det.observedAt.IsZero() && step.Abs() > time.Second {
+		for _, h := range det.histories {
+			h.shiftTimes(step)
+		}
+	}
+	det.observedAt = now
+
 	for _, policy := range st.Policy.Groups {
-		g := det.groups[policy.Name]
-		if g == nil || !g.hasFiles {
+		g, h := det.groups[policy.Name], det.histories[policy.Name]
+		if g == nil || h == nil {
 			continue
 		}
-		own := report.Groups[g.name]
-		g.observed.observe(policy, st.Groups[g.name], g.node, own, now)
-		g.member = cluster.MemberCondition{Service: g.observed.service, NeedsManualCopy: isWindows,
+		o, own := &h.Observed, report.Groups[g.name]
+		hasChanged := o.observe(policy, st.Groups[g.name], g.node, own, wall)
+		h.isDirty = h.isDirty || hasChanged
+		g.member = cluster.MemberCondition{Service: o.service, NeedsManualCopy: isWindows,
 			MissedMigration: st.FindMissedMigration(g.name, g.node, own.Archives) != nil}
 
-		if g.observed.isNew && now.Sub(g.observedAt).Abs() >= minObservedInterval {
-			g.observed.isNew, g.observedAt, g.isDue = false, now, true
+		if o.isNew && now.Sub(g.comparedAt) >= minObservedInterval {
+			o.isNew, g.comparedAt, g.isDue = false, now, true
 			clock.Wake(det.groupsDue)
 		}
 	}

@@ -46,23 +46,31 @@ type Response struct {
 // A PeerReport is a Report on its way to the node that has requested the comparison.
 type PeerReport struct {
 	Report
-	// Evidence has an entry for each difference. Version 2.2 does not send it.
-	Evidence []Evidence `json:"evidence,omitempty"`
+	// Evidence lists the distinct values of Difference.Evidence, because thousands of files must fit into one message.
+	// EvidenceOf has an index into it for each difference. Version 2.2 sends neither.
+	Evidence   []Evidence `json:"evidence,omitempty"`
+	EvidenceOf []int      `json:"evidence_of,omitempty"`
 }
 
 // ForPeer returns the report in the form in which another node receives it.
 func (r Report) ForPeer() PeerReport {
-	sent := PeerReport{Report: r}
+	sent, indexes := PeerReport{Report: r}, map[string]int{}
 	for _, d := range r.Differences {
-		sent.Evidence = append(sent.Evidence, d.Evidence)
+		key := fmt.Sprint(d.Evidence)
+		if _, isListed := indexes[key]; !isListed {
+			indexes[key], sent.Evidence = len(sent.Evidence), append(sent.Evidence, d.Evidence)
+		}
+		sent.EvidenceOf = append(sent.EvidenceOf, indexes[key])
 	}
 	return sent
 }
 
 // Received is the inverse of Report.ForPeer.
 func (r PeerReport) Received() Report {
-	for i := range min(len(r.Differences), len(r.Evidence)) {
-		r.Differences[i].Evidence = r.Evidence[i]
+	for i, index := range r.EvidenceOf {
+		if i < len(r.Differences) && 0 <= index && index < len(r.Evidence) {
+			r.Differences[i].Evidence = r.Evidence[index]
+		}
 	}
 	return r.Report
 }

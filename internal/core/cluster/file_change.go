@@ -162,7 +162,7 @@ func (s *State) AdviseOnCopy(c Copy) CopyAdvice {
 	// The group does not work. A new attempt to start it does not clear a file with which an earlier attempt has failed.
 	switch {
 	case isSuspect:
-		a.NeedsFrom = true
+		a.NeedsFrom = change.Outcome == OutcomeFailed
 		return advise(DirectionUndo)
 	case service == ServiceDeploying && change.Outcome == OutcomeLoaded:
 		return advise(DirectionUndo)
@@ -245,7 +245,7 @@ func (a CopyAdvice) Args() catalog.Args {
 	if c.IsRemoved { // The time of a removal is not known.
 		args = append(args, "changed_how", "removed")
 	} else if c.Lead > 0 {
-		args = append(args, "changed_lead", max(time.Second, c.Lead.Round(time.Second)))
+		args = append(args, "changed_lead", c.Lead)
 	}
 
 	switch {

@@ -53,7 +53,8 @@ func TestWayBackIsOfferedOnlyIfTheClusterWouldTakeIt(t *testing.T) {
 }
 
 func TestProxyDoesNotHideTheConditionOfItsTomcat(t *testing.T) {
-	g := GroupPolicy{Name: "web", Resources: []ResourcePolicy{{Name: "apache", RunOn: RunOnOwner}, {Name: "tomcat", RunOn: RunOnOwner}}}
+	g := GroupPolicy{Name: "web", Resources: []ResourcePolicy{{Name: "apache", RunOn: RunOnOwner}, {Name: "tomcat", RunOn: RunOnOwner, RecoveryWait: time.Minute}}}
+	now := time.Unix(1e9, 0)
 	failsProbes, waits := ResourceReport{State: StateOnline, Health: HealthFailing}, ResourceReport{State: StateOffline}
 	for _, c := range []struct {
 		apache, tomcat ResourceReport
@@ -62,12 +63,14 @@ func TestProxyDoesNotHideTheConditionOfItsTomcat(t *testing.T) {
 		{failsProbes, ResourceReport{State: StateOnlinePending}, ServiceStarting},
 		{failsProbes, ResourceReport{State: StateOffline, StoppedManually: true}, ServiceStopped},
 		{failsProbes, ResourceReport{State: StateOnline}, ServiceFailing},
+		{failsProbes, ResourceReport{State: StateOnline, Since: now.Add(-time.Second)}, ServiceStarting},
+		{failsProbes, ResourceReport{State: StateUnknown, Health: HealthFailing, RestartedExternally: true}, ServiceStarting},
 		{waits, ResourceReport{State: StateOnlinePending, OverdueAfter: time.Minute}, ServiceFailing},
 		{waits, failsProbes, ServiceFailing},
 		{waits, ResourceReport{State: StateOnline}, ServiceStarting},
 	} {
 		report := GroupReport{Resources: map[string]ResourceReport{"apache": c.apache, "tomcat": c.tomcat}}
-		if got := AssessServices(g, GroupState{Owner: "a"}, "a", report, time.Time{}); got != c.want {
+		if got := AssessServices(g, GroupState{Owner: "a"}, "a", report, now); got != c.want {
 			t.Errorf("Apache %+v, Tomcat %+v: got %s, want %s", c.apache, c.tomcat, got, c.want)
 		}
 	}

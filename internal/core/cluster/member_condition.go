@@ -46,7 +46,7 @@ func AssessServices(g GroupPolicy, gs GroupState, node string, report GroupRepor
 	}
 
 	// The cause comes before its effects: a proxy fails its probes, or waits, for as long as its Tomcat is not up.
-	var isDeploying, isStopped, isStarting, failsProbes, isWaiting, isUnknown bool
+	var isDeploying, isStopped, isStarting, failsProbes, isWarmingUp, isWaiting, isUnknown bool
 	for _, res := range services {
 		r := report.Resources[res.Name]
 		health := r.OverallHealth()
@@ -64,12 +64,14 @@ func AssessServices(g GroupPolicy, gs GroupState, node string, report GroupRepor
 			return ServiceFailing
 		case r.State == StateOffline:
 			isWaiting = true
-		case health == HealthStarting, r.Deploying, r.Redeploying != "" && !r.IsHealthy():
+		case health == HealthStarting, r.RestartedExternally, r.Deploying, r.Redeploying != "" && !r.IsHealthy():
 			isStarting = true
 		case health == HealthFailing:
 			failsProbes = true
 		case !health.Works():
 			isUnknown = true
+		case r.Redeploying != "", now.Sub(r.Since) < 2*res.RecoveryWait: // A proxy needs time to notice that the service is back.
+			isWarmingUp = true
 		}
 	}
 
@@ -78,7 +80,7 @@ func AssessServices(g GroupPolicy, gs GroupState, node string, report GroupRepor
 		return ServiceDeploying
 	case isStopped:
 		return ServiceStopped
-	case isStarting:
+	case isStarting, failsProbes && isWarmingUp:
 		return ServiceStarting
 	case failsProbes:
 		return ServiceFailing
