@@ -320,7 +320,7 @@ func hasNeverRun(s api.StandbyStatus) bool { return s.Cold && s.LastRan.IsZero()
 func (e *env) describeOlderFiles(st api.Status, g api.GroupStatus) (notes []string) {
 	for _, s := range g.Standbys {
 		isReported := slices.ContainsFunc(st.Incidents, func(in incident.Description) bool {
-			return in.Subject.Group == g.Name && (in.Code == catalog.FilesDiffer || in.Code == catalog.OwnerOutdated)
+			return in.Subject.Group == g.Name && (in.Code == catalog.FilesDiffer || in.Code == catalog.OwnerOutdated || in.WayBack != "")
 		})
 		if s.Ready && !s.OlderFiles.IsZero() && !isReported {
 			notes = append(notes, s.OlderFiles.Explain(e.formatTime))

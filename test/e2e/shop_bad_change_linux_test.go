@@ -157,10 +157,14 @@ func (s *shopSite) breakAndFollowAdvice(change badChange, waitsForFailover bool)
 
 		// The outputs are from different moments, and the first command changes the situation.
 		commands := s.listRemedies(string(why) + string(others))
-		if len(commands) == 0 || !wasNamed && !slices.ContainsFunc(commands, isCopyFrom(owner)) {
+		isManual := strings.Contains(unwrapLines(string(why)), "undo the change on "+owner)
+		if len(commands) == 0 && !isManual || !wasNamed && !slices.ContainsFunc(commands, isCopyFrom(owner)) {
 			return false, string(why)
 		}
 		s.t.Logf("hactl why:\n%s\nhactl status; hactl config drift:\n%s", why, others)
+		if isManual && s.Layout == layoutDocBase && change.name == removedWAR.name {
+			s.copyManually(OtherMember(owner), owner, file)
+		}
 		for _, command := range commands {
 			s.runRemedyOfOutage(owner, command)
 			if !slices.ContainsFunc(members, hasWorkingVersion) {
@@ -172,6 +176,14 @@ func (s *shopSite) breakAndFollowAdvice(change badChange, waitsForFailover bool)
 	if !wasNamed {
 		s.t.Errorf("the first five lines of hactl why never named %s", path.Base(file))
 	}
+}
+
+// copyManually copies a file from one member to another without the cluster.
+func (s *shopSite) copyManually(from, to, file string) {
+	content, err := os.ReadFile(s.hostPath(from, file))
+	s.must(err)
+	s.must(s.System(to).WriteFile("/root/previous", content, 0o644))
+	s.run(to, "install -o tomcat -g tomcat -m 644 /root/previous "+file)
 }
 
 // isCopyFrom returns a function that reports whether a command is a sync whose source is not the other member.

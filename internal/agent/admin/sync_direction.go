@@ -41,8 +41,7 @@ func (p *syncPlan) checkDirection(st *cluster.State) error {
 func describeRisk(a cluster.CopyAdvice) string {
 	switch {
 	case a.Direction == cluster.DirectionRestartFirst:
-		return a.From + " has not loaded this change yet, so a mistake in it would reach both members. To test it first, run " +
-			"`hactl resource restart " + a.Group + "/" + a.Change.AwaitsRestart + " --node " + a.From + "`"
+		return api.HintFor(a.Describe())
 	case !a.Direction.AdvisesCopy() && a.Change.Outcome != cluster.OutcomeWorked:
 		return "group " + a.Group + " has not worked with the files of " + a.From + ", so the service may fail with them on " + a.To + " too"
 	}

@@ -84,12 +84,20 @@ func (c *comparison) gatherEvidence(d Difference, key string, versions []Differe
 		if changed.Load == AwaitsRestart && change.Outcome != "" && change.Outcome != cluster.OutcomeWorked {
 			change.AwaitsRestart = use.resource
 		}
+		if use.needsReload && change.Outcome == cluster.OutcomeNotLoaded {
+			change.AwaitsRestart, change.NeedsOnlyReload = use.resource, true
+		}
+		change.IsAdded = other.Sum == absent && d.Archive == ""
 
 		// A member's own key or ID is not the previous version of the other member's.
 		isOwn := d.HasAlwaysDiffered && !d.HasPerNodeValues
 		hasExpired := !other.Expiry.IsZero() && other.Expiry.Before(c.now)
-		change.HasPrevious, change.PreviousExpiry = (hasWorked(other) || other.Sum == absent && changed.Trial.IsAdded) && !isOwn && !hasExpired, other.Expiry
-		change.NeedsManualUndo = d.HasPerNodeValues || isOtherTomcat && !isKey || text.QuotePath(d.File) == ""
+		change.HasPrevious, change.PreviousExpiry = hasWorked(other) || other.Sum == absent && changed.Trial.IsAdded, other.Expiry
+		change.IsPreviousUnfit = isOwn || hasExpired
+
+		// A sync has only the rights of the service's user at a docBase. They often cover the file, but not its directory.
+		mayLackRights := use.isDocBase && (change.IsAdded || change.IsRemoved)
+		change.NeedsManualUndo = d.HasPerNodeValues || isOtherTomcat && !isKey || text.QuotePath(d.File) == "" || mayLackRights
 		return change
 	}
 
@@ -145,6 +153,7 @@ func summarizeChanges(all []Difference, from side, quote func([]string) string) 
 		files = append(files, d.File)
 		merged.IsApplication, merged.IsKey = merged.IsApplication || c.IsApplication, merged.IsKey || c.IsKey
 		merged.IsRemoved, merged.HasPrevious = merged.IsRemoved && c.IsRemoved, merged.HasPrevious && c.HasPrevious
+		merged.IsAdded, merged.IsPreviousUnfit = merged.IsAdded && c.IsAdded, merged.IsPreviousUnfit || c.IsPreviousUnfit
 		merged.NeedsManualUndo = merged.NeedsManualUndo || c.NeedsManualUndo
 		if merged.PreviousExpiry.IsZero() {
 			merged.PreviousExpiry = c.PreviousExpiry

@@ -255,6 +255,9 @@ func TestDirectionOfACopy(t *testing.T) {
 			p.wait(time.Second)
 			p.n1.write(p.T, testSettings, "a=22")
 			p.wait(72 * time.Hour)
+			if text := p.expectAdvice(cluster.DirectionRestartFirst, false); !strings.Contains(text, "reload") || strings.Contains(text, "restart") {
+				p.Error(text)
+			}
 			p.n1.process.ReloadedAt = time.Now()
 			p.scan()
 			p.report(p.n1, tomcatFails)
@@ -352,6 +355,9 @@ func TestWayBackNeedsAVersionThatHasWorked(t *testing.T) {
 		p.wait(30 * time.Second)
 		p.redeploy(3, tomcatFails)
 		p.expectAdvice(cluster.DirectionUndo, false)
+
+		p.failOver(cluster.FailedProbes)
+		p.expectAdvice(cluster.DirectionUndo, true)
 	})
 	t.Run("the standby is new", func(t *testing.T) {
 		p := newServingPair(t)
@@ -370,6 +376,19 @@ func TestWayBackIsManualIfASyncWouldBeRefused(t *testing.T) {
 	t.Run("per-node values", func(t *testing.T) {
 		p := newServingPair(t)
 		p.n1.write(t, "conf/server.xml", strings.NewReplacer("PORT", "9", "ROUTE", "n1", "SECRET", "x").Replace(serverXML))
+		p.wait(time.Second)
+		p.startTomcat(p.n1, tomcatIsDead)
+		if text := p.expectAdvice(cluster.DirectionUndo, false); !strings.Contains(text, manual) {
+			t.Error(text)
+		}
+	})
+	t.Run("a WAR file that a docBase names was removed", func(t *testing.T) {
+		p := newServingPair(t)
+		for _, n := range []*node{p.n1, p.n2} {
+			app := &n.installed[0].Applications[0]
+			app.DeclaredIn, app.AppBase.Dir = n.path("conf/server.xml"), n.path("other-webapps")
+		}
+		p.must(os.Remove(p.n1.path(testWAR)))
 		p.wait(time.Second)
 		p.startTomcat(p.n1, tomcatIsDead)
 		if text := p.expectAdvice(cluster.DirectionUndo, false); !strings.Contains(text, manual) {

@@ -77,7 +77,9 @@ type fileUse struct {
 	application  string // the name of the application to which the file belongs, or ""
 	readBy       string // the application whose redeployment reads the file, or ""
 	needsRestart bool
+	needsReload  bool
 	isPage       bool
+	isDocBase    bool // It is the WAR file that a docBase names outside the appBase.
 }
 
 // findUse describes the file with a key, which need not exist.
@@ -97,6 +99,7 @@ func (r *reading) findUse(key string) fileUse {
 			continue
 		}
 		use.needsRestart = in.NeedsRestartAfterChange(path)
+		use.needsReload = in.Kind == installation.Apache && !use.needsRestart && !use.isPage
 
 		// An application whose WAR file was removed is no longer listed.
 		if extension == ".war" {
@@ -106,7 +109,9 @@ func (r *reading) findUse(key string) fileUse {
 			return fsutil.IsBeneath(path, app.Source) || fsutil.IsBeneath(path, app.Unpacked)
 		}
 		if i := slices.IndexFunc(in.Applications, isPart); i >= 0 {
-			use.application = in.Applications[i].Name
+			app := in.Applications[i]
+			use.application = app.Name
+			use.isDocBase = app.DeclaredIn != "" && path == app.Source && !fsutil.IsBeneath(path, app.AppBase.Dir)
 		}
 	}
 

@@ -12,12 +12,14 @@ const (
 		"[[, {changed_lead} before the failure]]"
 
 	restartFirstRemedy = "[[The service on {restart_on} has not loaded this change yet, so a copy could bring a mistake to both members. " +
-		"First run `hactl resource restart {restart_first} --node {restart_on}`, and check that the service works. ]]"
+		"First run `hactl resource restart {restart_first} --node {restart_on}`, and check that the service works. ]]" +
+		"[[The Apache on {reload_on} has not loaded this change yet, so a copy could bring a mistake to both members. " +
+		"First reload Apache there, and check that the reload succeeds. ]]"
 )
 
 var (
 	ChangeNotLoaded = phraseWithRemedy("change-not-loaded",
-		"resource {restart_first} still uses its previous files", restartFirstRemedy)
+		"the service still uses its previous files", restartFirstRemedy)
 	ChangeUntested = phraseWithRemedy("change-untested",
 		"[[{details}; ]]group {group} does not work on {node} now[[, and these files differ there: {files}]][[ and {more} more]]",
 		"Do not copy these files until the group works on {node}.")
@@ -27,6 +29,7 @@ var (
 			"[[If this change is the cause, copy the files from {undo_listed} with the command that `hactl config drift` shows. ]]"+
 			"[[The command moves all users to {undo_moves_to}. ]][[{undo_keeps_on} keeps a copy of its changed files. ]]"+
 			"[[If this change is the cause, undo the change on {undo_manually}; {unchanged_on} has the previous version. ]]"+
+			"[[If this change is the cause, move the new file out of the way on {undo_addition}. ]]"+
 			"[[If the new version has migrated a database, the version on {undo_application} may not fit it. ]]"+
 			"[[The certificate on {undo_key} expires at {undo_expiry:time}. ]]"+
 			"[[If you need the new key or certificate, correct it on {changed_on} instead, and then copy it to {undo_key}. ]]"+
@@ -40,7 +43,7 @@ var (
 
 // changeArgs lists the arguments of ChangeSuspected, which an incident about a failure can have besides its own.
 var changeArgs = []string{"changed", "changed_more", "changed_how", "changed_on", "changed_lead", "unchanged_on", "undo_paths",
-	"undo_listed", "undo_moves_to", "undo_keeps_on", "undo_manually", "undo_application", "undo_key", "undo_expiry"}
+	"undo_listed", "undo_moves_to", "undo_keeps_on", "undo_manually", "undo_addition", "undo_application", "undo_key", "undo_expiry"}
 
 // WithChange returns a copy of the arguments in which those of ChangeSuspected are replaced. change may be nil.
 func (a Args) WithChange(change Args) Args {

@@ -32,13 +32,18 @@ type FileChange struct {
 	Lead time.Duration `json:"lead_ns,omitempty"`
 	// The resource that runs, but reads the files only at its next start.
 	AwaitsRestart string `json:"awaits_restart,omitempty"`
+	// True if that resource is an Apache, which needs only a reload. A reload with a mistake leaves the service running.
+	NeedsOnlyReload bool `json:"needs_only_reload,omitempty"`
 
+	IsAdded       bool `json:"is_added,omitempty"`       // True if the other member does not have the files.
 	IsRemoved     bool `json:"is_removed,omitempty"`     // True if the change has removed the files.
 	IsApplication bool `json:"is_application,omitempty"` // True if a file is an application or a part of one.
 	IsKey         bool `json:"is_key,omitempty"`         // True if a file is a key, a keystore or a certificate.
 
-	// True if the other member has a version that has worked, and that would do for both members.
+	// True if the version of the other member has worked.
 	HasPrevious bool `json:"has_previous,omitempty"`
+	// True if that version is no way back in any case, because it is the member's own key or ID, or has expired.
+	IsPreviousUnfit bool `json:"is_previous_unfit,omitempty"`
 	// When the certificate of the other member expires, if that is known.
 	PreviousExpiry time.Time `json:"previous_expiry,omitzero"`
 	// True if `hactl sync` does not copy the other member's version, for example because of per-node values.
@@ -56,6 +61,7 @@ func (c FileChange) IsZero() bool { return c.Outcome == "" && len(c.Files) == 0 
 
 func (c FileChange) equal(o FileChange) bool {
 	return c.Outcome == o.Outcome && c.Lead == o.Lead && c.AwaitsRestart == o.AwaitsRestart && c.IsRemoved == o.IsRemoved &&
+		c.NeedsOnlyReload == o.NeedsOnlyReload && c.IsAdded == o.IsAdded && c.IsPreviousUnfit == o.IsPreviousUnfit &&
 		c.IsApplication == o.IsApplication && c.IsKey == o.IsKey && c.HasPrevious == o.HasPrevious &&
 		c.PreviousExpiry.Equal(o.PreviousExpiry) && c.NeedsManualUndo == o.NeedsManualUndo && c.HasOtherChanges == o.HasOtherChanges &&
 		slices.Equal(c.Files, o.Files) && c.More == o.More && c.Paths == o.Paths
@@ -176,8 +182,9 @@ func (s *State) AdviseOnCopy(c Copy) CopyAdvice {
 // findWayBack returns how the change of an advice can be undone now.
 func (s *State) findWayBack(a CopyAdvice) WayBack {
 	running := s.RunningDeployment()
+	servesUsersNow := a.To == s.Groups[a.Group].Owner && a.Target.Service == ServiceWorks
 	switch {
-	case !a.Change.HasPrevious:
+	case a.Change.IsPreviousUnfit, !a.Change.HasPrevious && !servesUsersNow:
 		return ""
 
 	// A deployment has its own way back.
@@ -207,6 +214,7 @@ func (s *State) findWayBack(a CopyAdvice) WayBack {
 	switch {
 	case !isUsable, a.Source.NeedsManualCopy, a.Target.NeedsManualCopy:
 	case a.Change.NeedsManualUndo, a.Change.HasOtherChanges && a.IsFromOwner:
+	case a.Change.IsAdded && a.IsFromOwner && a.Source.Service == ServiceWorks: // Removing a file is no reason to move the users.
 	case slices.ContainsFunc(s.PossibleOwners(policy), isLost), !s.RefuseSync(undo, []string{a.From}).IsZero():
 	default:
 		return WayBackSync
@@ -227,6 +235,9 @@ func (s *State) hasFailedMigration(group string) bool {
 // Args returns the arguments with which another message or an incident names the changed files and the way back, or advises a
 // restart. They are nil for all other advice.
 func (a CopyAdvice) Args() catalog.Args {
+	if a.Direction == DirectionRestartFirst && a.Change.NeedsOnlyReload {
+		return catalog.NewArgs("reload_on", a.From)
+	}
 	if a.Direction == DirectionRestartFirst {
 		return catalog.NewArgs("restart_first", a.Group+"/"+a.Change.AwaitsRestart, "restart_on", a.From)
 	}
@@ -251,6 +262,8 @@ func (a CopyAdvice) Args() catalog.Args {
 	switch {
 	case a.WayBack == "":
 		return catalog.NewArgs(args...)
+	case a.WayBack == WayBackManual && c.IsAdded:
+		args = append(args, "undo_addition", a.From)
 	case a.WayBack == WayBackManual:
 		args = append(args, "undo_manually", a.From)
 	case c.Paths == "":
@@ -264,10 +277,10 @@ func (a CopyAdvice) Args() catalog.Args {
 	if a.WayBack == WayBackSync && !c.IsRemoved {
 		args = append(args, "undo_keeps_on", a.From)
 	}
-	if c.IsApplication && !c.IsRemoved {
+	if c.IsApplication && !c.IsRemoved && !c.IsAdded {
 		args = append(args, "undo_application", a.To)
 	}
-	if c.IsKey && !c.IsRemoved {
+	if c.IsKey && !c.IsRemoved && !c.IsAdded {
 		args = append(args, "undo_key", a.To, "undo_expiry", c.PreviousExpiry)
 	}
 	return catalog.NewArgs(args...)

@@ -24,7 +24,10 @@ func TestWayBackIsOfferedOnlyIfTheClusterWouldTakeIt(t *testing.T) {
 		"Windows":           {func(_ *State, c *Copy) { c.Source.NeedsManualCopy = true }, WayBackManual, ""},
 		"a paused standby":  {func(s *State, _ *Copy) { s.Nodes["b"] = NodeState{Role: RoleMember, Admin: AdminPaused} }, WayBackManual, ""},
 		"a failing standby": {func(_ *State, c *Copy) { c.Target.Service = ServiceFailing }, WayBackManual, ""},
-		"a lost member":     {func(s *State, _ *Copy) { s.Nodes["c"] = NodeState{Role: RoleMember, Lost: true} }, WayBackManual, ""},
+		"a new application beside one that works": {func(_ *State, c *Copy) {
+			c.Source.Service, c.Change.Outcome, c.Change.IsAdded = ServiceWorks, OutcomePartlyFailed, true
+		}, WayBackManual, "move the new file"},
+		"a lost member": {func(s *State, _ *Copy) { s.Nodes["c"] = NodeState{Role: RoleMember, Lost: true} }, WayBackManual, ""},
 		"a failed start on the standby": {func(s *State, _ *Copy) {
 			s.Groups["web"] = GroupState{Owner: "a", Recovery: Recovery{}.WithFailure("b", Failure{Kind: FailedToStart})}
 		}, WayBackManual, ""},
