@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 )
 
 // This file has what an administrator of a shopSite does about a refusal, and checks that this loses nothing.
@@ -133,7 +134,13 @@ func (s *shopSite) runWithRemedy(node, command string, reasons []string) {
 	owner := s.owner()
 	starts := s.serviceStarts(owner)
 	for {
-		out, err := s.try(node, command)
+		// Clients can be served again a moment before the next probe shows that the group works.
+		var out string
+		var err error
+		s.within(10*time.Second, "the command does not advise waiting", func() (bool, string) {
+			out, err = s.try(node, command)
+			return err == nil || !strings.Contains(unwrapLines(out), "do not copy these files until the group works"), out
+		})
 		if err == nil {
 			return
 		}
