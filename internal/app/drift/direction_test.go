@@ -372,39 +372,37 @@ func TestWayBackNeedsAVersionThatHasWorked(t *testing.T) {
 }
 
 func TestWayBackIsManualIfASyncWouldBeRefused(t *testing.T) {
-	const manual = "undo the change on n1; n2 has the previous version"
-	t.Run("per-node values", func(t *testing.T) {
-		p := newServingPair(t)
-		p.n1.write(t, "conf/server.xml", strings.NewReplacer("PORT", "9", "ROUTE", "n1", "SECRET", "x").Replace(serverXML))
-		p.wait(time.Second)
-		p.startTomcat(p.n1, tomcatIsDead)
-		if text := p.expectAdvice(cluster.DirectionUndo, false); !strings.Contains(text, manual) {
-			t.Error(text)
-		}
-	})
-	t.Run("a WAR file that a docBase names was removed", func(t *testing.T) {
-		p := newServingPair(t)
-		for _, n := range []*node{p.n1, p.n2} {
-			app := &n.installed[0].Applications[0]
-			app.DeclaredIn, app.AppBase.Dir = n.path("conf/server.xml"), n.path("other-webapps")
-		}
-		p.must(os.Remove(p.n1.path(testWAR)))
-		p.wait(time.Second)
-		p.startTomcat(p.n1, tomcatIsDead)
-		if text := p.expectAdvice(cluster.DirectionUndo, false); !strings.Contains(text, manual) {
-			t.Error(text)
-		}
-	})
-	t.Run("a change that has worked would stay behind", func(t *testing.T) {
-		p := newServingPair(t)
-		p.n1.write(t, "webapps/wiki.war", "PK\x00")
-		p.redeploy(1, tomcatWorks)
-		p.wait(time.Hour)
-		p.redeploy(2, tomcatFails)
-		if text := p.expectAdvice(cluster.DirectionUndo, false); !strings.Contains(text, manual) || strings.Contains(text, "wiki") {
-			t.Error(text)
-		}
-	})
+	for name, breakService := range map[string]func(*servingPair){
+		"per-node values": func(p *servingPair) {
+			p.n1.write(p.T, "conf/server.xml", strings.NewReplacer("PORT", "9", "ROUTE", "n1", "SECRET", "x").Replace(serverXML))
+			p.wait(time.Second)
+			p.startTomcat(p.n1, tomcatIsDead)
+		},
+		"a WAR file that a docBase names was removed": func(p *servingPair) {
+			for _, n := range []*node{p.n1, p.n2} {
+				app := &n.installed[0].Applications[0]
+				app.DeclaredIn, app.AppBase.Dir = n.path("conf/server.xml"), n.path("other-webapps")
+			}
+			p.must(os.Remove(p.n1.path(testWAR)))
+			p.wait(time.Second)
+			p.startTomcat(p.n1, tomcatIsDead)
+		},
+		"a change that has worked would stay behind": func(p *servingPair) {
+			p.n1.write(p.T, "webapps/wiki.war", "PK\x00")
+			p.redeploy(1, tomcatWorks)
+			p.wait(time.Hour)
+			p.redeploy(2, tomcatFails)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			p := newServingPair(t)
+			breakService(p)
+			text := p.expectAdvice(cluster.DirectionUndo, false)
+			if !strings.Contains(text, "undo the change on n1; n2 has the previous version") || strings.Contains(text, "wiki") {
+				t.Error(text)
+			}
+		})
+	}
 }
 
 func TestWayBackCoversAllChangedFiles(t *testing.T) {
