@@ -60,7 +60,7 @@ windows: GOOS=windows"
 # These tests are deterministic and only compute, so they run without the race detector and are never retried.
 ci_model() {
   go_test "model and source tree" "./test/model ./test/arch ./test/cmd/sim ./test/wine" -labctl= -- -tags integration
-  go_test "simulator, 100 seeds" ./test/sim -labctl= -- -tags integration -sim.n=100
+  go_test "simulator, 200 seeds" ./test/sim -labctl= -- -tags integration -sim.n=200
   go_test "simulator, 60 long runs" ./test/sim/longrun -labctl= -- -tags integration -long.n=60
 }
 
