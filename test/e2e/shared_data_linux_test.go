@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	breakMount  = "sed -i 's/none bind,nofail/broken nofail/' /etc/fstab && systemctl daemon-reload && umount " + shopUploadDir
+	breakMount  = "sed -i 's/none bind,nofail/broken nofail/' /etc/fstab && systemctl daemon-reload && umount --lazy " + shopUploadDir
 	repairMount = "sed -i 's/broken nofail/none bind,nofail/' /etc/fstab && systemctl daemon-reload"
 )
 
@@ -65,8 +65,8 @@ func TestSharedDirectoryOfColdPair(t *testing.T) {
 	s.expectCommandRefused(declare+shopUploadDir, "on tomcat2, the directory /srv/uploads is not the same storage")
 
 	// A configured mount is tried, unless it would hide files from a running service. Both mount points keep old data.
-	leaveOldFile := fmt.Sprintf("umount %[1]s && touch %[1]s/old", shopUploadDir)
-	s.run(second, "umount "+shopUploadDir+" && "+leaveOldFile)
+	leaveOldFile := fmt.Sprintf("umount --lazy %[1]s && touch %[1]s/old", shopUploadDir)
+	s.run(second, "umount --lazy "+shopUploadDir+" && "+leaveOldFile)
 	s.run(first, leaveOldFile)
 	s.expectCommandRefused(declare+shopUploadDir, "on tomcat1, the directory /srv/uploads is on a local disk")
 	s.run(first, "mount "+shopUploadDir)
@@ -77,7 +77,7 @@ func TestSharedDirectoryOfColdPair(t *testing.T) {
 	// A standby with other storage, or without the share, is no target.
 	s.run(second, mountOther)
 	s.waitStandbyCode(second, catalog.ShareDiffers)
-	s.run(second, "umount "+shopUploadDir+" && "+breakMount)
+	s.run(second, "umount --lazy "+shopUploadDir+" && "+breakMount)
 	s.waitStandbyCode(second, catalog.ShareNotMounted)
 	s.expectCommandRefused("hactl switchover "+Group+" --yes", "is not mounted")
 	s.within(shopWaitLimit, "hactl validate names the member and the remedy", func() (bool, string) {
