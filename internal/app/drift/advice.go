@@ -45,7 +45,7 @@ func IsSettingOrKey(path string) bool {
 // codeExtensions belong to programs and to the pages that they serve. A key or an ID can have any name.
 var codeExtensions = append(strings.Fields(`.jar .war .class .so .dll .exe .sh .bat .py .pl .groovy .tld .ftl .vm`), pageExtensions...)
 
-// pageExtensions belong to the files that a server reads when they are requested.
+// pageExtensions lists the types of files that a server reads for each request, so a change to them needs no restart.
 var pageExtensions = strings.Fields(`.php .jsp .jspx .jspf .tag .xhtml .html .htm .js .mjs .css .map .png .jpg .jpeg .gif .svg .ico
 	.webp .woff .woff2 .ttf`)
 

@@ -119,7 +119,7 @@ type Difference struct {
 	HasFailedOnNode bool `json:"has_failed_on_node,omitempty"`
 	// Direction says what to do about the newer file. It is one of copy, restart-first, wait, do-not-copy or undo.
 	Direction cluster.Direction `json:"direction,omitempty"`
-	// Evidence is what the direction follows from. It is not part of the API. See PeerReport.
+	// Evidence holds the facts from which Direction is computed. Members exchange it in a PeerReport, but the API omits it.
 	Evidence Evidence `json:"-"`
 
 	isBeingReplaced  bool // by the running deployment

@@ -98,7 +98,7 @@ func (o *observation) runOf(resource string) *serviceRun {
 
 // observe notes this member's report on a group. It reports whether a stored field has changed.
 func (o *observation) observe(g cluster.GroupPolicy, gs cluster.GroupState, node string, report cluster.GroupReport, now time.Time) (isDirty bool) {
-	service := cluster.AssessServices(g, gs, node, report, now)
+	service := cluster.FindServiceCondition(g, gs, node, report, now)
 	isActive := service != cluster.ServiceUnknown && service != cluster.ServiceIdle && service != cluster.ServiceStopped
 	o.isNew = o.isNew || isActive && service != o.service
 	o.service = service

@@ -237,8 +237,8 @@ func (h *history) judgeFiles(local *reading, now time.Time) {
 	}
 }
 
-// adoptOutcome notes that a content has worked if it has worked on another member, or if the members have had it since the
-// cluster first looked. isEqual means that the files differ at most in their per-node values.
+// adoptOutcome marks the local file as working if its content has worked on the other member, or if both members have had
+// that content since the first comparison. isEqual means that the two files are the same, apart from values such as jvmRoute.
 func (h *history) adoptOutcome(key string, there File, isEqual bool) {
 	r := h.Files[key]
 	content := r.Sum

@@ -73,7 +73,7 @@ func TestProxyDoesNotHideTheConditionOfItsTomcat(t *testing.T) {
 		{waits, ResourceReport{State: StateOnline}, ServiceStarting},
 	} {
 		report := GroupReport{Resources: map[string]ResourceReport{"apache": c.apache, "tomcat": c.tomcat}}
-		if got := AssessServices(g, GroupState{Owner: "a"}, "a", report, now); got != c.want {
+		if got := FindServiceCondition(g, GroupState{Owner: "a"}, "a", report, now); got != c.want {
 			t.Errorf("Apache %+v, Tomcat %+v: got %s, want %s", c.apache, c.tomcat, got, c.want)
 		}
 	}

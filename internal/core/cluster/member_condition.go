@@ -35,8 +35,8 @@ func (g GroupPolicy) ServicesOn(gs GroupState, node string) []ResourcePolicy {
 	})
 }
 
-// AssessServices returns the ServiceCondition of a node from its own report. now is on that node's wall clock.
-func AssessServices(g GroupPolicy, gs GroupState, node string, report GroupReport, now time.Time) ServiceCondition {
+// FindServiceCondition returns the ServiceCondition of a node from its own report. now is on that node's wall clock.
+func FindServiceCondition(g GroupPolicy, gs GroupState, node string, report GroupReport, now time.Time) ServiceCondition {
 	if node != gs.Owner && (report.HasLocalObstacle() || !report.FailedCheck.IsZero()) {
 		return ServiceFailing
 	}

@@ -56,7 +56,7 @@ func (ins *inspector) withCopyAdvice(c incident.Condition) incident.Condition {
 func (ins *inspector) nameChangedFiles() {
 	for i := range ins.findings {
 		f := &ins.findings[i]
-		if !mayFollowChange(f.Code) {
+		if !canBeCausedByChange(f.Code) {
 			continue
 		}
 
@@ -75,8 +75,8 @@ func (ins *inspector) nameChangedFiles() {
 	}
 }
 
-// mayFollowChange reports whether a changed file can be the cause of an incident with the code.
-func mayFollowChange(code catalog.Code) bool {
+// canBeCausedByChange reports whether an edited file can cause this kind of incident.
+func canBeCausedByChange(code catalog.Code) bool {
 	switch code {
 	case catalog.GroupDown, catalog.GroupDownInMaintenance, catalog.GroupImpaired, catalog.GroupFailedOver, catalog.StandbyFailed,
 		catalog.MoveRolledBack, catalog.DeploymentFailed, catalog.ConnectorFailed:

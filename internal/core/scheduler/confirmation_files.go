@@ -37,9 +37,9 @@ func (c FileCheck) describePending() catalog.Message {
 	return catalog.New(catalog.MoveComparisonPending)
 }
 
-// requiresResult reports whether a move must not proceed without a comparison. It may if the users of the member from
-// are waiting anyway.
-func (s *Snapshot) requiresResult(group, from string) bool {
+// needsComparison reports whether the files must be compared before the group leaves the member from. That is not required
+// while the service is down or starting there, because users are already waiting.
+func (s *Snapshot) needsComparison(group, from string) bool {
 	g, _ := s.Policy.Group(group)
 	isUnavailable := func(f fault) bool { return f.health.IsDown() || f.health == cluster.HealthStarting }
 	return !slices.ContainsFunc(findFaults(&g, s.State.Groups[group], s.Report(from, group)), isUnavailable)
@@ -59,8 +59,8 @@ func (s *Snapshot) checkComparison(group, from, to string, isUrgent bool, compar
 	}
 
 	// A member reads only what has changed, and that may be the repair of a known difference.
-	requiresResult := !isUrgent && s.requiresResult(group, from)
-	if progress.IsReading() && (requiresResult || isPending) {
+	needsComparison := !isUrgent && s.needsComparison(group, from)
+	if progress.IsReading() && (needsComparison || isPending) {
 		return FileCheck{IsPending: true, Progress: progress}
 	}
 
@@ -76,7 +76,7 @@ func (s *Snapshot) checkComparison(group, from, to string, isUrgent bool, compar
 		case progress.IsReading():
 			return FileCheck{Warning: catalog.New(catalog.MoveFilesNotCompared, "node", to, "from", from, "error", "the comparison has not finished")}
 		//safeguard:move-without-result
-		case failure != "" && requiresResult:
+		case failure != "" && needsComparison:
 			return FileCheck{Older: catalog.New(catalog.NodeFilesUnknown, "node", to, "from", from, "error", failure)}
 		case failure != "":
 			return FileCheck{Warning: catalog.New(catalog.MoveFilesNotCompared, "node", to, "from", from, "error", failure)}
