@@ -110,6 +110,16 @@ func (d Directory) locate(sys system) (location, error) {
 	return at, nil
 }
 
+// checkStillAt returns an error if the directory has left the mount of at. An access may then have reached the bare mount
+// point, and says nothing about the share.
+func (d Directory) checkStillAt(sys system, at location) error {
+	now, err := d.locate(sys)
+	if err == nil && now.mount != at.mount {
+		return errors.New("the mount has changed during the check")
+	}
+	return err
+}
+
 // checkMountPoint returns a message unless the parent of the mount point is root's alone. Any other user could replace the
 // mount point by a link while systemd mounts the share, and so cover any directory. An error means that the result is unknown.
 func (at location) checkMountPoint(ctx context.Context) (problem catalog.Message, err error) {

@@ -34,7 +34,8 @@ type fakeMachine struct {
 	files     map[string]bool
 	accessErr error
 	touchErr  error
-	isCleaned bool // the application deletes each unknown file immediately
+	isCleaned bool   // the application deletes each unknown file immediately
+	onAccess  func() // is called before a file is created or looked for
 }
 
 func (f *fakeMachine) mounts(pid int) (mountTable, error) {
@@ -69,6 +70,7 @@ func (f *fakeMachine) describe(context.Context, resources.Spec, string) (writer,
 }
 
 func (f *fakeMachine) CheckExists(name string) error {
+	f.onAccess()
 	if !f.files[name] {
 		return fs.ErrNotExist
 	}
@@ -76,6 +78,7 @@ func (f *fakeMachine) CheckExists(name string) error {
 }
 
 func (f *fakeMachine) Touch(name string) error {
+	f.onAccess()
 	if f.touchErr == nil && !f.isCleaned {
 		f.files[name] = true
 	}
@@ -95,7 +98,7 @@ func newMember(node string) (*Monitor, *fakeMachine) {
 	}
 	m := NewMonitor(Config{Node: node, Log: slog.New(slog.DiscardHandler), State: func() cluster.State { return st }, Wake: func() {},
 		OldestProcess: func(context.Context, resources.Spec) (int, time.Time, error) { return servicePID, time.Time{}, nil }})
-	f := &fakeMachine{tables: map[int]string{1: rootMount + shareMount}, files: map[string]bool{}}
+	f := &fakeMachine{tables: map[int]string{1: rootMount + shareMount}, files: map[string]bool{}, onAccess: func() {}}
 	m.sys = f
 
 	g := config.Group{Resources: []config.Resource{{ResourcePolicy: cluster.ResourcePolicy{Name: "app"}, Spec: service}}}
@@ -209,6 +212,23 @@ func TestStandbyReadiness(t *testing.T) {
 		}
 		if len(f.files) > 0 {
 			t.Errorf("%s: files were left: %v", name, f.files)
+		}
+	}
+}
+
+// A wrong result would remain while the owner lacks the share, and so prevent the failover.
+func TestUnmountDuringComparisonProvesNoDifference(t *testing.T) {
+	for _, node := range []string{"a", "b"} {
+		owner, ownerMachine := newMember("a")
+		standby, standbyMachine := newMember("b")
+		standby.cfg.Call = owner.Serve
+		unmounted := map[string]*fakeMachine{"a": ownerMachine, "b": standbyMachine}[node]
+		unmounted.onAccess = func() { unmounted.tables[1] = rootMount }
+
+		standby.check(t.Context(), standby.shares[0])
+		standby.compareWithOwner(t.Context(), standby.shares[0])
+		if _, compared := standby.results(standby.shares[0]); !compared.problem.IsZero() {
+			t.Errorf("after an unmount on %s: %s", node, compared.problem)
 		}
 	}
 }

@@ -119,7 +119,7 @@ func (m *Monitor) Serve(ctx context.Context, _ string, r Request) (resp Response
 		err = d.access(ctx, func() error { return w.files.CheckExists(tokenFile(at, r.Token)) })
 		resp.HasToken = err == nil
 		if servicefs.IsMissing(err) {
-			err = nil
+			err = d.checkStillAt(m.sys, at)
 		}
 	default:
 		err = fmt.Errorf("unknown action %q", r.Action)
@@ -233,6 +233,9 @@ func (m *Monitor) compare(ctx context.Context, d Directory, w writer, at locatio
 		return catalog.Message{}, fmt.Errorf("on %s, %s", peer, resp.Problem)
 	case removeErr != nil: // The application may have deleted the file before the peer looked for it.
 		return catalog.Message{}, fmt.Errorf("removing the test file: %w", removeErr)
+	}
+	if err := d.checkStillAt(m.sys, at); err != nil {
+		return catalog.Message{}, err
 	}
 	return catalog.New(catalog.ShareDiffers, "directory", d.Path, "member", m.cfg.Node, "peer", peer), nil
 }
