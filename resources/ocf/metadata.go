@@ -8,12 +8,13 @@ import (
 	"encoding/xml"
 	"errors"
 	"fmt"
-	"io"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
+
+	"golang.org/x/net/html/charset"
 
 	"hacluster/internal/base/secret"
 	"hacluster/internal/base/text"
@@ -95,7 +96,7 @@ func Parse(text []byte) (Metadata, error) {
 	}
 	var doc xmlMetadata
 	d := xml.NewDecoder(bytes.NewReader(text[start:]))
-	d.CharsetReader = func(_ string, r io.Reader) (io.Reader, error) { return r, nil } // Names and types are ASCII.
+	d.CharsetReader = charset.NewReaderLabel
 	if err := d.Decode(&doc); err != nil {
 		return Metadata{}, fmt.Errorf("parsing metadata: %w", err)
 	}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -64,13 +65,9 @@ func RemoveManager(contextXML []byte) ([]byte, error) {
 }
 
 // SessionKey returns the encryption key in catalina.properties, or "".
-func SessionKey(properties []byte) (key string) {
-	for name, value := range java.Properties(string(properties)) {
-		if name == "session.key" {
-			key = value
-		}
-	}
-	return key
+func SessionKey(properties []byte) string {
+	all, _ := java.Properties(properties) // Tomcat finds no key in an invalid file either.
+	return maps.Collect(all)["session.key"]
 }
 
 var sessionKeyLine = regexp.MustCompile(`(?m)^[ \t]*session\.key[ \t=:].*\n?`)

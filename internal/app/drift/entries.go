@@ -13,6 +13,8 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"golang.org/x/text/encoding/charmap"
+
 	"hacluster/internal/app/java"
 	"hacluster/internal/base/secret"
 )
@@ -104,7 +106,7 @@ func (ep *entryParser) suggestsSecret(text string) bool {
 }
 
 // parse splits a file into XML values, properties or lines, depending on its name. It returns false if the file is
-// binary or too large. XML that is malformed or too complex is treated as plain text.
+// binary, too large or an invalid properties file. XML that is malformed or too complex is treated as plain text.
 func (ep *entryParser) parse(name string, text []byte) ([]Entry, bool) {
 	if len(text) > maxTextBytes || bytes.Count(text, []byte("\n")) > maxEntries {
 		return nil, false
@@ -123,8 +125,12 @@ func (ep *entryParser) parse(name string, text []byte) ([]Entry, bool) {
 			}
 		}
 	case ".properties":
-		for key, value := range java.Properties(string(text)) {
-			ep.add(key, value, false)
+		properties, err := java.Properties(text)
+		for key, value := range properties {
+			ep.add(restoreBytes(key), restoreBytes(value), false)
+		}
+		if err != nil || len(ep.entries) > maxEntries {
+			return nil, false
 		}
 	case ".sh", ".conf", ".cfg", ".yaml", ".yml", "":
 		ep.parseLines(string(text), "#")
@@ -134,6 +140,14 @@ func (ep *entryParser) parse(name string, text []byte) ([]Entry, bool) {
 		ep.parseLines(string(text), "")
 	}
 	return ep.entries, true
+}
+
+// restoreBytes undoes the decoding of a property as ISO 8859-1, because many applications read the file as UTF-8.
+func restoreBytes(property string) string {
+	if saved, err := charmap.ISO8859_1.NewEncoder().String(property); err == nil {
+		return saved
+	}
+	return strconv.QuoteToASCII(property) // Only an escape in the file can stand for such a character.
 }
 
 // parseLines adds an entry for each line. If the format has comments, it skips them and empty lines.

@@ -108,6 +108,8 @@ type record struct {
 	// Known lists the revisions that the next change will follow, oldest first.
 	Known []RevisionID `json:"known,omitempty"`
 	Trial trial        `json:"trial,omitzero"`
+	// EarlierSumAt is set while Sum is from an earlier parserVersion. It is when that version last saved the history.
+	EarlierSumAt time.Time `json:"earlier_sum_at,omitzero"`
 }
 
 func withRevision(known []RevisionID, id RevisionID) []RevisionID {
@@ -138,6 +140,9 @@ func (h *history) update(local *reading, isOwner bool) {
 		// If a deployment is undone, the restored file must not look like the latest change.
 		//safeguard:files-undone-is-newer
 		isSettled := file.Sum != unreadable && !local.replaced[key]
+		if isSettled && !r.EarlierSumAt.IsZero() {
+			r, h.isDirty = r.withCurrentSum(file), true
+		}
 		if isSettled && file.Sum != r.Sum {
 			r = h.recordChange(r, file, parseKey(key).Resource)
 			h.isDirty = true

@@ -16,6 +16,7 @@ import (
 // historyFile is the content of Config.HistoryFile. Its loss is safe: differences then have no known order.
 type historyFile struct {
 	Version int                 `json:"version,omitempty"` // see InventoryVersion
+	Parser  int                 `json:"parser,omitempty"`  // see parserVersion
 	Groups  map[string]*history `json:"groups"`
 }
 
@@ -40,6 +41,12 @@ func (det *Detector) LoadHistory(previous cluster.State) {
 	for name, h := range stored.Groups {
 		if h != nil {
 			det.histories[name] = h
+		}
+	}
+
+	if info, err := os.Stat(det.cfg.HistoryFile); err == nil && stored.Parser < parserVersion {
+		for _, h := range det.histories {
+			h.markEarlierSums(info.ModTime())
 		}
 	}
 
@@ -85,7 +92,7 @@ func (det *Detector) saveHistory(force bool) error {
 		det.mu.Unlock()
 		return nil
 	}
-	text, err := json.Marshal(historyFile{Version: InventoryVersion, Groups: det.histories})
+	text, err := json.Marshal(historyFile{Version: InventoryVersion, Parser: parserVersion, Groups: det.histories})
 	det.mu.Unlock()
 
 	if err != nil {

@@ -8,10 +8,11 @@ import (
 	"encoding/xml"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"slices"
 	"strings"
+
+	"golang.org/x/net/html/charset"
 )
 
 // Activation determines which requests a member gets. The terms are those of mod_jk.
@@ -138,7 +139,7 @@ func Parse(text []byte) ([]Member, error) {
 	}
 	d := xml.NewDecoder(bytes.NewReader(text))
 	d.Strict = false // mod_proxy does not escape all names.
-	d.CharsetReader = func(_ string, r io.Reader) (io.Reader, error) { return r, nil }
+	d.CharsetReader = charset.NewReaderLabel
 	var p statusPage
 	if err := d.Decode(&p); err != nil {
 		return nil, ErrNoStatus

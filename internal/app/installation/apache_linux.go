@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"hacluster/internal/base/servicefs"
+	"hacluster/internal/base/textfile"
 	"hacluster/resources"
 )
 
@@ -95,7 +96,7 @@ func (r *apacheReader) include(pattern string) {
 			continue
 		}
 		r.in.ConfigSources = append(r.in.ConfigSources, path)
-		for line := range strings.Lines(lineJoiner.Replace(string(text))) {
+		for line := range strings.Lines(lineJoiner.Replace(string(textfile.Decode(text)))) {
 			r.readDirective(strings.TrimSpace(line))
 		}
 	}

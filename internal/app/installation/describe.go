@@ -142,8 +142,8 @@ func (in Installation) readTomcatVersion() string {
 		return ""
 	}
 	defer file.Close()
-	text := readEntry(archive, "org/apache/catalina/util/ServerInfo.properties")
-	return maps.Collect(java.Properties(string(text)))["server.number"]
+	properties, _ := java.Properties(readEntry(archive, "org/apache/catalina/util/ServerInfo.properties"))
+	return maps.Collect(properties)["server.number"]
 }
 
 // tomcatJar matches the libraries of Tomcat 8.5 to 11, also under the names that Red Hat gives them.

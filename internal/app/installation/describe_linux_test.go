@@ -138,7 +138,7 @@ func expectCompared(t *testing.T, in Installation, dir string, want map[string]b
 
 func TestApache(t *testing.T) {
 	dir := tree{"envvars": "export TLS=@/live", "conf/httpd.conf": "Define SITE shop\nIncludeOptional sites\n# Include old.conf",
-		"sites/a/shop.conf": "Include conf/*.conf\n  sslcertificatefile \\\n \"${TLS}/${SITE}/fullchain.pem\""}.writeTo(t, newProtectedDir(t))
+		"sites/a/shop.conf": "\ufeff  sslcertificatefile \\\r\n \"${TLS}/${SITE}/fullchain.pem\"\r\nInclude conf/*.conf"}.writeTo(t, newProtectedDir(t))
 	expectCompared(t, describeCommand(dir, startApache), dir, map[string]bool{"conf/httpd.conf": true, "envvars": true, "sites": true,
 		"live/shop/fullchain.pem": true, "live/shop/cert.pem": true, "old.conf": false})
 }

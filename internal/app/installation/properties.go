@@ -70,10 +70,10 @@ type Properties struct {
 func (r *serverReader) readProperties() Properties {
 	system := r.properties()
 	system[baseProperty] = r.base
-	if text, err := r.readFile(r.path(propertiesFile)); err == nil {
-		maps.Insert(system, java.Properties(string(text)))
-	}
-	out := Properties{All: maps.Clone(system)}
+	content, _ := r.readFile(r.path(propertiesFile)) // The file is optional.
+	inFile, err := java.Properties(content)
+	maps.Insert(system, inFile)
+	out := Properties{All: maps.Clone(system), IsIncomplete: err != nil}
 	for _, class := range slices.Backward(strings.Split(system[sourceProperty], ",")) {
 		switch strings.TrimSpace(class) {
 		case "":

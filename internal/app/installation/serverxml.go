@@ -103,7 +103,7 @@ func (r *serverReader) serverXMLName() string {
 // readServerXML parses server.xml and the files that it includes. Errors never quote these files.
 func (r *serverReader) readServerXML() (ServerElement, error) {
 	var server ServerElement
-	text, err := r.readFile(r.path(r.serverXMLName()))
+	text, err := r.readXML(r.path(r.serverXMLName()))
 	if err == nil {
 		text, err = r.expandEntities(text)
 	}
@@ -118,6 +118,19 @@ func (r *serverReader) readServerXML() (ServerElement, error) {
 		return server, errors.New("server.xml is not valid XML")
 	}
 	return server, nil
+}
+
+// readXML returns an XML file in UTF-8.
+func (r *serverReader) readXML(path string) ([]byte, error) {
+	content, err := r.readFile(path)
+	if err != nil {
+		return nil, err
+	}
+	text, err := java.DecodeXML(content)
+	if err != nil {
+		return nil, fmt.Errorf("reading %s: %w", filepath.Base(path), err)
+	}
+	return text, nil
 }
 
 var entityReference = regexp.MustCompile(`&[\w.:-]+;`)
@@ -189,6 +202,6 @@ func (r *serverReader) readEntity(e java.Entity) ([]byte, error) {
 		return nil, err
 	}
 	r.sources = append(r.sources, r.path(name))
-	text, err := r.readFile(r.path(name))
+	text, err := r.readXML(r.path(name))
 	return java.StripComments(text), err
 }

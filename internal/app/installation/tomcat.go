@@ -121,8 +121,11 @@ func (r *serverReader) readFile(path string) ([]byte, error) {
 	if r.readBytes >= maxReadBytes {
 		return nil, errors.New("the configuration files are too large")
 	}
-	content, err := r.Files.ReadFile(path, maxFileBytes)
+	content, err := r.Files.ReadFile(path, maxFileBytes+1)
 	r.readBytes += len(content)
+	if len(content) > maxFileBytes {
+		return nil, errors.New(filepath.Base(path) + " is larger than 1 MiB")
+	}
 	return content, err
 }
 

@@ -6,22 +6,23 @@ import (
 	"errors"
 	"io"
 	"regexp"
-	"slices"
 )
 
 var (
-	// foreignEncoding matches the beginning of UTF-16, UTF-32 and EBCDIC, and the escape of ISO 2022, after IsBrokenXML has
-	// replaced the bytes outside ASCII.
-	foreignEncoding = regexp.MustCompile(`^\x00*(xx)?\x00*(<\x00|\x00<)|^xx\x00?\s\x00|^Loxx|\x1b`)
-	declaration     = regexp.MustCompile(`<\?xml\s[^>]*\?>`)
+	// foreignEncoding matches what DecodeXML leaves of UTF-16 without a byte order mark, UTF-32 and EBCDIC, after
+	// IsBrokenXML has replaced the bytes outside ASCII.
+	foreignEncoding = regexp.MustCompile(`^\x00*(xx)?\x00*(<\x00|\x00<)|^Loxx`)
 	characterRef    = regexp.MustCompile(`&#\w+;`)
 	entityRef       = regexp.MustCompile(`&[\w.:-]+;`)
 )
 
 // IsBrokenXML reports whether Java's parser is certain to reject a document, for example because it is empty or cut off.
 // That parser knows more encodings, XML 1.1 and external entities, so none of these counts as an error.
-func IsBrokenXML(text []byte) bool {
-	text = slices.Clone(text)
+func IsBrokenXML(content []byte) bool {
+	text, err := DecodeXML(content)
+	if err != nil {
+		return errors.Is(err, errWrongEncoding)
+	}
 	for i, b := range text {
 		if b >= 0x80 {
 			text[i] = 'x'
@@ -30,7 +31,7 @@ func IsBrokenXML(text []byte) bool {
 	if foreignEncoding.Match(text) {
 		return false
 	}
-	text = characterRef.ReplaceAll(declaration.ReplaceAll(text, nil), nil)
+	text = characterRef.ReplaceAll(text, nil)
 	if bytes.Contains(text, []byte("<!DOCTYPE")) {
 		text = entityRef.ReplaceAll(text, nil)
 	}

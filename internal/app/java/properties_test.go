@@ -2,26 +2,30 @@ package java
 
 import (
 	"maps"
-	"strings"
 	"testing"
+
+	"go.uber.org/goleak"
 )
 
-const sample = "# a=comment\r\n! and=another\na=1\n b : 2 \nc 3\nd\ne = x,\\\n   #y\nf==\ng=last\\"
+const sample = "# a=comment\r\n! and=another\na=1\n b : 2 \nc 3\nd\ne = x,\\\r\n   #y\\\n :z\nf==\n" +
+	"dir=C:\\\\data\\\\\nh\\:i=\\u00e4\xe4${h}\r===\ng=last\\"
 
 func TestPropertiesSyntax(t *testing.T) {
-	want := map[string]string{"a": "1", "b": "2", "c": "3", "d": "", "e": "x,#y", "f": "=", "g": "last"}
-	if got := maps.Collect(Properties(sample)); !maps.Equal(got, want) {
-		t.Errorf("read %q, want %q", got, want)
+	want := map[string]string{"a": "1", "b": "2 ", "c": "3", "d": "", "e": "x,#y:z", "f": "=", "dir": `C:\data\`, "h:i": "ää${h}",
+		"=": "=", "g": "last"}
+	all, err := Properties([]byte(sample))
+	if got := maps.Collect(all); err != nil || !maps.Equal(got, want) {
+		t.Errorf("read %q, %v, want %q", got, err, want)
 	}
 }
 
-func FuzzProperties(f *testing.F) {
-	f.Add(sample)
-	f.Fuzz(func(t *testing.T, text string) {
-		for key, value := range Properties(text) {
-			if strings.ContainsAny(key, "=: \t") || strings.Contains(key+value, "\n") {
-				t.Errorf("read %q = %q from %q", key, value, text)
-			}
-		}
+// The service can write the file, and the agent reads it again and again.
+func FuzzPropertiesLeaveNoGoroutine(f *testing.F) {
+	for _, seed := range []string{sample, "=a\nb=c", " \f:a\rb", "a=\\u12\nb=c", "\\\n=a\nb"} {
+		f.Add([]byte(seed))
+	}
+	f.Fuzz(func(t *testing.T, content []byte) {
+		defer goleak.VerifyNone(t, goleak.IgnoreCurrent())
+		_, _ = Properties(content)
 	})
 }

@@ -3,9 +3,14 @@ package java
 import (
 	"bytes"
 	"encoding/xml"
-	"io"
+	"errors"
 	"regexp"
-	"unicode/utf8"
+	"slices"
+	"strings"
+
+	"golang.org/x/net/html/charset"
+
+	"hacluster/internal/base/textfile"
 )
 
 // entityPattern matches the declaration of a general entity. It captures the name, the keyword SYSTEM if the entity
@@ -38,21 +43,55 @@ func Entities(text []byte) map[string]Entity {
 // StripComments returns an XML document without its comments.
 func StripComments(text []byte) []byte { return commentPattern.ReplaceAll(text, nil) }
 
-// NewXMLDecoder returns a decoder for a configuration file of a Java program. Text that is not UTF-8 is read as
-// ISO 8859-1, which keeps ASCII intact and different bytes different. References to declared entities stay as they are.
-func NewXMLDecoder(text []byte) *xml.Decoder {
-	if !utf8.Valid(text) {
-		var converted []byte
-		for _, b := range text {
-			converted = utf8.AppendRune(converted, rune(b))
-		}
-		text = converted
+var (
+	declarationPattern = regexp.MustCompile(`^<\?xml\s[^>]*\?>`)
+	encodingPattern    = regexp.MustCompile(`\sencoding\s*=\s*["']([^"']*)`)
+	notLineFeed        = regexp.MustCompile(`[^\n]`)
+
+	errUnknownEncoding = errors.New("its XML declaration names an encoding that is not supported")
+	errWrongEncoding   = errors.New("it is not saved in the encoding that its XML declaration names")
+)
+
+// DecodeXML converts an XML document, or a file that a document includes, to UTF-8. Spaces replace the XML declaration,
+// because encoding/xml rejects version 1.1, and an included file may have a declaration of its own.
+func DecodeXML(content []byte) ([]byte, error) {
+	text := textfile.Decode(content)
+	declaration := declarationPattern.Find(text)
+	label := encodingPattern.FindSubmatch(declaration)
+	text = slices.Concat(notLineFeed.ReplaceAll(declaration, []byte(" ")), text[len(declaration):])
+	if label == nil {
+		return text, nil
+	}
+
+	// Java rejects a file that was converted to or from UTF-16 without a change of its declaration.
+	encoding, name := charset.Lookup(string(label[1]))
+	isUTF16 := !bytes.Contains(content, declaration)
+	switch {
+	case encoding == nil, name == "replacement":
+		return nil, errUnknownEncoding
+	case isUTF16 != strings.HasPrefix(name, "utf-16"):
+		return nil, errWrongEncoding
+	case isUTF16, name == "utf-8":
+		return text, nil
+	}
+	return encoding.NewDecoder().Bytes(text)
+}
+
+// NewXMLDecoder returns a decoder for a configuration file of a Java program. References to declared entities stay as
+// they are. The decoder returns any error of DecodeXML.
+func NewXMLDecoder(content []byte) *xml.Decoder {
+	text, err := DecodeXML(content)
+	if err != nil {
+		return xml.NewTokenDecoder(failedReader{err})
 	}
 	d := xml.NewDecoder(bytes.NewReader(text))
-	d.CharsetReader = func(_ string, in io.Reader) (io.Reader, error) { return in, nil }
 	d.Entity = map[string]string{}
 	for name := range Entities(text) { // order-free: fills another map
 		d.Entity[name] = "&" + name + ";"
 	}
 	return d
 }
+
+type failedReader struct{ err error }
+
+func (r failedReader) Token() (xml.Token, error) { return nil, r.err }

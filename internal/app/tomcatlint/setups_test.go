@@ -64,7 +64,8 @@ func TestOtherLayouts(t *testing.T) {
 			Tomcat{Connectors: http}},
 		"another file": {files{"conf/b.xml": service(`<Connector port="8082"/>`)}, []string{"-config", "conf/b.xml"},
 			Tomcat{Connectors: http}},
-		"ISO 8859-1": {files{main: "<Server info=\"M\xfcller\"><Service><Connector port=\"8082\"/></Service></Server>"}, nil,
+		"ISO 8859-1": {files{main: `<?xml version="1.0" encoding="ISO-8859-1"?>` +
+			"<Server info=\"M\xfcller\"><Service><Connector port=\"8082\"/></Service></Server>"}, nil,
 			Tomcat{Connectors: http}},
 		"entities": {files{main: `<!DOCTYPE s [<!ENTITY port "8082"> <!ENTITY web SYSTEM "web.inc">
 			<!ENTITY engine SYSTEM 'file:BASE/engine.inc'> <!ENTITY gone SYSTEM "gone">]>` + service(`&web;&engine;<!-- &gone; -->`),

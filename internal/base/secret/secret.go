@@ -5,15 +5,17 @@ package secret
 
 import (
 	"fmt"
+	"io"
 	"strings"
 
 	"hacluster/internal/base/fsutil"
+	"hacluster/internal/base/textfile"
 )
 
 // maxFileSize is the number of bytes that Read considers.
 const maxFileSize = 16 << 10
 
-// Read returns the first line of a secret file. It fails if the file is empty or not a regular file, or,
+// Read returns the first line of a secret file that is not blank. It fails if the file is empty or not a regular file, or,
 // except on Windows, if the file is accessible to all users.
 func Read(path string) (string, error) {
 	path = localPath(path)
@@ -29,11 +31,23 @@ func Read(path string) (string, error) {
 	if err := checkPermissions(info, path); err != nil {
 		return "", err
 	}
-	buf := make([]byte, maxFileSize)
-	n, err := f.Read(buf)
-	if n == 0 {
-		return "", fmt.Errorf("%s is empty: %w", path, err)
+	content, err := io.ReadAll(io.LimitReader(f, maxFileSize))
+	if err != nil {
+		return "", err
 	}
-	line, _, _ := strings.Cut(string(buf[:n]), "\n")
-	return strings.TrimSuffix(line, "\r"), nil
+
+	// Spaces can be part of a password, so only the line break is removed.
+	text := string(textfile.Decode(content))
+	for line := range strings.Lines(text) {
+		switch line = strings.TrimRight(line, "\r\n"); {
+		case strings.TrimSpace(line) == "":
+		case strings.ContainsAny(line, "\r\x00"):
+			return "", fmt.Errorf("%s contains a carriage return or NUL within a line. Save the file as plain text in UTF-8", path)
+		case len(content) == maxFileSize && strings.HasSuffix(text, line):
+			return "", fmt.Errorf("the first line of %s is longer than the limit of 16 KiB", path)
+		default:
+			return line, nil
+		}
+	}
+	return "", fmt.Errorf("%s is empty. Write the secret into its first line", path)
 }

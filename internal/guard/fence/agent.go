@@ -188,9 +188,6 @@ func (c call) params() (Params, error) {
 	var errs []error
 	for _, name := range slices.Sorted(maps.Keys(c.device.Secrets)) {
 		value, err := secret.Read(c.device.Secrets[name])
-		if err == nil && strings.ContainsAny(value, "\r\x00") {
-			err = errors.New("the first line contains a carriage return or NUL")
-		}
 		if err != nil {
 			errs = append(errs, fmt.Errorf("reading the secret %s: %w", name, err))
 			continue

@@ -29,7 +29,7 @@ var accessKeyPattern = regexp.MustCompile(`^([\w.@+=-]+):([!-~]+)$`)
 
 // parseCredentials accepts a SAS token, a URL with a SAS token, or ACCESS_KEY_ID:SECRET_ACCESS_KEY.
 func parseCredentials(line string) (credentials, error) {
-	line = strings.TrimSpace(strings.TrimPrefix(line, "\ufeff")) // Windows editors add a byte order mark.
+	line = strings.TrimSpace(line)
 	query := line[strings.Index(line, "?")+1:]
 	if token, err := url.ParseQuery(query); err == nil && token.Get("sig") != "" {
 		return credentials{sasToken: token}, nil

@@ -7,7 +7,7 @@ func TestParseCredentials(t *testing.T) {
 		"sv=1&sig=a%2Bb%3D":                "a+b=",
 		"?sv=1&se=2030-01-01T00:00Z&sig=a": "a",
 		"https://host/c?sv=1&sig=a":        "a",
-		"\ufeffID:se/cr+et ":               "se/cr+et",
+		" ID:se/cr+et ":                    "se/cr+et",
 		"https://host/c":                   "",
 		"sv=1&se=2030-01-01T00:00Z":        "",
 		"secret":                           "",

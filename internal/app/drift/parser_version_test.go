@@ -1,0 +1,80 @@
+package drift
+
+import (
+	"encoding/json"
+	"os"
+	"testing"
+	"time"
+
+	"hacluster/internal/core/cluster"
+)
+
+func TestPropertiesAreComparedAsJavaReadsThem(t *testing.T) {
+	sum := func(text string) string {
+		entries, isText := parseEntries("a.properties", []byte(text), false)
+		if !isText {
+			return checksum([]byte(text))
+		}
+		sum, _ := hashEntries("a.properties", entries, nil)
+		return sum
+	}
+	for _, c := range []struct {
+		one, other string
+		isEqual    bool
+	}{
+		{`url=jdbc\:db`, "url = jdbc:db", true},
+		{`a\:b=\u00e4`, "a\\:b : \xe4", true},
+		{"dir=C:\\\\data\\\\\n#one\n", "dir=C:\\\\data\\\\\n#other\n", true},
+		{"a=1", "a=1 ", false},
+		{`a=\u20ac`, "a=€", false},
+		{`a=\ud83d\ude00`, `a=\ud83d\ude01`, false},
+		{`dir=C:\users\a`, `dir=C:\users\b`, false}, // Java rejects both.
+	} {
+		if (sum(c.one) == sum(c.other)) != c.isEqual {
+			t.Errorf("%q equals %q: %v", c.one, c.other, !c.isEqual)
+		}
+	}
+
+	// A member with version 2.2 hashes the bytes of each value.
+	for _, value := range []string{"plain", "ä€", "\xe4"} {
+		if want := checksum([]byte("a\x00" + checksum([]byte(value)) + "\n")); sum("a="+value) != want {
+			t.Errorf("the checksum of %q has changed", value)
+		}
+	}
+}
+
+func TestNewParserMakesNoRevision(t *testing.T) {
+	const file = "conf/db.properties"
+	for name, c := range map[string]struct {
+		savedAgo time.Duration
+		want     string
+	}{
+		"unchanged since the history was saved": {-time.Hour, "db.properties behind"},
+		"changed during the upgrade":            {time.Hour, "db.properties ahead"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			p := newTomcatPair(t)
+			p.n1.write(t, file, `url=jdbc\:old`)
+			p.n2.write(t, file, `url=jdbc\:old`)
+			p.scan()
+			p.n1.write(t, file, `url=jdbc\:new`)
+			p.scan()
+			p.expect("db.properties behind")
+
+			// Version 2.2 has left another checksum, and no version of its parser.
+			h, key := p.n2.detector.histories["idm"], installedKey(p.n2.installed[0], p.n2.path(file))
+			old := h.Files[key]
+			old.Sum = "earlier"
+			h.Files[key] = old
+			text, err := json.Marshal(historyFile{Version: 1, Groups: map[string]*history{"idm": h}})
+			p.must(err)
+			p.must(os.WriteFile(p.n2.path("history.json"), text, 0o600))
+			p.must(os.Chtimes(p.n2.path("history.json"), time.Time{}, time.Now().Add(-c.savedAgo)))
+
+			p.n2.start(t, cluster.State{})
+			p.expect(c.want)
+			p.n2.write(t, file, "url=edited")
+			p.expect("db.properties ahead")
+		})
+	}
+}
