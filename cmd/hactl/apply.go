@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"os"
 
 	"github.com/urfave/cli/v2"
 
@@ -116,7 +115,7 @@ func (cmd *applyCmd) readConfig() ([]byte, error) {
 	text := []byte(cmd.Text)
 	if cmd.Text == "" {
 		var err error
-		if text, err = os.ReadFile(cmd.File); err != nil {
+		if text, err = schema.ReadFile(cmd.File); err != nil {
 			return nil, fmt.Errorf("reading the configuration: %w", err)
 		}
 	}
@@ -159,7 +158,7 @@ func (cmd *applyCmd) printChanges(r api.Reply) {
 // loadClusterFile parses a cluster.toml without contacting a cluster. It accepts secrets that `config show`
 // has hidden.
 func loadClusterFile(file string, layer lease.Layer) (config.Cluster, error) {
-	text, err := os.ReadFile(file)
+	text, err := schema.ReadFile(file)
 	if err != nil {
 		return config.Cluster{}, fmt.Errorf("reading the configuration: %w", err)
 	}

@@ -5,12 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-	"os"
+	"slices"
 	"strings"
 
-	"github.com/BurntSushi/toml"
 	"github.com/urfave/cli/v2"
 
+	"hacluster/internal/base/schema"
 	"hacluster/internal/base/text"
 	"hacluster/internal/config"
 	"hacluster/internal/guard/watchdog"
@@ -51,7 +51,7 @@ type checkResult struct {
 }
 
 func (cmd *checkCmd) run(ctx context.Context) error {
-	text, err := os.ReadFile(cmd.File)
+	text, err := schema.ReadFile(cmd.File)
 	if err != nil {
 		return fmt.Errorf("reading the configuration: %w", err)
 	}
@@ -166,14 +166,6 @@ func (cmd *checkCmd) knownNodeAddresses() map[netip.Addr]string {
 // isNodeFile reports whether text has keys that only had.toml has. Invalid TOML counts as cluster.toml,
 // because either parser reports the syntax error.
 func isNodeFile(text []byte) bool {
-	var m map[string]any
-	if err := toml.Unmarshal(text, &m); err != nil {
-		return false
-	}
-	for _, k := range []string{"addresses", "data_dir", "socket", "tls", "port", "gossip_port"} {
-		if _, ok := m[k]; ok {
-			return true
-		}
-	}
-	return false
+	root, err := schema.Open("", text, &schema.Schema{})
+	return err == nil && slices.ContainsFunc([]string{"addresses", "data_dir", "socket", "tls", "port", "gossip_port"}, root.Has)
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"hacluster/internal/base/schema"
 	"hacluster/internal/config"
 	"hacluster/internal/manage/api"
 )
@@ -84,7 +85,7 @@ func (e *env) editUntilValid(ctx context.Context, apply *applyCmd, original stri
 }
 
 func fileHasContent(file, want string) bool {
-	text, err := os.ReadFile(file)
+	text, err := schema.ReadFile(file)
 	return err == nil && string(text) == want
 }
 

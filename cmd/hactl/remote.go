@@ -2,10 +2,10 @@ package main
 
 import (
 	"net"
-	"os"
 	"strconv"
 
 	"hacluster/internal/base/text"
+	"hacluster/internal/base/textfile"
 	"hacluster/internal/config"
 	"hacluster/internal/manage/api"
 	"hacluster/internal/manage/api/remote"
@@ -35,7 +35,7 @@ func (e *env) remoteClient(addr string) (*api.Client, error) {
 
 // userClient returns a client that authenticates with the user certificate in --cert.
 func (e *env) userClient(addr string) (*api.Client, error) {
-	text, err := os.ReadFile(e.Cert)
+	text, err := textfile.ReadFile(e.Cert, maxCertificateSize)
 	if err != nil {
 		return nil, err
 	}

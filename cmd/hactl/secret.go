@@ -3,13 +3,13 @@ package main
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"os"
 	"strings"
 
 	"github.com/urfave/cli/v2"
 
+	"hacluster/internal/base/textfile"
 	"hacluster/internal/peer/pki"
 )
 
@@ -44,7 +44,7 @@ func readTokenText(c *cli.Context, in io.Reader) (string, error) {
 	if err != nil {
 		return "", usagef("copy the token that `hactl token` printed", "reading the token: %v", err)
 	}
-	return text, nil
+	return strings.Join(strings.Fields(text), ""), nil // A mail program may have wrapped the line.
 }
 
 // readToken returns the join token that the flags specify, or the zero Token if there is none.
@@ -64,14 +64,15 @@ func parseJoinToken(text string) (pki.Token, error) {
 	return token, nil
 }
 
+// maxCertificateSize limits the file with the key and the certificate of a user, in bytes.
+const maxCertificateSize = 1 << 20
+
 // readSecret reads until EOF and rejects empty or oversized input.
 func readSecret(ctx context.Context, from io.Reader) (string, error) {
-	b, err := readWithContext(ctx, func() ([]byte, error) { return io.ReadAll(io.LimitReader(from, maxSecretSize+1)) })
+	b, err := readWithContext(ctx, func() ([]byte, error) { return textfile.Read(from, maxSecretSize) })
 	switch {
 	case err != nil:
 		return "", err
-	case len(b) > maxSecretSize:
-		return "", fmt.Errorf("the input is longer than %d bytes", maxSecretSize)
 	case strings.TrimSpace(string(b)) == "":
 		return "", errors.New("the input is empty")
 	}

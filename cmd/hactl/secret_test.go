@@ -28,6 +28,8 @@ func TestTokenSources(t *testing.T) {
 		"command line":        {args: []string{"--token", want.String()}},
 		"file":                {args: []string{"--token-file", file}},
 		"stdin":               {args: []string{"--token", "-"}, stdin: want.String() + "\n"},
+		"wrapped in a mail":   {args: []string{"--token", "-"}, stdin: "\ufeff\r\n" + want.String()[:70] + "\r\n " + want.String()[70:]},
+		"UTF-16":              {args: []string{"--token", "-"}, stdin: "\xfe\xff\x00" + strings.Join(strings.Split(want.String(), ""), "\x00")},
 		"both":                {args: []string{"--token", "-", "--token-file", file}, fault: "cannot be combined"},
 		"an empty stdin":      {args: []string{"--token", "-"}, fault: "the input is empty"},
 		"a file that is none": {args: []string{"--token-file", file + "x"}, fault: "tokenx"},

@@ -17,6 +17,7 @@ import (
 	"hacluster/internal/base/fsutil"
 	"hacluster/internal/base/localsock"
 	"hacluster/internal/base/secret"
+	"hacluster/internal/base/textfile"
 	"hacluster/internal/manage/api"
 	"hacluster/internal/peer/pki"
 )
@@ -113,7 +114,7 @@ func (cmd *userCmd) renew(ctx context.Context) error {
 	if err != nil {
 		return usagef("run `hactl user list` to see the users", "%v", err)
 	}
-	existing, err := os.ReadFile(cmd.File)
+	existing, err := textfile.ReadFile(cmd.File, maxCertificateSize)
 	owner, _ := pki.UserOfFile(existing)
 	if !errors.Is(err, fs.ErrNotExist) && owner.Name != cmd.Name {
 		return refusef("choose a different file name with --file", "%s exists and is not a certificate of %s", cmd.File, cmd.Name)
@@ -141,7 +142,7 @@ func (cmd *userCmd) saveCertificate(key []byte, r api.Reply) error {
 
 // repeatAdd succeeds if the existing file is the current certificate of the user, and the user has the requested role.
 func (cmd *userCmd) repeatAdd(ctx context.Context) error {
-	content, err := os.ReadFile(cmd.File)
+	content, err := textfile.ReadFile(cmd.File, maxCertificateSize)
 	if err != nil {
 		return err
 	}
@@ -203,7 +204,10 @@ func (cmd *userCmd) readPassword(ctx context.Context) (string, error) {
 			return "", usagef("run the command in a terminal, or pass the password on standard input", "failed to read the "+
 				"password: %v", err)
 		}
-		return strings.TrimRight(password, "\r\n"), nil
+		if password = strings.Trim(password, "\r\n"); strings.ContainsAny(password, "\r\n\x00") {
+			return "", usagef("pass only the password, in UTF-8", "the password contains a line break or a NUL character")
+		}
+		return password, nil
 	}
 	password, err := cmd.promptHidden(ctx, "New password for "+cmd.Name+":")
 	if err != nil {

@@ -8,6 +8,7 @@ import (
 	"unicode"
 
 	"hacluster/internal/base/schema"
+	"hacluster/internal/base/textfile"
 )
 
 // The keys of a group that declare its data directories.
@@ -43,7 +44,7 @@ func parseData(t *schema.Table) (shared, local []string) {
 // DeclareData returns the text of a cluster.toml in which a group lists a clean path in shared_data or in local_data, and
 // not in the other key. The rest of the text stays as it is.
 func DeclareData(text, group, dir string, isShared bool) (string, error) {
-	text = strings.TrimPrefix(text, "\ufeff")
+	text = textfile.Decode(text)
 	env := Environment{AlreadyApplied: true}
 	c, err := ParseCluster("cluster.toml", []byte(text), env)
 	if err != nil {

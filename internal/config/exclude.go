@@ -7,12 +7,13 @@ import (
 
 	"hacluster/internal/app/drift"
 	"hacluster/internal/base/schema"
+	"hacluster/internal/base/textfile"
 )
 
 // ExcludeFile returns the text of a cluster.toml in which a group does not compare the file at a clean, absolute path. The
 // rest of the text stays as it is.
 func ExcludeFile(text, group, path string) (string, error) {
-	text = strings.TrimPrefix(text, "\ufeff")
+	text = textfile.Decode(text)
 	parse := func() (index int, tables []drift.Files, err error) {
 		c, err := ParseCluster("cluster.toml", []byte(text), Environment{AlreadyApplied: true})
 		if err != nil {

@@ -82,13 +82,13 @@ func (n Node) encodeListeners(to io.Writer) {
 		}
 		var all []string
 		for _, at := range listen {
-			all = append(all, quote(at))
+			all = append(all, schema.Quote(at))
 		}
 		fmt.Fprintf(to, "[%s]\nlisten = [%s]\n", name, strings.Join(all, ", "))
 	}
 	table("metrics", "HTTP port for Prometheus and load balancer checks, without authentication", n.Metrics, metricsPort)
 	table("console", "HTTPS port of the web console", n.Console.Listen, consolePort)
 	if n.Console.Cert != "" {
-		fmt.Fprintf(to, "cert = %s\nkey = %s\n", quote(n.Console.Cert), quote(n.Console.Key))
+		fmt.Fprintf(to, "cert = %s\nkey = %s\n", schema.Quote(n.Console.Cert), schema.Quote(n.Console.Key))
 	}
 }

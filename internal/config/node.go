@@ -5,12 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
 	"time"
-	"unicode/utf8"
 
 	"hacluster/internal/base/schema"
 	"hacluster/internal/base/timefmt"
@@ -68,7 +66,7 @@ func DefaultInstance(instance string) Node {
 // LoadNode reads and validates had.toml. If the file is readable, the returned error joins all errors in it;
 // see schema.Errors.
 func LoadNode(file string) (Node, error) {
-	text, err := os.ReadFile(file)
+	text, err := schema.ReadFile(file)
 	if err != nil {
 		return Node{}, fmt.Errorf("reading the node configuration: %w", err)
 	}
@@ -208,63 +206,39 @@ func (n Node) Encode() []byte {
 	printf := func(format string, args ...any) { fmt.Fprintf(&b, format, args...) }
 	addresses := make([]string, len(n.Addresses))
 	for i, a := range n.Addresses {
-		addresses[i] = quote(a)
+		addresses[i] = schema.Quote(a)
 	}
 	printf("# Settings of this node. Restart had after you change this file.\n" +
 		"# Groups and resources are defined in cluster.toml, which `hactl apply` distributes to all nodes.\n\n")
-	printf("# Name of this node in the cluster. Do not change it.\nname = %s\n\n", quote(n.Name))
+	printf("# Name of this node in the cluster. Do not change it.\nname = %s\n\n", schema.Quote(n.Name))
 	printf("# A member can run groups. A witness only votes, so that the cluster keeps quorum when a member fails.\nrole = %s\n\n",
-		quote(string(n.Role)))
+		schema.Quote(string(n.Role)))
 	printf("# IP addresses or host names at which the other nodes reach this node, preferred network first.\n" +
 		"# Do not list a virtual IP here.\n")
 	printf("addresses = [%s]\n\n", strings.Join(addresses, ", "))
 	printf("# TCP port for Raft, leases and the API. All connections use mutual TLS.\nport = %d\n\n", n.Port)
 	printf("# TCP and UDP port for node discovery. The traffic is encrypted.\ngossip_port = %d\n\n", n.GossipPort)
-	printf("# Directory for this node's copy of the cluster state. Never copy it to another node.\ndata_dir = %s\n\n", quote(n.DataDir))
+	printf("# Directory for this node's copy of the cluster state. Never copy it to another node.\ndata_dir = %s\n\n", schema.Quote(n.DataDir))
 	printf("# Local socket for hactl. The permissions of its directory control who can connect.\nsocket = %s\n\n",
-		quote(n.Socket))
+		schema.Quote(n.Socket))
 	if !n.MOTD {
 		printf("# Whether to show the role of this node and open incidents at a login.\nmotd = false\n\n")
 	}
 	printf("# Certificates and keys, created by `hactl init` or `hactl join`.\n"+
 		"[tls]\nca = %s\ncert = %s\nkey = %s\ngossip_key = %s\n\n",
-		quote(n.TLS.CA), quote(n.TLS.Cert), quote(n.TLS.Key), quote(n.TLS.GossipKey))
+		schema.Quote(n.TLS.CA), schema.Quote(n.TLS.Cert), schema.Quote(n.TLS.Key), schema.Quote(n.TLS.GossipKey))
 	printf("[log]\n# Lowest severity that is logged: debug, info, warn or error.\nlevel = %s\n"+
-		"# Log format: text or json.\nformat = %s\n", quote(n.Log.Level),
-		quote(n.Log.Format))
+		"# Log format: text or json.\nformat = %s\n", schema.Quote(n.Log.Level),
+		schema.Quote(n.Log.Format))
 	if hasWatchdog || n.Watchdog != DefaultNode().Watchdog {
 		printf("\n# The watchdog resets this node if the agent hangs.\n"+
 			"# The mode is off, auto (use the device if it is available) or required.\n[watchdog]\n"+
-			"mode = %s\ndevice = %s\n", quote(string(n.Watchdog.Mode)), quote(n.Watchdog.Device))
+			"mode = %s\ndevice = %s\n", schema.Quote(string(n.Watchdog.Mode)), schema.Quote(n.Watchdog.Device))
 		printf("# Time without a keepalive from the agent after which the node is reset.\ntimeout = %s\n",
-			quote(timefmt.Setting(n.Watchdog.Timeout)))
+			schema.Quote(timefmt.Setting(n.Watchdog.Timeout)))
 	}
 	n.encodeListeners(&b)
 	return b.Bytes()
-}
-
-// quote formats s as a TOML string. It uses a literal string for text with backslashes where possible, so
-// that Windows paths stay readable.
-func quote(s string) string {
-	plain := utf8.ValidString(s) && !strings.ContainsFunc(s, func(r rune) bool { return r < 0x20 || r == 0x7f })
-	if plain && strings.Contains(s, `\`) && !strings.Contains(s, "'") {
-		return "'" + s + "'"
-	}
-	var b strings.Builder
-	b.WriteByte('"')
-	for _, r := range s {
-		switch {
-		case r == '"' || r == '\\':
-			b.WriteByte('\\')
-			b.WriteRune(r)
-		case r < 0x20 || r == 0x7f:
-			fmt.Fprintf(&b, `\u%04X`, r)
-		default:
-			b.WriteRune(r)
-		}
-	}
-	b.WriteByte('"')
-	return b.String()
 }
 
 // Watchdog is the [watchdog] table of had.toml.

@@ -6,6 +6,8 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+
+	"hacluster/internal/base/textfile"
 )
 
 // Origin says which configuration a cluster.toml was copied from. `hactl config show` writes it as a comment, so
@@ -25,7 +27,7 @@ var originPattern = regexp.MustCompile(
 // WithOrigin returns text with a first line that marks it as a new copy of the given configuration version.
 func WithOrigin(text string, version uint64) string {
 	return fmt.Sprintf("# had:origin version=%d copy=%s (keep this line: it detects conflicting changes)\n%s",
-		version, strings.ToLower(rand.Text()[:8]), strings.TrimPrefix(text, "\ufeff"))
+		version, strings.ToLower(rand.Text()[:8]), textfile.Decode(text))
 }
 
 // FindOrigin returns the origin that text names, if any.

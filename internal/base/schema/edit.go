@@ -1,11 +1,11 @@
 package schema
 
 import (
-	"fmt"
 	"regexp"
 	"slices"
 	"strings"
-	"unicode"
+
+	"github.com/BurntSushi/toml"
 )
 
 // A ListEditor changes a list of strings in the text of a valid TOML file, and keeps the layout and the comments. It does not
@@ -41,7 +41,7 @@ func (e ListEditor) AppendInChild(text, children string, n int, value string) st
 			at--
 		}
 	}
-	table := "\n[[" + e.Tables + "." + children + "]]\n" + e.Key + " = [" + quote(value) + "]\n"
+	table := "\n[[" + e.Tables + "." + children + "]]\n" + e.Key + " = [" + Quote(value) + "]\n"
 	if strings.Contains(text, "\r\n") {
 		table = strings.ReplaceAll(table, "\n", "\r\n")
 	}
@@ -50,25 +50,15 @@ func (e ListEditor) AppendInChild(text, children string, n int, value string) st
 
 var commentOrBlank = regexp.MustCompile(`^\s*(#|$)`)
 
-// quote returns a TOML string. TOML lacks several escapes of Go, such as \a.
-func quote(value string) string {
-	var quoted strings.Builder
-	for _, r := range value {
-		switch {
-		case r == '"', r == '\\':
-			quoted.WriteString(`\` + string(r))
-		case unicode.IsPrint(r):
-			quoted.WriteRune(r)
-		default:
-			fmt.Fprintf(&quoted, `\U%08X`, r)
-		}
-	}
-	return `"` + quoted.String() + `"`
+// Quote returns a TOML string.
+func Quote(value string) string {
+	quoted, _ := toml.Marshal(strings.ToValidUTF8(value, "\ufffd")) // Each string can be encoded.
+	return string(quoted)
 }
 
 // appendTo adds a value to the list at a path. A missing key is inserted below the line of the path anchor.
 func (e ListEditor) appendTo(text, list, anchor, value string) string {
-	index, quoted := indexLines(text), quote(value)
+	index, quoted := indexLines(text), Quote(value)
 	if at, exists := index.arrayStarts[list]; exists {
 		separator := ""
 		for _, span := range index.spans {

@@ -15,6 +15,9 @@ type lineIndex struct {
 	tableCounts map[string]int // number of headers seen so far, by the path of an array of tables
 	arrayStarts map[string]int // the offset after the opening bracket, by the path of an array
 	spans       []stringSpan   // all string values, in order
+
+	entries int    // the number of keys and values so far
+	excess  *Error // the limit at which the index ends, or nil
 }
 
 // In a path, each key and each array index is preceded by a separator. These bytes cannot occur unescaped in a TOML
@@ -23,8 +26,6 @@ const (
 	keySeparator   = "\x00"
 	indexSeparator = "\x01"
 )
-
-const byteOrderMark = "\ufeff"
 
 // childPath returns the path of a key in the table at path.
 func childPath(path, key string) string { return path + keySeparator + key }
@@ -46,10 +47,10 @@ func (l *lineIndex) line(path string) int {
 	}
 }
 
-// indexLines builds the index of a TOML text.
+// indexLines builds the index of a TOML text without a byte order mark.
 func indexLines(text string) *lineIndex {
 	x := &lineIndex{lineByPath: map[string]int{}, tableCounts: map[string]int{}, arrayStarts: map[string]int{}}
-	s := &lineScanner{text: strings.TrimPrefix(text, byteOrderMark), line: 1, index: x}
+	s := &lineScanner{text: text, line: 1, index: x}
 	table := ""
 	for {
 		s.skipBlank("")
@@ -72,6 +73,10 @@ func indexLines(text string) *lineIndex {
 func (l *lineIndex) resolve(path string, parts []string, line int, isPrefix bool) string {
 	for i, part := range parts {
 		path = childPath(path, part)
+		l.count(path, line)
+		if l.excess != nil {
+			break
+		}
 		_, seen := l.lineByPath[path]
 		definedHere := i == len(parts)-1 && !isPrefix
 		if !seen || definedHere {
@@ -92,7 +97,7 @@ type lineScanner struct {
 	index *lineIndex
 }
 
-func (s *lineScanner) atEnd() bool { return s.pos >= len(s.text) }
+func (s *lineScanner) atEnd() bool { return s.pos >= len(s.text) || s.index.excess != nil }
 
 func (s *lineScanner) hasPrefix(prefix string) bool { return strings.HasPrefix(s.text[s.pos:], prefix) }
 
@@ -149,6 +154,7 @@ func (s *lineScanner) scanHeader() string {
 	n := s.index.tableCounts[path]
 	s.index.tableCounts[path] = n + 1
 	path = elementPath(path, n)
+	s.index.count(path, line)
 	s.index.lineByPath[path] = line
 	return path
 }
@@ -256,6 +262,7 @@ func (s *lineScanner) scanArray(path string) {
 	for n := 0; !s.atEnd() && !s.hasPrefix("]"); n++ {
 		before := s.pos
 		s.index.lineByPath[elementPath(path, n)] = s.line
+		s.index.count(elementPath(path, n), s.line)
 		s.scanValue(elementPath(path, n))
 		if s.pos == before { // The text is not valid TOML. Make progress anyway.
 			s.advance()

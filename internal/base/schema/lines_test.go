@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/BurntSushi/toml"
+
+	"hacluster/internal/base/textfile"
 )
 
 func TestIndexLines(t *testing.T) {
@@ -95,9 +97,10 @@ func FuzzLines(f *testing.F) {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
+		text = textfile.Decode(text)
 		x := indexLines(text) // This must terminate on any text.
-		m := map[string]any{}
-		if _, err := toml.Decode(text, &m); err != nil {
+		m, _, err := decode("fuzz.toml", text)
+		if err != nil {
 			return
 		}
 		lines := strings.Split(text, "\n")

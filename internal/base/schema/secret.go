@@ -10,6 +10,7 @@ import (
 	"github.com/BurntSushi/toml"
 
 	"hacluster/internal/base/secret"
+	"hacluster/internal/base/textfile"
 )
 
 // Hidden is the placeholder that replaces a secret value in displayed text.
@@ -30,18 +31,15 @@ func (s stringSpan) key() string {
 	return strings.Join(parts, ".")
 }
 
-// secretSpans returns the strings whose keys are listed in s.Secret or s.Private, or are nested below such a
-// key.
-func (s *Schema) secretSpans(index *lineIndex) (spans []stringSpan) {
-	secretKeys := slices.Concat(s.Secret, s.Private)
-	for _, span := range index.spans {
-		key := span.key()
-		covers := func(secretKey string) bool { return key == secretKey || strings.HasPrefix(key, secretKey+".") }
-		if slices.ContainsFunc(secretKeys, covers) {
-			spans = append(spans, span)
-		}
-	}
-	return spans
+// isSecret reports whether the key of a string is listed in s.Secret or s.Private, or is nested below such a key.
+func (s *Schema) isSecret(span stringSpan) bool {
+	key := span.key()
+	covers := func(secretKey string) bool { return key == secretKey || strings.HasPrefix(key, secretKey+".") }
+	return slices.ContainsFunc(s.Secret, covers) || slices.ContainsFunc(s.Private, covers)
+}
+
+func (s *Schema) secretSpans(index *lineIndex) []stringSpan {
+	return slices.DeleteFunc(slices.Clone(index.spans), func(span stringSpan) bool { return !s.isSecret(span) })
 }
 
 // isAdminOnly applies s.IsAdminOnly to a string of text, and also returns the value of that string.
@@ -55,10 +53,9 @@ func (s *Schema) isAdminOnly(text string, p stringSpan) (value string, ok bool) 
 
 // placeholderSpans returns the strings in which Hide or Redact has left a placeholder.
 func (s *Schema) placeholderSpans(text string, index *lineIndex) (spans []stringSpan) {
-	secrets := s.secretSpans(index)
 	for _, p := range index.spans {
 		quoted := text[p.from:p.to]
-		if quoted == `"`+Hidden+`"` || strings.Contains(quoted, Hidden) && slices.Contains(secrets, p) {
+		if quoted == `"`+Hidden+`"` || strings.Contains(quoted, Hidden) && s.isSecret(p) {
 			spans = append(spans, p)
 		}
 	}
@@ -67,18 +64,15 @@ func (s *Schema) placeholderSpans(text string, index *lineIndex) (spans []string
 
 // HasPlaceholders reports whether Hide or Redact has replaced a value in text.
 func (s *Schema) HasPlaceholders(text string) bool {
-	text = strings.TrimPrefix(text, byteOrderMark)
+	text = textfile.Decode(text)
 	return len(s.placeholderSpans(text, indexLines(text))) > 0
 }
 
 // Hide replaces every secret in a valid TOML text with Hidden, and returns the number of values changed.
 // Comments and layout are preserved.
 func (s *Schema) Hide(text string) (shown string, hidden int) {
-	text, bom := strings.CutPrefix(text, byteOrderMark)
+	text = textfile.Decode(text)
 	var b strings.Builder
-	if bom {
-		b.WriteString(byteOrderMark)
-	}
 	at := 0
 	for _, p := range s.secretSpans(indexLines(text)) {
 		quoted := text[p.from:p.to]
@@ -96,21 +90,19 @@ func (s *Schema) Hide(text string) (shown string, hidden int) {
 // Reveal undoes Hide by copying the secrets into text from the unmasked document from. A value stays hidden
 // if from has no matching one.
 func (s *Schema) Reveal(text, from string) string {
-	text, bom := strings.CutPrefix(text, byteOrderMark)
-	from = strings.TrimPrefix(from, byteOrderMark)
+	text, from = textfile.Decode(text), textfile.Decode(from)
 	known := map[string]string{}
 	index := indexLines(from)
+	names := index.tableNames(from)
 	for _, p := range s.secretSpans(index) {
-		known[index.pathByNames(from, p.path)] = from[p.from:p.to]
+		known[pathByNames(names, p.path)] = from[p.from:p.to]
 	}
 	var b strings.Builder
-	if bom {
-		b.WriteString(byteOrderMark)
-	}
 	at := 0
 	index = indexLines(text)
+	names = index.tableNames(text)
 	for _, p := range s.secretSpans(index) {
-		value, ok := known[index.pathByNames(text, p.path)]
+		value, ok := known[pathByNames(names, p.path)]
 		if ok && s.mask(p, value) == text[p.from:p.to] {
 			b.WriteString(text[at:p.from] + value)
 			at = p.to
@@ -120,15 +112,20 @@ func (s *Schema) Reveal(text, from string) string {
 	return b.String()
 }
 
-// pathByNames replaces the array indices in path with the names of those tables, so that the path stays the
-// same if the tables are reordered.
-func (l *lineIndex) pathByNames(text, path string) string {
+// tableNames returns the quoted value of the key "name" by the path of each table that has that key.
+func (l *lineIndex) tableNames(text string) map[string]string {
 	names := map[string]string{}
 	for _, p := range l.spans {
 		if table, ok := strings.CutSuffix(p.path, keySeparator+"name"); ok {
 			names[table] = text[p.from:p.to]
 		}
 	}
+	return names
+}
+
+// pathByNames replaces the array indices in path with the names of those tables, so that the path stays the
+// same if the tables are reordered.
+func pathByNames(names map[string]string, path string) string {
 	var named strings.Builder
 	for start := 0; start < len(path); {
 		// A segment consists of a separator and a key or index.
@@ -199,16 +196,15 @@ func (t *Table) RejectHiddenSecrets() {
 // Redact is like Hide, but for readers who are not administrators. It also hides what IsAdminOnly selects, and removes
 // comments, which may contain anything. It returns the secrets, so that the caller can redact them in other texts.
 func (s *Schema) Redact(text string) (shown string, values []string) {
-	text = strings.TrimPrefix(text, byteOrderMark)
+	text = textfile.Decode(text)
 	index := indexLines(text)
-	hidden := s.secretSpans(index)
 	var arguments []string
 	var b strings.Builder
 	at := 0
 	for _, p := range index.spans {
 		b.WriteString(stripComments(text[at:p.from]))
 		quoted := text[p.from:p.to]
-		if slices.Contains(hidden, p) {
+		if s.isSecret(p) {
 			if masked := s.mask(p, quoted); masked != quoted {
 				values = append(values, extractSecret(quoted))
 				for _, part := range secret.Labeled(quoted) { // For example, a token in the query of a URL.

@@ -15,12 +15,9 @@ import (
 	"github.com/BurntSushi/toml"
 
 	"hacluster/internal/base/text"
+	"hacluster/internal/base/textfile"
 	"hacluster/internal/base/timefmt"
 )
-
-// maxFileSize limits a configuration file, in bytes, because the file is replicated through Raft and received
-// from peers.
-const maxFileSize = 1 << 20
 
 // Schema describes one kind of file.
 type Schema struct {
@@ -54,43 +51,34 @@ type document struct {
 }
 
 // Open decodes text and returns its top-level table. file is the name used in messages. Open fails only if
-// the text is too large or not valid TOML. All other errors are collected while the tables are read, and
+// the text is past a limit or not valid TOML. All other errors are collected while the tables are read, and
 // returned by Table.Err.
 func Open(file string, text []byte, schema *Schema) (*Table, error) {
-	d := &document{file: file, schema: schema}
-	if len(text) > maxFileSize {
-		return nil, joinErrors([]Error{{File: file, Reason: fmt.Sprintf("the file is too large: %d bytes", len(text)),
-			Hint: fmt.Sprintf("the limit is %d bytes", maxFileSize)}})
+	d := &document{file: file, schema: schema, text: string(textfile.Decode(text))}
+	values, lines, err := decode(file, d.text)
+	if err != nil {
+		return nil, err
 	}
-	m := map[string]any{}
-	if _, err := toml.Decode(string(text), &m); err != nil {
-		return nil, joinErrors([]Error{syntaxError(file, err)})
-	}
-	d.text = strings.TrimPrefix(string(text), byteOrderMark)
-	d.lines = indexLines(d.text)
-	return &Table{doc: d, kind: schema.Root, values: m}, nil
+	d.lines = lines
+	return &Table{doc: d, kind: schema.Root, values: values}, nil
 }
 
 // EqualTables compares the top-level array of tables at key in two TOML texts, and returns the names of the
 // tables that are equal in both. It needs no schema.
 func EqualTables(key, one, other string) map[string]bool {
-	tables := func(text string) (list []map[string]any) {
-		var top map[string]toml.Primitive
-		meta, err := toml.Decode(text, &top)
+	tables := func(text string) []*Table {
+		root, err := Open("", []byte(text), &Schema{})
 		if err != nil {
 			return nil
 		}
-		if err := meta.PrimitiveDecode(top[key], &list); err != nil {
-			return nil
-		}
-		return list
+		return root.Tables(key)
 	}
 	before, equal := map[string]map[string]any{}, map[string]bool{}
 	for _, t := range tables(one) {
-		before[fmt.Sprint(t["name"])] = t
+		before[fmt.Sprint(t.values["name"])] = t.values
 	}
 	for _, t := range tables(other) {
-		if name := fmt.Sprint(t["name"]); reflect.DeepEqual(t, before[name]) {
+		if name := fmt.Sprint(t.values["name"]); reflect.DeepEqual(t.values, before[name]) {
 			equal[name] = true
 		}
 	}
@@ -116,8 +104,7 @@ func syntaxError(file string, err error) Error {
 		}
 		if strings.Contains(reason, "UTF-") {
 			f.Reason = "not valid TOML: the file is not encoded in UTF-8"
-			f.Hint = "save the file as UTF-8. In PowerShell, `>` writes UTF-16, so run: " +
-				`cmd /c "hactl config show > cluster.toml"`
+			f.Hint = "save the file as UTF-8"
 		}
 	}
 	return f
@@ -351,6 +338,7 @@ func (t *Table) readList(key, example string, isArguments bool) []Elem {
 		return nil
 	}
 	var all []Elem
+	isListed := map[string]bool{}
 	for i, v := range array {
 		line := t.ElementLine(key, i)
 		s, ok := v.(string)
@@ -359,10 +347,10 @@ func (t *Table) readList(key, example string, isArguments bool) []Elem {
 			t.ErrorfAt(line, key, "example: "+example, "element %d is %s, not a string", i+1, FormatValue(v))
 		case s == "" && !isArguments, strings.ContainsRune(s, 0):
 			t.ErrorfAt(line, key, "correct or remove the element", "element %d is empty or contains a NUL character", i+1)
-		case !isArguments && slices.ContainsFunc(all, func(e Elem) bool { return e.Value == s }):
+		case !isArguments && isListed[s]:
 			t.ErrorfAt(line, key, "remove the duplicate", "%s is listed twice", FormatValue(s))
 		default:
-			all = append(all, Elem{Value: s, Line: line})
+			all, isListed[s] = append(all, Elem{Value: s, Line: line}), true
 		}
 	}
 	return all

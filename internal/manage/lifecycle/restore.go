@@ -36,7 +36,7 @@ type Restore struct {
 func NewRestore(b backup.Backup, backupFile, replacement string) (*Restore, error) {
 	r := &Restore{Backup: b, ConfigName: "cluster.toml"}
 	if replacement != "" {
-		content, err := os.ReadFile(replacement)
+		content, err := schema.ReadFile(replacement)
 		if err != nil {
 			return nil, fmt.Errorf("reading the configuration: %w", err)
 		}

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"hacluster/health"
+	"hacluster/internal/base/schema"
 	"hacluster/internal/base/text"
 	"hacluster/internal/base/timefmt"
 	"hacluster/internal/core/cluster"
@@ -108,8 +109,8 @@ func (p Probe) writeTOML(b *strings.Builder, withApplication bool) {
 	}
 }
 
-// quote returns untrusted text as a TOML string. Go and TOML escape printable text in the same way.
-func quote(s string) string { return strconv.Quote(text.OneLine(s)) }
+// quote returns untrusted text as a TOML string on one line.
+func quote(s string) string { return schema.Quote(text.OneLine(s)) }
 
 func joinList[T any](items []T, format func(T) string) string {
 	var texts []string
