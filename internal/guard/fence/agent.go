@@ -195,6 +195,7 @@ func (c call) params() (Params, error) {
 		p[name] = value
 	}
 	c.agent.addTarget(p, c.node)
+	c.agent.omitFalseOptions(p)
 	return p, errors.Join(errs...)
 }
 

@@ -4,12 +4,15 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"maps"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"hacluster/resources/ocf"
 )
 
 // shortTimeout is for tests that wait until a device times out. It still lets the fake agent run on a busy machine.
@@ -90,39 +93,39 @@ func TestRun(t *testing.T) {
 		"off is confirmed by status": {
 			func(r *fixture) []Device { return []Device{r.fakeDevice("a", "ok")} }, Off,
 			want{true, 1, "off a, status a", "confirmed by a (level 1)"}},
-		"a reboot is off, status, on": {
+		"a reboot is status, off, status, on": {
 			func(r *fixture) []Device { return []Device{r.fakeDevice("a", "ok")} }, Reboot,
-			want{true, 1, "off a, status a, on a", "confirmed"}},
+			want{true, 1, "status a, off a, status a, on a", "confirmed"}},
 		"a cycle is the agent's own reboot": {
 			func(r *fixture) []Device { d := r.fakeDevice("a", "ok"); d.Method = Cycle; return []Device{d} }, Reboot,
-			want{true, 1, "reboot a", "confirmed"}},
+			want{true, 1, "status a, reboot a", "confirmed"}},
 		"off by a device that cycles is off": {
 			func(r *fixture) []Device { d := r.fakeDevice("a", "ok"); d.Method = Cycle; return []Device{d} }, Off,
 			want{true, 1, "off a, status a", "confirmed"}},
 		"redundant power supplies are all off before one is on": {
 			func(r *fixture) []Device { return []Device{r.fakeDevice("a", "ok"), r.fakeDevice("b", "ok")} }, Reboot,
-			want{true, 1, "off a, status a, off b, status b, on a, on b", "confirmed by a, b"}},
+			want{true, 1, "status a, off a, status a, status b, off b, status b, on a, on b", "confirmed by a, b"}},
 		"redundant power supplies are never cycled one by one": {
 			func(r *fixture) []Device {
 				a, b := r.fakeDevice("a", "ok"), r.fakeDevice("b", "ok")
 				a.Method, b.Method = Cycle, Cycle
 				return []Device{a, b}
 			}, Reboot,
-			want{true, 1, "off a, status a, off b, status b, on a, on b", "confirmed by a, b"}},
+			want{true, 1, "status a, off a, status a, status b, off b, status b, on a, on b", "confirmed by a, b"}},
 		"one device of two is not confirmed": {
 			func(r *fixture) []Device { return []Device{r.fakeDevice("a", "ok"), r.fakeDevice("b", "fails")} }, Off,
 			want{false, 0, "off a, status a, off b", "level 1: b: exit code 1: Unable to connect"}},
 		"a reboot that fails at the second power supply switches the first one on again": {
 			func(r *fixture) []Device { return []Device{r.fakeDevice("a", "ok"), r.fakeDevice("b", "fails")} }, Reboot,
-			want{false, 0, "off a, status a, off b, on a", "level 1: b: exit code 1: Unable to connect"}},
+			want{false, 0, "status a, off a, status a, status b, off b, on a", "level 1: b: exit code 1: Unable to connect"}},
 		"an outlet that stays off is in the reason": {
 			func(r *fixture) []Device { return []Device{r.fakeDevice("a", "on-fails"), r.fakeDevice("b", "fails")} }, Reboot,
-			want{false, 0, "off a, status a, off b, on a", "could not be powered on again"}},
+			want{false, 0, "status a, off a, status a, status b, off b, on a", "could not be powered on again"}},
 		"the next level is tried when one fails, and what was switched off on the way is switched on": {
 			func(r *fixture) []Device {
 				return []Device{atLevel(1, r.fakeDevice("a", "ok")), atLevel(1, r.fakeDevice("b", "fails")), atLevel(2, r.fakeDevice("c", "ok"))}
 			}, Reboot,
-			want{true, 2, "off a, status a, off b, off c, status c, on c, on a, on b", "confirmed by c (level 2)"}},
+			want{true, 2, "status a, off a, status a, status b, off b, status c, off c, status c, on c, on a, on b", "confirmed by c (level 2)"}},
 		"levels are tried by number": {
 			func(r *fixture) []Device {
 				return []Device{atLevel(2, r.fakeDevice("a", "ok")), atLevel(1, r.fakeDevice("b", "ok"))}
@@ -160,7 +163,7 @@ func TestRun(t *testing.T) {
 			want{false, 0, "off a", "exit code 1"}},
 		"a node that does not come back was fenced nevertheless": {
 			func(r *fixture) []Device { return []Device{r.fakeDevice("a", "on-fails")} }, Reboot,
-			want{true, 1, "off a, status a, on a", "confirmed"}},
+			want{true, 1, "status a, off a, status a, on a", "confirmed"}},
 		"an agent without status is taken at its word": {
 			func(r *fixture) []Device {
 				return []Device{{Name: "k", Agent: agentPath(r.t, "fence_nostatus"), Nodes: map[string]Params{"n1": {}}}}
@@ -463,7 +466,58 @@ func TestAbortedRebootRestoresPower(t *testing.T) {
 			return nil
 		}})
 	if calls := r.calls(); got.Confirmed || !errors.Is(got.Err, needed) ||
-		calls != "off a, status a, on a" {
+		calls != "status a, off a, status a, status b, on a" {
 		t.Errorf("%+v after %s", got, calls)
+	}
+}
+
+// VMware's agents report a suspended machine as off, and "on" would resume its services.
+func TestRebootLeavesMachineOffThatWasOff(t *testing.T) {
+	t.Parallel()
+	for name, devices := range map[string]func(r *fixture) []Device{
+		"onoff": func(r *fixture) []Device { return []Device{r.fakeDevice("a", "ok")} },
+		"cycle": func(r *fixture) []Device { d := r.fakeDevice("a", "ok"); d.Method = Cycle; return []Device{d} },
+		"after a level that knows no status": func(r *fixture) []Device {
+			return []Device{r.fakeDevice("b", "unreachable"), atLevel(2, r.fakeDevice("a", "ok"))}
+		},
+	} {
+		r := newFixture(t)
+		if err := os.WriteFile(filepath.Join(r.dir, "plug-a"), []byte("OFF"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		got := r.load(devices(r)...).Run(t.Context(), Request{Node: "n1", Action: Reboot})
+		if !got.Confirmed || r.power("a") != "OFF" || strings.Contains(r.calls(), "on ") || !strings.Contains(got.Reason, "stays off") {
+			t.Errorf("%s: the power is %s after %s: %s", name, r.power("a"), r.calls(), got.Reason)
+		}
+	}
+}
+
+// A management controller often fails together with its server, and the takeover waits for each call.
+func TestFailedStatusCountsAsAttempt(t *testing.T) {
+	t.Parallel()
+	r := newFixture(t)
+	d := r.fakeDevice("a", "unreachable")
+	d.Retries = 1
+	if got := r.load(d).Run(t.Context(), Request{Node: "n1", Action: Reboot}); got.Confirmed || r.calls() != "status a, off a" {
+		t.Errorf("confirmed %v after %s", got.Confirmed, r.calls())
+	}
+}
+
+// The library of the fence agents stores "0" for a false option, and most agents test only whether the option is present.
+func TestFalseOptionsAreOmitted(t *testing.T) {
+	agent := &Agent{}
+	for name, byDefault := range map[string]string{"ssl": "", "ssl_insecure": "", "use_sudo": "0", "lanplus": "1"} {
+		agent.Metadata.Parameters = append(agent.Metadata.Parameters, ocf.Parameter{Name: name, Type: "boolean", Default: byDefault})
+	}
+	for _, c := range []struct{ configured, want Params }{
+		{Params{"ssl": "1", "ssl_insecure": "0", "use_sudo": "No"}, Params{"ssl": "1"}},
+		{Params{"ssl_insecure": "false"}, Params{"ssl": "1"}},
+		{Params{"ssl_insecure": "1"}, Params{"ssl_insecure": "1"}},
+		{Params{"ssl": "0", "ssl_insecure": "0"}, Params{}},
+		{Params{"lanplus": "0", "plug": "0"}, Params{"lanplus": "0", "plug": "0"}},
+	} {
+		if got, err := (call{agent: agent, device: Device{Params: c.configured}}).params(); err != nil || !maps.Equal(got, c.want) {
+			t.Errorf("%v is passed as %v, %v", c.configured, got, err)
+		}
 	}
 }

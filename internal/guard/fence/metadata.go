@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"hacluster/resources/ocf"
 )
@@ -82,6 +83,27 @@ func (a *Agent) addTarget(p Params, node string) {
 			return
 		}
 	}
+}
+
+// omitFalseOptions removes the boolean options that are false, because most agents test only whether an option is
+// present. An option stays if the agent requires it or turns it on by default.
+func (a *Agent) omitFalseOptions(p Params) {
+	// Either option for certificates also turns on TLS. Without it, the agent would send the password in clear text.
+	_, supportsTLS := a.Metadata.Parameter("ssl")
+	if _, isSet := p["ssl"]; supportsTLS && !isSet && (isFalse(p["ssl_insecure"]) || isFalse(p["ssl_secure"])) {
+		p["ssl"] = "1"
+	}
+
+	for _, param := range a.Metadata.Parameters {
+		isOffByDefault := param.Default == "" || isFalse(param.Default)
+		if param.Type == "boolean" && isFalse(p[param.Name]) && isOffByDefault && !param.Required {
+			delete(p, param.Name)
+		}
+	}
+}
+
+func isFalse(value string) bool {
+	return slices.Contains([]string{"0", "no", "off", "false"}, strings.ToLower(value))
 }
 
 // mustBeConfigured reports whether the configuration has to supply a value for param.

@@ -107,6 +107,7 @@ type operation struct {
 	start              time.Time
 	report             Report
 	poweredOff         []Device // devices that must be powered on again
+	leftOff            []string // devices that a reboot does not power on, because they did not report the node as on
 	partlyFenced       bool     // whether any device has succeeded
 	falseConfirmations string   // suffix for Report.Reason about levels that the node survived
 	abortErr           error    // the error from Request.Precondition
@@ -272,6 +273,9 @@ func (op *operation) confirm(l Level) error {
 	op.report.Took = time.Since(op.start)
 	by := fmt.Sprintf("confirmed by %s (level %d)", strings.Join(names, ", "), l.Number)
 	op.report.Reason = by + op.falseConfirmations
+	if slices.ContainsFunc(names, func(name string) bool { return slices.Contains(op.leftOff, name) }) {
+		op.report.Reason += "; the node stays off, because it was not reported as on before"
+	}
 	op.fencer.log.Info("fence operation confirmed", "node", op.req.Node, "epoch", op.req.Epoch, "reason", op.report.Reason)
 	if op.req.OnConfirmed != nil {
 		op.req.OnConfirmed(op.report)
@@ -309,19 +313,36 @@ func (op *operation) fenceWithDevice(ctx context.Context, d Device, onlyDevice b
 		return ctx.Err()
 	}
 	agent := op.fencer.agents[d.Agent]
-	// The agent's own reboot cannot be verified, so it is used only on request or for lack of an off action.
 	canReboot := op.req.Action == Reboot && agent.Supports(Reboot)
-	prefersCycle := onlyDevice && d.Method == Cycle
+
+	// A reboot must not start a machine that was not running. Hypervisors report a suspended machine as off, and "on"
+	// would resume its services. A failed query uses up a retry, so that a dead device does not delay the takeover further.
+	before := StateOn
+	if canReboot && agent.Supports(Status) {
+		before = op.runAgent(ctx, d, Status, 1).state
+	}
+	if before == StateUnknown {
+		d.Retries = max(0, d.Retries-1)
+	}
+
+	// The agent's own reboot cannot be verified, so it is used only on request or for lack of an off action.
+	prefersCycle := onlyDevice && d.Method == Cycle && before != StateOff
 	switch {
+	case before == StateOff && !agent.Supports(Off):
+		op.leftOff = append(op.leftOff, d.Name)
+		return nil
 	case canReboot && (prefersCycle || !agent.Supports(Off)):
 		return op.retryWithPrecondition(ctx, d, func(try int) error { return op.runAgent(ctx, d, Reboot, try).err })
 	case !agent.Supports(Off):
 		return errors.New("the fence agent does not support the action off")
+	case before != StateOn:
+		op.leftOff = append(op.leftOff, d.Name)
 	}
+
 	return op.retryWithPrecondition(ctx, d, func(try int) error {
 		// A reboot powers the device on again at the end. An agent without a reboot action, such as
 		// fence_scsi, cuts off something other than power, which only the node itself may restore.
-		if try == 1 && canReboot && agent.Supports(On) {
+		if try == 1 && canReboot && before == StateOn && agent.Supports(On) {
 			op.poweredOff = append(op.poweredOff, d)
 		}
 		if result := op.runAgent(ctx, d, Off, try); result.err != nil {
