@@ -44,11 +44,11 @@ func (n *Node) logIncidents(ctx context.Context) {
 }
 
 // handleRelay sends a notification on behalf of the leader. It refuses all other callers.
-func (n *Node) handleRelay(ctx context.Context, from string, e notify.RelayRequest) (string, error) {
+func (n *Node) handleRelay(_ context.Context, from string, e notify.RelayRequest) (string, error) {
 	if from != n.raft.Leader() {
 		return "", controller.ErrNotLeader
 	}
-	return n.notifier.Send(ctx, e)
+	return n.notifier.Send(e)
 }
 
 // relayRPC makes a member send a notification on behalf of the leader.

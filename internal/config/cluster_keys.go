@@ -124,7 +124,8 @@ var receiverKeys = []schema.Key{
 		Doc: "Passwords and tokens by name. Each value is the absolute path of a file that exists on every node and " +
 			"whose first line is the secret. Templates refer to a secret as {{.Secret.NAME}}."},
 	{Name: "timeout", Type: schema.Duration, Default: notify.DefaultTimeout,
-		Doc: "Maximum duration of one delivery attempt, from 1s to 1m."},
+		Doc: "Maximum time to send one message or to run the command, from 1s to 1m. A receiver that has the whole message " +
+			"has longer to confirm it: a mail server 10 minutes, and a webhook 1 minute."},
 	{Name: "quorum_alert_delay", Type: schema.Duration, Default: notify.DefaultQuorumAlertDelay,
 		Doc: "Time without quorum after which a node that owns no group sends an alert."},
 }

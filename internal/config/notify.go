@@ -19,8 +19,6 @@ import (
 	"hacluster/internal/manage/notify"
 )
 
-const maxNotifyTimeout = time.Minute
-
 var (
 	secretPattern = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]*$`) // a valid NAME in {{.Secret.NAME}}
 	headerPattern = regexp.MustCompile(`^[A-Za-z0-9-]+$`)
@@ -50,8 +48,8 @@ func parseReceiver(t *schema.Table) *parsedReceiver {
 	r.Groups = schema.Values(p.groups)
 	r.Secrets = t.StringMap("secrets", validateSecretFile)
 	r.Timeout = t.Duration("timeout", notify.DefaultTimeout, time.Second)
-	if r.Timeout > maxNotifyTimeout {
-		t.Errorf("timeout", "use at most "+timefmt.Setting(maxNotifyTimeout), "%s is too long", timefmt.Setting(r.Timeout))
+	if r.Timeout > notify.MaxTimeout {
+		t.Errorf("timeout", "use at most "+timefmt.Setting(notify.MaxTimeout), "%s is too long", timefmt.Setting(r.Timeout))
 	}
 	r.QuorumAlertDelay = t.Duration("quorum_alert_delay", notify.DefaultQuorumAlertDelay, time.Second)
 	if r.Type != "" {

@@ -37,7 +37,7 @@ func (r Receiver) runCommand(ctx context.Context, m Message) (string, error) {
 	case cmd.Process == nil:
 		return "", fmt.Errorf("starting the command: %w", err)
 	case ctx.Err() != nil:
-		return "", fmt.Errorf("the command was killed before it finished: %w; its output: %s", ctx.Err(), output)
+		return "", fmt.Errorf("the command was killed before it finished: %w; its output: %s", context.Cause(ctx), output)
 	case err == nil, errors.Is(err, exec.ErrWaitDelay) && cmd.ProcessState.Success():
 		return strings.TrimSuffix("exit code 0: "+output, ": "), nil
 	}

@@ -2,6 +2,7 @@ package notify
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"encoding/base64"
@@ -15,6 +16,7 @@ import (
 	"net/smtp"
 	"net/textproto"
 	"os"
+	"regexp"
 	"strings"
 	"time"
 
@@ -22,28 +24,38 @@ import (
 	"hacluster/internal/base/text"
 )
 
-var rootCAs = secret.SystemRoots // Tests replace it.
+// Tests replace these functions.
+var (
+	rootCAs  = secret.SystemRoots
+	dialMail = (&net.Dialer{}).DialContext
+)
+
+// mailReplyTimeout is how long a server may take to confirm a message, for example while it scans for viruses
+// (RFC 5321, 4.5.3.2.6).
+const mailReplyTimeout = 10 * time.Minute
 
 // sendMail sends the message by SMTP (RFC 5321).
-func (r Receiver) sendMail(ctx context.Context, m Message, secrets map[string]string) (response string, err error) {
+func (r Receiver) sendMail(ctx context.Context, limit *deadline, m Message, secrets map[string]string) (response string, err error) {
 	host, _, err := net.SplitHostPort(r.Mail.Server)
 	if err != nil {
 		return "", err
 	}
-	raw, err := (&net.Dialer{}).DialContext(ctx, "tcp", r.Mail.Server)
+	raw, err := dialMail(ctx, "tcp", r.Mail.Server)
 	if err != nil {
-		return "", err
+		return "", advisedError{fmt.Errorf("connecting to %s: %w", r.Mail.Server, cmp.Or(context.Cause(ctx), err)),
+			"Check the key server, and that your firewall lets every node connect. Mail does not use an HTTP proxy"}
 	}
 	defer raw.Close()
 	defer context.AfterFunc(ctx, func() { raw.Close() })() // net/smtp does not support contexts.
-	var conn net.Conn = limitedConn{raw, io.LimitReader(raw, maxReadBytes)}
+	var conn net.Conn = limitedConn{raw, ctx, io.LimitReader(raw, maxReadBytes)}
 	tlsConfig := &tls.Config{ServerName: host, RootCAs: rootCAs()}
 	if r.Mail.Encryption == TLS {
 		conn = tls.Client(conn, tlsConfig)
 	}
 	c, err := smtp.NewClient(conn, host)
 	if err != nil {
-		return "", fmt.Errorf("reading the greeting of %s: %w", r.Mail.Server, err)
+		return "", advisedError{fmt.Errorf("reading the greeting of %s: %w", r.Mail.Server, err),
+			`Check that the key encryption fits the port: "tls" is for port 465, and "starttls" is for 587 and 25`}
 	}
 	name, _ := os.Hostname()
 	if err := c.Hello(heloName(name, raw.LocalAddr().(*net.TCPAddr).AddrPort().Addr())); err != nil {
@@ -52,11 +64,14 @@ func (r Receiver) sendMail(ctx context.Context, m Message, secrets map[string]st
 	if err := r.secureAndLogIn(c, tlsConfig, secrets[PasswordSecret]); err != nil {
 		return "", fmt.Errorf("%s: %w", r.Mail.Server, err)
 	}
-	response, err = r.submitMail(c, m)
+	response, err = r.submitMail(c, limit, m)
 	if err != nil {
 		return "", fmt.Errorf("%s: %w", r.Mail.Server, err)
 	}
-	_ = c.Quit() // The server has already accepted the message.
+
+	// The server has accepted the message, so the next one does not wait long for the goodbye.
+	_ = raw.SetDeadline(time.Now().Add(time.Second))
+	_ = c.Quit()
 	return response, nil
 }
 
@@ -64,13 +79,20 @@ func (r Receiver) sendMail(ctx context.Context, m Message, secrets map[string]st
 // otherwise buffer a line of any length.
 const maxReadBytes = 256 << 10
 
-// limitedConn is a connection that reads through a limiting reader.
+// limitedConn is a connection that reads through a limiting reader, and that is closed when ctx ends.
 type limitedConn struct {
 	net.Conn
+	ctx    context.Context
 	reader io.Reader
 }
 
-func (l limitedConn) Read(p []byte) (int, error) { return l.reader.Read(p) }
+func (l limitedConn) Read(p []byte) (int, error) {
+	n, err := l.reader.Read(p)
+	if err != nil {
+		err = cmp.Or(context.Cause(l.ctx), err)
+	}
+	return n, err
+}
 
 // heloName returns the fully qualified host name, or else an address literal (RFC 5321, 4.1.1.1). Many
 // servers reject "localhost" and unqualified names.
@@ -89,7 +111,11 @@ func heloName(host string, own netip.Addr) string {
 func (r Receiver) secureAndLogIn(c *smtp.Client, tlsConfig *tls.Config, password string) error {
 	if r.Mail.Encryption == StartTLS {
 		if ok, _ := c.Extension("STARTTLS"); !ok {
-			return errors.New(`the server does not support STARTTLS: set encryption = "tls" and use its TLS port, usually 465`)
+			advice := `For a relay without encryption, set encryption = "none"`
+			if r.Mail.Username != "" {
+				advice = `A login needs encryption, so use the port 587, or the port 465 with encryption = "tls"`
+			}
+			return advisedError{errors.New("the server does not support STARTTLS"), advice}
 		}
 		if err := c.StartTLS(tlsConfig); err != nil {
 			return fmt.Errorf("STARTTLS: %w", err)
@@ -109,14 +135,27 @@ func (r Receiver) secureAndLogIn(c *smtp.Client, tlsConfig *tls.Config, password
 			PasswordSecret: encode([]byte(password)),
 			"login":        encode([]byte("\x00" + r.Mail.Username + "\x00" + password)),
 		}
-		return errors.New(secret.RedactKnown("logging in: "+err.Error(), encoded))
+		return advisedError{errors.New(secret.RedactKnown("logging in: "+err.Error(), encoded)), adviseOnLogin(tlsConfig.ServerName, err)}
 	}
 	return nil
 }
 
+// passwordsDisabled matches the enhanced status codes (RFC 3463) with which Microsoft 365 refuses logins by password.
+var passwordsDisabled = regexp.MustCompile(`^5\.7\.(139|30) `)
+
+// adviseOnLogin returns the advice for a login that has failed.
+func adviseOnLogin(host string, err error) string {
+	reply, isReply := errors.AsType[*textproto.Error](err)
+	if strings.HasSuffix(strings.ToLower(host), ".office365.com") || isReply && passwordsDisabled.MatchString(reply.Msg) {
+		return "Microsoft 365 is turning off logins by password. Set server to the MX host of your tenant with port 25, " +
+			"and remove username and secrets"
+	}
+	return "Check username and the password file"
+}
+
 // submitMail runs the mail transaction and returns the server's final reply. It avoids smtp.Client.Data,
 // which discards that reply.
-func (r Receiver) submitMail(c *smtp.Client, m Message) (string, error) {
+func (r Receiver) submitMail(c *smtp.Client, limit *deadline, m Message) (string, error) {
 	if err := c.Mail(r.Mail.From); err != nil {
 		return "", fmt.Errorf("sender %s: %w", r.Mail.From, err)
 	}
@@ -145,15 +184,19 @@ func (r Receiver) submitMail(c *smtp.Client, m Message) (string, error) {
 	if err := errors.Join(err, w.Close()); err != nil {
 		return "", err
 	}
+	limit.awaitReply(mailReplyTimeout)
 	code, text, err := c.Text.ReadResponse(250)
 	if isPermanentSMTPError(err) {
 		return "", rejectedError{err}
+	}
+	if err != nil {
+		return "", fmt.Errorf("waiting for the confirmation: %w", err)
 	}
 	response := fmt.Sprintf("%d %s", code, text)
 	if len(rejected) > 0 {
 		response = fmt.Sprintf("some recipients were rejected: %v; %s", errors.Join(rejected...), response)
 	}
-	return response, err
+	return response, nil
 }
 
 // isPermanentSMTPError reports whether err is a 5xx reply.
@@ -182,13 +225,14 @@ func (r Receiver) formatMail(m Message) []byte {
 	return b.Bytes()
 }
 
-// messageID returns an ID that is the same on redelivery, so that mail clients can drop duplicates.
+// messageID returns an ID that is the same on redelivery, so that mail clients can drop duplicates. It includes the
+// time, because event numbers repeat after a restore.
 func (r Receiver) messageID(m Message) string {
-	number := fmt.Sprint(m.Event)
+	origin := fmt.Sprint(m.Event)
 	if m.Event == 0 {
-		number = fmt.Sprintf("%s.%d", m.By, m.Time.UnixNano())
+		origin = m.By
 	}
-	return fmt.Sprintf("<%s.%s.%s@%s.had>", m.Kind, number, r.Name, m.Cluster)
+	return fmt.Sprintf("<%s.%s.%d.%s@%s.had>", m.Kind, origin, m.Time.UnixNano(), r.Name, m.Cluster)
 }
 
 // loginAuth implements AUTH LOGIN, which some servers offer instead of PLAIN.

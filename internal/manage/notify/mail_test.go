@@ -28,6 +28,9 @@ type fakeSMTPServer struct {
 	refuse string // Commands with this prefix are rejected with 550.
 	full   bool   // Reject with 452 instead.
 
+	confirm func(letter string) string // If set, it returns the reply to a complete message.
+	replies map[string]string          // Other replies, by verb.
+
 	mu     sync.Mutex
 	lines  []string
 	letter string
@@ -84,6 +87,8 @@ func (p *fakeSMTPServer) serve(c net.Conn) {
 		p.mu.Unlock()
 		verb, _, _ := strings.Cut(line, " ")
 		switch {
+		case p.replies[verb] != "":
+			say(p.replies[verb])
 		case refuse == verb && verb == "AUTH":
 			say("535 bad " + line)
 		case refuse != "" && strings.HasPrefix(line, refuse):
@@ -128,6 +133,10 @@ func (p *fakeSMTPServer) serve(c net.Conn) {
 			p.mu.Unlock()
 			if refuse == "." {
 				say("554 spam")
+				continue
+			}
+			if p.confirm != nil {
+				say(p.confirm(text))
 				continue
 			}
 			say("250 queued as 7")
@@ -179,7 +188,7 @@ func TestMailEncryptionAndLogin(t *testing.T) {
 			text, _ := io.ReadAll(quotedprintable.NewReader(got.Body))
 			if subject != "idm: Störung Bcc: evil@example.org" || got.Header.Get("Bcc") != "" ||
 				strings.ReplaceAll(string(text), "\r\n", "\n") != "Ä\n.\nend\n" ||
-				got.Header.Get("Message-ID") != "<failover.14.ops@idm.had>" {
+				got.Header.Get("Message-ID") != "<failover.14.1797822730000000000.ops@idm.had>" {
 				t.Errorf("%q %q %v", subject, text, got.Header)
 			}
 		})

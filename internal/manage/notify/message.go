@@ -180,7 +180,7 @@ func quorumMessage(clusterName string, in incident.Incident, current situation, 
 
 // omissionMessage reports events that a receiver will never get. rejected is the number that it has rejected.
 func omissionMessage(clusterName string, q queue, rejected int, current situation, now time.Time) Message {
-	m := Message{Cluster: clusterName, Event: q.lastOmitted, Kind: Omitted, Time: now, DedupKey: clusterName + "/omitted"}
+	m := Message{Cluster: clusterName, Event: q.lastOmitted, Kind: Omitted, Time: now, DedupKey: fmt.Sprint(clusterName, "/omitted/", q.end)}
 	m.Severity, m.Start = catalog.Warning, now
 	switch count := q.omitted + rejected; {
 	case q.estimated:
@@ -197,7 +197,7 @@ func omissionMessage(clusterName string, q queue, rejected int, current situatio
 
 // testMessage returns the message of `hactl notify test`.
 func testMessage(clusterName string, current situation, now time.Time) Message {
-	m := Message{Cluster: clusterName, Kind: Test, Time: now, DedupKey: clusterName + "/test"}
+	m := Message{Cluster: clusterName, Kind: Test, Time: now, DedupKey: fmt.Sprint(clusterName, "/test/", now.UnixNano())}
 	m.Severity, m.Start = catalog.Info, now
 	m.Summary = "this is a test notification"
 	m.Cause = "An administrator ran `hactl notify test`."

@@ -102,7 +102,8 @@ func (n *Notifier) Configure(wanted []Receiver) {
 			continue
 		}
 		ctx, cancel := context.WithCancel(n.cfg.Ctx)
-		s := &sender{receiver: r, notifier: n, cancel: cancel, wake: make(chan struct{}, 1)}
+		s := &sender{receiver: r, notifier: n, ctx: ctx, cancel: cancel, wake: make(chan struct{}, 1), finished: map[uint64]bool{}}
+		s.attempts.all = map[messageKey]*attempt{}
 		next = append(next, s)
 		n.cfg.Go(func() { s.loop(ctx) })
 	}
@@ -145,6 +146,8 @@ func (n *Notifier) SendTest(ctx context.Context, name string) ([]TestResult, err
 	}
 	m := testMessage(n.cfg.Cluster, n.observe(), time.Now())
 	m.By = n.cfg.Node
+	ctx, cancel := context.WithTimeoutCause(ctx, MaxTimeout, timeoutError(MaxTimeout)) // An administrator is waiting.
+	defer cancel()
 	out := make([]TestResult, len(senders))
 	var sending sync.WaitGroup
 	for i, s := range senders {
@@ -153,7 +156,7 @@ func (n *Notifier) SendTest(ctx context.Context, name string) ([]TestResult, err
 			out[i] = TestResult{s.receiver.Name, response, err}
 			if err == nil { // The receiver works, so send its backlog now.
 				s.delivery.resetBackoff()
-				clock.Wake(s.wake)
+				s.wakeUp()
 			}
 		})
 	}
@@ -162,12 +165,12 @@ func (n *Notifier) SendTest(ctx context.Context, name string) ([]TestResult, err
 }
 
 // Send makes one delivery attempt for a leader that cannot reach the receiver. It returns ErrUnknownReceiver
-// or the delivery error.
-func (n *Notifier) Send(ctx context.Context, e RelayRequest) (response string, err error) {
+// or the delivery error. If the receiver is slow to confirm, the leader gets an error, and its next call gets the result.
+func (n *Notifier) Send(e RelayRequest) (response string, err error) {
 	for _, s := range n.currentSenders() {
 		if s.receiver.Name == e.Receiver {
 			e.Message.By = n.cfg.Node
-			return s.receiver.send(ctx, e.Message)
+			return s.attempt(e.Message, true)
 		}
 	}
 	return "", ErrUnknownReceiver

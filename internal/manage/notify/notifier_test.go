@@ -215,7 +215,7 @@ func (m member) RelayNotification(ctx context.Context, req RelayRequest, _ time.
 	if relay == nil {
 		return "", false
 	}
-	response, err := relay.Send(ctx, req)
+	response, err := relay.Send(req)
 	return response, err == nil
 }
 

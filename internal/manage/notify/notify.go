@@ -56,6 +56,9 @@ const (
 	DefaultQuorumAlertDelay = time.Minute
 )
 
+// MaxTimeout is the highest Receiver.Timeout. It is also how long a webhook that has a whole request may take to respond.
+const MaxTimeout = time.Minute
+
 // Receiver is one [[notify]] table.
 type Receiver struct {
 	Name    string

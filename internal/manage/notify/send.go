@@ -2,11 +2,13 @@ package notify
 
 import (
 	"context"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"maps"
 	"os/exec"
 	"slices"
+	"strings"
 
 	"hacluster/internal/base/secret"
 	"hacluster/internal/base/text"
@@ -22,36 +24,70 @@ func isRejected(err error) bool { return errors.As(err, &rejectedError{}) }
 // maxResponseBytes limits how much of a response is shown to users.
 const maxResponseBytes = 200
 
+// sentError marks a failure that happened after the receiver had the whole message, so another node would do no better.
+type sentError struct{ error }
+
+func (s sentError) Unwrap() error { return s.error }
+
+// advisedError is a failure with a likely cause. The advice is shown in full, however long the receiver's reply is.
+type advisedError struct {
+	error
+	advice string
+}
+
+func (a advisedError) Unwrap() error { return a.error }
+
 // send delivers one message and returns the receiver's response. Secrets are redacted from both results.
 func (r Receiver) send(ctx context.Context, m Message) (response string, err error) {
+	return r.deliver(ctx, m, func() {})
+}
+
+// deliver is like send. It calls onSlow if it still waits for the receiver's confirmation after r.Timeout.
+func (r Receiver) deliver(ctx context.Context, m Message, onSlow func()) (response string, err error) {
 	secrets, err := r.readSecrets()
 	if err != nil {
 		return "", err
 	}
-	ctx, cancel := context.WithTimeout(ctx, r.Timeout)
-	defer cancel()
+	ctx, limit, stop := withDeadline(ctx, r.Timeout, onSlow)
+	defer stop()
 	switch r.Type {
 	case Webhook:
-		response, err = r.sendWebhook(ctx, m, secrets)
+		response, err = r.sendWebhook(ctx, limit, m.withoutMarkup(), secrets)
 	case Command:
-		response, err = r.runCommand(ctx, m)
+		response, err = r.runCommand(ctx, m.withoutMarkup())
 	case Mail:
-		response, err = r.sendMail(ctx, m, secrets)
+		response, err = r.sendMail(ctx, limit, m, secrets)
 	default:
 		return "", fmt.Errorf("this version of had does not support the receiver type %q", r.Type)
 	}
+
+	// A webhook URL is often a secret, and libraries include URLs in their errors.
 	sanitize := func(s string) string {
 		return text.Abbreviate(secret.Redact(secret.RedactKnown(s, secrets)), maxResponseBytes)
 	}
-	if err != nil {
-		// A webhook URL is often a secret, and libraries include URLs in their errors.
-		redacted := errors.New(sanitize(err.Error()))
-		if isRejected(err) {
-			return "", rejectedError{redacted}
-		}
-		return "", redacted
+	if err == nil {
+		return sanitize(response), nil
 	}
-	return sanitize(response), nil
+	shown := sanitize(err.Error())
+	if advice := findAdvice(err); advice != "" {
+		shown = strings.TrimSuffix(shown, ".") + ". " + advice
+	}
+	switch {
+	case isRejected(err):
+		return "", rejectedError{errors.New(shown)}
+	case limit.isSent() && ctx.Err() != nil:
+		return "", sentError{errors.New(shown)}
+	}
+	return "", errors.New(shown)
+}
+
+// findAdvice returns what to do about a failure, or "".
+func findAdvice(err error) string {
+	if errors.As(err, &x509.UnknownAuthorityError{}) {
+		return "If your company has its own CA or inspects TLS, install its CA certificate on every node"
+	}
+	advised, _ := errors.AsType[advisedError](err)
+	return advised.advice
 }
 
 // readSecrets returns the value of each secret by name.

@@ -15,6 +15,7 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -197,5 +198,89 @@ func TestWebhookTokenIsRedactedFromResponse(t *testing.T) {
 	_, err := r.send(t.Context(), sampleMessage())
 	if err == nil || strings.Contains(err.Error(), "s3cret") || !strings.Contains(err.Error(), "Cannot POST /hooks/") {
 		t.Error(err)
+	}
+}
+
+func TestErrorsNameTheLikelyCause(t *testing.T) {
+	const withoutTLS = "250 office"
+	for want, c := range map[string]struct {
+		replies  map[string]string
+		username string
+	}{
+		`encryption = "none"`: {map[string]string{"EHLO": withoutTLS}, ""},
+		`encryption = "tls"`:  {map[string]string{"EHLO": withoutTLS}, "had"},
+		"MX host": {map[string]string{"AUTH": "535 5.7.139 Authentication unsuccessful, basic authentication is disabled." +
+			strings.Repeat(" Trace", 50)}, "had"},
+	} {
+		server := newFakeSMTPServer(t, StartTLS)
+		server.mu.Lock()
+		server.replies = c.replies
+		server.mu.Unlock()
+		r := Receiver{Type: Mail, Timeout: time.Minute, Mail: MailConfig{Server: server.Addr().String(), Encryption: StartTLS, Username: c.username}}
+		if _, err := r.send(t.Context(), sampleMessage()); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %s", err, want)
+		}
+	}
+
+	// A company's firewall drops the connections that bypass its proxy.
+	synctest.Test(t, func(t *testing.T) {
+		t.Setenv("HTTPS_PROXY", "")
+		newCluster(t)
+		newTransport = func() http.RoundTripper {
+			return roundTripFunc(func(r *http.Request) (*http.Response, error) {
+				<-r.Context().Done()
+				return nil, context.Cause(r.Context())
+			})
+		}
+		r := Receiver{Type: Webhook, Timeout: DefaultTimeout, HTTP: WebhookConfig{URL: "https://hooks.example.org/a"}}
+		if _, err := r.send(t.Context(), sampleMessage()); err == nil || !strings.Contains(err.Error(), "HTTPS_PROXY") {
+			t.Errorf("got %v", err)
+		}
+	})
+}
+
+func TestTextOfTheServiceIsNoMarkup(t *testing.T) {
+	const page = "<!channel> <https://a.example|text> [text](https://a.example) @everyone"
+	var body []byte
+	server := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { body, _ = io.ReadAll(r.Body) }))
+	defer server.Close()
+	m := sampleMessage()
+	m.Summary, m.Cause, m.Remedy, m.Clients, m.Changed = page, page, page, page, page
+	m.OtherIncidents = []OtherIncident{{Summary: page}}
+	m = m.withText()
+	for _, template := range []string{"", `{"text": {{json .Text}}}`, `{{.Title}}{{.Cause}}{{.Remedy}}{{.Clients}}`} {
+		r := Receiver{Type: Webhook, Timeout: time.Minute, HTTP: WebhookConfig{URL: server.URL, Body: template}}
+		if _, err := r.send(t.Context(), m); err != nil || !strings.Contains(string(body), "a.example") {
+			t.Fatalf("sent %s: %v", body, err)
+		}
+		for _, markup := range []string{"<", `\u003c`, ">", `\u003e`, "](", "@everyone"} {
+			if strings.Contains(string(body), markup) {
+				t.Errorf("the template %q passes %s", template, markup)
+			}
+		}
+	}
+	if m.OtherIncidents[0].Summary != page {
+		t.Error("the message of the other receivers was changed")
+	}
+}
+
+func TestOnlyARedeliveryHasTheSameIdentity(t *testing.T) {
+	r, before, afterRestore := Receiver{Name: "ops"}, sampleMessage(), sampleMessage()
+	afterRestore.Time = before.Time.Add(time.Hour)
+	relayed := before
+	relayed.By = "other"
+	if r.messageID(before) == r.messageID(afterRestore) || r.messageID(before) != r.messageID(relayed) {
+		t.Errorf("the IDs are %s, %s and %s", r.messageID(before), r.messageID(afterRestore), r.messageID(relayed))
+	}
+
+	// A paging service ignores an alert whose key belongs to an open incident, and these messages have no resolution.
+	if key := testMessage("idm", situation{}, before.Time).DedupKey; key == testMessage("idm", situation{}, afterRestore.Time).DedupKey {
+		t.Errorf("two tests have the key %s", key)
+	}
+	omission := func(end uint64) string {
+		return omissionMessage("idm", queue{end: end}, 1, situation{}, before.Time).DedupKey
+	}
+	if omission(1) == omission(2) {
+		t.Errorf("two omissions have the key %s", omission(1))
 	}
 }

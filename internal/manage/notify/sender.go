@@ -2,6 +2,8 @@ package notify
 
 import (
 	"context"
+	"errors"
+	"maps"
 	"time"
 
 	"hacluster/internal/base/clock"
@@ -26,13 +28,16 @@ const (
 type sender struct {
 	receiver Receiver
 	notifier *Notifier
+	ctx      context.Context // Canceled when the receiver is replaced or the agent stops.
 	cancel   context.CancelFunc
+	attempts attemptTable
 	delivery deliveryState
 	wake     chan struct{}
 
-	role          role   // This node's role in the previous pass.
-	cursor        uint64 // The last event that was delivered or skipped. It can be ahead of the replicated cursor.
-	dropped       int    // Rejected messages that no omission notice has covered yet.
+	role          role            // This node's role in the previous pass.
+	cursor        uint64          // The last event that was delivered or skipped. It can be ahead of the replicated cursor.
+	finished      map[uint64]bool // The events after cursor that have overtaken an unconfirmed one.
+	dropped       int             // Rejected messages that no omission notice has covered yet.
 	lastSelfCheck time.Time
 	nextPeerCheck time.Time   // Until then, another node is known to handle the quorum alert.
 	rejectedAlert *quorumLoss // The loss of quorum whose alert the receiver has rejected.
@@ -47,10 +52,13 @@ type role struct{ isLeader, knowsLeader bool }
 type outcome int
 
 const (
-	delivered outcome = iota
-	dropped           // The receiver has rejected the message too often.
-	postponed         // The message must be sent again after the backoff.
+	delivered   outcome = iota
+	dropped             // The receiver has rejected the message too often.
+	postponed           // The message must be sent again after the backoff.
+	unconfirmed         // The receiver has the message but has not replied yet. Later messages may be sent.
 )
+
+func (s *sender) wakeUp() { clock.Wake(s.wake) }
 
 // loop calls sendDue periodically and after each change, until ctx is canceled.
 func (s *sender) loop(ctx context.Context) {
@@ -112,6 +120,7 @@ func (s *sender) updateRole() {
 	s.delivery.resetBackoff()
 	if !current.isLeader {
 		s.cursor, s.dropped = 0, 0 // The next leader starts from the replicated cursor.
+		clear(s.finished)
 	}
 }
 
@@ -141,7 +150,7 @@ func (s *sender) sendQuorumMessages(ctx context.Context) {
 	case delivered:
 		n.markAlerted(alert.loss, name)
 		n.cfg.OnChange()
-		clock.Wake(s.wake) // The loss may have ended in the meantime.
+		s.wakeUp() // The loss may have ended in the meantime.
 	case dropped:
 		s.rejectedAlert = alert.loss
 	}
@@ -179,19 +188,33 @@ func (s *sender) sendPending(ctx context.Context) (more bool) {
 		s.dropped = 0
 		sent++
 	}
+
+	// The cursor stays before a message that is not confirmed, so that a late failure or a new leader repeats it.
+	awaitsReply := false
 	for len(q.waiting) > 0 && sent < maxBatchSize && s.dropped == 0 && s.notifier.cfg.IsLeader() {
 		event := q.waiting[0]
-		result := s.trySend(ctx, eventMessage(st.Cluster, event, s.notifier.observe(), time.Now()))
-		if result == postponed {
-			break
+		if !s.finished[event.Seq] {
+			result := s.trySendOverlapping(ctx, eventMessage(st.Cluster, event, s.notifier.observe(), time.Now()), true)
+			if result == postponed {
+				break
+			}
+			if result == unconfirmed {
+				awaitsReply = true
+			} else {
+				s.finished[event.Seq] = true
+				sent++
+			}
 		}
-		s.cursor = event.Seq
+		if !awaitsReply {
+			s.cursor = event.Seq
+		}
 		q.waiting = q.waiting[1:]
-		sent++
 	}
-	if len(q.waiting) == 0 {
+	if len(q.waiting) == 0 && !awaitsReply {
 		s.cursor = q.end
 	}
+	maps.DeleteFunc(s.finished, func(event uint64, _ bool) bool { return event <= s.cursor })
+
 	// If all events were filtered out, the cursor only has to be saved before they leave the log.
 	farBehind := s.cursor-savedCursor >= cluster.MaxEvents/2
 	if s.cursor > savedCursor && (sent > 0 || farBehind) {
@@ -203,11 +226,22 @@ func (s *sender) sendPending(ctx context.Context) (more bool) {
 	return sent > 0 && len(q.waiting)+s.dropped > 0
 }
 
-// trySend makes one delivery attempt.
+// trySend makes one delivery attempt, and waits for its end. It is for messages that are not in the event log, which
+// could not be composed again after a late failure.
 func (s *sender) trySend(ctx context.Context, m Message) outcome {
+	return s.trySendOverlapping(ctx, m, false)
+}
+
+// trySendOverlapping is like trySend, but if mayOverlap is set, it returns unconfirmed after the receiver's timeout.
+func (s *sender) trySendOverlapping(ctx context.Context, m Message, mayOverlap bool) outcome {
 	m.By = s.notifier.cfg.Node
-	response, err := s.receiver.send(ctx, m)
-	if err != nil && !isRejected(err) && s.role.isLeader {
+	response, err := s.attempt(m, mayOverlap)
+	if errors.Is(err, errUnconfirmed) {
+		return unconfirmed
+	}
+
+	hasReached := err == nil || isRejected(err) || errors.As(err, &sentError{})
+	if !hasReached && s.role.isLeader {
 		// The leader may be the only node that has lost the receiver's network.
 		req := RelayRequest{Receiver: s.receiver.Name, Message: m}
 		relayedResponse, sent := s.notifier.cfg.Agent.RelayNotification(ctx, req, s.receiver.Timeout)

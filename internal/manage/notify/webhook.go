@@ -10,6 +10,7 @@ import (
 	"io"
 	"maps"
 	"net/http"
+	"net/http/httptrace"
 	"net/url"
 	"slices"
 	"strings"
@@ -36,8 +37,13 @@ var retryableStatuses = []int{http.StatusUnauthorized, http.StatusForbidden, htt
 	http.StatusRequestTimeout, http.StatusTooManyRequests}
 
 // sendWebhook posts the message and returns the status and the start of the response body.
-func (r Receiver) sendWebhook(ctx context.Context, m Message, secrets map[string]string) (string, error) {
-	req, err := r.newWebhookRequest(ctx, m, secrets)
+func (r Receiver) sendWebhook(ctx context.Context, limit *deadline, m Message, secrets map[string]string) (string, error) {
+	trace := &httptrace.ClientTrace{WroteRequest: func(written httptrace.WroteRequestInfo) {
+		if written.Err == nil {
+			limit.awaitReply(MaxTimeout)
+		}
+	}}
+	req, err := r.newWebhookRequest(httptrace.WithClientTrace(ctx, trace), m, secrets)
 	if err != nil {
 		return "", rejectedError{err}
 	}
@@ -46,7 +52,10 @@ func (r Receiver) sendWebhook(ctx context.Context, m Message, secrets map[string
 		if urlErr, ok := errors.AsType[*url.Error](err); ok { // Drop the URL, which may contain a token.
 			err = urlErr.Err
 		}
-		return "", fmt.Errorf("sending the request to %s: %w", req.URL.Host, err)
+		if limit.isSent() {
+			return "", fmt.Errorf("waiting for the response of %s: %w", req.URL.Host, err)
+		}
+		return "", advisedError{fmt.Errorf("sending the request to %s: %w", req.URL.Host, err), adviseOnProxy(req)}
 	}
 	defer resp.Body.Close()
 	body, _ := io.ReadAll(io.LimitReader(resp.Body, 4*maxResponseBytes))
@@ -63,6 +72,15 @@ func (r Receiver) sendWebhook(ctx context.Context, m Message, secrets map[string
 	default:
 		return "", fmt.Errorf("%s responded with %s", req.URL.Host, response)
 	}
+}
+
+// adviseOnProxy returns the advice for a request that has not reached its server.
+func adviseOnProxy(req *http.Request) string {
+	variable := strings.ToUpper(req.URL.Scheme) + "_PROXY"
+	if proxy, _ := http.ProxyFromEnvironment(req); proxy != nil {
+		return "The request went to the proxy " + proxy.Host + ". Check " + variable + " and NO_PROXY in the environment of the had service"
+	}
+	return "If this node needs a proxy, set " + variable + " in the environment of the had service"
 }
 
 // possibleTokens returns the parts of a request that may be credentials, keyed by a placeholder name. Servers
