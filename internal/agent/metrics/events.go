@@ -10,11 +10,10 @@ import (
 
 // eventCounter counts the events of each group since the agent started. The cluster keeps only a limited
 // number of events and a Prometheus counter must not decrease, so each update adds the events that are new.
-// The first update only sets the starting point.
 type eventCounter struct {
-	lastSeq     uint64 // sequence number of the last event that was counted
-	initialized bool
-	byGroup     map[string]eventCounts
+	startedAt time.Time // the first update ignores the events before this time
+	lastSeq   uint64    // sequence number of the last event that was counted
+	byGroup   map[string]eventCounts
 }
 
 type eventCounts struct {
@@ -23,13 +22,12 @@ type eventCounts struct {
 }
 
 func (c *eventCounter) update(st cluster.State) {
-	if !c.initialized {
-		c.initialized = true
-		c.lastSeq = st.Seq
+	isFirst := c.byGroup == nil
+	if isFirst {
 		c.byGroup = map[string]eventCounts{}
 	}
 	for _, e := range slices.Backward(st.Events) {
-		if e.Seq <= c.lastSeq {
+		if e.Seq <= c.lastSeq || isFirst && e.Time.Before(c.startedAt) {
 			break
 		}
 		group := e.Group
@@ -47,7 +45,7 @@ func (c *eventCounter) update(st cluster.State) {
 func (c eventCounts) with(e cluster.Event, log incident.Log) eventCounts {
 	switch {
 	case e.Incident != nil && e.Incident.Transition == incident.Resolved && log.IsOutage(e.Incident.Incident):
-		c.outages++
+		c.outages += max(1, len(e.Incident.Incident.Downtime.Periods)) // The list of outages has an entry for each period.
 		c.downtime += e.Incident.Incident.Downtime.Total(e.Time)
 	case !e.ChangesOwner() || e.From == "" || e.From == e.To:
 		// The group did not leave an owner.

@@ -76,7 +76,8 @@ type Server struct {
 
 // New returns a Server. Call Run to start it.
 func New(c Config) *Server {
-	srv := &Server{cfg: c, probes: newProbeHistogram(), readTimeout: 5 * time.Second}
+	srv := &Server{cfg: c, probes: newProbeHistogram(), readTimeout: 5 * time.Second,
+		events: eventCounter{startedAt: time.Now()}}
 	srv.status = cache[api.Status]{ttl: statusCacheTTL, load: c.Agent.LocalStatus}
 	srv.text = cache[[]byte]{ttl: scrapeCacheTTL, load: srv.scrape}
 	return srv

@@ -103,9 +103,9 @@ func TestEventsAreCountedOnce(t *testing.T) {
 		return cluster.Event{Kind: string(cluster.CmdReleased), Group: "web", From: from, To: to,
 			Reason: cluster.Reason{Rule: rule}}
 	}
-	h := eventCounter{}
+	h := eventCounter{startedAt: time.Now()}
 	happen(moved(cluster.RuleFailover, "n1", "n2"))
-	h.update(st) // Events before the first update are not counted.
+	h.update(st) // Events from before the start of the agent are not counted.
 	happen(moved(cluster.RuleMove, "n2", "n1"))
 	happen(moved(cluster.RuleNodeLost, "n1", "n2"))
 	happen(moved(cluster.RuleStart, "", "n2"))

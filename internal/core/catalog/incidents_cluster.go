@@ -90,9 +90,9 @@ var NoStandby = incidentKind(Kind{
 	Summary: "group {group} has no ready standby",
 	Resolved: "the standby warning for group {group} is closed" +
 		"[[, but the group still has no ready standby: see the incident about {failed}]]",
-	Cause:       "No other node is ready to run the group.",
-	Remedy:      "Wait until the standby has started, or check why it is not ready with `hactl group show {group}`.",
-	NotifyAfter: time.Hour, ExpectedInMaintenance: true,
+	Cause:      "No other node is ready to run the group.",
+	Remedy:     "Wait until the standby has started, or check why it is not ready with `hactl group show {group}`.",
+	RaiseAfter: time.Second, NotifyAfter: time.Hour, ExpectedInMaintenance: true,
 })
 
 var StandbyFailed = incidentKind(Kind{

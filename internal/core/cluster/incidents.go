@@ -39,6 +39,17 @@ type Outage struct {
 	AtAgentStart bool `json:"at_agent_start,omitempty"`
 }
 
+// BeganWithFailure reports whether the owner has seen why clients were not served. Otherwise it has only seen a resource
+// that was not online yet, as a restarted agent also does for a moment.
+func (o Outage) BeganWithFailure() bool {
+	return o.LeaseExpired || o.AfterMove || o.Symptom.ShowsFailure()
+}
+
+// ShowsFailure reports whether a resource that should be online is down, or was stopped or restarted outside the cluster.
+func (r ResourceReport) ShowsFailure() bool {
+	return r.Assess() == Down || r.RestartedExternally || r.StoppedManually
+}
+
 func (o Outage) equal(other Outage) bool {
 	return o.Period.Equal(other.Period) &&
 		o.ID == other.ID &&

@@ -230,7 +230,7 @@ func (l Log) Latest(key Key) (Incident, bool) {
 type Transition string
 
 const (
-	Opened   Transition = "opened"
+	Opened   Transition = "opened"  // An outage also has it when the group goes down again before the incident is resolved.
 	Alerted  Transition = "alerted" // An incident that was opened earlier has lasted long enough to be notified.
 	Resolved Transition = "resolved"
 )

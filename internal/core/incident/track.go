@@ -36,6 +36,8 @@ type Finding struct {
 	NotBefore time.Time
 	// Periods lists the downtime that has not been recorded yet, in chronological order.
 	Periods []Period
+	// IsCertain means that the condition cannot be a passing error of observation, so Kind.RaiseAfter does not apply.
+	IsCertain bool
 	// MayFluctuate means that the arguments come from outside the core. Changes are then recorded only now and then.
 	MayFluctuate bool
 	// End is set if the condition has already ended, because no leader was there to see it or it was very short.
@@ -145,7 +147,7 @@ func (t *tracker) applyFindings() {
 func (t *tracker) hasLastedLongEnough(f *Finding) bool {
 	raiseAfter := f.Kind().RaiseAfter
 	switch {
-	case f.Since.IsZero() || f.Since.After(t.now):
+	case f.IsCertain || f.Since.IsZero() || f.Since.After(t.now):
 		return true
 	case !f.End.IsZero():
 		return f.End.Sub(f.Since) >= raiseAfter
@@ -307,6 +309,15 @@ func (t *tracker) recordRelated(e *entry) {
 	e.Related = slices.Compact(related)
 }
 
+// isDownAgain reports whether another outage has joined an incident that was about to be resolved.
+func (e *entry) isDownAgain() bool {
+	earlier, periods := e.before.Downtime.Periods, e.Downtime.Periods
+	if e.before.IsActive() || len(earlier) == 0 {
+		return false
+	}
+	return periods[len(periods)-1].From.After(earlier[len(earlier)-1].From)
+}
+
 func (t *tracker) collectChanges() []Change {
 	var changes []Change
 	for _, e := range t.entries {
@@ -314,7 +325,7 @@ func (t *tracker) collectChanges() []Change {
 		switch {
 		case e.Resolved:
 			c.Transition = Resolved
-		case e.before.ID == 0:
+		case e.before.ID == 0 || e.isDownAgain():
 			c.Transition = Opened
 		case e.notify:
 			c.Transition = Alerted

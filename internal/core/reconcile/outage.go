@@ -13,7 +13,7 @@ import (
 // The owner measures because only the owner sees everything: a leader knows nothing about the time without quorum.
 
 const (
-	// minReportedOutage is the shortest outage that is reported, unless a resource has failed, the outage began
+	// minReportedOutage is the shortest outage that is reported, unless it began with a failure, it began
 	// before the agent started, or it follows another one within cluster.SteadyAfter.
 	minReportedOutage = time.Second
 	// maxReportedOutages limits cluster.GroupReport.Outages.
@@ -140,7 +140,7 @@ func (m *outageMeter) end(now, wall time.Time) {
 	// The length comes from the boot-time clock, because the wall clock is often stepped after a boot.
 	last.Period = incident.Period{From: wall.Add(-length), To: wall}
 	m.startedAt = time.Time{}
-	if length < minReportedOutage && !isRepeated && !last.AtAgentStart && last.Symptom.State != cluster.StateFailed {
+	if length < minReportedOutage && !isRepeated && !last.AtAgentStart && !last.BeganWithFailure() {
 		m.outages = m.outages[:len(m.outages)-1]
 		return
 	}

@@ -161,6 +161,16 @@ func (ins *inspector) keep(key incident.Key) {
 // isListed reports whether the incident with the key has been found or kept in this inspection.
 func (ins *inspector) isListed(key incident.Key) bool { return ins.found[key] || ins.unobserved[key] }
 
+// foundEnd returns the end that this inspection has found for an incident, or else the current time.
+func (ins *inspector) foundEnd(key incident.Key) time.Time {
+	for _, f := range ins.findings {
+		if f.Key() == key && !f.End.IsZero() {
+			return f.End
+		}
+	}
+	return ins.snap.View.Wall
+}
+
 // hasPassed reports whether a delay that began at a wall-clock time is over. If not, it requests another decision for
 // that moment.
 func (ins *inspector) hasPassed(since time.Time, delay time.Duration) bool {

@@ -173,7 +173,7 @@ func (ins *inspector) inspectFailovers(g *cluster.GroupPolicy, gs cluster.GroupS
 		f := incident.Finding{Condition: in.Condition, CoveredBy: []incident.Key{outage}}
 		// If the outage was too short for a notification of its own, this one states its length.
 		if ended := ins.active(outage); ended != nil && awaitsNotification && a.Availability.IsAvailable() && !isUnreachable {
-			f.Args = catalog.NewArgs("from", node, "to", in.Args["to"], "downtime", ended.Downtime.Total(ins.snap.View.Wall))
+			f.Args = catalog.NewArgs("from", node, "to", in.Args["to"], "downtime", ended.Downtime.Total(ins.foundEnd(outage)))
 		}
 		ins.add(ins.withLockWarning(g, gs, f))
 	}

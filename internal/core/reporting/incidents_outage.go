@@ -36,6 +36,7 @@ type downtime struct {
 	since     time.Time // zero if unknown
 	cause     catalog.Message
 	notBefore time.Time // see incident.Finding
+	isCertain bool      // see incident.Finding
 }
 
 // inspectOutage finds out whether a group is down, or has been down while no leader could see it.
@@ -59,6 +60,7 @@ func (ins *inspector) inspectOutage(g *cluster.GroupPolicy, gs cluster.GroupStat
 	}
 
 	f := newFinding(key, current.cause)
+	f.IsCertain = current.isCertain || slices.ContainsFunc(ended, cluster.Outage.BeganWithFailure)
 	resource := a.Resource
 	for _, o := range ended {
 		f.Periods = append(f.Periods, o.Period)
@@ -333,6 +335,7 @@ func (ins *inspector) currentDowntime(g *cluster.GroupPolicy, gs cluster.GroupSt
 	}
 
 	current := downtime{cause: ins.resourceCause(g, a.Node, a.Resource)}
+	current.isCertain = ongoing != nil && (ongoing.BeganWithFailure() || a.Availability == cluster.Down)
 	if a.AwaitsAnnounce {
 		current.cause = ins.snap.Report(a.Node, g.Name).Announce.InEpoch(gs.Epoch).Describe(a.Node)
 	}
@@ -363,8 +366,8 @@ func (ins *inspector) downtimeOfLostOwner(g *cluster.GroupPolicy, gs cluster.Gro
 	if g.RunsEverywhere() || ins.snap.IsReachable(gs.Owner) || !hasStopped {
 		return downtime{}, false
 	}
-	cause := catalog.New(catalog.CauseOwnerLost, "node", gs.Owner)
-	return downtime{since: lastContact(ins.snap, gs.Owner), cause: scheduler.FirstMessage(ins.stranded[g.Name], cause)}, true
+	cause := scheduler.FirstMessage(ins.stranded[g.Name], catalog.New(catalog.CauseOwnerLost, "node", gs.Owner))
+	return downtime{since: lastContact(ins.snap, gs.Owner), cause: cause, isCertain: true}, true
 }
 
 // downtimeWithoutOwner reports whether a group that has no owner counts as down. A normal start is not an outage.
@@ -404,7 +407,7 @@ func (ins *inspector) outageCause(gs cluster.GroupState, o cluster.Outage) catal
 	switch {
 	case o.LeaseExpired:
 		return catalog.New(catalog.CauseLeaseExpired, "node", gs.Owner)
-	case o.Symptom.Assess() == cluster.Down, o.Symptom.RestartedExternally, o.Symptom.StoppedManually:
+	case o.Symptom.ShowsFailure():
 		return scheduler.DescribeResource(o.Resource, gs.Owner, o.Symptom)
 	case o.AtAgentStart:
 		return catalog.New(catalog.CauseOwnerRestarted, "node", gs.Owner)
