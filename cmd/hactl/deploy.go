@@ -148,6 +148,7 @@ func (cmd *deployCmd) run(ctx context.Context) error {
 		}
 	}
 
+	e.watchMoves(st, group.Name)
 	var reply api.Reply
 	err = cmd.retry(ctx, func() (err error) {
 		reply, err = e.sendWithTimeout(ctx, api.DeployCheckTimeout, cmd.Request)
@@ -326,7 +327,7 @@ func (cmd *deployCmd) follow(ctx context.Context, reply api.Reply) error {
 		}
 		return e.handleReply(ctx, reply, false, nil)
 	case cluster.DeploymentRolledBack:
-		return refusef("correct the problem, and deploy again. "+databaseNote,
+		return rolledBackf(d.Group, "correct the problem, and deploy again. "+databaseNote,
 			"the %s has failed, and all members have their previous files again: %s", task, d.Failure)
 	}
 	return refusef("check `hactl status`. Then deploy a corrected version, or run `hactl deploy --rollback`. "+databaseNote,

@@ -87,6 +87,7 @@ func TestDeploy(t *testing.T) {
 		{"idm.war --yes", cluster.DeploymentSucceeded, exitOK, true, "% of 2 MB"},
 		{"idm.war --yes -o json", cluster.DeploymentSucceeded, exitOK, true, `"result": "succeeded"`},
 		{"idm.war --yes", cluster.DeploymentRolledBack, exitFailed, true, "java.sql.SQLException"},
+		{"idm.war --yes -o json", cluster.DeploymentRolledBack, exitFailed, true, `"code":"rolled-back"`},
 		{"idm.war --yes --no-rollback", cluster.DeploymentFailed, exitFailed, true, "hactl deploy --rollback"},
 		{"idm.war --yes", "", exitFailed, true, "continues in the cluster"},
 		{"idm.war --dry-run", "", exitOK, false, databaseNote},

@@ -72,6 +72,7 @@ type env struct {
 
 	client       *api.Client
 	goalWarnings []string  // Problems that a goal of --wait found when it was reached.
+	moves        moveWatch // The groups that the running command may move.
 	confirmed    api.Reply // The dry run that the user has seen. Its warnings and effects are not repeated.
 	liveLine     string    // The unfinished last line on the terminal. See progressPrinter.
 	writeErr     error     // The last error from writing to Out.

@@ -24,6 +24,13 @@ const (
 	exitTimeout     = 124
 )
 
+// errorResult is the JSON form of an error.
+type errorResult struct {
+	*api.Error
+	Served *bool        `json:"served,omitempty"` // It is set for codeRolledBack.
+	Moves  []moveResult `json:"moves,omitempty"`
+}
+
 // reportError prints the error, if any, and returns the exit code.
 func (e *env) reportError(err error) int {
 	if err == nil {
@@ -34,7 +41,11 @@ func (e *env) reportError(err error) int {
 	}
 	code, shown := classifyError(err)
 	if e.JSON {
-		json.NewEncoder(e.Err).Encode(map[string]*api.Error{"error": shown})
+		failure := errorResult{Error: shown, Moves: e.moves.results()}
+		if rollback, ok := errors.AsType[*rollbackError](err); ok {
+			failure.Served = &rollback.isServed
+		}
+		json.NewEncoder(e.Err).Encode(map[string]errorResult{"error": failure})
 		return code
 	}
 	fmt.Fprintf(e.Err, "hactl: %s\n", e.fold(shown.Message, 7))

@@ -222,10 +222,18 @@ func (cmd *moveCmd) run(ctx context.Context) error {
 		cmd.Wait, timeout = true, max(timeout, defaultWaitTimeout)
 	}
 
-	before, err := cmd.env.groupBaseline(ctx, cmd.Group, cmd.Wait)
-	if err != nil {
-		return err
+	var before api.GroupStatus
+	if cmd.Wait {
+		st, err := cmd.env.fetchStatus(ctx)
+		if err != nil {
+			return err
+		}
+		if before, err = st.FindGroup(cmd.Group); err != nil {
+			return err
+		}
+		cmd.env.watchMoves(st, cmd.Group)
 	}
+
 	ctx, cancel := cmd.env.withTimeout(ctx, timeout)
 	defer cancel()
 	reply, err := cmd.env.sendWhenReady(ctx, req)

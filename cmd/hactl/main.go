@@ -16,6 +16,7 @@ import (
 	"slices"
 	"strings"
 	"syscall"
+	"time"
 
 	"github.com/urfave/cli/v2"
 
@@ -42,7 +43,9 @@ func (e *env) run(ctx context.Context, args []string) int {
 	app := e.newApp()
 	app.Setup()
 	defer e.close()
+	started := time.Now()
 	err := app.RunContext(ctx, append([]string{app.Name}, reorderArgs(app, args)...))
+	e.awaitRollback(ctx, err, started)
 	e.endLiveLine()
 	return e.reportError(cmp.Or(err, e.writeErr))
 }

@@ -185,6 +185,7 @@ func (cmd *nodeCmd) submitRequest(ctx context.Context) error {
 				}
 			}
 		}
+		cmd.env.watchMoves(before, cmd.drainedGroups...)
 	}
 	reply, err := cmd.env.send(ctx, cmd.request())
 	if err != nil {
@@ -216,7 +217,7 @@ func (cmd *nodeCmd) goal(st api.Status) (string, bool, error) {
 	progress := n.Name + " is " + n.State
 	switch cmd.Action {
 	case nodeDrain:
-		if err := rollbackError(st, n); err != nil {
+		if err := checkDrainNotCanceled(st, n); err != nil {
 			return "", false, err
 		}
 		if progress, done := drainProgress(st, n); !done {
@@ -309,14 +310,14 @@ func (cmd *nodeCmd) drainedGroupsOnline(st api.Status, n api.NodeStatus) (string
 	return progress, true, nil
 }
 
-// rollbackError returns an error if the cluster has canceled the drain of a node, and otherwise nil.
-func rollbackError(st api.Status, n api.NodeStatus) error {
+// checkDrainNotCanceled returns an error if the cluster has canceled the drain of a node, and otherwise nil.
+func checkDrainNotCanceled(st api.Status, n api.NodeStatus) error {
 	if slices.ContainsFunc(n.Flags, api.IsDrainFlag) { // The incident may still be open from an earlier attempt.
 		return nil
 	}
 	for _, in := range st.Incidents {
 		if in.Code == catalog.MoveRolledBack && in.Args["from"] == n.Name {
-			return refusef(api.HintFor(in.CauseMessage), "%s", in.CauseMessage)
+			return rolledBackf(in.Subject.Group, api.HintFor(in.CauseMessage), "%s", in.CauseMessage)
 		}
 	}
 	return nil

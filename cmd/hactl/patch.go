@@ -256,7 +256,7 @@ func checkRunNotStopped(st api.Status) error {
 
 func patchFailure(node string, cause catalog.Message) error {
 	failure := catalog.New(catalog.PatchTurnFailed, "node", node).With(cause)
-	return refusef(api.HintFor(failure), "%s", failure)
+	return stoppedRunError(api.HintFor(failure), failure)
 }
 
 // await shows the progress until check has nothing left to wait for. It tolerates elections and restarts of the agent.

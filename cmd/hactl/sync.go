@@ -168,7 +168,7 @@ func (cmd *syncCmd) carryOut(ctx context.Context, req api.SyncRequest, plan api.
 	case cluster.DeploymentSucceeded:
 		return api.Reply{Message: "the " + task + " is complete", Deployment: &d, Outage: plan.Outage}, nil
 	case cluster.DeploymentRolledBack:
-		return reply, refusef("correct the problem, and run the command again",
+		return reply, rolledBackf(d.Group, "correct the problem, and run the command again",
 			"the %s has failed, and all members have their previous files: %s", task, d.Failure)
 	}
 	return reply, refusef("check `hactl status` and `hactl config drift`, and run the command again",

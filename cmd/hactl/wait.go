@@ -60,7 +60,10 @@ func (e *env) handleReply(ctx context.Context, r api.Reply, wait bool, g goal) e
 		}
 	}
 	if e.JSON {
-		return e.printJSON(r)
+		return e.printJSON(struct {
+			api.Reply
+			Moves []moveResult `json:"moves,omitempty"`
+		}{r, e.moves.results()})
 	}
 	e.printMessage(r.Message)
 	if e.DryRun {
@@ -120,6 +123,7 @@ func (e *env) waitForGoal(ctx context.Context, g goal) (progress string, took ti
 		case err == nil:
 			var done bool
 			var failed error
+			e.moves.latest = st
 			progress, done, failed = g(st)
 			if done || failed != nil {
 				return progress, printer.elapsed(), failed
@@ -210,8 +214,7 @@ func movedGoal(name, target string, before api.GroupStatus) goal {
 			if why.Contains(catalog.GroupNotReached) {
 				repair = "allow the clients and the other nodes to connect in the firewall of " + g.Why.Message.Args["owner"]
 			}
-			return "", false, refusef(repair+", and then repeat the switchover. Run `hactl status` to follow the "+
-				"return of the group", "%s", why)
+			return "", false, rolledBackf(name, repair+", and then repeat the switchover", "%s", why)
 		case settled && onTarget && g.IsComplete() && isOnTrial:
 			progress := fmt.Sprintf("verifying that %s works on %s", g.Name, g.Owner)
 			if note, isDraining := g.FindNote(catalog.NoteConnectionsDraining); isDraining {
@@ -223,9 +226,12 @@ func movedGoal(name, target string, before api.GroupStatus) goal {
 		case settled && g.BackingOff, wasTakenOffline(g, before):
 			return "", false, groupFailedError(g)
 		case settled && !onTarget && g.IsComplete():
-			return "", false, refusef("for details, run `hactl group show "+g.Name+"`", "%s came online on %s instead of the "+
-				"requested node: %s",
-				g.Name, g.Owner, g.Why.Message.String())
+			hint := "for details, run `hactl group show " + g.Name + "`"
+			elsewhere := fmt.Sprintf("%s came online on %s instead of the requested node: %s", g.Name, g.Owner, g.Why.Message)
+			if g.Owner == before.Owner {
+				return "", false, rolledBackf(name, hint, "%s", elsewhere)
+			}
+			return "", false, refusef(hint, "%s", elsewhere)
 		}
 		return describeGroup(g), false, nil
 	}

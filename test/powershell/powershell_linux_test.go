@@ -23,6 +23,8 @@ case $* in
   events) printf '{"seq": 1}\n{"seq": 2}\n' ;;
   "config check "*) test -e "$3" ;;
   "node drain n9") echo '{"error":{"message":"no node Größe"}}' >&2; exit 1 ;;
+  "group move web --wait") printf '{\n  "moves": [\n    {"from": "n1", "to": "n2", "downtime_ns": 80000000}\n  ]\n}\n' ;;
+  "group move shop --wait") echo '{"error":{"code":"rolled-back","served":true,"moves":[{"to":"n1"}]}}' >&2; exit 1 ;;
   "node patch "*) exit "${PATCH:-0}" ;;
 esac
 `
@@ -111,6 +113,16 @@ func TestModule(t *testing.T) {
 				(Get-HaCluster).health; $LASTEXITCODE`,
 			output: "no node Größe\n1\ndegraded\n2",
 			calls:  "node|drain|n9\nnode|drain|n9\nstatus",
+		},
+		{
+			name: "results of a move",
+			script: `(Move-HaGroup web -Wait).moves | ForEach-Object { "$($_.from) $($_.to) $($_.downtime_ns)" }
+				try { Move-HaGroup shop -Wait } catch {
+					$failure = $_.TargetObject
+					"$($_.FullyQualifiedErrorId -like 'rolled-back*') $($failure.code) $($failure.served) $($failure.moves.to)"
+				}`,
+			output: "n1 n2 80000000\nTrue rolled-back True n1",
+			calls:  "group|move|web|--wait\ngroup|move|shop|--wait",
 		},
 		{
 			name: "relative paths",

@@ -64,7 +64,7 @@ function Invoke-Hactl([string[]] $Command, [System.Collections.IDictionary] $Giv
     foreach ($line in $result.Stderr -split '\r?\n' | Where-Object { $_ }) {
         if ($line.StartsWith('{"error":')) {
             $refused, $refusal = $true, ($line | ConvertFrom-Json).error
-            Write-Error "$($refusal.message). $($refusal.hint)" -TargetObject $refusal
+            Write-Error "$($refusal.message). $($refusal.hint)" -ErrorId $refusal.code -TargetObject $refusal
         } else {
             Write-Verbose $line
         }

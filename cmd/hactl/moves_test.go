@@ -1,0 +1,102 @@
+package main
+
+import (
+	"encoding/json"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/incident"
+	"hacluster/internal/manage/api"
+	"hacluster/internal/manage/api/apitest"
+)
+
+// scriptResult is what a script reads from the output or the error of a move.
+type scriptResult struct {
+	Code   string
+	Served *bool
+	Moves  []scriptMove
+}
+
+type scriptMove struct {
+	Group, From, To string
+	Downtime        time.Duration `json:"downtime_ns"`
+}
+
+func TestScriptLearnsResultOfMove(t *testing.T) {
+	arrived := func(s *api.Status) {
+		onN2(s)
+		s.Nodes[0].Groups, s.Nodes[0].Flags = nil, []string{api.FlagDrained}
+		s.Groups[0].Move = &api.Move{From: "n1", To: "n2", Epoch: 5, Done: true, Total: 80 * time.Millisecond}
+	}
+	undone := func(s *api.Status) {
+		releasing(s)
+		s.Groups[0].Why = cluster.Reason{Cause: cluster.CauseRollback, Message: catalog.Quote("the move is undone")}
+		apitest.AddIncident(s, incident.New(catalog.MoveRolledBack, incident.Subject{Group: "web", Node: "n2"}, "from", "n1"))
+	}
+	returning := changeGroup(func(g *api.GroupStatus) { g.Phase, g.Owner, g.Epoch = cluster.PhaseOwned, "n1", 6 })
+	returned := func(s *api.Status) {
+		onN2(s)
+		after := func(seconds time.Duration) time.Time { return s.At.Add(seconds * time.Second) }
+		s.Groups[0].Move = &api.Move{From: "n2", To: "n1", Epoch: 6, Done: true, Total: 40 * time.Second}
+		s.Groups[0].Uptime = &incident.Uptime{Outages: []incident.ListedOutage{
+			{Period: incident.Period{From: after(31), To: after(76)}},
+			{Period: incident.Period{From: after(1), To: after(31)}, Planned: true},
+			{Period: incident.Period{From: after(-90), To: after(-60)}}}}
+	}
+	stages := func(all ...func(*api.Status)) []func(*api.Status) { return all }
+
+	for _, command := range []string{"switchover", "node drain n1"} {
+		for name, c := range map[string]struct {
+			stages   []func(*api.Status)
+			code     string
+			isServed bool
+			owner    string
+			downtime time.Duration
+		}{
+			"moved":             {stages(releasing, starting, arrived), "", true, "n2", 80 * time.Millisecond},
+			"undone":            {stages(starting, undone, returning, nil, returned), "rolled-back", true, "n1", 75 * time.Second},
+			"undone, and slow":  {stages(starting, undone, returning), "rolled-back", false, "n1", 0},
+			"undone, and fails": {stages(starting, undone, returning, failed), "rolled-back", false, "n1", 0},
+		} {
+			runWithFakeClock(t, command+": "+name, func(t *testing.T) {
+				backend := healthyBackend()
+				backend.OnWrite = func(*apitest.Backend, api.Request) (api.Reply, error) { return api.Reply{Target: "n2"}, nil }
+				f := newPipeFixture(t, &stagedBackend{Backend: backend, stages: c.stages})
+				exitCode := f.hactl(testContext(t), strings.Fields(command+" --wait --timeout 5s -o json")...)
+
+				var got struct {
+					scriptResult
+					Error *scriptResult
+				}
+				output := f.Out.String() + f.Err.String()
+				if err := json.Unmarshal([]byte(output), &got); err != nil {
+					t.Fatalf("%v: %s", err, output)
+				}
+				result, wantExitCode, isServed := got.scriptResult, exitOK, true
+				if got.Error != nil {
+					result, wantExitCode, isServed = *got.Error, exitFailed, got.Error.Served != nil && *got.Error.Served
+				}
+				want := []scriptMove{{"web", "n1", c.owner, c.downtime}}
+				if exitCode != wantExitCode || result.Code != c.code || isServed != c.isServed || !slices.Equal(result.Moves, want) {
+					t.Errorf("exit code %d: %s", exitCode, output)
+				}
+			})
+		}
+	}
+}
+
+func TestRefusedMoveListsNoMoves(t *testing.T) {
+	backend := healthyBackend()
+	backend.OnWrite = func(*apitest.Backend, api.Request) (api.Reply, error) {
+		return api.Reply{}, api.Errorf(api.CodeRefused, "", "the standby has older files")
+	}
+	f := newFixture(t, backend)
+	f.hactl(testContext(t), "switchover", "--wait", "-o", "json")
+	if out := f.Err.String(); !strings.Contains(out, `"code":"refused"`) || strings.Contains(out, "moves") || strings.Contains(out, "served") {
+		t.Errorf("got %s", out)
+	}
+}
