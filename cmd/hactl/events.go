@@ -214,13 +214,13 @@ func (cmd *eventsCmd) isShown(ev cluster.Event) bool {
 }
 
 func (f eventFilter) matches(ev cluster.Event) bool {
-	affectsAllGroups := api.EventCode(ev) == string(catalog.QuorumLost)
+	affectsAll := api.AffectsWholeCluster(ev)
 	switch {
 	case f.OnlyIncidents && ev.Incident == nil:
 		return false
-	case f.Group != "" && ev.Group != f.Group && !affectsAllGroups:
+	case f.Group != "" && ev.Group != f.Group && !affectsAll:
 		return false
-	case f.Node != "" && !concernsNode(ev, f.Node):
+	case f.Node != "" && !concernsNode(ev, f.Node) && !affectsAll:
 		return false
 	case f.Code != "" && api.EventCode(ev) != f.Code:
 		return false
@@ -311,7 +311,7 @@ func (cmd *eventsCmd) printIncidentDetails(change incident.Change, at time.Time)
 func (cmd *eventsCmd) printDecisionDetails(ev cluster.Event) {
 	formatTime := cmd.env.formatTime
 	for _, evidence := range ev.Reason.Evidence {
-		if cmd.Long || evidence.Code == catalog.RequestedBy {
+		if cmd.Long || evidence.Code == catalog.RequestedBy && !ev.Reason.Message.NamesRequester() {
 			cmd.printLine(evidence.Sentence(formatTime))
 		}
 	}

@@ -219,7 +219,7 @@ func (cmd *whyCmd) printHistory(h explain.History, planned time.Duration, move *
 		} else { // The change of owner is no longer in the history.
 			cmd.printHeading("Last decision", string(change.Rule))
 		}
-		cmd.printChange(*change)
+		cmd.printChange(*change, move != nil && move.Reason.Message.NamesRequester())
 		if cmd.Long && move != nil {
 			cmd.printMoveDetails(*move)
 		}
@@ -241,10 +241,10 @@ func (cmd *whyCmd) printDiagnostics(diagnostics []explain.Diagnostic) {
 	}
 }
 
-func (cmd *whyCmd) printChange(change explain.OwnerChange) {
+func (cmd *whyCmd) printChange(change explain.OwnerChange, reasonNamesRequester bool) {
 	e := cmd.env
 	e.printField("Reason", change.Reason)
-	if change.RequestedBy != "" {
+	if change.RequestedBy != "" && !reasonNamesRequester {
 		e.printField("", "This was requested by "+change.RequestedBy+".")
 	}
 	for _, evidence := range change.Evidence {

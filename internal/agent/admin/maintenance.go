@@ -27,7 +27,7 @@ func (b *Backend) startMaintenance(ctx context.Context, req api.MaintenanceReque
 	if req.For > 0 {
 		m.Until = time.Now().Add(req.For).Round(time.Second)
 	}
-	event := catalog.New(catalog.MaintenanceStarted, "scope", scope, "until", m.Until, "reason", m.Reason)
+	event := scope.Describe(catalog.MaintenanceStarted, "until", m.Until, "reason", m.Reason)
 	reply := api.Reply{Message: event.String(), Warnings: warnMaintenanceShortened(b.Raft.State().Maintenance, m)}
 	return reply, b.Controller.Submit(ctx, req, cluster.Proposal{
 		Command: cluster.StartMaintenance{Maintenance: &m},
@@ -44,7 +44,7 @@ func (b *Backend) endMaintenance(ctx context.Context, req api.MaintenanceRequest
 	case scope == cluster.Scope{} && len(active) > 0:
 		event = catalog.New(catalog.MaintenanceEndedEverywhere)
 	case slices.ContainsFunc(active, func(m cluster.Maintenance) bool { return m.Scope == scope }):
-		event = catalog.New(catalog.MaintenanceEnded, "scope", scope)
+		event = scope.Describe(catalog.MaintenanceEnded)
 	case enclosing != nil:
 		return api.Reply{}, api.Errorf(api.CodeRefused, "to turn it off, run `"+api.MaintenanceOffCommand(*enclosing)+"`",
 			"cannot turn off maintenance mode for %s alone: it is on for %s", scope, enclosing.Scope)

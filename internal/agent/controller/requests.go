@@ -56,6 +56,7 @@ func (c *Controller) Commit(ctx context.Context, cmd cluster.Proposal) error {
 		return err
 	}
 
+	cmd.Reason.Message = cmd.Reason.Message.WithRequester(api.CallerName(ctx))
 	cmd.Reason.Evidence = slices.Concat(cmd.Reason.Evidence, requesterEvidence(ctx))
 	cmd.At, cmd.By = time.Now(), c.cfg.Name
 	res, err := c.Propose(ctx, cmd)

@@ -162,6 +162,19 @@ func Strings(messages []Message) []string {
 	return texts
 }
 
+// WithRequester names the user who has made a request, if the phrase has a place for that name.
+func (m Message) WithRequester(user string) Message {
+	if user != "" && strings.Contains(phrases[m.Code].Text, "{requester}") {
+		args := NewArgs("requester", user)
+		maps.Copy(args, m.Args)
+		m.Args = args
+	}
+	return m
+}
+
+// NamesRequester reports whether WithRequester has added a name, which a display then need not repeat.
+func (m Message) NamesRequester() bool { return m.Args["requester"] != "" }
+
 // Brief returns the message without the details that only follow it after a colon.
 func (m Message) Brief() Message {
 	if strings.HasSuffix(phrases[m.Code].Text, "[[: {details}]]") {

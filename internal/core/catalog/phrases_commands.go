@@ -118,7 +118,7 @@ var (
 	GroupAdded = phrase("group-added",
 		"group {group} was added to the configuration")
 	FailureInjected = phrase("failure-injected",
-		"an administrator requested this failure as a test")
+		"this failure was requested as a test")
 	RollingNodeFailed = phrase("rolling-node-failed",
 		"node {node} failed[[: {error}]]")
 )

@@ -9,7 +9,7 @@ var (
 	AssignedReadyNode = phrase("assigned-ready-node",
 		"group {group} starts on {to}, which is ready, because resource {resource} is still starting on {owner}")
 	MoveRequested = phrase("move-requested",
-		"an administrator requested a switchover of group {group} to {to}")
+		"a switchover of group {group} to {to} was requested[[ by {requester}]]")
 	MoveAsScheduled = phrase("move-as-scheduled",
 		"group {group} moves to {to}, as scheduled for {at:time}")
 	MoveAfterManualStop = phrase("move-after-manual-stop",
@@ -30,7 +30,7 @@ var (
 	MoveAbandoned = phrase("move-abandoned",
 		"group {group} stays on {owner}, because its move could not be completed[[: {details}]]")
 	OfflineRequested = phrase("offline-requested",
-		"an administrator took group {group} offline")
+		"group {group} was taken offline on request")
 	FailoverAfterFailure = phrase("failover-after-failure",
 		"group {group} fails over to {to}, because resource {resource} failed on {owner}")
 	FailoverAfterTest = phrase("failover-after-test",

@@ -57,5 +57,5 @@ var (
 		"Repair the service on {node}. The node is ready again when the files or the configuration of the service "+
 			"change. If the cause was elsewhere, run `hactl group clear-failure {group} --node {node}`.")
 	StartFailureCleared = phrase("start-failure-cleared",
-		"an administrator cleared the failed start of group {group}[[ on {node}]]")
+		"the failed start of group {group}[[ on {node}]] was cleared[[ by {requester}]]")
 )

@@ -52,9 +52,9 @@ var (
 // Requests of administrators, as the history records them.
 var (
 	KillRequested = phrase("kill-requested",
-		"an administrator requested to kill the resources of group {group} that are still stopping on {owner}")
+		"the resources of group {group} that are still stopping on {owner} are killed on request[[ of {requester}]]")
 	TestRequested = phrase("test-requested",
-		"an administrator made resource {resource} fail on {node} as a test")
+		"a failure of resource {resource} on {node} was requested as a test[[ by {requester}]]")
 	FenceRequested = phrase("fence-requested",
 		"an administrator requested the fence action \"{action}\" for node {node}")
 )
@@ -100,11 +100,11 @@ var (
 	NodeAddressesChanged = phrase("node-addresses-changed",
 		"the addresses of node {node} changed to {addresses}")
 	NodeDrainRequested = phrase("node-drain-requested",
-		"an administrator drained node {node}[[ to {to}]]")
+		"a drain of node {node}[[ to {to}]] was requested[[ by {requester}]]")
 	NodePauseRequested = phrase("node-pause-requested",
-		"an administrator paused node {node}")
+		"node {node} was paused[[ by {requester}]]")
 	NodeResumeRequested = phrase("node-resume-requested",
-		"an administrator resumed node {node}")
+		"node {node} was resumed[[ by {requester}]]")
 	QuorumForced = phrase("quorum-forced",
 		"an administrator forced node {node} to continue without quorum")
 	RequestedBy = phrase("requested-by",
@@ -151,9 +151,9 @@ var (
 // Requests about groups, maintenance mode and rolling runs.
 var (
 	GroupStateRequested = phrase("group-state-requested",
-		"an administrator set group {group} {state}")
+		"group {group} was set {state}[[ by {requester}]]")
 	ResourceStateRequested = phrase("resource-state-requested",
-		"an administrator set resource {resource} of group {group} {state}[[ on {node}]]")
+		"resource {resource} of group {group} was set {state}[[ on {node}]][[ by {requester}]]")
 	SwitchoverScheduled = phrase("switchover-scheduled",
 		"scheduled a switchover of group {group} to {to} at {at:time}[[, pinned to that node until {until:time}]]")
 	SwitchoverCanceled = phrase("switchover-canceled",
@@ -176,13 +176,13 @@ var (
 	RollingNodeDone = phrase("rolling-node-done",
 		"the rolling run has finished node {node}")
 	RollingAborted = phrase("rolling-aborted",
-		"an administrator aborted the {work:or=rolling run}[[; {node} stays drained until you run `hactl node resume {node}`]]")
+		"the {work:or=rolling run} was aborted[[ by {requester}]][[; {node} stays drained until you run `hactl node resume {node}`]]")
 )
 
 // Changes to the members of load balancers.
 var (
 	BalancerActionRequested = phrase("balancer-action-requested",
-		"an administrator requested to {action} node {node} in the load balancer")
+		"the action \"{action}\" for node {node} in the load balancer was requested[[ by {requester}]]")
 	BalancerNodeDisabled = phrase("balancer-node-disabled",
 		"node {node} receives no new sessions from the load balancer: it is {state}")
 	BalancerNodeEnabled = phrase("balancer-node-enabled",

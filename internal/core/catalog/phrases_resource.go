@@ -64,7 +64,7 @@ var (
 	ActionPredatesCluster = phrase("action-predates-cluster",
 		"the service was running before the cluster managed it, and its group is not assigned to this node")
 	ActionForced = phrase("action-forced",
-		"the resource is slow to stop, and an administrator requested to kill it")
+		"the resource is slow to stop, and is killed on request")
 	ActionRejectedVersion = phrase("action-rejected-version",
 		"the new version never passed its probes, so the rollback waits only {timeout} for its stop")
 	ActionCleanUp = phrase("action-clean-up",

@@ -3,7 +3,7 @@ package catalog
 // These phrases describe `hactl resource restart`.
 var (
 	RestartRequested = phrase("restart-requested",
-		"an administrator requested a restart of resource {resource} on {node}")
+		"a restart of resource {resource} on {node} was requested[[ by {requester}]]")
 	MoveForRestart = phrase("move-for-restart",
 		"group {group} moves to {to}, so that resource {resource} can restart on {node}")
 	RestartStops = phrase("restart-stops",

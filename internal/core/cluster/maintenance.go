@@ -41,6 +41,11 @@ func (s Scope) String() string {
 	return "the cluster"
 }
 
+// Describe returns a message about the scope. Its arguments include the subject, which the event of a command lacks.
+func (s Scope) Describe(code catalog.Code, namesAndValues ...any) catalog.Message {
+	return catalog.New(code, append([]any{"scope", s, "node", s.Node, "group", s.Group, "resource", s.Resource}, namesAndValues...)...)
+}
+
 // overlaps reports whether the scope includes any part of a group on a node.
 func (s Scope) overlaps(group, node string) bool {
 	nodeMatches := s.Node == "" || s.Node == node

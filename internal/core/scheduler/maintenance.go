@@ -64,7 +64,7 @@ func (d *decider) expireMaintenance() {
 			d.propose(cluster.Proposal{
 				Command: cluster.EndMaintenance{Scope: m.Scope},
 				Reason: cluster.Reason{Rule: cluster.RuleMaintenance,
-					Message: catalog.New(catalog.MaintenanceExpired, "scope", m.Scope)},
+					Message: m.Scope.Describe(catalog.MaintenanceExpired)},
 			})
 		}
 	}

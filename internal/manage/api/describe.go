@@ -32,9 +32,12 @@ func MaintenanceNote(m cluster.Maintenance) catalog.Message {
 		"command", MaintenanceOffCommand(m))
 }
 
-// DescribeEvent returns the event with a message in its reason. The event of an incident is stored without one.
-// formatTime may be nil.
+// DescribeEvent returns the event with a message in its reason, and with its subject. The event of an incident is stored
+// without the former, and that of maintenance mode without the latter. formatTime may be nil.
 func DescribeEvent(e cluster.Event, formatTime catalog.TimeFormat) cluster.Event {
+	if changesMaintenance(e) {
+		e.Group, e.Node = e.Reason.Message.Args["group"], e.Reason.Message.Args["node"]
+	}
 	if e.Incident == nil {
 		return e
 	}
@@ -50,6 +53,15 @@ func DescribeEvent(e cluster.Event, formatTime catalog.TimeFormat) cluster.Event
 		e.Reason.Message = catalog.New(catalog.IncidentResolved, "summary", in.Resolution)
 	}
 	return e
+}
+
+func changesMaintenance(e cluster.Event) bool {
+	return e.Kind == string(cluster.CmdMaintenance) || e.Kind == string(cluster.CmdEndMaintenance)
+}
+
+// AffectsWholeCluster reports whether a described event concerns every group and node, so that a filter by name keeps it.
+func AffectsWholeCluster(e cluster.Event) bool {
+	return EventCode(e) == string(catalog.QuorumLost) || changesMaintenance(e) && e.Group == "" && e.Node == ""
 }
 
 // EventCode returns the code of an incident, or else the rule behind the event.
