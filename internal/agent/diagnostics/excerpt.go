@@ -93,7 +93,10 @@ func (x *Excerpts) SaveExcerpt(ctx context.Context, s resources.Spec, pid int, f
 
 	log, source := readLatestLog(ctx, s, pid)
 	mask := x.newMask(s)
-	x.save(s, api.ExcerptLog, at, mask(source), selectLines(log, mask))
+
+	// The directory is often a value of env, such as CATALINA_BASE. Without it, the reader could not find the log.
+	dir, name := filepath.Split(source)
+	x.save(s, api.ExcerptLog, at, dir+mask(name), selectLines(log, mask))
 
 	// The detail of the probe already has an exception or a short text.
 	message := messageLine(failed.Body, mask)

@@ -89,6 +89,20 @@ func TestExcerptOfLog(t *testing.T) {
 	}
 }
 
+func TestExcerptNamesRealDirectoryOfLog(t *testing.T) {
+	base := t.TempDir()
+	spec := resources.Spec{Kind: resources.KindProcess, Group: "web", Name: "app", StateDir: base,
+		Env: map[string]string{"CATALINA_BASE": base}}
+	if err := os.WriteFile(driver.LogFile(spec), []byte(rejectedOption), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	saved := NewExcerpts(time.Now, func() string { return "" })
+	saved.SaveExcerpt(t.Context(), spec, 0, health.Result{})
+	if got := saved.list("web"); len(got) != 1 || got[0].Source != driver.LogFile(spec) {
+		t.Errorf("got %+v", got)
+	}
+}
+
 func TestExcerptOfErrorPage(t *testing.T) {
 	for name, c := range map[string]struct{ body, detail, want string }{
 		"Tomcat's message":      {tomcatPage("<p><b>Meldung</b> no login for &quot;shop&quot;</p>"), "", `no login for "shop"`},
