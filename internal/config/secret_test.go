@@ -112,7 +112,8 @@ func TestHiddenSecretsAreRejected(t *testing.T) {
 		t.Fatalf("%d faults for %d hidden values: %v", len(errs), hidden, err)
 	}
 	if got, want := errs[0].Error(), "cluster.toml:9: group.resource.env.DB_PASSWORD: ******** is a placeholder for a "+
-		"hidden secret. Enter the real value. To get the file with all secrets, run `hactl config export`"; got != want {
+		"hidden secret. Type this value again. A hidden value is kept only while the text around it and the names of its tables "+
+		"stay the same. To see the hidden values, run `hactl config export`"; got != want {
 		t.Errorf("got %s\nwant %s", got, want)
 	}
 }

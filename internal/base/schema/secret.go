@@ -189,7 +189,8 @@ func (t *Table) RejectHiddenSecrets() {
 	for _, p := range t.doc.schema.placeholderSpans(t.doc.text, t.doc.lines) {
 		t.doc.errs = append(t.doc.errs, Error{File: t.doc.file, Line: t.doc.lines.line(p.path), Key: p.key(),
 			Reason: Hidden + " is a placeholder for a hidden secret",
-			Hint:   "enter the real value. To get the file with all secrets, run `hactl config export`"})
+			Hint: "type this value again. A hidden value is kept only while the text around it and the names of its tables stay " +
+				"the same. To see the hidden values, run `hactl config export`"})
 	}
 }
 
