@@ -245,6 +245,7 @@ func sampleHistory() (history []cluster.Proposal) {
 		cluster.RemoveNode{Node: "w"},
 		cluster.SetWitnessStore{Store: &cluster.WitnessStore{ID: "s1", Location: cluster.WitnessLocation{Path: "/mnt/w"}}},
 		cluster.WitnessBarrier{},
+		cluster.SignOut{SignIn: cluster.SignIn{Account: "k1", ID: "s1", Expires: tomorrow}},
 		cluster.ForceQuorum{Node: "n2", Incarnation: "second"})
 	return history
 }

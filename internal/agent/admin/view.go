@@ -11,6 +11,7 @@ import (
 func (b *Backend) View() api.View {
 	st, now := b.Raft.State(), b.Clock()
 	st.Events, st.Tokens, st.Users, st.ConfigText, st.PreviousConfigs = nil, nil, nil, "", nil
+	st.SignOuts = nil
 	st.Deployments = api.HideChecksums(st.Deployments...)
 	if st.Rolling != nil {
 		st.Rolling = new(api.HideArguments(*st.Rolling))

@@ -29,14 +29,15 @@ func requesterEvidence(ctx context.Context) []catalog.Message {
 
 // CheckFormat returns an API error that names the node to upgrade, unless every node can read log entries of a format.
 func (c *Controller) CheckFormat(format cluster.Format) error {
-	// Every node was checked before the configuration got this format. A new leader has no report from a node that is
-	// down, and the configuration must remain changeable during that outage.
-	if configured := (cluster.State{Policy: c.raft.State().Policy}); format <= configured.Format() {
+	// Every node was checked before the configuration or a sign-out got this format. A new leader has no report from a node
+	// that is down, and both must remain possible during that outage.
+	st := c.raft.State()
+	if stored := (cluster.State{Policy: st.Policy, SignOuts: st.SignOuts}); format <= stored.Format() {
 		return nil
 	}
 
 	reportOf := func(node string) cluster.Report { return c.cfg.Leases.Reports.Get(node).Content() }
-	node := c.raft.State().FindOlderNode(format, reportOf)
+	node := st.FindOlderNode(format, reportOf)
 	if node == "" {
 		return nil
 	}

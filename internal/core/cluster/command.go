@@ -97,6 +97,7 @@ const (
 	CmdRevokeToken     CommandKind = "revoke-token"     // RevokeToken
 	CmdUser            CommandKind = "user"             // UpsertUser
 	CmdRemoveUser      CommandKind = "remove-user"      // RemoveUser
+	CmdSignOut         CommandKind = "sign-out"         // SignOut
 	CmdDrained         CommandKind = "drained"          // EndDrain
 	CmdDurations       CommandKind = "durations"        // RecordDurations
 	CmdDown            CommandKind = "down"             // MarkDown

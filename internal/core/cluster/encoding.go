@@ -32,6 +32,7 @@ var decoders = map[CommandKind]func([]byte) (Command, error){
 	CmdRevokeToken:     decode[RevokeToken],
 	CmdUser:            decode[UpsertUser],
 	CmdRemoveUser:      decode[RemoveUser],
+	CmdSignOut:         decode[SignOut],
 	CmdDrained:         decode[EndDrain],
 	CmdRecovery:        decode[RecordRecovery],
 	CmdClearFailure:    decode[ClearFailure],

@@ -33,6 +33,7 @@ var logEntries = map[CommandKind]string{
 	CmdUseToken:       `"id":"i","node":"n"`,
 	CmdUser:           `"id":"anna","user":{"id":"k"},"replaces_key":"j"`,
 	CmdRemoveUser:     `"id":"anna"`,
+	CmdSignOut:        `"sign_in":{"account":"k","id":"i","expires":"2026-05-04T12:00:00Z"},"format":2`,
 	CmdDrained:        `"group":"g","epoch":1`,
 	CmdRecovery:       `"group":"g","epoch":1,"recovery":{"moves":1},"ends_rollback":true`,
 	CmdClearFailure:   `"group":"g","node":"n"`,

@@ -19,12 +19,13 @@ type Format int
 // The formats, named after the versions that introduced them.
 const (
 	Format20 Format = 0
-	Format21 Format = 1
+	Format21 Format = 1 // Version 2.2 has added nothing.
+	Format23 Format = 2
 
 	// OldestPeerFormat is the format of the previous minor version, which is the oldest that may run beside this one.
 	OldestPeerFormat = Format21
 	// LatestFormat is the highest format that this version knows.
-	LatestFormat = Format21
+	LatestFormat = Format23
 )
 
 // Format returns the lowest format in which the proposal can be logged.

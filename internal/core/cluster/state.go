@@ -82,6 +82,8 @@ type State struct {
 	// Tokens holds the join tokens by ID.
 	Tokens map[string]Token `json:"tokens,omitempty"`
 	Users  Users            `json:"users,omitempty"`
+	// SignOuts lists the ended sign-ins to the web console.
+	SignOuts SignOuts `json:"sign_outs,omitempty" format:"2"`
 	// Revoked holds the node IDs that the cluster refuses, with the time of revocation.
 	Revoked map[string]time.Time `json:"revoked,omitempty"`
 	// RemovedNodes holds, by name, the role that a node had when it was last removed.

@@ -82,7 +82,7 @@ func TestEveryStateFieldWasConsidered(t *testing.T) {
 	omitted := []string{"RemovedNodes", "KeysRotatedAt",
 		"Incarnation", "CAFingerprint", "Index", "ConfigAt", "ConfigBy", "LeaseEnforcement", "PreviousConfigs",
 		"Voters", "Policy", "Tokens", "Revoked", "RetiredEpochs", "Maintenance", "Rolling", "Receivers", "Balancing",
-		"QuorumLoss", "Incidents", "Events", "Seq", "Deployments"}
+		"QuorumLoss", "Incidents", "Events", "Seq", "Deployments", "SignOuts"}
 	for field := range reflect.TypeFor[cluster.State]().Fields() {
 		if !slices.Contains(saved, field.Name) && !slices.Contains(omitted, field.Name) {
 			t.Errorf("add State.%s to Backup and to the saved fields, or list it as omitted", field.Name)
