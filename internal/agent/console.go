@@ -2,15 +2,20 @@ package agent
 
 import (
 	"bytes"
+	"context"
 	"crypto/tls"
+	"errors"
+	"fmt"
 	"os"
 	"slices"
 	"sync"
 	"time"
 
+	"hacluster/internal/agent/controller"
 	"hacluster/internal/core/cluster"
 	"hacluster/internal/manage/console"
 	"hacluster/internal/peer/pki"
+	"hacluster/internal/peer/transport"
 )
 
 const (
@@ -33,6 +38,7 @@ func (n *Node) buildConsole() *console.Console {
 		Backend: n.backend,
 		View:    n.backend.View,
 		State:   n.directory.MembershipState,
+		SignOut: n.signOut,
 		Sign:    newPassSigner(n.keys.Credentials),
 		Verify: func(text, given []byte) bool {
 			return isSignedByMember(n.directory.MembershipState(), text, given)
@@ -41,6 +47,34 @@ func (n *Node) buildConsole() *console.Console {
 		FailedLogins:  &n.tokenAttempts,
 		OnListenError: n.listenErrors.reporter("console", n.log, n.waker.Wake),
 	})
+}
+
+// signOutRPC makes the leader commit the end of a sign-in to the console.
+var signOutRPC = transport.Method[cluster.SignIn, struct{}]{Name: "sign-out", Repeatable: true}
+
+// signOut ends a sign-in to the console on all members.
+func (n *Node) signOut(ctx context.Context, in cluster.SignIn) error {
+	leader := n.raft.Leader()
+	switch leader {
+	case "":
+		return errors.New("the cluster has no leader")
+	case n.id.Name:
+		_, err := n.handleSignOut(ctx, leader, in)
+		return err
+	}
+
+	_, err := transport.Call(ctx, n.network.Slow, leader, signOutRPC, in, controller.ProposeTimeout)
+	if refusal, ok := errors.AsType[transport.RemoteError](err); ok && refusal.Message == transport.ErrUnknownMethod.Error() {
+		return fmt.Errorf("the leader %s runs an older version of had", leader)
+	} else if err != nil && !ok {
+		return fmt.Errorf("the leader %s has not responded", leader)
+	}
+	return err
+}
+
+// handleSignOut answers signOutRPC. The commit is refused while any node runs version 2.2.
+func (n *Node) handleSignOut(ctx context.Context, _ string, in cluster.SignIn) (struct{}, error) {
+	return struct{}{}, n.controller.Commit(ctx, cluster.Proposal{Command: cluster.SignOut{SignIn: in}})
 }
 
 // newConsoleCertCache returns the source of the console's certificate: the configured files if there are any, and

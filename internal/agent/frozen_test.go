@@ -21,4 +21,5 @@ func TestFrozenFormats(t *testing.T) {
 	frozenrpc.Check(t, dependenciesRPC)
 	frozenrpc.Check(t, servicePortsRPC)
 	frozenrpc.Check(t, sessionRPC)
+	frozenrpc.Check(t, signOutRPC)
 }

@@ -521,6 +521,7 @@ func (n *Node) newStatusReader() *admin.StatusReader {
 func (n *Node) registerHandlers() {
 	server := &n.network.Server
 	transport.Handle(server, heartbeat.RPC, withWitnessSanitizing(n.directory.IsWitness, n.leases.HandleHeartbeat))
+	transport.Handle(server, signOutRPC, n.handleSignOut)
 	transport.Handle(server, mayStopRPC, n.handleMayStop)
 	transport.Handle(server, sessions.RPC, n.sessions.Serve)
 	transport.Handle(server, shares.RPC, n.shares.Serve)

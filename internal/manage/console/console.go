@@ -21,7 +21,6 @@ import (
 	"hacluster/internal/base/localsock"
 	"hacluster/internal/base/netutil"
 	"hacluster/internal/base/text"
-	"hacluster/internal/config"
 	"hacluster/internal/core/cluster"
 	"hacluster/internal/manage/api"
 	"hacluster/internal/manage/forecast"
@@ -47,10 +46,11 @@ type Config struct {
 	Log     *slog.Logger
 	Backend Backend
 
-	View          func() api.View              // returns the input for forecasts
-	State         func() cluster.State         // returns the current nodes and users
-	Sign          func(text []byte) []byte     // signs text with this node's key
-	Verify        func(text, seal []byte) bool // reports whether a current member made the signature
+	View          func() api.View                             // returns the input for forecasts
+	State         func() cluster.State                        // returns the current nodes, users and sign-outs
+	Sign          func(text []byte) []byte                    // signs text with this node's key
+	Verify        func(text, seal []byte) bool                // reports whether a current member made the signature
+	SignOut       func(context.Context, cluster.SignIn) error // adds to the SignOuts of State on all members
 	Certificate   func() (*tls.Certificate, error)
 	FailedLogins  api.FailureLimiter         // counts invalid links and passwords by client address
 	OnListenError func(at string, err error) // see netutil.Serve
@@ -101,6 +101,10 @@ func (c *Console) Run(ctx context.Context, apiServer http.Handler) {
 		TLSConfig: &tls.Config{MinVersion: tls.VersionTLS12,
 			CurvePreferences: pki.CheapCurves,
 			GetCertificate:   func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return c.cfg.Certificate() }}}
+
+	var retries sync.WaitGroup
+	defer retries.Wait()
+	retries.Go(func() { c.retrySignOuts(ctx) })
 	netutil.Serve(ctx, c.cfg.Listen, maxConnections, server, c.cfg.OnListenError)
 }
 
@@ -123,6 +127,7 @@ func (c *Console) handler(apiServer http.Handler) http.Handler {
 	mux.Handle("GET /codes", c.requireSession(jsonHandler(handleCodes)))
 	mux.Handle("GET /simulate", c.requireSession(jsonHandler(c.handleSimulate)))
 	mux.Handle("GET /config", c.requireSession(jsonHandler(c.handleConfig)))
+	mux.Handle("POST /config/{version}", c.requireSession(c.applyDraft(apiServer)))
 	mux.Handle("/v1/", c.requireSession(apiServer.ServeHTTP))
 	mux.Handle("GET /v1/console", http.NotFoundHandler()) // A session that could create links could renew itself forever.
 	return limitRequestRate(c.addSecurityHeaders(http.NewCrossOriginProtection().Handler(mux)))
@@ -223,17 +228,6 @@ func (c *Console) handleSimulate(r *http.Request) (any, error) {
 		}
 	}
 	return result, nil
-}
-
-// handleConfig returns the current and the previous configurations with their secrets masked.
-func (c *Console) handleConfig(r *http.Request) (any, error) {
-	f, err := c.cfg.Backend.Config(r.Context())
-	f.Text, _ = config.HideSecrets(f.Text)
-	f.Previous = slices.Clone(f.Previous) // The slice belongs to the backend.
-	for i := range f.Previous {
-		f.Previous[i].Text, _ = config.HideSecrets(f.Previous[i].Text)
-	}
-	return f, err
 }
 
 // Link returns a single-use sign-in link for the API caller in ctx, with the caller's highest role. It

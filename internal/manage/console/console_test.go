@@ -42,10 +42,11 @@ type fixture struct {
 	users     cluster.Users
 	revoked   map[string]time.Time
 	keys      map[*http.Client]string // session key of each browser
+	log       *signOutLog             // may be shared with other fixtures
 }
 
 func newFixture(t testing.TB, node string) *fixture {
-	s := &fixture{backend: &apitest.Backend{}, keys: map[*http.Client]string{}}
+	s := &fixture{backend: &apitest.Backend{}, keys: map[*http.Client]string{}, log: &signOutLog{}}
 	s.users = cluster.Users{"anna": {ID: "key of anna", Role: "operator"}}
 	s.backend.Update(func(st *api.Status) {
 		st.Cluster, st.Node, st.Groups = "idm", node, []api.GroupStatus{{Name: "web", State: "online", Owner: "n1"}}
@@ -56,11 +57,12 @@ func newFixture(t testing.TB, node string) *fixture {
 		for _, n := range st.Nodes {
 			nodes[n.Name] = cluster.NodeState{Role: n.Role, Addresses: n.Addresses}
 		}
-		return cluster.State{Nodes: nodes, Users: s.users, Revoked: s.revoked}
+		return cluster.State{Nodes: nodes, Users: s.users, Revoked: s.revoked, SignOuts: s.log.list()}
 	}
 	s.Console = New(Config{Node: node, Listen: []string{"127.0.0.1:7403"}, Hosts: []string{"10.0.0.11"},
 		Log: slog.New(slog.DiscardHandler), Backend: s.backend, State: known, FailedLogins: &transport.FailureLimiter{},
 		OnListenError: func(string, error) {},
+		SignOut:       func(_ context.Context, in cluster.SignIn) error { return s.log.commit(in) },
 		Sign:          fakeSign, Verify: func(text, given []byte) bool { return bytes.Equal(given, fakeSign(text)) }})
 	s.apiServer = api.NewServer(s.backend, api.Options{Node: node, Users: func() cluster.Users { return s.users },
 		Memory: fakeDiagnostics{}, Console: s.Link})
@@ -412,10 +414,7 @@ func TestSessionHandover(t *testing.T) {
 	one, two := newFixture(t, "n1"), newFixture(t, "n2")
 	c := one.browser(t)
 	one.call(t, c, "POST", "/session", one.link(t, localCaller(localsock.Viewer)))
-	lines := one.openStream(t, c, "/live?key="+one.keys[c])
-	awaitLine(t, lines, "event: handover")
-	lines.Scan()
-	word := strings.TrimPrefix(lines.Text(), "data: ")
+	word := one.handover(t, c)
 	if code, text := two.call(t, c, "POST", "/session", word); code != http.StatusOK {
 		t.Errorf("%d %s", code, text)
 	}

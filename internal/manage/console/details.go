@@ -62,8 +62,9 @@ type eventRow struct {
 	Transition incident.Transition `json:"transition,omitempty"`
 	Group      string              `json:"group,omitempty"`
 	Resource   string              `json:"resource,omitempty"`
-	Nodes      []string            `json:"nodes,omitempty"` // for a change of owner, the previous owner comes first
-	User       string              `json:"user,omitempty"`  // who requested it
+	Nodes      []string            `json:"nodes,omitempty"`       // for a change of owner, the previous owner comes first
+	AffectsAll bool                `json:"affects_all,omitempty"` // see api.AffectsWholeCluster
+	User       string              `json:"user,omitempty"`        // who requested it
 	Text       string              `json:"text"`
 	Details    []string            `json:"details,omitempty"`
 	Files      []diagnosticsFile   `json:"files,omitempty"`
@@ -99,9 +100,10 @@ func isRedundant(e cluster.Event, later []cluster.Event) bool {
 }
 
 func newEventRow(e cluster.Event, formatTime catalog.TimeFormat) eventRow {
-	message := api.DescribeEvent(e, formatTime).Reason.Message
+	e = api.DescribeEvent(e, formatTime)
+	message := e.Reason.Message
 	row := eventRow{Seq: e.Seq, Time: e.Time, Severity: api.EventSeverity(e), Code: api.EventCode(e), Group: e.Group,
-		Resource: message.Args["resource"], Text: message.Sentence(formatTime)}
+		Resource: message.Args["resource"], AffectsAll: api.AffectsWholeCluster(e), Text: message.Sentence(formatTime)}
 	for _, node := range []string{e.From, e.To, e.Node} {
 		if node != "" && !slices.Contains(row.Nodes, node) {
 			row.Nodes = append(row.Nodes, node)

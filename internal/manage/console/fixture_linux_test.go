@@ -55,9 +55,13 @@ func exampleView(t testing.TB) api.View {
 
 // startConsole runs a console on a loopback address, with a certificate from ca.
 func startConsole(t testing.TB, ca *pki.CA, node, host, port string) (s *fixture, stop func()) {
+	return startConsoleWith(t, node, host, port, func() (*tls.Certificate, error) { return ca.IssueServerCert([]string{host}, time.Hour) })
+}
+
+func startConsoleWith(t testing.TB, node, host, port string, certificate func() (*tls.Certificate, error)) (s *fixture, stop func()) {
 	s = newFixture(t, node)
 	s.cfg.Listen, s.cfg.Hosts = []string{net.JoinHostPort(host, port)}, []string{host}
-	s.cfg.Certificate = func() (*tls.Certificate, error) { return ca.IssueServerCert([]string{host}, time.Hour) }
+	s.cfg.Certificate = certificate
 	s.backend.Update(degradeCluster)
 	view := exampleView(t)
 	s.backend.ConfigText, s.cfg.View = file, func() api.View { return view }

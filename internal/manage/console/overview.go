@@ -37,7 +37,10 @@ type pageState struct {
 // suppress the large fields of api.GroupStatus in the JSON. The page of a group fetches those separately.
 type groupRow struct {
 	api.GroupStatus
-	Level      level    `json:"level"`
+	Level level `json:"level"`
+	// OfflineResources lists the resources that clients need and that were taken offline on all nodes.
+	OfflineResources []string `json:"offline_resources,omitempty"`
+
 	Why        struct{} `json:"why,omitzero"`
 	Move       struct{} `json:"move,omitzero"`
 	LastOutage struct{} `json:"last_outage,omitzero"`
@@ -108,7 +111,7 @@ func newPageState(st api.Status, formatTime catalog.TimeFormat) pageState {
 		page.showAsPlanned()
 	}
 	for i, g := range st.Groups {
-		row := groupRow{GroupStatus: g, Level: groupLevel(g)}
+		row := groupRow{GroupStatus: g, Level: groupLevel(g), OfflineResources: listOfflineResources(st, g)}
 		if page.IsPlanned && g.Availability == cluster.Starting {
 			row.Level = levelInfo
 		}
@@ -119,6 +122,20 @@ func newPageState(st api.Status, formatTime catalog.TimeFormat) pageState {
 		page.Groups = append(page.Groups, row)
 	}
 	return page
+}
+
+// listOfflineResources returns groupRow.OfflineResources.
+func listOfflineResources(st api.Status, g api.GroupStatus) (names []string) {
+	for _, in := range st.Incidents {
+		if in.Code != catalog.ResourceOffline || in.Subject.Group != g.Name || in.Subject.Node != "" {
+			continue
+		}
+		isOptional := func(r api.ResourceStatus) bool { return r.Name == in.Subject.Resource && r.Optional }
+		if !slices.ContainsFunc(g.Resources, isOptional) {
+			names = append(names, in.Subject.Resource)
+		}
+	}
+	return names
 }
 
 // isOnlyPlannedWork reports whether nothing is wrong apart from the effects of the rolling run, which must exist.
@@ -214,9 +231,12 @@ func serviceTile(st api.Status) tile {
 func redundancyTile(st api.Status) tile {
 	inMaintenance := listGroups(st, func(g api.GroupStatus) bool { return explain.IsFailoverSuspended(st, g) })
 	withoutStandby := listGroups(st, func(g api.GroupStatus) bool { return !g.Offline && !g.HasReadyStandby() })
+	isOnline := func(g api.GroupStatus) bool { return !g.Offline && g.Availability != cluster.Offline }
 	switch {
 	case st.Stale || st.Quorum.FailureTolerance() < 0:
 		return tile{levelCritical, "No quorum", "Groups cannot fail over until quorum is restored."}
+	case len(st.Groups) > 0 && !slices.ContainsFunc(st.Groups, isOnline):
+		return tile{levelNeutral, "Offline", "No group is online, so nothing can fail over."}
 	case withoutStandby != "":
 		return tile{levelWarning, "Not redundant", "No standby is ready for " + withoutStandby + "."}
 	case explain.AssessService(st, st.Groups...).State == explain.Down:

@@ -45,6 +45,7 @@ type token struct {
 	PasswordDigest string         `json:"mark,omitempty"` // makes a password change invalidate the token
 	Role           localsock.Role `json:"role,omitempty"` // role of a local account, if User is empty
 	ID             string         `json:"id"`
+	SignIn         string         `json:"sign_in,omitempty"` // ID of the sign-in, which a handover keeps; version 2.2 omits it
 	Expires        time.Time      `json:"ends"`
 	SessionExpires time.Time      `json:"last,omitzero"`  // in a handover token, the expiry of the original session
 	KeyDigest      string         `json:"key,omitempty"`  // in a session token, the digest of the session key
@@ -65,7 +66,9 @@ type tokenIssuer struct {
 	cfg *Config
 
 	mu   sync.Mutex
-	used map[string]time.Time // expiry of redeemed and signed-out tokens, by ID
+	used map[string]time.Time // expiry of redeemed tokens, by ID
+
+	signOuts localSignOuts
 }
 
 var errInvalidToken = errors.New("this sign-in link is invalid or has expired. Run `hactl console` to get a new link")
@@ -112,7 +115,7 @@ func (i *tokenIssuer) verify(text, use string) (tok token, err error) {
 	forOtherNode := tok.Node != "" && tok.Node != i.cfg.Node
 	// A node that has been removed since may have been compromised, and may have handed this session over.
 	predatesRemoval := len(i.cfg.State().Revoked) > tok.RevokedNodes
-	if expired || forOtherNode || predatesRemoval {
+	if expired || forOtherNode || predatesRemoval || use != useLink && i.isSignedOut(tok) {
 		return token{}, errInvalidToken
 	}
 	return tok, nil
@@ -234,6 +237,7 @@ func (c *Console) signIn(w http.ResponseWriter, r *http.Request, authenticate fu
 	c.cfg.Log.Info("user signed in to the web console", "user", tok.Who, "from", from)
 	ttl := tok.sessionLifetime()
 	key := rand.Text()
+	tok.SignIn = cmp.Or(tok.SignIn, rand.Text())
 	tok.Use = useSession
 	tok.Node = ""
 	tok.SessionExpires = time.Time{}
@@ -247,19 +251,11 @@ func setSessionCookie(w http.ResponseWriter, text string, ttl time.Duration) {
 		SameSite: http.SameSiteStrictMode, MaxAge: int(ttl / time.Second)})
 }
 
-// signOut deletes the session cookie and invalidates its token on this node. Other nodes are not informed.
-func (c *Console) signOut(w http.ResponseWriter, r *http.Request) {
-	if tok, err := c.authenticateSession(r); err == nil {
-		c.tokens.markUsed(tok)
-	}
-	http.SetCookie(w, &http.Cookie{Name: cookieName, Path: "/", Secure: true, HttpOnly: true, MaxAge: -1})
-	w.WriteHeader(http.StatusNoContent)
-}
-
 // issueHandover returns a token with which a page can continue its session on another node if this node is
 // lost.
 func (c *Console) issueHandover(tok token) string {
 	tok.Use = useHandover
+	tok.SignIn = tok.signIn().ID
 	tok.SessionExpires = tok.Expires
 	return c.tokens.issue(tok, min(handoverTTL, time.Until(tok.Expires)))
 }
@@ -286,19 +282,10 @@ func (i *tokenIssuer) verifyCookie(r *http.Request) (token, error) {
 		return token{}, errInvalidToken
 	}
 	tok, err := i.verify(k.Value, useSession)
-	if err != nil || i.currentRole(tok) == "" || i.isUsed(tok) {
+	if err != nil || i.currentRole(tok) == "" {
 		return token{}, errInvalidToken
 	}
 	return tok, nil
-}
-
-// isUsed reports whether markUsed was called for the token. For a session token, this means that the person
-// has signed out.
-func (i *tokenIssuer) isUsed(tok token) bool {
-	i.mu.Lock()
-	defer i.mu.Unlock()
-	_, ended := i.used[tok.ID]
-	return ended
 }
 
 // lookUpUser returns the current role and password digest of the token's user, or empty values if the user

@@ -25,12 +25,13 @@ type Backend struct {
 	OnJoin     func(api.JoinRequest) (api.JoinResponse, error)
 	ConfigText string // The default has only a cluster name.
 
-	mu      sync.Mutex
-	status  api.Status
-	err     error
-	events  []cluster.Event
-	changed chan struct{}
-	writes  []api.Request
+	mu              sync.Mutex
+	status          api.Status
+	err             error
+	events          []cluster.Event
+	changed         chan struct{}
+	writes          []api.Request
+	previousConfigs []api.Config
 }
 
 // Update changes the status under the backend's lock.
@@ -38,6 +39,14 @@ func (b *Backend) Update(f func(*api.Status)) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	f(&b.status)
+}
+
+// SetConfig adds a version of the configuration.
+func (b *Backend) SetConfig(text string) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.previousConfigs = append([]api.Config{{Version: b.status.Config, Text: b.ConfigText}}, b.previousConfigs...)
+	b.status.Config, b.ConfigText = b.status.Config+1, text
 }
 
 // SetReadError makes all reads fail with err, or succeed again if err is nil.
@@ -125,7 +134,7 @@ func (b *Backend) Config(context.Context) (api.Config, error) {
 	if b.err != nil || b.status.Config == 0 {
 		return api.Config{}, b.err
 	}
-	return api.Config{Version: b.status.Config, Text: cmp.Or(b.ConfigText, "name = \"idm\"\n")}, nil
+	return api.Config{Version: b.status.Config, Text: cmp.Or(b.ConfigText, "name = \"idm\"\n"), Previous: b.previousConfigs}, nil
 }
 
 // Events implements api.Backend.

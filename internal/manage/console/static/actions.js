@@ -19,10 +19,17 @@ export function groupActions(status, group, all) {
   const {name} = group
   const path = joinPath("groups", name)
   const isRunning = group.owner && !group.wanted_offline
+  const offlineResources = isRunning ? (group.offline_resources ?? []) : []
+  const bringOnline = resource =>
+    actionButton(`online-${name}/${resource}`, offlineResources.length > 1 ? `Bring ${resource} online` : "Bring online", {
+      title: `Bring ${name}/${resource} online`,
+      path: joinPath("groups", name, "resources", resource, "online")
+    })
   return [
+    offlineResources.map(bringOnline),
     (!isRunning || group.state === "failed") &&
       actionButton("online-" + name, "Bring online", {title: `Bring ${name} online`, path: path + "/online"}),
-    isRunning && button("move-" + name, "Switch over", () => switchOver(group)),
+    isRunning && offlineResources.length === 0 && button("move-" + name, "Switch over", () => switchOver(group)),
     all &&
       (group.plan || group.pinned_until) &&
       actionButton("cancel-" + name, group.plan ? "Cancel scheduled switchover" : "Unpin", {
@@ -124,8 +131,19 @@ function restart(group, resource, nodes) {
 
 // A scope of maintenance mode is {node}, {group}, {group, resource}, or {} for the whole cluster.
 const scopeName = scope => [scope.node, scope.group, scope.resource].filter(Boolean).join("/")
-export const isInMaintenance = (status, scope) =>
+const isInMaintenance = (status, scope) =>
   (status.maintenance ?? []).some(each => ["node", "group", "resource"].every(key => each[key] === scope[key]))
+
+// overlaps reports whether maintenance mode with a scope applies to a part of a subject, which is {node}, {group} or
+// {group, resource}. The scope of a node applies to what runs there, so the subject of a group lists those nodes.
+const overlaps = (scope, {node, group, resource, nodes = [node]}) =>
+  scope.node
+    ? nodes.includes(scope.node)
+    : !scope.group || (scope.group === group && (!scope.resource || !resource || scope.resource === resource))
+
+// maintenanceNotices returns the notices about the maintenance mode that applies to a subject.
+export const maintenanceNotices = (status, subject) =>
+  status.notices.filter(notice => notice.maintenance && overlaps(notice.maintenance, subject))
 
 export const endMaintenanceButton = (scope, idPrefix = "maintenance-off-") =>
   actionButton(idPrefix + scopeName(scope), "Turn off maintenance mode", {

@@ -1,17 +1,17 @@
 // This module starts the console, and draws the page that the URL fragment selects whenever the status changes.
 import {replace, update} from "./dom.js"
-import {request, setTabOwner, startSession, timeZoneQuery} from "./session.js"
+import {isSigningOut, request, setTabOwner, startSession, takeSignOutWarning, timeZoneQuery} from "./session.js"
 import {watchStatus} from "./live.js"
 import {applyTheme, showHeader, showSignIn, showTooManyPages} from "./shell.js"
 import {overviewPage} from "./overview.js"
 import {diagnosticsPage, groupPage, nodePage, resourcePage} from "./details.js"
 import {eventsPage} from "./events.js"
 import {incidentsPage} from "./incidents.js"
-import {configPage} from "./config.js"
+import {configPage, isConfigOutdated} from "./config.js"
 import {helpPage} from "./help.js"
 
 // A route's draw function receives a context and the names in the URL fragment, and returns the content of the page.
-// A static page is drawn only once, so that status updates do not disturb editing or reading.
+// A static page is drawn again only if it is outdated, so that status updates do not disturb editing or reading.
 const routes = new Map([
   ["overview", {section: "overview", draw: overviewPage}],
   ["group", {section: "overview", draw: groupPage}],
@@ -20,7 +20,7 @@ const routes = new Map([
   ["incidents", {section: "incidents", draw: incidentsPage}],
   ["events", {section: "events", draw: eventsPage}],
   ["diagnostics", {section: "events", draw: diagnosticsPage, isStatic: true}],
-  ["config", {section: "config", draw: configPage, isStatic: true}],
+  ["config", {section: "config", draw: configPage, isStatic: true, isOutdated: isConfigOutdated}],
   ["help", {section: "help", draw: helpPage}]
 ])
 
@@ -29,6 +29,7 @@ const signInLink = /^#([\w-]+\.[\w-]+)(?:\/(.*))?$/
 const page = document.getElementById("page")
 
 let status
+let signInProblem = takeSignOutWarning() // for the sign-in form, if that is shown
 let connection = {silentFor: 0, peerLinks: []}
 let shownHash // the URL fragment of the page that is displayed
 const responses = new Map() // path -> {data, isLoading, generation}
@@ -78,7 +79,7 @@ async function draw() {
   if (!route.isStatic) {
     const show = isNewPage ? replace : update
     show(page, route.draw({status, load, redraw: draw}, ...route.names))
-  } else if (isNewPage) {
+  } else if (isNewPage || route.isOutdated?.(status)) {
     replace(page)
     const content = await route.draw({status, redraw: drawAgain}, ...route.names)
     if (location.hash === hash) replace(page, content)
@@ -92,20 +93,16 @@ function drawAgain() {
   draw()
 }
 
-// redeemLink signs in with the single-use token in the URL fragment, if there is one, and reports whether the console
-// can start. After a handover, the token is followed by a slash, the route and the saved state of the tab.
+// redeemLink signs in with the single-use token in the URL fragment, if there is one. After a handover, the token is
+// followed by a slash, the route and the saved state of the tab. A rejected token leaves an existing session alone.
 async function redeemLink() {
   const [, token, rest = ""] = location.hash.match(signInLink) ?? []
-  if (!token) return true
+  if (!token) return
   const [route, tabState] = rest.split("?kept=")
   history.replaceState(undefined, "", "./" + (route ? "#" + route : ""))
   const response = await fetch("session", {method: "POST", body: token})
-  if (!response.ok) {
-    showSignIn(await response.text())
-    return false
-  }
-  startSession(await response.json(), tabState && JSON.parse(decodeURIComponent(tabState)))
-  return true
+  if (response.ok) startSession(await response.json(), tabState && JSON.parse(decodeURIComponent(tabState)))
+  else signInProblem = await response.text()
 }
 
 function onStatus(latest) {
@@ -120,10 +117,11 @@ function onSilence(silentFor, peerLinks) {
 }
 
 function onClose(reason) {
+  if (isSigningOut) return // A reload would lose the result.
   if (status)
     location.reload() // The page would otherwise keep showing an outdated status.
   else if (reason === "busy") showTooManyPages()
-  else showSignIn()
+  else showSignIn(signInProblem)
 }
 
 addEventListener("hashchange", () => {
@@ -137,4 +135,5 @@ addEventListener("hashchange", () => {
 })
 setInterval(refresh, refreshInterval)
 applyTheme()
-if (await redeemLink()) watchStatus(onStatus, onSilence, onClose)
+await redeemLink()
+watchStatus(onStatus, onSilence, onClose)

@@ -1,13 +1,22 @@
 // This module draws the configuration editor and the history of the configuration.
 import {el, update} from "./dom.js"
 import {capitalize} from "./format.js"
-import {callAPI, confirmAction} from "./dialog.js"
+import {callAPI, confirmAction, confirmLoss} from "./dialog.js"
 import {badge, button, buttons, empty, icon, muted, padded, pageHead, panel, prose, timestamp} from "./widgets.js"
 
 const fileName = "cluster.toml" // also the key of the draft in sessionStorage
 
+let shownVersion = Infinity // of the page that is displayed
+
+// isConfigOutdated reports whether the page should be drawn again. That would disturb a user who is editing.
+export const isConfigOutdated = status => status.config > shownVersion && !sessionStorage.getItem(fileName)
+
 // configPage shows cluster.toml and lets administrators edit it.
+//
+// A draft is {text, version, source}. version is the one that the draft may replace. source is the one from which the
+// text was loaded, and whose secrets the masks in the text stand for.
 export async function configPage({status, redraw}) {
+  shownVersion = Infinity
   const {answer: current, error} = await callAPI("GET", "config")
   if (error) {
     return [
@@ -15,24 +24,38 @@ export async function configPage({status, redraw}) {
       empty(prose(capitalize(error.message)), " ", button("retry", "Try again", redraw))
     ]
   }
+  shownVersion = current.version
+  const versions = [current, ...(current.previous ?? [])]
+  for (const each of versions) each.text = each.text.replaceAll("\r\n", "\n") // A text area does the same.
+
   const canEdit = status.role === "admin"
   const draft = JSON.parse(sessionStorage.getItem(fileName)) ?? {text: current.text, version: current.version}
+  draft.source ??= draft.version
+  const base = versions.find(each => each.version === draft.version)
+  const isChanged = () => editor.text.value !== base?.text || draft.source !== draft.version
   const draftState = el("span", {role: "status"})
   const discardButton = button("discard", "Discard my changes", () => discardDraft(), "danger")
   const showDraftState = () => {
-    const isChanged = editor.text.value !== current.text
-    update(draftState, isChanged && badge("info", "Not applied"))
-    discardButton.hidden = !isChanged
+    const origin = draft.source === draft.version ? "" : `, loaded from version ${draft.source}`
+    update(draftState, isChanged() && badge("info", "Not applied" + origin))
+    discardButton.hidden = !isChanged()
   }
-  const saveDraft = (text, version) => sessionStorage.setItem(fileName, JSON.stringify({text, version}))
+  const saveDraft = fields => sessionStorage.setItem(fileName, JSON.stringify(fields))
   const editor = createEditor(draft.text, canEdit, text => {
-    saveDraft(text, draft.version)
+    if (isChanged()) saveDraft({...draft, text})
+    else sessionStorage.removeItem(fileName)
     showDraftState()
   })
   showDraftState()
-  const editFromCurrent = text => {
-    saveDraft(text, current.version)
+  const replaceCurrent = (text, source) => {
+    saveDraft({text, version: current.version, source})
     redraw()
+  }
+  const loadVersion = ({text, version}) => {
+    const load = () => replaceCurrent(text, version)
+    const isEdited = editor.text.value !== versions.find(each => each.version === draft.source)?.text
+    if (!isEdited) return load()
+    confirmLoss(`Load version ${version}`, "This discards your changes in the editor, which are not applied.", load)
   }
   const discardDraft = () => {
     sessionStorage.removeItem(fileName)
@@ -47,15 +70,14 @@ export async function configPage({status, redraw}) {
     editor.clearErrors()
     confirmAction({
       title: "Apply " + fileName,
-      path: "config",
+      url: "config/" + draft.source,
       body: {config: editor.text.value, file: fileName, if_version: draft.version},
       extra: diffView(current.text, editor.text.value),
+      ifUnchanged: "Comments and formatting are saved only together with a change of a setting. Your text stays in the editor.",
       onRefused,
       onDone: discardDraft
     })
   }
-  const versions = [current, ...(current.previous ?? [])]
-  const base = versions.find(each => each.version === draft.version)
   return [
     pageHead({
       title: "Configuration",
@@ -76,12 +98,12 @@ export async function configPage({status, redraw}) {
         button(
           "overwrite",
           "Keep my version and overwrite these changes",
-          () => editFromCurrent(editor.text.value),
+          () => replaceCurrent(editor.text.value, draft.source),
           "danger"
         )
       ),
     panel("editor", fileName, editor.content, !canEdit && muted("Read-only. Editing requires the admin role.")),
-    versions.length > 1 && historyPanel(versions, canEdit && editFromCurrent)
+    versions.length > 1 && historyPanel(versions, canEdit && loadVersion)
   ]
 }
 
@@ -162,19 +184,16 @@ function selectLine(text, line) {
   document.getElementById("line-" + line)?.scrollIntoView({block: "center"})
 }
 
-// historyPanel shows what each version changed. edit, if given, loads a text into the editor.
-function historyPanel(versions, edit) {
+// historyPanel shows what each version changed. load, if given, loads a version into the editor.
+function historyPanel(versions, load) {
   const entry = (version, i) => {
     const previous = versions[i + 1]
     return el(
       "details",
       {},
       el("summary", {}, `Version ${version.version}`, version.at && [", ", timestamp(version.at)]),
-      diffView(previous.text, version.text),
-      edit &&
-        button("load-" + previous.version, `Load version ${previous.version} into the editor`, () =>
-          edit(previous.text)
-        )
+      diffView(previous.text, version.text) || el("p", {}, "No visible line has changed. A masked value may have."),
+      load && button("load-" + previous.version, `Load version ${previous.version} into the editor`, () => load(previous))
     )
   }
   return panel("history", "Change history", padded(versions.slice(0, -1).map(entry)))

@@ -1,12 +1,12 @@
 // This module draws the pages of a group, a resource, a node and a diagnostics file.
 import {el} from "./dom.js"
 import {capitalize, formatDuration, joinPath, plural} from "./format.js"
-import {groupActions, nodeActions, resourceActions} from "./actions.js"
+import {groupActions, maintenanceNotices, nodeActions, resourceActions} from "./actions.js"
 import {latencyChart} from "./chart.js"
 import {callAPI} from "./dialog.js"
 import {recentEvents} from "./events.js"
 import {excerptPanel, incidentList, noticePanel} from "./incidents.js"
-import {nodeState, resourceMatrix, roleInGroup} from "./overview.js"
+import {maintenanceTag, nodeState, resourceMatrix, roleInGroup} from "./overview.js"
 import {age, bullets, buttons, empty, facts, groupBadge, groupLink, healthBadge, join, link} from "./widgets.js"
 import {loadFailure, muted, nodeLink, notFound, padded, pageHead, panel, prose, resourceLink} from "./widgets.js"
 import {select, stateBadge, table, timestamp} from "./widgets.js"
@@ -16,7 +16,7 @@ let chartPeriod = "now"
 
 const incidentPanel = incidents => incidents.length > 0 && panel("incidents", "Open incidents", incidentList(incidents))
 const eventPanel = (load, isRelevant) =>
-  panel("events", "Recent events", recentEvents(load("events"), isRelevant), link(["events"], "All events"))
+  panel("events", "Recent events", recentEvents(load("events"), each => each.affects_all || isRelevant(each)), link(["events"], "All events"))
 const diagnosticTexts = subject => subject.diagnostics?.map(each => each.text) ?? []
 
 // groupPage explains a group as `hactl why` does.
@@ -195,13 +195,16 @@ export function resourcePage(context, groupName, name) {
   if (!why) return [pageHead(head), why === null && loadFailure()]
   const instances = (why.resources ?? []).filter(resource => resource.name === name)
   if (instances.length === 0) return notFound("resource", name)
+  const subject = {group: groupName, resource: name, nodes: instances.map(each => each.node)}
   return [
     pageHead({
       ...head,
+      state: maintenanceTag(status, subject),
       subtitle: `Type ${instances[0].type}, in group ${groupName}`,
       aside: buttons(resourceActions(status, group, instances))
     }),
     incidentPanel(why.incidents.filter(incident => concerns(incident, "resource", name))),
+    noticePanel(status, maintenanceNotices(status, subject)),
     panel(
       "instances",
       "State by node",
@@ -224,10 +227,10 @@ export function nodePage({status, load}, name) {
       aside: buttons(nodeActions(status, node, true))
     }),
     incidentPanel(status.incidents.filter(incident => concerns(incident, "node", name))),
-    noticePanel(
-      status,
-      status.notices.filter(notice => notice.node === name)
-    ),
+    noticePanel(status, [
+      ...status.notices.filter(notice => notice.node === name && !notice.maintenance),
+      ...maintenanceNotices(status, {node: name})
+    ]),
     node.role === "member" && panel("instances", "Resources on this node", nodeResources(load("v1/resources"), name)),
     el(
       "div",

@@ -68,23 +68,33 @@ function showToast(text) {
 //
 //   title                    names the action, in the heading and on the button that confirms it
 //   path, body, method       the API request; the default method is POST
+//   url                      replaces path for an endpoint of the console itself
+//   ifUnchanged              a sentence to add if the request would change nothing
 //   description, extra       a sentence about the action, and further content for the dialog
 //   isDestructive            makes the button red, as does a dry run that predicts an outage
 //   onRefused(error)         replaces the display of an error in the dry run
 //   onDone()                 is called after success
 export async function confirmAction(action) {
-  const {title, method = "POST", path, body = {}} = action
-  const dryRun = await callForDialog(title, method, "v1/" + path, {...body, dry_run: true})
+  const {title, method = "POST", path, url = "v1/" + path, body = {}} = action
+  const dryRun = await callForDialog(title, method, url, {...body, dry_run: true})
   if (!dryRun) return
   if (dryRun.error && action.onRefused) {
     dialog.close()
     return action.onRefused(dryRun.error)
   }
   if (dryRun.error) return showError(title, dryRun.error)
+  if (dryRun.answer.unchanged) {
+    return showDialog(
+      title,
+      el("p", {class: "callout info"}, prose(capitalize(dryRun.answer.message))),
+      action.ifUnchanged && el("p", {}, action.ifUnchanged),
+      buttons(closeButton("Close"))
+    )
+  }
   const submit = async () => {
     for (const each of dialog.querySelectorAll("button")) each.disabled = true // The request is sent only once.
     const version = dialogVersion
-    const {answer, error} = await callAPI(method, "v1/" + path, body)
+    const {answer, error} = await callAPI(method, url, body)
     if (error) return showError(title, error)
     if (dialogVersion === version) dialog.close()
     showToast(answer.message)
@@ -109,6 +119,15 @@ export async function confirmAction(action) {
       button("confirm", title, submit, action.isDestructive || outage ? "danger" : "primary")
     )
   )
+}
+
+// confirmLoss calls proceed if the user accepts that work is discarded.
+export function confirmLoss(title, description, proceed) {
+  const confirm = () => {
+    dialog.close()
+    proceed()
+  }
+  showDialog(title, el("p", {}, description), buttons(closeButton("Cancel"), button("confirm", title, confirm, "danger")))
 }
 
 // chooseOption shows a radio button for each pair of a label and a value, and calls choose with the selected value.

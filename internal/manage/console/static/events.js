@@ -44,8 +44,8 @@ export function recentEvents(events, isRelevant, count = 8) {
 
 function matchesFilter(event) {
   if (severityRanks[event.severity] < severityRanks[filter.severity]) return false
-  if (filter.group && event.group !== filter.group) return false
-  if (filter.node && !event.nodes?.includes(filter.node)) return false
+  if (filter.group && event.group !== filter.group && !event.affects_all) return false
+  if (filter.node && !event.nodes?.includes(filter.node) && !event.affects_all) return false
   if (!isInRange(Date.parse(event.time))) return false
   const text = [event.text, event.code, event.user, event.group, event.nodes, event.details].join(" ").toLowerCase()
   return filter.search

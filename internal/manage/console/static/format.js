@@ -8,6 +8,10 @@ const timeFormat = new Intl.DateTimeFormat("en", {month: "short", day: "numeric"
 export const formatTime = time => timeFormat.format(new Date(time))
 export const formatMinute = time => minuteFormat.format(new Date(time))
 
+// localizeTimes replaces the UTC times in a reply of the API, which does not know the time zone of the browser.
+export const localizeTimes = text =>
+  text.replace(/\b\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?Z/g, time => (Date.parse(time) ? formatTime(time) : time))
+
 // formatAge formats a past time, for example as "3 minutes ago".
 export function formatAge(time) {
   const age = (Date.now() - new Date(time)) / 1000

@@ -1,7 +1,7 @@
 // This module draws the overview.
 import {el} from "./dom.js"
 import {capitalize, formatState, formatTime, plural} from "./format.js"
-import {groupActions, isInMaintenance, nodeActions} from "./actions.js"
+import {groupActions, maintenanceNotices, nodeActions} from "./actions.js"
 import {recentEvents} from "./events.js"
 import {incidentList, noticePanel, outageExcerpts, stories} from "./incidents.js"
 import {healthBadge} from "./shell.js"
@@ -96,7 +96,7 @@ export function resourceMatrix(status, groups, withActions) {
       groupLink(group.name),
       groupBadge(group),
       group.verification && group.availability === "up" && verificationTag(group.verification),
-      isInMaintenance(status, {group: group.name}) && tag("Maintenance"),
+      maintenanceTag(status, {group: group.name, nodes: [group.owner]}),
       group.addresses && el("span", {class: "muted address"}, group.addresses.join(", "))
     )
     const byName = Map.groupBy(group.resources ?? [], resource => resource.name)
@@ -149,6 +149,8 @@ export function resourceMatrix(status, groups, withActions) {
   )
 }
 
+export const maintenanceTag = (status, subject) => maintenanceNotices(status, subject).length > 0 && tag("Maintenance")
+
 const verificationTag = ({state, by}) => tag(state === "verified" ? "Reachable from " + by.join(", ") : "Reachability unknown")
 
 function resourceCell(status, node, resource) {
@@ -176,7 +178,7 @@ export const nodeState = (status, node) =>
     {class: "inline"},
     nodeBadge(status, node),
     node.flags?.map(flag => tag(formatState(flag))),
-    isInMaintenance(status, {node: node.name}) && tag("Maintenance")
+    maintenanceTag(status, {node: node.name})
   )
 
 function nodeTable(status) {

@@ -28,5 +28,29 @@ export function clearSession() {
   sessionStorage.clear()
 }
 
+export let isSigningOut = false
+
+// signOut ends the sign-in on all members, and loads the sign-in form.
+export async function signOut() {
+  isSigningOut = true
+  const {warning} = await request("session", {method: "DELETE", signal: AbortSignal.timeout(10000)})
+    .then(response => response.json())
+    .catch(() => ({
+      warning:
+        "The node has not responded, so you are signed out only in this browser, at this address. The members accept " +
+        "this sign-in until it expires."
+    }))
+  clearSession() // The cookie is useless without its key.
+  history.replaceState({warning}, "", "./")
+  location.reload()
+}
+
+// takeSignOutWarning returns, once, why the sign-out that has loaded this page is incomplete.
+export function takeSignOutWarning() {
+  const warning = history.state?.warning
+  history.replaceState(undefined, "")
+  return warning
+}
+
 // timeZoneQuery makes the agent use the browser's time zone for the times within sentences.
 export const timeZoneQuery = () => "utc_offset=" + -new Date().getTimezoneOffset()

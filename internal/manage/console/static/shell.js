@@ -1,8 +1,8 @@
 // This module draws what surrounds the pages: the navigation bar and the sign-in form.
 import {el, replace, update} from "./dom.js"
-import {formatState} from "./format.js"
-import {clearSession, request, startSession} from "./session.js"
-import {badge, button, field, icon, join, link} from "./widgets.js"
+import {capitalize, formatState} from "./format.js"
+import {signOut, startSession} from "./session.js"
+import {badge, button, field, icon, join, link, prose} from "./widgets.js"
 
 const top = document.getElementById("top")
 const page = document.getElementById("page")
@@ -82,12 +82,6 @@ function toggleTheme() {
   applyTheme()
 }
 
-async function signOut() {
-  await request("session", {method: "DELETE"}).catch(() => undefined) // The cookie is useless without its key.
-  clearSession()
-  location.replace("./")
-}
-
 function showCard(title, ...content) {
   replace(top)
   const brand = el("div", {class: "brand"}, logo(), el("strong", {}, "had"), el("span", {}, "cluster console"))
@@ -101,11 +95,11 @@ export const showTooManyPages = () =>
     button("retry", "Try again", () => location.reload(), "primary")
   )
 
-// showSignIn shows the sign-in form, with the reason why the previous attempt failed, if any.
+// showSignIn shows the sign-in form, with the reason why a sign-in or a sign-out has failed, if any.
 export const showSignIn = reason =>
   showCard(
     "Sign in",
-    reason && el("p", {id: "sign-in-error", class: "callout critical", role: "alert"}, reason),
+    reason && el("p", {id: "sign-in-error", class: "callout critical", role: "alert"}, prose(capitalize(reason))),
     el(
       "form",
       {onsubmit: submitPassword},

@@ -1,6 +1,6 @@
 // This module has the building blocks that several pages share.
 import {el} from "./dom.js"
-import {formatAge, formatState, formatTime, joinPath} from "./format.js"
+import {formatAge, formatState, formatTime, joinPath, localizeTimes} from "./format.js"
 
 const circle = "M8 1.5a6.5 6.5 0 1 0 0 13a6.5 6.5 0 0 0 0-13z"
 
@@ -26,7 +26,8 @@ export const age = time => el("time", {datetime: time, title: formatTime(time)},
 export const timestamp = time => el("time", {datetime: time, title: new Date(time).toString()}, formatTime(time))
 
 // prose renders a message of the agent, in which backquotes mark commands and keys.
-export const prose = (text = "") => text.split("`").map((part, i) => (i % 2 === 0 ? part : el("code", {}, part)))
+export const prose = (text = "") =>
+  text.split("`").map((part, i) => (i % 2 === 0 ? localizeTimes(part) : el("code", {}, part)))
 
 export const bullets = lines =>
   lines?.length > 0 &&
