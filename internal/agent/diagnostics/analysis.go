@@ -197,7 +197,8 @@ func findExhaustion(log string, since, now time.Time) string {
 
 // oldGeneration matches the old generation in the output of GC.heap_info. It captures the used kilobytes and
 // the start and end of the reserved address range.
-var oldGeneration = regexp.MustCompile(`(?:garbage-first heap|ParOldGen|tenured generation)\s+total \d+K, used (\d+)K ` +
+var oldGeneration = regexp.MustCompile(`(?:garbage-first heap|ParOldGen|tenured generation|Tenured)\s+` +
+	`total (?:reserved \d+K, committed )?\d+K, used (\d+)K ` +
 	`\[0x([0-9a-f]{1,16}),(?: 0x[0-9a-f]+,)? 0x([0-9a-f]{1,16})\)`)
 
 // describeFullHeap returns a finding if the output of GC.heap_info shows a heap that is at least 95% full,
@@ -256,7 +257,8 @@ func (f processFacts) isStopped() bool { return f.state == 'T' || f.state == 't'
 func (f processFacts) fallbackCause() string {
 	switch {
 	case f.dumpFailed:
-		return "the JVM did not produce a thread dump and may be busy with garbage collection"
+		return "the JVM did not produce a thread dump; it may be busy with garbage collection, or " +
+			text.Local.Choose("SELinux or ", "") + "a Java option may forbid dumps"
 	case f.state == 'D':
 		return "the process is waiting for a disk or a network file system"
 	}

@@ -8,6 +8,8 @@ import (
 	"testing/fstest"
 	"time"
 	"unicode/utf8"
+
+	"hacluster/internal/base/text"
 )
 
 // requestPoolDump returns a thread dump with one request thread for each list of frames.
@@ -86,10 +88,20 @@ func TestFindExhaustionIgnoresOldMessages(t *testing.T) {
 	}
 }
 
+func TestMissingDumpHasSeveralCauses(t *testing.T) {
+	if cause := likelyCause(threadDump{}, "", processFacts{dumpFailed: true}); !strings.Contains(cause, text.Local.Choose("SELinux", "option")) {
+		t.Errorf("the cause is %q", cause)
+	}
+}
+
 func TestDescribeFullHeap(t *testing.T) {
 	for heap, want := range map[string]string{
 		" garbage-first heap   total 131072K, used 129000K [0x00000000f8000000, 0x0000000100000000)\n": "the Java heap is " +
 			"full: 125 of 128 MB in use",
+		"garbage-first heap   total reserved 131072K, committed 131072K, used 129000K [0x00000000f8000000, 0x0000000100000000)\n": "the " +
+			"Java heap is full: 125 of 128 MB in use",
+		"Tenured    total 87424K, used 87000K [0x00000000faaa0000, 0x0000000100000000, 0x0000000100000000)\n": "the Java heap is " +
+			"full: 84 of 85 MB in use",
 		" garbage-first heap   total 81920K, used 80427K [0x0000000687400000, 0x0000000800000000)\n": "",
 		" PSYoungGen      total 38400K, used 38400K [0x00000000fd580000, 0x0000000100000000, 0x0000000100000000)\n" +
 			" ParOldGen       total 87552K, used 87552K [0x00000000f8000000, 0x00000000fd580000, 0x00000000fd580000)\n": "the Java " +
