@@ -26,6 +26,10 @@ type logReader struct {
 	base    string // CATALINA_BASE, or empty if it is unknown
 	files   servicefs.FS
 	offsets map[string]int64 // number of bytes consumed, by file
+	// isFirstRead is set during the first pass, whose files may begin with earlier runs.
+	isFirstRead bool
+	// backlogLeft is the part of maxBacklogSize that the current pass has not used.
+	backlogLeft int64
 	// lastActivity is when a new line was last read.
 	lastActivity time.Time
 	// startupConfirmed is set once this process has completed its startup. Any later startup in the log
@@ -41,8 +45,13 @@ type logReader struct {
 	exception resources.LoggedException
 }
 
-// maxReadSize is how many bytes are read from one file at a time. Older content is skipped.
-const maxReadSize = 256 << 10
+const (
+	// maxReadSize is how many bytes at the end of a file are parsed in full.
+	maxReadSize = 256 << 10
+	// maxBacklogSize is how many bytes before those are searched for Tomcat's own messages, in all server logs together. It
+	// covers an application that logs 10 MB per second. Older content is skipped.
+	maxBacklogSize = 128 << 20
+)
 
 // poll reads new lines from the logs of the process in st, and reports whether there were any. usable is
 // false if the logs cannot be located or listed, so that waiting for them is pointless.
@@ -71,18 +80,18 @@ func (l *logReader) poll(st resources.Status) (newLines, usable bool) {
 	if err != nil && !logsElsewhere {
 		return false, l.parser.sawStartup
 	}
-	isFirstRead := len(l.offsets) == 0
+	l.isFirstRead = len(l.offsets) == 0
 	if err == nil {
 		newLines = l.readLogs(dir, entries, st)
 	}
-	if isFirstRead {
+	if l.isFirstRead {
 		l.parser.redeployments.forgetPast()
 	}
-	if isFirstRead && clock.Now().Sub(st.Since) > sessionErrorShownFor { // The age of these errors is unknown.
+	if l.isFirstRead && clock.Now().Sub(st.Since) > sessionErrorShownFor { // The age of these errors is unknown.
 		l.parser.sessions = sessionErrors{}
 	}
 	l.parser.sessions.update(clock.Now())
-	if exception := l.parser.takeException(l.secrets); exception != "" && !isFirstRead { // A file may begin with an earlier run.
+	if exception := l.parser.takeException(l.secrets); exception != "" && !l.isFirstRead { // A file may begin with an earlier run.
 		l.exception = resources.LoggedException{Text: exception, At: clock.Now()}
 	}
 	if !l.startupConfirmed {
@@ -118,6 +127,7 @@ func (l *logReader) readLogs(dir string, entries []fs.FileInfo, st resources.Sta
 
 	// The server logs come last, because the application logs contain the causes of their failures.
 	isRead := map[string]bool{}
+	l.backlogLeft = maxBacklogSize
 	for _, e := range slices.Concat(newestLogs(otherLogs), newestLogs(appLogs), newestLogs(serverLogs)) {
 		file := filepath.Join(dir, e.Name())
 		grew := l.readNewLines(file, e, st)
@@ -153,6 +163,7 @@ func (l *logReader) finish(st resources.Status) {
 		// Tomcat creates a log file with its first message, which may be from the stop.
 		dir := filepath.Join(l.base, "logs")
 		entries, _ := l.files.ReadDir(dir)
+		l.isFirstRead = false
 		l.readLogs(dir, entries, st)
 	}
 
@@ -226,9 +237,16 @@ func (l *logReader) readNewLines(file string, info fs.FileInfo, st resources.Sta
 		return false
 	}
 	defer f.Close()
-	if skipped := info.Size() - maxReadSize; offset < skipped {
-		offset = skipped
-		l.parser.sawBeginning = false
+	if tail := info.Size() - maxReadSize; offset < tail {
+		start := tail
+		if isServerLog(file) && !l.isFirstRead {
+			start = max(offset, tail-l.backlogLeft)
+			l.backlogLeft -= tail - start
+		}
+		if start > offset {
+			l.parser.sawBeginning = false
+		}
+		offset = start + l.parser.parseBacklog(io.NewSectionReader(f, start, tail-start))
 	}
 	text, _ := io.ReadAll(io.NewSectionReader(f, offset, info.Size()-offset))
 	end := strings.LastIndexByte(string(text), '\n') + 1 // An incomplete last line is read again later.

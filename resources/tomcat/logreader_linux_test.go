@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -34,5 +35,26 @@ func TestRenamedLogFilesAreForgotten(t *testing.T) {
 	}
 	if err != nil || len(l.offsets) >= files {
 		t.Errorf("%d files are remembered (%v)", len(l.offsets), err)
+	}
+}
+
+func TestFailedDeploymentIsFoundInABusyLog(t *testing.T) {
+	const at = "22-Dec-2026 06:53:10.200 "
+	noise := strings.Repeat(at+"INFO [exec-1] com.example.Shop.trace a request\n\tat com.example.Shop.run(Shop.java:1)\n", 20_000)
+	failure := at + "INFO [main] " + hostConfigClass + ".deployWAR Deploying web application archive [/webapps/shop.war]\n" + noise +
+		at + "SEVERE [main] " + hostConfigClass + ".deployWAR Error deploying web application archive [/webapps/shop.war]\n" +
+		"\tjava.lang.IllegalStateException: no database\n" +
+		at + "INFO [exec-2] com.example.Shop.trace another error\nCaused by: java.io.IOException: unrelated\n"
+
+	l := logReader{base: t.TempDir(), pid: 1, offsets: map[string]int64{}}
+	file := filepath.Join(l.base, "logs", "catalina.log")
+	for _, content := range []string{"", noise + failure + noise} {
+		if err := errors.Join(os.MkdirAll(filepath.Dir(file), 0o755), os.WriteFile(file, []byte(content), 0o644)); err != nil {
+			t.Fatal(err)
+		}
+		l.poll(resources.Status{PID: 1, Since: clock.Now().Add(-time.Hour)})
+	}
+	if got := l.parser.failed; len(got) != 1 || got[0].app != "shop" || got[0].why != "java.lang.IllegalStateException: no database" {
+		t.Errorf("the failures are %q", got)
 	}
 }
