@@ -7,7 +7,6 @@ import (
 	"net/netip"
 	"strings"
 	"testing"
-	"testing/fstest"
 	"time"
 )
 
@@ -76,19 +75,5 @@ func TestSpecValidation(t *testing.T) {
 		if err := (Spec{Address: netip.MustParsePrefix(address)}).validate(); err != nil {
 			t.Errorf("%s: %v", address, err)
 		}
-	}
-}
-
-func TestDescribeRemovers(t *testing.T) {
-	root := fstest.MapFS{"run/systemd/netif/state": {}, "run/NetworkManager/devices/2": {}}
-	text := DescribeRemovers(root, "eth0")
-	for _, want := range []string{"systemd-networkd is running", "KeepConfiguration=static", "NetworkManager is running",
-		"unmanaged-devices=interface-name:eth0"} {
-		if !strings.Contains(text, want) {
-			t.Errorf("%q lacks %q", text, want)
-		}
-	}
-	if text := DescribeRemovers(fstest.MapFS{}, ""); !strings.Contains(text, "no network manager") {
-		t.Errorf("on a host without such programs: %q", text)
 	}
 }

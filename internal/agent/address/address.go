@@ -15,7 +15,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"os"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -411,7 +410,6 @@ func (a *Address) WarnIfRemovedExternally(state cluster.ResourceState, owned boo
 	a.online = held && state == cluster.StateOnline
 	a.mu.Unlock()
 	if gone && !a.orphaned.Load() {
-		a.cfg.Log.Warn("virtual IP was removed by another process; restoring it", "vip", a.cfg.Spec.Address,
-			"hint", vip.DescribeRemovers(os.DirFS("/"), a.cfg.Spec.Interface))
+		a.cfg.Log.Warn("virtual IP was removed by another process; restoring it", "vip", a.cfg.Spec.Address)
 	}
 }

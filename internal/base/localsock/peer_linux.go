@@ -16,9 +16,6 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// GroupHint completes the hint "run hactl as root".
-const GroupHint = ", or as a member of the group had-view, had-operator or had-admin"
-
 // unsetLoginUID is the content of /proc/PID/loginuid for a process outside any login session.
 const unsetLoginUID = "4294967295"
 

@@ -1,9 +1,13 @@
 package localsock
 
-import "net"
+import (
+	"net"
 
-// GroupHint is empty because no group grants access on Windows.
-const GroupHint = ""
+	"hacluster/internal/base/text"
+)
+
+// AdviseOnDenial returns what to do if this process may not connect. No group grants access on Windows.
+func AdviseOnDenial() string { return "run hactl as " + text.AdminAccount }
 
 // PeerName returns a fixed name. Clients connect anonymously, and only administrators can open the pipe.
 func PeerName(net.Conn) string { return "administrator" }

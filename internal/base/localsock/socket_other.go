@@ -10,8 +10,8 @@ import (
 	"runtime"
 )
 
-// GroupHint is empty because no agent runs on this platform.
-const GroupHint = ""
+// AdviseOnDenial returns what to do if this process may not connect. No agent runs on this platform.
+func AdviseOnDenial() string { return "connect to a node with --server" }
 
 var errNoAgent = fmt.Errorf("had does not run on %s, so there is no local agent: %w", runtime.GOOS,
 	errors.ErrUnsupported)

@@ -292,7 +292,7 @@ func (c *Client) transportError(ctx context.Context, err error) *Error {
 			text.TailLogCommand("had")+
 			"`. To connect to a different agent, use --socket or --server")
 	case errors.Is(err, fs.ErrPermission):
-		e.Hint = "run hactl as " + text.AdminAccount + localsock.GroupHint
+		e.Hint = localsock.AdviseOnDenial()
 	}
 	return e.withDefaults()
 }
