@@ -172,11 +172,11 @@ func TestDNSExample(t *testing.T) {
 	f.must(err)
 	for name, text := range map[string]string{
 		"dns.key": string(key),
-		"zone":    "$TTL 300\n@ SOA ns admin 1 300 300 300 300\n@ NS ns\nns A " + server.Addr(0).String() + "\n",
+		"zone":    "$TTL 300\n@ SOA ns admin 1 300 300 300 300\n@ NS ns\nns A " + server.Addr(0).String() + "\nalias CNAME ns\n",
 		"named.conf": fmt.Sprintf(`options { directory %q; pid-file none; session-keyfile none; recursion no; dnssec-validation no; };
 controls {};
 include "dns.key";
-zone "example.org" { type primary; file "zone"; update-policy { grant had name idm.example.org. A AAAA; }; };
+zone "example.org" { type primary; file "zone"; update-policy { grant had name idm.example.org. A AAAA; grant had name alias.example.org. A; }; };
 `, dir),
 	} {
 		f.must(os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
@@ -223,6 +223,9 @@ zone "example.org" { type primary; file "zone"; update-policy { grant had name i
 	}
 	if runScript("forbidden.example.org") == nil {
 		t.Error("the script succeeded although the server refused the update")
+	}
+	if runScript("alias.example.org") == nil {
+		t.Error("the script succeeded although the server ignores an address for a CNAME")
 	}
 
 	f.must(f.signalService(first, (*lab.Node).Kill9))
