@@ -37,6 +37,8 @@ type StartCheck struct {
 	Env     map[string]string
 	Dir     string // The working directory.
 	User    servicefs.User
+	// Stop is the last command that stops the service, or nil if a signal does.
+	Stop []string
 	// EnvFiles lists the files from which Env was read.
 	EnvFiles []string
 	// DropInDirs lists the directories in which an administrator overrides the unit. They need not exist.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"hacluster/internal/app/drift"
+	"hacluster/internal/base/fsutil"
 	"hacluster/internal/base/text"
 	"hacluster/internal/core/catalog"
 	"hacluster/internal/core/cluster"
@@ -52,9 +54,9 @@ func (cmd *driftCmd) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	compared := slices.DeleteFunc(report.Compared, func(file string) bool { return cmd.File != "" && !isUnder(file, cmd.File) })
+	compared := slices.DeleteFunc(report.Compared, func(file string) bool { return !cmd.selects(file) })
 	all := slices.DeleteFunc(report.Differences, func(d drift.Difference) bool {
-		return cmd.File != "" && d.Kind != drift.NotCompared && !isUnder(d.File, cmd.File)
+		return d.Kind != drift.NotCompared && !cmd.selects(d.File)
 	})
 	if len(all) > 0 {
 		cmd.advice = report.Advice
@@ -66,7 +68,7 @@ func (cmd *driftCmd) run(ctx context.Context) error {
 	}
 
 	for _, o := range report.Omitted {
-		if cmd.File == "" || isUnder(o.Path, cmd.File) || isUnder(cmd.File, o.Path) {
+		if cmd.selects(o.Path) || isUnder(cmd.File, o.Path) {
 			cmd.env.warnf("not compared: %s", o)
 		}
 	}
@@ -90,6 +92,17 @@ func (cmd *driftCmd) listCompared(compared []string, all []drift.Difference) err
 	return cmd.show(all, len(compared))
 }
 
+// selects reports whether the command shows a file. On a node, the argument may reach the file through other links than
+// the service does, as /etc/tomcat10 does for /var/lib/tomcat10/conf.
+func (cmd *driftCmd) selects(file string) bool {
+	if cmd.File == "" || isUnder(file, cmd.File) {
+		return true
+	}
+	named, err := filepath.Abs(cmd.File)
+	isLocal := err == nil && cmd.env.Remote == "" && filepath.IsAbs(file)
+	return isLocal && fsutil.IsBeneath(fsutil.EvalLinks(file), fsutil.EvalLinks(named))
+}
+
 // isUnder reports whether file is the named path or is inside it. A relative path matches at any depth. Both
 // separators are accepted because the node may run a different operating system.
 func isUnder(file, named string) bool {
@@ -105,6 +118,8 @@ func (cmd *driftCmd) show(all []drift.Difference, compared int) error {
 	switch {
 	case cmd.env.JSON:
 		return cmd.env.printJSON(all)
+	case len(all) == 0 && compared == 0 && cmd.File != "":
+		cmd.env.printMessage("no compared file matches " + cmd.File + ". To see the files, run `hactl config drift --list`")
 	case len(all) == 0 && compared == 0:
 		cmd.env.printMessage("no files were compared. List the files in a [[group.files]] table in cluster.toml. " +
 			"The group also needs a standby")

@@ -43,6 +43,8 @@ type protectCmd struct {
 	PrintOnly bool
 	Yes       bool
 
+	lacksPrefixLength bool // --address has none, so that of the node's network applies.
+
 	inspect func(ctx context.Context, units []string, users *url.URL) (protect.Machine, error)
 }
 
@@ -61,7 +63,8 @@ func newProtectCommand(cmd protectCmd) *cli.Command {
 			"hactl protect apache2 --address 10.0.0.6/24 --standby hot --print",
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "address", Aliases: []string{"a"},
-				Usage: "Unused address that becomes the virtual IP, as `IP/PREFIX` (required)"},
+				Usage: "Unused address that becomes the virtual IP, as `IP[/PREFIX]` (required). The default prefix " +
+					"length is that of this node's network"},
 			&cli.StringFlag{Name: "url", Usage: "`URL` that users open (default: detected; required on Windows)"},
 			&cli.StringFlag{Name: "client-cert", Usage: "PEM `FILE` with a client certificate for the probes, at the same path on every member"},
 			&cli.StringFlag{Name: "client-key", Usage: "PEM `FILE` with the private key of the client certificate"},
@@ -88,12 +91,14 @@ func (cmd *protectCmd) parseFlags(c *cli.Context) (err error) {
 		return usagef(helpHint(c), "the name of the service is missing")
 	}
 	cmd.Name, cmd.PrintOnly, cmd.Yes = c.String("group"), c.Bool("print"), c.Bool("yes")
-	const addressHint = "give an unused address of your network with its prefix length, such as --address 10.0.0.5/24"
+	const addressHint = "give an unused address of your network, such as --address 10.0.0.5/24"
 	if !c.IsSet("address") {
 		return usagef(addressHint, "--address is required")
 	}
-	if cmd.VIP, err = netip.ParsePrefix(c.String("address")); err != nil {
-		return usagef(addressHint, "--address %q is not an IP address with a prefix length", c.String("address"))
+	if addr, err := netip.ParseAddr(c.String("address")); err == nil {
+		cmd.VIP, cmd.lacksPrefixLength = netip.PrefixFrom(addr, addr.BitLen()), true
+	} else if cmd.VIP, err = netip.ParsePrefix(c.String("address")); err != nil {
+		return usagef(addressHint, "--address %q is not an IP address", c.String("address"))
 	}
 	cmd.Standby = cluster.Standby(c.String("standby"))
 	if cmd.Standby != cluster.StandbyCold && cmd.Standby != cluster.StandbyHot {
@@ -156,6 +161,14 @@ func (cmd *protectCmd) run(ctx context.Context) error {
 	machine, err := cmd.inspect(ctx, cmd.Units, cmd.URL)
 	if err != nil {
 		return describeProtectError(err)
+	}
+	if cmd.lacksPrefixLength {
+		network, found := protect.FindNetwork(machine.Networks, cmd.VIP)
+		if !found {
+			return usagef("give an unused address of the network in which clients reach this node, or add the prefix length",
+				"%s is outside the networks of this node, so its prefix length is unknown", cmd.VIP.Addr())
+		}
+		cmd.VIP = netip.PrefixFrom(cmd.VIP.Addr(), network.Bits())
 	}
 	for _, s := range machine.Services { // The command may name an alias.
 		if err := cmd.checkNotProtected(existing, s.Unit); err != nil {
@@ -477,6 +490,8 @@ func describeProtectError(err error) error {
 	}
 	var hint string
 	switch {
+	case failure.Similar != "":
+		hint = "Did you mean " + failure.Similar + "?"
 	case errors.Is(err, protect.ErrNotInstalled):
 		hint = "Check the name, and install the service on every member"
 	case errors.Is(err, protect.ErrNotRunning):

@@ -174,7 +174,8 @@ func TestProtectOutput(t *testing.T) {
 		"apache2 --address 10.0.0.5/24 --shared-data /srv/uploads",
 		"container --address 10.0.0.5/24",
 		"tomcat10 --address 10.0.1.5/24",
-		"tomcat10 --address 10.0.0.5",
+		"tomcat10 --address 10.0.1.5",
+		"tomcat10 --address shop.example",
 		"tomcat10 --address 10.0.0.0/24",
 		"tomcat10 --address 10.0.0.5/24 --standby warm",
 		"tomcat10 --address 10.0.0.5/24 --group web",
@@ -364,5 +365,20 @@ func TestValidateShowsTheRemedyThatProtectPromises(t *testing.T) {
 	d.hactl(testContext(t), "validate")
 	if !strings.Contains(strings.Join(strings.Fields(d.Out.String()), " "), `<Manager pathname="SESSIONS.ser" persistAuthentication="true"/>`) {
 		t.Errorf("%s%s", d.Out, d.Err)
+	}
+}
+
+func TestProtectTakesThePrefixLengthFromTheNetwork(t *testing.T) {
+	d := newFixture(t, newProtectBackend())
+	if code := runProtect(t, d, "", "tomcat10", "--address", "10.0.0.5", "--print"); code != exitOK || !strings.Contains(d.Out.String(), `"10.0.0.5/24"`) {
+		t.Errorf("exit code %d\n%s%s", code, d.Out, d.Err)
+	}
+}
+
+func TestProtectPromisesNoSessionsThatSystemdCutsOff(t *testing.T) {
+	tomcat := tomcatlint.Tomcat{Sessions: installation.StorageSaved, UnawaitedStop: "/opt/tomcat/bin/shutdown.sh"}
+	row := summarizeLogins(protect.Group{Resources: []protect.Resource{{Service: protect.Service{Tomcat: tomcat}}}})
+	if advice, isProblem := tomcat.AdviseOnStop(); !strings.Contains(row, "may be lost") || !isProblem || !strings.Contains(advice, tomcat.UnawaitedStop) {
+		t.Errorf("the summary is %q, and the advice is %q", row, advice)
 	}
 }

@@ -17,7 +17,9 @@ import (
 // summarizeLogins says what a move does to the login sessions of a new group, and how to keep them.
 func summarizeLogins(group protect.Group) string {
 	var storage installation.SessionStorage // The lowest that is known.
+	var mayNotSave bool
 	for _, r := range group.Resources {
+		mayNotSave = mayNotSave || r.Tomcat.UnawaitedStop != ""
 		storage = cmp.Or(min(storage, r.Tomcat.Sessions), storage, r.Tomcat.Sessions)
 	}
 
@@ -28,6 +30,8 @@ func summarizeLogins(group protect.Group) string {
 		return "left to Tomcat's session store. Test them with a switchover"
 	case storage == installation.StorageReplicated && isHot:
 		return "replicated by Tomcat. Test them with a switchover"
+	case storage == installation.StorageSaved && !isHot && mayNotSave:
+		return "may be lost at each move, until you remove ExecStop= from the unit"
 	case storage == installation.StorageSaved && !isHot && runtime.GOOS == "windows":
 		return "lost in a crash. A switchover keeps them only after `had selftest` has passed on each member"
 	case storage == installation.StorageSaved && !isHot:

@@ -69,9 +69,11 @@ func (l *serviceList) find(group, resource string) (resources.Spec, bool) {
 func (l *serviceList) findProcesses(ctx context.Context) (all []tomcatlint.Service, err error) {
 	for _, s := range l.all() {
 		user, err := driver.ConfiguredUser(ctx, s)
-		if err == nil && user.IsRoot() && s.Kind.AcceptsDeployments() { // Apache's configuration names its user.
-			var in installation.Installation
+		var in installation.Installation
+		if err == nil && s.Kind.AcceptsDeployments() && (user.IsRoot() || s.Kind == resources.KindTomcat) {
 			in, err = driver.DescribeInstallation(ctx, s)
+		}
+		if user.IsRoot() { // Apache's configuration names its user.
 			user = in.User
 		}
 		if err != nil {
@@ -81,7 +83,7 @@ func (l *serviceList) findProcesses(ctx context.Context) (all []tomcatlint.Servi
 		if err != nil {
 			return nil, fmt.Errorf("finding the processes of resource %s: %w", s.Name, err)
 		}
-		all = append(all, tomcatlint.Service{Unit: s.Unit, User: user.Name, PIDs: pids})
+		all = append(all, tomcatlint.Service{Unit: s.Unit, User: user.Name, PIDs: pids, UnawaitedStop: in.UnawaitedStop})
 	}
 	return all, nil
 }

@@ -32,6 +32,7 @@ type execCommand struct {
 type startSettings struct {
 	Commands      []execCommand // in the order of execution
 	Main          []string      // the arguments of the last ExecStart=
+	Stop          []string      // the arguments of the last ExecStop=
 	Environment   []string
 	EnvFiles      []environmentFileEntry
 	UnitFile      string
@@ -59,6 +60,9 @@ func parseStartSettings(unit, service map[string]any) (s startSettings) {
 				s.Main = c.Args
 			}
 		}
+	}
+	if stops, _ := service["ExecStop"].([][]any); len(stops) > 0 && len(stops[len(stops)-1]) > 1 {
+		s.Stop, _ = stops[len(stops)-1][1].([]string)
 	}
 	files, _ := service["EnvironmentFiles"].([][]any)
 	for _, fields := range files {
@@ -113,7 +117,7 @@ func (d *Driver) CheckStart(ctx context.Context) (resources.StartCheck, error) {
 		// The files that the service will see cannot be checked from here.
 	default:
 		check.Problem = p.Start.findProblem(ctx)
-		check.Command, check.Env = p.Start.Main, p.Start.readEnvironment()
+		check.Command, check.Stop, check.Env = p.Start.Main, p.Start.Stop, p.Start.readEnvironment()
 		check.Dir = strings.TrimLeft(p.Start.Dir, "!-") // The prefix marks an optional directory.
 		check.DropInDirs = listDropInDirs(p.ID)
 		for _, f := range p.Start.EnvFiles {

@@ -15,6 +15,9 @@ type Sessions struct {
 	Storage installation.SessionStorage
 	Files   SessionFiles // nil if Tomcat's directory is unknown
 
+	// MayNotSave means that the stop command of the unit does not wait until Tomcat has saved its sessions.
+	MayNotSave bool
+
 	MembershipTimeout time.Duration // 0 unless an application replicates its sessions
 
 	// StoresBesideOthers means that Tomcat runs several applications, and that its stop writes the sessions of at least one of

@@ -57,7 +57,8 @@ func FindSessions(in installation.Installation) Sessions {
 	w.chooseAccess(in)
 
 	usesStore := func(app installation.Application) bool { return app.Sessions == installation.StorageExternal }
-	return Sessions{Storage: storage, Files: w, MembershipTimeout: installation.MembershipTimeout(in.Applications),
+	return Sessions{Storage: storage, Files: w, MayNotSave: in.UnawaitedStop != "",
+		MembershipTimeout:  installation.MembershipTimeout(in.Applications),
 		StoresBesideOthers: len(in.Applications) > 1 && slices.ContainsFunc(in.Applications, usesStore)}
 }
 

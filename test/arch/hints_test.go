@@ -62,11 +62,11 @@ var linuxOnlyTexts = map[string]string{
 	"internal/base/fsutil/path.go:ErrForeignLink":                 "a link of another user",
 	"internal/core/catalog/incidents_status.go:FilterUnavailable": "a Windows member has its own lease",
 	"internal/agent/diagnostics/analysis.go:likelyCause":          "a full conntrack table",
+	"internal/app/tomcatlint/stop.go:AdviseOnStop":                "a unit with ExecStop=",
 	"resources/containment/containment.go":                        "a process outside its cgroup",
 	"resources/driver/pidfile.go:validate":                        "a recorded cgroup",
 	"resources/driver/process.go:killLocked":                      "a recorded cgroup",
 	"resources/driver/process.go:launch":                          "a failure to create a cgroup",
-	"vip/removers.go":                                             "a running network manager",
 
 	// These texts are not advice.
 	"cmd/hactl/completion.go:completionScripts":    "scripts for the shell that the user names",

@@ -225,7 +225,9 @@ func (m *Mover) inspect(ctx context.Context, s service) (tomcat.SessionFiles, er
 		outcome = cluster.SessionsShared
 	case storage == installation.StorageSaved && s.moves:
 		err := found.Files.CheckAccess()
-		if err == nil {
+		if err == nil && found.MayNotSave { // What Tomcat does save still moves.
+			outcome = ""
+		} else if err == nil {
 			outcome = cluster.SessionsMoved
 		}
 		needsSelftest = errors.Is(err, servicefs.ErrNeedsSelftest)

@@ -122,6 +122,17 @@ func TestWARThatUsersWouldNotGet(t *testing.T) {
 	f.must(f.run(Preview))
 }
 
+// At its next start, Tomcat would replace the deployed file with the converted old one.
+func TestWARThatTomcatConvertsIsRefused(t *testing.T) {
+	f := newShop(t, "shop")
+	f.write("base/webapps-javaee/shop.war")
+	f.job.Target.Hosts[0].LegacyAppBase = f.at("base/webapps-javaee")
+	f.upload("shop.war", "", newWAR)
+	f.wantRefusal(Preview, "webapps-javaee")
+	f.job.Files[0].Name = "other.war"
+	f.must(f.run(Preview))
+}
+
 func TestNumberedWARsDoNotPileUp(t *testing.T) {
 	f := newShop(t, "shop##001", "shop##002", "shop#admin")
 	before := f.snapshot("")

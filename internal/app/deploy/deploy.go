@@ -126,6 +126,7 @@ type Target struct {
 // Host is the part of an installation.AppBase that a job needs.
 type Host struct {
 	AppBase, WorkDir      string
+	LegacyAppBase         string
 	UnpackWARs, IsScanned bool
 }
 

@@ -56,6 +56,11 @@ func (t Target) findDestination(f cluster.DeployedFile, allow Overrides) (path s
 		return "", refuseOutside(path)
 	}
 
+	if legacy := t.findLegacySource(path); legacy != "" {
+		return "", refuse("convert the WAR file with Tomcat's migrate.sh or javax2jakarta, remove "+legacy+" on every member, "+
+			"and deploy the converted file", "Tomcat converts %s at each start, and would overwrite %s with the result", legacy, path)
+	}
+
 	// A WAR file that Tomcat does not load would cost an outage and change nothing.
 	if _, isLoaded := t.applicationAt(path); isLoaded || !IsWAR(f) || len(t.Hosts) == 0 || allow.Unused {
 		return path, nil
@@ -69,6 +74,17 @@ func (t Target) findDestination(f cluster.DeployedFile, allow Overrides) (path s
 		return "", refuse(remedy+override, "Tomcat would ignore %s, because the docBase in %s is %s", path, app.DeclaredIn, app.Source)
 	}
 	return "", refuse("name the WAR file of the application with --to"+override, "Tomcat does not load an application from %s", path)
+}
+
+// findLegacySource returns the application for Java EE from which Tomcat generates a WAR file, or "".
+func (t Target) findLegacySource(path string) string {
+	for _, host := range t.Hosts {
+		legacy := filepath.Join(host.LegacyAppBase, filepath.Base(path))
+		if host.LegacyAppBase != "" && fsutil.EvalLinks(host.AppBase) == fsutil.EvalLinks(filepath.Dir(path)) && exists(legacy) {
+			return legacy
+		}
+	}
+	return ""
 }
 
 func refuseOutside(path string) error {

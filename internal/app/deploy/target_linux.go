@@ -72,7 +72,7 @@ func NewTarget(in installation.Installation, dirs []string) Target {
 
 	for _, apps := range in.AppBases {
 		add(apps.Dir, isConfigTrusted)
-		host := Host{AppBase: apps.Dir, WorkDir: workDir(apps.WorkDir, isConfigTrusted),
+		host := Host{AppBase: apps.Dir, LegacyAppBase: apps.LegacyDir, WorkDir: workDir(apps.WorkDir, isConfigTrusted),
 			UnpackWARs: apps.UnpackWARs, IsScanned: apps.IsScanned}
 		if apps.IsDefaultHost {
 			t.Hosts = slices.Insert(t.Hosts, 0, host)

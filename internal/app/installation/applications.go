@@ -17,6 +17,7 @@ import (
 func (r *serverReader) addHost(engine engineElement, host hostElement) {
 	apps := AppBase{
 		Dir:           r.resolve(r.base, cmp.Or(host.Base, "webapps")),
+		LegacyDir:     r.resolve(r.base, cmp.Or(host.LegacyBase, "webapps-javaee")),
 		Engine:        ExpandProperties(cmp.Or(engine.Name, "Catalina"), r.Properties.Public),
 		Host:          strings.ToLower(ExpandProperties(host.Name, r.Properties.Public)),
 		IsDefaultHost: strings.EqualFold(host.Name, cmp.Or(engine.Default, "localhost")),

@@ -122,7 +122,7 @@ func (in *Installation) addServer(server Server, err error) {
 func (in *Installation) addVersions(javaVersion string) {
 	in.Versions = map[string]string{
 		"Java of " + in.Resource: versionPattern.FindString(javaVersion),
-		tomcatOf + in.Resource:   versionPattern.FindString(in.readTomcatVersion()),
+		tomcatOf + in.Resource:   versionPattern.FindString(readTomcatVersion(in.Files, in.Home)),
 	}
 }
 
@@ -135,9 +135,9 @@ func IsOtherMajorTomcat(name, a, b string) bool {
 	return strings.HasPrefix(name, tomcatOf) && majorA != majorB
 }
 
-// readTomcatVersion returns the version in catalina.jar, or "".
-func (in Installation) readTomcatVersion() string {
-	archive, file, err := OpenArchive(in.Files, filepath.Join(in.Home, "lib", "catalina.jar"))
+// readTomcatVersion returns the version in the catalina.jar of a CATALINA_HOME, or "".
+func readTomcatVersion(files servicefs.FS, home string) string {
+	archive, file, err := OpenArchive(files, filepath.Join(home, "lib", "catalina.jar"))
 	if err != nil {
 		return ""
 	}

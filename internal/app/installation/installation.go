@@ -68,6 +68,8 @@ type Installation struct {
 
 	Launcher string            // Tomcat's start script, or empty if it is not a known script.
 	Env      map[string]string // The variables of the unit and of the files that its start script reads.
+	// UnawaitedStop is the unit's stop command, if systemd may end Tomcat after it before the sessions are saved.
+	UnawaitedStop string
 
 	certificates []string // The TLSFiles that begin with a certificate which the service presents.
 }
@@ -82,6 +84,7 @@ type RegistrySettings struct {
 // AppBase is the directory from which a host of Tomcat deploys applications.
 type AppBase struct {
 	Dir           string
+	LegacyDir     string // At each start, Tomcat 10 and later convert the applications in it, and put the results into Dir.
 	Engine, Host  string
 	IsDefaultHost bool
 	UnpackWARs    bool

@@ -1,6 +1,8 @@
 package installation
 
 import (
+	"cmp"
+	"fmt"
 	"maps"
 	"path/filepath"
 	"regexp"
@@ -55,6 +57,22 @@ func (j JVM) CatalinaBase() string {
 		return filepath.Join(j.Dir, base)
 	}
 	return base
+}
+
+// DefaultRoute returns the jvmRoute of an <Engine> without that attribute. Tomcat took it from a system property until
+// version 10.0.
+func (j JVM) DefaultRoute(properties Properties) string {
+	route := properties.Public["jvmRoute"]
+	if route == "" {
+		return ""
+	}
+	var major, minor int
+	version := readTomcatVersion(j.Files, cmp.Or(j.properties()[homeProperty], j.CatalinaBase()))
+	_, _ = fmt.Sscanf(version, "%d.%d", &major, &minor) // An unknown version counts as old.
+	if major > 10 || major == 10 && minor > 0 {
+		return ""
+	}
+	return route
 }
 
 // Properties holds the values for ${NAME} in server.xml.

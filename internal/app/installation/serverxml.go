@@ -16,6 +16,7 @@ import (
 
 // ServerElement holds the relevant parts of server.xml.
 type ServerElement struct {
+	Port       string `xml:"port,attr"`       // The shutdown port, which -1 turns off.
 	PortOffset string `xml:"portOffset,attr"` // Tomcat adds it to all ports.
 	Services   []struct {
 		Connectors []ConnectorElement `xml:"Connector"`
@@ -44,12 +45,13 @@ type ConnectorElement struct {
 }
 
 type hostElement struct {
-	Name     string           `xml:"name,attr"`
-	Base     string           `xml:"appBase,attr"`
-	Unpack   string           `xml:"unpackWARs,attr"`
-	WorkDir  string           `xml:"workDir,attr"`
-	Cluster  *clusterElement  `xml:"Cluster"`
-	Contexts []contextElement `xml:"Context"`
+	Name       string           `xml:"name,attr"`
+	Base       string           `xml:"appBase,attr"`
+	LegacyBase string           `xml:"legacyAppBase,attr"`
+	Unpack     string           `xml:"unpackWARs,attr"`
+	WorkDir    string           `xml:"workDir,attr"`
+	Cluster    *clusterElement  `xml:"Cluster"`
+	Contexts   []contextElement `xml:"Context"`
 
 	XMLBase         string `xml:"xmlBase,attr"`
 	AutoDeploy      string `xml:"autoDeploy,attr"`

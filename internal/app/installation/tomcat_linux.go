@@ -55,6 +55,9 @@ func describeTomcat(in *Installation, unit resources.StartCheck, spec resources.
 		return false // Other products have start scripts with the same names.
 	}
 	in.addServer(reader.read())
+	if stop := strings.Join(unit.Stop, " "); isStopUnawaited(stop, in.Env, reader.ServerElement) {
+		in.UnawaitedStop = stop
+	}
 	in.addVersions(in.readJavaVersion(unit.Command[0]))
 	return true
 }

@@ -42,6 +42,8 @@ type Tomcat struct {
 	MembershipTimeout time.Duration `json:"membership_timeout,omitempty"`
 
 	Stops Stops `json:"stops,omitzero"` // It is set only on Windows.
+	// UnawaitedStop is the ExecStop= command after which systemd may end Tomcat before it has saved its sessions.
+	UnawaitedStop string `json:"unawaited_stop,omitempty"`
 
 	Contexts []Context                   `json:"-"` // Everything that Tomcat deploys. Unlike Apps, it includes static content.
 	Sessions installation.SessionStorage `json:"-"`
@@ -116,7 +118,7 @@ func CheckTomcats(nodes map[string]Facts, members []Member) (all []Finding) {
 			if t.ReadError == "" {
 				found = append(found, t.routingProblems(node, nodes, members)...)
 			}
-			if advice, isProblem := t.Stops.Advise(); isProblem {
+			if advice, isProblem := t.AdviseOnStop(); isProblem {
 				found = append(found, t.Base+": "+advice)
 			} else if advice != "" {
 				all = append(all, Finding{Check: "tomcat", Subject: node, Text: t.Base + ": " + advice})

@@ -21,6 +21,7 @@ func findTomcats(services []Service) (all []process) {
 	for _, s := range services {
 		for _, pid := range s.PIDs {
 			if tomcat, ok := asTomcat(pid, s.User); ok && proc.SharesNetwork(pid) {
+				tomcat.unawaitedStop = s.UnawaitedStop
 				all = append(all, tomcat)
 			}
 		}

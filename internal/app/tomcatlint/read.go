@@ -24,6 +24,8 @@ type Service struct {
 	Unit string // The name of the service on Windows.
 	User string // The configured user on Linux, or empty for root.
 	PIDs []int  // Its current processes.
+
+	UnawaitedStop string // See installation.Installation.
 }
 
 // process is a running Tomcat.
@@ -37,7 +39,8 @@ type process struct {
 	started        time.Time
 	listeners      []netip.AddrPort // Its listening TCP sockets.
 	listenersKnown bool
-	stops          Stops // The settings of procrun.
+	stops          Stops  // The settings of procrun.
+	unawaitedStop  string // See installation.Installation.
 }
 
 func (p process) jvm() installation.JVM {
@@ -111,7 +114,7 @@ func (p process) readConfig(localAddrs []netip.Addr) Tomcat {
 	props := server.Properties
 	portOffset, _ := strconv.Atoi(installation.ExpandProperties(server.PortOffset, props.All))
 
-	t.Route = props.Public["jvmRoute"]
+	t.Route = p.jvm().DefaultRoute(props)
 	for _, service := range server.Services {
 		if service.Engine.Route != "" {
 			t.Route = installation.ExpandProperties(service.Engine.Route, props.Public)
@@ -132,6 +135,9 @@ func (p process) readConfig(localAddrs []netip.Addr) Tomcat {
 	}
 
 	t.ReplicatesSessions, t.Sessions = server.HasCluster, installation.CombinedStorage(server.Applications)
+	if t.Sessions == installation.StorageSaved {
+		t.UnawaitedStop = text.Abbreviate(secret.Redact(p.unawaitedStop), maxValueBytes)
+	}
 	t.MembershipTimeout = installation.MembershipTimeout(server.Applications)
 	for _, app := range server.Applications {
 		served := Context{Host: app.AppBase.Host, Path: app.ContextPath}

@@ -1,8 +1,10 @@
 package tomcatlint
 
 import (
+	"archive/zip"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"net/netip"
@@ -85,6 +87,24 @@ func TestOtherLayouts(t *testing.T) {
 		got.Base = ""
 		if !reflect.DeepEqual(got, c.want) {
 			t.Errorf("%s:\ngot  %+v\nwant %+v", name, got, c.want)
+		}
+	}
+}
+
+func TestRoutePropertyCountsOnlyBeforeTomcat10_1(t *testing.T) {
+	for version, want := range map[string]string{"9.0.98.0": "n1", "10.0.27.0": "n1", "10.1.6.0": "", "11.0.2.0": ""} {
+		var jar strings.Builder
+		archive := zip.NewWriter(&jar)
+		entry, err := archive.Create("org/apache/catalina/util/ServerInfo.properties")
+		if err != nil {
+			t.Fatal(err)
+		}
+		fmt.Fprintln(entry, "server.number="+version)
+		archive.Close()
+
+		tomcat := install(t, map[string]string{"conf/server.xml": service("<Engine/>"), "lib/catalina.jar": jar.String()}, "-DjvmRoute=n1")
+		if got := tomcat.readConfig(nil).Route; got != want {
+			t.Errorf("Tomcat %s has the route %q", version, got)
 		}
 	}
 }

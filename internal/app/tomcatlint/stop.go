@@ -13,6 +13,16 @@ import (
 	"hacluster/internal/base/timefmt"
 )
 
+// AdviseOnStop returns advice on how the service manager stops Tomcat, or "". isProblem means that sessions are at risk.
+func (t Tomcat) AdviseOnStop() (advice string, isProblem bool) {
+	if t.UnawaitedStop == "" {
+		return t.Stops.Advise()
+	}
+	return fmt.Sprintf("the stop command does not wait for Tomcat, so systemd can end Tomcat before it has saved its sessions. "+
+		"On every member, replace the line `ExecStop=%s` of the unit with `SuccessExitStatus=143`, and run `systemctl daemon-reload`",
+		t.UnawaitedStop), true
+}
+
 // On Windows, Tomcat runs in procrun, the service wrapper of Apache Commons Daemon. After Tomcat has stopped, procrun waits
 // for the threads that applications have left behind. Since version 1.5, its StopTimeout shortens that wait. It also limits
 // the stop itself, during which Tomcat saves the sessions. A value is therefore advised only on the basis of measured stops.

@@ -20,6 +20,7 @@ import (
 	"hacluster/internal/app/tomcatlint"
 	"hacluster/internal/base/proc"
 	"hacluster/internal/base/servicefs"
+	"hacluster/internal/base/text"
 	"hacluster/resources"
 )
 
@@ -33,6 +34,9 @@ func Inspect(ctx context.Context, units []string, _ *url.URL) (Machine, error) {
 		_, isKnown := processes[s.Unit]
 		isNamed := i < len(units)
 		switch {
+		case errors.Is(err, ErrNotInstalled) && isNamed:
+			installed, _ := exec.CommandContext(ctx, "systemctl", "list-unit-files", "--type=service", "--no-legend").Output()
+			return m, &UnitError{Unit: s.Unit, Err: err, Similar: findSimilarUnit(unit, string(installed))}
 		case err != nil && isNamed:
 			return m, &UnitError{Unit: s.Unit, Err: err}
 		case err != nil, isKnown:
@@ -51,6 +55,17 @@ func Inspect(ctx context.Context, units []string, _ *url.URL) (Machine, error) {
 		m.PortRules = append(m.PortRules, parsePortRules(string(out))...)
 	}
 	return m, nil
+}
+
+// findSimilarUnit returns the service in the output of `systemctl list-unit-files` that a user probably means, or "".
+func findSimilarUnit(unit, installed string) string {
+	var names []string
+	for word := range strings.FieldsSeq(installed) {
+		if name, isService := strings.CutSuffix(word, ".service"); isService && !strings.HasSuffix(name, "@") {
+			names = append(names, name)
+		}
+	}
+	return text.ClosestMatch(strings.TrimSuffix(unit, ".service"), names)
 }
 
 func inspectUnit(ctx context.Context, unit string) (Service, procfs.Procs, error) {
@@ -84,6 +99,7 @@ func inspectUnit(ctx context.Context, unit string) (Service, procfs.Procs, error
 		s.Delegate = cmp.Or(s.Delegate, resources.DelegatingCommand(command))
 	}
 	s.Installation = describeInstallation(command, properties, processes)
+	service.UnawaitedStop = s.Installation.UnawaitedStop
 
 	if err := s.readTomcat(service); err != nil {
 		return s, nil, err
@@ -104,6 +120,9 @@ func parseCommands(property string) (commands [][]string) {
 func describeInstallation(command []string, properties map[string]string, processes procfs.Procs) installation.Installation {
 	start := resources.StartCheck{Command: command, Env: map[string]string{},
 		Dir: strings.TrimLeft(properties["WorkingDirectory"], "!-"), User: servicefs.User{Name: properties["User"]}}
+	if stops := parseCommands(properties["ExecStop"]); len(stops) > 0 {
+		start.Stop = stops[len(stops)-1]
+	}
 	if len(processes) > 0 {
 		variables, _ := processes[0].Environ() // The process may have exited.
 		for _, variable := range variables {
@@ -158,7 +177,7 @@ func proxyUnits() (units []string) {
 // showUnit returns the properties of a unit that Inspect needs.
 func showUnit(ctx context.Context, unit string) (map[string]string, error) {
 	out, err := exec.CommandContext(ctx, "systemctl", "show", "--property=Id,LoadState,ActiveState,ControlGroup,User",
-		"--property=ExecStart,WorkingDirectory", "--", unit).CombinedOutput()
+		"--property=ExecStart,ExecStop,WorkingDirectory", "--", unit).CombinedOutput()
 	if errors.Is(err, exec.ErrNotFound) {
 		return nil, errors.ErrUnsupported
 	}

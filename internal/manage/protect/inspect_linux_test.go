@@ -45,3 +45,12 @@ func TestParseCommands(t *testing.T) {
 		t.Errorf("got %q", got)
 	}
 }
+
+func TestSimilarUnitIsSuggested(t *testing.T) {
+	const installed = "apache2.service enabled enabled\ntomcat@.service disabled enabled\ntomcat10.service enabled enabled\n"
+	for unit, want := range map[string]string{"tomcat": "tomcat10", "Tomcat10.service": "tomcat10", "apache": "apache2", "shop": ""} {
+		if got := findSimilarUnit(unit, installed); got != want {
+			t.Errorf("%s leads to %q", unit, got)
+		}
+	}
+}

@@ -233,7 +233,7 @@ func (g *Group) addResource(p *prober) {
 				"restarts only the proxy. To avoid that, first add an HTTP connector on 127.0.0.1 to server.xml.", behind.Unit, r.Unit)
 		}
 	}
-	if advice, _ := r.Tomcat.Stops.Advise(); advice != "" {
+	if advice, _ := r.Tomcat.AdviseOnStop(); advice != "" {
 		p.warnf("%s: %s.", r.Unit, advice)
 	}
 	g.Resources, g.Warnings = append(g.Resources, r), append(g.Warnings, p.warnings...)

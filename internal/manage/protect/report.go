@@ -77,12 +77,19 @@ func (g *Group) WarnOfPrefixLength(networks []netip.Prefix) {
 	if g.VIP.IsSingleIP() || slices.Contains(networks, g.VIP.Masked()) {
 		return
 	}
+	if n, found := FindNetwork(networks, g.VIP); found {
+		g.warnf("The network of this node is %s, so --address should probably end in /%d.", n, n.Bits())
+	}
+}
+
+// FindNetwork returns the narrowest of Machine.Networks that a virtual IP belongs to.
+func FindNetwork(networks []netip.Prefix, vip netip.Prefix) (netip.Prefix, bool) {
 	for _, n := range slices.Backward(networks) { // The narrowest network comes last.
-		if !n.IsSingleIP() && n.Overlaps(g.VIP) {
-			g.warnf("The network of this node is %s, so --address should probably end in /%d.", n, n.Bits())
-			return
+		if !n.IsSingleIP() && n.Overlaps(vip) {
+			return n, true
 		}
 	}
+	return netip.Prefix{}, false
 }
 
 func (s Service) describePorts() string { return cmp.Or(joinList(s.ports(), strconv.Itoa), "none") }

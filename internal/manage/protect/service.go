@@ -30,9 +30,10 @@ var (
 
 // UnitError is the reason why a unit cannot be protected.
 type UnitError struct {
-	Unit  string
-	Err   error
-	Tried []string // The requests that were sent, each with its result.
+	Unit    string
+	Err     error
+	Tried   []string // The requests that were sent, each with its result.
+	Similar string   // An installed service whose name resembles Unit, if Err is ErrNotInstalled.
 }
 
 func (e *UnitError) Error() string { return fmt.Sprintf("cannot protect %s: %v", e.Unit, e.Err) }

@@ -113,7 +113,7 @@ upstream() {
   link=/opt/tomcat/latest
   ln -s $home $link
   unit tomcat Type=forking "Environment=CATALINA_HOME=$link CATALINA_BASE=$link CATALINA_PID=$link/temp/pid" \
-    ExecStart=$link/bin/startup.sh ExecStop=$link/bin/shutdown.sh
+    ExecStart=$link/bin/startup.sh "ExecStop=$link/bin/shutdown.sh 60"
 }
 
 # other_version NUMBER LANGUAGE replaces the Tomcat of the layout upstream. Debian's packages of that major version are
