@@ -94,6 +94,7 @@ export const sidebar = [
     had: 'had',
     'cluster-toml': 'cluster.toml',
     'had-toml': 'had.toml',
+    limits: 'Limits and encodings',
     'output-examples': 'Output examples',
     'json-output': 'JSON output',
     api: 'HTTP API',
