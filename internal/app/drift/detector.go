@@ -82,6 +82,7 @@ type group struct {
 	isUrgent     bool                          // That comparison must not wait for settleDelay.
 	results      map[string]result             // by member
 	waiting      map[string]waitingComparisons // by member
+	queues       map[string]*comparisonQueue   // by member
 	member       cluster.MemberCondition
 	comparedAt   time.Time // when the observation last caused a comparison
 	checkedFiles int       // in the unpacked applications, at the latest reading
@@ -109,7 +110,7 @@ func (det *Detector) Configure(version uint64, groups map[string][]Files) {
 		g := det.groups[name]
 		if g == nil {
 			g = &group{name: name, node: det.cfg.Node, reader: &reader{guard: fsutil.NewHangGuard()},
-				results: map[string]result{}, waiting: map[string]waitingComparisons{}}
+				results: map[string]result{}, waiting: map[string]waitingComparisons{}, queues: map[string]*comparisonQueue{}}
 			det.groups[name] = g
 		}
 		g.tables, g.hasFiles = tables, g.hasFiles || len(tables) > 0

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"hacluster/internal/base/clock"
@@ -159,13 +160,42 @@ func (det *Detector) Loop(ctx context.Context) {
 
 			// Each member has its own task, so that a dead member does not delay a move between two others.
 			for _, peer := range det.listPeers(&st, g.name) {
-				tasks.Go(func() {
-					if isUrgent || clock.Sleep(ctx, settleDelay) {
-						det.refresh(ctx, g, peer, forOccasion)
-					}
-				})
+				if isUrgent {
+					tasks.Go(func() { det.refresh(ctx, g, peer, forOccasion) })
+				} else {
+					tasks.Go(func() { det.refreshWhenSettled(ctx, g, peer) })
+				}
 			}
 		}
+	}
+}
+
+// A comparisonQueue holds one running comparison and at most one that has not begun.
+type comparisonQueue struct {
+	turn      chan struct{} // semaphore
+	hasWaiter atomic.Bool
+}
+
+// refreshWhenSettled compares a group with a member for an occasion that no command waits for. All occasions that arrive
+// during one such comparison share the next one, so that they cannot form a queue in front of a switchover.
+func (det *Detector) refreshWhenSettled(ctx context.Context, g *group, peer string) {
+	det.mu.Lock()
+	queue := g.queues[peer]
+	if queue == nil {
+		queue = &comparisonQueue{turn: make(chan struct{}, 1)}
+		g.queues[peer] = queue
+	}
+	det.mu.Unlock()
+
+	if queue.hasWaiter.Swap(true) {
+		return
+	}
+	queue.turn <- struct{}{}
+	defer func() { <-queue.turn }()
+	isSettled := clock.Sleep(ctx, settleDelay)
+	queue.hasWaiter.Store(false)
+	if isSettled {
+		det.refresh(ctx, g, peer, forOccasion)
 	}
 }
 
