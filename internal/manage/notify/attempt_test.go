@@ -106,7 +106,7 @@ func TestSlowConfirmationNeitherRepeatsNorBlocks(t *testing.T) {
 				cluster.raiseAlert("shop", "second")
 				time.Sleep(15 * time.Second)
 				expect(c.want[:2])
-				if _, _, writes := cluster.messages(); c.delay > time.Minute && writes > 0 {
+				if st := (member{cluster, "a"}).State(); c.delay > time.Minute && st.Receivers["ops"] >= st.Seq-1 {
 					t.Error("a new leader would skip the message that is not confirmed")
 				}
 
