@@ -10,6 +10,7 @@ import (
 
 	"hacluster/internal/base/fsutil"
 	"hacluster/internal/base/text"
+	"hacluster/internal/base/textfile"
 	"hacluster/internal/manage/api"
 	"hacluster/internal/manage/lifecycle"
 )
@@ -77,7 +78,7 @@ func classifyError(err error) (int, *api.Error) {
 		// The error is not from the agent, so it is probably a local file error.
 		shown.Code, shown.Hint = api.CodeRefused, "check the free disk space and the file permissions, then try again"
 		switch {
-		case errors.Is(err, fs.ErrNotExist):
+		case errors.Is(err, fs.ErrNotExist), errors.Is(err, textfile.ErrTooLong):
 			shown.Hint = "check that the path is correct"
 		case errors.Is(err, fs.ErrPermission):
 			shown.Hint = "run hactl as " + text.AdminAccount

@@ -187,14 +187,20 @@ func (a Access) send(req *http.Request) (*http.Response, error) {
 	}
 	t := &http.Transport{Proxy: nil, DisableKeepAlives: true, TLSClientConfig: conf, MaxResponseHeaderBytes: 256 << 10,
 		DialContext: (&net.Dialer{Control: netutil.FailFastIfLocal}).DialContext}
+	var password string
 	if a.Username != "" {
-		password, err := fsutil.ReadGuarded(req.Context(), a.PasswordFile, secret.Read)
-		if err != nil {
+		if password, err = fsutil.ReadGuarded(req.Context(), a.PasswordFile, secret.Read); err != nil {
 			return nil, fmt.Errorf("reading the password: %w", err)
 		}
 		req.SetBasicAuth(a.Username, password)
 	}
-	return t.RoundTrip(req) // Unlike a Client, a Transport does not follow redirects.
+
+	resp, err := t.RoundTrip(req) // Unlike a Client, a Transport does not follow redirects.
+	if note := secret.NoteSpaces(a.PasswordFile, password); note != "" && err == nil && resp.StatusCode == http.StatusUnauthorized {
+		resp.Body.Close()
+		return nil, fmt.Errorf("HTTP status %s: %w. %s", resp.Status, ErrAccessDenied, note)
+	}
+	return resp, err
 }
 
 // htmlPageError means that mod_proxy responded with HTML instead of XML. It maps each balancer on that page

@@ -196,7 +196,7 @@ func (s *lineScanner) scanKey() []string {
 			parts = append(parts, s.text[start:s.pos])
 		}
 		s.skipSpace()
-		if s.atEnd() || s.text[s.pos] != '.' {
+		if s.atEnd() || s.text[s.pos] != '.' || len(parts) > maxDepth {
 			return parts
 		}
 		s.pos++

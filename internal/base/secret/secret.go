@@ -51,3 +51,12 @@ func Read(path string) (string, error) {
 	}
 	return "", fmt.Errorf("%s is empty. Write the secret into its first line", path)
 }
+
+// NoteSpaces returns a sentence for the error about a rejected secret that begins or ends with a space, and otherwise "".
+// Such a space is rarely meant, and no editor shows it.
+func NoteSpaces(path, value string) string {
+	if strings.TrimSpace(value) == value {
+		return ""
+	}
+	return "The secret in " + path + " begins or ends with a space, which counts as a part of it"
+}

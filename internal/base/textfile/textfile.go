@@ -2,14 +2,17 @@
 package textfile
 
 import (
+	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"os"
 
 	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/transform"
 )
+
+// ErrTooLong is wrapped by the error for input past its limit.
+var ErrTooLong = errors.New("the input is too large")
 
 // Decode removes a byte order mark, and converts UTF-16 with such a mark to UTF-8. Windows PowerShell writes both forms.
 // Content without a mark stays as it is.
@@ -25,7 +28,7 @@ func Read(r io.Reader, maxBytes int) ([]byte, error) {
 		return nil, err
 	}
 	if len(content) > maxBytes {
-		return nil, fmt.Errorf("the input is longer than %d bytes", maxBytes)
+		return nil, fmt.Errorf("%w: it is longer than %d bytes", ErrTooLong, maxBytes)
 	}
 	return Decode(content), nil
 }
@@ -38,7 +41,7 @@ func ReadFile(name string, maxBytes int) ([]byte, error) {
 	}
 	defer f.Close()
 	text, err := Read(f, maxBytes)
-	if _, namesFile := err.(*fs.PathError); err != nil && !namesFile {
+	if errors.Is(err, ErrTooLong) {
 		err = fmt.Errorf("%s: %w", name, err)
 	}
 	return text, err

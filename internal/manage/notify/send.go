@@ -69,7 +69,11 @@ func (r Receiver) deliver(ctx context.Context, m Message, onSlow func()) (respon
 		return sanitize(response), nil
 	}
 	shown := sanitize(err.Error())
-	if advice := findAdvice(err); advice != "" {
+	advice := findAdvice(err)
+	for _, name := range slices.Sorted(maps.Keys(secrets)) {
+		advice = strings.Trim(advice+". "+secret.NoteSpaces(r.Secrets[name], secrets[name]), ". ")
+	}
+	if advice != "" {
 		shown = strings.TrimSuffix(shown, ".") + ". " + advice
 	}
 	switch {

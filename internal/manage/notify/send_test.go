@@ -284,3 +284,14 @@ func TestOnlyARedeliveryHasTheSameIdentity(t *testing.T) {
 		t.Errorf("two omissions have the key %s", omission(1))
 	}
 }
+
+func TestFailureNamesASpaceAfterTheSecret(t *testing.T) {
+	h := newFakeWebhook(t)
+	h.code = http.StatusUnauthorized
+	for value, isNamed := range map[string]bool{"s3cret": false, "s3cret ": true} {
+		r := Receiver{Type: Webhook, Timeout: time.Minute, Secrets: map[string]string{"key": writeSecret(t, value)}, HTTP: WebhookConfig{URL: h.URL}}
+		if _, err := r.send(t.Context(), sampleMessage()); err == nil || strings.Contains(err.Error(), "a space") != isNamed {
+			t.Errorf("%q: got %v", value, err)
+		}
+	}
+}
