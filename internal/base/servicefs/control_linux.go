@@ -21,10 +21,12 @@ type Control struct {
 	replace  writers // can do so in the last directory of the path that exists
 	write    writers // can write to the file
 	owners   []int   // of the directories and links on the way, without root
+	// isUnknown means that the path cannot be examined. Everyone then counts as a writer, but nobody is known to be one.
+	isUnknown bool
 }
 
 // unknownControl describes a path that cannot be examined.
-var unknownControl = Control{redirect: everyone, replace: everyone, write: everyone}
+var unknownControl = Control{redirect: everyone, replace: everyone, write: everyone, isUnknown: true}
 
 // FindControl examines an absolute path, which need not exist, in one walk from "/". After an error, every user counts as
 // able to change the path. A user cannot make the result false by changing files during the call, because that needs one

@@ -52,3 +52,21 @@ func TestPathOfThirdAccountIsOpenedAsThatAccount(t *testing.T) {
 		}
 	}
 }
+
+// The web server's account makes the link, and only the service can read its target.
+func TestLinkThroughProcIsNotOpenedAsAnotherAccount(t *testing.T) {
+	if os.Geteuid() != 0 {
+		t.Skip("needs root")
+	}
+	const daemon, nobody = 1, 65534
+	dir := t.TempDir()
+	if err := errors.Join(os.Chmod(filepath.Dir(dir), 0o755), os.Chmod(dir, 0o755),
+		os.WriteFile(dir+"/passwords", nil, 0o600), os.Chown(dir+"/passwords", nobody, 0),
+		os.Mkdir(dir+"/html", 0o755), os.Chown(dir+"/html", daemon, 0),
+		os.Symlink("/proc/sys/../.."+dir+"/passwords", dir+"/html/a.txt"), os.Lchown(dir+"/html/a.txt", daemon, 0)); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := ForConfiguredPaths(User{Name: "nobody"}).ReadFile(dir+"/html/a.txt", 1); !IsDenied(err) {
+		t.Errorf("got %v", err)
+	}
+}

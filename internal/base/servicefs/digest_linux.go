@@ -116,7 +116,7 @@ func runDigest(as *account, contentBytes int64, op operation, fd int, request []
 		return performDigest(op, fd, request, refuseForeignLink)
 	}
 
-	reply, unexpected, err := helperFor(*as).roundTrip(append([]byte{byte(op)}, request...), fd, maxDigestMessage, timeout)
+	reply, unexpected, err := helperFor(*as).roundTrip(append([]byte{byte(op)}, request...), "a checksum", fd, maxDigestMessage, timeout)
 	switch {
 	case err != nil:
 		return nil, err

@@ -67,7 +67,7 @@ func (h *helper) call(op operation, root int, path string, timeout time.Duration
 	if len(path) >= unix.PathMax {
 		return -1, unix.ENAMETOOLONG
 	}
-	reply, fd, err := h.roundTrip(append([]byte{byte(op)}, path...), root, 1, timeout)
+	reply, fd, err := h.roundTrip(append([]byte{byte(op)}, path...), path, root, 1, timeout)
 	if err != nil {
 		return -1, err
 	}
@@ -78,8 +78,9 @@ func (h *helper) call(op operation, root int, path string, timeout time.Duration
 	return fd, nil
 }
 
-// roundTrip sends a request with a descriptor, and returns up to limit bytes of the reply with its descriptor, or -1.
-func (h *helper) roundTrip(request []byte, root, limit int, timeout time.Duration) (reply []byte, fd int, err error) {
+// roundTrip sends a request with a descriptor, and returns up to limit bytes of the reply with its descriptor, or -1. subject is what
+// the request is about. The calls that directly follow a failure return the same error, which must name the path that has hung.
+func (h *helper) roundTrip(request []byte, subject string, root, limit int, timeout time.Duration) (reply []byte, fd int, err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if time.Since(h.failedAt) < restartDelay {
@@ -96,7 +97,7 @@ func (h *helper) roundTrip(request []byte, root, limit int, timeout time.Duratio
 	if err != nil {
 		h.stop()
 		// The cause is not wrapped, so that callers cannot mistake it for a missing or forbidden file.
-		h.failure = fmt.Errorf("the process that opens files as the service's user failed: %v", err)
+		h.failure = fmt.Errorf("the process that opens files as the service's user failed for %s: %v", subject, err)
 		h.failedAt = time.Now()
 		return nil, -1, h.failure
 	}

@@ -182,6 +182,7 @@ func (f FS) descriptor(op operation, name string) (int, error) {
 	if err != nil {
 		return -1, err
 	}
+	defer trackCall(path)()
 	root, err := f.openRoot()
 	if err != nil {
 		return -1, &fs.PathError{Op: "open", Path: name, Err: err}
@@ -258,6 +259,7 @@ func (f FS) openRootsFile(op operation, root int, path string, denied account) (
 // instead of a descriptor.
 func (f FS) performAsRoot(op operation, root int, path string) (fd int, as *account, err error) {
 	isOwnerDue := f.usesOwners
+	var c Control
 	fd, err = perform(op, root, path, func(step fsutil.Step) error {
 		if step.Entry == nil {
 			return nil
@@ -271,11 +273,17 @@ func (f FS) performAsRoot(op operation, root int, path string) (fd int, as *acco
 		isForeign := linkErr != nil || !IsRoot(int(step.Dir.Uid))
 		if isForeign && isOwnerDue {
 			isOwnerDue = false
-			c := findControl(root, path)
+			c = findControl(root, path)
 			as = f.findAccount(c.redirect)
 			if owner, isKnown := c.Owner(); isKnown && as == nil {
 				as = ForUser(owner).always
 			}
+		}
+
+		// The third account may have chosen the rest of the path, and must not borrow the rights of a service for it.
+		if c.isUnknown {
+			as = nil
+			return linkErr
 		}
 
 		// No single account controls the path, as when the owner of the link is not in /etc/passwd.

@@ -42,6 +42,15 @@ func (f FS) Within(dirs ...string) FS {
 	return f
 }
 
+// An Audience says who can read a file.
+type Audience int
+
+const (
+	SomeAccounts Audience = iota // It is also the result if nothing is known.
+	OnlyRoot
+	Everyone
+)
+
 // ErrOutside means that a path is not in one of the directories that were passed to Within.
 var ErrOutside = errors.New("the path is outside the directories of the service")
 
