@@ -21,7 +21,7 @@ import (
 
 // readers says who can read a private file on the source of a sync, in the IDs of this member.
 type readers struct {
-	UID      int        `json:"uid"` // is -1 if this member lacks the account
+	UID      int        `json:"uid"` // is -1 if this member lacks the account, or if the owner cannot reach the file
 	GID      int        `json:"gid"` // is -1 if no group can
 	Services []*account `json:"services,omitempty"`
 	// Hidden lists the services that cannot read the file there. HasACL means that further accounts may be able to.
@@ -29,18 +29,58 @@ type readers struct {
 	HasACL bool       `json:"has_acl,omitempty"`
 }
 
-// findHidden returns the resources whose users cannot open a file.
-func findHidden(path string, targets map[string]Target) (resources []string) {
+var errExchanged = errors.New("the file was moved or replaced while it was read")
+
+// describeReaders sets the fields that say who can read an open file on the source. It fails if that is not certain.
+func (f *SyncedFile) describeReaders(file *os.File, info fs.FileInfo, targets map[string]Target) (err error) {
+	if f.RealPath, err = servicefs.RealPath(file); err != nil {
+		return err
+	}
+	if f.HiddenFrom, err = findHidden(f.RealPath, info, targets); err != nil {
+		return err
+	}
+
+	f.InNewDirectory = restrictLikeParents(f.Permissions, f.RealPath)
+	switch {
+	case f.InNewDirectory.Mode&unix.S_IROTH == 0:
+	case servicefs.FindAudience(file) != servicefs.Everyone:
+		return errExchanged
+	case len(f.HiddenFrom) > 0: // An ACL or the bits of the group keep a service out.
+		f.InNewDirectory.Mode &^= unix.S_IRWXO
+	}
+	return nil
+}
+
+// findHidden returns the resources whose users may not read a file, which has a path without links. A user counts as a reader
+// only after opening that very file, because the owner of a directory can make the path lead elsewhere for a moment.
+func findHidden(path string, file fs.FileInfo, targets map[string]Target) (resources []string, err error) {
 	for _, resource := range slices.Sorted(maps.Keys(targets)) {
-		file, err := servicefs.ForUser(targets[resource].user()).Open(path)
-		if err == nil {
-			file.Close()
+		if targets[resource].account() == nil {
+			continue
 		}
-		if errors.Is(err, fs.ErrPermission) {
+		switch err := checkOpens(targets[resource].user(), path, file); {
+		case errors.Is(err, fs.ErrPermission):
 			resources = append(resources, resource)
+		case err != nil:
+			// The cause is not wrapped, so that callers cannot mistake it for a removed file.
+			return nil, fmt.Errorf("checking whether resource %s can read the file: %v", resource, err)
 		}
 	}
-	return resources
+	return resources, nil
+}
+
+// checkOpens returns an error unless a user gets a certain file by opening a path.
+func checkOpens(u servicefs.User, path string, want fs.FileInfo) error {
+	file, err := servicefs.ForUser(u).Open(path)
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	got, err := file.Stat()
+	if err == nil && !os.SameFile(got, want) {
+		err = errExchanged
+	}
+	return err
 }
 
 // findReaders returns who may read the content of an item at a path, or nil for everyone who can reach the path.
@@ -66,6 +106,16 @@ func (job *SyncJob) findReaders(item SyncItem, path string) *readers {
 			r.Hidden = append(r.Hidden, service)
 		default:
 			r.Services = append(r.Services, service)
+		}
+	}
+
+	// An owner or a group that cannot reach the file on the source is no reader.
+	for _, service := range r.Hidden {
+		if service.UID == r.UID {
+			r.UID = -1
+		}
+		if slices.Contains(service.Groups, r.GID) {
+			r.GID = -1
 		}
 	}
 	return r

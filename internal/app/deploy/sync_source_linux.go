@@ -66,10 +66,8 @@ func ReadSynced(id drift.FileID, at drift.Location, targets map[string]Target, r
 	if isUnpackedByUser {
 		f.Permissions.Owner = targets[id.Resource].User
 	}
-	f.RealPath = fsutil.EvalLinks(opened)
-	f.InNewDirectory = restrictLikeParents(f.Permissions, f.RealPath)
-	if f.InNewDirectory.Mode&syscall.S_IROTH == 0 {
-		f.HiddenFrom = findHidden(opened, targets)
+	if err := f.describeReaders(file, info, targets); err != nil {
+		return f, err
 	}
 
 	var content io.Reader = file
