@@ -10,6 +10,8 @@ import (
 
 	"hacluster/internal/app/deploy"
 	"hacluster/internal/app/drift"
+	"hacluster/internal/base/text"
+	"hacluster/internal/core/catalog"
 	"hacluster/internal/core/cluster"
 	"hacluster/internal/manage/api"
 	"hacluster/internal/peer/transport"
@@ -40,7 +42,8 @@ type SyncTransfer struct {
 // A SyncCheck makes the receiver of a transfer find and check the destinations.
 type SyncCheck struct {
 	SyncTransfer
-	IsUploaded bool `json:"is_uploaded,omitempty"` // The member has the files, and seals the upload.
+	IsUploaded bool `json:"is_uploaded,omitempty"`  // The member has the files, and seals the upload.
+	IsFollowUp bool `json:"is_follow_up,omitempty"` // see deploy.SyncJob
 }
 
 // SyncCheckResult is the response to a SyncCheck.
@@ -78,6 +81,7 @@ func (d *Deployer) checkSyncLocally(ctx context.Context, c SyncCheck) (result Sy
 	if job.Sync, err = d.placeFiles(ctx, c.Group, record.Deferred); err != nil {
 		return result, err
 	}
+	job.Sync.IsFollowUp = c.IsFollowUp
 	result.Result = d.run(ctx, job)
 
 	for _, item := range job.Sync.Items {
@@ -170,7 +174,14 @@ func (d *Deployer) installSync(ctx context.Context, order cluster.InstallOrder) 
 	if job.Sync, err = d.placeFiles(ctx, order.Group, record.Deferred); err != nil {
 		return deploy.Result{Error: err.Error()}
 	}
-	return d.run(ctx, job)
+
+	// No check could refuse these files in advance, and the report of an installation has no remedy.
+	const maxRemedyLength = 500
+	result := d.run(ctx, job)
+	if result.Remedy != "" {
+		result.Error += ". " + catalog.Sentence(text.Abbreviate(result.Remedy, maxRemedyLength))
+	}
+	return result
 }
 
 // runAndReload runs a job of a sync, and reloads systemd if the sync changes a drop-in. The service would otherwise start

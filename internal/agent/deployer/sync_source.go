@@ -1,6 +1,7 @@
 package deployer
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -54,13 +55,12 @@ func (d *Deployer) offerFiles(ctx context.Context, q OfferQuery) (offer Offer, e
 
 	for i, at := range locations {
 		id := q.IDs[i]
-		if at.Path == "" {
-			if filter.selects(id.Name) {
-				offer.Files = append(offer.Files, deploy.SyncedFile{ID: id, IsUnused: true})
-			}
+		selectedBy := filter.findSelecting(cmp.Or(at.Path, id.Name))
+		if len(q.Paths) > 0 && len(selectedBy) == 0 {
 			continue
 		}
-		if !filter.selects(at.Path) {
+		if at.Path == "" {
+			offer.Files = append(offer.Files, deploy.SyncedFile{ID: id, IsUnused: true, SelectedBy: selectedBy})
 			continue
 		}
 		if len(offer.Files) >= deploy.MaxSyncedFiles {
@@ -75,6 +75,7 @@ func (d *Deployer) offerFiles(ctx context.Context, q OfferQuery) (offer Offer, e
 			linked, _ := filepath.EvalSymlinks(at.Path)
 			f.KeepsTarget = slices.Contains(compared, linked) || at.Installation.IsPackaged(linked)
 		}
+		f.SelectedBy = selectedBy
 		offer.Files = append(offer.Files, f)
 	}
 
@@ -108,13 +109,14 @@ func describeSynced(id drift.FileID, at drift.Location, targets map[string]deplo
 // A pathFilter selects files by the paths that an administrator has named. Packages link their directories, so one file
 // can be /etc/tomcat10/web.xml to the administrator and /var/lib/tomcat10/conf/web.xml to the cluster.
 type pathFilter struct {
+	paths     []string
 	links     deploy.Target
 	spellings map[string][]string // by named path
 	unmatched map[string]bool
 }
 
 func newPathFilter(paths []string, targets map[string]deploy.Target) pathFilter {
-	f := pathFilter{links: deploy.Target{Links: map[string]string{}}, spellings: map[string][]string{}, unmatched: map[string]bool{}}
+	f := pathFilter{paths: paths, links: deploy.Target{Links: map[string]string{}}, spellings: map[string][]string{}, unmatched: map[string]bool{}}
 	for _, t := range targets { // order-free: fills another map
 		maps.Copy(f.links.Links, t.Links)
 	}
@@ -124,18 +126,15 @@ func newPathFilter(paths []string, targets map[string]deploy.Target) pathFilter 
 	return f
 }
 
-// selects reports whether a file is at or beneath a named path, and notes that the path has matched.
-func (f pathFilter) selects(file string) (isSelected bool) {
-	if len(f.spellings) == 0 {
-		return true
-	}
-	for path, spellings := range f.spellings { // order-free: computes a set
-		if isAnyBeneath(f.links.Spellings(file), spellings) {
-			isSelected = true
+// findSelecting returns the indexes of the named paths at or beneath which a file is, and notes that those paths have matched.
+func (f pathFilter) findSelecting(file string) (indexes []int) {
+	for i, path := range f.paths {
+		if isAnyBeneath(f.links.Spellings(file), f.spellings[path]) {
+			indexes = append(indexes, i)
 			delete(f.unmatched, path)
 		}
 	}
-	return isSelected
+	return indexes
 }
 
 // findUnknown returns the named paths that match neither a selected file nor one of the compared files and directories.

@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"hacluster/internal/app/drift"
 	"hacluster/internal/app/installation"
 	"hacluster/internal/base/fsutil"
 )
@@ -30,6 +31,10 @@ func (s Store) check(job Job) (result Result, err error) {
 
 // checkManifest checks the destinations and the files of a job. For Seal, it then stores the manifest.
 func (s Store) checkManifest(job Job, m manifest) (result Result, err error) {
+	if err := m.checkWriters(); err != nil {
+		return result, err
+	}
+
 	needs := map[string]int64{}
 	for i, file := range job.Files {
 		f := &m.Files[i]
@@ -54,12 +59,16 @@ func (s Store) checkManifest(job Job, m manifest) (result Result, err error) {
 			}
 		}
 		needs[s.Dir] += previousBytes
-		if file, isReplaced := statEntry(f.Path); isReplaced && job.Sync != nil { // See keepReplaced.
-			needs[s.Dir] += file.Size
-		}
 		needs[existingDir(f.Path)] += file.Size + unpackedBytes
 
 		detail := f.newDetail()
+		if replaced, exists := statEntry(f.Path); exists && (job.Sync != nil || !f.isArchive()) { // See keepReplaced.
+			needs[s.Dir] += replaced.Size
+			detail.KeepsFiles, detail.KeepsLargeFile = true, replaced.Size > maxSettingBytes
+			detail.IsExcluded = !f.isArchive() && slices.ContainsFunc(f.paths(), func(path string) bool {
+				return drift.IsExcludedBelow(job.Target.Compared, "/", path)
+			})
+		}
 		detail.IsReplicated = slices.ContainsFunc(job.Target.Applications, func(app Application) bool {
 			return app.IsReplicated && contextOf(app.Name) == contextOf(f.Application.Name)
 		})
@@ -89,6 +98,27 @@ func (s Store) checkManifest(job Job, m manifest) (result Result, err error) {
 		return result, err
 	}
 	return result, s.writeManifest(job.Upload, m)
+}
+
+// checkWriters returns one refusal for all entries that their writers may not replace, so that one remedy is enough.
+func (m manifest) checkWriters() error {
+	var denied []entry
+	for _, f := range m.Files {
+		for _, e := range f.entries() {
+			dir, existing, err := e.openExistingDir()
+			if err != nil {
+				continue // inspect reports it.
+			}
+			if existing.checkRights(dir) != nil {
+				denied = append(denied, e)
+			}
+			dir.close()
+		}
+	}
+	if len(denied) == 0 {
+		return nil
+	}
+	return refuseWriters(denied...)
 }
 
 // plan returns the destinations of a job's files.
@@ -223,11 +253,17 @@ func (f manifestItem) inspect() (bytes int64, err error) {
 	return bytes, nil
 }
 
-func (e entry) inspect() (bytes int64, err error) {
-	for !exists(e.dir()) { // The job would create the directory.
+// openExistingDir opens the nearest directory above an entry that exists, and returns the entry that a job changes in there.
+func (e entry) openExistingDir() (dir *handle, changed entry, err error) {
+	for !exists(e.dir()) {
 		e.Path = e.dir()
 	}
-	dir, err := openDir(e.dir())
+	dir, err = openDir(e.dir())
+	return dir, e, err
+}
+
+func (e entry) inspect() (bytes int64, err error) {
+	dir, e, err := e.openExistingDir()
 	if err != nil {
 		return 0, err
 	}

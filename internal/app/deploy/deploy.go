@@ -168,6 +168,8 @@ type Detail struct {
 	IsInstalled bool `json:"is_installed,omitempty"`
 	IsCurrent   bool `json:"is_current,omitempty"`
 	IsRemoved   bool `json:"is_removed,omitempty"` // A sync removes the file.
+	// IsExcluded means that a deployment replaces a file that the group excludes from the comparison.
+	IsExcluded bool `json:"is_excluded,omitempty"`
 	// Earlier is what `hactl deploy --rollback` would install.
 	Earlier Version `json:"earlier,omitzero"`
 	// Superseded lists the other versions of the application that are removed.
@@ -177,6 +179,8 @@ type Detail struct {
 	MoreLost int      `json:"more_lost,omitempty"`
 	// KeepsFiles means that the job would keep files in Result.KeptDir. These include logs and excluded paths.
 	KeepsFiles bool `json:"keeps_files,omitempty"`
+	// KeepsLargeFile means that the replaced file is among them, and is too large to stay for KeptDays in every case.
+	KeepsLargeFile bool `json:"keeps_large_file,omitempty"`
 }
 
 // Result is the outcome of a Job.

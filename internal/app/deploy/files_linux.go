@@ -243,9 +243,15 @@ func syncEntry(path string) error {
 }
 
 func freeBytes(path string) (int64, error) {
+	free, _, err := measureDisk(path)
+	return free, err
+}
+
+// measureDisk returns the free space and the size of the file system of a path, in bytes. Tests replace it.
+var measureDisk = func(path string) (free, total int64, err error) {
 	var system unix.Statfs_t
-	err := unix.Statfs(path, &system)
-	return int64(system.Bavail) * int64(system.Bsize), err
+	err = unix.Statfs(path, &system)
+	return int64(system.Bavail) * int64(system.Bsize), int64(system.Blocks) * int64(system.Bsize), err
 }
 
 // checkSpace verifies that each directory has room for a number of bytes. Directories may share a file system.

@@ -101,7 +101,9 @@ func (s Store) run(job Job) (Result, error) {
 	case Adopt:
 		err = s.adopt(job, m)
 	case Install:
-		err = s.install(job.Upload, m)
+		if err = s.keepReplaced(job.Upload, m.listSettings()); err == nil {
+			err = s.install(job.Upload, m)
+		}
 	case Restore:
 		err = s.restore(job.Upload, m)
 	case Revert:

@@ -61,23 +61,22 @@ func (s Store) syncKept(upload, root string) error {
 }
 
 const (
-	// replacedDir holds the files that a sync has replaced or removed, in the directory of keptPath.
+	// replacedDir holds the files that a job has replaced or removed, in the directory of keptPath.
 	replacedDir = "previous"
-	// Settings and keys are no larger than maxSettingBytes. Of a larger file, only the last version is kept.
+	// followUpMark exists beside replacedDir if the files are from a later sync of the same command.
+	followUpMark = "follow-up"
+	// Settings and keys are no larger than maxSettingBytes. See pruneLargeFiles for the other files.
 	maxSettingBytes = 1 << 20
 )
 
-// nearlyFullBytes is the free space below which a large file is no longer kept. Tests change it.
-var nearlyFullBytes int64 = reserveBytes
-
-// keepReplaced keeps the files that a stage of a sync is about to replace or remove. They have their full paths.
-// checkManifest has verified that there is room for them.
-func (s Store) keepReplaced(stage string, m manifest) error {
-	if exists(s.path(stage, previousDir)) {
+// keepReplaced keeps the files that some items of an upload, or of a stage of a sync, are about to replace or remove. They have
+// their full paths. checkManifest has verified that there is room for them.
+func (s Store) keepReplaced(upload string, items []manifestItem) error {
+	if exists(s.path(upload, previousDir)) {
 		return nil // The destinations may have the new content already.
 	}
-	root := filepath.Join(s.keptPath(stage), replacedDir)
-	for _, f := range m.Files {
+	root := filepath.Join(s.keptPath(upload), replacedDir)
+	for _, f := range items {
 		err := walkFiles(f.Path, func(dir, file *handle, name string) error {
 			if name != "." {
 				return nil
@@ -89,7 +88,24 @@ func (s Store) keepReplaced(stage string, m manifest) error {
 			return describe("keeping the previous version of", f.Path, err)
 		}
 	}
-	return s.syncKept(stage, root)
+	return s.syncKept(upload, root)
+}
+
+// listSettings returns the items that are not applications. A build can restore an application, but a member's own key or
+// setting may exist nowhere else.
+func (m manifest) listSettings() []manifestItem {
+	return slices.DeleteFunc(slices.Clone(m.Files), manifestItem.isArchive)
+}
+
+// isArchive reports whether the service loads an application from the file of the item.
+func (f manifestItem) isArchive() bool { return f.Application.Source != "" }
+
+// markFollowUp durably notes that the files of an upload must not displace those that earlier uploads have kept.
+func (s Store) markFollowUp(upload string) error {
+	if err := os.MkdirAll(s.keptPath(upload), 0o700); err != nil {
+		return err
+	}
+	return fsutil.WritePrivateFile(filepath.Join(s.keptPath(upload), followUpMark), nil)
 }
 
 func removeBeneath(root, path string) error {
@@ -101,41 +117,63 @@ func removeBeneath(root, path string) error {
 	return confined.Remove("." + path)
 }
 
-// pruneLargeFiles removes the large files that syncs have kept, if a later version is kept or the disk is nearly full.
-func (s Store) pruneLargeFiles() error {
-	type keptSync struct {
-		root string
-		at   time.Time
-	}
-	var syncs []keptSync
+// A largeCopy is a kept file of more than maxSettingBytes.
+type largeCopy struct {
+	path, original string
+	keptAt         time.Time
+	isFollowUp     bool
+}
+
+// listLargeCopies returns the large files that jobs have replaced, beginning with the latest.
+func (s Store) listLargeCopies() (all []largeCopy, err error) {
 	uploads, _ := os.ReadDir(s.keptPath(""))
 	for _, upload := range uploads {
 		root := filepath.Join(s.keptPath(upload.Name()), replacedDir)
-		if info, err := os.Lstat(root); err == nil {
-			syncs = append(syncs, keptSync{root, info.ModTime()})
+		info, statErr := os.Lstat(root)
+		if statErr != nil {
+			continue
 		}
-	}
-	slices.SortFunc(syncs, func(a, b keptSync) int { return b.at.Compare(a.at) })
-
-	var failures []error
-	var remaining []string // beginning with the latest
-	hasLaterVersion := map[string]bool{}
-	for _, kept := range syncs {
-		failures = append(failures, walkFiles(kept.root, func(_, file *handle, name string) error {
-			if file.Size <= maxSettingBytes {
-				return nil
+		isFollowUp := exists(filepath.Join(s.keptPath(upload.Name()), followUpMark))
+		err = errors.Join(err, walkFiles(root, func(_, file *handle, name string) error {
+			if file.Size > maxSettingBytes {
+				all = append(all, largeCopy{filepath.Join(root, name), name, info.ModTime(), isFollowUp})
 			}
-			if hasLaterVersion[name] {
-				return os.Remove(filepath.Join(kept.root, name))
-			}
-			hasLaterVersion[name], remaining = true, append(remaining, filepath.Join(kept.root, name))
 			return nil
 		}))
 	}
+	slices.SortStableFunc(all, func(a, b largeCopy) int { return b.keptAt.Compare(a.keptAt) })
+	return all, err
+}
 
-	for _, path := range slices.Backward(remaining) {
-		if free, err := freeBytes(s.Dir); err == nil && free < nearlyFullBytes {
-			failures = append(failures, os.Remove(path))
+// pruneLargeFiles removes large files before KeptDays have passed, so that daily syncs of an application do not fill the disk.
+func (s Store) pruneLargeFiles(now time.Time) error {
+	all, err := s.listLargeCopies()
+	failures := []error{err}
+
+	// The first copy of a command is what the member had before. Only a later command displaces it.
+	var earlier, followUps, latest []largeCopy
+	isDisplaced := map[string]bool{}
+	for _, kept := range all {
+		switch {
+		case isDisplaced[kept.original]:
+			earlier = append(earlier, kept)
+		case kept.isFollowUp:
+			followUps = append(followUps, kept)
+		default:
+			latest, isDisplaced[kept.original] = append(latest, kept), true
+		}
+	}
+
+	for _, kept := range slices.Backward(earlier) {
+		free, total, err := measureDisk(s.Dir)
+		isExpired := now.Sub(kept.keptAt) > EarlierLargeDays*24*time.Hour
+		if isExpired || err == nil && free < total/5 {
+			failures = append(failures, os.Remove(kept.path))
+		}
+	}
+	for _, kept := range slices.Backward(slices.Concat(latest, followUps)) {
+		if free, _, err := measureDisk(s.Dir); err == nil && free < reserveBytes {
+			failures = append(failures, os.Remove(kept.path))
 		}
 	}
 	return errors.Join(failures...)

@@ -63,6 +63,10 @@ type entry struct {
 	Readers *readers `json:"readers,omitempty"`
 	// SavedAs is the name that the entry had at the deployment, if Path may have changed since.
 	SavedAs string `json:"saved_as,omitempty"`
+
+	// namedDir is the directory that deploy_dirs would have to list for root to write the entry. Root's links may lead from there
+	// to Path, as from certbot's live to its archive. It is empty if another account can replace a link on the way.
+	namedDir string
 }
 
 func (e entry) name() string      { return filepath.Base(e.Path) }

@@ -33,6 +33,9 @@ func (s Store) path(upload, name string) string { return filepath.Join(s.Dir, up
 // KeptDays is how long a member keeps the files that a job has removed.
 const KeptDays = 30
 
+// EarlierLargeDays replaces KeptDays for a large file of which a later version is kept too, while a fifth of the disk is free.
+const EarlierLargeDays = 7
+
 // keptPath returns the directory for the files that the jobs of an upload have removed. It outlasts the upload.
 func (s Store) keptPath(upload string) string {
 	return cmp.Or(s.keptDir, filepath.Join(s.Dir, "removed", upload))
@@ -144,5 +147,5 @@ func (s Store) Prune(st cluster.State, now time.Time) error {
 			}
 		}
 	}
-	return s.pruneLargeFiles()
+	return s.pruneLargeFiles(now)
 }

@@ -2,9 +2,11 @@
 
 package deploy
 
+import "time"
+
 func checkSpace(map[string]int64) error { return ErrUnsupported }
 
-func (Store) pruneLargeFiles() error { return nil }
+func (Store) pruneLargeFiles(time.Time) error { return nil }
 
 // Destinations returns nothing, because only Linux members install files.
 func (Store) Destinations(string) []string { return nil }

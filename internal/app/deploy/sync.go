@@ -30,6 +30,9 @@ type SyncedFile struct {
 	ID   drift.FileID `json:"id"`
 	Path string       `json:"path"` // on the source. The receiver only displays it.
 
+	// SelectedBy has the indexes of the requested paths at or beneath which the file is. Only an offer sets it.
+	SelectedBy []int `json:"selected_by,omitempty"`
+
 	IsUnused  bool   `json:"is_unused,omitempty"` // The source does not compare the file.
 	Problem   string `json:"problem,omitempty"`   // why the file cannot be read
 	IsRemoved bool   `json:"is_removed,omitempty"`
@@ -87,6 +90,8 @@ type SyncJob struct {
 	Targets map[string]Target // by resource
 	// OwnNames holds the names and addresses of this member.
 	OwnNames []string
+	// IsFollowUp means that the same command has already made a sync, which has kept the files that the member had before.
+	IsFollowUp bool
 }
 
 // A SyncRecord is what a member remembers about a sync in which it takes part.

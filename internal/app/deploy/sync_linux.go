@@ -104,6 +104,11 @@ func (s Store) checkStage(job Job, stage string) (Result, error) {
 		if err := errors.Join(store.Discard(stage), store.create(stage), store.writeManifest(unpackStage, unpacked)); err != nil {
 			return Result{}, err
 		}
+		if job.Sync.IsFollowUp {
+			if err := s.markFollowUp(job.Upload); err != nil {
+				return Result{}, err
+			}
+		}
 		for i, step := range steps {
 			if !step.hasContent() {
 				continue
@@ -116,8 +121,7 @@ func (s Store) checkStage(job Job, stage string) (Result, error) {
 
 	result, err := store.checkManifest(check, m)
 	for i := range result.Details {
-		detail := &result.Details[i]
-		detail.IsRemoved, detail.KeepsFiles = steps[i].IsRemoved, detail.KeepsFiles || exists(steps[i].Path)
+		result.Details[i].IsRemoved = steps[i].IsRemoved
 	}
 	return result, err
 }
@@ -209,7 +213,10 @@ func (job *SyncJob) choosePlacements(item SyncItem) ([]Placement, error) {
 		}
 
 		// Root's own files can be beneath a directory of the user, as an application is in webapps. Only root can replace them.
-		isCreatedByUser := item.Permissions.Owner == service.User && !isCreatedByRoot
+		// Debian's package creates webapps/ROOT for root, and each update gives it to the user, who could also rename it.
+		webapps := filepath.Join(service.Base, "webapps")
+		isFromPackage := service.Base != "" && fsutil.IsBeneath(file.Path, webapps+"/ROOT") && service.canReplaceIn(webapps)
+		isCreatedByUser := item.Permissions.Owner == service.User && !isCreatedByRoot && !isFromPackage
 		file.AsUser = isCreatedByUser || influence.CanReplace || influence.CanWrite
 		return []Placement{file}, nil
 	}
@@ -284,7 +291,15 @@ func (s Store) installStage(stage string) error {
 	if err := cmp.Or(stageErr, archivesErr); err != nil {
 		return err
 	}
-	if err := s.keepReplaced(stage, m); err != nil {
+
+	// A file can be compared under several names. If the first stage has replaced it, the copy from that stage must stay.
+	replaced := m.Files
+	if first, err := s.readManifest(firstStage); err == nil && stage != firstStage {
+		replaced = slices.DeleteFunc(slices.Clone(replaced), func(f manifestItem) bool {
+			return slices.ContainsFunc(first.Files, func(other manifestItem) bool { return other.Path == f.Path })
+		})
+	}
+	if err := s.keepReplaced(stage, replaced); err != nil {
 		return err
 	}
 	for _, f := range archives.Files {

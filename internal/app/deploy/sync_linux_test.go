@@ -32,6 +32,8 @@ type syncFixture struct {
 
 	application *installation.Application // in whose unpacked directory the source has the file
 	isListed    bool
+	isFollowUp  bool
+	webUser     string // the account of a second service, if there is one
 }
 
 const syncedServiceUID = 65534
@@ -71,10 +73,15 @@ func (f syncFixture) expect(name, want string) {
 func (f syncFixture) sync(name string, further ...Action) error {
 	upload := rand.Text()
 	store, targets := f.store, map[string]Target{"service": {Base: f.at("receiver"), User: "nobody",
-		Paths: []string{f.at("receiver/private/own.key")}}}
+		Paths: []string{f.at("receiver/private/own.key")}, Hosts: []Host{{AppBase: f.at("receiver/webapps"), IsScanned: true, UnpackWARs: true}}}}
+	id := drift.FileID{Resource: "service"}
+	if f.webUser != "" {
+		id.Resource = ""
+		targets["apache"] = Target{User: f.webUser, StartsAsRoot: true}
+	}
 	at := drift.Location{Path: f.at("source/" + name), Files: f.files, Application: f.application}
 	var content []byte
-	file, err := ReadSynced(drift.FileID{Resource: "service"}, at, targets,
+	file, err := ReadSynced(id, at, targets,
 		func(r io.Reader) (err error) {
 			content, err = io.ReadAll(r)
 			return errors.Join(err, store.WriteChunk(upload, 0, 0, content))
@@ -84,8 +91,8 @@ func (f syncFixture) sync(name string, further ...Action) error {
 	}
 	file.SHA256, _, _ = Checksum(strings.NewReader(string(content)))
 
-	job := &SyncJob{Targets: targets, OwnNames: []string{"tomcat2"},
-		Items: []SyncItem{{SyncedFile: file, Destination: f.at("receiver/" + name), Target: "service", IsListed: f.isListed}}}
+	job := &SyncJob{Targets: targets, OwnNames: []string{"tomcat2"}, IsFollowUp: f.isFollowUp,
+		Items: []SyncItem{{SyncedFile: file, Destination: f.at("receiver/" + name), Target: id.Resource, IsListed: f.isListed}}}
 	for _, action := range append([]Action{SealSync, InstallSync}, further...) {
 		if _, err := store.run(Job{Action: action, Upload: upload, Sync: job}); err != nil {
 			return err
@@ -305,34 +312,6 @@ func TestSyncKeepsPreviousSettingsFor30Days(t *testing.T) {
 	}
 }
 
-func TestSyncKeepsTheLastLargeFileWhileThereIsRoom(t *testing.T) {
-	defer func(bytes int64) { nearlyFullBytes = bytes }(nearlyFullBytes)
-	f := newSyncFixture(t)
-	f.write("receiver/file", "1")
-	syncLarge := func(version string) {
-		f.write("source/file", strings.Repeat(version, 2<<20))
-		f.must(f.sync("file"))
-	}
-	expectKept := func(want string) {
-		t.Helper()
-		if got := f.listKept(); got != want {
-			t.Errorf("the kept versions are %q, want %q", got, want)
-		}
-	}
-
-	for _, version := range []string{"2", "3", "4"} {
-		syncLarge(version)
-	}
-	f.must(f.store.Prune(cluster.State{}, time.Now()))
-	expectKept("13")
-
-	nearlyFullBytes = 1 << 60
-	syncLarge("5")
-	expectKept("134")
-	f.must(f.store.Prune(cluster.State{}, time.Now()))
-	expectKept("1")
-}
-
 func TestSyncDisclosesNoPrivateContent(t *testing.T) {
 	const daemon = 1
 	for name, c := range map[string]struct {
@@ -469,4 +448,63 @@ func TestCompleteUploadAcceptsOnlyItsOwnChunks(t *testing.T) {
 			t.Errorf("%s: %v", data, err)
 		}
 	}
+}
+
+// The service can edit the setting that names its certificates, so root writes them only where deploy_dirs allows it.
+func TestRefusalNamesTheDirectoriesThatLetRootWrite(t *testing.T) {
+	f := newSyncFixture(t)
+	job := &SyncJob{Targets: map[string]Target{"service": {Base: f.at("receiver"), User: "nobody"}}}
+	for _, site := range []string{"shop", "wiki"} {
+		link := "../../archive/" + site + "/cert1.pem"
+		f.write("letsencrypt/archive/"+site+"/cert1.pem", "old")
+		f.must(os.MkdirAll(f.at("letsencrypt/live/"+site), 0o755), os.Symlink(link, f.at("letsencrypt/live/"+site+"/cert.pem")))
+		job.Items = append(job.Items, SyncItem{SyncedFile: SyncedFile{Link: link}, Destination: f.at("letsencrypt/live/" + site + "/cert.pem"), Target: "service"})
+	}
+	job.Items = append(job.Items, SyncItem{Destination: f.at("new/certs/cert.pem"), Target: "service"})
+	preview := func() error {
+		_, err := f.store.run(Job{Action: PreviewSync, Upload: testUpload, Sync: job})
+		return err
+	}
+
+	dirs := []string{f.at("letsencrypt/live/shop"), f.at("letsencrypt/live/wiki"), f.at("new/certs")}
+	refused, _ := errors.AsType[refusal](preview())
+	if !strings.Contains(refused.remedy, `deploy_dirs = ["`+strings.Join(dirs, `", "`)+`"]`) {
+		t.Errorf("the remedy is %q", refused.remedy)
+	}
+	job.Targets["service"] = Target{Base: f.at("receiver"), User: "nobody", Dirs: dirs}
+	f.must(preview())
+}
+
+// Debian's package creates webapps/ROOT for root, in a directory of the service.
+func TestSyncOfAWARReplacesTheWelcomePageOfRoot(t *testing.T) {
+	f := newSyncFixture(t)
+	f.write("source/webapps/ROOT.war", makeWAR("page.jsp"))
+	f.write("receiver/webapps/ROOT.war", makeWAR("old.jsp"))
+	f.write("receiver/webapps/ROOT/index.html", "It works")
+	f.must(os.Chown(f.at("source/webapps"), syncedServiceUID, 0), os.Chown(f.at("receiver/webapps/ROOT.war"), syncedServiceUID, 0))
+	if f.sync("webapps/ROOT.war") == nil {
+		t.Error("root has removed a directory that the service could not rename")
+	}
+
+	f.must(os.Chown(f.at("receiver/webapps"), syncedServiceUID, 0), f.sync("webapps/ROOT.war", RestoreSync))
+	f.expect("receiver/webapps/ROOT/index.html", "It works")
+	f.must(f.sync("webapps/ROOT.war"))
+	if page, _ := statEntry(f.at("receiver/webapps/ROOT/page.jsp")); page.Uid != syncedServiceUID || exists(f.at("receiver/webapps/ROOT/index.html")) {
+		t.Errorf("the page belongs to user %d, or the welcome page is still there", page.Uid)
+	}
+}
+
+// On a server that has had an update, Debian's package has given the same directory to the service.
+func TestSyncReplacesTheWelcomePageOfRootWithAnEditedOne(t *testing.T) {
+	f := newSyncFixture(t)
+	for _, app := range []string{"ROOT", "other"} {
+		page := "webapps/" + app + "/index.html"
+		f.write("source/"+page, "edited")
+		f.write("receiver/"+page, "It works")
+		f.must(os.Chown(f.at("source/"+page), syncedServiceUID, 0), os.Chown(f.at("receiver/webapps"), syncedServiceUID, 0))
+		if err := f.sync(page); (err == nil) != (app == "ROOT") {
+			t.Errorf("%s: got %v", app, err)
+		}
+	}
+	f.expect("receiver/webapps/ROOT/index.html", "edited")
 }

@@ -157,6 +157,11 @@ func (t Target) locate(p Placement) (entry, error) {
 		return entry{Path: resolved, Alias: p.Path}, nil
 	}
 
+	var namedDir string
+	if err == nil {
+		namedDir = filepath.Dir(path)
+	}
+
 	// A deployment user or an ACME client has a link on the way, and gains nothing if its own rights apply.
 	if isAssigned && !mustUseUser {
 		control := servicefs.FindControl(path)
@@ -171,7 +176,7 @@ func (t Target) locate(p Placement) (entry, error) {
 	case err == nil:
 		err = refuseOutside(resolved)
 	}
-	return entry{Path: resolved, Alias: p.Path, Writer: user}, err
+	return entry{Path: resolved, Alias: p.Path, Writer: user, namedDir: namedDir}, err
 }
 
 // findAlias returns the path by which the service reaches a file, such as conf/server.xml for /etc/tomcat10/server.xml.

@@ -1,16 +1,21 @@
 package deploy
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
 
 	"golang.org/x/sys/unix"
 
 	"hacluster/internal/base/fsutil"
 	"hacluster/internal/base/servicefs"
+	"hacluster/internal/base/text"
 )
 
 const (
@@ -134,14 +139,31 @@ func (e entry) checkRights(dir *handle) error {
 			return nil
 		}
 	}
-	return e.refuseWriter()
+	return refuseWriters(e)
 }
 
-func (e entry) refuseWriter() error {
-	return refuse(fmt.Sprintf("if the path is correct, add deploy_dirs = [%q] to the resource with `hactl config edit`. If a link "+
-		"leads there, use the real path instead, in --to or in the service's configuration", e.dir()),
-		"the service's user cannot write %s. Root does not write it either, because that user can change the link or the setting "+
-			"that leads there", e.Path)
+// refuseWriters returns the error for entries that their writers may not replace.
+func refuseWriters(denied ...entry) error {
+	var paths, dirs []string
+	for _, e := range denied {
+		paths, dirs = append(paths, e.Path), append(dirs, cmp.Or(e.namedDir, e.dir()))
+	}
+
+	// A directory includes those beneath it.
+	slices.Sort(dirs)
+	var assigned, quoted []string
+	for _, dir := range dirs {
+		if !slices.ContainsFunc(assigned, func(above string) bool { return fsutil.IsBeneath(dir, above) }) {
+			assigned, quoted = append(assigned, dir), append(quoted, strconv.Quote(text.WithoutBackticks(dir)))
+		}
+	}
+
+	remedy := fmt.Sprintf("if that destination is correct, add deploy_dirs = [%s] to the resource with `hactl config edit`", strings.Join(quoted, ", "))
+	if slices.ContainsFunc(denied, func(e entry) bool { return e.namedDir == "" }) {
+		remedy += ". If a link leads there, use the real path instead, in --to or in the service's configuration"
+	}
+	return refuse(remedy, "root writes only with the rights of the service's user where that user can change the link or the setting "+
+		"that leads there, and that user cannot write %s", strings.Join(paths, ", "))
 }
 
 // publish replaces an entry with the staged one. If nothing is staged, it removes the entry.
@@ -170,7 +192,7 @@ func (all workspaces) publish(e entry) error {
 		// The user could change only the content. A rename has the same effect, and leaves no partial file after a crash.
 		isReadable := replacement.is(unix.S_IFREG) && e.Writer.checkRead(replacement) == nil
 		if err != nil || !isReadable || !e.Writer.canOverwrite(current) {
-			return e.refuseWriter()
+			return refuseWriters(e)
 		}
 		err = copyPermissions(current, staged)
 	case err != nil:
