@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -14,6 +15,7 @@ import (
 
 	"hacluster/internal/agent/members"
 	"hacluster/internal/app/drift"
+	"hacluster/internal/base/proc"
 	"hacluster/internal/config"
 	"hacluster/internal/core/cluster"
 	"hacluster/internal/peer/identity"
@@ -61,12 +63,22 @@ func newDriftChecker(n *Node) *driftChecker {
 		Installations:  n.services.installations,
 		ListUncompared: n.services.listUncompared,
 		FindProcess:    n.services.findOldestProcess,
+		Mounts:         readMounts,
 		NodeNames:      dc.nodeNames,
 		OnChange:       n.waker.Wake,
 	})
 	transport.Handle(&n.network.Server, filesRPC, dc.handleFiles)
 	transport.Handle(&n.network.Server, driftRPC, dc.handleDrift)
 	return dc
+}
+
+// readMounts returns the mount table of this process. Only Linux has one.
+func readMounts() ([]proc.Mount, error) {
+	const maxTableBytes = 16 << 20
+	if runtime.GOOS != "linux" {
+		return nil, nil
+	}
+	return proc.ReadMounts(os.Getpid(), maxTableBytes)
 }
 
 // nodeNames returns the names and addresses of the members, including those of this machine that the cluster does not use.

@@ -2,16 +2,11 @@ package appdata
 
 import (
 	"path"
-	"slices"
-	"strings"
 
 	"hacluster/internal/base/fsutil"
 	"hacluster/internal/base/proc"
 	"hacluster/internal/base/servicefs"
 )
-
-// networkTypes are the file systems that can wait for another machine. Access to an autofs directory would mount one.
-var networkTypes = strings.Fields(`nfs nfs4 cifs smb3 ceph gfs2 ocfs2 lustre gpfs afs autofs fuse`)
 
 type mount struct {
 	networkFS  string // Empty for a local file system.
@@ -30,14 +25,7 @@ func readMounts(pid int) (mountTable, error) {
 func newMountTable(mounts []proc.Mount) mountTable {
 	table := mountTable{}
 	for _, m := range mounts {
-		visible := mount{isReadOnly: m.IsReadOnly}
-
-		// Any user can choose the subtype of a FUSE mount. The agent itself depends on the root file system.
-		kind, _, _ := strings.Cut(m.FSType, ".")
-		if slices.Contains(networkTypes, kind) && m.Point != "/" {
-			visible.networkFS = kind
-		}
-		table[m.Point] = visible
+		table[m.Point] = mount{isReadOnly: m.IsReadOnly, networkFS: m.NetworkType()}
 	}
 	return table
 }

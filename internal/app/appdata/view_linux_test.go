@@ -1,7 +1,6 @@
 package appdata
 
 import (
-	"slices"
 	"testing"
 
 	"hacluster/internal/base/proc"
@@ -21,7 +20,7 @@ func FuzzParseMounts(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text string) {
 		table := newMountTable(proc.ParseMounts(text))
 		for _, m := range table {
-			if m.networkFS != "" && !slices.Contains(networkTypes, m.networkFS) {
+			if m.networkFS != "" && (proc.Mount{FSType: m.networkFS}).NetworkType() != m.networkFS {
 				t.Errorf("the service has chosen the printed type %q", m.networkFS)
 			}
 		}

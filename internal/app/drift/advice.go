@@ -1,12 +1,14 @@
 package drift
 
 import (
+	"cmp"
 	"fmt"
 	"path/filepath"
 	"slices"
 	"strings"
 
 	"hacluster/internal/base/text"
+	"hacluster/internal/core/catalog"
 	"hacluster/internal/core/cluster"
 )
 
@@ -74,11 +76,42 @@ func (d Difference) ExcludeCommand() string {
 	return "hactl group exclude " + d.Group + " " + path
 }
 
-// DescribeChoice returns the sentences that name the commands for one file that differs between Node and Owner.
+// IsOnMissingMount reports whether the file may only seem removed, because Owner has not mounted the share that has it.
+func (d Difference) IsOnMissingMount() bool { return d.Kind == Extra && d.MissingMount != "" }
+
+// NeedsOnlySync reports whether a sync without paths removes the difference, and is the advised remedy.
+func (d Difference) NeedsOnlySync() bool {
+	isCopyable := !d.HasPerNodeValues && !d.IsOnMissingMount() && d.ID.IsUTF8() && !d.NeedsManualCopy
+	return d.Kind == NotUnpacked || d.State.BlocksMove() && isCopyable && !d.MayBeIntended() && d.Direction.AdvisesCopy()
+}
+
+// DescribeMount says what to do about a file for which IsOnMissingMount is true.
+func (d Difference) DescribeMount() string {
+	return fmt.Sprintf("mount %s on %s, which lacks the files in that directory. If that directory is no share, remove the files on %s manually",
+		text.WithoutBackticks(d.MissingMount), d.Owner, d.Node)
+}
+
+// DescribeValue says what differs. The comparison has hidden the secrets.
+func (d Difference) DescribeValue() string {
+	if d.Key == "" || d.NodeValue == d.OwnerValue {
+		return text.WithoutBackticks(d.Text())
+	}
+	return text.WithoutBackticks(fmt.Sprintf("%s is %q on %s, but %q on %s", d.Key, d.OwnerValue, d.Owner, d.NodeValue, d.Node))
+}
+
+// DescribeChoice returns the sentences that name the remedies for one difference between Node and Owner.
 func (d Difference) DescribeChoice() string {
+	switch name := text.WithoutBackticks(d.File); {
+	case d.IsOnMissingMount():
+		return catalog.Sentence(d.DescribeMount())
+	case d.HasPerNodeValues && d.Direction.AdvisesCopy():
+		return fmt.Sprintf("A sync cannot copy %s, because it has per-node values. Edit it on %s manually, and restart the service if it runs there: %s.",
+			name, d.Node, d.DescribeValue())
+	}
+
 	path := text.QuotePath(d.File)
 	if path == "" {
-		return fmt.Sprintf("Rename or remove %q manually.", text.WithoutBackticks(d.File))
+		return fmt.Sprintf("Copy, rename or remove %q manually.", text.WithoutBackticks(d.File))
 	}
 
 	var sentences []string
@@ -89,7 +122,7 @@ func (d Difference) DescribeChoice() string {
 	case !d.Direction.AdvisesCopy(): // Report.Advice says why.
 	case d.isOnlyCopy():
 		sentences = append(sentences, fmt.Sprintf("If all members need the file that only %[1]s has, run `hactl sync --from %[1]s %[2]s`.", d.Node, path))
-	case !d.HasPerNodeValues:
+	default:
 		arguments := path
 		if d.MayBeIntended() {
 			arguments = "--from " + d.Owner + " " + path
@@ -99,36 +132,84 @@ func (d Difference) DescribeChoice() string {
 	return strings.Join(sentences, " ")
 }
 
-// Advise selects the files for the next command from the differences that block a move. Known changes come first. Files that
-// may differ on purpose follow one at a time, because each needs its own decision.
+// Advise selects the remedies for the differences that block a move, which may have several values of one file. One command
+// copies all known changes. Files that may differ on purpose are left out, and get their commands one at a time afterwards,
+// because each needs its own decision.
 func Advise(blocking []Difference) (advice cluster.FileAdvice) {
-	selected := slices.DeleteFunc(slices.Clone(blocking), Difference.MayBeIntended)
-	if len(selected) == 0 && len(blocking) > 0 {
-		selected, advice.MayBeIntended = blocking[:1], true
+	isOlder := func(d Difference) bool { return d.State == Behind || d.State == Expired }
+	advice.IsOrderUnknown = len(blocking) > 0 && !slices.ContainsFunc(blocking, isOlder)
+
+	var selected, undecided []Difference
+	var editedValues, leftOut []string
+	for _, d := range blocking {
+		path := quoteForReport([]string{d.File})
+		switch {
+		case d.IsOnMissingMount():
+			advice.Mount = cmp.Or(advice.Mount, abbreviateName(d.MissingMount))
+		case d.HasPerNodeValues && path != "" && cmp.Or(advice.EditFile, path) == path:
+			advice.EditFile, editedValues = path, append(editedValues, cmp.Or(d.Key, "the other values"))
+		case d.HasPerNodeValues, !d.ID.IsUTF8():
+			leftOut = append(leftOut, d.File)
+		case d.MayBeIntended():
+			undecided = append(undecided, d)
+		default:
+			selected = append(selected, d)
+		}
+	}
+	if len(selected) == 0 && len(undecided) > 0 {
+		selected, advice.MayBeIntended = []Difference{undecided[0]}, true
+		undecided = slices.DeleteFunc(undecided, func(d Difference) bool { return d.File == selected[0].File })
 		if selected[0].isOnlyCopy() {
 			advice.OnlyOn = selected[0].Node
 		}
 	}
-	isOlder := func(d Difference) bool { return d.State == Behind || d.State == Expired }
-	advice.IsOrderUnknown = len(blocking) > 0 && !slices.ContainsFunc(blocking, isOlder)
+	advice.EditValues, advice.LeftOut = joinForReport(editedValues), joinForReport(append(listFiles(undecided), leftOut...))
+	advice.HasNoCopy = len(selected) == 0 && len(blocking) > 0
 
-	var paths []string
 	for _, d := range selected {
 		if advice.Setting == "" && IsSettingOrKey(d.File) && d.State != Expired {
 			advice.Setting = quoteForReport([]string{d.File})
 		}
-		paths = append(paths, d.File)
 	}
-	advice.Paths = quoteForReport(slices.Compact(paths))
+	if paths := listFiles(selected); countListed(paths) == len(paths) {
+		advice.Paths = quoteWithin(paths, maxListedBytes)
+	}
 	return advice
 }
 
-// quoteForReport returns paths as the arguments of a command, or "" if they do not fit into a heartbeat. An abbreviated path
-// would name another file.
+// quoteForReport returns a few paths as the arguments of a command, or "" if they do not fit into a heartbeat.
 func quoteForReport(paths []string) string {
-	words := text.QuotePaths(paths)
-	if len(paths) > maxFilesInReport || len(words) > maxReportedLength {
+	if len(paths) > maxFilesInReport {
 		return ""
 	}
-	return words
+	return quoteWithin(paths, maxReportedLength)
+}
+
+// quoteWithin returns paths as the arguments of a command, or "" if those are too long. An abbreviated path would name another file.
+func quoteWithin(paths []string, maxBytes int) string {
+	if words := text.QuotePaths(paths); len(words) <= maxBytes {
+		return words
+	}
+	return ""
+}
+
+// countListed returns how many of the files a refusal names.
+func countListed(files []string) (count int) {
+	bytes := 0
+	for _, file := range files[:min(len(files), maxListedFiles)] {
+		if bytes += len(abbreviateName(file)); bytes > maxListedBytes {
+			break
+		}
+		count++
+	}
+	return count
+}
+
+// joinForReport returns a phrase with the first few names.
+func joinForReport(names []string) string {
+	first, more := abbreviateFiles(slices.Compact(names), maxFilesInReport)
+	if more > 0 {
+		return fmt.Sprintf("%s and %d more", strings.Join(first, ", "), more)
+	}
+	return strings.Join(first, ", ")
 }

@@ -1,6 +1,7 @@
 package drift
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -31,13 +32,13 @@ func TestAdviceSeparatesChangesFromOwnFiles(t *testing.T) {
 	expect(cluster.FileAdvice{Paths: own, Setting: own, MayBeIntended: true})
 
 	p.install(2, p.n1)
-	expect(cluster.FileAdvice{Paths: war})
+	expect(cluster.FileAdvice{Paths: war, LeftOut: own})
 	p.n1.write(t, "conf/same.properties", "a=22")
-	expect(cluster.FileAdvice{Paths: same + " " + war, Setting: same})
+	expect(cluster.FileAdvice{Paths: same + " " + war, Setting: same, LeftOut: own})
 }
 
 func TestReportAbbreviatesNoPathOfACommand(t *testing.T) {
-	report := summarize([]Difference{{File: "/`reboot`" + strings.Repeat("a", maxReportedLength) + ".xml", State: Behind}}, nil, false).report
+	report := summarize([]Difference{{File: "/`reboot`" + strings.Repeat("a", maxListedBytes) + ".xml", State: Behind}}, nil, false).report
 	if report.Advice != (cluster.FileAdvice{}) || strings.Contains(report.Behind[0], "`") {
 		t.Errorf("the report is %+v", report)
 	}
@@ -55,6 +56,37 @@ func TestNoRemedyRemovesTheOnlyCopy(t *testing.T) {
 		}
 		if r.outdated != nil {
 			t.Errorf("%s: as an owner, n2 would report %v", state, r.outdated)
+		}
+	}
+}
+
+func TestRefusalListsAllFilesOfANewStandby(t *testing.T) {
+	var all []Difference
+	var changed []string
+	for i := range 7 {
+		changed = append(changed, fmt.Sprintf("/var/lib/tomcat10/conf/setting-%d.xml", i))
+		all = append(all, Difference{File: changed[i], Kind: Changed, State: Behind, Key: "a"}, Difference{File: changed[i], Kind: Changed, State: Behind, Key: "b"})
+	}
+	all = append(all, Difference{File: "/node.p12", Kind: Changed, State: Undecided}, Difference{File: "/edited.xml", Kind: Changed, State: Undecided})
+
+	got := summarize(all, nil, false).report
+	if len(got.Behind) != 9 || got.More != 0 || got.Advice.Paths != strings.Join(changed, " ") || got.Advice.LeftOut != "/node.p12, /edited.xml" {
+		t.Errorf("the report is %+v", got)
+	}
+}
+
+func TestFileWithPerNodeValuesNeedsAManualEdit(t *testing.T) {
+	for _, state := range []State{Behind, Undecided} {
+		d := Difference{Group: "idm", Node: "n2", Owner: "n1", File: "/server.xml", Kind: Changed, State: state, HasPerNodeValues: true,
+			Key: "/@connectionTimeout", NodeValue: "20000", OwnerValue: "30000"}
+		r := summarize([]Difference{d}, map[string]int{d.File: confirmingScans}, true)
+		warning := incident.Incident{Condition: incident.New(catalog.FilesDiffer, incident.Subject{Group: "idm", Node: "n2"}, r.warning...)}
+		refusal := catalog.New(catalog.NodeHasOlderFiles, append(r.report.Advice.Args("n1", true), "node", "n2", "from", "n1", "files", r.report.Behind)...)
+
+		for _, remedy := range []string{d.DescribeChoice(), warning.Describe(time.Time{}, nil).Remedy, refusal.Explain(nil)} {
+			if !isWindows && (strings.Contains(remedy, "`hactl sync") || strings.Contains(remedy, "exclude") || !strings.Contains(remedy, d.Key)) {
+				t.Errorf("%s: %s", state, remedy)
+			}
 		}
 	}
 }

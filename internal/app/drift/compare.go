@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"hacluster/internal/app/installation"
 	"hacluster/internal/base/fsutil"
 )
 
@@ -125,11 +126,14 @@ func (c *comparison) compareFile(key string) Difference {
 	mine, theirs := c.here.Files[key], c.there.Files[key]
 	d := Difference{Kind: classify(mine, theirs), State: orderFiles(mine, theirs), wasServedByOwner: theirs.WasServed}
 	d.HasAlwaysDiffered = d.Kind == Changed && mine.isOwn && !mine.IsPackaged && IsSettingOrKey(parseKey(key).Name)
+	d.MissingMount = c.findMissingMount(key)
 	archive, isUnpacked := findAbove(c.archives, key)
 
 	switch {
 	case d.Kind == Nowhere, d.Kind == Unreadable:
 		d.State = ""
+	case d.Kind == "" && mine.Root != "" && c.needsUnpacking(key):
+		d.Kind, d.State = NotUnpacked, ""
 
 	// A table lists all that Tomcat has unpacked, which a cold standby has not done yet. The edits have their own entries.
 	case isUnpacked && parseKey(key).Resource == "":
@@ -142,6 +146,13 @@ func (c *comparison) compareFile(key string) Difference {
 		d.State = cmp.Or(c.certificates[c.here.identify(key).Resource], d.State)
 	}
 	return d
+}
+
+// needsUnpacking reports whether equal WAR files can give users different applications. A running Tomcat unpacks a missing
+// directory by itself.
+func (c *comparison) needsUnpacking(key string) bool {
+	mine, isRunning := c.here.Files[key].Root, c.here.processes[c.here.identify(key).Resource].PID != 0
+	return c.there.Files[key].Root == "" && (mine == installation.RootHidden || mine == installation.RootExposed && !isRunning)
 }
 
 func classify(mine, theirs File) Kind {

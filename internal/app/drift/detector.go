@@ -14,6 +14,7 @@ import (
 	"hacluster/internal/app/installation"
 	"hacluster/internal/base/clock"
 	"hacluster/internal/base/fsutil"
+	"hacluster/internal/base/proc"
 	"hacluster/internal/base/servicefs"
 	"hacluster/internal/base/text"
 	"hacluster/internal/core/cluster"
@@ -49,6 +50,8 @@ type Config struct {
 	ListUncompared func(ctx context.Context, group string, found []installation.Installation) ([]Omission, error)
 	// FindProcess returns the running instance of a service.
 	FindProcess func(ctx context.Context, group, resource string) (Process, error)
+	// Mounts returns the mount table of this member.
+	Mounts func() ([]proc.Mount, error)
 	// NodeNames returns the names and addresses of the members. Values may differ in them.
 	NodeNames func() []string
 	OnChange  func() // Called when the result of Conditions or FileReport may have changed.
@@ -175,11 +178,12 @@ func mayMoveGroup(d *cluster.Deployment) bool {
 
 // readFiles reads this member's files and records their changes. If remote is not nil, its revisions become known.
 func (det *Detector) readFiles(ctx context.Context, g *group, remote *Inventory, patience time.Duration) (*reading, error) {
-	return useReader(ctx, g, patience, func() (*reading, error) {
+	return useReader(ctx, g, patience, func() (_ *reading, err error) {
 		before, isCaughtUp := det.cfg.Cluster.State()
 		if !isCaughtUp {
 			return nil, errNotConfigured
 		}
+		defer func() { g.reader.meter.end(err) }()
 		det.mu.Lock()
 		tables, version := g.tables, det.configVersion
 		det.mu.Unlock()
@@ -192,6 +196,11 @@ func (det *Detector) readFiles(ctx context.Context, g *group, remote *Inventory,
 		if err != nil {
 			return nil, temporaryError{err}
 		}
+		mounts, err := det.cfg.Mounts() // The reading may have triggered an automount.
+		if err != nil {
+			return nil, temporaryError{err}
+		}
+		local.addMounts(mounts)
 		uncompared, err := det.listUncompared(g.name, installations)
 		if err != nil {
 			return nil, temporaryError{err}
@@ -282,9 +291,10 @@ func (det *Detector) compareWith(ctx context.Context, g *group, peer string, pat
 			report.Omitted = append(report.Omitted, Omission{Path: text.Abbreviate(path, maxReportedLength), Why: whyDenied + " on one member"})
 		}
 		hasValues := d.Kind == Changed && !isCompiled(path) && local.Files[key].Sum != remote.Inventory.Files[key].Sum
+		mayAddPassword := d.Kind == Missing && isConfiguration(path) && local.findUse(key).needsRestart // as a new drop-in can
 		isWorthReading := isConfiguration(path) || detailed < maxDetailedFiles
 		switch {
-		case hasValues && isWorthReading:
+		case hasValues && isWorthReading, mayAddPassword:
 			detailed++
 			if found, err = det.compareValues(ctx, g, peer, key, d, local.tables, patience); err != nil {
 				return Report{}, err
@@ -338,7 +348,8 @@ func (det *Detector) compareValues(ctx context.Context, g *group, peer, key stri
 	}
 
 	mustDiffer := automaticSet(tables, nil).Differ
-	d.HasPerNodeValues = hasPerNodeValues(d.File, here, there.Entries, mustDiffer)
+	d.HasPerNodeValues = d.Kind == Changed && hasPerNodeValues(d.File, here, there.Entries, mustDiffer)
+	d.HasOtherKeyPassword = hasOtherKeyPasswords(here, there.Entries)
 	if len(here) == 0 || len(there.Entries) == 0 {
 		return []Difference{d}, nil
 	}

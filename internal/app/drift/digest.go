@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"os"
-	"path/filepath"
 	"slices"
 	"time"
 
@@ -38,42 +36,15 @@ type fileDigest struct {
 	packageCheckedAt time.Time
 }
 
-// readText reads up to maxTextBytes+1 bytes of a file. private is true unless the file is known to be
-// world-readable.
-func readText(files servicefs.FS, name string) (text []byte, private bool, err error) {
+// readText reads up to maxTextBytes+1 bytes of a file, and says who else can read them.
+func readText(files servicefs.FS, name string) (text []byte, audience servicefs.Audience, err error) {
 	f, err := files.Open(name)
 	if err != nil {
-		return nil, true, err
+		return nil, audience, err
 	}
 	defer f.Close()
-	info, err := f.Stat() // Use the open file, because the service can replace the path at any time.
-	if err != nil {
-		return nil, true, err
-	}
 	text, err = io.ReadAll(io.LimitReader(f, maxTextBytes+1))
-	return text, isWindows || !isWorldReadable(name, info), err // The mode means nothing on Windows.
-}
-
-// isWorldReadable reports whether all users can read the opened file and enter every directory above it.
-func isWorldReadable(name string, opened fs.FileInfo) bool {
-	const othersRead, othersExecute = 0o004, 0o001
-	if opened.Mode().Perm()&othersRead == 0 {
-		return false
-	}
-	path, err := filepath.EvalSymlinks(name)
-	if err != nil {
-		return false
-	}
-	if current, err := os.Lstat(path); err != nil || !os.SameFile(current, opened) {
-		return false // The file was replaced after it was opened.
-	}
-	for path != filepath.Dir(path) {
-		path = filepath.Dir(path)
-		if dir, err := os.Lstat(path); err != nil || dir.Mode().Perm()&othersExecute == 0 {
-			return false
-		}
-	}
-	return true
+	return text, servicefs.FindAudience(f), err
 }
 
 // digestFile computes the digest of a file by a method that depends on its size.
@@ -97,7 +68,7 @@ func digestFile(ctx context.Context, files servicefs.FS, name string, info fs.Fi
 // hashSmallFile hashes the entries of a text file, or the bytes of a binary file. Entries selected by differ are
 // left out of sum and returned in perNode.
 func hashSmallFile(files servicefs.FS, name string, differ []Selector) (sum string, perNode map[string]string, err error) {
-	text, _, err := readText(files, name)
+	text, err := files.ReadFile(name, maxTextBytes+1)
 	if err != nil {
 		return "", nil, err
 	}

@@ -160,7 +160,7 @@ func summarizeChanges(all []Difference, from side, quote func([]string) string) 
 		}
 	}
 	files = slices.Compact(files) // A file has one difference for each value that differs.
-	merged.Files, merged.More = abbreviateFiles(files)
+	merged.Files, merged.More = abbreviateFiles(files, maxFilesInReport)
 	merged.Paths = quote(files)
 	return merged
 }
@@ -169,12 +169,7 @@ func summarizeChanges(all []Difference, from side, quote func([]string) string) 
 const maxCommandBytes = 4000
 
 // quoteForCommand is like quoteForReport for a response to an administrator, which can name many more files.
-func quoteForCommand(paths []string) string {
-	if words := text.QuotePaths(paths); len(words) <= maxCommandBytes {
-		return words
-	}
-	return ""
-}
+func quoteForCommand(paths []string) string { return quoteWithin(paths, maxCommandBytes) }
 
 // Advise sets Report.Advice, and the Direction of each difference. The differences must be sorted.
 func (r *Report) Advise(st *cluster.State) {

@@ -109,6 +109,10 @@ type Difference struct {
 	ID FileID `json:"id,omitzero"`
 	// HasPerNodeValues means that the file also differs on purpose, for example in jvmRoute, so it must not be copied.
 	HasPerNodeValues bool `json:"has_per_node_values,omitempty"`
+	// HasOtherKeyPassword means that the two files set different passwords for a key or a keystore.
+	HasOtherKeyPassword bool `json:"has_other_key_password,omitempty"`
+	// MissingMount is the mount point below which Node has the file, if Owner has mounted nothing there.
+	MissingMount string `json:"missing_mount,omitempty"`
 	// HasAlwaysDiffered means that the members have never had the same version of this setting or key.
 	HasAlwaysDiffered bool `json:"has_always_differed,omitempty"`
 	// Archive is the WAR file, if File is in the application that Tomcat has unpacked from it.
@@ -164,6 +168,7 @@ const (
 	Equal       Kind = "equal"        // A value that must differ is the same on both nodes.
 	Nowhere     Kind = "nowhere"      // Neither node has the file, so the path may be wrong.
 	NotLoaded   Kind = "not-loaded"   // The files are equal, but the service on Node has not restarted since its file changed.
+	NotUnpacked Kind = "not-unpacked" // The WAR files are equal, but on Node the welcome page of Tomcat's package can take their place.
 	NotCompared Kind = "not-compared" // The comparison failed for the node or for one of its groups.
 )
 
@@ -190,6 +195,8 @@ func (d Difference) Text() string {
 		return "was not compared: " + d.Why
 	case NotLoaded:
 		return "was changed after " + d.ID.Resource + " had started on " + d.Node
+	case NotUnpacked:
+		return "is not unpacked on " + d.Node + ", where the welcome page of Tomcat's package can take its place"
 	case Nowhere:
 		return "does not exist on any node (check the path)"
 	case Equal:

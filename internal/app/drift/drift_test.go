@@ -16,6 +16,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"hacluster/internal/app/installation"
+	"hacluster/internal/base/proc"
 	"hacluster/internal/base/servicefs"
 	"hacluster/internal/core/cluster"
 	"hacluster/internal/core/incident/incidenttest"
@@ -42,6 +43,7 @@ type node struct {
 	uncompared []Omission
 
 	process Process
+	mounts  []proc.Mount
 }
 
 func (n *node) path(name string) string { return filepath.Join(n.dir, name) }
@@ -59,6 +61,7 @@ func (n *node) start(t *testing.T, previous cluster.State) {
 			return n.uncompared, nil
 		},
 		FindProcess:   func(context.Context, string, string) (Process, error) { return n.process, nil },
+		Mounts:        func() ([]proc.Mount, error) { return n.mounts, nil },
 		NodeNames:     func() []string { return []string{"n1", "n2", "192.0.2.1", "192.0.2.2"} },
 		Installations: func(context.Context, string) ([]installation.Installation, error) { return n.installed, nil },
 		FileSystem:    func(context.Context, string) (servicefs.FS, error) { return servicefs.FS{}, nil }})

@@ -28,6 +28,10 @@ type Entry struct {
 	Display    string `json:"display,omitempty"`      // The value, redacted and truncated.
 	// HasSyntaxError marks the line of an XML file at which parsing has failed.
 	HasSyntaxError bool `json:"has_syntax_error,omitempty"`
+	// KeyPasswordSum is the checksum of the passwords of keys and keystores that a line or a property assigns, if there are any.
+	KeyPasswordSum string `json:"key_password_sum,omitempty"`
+	// IsKeySecret means that Key must not be shown, because it may be a part of a secret rather than the name of a property.
+	IsKeySecret bool `json:"is_key_secret,omitempty"`
 }
 
 const (
@@ -53,8 +57,10 @@ var nonSecretKeyPattern = regexp.MustCompile(`(?i)(^|[/@.])(port|address|host|pr
 // entryParser collects the entries of one file.
 type entryParser struct {
 	private       bool           // The file is not world-readable.
+	isRootOnly    bool           // Only root can read the file.
 	checksumsOnly bool           // Leave Display empty. Redaction takes 100 times as long as parsing.
 	perNode       *regexp.Regexp // See perNodePattern. If it is nil, NeutralSum stays empty.
+	keyPassword   *regexp.Regexp // See keyPasswordPattern. If it is nil, KeyPasswordSum stays empty.
 	entries       []Entry
 }
 
@@ -76,6 +82,11 @@ func (ep *entryParser) add(key, value string, secretContext bool) {
 			entry.PerNodeSum = checksum([]byte(strings.Join(parts, " ")))
 		}
 		entry.NeutralSum = checksum([]byte(neutral))
+	}
+	if ep.keyPassword != nil {
+		if passwords := ep.keyPassword.FindAllString(key+"="+value, -1); len(passwords) > 0 {
+			entry.KeyPasswordSum = checksum([]byte(strings.Join(passwords, " ")))
+		}
 	}
 	entry.Display = strings.Join(strings.Fields(secret.Redact(value)), " ")
 	if entry.Display != "" && (secretContext || ep.isSecretKey(key)) {
@@ -125,11 +136,7 @@ func (ep *entryParser) parse(name string, text []byte) ([]Entry, bool) {
 			}
 		}
 	case ".properties":
-		properties, err := java.Properties(text)
-		for key, value := range properties {
-			ep.add(restoreBytes(key), restoreBytes(value), false)
-		}
-		if err != nil || len(ep.entries) > maxEntries {
+		if err := ep.parseProperties(text); err != nil || len(ep.entries) > maxEntries {
 			return nil, false
 		}
 	case ".sh", ".conf", ".cfg", ".yaml", ".yml", "":
@@ -150,9 +157,24 @@ func restoreBytes(property string) string {
 	return strconv.QuoteToASCII(property) // Only an escape in the file can stand for such a character.
 }
 
+// parseProperties adds an entry for each property. Any text is valid in this format, and the owner of a directory can give that
+// name to a key of root, whose lines then become names without values.
+func (ep *entryParser) parseProperties(text []byte) error {
+	isAllSecret := ep.isRootOnly || hasPrivateKey(string(text))
+	properties, err := java.Properties(text)
+	for key, value := range properties {
+		isKeySecret := isAllSecret || ep.private && strings.Trim(value, "=") == ""
+		ep.add(restoreBytes(key), restoreBytes(value), isKeySecret)
+		ep.entries[len(ep.entries)-1].IsKeySecret = isKeySecret
+	}
+	return err
+}
+
+func hasPrivateKey(text string) bool { return strings.Contains(text, "PRIVATE KEY") }
+
 // parseLines adds an entry for each line. If the format has comments, it skips them and empty lines.
 func (ep *entryParser) parseLines(text, commentPrefix string) {
-	hasPrivateKey := strings.Contains(text, "PRIVATE KEY")
+	isAllSecret := hasPrivateKey(text)
 	previous := ""
 	for i, line := range strings.Split(strings.TrimRight(text, "\r\n"), "\n") {
 		line = strings.TrimRight(line, "\r")
@@ -160,7 +182,7 @@ func (ep *entryParser) parseLines(text, commentPrefix string) {
 		if commentPrefix != "" && (content == "" || strings.HasPrefix(content, commentPrefix)) {
 			continue
 		}
-		ep.add(lineKeyPrefix+strconv.Itoa(i+1), line, hasPrivateKey || ep.isSecretLine(previous, line))
+		ep.add(lineKeyPrefix+strconv.Itoa(i+1), line, isAllSecret || ep.isSecretLine(previous, line))
 		previous = content
 	}
 }

@@ -65,6 +65,13 @@ func orderFiles(here, there File) State {
 	switch {
 	case predatesUpgrade(here, there), predatesUpgrade(there, here), isOwnKey(here) && isOwnKey(there):
 		return Inherited
+
+	// A new server has the defaults of its packages, which nobody has chosen. An edit that no user has had may be a leftover.
+	case here.IsPackaged:
+		return Behind
+	case there.IsPackaged && here.WasServed:
+		return Ahead
+
 	case here.WasServed:
 		return Diverged
 	}

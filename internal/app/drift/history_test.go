@@ -325,16 +325,25 @@ func TestExpiredCertificateIsBehindWithItsKey(t *testing.T) {
 	}
 }
 
+// packPage returns a WAR file with one entry.
+func packPage(t *testing.T, name, page string) string {
+	var content strings.Builder
+	archive := zip.NewWriter(&content)
+	entry, err := archive.Create(name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	fmt.Fprint(entry, page)
+	if err := archive.Close(); err != nil {
+		t.Fatal(err)
+	}
+	return content.String()
+}
+
 func TestOnlyEditsCountInAnUnpackedApplication(t *testing.T) {
 	p := newTomcatPair(t)
 	pack := func(n *node, page string) {
-		var content strings.Builder
-		archive := zip.NewWriter(&content)
-		entry, err := archive.Create("index.jsp")
-		p.must(err)
-		fmt.Fprint(entry, page)
-		p.must(archive.Close())
-		n.write(t, testWAR, content.String())
+		n.write(t, testWAR, packPage(t, "index.jsp", page))
 		p.must(os.Chtimes(n.path(testWAR), time.Time{}, time.Unix(1, 0)))
 		n.installed[0].Applications = []installation.Application{{Form: installation.FormWAR, Source: n.path(testWAR), Unpacked: n.path("webapps/idm")}}
 	}

@@ -29,6 +29,8 @@ type Inventory struct {
 	Skipped map[string]bool `json:"skipped,omitempty"`
 	// Omitted describes the first few of them.
 	Omitted []Omission `json:"omitted,omitempty"`
+	// Mounts holds the mount points among the compared files, by the key of the highest compared directory on each.
+	Mounts map[string]string `json:"mounts,omitempty"`
 	// Member describes the member at the time of the reading. Version 2.2 does not send it.
 	Member cluster.MemberCondition `json:"member,omitzero"`
 }
@@ -52,6 +54,8 @@ type File struct {
 	// Unpacked is the key of the directory into which Tomcat unpacks this WAR file.
 	Unpacked string    `json:"unpacked,omitempty"`
 	Load     LoadState `json:"load,omitempty"`
+	// Root is set if Debian's welcome page hides this WAR file, or would after an update.
+	Root installation.RootState `json:"root,omitempty"`
 	// Trial says whether the group has worked with the content. Version 2.2 does not send it.
 	Trial trial `json:"trial,omitzero"`
 
@@ -64,7 +68,7 @@ const keySeparator = "|"
 
 // key returns the index into an Inventory. A file that [[group.files]] selects is stored without its resource, so that it
 // has the same key on a member whose service does not use it.
-func (id FileID) key() string { return id.Resource + keySeparator + id.Name }
+func (id FileID) key() string { return id.Resource + keySeparator + escapeName(id.Name) }
 
 func parseKey(key string) FileID {
 	resource, name, _ := strings.Cut(key, keySeparator)
@@ -134,6 +138,7 @@ func (r *reading) noteOmission(path, why string) {
 // path returns where a file belongs on this member.
 func (r *reading) path(key string) string {
 	id := parseKey(key)
+	id.Name = unescapeName(id.Name)
 	for _, in := range r.installations {
 		if in.Resource == id.Resource {
 			return in.Path(id.Name)

@@ -39,6 +39,9 @@ const (
 	// These limits protect the heartbeats, because the service chooses the names of files.
 	maxFilesInReport  = 3
 	maxReportedLength = 300
+	// The files that prevent a move have higher limits, so that one refusal names all files of a new standby.
+	maxListedFiles = 20
+	maxListedBytes = 1200
 )
 
 // An occasion changes whenever a group must be compared before the next scan.
@@ -282,7 +285,8 @@ func (det *Detector) refresh(ctx context.Context, g *group, peer string, why pur
 		report, err = det.compareWith(ctx, g, peer, patience)
 		progress := findProgress(err)
 		if !progress.IsReading() {
-			if isScan || !isTemporary(err) || time.Now().After(giveUpAt) || !clock.Sleep(ctx, retryInterval) {
+			mayRetry := !isScan && isTemporary(err) && !time.Now().After(giveUpAt) && hasTimeFor(ctx, retryInterval)
+			if !mayRetry || !clock.Sleep(ctx, retryInterval) {
 				break
 			}
 			continue
@@ -307,8 +311,7 @@ func (det *Detector) refresh(ctx context.Context, g *group, peer string, why pur
 		}
 		st, _ := det.cfg.Cluster.State()
 		isSuperseded := why == forOccasion && waiting.count > 1 && st.Groups[g.name].ConfirmationRequest.Number > request
-		hasTimeLeft := ctx.Err() == nil && limitPatience(ctx, patience) >= minPatience
-		if isSuperseded || !hasTimeLeft || why == forCaller && isHashing {
+		if isSuperseded || !hasTimeFor(ctx, 0) || why == forCaller && isHashing {
 			break
 		}
 	}
@@ -380,17 +383,20 @@ func summarize(all []Difference, previousScans map[string]int, isScan bool) resu
 	r := result{scans: map[string]int{}}
 	var blocking, outdated []Difference
 	var ahead, notLoaded, confirmed []string
-	var behindNode, aheadNode, packagesNode, restarted string
+	var behindNode, aheadNode, packagesNode, restarted, unpack string
 	for _, d := range all {
-		if _, isCounted := r.scans[d.File]; isCounted || d.isBeingReplaced {
+		if d.isBeingReplaced {
 			continue
 		}
 		if d.State.BlocksMove() {
 			blocking = append(blocking, d)
 			r.report.IsExpired = r.report.IsExpired || d.State == Expired
-			if d.wasServedByOwner && !d.isOnlyCopy() {
+			if d.wasServedByOwner && !d.isOnlyCopy() && !d.IsOnMissingMount() {
 				outdated = append(outdated, d)
 			}
+		}
+		if _, isCounted := r.scans[d.File]; isCounted {
+			continue
 		}
 		if d.Kind == NotLoaded {
 			notLoaded, restarted = append(notLoaded, d.File), d.ID.Resource
@@ -411,6 +417,8 @@ func summarize(all []Difference, previousScans map[string]int, isScan bool) resu
 			aheadNode, ahead = d.Node, append(ahead, d.File)
 		case d.State == Packaged, d.Kind == Version:
 			packagesNode = d.Node
+		case d.Kind == NotUnpacked:
+			unpack = abbreviateName(d.File)
 		}
 	}
 
@@ -418,7 +426,13 @@ func summarize(all []Difference, previousScans map[string]int, isScan bool) resu
 	r.report.Lacked, r.report.Own = summarizeChanges(all, fromOwner, quoteForReport), summarizeChanges(all, fromNode, quoteForReport)
 	if len(outdated) > 0 {
 		advice := Advise(outdated)
+		if advice.HasNoCopy { // Without a path, the command would replace all newer files.
+			advice.Paths = quoteForReport(listFiles(outdated[:1]))
+		}
 		r.outdated = append(describeFiles(listFiles(outdated)), "paths", advice.Paths)
+		if advice.EditFile != "" {
+			r.outdated = append(r.outdated, "edit_file", advice.EditFile, "edit_values", advice.EditValues)
+		}
 		if advice.MayBeIntended {
 			r.outdated = append(r.outdated, "own_file", advice.Setting)
 		}
@@ -429,10 +443,13 @@ func summarize(all []Difference, previousScans map[string]int, isScan bool) resu
 	if len(behind) == 0 {
 		behind, r.report.NeedsRestart = notLoaded, restarted
 	}
-	r.report.Behind, r.report.More = abbreviateFiles(behind)
+	r.report.Behind, r.report.More = abbreviateFiles(behind, countListed(behind))
 	if len(confirmed) > 0 {
 		r.warning = append(describeFiles(confirmed), "owner", all[0].Owner, "behind", behindNode, "ahead", aheadNode, "packages", packagesNode,
 			"restart", restarted)
+		if unpack != "" {
+			r.warning = append(r.warning, "unpack", unpack)
+		}
 		if isWindows {
 			r.warning = append(r.warning, "copy_to", behindNode, "copy_from", aheadNode)
 		} else {
@@ -450,7 +467,7 @@ func describeRemedies(all []Difference, advice cluster.FileAdvice, behindNode, a
 	}
 	if behindNode != "" {
 		args = advice.Args(all[0].Owner, true)
-		if advice.Paths == "" {
+		if advice.Paths == "" && !advice.HasNoCopy {
 			args = append(args, "sync_to", behindNode)
 		}
 	}
@@ -465,23 +482,29 @@ func describeRemedies(all []Difference, advice cluster.FileAdvice, behindNode, a
 	return args
 }
 
+// listFiles names each file once. The differences of one file must be adjacent.
 func listFiles(differences []Difference) (files []string) {
 	for _, d := range differences {
 		files = append(files, d.File)
 	}
-	return files
+	return slices.Compact(files)
 }
 
-func abbreviateFiles(files []string) (first []string, more int) {
-	for _, file := range files[:min(len(files), maxFilesInReport)] {
-		first = append(first, text.Abbreviate(text.WithoutBackticks(file), maxReportedLength))
+func abbreviateFiles(files []string, limit int) (first []string, more int) {
+	for _, file := range files[:min(len(files), limit)] {
+		first = append(first, abbreviateName(file))
 	}
 	return first, len(files) - len(first)
 }
 
+// abbreviateName makes a name that the service has chosen fit for a message.
+func abbreviateName(name string) string {
+	return text.Abbreviate(text.WithoutBackticks(name), maxReportedLength)
+}
+
 // describeFiles returns the arguments "files" and "more" of an incident.
 func describeFiles(files []string) []any {
-	first, more := abbreviateFiles(files)
+	first, more := abbreviateFiles(files, maxFilesInReport)
 	if more == 0 {
 		return []any{"files", first}
 	}

@@ -3,12 +3,14 @@ package drift
 import (
 	"context"
 	"errors"
+	"fmt"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"hacluster/internal/app/installation"
 	"hacluster/internal/base/fsutil"
+	"hacluster/internal/base/servicefs"
 	"hacluster/internal/core/cluster"
 )
 
@@ -55,6 +57,8 @@ type progressMeter struct {
 	beganBytes int64
 	changedAt  time.Time // when count was last seen to change
 	count      int64
+	failure    error // of the latest reading that has ended
+	failedAtMB int   // how much that reading had hashed
 }
 
 func (m *progressMeter) begin() {
@@ -62,6 +66,13 @@ func (m *progressMeter) begin() {
 	defer m.mu.Unlock()
 	m.began, m.beganBytes = time.Now(), installation.ReadBytes()
 	m.changedAt, m.count = m.began, m.beganBytes+m.steps.Load()
+}
+
+// end notes the result of a reading, whose caller may have stopped waiting.
+func (m *progressMeter) end(err error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.failure, m.failedAtMB = err, int((installation.ReadBytes()-m.beganBytes)>>20)
 }
 
 // explainDelay returns why the reader on a node is still busy.
@@ -72,11 +83,24 @@ func (m *progressMeter) explainDelay(node string) error {
 	if count := bytes + m.steps.Load(); count != m.count {
 		m.changedAt, m.count = time.Now(), count
 	}
-	if time.Since(m.changedAt) >= readTimeout {
-		return fsutil.ErrTimeout
+	readMB := int((bytes - m.beganBytes) >> 20)
+
+	switch {
+	// The repetition of a failed reading is no progress until it has got further.
+	case m.failure != nil && readMB <= m.failedAtMB:
+		return m.failure
+	case time.Since(m.changedAt) < readTimeout:
+		return readingError{cluster.FileProgress{Node: node, ReadMB: readMB, IsSlow: time.Since(m.began) >= slowReadingTime}}
 	}
-	return readingError{cluster.FileProgress{Node: node, ReadMB: int((bytes - m.beganBytes) >> 20),
-		IsSlow: time.Since(m.began) >= slowReadingTime}}
+	if path := servicefs.FindBlockedPath(readTimeout); path != "" {
+		return fmt.Errorf("%s: %w", path, fsutil.ErrTimeout)
+	}
+	return fsutil.ErrTimeout
+}
+
+// hasTimeFor reports whether another attempt could wait for a reading. Without time, any reading would look like progress.
+func hasTimeFor(ctx context.Context, delay time.Duration) bool {
+	return ctx.Err() == nil && limitPatience(ctx, delay+minPatience) == delay+minPatience
 }
 
 // limitPatience shortens a wait so that it ends before ctx does. A call that runs into its deadline would close the

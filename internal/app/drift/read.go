@@ -232,8 +232,11 @@ func (r *reader) addEdits(ctx context.Context, out *reading, in installation.Ins
 	if app.Unpacked == "" || !isCompared {
 		return nil
 	}
-	archive.Unpacked = installedKey(in, app.Unpacked)
+	archive.Unpacked, archive.Root = installedKey(in, app.Unpacked), in.FindRootState(app)
 	out.Files[archiveKey] = archive
+	if archive.Root != "" { // The welcome page is no edit of the application.
+		return nil
+	}
 
 	edits, checked, err := installation.FindEdits(ctx, in.Files, app)
 	out.checkedFiles += checked
@@ -353,7 +356,7 @@ func (r *reader) readEntries(key string, perNode *regexp.Regexp) ([]Entry, error
 		}
 	}
 
-	text, private, err := readText(digest.files, file)
+	text, audience, err := readText(digest.files, file)
 	if err != nil {
 		return nil, err
 	}
@@ -365,7 +368,9 @@ func (r *reader) readEntries(key string, perNode *regexp.Regexp) ([]Entry, error
 			return nil, err
 		}
 	}
-	entries, _ := (&entryParser{private: private, perNode: perNode}).parse(file, text)
+	parser := entryParser{private: isWindows || audience != servicefs.Everyone, isRootOnly: audience == servicefs.OnlyRoot, perNode: perNode,
+		keyPassword: keyPasswordPattern(r.latest.installations)}
+	entries, _ := parser.parse(file, text)
 	if len(entries) > maxSentEntries {
 		return nil, nil
 	}

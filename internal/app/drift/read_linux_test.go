@@ -2,8 +2,10 @@ package drift
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"hacluster/internal/base/servicefs"
@@ -23,8 +25,8 @@ func TestFileInRestrictedDirectoryIsPrivate(t *testing.T) {
 	}
 	for name, want := range map[string]bool{"closed/open/key": true, "link": true, "text": false,
 		"alias": false} {
-		if _, private, err := readText(servicefs.FS{}, at(name)); err != nil || private != want {
-			t.Errorf("%s is private: %v, %v", name, private, err)
+		if _, audience, err := readText(servicefs.FS{}, at(name)); err != nil || (audience != servicefs.Everyone) != want {
+			t.Errorf("%s has the audience %v, %v", name, audience, err)
 		}
 	}
 }
@@ -44,5 +46,25 @@ func TestForeignLinkIsOmittedAndTheRestIsCompared(t *testing.T) {
 	got := standby.detector.Compare(t.Context(), "idm", "n1")
 	if len(got.Differences) != 1 || got.Differences[0].Kind != Missing || len(got.Omitted) != 1 || filepath.Base(got.Omitted[0].Path) != "link" {
 		t.Errorf("unexpected result %+v", got)
+	}
+}
+
+// In a properties file, each line of a key would be the name of a property.
+func TestKeyThatIsNamedLikePropertiesIsNotShown(t *testing.T) {
+	for content, mode := range map[string]os.FileMode{
+		"-----BEGIN PRIVATE KEY-----\nSECRET\nSECRET==\n-----END PRIVATE KEY-----\n": 0o640,
+		"SECRET": 0o640, "SECRET horse battery": 0o600,
+	} {
+		owner, standby := newPair(t, testFiles)
+		owner.write(t, "conf/x.properties", content)
+		standby.write(t, "conf/x.properties", "a=1")
+		if err := os.Chmod(owner.path("conf/x.properties"), mode); err != nil {
+			t.Fatal(err)
+		}
+		for _, got := range []Report{standby.detector.Compare(t.Context(), "idm", "n1"), owner.detector.Compare(t.Context(), "idm", "n2")} {
+			if shown := fmt.Sprint(got); len(got.Differences) == 0 || strings.Contains(shown, "SECRET") || strings.Contains(shown, "horse") {
+				t.Errorf("%q: %s", content, shown)
+			}
+		}
 	}
 }

@@ -2,6 +2,7 @@ package drift
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -14,6 +15,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"hacluster/internal/app/installation"
 	"hacluster/internal/base/fsutil"
 	"hacluster/internal/base/servicefs"
 	"hacluster/internal/core/cluster"
@@ -188,5 +190,33 @@ func TestCrowdedDirectoryIsOmittedAndTheRestIsCompared(t *testing.T) {
 	got := standby.detector.Compare(t.Context(), "idm", "n1").Summarize()
 	if len(got.Behind) != 1 || got.More != 0 || got.Error != "" || len(got.Omitted) != 1 || !strings.Contains(got.Omitted[0], "uploads (too many files)") {
 		t.Errorf("unexpected result %+v", got)
+	}
+}
+
+// A dead share returns an error immediately, or after the process that opens files has been given up on.
+func TestFailedReadingIsNotProgress(t *testing.T) {
+	for _, where := range []string{"n1", "n2"} {
+		for _, delay := range []time.Duration{time.Second / 10, 2 * time.Second, 10 * time.Second} {
+			synctest.Test(t, func(t *testing.T) {
+				owner, standby := newPair(t, testFiles)
+				map[string]*node{"n1": owner, "n2": standby}[where].detector.cfg.Installations =
+					func(context.Context, string) ([]installation.Installation, error) {
+						time.Sleep(delay)
+						return nil, errors.New("open /mnt/files: the server is gone")
+					}
+
+				// hactl repeats a request for as long as the response is progress.
+				got := cluster.FileComparison{Progress: cluster.FileProgress{Node: where}}
+				for began := time.Now(); got.Progress.IsReading() && time.Since(began) < 40*time.Second; {
+					ctx, cancel := context.WithTimeout(t.Context(), 18*time.Second)
+					got = standby.detector.Compare(ctx, "idm", "n1").Summarize()
+					cancel()
+				}
+				if got.Progress.IsReading() || !strings.Contains(got.Error, "/mnt/files") {
+					t.Errorf("%s fails after %s: %+v", where, delay, got)
+				}
+				time.Sleep(delay)
+			})
+		}
 	}
 }

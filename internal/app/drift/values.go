@@ -25,6 +25,9 @@ func compareEntries(d Difference, here, there []Entry, differ []Selector) (all [
 		}
 		if !slices.ContainsFunc(differ, func(v Selector) bool { return v.matches(d.File, key) }) {
 			d.Key, d.NodeValue, d.OwnerValue = text.Abbreviate(key, maxReportedLength), a.Display, b.Display
+			if a.IsKeySecret || b.IsKeySecret {
+				d.Key = Hidden
+			}
 			all = append(all, d)
 		}
 	}
@@ -78,20 +81,8 @@ func describeSyntax(entries []Entry) string {
 // would spread such a value.
 func hasPerNodeValues(file string, here, there []Entry, differ []Selector) bool {
 	listOwnValues := func(entries, others []Entry) (values []string) {
-		shared := map[[2]string]bool{}
-		identify := func(e Entry) [2]string {
-			if strings.HasPrefix(e.Key, lineKeyPrefix) { // Lines may have shifted.
-				e.Key = ""
-			}
-			return [2]string{e.Key, e.Sum}
-		}
-		for _, e := range others {
-			shared[identify(e)] = true
-		}
-
-		for _, e := range entries {
+		for _, e := range listUnshared(entries, others) {
 			switch {
-			case shared[identify(e)]:
 			case slices.ContainsFunc(differ, func(s Selector) bool { return s.matches(file, e.Key) }):
 				values = append(values, e.Sum)
 			case e.PerNodeSum != "" && isConfiguration(file):
@@ -101,6 +92,21 @@ func hasPerNodeValues(file string, here, there []Entry, differ []Selector) bool 
 		return values
 	}
 	return !slices.Equal(listOwnValues(here, there), listOwnValues(there, here))
+}
+
+// listUnshared returns the entries that another file lacks.
+func listUnshared(entries, others []Entry) []Entry {
+	identify := func(e Entry) [2]string {
+		if strings.HasPrefix(e.Key, lineKeyPrefix) { // Lines may have shifted.
+			e.Key = ""
+		}
+		return [2]string{e.Key, e.Sum}
+	}
+	shared := map[[2]string]bool{}
+	for _, e := range others {
+		shared[identify(e)] = true
+	}
+	return slices.DeleteFunc(slices.Clone(entries), func(e Entry) bool { return shared[identify(e)] })
 }
 
 // isConfiguration reports whether a file holds settings. In a key or a script of a page, a node's name is a coincidence.

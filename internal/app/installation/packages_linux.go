@@ -6,7 +6,6 @@ import (
 	"crypto/md5"
 	"crypto/sha256"
 	"encoding/hex"
-	"fmt"
 	"hash"
 	"io"
 	"os"
@@ -19,6 +18,7 @@ import (
 
 	"hacluster/internal/base/fsutil"
 	"hacluster/internal/base/proc"
+	"hacluster/internal/base/servicefs"
 	"hacluster/resources"
 )
 
@@ -50,7 +50,7 @@ func (in Installation) IsPackaged(path string) bool {
 	}
 	defer file.Close()
 	info, statErr := file.Stat()
-	realPath, linkErr := os.Readlink(fmt.Sprintf("/proc/self/fd/%d", file.Fd()))
+	realPath, linkErr := servicefs.RealPath(file)
 	if statErr != nil || linkErr != nil {
 		return false
 	}
@@ -58,12 +58,9 @@ func (in Installation) IsPackaged(path string) bool {
 		return true
 	}
 
-	// Every update of Debian's package copies a welcome page to ROOT if that directory is missing.
-	if rest, isInRoot := relativeTo(filepath.Join(in.Base, "webapps", "ROOT"), path); isInRoot {
-		template := filepath.Join(in.Home+"-root", "default_root", rest)
-		if hasDigest(file, md5.New(), debianPackages.lookUp(template)) {
-			return true
-		}
+	root, template := in.welcomePageDirs()
+	if rest, isInRoot := relativeTo(root, path); isInRoot && hasDigest(file, md5.New(), debianPackages.lookUp(filepath.Join(template, rest))) {
+		return true
 	}
 	if hasDigest(file, md5.New(), debianPackages.lookUp(realPath)) {
 		return true

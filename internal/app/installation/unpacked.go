@@ -116,6 +116,10 @@ func (c *UnpackChecker) Check(ctx context.Context, in Installation) (problem cat
 			continue
 		}
 
+		if state == Untracked && in.FindRootState(app) == RootHidden {
+			problem = catalog.New(catalog.CheckWelcomePage, "directory", app.Unpacked, "archive", app.Source)
+			continue
+		}
 		if state == Untracked {
 			if found := checkUntracked(ctx, in.Files, app, war.ModTime()); !found.IsZero() {
 				problem = found

@@ -21,6 +21,18 @@ type Mount struct {
 	IsSubvolume bool // Root is a Btrfs subvolume, which is not a bind mount.
 }
 
+// networkTypes are the file systems that can wait for another machine. Access to an autofs directory would mount one.
+var networkTypes = strings.Fields(`nfs nfs4 cifs smb3 ceph gfs2 ocfs2 lustre gpfs afs autofs fuse`)
+
+// NetworkType returns the type of a network file system, or "" for a local one and for the root file system, on which this
+// process itself depends. It omits the subtype of a FUSE mount, which any user can choose.
+func (m Mount) NetworkType() string {
+	if kind, _, _ := strings.Cut(m.FSType, "."); slices.Contains(networkTypes, kind) && m.Point != "/" {
+		return kind
+	}
+	return ""
+}
+
 // ReadMounts returns the mounts that a Linux process sees. It fails if their table has more than maxBytes, because a service
 // can create any number of mounts in a user namespace. It does not access the mounted file systems.
 func ReadMounts(pid, maxBytes int) ([]Mount, error) {

@@ -172,7 +172,8 @@ var FilesDiffer = incidentKind(Kind{
 	Cause: "There are differences in {files}[[ and {more} more]].[[ Planned moves to {behind} are refused, because users " +
 		"could get older files there.]][[ {ahead} has newer files than the owner.]]",
 	Remedy: restartFirstRemedy + ownFileRemedy + "[[Run `hactl sync {sync_args}` to copy from the owner. ]]" +
-		"[[Run `hactl sync` to copy the owner's files to {sync_to}. ]]" + settingRemedy +
+		"[[Run `hactl sync` to copy the owner's files to {sync_to}. ]]" + settingRemedy + manualRemedy +
+		"[[Run `hactl sync` to unpack {unpack} on {node}. Otherwise, users can get the welcome page of Tomcat's package after a failover. ]]" +
 		"[[If users should get the newer files, run `hactl sync --from {ahead} {ahead_paths}`. ]]" +
 		"[[If users should get the newer files, run `hactl sync --from {sync_from}`. ]][[Copy the changed files from the owner to {copy_to}. ]]" +
 		"[[Copy the newer files from {copy_from} to the other members. ]]" +
@@ -192,7 +193,7 @@ var OwnerOutdated = incidentKind(Kind{
 	Summary:  "group {group} runs on {node} without changes that {name} has",
 	Resolved: "group {group} no longer runs on {node} without changes that {name} has",
 	Cause:    "The previous owner, {name}, had other versions of {files}[[ and {more} more]] at the last comparison.",
-	Remedy: "[[If each member needs its own {own_file}, run only `hactl group exclude {group} {own_file}`. ]]" +
+	Remedy: "[[If each member needs its own {own_file}, run only `hactl group exclude {group} {own_file}`. ]]" + editRemedy +
 		"When {name} is up, run `hactl sync --from {name}[[ {paths}]]`, which moves the group and copies the files. On Windows, " +
 		"or while {name} is down, repeat the change on {node} manually.",
 	NotifyAfter: time.Second, ResolveAfter: recheckTime,

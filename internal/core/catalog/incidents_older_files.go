@@ -22,13 +22,20 @@ const (
 	olderFilesRemedy = restartFirstRemedy + ownFileRemedy + "[[Run `hactl sync {sync_args}` to copy from {from}. ]]" +
 		"[[Run `hactl sync` to copy the files from {source_owner}. ]][[Run `hactl sync --from {source}` to copy the files. ]]" +
 		"[[Copy {files} from {copy_from} to {node}, or repeat the change there. `hactl config drift` lists all differences. ]]" +
-		settingRemedy
+		settingRemedy + manualRemedy
 
 	// A copy is the likely remedy for a change, but not for a file that may always have differed. See cluster.FileAdvice.
 	ownFileRemedy = "[[If each member needs its own {own_file}, run `hactl group exclude {group} {own_file}`. ]]" +
 		"[[If all members need the same file, run `hactl sync {replace_args}`. ]]" +
 		"[[If all members need the file that only {only_on} has, run `hactl sync --from {only_on} {only_path}`. ]]"
 	settingRemedy = "[[If {setting} differs on purpose, run `hactl group exclude {group} {setting}` instead. ]]"
+
+	// These remedies are for the files that the command leaves out.
+	editRemedy = "[[A sync cannot copy {edit_file}, because it has per-node values. Change {edit_values} on {node} manually, as " +
+		"`hactl config drift --values {edit_file}` shows, and restart the service if it runs there. ]]"
+	manualRemedy = editRemedy +
+		"[[Mount {mount} on {mount_on}, which lacks the files in that directory. If that directory is no share, remove the files on {node} manually. ]]" +
+		"[[Decide separately for {left_out}, as `hactl config drift` shows. ]]"
 )
 
 var (

@@ -34,6 +34,9 @@ var (
 	CheckWARHidden = phraseWithRemedy("check-war-hidden",
 		"the directory {directory} hides {archive}, and is not a complete copy of it ({file} is missing or differs)",
 		moveAsideRemedy+" If the directory is the right version, remove {archive} on every member instead.")
+	CheckWelcomePage = phraseWithRemedy("check-welcome-page",
+		"the welcome page of Tomcat's package in {directory} hides {archive}",
+		"Run `hactl sync`, which replaces that page with the application.")
 	CheckPortTaken = phraseWithRemedy("check-port-taken",
 		"another program, {program} (process {pid}), listens on port {port}",
 		"On {node}, move {program} to another port, or stop it if you do not need it.")

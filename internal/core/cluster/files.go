@@ -31,7 +31,7 @@ type FileReport struct {
 type FileComparison struct {
 	// Request is the number of the latest ConfirmationRequest before both members began to read their files.
 	Request uint64 `json:"request,omitempty"`
-	// Behind names the first few files that are older on this member, or may be, and More counts the rest. Files that the
+	// Behind names the first files that are older on this member, or may be, and More counts the rest. Files that the
 	// running deployment replaces are left out, unless it is a sync that does not move the group.
 	Behind []string `json:"behind,omitempty"`
 	More   int      `json:"more,omitempty"`
@@ -82,6 +82,16 @@ type FileAdvice struct {
 	OnlyOn string `json:"only_on,omitempty"`
 	// IsOrderUnknown means that none of the files is known to be older on the reporting member.
 	IsOrderUnknown bool `json:"is_order_unknown,omitempty"`
+
+	// LeftOut lists, as a phrase, the further files that need a decision or a manual copy each.
+	LeftOut string `json:"left_out,omitempty"`
+	// EditFile names the first file that needs a manual edit because of its per-node values. EditValues lists what else differs.
+	EditFile   string `json:"edit_file,omitempty"`
+	EditValues string `json:"edit_values,omitempty"`
+	// Mount names a mount point of the reporting member at which the other member has mounted nothing.
+	Mount string `json:"mount,omitempty"`
+	// HasNoCopy means that a sync can copy none of the files.
+	HasNoCopy bool `json:"has_no_copy,omitempty"`
 }
 
 // Args returns the arguments of a message that recommends copying the files from a member.
@@ -89,6 +99,15 @@ func (a FileAdvice) Args(source string, isOwner bool) []any {
 	args := []any{"setting", a.Setting}
 	if a.MayBeIntended {
 		args[0] = "own_file"
+	}
+	if a.LeftOut != "" {
+		args = append(args, "left_out", a.LeftOut)
+	}
+	if a.EditFile != "" {
+		args = append(args, "edit_file", a.EditFile, "edit_values", a.EditValues)
+	}
+	if a.Mount != "" {
+		args = append(args, "mount", a.Mount, "mount_on", source)
 	}
 	switch {
 	case a.Paths == "":

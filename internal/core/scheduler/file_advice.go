@@ -48,7 +48,7 @@ func (s *Snapshot) describeOlderFiles(group, from, to string, c cluster.FileComp
 	switch {
 	case s.Report(to, group).Files.NeedsManualCopy, s.Report(from, group).Files.NeedsManualCopy:
 		args = append(args, "copy_from", from)
-	case c.Advice.Paths != "": // The advice has named the files and the source.
+	case c.Advice.Paths != "", c.Advice.HasNoCopy: // The advice has named the files and the remedy.
 	case isOwner:
 		args = append(args, "source_owner", from)
 	default:
