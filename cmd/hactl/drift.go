@@ -112,6 +112,7 @@ func isUnder(file, named string) bool {
 }
 
 func (cmd *driftCmd) show(all []drift.Difference, compared int) error {
+	advice := adviseOnDifferences(all)
 	if !cmd.ShowValues {
 		all = slices.CompactFunc(all, func(a, b drift.Difference) bool { return a.Compare(b) == 0 })
 	}
@@ -143,9 +144,9 @@ func (cmd *driftCmd) show(all []drift.Difference, compared int) error {
 		cmd.env.printf("\n")
 		cmd.env.printParagraph(advice.Explain(cmd.env.formatTime))
 	}
-	for _, advice := range adviseOnDifferences(all) {
+	for _, line := range advice {
 		cmd.env.printf("\n")
-		cmd.env.printMessage(advice)
+		cmd.env.printMessage(line)
 	}
 	return nil
 }
@@ -184,6 +185,8 @@ func adviseOnDifferences(all []drift.Difference) (lines []string) {
 			line = fmt.Sprintf("copy the newer files of %s to the other members, or repeat the change there", d.Node)
 		case d.State.BlocksMove():
 			line = fmt.Sprintf("planned moves to %s are refused, because users could get older files there", d.Node)
+		case d.Kind == drift.NotUnpacked:
+			line = fmt.Sprintf("to unpack the application on %s, run `hactl sync`", d.Node)
 		case d.Kind == drift.NotLoaded:
 			line = fmt.Sprintf("to load the changed files, run `hactl resource restart %s --node %s`", d.ID.Resource, d.Node)
 		case d.State == drift.Packaged, d.Kind == drift.Version:

@@ -312,15 +312,16 @@ func (cmd *protectCmd) apply(ctx context.Context, group protect.Group, summary [
 	if err := e.handleReply(ctx, reply, true, e.appliedGoal(reply.Version, before, group.Name)); err != nil {
 		return err
 	}
+	differences := cmd.prepareStandbys(ctx, group.Name)
+	cmd.warnOfFilteredPorts(ctx)
 	if !e.JSON {
 		e.printf("\n")
 		e.printParagraph("Clients can connect to " + cmp.Or(group.ClientURL, group.VIP.Addr().String()))
 		if cmd.URL != nil && cmd.URL.Hostname() != group.VIP.Addr().String() {
 			e.printf("Make sure that DNS or your load balancer sends the users to %s.\n", group.VIP.Addr())
 		}
-		e.printParagraph(cmd.adviseNextStep(ctx, group.Name))
+		e.printParagraph(adviseNextStep(group.Name, group.Owners[0], differences, len(before.Groups) > 0))
 	}
-	cmd.warnOfFilteredPorts(ctx)
 	return nil
 }
 

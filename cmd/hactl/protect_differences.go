@@ -4,44 +4,78 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"hacluster/internal/app/drift"
 	"hacluster/internal/base/text"
+	"hacluster/internal/manage/api"
 	"hacluster/internal/manage/protect"
 )
 
-// adviseNextStep compares the members of the new group, so that the first refused move is no surprise. The group already
-// works, so a failed comparison is only reported.
-func (cmd *protectCmd) adviseNextStep(ctx context.Context, group string) string {
+// prepareStandbys compares the members of the new group, so that the first refused move is no surprise. It unpacks a WAR file
+// that an update of Tomcat would hide, and returns the remaining differences. The group already works, so a failure is only
+// reported.
+func (cmd *protectCmd) prepareStandbys(ctx context.Context, group string) []drift.Difference {
 	report, err := cmd.env.compareFiles(ctx)
 	if err != nil {
-		report.Differences = []drift.Difference{{Node: "the members", Kind: drift.NotCompared, Why: err.Error()}}
+		return []drift.Difference{{Node: "the members", Kind: drift.NotCompared, Why: err.Error()}}
 	}
+	all := slices.DeleteFunc(report.Differences, func(d drift.Difference) bool { return d.Group != group && d.Group != "" })
 
-	var files []string
-	var failure string
+	// A sync of the file would also replace it on a third member that has another version, which nobody has asked for.
+	req := api.SyncRequest{Group: group}
+	for _, d := range all {
+		differsElsewhere := slices.ContainsFunc(all, func(other drift.Difference) bool { return other.ID == d.ID && other.Kind != d.Kind })
+		if d.Kind == drift.NotUnpacked && !differsElsewhere {
+			req.Paths = append(req.Paths, d.File)
+		}
+	}
+	if len(req.Paths) == 0 {
+		return all
+	}
+	if _, err := (&syncCmd{deployCmd: deployCmd{env: cmd.env, Yes: true}}).syncGroup(ctx, req); err != nil {
+		cmd.env.warnf("failed to unpack the application on the standby: %v", err)
+		return all
+	}
+	return slices.DeleteFunc(all, func(d drift.Difference) bool { return slices.Contains(req.Paths, d.File) })
+}
+
+// adviseNextStep returns the last paragraph of the command, which names the commands that make the members of a group equal.
+func adviseNextStep(group, owner string, all []drift.Difference, hasOtherGroups bool) string {
+	var sentences, files []string
 	var blocksMove bool
-	for _, d := range report.Differences {
-		switch file := text.WithoutBackticks(d.File); {
-		case d.Group != group && d.Group != "":
-		case d.Kind == drift.NotCompared:
-			failure += fmt.Sprintf("The files on %s were not compared: %s. ", d.Node, d.Why)
-		default:
-			blocksMove = blocksMove || d.State.BlocksMove()
-			if !slices.Contains(files, file) {
-				files = append(files, file)
-			}
+	for _, d := range all {
+		if d.Kind == drift.NotCompared {
+			sentences = append(sentences, fmt.Sprintf("The files on %s were not compared: %s.", d.Node, d.Why))
+			continue
+		}
+		blocksMove = blocksMove || d.State.BlocksMove()
+		if file := text.WithoutBackticks(d.File); !slices.Contains(files, file) {
+			files = append(files, file)
 		}
 	}
 
-	const details = "For the details and the remedy, run `hactl config drift`."
 	switch {
 	case blocksMove:
-		return failure + "A switchover is refused while the members differ in " + protect.ListFew(files) + ". " + details
+		sentences = append(sentences, "A switchover is refused while the members differ in "+protect.ListFew(files)+".")
 	case len(files) > 0:
-		return failure + "The members differ in " + protect.ListFew(files) + ". " + details
-	case failure != "":
-		return failure + "To compare them, run `hactl config drift`."
+		sentences = append(sentences, "The members differ in "+protect.ListFew(files)+".")
+	case len(sentences) > 0:
+		return strings.Join(append(sentences, "To compare them, run `hactl config drift`."), " ")
+	default:
+		return "Next, run `hactl status`, and test a move with `hactl switchover " + group + "`."
 	}
-	return "Next, run `hactl status`, and test a move with `hactl switchover " + group + "`."
+	sentences = append(sentences, "For the details, run `hactl config drift`.")
+
+	// One sync copies most files. Each of the others needs its own command.
+	const maxChoices = 3
+	choices := adviseOnEachFile(slices.DeleteFunc(slices.Clone(all), drift.Difference.NeedsOnlySync))
+	if slices.ContainsFunc(all, drift.Difference.NeedsOnlySync) {
+		command := "hactl sync"
+		if hasOtherGroups {
+			command += " --group " + group
+		}
+		sentences = append(sentences, "To copy the files of "+owner+", run `"+command+"`.")
+	}
+	return strings.Join(append(sentences, choices[:min(len(choices), maxChoices)]...), " ")
 }

@@ -15,6 +15,7 @@ import (
 	"hacluster/internal/base/text"
 	"hacluster/internal/core/cluster"
 	"hacluster/internal/manage/api"
+	"hacluster/internal/manage/protect"
 )
 
 // maxSyncRounds limits the deployments of one command. New files can reveal further differences, for example when a
@@ -28,7 +29,7 @@ func syncCommand(e *env) *cli.Command {
 			"standby restarts, and gets its previous files back if it then fails.\n\n" +
 			"If a file was already different when the cluster first compared it, or the cluster cannot tell which copy is newer, " +
 			"you must give its PATH to replace it. The standby keeps the previous settings and keys for 30 days.\n\n" +
-			"A file that is newer on the standby is replaced only with --from. If --from names a standby, the group moves " +
+			"The exit code is 1 if nothing is copied of a PATH that differs. A file that is newer on the standby is replaced only with --from. If --from names a standby, the group moves " +
 			"before its owner receives files. Files with per-node values, such as jvmRoute, and files from the packages of " +
 			"Tomcat and Apache are never copied.\n\n" +
 			"In a script, always name the paths, so that an intruder's files are not copied too. The command needs the admin " +
@@ -87,6 +88,7 @@ func (cmd *syncCmd) run(ctx context.Context, req api.SyncRequest) error {
 			continue
 		}
 		messages, result.Effects = append(messages, reply.Message), append(result.Effects, reply.Effects...)
+		result.BlockingFiles = append(result.BlockingFiles, reply.BlockingFiles...)
 		if !reply.Unchanged {
 			result.Unchanged, result.Deployment, result.Outage = false, reply.Deployment, result.Outage || reply.Outage
 		}
@@ -96,6 +98,10 @@ func (cmd *syncCmd) run(ctx context.Context, req api.SyncRequest) error {
 	}
 
 	result.Message = strings.Join(messages, "; ")
+	if len(result.BlockingFiles) > 0 {
+		result.Message += ". A switchover is still refused because of " + protect.ListFew(result.BlockingFiles) +
+			". For the remedy, run `hactl config drift`"
+	}
 	if e.JSON {
 		result.Warnings = cmd.warnings
 	}
@@ -111,6 +117,7 @@ func (cmd *syncCmd) syncGroup(ctx context.Context, req api.SyncRequest) (api.Rep
 	}
 
 	var effects []string
+	uncopied := slices.Clone(plan.UncopiedPaths)
 	for range maxSyncRounds {
 		effects = append(effects, plan.Effects...)
 		reply, err := cmd.carryOut(ctx, req, plan)
@@ -122,8 +129,17 @@ func (cmd *syncCmd) syncGroup(ctx context.Context, req api.SyncRequest) (api.Rep
 		if plan, err = cmd.send(ctx, api.AsDryRun(req)); err != nil {
 			return plan, fmt.Errorf("files were copied, but the sync is incomplete: %w", err)
 		}
+		uncopied = slices.DeleteFunc(uncopied, func(path string) bool { return !slices.Contains(plan.UncopiedPaths, path) })
+		if plan.Unchanged && len(uncopied) > 0 {
+			return plan, refusef("run `hactl config drift` for the remedy",
+				"other files were copied, but nothing of %s, although it differs", text.WithoutBackticks(strings.Join(uncopied, ", ")))
+		}
 		if plan.Unchanged {
-			reply.Effects = effects
+			reply.Effects, reply.BlockingFiles = effects, plan.BlockingFiles
+			reply.Message = "the " + reply.Deployment.Name() + " is complete"
+			if len(reply.BlockingFiles) > 0 {
+				reply.Message = "the " + reply.Deployment.Name() + " has left files that differ"
+			}
 			return reply, nil
 		}
 
@@ -166,7 +182,7 @@ func (cmd *syncCmd) carryOut(ctx context.Context, req api.SyncRequest, plan api.
 	task := d.Name()
 	switch d.Result {
 	case cluster.DeploymentSucceeded:
-		return api.Reply{Message: "the " + task + " is complete", Deployment: &d, Outage: plan.Outage}, nil
+		return api.Reply{Deployment: &d, Outage: plan.Outage}, nil
 	case cluster.DeploymentRolledBack:
 		return reply, rolledBackf(d.Group, "correct the problem, and run the command again",
 			"the %s has failed, and all members have their previous files: %s", task, d.Failure)

@@ -295,7 +295,7 @@ func (c *deploymentCheck) alignRollback(ctx context.Context) error {
 
 // describeChanges adds one effect for each distinct change on the members.
 func (c *deploymentCheck) describeChanges() {
-	var effects, newApplications []string
+	var effects, newApplications, ownFiles []string
 	nodes := map[string][]string{}
 	note := func(list *[]string, text, node string) {
 		if nodes[text] == nil {
@@ -334,6 +334,9 @@ func (c *deploymentCheck) describeChanges() {
 				continue
 			}
 			note(&effects, verb+change.Path, node)
+			if detail.IsExcluded && !detail.IsInstalled {
+				note(&ownFiles, change.Path, node)
+			}
 			for _, other := range detail.Superseded {
 				note(&effects, "Removes the other version "+other, node)
 			}
@@ -343,12 +346,22 @@ func (c *deploymentCheck) describeChanges() {
 		keepsFiles := slices.ContainsFunc(c.results[member].Details, func(d deploy.Detail) bool { return d.KeepsFiles })
 		if keepsFiles && !slices.Contains(c.skippedMembers(), node) {
 			dir := path.Join(path.Dir(c.results[member].KeptDir), c.deployment.Upload)
-			note(&effects, fmt.Sprintf("Keeps the removed files for %d days in %s", deploy.KeptDays, dir), node)
+			note(&effects, fmt.Sprintf("Keeps the previous files for up to %d days in %s", deploy.KeptDays, dir), node)
 		}
 	}
 
 	for _, effect := range effects {
 		c.reply.Effects = append(c.reply.Effects, effect+" on "+strings.Join(nodes[effect], ", ")+".")
+	}
+	for _, result := range c.results {
+		if slices.ContainsFunc(result.Details, func(d deploy.Detail) bool { return d.KeepsLargeFile }) {
+			c.reply.Effects = append(c.reply.Effects, largeFileLimit)
+			break
+		}
+	}
+	for _, file := range ownFiles {
+		c.warnf("%s is excluded from the comparison, so each member may need its own. The deployment replaces it on %s",
+			file, strings.Join(nodes[file], ", "))
 	}
 	for _, name := range newApplications {
 		c.warnf("%s adds a NEW application on %s, and the existing applications stay as they are. To replace an application, "+

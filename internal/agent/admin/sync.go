@@ -82,7 +82,7 @@ func (b *Backend) selectSyncedFiles(ctx context.Context, st cluster.State, req a
 	}
 	group, _ := st.Policy.Group(req.Group)
 	members := st.PossibleOwners(group)
-	plan := &syncPlan{req: req, source: cmp.Or(req.From, st.Groups[req.Group].Owner)}
+	plan := &syncPlan{req: req, source: cmp.Or(req.From, st.Groups[req.Group].Owner), owner: st.Groups[req.Group].Owner}
 	switch {
 	case plan.source == "":
 		return nil, api.Errorf(api.CodeRefused, "name the member that has the right files with --from, or select another group with --group",
@@ -119,15 +119,19 @@ func (b *Backend) selectSyncedFiles(ctx context.Context, st cluster.State, req a
 				return nil, api.Errorf(api.CodeNotReady, "check both members with `hactl status`, and run the command again",
 					"cannot compare the files of %s and %s: %s", plan.source, member, d.Why)
 			}
-			if d.Kind == drift.Version {
+			switch {
+			case d.Kind == drift.Version:
 				plan.versions = append(plan.versions, d)
-			}
-			if d.State == "" || d.State == drift.Packaged {
-				continue
-			}
-			plan.differences = append(plan.differences, d)
-			if !slices.Contains(query.IDs, d.ID) {
-				query.IDs = append(query.IDs, d.ID)
+			case d.Kind == drift.NotLoaded:
+				plan.notLoaded = append(plan.notLoaded, d)
+			case d.State == drift.Packaged:
+
+			// An unreadable file matters only to an administrator who names it.
+			case d.State != "", d.Kind == drift.NotUnpacked, d.Kind == drift.Unreadable && len(req.Paths) > 0:
+				plan.differences = append(plan.differences, d)
+				if !slices.Contains(query.IDs, d.ID) {
+					query.IDs = append(query.IDs, d.ID)
+				}
 			}
 		}
 	}
@@ -161,10 +165,11 @@ func (b *Backend) selectSyncedFiles(ctx context.Context, st cluster.State, req a
 // another directory, so such a path selects the file too.
 func (b *Backend) queryOffer(ctx context.Context, plan *syncPlan, query deployer.OfferQuery) (deployer.Offer, error) {
 	offer, err := b.Deployer.QueryOffer(ctx, plan.source, query)
-	byID := deployer.OfferQuery{Group: query.Group}
+	byID, selectedBy := deployer.OfferQuery{Group: query.Group}, map[drift.FileID]int{}
 	for _, d := range plan.differences {
 		if i := slices.Index(offer.UnknownPaths, d.File); i >= 0 {
 			offer.UnknownPaths, byID.IDs = slices.Delete(offer.UnknownPaths, i, i+1), append(byID.IDs, d.ID)
+			selectedBy[d.ID] = slices.Index(query.Paths, d.File)
 		}
 	}
 	if err != nil || len(byID.IDs) == 0 {
@@ -174,6 +179,7 @@ func (b *Backend) queryOffer(ctx context.Context, plan *syncPlan, query deployer
 	more, err := b.Deployer.QueryOffer(ctx, plan.source, byID)
 	for _, f := range more.Files {
 		if !slices.ContainsFunc(offer.Files, func(other deploy.SyncedFile) bool { return other.ID == f.ID }) {
+			f.SelectedBy = []int{selectedBy[f.ID]}
 			offer.Files = append(offer.Files, f)
 		}
 	}
@@ -199,7 +205,8 @@ func syncRefusal(node string, err error, remedy string) error {
 // checkReceivers has each receiver choose and check the destinations of its files.
 func (b *Backend) checkReceivers(ctx context.Context, plan *syncPlan, upload string, isUploaded bool) (err error) {
 	for _, r := range plan.receivers {
-		r.check, err = b.Deployer.CheckSync(ctx, deployer.SyncCheck{SyncTransfer: plan.transferTo(r, upload), IsUploaded: isUploaded})
+		r.check, err = b.Deployer.CheckSync(ctx, deployer.SyncCheck{SyncTransfer: plan.transferTo(r, upload), IsUploaded: isUploaded,
+			IsFollowUp: plan.req.SkipNewer})
 		if err != nil {
 			return syncRefusal(r.node, err, "")
 		}
@@ -266,9 +273,13 @@ func (b *Backend) proposeSync(ctx context.Context, before cluster.State, plan *s
 	return d, proposal, nil
 }
 
+// largeFileLimit keeps a plan from promising more than deploy.Store.Prune leaves.
+var largeFileLimit = fmt.Sprintf("If a file over 1 MB is replaced again, its earlier copy stays for at most %d days, and only while "+
+	"a fifth of the disk is free.", deploy.EarlierLargeDays)
+
 // describe returns a reply with the effects and the warnings of a plan.
 func (p *syncPlan) describe(st cluster.State, d cluster.Deployment) api.Reply {
-	reply := api.Reply{Warnings: slices.Concat(p.listWarnings(), p.obstacles)}
+	reply := api.Reply{Warnings: slices.Concat(p.listWarnings(), p.obstacles), UncopiedPaths: p.listUncopiedPaths()}
 	group, _ := st.Policy.Group(d.Group)
 	gs := st.Groups[d.Group]
 	addEffect := func(format string, args ...any) {
@@ -286,6 +297,8 @@ func (p *syncPlan) describe(st cluster.State, d cluster.Deployment) api.Reply {
 			switch {
 			case detail.IsRemoved:
 				addEffect("Removes %s from %s.", c.Path, r.node)
+			case c.IsApplication && p.onlyUnpacks(r, func(d drift.Difference) bool { return path.Base(d.File) == path.Base(c.Path) }):
+				addEffect("Unpacks %s on %s, so that the welcome page of Tomcat's package cannot take its place.", c.Path, r.node)
 			case c.Existed:
 				addEffect("Replaces %s on %s with the file from %s.", c.Path, r.node, p.source)
 			default:
@@ -297,7 +310,7 @@ func (p *syncPlan) describe(st cluster.State, d cluster.Deployment) api.Reply {
 		}
 		var changeable []string
 		for _, f := range r.files {
-			if f.ChangeableBy != "" && !f.IsRemoved {
+			if f.ChangeableBy != "" && !f.IsRemoved && !p.onlyUnpacks(r, func(d drift.Difference) bool { return d.ID == f.ID }) {
 				changeable = append(changeable, f.Path)
 			}
 		}
@@ -307,6 +320,9 @@ func (p *syncPlan) describe(st cluster.State, d cluster.Deployment) api.Reply {
 		}
 		if slices.ContainsFunc(r.check.Details, func(detail deploy.Detail) bool { return detail.KeepsFiles }) {
 			addEffect("%s keeps its previous files for up to %d days in %s.", r.node, deploy.KeptDays, path.Join(path.Dir(r.check.KeptDir), d.Upload))
+		}
+		if slices.ContainsFunc(r.check.Details, func(detail deploy.Detail) bool { return detail.KeepsLargeFile }) {
+			addEffect("%s", largeFileLimit)
 		}
 
 		if r.node == gs.Owner {

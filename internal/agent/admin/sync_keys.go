@@ -12,16 +12,13 @@ import (
 // A service needs a certificate together with its key, and a keystore together with its password. The leader sees no
 // content, so it finds these pairs by the names of the files and of the values that differ.
 
-var (
-	keyPassword   = regexp.MustCompile(`(?i)key.?(store)?.?pass`)
-	authorityName = regexp.MustCompile(`(?i)(^|[-_.])(root)?ca(certs?)?[-_.]`)
-)
+var authorityName = regexp.MustCompile(`(?i)(^|[-_.])(root)?ca(certs?)?[-_.]`)
 
 // findCompanions returns the files that must be copied together with one file, including that file. all holds the differences
 // of one member.
 func findCompanions(file drift.Difference, all []drift.Difference) []drift.Difference {
 	all = slices.DeleteFunc(slices.Clone(all), func(d drift.Difference) bool {
-		return drift.FindKeyRole(d.File) == "" && !keyPassword.MatchString(d.Key)
+		return drift.FindKeyRole(d.File) == "" && !d.ChangesKeyPassword()
 	})
 	found := []drift.Difference{file}
 	for i := 0; i < len(found); i++ {
@@ -48,7 +45,7 @@ func needs(key, other drift.Difference, all []drift.Difference) bool {
 	switch {
 	case !isRelated, role == "", role == drift.Certificate:
 		return false
-	case keyPassword.MatchString(other.Key):
+	case other.ChangesKeyPassword():
 		return true
 	}
 
@@ -85,12 +82,16 @@ func stem(file string) string {
 // findOwnKeystore returns an excluded keystore that the changed password in a file may belong to, or "". The receiver could
 // not open that keystore after a copy. differences holds the values of the file.
 func (p *syncPlan) findOwnKeystore(differences []drift.Difference) string {
-	if !slices.ContainsFunc(differences, func(d drift.Difference) bool { return keyPassword.MatchString(d.Key) }) {
+	if !slices.ContainsFunc(differences, drift.Difference.ChangesKeyPassword) {
 		return ""
 	}
+
+	// The settings of an application name a keystore beside them. Those of the service itself can open any keystore.
 	file := differences[0].File
+	isOfApplication := slices.Contains([]string{".xml", ".properties", ".yml", ".yaml"}, path.Ext(file)) &&
+		!slices.Contains([]string{"server.xml", "catalina.properties"}, path.Base(file))
 	for _, pattern := range p.excluded {
-		if drift.FindKeyRole(pattern) == drift.Keystore && (path.Base(file) == "server.xml" || path.Dir(file) == path.Dir(pattern)) {
+		if drift.FindKeyRole(pattern) == drift.Keystore && (!isOfApplication || path.Dir(file) == path.Dir(pattern)) {
 			return pattern
 		}
 	}

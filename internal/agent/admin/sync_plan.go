@@ -23,13 +23,15 @@ const maxNamedFiles = 10
 
 // A syncPlan says which files a sync copies to which member, and why it leaves the other files.
 type syncPlan struct {
-	req         api.SyncRequest
-	source      string
-	differences []drift.Difference // between each member and the source, also outside the requested paths
-	versions    []drift.Difference // the programs that differ between each member and the source
-	advice      []catalog.Message  // about the differences that should not simply be copied
-	receivers   []*syncReceiver
-	excluded    []string // the patterns of the files that the group does not compare
+	req           api.SyncRequest
+	source, owner string
+	differences   []drift.Difference  // between each member and the source, also outside the requested paths
+	versions      []drift.Difference  // the programs that differ between each member and the source
+	advice        []catalog.Message   // about the differences that should not simply be copied
+	notLoaded     []drift.Difference  // the equal files that a running service has not loaded
+	offered       []deploy.SyncedFile // the files within the requested paths that differ
+	receivers     []*syncReceiver
+	excluded      []string // the patterns of the files that the group does not compare
 
 	newer     []drift.Difference // the files that only --from replaces
 	undecided []drift.Difference // the files that may differ on purpose, which only a path selects
@@ -51,6 +53,8 @@ func (p *syncPlan) transferTo(r *syncReceiver, upload string) deployer.SyncTrans
 
 // assignFiles decides for each file that the source offers which members receive it.
 func (p *syncPlan) assignFiles(offered []deploy.SyncedFile) {
+	p.offered = offered
+
 	// A file has one difference for each value that differs.
 	var members []string
 	byMember := map[string]map[drift.FileID][]drift.Difference{}
@@ -74,6 +78,13 @@ func (p *syncPlan) assignFiles(offered []deploy.SyncedFile) {
 			mayBeNewer := d.State == drift.Ahead || d.State == drift.Diverged
 			isLeftToAdministrator := d.MayBeIntended() && len(p.req.Paths) == 0
 			switch {
+			//safeguard:sync-empties-share
+			case f.IsRemoved && d.MissingMount != "":
+				p.leaveMount(d)
+			case d.Kind == drift.Unreadable:
+				p.leaveFile(d, "the service can read it on only one member")
+			case !d.ID.IsUTF8():
+				p.leaveFile(d, "its name is not valid UTF-8")
 			case isLeftToAdministrator && !d.HasPerNodeValues && !f.IsUnused:
 				p.undecided = append(p.undecided, d)
 			//safeguard:sync-replaces-newer
@@ -111,7 +122,7 @@ func (p *syncPlan) assignFiles(offered []deploy.SyncedFile) {
 func (p *syncPlan) keepCompanionsTogether(r *syncReceiver) {
 	all := slices.DeleteFunc(slices.Clone(p.differences), func(d drift.Difference) bool { return d.Node != r.node })
 	for _, d := range all {
-		if !r.receives(d) || drift.FindKeyRole(d.File) == "" && !keyPassword.MatchString(d.Key) {
+		if !r.receives(d) || drift.FindKeyRole(d.File) == "" && !d.ChangesKeyPassword() {
 			continue
 		}
 		companions := findCompanions(d, all)
@@ -142,10 +153,19 @@ func (p *syncPlan) leaveFile(d drift.Difference, why string) {
 	if command := d.ExcludeCommand(); command != "" {
 		reason += ". If the file differs on purpose, run `" + command + "`"
 	}
-	if d.State == drift.Inherited {
+	if d.State == drift.Inherited || d.State == "" {
 		p.warnings = append(p.warnings, reason)
 	} else {
 		p.obstacles = append(p.obstacles, reason)
+	}
+}
+
+// leaveMount records that nothing is removed below a mount point. One text covers all its files.
+func (p *syncPlan) leaveMount(d drift.Difference) {
+	reason := text.WithoutBackticks(fmt.Sprintf("no file below %s is removed from %s, because %s has mounted nothing there",
+		d.MissingMount, d.Node, p.source))
+	if !slices.Contains(p.obstacles, reason) {
+		p.obstacles, p.remedy = append(p.obstacles, reason), d.DescribeMount()
 	}
 }
 
@@ -183,15 +203,11 @@ func (p *syncPlan) listWarnings() []string {
 	return warnings
 }
 
-// describeValues says what differs in one file. The comparison has hidden the secrets.
+// describeValues says what differs in one file.
 func describeValues(differences []drift.Difference) string {
 	var parts []string
 	for _, d := range differences {
-		if d.Key == "" || d.NodeValue == d.OwnerValue {
-			parts = append(parts, d.Text())
-		} else {
-			parts = append(parts, fmt.Sprintf("%s is %q on %s, but %q on %s", d.Key, d.OwnerValue, d.Owner, d.NodeValue, d.Node))
-		}
+		parts = append(parts, d.DescribeValue())
 	}
 	return strings.Join(parts, "; ")
 }
@@ -218,6 +234,40 @@ func (r *syncReceiver) receives(d drift.Difference) bool {
 	return d.Node == r.node && slices.ContainsFunc(r.files, func(f deploy.SyncedFile) bool { return f.ID == d.ID })
 }
 
+// onlyUnpacks reports whether a receiver has the content of a WAR file already, and gets it only to unpack it.
+func (p *syncPlan) onlyUnpacks(r *syncReceiver, isFile func(drift.Difference) bool) bool {
+	return slices.ContainsFunc(p.differences, func(d drift.Difference) bool { return d.Kind == drift.NotUnpacked && d.Node == r.node && isFile(d) })
+}
+
+// listUncopiedPaths returns the requested paths at or beneath which files differ, but none is copied.
+func (p *syncPlan) listUncopiedPaths() (paths []string) {
+	for i, path := range p.req.Paths {
+		// A source with version 2.2 does not say which path has selected a file.
+		isSelected := func(f deploy.SyncedFile) bool { return len(f.SelectedBy) == 0 || slices.Contains(f.SelectedBy, i) }
+		isCopied := func(r *syncReceiver) bool { return slices.ContainsFunc(r.files, isSelected) }
+		if slices.ContainsFunc(p.offered, isSelected) && !slices.ContainsFunc(p.receivers, isCopied) {
+			paths = append(paths, path)
+		}
+	}
+	return paths
+}
+
+// listBlockingFiles returns the files that prevent a planned move away from the owner, also outside the requested paths.
+func (p *syncPlan) listBlockingFiles() (files []string) {
+	for _, d := range slices.Concat(p.differences, p.notLoaded) {
+		isOlderOnReceiver := p.source == p.owner && (d.State.BlocksMove() || d.Kind == drift.NotLoaded)
+		if isOlderOnReceiver || d.Node == p.owner && mayBeOlderOnSource(d) {
+			files = append(files, text.WithoutBackticks(d.File))
+		}
+	}
+	slices.Sort(files)
+	return slices.Compact(files)
+}
+
+func mayBeOlderOnSource(d drift.Difference) bool {
+	return d.State == drift.Ahead || d.State == drift.Undecided || d.State == drift.Diverged
+}
+
 // explainNothingToCopy returns the result of a plan without receivers.
 func (p *syncPlan) explainNothingToCopy() (api.Reply, error) {
 	if len(p.obstacles) > 0 {
@@ -241,7 +291,12 @@ func (p *syncPlan) explainNothingToCopy() (api.Reply, error) {
 
 	message := fmt.Sprintf("group %s has no files to copy from %s. A sync covers only the files that `hactl config drift --list` shows",
 		p.req.Group, p.source)
-	return api.Reply{Message: message, Unchanged: true, Warnings: p.listWarnings()}, nil
+	reply := api.Reply{Message: message, Unchanged: true, Warnings: p.listWarnings(), UncopiedPaths: p.listUncopiedPaths(),
+		BlockingFiles: p.listBlockingFiles()}
+	if len(reply.UncopiedPaths) > 0 && !p.req.SkipNewer {
+		return api.Reply{}, api.Errorf(api.CodeRefused, "make the same change on that member manually", "%s. Nothing was copied", joinFirst(reply.Warnings, ". "))
+	}
+	return reply, nil
 }
 
 // adviseOnNewer names the commands for the first few newer files of one member. They have paths, because --from alone would
@@ -268,8 +323,10 @@ func (p *syncPlan) adviseOnNewer() string {
 // checkVersions refuses to give a member the application or the settings of another major version of Tomcat. That member would
 // look ready, but could fail to start. Certificates must still be renewed.
 func (p *syncPlan) checkVersions() error {
-	dependsOnVersion := func(f deploy.SyncedFile) bool { return drift.FindKeyRole(f.Path) == "" }
 	for _, r := range p.receivers {
+		dependsOnVersion := func(f deploy.SyncedFile) bool {
+			return drift.FindKeyRole(f.Path) == "" && !p.onlyUnpacks(r, func(d drift.Difference) bool { return d.ID == f.ID })
+		}
 		for _, d := range p.versions {
 			if d.Node == r.node && installation.IsOtherMajorTomcat(d.File, d.NodeValue, d.OwnerValue) && slices.ContainsFunc(r.files, dependsOnVersion) {
 				return api.Errorf(api.CodeRefused, "first finish the upgrade of Tomcat on all members. Until then, make each change on every member manually",
@@ -284,6 +341,8 @@ func (p *syncPlan) checkVersions() error {
 // checkDamage refuses to replace an intact key or XML file with a damaged or missing one. isBrokenOn reports whether a receiver's
 // version of an XML file is malformed too.
 func (p *syncPlan) checkDamage(offered []deploy.SyncedFile, isBrokenOn func(member string, id drift.FileID) bool) error {
+	var problems, paths []string
+	var intact string
 	for _, f := range offered {
 		isEmptyKey := f.Stamp != "" && f.Size == 0 && !f.IsRemoved && f.Problem == "" && drift.FindKeyRole(f.Path) != ""
 		var problem string
@@ -299,19 +358,23 @@ func (p *syncPlan) checkDamage(offered []deploy.SyncedFile, isBrokenOn func(memb
 		}
 		for _, r := range p.listAffected(f) {
 			if !f.IsBrokenXML || !isBrokenOn(r, f.ID) {
-				return api.Errorf(api.CodeRefused, p.adviseOnDamage(f, r), "%s is damaged on %s: the file %s. Nothing was copied", text.WithoutBackticks(f.Path), p.source, problem)
+				problems = append(problems, fmt.Sprintf("%s is damaged on %s: the file %s", text.WithoutBackticks(f.Path), p.source, problem))
+				if intact = cmp.Or(intact, r); intact == r {
+					paths = append(paths, f.Path)
+				}
+				break
 			}
 		}
 	}
-	return nil
-}
-
-func (p *syncPlan) adviseOnDamage(f deploy.SyncedFile, intact string) string {
-	advice := fmt.Sprintf("repair the file on %s before its service restarts. %s still has an earlier version", p.source, intact)
-	if path := text.QuotePath(f.Path); path != "" {
-		advice += fmt.Sprintf(". To return to that version, run `hactl sync --from %s %s`", intact, path)
+	if len(problems) == 0 {
+		return nil
 	}
-	return advice
+
+	advice := fmt.Sprintf("repair each file on %s before its service restarts. %s still has an earlier version", p.source, intact)
+	if words := text.QuotePaths(paths); words != "" {
+		advice += fmt.Sprintf(". To return to that version, run `hactl sync --from %s %s`", intact, words)
+	}
+	return api.Errorf(api.CodeRefused, advice, "%s. Nothing was copied", joinFirst(problems, ". "))
 }
 
 // listAffected returns the members that have their own version of a file, and that a sync or its advice would give the source's.
@@ -335,8 +398,7 @@ func (p *syncPlan) checkMoveFrom(owner string) error {
 
 	var files []string
 	for _, d := range p.differences {
-		mayBeNewer := d.State == drift.Ahead || d.State == drift.Undecided || d.State == drift.Diverged
-		if d.Node == owner && mayBeNewer && !p.receivers[i].receives(d) {
+		if d.Node == owner && mayBeOlderOnSource(d) && !p.receivers[i].receives(d) {
 			files = append(files, text.WithoutBackticks(d.File))
 		}
 	}

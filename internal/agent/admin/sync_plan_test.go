@@ -13,11 +13,12 @@ import (
 
 // planSyncOf returns the plan for copying from member a to member b.
 func planSyncOf(req api.SyncRequest, differences ...drift.Difference) *syncPlan {
-	p := &syncPlan{req: req, source: "a"}
+	p := &syncPlan{req: req, source: "a", owner: "a"}
 	var offered []deploy.SyncedFile
 	for _, d := range differences {
 		d.Group, d.Owner, d.Node, d.ID.Name = "web", "a", "b", d.File
-		p.differences, offered = append(p.differences, d), append(offered, deploy.SyncedFile{ID: d.ID, Path: d.File, Stamp: "1", Size: 1})
+		p.differences, offered = append(p.differences, d), append(offered, deploy.SyncedFile{ID: d.ID, Path: d.File, Stamp: "1", Size: 1,
+			IsRemoved: d.Kind == drift.Extra})
 	}
 	p.assignFiles(offered)
 	return p
@@ -108,6 +109,8 @@ func TestSyncCopiesAKeyOnlyWithItsCompanions(t *testing.T) {
 		{[]drift.Difference{changed("/live/privkey.pem", ""), changed("/live/cert.pem", ""), own("/live/fullchain.pem")}, "",
 			"/live/privkey.pem /live/cert.pem /live/fullchain.pem"},
 		{[]drift.Difference{changed("/server.xml", "/@port"), changed("/server.xml", "/@keystorePass"), own("/site.p12")}, "", "/server.xml /site.p12"},
+		{[]drift.Difference{ofApache(drift.Difference{File: "/bin/setenv.sh", Key: "line 1", State: drift.Behind, HasOtherKeyPassword: true}),
+			ofApache(own("/conf/site.p12"))}, "", "/bin/setenv.sh /conf/site.p12"},
 		{[]drift.Difference{changed("/a.crt", ""), changed("/a.key", ""), own("/b.crt"), own("/b.key")}, "a.crt a.key", ""},
 		{[]drift.Difference{changed("/server.xml", "/@port"), changed("/site.p12", ""), own("/node.p12")}, "server.xml site.p12", ""},
 	} {
@@ -214,5 +217,68 @@ func TestSyncCopiesOnlyKeysToAnotherMajorVersionOfTomcat(t *testing.T) {
 		if err := p.checkVersions(); (err != nil) != c.isRefused {
 			t.Errorf("%+v: %v", c, err)
 		}
+	}
+}
+
+func TestSyncLeavesThePasswordOfAnExcludedKeystoreInTheEnvironment(t *testing.T) {
+	for _, file := range []string{"/bin/setenv.sh", "/etc/default/tomcat10", "/etc/systemd/system/tomcat10.service.d/override.conf"} {
+		d := drift.Difference{Node: "b", File: file, Key: "line 1", State: drift.Behind, HasOtherKeyPassword: true}
+		p := &syncPlan{source: "a", differences: []drift.Difference{d}, excluded: []string{"/etc/ssl/node.p12"}}
+		if p.assignFiles([]deploy.SyncedFile{{Path: d.File}}); len(p.receivers) > 0 {
+			t.Errorf("%s is copied", file)
+		}
+	}
+}
+
+func TestSyncRemovesNothingBelowAMountThatTheSourceLacks(t *testing.T) {
+	upload := func(name string) drift.Difference {
+		return drift.Difference{File: "/www/uploads/" + name, Kind: drift.Extra, State: drift.Behind, MissingMount: "/www/uploads"}
+	}
+	for _, req := range []api.SyncRequest{{}, {From: "a", Paths: []string{"/www"}}} {
+		if got := listCopied(planSyncOf(req, upload("1"), drift.Difference{File: "/www/old.html", Kind: drift.Extra, State: drift.Behind})); got != "old.html" {
+			t.Errorf("%+v: the sync removes %s", req, got)
+		}
+		_, err := planSyncOf(req, upload("1"), upload("2")).explainNothingToCopy()
+		if err == nil || !strings.Contains(api.AsError(err).Hint, "mount /www/uploads on a") {
+			t.Errorf("%+v: %+v", req, err)
+		}
+	}
+}
+
+func TestSyncOfAPathFailsIfNothingOfItIsCopied(t *testing.T) {
+	for _, d := range []drift.Difference{{State: drift.Inherited, HasPerNodeValues: true}, {Kind: drift.Unreadable}} {
+		d.File = "/server.xml"
+		if _, err := planSyncOf(api.SyncRequest{Paths: []string{d.File}}, d).explainNothingToCopy(); err == nil {
+			t.Errorf("%+v: the sync succeeds", d)
+		}
+	}
+
+	p := planSyncOf(api.SyncRequest{Paths: []string{"/newer.xml", "/older.xml", "/equal.xml"}})
+	for i, state := range []drift.State{drift.Ahead, drift.Behind} {
+		id := drift.FileID{Name: p.req.Paths[i]}
+		p.differences = append(p.differences, drift.Difference{Node: "b", ID: id, State: state})
+		p.offered = append(p.offered, deploy.SyncedFile{ID: id, SelectedBy: []int{i}})
+	}
+	p.assignFiles(p.offered)
+	if got := p.listUncopiedPaths(); !slices.Equal(got, []string{"/newer.xml"}) {
+		t.Errorf("nothing is copied of %q", got)
+	}
+}
+
+func TestSyncNamesTheFilesThatStillPreventAMove(t *testing.T) {
+	p := planSyncOf(api.SyncRequest{SkipNewer: true}, drift.Difference{File: "/edited.xml", State: drift.Undecided},
+		drift.Difference{File: "/node.key", State: drift.Inherited}, drift.Difference{File: "/newer.xml", State: drift.Ahead})
+	if reply, err := p.explainNothingToCopy(); err != nil || !slices.Equal(reply.BlockingFiles, []string{"/edited.xml"}) {
+		t.Errorf("got %+v, %v", reply, err)
+	}
+}
+
+func TestSyncNamesAllDamagedFiles(t *testing.T) {
+	p := planSyncOf(api.SyncRequest{}, drift.Difference{File: "/a.xml", Kind: drift.Changed, State: drift.Behind},
+		drift.Difference{File: "/b.xml", Kind: drift.Changed, State: drift.Behind})
+	p.offered[0].IsBrokenXML, p.offered[1].IsBrokenXML = true, true
+	err := p.checkDamage(p.offered, func(string, drift.FileID) bool { return false })
+	if err == nil || !strings.Contains(api.AsError(err).Hint, "`hactl sync --from b /a.xml /b.xml`") {
+		t.Errorf("got %+v", err)
 	}
 }

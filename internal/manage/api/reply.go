@@ -35,6 +35,10 @@ type Reply struct {
 	ReplicatedFiles []int `json:"replicated_files,omitempty"`
 	// KeepsOwner means that the owner runs the files of a deployment already, so only the standbys change.
 	KeepsOwner bool `json:"keeps_owner,omitempty"`
+	// UncopiedPaths lists the paths of a SyncRequest at or beneath which files differ, although none of them is copied.
+	UncopiedPaths []string `json:"uncopied_paths,omitempty"`
+	// BlockingFiles lists the files that still prevent a planned move, if a SyncRequest finds nothing to copy.
+	BlockingFiles []string `json:"blocking_files,omitempty"`
 
 	Warnings []string `json:"warnings,omitempty"` // Problems that did not prevent the request.
 	// StoredOnlyOn names the only voter if no other member has stored the change yet.

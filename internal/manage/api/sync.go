@@ -20,7 +20,7 @@ type SyncRequest struct {
 	// The ID of the upload, from the reply to a dry run. The request is refused if the files have changed since.
 	Upload string `json:"upload,omitempty"`
 	// Do not refuse the request if the only files that differ are newer on another member, or may differ on purpose. They stay as they are.
-	// Paths at which no file is compared are ignored.
+	// Paths at which no file is compared are ignored. Set it to continue an earlier sync, whose kept files then stay.
 	SkipNewer bool `json:"skip_newer,omitempty"`
 	// If the owner receives files, move the group even if other files are older on its next owner.
 	AllowOlder bool `json:"allow_older,omitempty"`

@@ -109,6 +109,8 @@ var agentMutants = []mutation{
 	{"sync-user-content", "a sync writes what the service's user has chosen into a file of root",
 		"if false {",
 		tests("internal/app/deploy", "TestSyncKeepsContentOfTheServiceOutOfRootsFiles")},
+	{"sync-empties-share", "a sync removes the files of a share that its source has not mounted",
+		"case false:", tests("internal/agent/admin", "TestSyncRemovesNothingBelowAMountThatTheSourceLacks")},
 	{"sync-third-account", "a sync writes a file that a deployment user has named into a directory of root",
 		"if false {",
 		tests("internal/app/deploy", "TestSyncKeepsFilesOfThirdAccountOutOfRootsDirectories")},
