@@ -97,13 +97,15 @@ func actionBreak(change badChange) *adminAction {
 }
 
 // chooseSite covers each layout with each kind of standby in any twelve consecutive seeds. Two of the layouts get a
-// large application.
+// large application. With seed 6, the standby begins with only the packages.
 func chooseSite(seed int) shopOptions {
 	layouts := []shopLayout{layoutDebian, layoutRootWAR, layoutRPM, layoutUpstream, layoutDocBase, layoutJar}
 	round, position := seed/len(layouts), seed%len(layouts)
 	o := shopOptions{Layout: layouts[position], Hot: (round+position)%2 == 0, Apache: seed%5 != 4,
 		Uploads: uploadsShared, ProtectFlags: "--shared-data " + shopUploadDir, Distributable: true,
 		Package: *sequenceDebFlag, Prepare: (*shopSite).installSeparately}
+
+	o.HasNewStandby = o.Layout == layoutDebian && !o.Hot
 
 	if !*sequenceSmallFlag && (o.Layout == layoutDebian || o.Layout == layoutRPM) {
 		o.Assets = shopAssets{Files: 10_000, Megabytes: 300}

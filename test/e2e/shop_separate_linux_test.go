@@ -24,14 +24,15 @@ func (s *shopSite) confPath(name string) string { return path.Join(path.Dir(s.La
 
 // installSeparately gives each member its own key and ID. It tells the cluster nothing.
 func (s *shopSite) installSeparately() {
-	// An update of Debian's package would put its welcome page in the place of a ROOT.war that Tomcat has never unpacked.
-	if s.Layout == layoutRootWAR {
-		defer s.runScript(members[1], "systemctl start tomcat10 && timeout 120 sh -c 'until test -e "+siteAppDir+
-			"ROOT/META-INF/war-tracker; do sleep 0.2; done' && systemctl stop tomcat10")
-	}
 	identity := s.confPath("application-node.properties")
-	for _, node := range members {
+	for _, node := range s.listInstalled() {
 		s.runScript(node, fmt.Sprintf("sh %s separate %s %s", layoutScript, s.confPath(""), identity))
+	}
+	for _, node := range members {
+		s.runScript(node, "sh "+layoutScript+" cache")
+	}
+	if s.HasNewStandby {
+		return
 	}
 	s.ownFiles = []string{s.confPath("node.p12"), identity}
 	s.undeclared = slices.Clone(s.ownFiles)

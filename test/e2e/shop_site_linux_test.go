@@ -78,6 +78,8 @@ type shopOptions struct {
 	Package      string // See siteOptions.
 	NoWitness    bool
 	SpareMachine string
+	// HasNewStandby means that the standby has only the packages, and gets everything else from one sync.
+	HasNewStandby bool
 
 	// Prepare is called when the files are installed on both members, before the services start.
 	Prepare func(*shopSite)
@@ -155,7 +157,12 @@ func newShopSite(t *testing.T, o shopOptions) *shopSite {
 	s := &shopSite{tomcatSite: site, shopOptions: o, replaced: map[string]fileSet{}}
 
 	units := o.Layout.Unit
-	for _, node := range members {
+	if o.HasNewStandby {
+		s.resetStandby()
+		s.must(s.System(members[1]).CopyIn("testdata/site/layouts.sh", layoutScript))
+		s.runScript(members[1], "mkdir -p "+siteFlagDir)
+	}
+	for _, node := range s.listInstalled() {
 		s.installLayout(node)
 		s.copyVersion(node, 1)
 		if o.Apache {
@@ -164,7 +171,7 @@ func newShopSite(t *testing.T, o shopOptions) *shopSite {
 	}
 	if o.Apache {
 		units += " apache2"
-		s.renewCertificate(90, members...)
+		s.renewCertificate(90, s.listInstalled()...)
 	}
 	if o.Uploads != uploadsNone {
 		s.prepareUploads()
@@ -192,8 +199,19 @@ func newShopSite(t *testing.T, o shopOptions) *shopSite {
 	}
 	s.protectOutput = s.run(first, protect+" "+o.ProtectFlags)
 	t.Cleanup(s.reportState)
+	if o.HasNewStandby {
+		s.syncNewStandby()
+	}
 	s.waitStandbyReady()
 	return s
+}
+
+// listInstalled returns the members on which the application is installed before hactl protect.
+func (s *shopSite) listInstalled() []string {
+	if s.HasNewStandby {
+		return members[:1]
+	}
+	return members
 }
 
 func (s *shopSite) installLayout(node string) {
@@ -325,7 +343,7 @@ func (s *shopSite) renewCertificate(daysLeft int, nodes ...string) int {
 	for _, node := range nodes {
 		s.must(s.System(node).WriteFile(fmt.Sprintf("/etc/letsencrypt/archive/shop/fullchain%d.pem", number), certificate, 0o644))
 		s.must(s.System(node).WriteFile(fmt.Sprintf("/etc/letsencrypt/archive/shop/privkey%d.pem", number), key, 0o600))
-		s.run(node, fmt.Sprintf("cd /etc/letsencrypt/live/shop && ln -sf ../../archive/shop/fullchain%[1]d.pem fullchain.pem && "+
+		s.run(node, fmt.Sprintf("mkdir -p /etc/letsencrypt/live/shop && cd /etc/letsencrypt/live/shop && ln -sf ../../archive/shop/fullchain%[1]d.pem fullchain.pem && "+
 			"ln -sf ../../archive/shop/privkey%[1]d.pem privkey.pem && systemctl try-reload-or-restart apache2", number))
 	}
 	return number

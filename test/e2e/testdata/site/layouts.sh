@@ -176,7 +176,7 @@ END
 }
 
 # separate DIRECTORY ID-FILE adds what an installation by hand leaves: a key and an ID for this node alone, a key that all nodes
-# share, and a cache.
+# share.
 separate() {
   umask 027
   head -c 2000 /dev/urandom >"$1/node.p12"
@@ -184,8 +184,9 @@ separate() {
   printf '%s\n' "instance.id=$(od -An -N4 -tx4 /dev/urandom | tr -d ' ')" "server.ssl.key-store=$1/node.p12" \
     "server.ssl.trust-store=$1/site.p12" >"$2"
   chgrp tomcat "$1/node.p12" "$1/site.p12" "$2"
+}
 
-  umask 022
+cache() {
   unit cache User=nobody "ExecStart=/bin/sleep infinity"
   systemctl daemon-reload
 }
