@@ -118,7 +118,7 @@ func (r *resource) terminate() {
 	r.actual.hangs = false
 	r.actual.readyAt = 0
 	r.actual.freeze = resources.FreezeState{}
-	r.node.sim.timeline.dirty = true
+	r.node.sim.timeline.markDirty(r.group)
 }
 
 // ineligibleReason returns why the resource cannot run on its node, or "".
@@ -226,7 +226,7 @@ func (r *resource) callDriver(c *driverCall) {
 		default:
 			r.terminate()
 		}
-		r.node.sim.timeline.dirty = true
+		r.node.sim.timeline.markDirty(r.group)
 		r.finishCall(c, err)
 	})
 }
@@ -261,7 +261,7 @@ func (r *resource) start() error {
 	if len(r.cfg.Probes) > 0 {
 		r.actual.readyAt = sim.now + sim.initial.startDuration(r.group)
 	}
-	sim.after(r.actual.readyAt-sim.now, func() { sim.timeline.dirty = true })
+	sim.after(r.actual.readyAt-sim.now, func() { sim.timeline.markDirty(r.group) })
 	return nil
 }
 

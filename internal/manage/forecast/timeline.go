@@ -13,8 +13,12 @@ type timeline struct {
 	start      time.Duration // 0 during the warm-up
 	lastStepAt time.Duration
 	steps      []Step
-	dirty      bool // the availability of a group may have changed since trackDowntime last ran
+	// dirty means that the availability of any group may have changed since trackDowntime last ran. dirtyGroup says so about
+	// one group, because a check of all groups after each step of a resource would take quadratic time.
+	dirty      bool
+	dirtyGroup string
 	groups     []*groupDowntime
+	byName     map[string]*groupDowntime
 }
 
 // groupDowntime accumulates the downtime of one group.
@@ -27,20 +31,16 @@ type groupDowntime struct {
 }
 
 // downtimeOf returns the record of the named group. It returns nil during the warm-up.
-func (sim *simulation) downtimeOf(name string) *groupDowntime {
-	if i := slices.IndexFunc(sim.timeline.groups, func(g *groupDowntime) bool { return g.policy.Name == name }); i >= 0 {
-		return sim.timeline.groups[i]
-	}
-	return nil
-}
+func (sim *simulation) downtimeOf(name string) *groupDowntime { return sim.timeline.byName[name] }
 
 // startTimeline ends the warm-up. Steps and downtime are recorded from now on.
 func (sim *simulation) startTimeline() {
 	sim.timeline.start = sim.now
 	sim.timeline.lastStepAt = sim.now
+	sim.timeline.byName = map[string]*groupDowntime{}
 	for _, g := range sim.committed.Policy.Groups {
-		sim.timeline.groups = append(sim.timeline.groups,
-			&groupDowntime{policy: g, initialOwner: sim.committed.Groups[g.Name].Owner})
+		downtime := &groupDowntime{policy: g, initialOwner: sim.committed.Groups[g.Name].Owner}
+		sim.timeline.groups, sim.timeline.byName[g.Name] = append(sim.timeline.groups, downtime), downtime
 	}
 	sim.timeline.dirty = true
 }
@@ -61,13 +61,23 @@ func (sim *simulation) addEvent(e cluster.Event) {
 	}
 }
 
+// markDirty notes that the availability of a group may have changed.
+func (t *timeline) markDirty(group string) {
+	t.dirty = t.dirty || t.dirtyGroup != "" && t.dirtyGroup != group
+	t.dirtyGroup = group
+}
+
 // trackDowntime notes which groups have gone down or have recovered.
 func (sim *simulation) trackDowntime() {
-	if !sim.timeline.dirty {
-		return
+	var groups []*groupDowntime
+	if sim.timeline.dirty {
+		groups = sim.timeline.groups
+	} else if g := sim.downtimeOf(sim.timeline.dirtyGroup); g != nil {
+		groups = append(groups, g)
 	}
-	sim.timeline.dirty = false
-	for _, g := range sim.timeline.groups {
+	sim.timeline.dirty, sim.timeline.dirtyGroup = false, ""
+
+	for _, g := range groups {
 		switch node := sim.availableOn(g.policy); {
 		case node == "" && g.downSince == 0:
 			g.downSince = sim.now
