@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -22,6 +23,7 @@ import (
 	"hacluster/internal/core/cluster"
 	"hacluster/internal/manage/api"
 	"hacluster/internal/manage/api/remote"
+	"hacluster/internal/manage/explain"
 	"hacluster/internal/peer/identity"
 	"hacluster/internal/peer/pki"
 )
@@ -30,6 +32,10 @@ import (
 type bundleCmd struct {
 	env  *env
 	File string // The default name contains the cluster name and the time.
+
+	// hasForecast is set by the first node that responds. The forecast takes most of the time in a large cluster, and hactl
+	// computes it from the state that all nodes share.
+	hasForecast atomic.Bool
 }
 
 func bundleCommand(e *env) *cli.Command {
@@ -55,6 +61,8 @@ func bundleCommand(e *env) *cli.Command {
 const (
 	bundleTimeout     = 30 * time.Second // For all nodes together.
 	bundleDialTimeout = 3 * time.Second  // For the first response from one address.
+	// A node that the status shows as down gets less time. It is still tried, because it may only be cut off from the leader.
+	downNodeDialTimeout = 500 * time.Millisecond
 
 	maxWitnessResponse = maxArchiveFileSize // In bytes.
 )
@@ -68,6 +76,7 @@ type bundleNode struct {
 
 	addresses []string
 	role      cluster.Role
+	isDown    bool
 	texts     map[string]string // File contents by name.
 	secrets   []string          // The secrets in its configurations.
 }
@@ -159,7 +168,7 @@ func (cmd *bundleCmd) findNodes(ctx context.Context) (cluster string, all []*bun
 	st, err := cmd.env.fetchStatus(statusCtx)
 	if err == nil {
 		for _, n := range st.Nodes {
-			all = append(all, &bundleNode{Name: n.Name, addresses: n.Addresses, role: n.Role})
+			all = append(all, &bundleNode{Name: n.Name, addresses: n.Addresses, role: n.Role, isDown: n.State == api.NodeDown})
 		}
 		cluster = st.Cluster
 		if len(all) == 0 {
@@ -220,7 +229,11 @@ func (cmd *bundleCmd) queryNode(ctx context.Context, s *bundleNode) {
 	}
 	clients = append(clients, cmd.directClients(s)...)
 	for i, c := range clients {
-		attemptCtx, cancel := context.WithTimeout(ctx, bundleDialTimeout)
+		timeout := bundleDialTimeout
+		if s.isDown && c != selected {
+			timeout = downNodeDialTimeout
+		}
+		attemptCtx, cancel := context.WithTimeout(ctx, timeout)
 		version, err := c.Version(attemptCtx)
 		cancel()
 		switch {
@@ -290,15 +303,18 @@ func (cmd *bundleCmd) collect(ctx context.Context, c *api.Client, s *bundleNode)
 	capture("status.json", true, status)
 	capture("events.txt", false, events)
 	capture("events.json", true, events)
-	capture("timing.txt", false, func(e *env) error { return (&timingCmd{env: e}).run(ctx) })
+	if !cmd.hasForecast.Swap(true) {
+		capture("timing.txt", false, func(e *env) error { return (&timingCmd{env: e}).run(ctx) })
+	}
 	capture("validate.txt", false, func(e *env) error { return e.validate(ctx) })
 	capture("why.txt", false, func(e *env) error {
 		st, err := e.fetchStatus(ctx)
+		events, eventsErr := e.fetchEvents(ctx, 0)
 		for _, g := range st.Groups {
 			e.printf("--- %s\n", sanitize(g.Name))
-			err = errors.Join(err, (&whyCmd{env: e, Group: g.Name, Long: true}).run(ctx))
+			(&whyCmd{env: e, Long: true}).printExplanation(st, g, explain.Group(st, events, g, e.formatTime), e.fetchExcerpts(ctx, g.Name))
 		}
-		return err
+		return errors.Join(err, eventsErr)
 	})
 	capture("version.json", true, func(e *env) error {
 		version, err := c.Version(ctx)

@@ -80,7 +80,7 @@ func (n *Node) searchOwnersData(ctx context.Context) []incident.Condition {
 			if owner == n.id.Name {
 				found = n.searchLocalData(ctx)
 			} else {
-				found, _ = transport.Call(ctx, n.network.Slow, owner, dataSearchRPC, struct{}{}, dataSearchWait)
+				found, _ = queryNode(ctx, n, owner, dataSearchRPC, struct{}{}, dataSearchWait)
 			}
 			results[i] = slices.DeleteFunc(aboutNode(owner, found), func(c incident.Condition) bool {
 				return st.Groups[c.Subject.Group].Owner != owner

@@ -42,7 +42,7 @@ func (n *Node) lintDependenciesOn(ctx context.Context, node string, listed []str
 	if node == n.id.Name {
 		trials = endpoints.TryAll(ctx, listed)
 	} else {
-		trials, err = transport.Call(ctx, n.network.Slow, node, dependenciesRPC, struct{}{}, endpoints.TrialTimeout)
+		trials, err = queryNode(ctx, n, node, dependenciesRPC, struct{}{}, endpoints.TrialTimeout)
 	}
 	if err != nil {
 		return []tomcatlint.Finding{tomcatlint.Unchecked("dependency", node, catalog.New(catalog.UncheckedNode, "error", err))}

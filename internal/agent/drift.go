@@ -121,7 +121,7 @@ func (dc *driftChecker) Destinations(upload string) []string {
 
 // QueryFiles implements drift.Cluster.
 func (dc *driftChecker) QueryFiles(ctx context.Context, node string, q drift.Request) (drift.Response, error) {
-	return transport.Call(ctx, dc.links, node, filesRPC, q, q.Patience+filesRPCMargin)
+	return queryNode(ctx, dc.node, node, filesRPC, q, q.Patience+filesRPCMargin)
 }
 
 // handleFiles answers filesRPC. It is not for witnesses, because a stolen one could guess passwords from the checksums.
@@ -179,6 +179,8 @@ func (dc *driftChecker) compare(ctx context.Context, onlyNode string, q drift.Re
 			var err error
 			if name == dc.id.Name {
 				found = dc.compareLocal(ctx, q)
+			} else if onlyNode == "" && dc.node.isKnownDown(name) { // A move to a named node may outlast its pause.
+				err = errNodeDown
 			} else {
 				var sent drift.PeerReport
 				sent, err = transport.Call(ctx, dc.links, name, driftRPC, q, driftRPCTimeout)

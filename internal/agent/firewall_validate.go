@@ -24,7 +24,7 @@ func (n *Node) tryServicePorts(ctx context.Context, _ string, _ struct{}) ([]out
 	if runtime.GOOS != "linux" {
 		return nil, nil
 	}
-	return n.outside.TryPorts(ctx), nil
+	return n.outside.TryPorts(ctx, n.isKnownDown), nil
 }
 
 // lintFirewalls warns about the standbys whose firewall would shut out the clients after a move.
@@ -40,7 +40,7 @@ func (n *Node) lintFirewalls(ctx context.Context) []tomcatlint.Finding {
 			if member == n.id.Name {
 				found, _ = n.tryServicePorts(ctx, member, struct{}{})
 			} else {
-				found, _ = transport.Call(ctx, n.network.Slow, member, servicePortsRPC, struct{}{}, outside.PortTimeout+2*time.Second)
+				found, _ = queryNode(ctx, n, member, servicePortsRPC, struct{}{}, outside.PortTimeout+2*time.Second)
 			}
 			mu.Lock()
 			defer mu.Unlock()

@@ -117,7 +117,7 @@ func (n *Node) listen() ([]func(), error) {
 
 // buildAPIServers creates the handlers of the full API and of the join protocol, and the console if it is configured.
 func (n *Node) buildAPIServers() (full, join *api.Server) {
-	linter := tomcatLinter{node: n.id.Name, directory: n.directory, links: n.network.Slow, balancers: n.balancers,
+	linter := tomcatLinter{node: n.id.Name, directory: n.directory, isDown: n.isKnownDown, links: n.network.Slow, balancers: n.balancers,
 		services: &n.services}
 	opts := api.Options{
 		Node:     n.id.Name,

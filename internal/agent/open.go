@@ -212,6 +212,7 @@ func (n *Node) buildMonitors() {
 		Node:    n.id.Name,
 		DataDir: n.cfg.DataDir,
 		State:   n.directory.State,
+		IsDown:  n.isKnownDown,
 		Client:  n.network.Slow,
 		Saved:   diagnostics.NewExcerpts(n.clock, func() string { return n.state().ConfigText }),
 	}

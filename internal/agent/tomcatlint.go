@@ -76,6 +76,7 @@ type nodeDirectory interface {
 type tomcatLinter struct {
 	node      string // name of this node
 	directory nodeDirectory
+	isDown    func(node string) bool
 	links     *transport.Client
 	balancers *balancer.Manager
 	services  *serviceList
@@ -118,6 +119,9 @@ func (l tomcatLinter) lint(ctx context.Context) []tomcatlint.Finding {
 func (l tomcatLinter) queryFacts(ctx context.Context, node string) (tomcatlint.Facts, error) {
 	if node == l.node {
 		return localTomcatFacts(ctx, l.services)
+	}
+	if l.isDown(node) {
+		return tomcatlint.Facts{}, errNodeDown
 	}
 	if l.directory.IsWitness(node) {
 		rpc := transport.Method[struct{}, witnessFacts]{Name: tomcatFactsRPC.Name}

@@ -110,7 +110,7 @@ func TestTomcatsOfWitnessAreIgnored(t *testing.T) {
 			return tomcatlint.Facts{Now: time.Now(), Tomcats: []tomcatlint.Tomcat{{ReadError: "invented"}}}, nil
 		})
 		st := cluster.State{Nodes: map[string]cluster.NodeState{"n2": {}, "w": {}}}
-		i := tomcatLinter{node: "n1", directory: fixedDirectory(st), links: linksTo(t, s, "n1"),
+		i := tomcatLinter{node: "n1", isDown: func(string) bool { return false }, directory: fixedDirectory(st), links: linksTo(t, s, "n1"),
 			balancers: &balancer.Manager{}}
 		var tomcats []string
 		for _, f := range i.lint(t.Context()) {

@@ -32,6 +32,7 @@ type Service struct {
 	Node      string // name of this node
 	DataDir   string
 	State     func() cluster.State
+	IsDown    func(node string) bool // such a node is not queried
 	Client    *transport.Client
 	Latencies Latencies
 	Saved     *Excerpts
@@ -57,7 +58,7 @@ func (svc *Service) Latency(ctx context.Context, group string, at time.Time) []a
 	var wg sync.WaitGroup
 	all := []api.Latency{}
 	for name, n := range svc.State().Nodes {
-		if n.Role != cluster.RoleMember {
+		if n.Role != cluster.RoleMember || name != svc.Node && svc.IsDown(name) {
 			continue
 		}
 		wg.Go(func() {
@@ -111,7 +112,7 @@ func (svc *Service) Excerpts(ctx context.Context, group string) []api.Excerpt {
 	var wg sync.WaitGroup
 	var all []api.Excerpt
 	for name, n := range state.Nodes {
-		if n.Role != cluster.RoleMember {
+		if n.Role != cluster.RoleMember || name != svc.Node && svc.IsDown(name) {
 			continue
 		}
 		wg.Go(func() {

@@ -253,7 +253,7 @@ func TestTryPorts(t *testing.T) {
 		"rejected": {servicePort: syscall.EHOSTUNREACH, isFiltered: true},
 		"down":     {clusterPort: syscall.EHOSTUNREACH, servicePort: syscall.EHOSTUNREACH},
 	} {
-		got := startWitness(t, "", false).tryPorts(t.Context(), func(_ context.Context, address netip.AddrPort) error {
+		got := startWitness(t, "", false).tryPorts(t.Context(), func(string) bool { return false }, func(_ context.Context, address netip.AddrPort) error {
 			if address.Port() == 7400 {
 				return c.clusterPort
 			}

@@ -26,9 +26,9 @@ type PortTrial struct {
 	IsFiltered bool `json:"filtered,omitempty"`
 }
 
-// TryPorts connects once to each port that the checks use on a virtual IP, on every other possible owner.
-func (m *Monitor) TryPorts(ctx context.Context) []PortTrial {
-	return m.tryPorts(ctx, func(ctx context.Context, address netip.AddrPort) error {
+// TryPorts connects once to each port that the checks use on a virtual IP, on every other possible owner that is not down.
+func (m *Monitor) TryPorts(ctx context.Context, isDown func(node string) bool) []PortTrial {
+	return m.tryPorts(ctx, isDown, func(ctx context.Context, address netip.AddrPort) error {
 		conn, err := new(net.Dialer).DialContext(ctx, "tcp", address.String())
 		if err == nil {
 			conn.Close()
@@ -37,7 +37,8 @@ func (m *Monitor) TryPorts(ctx context.Context) []PortTrial {
 	})
 }
 
-func (m *Monitor) tryPorts(ctx context.Context, connect func(context.Context, netip.AddrPort) error) (trials []PortTrial) {
+func (m *Monitor) tryPorts(ctx context.Context, isDown func(string) bool,
+	connect func(context.Context, netip.AddrPort) error) (trials []PortTrial) {
 	st, all := m.State(), m.probes.Load()
 	if all == nil {
 		return nil
@@ -63,7 +64,7 @@ func (m *Monitor) tryPorts(ctx context.Context, connect func(context.Context, ne
 		wg.Go(func() {
 			trial := &trials[i]
 			own, found := addressInNetwork(ctx, st.Nodes[trial.Node].Addresses, networks[trial.Group])
-			if !found || connect(ctx, own) != nil {
+			if !found || isDown(trial.Node) || connect(ctx, own) != nil {
 				return
 			}
 			err := connect(ctx, netip.AddrPortFrom(own.Addr(), trial.Port))
