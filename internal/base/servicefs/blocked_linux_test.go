@@ -43,15 +43,20 @@ func TestPathThatBlocksRootIsFound(t *testing.T) {
 	}
 }
 
-func TestFailureOfTheHelperNamesThePathThatHasHung(t *testing.T) {
-	file := mountSilentShare(t) + "/file"
+// A description of a service would otherwise lack the files that are read directly after those on a dead share.
+func TestHungPathDoesNotAffectOtherPaths(t *testing.T) {
+	share := mountSilentShare(t)
 	files := ForUser(User{Name: "nobody"}).WithOwnHelper(t.Name())
-	if err := files.CheckExists(file); err == nil {
+	if err := files.CheckExists(share + "/a"); err == nil {
 		t.Fatal("the share has responded")
 	}
+	if err := files.CheckExists("/etc"); err != nil {
+		t.Errorf("after one failure: %v", err)
+	}
 
-	// The helper is replaced after a delay.
-	if err := files.CheckExists("/etc"); err != nil && !strings.Contains(err.Error(), file) {
-		t.Errorf("got %v", err)
+	// After several failures, the helper is replaced only after a delay.
+	_ = files.CheckExists(share + "/b")
+	if err := files.CheckExists("/etc"); err != nil && !strings.Contains(err.Error(), share) {
+		t.Errorf("the error does not name the share: %v", err)
 	}
 }

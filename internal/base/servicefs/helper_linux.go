@@ -15,6 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"hacluster/internal/base/fsutil"
 	"hacluster/internal/base/proc"
 )
 
@@ -51,6 +52,7 @@ type helper struct {
 	idle     *time.Timer
 	failure  error
 	failedAt time.Time
+	hungPath string // If it is set, the failure applies only to this path and to those beneath it.
 }
 
 // helpers maps helper.account to its *helper.
@@ -83,7 +85,8 @@ func (h *helper) call(op operation, root int, path string, timeout time.Duration
 func (h *helper) roundTrip(request []byte, subject string, root, limit int, timeout time.Duration) (reply []byte, fd int, err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if time.Since(h.failedAt) < restartDelay {
+	followsFailure := time.Since(h.failedAt) < restartDelay
+	if followsFailure && (h.hungPath == "" || fsutil.IsBeneath(subject, h.hungPath)) {
 		return nil, -1, h.failure
 	}
 
@@ -98,7 +101,12 @@ func (h *helper) roundTrip(request []byte, subject string, root, limit int, time
 		h.stop()
 		// The cause is not wrapped, so that callers cannot mistake it for a missing or forbidden file.
 		h.failure = fmt.Errorf("the process that opens files as the service's user failed for %s: %v", subject, err)
-		h.failedAt = time.Now()
+		h.failedAt, h.hungPath = time.Now(), ""
+
+		// One dead share must not make the other files of the service look unreadable.
+		if errors.Is(err, os.ErrDeadlineExceeded) && !followsFailure {
+			h.hungPath = subject
+		}
 		return nil, -1, h.failure
 	}
 	return reply, fd, nil
