@@ -285,7 +285,9 @@ func (det *Detector) refresh(ctx context.Context, g *group, peer string, why pur
 		report, err = det.compareWith(ctx, g, peer, patience)
 		progress := findProgress(err)
 		if !progress.IsReading() {
-			mayRetry := !isScan && isTemporary(err) && !time.Now().After(giveUpAt) && hasTimeFor(ctx, retryInterval)
+			// The failure must be reported before the leader stops waiting, which then could not name the cause.
+			endsInTime := time.Until(giveUpAt) > retryInterval+patience && hasTimeFor(ctx, retryInterval)
+			mayRetry := !isScan && isTemporary(err) && endsInTime
 			if !mayRetry || !clock.Sleep(ctx, retryInterval) {
 				break
 			}

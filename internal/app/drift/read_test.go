@@ -215,6 +215,12 @@ func TestFailedReadingIsNotProgress(t *testing.T) {
 				if got.Progress.IsReading() || !strings.Contains(got.Error, "/mnt/files") {
 					t.Errorf("%s fails after %s: %+v", where, delay, got)
 				}
+
+				began := time.Now()
+				standby.detector.refresh(t.Context(), standby.detector.findGroup("idm"), "n1", forOccasion)
+				if took := time.Since(began); took > cluster.FileComparisonTimeout {
+					t.Errorf("%s fails after %s, and the leader learns of it after %s", where, delay, took)
+				}
 				time.Sleep(delay)
 			})
 		}
