@@ -24,11 +24,9 @@ const (
 
 // prepareUploads creates the upload directory and lets the service write to it. It tells the cluster nothing.
 func (s *shopSite) prepareUploads() {
-	for _, node := range s.listInstalled() {
+	for _, node := range members {
 		dropIn := fmt.Sprintf("/etc/systemd/system/%s.service.d/uploads.conf", s.Layout.Unit)
 		s.must(s.System(node).WriteFile(dropIn, []byte("[Service]\nReadWritePaths="+shopUploadDir+"\n"), 0o644))
-	}
-	for _, node := range members {
 		s.runScript(node, "install -d -o tomcat -g tomcat "+shopUploadDir+" && systemctl daemon-reload")
 	}
 	if s.Uploads == uploadsShared {
