@@ -28,7 +28,7 @@ func syncCommand(e *env) *cli.Command {
 			"owner. A PATH limits the command to that file or directory. The owner keeps running. A service that runs on the " +
 			"standby restarts, and gets its previous files back if it then fails.\n\n" +
 			"If a file was already different when the cluster first compared it, or the cluster cannot tell which copy is newer, " +
-			"you must give its PATH to replace it. The standby keeps the previous settings and keys for 30 days.\n\n" +
+			"you must give its PATH to replace it, unless the standby has the default from a package. The standby keeps the previous settings and keys for 30 days.\n\n" +
 			"The exit code is 1 if nothing is copied of a PATH that differs. A file that is newer on the standby is replaced only with --from. If --from names a standby, the group moves " +
 			"before its owner receives files. Files with per-node values, such as jvmRoute, and files from the packages of " +
 			"Tomcat and Apache are never copied.\n\n" +
