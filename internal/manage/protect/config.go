@@ -46,12 +46,44 @@ func (g Group) TOML() string {
 
 	b.WriteString("\n# Clients connect to this virtual IP. It comes online after the service has started.\n")
 	fmt.Fprintf(&b, "[[group.resource]]\nname = %q\ntype = %q\naddress = %q\n", vipResource, resources.KindAddress, g.VIP)
+	var all []string
+	for _, r := range g.Resources {
+		all = append(all, r.Name)
+	}
+	if len(g.listTomcats(all)) > 1 {
+		fmt.Fprintf(&b, "depends_on = %q\n", g.joinDependencies(all))
+	}
 	return b.String()
+}
+
+// listTomcats returns those of the named resources that are Tomcats.
+func (g Group) listTomcats(names []string) (tomcats []string) {
+	for _, r := range g.Resources {
+		if r.Kind == resources.KindTomcat && slices.Contains(names, r.Name) {
+			tomcats = append(tomcats, r.Name)
+		}
+	}
+	return tomcats
+}
+
+// joinDependencies returns a value for depends_on. Each Tomcat has its own users, so any one of them is enough.
+func (g Group) joinDependencies(names []string) string {
+	tomcats := g.listTomcats(names)
+	others := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return slices.Contains(tomcats, name) })
+	switch anyTomcat := strings.Join(tomcats, " or "); {
+	case len(tomcats) < 2:
+		return strings.Join(names, " and ")
+	case len(others) == 0:
+		return anyTomcat
+	default:
+		return "(" + anyTomcat + ") and " + strings.Join(others, " and ")
+	}
 }
 
 // ServicesTOML returns the tables of the services and their probes. They can be appended to any group.
 func (g Group) ServicesTOML() string {
 	var b strings.Builder
+	hasTomcat := false
 	for _, r := range g.Resources {
 		b.WriteString("\n# The cluster starts, monitors and restarts this service. Do not enable its start at boot.\n")
 		fmt.Fprintf(&b, "[[group.resource]]\nname = %q\ntype = %q\nunit = %s\n", r.Name, r.Kind, quote(r.Unit))
@@ -62,8 +94,13 @@ func (g Group) ServicesTOML() string {
 		if g.Standby == cluster.StandbyHot {
 			fmt.Fprintf(&b, "run_on = %q\n", cluster.RunOnEveryNode)
 		}
+		if r.Kind == resources.KindTomcat && hasTomcat && g.Standby != cluster.StandbyHot {
+			b.WriteString("# A move would also interrupt the first Tomcat, so this one is only restarted in place.\n")
+			fmt.Fprintf(&b, "restart_action = %q\n", cluster.RestartOnly)
+		}
+		hasTomcat = hasTomcat || r.Kind == resources.KindTomcat
 		if len(r.DependsOn) > 0 {
-			fmt.Fprintf(&b, "depends_on = %q\n", strings.Join(r.DependsOn, " and "))
+			fmt.Fprintf(&b, "depends_on = %q\n", g.joinDependencies(r.DependsOn))
 		}
 		if len(r.Dependencies) > 0 {
 			b.WriteString("# Its databases and directory servers. If an address can change, write the host name instead.\n")

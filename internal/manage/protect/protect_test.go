@@ -433,3 +433,31 @@ func FuzzForeignText(f *testing.F) {
 		}
 	})
 }
+
+func TestOneOfTwoTomcatsIsEnough(t *testing.T) {
+	r := newRig(t)
+	shop, wiki, nginx := newService("shop", "/shop"), newService("wiki", "/wiki"), newService("nginx")
+	shop.Kind, wiki.Kind = resources.KindTomcat, resources.KindTomcat
+	r.listen(&shop, "{a}", nil, r.handler(pages{"/shop/": "200"}))
+	r.listen(&wiki, "{b}", nil, r.handler(pages{"/wiki/": "200"}))
+	r.listen(&nginx, "{p}", nil, r.handler(pages{"/shop/": "200", "/wiki/": "200"}))
+
+	for _, services := range [][]Service{{shop, wiki}, {shop, wiki, nginx}} {
+		_, parsed, err := r.propose(Machine{Services: services}, Request{}, "")
+		if err != nil {
+			t.Fatal(err)
+		}
+		first, second := parsed.Resources[0], parsed.Resources[1]
+		if first.RestartAction == cluster.RestartOnly || second.RestartAction != cluster.RestartOnly {
+			t.Errorf("the restart actions are %s and %s", first.RestartAction, second.RestartAction)
+		}
+		for _, front := range parsed.Resources[2:] {
+			worksWithout := func(stopped ...string) bool {
+				return front.DependsOn.IsSatisfied(func(name string) bool { return !slices.Contains(stopped, name) })
+			}
+			if !worksWithout(first.Name) || !worksWithout(second.Name) || worksWithout(first.Name, second.Name) {
+				t.Errorf("%s depends on %+v", front.Name, front.DependsOn)
+			}
+		}
+	}
+}
