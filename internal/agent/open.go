@@ -224,7 +224,8 @@ func (n *Node) buildMonitors() {
 	n.buildDataSearch()
 	n.disk = &diskMonitor{dir: n.cfg.DataDir, requiredFile: raft.StoreFile, onChange: n.waker.Wake}
 	n.outside = &outside.Monitor{Node: n.id.Name, State: n.state, HasLease: n.hasLease,
-		IsUnready: n.isPeerNotReady, ReportOf: n.latestReportOf, Connections: n.stack.Conns.Accepted, OnChange: n.waker.Wake}
+		IsUnready: n.isPeerNotReady, ReportOf: n.latestReportOf, Connections: n.stack.Conns.Accepted,
+		WatchClosed: n.stack.Conns.WatchClosed, OnChange: n.waker.Wake}
 	n.addLoops(n.leaderless.Run, n.links.Run, n.drift.guard.Loop, n.disk.run, n.outside.Run)
 }
 

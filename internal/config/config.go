@@ -96,4 +96,6 @@ type Resource struct {
 	// StaysWithGroup marks a virtual IP whose DependsOn is the default. It waits for the services when the group arrives, but
 	// does not stop with them. Each node derives this from the text, so it also holds for a policy that was stored without it.
 	StaysWithGroup bool `json:"-"`
+	// Backends is set for a proxy. It lists the services to which the proxy forwards requests. See markBackends.
+	Backends []string `json:"-"`
 }

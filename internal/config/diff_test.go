@@ -101,6 +101,7 @@ var fieldsNotInDiff = []string{"Fences.Name", "Groups.GroupPolicy.Name",
 	"Timing.RemovalDelay", "Groups.Resources.Probes.UsesOwnAddress", // set per node, never configured
 	"Groups.Resources.ResourcePolicy.MonitorOnly", // derived from the type
 	"Groups.Resources.AwaitedUnits",               // derived from the dependencies
+	"Groups.Resources.Backends",                   // derived from the dependencies
 	"Groups.Resources.MayBeOnMovingDisk",          // derived from the dependencies
 	"Groups.Resources.Probes.FailureDelay",        // derived from the timing, the interval and fall
 	"Groups.GroupPolicy.PossibleOwners", "Groups.GroupPolicy.Resources", "Groups.GroupPolicy.HasOutsideCheck",

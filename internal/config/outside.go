@@ -8,6 +8,7 @@ import (
 
 	"hacluster/health"
 	"hacluster/internal/base/schema"
+	"hacluster/resources"
 )
 
 // parseVerifyURL reads the key verify_url of a group. The errors do not quote the URL, which may contain a password.
@@ -68,6 +69,29 @@ func (g Group) WebProbes(r Resource) (probes []health.Spec) {
 		}
 	}
 	return probes
+}
+
+// markBackends sets Resource.Backends. A proxy is a web server other than Tomcat that depends on another web server.
+func (g Group) markBackends() {
+	for i, front := range g.Resources {
+		if front.DependsOn == nil || front.Spec.Kind == resources.KindTomcat || len(g.WebProbes(front)) == 0 {
+			continue
+		}
+		for _, r := range g.Resources {
+			isWebServer := r.Spec.Kind == resources.KindTomcat || len(g.WebProbes(r)) > 0
+			if isWebServer && front.DependsOn.Mentions(r.Name) {
+				g.Resources[i].Backends = append(g.Resources[i].Backends, r.Name)
+			}
+		}
+	}
+}
+
+// Entrances returns the resources that the clients of the group need and connect to, rather than reach through its proxy.
+func (g Group) Entrances() []Resource {
+	essential := g.EssentialResources()
+	return slices.DeleteFunc(slices.Clone(essential), func(r Resource) bool {
+		return slices.ContainsFunc(essential, func(proxy Resource) bool { return slices.Contains(proxy.Backends, r.Name) })
+	})
 }
 
 // hasOutsideCheck reports whether other nodes have a way to check the group as a client would.

@@ -17,6 +17,13 @@ type Conn struct {
 	Local, Remote netip.AddrPort
 }
 
+// A ClosedWatch collects the TCP connections that end on this machine, until it is closed.
+type ClosedWatch interface {
+	// Take returns those since the previous call, without blocking. It misses some if there were hundreds.
+	Take() []Conn
+	Close() error
+}
+
 // Key returns the remote address, local address, remote port and local port, in network byte order.
 func (c Conn) Key() []byte {
 	b := append(c.Remote.Addr().AsSlice(), c.Local.Addr().AsSlice()...)

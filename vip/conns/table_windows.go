@@ -34,6 +34,9 @@ func (*Table) Accepted(addrs []netip.Addr) (all []Conn, _ error) {
 	return all, err
 }
 
+// WatchClosed always fails on Windows.
+func (*Table) WatchClosed() (ClosedWatch, error) { return nil, nl.ErrWindows }
+
 // ResetSupported always fails on Windows.
 func (*Table) ResetSupported() error { return ErrResetUnsupported }
 

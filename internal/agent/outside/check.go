@@ -48,7 +48,8 @@ type groupProbes struct {
 	hot     []health.Spec // local probes of the resources that run on every node
 	network netip.Prefix  // the network of the first virtual IP; invalid if there is none
 
-	virtualIPs []netip.Addr
+	virtualIPs   []netip.Addr
+	hasVerifyURL bool // The port of service may then be another one than on the owner.
 }
 
 func selectProbes(g config.Group) groupProbes {
@@ -56,7 +57,9 @@ func selectProbes(g config.Group) groupProbes {
 	for _, vip := range g.VirtualIPs() {
 		out.virtualIPs = append(out.virtualIPs, vip.Addr())
 	}
-	for _, r := range g.EssentialResources() {
+
+	// A firewall may close the ports of a backend, because only its proxy needs them.
+	for _, r := range g.Entrances() {
 		if !out.network.IsValid() {
 			out.network = clientNetwork(r.Spec)
 		}
@@ -69,7 +72,7 @@ func selectProbes(g config.Group) groupProbes {
 				out.hot = append(out.hot, p)
 			}
 		}
-		// The status names the first check that passes. Users know the URL of the proxy, which follows its backends.
+		// The status names the first check that passes. A service for users usually follows the services that it needs.
 		out.service = append(sent, out.service...)
 	}
 	// A page says more to an administrator than an AJP or TCP port.
@@ -77,7 +80,7 @@ func selectProbes(g config.Group) groupProbes {
 	slices.SortStableFunc(out.service, func(a, b health.Spec) int { return portsLast[a.Kind] - portsLast[b.Kind] })
 
 	if g.VerifyURL != "" {
-		out.service = []health.Spec{out.verifyURLProbe(g.VerifyURL)}
+		out.service, out.hasVerifyURL = []health.Spec{out.verifyURLProbe(g.VerifyURL)}, true
 	}
 	return out
 }

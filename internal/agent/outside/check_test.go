@@ -57,3 +57,36 @@ func TestVerifyURLAtVirtualIPSendsHostNameAndKeepsCookies(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyTheProxyIsCheckedFromOutside(t *testing.T) {
+	c, err := config.ParseCluster("cluster.toml", []byte(`name = "c"
+[[group]]
+name = "web"
+standby = "hot"
+[[group.resource]]
+name = "tomcat"
+type = "tomcat"
+unit = "tomcat10"
+run_on = "every-node"
+probe = [{ name = "page", type = "http", url = "http://127.0.0.1:8080/" }]
+[[group.resource]]
+name = "apache"
+type = "systemd"
+unit = "apache2"
+run_on = "every-node"
+depends_on = "tomcat"
+probe = [{ name = "page", type = "http", url = "http://127.0.0.1:80/" }]
+[[group.resource]]
+name = "vip"
+type = "address"
+address = "192.0.2.5/24"`), config.Environment{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	probes := selectProbes(c.Groups[0])
+	for _, sent := range [][]health.Spec{probes.service, probes.hot} {
+		if len(sent) != 1 || sent[0].TargetPort() != 80 {
+			t.Errorf("got %+v", sent)
+		}
+	}
+}

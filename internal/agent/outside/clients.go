@@ -36,9 +36,9 @@ func isAdminPort(port uint16) bool {
 // A clientWatch compares successive lists of the connections to the virtual IPs of one group.
 type clientWatch struct {
 	epoch        uint64
-	nodes        []netip.Addr        // the addresses of the cluster nodes
-	known        map[conns.Conn]bool // nil before the first list
-	lastClientAt time.Time
+	nodes        []netip.Addr         // the addresses of the cluster nodes
+	first, known map[conns.Conn]bool  // the first and the latest list; nil before the first one
+	lastClientAt map[uint16]time.Time // by local port
 }
 
 // HasNewClients returns the value of cluster.GroupReport.HasNewClients.
@@ -54,6 +54,7 @@ func (l *loop) watchClients(ctx context.Context, st cluster.State) {
 	}
 	previous, withNewClients := l.watches, map[string]bool{}
 	l.watches = map[string]*clientWatch{}
+	closed := l.takeClosed()
 	for _, g := range *l.plannedProbes {
 		gs := st.Groups[g.group]
 		isOnTrial := gs.Recovery.Trial.From != "" && gs.Phase == cluster.PhaseOwned
@@ -79,23 +80,77 @@ func (l *loop) watchClients(ctx context.Context, st cluster.State) {
 			w = &clientWatch{epoch: gs.Epoch, nodes: l.nodeAddresses(ctx, st, g.group)}
 			// A load balancer reconnects in the first moment after a move, and may then keep its connections for hours.
 			if isOnTrial {
-				w.known = leftovers
+				w.first, w.known = leftovers, leftovers
 			}
 		}
 		l.watches[g.group] = w
 
 		// Without a list there is no evidence of clients, and the checks from outside decide alone.
 		if current, err := l.Connections(g.virtualIPs); err == nil {
-			w.record(current, time.Now())
+			w.record(current, slices.DeleteFunc(slices.Clone(closed), g.isOtherAddress), time.Now())
 		}
-		if time.Since(w.lastClientAt) < newClientPeriod {
+
+		// A browser on another port must not prevent the undo of a move. Otherwise that port may serve a proxy outside the group.
+		var ports []uint16
+		if isOnTrial {
+			ports = g.findFailingPorts(l.observationsOfOthers(st, g.group))
+		}
+		if w.hasNewClient(ports) {
 			withNewClients[g.group] = true
 		}
+	}
+
+	if len(l.watches) == 0 {
+		l.stopWatchingClosed()
+	} else if l.closed == nil {
+		l.closed, _ = l.WatchClosed() // Without it, the lists must do.
 	}
 
 	if old := l.withNewClients.Swap(&withNewClients); old != nil && !maps.Equal(*old, withNewClients) {
 		l.OnChange()
 	}
+}
+
+// takeClosed returns the connections that have ended since the previous call.
+func (l *loop) takeClosed() []conns.Conn {
+	if l.closed == nil {
+		return nil
+	}
+	return l.closed.Take()
+}
+
+func (l *loop) stopWatchingClosed() {
+	if l.closed != nil {
+		l.closed.Close()
+		l.closed = nil
+	}
+}
+
+func (probes groupProbes) isOtherAddress(c conns.Conn) bool {
+	return !slices.Contains(probes.virtualIPs, c.Local.Addr())
+}
+
+// findFailingPorts returns the ports of the checks that other nodes report as failing. If none is known, it returns the ports
+// of all checks. The result is nil for a verify_url, whose port may be redirected or belong to a load balancer.
+func (probes groupProbes) findFailingPorts(observations []cluster.Observation) (failing []uint16) {
+	if probes.hasVerifyURL {
+		return nil
+	}
+	var all []uint16
+	for _, p := range probes.service {
+		all = append(all, uint16(p.TargetPort()))
+		if slices.ContainsFunc(observations, func(o cluster.Observation) bool { return isFailing(o) && o.Endpoint == serviceEndpoint(p) }) {
+			failing = append(failing, uint16(p.TargetPort()))
+		}
+	}
+	if len(failing) == 0 {
+		return all
+	}
+	return failing
+}
+
+func isFailing(o cluster.Observation) bool {
+	return o.Result == cluster.OutsideFailing || o.Result == cluster.OutsideFailed
 }
 
 // noteLeftovers records the connections that are still open after a group has left this node. If the group returns soon,
@@ -106,34 +161,50 @@ func (l *loop) noteLeftovers(g groupProbes) {
 	}
 	var w clientWatch
 	current, _ := l.Connections(g.virtualIPs) // After an error, leftovers count as clients, which causes no move.
-	w.record(current, time.Now())
+	w.record(current, nil, time.Now())
 	if l.leftovers == nil {
 		l.leftovers = map[string]map[conns.Conn]bool{}
 	}
 	l.leftovers[g.group] = w.known
 }
 
-func (w *clientWatch) record(current []conns.Conn, now time.Time) {
-	known := make(map[conns.Conn]bool, len(current))
-	for _, c := range current {
-		known[c] = true
+// record notes the clients among the current connections, and among those that have ended since the previous list.
+func (w *clientWatch) record(current, closed []conns.Conn, now time.Time) {
+	if w.lastClientAt == nil {
+		w.lastClientAt = map[uint16]time.Time{}
+	}
+	for _, c := range slices.Concat(current, closed) {
+		// A connection leaves the list when it is reset, but the kernel announces its end only when the service has closed it.
+		isNew := w.known != nil && !w.known[c] && !w.first[c]
 		isFromNode := c.Remote.Addr() == c.Local.Addr() || slices.Contains(w.nodes, c.Remote.Addr())
-		if w.known != nil && !w.known[c] && !isFromNode && !isAdminPort(c.Local.Port()) {
-			w.lastClientAt = now
+		if isNew && c.Remote.Port() != 0 && !isFromNode && !isAdminPort(c.Local.Port()) {
+			w.lastClientAt[c.Local.Port()] = now
 		}
 	}
-	w.known = known
+
+	w.known = make(map[conns.Conn]bool, len(current))
+	for _, c := range current {
+		w.known[c] = true
+	}
+	if w.first == nil {
+		w.first = w.known
+	}
+}
+
+// hasNewClient reports whether a client has recently connected to one of the ports, or to any port if ports is nil.
+func (w *clientWatch) hasNewClient(ports []uint16) bool {
+	for port, at := range w.lastClientAt {
+		if time.Since(at) < newClientPeriod && (ports == nil || slices.Contains(ports, port)) {
+			return true
+		}
+	}
+	return false
 }
 
 // mayChecksBeFailing reports whether another node's check of a group's service address has stopped passing. Only voters
 // receive reports, so any other node has to assume that.
 func (l *loop) mayChecksBeFailing(st cluster.State, group string) bool {
-	for _, o := range l.observationsOfOthers(st, group) {
-		if o.Result == cluster.OutsideFailing || o.Result == cluster.OutsideFailed {
-			return true
-		}
-	}
-	return !slices.Contains(st.Voters.Names, l.Node)
+	return slices.ContainsFunc(l.observationsOfOthers(st, group), isFailing) || !slices.Contains(st.Voters.Names, l.Node)
 }
 
 // nodeAddresses returns the cluster addresses of all nodes, and the addresses that the members have reported for the

@@ -1,6 +1,7 @@
 package outside
 
 import (
+	"errors"
 	"net/netip"
 	"testing"
 	"testing/synctest"
@@ -25,6 +26,7 @@ func TestOwnerWatchesClientsOnlyWhileChecksFail(t *testing.T) {
 			OnChange:    func() { changes++ },
 			ReportOf:    func(string) cluster.Report { return standby },
 			Connections: func([]netip.Addr) ([]conns.Conn, error) { scans++; return open, nil },
+			WatchClosed: func() (conns.ClosedWatch, error) { return nil, errors.ErrUnsupported },
 		}}
 
 		if l.watchClients(t.Context(), st); scans > 0 {
@@ -69,13 +71,14 @@ func TestClientsOfAPlannedMove(t *testing.T) {
 		st := cluster.State{Groups: map[string]cluster.GroupState{"web": {Owner: "b"}}, Nodes: map[string]cluster.NodeState{"b": {}}}
 		st.Voters.Names = []string{"a"}
 		open := []conns.Conn{leftover}
-		l := loop{plannedProbes: &[]groupProbes{{group: "web", service: []health.Spec{{}}}}, Monitor: &Monitor{
+		l := loop{plannedProbes: &[]groupProbes{{group: "web", service: []health.Spec{{Port: 8080}}}}, Monitor: &Monitor{
 			Node:     "a",
 			OnChange: func() {},
 			ReportOf: func(string) cluster.Report {
 				return cluster.Report{Outside: map[string][]cluster.Observation{"web": {{Result: cluster.OutsidePending, Epoch: 1}}}}
 			},
 			Connections: func([]netip.Addr) ([]conns.Conn, error) { return open, nil },
+			WatchClosed: func() (conns.ClosedWatch, error) { return nil, errors.ErrUnsupported },
 		}}
 		l.watchClients(t.Context(), st)
 
@@ -85,6 +88,65 @@ func TestClientsOfAPlannedMove(t *testing.T) {
 			if l.watchClients(t.Context(), st); l.HasNewClients("web") != want {
 				t.Errorf("connections %v, trial %+v: want %t", afterMove, trial, want)
 			}
+		}
+	}
+}
+
+type fakeClosedWatch struct {
+	ended    []conns.Conn
+	isClosed bool
+}
+
+func (w *fakeClosedWatch) Take() (ended []conns.Conn) {
+	ended, w.ended = w.ended, nil
+	return ended
+}
+
+func (w *fakeClosedWatch) Close() error {
+	w.isClosed = true
+	return nil
+}
+
+// No listing shows these connections, because each has ended before the next one.
+func TestShortConnectionsCount(t *testing.T) {
+	vip := netip.MustParseAddr("10.0.0.5")
+	failing := health.Spec{Kind: health.KindHTTP, URL: "http://10.0.0.5:8443/"}
+	passing := health.Spec{Kind: health.KindHTTP, URL: "http://10.0.0.5:8080/"}
+	for name, c := range map[string]struct {
+		to, trialFrom string
+		want          bool
+	}{
+		"the failing port":              {"10.0.0.5:8443", "", true},
+		"another port":                  {"10.0.0.5:8009", "", true},
+		"another address":               {"10.0.0.1:8443", "", false},
+		"the failing port after a move": {"10.0.0.5:8443", "b", true},
+		"another port after a move":     {"10.0.0.5:8080", "b", false},
+	} {
+		gs := cluster.GroupState{Owner: "a", Phase: cluster.PhaseOwned, Recovery: cluster.Recovery{Trial: cluster.Trial{From: c.trialFrom}}}
+		st := cluster.State{Groups: map[string]cluster.GroupState{"web": gs}, Nodes: map[string]cluster.NodeState{"b": {}}}
+		st.Voters.Names = []string{"a"}
+		watch := &fakeClosedWatch{}
+		observations := []cluster.Observation{{Result: cluster.OutsideFailed, Endpoint: failing.URL}}
+		probes := groupProbes{group: "web", service: []health.Spec{passing, failing}, virtualIPs: []netip.Addr{vip}}
+		l := loop{plannedProbes: &[]groupProbes{probes}, Monitor: &Monitor{
+			Node:     "a",
+			OnChange: func() {},
+			ReportOf: func(string) cluster.Report {
+				return cluster.Report{Outside: map[string][]cluster.Observation{"web": observations}}
+			},
+			Connections: func([]netip.Addr) ([]conns.Conn, error) { return nil, nil },
+			WatchClosed: func() (conns.ClosedWatch, error) { return watch, nil },
+		}}
+
+		l.watchClients(t.Context(), st)
+		watch.ended = []conns.Conn{{Local: netip.MustParseAddrPort(c.to), Remote: netip.MustParseAddrPort("10.9.0.1:1")}}
+		if l.watchClients(t.Context(), st); l.HasNewClients("web") != c.want {
+			t.Errorf("%s: want %t", name, c.want)
+		}
+
+		observations[0].Result, st.Groups["web"] = cluster.OutsidePassed, cluster.GroupState{Owner: "a"}
+		if l.watchClients(t.Context(), st); !watch.isClosed {
+			t.Errorf("%s: the subscription outlasts the watch", name)
 		}
 	}
 }

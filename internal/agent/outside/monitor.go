@@ -43,7 +43,8 @@ type Monitor struct {
 	ReportOf func(node string) cluster.Report
 	// Connections lists the connections to local addresses. See conns.Table.Accepted.
 	Connections func([]netip.Addr) ([]conns.Conn, error)
-	OnChange    func() // called when Observations or HasNewClients changes; must not block
+	WatchClosed func() (conns.ClosedWatch, error) // see conns.Table.WatchClosed
+	OnChange    func()                            // called when Observations or HasNewClients changes; must not block
 
 	probes         atomic.Pointer[[]groupProbes]
 	observations   atomic.Pointer[map[string][]cluster.Observation]
@@ -153,6 +154,7 @@ type loop struct {
 	running   int
 	watches   map[string]*clientWatch        // by group
 	leftovers map[string]map[conns.Conn]bool // by group that another node owns; see noteLeftovers
+	closed    conns.ClosedWatch              // nil unless a group is watched
 
 	plannedProbes *[]groupProbes // what checks was derived from
 	plannedIndex  uint64
@@ -165,6 +167,7 @@ func (m *Monitor) run(ctx context.Context, newSender func() sendFunc) {
 	defer ticker.Stop()
 	completions := make(chan completion, maxRunningChecks)
 	l := loop{Monitor: m}
+	defer l.stopWatchingClosed()
 	for {
 		select {
 		case <-ctx.Done():

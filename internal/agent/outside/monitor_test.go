@@ -2,6 +2,7 @@ package outside
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"net"
@@ -210,6 +211,7 @@ func TestPreviousOwnerRechecks(t *testing.T) {
 			m := &Monitor{Node: "a", HasLease: func() bool { return true }, IsUnready: func(string, string) bool { return true },
 				OnChange:    func() {},
 				Connections: func([]netip.Addr) ([]conns.Conn, error) { return nil, nil },
+				WatchClosed: func() (conns.ClosedWatch, error) { return nil, errors.ErrUnsupported },
 				ReportOf: func(string) cluster.Report {
 					return cluster.Report{Outside: map[string][]cluster.Observation{"web": {
 						{Result: c.before, Epoch: 1, Endpoint: "http://10.0.0.5:8080/health", PassesAll: strings.HasSuffix(name, "had passed")}}}}

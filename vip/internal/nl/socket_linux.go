@@ -60,6 +60,12 @@ func (s *Socket) EnableExtendedAck() {
 	_ = unix.SetsockoptInt(s.fd, unix.SOL_NETLINK, unix.NETLINK_EXT_ACK, 1)
 }
 
+// Join subscribes to the kernel's notifications of a multicast group. Those that do not fit into the queue are lost silently.
+func (s *Socket) Join(group int) error {
+	return errors.Join(unix.SetsockoptInt(s.fd, unix.SOL_NETLINK, unix.NETLINK_NO_ENOBUFS, 1),
+		unix.SetsockoptInt(s.fd, unix.SOL_NETLINK, unix.NETLINK_ADD_MEMBERSHIP, group))
+}
+
 // NextSequence allocates a sequence number.
 func (s *Socket) NextSequence() uint32 {
 	s.seq++
@@ -156,6 +162,16 @@ func (s *Socket) Dump(kind netlink.HeaderType, body []byte, visit func(data []by
 // ReadQueuedAcks calls visit for each acknowledgment that has already arrived, without blocking. result is the
 // kernel's error for the request, or nil. It stops at the first error that visit returns.
 func (s *Socket) ReadQueuedAcks(visit func(seq uint32, result error) error) error {
+	return s.ReadQueued(func(m netlink.Message) error {
+		if m.Header.Type != netlink.Error {
+			return nil
+		}
+		return visit(m.Header.Sequence, ackError(m))
+	})
+}
+
+// ReadQueued is like ReadQueuedAcks for all messages. Their data is valid only during the call.
+func (s *Socket) ReadQueued(visit func(netlink.Message) error) error {
 	for {
 		datagram, err := s.receive(unix.MSG_DONTWAIT)
 		if errors.Is(err, unix.EAGAIN) {
@@ -164,13 +180,7 @@ func (s *Socket) ReadQueuedAcks(visit func(seq uint32, result error) error) erro
 		if err != nil {
 			return err
 		}
-		err = eachMessage(datagram, func(m netlink.Message) error {
-			if m.Header.Type != netlink.Error {
-				return nil
-			}
-			return visit(m.Header.Sequence, ackError(m))
-		})
-		if err != nil {
+		if err := eachMessage(datagram, visit); err != nil {
 			return err
 		}
 	}
