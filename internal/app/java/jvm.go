@@ -4,3 +4,6 @@ package java
 // MaxResponseSize is the number of bytes after which the output of a JVM command is truncated. A thread dump ends with the
 // newest threads and the deadlocks, after about 5 MB if 200 request threads have 200 frames each.
 const MaxResponseSize = 8 << 20
+
+// OutOfMemoryError is the class of the error that a JVM throws when its memory is exhausted.
+const OutOfMemoryError = "java.lang.OutOfMemoryError"

@@ -7,7 +7,6 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -26,6 +25,7 @@ type JVM struct {
 	proc.ID
 	namespacePID string // PID of the process in its own PID namespace
 	tmp          string // directory of the attach socket, as the process sees it
+	perfData     string // the file with the JVM's counters, as the process sees it, or ""
 	files        servicefs.FS
 }
 
@@ -34,7 +34,11 @@ type JVM struct {
 func FindJVM(pids []int, user string) *JVM {
 	for _, pid := range pids {
 		p, err := procfs.NewProc(pid)
-		if err != nil || !hasLoadedHotSpot(p) {
+		if err != nil {
+			continue
+		}
+		mappings, _ := p.ProcMaps()
+		if findMappedFile(mappings, "/libjvm.so") == "" {
 			continue
 		}
 		dir := filepath.Join("/proc", strconv.Itoa(pid))
@@ -47,16 +51,31 @@ func FindJVM(pids []int, user string) *JVM {
 		if err != nil {
 			continue
 		}
-		return &JVM{ID: id, namespacePID: strconv.Itoa(innermostPID(p)), tmp: "/tmp", files: files}
+		return &JVM{ID: id, namespacePID: strconv.Itoa(innermostPID(p)), tmp: "/tmp", files: files,
+			perfData: findMappedFile(mappings, "/hsperfdata_")}
 	}
 	return nil
 }
 
-func hasLoadedHotSpot(p procfs.Proc) bool {
-	mappings, _ := p.ProcMaps()
-	return slices.ContainsFunc(mappings, func(m *procfs.ProcMap) bool {
-		return strings.Contains(m.Pathname, "/libjvm.so")
-	})
+// findMappedFile returns the first mapped file whose path contains a text, or "".
+func findMappedFile(mappings []*procfs.ProcMap, part string) string {
+	for _, m := range mappings {
+		if strings.Contains(m.Pathname, part) {
+			return m.Pathname
+		}
+	}
+	return ""
+}
+
+// GarbageCollectionTime returns how long the JVM has collected garbage since its start. found is false for a nil JVM, and
+// without the file of its counters, as with -XX:-UsePerfData.
+func (j *JVM) GarbageCollectionTime() (total time.Duration, found bool) {
+	if j == nil || j.perfData == "" {
+		return 0, false
+	}
+	const maxSize = 2 << 20 // the limit of -XX:PerfDataMemorySize
+	data, _ := j.files.ReadFile(j.perfData, maxSize)
+	return sumCollectorTimes(parseCounters(data))
 }
 
 // innermostPID returns the PID that a process has in its own PID namespace.

@@ -5,6 +5,7 @@ package java
 import (
 	"context"
 	"errors"
+	"time"
 )
 
 // JVM is a placeholder, because attaching is supported only on Linux. On Windows it would require code
@@ -16,6 +17,9 @@ func FindJVM([]int, string) *JVM { return nil }
 
 // Execute returns errors.ErrUnsupported.
 func (j *JVM) Execute(context.Context, ...string) (string, error) { return "", errors.ErrUnsupported }
+
+// GarbageCollectionTime returns false.
+func (j *JVM) GarbageCollectionTime() (time.Duration, bool) { return 0, false }
 
 // Running returns false.
 func (j *JVM) Running() bool { return false }
