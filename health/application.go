@@ -2,6 +2,7 @@ package health
 
 import (
 	"net/url"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -11,6 +12,16 @@ const rootApplication = "ROOT"
 
 // healthDirectories are where Spring Boot, MicroProfile, JHipster and Quarkus put the health pages of an application.
 var healthDirectories = []string{"actuator", "health", "management", "q"}
+
+// healthPageName matches the other usual names of such a page.
+var healthPageName = regexp.MustCompile(`(?i)^(health|ready|status)`)
+
+// isHealthPage guesses whether a page is meant for monitoring rather than for users.
+func isHealthPage(path string) bool {
+	parts := strings.Split(path, "/")
+	isHealthDirectory := func(part string) bool { return slices.Contains(healthDirectories, part) }
+	return slices.ContainsFunc(parts, isHealthDirectory) || healthPageName.MatchString(parts[len(parts)-1])
+}
 
 // path returns the path that an HTTP probe requests, or "" for other probes.
 func (s Spec) path() string {

@@ -2,6 +2,7 @@ package health
 
 import (
 	"fmt"
+	"net/http"
 	"slices"
 	"strings"
 	"time"
@@ -13,6 +14,7 @@ import (
 type Assessment struct {
 	Health  cluster.Health
 	Symptom cluster.Symptom
+	Doubt   cluster.Doubt
 	Reason  string // one line
 
 	FailedProbes, SuspectProbes []string
@@ -47,10 +49,12 @@ func (t Tracker) Assess(now time.Time) Assessment {
 	if t.hasExited(starting) {
 		return conclude(cluster.HealthDead, "")
 	}
-	if silent := t.silentProbes(starting); len(silent) > 0 {
-		if silent.all((*probeState).isRefused) && !t.probes.any((*probeState).isPortOpen) {
-			return conclude(cluster.HealthDead, "")
-		}
+	silent := t.silentProbes(starting)
+	switch {
+	case len(silent) == 0:
+	case silent.all((*probeState).isRefused) && !t.probes.any((*probeState).isPortOpen):
+		return conclude(cluster.HealthDead, "")
+	case !t.hasMovingQueue:
 		return conclude(cluster.HealthDead, cluster.SymptomHung)
 	}
 	if t.isNothingDeployed(now) {
@@ -73,8 +77,19 @@ func (t Tracker) Assess(now time.Time) Assessment {
 	if len(deciding) == 0 {
 		a.Serves = t.probes.any(func(p *probeState) bool { return p.isUp() || p.isPortOpen() })
 	}
+	isQueued := t.hasMovingQueue && deciding.hasApplicationFailingOnlyWith((*probeState).mayPassLate)
+	if allFail && isQueued {
+		a.Health, a.Symptom = cluster.HealthImpaired, cluster.SymptomSlow
+		a.Reason = "requests queue for so long that the probes time out, but the service keeps answering them"
+		return a
+	}
 	if allFail {
-		return conclude(cluster.HealthFailing, cluster.SymptomErrors)
+		a = conclude(cluster.HealthFailing, cluster.SymptomErrors)
+		var passing *probeState
+		if a.Doubt, passing = t.findDoubt(deciding); passing != nil {
+			a.Reason = passing.label() + " passes, but " + a.Reason
+		}
+		return a
 	}
 
 	// An open port does not refute the errors that a more thorough probe saw before it broke.
@@ -106,6 +121,39 @@ func (t Tracker) Assess(now time.Time) Assessment {
 		}
 	}
 	return conclude(cluster.HealthHealthy, "")
+}
+
+// findDoubt returns why users may be served although all deciding applications fail their probes. For
+// cluster.DoubtOtherPageWorks, it also returns the probe of that page.
+func (t Tracker) findDoubt(deciding probeList) (cluster.Doubt, *probeState) {
+	gets := func(codes ...int) func(*probeState) bool {
+		return func(p *probeState) bool { return p.last.Outcome == Wrong && slices.Contains(codes, p.last.HTTPStatus) }
+	}
+	if deciding.hasApplicationFailingOnlyWith(gets(http.StatusUnauthorized, http.StatusForbidden)) {
+		return cluster.DoubtLockedOut, nil
+	}
+	if t.backendsWork && deciding.filter((*probeState).isFailed).all(gets(http.StatusServiceUnavailable)) {
+		return cluster.DoubtBackendWorks, nil
+	}
+
+	// A health page that passes says nothing in favor of a users' page that fails.
+	for _, p := range t.probes {
+		isUsersPage := p.cfg.path != "" && !isHealthPage(p.cfg.path) && p.last.HTTPStatus != http.StatusNotFound
+		if isUsersPage && p.isUp() && p.lastPassed() && len(deciding.ofApplication(p.cfg.application)) > 0 {
+			return cluster.DoubtOtherPageWorks, p
+		}
+	}
+	return "", nil
+}
+
+// IsLost reports whether an application that the server reports as not deployed is needed, and no probe shows that it works.
+// A redirect or a request for a login may come from another application, so it shows nothing.
+func (t Tracker) IsLost(application string) bool {
+	own := t.probes.filter(func(p *probeState) bool { return p.cfg.requestsDeployment(application) && p.canRun() })
+	onlyAlerts := len(own) > 0 && own.all(func(p *probeState) bool { return p.cfg.alertOnly })
+	return !onlyAlerts && !own.any(func(p *probeState) bool {
+		return !p.hasResult() || p.lastPassed() && p.last.HTTPStatus < http.StatusMultipleChoices
+	})
 }
 
 // UnconfirmedProbes returns cluster.ResourceReport.UnconfirmedProbes.
@@ -216,6 +264,12 @@ func (l probeList) filter(test func(*probeState) bool) (matching probeList) {
 
 func (l probeList) ofApplication(name string) probeList {
 	return l.filter(func(p *probeState) bool { return p.cfg.application == name })
+}
+
+// hasApplicationFailingOnlyWith reports whether some application has failed probes, and all of those pass the test.
+func (l probeList) hasApplicationFailingOnlyWith(test func(*probeState) bool) bool {
+	failed := l.filter((*probeState).isFailed)
+	return failed.any(func(p *probeState) bool { return failed.ofApplication(p.cfg.application).all(test) })
 }
 
 func (l probeList) names() (names []string) {

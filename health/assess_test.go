@@ -297,3 +297,78 @@ func TestStartDoesNotWaitForAFailedConnector(t *testing.T) {
 		}
 	}
 }
+
+// respond returns a tracker whose probes have all passed, and have then got the given HTTP statuses for a while.
+func respond(specs []Spec, statuses ...int) (Tracker, time.Time) {
+	f, now := NewTracker(specs, 0), t0
+	for round := range 4 {
+		for i, s := range specs {
+			now = now.Add(time.Second)
+			r := Result{Probe: s.Name, Outcome: Pass, At: now, Page: Page{HTTPStatus: statuses[i]}}
+			if round > 0 && statuses[i] >= 400 {
+				r.Outcome = Wrong
+			}
+			f = f.Add(r)
+		}
+	}
+	return f, now
+}
+
+func TestFailingServiceMayBeServing(t *testing.T) {
+	start, check := page("/shop/"), page("/shop/actuator/health")
+	for name, c := range map[string]struct {
+		specs        []Spec
+		statuses     []int
+		backendsWork bool
+		want         cluster.Doubt
+	}{
+		"only the health page fails":   {[]Spec{start, check}, []int{200, 503}, false, cluster.DoubtOtherPageWorks},
+		"only the users' page fails":   {[]Spec{start, check}, []int{500, 200}, false, ""},
+		"every page fails":             {[]Spec{start, check}, []int{500, 500}, true, ""},
+		"another application works":    {[]Spec{alerting(page("/wiki/")), check}, []int{200, 500}, false, ""},
+		"the probes are locked out":    {[]Spec{start, check}, []int{401, 403}, false, cluster.DoubtLockedOut},
+		"one probe also gets an error": {[]Spec{start, check}, []int{500, 403}, false, ""},
+		"503 from a proxy":             {[]Spec{start}, []int{503}, true, cluster.DoubtBackendWorks},
+		"503 from an application":      {[]Spec{start}, []int{503}, false, ""},
+	} {
+		f, now := respond(c.specs, c.statuses...)
+		if a := f.WithWorkingBackends(c.backendsWork).Assess(now); a.Health != cluster.HealthFailing || a.Doubt != c.want {
+			t.Errorf("%s: %+v", name, a)
+		}
+	}
+}
+
+func TestMovingQueueLeavesTheVerdictToTheLateCheck(t *testing.T) {
+	for story, want := range map[string]verdict{
+		"timeout timeout timeout":                                slow,
+		"timeout timeout timeout late-pass timeout":              slow,
+		"timeout timeout timeout late-failure timeout":           failing,
+		"timeout timeout late-failure timeout late-pass":         slow,
+		"timeout late-failure pass pass timeout timeout timeout": slow,
+		"wrong wrong wrong":                                      failing,
+		"fail fail fail":                                         dead,
+	} {
+		f, now := replay(NewTracker([]Spec{page("/shop/")}, 0), "/shop/ pass "+story)
+		if got, why := f.WithMovingQueue(true).verdict(now); got != want {
+			t.Errorf("%s: got %s: %s", story, got, why)
+		}
+	}
+}
+
+func TestIsLost(t *testing.T) {
+	for name, c := range map[string]struct {
+		spec   Spec
+		status int
+		want   bool
+	}{
+		"no probe requests it":   {page("/wiki/"), 200, true},
+		"its probe fails":        {page("/shop/"), 404, true},
+		"its probe is sent away": {page("/shop/"), 302, true},
+		"its probe gets a page":  {page("/shop/"), 200, false},
+		"its probe only alerts":  {alerting(page("/shop/")), 404, false},
+	} {
+		if f, _ := respond([]Spec{c.spec}, c.status); f.IsLost("shop") != c.want {
+			t.Errorf("%s: want %t", name, c.want)
+		}
+	}
+}

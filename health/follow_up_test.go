@@ -232,3 +232,30 @@ func TestStuckFollowUpDoesNotBlockChecks(t *testing.T) {
 		}
 	})
 }
+
+func TestLateCheckWaitsForThePage(t *testing.T) {
+	for page, want := range map[Outcome]Outcome{Pass: LatePass, Wrong: LateFailure} {
+		synctest.Test(t, func(t *testing.T) {
+			check := func(ctx context.Context) Observation {
+				if !clock.Sleep(ctx, 50*time.Second) {
+					return observef(Timeout, "no answer")
+				}
+				return observef(page, "an answer")
+			}
+			build := func(s Spec) *Probe {
+				p := newProbeWithCheck(s, check)
+				p.lateCheck = check
+				return p
+			}
+
+			counts := map[Outcome]int{}
+			spec := Spec{Name: "page", Kind: KindHTTP, Interval: 5 * time.Second, Timeout: 10 * time.Second, Fall: 3}
+			ctx, cancel := context.WithTimeout(t.Context(), 100*time.Second)
+			defer cancel()
+			newRunner([]Spec{spec}, build, func(r Result) { counts[r.Outcome]++ }, time.Now).Run(ctx)
+			if counts[want] != 1 || counts[LatePass]+counts[LateFailure] != 1 {
+				t.Errorf("got %v", counts)
+			}
+		})
+	}
+}

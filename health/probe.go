@@ -33,6 +33,7 @@ func NewProbe(s Spec, units UnitStateFunc) *Probe {
 	p := newProbeWithCheck(s, check)
 	if s.URL != "" {
 		p.followUpCheck = newServerCheck(s)
+		p.lateCheck = newHTTPCheck(s, units) // It runs beside the other checks, so it needs its own cookies.
 	}
 	return p
 }
@@ -61,6 +62,7 @@ type Probe struct {
 	spec          Spec
 	check         CheckFunc
 	followUpCheck CheckFunc   // finds out whether the service responds to anything
+	lateCheck     CheckFunc   // waits for a page whose check has timed out; nil if followUpCheck requests the same
 	onTimeout     Outcome     // outcome of an abandoned check
 	remote        atomic.Bool // the latest check targeted another machine
 

@@ -86,6 +86,12 @@ type probeState struct {
 	reactionTime   time.Duration // how long it has recently needed for the simplest request
 	isPageSlow     bool          // the latest check got its response after the follow-up request
 
+	// These fields show whether requests wait in a queue. A prompt response is one to a check within its timeout, or one to a
+	// follow-up request within pendingPeriod.
+	promptAt  time.Time // the latest prompt response
+	lateSince time.Time // when the oldest check began that has been pending since then, or zero
+	failsLate bool      // the latest late check has failed, and every check since has timed out
+
 	// These fields track checks that could not run.
 	skips           int    // consecutive skips
 	skipDetail      string // detail of the latest one
@@ -116,13 +122,35 @@ func (p *probeState) record(r Result, inGrace bool) {
 		p.recordResponse(r, starting)
 	case Pending:
 		p.recordPending(r, starting)
+	case LatePass, LateFailure:
 	default:
 		p.recordSkip(r, starting)
 	}
+	p.recordLateness(r)
 
 	if r.Outcome.IsVerdict() {
 		p.last, p.remote = r, r.Remote
 		p.overdue, p.skips, p.downBeforeSkips = false, 0, false
+	}
+}
+
+// recordLateness updates the fields that show whether requests wait in a queue.
+func (p *probeState) recordLateness(r Result) {
+	switch {
+	case r.Outcome == LatePass, r.Outcome == LateFailure:
+		p.failsLate = r.Outcome == LateFailure
+	case r.Outcome == Pending, r.Outcome == Timeout:
+		if p.source == FromService && !p.promptAt.After(r.startedAt()) {
+			p.lateSince = cmp.Or(p.lateSince, r.startedAt())
+		}
+	case r.Outcome == Alive:
+		if r.Latency <= p.cfg.pendingPeriod {
+			p.promptAt, p.lateSince = r.At, time.Time{}
+		}
+	case r.Outcome.isResponse():
+		p.promptAt, p.lateSince, p.failsLate = r.At, time.Time{}, false
+	default:
+		p.lateSince, p.failsLate = time.Time{}, false
 	}
 }
 
@@ -263,6 +291,9 @@ func (p *probeState) isFailed() bool    { return p.down && p.lastFailed() }
 func (p *probeState) isSuspect() bool   { return !p.isFailed() && (p.lastFailed() || p.overdue) }
 func (p *probeState) isUp() bool        { return p.passedSinceStart && !p.down && p.canRun() }
 func (p *probeState) isPastStart() bool { return p.passedSinceStart || p.givenUp }
+
+// mayPassLate reports whether the probe lacks only a response, and has not had a wrong one after a longer wait.
+func (p *probeState) mayPassLate() bool { return p.last.Outcome == Timeout && !p.failsLate }
 
 // isTrusted reports whether a failure of the probe may cause more than an alert.
 func (p *probeState) isTrusted() bool { return !p.unproven && !p.cfg.alertOnly }

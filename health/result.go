@@ -21,7 +21,7 @@ func (o Outcome) Failed() bool { return o == Wrong || o == Fail || o == Timeout 
 func (o Outcome) IsVerdict() bool { return o.Passed() || o.Failed() }
 
 // EndsCheck reports whether o is the final outcome of a check.
-func (o Outcome) EndsCheck() bool { return o != Pending && o != Alive }
+func (o Outcome) EndsCheck() bool { return o.IsVerdict() || o == Skip }
 
 const (
 	Pass    Outcome = "pass"
@@ -34,6 +34,10 @@ const (
 	// A Runner also delivers these outcomes, which do not end a check.
 	Pending Outcome = "pending" // the check is still running after Latency; repeated every Spec.PendingPeriod
 	Alive   Outcome = "alive"   // the server responded to the follow-up request for a check that is pending or timed out
+
+	// After a timeout, a Runner repeats the check once with a much longer limit. These are the outcomes of that late check.
+	LatePass    Outcome = "late-pass"
+	LateFailure Outcome = "late-failure"
 )
 
 // Result is the result of one check.

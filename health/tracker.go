@@ -16,6 +16,9 @@ type Tracker struct {
 	probes         probeList     // cloned before every change
 	notDeployed    []string      // see WithFailedDeployments
 	failedPorts    []int         // see WithFailedPorts
+	hasMovingQueue bool          // see WithMovingQueue
+	backendsWork   bool          // see WithWorkingBackends
+	graceUntil     time.Time     // see WithGraceUntil
 	grace          time.Duration // initial grace period of a start
 	startedAt      time.Time     // zero if the tracker has seen no start
 	startCompleted bool          // previously configured probes have already seen the service come up
@@ -67,7 +70,17 @@ const maxGraceDoublings = 3
 // graceEnd returns the end of the grace period. The period doubles with each start that exceeded it.
 // Otherwise a service that is merely slow would be killed during every start.
 func (t Tracker) graceEnd() time.Time {
-	return t.startedAt.Add(backoff.WithMaxDoublings(t.grace, maxGraceDoublings).Delay(t.slowStarts))
+	end := t.startedAt.Add(backoff.WithMaxDoublings(t.grace, maxGraceDoublings).Delay(t.slowStarts))
+	if t.graceUntil.After(end) {
+		return t.graceUntil
+	}
+	return end
+}
+
+// WithGraceUntil lets the grace period of the start last at least until a time.
+func (t Tracker) WithGraceUntil(end time.Time) Tracker {
+	t.graceUntil = end
+	return t
 }
 
 // HasComeUp reports whether the service has passed a probe since it was started, or has kept responding
@@ -106,7 +119,8 @@ func (t Tracker) WithUnproven(isUnproven func(probe string) bool) Tracker {
 	return t
 }
 
-// WithFailedDeployments sets the web applications that the server reports as not deployed, by Tomcat's base file names.
+// WithFailedDeployments sets the web applications that the server reports as not deployed, by Tomcat's base file names
+// without their versions.
 func (t Tracker) WithFailedDeployments(names []string) Tracker {
 	t.notDeployed = names
 	return t
@@ -115,6 +129,19 @@ func (t Tracker) WithFailedDeployments(names []string) Tracker {
 // WithFailedPorts sets the ports that the server reports it could not open. A start does not wait for them.
 func (t Tracker) WithFailedPorts(ports []int) Tracker {
 	t.failedPorts = ports
+	return t
+}
+
+// WithMovingQueue sets whether the server is known to work through a queue of requests. A timeout then shows only that it
+// is slow.
+func (t Tracker) WithMovingQueue(isMoving bool) Tracker {
+	t.hasMovingQueue = isMoving
+	return t
+}
+
+// WithWorkingBackends sets whether the service is a proxy whose backends pass their own probes.
+func (t Tracker) WithWorkingBackends(work bool) Tracker {
+	t.backendsWork = work
 	return t
 }
 
@@ -266,4 +293,17 @@ func (t Tracker) HangDeadline(limit time.Duration) (deadline time.Time) {
 		}
 	}
 	return deadline
+}
+
+// LateSince returns since when a probe has had no prompt response, not even to a follow-up request, or the zero time.
+// isWhole means that no other probe has had one either.
+func (t Tracker) LateSince() (since time.Time, isWhole bool) {
+	for _, p := range t.probes {
+		if !p.lateSince.IsZero() && !p.cfg.alertOnly && (since.IsZero() || p.lateSince.Before(since)) {
+			since = p.lateSince
+		}
+	}
+	return since, !since.IsZero() && !t.probes.any(func(p *probeState) bool {
+		return p.source == FromService && p.lateSince.IsZero() && p.promptAt.After(since)
+	})
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"reflect"
+	"strings"
 	"time"
 
 	"hacluster/internal/base/text"
@@ -41,6 +42,12 @@ type Adopter interface {
 	Disown(ctx context.Context) error
 }
 
+// StartExtender is implemented by drivers that end a start or a redeployment which shows no progress for pending_timeout.
+// While the time is extended, only the limit of ProgressFactor applies. ExtendStart must not block.
+type StartExtender interface {
+	ExtendStart(isExtended bool)
+}
+
 // ConditionReporter is implemented by drivers that detect problems which an administrator must fix, such as a unit
 // that is enabled at boot. The caller completes the subjects with the node, group and resource.
 type ConditionReporter interface {
@@ -73,6 +80,10 @@ type Status struct {
 	// These lists come from a log that the service's user can write, so probes must confirm them.
 	FailedDeployments []FailedDeployment
 	FailedConnectors  []FailedConnector
+	// Deployed lists the applications that the running server has deployed, without their versions. It omits those that ship
+	// with the server. IsOutOfMemory means that the latest start or redeployment has logged an OutOfMemoryError.
+	Deployed      []string
+	IsOutOfMemory bool
 	// Redeploying names a web application that the running server is deploying again, or has just deployed. It comes from
 	// the same log, so it may postpone a recovery only for a limited time.
 	Redeploying string
@@ -114,8 +125,14 @@ type LoggedException struct {
 
 // FailedDeployment is a web application that its server could not start.
 type FailedDeployment struct {
-	Application string // Tomcat's base file name, such as "ROOT" or "shop"
+	Application string // Tomcat's base file name, such as "ROOT", "shop" or "shop##002"
 	Cause       string // the exception, if it is known
+}
+
+// WithoutVersion returns a base file name of Tomcat without the version that a parallel deployment adds.
+func WithoutVersion(application string) string {
+	name, _, _ := strings.Cut(application, "##")
+	return name
 }
 
 // String describes the failure for users.
@@ -138,5 +155,5 @@ func (f FailedConnector) String() string {
 // the resource.
 var ErrNoLease = errors.New("the lease expired before the start completed")
 
-// ProgressFactor bounds a start that keeps reporting progress, in multiples of pending_timeout.
+// ProgressFactor bounds a start that keeps reporting progress or loads a new application, in multiples of pending_timeout.
 const ProgressFactor = 10

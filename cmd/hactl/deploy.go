@@ -338,7 +338,12 @@ func (cmd *deployCmd) follow(ctx context.Context, reply api.Reply) error {
 func (cmd *deployCmd) awaitResult(ctx context.Context, d cluster.Deployment) (cluster.Deployment, time.Duration, error) {
 	e := cmd.env
 	e.ExtraWait = deployWaitTimeout
+	var shownIncident uint64
 	_, took, err := e.waitForGoal(ctx, func(st api.Status) (string, bool, error) {
+		if in, found := st.FindIncident(catalog.StartTakesLong); found && in.Subject.Group == d.Group && in.ID != shownIncident {
+			shownIncident, in = in.ID, in.Localized(e.formatTime)
+			e.warnf("%s %s", in.Cause, in.Remedy)
+		}
 		if run := st.Rolling; run != nil && run.Deployment != nil && run.Deployment.Number == d.Number {
 			return describeDeploymentStep(st), false, nil
 		}

@@ -278,6 +278,8 @@ func displayState(g api.GroupStatus) string {
 		return "moving"
 	case g.Availability == cluster.Up:
 		return api.GroupOnline
+	case g.Doubt != "":
+		return "probe fails"
 	}
 	return string(g.Availability)
 }

@@ -89,7 +89,7 @@ func (cmd *timingCmd) printReport(r forecast.TimingReport) {
 
 	cmd.env.printf("\n")
 	cmd.env.printParagraph("The table shows the downtime for clients when the owner loses power, a service crashes, a " +
-		"service stops responding, or you move the group. To see the steps, run `hactl simulate`. The worst case allows " +
+		"service hangs, or you move the group. A service that is only busy, or waits for a database, does not count as hung. To see the steps, run `hactl simulate`. The worst case allows " +
 		"for a leader election and for a failure just after a check. One limit is guaranteed: no node takes over from an " +
 		"unreachable node earlier than " + formatEstimate(r.TakeoverWait) + " after that node's last heartbeat.")
 	for _, note := range r.Notes {

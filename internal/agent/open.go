@@ -301,6 +301,8 @@ func (n *Node) buildRunners() error {
 		Examiner:       diagnostics.NewCollector(n.cfg.DataDir, n.diagnostics.Saved, isDiskAlmostFull, n.isDependencyUnreachable, n.log),
 		BeforeStart:    n.sessions.BeforeStart,
 		GuardShares:    n.shares.Guard,
+
+		HasNewApplication: n.drift.guard.HasNewApplication,
 	})
 	n.vips.runners = n.runners
 	return os.MkdirAll(stateDir, 0o750)

@@ -292,9 +292,10 @@ func resourceKeys() []schema.Key {
 			Doc: "Time to wait before a failed resource is restarted."},
 		{Name: "pending_timeout", Type: schema.Duration, DefaultDoc: "3m, or the timeouts that the OCF agent recommends",
 			Example: `"5m"`,
-			Doc:     "Maximum time for the resource to start or to stop gracefully."},
+			Doc:     "Maximum time for the resource to start or to stop gracefully. The start of a new version gets ten times as much."},
 		{Name: "hung_timeout", Type: schema.Duration, Default: defaultHungTimeout,
-			Doc: "Time after which a service that does not respond to its probes is killed and restarted."},
+			Doc: "Time after which a service that does not respond to its probes is killed and restarted, unless it is busy or " +
+				"waits for another server."},
 		{Name: "recovery_wait", Type: schema.Duration, Default: defaultRecoveryWait,
 			Doc: "Time that a service which responds with errors gets to recover by itself: after an external dependency has " +
 				"returned, and after a standby has recovered from the same failure. After its start, it gets twice this time. " +

@@ -155,7 +155,7 @@ func TestSecondTomcatInSameLogIsIgnored(t *testing.T) {
 			t.Fatal(err)
 		}
 		l.poll(st)
-		if l.isStarting(st, time.Minute) != (i == 0) {
+		if l.isStarting(st, time.Minute, time.Hour) != (i == 0) {
 			t.Errorf("part %d: %+v", i+1, l.parser)
 		}
 	}
@@ -174,7 +174,7 @@ func TestNewDriverConfirmsStartupWithJVM(t *testing.T) {
 		for range 2 {
 			l.poll(st)
 			l.confirmWithJVM(st, func() (bool, error) { asked++; return up, nil })
-			if l.isStarting(st, time.Minute) == up || asked != 1 {
+			if l.isStarting(st, time.Minute, time.Hour) == up || asked != 1 {
 				t.Errorf("up: %v; asked %d times: %+v", up, asked, l.parser)
 			}
 		}
@@ -193,7 +193,7 @@ func TestTruncatedLogDoesNotProlongStartup(t *testing.T) {
 	l.lastActivity = l.lastActivity.Add(-logIdleDelay)
 	for _, up := range []bool{false, true} {
 		l.confirmWithJVM(st, func() (bool, error) { return up, nil })
-		if l.isStarting(st, time.Minute) == up {
+		if l.isStarting(st, time.Minute, time.Hour) == up {
 			t.Errorf("up: %v: %+v", up, l.parser)
 		}
 		l.nextJVMQuery = l.nextJVMQuery.Add(-2 * logIdleDelay)

@@ -7,9 +7,12 @@ import (
 	"strings"
 	"time"
 
+	"hacluster/internal/app/installation"
+	"hacluster/internal/app/java"
 	"hacluster/internal/base/proc"
 	"hacluster/internal/base/secret"
 	"hacluster/internal/base/text"
+	"hacluster/resources"
 )
 
 // logParser derives the state of the web applications from Tomcat's log lines. The messages are localized, so
@@ -19,7 +22,9 @@ type logParser struct {
 	sawStartup      bool     // whether any line of this startup was seen
 	sawBeginning    bool     // whether this startup was read from its first line without gaps
 	deploying       []string // applications whose deployment is in progress, oldest first
+	deployed        []string // applications whose latest deployment has ended, perhaps with a failure
 	failed          []failure
+	isOutOfMemory   bool // whether an OutOfMemoryError was logged since the startup or the latest redeployment began
 	redeployments   redeployments
 	sessions        sessionErrors
 
@@ -133,12 +138,14 @@ func (p *logParser) parseServerLine(line string) {
 			p.recordDeployment(appNameFromFile(args[0][1]), finished)
 		}
 	case class == hostConfigClass && method == "undeploy":
-		p.clearFailure(appNameFromContext(args[0][1]))
-		p.redeployments.record(appNameFromContext(args[0][1]), phaseUndeployed)
+		app := appNameFromContext(args[0][1])
+		p.clearFailure(app)
+		p.forgetDeployed(app)
+		p.redeployments.record(app, phaseUndeployed)
 	case class == hostConfigClass && method == "reload":
 		p.suspect = appNameFromContext(args[0][1])
 		p.clearFailure(p.suspect)
-	case class == contextClass && method == "startInternal" && isContextPath(args[0][1]):
+	case class == contextClass && method == "startInternal" && isContextName(args[0][1]):
 		why := p.recordFailure(appNameFromContext(args[0][1]))
 		if *why == "" {
 			*why = p.causeAt(timeOfDay)
@@ -198,7 +205,11 @@ func (p *logParser) recordConnectorFailure(message string) {
 	p.traceTarget = &p.failedConnectors[len(p.failedConnectors)-1].why
 }
 
-func isContextPath(s string) bool { return s == "" || s[0] == '/' }
+// isContextName reports whether s is a context path, perhaps with a version, as in "/shop##002" or "##002".
+func isContextName(s string) bool {
+	path := resources.WithoutVersion(s)
+	return path == "" || path[0] == '/'
+}
 
 // recordDeployment records the beginning or the end of a deployment. A further message about the application
 // before the end is either an error or a warning; only a stack trace tells them apart.
@@ -208,14 +219,36 @@ func (p *logParser) recordDeployment(app string, finished bool) {
 	case finished && i >= 0:
 		p.deploying = slices.Delete(p.deploying, i, i+1)
 		p.redeployments.record(app, phaseFinished)
+		p.forgetDeployed(app)
+		p.deployed = append(p.deployed[max(0, len(p.deployed)-maxApps+1):], app)
 	case finished:
 	case i >= 0:
 		p.suspect = app
 	default:
+		p.isOutOfMemory = p.isOutOfMemory && !p.startupComplete
 		p.clearFailure(app)
 		p.redeployments.record(app, phaseDeploying)
 		p.deploying = append(p.deploying[max(0, len(p.deploying)-maxApps+1):], app)
 	}
+}
+
+func (p *logParser) forgetDeployed(app string) {
+	p.deployed = slices.DeleteFunc(p.deployed, func(other string) bool { return other == app })
+}
+
+// listDeployed returns resources.Status.Deployed.
+func (p *logParser) listDeployed() (names []string) {
+	for _, app := range p.deployed {
+		isBundled := installation.IsBundledName(app) && !strings.HasSuffix(p.sources[app], ".war")
+		if !isBundled && !p.hasFailed(app) {
+			names = append(names, resources.WithoutVersion(app))
+		}
+	}
+	return names
+}
+
+func (p *logParser) hasFailed(app string) bool {
+	return slices.ContainsFunc(p.failed, func(f failure) bool { return f.app == app })
 }
 
 func (p *logParser) clearFailure(app string) {
@@ -268,6 +301,7 @@ func (p *logParser) parseTraceLine(line string) {
 	if caused && strings.Contains(root, "BadPaddingException") {
 		return // It is the cause of "keystore password was incorrect", which says more.
 	}
+	p.isOutOfMemory = p.isOutOfMemory || strings.HasPrefix(root, java.OutOfMemoryError)
 	p.recordException(root, caused)
 	if p.suspect != "" {
 		p.traceTarget = p.recordFailure(p.suspect)
@@ -309,9 +343,13 @@ func (p *logParser) isCauseOfFailure(exception string) bool {
 // exceptionPattern matches a line that names an exception.
 var exceptionPattern = regexp.MustCompile(`^[\w.$]+\.[\w$]+(?:: .*)?$`)
 
-// appNameFromContext returns the base file name of the application at a context path.
-func appNameFromContext(path string) string {
-	return appNameFromFile(strings.ReplaceAll(strings.TrimPrefix(path, "/"), "/", "#"))
+// appNameFromContext returns the base file name of the application with a context name. See isContextName.
+func appNameFromContext(name string) string {
+	name = strings.TrimPrefix(name, "/")
+	if resources.WithoutVersion(name) == "" {
+		name = "ROOT" + name
+	}
+	return appNameFromFile(strings.ReplaceAll(name, "/", "#"))
 }
 
 // appNameFromFile returns the name of an application, given its WAR file, descriptor or directory.

@@ -184,11 +184,11 @@ func (l *logReader) sessionConditions(now time.Time) []incident.Condition {
 }
 
 // isStarting reports whether web applications are still being deployed, even after a manual start.
-// pendingTimeout is how long the logs may be idle meanwhile.
-func (l *logReader) isStarting(st resources.Status, pendingTimeout time.Duration) bool {
+// idleLimit is how long the logs may be idle meanwhile, and totalLimit how long the whole start may take.
+func (l *logReader) isStarting(st resources.Status, idleLimit, totalLimit time.Duration) bool {
 	now := clock.Now()
 	inProgress := l.parser.sawBeginning && !l.parser.startupComplete
-	timedOut := now.Sub(l.lastActivity) >= pendingTimeout || now.Sub(st.Since) >= pendingTimeout*resources.ProgressFactor
+	timedOut := now.Sub(l.lastActivity) >= idleLimit || now.Sub(st.Since) >= totalLimit
 	return inProgress && !timedOut
 }
 

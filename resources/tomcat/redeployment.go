@@ -96,8 +96,7 @@ func (p *logParser) findRedeployment(now time.Time, timeout time.Duration) (late
 		}
 
 		isOver := !r.finished.IsZero() && now.Sub(r.finished) >= redeploymentWarmUp
-		hasFailed := slices.ContainsFunc(p.failed, func(f failure) bool { return f.app == r.app })
-		if !isOverdue && !isOver && !hasFailed {
+		if !isOverdue && !isOver && !p.hasFailed(r.app) {
 			latest, found = *r, true
 		}
 	}

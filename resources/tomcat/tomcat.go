@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"hacluster/internal/app/installation"
@@ -53,6 +54,8 @@ type driver struct {
 	//lint:ignore U1000 A stopped Tomcat is checked only on Linux.
 	unpacked installation.UnpackChecker
 
+	isExtended atomic.Bool // see resources.StartExtender
+
 	mu             sync.Mutex
 	wake           func() // callback of Watch, or nil
 	starting       bool
@@ -71,6 +74,17 @@ func Wrap(unit resources.NewDriver) resources.NewDriver {
 		name := strings.TrimSuffix(s.Unit, ".service")
 		return &driver{Unit: u.(Unit), spec: s, pendingTimeout: s.PendingTimeout, logs: logReader{unit: name, secrets: s.ProbeSecrets}}, nil
 	}
+}
+
+// ExtendStart implements resources.StartExtender.
+func (d *driver) ExtendStart(isExtended bool) { d.isExtended.Store(isExtended) }
+
+// extend returns how long a start or a redeployment may show no progress, given the usual limit.
+func (d *driver) extend(limit time.Duration) time.Duration {
+	if d.isExtended.Load() {
+		return d.pendingTimeout * resources.ProgressFactor
+	}
+	return limit
 }
 
 // Start starts the unit and waits until all web applications are deployed. Each log line restarts
@@ -152,7 +166,7 @@ func (d *driver) waitForStartup(ctx context.Context, idleTimeout time.Duration) 
 			return nil
 		case !p.logsUsable, logsElsewhere && !jvmResponds: // Only the probes can determine readiness.
 			return nil
-		case now.Sub(lastLogLine) >= idleTimeout:
+		case now.Sub(lastLogLine) >= d.extend(idleTimeout):
 			return fmt.Errorf("%w: Tomcat is still %s and has logged nothing for %s",
 				context.DeadlineExceeded, p.activity, idleTimeout)
 		}
@@ -215,13 +229,17 @@ func (d *driver) Status(ctx context.Context) (resources.Status, error) {
 		return st, nil
 	}
 	d.logs.poll(st)
-	if !d.starting && d.logs.isStarting(st, d.pendingTimeout) {
+	st.IsOutOfMemory = d.logs.parser.isOutOfMemory
+	isStarting := func() bool {
+		return d.logs.isStarting(st, d.extend(d.pendingTimeout), d.pendingTimeout*resources.ProgressFactor)
+	}
+	if !d.starting && isStarting() {
 		d.logs.confirmWithJVM(st, func() (bool, error) { return isStartupComplete(ctx, st) })
 	}
 	if !d.logs.parser.isCauseOfFailure(d.logs.exception.Text) {
 		st.Exception = d.logs.exception
 	}
-	if d.starting || d.logs.isStarting(st, d.pendingTimeout) {
+	if d.starting || isStarting() {
 		st.Running = false
 		st.Pending = true
 		st.Deploying = true
@@ -230,8 +248,8 @@ func (d *driver) Status(ctx context.Context) (resources.Status, error) {
 		return st, nil
 	}
 	st.SessionError = cmp.Or(d.logs.parser.sessions.load.why, d.logs.parser.sessions.replicate.why)
-	st.StartupTook = d.logs.parser.startupTook
-	if r, found := d.logs.parser.findRedeployment(clock.Now(), d.pendingTimeout); found {
+	st.StartupTook, st.Deployed = d.logs.parser.startupTook, d.logs.parser.listDeployed()
+	if r, found := d.logs.parser.findRedeployment(clock.Now(), d.extend(d.pendingTimeout)); found {
 		st.Redeploying = r.app
 		st.ApplicationMissing = r.phase == phaseUndeployed && d.logs.isMissing(r.app)
 		st.Deploying = r.phase != phaseFinished && !st.ApplicationMissing

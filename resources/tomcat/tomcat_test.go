@@ -44,6 +44,16 @@ func (pendingUnit) Status(context.Context) (resources.Status, error) {
 }
 
 // A new version of an application may migrate its database for minutes without logging.
+func TestExtendedStartHasOnlyTheTotalLimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d, begun := &driver{Unit: pendingUnit{}, pendingTimeout: time.Second}, time.Now()
+		time.AfterFunc(time.Second/2, func() { d.ExtendStart(true) })
+		if err := d.Start(t.Context(), 1); !errors.Is(err, context.DeadlineExceeded) || time.Since(begun) != 10*time.Second {
+			t.Errorf("after %v: %v", time.Since(begun), err)
+		}
+	})
+}
+
 func TestIdleTimeoutDoublesOnRetry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := &driver{Unit: pendingUnit{}, pendingTimeout: time.Second}

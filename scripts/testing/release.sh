@@ -62,6 +62,7 @@ needs_release_e2e() {
   need nsupdate bind9-dnsutils
   need pg_ctlcluster postgresql
   need /usr/share/java/postgresql.jar libpostgresql-jdbc-java
+  need /usr/share/java/HikariCP.jar libhikaricp-java
 }
 
 release_e2e() {

@@ -277,7 +277,7 @@ const shopDescriptor = `<web-app xmlns="https://jakarta.ee/xml/ns/jakartaee" ver
   <servlet><servlet-name>shop</servlet-name><servlet-class>Shop</servlet-class><load-on-startup>1</load-on-startup></servlet>
   <servlet-mapping>
     <servlet-name>shop</servlet-name><url-pattern></url-pattern><url-pattern>/login</url-pattern><url-pattern>/session</url-pattern>
-    <url-pattern>/logout</url-pattern><url-pattern>/upload</url-pattern>
+    <url-pattern>/logout</url-pattern><url-pattern>/upload</url-pattern><url-pattern>/report</url-pattern>
   </servlet-mapping>
 </web-app>
 `

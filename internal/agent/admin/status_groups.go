@@ -99,6 +99,9 @@ func groupStatus(g cluster.GroupPolicy, st cluster.State, c config.Cluster, hear
 			out.OwnerAvailability = cluster.AssessNode(g, gs, gs.Owner, report).Availability
 		}
 	}
+	if report, ok := current.CurrentReport(assessment.Node, g.Name); ok && out.Availability == cluster.Down {
+		out.Doubt = cluster.FindDoubt(g, gs, report)
+	}
 	kinds, addresses := resourceTypesAndVIPs(c, g.Name)
 	out.Addresses = addresses
 	out.Notes = groupNotes(g, st, reports, notes)

@@ -9,12 +9,20 @@ import (
 	"strings"
 	"time"
 
+	"hacluster/internal/app/java"
 	"hacluster/internal/base/text"
 	"hacluster/internal/base/timefmt"
 )
 
 // requestThreadName matches the request threads of Tomcat, Jetty and Undertow (WildFly).
 var requestThreadName = regexp.MustCompile(`^(?:https?|ajp)-.*-exec-\d+$|^qtp\d+.*-\d+|^(?:XNIO-\d+|default) task-\d+$`)
+
+// requestMethods are the methods in which a thread of Tomcat handles a request or waits for one. Its name can be configured.
+var requestMethods = []string{"org.apache.tomcat.util.net.SocketProcessorBase.run", "org.apache.tomcat.util.threads.TaskQueue."}
+
+func (t thread) isRequestThread() bool {
+	return requestThreadName.MatchString(t.name) || t.hasFrameIn(requestMethods)
+}
 
 // idleMethods are the methods in which a pooled thread waits for work.
 var idleMethods = []string{".ThreadPoolExecutor.getTask", ".QueuedThreadPool.", "ReservedThread.reservedWait",
@@ -102,7 +110,7 @@ func (d threadDump) summarize() string {
 	total, busy := 0, 0
 	byActivity := map[string][]*thread{}
 	for i, t := range d.threads {
-		if !requestThreadName.MatchString(t.name) {
+		if !t.isRequestThread() {
 			continue
 		}
 		total++
@@ -154,7 +162,6 @@ func (d threadDump) describeDeadlock() string {
 }
 
 const (
-	outOfMemoryMessage = "java.lang.OutOfMemoryError"
 	// Apache httpd logs outOfWorkersMessage when it stops accepting connections.
 	outOfWorkersMessage = "server reached MaxRequestWorkers setting"
 	// maxLogAge is the age beyond which a log line is not considered a cause of the current failure.
@@ -168,7 +175,7 @@ var timeOfDay = regexp.MustCompile(`([01]\d|2[0-3]):([0-5]\d):([0-5]\d)`)
 func findExhaustion(log string, since, now time.Time) string {
 	lines := strings.Split(log, "\n")
 	for i, line := range slices.Backward(lines) {
-		kind := outOfMemoryMessage
+		kind := java.OutOfMemoryError
 		_, what, ok := strings.Cut(line, kind)
 		if !ok {
 			kind = outOfWorkersMessage

@@ -153,7 +153,7 @@ func FuzzDump(f *testing.F) {
 	f.Add(requestPoolDump([]string{"RUNNABLE", "a", "b"}) + "\nFound one Java-level deadlock:\n\"x\xff\":\n\"y\":\n")
 	f.Add("12:00:00 java.lang.OutOfMemoryError\x00: \xff")
 	f.Fuzz(func(t *testing.T, text string) {
-		parseThreadDump(text).findAwaitedClient()
+		parseThreadDump(text).findPoolWait()
 		got := likelyCause(parseThreadDump(text), findExhaustion(text, time.Time{}, time.Unix(1e9, 0)), processFacts{})
 		if strings.ContainsAny(got, "\n\r\x00\x1b") || !utf8.ValidString(got) || utf8.RuneCountInString(got) > 600 {
 			t.Errorf("%q", got)

@@ -1,5 +1,5 @@
 // Package diagnostics records data that helps administrators understand a failure. No decision of the cluster
-// depends on it, except on Collector.FindAwaitedDependency.
+// depends on it, except on Collector.Inspect.
 //   - Collector writes a report about a service that stops responding: thread dumps, heap usage, connections,
 //     system load and logs. It runs in the background as soon as a probe fails, and delays neither a failover
 //     nor a kill.
@@ -49,7 +49,7 @@ type Collector struct {
 	dir        string // created on first use
 	log        *slog.Logger
 	slots      chan struct{} // semaphore for concurrent collections
-	waitSlots  chan struct{} // the same for FindAwaitedDependency, which must not queue behind collections
+	waitSlots  chan struct{} // the same for Inspect, which must not queue behind collections
 	isDiskFull func(dir string) bool
 
 	isUnreachable func(group, dependency string) bool

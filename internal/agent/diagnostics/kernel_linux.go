@@ -15,7 +15,6 @@ import (
 
 	"github.com/prometheus/procfs"
 
-	"hacluster/internal/app/java"
 	"hacluster/internal/base/proc"
 	"hacluster/internal/base/servicefs"
 	"hacluster/resources"
@@ -35,18 +34,29 @@ func (c *collection) addKernelSections(pids []int) (facts processFacts) {
 	return facts
 }
 
-// listPeers returns the remote end of each TCP connection that a JVM has opened or is opening.
-func listPeers(jvm *java.JVM, _ []int) (peers []netip.AddrPort) {
-	own := map[string]bool{}
-	for _, target := range proc.OpenFiles(jvm.PID) {
-		own[target] = true
+// listConnections returns the remote end of each TCP connection that the processes have opened or are opening, and
+// reconcile.ThreadsInspected.IsUnread. pids must not be empty.
+func listConnections(pids []int) (peers []netip.AddrPort, isUnread map[string]bool) {
+	files := map[string]bool{}
+	for _, pid := range pids {
+		for _, target := range proc.OpenFiles(pid) {
+			files[target] = true
+		}
 	}
-	for _, s := range readSockets(filepath.Join("/proc", strconv.Itoa(jvm.PID))) {
-		if s.state != listening && own["socket:["+s.inode+"]"] {
+	own := func(inode string) bool { return files["socket:["+inode+"]"] }
+
+	all := readSockets(filepath.Join("/proc", strconv.Itoa(pids[0])))
+	ports, isUnread := listeningPorts(all, own), map[string]bool{}
+	for _, s := range all {
+		switch {
+		case s.state == listening:
+		case ports[s.local.Port()]:
+			isUnread[s.local.String()+" "+s.remote.String()] = s.backlog > 0
+		case own(s.inode):
 			peers = append(peers, s.remote)
 		}
 	}
-	return peers
+	return peers, isUnread
 }
 
 // describeMachine describes the load of the machine, and records the usage of the conntrack table in facts.

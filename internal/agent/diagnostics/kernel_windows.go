@@ -6,7 +6,6 @@ import (
 	"net/netip"
 	"slices"
 
-	"hacluster/internal/app/java"
 	"hacluster/internal/base/netutil"
 	"hacluster/internal/base/proc"
 	"hacluster/resources"
@@ -35,13 +34,14 @@ func serviceProcesses(_ context.Context, _ resources.Spec, main int) []int {
 	return slices.AppendSeq([]int{main}, maps.Keys(tree))
 }
 
-// listPeers returns the remote end of each TCP connection that the processes have opened or are opening.
-func listPeers(_ *java.JVM, pids []int) (peers []netip.AddrPort) {
+// listConnections returns the remote end of each TCP connection that the processes have opened or are opening. Windows does
+// not show which requests are unread.
+func listConnections(pids []int) (peers []netip.AddrPort, isUnread map[string]bool) {
 	sockets, _ := netutil.ListTCPSockets() // Without the table, there is no evidence.
 	for _, s := range sockets {
 		if s.State != netutil.TCPListen && slices.Contains(pids, s.PID) {
 			peers = append(peers, s.Remote)
 		}
 	}
-	return peers
+	return peers, nil
 }

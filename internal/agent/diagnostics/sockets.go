@@ -16,7 +16,7 @@ import (
 type socket struct {
 	local, remote netip.AddrPort
 	state         string
-	backlog       uint64 // for a listening socket, the connections that have not been accepted yet
+	backlog       uint64 // the unread bytes or, for a listening socket, the connections that have not been accepted yet
 	inode         string
 }
 
@@ -59,21 +59,28 @@ func endpoint(ip net.IP, port uint64) netip.AddrPort {
 	return netip.AddrPortFrom(address.Unmap(), uint16(port))
 }
 
+// listeningPorts returns the ports of a service. own reports whether a socket belongs to it.
+func listeningPorts(all []socket, own func(inode string) bool) map[uint16]bool {
+	ports := map[uint16]bool{}
+	for _, s := range all {
+		if s.state == listening && own(s.inode) {
+			ports[s.local.Port()] = true
+		}
+	}
+	return ports
+}
+
 // maxConnectionLines limits the output of describeConnections.
 const maxConnectionLines = 50
 
 // describeConnections counts a service's inbound connections by local port and its outbound connections by
 // peer. own reports whether a socket belongs to the service.
 func describeConnections(all []socket, own func(inode string) bool) string {
-	ports, counts := map[uint16]bool{}, map[string]int{}
-	for _, s := range all {
-		if s.state == listening && own(s.inode) {
-			ports[s.local.Port()] = true
-			counts[fmt.Sprintf("port %d: waiting to be accepted", s.local.Port())] += int(min(s.backlog, 1<<20))
-		}
-	}
+	ports, counts := listeningPorts(all, own), map[string]int{}
 	for _, s := range all {
 		switch {
+		case s.state == listening && own(s.inode):
+			counts[fmt.Sprintf("port %d: waiting to be accepted", s.local.Port())] += int(min(s.backlog, 1<<20))
 		case s.state == listening:
 		case ports[s.local.Port()]:
 			counts[fmt.Sprintf("port %d: %s", s.local.Port(), s.state)]++

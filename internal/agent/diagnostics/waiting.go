@@ -1,7 +1,10 @@
 package diagnostics
 
 import (
+	"cmp"
 	"context"
+	"errors"
+	"io/fs"
 	"net"
 	"net/netip"
 	"slices"
@@ -10,6 +13,7 @@ import (
 	"time"
 
 	"hacluster/internal/app/java"
+	"hacluster/internal/core/reconcile"
 	"hacluster/resources"
 )
 
@@ -37,82 +41,97 @@ var poolPackages = []string{"org.apache.tomcat.dbcp.", "org.apache.tomcat.jdbc.p
 // lookupTimeout limits the resolution of the names of all dependencies together.
 const lookupTimeout = 2 * time.Second
 
-// FindAwaitedDependency returns the one of the dependencies (HOST:PORT) for which the request threads of a Java service
-// wait, or "" if there is no evidence of that. pid is the service's main process, or 0 if it has none.
+// Inspect finds out what a silent service is doing. pid is its main process, or 0 if it has none. dependencies are its
+// external_dependencies.
 //
 // The service can forge its thread dump. The result therefore contains no text of the dump, the kernel must confirm a
-// connection to the dependency, and the caller must limit how long it waits. Windows has no thread dumps, so the evidence
+// connection to the awaited server, and the caller must limit how long it waits. Windows has no thread dumps, so the evidence
 // there is a connection to a dependency that this node cannot reach.
-func (c *Collector) FindAwaitedDependency(ctx context.Context, s resources.Spec, pid int, dependencies []string) string {
+func (c *Collector) Inspect(ctx context.Context, s resources.Spec, pid int, dependencies []string) (result reconcile.ThreadsInspected) {
 	select {
 	case c.waitSlots <- struct{}{}:
 	case <-ctx.Done():
-		return ""
+		return result
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	context.AfterFunc(ctx, func() { <-c.waitSlots }) // Reading the memory map of a hung process may never return.
 
 	pids := serviceProcesses(ctx, s, pid)
-	jvm := java.FindJVM(pids, configuredUser(ctx, s))
-	var awaited client
-	if hasThreadDumps {
-		text, err := jvm.Execute(ctx, "threaddump")
-		if err != nil {
-			return ""
-		}
-		var found bool
-		if awaited, found = parseThreadDump(text).findAwaitedClient(); !found {
-			return ""
-		}
-	} else {
-		// A connection alone proves nothing, because a deadlocked service keeps its pool open too. But while this node
-		// cannot reach a server that the service uses, a restart would only end the sessions.
-		dependencies = slices.DeleteFunc(slices.Clone(dependencies), func(d string) bool { return !c.isUnreachable(s.Group, d) })
+	if len(pids) == 0 {
+		return result
+	}
+	unreachable := slices.DeleteFunc(slices.Clone(dependencies), func(d string) bool { return !c.isUnreachable(s.Group, d) })
+	resolve := func(host string) []netip.Addr {
+		ctx, cancel := context.WithTimeout(ctx, lookupTimeout/time.Duration(len(dependencies)))
+		defer cancel()
+		addresses, _ := net.DefaultResolver.LookupNetIP(ctx, "ip", host)
+		return addresses
 	}
 
-	peers := listPeers(jvm, pids)
-	lookup, cancelLookup := context.WithTimeout(ctx, lookupTimeout)
-	defer cancelLookup()
-	return awaited.pickDependency(dependencies, peers, func(host string) []netip.Addr {
-		addresses, _ := net.DefaultResolver.LookupNetIP(lookup, "ip", host)
-		return addresses
-	})
+	// A connection alone proves nothing, because a deadlocked service keeps its pool open too. But while this node
+	// cannot reach a server that the service uses, a restart would only end the sessions.
+	if !hasThreadDumps {
+		peers, _ := listConnections(pids)
+		result.AwaitedDependency = client{}.pickDependency(unreachable, peers, resolve)
+		return result
+	}
+
+	jvm := java.FindJVM(pids, configuredUser(ctx, s))
+	text, err := jvm.Execute(ctx, "threaddump")
+	result.MissesDump = jvm != nil && err != nil && !errors.Is(err, fs.ErrPermission)
+	result.GarbageCollection, result.HasGarbageCollection = jvm.GarbageCollectionTime()
+	var peers []netip.AddrPort
+	peers, result.IsUnread = listConnections(pids)
+
+	dump := parseThreadDump(text)
+	result.HasDeadlock = len(dump.deadlocked) > 0
+	switch wait := dump.findPoolWait(); {
+	case result.HasDeadlock, !wait.holdsUpMost:
+	case len(wait.talkers) > 0:
+		result.AwaitedDependency = cmp.Or(wait.client.pickDependency(dependencies, peers, resolve), wait.client.pickPeer(peers))
+		result.InDriver = wait.talkers
+	default: // A pool that cannot connect pauses between its attempts.
+		result.HasLeakedPool = !wait.isRefilling && len(unreachable) == 0
+	}
+	return result
 }
 
-// findAwaitedClient returns the client whose server holds up most of the busy request threads.
-func (d threadDump) findAwaitedClient() (awaited client, found bool) {
-	if len(d.deadlocked) > 0 {
-		return client{}, false
-	}
+// A poolWait describes the threads of a dump that are in a client or in a connection pool.
+type poolWait struct {
+	holdsUpMost bool     // They are most of the busy request threads, together with those that wait for their locks.
+	talkers     []string // the IDs of those that wait for a server
+	client      client   // of most of the talkers
+	isRefilling bool     // HikariCP is trying to add a connection.
+}
 
+func (d threadDump) findPoolWait() (w poolWait) {
 	// Threads also wait in a pool whose connections have leaked, so some thread must be talking to the server. A background
 	// thread counts only while it connects, as for HikariCP. Otherwise, it may just be listening for notifications.
 	talkers := map[client]int{}
 	heldMonitors := map[string]bool{}
 	for _, t := range d.threads {
 		c, isTalking := t.awaitsServer()
-		servesRequests := requestThreadName.MatchString(t.name) || t.isOpeningConnection()
+		servesRequests := t.isRequestThread() || t.isOpeningConnection()
 		if isTalking && servesRequests {
+			w.talkers = append(w.talkers, t.id)
 			talkers[c]++
-			if talkers[c] > talkers[awaited] {
-				awaited = c
+			if talkers[c] > talkers[w.client] {
+				w.client = c
 			}
 		}
+		w.isRefilling = w.isRefilling || t.hasFrameIn([]string{"com.zaxxer.hikari.pool.HikariPool$PoolEntryCreator."})
 		if t.isInClientOrPool() {
 			for _, monitor := range t.locked {
 				heldMonitors[monitor] = true
 			}
 		}
 	}
-	if len(talkers) == 0 {
-		return client{}, false
-	}
 
 	// One slow query does not explain threads that are stuck elsewhere.
 	busy, heldUp := 0, 0
 	for _, t := range d.threads {
-		if !requestThreadName.MatchString(t.name) || !t.isBusy() {
+		if !t.isRequestThread() || !t.isBusy() {
 			continue
 		}
 		busy++
@@ -120,7 +139,8 @@ func (d threadDump) findAwaitedClient() (awaited client, found bool) {
 			heldUp++
 		}
 	}
-	return awaited, 2*heldUp > busy
+	w.holdsUpMost = 2*heldUp > busy
+	return w
 }
 
 // findClient returns the innermost client on the thread's stack.
@@ -164,6 +184,28 @@ func (t thread) hasFrameIn(prefixes []string) bool {
 	return slices.ContainsFunc(t.frames, func(frame string) bool { return isInPackages(frame, prefixes) })
 }
 
+// mayUse reports whether a port is not the default port of another kind of server.
+func (c client) mayUse(port uint16) bool {
+	isWellKnown := slices.ContainsFunc(clients, func(other client) bool { return other.defaultPort == port })
+	return c == client{} || !isWellKnown || port == c.defaultPort
+}
+
+// pickPeer is like pickDependency for a server that is not listed. It chooses among all peers.
+func (c client) pickPeer(peers []netip.AddrPort) string {
+	const maxCandidates = 100 // The service may have thousands of peers.
+	var candidates []string
+	for _, peer := range peers {
+		if len(candidates) < maxCandidates && !slices.Contains(candidates, peer.String()) {
+			candidates = append(candidates, peer.String())
+		}
+	}
+	slices.Sort(candidates)
+	return c.pickDependency(candidates, peers, func(host string) []netip.Addr {
+		address, _ := netip.ParseAddr(host)
+		return []netip.Addr{address}
+	})
+}
+
 // pickDependency returns the dependency to which the client is most likely connected, or "" if the service has no such
 // connection. A dump does not show which socket a thread uses. peers has the remote end of each connection.
 func (c client) pickDependency(dependencies []string, peers []netip.AddrPort, resolve func(host string) []netip.Addr) string {
@@ -172,8 +214,7 @@ func (c client) pickDependency(dependencies []string, peers []netip.AddrPort, re
 		host, portText, _ := net.SplitHostPort(dependency)
 		number, _ := strconv.ParseUint(portText, 10, 16)
 		port := uint16(number)
-		isWellKnown := slices.ContainsFunc(clients, func(other client) bool { return other.defaultPort == port })
-		if c != (client{}) && isWellKnown && port != c.defaultPort {
+		if !c.mayUse(port) {
 			continue
 		}
 

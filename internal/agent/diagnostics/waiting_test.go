@@ -3,41 +3,53 @@ package diagnostics
 import (
 	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 	"testing"
 )
 
-func TestFindAwaitedClient(t *testing.T) {
+func TestFindPoolWait(t *testing.T) {
 	const (
 		request  = "http-nio-8080-exec-"
 		reads    = "at sun.nio.ch.Net.poll(Native Method)\nat org.postgresql.core.PGStream.receiveChar(PGStream.java:467)\n"
 		connects = reads + "at org.postgresql.Driver.connect(Driver.java:297)\n"
 		borrows  = "at jdk.internal.misc.Unsafe.park()\nat org.apache.tomcat.dbcp.pool2.impl.GenericObjectPool.borrowObject()\n"
 		blocked  = "at com.example.Cache.get()\n- waiting to lock <0x01>\n"
-		deadlock = "Found one Java-level deadlock:\n\"a\":\n\"b\":\n"
+		refills  = "at java.lang.Thread.sleep()\nat com.zaxxer.hikari.pool.HikariPool$PoolEntryCreator.call()\n"
+		tomcat   = "at org.apache.tomcat.util.net.SocketProcessorBase.run(SocketProcessorBase.java:52)\n"
 	)
 	threads := func(count int, name, stack string) string {
-		return strings.Repeat(fmt.Sprintf("\"%s1\" #1 prio=5\n%s", name, stack), count)
+		return strings.Repeat(fmt.Sprintf("\"%s1\" #1 prio=5 nid=0x2a\n%s", name, stack), count)
 	}
 	borrowers := threads(192, request, borrows)
 
 	for name, c := range map[string]struct {
-		dump string
-		want bool
+		dump                     string
+		holdsUpMost, isRefilling bool
+		talkers                  int
 	}{
-		"silent database":                     {borrowers + threads(8, request, reads), true},
-		"the pool connects in the background": {borrowers + threads(1, "adder", connects), true},
-		"query under a lock":                  {threads(199, request, blocked) + threads(1, request, reads+"- locked <0x01>\n"), true},
-		"leak":                                {borrowers, false},
-		"leak beside a listener":              {borrowers + threads(1, "listener", reads), false},
-		"leak beside a call of a web service": {borrowers + threads(1, request, "at sun.nio.ch.Net.poll()\n"), false},
-		"query beside a lock":                 {threads(199, request, blocked) + threads(1, request, reads), false},
-		"deadlock":                            {borrowers + threads(8, request, reads) + deadlock, false},
-		"no request":                          {threads(1, "main", connects), false},
+		"silent database":                     {borrowers + threads(8, request, reads), true, false, 8},
+		"threads of an executor":              {threads(142, "any-name", borrows+tomcat) + threads(8, "any-name", reads+tomcat), true, false, 8},
+		"the pool connects in the background": {borrowers + threads(1, "adder", connects), true, false, 1},
+		"the pool pauses between attempts":    {borrowers + threads(1, "adder", refills), true, true, 0},
+		"query under a lock":                  {threads(199, request, blocked) + threads(1, request, reads+"- locked <0x01>\n"), true, false, 1},
+		"leak":                                {borrowers, true, false, 0},
+		"leak beside a listener":              {borrowers + threads(1, "listener", reads), true, false, 0},
+		"leak beside a call of a web service": {borrowers + threads(1, request, "at sun.nio.ch.Net.poll()\n"), true, false, 0},
+		"query beside a lock":                 {threads(199, request, blocked) + threads(1, request, reads), false, false, 1},
+		"no request":                          {threads(1, "main", connects), false, false, 1},
 	} {
-		if _, got := parseThreadDump(c.dump).findAwaitedClient(); got != c.want {
-			t.Errorf("%s: got %t", name, got)
+		got := parseThreadDump(c.dump).findPoolWait()
+		if got.holdsUpMost != c.holdsUpMost || got.isRefilling != c.isRefilling || !slices.Equal(got.talkers, slices.Repeat([]string{"nid=0x2a"}, c.talkers)) {
+			t.Errorf("%s: got %+v", name, got)
 		}
+	}
+}
+
+func TestUnlistedServerIsThePeerWithMostConnections(t *testing.T) {
+	haproxy, mail, ldap := netip.MustParseAddrPort("[::1]:5000"), netip.MustParseAddrPort("192.0.2.1:25"), netip.MustParseAddrPort("192.0.2.1:389")
+	if got := (client{defaultPort: 5432}).pickPeer([]netip.AddrPort{mail, haproxy, haproxy, ldap, ldap, ldap}); got != haproxy.String() {
+		t.Errorf("got %q", got)
 	}
 }
 

@@ -18,7 +18,7 @@ func TestOnlyUnreachableDependencyWithConnectionIsAwaited(t *testing.T) {
 	address := database.Addr().String()
 	find := func(isUnreachable bool) string {
 		c := NewCollector(t.TempDir(), nil, nil, func(_, _ string) bool { return isUnreachable }, slog.New(slog.DiscardHandler))
-		return c.FindAwaitedDependency(t.Context(), resources.Spec{}, os.Getpid(), []string{"127.0.0.1:389", address})
+		return c.Inspect(t.Context(), resources.Spec{}, os.Getpid(), []string{"127.0.0.1:389", address}).AwaitedDependency
 	}
 	if got := find(true); got != "" {
 		t.Errorf("a process without a connection waits for %s", got)

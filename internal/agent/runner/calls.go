@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"hacluster/internal/base/clock"
@@ -34,6 +35,7 @@ type driverCalls struct {
 	// Each kind of call has its own limit, so that status queries that hang in a file system cannot prevent a
 	// kill.
 	starts, stops, kills, queries callLimiter
+	isStartExtended               *atomic.Bool
 }
 
 // callLimiter is a semaphore with one token for each call that has not returned.
@@ -47,6 +49,16 @@ func newDriverCalls(c *Config, workers *sync.WaitGroup) driverCalls {
 		stops:   make(callLimiter, maxPendingCalls),
 		kills:   make(callLimiter, maxPendingCalls),
 		queries: make(callLimiter, maxPendingCalls),
+
+		isStartExtended: new(atomic.Bool),
+	}
+}
+
+// extendStart applies reconcile.Machine.IsStartExtended. It does not block.
+func (c driverCalls) extendStart(isExtended bool) {
+	c.isStartExtended.Store(isExtended)
+	if d, ok := c.cfg.Driver.(resources.StartExtender); ok {
+		d.ExtendStart(isExtended)
 	}
 }
 
@@ -68,7 +80,7 @@ func (c driverCalls) execute(ctx context.Context, call reconcile.Call) error {
 }
 
 // start may take longer than pending_timeout if the driver applies its own timeout, which can depend on the
-// service's progress or on the advice of an OCF agent.
+// service's progress or on the advice of an OCF agent, and if the application is new.
 func (c driverCalls) start(ctx context.Context, epoch uint64) error {
 	if policy := c.cfg.Resource.ResourcePolicy; c.cfg.BeforeStart != nil && policy.RunOn == cluster.RunOnOwner && !policy.Address {
 		c.cfg.BeforeStart(ctx, c.cfg.Spec, epoch)
@@ -85,7 +97,7 @@ func (c driverCalls) start(ctx context.Context, epoch uint64) error {
 	}
 
 	limit := c.cfg.Resource.PendingTimeout
-	if c.cfg.Resource.Spec.Kind.Type().Calls.TimesOutStart {
+	if c.cfg.Resource.Spec.Kind.Type().Calls.TimesOutStart || c.isStartExtended.Load() {
 		limit *= resources.ProgressFactor
 	}
 	return c.starts.call(ctx, limit, c.abandonDelay(), func(ctx context.Context) error {

@@ -73,6 +73,7 @@ func (s *Set) define(st cluster.State, group string, res config.Resource) reconc
 		Policy: res.ResourcePolicy,
 
 		StaysWithGroup: res.StaysWithGroup,
+		Backends:       res.Backends,
 		Settings: &settings{
 			resource:      res,
 			possibleOwner: exists && slices.Contains(st.PossibleOwners(policy), s.cfg.Node),

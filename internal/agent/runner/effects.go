@@ -84,6 +84,7 @@ func (r *Runner) stepLocked(e reconcile.Event) reconcile.Effects {
 	now := r.cfg.Clock()
 	wasCheckable := r.isCheckable()
 	effects := r.machine.Step(e, now, r.cfg.holdsLease())
+	r.calls.extendStart(r.machine.IsStartExtended())
 	if wasCheckable != r.isCheckable() {
 		r.restartStartChecks()
 	}
@@ -106,7 +107,7 @@ func (r *Runner) stepLocked(e reconcile.Event) reconcile.Effects {
 	if effects.Query != 0 {
 		r.spawn(func() { r.queryStatus(effects.Query) })
 	}
-	if effects.InspectThreads != 0 && r.cfg.Examiner != nil {
+	if effects.InspectThreads != 0 {
 		pid := r.machine.PID()
 		r.spawn(func() { r.inspectThreads(effects.InspectThreads, pid) })
 	}

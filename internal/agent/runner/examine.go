@@ -23,8 +23,8 @@ type Examiner interface {
 	// Examine inspects a service that does not respond. It passes notable findings to report as soon as it has them, and
 	// returns the file with the full diagnostics, or "".
 	Examine(ctx context.Context, spec resources.Spec, pid int, report func(finding string)) (file string)
-	// FindAwaitedDependency returns the one of the dependencies for which the threads of a service wait, or "".
-	FindAwaitedDependency(ctx context.Context, spec resources.Spec, pid int, dependencies []string) string
+	// Inspect finds out what a silent service is doing. dependencies are its external_dependencies.
+	Inspect(ctx context.Context, spec resources.Spec, pid int, dependencies []string) reconcile.ThreadsInspected
 	// Discard removes the file about a problem that turned out to be transient.
 	Discard(file string)
 }
@@ -37,7 +37,7 @@ const (
 	urgentExamineInterval = time.Minute
 	// examineBeforeTimeout is how long before pending_timeout a service that is still starting is examined.
 	examineBeforeTimeout = 10 * time.Second
-	// inspectionTimeout limits Examiner.FindAwaitedDependency.
+	// inspectionTimeout limits Examiner.Inspect.
 	inspectionTimeout = 10 * time.Second
 	// excerptInterval is how often the excerpt is renewed while a probe keeps failing. It also limits Examiner.SaveExcerpt.
 	excerptInterval = 15 * time.Second
@@ -148,14 +148,20 @@ func (r *Runner) examine(pid int) {
 
 // inspectThreads carries out reconcile.Effects.InspectThreads.
 func (r *Runner) inspectThreads(number uint64, pid int) {
-	found := make(chan string, 1)
-	_ = callOrAbandon(r.ctx, inspectionTimeout, closeTimeout, func(ctx context.Context) error {
-		found <- r.cfg.Examiner.FindAwaitedDependency(ctx, r.cfg.Spec, pid, r.cfg.Resource.ExternalDependencies)
-		return nil
-	})
+	found := make(chan reconcile.ThreadsInspected, 1)
+	if r.cfg.Examiner == nil {
+		found <- reconcile.ThreadsInspected{}
+	} else {
+		_ = callOrAbandon(r.ctx, inspectionTimeout, closeTimeout, func(ctx context.Context) error {
+			found <- r.cfg.Examiner.Inspect(ctx, r.cfg.Spec, pid, r.cfg.Resource.ExternalDependencies)
+			return nil
+		})
+	}
+
 	select {
-	case dependency := <-found:
-		r.handleEvent(reconcile.ThreadsInspected{Inspection: number, AwaitedDependency: dependency})
+	case result := <-found:
+		result.Inspection = number
+		r.handleEvent(result)
 	default: // The call was abandoned. Without a result, no further call piles up behind it.
 	}
 }

@@ -60,8 +60,8 @@ func (x *fakeExaminer) Examine(ctx context.Context, _ resources.Spec, pid int, t
 	return file
 }
 
-func (x *fakeExaminer) FindAwaitedDependency(context.Context, resources.Spec, int, []string) string {
-	return ""
+func (x *fakeExaminer) Inspect(context.Context, resources.Spec, int, []string) reconcile.ThreadsInspected {
+	return reconcile.ThreadsInspected{}
 }
 
 func (x *fakeExaminer) Discard(file string) {

@@ -39,6 +39,8 @@ type SetConfig struct {
 	Examiner       Examiner
 	// BeforeStart, if set, prepares each start of an owner-only service. It must limit its own duration.
 	BeforeStart func(ctx context.Context, spec resources.Spec, epoch uint64)
+	// HasNewApplication, if set, provides the field of that name in reconcile.ClusterView. It must not block.
+	HasNewApplication func(group, resource string) bool
 	// GuardShares, if set, adds to a status that a shared directory is not mounted. It must limit its own duration.
 	GuardShares func(ctx context.Context, spec resources.Spec, st *resources.Status)
 }
@@ -167,6 +169,7 @@ func (s *Set) Spec(group string, r config.Resource) resources.Spec {
 func (s *Set) Observe(st cluster.State, stale bool) {
 	for inst, r := range s.runners {
 		if view, ok := s.reconciler.View(inst, &st, stale); ok {
+			view.HasNewApplication = s.cfg.HasNewApplication != nil && s.cfg.HasNewApplication(inst.Key.Group, inst.Key.Resource)
 			r.applyView(view)
 		}
 		inst.Observed = r.observeForPass()

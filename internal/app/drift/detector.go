@@ -89,6 +89,8 @@ type group struct {
 	member       cluster.MemberCondition
 	comparedAt   time.Time // when the observation last caused a comparison
 	checkedFiles int       // in the unpacked applications, at the latest reading
+
+	hasNewApplication map[string]bool // by resource
 }
 
 // New returns a Detector without any files. See Configure.
@@ -231,6 +233,7 @@ func (det *Detector) readFiles(ctx context.Context, g *group, remote *Inventory,
 			h.learn(local, remote, len(det.listPeers(&after, g.name)) == 1)
 		}
 		h.judgeFiles(local, time.Now().Round(0))
+		g.hasNewApplication = h.findNewApplications(local, remote)
 		local.Member = g.member
 		clock.Wake(det.historyUpdated)
 		return local, nil

@@ -161,8 +161,14 @@ func (det *Detector) Loop(ctx context.Context) {
 				continue
 			}
 
+			// A member without others still has to know which of its files have worked. An error leaves the last result.
+			peers := det.listPeers(&st, g.name)
+			if len(peers) == 0 && st.Groups[g.name].Owner == det.cfg.Node {
+				tasks.Go(func() { _, _ = det.readFiles(ctx, g, nil, maxPatience) })
+			}
+
 			// Each member has its own task, so that a dead member does not delay a move between two others.
-			for _, peer := range det.listPeers(&st, g.name) {
+			for _, peer := range peers {
 				if isUrgent {
 					tasks.Go(func() { det.refresh(ctx, g, peer, forOccasion) })
 				} else {

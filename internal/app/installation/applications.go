@@ -184,6 +184,9 @@ var bundledApps = map[string]string{
 	"examples":     "servlets/helloworld.html",
 }
 
+// IsBundledName reports whether an application that ships with Tomcat has this name.
+func IsBundledName(name string) bool { return bundledApps[name] != "" }
+
 func (r *serverReader) isBundled(app Application) bool {
 	marker, isKnown := bundledApps[app.Name]
 	return isKnown && isRegularFile(r.Files, filepath.Join(app.Source, marker))

@@ -14,8 +14,8 @@ var GroupDown = incidentKind(Kind{
 		"clients need has stopped, is hung, responds with errors or is starting after a failure. The downtime of the " +
 		"incident is the sum of the periods in which the group was really down. A switchover does not count unless it " +
 		"fails or is blocked.",
-	Summary:  "group {group} is down[[ on {owner}]]",
-	Resolved: "group {group} is no longer down[[ and runs on {recovered_on}]][[ but was taken {state}]]",
+	Summary:  "group {group} {doubtful:or=is down}[[ on {owner}]]",
+	Resolved: "group {group} {doubtful_end:or=is no longer down}[[ and runs on {recovered_on}]][[ but was taken {state}]]",
 	Cause:    "The owner has failed, or a resource that clients need is not available.",
 	Remedy:   "Check the log of the service[[ on {owner}]].",
 	Hints: frozenLocksHint +
@@ -25,6 +25,14 @@ var GroupDown = incidentKind(Kind{
 		"`hactl config rollback`.]]",
 	RaiseAfter: time.Second, NotifyAfter: 8 * time.Second, ResolveAfter: 10 * time.Second, ExpectedInMaintenance: true,
 })
+
+// DoubtArgs returns the arguments with which GroupDown does not call a group down that may be serving its users.
+func DoubtArgs() Args {
+	return Args{"doubtful": "fails a probe", "doubtful_end": "no longer fails a probe"}
+}
+
+// HasDoubt reports whether the arguments include DoubtArgs.
+func (a Args) HasDoubt() bool { return a["doubtful"] != "" }
 
 var GroupImpaired = incidentKind(Kind{
 	Code: "group-impaired", EventID: 1001, Severity: Warning, Category: CategoryOutage,

@@ -27,6 +27,18 @@ var DeployStalled = incidentKind(Kind{
 	Remedy:   "Run `hactl rolling status` to see the cause.",
 })
 
+var StartTakesLong = incidentKind(Kind{
+	Code: "start-takes-long", EventID: 1072, Severity: Warning, Category: CategoryOutage,
+	Description: "The first start of a new version has exceeded pending_timeout. It may be migrating a database, so the cluster " +
+		"gives it ten times as long. The remedy says how to give up sooner.",
+	Summary:  "a new version of group {group} is still starting on {node}",
+	Resolved: "the new version of group {group} is no longer starting on {node}",
+	Cause:    "The new version may be migrating a database.",
+	Remedy:   "Wait, and check the progress in the log of the service.",
+
+	ExpectedInMaintenance: true,
+})
+
 // Events and results.
 var (
 	DeployStarted = phrase("deploy-started",

@@ -47,6 +47,26 @@ var (
 	CauseRedeploymentOverdue = phraseWithRemedy("resource-redeployment-overdue",
 		"the application {application} has not worked since Tomcat began to redeploy it on {node}[[: {details}]]",
 		"Check the log of the service on {node}, and what has changed recently.")
+	CauseMayBeMigrating = phraseWithRemedy("resource-may-be-migrating",
+		"resource {resource} is still starting a new version on {node}, which may be migrating a database",
+		"The cluster waits until {until:time}, which is ten times `pending_timeout` after the start. "+
+			"[[To give up now and restore the previous files of group {roll_back}, run `hactl rolling end`. ]]"+
+			"[[To give up now, run `hactl switchover {move_group} --to {move_to} --force`, which starts the previous version there. ]]"+
+			"[[To give up now, first end the deployment of group {abandon} with `hactl rolling end`. ]]"+
+			"[[To stop the start, run `hactl group offline {stop_group}`. Then restore the previous version, and run `hactl group online {stop_group}`. ]]"+
+			"An interrupted migration can leave the database locked or half changed.")
+	CauseOtherPageWorks = phraseWithRemedy("other-page-works",
+		"resource {resource} on {node} fails one probe and passes another[[: {details}]]",
+		"Open the application as a user. If it works, the health page may be failing for a part that users do not need, such as "+
+			"the mail server. "+harmlessFailureRemedy)
+	CauseLockedOut = phraseWithRemedy("probe-locked-out",
+		"resource {resource} on {node} denies access to its probe[[: {details}]]",
+		"Open the application as a user. If it works, a new access rule or password has locked out the probe, which connects "+
+			"from {node} itself. "+harmlessFailureRemedy)
+	CauseBackendWorks = phraseWithRemedy("proxy-unavailable",
+		"the service behind resource {resource} on {node} passes its probes, but that proxy responds with status 503[[: {details}]]",
+		"If this is a maintenance page, turn on maintenance mode with `hactl maintenance on --group {group} --for 1h`. Otherwise "+
+			"the proxy cannot reach its worker: check the proxy's error log, and the address and the secret of the worker.")
 	CauseApplicationMissing = phraseWithRemedy("application-missing",
 		"the WAR file or directory of the application {application} is missing on {node}, so Tomcat has undeployed it",
 		"Put the application back on {node}.")
@@ -90,3 +110,6 @@ var (
 	OutageOffline     = phrase("outage-offline", "the group was taken offline")
 	OutageUnreachable = phrase("outage-unreachable", "other nodes could not reach the group")
 )
+
+const harmlessFailureRemedy = "Correct that, or set `alert_only = true` for the probe with `hactl config edit`. Until then, " +
+	"`hactl maintenance on --group {group} --for 1h` prevents further alerts and steps."

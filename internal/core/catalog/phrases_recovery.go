@@ -44,6 +44,10 @@ var (
 		"the group has failed repeatedly after a move, so the next attempt on {node} is at {at:time}")
 	WaitImpaired = phrase("wait-impaired",
 		"resource {resource} is not restarted on {owner}, because it still serves clients")
+	WaitMayBeServing = phrase("wait-may-be-serving",
+		"group {group} is not restarted or moved, because it may be serving its users")
+	WaitNewApplication = phrase("wait-new-application",
+		"resource {resource} on {owner} is starting a new version, which gets up to {timeout} (ten times pending_timeout)")
 	WaitTurnedOff = phraseWithRemedy("wait-turned-off",
 		"group {group} is not restarted or moved automatically, because {key} is set to \"never\"",
 		"Fix the cause. If the service has stopped, then run `hactl group online {group}`.")
@@ -58,6 +62,7 @@ const nextStepHints = "[[If the group has not recovered by {move_at:time}, it mo
 	"`hactl maintenance on --group {group} --for 1h`. ]]" +
 	"[[The cluster tries again on {to} at {retry_at:time}. After a repair, run `hactl group online {group}`. ]]" +
 	"[[While the cause is outside the owner, the group is not restarted or moved before {wait_until:time}. ]]" +
+	"[[The cluster does not restart or move group {left_running}, because it may be serving its users. ]]" +
 	"[[The group is not restarted or moved automatically, because {turned_off} is set to \"never\". ]]"
 
 // NextStepArgs returns the arguments with which an incident states the step that a note announces. It returns nil for any
@@ -72,6 +77,8 @@ func NextStepArgs(note Message) Args {
 		return Args{"retry_at": note.Args["at"], "to": note.Args["to"]}
 	case WaitSharedCause:
 		return Args{"wait_until": note.Args["until"]}
+	case WaitMayBeServing:
+		return Args{"left_running": note.Args["group"]}
 	case WaitTurnedOff:
 		return Args{"turned_off": note.Args["key"]}
 	}

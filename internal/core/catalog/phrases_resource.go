@@ -119,6 +119,8 @@ var (
 		"no longer running[[: {status}]]")
 	PendingTimedOut = phrase("pending-timed-out",
 		"did not finish starting or stopping within pending_timeout ({timeout})[[: {status}]]")
+	StartTimedOut = phraseWithRemedy("start-timed-out",
+		"did not start in the time that pending_timeout allows: {error}", needsMoreTimeRemedy)
 	StartFailed = phrase("start-failed",
 		"failed to start: {error}")
 	ProbesDead = phrase("probes-dead",
@@ -126,8 +128,7 @@ var (
 	ProbesHung = phrase("probes-hung",
 		"not responding[[: {probes}]]")
 	NeverBecameReady = phraseWithRemedy("never-became-ready",
-		"the service did not become ready within pending_timeout ({timeout})",
-		"If the service needs more time to start, increase `pending_timeout`.")
+		"the service did not become ready within pending_timeout ({timeout})", needsMoreTimeRemedy)
 	AgentCannotReadConfig = phrase("agent-cannot-read-config",
 		"the agent cannot read the current configuration")
 
@@ -153,3 +154,5 @@ var (
 	ResourceFault = phrase("resource-fault",
 		"resource {resource} on {node}: {details}")
 )
+
+const needsMoreTimeRemedy = "If the service needs more time to start, increase `pending_timeout`."

@@ -1,6 +1,9 @@
 package cluster
 
-import "slices"
+import (
+	"cmp"
+	"slices"
+)
 
 // Health is what is known about a service. Its node determines it once, and every decision and every output uses that
 // result. docs/concepts/recovery.md describes what follows from each value.
@@ -52,6 +55,34 @@ const (
 	SymptomNotDeployed Symptom = "not-deployed" // dead: all deciding applications have failed to deploy
 	SymptomInjected    Symptom = "injected"     // dead: an administrator has requested the failure as a test
 )
+
+// A Doubt says why a failing service may be serving its users nevertheless. It is empty if nothing suggests that.
+type Doubt string
+
+const (
+	DoubtOtherPageWorks Doubt = "other-page-works" // A probe fails, but a users' page of the same application passes.
+	DoubtLockedOut      Doubt = "locked-out"       // The probes get the status 401 or 403.
+	DoubtBackendWorks   Doubt = "backend-works"    // A proxy responds with the status 503, but its backends pass their probes.
+)
+
+// FindDoubt returns the Doubt of a group that is down only because of services that have one. A dependency that the node
+// cannot reach is the more likely explanation.
+func FindDoubt(g GroupPolicy, gs GroupState, report GroupReport) (doubt Doubt) {
+	if len(report.Dependencies.Unreachable) > 0 {
+		return ""
+	}
+	for _, res := range g.Resources {
+		r := report.Resources[res.Name]
+		if g.IsOptional(res) || !g.IsWantedOnline(gs, res.Name) || r.Assess() != Down {
+			continue
+		}
+		if r.Doubt == "" {
+			return ""
+		}
+		doubt = cmp.Or(doubt, r.Doubt)
+	}
+	return doubt
+}
 
 // RestartStatus says what a node does about a resource that should run there and does not.
 type RestartStatus string

@@ -57,7 +57,9 @@ func FindServiceCondition(g GroupPolicy, gs GroupState, node string, report Grou
 		case health == HealthDead:
 			return ServiceFailing
 
-		// A redeployment ends by itself at pending_timeout, but a start that keeps logging does not.
+		// After pending_timeout, an administrator must be able to give up a new application, or a start that keeps logging.
+		case !r.MayMigrateUntil.IsZero():
+			return ServiceFailing
 		case r.IsStartOverdue() && r.Deploying && (r.Redeploying != "" || now.Sub(r.Since) < res.PendingTimeout):
 			isDeploying = true
 		case r.IsStartOverdue():

@@ -197,6 +197,7 @@ type ResourceReport struct {
 	// Health is empty unless the resource is running and has probes. See OverallHealth.
 	Health  Health  `json:"health,omitempty"`
 	Symptom Symptom `json:"symptom,omitempty"`
+	Doubt   Doubt   `json:"doubt,omitempty"`
 	// FailedProbes lists the deciding probes that are down and have not passed their latest check. SuspectProbes lists the
 	// other deciding probes whose latest check has failed or is overdue. Both are sorted.
 	FailedProbes  []string `json:"failed_probes,omitempty"`
@@ -207,6 +208,11 @@ type ResourceReport struct {
 	// FailedParts describes the web applications and connectors of a running Tomcat that have failed to start, whether or
 	// not a probe requests them. A key is the name of an application, or a port such as ":8443".
 	FailedParts map[string]string `json:"failed_parts,omitempty"`
+	// LostApplications lists those applications, without their versions, unless a probe shows that they work or only alerts.
+	LostApplications []string `json:"lost_applications,omitempty"`
+	// DeployedApplications is set on the previous owner while a planned move is on trial. It lists what Tomcat had deployed
+	// there, without versions and without the applications that ship with Tomcat.
+	DeployedApplications []string `json:"deployed_applications,omitempty"`
 	// Redeploying names a web application that a running Tomcat is deploying again or has just deployed, according to its log.
 	Redeploying string `json:"redeploying,omitempty"`
 	// ApplicationMissing means that Tomcat has undeployed that application, and that its WAR file or directory is gone.
@@ -215,7 +221,12 @@ type ResourceReport struct {
 	Deploying bool `json:"deploying,omitempty"`
 	// OverdueAfter is the time that the start or redeployment in progress has exceeded, or 0. See IsStartOverdue.
 	OverdueAfter time.Duration `json:"overdue_after_ns,omitempty"`
-	// AwaitedDependency is the external dependency for which the request threads wait, according to a recent thread dump.
+	// HasNewApplication means that the start or redeployment in progress loads an application with which the group has not
+	// worked yet. It may be migrating a database, so it gets resources.ProgressFactor times pending_timeout.
+	// MayMigrateUntil is the end of that time. It is set once pending_timeout has passed.
+	HasNewApplication bool      `json:"has_new_application,omitempty"`
+	MayMigrateUntil   time.Time `json:"may_migrate_until,omitzero"`
+	// AwaitedDependency is the server for which the request threads wait, according to a recent thread dump.
 	AwaitedDependency string `json:"awaited_dependency,omitempty"`
 	// SessionError is why a running Tomcat has recently failed to load or replicate sessions, according to its log.
 	SessionError string `json:"session_error,omitempty"`
@@ -333,6 +344,11 @@ func (r ResourceReport) Equal(o ResourceReport) bool {
 	return r.State == o.State &&
 		r.Health == o.Health &&
 		r.Symptom == o.Symptom &&
+		r.Doubt == o.Doubt &&
+		slices.Equal(r.LostApplications, o.LostApplications) &&
+		slices.Equal(r.DeployedApplications, o.DeployedApplications) &&
+		r.HasNewApplication == o.HasNewApplication &&
+		r.MayMigrateUntil.Equal(o.MayMigrateUntil) &&
 		slices.Equal(r.FailedProbes, o.FailedProbes) &&
 		slices.Equal(r.SuspectProbes, o.SuspectProbes) &&
 		slices.Equal(r.UnconfirmedProbes, o.UnconfirmedProbes) &&

@@ -97,6 +97,8 @@ func (in *Incident) explains(effect *Incident) bool {
 		case catalog.StandbyFailed:
 			sharesDependency := in.Cause.Code == catalog.DependencyDown && effect.Cause.Code == catalog.CauseResourceErrors
 			return sharesDependency || in.Blames(effect.Subject.Node)
+		case catalog.StartTakesLong:
+			return in.Cause.Code == catalog.CauseMayBeMigrating && in.Blames(effect.Subject.Node)
 		case catalog.GroupFailedOver:
 			return in.Code != catalog.GroupImpaired && !effect.Since.Before(in.Since.Add(-sameFaultWindow))
 		case catalog.GroupUnreachable, catalog.GroupImpaired: // They cannot be checked while the group is down.

@@ -61,7 +61,7 @@ func TestTimeWithUnreachableDatabaseDoesNotCount(t *testing.T) {
 func TestEarlierWaitDoesNotExcuseHang(t *testing.T) {
 	for _, recovery := range []time.Duration{0, time.Minute} {
 		s := newDatabaseClient(t)
-		s.run(health.Timeout, 6*inspectionInterval+time.Second)
+		s.run(health.Timeout, firstInspectionDelay+5*inspectionInterval+time.Second)
 		s.run(health.Pass, recovery)
 		s.threadsAwait = ""
 		s.expectKillAfter(t, 30*time.Second)

@@ -45,10 +45,16 @@ type ClusterView struct {
 	Confirmation   uint64 // the number of the latest cluster.ConfirmationRequest
 
 	// AwaitsDependency means that this node has evidence that the service, if it hangs, waits for an external dependency.
-	// It is set only while that dependency is unreachable, or while the backend that needs it is failing.
+	// It is set only while that dependency is unreachable, or while a backend is failing or may be migrating.
 	AwaitsDependency bool
 	// FailingTimeout is how long the service may wait for a dependency that accepts connections. 0 means no limit.
 	FailingTimeout time.Duration
+
+	// Backends describes the services behind a proxy on this node.
+	Backends BackendState
+	// HasNewApplication means that this node has a file of the service's applications with which the group has not yet worked
+	// on any member. It comes from the comparison of the files.
+	HasNewApplication bool
 
 	// LastStart is how long a cold service took to start after the group's latest move, or 0. It is set only during a start.
 	LastStart time.Duration
@@ -57,10 +63,34 @@ type ClusterView struct {
 	CauseResolved bool
 }
 
-// ThreadsInspected is the result of Effects.InspectThreads.
+// BackendState summarizes the backends of a proxy. It is empty for another service, and if nothing below applies.
+type BackendState string
+
+const (
+	BackendsHealthy BackendState = "healthy" // All of them pass their probes.
+	BackendIsBusy   BackendState = "busy"    // One of them works through a queue of requests.
+)
+
+// ThreadsInspected is the result of Effects.InspectThreads. What the caller cannot find out keeps its zero value.
 type ThreadsInspected struct {
-	Inspection        uint64
-	AwaitedDependency string // the external dependency for which the request threads wait, or ""
+	Inspection uint64
+
+	// GarbageCollection is how long the JVM has been paused for that since its start. It is valid with HasGarbageCollection.
+	GarbageCollection    time.Duration
+	HasGarbageCollection bool
+
+	// MissesDump means that the service is a JVM which has not delivered its thread dump in time.
+	MissesDump  bool
+	HasDeadlock bool
+	// HasLeakedPool means that most busy request threads wait in a connection pool, and that no thread talks to its server.
+	HasLeakedPool bool
+	// AwaitedDependency is the server that holds up most busy request threads. InDriver identifies the threads that talk to it.
+	AwaitedDependency string
+	InDriver          []string
+
+	// IsUnread has an entry for each connection of a client, also for one that the service has recently closed. The value is
+	// true while a request waits in the socket, because no thread has taken it yet.
+	IsUnread map[string]bool
 }
 
 // Tick means that the time in Effects.Wake has come.
@@ -85,8 +115,8 @@ type Effects struct {
 	Reconcile bool      // run a pass of the reconcile loop, because an action has finished or is blocked
 	// CheckProbes means that every probe must begin a check now, or after the check that is in progress.
 	CheckProbes bool
-	// InspectThreads is the number of a request to find out what a silent service waits for. A caller that cannot do so
-	// ignores it.
+	// InspectThreads is the number of a request to find out what a silent service is doing. The caller answers with
+	// ThreadsInspected.
 	InspectThreads uint64
 
 	// These fields describe what has happened.

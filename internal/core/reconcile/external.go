@@ -178,23 +178,49 @@ func (r *Reconciler) awaitsDependency(inst *Instance, st *cluster.State) bool {
 	return slices.ContainsFunc(g.SharedData, isUnreachable) || isUnreachable(inst.Observed.Resource.AwaitedDependency)
 }
 
-// mayAwaitBackend reports whether a service may be a proxy whose workers all wait for a failing client of a database.
-// Repeated kills of the proxy would move the group, and end the sessions of that backend. The recovery of the backend
-// limits the wait. A service with dependencies of its own needs its own evidence, so no two services excuse each other.
+// mayAwaitBackend reports whether a service may be a proxy whose workers all wait for a backend that is failing or may be
+// migrating a database. Repeated kills of the proxy would move the group, and so stop that backend. The recovery of the backend
+// limits the wait. Without depends_on, a service that has external dependencies counts as the backend of one that has none.
 func (r *Reconciler) mayAwaitBackend(inst *Instance) bool {
-	if len(inst.Policy.ExternalDependencies) > 0 || !inst.Observed.Resource.Health.IsDown() {
+	if !inst.Observed.Resource.Health.IsDown() {
 		return false
 	}
 	return slices.ContainsFunc(r.active, func(backend *Instance) bool {
 		isRequired := backend.Key.Group == inst.Key.Group && backend.Policy.RestartAction != cluster.RestartNone
-		return isRequired && len(backend.Policy.ExternalDependencies) > 0 && backend.Observed.Resource.Health == cluster.HealthFailing
+		hasOnlyDependencies := len(inst.Policy.ExternalDependencies) == 0 && len(backend.Policy.ExternalDependencies) > 0
+		isBackend := slices.Contains(inst.Backends, backend.Key.Resource) || hasOnlyDependencies
+		snap := &backend.Observed.Resource
+		return isRequired && isBackend && (snap.Health == cluster.HealthFailing || snap.HasNewApplication)
 	})
+}
+
+// assessBackends returns ClusterView.Backends.
+func (r *Reconciler) assessBackends(proxy *Instance) BackendState {
+	healthy := 0
+	for _, name := range proxy.Backends {
+		backend := r.findActive(Key{proxy.Key.Group, name})
+		if backend == nil {
+			continue
+		}
+		snap := &backend.Observed.Resource
+		if snap.IsBusy {
+			return BackendIsBusy
+		}
+		passes := snap.Health == cluster.HealthHealthy || snap.Symptom == cluster.SymptomSlow
+		if passes && snap.State == cluster.StateOnline && len(snap.FailedProbes)+len(snap.LostApplications) == 0 {
+			healthy++
+		}
+	}
+	if healthy > 0 && healthy == len(proxy.Backends) {
+		return BackendsHealthy
+	}
+	return ""
 }
 
 // failingTimeout returns ClusterView.FailingTimeout.
 func failingTimeout(inst *Instance, st *cluster.State) time.Duration {
-	if len(inst.Policy.ExternalDependencies) == 0 {
-		return 0 // This saves the search in most passes.
+	if inst.Observed.Resource.AwaitedDependency == "" {
+		return 0 // Nothing waits, so nothing has to be limited. This saves the search in most passes.
 	}
 	g, _ := st.Policy.Group(inst.Key.Group)
 	return g.FailingTimeout

@@ -239,3 +239,31 @@ func TestSilentProxyWaitsOnlyForFailingBackend(t *testing.T) {
 		}
 	}
 }
+
+func TestProxyKnowsTheStateOfItsBackend(t *testing.T) {
+	f := newExternalFixture()
+	def := f.running.Definition
+	def.Key.Resource, def.Policy.Name, def.Backends = "proxy", "proxy", []string{def.Key.Resource}
+	backend := f.running
+	backend.Policy.ExternalDependencies = nil
+	proxy := f.reconciler.Restore(def)
+	proxy.Observed.Resource = Resource{State: cluster.StateOnline, Health: cluster.HealthDead, Symptom: cluster.SymptomHung}
+
+	for name, c := range map[string]struct {
+		backend   Resource
+		want      BackendState
+		isExcused bool
+	}{
+		"healthy":       {Resource{State: cluster.StateOnline, Health: cluster.HealthHealthy}, BackendsHealthy, false},
+		"without probe": {Resource{State: cluster.StateOnline}, "", false},
+		"busy":          {Resource{State: cluster.StateOnline, Health: cluster.HealthImpaired, IsBusy: true}, BackendIsBusy, false},
+		"failing":       {Resource{State: cluster.StateOnline, Health: cluster.HealthFailing}, "", true},
+		"starting":      {Resource{State: cluster.StateOnlinePending}, "", false},
+		"migrating":     {Resource{State: cluster.StateOnlinePending, HasNewApplication: true}, "", true},
+	} {
+		backend.Observed.Resource = c.backend
+		if view, _ := f.reconciler.View(proxy, &f.in.State, false); view.Backends != c.want || view.AwaitsDependency != c.isExcused {
+			t.Errorf("%s: %+v", name, view)
+		}
+	}
+}

@@ -9,6 +9,7 @@ import (
 	"hacluster/health"
 	"hacluster/internal/core/catalog"
 	"hacluster/internal/core/cluster"
+	"hacluster/resources"
 )
 
 // failureState describes the current failure of a resource and the history that its restart limits need.
@@ -17,6 +18,7 @@ type failureState struct {
 	symptom cluster.Symptom // of the latest failure; it outlives the process
 	// awaitsFirstSuccess is set from a start until the service passes its probes, or until it runs if it has none.
 	awaitsFirstSuccess bool
+	hasUsedLongStart   bool // see Resource.HasUsedLongStart
 
 	at            time.Time   // when the latest failure was detected
 	firstSymptom  time.Time   // the first hint of a possible failure; zero while the resource works
@@ -96,7 +98,7 @@ func (m *Machine) failureFromStatus() (reason catalog.Message, failed bool) {
 		return catalog.New(catalog.RanWithoutShare, "directory", st.UnmountedShare), true
 	case st.Failed:
 		return catalog.New(catalog.ExitedUnexpectedly, "status", st.Detail), true
-	case !m.observed.pendingSince.IsZero() && m.step.now.Sub(m.observed.pendingSince) >= timeout:
+	case !m.observed.pendingSince.IsZero() && m.step.now.Sub(m.observed.pendingSince) >= timeout && !m.step.now.Before(m.longStartEnd()):
 		return catalog.New(catalog.PendingTimedOut, "timeout", timeout, "status", st.Detail), true
 	case stopped && m.observed.expectRunning && !m.cfg.Policy.Address: // A missing virtual IP is simply added again.
 		return catalog.New(catalog.NoLongerRunning, "status", st.Detail), true
@@ -194,9 +196,21 @@ func (m *Machine) failedParts() map[string]string {
 	return parts
 }
 
+// lostApplications returns cluster.ResourceReport.LostApplications.
+func (m *Machine) lostApplications() (names []string) {
+	for _, f := range m.observed.status.FailedDeployments {
+		if name := resources.WithoutVersion(f.Application); m.probes.tracker.IsLost(name) {
+			names = append(names, catalog.ValidText(name))
+		}
+	}
+	return names
+}
+
 // markRecovered notes that the current run serves clients.
 func (m *Machine) markRecovered() {
-	m.wait.threads = threadSighting{}
+	if lateSince, _ := m.probes.tracker.LateSince(); lateSince.IsZero() {
+		m.wait.threads = threadSighting{}
+	}
 	m.failure.awaitsFirstSuccess = false
 	m.failure.reason = catalog.Message{}
 	if !m.hasRunPassedProbes() {
@@ -206,6 +220,8 @@ func (m *Machine) markRecovered() {
 }
 
 func (m *Machine) markFailed(reason catalog.Message) {
+	longStartEnd := m.longStartEnd()
+	m.failure.hasUsedLongStart = !longStartEnd.IsZero() && !m.step.now.Before(longStartEnd)
 	m.failure.reason = reason
 	m.failure.at = m.step.now
 	m.failure.symptom = ""

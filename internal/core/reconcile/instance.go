@@ -31,6 +31,8 @@ type Definition struct {
 	Settings Settings
 	// StaysWithGroup marks a virtual IP that needs its dependencies only to arrive, because the configuration names none.
 	StaysWithGroup bool
+	// Backends lists the resources of the group to which this one forwards requests.
+	Backends []string
 }
 
 // Instance is a resource with one particular definition on this node. The caller keeps a driver and a Machine for each

@@ -98,9 +98,11 @@ type Resource struct {
 	StaysWithGroup  bool      // see Definition
 
 	// The probes determine these fields.
-	Health                      cluster.Health // this field and the next six are described in cluster.ResourceReport
+	Health                      cluster.Health // this field and the next nine are described in cluster.ResourceReport
 	Symptom                     cluster.Symptom
+	Doubt                       cluster.Doubt
 	FailedProbes, SuspectProbes []string
+	LostApplications            []string
 	UnconfirmedProbes           []string
 	SessionError                string
 	FailedParts                 map[string]string
@@ -117,6 +119,14 @@ type Resource struct {
 	// AwaitedDependency and OverdueAfter are described in cluster.ResourceReport.
 	AwaitedDependency string
 	OverdueAfter      time.Duration
+	// IsBusy means that the service works through a queue of requests, in which its probes wait too.
+	IsBusy bool
+	// Deployed is resources.Status.Deployed of the latest run.
+	Deployed []string
+	// HasNewApplication and MayMigrateUntil are described in cluster.ResourceReport, but the time is on the boot-time clock.
+	// HasUsedLongStart means that the service has failed because that time has run out.
+	HasNewApplication, HasUsedLongStart bool
+	MayMigrateUntil                     time.Time
 	// Finding is a preliminary diagnosis of a service that fails its probes. The caller adds it.
 	Finding string
 

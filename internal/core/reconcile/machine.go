@@ -38,6 +38,9 @@ type Machine struct {
 	failure           failureState
 	wait              dependencyWait
 	starts            startTimer
+	backends          BackendState
+	hasNewApplication bool      // as in the latest ClusterView
+	deployed          []string  // see resources.Status.Deployed; of the latest run
 	readyStart        time.Time // see MachineConfig.ReadyStart
 	unavailableProbes unavailableProbes
 
@@ -121,6 +124,7 @@ func (m *Machine) handleView(view ClusterView) {
 		m.needed = false
 	}
 	m.starts.lastGoodOfGroup = view.LastStart
+	m.backends, m.hasNewApplication = view.Backends, view.HasNewApplication
 	m.trackDependencyWait(view)
 	m.injectFailure(view.TestFailure)
 	m.handleRestartOrder(view.RestartOrder)

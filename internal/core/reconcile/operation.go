@@ -19,6 +19,7 @@ type operation struct {
 	kind     ActionKind // empty if no action is in progress
 	epoch    uint64
 	leaseEnd time.Time
+	began    time.Time
 
 	withoutSuccess bool // see Resource.StopsWithoutSuccess
 
@@ -59,7 +60,7 @@ func (m *Machine) beginOperation(action Action) {
 	}
 	m.step.effects.Accepted = true
 	m.step.effects.Cancel = len(m.pendingCalls) > 0
-	m.op = operation{kind: action.Kind, epoch: action.Epoch, leaseEnd: action.LeaseEnd}
+	m.op = operation{kind: action.Kind, epoch: action.Epoch, leaseEnd: action.LeaseEnd, began: m.step.now}
 	if action.Step != "" {
 		m.record(cluster.Step{Kind: action.Step, Why: action.Reason})
 	}
@@ -197,7 +198,7 @@ func (m *Machine) finishOperation(reply StatusReceived) {
 		m.finishFreezeOrThaw(op, reply)
 	case ActStart:
 		m.applyFinalStatus(op, reply)
-		m.finishStart(op.err)
+		m.finishStart(op)
 	default:
 		m.applyFinalStatus(op, reply)
 		m.finishStopOrKill(op)
@@ -226,7 +227,15 @@ func (m *Machine) applyFinalStatus(op operation, reply StatusReceived) {
 	}
 }
 
-func (m *Machine) finishStart(err error) {
+// timeoutError is implemented by context.DeadlineExceeded, which this package must not import.
+type timeoutError interface {
+	error
+	Timeout() bool
+}
+
+func (m *Machine) finishStart(op operation) {
+	err := op.err
+	timeout, mayBeTimeout := errors.AsType[timeoutError](err)
 	switch {
 	case err == nil:
 		m.failure.awaitsFirstSuccess = m.failure.awaitsFirstSuccess && m.hasProbes()
@@ -235,6 +244,9 @@ func (m *Machine) finishStart(err error) {
 		m.probes.tracker = m.probes.tracker.WithStart(m.step.now)
 	case errors.Is(err, resources.ErrNoLease):
 		// A missing lease is not a failure of the resource.
+	case mayBeTimeout && timeout.Timeout() && m.step.now.Sub(op.began) >= m.cfg.Policy.PendingTimeout:
+		m.markFailed(catalog.New(catalog.StartTimedOut, "error", err))
+		m.failure.hasUsedLongStart = m.IsStartExtended()
 	default:
 		m.markFailed(catalog.New(catalog.StartFailed, "error", err))
 	}

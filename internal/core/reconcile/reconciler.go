@@ -129,6 +129,7 @@ func (r *Reconciler) View(inst *Instance, st *cluster.State, stale bool) (Cluste
 
 		AwaitsDependency: r.awaitsDependency(inst, st) || r.mayAwaitBackend(inst),
 		FailingTimeout:   failingTimeout(inst, st),
+		Backends:         r.assessBackends(inst),
 		LastStart:        lastStart,
 	}, true
 }

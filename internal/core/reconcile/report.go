@@ -77,6 +77,7 @@ func (p *groupPlanner) resourceReport(res cluster.ResourcePolicy, snap Resource)
 		Detail:        snap.Detail,
 		Finding:       snap.Finding,
 		Symptom:       snap.Symptom,
+		Doubt:         snap.Doubt,
 		FailedProbes:  snap.FailedProbes,
 		SuspectProbes: snap.SuspectProbes,
 		SessionError:  snap.SessionError,
@@ -87,6 +88,8 @@ func (p *groupPlanner) resourceReport(res cluster.ResourcePolicy, snap Resource)
 		ApplicationMissing: snap.ApplicationMissing,
 		Deploying:          snap.Deploying,
 		OverdueAfter:       snap.OverdueAfter,
+		HasNewApplication:  snap.HasNewApplication,
+		LostApplications:   snap.LostApplications,
 
 		HasWorked:       snap.HasWorked,
 		StoppedManually: snap.StoppedManually,
@@ -105,6 +108,14 @@ func (p *groupPlanner) resourceReport(res cluster.ResourcePolicy, snap Resource)
 			report.Restart = p.restartStatus(res, snap)
 		}
 		report.MayStillRun = snap.State == cluster.StateFailed && !res.MonitorOnly && (snap.Running || snap.Action != "")
+	}
+	if !snap.MayMigrateUntil.IsZero() {
+		report.MayMigrateUntil = snap.SinceWall.Add(snap.MayMigrateUntil.Sub(snap.Since))
+	}
+	if p.state.Recovery.Trial.From == p.local.Node {
+		for _, name := range snap.Deployed {
+			report.DeployedApplications = append(report.DeployedApplications, catalog.ValidText(name))
+		}
 	}
 	if p.isUnmanagedOnStandby(snap) {
 		report.Detail = catalog.Quote(snap.Unmanaged)

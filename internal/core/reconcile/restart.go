@@ -70,9 +70,9 @@ func (p *groupPlanner) restartDelay(res cluster.ResourcePolicy, snap Resource) t
 // isRestartAllowed reports whether the policy permits another restart on this node. If it does not, the leader moves
 // the group or orders a restart.
 func (p *groupPlanner) isRestartAllowed(res cluster.ResourcePolicy, snap Resource) bool {
-	// After a start that stayed silent, the next one gets twice the time. Another node must not wait for that (L1), so the
-	// leader chooses where it happens.
-	wasSilentSinceStart := snap.Symptom == cluster.SymptomHung && !snap.HasWorked
+	// After a start that stayed silent, the next one gets twice the time, or the whole time for a new application again.
+	// Another node must not wait for that (L1), so the leader chooses where it happens.
+	wasSilentSinceStart := snap.Symptom == cluster.SymptomHung && !snap.HasWorked || snap.HasUsedLongStart
 	if wasSilentSinceStart && p.group.IsColdService(res) && p.group.RetryPeriod > 0 {
 		return false
 	}

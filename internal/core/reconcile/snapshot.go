@@ -32,6 +32,7 @@ func (m *Machine) TakeSnapshot(now time.Time) Resource {
 	snap.RestartedExternally = m.observed.restartedExternally
 
 	m.timeStart(&snap, probes, now)
+	m.addLongStart(&snap, now)
 	snap.Detail = m.detail(&snap, probes)
 	if !snap.Detail.IsZero() {
 		snap.Detail = snap.Detail.With(m.logReferences(&snap)...)
@@ -55,6 +56,7 @@ func (m *Machine) buildSnapshot(probes health.Assessment, now time.Time) Resourc
 		Unmanaged:       st.Unmanaged,
 		PortTaken:       st.PortTaken,
 		Proven:          m.probes.proven,
+		Deployed:        m.deployed,
 		Failure:         m.failure.reason,
 		FailedAt:        m.failure.at,
 		Restarts:        m.failure.restarts,
@@ -71,7 +73,8 @@ func (m *Machine) buildSnapshot(probes health.Assessment, now time.Time) Resourc
 	m.addHealth(&snap, probes)
 	if snap.State == cluster.StateOnline {
 		snap.FailedParts, snap.UnconfirmedProbes = m.failedParts(), m.probes.tracker.UnconfirmedProbes()
-		snap.AwaitedDependency = m.wait.awaitedDependency(now)
+		snap.LostApplications = m.lostApplications()
+		snap.AwaitedDependency, snap.IsBusy = m.wait.awaitedDependency(now), m.isBusy()
 		snap.Redeploying, snap.ApplicationMissing = catalog.ValidText(st.Redeploying), st.ApplicationMissing
 		snap.SessionError = catalog.ValidText(st.SessionError)
 	}
@@ -115,7 +118,7 @@ func (m *Machine) state(probed cluster.Health) cluster.ResourceState {
 func (m *Machine) addHealth(snap *Resource, probes health.Assessment) {
 	// During a start, the results are still those of the previous run.
 	if m.IsRunning() && m.hasProbes() && m.op.kind != ActStart {
-		snap.Health, snap.Symptom = probes.Health, probes.Symptom
+		snap.Health, snap.Symptom, snap.Doubt = probes.Health, probes.Symptom, probes.Doubt
 		snap.FailedProbes, snap.SuspectProbes = probes.FailedProbes, probes.SuspectProbes
 		snap.FailsSinceStart = !m.probes.tracker.HaveAllPassed(probes.FailedProbes)
 	}
@@ -125,7 +128,7 @@ func (m *Machine) addHealth(snap *Resource, probes health.Assessment) {
 		snap.Health, snap.Symptom = cluster.HealthFailing, cluster.SymptomErrors
 	}
 	if m.hasFailed() {
-		snap.Symptom = m.failure.symptom
+		snap.Symptom, snap.Doubt = m.failure.symptom, ""
 	}
 
 	// While the probes cannot run, their last result is the best guess.

@@ -127,6 +127,9 @@ func (m *Machine) applyStatus(st resources.Status) {
 	if !st.ManualStop {
 		m.manualStopOverridden = false
 	}
+	if st.Running && m.op.kind != ActStop {
+		m.deployed = st.Deployed
+	}
 	m.observed.status = st
 	m.observed.known = true
 	m.trackPending(st)

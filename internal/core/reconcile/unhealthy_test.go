@@ -22,7 +22,8 @@ type erringService struct {
 	awaits  bool // see ClusterView.AwaitsDependency
 	actions []ActionKind
 
-	threadsAwait string // the result of each inspection
+	threadsAwait      string // the result of each inspection
+	hasNewApplication bool
 }
 
 func newErringService(t *testing.T) *erringService {
@@ -41,7 +42,7 @@ func newErringService(t *testing.T) *erringService {
 func (s *erringService) step(e Event) Effects {
 	effects := s.machine.Step(e, s.now, false)
 	if effects.InspectThreads != 0 {
-		s.step(ThreadsInspected{effects.InspectThreads, s.threadsAwait})
+		s.step(ThreadsInspected{Inspection: effects.InspectThreads, AwaitedDependency: s.threadsAwait})
 	}
 	return effects
 }
@@ -55,7 +56,8 @@ func (s *erringService) run(outcome health.Outcome, d time.Duration) {
 }
 
 func (s *erringService) pass() {
-	s.step(ClusterView{RestartOrder: s.order, AwaitsDependency: s.awaits, FailingTimeout: testFailingTimeout})
+	s.step(ClusterView{RestartOrder: s.order, AwaitsDependency: s.awaits, FailingTimeout: testFailingTimeout,
+		HasNewApplication: s.hasNewApplication})
 	local := Local{Node: "n2", Resources: map[string]map[string]Resource{"web": {"app": s.machine.TakeSnapshot(s.now)}}}
 	plan := PlanGroups(s.state.Policy, s.state, local, s.now)
 	s.report = plan.Report.Groups["web"].Resources["app"]

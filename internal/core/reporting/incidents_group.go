@@ -33,6 +33,9 @@ func (ins *inspector) inspectGroup(g *cluster.GroupPolicy, gs cluster.GroupState
 		}
 		report := ins.snap.Report(node, g.Name)
 		ins.inspectBlocked(g, gs, node, &report)
+		if cause := ins.snap.DescribeLongStart(g, node); !cause.IsZero() { // An outage was notified before this was known.
+			ins.add(newFinding(groupNodeKey(catalog.StartTakesLong, g.Name, node), cause))
+		}
 		if !gs.Offline && g.IsPossibleOwner(node) {
 			ins.inspectStandby(g, gs, node, &report)
 			ins.inspectAbsence(g, node, &report)
@@ -44,6 +47,11 @@ func (ins *inspector) inspectGroup(g *cluster.GroupPolicy, gs cluster.GroupState
 // resourceCause is scheduler.DescribeResource for the current report of a node. If the resource fails in the same way on
 // another node, it says so, because the cause is then probably something that both nodes share.
 func (ins *inspector) resourceCause(g *cluster.GroupPolicy, node, resource string) catalog.Message {
+	// A proxy fails its probes for as long as its backend is starting.
+	if cause := ins.snap.DescribeLongStart(g, node); !cause.IsZero() {
+		return cause
+	}
+
 	r := ins.snap.Report(node, g.Name).Resources[resource]
 	cause := scheduler.DescribeResource(resource, node, r)
 	dependency := ins.snap.DescribeDependencies(g)
@@ -53,7 +61,7 @@ func (ins *inspector) resourceCause(g *cluster.GroupPolicy, node, resource strin
 	if r.IsStartOverdue() {
 		return cause.With(dependency)
 	}
-	if r.StoppedManually || r.RestartedExternally || r.Redeploying != "" || r.AwaitedDependency != "" {
+	if r.StoppedManually || r.RestartedExternally || r.Redeploying != "" || r.AwaitedDependency != "" || r.Doubt != "" {
 		return cause
 	}
 
@@ -64,7 +72,7 @@ func (ins *inspector) resourceCause(g *cluster.GroupPolicy, node, resource strin
 		}
 	}
 
-	if len(r.FailedProbes) == 0 || !dependency.IsZero() {
+	if len(r.FailedProbes) == 0 || r.Symptom == cluster.SymptomSlow || !dependency.IsZero() {
 		return cause.With(dependency) // A service may also hang or exit without its database.
 	}
 	for _, other := range ins.members {

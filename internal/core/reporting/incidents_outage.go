@@ -86,7 +86,13 @@ func (ins *inspector) inspectOutage(g *cluster.GroupPolicy, gs cluster.GroupStat
 	if isDown {
 		maps.Copy(f.Args, catalog.NewArgs("overdue_on", ins.findOverdueNode(g, a)))
 		maps.Copy(f.Args, ins.startArgs(g, gs, a, ongoing))
+		if a.Availability == cluster.Down && cluster.FindDoubt(*g, gs, ins.snap.Report(a.Node, g.Name)) != "" {
+			maps.Copy(f.Args, catalog.DoubtArgs())
+		}
 		f = ins.withLockWarning(g, gs, f)
+	}
+	if in := ins.open[key]; !isDown && in != nil && in.Args.HasDoubt() {
+		maps.Copy(f.Args, catalog.DoubtArgs())
 	}
 	isExpected := ins.isOutageExpected(g, gs, resource)
 	if isExpected && isDown {
@@ -140,7 +146,7 @@ func (ins *inspector) continuedCause(g *cluster.GroupPolicy, gs cluster.GroupSta
 	isRestart := f.Cause.Code == catalog.CauseRestartedExternally
 
 	switch recorded.Code {
-	case catalog.CauseStartOverdue:
+	case catalog.CauseStartOverdue, catalog.CauseMayBeMigrating:
 		// If the service has come up after all, the history needs the failure that made the start necessary.
 		starts := []catalog.Code{catalog.CauseRestartedExternally, catalog.CauseResourceRestarting, catalog.CauseStoppedManually}
 		if !f.End.IsZero() && !slices.Contains(starts, f.Cause.Code) {
@@ -167,6 +173,9 @@ func (ins *inspector) continuedCause(g *cluster.GroupPolicy, gs cluster.GroupSta
 		}
 	}
 
+	if f.Cause.Code == catalog.CauseMayBeMigrating {
+		return f.Cause
+	}
 	if f.Cause.Code == catalog.CauseStartOverdue && len(gs.Recovery.Unreachable) == 0 {
 		return f.Cause
 	}
@@ -250,6 +259,9 @@ func (ins *inspector) noteRecovery(key incident.Key, a cluster.Assessment) {
 	f := newFinding(key, in.Cause, "owner", in.Args["owner"], "recovered_on", a.Node)
 	if a.Availability == cluster.Offline {
 		f.Args = catalog.NewArgs("owner", in.Args["owner"], "state", a.Availability)
+	}
+	if in.Args.HasDoubt() {
+		maps.Copy(f.Args, catalog.DoubtArgs())
 	}
 	f.End = ins.snap.View.Wall
 	ins.add(f)
@@ -345,6 +357,7 @@ func (ins *inspector) currentDowntime(g *cluster.GroupPolicy, gs cluster.GroupSt
 	switch {
 	case a.AwaitsAnnounce && a.Availability == cluster.Down: // However the outage began, the command now prolongs it.
 	case current.cause.Code == catalog.CauseRestartedExternally, current.cause.Code == catalog.CauseStartOverdue:
+	case current.cause.Code == catalog.CauseMayBeMigrating:
 	case ongoing != nil && (a.Availability == cluster.Starting || ongoing.LeaseExpired):
 		current.cause = ins.outageCause(gs, *ongoing)
 	}

@@ -7,7 +7,7 @@ import (
 	"hacluster/internal/core/cluster"
 )
 
-// This file says what to do about files that differ, according to the reports of the members. No placement depends on it.
+// This file says what to do about files that differ, according to the reports of the members. No placement depends on the advice.
 
 // findChange returns the latest description of the files that are newer on one member than on another. The member that has
 // them compares its files whenever its services start or fail, so its own description is usually the more recent one.
@@ -17,6 +17,14 @@ func (s *Snapshot) findChange(group, from, to string) cluster.FileChange {
 		return own.Own
 	}
 	return s.Report(to, group).Files.Peers[from].Lacked
+}
+
+// haveDifferentFiles reports whether a compared file of a group is known to differ between two members.
+func (s *Snapshot) haveDifferentFiles(group, a, b string) bool {
+	differs := func(from, to string) bool {
+		return len(s.Report(to, group).Files.Peers[from].Behind) > 0 || !s.findChange(group, from, to).IsZero()
+	}
+	return differs(a, b) || differs(b, a)
 }
 
 // AdviseOnCopy returns the advice for the files that are newer on one member than on another.

@@ -2,6 +2,7 @@ package scheduler
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"hacluster/internal/core/catalog"
@@ -83,6 +84,46 @@ func describeTakeover(g cluster.GroupPolicy, to string, why catalog.Message) cat
 	return catalog.New(catalog.TakenOver, "group", g.Name, "to", to).With(why)
 }
 
+// DescribeLongStart says that a new version on a node has exceeded pending_timeout, how long the cluster waits, and how to give
+// up. It returns the zero Message if there is no such start.
+func (s *Snapshot) DescribeLongStart(g *cluster.GroupPolicy, node string) catalog.Message {
+	reports := s.Report(node, g.Name).Resources
+	i := slices.IndexFunc(g.Resources, func(res cluster.ResourcePolicy) bool { return !reports[res.Name].MayMigrateUntil.IsZero() })
+	if i < 0 {
+		return catalog.Message{}
+	}
+	resource := g.Resources[i].Name
+	args := []any{"resource", resource, "node", node, "until", reports[resource].MayMigrateUntil.Round(time.Second)}
+
+	// A move helps only if the other member has not got the new version too.
+	members := s.State.PossibleOwners(*g)
+	previous := slices.IndexFunc(members, func(other string) bool {
+		_, missedMigration := s.MissedMigration(g.Name, other)
+		isUsable := other != node && s.IsReachable(other) && s.State.Nodes[other].Admin == cluster.AdminUp && missedMigration.IsZero()
+		return isUsable && s.findChange(g.Name, node, other).IsApplication
+	})
+
+	d := s.State.RunningDeployment()
+	switch isDeployed := d != nil && d.Group == g.Name; {
+	case isDeployed && !d.NoRollback:
+		args = append(args, "roll_back", g.Name)
+	case isDeployed:
+		args = append(args, "abandon", g.Name, "stop_group", g.Name)
+	case node != s.State.Groups[g.Name].Owner: // No user waits for a standby.
+	case previous >= 0:
+		args = append(args, "move_group", g.Name, "move_to", members[previous])
+	default:
+		args = append(args, "stop_group", g.Name)
+	}
+	return catalog.New(catalog.CauseMayBeMigrating, args...)
+}
+
+var doubtCauses = map[cluster.Doubt]catalog.Code{
+	cluster.DoubtOtherPageWorks: catalog.CauseOtherPageWorks,
+	cluster.DoubtLockedOut:      catalog.CauseLockedOut,
+	cluster.DoubtBackendWorks:   catalog.CauseBackendWorks,
+}
+
 // DescribeResource explains what is wrong with a resource according to its report.
 func DescribeResource(resource, node string, r cluster.ResourceReport) catalog.Message {
 	code := catalog.CauseResourceNotRunning
@@ -105,6 +146,8 @@ func DescribeResource(resource, node string, r cluster.ResourceReport) catalog.M
 		return catalog.New(catalog.CauseRedeployment, "resource", resource, "node", node, "application", r.Redeploying).With(r.Detail)
 	case r.AwaitedDependency != "":
 		return catalog.New(catalog.DependencyAwaited, "resource", resource, "node", node).With(catalog.NameDependency(r.AwaitedDependency))
+	case doubtCauses[r.Doubt] != "":
+		code = doubtCauses[r.Doubt]
 	case r.Symptom == cluster.SymptomHung:
 		code = catalog.CauseResourceHung
 	case r.Symptom == cluster.SymptomSlow:

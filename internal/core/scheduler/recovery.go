@@ -7,6 +7,7 @@ import (
 	"hacluster/internal/base/backoff"
 	"hacluster/internal/core/catalog"
 	"hacluster/internal/core/cluster"
+	"hacluster/resources"
 )
 
 // This file is the recovery policy, which docs/concepts/recovery.md explains to users.
@@ -88,6 +89,9 @@ func (p *planner) nextStep() step {
 		if worst.health == cluster.HealthDead || p.hasLostAccess() {
 			return step{rule: cluster.CauseRollback, node: from, fault: worst}
 		}
+		if f, found := p.findLostApplication(); found {
+			return step{rule: cluster.CauseRollback, node: from, fault: f}
+		}
 		if f, found := p.findNewProbeFailure(); found {
 			return step{rule: cluster.CauseRollback, node: from, fault: f, wait: p.waitFor(timerWorse, p.owner, warmUpTime(f))}
 		}
@@ -98,6 +102,11 @@ func (p *planner) nextStep() step {
 	isRestartedByNode := worst.health == cluster.HealthDead && !p.hasOwnerGivenUp(worst)
 	if !worst.health.IsDown() || isRestartedByNode {
 		return step{note: p.describeLocalRecovery(worst)}
+	}
+
+	// A probe that is locked out, or that gets a maintenance page, would fail on any node with the same files.
+	if doubt := p.findDoubt(); doubt == cluster.DoubtLockedOut || doubt == cluster.DoubtBackendWorks {
+		return p.tryOtherFiles(worst, doubt)
 	}
 
 	// Rule 4. Without its file server, a service can neither exit nor start, so this wait has no limit.
@@ -138,32 +147,72 @@ func (p *planner) nextStep() step {
 		return next
 	}
 
+	// If only the health page fails again after an attempt, the cause is probably something that the users do not need.
+	if p.findDoubt() == cluster.DoubtOtherPageWorks && record.Guesses > 0 && worst.report.FailsSinceStart {
+		return p.leaveRunning()
+	}
 	if worst.health == cluster.HealthFailing {
 		return p.guess(worst)
 	}
 	return p.retry(worst)
 }
 
-// awaitRedeployment postpones a step while Tomcat redeploys an application on the owner. A failover would take the clients
-// back to the version that is being replaced. The probes of a proxy fail too, so this applies to the whole group.
-func (p *planner) awaitRedeployment(next step) step {
-	// A redeployment does not explain a process that has exited, or a lost network link.
+// findDoubt returns why the group may be serving its users although it is failing.
+func (p *planner) findDoubt() cluster.Doubt {
+	return cluster.FindDoubt(*p.group, p.state, p.report)
+}
+
+// leaveRunning only alerts. The time as a failing service starts again, or else one different result would cause a step.
+func (p *planner) leaveRunning() step {
+	p.resetTimer(timerFailing, p.owner)
+	return step{note: catalog.New(catalog.WaitMayBeServing, "group", p.group.Name)}
+}
+
+// tryOtherFiles makes one guess for a probe that is locked out, if another node has different files. The users may be locked
+// out too, by an edit that only the owner has.
+func (p *planner) tryOtherFiles(f fault, doubt cluster.Doubt) step {
+	to, found := p.findTarget(f, Untested, func(s Suitability) bool {
+		return p.snap.haveDifferentFiles(p.group.Name, p.owner, s.Node) && !p.record.WasTried(s.Node) && p.isWorthTrying(s, f)
+	})
+	if !found || doubt != cluster.DoubtLockedOut || p.record.Guesses > 0 {
+		return p.leaveRunning()
+	}
+	next := p.guess(f)
+	if next.rule != "" {
+		next.node = to
+	}
+	return next
+}
+
+// awaitNewVersion postpones a step while Tomcat redeploys an application on the owner, or a service starts a new one. A
+// failover would take the clients back to the version that is being replaced. The probes of a proxy fail too, so this applies
+// to the whole group.
+func (p *planner) awaitNewVersion(next step) step {
+	// A new version does not explain a process that has exited, or a lost network link.
 	if slices.ContainsFunc(p.faults, func(f fault) bool { return f.report.Restart != "" }) {
 		return next
 	}
 
+	// The move to a hot standby leaves the new version running.
+	interruptsStart := next.rule != "" && (next.node == p.owner || !p.group.OnlyAddressesMove())
+
 	for _, res := range p.group.Resources {
-		application := p.report.Resources[res.Name].Redeploying
-		if application == "" {
+		r := p.report.Resources[res.Name]
+		limit := res.PendingTimeout
+		note := catalog.New(catalog.WaitRedeployment, "resource", res.Name, "owner", p.owner, "application", r.Redeploying, "timeout", limit)
+		switch {
+		case r.HasNewApplication && interruptsStart:
+			limit *= resources.ProgressFactor
+			note = catalog.New(catalog.WaitNewApplication, "resource", res.Name, "owner", p.owner, "timeout", limit)
+		case r.Redeploying == "":
 			continue
 		}
 
 		// Any application can write to Tomcat's log, so further lines must not extend the time (L1).
-		wait := p.waitFor(timerRedeploying, p.owner, res.PendingTimeout)
+		wait := p.waitFor(timerRedeploying, p.owner, limit)
 		//safeguard:endless-redeployment
 		if wait > 0 {
-			return step{wait: wait, note: catalog.New(catalog.WaitRedeployment, "resource", res.Name, "owner", p.owner,
-				"application", application, "timeout", res.PendingTimeout)}
+			return step{wait: wait, note: note}
 		}
 	}
 	return next
@@ -306,7 +355,7 @@ func (p *planner) mayAwaitColdBackend(f fault) bool {
 	}
 	return slices.ContainsFunc(p.group.Resources, func(res cluster.ResourcePolicy) bool {
 		r := p.report.Resources[res.Name]
-		isBackend := len(res.ExternalDependencies) > 0 && p.group.IsColdService(res) && res.RestartAction != cluster.RestartNone
+		isBackend := p.group.IsColdService(res) && res.RestartAction != cluster.RestartNone
 		isTroubled := r.Health.IsDown() || len(r.SuspectProbes) > 0
 		return isBackend && r.State == cluster.StateOnline && isTroubled
 	})
@@ -470,8 +519,9 @@ func (p *planner) isServedWithout(f fault) bool {
 func (p *planner) standbyRestartWait(node string, f fault) (time.Duration, bool) {
 	isDraining := p.state.Drain != nil && p.state.Drain.Node == node
 	mayHaveClients := p.group.StandbysServe || isDraining
-	stillServes := mayHaveClients && f.health != cluster.HealthFailing
-	if p.group.FailingTimeout == 0 || stillServes {
+	mayBeCuredByRestart := f.report.Doubt == "" || f.report.Doubt == cluster.DoubtOtherPageWorks && !f.report.FailsSinceStart
+	stillServes := mayHaveClients && (f.health != cluster.HealthFailing || !mayBeCuredByRestart)
+	if p.group.FailingTimeout == 0 || stillServes || f.report.HasNewApplication {
 		return 0, false
 	}
 

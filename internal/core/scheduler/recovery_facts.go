@@ -60,6 +60,10 @@ func (d *decider) newPlanner(g *cluster.GroupPolicy, gs cluster.GroupState) *pla
 		p.faults = slices.Insert(p.faults, 0, fault{resource: res, health: cluster.HealthFailing, isUnreachable: true})
 	}
 
+	if f, found := p.findLostApplication(); found && len(p.faults) == 0 {
+		p.faults = append(p.faults, f)
+	}
+
 	if len(p.faults) > 0 {
 		p.health = p.faults[0].health
 	}
@@ -86,6 +90,7 @@ func findFaults(g *cluster.GroupPolicy, gs cluster.GroupState, report cluster.Gr
 	slices.SortStableFunc(faults, func(a, b fault) int {
 		return cmp.Or(
 			compareBool(b.health.IsWorseThan(a.health), a.health.IsWorseThan(b.health)),
+			compareBool(a.report.Doubt != "", b.report.Doubt != ""),
 			compareBool(a.report.Restart != cluster.RestartExhausted, b.report.Restart != cluster.RestartExhausted),
 			compareBool(a.resource.RestartAction == cluster.RestartOnly, b.resource.RestartAction == cluster.RestartOnly),
 			compareBool(a.report.State == cluster.StateOffline, b.report.State == cluster.StateOffline),
@@ -142,6 +147,24 @@ func (p *planner) findNewProbeFailure() (fault, bool) {
 	return fault{}, false
 }
 
+// findLostApplication returns a fault for an application that Tomcat had deployed before the planned move on trial, and has
+// failed to deploy since. The service writes its log, so this evidence is enough only to undo that move.
+func (p *planner) findLostApplication() (fault, bool) {
+	if p.record.Trial.From == "" {
+		return fault{}, false
+	}
+	before := p.snap.Report(p.record.Trial.From, p.group.Name)
+	for _, res := range p.group.Resources {
+		r := p.report.Resources[res.Name]
+		lost := intersect(r.LostApplications, before.Resources[res.Name].DeployedApplications)
+		if len(lost) > 0 && res.RestartAction != cluster.RestartNone {
+			r.Detail = FirstMessage(catalog.Quote(r.FailedParts[lost[0]]), r.Detail)
+			return fault{resource: res, report: r, health: cluster.HealthImpaired}, true
+		}
+	}
+	return fault{}, false
+}
+
 // observe brings the record up to date.
 func (p *planner) observe() {
 	record := &p.record
@@ -173,7 +196,7 @@ func (p *planner) observe() {
 
 	// When waiting requests have taken the last thread, the service counts as hung until its node has a thread dump.
 	mayBeWaiting := slices.ContainsFunc(p.faults, func(f fault) bool {
-		return f.report.State == cluster.StateOnline && f.report.Symptom == cluster.SymptomHung && len(f.resource.ExternalDependencies) > 0
+		return f.report.State == cluster.StateOnline && f.report.Symptom == cluster.SymptomHung
 	})
 	if p.health == cluster.HealthFailing || passesOccasionally || mayBeWaiting {
 		p.continueTimer(timerFailing, p.owner)
@@ -212,7 +235,8 @@ func (p *planner) observeStart() {
 	}
 	if record.Trial.From != "" {
 		_, isWorse := p.findNewProbeFailure()
-		isUndecided := isWorse || p.hasLostAccess() || p.awaitsAccessCheck()
+		_, lacksApplication := p.findLostApplication()
+		isUndecided := isWorse || lacksApplication || p.hasLostAccess() || p.awaitsAccessCheck()
 		isUndecided = isUndecided && p.waitSince(p.state.Since, trialTimeout) > 0
 		if !isUndecided && !cluster.AssessNode(*p.group, p.state, p.owner, p.report).AwaitsAnnounce {
 			record.Trial = cluster.Trial{}
@@ -420,7 +444,7 @@ const (
 	timerDeployed                           // the node fails a check with the files of a deployment
 	timerRestarting                         // an administrator restarts a hot service on the owner
 	timerRestarted                          // that service has started, but the group is not healthy yet
-	timerRedeploying                        // the node has a fault while its Tomcat redeploys an application
+	timerRedeploying                        // the node has a fault while it redeploys an application or starts a new one
 	timerDown                               // the group is unavailable
 	timerReturned                           // the node may have missed sessions, and could be restarted
 	timerStartedAgain                       // the node has started its service in time to get the group back
@@ -435,6 +459,11 @@ func (p *planner) continueTimer(condition timerCondition, node string) time.Time
 		return p.snap.Now
 	}
 	return p.keepTimer(timer)
+}
+
+// resetTimer undoes continueTimer.
+func (p *planner) resetTimer(condition timerCondition, node string) {
+	delete(p.decision.Timers, Timer{condition: condition, group: p.group.Name, node: node, epoch: p.state.Epoch})
 }
 
 // keepTimer passes a timer on to the next decision, and returns when it was started.

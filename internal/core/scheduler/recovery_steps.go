@@ -22,7 +22,7 @@ func (d *decider) recoverGroup(g *cluster.GroupPolicy, gs cluster.GroupState) (i
 	// The cluster does not work against an administrator who has stopped the owner's service.
 	hasActed := false
 	if len(p.faults) > 0 && p.report.StoppedManually == "" {
-		hasActed = p.takeStep(p.awaitRedeployment(p.nextStep()))
+		hasActed = p.takeStep(p.awaitNewVersion(p.nextStep()))
 		isStartingAfterFailure := p.health == cluster.HealthStarting && p.record.InOutage()
 		servesNobody := p.health == cluster.HealthDead || isStartingAfterFailure
 		if !hasActed && servesNobody {
@@ -224,9 +224,8 @@ func (p *planner) orderRestart(node string, faults []fault, record cluster.Recov
 	}
 
 	// If the node does not carry the order out, the next one waits for the whole delay again.
-	for _, condition := range []timerCondition{timerFailing, timerNeeded} {
-		delete(p.decision.Timers, Timer{condition: condition, group: p.group.Name, node: node, epoch: p.state.Epoch})
-	}
+	p.resetTimer(timerFailing, node)
+	p.resetTimer(timerNeeded, node)
 	return p.propose(cluster.Proposal{Command: order, Reason: reason})
 }
 

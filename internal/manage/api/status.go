@@ -189,6 +189,8 @@ type GroupStatus struct {
 	OwnerAvailability cluster.Availability `json:"owner_availability"`
 	// The resource that causes an availability other than up, if a single resource does.
 	CausedBy string `json:"caused_by,omitempty"`
+	// Why users may be served although the availability is down: one of other-page-works, locked-out or backend-works.
+	Doubt cluster.Doubt `json:"doubt,omitempty"`
 	// One of online, offline, failed, partial-online, pending or unknown.
 	State string        `json:"state"`
 	Owner string        `json:"owner,omitempty"` // The node that owns the group, if any.

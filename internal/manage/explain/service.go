@@ -152,6 +152,8 @@ func assessGroup(st api.Status, g api.GroupStatus, incidents []incident.Descript
 		return say(Offline, "is offline")
 	case g.Verification.State == cluster.Unreachable || s.Incident.Code == catalog.GroupUnreachable:
 		return say(Down, down+": it runs on "+cmp.Or(where, g.Owner)+", but cannot be reached")
+	case g.Doubt != "":
+		return say(Down, "may still serve users on "+where+": "+cmp.Or(doubtTexts[g.Doubt], "a probe fails"))
 	case s.State == Down && g.Availability.IsAvailable(): // The owner may have taken over only a moment ago.
 		return say(Down, down)
 	case s.State == Down || g.Availability == cluster.Down:
@@ -166,6 +168,13 @@ func assessGroup(st api.Status, g api.GroupStatus, incidents []incident.Descript
 		return say(Served, "serves users on "+where)
 	}
 	return say(Running, "runs on "+where)
+}
+
+// doubtTexts say what passes and what fails.
+var doubtTexts = map[cluster.Doubt]string{
+	cluster.DoubtOtherPageWorks: "a page of the application works, but another probe fails",
+	cluster.DoubtLockedOut:      "the service responds, but denies access to its probe",
+	cluster.DoubtBackendWorks:   "the application works, but its proxy responds with status 503",
 }
 
 // describeStale says why the responding node has no current status.

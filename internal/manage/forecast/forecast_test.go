@@ -335,3 +335,29 @@ func TestFailoverAfterMigrationDependsOnTheVersion(t *testing.T) {
 		}
 	}
 }
+
+func TestForecastLeavesAServiceThatMayBeServing(t *testing.T) {
+	failing := cluster.ResourceReport{State: cluster.StateOnline, Health: cluster.HealthFailing, FailedProbes: []string{"page"}}
+	lockedOut, busy := failing, failing
+	lockedOut.Doubt = cluster.DoubtLockedOut
+	busy.Health, busy.Symptom = cluster.HealthImpaired, cluster.SymptomSlow
+
+	for name, c := range map[string]struct {
+		report cluster.ResourceReport
+		owner  string
+	}{"errors": {failing, "n1"}, "locked out": {lockedOut, "n2"}, "busy": {busy, "n2"}} {
+		text := strings.Replace(testConfig, `type = "tcp", port = 5432`, `name = "page", type = "http", url = "http://127.0.0.1/"`, 1)
+		parsed, err := config.ParseCluster("cluster.toml", []byte(text), config.Environment{LeaseEnforcement: lease.Filter})
+		if err != nil {
+			t.Fatal(err)
+		}
+		running := FromConfig(parsed, time.Date(2026, 5, 4, 12, 0, 0, 0, time.UTC))
+		sim := running.warmUp()
+		sim.nodes["n2"].byKey[key{"db", "postgres"}].actual.setCondition(c.report)
+		sim.nodes["n2"].byKey[key{"db", "postgres"}].scheduleProbes(0)
+		sim.runUntil(sim.now + 10*time.Minute)
+		if got := sim.committed.Groups["db"].Owner; got != c.owner {
+			t.Errorf("%s: the owner is %s", name, got)
+		}
+	}
+}

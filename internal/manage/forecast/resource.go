@@ -3,6 +3,7 @@ package forecast
 import (
 	"cmp"
 	"errors"
+	"net/http"
 	"slices"
 	"time"
 
@@ -29,6 +30,7 @@ type resource struct {
 	earlierRestarts    []time.Time   // restarts that the real node had reported before the forecast
 	failedAsIneligible bool          // the latest failure had an external cause, such as a lost carrier
 	staysWithGroup     bool          // see reconcile.Definition
+	backends           []string      // see reconcile.Definition
 }
 
 // actualState is the true condition of a resource, which the agent learns only through status queries and probes.
@@ -44,6 +46,7 @@ type actualState struct {
 	hangs           bool
 	wrongResponses  bool
 	brokenProbes    []string // the probes that fail although clients are served
+	brokenStatus    int      // the HTTP status that they get, if it matters
 	stoppedManually bool
 	ineligible      string      // an obstacle on the node other than a disconnected cable
 	failingChecks   map[int]int // how many more checks fail, by probe index
@@ -53,6 +56,23 @@ type actualState struct {
 type driverCall struct {
 	reconcile.Call
 	returned bool
+}
+
+var statusOfDoubt = map[cluster.Doubt]int{
+	cluster.DoubtLockedOut:    http.StatusForbidden,
+	cluster.DoubtBackendWorks: http.StatusServiceUnavailable,
+}
+
+// setCondition makes the probes of a running service get what its node has reported.
+func (a *actualState) setCondition(reported cluster.ResourceReport) {
+	a.hangs = reported.Symptom == cluster.SymptomHung
+	switch {
+	case reported.Symptom == cluster.SymptomSlow: // The probes of a busy service pass late.
+	case reported.Health == cluster.HealthImpaired, reported.Doubt != "":
+		a.brokenProbes, a.brokenStatus = reported.FailedProbes, statusOfDoubt[reported.Doubt]
+	default:
+		a.wrongResponses = reported.Health == cluster.HealthFailing || reported.Symptom == cluster.SymptomNotDeployed
+	}
 }
 
 // newResource returns a resource in the condition that its node has reported.
@@ -67,6 +87,7 @@ func newResource(n *node, group string, settings config.Resource, report cluster
 		group:          group,
 		cfg:            cfg,
 		staysWithGroup: settings.StaysWithGroup,
+		backends:       settings.Backends,
 		machine:        reconcile.NewMachine(cfg),
 		actual:         actualState{failingChecks: map[int]int{}, startedAt: bootTime.Add(-time.Hour)},
 		probeScheduled: map[int]bool{},
@@ -76,11 +97,7 @@ func newResource(n *node, group string, settings config.Resource, report cluster
 	case cluster.StateOnline, cluster.StateOnlinePending, cluster.StateUnknown, cluster.StateFrozen:
 		// The report of a node that is down is outdated.
 		r.actual.running = n.up && (reported.State != cluster.StateUnknown || report.Holding)
-		r.actual.hangs = reported.Symptom == cluster.SymptomHung
-		r.actual.wrongResponses = reported.Health == cluster.HealthFailing || reported.Symptom == cluster.SymptomNotDeployed
-		if reported.Health == cluster.HealthImpaired {
-			r.actual.brokenProbes = reported.FailedProbes
-		}
+		r.actual.setCondition(reported)
 	case cluster.StateFailed:
 		r.actual.exitReason = "the resource has already failed in the real cluster"
 		r.actual.broken = true
@@ -104,6 +121,7 @@ func (r *resource) open() {
 		Policy: r.cfg.Policy,
 
 		StaysWithGroup: r.staysWithGroup,
+		Backends:       r.backends,
 	})
 	clear(r.probeScheduled)
 	r.queryStatus()
@@ -192,6 +210,9 @@ func (r *resource) stepMachine(e reconcile.Event) reconcile.Effects {
 	}
 	if effects.Query != 0 {
 		r.node.after(latency, func() { r.handleEvent(reconcile.StatusReceived{Query: effects.Query, Status: r.status()}) })
+	}
+	if effects.InspectThreads != 0 { // A service that hangs in a forecast is neither busy nor waiting for a server.
+		r.node.after(latency, func() { r.handleEvent(reconcile.ThreadsInspected{Inspection: effects.InspectThreads}) })
 	}
 	if effects.CheckProbes {
 		r.scheduleProbes(latency)
@@ -392,6 +413,10 @@ func (r *resource) runProbe(i int) {
 			result.Detail = "timed out"
 		case health.Fail:
 			result.Detail = "connection refused"
+		case health.Wrong:
+			if !r.actual.wrongResponses {
+				result.HTTPStatus = r.actual.brokenStatus
+			}
 		}
 		r.stepMachine(reconcile.ProbeCompleted{Result: result})
 		r.node.wakeReconciler()

@@ -158,6 +158,7 @@ func (a *agent) reconcile() reconcile.Plan {
 	for {
 		for _, r := range a.runners {
 			if view, ok := a.reconciler.View(r.instance, &p.state, false); ok {
+				view.HasNewApplication = r.resource.Name == serviceName && a.node.hasNewApplication()
 				r.step(view)
 			}
 			r.instance.Observed = r.observe()

@@ -11,6 +11,8 @@ const (
 	groupName   = "shop"
 	serviceName = "tomcat"
 	serviceURL  = "http://127.0.0.1:8080"
+
+	databaseAddress = "db1:5432"
 )
 
 // configText returns a cluster.toml like those that `hactl protect` writes. It sets no timeout and no limit.
@@ -28,13 +30,13 @@ func (s setup) configText() string {
 		line("run_on = 'every-node'")
 	}
 	if s.namesDatabase {
-		line("external_dependencies = ['db1:5432']")
+		line("external_dependencies = [%q]", databaseAddress)
 	}
 	probe("health", probedPage)
 	if s.probesLogin {
 		probe("login", loginPage)
 	}
-	if s.reports != noReports {
+	if s.reports != noReports && s.reports != reportsUnprobed {
 		probe("reports", reportsPage)
 	}
 	if s.reports == reportsOnlyAlert {

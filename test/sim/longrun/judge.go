@@ -12,6 +12,7 @@ const (
 	longestGuessDelay = time.Hour
 	sharedCauseWait   = 30 * time.Minute
 	deadBound         = 7 * time.Minute
+	newVersionTime    = 30 * time.Minute
 	// attemptTime is how long it takes to detect a fault, stop the service and start it again.
 	attemptTime = 2 * time.Minute
 	// errorTolerance is how long a new service may respond with errors before a planned move is undone.
@@ -69,6 +70,7 @@ type judge struct {
 	notHidden   time.Duration // no database outage was hidden from the probes of the owner
 	plannedMove time.Duration
 	defective   time.Duration // some member
+	mayWait     time.Duration // L1 let the owner wait for an administrator, or for the start of a new version
 	workExcused time.Duration // there was no planned work, or it had to wait for an administrator
 
 	triedFor      time.Duration // how long the owner has responded since plannedMove
@@ -100,7 +102,7 @@ func (j *judge) noteFault(n *node, kind faultKind) {
 	switch kind {
 	case switchover:
 		n.history.askedToLeave, n.peer().history.askedToLeave = j.pair.now, j.pair.now
-	case crash, hang, poolExhausted, deadConnections: // These leave the member intact, but can ruin an attempt.
+	case crash, hang, poolExhausted, deadConnections, thrashing: // These leave the member intact, but can ruin an attempt.
 		n.history.unusable, j.defective = j.pair.now, j.pair.now
 	case brokenWAR, badEdit:
 		j.noteChange()
@@ -129,6 +131,19 @@ func (s *server) isDead() bool {
 	return !s.responds() || s.process.notDeployed && hasNoOther
 }
 
+// isMigrating reports whether Tomcat is starting a new version, and has not used up its time.
+func (s *server) isMigrating() bool {
+	p := s.process
+	return p != nil && s.hasNewApplication() && s.world.now < min(p.readyAt, p.startedAt+newVersionTime)
+}
+
+// mayServeDespiteAttempt reports whether only the health page of a member fails, and has done so since a start that the
+// current trouble has caused.
+func (j *judge) mayServeDespiteAttempt(n *node) bool {
+	failsOnlyThere := j.pair.setup.probesLogin && n.respond(loginPage) == correct && n.respond(probedPage) != correct
+	return failsOnlyThere && n.history.worked < n.process.readyAt && n.process.startedAt > j.troubledSince
+}
+
 // sample brings the histories up to date.
 func (j *judge) sample() {
 	p := j.pair
@@ -153,7 +168,8 @@ func (j *judge) sample() {
 		mark(&h.flawless, shopPasses && (reportsPass || !reportsDecide))
 		mark(&h.passed, n.hasVIP && shopPasses && (reportsPass || !reportsDecide))
 		isStillStarting := n.hasVIP && n.process != nil && p.now < n.process.readyAt && peer.servedShare() > 0
-		mark(&h.worseThanHot, isStillStarting || isWorseAt(probedPage) || reportsDecide && isWorseAt(reportsPage) ||
+		isOnlyCrowded := n.has(crowd) && !peer.has(crowd) && peer.respond(probedPage) == correct
+		mark(&h.worseThanHot, isStillStarting || isOnlyCrowded || isWorseAt(probedPage) || reportsDecide && isWorseAt(reportsPage) ||
 			p.setup.probesLogin && isWorseAt(loginPage))
 		mark(&h.aloneCutOff, n.has(databaseDown) && !peer.has(databaseDown))
 		mark(&h.useless, n.has(portsClosed) || n.responds() && n.isDead())
@@ -163,9 +179,10 @@ func (j *judge) sample() {
 
 		if n.name == owner {
 			mark(&j.responded, !n.isDead())
-			if !n.isDead() {
+			if !n.isDead() && !n.hasNoFreeThread() {
 				j.triedFor += time.Second
 			}
+			mark(&j.mayWait, n.isMigrating() || j.mayServeDespiteAttempt(n))
 			isWithheld = !n.hasVIP && !n.isDead() && n.servedShare() > 0
 			works = n.hasVIP && !isFailing && n.servedShare() > 0
 		}
@@ -189,7 +206,7 @@ func (j *judge) checkAvailability() {
 	}
 
 	// The wait begins when nobody is served although some member is intact.
-	began := max(j.served, min(p.members[0].history.unusable, p.members[1].history.unusable))
+	began := max(j.served, j.mayWait, min(p.members[0].history.unusable, p.members[1].history.unusable))
 	waited, deadFor := p.now-began, p.now-max(began, j.responded)
 	j.longestDead, j.longestFailing = max(j.longestDead, deadFor), max(j.longestFailing, waited)
 
@@ -214,6 +231,9 @@ func (j *judge) checkStop(n *node) {
 	if n.isAskedToLeave() || n.isRestartRequested {
 		j.checkPlannedStop(n)
 		return
+	}
+	if n.isMigrating() && !j.isRecent(n.history.askedToLeave) {
+		j.pair.violate("L5: the start of a new version on %s is ended", n.name)
 	}
 	if n.isDead() {
 		return
@@ -256,7 +276,7 @@ func (j *judge) checkInterruption(n *node) {
 		return
 	}
 
-	isFailing := j.isRecent(h.failing)
+	isFailing := j.isRecent(h.failing) && !n.has(probeLockedOut)
 	hasNeverWorked := isFailing && h.worked < n.process.readyAt+detectionTime
 	isOnTrial := j.plannedMove != never && j.triedFor < trialTime
 	isPeerUntried := p.setup.standby == cluster.StandbyCold && n.peer().history.failing <= j.worked
@@ -271,12 +291,12 @@ func (j *judge) checkInterruption(n *node) {
 		allowed = caseBetterNode
 	case isFailing && p.setup.namesDatabase && j.isRecent(h.aloneCutOff):
 		allowed = caseDependency
-	case isOnTrial && (h.passed < j.plannedMove || isFailing):
+	case isOnTrial && (h.passed < j.plannedMove || isFailing || n.has(reportsNotDeployed)):
 		allowed, j.plannedMove = caseUndo, never
 	case hasNeverWorked && j.changes > 0 && (!isGuessDue || p.now-j.lastChange < attemptTime):
 		allowed = caseChange
 		j.changes--
-	case isFailing && isGuessDue:
+	case isFailing && isGuessDue && (j.guesses == 0 || !j.mayServeDespiteAttempt(n)):
 		allowed, j.lastGuess = caseGuess, p.now
 		j.guesses++
 	case hasNeverWorked && isPeerUntried:

@@ -56,6 +56,6 @@ func TestTomcatThatWaitsSinceItsStartIsNotKilled(t *testing.T) {
 }
 
 func TestSilentStartIsRepeatedOnTheOtherMember(t *testing.T) {
-	s := setup{standby: cold, waitsForDatabase: true, fillsThreads: true}
-	play(t, s, 10*minute, fault{databaseDown, first, 0, hour}, fault{manualRestart, first, 0, 0}).endsOn("n2").isAvailableAfter(5 * minute)
+	play(t, setup{standby: cold}, 10*minute, fault{debuggerWaits, first, 0, hour}, fault{manualRestart, first, 0, 0}).
+		endsOn("n2").isAvailableAfter(5 * minute)
 }

@@ -1,6 +1,7 @@
 package longrun
 
 import (
+	"net/http"
 	"reflect"
 	"strings"
 	"time"
@@ -15,8 +16,8 @@ const startupProbeInterval = time.Second
 
 const followUpTimeout = 10 * time.Minute
 
-var outcomes = [...]health.Outcome{correct: health.Pass, errorStatus: health.Wrong, noResponse: health.Timeout,
-	refused: health.Fail}
+var outcomes = [...]health.Outcome{correct: health.Pass, forbidden: health.Wrong, errorStatus: health.Wrong,
+	noResponse: health.Timeout, refused: health.Fail}
 
 // prober runs one probe against one process, as health.Runner does.
 type prober struct {
@@ -24,9 +25,10 @@ type prober struct {
 	spec    health.Spec
 	process *process
 	checks  alarm
+	latest  health.Outcome // of a check that has ended
 
-	fastPasses                             int // in a row
-	isChecking, isRequested, isFollowingUp bool
+	fastPasses                                             int // in a row
+	isChecking, isRequested, isFollowingUp, isCheckingLate bool
 }
 
 func pageOf(spec health.Spec) page { return page(strings.TrimPrefix(spec.URL, serviceURL)) }
@@ -87,10 +89,11 @@ func (pr *prober) check() {
 	pr.isChecking, pr.isRequested = true, false
 
 	pr.request(pageOf(pr.spec), pr.spec.Timeout, func(outcome health.Outcome, took time.Duration) {
-		isDone, pr.isChecking = true, false
+		isDone, pr.isChecking, pr.latest = true, false, outcome
 		pr.deliver(outcome, took)
 		if outcome == health.Timeout {
 			pr.followUp()
+			pr.checkLate()
 		}
 
 		switch {
@@ -130,11 +133,32 @@ func (pr *prober) followUp() {
 	})
 }
 
+// checkLate waits much longer for the page.
+func (pr *prober) checkLate() {
+	if pr.isCheckingLate {
+		return
+	}
+	pr.isCheckingLate = true
+	pr.request(pageOf(pr.spec), followUpTimeout, func(outcome health.Outcome, took time.Duration) {
+		pr.isCheckingLate = false
+		switch {
+		case pr.latest != health.Timeout: // Another outcome has canceled this check.
+		case outcome.Passed():
+			pr.deliver(health.LatePass, took)
+		default:
+			pr.deliver(health.LateFailure, took)
+		}
+	})
+}
+
 func (pr *prober) deliver(outcome health.Outcome, took time.Duration) {
 	r := pr.runner
 	isAwaited := r.machine.AwaitsChecks()
-	r.step(reconcile.ProbeCompleted{Result: health.Result{Probe: pr.spec.Name, Outcome: outcome, Latency: took,
-		At: r.node.world.clock()}})
+	result := health.Result{Probe: pr.spec.Name, Outcome: outcome, Latency: took, At: r.node.world.clock()}
+	if outcome == health.Wrong && r.node.respond(pageOf(pr.spec)) == forbidden {
+		result.HTTPStatus = http.StatusForbidden
+	}
+	r.step(reconcile.ProbeCompleted{Result: result})
 
 	// A long series of fast passes changes nothing. The periodic pass would notice if it did.
 	pr.fastPasses++

@@ -1,6 +1,7 @@
 package longrun
 
 import (
+	"context"
 	"errors"
 	"strconv"
 	"time"
@@ -98,11 +99,17 @@ func (r *runner) callDriver(c reconcile.Call) {
 		n.start()
 		started := n.process
 		p.poll(time.Second, func() bool {
+			limit := r.resource.PendingTimeout
+			if r.machine.IsStartExtended() {
+				limit *= resources.ProgressFactor
+			}
 			switch {
 			case started.ended:
 				finishAfter(0, errors.New("the Tomcat process exited"))
 			case p.now >= started.readyAt:
 				finishAfter(0, nil)
+			case p.now-started.startedAt >= limit:
+				finishAfter(0, context.DeadlineExceeded)
 			default:
 				return false
 			}
@@ -142,8 +149,19 @@ func (r *runner) queryStatus(query uint64) {
 		st = resources.Status{Failed: n.crashed, ManualStop: n.stoppedManually}
 	default:
 		st = resources.Status{Running: true, Since: clockBase.Add(n.process.startedAt)}
-		if n.process.notDeployed && n.world.now >= n.process.readyAt {
-			st.FailedDeployments = []resources.FailedDeployment{{Application: "shop"}}
+		if n.world.now < n.process.readyAt {
+			break
+		}
+		logDeployment := func(application string, hasFailed bool) {
+			if hasFailed {
+				st.FailedDeployments = append(st.FailedDeployments, resources.FailedDeployment{Application: application})
+			} else {
+				st.Deployed = append(st.Deployed, application)
+			}
+		}
+		logDeployment("shop", n.process.notDeployed)
+		if n.setup.reports != noReports {
+			logDeployment("reports", n.has(reportsNotDeployed))
 		}
 	}
 	r.step(reconcile.StatusReceived{Query: query, Status: st})

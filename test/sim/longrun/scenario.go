@@ -41,6 +41,7 @@ const (
 	noReports reportsMode = iota
 	reportsDecide
 	reportsOnlyAlert
+	reportsUnprobed
 )
 
 // A fault is a defect or an administrator's action. Its time counts from the end of the warm-up.
@@ -91,6 +92,13 @@ const (
 	patchWithoutReboot
 	manualRestart
 	separation
+	crowd
+	thrashing
+	probeLockedOut
+	migration
+	endlessMigration
+	debuggerWaits
+	reportsNotDeployed
 	faultKinds
 )
 
@@ -125,6 +133,15 @@ var faultTable = [faultKinds]struct {
 	// addSilentDatabase draws these.
 	databaseFrozen:  {"the database accepts connections, but does not respond", 0, 0, 0},
 	deadConnections: {"a database failover leaves dead connections", 0, 0, 0},
+
+	// Only the tests of single outcomes have these.
+	crowd:              {name: "requests queue for 50 s"},
+	thrashing:          {name: "the JVM mostly collects garbage"},
+	probeLockedOut:     {name: "the probes get status 403"},
+	migration:          {name: "a new version migrates its database for 200 s"},
+	endlessMigration:   {name: "a new version never finishes its start"},
+	debuggerWaits:      {name: "the same version never finishes its start"},
+	reportsNotDeployed: {name: "the second application fails to deploy"},
 
 	// drawPlannedWork draws these.
 	goodRelease:        {name: "deployment of a good version"},

@@ -9,6 +9,8 @@ const (
 	rebootTime      = time.Minute
 	responseTime    = 10 * time.Millisecond
 	pauseTime       = 9 * time.Second
+	migrationTime   = 200 * time.Second
+	queueTime       = 50 * time.Second // in a crowd
 
 	membershipTimeout = 30 * time.Second // of the session replication
 )
@@ -28,6 +30,7 @@ type response int
 
 const (
 	correct response = iota
+	forbidden
 	errorStatus
 	noResponse
 	refused
@@ -56,7 +59,7 @@ type process struct {
 	ended       bool
 
 	// Only a restart ends these conditions.
-	hung, poolExhausted, staleConnections, deadConnections, missedSessions bool
+	hung, poolExhausted, staleConnections, deadConnections, missedSessions, thrashes bool
 }
 
 func (s *server) has(kind faultKind) bool { return s.faults[kind] > 0 }
@@ -75,6 +78,14 @@ func (s *server) start() {
 	if s.has(badEdit) {
 		w.after(time.Second, func() { s.end(p, true) })
 		return
+	}
+	switch {
+	case s.has(migration):
+		p.readyAt += migrationTime
+	case s.has(endlessMigration):
+		p.readyAt += 24 * time.Hour
+	case s.has(debuggerWaits): // Tomcat logs nothing, so the driver leaves the start to the probes.
+		p.hung = true
 	}
 	p.staleConnections = s.has(databaseDown) && s.setup.needsRestart
 	if s.has(brokenWAR) || s.has(databaseDown) && s.setup.deployNeedsDatabase {
@@ -100,6 +111,8 @@ func (s *server) responds() bool {
 	return p != nil && !p.stopping && !p.hung && !s.seemsHung() && s.world.now >= p.readyAt
 }
 
+func (s *server) hasNewApplication() bool { return s.has(migration) || s.has(endlessMigration) }
+
 // respond returns what a request from the machine itself gets.
 func (s *server) respond(to page) response {
 	p := s.process
@@ -108,12 +121,14 @@ func (s *server) respond(to page) response {
 		return refused
 	case !s.responds(), s.hasNoFreeThread():
 		return noResponse
-	case to == reportsPage && s.has(reportsBroken):
+	case to == reportsPage && (s.has(reportsBroken) || s.has(reportsNotDeployed)):
 		return errorStatus
 	case to == reportsPage, to == serverPage:
 		return correct
 	case p.notDeployed:
 		return errorStatus
+	case to == probedPage && s.has(probeLockedOut):
+		return forbidden
 	case to == loginPage:
 		return correct
 	case p.poolExhausted, s.awaitsDatabase():
@@ -133,6 +148,10 @@ func (s *server) latency(to page) time.Duration {
 		wait = max(0, max(p.readyAt, p.pausedUntil)-s.world.now)
 	}
 	switch {
+	case s.has(crowd):
+		return wait + queueTime
+	case s.process != nil && s.process.thrashes:
+		return wait + 23*time.Second
 	case to == probedPage && s.has(verySlowPage):
 		return wait + 8*time.Second
 	case to == probedPage && s.has(slowPage):
@@ -143,7 +162,7 @@ func (s *server) latency(to page) time.Duration {
 
 // servedShare returns the share of the users' requests that would succeed on this server. A late response is a success.
 func (s *server) servedShare() float64 {
-	if s.has(portsClosed) {
+	if s.has(portsClosed) || s.process != nil && s.process.thrashes {
 		return 0
 	}
 	share, reportsShare := 0.0, 0.0
@@ -161,7 +180,8 @@ func (s *server) servedShare() float64 {
 
 // isIntact reports whether a new Tomcat on this server would serve the users of the main application.
 func (s *server) isIntact() bool {
-	return s.up && !s.has(brokenWAR) && !s.has(badEdit) && !s.has(databaseDown) && !s.has(databaseFrozen) && !s.has(portsClosed)
+	return s.up && !s.has(brokenWAR) && !s.has(badEdit) && !s.has(databaseDown) && !s.has(databaseFrozen) && !s.has(portsClosed) &&
+		!s.has(endlessMigration) && !s.has(debuggerWaits)
 }
 
 // beginFault applies the effects that a fault has on Tomcat.
@@ -183,6 +203,8 @@ func (s *server) beginFault(kind faultKind) {
 	case !s.responds(): // The remaining faults need a running application.
 	case kind == hang:
 		p.hung = true
+	case kind == thrashing:
+		p.thrashes = true
 	case kind == deadConnections:
 		p.deadConnections = true
 	case kind == poolExhausted:

@@ -1,6 +1,7 @@
 package longrun
 
 import (
+	"fmt"
 	"math/rand/v2"
 	"time"
 
@@ -26,17 +27,24 @@ func (s *server) hasNoFreeThread() bool {
 	return isStuck && s.setup.fillsThreads
 }
 
-// seemsHung reports whether the running Tomcat has no free thread, and no listed dependency explains that.
-func (s *server) seemsHung() bool {
-	isExplained := s.setup.namesDatabase && s.awaitsDatabase()
-	return s.hasNoFreeThread() && !isExplained
-}
+// seemsHung reports whether the running Tomcat has no free thread, and its database does not explain that.
+func (s *server) seemsHung() bool { return s.hasNoFreeThread() && !s.awaitsDatabase() }
 
-// inspectThreads takes a thread dump.
+// inspectThreads takes a thread dump, and reads the counters of the JVM and its sockets.
 func (r *runner) inspectThreads(number uint64) {
-	result := reconcile.ThreadsInspected{Inspection: number}
-	if r.node.awaitsDatabase() {
-		result.AwaitedDependency = r.resource.ExternalDependencies[0]
+	n, p := r.node, r.node.process
+	result := reconcile.ThreadsInspected{Inspection: number, HasGarbageCollection: true}
+	if p != nil {
+		result.MissesDump, result.HasLeakedPool = p.hung, p.poolExhausted
+		if p.thrashes {
+			result.GarbageCollection = n.world.now * 9 / 10
+		}
+		if n.has(crowd) || p.thrashes {
+			result.IsUnread = map[string]bool{fmt.Sprint(number - 1): false, fmt.Sprint(number): true}
+		}
+	}
+	if n.awaitsDatabase() {
+		result.AwaitedDependency, result.InDriver = databaseAddress, []string{"1"}
 	}
 	r.agent.after(300*time.Millisecond, func() {
 		r.step(result)

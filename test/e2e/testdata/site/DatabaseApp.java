@@ -23,9 +23,12 @@ public class DatabaseApp extends HttpServlet implements ServletContextListener {
     private static final Path PAGE_DELAY = Path.of("/srv/flags/page-delay-ms");
     private static final Path LEAK = Path.of("/srv/flags/leak");
     private static final Path DEADLOCK = Path.of("/srv/flags/deadlock");
+    private static final Path HEAP_LEAK = Path.of("/srv/flags/heap-leak");
     private static final Object[] LOCKS = {new Object(), new Object()};
 
     private static DataSource pool;
+    private static Object[] leaked;
+    private static volatile Object garbage;
 
     @Override
     public void contextInitialized(ServletContextEvent event) {
@@ -62,6 +65,9 @@ public class DatabaseApp extends HttpServlet implements ServletContextListener {
             if (Files.exists(LEAK)) {
                 pool.getConnection();
             }
+            if (Files.exists(HEAP_LEAK)) {
+                workWithFullHeap();
+            }
             if (Files.exists(DEADLOCK)) {
                 lockInAnyOrder();
             }
@@ -78,6 +84,25 @@ public class DatabaseApp extends HttpServlet implements ServletContextListener {
             request.getSession(true);
         }
         response.getWriter().println("node=" + getServletContext().getInitParameter("node"));
+    }
+
+    /** The first call fills all but a few megabytes of the heap for good. Each call then needs memory for a moment. */
+    private static void workWithFullHeap() {
+        synchronized (LOCKS) {
+            if (leaked == null) {
+                garbage = new byte[6 << 20];
+                try {
+                    while (true) {
+                        leaked = new Object[] {leaked, new byte[64]};
+                    }
+                } catch (OutOfMemoryError e) {
+                    garbage = null;
+                }
+            }
+        }
+        for (int i = 0; i < 5000; i++) {
+            garbage = new byte[4096];
+        }
     }
 
     private static void lockInAnyOrder() throws InterruptedException {

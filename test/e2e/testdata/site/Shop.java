@@ -7,9 +7,12 @@ public class Shop extends HttpServlet {
   // The test replaces the marker in the class file, so that one compilation serves all versions.
   static final String CLASSES = "classes=@@@@";
 
-  /** Delays the deployment for as long as the flag hold-start is set. */
+  /** Delays the deployment for as long as the flag hold-start is set, and fails with the flag no-start. */
   @Override
   public void init() {
+    if (Files.exists(Path.of("/srv/flags/no-start"))) {
+      throw new IllegalStateException("a required property is missing");
+    }
     while (Files.exists(Path.of("/srv/flags/hold-start"))) {
       java.util.concurrent.locks.LockSupport.parkNanos(100_000_000);
     }
@@ -49,6 +52,9 @@ public class Shop extends HttpServlet {
       return;
     }
 
+    if (request.getServletPath().equals("/report")) {
+      java.util.concurrent.locks.LockSupport.parkNanos(10_000_000_000L);
+    }
     if (request.getServletPath().equals("/login")) {
       request.getSession().setAttribute("user", "demo");
     }
