@@ -122,7 +122,7 @@ func TestWARThatUsersWouldNotGet(t *testing.T) {
 	f.must(f.run(Preview))
 }
 
-// At its next start, Tomcat would replace the deployed file with the converted old one.
+// Tomcat converts only what is in webapps-javaee, so the new version would run with the classes of Java EE.
 func TestWARThatTomcatConvertsIsRefused(t *testing.T) {
 	f := newShop(t, "shop")
 	f.write("base/webapps-javaee/shop.war")

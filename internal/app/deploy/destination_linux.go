@@ -57,8 +57,8 @@ func (t Target) findDestination(f cluster.DeployedFile, allow Overrides) (path s
 	}
 
 	if legacy := t.findLegacySource(path); legacy != "" {
-		return "", refuse("convert the WAR file with Tomcat's migrate.sh or javax2jakarta, remove "+legacy+" on every member, "+
-			"and deploy the converted file", "Tomcat converts %s at each start, and would overwrite %s with the result", legacy, path)
+		return "", refuse("if the new file is for Java EE, convert it with Tomcat's migrate.sh or javax2jakarta. Then remove "+legacy+
+			" on every member, and deploy again", "Tomcat converts this application from %s, but would not convert %s", legacy, path)
 	}
 
 	// A WAR file that Tomcat does not load would cost an outage and change nothing.

@@ -84,7 +84,7 @@ type RegistrySettings struct {
 // AppBase is the directory from which a host of Tomcat deploys applications.
 type AppBase struct {
 	Dir           string
-	LegacyDir     string // At each start, Tomcat 10 and later convert the applications in it, and put the results into Dir.
+	LegacyDir     string // Tomcat 10 and later convert the Java EE applications in it, and put the results into Dir.
 	Engine, Host  string
 	IsDefaultHost bool
 	UnpackWARs    bool
