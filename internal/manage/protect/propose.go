@@ -233,6 +233,9 @@ func (g *Group) addResource(p *prober) {
 				"restarts only the proxy. To avoid that, first add an HTTP connector on 127.0.0.1 to server.xml.", behind.Unit, r.Unit)
 		}
 	}
+	if r.Tomcat.ReadError != "" {
+		p.warnf("The applications of %s are unknown, so check that the probes request the right page: %s.", r.Unit, r.Tomcat.ReadError)
+	}
 	if advice, _ := r.Tomcat.AdviseOnStop(); advice != "" {
 		p.warnf("%s: %s.", r.Unit, advice)
 	}

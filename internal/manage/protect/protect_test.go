@@ -461,3 +461,14 @@ func TestOneOfTwoTomcatsIsEnough(t *testing.T) {
 		}
 	}
 }
+
+func TestUnreadableServerXMLIsNamed(t *testing.T) {
+	r, s := newRig(t), newService("tomcat")
+	s.Tomcat.ReadError = "server.xml is larger than 1 MiB"
+	r.listen(&s, "{a}", nil, r.handler(pages{"/": "200"}))
+	g, parsed, err := r.propose(Machine{Services: []Service{s}}, Request{}, "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	r.expect(g, parsed, "http:{a}/", "server.xml")
+}
