@@ -122,7 +122,13 @@ func (ep *entryParser) parse(name string, text []byte) ([]Entry, bool) {
 	if len(text) > maxTextBytes || bytes.Count(text, []byte("\n")) > maxEntries {
 		return nil, false
 	}
-	validEncoding := utf8.Valid(text) || isProperties(name) || strings.EqualFold(filepath.Ext(name), ".xml")
+	isXML := strings.EqualFold(filepath.Ext(name), ".xml")
+	if isXML && bytes.IndexByte(text, 0) >= 0 { // The file may be in UTF-16.
+		if decoded, err := java.DecodeXML(text); err == nil {
+			text = decoded
+		}
+	}
+	validEncoding := utf8.Valid(text) || isProperties(name) || isXML
 	if !validEncoding || bytes.IndexByte(text, 0) >= 0 {
 		return nil, false
 	}

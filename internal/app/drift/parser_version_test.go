@@ -3,6 +3,7 @@ package drift
 import (
 	"encoding/json"
 	"os"
+	"strings"
 	"testing"
 	"time"
 
@@ -76,5 +77,14 @@ func TestNewParserMakesNoRevision(t *testing.T) {
 			p.n2.write(t, file, "url=edited")
 			p.expect("db.properties ahead")
 		})
+	}
+}
+
+// Otherwise the members would differ in jvmRoute, and no switchover would be possible.
+func TestXMLInUTF16HasValues(t *testing.T) {
+	const document = `<?xml version="1.0" encoding="UTF-16"?><Engine jvmRoute="n1"/>`
+	entries, _ := parseEntries("server.xml", []byte("\xfe\xff\x00"+strings.Join(strings.Split(document, ""), "\x00")), false)
+	if len(entries) == 0 || entries[0].Key != "/Engine/@jvmRoute" || entries[0].Display != "n1" {
+		t.Errorf("the entries are %+v", entries)
 	}
 }
