@@ -54,7 +54,11 @@ func writeArchive(path, dir string, files map[string]string, at time.Time) (size
 }
 
 // redactor removes secrets and control characters from text.
-type redactor struct{ known *strings.Replacer }
+type redactor struct {
+	known *strings.Replacer
+	// results holds what redactLabeled has returned. Its patterns are slow, and most texts recur in each group and on each node.
+	results map[string]string
+}
 
 func newRedactor(values []string) redactor {
 	var pairs []string
@@ -69,7 +73,7 @@ func newRedactor(values []string) redactor {
 			v = string(quoted[1 : len(quoted)-1])
 		}
 	}
-	return redactor{strings.NewReplacer(pairs...)}
+	return redactor{strings.NewReplacer(pairs...), map[string]string{}}
 }
 
 var jsonString = regexp.MustCompile(`"(?:\\.|[^"\\])*"`)
@@ -84,11 +88,21 @@ func (rd redactor) redactFile(name, content string) string {
 		return jsonString.ReplaceAllStringFunc(content, func(quoted string) string {
 			var value string
 			_ = json.Unmarshal([]byte(quoted), &value) // The file is valid, and an error would leave the value empty.
-			encoded, _ := json.Marshal(secret.Redact(rd.redact(value)))
+			encoded, _ := json.Marshal(rd.redactLabeled(value))
 			return string(encoded)
 		})
 	}
-	return secret.Redact(rd.redact(content))
+	return rd.redactLabeled(content)
+}
+
+// redactLabeled is like redact, but also removes the values with a label.
+func (rd redactor) redactLabeled(text string) string {
+	result, isKnown := rd.results[text]
+	if !isKnown {
+		result = secret.Redact(rd.redact(text))
+		rd.results[text] = result
+	}
+	return result
 }
 
 func (rd redactor) redact(text string) string {
