@@ -9,7 +9,7 @@ import (
 	"hacluster/internal/peer/transport"
 )
 
-var errNodeDown = errors.New("it is down")
+var errNodeDown = errors.New("the node sends no heartbeats")
 
 // queryNode is transport.Call for a check or a report that can do without a node. It does not wait for a node that is down.
 func queryNode[Req, Resp any](ctx context.Context, n *Node, node string, method transport.Method[Req, Resp], request Req,

@@ -86,3 +86,41 @@ func TestConsoleSessionSurvivesNodeFailure(t *testing.T) {
 	f.must(f.PowerOn(owner))
 	f.mustBeReady()
 }
+
+// A consoleClient is a browser on the client machine that is signed in to the console of a member.
+type consoleClient struct {
+	f                  *fixture
+	node, cookies, key string
+}
+
+func (f *fixture) signIn(node string) consoleClient {
+	out, err := f.Hactl(f.ctx, node, "console", "-o", "json")
+	f.must(err)
+	var link api.ConsoleLink
+	f.must(json.Unmarshal([]byte(out), &link))
+	_, token, _ := strings.Cut(link.URLs[0], "#")
+
+	c := consoleClient{f: f, node: node, cookies: f.Lab.Node(lab.ClientName).Path("cookies")}
+	var session struct{ Key string }
+	f.must(json.Unmarshal([]byte(c.fetch("/session", "--data", token)), &session))
+	c.key = session.Key
+	return c
+}
+
+// try runs curl with further arguments, and returns its output.
+func (c consoleClient) try(path string, more ...string) (string, error) {
+	args := []string{"-sSk", "--fail", "-b", c.cookies, "-c", c.cookies, "-H", "Had-Key: " + c.key,
+		fmt.Sprintf("https://%s:%d%s", c.f.addr(c.node), ConsolePort, path)}
+	out, err := c.f.Lab.Node(lab.ClientName).Command(c.f.ctx, "curl", append(args, more...)...).CombinedOutput()
+	return string(out), err
+}
+
+// fetch is like try, but the request must succeed.
+func (c consoleClient) fetch(path string, more ...string) string {
+	c.f.t.Helper()
+	out, err := c.try(path, more...)
+	if err != nil {
+		c.f.t.Errorf("%s: %v %s", path, err, out)
+	}
+	return out
+}

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"hacluster/internal/core/catalog"
+	"hacluster/internal/manage/api"
 	"hacluster/test/lab"
 )
 
@@ -52,6 +53,7 @@ var exampleSetups = map[string]func(f *fixture, s *powerStrip){
 	"tomcat1 is drained, and the service on tomcat2 was killed": func(f *fixture, _ *powerStrip) {
 		_, err := f.Hactl(f.ctx, "tomcat1", "node", "drain", "tomcat1", "--force", "--yes") // Prevents a failover.
 		f.must(err)
+		f.waitForStatus("the drain is reported", func(st api.Status) bool { return st.HasIncident(catalog.NoStandby) })
 		killed := time.Now()
 		f.must(f.signalService("tomcat2", (*lab.Node).Kill9))
 		f.eventually("the outage is reported", func() (bool, string) {

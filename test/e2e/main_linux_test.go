@@ -132,7 +132,7 @@ func startSystemdTestCluster(t *testing.T, o Options) (*Cluster, context.Context
 	// With a request every 5 ms, a Tomcat that shares two slow processors with other clusters would never
 	// catch up.
 	o.Log, o.RequestInterval = t.Logf, 20*time.Millisecond
-	if o.Package == "" {
+	if o.Package == "" && o.Bin == "" {
 		if o.Bin, err = buildPrograms(); err != nil {
 			t.Fatal(err)
 		}

@@ -76,6 +76,7 @@ type shopOptions struct {
 	ProtectFlags  string // Additional arguments of hactl protect.
 
 	Package      string // See siteOptions.
+	Bin          string
 	NoWitness    bool
 	SpareMachine string
 	// HasNewStandby means that the standby has only the packages, and gets everything else from one sync.
@@ -153,7 +154,7 @@ type shopView struct {
 func newShopSite(t *testing.T, o shopOptions) *shopSite {
 	t.Helper()
 	o.Layout = cmp.Or(o.Layout, layoutDebian)
-	site := newEmptySite(t, siteOptions{Cold: !o.Hot, Package: o.Package, NoWitness: o.NoWitness, SpareMachine: o.SpareMachine})
+	site := newEmptySite(t, siteOptions{Cold: !o.Hot, Package: o.Package, Bin: o.Bin, NoWitness: o.NoWitness, SpareMachine: o.SpareMachine})
 	s := &shopSite{tomcatSite: site, shopOptions: o, replaced: map[string]fileSet{}}
 
 	units := o.Layout.Unit

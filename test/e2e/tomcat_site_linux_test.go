@@ -48,6 +48,7 @@ type siteOptions struct {
 	Probes       string // Inline tables, separated by commas. The default is one HTTP probe of /health.
 	Networks     int    // The default is 1. The client and the virtual IP are on network 0.
 	Package      string // Path of a .deb that the nodes install. By default, they get the programs of this source tree.
+	Bin          string // See Options.
 	NoWitness    bool   // The cluster consists of the two members.
 	SpareMachine string // See Options.
 
@@ -99,7 +100,7 @@ func newEmptySite(t *testing.T, o siteOptions) *tomcatSite {
 
 	// Cold keeps setUpNode from starting a Tomcat before the application is installed.
 	s := &tomcatSite{options: o, fixture: newSystemdFixture(t,
-		Options{OnlyBoot: true, Cold: true, Networks: o.Networks, Members: nodes, Package: o.Package, SpareMachine: o.SpareMachine})}
+		Options{OnlyBoot: true, Cold: true, Networks: o.Networks, Members: nodes, Package: o.Package, Bin: o.Bin, SpareMachine: o.SpareMachine})}
 	for _, node := range nodes {
 		s.must(s.setUpNode(s.ctx, node))
 	}
