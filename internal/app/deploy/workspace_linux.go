@@ -162,8 +162,8 @@ func refuseWriters(denied ...entry) error {
 	if slices.ContainsFunc(denied, func(e entry) bool { return e.namedDir == "" }) {
 		remedy += ". If a link leads there, use the real path instead, in --to or in the service's configuration"
 	}
-	return refuse(remedy, "root writes only with the rights of the service's user where that user can change the link or the setting "+
-		"that leads there, and that user cannot write %s", strings.Join(paths, ", "))
+	return refuse(remedy, "the service's user cannot write %s. Root does not write there either, because that user can change the link "+
+		"or the setting that leads there", strings.Join(paths, ", "))
 }
 
 // publish replaces an entry with the staged one. If nothing is staged, it removes the entry.
