@@ -24,16 +24,18 @@ const maxDetail = 200
 // NewProbe returns the probe for s, which package config must have validated. Only systemd probes use units.
 // NewProbe opens no files: they can change, so each check reads them.
 func NewProbe(s Spec, units UnitStateFunc) *Probe {
-	check := func(context.Context) Observation {
-		return observef(Skip, "this version of had does not support probes of type %q", s.Kind)
+	newCheck := func() CheckFunc {
+		if t := s.Kind.Type(); t.NewCheck != nil { // A leader with a newer version may send an unknown type.
+			return t.NewCheck(s, units)
+		}
+		return func(context.Context) Observation {
+			return observef(Skip, "this version of had does not support probes of type %q", s.Kind)
+		}
 	}
-	if t := s.Kind.Type(); t.NewCheck != nil { // A leader with a newer version may send an unknown type.
-		check = t.NewCheck(s, units)
-	}
-	p := newProbeWithCheck(s, check)
+	p := newProbeWithCheck(s, newCheck())
 	if s.URL != "" {
 		p.followUpCheck = newServerCheck(s)
-		p.lateCheck = newHTTPCheck(s, units) // It runs beside the other checks, so it needs its own cookies.
+		p.lateCheck = newCheck() // It runs beside the other checks, so it needs its own cookies.
 	}
 	return p
 }

@@ -148,7 +148,8 @@ func (p *planner) nextStep() step {
 	}
 
 	// If only the health page fails again after an attempt, the cause is probably something that the users do not need.
-	if p.findDoubt() == cluster.DoubtOtherPageWorks && record.Guesses > 0 && worst.report.FailsSinceStart {
+	wasAttempted := record.StepAt.After(record.Since) && !record.ReturnedAt.After(record.StepAt)
+	if p.findDoubt() == cluster.DoubtOtherPageWorks && wasAttempted && worst.report.FailsSinceStart {
 		return p.leaveRunning()
 	}
 	if worst.health == cluster.HealthFailing {

@@ -28,6 +28,9 @@ func TestServiceThatMayBeServingIsLeftRunning(t *testing.T) {
 		fx.ownedByN1()
 		fx.editGroup(func(g *cluster.GroupState) {
 			g.Recovery = cluster.Recovery{Since: fx.view.Wall.Add(-time.Hour), Guesses: c.guesses}
+			if c.guesses > 0 {
+				g.Recovery.StepAt = fx.view.Wall.Add(-30 * time.Minute)
+			}
 		})
 		failing := erroringResource
 		failing.Doubt, failing.HasWorked, failing.FailsSinceStart = c.doubt, c.hasWorked, !c.hasWorked
