@@ -21,10 +21,14 @@ export function groupActions(status, group, all) {
   const isRunning = group.owner && !group.wanted_offline
   const offlineResources = isRunning ? (group.offline_resources ?? []) : []
   const bringOnline = resource =>
-    actionButton(`online-${name}/${resource}`, offlineResources.length > 1 ? `Bring ${resource} online` : "Bring online", {
-      title: `Bring ${name}/${resource} online`,
-      path: joinPath("groups", name, "resources", resource, "online")
-    })
+    actionButton(
+      `online-${name}/${resource}`,
+      offlineResources.length > 1 ? `Bring ${resource} online` : "Bring online",
+      {
+        title: `Bring ${name}/${resource} online`,
+        path: joinPath("groups", name, "resources", resource, "online")
+      }
+    )
   return [
     offlineResources.map(bringOnline),
     (!isRunning || group.state === "failed") &&

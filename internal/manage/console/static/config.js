@@ -1,6 +1,6 @@
 // This module draws the configuration editor and the history of the configuration.
 import {el, update} from "./dom.js"
-import {capitalize} from "./format.js"
+import {capitalize, joinPath} from "./format.js"
 import {callAPI, confirmAction, confirmLoss} from "./dialog.js"
 import {badge, button, buttons, empty, icon, muted, padded, pageHead, panel, prose, timestamp} from "./widgets.js"
 
@@ -70,10 +70,11 @@ export async function configPage({status, redraw}) {
     editor.clearErrors()
     confirmAction({
       title: "Apply " + fileName,
-      url: "config/" + draft.source,
+      url: joinPath("config", draft.source),
       body: {config: editor.text.value, file: fileName, if_version: draft.version},
       extra: diffView(current.text, editor.text.value),
-      ifUnchanged: "Comments and formatting are saved only together with a change of a setting. Your text stays in the editor.",
+      ifUnchanged:
+        "Comments and formatting are saved only together with a change of a setting. Your text stays in the editor.",
       onRefused,
       onDone: discardDraft
     })
@@ -193,7 +194,8 @@ function historyPanel(versions, load) {
       {},
       el("summary", {}, `Version ${version.version}`, version.at && [", ", timestamp(version.at)]),
       diffView(previous.text, version.text) || el("p", {}, "No visible line has changed. A masked value may have."),
-      load && button("load-" + previous.version, `Load version ${previous.version} into the editor`, () => load(previous))
+      load &&
+        button("load-" + previous.version, `Load version ${previous.version} into the editor`, () => load(previous))
     )
   }
   return panel("history", "Change history", padded(versions.slice(0, -1).map(entry)))

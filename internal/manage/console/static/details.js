@@ -16,7 +16,12 @@ let chartPeriod = "now"
 
 const incidentPanel = incidents => incidents.length > 0 && panel("incidents", "Open incidents", incidentList(incidents))
 const eventPanel = (load, isRelevant) =>
-  panel("events", "Recent events", recentEvents(load("events"), each => each.affects_all || isRelevant(each)), link(["events"], "All events"))
+  panel(
+    "events",
+    "Recent events",
+    recentEvents(load("events"), each => each.affects_all || isRelevant(each)),
+    link(["events"], "All events")
+  )
 const diagnosticTexts = subject => subject.diagnostics?.map(each => each.text) ?? []
 
 // groupPage explains a group as `hactl why` does.
@@ -246,8 +251,20 @@ export function nodePage({status, load}, name) {
             ["Addresses", node.addresses?.join(", ")],
             ["Agent version", node.version],
             ["Configuration", node.config && "Version " + node.config],
-            ["Supports", node.abilities?.filter(a => !a.error).map(a => a.name).join(", ")],
-            ["Lacks", node.abilities?.filter(a => a.error).map(a => a.name + ": " + a.error).join(". ")],
+            [
+              "Supports",
+              node.abilities
+                ?.filter(a => !a.error)
+                .map(a => a.name)
+                .join(", ")
+            ],
+            [
+              "Lacks",
+              node.abilities
+                ?.filter(a => a.error)
+                .map(a => a.name + ": " + a.error)
+                .join(". ")
+            ],
             ["Clients", node.clients],
             ["Recent pauses", node.pauses?.slice(-5).toReversed().map(pause)]
           ])

@@ -127,7 +127,11 @@ export function confirmLoss(title, description, proceed) {
     dialog.close()
     proceed()
   }
-  showDialog(title, el("p", {}, description), buttons(closeButton("Cancel"), button("confirm", title, confirm, "danger")))
+  showDialog(
+    title,
+    el("p", {}, description),
+    buttons(closeButton("Cancel"), button("confirm", title, confirm, "danger"))
+  )
 }
 
 // chooseOption shows a radio button for each pair of a label and a value, and calls choose with the selected value.

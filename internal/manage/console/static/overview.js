@@ -151,7 +151,8 @@ export function resourceMatrix(status, groups, withActions) {
 
 export const maintenanceTag = (status, subject) => maintenanceNotices(status, subject).length > 0 && tag("Maintenance")
 
-const verificationTag = ({state, by}) => tag(state === "verified" ? "Reachable from " + by.join(", ") : "Reachability unknown")
+const verificationTag = ({state, by}) =>
+  tag(state === "verified" ? "Reachable from " + by.join(", ") : "Reachability unknown")
 
 function resourceCell(status, node, resource) {
   // Without a leader, only the node that responded has a current report.
