@@ -39,10 +39,43 @@ install -d -o tomcat /srv/work && sed -i 's|unpackWARs="true"|unpackWARs="false"
 	}
 }
 
+// The unit of most tutorials lets systemd end Tomcat while an application is still stopping.
+func TestStopScriptIsNamedAndItsAdviceKeepsLogins(t *testing.T) {
+	const unit, line = "/etc/systemd/system/tomcat.service", "ExecStop=/opt/tomcat/latest/bin/shutdown.sh"
+	editUnits := func(s *shopSite, replacement string) {
+		for _, node := range members {
+			s.runScript(node, "sed -i 's|^ExecStop=.*|"+replacement+"|' "+unit+" && systemctl daemon-reload")
+		}
+	}
+	s := newShopSite(t, shopOptions{Layout: layoutUpstream, Prepare: func(s *shopSite) { editUnits(s, line) }})
+
+	validation, _ := s.try(members[0], "hactl validate")
+	plan := s.run(members[0], "hactl switchover --dry-run")
+	for _, output := range []string{s.protectOutput, validation} {
+		if !strings.Contains(output, line) {
+			t.Errorf("the output does not name the line:\n%s", output)
+		}
+	}
+	if all := s.protectOutput + plan; strings.Contains(all, "saved for a switchover") || strings.Contains(all, "Saved sessions move") {
+		t.Errorf("the output promises saved sessions:\n%s", all)
+	}
+
+	editUnits(s, "SuccessExitStatus=143")
+	if validation, _ = s.try(members[0], "hactl validate"); strings.Contains(validation, "ExecStop") {
+		t.Errorf("the finding remains:\n%s", validation)
+	}
+	s.expectSwitchoversKeepLogins()
+}
+
 func TestProtectShowsDifferencesAndItsAdviceWorks(t *testing.T) {
 	s := newShopSite(t, shopOptions{Apache: true, Prepare: func(s *shopSite) {
 		s.editSetting(members[1], 7)
 		s.runScript(members[1], "echo 'Timeout 77' >>/etc/apache2/ports.conf")
+
+		// This member also runs in FIPS mode, which restricts the algorithms of TLS.
+		s.runScript(members[1], `mkdir -p /etc/systemd/system/had.service.d
+printf '[Service]\nEnvironment=GODEBUG=fips140=on\n' >/etc/systemd/system/had.service.d/fips.conf
+systemctl daemon-reload && systemctl restart had && grep -q fips140=on /proc/$(systemctl show had --value -p MainPID)/environ`)
 	}})
 	for _, want := range []string{"apache2.service joins", "hactl config drift", "catalina.properties", "ports.conf"} {
 		if !strings.Contains(s.protectOutput, want) {

@@ -245,8 +245,8 @@ func TestAnsibleRole(t *testing.T) {
 	}
 }
 
-// firewalld and NetworkManager must leave the virtual IP and the nftables filter alone. had would restore both, so the
-// test checks that they were never removed. Requests may fail, because firewalld drops new connections while it reloads.
+// firewalld, ufw and NetworkManager must leave the virtual IP and the nftables filter alone. had would restore both, so the
+// test checks that they were never removed. Requests may fail, because a firewall drops new connections while it reloads.
 func TestFirewalldAndNetworkManagerLeaveVIPAlone(t *testing.T) {
 	t.Parallel()
 	l := newAutomationLab(t)
@@ -271,16 +271,15 @@ func TestFirewalldAndNetworkManagerLeaveVIPAlone(t *testing.T) {
 	// The kernel gives a table a new handle when it is created again.
 	filterTables := func() (tables []string) {
 		for _, node := range members {
-			tables = append(tables, l.sh(node, "nft --handle list ruleset | grep '^table [a-z]* had '"))
+			tables = append(tables, l.sh(node, "nft --handle list ruleset 2>&1 | grep '^table [a-z]* had '"))
 		}
 		return tables
 	}
-	for _, command := range []string{"firewall-cmd --reload", "firewall-cmd --complete-reload", "systemctl restart firewalld",
-		"systemctl reload NetworkManager", "nmcli connection reload", "systemctl restart NetworkManager"} {
+	runOnMembers := func(command string, mayRemoveVIP bool) {
 		l.must(l.waitSteady(l.ctx, time.Now()))
 		before, since := filterTables(), l.Client.Mark()
 		for _, node := range members {
-			l.sh(node, command+"; firewall-cmd --state; nm-online --wait-for-startup --quiet")
+			l.sh(node, command)
 		}
 		l.must(l.waitSteady(l.ctx, time.Now()))
 		outcome, err := l.measureOutcome(l.ctx, Outcome{Fault: command}, since)
@@ -288,12 +287,41 @@ func TestFirewalldAndNetworkManagerLeaveVIPAlone(t *testing.T) {
 		assigned, err := l.Observer.Report(since)
 		l.must(err)
 		t.Logf("%s: longest gap %s, %d requests failed", command, outcome.Outage.Round(time.Millisecond), outcome.Failed)
-		if len(assigned.Timeline) > 0 || outcome.To != owner || outcome.Violation() != "" {
+		if len(assigned.Timeline) > 0 && !mayRemoveVIP || outcome.To != owner || outcome.Violation() != "" {
 			t.Errorf("%s: owner %s, changes of the virtual IP: %+v %s", command, outcome.To, assigned.Timeline, outcome.Violation())
 		}
 		if after := filterTables(); !slices.Equal(before, after) {
 			t.Errorf("%s: the nftables filter was %q and is now %q", command, before, after)
 		}
 	}
-	l.checkScenario(l.ctx, t, Scenario{Name: "switchover", MovesGroup: true, Inject: moveGroup})
+	switchover := Scenario{Name: "switchover", MovesGroup: true, Inject: moveGroup}
+
+	for _, command := range []string{"firewall-cmd --reload", "firewall-cmd --complete-reload", "systemctl restart firewalld",
+		"systemctl reload NetworkManager", "nmcli connection reload", "systemctl restart NetworkManager"} {
+		runOnMembers(command+"; firewall-cmd --state; nm-online --wait-for-startup --quiet", false)
+	}
+	l.checkScenario(l.ctx, t, switchover)
+	owner = l.readyOwner(l.ctx, t)
+
+	// ufw replaces firewalld, with the rules of the manual.
+	for _, node := range members {
+		l.sh(node, "systemctl stop firewalld; ufw allow 8080/tcp")
+		for _, peer := range Nodes {
+			l.sh(node, fmt.Sprintf("ufw allow from %[1]s to any port 7400:7401 proto tcp; ufw allow from %[1]s to any port 7401 proto udp", l.addr(peer)))
+		}
+	}
+	for _, command := range []string{"ufw --force enable", "ufw reload"} {
+		runOnMembers(command+"; ufw status | grep 'Status: active'", false)
+	}
+	l.checkScenario(l.ctx, t, switchover)
+	owner = l.readyOwner(l.ctx, t)
+
+	// As on Ubuntu, netplan uses systemd-networkd. It removes each address that it does not know, and had restores the VIP.
+	for _, node := range members {
+		plan := fmt.Sprintf("network: {version: 2, ethernets: {eth0: {addresses: [%s/%d]}}}\n", l.addr(node), l.VIP.Bits())
+		l.must(l.System(node).WriteFile("/etc/netplan/lan.yaml", []byte(plan), 0o600))
+		l.sh(node, "ln -sf /bin/true /usr/bin/udevadm") // A node of the lab runs no udev, which netplan needs only to rename interfaces.
+		l.sh(node, "systemctl stop NetworkManager; netplan generate; systemctl unmask systemd-networkd; systemctl restart systemd-networkd")
+	}
+	runOnMembers("netplan apply", true)
 }

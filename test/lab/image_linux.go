@@ -31,10 +31,10 @@ var ContainerPackages = []string{"default-jre-headless", "tomcat10", "docker.io"
 var basePackages = []string{"systemd", "systemd-sysv", "dbus", "iproute2", "procps", "curl",
 	"ca-certificates", "nftables", "libpam-systemd"}
 
-// AutomationPackages lists the packages of a separate image, for the tests with Ansible, cloud-init, firewalld and
-// NetworkManager.
-var AutomationPackages = []string{"apache2", "python3-apt", "firewalld", "network-manager", "cloud-init",
-	"netbase"} // firewalld needs /etc/protocols.
+// AutomationPackages lists the packages of a separate image, for the tests with Ansible, cloud-init, firewalls and
+// network managers.
+var AutomationPackages = []string{"apache2", "python3-apt", "firewalld", "network-manager", "netplan.io", "ufw",
+	"cloud-init", "netbase"} // firewalld needs /etc/protocols.
 
 // An aptSource is a package archive from the host's apt configuration.
 type aptSource struct{ URI, Release, Component string }
