@@ -419,8 +419,13 @@ func (r *resource) runProbe(i int) {
 			}
 		}
 		r.stepMachine(reconcile.ProbeCompleted{Result: result})
-		r.node.wakeReconciler()
-		if r.machine.IsStarting(now) {
+
+		// A start is expected to fail its checks, and a pass over all groups after each of them would decide nothing.
+		isStarting := r.machine.IsStarting(now)
+		if !isStarting || outcome != health.Fail {
+			r.node.wakeReconciler()
+		}
+		if isStarting {
 			r.scheduleProbes(startupProbeInterval)
 		} else {
 			r.scheduleProbes(max(0, p.Interval-took))
