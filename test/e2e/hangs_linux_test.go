@@ -63,8 +63,15 @@ func TestHungTomcatIsRestartedUnderLoad(t *testing.T) {
 		}
 		s.waitAvailableOn(owner, oneStart)
 	}
+}
 
-	// A new version gets a long start, but one that fails to deploy is still rolled back at once.
+// A new version gets a long start, but one that fails to deploy does not use it.
+func TestBrokenVersionIsRolledBackAtOnce(t *testing.T) {
+	t.Parallel()
+	s := newDatabaseSite(t, siteOptions{Cold: true})
+	owner := s.waitAvailable(oneStart)
+	s.mustBeReady()
+
 	s.must(s.System(owner).WriteFile("/root/ROOT.war", s.buildApp(databaseApp{Broken: true}), 0o644))
 	began := time.Now()
 	if out := s.runScript(owner, "hactl deploy --yes /root/ROOT.war 2>&1; true"); !strings.Contains(unwrapLines(out), "rolled back") {
