@@ -18,7 +18,7 @@ var drainFlag = &cli.DurationFlag{Name: "drain-timeout", Value: 30 * time.Second
 
 // allowOlderFlag returns the flag that overrides guarantee L6, and no other check.
 func allowOlderFlag() cli.Flag {
-	return &cli.BoolFlag{Name: "allow-older", Usage: "Proceed even if users then get an older version, setting or certificate"}
+	return &cli.BoolFlag{Name: "allow-older", Usage: "Proceed even if users then get older files, or lose undeclared data"}
 }
 
 func groupCommand(e *env) *cli.Command {

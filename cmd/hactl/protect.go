@@ -320,7 +320,7 @@ func (cmd *protectCmd) apply(ctx context.Context, group protect.Group, summary [
 		if cmd.URL != nil && cmd.URL.Hostname() != group.VIP.Addr().String() {
 			e.printf("Make sure that DNS or your load balancer sends the users to %s.\n", group.VIP.Addr())
 		}
-		e.printParagraph(adviseNextStep(group.Name, group.Owners[0], differences, len(before.Groups) > 0))
+		e.printParagraph(adviseNextStep(group, differences, len(before.Groups) > 0))
 	}
 	return nil
 }

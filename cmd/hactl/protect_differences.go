@@ -8,6 +8,7 @@ import (
 
 	"hacluster/internal/app/drift"
 	"hacluster/internal/base/text"
+	"hacluster/internal/core/catalog"
 	"hacluster/internal/manage/api"
 	"hacluster/internal/manage/protect"
 )
@@ -41,7 +42,8 @@ func (cmd *protectCmd) prepareStandbys(ctx context.Context, group string) []drif
 }
 
 // adviseNextStep returns the last paragraph of the command, which names the commands that make the members of a group equal.
-func adviseNextStep(group, owner string, all []drift.Difference, hasOtherGroups bool) string {
+func adviseNextStep(g protect.Group, all []drift.Difference, hasOtherGroups bool) string {
+	group, owner := g.Name, g.Owners[0]
 	var sentences, files []string
 	var blocksMove bool
 	for _, d := range all {
@@ -62,6 +64,9 @@ func adviseNextStep(group, owner string, all []drift.Difference, hasOtherGroups 
 		sentences = append(sentences, "The members differ in "+protect.ListFew(files)+".")
 	case len(sentences) > 0:
 		return strings.Join(append(sentences, "To compare them, run `hactl config drift`."), " ")
+	case len(g.ListDataThatPreventsMoves()) > 0:
+		return "Next, declare " + protect.ListFew(g.ListDataThatPreventsMoves()) + " as shared or local. For the steps, run " +
+			"`hactl explain " + string(catalog.DataUndeclared) + "`."
 	default:
 		return "Next, run `hactl status`, and test a move with `hactl switchover " + group + "`."
 	}

@@ -262,8 +262,8 @@ func (cmd *rollingCmd) endBlockedRun(ctx context.Context, r *api.RollingStatus) 
 			left = append(left, t.Node)
 		}
 	}
-	return refusef(api.HintFor(r.OlderFiles)+". Then repeat this command with --nodes "+strings.Join(left, ",")+". To accept the "+
-		"older files instead, also add --allow-older", "the rolling run has ended early, because %s", r.OlderFiles)
+	return refusef(api.HintFor(r.OlderFiles)+". Then repeat this command with --nodes "+strings.Join(left, ",")+". "+
+		api.DescribeOverride(r.OlderFiles)+", also add --allow-older", "the rolling run has ended early, because %s", r.OlderFiles)
 }
 
 // reportOutcome reports whether a run that is over has completed all of its nodes.

@@ -28,6 +28,7 @@ func (n *Node) addToReport(r *cluster.Report) {
 	for name, g := range r.Groups { // order-free: each group has its own entry
 		g.HasNewClients = n.outside.HasNewClients(name)
 		g.Files = n.drift.guard.FileReport(name)
+		g.Files.Undeclared = n.dataSearch.Undeclared(name)
 		r.Groups[name] = g
 	}
 	r.Leaderless = n.leaderless.RecentGap()

@@ -10,7 +10,7 @@ import (
 )
 
 // The directories are empty when the service is protected, and get their first files later.
-func TestUndeclaredDataIsReported(t *testing.T) {
+func TestUndeclaredDataPreventsPlannedMoves(t *testing.T) {
 	t.Parallel()
 	s := newShopSite(t, shopOptions{Apache: true, Uploads: uploadsLocal})
 	first := members[0]
@@ -31,17 +31,26 @@ func TestUndeclaredDataIsReported(t *testing.T) {
 		out, _ := s.try(first, "hactl validate")
 		return strings.Contains(out, dirs[2]), out
 	})
+
+	// The deployment itself removes the files in its application.
+	deploy := "hactl deploy --dry-run --allow-data-loss " + s.writeVersion(first, 2)
+	for _, command := range []string{"hactl switchover --wait", "hactl node drain " + first, deploy} {
+		out, err := s.try(first, command)
+		if err == nil || !strings.Contains(out, "--shared "+dirs[0]) || strings.Contains(out, dirs[1]) == (command == deploy) {
+			t.Fatalf("%s was not refused as expected: %s", command, out)
+		}
+	}
 	s.waitAlert(catalog.DataUndeclared, shopWaitLimit)
 
-	expectDirs(s.run(first, "hactl node drain "+first+" --dry-run"))
-	expectDirs(s.run(first, "hactl deploy --dry-run --allow-data-loss "+s.writeVersion(first, 2)))
-	expectDirs(s.run(first, "hactl switchover --wait"))
+	expectDirs(s.run(first, deploy+" --allow-older"))
+	expectDirs(s.run(first, "hactl switchover --wait --allow-older"))
 	expectDirs(s.waitAlert(catalog.DataLeftBehind, shopWaitLimit).Text)
 
 	s.run(first, "systemctl restart had")
 	s.waitStandbyReady()
 	status, _ := s.try(first, "hactl status")
 	expectDirs(status)
+	s.run(first, "hactl switchover --wait")
 
 	s.run(members[1], "mkdir -p "+strings.Join(dirs, " "))
 	s.run(first, "hactl group data "+Group+" --local "+strings.Join(dirs, " --local "))
@@ -49,4 +58,6 @@ func TestUndeclaredDataIsReported(t *testing.T) {
 		st, err := s.Status(s.ctx)
 		return err == nil && !st.HasIncident(catalog.DataUndeclared, catalog.DataLeftBehind), "an incident is active"
 	})
+	s.waitStandbyReady()
+	s.run(first, "hactl switchover --wait")
 }

@@ -74,7 +74,7 @@ func TestBrokenVersionIsRolledBackAtOnce(t *testing.T) {
 
 	s.must(s.System(owner).WriteFile("/root/ROOT.war", s.buildApp(databaseApp{Broken: true}), 0o644))
 	began := time.Now()
-	if out := s.runScript(owner, "hactl deploy --yes /root/ROOT.war 2>&1; true"); !strings.Contains(unwrapLines(out), "rolled back") {
+	if out := s.runScript(owner, "hactl deploy --yes /root/ROOT.war 2>&1; true"); !strings.Contains(unwrapLines(out), "all members have their previous files again") {
 		t.Fatal(out)
 	}
 	s.waitAvailableOn(owner, oneStart)

@@ -405,9 +405,11 @@ func TestOpenRefineKeepsProjects(t *testing.T) {
 	s.waitAlert(catalog.DataUndeclared, shopWaitLimit)
 	s.waitStandbyReady()
 
-	// The administrator ignores the warning, and tries the switchover that protect recommends.
+	// The administrator ignores the warning, and overrides the refusal.
 	namesDir := "(" + regexp.QuoteMeta(dir) + ")"
-	s.findAdvice(s.switchOver(), namesDir)
+	refusal, _ := s.try(first, "hactl switchover --wait")
+	s.findAdvice(refusal, "--shared "+namesDir)
+	s.findAdvice(s.run(first, "hactl switchover --wait --allow-older"), namesDir)
 	s.findAdvice(fmt.Sprint(s.waitAlert(catalog.DataLeftBehind, shopWaitLimit)), namesDir)
 
 	share := s.moveFilesToShare(dir, "openrefine", first)

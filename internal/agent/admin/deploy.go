@@ -77,7 +77,7 @@ func (b *Backend) startDeployment(ctx context.Context, req api.DeployRequest) (a
 	members, skipped := check.members, check.skippedMembers()
 
 	if !req.AllowOlder {
-		warnings, err := b.refuseOlderFiles(ctx, b.planDeploymentHandovers(d.Group, check))
+		warnings, err := b.refuseOlderFiles(ctx, b.planDeploymentHandovers(d, check))
 		if err != nil {
 			return api.Reply{}, err
 		}

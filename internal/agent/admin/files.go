@@ -34,7 +34,7 @@ func (b *Backend) planHandovers(group, node, to string) []handover {
 }
 
 // planDeploymentHandovers returns the handovers of a deployment that the members have checked.
-func (b *Backend) planDeploymentHandovers(group string, check *deploymentCheck) (handovers []handover) {
+func (b *Backend) planDeploymentHandovers(d cluster.Deployment, check *deploymentCheck) (handovers []handover) {
 	replaced := map[string][]string{}
 	for i, member := range check.members {
 		for _, detail := range check.results[i].Details {
@@ -46,8 +46,8 @@ func (b *Backend) planDeploymentHandovers(group string, check *deploymentCheck) 
 		if slices.Contains(check.skippedMembers(), node) {
 			continue
 		}
-		for _, h := range b.planHandovers(group, node, "") {
-			h.replaced = replaced
+		for _, h := range b.planHandovers(d.Group, node, "") {
+			h.replaced, h.Deployment = replaced, &d
 			handovers = append(handovers, h)
 		}
 	}
@@ -75,7 +75,7 @@ func (b *Backend) checkHandovers(ctx context.Context, handovers []handover) (old
 
 	for i, check := range checks {
 		if !check.Older.IsZero() {
-			return catalog.New(catalog.MoveToOlderFiles, "group", handovers[i].Group).With(check.Older), nil, nil
+			return catalog.NewMoveRefusal(handovers[i].Group, check.Older), nil, nil
 		}
 		if check.IsPending {
 			err = readingError(check.Progress)
@@ -107,7 +107,7 @@ func olderFilesError(older catalog.Message) error {
 	if older.Contains(catalog.NodeFilesUnknown) { // Its remedy names the override.
 		return api.Errorf(api.CodeRefused, api.HintFor(older), "%s. Nothing was changed", older)
 	}
-	return api.Errorf(api.CodeRefused, api.HintFor(older)+". Then repeat this command. To accept the older files instead, add "+
+	return api.Errorf(api.CodeRefused, api.HintFor(older)+". Then repeat this command. "+api.DescribeOverride(older)+", add "+
 		"--allow-older", "%s. Nothing was changed", older)
 }
 

@@ -3,7 +3,9 @@ package admin
 import (
 	"context"
 	"slices"
+	"time"
 
+	"hacluster/internal/base/clock"
 	"hacluster/internal/core/catalog"
 	"hacluster/internal/core/cluster"
 	"hacluster/internal/core/incident"
@@ -25,6 +27,7 @@ func (b *Backend) findUndeclaredData(ctx context.Context, req api.Request) (foun
 	}
 	if b.SearchData != nil && !isUrgent {
 		found = b.SearchData(ctx)
+		b.awaitDataReports(ctx, found)
 	}
 
 	// An owner may not have responded in time.
@@ -37,6 +40,22 @@ func (b *Backend) findUndeclaredData(ctx context.Context, req api.Request) (foun
 		}
 	}
 	return found
+}
+
+// awaitDataReports waits briefly until the reports of the owners have the result of a search, because the scheduler decides by them.
+func (b *Backend) awaitDataReports(ctx context.Context, found []incident.Condition) {
+	const limit, pollInterval = time.Second, 5 * time.Millisecond
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+
+	for _, c := range found {
+		for {
+			view, _ := b.Controller.View()
+			if slices.ContainsFunc(view.Nodes[c.Subject.Node].Report.Conditions, c.Equal) || !clock.Sleep(ctx, pollInterval) {
+				break
+			}
+		}
+	}
 }
 
 // warnUndeclaredData returns a warning for each group that an accepted request moves away from its data.

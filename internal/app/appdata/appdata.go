@@ -63,8 +63,35 @@ func Covers(dirs []string, name string) bool {
 	return slices.ContainsFunc(dirs, func(dir string) bool { return fsutil.IsBeneath(name, dir) })
 }
 
-func (r *Result) covers(name string) bool {
-	return slices.ContainsFunc(r.Directories, func(d Directory) bool { return fsutil.IsBeneath(name, d.Path) })
+// find returns the finding that contains a path, or nil.
+func (r *Result) find(name string) *Directory {
+	i := slices.IndexFunc(r.Directories, func(d Directory) bool { return fsutil.IsBeneath(name, d.Path) })
+	if i < 0 {
+		return nil
+	}
+	return &r.Directories[i]
+}
+
+// isSettled reports whether no file in a directory can change the result. A cache must not hide the uploads beside it.
+func (r *Result) isSettled(dir string) bool {
+	d := r.find(dir)
+	return d != nil && (!d.isReplaceable() || d.withExample(dir+"/file").isReplaceable())
+}
+
+// withExample returns the finding with another example, given by its absolute path.
+func (d Directory) withExample(file string) Directory {
+	d.Example = strings.TrimPrefix(file, d.Path+"/")
+	return d
+}
+
+// absorb makes a finding also stand for one that it contains. It keeps the example that is harder to replace.
+func (d *Directory) absorb(inner Directory) {
+	if d.isReplaceable() && !inner.isReplaceable() && inner.NetworkFS == "" {
+		*d = d.withExample(path.Join(inner.Path, inner.Example))
+		if inner.Example == "" {
+			d.Example = ""
+		}
+	}
 }
 
 // add lists a directory in place of those that it contains.
@@ -73,14 +100,33 @@ func (r *Result) add(d Directory) {
 	for path.IsAbs(d.Path) && !isPlainPath(d.Path) {
 		d.Path, d.Example = path.Dir(d.Path), ""
 	}
+
+	// One declaration must also cover tomorrow's directory.
+	for datedDir.MatchString(path.Base(d.Path)) && path.Dir(d.Path) != "/" {
+		if d.Example != "" {
+			d.Example = path.Join(path.Base(d.Path), d.Example)
+		}
+		d.Path = path.Dir(d.Path)
+	}
+
 	if !isPlainPath(d.Example) {
 		d.Example = ""
 	}
-	if !path.IsAbs(d.Path) || d.Path == "/" || r.covers(d.Path) {
+	if !path.IsAbs(d.Path) || d.Path == "/" {
+		return
+	}
+	if outer := r.find(d.Path); outer != nil {
+		outer.absorb(d)
 		return
 	}
 
-	r.Directories = slices.DeleteFunc(r.Directories, func(inner Directory) bool { return fsutil.IsBeneath(inner.Path, d.Path) })
+	r.Directories = slices.DeleteFunc(r.Directories, func(inner Directory) bool {
+		isInside := fsutil.IsBeneath(inner.Path, d.Path)
+		if isInside {
+			d.absorb(inner)
+		}
+		return isInside
+	})
 	if len(r.Directories) == maxDirectories {
 		r.IsIncomplete = true
 		return

@@ -14,6 +14,7 @@ import (
 
 	"hacluster/internal/base/fsutil"
 	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
 	"hacluster/internal/core/incident"
 )
 
@@ -149,6 +150,21 @@ func (m *Monitor) searchGroup(ctx context.Context, group string, declared []stri
 		result.add(dir)
 	}
 	return result.Directories
+}
+
+// Undeclared returns the directories of a group that prevent a planned move. It does not block.
+func (m *Monitor) Undeclared(group string) (data cluster.UndeclaredData) {
+	declared, found := m.snapshot()
+	for _, dir := range found[group] {
+		if !dir.PreventsMove() || Covers(declared[group], dir.Path) {
+			continue
+		}
+		data.Dirs = append(data.Dirs, dir.Path)
+		if dir.IsUnpacked {
+			data.Unpacked = append(data.Unpacked, dir.Path)
+		}
+	}
+	return data
 }
 
 // Conditions returns a condition for each group that has undeclared directories. It does not block.

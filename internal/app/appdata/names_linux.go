@@ -36,8 +36,6 @@ var (
 		`\.(out|err|ser|session|hprof|jfr)([.-][\d.-]*(gz)?)?$`)
 	// databaseFile matches the files of H2, SQLite, Berkeley DB, Lucene and JSPWiki's accounts.
 	databaseFile = regexp.MustCompile(`\.((mv|h2)\.db|sqlite3?|jdb)$|^segments_\w+$|^(user|group)database\.xml$`)
-	// uploadDir matches the name of a directory that programs do not use for their own files.
-	uploadDir = regexp.MustCompile(`(?i)^(.*[._-])?(uploads?|attachments?|userfiles)$`)
 	// dataOption matches the name of an option or variable whose value is a directory for data.
 	dataOption = regexp.MustCompile(`(?i)(^|[._-]|^-D)(data|uploads?|attachments?|storage|workspace|state)[._-]?(dir|directory|path|root)?$`)
 	// ignoredOption matches the name of an option or variable whose value is no hint.

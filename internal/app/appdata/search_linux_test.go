@@ -129,6 +129,43 @@ func TestSearch(t *testing.T) {
 	}
 }
 
+func TestOnlyIrreplaceableDataPreventsAMove(t *testing.T) {
+	for script, want := range map[string]string{
+		"write d/invoice.pdf":                                 "d",
+		"write d/app.mv.db":                                   "d",
+		"write d/cache/1/2 d/cache/1/3 d/invoices/1.pdf":      "d",
+		"write d/index/_0.cfs d/users.sqlite":                 "d",
+		"write d/a.sql.gz d/b.pdf":                            "d",
+		"write uploads/schema.sql":                            "uploads",
+		"write d/thumbs/a.png d/uploads/a.png":                "d",
+		"write imageCache/ab/cd/1 d/cache/1":                  "",
+		"write search/_0.cfs search/_0.si search/segments_1":  "",
+		"write search-index/a/b.dat":                          "",
+		"write uploads/thumbnails/a.png":                      "",
+		"write nightly/shop-20270105.sql.gz db-dumps/shop.gz": "",
+	} {
+		t.Run(script, func(t *testing.T) {
+			s := newSite(t)
+			r := Search(t.Context(), s.start("export HOME=$R; "+script, ""), nil)
+			if len(r.Directories) == 0 {
+				t.Error("there is no warning")
+			}
+			r.Directories = slices.DeleteFunc(r.Directories, func(d Directory) bool { return !d.PreventsMove() })
+			s.expect(r, want)
+		})
+	}
+}
+
+func TestOneDeclarationCoversDatedDirectories(t *testing.T) {
+	s := newSite(t)
+	const script = "write app/app.jar app/2027-01-04/a app/export_20270105/a db/2027/01/05/a.db; exec 3<>db/2027/01/05/a.db"
+	services := s.start(script, "-Dapp.home=$R/app")
+	s.expect(Search(t.Context(), services, nil), "app db")
+
+	s.must(s.command("write app/2027-01-06/a").Run())
+	s.expect(Search(t.Context(), services, []string{s.root + "/app", s.root + "/db"}), "")
+}
+
 func TestSearchHasOnlyThePermissionsOfTheService(t *testing.T) {
 	s := newSite(t)
 	services := s.start("write open/a closed/a; chmod 700 closed", "--data $R/open --data $R/closed")
@@ -151,7 +188,7 @@ func TestSearchFindsDataBelowDirectoryOfRoot(t *testing.T) {
 
 func TestSearchLimitsItsFindings(t *testing.T) {
 	s := newSite(t)
-	r := Search(t.Context(), s.start("export HOME=$R; for i in $(seq 20); do write $i/a; done", ""), nil)
+	r := Search(t.Context(), s.start("export HOME=$R; for i in $(seq 20); do write d$i/a; done", ""), nil)
 	if len(r.Directories) != maxDirectories || !r.IsIncomplete {
 		t.Errorf("got %+v", r)
 	}

@@ -140,7 +140,7 @@ func (w *walker) walk(dir string, s scope) {
 	s.isNamed = false
 	report := cmp.Or(s.report, dir)
 	for _, e := range entries {
-		if w.result.covers(dir) || w.isOutOfTime() {
+		if w.result.isSettled(dir) || w.isOutOfTime() {
 			return
 		}
 		child := path.Join(dir, e.name)

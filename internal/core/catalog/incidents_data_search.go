@@ -5,15 +5,19 @@ import "time"
 // This file has the incidents about directories with data that cluster.toml does not declare. The argument "local" lists
 // those on a local disk, "unpacked" those in an unpacked WAR file, and "network" those on a file server.
 
-const declareDataRemedy = "[[First make the application store the files of {unpacked} outside its own directory, because a new WAR file deletes them. ]]" +
+const moveUnpackedRemedy = "[[First make the application store the files of {unpacked} outside its own directory, because a new WAR " +
+	"file deletes them. ]]"
+
+const declareDataRemedy = moveUnpackedRemedy +
 	"If users need the files, put them on storage that all members mount, and run `hactl group data {group} --shared DIR`. " +
-	"If each node can have its own files, as with a cache, run `hactl group data {group} --local DIR`. " +
+	"Only if each member can create these files again, run `hactl group data {group} --local DIR`. " +
 	"See \"Your application's files\" in the manual."
 
 var DataUndeclared = incidentKind(Kind{
 	Code: "data-undeclared", EventID: 1130, Severity: Warning, Category: CategorySystem,
 	Description: "A service seems to keep data, such as uploads, in a directory that is in neither `shared_data` nor " +
-		"`local_data`. The cluster does not copy these files. The search is a guess, so it blocks no move. The incident ends " +
+		"`local_data`. The cluster does not copy these files. Planned moves are refused, unless the directory is on a file " +
+		"server, or is evidently a cache, a search index, thumbnails or a dump. A failover is still possible. The incident ends " +
 		"when the directory is declared or its files are removed.",
 	Summary:  "group {group} has data on {node} that is not protected",
 	Resolved: "group {group} has no known undeclared data on {node} any more",
@@ -39,6 +43,14 @@ var DataLeftBehind = incidentKind(Kind{
 var DataStaysOnNode = phraseWithRemedy("data-stays-on-node",
 	"group {group} has data that is not protected[[. The files in {local} stay on {node} when the group moves]]"+
 		"[[. The cluster does not check that all members have mounted {network}]]", declareDataRemedy)
+
+var (
+	NodeHasUndeclaredData = phraseWithRemedy("node-has-undeclared-data",
+		"the files in {dirs} are on the local disk of {from}, and are declared neither shared nor local", moveUnpackedRemedy+
+			"Copy the files to a share, mount it at the same path on all members, and run `hactl group data {group} {shared_args}`. "+
+			"Only if each member can create these files again, run `hactl group data {group} {local_args}` instead.")
+	MoveLeavesData = phrase("move-leaves-data", "the users of group {group} would lose data, because {details}")
+)
 
 // NewDataWarning returns the warning of a planned move, given the arguments of a DataUndeclared incident.
 func NewDataWarning(group, node string, found Args) Message {

@@ -7,8 +7,8 @@ import "time"
 var MoveBlocked = incidentKind(Kind{
 	Code: "move-blocked", EventID: 1112, Severity: Warning, Category: CategorySystem,
 	Description: "A patch turn, a failback or another planned move waits, because users would get an older version, setting " +
-		"or certificate, or because the files cannot be compared. It continues when the other member is known to have the files. " +
-		"A failover is still possible.",
+		"or certificate, because the files cannot be compared, or because the owner has undeclared data. It continues when the other " +
+		"member is known to have the files, or when the directory is declared. A failover is still possible.",
 	Summary:  "a patch or planned move of group {group} waits, because only {node} is known to have the latest files",
 	Resolved: "no patch or planned move of group {group} waits for the files of {node} any more",
 	Cause:    "A file was changed only on {node}.",
@@ -87,8 +87,18 @@ var (
 		"cannot check whether {node} has older files than {from} until both nodes run had 2.1 or later")
 )
 
-// NamesOlderFiles reports whether a message or one of its details says that a member has older files, or may have.
+// NamesOlderFiles reports whether a message or one of its details says that a member has older files, or may have, or that
+// it lacks the owner's data.
 func (m Message) NamesOlderFiles() bool {
 	return m.Contains(NodeHasOlderFiles) || m.Contains(NodeHasExpiredCertificate) || m.Contains(NodeRunsOlderFiles) ||
-		m.Contains(NodeHasOtherFiles) || m.Contains(NodeFailedWithFiles) || m.Contains(NodeFilesUnknown)
+		m.Contains(NodeHasOtherFiles) || m.Contains(NodeFailedWithFiles) || m.Contains(NodeFilesUnknown) ||
+		m.Contains(NodeHasUndeclaredData)
+}
+
+// NewMoveRefusal returns what the users of a group would lose by a move, given a message for which NamesOlderFiles is true.
+func NewMoveRefusal(group string, why Message) Message {
+	if why.Contains(NodeHasUndeclaredData) {
+		return New(MoveLeavesData, "group", group).With(why)
+	}
+	return New(MoveToOlderFiles, "group", group).With(why)
 }

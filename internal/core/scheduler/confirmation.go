@@ -254,11 +254,15 @@ func PlanConfirmedMove(s cluster.State, v View, now time.Time, req Switchover) (
 	var progress cluster.FileProgress
 
 	if snap.needsFileCheck(&g) && !req.AllowOlder {
+		if data := snap.checkData(g.Name, gs.Owner, to); !data.IsZero() {
+			return move, &Refusal{Why: catalog.NewMoveRefusal(g.Name, data)}
+		}
+
 		latest := gs.ConfirmationRequest
 		isOverdue := latest.Number >= req.Number && v.Wall.Sub(latest.At) >= comparisonWait
 		switch files := snap.checkFiles(g.Name, gs.Owner, to, req.Number, isOverdue, false); {
 		case !files.Older.IsZero():
-			return move, &Refusal{Why: catalog.New(catalog.MoveToOlderFiles, "group", g.Name).With(files.Older)}
+			return move, &Refusal{Why: catalog.NewMoveRefusal(g.Name, files.Older)}
 		case files.IsPending:
 			why, progress = FirstMessage(why, files.describePending()), files.Progress
 		case !files.Warning.IsZero():

@@ -177,6 +177,8 @@ func (s *Snapshot) allowsOlderFiles(group, node string, trigger cluster.Trigger)
 type Handover struct {
 	Group, From string
 	To          []string // the members that would do equally well, the best first; never empty
+	// Deployment is set if the request is a deployment.
+	Deployment *cluster.Deployment
 }
 
 // checkTargets returns the best result that check has for any of the targets.
@@ -199,6 +201,9 @@ func (h Handover) checkTargets(check func(to string) FileCheck) (result FileChec
 func (h Handover) CheckNow(s cluster.State, v View, compare func(to string) cluster.FileComparison) FileCheck {
 	snap := &Snapshot{Policy: s.Policy, State: s, View: v}
 	return h.checkTargets(func(to string) FileCheck {
+		if data := snap.checkDataFor(h.Deployment, h.Group, h.From, to); !data.IsZero() {
+			return FileCheck{Older: data}
+		}
 		return snap.checkComparison(h.Group, h.From, to, false, func() (cluster.FileComparison, bool) { return compare(to), false })
 	})
 }
@@ -258,9 +263,11 @@ type BlockedMove struct {
 // awaitFiles obtains a comparison that is newer than the first of an uninterrupted series of calls, one in each decision.
 // It waits for at most limit, unless a member is reading and the move requires a result.
 func (d *decider) awaitFiles(group, from, to string, trigger cluster.Trigger, limit time.Duration) FileCheck {
-	switch isPreview := d.snap.View.IsPreview; {
+	switch isPreview, data := d.snap.View.IsPreview, d.snap.checkData(group, from, to); {
 	case isPreview && trigger == cluster.TriggerDrain: // The request has just passed Handover.CheckNow.
 		return FileCheck{}
+	case !data.IsZero() && trigger != cluster.TriggerManualStop:
+		return FileCheck{Older: data}
 	case isPreview:
 		return FileCheck{Older: d.snap.olderFiles(group, from, to)}
 	}

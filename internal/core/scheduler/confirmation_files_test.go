@@ -8,6 +8,7 @@ import (
 
 	"hacluster/internal/core/catalog"
 	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/incident"
 	"hacluster/internal/core/reconcile"
 )
 
@@ -17,6 +18,7 @@ type fakeFiles struct {
 	actual, reported map[string]cluster.FileComparison // by peer
 	progress         cluster.FileProgress              // A node that is reading also hangs.
 	hangs            bool
+	undeclared       []string
 }
 
 func (w *fakeCluster) reportFiles(n *fakeNode, report *cluster.Report) {
@@ -29,6 +31,11 @@ func (w *fakeCluster) reportFiles(n *fakeNode, report *cluster.Report) {
 	group := report.Groups["job"]
 	group.Files = cluster.FileReport{IsCompared: true, ReportsProgress: true,
 		NeedsManualCopy: n.files.isWindows, Peers: maps.Clone(n.files.reported)}
+	group.Files.Undeclared.Dirs = n.files.undeclared
+	if len(n.files.undeclared) > 0 {
+		report.Conditions = append(report.Conditions,
+			incident.New(catalog.DataUndeclared, incident.Subject{Group: "job", Node: n.name}, "local", n.files.undeclared))
+	}
 	for peer, c := range group.Files.Peers {
 		c.Progress = n.files.progress
 		group.Files.Peers[peer] = c
@@ -349,6 +356,7 @@ func TestOlderFilesDelayNoUrgentOrOverriddenMove(t *testing.T) {
 			w.setBehind("n2", "n1")
 			w.scanFiles("n2")
 			w.nodes["n2"].files.hangs = true
+			w.storeUploads("n1")
 			request(w)
 			w.play("run 2s")
 			w.expectOwner("job", "n2")

@@ -185,7 +185,7 @@ func (dp deployer) checkStep() verdict {
 
 	// A file has changed since the deployment began. Waiting would block the repair, which is also a deployment.
 	if older := dp.blockedMoveReason(dp.group.Name, node, cluster.TriggerDrain); !older.IsZero() {
-		return verdict{why: catalog.New(catalog.MoveToOlderFiles, "group", dp.group.Name).With(older), hasFailed: true}
+		return verdict{why: catalog.NewMoveRefusal(dp.group.Name, older), hasFailed: true}
 	}
 
 	// This node may have the last working version, so the nodes before it must show that the new one works.

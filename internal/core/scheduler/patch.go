@@ -73,7 +73,9 @@ func (d *decider) grantPatchTurn() {
 // mayBlockPatch reports whether the latest comparisons of the files forbid the turn of a node.
 func (d *decider) mayBlockPatch(node string) bool {
 	return !d.snap.patchReport(node).AllowOlder && slices.ContainsFunc(d.placer.findHandovers(node, ""), func(h Handover) bool {
-		latest := h.checkTargets(func(to string) FileCheck { return FileCheck{Older: d.snap.olderFiles(h.Group, node, to)} })
+		latest := h.checkTargets(func(to string) FileCheck {
+			return FileCheck{Older: FirstMessage(d.snap.checkData(h.Group, node, to), d.snap.olderFiles(h.Group, node, to))}
+		})
 		return !latest.Older.IsZero()
 	})
 }

@@ -78,3 +78,11 @@ func HintFor(m catalog.Message) string {
 	}
 	return strings.ToLower(remedy[:1]) + remedy[1:]
 }
+
+// DescribeOverride begins the sentence that offers --allow-older, given a message for which NamesOlderFiles is true.
+func DescribeOverride(why catalog.Message) string {
+	if why.Contains(catalog.NodeHasUndeclaredData) {
+		return "To leave the files behind instead"
+	}
+	return "To accept the older files instead"
+}

@@ -32,6 +32,16 @@ func (g Group) UndeclaredData() []appdata.Directory {
 	return slices.DeleteFunc(slices.Clone(g.Data.Directories), func(d appdata.Directory) bool { return appdata.Covers(declared, d.Path) })
 }
 
+// ListDataThatPreventsMoves returns the undeclared directories because of which a switchover would be refused.
+func (g Group) ListDataThatPreventsMoves() (dirs []string) {
+	for _, d := range g.UndeclaredData() {
+		if d.PreventsMove() {
+			dirs = append(dirs, d.Path)
+		}
+	}
+	return dirs
+}
+
 // DataWarnings returns a warning if directories are undeclared.
 func (g Group) DataWarnings() []string {
 	var local, unpacked, mounted []string
@@ -56,6 +66,9 @@ func (g Group) DataWarnings() []string {
 	}
 	if len(mounted) > 0 {
 		warning += fmt.Sprintf("The cluster does not check that every member has mounted %s. ", ListFew(mounted))
+	}
+	if dirs := g.ListDataThatPreventsMoves(); len(dirs) > 0 {
+		warning += fmt.Sprintf("Planned moves are refused until you declare %s. ", ListFew(dirs))
 	}
 	if warning == "" {
 		return nil

@@ -1,0 +1,110 @@
+package scheduler
+
+import (
+	"strings"
+	"testing"
+
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
+)
+
+func (w *fakeCluster) storeUploads(node string) {
+	w.nodes[node].files.undeclared = []string{"/srv/shop#files"}
+}
+
+// isRefusedForData reports whether undeclared data forbids a switchover now.
+func (w *fakeCluster) isRefusedForData() bool {
+	w.mustApply(cluster.Proposal{Command: cluster.RequestConfirmation{Group: "job"}})
+	w.play("run 1s")
+	_, refusal := PlanConfirmedMove(w.state, w.view(), w.clock(),
+		Switchover{Group: "job", Number: w.state.Groups["job"].ConfirmationRequest.Number})
+	return refusal != nil && refusal.Why.Contains(catalog.NodeHasUndeclaredData)
+}
+
+func TestPlannedMoveWaitsForTheDeclarationOfData(t *testing.T) {
+	forEachPlannedMove(t, func(t *testing.T, w *fakeCluster, request func(*fakeCluster)) {
+		w.storeUploads("n1")
+		w.play("run 1s")
+		request(w)
+		w.play("run 15s")
+		w.expectOwner("job", "n1")
+		alert, _ := w.state.Incidents.Latest(groupNodeKey(catalog.MoveBlocked, "job", "n1"))
+		if text := alert.Cause.Explain(nil); !alert.Notified || !strings.Contains(text, "`hactl group data job --shared '/srv/shop#files'`") {
+			t.Errorf("the alert is %q", text)
+		}
+		if s := Standbys(w.policy, w.state, w.view(), w.clock())["job"]; len(s) > 0 && !s[0].OlderFiles.IsZero() {
+			t.Errorf("the standby is said to have older files: %v", s[0].OlderFiles)
+		}
+
+		w.nodes["n1"].files.undeclared = nil
+		w.play("run 4s")
+		w.expectOwner("job", "n2")
+	})
+}
+
+func TestDataOfAStandbyPreventsNoMove(t *testing.T) {
+	w := newComparingCluster(t, hotJobPair)
+	w.storeUploads("n2")
+	if w.isRefusedForData() {
+		t.Error("the switchover is refused")
+	}
+	if w.storeUploads("n1"); !w.isRefusedForData() {
+		t.Error("the standby's own files count as those of the owner")
+	}
+}
+
+func TestGroupMayReturnToItsDataOnce(t *testing.T) {
+	for name, leave := range map[string]func(*fakeCluster){
+		"failover": func(w *fakeCluster) { w.play("power n1 off\nrun 30s\npower n1 on") },
+		"override": func(w *fakeCluster) {
+			w.mustApply(cluster.Proposal{Command: cluster.SetPlan{Group: "job", Plan: &cluster.Plan{At: w.wall(), To: "n2", AllowOlder: true}}})
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newComparingCluster(t, coldPair)
+			w.storeUploads("n1")
+			w.play("run 5s")
+			leave(w)
+			w.play("run 90s")
+			w.expectOwner("job", "n2")
+
+			w.storeUploads("n2")
+			w.play("run 5s\nplan job n1 1s\nrun 90s")
+			w.expectOwner("job", "n1")
+			if !w.isRefusedForData() {
+				t.Error("the group may leave its data again")
+			}
+		})
+	}
+}
+
+func TestDataPreventsNoRollbackAndNoMoveOfAFailingGroup(t *testing.T) {
+	w := newComparingCluster(t, coldPair)
+	view := w.view()
+	report := view.Nodes["n1"].Report.Groups["job"]
+	dirs := []string{"/var/lib/tomcat10/webapps/shop/uploads"}
+	report.Files.Undeclared = cluster.UndeclaredData{Dirs: dirs, Unpacked: dirs}
+	view.Nodes["n1"].Report.Groups["job"] = report
+	isRefused := func(d cluster.Deployment) bool {
+		d.Group = "job"
+		h := Handover{Group: "job", From: "n1", To: []string{"n2"}, Deployment: &d}
+		return !h.CheckNow(w.state, view, func(string) cluster.FileComparison { return cluster.FileComparison{} }).Older.IsZero()
+	}
+
+	other := cluster.Deployment{Files: []cluster.DeployedFile{{Name: "reports.war"}}}
+	if !isRefused(other) {
+		t.Error("the deployment of another application leaves the data")
+	}
+	for _, d := range []cluster.Deployment{{Reverts: true}, {Sync: &cluster.Sync{}}, {Files: []cluster.DeployedFile{{Name: "shop.war"}}}} {
+		if isRefused(d) {
+			t.Errorf("%+v is refused", d)
+		}
+	}
+
+	app := report.Resources["app"]
+	app.Health = cluster.HealthFailing
+	report.Resources["app"] = app
+	if isRefused(other) {
+		t.Error("a failing group must stay")
+	}
+}
