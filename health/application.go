@@ -14,11 +14,11 @@ const rootApplication = "ROOT"
 var healthDirectories = []string{"actuator", "health", "management", "q"}
 
 // healthPageName matches the other usual names of such a page.
-var healthPageName = regexp.MustCompile(`(?i)^(health|ready|status)`)
+var healthPageName = regexp.MustCompile(`(?i)^(health|ready|status)|^(ping|a?live|livez|liveness|server-status)$`)
 
 // isHealthPage guesses whether a page is meant for monitoring rather than for users.
 func isHealthPage(path string) bool {
-	parts := strings.Split(path, "/")
+	parts := strings.Split(strings.TrimSuffix(path, "/"), "/")
 	isHealthDirectory := func(part string) bool { return slices.Contains(healthDirectories, part) }
 	return slices.ContainsFunc(parts, isHealthDirectory) || healthPageName.MatchString(parts[len(parts)-1])
 }

@@ -136,10 +136,14 @@ func (t Tracker) findDoubt(deciding probeList) (cluster.Doubt, *probeState) {
 		return cluster.DoubtBackendWorks, nil
 	}
 
-	// A health page that passes says nothing in favor of a users' page that fails.
+	// Another page that passes says nothing in favor of a users' page that fails.
+	isUsersPage := func(p *probeState) bool { return p.cfg.path != "" && !isHealthPage(p.cfg.path) }
+	if deciding.filter((*probeState).isFailed).any(isUsersPage) {
+		return "", nil
+	}
 	for _, p := range t.probes {
-		isUsersPage := p.cfg.path != "" && !isHealthPage(p.cfg.path) && p.last.HTTPStatus != http.StatusNotFound
-		if isUsersPage && p.isUp() && p.lastPassed() && len(deciding.ofApplication(p.cfg.application)) > 0 {
+		works := p.isUp() && p.lastPassed() && p.last.HTTPStatus != http.StatusNotFound
+		if works && isUsersPage(p) && len(deciding.ofApplication(p.cfg.application)) > 0 {
 			return cluster.DoubtOtherPageWorks, p
 		}
 	}

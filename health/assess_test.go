@@ -324,6 +324,8 @@ func TestFailingServiceMayBeServing(t *testing.T) {
 	}{
 		"only the health page fails":   {[]Spec{start, check}, []int{200, 503}, false, cluster.DoubtOtherPageWorks},
 		"only the users' page fails":   {[]Spec{start, check}, []int{500, 200}, false, ""},
+		"only an icon is served":       {[]Spec{start, page("/shop/favicon.ico")}, []int{500, 200}, false, ""},
+		"only Apache's status works":   {[]Spec{page("/health"), page("/server-status")}, []int{500, 200}, false, ""},
 		"every page fails":             {[]Spec{start, check}, []int{500, 500}, true, ""},
 		"another application works":    {[]Spec{alerting(page("/wiki/")), check}, []int{200, 500}, false, ""},
 		"the probes are locked out":    {[]Spec{start, check}, []int{401, 403}, false, cluster.DoubtLockedOut},

@@ -46,11 +46,12 @@ func listConnections(pids []int) (peers []netip.AddrPort, isUnread map[string]bo
 	own := func(inode string) bool { return files["socket:["+inode+"]"] }
 
 	all := readSockets(filepath.Join("/proc", strconv.Itoa(pids[0])))
-	ports, isUnread := listeningPorts(all, own), map[string]bool{}
+	listeners := slices.DeleteFunc(slices.Clone(all), func(s socket) bool { return s.state != listening || !own(s.inode) })
+	isUnread = map[string]bool{}
 	for _, s := range all {
 		switch {
 		case s.state == listening:
-		case ports[s.local.Port()]:
+		case slices.ContainsFunc(listeners, s.isAcceptedBy):
 			isUnread[s.local.String()+" "+s.remote.String()] = s.backlog > 0
 		case own(s.inode):
 			peers = append(peers, s.remote)

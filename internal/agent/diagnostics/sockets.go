@@ -59,6 +59,11 @@ func endpoint(ip net.IP, port uint64) netip.AddrPort {
 	return netip.AddrPortFrom(address.Unmap(), uint16(port))
 }
 
+// isAcceptedBy reports whether a connection was made to a listening socket. Another service can have the port on another address.
+func (s socket) isAcceptedBy(listener socket) bool {
+	return s.local == listener.local || listener.local.Addr().IsUnspecified() && s.local.Port() == listener.local.Port()
+}
+
 // listeningPorts returns the ports of a service. own reports whether a socket belongs to it.
 func listeningPorts(all []socket, own func(inode string) bool) map[uint16]bool {
 	ports := map[uint16]bool{}

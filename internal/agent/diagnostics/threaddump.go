@@ -20,11 +20,14 @@ type thread struct {
 type threadDump struct {
 	threads    []thread
 	deadlocked []string // names of the threads of the first deadlock
+	isComplete bool     // No limit has cut off the list of threads.
 }
 
+// These texts begin a line. The name of a thread, which can have text from a request, does not.
 const (
 	dumpHeader     = "Full thread dump"
-	deadlockHeader = "Java-level deadlock"
+	dumpFooter     = "JNI global ref"
+	deadlockHeader = "Found one Java-level deadlock"
 )
 
 var (
@@ -38,10 +41,10 @@ const maxDumpLines = 100_000
 
 // parseThreadDump parses the last thread dump in text, which may be a log. It ignores unknown lines.
 func parseThreadDump(text string) (d threadDump) {
-	if i := strings.LastIndex(text, dumpHeader); i >= 0 {
+	if i := strings.LastIndex(text, "\n"+dumpHeader); i >= 0 {
 		text = text[i:]
 	}
-	text, after, _ := strings.Cut(text, deadlockHeader)
+	text, after, _ := strings.Cut(text, "\n"+deadlockHeader)
 	var t *thread
 	count := 0
 	for line := range strings.Lines(text) {
@@ -49,6 +52,7 @@ func parseThreadDump(text string) (d threadDump) {
 			break
 		}
 		line = strings.TrimSpace(line)
+		d.isComplete = d.isComplete || strings.HasPrefix(line, dumpFooter)
 		if m := threadHeader.FindStringSubmatch(line); m != nil {
 			d.threads = append(d.threads, thread{name: m[1], id: nativeID.FindString(line[len(m[1]):])})
 			t = &d.threads[len(d.threads)-1]
@@ -59,7 +63,7 @@ func parseThreadDump(text string) (d threadDump) {
 		}
 	}
 	for line := range strings.Lines(after) {
-		if strings.HasPrefix(line, "Java stack information") || strings.Contains(line, deadlockHeader) {
+		if strings.HasPrefix(line, "Java stack information") || strings.HasPrefix(line, deadlockHeader) {
 			break
 		}
 		if name, ok := strings.CutPrefix(strings.TrimSpace(line), `"`); ok && strings.HasSuffix(name, `":`) {

@@ -90,11 +90,22 @@ func (c *Collector) Inspect(ctx context.Context, s resources.Spec, pid int, depe
 	case result.HasDeadlock, !wait.holdsUpMost:
 	case len(wait.talkers) > 0:
 		result.AwaitedDependency = cmp.Or(wait.client.pickDependency(dependencies, peers, resolve), wait.client.pickPeer(peers))
-		result.InDriver = wait.talkers
+		result.InDriver = copyIDs(wait.talkers)
+	case !dump.isComplete: // A thread that talks to the server may be missing.
 	default: // A pool that cannot connect pauses between its attempts.
 		result.HasLeakedPool = !wait.isRefilling && len(unreachable) == 0
+		result.InPool, result.OutsidePool = copyIDs(wait.heldUp), copyIDs(wait.others)
 	}
 	return result
+}
+
+// copyIDs returns the IDs of the first threads, without the dump of which they are substrings. The caller keeps several results.
+func copyIDs(ids []string) (copies []string) {
+	const maxThreads = 2000
+	for _, id := range ids[:min(len(ids), maxThreads)] {
+		copies = append(copies, strings.Clone(id))
+	}
+	return copies
 }
 
 // A poolWait describes the threads of a dump that are in a client or in a connection pool.
@@ -103,6 +114,8 @@ type poolWait struct {
 	talkers     []string // the IDs of those that wait for a server
 	client      client   // of most of the talkers
 	isRefilling bool     // HikariCP is trying to add a connection.
+
+	heldUp, others []string // the IDs of the busy request threads that they hold up, and of the remaining ones
 }
 
 func (d threadDump) findPoolWait() (w poolWait) {
@@ -129,17 +142,17 @@ func (d threadDump) findPoolWait() (w poolWait) {
 	}
 
 	// One slow query does not explain threads that are stuck elsewhere.
-	busy, heldUp := 0, 0
 	for _, t := range d.threads {
 		if !t.isRequestThread() || !t.isBusy() {
 			continue
 		}
-		busy++
 		if t.isInClientOrPool() || heldMonitors[t.waitsFor] {
-			heldUp++
+			w.heldUp = append(w.heldUp, t.id)
+		} else {
+			w.others = append(w.others, t.id)
 		}
 	}
-	w.holdsUpMost = 2*heldUp > busy
+	w.holdsUpMost = len(w.heldUp) > len(w.others)
 	return w
 }
 

@@ -46,6 +46,17 @@ func TestFindPoolWait(t *testing.T) {
 	}
 }
 
+func TestDumpIsCompleteOnlyWithItsEnd(t *testing.T) {
+	const named = `"GET /Full thread dump/Found one Java-level deadlock" #1 prio=5 nid=0x2a` + "\n"
+	const whole = "Full thread dump:\n" + named + named + "JNI global refs: 15, weak refs: 0\n"
+	if d := parseThreadDump(whole); !d.isComplete || len(d.threads) != 2 {
+		t.Errorf("got %+v", d)
+	}
+	if d := parseThreadDump(strings.Repeat("at a.B.c()\n", maxDumpLines) + strings.TrimPrefix(whole, "Full")); d.isComplete {
+		t.Error("a dump that is cut counts as complete")
+	}
+}
+
 func TestUnlistedServerIsThePeerWithMostConnections(t *testing.T) {
 	haproxy, mail, ldap := netip.MustParseAddrPort("[::1]:5000"), netip.MustParseAddrPort("192.0.2.1:25"), netip.MustParseAddrPort("192.0.2.1:389")
 	if got := (client{defaultPort: 5432}).pickPeer([]netip.AddrPort{mail, haproxy, haproxy, ldap, ldap, ldap}); got != haproxy.String() {

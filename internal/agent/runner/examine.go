@@ -158,11 +158,12 @@ func (r *Runner) inspectThreads(number uint64, pid int) {
 		})
 	}
 
+	// The next inspection waits even for an abandoned call, so that calls do not pile up.
 	select {
 	case result := <-found:
 		result.Inspection = number
 		r.handleEvent(result)
-	default: // The call was abandoned. Without a result, no further call piles up behind it.
+	case <-r.ctx.Done():
 	}
 }
 

@@ -75,7 +75,7 @@ func (j *JVM) GarbageCollectionTime() (total time.Duration, found bool) {
 	}
 	const maxSize = 2 << 20 // the limit of -XX:PerfDataMemorySize
 	data, _ := j.files.ReadFile(j.perfData, maxSize)
-	return sumCollectorTimes(parseCounters(data))
+	return readPauseTime(parseCounters(data))
 }
 
 // innermostPID returns the PID that a process has in its own PID namespace.

@@ -3,7 +3,6 @@ package java
 import (
 	"bytes"
 	"encoding/binary"
-	"regexp"
 	"time"
 )
 
@@ -43,15 +42,13 @@ func parseCounters(data []byte) map[string]int64 {
 	return counters
 }
 
-var collectorTime = regexp.MustCompile(`^sun\.gc\.collector\.\d+\.time$`)
-
-// sumCollectorTimes returns the time that all garbage collectors have taken, and false if the counters do not have it.
-func sumCollectorTimes(counters map[string]int64) (total time.Duration, found bool) {
+// readPauseTime returns how long the application's threads have been stopped, and false if the counters do not have it. The times of
+// the collectors would not do, because Shenandoah's include the work that it does beside the application.
+func readPauseTime(counters map[string]int64) (time.Duration, bool) {
+	ticks, found := counters["sun.rt.safepointTime"]
 	ticksPerSecond := float64(counters["sun.os.hrt.frequency"])
-	for name, ticks := range counters {
-		if collectorTime.MatchString(name) && ticksPerSecond > 0 {
-			total, found = total+time.Duration(float64(ticks)/ticksPerSecond*float64(time.Second)), true
-		}
+	if !found || ticksPerSecond <= 0 {
+		return 0, false
 	}
-	return total, found
+	return time.Duration(float64(ticks) / ticksPerSecond * float64(time.Second)), true
 }

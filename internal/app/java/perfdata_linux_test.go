@@ -22,13 +22,13 @@ func encodeCounters(counters map[string]int64) []byte {
 }
 
 var sampleCounters = encodeCounters(map[string]int64{"sun.os.hrt.frequency": 1e6, "sun.gc.collector.0.time": 1e6,
-	"sun.gc.collector.1.time": 2e6, "sun.gc.collector.1.lastExitTime": 9e6})
+	"sun.gc.collector.1.time": 8e6, "sun.rt.safepointTime": 3e6})
 
 func TestCollectorTimesAreSummed(t *testing.T) {
-	if got, found := sumCollectorTimes(parseCounters(sampleCounters)); !found || got != 3*time.Second {
+	if got, found := readPauseTime(parseCounters(sampleCounters)); !found || got != 3*time.Second {
 		t.Errorf("got %v, %t", got, found)
 	}
-	if _, found := sumCollectorTimes(parseCounters([]byte("another file"))); found {
+	if _, found := readPauseTime(parseCounters([]byte("another file"))); found {
 		t.Error("another file has counters")
 	}
 }

@@ -75,7 +75,7 @@ const (
 type ThreadsInspected struct {
 	Inspection uint64
 
-	// GarbageCollection is how long the JVM has been paused for that since its start. It is valid with HasGarbageCollection.
+	// GarbageCollection is how long the JVM has been paused, mainly for that, since its start. It is valid with HasGarbageCollection.
 	GarbageCollection    time.Duration
 	HasGarbageCollection bool
 
@@ -83,7 +83,9 @@ type ThreadsInspected struct {
 	MissesDump  bool
 	HasDeadlock bool
 	// HasLeakedPool means that most busy request threads wait in a connection pool, and that no thread talks to its server.
-	HasLeakedPool bool
+	// InPool then identifies the waiting threads, and OutsidePool the other busy ones.
+	HasLeakedPool       bool
+	InPool, OutsidePool []string
 	// AwaitedDependency is the server that holds up most busy request threads. InDriver identifies the threads that talk to it.
 	AwaitedDependency string
 	InDriver          []string

@@ -180,7 +180,8 @@ func (r *Reconciler) awaitsDependency(inst *Instance, st *cluster.State) bool {
 
 // mayAwaitBackend reports whether a service may be a proxy whose workers all wait for a backend that is failing or may be
 // migrating a database. Repeated kills of the proxy would move the group, and so stop that backend. The recovery of the backend
-// limits the wait. Without depends_on, a service that has external dependencies counts as the backend of one that has none.
+// limits the wait, so a backend that may be serving users does not count. Without depends_on, a service that has external
+// dependencies counts as the backend of one that has none.
 func (r *Reconciler) mayAwaitBackend(inst *Instance) bool {
 	if !inst.Observed.Resource.Health.IsDown() {
 		return false
@@ -190,7 +191,7 @@ func (r *Reconciler) mayAwaitBackend(inst *Instance) bool {
 		hasOnlyDependencies := len(inst.Policy.ExternalDependencies) == 0 && len(backend.Policy.ExternalDependencies) > 0
 		isBackend := slices.Contains(inst.Backends, backend.Key.Resource) || hasOnlyDependencies
 		snap := &backend.Observed.Resource
-		return isRequired && isBackend && (snap.Health == cluster.HealthFailing || snap.HasNewApplication)
+		return isRequired && isBackend && (snap.Health == cluster.HealthFailing && snap.Doubt == "" || snap.HasNewApplication)
 	})
 }
 

@@ -45,7 +45,7 @@ func (m *Machine) hangDeadline() time.Time {
 	// Each late response restarts the time of the probes, but not that of a service which is seen to be stuck.
 	deadline, threads := m.probes.tracker.HangDeadline(limit), &m.wait.threads
 	if m.isStuck(m.step.now) {
-		deadline = threads.lateSince.Add(limit)
+		deadline = slices.MaxFunc([]time.Time{threads.lateSince, threads.explainedUntil}, time.Time.Compare).Add(limit)
 	}
 	if deadline.IsZero() {
 		return deadline
@@ -85,6 +85,8 @@ type threadSighting struct {
 	isUnread map[string]bool // of the latest inspection
 	verdict  verdict
 	judgedAt time.Time
+	// explainedUntil is when a verdict of busy or waiting was last in force. One long pause must not end a long crowd.
+	explainedUntil time.Time
 
 	dependency string
 	expires    time.Time
@@ -194,6 +196,9 @@ func (m *Machine) handleInspection(result ThreadsInspected) {
 	threads.recent = slices.DeleteFunc(append(threads.recent, latest), func(s sighting) bool {
 		return now.Sub(s.at) >= max(m.cfg.HungTimeout, sightingLifetime)
 	})
+	if v := threads.verdictAt(now); v == verdictBusy || v == verdictWaiting {
+		threads.explainedUntil = now
+	}
 	threads.verdict, threads.judgedAt = judgeSilence(threads.recent), now
 
 	switch {

@@ -32,16 +32,17 @@ const minDumpsInDriver = 3
 func judgeSilence(recent []sighting) verdict {
 	dumps := slices.DeleteFunc(slices.Clone(recent), func(s sighting) bool { return s.MissesDump })
 	hasDeadlock := len(dumps) > 0 && dumps[len(dumps)-1].HasDeadlock
-	hasLeakedPool := len(dumps) > 0 && !slices.ContainsFunc(dumps, func(s sighting) bool { return !s.HasLeakedPool })
+	looksLeaked := len(dumps) > 1 && !slices.ContainsFunc(dumps, func(s sighting) bool { return !s.HasLeakedPool })
+	isPoolShared := looksLeaked && keepLeavingPool(dumps)
 
 	switch {
 	case mostlyCollectsGarbage(recent, len(dumps)):
 		return verdictStuck
-	case hasDeadlock, hasLeakedPool:
+	case hasDeadlock, looksLeaked && !isPoolShared:
 		return verdictStuck
 	case len(dumps) >= minDumpsInDriver && stayInDriver(dumps):
 		return verdictWaiting
-	case slices.ContainsFunc(recent, func(s sighting) bool { return s.hasQueueMoved }):
+	case isPoolShared, slices.ContainsFunc(recent, func(s sighting) bool { return s.hasQueueMoved }):
 		return verdictBusy
 
 	// Nothing moves. The threads may be taking turns in attempts to connect that time out.
@@ -64,13 +65,34 @@ func mostlyCollectsGarbage(recent []sighting, dumps int) bool {
 
 // stayInDriver reports whether every thread that waits for a server in the first dump also does so in all later ones.
 func stayInDriver(dumps []sighting) bool {
-	for _, s := range dumps {
-		hasLeft := func(thread string) bool { return !slices.Contains(s.InDriver, thread) }
-		if s.AwaitedDependency == "" || slices.ContainsFunc(dumps[0].InDriver, hasLeft) {
+	return !slices.ContainsFunc(dumps, func(s sighting) bool {
+		return s.AwaitedDependency == "" || countCommon(dumps[0].InDriver, s.InDriver) < len(dumps[0].InDriver)
+	})
+}
+
+// keepLeavingPool reports whether each dump shows a thread at work that has waited in the pool in the previous one. The pool has then
+// not leaked: its connections are held by requests that spend their time elsewhere, such as in a web service.
+func keepLeavingPool(dumps []sighting) bool {
+	for i := 1; i < len(dumps); i++ {
+		if countCommon(dumps[i].OutsidePool, dumps[i-1].InPool) == 0 {
 			return false
 		}
 	}
 	return true
+}
+
+// countCommon returns how many of the threads are among the others.
+func countCommon(threads, others []string) (count int) {
+	isOther := make(map[string]bool, len(others))
+	for _, id := range others {
+		isOther[id] = true
+	}
+	for _, id := range threads {
+		if isOther[id] {
+			count++
+		}
+	}
+	return count
 }
 
 // hasQueueMoved reports whether the service has read a request that was waiting at the previous inspection. A connection

@@ -1,9 +1,13 @@
 package reconcile
 
 import (
+	"fmt"
+	"slices"
 	"testing"
 	"time"
 
+	"hacluster/health"
+	"hacluster/internal/core/cluster"
 	"hacluster/internal/core/cluster/clustertest"
 )
 
@@ -13,6 +17,9 @@ func TestJudgeSilence(t *testing.T) {
 		return seen{HasGarbageCollection: true, GarbageCollection: seconds * time.Second}
 	}
 	inDriver := func(threads ...string) seen { return seen{AwaitedDependency: testDatabase, InDriver: threads} }
+	pool := func(waiting, working string) seen {
+		return seen{HasLeakedPool: true, InPool: []string{waiting}, OutsidePool: []string{working}}
+	}
 	missed, leak, deadlock := seen{MissesDump: true}, seen{HasLeakedPool: true}, seen{HasDeadlock: true}
 
 	for name, c := range map[string]struct {
@@ -27,6 +34,9 @@ func TestJudgeSilence(t *testing.T) {
 		"counters but no dump":         {[]seen{{HasGarbageCollection: true, MissesDump: true}}, verdictBusy, verdictUnexplained},
 		"deadlock":                     {[]seen{inDriver("1"), deadlock}, verdictStuck, verdictStuck},
 		"leaked pool":                  {[]seen{leak, missed, leak}, verdictStuck, verdictStuck},
+		"leak beside a long poll":      {[]seen{pool("1", "9"), pool("2", "9"), pool("3", "9")}, verdictStuck, verdictStuck},
+		"leak beside one error page":   {[]seen{pool("1", "9"), pool("2", "1"), pool("3", "9")}, verdictStuck, verdictStuck},
+		"holders outside the driver":   {[]seen{pool("1", "9"), pool("2", "1"), pool("3", "2")}, verdictBusy, verdictBusy},
 		"one dump between two queries": {[]seen{inDriver("1"), leak, inDriver("2")}, verdictBusy, verdictWaiting},
 		"locked table":                 {[]seen{inDriver("1", "2"), inDriver("2", "1"), inDriver("1", "2", "3")}, verdictWaiting, verdictWaiting},
 		"one slow query in a crowd":    {[]seen{inDriver("1", "2"), inDriver("1", "3"), inDriver("1", "4")}, verdictBusy, verdictWaiting},
@@ -40,6 +50,39 @@ func TestJudgeSilence(t *testing.T) {
 			if got := judgeSilence(recent); got != want {
 				t.Errorf("%s, moving queue %t: got verdict %d, want %d", name, isMoving, got, want)
 			}
+		}
+	}
+}
+
+func TestOnePauseDoesNotEndACrowd(t *testing.T) {
+	s := newDatabaseClient(t)
+	var paused time.Duration
+	var pausePerInspection time.Duration
+	s.inspect = func(n uint64) ThreadsInspected {
+		paused += pausePerInspection
+		return ThreadsInspected{HasGarbageCollection: true, GarbageCollection: paused,
+			IsUnread: map[string]bool{fmt.Sprint(n - 1): false, fmt.Sprint(n): true}}
+	}
+	s.run(health.Timeout, 5*time.Minute)
+	paused += 11 * time.Second
+	if s.run(health.Timeout, 2*time.Minute); len(s.actions) > 0 {
+		t.Fatalf("after one pause: %v", s.actions)
+	}
+
+	pausePerInspection = 9 * time.Second
+	if s.run(health.Timeout, time.Minute); !slices.Contains(s.actions, ActKill) {
+		t.Error("a JVM that has begun to thrash is not killed")
+	}
+}
+
+func TestBackendThatMayBeServingDoesNotExcuseItsProxy(t *testing.T) {
+	backend, proxy := &Instance{}, &Instance{}
+	backend.Key, proxy.Key, proxy.Backends = Key{"web", "tomcat"}, Key{"web", "httpd"}, []string{"tomcat"}
+	backend.Observed.Resource.Health, proxy.Observed.Resource.Health = cluster.HealthFailing, cluster.HealthDead
+	r := &Reconciler{active: []*Instance{backend, proxy}}
+	for doubt, want := range map[cluster.Doubt]bool{"": true, cluster.DoubtOtherPageWorks: false} {
+		if backend.Observed.Resource.Doubt = doubt; r.mayAwaitBackend(proxy) != want {
+			t.Errorf("with the doubt %q, the proxy is excused: %t", doubt, !want)
 		}
 	}
 }

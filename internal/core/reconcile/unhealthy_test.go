@@ -22,7 +22,8 @@ type erringService struct {
 	awaits  bool // see ClusterView.AwaitsDependency
 	actions []ActionKind
 
-	threadsAwait      string // the result of each inspection
+	threadsAwait      string                               // the result of each inspection
+	inspect           func(number uint64) ThreadsInspected // replaces threadsAwait
 	hasNewApplication bool
 }
 
@@ -42,7 +43,12 @@ func newErringService(t *testing.T) *erringService {
 func (s *erringService) step(e Event) Effects {
 	effects := s.machine.Step(e, s.now, false)
 	if effects.InspectThreads != 0 {
-		s.step(ThreadsInspected{Inspection: effects.InspectThreads, AwaitedDependency: s.threadsAwait})
+		result := ThreadsInspected{AwaitedDependency: s.threadsAwait}
+		if s.inspect != nil {
+			result = s.inspect(effects.InspectThreads)
+		}
+		result.Inspection = effects.InspectThreads
+		s.step(result)
 	}
 	return effects
 }

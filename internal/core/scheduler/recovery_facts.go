@@ -157,6 +157,9 @@ func (p *planner) findLostApplication() (fault, bool) {
 	for _, res := range p.group.Resources {
 		r := p.report.Resources[res.Name]
 		lost := intersect(r.LostApplications, before.Resources[res.Name].DeployedApplications)
+
+		// One of several versions may have failed on the previous owner too.
+		lost = slices.DeleteFunc(lost, func(app string) bool { return slices.Contains(before.Resources[res.Name].LostApplications, app) })
 		if len(lost) > 0 && res.RestartAction != cluster.RestartNone {
 			r.Detail = FirstMessage(catalog.Quote(r.FailedParts[lost[0]]), r.Detail)
 			return fault{resource: res, report: r, health: cluster.HealthImpaired}, true
