@@ -169,7 +169,7 @@ function Move-HaGroup {
     Move immediately, even if the standby is not ready. If the group is already stopping, kill the resources that do not
     stop
     .PARAMETER AllowOlder
-    Proceed even if users then get an older version, setting or certificate
+    Proceed even if users then get older files, or lose undeclared data
     .PARAMETER Yes
     Do not ask for confirmation
     .PARAMETER Wait
@@ -342,7 +342,7 @@ function Suspend-HaNode {
     Move immediately, even to a standby that is not ready. Groups that no other node can take go offline. Asks for
     confirmation
     .PARAMETER AllowOlder
-    Proceed even if users then get an older version, setting or certificate
+    Proceed even if users then get older files, or lose undeclared data
     .PARAMETER Yes
     Do not ask for confirmation
     #>
@@ -388,7 +388,7 @@ function Resume-HaNode {
     Maximum time that open connections can continue on the previous owner of a hot standby group. Use 0 to close them
     immediately
     .PARAMETER AllowOlder
-    Proceed even if users then get an older version, setting or certificate
+    Proceed even if users then get older files, or lose undeclared data
     .PARAMETER Wait
     Wait until the operation is complete, at most for --timeout
     #>
@@ -530,7 +530,7 @@ function Restart-HaResource {
     .PARAMETER Node
     Restart the resource on NODE (default: the owner of its group)
     .PARAMETER AllowOlder
-    Proceed even if users then get an older version, setting or certificate
+    Proceed even if users then get older files, or lose undeclared data
     #>
     [CmdletBinding(SupportsShouldProcess, ConfirmImpact = 'High')]
     param(
