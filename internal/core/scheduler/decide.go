@@ -125,7 +125,7 @@ func runDecider(p cluster.Policy, s cluster.State, v View, now time.Time) (*deci
 // propose adds a command to the decision. It returns false if maintenance mode suppresses the command.
 func (d *decider) propose(c cluster.Proposal) (proposed bool) {
 	isRollback := c.Reason.Cause == cluster.CauseRollback
-	if to := d.placer.candidateByName[c.Node()]; c.Group() != "" && to != nil && to.isSuspended() && !isRollback {
+	if to := d.placer.candidateByName[c.Node()]; c.Group() != "" && to != nil && d.placer.forGroup(to, c.Group()).isSuspended() && !isRollback {
 		switch c.Kind() {
 		case cluster.CmdAssign, cluster.CmdRelease, cluster.CmdTakeover:
 			c.Reason.Message = c.Reason.Message.With(catalog.New(catalog.ReservedNodeChosen).With(to.suspended))

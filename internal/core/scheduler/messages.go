@@ -105,6 +105,7 @@ func (s *Snapshot) DescribeLongStart(g *cluster.GroupPolicy, node string) catalo
 
 	d := s.State.RunningDeployment()
 	switch isDeployed := d != nil && d.Group == g.Name; {
+	case isDeployed && d.IsRollingBack(): // Ending the run would leave the failed version on a member.
 	case isDeployed && !d.NoRollback:
 		args = append(args, "roll_back", g.Name)
 	case isDeployed:

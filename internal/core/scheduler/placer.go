@@ -88,6 +88,11 @@ func (s *Snapshot) suspendedReason(node string) catalog.Message {
 	case cluster.AdminDrain:
 		return catalog.New(catalog.NodeIsDrained, "node", node)
 	}
+	return s.fencedReason(node)
+}
+
+// fencedReason says that a node is being fenced, or returns the zero Message.
+func (s *Snapshot) fencedReason(node string) catalog.Message {
 	// A device may respond just before the power is gone, so the node can still appear reachable.
 	fence := s.View.Fenced[node]
 	justFenced := s.IsReachable(node) && s.View.Nodes[node].LastSeen.Sub(fence.Ended) <= s.Policy.SuspectAfter
@@ -95,6 +100,18 @@ func (s *Snapshot) suspendedReason(node string) catalog.Message {
 		return catalog.New(catalog.NodeIsBeingFenced, "node", node)
 	}
 	return catalog.Message{}
+}
+
+// forGroup returns a candidate without a drain that only the deployment of another group has caused. That deployment can wait
+// half an hour for a migration, and must not keep this group from failing over.
+func (pl *placer) forGroup(c *candidate, group string) *candidate {
+	st := &pl.snap.State
+	if !c.isPaused || st.Nodes[c.name].Admin != cluster.AdminDrain || st.DrainApplies(c.name, group) || st.AdminAfterTurn(c.name) != cluster.AdminUp {
+		return c
+	}
+	usable := *c
+	usable.isPaused, usable.suspended = false, pl.snap.fencedReason(c.name)
+	return &usable
 }
 
 // currentObstacle returns what in a node's current condition keeps it from taking the group, or the zero Message. It

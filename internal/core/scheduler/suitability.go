@@ -96,6 +96,7 @@ func (pl *placer) suitabilityIfResumed(g *cluster.GroupPolicy, node string) Suit
 }
 
 func (pl *placer) rateCandidate(g *cluster.GroupPolicy, c *candidate) Suitability {
+	c = pl.forGroup(c, g.Name)
 	node := c.name
 	if c.isWitness || !g.IsPossibleOwner(node) {
 		return Suitability{Node: node, Why: c.cannotOwnReason()}
