@@ -190,27 +190,31 @@ func (s *sender) sendPending(ctx context.Context) (more bool) {
 	}
 
 	// The cursor stays before a message that is not confirmed, so that a late failure or a new leader repeats it.
-	awaitsReply := false
+	// A resolution waits for its alert, whose retry would otherwise reopen the incident at the receiver.
+	awaited := map[string]bool{} // By Message.DedupKey.
 	for len(q.waiting) > 0 && sent < maxBatchSize && s.dropped == 0 && s.notifier.cfg.IsLeader() {
 		event := q.waiting[0]
 		if !s.finished[event.Seq] {
-			result := s.trySendOverlapping(ctx, eventMessage(st.Cluster, event, s.notifier.observe(), time.Now()), true)
+			m, result := eventMessage(st.Cluster, event, s.notifier.observe(), time.Now()), unconfirmed
+			if !m.Resolved || !awaited[m.DedupKey] {
+				result = s.trySendOverlapping(ctx, m, true)
+			}
 			if result == postponed {
 				break
 			}
 			if result == unconfirmed {
-				awaitsReply = true
+				awaited[m.DedupKey] = true
 			} else {
 				s.finished[event.Seq] = true
 				sent++
 			}
 		}
-		if !awaitsReply {
+		if len(awaited) == 0 {
 			s.cursor = event.Seq
 		}
 		q.waiting = q.waiting[1:]
 	}
-	if len(q.waiting) == 0 && !awaitsReply {
+	if len(q.waiting) == 0 && len(awaited) == 0 {
 		s.cursor = q.end
 	}
 	maps.DeleteFunc(s.finished, func(event uint64, _ bool) bool { return event <= s.cursor })

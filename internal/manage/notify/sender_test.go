@@ -1,0 +1,79 @@
+package notify
+
+import (
+	"context"
+	"encoding/json"
+	"net/http"
+	"net/http/httptrace"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/incident"
+)
+
+// withSlowWebhook runs a test with the leader a. respond returns the delay and the status of the response
+// to a request. c.received gets every request, whatever its response.
+func withSlowWebhook(t *testing.T, respond func(m Message, elapsed time.Duration) (time.Duration, int), test func(*testing.T, *fakeCluster)) {
+	synctest.Test(t, func(t *testing.T) {
+		c, start := newCluster(t, "ops"), time.Now()
+		newTransport = func() http.RoundTripper {
+			return roundTripFunc(func(r *http.Request) (*http.Response, error) {
+				var m Message
+				if err := json.NewDecoder(r.Body).Decode(&m); err != nil {
+					return nil, err
+				}
+				httptrace.ContextClientTrace(r.Context()).WroteRequest(httptrace.WroteRequestInfo{})
+				c.set(func() { c.received = append(c.received, m) })
+				delay, status := respond(m, time.Since(start))
+				select {
+				case <-time.After(delay):
+					return &http.Response{StatusCode: status, Body: http.NoBody}, nil
+				case <-r.Context().Done():
+					return nil, context.Cause(r.Context())
+				}
+			})
+		}
+		_, stop := c.startNode("a", hookReceiver("ops"))
+		defer stop()
+		test(t, c)
+	})
+}
+
+// countRequests returns how many of the received messages match.
+func (c *fakeCluster) countRequests(matches func(Message) bool) int {
+	sent, _, _ := c.messages()
+	return len(slices.DeleteFunc(sent, func(m Message) bool { return !matches(m) }))
+}
+
+func named(name string) func(Message) bool {
+	return func(m Message) bool { return m.Subject.Name == name }
+}
+
+func isOmission(m Message) bool { return m.Kind == Omitted }
+
+// An alert after its resolution would open an incident at the receiver that nothing closes.
+func TestResolutionWaitsForItsAlert(t *testing.T) {
+	withSlowWebhook(t, func(_ Message, elapsed time.Duration) (time.Duration, int) {
+		if elapsed == 0 {
+			return 30 * time.Second, http.StatusGatewayTimeout
+		}
+		return 0, http.StatusOK
+	}, func(t *testing.T, c *fakeCluster) {
+		in := newIncident(2, catalog.GroupDown, incident.Subject{Group: "web"})
+		c.record(alert(in))
+		c.record(resolution(in))
+		c.raiseAlert("shop", "other")
+		time.Sleep(15 * time.Second)
+		if c.countRequests(named("other")) != 1 {
+			t.Error("the alert of another incident waits too")
+		}
+		time.Sleep(time.Hour)
+		sent, _, _ := c.messages()
+		if len(sent) != 4 || !sent[3].Resolved {
+			t.Errorf("the resolution is not the last of 4 messages, or there are %d", len(sent))
+		}
+	})
+}
