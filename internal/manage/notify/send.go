@@ -24,11 +24,6 @@ func isRejected(err error) bool { return errors.As(err, &rejectedError{}) }
 // maxResponseBytes limits how much of a response is shown to users.
 const maxResponseBytes = 200
 
-// sentError marks a failure that happened after the receiver had the whole message, so another node would do no better.
-type sentError struct{ error }
-
-func (s sentError) Unwrap() error { return s.error }
-
 // advisedError is a failure with a likely cause. The advice is shown in full, however long the receiver's reply is.
 type advisedError struct {
 	error
@@ -76,11 +71,8 @@ func (r Receiver) deliver(ctx context.Context, m Message, onSlow func()) (respon
 	if advice != "" {
 		shown = strings.TrimSuffix(shown, ".") + ". " + advice
 	}
-	switch {
-	case isRejected(err):
+	if isRejected(err) {
 		return "", rejectedError{errors.New(shown)}
-	case limit.isSent() && ctx.Err() != nil:
-		return "", sentError{errors.New(shown)}
 	}
 	return "", errors.New(shown)
 }

@@ -244,8 +244,7 @@ func (s *sender) trySendOverlapping(ctx context.Context, m Message, mayOverlap b
 		return unconfirmed
 	}
 
-	hasReached := err == nil || isRejected(err) || errors.As(err, &sentError{})
-	if !hasReached && s.role.isLeader {
+	if err != nil && !isRejected(err) && s.role.isLeader {
 		// The leader may be the only node that has lost the receiver's network.
 		req := RelayRequest{Receiver: s.receiver.Name, Message: m}
 		relayedResponse, sent := s.notifier.cfg.Agent.RelayNotification(ctx, req, s.receiver.Timeout)

@@ -77,3 +77,21 @@ func TestResolutionWaitsForItsAlert(t *testing.T) {
 		}
 	})
 }
+
+func TestReceiverThatHangsForLeaderIsRelayed(t *testing.T) {
+	withSlowWebhook(t, func(m Message, _ time.Duration) (time.Duration, int) {
+		if m.By == "a" {
+			return time.Hour, http.StatusOK
+		}
+		return 0, http.StatusOK
+	}, func(t *testing.T, c *fakeCluster) {
+		relay, stop := c.startNode("b", hookReceiver("ops"))
+		defer stop()
+		c.set(func() { c.relay = relay })
+		c.raiseAlert("web", "0")
+		time.Sleep(time.Hour)
+		if sent, _, _ := c.messages(); len(sent) != 2 || sent[1].By != "b" {
+			t.Errorf("%d requests, want one of each node", len(sent))
+		}
+	})
+}
