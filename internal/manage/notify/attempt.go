@@ -59,24 +59,21 @@ func (s *sender) startAttempt(key messageKey, m Message) *attempt {
 	return a
 }
 
-// attempt delivers a message from this node. If the receiver is slow and mayOverlap is set, it returns errUnconfirmed.
+// attempt delivers a message from this node. If the receiver is slow, it returns errUnconfirmed.
 // A later call for the same message then gets the result, and sends no second copy.
-func (s *sender) attempt(m Message, mayOverlap bool) (response string, err error) {
+func (s *sender) attempt(m Message) (response string, err error) {
 	key := messageKey{m.DedupKey, m.Event, m.Resolved}
 	a := s.startAttempt(key, m)
-	if mayOverlap {
-		select {
-		case <-a.slow:
-		case <-a.done:
-		}
-		select {
-		case <-a.done:
-		default:
-			return "", errUnconfirmed
-		}
+	select {
+	case <-a.slow:
+	case <-a.done:
+	}
+	select {
+	case <-a.done:
+	default:
+		return "", errUnconfirmed
 	}
 
-	<-a.done
 	s.attempts.mu.Lock()
 	defer s.attempts.mu.Unlock()
 	delete(s.attempts.all, key)

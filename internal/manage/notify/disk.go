@@ -85,17 +85,22 @@ func (s *sender) sendDiskMessage(ctx context.Context) {
 	}
 
 	m := diskMessage(n.cfg.Cluster, in, n.cfg.Agent.QuorumStatus(), n.observe(), time.Now())
-	s.diskMessagePostponed = s.trySend(ctx, m) == postponed
-	if s.diskMessagePostponed {
-		return
-	}
+	s.sendLocal(ctx, m, func(result outcome) {
+		s.diskMessagePostponed = result == postponed
+		if !s.diskMessagePostponed {
+			n.markDiskMessageSent(s.receiver.Name, in)
+		}
+	})
+}
 
+// markDiskMessageSent records that a receiver needs no further attempt for an alert or a resolution.
+func (n *Notifier) markDiskMessageSent(receiver string, in incident.Incident) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if in.Resolved {
-		delete(n.disk.alerted, s.receiver.Name)
+		delete(n.disk.alerted, receiver)
 	} else {
-		n.disk.alerted[s.receiver.Name] = in
+		n.disk.alerted[receiver] = in
 	}
 	n.cfg.OnChange()
 }

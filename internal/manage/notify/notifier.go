@@ -170,7 +170,7 @@ func (n *Notifier) Send(e RelayRequest) (response string, err error) {
 	for _, s := range n.currentSenders() {
 		if s.receiver.Name == e.Receiver {
 			e.Message.By = n.cfg.Node
-			return s.attempt(e.Message, true)
+			return s.attempt(e.Message)
 		}
 	}
 	return "", ErrUnknownReceiver

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"slices"
 	"time"
 
 	"hacluster/internal/base/clock"
@@ -43,6 +44,14 @@ type sender struct {
 	rejectedAlert *quorumLoss // The loss of quorum whose alert the receiver has rejected.
 
 	diskMessagePostponed bool // The latest message about the disk has not been delivered.
+
+	awaited []awaitedMessage
+}
+
+// awaitedMessage is an unconfirmed message that is not in the event log, so that it could not be composed again.
+type awaitedMessage struct {
+	message Message
+	onEnd   func(outcome)
 }
 
 // role is this node's standing in the cluster.
@@ -86,7 +95,10 @@ func (s *sender) sendDue(ctx context.Context) time.Duration {
 		return backoff
 	}
 	wait := idlePollInterval
-	s.sendQuorumMessages(ctx)
+	s.collectAwaited(ctx)
+	if s.remainingBackoff() == 0 {
+		s.sendQuorumMessages(ctx)
+	}
 	if s.remainingBackoff() == 0 {
 		s.sendDiskMessage(ctx)
 	}
@@ -132,11 +144,17 @@ func (s *sender) sendQuorumMessages(ctx context.Context) {
 		if !ok {
 			break
 		}
-		result := s.trySend(ctx, quorumMessage(n.cfg.Cluster, resolved, n.observe(), time.Now()))
+		result := s.sendLocal(ctx, quorumMessage(n.cfg.Cluster, resolved, n.observe(), time.Now()), func(result outcome) {
+			if result != postponed {
+				n.removeResolution(name, resolved)
+			}
+		})
 		if result == postponed {
 			return
 		}
-		n.removeResolution(name, resolved)
+		if result == unconfirmed {
+			break
+		}
 	}
 
 	alert, due := n.dueQuorumAlert(s.receiver)
@@ -146,14 +164,42 @@ func (s *sender) sendQuorumMessages(ctx context.Context) {
 	if !alert.ownsGroups && s.isAlertHandledByPeer(ctx) {
 		return
 	}
-	switch s.trySend(ctx, quorumMessage(n.cfg.Cluster, alert.incident, situation{}, time.Now())) {
-	case delivered:
-		n.markAlerted(alert.loss, name)
-		n.cfg.OnChange()
-		s.wakeUp() // The loss may have ended in the meantime.
-	case dropped:
-		s.rejectedAlert = alert.loss
+	s.sendLocal(ctx, quorumMessage(n.cfg.Cluster, alert.incident, situation{}, time.Now()), func(result outcome) {
+		switch result {
+		case delivered:
+			n.markAlerted(alert.loss, name)
+			n.cfg.OnChange()
+			s.wakeUp() // The loss may have ended in the meantime.
+		case dropped:
+			s.rejectedAlert = alert.loss
+		}
+	})
+}
+
+// sendLocal sends this node's own alert or resolution, unless a message about the same incident is unconfirmed. It calls
+// onEnd when the attempt has ended, which may be in a later pass.
+func (s *sender) sendLocal(ctx context.Context, m Message, onEnd func(outcome)) outcome {
+	if slices.ContainsFunc(s.awaited, func(a awaitedMessage) bool { return a.message.DedupKey == m.DedupKey }) {
+		return unconfirmed
 	}
+	result := s.trySend(ctx, m)
+	if result == unconfirmed {
+		s.awaited = append(s.awaited, awaitedMessage{m, onEnd})
+	} else {
+		onEnd(result)
+	}
+	return result
+}
+
+// collectAwaited handles the results of the awaited messages whose attempts have ended.
+func (s *sender) collectAwaited(ctx context.Context) {
+	s.awaited = slices.DeleteFunc(s.awaited, func(a awaitedMessage) bool {
+		result := s.trySend(ctx, a.message)
+		if result != unconfirmed {
+			a.onEnd(result)
+		}
+		return result != unconfirmed
+	})
 }
 
 // isAlertHandledByPeer reports whether another node sends the quorum alert. It caches a positive result.
@@ -179,10 +225,17 @@ func (s *sender) sendPending(ctx context.Context) (more bool) {
 	s.cursor = max(s.cursor, savedCursor)
 	q := s.receiver.pending(st, s.cursor)
 	sent := 0
-	if q.omitted+s.dropped > 0 {
-		result := s.trySend(ctx, omissionMessage(st.Cluster, q, s.dropped, s.notifier.observe(), time.Now()))
-		if result == postponed {
+	if count := q.omitted + s.dropped; count > 0 {
+		notice := omissionMessage(st.Cluster, q, s.dropped, s.notifier.observe(), time.Now())
+		switch s.trySend(ctx, notice) {
+		case postponed:
 			return false
+		case unconfirmed:
+			s.awaited = append(s.awaited, awaitedMessage{notice, func(result outcome) {
+				if result == postponed {
+					s.dropped += count // The next notice covers them.
+				}
+			}})
 		}
 		s.cursor = max(s.cursor, q.lastOmitted)
 		s.dropped = 0
@@ -197,7 +250,7 @@ func (s *sender) sendPending(ctx context.Context) (more bool) {
 		if !s.finished[event.Seq] {
 			m, result := eventMessage(st.Cluster, event, s.notifier.observe(), time.Now()), unconfirmed
 			if !m.Resolved || !awaited[m.DedupKey] {
-				result = s.trySendOverlapping(ctx, m, true)
+				result = s.trySend(ctx, m)
 			}
 			if result == postponed {
 				break
@@ -230,16 +283,10 @@ func (s *sender) sendPending(ctx context.Context) (more bool) {
 	return sent > 0 && len(q.waiting)+s.dropped > 0
 }
 
-// trySend makes one delivery attempt, and waits for its end. It is for messages that are not in the event log, which
-// could not be composed again after a late failure.
+// trySend makes one delivery attempt. If it returns unconfirmed, a later call for the same message gets the result.
 func (s *sender) trySend(ctx context.Context, m Message) outcome {
-	return s.trySendOverlapping(ctx, m, false)
-}
-
-// trySendOverlapping is like trySend, but if mayOverlap is set, it returns unconfirmed after the receiver's timeout.
-func (s *sender) trySendOverlapping(ctx context.Context, m Message, mayOverlap bool) outcome {
 	m.By = s.notifier.cfg.Node
-	response, err := s.attempt(m, mayOverlap)
+	response, err := s.attempt(m)
 	if errors.Is(err, errUnconfirmed) {
 		return unconfirmed
 	}
@@ -264,7 +311,9 @@ func (s *sender) trySendOverlapping(ctx context.Context, m Message, mayOverlap b
 			"response", response)
 		return delivered
 	case drop:
-		s.dropped++
+		if m.Kind != Omitted {
+			s.dropped++
+		}
 		s.notifier.warnOnError("dropped a notification that the receiver has rejected repeatedly", s.receiver.Name, err)
 		return dropped
 	}

@@ -95,3 +95,43 @@ func TestReceiverThatHangsForLeaderIsRelayed(t *testing.T) {
 		}
 	})
 }
+
+func TestSlowQuorumAlertBlocksOnlyItsResolution(t *testing.T) {
+	withSlowWebhook(t, func(m Message, _ time.Duration) (time.Duration, int) {
+		if m.Event == 0 {
+			return 55 * time.Second, http.StatusOK
+		}
+		return 0, http.StatusOK
+	}, func(t *testing.T, c *fakeCluster) {
+		c.stay("a", ownerHealthy, time.Minute)
+		c.stay("a", ownerStopped, 20*time.Second)
+		c.raiseAlert("web", "next")
+		c.stay("a", ownerHealthy, 10*time.Second)
+		c.expectQuorumMessages("a alert", "a alert")
+		time.Sleep(time.Hour)
+		c.expectQuorumMessages("a alert", "a alert", "a resolved")
+	})
+}
+
+func TestSlowOmissionNoticeDoesNotBlock(t *testing.T) {
+	withSlowWebhook(t, func(m Message, elapsed time.Duration) (time.Duration, int) {
+		switch {
+		case m.Subject.Name == "bad":
+			return 0, http.StatusBadRequest
+		case isOmission(m) && elapsed < 30*time.Second:
+			return 55 * time.Second, http.StatusGatewayTimeout
+		}
+		return 0, http.StatusOK
+	}, func(t *testing.T, c *fakeCluster) {
+		c.raiseAlert("web", "bad")
+		c.raiseAlert("web", "next")
+		time.Sleep(20 * time.Second)
+		if c.countRequests(named("next")) != 1 {
+			t.Error("the next alert waits for the notice")
+		}
+		time.Sleep(time.Hour)
+		if n := c.countRequests(isOmission); n != 2 {
+			t.Errorf("the notice was sent %d times, want one retry", n)
+		}
+	})
+}
