@@ -13,7 +13,8 @@ import (
 // errUnconfirmed means that the receiver has a whole message, and that an attempt still waits for its reply.
 var errUnconfirmed = errors.New("the receiver has not confirmed the message yet")
 
-// keepAttemptsFor is how long the result of a slow attempt waits for the leader, which asks at least once per maxBackoff.
+// keepAttemptsFor is the age at which an uncollected result is discarded, if there are more results than a backlog has
+// messages. Age alone is no reason, because a result stays uncollected for as long as an earlier message fails.
 const keepAttemptsFor = mailReplyTimeout + 2*maxBackoff
 
 // An attempt is one delivery of a message. It continues in the background while the receiver is slow to confirm.
@@ -22,6 +23,7 @@ type attempt struct {
 	slow  chan struct{} // It is closed if the receiver has the message, but has not replied within its timeout.
 	done  chan struct{} // It is closed when the following fields are set.
 
+	ended    time.Time
 	response string
 	err      error
 }
@@ -32,6 +34,8 @@ type messageKey struct {
 	event    uint64
 	resolved bool
 }
+
+func (m Message) key() messageKey { return messageKey{m.DedupKey, m.Event, m.Resolved} }
 
 // attemptTable holds the attempts whose results have not been collected.
 type attemptTable struct {
@@ -44,7 +48,9 @@ func (s *sender) startAttempt(key messageKey, m Message) *attempt {
 	s.attempts.mu.Lock()
 	defer s.attempts.mu.Unlock()
 	now := s.notifier.cfg.Clock()
-	maps.DeleteFunc(s.attempts.all, func(_ messageKey, a *attempt) bool { return now.Sub(a.began) > keepAttemptsFor })
+	if len(s.attempts.all) > maxWaiting {
+		maps.DeleteFunc(s.attempts.all, func(_ messageKey, a *attempt) bool { return now.Sub(a.began) > keepAttemptsFor })
+	}
 	if earlier := s.attempts.all[key]; earlier != nil {
 		return earlier
 	}
@@ -53,6 +59,7 @@ func (s *sender) startAttempt(key messageKey, m Message) *attempt {
 	s.attempts.all[key] = a
 	s.notifier.cfg.Go(func() {
 		a.response, a.err = s.receiver.deliver(s.ctx, m, func() { close(a.slow) })
+		a.ended = s.notifier.cfg.Clock()
 		close(a.done)
 		s.wakeUp()
 	})
@@ -61,8 +68,8 @@ func (s *sender) startAttempt(key messageKey, m Message) *attempt {
 
 // attempt delivers a message from this node. If the receiver is slow, it returns errUnconfirmed.
 // A later call for the same message then gets the result, and sends no second copy.
-func (s *sender) attempt(m Message) (response string, err error) {
-	key := messageKey{m.DedupKey, m.Event, m.Resolved}
+func (s *sender) attempt(m Message) (response string, ended time.Time, err error) {
+	key := m.key()
 	a := s.startAttempt(key, m)
 	select {
 	case <-a.slow:
@@ -71,13 +78,13 @@ func (s *sender) attempt(m Message) (response string, err error) {
 	select {
 	case <-a.done:
 	default:
-		return "", errUnconfirmed
+		return "", time.Time{}, errUnconfirmed
 	}
 
 	s.attempts.mu.Lock()
 	defer s.attempts.mu.Unlock()
 	delete(s.attempts.all, key)
-	return a.response, a.err
+	return a.response, a.ended, a.err
 }
 
 // A deadline cancels a delivery after the receiver's timeout. A receiver that has the whole message gets more time for its

@@ -21,20 +21,27 @@ const (
 // deliveryState tracks the failures and backoff of one receiver. Times come from the boot-time clock.
 type deliveryState struct {
 	mu         sync.Mutex
-	failures   int       // Consecutive failed attempts.
-	rejections int       // How many of them were rejections. A failure to connect says nothing about the message.
-	retryAt    time.Time // The end of the backoff, or zero.
+	failures   int                // Consecutive failed attempts.
+	rejections map[messageKey]int // A failure to connect says nothing about the message.
+	retryAt    time.Time          // The end of the backoff, or zero.
 	lastError  string
 	dropping   bool   // A message was dropped, and none has been accepted since.
 	setupError string // Why this node cannot send at all, such as a missing secret.
 }
 
 // recordAttempt updates the backoff after a delivery attempt, and reports whether the message must be dropped. Only
-// the leader keeps reporting a dropped message, because other nodes send too rarely to notice a repair.
-func (d *deliveryState) recordAttempt(err error, isLeader bool, now time.Time) (drop bool) {
+// the leader keeps reporting a dropped message, because other nodes send too rarely to notice a repair. The backoff
+// begins when the attempt has ended, which can be long before its result is collected.
+func (d *deliveryState) recordAttempt(m Message, err error, isLeader bool, ended time.Time) (drop bool) {
+	key := m.key()
+	if m.Kind == Omitted { // Its key changes with each event, so it might never be dropped.
+		key = messageKey{}
+	}
+
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if err == nil {
+		delete(d.rejections, key)
 		d.clearFailures()
 		d.setupError = ""
 		return false
@@ -42,23 +49,24 @@ func (d *deliveryState) recordAttempt(err error, isLeader bool, now time.Time) (
 	d.failures++
 	d.lastError = err.Error()
 	if isRejected(err) {
-		d.rejections++
+		d.rejections[key]++
 	} else {
 		d.dropping = false
 	}
-	if d.rejections >= maxRejections {
-		d.failures, d.rejections = 0, 0
+	if d.rejections[key] >= maxRejections {
+		delete(d.rejections, key)
+		d.failures = 0
 		d.retryAt = time.Time{}
 		d.dropping = isLeader
 		return true
 	}
-	d.retryAt = now.Add(backoff.Policy{Initial: initialBackoff, Max: maxBackoff}.Delay(d.failures - 1))
+	d.retryAt = ended.Add(backoff.Policy{Initial: initialBackoff, Max: maxBackoff}.Delay(d.failures - 1))
 	return false
 }
 
-// clearFailures forgets all failed attempts. The caller holds mu.
+// clearFailures forgets the receiver's failures, but not which messages it has rejected. The caller holds mu.
 func (d *deliveryState) clearFailures() {
-	d.failures, d.rejections = 0, 0
+	d.failures = 0
 	d.retryAt = time.Time{}
 	d.lastError = ""
 	d.dropping = false
@@ -79,6 +87,7 @@ func (d *deliveryState) resetBackoff() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.clearFailures()
+	clear(d.rejections)
 }
 
 // setSetupError stores the result of a self-check and reports whether it has changed.

@@ -194,15 +194,15 @@ func TestQueueIsBounded(t *testing.T) {
 		events[i] = alert(nodeDown(1))
 	}
 	st := history(events...)
-	if q := r.pending(st, 10); q.omitted != 20 || q.lastOmitted != 30 || len(q.waiting) != maxWaiting ||
+	if q := r.pending(st, 10, nil); q.omitted != 20 || q.lastOmitted != 30 || len(q.waiting) != maxWaiting ||
 		q.waiting[0].Seq != 31 || q.estimated {
 		t.Errorf("unexpected result %+v", q)
 	}
 	st.Events = st.Events[50:] // The history is bounded too.
-	if q := r.pending(st, 10); q.omitted != 40 || q.lastOmitted != 50 || len(q.waiting) != 80 || !q.estimated {
+	if q := r.pending(st, 10, nil); q.omitted != 40 || q.lastOmitted != 50 || len(q.waiting) != 80 || !q.estimated {
 		t.Errorf("unexpected result %+v", q)
 	}
-	if q := r.pending(st, st.Seq); q.omitted != 0 || len(q.waiting) != 0 || q.end != st.Seq {
+	if q := r.pending(st, st.Seq, nil); q.omitted != 0 || len(q.waiting) != 0 || q.end != st.Seq {
 		t.Errorf("unexpected result %+v", q)
 	}
 }

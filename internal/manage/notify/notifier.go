@@ -104,6 +104,7 @@ func (n *Notifier) Configure(wanted []Receiver) {
 		ctx, cancel := context.WithCancel(n.cfg.Ctx)
 		s := &sender{receiver: r, notifier: n, ctx: ctx, cancel: cancel, wake: make(chan struct{}, 1), finished: map[uint64]bool{}}
 		s.attempts.all = map[messageKey]*attempt{}
+		s.delivery.rejections = map[messageKey]int{}
 		next = append(next, s)
 		n.cfg.Go(func() { s.loop(ctx) })
 	}
@@ -170,7 +171,8 @@ func (n *Notifier) Send(e RelayRequest) (response string, err error) {
 	for _, s := range n.currentSenders() {
 		if s.receiver.Name == e.Receiver {
 			e.Message.By = n.cfg.Node
-			return s.attempt(e.Message)
+			response, _, err = s.attempt(e.Message)
+			return response, err
 		}
 	}
 	return "", ErrUnknownReceiver

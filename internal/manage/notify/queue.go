@@ -21,8 +21,8 @@ type queue struct {
 	end         uint64          // The sequence number of the last event in the log.
 }
 
-// pending returns the receiver's backlog after the given sequence number.
-func (r Receiver) pending(st cluster.State, after uint64) queue {
+// pending returns the receiver's backlog after the given sequence number, without the finished events.
+func (r Receiver) pending(st cluster.State, after uint64, finished map[uint64]bool) queue {
 	q := queue{end: st.Seq}
 	if len(st.Events) > 0 && st.Events[0].Seq > after+1 {
 		q.lastOmitted = st.Events[0].Seq - 1
@@ -30,7 +30,7 @@ func (r Receiver) pending(st cluster.State, after uint64) queue {
 		q.omitted = int(q.lastOmitted - after)
 	}
 	for _, e := range eventsAfter(st.Events, after) {
-		if r.wantsEvent(e) {
+		if r.wantsEvent(e) && !finished[e.Seq] {
 			q.waiting = append(q.waiting, e)
 		}
 	}

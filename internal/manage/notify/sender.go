@@ -223,7 +223,7 @@ func (s *sender) sendPending(ctx context.Context) (more bool) {
 		return false // The receiver is not part of the committed configuration.
 	}
 	s.cursor = max(s.cursor, savedCursor)
-	q := s.receiver.pending(st, s.cursor)
+	q := s.receiver.pending(st, s.cursor, s.finished)
 	sent := 0
 	if count := q.omitted + s.dropped; count > 0 {
 		notice := omissionMessage(st.Cluster, q, s.dropped, s.notifier.observe(), time.Now())
@@ -247,20 +247,18 @@ func (s *sender) sendPending(ctx context.Context) (more bool) {
 	awaited := map[string]bool{} // By Message.DedupKey.
 	for len(q.waiting) > 0 && sent < maxBatchSize && s.dropped == 0 && s.notifier.cfg.IsLeader() {
 		event := q.waiting[0]
-		if !s.finished[event.Seq] {
-			m, result := eventMessage(st.Cluster, event, s.notifier.observe(), time.Now()), unconfirmed
-			if !m.Resolved || !awaited[m.DedupKey] {
-				result = s.trySend(ctx, m)
-			}
-			if result == postponed {
-				break
-			}
-			if result == unconfirmed {
-				awaited[m.DedupKey] = true
-			} else {
-				s.finished[event.Seq] = true
-				sent++
-			}
+		m, result := eventMessage(st.Cluster, event, s.notifier.observe(), time.Now()), unconfirmed
+		if !m.Resolved || !awaited[m.DedupKey] {
+			result = s.trySend(ctx, m)
+		}
+		if result == postponed {
+			break
+		}
+		if result == unconfirmed {
+			awaited[m.DedupKey] = true
+		} else {
+			s.finished[event.Seq] = true
+			sent++
 		}
 		if len(awaited) == 0 {
 			s.cursor = event.Seq
@@ -286,7 +284,7 @@ func (s *sender) sendPending(ctx context.Context) (more bool) {
 // trySend makes one delivery attempt. If it returns unconfirmed, a later call for the same message gets the result.
 func (s *sender) trySend(ctx context.Context, m Message) outcome {
 	m.By = s.notifier.cfg.Node
-	response, err := s.attempt(m)
+	response, ended, err := s.attempt(m)
 	if errors.Is(err, errUnconfirmed) {
 		return unconfirmed
 	}
@@ -303,7 +301,7 @@ func (s *sender) trySend(ctx context.Context, m Message) outcome {
 	if ctx.Err() != nil {
 		return postponed
 	}
-	drop := s.delivery.recordAttempt(err, s.role.isLeader, s.notifier.cfg.Clock())
+	drop := s.delivery.recordAttempt(m, err, s.role.isLeader, ended)
 	s.notifier.cfg.OnChange()
 	switch {
 	case err == nil:
@@ -318,6 +316,7 @@ func (s *sender) trySend(ctx context.Context, m Message) outcome {
 		return dropped
 	}
 	s.notifier.warnOnError("failed to send a notification; it will be retried", s.receiver.Name, err)
+	s.wakeUp() // The backoff may be over already.
 	return postponed
 }
 

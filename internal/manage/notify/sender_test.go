@@ -3,9 +3,11 @@ package notify
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"net/http"
 	"net/http/httptrace"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -132,6 +134,76 @@ func TestSlowOmissionNoticeDoesNotBlock(t *testing.T) {
 		time.Sleep(time.Hour)
 		if n := c.countRequests(isOmission); n != 2 {
 			t.Errorf("the notice was sent %d times, want one retry", n)
+		}
+	})
+}
+
+func TestRejectionsAreCountedPerMessage(t *testing.T) {
+	withSlowWebhook(t, func(m Message, _ time.Duration) (time.Duration, int) {
+		if m.Subject.Name == "0" {
+			return 11 * time.Second, http.StatusBadRequest
+		}
+		return 0, http.StatusOK
+	}, func(t *testing.T, c *fakeCluster) {
+		for i := range 20 {
+			c.raiseAlert("web", fmt.Sprint(i))
+			time.Sleep(8 * time.Second)
+		}
+		if n := c.countRequests(named("0")); n != maxRejections {
+			t.Errorf("the message was sent %d times", n)
+		}
+	})
+}
+
+func TestLateConfirmationOutlastsOutage(t *testing.T) {
+	withSlowWebhook(t, func(m Message, elapsed time.Duration) (time.Duration, int) {
+		switch {
+		case m.Subject.Name == "confirmed":
+			return 11 * time.Second, http.StatusOK
+		case elapsed == 0:
+			return 15 * time.Second, http.StatusServiceUnavailable
+		case elapsed < 30*time.Minute:
+			return 0, http.StatusServiceUnavailable
+		}
+		return 0, http.StatusOK
+	}, func(t *testing.T, c *fakeCluster) {
+		c.raiseAlert("web", "failing")
+		c.raiseAlert("web", "confirmed")
+		time.Sleep(time.Hour)
+		if n := c.countRequests(named("confirmed")); n != 1 {
+			t.Errorf("the message was sent %d times", n)
+		}
+	})
+}
+
+func TestOldFailuresAddNoBackoff(t *testing.T) {
+	var latest atomic.Int64
+	withSlowWebhook(t, func(_ Message, elapsed time.Duration) (time.Duration, int) {
+		if gap := elapsed - time.Duration(latest.Swap(int64(elapsed))); gap > MaxTimeout+maxBackoff {
+			t.Errorf("no request for %s", gap)
+		}
+		return time.Hour, http.StatusOK
+	}, func(_ *testing.T, c *fakeCluster) {
+		c.raiseAlert("web", "0")
+		c.raiseAlert("web", "1")
+		time.Sleep(time.Hour)
+	})
+}
+
+func TestDeliveredMessagesAreNoBacklog(t *testing.T) {
+	withSlowWebhook(t, func(m Message, _ time.Duration) (time.Duration, int) {
+		if m.Subject.Name == "0" {
+			return 55 * time.Second, http.StatusOK
+		}
+		return 0, http.StatusOK
+	}, func(t *testing.T, c *fakeCluster) {
+		for i := range maxWaiting + 20 {
+			c.raiseAlert("web", fmt.Sprint(i))
+			time.Sleep(250 * time.Millisecond)
+		}
+		time.Sleep(time.Hour)
+		if sent, _, _ := c.messages(); len(sent) != maxWaiting+20 || slices.ContainsFunc(sent, isOmission) {
+			t.Errorf("%d requests with %d omission notices", len(sent), c.countRequests(isOmission))
 		}
 	})
 }
