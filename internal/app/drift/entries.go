@@ -88,14 +88,20 @@ func (ep *entryParser) add(key, value string, secretContext bool) {
 			entry.KeyPasswordSum = checksum([]byte(strings.Join(passwords, " ")))
 		}
 	}
-	entry.Display = strings.Join(strings.Fields(secret.Redact(value)), " ")
-	if entry.Display != "" && (secretContext || ep.isSecretKey(key)) {
-		entry.Display = Hidden
-	}
-	if runes := []rune(entry.Display); len(runes) > maxDisplayRunes {
-		entry.Display = string(runes[:maxDisplayRunes-3]) + "..."
-	}
+	entry.Display = ep.display(key, value, secretContext)
 	ep.entries = append(ep.entries, entry)
+}
+
+// display returns the value of Entry.Display.
+func (ep *entryParser) display(key, value string, secretContext bool) string {
+	shown := strings.Join(strings.Fields(secret.Redact(value)), " ")
+	if shown != "" && (secretContext || ep.isSecretKey(key)) {
+		return Hidden
+	}
+	if runes := []rune(shown); len(runes) > maxDisplayRunes {
+		return string(runes[:maxDisplayRunes-3]) + "..."
+	}
+	return shown
 }
 
 // isSecretKey reports whether the value of key must be hidden. In a private file, that is the default.
@@ -156,11 +162,12 @@ func (ep *entryParser) parse(name string, text []byte) ([]Entry, bool) {
 }
 
 // restoreBytes undoes the decoding of a property as ISO 8859-1, because many applications read the file as UTF-8.
-func restoreBytes(property string) string {
+// It quotes a property that has no such bytes.
+func restoreBytes(property string) (restored string, isQuoted bool) {
 	if saved, err := charmap.ISO8859_1.NewEncoder().String(property); err == nil {
-		return saved
+		return saved, false
 	}
-	return strconv.QuoteToASCII(property) // Only an escape in the file can stand for such a character.
+	return strconv.QuoteToASCII(property), true // Only an escape in the file can stand for such a character.
 }
 
 // parseProperties adds an entry for each property. Any text is valid in this format, and the owner of a directory can give that
@@ -170,8 +177,14 @@ func (ep *entryParser) parseProperties(text []byte) error {
 	properties, err := java.Properties(text)
 	for key, value := range properties {
 		isKeySecret := isAllSecret || ep.private && strings.Trim(value, "=") == ""
-		ep.add(restoreBytes(key), restoreBytes(value), isKeySecret)
-		ep.entries[len(ep.entries)-1].IsKeySecret = isKeySecret
+		savedKey, isKeyQuoted := restoreBytes(key)
+		savedValue, isValueQuoted := restoreBytes(value)
+		ep.add(savedKey, savedValue, isKeySecret)
+		entry := &ep.entries[len(ep.entries)-1]
+		entry.IsKeySecret = isKeySecret
+		if (isKeyQuoted || isValueQuoted) && !ep.checksumsOnly { // Redaction does not recognize a secret in quoted text.
+			entry.Display = ep.display(key, value, isKeySecret)
+		}
 	}
 	return err
 }

@@ -88,3 +88,12 @@ func TestXMLInUTF16HasValues(t *testing.T) {
 		t.Errorf("the entries are %+v", entries)
 	}
 }
+
+func TestEscapeInPropertyRevealsNoSecret(t *testing.T) {
+	for _, text := range []string{`opts=\u20ac {"password":"hunter2"}`, `opts=\u20ac password="my hunter2"`, `\u20ac.password=hunter2`} {
+		entries, _ := parseEntries("a.properties", []byte(text), false)
+		if len(entries) != 1 || entries[0].Display == "" || strings.Contains(entries[0].Display, "hunter2") {
+			t.Errorf("%s is shown as %+v", text, entries)
+		}
+	}
+}
