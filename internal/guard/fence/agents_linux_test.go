@@ -521,3 +521,18 @@ func TestFalseOptionsAreOmitted(t *testing.T) {
 		}
 	}
 }
+
+// Nothing shows whether the machine was suspended, so an administrator has to power it on.
+func TestRebootAfterFailedStatusReportsThatNodeStaysOff(t *testing.T) {
+	t.Parallel()
+	r := newFixture(t)
+	d := r.fakeDevice("a", "busy-once")
+	d.Retries, d.RetryDelay = 1, 300*time.Millisecond
+	got := r.load(d).Run(t.Context(), Request{Node: "n1", Action: Reboot})
+	if !got.Confirmed || !got.StaysOff() || r.calls() != "status a, off a, status a" {
+		t.Errorf("confirmed %v and stays off %v after %s", got.Confirmed, got.StaysOff(), r.calls())
+	}
+	if got.Took < d.RetryDelay {
+		t.Errorf("the device had only %s to recover before the last attempt", got.Took)
+	}
+}

@@ -45,6 +45,8 @@ type Report struct {
 	Attempts  []Attempt
 	Err       error  // nil if Confirmed is true
 	Reason    string // the error or the confirming devices, on one line without secrets
+
+	statusFailed []string // devices that a reboot does not power on, because their first status has failed
 }
 
 // Attempt is one run of an agent.
@@ -61,10 +63,12 @@ type Attempt struct {
 	Err      string
 }
 
-// StaysOff reports whether a device powered the node off and then failed in every attempt to power it on.
+// StaysOff reports whether a device powered the node off and then failed in every attempt to power it on, or
+// made none because it could not tell whether the node had been running.
 func (r Report) StaysOff() bool {
 	return slices.ContainsFunc(r.Attempts, func(a Attempt) bool {
-		return a.Action == On && r.hasSucceeded(a.Device, Off) && !r.hasSucceeded(a.Device, On)
+		shouldBeOn := a.Action == On || slices.Contains(r.statusFailed, a.Device)
+		return shouldBeOn && r.hasSucceeded(a.Device, Off) && !r.hasSucceeded(a.Device, On)
 	})
 }
 
@@ -322,6 +326,10 @@ func (op *operation) fenceWithDevice(ctx context.Context, d Device, onlyDevice b
 		before = op.runAgent(ctx, d, Status, 1).state
 	}
 	if before == StateUnknown {
+		op.report.statusFailed = append(op.report.statusFailed, d.Name)
+		if d.Retries > 0 && !clock.Sleep(ctx, d.RetryDelay) {
+			return ctx.Err()
+		}
 		d.Retries = max(0, d.Retries-1)
 	}
 
