@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"golang.org/x/net/html/charset"
+	"golang.org/x/text/encoding/charmap"
+	"golang.org/x/text/encoding/ianaindex"
 
 	"hacluster/internal/base/textfile"
 )
@@ -46,6 +48,7 @@ func StripComments(text []byte) []byte { return commentPattern.ReplaceAll(text, 
 var (
 	declarationPattern = regexp.MustCompile(`^<\?xml\s[^>]*\?>`)
 	encodingPattern    = regexp.MustCompile(`\sencoding\s*=\s*["']([^"']*)`)
+	javaISOPrefix      = regexp.MustCompile(`(?i)^(ISO)?[-_]?8859[-_]`)
 	notLineFeed        = regexp.MustCompile(`[^\n]`)
 
 	errUnknownEncoding = errors.New("its XML declaration names an encoding that is not supported")
@@ -63,8 +66,14 @@ func DecodeXML(content []byte) ([]byte, error) {
 		return text, nil
 	}
 
-	// Java rejects a file that was converted to or from UTF-16 without a change of its declaration.
+	// The labels of HTML include most of Java's aliases, but lack the DOS code pages and take ISO 8859-1 for windows-1252.
 	encoding, name := charset.Lookup(string(label[1]))
+	registered, _ := ianaindex.IANA.Encoding(javaISOPrefix.ReplaceAllString(string(label[1]), "ISO-8859-"))
+	if singleByte, ok := registered.(*charmap.Charmap); ok {
+		encoding, name = singleByte, singleByte.String()
+	}
+
+	// Java rejects a file that was converted to or from UTF-16 without a change of its declaration.
 	isUTF16 := !bytes.Contains(content, declaration)
 	switch {
 	case encoding == nil, name == "replacement":
