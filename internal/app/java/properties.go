@@ -3,17 +3,36 @@ package java
 import (
 	"errors"
 	"iter"
-	"regexp"
 	"strings"
 	"unicode/utf8"
 
 	"github.com/magiconair/properties"
 )
 
-var (
-	lineEnds         = strings.NewReplacer("\r\n", "\n", "\r", "\n")
-	leadingSeparator = regexp.MustCompile(`(?m)^([ \t\f]*)([=:])`)
-)
+var lineEnds = strings.NewReplacer("\r\n", "\n", "\r", "\n")
+
+// joinLines puts each property on one line and removes the comments, because the library continues a line only within a
+// value. It also leaks a goroutine at a line without a key. Such a line, as in "=====", therefore becomes a key.
+func joinLines(content []byte) []byte {
+	var joined []byte
+	for line := range strings.SplitSeq(lineEnds.Replace(string(content)), "\n") {
+		line = strings.TrimLeft(line, " \t\f")
+		if startsProperty := len(joined) == 0 || joined[len(joined)-1] == '\n'; startsProperty && line != "" {
+			switch line[0] {
+			case '#', '!':
+				continue
+			case '=', ':':
+				joined = append(joined, '\\')
+			}
+		}
+		if backslashes := len(line) - len(strings.TrimRight(line, `\`)); backslashes%2 == 1 {
+			joined = append(joined, line[:len(line)-1]...)
+		} else {
+			joined = append(joined, line+"\n"...)
+		}
+	}
+	return append(joined, '\n')
+}
 
 // Properties returns the keys and values of a file such as catalina.properties in their order. Like Tomcat, it reads
 // the file as java.util.Properties.load does: in ISO 8859-1, and the last value of a key counts. After an error, the
@@ -21,11 +40,8 @@ var (
 func Properties(content []byte) (iter.Seq2[string, string], error) {
 	none := func(func(key, value string) bool) {}
 
-	// The library continues a line only before a line feed, and leaks a goroutine at a line without a key. Such a line,
-	// as in "=====", therefore becomes a key.
-	text := leadingSeparator.ReplaceAllString(lineEnds.Replace(string(content)), `$1\$2`) + "\n"
 	loader := properties.Loader{Encoding: properties.ISO_8859_1, DisableExpansion: true}
-	all, err := loader.LoadBytes([]byte(text))
+	all, err := loader.LoadBytes(joinLines(content))
 	if err != nil {
 		return none, errors.New(`the file has an invalid \u escape`)
 	}

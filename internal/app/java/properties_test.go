@@ -29,3 +29,13 @@ func FuzzPropertiesLeaveNoGoroutine(f *testing.F) {
 		_, _ = Properties(content)
 	})
 }
+
+func TestPropertyContinuesAnywhere(t *testing.T) {
+	for _, text := range []string{"ab\\\n=c", "a\\\n  b=c", "ab \\\n = c", "ab=\\\n c", "\\\nab=c", "\\\n\nab=c", "#x\\\nab=c",
+		"ab=\\u00\\\n63", "ab=c\\\n\n"} {
+		all, err := Properties([]byte(text))
+		if got := maps.Collect(all); err != nil || !maps.Equal(got, map[string]string{"ab": "c"}) {
+			t.Errorf("%q: read %q, %v", text, got, err)
+		}
+	}
+}
