@@ -47,10 +47,13 @@ func (l *lineIndex) line(path string) int {
 	}
 }
 
-// indexLines builds the index of a TOML text without a byte order mark.
+// indexLines builds the index of a TOML text.
 func indexLines(text string) *lineIndex {
 	x := &lineIndex{lineByPath: map[string]int{}, tableCounts: map[string]int{}, arrayStarts: map[string]int{}}
 	s := &lineScanner{text: text, line: 1, index: x}
+	for _, mark := range []string{"\ufeff", "\xff\xfe", "\xfe\xff"} { // The decoder skips a byte order mark too.
+		s.skipOptional(mark)
+	}
 	table := ""
 	for {
 		s.skipBlank("")
@@ -210,7 +213,7 @@ func (s *lineScanner) skipString() {
 	if s.hasPrefix(triple) {
 		s.pos += 3
 		s.skipPast(triple, quote == `"`)
-		for i := 0; i < 2 && s.hasPrefix(quote); i++ { // Up to two quotes may precede the closing three.
+		for s.hasPrefix(quote) { // Quotes may precede the closing three. After a backslash, the decoder accepts more than two.
 			s.pos++
 		}
 		return

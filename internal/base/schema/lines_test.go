@@ -157,3 +157,16 @@ func TestLinesOfALargeFileAreIndexedInLinearTime(t *testing.T) {
 		t.Errorf("took %v, want at most %v", d, limit)
 	}
 }
+
+// The decoder accepts these beginnings, although TOML does not.
+func TestScannerKeepsItsPlaceWhereDecoderIsLenient(t *testing.T) {
+	s := &Schema{Private: []string{"notify.url"}}
+	for _, start := range []string{`x = ["""a\\""""""]` + "\n", "\ufeff\ufeff", "\ufeff\xff\xfe"} {
+		if shown, _ := s.Hide(start + "[[notify]]\nurl = 'hunter2'\n"); strings.Contains(shown, "hunter2") {
+			t.Errorf("the secret is shown: %q", shown)
+		}
+		if _, err := Open("a.toml", []byte(start+"["+strings.Repeat("a.", maxDepth)+"a]\n"), s); err == nil {
+			t.Errorf("the depth is not limited after %q", start)
+		}
+	}
+}
