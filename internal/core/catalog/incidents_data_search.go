@@ -46,7 +46,8 @@ var DataStaysOnNode = phraseWithRemedy("data-stays-on-node",
 
 var (
 	NodeHasUndeclaredData = phraseWithRemedy("node-has-undeclared-data",
-		"the files in {dirs} are on the local disk of {from}, and are declared neither shared nor local", moveUnpackedRemedy+
+		"the files in {dirs} are on the local disk of {from}, and are declared neither shared nor local[[. In addition, {details}]]",
+		moveUnpackedRemedy+
 			"Copy the files to a share, mount it at the same path on all members, and run `hactl group data {group} {shared_args}`. "+
 			"Only if each member can create these files again, run `hactl group data {group} {local_args}` instead.")
 	MoveLeavesData = phrase("move-leaves-data", "the users of group {group} would lose data, because {details}")

@@ -254,13 +254,9 @@ func PlanConfirmedMove(s cluster.State, v View, now time.Time, req Switchover) (
 	var progress cluster.FileProgress
 
 	if snap.needsFileCheck(&g) && !req.AllowOlder {
-		if data := snap.checkData(g.Name, gs.Owner, to); !data.IsZero() {
-			return move, &Refusal{Why: catalog.NewMoveRefusal(g.Name, data)}
-		}
-
 		latest := gs.ConfirmationRequest
 		isOverdue := latest.Number >= req.Number && v.Wall.Sub(latest.At) >= comparisonWait
-		switch files := snap.checkFiles(g.Name, gs.Owner, to, req.Number, isOverdue, false); {
+		switch files := snap.checkFiles(g.Name, gs.Owner, to, req.Number, isOverdue, false).withData(snap.checkData(g.Name, gs.Owner, to)); {
 		case !files.Older.IsZero():
 			return move, &Refusal{Why: catalog.NewMoveRefusal(g.Name, files.Older)}
 		case files.IsPending:

@@ -43,6 +43,17 @@ func (s *Snapshot) checkDataFor(d *cluster.Deployment, group, from, to string) c
 		"shared_args", options("--shared"), "local_args", options("--local"))
 }
 
+// withData adds the result of checkData to a finished check. One option overrides both, so a refusal must name both.
+func (c FileCheck) withData(data catalog.Message) FileCheck {
+	switch {
+	case data.IsZero(), c.IsPending:
+		return c
+	case c.Older.IsZero():
+		return FileCheck{Older: data}
+	}
+	return FileCheck{Older: data.With(c.Older)}
+}
+
 // findDataAfter returns the data that can prevent the moves of a deployment. None prevents a rollback, and a sync moves a group only
 // to undo a change. The files in a replaced application do not count, because the deployment itself asks before it removes them.
 func findDataAfter(d *cluster.Deployment, data cluster.UndeclaredData) cluster.UndeclaredData {

@@ -53,6 +53,17 @@ func TestDataOfAStandbyPreventsNoMove(t *testing.T) {
 	}
 }
 
+func TestRefusalForDataAlsoNamesOlderFiles(t *testing.T) {
+	w := newComparingCluster(t, coldPair)
+	w.storeUploads("n1")
+	w.play("run 1s")
+	h := Handover{Group: "job", From: "n1", To: []string{"n2"}}
+	got := h.CheckNow(w.state, w.view(), func(string) cluster.FileComparison { return cluster.FileComparison{Behind: []string{"shop.war"}} })
+	if text := got.Older.String(); !strings.Contains(text, "/srv/shop#files") || !strings.Contains(text, "shop.war") {
+		t.Errorf("the refusal is %q", text)
+	}
+}
+
 func TestGroupMayReturnToItsDataOnce(t *testing.T) {
 	for name, leave := range map[string]func(*fakeCluster){
 		"failover": func(w *fakeCluster) { w.play("power n1 off\nrun 30s\npower n1 on") },

@@ -201,10 +201,8 @@ func (h Handover) checkTargets(check func(to string) FileCheck) (result FileChec
 func (h Handover) CheckNow(s cluster.State, v View, compare func(to string) cluster.FileComparison) FileCheck {
 	snap := &Snapshot{Policy: s.Policy, State: s, View: v}
 	return h.checkTargets(func(to string) FileCheck {
-		if data := snap.checkDataFor(h.Deployment, h.Group, h.From, to); !data.IsZero() {
-			return FileCheck{Older: data}
-		}
-		return snap.checkComparison(h.Group, h.From, to, false, func() (cluster.FileComparison, bool) { return compare(to), false })
+		files := snap.checkComparison(h.Group, h.From, to, false, func() (cluster.FileComparison, bool) { return compare(to), false })
+		return files.withData(snap.checkDataFor(h.Deployment, h.Group, h.From, to))
 	})
 }
 
@@ -267,7 +265,7 @@ func (d *decider) awaitFiles(group, from, to string, trigger cluster.Trigger, li
 	case isPreview && trigger == cluster.TriggerDrain: // The request has just passed Handover.CheckNow.
 		return FileCheck{}
 	case !data.IsZero() && trigger != cluster.TriggerManualStop:
-		return FileCheck{Older: data}
+		return FileCheck{Older: d.snap.olderFiles(group, from, to)}.withData(data)
 	case isPreview:
 		return FileCheck{Older: d.snap.olderFiles(group, from, to)}
 	}

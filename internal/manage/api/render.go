@@ -82,7 +82,7 @@ func HintFor(m catalog.Message) string {
 // DescribeOverride begins the sentence that offers --allow-older, given a message for which NamesOlderFiles is true.
 func DescribeOverride(why catalog.Message) string {
 	if why.Contains(catalog.NodeHasUndeclaredData) {
-		return "To leave the files behind instead"
+		return "To accept that loss instead"
 	}
 	return "To accept the older files instead"
 }
