@@ -47,7 +47,7 @@ type token struct {
 	ID             string         `json:"id"`
 	SignIn         string         `json:"sign_in,omitempty"` // ID of the sign-in, which a handover keeps; version 2.2 omits it
 	Expires        time.Time      `json:"ends"`
-	SessionExpires time.Time      `json:"last,omitzero"`  // in a handover token, the expiry of the original session
+	SessionExpires time.Time      `json:"last,omitzero"`  // from the first handover on, the expiry of the original session
 	KeyDigest      string         `json:"key,omitempty"`  // in a session token, the digest of the session key
 	RevokedNodes   int            `json:"gone,omitempty"` // number of revoked nodes at the time of issue
 }
@@ -240,7 +240,6 @@ func (c *Console) signIn(w http.ResponseWriter, r *http.Request, authenticate fu
 	tok.SignIn = cmp.Or(tok.SignIn, rand.Text())
 	tok.Use = useSession
 	tok.Node = ""
-	tok.SessionExpires = time.Time{}
 	tok.KeyDigest = digest(key)
 	setSessionCookie(w, c.tokens.issue(tok, ttl), ttl)
 	api.Respond(w, session{key, tok.Who}, nil)
@@ -255,8 +254,8 @@ func setSessionCookie(w http.ResponseWriter, text string, ttl time.Duration) {
 // lost.
 func (c *Console) issueHandover(tok token) string {
 	tok.Use = useHandover
-	tok.SignIn = tok.signIn().ID
-	tok.SessionExpires = tok.Expires
+	in := tok.signIn()
+	tok.SignIn, tok.SessionExpires = in.ID, in.Expires
 	return c.tokens.issue(tok, min(handoverTTL, time.Until(tok.Expires)))
 }
 

@@ -24,8 +24,7 @@ const (
 
 // signIn returns what the token has in common with the tokens of the same sign-in on the other members.
 func (tok token) signIn() cluster.SignIn {
-	const drift = time.Second // Each handover computes the expiry again, a moment later.
-	ends := cmp.Or(tok.SessionExpires, tok.Expires).Add(drift)
+	ends := cmp.Or(tok.SessionExpires, tok.Expires) // A merged sign-out recognizes the sign-in only by this time.
 	return cluster.SignIn{Account: cmp.Or(tok.User, tok.Who, "unknown"), ID: cmp.Or(tok.SignIn, tok.ID), Expires: ends.UTC()}
 }
 

@@ -115,3 +115,26 @@ func TestSignOutIsPassedOnWhenQuorumReturns(t *testing.T) {
 		}
 	})
 }
+
+func TestMergedSignOutEndsSessionAfterHandovers(t *testing.T) {
+	s := newFixture(t, "n1")
+	browsers := []*http.Client{s.browser(t), s.browser(t), s.browser(t)}
+	s.call(t, browsers[0], "POST", "/session", s.link(t, localCaller(localsock.Viewer)))
+	for i, c := range browsers[1:] {
+		if code, _ := s.call(t, c, "POST", "/session", s.handover(t, browsers[i])); code != http.StatusOK {
+			t.Fatalf("handover %d: %d", i, code)
+		}
+	}
+	s.call(t, browsers[0], "DELETE", "/session", "")
+
+	// The entry loses its ID when it is merged with an older one.
+	ended := s.log.list()[0]
+	other := newFixture(t, "n2")
+	other.log.all = cluster.SignOuts{{Account: ended.Account, Expires: ended.Expires}}
+	for i, c := range browsers[1:] {
+		other.keys[c] = s.keys[c] // The cookie is sent to every port.
+		if code, _ := other.call(t, c, "GET", "/v1/status", ""); code != http.StatusUnauthorized {
+			t.Errorf("the session after handover %d: %d", i, code)
+		}
+	}
+}
