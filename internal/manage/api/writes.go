@@ -24,7 +24,7 @@ func writeRoute[R Request](role localsock.Role, newRequest func(Names) R) route 
 			User:     r.PathValue("user"),
 			Token:    r.PathValue("token"),
 		})
-		if err := readRequest(r.Body, &req); err != nil {
+		if err := ReadRequest(r.Body, &req); err != nil {
 			return Reply{}, err
 		}
 		return s.backend.Write(r.Context(), req)
@@ -39,8 +39,8 @@ type validator interface {
 	validate() error
 }
 
-// readRequest decodes body into req and validates the result.
-func readRequest[R Request](body io.Reader, req *R) error {
+// ReadRequest decodes body into req and validates the result. It rejects unknown fields and trailing data.
+func ReadRequest[R Request](body io.Reader, req *R) error {
 	raw := json.RawMessage("{}")
 	if err := readJSON(body, &raw); err != nil {
 		return err

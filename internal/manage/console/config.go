@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 
+	"hacluster/internal/base/localsock"
 	"hacluster/internal/config"
 	"hacluster/internal/manage/api"
 )
@@ -28,11 +29,15 @@ func (c *Console) handleConfig(r *http.Request) (any, error) {
 // `hactl config rollback` sends.
 func (c *Console) applyDraft(apiServer http.Handler) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		r.Body = http.MaxBytesReader(w, r.Body, api.MaxBody)
-		body, err := c.revealDraft(r)
-		if err != nil {
-			api.Respond(w, nil, err)
-			return
+		// Parsing a draft is expensive. Other callers go straight to the API, which limits their rate and refuses them.
+		var body []byte
+		if api.HasRole(r.Context(), localsock.Admin) {
+			r.Body = http.MaxBytesReader(w, r.Body, api.MaxBody)
+			var err error
+			if body, err = c.revealDraft(r); err != nil {
+				api.Respond(w, nil, err)
+				return
+			}
 		}
 
 		r = r.Clone(r.Context())
@@ -46,8 +51,8 @@ func (c *Console) applyDraft(apiServer http.Handler) http.HandlerFunc {
 // to administrators.
 func (c *Console) revealDraft(r *http.Request) ([]byte, error) {
 	var req api.ApplyRequest
-	if err := json.NewDecoder(r.Body).Decode(&req); err != nil {
-		return nil, api.Errorf(api.CodeInvalid, "", "reading the configuration: %v", err)
+	if err := api.ReadRequest(r.Body, &req); err != nil {
+		return nil, err
 	}
 	current, err := c.cfg.Backend.Config(r.Context())
 	if err != nil {
