@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"hacluster/internal/base/timefmt"
@@ -76,7 +77,7 @@ func (w moveWatch) downtime(g, before api.GroupStatus) time.Duration {
 type rollbackError struct {
 	localError
 	group    string
-	isServed bool // The group was available at the end of the command.
+	isServed bool // The group, and all others that the command was to move, were available at the end of the command.
 }
 
 // rolledBackf is like refusef for a change of a group that was undone.
@@ -96,8 +97,8 @@ func stoppedRunError(hint string, failure catalog.Message) error {
 	return refusef(hint, "%s", failure)
 }
 
-// awaitRollback waits until the group of a rollbackError serves users again, and adds the outcome to the error. The
-// service may first have to start on its previous owner. It does nothing for other errors.
+// awaitRollback waits until the group of a rollbackError and the other groups of the command serve users again, and adds
+// the outcome to the error. A service may first have to start on its previous owner. It does nothing for other errors.
 func (e *env) awaitRollback(ctx context.Context, err error, commandStart time.Time) {
 	rollback, ok := errors.AsType[*rollbackError](err)
 	if !ok {
@@ -110,19 +111,33 @@ func (e *env) awaitRollback(ctx context.Context, err error, commandStart time.Ti
 	}
 	e.ExtraWait = 0
 
-	var owner string
+	var owners []string
 	progress, _, err := e.waitForGoal(ctx, func(st api.Status) (string, bool, error) {
-		g, err := st.FindGroup(rollback.group)
-		if err != nil {
+		if _, err := st.FindGroup(rollback.group); err != nil {
 			return err.Error(), false, err
 		}
-		isBack := g.Phase == cluster.PhaseOwned && isFullyAvailable(g) && g.Availability.IsAvailable()
-		owner, rollback.isServed = g.Owner, isBack
-		return "rolling back: " + describeGroup(g), isBack || g.BackingOff || g.Offline, nil
+
+		owners = nil
+		var unserved []string
+		isSettled := true
+		for _, g := range st.Groups {
+			isAffected := g.Name == rollback.group || slices.Contains(e.moves.groups, g.Name) && !g.Offline
+			switch {
+			case !isAffected:
+			case g.Phase == cluster.PhaseOwned && isFullyAvailable(g) && g.Availability.IsAvailable():
+				owners = append(owners, g.Owner)
+			default:
+				unserved = append(unserved, describeGroup(g))
+				isSettled = isSettled && (g.BackingOff || g.Offline)
+			}
+		}
+		rollback.isServed = len(unserved) == 0
+		return "rolling back: " + strings.Join(unserved, "; "), isSettled, nil
 	})
 	e.endLiveLine()
 
-	outcome := "Users are served by " + owner
+	slices.Sort(owners)
+	outcome := "Users are served by " + strings.Join(slices.Compact(owners), " and ")
 	switch moves := e.moves.results(); {
 	case !rollback.isServed && err != nil:
 		outcome = "Users are NOT known to be served yet (" + progress + ")"

@@ -89,6 +89,36 @@ func TestScriptLearnsResultOfMove(t *testing.T) {
 	}
 }
 
+func TestUndoneDrainWaitsForEveryGroup(t *testing.T) {
+	undone := func(s *api.Status) {
+		shop := &s.Groups[1]
+		shop.Epoch, shop.Owner, shop.State, shop.Availability = shop.Epoch+1, "n2", "starting", cluster.Down
+		apitest.AddIncident(s, incident.New(catalog.MoveRolledBack, incident.Subject{Group: "web", Node: "n2"}, "from", "n1"))
+	}
+	for name, c := range map[string]struct {
+		change func(shop *api.GroupStatus, web api.GroupStatus)
+		want   string
+	}{
+		"stays down": {func(*api.GroupStatus, api.GroupStatus) {}, `"served":false`},
+		"starts":     {func(g *api.GroupStatus, web api.GroupStatus) { g.State, g.Availability = web.State, web.Availability }, `"served":true`},
+		"is offline": {func(g *api.GroupStatus, _ api.GroupStatus) { g.Offline = true }, `"served":true`},
+	} {
+		runWithFakeClock(t, "the other group "+name, func(t *testing.T) {
+			backend := healthyBackend()
+			backend.Update(func(s *api.Status) {
+				s.Groups = []api.GroupStatus{s.Groups[0], s.Groups[0]}
+				s.Groups[1].Name, s.Nodes[0].Groups = "shop", []string{"web", "shop"}
+			})
+			later := func(s *api.Status) { c.change(&s.Groups[1], s.Groups[0]) }
+			f := newPipeFixture(t, &stagedBackend{Backend: backend, stages: []func(*api.Status){undone, nil, nil, later}})
+			f.hactl(testContext(t), strings.Fields("node drain n1 --wait --timeout 5s -o json")...)
+			if out := f.Err.String(); !strings.Contains(out, c.want) {
+				t.Errorf("got %s", out)
+			}
+		})
+	}
+}
+
 func TestRefusedMoveListsNoMoves(t *testing.T) {
 	backend := healthyBackend()
 	backend.OnWrite = func(*apitest.Backend, api.Request) (api.Reply, error) {
