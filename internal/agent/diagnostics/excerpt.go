@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"html"
+	"maps"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -92,11 +93,8 @@ func (x *Excerpts) SaveExcerpt(ctx context.Context, s resources.Spec, pid int, f
 	}
 
 	log, source := readLatestLog(ctx, s, pid)
-	mask := x.newMask(s)
-
-	// The directory is often a value of env, such as CATALINA_BASE. Without it, the reader could not find the log.
-	dir, name := filepath.Split(source)
-	x.save(s, api.ExcerptLog, at, dir+mask(name), selectLines(log, mask))
+	mask, maskSource := x.newMask(s, ""), x.newMask(s, source)
+	x.save(s, api.ExcerptLog, at, maskSource(source), selectLines(log, mask))
 
 	// The detail of the probe already has an exception or a short text.
 	message := messageLine(failed.Body, mask)
@@ -148,8 +146,15 @@ func (x *Excerpts) list(group string) (found []agedExcerpt) {
 var hostHeaderPattern = regexp.MustCompile(`(?i)\bhost["']?\s*=\s*["']([^"']+)`)
 
 // newMask returns a function that hides the secrets of a resource and of the cluster's configuration, and anything that
-// looks like a password, a key or a session ID.
-func (x *Excerpts) newMask(s resources.Spec) func(string) string {
+// looks like a password, a key or a session ID. If logPath is set, a value that is the absolute path of a directory above it
+// is no secret: that is often a value of env, such as CATALINA_BASE, and the reader needs it to find the log.
+func (x *Excerpts) newMask(s resources.Spec, logPath string) func(string) string {
+	isAboveLog := func(value string) bool {
+		return filepath.IsAbs(value) && strings.HasPrefix(filepath.Clean(logPath), filepath.Clean(value)+string(filepath.Separator))
+	}
+	s.Env = maps.Clone(s.Env)
+	maps.DeleteFunc(s.Env, func(_, value string) bool { return isAboveLog(value) })
+
 	configText := x.configText()
 	_, values := config.Redact(configText)
 
@@ -160,7 +165,7 @@ func (x *Excerpts) newMask(s resources.Spec) func(string) string {
 	}
 	known := map[string]string{}
 	for i, value := range values {
-		if len(value) >= secret.MinRedactLength && !isHost[value] {
+		if len(value) >= secret.MinRedactLength && !isHost[value] && !isAboveLog(value) {
 			known["secret"+strconv.Itoa(i+1)] = value
 		}
 	}

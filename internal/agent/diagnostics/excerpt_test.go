@@ -103,6 +103,25 @@ func TestExcerptNamesRealDirectoryOfLog(t *testing.T) {
 	}
 }
 
+func TestExcerptMasksSecretInDirectoryOfLog(t *testing.T) {
+	const token = "s3cr3t-t0ken-value"
+	parent := t.TempDir()
+	base := parent + "/" + token
+	spec := resources.Spec{Kind: resources.KindProcess, Group: "web", Name: "app", StateDir: base,
+		Env: map[string]string{"CATALINA_BASE": base, "API_TOKEN": token}}
+	if err := os.Mkdir(base, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(driver.LogFile(spec), []byte(rejectedOption), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	saved := NewExcerpts(time.Now, func() string { return "[[group]]\n[[group.resource]]\nenv = { CATALINA_BASE = '" + base + "' }\n" })
+	saved.SaveExcerpt(t.Context(), spec, 0, health.Result{})
+	if got := saved.list("web"); len(got) != 1 || strings.Contains(got[0].Source, token) || !strings.HasPrefix(got[0].Source, parent) {
+		t.Errorf("got %+v", got)
+	}
+}
+
 func TestExcerptOfErrorPage(t *testing.T) {
 	for name, c := range map[string]struct{ body, detail, want string }{
 		"Tomcat's message":      {tomcatPage("<p><b>Meldung</b> no login for &quot;shop&quot;</p>"), "", `no login for "shop"`},
@@ -124,7 +143,7 @@ func FuzzExcerpt(f *testing.F) {
 	f.Add(rejectedOption + "\n\tat a.B.c(B.java:1)\n\x1b[1m\xff\u202e")
 	f.Add(tomcatPage("<p><b>Message</b> a&#27;[1m&#x202e;</p>"))
 	f.Add("<script><!-- <a")
-	mask := NewExcerpts(time.Now, func() string { return "" }).newMask(resources.Spec{})
+	mask := NewExcerpts(time.Now, func() string { return "" }).newMask(resources.Spec{}, "")
 	f.Fuzz(func(t *testing.T, untrusted string) {
 		lines := selectLines(untrusted, mask)
 		if len(lines) > maxExcerptLines {
@@ -208,7 +227,7 @@ func TestOnlyTheHostHeaderStaysReadable(t *testing.T) {
 	const configText = `[[group]]
 [[group.resource]]
 probe = [{ type = "http", url = "http://mon:winter.2026@127.0.0.1/", header = { Host = "shop.example.org", X-Api-Key = "a81f9c.77d2" } }]`
-	mask := NewExcerpts(time.Now, func() string { return configText }).newMask(resources.Spec{})
+	mask := NewExcerpts(time.Now, func() string { return configText }).newMask(resources.Spec{}, "")
 	got := mask("shop.example.org rejects winter.2026 and a81f9c.77d2")
 	if !strings.Contains(got, "shop.example.org") || strings.Contains(got, "winter") || strings.Contains(got, "a81f9c") {
 		t.Errorf("got %q", got)
