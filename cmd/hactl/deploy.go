@@ -148,7 +148,16 @@ func (cmd *deployCmd) run(ctx context.Context) error {
 		}
 	}
 
+	// The group may have failed over during the prompt or the upload, which is not a move of this deployment.
+	err = cmd.retry(ctx, func() (err error) {
+		st, err = e.fetchStatus(ctx)
+		return err
+	})
+	if err != nil {
+		return err
+	}
 	e.watchMoves(st, group.Name)
+
 	var reply api.Reply
 	err = cmd.retry(ctx, func() (err error) {
 		reply, err = e.sendWithTimeout(ctx, api.DeployCheckTimeout, cmd.Request)

@@ -101,7 +101,11 @@ func TestDeploy(t *testing.T) {
 			agent, backend := &deployAgent{result: c.result}, healthyBackend()
 			backend.OnWrite = agent.write
 			f := &fixture{pipe: make(pipeListener)}
-			server := api.NewServer(backend, api.Options{Upload: agent.upload, Deployments: agent.list}).HTTP()
+			uploadDuringFailover := func(ctx context.Context, chunk api.Chunk) error {
+				backend.Update(func(s *api.Status) { s.Groups[0].Epoch++ })
+				return agent.upload(ctx, chunk)
+			}
+			server := api.NewServer(backend, api.Options{Upload: uploadDuringFailover, Deployments: agent.list}).HTTP()
 			server.ConnContext = apitest.AdminConnContext
 			go server.Serve(f.pipe)
 			defer server.Close()
@@ -114,6 +118,9 @@ func TestDeploy(t *testing.T) {
 			output := f.Out.String() + f.Err.String()
 			if code != c.code || !strings.Contains(output, c.want) || bytes.Equal(agent.received, war.Bytes()) != c.uploads {
 				t.Errorf("%s: exit code %d after %d bytes:\n%s", c.args, code, len(agent.received), output)
+			}
+			if strings.Contains(output, `"moves"`) {
+				t.Errorf("%s: a failover before the deployment is reported as its move:\n%s", c.args, output)
 			}
 		})
 	}
