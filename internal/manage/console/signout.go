@@ -82,6 +82,10 @@ func (c *Console) signOut(w http.ResponseWriter, r *http.Request) {
 			result.Warning = "You are signed out only on " + c.cfg.Node + ": " + err.Error() + ". The other members accept this " +
 				"sign-in until it expires, or until " + c.cfg.Node + " has passed on the sign-out, which it keeps trying."
 		}
+	} else if _, err := c.tokens.verifyCookie(r); err == nil {
+		// The cookie alone must not end a sign-in, because other services on this host receive it too.
+		result.Warning = "You are signed out only in this browser, at this address, because the browser has not sent the key of " +
+			"the session. The members accept this sign-in until it expires."
 	}
 	http.SetCookie(w, &http.Cookie{Name: cookieName, Path: "/", Secure: true, HttpOnly: true, MaxAge: -1})
 	api.Respond(w, result, nil)

@@ -138,3 +138,17 @@ func TestMergedSignOutEndsSessionAfterHandovers(t *testing.T) {
 		}
 	}
 }
+
+func TestSignOutWithoutKeyWarnsThatSignInContinues(t *testing.T) {
+	s := newFixture(t, "n1")
+	for _, key := range []string{"", "wrong"} {
+		c := s.browser(t)
+		s.call(t, c, "POST", "/session", s.link(t, localCaller(localsock.Admin)))
+		if _, text := s.call(t, c, "DELETE", "/session", "", keyHeader, key); !strings.Contains(text, "warning") || s.log.entries > 0 {
+			t.Errorf("key %q: %d entries and the response %s", key, s.log.entries, text)
+		}
+		if _, text := s.call(t, c, "DELETE", "/session", ""); strings.Contains(text, "warning") {
+			t.Errorf("without a cookie: %s", text)
+		}
+	}
+}
