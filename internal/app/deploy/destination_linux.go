@@ -235,21 +235,10 @@ func (t Target) place(p Placement) (f manifestItem, err error) {
 		return f, fmt.Errorf("%q is not a valid name for an application", app.Name)
 	}
 
-	// Debian's webapps/ROOT belongs to root. A user who may rename it gains nothing if root removes it for that user's WAR file.
-	mayUseRoot := isAppBaseAssigned && (!p.AsUser || isFoundInAppBase && t.canReplaceIn(app.AppBase))
+	mayUseRoot := isAppBaseAssigned && (!p.AsUser || isFoundInAppBase && t.isInWelcomePage(directory))
 	f.Directory, err = t.locate(Placement{Path: directory, Remove: true, AsUser: !mayUseRoot})
 	f.IsApplication = f.Path == f.Directory.Path+".war"
 	return f, err
-}
-
-// canReplaceIn reports whether the service's user can replace every entry of a directory.
-func (t Target) canReplaceIn(path string) bool {
-	dir, err := asRoot.resolve(t.followPinned(path))
-	if err != nil {
-		return false
-	}
-	defer dir.close()
-	return t.account().canReplace(dir)
 }
 
 // supersedeOtherVersions makes the item remove the application under all other numbers. Tomcat would start each of them,

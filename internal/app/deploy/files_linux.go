@@ -55,6 +55,13 @@ func (h *handle) open(name string) (*handle, error) {
 	return newHandle(fsutil.OpenAt(h.fd, name, unix.O_PATH|unix.O_NOFOLLOW))
 }
 
+// isMountedIn reports whether an entry of a directory is a mount point.
+func (h *handle) isMountedIn(dir *handle) bool {
+	var extended unix.Statx_t
+	_ = unix.Statx(h.fd, "", unix.AT_EMPTY_PATH, 0, &extended) // Before Linux 5.8, only the device shows a mount.
+	return extended.Attributes&unix.STATX_ATTR_MOUNT_ROOT != 0 || h.is(unix.S_IFDIR) && h.Dev != dir.Dev
+}
+
 func openDir(path string) (*handle, error) {
 	h, err := asRoot.resolve(path)
 	if err == nil && !h.is(unix.S_IFDIR) {
@@ -76,9 +83,7 @@ func measure(dir *handle, name string, depth int) (bytes int64, err error) {
 	}
 	defer entry.close()
 
-	var extended unix.Statx_t
-	_ = unix.Statx(entry.fd, "", unix.AT_EMPTY_PATH, 0, &extended) // Before Linux 5.8, only the device shows a mount.
-	if extended.Attributes&unix.STATX_ATTR_MOUNT_ROOT != 0 || entry.is(unix.S_IFDIR) && entry.Dev != dir.Dev {
+	if entry.isMountedIn(dir) {
 		if depth > 0 {
 			return 0, refuse(sharedDataRemedy, "%q is a mount point", name)
 		}

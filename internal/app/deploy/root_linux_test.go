@@ -3,6 +3,7 @@
 package deploy
 
 import (
+	"errors"
 	"os"
 	"runtime"
 	"strings"
@@ -23,12 +24,23 @@ func newRootFixture(t *testing.T) *fixture {
 	return f
 }
 
-// mount mounts a small file system that only this goroutine sees. Its thread exits with the test.
-func (f *fixture) mount(dir string) {
+// mount mounts a small file system.
+func (f *fixture) mount(dir string) { mountPrivately(f.T, f.at(dir), "size=1m") }
+
+// mountPrivately mounts a tmpfs that only this goroutine sees. Its thread exits with the test.
+func mountPrivately(t *testing.T, dir, options string) {
 	runtime.LockOSThread()
-	f.must(unix.Unshare(unix.CLONE_NEWNS))
-	f.must(unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""), unix.Mount("tmpfs", f.at(dir), "tmpfs", 0, "size=1m"))
-	f.Cleanup(func() { f.must(unix.Unmount(f.at(dir), 0)) })
+	if err := unix.Unshare(unix.CLONE_NEWNS); err != nil {
+		t.Fatal(err)
+	}
+	if err := errors.Join(unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""), unix.Mount("tmpfs", dir, "tmpfs", 0, options)); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if err := unix.Unmount(dir, 0); err != nil {
+			t.Error(err)
+		}
+	})
 }
 
 // The main thread must keep its mounts, because /proc/self refers to it.

@@ -213,10 +213,7 @@ func (job *SyncJob) choosePlacements(item SyncItem) ([]Placement, error) {
 		}
 
 		// Root's own files can be beneath a directory of the user, as an application is in webapps. Only root can replace them.
-		// Debian's package creates webapps/ROOT for root, and each update gives it to the user, who could also rename it.
-		webapps := filepath.Join(service.Base, "webapps")
-		isFromPackage := service.Base != "" && fsutil.IsBeneath(file.Path, webapps+"/ROOT") && service.canReplaceIn(webapps)
-		isCreatedByUser := item.Permissions.Owner == service.User && !isCreatedByRoot && !isFromPackage
+		isCreatedByUser := item.Permissions.Owner == service.User && !isCreatedByRoot && !service.isInWelcomePage(file.Path)
 		file.AsUser = isCreatedByUser || influence.CanReplace || influence.CanWrite
 		return []Placement{file}, nil
 	}
