@@ -109,7 +109,7 @@ func (m manifest) checkWriters() error {
 			if err != nil {
 				continue // inspect reports it.
 			}
-			if existing.checkRights(dir) != nil {
+			if e.Writer != nil && existing.checkRights(dir) != nil {
 				denied = append(denied, e)
 			}
 			dir.close()

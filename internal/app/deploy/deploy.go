@@ -72,6 +72,8 @@ type Placement struct {
 	ReplacesLink bool
 	// AsUser restricts the job to the rights of the service's user, who may have chosen the content.
 	AsUser bool
+	// IsForUser means that the service's user may have caused the change. Root makes it only where that user could rename a directory.
+	IsForUser bool
 	// IsTrusted means that only root can have chosen Path, even if it is outside the directories of the Target.
 	IsTrusted bool
 	// These fields are optional, and apply to a new file.

@@ -214,6 +214,9 @@ func (t Target) place(p Placement) (f manifestItem, err error) {
 	if f.File, err = t.locate(p); err != nil {
 		return f, err
 	}
+	if p.IsForUser && f.File.Writer == nil {
+		f.File.OnBehalfOf = f.Account
+	}
 	f.Path, f.File.Alias = f.File.Path, t.findAlias(p.Path)
 	if !isLoaded {
 		return f, nil

@@ -59,6 +59,8 @@ type entry struct {
 	Alias string `json:"alias,omitempty"` // the path by which the service reaches the entry
 	// Writer is set if the service's user could have chosen the path. The job then does only what that user could do.
 	Writer *account `json:"writer,omitempty"`
+	// OnBehalfOf is set if root changes the entry although the service's user may have caused the change on another member.
+	OnBehalfOf *account `json:"on_behalf_of,omitempty"`
 	// Readers is set if a sync brings content that not everyone may read.
 	Readers *readers `json:"readers,omitempty"`
 	// SavedAs is the name that the entry had at the deployment, if Path may have changed since.

@@ -4,6 +4,7 @@ package deploy
 
 import (
 	"os"
+	"strings"
 	"testing"
 )
 
@@ -70,4 +71,48 @@ func TestWAROfTheServiceRemovesNoOtherDirectoryOfRoot(t *testing.T) {
 		t.Error("the sync was not refused")
 	}
 	f.expect("receiver/webapps/records/index.html", "only copy")
+}
+
+// On the source, the service can rename a file of root into place, or out of it.
+func TestRootDoesNotActForTheServiceAcrossAMount(t *testing.T) {
+	f := newWebappsFixture(t)
+	f.write("source/webapps/app/sub/job.sh", "chosen")
+	fill := func() {
+		f.write("receiver/webapps/app/sub/job.sh", "of root")
+		f.write("receiver/webapps/app/sub/gone.sh", "of root")
+	}
+	fill()
+	f.must(f.sync("webapps/app/sub/job.sh"), f.sync("webapps/app/sub/gone.sh"))
+
+	f.mount("receiver/webapps/app")
+	fill()
+	for _, file := range []string{"webapps/app/sub/job.sh", "webapps/app/sub/gone.sh"} {
+		if err := f.sync(file); err == nil || !strings.Contains(err.Error(), "but not on this member") {
+			t.Errorf("%s: got %v", file, err)
+		}
+		f.expect("receiver/"+file, "of root")
+	}
+
+	f.must(os.Chown(f.at("receiver/webapps/app"), syncedServiceUID, 0), f.sync("webapps/app/sub/gone.sh"))
+	f.expect("receiver/webapps/app/sub/gone.sh", "")
+}
+
+// After the check, the service can rename a directory that contains a mount.
+func TestMountThatAppearsAfterTheCheckIsNotWritten(t *testing.T) {
+	f := newWebappsFixture(t)
+	const file = "receiver/webapps/app/sub/job.sh"
+	f.write(file, "checked")
+	job := Job{Action: SealSync, Upload: testUpload, Sync: &SyncJob{
+		Targets: map[string]Target{"service": {Base: f.at("receiver"), User: "nobody"}},
+		Items:   []SyncItem{{SyncedFile: SyncedFile{IsRemoved: true, ChangeableBy: "service"}, Destination: f.at(file), Target: "service"}}}}
+	_, err := f.store.run(job)
+	f.must(err)
+
+	f.mount("receiver/webapps/app/sub")
+	f.write(file, "of root")
+	job.Action = InstallSync
+	if _, err := f.store.run(job); err == nil {
+		t.Error("the installation has succeeded")
+	}
+	f.expect(file, "of root")
 }

@@ -215,6 +215,7 @@ func (job *SyncJob) choosePlacements(item SyncItem) ([]Placement, error) {
 		// Root's own files can be beneath a directory of the user, as an application is in webapps. Only root can replace them.
 		isCreatedByUser := item.Permissions.Owner == service.User && !isCreatedByRoot && !service.isInWelcomePage(file.Path)
 		file.AsUser = isCreatedByUser || influence.CanReplace || influence.CanWrite
+		file.IsForUser = !isCreatedByRoot
 		return []Placement{file}, nil
 	}
 

@@ -130,6 +130,10 @@ func makeDir(path string, writer *account) (*handle, error) {
 
 // checkRights verifies that the writer of an entry could replace the entry in its directory, or at least its content.
 func (e entry) checkRights(dir *handle) error {
+	if e.OnBehalfOf != nil && !e.OnBehalfOf.canRenameAbove(dir) {
+		return refuse(sameOwnerRemedy, "the service's user can change %s on the source, but not on this member. "+
+			"Only the rights within its mount count", e.Path)
+	}
 	if e.Writer.canReplace(dir) {
 		return nil
 	}
