@@ -73,7 +73,7 @@ func (s Store) checkManifest(job Job, m manifest) (result Result, err error) {
 			return app.IsReplicated && contextOf(app.Name) == contextOf(f.Application.Name)
 		})
 		uploaded := readIndex(openStored(s.path(job.Upload, strconv.Itoa(i))))
-		edited, err := f.findLosses(&detail, uploaded, job.Target.Compared)
+		edited, err := f.findLosses(&detail, uploaded, job)
 		if err != nil {
 			return result, err
 		}

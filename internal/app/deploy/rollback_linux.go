@@ -129,7 +129,7 @@ func (s Store) checkRestore(job Job, m manifest) (result Result, err error) {
 		detail := f.newDetail()
 		detail.Earlier = s.describeEarlier(job.Upload, i, *f)
 		detail.KeepsFiles = detail.KeepsFiles || f.wasChangedSince()
-		if _, err := f.findLosses(&detail, nil, job.Target.Compared); err != nil {
+		if _, err := f.findLosses(&detail, nil, job); err != nil {
 			return result, err
 		}
 		result.Details = append(result.Details, detail)

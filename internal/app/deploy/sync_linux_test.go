@@ -508,3 +508,20 @@ func TestSyncReplacesTheWelcomePageOfRootWithAnEditedOne(t *testing.T) {
 	}
 	f.expect("receiver/webapps/ROOT/index.html", "edited")
 }
+
+func TestSyncOfAWARNamesTheProgramFilesThatItRemoves(t *testing.T) {
+	f := newWebappsFixture(t)
+	const root = "receiver/webapps/ROOT/"
+	f.must(os.Remove(f.at(root + "index.html")))
+	f.write(root+"WEB-INF/web.xml", "own")
+	f.write(root+"index.jsp", "own")
+	f.must(setOwner(f.at(root), syncedServiceUID, 0, 0o755))
+
+	target := Target{Base: f.at("receiver"), User: "nobody", Hosts: []Host{{AppBase: f.at("receiver/webapps"), IsScanned: true, UnpackWARs: true}}}
+	result, err := f.store.run(Job{Action: PreviewSync, Upload: testUpload, Sync: &SyncJob{Targets: map[string]Target{"service": target},
+		Items: []SyncItem{{SyncedFile: SyncedFile{ChangeableBy: "service"}, Destination: f.at("receiver/webapps/ROOT.war"), Target: "service"}}}})
+	f.must(err)
+	if lost := slices.Sorted(slices.Values(result.Details[0].Lost)); !slices.Equal(lost, []string{f.at(root + "WEB-INF/web.xml"), f.at(root + "index.jsp")}) {
+		t.Errorf("the lost files are %q", lost)
+	}
+}

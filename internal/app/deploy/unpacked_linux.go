@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -202,14 +203,14 @@ func (f manifestItem) archiveOf(dir entry) string {
 
 // findLosses adds the files to a Detail that exist only in the directories that the item removes. uploaded is the index of
 // the new WAR file. It returns the files from the installed WAR file that were edited or removed.
-func (f manifestItem) findLosses(detail *Detail, uploaded archiveIndex, tables []drift.Files) (edited []string, err error) {
+func (f manifestItem) findLosses(detail *Detail, uploaded archiveIndex, job Job) (edited []string, err error) {
 	for _, dir := range f.entries()[1:] {
 		if !isDir(dir.Path) {
 			continue
 		}
 		installed, state := readIndex(openEntry(f.archiveOf(dir))), findUnpackState(f.archiveOf(dir), dir.Path)
 		isIgnored := func(name string) bool {
-			return installation.IsTransient(name) || drift.IsExcludedBelow(tables, dir.Alias, filepath.Join(dir.Alias, name))
+			return installation.IsTransient(name) || drift.IsExcludedBelow(job.Target.Compared, dir.Alias, filepath.Join(dir.Alias, name))
 		}
 
 		err := walkFiles(dir.Path, func(_, file *handle, name string) error {
@@ -227,8 +228,14 @@ func (f manifestItem) findLosses(detail *Detail, uploaded archiveIndex, tables [
 
 			// Without the archive that a directory came from, an edit looks like the version that is being replaced.
 			isProgram := uploaded[name] != nil || installation.IsProgramFile(name)
+			isOldVersion := state == installation.Untracked && isProgram
+
+			// Whoever runs a sync has not chosen the application that it replaces, and may not know that a member has its own.
+			if job.Sync != nil && !slices.Contains(welcomePageFiles, name) {
+				isOldVersion = false
+			}
 			switch {
-			case state == installation.Stale, state == installation.Untracked && isProgram, uploaded.has(name, file):
+			case state == installation.Stale, isOldVersion, uploaded.has(name, file):
 			case len(detail.Lost) < maxNamedFiles:
 				detail.Lost = append(detail.Lost, filepath.Join(dir.Path, name))
 			default:
