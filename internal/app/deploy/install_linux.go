@@ -211,7 +211,11 @@ func (s Store) restore(upload string, m manifest) error {
 	for i := range m.Files {
 		m.Files[i].Earlier, m.Files[i].File.Readers = nil, nil
 	}
-	return s.revert(upload, m)
+	if err := s.revert(upload, m); err != nil {
+		return err
+	}
+	s.markRestored(upload)
+	return nil
 }
 
 // revert carries out Revert. It can be interrupted and repeated at any point.

@@ -63,7 +63,7 @@ func (s Store) syncKept(upload, root string) error {
 const (
 	// replacedDir holds the files that a job has replaced or removed, in the directory of keptPath.
 	replacedDir = "previous"
-	// followUpMark exists beside replacedDir if the files are from a later sync of the same command.
+	// followUpMark exists beside replacedDir if the files are from a later sync of the same command, or were restored.
 	followUpMark = "follow-up"
 	// Settings and keys are no larger than maxSettingBytes. See pruneLargeFiles for the other files.
 	maxSettingBytes = 1 << 20
@@ -78,7 +78,8 @@ func (s Store) keepReplaced(upload string, items []manifestItem) error {
 	root := filepath.Join(s.keptPath(upload), replacedDir)
 	for _, f := range items {
 		err := walkFiles(f.Path, func(dir, file *handle, name string) error {
-			if name != "." {
+			// A WAR file that only needs unpacking is replaced by itself. Its copy would displace one that differs.
+			if name != "." || file.Size > maxSettingBytes && f.hasContent() && file.checksum() == f.SHA256 {
 				return nil
 			}
 			// An interrupted job may have left a partial copy.
@@ -108,6 +109,13 @@ func (s Store) markFollowUp(upload string) error {
 	return fsutil.WritePrivateFile(filepath.Join(s.keptPath(upload), followUpMark), nil)
 }
 
+// markRestored notes that the kept files of an upload are in place again, so that they displace no copy that differs.
+func (s Store) markRestored(upload string) {
+	if exists(filepath.Join(s.keptPath(upload), replacedDir)) {
+		_ = s.markFollowUp(upload) // A full disk must not fail the rollback.
+	}
+}
+
 func removeBeneath(root, path string) error {
 	confined, err := os.OpenRoot(root)
 	if err != nil {
@@ -124,8 +132,9 @@ type largeCopy struct {
 	isFollowUp     bool
 }
 
-// listLargeCopies returns the large files that jobs have replaced, beginning with the latest.
-func (s Store) listLargeCopies() (all []largeCopy, err error) {
+// listLargeCopies returns the large files that jobs have replaced, beginning with the latest. Those of the running upload count
+// as follow-ups, because they may still be restored.
+func (s Store) listLargeCopies(running string) (all []largeCopy, err error) {
 	uploads, _ := os.ReadDir(s.keptPath(""))
 	for _, upload := range uploads {
 		root := filepath.Join(s.keptPath(upload.Name()), replacedDir)
@@ -133,7 +142,7 @@ func (s Store) listLargeCopies() (all []largeCopy, err error) {
 		if statErr != nil {
 			continue
 		}
-		isFollowUp := exists(filepath.Join(s.keptPath(upload.Name()), followUpMark))
+		isFollowUp := upload.Name() == running || exists(filepath.Join(s.keptPath(upload.Name()), followUpMark))
 		err = errors.Join(err, walkFiles(root, func(_, file *handle, name string) error {
 			if file.Size > maxSettingBytes {
 				all = append(all, largeCopy{filepath.Join(root, name), name, info.ModTime(), isFollowUp})
@@ -146,8 +155,8 @@ func (s Store) listLargeCopies() (all []largeCopy, err error) {
 }
 
 // pruneLargeFiles removes large files before KeptDays have passed, so that daily syncs of an application do not fill the disk.
-func (s Store) pruneLargeFiles(now time.Time) error {
-	all, err := s.listLargeCopies()
+func (s Store) pruneLargeFiles(running string, now time.Time) error {
+	all, err := s.listLargeCopies(running)
 	failures := []error{err}
 
 	// The first copy of a command is what the member had before. Only a later command displaces it.

@@ -4,6 +4,7 @@ package deploy
 
 import (
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -82,5 +83,32 @@ func TestDeploymentKeepsTheOwnKeyOfAMember(t *testing.T) {
 	f.must(f.run(Install), f.run(Install), f.store.Prune(cluster.State{}, time.Now().Add(29*day)))
 	if kept, _ := os.ReadFile(f.store.keptPath(testUpload) + "/" + replacedDir + f.at("etc/key.pem")); string(kept) != "old" {
 		t.Errorf("the kept key is %q", kept)
+	}
+}
+
+func TestSyncThatChangesNothingDisplacesNoCopy(t *testing.T) {
+	f := newSyncFixture(t)
+	f.write("receiver/file", strings.Repeat("1", 2<<20))
+	f.syncLarge("2")
+	f.syncLarge("2")
+	f.expectKept(0, 19, "1")
+
+	f.write("source/file", strings.Repeat("3", 2<<20))
+	f.must(f.sync("file", RestoreSync))
+	f.expectKept(8*day, 19, "12")
+}
+
+// The sync may still be rolled back.
+func TestRunningSyncDisplacesNoCopy(t *testing.T) {
+	f := newSyncFixture(t)
+	f.write("receiver/file", strings.Repeat("1", 2<<20))
+	f.syncLarge("2")
+	f.syncLarge("3")
+	copies, err := f.store.listLargeCopies("")
+	f.must(err)
+	running := filepath.Base(strings.TrimSuffix(copies[0].path, "/"+replacedDir+f.at("receiver/file")))
+	f.must(f.store.pruneLargeFiles(running, time.Now().Add(8*day)))
+	if got := f.listKept(); got != "12" {
+		t.Errorf("the kept versions are %q", got)
 	}
 }

@@ -115,8 +115,9 @@ func (s Store) checkRepeated(upload string, file int, offset int64, data []byte)
 // Prune removes the uploads that can no longer be installed or reverted, and expired kept files. st must be current.
 func (s Store) Prune(st cluster.State, now time.Time) error {
 	needed, ended := map[string]bool{}, map[string]bool{}
+	var running string
 	if d := st.RunningDeployment(); d != nil {
-		needed[d.Upload] = true
+		running, needed[d.Upload] = d.Upload, true
 	}
 	for _, d := range st.Deployments {
 		ended[d.Upload] = true
@@ -147,5 +148,5 @@ func (s Store) Prune(st cluster.State, now time.Time) error {
 			}
 		}
 	}
-	return s.pruneLargeFiles(now)
+	return s.pruneLargeFiles(running, now)
 }

@@ -6,7 +6,7 @@ import "time"
 
 func checkSpace(map[string]int64) error { return ErrUnsupported }
 
-func (Store) pruneLargeFiles(time.Time) error { return nil }
+func (Store) pruneLargeFiles(string, time.Time) error { return nil }
 
 // Destinations returns nothing, because only Linux members install files.
 func (Store) Destinations(string) []string { return nil }
