@@ -140,7 +140,7 @@ func (job *SyncJob) plan() (steps []syncStep, err error) {
 		}
 
 		for _, p := range placements {
-			if p.Link == "" && item.isOtherVersionAt(p.Path) {
+			if p.Link == "" && (item.isOtherVersionAt(p.Path) || item.isLinkToPackageAt(p.Path)) {
 				link, _ := os.Readlink(p.Path)
 				if p.ReplacesLink = link != ""; !p.ReplacesLink {
 					return nil, refuse("install the new version on this member manually, and run the command again",
@@ -181,6 +181,21 @@ func (f SyncedFile) isOtherVersionAt(path string) bool {
 	}
 	isArchive := filepath.Ext(own) == ".jar" || filepath.Ext(own) == ".war"
 	return differs(own, f.RealPath) || isArchive && differs(filepath.Dir(own), filepath.Dir(f.RealPath))
+}
+
+// packageDirs lists where the distribution's packages have their files. Tests replace it.
+var packageDirs = []string{"/usr/share", "/usr/lib"}
+
+func isInPackageDir(path string) bool {
+	return slices.ContainsFunc(packageDirs, func(dir string) bool { return fsutil.IsBeneath(path, dir) })
+}
+
+// isLinkToPackageAt reports whether a path is a link to the file of a package, and the source has its content elsewhere. Other
+// programs use that file, and the next update would overwrite the new content.
+func (f SyncedFile) isLinkToPackageAt(path string) bool {
+	link, _ := os.Readlink(path)
+	own := fsutil.EvalLinks(path)
+	return link != "" && own != f.RealPath && isInPackageDir(own)
 }
 
 // sameOwnerRemedy is the advice if an account would gain a right on the receiver.
@@ -240,7 +255,7 @@ func (job *SyncJob) choosePlacements(item SyncItem) ([]Placement, error) {
 	if !filepath.IsAbs(linked) {
 		linked = filepath.Join(fsutil.EvalLinks(filepath.Dir(pinned)), linked)
 	}
-	isPackaged := fsutil.IsBeneath(linked, "/usr/share") || fsutil.IsBeneath(linked, "/usr/lib")
+	isPackaged := isInPackageDir(linked)
 	keepsTarget := item.KeepsTarget || isPackaged || job.namesThisMember(linked)
 	if keepsTarget && exists(linked) {
 		return []Placement{link}, nil

@@ -525,3 +525,20 @@ func TestSyncOfAWARNamesTheProgramFilesThatItRemoves(t *testing.T) {
 		t.Errorf("the lost files are %q", lost)
 	}
 }
+
+func TestSyncLeavesTheFileOfAPackageBehindALink(t *testing.T) {
+	f := newSyncFixture(t)
+	defer func(previous []string) { packageDirs = previous }(packageDirs)
+	packageDirs = []string{f.at("usr/share")}
+	const packaged = "usr/share/java/driver.jar"
+	f.write(packaged, "of package")
+	f.write("source/driver.jar", "downloaded")
+	f.must(os.Symlink(f.at(packaged), f.at("receiver/driver.jar")), f.sync("driver.jar", RestoreSync))
+	if link, _ := os.Readlink(f.at("receiver/driver.jar")); link != f.at(packaged) {
+		t.Errorf("the restored link is %q", link)
+	}
+
+	f.must(f.sync("driver.jar"))
+	f.expect("receiver/driver.jar", "downloaded")
+	f.expect(packaged, "of package")
+}
