@@ -79,7 +79,7 @@ func (p *syncPlan) assignFiles(offered []deploy.SyncedFile) {
 			isLeftToAdministrator := d.MayBeIntended() && len(p.req.Paths) == 0
 			switch {
 			//safeguard:sync-empties-share
-			case f.IsRemoved && d.MissingMount != "":
+			case d.IsOnMissingMount(), f.IsRemoved && d.MissingMount != "":
 				p.leaveMount(d)
 			case d.Kind == drift.Unreadable:
 				p.leaveFile(d, "the service can read it on only one member")
@@ -160,9 +160,9 @@ func (p *syncPlan) leaveFile(d drift.Difference, why string) {
 	}
 }
 
-// leaveMount records that nothing is removed below a mount point. One text covers all its files.
+// leaveMount records that nothing is removed or replaced below a mount point. One text covers all its files.
 func (p *syncPlan) leaveMount(d drift.Difference) {
-	reason := text.WithoutBackticks(fmt.Sprintf("no file below %s is removed from %s, because %s has mounted nothing there",
+	reason := text.WithoutBackticks(fmt.Sprintf("no file below %s is removed or replaced on %s, because %s has mounted nothing there",
 		d.MissingMount, d.Node, p.source))
 	if !slices.Contains(p.obstacles, reason) {
 		p.obstacles, p.remedy = append(p.obstacles, reason), d.DescribeMount()

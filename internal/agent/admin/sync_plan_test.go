@@ -238,7 +238,9 @@ func TestSyncRemovesNothingBelowAMountThatTheSourceLacks(t *testing.T) {
 		if got := listCopied(planSyncOf(req, upload("1"), drift.Difference{File: "/www/old.html", Kind: drift.Extra, State: drift.Behind})); got != "old.html" {
 			t.Errorf("%+v: the sync removes %s", req, got)
 		}
-		_, err := planSyncOf(req, upload("1"), upload("2")).explainNothingToCopy()
+		shadowed := upload("2")
+		shadowed.Kind = drift.Changed
+		_, err := planSyncOf(req, upload("1"), shadowed).explainNothingToCopy()
 		if err == nil || !strings.Contains(api.AsError(err).Hint, "mount /www/uploads on a") {
 			t.Errorf("%+v: %+v", req, err)
 		}

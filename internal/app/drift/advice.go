@@ -76,8 +76,10 @@ func (d Difference) ExcludeCommand() string {
 	return "hactl group exclude " + d.Group + " " + path
 }
 
-// IsOnMissingMount reports whether the file may only seem removed, because Owner has not mounted the share that has it.
-func (d Difference) IsOnMissingMount() bool { return d.Kind == Extra && d.MissingMount != "" }
+// IsOnMissingMount reports whether the file may only seem removed or changed, because Owner has not mounted the share that has it.
+func (d Difference) IsOnMissingMount() bool {
+	return (d.Kind == Extra || d.Kind == Changed) && d.MissingMount != ""
+}
 
 // NeedsOnlySync reports whether a sync without paths removes the difference, and is the advised remedy.
 func (d Difference) NeedsOnlySync() bool {

@@ -126,7 +126,6 @@ func (c *comparison) compareFile(key string) Difference {
 	mine, theirs := c.here.Files[key], c.there.Files[key]
 	d := Difference{Kind: classify(mine, theirs), State: orderFiles(mine, theirs), wasServedByOwner: theirs.WasServed}
 	d.HasAlwaysDiffered = d.Kind == Changed && mine.isOwn && !mine.IsPackaged && IsSettingOrKey(parseKey(key).Name)
-	d.MissingMount = c.findMissingMount(key)
 	archive, isUnpacked := findAbove(c.archives, key)
 
 	switch {
@@ -144,6 +143,11 @@ func (c *comparison) compareFile(key string) Difference {
 	// A valid certificate is better than an expired one, whichever was installed last. Its key must go with it.
 	case mine.IsTLS && theirs.IsTLS:
 		d.State = cmp.Or(c.certificates[c.here.identify(key).Resource], d.State)
+	}
+
+	// A local disk may be a partition that only this member has, whose files a sync must still be able to update.
+	if point := c.findMissingMount(key); d.Kind != Changed || c.here.shares[point] {
+		d.MissingMount = point
 	}
 	return d
 }

@@ -111,7 +111,8 @@ type Difference struct {
 	HasPerNodeValues bool `json:"has_per_node_values,omitempty"`
 	// HasOtherKeyPassword means that the two files set different passwords for a key or a keystore.
 	HasOtherKeyPassword bool `json:"has_other_key_password,omitempty"`
-	// MissingMount is the mount point below which Node has the file, if Owner has mounted nothing there.
+	// MissingMount is the mount point below which Node has the file, if Owner has mounted nothing there. For a changed
+	// file, only a network file system counts.
 	MissingMount string `json:"missing_mount,omitempty"`
 	// HasAlwaysDiffered means that the members have never had the same version of this setting or key.
 	HasAlwaysDiffered bool `json:"has_always_differed,omitempty"`

@@ -105,9 +105,11 @@ type reading struct {
 	versions      map[string]string
 	tables        []Files
 	installations []installation.Installation
-	processes     map[string]Process // by resource
-	replaced      map[string]bool    // by key, whether the running deployment changes the file
-	mayMove       bool               // That deployment may move the group, so those files must not block a move.
+	processes     map[string]Process  // by resource
+	replaced      map[string]bool     // by key, whether the running deployment changes the file
+	mayMove       bool                // That deployment may move the group, so those files must not block a move.
+	matchedDirs   map[string][]string // by source; see listing.matchedDirs
+	shares        map[string]bool     // by mount point, whether one of Mounts is a network file system
 	keyBytes      int
 	checkedFiles  int // in the unpacked applications
 }

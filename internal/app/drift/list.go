@@ -72,6 +72,8 @@ type listing struct {
 	// directory does not exist.
 	files   map[string]fs.FileInfo
 	omitted []Omission
+	// matchedDirs lists the directories that a pattern matches or leads through, also if they have no matching file.
+	matchedDirs []string
 }
 
 // list expands Paths and describes up to limit files. It follows links only to files. What cannot be listed for a lasting
@@ -122,11 +124,18 @@ func (f fileSet) list(ctx context.Context, files servicefs.FS, limit int, visite
 			if dirs, err := files.Glob(filepath.Dir(path)); err == nil && len(dirs) == 0 {
 				l.files[path] = nil
 			}
+			for parent := filepath.Dir(path); parent != trimPatterns(parent); parent = filepath.Dir(parent) {
+				matches, _ := files.Glob(parent) // The whole pattern has had the same error.
+				l.matchedDirs = append(l.matchedDirs, matches...)
+			}
 		}
 		for _, root := range roots {
 			visited.Add(1)
 			info, err := files.Stat(root)
 			if err == nil {
+				if info.IsDir() && root != path {
+					l.matchedDirs = append(l.matchedDirs, root)
+				}
 				add(pending{root, root}, info)
 				continue
 			}

@@ -1,6 +1,7 @@
 package drift
 
 import (
+	"os"
 	"path/filepath"
 	"strings"
 
@@ -9,15 +10,20 @@ import (
 	"hacluster/internal/base/proc"
 )
 
-// If a member has not mounted a share, all files on the share look removed there. A sync from that member would remove them
-// from the share itself, through the other member.
+// If a member has not mounted a share, all files on the share look removed there, or changed if the mount point has files of its
+// own. A sync from that member would remove or replace them on the share itself, through the other member.
 
 // maxMounts limits Inventory.Mounts, which must fit into one message.
 const maxMounts = 1_000
 
 // addMounts sets Inventory.Mounts. It can block on a hung file system.
 func (r *reading) addMounts(mounts []proc.Mount) {
-	r.Mounts = map[string]string{}
+	r.Mounts, r.shares = map[string]string{}, map[string]bool{}
+	record := func(key string, m proc.Mount) {
+		if len(m.Point) >= len(r.Mounts[key]) { // Of nested mounts, the innermost has the files.
+			r.Mounts[key], r.shares[m.Point] = m.Point, m.NetworkType() != ""
+		}
+	}
 	add := func(root string, keyOf func(path string) string) {
 		root = filepath.Clean(trimPatterns(root))
 		resolved := fsutil.EvalLinks(root)
@@ -25,20 +31,31 @@ func (r *reading) addMounts(mounts []proc.Mount) {
 			switch {
 			case m.FSType == "autofs", len(r.Mounts) >= maxMounts: // An autofs entry is there even if the share is not.
 			case fsutil.IsBeneath(m.Point, resolved):
-				r.Mounts[keyOf(filepath.Join(root, strings.TrimPrefix(m.Point, resolved)))] = m.Point
+				record(keyOf(filepath.Join(root, strings.TrimPrefix(m.Point, resolved))), m)
 
 			// Above the compared files, the members may simply have different partitions.
 			case fsutil.IsBeneath(resolved, m.Point) && m.NetworkType() != "":
-				r.Mounts[keyOf(root)] = m.Point
+				record(keyOf(root), m)
 			}
 		}
 	}
 
-	for _, table := range r.tables {
-		for _, root := range table.Paths {
-			add(root, func(path string) string { return FileID{Name: path}.key() })
+	// A wildcard can match a link, which leads out of the directory in which the pattern begins.
+	addLinks := func(resource string, keyOf func(path string) string) {
+		for _, dir := range r.matchedDirs[resource] {
+			if info, err := os.Lstat(dir); err == nil && info.Mode()&os.ModeSymlink != 0 {
+				add(dir, keyOf)
+			}
 		}
 	}
+
+	listedKey := func(path string) string { return FileID{Name: path}.key() }
+	for _, table := range r.tables {
+		for _, root := range table.Paths {
+			add(root, listedKey)
+		}
+	}
+	addLinks("", listedKey)
 	for _, in := range r.installations {
 		keyOf := func(path string) string { return installedKey(in, path) }
 		for _, root := range in.Paths {
@@ -49,6 +66,7 @@ func (r *reading) addMounts(mounts []proc.Mount) {
 				add(app.Source, keyOf)
 			}
 		}
+		addLinks(in.Resource, keyOf)
 	}
 }
 
@@ -56,9 +74,11 @@ func (r *reading) addMounts(mounts []proc.Mount) {
 func (c *comparison) findMissingMount(key string) string {
 	for len(c.here.Mounts) > 0 {
 		point, isMounted := c.here.Mounts[key]
+		theirs := c.there.Mounts[key]
+		hasOnlyOuterMount := theirs != point && fsutil.IsBeneath(point, theirs)
 		end := strings.LastIndexAny(key, `/\`)
 		switch {
-		case isMounted && c.there.Mounts[key] == "":
+		case isMounted && (theirs == "" || hasOnlyOuterMount):
 			return point
 		case isMounted, end < 0:
 			return ""

@@ -45,7 +45,7 @@ func (r *reader) read(ctx context.Context, configured servicefs.FS, tables []Fil
 	}
 	out := &reading{began: time.Now(), versions: map[string]string{}, tables: tables, installations: all}
 	out.Version = InventoryVersion
-	out.Files, out.Skipped = map[string]File{}, map[string]bool{}
+	out.Files, out.Skipped, out.matchedDirs = map[string]File{}, map[string]bool{}, map[string][]string{}
 	defer func() {
 		maps.DeleteFunc(r.cache, func(key string, _ fileDigest) bool { return out.Files[key].Sum == absent })
 		maps.DeleteFunc(r.crowded, func(key string, _ bool) bool { return !out.Skipped[key] })
@@ -74,6 +74,7 @@ func (r *reader) addTable(ctx context.Context, out *reading, files servicefs.FS,
 	if err != nil {
 		return err
 	}
+	out.matchedDirs[""] = append(out.matchedDirs[""], found.matchedDirs...)
 	for _, o := range found.omitted {
 		out.omit(FileID{Name: o.Path}.key(), o.Why)
 	}
@@ -114,6 +115,7 @@ func (r *reader) addInstallation(ctx context.Context, out *reading, in installat
 	if err != nil {
 		return err
 	}
+	out.matchedDirs[in.Resource] = listed.matchedDirs
 	for _, o := range listed.omitted {
 		out.omit(installedKey(in, o.Path), o.Why)
 	}

@@ -22,7 +22,7 @@ type Mount struct {
 }
 
 // networkTypes are the file systems that can wait for another machine. Access to an autofs directory would mount one.
-var networkTypes = strings.Fields(`nfs nfs4 cifs smb3 ceph gfs2 ocfs2 lustre gpfs afs autofs fuse`)
+var networkTypes = strings.Fields(`nfs nfs4 cifs smb3 ceph gfs2 ocfs2 lustre gpfs afs virtiofs 9p autofs fuse`)
 
 // NetworkType returns the type of a network file system, or "" for a local one and for the root file system, on which this
 // process itself depends. It omits the subtype of a FUSE mount, which any user can choose.
