@@ -104,7 +104,7 @@ func (c *comparison) isCompared(key string) bool {
 		return true
 	}
 
-	if isSpare(mine, theirs) || !c.here.isKnownTo(c.there.Version, key) {
+	if isSpare(mine, theirs) || c.isSettledByOtherName(key) || !c.here.isKnownTo(c.there.Version, key) {
 		return false
 	}
 
@@ -123,7 +123,7 @@ func (c *comparison) isCompared(key string) bool {
 
 // compareFile returns how a whole file differs. The Kind is empty if it does not.
 func (c *comparison) compareFile(key string) Difference {
-	mine, theirs := c.here.Files[key], c.there.Files[key]
+	mine, theirs := c.findEntries(key)
 	d := Difference{Kind: classify(mine, theirs), State: orderFiles(mine, theirs), wasServedByOwner: theirs.WasServed}
 	d.HasAlwaysDiffered = d.Kind == Changed && mine.isOwn && !mine.IsPackaged && IsSettingOrKey(parseKey(key).Name)
 	archive, isUnpacked := findAbove(c.archives, key)

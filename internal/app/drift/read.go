@@ -104,6 +104,7 @@ func (r *reader) addInstallation(ctx context.Context, out *reading, in installat
 	}
 
 	out.Sources = append(out.Sources, in.Resource)
+	out.addLinkedDirs(in)
 	r.addRegistry(out, in)
 	for name, version := range in.Versions {
 		if version != "" && !IsExcluded(out.tables, name) {
