@@ -172,6 +172,9 @@ func (p *syncPlan) leaveMount(d drift.Difference) {
 // describeUndecided says why a file may differ on purpose.
 func describeUndecided(d drift.Difference) string {
 	name := text.WithoutBackticks(d.File)
+	if d.Kind == drift.Missing && d.HasAlwaysDiffered {
+		return fmt.Sprintf("%s would replace an application that was created or edited on %s", name, d.Node)
+	}
 	if d.State == drift.Inherited || d.State == drift.Behind {
 		return fmt.Sprintf("%s was already different on %s and %s when the cluster first compared it", name, d.Owner, d.Node)
 	}

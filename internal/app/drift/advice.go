@@ -55,7 +55,7 @@ var pageExtensions = strings.Fields(`.php .jsp .jspx .jspf .tag .xhtml .html .ht
 func (d Difference) MayBeIntended() bool {
 	switch d.State {
 	case Undecided, Inherited:
-		return d.Kind != Missing
+		return d.Kind != Missing || d.HasAlwaysDiffered
 	case Behind:
 		return d.HasAlwaysDiffered
 	}

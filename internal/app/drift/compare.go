@@ -37,6 +37,8 @@ type comparison struct {
 	certificates map[string]State  // by resource, if a certificate has expired on only one member
 	// respelled holds the keys of files that both members have with the same content, under names that differ only in case.
 	respelled map[string]bool
+	// displacing holds the keys of WAR files that only the other member has, and that would replace this member's own application.
+	displacing map[string]bool
 }
 
 func newComparison(here *reading, there *Inventory, perNode *regexp.Regexp, now time.Time) *comparison {
@@ -60,10 +62,26 @@ func newComparison(here *reading, there *Inventory, perNode *regexp.Regexp, now 
 			c.certificates[resource] = Ahead
 		}
 	}
+	c.findDisplacing()
 	if isWindows {
 		c.findRespelled()
 	}
 	return c
+}
+
+// findDisplacing looks for files that were created or edited on this member, in a directory into which a missing WAR file would
+// be unpacked. A welcome page does not count, and neither does a version that the other member has had too.
+func (c *comparison) findDisplacing() {
+	c.displacing = map[string]bool{}
+	for key, mine := range c.here.Files {
+		archive, isUnpacked := findAbove(c.archives, key)
+		if !isUnpacked || c.here.Files[archive].Sum != absent || mine.Sum == absent || mine.IsPackaged {
+			continue
+		}
+		if mine.isOwn || orderFiles(mine, c.there.Files[key]) == Ahead {
+			c.displacing[archive] = true
+		}
+	}
 }
 
 // findRespelled is needed because a copy over an existing file keeps the case of that file's name. In the names of
@@ -125,7 +143,7 @@ func (c *comparison) isCompared(key string) bool {
 func (c *comparison) compareFile(key string) Difference {
 	mine, theirs := c.findEntries(key)
 	d := Difference{Kind: classify(mine, theirs), State: orderFiles(mine, theirs), wasServedByOwner: theirs.WasServed}
-	d.HasAlwaysDiffered = d.Kind == Changed && mine.isOwn && !mine.IsPackaged && IsSettingOrKey(parseKey(key).Name)
+	d.HasAlwaysDiffered = d.Kind == Changed && mine.isOwn && !mine.IsPackaged && IsSettingOrKey(parseKey(key).Name) || c.displacing[key]
 	archive, isUnpacked := findAbove(c.archives, key)
 
 	switch {
@@ -183,7 +201,7 @@ func (c *comparison) compareEdit(d Difference, key, archive string) Difference {
 	// A new WAR file replaces all edits, as on a single server. The other member's edits belong to its WAR file.
 	if myArchive, theirArchive := c.here.Files[archive], c.there.Files[archive]; myArchive.Sum != theirArchive.Sum {
 		if state := orderFiles(myArchive, theirArchive); state == Ahead || state.BlocksMove() {
-			mine, d.State, d.HasAlwaysDiffered = absent, state, false
+			mine, d.State, d.HasAlwaysDiffered = absent, state, c.displacing[archive]
 		}
 	}
 

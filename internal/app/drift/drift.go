@@ -114,7 +114,8 @@ type Difference struct {
 	// MissingMount is the mount point below which Node has the file, if Owner has mounted nothing there. For a changed
 	// file, only a network file system counts.
 	MissingMount string `json:"missing_mount,omitempty"`
-	// HasAlwaysDiffered means that the members have never had the same version of this setting or key.
+	// HasAlwaysDiffered means that the members have never had the same version of this setting or key. For a missing WAR
+	// file, it means that Node has its own application in the directory into which the file would be unpacked.
 	HasAlwaysDiffered bool `json:"has_always_differed,omitempty"`
 	// Archive is the WAR file, if File is in the application that Tomcat has unpacked from it.
 	Archive string `json:"archive,omitempty"`
