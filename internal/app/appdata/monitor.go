@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"hacluster/internal/base/fsutil"
+	"hacluster/internal/base/text"
 	"hacluster/internal/core/catalog"
 	"hacluster/internal/core/cluster"
 	"hacluster/internal/core/incident"
@@ -54,9 +55,9 @@ type Monitor struct {
 // NewMonitor returns a monitor that has the findings of the previous process.
 func NewMonitor(cfg Config) *Monitor {
 	var stored storedFindings
-	text, err := os.ReadFile(cfg.File)
+	content, err := os.ReadFile(cfg.File)
 	if err == nil {
-		err = json.Unmarshal(text, &stored)
+		err = json.Unmarshal(content, &stored)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		cfg.Log.Warn("failed to load the list of data directories", "file", cfg.File, "err", err)
@@ -127,8 +128,8 @@ func (m *Monitor) searchGroups(ctx context.Context) {
 	if maps.EqualFunc(found, m.saved, slices.Equal) {
 		return
 	}
-	text, _ := json.Marshal(storedFindings{Groups: found}) // The findings are plain data.
-	if err := fsutil.WritePrivateFile(m.cfg.File, text); err != nil {
+	content, _ := json.Marshal(storedFindings{Groups: found}) // The findings are plain data.
+	if err := fsutil.WritePrivateFile(m.cfg.File, content); err != nil {
 		m.cfg.Log.Warn("failed to save the list of data directories; it will be retried", "err", err)
 		return
 	}
@@ -153,18 +154,14 @@ func (m *Monitor) searchGroup(ctx context.Context, group string, declared []stri
 }
 
 // Undeclared returns the directories of a group that prevent a planned move. It does not block.
-func (m *Monitor) Undeclared(group string) (data cluster.UndeclaredData) {
+func (m *Monitor) Undeclared(group string) (dirs []cluster.UndeclaredDir) {
 	declared, found := m.snapshot()
 	for _, dir := range found[group] {
-		if !dir.PreventsMove() || Covers(declared[group], dir.Path) {
-			continue
-		}
-		data.Dirs = append(data.Dirs, dir.Path)
-		if dir.IsUnpacked {
-			data.Unpacked = append(data.Unpacked, dir.Path)
+		if dir.PreventsMove() && !Covers(declared[group], dir.Path) {
+			dirs = append(dirs, cluster.UndeclaredDir{Path: dir.Path, Quoted: text.QuotePath(dir.Path), IsUnpacked: dir.IsUnpacked})
 		}
 	}
-	return data
+	return dirs
 }
 
 // Conditions returns a condition for each group that has undeclared directories. It does not block.

@@ -26,19 +26,15 @@ type FileReport struct {
 	// Peers holds the latest result for each of the other members.
 	Peers map[string]FileComparison `json:"peers,omitempty"`
 	// Undeclared is the data that a move would leave on this member. Version 2.2 does not send it.
-	Undeclared UndeclaredData `json:"undeclared,omitzero"`
+	Undeclared []UndeclaredDir `json:"undeclared,omitempty"`
 }
 
-// UndeclaredData lists the directories on a member's local disk that are declared neither shared nor local, and whose files
-// the service does not seem able to create again.
-type UndeclaredData struct {
-	Dirs     []string `json:"dirs,omitempty"`
-	Unpacked []string `json:"unpacked,omitempty"` // those of Dirs that are in an unpacked WAR file
-}
-
-// Equal reports whether two lists are the same.
-func (d UndeclaredData) Equal(o UndeclaredData) bool {
-	return slices.Equal(d.Dirs, o.Dirs) && slices.Equal(d.Unpacked, o.Unpacked)
+// An UndeclaredDir is a directory on a member's local disk that is declared neither shared nor local, and whose files the
+// service does not seem able to create again.
+type UndeclaredDir struct {
+	Path       string `json:"path"`
+	Quoted     string `json:"quoted"`                // Path as one word of a command
+	IsUnpacked bool   `json:"is_unpacked,omitempty"` // It is in an unpacked WAR file.
 }
 
 // A FileComparison is the result of comparing a member's files with those of one other member.
@@ -139,7 +135,7 @@ func (a FileAdvice) Args(source string, isOwner bool) []any {
 // Equal reports whether two reports have the same content.
 func (r FileReport) Equal(o FileReport) bool {
 	return r.IsCompared == o.IsCompared && r.ReportsProgress == o.ReportsProgress && r.NeedsManualCopy == o.NeedsManualCopy &&
-		r.Member == o.Member && maps.EqualFunc(r.Peers, o.Peers, FileComparison.equal) && r.Undeclared.Equal(o.Undeclared)
+		r.Member == o.Member && maps.EqualFunc(r.Peers, o.Peers, FileComparison.equal) && slices.Equal(r.Undeclared, o.Undeclared)
 }
 
 func (c FileComparison) equal(o FileComparison) bool {

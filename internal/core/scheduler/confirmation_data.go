@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"hacluster/internal/base/text"
 	"hacluster/internal/core/catalog"
 	"hacluster/internal/core/cluster"
 	"hacluster/internal/core/incident"
@@ -25,21 +24,22 @@ func (s *Snapshot) checkDataFor(d *cluster.Deployment, group, from, to string) c
 	if d != nil && d.Group == group {
 		data = findDataAfter(d, data)
 	}
-	if len(data.Dirs) == 0 || from != s.State.Groups[group].Owner || s.Policy.RunsEverywhere(group) {
+	if len(data) == 0 || from != s.State.Groups[group].Owner || s.Policy.RunsEverywhere(group) {
 		return catalog.Message{}
 	}
 	if !s.needsComparison(group, from) || s.returnsToData(group, to) {
 		return catalog.Message{}
 	}
 
-	options := func(name string) string {
-		var words []string
-		for _, dir := range data.Dirs {
-			words = append(words, name, text.QuotePath(dir))
+	var dirs, unpacked, words []string
+	for _, dir := range data {
+		dirs, words = append(dirs, dir.Path), append(words, dir.Quoted)
+		if dir.IsUnpacked {
+			unpacked = append(unpacked, dir.Path)
 		}
-		return strings.Join(words, " ")
 	}
-	return catalog.New(catalog.NodeHasUndeclaredData, "group", group, "from", from, "dirs", data.Dirs, "unpacked", data.Unpacked,
+	options := func(name string) string { return name + " " + strings.Join(words, " "+name+" ") }
+	return catalog.New(catalog.NodeHasUndeclaredData, "group", group, "from", from, "dirs", dirs, "unpacked", unpacked,
 		"shared_args", options("--shared"), "local_args", options("--local"))
 }
 
@@ -56,25 +56,23 @@ func (c FileCheck) withData(data catalog.Message) FileCheck {
 
 // findDataAfter returns the data that can prevent the moves of a deployment. None prevents a rollback, and a sync moves a group only
 // to undo a change. The files in a replaced application do not count, because the deployment itself asks before it removes them.
-func findDataAfter(d *cluster.Deployment, data cluster.UndeclaredData) cluster.UndeclaredData {
+func findDataAfter(d *cluster.Deployment, data []cluster.UndeclaredDir) []cluster.UndeclaredDir {
 	if d.Reverts || d.Sync != nil {
-		return cluster.UndeclaredData{}
+		return nil
 	}
-	isRemoved := func(dir string) bool {
-		return slices.Contains(data.Unpacked, dir) && slices.ContainsFunc(d.Files, func(f cluster.DeployedFile) bool {
+	return slices.DeleteFunc(slices.Clone(data), func(dir cluster.UndeclaredDir) bool {
+		return dir.IsUnpacked && slices.ContainsFunc(d.Files, func(f cluster.DeployedFile) bool {
 			name, isWAR := strings.CutSuffix(path.Base(cmp.Or(f.To, f.Name)), ".war")
-			return isWAR && strings.Contains(dir+"/", "/"+name+"/")
+			return isWAR && strings.Contains(dir.Path+"/", "/"+name+"/")
 		})
-	}
-	return cluster.UndeclaredData{Dirs: slices.DeleteFunc(slices.Clone(data.Dirs), isRemoved),
-		Unpacked: slices.DeleteFunc(slices.Clone(data.Unpacked), isRemoved)}
+	})
 }
 
 // returnsToData reports whether a move goes back to the member on which the group has left its data. After such a return both
 // members can have files. The older ones are then the data, so that the next move does not count as a return again.
 func (s *Snapshot) returnsToData(group, to string) bool {
 	gs := s.State.Groups[group]
-	if gs.LastOwner != to || len(s.Report(to, group).Files.Undeclared.Dirs) == 0 {
+	if gs.LastOwner != to || len(s.Report(to, group).Files.Undeclared) == 0 {
 		return false
 	}
 	if gs.Trigger.IsFailure() || gs.Trigger == cluster.TriggerNodeLeaving {

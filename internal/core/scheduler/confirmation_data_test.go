@@ -9,7 +9,7 @@ import (
 )
 
 func (w *fakeCluster) storeUploads(node string) {
-	w.nodes[node].files.undeclared = []string{"/srv/shop#files"}
+	w.nodes[node].files.undeclared = []cluster.UndeclaredDir{{Path: "/srv/shop#files", Quoted: "'/srv/shop#files'"}}
 }
 
 // isRefusedForData reports whether undeclared data forbids a switchover now.
@@ -93,8 +93,7 @@ func TestDataPreventsNoRollbackAndNoMoveOfAFailingGroup(t *testing.T) {
 	w := newComparingCluster(t, coldPair)
 	view := w.view()
 	report := view.Nodes["n1"].Report.Groups["job"]
-	dirs := []string{"/var/lib/tomcat10/webapps/shop/uploads"}
-	report.Files.Undeclared = cluster.UndeclaredData{Dirs: dirs, Unpacked: dirs}
+	report.Files.Undeclared = []cluster.UndeclaredDir{{Path: "/var/lib/tomcat10/webapps/shop/uploads", IsUnpacked: true}}
 	view.Nodes["n1"].Report.Groups["job"] = report
 	isRefused := func(d cluster.Deployment) bool {
 		d.Group = "job"

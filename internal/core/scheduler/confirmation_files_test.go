@@ -18,7 +18,7 @@ type fakeFiles struct {
 	actual, reported map[string]cluster.FileComparison // by peer
 	progress         cluster.FileProgress              // A node that is reading also hangs.
 	hangs            bool
-	undeclared       []string
+	undeclared       []cluster.UndeclaredDir
 }
 
 func (w *fakeCluster) reportFiles(n *fakeNode, report *cluster.Report) {
@@ -31,10 +31,10 @@ func (w *fakeCluster) reportFiles(n *fakeNode, report *cluster.Report) {
 	group := report.Groups["job"]
 	group.Files = cluster.FileReport{IsCompared: true, ReportsProgress: true,
 		NeedsManualCopy: n.files.isWindows, Peers: maps.Clone(n.files.reported)}
-	group.Files.Undeclared.Dirs = n.files.undeclared
+	group.Files.Undeclared = n.files.undeclared
 	if len(n.files.undeclared) > 0 {
 		report.Conditions = append(report.Conditions,
-			incident.New(catalog.DataUndeclared, incident.Subject{Group: "job", Node: n.name}, "local", n.files.undeclared))
+			incident.New(catalog.DataUndeclared, incident.Subject{Group: "job", Node: n.name}, "local", n.files.undeclared[0].Path))
 	}
 	for peer, c := range group.Files.Peers {
 		c.Progress = n.files.progress
