@@ -339,7 +339,7 @@ func (cmd *deployCmd) follow(ctx context.Context, reply api.Reply) error {
 		return rolledBackf(d.Group, "correct the problem, and deploy again. "+databaseNote,
 			"the %s has failed, and all members have their previous files again: %s", task, d.Failure)
 	}
-	return refusef("check `hactl status`. Then deploy a corrected version, or run `hactl deploy --rollback`. "+databaseNote,
+	return failedf("check `hactl status`. Then deploy a corrected version, or run `hactl deploy --rollback`. "+databaseNote,
 		"the %s has failed and was not undone, so the members may have different files: %s", task, d.Failure)
 }
 

@@ -89,6 +89,7 @@ func TestDeploy(t *testing.T) {
 		{"idm.war --yes", cluster.DeploymentRolledBack, exitFailed, true, "java.sql.SQLException"},
 		{"idm.war --yes -o json", cluster.DeploymentRolledBack, exitFailed, true, `"code":"rolled-back"`},
 		{"idm.war --yes --no-rollback", cluster.DeploymentFailed, exitFailed, true, "hactl deploy --rollback"},
+		{"idm.war --yes --no-rollback -o json", cluster.DeploymentFailed, exitFailed, true, `"code":"failed"`},
 		{"idm.war --yes", "", exitFailed, true, "continues in the cluster"},
 		{"idm.war --dry-run", "", exitOK, false, databaseNote},
 		{"idm.war", "", exitUsage, false, "--yes"},

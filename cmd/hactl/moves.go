@@ -20,6 +20,14 @@ import (
 // responds before the result is known.
 const codeRolledBack api.Code = "rolled-back"
 
+// codeFailed means that a deployment or a sync has changed files, has failed and was not undone.
+const codeFailed api.Code = "failed"
+
+// failedf is like refusef for an error with codeFailed.
+func failedf(hint, format string, args ...any) error {
+	return &localError{err: fmt.Errorf(format, args...), hint: hint, code: codeFailed}
+}
+
 // moveResult describes a group that has left its owner during a command.
 type moveResult struct {
 	Group string `json:"group"`
@@ -53,6 +61,10 @@ func (w moveWatch) results() (moves []moveResult) {
 
 // downtime returns for how long a group that has moved was not available.
 func (w moveWatch) downtime(g, before api.GroupStatus) time.Duration {
+	if !g.Availability.IsAvailable() && !g.Why.Everywhere {
+		return 0 // The outage has not ended.
+	}
+
 	// The new owner measures a move, but only if it succeeds.
 	var lastMove time.Duration
 	if g.Move != nil && g.Move.Epoch == g.Epoch && !g.Why.Everywhere {

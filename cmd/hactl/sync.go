@@ -187,7 +187,7 @@ func (cmd *syncCmd) carryOut(ctx context.Context, req api.SyncRequest, plan api.
 		return reply, rolledBackf(d.Group, "correct the problem, and run the command again",
 			"the %s has failed, and all members have their previous files: %s", task, d.Failure)
 	}
-	return reply, refusef("check `hactl status` and `hactl config drift`, and run the command again",
+	return reply, failedf("check `hactl status` and `hactl config drift`, and run the command again",
 		"the %s has failed and was not undone: %s", task, d.Failure)
 }
 
