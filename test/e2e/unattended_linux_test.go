@@ -321,7 +321,10 @@ func TestFirewalldAndNetworkManagerLeaveVIPAlone(t *testing.T) {
 		plan := fmt.Sprintf("network: {version: 2, ethernets: {eth0: {addresses: [%s/%d]}}}\n", l.addr(node), l.VIP.Bits())
 		l.must(l.System(node).WriteFile("/etc/netplan/lan.yaml", []byte(plan), 0o600))
 		l.sh(node, "ln -sf /bin/true /usr/bin/udevadm") // A node of the lab runs no udev, which netplan needs only to rename interfaces.
-		l.sh(node, "systemctl stop NetworkManager; netplan generate; systemctl unmask systemd-networkd; systemctl restart systemd-networkd")
+		l.sh(node, "systemctl stop NetworkManager; netplan generate; systemctl unmask systemd-networkd")
+
+		// NetworkManager leaves its address with the flag noprefixroute, and networkd would remove the route that belongs to it.
+		l.sh(node, fmt.Sprintf("ip address delete %s/%d dev eth0; systemctl restart systemd-networkd", l.addr(node), l.VIP.Bits()))
 	}
 	runOnMembers("netplan apply", true)
 }
