@@ -196,7 +196,7 @@ func (a Access) send(req *http.Request) (*http.Response, error) {
 	}
 
 	resp, err := t.RoundTrip(req) // Unlike a Client, a Transport does not follow redirects.
-	if note := secret.NoteSpaces(a.PasswordFile, password); note != "" && err == nil && resp.StatusCode == http.StatusUnauthorized {
+	if note := secret.NoteHiddenMistake(a.PasswordFile, password); note != "" && err == nil && resp.StatusCode == http.StatusUnauthorized {
 		resp.Body.Close()
 		return nil, fmt.Errorf("HTTP status %s: %w. %s", resp.Status, ErrAccessDenied, note)
 	}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"strings"
+	"unicode/utf8"
 
 	"hacluster/internal/base/fsutil"
 	"hacluster/internal/base/textfile"
@@ -43,6 +44,8 @@ func Read(path string) (string, error) {
 		case strings.TrimSpace(line) == "":
 		case strings.ContainsAny(line, "\r\x00"):
 			return "", fmt.Errorf("%s contains a carriage return or NUL within a line. Save the file as plain text in UTF-8", path)
+		case strings.Contains(line, "\ufffd"), strings.Contains(line, "\ufeff"):
+			return "", fmt.Errorf("%s has a damaged character or a second byte order mark. Save the file as plain text in UTF-8", path)
 		case len(content) == maxFileSize && strings.HasSuffix(text, line):
 			return "", fmt.Errorf("the first line of %s is longer than the limit of 16 KiB", path)
 		default:
@@ -52,11 +55,14 @@ func Read(path string) (string, error) {
 	return "", fmt.Errorf("%s is empty. Write the secret into its first line", path)
 }
 
-// NoteSpaces returns a sentence for the error about a rejected secret that begins or ends with a space, and otherwise "".
-// Such a space is rarely meant, and no editor shows it.
-func NoteSpaces(path, value string) string {
-	if strings.TrimSpace(value) == value {
-		return ""
+// NoteHiddenMistake returns a sentence for the error about a rejected secret, if it has a likely mistake that no editor shows. Otherwise
+// it returns "". Such a secret is still sent as it is, because the server may expect these bytes.
+func NoteHiddenMistake(path, value string) string {
+	switch {
+	case strings.TrimSpace(value) != value:
+		return "The secret in " + path + " begins or ends with a space, which counts as a part of it"
+	case !utf8.ValidString(value):
+		return "The secret in " + path + " is not encoded in UTF-8. Save the file as UTF-8"
 	}
-	return "The secret in " + path + " begins or ends with a space, which counts as a part of it"
+	return ""
 }

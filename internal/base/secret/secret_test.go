@@ -17,6 +17,8 @@ func TestReadAcceptsFilesAsPeopleSaveThem(t *testing.T) {
 		"empty":                    {wantErr: "is empty"},
 		"only a line break":        {content: "\ufeff\r\n", wantErr: "is empty"},
 		"UTF-16 without its mark":  {content: "p\x00w\x00", wantErr: "UTF-8"},
+		"UTF-16 that is cut":       {content: "\xff\xfep\x00\n", wantErr: "UTF-8"},
+		"two marks":                {content: "\ufeff\ufeffpä", wantErr: "UTF-8"},
 		"a line that would be cut": {content: strings.Repeat("p", maxFileSize+1), wantErr: "longer than"},
 		"long notes follow":        {content: "pä\n" + strings.Repeat("n", maxFileSize), want: "pä"},
 	} {
@@ -29,6 +31,14 @@ func TestReadAcceptsFilesAsPeopleSaveThem(t *testing.T) {
 			t.Errorf("%s: read %.20q, %v", name, got, err)
 		} else if err != nil && !(strings.Contains(err.Error(), c.wantErr) && strings.Contains(err.Error(), file)) {
 			t.Errorf("%s: the error is %v", name, err)
+		}
+	}
+}
+
+func TestRejectedSecretNamesWhatNoEditorShows(t *testing.T) {
+	for value, want := range map[string]string{"pä": "", "pä ": "space", "p\xe4": "UTF-8"} {
+		if got := NoteHiddenMistake("file", value); !strings.Contains(got, want) || (got == "") != (want == "") {
+			t.Errorf("%q: got %q", value, got)
 		}
 	}
 }

@@ -66,7 +66,7 @@ func (r Receiver) deliver(ctx context.Context, m Message, onSlow func()) (respon
 	shown := sanitize(err.Error())
 	advice := findAdvice(err)
 	for _, name := range slices.Sorted(maps.Keys(secrets)) {
-		advice = strings.Trim(advice+". "+secret.NoteSpaces(r.Secrets[name], secrets[name]), ". ")
+		advice = strings.Trim(advice+". "+secret.NoteHiddenMistake(r.Secrets[name], secrets[name]), ". ")
 	}
 	if advice != "" {
 		shown = strings.TrimSuffix(shown, ".") + ". " + advice
