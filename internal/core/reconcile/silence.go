@@ -33,7 +33,7 @@ func judgeSilence(recent []sighting) verdict {
 	dumps := slices.DeleteFunc(slices.Clone(recent), func(s sighting) bool { return s.MissesDump })
 	hasDeadlock := len(dumps) > 0 && dumps[len(dumps)-1].HasDeadlock
 	looksLeaked := len(dumps) > 1 && !slices.ContainsFunc(dumps, func(s sighting) bool { return !s.HasLeakedPool })
-	isPoolShared := looksLeaked && keepLeavingPool(dumps)
+	isPoolShared := looksLeaked && waitersGetConnections(dumps)
 
 	switch {
 	case mostlyCollectsGarbage(recent, len(dumps)):
@@ -70,9 +70,9 @@ func stayInDriver(dumps []sighting) bool {
 	})
 }
 
-// keepLeavingPool reports whether each dump shows a thread at work that has waited in the pool in the previous one. The pool has then
+// waitersGetConnections reports whether each dump shows a thread at work that has waited in the pool in the previous one. The pool has then
 // not leaked: its connections are held by requests that spend their time elsewhere, such as in a web service.
-func keepLeavingPool(dumps []sighting) bool {
+func waitersGetConnections(dumps []sighting) bool {
 	for i := 1; i < len(dumps); i++ {
 		if countCommon(dumps[i].OutsidePool, dumps[i-1].InPool) == 0 {
 			return false
