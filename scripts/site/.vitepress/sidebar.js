@@ -26,7 +26,6 @@ export const sidebar = [
     architecture: 'How had works',
     recovery: 'Automatic recovery',
     'split-brain': 'Quorum and split-brain protection',
-    verification: 'How availability is verified',
     'data-search': 'The search for data directories',
     timing: 'Failover timing and failures',
     maintenance: 'Pause, drain and maintenance mode',
