@@ -37,7 +37,8 @@ func mountPrivately(t *testing.T, dir, options string) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		if err := unix.Unmount(dir, 0); err != nil {
+		// The process that acts for an account closes its copy of a descriptor only after it has answered.
+		if err := unix.Unmount(dir, unix.MNT_DETACH); err != nil {
 			t.Error(err)
 		}
 	})
