@@ -99,3 +99,18 @@ func (a *account) canReplace(file *handle) bool {
 
 // canOverwrite is canReplace for a regular file.
 func (a *account) canOverwrite(file *handle) bool { return file.is(unix.S_IFREG) && a.canReplace(file) }
+
+// canRenameAbove reports whether the account can replace the entries of a directory, or of one above it in the same mount. It
+// could then put other files at the same paths. A mount point cannot be renamed, and its files also have paths elsewhere.
+func (a *account) canRenameAbove(dir *handle) bool {
+	if a.canReplace(dir) {
+		return true
+	}
+	parent, err := dir.open("..")
+	if err != nil {
+		return false
+	}
+	defer parent.close()
+	isTop := parent.Ino == dir.Ino || dir.isMountedIn(parent)
+	return !isTop && a.canRenameAbove(parent)
+}

@@ -238,8 +238,7 @@ func (t Target) place(p Placement) (f manifestItem, err error) {
 		return f, fmt.Errorf("%q is not a valid name for an application", app.Name)
 	}
 
-	mayUseRoot := isAppBaseAssigned && (!p.AsUser || isFoundInAppBase && t.isInWelcomePage(directory))
-	f.Directory, err = t.locate(Placement{Path: directory, Remove: true, AsUser: !mayUseRoot})
+	f.Directory, err = t.locate(Placement{Path: directory, Remove: true, AsUser: p.AsUser || !isAppBaseAssigned, IsForUser: p.IsForUser})
 	f.IsApplication = f.Path == f.Directory.Path+".war"
 	return f, err
 }

@@ -69,6 +69,8 @@ type entry struct {
 	// namedDir is the directory that deploy_dirs would have to list for root to write the entry. Root's links may lead from there
 	// to Path, as from certbot's live to its archive. It is empty if another account can replace a link on the way.
 	namedDir string
+	// isForUser means that the service's user may have caused the change, so no setting lets root make it.
+	isForUser bool
 }
 
 func (e entry) name() string      { return filepath.Base(e.Path) }

@@ -3,6 +3,7 @@
 package deploy
 
 import (
+	"errors"
 	"os"
 	"strings"
 	"testing"
@@ -44,8 +45,9 @@ func TestRootActsForTheServiceOnlyInTheWelcomePage(t *testing.T) {
 			f := newWebappsFixture(t)
 			prepare(f)
 			for _, file := range []string{"ROOT/index.html", "ROOT/META-INF/new.sh", "ROOT.war"} {
-				if f.syncAsService(file, makeWAR("page.jsp")) == nil {
-					t.Errorf("the sync of %s was not refused", file)
+				err := f.syncAsService(file, makeWAR("page.jsp"))
+				if why, _ := errors.AsType[refusal](err); err == nil || strings.Contains(why.remedy, "deploy_dirs") {
+					t.Errorf("the sync of %s: %v, with the remedy %q", file, err, why.remedy)
 				}
 			}
 			f.expect(root+"/index.html", "It works")
@@ -115,4 +117,22 @@ func TestMountThatAppearsAfterTheCheckIsNotWritten(t *testing.T) {
 		t.Error("the installation has succeeded")
 	}
 	f.expect(file, "of root")
+}
+
+// After the check, the service can give the name ROOT to any other directory in webapps.
+func TestDirectoryThatBecomesROOTAfterTheCheckIsNotChanged(t *testing.T) {
+	for _, name := range []string{"ROOT/index.html", "ROOT.war"} {
+		f := newWebappsFixture(t)
+		f.write("receiver/webapps/records/index.html", "of root")
+		f.write("receiver/webapps/records/2026.pdf", "only copy")
+		f.beforeInstall = func() {
+			webapps := f.at("receiver/webapps")
+			f.must(os.Rename(webapps+"/ROOT", webapps+"/welcome"), os.Rename(webapps+"/records", webapps+"/ROOT"))
+		}
+		if f.syncAsService(name, makeWAR("page.jsp")) == nil {
+			t.Errorf("the sync of %s has succeeded", name)
+		}
+		f.expect("receiver/webapps/ROOT/index.html", "of root")
+		f.expect("receiver/webapps/ROOT/2026.pdf", "only copy")
+	}
 }

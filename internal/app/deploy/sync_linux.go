@@ -68,7 +68,7 @@ type syncStep struct {
 
 // checkStage checks the files of a stage. Except in a preview, it also seals the stage.
 func (s Store) checkStage(job Job, stage string) (Result, error) {
-	steps, err := job.Sync.plan()
+	steps, err := job.Sync.plan(job.Action == PreviewSync)
 	if err != nil {
 		return Result{}, err
 	}
@@ -127,7 +127,7 @@ func (s Store) checkStage(job Job, stage string) (Result, error) {
 }
 
 // plan returns one step for each real path that changes. WAR files come before the files in their unpacked directories.
-func (job *SyncJob) plan() (steps []syncStep, err error) {
+func (job *SyncJob) plan(isPreview bool) (steps []syncStep, err error) {
 	indexOf := map[string]int{}
 	for _, item := range job.Items {
 		target := job.Targets[item.Target]
@@ -146,6 +146,9 @@ func (job *SyncJob) plan() (steps []syncStep, err error) {
 					return nil, refuse("install the new version on this member manually, and run the command again",
 						"%s would replace the file of another version, %s", item.RealPath, fsutil.EvalLinks(p.Path))
 				}
+			}
+			if p, err = target.claimWelcomePage(p, isPreview); err != nil {
+				return nil, err
 			}
 			f, err := target.place(p)
 			if err != nil {
@@ -228,7 +231,7 @@ func (job *SyncJob) choosePlacements(item SyncItem) ([]Placement, error) {
 		}
 
 		// Root's own files can be beneath a directory of the user, as an application is in webapps. Only root can replace them.
-		isCreatedByUser := item.Permissions.Owner == service.User && !isCreatedByRoot && !service.isInWelcomePage(file.Path)
+		isCreatedByUser := item.Permissions.Owner == service.User && !isCreatedByRoot
 		file.AsUser = isCreatedByUser || influence.CanReplace || influence.CanWrite
 		file.IsForUser = !isCreatedByRoot
 		return []Placement{file}, nil

@@ -34,6 +34,8 @@ type syncFixture struct {
 	isListed    bool
 	isFollowUp  bool
 	webUser     string // the account of a second service, if there is one
+
+	beforeInstall func()
 }
 
 const syncedServiceUID = 65534
@@ -93,7 +95,10 @@ func (f syncFixture) sync(name string, further ...Action) error {
 
 	job := &SyncJob{Targets: targets, OwnNames: []string{"tomcat2"}, IsFollowUp: f.isFollowUp,
 		Items: []SyncItem{{SyncedFile: file, Destination: f.at("receiver/" + name), Target: id.Resource, IsListed: f.isListed}}}
-	for _, action := range append([]Action{SealSync, InstallSync}, further...) {
+	for _, action := range append([]Action{PreviewSync, SealSync, InstallSync}, further...) {
+		if action == InstallSync && f.beforeInstall != nil {
+			f.beforeInstall()
+		}
 		if _, err := store.run(Job{Action: action, Upload: upload, Sync: job}); err != nil {
 			return err
 		}

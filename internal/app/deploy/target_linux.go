@@ -176,7 +176,7 @@ func (t Target) locate(p Placement) (entry, error) {
 	case err == nil:
 		err = refuseOutside(resolved)
 	}
-	return entry{Path: resolved, Alias: p.Path, Writer: user, namedDir: namedDir}, err
+	return entry{Path: resolved, Alias: p.Path, Writer: user, namedDir: namedDir, isForUser: p.IsForUser && p.AsUser}, err
 }
 
 // findAlias returns the path by which the service reaches a file, such as conf/server.xml for /etc/tomcat10/server.xml.

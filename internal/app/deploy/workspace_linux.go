@@ -153,6 +153,10 @@ func refuseWriters(denied ...entry) error {
 		paths, dirs = append(paths, e.Path), append(dirs, cmp.Or(e.namedDir, e.dir()))
 	}
 
+	if slices.ContainsFunc(denied, func(e entry) bool { return e.isForUser }) {
+		return refuse(sameOwnerRemedy, "the service's user can change %s on the source, but not on this member", strings.Join(paths, ", "))
+	}
+
 	// A directory includes those beneath it.
 	slices.Sort(dirs)
 	var assigned, quoted []string

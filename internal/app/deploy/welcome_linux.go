@@ -1,0 +1,78 @@
+package deploy
+
+import (
+	"errors"
+	"path/filepath"
+	"slices"
+
+	"golang.org/x/sys/unix"
+
+	"hacluster/internal/base/fsutil"
+	"hacluster/internal/base/servicefs"
+)
+
+// Debian's package creates webapps/ROOT for root, and each update gives that directory to the service's user. A sync does the same
+// before it writes there with that user's rights. The name proves nothing, because the user can give it to any directory in webapps.
+
+// welcomePageFiles lists what Debian's package puts in webapps/ROOT.
+var welcomePageFiles = []string{"index.html", "META-INF/context.xml"}
+
+// A welcomePage holds the open directories of webapps/ROOT.
+type welcomePage []*handle
+
+func (page welcomePage) close() {
+	for _, dir := range page {
+		dir.close()
+	}
+}
+
+// claimWelcomePage returns a placement that can change the welcome page. A preview changes no owner, so root checks it instead.
+func (t Target) claimWelcomePage(p Placement, isPreview bool) (Placement, error) {
+	webapps, user := filepath.Join(t.Base, "webapps"), t.account()
+	isAffected := fsutil.IsBeneath(p.Path, webapps+"/ROOT") || p.Path == webapps+"/ROOT.war"
+	if !p.AsUser || !isAffected || t.Base == "" || user == nil {
+		return p, nil
+	}
+	parent, err := openDir(t.followPinned(webapps))
+	if err != nil {
+		return p, nil
+	}
+	defer parent.close()
+
+	var page welcomePage
+	defer func() { page.close() }()
+	if !user.canReplace(parent) || page.add(parent, "ROOT", ".", 0) != nil {
+		return p, nil
+	}
+	if isPreview {
+		p.AsUser = false
+		return p, nil
+	}
+	for _, dir := range slices.Backward(page) {
+		if err := unix.Fchownat(dir.fd, "", user.UID, user.GID, unix.AT_EMPTY_PATH); err != nil {
+			return p, describe("changing the owner of", webapps+"/ROOT", err)
+		}
+	}
+	return p, nil
+}
+
+// add verifies that an entry holds only public directories of root and the files of the package. name starts at webapps/ROOT.
+func (page *welcomePage) add(dir *handle, base, name string, depth int) error {
+	file, err := dir.open(base)
+	if err != nil {
+		return err
+	}
+	if file.is(unix.S_IFDIR) {
+		*page = append(*page, file)
+	} else {
+		defer file.close()
+	}
+
+	isPublicDir := file.is(unix.S_IFDIR) && servicefs.IsRoot(int(file.Uid)) && file.Mode&0o007 == 0o005
+	isPackaged := file.is(unix.S_IFREG) && file.Mode&0o111 == 0 && slices.Contains(welcomePageFiles, name)
+	isExpected := isPackaged || isPublicDir && (name == "." || name == "META-INF")
+	if !isExpected || file.isMountedIn(dir) {
+		return errors.New("the entry is not part of the welcome page")
+	}
+	return forEachChild(file, depth, func(child string) error { return page.add(file, child, filepath.Join(name, child), depth+1) })
+}
