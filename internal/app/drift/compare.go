@@ -144,6 +144,9 @@ func (c *comparison) compareFile(key string) Difference {
 	mine, theirs := c.findEntries(key)
 	d := Difference{Kind: classify(mine, theirs), State: orderFiles(mine, theirs), wasServedByOwner: theirs.WasServed}
 	d.HasAlwaysDiffered = d.Kind == Changed && mine.isOwn && !mine.IsPackaged && IsSettingOrKey(parseKey(key).Name) || c.displacing[key]
+	if c.here.unnamed[key] {
+		d.Kind, d.HasAlwaysDiffered = Changed, true
+	}
 	archive, isUnpacked := findAbove(c.archives, key)
 
 	switch {

@@ -203,6 +203,9 @@ func (det *Detector) readFiles(ctx context.Context, g *group, remote *Inventory,
 			return nil, temporaryError{err}
 		}
 		local.addMounts(mounts)
+		if remote != nil {
+			local.findUnnamed(det.cfg.Ctx, remote)
+		}
 		uncompared, err := det.listUncompared(g.name, installations)
 		if err != nil {
 			return nil, temporaryError{err}

@@ -110,6 +110,7 @@ type reading struct {
 	mayMove       bool                // That deployment may move the group, so those files must not block a move.
 	matchedDirs   map[string][]string // by source; see listing.matchedDirs
 	shares        map[string]bool     // by mount point, whether one of Mounts is a network file system
+	unnamed       map[string]bool     // by key; see findUnnamed
 	linkedDirs    []linkedDir
 	keyBytes      int
 	checkedFiles  int // in the unpacked applications

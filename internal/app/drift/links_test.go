@@ -48,3 +48,19 @@ func TestKeystoreWithTwoNamesIsExcludedByEither(t *testing.T) {
 		p.expect()
 	}
 }
+
+func TestOwnKeystoreThatOnlyTheOwnerNamesIsNotMissing(t *testing.T) {
+	for content, want := range map[string]Kind{"\x00key of n2": Changed, "\x00key of n1": Missing, "": Missing} {
+		p := newTomcatPair(t)
+		p.n1.write(t, "etc/ks.p12", "\x00key of n1")
+		if content != "" {
+			p.n2.write(t, "etc/ks.p12", content)
+		}
+		p.n1.nameKeystore()
+		p.scan()
+		got := p.n2.detector.Compare(t.Context(), "idm", "n1").Differences
+		if len(got) != 1 || got[0].Kind != want || got[0].MayBeIntended() != (want == Changed) {
+			t.Errorf("with %q on the standby: %+v", content, got)
+		}
+	}
+}
