@@ -162,10 +162,8 @@ func (p *syncPlan) leaveFile(d drift.Difference, why string) {
 
 // leaveMount records that nothing is removed or replaced below a mount point. One text covers all its files.
 func (p *syncPlan) leaveMount(d drift.Difference) {
-	reason := text.WithoutBackticks(fmt.Sprintf("no file below %s is removed or replaced on %s, because %s has mounted nothing there",
-		d.MissingMount, d.Node, p.source))
-	if !slices.Contains(p.obstacles, reason) {
-		p.obstacles, p.remedy = append(p.obstacles, reason), d.DescribeMount()
+	if why := d.ExplainMount(); !slices.Contains(p.obstacles, why.String()) {
+		p.obstacles, p.remedy = append(p.obstacles, why.String()), api.HintFor(why)
 	}
 }
 

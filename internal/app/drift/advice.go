@@ -87,10 +87,9 @@ func (d Difference) NeedsOnlySync() bool {
 	return d.Kind == NotUnpacked || d.State.BlocksMove() && isCopyable && !d.MayBeIntended() && d.Direction.AdvisesCopy()
 }
 
-// DescribeMount says what to do about a file for which IsOnMissingMount is true.
-func (d Difference) DescribeMount() string {
-	return fmt.Sprintf("mount %s on %s, which lacks the files in that directory. If that directory is no share, remove the files on %s manually",
-		text.WithoutBackticks(d.MissingMount), d.Owner, d.Node)
+// ExplainMount says why a sync leaves a file for which IsOnMissingMount is true, and what to do about it.
+func (d Difference) ExplainMount() catalog.Message {
+	return catalog.New(catalog.SourceLacksMount, "mount", text.WithoutBackticks(d.MissingMount), "mount_on", d.Owner, "node", d.Node)
 }
 
 // DescribeValue says what differs. The comparison has hidden the secrets.
@@ -105,7 +104,7 @@ func (d Difference) DescribeValue() string {
 func (d Difference) DescribeChoice() string {
 	switch name := text.WithoutBackticks(d.File); {
 	case d.IsOnMissingMount():
-		return catalog.Sentence(d.DescribeMount())
+		return d.ExplainMount().Remedy(nil, nil)
 	case d.HasPerNodeValues && d.Direction.AdvisesCopy():
 		return fmt.Sprintf("A sync cannot copy %s, because it has per-node values. Edit it on %s manually, and restart the service if it runs there: %s.",
 			name, d.Node, d.DescribeValue())

@@ -33,9 +33,8 @@ const (
 	// These remedies are for the files that the command leaves out.
 	editRemedy = "[[A sync cannot copy {edit_file}, because it has per-node values. Change {edit_values} on {node} manually, as " +
 		"`hactl config drift --values {edit_file}` shows, and restart the service if it runs there. ]]"
-	manualRemedy = editRemedy +
-		"[[Mount {mount} on {mount_on}, which lacks the files in that directory. If that directory is no share, remove the files on {node} manually. ]]" +
-		"[[Decide separately for {left_out}, as `hactl config drift` shows. ]]"
+	mountRemedy  = "Mount {mount} on {mount_on}, which lacks the files in that directory. If that directory is no share, remove the files on {node} manually."
+	manualRemedy = editRemedy + "[[" + mountRemedy + " ]][[Decide separately for {left_out}, as `hactl config drift` shows. ]]"
 )
 
 var (
@@ -52,6 +51,8 @@ var (
 	NodeRunsOlderFiles = phraseWithRemedy("node-runs-older-files",
 		"resource {resource} has not restarted on {node} since these files changed: "+olderFileList,
 		"Run `hactl resource restart {resource} --node {node}`.")
+	SourceLacksMount = phraseWithRemedy("source-lacks-mount",
+		"no file below {mount} is removed or replaced on {node}, because {mount_on} has mounted nothing there", mountRemedy)
 	OlderFilesAwaitUpdate = phraseWithRemedy("older-files-await-update", "{details}",
 		"Wait until the update of {node} has finished.")
 	OlderFilesAwaitComparison = phraseWithRemedy("older-files-await-comparison", "{details}",
