@@ -140,7 +140,7 @@ func TestColdPairBecomesReplicated(t *testing.T) {
 	t.Parallel()
 	s := newLoginSite(t)
 	step := func(containing string) string {
-		return "set -e\n" + strings.ReplaceAll(recipeOfPage(t, "setup/session-replication.md", containing), "idm", Group)
+		return "set -e\n" + strings.ReplaceAll(recipeOfPage(t, "operate/keep-users-logged-in.md", containing), "idm", Group)
 	}
 
 	s.deployForum("forum.war", "<distributable/>")

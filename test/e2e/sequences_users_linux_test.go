@@ -56,7 +56,7 @@ func (s *sequence) expectUploads(firstNew int) {
 	}
 }
 
-// replicateSessions runs the commands of docs/setup/session-replication.md for a standby that is already hot.
+// replicateSessions runs the commands of docs/operate/keep-users-logged-in.md for a standby that is already hot.
 func (s *sequence) replicateSessions() {
 	configure := func(node, variable string) string {
 		output := s.run(node, variable+" hactl config render replication --write "+path.Dir(s.Layout.Settings))
