@@ -27,7 +27,6 @@ export const sidebar = [
     recovery: 'Automatic recovery',
     'split-brain': 'Quorum and split-brain protection',
     timing: 'Failover timing and failures',
-    maintenance: 'Pause, drain and maintenance mode',
     security: 'Security model',
   }),
   section('Set up', 'setup', {
@@ -60,7 +59,7 @@ export const sidebar = [
     'migrate-wsfc': 'From WSFC',
   }),
   section('Operate', 'operate', {
-    'start-stop': 'Start, stop and restart',
+    'start-stop': 'Start, stop, drain and maintenance mode',
     switchover: 'Switchover',
     patch: 'Patch or reboot a node',
     'deploy-war': 'Deploy a WAR or a certificate',
