@@ -43,7 +43,7 @@ export const sidebar = [
     users: 'Users and remote access',
     fencing: 'Fencing and watchdog',
     ocf: 'OCF agents',
-    'production-checklist': 'Production checklist',
+    'production-checklist': 'Production checklist and failover tests',
   }),
   section('Topologies', 'setup', {
     topologies: 'Choose a topology',
@@ -72,7 +72,6 @@ export const sidebar = [
     addresses: 'Change addresses',
     keys: 'Keys and certificates',
     backup: 'Back up and restore',
-    'test-failover': 'Test a failover',
     uninstall: 'Uninstall',
   }),
   section('Troubleshoot', 'troubleshoot', {
