@@ -78,7 +78,6 @@ export const sidebar = [
     symptoms: 'By symptom',
     'lost-quorum': 'Recover from lost quorum',
     'recover-node': 'Recover a node',
-    'tomcat-apache': 'Tomcat and Apache pitfalls',
     'slow-stop-windows': 'Slow stop on Windows',
     'incident-codes': 'Incident codes',
     'incident-examples': 'Example incidents',
