@@ -158,6 +158,9 @@ func (h *history) update(local *reading, isOwner bool) {
 			wasServed := r.WasServed || isOwner
 			h.isDirty = h.isDirty || wasServed != r.WasServed || file.IsPackaged != r.IsPackaged
 			r.WasServed, r.IsPackaged = wasServed, file.IsPackaged
+			if file.isDeployed && r.AtStart != (startContent{}) {
+				r.AtStart, h.isDirty = startContent{}, true
+			}
 			h.Files[key] = r
 		}
 

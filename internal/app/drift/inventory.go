@@ -61,6 +61,7 @@ type File struct {
 
 	changeTime time.Time
 	readBy     Process // the running service, if it reads the file only at its start
+	isDeployed bool    // That service has loaded this WAR file, perhaps through the manager application.
 }
 
 // keySeparator cannot be part of the name of a resource.

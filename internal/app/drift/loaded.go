@@ -56,6 +56,13 @@ func (det *Detector) markStartFiles(group string, local *reading) error {
 				local.Files[key] = file
 			}
 		}
+		for _, app := range in.Applications {
+			key := local.keyOf(in, app.Source)
+			if file := local.Files[key]; file.readBy.PID != 0 && app.NeedsRestart && installation.HasUnpackedCurrentWAR(in.Files, app) {
+				file.isDeployed = true
+				local.Files[key] = file
+			}
+		}
 	}
 	return nil
 }

@@ -98,7 +98,7 @@ func (r *reading) findUse(key string) fileUse {
 		if in.Resource != use.resource {
 			continue
 		}
-		use.needsRestart = in.NeedsRestartAfterChange(path)
+		use.needsRestart = in.NeedsRestartAfterChange(path) && !r.Files[key].isDeployed
 		use.needsReload = in.Kind == installation.Apache && !use.needsRestart && !use.isPage
 
 		// An application whose WAR file was removed is no longer listed.

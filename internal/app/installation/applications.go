@@ -41,6 +41,8 @@ func (r *serverReader) addHost(engine engineElement, host hostElement) {
 			continue
 		}
 
+		app.NeedsRestart = !r.isTrue(host.AutoDeploy, true) || d.file == r.path(r.serverXMLName())
+
 		// A <Context> outside the application replaces its META-INF/context.xml.
 		own := r.readSettings(&app)
 		c := cmp.Or(d.context, &own).withDefaults(defaults)

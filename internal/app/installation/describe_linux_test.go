@@ -120,6 +120,25 @@ func TestApplicationsAreFoundWhereTomcatLoadsThem(t *testing.T) {
 	}
 }
 
+func TestChangesThatTomcatDoesNotDeployNeedARestart(t *testing.T) {
+	const declared = `<Context path="/a" docBase="a.war"/>`
+	for _, c := range []struct {
+		host, contexts, file string
+		want                 bool
+	}{
+		{"", "", "webapps/a.war", false},
+		{"", declared, "webapps/a.war", true},
+		{`autoDeploy="false"`, "", "webapps/a.war", true},
+		{`autoDeploy="false"`, "", "webapps/b/WEB-INF/lib/b.jar", true},
+		{`autoDeploy="false"`, "", "webapps/b/index.jsp", false},
+	} {
+		dir := tree{"conf/server.xml": serverWithHost(c.host, c.contexts), "webapps/a.war": "", "webapps/b/WEB-INF/web.xml": ""}.writeTo(t, t.TempDir())
+		if got := describeCommand(dir, startTomcat).NeedsRestartAfterChange(filepath.Join(dir, c.file)); got != c.want {
+			t.Errorf("%+v: got %t", c, got)
+		}
+	}
+}
+
 func isCompared(in Installation, path string) bool {
 	return slices.ContainsFunc(in.Paths, func(pattern string) bool {
 		isMatch, _ := filepath.Match(pattern, path)

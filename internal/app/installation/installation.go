@@ -6,6 +6,7 @@
 package installation
 
 import (
+	"cmp"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -118,6 +119,10 @@ type Application struct {
 	Unpacked string
 	WorkDir  string // Holds compiled pages and saved sessions. The application can choose it. Empty if unknown.
 
+	// NeedsRestart means that Tomcat does not deploy a changed application by itself, because its host has autoDeploy="false",
+	// or because server.xml declares it.
+	NeedsRestart bool
+
 	IsStatic        bool // The application has no WEB-INF directory.
 	IsDistributable bool
 	Sessions        SessionStorage
@@ -142,9 +147,17 @@ func (in Installation) NeedsRestartAfterChange(path string) bool {
 		isSetting := fsutil.ContainsPath([]string{"catalina.properties", "setenv.sh"}, filepath.Base(path))
 		isLibrary := fsutil.IsSamePath(filepath.Ext(path), ".jar") && fsutil.IsSamePath(filepath.Dir(path), filepath.Join(in.Base, "lib"))
 		others := slices.Concat([]string{in.ConfigFile, in.Registry.Key}, in.Origins, in.TLSFiles)
-		return isSetting || isLibrary || fsutil.ContainsPath(others, path)
+		return isSetting || isLibrary || fsutil.ContainsPath(others, path) ||
+			slices.ContainsFunc(in.Applications, func(app Application) bool { return app.NeedsRestart && app.isReadAtDeployment(path) })
 	}
 	return false
+}
+
+// isReadAtDeployment reports whether a file is the archive, the descriptor or the code of an application.
+func (app Application) isReadAtDeployment(path string) bool {
+	isCode := filepath.Ext(path) == ".class" || filepath.Ext(path) == ".jar" || filepath.Base(path) == "web.xml"
+	return fsutil.ContainsPath([]string{app.Source, app.DeclaredIn}, path) ||
+		isCode && fsutil.IsBeneath(path, filepath.Join(cmp.Or(app.Unpacked, app.Source), "WEB-INF"))
 }
 
 // IsUnitFile reports whether UnitFiles selects a file, which need not exist.

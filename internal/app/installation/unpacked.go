@@ -79,6 +79,19 @@ func IsUnpacked(files servicefs.FS, app Application) bool {
 	return readUnpackState(files, app).IsServed()
 }
 
+// HasUnpackedCurrentWAR reports whether Tomcat has unpacked the WAR file of an application since that file last changed. It does
+// so when it deploys the file, also at the request of the manager application.
+func HasUnpackedCurrentWAR(files servicefs.FS, app Application) bool {
+	if readUnpackState(files, app) != Tracked {
+		return false
+	}
+
+	// A reproducible build has the modification time of the previous one.
+	war, warErr := files.Stat(app.Source)
+	tracker, err := files.Stat(filepath.Join(app.Unpacked, WARTracker))
+	return warErr == nil && err == nil && !fsutil.ChangeTime(tracker).Before(fsutil.ChangeTime(war))
+}
+
 // unpackTime is how long a running Tomcat is assumed to need for removing or filling a directory.
 const unpackTime = time.Minute
 
