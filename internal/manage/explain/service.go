@@ -265,20 +265,45 @@ func Summarize(st api.Status, groups ...api.GroupStatus) string {
 	}
 
 	g := groups[0]
-	ready := strings.Join(readyStandbys(g), " or ")
+	standbys, isCurrent := describeReadyStandbys(g)
 	switch {
-	case ready == "":
+	case standbys == "":
 		s.Text += ", but no standby is ready"
 	case IsFailoverSuspended(st, g):
 		s.Text += ", but maintenance mode prevents a failover"
 	case st.CrashLosesQuorum(g.Owner) && len(st.Nodes) == 2 && st.Quorum.Witness == nil:
-		s.Text += ", and " + ready + " is ready. Without a witness, a crash of " + g.Owner + " needs a manual failover"
+		s.Text += standbys + ". Without a witness, a crash of " + g.Owner + " needs a manual failover"
+	case st.CrashLosesQuorum(g.Owner) && isCurrent:
+		s.Text += standbys + ", but a crash of " + g.Owner + " would cause a loss of quorum"
 	case st.CrashLosesQuorum(g.Owner):
-		s.Text += ", and " + ready + " is ready, but a crash of " + g.Owner + " would cause a loss of quorum"
+		s.Text += standbys + ", and a crash of " + g.Owner + " would cause a loss of quorum"
+	case isCurrent:
+		s.Text += standbys + " to take over"
 	default:
-		s.Text += ", and " + ready + " is ready to take over"
+		s.Text += standbys
 	}
 	return catalog.Sentence(s.Text)
+}
+
+// describeReadyStandbys returns the clause of Summarize about the ready standbys, or "". isCurrent means that one of them has
+// the owner's files.
+func describeReadyStandbys(g api.GroupStatus) (clause string, isCurrent bool) {
+	var current []string
+	for _, s := range g.Standbys {
+		switch {
+		case !s.Ready:
+		case s.OlderFiles.IsZero():
+			current = append(current, s.Node)
+		case s.OlderFiles.Contains(catalog.NodeHasOtherFiles):
+			clause = ", but " + s.Node + " may have older files"
+		default:
+			clause = ", but " + s.Node + " has older files"
+		}
+	}
+	if len(current) > 0 {
+		return ", and " + strings.Join(current, " or ") + " is ready", true
+	}
+	return clause, false
 }
 
 // IsFailoverSuspended reports whether maintenance mode keeps a group from failing over.

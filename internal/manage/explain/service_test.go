@@ -42,6 +42,13 @@ func TestAnswerSaysOnlyWhatWasObserved(t *testing.T) {
 		{"Group web serves users on b, and a is ready. Without a witness, a crash of b needs a manual failover.", none, func(h *history) {
 			h.st.Nodes[1].Voter, h.st.Quorum = true, api.Quorum{Voters: 1, Alive: 1, Needed: 1}
 		}},
+		{"Group web serves users on b, but a has older files.", none, func(h *history) {
+			h.g.Standbys[0].OlderFiles = catalog.New(catalog.NodeHasOlderFiles)
+		}},
+		{"Group web serves users on b, but a may have older files. Without a witness, a crash of b needs a manual failover.", none, func(h *history) {
+			h.g.Standbys[0].OlderFiles = catalog.New(catalog.NodeHasOtherFiles)
+			h.st.Nodes[1].Voter, h.st.Quorum = true, api.Quorum{Voters: 1, Alive: 1, Needed: 1}
+		}},
 		{"Group web serves users on b and a.", none, func(h *history) { h.g.Why.Everywhere = true }},
 		{"Group web runs on b, but users may get errors.", affected, func(h *history) { h.open(newIncident(catalog.VIPConflict, web, 0)) }},
 		{"Group web is offline.", unknown, func(h *history) { h.g.Availability = cluster.Offline }},
