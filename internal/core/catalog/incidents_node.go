@@ -189,7 +189,7 @@ var OwnerOutdated = incidentKind(Kind{
 		"setting or certificate. This happens after a failover, a shutdown, a manual stop of the service, or a move with " +
 		"--allow-older. A change from the last minute before a power failure is found only when the previous owner is back. The " +
 		"incident stays open until both members have compared their files again. After a manual stop, the incident is opened only " +
-		"after 5 minutes. To discard the change instead, run `hactl sync --from NODE` with the name of the current owner.",
+		"after 5 minutes. A hot group returns by itself if the previous owner is back within 10 minutes of a stop or a shutdown. To discard the change instead, run `hactl sync --from NODE` with the name of the current owner.",
 	Summary:  "group {group} runs on {node} without changes that {name} has",
 	Resolved: "group {group} no longer runs on {node} without changes that {name} has",
 	Cause:    "The previous owner, {name}, had other versions of {files}[[ and {more} more]] at the last comparison.",

@@ -15,7 +15,7 @@ const (
 	TriggerNodeLeaving Trigger = "node-leaving"       // The owner is shutting down.
 	TriggerNotPossible Trigger = "not-possible-owner" // The owner was excluded by the configuration, or removed.
 	TriggerReconfigure Trigger = "reconfigure"        // The owner has to restart with new settings.
-	TriggerFailback    Trigger = "failback"           // A preferred owner has returned, or a stopped service with newer files.
+	TriggerFailback    Trigger = "failback"           // A preferred owner has returned, or a stopped member with newer files.
 	TriggerFailover    Trigger = "failover"           // A resource has failed.
 	TriggerNodeLost    Trigger = "node-lost"          // The owner is lost or was fenced.
 )

@@ -7,22 +7,27 @@ import (
 	"hacluster/internal/core/cluster"
 )
 
-// manualStopWindow is how long after a manual stop a start counts as the end of the same work.
+// manualStopWindow is how long after a manual stop or a shutdown a start counts as the end of the same work.
 const manualStopWindow = 10 * time.Minute
 
-// returnAfterManualStop completes a deployment by "stop, copy, start" on a hot pair. The stop has moved the group to the
-// previous version, so the group returns when the service works again with newer files. The function reports whether
-// that move has been proposed or waits for its confirmation.
+// returnAfterManualStop completes a deployment by "stop, copy, start" or by "copy, reboot" on a hot pair. The stop has moved
+// the group to the previous version, so the group returns when the service works again with newer files. The function reports
+// whether that move has been proposed or waits for its confirmation.
 //
 // Every later move replaces the group's trigger, including this one. The group therefore returns at most once.
 func (d *decider) returnAfterManualStop(g cluster.GroupPolicy, gs cluster.GroupState) (isReturning bool) {
-	to := gs.LastOwner
-	if gs.Trigger != cluster.TriggerManualStop || to == gs.Owner || !g.OnlyAddressesMove() {
+	to, wasShutDown := gs.LastOwner, gs.Trigger == cluster.TriggerNodeLeaving
+	if gs.Trigger != cluster.TriggerManualStop && !wasShutDown || to == gs.Owner || !g.OnlyAddressesMove() {
 		return false
 	}
 	hasOtherRequest := gs.MovedManually || d.snap.isPinned(gs) || d.snap.isPlanDue(gs) || d.snap.State.Rolling.Current() != nil
 	report, _ := d.snap.CurrentReport(to, g.Name)
 	if hasOtherRequest || !report.Files.IsCompared {
+		return false
+	}
+
+	// Most reboots change no file. Version 2.2 reports no outcome.
+	if wasShutDown && report.Files.Peers[gs.Owner].Own.Outcome == "" {
 		return false
 	}
 
@@ -53,7 +58,10 @@ func (d *decider) returnAfterManualStop(g cluster.GroupPolicy, gs cluster.GroupS
 	// The latest periodic comparison may be older than the copy, so both members compare again.
 	check := d.awaitFiles(g.Name, to, gs.Owner, cluster.TriggerFailback, comparisonWait)
 	onOwner, onTarget := d.snap.Report(gs.Owner, g.Name).Files.Peers[to], report.Files.Peers[gs.Owner]
-	if check.IsPending || onTarget.Request < onOwner.Request {
+
+	// A shutdown does not say that the administrator wants these files, and may be an attempt to cure them.
+	isUnproven := wasShutDown && onTarget.Own.Outcome != cluster.OutcomeWorked
+	if check.IsPending || onTarget.Request < onOwner.Request || isUnproven {
 		d.keepTimer(startedAgain)
 		d.note(g, catalog.New(catalog.WaitReturnAfterStop, args...))
 		return false

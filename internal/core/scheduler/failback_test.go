@@ -83,3 +83,64 @@ func TestGroupReturnsOnlyOnce(t *testing.T) {
 		})
 	}
 }
+
+// setOutcome gives n1 a change that n2 lacks.
+func (w *fakeCluster) setOutcome(outcome cluster.Outcome) {
+	w.setBehind("n2", "n1")
+	w.nodes["n1"].files.actual["n2"] = cluster.FileComparison{Own: cluster.FileChange{Outcome: outcome, Files: []string{"shop.war"}}}
+	w.scanFiles("n1")
+}
+
+func TestHotGroupReturnsAfterARebootWithFilesThatHaveWorked(t *testing.T) {
+	const shutDown, boot = "leave n1\nrun 3s\npower n1 off\nrestart n1\n", "\npower n1 on\nrun 20s"
+	hot := strings.Replace(hotJobPair, " preferred=n1", "", 1)
+	cold := strings.NewReplacer(" hot", "", "every-node", "exclusive").Replace(hot)
+	for name, c := range map[string]struct {
+		setup   string
+		outcome cluster.Outcome
+		reboot  string
+		owner   string
+	}{
+		"a reboot":                 {hot, cluster.OutcomeWorked, shutDown + "wait 60s" + boot, "n1"},
+		"after a switchover":       {hot + "move job n2\nrun 5s\nmove job n1\nrun 5s", cluster.OutcomeWorked, shutDown + "wait 60s" + boot, "n1"},
+		"a long absence":           {hot, cluster.OutcomeWorked, shutDown + "wait 11m" + boot, "n2"},
+		"a crash":                  {hot, cluster.OutcomeWorked, "power n1 off\nwait 60s" + boot, "n2"},
+		"the files have failed":    {hot, cluster.OutcomePartlyFailed, shutDown + "wait 60s" + boot, "n2"},
+		"the files are on trial":   {hot, cluster.OutcomeLoaded, shutDown + "wait 60s" + boot, "n2"},
+		"version 2.2 has no proof": {hot, "", shutDown + "wait 60s" + boot, "n2"},
+		"a cold group":             {cold, cluster.OutcomeWorked, shutDown + "wait 60s" + boot, "n2"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newComparingCluster(t, c.setup)
+			w.setOutcome(c.outcome)
+			w.play(c.reboot)
+			w.expectOwner("job", c.owner)
+		})
+	}
+
+	t.Run("the files prove themselves", func(t *testing.T) {
+		w := newComparingCluster(t, hot)
+		w.setOutcome(cluster.OutcomeLoaded)
+		w.play(shutDown + "wait 60s" + boot)
+		w.expectOutput(catalog.WaitReturnAfterStop)
+		w.setOutcome(cluster.OutcomeWorked)
+		w.play("run 5s")
+		w.expectOwner("job", "n1")
+	})
+	t.Run("the other member has changed too", func(t *testing.T) {
+		w := newComparingCluster(t, hot)
+		w.setOutcome(cluster.OutcomeWorked)
+		w.play(shutDown + "wait 60s")
+		w.nodes["n1"].files.actual["n2"] = cluster.FileComparison{Behind: []string{"server.xml"}, Own: w.nodes["n1"].files.actual["n2"].Own}
+		w.play(boot)
+		w.expectOwner("job", "n2")
+	})
+	t.Run("equal files", func(t *testing.T) {
+		w := newComparingCluster(t, hot)
+		w.play(shutDown + "wait 60s" + boot)
+		w.expectOwner("job", "n2")
+		if out := strings.Join(w.out, "\n"); strings.Contains(out, string(catalog.WaitReturnAfterStop)) {
+			t.Errorf("a return was announced:\n%s", out)
+		}
+	})
+}
