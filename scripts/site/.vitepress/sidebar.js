@@ -11,7 +11,7 @@ export const sidebar = [
   {
     ...section('Introduction', 'introduction', {
       comparison: 'Comparison with other products',
-      requirements: 'Requirements',
+      requirements: 'Requirements, RHEL and Ubuntu',
     }),
     collapsed: false,
   },
@@ -30,8 +30,7 @@ export const sidebar = [
     security: 'Security model',
   }),
   section('Set up', 'setup', {
-    install: 'Install on Linux',
-    'rhel-ubuntu': 'RHEL, Ubuntu and SELinux',
+    install: 'Install and uninstall on Linux',
     'install-windows': 'Install on Windows',
     witness: 'Choose and set up a witness',
     unattended: 'Scripts, cloud-init and Ansible',
@@ -73,7 +72,6 @@ export const sidebar = [
     keys: 'Replace the keys of the cluster',
     backup: 'Back up and restore',
     windows: 'Operate had on Windows',
-    uninstall: 'Uninstall',
   }),
   section('Troubleshoot', 'troubleshoot', {
     symptoms: 'By symptom',
