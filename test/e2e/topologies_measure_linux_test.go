@@ -261,7 +261,7 @@ func (r *topologyRun) writeCell(t *testing.T, event topologyEvent) {
 	topologyPageMu.Lock()
 	defer topologyPageMu.Unlock()
 
-	page := filepath.Join(moduleRoot(), "docs", "setup", "witness.md")
+	page := filepath.Join(moduleRoot(), "docs", "project", "benchmarks.md")
 	previous, err := report.ReadSection(page, section)
 	if err != nil {
 		t.Fatal(err)
