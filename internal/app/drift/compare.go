@@ -122,7 +122,10 @@ func (c *comparison) isCompared(key string) bool {
 		return true
 	}
 
-	if isSpare(mine, theirs) || c.isSettledByOtherName(key) || !c.here.isKnownTo(c.there.Version, key) {
+	if isSpare(mine, theirs) || c.isSettledByOtherName(key) {
+		return false
+	}
+	if c.there.Version < InventoryVersion && !c.here.isComparableWithOlder(key, c.there) {
 		return false
 	}
 

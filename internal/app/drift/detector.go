@@ -90,7 +90,8 @@ type group struct {
 	comparedAt   time.Time // when the observation last caused a comparison
 	checkedFiles int       // in the unpacked applications, at the latest reading
 
-	hasNewApplication map[string]bool // by resource
+	hasNewApplication map[string]bool       // by resource
+	olderInventories  map[string]*Inventory // by member; see noteInventory
 }
 
 // New returns a Detector without any files. See Configure.
@@ -115,7 +116,8 @@ func (det *Detector) Configure(version uint64, groups map[string][]Files) {
 		g := det.groups[name]
 		if g == nil {
 			g = &group{name: name, node: det.cfg.Node, reader: &reader{guard: fsutil.NewHangGuard()},
-				results: map[string]result{}, waiting: map[string]waitingComparisons{}, queues: map[string]*comparisonQueue{}}
+				results: map[string]result{}, waiting: map[string]waitingComparisons{}, queues: map[string]*comparisonQueue{},
+				olderInventories: map[string]*Inventory{}}
 			det.groups[name] = g
 		}
 		g.tables, g.hasFiles = tables, g.hasFiles || len(tables) > 0
@@ -268,6 +270,7 @@ func (det *Detector) compareWith(ctx context.Context, g *group, peer string, pat
 	if err := combineErrors(err, remoteErr); err != nil {
 		return Report{}, err
 	}
+	det.noteInventory(g, peer, remote.Inventory)
 	if remote.Inventory.ConfigVersion != local.ConfigVersion {
 		return Report{}, temporaryError{fmt.Errorf("%s uses a different configuration version", peer)}
 	}

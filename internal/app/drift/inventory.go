@@ -14,7 +14,7 @@ import (
 )
 
 // InventoryVersion identifies what this version compares. See checkPeerVersion for the lowest that it accepts.
-const InventoryVersion = 1
+const InventoryVersion = 2
 
 // An Inventory describes the compared files of one group on one member.
 type Inventory struct {

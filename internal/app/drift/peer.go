@@ -159,5 +159,5 @@ func (det *Detector) respond(ctx context.Context, from string, req Request) (Res
 	if err != nil {
 		return Response{}, err
 	}
-	return Response{Versions: local.versions, Inventory: local.inventoryFor(req.Version)}, nil
+	return Response{Versions: local.versions, Inventory: local.inventoryFor(req.Version, det.findOlderInventory(g, from))}, nil
 }

@@ -2,8 +2,6 @@ package drift
 
 import (
 	"context"
-	"maps"
-	"slices"
 
 	"hacluster/internal/app/installation"
 	"hacluster/internal/base/servicefs"
@@ -33,19 +31,4 @@ func (r *reader) addUnitFiles(ctx context.Context, out *reading, in installation
 		}
 	}
 	return nil
-}
-
-// isKnownTo reports whether a member with an InventoryVersion would list a file if it had the file.
-func (r *reading) isKnownTo(version int, key string) bool {
-	return version > 0 || !slices.ContainsFunc(r.installations, func(in installation.Installation) bool {
-		return in.Resource == parseKey(key).Resource && in.IsUnitFile(r.path(key))
-	})
-}
-
-// inventoryFor returns the inventory without the files that a member with an InventoryVersion would believe to lack.
-func (r *reading) inventoryFor(version int) *Inventory {
-	inv := r.Inventory
-	inv.Files = maps.Clone(inv.Files)
-	maps.DeleteFunc(inv.Files, func(key string, _ File) bool { return !r.isKnownTo(version, key) })
-	return &inv
 }

@@ -151,16 +151,3 @@ func TestKeyThatCannotBeReadIsReportedAsNotCompared(t *testing.T) {
 		})
 	}
 }
-
-func TestInventoryLeavesOutWhatALowerVersionDoesNotList(t *testing.T) {
-	p := newPairWithUnitFiles(t)
-	p.n1.write(t, testDropIn, "[Service]\n")
-	local, err := p.n1.detector.readFiles(t.Context(), p.n1.detector.groups["idm"], nil, time.Minute)
-	p.must(err)
-
-	for version, want := range map[int]bool{0: false, InventoryVersion: true} {
-		if _, isSent := local.inventoryFor(version).Files["tomcat|"+p.n1.path(testDropIn)]; isSent != want {
-			t.Errorf("version %d receives the drop-in: %v", version, isSent)
-		}
-	}
-}

@@ -61,6 +61,9 @@ type Installation struct {
 	// UnitFiles lists what must be equal besides Paths: the pattern of the unit's drop-ins, and the environment files that
 	// the service cannot read. Only systemd reads these files, and their paths are root's alone.
 	UnitFiles []string
+	// NewPaths has the files, directories and patterns that version 2.2 may not compare, because it lacks their source or
+	// cannot resolve them. Beside such a member, they are compared only as far as it lists them.
+	NewPaths map[string]bool
 	// Omitted has the files and directories that belong to the service but cannot be compared, with the reason as a phrase.
 	Omitted map[string]string
 
