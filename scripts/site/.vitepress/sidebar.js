@@ -105,7 +105,6 @@ export const sidebar = [
     testing: 'How it is tested',
     changelog: 'Changelog',
     contributing: 'Contributing',
-    architecture: 'Architecture for contributors',
   }),
 ]
 
