@@ -17,7 +17,6 @@ export const sidebar = [
   },
   {
     ...section('Get started', 'get-started', {
-      demo: 'Try the demo',
       linux: 'Your first cluster on Linux',
     }),
     collapsed: false,
@@ -85,13 +84,12 @@ export const sidebar = [
     had: 'had',
     'cluster-toml': 'cluster.toml',
     'had-toml': 'had.toml',
-    limits: 'Limits and encodings',
     'output-examples': 'Output examples',
     'json-output': 'JSON output',
     api: 'HTTP API',
     metrics: 'Metrics',
     'exit-codes': 'Exit codes',
-    'files-and-ports': 'Files and ports',
+    'files-and-ports': 'Files, ports and limits',
     powershell: 'PowerShell',
     compatibility: 'Compatibility',
     glossary: 'Glossary',
