@@ -28,14 +28,9 @@ func (d templateData) Group() string { return d.Subject.Group }
 // Node is short for {{.Subject.Node}}.
 func (d templateData) Node() string { return d.Subject.Node }
 
-var templateFuncs = template.FuncMap{"json": func(v any) (string, error) {
-	b, err := json.Marshal(v)
-	return string(b), err
-}}
-
 // renderTemplate executes a template on a message. {{json X}} writes a value as JSON, including quotes.
 func renderTemplate(text string, m Message, secrets map[string]string) (string, error) {
-	t, err := template.New("").Funcs(templateFuncs).Option("missingkey=error").Parse(text)
+	t, err := template.New("").Funcs(newTemplateFuncs()).Option("missingkey=error").Parse(text)
 	if err != nil {
 		return "", trimTemplateError(err)
 	}
