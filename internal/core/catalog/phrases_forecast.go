@@ -25,6 +25,8 @@ var (
 		"group {group} is available again on {node} after {duration}")
 	ForecastStillStarting = phrase("forecast-still-starting",
 		"resource {resource} is still starting on {node}, but the forecast assumes that it is ready")
+	ForecastLongTimeout = phrase("forecast-long-timeout",
+		"the forecast ends before the hung_timeout of resource {resource} in group {group}, so it does not include that restart")
 	ForecastBehindBalancer = phrase("forecast-behind-balancer",
 		"the impact on the clients of group {group} depends on the load balancer in front of it. Users with a session "+
 			"on the failed node wait until Apache takes that node out of rotation, and must log in again. If the only "+

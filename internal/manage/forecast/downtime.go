@@ -45,7 +45,7 @@ type Outage struct {
 // failure costs most. It leaves out a scenario that has no effect or is not possible now.
 func (c Cluster) PredictTiming() TimingReport {
 	report := TimingReport{Timing: c.Timing, TakeoverWait: c.Timing.TakeoverWait(0), PauseTolerance: c.Timing.PauseTolerance(),
-		Outages: []Outage{}, Notes: slices.Concat(c.Assumptions, c.startingNotes())}
+		Outages: []Outage{}, Notes: c.caveats()}
 
 	// One simulation covers an event in every group, so that their number does not grow with the number of groups.
 	state := c.warmUp().committed

@@ -1,9 +1,11 @@
 package forecast
 
 import (
+	"slices"
 	"testing"
 	"time"
 
+	"hacluster/internal/core/catalog"
 	"hacluster/internal/core/lease"
 )
 
@@ -33,5 +35,19 @@ func TestPredictedTimingKeepsWhatTheProfilesAdvertise(t *testing.T) {
 		if o := got["db"][Hang]; !o.Down {
 			t.Errorf("%s: %+v, but a TCP probe detects no hang", profile, o)
 		}
+	}
+}
+
+// A simulation that waited for the timeout would not end within the time limit of the tests.
+func TestTimeoutBeyondTheForecastIsNotAwaited(t *testing.T) {
+	c := testCluster(t)
+	want := c.PredictTiming()
+	for _, g := range c.Groups {
+		g.Resources[0].HungTimeout = 365 * 24 * time.Hour
+	}
+
+	got := c.PredictTiming()
+	if !slices.Equal(got.Outages, want.Outages) || !(Result{Notes: got.Notes}).hasNote(catalog.ForecastLongTimeout) {
+		t.Errorf("got %+v, want a note and %+v", got, want.Outages)
 	}
 }

@@ -122,10 +122,13 @@ func (sim *simulation) bringOnline() {
 	}
 }
 
+// longestHungTimeout ignores the timeouts that no forecast waits for.
 func (c Cluster) longestHungTimeout() (timeout time.Duration) {
 	for _, g := range c.Groups {
 		for _, r := range g.Resources {
-			timeout = max(timeout, r.HungTimeout)
+			if r.HungTimeout <= maxTotalDelay {
+				timeout = max(timeout, r.HungTimeout)
+			}
 		}
 	}
 	return timeout
@@ -229,6 +232,19 @@ func FromView(v api.View, c config.Cluster, history []cluster.Event) Cluster {
 		}
 	}
 	return out
+}
+
+// caveats returns the notes that apply to every forecast of the cluster.
+func (c Cluster) caveats() []catalog.Message {
+	notes := slices.Concat(c.Assumptions, c.startingNotes())
+	for _, g := range c.Groups {
+		for _, r := range g.Resources {
+			if r.HungTimeout > maxTotalDelay {
+				notes = append(notes, catalog.New(catalog.ForecastLongTimeout, "resource", r.Name, "group", g.Name))
+			}
+		}
+	}
+	return notes
 }
 
 // startingNotes returns a note for each resource that is still starting, because the forecast treats it as

@@ -146,7 +146,7 @@ func (sim *simulation) result() Result {
 	out := Result{
 		Steps:  condense(sim.timeline.steps),
 		Groups: []Outcome{},
-		Notes:  slices.Concat(sim.initial.Assumptions, sim.initial.startingNotes()),
+		Notes:  sim.initial.caveats(),
 	}
 	for _, note := range sim.notes {
 		out.Notes = append(out.Notes, note.Message)
