@@ -6,12 +6,12 @@ import (
 	"context"
 	"fmt"
 	"net/http"
-	"os/exec"
 	"testing"
 
 	"github.com/chromedp/chromedp"
 
 	"hacluster/internal/manage/api"
+	"hacluster/internal/manage/console/consoletest"
 )
 
 // A browserTab shows the console of real agents. Package console has the tests of the pages with a fake cluster.
@@ -22,16 +22,7 @@ type browserTab struct {
 
 // openConsole signs in on a member.
 func openConsole(t *testing.T, m *testNode) browserTab {
-	chromium, err := exec.LookPath("chromium")
-	if err != nil {
-		t.Skip("needs chromium")
-	}
-	browser, stop := chromedp.NewExecAllocator(t.Context(), append(chromedp.DefaultExecAllocatorOptions[:],
-		chromedp.ExecPath(chromium), chromedp.NoSandbox, chromedp.IgnoreCertErrors)...)
-	t.Cleanup(stop)
-	ctx, closeTab := chromedp.NewContext(browser)
-	t.Cleanup(closeTab)
-
+	ctx := consoletest.NewTab(t, consoletest.NewBrowser(t, chromedp.IgnoreCertErrors))
 	tab := browserTab{m.c, ctx}
 	m.must(chromedp.Do(ctx, chromedp.Navigate(m.consoleLink())))
 	tab.waitUntil(`document.querySelector(".tiles")`)

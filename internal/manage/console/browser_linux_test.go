@@ -23,6 +23,7 @@ import (
 	"hacluster/internal/core/cluster"
 	"hacluster/internal/manage/api"
 	"hacluster/internal/manage/api/apitest"
+	"hacluster/internal/manage/console/consoletest"
 	"hacluster/internal/peer/pki"
 )
 
@@ -34,10 +35,6 @@ var (
 // startBrowser starts a browser that trusts only a new CA.
 func startBrowser(t testing.TB) (context.Context, *pki.CA) {
 	t.Helper()
-	chromium, err := exec.LookPath("chromium")
-	if err != nil {
-		t.Skip("needs chromium")
-	}
 	ca, err := pki.NewCA("idm", "id")
 	if err != nil {
 		t.Fatal(err)
@@ -56,22 +53,7 @@ func startBrowser(t testing.TB) (context.Context, *pki.CA) {
 			t.Skipf("needs certutil of the package libnss3-tools: %v %s", err, out)
 		}
 	}
-	all := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath(chromium), chromedp.NoSandbox,
-		chromedp.Env("HOME="+home))
-	ctx, end := chromedp.NewExecAllocator(t.Context(), all...)
-	t.Cleanup(end)
-	return ctx, ca
-}
-
-// newTab opens a tab with a timeout.
-func newTab(t testing.TB, browser context.Context) context.Context {
-	t.Helper()
-	tab, end := chromedp.NewContext(browser)
-	t.Cleanup(end)
-	do(t, tab) // The browser lives as long as the context of its first action.
-	ctx, cancel := context.WithTimeout(tab, 3*time.Minute)
-	t.Cleanup(cancel)
-	return ctx
+	return consoletest.NewBrowser(t, chromedp.Env("HOME="+home)), ca
 }
 
 func freePort(t testing.TB) string {
@@ -91,7 +73,7 @@ func TestPageFailsOverToAnotherMember(t *testing.T) {
 	port := freePort(t)
 	one, stop := startConsole(t, ca, "tomcat1", "127.0.0.2", port)
 	startConsole(t, ca, "tomcat2", "127.0.0.3", port)
-	ctx := newTab(t, browser)
+	ctx := consoletest.NewTab(t, browser)
 	do(t, ctx, chromedp.Navigate("https://127.0.0.2:"+port+"/#"+one.link(t, localCaller(localsock.Viewer))),
 		chromedp.WaitVisible(".matrix"))
 	get(t, ctx, chromedp.Evaluate[bool](`sessionStorage.setItem("unfinished", "text"); true`))
@@ -119,7 +101,7 @@ func TestPageFailsOverToAnotherMember(t *testing.T) {
 // when the administrator signs in.
 func TestTabStateIsClearedForAnotherUser(t *testing.T) {
 	browser, ca := startBrowser(t)
-	ctx := newTab(t, browser)
+	ctx := consoletest.NewTab(t, browser)
 	s, _ := startConsole(t, ca, "tomcat1", "127.0.0.5", "7403")
 	until := func(what string) {
 		t.Helper()
@@ -163,7 +145,7 @@ func TestTabStateIsClearedForAnotherUser(t *testing.T) {
 // An open page must cope with a new cluster, a suspended client machine and the end of its session.
 func TestLongLivedPage(t *testing.T) {
 	browser, ca := startBrowser(t)
-	ctx := newTab(t, browser)
+	ctx := consoletest.NewTab(t, browser)
 	s, _ := startConsole(t, ca, "tomcat1", "127.0.0.2", "7403")
 	startConsole(t, ca, "tomcat2", "127.0.0.3", "7403")
 	s.backend.Update(func(st *api.Status) { st.Nodes, st.Groups, st.Incidents = nil, nil, nil })
@@ -204,7 +186,7 @@ func TestLongLivedPage(t *testing.T) {
 // Failed requests between a page and its node must neither hide a failure nor change a command.
 func TestPageToleratesFailedRequests(t *testing.T) {
 	browser, ca := startBrowser(t)
-	ctx := newTab(t, browser)
+	ctx := consoletest.NewTab(t, browser)
 	s, _ := startConsole(t, ca, "tomcat1", "127.0.0.6", "7403")
 	s.backend.SetHandlers(func(w *apitest.Backend) {
 		w.OnWrite = func(_ *apitest.Backend, order api.Request) (api.Reply, error) {

@@ -19,6 +19,7 @@ import (
 	"hacluster/internal/core/incident"
 	"hacluster/internal/manage/api"
 	"hacluster/internal/manage/api/apitest"
+	"hacluster/internal/manage/console/consoletest"
 )
 
 // tab is a browser tab that is signed in to the console of a fake cluster.
@@ -34,7 +35,7 @@ func openTab(t *testing.T, role localsock.Role) tab {
 	browser, ca := startBrowser(t)
 	port := freePort(t)
 	s, _ := startConsole(t, ca, "tomcat1", "127.0.0.2", port)
-	p := tab{t: t, ctx: newTab(t, browser), backend: s.backend, requests: make(chan api.Request, 9)}
+	p := tab{t: t, ctx: consoletest.NewTab(t, browser), backend: s.backend, requests: make(chan api.Request, 9)}
 	s.backend.Update(healCluster)
 	s.backend.AddEvents(exampleEvents()...)
 	p.replyWith(api.Reply{Message: "the request was accepted"}, nil)

@@ -20,6 +20,7 @@ import (
 	"hacluster/internal/core/incident"
 	"hacluster/internal/manage/api"
 	"hacluster/internal/manage/api/apitest"
+	"hacluster/internal/manage/console/consoletest"
 	"hacluster/internal/peer/pki"
 )
 
@@ -128,7 +129,7 @@ func TestUsedLinkAndIncompleteSignOut(t *testing.T) {
 	browser, ca := startBrowser(t)
 	port := freePort(t)
 	s, _ := startConsole(t, ca, "tomcat1", "127.0.0.2", port)
-	p := tab{t: t, ctx: newTab(t, browser)}
+	p := tab{t: t, ctx: consoletest.NewTab(t, browser)}
 	link := "https://127.0.0.2:" + port + "/#" + s.link(t, localCaller(localsock.Viewer))
 	open := func() { do(t, p.ctx, chromedp.Navigate("about:blank"), chromedp.Navigate(link)) }
 	for range 2 {
@@ -170,7 +171,7 @@ func TestOwnCertificateAndUntrustedMember(t *testing.T) {
 		return current.Load(), nil
 	})
 	startConsole(t, clusterCA, "tomcat2", "127.0.0.3", port)
-	p := tab{t: t, ctx: newTab(t, browser)}
+	p := tab{t: t, ctx: consoletest.NewTab(t, browser)}
 	do(t, p.ctx, chromedp.Navigate("https://127.0.0.2:"+port+"/#"+one.link(t, localCaller(localsock.Viewer))), chromedp.WaitVisible(".matrix"))
 
 	// A request without credentials needs a new connection.
