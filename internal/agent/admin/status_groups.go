@@ -26,7 +26,7 @@ func (r *StatusReader) groupStatuses(s api.Status, st cluster.State, heartbeatAg
 	reports map[string]cluster.Report, notes []scheduler.Note) (out []api.GroupStatus) {
 	c := r.currentConfig(st).config
 	moves := latestMoves(st)
-	outages := lastOutages(st.Incidents)
+	outages := lastOutages(st)
 	targets := r.failoverTargets(st)
 	current := currentReports{reports, heartbeatAges, s.Timing.Suspect}
 	observers := st.Observers(current.nodeReport)

@@ -72,7 +72,12 @@ func describeIncidents(s api.Status, log incident.Log, unrecorded ...incident.Co
 			all = append(all, incident.Incident{Condition: c})
 		}
 	}
-	described = incident.DescribeAll(append(all, recorded...), s.At)
+	all = append(all, recorded...)
+	described = incident.DescribeAll(all, s.At)
+	for i, in := range all {
+		current := in.LatestOutage()
+		described[i].Start, described[i].Downtime = current.Since, current.Downtime.Total(s.At)
+	}
 	if s.Stale {
 		for i := range described {
 			described[i].Progress, described[i].Recovering = "", false // The start may have ended long ago.
@@ -222,11 +227,16 @@ func addNodeNotes(s *api.Status, st cluster.State) {
 }
 
 // lastOutages returns the latest outage of each group that has ended.
-func lastOutages(log incident.Log) map[string]incident.Incident {
+func lastOutages(st cluster.State) map[string]incident.Incident {
+	log := st.Incidents
 	outages := map[string]incident.Incident{}
 	for _, in := range slices.Concat(log.Recent, log.Open) {
-		if log.IsOutage(in) && !in.IsActive() && !in.End.Before(outages[in.Subject.Group].End) {
-			outages[in.Subject.Group] = in
+		if !log.IsOutage(in) {
+			continue
+		}
+		group := in.Subject.Group
+		if ended, exists := in.LatestEndedOutage(st.Groups[group].History); exists && !ended.End.Before(outages[group].End) {
+			outages[group] = ended
 		}
 	}
 	return outages

@@ -351,10 +351,10 @@ func TestLastOutageHasEnded(t *testing.T) {
 		}
 		return in
 	}
-	got := lastOutages(incident.Log{
+	got := lastOutages(cluster.State{Incidents: incident.Log{
 		Recent: []incident.Incident{outage(1, "web", true), outage(2, "web", true), outage(3, "shop", true)},
 		Open:   []incident.Incident{outage(4, "web", false), outage(5, "shop", true)},
-	})
+	}})
 	if got["web"].ID != 2 || got["shop"].ID != 5 {
 		t.Errorf("got %+v, want 2 for web and 5 for shop", got)
 	}
@@ -368,4 +368,29 @@ func TestSurvivingMemberIsNamed(t *testing.T) {
 			t.Errorf("on %s: got %q, want b", responder, got)
 		}
 	}
+}
+
+// An incident stays open for 10 seconds after an outage, so the next outage can join it.
+func TestOutagesOfOneIncidentAreShownSeparately(t *testing.T) {
+	at := func(second int) time.Time { return time.Date(2027, 1, 5, 3, 0, second, 0, time.UTC) }
+	crash, lost := catalog.New(catalog.CauseResourceFailed), catalog.New(catalog.CauseOwnerLost, "node", "b")
+	first := incident.Period{From: at(0), To: at(20)}
+	in := incident.Incident{ID: 1, Condition: incident.New(catalog.GroupDown, incident.Subject{Group: "web"})}
+	in.Since, in.Cause, in.Downtime.Periods = at(0), lost, []incident.Period{first, {From: at(25)}}
+	st := cluster.State{Incidents: incident.Log{Open: []incident.Incident{in}}, Groups: map[string]cluster.GroupState{
+		"web": {History: incident.History{Outages: []incident.ListedOutage{{Period: first, Cause: crash}}}}}}
+	check := func(what string, got incident.Description, start int, downtime time.Duration, cause catalog.Message) {
+		t.Helper()
+		if !got.Start.Equal(at(start)) || got.Downtime != downtime || got.CauseCode != cause.Code {
+			t.Errorf("%s: began at %v, lasted %v, and has the cause %q", what, got.Start, got.Downtime, got.CauseCode)
+		}
+	}
+
+	check("the ongoing outage", describeIncidents(api.Status{At: at(28)}, st.Incidents)[0], 25, 3*time.Second, lost)
+	check("the outage before it", lastOutages(st)["web"].Describe(at(28), nil), 0, 20*time.Second, crash)
+
+	// The leader and the owner have each measured a part of the second outage.
+	in.End, in.Downtime.Periods = at(31), []incident.Period{first, {From: at(25), To: at(30)}, {From: at(30), To: at(31)}}
+	st.Incidents.Open[0] = in
+	check("the second outage", lastOutages(st)["web"].Describe(at(35), nil), 25, 6*time.Second, lost)
 }

@@ -47,6 +47,46 @@ func (d Downtime) Total(now time.Time) time.Duration {
 	return total
 }
 
+// MaxOutageGap is the longest gap within one outage. The leader and the owners each measure a part of it.
+const MaxOutageGap = time.Second
+
+// IndexOfLatestOutage returns the index of the period with which the latest outage begins, or 0 if there is none.
+func IndexOfLatestOutage(periods []Period) int {
+	i := max(0, len(periods)-1)
+	for i > 0 && periods[i].From.Sub(periods[i-1].To) <= MaxOutageGap {
+		i--
+	}
+	return i
+}
+
+// LatestOutage returns the incident without its earlier outages. An incident joins outages that follow each other
+// closely, so that they cause one notification, but its cause and arguments describe only the latest one.
+func (in Incident) LatestOutage() Incident {
+	if i := IndexOfLatestOutage(in.Downtime.Periods); i > 0 {
+		in.Since, in.Downtime = in.Downtime.Periods[i].From, Downtime{Periods: in.Downtime.Periods[i:]}
+	}
+	return in
+}
+
+// LatestEndedOutage is like LatestOutage, but skips an ongoing outage. h is the history of the group.
+func (in Incident) LatestEndedOutage(h History) (outage Incident, exists bool) {
+	if !in.IsActive() {
+		return in.LatestOutage(), true
+	}
+	ended := in.Downtime.Periods[:IndexOfLatestOutage(in.Downtime.Periods)]
+	if len(ended) == 0 {
+		return Incident{}, false
+	}
+
+	// Only the history still has the cause of that outage.
+	in.Downtime.Periods, in.End = ended, ended[len(ended)-1].To
+	in.Args, in.Cause = nil, catalog.Message{}
+	if i := slices.IndexFunc(h.Outages, func(o ListedOutage) bool { return o.To.Equal(in.End) }); i >= 0 {
+		in.Cause = h.Outages[i].Cause
+	}
+	return in.LatestOutage(), true
+}
+
 func (d Downtime) equal(o Downtime) bool {
 	return d.Earlier == o.Earlier && slices.EqualFunc(d.Periods, o.Periods, Period.Equal)
 }

@@ -191,7 +191,8 @@ func (e *entry) update(f *Finding, now time.Time) {
 	current := f.Condition
 	current.Since = e.Since
 	onlyDetailsDiffer := f.MayFluctuate || current.Cause.Code == e.Cause.Code && current.Args.Equal(e.Args)
-	if current.Equal(e.Condition) || onlyDetailsDiffer && now.Sub(e.Updated).Abs() < rewordInterval {
+	canWait := onlyDetailsDiffer && !e.isDownAgain() && now.Sub(e.Updated).Abs() < rewordInterval
+	if current.Equal(e.Condition) || canWait {
 		return
 	}
 	e.Condition = current
@@ -309,13 +310,19 @@ func (t *tracker) recordRelated(e *entry) {
 	e.Related = slices.Compact(related)
 }
 
-// isDownAgain reports whether another outage has joined an incident that was about to be resolved.
+// isDownAgain reports whether another outage has joined an open incident.
 func (e *entry) isDownAgain() bool {
 	earlier, periods := e.before.Downtime.Periods, e.Downtime.Periods
-	if e.before.IsActive() || len(earlier) == 0 {
+	if len(earlier) == 0 {
 		return false
 	}
-	return periods[len(periods)-1].From.After(earlier[len(earlier)-1].From)
+
+	// The leader may learn of the end of one outage together with the start of the next.
+	start := len(periods) - 1
+	if e.before.IsActive() {
+		start = IndexOfLatestOutage(periods)
+	}
+	return periods[start].From.After(earlier[len(earlier)-1].From)
 }
 
 func (t *tracker) collectChanges() []Change {

@@ -75,11 +75,12 @@ func (ins *inspector) inspectOutage(g *cluster.GroupPolicy, gs cluster.GroupStat
 		f.Since = ended[0].From
 	}
 	if !isDown {
-		f.Cause, resource = ins.outageCause(gs, ended[0]), ended[0].Resource
+		last := ended[incident.IndexOfLatestOutage(f.Periods)]
+		f.Cause, resource = ins.outageCause(gs, last), last.Resource
 	}
 	if in := ins.open[key]; in == nil {
 		f.NotBefore = current.notBefore
-	} else if in.IsActive() {
+	} else if in.IsActive() && incident.IndexOfLatestOutage(f.Periods) == 0 {
 		f.Cause = ins.continuedCause(g, gs, a, in, f)
 	}
 	f.Args = ins.outageArgs(g, gs, a, f)

@@ -1,6 +1,7 @@
 package reporting
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -79,6 +80,27 @@ func TestOutageSoonAfterAnotherHasAnEvent(t *testing.T) {
 	fx.run(time.Minute)
 	if got, want := notifications(fx.state), "+group-down -group-down"; got != want {
 		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+// Each outage has already ended when the leader learns of it.
+func TestOutageSoonAfterAnotherHasItsOwnCause(t *testing.T) {
+	for _, isReportedTogether := range []bool{false, true} {
+		fx := newIncidentFixture(t)
+		fx.run(time.Minute)
+		for i, detail := range []string{"exit code 1", "exit code 2"} {
+			end := fx.view.Wall.Add(time.Duration(i-1) * 4 * time.Second)
+			outage := cluster.Outage{ID: cluster.OutageID{Number: uint64(i + 1)}, Epoch: fx.state.Groups["web"].Epoch,
+				Period: incident.Period{From: end.Add(-time.Second), To: end}, Resource: "app", Symptom: failedResource}
+			outage.Symptom.Detail = catalog.Quote(detail)
+			fx.editReport("n1", func(r *cluster.GroupReport) { r.Outages = append(r.Outages, outage) })
+			if !isReportedTogether || i > 0 {
+				fx.run(time.Second)
+			}
+		}
+		if got := fx.outage().Cause.String(); !strings.Contains(got, "exit code 2") {
+			t.Errorf("reported together: %t. The cause is %q", isReportedTogether, got)
+		}
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/incident"
 )
 
 // Move is one change of a group's owner, with its reason and its duration.
@@ -22,6 +23,12 @@ type Move struct {
 
 	// Tickled counts the connections to a lost owner for which the new owner sent a tickle ACK.
 	Tickled int `json:"tickled,omitempty"`
+}
+
+// Period returns the time from the decision until the group was online. It is empty if that was not measured.
+func (m Move) Period() incident.Period {
+	online := m.Time.Add(m.Start)
+	return incident.Period{From: online.Add(-m.Total), To: online}
 }
 
 // NewMove builds a Move from the event that changed the owner.

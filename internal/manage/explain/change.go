@@ -60,13 +60,10 @@ func (x explainer) lastChange() *OwnerChange {
 	return change
 }
 
-// outageMargin is the longest gap within one outage. The leader and the owners each measure a part of it.
-const outageMargin = time.Second
-
 // isPartOfOutage reports whether a move overlaps or adjoins a recorded outage, so that users saw only one interruption.
 func (x explainer) isPartOfOutage(m *api.Move) bool {
-	online := m.Time.Add(m.Start)
-	from, to := online.Add(-m.Total), online.Add(outageMargin)
+	move := m.Period()
+	from, to := move.From, move.To.Add(incident.MaxOutageGap)
 	if in, isDown := x.groupIncident(catalog.GroupDown); isDown && in.Start.Before(to) {
 		return true
 	}
@@ -80,8 +77,8 @@ func (x explainer) plannedDowntimeAround(outage *incident.Description) (sum time
 		return 0
 	}
 	for _, o := range x.g.Uptime.Outages {
-		precedes := o.From.Before(outage.Start) && o.To.Sub(outage.Start).Abs() <= outageMargin
-		follows := o.To.After(outage.End) && o.From.Sub(outage.End).Abs() <= outageMargin
+		precedes := o.From.Before(outage.Start) && o.To.Sub(outage.Start).Abs() <= incident.MaxOutageGap
+		follows := o.To.After(outage.End) && o.From.Sub(outage.End).Abs() <= incident.MaxOutageGap
 		if adjoins := precedes || follows; adjoins && o.Planned {
 			sum += o.Length(x.st.At)
 		}

@@ -41,7 +41,7 @@ type Incident struct {
 
 // Includes reports whether a time is part of an incident that has ended.
 func (in *Incident) Includes(t time.Time) bool {
-	return t.After(in.Start.Add(-outageMargin)) && t.Before(in.End.Add(outageMargin))
+	return t.After(in.Start.Add(-incident.MaxOutageGap)) && t.Before(in.End.Add(incident.MaxOutageGap))
 }
 
 func (in Incident) isOutage() bool { return effectOnUsers(in.Description) == Down }
