@@ -14,6 +14,22 @@ type eventCounter struct {
 	startedAt time.Time // the first update ignores the events before this time
 	lastSeq   uint64    // sequence number of the last event that was counted
 	byGroup   map[string]eventCounts
+	open      map[uint64]periodCount // by the ID of an incident that is not resolved
+}
+
+// A periodCount counts the outages of one incident. The incident keeps only its latest periods, but has an event for each.
+type periodCount struct {
+	count int
+	until time.Time // the end of the latest period that was counted
+}
+
+func (c periodCount) with(periods []incident.Period) periodCount {
+	for _, p := range periods {
+		if p.To.After(c.until) {
+			c.count, c.until = c.count+1, p.To
+		}
+	}
+	return c
 }
 
 type eventCounts struct {
@@ -24,35 +40,55 @@ type eventCounts struct {
 func (c *eventCounter) update(st cluster.State) {
 	isFirst := c.byGroup == nil
 	if isFirst {
-		c.byGroup = map[string]eventCounts{}
+		c.byGroup, c.open = map[string]eventCounts{}, map[uint64]periodCount{}
 	}
-	for _, e := range slices.Backward(st.Events) {
+	first := len(st.Events)
+	for i, e := range slices.Backward(st.Events) {
 		if e.Seq <= c.lastSeq || isFirst && e.Time.Before(c.startedAt) {
 			break
 		}
-		group := e.Group
+		first = i
+	}
+	for _, e := range st.Events[first:] {
 		if e.Incident != nil {
-			group = e.Incident.Incident.Subject.Group
-		}
-		if group != "" {
-			c.byGroup[group] = c.byGroup[group].with(e, st.Incidents)
+			c.countOutages(*e.Incident, e.Time, st.Incidents)
+		} else {
+			c.countOwnerChange(e)
 		}
 	}
 	c.lastSeq = st.Seq
 }
 
-// with returns the counts after adding e.
-func (c eventCounts) with(e cluster.Event, log incident.Log) eventCounts {
-	switch {
-	case e.Incident != nil && e.Incident.Transition == incident.Resolved && log.IsOutage(e.Incident.Incident):
-		c.outages += max(1, len(e.Incident.Incident.Downtime.Periods)) // The list of outages has an entry for each period.
-		c.downtime += e.Incident.Incident.Downtime.Total(e.Time)
-	case !e.ChangesOwner() || e.From == "" || e.From == e.To:
-		// The group did not leave an owner.
-	case e.IsFailover():
-		c.failovers++
-	default:
-		c.switchovers++
+// countOutages adds the outages of an incident to the counts of its group when the incident is resolved.
+func (c *eventCounter) countOutages(change incident.Change, at time.Time, log incident.Log) {
+	in := change.Incident
+	periods := c.open[in.ID].with(in.Downtime.Periods)
+	if change.Transition != incident.Resolved {
+		if periods.count > 0 {
+			c.open[in.ID] = periods
+		}
+		return
 	}
-	return c
+
+	delete(c.open, in.ID)
+	if log.IsOutage(in) {
+		counts := c.byGroup[in.Subject.Group]
+		counts.outages += max(1, periods.count) // The list of outages has an entry for each period.
+		counts.downtime += in.Downtime.Total(at)
+		c.byGroup[in.Subject.Group] = counts
+	}
+}
+
+// countOwnerChange counts an event with which a group has left its owner, and ignores other events.
+func (c *eventCounter) countOwnerChange(e cluster.Event) {
+	if !e.ChangesOwner() || e.From == "" || e.From == e.To {
+		return
+	}
+	counts := c.byGroup[e.Group]
+	if e.IsFailover() {
+		counts.failovers++
+	} else {
+		counts.switchovers++
+	}
+	c.byGroup[e.Group] = counts
 }

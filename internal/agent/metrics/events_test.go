@@ -28,3 +28,40 @@ func TestEachOutageSinceTheStartOfTheAgentIsCounted(t *testing.T) {
 		}
 	}
 }
+
+// An incident keeps only its latest periods, and a service can fail many times while the incident is open.
+func TestEachOutageOfLongIncidentIsCounted(t *testing.T) {
+	const outages = 100
+	for _, scrapeEvery := range []int{7, 1000} {
+		counter := eventCounter{}
+		var st cluster.State
+		now := time.Now()
+		track := func(findings ...incident.Finding) {
+			changes, _ := incident.Track(st.Incidents, incident.Input{Findings: findings, Now: now})
+			st, _ = st.Apply(cluster.Proposal{At: now, Command: cluster.UpdateIncidents{Revision: st.Incidents.Revision, Changes: changes}})
+		}
+		down := incident.Finding{Condition: incident.New(catalog.GroupDown, incident.Subject{Group: "web"}), IsCertain: true}
+		for i := range outages {
+			// The leader learns of the end of each outage only when the next one has begun.
+			down.Periods = nil
+			if i > 0 {
+				down.Periods = []incident.Period{{From: now, To: now.Add(time.Second)}}
+			}
+			now = now.Add(3 * time.Second)
+			down.Periods = append(down.Periods, incident.Period{From: now})
+			track(down)
+			if i%scrapeEvery == 0 {
+				counter.update(st)
+			}
+		}
+		now = now.Add(time.Second)
+		track()
+		now = now.Add(time.Minute)
+		track()
+
+		counter.update(st)
+		if got, want := counter.byGroup["web"], (eventCounts{outages: outages, downtime: outages * time.Second}); got != want {
+			t.Errorf("with a scrape after every %d outages: got %+v, want %+v", scrapeEvery, got, want)
+		}
+	}
+}
