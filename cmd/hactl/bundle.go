@@ -17,6 +17,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"hacluster/internal/base/clock"
 	"hacluster/internal/base/text"
 	"hacluster/internal/base/timefmt"
 	"hacluster/internal/config"
@@ -60,9 +61,9 @@ func bundleCommand(e *env) *cli.Command {
 
 const (
 	bundleTimeout     = 30 * time.Second // For all nodes together.
-	bundleDialTimeout = 3 * time.Second  // For the first response from one address.
-	// A node that the status shows as down gets less time. It is still tried, because it may only be cut off from the leader.
-	downNodeDialTimeout = 500 * time.Millisecond
+	bundleDialTimeout = 3 * time.Second  // For the first response from a node.
+	// minDownNodeWait is the least time for the first response from a node that is shown as down.
+	minDownNodeWait = 150 * time.Millisecond
 
 	maxWitnessResponse = maxArchiveFileSize // In bytes.
 )
@@ -88,13 +89,9 @@ func (cmd *bundleCmd) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	var wg sync.WaitGroup
-	for _, s := range nodes {
-		wg.Go(func() { cmd.queryNode(ctx, s) })
-	}
-	wg.Wait()
+	hostFiles := cmd.collectAll(ctx, nodes)
 	at := cmd.env.Now()
-	files := cmd.redactedFiles(ctx, nodes, cmd.renderIndex(cluster, nodes, at))
+	files := cmd.redactedFiles(nodes, hostFiles, cmd.renderIndex(cluster, nodes, at))
 	name := "had-" + cluster + "-" + at.UTC().Format("20060102-150405")
 	if cmd.File == "" {
 		cmd.File = name + ".tar.gz"
@@ -106,8 +103,35 @@ func (cmd *bundleCmd) run(ctx context.Context) error {
 	return cmd.printSummary(nodes, size)
 }
 
+// collectAll queries the nodes concurrently. It returns the files of this machine, unless hactl uses a remote agent.
+func (cmd *bundleCmd) collectAll(ctx context.Context, nodes []*bundleNode) (hostFiles map[string]string) {
+	contactDown, giveUp := context.WithCancel(ctx)
+	defer giveUp()
+
+	var up, down sync.WaitGroup
+	for _, s := range nodes {
+		if s.isDown {
+			down.Go(func() { cmd.queryNode(ctx, contactDown, s) })
+		} else {
+			up.Go(func() { cmd.queryNode(ctx, ctx, s) })
+		}
+	}
+	if cmd.env.Remote == "" {
+		up.Go(func() { hostFiles = cmd.collectHostFiles(ctx) })
+	}
+
+	// A node that is shown as down may only be cut off from the leader. It has as long to respond as the other work takes.
+	if slices.ContainsFunc(nodes, func(s *bundleNode) bool { return s.isDown }) {
+		clock.Sleep(ctx, minDownNodeWait)
+	}
+	up.Wait()
+	giveUp()
+	down.Wait()
+	return hostFiles
+}
+
 // redactedFiles returns the contents of the archive by file name. Every file passes the redactor here.
-func (cmd *bundleCmd) redactedFiles(ctx context.Context, all []*bundleNode, index string) map[string]string {
+func (cmd *bundleCmd) redactedFiles(all []*bundleNode, hostFiles map[string]string, index string) map[string]string {
 	values := cmd.localSecrets()
 	for _, s := range all {
 		values = append(values, s.secrets...)
@@ -118,14 +142,11 @@ func (cmd *bundleCmd) redactedFiles(ctx context.Context, all []*bundleNode, inde
 			files[s.Name+"/"+name] = text
 		}
 	}
-	if cmd.env.Remote == "" {
-		hostFiles := cmd.collectHostFiles(ctx)
-		for name, text := range hostFiles {
-			files["local/"+name] = text
-		}
-		if len(hostFiles) > 0 {
-			index += "The directory \"local\" contains files from the machine on which hactl ran.\n"
-		}
+	for name, text := range hostFiles {
+		files["local/"+name] = text
+	}
+	if len(hostFiles) > 0 {
+		index += "The directory \"local\" contains files from the machine on which hactl ran.\n"
 	}
 	files["index.txt"] = index
 
@@ -220,44 +241,55 @@ func bundleNodeNames(all []*bundleNode) (out []string) {
 	return out
 }
 
-// queryNode collects a node's diagnostics from the first of its addresses that responds.
-func (cmd *bundleCmd) queryNode(ctx context.Context, s *bundleNode) {
-	var clients []*api.Client
-	selected, err := cmd.env.connect()
-	if err == nil {
-		clients = append(clients, selected) // The selected agent may be the wanted node.
+// queryNode collects a node's diagnostics from the first of its addresses that responds before contact ends.
+func (cmd *bundleCmd) queryNode(ctx, contact context.Context, s *bundleNode) {
+	// The selected agent may be the wanted node.
+	if selected, err := cmd.env.connect(); err == nil && s.findResponding(ctx, selected) != nil {
+		cmd.collect(ctx, selected, s)
+		return
 	}
-	clients = append(clients, cmd.directClients(s)...)
-	for i, c := range clients {
-		timeout := bundleDialTimeout
-		if s.isDown && c != selected {
-			timeout = downNodeDialTimeout
-		}
-		attemptCtx, cancel := context.WithTimeout(ctx, timeout)
-		version, err := c.Version(attemptCtx)
-		cancel()
-		switch {
-		case err == nil && version.Node == s.Name:
-			s.Responded, s.Why = true, ""
-			s.Version = text.Abbreviate(version.Version, remote.MaxUntrustedText)
-			if c != selected && s.role == cluster.RoleWitness {
-				s.texts = collectFromWitness(ctx, c)
-			} else {
-				cmd.collect(ctx, c, s)
-			}
-		case err != nil && (i > 0 || s.Why == ""):
-			s.Why = text.Abbreviate(err.Error(), remote.MaxUntrustedText)
-		}
-		if i > 0 {
-			c.Close()
-		}
-		if s.Responded {
-			return
-		}
+
+	clients := cmd.directClients(s)
+	for _, c := range clients {
+		defer c.Close()
 	}
-	if len(clients) <= 1 && s.Why == "" {
+	switch c := s.findResponding(contact, clients...); {
+	case c != nil && s.role == cluster.RoleWitness:
+		s.texts = collectFromWitness(ctx, c)
+	case c != nil:
+		cmd.collect(ctx, c, s)
+	case len(clients) == 0 && s.Why == "":
 		s.Why = "querying other nodes requires the certificate of a node. Run hactl as " + text.AdminAccount + " on a member"
 	}
+}
+
+// findResponding tries all clients concurrently, and returns the first to which the node responds, or nil. It records the
+// node's version or the error.
+func (s *bundleNode) findResponding(ctx context.Context, clients ...*api.Client) (found *api.Client) {
+	ctx, cancel := context.WithTimeout(ctx, bundleDialTimeout)
+	defer cancel()
+	var mu sync.Mutex
+	var wg sync.WaitGroup
+	for _, c := range clients {
+		wg.Go(func() {
+			version, err := c.Version(ctx)
+			mu.Lock()
+			defer mu.Unlock()
+			switch {
+			case found != nil:
+			case err == nil && version.Node == s.Name:
+				found, s.Responded, s.Why = c, true, ""
+				s.Version = text.Abbreviate(version.Version, remote.MaxUntrustedText)
+				cancel()
+			case err != nil && ctx.Err() != nil:
+				s.Why = "the node did not respond in time"
+			case err != nil:
+				s.Why = text.Abbreviate(err.Error(), remote.MaxUntrustedText)
+			}
+		})
+	}
+	wg.Wait()
+	return found
 }
 
 // directClients returns a client for each address of a node, or none if this machine has no node certificate.

@@ -3,11 +3,13 @@ package main
 import (
 	"archive/tar"
 	"compress/gzip"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"maps"
+	"net"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -168,7 +170,7 @@ func TestBundleDoesNotInterpretWitnessResponses(t *testing.T) {
 		v := &bundleCmd{env: d.env()}
 		v.env.Config, v.env.Socket = m.path("etc/had.toml"), m.path("none")
 		s := &bundleNode{Name: "n1", addresses: []string{f.addr}, role: role}
-		v.queryNode(testContext(t), s)
+		v.queryNode(testContext(t), testContext(t), s)
 		return s
 	}
 	if s := prompt(cluster.RoleMember); s.Responded {
@@ -203,6 +205,37 @@ func TestBundleWorksWithoutLocalAgent(t *testing.T) {
 	}
 	if text := readBundle(t, archive)["n1/status.txt"]; !strings.Contains(text, "Cluster") {
 		t.Errorf("n1: %s", text)
+	}
+}
+
+// A node that is shown as down may only be cut off from the leader. Its first address is dead and never responds.
+func TestBundleTriesAddressesOfNodeTogether(t *testing.T) {
+	f := startFirstNode(t)
+	m, d := machine{t.TempDir()}, newFixtureWithoutAgent()
+	if code := d.hactl(testContext(t), m.args("join", "n2", f.addr, "--token", f.token.String())...); code != 0 {
+		t.Fatal(d.Err)
+	}
+	dead, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer dead.Close()
+	cmd := &bundleCmd{env: d.env()}
+	cmd.env.Config, cmd.env.Socket = m.path("etc/had.toml"), m.path("none")
+
+	// The time is limited for all addresses together, so the second one must not wait for the first.
+	node := &bundleNode{Name: "n1", addresses: []string{dead.Addr().String(), f.addr}}
+	cmd.queryNode(testContext(t), testContext(t), node)
+	if !node.Responded {
+		t.Errorf("got %q", node.Why)
+	}
+
+	ended, cancel := context.WithCancel(t.Context())
+	cancel()
+	node = &bundleNode{Name: "n1", addresses: []string{dead.Addr().String()}}
+	cmd.queryNode(testContext(t), ended, node)
+	if node.Responded || !strings.Contains(node.Why, "did not respond") {
+		t.Errorf("after the end of the wait, got %q", node.Why)
 	}
 }
 
