@@ -28,8 +28,8 @@ const (
 // errorResult is the JSON form of an error.
 type errorResult struct {
 	*api.Error
-	Served *bool        `json:"served,omitempty"` // It is set for codeRolledBack.
-	Moves  []moveResult `json:"moves,omitempty"`
+	*rollbackOutcome              // It is set for codeRolledBack.
+	Moves            []moveResult `json:"moves,omitempty"`
 }
 
 // reportError prints the error, if any, and returns the exit code.
@@ -44,7 +44,7 @@ func (e *env) reportError(err error) int {
 	if e.JSON {
 		failure := errorResult{Error: shown, Moves: e.moves.results()}
 		if rollback, ok := errors.AsType[*rollbackError](err); ok {
-			failure.Served = &rollback.isServed
+			failure.rollbackOutcome = &rollback.outcome
 		}
 		json.NewEncoder(e.Err).Encode(map[string]errorResult{"error": failure})
 		return code

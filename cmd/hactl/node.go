@@ -217,7 +217,7 @@ func (cmd *nodeCmd) goal(st api.Status) (string, bool, error) {
 	progress := n.Name + " is " + n.State
 	switch cmd.Action {
 	case nodeDrain:
-		if err := checkDrainNotCanceled(st, n); err != nil {
+		if err := cmd.checkDrainNotCanceled(st, n); err != nil {
 			return "", false, err
 		}
 		if progress, done := drainProgress(st, n); !done {
@@ -311,13 +311,13 @@ func (cmd *nodeCmd) drainedGroupsOnline(st api.Status, n api.NodeStatus) (string
 }
 
 // checkDrainNotCanceled returns an error if the cluster has canceled the drain of a node, and otherwise nil.
-func checkDrainNotCanceled(st api.Status, n api.NodeStatus) error {
+func (cmd *nodeCmd) checkDrainNotCanceled(st api.Status, n api.NodeStatus) error {
 	if slices.ContainsFunc(n.Flags, api.IsDrainFlag) { // The incident may still be open from an earlier attempt.
 		return nil
 	}
 	for _, in := range st.Incidents {
 		if in.Code == catalog.MoveRolledBack && in.Args["from"] == n.Name {
-			return rolledBackf(in.Subject.Group, api.HintFor(in.CauseMessage), "%s", in.CauseMessage)
+			return undoneDrainError(n.Name, cmd.drainedGroups, in.Subject.Group, api.HintFor(in.CauseMessage), in.CauseMessage)
 		}
 	}
 	return nil

@@ -249,14 +249,14 @@ func checkRunNotStopped(st api.Status) error {
 		return nil
 	}
 	if node := st.Rolling.PatchedNode(); node != "" {
-		return patchFailure(node, st.Rolling.Stopped)
+		failure := describePatchFailure(node, st.Rolling.Stopped)
+		return stoppedRunError(st, api.HintFor(failure), failure)
 	}
 	return refusef("repair the cause, and run `hactl rolling end`", "a rolling run has stopped: %s", st.Rolling.Stopped)
 }
 
-func patchFailure(node string, cause catalog.Message) error {
-	failure := catalog.New(catalog.PatchTurnFailed, "node", node).With(cause)
-	return stoppedRunError(api.HintFor(failure), failure)
+func describePatchFailure(node string, cause catalog.Message) catalog.Message {
+	return catalog.New(catalog.PatchTurnFailed, "node", node).With(cause)
 }
 
 // await shows the progress until check has nothing left to wait for. It tolerates elections and restarts of the agent.
@@ -334,7 +334,8 @@ func (cmd *patchCmd) reportFailure(ctx context.Context, cause error) error {
 		}
 		return "reporting the failure to the cluster", nil
 	})
-	return patchFailure(cmd.node, catalog.Quote(cause.Error()))
+	failure := describePatchFailure(cmd.node, catalog.Quote(cause.Error()))
+	return refusef(api.HintFor(failure), "%s", failure)
 }
 
 // exitRebootRequired is ERROR_SUCCESS_REBOOT_REQUIRED, with which Windows installers report a success. Exit codes on

@@ -225,7 +225,7 @@ func (cmd *rollingCmd) followRun(ctx context.Context) error {
 			return cmd.reportOutcome(ctx, last, st, cmd.progress.elapsed())
 		case !st.Rolling.Stopped.IsZero():
 			if remedy := api.HintFor(st.Rolling.Stopped); remedy != "" {
-				return stoppedRunError(remedy, st.Rolling.Stopped)
+				return stoppedRunError(st, remedy, st.Rolling.Stopped)
 			}
 			return refusef("run `hactl rolling end`. Then repair the node, resume it with `hactl node resume`, and "+
 				"start a new run for the remaining nodes with --nodes",

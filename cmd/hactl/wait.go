@@ -123,7 +123,7 @@ func (e *env) waitForGoal(ctx context.Context, g goal) (progress string, took ti
 		case err == nil:
 			var done bool
 			var failed error
-			e.moves.latest = st
+			e.moves.observe(st)
 			progress, done, failed = g(st)
 			if done || failed != nil {
 				return progress, printer.elapsed(), failed
