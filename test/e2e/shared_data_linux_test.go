@@ -74,6 +74,12 @@ func TestSharedDirectoryOfColdPair(t *testing.T) {
 	s.waitUpload("first")
 	_, session := s.requestShop("login", nil)
 
+	// Files outside the share keep the group on its owner (L6).
+	const avatars = siteAppDir + "shop/avatars"
+	s.run(first, "install -D -o tomcat /etc/passwd "+avatars+"/1.png")
+	s.expectCommandRefused("hactl switchover "+Group+" --yes", "--shared "+avatars)
+	s.run(first, "rm -r "+avatars+" && hactl switchover "+Group+" --dry-run")
+
 	// A standby with other storage, or without the share, is no target.
 	s.run(second, mountOther)
 	s.waitStandbyCode(second, catalog.ShareDiffers)
