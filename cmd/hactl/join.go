@@ -13,6 +13,7 @@ import (
 	"hacluster/internal/base/text"
 	"hacluster/internal/config"
 	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
 	"hacluster/internal/manage/api"
 	"hacluster/internal/manage/lifecycle"
 	"hacluster/internal/peer/identity"
@@ -155,6 +156,9 @@ func (cmd *joinCmd) run(ctx, waitCtx context.Context) error {
 	}
 	cmd.env.printf("This machine joined cluster %s as node %s (role: %s, address: %s).\n\n", sanitize(id.Cluster), id.Name,
 		id.Role, cmd.setup.Node.Addresses[0])
+	if agentStarted && id.Role == cluster.RoleMember {
+		cmd.printExclusiveUnits(ctx)
+	}
 	instance := ""
 	if cmd.setup.Instance != "" {
 		instance = " --instance " + cmd.setup.Instance
@@ -185,6 +189,25 @@ func (cmd *joinCmd) awaitFirstHeartbeat(ctx context.Context) {
 			cmd.env.warnf("%s", catalog.New(catalog.NoteJoining, "node", name, "addresses", cmd.setup.RaftAddresses(),
 				"gossip", cmd.setup.GossipAddresses()).Explain(nil))
 			return
+		}
+	}
+}
+
+// printExclusiveUnits names the services whose start at boot the agent disables when it receives the configuration.
+func (cmd *joinCmd) printExclusiveUnits(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, defaultTimeout)
+	defer cancel()
+	agent := api.NewSocketClient(cmd.setup.Node.Socket)
+	defer agent.Close()
+
+	// The node has joined in any case, and the agent logs each unit that it disables.
+	current, _ := agent.Config(ctx)
+	parsed, _ := config.ParseCluster("cluster.toml", []byte(current.Text), config.Environment{AllowHiddenSecrets: true})
+	for _, g := range parsed.Groups {
+		for _, r := range g.Resources {
+			if r.Exclusive && r.Spec.Unit != "" {
+				cmd.env.printf("From now on, only the cluster starts %s here. had disables its start at boot.\n", sanitize(r.Spec.Unit))
+			}
 		}
 	}
 }

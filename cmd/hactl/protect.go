@@ -230,7 +230,7 @@ func (cmd *protectCmd) run(ctx context.Context) error {
 	group.Warnings = append(group.Warnings, group.DataWarnings()...)
 	if len(group.Owners) == 1 {
 		group.Warnings = append(group.Warnings, "The cluster has only one member, so the service cannot fail over yet. "+
-			"To add a member, run `hactl token`. Disable the service's start at boot on each member that you add.")
+			"To add a member, run `hactl token`.")
 	}
 	req := api.ApplyRequest{Config: base + group.TOML(), File: "cluster.toml", IfVersion: current.Version}
 	if runtime.GOOS != "windows" { // There, the agent changes the startup type when it adopts a service.
@@ -478,7 +478,7 @@ func (cmd *protectCmd) refuseUsedAddress(ctx context.Context, machine protect.Ma
 		err: fmt.Errorf("%s is the virtual IP of group %q, so nothing was changed. These lines add %s to that group",
 			cmd.VIP.Addr(), g.Name, units),
 		faults: strings.Split(addition.ServicesTOML(), "\n"),
-		hint: fmt.Sprintf("install %s on every member, and disable the start at boot there. Then run `hactl config edit`, and insert "+
+		hint: fmt.Sprintf("install %s on every member. Then run `hactl config edit`, and insert "+
 			"the lines %s. For a group that fails over separately, choose an unused address instead", units, place),
 	}
 }

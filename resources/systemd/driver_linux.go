@@ -30,6 +30,8 @@ type Driver struct {
 	runWithContainer atomic.Uint64
 	// lastStatus is the result of the latest status query. It is nil after an error or an event.
 	lastStatus atomic.Pointer[queryResult]
+	// isBootChecked means that disableOnce has finished. wasMissing means that it has found the unit not installed.
+	isBootChecked, wasMissing atomic.Bool
 
 	replyTimeout time.Duration // unresponsiveTimeout, except in tests
 }

@@ -206,10 +206,11 @@ func UnmanageAll() (units []string, err error) {
 
 // Adopt implements resources.Adopter.
 func (d *Driver) Adopt(ctx context.Context) error {
-	if p, ok := d.recentProps(); ok && p.hasClusterSettings() && p.hasContainerSettings() {
-		return nil
+	var err error
+	if p, ok := d.recentProps(); !ok || !p.hasClusterSettings() || !p.hasContainerSettings() {
+		err = manage(ctx, d.unit, d.slice())
 	}
-	return manage(ctx, d.unit, d.slice())
+	return errors.Join(err, d.disableOnce(ctx))
 }
 
 // Disown implements resources.Adopter.

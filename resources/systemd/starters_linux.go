@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -48,27 +49,12 @@ func filterStartedAtBoot(ctx context.Context, units []string) (started []string,
 // start the unit, the error names the units that cause this. Disable does not change those units.
 func Disable(ctx context.Context, unit string) error {
 	unit = resources.UnitName(unit)
-	manageMu.Lock()
-	defer manageMu.Unlock()
-	conn, p, err := showUnit(ctx, unit)
-	if err != nil {
+	if err := disable(ctx, unit); err != nil {
 		return err
 	}
 
-	if p.isInitScript() {
-		err = disableInitScript(ctx, conn, unit)
-	} else {
-		var changes []sdbus.DisableUnitFileChange
-		changes, err = conn.DisableUnitFilesContext(ctx, []string{unit}, p.FileState == "enabled-runtime")
-		if len(changes) > 0 {
-			err = reload(ctx, conn)
-		}
-	}
+	_, p, err := showUnit(ctx, unit)
 	if err != nil {
-		return err
-	}
-
-	if _, p, err = showUnit(ctx, unit); err != nil {
 		return err
 	}
 	starters, err := filterStartedAtBoot(ctx, slices.Concat(p.PulledInBy, p.TriggeredBy))
@@ -76,6 +62,67 @@ func Disable(ctx context.Context, unit string) error {
 		return fmt.Errorf("the unit is still started by %s", strings.Join(starters, ", "))
 	}
 	return err
+}
+
+// disable removes the links by which a unit and its init script start at boot.
+func disable(ctx context.Context, unit string) error {
+	manageMu.Lock()
+	defer manageMu.Unlock()
+	conn, p, err := showUnit(ctx, unit)
+	if err != nil {
+		return err
+	}
+
+	if !p.isInitScript() {
+		changes, err := conn.DisableUnitFilesContext(ctx, []string{unit}, p.FileState == "enabled-runtime")
+		if len(changes) > 0 {
+			err = reload(ctx, conn)
+		}
+		if err != nil {
+			return err
+		}
+	}
+
+	// systemd ignores an init script that has a unit of the same name, but Debian's packages do not. While the script is enabled,
+	// the update of a module starts a stopped Apache.
+	if p.isInitScript() || hasEnabledInitScript(unit) {
+		return disableInitScript(ctx, conn, unit)
+	}
+	return nil
+}
+
+// hasEnabledInitScript reports whether a runlevel starts an init script with the name of a service.
+func hasEnabledInitScript(unit string) bool {
+	links, _ := filepath.Glob("/etc/rc[S1-5].d/S[0-9][0-9]*") // The pattern is valid.
+	return slices.ContainsFunc(links, func(link string) bool { return filepath.Base(link)[len("S01"):]+".service" == unit })
+}
+
+// disableOnce disables the start at boot of an exclusive service, because a new member has the unit as its package has enabled
+// it. An administrator who enables the unit afterwards may be about to remove had, so that only causes a warning.
+func (d *Driver) disableOnce(ctx context.Context) error {
+	if !d.spec.Exclusive || d.isBootChecked.Load() {
+		return nil
+	}
+	_, p, err := d.show(ctx)
+	if err != nil {
+		return err
+	}
+	if p.LoadState != "loaded" {
+		d.wasMissing.Store(p.LoadState == "not-found")
+		return nil
+	}
+
+	wasEnabled := p.isEnabled() || hasEnabledInitScript(d.unit)
+	if wasEnabled {
+		if err := disable(ctx, d.unit); err != nil {
+			return fmt.Errorf("disabling the start of %s at boot: %w", d.unit, err)
+		}
+		d.log.Info("disabled the start of a unit at boot, because only the cluster may start an exclusive service")
+	}
+
+	// A package that is being installed enables its unit some time after the file has appeared.
+	d.isBootChecked.Store(wasEnabled || !d.wasMissing.Load())
+	return nil
 }
 
 // disableInitScript runs systemctl, because systemd has no method for init scripts. The command needs a unit of its own,

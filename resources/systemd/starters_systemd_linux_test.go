@@ -78,3 +78,50 @@ func TestJobStopsWithItsTimer(t *testing.T) {
 		}
 	}
 }
+
+// installLikeApache installs and enables the service "web", which has both a unit and an init script.
+func installLikeApache(t *testing.T) {
+	drivertest.Shell(t, `printf '%s\n' '#!/bin/sh' '### BEGIN INIT INFO' '# Provides: web' '# Default-Start: 2 3 4 5' \
+		'# Default-Stop: 0 1 6' '### END INIT INFO' >/etc/init.d/web
+		printf '[Service]\nExecStart=sleep 1000\n[Install]\nWantedBy=multi-user.target\n' >/etc/systemd/system/web.service
+		chmod 755 /etc/init.d/web && update-rc.d web defaults && systemctl enable web`)
+	t.Cleanup(func() {
+		drivertest.Shell(t, `find /etc/init.d /etc/rc?.d /etc/systemd/system -name '*web' -delete -o -name web.service -delete
+			rm -rf /run/systemd/system/web.service.d; systemctl daemon-reload`)
+	})
+}
+
+func isWebEnabled(t *testing.T) bool {
+	return drivertest.Shell(t, "find /etc/rc?.d /etc/systemd/system/*.wants -name 'S??web' -o -name web.service") != ""
+}
+
+func TestInitScriptBesideAUnitIsDisabled(t *testing.T) {
+	drivertest.NeedSystemd(t)
+	installLikeApache(t)
+	if err := Disable(t.Context(), "web"); err != nil || isWebEnabled(t) {
+		t.Errorf("the service is still enabled. Error: %v", err)
+	}
+}
+
+func TestAdoptionDisablesOnlyAnExclusiveServiceAndOnlyOnce(t *testing.T) {
+	drivertest.NeedSystemd(t)
+	adopt := func(when string, d *Driver, wantsEnabled bool) {
+		t.Helper()
+		if err := d.Adopt(t.Context()); err != nil || isWebEnabled(t) != wantsEnabled {
+			t.Fatalf("%s, the service should be enabled: %t. Error: %v", when, wantsEnabled, err)
+		}
+	}
+	exclusive := newTestDriver(t, resources.Spec{Unit: "web", Exclusive: true})
+	adopt("before the installation", exclusive, false)
+
+	installLikeApache(t)
+	adopt("on a hot standby", newTestDriver(t, resources.Spec{Unit: "web", EveryNode: true}), true)
+	adopt("after the installation", exclusive, false)
+
+	drivertest.Shell(t, "systemctl enable web")
+	adopt("after an administrator has enabled it", exclusive, true)
+
+	// Version 2.2 has disabled only the unit.
+	drivertest.Shell(t, "rm /etc/systemd/system/*.wants/web.service && systemctl daemon-reload")
+	adopt("after a restart of the agent", newTestDriver(t, resources.Spec{Unit: "web", Exclusive: true}), false)
+}
