@@ -41,8 +41,9 @@ type StartCheck struct {
 	Stop []string
 	// EnvFiles lists the files from which Env was read.
 	EnvFiles []string
-	// DropInDirs lists the directories in which an administrator overrides the unit. They need not exist.
-	DropInDirs []string
+	// AdminUnits lists the files in which an administrator defines the unit or its template. Each has its drop-ins in a
+	// directory with the suffix ".d". None of them need exist.
+	AdminUnits []string
 }
 
 // IsProgramMissing reports whether a file is known not to be an executable program on a Unix system.

@@ -119,7 +119,7 @@ func (d *Driver) CheckStart(ctx context.Context) (resources.StartCheck, error) {
 		check.Problem = p.Start.findProblem(ctx)
 		check.Command, check.Stop, check.Env = p.Start.Main, p.Start.Stop, p.Start.readEnvironment()
 		check.Dir = strings.TrimLeft(p.Start.Dir, "!-") // The prefix marks an optional directory.
-		check.DropInDirs = listDropInDirs(p.ID)
+		check.AdminUnits = listAdminUnits(p.ID)
 		for _, f := range p.Start.EnvFiles {
 			check.EnvFiles = append(check.EnvFiles, f.Path)
 		}
@@ -127,15 +127,15 @@ func (d *Driver) CheckStart(ctx context.Context) (resources.StartCheck, error) {
 	return check, ctx.Err()
 }
 
-// listDropInDirs returns the directories that `systemctl edit` uses for a unit and for its template. The drop-ins of had
+// listAdminUnits returns the files that `systemctl edit --full` uses for a unit and for its template. The drop-ins of had
 // are in runtimeUnitDir instead.
-func listDropInDirs(unit string) []string {
+func listAdminUnits(unit string) []string {
 	const adminUnitDir = "/etc/systemd/system"
-	dirs := []string{filepath.Join(adminUnitDir, unit+".d")}
+	files := []string{filepath.Join(adminUnitDir, unit)}
 	if template, _, isInstance := strings.Cut(unit, "@"); isInstance {
-		dirs = append(dirs, filepath.Join(adminUnitDir, template+"@"+filepath.Ext(unit)+".d"))
+		files = append(files, filepath.Join(adminUnitDir, template+"@"+filepath.Ext(unit)))
 	}
-	return dirs
+	return files
 }
 
 // startFiles lists the files that define the unit and that it runs. It omits had's drop-in, which had rewrites.

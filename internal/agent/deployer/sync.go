@@ -4,9 +4,7 @@ import (
 	"context"
 	"maps"
 	"net"
-	"path/filepath"
 	"slices"
-	"strings"
 
 	"hacluster/internal/app/deploy"
 	"hacluster/internal/app/drift"
@@ -184,12 +182,11 @@ func (d *Deployer) installSync(ctx context.Context, order cluster.InstallOrder) 
 	return result
 }
 
-// runAndReload runs a job of a sync, and reloads systemd if the sync changes a drop-in. The service would otherwise start
-// with the previous drop-in, and an environment file that only the new one names would stay unknown.
+// runAndReload runs a job of a sync, and reloads systemd if the sync changes a unit or a drop-in. The service would otherwise
+// start with the previous settings, and an environment file that only the new ones name would stay unknown.
 func (d *Deployer) runAndReload(ctx context.Context, job deploy.Job, record deploy.SyncRecord) deploy.Result {
 	result := d.run(ctx, job)
-	isDropIn := func(path string) bool { return strings.HasSuffix(filepath.Dir(path), ".service.d") }
-	if result.Error != "" || !slices.ContainsFunc(record.Paths, isDropIn) {
+	if result.Error != "" || !slices.ContainsFunc(record.Paths, deploy.DefinesUnit) {
 		return result
 	}
 

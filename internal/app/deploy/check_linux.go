@@ -97,6 +97,11 @@ func (s Store) checkManifest(job Job, m manifest) (result Result, err error) {
 	if err := s.checkKeyPairs(job.Upload, m, job.KeyFiles); err != nil {
 		return result, err
 	}
+	if job.Sync != nil {
+		if err := s.checkUnits(job.Upload, m); err != nil {
+			return result, err
+		}
+	}
 	return result, s.writeManifest(job.Upload, m)
 }
 

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"io/fs"
 	"os"
+	"path/filepath"
+	"strings"
 
 	"hacluster/internal/app/drift"
 	"hacluster/internal/base/fsutil"
@@ -24,6 +26,11 @@ const (
 	FinishSync  Action = "finish-sync"  // Seal and install the files that only the new configuration names.
 	RestoreSync Action = "restore-sync" // Undo both stages.
 )
+
+// DefinesUnit reports whether a path has the name of a systemd service or of its drop-in.
+func DefinesUnit(path string) bool {
+	return filepath.Ext(path) == ".service" || strings.HasSuffix(filepath.Dir(path), ".service.d")
+}
 
 // A SyncedFile describes a compared file on the source of a sync.
 type SyncedFile struct {

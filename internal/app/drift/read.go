@@ -352,11 +352,15 @@ func (r *reader) readEntries(key string, perNode *regexp.Regexp) ([]Entry, error
 	if !isSelected || r.latest == nil {
 		return nil, nil
 	}
-	file := r.latest.path(key)
+	file, isUnit := r.latest.path(key), false
 	for _, in := range r.latest.installations {
-		if in.Resource == parseKey(key).Resource && !in.MayShowValues(file) {
+		if in.Resource != parseKey(key).Resource {
+			continue
+		}
+		if !in.MayShowValues(file) {
 			return nil, nil
 		}
+		isUnit = in.IsUnit(file)
 	}
 
 	text, audience, err := readText(digest.files, file)
@@ -373,7 +377,11 @@ func (r *reader) readEntries(key string, perNode *regexp.Regexp) ([]Entry, error
 	}
 	parser := entryParser{private: isWindows || audience != servicefs.Everyone, isRootOnly: audience == servicefs.OnlyRoot, perNode: perNode,
 		keyPassword: keyPasswordPattern(r.latest.installations)}
-	entries, _ := parser.parse(file, text)
+	parse := parser.parse
+	if isUnit {
+		parse = parser.parseUnit
+	}
+	entries, _ := parse(file, text)
 	if len(entries) > maxSentEntries {
 		return nil, nil
 	}

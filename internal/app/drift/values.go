@@ -111,7 +111,7 @@ func listUnshared(entries, others []Entry) []Entry {
 
 // isConfiguration reports whether a file holds settings. In a key or a script of a page, a node's name is a coincidence.
 func isConfiguration(file string) bool {
-	extensions := []string{"", ".xml", ".properties", ".sh", ".bat", ".conf", ".cfg", ".config", ".env", ".ini", ".json", ".toml", ".yaml", ".yml"}
+	extensions := []string{"", ".xml", ".properties", ".sh", ".bat", ".conf", ".cfg", ".config", ".env", ".ini", ".json", ".service", ".toml", ".yaml", ".yml"}
 	return slices.Contains(extensions, strings.ToLower(filepath.Ext(file)))
 }
 

@@ -28,12 +28,8 @@ func Describe(unit resources.StartCheck, spec resources.Spec) Installation {
 		if describe(&in, unit, spec) {
 			in.addCertbotFiles()
 			in.addEnvironmentFiles(unit.EnvFiles)
-			for _, dir := range unit.DropInDirs {
-				if servicefs.IsRootsAlone(dir) {
-					in.UnitFiles = append(in.UnitFiles, filepath.Join(strings.ReplaceAll(dir, `\`, `\\`), "*.conf"))
-				} else {
-					in.omit(dir, whyUnprotected)
-				}
+			for _, file := range unit.AdminUnits {
+				in.addUnit(file)
 			}
 			return in
 		}

@@ -320,8 +320,8 @@ func TestFilesThatOnlySystemdReadsNeedAPathOfRoot(t *testing.T) {
 	runScript(t, dir, "chmod 600 root.env open/root.env && chmod 755 . .. && chown nobody open")
 
 	unit := resources.StartCheck{Command: []string{"java", "-jar", dir + "/shop.jar"}, User: servicefs.User{Name: "nobody"},
-		EnvFiles: []string{dir + "/root.env", dir + "/open/root.env"}, DropInDirs: []string{dir + "/a.d", dir + "/open/a.d"}}
-	if got := Describe(unit, resources.Spec{Name: "shop"}).UnitFiles; !slices.Equal(got, []string{dir + "/root.env", dir + "/a.d/*.conf"}) {
+		EnvFiles: []string{dir + "/root.env", dir + "/open/root.env"}, AdminUnits: []string{dir + "/a", dir + "/open/a"}}
+	if got := Describe(unit, resources.Spec{Name: "shop"}).UnitFiles; !slices.Equal(got, []string{dir + "/root.env", dir + "/a", dir + "/a.d/*.conf"}) {
 		t.Errorf("the files are %q", got)
 	}
 }

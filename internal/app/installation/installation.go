@@ -58,7 +58,7 @@ type Installation struct {
 	TLSFiles []string          // Keys, certificates and keystores.
 	Versions map[string]string // By a name such as "Java of RESOURCE". An unknown version is empty.
 
-	// UnitFiles lists what must be equal besides Paths: the pattern of the unit's drop-ins, and the environment files that
+	// UnitFiles lists what must be equal besides Paths: the unit, the pattern of its drop-ins, and the environment files that
 	// the service cannot read. Only systemd reads these files, and their paths are root's alone.
 	UnitFiles []string
 	// NewPaths has the files, directories and patterns that version 2.2 may not compare, because it lacks their source or
@@ -169,6 +169,11 @@ func (in Installation) IsUnitFile(path string) bool {
 		isMatch, _ := fsutil.MatchPath(pattern, path)
 		return isMatch
 	})
+}
+
+// IsUnit reports whether a file, which need not exist, is the compared unit itself.
+func (in Installation) IsUnit(path string) bool {
+	return filepath.Ext(path) == ".service" && in.IsUnitFile(path)
 }
 
 // RunsPHP reports whether Apache includes the settings that the packages of PHP install, such as php8.2.load.
