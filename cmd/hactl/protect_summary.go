@@ -25,13 +25,11 @@ func summarizeGroup(group protect.Group, proposal config.Cluster, st api.Status)
 	}
 
 	var proxies, databases []string
-	var canSync bool
 	for _, r := range group.Resources {
 		if len(r.DependsOn) > 0 {
 			proxies = append(proxies, r.Unit+" joins the group with all its sites")
 		}
 		databases = append(databases, r.Dependencies...)
-		canSync = canSync || strings.HasPrefix(r.Tomcat.Base, "/")
 	}
 	slices.Sort(databases)
 
@@ -53,9 +51,7 @@ func summarizeGroup(group protect.Group, proposal config.Cluster, st api.Status)
 	add("Health check", checks)
 	add("Restart", restarts)
 	add("Database", protect.ListFew(slices.Compact(databases)))
-	if canSync {
-		add("Compared", "WAR files and settings. To copy a change, run `hactl sync`")
-	}
+	add("Compared", group.DescribeCompared())
 	add("Data", summarizeData(group))
 	add("Logins", summarizeLogins(group))
 

@@ -41,6 +41,7 @@ func (g Group) TOML() string {
 		fmt.Fprintf(&b, "verify_url = %s\n", quote(g.VerifyURL))
 	}
 	b.WriteString(g.dataTOML())
+	b.WriteString(g.filesTOML())
 
 	b.WriteString(g.ServicesTOML())
 

@@ -100,6 +100,7 @@ func inspectUnit(ctx context.Context, unit string) (Service, procfs.Procs, error
 	}
 	s.Installation = describeInstallation(command, properties, processes)
 	service.UnawaitedStop = s.Installation.UnawaitedStop
+	s.SettingsDirs = findSettingsDirs(ctx, s, processes)
 
 	if err := s.readTomcat(service); err != nil {
 		return s, nil, err

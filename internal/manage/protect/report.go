@@ -69,6 +69,7 @@ func (g *Group) WarnOfUncompared(parsed config.Group) {
 	for _, o := range parsed.ListUncompared(found) {
 		g.warnf("The members will not compare %s.", o)
 	}
+	g.warnOfUncomparedSettings()
 }
 
 // WarnOfPrefixLength adds a warning if the virtual IP has another prefix length than the node's network. A single address,

@@ -65,6 +65,7 @@ type Service struct {
 	Tomcat      tomcatlint.Tomcat // It is empty unless the service is a Tomcat.
 
 	Installation installation.Installation // What the unit starts. It may be zero for a Tomcat.
+	SettingsDirs []SettingsDir             // It is empty on Windows.
 }
 
 // Connection is one end of a TCP connection.
