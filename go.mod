@@ -20,6 +20,7 @@ require (
 	github.com/hashicorp/raft v1.7.3 // Held back: v1.8.0 has not been tested, alone or beside nodes with v1.7.3.
 	github.com/magiconair/properties v1.19.0
 	github.com/mdlayher/netlink v1.11.2
+	github.com/pavlo-v-chernykh/keystore-go/v4 v4.6.0
 	github.com/prometheus/client_golang v1.25.0
 	github.com/prometheus/client_model v0.6.3
 	github.com/prometheus/common v0.75.0
@@ -38,6 +39,7 @@ require (
 	golang.org/x/text v0.45.0
 	golang.org/x/time v0.16.0
 	pgregory.net/rapid v1.3.0
+	software.sslmate.com/src/go-pkcs12 v0.7.4
 )
 
 require (

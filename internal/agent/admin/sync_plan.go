@@ -78,6 +78,9 @@ func (p *syncPlan) assignFiles(offered []deploy.SyncedFile) {
 			mayBeNewer := d.State == drift.Ahead || d.State == drift.Diverged
 			isLeftToAdministrator := d.MayBeIntended() && len(p.req.Paths) == 0
 			switch {
+			case d.ID.IsImportedCertificate():
+				p.leaveFile(d, "only keytool can add the certificate "+d.Key)
+				p.remedy = cmp.Or(p.remedy, "run the keytool command that `hactl config drift` shows")
 			//safeguard:sync-empties-share
 			case d.IsOnMissingMount(), f.IsRemoved && d.MissingMount != "":
 				p.leaveMount(d)

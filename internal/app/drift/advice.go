@@ -83,7 +83,7 @@ func (d Difference) IsOnMissingMount() bool {
 
 // NeedsOnlySync reports whether a sync without paths removes the difference, and is the advised remedy.
 func (d Difference) NeedsOnlySync() bool {
-	isCopyable := !d.HasPerNodeValues && !d.IsOnMissingMount() && d.ID.IsUTF8() && !d.NeedsManualCopy
+	isCopyable := !d.HasPerNodeValues && !d.IsOnMissingMount() && d.ID.IsUTF8() && !d.NeedsManualCopy && !d.ID.IsImportedCertificate()
 	return d.Kind == NotUnpacked || d.State.BlocksMove() && isCopyable && !d.MayBeIntended() && d.Direction.AdvisesCopy()
 }
 
@@ -103,6 +103,8 @@ func (d Difference) DescribeValue() string {
 // DescribeChoice returns the sentences that name the remedies for one difference between Node and Owner.
 func (d Difference) DescribeChoice() string {
 	switch name := text.WithoutBackticks(d.File); {
+	case d.ID.IsImportedCertificate():
+		return d.describeImportChoice()
 	case d.IsOnMissingMount():
 		return d.ExplainMount().Remedy(nil, nil)
 	case d.HasPerNodeValues && d.Direction.AdvisesCopy():
@@ -145,6 +147,8 @@ func Advise(blocking []Difference) (advice cluster.FileAdvice) {
 	for _, d := range blocking {
 		path := quoteForReport([]string{d.File})
 		switch {
+		case d.ID.IsImportedCertificate():
+			advice.TrustStore = abbreviateName(d.File)
 		case d.IsOnMissingMount():
 			advice.Mount = cmp.Or(advice.Mount, abbreviateName(d.MissingMount))
 		case d.HasPerNodeValues && path != "" && cmp.Or(advice.EditFile, path) == path:

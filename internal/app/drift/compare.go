@@ -144,6 +144,9 @@ func (c *comparison) isCompared(key string) bool {
 
 // compareFile returns how a whole file differs. The Kind is empty if it does not.
 func (c *comparison) compareFile(key string) Difference {
+	if parseKey(key).IsImportedCertificate() {
+		return c.compareImported(key)
+	}
 	mine, theirs := c.findEntries(key)
 	d := Difference{Kind: classify(mine, theirs), State: orderFiles(mine, theirs), wasServedByOwner: theirs.WasServed}
 	d.HasAlwaysDiffered = d.Kind == Changed && mine.isOwn && !mine.IsPackaged && IsSettingOrKey(parseKey(key).Name) || c.displacing[key]

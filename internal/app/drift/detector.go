@@ -300,7 +300,7 @@ func (det *Detector) compareWith(ctx context.Context, g *group, peer string, pat
 			report.Omitted = append(report.Omitted, Omission{Path: text.Abbreviate(path, maxReportedLength), Why: whyDenied + " on one member"})
 		}
 		hasValues := d.Kind == Changed && !isCompiled(path) && local.Files[key].Sum != remote.Inventory.Files[key].Sum
-		mayAddPassword := d.Kind == Missing && isConfiguration(path) && local.findUse(key).needsRestart // as a new drop-in can
+		mayAddPassword := d.Kind == Missing && d.Key == "" && isConfiguration(path) && local.findUse(key).needsRestart // as a new drop-in can
 		isWorthReading := isConfiguration(path) || detailed < maxDetailedFiles
 		switch {
 		case hasValues && isWorthReading, mayAddPassword:

@@ -31,6 +31,9 @@ const (
 
 // mayBeNewer reports whether a copy from a side could be what an administrator wants.
 func (d Difference) mayBeNewer(from side) bool {
+	if d.ID.IsImportedCertificate() {
+		return false
+	}
 	if d.State == Behind || d.State == Expired {
 		return from == fromOwner
 	}

@@ -119,6 +119,9 @@ type Difference struct {
 	HasAlwaysDiffered bool `json:"has_always_differed,omitempty"`
 	// Archive is the WAR file, if File is in the application that Tomcat has unpacked from it.
 	Archive string `json:"archive,omitempty"`
+	// ImportCommand is set if Key names a certificate that only one member has imported into Java's trust store. It imports the
+	// certificate on the other member.
+	ImportCommand string `json:"import_command,omitempty"`
 	// NeedsManualCopy means that Node runs Windows, where `hactl sync` is not supported.
 	NeedsManualCopy bool `json:"needs_manual_copy,omitempty"`
 	// HasFailedOnNode means that the group has failed on Node, so the file must not be copied from there.
@@ -183,6 +186,9 @@ func (d Difference) Compare(o Difference) int {
 func (d Difference) Text() string {
 	if d.State == Expired {
 		return "belongs to a certificate that has expired on " + d.Node
+	}
+	if d.ID.IsImportedCertificate() && d.Kind != NotLoaded {
+		return "lacks the imported certificate " + d.Key + " on " + d.lackingMember()
 	}
 	switch d.Kind {
 	case Missing:

@@ -31,6 +31,8 @@ type Inventory struct {
 	Omitted []Omission `json:"omitted,omitempty"`
 	// Mounts holds the mount points among the compared files, by the key of the highest compared directory on each.
 	Mounts map[string]string `json:"mounts,omitempty"`
+	// TrustStores says, by resource, where the member imports a certificate. Version 2.2 does not send it.
+	TrustStores map[string]installation.TrustStore `json:"trust_stores,omitempty"`
 	// Member describes the member at the time of the reading. Version 2.2 does not send it.
 	Member cluster.MemberCondition `json:"member,omitzero"`
 }
@@ -56,6 +58,8 @@ type File struct {
 	Load     LoadState `json:"load,omitempty"`
 	// Root is set if Debian's welcome page hides this WAR file, or would after an update.
 	Root installation.RootState `json:"root,omitempty"`
+	// Certificate is the content, in DER, of an entry of Java's trust store.
+	Certificate []byte `json:"certificate,omitempty"`
 	// Trial says whether the group has worked with the content. Version 2.2 does not send it.
 	Trial trial `json:"trial,omitzero"`
 
@@ -106,12 +110,13 @@ type reading struct {
 	versions      map[string]string
 	tables        []Files
 	installations []installation.Installation
-	processes     map[string]Process  // by resource
-	replaced      map[string]bool     // by key, whether the running deployment changes the file
-	mayMove       bool                // That deployment may move the group, so those files must not block a move.
-	matchedDirs   map[string][]string // by source; see listing.matchedDirs
-	shares        map[string]bool     // by mount point, whether one of Mounts is a network file system
-	unnamed       map[string]bool     // by key; see findUnnamed
+	processes     map[string]Process          // by resource
+	replaced      map[string]bool             // by key, whether the running deployment changes the file
+	mayMove       bool                        // That deployment may move the group, so those files must not block a move.
+	matchedDirs   map[string][]string         // by source; see listing.matchedDirs
+	shares        map[string]bool             // by mount point, whether one of Mounts is a network file system
+	unnamed       map[string]bool             // by key; see findUnnamed
+	trustStores   map[string]parsedTrustStore // by resource
 	linkedDirs    []linkedDir
 	keyBytes      int
 	checkedFiles  int // in the unpacked applications

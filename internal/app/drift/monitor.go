@@ -441,6 +441,9 @@ func summarize(all []Difference, previousScans map[string]int, isScan bool) resu
 		if advice.EditFile != "" {
 			r.outdated = append(r.outdated, "edit_file", advice.EditFile, "edit_values", advice.EditValues)
 		}
+		if advice.TrustStore != "" {
+			r.outdated = append(r.outdated, "trust_store", advice.TrustStore)
+		}
 		if advice.MayBeIntended {
 			r.outdated = append(r.outdated, "own_file", advice.Setting)
 		}

@@ -154,6 +154,7 @@ func (r *reader) addInstallation(ctx context.Context, out *reading, in installat
 		return err
 	}
 	out.markSpareFiles(in)
+	r.addImportedCertificates(out, in)
 
 	for _, app := range in.Applications {
 		if err := r.addEdits(ctx, out, in, app); err != nil {

@@ -31,6 +31,7 @@ func Describe(unit resources.StartCheck, spec resources.Spec) Installation {
 			for _, file := range unit.AdminUnits {
 				in.addUnit(file)
 			}
+			in.addTrustStore(unit.Command)
 			return in
 		}
 	}
@@ -119,6 +120,17 @@ func (in *Installation) addEnvironmentFiles(paths []string) {
 
 // readJavaVersion returns the version of the Java that the unit's program would use, or "" if that is unknown.
 func (in Installation) readJavaVersion(program string) string {
+	if program = in.findJava(program); program == "" {
+		return ""
+	}
+	read := func(release string) string {
+		return resources.ReadVariables(in.Files, filepath.Join(filepath.Dir(program), release))["JAVA_VERSION"]
+	}
+	return cmp.Or(read("../release"), read("../../release")) // Java 8 has its program in jre/bin.
+}
+
+// findJava returns the path, without links, of the Java that the unit's program would use, or "" if that is unknown.
+func (in Installation) findJava(program string) string {
 	var candidates []string
 	switch home := cmp.Or(in.Env["JRE_HOME"], in.Env["JAVA_HOME"]); {
 	case filepath.Base(program) == "java":
@@ -137,10 +149,7 @@ func (in Installation) readJavaVersion(program string) string {
 
 	for _, candidate := range candidates {
 		if program, err := filepath.EvalSymlinks(candidate); err == nil && filepath.IsAbs(program) {
-			read := func(release string) string {
-				return resources.ReadVariables(in.Files, filepath.Join(filepath.Dir(program), release))["JAVA_VERSION"]
-			}
-			return cmp.Or(read("../release"), read("../../release")) // Java 8 has its program in jre/bin.
+			return program
 		}
 	}
 	return ""

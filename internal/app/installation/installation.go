@@ -67,6 +67,9 @@ type Installation struct {
 	// Omitted has the files and directories that belong to the service but cannot be compared, with the reason as a phrase.
 	Omitted map[string]string
 
+	// TrustStore is zero if the service does not use the cacerts of a known Java, and on Windows.
+	TrustStore TrustStore
+
 	// Registry is zero except on Windows, where it takes the place of setenv.sh.
 	Registry RegistrySettings
 
@@ -140,7 +143,7 @@ type Application struct {
 // NeedsRestartAfterChange reports whether a running service is known to keep using the previous content of a file. It is
 // false for Apache's own files, because a reload cannot be observed.
 func (in Installation) NeedsRestartAfterChange(path string) bool {
-	if in.IsUnitFile(path) {
+	if in.IsUnitFile(path) || path != "" && path == in.TrustStore.Path {
 		return true
 	}
 	switch in.Kind {
@@ -218,6 +221,9 @@ func (in Installation) Name(path string) string {
 // Path is the inverse of Name. It is purely lexical, so the result need not belong to the installation.
 func (in Installation) Path(name string) string {
 	first, rest, _ := strings.Cut(name, "/")
+	if first == TrustStoreName && in.TrustStore.Path != "" { // The rest names one of its certificates.
+		return in.TrustStore.Path
+	}
 	for _, p := range in.placeholders() {
 		if p.name == first {
 			return filepath.Join(p.path, rest)

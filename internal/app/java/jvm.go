@@ -1,4 +1,4 @@
-// Package java runs diagnostic commands in a running JVM and parses Java properties files.
+// Package java runs diagnostic commands in a running JVM, and parses properties files and trust stores.
 package java
 
 // MaxResponseSize is the number of bytes after which the output of a JVM command is truncated. A thread dump ends with the

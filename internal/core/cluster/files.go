@@ -100,6 +100,8 @@ type FileAdvice struct {
 	EditValues string `json:"edit_values,omitempty"`
 	// Mount names a mount point of the reporting member at which the other member has mounted nothing.
 	Mount string `json:"mount,omitempty"`
+	// TrustStore names the cacerts of the reporting member if it lacks an imported certificate.
+	TrustStore string `json:"trust_store,omitempty"`
 	// HasNoCopy means that a sync can copy none of the files.
 	HasNoCopy bool `json:"has_no_copy,omitempty"`
 }
@@ -115,6 +117,9 @@ func (a FileAdvice) Args(source string, isOwner bool) []any {
 	}
 	if a.EditFile != "" {
 		args = append(args, "edit_file", a.EditFile, "edit_values", a.EditValues)
+	}
+	if a.TrustStore != "" {
+		args = append(args, "trust_store", a.TrustStore)
 	}
 	if a.Mount != "" {
 		args = append(args, "mount", a.Mount, "mount_on", source)

@@ -1,0 +1,143 @@
+package drift
+
+import (
+	"crypto/x509"
+	"encoding/base64"
+	"fmt"
+	"os"
+	"strings"
+	"time"
+
+	"hacluster/internal/app/installation"
+	"hacluster/internal/app/java"
+	"hacluster/internal/base/fsutil"
+	"hacluster/internal/base/text"
+)
+
+// Each certificate that was imported into Java's cacerts is listed like a file, with its fingerprint as its name. The store
+// itself is neither compared nor copied, because each update of Java or of the distribution's certificates rewrites it.
+
+// maxImportedBytes limits the certificates of one store, which must fit into one message.
+const maxImportedBytes = 512 << 10
+
+// A parsedTrustStore is the content that a store had at a stamp.
+type parsedTrustStore struct {
+	installation.TrustedCertificates
+	stamp fsutil.Stamp
+	err   error
+}
+
+func trustStoreKey(resource string) string {
+	return FileID{Resource: resource, Name: installation.TrustStoreName}.key()
+}
+
+// IsImportedCertificate reports whether the ID names an entry of Java's trust store, rather than a file.
+func (id FileID) IsImportedCertificate() bool {
+	return strings.HasPrefix(id.Name, installation.TrustStoreName+"/")
+}
+
+// addImportedCertificates adds the certificates of a service that have not expired.
+func (r *reader) addImportedCertificates(out *reading, in installation.Installation) {
+	storeKey, path := trustStoreKey(in.Resource), in.TrustStore.Path
+	if path == "" || isExcludedWithParents(out.tables, path) || out.Files[FileID{Name: path}.key()].IsListed {
+		out.Skipped[storeKey] = true
+		return
+	}
+
+	// The store is parsed only after a change.
+	var store parsedTrustStore
+	if r.latest != nil {
+		store = r.latest.trustStores[in.Resource]
+	}
+	info, err := os.Stat(path)
+	if err == nil && store.stamp != fsutil.StampOf(info) {
+		store = parsedTrustStore{}
+		store.TrustedCertificates, store.err = in.TrustStore.Read()
+		if stamp := fsutil.StampOf(info); stamp.IsSettled(out.began) {
+			store.stamp = stamp
+		}
+	}
+	if out.trustStores == nil {
+		out.trustStores, out.TrustStores = map[string]parsedTrustStore{}, map[string]installation.TrustStore{}
+	}
+	out.trustStores[in.Resource], out.TrustStores[in.Resource] = store, in.TrustStore
+
+	bytes := 0
+	for _, c := range store.Imported {
+		bytes += len(c.DER)
+	}
+	switch {
+	case err != nil || store.err != nil:
+		out.omit(storeKey, "it is damaged, or has another format or password than Java gives it")
+		return
+	case bytes > maxImportedBytes:
+		out.omit(storeKey, "too many imported certificates")
+		return
+	}
+
+	for _, c := range store.Imported {
+		if !hasExpired(c.DER, out.began) {
+			fingerprint := installation.Fingerprint(c.DER)
+			out.Files[storeKey+"/"+fingerprint] = File{Sum: abbreviateSum(fingerprint), Certificate: c.DER, changeTime: fsutil.ChangeTime(info)}
+		}
+	}
+}
+
+func hasExpired(der []byte, now time.Time) bool {
+	certificate, err := x509.ParseCertificate(der)
+	return err == nil && now.After(certificate.NotAfter)
+}
+
+// compareImported is compareFile for an imported certificate. A member that lacks one is behind, whichever store was changed
+// last, because a new Java comes without the imported certificates. A member that has one more takes nothing from the users.
+func (c *comparison) compareImported(key string) Difference {
+	mine, theirs, resource := c.here.Files[key], c.there.Files[key], parseKey(key).Resource
+	switch {
+	case mine.Sum == theirs.Sum:
+		return Difference{}
+	case theirs.Sum == absent:
+		return describeImport(Difference{Kind: Extra}, mine.Certificate, c.there.TrustStores[resource])
+	case c.here.trustStores[resource].Fingerprints[installation.Fingerprint(theirs.Certificate)]:
+		return Difference{} // This member's Java ships the certificate.
+	}
+
+	d := Difference{Kind: Missing, State: Behind, wasServedByOwner: theirs.WasServed}
+	if orderFiles(mine, theirs) == Inherited {
+		d.State = Inherited
+	}
+	return describeImport(d, theirs.Certificate, c.here.TrustStores[resource])
+}
+
+// describeImport adds the name of a certificate to a difference, and the command that imports it into a store. The command
+// contains no text from the certificate. Its alias is new, because a renewed authority may have the alias of the previous one.
+func describeImport(d Difference, der []byte, store installation.TrustStore) Difference {
+	shortFingerprint := abbreviateSum(installation.Fingerprint(der))
+	d.Key = "SHA-256 " + shortFingerprint
+	if certificate, err := x509.ParseCertificate(der); err == nil {
+		d.Key = fmt.Sprintf("%s (%s)", abbreviateName(certificate.Subject.String()), d.Key)
+	}
+
+	if keytool, path := text.QuotePath(store.Keytool), text.QuotePath(store.Path); keytool != "" && path != "" {
+		d.ImportCommand = fmt.Sprintf("echo %s | base64 -d | %s -importcert -noprompt -alias imported-%s -keystore %s -storepass %s",
+			base64.StdEncoding.EncodeToString(der), keytool, shortFingerprint, path, java.DefaultStorePassword)
+	}
+	return d
+}
+
+// lackingMember returns the member that does not have a file which only one member has.
+func (d Difference) lackingMember() string {
+	if d.Kind == Extra {
+		return d.Owner
+	}
+	return d.Node
+}
+
+// describeImportChoice is DescribeChoice for an imported certificate.
+func (d Difference) describeImportChoice() string {
+	how := "import it there with keytool"
+	if d.ImportCommand != "" {
+		how = "run `" + d.ImportCommand + "` there as root"
+	}
+	return fmt.Sprintf("To make Java on %s trust %s, %s. If the service runs there, restart it. If the certificate is no longer needed, "+
+		"remove it from the other member with `keytool -delete` instead.", d.lackingMember(), d.Key, how)
+}

@@ -1,0 +1,151 @@
+package drift
+
+import (
+	"bytes"
+	"crypto/ed25519"
+	"crypto/rand"
+	"crypto/x509"
+	"crypto/x509/pkix"
+	"maps"
+	"os"
+	"os/exec"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/pavlo-v-chernykh/keystore-go/v4"
+	"software.sslmate.com/src/go-pkcs12"
+
+	"hacluster/internal/app/installation"
+	"hacluster/internal/app/java"
+)
+
+// certificates is the content of a trust store, by alias.
+type certificates map[string]*x509.Certificate
+
+func (p pair) newAuthority(name string, lifetime time.Duration) *x509.Certificate {
+	public, private, _ := ed25519.GenerateKey(nil)
+	template := &x509.Certificate{Subject: pkix.Name{CommonName: name}, NotAfter: time.Now().Add(lifetime)}
+	der, err := x509.CreateCertificate(rand.Reader, template, template, public, private)
+	p.must(err)
+	certificate, err := x509.ParseCertificate(der)
+	p.must(err)
+	return certificate
+}
+
+func (p pair) writeJKS(n *node, all certificates) {
+	store := keystore.New()
+	for alias, c := range all {
+		p.must(store.SetTrustedCertificateEntry(alias, keystore.TrustedCertificateEntry{CreationTime: time.Now(),
+			Certificate: keystore.Certificate{Type: "X.509", Content: c.Raw}}))
+	}
+	var content strings.Builder
+	p.must(store.Store(&content, []byte(java.DefaultStorePassword)))
+	n.write(p.T, "java/cacerts", content.String())
+}
+
+func (p pair) writePKCS12(n *node, all certificates) {
+	var entries []pkcs12.TrustStoreEntry
+	for _, alias := range slices.Sorted(maps.Keys(all)) {
+		entries = append(entries, pkcs12.TrustStoreEntry{Cert: all[alias], FriendlyName: alias})
+	}
+	content, err := pkcs12.Passwordless.EncodeTrustStoreEntries(entries, "")
+	p.must(err)
+	n.write(p.T, "java/cacerts", string(content))
+}
+
+func newPairWithJava(t *testing.T) pair {
+	p := newPairWithUnitFiles(t)
+	for _, n := range []*node{p.n1, p.n2} {
+		n.installed[0].TrustStore = installation.TrustStore{Path: n.path("java/cacerts"), Keytool: n.path("java/key tool")}
+		p.writeJKS(n, nil)
+	}
+	return p
+}
+
+func TestOnlyImportedCertificatesAreCompared(t *testing.T) {
+	for format, write := range map[string]func(pair, *node, certificates){"JKS": pair.writeJKS, "PKCS12": pair.writePKCS12} {
+		t.Run(format, func(t *testing.T) {
+			p := newPairWithJava(t)
+			old, next, ldap := p.newAuthority("old", time.Hour), p.newAuthority("next", time.Hour), p.newAuthority("LDAP", time.Hour)
+			for _, step := range []struct {
+				name           string
+				owner, standby certificates
+				want           []string
+			}{
+				{"equal", certificates{"old [jdk]": old}, certificates{"old [jdk]": old}, nil},
+				{"update of Java", certificates{"next [jdk]": next}, certificates{"old [jdk]": old}, nil},
+				{"update of Debian", certificates{"debian:next.pem": next}, certificates{"debian:old.pem": old}, nil},
+				{"import", certificates{"old [jdk]": old, "ldap": ldap}, certificates{"old [jdk]": old}, []string{"cacerts behind"}},
+				{"another alias", certificates{"ldap": ldap}, certificates{"directory": ldap}, nil},
+				{"new Java without the import", certificates{"ldap": ldap}, certificates{"next [jdk]": next}, []string{"cacerts behind"}},
+				{"new Java that ships it", certificates{"ldap": ldap}, certificates{"ldap [jdk]": ldap}, nil},
+				{"import on the standby", certificates{"old [jdk]": old}, certificates{"ldap": ldap}, []string{"cacerts "}},
+				{"expired", certificates{"gone": p.newAuthority("gone", -time.Hour)}, certificates{"old [jdk]": old}, nil},
+			} {
+				t.Log(step.name)
+				write(p, p.n1, step.owner)
+				write(p, p.n2, step.standby)
+				p.scan()
+				p.expect(step.want...)
+			}
+		})
+	}
+}
+
+func TestRemedyForAnImportedCertificateIsSafeToPaste(t *testing.T) {
+	p := newPairWithJava(t)
+	p.scan()
+	authority := p.newAuthority("`touch x` $(touch x)'", time.Hour)
+	p.writeJKS(p.n1, certificates{"; touch x": authority})
+
+	report := p.n2.detector.Compare(t.Context(), "idm", "n1")
+	d, advice := report.Differences[0], report.Summarize().Advice
+	if d.NeedsOnlySync() || advice.Paths != "" || advice.TrustStore != d.File || strings.Split(d.DescribeChoice(), "`")[1] != d.ImportCommand {
+		t.Fatalf("the advice is %+v, and: %s", advice, d.DescribeChoice())
+	}
+	if at, err := p.n1.detector.Locate(t.Context(), "idm", []FileID{d.ID}); err != nil || at[0].Path != "" {
+		t.Errorf("a sync can read the store: %+v, %v", at, err)
+	}
+
+	p.must(os.WriteFile(p.n2.path("java/key tool"), []byte("#!/bin/sh\ncat\n"), 0o755))
+	command := exec.Command("bash", "-c", d.ImportCommand)
+	command.Dir = t.TempDir()
+	received, err := command.Output()
+	if created, _ := os.ReadDir(command.Dir); err != nil || !bytes.Equal(received, authority.Raw) || len(created) > 0 {
+		t.Errorf("%s has passed on %q and created %v. Error: %v", d.ImportCommand, received, created, err)
+	}
+}
+
+func TestTrustStoreThatCannotBeReadIsListedAsNotCompared(t *testing.T) {
+	p := newPairWithJava(t)
+	authority := p.newAuthority("LDAP", time.Hour)
+	p.writeJKS(p.n1, certificates{"ldap": authority})
+	encrypted, err := pkcs12.Modern.EncodeTrustStore([]*x509.Certificate{authority}, "secret")
+	p.must(err)
+
+	for _, content := range []string{"", "\xfe\xed\xfe\xed cut off", string(encrypted)} {
+		p.n2.write(t, "java/cacerts", content)
+		report := p.n2.detector.Compare(t.Context(), "idm", "n1")
+		if len(report.Differences) > 0 || len(report.Omitted) != 1 || report.Omitted[0].Path != p.n2.path("java/cacerts") {
+			t.Errorf("with %.20q, the report is %+v", content, report)
+		}
+	}
+}
+
+func TestCertificateFromBeforeTheUpgradeOnlyWarns(t *testing.T) {
+	p := newPairWithJava(t)
+	all := certificates{"ldap": p.newAuthority("LDAP", time.Hour)}
+	p.writeJKS(p.n1, all)
+	p.restartAfterUpgrade(p.n1)
+	p.restartAfterUpgrade(p.n2)
+	p.scan()
+	p.expect("cacerts inherited")
+
+	all["mail"] = p.newAuthority("mail", time.Hour)
+	p.writeJKS(p.n1, all)
+	if behind := p.n2.detector.Compare(t.Context(), "idm", "n1").Summarize().Behind; len(behind) != 1 {
+		t.Errorf("after another import, the standby lacks %q", behind)
+	}
+}

@@ -1,0 +1,39 @@
+package installation
+
+import (
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"hacluster/internal/base/fsutil"
+	"hacluster/internal/base/servicefs"
+)
+
+// addTrustStore sets TrustStore, unless the Java of a command is unknown or an option gives it another store.
+func (in *Installation) addTrustStore(command []string) {
+	replacesStore := func(options string) bool { return strings.Contains(options, "-Djavax.net.ssl.trustStore=") }
+	program := in.findJava(command[0])
+	if in.Kind == Apache || program == "" || slices.ContainsFunc(slices.AppendSeq(slices.Clone(command), maps.Values(in.Env)), replacesStore) {
+		return
+	}
+
+	// Java prefers jssecacerts. The JDK of Java 8 has its libraries in jre.
+	home := filepath.Dir(filepath.Dir(program))
+	for _, name := range []string{"lib/security/jssecacerts", "lib/security/cacerts", "jre/lib/security/jssecacerts", "jre/lib/security/cacerts"} {
+		path, keytool := filepath.Join(home, name), filepath.Join(home, "bin", "keytool")
+		if _, err := os.Stat(path); err != nil {
+			continue
+		}
+
+		// The remedy makes root run keytool, and trust a certificate on another member. The service must choose neither.
+		if !servicefs.IsRootsAlone(path) || !servicefs.IsRootsAlone(keytool) {
+			in.omit(path, "an account other than root can change this Java, so its imported certificates are not trusted")
+			return
+		}
+		in.TrustStore = TrustStore{Path: fsutil.EvalLinks(path), Keytool: keytool}
+		in.markNew(in.TrustStore.Path)
+		return
+	}
+}
