@@ -73,7 +73,7 @@ var (
 		predict: func(m *singleServer) { m.install(m.replaced) }}
 	actionCopy = &adminAction{name: "copy a build to the owner", perform: (*sequence).copyToOwner, endsSessions: true,
 		predict: func(m *singleServer) { m.install(m.build()) }}
-	actionEdit = &adminAction{name: "edit a setting", perform: (*sequence).editOnOwner,
+	actionEdit = &adminAction{name: "edit a setting and the unit", perform: (*sequence).editOnOwner,
 		predict: func(m *singleServer) { m.view.Setting++ }}
 	actionRenew = &adminAction{name: "renew the certificate", perform: (*sequence).renewOnOwner,
 		predict: func(m *singleServer) { m.view.Certificate++ }}
@@ -180,6 +180,8 @@ type sequence struct {
 	model   singleServer // It already includes the current action.
 	before  shopView     // The view before the current action.
 	updates int
+	// unitVariable is the assignment that the latest edit has added to the unit, or "".
+	unitVariable string
 
 	uploads             []string // The names of the files that the shop has accepted.
 	loggedIn, loggedOut []siteBrowser
@@ -201,6 +203,9 @@ func (s *sequence) apply(action *adminAction) {
 	}
 	s.expectLogins()
 	s.expectUploads(firstNew)
+	if s.unitVariable != "" {
+		s.run(s.owner(), fmt.Sprintf("grep -qzx %s /proc/$(systemctl show -P MainPID %s)/environ", s.unitVariable, s.Layout.Unit))
+	}
 	s.t.Logf("%d users are logged in, and %d uploads are on the share", len(s.loggedIn), len(s.uploads))
 }
 
@@ -329,6 +334,11 @@ func (s *sequence) copyToOwner() {
 func (s *sequence) editOnOwner() {
 	owner := s.owner()
 	s.editSetting(owner, s.model.view.Setting)
+
+	// The unit of a package is copied first, as by systemctl edit --full.
+	s.unitVariable = fmt.Sprint("SHOP_SETTING=", s.model.view.Setting)
+	s.run(owner, fmt.Sprintf(`set -e; test -e %[1]s || cp $(systemctl show -P FragmentPath %[2]s) %[1]s
+		printf '[Service]\nEnvironment=%[3]s\n' >>%[1]s; systemctl daemon-reload`, s.unitPath(), s.Layout.Unit, s.unitVariable))
 	s.restart(owner)
 }
 

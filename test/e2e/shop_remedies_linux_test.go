@@ -64,6 +64,9 @@ func (s *shopSite) differingFiles() []string {
 	files = slices.DeleteFunc(files, func(file string) bool {
 		return s.runScript(members[0], "cksum "+file) == s.runScript(members[1], "cksum "+file)
 	})
+	if readUnit := "cat " + s.unitPath() + " 2>/dev/null; true"; s.runScript(members[0], readUnit) != s.runScript(members[1], readUnit) {
+		files = append(files, s.unitPath())
+	}
 	return append(files, s.undeclared...)
 }
 
@@ -213,3 +216,6 @@ func (s *shopSite) expectKept(node string, files fileSet) {
 		}
 	}
 }
+
+// unitPath returns where an administrator has the unit of the shop. With Debian's package, the file need not exist.
+func (s *shopSite) unitPath() string { return "/etc/systemd/system/" + s.Layout.Unit + ".service" }

@@ -3,6 +3,8 @@
 package e2e
 
 import (
+	"fmt"
+	"regexp"
 	"strings"
 	"testing"
 )
@@ -62,4 +64,102 @@ func TestDiskThatAOneshotServiceMountsBlocksNoMove(t *testing.T) {
 		}
 		s.expectView(s.viewOf(1))
 	}
+}
+
+// Tomcat comes from an archive, and starts only with the current password of the database.
+func TestEditedUnitReachesTheStandby(t *testing.T) {
+	const unit = "/etc/systemd/system/tomcat.service"
+	s := newShopSite(t, shopOptions{Layout: layoutUpstream, Prepare: func(s *shopSite) {
+		for _, node := range members {
+			s.run(node, `printf '%s\n' Environment=DB=first 'ExecStartPre=/bin/grep -qx ${DB} /srv/accepted' >>`+unit+`
+				echo first >/srv/accepted; systemctl daemon-reload`)
+		}
+	}})
+	owner, standby := members[0], members[1]
+	s.run(owner, "sed -i '1i # Our Tomcat' "+unit+" && hactl config drift")
+
+	// Only the owner has the new Java.
+	s.run(owner, "cp "+unit+" /root && ln -s /usr/lib/jvm/default-java /opt/java && echo Environment=JAVA_HOME=/opt/java >>"+unit)
+	if out := s.run(owner, "! hactl sync --yes"); !strings.Contains(out, "/opt/java") {
+		t.Error("the refusal does not name the Java")
+	}
+	s.run(standby, "! grep JAVA_HOME "+unit)
+
+	s.run(standby, "echo second >/srv/accepted")
+	s.run(owner, "echo second >/srv/accepted && sed s/=first/=second/ /root/tomcat.service >"+unit+" && systemctl daemon-reload && systemctl restart tomcat")
+	s.waitView(s.viewOf(1))
+	s.waitStandbyReady()
+	s.expectOlderFilesRefusal("hactl switchover")
+	if out := s.run(owner, "! hactl config drift --values"); strings.Contains(out, "=second") {
+		t.Error("the password is shown")
+	}
+	s.run(owner, "hactl sync --yes")
+	s.waitStandbyReady()
+
+	s.must(s.Lab.Node(owner).PowerCut())
+	s.waitView(s.viewOf(1))
+}
+
+var importCommandPattern = regexp.MustCompile("`(echo .*-importcert .*)`")
+
+func TestSettingsOutsideTomcatSurviveAPatchNight(t *testing.T) {
+	s := newShopSite(t, shopOptions{Apache: true, Prepare: func(s *shopSite) {
+		for _, node := range members {
+			s.run(node, "mkdir /etc/shop && echo ldap=first >/etc/shop/shop.properties")
+			s.run(node, "cd "+siteAppDir+" && mkdir -p ssh/WEB-INF cron.d/WEB-INF")
+		}
+	}})
+	owner, standby := members[0], members[1]
+	if !strings.Contains(s.protectOutput, "/etc/shop") {
+		t.Error("protect does not show the directory")
+	}
+	s.run(owner, `hactl config export | grep -x 'paths = \["/etc/shop"\]'`)
+	s.run(standby, "! ls /etc/rc?.d/S*apache2")
+
+	s.run(owner, `set -e; echo ldap=second >/etc/shop/shop.properties; cd /root
+		openssl req -x509 -newkey rsa:2048 -nodes -keyout /dev/null -subj /CN=LDAP -out ldap.pem 2>/dev/null
+		keytool -importcert -noprompt -cacerts -storepass changeit -alias ldap -file ldap.pem`)
+	_, _ = s.try(owner, "hactl sync --yes") // It copies the setting, but not the certificate.
+	s.expectSameOutput("cat /etc/shop/shop.properties")
+	if out := s.run(owner, "! hactl switchover"); !strings.Contains(out, "keytool") {
+		t.Error("the refusal does not name keytool")
+	}
+	remedy := importCommandPattern.FindStringSubmatch(s.run(owner, "! hactl config drift"))
+	if remedy == nil {
+		t.Fatal("no command is shown")
+	}
+	s.run(standby, remedy[1])
+	s.run(owner, "hactl config drift")
+
+	// A refusal would fail the test, because no file differs. The second member moves the users to the updated one.
+	update := fmt.Sprintf("sh %s update_java_and_authorities 1 && %s", layoutScript, s.prepareUpdate(1))
+	const listAuthorities = "keytool -list -cacerts -storepass changeit | grep SHA-256 | sort | cksum"
+	before := s.run(owner, listAuthorities)
+	for _, node := range members {
+		s.must(s.System(node).WriteFile("/root/update.sh", []byte(update), 0o644))
+	}
+	s.patchBothMembers("--", "sh /root/update.sh")
+	if s.run(owner, listAuthorities) == before {
+		t.Error("the update has not changed cacerts")
+	}
+	s.waitStandbyReady()
+	s.run(owner, "hactl switchover --wait")
+	s.expectView(s.viewOf(1))
+}
+
+// The package has enabled Tomcat on the new machine.
+func TestMemberThatJoinsStartsNothingAtBoot(t *testing.T) {
+	s := newShopSite(t, shopOptions{})
+	owner, standby := members[0], members[1]
+	s.run(standby, "systemctl stop had && rm -r /etc/had/* /var/lib/had/* && systemctl enable tomcat10")
+	s.must(s.System(standby).WriteFile("/root/token", []byte(s.rejoinToken(owner, standby)), 0o600))
+
+	out := s.run(standby, fmt.Sprintf("hactl join %s --address %s --token-file /root/token --wait", s.addr(owner), s.addr(standby)))
+	if !strings.Contains(out, "tomcat10.service") {
+		t.Error("the output does not name the unit")
+	}
+	s.eventually("the unit is disabled", func() (bool, string) {
+		state := s.runScript(standby, "systemctl show -P UnitFileState tomcat10")
+		return strings.TrimSpace(state) == "disabled", state
+	})
 }

@@ -199,9 +199,9 @@ unpack_package() {
   mkdir -p "$tree/DEBIAN"
   dpkg --listfiles "$1" | grep -vx -e /. -e /lib | cut -c 2- |
     tar -c -C / --no-recursion --ignore-failed-read -T - | tar -x -C "$tree"
-  for file in /var/lib/dpkg/info/"$1".*; do cp "$file" "$tree/DEBIAN/${file##*.}"; done
+  for file in /var/lib/dpkg/info/"$1"[.:]*; do cp "$file" "$tree/DEBIAN/${file##*.}"; done
   rm "$tree/DEBIAN/list" "$tree/DEBIAN/md5sums" # dpkg creates both.
-  dpkg-query --show --showformat "Package: $1\nVersion: \${Version}\nArchitecture: all\nMaintainer: test\nDescription: test\n" "$1" |
+  dpkg-query --show --showformat "Package: $1\nVersion: \${Version}\nArchitecture: \${Architecture}\nMaintainer: test\nDescription: test\n" "$1" |
     sed -E "/^Version/s/(\+update.*)?$/+update$2/" >"$tree/DEBIAN/control"
 }
 
@@ -225,6 +225,21 @@ update_apache() {
   echo "LimitRequestFields 10$1" | tee -a "$tree/etc/apache2/apache2.conf" >>"$tree/etc/apache2/mods-available/ssl.conf"
   dpkg-deb -Znone --build "$tree" >/dev/null
   DEBIAN_FRONTEND=noninteractive dpkg --force-confold --force-unsafe-io --install "$tree.deb"
+}
+
+# The new packages change the version of Java, and replace one of the public certificate authorities.
+update_java_and_authorities() {
+  rm -rf /tmp/update
+  unpack_package openjdk-17-jre-headless "$1"
+  sed -i "s/^JAVA_VERSION=.*/JAVA_VERSION=\"17.0.10$1\"/" "$tree"/usr/lib/jvm/java-17-openjdk-*/release
+
+  unpack_package ca-certificates "$1"
+  authority=$(find "$tree/usr/share/ca-certificates/mozilla" -name '*.crt' | sort | head -n 1)
+  openssl req -x509 -newkey rsa:2048 -nodes -keyout /dev/null -subj "/CN=Public $1" -out "$authority" 2>/dev/null
+
+  for tree in /tmp/update/*; do dpkg-deb -Znone --build "$tree" >/dev/null; done
+  DEBIAN_FRONTEND=noninteractive dpkg --force-confold --force-unsafe-io --install /tmp/update/*.deb
+  update-ca-certificates --fresh
 }
 
 # The new package changes the start script.
