@@ -3,10 +3,13 @@
 package e2e
 
 import (
+	"encoding/json"
 	"fmt"
 	"regexp"
 	"strings"
 	"testing"
+
+	"hacluster/internal/manage/api"
 )
 
 func TestSettingsOfAUnitWithADependency(t *testing.T) {
@@ -100,7 +103,7 @@ func TestEditedUnitReachesTheStandby(t *testing.T) {
 	s.waitView(s.viewOf(1))
 }
 
-var importCommandPattern = regexp.MustCompile("`(echo .*-importcert .*)`")
+var importCommandPattern = regexp.MustCompile("`(echo [^`]*-importcert [^`]*)`")
 
 func TestSettingsOutsideTomcatSurviveAPatchNight(t *testing.T) {
 	s := newShopSite(t, shopOptions{Apache: true, Prepare: func(s *shopSite) {
@@ -152,7 +155,9 @@ func TestMemberThatJoinsStartsNothingAtBoot(t *testing.T) {
 	s := newShopSite(t, shopOptions{})
 	owner, standby := members[0], members[1]
 	s.run(standby, "systemctl stop had && rm -r /etc/had/* /var/lib/had/* && systemctl enable tomcat10")
-	s.must(s.System(standby).WriteFile("/root/token", []byte(s.rejoinToken(owner, standby)), 0o600))
+	var reply api.Reply
+	s.must(json.Unmarshal([]byte(s.runScript(owner, "hactl -o json token --rejoin "+standby)), &reply))
+	s.must(s.System(standby).WriteFile("/root/token", []byte(reply.Token), 0o600))
 
 	out := s.run(standby, fmt.Sprintf("hactl join %s --address %s --token-file /root/token --wait", s.addr(owner), s.addr(standby)))
 	if !strings.Contains(out, "tomcat10.service") {
