@@ -136,7 +136,7 @@ func (d Difference) lackingMember() string {
 func (d Difference) describeImportChoice() string {
 	how := "import it there with keytool"
 	if d.ImportCommand != "" {
-		how = "run `" + d.ImportCommand + "` there as root"
+		how = "run `" + d.ImportCommand + "` there as " + text.AdminAccount
 	}
 	return fmt.Sprintf("To make Java on %s trust %s, %s. If the service runs there, restart it. If the certificate is no longer needed, "+
 		"remove it from the other member with `keytool -delete` instead.", d.lackingMember(), d.Key, how)
