@@ -88,7 +88,9 @@ type SyncItem struct {
 	Number      int // of the uploaded file
 	Destination string
 	Target      string // the key in SyncJob.Targets
-	IsListed    bool   // [[group.files]] selects Destination.
+	IsListed    bool   // Root has selected Destination, as in [[group.files]].
+	// IsNamedByService means that the user of Target may have chosen Destination, and nothing else selects it.
+	IsNamedByService bool
 }
 
 // A SyncJob holds the arguments of the actions of a sync.

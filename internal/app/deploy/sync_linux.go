@@ -219,6 +219,18 @@ func (job *SyncJob) choosePlacements(item SyncItem) ([]Placement, error) {
 	}
 	file, pinned := fileAt(item.Destination), target.followPinned(item.Destination)
 
+	// A path that the service has chosen is written by its user, even within the directories that root has assigned to it.
+	//safeguard:sync-named-by-service
+	if item.IsNamedByService {
+		canWrite := target.account() != nil && servicefs.FindControl(pinned).InfluenceOf(target.user()).CanChange()
+		if !canWrite || item.ChangeableBy != "" && item.ChangeableBy != item.Target {
+			return nil, refuse("check the path. Then add it to [[group.files]] with `hactl config edit`, or copy the file manually",
+				"only a file that the user of resource %s can edit names %s, so it can be written only with that user's rights", item.Target, item.Destination)
+		}
+		file.AsUser, file.IsTrusted = true, false
+		return []Placement{file}, nil
+	}
+
 	// What a service's user may have written must end up only where that user could have put it.
 	//safeguard:sync-user-content
 	if item.ChangeableBy != "" {

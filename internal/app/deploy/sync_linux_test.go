@@ -30,10 +30,11 @@ type syncFixture struct {
 	files servicefs.FS
 	store Store
 
-	application *installation.Application // in whose unpacked directory the source has the file
-	isListed    bool
-	isFollowUp  bool
-	webUser     string // the account of a second service, if there is one
+	application      *installation.Application // in whose unpacked directory the source has the file
+	isListed         bool
+	isFollowUp       bool
+	isNamedByService bool
+	webUser          string // the account of a second service, if there is one
 
 	beforeInstall func()
 }
@@ -78,8 +79,10 @@ func (f syncFixture) sync(name string, further ...Action) error {
 		Paths: []string{f.at("receiver/private/own.key")}, Hosts: []Host{{AppBase: f.at("receiver/webapps"), IsScanned: true, UnpackWARs: true}}}}
 	id := drift.FileID{Resource: "service"}
 	if f.webUser != "" {
-		id.Resource = ""
 		targets["apache"] = Target{User: f.webUser, StartsAsRoot: true}
+	}
+	if f.webUser != "" && !f.isNamedByService {
+		id.Resource = ""
 	}
 	at := drift.Location{Path: f.at("source/" + name), Files: f.files, Application: f.application}
 	var content []byte
@@ -94,7 +97,8 @@ func (f syncFixture) sync(name string, further ...Action) error {
 	file.SHA256, _, _ = Checksum(strings.NewReader(string(content)))
 
 	job := &SyncJob{Targets: targets, OwnNames: []string{"tomcat2"}, IsFollowUp: f.isFollowUp,
-		Items: []SyncItem{{SyncedFile: file, Destination: f.at("receiver/" + name), Target: id.Resource, IsListed: f.isListed}}}
+		Items: []SyncItem{{SyncedFile: file, Destination: f.at("receiver/" + name), Target: id.Resource, IsListed: f.isListed,
+			IsNamedByService: f.isNamedByService}}}
 	for _, action := range append([]Action{PreviewSync, SealSync, InstallSync}, further...) {
 		if action == InstallSync && f.beforeInstall != nil {
 			f.beforeInstall()
@@ -138,6 +142,41 @@ func TestSyncKeepsContentOfTheServiceOutOfRootsFiles(t *testing.T) {
 			})
 		}
 	}
+}
+
+// The receiver's directory is the resource's Base, in which root writes the files that root has selected.
+func TestSyncWritesAPathThatTheServiceNamesOnlyAsItsUser(t *testing.T) {
+	f := newSyncFixture(t)
+	f.isNamedByService = true
+	f.write("source/new", "new")
+	f.write("receiver/removed", "old")
+	f.must(os.Symlink("file", f.at("source/link")))
+	for name, want := range map[string]string{"file": "old", "new": "", "link": "", "removed": "old"} {
+		if f.sync(name) == nil {
+			t.Errorf("the sync of %s was not refused", name)
+		}
+		f.expect("receiver/"+name, want)
+	}
+
+	// A link in the user's own directory does not lend root's rights either.
+	f.write("source/own/file", "new")
+	f.must(os.Mkdir(f.at("receiver/own"), 0o755), os.Chown(f.at("receiver/own"), syncedServiceUID, 0), os.Symlink("../file", f.at("receiver/own/file")))
+	if f.sync("own/file") == nil {
+		t.Error("the sync through a link was not refused")
+	}
+	f.expect("receiver/file", "old")
+
+	f.must(os.Remove(f.at("receiver/own/file")), f.sync("own/file"))
+	f.expect("receiver/own/file", "new")
+
+	// The user of another service neither writes the file nor has its content written.
+	f.webUser = "daemon"
+	f.write("source/own/file", "other")
+	f.must(os.Chown(f.at("source/own/file"), 1, 0))
+	if f.sync("own/file") == nil {
+		t.Error("the content of another service was not refused")
+	}
+	f.expect("receiver/own/file", "new")
 }
 
 func TestSyncOfALink(t *testing.T) {
