@@ -5,7 +5,6 @@ import (
 	"errors"
 	"io/fs"
 	"os"
-	"regexp"
 	"strings"
 
 	"hacluster/internal/base/servicefs"
@@ -64,20 +63,4 @@ func IsCreatedAtStart(file string) bool {
 func ReadScript(files servicefs.FS, file string) string {
 	text, _ := files.ReadFile(file, 64<<10)
 	return string(text)
-}
-
-// ReadVariables returns the last value that a shell script or an environment file assigns to each variable. It removes
-// quotes, but expands nothing.
-func ReadVariables(files servicefs.FS, file string) map[string]string {
-	return parseVariables(ReadScript(files, file))
-}
-
-var assignmentPattern = regexp.MustCompile(`(?m)^[ \t]*(?:export[ \t]+)?(\w+)=("[^"\n]*"|'[^'\n]*'|[^\s;]*)`)
-
-func parseVariables(script string) map[string]string {
-	variables := map[string]string{}
-	for _, m := range assignmentPattern.FindAllStringSubmatch(script, -1) {
-		variables[m[1]] = strings.Trim(m[2], `"'`)
-	}
-	return variables
 }

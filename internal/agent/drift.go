@@ -62,6 +62,7 @@ func newDriftChecker(n *Node) *driftChecker {
 		FileSystem:     n.services.fileSystem,
 		Installations:  n.services.installations,
 		ListUncompared: n.services.listUncompared,
+		FoundData:      func(group string) []string { return n.dataSearch.Found(group) },
 		FindProcess:    n.services.findOldestProcess,
 		Mounts:         readMounts,
 		NodeNames:      dc.nodeNames,

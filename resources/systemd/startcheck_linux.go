@@ -209,7 +209,7 @@ func (s startSettings) readEnvironment() map[string]string {
 		env[name] = value
 	}
 	for _, f := range s.EnvFiles {
-		maps.Copy(env, resources.ReadVariables(servicefs.FS{}, f.Path)) // systemd reads them as root, too.
+		maps.Copy(env, parseEnvironmentFile(resources.ReadScript(servicefs.FS{}, f.Path))) // systemd reads them as root, too.
 	}
 	return env
 }

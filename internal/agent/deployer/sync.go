@@ -119,7 +119,7 @@ func (d *Deployer) placeFiles(ctx context.Context, group string, files map[int]d
 	for i, at := range locations {
 		if at.Path != "" {
 			job.Items = append(job.Items, deploy.SyncItem{SyncedFile: files[numbers[i]], Number: numbers[i], Destination: at.Path,
-				Target: at.Installation.Resource, IsListed: at.IsConfigured})
+				Target: at.Installation.Resource, IsListed: at.IsConfigured, IsNamedByService: at.IsNamedByService})
 		}
 	}
 	return job, nil

@@ -153,6 +153,15 @@ func (m *Monitor) searchGroup(ctx context.Context, group string, declared []stri
 	return result.Directories
 }
 
+// Found returns the paths of all findings of a group. It does not block.
+func (m *Monitor) Found(group string) (paths []string) {
+	_, found := m.snapshot()
+	for _, dir := range found[group] {
+		paths = append(paths, dir.Path)
+	}
+	return paths
+}
+
 // Undeclared returns the directories of a group that prevent a planned move. It does not block.
 func (m *Monitor) Undeclared(group string) (dirs []cluster.UndeclaredDir) {
 	declared, found := m.snapshot()

@@ -137,7 +137,7 @@ func (c *comparison) isCompared(key string) bool {
 
 	// A file that is named after a node, such as its certificate, is not expected on the other node.
 	isOnOneNode := mine.Sum == absent || theirs.Sum == absent
-	isPerNode := isOnOneNode && !isCompiled(key) && c.perNode.MatchString(filepath.Base(key))
+	isPerNode := isOnOneNode && !isCompiled(key) && (c.perNode.MatchString(filepath.Base(key)) || c.isInNodeDirectory(key))
 	isOnlyOnWindows := isOnOneNode && parseKey(key).IsRegistryKey()
 	return !isNeverRead && !isPerNode && !isOnlyOnWindows
 }
@@ -154,6 +154,7 @@ func (c *comparison) compareFile(key string) Difference {
 		d.Kind, d.HasAlwaysDiffered = Changed, true
 	}
 	archive, isUnpacked := findAbove(c.archives, key)
+	_, isNamed := c.here.findNamedFile(key)
 
 	switch {
 	case d.Kind == Nowhere, d.Kind == Unreadable:
@@ -168,7 +169,7 @@ func (c *comparison) compareFile(key string) Difference {
 		d = c.compareEdit(d, key, archive)
 
 	// A valid certificate is better than an expired one, whichever was installed last. Its key must go with it.
-	case mine.IsTLS && theirs.IsTLS:
+	case mine.IsTLS && theirs.IsTLS && !isNamed:
 		d.State = cmp.Or(c.certificates[c.here.identify(key).Resource], d.State)
 	}
 

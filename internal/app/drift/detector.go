@@ -48,6 +48,8 @@ type Config struct {
 	Installations func(ctx context.Context, group string) ([]installation.Installation, error)
 	// ListUncompared returns the applications of a group that its installations do not cover.
 	ListUncompared func(ctx context.Context, group string, found []installation.Installation) ([]Omission, error)
+	// FoundData returns the directories in which the services of a group were found to keep data.
+	FoundData func(group string) []string
 	// FindProcess returns the running instance of a service.
 	FindProcess func(ctx context.Context, group, resource string) (Process, error)
 	// Mounts returns the mount table of this member.
@@ -196,6 +198,7 @@ func (det *Detector) readFiles(ctx context.Context, g *group, remote *Inventory,
 		if err != nil {
 			return nil, temporaryError{err}
 		}
+		g.reader.foundData = det.cfg.FoundData(g.name)
 		local, err := g.reader.read(det.cfg.Ctx, files, tables, installations)
 		if err != nil {
 			return nil, temporaryError{err}
@@ -397,8 +400,10 @@ func (det *Detector) ListPaths(ctx context.Context) (paths []string, err error) 
 type Location struct {
 	Path  string       // It is empty if this member does not compare such a file.
 	Files servicefs.FS // Opens Path with no more rights than whoever may have chosen it.
-	// IsConfigured means that root has selected the file, in [[group.files]] or as one of Installation.UnitFiles.
+	// IsConfigured means that root has selected the file, in [[group.files]] or as one of Installation.UnitFiles or NamedFiles.
 	IsConfigured bool
+	// IsNamedByService means that only a file which the service may have edited selects the path, so only its user may write there.
+	IsNamedByService bool
 	// Installation is zero if the file belongs to no resource.
 	Installation installation.Installation
 	// Application is set if the file is in the unpacked directory of that application.
@@ -459,6 +464,10 @@ func locate(id FileID, configured servicefs.FS, tables []Files, all []installati
 	isInApplication := dir != "" && !IsExcludedBelow(tables, dir, found.Path)
 	//safeguard:files-located-anywhere
 	if isInApplication || automaticSet(tables, in.Paths).selects(found.Path) {
+		return found
+	}
+	if named, isNamed := in.NamedFiles[found.Path]; isNamed && !isExcludedWithParents(tables, found.Path) {
+		found.IsConfigured, found.IsNamedByService = named.IsNamedByRoot, !named.IsNamedByRoot
 		return found
 	}
 	return Location{}

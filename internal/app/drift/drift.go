@@ -71,7 +71,7 @@ type Omission struct {
 }
 
 // maxOmissions limits the omissions that a member describes.
-const maxOmissions = 20
+const maxOmissions = 200
 
 func (o Omission) String() string { return o.Path + " (" + o.Why + ")" }
 

@@ -41,6 +41,7 @@ type node struct {
 	peers      map[string]*node
 	installed  []installation.Installation
 	uncompared []Omission
+	foundData  []string
 
 	process Process
 	mounts  []proc.Mount
@@ -60,6 +61,7 @@ func (n *node) start(t *testing.T, previous cluster.State) {
 		ListUncompared: func(context.Context, string, []installation.Installation) ([]Omission, error) {
 			return n.uncompared, nil
 		},
+		FoundData:     func(string) []string { return n.foundData },
 		FindProcess:   func(context.Context, string, string) (Process, error) { return n.process, nil },
 		Mounts:        func() ([]proc.Mount, error) { return n.mounts, nil },
 		NodeNames:     func() []string { return []string{"n1", "n2", "192.0.2.1", "192.0.2.2"} },

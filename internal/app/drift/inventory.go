@@ -46,7 +46,7 @@ type File struct {
 	// IsListed means that [[group.files]] selects the path, whether or not it exists.
 	IsListed   bool      `json:"is_listed,omitempty"`
 	IsPackaged bool      `json:"is_packaged,omitempty"`
-	IsTLS      bool      `json:"is_tls,omitempty"` // a certificate, a key or a keystore
+	IsTLS      bool      `json:"is_tls,omitempty"` // a certificate, a key, a keystore or a file with salted passwords
 	Expiry     time.Time `json:"expiry,omitzero"`
 	// IsOptional means that an administrator has enabled this packaged file, as with a2enmod.
 	IsOptional bool `json:"is_optional,omitempty"`
@@ -140,8 +140,11 @@ func (r *reading) omitFile(key, why string) {
 
 // noteOmission only tells administrators that something is not compared.
 func (r *reading) noteOmission(path, why string) {
-	if len(r.Omitted) < maxOmissions {
+	switch {
+	case len(r.Omitted) < maxOmissions:
 		r.Omitted = append(r.Omitted, Omission{Path: text.Abbreviate(path, maxReportedLength), Why: why})
+	case len(r.Omitted) == maxOmissions:
+		r.Omitted = append(r.Omitted, Omission{Path: "further files", Why: "there are too many to list"})
 	}
 }
 

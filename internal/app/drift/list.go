@@ -280,7 +280,8 @@ func (f fileSet) selects(path string) bool {
 
 // isPartOf reports whether a file, which need not exist, belongs to an installation.
 func isPartOf(in installation.Installation, path string) bool {
-	return automaticSet(nil, in.Paths).selects(path) || in.IsUnitFile(path) || findApplicationDir(in, path) != ""
+	_, isNamed := in.NamedFiles[path]
+	return isNamed || automaticSet(nil, in.Paths).selects(path) || in.IsUnitFile(path) || findApplicationDir(in, path) != ""
 }
 
 // findApplicationDir returns the directory of the application that contains a path, or "". The application may be new.

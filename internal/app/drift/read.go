@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strings"
 	"time"
 
 	"hacluster/internal/app/installation"
@@ -30,12 +31,13 @@ const (
 
 // reader reads the files of one group, and hashes only those that have changed. Its guard protects the fields after meter.
 type reader struct {
-	guard   fsutil.HangGuard
-	meter   progressMeter
-	differ  []Selector
-	cache   map[string]fileDigest // by key
-	crowded map[string]bool       // the directories with more than maxDirectoryEntries, by key
-	latest  *reading
+	guard     fsutil.HangGuard
+	meter     progressMeter
+	differ    []Selector
+	cache     map[string]fileDigest // by key
+	crowded   map[string]bool       // the directories with more than maxDirectoryEntries, by key
+	latest    *reading
+	foundData []string // see Config.FoundData
 }
 
 // read describes the selected files. configured opens the paths of the tables.
@@ -98,7 +100,7 @@ func (r *reader) addTable(ctx context.Context, out *reading, files servicefs.FS,
 func (r *reader) addInstallation(ctx context.Context, out *reading, in installation.Installation) error {
 	// Two members that see none of their applications would appear to be equal.
 	for _, path := range slices.Sorted(maps.Keys(in.Omitted)) {
-		if !isExcludedWithParents(out.tables, path) {
+		if !IsExcluded(out.tables, path) && !isExcludedWithParents(out.tables, path) {
 			out.omit(installedKey(in, path), in.Omitted[path])
 		}
 	}
@@ -155,6 +157,9 @@ func (r *reader) addInstallation(ctx context.Context, out *reading, in installat
 	}
 	out.markSpareFiles(in)
 	r.addImportedCertificates(out, in)
+	if err := r.addNamedFiles(ctx, out, in); err != nil {
+		return err
+	}
 
 	for _, app := range in.Applications {
 		if err := r.addEdits(ctx, out, in, app); err != nil {
@@ -215,7 +220,7 @@ func (r *reader) listProgramFiles(out *reading, in installation.Installation, ro
 		for _, entry := range entries {
 			relPath, path := filepath.Join(relDir, entry.Name()), filepath.Join(dir, entry.Name())
 			switch {
-			case IsExcluded(out.tables, path):
+			case IsExcluded(out.tables, path), relDir == "." && isOtherApplication(in, path):
 			case entry.IsDir() && fsutil.IsBeneath(relPath, "WEB-INF"): // The code comes first, in case the limits are reached.
 				queue = slices.Insert(queue, 0, relPath)
 			case isLeftover(path):
@@ -227,6 +232,13 @@ func (r *reader) listProgramFiles(out *reading, in installation.Installation, ro
 		}
 	}
 	return nil
+}
+
+// isOtherApplication reports whether an entry of an appBase is an application of its own. With docBase="", the appBase is one too.
+func isOtherApplication(in installation.Installation, path string) bool {
+	isInAppBase := slices.ContainsFunc(in.AppBases, func(apps installation.AppBase) bool { return apps.Dir == filepath.Dir(path) })
+	isApplication := func(app installation.Application) bool { return app.Source == path || app.Unpacked == path }
+	return isInAppBase && (installation.IsBundledName(filepath.Base(path)) || slices.ContainsFunc(in.Applications, isApplication))
 }
 
 // addEdits adds the files of an unpacked application that no longer match its WAR file.
@@ -385,6 +397,11 @@ func (r *reader) readEntries(key string, perNode *regexp.Regexp) ([]Entry, error
 	entries, _ := parse(file, text)
 	if len(entries) > maxSentEntries {
 		return nil, nil
+	}
+	if r.latest.mayHaveAnySecret(key) {
+		for i, entry := range entries {
+			entries[i].Display, entries[i].IsKeySecret = Hidden, !strings.HasPrefix(entry.Key, lineKeyPrefix)
+		}
 	}
 	return entries, nil
 }

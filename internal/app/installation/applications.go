@@ -3,7 +3,9 @@ package installation
 import (
 	"archive/zip"
 	"cmp"
+	"errors"
 	"fmt"
+	"io/fs"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -15,30 +17,44 @@ import (
 
 // addHost adds the appBase and the applications of a host.
 func (r *serverReader) addHost(engine engineElement, host hostElement) {
+	if len(r.AppBases) == maxHosts {
+		r.omit(describeExcess(maxHosts, "hosts"))
+		return
+	}
 	apps := AppBase{
-		Dir:           r.resolve(r.base, cmp.Or(host.Base, "webapps")),
+		Dir:           r.resolveCompared(r.base, cmp.Or(host.Base, "webapps")),
 		LegacyDir:     r.resolve(r.base, cmp.Or(host.LegacyBase, "webapps-javaee")),
-		Engine:        ExpandProperties(cmp.Or(engine.Name, "Catalina"), r.Properties.Public),
-		Host:          strings.ToLower(ExpandProperties(host.Name, r.Properties.Public)),
+		Engine:        r.expand(cmp.Or(engine.Name, "Catalina"), r.Properties.Public),
+		Host:          strings.ToLower(r.expand(host.Name, r.Properties.Public)),
 		IsDefaultHost: strings.EqualFold(host.Name, cmp.Or(engine.Default, "localhost")),
 		UnpackWARs:    r.isTrue(host.Unpack, true),
 		IsScanned:     r.isTrue(host.DeployOnStartup, true) || r.isTrue(host.AutoDeploy, true),
 	}
 	hasLongName := max(len(apps.Engine), len(apps.Host)) > maxNameBytes // Each application repeats these names.
-	if apps.Dir == "" || hasLongName || len(r.AppBases) == maxHosts {
+	if hasLongName {
+		r.omit("the applications of host "+describeValue(apps.Host), "the name of the host or engine is too long")
+	}
+	if apps.Dir == "" || hasLongName {
 		return
 	}
-	apps.DescriptorDir = cmp.Or(r.resolve(r.base, host.XMLBase), filepath.Join(r.base, "conf", apps.Engine, apps.Host))
+	apps.DescriptorDir = cmp.Or(r.resolveCompared(r.base, host.XMLBase), filepath.Join(r.base, "conf", apps.Engine, apps.Host))
 	apps.WorkDir = r.resolve(r.base, cmp.Or(host.WorkDir, filepath.Join("work", apps.Engine, apps.Host)))
+	isNewHost := len(r.AppBases) >= hostsOfVersion22 || HasReference(ownDirectories.Replace(host.Base+host.XMLBase+host.Name+engine.Name))
+	if isNewHost {
+		r.newPaths = append(r.newPaths, apps.Dir, apps.DescriptorDir)
+	}
 	r.AppBases = append(r.AppBases, apps)
 	r.admit(apps.Dir)
 
 	defaults := r.readContext(apps.DescriptorDir, "context.xml.default").withDefaults(r.readContext("conf", "context.xml"))
 	savesByDefault := r.savesSessionsByDefault()
-	for _, d := range r.listDeployments(apps, host) {
+	for i, d := range r.listDeployments(apps, host) {
 		app, exists := r.findSource(apps, d)
 		if !exists || r.isBundled(app) {
 			continue
+		}
+		if isNewHost || i >= appsOfVersion22 || app.Source == apps.Dir || slices.Contains(r.newPaths, app.Source) {
+			r.newPaths = append(r.newPaths, app.Source, app.Unpacked)
 		}
 
 		app.NeedsRestart = !r.isTrue(host.AutoDeploy, true) || d.file == r.path(r.serverXMLName())
@@ -75,14 +91,24 @@ type deployment struct {
 // listDeployments follows Tomcat's HostConfig: a <Context> in server.xml has priority over a context descriptor of the same
 // name, and a descriptor over an entry of the appBase.
 func (r *serverReader) listDeployments(apps AppBase, host hostElement) (all []deployment) {
-	isNew := func(name string) bool {
-		isValid := filepath.IsLocal(name) && name != "." && len(name) <= maxNameBytes
-		return isValid && len(all) < maxApps && !slices.ContainsFunc(all, func(d deployment) bool { return d.name == name })
+	// claim reports whether a name is valid and still free, and counts it.
+	isTaken := map[string]bool{}
+	claim := func(name string) bool {
+		if !filepath.IsLocal(name) || name == "." || len(name) > maxNameBytes || isTaken[name] {
+			return false
+		}
+		if r.deployments == maxApps {
+			r.omit(describeExcess(maxApps, "applications"))
+			return false
+		}
+		isTaken[name] = true
+		r.deployments++
+		return true
 	}
 
 	for _, c := range host.Contexts {
-		contextPath := strings.Trim(ExpandProperties(c.Path, r.Properties.Public), "/")
-		if name := cmp.Or(strings.ReplaceAll(contextPath, "/", "#"), "ROOT"); isNew(name) {
+		contextPath := strings.Trim(r.expand(c.Path, r.Properties.Public), "/")
+		if name := cmp.Or(strings.ReplaceAll(contextPath, "/", "#"), "ROOT"); claim(name) {
 			all = append(all, deployment{name, &c, r.path(r.serverXMLName())})
 		}
 	}
@@ -90,32 +116,46 @@ func (r *serverReader) listDeployments(apps AppBase, host hostElement) (all []de
 		return all
 	}
 
-	descriptors, _ := r.Files.ReadDir(apps.DescriptorDir) // Tomcat creates the directory at its first start.
-	for _, entry := range descriptors {
+	for _, entry := range r.listDir(apps.DescriptorDir) {
 		name, isDescriptor := cutExtension(entry.Name(), ".xml")
-		if !isDescriptor || !isNew(name) {
+		if !isDescriptor || !claim(name) {
 			continue
 		}
 		file := filepath.Join(apps.DescriptorDir, entry.Name())
 		c := r.readContext(file)
-		if _, isIgnored := relativeTo(apps.Dir, r.resolve(apps.Dir, c.DocBase)); isIgnored {
-			c.DocBase = "" // Tomcat ignores a descriptor's docBase inside the appBase.
+		if entry.Size() > maxFileBytes {
+			r.omit(filesNamedIn(file), whyFileTooLarge)
+		}
+		if c.DocBase != nil && (*c.DocBase == "" || fsutil.IsBeneath(r.resolve(apps.Dir, *c.DocBase), apps.Dir)) {
+			c.DocBase = nil // Tomcat ignores a descriptor's docBase inside the appBase.
 		}
 		all = append(all, deployment{name, &c, file})
 	}
 
 	ignored, _ := regexp.Compile(fmt.Sprintf("^(?:%.256s)$", host.DeployIgnore)) // Java's syntax has more features.
-	entries, _ := r.Files.ReadDir(apps.Dir)
-	for _, entry := range entries {
+	for _, entry := range r.listDir(apps.Dir) {
 		name, isWAR := cutExtension(entry.Name(), ".war")
 		isOtherFile := entry.Mode().IsRegular() && !isWAR
 		isIgnored := ignored != nil && ignored.MatchString(entry.Name())
 		isReserved := name == "WEB-INF" || name == "META-INF"
-		if !isOtherFile && !isIgnored && !isReserved && isNew(name) {
+		if !isOtherFile && !isIgnored && !isReserved && claim(name) {
 			all = append(all, deployment{name: name})
 		}
 	}
 	return all
+}
+
+// listDir returns the entries of a directory. Tomcat creates a missing one, and the comparison reports an unreadable one.
+func (r *serverReader) listDir(dir string) []fs.FileInfo {
+	if r.listedEntries >= maxListedEntries {
+		return nil
+	}
+	entries, err := r.Files.ReadDir(dir)
+	r.listedEntries += len(entries)
+	if errors.Is(err, servicefs.ErrTooManyEntries) {
+		r.listedEntries += maxListedEntries / 2
+	}
+	return entries
 }
 
 // cutExtension is like strings.CutSuffix, but ignores the case on Windows.
@@ -130,8 +170,8 @@ func cutExtension(name, extension string) (stem string, found bool) {
 func (r *serverReader) findSource(apps AppBase, d deployment) (app Application, exists bool) {
 	app = Application{Name: d.name, AppBase: apps, Source: filepath.Join(apps.Dir, d.name), Form: FormDirectory}
 	app.ContextPath, app.Version = ParseName(d.name)
-	if d.context != nil && d.context.DocBase != "" {
-		app.Source, app.DeclaredIn = r.resolve(apps.Dir, d.context.DocBase), d.file
+	if d.context != nil && d.context.DocBase != nil {
+		app.Source, app.DeclaredIn = r.resolveCompared(apps.Dir, cmp.Or(*d.context.DocBase, ".")), d.file
 		r.admit(filepath.Dir(app.Source))
 	}
 	if app.Source == "" {
@@ -140,7 +180,7 @@ func (r *serverReader) findSource(apps AppBase, d deployment) (app Application, 
 
 	info, err := r.Files.Stat(app.Source)
 	isDir := err == nil && info.IsDir()
-	_, isInAppBase := relativeTo(apps.Dir, app.Source)
+	isInAppBase := fsutil.IsBeneath(filepath.Dir(app.Source), apps.Dir)
 	unpacked := filepath.Join(apps.Dir, d.name)
 	switch {
 	case !isDir && strings.EqualFold(filepath.Ext(app.Source), ".war"):

@@ -26,7 +26,11 @@ func (in Installation) mayName(path string, namedBy ...string) bool {
 	if in.Files.CheckInclude(path) == nil {
 		return true
 	}
-	return !slices.ContainsFunc(slices.Concat(in.Origins, namedBy), func(file string) bool { return !servicefs.IsRootsAlone(file) })
+	return areRootsAlone(slices.Concat(in.Origins, namedBy))
+}
+
+func areRootsAlone(files []string) bool {
+	return !slices.ContainsFunc(files, func(file string) bool { return !servicefs.IsRootsAlone(file) })
 }
 
 // opaqueFile matches libraries, keys and certificates. On Windows, the comparison shows nothing of their content.
@@ -57,8 +61,17 @@ func (in Installation) mayNameFile(path string) bool {
 
 // addPath makes a path one of the compared Paths, unless it exists only while the service runs.
 func (in *Installation) addPath(path string) {
-	if !resources.IsCreatedAtStart(path) {
-		in.Paths = appendPath(in.Paths, path)
+	switch {
+	case resources.IsCreatedAtStart(path), fsutil.ContainsPath(in.Paths, path):
+	case len(path) > maxPathBytes:
+		in.omit(describeValue(path), "the path is too long")
+	case len(in.Paths) >= maxPaths:
+		in.omitExcess(maxPaths, "paths")
+	default:
+		if len(in.Paths) >= pathsOfVersion22 {
+			in.markNew(path)
+		}
+		in.Paths = append(in.Paths, path)
 	}
 }
 
@@ -77,18 +90,28 @@ func (in *Installation) addServer(server Server, err error) {
 	}
 	in.ConfigSources = append(in.ConfigSources, server.sources...)
 	in.certificates = server.certificates
+	in.markNew(server.newPaths...)
+	for _, subject := range slices.Sorted(maps.Keys(server.omitted)) {
+		in.omit(subject, server.omitted[subject])
+	}
 
 	for _, apps := range server.AppBases {
 		if isSingleLocalPath(apps.Dir) || in.mayName(apps.Dir, in.ConfigSources...) {
 			in.AppBases = append(in.AppBases, apps)
 			in.addPath(filepath.Join(apps.Dir, "*.war"))
+		} else {
+			in.omit(filepath.Join(apps.Dir, "*.war"), whyUntrusted)
 		}
 	}
 
 	for _, app := range server.Applications {
 		namedBy := append(slices.Clone(in.ConfigSources), cmp.Or(app.DeclaredIn, in.ConfigFile))
 		isAllowed := isSingleLocalPath(app.Source) || in.mayName(app.Source, namedBy...)
-		if !slices.Contains(in.AppBases, app.AppBase) || !isAllowed {
+		if !slices.Contains(in.AppBases, app.AppBase) {
+			continue
+		}
+		if !isAllowed {
+			in.omit(filesNamedIn(cmp.Or(app.DeclaredIn, in.ConfigFile)), whyUntrusted)
 			continue
 		}
 		in.Applications = append(in.Applications, app)
@@ -100,7 +123,13 @@ func (in *Installation) addServer(server Server, err error) {
 	for _, path := range server.tlsFiles {
 		if in.mayNameFile(path) {
 			in.addTLSFile(path)
+		} else {
+			in.omit(filesNamedIn(in.ConfigFile), whyUntrusted)
 		}
+	}
+	isConfigRoots := len(server.possibleKeys) > 0 && areRootsAlone(slices.Concat(in.Origins, in.ConfigSources))
+	for _, path := range server.possibleKeys {
+		in.addNamedFile(path, NamedFile{IsNamedByRoot: isConfigRoots, IsSetting: true, IsKey: true, isReadAtStart: true})
 	}
 
 	// These files are normally in conf and lib, which are listed already.
@@ -112,8 +141,12 @@ func (in *Installation) addServer(server Server, err error) {
 		isListed := slices.ContainsFunc(in.Paths, func(dir string) bool {
 			return strings.HasPrefix(fsutil.FoldPath(path), fsutil.FoldPath(dir+"/"))
 		})
-		if !isListed && in.mayNameFile(path) {
+		switch {
+		case isListed:
+		case in.mayNameFile(path):
 			in.addPath(path)
+		default:
+			in.omit(filesNamedIn(in.ConfigFile), whyUntrusted)
 		}
 	}
 }
@@ -133,6 +166,12 @@ func IsOtherMajorTomcat(name, a, b string) bool {
 	majorA, _, _ := strings.Cut(a, ".")
 	majorB, _, _ := strings.Cut(b, ".")
 	return strings.HasPrefix(name, tomcatOf) && majorA != majorB
+}
+
+// readJavaRelease returns the version in the file "release" of a Java, or "".
+func readJavaRelease(files servicefs.FS, release string) string {
+	properties, _ := java.Properties([]byte(resources.ReadScript(files, release)))
+	return strings.Trim(maps.Collect(properties)["JAVA_VERSION"], `"`)
 }
 
 // readTomcatVersion returns the version in the catalina.jar of a CATALINA_HOME, or "".
@@ -172,12 +211,4 @@ func (in Installation) isFromUpstreamArchive(info fs.FileInfo) bool {
 	defer file.Close()
 	first := slices.IndexFunc(archive.File, func(f *zip.File) bool { return !strings.HasSuffix(f.Name, "/") })
 	return first >= 0 && archive.File[first].Modified.Sub(info.ModTime()).Abs() < 24*time.Hour
-}
-
-// omit records why a file or directory is not compared.
-func (in *Installation) omit(path, why string) {
-	if in.Omitted == nil {
-		in.Omitted = map[string]string{}
-	}
-	in.Omitted[path] = why
 }

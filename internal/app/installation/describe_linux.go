@@ -10,6 +10,7 @@ import (
 
 	"hacluster/internal/base/proc"
 	"hacluster/internal/base/servicefs"
+	"hacluster/internal/base/shell"
 	"hacluster/resources"
 )
 
@@ -32,6 +33,7 @@ func Describe(unit resources.StartCheck, spec resources.Spec) Installation {
 				in.addUnit(file)
 			}
 			in.addTrustStore(unit.Command)
+			in.completeNamedFiles()
 			return in
 		}
 	}
@@ -42,12 +44,24 @@ const whyUnprotected = "systemd reads it as root, but another account can replac
 
 var variablePattern = regexp.MustCompile(`\$(\w+|\{\w+\})`)
 
+// expandVariables replaces $NAME and ${NAME}, but keeps an unknown name. The size of the inserted values is limited, because the
+// service may control both arguments.
+func expandVariables(text string, env map[string]string) string {
+	budget := shell.MaxScriptBytes
+	return variablePattern.ReplaceAllStringFunc(text, func(reference string) string {
+		value := env[strings.Trim(reference, "${}")]
+		if value == "" || len(value) > budget {
+			return reference
+		}
+		budget -= len(value)
+		return value
+	})
+}
+
 // expandCommand returns the words of a command line after systemd, or a shell with the option -c, has processed it.
 func expandCommand(command []string, env map[string]string) (words []string) {
 	for i, arg := range command {
-		expanded := variablePattern.ReplaceAllStringFunc(arg, func(reference string) string {
-			return cmp.Or(env[strings.Trim(reference, "${}")], reference)
-		})
+		expanded := expandVariables(arg, env)
 		isScript := i > 0 && command[i-1] == "-c"
 		isList := strings.HasPrefix(arg, "$") && !strings.HasPrefix(arg, "${")
 		if isScript || isList {
@@ -65,7 +79,7 @@ var quoteRemover = strings.NewReplacer(`"`, "", "'", "")
 
 // splitWords splits a line at the blanks outside quotes, and removes the quotes.
 func splitWords(line string) []string {
-	const maxWords = 1024
+	const maxWords = shell.MaxScriptBytes
 	words := wordPattern.FindAllString(line, maxWords)
 	for i, word := range words {
 		words[i] = quoteRemover.Replace(word)
@@ -91,6 +105,9 @@ func (in *Installation) addCertbotFiles() {
 			continue
 		}
 		for _, name := range names {
+			if in.NewPaths[path] {
+				in.markNew(filepath.Join(dir, name))
+			}
 			in.addPath(filepath.Join(dir, name))
 		}
 	}
@@ -124,7 +141,7 @@ func (in Installation) readJavaVersion(program string) string {
 		return ""
 	}
 	read := func(release string) string {
-		return resources.ReadVariables(in.Files, filepath.Join(filepath.Dir(program), release))["JAVA_VERSION"]
+		return readJavaRelease(in.Files, filepath.Join(filepath.Dir(program), release))
 	}
 	return cmp.Or(read("../release"), read("../../release")) // Java 8 has its program in jre/bin.
 }

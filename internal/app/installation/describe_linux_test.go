@@ -13,6 +13,7 @@ import (
 	"maps"
 	"os"
 	"os/exec"
+	"os/user"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -162,10 +163,42 @@ func TestApache(t *testing.T) {
 		"live/shop/fullchain.pem": true, "live/shop/cert.pem": true, "old.conf": false})
 }
 
-// The manual has administrators run htpasswd on each server, which gives the same password different hashes.
-func TestPasswordFileOfApacheIsNotCompared(t *testing.T) {
-	dir := tree{"conf/httpd.conf": "AuthUserFile had.passwd\nAuthGroupFile groups"}.writeTo(t, newProtectedDir(t))
-	expectCompared(t, describeCommand(dir, startApache), dir, map[string]bool{"had.passwd": false, "groups": true})
+func TestUserHomeIsThatOfTheAccount(t *testing.T) {
+	account, err := user.Current()
+	if err != nil {
+		t.Fatal(err)
+	}
+	dir := tree{"conf/server.xml": `<Server><Service><Connector SSLEnabled="true" keystoreFile="${user.home}/.keystore"/></Service></Server>`}.
+		writeTo(t, newProtectedDir(t))
+	unit := resources.StartCheck{Command: []string{dir + "/bin/startup.sh"}, User: servicefs.User{Name: account.Username}}
+	keystore := filepath.Join(account.HomeDir, ".keystore")
+	if in := Describe(unit, resources.Spec{Name: "app"}); !slices.Equal(in.TLSFiles, []string{keystore}) {
+		t.Errorf("got %q, and omitted %q", in.TLSFiles, in.Omitted)
+	}
+
+	// daemon.sh changes to another user, so a guess could make the member not ready.
+	if in := describeCommand(dir, "@/bin/daemon.sh"); len(in.TLSFiles) > 0 || in.Omitted["${user.home}/.keystore"] == "" {
+		t.Errorf("got %q, and omitted %q", in.TLSFiles, in.Omitted)
+	}
+}
+
+func TestWhatVersion22MayNotFindIsNew(t *testing.T) {
+	hosts := `<Host name="a"><Context path="/b" docBase="${war}"/></Host><Host name="b" appBase="${apps}"/>`
+	dir := tree{"conf/server.xml": "<Server><Service><Engine>" + hosts + "</Engine></Service></Server>",
+		"bin/setenv.sh":   `JAVA_OPTS="-Dapps=apps -Dwar=@/b.war -Dconfig=@/a.xml"`,
+		"conf/httpd.conf": "Define S a\nInclude ${S}.conf\nJkMountFile old\nAuthUserFile users\nAuthGroupFile groups", "a.conf": "JkMountFile new"}.
+		writeTo(t, newProtectedDir(t))
+	for command, want := range map[string]map[string]bool{
+		startTomcat: {"webapps/a.war": false, "conf/server.xml": false, "apps/a.war": true, "b.war": true, "webapps/b/a.jsp": true, "a.xml": true},
+		startApache: {"old": false, "groups": false, "a.conf": true, "new": true, "users": true},
+	} {
+		in := describeCommand(dir, command)
+		for name, isNew := range want {
+			if in.IsNew(filepath.Join(dir, name)) != isNew {
+				t.Errorf("%s: want %t", name, isNew)
+			}
+		}
+	}
 }
 
 func TestExecutableJar(t *testing.T) {
@@ -270,7 +303,8 @@ func TestIsPackaged(t *testing.T) {
 }
 
 func FuzzDescribe(f *testing.F) {
-	for _, seed := range []string{serverWithHost("", `<Context docBase="/a.war"/>`), `<Context docBase="../../a.war"/>`, "Include conf",
+	for _, seed := range []string{serverWithHost("", `<Context docBase="/a.war"/>`), `<Context docBase="../../a.war"/>`, "Include conf", "A=/etc/a.xml; . /etc/b; JAVA_OPTS=-Dc=$A",
+		"<IfDefine !A>\nDefine A b\n</IfDefine>\n<Macro M %n>\nAuthUserFile ${A}%n",
 		"server.ssl.certificate=/a", "JAVA_OPTS=-Dcatalina.home=/\n_JAVA_OPTIONS=-Dcatalina.base=/", shop.pack()} {
 		f.Add(seed, serverWithHost("", ""))
 		f.Add("", seed)
@@ -286,7 +320,7 @@ func FuzzDescribe(f *testing.F) {
 		for _, command := range []string{startTomcat, startJar} {
 			in := describeCommand(dir, command)
 			new(UnpackChecker).Check(t.Context(), in)
-			for _, path := range in.Paths {
+			for _, path := range slices.AppendSeq(in.Paths, maps.Keys(in.NamedFiles)) {
 				if _, isInside := relativeTo(dir, path); !isInside {
 					t.Errorf("%s is outside the installation", path)
 				}

@@ -61,6 +61,9 @@ type Installation struct {
 	// UnitFiles lists what must be equal besides Paths: the unit, the pattern of its drop-ins, and the environment files that
 	// the service cannot read. Only systemd reads these files, and their paths are root's alone.
 	UnitFiles []string
+	// NamedFiles has the single files that must be equal besides Paths, by their paths. They need not exist, and may turn
+	// out to be directories. See InspectNamedFiles.
+	NamedFiles map[string]NamedFile
 	// NewPaths has the files, directories and patterns that version 2.2 may not compare, because it lacks their source or
 	// cannot resolve them. Beside such a member, they are compared only as far as it lists them.
 	NewPaths map[string]bool
@@ -78,7 +81,8 @@ type Installation struct {
 	// UnawaitedStop is the unit's stop command, if systemd may end Tomcat after it before the sessions are saved.
 	UnawaitedStop string
 
-	certificates []string // The TLSFiles that begin with a certificate which the service presents.
+	certificates  []string // The TLSFiles that begin with a certificate which the service presents.
+	passwordFiles []string // See HasPasswords.
 }
 
 // RegistrySettings holds the Java options, memory limits and variables of a Windows service.
@@ -143,7 +147,7 @@ type Application struct {
 // NeedsRestartAfterChange reports whether a running service is known to keep using the previous content of a file. It is
 // false for Apache's own files, because a reload cannot be observed.
 func (in Installation) NeedsRestartAfterChange(path string) bool {
-	if in.IsUnitFile(path) || path != "" && path == in.TrustStore.Path {
+	if in.IsUnitFile(path) || path != "" && path == in.TrustStore.Path || in.NamedFiles[path].isReadAtStart {
 		return true
 	}
 	switch in.Kind {

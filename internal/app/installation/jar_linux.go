@@ -14,7 +14,7 @@ var springSettings = []string{"application*.properties", "application*.yml", "ap
 
 // springTLSFile matches a key beneath server.ssl and its value, in a properties file or in YAML.
 var springTLSFile = regexp.MustCompile(`(?m)^(?:[ \t]+|[\w.-]*ssl\.)(key-store|trust-store|certificate|certificate-private-key)` +
-	`[ \t]*[=:][ \t]*["']?([\w/.][^\s"']*)`)
+	`[ \t]*[=:][ \t]*["']?([\w/.$][^\s"']*)`)
 
 // describeJar completes a description, or returns false if the unit starts no executable jar.
 func describeJar(in *Installation, unit resources.StartCheck, spec resources.Spec) bool {
@@ -43,6 +43,7 @@ func describeJar(in *Installation, unit resources.StartCheck, spec resources.Spe
 	var settings []string
 	for _, pattern := range listSpringLocations(unit, dir, workingDir) {
 		if !in.mayName(pattern) {
+			in.omit(filesNamedIn("the options of "+in.Resource), whyUntrusted)
 			continue
 		}
 		// The service's user may be unable to list the directory, which would make the whole comparison fail.
@@ -55,12 +56,31 @@ func describeJar(in *Installation, unit resources.StartCheck, spec resources.Spe
 		}
 	}
 
+	var optionVariables []string
+	if name == unit.Command[0] {
+		optionVariables = []string{"JAVA_OPTS"}
+	}
+	in.addOptionFiles(unit, optionVariables, nil)
+
 	in.ConfigSources = settings
 	for _, file := range settings {
 		for _, match := range springTLSFile.FindAllStringSubmatch(resources.ReadScript(in.Files, file), maxPaths) {
-			key, path := match[1], literalPath(workingDir, match[2])
-			if path == "" || !in.mayName(path, file) {
+			key, value := match[1], ExpandProperties(match[2], in.Env)
+			path := literalPath(workingDir, value)
+			isVariable := value != match[2]
+			switch {
+			case urlPattern.MatchString(value):
 				continue
+
+			// A variable may hold the key itself.
+			case path == "", isVariable && !keyFile.MatchString(path):
+				in.omit(describeValue(match[2]), whyUnresolved)
+				continue
+			case !in.mayName(path, file):
+				in.omit(filesNamedIn(file), whyUntrusted)
+				continue
+			case isVariable:
+				in.markNew(path)
 			}
 			in.addTLSFile(path)
 			if key == "certificate" {

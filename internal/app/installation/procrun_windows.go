@@ -155,7 +155,7 @@ func (p Procrun) readJavaVersion() string {
 		return ""
 	}
 	read := func(release string) string {
-		return resources.ReadVariables(servicefs.FS{}, filepath.Join(home, release))["JAVA_VERSION"]
+		return readJavaRelease(servicefs.FS{}, filepath.Join(home, release))
 	}
 	return cmp.Or(read("release"), read(`..\release`)) // Java 8 has its library beneath jre.
 }

@@ -105,30 +105,47 @@ func (r *serverReader) readProperties() Properties {
 		}
 	}
 	out.Public = maps.Clone(out.All)
-	maps.DeleteFunc(out.Public, func(name, _ string) bool { return secret.IsSensitiveName(name) })
+	maps.DeleteFunc(out.Public, func(name, _ string) bool {
+		return secret.IsSensitiveName(name) && !pathProperty.MatchString(name)
+	})
 	return out
 }
+
+// pathProperty matches the name of a property that says where a secret is, such as ssl.private.key.file.
+var pathProperty = regexp.MustCompile(`(?i)[._-](file|path|dir)$`)
 
 // HasReference reports whether ExpandProperties has left a reference in text.
 func HasReference(text string) bool { return strings.Contains(text, "${") }
 
 var propertyPattern = regexp.MustCompile(`\$\{([^}:]*)(?::-([^}]*))?\}`)
 
-// ExpandProperties replaces ${NAME} and ${NAME:-DEFAULT} as Tomcat does. The total size of the inserted
-// values is limited, because the service controls both the text and the properties.
+// ExpandProperties replaces ${NAME} and ${NAME:-DEFAULT} as Tomcat does, also within the inserted values. Their total size is
+// limited, because the service controls both the text and the properties.
 func ExpandProperties(text string, properties map[string]string) string {
-	budget := 256 // In bytes; enough for a path.
-	return propertyPattern.ReplaceAllStringFunc(text, func(reference string) string {
+	const maxRounds = 20 // As in Tomcat's IntrospectionUtils.
+	budget, scanned := maxPathBytes, 0
+	replace := func(reference string) string {
 		m := propertyPattern.FindStringSubmatch(reference)
-		if value, ok := properties[m[1]]; ok && len(value) <= budget {
+		value, isSet := properties[m[1]]
+		switch {
+		case isSet && len(value) <= budget:
 			budget -= len(value)
 			return value
-		}
-		if strings.Contains(reference, ":-") {
+		case !isSet && strings.Contains(reference, ":-"):
 			return m[2]
 		}
 		return reference
-	})
+	}
+
+	for range maxRounds {
+		expanded := propertyPattern.ReplaceAllStringFunc(text, replace)
+		scanned += len(expanded)
+		if expanded == text || scanned > 4*maxPathBytes {
+			return expanded
+		}
+		text = expanded
+	}
+	return text
 }
 
 // IsReference reports whether text consists of one reference to a property.

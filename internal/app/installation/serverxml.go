@@ -61,7 +61,7 @@ type hostElement struct {
 
 type contextElement struct {
 	Path    string          `xml:"path,attr"`
-	DocBase string          `xml:"docBase,attr"`
+	DocBase *string         `xml:"docBase,attr"` // An empty value stands for the appBase.
 	WorkDir string          `xml:"workDir,attr"`
 	Unpack  string          `xml:"unpackWAR,attr"`
 	Manager *managerElement `xml:"Manager"`

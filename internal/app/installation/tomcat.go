@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -20,7 +21,7 @@ type JVM struct {
 	Env     map[string]string // It is nil if it is unknown.
 }
 
-// Server is the configuration of a Tomcat. It omits paths that depend on unknown properties.
+// Server is the configuration of a Tomcat. It lacks the paths that depend on unknown properties.
 type Server struct {
 	ServerElement
 	Properties   Properties
@@ -33,18 +34,22 @@ type Server struct {
 	libraries    []string
 	tlsFiles     []string
 	certificates []string
+	possibleKeys []string          // Tomcat may not use these files, so a missing one is no fault.
+	newPaths     []string          // See Installation.NewPaths.
+	omitted      map[string]string // See Installation.Omitted.
 }
 
 // The service may control its configuration, so the amount that is inspected is limited.
 const (
-	maxHosts     = 16
-	maxApps      = 128 // For each host.
-	maxArchives  = 32  // WAR files that are opened because they are not unpacked.
-	maxPaths     = 256 // For each kind of path that a configuration can name.
-	maxPathBytes = 1024
-	maxNameBytes = 255 // For an engine, a host, an application, and a reported entry of an archive.
-	maxFileBytes = 1 << 20
-	maxReadBytes = 16 << 20 // For all configuration files together.
+	maxHosts         = 1_000
+	maxApps          = 2_000   // For all hosts together.
+	maxListedEntries = 200_000 // In all appBases and directories of descriptors.
+	maxArchives      = 32      // WAR files that are opened because they are not unpacked.
+	maxPaths         = 4_000   // For each kind of path that a configuration can name.
+	maxPathBytes     = 1024
+	maxNameBytes     = 255 // For an engine, a host, an application, and a reported entry of an archive.
+	maxFileBytes     = 1 << 20
+	maxReadBytes     = 32 << 20 // For all configuration files together.
 )
 
 // serverReader holds the state of one call of ReadServer.
@@ -55,6 +60,8 @@ type serverReader struct {
 	dirs           []string // The boundary of Files.
 	openedArchives int
 	readBytes      int
+	deployments    int
+	listedEntries  int
 }
 
 func newServerReader(jvm JVM) *serverReader {
@@ -89,16 +96,14 @@ func (r *serverReader) read() (_ Server, err error) {
 
 	// A directory on the class path may also hold what an application writes, so only jars count.
 	for entry := range strings.SplitSeq(r.Properties.Public["common.loader"]+","+r.Properties.Public["shared.loader"], ",") {
-		if path := r.resolve(r.base, strings.Trim(entry, `" `)); strings.HasSuffix(path, ".jar") {
-			r.libraries = appendPath(r.libraries, path)
+		if entry = strings.Trim(entry, `" `); strings.HasSuffix(r.expand(entry, r.Properties.Public), ".jar") {
+			r.libraries = appendPath(r.libraries, r.resolveCompared(r.base, entry))
 		}
 	}
 
 	for _, service := range r.Services {
 		for _, c := range service.Connectors {
-			if r.isTrue(c.TLS, false) {
-				r.addTLSFiles(c.tlsAttributes)
-			}
+			r.addConnector(c)
 		}
 		for _, host := range service.Engine.Hosts {
 			host.Cluster = cmp.Or(host.Cluster, service.Engine.Cluster)
@@ -106,8 +111,13 @@ func (r *serverReader) read() (_ Server, err error) {
 			r.addHost(service.Engine, host)
 		}
 	}
+	if r.readBytes >= maxReadBytes || r.listedEntries >= maxListedEntries {
+		r.omit(filesNamedIn("the rest of Tomcat's configuration"), whyConfigTooLarge)
+	}
 	return r.Server, nil
 }
+
+func (r *serverReader) omit(subject, why string) { r.omitted = withOmission(r.omitted, subject, why) }
 
 // appendPath adds a path to a list, unless the path is empty or listed, or the list is full.
 func appendPath(list []string, path string) []string {
@@ -129,17 +139,46 @@ func (r *serverReader) readFile(path string) ([]byte, error) {
 	return content, err
 }
 
+// expand is ExpandProperties, but counts the result as read, because a short reference can stand for a long value.
+func (r *serverReader) expand(value string, properties map[string]string) string {
+	const weight = 8 // An expansion takes longer than reading.
+	if r.readBytes >= maxReadBytes {
+		return value
+	}
+	expanded := ExpandProperties(value, properties)
+	r.readBytes += weight * max(0, len(expanded)-len(value))
+	return expanded
+}
+
 // isTrue evaluates a boolean attribute.
 func (r *serverReader) isTrue(value string, byDefault bool) bool {
 	if value == "" {
 		return byDefault
 	}
-	return strings.EqualFold(ExpandProperties(value, r.Properties.All), "true")
+	return strings.EqualFold(r.expand(value, r.Properties.All), "true")
 }
 
 // resolve returns the path that an attribute names, or "" if it is unknown. A relative path starts at dir.
 func (r *serverReader) resolve(dir, value string) string {
-	return literalPath(dir, ExpandProperties(value, r.Properties.Public))
+	return literalPath(dir, r.expand(value, r.Properties.Public))
+}
+
+// ownDirectories are the references that every version of had resolves.
+var ownDirectories = strings.NewReplacer("${"+baseProperty+"}", "", "${"+homeProperty+"}", "")
+
+// urlPattern matches a location that is not in the file system, such as "classpath:keys.p12". A scheme is longer than a drive.
+var urlPattern = regexp.MustCompile(`^(?:[a-eg-z][a-z\d+.-]+|ftp):`)
+
+// resolveCompared is resolve for an attribute that names a compared file. It records an unknown path as omitted.
+func (r *serverReader) resolveCompared(dir, value string) string {
+	path := r.resolve(dir, value)
+	switch {
+	case path != "" && HasReference(ownDirectories.Replace(value)):
+		r.newPaths = append(r.newPaths, path)
+	case path == "" && value != "" && !urlPattern.MatchString(r.expand(value, r.Properties.Public)):
+		r.omit(describeValue(value), whyUnresolved)
+	}
+	return path
 }
 
 // literalPath makes a path absolute. It returns "" for a URL that names no file, and for a path with a variable.
@@ -157,17 +196,36 @@ func literalPath(dir, name string) string {
 	return filepath.Join(dir, name)
 }
 
-func (r *serverReader) addTLSFiles(a tlsAttributes) {
+// addConnector adds the keys and certificates of a connector that has TLS, or may have it.
+func (r *serverReader) addConnector(c ConnectorElement) {
+	isCertain := r.isTrue(c.TLS, false)
+	if !isCertain && !HasReference(r.expand(c.TLS, r.Properties.All)) {
+		return
+	}
+	if hasKey := r.addTLSFiles(c.tlsAttributes, isCertain); !hasKey {
+		r.possibleKeys = appendPath(r.possibleKeys, r.resolve(r.base, "${user.home}/.keystore")) // That is Tomcat's default.
+	}
+}
+
+// addTLSFiles adds the files of an element and of its children, and reports whether any of them names a key.
+func (r *serverReader) addTLSFiles(a tlsAttributes, isCertain bool) (hasKey bool) {
 	for _, value := range []string{a.Key, a.Keystore, a.Certificate, a.Chain, a.Truststore, a.Authorities,
 		a.OldKey, a.OldKeystore, a.OldCertificate, a.OldChain} {
+		switch {
+		case value == "NONE":
+
 		// A start script may set a property that has a default, and a wrong guess would make the member not ready.
-		if value != "NONE" && !strings.Contains(value, ":-") {
-			r.tlsFiles = appendPath(r.tlsFiles, r.resolve(r.base, value))
+		case !isCertain, strings.Contains(value, ":-"):
+			r.possibleKeys = appendPath(r.possibleKeys, r.resolveCompared(r.base, value))
+		default:
+			r.tlsFiles = appendPath(r.tlsFiles, r.resolveCompared(r.base, value))
 		}
 	}
 	r.certificates = appendPath(r.certificates, r.resolve(r.base, cmp.Or(a.Certificate, a.OldCertificate)))
 
+	hasKey = cmp.Or(a.Key, a.Keystore, a.Certificate, a.OldKey, a.OldKeystore, a.OldCertificate) != ""
 	for _, child := range slices.Concat(a.HostConfigs, a.Certificates) {
-		r.addTLSFiles(child)
+		hasKey = r.addTLSFiles(child, isCertain) || hasKey
 	}
+	return hasKey
 }

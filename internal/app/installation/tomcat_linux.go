@@ -15,6 +15,9 @@ const debianLauncher = "tomcat-start.sh"
 // launchers are the start scripts of Apache, Debian and Red Hat, whose way of finding Java is known.
 var launchers = []string{"catalina.sh", "startup.sh", "daemon.sh", debianLauncher, "server"}
 
+// tomcatOptionVariables are added to Java's command line by catalina.sh, in this order.
+var tomcatOptionVariables = []string{"LOGGING_CONFIG", "CATALINA_LOGGING_CONFIG", "JAVA_OPTS", "CATALINA_OPTS"}
+
 func isLauncher(arg string) bool {
 	return filepath.IsAbs(arg) && slices.Contains(launchers, filepath.Base(arg))
 }
@@ -35,21 +38,32 @@ func describeTomcat(in *Installation, unit resources.StartCheck, spec resources.
 	in.Files = in.Files.Within(in.Base, filepath.Join(in.Home, "bin"), filepath.Join(in.Home, "lib"))
 
 	in.addPath(filepath.Join(in.Base, "conf"))
-	for _, dir := range slices.Compact([]string{in.Home, in.Base}) { // catalina.sh prefers the script in base.
-		script := filepath.Join(dir, "bin", "setenv.sh")
-		maps.Copy(in.Env, resources.ReadVariables(in.Files, script))
-		in.ConfigSources = append(in.ConfigSources, script)
+	var script string
+	for _, dir := range slices.Compact([]string{in.Home, in.Base}) {
+		path := filepath.Join(dir, "bin", "setenv.sh")
+		if script == "" || isRegularFile(in.Files, path) { // catalina.sh reads only the script in Base if there is one.
+			script = path
+		}
+		in.ConfigSources = append(in.ConfigSources, path)
 		in.addPath(filepath.Join(dir, "lib"))
-		in.addPath(script)
+		in.addPath(path)
 	}
+	in.Env["CATALINA_HOME"], in.Env["CATALINA_BASE"] = in.Home, in.Base
+	var accountOptions []string
+	if account := in.findStartAccount(unit.Command[0]); account != nil {
+		accountOptions = []string{"-Duser.home=" + account.HomeDir, "-Duser.name=" + account.Username}
+		in.Env["HOME"], in.Env["USER"] = cmp.Or(in.Env["HOME"], account.HomeDir), cmp.Or(in.Env["USER"], account.Username)
+	}
+	in.ConfigSources = append(in.ConfigSources, in.readScript(script)[1:]...)
+	in.addOptionFiles(unit, tomcatOptionVariables, in.ConfigSources)
 
 	// The variables can define properties, but must not replace the directories that were found above.
 	env := maps.Clone(in.Env)
 	delete(env, "_JAVA_OPTIONS")
-	definitions := slices.DeleteFunc(splitWords(env["JAVA_OPTS"]+" "+env["CATALINA_OPTS"]), func(option string) bool {
+	definitions := slices.DeleteFunc(splitOptions(env, tomcatOptionVariables), func(option string) bool {
 		return !strings.HasPrefix(option, "-D") || strings.HasPrefix(option, "-Dcatalina.")
 	})
-	reader := newServerReader(JVM{Files: in.Files, Options: append(definitions, options...), Env: env})
+	reader := newServerReader(JVM{Files: in.Files, Options: slices.Concat(accountOptions, definitions, options), Env: env})
 	in.ConfigFile = reader.path(reader.serverXMLName())
 	if spec.Kind != resources.KindTomcat && !isRegularFile(in.Files, in.ConfigFile) {
 		return false // Other products have start scripts with the same names.
@@ -71,8 +85,7 @@ func (in *Installation) locateTomcat(unit resources.StartCheck, spec resources.S
 	}
 	if filepath.Base(in.Launcher) == debianLauncher {
 		defaults := filepath.Join("/etc/default", cmp.Or(strings.TrimSuffix(spec.Unit, ".service"), filepath.Base(filepath.Dir(in.Launcher))))
-		maps.Copy(in.Env, resources.ReadVariables(in.Files, defaults))
-		in.Origins = append(in.Origins, defaults)
+		in.Origins = append(in.Origins, in.readScript(defaults)...)
 		in.addPath(defaults)
 	}
 

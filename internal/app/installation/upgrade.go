@@ -3,7 +3,15 @@ package installation
 import (
 	"path/filepath"
 
-	"hacluster/internal/base/fsutil"
+	"hacluster/internal/base/servicefs"
+)
+
+// These are the limits beyond which version 2.2 ignores a configuration.
+const (
+	hostsOfVersion22       = 16
+	appsOfVersion22        = 128 // For each host.
+	pathsOfVersion22       = 256
+	apacheFilesOfVersion22 = 2_000
 )
 
 // markNew adds files, directories or patterns to NewPaths.
@@ -19,16 +27,21 @@ func (in *Installation) markNew(paths ...string) {
 	}
 }
 
-// IsNew reports whether NewPaths selects a file or a directory above it. The file need not exist.
+// IsNew reports whether a file is one of NamedFiles, or NewPaths selects it or a directory above it. The file need not exist.
 func (in Installation) IsNew(path string) bool {
-	for ; path != filepath.Dir(path); path = filepath.Dir(path) {
-		if in.NewPaths[path] {
-			return true
+	if _, isNamed := in.NamedFiles[path]; isNamed {
+		return true
+	}
+
+	var patterns []string
+	for marked := range in.NewPaths { // order-free: any match decides
+		if servicefs.IsPattern(marked) {
+			patterns = append(patterns, marked)
 		}
-		for pattern := range in.NewPaths { // order-free: any match decides
-			if isMatch, _ := fsutil.MatchPath(pattern, path); isMatch {
-				return true
-			}
+	}
+	for ; path != filepath.Dir(path); path = filepath.Dir(path) {
+		if in.NewPaths[path] || matchesAny(patterns, path) {
+			return true
 		}
 	}
 	return false

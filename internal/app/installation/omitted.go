@@ -1,0 +1,52 @@
+package installation
+
+import (
+	"fmt"
+	"strings"
+
+	"hacluster/internal/base/secret"
+	"hacluster/internal/base/shell"
+	"hacluster/internal/base/text"
+)
+
+// These are reasons in Installation.Omitted.
+const (
+	whyUnresolved     = "the path cannot be resolved"
+	whyFileTooLarge   = "it is larger than 1 MiB"
+	whyConfigTooLarge = "the configuration is too large"
+	whyUntrusted      = "the service starts as root, and another account can choose the path"
+)
+
+// maxOmitted limits Installation.Omitted. It is higher than the number of omissions that a comparison describes.
+const maxOmitted = 250
+
+// omit records why a file or directory is not compared. path may also be a description of several files.
+func (in *Installation) omit(path, why string) { in.Omitted = withOmission(in.Omitted, path, why) }
+
+func withOmission(omitted map[string]string, path, why string) map[string]string {
+	if omitted == nil {
+		omitted = map[string]string{}
+	}
+	if len(omitted) < maxOmitted {
+		omitted[path] = why
+	}
+	return omitted
+}
+
+// omitExcess records that the configuration exceeds a limit. what is a noun in the plural.
+func (in *Installation) omitExcess(limit int, what string) {
+	in.omit(describeExcess(limit, what))
+}
+
+func describeExcess(limit int, what string) (subject, why string) {
+	return "further " + what, fmt.Sprintf("the limit is %d", limit)
+}
+
+// filesNamedIn describes the files that a file names. The file itself stays compared.
+func filesNamedIn(file string) string { return "the files that are named in " + file }
+
+// describeValue returns the text of a setting that is not a known path, in a form that viewers may see.
+func describeValue(value string) string {
+	const maxBytes = 200
+	return text.Abbreviate(secret.Redact(strings.ReplaceAll(value[:min(len(value), maxPathBytes)], shell.Unknown, "?")), maxBytes)
+}
