@@ -14,7 +14,7 @@ const (
 	whyUnresolved     = "the path cannot be resolved"
 	whyFileTooLarge   = "it is larger than 1 MiB"
 	whyConfigTooLarge = "the configuration is too large"
-	whyUntrusted      = "the service starts as root, and another account can choose the path"
+	whyUntrusted      = "an account with fewer rights could choose the path"
 )
 
 // maxOmitted limits Installation.Omitted. It is higher than the number of omissions that a comparison describes.

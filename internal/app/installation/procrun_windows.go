@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sys/windows/registry"
 
+	"hacluster/internal/base/fsutil"
 	"hacluster/internal/base/servicefs"
 	"hacluster/resources"
 )
@@ -103,6 +104,12 @@ func DescribeService(service string, spec resources.Spec) (Installation, error) 
 	reader := newServerReader(JVM{Options: options, Env: in.Env})
 	in.Files, in.ConfigFile = reader.Files, reader.path(reader.serverXMLName())
 	in.addServer(reader.read())
+	for path := range in.NamedFiles { // order-free: fills a map
+		if !fsutil.IsBeneath(path, filepath.Join(in.Base, "conf")) {
+			in.omit(path, "Tomcat may use another path")
+		}
+	}
+	in.NamedFiles = nil
 	in.addVersions(p.readJavaVersion())
 
 	// The boundary grows only now, so that an appBase such as C:\ does not make addServer accept every file.
