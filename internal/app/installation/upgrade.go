@@ -2,6 +2,7 @@ package installation
 
 import (
 	"path/filepath"
+	"strings"
 
 	"hacluster/internal/base/servicefs"
 )
@@ -35,7 +36,7 @@ func (in Installation) IsNew(path string) bool {
 
 	var patterns []string
 	for marked := range in.NewPaths { // order-free: any match decides
-		if servicefs.IsPattern(marked) {
+		if servicefs.IsPattern(marked) || strings.Contains(marked, `\\`) { // A pattern escapes its backslashes.
 			patterns = append(patterns, marked)
 		}
 	}
