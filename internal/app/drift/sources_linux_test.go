@@ -161,7 +161,7 @@ func TestHarmlessChangesCauseNoDifference(t *testing.T) {
 		"a PID file":                {withOption("-Dshop.pidFile=$ROOT/process").withEnv("CATALINA_PID", "@/process"), "process"},
 		"a directory":               {withOption("-Dshop.config=$ROOT/home"), "home/shop.xml"},
 		"an update of Java":         {java, "jdk/lib/security/trust.jks"},
-		"cacerts":                   {withOption("-Djavax.net.ssl.trustStore=$ROOT/cacerts"), "cacerts"},
+		"cacerts":                   {withOption("-Djavax.net.ssl.trustStore=$ROOT/lib/security/cacerts"), "lib/security/cacerts"},
 		"a program":                 {withOption("").withEnv("JSVC", "@/tools/bin/jsvc"), "tools/bin/jsvc"},
 		"an excluded file":          {withOption("-Dshop.config=$ROOT/idm.properties"), "idm.properties"},
 		"a file for each node":      {withOption("-Dshop.config=$ROOT/NODE/shop.xml").with("NODE/shop.xml", "<a/>"), "n1/shop.xml"},

@@ -1,10 +1,8 @@
 package installation
 
 import (
-	"maps"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 
 	"hacluster/internal/base/fsutil"
@@ -13,9 +11,18 @@ import (
 
 // addTrustStore sets TrustStore, unless the Java of a command is unknown or an option gives it another store.
 func (in *Installation) addTrustStore(command []string) {
-	replacesStore := func(options string) bool { return strings.Contains(options, "-Djavax.net.ssl.trustStore=") }
 	program := in.findJava(command[0])
-	if in.Kind == Apache || program == "" || slices.ContainsFunc(slices.AppendSeq(slices.Clone(command), maps.Values(in.Env)), replacesStore) {
+	if in.Kind == Apache || program == "" {
+		return
+	}
+
+	// An option often names Java's own store. Another store is one of NamedFiles, unless it has the same name.
+	named := listOptions(command, in.Env, tomcatOptionVariables)["javax.net.ssl.trustStore"]
+	isOfJava := strings.HasSuffix(named, "/lib/security/cacerts") || strings.HasPrefix(named, "/etc/") && strings.HasSuffix(named, "/java/cacerts")
+	if named != "" && !isOfJava {
+		if filepath.Base(named) == "cacerts" && !fsutil.IsBeneath(named, filepath.Join(in.Base, "conf")) {
+			in.omit(describeValue(named), "a copy of cacerts is compared only under another name")
+		}
 		return
 	}
 

@@ -35,6 +35,14 @@ func TestImportsAreFoundAmongAliasesWithoutAMark(t *testing.T) {
 	}
 }
 
+func TestCopyOfCacertsIsListedAsNotCompared(t *testing.T) {
+	dir := tree{"java/bin/java": ""}.writeTo(t, t.TempDir())
+	in := describeCommand(dir, "@/java/bin/java -Djavax.net.ssl.trustStore=/etc/shop/cacerts -jar shop.jar")
+	if in.Omitted["/etc/shop/cacerts"] == "" {
+		t.Errorf("omitted: %q", in.Omitted)
+	}
+}
+
 func TestTrustStoreMustBeInUseAndRootsAlone(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("needs root")
@@ -47,6 +55,7 @@ func TestTrustStoreMustBeInUseAndRootsAlone(t *testing.T) {
 		{script: "mv java/lib/security/cacerts system && ln -s ../../../system java/lib/security/cacerts", want: "/system"},
 		{script: "mkdir java/jre && mv java/lib java/jre", want: "/java/jre/lib/security/cacerts"},
 		{script: "true", option: "-Djavax.net.ssl.trustStore=/etc/shop.jks"},
+		{script: "true", option: "-Djavax.net.ssl.trustStore=/opt/java/lib/security/cacerts", want: "/java/lib/security/cacerts"},
 		{script: "chown nobody java/lib/security/cacerts", isOmitted: true},
 		{script: "chown nobody java/bin", isOmitted: true},
 	} {
