@@ -92,7 +92,8 @@ func (c *speedCluster) hactl(line string) string {
 	return out
 }
 
-// The figures are for people. The tests in this file fail only if a command or a request does.
+// The figures are for people. The tests in this file fail only if a command or a request does. To select a part, use a
+// pattern such as '^TestSpeedOfCommands$/^10$/standby-down'.
 func TestSpeedOfCommands(t *testing.T) {
 	commands := []string{"status", "why " + Group, "explain group-down", "events", "validate", "simulate tomcat1 dies", "timing",
 		"group list", "group show " + Group, "resource list", "node list", "maintenance list", "user list", "token list",
@@ -111,32 +112,38 @@ func TestSpeedOfCommands(t *testing.T) {
 			for _, bin := range versionsToTime() {
 				clusters = append(clusters, newSpeedCluster(t, bin, groups))
 			}
-			timeCommand := func(situation, line string) {
+			timeCommand := func(t *testing.T, situation, line string) {
 				timeInTurn(t, situation+line, *speedRunsFlag, clusters, func(c *speedCluster) { c.hactl(line) })
 			}
-			timePage := func(situation string, i int) {
+			timePage := func(t *testing.T, situation string, i int) {
 				timeInTurn(t, situation+"data of the page "+pages[i].name, *speedRunsFlag, clusters, func(c *speedCluster) {
 					for path := range strings.FieldsSeq(pages[i].paths) {
 						c.browser.fetch(path)
 					}
 				})
 			}
-			for _, line := range commands {
-				timeCommand("", line)
-			}
-			for i := range pages {
-				timePage("", i)
-			}
 
-			for _, c := range clusters {
-				c.hactl("switchover " + Group + " --to tomcat1 --wait --drain-timeout 0")
-				c.powerOffAndWait(members[1])
-			}
-			const down = "standby down: "
-			timePage(down, 1)
-			for _, line := range []string{"status", "why " + Group, "config drift", "validate", "support-bundle NEW"} {
-				timeCommand(down, line)
-			}
+			t.Run("commands", func(t *testing.T) {
+				for _, line := range commands {
+					timeCommand(t, "", line)
+				}
+			})
+			t.Run("pages", func(t *testing.T) {
+				for i := range pages {
+					timePage(t, "", i)
+				}
+			})
+			t.Run("standby-down", func(t *testing.T) {
+				for _, c := range clusters {
+					c.hactl("switchover " + Group + " --to tomcat1 --wait --drain-timeout 0")
+					c.powerOffAndWait(members[1])
+				}
+				const down = "standby down: "
+				timePage(t, down, 1)
+				for _, line := range []string{"status", "why " + Group, "config drift", "validate", "timing", "support-bundle NEW"} {
+					timeCommand(t, down, line)
+				}
+			})
 		})
 	}
 }

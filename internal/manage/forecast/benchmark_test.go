@@ -29,13 +29,19 @@ resource = [
 		t.Fatal(err)
 	}
 
-	running := FromConfig(c, time.Unix(1.8e9, 0))
-	sim := running.warmUp()
-	running.State, running.Leader, running.Wall, running.Nodes = sim.committed, sim.leader.name, sim.wall(), map[string]api.NodeView{}
+	return FromConfig(c, time.Unix(1.8e9, 0)).warmUp().asRunningCluster()
+}
+
+// asRunningCluster returns the current state as the start of another simulation.
+func (sim *simulation) asRunningCluster() Cluster {
+	c := sim.initial
+	c.State, c.Leader, c.Wall, c.Nodes = sim.committed, sim.leader.name, sim.wall(), map[string]api.NodeView{}
 	for name, n := range sim.nodes {
-		running.Nodes[name] = api.NodeView{Report: n.agent.report}
+		if n.up {
+			c.Nodes[name] = api.NodeView{Report: n.agent.report}
+		}
 	}
-	return running
+	return c
 }
 
 func BenchmarkPredictTiming(b *testing.B) {
@@ -46,5 +52,17 @@ func BenchmarkPredictTiming(b *testing.B) {
 				c.PredictTiming()
 			}
 		})
+	}
+}
+
+// Without a standby, the groups stay down after most events, so the simulations run to their limit.
+func BenchmarkPredictTimingWithoutStandby(b *testing.B) {
+	c := clusterOfSize(b, 100)
+	sim := c.warmUp()
+	sim.nodes["n2"].powerOff()
+	sim.runUntil(sim.now + time.Minute)
+	c = sim.asRunningCluster()
+	for b.Loop() {
+		c.PredictTiming()
 	}
 }
