@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"hacluster/internal/base/text"
 	"hacluster/internal/manage/api"
 )
 
@@ -155,13 +156,22 @@ func TestMemberThatJoinsStartsNothingAtBoot(t *testing.T) {
 	s := newShopSite(t, shopOptions{})
 	owner, standby := members[0], members[1]
 	s.run(standby, "systemctl stop had && rm -r /etc/had/* /var/lib/had/* && systemctl enable tomcat10")
+
+	// hactl join starts the agent only if had comes from a package.
+	s.run(standby, "cp $(systemctl show -P FragmentPath had) "+text.PackagedUnitDir+" && { test -e /usr/bin/had || cp $(command -v had) /usr/bin; }")
+
 	var reply api.Reply
 	s.must(json.Unmarshal([]byte(s.runScript(owner, "hactl -o json token --rejoin "+standby)), &reply))
 	s.must(s.System(standby).WriteFile("/root/token", []byte(reply.Token), 0o600))
 
-	out := s.run(standby, fmt.Sprintf("hactl join %s --address %s --token-file /root/token --wait", s.addr(owner), s.addr(standby)))
+	var out string
+	s.eventually("the node joins once the leader knows that its predecessor is down", func() (bool, string) {
+		var err error
+		out, err = s.try(standby, fmt.Sprintf("hactl join %s --address %s --token-file /root/token", s.addr(owner), s.addr(standby)))
+		return err == nil, out
+	})
 	if !strings.Contains(out, "tomcat10.service") {
-		t.Error("the output does not name the unit")
+		t.Fatal("the output does not name the unit")
 	}
 	s.eventually("the unit is disabled", func() (bool, string) {
 		state := s.runScript(standby, "systemctl show -P UnitFileState tomcat10")
