@@ -82,8 +82,8 @@ func TestDamagedInstallationIsReportedBeforeFailover(t *testing.T) {
 		}
 	}})
 
-	// The members differ only in their names and in a backup file.
-	s.runCommand("tomcat1", "hactl", "config", "drift")
+	// The members differ only in their names and in a backup file, and the standby has not unpacked ROOT.war.
+	s.runScript("tomcat1", `test "$(hactl config drift -o json | grep -o '"kind": *"[a-z-]*"' | cut -d'"' -f4)" = not-unpacked`)
 	s.runCommand("tomcat1", "hactl", "config", "drift", "Tomcat of tomcat")
 	s.runScript("tomcat2", `sed -i --follow-symlinks 's/^JAVA_VERSION=.*/JAVA_VERSION="11.0.1"/' /usr/lib/jvm/*/release
 echo a=b >>/etc/tomcat10/catalina.properties; echo renewed >>/srv/tls.pem; touch /var/lib/tomcat10/lib/jdbc.txt`)
