@@ -39,6 +39,32 @@ install -d -o tomcat /srv/work && sed -i 's|unpackWARs="true"|unpackWARs="false"
 	}
 }
 
+func TestSyncKnowsTheFilesThatSetenvNames(t *testing.T) {
+	s := newShopSite(t, shopOptions{Layout: layoutOptions})
+	want := s.viewOf(1)
+	for _, file := range []string{s.Layout.Archive, s.Layout.Named} {
+		owner := s.owner()
+		if file == s.Layout.Archive {
+			s.copyVersion(owner, 2)
+			want = s.viewOf(2)
+		} else {
+			s.editNamedFile(owner, 1)
+			want.Named = 1
+		}
+		s.waitView(want)
+
+		if out, err := s.try(owner, "hactl switchover --yes --wait"); err == nil || !namesAny(out, []string{file}) {
+			t.Fatalf("the switchover was not refused because of %s", file)
+		}
+		s.runWithRemedy(owner, "hactl switchover --yes --wait", []string{file})
+		s.expectView(want)
+		s.waitStandbyReady()
+	}
+	if out := s.run(s.owner(), "hactl config drift"); strings.Contains(out, "not compared") {
+		t.Errorf("the comparison is incomplete:\n%s", out)
+	}
+}
+
 // The unit of most tutorials lets systemd end Tomcat while an application is still stopping.
 func TestStopScriptIsNamedAndItsAdviceKeepsLogins(t *testing.T) {
 	const unit, line = "/etc/systemd/system/tomcat.service", "ExecStop=/opt/tomcat/latest/bin/shutdown.sh"

@@ -75,6 +75,8 @@ var (
 		predict: func(m *singleServer) { m.install(m.build()) }}
 	actionEdit = &adminAction{name: "edit a setting and the unit", perform: (*sequence).editOnOwner,
 		predict: func(m *singleServer) { m.view.Setting++ }}
+	actionEditNamed = &adminAction{name: "edit the file of an option", perform: (*sequence).editNamedOnOwner,
+		predict: func(m *singleServer) { m.view.Named++ }}
 	actionRenew = &adminAction{name: "renew the certificate", perform: (*sequence).renewOnOwner,
 		predict: func(m *singleServer) { m.view.Certificate++ }}
 	actionPatch            = &adminAction{name: "patch night", perform: (*sequence).patch}
@@ -99,7 +101,7 @@ func actionBreak(change badChange) *adminAction {
 // chooseSite covers each layout with each kind of standby in any twelve consecutive seeds. Two of the layouts get a
 // large application. With seed 6, the standby begins with only the packages.
 func chooseSite(seed int) shopOptions {
-	layouts := []shopLayout{layoutDebian, layoutRootWAR, layoutRPM, layoutUpstream, layoutDocBase, layoutJar}
+	layouts := []shopLayout{layoutDebian, layoutOptions, layoutRPM, layoutUpstream, layoutDocBase, layoutJar}
 	round, position := seed/len(layouts), seed%len(layouts)
 	o := shopOptions{Layout: layouts[position], Hot: (round+position)%2 == 0, Apache: seed%5 != 4,
 		Uploads: uploadsShared, ProtectFlags: "--shared-data " + shopUploadDir, Distributable: true,
@@ -114,12 +116,15 @@ func chooseSite(seed int) shopOptions {
 }
 
 // chooseActions returns each kind of action, and two patch nights in a row.
-func chooseActions(random *rand.Rand, hasCertificate bool, badChanges []badChange) []*adminAction {
+func chooseActions(random *rand.Rand, o shopOptions, badChanges []badChange) []*adminAction {
 	extras := []*adminAction{actionSwitchOver, actionSwitchOver, actionDeploy, actionCopy, actionRevert}
 	actions := []*adminAction{actionDeploy, actionDeployAgain, actionRollBack, actionCopy, actionEdit, actionPatch,
 		actionInterruptedPatch, actionRevert, actionSpareCopy, actionDamage, extras[random.IntN(len(extras))]}
-	if hasCertificate {
+	if o.Apache {
 		actions = append(actions, actionRenew)
+	}
+	if o.Layout.Named != "" {
+		actions = append(actions, actionEditNamed)
 	}
 	for _, change := range badChanges {
 		actions = append(actions, actionBreak(change))
@@ -163,7 +168,7 @@ func TestPairActsLikeSingleServer(t *testing.T) {
 			s.expectView(s.model.view)
 			s.takeSnapshots()
 
-			for number, action := range chooseActions(s.random, options.Apache, s.listBadChanges()) {
+			for number, action := range chooseActions(s.random, options, s.listBadChanges()) {
 				t.Logf("ACTION %d: %s", number+1, action.name)
 				s.apply(action)
 			}
@@ -341,6 +346,8 @@ func (s *sequence) editOnOwner() {
 		printf '[Service]\nEnvironment=%[3]s\n' >>%[1]s; systemctl daemon-reload`, s.unitPath(), s.Layout.Unit, s.unitVariable))
 	s.restart(owner)
 }
+
+func (s *sequence) editNamedOnOwner() { s.editNamedFile(s.owner(), s.model.view.Named) }
 
 // restart restarts the service with the old habit or with the command of the cluster.
 func (s *sequence) restart(owner string) {

@@ -61,6 +61,9 @@ func (s *shopSite) differingFiles() []string {
 	if s.Apache {
 		files = append(files, shopCertificate, shopKey)
 	}
+	if s.Layout.Named != "" {
+		files = append(files, s.Layout.Named)
+	}
 	files = slices.DeleteFunc(files, func(file string) bool {
 		return s.runScript(members[0], "cksum "+file) == s.runScript(members[1], "cksum "+file)
 	})

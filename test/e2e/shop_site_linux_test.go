@@ -34,6 +34,7 @@ type shopLayout struct {
 	Unit     string
 	Archive  string // The WAR or jar that is loaded.
 	Settings string // The file with the property shop.setting, which is read at the start.
+	Named    string // The file that the option -Dshop.config names, or "". It is read for each request.
 	URLPath  string
 	Needs    string // A Debian package that the image lacks, or "".
 }
@@ -43,6 +44,8 @@ var (
 		Archive: siteAppDir + "shop.war", Settings: "/etc/tomcat10/catalina.properties"}
 	layoutRootWAR = shopLayout{Name: "root_war", Update: "update_debian", Unit: "tomcat10", URLPath: "/",
 		Archive: siteAppDir + "ROOT.war", Settings: "/etc/tomcat10/catalina.properties"}
+	layoutOptions = shopLayout{Name: "options", Update: "update_debian", Unit: "tomcat10", URLPath: "/",
+		Archive: layoutRootWAR.Archive, Settings: layoutRootWAR.Settings, Named: "/etc/shop/shop.conf"}
 	layoutDocBase = shopLayout{Name: "doc_base", Update: "update_debian", Unit: "tomcat10", URLPath: "/shop/",
 		Archive: "/opt/shop/war/shop.war", Settings: "/etc/tomcat10/catalina.properties"}
 	layoutRedHat = shopLayout{Name: "red_hat", Update: "update_red_hat", Unit: "tomcat", URLPath: "/shop/",
@@ -147,6 +150,7 @@ type shopView struct {
 	JSP         int
 	Setting     int
 	Descriptor  int // A parameter in WEB-INF/web.xml. It is 0 in every WAR.
+	Named       int // The content of shopLayout.Named. It is 0 at first.
 	Certificate int // It is 0 without Apache.
 }
 
@@ -324,6 +328,12 @@ func (s *shopSite) copyVersion(node string, version int) {
 		s.writeVersion(node, version), s.Layout.Archive))
 }
 
+// editNamedFile changes the file of the -D option on one node.
+func (s *shopSite) editNamedFile(node string, value int) {
+	s.t.Helper()
+	s.run(node, fmt.Sprintf("echo %d >%s.new && mv %[2]s.new %[2]s", value, s.Layout.Named))
+}
+
 // editSetting changes the setting on one node. It restarts nothing.
 func (s *shopSite) editSetting(node string, value int) {
 	s.t.Helper()
@@ -385,7 +395,8 @@ func (s *shopSite) viewAt(addr string) (view shopView, err error) {
 		return nil
 	}
 
-	if err := scanPage("", "classes=%d setting=%d descriptor=%d", &view.Classes, &view.Setting, &view.Descriptor); err != nil {
+	const format = "classes=%d setting=%d descriptor=%d named=%d"
+	if err := scanPage("", format, &view.Classes, &view.Setting, &view.Descriptor, &view.Named); err != nil {
 		return view, err
 	}
 	err = scanPage("page.jsp", "jsp=%d", &view.JSP)

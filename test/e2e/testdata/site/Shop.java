@@ -66,7 +66,9 @@ public class Shop extends HttpServlet {
       return;
     }
 
-    response.getWriter().printf("%s setting=%s descriptor=%s%n", CLASSES, System.getProperty("shop.setting"),
-        getServletContext().getInitParameter("descriptor"));
+    String config = System.getProperty("shop.config");
+    String named = config == null ? "0" : new String(Files.readAllBytes(Paths.get(config))).trim();
+    response.getWriter().printf("%s setting=%s descriptor=%s named=%s%n", CLASSES, System.getProperty("shop.setting"),
+        getServletContext().getInitParameter("descriptor"), named);
   }
 }

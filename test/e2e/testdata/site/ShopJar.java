@@ -11,7 +11,7 @@ public class ShopJar {
   public static void main(String[] args) throws IOException {
     Properties settings = new Properties();
     settings.load(new FileReader("application.properties"));
-    byte[] start = (CLASSES + " setting=" + settings.getProperty("shop.setting") + " descriptor=0\n").getBytes();
+    byte[] start = (CLASSES + " setting=" + settings.getProperty("shop.setting") + " descriptor=0 named=0\n").getBytes();
     byte[] page = ShopJar.class.getResourceAsStream("/page.jsp").readAllBytes();
 
     HttpServer server = HttpServer.create(new InetSocketAddress(8080), 0);

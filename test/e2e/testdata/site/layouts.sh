@@ -27,6 +27,21 @@ root_war() {
   rm -r /var/lib/tomcat10/webapps/ROOT
 }
 
+# The same, but only the earlier lines of setenv.sh say where the application and a file with settings are.
+options() {
+  root_war
+  mkdir -p /etc/shop /var/lib/tomcat10/bin
+  echo 0 >/etc/shop/shop.conf
+  cat >/var/lib/tomcat10/bin/setenv.sh <<'END'
+SHOP=/etc/shop
+CATALINA_OPTS="$CATALINA_OPTS -Dshop.apps=webapps"
+CATALINA_OPTS="$CATALINA_OPTS -Dshop.config=$SHOP/shop.conf -Dshop.node=$(hostname)"
+CATALINA_OPTS="$CATALINA_OPTS -Dfile.encoding=UTF-8"
+END
+  sed -i "s/appBase=\"webapps\"/appBase=\"\${shop.apps}\"/" /etc/tomcat10/server.xml
+  grep -q shop.apps /etc/tomcat10/server.xml
+}
+
 doc_base() {
   debian
   install -d -o tomcat /etc/tomcat10/Catalina/localhost
