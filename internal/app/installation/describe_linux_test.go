@@ -182,6 +182,19 @@ func TestUserHomeIsThatOfTheAccount(t *testing.T) {
 	}
 }
 
+func TestSetenvSeesTheVariablesOfTheStartScript(t *testing.T) {
+	dir := tree{"conf/server.xml": serverWithHost("", ""), "bin/local.sh": "A=local",
+		"bin/setenv.sh": `. "$PRGDIR/local.sh"; [ -z "$JAVA_HOME" ] && JAVA_HOME=/no/java`}.writeTo(t, newProtectedDir(t))
+	if in := describeCommand(dir, startTomcat); in.Env["A"] != "local" || in.Env["JAVA_HOME"] != "/no/java" {
+		t.Errorf("got %q", in.Env)
+	}
+
+	// Debian's script has searched for Java by then, so the standby does not lack /no/java.
+	if in := describeCommand(dir, "@/bin/"+debianLauncher); IsLiteralPath(in.Env["JAVA_HOME"]) {
+		t.Errorf("got %q", in.Env)
+	}
+}
+
 func TestWhatVersion22MayNotFindIsNew(t *testing.T) {
 	hosts := `<Host name="a"><Context path="/b" docBase="${war}"/></Host><Host name="b" appBase="${apps}"/>`
 	dir := tree{"conf/server.xml": "<Server><Service><Engine>" + hosts + "</Engine></Service></Server>",

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"hacluster/internal/base/shell"
 	"hacluster/resources"
 )
 
@@ -48,13 +49,21 @@ func describeTomcat(in *Installation, unit resources.StartCheck, spec resources.
 		in.addPath(filepath.Join(dir, "lib"))
 		in.addPath(path)
 	}
-	in.Env["CATALINA_HOME"], in.Env["CATALINA_BASE"] = in.Home, in.Base
+
+	// The script can use the variables of its callers.
+	in.Env["CATALINA_HOME"], in.Env["CATALINA_BASE"], in.Env["PRGDIR"] = in.Home, in.Base, filepath.Join(in.Home, "bin")
+	if filepath.Base(in.Launcher) == debianLauncher && in.Env["JAVA_HOME"] == "" {
+		in.Env["JAVA_HOME"] = shell.Unknown
+	}
 	var accountOptions []string
 	if account := in.findStartAccount(unit.Command[0]); account != nil {
 		accountOptions = []string{"-Duser.home=" + account.HomeDir, "-Duser.name=" + account.Username}
 		in.Env["HOME"], in.Env["USER"] = cmp.Or(in.Env["HOME"], account.HomeDir), cmp.Or(in.Env["USER"], account.Username)
 	}
 	in.ConfigSources = append(in.ConfigSources, in.readScript(script)[1:]...)
+	if in.Env["JAVA_HOME"] == shell.Unknown && filepath.Base(in.Launcher) == debianLauncher {
+		delete(in.Env, "JAVA_HOME") // findJava repeats Debian's search.
+	}
 	in.addOptionFiles(unit, tomcatOptionVariables, in.ConfigSources)
 
 	// The variables can define properties, but must not replace the directories that were found above.

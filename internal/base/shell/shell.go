@@ -78,7 +78,7 @@ type reader struct {
 	script    string // that is being read
 	remaining int    // of the budget
 	depth     int
-	hasLeft   bool // The current function or script has reached "return" or "exit".
+	hasLeft   bool // The current function or script has reached "return".
 }
 
 // An outcome is the exit status of a statement, as far as it is known.
@@ -319,7 +319,7 @@ func (r *reader) call(c *syntax.CallExpr) outcome {
 		}
 	case "eval":
 		r.Problems[r.script] = ErrHiddenCommand
-	case "return", "exit":
+	case "return": // "exit" is ignored, because the service would not start. Its condition has probably been misjudged.
 		r.hasLeft = true
 	case "unset":
 		for _, arg := range args {

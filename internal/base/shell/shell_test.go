@@ -76,6 +76,7 @@ func TestWhatOnlyARunWouldShowIsUnknown(t *testing.T) {
 		`X=-Da; case $1 in start) X="-Db $X";; esac`:             "-Db? -Da",
 		`[ "$HOSTNAME" = n1 ] && X=/a || X=/b`:                   "/b? /a?",
 		`for f in a b; do X=/$f; done`:                           "/?",
+		`[ -z "$JAVA_HOME" ] && exit 1; X=a`:                     "a",
 		`X=a; read X`:                                            "?",
 		`eval "$(secrets)"; X=${Y:-a}`:                           "? a?",
 		`[ -r /other ] && . /other; X=${X}s`:                     "others",
