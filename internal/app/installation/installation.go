@@ -171,12 +171,7 @@ func (app Application) isReadAtDeployment(path string) bool {
 }
 
 // IsUnitFile reports whether UnitFiles selects a file, which need not exist.
-func (in Installation) IsUnitFile(path string) bool {
-	return slices.ContainsFunc(in.UnitFiles, func(pattern string) bool {
-		isMatch, _ := fsutil.MatchPath(pattern, path)
-		return isMatch
-	})
-}
+func (in Installation) IsUnitFile(path string) bool { return matchesAny(in.UnitFiles, path) }
 
 // IsUnit reports whether a file, which need not exist, is the compared unit itself.
 func (in Installation) IsUnit(path string) bool {
