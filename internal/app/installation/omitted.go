@@ -45,8 +45,10 @@ func describeExcess(limit int, what string) (subject, why string) {
 // filesNamedIn describes the files that a file names. The file itself stays compared.
 func filesNamedIn(file string) string { return "the files that are named in " + file }
 
+var showMarks = strings.NewReplacer(shell.Possible, "", shell.Unset, "?", shell.Unknown, "?")
+
 // describeValue returns the text of a setting that is not a known path, in a form that viewers may see.
 func describeValue(value string) string {
 	const maxBytes = 200
-	return text.Abbreviate(secret.Redact(strings.ReplaceAll(value[:min(len(value), maxPathBytes)], shell.Unknown, "?")), maxBytes)
+	return text.Abbreviate(secret.Redact(showMarks.Replace(value[:min(len(value), maxPathBytes)])), maxBytes)
 }

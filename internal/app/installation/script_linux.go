@@ -64,7 +64,7 @@ func (in *Installation) readScript(script string) []string {
 			continue
 		case errors.Is(err, errNotFollowed):
 			why = whyUntrusted
-		case slices.Contains([]error{shell.ErrTooLarge, shell.ErrTooComplex, shell.ErrSyntax, shell.ErrHiddenCommand}, err):
+		case errors.Is(err, shell.ErrSyntax), slices.Contains([]error{shell.ErrTooLarge, shell.ErrTooComplex, shell.ErrHiddenCommand}, err):
 			why = err.Error()
 		}
 		in.omit(filesNamedIn(path), why)

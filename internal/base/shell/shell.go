@@ -20,8 +20,12 @@ import (
 	"mvdan.cc/sh/v3/syntax"
 )
 
-// Unknown stands for a part of a value that cannot be determined. A word that depends on an unknown condition ends with it.
-const Unknown = "${?}"
+// These marks appear in values. Each of them ends with Unknown, so a caller need not tell them apart.
+const (
+	Unknown  = "${?}"           // It stands for a part that cannot be determined.
+	Unset    = "${-}" + Unknown // It stands for a variable that is empty, unless the shell or a start script provides it.
+	Possible = "${!}" + Unknown // It follows a word that the value has only under an unknown condition.
+)
 
 // MaxScriptBytes limits one script.
 const MaxScriptBytes = 64 << 10
@@ -44,6 +48,8 @@ var (
 	ErrTooComplex    = errors.New("it is too complex")
 	ErrSyntax        = errors.New("its syntax is not understood")
 	ErrHiddenCommand = errors.New("it runs commands that are known only at run time")
+
+	errPanic = errors.New("the reader has failed")
 )
 
 // Files gives a Reader access to the files that a script sources or tests. Paths are absolute.
@@ -60,10 +66,17 @@ type Result struct {
 }
 
 // Read returns the variables that a shell with the environment env has after it has sourced a script.
-func Read(files Files, script string, env map[string]string) Result {
+func Read(files Files, script string, env map[string]string) (result Result) {
 	r := reader{files: files, remaining: budget, functions: map[string]*syntax.Stmt{},
 		Result: Result{Variables: map[string]string{}, Problems: map[string]error{}}}
 	maps.Copy(r.Variables, env)
+
+	// The service's user may own the script, and must not be able to crash the caller with a fault of the library.
+	defer func() {
+		if recover() != nil {
+			result, r.Problems[script] = r.Result, errPanic
+		}
+	}()
 	r.source(script)
 	if r.remaining < 0 {
 		r.Problems[script] = ErrTooComplex
@@ -79,6 +92,9 @@ type reader struct {
 	remaining int    // of the budget
 	depth     int
 	hasLeft   bool // The current function or script has reached "return".
+
+	returned []map[string]string // The variables at each "return" that the current function or script may have taken.
+	shadowed map[string]*string  // What the local variables of the current function hide. It is nil outside functions.
 }
 
 // An outcome is the exit status of a statement, as far as it is known.
@@ -133,17 +149,88 @@ func (r *reader) source(script string) {
 		return
 	}
 
+	// A shell accepts any encoding, but the parser only UTF-8.
+	text = bytes.ToValidUTF8(text, []byte(invalidText))
+
 	// Like a shell, the reader carries out the statements before a syntax error.
 	caller := r.script
 	r.script = script
-	for statement, err := range syntax.NewParser().StmtsSeq(shallowReader{bytes.NewReader(text)}) {
-		if err == nil {
-			r.run(statement)
-		} else if r.Problems[script] == nil {
-			r.Problems[script] = ErrSyntax
+	r.runUntilReturn(func() {
+		for statement, err := range syntax.NewParser().StmtsSeq(shallowReader{bytes.NewReader(text)}) {
+			if err == nil {
+				r.run(statement)
+			} else if r.Problems[script] == nil {
+				r.Problems[script] = describeSyntaxError(err)
+			}
+		}
+	})
+	r.script = caller
+}
+
+// invalidText replaces the bytes of a script that are not UTF-8.
+const invalidText = "\uFFFD"
+
+// describeSyntaxError keeps only the line of a parser's error, whose text may quote a password.
+func describeSyntaxError(err error) error {
+	var position syntax.Pos
+	if e, isParseError := errors.AsType[syntax.ParseError](err); isParseError {
+		position = e.Pos
+	} else if e, isOtherDialect := errors.AsType[syntax.LangError](err); isOtherDialect {
+		position = e.Pos
+	} else {
+		return ErrTooComplex // See shallowReader.
+	}
+	return fmt.Errorf("%w in line %d", ErrSyntax, position.Line())
+}
+
+// runUntilReturn follows the body of a function or script, and merges the variables of all ways to leave it.
+func (r *reader) runUntilReturn(body func()) {
+	outer := r.returned
+	r.returned = nil
+	body()
+	for _, variables := range r.returned {
+		r.mergeVariables(variables)
+	}
+	r.returned, r.hasLeft = outer, false
+}
+
+func (r *reader) runFunction(body *syntax.Stmt) {
+	outer := r.shadowed
+	r.shadowed = map[string]*string{}
+	r.runUntilReturn(func() { r.run(body) })
+	for name, value := range r.shadowed { // order-free: the variables are independent
+		delete(r.Variables, name)
+		if value != nil {
+			r.Variables[name] = *value
 		}
 	}
-	r.script, r.hasLeft = caller, false
+	r.shadowed = outer
+}
+
+// declare follows "export", "local" and their relatives.
+func (r *reader) declare(c *syntax.DeclClause) {
+	isLocal := r.shadowed != nil && slices.Contains([]string{"local", "declare", "typeset"}, c.Variant.Value)
+	for _, a := range c.Args {
+		switch {
+		case !isLocal || !r.spend(elementCost):
+		case a.Name == nil:
+			isLocal = !strings.Contains(r.expand(a.Value), "g") // The option -g declares global variables.
+		default:
+			r.shadow(a.Name.Value)
+		}
+	}
+	r.assign(c.Args)
+}
+
+// shadow makes a variable local to the current function.
+func (r *reader) shadow(name string) {
+	if _, isLocal := r.shadowed[name]; isLocal {
+		return
+	}
+	r.shadowed[name] = nil
+	if value, isSet := r.Variables[name]; isSet {
+		r.shadowed[name] = &value
+	}
 }
 
 // A shallowReader ends the input of a parser that has recursed too deeply. The parser has no limit of its own, and would need
@@ -188,7 +275,7 @@ func (r *reader) runCommand(command syntax.Command) outcome {
 	case *syntax.CallExpr:
 		return r.call(c)
 	case *syntax.DeclClause:
-		r.assign(c.Args)
+		r.declare(c)
 	case *syntax.Block:
 		return r.run(c.Stmts...)
 	case *syntax.FuncDecl:
@@ -262,18 +349,32 @@ func (r *reader) runEither(first, second func()) {
 	afterFirst, hasFirstLeft := r.Variables, r.hasLeft
 	r.Variables, r.hasLeft = before, false
 	second()
-	r.hasLeft = r.hasLeft && hasFirstLeft
 
-	r.spend(elementCost * len(afterFirst))
-	for name := range r.Variables {
-		afterFirst[name] += "" // An unset variable counts as empty.
+	switch {
+	case hasFirstLeft == r.hasLeft:
+		r.mergeVariables(afterFirst)
+	case hasFirstLeft:
+		r.returned = append(r.returned, afterFirst)
+	default:
+		r.returned = append(r.returned, r.Variables)
+		r.Variables, r.hasLeft = afterFirst, false
 	}
-	for name, value := range afterFirst { // order-free: the variables are independent
+}
+
+// mergeVariables adds the values of an alternative to the current ones.
+func (r *reader) mergeVariables(other map[string]string) {
+	if !r.spend(elementCost * (len(other) + len(r.Variables))) {
+		return
+	}
+	for name := range r.Variables {
+		other[name] += "" // An unset variable counts as empty.
+	}
+	for name, value := range other { // order-free: the variables are independent
 		r.Variables[name] = r.merge(value, r.Variables[name])
 	}
 }
 
-// merge returns a value with the words of two alternatives. Those that only one of them has are marked as Unknown.
+// merge returns a value with the words of two alternatives. Those that only one of them has are marked as Possible.
 func (r *reader) merge(a, b string) string {
 	if a == b {
 		return a
@@ -293,7 +394,7 @@ func (r *reader) merge(a, b string) string {
 	words := append(wordsA, slices.DeleteFunc(wordsB, func(word string) bool { return places[word] != inB })...)
 	for i, word := range words {
 		if places[word] != inA|inB && !strings.HasSuffix(word, Unknown) {
-			words[i] += Unknown
+			words[i] += Possible
 		}
 	}
 	return strings.Join(words, " ")
@@ -307,8 +408,7 @@ func (r *reader) call(c *syntax.CallExpr) outcome {
 	}
 	name, args := c.Args[0].Lit(), c.Args[1:]
 	if body := r.functions[name]; body != nil {
-		r.run(body)
-		r.hasLeft = false
+		r.runFunction(body)
 		return undetermined
 	}
 
@@ -354,7 +454,7 @@ func (r *reader) assign(assignments []*syntax.Assign) {
 		case a.Array != nil, a.Index != nil:
 			r.Variables[a.Name.Value] = Unknown
 		case a.Append:
-			r.Variables[a.Name.Value] = r.charge(r.Variables[a.Name.Value]) + r.expand(a.Value)
+			r.Variables[a.Name.Value] = joinParts([]string{r.charge(r.Variables[a.Name.Value]), r.expand(a.Value)})
 		default:
 			r.Variables[a.Name.Value] = r.expand(a.Value)
 		}

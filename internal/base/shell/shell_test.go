@@ -49,6 +49,9 @@ func TestKnownValuesAreThoseOfARealShell(t *testing.T) {
 		"X=a; X=b true; (X=c); X=d | X=e; f() { X=f; }":                        "a",
 		"f() { X=a; return; X=b; }; f; X=${X}c":                                "ac",
 		"X=a; cat >/dev/null <<E\nX=b\nE":                                      "a",
+		"f() { local X=b Y=c; Z=$X; }; X=a; f; X=$X$Z${Y:-d}":                  "abd",
+		"f() { declare X=b; declare -g Y=c; }; X=a; f; X=$X$Y":                 "ac",
+		"# Gr\xfc\xdfe\nX=a # \xe4":                                            "a",
 		"X=a; unset X; X=${X-b}":                                               "b",
 		`[ -z "$NONE" ] && X=a; test -n "$NONE" && X=b`:                        "a",
 		`[[ -f /no/such/file ]] || X=a; [ ! -d /no/such/file ] || X=b`:         "a",
@@ -71,17 +74,22 @@ func TestKnownValuesAreThoseOfARealShell(t *testing.T) {
 func TestWhatOnlyARunWouldShowIsUnknown(t *testing.T) {
 	for script, want := range map[string]string{
 		"X=\"-Da -Dn=$(hostname -s) -Dm=`id`\"": "-Da -Dn=? -Dm=?",
-		"X=$NONE/a":                             "?/a",
-		`X=-Da; if grep -q a b; then X="$X -Db"; fi; X="$X -Dc"`: "-Da -Db? -Dc",
-		`X=-Da; case $1 in start) X="-Db $X";; esac`:             "-Db? -Da",
-		`[ "$HOSTNAME" = n1 ] && X=/a || X=/b`:                   "/b? /a?",
-		`for f in a b; do X=/$f; done`:                           "/?",
-		`[ -z "$JAVA_HOME" ] && exit 1; X=a`:                     "a",
-		`X=a; read X`:                                            "?",
-		`eval "$(secrets)"; X=${Y:-a}`:                           "? a?",
-		`[ -r /other ] && . /other; X=${X}s`:                     "others",
+		"X=$NONE/a":                             "~/a",
+		`X=-Da; if grep -q a b; then X="$X -Db"; fi; X="$X -Dc"`: "-Da -Db! -Dc",
+		`X=-Da; case $1 in start) X="-Db $X";; esac`:             "-Db! -Da",
+		`[ "$HOSTNAME" = n1 ] && X=/a || X=/b`:                   "/b! /a!",
+		`a && D=/a || D=/b; X="-Dc=$D -Dd=$D/d"`:                 "-Dc=? -Dd=?/d",
+		`X=a; [ "$1" = run ] && return; X=b`:                     "a! b!",
+		`f() { X=a; if b; then return; fi; X=b; }; f; X="$X c"`:  "a! b! c",
+		"X=/gr\xfcn":                         "/gr?n",
+		`X=${BASE#[@-\:]}`:                   "?",
+		`for f in a b; do X=/$f; done`:       "/?",
+		`[ -z "$JAVA_HOME" ] && exit 1; X=a`: "a",
+		`X=a; read X`:                        "?",
+		`eval "$(secrets)"; X=${Y:-a}`:       "~ a!",
+		`[ -r /other ] && . /other; X=${X}s`: "others",
 	} {
-		if got := strings.ReplaceAll(read(script).Variables["X"], Unknown, "?"); got != want {
+		if got := strings.NewReplacer(Possible, "!", Unset, "~", Unknown, "?").Replace(read(script).Variables["X"]); got != want {
 			t.Errorf("%s: got %q, want %q", script, got, want)
 		}
 	}
@@ -95,6 +103,22 @@ func TestProblemsAreReported(t *testing.T) {
 		if got := read("X=a\n" + script); !errors.Is(got.Problems["/main"], want) || got.Variables["X"] != "a" {
 			t.Errorf("%.20s: got %+v, want %v", script, got, want)
 		}
+	}
+}
+
+func TestSyntaxErrorNamesItsLine(t *testing.T) {
+	if err := read("X=a\n\nX=b )").Problems["/main"]; !strings.HasSuffix(fmt.Sprint(err), "line 3") {
+		t.Errorf("got %v", err)
+	}
+}
+
+type panickingFiles struct{ scripts }
+
+func (panickingFiles) Stat(string) (fs.FileInfo, error) { panic("a fault") }
+
+func TestPanicMakesTheScriptUnreadable(t *testing.T) {
+	if got := Read(panickingFiles{scripts{"/main": "[ -f /a ]"}}, "/main", nil); !errors.Is(got.Problems["/main"], errPanic) {
+		t.Errorf("got %+v", got)
 	}
 }
 
@@ -145,9 +169,15 @@ func TestHostileScriptTakesLimitedMemory(t *testing.T) {
 func FuzzRead(f *testing.F) {
 	f.Add("export X=\"$X -Da=${BASE%/*}\" Y=${Z:=~/a}\nf() { . /other; }\nif [ ! -f /other ] || [[ -z $Y ]]; then f; else X+=`a`; fi")
 	f.Add("case $1 in a) unset X;; esac; for i in 1; do read Y; done; declare -a Z=(a); X=${BASE##[a-z]*}")
+	f.Add(`x=abc; y=${x#[@-\:]}`)
+	f.Add(`x=a.b; y=${x%%[![:alpha:]]*}${x%\.?}${x##[^a-z\]]}`)
+	f.Add("f() { local X=$1; a && return; X+=b; }; f # \xfc")
 	f.Fuzz(func(t *testing.T, script string) {
-		size := 0
-		for _, value := range read(script).Variables {
+		result, size := read(script), 0
+		if errors.Is(result.Problems["/main"], errPanic) {
+			t.Error("the reader has panicked")
+		}
+		for _, value := range result.Variables {
 			size += len(value)
 		}
 		if size > 2*budget {

@@ -5,9 +5,11 @@ import (
 	"io/fs"
 	"path"
 	"regexp"
+	"slices"
 	"strings"
 
 	"mvdan.cc/sh/v3/expand"
+	"mvdan.cc/sh/v3/pattern"
 	"mvdan.cc/sh/v3/syntax"
 )
 
@@ -42,7 +44,8 @@ func (r *reader) expand(word *syntax.Word) string {
 }
 
 func (r *reader) expandParts(parts []syntax.WordPart, escape *regexp.Regexp) string {
-	var value strings.Builder
+	var texts []string
+	size := 0
 	for _, part := range parts {
 		text := Unknown
 		switch p := part.(type) {
@@ -55,21 +58,39 @@ func (r *reader) expandParts(parts []syntax.WordPart, escape *regexp.Regexp) str
 		case *syntax.ParamExp:
 			text = r.expandParameter(p)
 		}
-		value.WriteString(r.charge(text))
-		if r.remaining < 0 || value.Len() > maxValueBytes {
+		text = r.charge(strings.ReplaceAll(text, invalidText, Unknown))
+		texts, size = append(texts, text), size+len(text)
+		if r.remaining < 0 || size > maxValueBytes {
 			r.remaining = -1
 			return Unknown
 		}
 	}
-	return value.String()
+	return joinParts(texts)
 }
 
-// lookUp returns Unknown for a variable that is not set, because the shell or a start script may provide it.
+// joinParts concatenates the parts of a word. A part with Possible words becomes Unknown if it touches other text, because
+// that text would belong to each alternative.
+func joinParts(parts []string) string {
+	parts = slices.DeleteFunc(parts, func(part string) bool { return part == "" })
+	touchesNext := func(i int) bool {
+		return i >= 0 && i+1 < len(parts) && !strings.ContainsAny(parts[i][len(parts[i])-1:]+parts[i+1][:1], " \t\n")
+	}
+	for i, part := range parts {
+		if strings.Contains(part, Possible) && (touchesNext(i-1) || touchesNext(i)) {
+			parts[i] = Unknown
+		}
+	}
+	return strings.Join(parts, "")
+}
+
 func (r *reader) lookUp(name string) string {
 	if value, isSet := r.Variables[name]; isSet {
 		return r.charge(value)
 	}
-	return Unknown
+	if syntax.ValidName(name) {
+		return Unset
+	}
+	return Unknown // It is an argument, or another parameter of the shell.
 }
 
 // isSet says whether a variable has a value. A script that asks this expects the variable from its own environment.
@@ -126,8 +147,17 @@ func (r *reader) removePattern(p *syntax.ParamExp) string {
 	if p.Exp.Word == nil || strings.Contains(value, Unknown) {
 		return value
 	}
-	pattern := p.Exp.Word.Lit()
-	if pattern == "" || pattern[0] == '~' || !r.spend(len(pattern)*min(budget/len(pattern)+1, compileCost+len(value))) {
+	glob := p.Exp.Word.Lit()
+	if glob == "" || glob[0] == '~' || !r.spend(len(glob)*min(budget/len(glob)+1, 2*compileCost+len(value))) {
+		return Unknown
+	}
+
+	// Package expand panics if a pattern, such as [@-\:], translates to an invalid expression.
+	expression, err := pattern.Regexp(glob, 0)
+	if err == nil {
+		_, err = regexp.Compile(expression)
+	}
+	if err != nil {
 		return Unknown
 	}
 	rest, err := expand.Literal(&expand.Config{Env: expand.ListEnviron(p.Param.Value + "=" + value)}, &syntax.Word{Parts: []syntax.WordPart{p}})
