@@ -64,4 +64,11 @@ func TestHotStandbyWithoutAutoDeployNeedsARestart(t *testing.T) {
 	s.waitStandbyReady()
 	s.run(owner, "hactl switchover --yes --wait")
 	s.expectView(s.viewOf(2))
+
+	// A restart of the owner moves the users to the member that has not loaded the next version.
+	for _, node := range members {
+		s.copyVersion(node, 3)
+	}
+	s.run(standby, clearPages+"hactl resource restart tomcat --yes")
+	s.waitView(s.viewOf(3))
 }

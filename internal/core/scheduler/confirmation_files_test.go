@@ -19,6 +19,8 @@ type fakeFiles struct {
 	progress         cluster.FileProgress              // A node that is reading also hangs.
 	hangs            bool
 	undeclared       []cluster.UndeclaredDir
+
+	lacksServedFilesOf string // a member
 }
 
 func (w *fakeCluster) reportFiles(n *fakeNode, report *cluster.Report) {
@@ -35,6 +37,9 @@ func (w *fakeCluster) reportFiles(n *fakeNode, report *cluster.Report) {
 	if len(n.files.undeclared) > 0 {
 		report.Conditions = append(report.Conditions,
 			incident.New(catalog.DataUndeclared, incident.Subject{Group: "job", Node: n.name}, "local", n.files.undeclared[0].Path))
+	}
+	if peer := n.files.lacksServedFilesOf; peer != "" && w.state.Groups["job"].Owner == n.name {
+		report.Conditions = append(report.Conditions, incident.New(catalog.OwnerOutdated, incident.Subject{Group: "job", Name: peer}))
 	}
 	for peer, c := range group.Files.Peers {
 		c.Progress = n.files.progress

@@ -1,33 +1,32 @@
 package scheduler
 
 import (
+	"slices"
 	"time"
 
 	"hacluster/internal/core/catalog"
 	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/incident"
 )
 
 // manualStopWindow is how long after a manual stop or a shutdown a start counts as the end of the same work.
 const manualStopWindow = 10 * time.Minute
 
-// returnAfterManualStop completes a deployment by "stop, copy, start" or by "copy, reboot" on a hot pair. The stop has moved
-// the group to the previous version, so the group returns when the service works again with newer files. The function reports
-// whether that move has been proposed or waits for its confirmation.
+// returnAfterManualStop completes a deployment by "stop, copy, start", "copy, restart" or "copy, reboot" on a hot pair. The stop
+// has moved the group to the previous version, so the group returns when the service works again with newer files. The function
+// reports whether that move has been proposed or waits for its confirmation.
 //
 // Every later move replaces the group's trigger, including this one. The group therefore returns at most once.
 func (d *decider) returnAfterManualStop(g cluster.GroupPolicy, gs cluster.GroupState) (isReturning bool) {
-	to, wasShutDown := gs.LastOwner, gs.Trigger == cluster.TriggerNodeLeaving
-	if gs.Trigger != cluster.TriggerManualStop && !wasShutDown || to == gs.Owner || !g.OnlyAddressesMove() {
+	to, wasShutDown, wasRestarted := gs.LastOwner, gs.Trigger == cluster.TriggerNodeLeaving, gs.Trigger == cluster.TriggerRestart
+	mayHaveChanged := gs.Trigger == cluster.TriggerManualStop || wasRestarted && !gs.ManualRestart.IsActive() ||
+		wasShutDown && d.snap.lacksServedFiles(g.Name, to)
+	if !mayHaveChanged || to == gs.Owner || !g.OnlyAddressesMove() {
 		return false
 	}
 	hasOtherRequest := gs.MovedManually || d.snap.isPinned(gs) || d.snap.isPlanDue(gs) || d.snap.State.Rolling.Current() != nil
 	report, _ := d.snap.CurrentReport(to, g.Name)
 	if hasOtherRequest || !report.Files.IsCompared {
-		return false
-	}
-
-	// Most reboots change no file. Version 2.2 reports no outcome.
-	if wasShutDown && report.Files.Peers[gs.Owner].Own.Outcome == "" {
 		return false
 	}
 
@@ -43,13 +42,18 @@ func (d *decider) returnAfterManualStop(g cluster.GroupPolicy, gs cluster.GroupS
 	d.wakeAtWallTime(gs.Since.Add(limit))
 
 	args := []any{"group", g.Name, "owner", gs.Owner, "to", to}
+	wait := func() {
+		d.keepTimer(startedAgain)
+		if !wasRestarted { // Most restarts load no change.
+			d.note(g, catalog.New(catalog.WaitReturnAfterStop, args...))
+		}
+	}
 	switch {
 	case report.StoppedManually != "":
 		d.note(g, catalog.New(catalog.WaitReturnAfterStop, append(args, "until", gs.Since.Add(manualStopWindow))...))
 		return false
 	case !d.snap.assessHotServices(&g, to).works:
-		d.keepTimer(startedAgain)
-		d.note(g, catalog.New(catalog.WaitReturnAfterStop, args...))
+		wait()
 		return false
 	case !d.placer.isFailbackTarget(to, gs.Owner, &g):
 		return false
@@ -62,13 +66,17 @@ func (d *decider) returnAfterManualStop(g cluster.GroupPolicy, gs cluster.GroupS
 	// A shutdown does not say that the administrator wants these files, and may be an attempt to cure them.
 	isUnproven := wasShutDown && onTarget.Own.Outcome != cluster.OutcomeWorked
 	if check.IsPending || onTarget.Request < onOwner.Request || isUnproven {
-		d.keepTimer(startedAgain)
-		d.note(g, catalog.New(catalog.WaitReturnAfterStop, args...))
+		wait()
 		return false
 	}
 
 	// If each member lacks a change, or the order is unknown, neither member has the newer files.
 	if len(onOwner.Behind) == 0 || len(onTarget.Behind) > 0 {
+		return false
+	}
+
+	// A restart moves a group only between equal files. Any other difference is a later change to the standby.
+	if wasRestarted && onOwner.NeedsRestart == "" {
 		return false
 	}
 
@@ -81,6 +89,16 @@ func (d *decider) returnAfterManualStop(g cluster.GroupPolicy, gs cluster.GroupS
 	PlanDrain(d.snap.Policy, d.snap.State, d.snap.View, &move, automaticDrainTimeout)
 	d.proposePlannedMove(g, move)
 	return true
+}
+
+// lacksServedFiles reports whether the owner lacks files with which another member has owned the group, and whose outcome that
+// member knows. A change to a standby does not count, because an administrator may only be trying it there.
+func (s *Snapshot) lacksServedFiles(group, member string) bool {
+	owner := s.State.Groups[group].Owner
+	isOutdated := func(c incident.Condition) bool {
+		return c.Code == catalog.OwnerOutdated && c.Subject.Group == group && c.Subject.Name == member
+	}
+	return s.Report(member, group).Files.Peers[owner].Own.Outcome != "" && slices.ContainsFunc(s.View.Nodes[owner].Report.Conditions, isOutdated)
 }
 
 // failBack moves a group to a more preferred owner if auto_failback allows it.

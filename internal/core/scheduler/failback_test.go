@@ -88,6 +88,7 @@ func TestGroupReturnsOnlyOnce(t *testing.T) {
 func (w *fakeCluster) setOutcome(outcome cluster.Outcome) {
 	w.setBehind("n2", "n1")
 	w.nodes["n1"].files.actual["n2"] = cluster.FileComparison{Own: cluster.FileChange{Outcome: outcome, Files: []string{"shop.war"}}}
+	w.nodes["n2"].files.lacksServedFilesOf = "n1"
 	w.scanFiles("n1")
 }
 
@@ -135,6 +136,15 @@ func TestHotGroupReturnsAfterARebootWithFilesThatHaveWorked(t *testing.T) {
 		w.play(boot)
 		w.expectOwner("job", "n2")
 	})
+	t.Run("a new version is tried on the standby", func(t *testing.T) {
+		w := newComparingCluster(t, hot)
+		w.play(shutDown + "wait 60s" + boot)
+		w.setOutcome(cluster.OutcomeWorked)
+		w.nodes["n2"].files.lacksServedFilesOf = ""
+		w.scanFiles("n2")
+		w.play("run 20s")
+		w.expectOwner("job", "n2")
+	})
 	t.Run("equal files", func(t *testing.T) {
 		w := newComparingCluster(t, hot)
 		w.play(shutDown + "wait 60s" + boot)
@@ -143,4 +153,24 @@ func TestHotGroupReturnsAfterARebootWithFilesThatHaveWorked(t *testing.T) {
 			t.Errorf("a return was announced:\n%s", out)
 		}
 	})
+}
+
+// An administrator has copied a change to both hot members. The restart moves the group to the one that has not loaded it.
+func TestGroupReturnsAfterARestartThatHasLoadedAChange(t *testing.T) {
+	for isChanged, owner := range map[bool]string{true: "n1", false: "n2"} {
+		w := newComparingCluster(t, strings.Replace(hotJobPair, " preferred=n1", "", 1))
+		w.play("manual_restart job app")
+		for i := 0; i < 100 && w.state.Groups["job"].Owner != "n2"; i++ {
+			w.play("run 50ms")
+		}
+		w.expectOwner("job", "n2")
+		if isChanged {
+			w.nodes["n2"].files.actual["n1"] = cluster.FileComparison{Behind: []string{"server.xml"}, NeedsRestart: "app"}
+		}
+		w.play("run 40s")
+		w.expectOwner("job", owner)
+		if out := strings.Join(w.out, "\n"); strings.Contains(out, string(catalog.WaitReturnAfterStop)) {
+			t.Errorf("a return was announced:\n%s", out)
+		}
+	}
 }
