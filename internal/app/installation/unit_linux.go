@@ -1,13 +1,11 @@
 package installation
 
 import (
-	"bytes"
+	"iter"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
-
-	sdunit "github.com/coreos/go-systemd/v22/unit"
 
 	"hacluster/internal/base/servicefs"
 )
@@ -36,29 +34,58 @@ func (in *Installation) addUnit(path string) {
 // ListUnitRequirements returns the programs with which a unit or a drop-in starts its service, and the directories of Java and
 // Tomcat that it sets. It omits optional commands, and paths that systemd has to expand.
 func ListUnitRequirements(unit []byte) (paths []string) {
-	options, _ := sdunit.DeserializeOptions(bytes.NewReader(unit)) // systemd also uses what it can parse.
-	var commands []string
-	variables := map[string]string{}
-	for _, option := range options {
-		words := splitWords(strings.ReplaceAll(option.Value, "\\\n", " "))
+	commands, variables := map[string][]string{}, map[string]string{}
+	for name, value := range listServiceOptions(unit) {
+		words := splitWords(value)
 		switch {
-		case option.Section != "Service", len(words) == 0:
-		case option.Name == "Environment":
+		case name == "Environment":
 			for _, word := range words {
 				name, value, _ := strings.Cut(word, "=")
 				variables[name] = value
 			}
+		case len(words) == 0:
+			delete(commands, name)
 
 		// A command can have prefixes, of which "-" makes it optional (systemd.service(5)).
-		case option.Name == "ExecStart", option.Name == "ExecStartPre":
+		case name == "ExecStart", name == "ExecStartPre":
 			program := strings.TrimLeft(words[0], "@:+!")
-			commands = append(commands, program)
-			if len(words) > 1 && slices.Contains([]string{"sh", "bash", "dash"}, filepath.Base(program)) && filepath.IsAbs(program) {
-				commands = append(commands, words[1])
+			commands[name] = append(commands[name], program)
+			if len(words) > 1 && slices.Contains([]string{"sh", "bash", "dash", "env"}, filepath.Base(program)) && filepath.IsAbs(program) {
+				commands[name] = append(commands[name], words[1])
 			}
 		}
 	}
 
-	paths = append(commands, variables["JAVA_HOME"], variables["JRE_HOME"], variables["CATALINA_HOME"], variables["CATALINA_BASE"])
+	paths = slices.Concat(commands["ExecStartPre"], commands["ExecStart"],
+		[]string{variables["JAVA_HOME"], variables["JRE_HOME"], variables["CATALINA_HOME"], variables["CATALINA_BASE"]})
 	return slices.DeleteFunc(paths, func(path string) bool { return !IsLiteralPath(path) || strings.ContainsAny(path, `%\`) })
+}
+
+// listServiceOptions yields the assignments in the section Service of a unit. The parser of go-systemd stops at a line of 2 KB,
+// which Java's options often exceed.
+func listServiceOptions(unit []byte) iter.Seq2[string, string] {
+	return func(yield func(name, value string) bool) {
+		var section string
+		var joined strings.Builder
+		for line := range strings.Lines(string(unit) + "\n\n") {
+			line = strings.TrimSpace(line)
+			if strings.HasPrefix(line, "#") || strings.HasPrefix(line, ";") {
+				continue
+			}
+			line, isContinued := strings.CutSuffix(line, `\`)
+			joined.WriteString(line + " ")
+			if isContinued {
+				continue
+			}
+
+			line = strings.TrimSpace(joined.String())
+			joined.Reset()
+			if strings.HasPrefix(line, "[") {
+				section = line
+			}
+			if name, value, isOption := strings.Cut(line, "="); isOption && section == "[Service]" && !yield(strings.TrimSpace(name), value) {
+				return
+			}
+		}
+	}
 }

@@ -3,6 +3,7 @@ package installation
 import (
 	"os"
 	"slices"
+	"strings"
 	"testing"
 
 	"hacluster/resources"
@@ -31,6 +32,9 @@ func TestUnitRequirements(t *testing.T) {
 		"ExecStart=\nExecStart=+/bin/sh /opt/run.sh":                                        {"/bin/sh", "/opt/run.sh"},
 		"Environment=A=/a \\\n  \"JAVA_HOME=/opt/my java\"":                                 {"/opt/my java"},
 		"Environment=JAVA_HOME=/old\n# Environment=JRE_HOME=/x\nEnvironment=JAVA_HOME=/new": {"/new"},
+		"Environment=A=" + strings.Repeat("a", 3000) + "\nstray\nEnvironment=JAVA_HOME=/a":  {"/a"},
+		"Environment=A=a \\\r\n# JRE_HOME=/old \\\r\n JAVA_HOME=/a\r":                       {"/a"},
+		"ExecStart=/old/run\nExecStart=\nExecStart=/new/run\n[Install]\nExecStart=/x":       {"/new/run"},
 		"ExecStartPre=-/opt/optional\nExecStart=java -jar /opt/shop.jar":                    nil,
 		"ExecStart=/opt/%i/bin/run\nEnvironment=JAVA_HOME=${BASE}/java":                     nil,
 	} {
