@@ -139,6 +139,6 @@ func (r *Result) add(d Directory) {
 func isPlainPath(name string) bool {
 	const maxBytes = 160
 	return len(name) <= maxBytes && !strings.ContainsFunc(name, func(r rune) bool {
-		return !unicode.IsLetter(r) && !unicode.IsDigit(r) && !strings.ContainsRune("/._-+@# ", r)
+		return !unicode.IsLetter(r) && !unicode.IsDigit(r) && !strings.ContainsRune("/._-+@#()~= ", r)
 	})
 }

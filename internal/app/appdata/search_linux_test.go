@@ -132,6 +132,7 @@ func TestSearch(t *testing.T) {
 func TestOnlyIrreplaceableDataPreventsAMove(t *testing.T) {
 	for script, want := range map[string]string{
 		"write d/invoice.pdf":                                 "d",
+		"write 'd(new)/invoice.pdf'":                          "d(new)",
 		"write d/app.mv.db":                                   "d",
 		"write d/cache/1/2 d/cache/1/3 d/invoices/1.pdf":      "d",
 		"write d/index/_0.cfs d/users.sqlite":                 "d",
