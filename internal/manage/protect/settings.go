@@ -58,6 +58,9 @@ func (g *Group) warnOfUncomparedSettings() {
 	}
 }
 
+// backupPatterns match what editors, administrators and package managers leave beside a setting. It must not stop a patch night.
+var backupPatterns = []string{"*~", "*.swp", "*.bak", "*.old", "*.orig", "*.dpkg-*", "*.ucf-*", "*.rpmnew", "*.rpmsave"}
+
 // filesTOML returns the group's [[group.files]] table, or "".
 func (g Group) filesTOML() string {
 	paths := g.listProposedDirs()
@@ -65,7 +68,7 @@ func (g Group) filesTOML() string {
 		return ""
 	}
 	return "\n# The application seems to have settings in these directories. The cluster compares them, and hactl sync copies them.\n" +
-		fmt.Sprintf("[[group.files]]\npaths = [%s]\n", joinList(paths, quote))
+		fmt.Sprintf("[[group.files]]\npaths = [%s]\nexclude = [%s]\n", joinList(paths, quote), joinList(backupPatterns, quote))
 }
 
 // DescribeCompared says which files the members will compare, and how to add others.

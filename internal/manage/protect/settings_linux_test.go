@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"hacluster/internal/app/appdata"
+	"hacluster/internal/app/drift"
 	"hacluster/internal/app/installation"
 	"hacluster/internal/config"
 	"hacluster/internal/core/cluster"
@@ -72,6 +73,9 @@ func TestSettingsDirectoriesAreProposedAndShown(t *testing.T) {
 	}
 	if tables := parsed.Groups[0].Files; len(tables) != 1 || !slices.Equal(tables[0].Paths, []string{"/etc/guacamole"}) {
 		t.Errorf("the tables are %+v", tables)
+	}
+	if !drift.IsExcluded(parsed.Groups[0].Files, "/etc/guacamole/guacamole.properties.dpkg-dist") {
+		t.Error("the leftover of a package update would be compared")
 	}
 	if summary := g.DescribeCompared(); !strings.Contains(summary, "/etc/guacamole") || !strings.Contains(summary, "[[group.files]]") {
 		t.Errorf("the summary is %q", summary)
