@@ -26,7 +26,7 @@ func TestDirectoryWithLongPathIsSkipped(t *testing.T) {
 	}
 	r, found := reader{crowded: map[string]bool{}}, map[string]fs.FileInfo{}
 	out := &reading{Inventory: Inventory{Skipped: map[string]bool{}}}
-	r.listProgramFiles(out, installation.Installation{}, root, found)
+	r.listProgramFiles(out, installation.Installation{}, installation.Application{Source: root}, found, nil)
 	if len(found) != 1 || found[filepath.Join(root, "a.jsp")] == nil || len(out.Skipped) != 1 {
 		t.Errorf("found %d files, and skipped %d directories", len(found), len(out.Skipped))
 	}

@@ -2,6 +2,7 @@ package drift
 
 import (
 	"archive/zip"
+	"cmp"
 	"context"
 	"errors"
 	"io/fs"
@@ -122,13 +123,22 @@ func (r *reader) addInstallation(ctx context.Context, out *reading, in installat
 	for _, o := range listed.omitted {
 		out.omit(installedKey(in, o.Path), o.Why)
 	}
-	found := listed.files
+	found, assets := listed.files, map[string]fs.FileInfo{}
 	for _, app := range in.Applications {
 		isData := app.IsStatic && isExcludedWithParents(out.tables, app.Source) // A <Context> can publish uploads.
 		if app.Form == installation.FormDirectory && !isData && !IsExcluded(out.tables, app.Source) {
-			if err := r.listProgramFiles(out, in, app.Source, found); err != nil {
+			if err := r.listProgramFiles(out, in, app, found, assets); err != nil {
 				return err
 			}
+		}
+	}
+
+	// Assets get the room that the code leaves. The outermost come first, because an omission can cover a whole directory.
+	for _, path := range slices.SortedFunc(maps.Keys(assets), compareDepth) {
+		if len(out.Files)+len(found) < maxApplicationFiles {
+			found[path] = assets[path]
+		} else {
+			out.omitFile(installedKey(in, path), whyTooManyFiles)
 		}
 	}
 
@@ -169,6 +179,11 @@ func (r *reader) addInstallation(ctx context.Context, out *reading, in installat
 	return nil
 }
 
+func compareDepth(a, b string) int {
+	const separator = string(filepath.Separator)
+	return cmp.Or(cmp.Compare(strings.Count(a, separator), strings.Count(b, separator)), cmp.Compare(a, b))
+}
+
 func installedKey(in installation.Installation, path string) string {
 	return FileID{Resource: in.Resource, Name: in.Name(path)}.key()
 }
@@ -181,9 +196,9 @@ func (r *reading) keyOf(in installation.Installation, path string) string {
 	return installedKey(in, path)
 }
 
-// listProgramFiles adds the code and the settings of an application that has no WAR file to found.
-func (r *reader) listProgramFiles(out *reading, in installation.Installation, root string, found map[string]fs.FileInfo) error {
-	remaining := maxApplicationEntries
+// listProgramFiles adds the code and the settings of an application that has no WAR file to found, and its images to assets.
+func (r *reader) listProgramFiles(out *reading, in installation.Installation, app installation.Application, found, assets map[string]fs.FileInfo) error {
+	root, remaining := app.Source, maxApplicationEntries
 	for queue := []string{"."}; len(queue) > 0; {
 		relDir := queue[0]
 		queue = queue[1:]
@@ -228,6 +243,8 @@ func (r *reader) listProgramFiles(out *reading, in installation.Installation, ro
 				queue = append(queue, relPath)
 			case entry.Mode().IsRegular() && installation.IsProgramFile(filepath.ToSlash(relPath)):
 				found[path] = entry
+			case entry.Mode().IsRegular() && app.IsAsset(path):
+				assets[path] = entry
 			}
 		}
 	}

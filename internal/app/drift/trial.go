@@ -99,6 +99,7 @@ func (r *reading) findUse(key string) fileUse {
 			continue
 		}
 		use.needsRestart = in.NeedsRestartAfterChange(path) && !r.Files[key].isDeployed
+		use.isPage = use.isPage || in.HasPasswords(path) // Apache reads these for each request too.
 		use.needsReload = in.Kind == installation.Apache && !use.needsRestart && !use.isPage
 
 		// An application whose WAR file was removed is no longer listed.

@@ -28,9 +28,10 @@ func (in *Installation) markNew(paths ...string) {
 	}
 }
 
-// IsNew reports whether a file is one of NamedFiles, or NewPaths selects it or a directory above it. The file need not exist.
+// IsNew reports whether a file is an asset or one of NamedFiles, or NewPaths selects it or a directory above it. The file need
+// not exist.
 func (in Installation) IsNew(path string) bool {
-	if _, isNamed := in.NamedFiles[path]; isNamed {
+	if _, isNamed := in.NamedFiles[path]; isNamed || in.isAsset(path) {
 		return true
 	}
 
