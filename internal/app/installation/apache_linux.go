@@ -2,6 +2,8 @@ package installation
 
 import (
 	"cmp"
+	"io/fs"
+	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -44,7 +46,7 @@ func describeApache(in *Installation, unit resources.StartCheck, _ resources.Spe
 
 	in.addPath(in.ConfigFile)
 	in.StartsAsRoot = unit.User.IsRoot()
-	reader := apacheReader{in: in, root: in.Base, defines: map[string]string{}, isSet: map[string]bool{}, sources: map[string]bool{},
+	reader := apacheReader{in: in, root: in.Base, apacheVariables: newApacheVariables(in.Env), sources: map[string]bool{},
 		isNamedByRoot: areRootsAlone(in.Origins)}
 	arguments := strings.Join(slices.Concat(unit.Command, splitWords(in.Env["APACHE_ARGUMENTS"])), " ")
 	for _, match := range defineOption.FindAllStringSubmatch(arguments, -1) {
@@ -87,38 +89,33 @@ func locateApache(files servicefs.FS, unit resources.StartCheck) (root, configFi
 // apacheReader collects the files that Apache's configuration names. Sections such as <IfModule> hide no file, because the
 // configuration must be equal in any case.
 type apacheReader struct {
-	in      *Installation
-	root    string            // The current ServerRoot.
-	defines map[string]string // The values of Define, which have priority over Env.
-	isSet   map[string]bool   // The names that <IfDefine> finds.
+	apacheVariables
+	in   *Installation
+	root string // The current ServerRoot.
 
-	including []string // The files and directories that are being read.
-	isNew     bool     // They were found through a variable or past the limit of version 2.2. See Installation.NewPaths.
+	including []fs.FileInfo // The files and directories that are being read.
+	isNew     bool          // They were found through a variable or past the limit of version 2.2. See Installation.NewPaths.
 	sources   map[string]bool
 	readFiles int
 	readBytes int
+	isInMacro bool
 
 	isNamedByRoot  bool // Origins and the first checkedSources of ConfigSources are root's alone.
 	checkedSources int
-}
-
-// apacheFile holds the open sections of one configuration file.
-type apacheFile struct {
-	conditions []bool // Whether each <IfDefine> applies.
-	isInMacro  bool
 }
 
 // include reads the files and directories that match a pattern. A file can be included again with other variables.
 func (r *apacheReader) include(pattern string) {
 	matches, _ := r.in.Files.Glob(pattern) // The comparison reports a directory that cannot be read.
 	for _, path := range matches {
+		info, _ := r.in.Files.Stat(path)
 		switch {
-		case slices.Contains(r.including, path):
+		case slices.ContainsFunc(r.including, func(outer fs.FileInfo) bool { return os.SameFile(outer, info) }):
 		case r.readFiles >= maxApacheFiles || r.readBytes >= maxReadBytes:
 			r.in.omit(filesNamedIn("the rest of Apache's configuration"), whyConfigTooLarge)
 			return
 		default:
-			r.including = append(r.including, path)
+			r.including = append(r.including, info)
 			r.readFile(path)
 			r.including = r.including[:len(r.including)-1]
 		}
@@ -149,76 +146,96 @@ func (r *apacheReader) readFile(path string) {
 	if !r.sources[path] {
 		r.sources[path], r.in.ConfigSources = true, append(r.in.ConfigSources, path)
 	}
-	file := apacheFile{}
+	outerSections, wasInMacro := len(r.sections), r.isInMacro
 	for line := range strings.Lines(lineJoiner.Replace(string(textfile.Decode(text)))) {
 		if line = strings.TrimSpace(line); !strings.HasPrefix(line, "#") {
-			r.readLine(&file, line)
+			r.readLine(line)
 		}
 	}
+	r.sections, r.isInMacro = r.sections[:min(outerSections, len(r.sections))], wasInMacro
 }
 
 var lineJoiner = strings.NewReplacer("\\\r\n", "", "\\\n", "")
 
-// pathDirectives matches the directives that name a compared file.
-const pathDirectives = `include|includeoptional|jkworkersfile|jkmountfile|authuserfile|authgroupfile` +
-	`|ssl(certificate|certificatekey|certificatechain|cacertificate|proxycacertificate|proxymachinecertificate)file`
+// pathDirectives matches the directives that name a file which Apache reads.
+const pathDirectives = `include|includeoptional|jkworkersfile|jkmountfile|auth(dbm)?(user|group)file|rewritemap` +
+	`|ssl(certificate|certificatekey|certificatechain|proxymachinecertificate)file|ssl(proxy)?ca(certificate|revocation)(file|path)`
 
 var (
 	pathDirectivePattern = regexp.MustCompile(`(?im)^\s*(` + pathDirectives + `)(\s|$)`)
-	apacheVariable       = regexp.MustCompile(`\$\{[^}]*\}`)
+	apacheWord           = regexp.MustCompile(`(` + quotedText + `)|\S+`) // Only a quote at the start of a word counts.
+	fileMap              = regexp.MustCompile(`(?i)^(?:txt|rnd|(dbm)(?:=\w+)?):(.+)`)
 )
 
-// expand replaces ${NAME} once, as Apache does. It keeps an unknown name.
-func (r *apacheReader) expand(line string) string {
-	budget := 4 * maxPathBytes
-	return apacheVariable.ReplaceAllStringFunc(line, func(reference string) string {
-		name := reference[2 : len(reference)-1]
-		value, isKnown := r.defines[name]
-		if !isKnown {
-			value, isKnown = r.in.Env[name]
-		}
-		if !isKnown || len(value) > budget {
-			return reference
-		}
-		budget -= len(value)
-		r.readBytes += len(value)
-		return value
-	})
-}
-
-func (r *apacheReader) readLine(file *apacheFile, line string) {
+// readLine reads a line once for each value that its variables may have.
+func (r *apacheReader) readLine(line string) {
 	if strings.HasPrefix(line, "<") {
 		line = strings.TrimSuffix(line, ">")
 	}
-	words := splitWords(r.expand(line))
-	if len(words) == 0 {
-		return
+	variants := r.expand(line)
+	if strings.HasPrefix(line, "<") {
+		variants = variants[len(variants)-1:]
 	}
-	directive, args := strings.ToLower(words[0]), words[1:]
+	for i, variant := range variants {
+		if variant != line {
+			r.readBytes += len(variant)
+		}
+		const maxWords = 3 // No directive of interest has more.
+		var words []string
+		for _, match := range apacheWord.FindAllStringSubmatch(variant, maxWords) {
+			if match[1] != "" {
+				match[0] = unquote(match[1])
+			}
+			words = append(words, match[0])
+		}
+		if len(words) > 0 {
+			r.readDirective(strings.ToLower(words[0]), words[1:],
+				apacheLine{hasVariable: HasReference(line), isAmbiguous: len(variants) > 1, isRepeated: i > 0})
+		}
+	}
+}
+
+// apacheLine says how a directive results from its line.
+type apacheLine struct {
+	hasVariable bool
+	isAmbiguous bool // Its variables have several possible values.
+	isRepeated  bool // It has already been read with other values.
+	isDBM       bool // It names a RewriteMap of the type dbm.
+}
+
+func (r *apacheReader) readDirective(directive string, args []string, line apacheLine) {
 	switch directive {
-	case "</ifdefine":
-		file.conditions = file.conditions[:max(0, len(file.conditions)-1)]
+	case "</ifdefine", "</ifmodule", "</iffile", "</ifversion", "</ifdirective", "</ifsection":
+		r.closeSection()
 	case "</macro":
-		file.isInMacro = false
+		r.isInMacro = false
 	}
 	if len(args) == 0 {
 		return
 	}
+	if directive == "rewritemap" {
+		match := fileMap.FindStringSubmatch(args[len(args)-1])
+		if match == nil {
+			return
+		}
+		args, line.isDBM = match[2:], match[1] != ""
+	}
 
 	// The arguments of a macro can begin with other characters than "$".
 	path := literalPath(r.root, args[0])
-	if file.isInMacro && strings.ContainsAny(args[0], "%@") {
+	if r.isInMacro && strings.ContainsAny(args[0], "%@") {
 		path = ""
 	}
 
 	switch directive {
 	case "<ifdefine":
-		name, isNegated := strings.CutPrefix(args[0], "!")
-		file.conditions = append(file.conditions, r.isSet[name] != isNegated)
+		r.openIfDefine(args[0])
+	case "<ifmodule", "<iffile", "<ifversion", "<ifdirective", "<ifsection":
+		r.openUncertainSection()
 	case "<macro":
-		file.isInMacro = true
+		r.isInMacro = true
 	case "define", "undefine":
-		r.define(directive == "define", args, !slices.Contains(file.conditions, false))
+		r.define(directive == "define", args, line.isRepeated)
 	case "user", "group":
 		r.readAccount(directive, args[0])
 	case "documentroot":
@@ -235,33 +252,19 @@ func (r *apacheReader) readLine(file *apacheFile, line string) {
 	switch {
 	case !pathDirectivePattern.MatchString(directive):
 	case path != "":
-		r.addFile(directive, path, r.isNew || HasReference(line))
+		r.addFile(directive, path, line)
 	case !urlPattern.MatchString(args[0]): // A key can also be in a token, as in "pkcs11:...".
 		r.in.omit(describeValue(args[0]), whyUnresolved)
 	}
 }
 
-// define applies Define or UnDefine. In a section that does not apply, Define only provides a value for the paths of that section.
-func (r *apacheReader) define(isSet bool, args []string, applies bool) {
-	name := args[0]
-	_, hasValue := r.defines[name]
-	_, isInEnv := r.in.Env[name]
-	if applies {
-		r.isSet[name] = isSet
-	}
-	switch {
-	case !isSet && applies:
-		delete(r.defines, name)
-	case isSet && len(args) > 1 && (applies || !hasValue && !isInEnv):
-		r.defines[name] = args[1]
-	}
-}
-
 // addFile adds the file of one of pathDirectives.
-func (r *apacheReader) addFile(directive, path string, isNew bool) {
+func (r *apacheReader) addFile(directive, path string, line apacheLine) {
+	isNew := r.isNew || line.hasVariable
 	if isNew {
 		r.in.markNew(path)
 	}
+	key := NamedFile{IsSetting: true, IsKey: true}
 	switch directive {
 	case "include", "includeoptional":
 		r.in.addPath(path)
@@ -277,16 +280,47 @@ func (r *apacheReader) addFile(directive, path string, isNew bool) {
 	case "authuserfile":
 		r.in.passwordFiles = appendPath(r.in.passwordFiles, path)
 		if filepath.Base(path) != ownPasswordFile {
-			r.isNamedByRoot = r.isNamedByRoot && areRootsAlone(r.in.ConfigSources[r.checkedSources:])
-			r.checkedSources = len(r.in.ConfigSources)
-			r.in.addNamedFile(path, NamedFile{IsNamedByRoot: r.isNamedByRoot, IsSetting: true, IsKey: true})
+			r.addNamedFiles(key, path)
 		}
-	case "sslcertificatefile":
-		r.in.certificates = appendPath(r.in.certificates, path)
-		r.in.addTLSFile(path)
+	case "authdbmuserfile", "authdbmgroupfile":
+		r.addNamedFiles(key, listDBMFiles(path)...)
+	case "rewritemap":
+		r.addNamedFiles(NamedFile{}, path)
+		if line.isDBM {
+			r.addNamedFiles(NamedFile{}, listDBMFiles(path)...)
+		}
+	case "sslcarevocationfile", "sslcarevocationpath", "sslproxycarevocationfile", "sslproxycarevocationpath":
+		r.in.omit(path, "each member may refresh its own revocation lists")
+	case "sslcacertificatepath", "sslproxycacertificatepath":
+		if path != "/etc/ssl/certs" && path != "/etc/pki/tls/certs" && !isSystemFile(path) {
+			r.in.omit(path, "it is a directory of certificates")
+		}
 	default:
-		r.in.addTLSFile(path)
+		if directive == "sslcertificatefile" {
+			r.in.certificates = appendPath(r.in.certificates, path)
+		}
+		if line.isAmbiguous { // A missing file among TLSFiles would make the member not ready.
+			key.isReadAtStart = true
+			r.addNamedFiles(key, path)
+		} else {
+			r.in.addTLSFile(path)
+		}
 	}
+}
+
+// addNamedFiles adds files that are compared if they exist.
+func (r *apacheReader) addNamedFiles(file NamedFile, paths ...string) {
+	r.isNamedByRoot = r.isNamedByRoot && areRootsAlone(r.in.ConfigSources[r.checkedSources:])
+	r.checkedSources = len(r.in.ConfigSources)
+	file.IsNamedByRoot = r.isNamedByRoot
+	for _, path := range paths {
+		r.in.addNamedFile(path, file)
+	}
+}
+
+// listDBMFiles returns the files in which the DBM libraries may keep a database.
+func listDBMFiles(path string) []string {
+	return []string{path, path + ".db", path + ".dir", path + ".pag"}
 }
 
 // readAccount applies the directives User and Group, which have an effect only if Apache starts as root. From then on, Files

@@ -73,18 +73,33 @@ func expandCommand(command []string, env map[string]string) (words []string) {
 	return words
 }
 
-var wordPattern = regexp.MustCompile(`(?:"[^"]*"|'[^']*'|[^\s"'])+`)
+const quotedText = `"(?:\\.|[^"\\])*"|'[^']*'`
 
-var quoteRemover = strings.NewReplacer(`"`, "", "'", "")
+var (
+	wordPattern    = regexp.MustCompile(`(?:` + quotedText + `|\\.|\S)+`)
+	quotingPattern = regexp.MustCompile(quotedText + `|\\[ "'\\]`)
+	quotedEscapes  = strings.NewReplacer(`\"`, `"`, `\\`, `\`)
+)
 
-// splitWords splits a line at the blanks outside quotes, and removes the quotes.
+// splitWords splits a line at the blanks that are neither quoted nor escaped, and removes the quoting.
 func splitWords(line string) []string {
 	const maxWords = shell.MaxScriptBytes
 	words := wordPattern.FindAllString(line, maxWords)
 	for i, word := range words {
-		words[i] = quoteRemover.Replace(word)
+		words[i] = quotingPattern.ReplaceAllStringFunc(word, unquote)
 	}
 	return words
+}
+
+// unquote returns the text of a match of quotingPattern.
+func unquote(quoted string) string {
+	switch quoted[0] {
+	case '"':
+		return quotedEscapes.Replace(quoted[1 : len(quoted)-1])
+	case '\'':
+		return quoted[1 : len(quoted)-1]
+	}
+	return quoted[1:]
 }
 
 // optionValue returns the argument that follows an option, or "".
