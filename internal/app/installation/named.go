@@ -23,7 +23,7 @@ type NamedFile struct {
 type FoundFile struct {
 	NamedFile
 	Path, Target string      // Target has no links.
-	Info         fs.FileInfo // It is nil if the service cannot reach the path.
+	Info         fs.FileInfo // It is nil if the service cannot reach the path, or if the path is too deep.
 	IsOfSystem   bool        // The file belongs to Java or to the operating system.
 	MayBeOutput  bool        // Nothing suggests a setting, and the service can write to the file.
 }
@@ -31,7 +31,7 @@ type FoundFile struct {
 // HasPasswords reports whether Apache reads its users or groups from a file. Nothing of its content may be shown.
 func (in Installation) HasPasswords(path string) bool { return slices.Contains(in.passwordFiles, path) }
 
-const maxNamedFiles = 500
+const maxNamedFiles, namedFilesNoun = 500, "files in options and variables"
 
 // addNamedFile adds a path to NamedFiles. If both root and the service name a path, root's choice counts.
 func (in *Installation) addNamedFile(path string, file NamedFile) {
@@ -40,7 +40,7 @@ func (in *Installation) addNamedFile(path string, file NamedFile) {
 	}
 	previous, isListed := in.NamedFiles[path]
 	if !isListed && len(in.NamedFiles) >= maxNamedFiles {
-		in.omitExcess(maxNamedFiles, "files in options and variables")
+		in.omitExcess(maxNamedFiles, namedFilesNoun)
 		return
 	}
 	if in.NamedFiles == nil {

@@ -1,7 +1,10 @@
 package installation
 
 import (
+	"cmp"
+	"errors"
 	"maps"
+	"net/url"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -27,14 +30,43 @@ var (
 	programPath    = regexp.MustCompile(`/s?bin/[^/.]+$|\.so(\.[\d.]+)?$`)
 )
 
-// listOptions returns the system properties and the variables of a JVM. optionVariables are those that its start script
-// adds to the command line.
-func listOptions(command []string, env map[string]string, optionVariables []string) map[string]string {
-	all := maps.Clone(env)
-	if all == nil {
-		all = map[string]string{}
+// These patterns tell a file from other values, if its path is not known.
+var (
+	fileOption = regexp.MustCompile(`(?i)(conf|config|configuration|settings|properties|policy|keystore|truststore|keytab)$` +
+		`|(conf|settings|properties|policy|store|key|licen[cs]e|pass|secret).*(file|location)$|(store|key|pass(wor)?d)[._-]?path$`)
+	fileWithExtension = regexp.MustCompile(`^/(.*/)?[^/]*\.[A-Za-z]\w*$`)
+	noSingleFile      = regexp.MustCompile(`^[\w*+.-]+:|:/|\.jar:`) // It is a URL or a search path.
+)
+
+// jvmOptionVariables hold options that the JVM reads itself.
+var jvmOptionVariables = []string{"JAVA_TOOL_OPTIONS", "JDK_JAVA_OPTIONS", "_JAVA_OPTIONS"}
+
+// An option is a system property or a variable.
+type option struct {
+	name       string
+	isVariable bool
+}
+
+// listOptions returns the values that each system property and variable of a JVM may have. optionVariables are those that
+// its start script adds to the command line.
+func listOptions(command []string, env map[string]string, optionVariables []string) map[option][]string {
+	all := map[option][]string{}
+	for name, value := range env { // order-free: fills a map
+		if isOptionList := strings.Contains(value, " -") && !filepath.IsAbs(value); !isOptionList {
+			all[option{name, true}] = strings.Split(strings.ReplaceAll(value, shell.Possible+" ", shell.Possible), shell.Possible)
+		}
 	}
-	maps.Copy(all, JVM{Options: append(splitOptions(env, optionVariables), command...), Env: env}.properties())
+	for _, word := range (JVM{Options: append(splitOptions(env, optionVariables), command...), Env: env}).listAllOptions() {
+		name, value, hasValue := strings.Cut(word, "=")
+		if !hasValue || !strings.HasPrefix(name, "-D") {
+			continue
+		}
+		property := option{name: name[2:]}
+		if !strings.Contains(value, shell.Unknown) {
+			delete(all, property) // Only a word that is certain replaces the earlier ones.
+		}
+		all[property] = append(all[property], strings.ReplaceAll(value, shell.Possible, ""))
+	}
 	return all
 }
 
@@ -53,36 +85,73 @@ func (in *Installation) addOptionFiles(unit resources.StartCheck, optionVariable
 	areScriptsRoots := isUnitRoots && areRootsAlone(scripts)
 	ofUnit, options := listOptions(unit.Command, unit.Env, optionVariables), listOptions(unit.Command, in.Env, optionVariables)
 
-	for _, name := range slices.Sorted(maps.Keys(options)) {
-		if len(options[name]) > 4*maxPathBytes {
-			continue
+	for _, name := range slices.Concat(optionVariables, jvmOptionVariables) {
+		if slices.ContainsFunc(splitWords(in.Env[name]), isUnknownOption) {
+			in.omit(filesNamedIn(name), "it has options that are known only at run time")
 		}
-		isNamedByRoot := areScriptsRoots || isUnitRoots && options[name] == ofUnit[name]
+	}
+
+	// A short script can repeat a long value in thousands of variables.
+	const maxValueBytes, valueCost = 256 << 10, 32
+	budget := maxValueBytes
+	byName := func(a, b option) int { return cmp.Compare(a.name, b.name) }
+	for _, o := range slices.SortedFunc(maps.Keys(options), byName) {
+		isNamedByRoot := areScriptsRoots || isUnitRoots && slices.Equal(options[o], ofUnit[o])
 
 		// Log4j accepts a list, and java.security.policy accepts a second "=".
-		for value := range strings.SplitSeq(strings.TrimPrefix(options[name], "="), ",") {
-			known := strings.ReplaceAll(value, shell.Unknown, "")
-			isKey := keyFile.MatchString(known)
-			hasKnownType := isKey || settingsFile.MatchString(known)
-			isAbsolute := strings.HasPrefix(strings.TrimPrefix(known, "file:"), "/")
-			isEvidentSetting := hasKnownType && settingsOption.MatchString(name) // It may be the configuration of a log.
-			isOutput := !isEvidentSetting && (outputFile.MatchString(known) || outputOption.MatchString(name))
-			if !isAbsolute && !hasKnownType || isOutput || programPath.MatchString(known) {
-				continue
+		for value := range strings.SplitSeq(strings.Join(options[o], ","), ",") {
+			if budget -= valueCost + len(o.name) + len(value); budget < 0 {
+				in.omit("further "+namedFilesNoun, whyConfigTooLarge)
+				return
 			}
-
-			path := literalPath(unit.Dir, value)
-			isKey = isKey || keyOption.MatchString(name)
-			switch {
-			case IsLiteralPath(path):
-				in.addNamedFile(path, NamedFile{IsNamedByRoot: isNamedByRoot, IsKey: isKey, isReadAtStart: isKey,
-					IsSetting: hasKnownType || isKey || settingsOption.MatchString(name)})
-			case known != value && isAbsolute && hasKnownType && !strings.ContainsAny(known, " :") && !secret.IsSensitiveName(name):
-				in.omit(describeValue(value), whyUnresolved)
-			}
+			in.addOptionFile(o, strings.TrimPrefix(value, "="), unit.Dir, isNamedByRoot)
 		}
 	}
 }
+
+// isUnknownOption reports whether a word of a command line may be any -D option.
+func isUnknownOption(word string) bool {
+	word = strings.TrimPrefix(strings.ReplaceAll(word, shell.Unset, ""), "-D")
+	return strings.HasPrefix(word, shell.Unknown)
+}
+
+// addOptionFile adds the file that one value of an option names, if any. A relative path starts at dir.
+func (in *Installation) addOptionFile(o option, value, dir string, isNamedByRoot bool) {
+	location, isURL := strings.CutPrefix(strings.TrimPrefix(value, "optional:"), "file:") // "optional:" is Spring's.
+	if decoded, err := url.PathUnescape(location); isURL && err == nil {
+		location = decoded
+	}
+	known := strings.TrimRight(removeMarks.Replace(location), "._-")
+	isKey := keyFile.MatchString(known)
+	hasKnownType := isKey || settingsFile.MatchString(known)
+	isEvidentSetting := hasKnownType && settingsOption.MatchString(o.name) // It may be the configuration of a log.
+	isOutput := !isEvidentSetting && (outputFile.MatchString(known) || outputOption.MatchString(o.name))
+	if location == "" || isOutput || programPath.MatchString(known) {
+		return
+	}
+
+	if path := literalPath(dir, location); IsLiteralPath(path) {
+		if filepath.IsAbs(location) || hasKnownType {
+			isKey = isKey || keyOption.MatchString(o.name)
+			in.addNamedFile(path, NamedFile{IsNamedByRoot: isNamedByRoot, IsKey: isKey, isReadAtStart: isKey,
+				IsSetting: hasKnownType || isKey || settingsOption.MatchString(o.name)})
+		}
+		return
+	}
+
+	// A variable with a bare name such as CONF is usually a helper of the script.
+	isFileOption := fileOption.MatchString(o.name) && (!o.isVariable || strings.Contains(o.name, "_"))
+	switch {
+	case noSingleFile.MatchString(known), location == shell.Unset:
+	case !isFileOption && !isEvidentSetting && !fileWithExtension.MatchString(known):
+	case known == "" || secret.IsSensitiveName(o.name):
+		in.omit(filesNamedIn(describeValue(o.name)), whyUnresolved)
+	default:
+		in.omit(describeValue(value), whyUnresolved)
+	}
+}
+
+var removeMarks = strings.NewReplacer(shell.Unset, "", shell.Unknown, "")
 
 // completeNamedFiles removes the NamedFiles that other rules cover, and those for which no account's rights would apply.
 func (in *Installation) completeNamedFiles() {
@@ -126,15 +195,23 @@ func (in *Installation) completeNamedFiles() {
 	})
 }
 
+// maxPathSteps limits the names that are looked up for one file, including those in links, which the service may have made.
+const maxPathSteps = 64
+
+var errPathTooDeep = errors.New("the path has too many parts")
+
 // InspectNamedFiles returns the NamedFiles that exist as regular files, or that the service cannot reach. It never accesses a
 // network file system, whose files are the same on all members, and whose server may be down.
 func (in Installation) InspectNamedFiles() (found []FoundFile) {
 	if len(in.NamedFiles) == 0 {
 		return nil
 	}
-	mounts := readOwnMounts()
+	mounts, steps := readOwnMounts(), 0
 	readLink := func(path string) (string, error) {
+		steps++
 		switch {
+		case steps > maxPathSteps:
+			return "", errPathTooDeep
 		case path == "/":
 			return "", nil
 		case isOnShare(path, mounts):
@@ -146,11 +223,12 @@ func (in Installation) InspectNamedFiles() (found []FoundFile) {
 	for _, path := range slices.Sorted(maps.Keys(in.NamedFiles)) {
 		f := FoundFile{NamedFile: in.NamedFiles[path], Path: path}
 		var err error
+		steps = 0
 		if f.Target, err = fsutil.ReplaceLinks(path, readLink); err == nil {
 			f.Info, err = in.Files.Stat(path)
 		}
 		switch {
-		case servicefs.IsDenied(err) && f.IsSetting:
+		case servicefs.IsDenied(err) && f.IsSetting, errors.Is(err, errPathTooDeep):
 			f.Info = nil
 		case err != nil, !f.Info.Mode().IsRegular():
 			continue

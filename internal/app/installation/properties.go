@@ -40,10 +40,12 @@ func systemProperties(options []string) map[string]string {
 }
 
 // properties returns the system properties from the command line and from the variables that the JVM reads itself.
-func (j JVM) properties() map[string]string {
+func (j JVM) properties() map[string]string { return systemProperties(j.listAllOptions()) }
+
+// listAllOptions returns the options in the order in which the JVM applies them.
+func (j JVM) listAllOptions() []string {
 	fromVariable := func(name string) []string { return strings.Fields(j.Env[name]) }
-	return systemProperties(slices.Concat(fromVariable("JAVA_TOOL_OPTIONS"), fromVariable("JDK_JAVA_OPTIONS"), j.Options,
-		fromVariable("_JAVA_OPTIONS")))
+	return slices.Concat(fromVariable("JAVA_TOOL_OPTIONS"), fromVariable("JDK_JAVA_OPTIONS"), j.Options, fromVariable("_JAVA_OPTIONS"))
 }
 
 // CatalinaBase returns CATALINA_BASE, or "" if the process is not a Tomcat.

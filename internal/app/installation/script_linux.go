@@ -6,7 +6,9 @@ import (
 	"os/user"
 	"path/filepath"
 	"slices"
+	"sync"
 
+	"hacluster/internal/base/proc"
 	"hacluster/internal/base/servicefs"
 	"hacluster/internal/base/shell"
 )
@@ -19,6 +21,8 @@ type scriptFiles struct {
 	in      *Installation
 	opened  []string // The first is the script itself.
 	missing []string // The script has tested for these files, perhaps to source them.
+
+	readMounts func() []proc.Mount
 }
 
 func (s *scriptFiles) mayOpen(path string) bool {
@@ -41,7 +45,7 @@ func (s *scriptFiles) ReadFile(path string, limit int64) ([]byte, error) {
 
 // Stat implements shell.Files. Scripts also test for data directories, which may be on a share that hangs.
 func (s *scriptFiles) Stat(path string) (fs.FileInfo, error) {
-	if !s.mayOpen(path) || isOnShare(path, readOwnMounts()) {
+	if !s.mayOpen(path) || isOnShare(path, s.readMounts()) {
 		return nil, errNotFollowed
 	}
 	info, err := s.in.Files.Stat(path)
@@ -53,7 +57,7 @@ func (s *scriptFiles) Stat(path string) (fs.FileInfo, error) {
 
 // readScript applies a shell script to Env. It returns the script and those that it sources, all of which can choose paths.
 func (in *Installation) readScript(script string) []string {
-	files := &scriptFiles{in: in, opened: []string{script}}
+	files := &scriptFiles{in: in, opened: []string{script}, readMounts: sync.OnceValue(readOwnMounts)}
 	result := shell.Read(files, script, in.Env)
 	in.Env = result.Variables
 

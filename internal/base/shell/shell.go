@@ -303,6 +303,7 @@ func (r *reader) runCommand(command syntax.Command) outcome {
 		r.runEither(func() { r.run(c.Y) }, func() {})
 
 	case *syntax.WhileClause:
+		r.run(c.Cond...)
 		r.runEither(func() { r.run(c.Do...) }, func() {})
 	case *syntax.ForClause:
 		if loop, isList := c.Loop.(*syntax.WordIter); isList {
