@@ -37,7 +37,8 @@ func (in Installation) FindRootState(app Application) RootState {
 	if _, err := in.Files.Stat(root); servicefs.IsMissing(err) {
 		return RootExposed
 	}
-	if readUnpackState(in.Files, app) == Untracked && hasOnlyCopies(in.Files, root, template) {
+	hasPage := isRegularFile(in.Files, filepath.Join(root, "index.html")) // An interrupted unpacking can leave only directories.
+	if hasPage && readUnpackState(in.Files, app) == Untracked && hasOnlyCopies(in.Files, root, template) {
 		return RootHidden
 	}
 	return ""
