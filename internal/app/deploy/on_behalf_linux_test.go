@@ -12,11 +12,21 @@ import (
 // newWebappsFixture gives webapps to the service on both members. The receiver has Debian's welcome page, which belongs to root.
 func newWebappsFixture(t *testing.T) syncFixture {
 	f := newSyncFixture(t)
-	f.write("receiver/webapps/ROOT/index.html", "It works")
-	f.write("receiver/webapps/ROOT/META-INF/context.xml", "<Context/>")
+	f.installWelcomePage()
 	f.must(os.Mkdir(f.at("source/webapps"), 0o755),
 		os.Chown(f.at("source/webapps"), syncedServiceUID, 0), os.Chown(f.at("receiver/webapps"), syncedServiceUID, 0))
 	return f
+}
+
+// installWelcomePage does on the receiver what Debian's package does.
+func (f syncFixture) installWelcomePage() {
+	original := packageDirs
+	packageDirs = []string{f.at("share")}
+	f.Cleanup(func() { packageDirs = original })
+	for _, dir := range []string{"share/receiver-root/default_root", "receiver/webapps/ROOT"} {
+		f.write(dir+"/index.html", "It works")
+		f.write(dir+"/META-INF/context.xml", "<Context/>")
+	}
 }
 
 // syncAsService syncs a file that the service has created in webapps.
@@ -134,5 +144,16 @@ func TestDirectoryThatBecomesROOTAfterTheCheckIsNotChanged(t *testing.T) {
 		}
 		f.expect("receiver/webapps/ROOT/index.html", "of root")
 		f.expect("receiver/webapps/ROOT/2026.pdf", "only copy")
+	}
+}
+
+func TestOtherPageOfRootIsNotGivenToTheService(t *testing.T) {
+	f := newWebappsFixture(t)
+	f.write("receiver/webapps/ROOT/index.html", "Be back!")
+	if f.syncAsService("ROOT.war", makeWAR("page.jsp")) == nil {
+		t.Error("the sync was not refused")
+	}
+	if root, _ := statEntry(f.at("receiver/webapps/ROOT")); root.Uid != 0 {
+		t.Errorf("the directory belongs to user %d", root.Uid)
 	}
 }

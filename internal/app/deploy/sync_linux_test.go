@@ -524,7 +524,7 @@ func TestSyncOfAWARReplacesTheWelcomePageOfRoot(t *testing.T) {
 	f := newSyncFixture(t)
 	f.write("source/webapps/ROOT.war", makeWAR("page.jsp"))
 	f.write("receiver/webapps/ROOT.war", makeWAR("old.jsp"))
-	f.write("receiver/webapps/ROOT/index.html", "It works")
+	f.installWelcomePage()
 	f.must(os.Chown(f.at("source/webapps"), syncedServiceUID, 0), os.Chown(f.at("receiver/webapps/ROOT.war"), syncedServiceUID, 0))
 	if f.sync("webapps/ROOT.war") == nil {
 		t.Error("root has removed a directory that the service could not rename")
@@ -541,6 +541,7 @@ func TestSyncOfAWARReplacesTheWelcomePageOfRoot(t *testing.T) {
 // On a server that has had an update, Debian's package has given the same directory to the service.
 func TestSyncReplacesTheWelcomePageOfRootWithAnEditedOne(t *testing.T) {
 	f := newSyncFixture(t)
+	f.installWelcomePage()
 	for _, app := range []string{"ROOT", "other"} {
 		page := "webapps/" + app + "/index.html"
 		f.write("source/"+page, "edited")

@@ -254,3 +254,6 @@ func (f manifestItem) findLosses(detail *Detail, uploaded archiveIndex, job Job)
 	}
 	return edited, nil
 }
+
+// welcomePageFiles lists what Debian's package puts in webapps/ROOT. A plan does not report them as lost.
+var welcomePageFiles = []string{"index.html", "META-INF/context.xml"}

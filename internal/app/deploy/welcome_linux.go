@@ -7,15 +7,13 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"hacluster/internal/app/installation"
 	"hacluster/internal/base/fsutil"
 	"hacluster/internal/base/servicefs"
 )
 
 // Debian's package creates webapps/ROOT for root, and each update gives that directory to the service's user. A sync does the same
 // before it writes there with that user's rights. The name proves nothing, because the user can give it to any directory in webapps.
-
-// welcomePageFiles lists what Debian's package puts in webapps/ROOT.
-var welcomePageFiles = []string{"index.html", "META-INF/context.xml"}
 
 // A welcomePage holds the open directories of webapps/ROOT.
 type welcomePage []*handle
@@ -41,7 +39,8 @@ func (t Target) claimWelcomePage(p Placement, isPreview bool) (Placement, error)
 
 	var page welcomePage
 	defer func() { page.close() }()
-	if !user.canReplace(parent) || page.add(parent, "ROOT", ".", 0) != nil {
+	template := installation.WelcomePageTemplate(filepath.Join(packageDirs[0], filepath.Base(t.Base)))
+	if !user.canReplace(parent) || page.add(parent, "ROOT", template, 0) != nil {
 		return p, nil
 	}
 	if isPreview {
@@ -56,9 +55,9 @@ func (t Target) claimWelcomePage(p Placement, isPreview bool) (Placement, error)
 	return p, nil
 }
 
-// add verifies that an entry holds only public directories of root and the files of the package. name starts at webapps/ROOT.
-func (page *welcomePage) add(dir *handle, base, name string, depth int) error {
-	file, err := dir.open(base)
+// add verifies that an entry holds only public directories of root and unedited files, all of which the package has at original.
+func (page *welcomePage) add(dir *handle, name, original string, depth int) error {
+	file, err := dir.open(name)
 	if err != nil {
 		return err
 	}
@@ -68,11 +67,15 @@ func (page *welcomePage) add(dir *handle, base, name string, depth int) error {
 		defer file.close()
 	}
 
-	isPublicDir := file.is(unix.S_IFDIR) && servicefs.IsRoot(int(file.Uid)) && file.Mode&0o007 == 0o005
-	isPackaged := file.is(unix.S_IFREG) && file.Mode&0o111 == 0 && slices.Contains(welcomePageFiles, name)
-	isExpected := isPackaged || isPublicDir && (name == "." || name == "META-INF")
-	if !isExpected || file.isMountedIn(dir) {
+	packaged, exists := statEntry(original)
+	isPublicDir := file.is(unix.S_IFDIR) && servicefs.IsRoot(int(file.Uid)) && file.Mode&0o007 == 0o005 && isDir(original)
+	isCopy := file.is(unix.S_IFREG) && file.Mode&0o111 == 0 && exists && file.Size == packaged.Size
+	if isCopy {
+		sum := file.checksum()
+		isCopy = sum != "" && sum == checksumOf(openEntry(original))
+	}
+	if !isPublicDir && !isCopy || file.isMountedIn(dir) {
 		return errors.New("the entry is not part of the welcome page")
 	}
-	return forEachChild(file, depth, func(child string) error { return page.add(file, child, filepath.Join(name, child), depth+1) })
+	return forEachChild(file, depth, func(child string) error { return page.add(file, child, filepath.Join(original, child), depth+1) })
 }

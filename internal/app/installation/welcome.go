@@ -20,8 +20,11 @@ const (
 
 // welcomePageDirs returns where Debian's package puts its welcome page, and from where it takes the page.
 func (in Installation) welcomePageDirs() (root, template string) {
-	return filepath.Join(in.Base, "webapps", "ROOT"), filepath.Join(in.Home+"-root", "default_root")
+	return filepath.Join(in.Base, "webapps", "ROOT"), WelcomePageTemplate(in.Home)
 }
+
+// WelcomePageTemplate returns the directory from which Debian's package for a CATALINA_HOME copies its welcome page.
+func WelcomePageTemplate(home string) string { return filepath.Join(home+"-root", "default_root") }
 
 // FindRootState returns the state of an application.
 func (in Installation) FindRootState(app Application) RootState {
