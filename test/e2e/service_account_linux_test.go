@@ -89,7 +89,7 @@ func TestServiceAccountCannotReadThroughAgent(t *testing.T) {
 	session := s.logIn()
 
 	// A file that only root can read is still compared if the service cannot influence its path.
-	s.runCommand(owner, "hactl", "config", "drift")
+	s.runCommand(owner, "hactl", "config", "drift", "/srv/vault/app.properties")
 
 	// The viewer starts a process that looks like Tomcat.
 	runAs("viewer", owner, `mkdir -p /tmp/fake/conf; cd /tmp/fake; `+writeServerXML("&key;")+
