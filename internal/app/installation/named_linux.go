@@ -41,7 +41,7 @@ var (
 // jvmOptionVariables hold options that the JVM reads itself.
 var jvmOptionVariables = []string{"JAVA_TOOL_OPTIONS", "JDK_JAVA_OPTIONS", "_JAVA_OPTIONS"}
 
-// An option is a system property or a variable.
+// An option identifies a setting of a JVM: a system property from -D, or an environment variable.
 type option struct {
 	name       string
 	isVariable bool

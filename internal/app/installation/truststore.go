@@ -55,7 +55,8 @@ func (s TrustStore) Read() (TrustedCertificates, error) {
 	return findImported(all, readFingerprints(systemBundles), readFingerprints(localAnchors)), nil
 }
 
-// findImported sorts the entries of a store, given the fingerprints from systemBundles and localAnchors.
+// findImported finds the entries of a store that an administrator has imported. public and local hold the fingerprints from
+// systemBundles and localAnchors.
 func findImported(all []java.TrustedCertificate, public, local map[string]bool) TrustedCertificates {
 	// OpenJDK and Debian mark their aliases.
 	isMarked := func(c java.TrustedCertificate) bool {

@@ -63,7 +63,7 @@ func parsePKCS12(store []byte) (all []TrustedCertificate, err error) {
 
 var oidFriendlyName = asn1.ObjectIdentifier{1, 2, 840, 113549, 1, 9, 20}
 
-// findFriendlyName returns the alias in the attributes with which der begins, or "".
+// findFriendlyName returns the alias of a PKCS #12 entry, or "". der begins with the encoded attributes of that entry.
 func findFriendlyName(der []byte) (name string) {
 	var attributes []struct {
 		ID     asn1.ObjectIdentifier
