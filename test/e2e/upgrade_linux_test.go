@@ -27,6 +27,9 @@ const (
 	upgradeBackup = "/root/before-upgrade.backup"
 )
 
+// earlierReleases has the commits of the releases before the previous one.
+var earlierReleases = map[string]string{"2.0.0": "84fc4a75", "2.1.0": "7239f931"}
+
 var (
 	olderFlag = flag.String("e2e.older", "", "absolute path of the .deb of the previous release. By default, it is built")
 	newerFlag = flag.String("e2e.newer", "", "absolute path of the .deb to upgrade to. By default, it is built")
@@ -76,9 +79,7 @@ func TestUpgradeFromPreviousRelease(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := &upgradeSite{shopSite: newShopSite(t, shopOptions{Package: older.file, NoWitness: noWitness})}
-			s.run(members[0], s.deployCommand(2))
-			s.expectEverywhere(2)
-			s.run(members[0], "cd /root && hactl user add anna --role operator && hactl backup "+upgradeBackup)
+			s.deployAndBackUp()
 			s.startUsers()
 
 			owner := s.owner()
@@ -119,11 +120,35 @@ func TestUpgradeFromPreviousRelease(t *testing.T) {
 				s.run(owner, "hactl validate || test $? = 1") // Exit code 1 means that there are only warnings.
 				s.run(owner, "hactl config drift && hactl sync --yes")
 			})
-			s.expectEverywhere(2)
+			s.rollBackAndRestore()
+		})
+	}
+}
 
-			s.expectSessionsKept("rollback", func() { s.run(owner, "hactl deploy --rollback --yes") })
-			s.expectEverywhere(1)
-			s.restoreBackup()
+// This version opens the data directories, the backup and the kept deployment directly, without the releases in between.
+func TestUpgradeOpensWhatEarlierReleasesStored(t *testing.T) {
+	t.Parallel()
+	newer := buildUpgradeTarget(t)
+	for version, commit := range earlierReleases {
+		t.Run(version, func(t *testing.T) {
+			t.Parallel()
+			s := &upgradeSite{shopSite: newShopSite(t, shopOptions{Package: buildRelease(t, commit, version).file})}
+			s.deployAndBackUp()
+			original := s.readBackup(members[0], upgradeBackup)
+
+			for _, node := range s.standbyFirst() {
+				s.run(node, "systemctl stop had")
+			}
+			for _, node := range s.nodeNames {
+				s.must(s.Upgrade(s.ctx, node, newer.file))
+				s.run(node, "systemctl start --no-block had")
+			}
+			s.waitUpgradeStatus(newer.version, "")
+			s.waitStandbyReady()
+			s.expectSameBackup(original, members[0])
+
+			s.startUsers()
+			s.rollBackAndRestore()
 		})
 	}
 }
@@ -159,7 +184,7 @@ func TestPatchNightUpgradesFromPreviousRelease(t *testing.T) {
 // and the printed advice must lead to a supported cluster.
 func TestUpgradeThatSkipsARelease(t *testing.T) {
 	t.Parallel()
-	oldest := buildRelease(t, "7239f931", "2.1.0")
+	oldest := buildRelease(t, earlierReleases["2.1.0"], "2.1.0")
 	older, newer := buildUpgradePackages(t)
 	s := &upgradeSite{shopSite: newShopSite(t, shopOptions{Package: oldest.file})}
 	s.startUsers()
@@ -185,6 +210,26 @@ func TestUpgradeThatSkipsARelease(t *testing.T) {
 
 	s.install(older, "witness", standby, owner)
 	s.waitUpgradeStatus(older.version, "")
+}
+
+// deployAndBackUp stores what rollBackAndRestore needs.
+func (s *upgradeSite) deployAndBackUp() {
+	s.run(members[0], s.deployCommand(2))
+	s.expectEverywhere(2)
+	s.run(members[0], "cd /root && hactl user add anna --role operator && hactl backup "+upgradeBackup)
+}
+
+func (s *upgradeSite) rollBackAndRestore() {
+	s.expectEverywhere(2)
+	s.expectSessionsKept("rollback", func() { s.run(members[0], "hactl deploy --rollback --yes") })
+	s.expectEverywhere(1)
+	s.restoreBackup()
+}
+
+// standbyFirst returns an order in which the nodes can stop without a move of the group.
+func (s *upgradeSite) standbyFirst() []string {
+	owner := s.owner()
+	return append([]string{OtherMember(owner), owner}, s.nodeNames[len(members):]...)
 }
 
 func (s *upgradeSite) startUsers() {
@@ -287,7 +332,7 @@ func (s *upgradeSite) syncAndSwitchOver(target string) {
 	s.expectView(s.viewOf(2))
 }
 
-// restoreBackup restores the backup of the previous release into the running cluster, and then as a new cluster.
+// restoreBackup restores the backup of the older release into the running cluster, and then as a new cluster.
 func (s *upgradeSite) restoreBackup() {
 	const restore = "hactl restore " + upgradeBackup + " --yes --wait"
 	first := members[0]
@@ -299,9 +344,7 @@ func (s *upgradeSite) restoreBackup() {
 	})
 	s.expectSameBackup(original, first)
 
-	// The standby stops first, so that the group has nowhere to move.
-	owner := s.owner()
-	for _, node := range append([]string{OtherMember(owner), owner}, s.nodeNames[len(members):]...) {
+	for _, node := range s.standbyFirst() {
 		s.run(node, "systemctl stop had && systemctl stop "+s.Layout.Unit+" && rm -r /etc/had /var/lib/had")
 	}
 	for _, join := range restoreJoinCommand.FindAllStringSubmatch(s.run(first, restore), -1) {
