@@ -130,7 +130,7 @@ func TestOtherTomcatAndJavaVersions(t *testing.T) {
 			s.setFlag(flagHoldStart, owner)
 			s.run(owner, "touch /opt/tomcat/latest/webapps/shop/WEB-INF/web.xml")
 			s.waitGroupDown()
-			s.waitExplanation("redeploy the application shop")
+			s.waitExplanation("The application shop has not worked since Tomcat began to redeploy it")
 			stopLoad()
 			s.clearFlag(flagHoldStart, owner)
 			expectRecovery("the reload")
