@@ -108,6 +108,9 @@ func TestPlannedMoveToClosedPort(t *testing.T) {
 			expect(s.run("tomcat1", switchover), notVerified, true)
 			s.waitGroup("the move is final", func(_ api.Status, g api.GroupStatus) bool { return g.Owner == "tomcat2" && g.TrialFrom == "" })
 
+			// Without a witness, an open connection would delay the checks until the command has returned.
+			stop()
+			client.Wait()
 			s.runScript("tomcat2", "nft delete table inet hostfw")
 			s.waitVerifiedOn("tomcat2")
 			s.waitStandbyReady()
