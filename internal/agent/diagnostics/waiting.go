@@ -90,7 +90,7 @@ func (c *Collector) Inspect(ctx context.Context, s resources.Spec, pid int, depe
 	case result.HasDeadlock, !wait.holdsUpMost:
 	case len(wait.talkers) > 0:
 		result.AwaitedDependency = cmp.Or(wait.client.pickDependency(dependencies, peers, resolve), wait.client.pickPeer(peers))
-		result.InDriver = copyIDs(wait.talkers)
+		result.InDriver = copyIDs(wait.mustStay())
 	case !dump.isComplete: // A thread that talks to the server may be missing.
 	default: // A pool that cannot connect pauses between its attempts.
 		result.HasLeakedPool = !wait.isRefilling && len(unreachable) == 0
@@ -112,6 +112,7 @@ func copyIDs(ids []string) (copies []string) {
 type poolWait struct {
 	holdsUpMost bool     // They are most of the busy request threads, together with those that wait for their locks.
 	talkers     []string // the IDs of those that wait for a server
+	queriers    []string // the talkers that have their connection
 	client      client   // of most of the talkers
 	isRefilling bool     // HikariCP is trying to add a connection.
 
@@ -125,9 +126,12 @@ func (d threadDump) findPoolWait() (w poolWait) {
 	heldMonitors := map[string]bool{}
 	for _, t := range d.threads {
 		c, isTalking := t.awaitsServer()
-		servesRequests := t.isRequestThread() || t.isOpeningConnection()
-		if isTalking && servesRequests {
+		connectFrame := t.findConnectFrame()
+		if isTalking && (t.isRequestThread() || connectFrame != "") {
 			w.talkers = append(w.talkers, t.id)
+			if !strings.HasPrefix(connectFrame, c.prefix) { // The frame of a pool also encloses its validation query.
+				w.queriers = append(w.queriers, t.id)
+			}
 			talkers[c]++
 			if talkers[c] > talkers[w.client] {
 				w.client = c
@@ -154,6 +158,15 @@ func (d threadDump) findPoolWait() (w poolWait) {
 	}
 	w.holdsUpMost = len(w.heldUp) > len(w.others)
 	return w
+}
+
+// mustStay returns the threads that remain in the driver for as long as its server is silent. A pool gives each attempt to connect
+// to another thread, so those do not count. Without a pool, threads that connect may just be a crowd on a slow server.
+func (w poolWait) mustStay() []string {
+	if isPooled := len(w.heldUp) > 2*len(w.talkers); isPooled {
+		return w.queriers
+	}
+	return w.talkers
 }
 
 // findClient returns the innermost client on the thread's stack.
@@ -187,10 +200,14 @@ func (t thread) isInClientOrPool() bool {
 // PostgreSQL uses a thread of its own.
 var connectMethods = []string{"Driver.connect", "Driver.makeConnection", "DataSource.getConnection"}
 
-func (t thread) isOpeningConnection() bool {
-	return slices.ContainsFunc(t.frames, func(frame string) bool {
-		return slices.ContainsFunc(connectMethods, func(method string) bool { return strings.HasSuffix(frame, method) })
-	})
+// findConnectFrame returns the innermost frame in which the thread gets a connection, or "".
+func (t thread) findConnectFrame() string {
+	for _, frame := range t.frames {
+		if slices.ContainsFunc(connectMethods, func(method string) bool { return strings.HasSuffix(frame, method) }) {
+			return frame
+		}
+	}
+	return ""
 }
 
 func (t thread) hasFrameIn(prefixes []string) bool {

@@ -8,21 +8,41 @@ import (
 	"testing"
 )
 
-func TestFindPoolWait(t *testing.T) {
-	const (
-		request  = "http-nio-8080-exec-"
-		reads    = "at sun.nio.ch.Net.poll(Native Method)\nat org.postgresql.core.PGStream.receiveChar(PGStream.java:467)\n"
-		connects = reads + "at org.postgresql.Driver.connect(Driver.java:297)\n"
-		borrows  = "at jdk.internal.misc.Unsafe.park()\nat org.apache.tomcat.dbcp.pool2.impl.GenericObjectPool.borrowObject()\n"
-		blocked  = "at com.example.Cache.get()\n- waiting to lock <0x01>\n"
-		refills  = "at java.lang.Thread.sleep()\nat com.zaxxer.hikari.pool.HikariPool$PoolEntryCreator.call()\n"
-		tomcat   = "at org.apache.tomcat.util.net.SocketProcessorBase.run(SocketProcessorBase.java:52)\n"
-	)
-	threads := func(count int, name, stack string) string {
-		return strings.Repeat(fmt.Sprintf("\"%s1\" #1 prio=5 nid=0x2a\n%s", name, stack), count)
-	}
-	borrowers := threads(192, request, borrows)
+// Parts of thread dumps.
+const (
+	request  = "http-nio-8080-exec-"
+	reads    = "at sun.nio.ch.Net.poll(Native Method)\nat org.postgresql.core.PGStream.receiveChar(PGStream.java:467)\n"
+	connects = reads + "at org.postgresql.Driver.connect(Driver.java:297)\n"
+	borrows  = "at jdk.internal.misc.Unsafe.park()\nat org.apache.tomcat.dbcp.pool2.impl.GenericObjectPool.borrowObject()\n"
+	fromPool = "at org.apache.tomcat.dbcp.dbcp2.BasicDataSource.getConnection()\n"
+	blocked  = "at com.example.Cache.get()\n- waiting to lock <0x01>\n"
+	refills  = "at java.lang.Thread.sleep()\nat com.zaxxer.hikari.pool.HikariPool$PoolEntryCreator.call()\n"
+	tomcat   = "at org.apache.tomcat.util.net.SocketProcessorBase.run(SocketProcessorBase.java:52)\n"
+)
 
+func threads(count int, name, stack string) string {
+	return strings.Repeat(fmt.Sprintf("\"%s1\" #1 prio=5 nid=0x2a\n%s", name, stack), count)
+}
+
+var borrowers = threads(192, request, borrows)
+
+func TestThreadsThatConnectForAPoolNeedNotStayInTheDriver(t *testing.T) {
+	for name, c := range map[string]struct {
+		dump string
+		want int
+	}{
+		"stuck queries beside an attempt": {borrowers + threads(2, request, reads) + threads(1, request, connects+fromPool), 2},
+		"only an attempt":                 {borrowers + threads(1, request, connects+fromPool), 0},
+		"validation queries":              {borrowers + threads(8, request, reads+fromPool), 8},
+		"no pool":                         {threads(200, request, connects), 200},
+	} {
+		if got := parseThreadDump(c.dump).findPoolWait().mustStay(); len(got) != c.want {
+			t.Errorf("%s: got %d threads, want %d", name, len(got), c.want)
+		}
+	}
+}
+
+func TestFindPoolWait(t *testing.T) {
 	for name, c := range map[string]struct {
 		dump                     string
 		holdsUpMost, isRefilling bool

@@ -86,7 +86,8 @@ type ThreadsInspected struct {
 	// InPool then identifies the waiting threads, and OutsidePool the other busy ones.
 	HasLeakedPool       bool
 	InPool, OutsidePool []string
-	// AwaitedDependency is the server that holds up most busy request threads. InDriver identifies the threads that talk to it.
+	// AwaitedDependency is the server that holds up most busy request threads. InDriver identifies the threads that talk to it,
+	// except for those that only try to connect for a pool.
 	AwaitedDependency string
 	InDriver          []string
 

@@ -63,10 +63,13 @@ func mostlyCollectsGarbage(recent []sighting, dumps int) bool {
 	return last.GarbageCollection-first.GarbageCollection > last.at.Sub(first.at)/2
 }
 
-// stayInDriver reports whether every thread that waits for a server in the first dump also does so in all later ones.
+// stayInDriver reports whether every thread that waits for a server in the first dump also does so in all later ones. If the
+// first dump shows only attempts to connect, none of them may have succeeded since.
 func stayInDriver(dumps []sighting) bool {
+	first := dumps[0].InDriver
 	return !slices.ContainsFunc(dumps, func(s sighting) bool {
-		return s.AwaitedDependency == "" || countCommon(dumps[0].InDriver, s.InDriver) < len(dumps[0].InDriver)
+		hasConnected := len(first) == 0 && len(s.InDriver) > 0
+		return s.AwaitedDependency == "" || hasConnected || countCommon(first, s.InDriver) < len(first)
 	})
 }
 

@@ -40,6 +40,8 @@ func TestJudgeSilence(t *testing.T) {
 		"one dump between two queries": {[]seen{inDriver("1"), leak, inDriver("2")}, verdictBusy, verdictWaiting},
 		"locked table":                 {[]seen{inDriver("1", "2"), inDriver("2", "1"), inDriver("1", "2", "3")}, verdictWaiting, verdictWaiting},
 		"one slow query in a crowd":    {[]seen{inDriver("1", "2"), inDriver("1", "3"), inDriver("1", "4")}, verdictBusy, verdictWaiting},
+		"a pool that cannot connect":   {[]seen{inDriver(), inDriver(), inDriver()}, verdictWaiting, verdictWaiting},
+		"a pool that has connected":    {[]seen{inDriver(), inDriver("1"), inDriver("2")}, verdictBusy, verdictWaiting},
 		"too early for a locked table": {[]seen{inDriver("1"), inDriver("1")}, verdictBusy, verdictWaiting},
 	} {
 		for isMoving, want := range map[bool]verdict{true: c.ifMoving, false: c.ifStill} {
