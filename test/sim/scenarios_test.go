@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -71,6 +72,19 @@ func (p *pair) submit(command cluster.Command) {
 	c := cluster.Proposal{Command: command, At: p.world.leader().agent.machine.wall(),
 		Reason: cluster.Reason{Rule: cluster.RuleNode, Message: catalog.Quote("an administrator")}}
 	p.world.leader().agent.appendCommand(&c)
+}
+
+// disableFilter applies a configuration in which only the lifetime of an address enforces its lease.
+func (p *pair) disableFilter() {
+	without, err := lease.Derive(lease.LAN, lease.Address, lease.Overrides{})
+	if err != nil {
+		p.t.Fatal(err)
+	}
+	w := p.world
+	w.timings = append(w.timings, without)
+	policy, text := w.drawConfigWithTiming(len(w.timings) - 1)
+	p.submit(cluster.ApplyConfig{Policy: &policy, Text: text,
+		LeaseEnforcement: string(without.Layer), BaseVersion: w.latestState().ConfigVersion})
 }
 
 // TestGroupRecoversWithinBound replays violations of L1 that were found on real clusters with default
@@ -241,10 +255,6 @@ func TestGroupRecoversWithinBound(t *testing.T) {
 // the owner. The new agent may have obtained a lease with the previous timing, which relies on the filter
 // (S1). Random runs rarely reach this case.
 func TestFilterDisabledDuringAgentRestart(t *testing.T) {
-	without, err := lease.Derive(lease.LAN, lease.Address, lease.Overrides{})
-	if err != nil {
-		t.Fatal(err)
-	}
 	for seed, tried := uint64(0), 0; tried < 40; seed++ {
 		w := newWorld(Options{Seed: seed, Pair: cluster.StandbyHot, Timing: lease.Standard, TraceLines: 100})
 		w.faultsOff = true
@@ -255,11 +265,8 @@ func TestFilterDisabledDuringAgentRestart(t *testing.T) {
 			continue // The leader would already know the new configuration.
 		}
 		tried++
-		w.timings = append(w.timings, without)
-		policy, text := w.drawConfigWithTiming(1)
 		owner.agent.freeze(time.Minute)
-		p.submit(cluster.ApplyConfig{Policy: &policy, Text: text,
-			LeaseEnforcement: string(without.Layer), BaseVersion: w.latestState().ConfigVersion})
+		p.disableFilter()
 		p.run(100 * time.Millisecond)
 		owner.disk.snapshot = 0 // The new agent must start without a configuration.
 		owner.exitAgent()
@@ -269,8 +276,39 @@ func TestFilterDisabledDuringAgentRestart(t *testing.T) {
 		if w.violation != nil {
 			t.Fatalf("seed %d: %v\n%s", seed, w.violation, w.Trace())
 		}
-		if p.owner() == owner || w.latestState().LeaseEnforcement != string(without.Layer) {
+		if p.owner() == owner || w.latestState().LeaseEnforcement != string(lease.Address) {
 			t.Fatalf("seed %d: no takeover happened after the filter was disabled\n%s", seed, w.Trace())
 		}
 	}
+}
+
+// TestFilterDisabledDuringDrain disables the filter while the previous owner still has the VIP for its last connections.
+// The filter must stay until they have ended (S1). Random runs rarely reach this case.
+func TestFilterDisabledDuringDrain(t *testing.T) {
+	run := func(seed uint64, weak Weakening) *World {
+		w := newWorld(Options{Seed: seed, Weak: weak, Pair: cluster.StandbyHot, Timing: lease.LAN, TraceLines: 100})
+		w.faultsOff = true
+		p := &pair{t: t, world: w}
+		p.run(40 * time.Second)
+		for tries := 0; tries < 10 && !w.switchOverWithDrain(); tries++ {
+			p.run(5 * time.Second)
+		}
+		p.run(100 * time.Millisecond)
+		p.disableFilter()
+		p.run(10 * time.Second)
+		return w
+	}
+	caught := 0
+	for seed := range uint64(20) {
+		if w := run(seed, ""); w.violation != nil {
+			t.Fatalf("seed %d: %v\n%s", seed, w.violation, w.Trace())
+		}
+		if err := run(seed, WeakDrainUnguarded).violation; err != nil && strings.HasPrefix(err.Error(), "S1") {
+			caught++
+		}
+	}
+	if caught == 0 {
+		t.Error("no violation without the safeguard: the scenario does not reach it")
+	}
+	t.Logf("without the safeguard, %d runs violate S1", caught)
 }

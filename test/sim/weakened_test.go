@@ -34,7 +34,6 @@ func TestWeakenedCodeIsCaught(t *testing.T) {
 		{WeakDrainNoForwarding, ProfileDrain},
 		{WeakDrainForwardsLocal, ProfileDrain},
 		{WeakDrainNotAdopted, ProfileDrain},
-		{WeakDrainUnguarded, ProfileDrain},
 		{WeakNoRetry, ProfileLife},
 	} {
 		t.Run(string(c.weak), func(t *testing.T) {
