@@ -26,10 +26,12 @@ func (s *tomcatSite) setFirewall(node, rule string) {
 		`flush chain inet hostfw input; add rule inet hostfw input iifname != "lo" `+rule+`'`)
 }
 
+// waitVerifiedOn waits until the owner knows that the checks pass, so that it can repeat them after a move.
 func (s *shopSite) waitVerifiedOn(node string) {
 	s.t.Helper()
+	const untilOwnerKnows = 4 * time.Second // Since is rounded down, and each of two nodes looks once per second.
 	s.waitGroup("the group is verified on "+node, func(_ api.Status, g api.GroupStatus) bool {
-		return g.Owner == node && g.Verification.State == cluster.Verified
+		return g.Owner == node && g.Verification.State == cluster.Verified && time.Since(g.Verification.Since) > untilOwnerKnows
 	})
 }
 
