@@ -175,7 +175,7 @@ func TestPartlyUndoneDrainNamesItsGroups(t *testing.T) {
 	for command, change := range map[string]func(*api.Status){
 		"node drain n1 --wait --timeout 5s": undone,
 		"rolling run --timeout 5s -- true":  stopped(nil),
-		"node patch -- true":                stopped(&cluster.Patch{}),
+		"node patch -- hostname":            stopped(&cluster.Patch{}),
 	} {
 		for output, want := range map[string]string{
 			"json":  `"served":false,"moved_groups":["shop"],"unmoved_groups":["web"]`,

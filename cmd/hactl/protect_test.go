@@ -192,6 +192,8 @@ func TestProtectOutput(t *testing.T) {
 	for pattern, fixed := range map[string]string{
 		`copy=\w+`: "copy=RANDOM", `\b\d{5}\b`: "18080",
 		`From now on, .*\n`: "", // Only Windows prints this line.
+		// Windows has no `hactl sync`.
+		`Add other files in \[\[group.files]]\n`: "Add other files in\n                [[group.files]]. To copy a change, run `hactl sync`\n",
 	} {
 		output = regexp.MustCompile(pattern).ReplaceAllString(output, fixed)
 	}

@@ -24,12 +24,9 @@ func TestCostlyFilesAreRefusedBeforeTheyAreDecoded(t *testing.T) {
 }
 
 func TestLoadNodeReadsUTF16(t *testing.T) {
-	plain, err := os.ReadFile("testdata/valid-node-relative.toml")
-	if err != nil {
-		t.Fatal(err)
-	}
+	const plain = "name = 'tomcat1'\r\naddresses = ['10.0.0.11']\r\n"
 	file := filepath.Join(t.TempDir(), "had.toml")
-	if err := os.WriteFile(file, []byte("\xff\xfe"+strings.Join(strings.Split(string(plain), ""), "\x00")+"\x00"), 0o600); err != nil {
+	if err := os.WriteFile(file, []byte("\xff\xfe"+strings.Join(strings.Split(plain, ""), "\x00")+"\x00"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	if n, err := LoadNode(file); err != nil || n.Name == "" {
