@@ -271,7 +271,7 @@ func warnUnjoinedNodes(st cluster.State, next config.Cluster) (warnings []string
 	return warnings
 }
 
-// The largest clusters that were tested with real agents. docs/project/scale.md has the results.
+// The largest clusters that were tested with real agents. docs/project/benchmarks.md has the results.
 const (
 	testedGroups          = 100
 	testedNodes           = 9

@@ -99,7 +99,6 @@ export const sidebar = [
     guarantees: 'Guarantees',
     year: 'The benchmark of a year',
     benchmarks: 'Benchmarks',
-    scale: 'Large clusters',
     testing: 'How it is tested',
     changelog: 'Changelog',
     contributing: 'Contributing',

@@ -10,7 +10,6 @@ import (
 	"flag"
 	"fmt"
 	"os"
-	"os/exec"
 	"os/signal"
 	"regexp"
 	"runtime"
@@ -30,7 +29,7 @@ var (
 	spanFlag    = flag.Duration("span", 30*time.Second, "duration of the measurement of the idle cluster")
 	settleFlag  = flag.Duration("settle", 10*time.Second, "time to wait before the measurement")
 	timingFlag  = flag.String("timing", "lan", "timing profile")
-	writeFlag   = flag.Bool("write", false, "write docs/project/scale.md and docs/images/scale-curves.svg")
+	writeFlag   = flag.Bool("write", false, "write the results into docs/project/benchmarks.md")
 )
 
 // intList is a flag with comma-separated positive numbers, such as "3,9".
@@ -80,11 +79,6 @@ func run(nodes, groups []int) error {
 	if err := lab.Build(ctx, bin, "hacluster/cmd/had", "hacluster/cmd/hactl"); err != nil {
 		return err
 	}
-	benchmarkOutput, err := exec.CommandContext(ctx, "go", "test", "./internal/core/scheduler", "-run", "^$", "-bench", "Scale",
-		"-benchtime", "0.2s").Output()
-	if err != nil {
-		return fmt.Errorf("running the benchmarks of package internal/core/scheduler: %w", err)
-	}
 	var cells []Cell
 	for _, n := range nodes {
 		for _, g := range groups {
@@ -110,13 +104,12 @@ func run(nodes, groups []int) error {
 	}
 	command := strings.Join(append([]string{"scripts/scale"}, os.Args[1:]...), " ")
 	info := runInfo{date: time.Now(), machine: describeMachine(), profile: *timingFlag, command: command}
-	text := renderReport(cells, info) + renderBenchmarks(string(benchmarkOutput))
+	text := renderReport(cells, info)
 	fmt.Print(text)
 	if !*writeFlag {
 		return nil
 	}
-	return errors.Join(os.WriteFile("docs/images/scale-curves.svg", []byte(renderChart(cells)), 0o644),
-		report.ReplaceSection("docs/project/scale.md", "scale", text))
+	return report.ReplaceSection("docs/project/benchmarks.md", "scale", text)
 }
 
 // measure starts a cluster of the cell's size and fills in the idle cost and the failover times.

@@ -17,9 +17,9 @@ import (
 
 // usage holds the resource counters of a node. All but pss are cumulative.
 type usage struct {
-	cpu            time.Duration
-	pss            float64 // current proportional set size, in MB
-	bytes, packets float64
+	cpu   time.Duration
+	pss   float64 // current proportional set size, in MB
+	bytes float64
 }
 
 // readUsage reads the kernel's counters for the agent, its supervisor and the node's network interface.
@@ -51,7 +51,7 @@ func (c *testbed) readUsage(node string) (r usage, err error) {
 
 // addTraffic adds the counters of eth0 in the network namespace of the calling thread.
 func (r *usage) addTraffic() error {
-	const rxBytes, rxPackets, txBytes, txPackets, columns = 1, 2, 9, 10, 17 // see proc_net(5)
+	const rxBytes, txBytes, columns = 1, 9, 17 // see proc_net(5)
 	text, err := os.ReadFile("/proc/thread-self/net/dev")
 	if err != nil {
 		return err
@@ -66,7 +66,6 @@ func (r *usage) addTraffic() error {
 			return n
 		}
 		r.bytes += counter(rxBytes) + counter(txBytes)
-		r.packets += counter(rxPackets) + counter(txPackets)
 	}
 	return nil
 }
@@ -107,8 +106,7 @@ func (c *testbed) measureIdle(ctx context.Context, span time.Duration, cell *Cel
 		}
 		took := time.Since(start[name]).Seconds()
 		b := before[name]
-		cost := Cost{CPU: (r.cpu - b.cpu).Seconds() / took * 100, PSS: r.pss, Bytes: (r.bytes - b.bytes) / took,
-			Packets: (r.packets - b.packets) / took}
+		cost := Cost{CPU: (r.cpu - b.cpu).Seconds() / took * 100, PSS: r.pss, Bytes: (r.bytes - b.bytes) / took}
 		costs[role[name]] = append(costs[role[name]], cost)
 		cell.TotalCPU += cost.CPU
 	}

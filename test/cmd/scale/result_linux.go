@@ -2,7 +2,6 @@ package main
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -20,17 +19,16 @@ var roles = []string{roleLeader, roleVoter, roleNonvoter}
 
 // Cost is the resource usage of one idle agent and its supervisor.
 type Cost struct {
-	CPU     float64 // percent of one core
-	PSS     float64 // proportional set size, in MB
-	Bytes   float64 // per second, sent and received
-	Packets float64 // per second
+	CPU   float64 // percent of one core
+	PSS   float64 // proportional set size, in MB
+	Bytes float64 // per second, sent and received
 }
 
 func (c Cost) add(o Cost) Cost {
-	return Cost{c.CPU + o.CPU, c.PSS + o.PSS, c.Bytes + o.Bytes, c.Packets + o.Packets}
+	return Cost{c.CPU + o.CPU, c.PSS + o.PSS, c.Bytes + o.Bytes}
 }
 
-func (c Cost) divide(n float64) Cost { return Cost{c.CPU / n, c.PSS / n, c.Bytes / n, c.Packets / n} }
+func (c Cost) divide(n float64) Cost { return Cost{c.CPU / n, c.PSS / n, c.Bytes / n} }
 
 // Cell holds the results for one cluster size.
 type Cell struct {
@@ -66,39 +64,28 @@ type runInfo struct {
 	command          string // the command line that repeats the measurement
 }
 
-// renderReport renders the results for the generated section of docs/project/scale.md.
+// renderReport renders the results for the generated section of docs/project/benchmarks.md.
 func renderReport(cells []Cell, info runInfo) string {
 	var b strings.Builder
 	b.WriteString(report.WrapParagraph(fmt.Sprintf("Measured on %s on %s, with the timing profile `%s`. "+
 		"To repeat the measurement, run:", info.date.Format("2 January 2006"), info.machine, info.profile)))
 	fmt.Fprintf(&b, "\n```sh\n%s\n```\n\n", info.command)
-	b.WriteString("## Resource usage when idle\n\n" +
-		"The table shows the usage of one node. CPU is in percent of one core, and memory is the proportional set size (PSS).\n" +
-		"Traffic is the sum of both directions. A leader change in an idle cluster means that the test host was overloaded.\n\n" +
-		"![Resource usage by cluster size](../images/scale-curves.svg)\n\n" +
-		"| Nodes | Groups | Role | CPU % | Memory MB | kB/s | Packets/s | Leader changes |\n" +
-		"|---|---|---|---|---|---|---|---|\n")
+	b.WriteString("| Nodes | Groups | Idle leader | Idle voter | Idle non-voter | Groups that fail over |\n|---|---|---|---|---|---|\n")
 	for _, c := range cells {
-		if c.Error != "" {
-			fmt.Fprintf(&b, "| %d | %d | incomplete: %s | | | | | |\n", c.Nodes, c.Groups, c.Error)
-		}
+		fmt.Fprintf(&b, "| %d | %d |", c.Nodes, c.Groups)
 		for _, role := range roles {
 			if r, ok := c.Idle[role]; ok {
-				fmt.Fprintf(&b, "| %d | %d | %s | %.2f | %.1f | %.1f | %.0f | %d |\n", c.Nodes, c.Groups, role, r.CPU, r.PSS,
-					r.Bytes/1000, r.Packets, c.Elections)
+				fmt.Fprintf(&b, " %.1f %%, %.0f MB, %.0f kB/s", r.CPU, r.PSS, r.Bytes/1000)
 			}
+			b.WriteString(" |")
 		}
-	}
-	if slices.ContainsFunc(cells, func(c Cell) bool { return c.Moved > 0 }) {
-		b.WriteString("\n## Failover of all groups\n\n" +
-			"The node that owns all groups loses power. The times are in milliseconds and start at the leader's first decision,\n" +
-			"so they do not include the time to detect the failure.\n\n" +
-			"| Nodes | Groups moved | All groups online |\n" +
-			"|---|---|---|\n")
-		for _, c := range cells {
-			if c.Moved > 0 {
-				fmt.Fprintf(&b, "| %d | %d | %d |\n", c.Nodes, c.Moved, c.Online.Milliseconds())
-			}
+		switch {
+		case c.Error != "":
+			fmt.Fprintf(&b, " incomplete: %s |\n", c.Error)
+		case c.Elections > 0:
+			b.WriteString(" invalid: the host was overloaded |\n")
+		default:
+			fmt.Fprintf(&b, " %d in %d ms |\n", c.Moved, c.Online.Milliseconds())
 		}
 	}
 	return b.String()
