@@ -136,10 +136,15 @@ func (c *testbed) measureFailover(ctx context.Context, groups int, cell *Cell) e
 	}
 	var online time.Time
 	if err := c.waitForStatus(ctx, "the groups of the dead node are online", func(st api.Status) string {
-		online = st.At
 		for _, g := range st.Groups {
 			if g.State != api.GroupOnline || g.Owner == victim {
 				return fmt.Sprintf("group %s is %s on %s", g.Name, g.State, g.Owner)
+			}
+			// A new leader can delay the status by more than a second, so only the time that the owner reports counts.
+			for _, r := range g.Resources {
+				if r.Node == g.Owner && r.Since.After(online) {
+					online = r.Since
+				}
 			}
 		}
 		return ""
