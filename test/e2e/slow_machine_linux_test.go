@@ -43,6 +43,10 @@ func TestAgentStartsOnASlowDisk(t *testing.T) {
 	}
 }
 
+// stopSupervisor makes sure that a long pause triggers systemd's watchdog. Otherwise, the supervisor can wake up before
+// systemd and send a keepalive. systemd sends SIGCONT together with the watchdog's signal.
+const stopSupervisor = "systemctl kill --kill-whom=main --signal=STOP " + AgentUnit
+
 // The pause triggers systemd's watchdog. Nobody can take over, so the service must continue as on a single server.
 func TestLongPauseOfTheOnlyVoterKeepsTheService(t *testing.T) {
 	f, owner, _ := newQuorumFixture(t, Options{Timing: "standard"})
@@ -52,6 +56,7 @@ func TestLongPauseOfTheOnlyVoterKeepsTheService(t *testing.T) {
 	f.waitOnlyVoter(owner)
 	defer f.logCommand(owner, "journalctl", "--unit", AgentUnit, "--lines=60")
 
+	o.shell(stopSupervisor)
 	f.must(f.pause(f.ctx, 80*time.Second, owner))
 	resumed := time.Now()
 	f.eventually("clients are served", func() (bool, string) { return f.Client.AnsweredBy(owner, resumed), "" })
@@ -76,6 +81,7 @@ func TestLongPauseWithoutQuorumKeepsTheService(t *testing.T) {
 	f, owner, _ := newQuorumFixture(t, Options{Timing: "standard"})
 	o := findColdOwner(f.ctx, t, f.Cluster)
 	o.cutAllLinks()
+	o.shell(stopSupervisor)
 	f.must(f.pause(f.ctx, 35*time.Second, owner))
 	time.Sleep(20 * time.Second)
 	expectOutput(f.ctx, t, f.Cluster, owner, "SubState=stop-watchdog", "systemctl", "show", "--property=SubState", AgentUnit)
