@@ -16,15 +16,18 @@ func (s *System) InstallPackages(ctx context.Context, packages ...string) error 
 		return err
 	}
 
-	// The status file of the image makes apt select the dependencies that the node lacks.
+	// With the archives and the status file of the image, apt selects the dependencies that the node lacks.
 	name := filepath.Base(base) + "-" + strings.Join(packages, "-")
 	downloads, err := Cached(name, func(dir string) error {
-		if err := os.MkdirAll(filepath.Join(dir, "partial"), 0o755); err != nil {
+		sources, err := os.ReadFile(filepath.Join(base, "etc/apt/sources.list"))
+		if err != nil {
 			return err
 		}
-		return runCommand(ctx, "apt-get", append([]string{"install", "--download-only", "--yes", "--no-install-recommends",
-			"-o", "Debug::NoLocking=true", "-o", "Dir::Cache=" + dir, "-o", "Dir::Cache::archives=" + dir,
-			"-o", "Dir::State::status=" + filepath.Join(base, "var/lib/dpkg/status")}, packages...)...)
+		const download = `get install --download-only --yes --no-install-recommends -o Debug::NoLocking=true \
+			-o Dir::Cache::archives="$PWD" "$@"`
+		args := []string{"-c", aptScript, "download", dir, string(sources), download,
+			"-o", "Dir::State::status=" + filepath.Join(base, "var/lib/dpkg/status")}
+		return runCommand(ctx, "sh", append(args, packages...)...)
 	})
 	if err != nil {
 		return err
@@ -50,7 +53,7 @@ func (s *System) InstallPackages(ctx context.Context, packages ...string) error 
 }
 
 // aptScript runs the commands $3 in the directory $1, with the remaining arguments. Their function get is apt-get for the apt
-// source $2. It uses package lists of its own, because few hosts have those of source packages or of other releases.
+// sources $2. It uses package lists of its own, because the host's can be outdated, and lack source packages and other releases.
 const aptScript = `set -eu
 mkdir -p "$1/apt/partial"
 cd "$1"
