@@ -23,7 +23,7 @@ jobs:
       - uses: actions/checkout@v5
       - uses: actions/setup-node@v5
         with:
-          node-version: 22
+          node-version: 26
       - id: pages
         if: github.ref == 'refs/heads/main'
         uses: actions/configure-pages@v5

@@ -30,7 +30,7 @@ jobs:
       HAD_TEST_RESULTS: /tmp/had-test-results # The last summary covers both commands.
     # The lab needs Debian, root, and directories that can hold overlay file systems.
     container:
-      image: golang:1.26-bookworm
+      image: golang:1.27-bookworm
       options: --privileged --init --cgroupns=host --volume /tmp --volume /var/cache/had-lab
     steps:
       - uses: actions/checkout@v5
@@ -44,7 +44,7 @@ jobs:
     if: github.ref_type == 'tag' || github.event_name == 'workflow_dispatch'
     runs-on: ubuntu-24.04
     container:
-      image: golang:1.26-bookworm
+      image: golang:1.27-bookworm
       options: --privileged --init --cgroupns=host --volume /tmp --volume /var/cache/had-lab
     strategy:
       fail-fast: false

@@ -26,5 +26,5 @@ jobs:
       - uses: actions/setup-go@v6
         with:
           go-version-file: scripts/go-version.txt # Releases are built with it. Raise it if the scan reports the standard library.
-      - run: go install golang.org/x/vuln/cmd/govulncheck@v1.10.0
+      - run: go install golang.org/x/vuln/cmd/govulncheck@v1.11.0
       - run: GOOS=${{ matrix.os }} govulncheck ./cmd/...

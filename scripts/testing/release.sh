@@ -16,7 +16,7 @@ needs_release_packages() {
 
 release_packages() {
   step "find SeaweedFS" find_conda_program weed seaweedfs=4.18
-  step "find Azurite" find_npm_program azurite-blob azurite@3.35.0
+  step "find Azurite" find_npm_program azurite-blob azurite@3.38.0
   build_node_image
   release_test "browser, third-party programs and slow tests" \
     "$(packages_except 'test/(model|sim|sim/longrun|e2e|guests|wine|powershell|cmd/bench|cmd/mutants)')" -p 1

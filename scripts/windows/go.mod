@@ -1,6 +1,6 @@
 module hacluster/scripts/windows
 
-go 1.26.0
+go 1.27.0
 
 tool github.com/tc-hib/go-winres
 

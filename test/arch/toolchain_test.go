@@ -14,7 +14,7 @@ import (
 // releaseGoFile contains the version of Go that builds the releases.
 const releaseGoFile = "scripts/go-version.txt"
 
-// readReleaseGo returns the version in releaseGoFile as the name of a toolchain, such as go1.26.8.
+// readReleaseGo returns the version in releaseGoFile as the name of a toolchain, such as go1.27.5.
 func readReleaseGo(t *testing.T) string {
 	t.Helper()
 	return "go" + strings.TrimSpace(readFile(t, releaseGoFile))
