@@ -60,10 +60,7 @@ const exitReasonPrefix = "ocf-exit-reason:"
 
 // ExitReason returns the last exit reason in an agent's output, or "" if there is none.
 func ExitReason(output string) string {
-	i := strings.LastIndex(output, exitReasonPrefix)
-	if i < 0 {
-		return ""
-	}
-	line, _, _ := strings.Cut(output[i+len(exitReasonPrefix):], "\n")
+	_, reason, _ := strings.CutLast(output, exitReasonPrefix)
+	line, _, _ := strings.Cut(reason, "\n")
 	return strings.TrimSpace(line)
 }

@@ -174,8 +174,8 @@ func TestOnlyHeldVIPsAreReplicated(t *testing.T) {
 	a := vip.Spec{Group: "web", Resource: "ip", Address: netip.MustParsePrefix("198.18.0.100/24")}
 	good := func() (cluster.State, reconcile.Local) {
 		return cluster.State{Groups: map[string]cluster.GroupState{"web": {Epoch: 3,
-				Owner: "b", Phase: cluster.PhaseOwned}}}, reconcile.Local{Node: "b", Leased: map[string]time.Time{"web": {}},
-				Resources: map[string]map[string]reconcile.Resource{"web": {"ip": {State: cluster.StateOnline}}}}
+			Owner: "b", Phase: cluster.PhaseOwned}}}, reconcile.Local{Node: "b", Leased: map[string]time.Time{"web": {}},
+			Resources: map[string]map[string]reconcile.Resource{"web": {"ip": {State: cluster.StateOnline}}}}
 	}
 	for name, spoil := range map[string]func(cluster.State, reconcile.Local){
 		"held":       func(cluster.State, reconcile.Local) {},

@@ -48,8 +48,8 @@ func fill(template string, args Args, formatTime TimeFormat) (text string, compl
 			complete = false
 			value = strings.ToUpper(name)
 		}
-		if i := strings.LastIndex(value, ", "); format == "and" && i >= 0 {
-			value = value[:i] + " and" + value[i+1:]
+		if others, last, isList := strings.CutLast(value, ", "); format == "and" && isList {
+			value = others + " and " + last
 		}
 		if format == "time" && formatTime != nil {
 			if at, err := time.Parse(time.RFC3339, value); err == nil {

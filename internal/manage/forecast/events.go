@@ -168,15 +168,15 @@ func (c Cluster) parseProbeFailure(e Event, subject string, rest []string, rejec
 		return reject(`write "fails", or a count such as "fails 3 times"`, "%q is not a valid number of failures",
 			strings.Join(rest, " "))
 	}
-	i := strings.LastIndex(subject, "/")
-	if i < 0 {
+	resource, probe, found := strings.CutLast(subject, "/")
+	if !found {
 		return reject(c.namesHint(), "%q does not have the form RESOURCE/NAME", subject)
 	}
 	var err error
-	if e.Group, e.Resource, err = c.findResource(subject[:i]); err != nil {
+	if e.Group, e.Resource, err = c.findResource(resource); err != nil {
 		return reject(c.namesHint(), "%v", err)
 	}
-	e.Probe = subject[i+1:]
+	e.Probe = probe
 	known := c.probeNames(e.Group, e.Resource)
 	if !slices.Contains(known, e.Probe) {
 		return reject("use one of these probes: "+strings.Join(known, ", "), "resource %s has no probe %s", e.Resource, e.Probe)
