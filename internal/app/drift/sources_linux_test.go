@@ -239,7 +239,6 @@ func TestPathThatTheServiceNamesGetsOnlyItsRights(t *testing.T) {
 		{"", "root", "root root root"},
 	} {
 		p := s.setUp(t)
-		p.must(os.Chmod(filepath.Dir(p.n1.dir), 0o755))
 		for _, n := range []*node{p.n1, p.n2} {
 			p.must(os.Chmod(n.path("private.xml"), 0o600))
 			p.must(os.Chmod(n.path("private.sh"), 0o600))

@@ -15,7 +15,6 @@ func newPairWithUnit(t *testing.T) pair {
 		n.write(t, "tomcat.service", testUnit)
 		p.must(os.Chmod(n.path("tomcat.service"), 0o644))
 		p.must(os.Chmod(n.dir, 0o755))
-		p.must(os.Chmod(n.path(".."), 0o755))
 	}
 	return p
 }
