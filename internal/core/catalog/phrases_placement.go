@@ -99,6 +99,8 @@ var (
 		"the group failed on this node recently")
 	RankAntiAffinity = phrase("rank-anti-affinity",
 		"the node runs another group of the same anti-affinity class")
+	RankNotLastOwner = phrase("rank-not-last-owner",
+		"the group last ran on {best}")
 	RankLessPreferred = phrase("rank-less-preferred",
 		"node {best} comes earlier in preferred_owners")
 	RankLacksVote = phrase("rank-lacks-vote",

@@ -673,6 +673,31 @@ func TestFirstStartWaitsForPreferredOwner(t *testing.T) {
 	}
 }
 
+// The last owner has the data, the saved sessions and the files that were edited while the group was offline.
+func TestGroupComesOnlineWhereItWasTakenOffline(t *testing.T) {
+	for name, c := range map[string]struct {
+		set  func(*fixture)
+		want string
+	}{
+		"although another node is preferred": {func(*fixture) {}, "assign n2 epoch 1 by start"},
+		"if it was requested before the stop had finished": {func(fx *fixture) {
+			fx.editGroup(func(g *cluster.GroupState) { g.Trigger = cluster.TriggerOffline })
+		}, "assign n2 epoch 1 by start"},
+		"not on a drained node": {func(fx *fixture) {
+			fx.editNode("n2", func(n *cluster.NodeState) { n.Admin = cluster.AdminDrain })
+		}, "assign n1 epoch 1 by start"},
+		"not on a node that is away": {func(fx *fixture) { delete(fx.view.Nodes, "n2") }, "assign n1 epoch 1 by start"},
+	} {
+		fx := newFixture(t)
+		fx.editPolicy(func(g *cluster.GroupPolicy) { g.PreferredOwners = []string{"n1", "n2"} })
+		fx.editGroup(func(g *cluster.GroupState) { g.Epoch, g.LastOwner, g.Trigger = 1, "n2", cluster.TriggerOnline })
+		c.set(fx)
+		if got := formatCommands(fx.decide()); !strings.Contains(got, c.want) {
+			t.Errorf("%s: got %q, want %q", name, got, c.want)
+		}
+	}
+}
+
 func TestNodeLossAndReturnAreRecorded(t *testing.T) {
 	fx := newFixture(t)
 	fx.ownedByN1()

@@ -209,6 +209,7 @@ type rank struct {
 	quarantined          bool  // the node was lost repeatedly
 	lastFailure          int64 // Unix milliseconds of the group's recent failure on the node, or 0
 	antiAffinityConflict bool  // the node has another group of the same class
+	isNewOwner           bool  // the group comes online again, and has left its data and its sessions on another node
 	preference           int   // index in preferred_owners; other nodes come last
 	lacksVote            bool  // the other member is the only voter
 	groupCount           int
@@ -224,6 +225,7 @@ func (a rank) compare(b rank) int {
 		compareBool(a.quarantined, b.quarantined),
 		cmp.Compare(a.lastFailure, b.lastFailure),
 		compareBool(a.antiAffinityConflict, b.antiAffinityConflict),
+		compareBool(a.isNewOwner, b.isNewOwner),
 		cmp.Compare(a.preference, b.preference),
 		compareBool(a.lacksVote, b.lacksVote),
 		cmp.Compare(a.groupCount, b.groupCount),
@@ -260,19 +262,22 @@ func isInitializing(g cluster.GroupPolicy, r cluster.GroupReport) bool {
 }
 
 func (pl *placer) rankCandidate(c *candidate, g *cluster.GroupPolicy) rank {
+	gs := pl.snap.State.Groups[g.Name]
+	wasOffline := gs.Phase == cluster.PhaseUnowned && (gs.Trigger == cluster.TriggerOnline || gs.Trigger == cluster.TriggerOffline)
 	r := rank{
 		initializing:  isInitializing(*g, c.reports[g.Name]),
-		hasOlderFiles: !pl.snap.olderFiles(g.Name, pl.snap.State.Groups[g.Name].Owner, c.name).IsZero(),
+		hasOlderFiles: !pl.snap.olderFiles(g.Name, gs.Owner, c.name).IsZero(),
 		unconfirmed:   pl.snap.recentRefusal(g.Name, c.name).isRefused,
 		inMaintenance: pl.snap.State.Maintenance.Covering(g.Name, "", c.name) != nil,
 		quarantined:   pl.snap.State.Nodes[c.name].IsQuarantined(pl.snap.View.Wall),
+		isNewOwner:    wasOffline && c.name != gs.LastOwner,
 		preference:    preferenceIndex(g, c.name),
 		lacksVote:     pl.onlyVoter != "" && c.name != pl.onlyVoter,
 		groupCount:    c.groupCount,
 		node:          c.name,
 	}
 	if pl.snap.hasFailedRecently(c.name, g) {
-		r.lastFailure = pl.snap.State.Groups[g.Name].Recovery.Failures[c.name].At.UnixMilli()
+		r.lastFailure = gs.Recovery.Failures[c.name].At.UnixMilli()
 	}
 	for _, class := range g.AntiAffinity {
 		if slices.ContainsFunc(pl.antiAffinity[class][c.name], func(other string) bool { return other != g.Name }) {
@@ -367,6 +372,8 @@ func explainLowerRank(a, b rank) catalog.Message {
 		return catalog.New(catalog.RankRecentFailure)
 	case a.antiAffinityConflict != b.antiAffinityConflict:
 		return catalog.New(catalog.RankAntiAffinity)
+	case a.isNewOwner != b.isNewOwner:
+		return catalog.New(catalog.RankNotLastOwner, "best", b.node)
 	case a.preference != b.preference:
 		return catalog.New(catalog.RankLessPreferred, "best", b.node)
 	case a.lacksVote != b.lacksVote:
