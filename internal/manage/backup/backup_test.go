@@ -13,6 +13,9 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"golang.org/x/text/encoding"
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
 
 	"hacluster/internal/config"
 	"hacluster/internal/core/cluster"
@@ -111,6 +114,20 @@ func TestTruncatedOrAlteredFileIsRejected(t *testing.T) {
 		altered[i] ^= 1
 		if _, err := Decode(bytes.NewReader(altered)); err == nil {
 			t.Fatalf("accepted a change of byte %d:\n%s", i, altered)
+		}
+	}
+}
+
+// Notepad and PowerShell add a byte order mark, and PowerShell's redirection writes UTF-16.
+func TestBackupThatWindowsHasSavedAgainIsRead(t *testing.T) {
+	want, err := Decode(bytes.NewReader(encode(t, sample())))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, e := range []encoding.Encoding{unicode.UTF8BOM, unicode.UTF16(unicode.LittleEndian, unicode.UseBOM)} {
+		got, err := Decode(transform.NewReader(bytes.NewReader(encode(t, sample())), e.NewEncoder()))
+		if err != nil || !reflect.DeepEqual(got, want) {
+			t.Errorf("%s: got %+v, %v", e, got, err)
 		}
 	}
 }

@@ -8,6 +8,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+
+	"hacluster/internal/base/textfile"
 )
 
 const (
@@ -48,8 +50,10 @@ func Encode(b Backup) ([]byte, error) {
 
 // Decode reads and validates a backup file. Unless reading fails, an error wraps ErrNotBackup, ErrTooNew or ErrDamaged.
 func Decode(r io.Reader) (Backup, error) {
-	data, err := io.ReadAll(io.LimitReader(r, maxFileSize+1))
-	if err != nil {
+	data, err := textfile.Read(r, maxFileSize)
+	if errors.Is(err, textfile.ErrTooLong) {
+		return Backup{}, ErrNotBackup
+	} else if err != nil {
 		return Backup{}, err
 	}
 	e, err := decodeEnvelope(data)
@@ -71,7 +75,7 @@ func Decode(r io.Reader) (Backup, error) {
 func decodeEnvelope(data []byte) (e envelope, err error) {
 	// The name is searched for before parsing, so that a truncated backup is reported as damaged.
 	head := data[:min(len(data), 64)]
-	if len(data) > maxFileSize || !bytes.Contains(head, []byte(`"`+formatName+`"`)) {
+	if !bytes.Contains(head, []byte(`"`+formatName+`"`)) {
 		return e, ErrNotBackup
 	}
 	err = json.Unmarshal(data, &e)
