@@ -30,14 +30,14 @@ func runScript(t *testing.T, script string, args ...string) string {
 	return strings.TrimSpace(string(out))
 }
 
-// buildPackage builds a package with the release script of a source tree.
-func buildPackage(t *testing.T, source, version string) debPackage {
+// buildPackage builds a package with the release script of a source tree. env has additional environment variables.
+func buildPackage(t *testing.T, source, version string, env ...string) debPackage {
 	t.Helper()
 	if _, err := exec.LookPath("dpkg"); err != nil {
 		t.Skip("needs a Debian host")
 	}
 	dir := t.TempDir()
-	runScript(t, `"$1/scripts/package" -o "$2" -only "linux/$3" "$4"`, source, dir, runtime.GOARCH, version)
+	runScript(t, `env "$@"`, append(env, source+"/scripts/package", "-o", dir, "-only", "linux/"+runtime.GOARCH, version)...)
 	return debPackage{filepath.Join(dir, fmt.Sprintf("had_%s_%s.deb", version, runtime.GOARCH)), version}
 }
 

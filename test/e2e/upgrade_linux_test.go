@@ -27,6 +27,9 @@ const (
 	upgradeBackup = "/root/before-upgrade.backup"
 )
 
+// earlierGo builds the earlier releases. With a later Go they would share its encoding/json and TLS with this source tree.
+const earlierGo = "go1.26.8"
+
 // earlierReleases has the commits of the releases before the previous one.
 var earlierReleases = map[string]string{"2.0.0": "84fc4a75", "2.1.0": "7239f931"}
 
@@ -48,7 +51,7 @@ func buildRelease(t *testing.T, commit, version string) debPackage {
 	t.Helper()
 	source := t.TempDir()
 	runScript(t, `git archive "$1" | tar -x -C "$2"`, commit, source)
-	return buildPackage(t, source, version)
+	return buildPackage(t, source, version, "GOTOOLCHAIN="+earlierGo)
 }
 
 func buildUpgradeTarget(t *testing.T) debPackage {
