@@ -39,7 +39,8 @@ func driftCommand(e *env) *cli.Command {
 		Description: "Compares the applications, settings and certificates of each Tomcat, Apache and executable jar, and " +
 			"the files in [[group.files]]. The output says which member has the newer file. " +
 			"FILE limits the output to one file or " +
-			"directory. The exit code is 1 if a file differs or could not be compared, or if there is nothing to compare.",
+			"directory. The exit code is 1 if a file differs, if the comparison fails on a node, or if there is nothing to compare. " +
+			"A file that cannot be compared for a lasting reason only causes a warning.",
 		UsageText: "hactl config drift\nhactl config drift server.xml --values\nhactl config drift --list",
 		Flags: []cli.Flag{
 			&cli.BoolFlag{Name: "values", Usage: "Show each value that differs, not only the file names"},
