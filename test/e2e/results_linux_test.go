@@ -133,4 +133,8 @@ func TestSignOutWaitsForUpgrade(t *testing.T) {
 		out, _ := browser.try("/v1/version", "--connect-to", "::"+f.addr(OtherMember(owner))+":")
 		return strings.Contains(out, "401"), out
 	})
+
+	if out, _ := f.Hactl(f.ctx, owner, "cluster", "upgrade-status", previousVersion); !strings.Contains(unwrapLines(out), "cannot read the cluster state") {
+		t.Errorf("the downgrade is not blocked:\n%s", out)
+	}
 }

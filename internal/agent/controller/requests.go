@@ -32,7 +32,7 @@ func (c *Controller) CheckFormat(format cluster.Format) error {
 	// Every node was checked before the configuration or a sign-out got this format. A new leader has no report from a node
 	// that is down, and both must remain possible during that outage.
 	st := c.raft.State()
-	if stored := (cluster.State{Policy: st.Policy, SignOuts: st.SignOuts}); format <= stored.Format() {
+	if format <= st.LastingFormat() {
 		return nil
 	}
 

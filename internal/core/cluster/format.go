@@ -28,11 +28,19 @@ const (
 	LatestFormat = Format23
 )
 
+// FirstVersion returns the minor version that introduced the format.
+func (f Format) FirstVersion() string {
+	return [LatestFormat + 1]string{Format20: "2.0", Format21: "2.1", Format23: "2.3"}[f]
+}
+
 // Format returns the lowest format in which the proposal can be logged.
 func (p Proposal) Format() Format { return requiredFormat(reflect.ValueOf(p)) }
 
 // Format returns the lowest format in which the state can be stored.
 func (s State) Format() Format { return requiredFormat(reflect.ValueOf(s)) }
+
+// LastingFormat is Format for the parts of the state that outlive an operation. It is much faster.
+func (s State) LastingFormat() Format { return State{Policy: s.Policy, SignOuts: s.SignOuts}.Format() }
 
 // requiredFormat returns the highest format of the fields that are set anywhere in a value.
 func requiredFormat(v reflect.Value) (highest Format) {

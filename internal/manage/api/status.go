@@ -37,6 +37,8 @@ type Status struct {
 	Rolling     *RollingStatus       `json:"rolling,omitempty"`    // The rolling run in progress.
 	Balancers   []balancer.Server    `json:"balancers,omitempty"`  // The load balancers in front of the cluster.
 	LastEvent   *cluster.Event       `json:"last_event,omitempty"` // The latest event.
+	// The oldest minor version that can read the cluster state, such as 2.3.
+	MinVersion string `json:"min_version,omitempty"`
 	// The position of the responding node's Raft log. Present only without a leader.
 	Log *LogPosition `json:"log,omitempty"`
 }

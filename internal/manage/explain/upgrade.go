@@ -157,6 +157,10 @@ func findUnsupportedVersion(st api.Status, target string) catalog.Message {
 // blockers returns the problems to fix before the next agent is restarted, since the restart could turn them
 // into an outage.
 func (u Upgrade) blockers(st api.Status, next UpgradeNode) (blockers []string) {
+	if IsOlderVersion(minorOf(u.To), st.MinVersion) {
+		return []string{fmt.Sprintf("%s cannot read the cluster state, because a feature of version %s has been used. "+
+			"If you have already downgraded a node, reinstall %s on it", u.To, st.MinVersion, u.Latest)}
+	}
 	if note := findUnsupportedVersion(st, u.To); !note.IsZero() {
 		return []string{note.Explain(nil)}
 	}

@@ -90,6 +90,18 @@ func TestUpgrade(t *testing.T) {
 			versions("v1.0.0", "v1.1.0", "v1.1.0")(s)
 			s.Groups[0].Standbys = nil
 		}, "", "n1", ""},
+		"the state is too new for the former version": {func(s *api.Status) {
+			versions("v2.3.0", "v2.3.0", "v2.3.0")(s)
+			s.MinVersion = "2.3"
+		}, "2.2.0", "", "v2.2.0 cannot read the cluster state"},
+		"a downgraded node cannot read the state": {func(s *api.Status) {
+			versions("v2.3.0", "v2.2.0", "v2.3.0")(s)
+			s.MinVersion, s.Nodes[1].State = "2.3", "down"
+		}, "2.2.0", "", "v2.2.0 cannot read the cluster state"},
+		"a candidate reads the state of its version": {func(s *api.Status) {
+			versions("v2.3.0", "v2.3.0", "v2.3.0")(s)
+			s.MinVersion = "2.3"
+		}, "2.3.0-rc.1", "w1", ""},
 		"nobody leads": {func(s *api.Status) { s.Stale, s.Leader = true, "" }, "", "", "n1 cannot reach a leader"},
 	} {
 		t.Run(name, func(t *testing.T) {
