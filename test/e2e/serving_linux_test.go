@@ -118,7 +118,7 @@ func TestNewVersionMayMigrate(t *testing.T) {
 
 func TestCrowdIsServed(t *testing.T) {
 	t.Parallel()
-	for name, o := range map[string]shopOptions{"Tomcat": {}, "Apache": {Apache: true}} {
+	for name, o := range map[string]shopOptions{"Tomcat": {}, "hot Tomcat": {Hot: true}, "Apache": {Apache: true}} {
 		t.Run(name, func(t *testing.T) {
 			s := newShopSite(t, o)
 			users := 1000

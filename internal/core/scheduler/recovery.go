@@ -325,8 +325,8 @@ func (p *planner) isKnownBetter(s Suitability, f fault) bool {
 		return false
 	}
 
-	// An idle standby passes its probes without the file server, but only until it gets the clients.
-	if p.snap.silentDirectory(p.group, s.Node) != "" {
+	// An idle standby passes its probes without the file server, and has no queue, but only until it gets the clients.
+	if p.snap.silentDirectory(p.group, s.Node) != "" || f.report.Symptom == cluster.SymptomSlow {
 		return false
 	}
 

@@ -283,6 +283,8 @@ func TestStepsOfAHotPair(t *testing.T) {
 	const s, m = time.Second, time.Minute
 	up, errs, starting := upResource, erroringResource, startingResource
 	stopped := cluster.ResourceReport{State: cluster.StateOffline, StoppedManually: true}
+	busy := slowResource
+	busy.FailedProbes = []string{"http"}
 	for name, c := range map[string]struct {
 		action  cluster.RestartAction
 		moments []moment
@@ -304,6 +306,8 @@ func TestStepsOfAHotPair(t *testing.T) {
 		"a redeployment does not excuse an exit": {cluster.RestartFailoverFirst, []moment{
 			{0, redeploying(restartingResource, "a"), up, "release n2"}}},
 		"a slow owner stays": {cluster.RestartFailoverFirst, []moment{{0, slowResource, up, ""}, {time.Hour, slowResource, up, ""}}},
+		"a busy owner stays, although its probe times out": {cluster.RestartFailoverFirst, []moment{
+			{0, busy, up, ""}, {time.Hour, busy, up, ""}, {s, hungResource, up, "release n2"}}},
 		"one broken application is not exchanged for another": {cluster.RestartFailoverFirst, []moment{
 			{0, brokenApp("a"), brokenApp("b"), ""}, {s, brokenApp("a"), up, "release n2"}}},
 		"a standby that responds is better than an owner that has exited": {cluster.RestartFailoverFirst, []moment{
