@@ -91,10 +91,10 @@ func agentUsage(t *testing.T, c *Cluster, node string) (memory memoryUsage, cpu 
 const maxIdleRoundTrips = 400
 
 // These limits are in bytes. They are separate, because a larger binary must not hide or resemble a growing heap.
-// A member of this test allocates up to 21 MB, and maps 32 MB of the binary.
+// The highest measured values for one node are 21 MB of allocated memory and 32 MB of the mapped binary.
 const (
-	maxIdleAllocated = 24 << 20
-	maxIdleProgram   = 36 << 20
+	maxIdleAllocated = 22 << 20
+	maxIdleProgram   = 34 << 20
 )
 
 // This test measures idle agents with three nodes and five groups, and the default timing.

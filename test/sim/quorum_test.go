@@ -17,7 +17,7 @@ func TestDynamicQuorumUnderRandomFaults(t *testing.T) {
 		if err != nil {
 			_, trace, _ := Run(Options{Pairing: pairing, Seed: seed, TraceLines: *traceLen})
 			t.Errorf("%s, seed %d: %v\n%s", pairing, seed, err, trace)
-		} else if runs >= 100 && total.OnlyVoters < runs/16 { // With a witness, the rate is about one in six runs.
+		} else if runs >= 100 && total.OnlyVoters < runs/8 { // A smaller sample says nothing about the rate.
 			t.Errorf("%s: a member became the only voter just %d times in %d runs", pairing, total.OnlyVoters, runs)
 		}
 		t.Logf("%s: a member became the only voter %d times in %d runs", pairing, total.OnlyVoters, runs)
