@@ -40,7 +40,7 @@ func driftCommand(e *env) *cli.Command {
 			"the files in [[group.files]]. The output says which member has the newer file. " +
 			"FILE limits the output to one file or " +
 			"directory. The exit code is 1 if a file differs, if the comparison fails on a node, or if there is nothing to compare. " +
-			"A file that cannot be compared for a lasting reason only causes a warning.",
+			"A file that the members skip, such as an unreadable trust store, only causes a warning.",
 		UsageText: "hactl config drift\nhactl config drift server.xml --values\nhactl config drift --list",
 		Flags: []cli.Flag{
 			&cli.BoolFlag{Name: "values", Usage: "Show each value that differs, not only the file names"},

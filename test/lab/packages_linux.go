@@ -16,7 +16,7 @@ func (s *System) InstallPackages(ctx context.Context, packages ...string) error 
 		return err
 	}
 
-	// With the archives and the status file of the image, apt selects the dependencies that the node lacks.
+	// apt gets the image's sources and its list of installed packages, so it downloads the dependencies that the node lacks.
 	name := filepath.Base(base) + "-" + strings.Join(packages, "-")
 	downloads, err := Cached(name, func(dir string) error {
 		sources, err := os.ReadFile(filepath.Join(base, "etc/apt/sources.list"))

@@ -81,7 +81,7 @@ func (r *StatusReader) Status() api.Status {
 		At: time.Now(), Config: st.ConfigVersion}
 	s.Profile = s.Timing.Profile
 	s.Maintenance = st.Maintenance
-	s.MinVersion = st.LastingFormat().FirstVersion()
+	s.MinVersion = st.PersistentFormat().IntroducedIn()
 	if !leading && s.Leader == "" {
 		at := r.Raft.Position()
 		s.Log = &api.LogPosition{Term: at.Term, Index: at.Index, Applied: at.Applied}

@@ -32,7 +32,7 @@ func (c *Controller) CheckFormat(format cluster.Format) error {
 	// Every node was checked before the configuration or a sign-out got this format. A new leader has no report from a node
 	// that is down, and both must remain possible during that outage.
 	st := c.raft.State()
-	if format <= st.LastingFormat() {
+	if format <= st.PersistentFormat() {
 		return nil
 	}
 

@@ -68,7 +68,7 @@ func (r *reader) addImportedCertificates(out *reading, in installation.Installat
 	}
 	switch {
 	case err != nil || store.err != nil:
-		out.omit(storeKey, "it is damaged, has a certificate of an unusual kind, or has another format or password than Java gives it")
+		out.omit(storeKey, "it is damaged, contains an unsupported certificate, or does not have Java's default format and password")
 		return
 	case bytes > maxImportedBytes:
 		out.omit(storeKey, "too many imported certificates")

@@ -28,8 +28,8 @@ const (
 	LatestFormat = Format23
 )
 
-// FirstVersion returns the minor version that introduced the format.
-func (f Format) FirstVersion() string {
+// IntroducedIn returns the minor version that added the format, such as "2.3".
+func (f Format) IntroducedIn() string {
 	return [LatestFormat + 1]string{Format20: "2.0", Format21: "2.1", Format23: "2.3"}[f]
 }
 
@@ -39,8 +39,11 @@ func (p Proposal) Format() Format { return requiredFormat(reflect.ValueOf(p)) }
 // Format returns the lowest format in which the state can be stored.
 func (s State) Format() Format { return requiredFormat(reflect.ValueOf(s)) }
 
-// LastingFormat is Format for the parts of the state that outlive an operation. It is much faster.
-func (s State) LastingFormat() Format { return State{Policy: s.Policy, SignOuts: s.SignOuts}.Format() }
+// PersistentFormat returns the format that the configuration and the sign-outs need. Unlike Format, it ignores the events
+// and the operations in progress.
+func (s State) PersistentFormat() Format {
+	return State{Policy: s.Policy, SignOuts: s.SignOuts}.Format()
+}
 
 // requiredFormat returns the highest format of the fields that are set anywhere in a value.
 func requiredFormat(v reflect.Value) (highest Format) {
