@@ -401,7 +401,11 @@ func (e *env) listDeployments(ctx context.Context) error {
 		e.printf("%s\n", sanitize(fmt.Sprintf("%s %d of %s/%s, %s, by %s: %s", kind, d.Number, d.Group, d.Resource, e.formatTime(d.Since),
 			cmp.Or(d.By, "an unknown user"), cmp.Or(d.Result, "in progress"))))
 		for _, f := range d.Files {
-			e.printf("  %s  %s\n", sanitize(cmp.Or(f.SHA256, "(checksum hidden)")), sanitize(f.Name))
+			checksum := cmp.Or(f.SHA256, "(checksum hidden)")
+			if d.Reverts { // A rollback has the checksums of the deployment that it undoes.
+				checksum = "(previous version)"
+			}
+			e.printf("  %s  %s\n", sanitize(checksum), sanitize(f.Name))
 		}
 	}
 	return nil

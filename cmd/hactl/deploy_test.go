@@ -127,6 +127,21 @@ func TestDeploy(t *testing.T) {
 	}
 }
 
+func TestListedRollbackLacksTheChecksumOfTheRemovedFile(t *testing.T) {
+	deployed := cluster.Deployment{Number: 1, Files: []cluster.DeployedFile{{Name: "shop.war", SHA256: "0123abcd"}}}
+	undone := cluster.Deployment{Number: 2, Files: deployed.Files, Reverts: true}
+	f := &fixture{pipe: make(pipeListener)}
+	server := api.NewServer(healthyBackend(), api.Options{Deployments: func() []cluster.Deployment { return []cluster.Deployment{deployed, undone} }}).HTTP()
+	server.ConnContext = apitest.AdminConnContext
+	go server.Serve(f.pipe)
+	defer server.Close()
+
+	code := f.env().run(t.Context(), []string{"deploy", "--list"})
+	if out := f.Out.String(); code != exitOK || strings.Count(out, "shop.war") != 2 || strings.Count(out, "0123abcd") != 1 {
+		t.Errorf("exit code %d:\n%s%s", code, out, f.Err.String())
+	}
+}
+
 func TestDeployWarnsOfUnreachableDependency(t *testing.T) {
 	st := api.Status{Incidents: []incident.Description{{Code: catalog.DependencyUnreachable, Subject: incident.Subject{Group: "web"},
 		CauseMessage: catalog.New(catalog.DependencyDown).With(catalog.Quote("db1:5432"))}}}
