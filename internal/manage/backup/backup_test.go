@@ -149,6 +149,7 @@ func TestDecodeErrors(t *testing.T) {
 		"too large":    {valid + strings.Repeat(" ", maxFileSize), ErrNotBackup, ""},
 		"truncated":    {valid[:strings.Index(valid, "cluster_id")], ErrDamaged, "line 7"},
 		"edited":       {strings.Replace(valid, "operator", "admin", 1), ErrDamaged, "checksum"},
+		"wrong type":   {strings.Replace(valid, `"version": 1`, `"version": "1"`, 1), ErrDamaged, "line 3"},
 		"newer":        {strings.Replace(valid, `"version": 1`, `"version": 2`, 1), ErrTooNew, "2"},
 		"unknown key":  {string(withEnvelope([]byte(`{"future":1}`))), ErrDamaged, "future"},
 		"no config":    {changed(func(b *Backup) { b.Config = "" }), ErrDamaged, "config"},

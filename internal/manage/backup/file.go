@@ -79,9 +79,12 @@ func decodeEnvelope(data []byte) (e envelope, err error) {
 		return e, ErrNotBackup
 	}
 	err = json.Unmarshal(data, &e)
+	lineAt := func(offset int64) int { return 1 + bytes.Count(data[:offset], []byte("\n")) }
 	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
-		line := 1 + bytes.Count(data[:syntax.Offset], []byte("\n"))
-		return e, fmt.Errorf("%w: line %d: %w", ErrDamaged, line, err)
+		return e, fmt.Errorf("%w: line %d: %w", ErrDamaged, lineAt(syntax.Offset), err)
+	}
+	if mismatch, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
+		return e, fmt.Errorf("%w: line %d: a value has the wrong type", ErrDamaged, lineAt(mismatch.Offset))
 	}
 	switch {
 	case err != nil:
