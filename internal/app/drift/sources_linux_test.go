@@ -109,6 +109,8 @@ func TestWhatTheServiceIsToldToReadIsCompared(t *testing.T) {
 
 		"a trust store":      {withOption("-Djavax.net.ssl.trustStore=$ROOT/trust"), "trust"},
 		"a URL in a list":    {withOption("-Dlog4j.configurationFile=classpath:a.xml,file://$ROOT/log/log4j2.xml"), "log/log4j2.xml"},
+		"a Java agent":       {withOption("-javaagent:$ROOT/apm/agent.jar=port=9404,host=a -javaagent:$ROOT/b.jar"), "apm/agent.jar"},
+		"a file of options":  {withOption("-XX:VMOptionsFile=$ROOT/jvm.options"), "jvm.options"},
 		"JAAS":               {withOption("-Djava.security.auth.login.config==$ROOT/login"), "login"},
 		"a variable":         {withOption("").withEnv("SHOP_CONFIG", "@/shop.json"), "shop.json"},
 		"an option of a jar": {site{command: "/usr/bin/java -Dlogging.config=logback.xml -jar shop.jar"}, "srv/logback.xml"},

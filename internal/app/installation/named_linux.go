@@ -41,7 +41,10 @@ var (
 // jvmOptionVariables hold options that the JVM reads itself.
 var jvmOptionVariables = []string{"JAVA_TOOL_OPTIONS", "JDK_JAVA_OPTIONS", "_JAVA_OPTIONS"}
 
-// An option identifies a setting of a JVM: a system property from -D, or an environment variable.
+// startFileOptions are the prefixes of the options that name a file which the JVM itself needs at its start.
+var startFileOptions = []string{"-javaagent:", "-XX:VMOptionsFile="}
+
+// An option identifies a setting of a JVM: a system property from -D, one of startFileOptions, or an environment variable.
 type option struct {
 	name       string
 	isVariable bool
@@ -57,6 +60,13 @@ func listOptions(command []string, env map[string]string, optionVariables []stri
 		}
 	}
 	for _, word := range (JVM{Options: append(splitOptions(env, optionVariables), command...), Env: env}).listAllOptions() {
+		for _, prefix := range startFileOptions {
+			if value, isFound := strings.CutPrefix(word, prefix); isFound {
+				path, _, _ := strings.Cut(value, "=") // The arguments of an agent follow.
+				all[option{name: prefix}] = append(all[option{name: prefix}], strings.ReplaceAll(path, shell.Possible, ""))
+			}
+		}
+
 		name, value, hasValue := strings.Cut(word, "=")
 		if !hasValue || !strings.HasPrefix(name, "-D") {
 			continue
@@ -78,7 +88,7 @@ func splitOptions(env map[string]string, variables []string) (words []string) {
 	return words
 }
 
-// addOptionFiles adds the files that the -D options and the variables of a JVM name. scripts lists the files that may have
+// addOptionFiles adds the files that the options and the variables of a JVM name. scripts lists the files that may have
 // changed Env since the unit.
 func (in *Installation) addOptionFiles(unit resources.StartCheck, optionVariables, scripts []string) {
 	isUnitRoots := areRootsAlone(in.Origins)
@@ -123,8 +133,9 @@ func (in *Installation) addOptionFile(o option, value, dir string, isNamedByRoot
 	}
 	known := strings.TrimRight(removeMarks.Replace(location), "._-")
 	isKey := keyFile.MatchString(known)
-	hasKnownType := isKey || settingsFile.MatchString(known)
-	isEvidentSetting := hasKnownType && settingsOption.MatchString(o.name) // It may be the configuration of a log.
+	isStartFile := slices.Contains(startFileOptions, o.name)
+	hasKnownType := isKey || isStartFile || settingsFile.MatchString(known)
+	isEvidentSetting := isStartFile || hasKnownType && settingsOption.MatchString(o.name) // It may be the configuration of a log.
 	isOutput := !isEvidentSetting && (outputFile.MatchString(known) || outputOption.MatchString(o.name))
 	if location == "" || isOutput || programPath.MatchString(known) {
 		return
@@ -133,7 +144,7 @@ func (in *Installation) addOptionFile(o option, value, dir string, isNamedByRoot
 	if path := literalPath(dir, location); IsLiteralPath(path) {
 		if filepath.IsAbs(location) || hasKnownType {
 			isKey = isKey || keyOption.MatchString(o.name)
-			in.addNamedFile(path, NamedFile{IsNamedByRoot: isNamedByRoot, IsKey: isKey, isReadAtStart: isKey,
+			in.addNamedFile(path, NamedFile{IsNamedByRoot: isNamedByRoot, IsKey: isKey, isReadAtStart: isKey || isStartFile,
 				IsSetting: hasKnownType || isKey || settingsOption.MatchString(o.name)})
 		}
 		return
