@@ -211,7 +211,7 @@ func adviseOnEachFile(all []drift.Difference) (lines []string) {
 		var line string
 		switch path := text.QuotePath(d.File); {
 		case d.NeedsManualCopy, d.Direction == cluster.DirectionUndo: // Report.Advice has the way back.
-		case d.State.BlocksMove(), d.State == drift.Inherited, d.ImportCommand != "":
+		case d.State.BlocksMove(), d.State == drift.Inherited, d.ID.IsImportedCertificate() && d.Kind != drift.NotLoaded:
 			line = d.DescribeChoice()
 		case d.State == drift.Ahead && path != "" && d.Direction.AdvisesCopy():
 			line = fmt.Sprintf("To give all members the newer file of %[1]s, run `hactl sync --from %[1]s %[2]s`.", d.Node, path)

@@ -97,7 +97,7 @@ type Difference struct {
 	// NodeValue and OwnerValue are the values on Node and on Owner. Secrets are hidden, and long values are truncated.
 	NodeValue  string `json:"node_value,omitempty"`
 	OwnerValue string `json:"owner_value,omitempty"`
-	Why        string `json:"reason,omitempty"`   // The reason for NotCompared.
+	Why        string `json:"reason,omitempty"`   // The reason for NotCompared, or why a trust store cannot be read.
 	Required   bool   `json:"required,omitempty"` // The difference blocks a switchover to Node.
 
 	// Progress is set for NotCompared if a member is still reading its files.

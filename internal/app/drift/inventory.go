@@ -31,7 +31,7 @@ type Inventory struct {
 	Omitted []Omission `json:"omitted,omitempty"`
 	// Mounts holds the mount points among the compared files, by the key of the highest compared directory on each.
 	Mounts map[string]string `json:"mounts,omitempty"`
-	// TrustStores says, by resource, where the member imports a certificate. Version 2.2 does not send it.
+	// TrustStores says, by resource, where the member imports a certificate, unless it cannot read that store. Version 2.2 does not send it.
 	TrustStores map[string]installation.TrustStore `json:"trust_stores,omitempty"`
 	// Member describes the member at the time of the reading. Version 2.2 does not send it.
 	Member cluster.MemberCondition `json:"member,omitzero"`

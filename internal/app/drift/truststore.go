@@ -20,6 +20,8 @@ import (
 // maxImportedBytes limits the certificates of one store, which must fit into one message.
 const maxImportedBytes = 512 << 10
 
+const whyStoreUnreadable = "it is missing or damaged, or does not have Java's default format and password"
+
 // A parsedTrustStore is the content that a store had at a stamp.
 type parsedTrustStore struct {
 	installation.TrustedCertificates
@@ -50,7 +52,9 @@ func (r *reader) addImportedCertificates(out *reading, in installation.Installat
 		store = r.latest.trustStores[in.Resource]
 	}
 	info, err := os.Stat(path)
-	if err == nil && store.stamp != fsutil.StampOf(info) {
+	if err != nil {
+		store = parsedTrustStore{err: err}
+	} else if store.stamp != fsutil.StampOf(info) {
 		store = parsedTrustStore{}
 		store.TrustedCertificates, store.err = in.TrustStore.Read()
 		if stamp := fsutil.StampOf(info); stamp.IsSettled(out.began) {
@@ -60,17 +64,20 @@ func (r *reader) addImportedCertificates(out *reading, in installation.Installat
 	if out.trustStores == nil {
 		out.trustStores, out.TrustStores = map[string]parsedTrustStore{}, map[string]installation.TrustStore{}
 	}
-	out.trustStores[in.Resource], out.TrustStores[in.Resource] = store, in.TrustStore
+	out.trustStores[in.Resource] = store
+
+	// Java trusts nothing from a damaged store, so the certificates of other members count as missing here.
+	if store.err != nil {
+		out.noteOmission(path, whyStoreUnreadable)
+		return
+	}
+	out.TrustStores[in.Resource] = in.TrustStore
 
 	bytes := 0
 	for _, c := range store.Imported {
 		bytes += len(c.DER)
 	}
-	switch {
-	case err != nil || store.err != nil:
-		out.omit(storeKey, "it is damaged, contains an unsupported certificate, or does not have Java's default format and password")
-		return
-	case bytes > maxImportedBytes:
+	if bytes > maxImportedBytes {
 		out.omit(storeKey, "too many imported certificates")
 		return
 	}
@@ -110,6 +117,7 @@ func (c *comparison) compareImported(key string) Difference {
 
 // describeImport adds the name of a certificate to a difference, and the command that imports it into a store. The command
 // contains no text from the certificate. Its alias is new, because a renewed authority may have the alias of the previous one.
+// store is zero if its member cannot read it.
 func describeImport(d Difference, der []byte, store installation.TrustStore) Difference {
 	shortFingerprint := abbreviateSum(installation.Fingerprint(der))
 	d.Key = "SHA-256 " + shortFingerprint
@@ -117,6 +125,9 @@ func describeImport(d Difference, der []byte, store installation.TrustStore) Dif
 		d.Key = fmt.Sprintf("%s (%s)", abbreviateName(certificate.Subject.String()), d.Key)
 	}
 
+	if store.Path == "" {
+		d.Why = whyStoreUnreadable
+	}
 	if keytool, path := text.QuotePath(store.Keytool), text.QuotePath(store.Path); keytool != "" && path != "" {
 		d.ImportCommand = fmt.Sprintf("echo %s | base64 -d | %s -importcert -noprompt -alias imported-%s -keystore %s -storepass %s",
 			base64.StdEncoding.EncodeToString(der), keytool, shortFingerprint, path, java.DefaultStorePassword)
@@ -134,6 +145,11 @@ func (d Difference) lackingMember() string {
 
 // describeImportChoice is DescribeChoice for an imported certificate.
 func (d Difference) describeImportChoice() string {
+	if d.Why != "" {
+		return fmt.Sprintf("Java's trust store on %s cannot be read: %s. Restore it, for example by reinstalling Java or with "+
+			"`update-ca-certificates --fresh`. Then run `hactl config drift` again.", d.lackingMember(), d.Why)
+	}
+
 	how := "import it there with keytool"
 	if d.ImportCommand != "" {
 		how = "run `" + d.ImportCommand + "` there as " + text.AdminAccount

@@ -7,6 +7,7 @@ import (
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"maps"
+	"math/big"
 	"os"
 	"os/exec"
 	"slices"
@@ -26,7 +27,7 @@ type certificates map[string]*x509.Certificate
 
 func (p pair) newAuthority(name string, lifetime time.Duration) *x509.Certificate {
 	public, private, _ := ed25519.GenerateKey(nil)
-	template := &x509.Certificate{Subject: pkix.Name{CommonName: name}, NotAfter: time.Now().Add(lifetime)}
+	template := &x509.Certificate{Subject: pkix.Name{CommonName: name}, SerialNumber: big.NewInt(0x12345678), NotAfter: time.Now().Add(lifetime)}
 	der, err := x509.CreateCertificate(rand.Reader, template, template, public, private)
 	p.must(err)
 	certificate, err := x509.ParseCertificate(der)
@@ -118,19 +119,64 @@ func TestRemedyForAnImportedCertificateIsSafeToPaste(t *testing.T) {
 	}
 }
 
-func TestTrustStoreThatCannotBeReadIsListedAsNotCompared(t *testing.T) {
+// Java trusts no certificate of a store that it cannot read.
+func TestStandbyWithUnreadableTrustStoreLacksTheImportedCertificates(t *testing.T) {
 	p := newPairWithJava(t)
-	authority := p.newAuthority("LDAP", time.Hour)
-	p.writeJKS(p.n1, certificates{"ldap": authority})
-	encrypted, err := pkcs12.Modern.EncodeTrustStore([]*x509.Certificate{authority}, "secret")
+	all := certificates{"ldap": p.newAuthority("LDAP", time.Hour)}
+	p.writeJKS(p.n1, all)
+	encrypted, err := pkcs12.Modern.EncodeTrustStore([]*x509.Certificate{all["ldap"]}, "secret")
 	p.must(err)
 
-	for _, content := range []string{"", "\xfe\xed\xfe\xed cut off", string(encrypted)} {
-		p.n2.write(t, "java/cacerts", content)
+	for name, damage := range map[string]func(){
+		"empty":     func() { p.n2.write(t, "java/cacerts", "") },
+		"cut off":   func() { p.n2.write(t, "java/cacerts", "\xfe\xed\xfe\xed cut off") },
+		"encrypted": func() { p.n2.write(t, "java/cacerts", string(encrypted)) },
+		"missing":   func() { p.must(os.Remove(p.n2.path("java/cacerts"))) },
+	} {
+		p.writeJKS(p.n2, all)
+		p.scan()
+		p.expect()
+
+		damage()
 		report := p.n2.detector.Compare(t.Context(), "idm", "n1")
-		if len(report.Differences) > 0 || len(report.Omitted) != 1 || report.Omitted[0].Path != p.n2.path("java/cacerts") {
-			t.Errorf("with %.20q, the report is %+v", content, report)
+		if len(report.Summarize().Behind) != 1 || len(report.Omitted) != 1 || report.Omitted[0].Path != p.n2.path("java/cacerts") {
+			t.Fatalf("%s: the report is %+v", name, report)
 		}
+		if d := report.Differences[0]; d.ImportCommand != "" || d.Why != report.Omitted[0].Why {
+			t.Errorf("%s: the remedy is: %s", name, d.DescribeChoice())
+		}
+		if behind := p.n1.detector.Compare(t.Context(), "idm", "n2").Summarize().Behind; len(behind) > 0 {
+			t.Errorf("%s: the intact member lacks %q", name, behind)
+		}
+	}
+}
+
+func TestUnreadableTrustStoresPreventNoMoveWithoutAKnownImport(t *testing.T) {
+	p := newPairWithJava(t)
+	for _, n := range []*node{p.n2, p.n1} {
+		n.write(t, "java/cacerts", "another format")
+		p.scan()
+		p.expect()
+	}
+}
+
+// Java accepts certificates that package x509 rejects, such as those with a Brainpool curve.
+func TestCertificateThatGoCannotParseIsCompared(t *testing.T) {
+	p := newPairWithJava(t)
+	unusual := p.newAuthority("eID", time.Hour)
+	unusual.Raw[bytes.Index(unusual.Raw, unusual.SerialNumber.Bytes())] = 0x80
+	if _, err := x509.ParseCertificate(unusual.Raw); err == nil || !strings.Contains(err.Error(), "negative serial number") {
+		t.Fatal("parsing the certificate: ", err)
+	}
+
+	for _, write := range []func(*node, certificates){p.writeJKS, p.writePKCS12} {
+		write(p.n1, certificates{"eid": unusual})
+		write(p.n2, certificates{"other [jdk]": p.newAuthority("other", time.Hour)})
+		p.scan()
+		p.expect("cacerts behind")
+
+		write(p.n2, certificates{"eid": unusual})
+		p.expect()
 	}
 }
 

@@ -29,21 +29,24 @@ func (in *Installation) addTrustStore(command []string) {
 		return
 	}
 
-	// Java prefers jssecacerts. The JDK of Java 8 has its libraries in jre.
+	// The remedy makes root run keytool, and trust a certificate on another member. The service must choose neither.
 	home := filepath.Dir(filepath.Dir(program))
-	for _, name := range []string{"lib/security/jssecacerts", "lib/security/cacerts", "jre/lib/security/jssecacerts", "jre/lib/security/cacerts"} {
-		path, keytool := filepath.Join(home, name), filepath.Join(home, "bin", "keytool")
-		if _, err := os.Stat(path); err != nil {
-			continue
-		}
-
-		// The remedy makes root run keytool, and trust a certificate on another member. The service must choose neither.
-		if !servicefs.IsRootsAlone(path) || !servicefs.IsRootsAlone(keytool) {
-			in.omit(path, "an account other than root can change this Java, so its imported certificates are not trusted")
-			return
-		}
-		in.TrustStore = TrustStore{Path: fsutil.EvalLinks(path), Keytool: keytool}
-		in.markNew(in.TrustStore.Path)
+	path, keytool := findTrustStore(home), filepath.Join(home, "bin", "keytool")
+	if !servicefs.IsRootsAlone(path) || !servicefs.IsRootsAlone(keytool) {
+		in.omit(path, "an account other than root can change this Java, so its imported certificates are not trusted")
 		return
 	}
+	in.TrustStore = TrustStore{Path: fsutil.EvalLinks(path), Keytool: keytool}
+	in.markNew(in.TrustStore.Path)
+}
+
+// findTrustStore returns the store of the Java in a directory. If that Java has lost its store, the path does not exist.
+func findTrustStore(home string) string {
+	// Java prefers jssecacerts. The JDK of Java 8 has its libraries in jre.
+	for _, name := range []string{"lib/security/jssecacerts", "jre/lib/security/jssecacerts", "jre/lib/security/cacerts"} {
+		if _, err := os.Stat(filepath.Join(home, name)); err == nil {
+			return filepath.Join(home, name)
+		}
+	}
+	return filepath.Join(home, "lib/security/cacerts")
 }

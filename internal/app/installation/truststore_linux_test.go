@@ -54,6 +54,8 @@ func TestTrustStoreMustBeInUseAndRootsAlone(t *testing.T) {
 		{script: "true", want: "/java/lib/security/cacerts"},
 		{script: "mv java/lib/security/cacerts system && ln -s ../../../system java/lib/security/cacerts", want: "/system"},
 		{script: "mkdir java/jre && mv java/lib java/jre", want: "/java/jre/lib/security/cacerts"},
+		{script: "rm java/lib/security/cacerts", want: "/java/lib/security/cacerts"},
+		{script: "ln -sf ../../../gone java/lib/security/cacerts", want: "/java/lib/security/cacerts"},
 		{script: "true", option: "-Djavax.net.ssl.trustStore=/etc/shop.jks"},
 		{script: "true", option: "-Djavax.net.ssl.trustStore=/opt/java/lib/security/cacerts", want: "/java/lib/security/cacerts"},
 		{script: "chown nobody java/lib/security/cacerts", isOmitted: true},

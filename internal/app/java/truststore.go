@@ -2,12 +2,9 @@ package java
 
 import (
 	"bytes"
-	"encoding/asn1"
-	"errors"
 	"time"
 
 	"github.com/pavlo-v-chernykh/keystore-go/v4"
-	"software.sslmate.com/src/go-pkcs12"
 )
 
 // DefaultStorePassword is the password of cacerts in the format JKS. In the format PKCS #12, Java ships it without one.
@@ -20,8 +17,8 @@ type TrustedCertificate struct {
 	DER     []byte
 }
 
-// ParseTrustStore returns the trusted certificates of a file such as cacerts. It fails if the file has another password than
-// Java gives it. The file chooses the number of key derivation rounds, so it must come from root.
+// ParseTrustStore returns the trusted certificates of a file such as cacerts. It fails if the file has the format JKS and
+// another password than Java gives it, or if it has the format PKCS #12 and is encrypted.
 func ParseTrustStore(store []byte) ([]TrustedCertificate, error) {
 	const jksMagic = "\xfe\xed\xfe\xed"
 	if bytes.HasPrefix(store, []byte(jksMagic)) {
@@ -41,39 +38,4 @@ func parseJKS(store []byte) (all []TrustedCertificate, err error) {
 		}
 	}
 	return all, nil
-}
-
-func parsePKCS12(store []byte) (all []TrustedCertificate, err error) {
-	certificates, err := pkcs12.DecodeTrustStore(store, "")
-	if err != nil {
-		return nil, err
-	}
-
-	// The library omits the aliases. In a file that is not encrypted, the attributes of an entry directly follow its
-	// certificate (RFC 7292, section 4.2).
-	for _, c := range certificates {
-		var isFound bool
-		if _, store, isFound = bytes.Cut(store, c.Raw); !isFound {
-			return nil, errors.New("the aliases are encrypted")
-		}
-		all = append(all, TrustedCertificate{Alias: findFriendlyName(store), DER: c.Raw})
-	}
-	return all, nil
-}
-
-var oidFriendlyName = asn1.ObjectIdentifier{1, 2, 840, 113549, 1, 9, 20}
-
-// findFriendlyName returns the alias of a PKCS #12 entry, or "". der begins with the encoded attributes of that entry.
-func findFriendlyName(der []byte) (name string) {
-	var attributes []struct {
-		ID     asn1.ObjectIdentifier
-		Values asn1.RawValue
-	}
-	_, _ = asn1.UnmarshalWithParams(der, &attributes, "set") // The attributes are optional.
-	for _, a := range attributes {
-		if a.ID.Equal(oidFriendlyName) {
-			_, _ = asn1.Unmarshal(a.Values.Bytes, &name)
-		}
-	}
-	return name
 }
