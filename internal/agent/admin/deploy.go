@@ -56,7 +56,7 @@ func (b *Backend) startDeployment(ctx context.Context, req api.DeployRequest) (a
 		if last == nil {
 			return api.Reply{}, api.Errorf(api.CodeRefused, "deploy the version that you want with `hactl deploy FILE`",
 				"resource %s has no deployment that can be rolled back. A rollback undoes only the latest `hactl deploy`, "+
-					"not a sync or a manual change", resource)
+					"and only once. It does not undo a sync or a manual change", resource)
 		}
 		if req.Upload != "" && req.Upload != last.Upload {
 			return api.Reply{}, api.Errorf(api.CodeRefused, "check `hactl deploy --list`", "another version was deployed in the meantime")
