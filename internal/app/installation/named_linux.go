@@ -35,16 +35,18 @@ var (
 	fileOption = regexp.MustCompile(`(?i)(conf|config|configuration|settings|properties|policy|keystore|truststore|keytab)$` +
 		`|(conf|settings|properties|policy|store|key|licen[cs]e|pass|secret).*(file|location)$|(store|key|pass(wor)?d)[._-]?path$`)
 	fileWithExtension = regexp.MustCompile(`^/(.*/)?[^/]*\.[A-Za-z]\w*$`)
+	plainPath         = regexp.MustCompile(`^/[\pL\d_./ *:-]*$`)
 	noSingleFile      = regexp.MustCompile(`^[\w*+.-]+:|:/|\.jar:`) // It is a URL or a search path.
 )
 
 // jvmOptionVariables hold options that the JVM reads itself.
 var jvmOptionVariables = []string{"JAVA_TOOL_OPTIONS", "JDK_JAVA_OPTIONS", "_JAVA_OPTIONS"}
 
-// startFileOptions are the prefixes of the options that name a file which the JVM itself needs at its start.
-var startFileOptions = []string{"-javaagent:", "-XX:VMOptionsFile="}
+// startFileOption matches the options that name a file which the JVM itself needs at its start. It captures the prefix and
+// the path, but not the arguments of an agent.
+var startFileOption = regexp.MustCompile(`^(?:(-javaagent:)([^=]*)|(-XX:VMOptionsFile=)(.*))`)
 
-// An option identifies a setting of a JVM: a system property from -D, one of startFileOptions, or an environment variable.
+// An option identifies a setting of a JVM: a system property from -D, the prefix of a startFileOption, or an environment variable.
 type option struct {
 	name       string
 	isVariable bool
@@ -60,11 +62,10 @@ func listOptions(command []string, env map[string]string, optionVariables []stri
 		}
 	}
 	for _, word := range (JVM{Options: append(splitOptions(env, optionVariables), command...), Env: env}).listAllOptions() {
-		for _, prefix := range startFileOptions {
-			if value, isFound := strings.CutPrefix(word, prefix); isFound {
-				path, _, _ := strings.Cut(value, "=") // The arguments of an agent follow.
-				all[option{name: prefix}] = append(all[option{name: prefix}], strings.ReplaceAll(path, shell.Possible, ""))
-			}
+		if match := startFileOption.FindStringSubmatch(word); match != nil {
+			prefix, path := option{name: match[1] + match[3]}, match[2]+match[4]
+			all[prefix] = append(all[prefix], strings.ReplaceAll(path, shell.Possible, ""))
+			continue
 		}
 
 		name, value, hasValue := strings.Cut(word, "=")
@@ -133,11 +134,11 @@ func (in *Installation) addOptionFile(o option, value, dir string, isNamedByRoot
 	}
 	known := strings.TrimRight(removeMarks.Replace(location), "._-")
 	isKey := keyFile.MatchString(known)
-	isStartFile := slices.Contains(startFileOptions, o.name)
+	isStartFile := startFileOption.MatchString(o.name)
 	hasKnownType := isKey || isStartFile || settingsFile.MatchString(known)
 	isEvidentSetting := isStartFile || hasKnownType && settingsOption.MatchString(o.name) // It may be the configuration of a log.
 	isOutput := !isEvidentSetting && (outputFile.MatchString(known) || outputOption.MatchString(o.name))
-	if location == "" || isOutput || programPath.MatchString(known) {
+	if location == "" || isOutput || programPath.MatchString(known) && !isStartFile {
 		return
 	}
 
@@ -155,7 +156,7 @@ func (in *Installation) addOptionFile(o option, value, dir string, isNamedByRoot
 	switch {
 	case noSingleFile.MatchString(known), location == shell.Unset:
 	case !isFileOption && !isEvidentSetting && !fileWithExtension.MatchString(known):
-	case known == "" || secret.IsSensitiveName(o.name):
+	case !plainPath.MatchString(known), secret.IsSensitiveName(o.name): // The value may contain a secret.
 		in.omit(filesNamedIn(describeValue(o.name)), whyUnresolved)
 	default:
 		in.omit(describeValue(value), whyUnresolved)
