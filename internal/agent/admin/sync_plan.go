@@ -80,7 +80,7 @@ func (p *syncPlan) assignFiles(offered []deploy.SyncedFile) {
 			switch {
 			case d.ID.IsImportedCertificate():
 				p.leaveFile(d, "only keytool can add the certificate "+d.Key)
-				p.remedy = cmp.Or(p.remedy, "run the keytool command that `hactl config drift` shows")
+				p.remedy = cmp.Or(p.remedy, "run `hactl config drift`, which shows how to add the certificate")
 			//safeguard:sync-empties-share
 			case d.IsOnMissingMount(), f.IsRemoved && d.MissingMount != "":
 				p.leaveMount(d)

@@ -1,7 +1,7 @@
 package drift
 
 import (
-	"crypto/x509"
+	"cmp"
 	"encoding/base64"
 	"fmt"
 	"os"
@@ -11,6 +11,7 @@ import (
 	"hacluster/internal/app/installation"
 	"hacluster/internal/app/java"
 	"hacluster/internal/base/fsutil"
+	"hacluster/internal/base/servicefs"
 	"hacluster/internal/base/text"
 )
 
@@ -20,7 +21,7 @@ import (
 // maxImportedBytes limits the certificates of one store, which must fit into one message.
 const maxImportedBytes = 512 << 10
 
-const whyStoreUnreadable = "it is missing or damaged, or does not have Java's default format and password"
+const whyStoreUnreadable = "it is missing, damaged or encrypted, or the service may not read it"
 
 // A parsedTrustStore is the content that a store had at a stamp.
 type parsedTrustStore struct {
@@ -52,7 +53,7 @@ func (r *reader) addImportedCertificates(out *reading, in installation.Installat
 		store = r.latest.trustStores[in.Resource]
 	}
 	info, err := os.Stat(path)
-	if err != nil {
+	if err := cmp.Or(err, checkServiceMayRead(in, path)); err != nil {
 		store = parsedTrustStore{err: err}
 	} else if store.stamp != fsutil.StampOf(info) {
 		store = parsedTrustStore{}
@@ -66,7 +67,7 @@ func (r *reader) addImportedCertificates(out *reading, in installation.Installat
 	}
 	out.trustStores[in.Resource] = store
 
-	// Java trusts nothing from a damaged store, so the certificates of other members count as missing here.
+	// Java trusts nothing from a store that it cannot read, so the certificates of other members count as missing here.
 	if store.err != nil {
 		out.noteOmission(path, whyStoreUnreadable)
 		return
@@ -90,9 +91,21 @@ func (r *reader) addImportedCertificates(out *reading, in installation.Installat
 	}
 }
 
+// checkServiceMayRead only tests the permission. Root reads the store itself, so that the service cannot forge its content.
+func checkServiceMayRead(in installation.Installation, path string) error {
+	file, err := in.Files.Open(path)
+	if err == nil {
+		return file.Close()
+	}
+	if servicefs.IsDenied(err) {
+		return err
+	}
+	return nil
+}
+
 func hasExpired(der []byte, now time.Time) bool {
-	certificate, err := x509.ParseCertificate(der)
-	return err == nil && now.After(certificate.NotAfter)
+	certificate, err := java.ParseCertificate(der)
+	return err == nil && now.After(certificate.Content.Validity.NotAfter)
 }
 
 // compareImported is compareFile for an imported certificate. A member that lacks one is behind, whichever store was changed
@@ -121,8 +134,8 @@ func (c *comparison) compareImported(key string) Difference {
 func describeImport(d Difference, der []byte, store installation.TrustStore) Difference {
 	shortFingerprint := abbreviateSum(installation.Fingerprint(der))
 	d.Key = "SHA-256 " + shortFingerprint
-	if certificate, err := x509.ParseCertificate(der); err == nil {
-		d.Key = fmt.Sprintf("%s (%s)", abbreviateName(certificate.Subject.String()), d.Key)
+	if certificate, err := java.ParseCertificate(der); err == nil {
+		d.Key = fmt.Sprintf("%s (%s)", abbreviateName(certificate.Content.Subject.String()), d.Key)
 	}
 
 	if store.Path == "" {
@@ -146,8 +159,8 @@ func (d Difference) lackingMember() string {
 // describeImportChoice is DescribeChoice for an imported certificate.
 func (d Difference) describeImportChoice() string {
 	if d.Why != "" {
-		return fmt.Sprintf("Java's trust store on %s cannot be read: %s. Restore it, for example by reinstalling Java or with "+
-			"`update-ca-certificates --fresh`. Then run `hactl config drift` again.", d.lackingMember(), d.Why)
+		return fmt.Sprintf("Java on %s cannot use its trust store, because %s. Replace that file manually with a copy from the "+
+			"other member, and let all users read it. If the service runs there, restart it.", d.lackingMember(), d.Why)
 	}
 
 	how := "import it there with keytool"

@@ -20,6 +20,7 @@ import (
 
 	"hacluster/internal/app/installation"
 	"hacluster/internal/app/java"
+	"hacluster/internal/base/servicefs"
 )
 
 // certificates is the content of a trust store, by alias.
@@ -36,13 +37,17 @@ func (p pair) newAuthority(name string, lifetime time.Duration) *x509.Certificat
 }
 
 func (p pair) writeJKS(n *node, all certificates) {
+	p.writeJKSWithPassword(n, all, java.DefaultStorePassword)
+}
+
+func (p pair) writeJKSWithPassword(n *node, all certificates, password string) {
 	store := keystore.New()
 	for alias, c := range all {
 		p.must(store.SetTrustedCertificateEntry(alias, keystore.TrustedCertificateEntry{CreationTime: time.Now(),
 			Certificate: keystore.Certificate{Type: "X.509", Content: c.Raw}}))
 	}
 	var content strings.Builder
-	p.must(store.Store(&content, []byte(java.DefaultStorePassword)))
+	p.must(store.Store(&content, []byte(password)))
 	n.write(p.T, "java/cacerts", content.String())
 }
 
@@ -128,8 +133,12 @@ func TestStandbyWithUnreadableTrustStoreLacksTheImportedCertificates(t *testing.
 	p.must(err)
 
 	for name, damage := range map[string]func(){
-		"empty":     func() { p.n2.write(t, "java/cacerts", "") },
-		"cut off":   func() { p.n2.write(t, "java/cacerts", "\xfe\xed\xfe\xed cut off") },
+		"empty":   func() { p.n2.write(t, "java/cacerts", "") },
+		"cut off": func() { p.n2.write(t, "java/cacerts", "\xfe\xed\xfe\xed cut off") },
+		"with a hole": func() {
+			damaged := slices.Concat(all["ldap"].Raw[:20], make([]byte, 50), all["ldap"].Raw[70:])
+			p.writePKCS12(p.n2, certificates{"ldap": all["ldap"], "other [jdk]": {Raw: damaged}})
+		},
 		"encrypted": func() { p.n2.write(t, "java/cacerts", string(encrypted)) },
 		"missing":   func() { p.must(os.Remove(p.n2.path("java/cacerts"))) },
 	} {
@@ -149,6 +158,35 @@ func TestStandbyWithUnreadableTrustStoreLacksTheImportedCertificates(t *testing.
 			t.Errorf("%s: the intact member lacks %q", name, behind)
 		}
 	}
+}
+
+func TestTrustStoreThatOnlyRootCanReadCountsAsEmpty(t *testing.T) {
+	if os.Geteuid() != 0 {
+		t.Skip("needs root")
+	}
+	p := newPairWithJava(t)
+	all := certificates{"ldap": p.newAuthority("LDAP", time.Hour)}
+	p.writeJKS(p.n1, all)
+	p.writeJKS(p.n2, all)
+	p.must(exec.Command("chmod", "-R", "a+rX", p.n2.dir).Run())
+	p.n2.installed[0].Files = servicefs.ForUser(servicefs.User{Name: "nobody"})
+	p.scan()
+	p.expect()
+
+	p.must(os.Chmod(p.n2.path("java/cacerts"), 0o600))
+	p.expect("cacerts behind" + whyStoreUnreadable)
+}
+
+// Java reads cacerts without a password.
+func TestTrustStoreWithAnotherPasswordIsCompared(t *testing.T) {
+	p := newPairWithJava(t)
+	all := certificates{"ldap": p.newAuthority("LDAP", time.Hour)}
+	p.writeJKSWithPassword(p.n1, all, "hardened")
+	p.scan()
+	p.expect("cacerts behind")
+
+	p.writeJKSWithPassword(p.n2, all, "another one")
+	p.expect()
 }
 
 func TestUnreadableTrustStoresPreventNoMoveWithoutAKnownImport(t *testing.T) {

@@ -42,11 +42,12 @@ func (in *Installation) addTrustStore(command []string) {
 
 // findTrustStore returns the store of the Java in a directory. If that Java has lost its store, the path does not exist.
 func findTrustStore(home string) string {
-	// Java prefers jssecacerts. The JDK of Java 8 has its libraries in jre.
-	for _, name := range []string{"lib/security/jssecacerts", "jre/lib/security/jssecacerts", "jre/lib/security/cacerts"} {
-		if _, err := os.Stat(filepath.Join(home, name)); err == nil {
-			return filepath.Join(home, name)
-		}
+	dir := filepath.Join(home, "jre", "lib", "security") // The JDK of Java 8 has its libraries in jre.
+	if _, err := os.Stat(dir); err != nil {
+		dir = filepath.Join(home, "lib", "security")
 	}
-	return filepath.Join(home, "lib/security/cacerts")
+	if preferred := filepath.Join(dir, "jssecacerts"); isRegularFile(servicefs.FS{}, preferred) {
+		return preferred
+	}
+	return filepath.Join(dir, "cacerts")
 }

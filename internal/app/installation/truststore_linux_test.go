@@ -56,6 +56,7 @@ func TestTrustStoreMustBeInUseAndRootsAlone(t *testing.T) {
 		{script: "mkdir java/jre && mv java/lib java/jre", want: "/java/jre/lib/security/cacerts"},
 		{script: "rm java/lib/security/cacerts", want: "/java/lib/security/cacerts"},
 		{script: "ln -sf ../../../gone java/lib/security/cacerts", want: "/java/lib/security/cacerts"},
+		{script: "mkdir java/jre && mv java/lib java/jre && rm java/jre/lib/security/cacerts", want: "/java/jre/lib/security/cacerts"},
 		{script: "true", option: "-Djavax.net.ssl.trustStore=/etc/shop.jks"},
 		{script: "true", option: "-Djavax.net.ssl.trustStore=/opt/java/lib/security/cacerts", want: "/java/lib/security/cacerts"},
 		{script: "chown nobody java/lib/security/cacerts", isOmitted: true},

@@ -5,8 +5,8 @@ import (
 	"errors"
 )
 
-// Package go-pkcs12 omits the aliases, and rejects a whole store if package x509 rejects one certificate that Java accepts,
-// for example for its Brainpool curve. These types follow RFC 7292, section 4, and leave the certificates unparsed.
+// Package go-pkcs12 omits the aliases, and rejects a whole store if package x509 rejects one certificate. These types follow
+// RFC 7292, section 4, and leave the certificates unparsed.
 type (
 	pfx struct {
 		Version  int

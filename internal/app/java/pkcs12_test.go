@@ -9,7 +9,7 @@ import (
 	"software.sslmate.com/src/go-pkcs12"
 )
 
-func FuzzParsePKCS12(f *testing.F) {
+func FuzzParseTrustStore(f *testing.F) {
 	want := []TrustedCertificate{{Alias: "zürich [jdk]", DER: []byte("first")}, {Alias: "ldap", DER: []byte("second")}}
 	var entries []pkcs12.TrustStoreEntry
 	for _, c := range want {
@@ -26,8 +26,9 @@ func FuzzParsePKCS12(f *testing.F) {
 	}
 
 	f.Add(valid)
+	f.Add([]byte("\xfe\xed\xfe\xed\x00\x00\x00\x02\x00\x00\x00\x00the checksum of JKS."))
 	f.Fuzz(func(t *testing.T, store []byte) {
-		all, _ := parsePKCS12(store)
+		all, _ := ParseTrustStore(store)
 		for _, c := range all {
 			if !bytes.Contains(store, c.DER) {
 				t.Errorf("%x is not in the store", c.DER)

@@ -2,6 +2,9 @@ package java
 
 import (
 	"bytes"
+	"crypto/sha1"
+	"fmt"
+	"slices"
 	"time"
 
 	"github.com/pavlo-v-chernykh/keystore-go/v4"
@@ -17,19 +20,35 @@ type TrustedCertificate struct {
 	DER     []byte
 }
 
-// ParseTrustStore returns the trusted certificates of a file such as cacerts. It fails if the file has the format JKS and
-// another password than Java gives it, or if it has the format PKCS #12 and is encrypted.
+// ParseTrustStore returns the certificates that Java trusts if it reads a file such as cacerts without a password. It fails if
+// the file is encrypted, or if any of its certificates is damaged.
 func ParseTrustStore(store []byte) ([]TrustedCertificate, error) {
 	const jksMagic = "\xfe\xed\xfe\xed"
+	parse := parsePKCS12
 	if bytes.HasPrefix(store, []byte(jksMagic)) {
-		return parseJKS(store)
+		parse = parseJKS
 	}
-	return parsePKCS12(store)
+	all, err := parse(store)
+	if err != nil {
+		return nil, err
+	}
+	for _, c := range all {
+		if _, err := ParseCertificate(c.DER); err != nil {
+			return nil, fmt.Errorf("reading certificate %q: %w", c.Alias, err)
+		}
+	}
+	return all, nil
 }
 
 func parseJKS(store []byte) (all []TrustedCertificate, err error) {
+	// Java ignores the checksum at the end, which depends on the password. The library does not, so it gets the checksum for
+	// an empty password.
+	const salt = "Mighty Aphrodite"
+	content := store[:max(0, len(store)-sha1.Size)]
+	checksum := sha1.Sum(slices.Concat([]byte(salt), content))
+
 	entries := keystore.New(keystore.WithOrderedAliases(), keystore.WithCaseExactAliases())
-	if err := entries.Load(bytes.NewReader(store), []byte(DefaultStorePassword)); err != nil {
+	if err := entries.Load(bytes.NewReader(slices.Concat(content, checksum[:])), nil); err != nil {
 		return nil, err
 	}
 	for _, alias := range entries.Aliases() {

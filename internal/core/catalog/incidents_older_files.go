@@ -33,8 +33,8 @@ const (
 	// These remedies are for the files that the command leaves out.
 	editRemedy = "[[A sync cannot copy {edit_file}, because it has per-node values. Change {edit_values} on {node} manually, as " +
 		"`hactl config drift --values {edit_file}` shows, and restart the service if it runs there. ]]" +
-		"[[A sync cannot copy the certificates that were imported into {trust_store}. Run the keytool command that " +
-		"`hactl config drift` shows. ]]"
+		"[[A sync cannot copy the certificates that were imported into {trust_store}. Run " +
+		"`hactl config drift`, which shows how to add them. ]]"
 	mountRemedy  = "Mount {mount} on {mount_on}, which lacks the files in that directory. If that directory is no share, remove the files on {node} manually."
 	manualRemedy = editRemedy + "[[" + mountRemedy + " ]][[Decide separately for {left_out}, as `hactl config drift` shows. ]]"
 )
