@@ -34,7 +34,7 @@ const (
 	editRemedy = "[[A sync cannot copy {edit_file}, because it has per-node values. Change {edit_values} on {node} manually, as " +
 		"`hactl config drift --values {edit_file}` shows, and restart the service if it runs there. ]]" +
 		"[[A sync cannot copy the certificates that were imported into {trust_store}. Run " +
-		"`hactl config drift`, which shows how to add them. ]]"
+		"`hactl config drift`, which shows how to add them, normally with keytool. ]]"
 	mountRemedy  = "Mount {mount} on {mount_on}, which lacks the files in that directory. If that directory is no share, remove the files on {node} manually."
 	manualRemedy = editRemedy + "[[" + mountRemedy + " ]][[Decide separately for {left_out}, as `hactl config drift` shows. ]]"
 )
