@@ -26,11 +26,14 @@ const (
 )
 
 // A databaseApp is one WAR file of testdata/site/DatabaseApp.java. Each of its pages queries the database and responds
-// with "node=NAME". The page /login creates a session, and /session responds with status 401 without one.
+// with "node=NAME". The page /login creates a session, and /session responds with status 401 without one. The page
+// /report takes 10 seconds.
 type databaseApp struct {
 	Name      string // The name of the WAR file, without the extension.
 	StartTime time.Duration
-	Broken    bool // The deployment fails immediately.
+	// MigrationTime is added to the first start on any member. A site can be migrated only once.
+	MigrationTime time.Duration
+	Broken        bool // The deployment fails immediately.
 }
 
 // mainApp is the application that the users of a databaseSite log in to.
@@ -136,6 +139,7 @@ func (s *databaseSite) blockDatabase(node string) {
 
 const databaseAppContext = `<Context>
   <Parameter name="start-ms" value="%d"/>
+  <Parameter name="migration-ms" value="%d"/>
   <Parameter name="broken" value="%t"/>
   <Resource name="jdbc/app" type="javax.sql.DataSource" factory="org.apache.tomcat.jdbc.pool.DataSourceFactory"
     driverClassName="org.postgresql.Driver" url="jdbc:postgresql://%s/postgres" username="postgres" password=""
@@ -145,7 +149,8 @@ const databaseAppContext = `<Context>
 
 func (s *databaseSite) buildApp(app databaseApp) []byte {
 	s.t.Helper()
-	war, err := buildWAR("DatabaseApp", fmt.Sprintf(databaseAppContext, app.StartTime.Milliseconds(), app.Broken, databaseEndpoint))
+	settings := fmt.Sprintf(databaseAppContext, app.StartTime.Milliseconds(), app.MigrationTime.Milliseconds(), app.Broken, databaseEndpoint)
+	war, err := buildWAR("DatabaseApp", settings)
 	s.must(err)
 	return war
 }

@@ -116,6 +116,36 @@ func TestNewVersionMayMigrate(t *testing.T) {
 	waitVersion(4)
 }
 
+// sendCrowd lets 100 visitors arrive per second. Each requests a page again and again until 70 seconds have passed, waits up to
+// 2 minutes for a response, and leaves after an error.
+func (s *tomcatSite) sendCrowd(url string, visitors int) (answered, failed int64) {
+	transport := s.transportTo(s.VIP.Addr().String())
+	transport.DisableKeepAlives = true
+	client := http.Client{Transport: transport, Timeout: 2 * time.Minute}
+	var responses, failures atomic.Int64
+	var crowd sync.WaitGroup
+
+	end := time.Now().Add(70 * time.Second)
+	for range visitors {
+		clock.Sleep(s.ctx, 10*time.Millisecond)
+		crowd.Go(func() {
+			for time.Now().Before(end) {
+				resp, err := client.Get(url)
+				if err == nil {
+					resp.Body.Close()
+				}
+				if err != nil || resp.StatusCode != http.StatusOK {
+					failures.Add(1)
+					return
+				}
+				responses.Add(1)
+			}
+		})
+	}
+	crowd.Wait()
+	return responses.Load(), failures.Load()
+}
+
 func TestCrowdIsServed(t *testing.T) {
 	t.Parallel()
 	for name, o := range map[string]shopOptions{"Tomcat": {}, "hot Tomcat": {Hot: true}, "Apache": {Apache: true}} {
@@ -126,34 +156,11 @@ func TestCrowdIsServed(t *testing.T) {
 				users = 600
 			}
 
-			transport := s.transportTo(s.VIP.Addr().String())
-			transport.DisableKeepAlives = true
-			client := http.Client{Transport: transport, Timeout: 2 * time.Minute}
-			var answered, failed atomic.Int64
-			var crowd sync.WaitGroup
-			s.expectNoRestart(func() {
-				end := time.Now().Add(70 * time.Second)
-				for range users {
-					clock.Sleep(s.ctx, 10*time.Millisecond)
-					crowd.Go(func() {
-						for time.Now().Before(end) {
-							resp, err := client.Get(s.url() + "report")
-							if err == nil {
-								resp.Body.Close()
-							}
-							if err != nil || resp.StatusCode != http.StatusOK {
-								failed.Add(1)
-								return
-							}
-							answered.Add(1)
-						}
-					})
-				}
-				crowd.Wait()
-			})
+			var answered, failed int64
+			s.expectNoRestart(func() { answered, failed = s.sendCrowd(s.url()+"report", users) })
 
-			t.Logf("%d requests were answered, and %d failed\n%s", answered.Load(), failed.Load(), s.notificationTitles())
-			if failed.Load() > 0 {
+			t.Logf("%d requests were answered, and %d failed\n%s", answered, failed, s.notificationTitles())
+			if failed > 0 {
 				t.Error("requests have failed")
 			}
 			if alert := s.waitAlert(catalog.GroupImpaired, time.Second); !strings.Contains(alert.Cause, "responds slowly") {

@@ -86,8 +86,8 @@ func measureSystem(t *testing.T, system year.System, queue []year.Key, commit st
 				queue = queue[1:]
 				cell := s.measure(key)
 				cell.Commit = commit
-				t.Logf("FIGURE %s: %.1f s without service, %.2f logouts, %.2f s with two active nodes, skipped wait %+v, %+v",
-					key, cell.DowntimeSeconds, cell.LogoutsPerUser, cell.TwoActiveSeconds, cell.SkippedWait, cell.Load)
+				t.Logf("FIGURE %s: %.1f s without service, %.2f logouts, %.2f s with two active nodes, %d failed visitors, skipped wait %+v, %+v",
+					key, cell.DowntimeSeconds, cell.LogoutsPerUser, cell.TwoActiveSeconds, cell.FailedVisitors, cell.SkippedWait, cell.Load)
 				if *yearTrialFlag || t.Failed() {
 					continue
 				}
@@ -185,6 +185,12 @@ func (s *yearSite) causeEvent(event string) {
 		s.deployVersion(false)
 	case "broken-deployment":
 		s.deployVersion(true)
+	case "migration":
+		s.app.MigrationTime = shortenInTrial(200 * time.Second)
+		s.deployVersion(false)
+		s.app.MigrationTime = 0
+	case "crowd":
+		_, s.cell.FailedVisitors = s.sendCrowd(protectedURL+"report", year.CrowdSize)
 	case "patch-night":
 		s.must(s.administer(s.runbook.Patch))
 	case "crash":

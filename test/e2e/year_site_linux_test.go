@@ -25,7 +25,7 @@ import (
 const (
 	yearSystemsDir = "../year/systems"
 	yearRebootTime = 30 * time.Second // from the end of the shutdown until systemd starts
-	yearStepLimit  = 6 * time.Minute
+	yearStepLimit  = 10 * time.Minute
 )
 
 // All systems use one image, so that they have the same Tomcat and Java.

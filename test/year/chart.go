@@ -55,7 +55,7 @@ func (r Report) Chart() string {
 	b.WriteString(hatchPattern)
 	text(margin, 38, `font-size="19" font-weight="bold"`, "Minutes without service per year: planned work, service and server failures")
 	text(margin, 58, muted, "A Tomcat application that starts in 40 seconds. Measured events, multiplied by assumed frequencies.")
-	text(margin, 58+lineHeight, muted, "Not shown: snapshot pauses and failures of the database or the switch, which no system hides.")
+	text(margin, 58+lineHeight, muted, "Not shown: snapshot pauses, crowds, and failures of the database or the switch, which no system hides.")
 	text(logoutsRight, barsTop-22, muted+right, "Logouts")
 	text(logoutsRight, barsTop-8, muted+right, "per user *")
 
@@ -128,6 +128,6 @@ func (a Assumptions) chartNotes() []string {
 		fmt.Sprintf("‡ Assumes that a watchdog script kills a hung Tomcat after %g seconds, "+
 			"and a hypervisor restarts a dead machine after %g minutes.", a.WatchdogTime.Seconds(), a.HypervisorTime.Minutes()),
 		"* For an application whose sessions can move: Tomcat saves them when it stops, or replicates them to a hot standby.",
-		"Cold and hot are the kinds of standby. The events in this chart were selected after the measurement.",
+		"Cold and hot are the kinds of standby.",
 	}
 }

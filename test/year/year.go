@@ -25,7 +25,7 @@ type System struct {
 	restartsItself bool // A watchdog script and a hypervisor are assumed to act in place of the administrator.
 }
 
-// Systems lists the compared systems. Each peer is followed by its counterpart.
+// Systems lists the compared systems. The single server comes first, and each peer is followed by its counterpart.
 var Systems = []System{
 	{Name: "single", Title: "Single server", Software: "single", Machines: 1},
 	{Name: "pacemaker", Title: "Pacemaker, cold", Software: "pacemaker", Machines: 3},
@@ -42,21 +42,32 @@ type Event struct {
 	Name, Title string
 	Runs        int // The result is the median of this odd number of runs.
 	category    category
+	// A cold standby cannot have less downtime than the single server has in floorEvent, plus floorWait.
+	floorEvent string
+	floorWait  time.Duration
 }
+
+// CrowdSize is the number of visitors in the event "crowd".
+const CrowdSize = 1000
+
+// pauseTolerance is how long all clusters wait for a server that may only be paused.
+const pauseTolerance = 10 * time.Second
 
 // Events lists the events in the order of their measurement. The long database events separate the crash from the hang,
 // so that no system treats the hang as a repeated failure.
 var Events = []Event{
-	{"pause", "Snapshot pause", 5, unavoidable},
-	{"deployment", "Deployment", 1, plannedWork},
-	{"broken-deployment", "Broken deployment", 1, plannedWork},
-	{"patch-night", "Patch night", 1, plannedWork},
-	{"crash", "JVM crash", 1, serverFailures},
-	{"slow-database", "Slow database", 1, unavoidable},
-	{"database-outage", "Database outage", 1, unavoidable},
-	{"hang", "JVM hang", 1, serverFailures},
-	{"switch-reboot", "Switch reboot", 1, unavoidable},
-	{"dead-server", "Dead server", 1, serverFailures},
+	{"pause", "Snapshot pause", 5, unavoidable, "pause", 0},
+	{"deployment", "Deployment", 1, plannedWork, "deployment", 0},
+	{"broken-deployment", "Broken deployment", 1, plannedWork, "broken-deployment", 0},
+	{"migration", "Migration", 1, plannedWork, "migration", 0},
+	{"patch-night", "Patch night", 1, plannedWork, "deployment", 0},
+	{"crash", "JVM crash", 1, serverFailures, "crash", 0},
+	{"slow-database", "Slow database", 1, unavoidable, "slow-database", 0},
+	{"database-outage", "Database outage", 1, unavoidable, "database-outage", 0},
+	{"hang", "JVM hang", 1, serverFailures, "crash", pauseTolerance},
+	{"switch-reboot", "Switch reboot", 1, unavoidable, "switch-reboot", 0},
+	{"dead-server", "Dead server", 1, serverFailures, "crash", pauseTolerance},
+	{"crowd", "Crowd", 1, unavoidable, "crowd", 0},
 }
 
 // eventsIn returns the events of the given categories.
@@ -104,6 +115,7 @@ type Cell struct {
 	DowntimeSeconds  float64 // The average of all users, without SkippedWait.
 	LogoutsPerUser   float64
 	TwoActiveSeconds float64
+	FailedVisitors   int64        `json:",omitempty"` // The visitors of a crowd who got an error or no response.
 	Commands         []string     `json:",omitempty"` // A record of what the administrator has done.
 	SkippedWait      *SkippedWait `json:",omitempty"`
 }
@@ -208,7 +220,7 @@ const (
 	downtime metric = iota // in seconds
 	logouts
 	twoActive // in seconds
-	hostLoad
+	failedVisitors
 )
 
 // A figure is the value of a metric.
@@ -222,8 +234,6 @@ type figure struct {
 type Report struct {
 	Assumptions
 	Results
-
-	Baseline Results // The runs of version 2.0.0 that a later measurement has replaced.
 }
 
 func (r Report) costOfRun(system System, c Cell, m metric) figure {
@@ -232,8 +242,8 @@ func (r Report) costOfRun(system System, c Cell, m metric) figure {
 		return figure{value: c.LogoutsPerUser}
 	case m == twoActive:
 		return figure{value: c.TwoActiveSeconds}
-	case m == hostLoad:
-		return figure{value: c.Load.Average}
+	case m == failedVisitors:
+		return figure{value: float64(c.FailedVisitors)}
 	case c.SkippedWait == nil:
 		return figure{value: c.DowntimeSeconds}
 	}
@@ -268,6 +278,14 @@ func (r Report) costOfEvent(system System, event Event, m metric) figure {
 	}
 	slices.SortFunc(runs, func(a, b figure) int { return cmp.Compare(a.value, b.value) })
 	return runs[len(runs)/2]
+}
+
+// floorOf returns the least downtime that an event can cause with a cold standby.
+func (r Report) floorOf(event Event) figure {
+	i := slices.IndexFunc(Events, func(e Event) bool { return e.Name == event.floorEvent })
+	floor := r.costOfEvent(Systems[0], Events[i], downtime)
+	floor.value += event.floorWait.Seconds()
+	return floor
 }
 
 // costPerYear returns the sum of the events, weighted by their frequencies.

@@ -29,9 +29,7 @@ func TestManualShowsSavedResults(t *testing.T) {
 	must(t, err)
 	results, err := ReadResults("results")
 	must(t, err)
-	baseline, err := ReadResults("results/2.0.0")
-	must(t, err)
-	r := Report{assumptions, results, baseline}
+	r := Report{assumptions, results}
 
 	report.CheckSection(t, "../../docs/project/year.md", "year", r.Tables(), *rewrite)
 	const chart = "../../docs/images/year.svg"
@@ -46,7 +44,7 @@ func TestManualShowsSavedResults(t *testing.T) {
 // exampleReport has all results of the single server.
 func exampleReport() Report {
 	r := Report{Assumptions{ReactionTime: 10 * time.Minute, RepairTime: time.Hour, WatchdogTime: time.Minute, HypervisorTime: 3 * time.Minute,
-		TimesPerYear: map[string]float64{"pause": 100, "hang": 2, "dead-server": 0.5}}, Results{}, nil}
+		TimesPerYear: map[string]float64{"pause": 100, "hang": 2, "dead-server": 0.5}}, Results{}}
 	for _, key := range r.Missing(Systems[0]) {
 		r.Results[key] = Cell{}
 	}
@@ -89,27 +87,22 @@ func TestChartHatchesAssumedWaiting(t *testing.T) {
 	}
 }
 
-func TestRepeatedEventIsShownBesideItsBaseline(t *testing.T) {
-	r, key := exampleReport(), Key{"had-cold", "deployment", 1}
-	if strings.Contains(r.Tables(), "2.0.0") {
-		t.Errorf("the tables have a comparison although no event was repeated:\n%s", r.Tables())
-	}
-
-	r.Baseline = Results{key: {DowntimeSeconds: 44, Load: Load{Average: 3}}}
-	r.Results[key] = Cell{DowntimeSeconds: 46, LogoutsPerUser: 1, Load: Load{Average: 0.5}}
-	if want := "---: |\n| had, cold | Deployment | 44 | 46 | 0 | 1 | 3 | 0.5 |\n\n"; !strings.Contains(r.Tables(), want) {
-		t.Errorf("the tables lack the single row %q:\n%s", want, r.Tables())
+func TestFloorOfDeadServerIsOneStartAfterTheToleratedPause(t *testing.T) {
+	r := exampleReport()
+	r.Results[Key{"single", "crash", 1}] = Cell{DowntimeSeconds: 43}
+	if want := " | 53 | 0.5 |\n"; !strings.Contains(r.downtimeTable(), want) {
+		t.Errorf("the table lacks %q:\n%s", want, r.downtimeTable())
 	}
 }
 
 func TestOneMissingRunHidesTheTotal(t *testing.T) {
 	r := exampleReport()
-	if !strings.Contains(r.Tables(), "| Seconds without service | 4015 † |") || !strings.Contains(r.Chart(), ">57 †<") {
+	if !strings.Contains(r.Tables(), "| Single server | 66.9 † |") || !strings.Contains(r.Chart(), ">57 †<") {
 		t.Errorf("a complete system has no total:\n%s\n%s", r.Tables(), r.Chart())
 	}
 
 	delete(r.Results, Key{"single", "pause", 5})
-	for _, want := range []string{"| Seconds without service | not measured |", "| Snapshot pause | not measured |", "| JVM hang | 645 † |"} {
+	for _, want := range []string{"| Single server | not measured |", "| Snapshot pause | not measured |", "| JVM hang | 645 † |"} {
 		if !strings.Contains(r.Tables(), want) {
 			t.Errorf("the tables lack %q:\n%s", want, r.Tables())
 		}

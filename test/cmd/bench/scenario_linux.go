@@ -56,10 +56,10 @@ func isMeasured(system, scenario string) bool {
 	switch {
 	case scenario == NoFault:
 		return true
-	case isDisturbance(scenario):
-		return system == HadStandard || system == KeepalivedDefault || system == SingleServer
 	case system == Manual:
 		return scenario == Switchover
+	case isDisturbance(scenario):
+		return true
 	}
 	return system != SingleServer // A single server would stay down until it is repaired.
 }

@@ -40,6 +40,7 @@ public class DatabaseApp extends HttpServlet implements ServletContextListener {
         try {
             pool = (DataSource) new InitialContext().lookup("java:comp/env/jdbc/app");
             queryDatabase();
+            migrate(Long.parseLong(context.getInitParameter("migration-ms")));
             Thread.sleep(Long.parseLong(context.getInitParameter("start-ms")));
         } catch (NamingException | SQLException | InterruptedException e) {
             throw new IllegalStateException("the application cannot start", e);
@@ -71,6 +72,9 @@ public class DatabaseApp extends HttpServlet implements ServletContextListener {
             if (Files.exists(DEADLOCK)) {
                 lockInAnyOrder();
             }
+            if ("/report".equals(page)) {
+                Thread.sleep(10_000);
+            }
             if (Files.exists(PAGE_DELAY)) {
                 Thread.sleep(Long.parseLong(Files.readString(PAGE_DELAY).trim()));
             }
@@ -84,6 +88,23 @@ public class DatabaseApp extends HttpServlet implements ServletContextListener {
             request.getSession(true);
         }
         response.getWriter().println("node=" + getServletContext().getInitParameter("node"));
+    }
+
+    /** Only the first start migrates the database. As with Liquibase, a start that is ended meanwhile leaves it locked. */
+    private static void migrate(long milliseconds) throws SQLException, InterruptedException {
+        if (milliseconds == 0) {
+            return;
+        }
+        try (Connection connection = pool.getConnection(); Statement statement = connection.createStatement()) {
+            statement.execute("create table if not exists migration (id int primary key, done boolean)");
+            if (statement.executeUpdate("insert into migration values (1, false) on conflict do nothing") == 1) {
+                Thread.sleep(milliseconds);
+                statement.execute("update migration set done = true");
+            }
+            if (!statement.executeQuery("select from migration where done").next()) {
+                throw new SQLException("the migration lock is taken");
+            }
+        }
     }
 
     /** The first call fills all but a few megabytes of the heap for good. Each call then needs memory for a moment. */
