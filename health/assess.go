@@ -80,7 +80,7 @@ func (t Tracker) Assess(now time.Time) Assessment {
 	isQueued := t.hasMovingQueue && deciding.hasApplicationFailingOnlyWith((*probeState).mayPassLate)
 	if allFail && isQueued {
 		a.Health, a.Symptom = cluster.HealthImpaired, cluster.SymptomSlow
-		a.Reason = "requests queue for so long that the probes time out, but the service keeps answering them"
+		a.Reason = "requests queue for so long that the probes time out, but the service shows no sign of a hang"
 		return a
 	}
 	if allFail {

@@ -79,6 +79,7 @@ func (c *Collector) Inspect(ctx context.Context, s resources.Spec, pid int, depe
 
 	jvm := java.FindJVM(pids, configuredUser(ctx, s))
 	text, err := jvm.Execute(ctx, "threaddump")
+	result.HasDump = jvm != nil && err == nil
 	result.MissesDump = jvm != nil && err != nil && !errors.Is(err, fs.ErrPermission)
 	result.GarbageCollection, result.HasGarbageCollection = jvm.GarbageCollectionTime()
 	var peers []netip.AddrPort

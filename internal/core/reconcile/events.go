@@ -79,9 +79,9 @@ type ThreadsInspected struct {
 	GarbageCollection    time.Duration
 	HasGarbageCollection bool
 
-	// MissesDump means that the service is a JVM which has not delivered its thread dump in time.
-	MissesDump  bool
-	HasDeadlock bool
+	// HasDump means that the service is a JVM which has delivered its thread dump in time, and MissesDump that it has not.
+	HasDump, MissesDump bool
+	HasDeadlock         bool
 	// HasLeakedPool means that most busy request threads wait in a connection pool, and that no thread talks to its server.
 	// InPool then identifies the waiting threads, and OutsidePool the other busy ones.
 	HasLeakedPool       bool

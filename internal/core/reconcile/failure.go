@@ -118,7 +118,7 @@ func (m *Machine) detectProbeFailure(probes health.Assessment) {
 	}
 
 	m.observed.expectRunning = true
-	if probes.Health.Works() && !probes.InDoubt || m.probes.tracker.HasNoWorkingProbe() {
+	if probes.Health.Works() && !probes.InDoubt && !m.isQueueUndecided() || m.probes.tracker.HasNoWorkingProbe() {
 		m.failure.firstSymptom = time.Time{}
 		m.needed = m.needed || m.step.leased && !m.cfg.Policy.Address
 	}

@@ -1,6 +1,7 @@
 package reconcile
 
 import (
+	"maps"
 	"slices"
 	"time"
 
@@ -23,6 +24,8 @@ const (
 	firstInspectionDelay = 5 * time.Second
 	// sightingLifetime outlasts one inspection that fails, or that falls between two attempts to connect.
 	sightingLifetime = 3 * inspectionInterval
+	// queueObservationTime limits how long a JVM with a queue counts as busy before that queue is seen to move.
+	queueObservationTime = 30 * time.Second
 	// firstInspectionWait is how long a kill waits for the first inspection. It matters if the probes need all of
 	// hung_timeout to report a hang.
 	firstInspectionWait = 5 * time.Second
@@ -58,8 +61,13 @@ func (m *Machine) isStuck(now time.Time) bool {
 	return m.wait.threads.verdictAt(now) == verdictStuck && m.probes.tracker.HasComeUp()
 }
 
-// isBusy reports whether the service was recently seen to work through a queue of requests.
-func (m *Machine) isBusy() bool { return m.wait.threads.verdictAt(m.step.now) == verdictBusy }
+// isBusy reports whether the service was recently seen to work through a queue of requests, or may yet be seen to.
+func (m *Machine) isBusy() bool {
+	return m.wait.threads.verdictAt(m.step.now) == verdictBusy || m.isQueueUndecided()
+}
+
+// isQueueUndecided reports whether it is too early to say that the queue of a running JVM stands still.
+func (m *Machine) isQueueUndecided() bool { return m.step.now.Before(m.wait.threads.undecidedUntil) }
 
 // dependencyWait says whether an external dependency explains why a service responds to nothing. Such a service is
 // failing and not dead, so the node does not kill it, and the leader's recovery rules apply.
@@ -87,6 +95,7 @@ type threadSighting struct {
 	judgedAt time.Time
 	// explainedUntil is when a verdict of busy or waiting was last in force. One long pause must not end a long crowd.
 	explainedUntil time.Time
+	undecidedUntil time.Time // see Machine.isQueueUndecided
 
 	dependency string
 	expires    time.Time
@@ -190,6 +199,7 @@ func (m *Machine) handleInspection(result ThreadsInspected) {
 		return // The service has recovered or restarted since.
 	}
 	threads.pending, threads.firstResultBy = 0, time.Time{}
+	hasWorkedSoFar := m.Health(now).Health.Works()
 
 	latest := sighting{ThreadsInspected: result, at: now, hasQueueMoved: hasQueueMoved(threads.isUnread, result.IsUnread)}
 	threads.isUnread, latest.IsUnread = result.IsUnread, nil
@@ -200,6 +210,14 @@ func (m *Machine) handleInspection(result ThreadsInspected) {
 		threads.explainedUntil = now
 	}
 	threads.verdict, threads.judgedAt = judgeSilence(threads.recent), now
+
+	// If a crowd takes all threads at once, the queue stands still for as long as the page takes. A failover to a hot standby
+	// would reset all waiting requests, so a JVM that shows no fault gets time to prove that it is only busy.
+	threads.undecidedUntil = time.Time{}
+	hasQueue := slices.Contains(slices.Collect(maps.Values(result.IsUnread)), true)
+	if threads.verdict == verdictUnexplained && result.HasDump && hasQueue && hasWorkedSoFar {
+		threads.undecidedUntil = threads.lateSince.Add(min(m.cfg.HungTimeout, queueObservationTime))
+	}
 
 	switch {
 	case threads.verdict != verdictWaiting:

@@ -106,7 +106,11 @@ func (m *Machine) IsStarting(now time.Time) bool {
 // NextHealthChange returns when the start's grace period or a hang timeout expires, or zero if none is running.
 func (m *Machine) NextHealthChange() time.Time {
 	var earliest time.Time
-	for _, deadline := range []time.Time{m.currentTracker().GraceDeadline(), m.hangDeadline()} {
+	deadlines := []time.Time{m.currentTracker().GraceDeadline(), m.hangDeadline()}
+	if m.isQueueUndecided() {
+		deadlines = append(deadlines, m.wait.threads.undecidedUntil)
+	}
+	for _, deadline := range deadlines {
 		if !deadline.IsZero() && (earliest.IsZero() || deadline.Before(earliest)) {
 			earliest = deadline
 		}

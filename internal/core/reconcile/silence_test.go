@@ -77,6 +77,65 @@ func TestOnePauseDoesNotEndACrowd(t *testing.T) {
 	}
 }
 
+// If a crowd takes all threads at once for a slow page, the queue stands still until those requests end together.
+func TestQueueThatMovesInBurstsIsNoHang(t *testing.T) {
+	const pageTime = 14 * time.Second
+	s := newDatabaseClient(t)
+	began := s.now
+	s.inspect = func(uint64) ThreadsInspected {
+		bursts := s.now.Sub(began) / pageTime
+		return ThreadsInspected{HasDump: true, IsUnread: map[string]bool{fmt.Sprint(bursts - 1): false, fmt.Sprint(bursts): true}}
+	}
+	for s.now.Sub(began) < 2*time.Minute {
+		if s.probeSlowly(began); !s.report.Health.Works() || len(s.actions) > 0 {
+			t.Fatalf("after %s: %v, %+v", s.now.Sub(began), s.actions, s.report)
+		}
+	}
+}
+
+func TestQueueThatStandsStillIsAHang(t *testing.T) {
+	queued := map[string]bool{"probe": true}
+	for name, c := range map[string]struct {
+		found     ThreadsInspected
+		hungAfter time.Duration
+	}{
+		"a JVM that responds": {ThreadsInspected{HasDump: true, IsUnread: queued}, 30 * time.Second},
+		"a frozen JVM":        {ThreadsInspected{MissesDump: true, IsUnread: queued}, 0},
+		"a deadlock":          {ThreadsInspected{HasDump: true, HasDeadlock: true, IsUnread: queued}, 0},
+		"no queue":            {ThreadsInspected{HasDump: true}, 0},
+		"another program":     {ThreadsInspected{IsUnread: queued}, 0},
+	} {
+		s := newDatabaseClient(t)
+		s.inspect = func(uint64) ThreadsInspected { return c.found }
+		began := s.now
+		for s.report.Health.Works() && s.now.Sub(began) < time.Minute {
+			s.probeSlowly(began)
+		}
+		if took, want := s.now.Sub(began), max(c.hungAfter, defaultProbeFailsAfter); took < want || took > want+4*time.Second {
+			t.Errorf("%s is hung after %s, want %s", name, took, want)
+		}
+		if got := s.machine.failure.firstSymptom; got.Sub(began) > time.Second || got.IsZero() {
+			t.Errorf("%s: the outage begins at %s, want %s", name, got, began)
+		}
+		if s.run(health.Timeout, began.Add(33*time.Second).Sub(s.now)); !slices.Contains(s.actions, ActKill) {
+			t.Errorf("%s is not killed after hung_timeout", name)
+		}
+	}
+}
+
+const defaultProbeFailsAfter = 11 * time.Second
+
+// probeSlowly lets one second pass for a probe that has been waiting since a time.
+func (s *erringService) probeSlowly(since time.Time) {
+	outcome := health.Timeout
+	if s.now.Sub(since) < defaultProbeFailsAfter {
+		outcome = health.Pending
+	}
+	s.step(ProbeCompleted{health.Result{Probe: "web", Outcome: outcome, At: s.now, Latency: s.now.Sub(since)}})
+	s.pass()
+	s.now = s.now.Add(time.Second)
+}
+
 func TestBackendThatMayBeServingDoesNotExcuseItsProxy(t *testing.T) {
 	backend, proxy := &Instance{}, &Instance{}
 	backend.Key, proxy.Key, proxy.Backends = Key{"web", "tomcat"}, Key{"web", "httpd"}, []string{"tomcat"}

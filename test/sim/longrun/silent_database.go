@@ -35,7 +35,7 @@ func (r *runner) inspectThreads(number uint64) {
 	n, p := r.node, r.node.process
 	result := reconcile.ThreadsInspected{Inspection: number, HasGarbageCollection: true}
 	if p != nil {
-		result.MissesDump, result.HasLeakedPool = p.hung, p.poolExhausted
+		result.HasDump, result.MissesDump, result.HasLeakedPool = !p.hung, p.hung, p.poolExhausted
 		if p.thrashes {
 			result.GarbageCollection = n.world.now * 9 / 10
 		}
