@@ -10,6 +10,7 @@ import java.nio.file.Path;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.sql.Statement;
+import java.util.Objects;
 import javax.naming.InitialContext;
 import javax.naming.NamingException;
 import javax.sql.DataSource;
@@ -40,7 +41,7 @@ public class DatabaseApp extends HttpServlet implements ServletContextListener {
         try {
             pool = (DataSource) new InitialContext().lookup("java:comp/env/jdbc/app");
             queryDatabase();
-            migrate(Long.parseLong(context.getInitParameter("migration-ms")));
+            migrate(Long.parseLong(Objects.toString(context.getInitParameter("migration-ms"), "0")));
             Thread.sleep(Long.parseLong(context.getInitParameter("start-ms")));
         } catch (NamingException | SQLException | InterruptedException e) {
             throw new IllegalStateException("the application cannot start", e);
