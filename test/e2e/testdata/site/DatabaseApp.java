@@ -122,7 +122,7 @@ public class DatabaseApp extends HttpServlet implements ServletContextListener {
                 }
             }
         }
-        for (int i = 0; i < 5000; i++) {
+        for (int i = 0; i < 50_000; i++) { // With a tenth of this, G1 keeps up on an idle machine.
             garbage = new byte[4096];
         }
     }
