@@ -36,7 +36,7 @@ var (
 
 const yearResultsDir = "../year/results"
 
-// TestYear measures the missing results of docs/project/year.md. It belongs to no test tier: ./scripts/bench year runs it.
+// TestYear measures the missing results of the benchmark of a year. It belongs to no test tier: ./scripts/bench year runs it.
 func TestYear(t *testing.T) {
 	deadline := time.Now().Add(*yearLimitFlag)
 	systems, events := regexp.MustCompile(*yearSystemsFlag), regexp.MustCompile(*yearEventsFlag)

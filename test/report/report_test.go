@@ -39,7 +39,7 @@ func TestReplaceSection(t *testing.T) {
 
 func TestManualHasGeneratedSections(t *testing.T) {
 	for name, file := range map[string]string{"sim": "testing.md", "nemesis": "testing.md",
-		"bench": "benchmarks.md", "load": "benchmarks.md", "scale": "benchmarks.md"} {
+		"bench": "benchmarks.md", "scale": "benchmarks.md"} {
 		text, err := os.ReadFile(filepath.Join("../../docs/project", file))
 		if err != nil || !strings.Contains(string(text), "\n<!-- begin "+name) ||
 			!strings.Contains(string(text), "\n<!-- end "+name+" -->") {

@@ -1,5 +1,5 @@
 // Package year stores the results of the benchmark of a year, and turns them into the tables and the chart of
-// docs/project/year.md. TestYear in test/e2e takes the measurements, and ./scripts/bench year runs both.
+// docs/project/benchmarks.md. TestYear in test/e2e takes the measurements, and ./scripts/bench year runs both.
 package year
 
 import (

@@ -31,7 +31,7 @@ func TestManualShowsSavedResults(t *testing.T) {
 	must(t, err)
 	r := Report{assumptions, results}
 
-	report.CheckSection(t, "../../docs/project/year.md", "year", r.Tables(), *rewrite)
+	report.CheckSection(t, "../../docs/project/benchmarks.md", "year", r.Tables(), *rewrite)
 	const chart = "../../docs/images/year.svg"
 	if *rewrite {
 		must(t, os.WriteFile(chart, []byte(r.Chart()), 0o644))

@@ -97,7 +97,6 @@ export const sidebar = [
   }),
   section('Project', 'project', {
     guarantees: 'Guarantees',
-    year: 'The benchmark of a year',
     benchmarks: 'Benchmarks',
     testing: 'How it is tested',
     changelog: 'Changelog',

@@ -205,7 +205,7 @@ func (r LoadReport) Table() string {
 	return b.String()
 }
 
-// LoadSection renders the load test as a section of docs/project/benchmarks.md.
+// LoadSection renders the load test as Markdown.
 func (r Report) LoadSection() string {
 	return report.WrapParagraph(fmt.Sprintf("%s under load, measured on %s. To repeat the measurement, run:",
 		r.Load.Elapsed.Round(time.Second), r.describeSetup())) + "\n" + r.commandBlock() + "\n" + r.Load.Table()

@@ -62,6 +62,9 @@ func run(ctx context.Context) error {
 	if err := errors.Join(err, scenarioErr); err != nil {
 		return err
 	}
+	if *loadFlag > 0 && *writeFlag {
+		return errors.New("the manual has no section for -load, so omit -write")
+	}
 	if *beforeFlag == "" {
 		systems = slices.DeleteFunc(slices.Clone(systems), isBefore)
 		if *systemsFlag != "" && slices.ContainsFunc(strings.Split(*systemsFlag, ","), isBefore) {
@@ -98,12 +101,12 @@ func measureAndReport(ctx context.Context, bin string, systems, scenarios []stri
 			return err
 		}
 	}
-	section, text := "bench", ""
+	var text string
 	if *loadFlag > 0 {
 		var l LoadReport
 		l, err = Load{Duration: *loadFlag, Systems: systems, Bin: bin, Logf: logf}.Run(ctx)
 		r.Load = &l
-		section, text = "load", r.LoadSection()
+		text = r.LoadSection()
 	} else {
 		done := func(x Run) {
 			logf("%s", x)
@@ -123,10 +126,8 @@ func measureAndReport(ctx context.Context, bin string, systems, scenarios []stri
 	if !*writeFlag {
 		return nil
 	}
-	if r.Load == nil {
-		err = os.WriteFile("docs/images/performance.svg", []byte(r.Runs.SVG()), 0o644)
-	}
-	return errors.Join(err, report.ReplaceSection("docs/project/benchmarks.md", section, text))
+	err = os.WriteFile("docs/images/performance.svg", []byte(r.Runs.SVG()), 0o644)
+	return errors.Join(err, report.ReplaceSection("docs/project/benchmarks.md", "bench", text))
 }
 
 // commandLine returns the command that repeats this benchmark.

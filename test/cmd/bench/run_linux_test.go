@@ -21,7 +21,7 @@ func TestOnlyMissingCellsAreMeasured(t *testing.T) {
 			{System: HadStandard, Scenario: PowerCut, Round: 2}}}
 	for system, want := range map[string][]string{
 		HadStandard:       {PowerCut, LossyNetwork},
-		HadLan:            {PowerCut},
+		Manual:            {},
 		KeepalivedDefault: {PowerCut, OwnerPaused4, LossyNetwork},
 		SingleServer:      {OwnerPaused4, LossyNetwork},
 	} {
