@@ -148,9 +148,12 @@ func (a *Announcer) listen(ctx context.Context, link Link, localMACs map[string]
 	return l, nil
 }
 
+// close releases the socket a little later. The kernel needs about 10 ms to close a packet socket, which would hold the
+// agent's only thread just when clients wait for the VIP to move.
 func (l *listener) close() {
+	const delay = 250 * time.Millisecond
 	l.stopAfterFunc()
-	_ = l.file.Close() // nothing is buffered
+	time.AfterFunc(delay, func() { _ = l.file.Close() }) // nothing is buffered
 }
 
 // send writes a frame. It blocks while the send buffer is full.

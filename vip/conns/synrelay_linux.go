@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"os"
 	"slices"
 	"time"
 
@@ -53,7 +54,6 @@ func (f *Forwarder) RelaySYNs(s vip.Spec, to vip.Peer) (run func(ctx context.Con
 		return nil, fmt.Errorf("capturing new connections to %s: %w", s.Address.Addr(), err)
 	}
 	return func(ctx context.Context, own []Conn) error {
-		defer unix.Close(fd)
 		if err := relay(ctx, fd, own, linkLayerDest(s.Address.Addr(), link.Index, to.MAC)); err != nil {
 			return fmt.Errorf("buffering new connections to %s: %w", s.Address.Addr(), err)
 		}
@@ -61,8 +61,13 @@ func (f *Forwarder) RelaySYNs(s vip.Spec, to vip.Peer) (run func(ctx context.Con
 	}, nil
 }
 
-// relay reads SYNs from fd and sends them to dest until ctx is canceled. It skips those of the connections own.
+// relay reads SYNs from fd and sends them to dest until ctx is canceled, and then closes fd. It skips those of the
+// connections own.
 func relay(ctx context.Context, fd int, own []Conn, dest *unix.SockaddrLinklayer) error {
+	// The agent runs Go code on one thread. A blocking read would hold that thread, and delay the release that clients wait for.
+	socket := os.NewFile(uintptr(fd), "packet socket")
+	defer socket.Close()
+
 	accepted := map[string]bool{}
 	for _, c := range own {
 		accepted[string(c.Key())] = true
@@ -70,8 +75,11 @@ func relay(ctx context.Context, fd int, own []Conn, dest *unix.SockaddrLinklayer
 	var pending []pendingSYN
 	buf := make([]byte, 2048)
 	for ctx.Err() == nil {
-		n, _, err := unix.Recvfrom(fd, buf, 0) // times out after relayPollInterval
-		if err != nil && !errors.Is(err, unix.EAGAIN) && !errors.Is(err, unix.EINTR) {
+		if err := socket.SetReadDeadline(time.Now().Add(relayPollInterval)); err != nil {
+			return err
+		}
+		n, err := socket.Read(buf)
+		if err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
 			return err
 		}
 		if err == nil && len(pending) < maxPendingSYNs {
@@ -119,17 +127,15 @@ func etherType(a netip.Addr) uint16 {
 // openSYNSocket opens a packet socket that receives the SYNs for an address, without link-layer headers.
 func (f *Forwarder) openSYNSocket(a netip.Addr, index int) (fd int, err error) {
 	err = f.vips.Namespace().Do(func() (err error) {
-		fd, err = unix.Socket(unix.AF_PACKET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0) // receives nothing until it is bound
+		fd, err = unix.Socket(unix.AF_PACKET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0) // silent until it is bound
 		return err
 	})
 	if err != nil {
 		return -1, err
 	}
 	filter := synFilter(a)
-	timeout := unix.NsecToTimeval(int64(relayPollInterval))
 	err = errors.Join(unix.SetsockoptSockFprog(fd,
 		unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &unix.SockFprog{Len: uint16(len(filter)), Filter: &filter[0]}),
-		unix.SetsockoptTimeval(fd, unix.SOL_SOCKET, unix.SO_RCVTIMEO, &timeout),
 		unix.SetsockoptInt(fd, unix.SOL_PACKET, unix.PACKET_IGNORE_OUTGOING, 1))
 	if err == nil {
 		err = unix.Bind(fd, &unix.SockaddrLinklayer{Protocol: etherType(a), Ifindex: index})
