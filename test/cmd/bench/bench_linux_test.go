@@ -61,7 +61,8 @@ func TestShortBenchmark(t *testing.T) {
 		if r.LostSessions < userCount {
 			t.Errorf("%s, %s: the group moved, but only %d sessions were lost", r.System, r.Scenario, r.LostSessions)
 		}
-		if r.Scenario == ServiceKilled && r.Failed == 0 {
+		// keepalived can survive a crash without a failed request, so only had proves that failures are counted.
+		if r.System == HadFast && r.Scenario == ServiceKilled && r.Failed == 0 {
 			t.Errorf("%s: the service was killed and no request failed", r.System)
 		}
 	}
