@@ -148,8 +148,8 @@ func (a *Announcer) listen(ctx context.Context, link Link, localMACs map[string]
 	return l, nil
 }
 
-// close releases the socket a little later. The kernel needs about 10 ms to close a packet socket, which would hold the
-// agent's only thread just when clients wait for the VIP to move.
+// close closes the socket after a delay. Closing a packet socket blocks for about 10 ms. The agent runs with GOMAXPROCS=1,
+// so an immediate close would stall the goroutines that move the VIP.
 func (l *listener) close() {
 	const delay = 250 * time.Millisecond
 	l.stopAfterFunc()

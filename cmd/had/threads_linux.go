@@ -6,8 +6,8 @@ import (
 )
 
 // limitThreads runs Go code on one thread unless GOMAXPROCS is set. The agent mostly waits, and with more
-// threads the runtime spends a third of its CPU time parking and waking them. A system call that blocks can
-// hold the thread for about 20 ms, so there must be none while a VIP moves.
+// threads the runtime spends a third of its CPU time parking and waking them. With one thread, a blocking system call
+// can stall all other goroutines for about 20 ms, so avoid such calls in the code that moves a VIP.
 func limitThreads() {
 	if os.Getenv("GOMAXPROCS") == "" {
 		runtime.GOMAXPROCS(1)

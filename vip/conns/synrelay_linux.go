@@ -64,7 +64,7 @@ func (f *Forwarder) RelaySYNs(s vip.Spec, to vip.Peer) (run func(ctx context.Con
 // relay reads SYNs from fd and sends them to dest until ctx is canceled, and then closes fd. It skips those of the
 // connections own.
 func relay(ctx context.Context, fd int, own []Conn, dest *unix.SockaddrLinklayer) error {
-	// The agent runs Go code on one thread. A blocking read would hold that thread, and delay the release that clients wait for.
+	// os.File reads through Go's poller. With GOMAXPROCS=1, a blocking read would stall the goroutines that move the VIP.
 	socket := os.NewFile(uintptr(fd), "packet socket")
 	defer socket.Close()
 
