@@ -27,7 +27,7 @@ func (c *Cluster) Config() (string, error) {
 	}
 	env := ""
 	if c.opts.Service == "tomcat" {
-		env = fmt.Sprintf("env = { CATALINA_BASE = %q }\n", c.tomcatBase())
+		env = fmt.Sprintf("env = { CATALINA_HOME = %q, CATALINA_BASE = %q }\n", lab.TomcatHome, c.tomcatBase())
 	}
 	text := fmt.Sprintf(`name = "drill"
 timing = %q

@@ -17,12 +17,14 @@ type TomcatInstance struct {
 // TomcatSlowPath is the URL path of a page that takes three seconds to respond.
 const TomcatSlowPath = "/cgi/slow"
 
+// TomcatHome is the CATALINA_HOME of Debian's tomcat10-common.
+const TomcatHome = "/usr/share/tomcat10"
+
 // PrepareTomcat creates a CATALINA_BASE in the node's var directory. Its root application responds with
 // "node=NAME". It starts in 1 to 2 seconds, because it uses no JSP compiler, no JAR scanning and only the
 // first JIT tier. The error wraps os.ErrNotExist if Tomcat or Java is not installed.
 func PrepareTomcat(n *Node) (TomcatInstance, error) {
-	const home = "/usr/share/tomcat10" // from Debian's tomcat10-common
-	_, homeErr := os.Stat(home)
+	_, homeErr := os.Stat(TomcatHome)
 	java, javaErr := exec.LookPath("java")
 	if err := errors.Join(homeErr, javaErr); err != nil {
 		return TomcatInstance{}, fmt.Errorf("preparing Tomcat on node %s: %w: %w (packages tomcat10 and "+
@@ -49,9 +51,9 @@ func PrepareTomcat(n *Node) (TomcatInstance, error) {
 	}
 	args := []string{java, "-XX:TieredStopAtLevel=1",
 		"-XX:+UseSerialGC", "-Xshare:auto", "-Xmx128m", "-Djava.awt.headless=true",
-		"-Djava.security.egd=file:/dev/urandom", "-Dcatalina.home=" + home, "-Dcatalina.base=" + base,
+		"-Djava.security.egd=file:/dev/urandom", "-Dcatalina.home=" + TomcatHome, "-Dcatalina.base=" + base,
 		"-Djava.io.tmpdir=" + filepath.Join(base, "temp"),
-		"-classpath", home + "/bin/bootstrap.jar:" + home + "/bin/tomcat-juli.jar",
+		"-classpath", TomcatHome + "/bin/bootstrap.jar:" + TomcatHome + "/bin/tomcat-juli.jar",
 		"org.apache.catalina.startup.Bootstrap", "start"}
 	return TomcatInstance{Base: base, Args: args}, nil
 }

@@ -372,3 +372,27 @@ func TestFilesThatOnlySystemdReadsNeedAPathOfRoot(t *testing.T) {
 		t.Errorf("the files are %q", got)
 	}
 }
+
+// A wrapper script hides CATALINA_HOME, but a base that holds Tomcat's own libraries is the home too.
+func TestHomeOfTomcatBehindWrapper(t *testing.T) {
+	const libraries = "${catalina.home}/lib/*.jar"
+	for name, c := range map[string]struct {
+		files     tree
+		home      string
+		isOmitted bool
+	}{
+		"one directory":   {files: tree{"lib/catalina.jar": ""}},
+		"declared home":   {files: tree{"home/lib/catalina.jar": ""}, home: "home"},
+		"undeclared home": {files: tree{"home/lib/catalina.jar": ""}, isOmitted: true},
+	} {
+		dir := tree{"conf/server.xml": serverWithHost("", ""), "conf/catalina.properties": "common.loader=" + libraries}.writeTo(t, newProtectedDir(t))
+		unit := resources.StartCheck{Command: []string{c.files.writeTo(t, dir) + "/start"}, Env: map[string]string{"CATALINA_BASE": dir}}
+		if c.home != "" {
+			unit.Env["CATALINA_HOME"] = filepath.Join(dir, c.home)
+		}
+		in := Describe(unit, resources.Spec{Name: "app"})
+		if _, isOmitted := in.Omitted[libraries]; isOmitted != c.isOmitted || !slices.Contains(in.Paths, filepath.Join(dir, c.home, "lib")) {
+			t.Errorf("%s: compares %v and omits %v", name, in.Paths, in.Omitted)
+		}
+	}
+}

@@ -114,5 +114,10 @@ func (in *Installation) locateTomcat(unit resources.StartCheck, spec resources.S
 		in.Base = cmp.Or(spec.CatalinaBase, in.Base)
 	}
 	in.Base = filepath.Clean(in.Base)
+
+	// A wrapper script can hide Home. Base is the home too if it holds Tomcat's own libraries.
+	if !IsLiteralPath(in.Home) && IsLiteralPath(in.Base) && isRegularFile(in.Files, filepath.Join(in.Base, "lib", "catalina.jar")) {
+		in.Home = in.Base
+	}
 	return IsLiteralPath(in.Base)
 }
