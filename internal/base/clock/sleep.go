@@ -7,13 +7,9 @@ import (
 
 // Sleep waits until d has elapsed or ctx is done. It returns false if ctx is done.
 func Sleep(ctx context.Context, d time.Duration) bool {
-	// Avoid a timer with a duration of zero. Under testing/synctest, the race detector of Go 1.26 can crash if two
-	// goroutines create such timers concurrently.
-	if d > 0 {
-		select {
-		case <-ctx.Done():
-		case <-time.After(d):
-		}
+	select {
+	case <-ctx.Done():
+	case <-time.After(d):
 	}
 	return ctx.Err() == nil
 }

@@ -105,14 +105,12 @@ func (c client) request(ctx context.Context, operation func(Fault) (entry, error
 	var err error
 	done := make(chan struct{})
 	if !fault.Hang {
-		// time.AfterFunc without a delay can crash the race detector: see clock.Sleep.
-		go func() {
-			time.Sleep(fault.Delay)
+		time.AfterFunc(fault.Delay, func() {
 			m.mu.Lock()
 			defer m.mu.Unlock()
 			result, err = operation(fault)
 			close(done)
-		}()
+		})
 	}
 	select {
 	case <-done:
