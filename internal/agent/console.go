@@ -64,15 +64,13 @@ func (n *Node) signOut(ctx context.Context, in cluster.SignIn) error {
 	}
 
 	_, err := transport.Call(ctx, n.network.Slow, leader, signOutRPC, in, controller.ProposeTimeout)
-	if refusal, ok := errors.AsType[transport.RemoteError](err); ok && refusal.Message == transport.ErrUnknownMethod.Error() {
-		return fmt.Errorf("the leader %s runs an older version of had", leader)
-	} else if err != nil && !ok {
+	if _, isRefused := errors.AsType[transport.RemoteError](err); err != nil && !isRefused {
 		return fmt.Errorf("the leader %s has not responded", leader)
 	}
 	return err
 }
 
-// handleSignOut answers signOutRPC. The commit is refused while any node runs version 2.2.
+// handleSignOut answers signOutRPC.
 func (n *Node) handleSignOut(ctx context.Context, _ string, in cluster.SignIn) (struct{}, error) {
 	return struct{}{}, n.controller.Commit(ctx, cluster.Proposal{Command: cluster.SignOut{SignIn: in}})
 }

@@ -4,7 +4,6 @@ package e2e
 
 import (
 	"encoding/json"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -90,51 +89,4 @@ func TestOnlyBriefFailoverIsAnOutage(t *testing.T) {
 	why, _ := f.Hactl(f.ctx, owner, "why")
 	events, _ := f.Hactl(f.ctx, owner, "events")
 	t.Log(why, events)
-}
-
-// A node of version 2.2 would stop at the log entry of a sign-out.
-func TestSignOutWaitsForUpgrade(t *testing.T) {
-	t.Parallel()
-	older := *olderFlag
-	if older == "" {
-		older = buildRelease(t, previousCommit, previousVersion).file
-	}
-	root := t.TempDir()
-	runScript(t, `dpkg-deb --extract "$1" "$2"`, older, root)
-	bin, err := buildPrograms()
-	if err != nil {
-		t.Fatal(err)
-	}
-
-	f := newFixture(t, Options{Timing: "standard", DefaultProbe: true, Console: true})
-	restartWith := func(node, dir string) {
-		f.Bin = dir
-		f.must(f.RestartAgent(node))
-		f.Bin = bin
-		f.mustBeReady()
-	}
-	owner, leader := f.waitDistinctOwnerAndLeader()
-	restartWith(leader, filepath.Dir(runScript(t, `find "$1" -type f -name had -perm /111`, root)))
-
-	browser := f.signIn(owner)
-	copied := f.Lab.Node(lab.ClientName).Path("copied")
-	runScript(t, `cp "$1" "$2"`, browser.cookies, copied)
-	if out := browser.fetch("/session", "-X", "DELETE"); !strings.Contains(out, "signed out only on "+owner) {
-		t.Errorf("beside the previous release: %s", out)
-	} else {
-		t.Log(out)
-	}
-	f.mustBeReady()
-
-	// Cookies belong to a host, so the copy is sent to the other member under the address of the first.
-	restartWith(leader, bin)
-	browser.cookies = copied
-	f.eventually("the other member rejects the sign-in", func() (bool, string) {
-		out, _ := browser.try("/v1/version", "--connect-to", "::"+f.addr(OtherMember(owner))+":")
-		return strings.Contains(out, "401"), out
-	})
-
-	if out, _ := f.Hactl(f.ctx, owner, "cluster", "upgrade-status", previousVersion); !strings.Contains(unwrapLines(out), "cannot read the cluster state") {
-		t.Errorf("the downgrade is not blocked:\n%s", out)
-	}
 }

@@ -12,26 +12,28 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/mod/semver"
+
 	"hacluster/internal/manage/explain"
 	"hacluster/test/lab"
 )
 
 const (
 	// previousVersion is the release from which clusters upgrade to this source tree. It is built from previousCommit.
-	previousVersion = "2.2.0"
-	previousCommit  = "d0627096"
+	previousVersion = "2.3.0"
+	previousCommit  = "43eeb6d45"
 	// upgradeTarget is the version that the tests give to this source tree. It is the next minor version, and later than
 	// all its releases.
-	upgradeTarget = "2.3.999"
+	upgradeTarget = "2.4.999"
 
 	upgradeBackup = "/root/before-upgrade.backup"
 )
 
-// earlierGo builds the earlier releases. With a later Go they would share its encoding/json and TLS with this source tree.
+// earlierGo builds the releases before 2.3, as they were published. With a later Go they would share its encoding/json and TLS with this source tree.
 const earlierGo = "go1.26.8"
 
 // earlierReleases has the commits of the releases before the previous one.
-var earlierReleases = map[string]string{"2.0.0": "84fc4a75", "2.1.0": "7239f931"}
+var earlierReleases = map[string]string{"2.0.0": "84fc4a75", "2.1.0": "7239f931", "2.2.0": "d0627096"}
 
 var (
 	olderFlag = flag.String("e2e.older", "", "absolute path of the .deb of the previous release. By default, it is built")
@@ -51,6 +53,9 @@ func buildRelease(t *testing.T, commit, version string) debPackage {
 	t.Helper()
 	source := t.TempDir()
 	runScript(t, `git archive "$1" | tar -x -C "$2"`, commit, source)
+	if semver.Compare("v"+version, "v2.3.0") >= 0 {
+		return buildPackage(t, source, version)
+	}
 	return buildPackage(t, source, version, "GOTOOLCHAIN="+earlierGo)
 }
 
@@ -187,14 +192,14 @@ func TestPatchNightUpgradesFromPreviousRelease(t *testing.T) {
 // and the printed advice must lead to a supported cluster.
 func TestUpgradeThatSkipsARelease(t *testing.T) {
 	t.Parallel()
-	oldest := buildRelease(t, earlierReleases["2.1.0"], "2.1.0")
+	oldest := buildRelease(t, earlierReleases["2.2.0"], "2.2.0")
 	older, newer := buildUpgradePackages(t)
 	s := &upgradeSite{shopSite: newShopSite(t, shopOptions{Package: oldest.file})}
 	s.startUsers()
 	owner := s.owner()
 	standby := OtherMember(owner)
 
-	upgradeFirst, tooOld := owner+" must be upgraded to version 2.2 first", owner+" runs a version of had before 2.2"
+	upgradeFirst, tooOld := owner+" must be upgraded to version 2.3 first", owner+" runs a version of had before 2.3"
 	s.expectUnnoticed("skipping a release", func() {
 		for _, node := range []string{"witness", standby} {
 			s.must(s.Upgrade(s.ctx, node, newer.file))

@@ -21,16 +21,17 @@ const (
 	Format20 Format = 0
 	Format21 Format = 1 // Version 2.2 has added nothing.
 	Format23 Format = 2
+	Format24 Format = 3
 
 	// OldestPeerFormat is the format of the previous minor version, which is the oldest that may run beside this one.
-	OldestPeerFormat = Format21
+	OldestPeerFormat = Format23
 	// LatestFormat is the highest format that this version knows.
-	LatestFormat = Format23
+	LatestFormat = Format24
 )
 
 // IntroducedIn returns the minor version that added the format, such as "2.3".
 func (f Format) IntroducedIn() string {
-	return [LatestFormat + 1]string{Format20: "2.0", Format21: "2.1", Format23: "2.3"}[f]
+	return [LatestFormat + 1]string{Format20: "2.0", Format21: "2.1", Format23: "2.3", Format24: "2.4"}[f]
 }
 
 // Format returns the lowest format in which the proposal can be logged.

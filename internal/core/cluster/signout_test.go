@@ -38,10 +38,10 @@ func TestSignOutsAreBoundedAndForgetNothing(t *testing.T) {
 	}
 }
 
-func TestSignOutIsNotForVersion22(t *testing.T) {
+func TestSignOutHasTheFormatOfVersion23(t *testing.T) {
 	p := Proposal{Command: SignOut{SignIn{Account: "anna", ID: "x", Expires: time.Unix(1e9, 0)}}}
 	s, _ := State{}.Apply(p)
-	if p.Format() <= OldestPeerFormat || s.Format() <= OldestPeerFormat {
+	if p.Format() != Format23 || s.Format() != Format23 {
 		t.Errorf("the command has format %d, and the state has format %d", p.Format(), s.Format())
 	}
 }

@@ -45,7 +45,7 @@ type token struct {
 	PasswordDigest string         `json:"mark,omitempty"` // makes a password change invalidate the token
 	Role           localsock.Role `json:"role,omitempty"` // role of a local account, if User is empty
 	ID             string         `json:"id"`
-	SignIn         string         `json:"sign_in,omitempty"` // ID of the sign-in, which a handover keeps; version 2.2 omits it
+	SignIn         string         `json:"sign_in,omitempty"` // ID of the sign-in, which a handover keeps
 	Expires        time.Time      `json:"ends"`
 	SessionExpires time.Time      `json:"last,omitzero"`  // from the first handover on, the expiry of the original session
 	KeyDigest      string         `json:"key,omitempty"`  // in a session token, the digest of the session key
