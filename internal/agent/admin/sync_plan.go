@@ -246,8 +246,7 @@ func (p *syncPlan) onlyUnpacks(r *syncReceiver, isFile func(drift.Difference) bo
 // listUncopiedPaths returns the requested paths at or beneath which files differ, but none is copied.
 func (p *syncPlan) listUncopiedPaths() (paths []string) {
 	for i, path := range p.req.Paths {
-		// A source with version 2.2 does not say which path has selected a file.
-		isSelected := func(f deploy.SyncedFile) bool { return len(f.SelectedBy) == 0 || slices.Contains(f.SelectedBy, i) }
+		isSelected := func(f deploy.SyncedFile) bool { return slices.Contains(f.SelectedBy, i) }
 		isCopied := func(r *syncReceiver) bool { return slices.ContainsFunc(r.files, isSelected) }
 		if slices.ContainsFunc(p.offered, isSelected) && !slices.ContainsFunc(p.receivers, isCopied) {
 			paths = append(paths, path)

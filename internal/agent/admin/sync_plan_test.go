@@ -18,7 +18,7 @@ func planSyncOf(req api.SyncRequest, differences ...drift.Difference) *syncPlan 
 	for _, d := range differences {
 		d.Group, d.Owner, d.Node, d.ID.Name = "web", "a", "b", d.File
 		p.differences, offered = append(p.differences, d), append(offered, deploy.SyncedFile{ID: d.ID, Path: d.File, Stamp: "1", Size: 1,
-			IsRemoved: d.Kind == drift.Extra})
+			IsRemoved: d.Kind == drift.Extra, SelectedBy: []int{0}})
 	}
 	p.assignFiles(offered)
 	return p

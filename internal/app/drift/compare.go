@@ -125,9 +125,6 @@ func (c *comparison) isCompared(key string) bool {
 	if isSpare(mine, theirs) || c.isSettledByOtherName(key) {
 		return false
 	}
-	if c.there.Version < InventoryVersion && !c.here.isComparableWithOlder(key, c.there) {
-		return false
-	}
 
 	// An installation may be on a disk that only the owner has mounted.
 	if !c.here.covers(key) || !c.there.covers(key) {

@@ -92,8 +92,7 @@ type group struct {
 	comparedAt   time.Time // when the observation last caused a comparison
 	checkedFiles int       // in the unpacked applications, at the latest reading
 
-	hasNewApplication map[string]bool       // by resource
-	olderInventories  map[string]*Inventory // by member; see noteInventory
+	hasNewApplication map[string]bool // by resource
 }
 
 // New returns a Detector without any files. See Configure.
@@ -118,8 +117,7 @@ func (det *Detector) Configure(version uint64, groups map[string][]Files) {
 		g := det.groups[name]
 		if g == nil {
 			g = &group{name: name, node: det.cfg.Node, reader: &reader{guard: fsutil.NewHangGuard()},
-				results: map[string]result{}, waiting: map[string]waitingComparisons{}, queues: map[string]*comparisonQueue{},
-				olderInventories: map[string]*Inventory{}}
+				results: map[string]result{}, waiting: map[string]waitingComparisons{}, queues: map[string]*comparisonQueue{}}
 			det.groups[name] = g
 		}
 		g.tables, g.hasFiles = tables, g.hasFiles || len(tables) > 0
@@ -273,7 +271,6 @@ func (det *Detector) compareWith(ctx context.Context, g *group, peer string, pat
 	if err := combineErrors(err, remoteErr); err != nil {
 		return Report{}, err
 	}
-	det.noteInventory(g, peer, remote.Inventory)
 	if remote.Inventory.ConfigVersion != local.ConfigVersion {
 		return Report{}, temporaryError{fmt.Errorf("%s uses a different configuration version", peer)}
 	}
@@ -328,13 +325,9 @@ func (det *Detector) compareWith(ctx context.Context, g *group, peer string, pat
 			report.Differences = append(report.Differences, d)
 		}
 	}
-
-	// A requester with version 2.2 does not call Report.Advise.
-	st, _ := det.cfg.Cluster.State()
-	hasFailed := st.Groups[g.name].HasFailedOnStandby(det.cfg.Node)
 	for i := range report.Differences {
 		d := &report.Differences[i]
-		d.Group, d.Node, d.Owner, d.NeedsManualCopy, d.HasFailedOnNode = g.name, det.cfg.Node, peer, isWindows, hasFailed
+		d.Group, d.Node, d.Owner, d.NeedsManualCopy = g.name, det.cfg.Node, peer, isWindows
 	}
 	return report, nil
 }

@@ -1,6 +1,7 @@
 package drift
 
 import (
+	"context"
 	"errors"
 	"os"
 	"path/filepath"
@@ -322,7 +323,7 @@ func TestDirectionOfACopy(t *testing.T) {
 			p.failOver(cluster.FailedStopped)
 			p.expectAdvice(cluster.DirectionCopy, false)
 		},
-		"the owner runs version 2.2": func(p *servingPair) {
+		"the owner has observed nothing yet": func(p *servingPair) {
 			p.n2.detector.cfg.Cluster = peerWithoutEvidence{p.n2}
 			p.redeploy(2, tomcatFails)
 			p.expectAdvice(cluster.DirectionCopy, false)
@@ -333,6 +334,21 @@ func TestDirectionOfACopy(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) { run(newServingPair(t)) })
 	}
+}
+
+// peerWithoutEvidence makes the other member respond without any observation of its services.
+type peerWithoutEvidence struct{ Cluster }
+
+func (p peerWithoutEvidence) QueryFiles(ctx context.Context, node string, req Request) (Response, error) {
+	resp, err := p.Cluster.QueryFiles(ctx, node, req)
+	if resp.Inventory != nil {
+		resp.Inventory.Member = cluster.MemberCondition{}
+		for key, file := range resp.Inventory.Files {
+			file.Trial = trial{}
+			resp.Inventory.Files[key] = file
+		}
+	}
+	return resp, err
 }
 
 func TestWayBackNeedsAVersionThatHasWorked(t *testing.T) {

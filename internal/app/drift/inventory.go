@@ -13,7 +13,7 @@ import (
 	"hacluster/internal/core/cluster"
 )
 
-// InventoryVersion identifies what this version compares. See checkPeerVersion for the lowest that it accepts.
+// InventoryVersion identifies what this version compares. Version 2.3 has the same value.
 const InventoryVersion = 2
 
 // An Inventory describes the compared files of one group on one member.
@@ -31,9 +31,9 @@ type Inventory struct {
 	Omitted []Omission `json:"omitted,omitempty"`
 	// Mounts holds the mount points among the compared files, by the key of the highest compared directory on each.
 	Mounts map[string]string `json:"mounts,omitempty"`
-	// TrustStores says, by resource, where the member imports a certificate, unless it cannot read that store. Version 2.2 does not send it.
+	// TrustStores says, by resource, where the member imports a certificate, unless it cannot read that store.
 	TrustStores map[string]installation.TrustStore `json:"trust_stores,omitempty"`
-	// Member describes the member at the time of the reading. Version 2.2 does not send it.
+	// Member describes the member at the time of the reading.
 	Member cluster.MemberCondition `json:"member,omitzero"`
 }
 
@@ -60,7 +60,7 @@ type File struct {
 	Root installation.RootState `json:"root,omitempty"`
 	// Certificate is the content, in DER, of an entry of Java's trust store.
 	Certificate []byte `json:"certificate,omitempty"`
-	// Trial says whether the group has worked with the content. Version 2.2 does not send it.
+	// Trial says whether the group has worked with the content.
 	Trial trial `json:"trial,omitzero"`
 
 	changeTime time.Time

@@ -531,7 +531,7 @@ func (det *Detector) FileReport(group string) cluster.FileReport {
 		return cluster.FileReport{}
 	}
 
-	report := cluster.FileReport{IsCompared: true, ReportsProgress: true, NeedsManualCopy: isWindows, Member: g.member,
+	report := cluster.FileReport{IsCompared: true, NeedsManualCopy: isWindows, Member: g.member,
 		Peers: map[string]cluster.FileComparison{}}
 	for peer, r := range g.results {
 		report.Peers[peer] = r.report

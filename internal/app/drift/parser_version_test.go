@@ -36,7 +36,7 @@ func TestPropertiesAreComparedAsJavaReadsThem(t *testing.T) {
 		}
 	}
 
-	// A member with version 2.2 hashes the bytes of each value.
+	// Stored histories and other members hash the bytes of each value.
 	for _, value := range []string{"plain", "ä€", "\xe4"} {
 		if want := checksum([]byte("a\x00" + checksum([]byte(value)) + "\n")); sum("a="+value) != want {
 			t.Errorf("the checksum of %q has changed", value)

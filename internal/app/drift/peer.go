@@ -16,8 +16,6 @@ import (
 // Request queries a node for a group's files, or makes it compare them.
 type Request struct {
 	Group string `json:"group"`
-	// WantsInventory is set in each request for the inventory, because version 2.2 refuses the request otherwise.
-	WantsInventory bool `json:"wants_inventory,omitempty"`
 	// Version is the InventoryVersion of the requester.
 	Version int `json:"version,omitempty"`
 	// If File is set, the entries of that file are requested instead.
@@ -47,7 +45,7 @@ type Response struct {
 type PeerReport struct {
 	Report
 	// Evidence lists the distinct values of Difference.Evidence, because thousands of files must fit into one message.
-	// EvidenceOf has an index into it for each difference. Version 2.2 sends neither.
+	// EvidenceOf has an index into it for each difference.
 	Evidence   []Evidence `json:"evidence,omitempty"`
 	EvidenceOf []int      `json:"evidence_of,omitempty"`
 }
@@ -81,10 +79,11 @@ type UnsupportedPeerError struct{ Why catalog.Message }
 func (e UnsupportedPeerError) Error() string { return e.Why.Explain(nil) }
 
 // checkPeerVersion decides whether this member may compare or exchange files with a member that has an InventoryVersion. A
-// member with version 0 can take an entry of the service's own archive for a file of root. Every sync begins with a comparison.
+// member with a lower version lists other files, and one with version 0 can take an entry of the service's own archive for a
+// file of root. Every sync begins with a comparison.
 func checkPeerVersion(peer string, version int) error {
 	//safeguard:sync-older-source
-	if version == 0 {
+	if version < InventoryVersion {
 		return UnsupportedPeerError{catalog.New(catalog.PeerTooOld, "node", peer)}
 	}
 	return nil
@@ -105,7 +104,7 @@ func (det *Detector) CheckPeer(ctx context.Context, group, peer string) error {
 
 // queryInventory returns the files of another member. Without an error, the response has an Inventory.
 func (det *Detector) queryInventory(ctx context.Context, group, peer string, patience time.Duration) (Response, error) {
-	resp, err := det.query(ctx, peer, Request{Group: group, WantsInventory: true, Version: InventoryVersion}, patience)
+	resp, err := det.query(ctx, peer, Request{Group: group, Version: InventoryVersion}, patience)
 	if err == nil {
 		err = checkPeerVersion(peer, cmp.Or(resp.Inventory, &Inventory{}).Version)
 	}
@@ -159,5 +158,5 @@ func (det *Detector) respond(ctx context.Context, from string, req Request) (Res
 	if err != nil {
 		return Response{}, err
 	}
-	return Response{Versions: local.versions, Inventory: local.inventoryFor(req.Version, det.findOlderInventory(g, from))}, nil
+	return Response{Versions: local.versions, Inventory: &local.Inventory}, nil
 }

@@ -71,7 +71,7 @@ func describeSyntax(entries []Entry) string {
 		return "well-formed"
 	}
 	i := slices.IndexFunc(entries, func(e Entry) bool { return e.HasSyntaxError })
-	if i < 0 { // The file is too complex, or the member runs version 2.2.
+	if i < 0 { // The file is too complex.
 		return "cannot be parsed"
 	}
 	return "error in " + entries[i].Key // The line may be the password that has broken the syntax.

@@ -94,7 +94,6 @@ type apacheReader struct {
 	root string // The current ServerRoot.
 
 	including []fs.FileInfo // The files and directories that are being read.
-	isNew     bool          // They were found through a variable or past the limit of version 2.2. See Installation.NewPaths.
 	sources   map[string]bool
 	readFiles int
 	readBytes int
@@ -124,7 +123,6 @@ func (r *apacheReader) include(pattern string) {
 
 func (r *apacheReader) readFile(path string) {
 	r.readFiles++
-	r.isNew = r.isNew || r.readFiles > apacheFilesOfVersion22
 	isTrusted := r.in.mayName("/", path)
 	text, err := r.in.Files.ReadFile(path, maxFileBytes+1)
 	r.readBytes += len(text)
@@ -189,15 +187,13 @@ func (r *apacheReader) readLine(line string) {
 			words = append(words, match[0])
 		}
 		if len(words) > 0 {
-			r.readDirective(strings.ToLower(words[0]), words[1:],
-				apacheLine{hasVariable: HasReference(line), isAmbiguous: len(variants) > 1, isRepeated: i > 0})
+			r.readDirective(strings.ToLower(words[0]), words[1:], apacheLine{isAmbiguous: len(variants) > 1, isRepeated: i > 0})
 		}
 	}
 }
 
 // apacheLine says how a directive results from its line.
 type apacheLine struct {
-	hasVariable bool
 	isAmbiguous bool // Its variables have several possible values.
 	isRepeated  bool // It has already been read with other values.
 	isDBM       bool // It names a RewriteMap of the type dbm.
@@ -260,18 +256,11 @@ func (r *apacheReader) readDirective(directive string, args []string, line apach
 
 // addFile adds the file of one of pathDirectives.
 func (r *apacheReader) addFile(directive, path string, line apacheLine) {
-	isNew := r.isNew || line.hasVariable
-	if isNew {
-		r.in.markNew(path)
-	}
 	key := NamedFile{IsSetting: true, IsKey: true}
 	switch directive {
 	case "include", "includeoptional":
 		r.in.addPath(path)
-		wasNew := r.isNew
-		r.isNew = isNew
 		r.include(path)
-		r.isNew = wasNew || r.readFiles > apacheFilesOfVersion22
 	case "jkworkersfile", "jkmountfile":
 		r.in.addPath(path)
 	case "authgroupfile":

@@ -39,22 +39,15 @@ func (r *serverReader) addHost(engine engineElement, host hostElement) {
 	}
 	apps.DescriptorDir = cmp.Or(r.resolveCompared(r.base, host.XMLBase), filepath.Join(r.base, "conf", apps.Engine, apps.Host))
 	apps.WorkDir = r.resolve(r.base, cmp.Or(host.WorkDir, filepath.Join("work", apps.Engine, apps.Host)))
-	isNewHost := len(r.AppBases) >= hostsOfVersion22 || HasReference(ownDirectories.Replace(host.Base+host.XMLBase+host.Name+engine.Name))
-	if isNewHost {
-		r.newPaths = append(r.newPaths, apps.Dir, apps.DescriptorDir)
-	}
 	r.AppBases = append(r.AppBases, apps)
 	r.admit(apps.Dir)
 
 	defaults := r.readContext(apps.DescriptorDir, "context.xml.default").withDefaults(r.readContext("conf", "context.xml"))
 	savesByDefault := r.savesSessionsByDefault()
-	for i, d := range r.listDeployments(apps, host) {
+	for _, d := range r.listDeployments(apps, host) {
 		app, exists := r.findSource(apps, d)
 		if !exists || r.isBundled(app) {
 			continue
-		}
-		if isNewHost || i >= appsOfVersion22 || app.Source == apps.Dir || slices.Contains(r.newPaths, app.Source) {
-			r.newPaths = append(r.newPaths, app.Source, app.Unpacked)
 		}
 
 		app.NeedsRestart = !r.isTrue(host.AutoDeploy, true) || d.file == r.path(r.serverXMLName())

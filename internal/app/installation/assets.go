@@ -3,7 +3,6 @@ package installation
 import (
 	"path/filepath"
 	"regexp"
-	"slices"
 )
 
 var (
@@ -22,8 +21,4 @@ func (app Application) IsAsset(path string) bool {
 	}
 	rest = filepath.ToSlash(rest)
 	return assetFile.MatchString(rest) && !dataDirectory.MatchString(rest) && !thumbnailDirectory.MatchString(rest)
-}
-
-func (in Installation) isAsset(path string) bool {
-	return slices.ContainsFunc(in.Applications, func(app Application) bool { return app.IsAsset(path) })
 }

@@ -68,9 +68,6 @@ func (in *Installation) addPath(path string) {
 	case len(in.Paths) >= maxPaths:
 		in.omitExcess(maxPaths, "paths")
 	default:
-		if len(in.Paths) >= pathsOfVersion22 {
-			in.markNew(path)
-		}
 		in.Paths = append(in.Paths, path)
 	}
 }
@@ -90,7 +87,6 @@ func (in *Installation) addServer(server Server, err error) {
 	}
 	in.ConfigSources = append(in.ConfigSources, server.sources...)
 	in.certificates = server.certificates
-	in.markNew(server.newPaths...)
 	for _, subject := range slices.Sorted(maps.Keys(server.omitted)) {
 		in.omit(subject, server.omitted[subject])
 	}

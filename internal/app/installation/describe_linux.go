@@ -120,9 +120,6 @@ func (in *Installation) addCertbotFiles() {
 			continue
 		}
 		for _, name := range names {
-			if in.NewPaths[path] {
-				in.markNew(filepath.Join(dir, name))
-			}
 			in.addPath(filepath.Join(dir, name))
 		}
 	}

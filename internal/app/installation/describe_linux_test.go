@@ -195,25 +195,6 @@ func TestSetenvSeesTheVariablesOfTheStartScript(t *testing.T) {
 	}
 }
 
-func TestWhatVersion22MayNotFindIsNew(t *testing.T) {
-	hosts := `<Host name="a"><Context path="/b" docBase="${war}"/></Host><Host name="b" appBase="${apps}"/>`
-	dir := tree{"conf/server.xml": "<Server><Service><Engine>" + hosts + "</Engine></Service></Server>",
-		"bin/setenv.sh":   `JAVA_OPTS="-Dapps=apps -Dwar=@/b.war -Dconfig=@/a.xml"`,
-		"conf/httpd.conf": "Define S a\nInclude ${S}.conf\nJkMountFile old\nAuthUserFile users\nAuthGroupFile groups", "a.conf": "JkMountFile new"}.
-		writeTo(t, newProtectedDir(t))
-	for command, want := range map[string]map[string]bool{
-		startTomcat: {"webapps/a.war": false, "conf/server.xml": false, "apps/a.war": true, "b.war": true, "webapps/b/a.jsp": true, "a.xml": true},
-		startApache: {"old": false, "groups": false, "a.conf": true, "new": true, "users": true},
-	} {
-		in := describeCommand(dir, command)
-		for name, isNew := range want {
-			if in.IsNew(filepath.Join(dir, name)) != isNew {
-				t.Errorf("%s: want %t", name, isNew)
-			}
-		}
-	}
-}
-
 func TestExecutableJar(t *testing.T) {
 	dir := tree{"config/application-prod.yml": "server:\n  ssl:\n    key-store: file:tls.p12"}.writeTo(t, t.TempDir())
 	for _, command := range []string{startJar, "@/shop.jar", "/bin/sh -c 'exec java -jar @/shop.jar'"} {

@@ -64,9 +64,6 @@ type Installation struct {
 	// NamedFiles has the single files that must be equal besides Paths, by their paths. They need not exist, and may turn
 	// out to be directories. See InspectNamedFiles.
 	NamedFiles map[string]NamedFile
-	// NewPaths has the files, directories and patterns that version 2.2 may not compare, because it lacks their source or
-	// cannot resolve them. Beside such a member, they are compared only as far as it lists them.
-	NewPaths map[string]bool
 	// Omitted has the files and directories that belong to the service but cannot be compared, with the reason as a phrase.
 	Omitted map[string]string
 

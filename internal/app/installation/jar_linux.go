@@ -79,8 +79,6 @@ func describeJar(in *Installation, unit resources.StartCheck, spec resources.Spe
 			case !in.mayName(path, file):
 				in.omit(filesNamedIn(file), whyUntrusted)
 				continue
-			case isVariable:
-				in.markNew(path)
 			}
 			in.addTLSFile(path)
 			if key == "certificate" {

@@ -35,7 +35,6 @@ type Server struct {
 	tlsFiles     []string
 	certificates []string
 	possibleKeys []string          // Tomcat may not use these files, so a missing one is no fault.
-	newPaths     []string          // See Installation.NewPaths.
 	omitted      map[string]string // See Installation.Omitted.
 }
 
@@ -163,19 +162,13 @@ func (r *serverReader) resolve(dir, value string) string {
 	return literalPath(dir, r.expand(value, r.Properties.Public))
 }
 
-// ownDirectories are the references that every version of had resolves.
-var ownDirectories = strings.NewReplacer("${"+baseProperty+"}", "", "${"+homeProperty+"}", "")
-
 // urlPattern matches a location that is not in the file system, such as "classpath:keys.p12". A scheme is longer than a drive.
 var urlPattern = regexp.MustCompile(`^(?:[a-eg-z][a-z\d+.-]+|ftp):`)
 
 // resolveCompared is resolve for an attribute that names a compared file. It records an unknown path as omitted.
 func (r *serverReader) resolveCompared(dir, value string) string {
 	path := r.resolve(dir, value)
-	switch {
-	case path != "" && HasReference(ownDirectories.Replace(value)):
-		r.newPaths = append(r.newPaths, path)
-	case path == "" && value != "" && !urlPattern.MatchString(r.expand(value, r.Properties.Public)):
+	if path == "" && value != "" && !urlPattern.MatchString(r.expand(value, r.Properties.Public)) {
 		r.omit(describeValue(value), whyUnresolved)
 	}
 	return path

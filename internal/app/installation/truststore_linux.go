@@ -37,7 +37,6 @@ func (in *Installation) addTrustStore(command []string) {
 		return
 	}
 	in.TrustStore = TrustStore{Path: fsutil.EvalLinks(path), Keytool: keytool}
-	in.markNew(in.TrustStore.Path)
 }
 
 // findTrustStore returns the store of the Java in a directory. If that Java has lost its store, the path does not exist.

@@ -68,8 +68,7 @@ func TestTrustStoreMustBeInUseAndRootsAlone(t *testing.T) {
 			c.want = dir + c.want
 		}
 		in := Describe(resources.StartCheck{Command: []string{dir + "/java/bin/java", c.option, "-jar", dir + "/shop.jar"}}, resources.Spec{})
-		if _, isOmitted := in.Omitted[dir+"/java/lib/security/cacerts"]; in.TrustStore.Path != c.want || isOmitted != c.isOmitted ||
-			c.want != "" && !in.IsNew(c.want) {
+		if _, isOmitted := in.Omitted[dir+"/java/lib/security/cacerts"]; in.TrustStore.Path != c.want || isOmitted != c.isOmitted {
 			t.Errorf("%+v: the store is %+v. Omitted: %q", c, in.TrustStore, in.Omitted)
 		}
 	}

@@ -19,7 +19,6 @@ func (in *Installation) addUnit(path string) {
 		in.omit(path, "the unit is masked, or is a link to another file")
 	case servicefs.IsRootsAlone(path):
 		in.UnitFiles = append(in.UnitFiles, pattern)
-		in.markNew(pattern)
 	default:
 		in.omit(path, whyUnprotected)
 	}

@@ -20,7 +20,7 @@ func TestUnitIsComparedOnlyAsARegularFileOfRoot(t *testing.T) {
 		"writable": false, "open/a": false, "masked": false, "linked": false} {
 		path := dir + "/" + name + ".service"
 		in := Describe(resources.StartCheck{Command: []string{"java", "-jar", dir + "/shop.jar"}, AdminUnits: []string{path}}, resources.Spec{})
-		if _, isOmitted := in.Omitted[path]; in.IsUnit(path) != want || in.IsNew(path) != want || isOmitted == want {
+		if _, isOmitted := in.Omitted[path]; in.IsUnit(path) != want || isOmitted == want {
 			t.Errorf("%s should be compared: %t. Compared: %q. Omitted: %q", name, want, in.UnitFiles, in.Omitted)
 		}
 	}

@@ -54,7 +54,7 @@ var (
 		"version {old} on {nodes} must be upgraded to version {next} first, because had {new} does not support it",
 		"Install version {next} on every node, also on those that run {new}. To see the order, run `hactl cluster upgrade-status {next}.0`.")
 	PeerTooOld = phraseWithRemedy("peer-too-old",
-		"node {node} runs a version of had before 2.2, which cannot compare or exchange files with this version",
+		"node {node} runs a version of had before 2.3, which cannot compare or exchange files with this version",
 		"Run `hactl cluster upgrade-status` to see which version to install first.")
 	NoteMustRejoin = phraseWithRemedy("node-must-rejoin",
 		"node {node} must rejoin, because quorum was forced without it",

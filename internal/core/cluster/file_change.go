@@ -11,7 +11,7 @@ import (
 // file should be copied. The result is only advice for an administrator: the cluster itself copies nothing, and no recovery
 // depends on it.
 
-// An Outcome says how a group has fared with the content of a file. It is empty if the member runs version 2.2.
+// An Outcome says how a group has fared with the content of a file.
 type Outcome string
 
 const (
@@ -144,7 +144,7 @@ func (s *State) AdviseOnCopy(c Copy) CopyAdvice {
 		return advise(DirectionCopy)
 	}
 
-	// A member with version 2.2 reports no evidence, so only a failure of the whole group counts.
+	// If the member is unreachable or has observed nothing yet, only a failure of the whole group counts.
 	if service == ServiceUnknown && gs.Down {
 		service = ServiceFailing
 	}

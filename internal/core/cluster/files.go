@@ -17,15 +17,13 @@ const FileComparisonTimeout = 20 * time.Second
 type FileReport struct {
 	// IsCompared means that the group has compared files on this member, so results will follow each request.
 	IsCompared bool `json:"is_compared,omitempty"`
-	// ReportsProgress is always set. Without it, a leader with version 2.2 would move the group without a comparison.
-	ReportsProgress bool `json:"reports_progress,omitempty"`
 	// NeedsManualCopy means that the member runs Windows, where `hactl sync` is not supported.
 	NeedsManualCopy bool `json:"needs_manual_copy,omitempty"`
-	// Member is zero in the report of version 2.2.
+	// Member says how the services of the group fare on this member.
 	Member MemberCondition `json:"member,omitzero"`
 	// Peers holds the latest result for each of the other members.
 	Peers map[string]FileComparison `json:"peers,omitempty"`
-	// Undeclared is the data that a move would leave on this member. Version 2.2 does not send it.
+	// Undeclared is the data that a move would leave on this member.
 	Undeclared []UndeclaredDir `json:"undeclared,omitempty"`
 }
 
@@ -47,7 +45,7 @@ type FileComparison struct {
 	More   int      `json:"more,omitempty"`
 	// Advice names the files for the remedy.
 	Advice FileAdvice `json:"advice,omitzero"`
-	// Lacked describes the changes of the other member, and Own those of this member. Version 2.2 sends neither.
+	// Lacked describes the changes of the other member, and Own those of this member.
 	Lacked FileChange `json:"lacked,omitzero"`
 	Own    FileChange `json:"own,omitzero"`
 	// IsExpired means that the first of those files is a certificate that has expired only on this member.
@@ -139,7 +137,7 @@ func (a FileAdvice) Args(source string, isOwner bool) []any {
 
 // Equal reports whether two reports have the same content.
 func (r FileReport) Equal(o FileReport) bool {
-	return r.IsCompared == o.IsCompared && r.ReportsProgress == o.ReportsProgress && r.NeedsManualCopy == o.NeedsManualCopy &&
+	return r.IsCompared == o.IsCompared && r.NeedsManualCopy == o.NeedsManualCopy &&
 		r.Member == o.Member && maps.EqualFunc(r.Peers, o.Peers, FileComparison.equal) && slices.Equal(r.Undeclared, o.Undeclared)
 }
 

@@ -10,7 +10,7 @@ import (
 type ServiceCondition string
 
 const (
-	ServiceUnknown   ServiceCondition = ""          // There is no observation, or the member runs version 2.2.
+	ServiceUnknown   ServiceCondition = ""          // There is no observation.
 	ServiceIdle      ServiceCondition = "idle"      // The member is a cold standby that could start the group.
 	ServiceWorks     ServiceCondition = "works"     // The services pass their probes, or only one of several applications fails.
 	ServiceStopped   ServiceCondition = "stopped"   // An administrator has stopped a service.

@@ -43,7 +43,7 @@ func (ins *inspector) withCopyAdvice(c incident.Condition) incident.Condition {
 			return c
 		case cluster.DirectionWait, cluster.DirectionDoNotCopy:
 			c.Cause = advice.Describe()
-			if advice.Change.IsZero() { // The member runs version 2.2.
+			if advice.Change.IsZero() { // A difference such as an imported certificate has no FileChange.
 				maps.Copy(c.Cause.Args, catalog.NewArgs("files", c.Args["files"], "more", c.Args["more"]))
 			}
 		}

@@ -31,7 +31,7 @@ func (w *fakeCluster) reportFiles(n *fakeNode, report *cluster.Report) {
 		w.scanFiles(n.name)
 	}
 	group := report.Groups["job"]
-	group.Files = cluster.FileReport{IsCompared: true, ReportsProgress: true,
+	group.Files = cluster.FileReport{IsCompared: true,
 		NeedsManualCopy: n.files.isWindows, Peers: maps.Clone(n.files.reported)}
 	group.Files.Undeclared = n.files.undeclared
 	if len(n.files.undeclared) > 0 {
