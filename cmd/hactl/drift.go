@@ -173,7 +173,7 @@ func describeDifference(d drift.Difference) string {
 func adviseOnDifferences(all []drift.Difference) (lines []string) {
 	for _, d := range all {
 		var line string
-		switch {
+		switch remedy := d.Remedy(); {
 		case d.State.BlocksMove() && d.ID.IsRegistryKey():
 			line = fmt.Sprintf("planned moves to %s are refused until its Tomcat service has the same Java settings as on %s. "+
 				"Change them on the Java tab of the service's settings program, such as bin\\Tomcat10w.exe. "+
@@ -186,11 +186,11 @@ func adviseOnDifferences(all []drift.Difference) (lines []string) {
 			line = fmt.Sprintf("copy the newer files of %s to the other members, or repeat the change there", d.Node)
 		case d.State.BlocksMove():
 			line = fmt.Sprintf("planned moves to %s are refused, because users could get older files there", d.Node)
-		case d.Kind == drift.NotUnpacked:
+		case remedy == drift.Unpack:
 			line = fmt.Sprintf("to unpack the application on %s, run `hactl sync`", d.Node)
-		case d.Kind == drift.NotLoaded:
+		case remedy == drift.Restart:
 			line = fmt.Sprintf("to load the changed files, run `hactl resource restart %s --node %s`", d.ID.Resource, d.Node)
-		case d.State == drift.Packaged, d.Kind == drift.Version:
+		case remedy == drift.UpdatePackages:
 			line = "differences in packages do not prevent a move. Install the same updates on all members"
 		}
 		if line != "" && !slices.Contains(lines, line) {
@@ -205,30 +205,23 @@ func isAdvisedAgainst(d drift.Difference) bool { return !d.Direction.AdvisesCopy
 // maxShownDifferences keeps the output readable if a standby lacks a whole directory.
 const maxShownDifferences = 10
 
-// adviseOnEachFile names the commands for the first few files that a sync can copy.
+// adviseOnEachFile words the remedies for the first few files.
 func adviseOnEachFile(all []drift.Difference) (lines []string) {
 	for _, d := range all {
-		var line string
-		switch path := text.QuotePath(d.File); {
-		case d.NeedsManualCopy, d.Direction == cluster.DirectionUndo: // Report.Advice has the way back.
-		case d.State.BlocksMove(), d.State == drift.Inherited, d.ID.IsImportedCertificate() && d.Kind != drift.NotLoaded:
-			line = d.DescribeChoice()
-		case d.State == drift.Ahead && path != "" && d.Direction.AdvisesCopy():
-			line = fmt.Sprintf("To give all members the newer file of %[1]s, run `hactl sync --from %[1]s %[2]s`.", d.Node, path)
-			if command := d.ExcludeCommand(); command != "" {
-				line += " If the file differs on purpose, run `" + command + "` instead."
-			}
-		}
-		if line == "" || slices.Contains(lines, line) {
+		// Other paragraphs cover all files on Windows, and the way back.
+		line := d.DescribeChoice()
+		if d.NeedsManualCopy || d.Direction == cluster.DirectionUndo || line == "" || slices.Contains(lines, line) {
 			continue
 		}
-		if len(lines) == maxShownDifferences && slices.ContainsFunc(all, isAdvisedAgainst) {
+
+		switch {
+		case len(lines) < maxShownDifferences:
+			lines = append(lines, line)
+		case slices.ContainsFunc(all, drift.Difference.NeedsOnlySync) && !slices.ContainsFunc(all, isAdvisedAgainst):
+			return append(lines, "More files differ. To copy all files that are newer on the owner, run `hactl sync`.")
+		default:
 			return append(lines, "More files differ.")
 		}
-		if len(lines) == maxShownDifferences {
-			return append(lines, "More files differ. To copy all files that are newer on the owner, run `hactl sync`.")
-		}
-		lines = append(lines, line)
 	}
 	return lines
 }

@@ -32,7 +32,6 @@ const (
 // retiredFields lists, by sample, the fields of messages that only a version which can no longer be a peer has used. The
 // current code may lose them. Stored data has no such fields.
 var retiredFields = map[string][]string{
-	"deploy-job.json":    {".Target.AppBases", ".Sync.Targets.text.AppBases"},
 	"rpc-drift.json":     {".request.wants_inventory"},
 	"rpc-files.json":     {".request.wants_inventory"},
 	"rpc-heartbeat.json": {".request.report.groups.text.files.reports_progress"},

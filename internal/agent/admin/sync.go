@@ -122,12 +122,12 @@ func (b *Backend) selectSyncedFiles(ctx context.Context, st cluster.State, req a
 			switch {
 			case d.Kind == drift.Version:
 				plan.versions = append(plan.versions, d)
-			case d.Kind == drift.NotLoaded:
+			case d.Remedy() == drift.Restart:
 				plan.notLoaded = append(plan.notLoaded, d)
-			case d.State == drift.Packaged:
+			case d.Remedy() == drift.UpdatePackages:
 
 			// An unreadable file matters only to an administrator who names it.
-			case d.State != "", d.Kind == drift.NotUnpacked, d.Kind == drift.Unreadable && len(req.Paths) > 0:
+			case d.State != "", d.Remedy() == drift.Unpack, d.Kind == drift.Unreadable && len(req.Paths) > 0:
 				plan.differences = append(plan.differences, d)
 				if !slices.Contains(query.IDs, d.ID) {
 					query.IDs = append(query.IDs, d.ID)

@@ -76,9 +76,8 @@ func (p *syncPlan) assignFiles(offered []deploy.SyncedFile) {
 
 			d := differences[0]
 			mayBeNewer := d.State == drift.Ahead || d.State == drift.Diverged
-			isLeftToAdministrator := d.MayBeIntended() && len(p.req.Paths) == 0
-			switch {
-			case d.ID.IsImportedCertificate():
+			switch remedy := d.Remedy(); {
+			case remedy == drift.Import:
 				p.leaveFile(d, "only keytool can add the certificate "+d.Key)
 				p.remedy = cmp.Or(p.remedy, "run `hactl config drift`, which shows how to add the certificate")
 			//safeguard:sync-empties-share
@@ -86,15 +85,20 @@ func (p *syncPlan) assignFiles(offered []deploy.SyncedFile) {
 				p.leaveMount(d)
 			case d.Kind == drift.Unreadable:
 				p.leaveFile(d, "the service can read it on only one member")
-			case !d.ID.IsUTF8():
+			case remedy == drift.CopyManually && d.NeedsManualCopy:
+				p.leaveFile(d, deploy.ErrSyncUnsupported.Error())
+			case remedy == drift.CopyManually:
 				p.leaveFile(d, "its name is not valid UTF-8")
-			case isLeftToAdministrator && !d.HasPerNodeValues && !f.IsUnused:
+			case remedy.IsSync() && d.MayBeIntended() && len(p.req.Paths) == 0 && !f.IsUnused:
 				p.undecided = append(p.undecided, d)
 			//safeguard:sync-replaces-newer
 			case mayBeNewer && p.req.From == "":
 				p.newer = append(p.newer, d)
-			case d.HasPerNodeValues:
+			case remedy.IsEdit():
 				p.leaveFile(d, "it has per-node values. Other differences: "+describeValues(differences))
+				if remedy == drift.RenderReplication {
+					p.remedy = cmp.Or(p.remedy, hintFor(d))
+				}
 			case p.findOwnKeystore(differences) != "":
 				p.leaveFile(d, "it changes the password of a keystore, and each member keeps its own "+p.findOwnKeystore(differences))
 			case f.Problem != "":
@@ -139,7 +143,7 @@ func (p *syncPlan) keepCompanionsTogether(r *syncReceiver) {
 			isSame := func(d drift.Difference) bool { return d.ID == other.ID && d.Node == r.node }
 			r.files = slices.DeleteFunc(r.files, func(f deploy.SyncedFile) bool { return f.ID == other.ID })
 			p.undecided = slices.DeleteFunc(p.undecided, isSame)
-			paths, isCopyable = append(paths, other.File), isCopyable && !other.HasPerNodeValues && other.Direction.AdvisesCopy()
+			paths, isCopyable = append(paths, other.File), isCopyable && other.Remedy().IsSync() && other.Direction.AdvisesCopy()
 		}
 		p.obstacles = append(p.obstacles, fmt.Sprintf("these files belong together, so none of them is copied to %s: %s",
 			r.node, text.WithoutBackticks(strings.Join(paths, ", "))))
@@ -312,15 +316,21 @@ func (p *syncPlan) adviseOnNewer() string {
 	member := p.newer[0].Node
 	var paths []string
 	for _, d := range p.newer {
-		if d.Node == member && d.Direction.AdvisesCopy() && len(paths) < maxNamedFiles && text.QuotePath(d.File) != "" {
+		if d.Node == member && d.Remedy().IsSync() && d.Direction.AdvisesCopy() && len(paths) < maxNamedFiles && text.QuotePath(d.File) != "" {
 			paths = append(paths, d.File)
 		}
 	}
 	if len(paths) == 0 {
-		return "rename or remove the files manually"
+		return hintFor(p.newer[0])
 	}
 	return fmt.Sprintf("to give all members the newer files of %[1]s, run `hactl sync --from %[1]s %[3]s`. To discard the newer files, "+
 		"run `hactl sync --from %[2]s %[3]s`", member, p.source, text.QuotePaths(paths))
+}
+
+// hintFor returns the remedy for a difference as the hint of an error.
+func hintFor(d drift.Difference) string {
+	choice := cmp.Or(d.DescribeChoice(), "Run `hactl config drift`.")
+	return strings.ToLower(choice[:1]) + strings.TrimSuffix(choice[1:], ".")
 }
 
 // checkVersions refuses to give a member the application or the settings of another major version of Tomcat. That member would

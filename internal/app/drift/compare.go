@@ -171,8 +171,11 @@ func (c *comparison) compareFile(key string) Difference {
 	}
 
 	// A local disk may be a partition that only this member has, whose files a sync must still be able to update.
-	if point := c.findMissingMount(key); d.Kind != Changed || c.here.shares[point] {
+	if point := findMissingMount(key, &c.here.Inventory, c.there); d.Kind != Changed || c.here.shares[point] {
 		d.MissingMount = point
+	}
+	if d.Kind == Missing && d.MissingMount == "" {
+		d.MountOnlyOnOwner = findMissingMount(key, c.there, &c.here.Inventory)
 	}
 	return d
 }

@@ -295,7 +295,7 @@ func (det *Detector) compareWith(ctx context.Context, g *group, peer string, pat
 
 		var found []Difference
 		d := c.compareFile(key)
-		d.File = path
+		d.File, d.Node, d.Owner = path, det.cfg.Node, peer
 		if d.Kind == Unreadable && len(report.Omitted) < maxOmissions {
 			report.Omitted = append(report.Omitted, Omission{Path: text.Abbreviate(path, maxReportedLength), Why: whyDenied + " on one member"})
 		}
@@ -305,7 +305,7 @@ func (det *Detector) compareWith(ctx context.Context, g *group, peer string, pat
 		switch {
 		case hasValues && isWorthReading, mayAddPassword:
 			detailed++
-			if found, err = det.compareValues(ctx, g, peer, key, d, local.tables, patience); err != nil {
+			if found, err = det.compareValues(ctx, g, key, d, local, patience); err != nil {
 				return Report{}, err
 			}
 			if len(found) == 0 {
@@ -341,22 +341,26 @@ func combineErrors(local, remote error) error {
 }
 
 // compareValues returns the values that differ in a changed file, or just d if the file has none on either member.
-func (det *Detector) compareValues(ctx context.Context, g *group, peer, key string, d Difference, tables []Files,
+func (det *Detector) compareValues(ctx context.Context, g *group, key string, d Difference, local *reading,
 	patience time.Duration) ([]Difference, error) {
 	here, err := det.readEntries(ctx, g, key, patience)
 	if err != nil {
 		return nil, err
 	}
-	there, err := det.query(ctx, peer, Request{Group: g.name, File: d.File, Key: key}, patience)
+	there, err := det.query(ctx, d.Owner, Request{Group: g.name, File: d.File, Key: key}, patience)
 	if err != nil {
 		return nil, err
 	}
 
-	mustDiffer := automaticSet(tables, nil).Differ
+	mustDiffer := automaticSet(local.tables, nil).Differ
 	d.HasPerNodeValues = d.Kind == Changed && hasPerNodeValues(d.File, here, there.Entries, mustDiffer)
 	d.HasOtherKeyPassword = hasOtherKeyPasswords(here, there.Entries)
 	if len(here) == 0 || len(there.Entries) == 0 {
 		return []Difference{d}, nil
+	}
+	isServerXML := slices.ContainsFunc(local.installations, func(in installation.Installation) bool { return in.ConfigFile == d.File })
+	if isServerXML && d.HasPerNodeValues {
+		return compareServerXML(d, here, there.Entries, mustDiffer), nil
 	}
 	return compareEntries(d, here, there.Entries, mustDiffer), nil
 }

@@ -11,6 +11,7 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"sync"
 	"unicode/utf8"
 
 	"golang.org/x/text/encoding/charmap"
@@ -32,6 +33,8 @@ type Entry struct {
 	KeyPasswordSum string `json:"key_password_sum,omitempty"`
 	// IsKeySecret means that Key must not be shown, because it may be a part of a secret rather than the name of a property.
 	IsKeySecret bool `json:"is_key_secret,omitempty"`
+	// Line is the number of the line of such a property, or 0 if it is unknown.
+	Line int `json:"line,omitempty"`
 }
 
 const (
@@ -175,6 +178,7 @@ func restoreBytes(property string) (restored string, isQuoted bool) {
 func (ep *entryParser) parseProperties(text []byte) error {
 	isAllSecret := ep.isRootOnly || hasPrivateKey(string(text))
 	properties, err := java.Properties(text)
+	findLines := sync.OnceValue(func() map[string]int { return findPropertyLines(text) })
 	for key, value := range properties {
 		isKeySecret := isAllSecret || ep.private && strings.Trim(value, "=") == ""
 		savedKey, isKeyQuoted := restoreBytes(key)
@@ -182,11 +186,26 @@ func (ep *entryParser) parseProperties(text []byte) error {
 		ep.add(savedKey, savedValue, isKeySecret)
 		entry := &ep.entries[len(ep.entries)-1]
 		entry.IsKeySecret = isKeySecret
+		if isKeySecret && !ep.checksumsOnly {
+			entry.Line = findLines()[key]
+		}
 		if (isKeyQuoted || isValueQuoted) && !ep.checksumsOnly { // Redaction does not recognize a secret in quoted text.
 			entry.Display = ep.display(key, value, isKeySecret)
 		}
 	}
 	return err
+}
+
+// findPropertyLines returns the number of the last line that sets each property, unless the key itself spans several lines.
+func findPropertyLines(text []byte) map[string]int {
+	lines := map[string]int{}
+	for i, line := range bytes.Split(text, []byte("\n")) {
+		properties, _ := java.Properties(line) // A line that continues another one may be invalid by itself.
+		for key := range properties {
+			lines[key] = i + 1
+		}
+	}
+	return lines
 }
 
 func hasPrivateKey(text string) bool { return strings.Contains(text, "PRIVATE KEY") }

@@ -59,8 +59,8 @@ type result struct {
 	failedScans int
 	scanError   string
 
-	warning  []any // the arguments of the incident files-differ, or nil
-	outdated []any // the arguments of the incident owner-outdated, or nil
+	warning  []any               // the arguments of the incident files-differ, or nil
+	outdated *incident.Condition // the incident owner-outdated, or nil
 }
 
 // listPeers returns the members with which this member compares the files of a group.
@@ -392,6 +392,7 @@ func summarize(all []Difference, previousScans map[string]int, isScan bool) resu
 	var blocking, outdated []Difference
 	var ahead, notLoaded, confirmed []string
 	var behindNode, aheadNode, packagesNode, restarted, unpack string
+	var replication cluster.ReplicationAdvice // for the owner
 	for _, d := range all {
 		if d.isBeingReplaced {
 			continue
@@ -399,7 +400,7 @@ func summarize(all []Difference, previousScans map[string]int, isScan bool) resu
 		if d.State.BlocksMove() {
 			blocking = append(blocking, d)
 			r.report.IsExpired = r.report.IsExpired || d.State == Expired
-			if d.wasServedByOwner && !d.isOnlyCopy() && !d.IsOnMissingMount() {
+			if d.wasServedByOwner && d.Remedy() != SyncBack && d.Remedy() != Mount {
 				outdated = append(outdated, d)
 			}
 		}
@@ -418,35 +419,27 @@ func summarize(all []Difference, previousScans map[string]int, isScan bool) resu
 			continue
 		}
 		confirmed = append(confirmed, d.File)
-		switch {
+		switch remedy := d.Remedy(); {
 		case d.State.BlocksMove():
 			behindNode = d.Node
-		case d.State == Ahead:
+		case d.State == Ahead && remedy == SyncBack:
 			aheadNode, ahead = d.Node, append(ahead, d.File)
-		case d.State == Packaged, d.Kind == Version:
+		case d.State == Ahead:
+			aheadNode = d.Node
+			if remedy == RenderReplication {
+				replication = d.planReplication()
+			}
+		case remedy == UpdatePackages:
 			packagesNode = d.Node
-		case d.Kind == NotUnpacked:
+		case remedy == Unpack:
 			unpack = abbreviateName(d.File)
 		}
 	}
 
-	r.report.Advice = Advise(blocking)
+	r.report.Advice, r.report.LacksServed = Advise(blocking), len(outdated) > 0
 	r.report.Lacked, r.report.Own = summarizeChanges(all, fromOwner, quoteForReport), summarizeChanges(all, fromNode, quoteForReport)
 	if len(outdated) > 0 {
-		advice := Advise(outdated)
-		if advice.HasNoCopy { // Without a path, the command would replace all newer files.
-			advice.Paths = quoteForReport(listFiles(outdated[:1]))
-		}
-		r.outdated = append(describeFiles(listFiles(outdated)), "paths", advice.Paths)
-		if advice.EditFile != "" {
-			r.outdated = append(r.outdated, "edit_file", advice.EditFile, "edit_values", advice.EditValues)
-		}
-		if advice.TrustStore != "" {
-			r.outdated = append(r.outdated, "trust_store", advice.TrustStore)
-		}
-		if advice.MayBeIntended {
-			r.outdated = append(r.outdated, "own_file", advice.Setting)
-		}
+		r.outdated = describeOutdated(outdated)
 	}
 
 	// A sync of other files may restart the service anyway.
@@ -458,6 +451,7 @@ func summarize(all []Difference, previousScans map[string]int, isScan bool) resu
 	if len(confirmed) > 0 {
 		r.warning = append(describeFiles(confirmed), "owner", all[0].Owner, "behind", behindNode, "ahead", aheadNode, "packages", packagesNode,
 			"restart", restarted)
+		r.warning = append(r.warning, replication.Args()...)
 		if unpack != "" {
 			r.warning = append(r.warning, "unpack", unpack)
 		}
@@ -470,7 +464,25 @@ func summarize(all []Difference, previousScans map[string]int, isScan bool) resu
 	return r
 }
 
-// describeRemedies returns the arguments of the commands in the incident files-differ. ahead lists the newer files of aheadNode.
+// describeOutdated returns the incident owner-outdated for the files with which the other member has served users.
+func describeOutdated(outdated []Difference) *incident.Condition {
+	d, advice := outdated[0], Advise(outdated)
+	args := slices.Concat(describeFiles(listFiles(outdated)), advice.Args(d.Owner, false))
+
+	// The incident's own remedy is a sync, which the remedy of a cause replaces. It keeps a path for a leader that cannot word that
+	// remedy, because a sync without paths would replace all newer files.
+	var cause catalog.Message
+	if advice.HasNoCopy {
+		cause = catalog.New(catalog.NodeHasOlderFiles, append(args, "group", d.Group, "node", d.Node, "from", d.Owner)...)
+		advice.Paths = quoteForReport([]string{d.File})
+	}
+	c := incident.New(catalog.OwnerOutdated, incident.Subject{Group: d.Group, Name: d.Owner}, append(args, "paths", advice.Paths)...)
+	c.Cause = cause
+	return &c
+}
+
+// describeRemedies returns the arguments of the commands in the incident files-differ. ahead lists the newer files of
+// aheadNode that a sync can copy.
 func describeRemedies(all []Difference, advice cluster.FileAdvice, behindNode, aheadNode string, ahead []string) (args []any) {
 	// A file that has always differed blocks nothing, but its warning needs a remedy too.
 	if i := slices.IndexFunc(all, func(d Difference) bool { return d.State == Inherited }); i >= 0 && behindNode == "" {
@@ -487,7 +499,7 @@ func describeRemedies(all []Difference, advice cluster.FileAdvice, behindNode, a
 	if paths := quoteForReport(ahead); paths != "" {
 		return append(args, "ahead_paths", paths)
 	}
-	if behindNode == "" {
+	if behindNode == "" && len(ahead) > 0 {
 		return append(args, "sync_from", aheadNode)
 	}
 	return args
@@ -565,9 +577,8 @@ func (det *Detector) Conditions() (all []incident.Condition) {
 			continue
 		}
 		for _, peer := range slices.Sorted(maps.Keys(g.results)) {
-			if args := g.results[peer].outdated; args != nil {
-				subject.Name = peer
-				all = append(all, incident.New(catalog.OwnerOutdated, subject, args...))
+			if c := g.results[peer].outdated; c != nil {
+				all = append(all, *c)
 			}
 		}
 	}

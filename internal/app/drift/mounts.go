@@ -70,11 +70,11 @@ func (r *reading) addMounts(mounts []proc.Mount) {
 	}
 }
 
-// findMissingMount returns the mount point below which this member has a file, if the other member has mounted nothing there.
-func (c *comparison) findMissingMount(key string) string {
-	for len(c.here.Mounts) > 0 {
-		point, isMounted := c.here.Mounts[key]
-		theirs := c.there.Mounts[key]
+// findMissingMount returns the mount point below which one member has a file, if the other member has mounted nothing there.
+func findMissingMount(key string, one, other *Inventory) string {
+	for len(one.Mounts) > 0 {
+		point, isMounted := one.Mounts[key]
+		theirs := other.Mounts[key]
 		hasOnlyOuterMount := theirs != point && fsutil.IsBeneath(point, theirs)
 		end := strings.LastIndexAny(key, `/\`)
 		switch {

@@ -2,6 +2,7 @@ package drift
 
 import (
 	"cmp"
+	"fmt"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -26,7 +27,7 @@ func compareEntries(d Difference, here, there []Entry, differ []Selector) (all [
 		if !slices.ContainsFunc(differ, func(v Selector) bool { return v.matches(d.File, key) }) {
 			d.Key, d.NodeValue, d.OwnerValue = text.Abbreviate(key, maxReportedLength), a.Display, b.Display
 			if a.IsKeySecret || b.IsKeySecret {
-				d.Key = Hidden
+				d.Key = d.describeLines(a.Line, b.Line)
 			}
 			all = append(all, d)
 		}
@@ -63,7 +64,48 @@ func compareEntries(d Difference, here, there []Entry, differ []Selector) (all [
 	return all
 }
 
-func hasLines(entries []Entry) bool { return strings.HasPrefix(entries[0].Key, lineKeyPrefix) }
+// describeLines names a hidden property by its lines. A line is 0 if that member lacks the property, or has not sent its line.
+func (d Difference) describeLines(onNode, onOwner int) string {
+	switch {
+	case onNode == 0 && onOwner == 0:
+		return "a hidden property"
+	case onNode == onOwner:
+		return fmt.Sprintf("line %d", onNode)
+	case onNode == 0:
+		return fmt.Sprintf("line %d on %s", onOwner, d.Owner)
+	case onOwner == 0:
+		return fmt.Sprintf("line %d on %s", onNode, d.Node)
+	}
+	return fmt.Sprintf("line %d on %s (line %d on %s)", onNode, d.Node, onOwner, d.Owner)
+}
+
+// compareServerXML is like compareEntries, but has one Difference for a <Cluster> element that hactl has written on only one member.
+func compareServerXML(d Difference, here, there []Entry, differ []Selector) []Difference {
+	const element = "/Server/Service/Engine/Cluster"
+	isInElement := func(e Entry) bool { return e.Key == element || strings.HasPrefix(e.Key, element+"/") }
+	isRendered := func(e Entry) bool { return isInElement(e) && e.Sum == checksum([]byte("${session.key}")) }
+
+	// If the newer file lacks the element, an administrator has turned replication off.
+	whole := d
+	switch {
+	case hasLines(here), hasLines(there):
+	case slices.ContainsFunc(there, isRendered) && !slices.ContainsFunc(here, isInElement) && d.State != Ahead:
+		whole.LacksReplicationOn, whole.OwnerValue = d.Node, "session replication"
+	case slices.ContainsFunc(here, isRendered) && !slices.ContainsFunc(there, isInElement) && d.State != Behind:
+		whole.LacksReplicationOn, whole.NodeValue = d.Owner, "session replication"
+	}
+	if whole.LacksReplicationOn == "" {
+		return compareEntries(d, here, there, differ)
+	}
+
+	whole.Key = element
+	others := compareEntries(d, slices.DeleteFunc(here, isInElement), slices.DeleteFunc(there, isInElement), differ)
+	return append([]Difference{whole}, others...)
+}
+
+func hasLines(entries []Entry) bool {
+	return len(entries) > 0 && strings.HasPrefix(entries[0].Key, lineKeyPrefix)
+}
 
 // describeSyntax says whether the entries are those of a well-formed XML file, or else where its error is.
 func describeSyntax(entries []Entry) string {

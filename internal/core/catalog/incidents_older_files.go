@@ -31,7 +31,10 @@ const (
 	settingRemedy = "[[If {setting} differs on purpose, run `hactl group exclude {group} {setting}` instead. ]]"
 
 	// These remedies are for the files that the command leaves out.
-	editRemedy = "[[A sync cannot copy {edit_file}, because it has per-node values. Change {edit_values} on {node} manually, as " +
+	replicationRemedy = "To set up session replication on {render_on}, run `hactl config render replication --group {group} --write {render_dir}` " +
+		"there, with the variable HACTL_SESSION_KEY set to session.key from catalina.properties of the other member. If the service " +
+		"runs there, then run `hactl resource restart {render_resource} --node {render_on}`."
+	editRemedy = "[[" + replicationRemedy + " ]][[A sync cannot copy {edit_file}, because it has per-node values. Change {edit_values} on {node} manually, as " +
 		"`hactl config drift --values {edit_file}` shows, and restart the service if it runs there. ]]" +
 		"[[A sync cannot copy the certificates that were imported into {trust_store}. Run " +
 		"`hactl config drift`, which shows how to add them, normally with keytool. ]]"
@@ -53,6 +56,8 @@ var (
 	NodeRunsOlderFiles = phraseWithRemedy("node-runs-older-files",
 		"resource {resource} has not restarted on {node} since these files changed: "+olderFileList,
 		"Run `hactl resource restart {resource} --node {node}`.")
+	NodeLacksReplication = phraseWithRemedy("node-lacks-replication",
+		"node {render_on} lacks the settings for session replication", replicationRemedy)
 	SourceLacksMount = phraseWithRemedy("source-lacks-mount",
 		"no file below {mount} is removed or replaced on {node}, because {mount_on} has mounted nothing there", mountRemedy)
 	OlderFilesAwaitUpdate = phraseWithRemedy("older-files-await-update", "{details}",

@@ -48,6 +48,8 @@ type FileComparison struct {
 	// Lacked describes the changes of the other member, and Own those of this member.
 	Lacked FileChange `json:"lacked,omitzero"`
 	Own    FileChange `json:"own,omitzero"`
+	// LacksServed means that the other member has served users with some of the files that Behind counts.
+	LacksServed bool `json:"lacks_served,omitempty"`
 	// IsExpired means that the first of those files is a certificate that has expired only on this member.
 	IsExpired bool `json:"is_expired,omitempty"`
 	// NeedsRestart names a resource if this member has those files, but the resource has not restarted since they changed.
@@ -100,13 +102,30 @@ type FileAdvice struct {
 	Mount string `json:"mount,omitempty"`
 	// TrustStore names the cacerts of the reporting member if it lacks an imported certificate.
 	TrustStore string `json:"trust_store,omitempty"`
+	// Replication is set if a member lacks the settings for session replication.
+	Replication ReplicationAdvice `json:"replication,omitzero"`
 	// HasNoCopy means that a sync can copy none of the files.
 	HasNoCopy bool `json:"has_no_copy,omitempty"`
 }
 
+// A ReplicationAdvice says where to run `hactl config render replication --write`.
+type ReplicationAdvice struct {
+	Node     string `json:"node"`
+	Resource string `json:"resource"`
+	Dir      string `json:"dir"` // The directory of server.xml, quoted for a shell.
+}
+
+// Args returns the arguments of catalog.NodeLacksReplication, or nil for the zero value.
+func (a ReplicationAdvice) Args() []any {
+	if a.Node == "" {
+		return nil
+	}
+	return []any{"render_on", a.Node, "render_resource", a.Resource, "render_dir", a.Dir}
+}
+
 // Args returns the arguments of a message that recommends copying the files from a member.
 func (a FileAdvice) Args(source string, isOwner bool) []any {
-	args := []any{"setting", a.Setting}
+	args := append([]any{"setting", a.Setting}, a.Replication.Args()...)
 	if a.MayBeIntended {
 		args[0] = "own_file"
 	}
@@ -143,6 +162,6 @@ func (r FileReport) Equal(o FileReport) bool {
 
 func (c FileComparison) equal(o FileComparison) bool {
 	return c.Request == o.Request && slices.Equal(c.Behind, o.Behind) && c.More == o.More && c.IsExpired == o.IsExpired &&
-		c.Advice == o.Advice && c.NeedsRestart == o.NeedsRestart && c.Error == o.Error &&
+		c.Advice == o.Advice && c.LacksServed == o.LacksServed && c.NeedsRestart == o.NeedsRestart && c.Error == o.Error &&
 		slices.Equal(c.Omitted, o.Omitted) && c.Progress == o.Progress && c.Lacked.equal(o.Lacked) && c.Own.equal(o.Own)
 }

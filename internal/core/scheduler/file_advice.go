@@ -49,7 +49,7 @@ func (s *Snapshot) describeOlderFiles(group, from, to string, c cluster.FileComp
 		args = append(args, "more", c.More)
 	}
 	isOwner := from == s.State.Groups[group].Owner
-	if c.Advice.Setting != "" {
+	if c.Advice.Setting != "" || c.Advice.Replication.Node != "" {
 		args = append(args, "group", group)
 	}
 	args = append(args, c.Advice.Args(from, isOwner)...)
