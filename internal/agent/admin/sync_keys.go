@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"hacluster/internal/app/drift"
+	"hacluster/internal/app/filetype"
 )
 
 // A service needs a certificate together with its key, and a keystore together with its password. The leader sees no
@@ -18,7 +19,7 @@ var authorityName = regexp.MustCompile(`(?i)(^|[-_.])(root)?ca(certs?)?[-_.]`)
 // of one member.
 func findCompanions(file drift.Difference, all []drift.Difference) []drift.Difference {
 	all = slices.DeleteFunc(slices.Clone(all), func(d drift.Difference) bool {
-		return drift.FindKeyRole(d.File) == "" && !d.ChangesKeyPassword()
+		return filetype.KeyRole(d.File) == 0 && !d.ChangesKeyPassword()
 	})
 	found := []drift.Difference{file}
 	for i := 0; i < len(found); i++ {
@@ -39,11 +40,11 @@ func findCompanions(file drift.Difference, all []drift.Difference) []drift.Diffe
 
 // needs reports whether a key or a keystore is useless without the other file.
 func needs(key, other drift.Difference, all []drift.Difference) bool {
-	role := drift.FindKeyRole(key.File)
+	role := filetype.KeyRole(key.File)
 	isSameService := key.ID.Resource != "" && key.ID.Resource == other.ID.Resource
 	isRelated := isSameService || path.Dir(key.File) == path.Dir(other.File) || stem(key.File) == stem(other.File)
 	switch {
-	case !isRelated, role == "", role == drift.Certificate:
+	case !isRelated, role == 0, role == filetype.Certificate:
 		return false
 	case other.ChangesKeyPassword():
 		return true
@@ -59,7 +60,7 @@ func needs(key, other drift.Difference, all []drift.Difference) bool {
 // rateKeyPair returns 0 unless the files are a private key and a certificate, and more the better their paths match.
 func rateKeyPair(key, certificate string) int {
 	isOfAuthority := authorityName.MatchString(path.Base(certificate)) && stem(key) != stem(certificate)
-	if drift.FindKeyRole(key) != drift.PrivateKey || drift.FindKeyRole(certificate) != drift.Certificate || isOfAuthority {
+	if filetype.KeyRole(key) != filetype.PrivateKey || filetype.KeyRole(certificate) != filetype.Certificate || isOfAuthority {
 		return 0
 	}
 
@@ -88,10 +89,10 @@ func (p *syncPlan) findOwnKeystore(differences []drift.Difference) string {
 
 	// The settings of an application name a keystore beside them. Those of the service itself can open any keystore.
 	file := differences[0].File
-	isOfApplication := slices.Contains([]string{".xml", ".properties", ".yml", ".yaml"}, path.Ext(file)) &&
+	isOfApplication := filetype.OfExact(file).Is(filetype.InWebInf) && path.Ext(file) != ".conf" && // A drop-in belongs to the service.
 		!slices.Contains([]string{"server.xml", "catalina.properties"}, path.Base(file))
 	for _, pattern := range p.excluded {
-		if drift.FindKeyRole(pattern) == drift.Keystore && (!isOfApplication || path.Dir(file) == path.Dir(pattern)) {
+		if filetype.KeyRole(pattern) == filetype.Keystore && (!isOfApplication || path.Dir(file) == path.Dir(pattern)) {
 			return pattern
 		}
 	}

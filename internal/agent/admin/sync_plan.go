@@ -11,6 +11,7 @@ import (
 	"hacluster/internal/agent/deployer"
 	"hacluster/internal/app/deploy"
 	"hacluster/internal/app/drift"
+	"hacluster/internal/app/filetype"
 	"hacluster/internal/app/installation"
 	"hacluster/internal/base/text"
 	"hacluster/internal/core/catalog"
@@ -129,7 +130,7 @@ func (p *syncPlan) assignFiles(offered []deploy.SyncedFile) {
 func (p *syncPlan) keepCompanionsTogether(r *syncReceiver) {
 	all := slices.DeleteFunc(slices.Clone(p.differences), func(d drift.Difference) bool { return d.Node != r.node })
 	for _, d := range all {
-		if !r.receives(d) || drift.FindKeyRole(d.File) == "" && !d.ChangesKeyPassword() {
+		if !r.receives(d) || filetype.KeyRole(d.File) == 0 && !d.ChangesKeyPassword() {
 			continue
 		}
 		companions := findCompanions(d, all)
@@ -338,7 +339,7 @@ func hintFor(d drift.Difference) string {
 func (p *syncPlan) checkVersions() error {
 	for _, r := range p.receivers {
 		dependsOnVersion := func(f deploy.SyncedFile) bool {
-			return drift.FindKeyRole(f.Path) == "" && !p.onlyUnpacks(r, func(d drift.Difference) bool { return d.ID == f.ID })
+			return filetype.KeyRole(f.Path) == 0 && !p.onlyUnpacks(r, func(d drift.Difference) bool { return d.ID == f.ID })
 		}
 		for _, d := range p.versions {
 			if d.Node == r.node && installation.IsOtherMajorTomcat(d.File, d.NodeValue, d.OwnerValue) && slices.ContainsFunc(r.files, dependsOnVersion) {
@@ -357,7 +358,7 @@ func (p *syncPlan) checkDamage(offered []deploy.SyncedFile, isBrokenOn func(memb
 	var problems, paths []string
 	var intact string
 	for _, f := range offered {
-		isEmptyKey := f.Stamp != "" && f.Size == 0 && !f.IsRemoved && f.Problem == "" && drift.FindKeyRole(f.Path) != ""
+		isEmptyKey := f.Stamp != "" && f.Size == 0 && !f.IsRemoved && f.Problem == "" && filetype.KeyRole(f.Path) != 0
 		var problem string
 		switch {
 		case isEmptyKey:

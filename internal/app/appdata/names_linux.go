@@ -1,11 +1,11 @@
 package appdata
 
 import (
-	"path"
 	"regexp"
 	"slices"
 	"strings"
 
+	"hacluster/internal/app/filetype"
 	"hacluster/internal/app/installation"
 )
 
@@ -25,15 +25,10 @@ var (
 	// passageDirs only lead to the directories of applications.
 	passageDirs = []string{".local", "share", "state", "web-inf"}
 
-	codeExtensions = strings.Fields(`.jar .war .class .so .sh .jsp .jspx .jspf .php .py .pyc .jsa`)
-	// siteExtensions belong to settings and pages, which an administrator normally writes.
-	siteExtensions = strings.Fields(`.xml .properties .yml .yaml .toml .conf .cfg .ini .env .policy .pem .crt .key .jks .p12 .pfx
-		.html .htm .css .js`)
-
 	// byproductFile matches what a program or its administrator leaves anywhere on a disk: hidden files, output, dumps,
 	// saved sessions and renamed code.
 	byproductFile = regexp.MustCompile(`(?i)^\.|(^|[._-])log([._-]|$)|^core(\.\d+)?$|\.(war|jar|xml|properties)[._-]|` +
-		`\.(out|err|ser|session|hprof|jfr)([.-][\d.-]*(gz)?)?$`)
+		filetype.Pattern(filetype.Byproduct) + `([.-][\d.-]*(gz)?)?$`)
 	// databaseFile matches the files of H2, SQLite, Berkeley DB, Lucene and JSPWiki's accounts.
 	databaseFile = regexp.MustCompile(`\.((mv|h2)\.db|sqlite3?|jdb)$|^segments_\w+$|^(user|group)database\.xml$`)
 	// dataOption matches the name of an option or variable whose value is a directory for data.
@@ -46,17 +41,13 @@ func isIgnoredDir(name string) bool {
 	return slices.Contains(ignoredDirs, strings.ToLower(name)) || strings.HasPrefix(name, ".had") || installation.IsTransient(name+"/")
 }
 
-func hasExtension(name string, extensions []string) bool {
-	return slices.Contains(extensions, strings.ToLower(path.Ext(name)))
-}
-
 // isPartOfProgram reports whether an entry shows that a program or a website is installed in its directory.
 func isPartOfProgram(name string) bool {
-	return hasExtension(name, codeExtensions) || slices.Contains([]string{"bin", "lib", "webapps", "WEB-INF", "index.html"}, name)
+	return filetype.Of(name).Is(filetype.Installed) || slices.Contains([]string{"bin", "lib", "webapps", "WEB-INF", "index.html"}, name)
 }
 
 // canBeData reports whether the name of a file permits that it is data.
 func canBeData(name string) bool {
 	isLeftover := installation.IsTransient(name) || installation.IsBackup(name) || byproductFile.MatchString(name)
-	return !hasExtension(name, codeExtensions) && !isLeftover
+	return !filetype.Of(name).Is(filetype.Installed) && !isLeftover
 }

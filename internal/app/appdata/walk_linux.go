@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"hacluster/internal/app/filetype"
 	"hacluster/internal/base/fsutil"
 	"hacluster/internal/base/servicefs"
 )
@@ -182,7 +183,7 @@ func (w *walker) isData(file entry, s scope) bool {
 	switch {
 	case databaseFile.MatchString(file.name):
 		return true
-	case hasExtension(file.name, siteExtensions):
+	case filetype.Of(file.name).Is(filetype.Handwritten):
 		isPlaceholder := strings.HasPrefix(file.name, "index.")
 		return s.use == forData && !isPlaceholder
 	case s.use == forData, s.use == forWAR:

@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"hacluster/internal/app/drift"
+	"hacluster/internal/app/filetype"
 	"hacluster/internal/app/installation"
 	"hacluster/internal/base/fsutil"
 	"hacluster/internal/base/servicefs"
@@ -82,7 +82,7 @@ func (s Store) checkStage(job Job, stage string) (Result, error) {
 	// The leader cannot keep a certificate together with a key that is excluded from the comparison.
 	for _, target := range job.Sync.Targets { // order-free: fills a set
 		for _, path := range target.Paths {
-			if drift.FindKeyRole(path) != "" {
+			if filetype.KeyRole(path) != 0 {
 				check.KeyFiles = append(check.KeyFiles, target.followPinned(path))
 			}
 		}
@@ -179,7 +179,7 @@ func (f SyncedFile) isOtherVersionAt(path string) bool {
 	differs := func(own, source string) bool {
 		return filepath.Base(own) != filepath.Base(source) && releaseSuffix.MatchString("-"+filepath.Base(own))
 	}
-	if f.RealPath == "" || own == path || drift.FindKeyRole(own) != "" {
+	if f.RealPath == "" || own == path || filetype.KeyRole(own) != 0 {
 		return false
 	}
 	isArchive := filepath.Ext(own) == ".jar" || filepath.Ext(own) == ".war"

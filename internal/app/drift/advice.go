@@ -7,47 +7,17 @@ import (
 	"slices"
 	"strings"
 
+	"hacluster/internal/app/filetype"
 	"hacluster/internal/base/text"
 	"hacluster/internal/core/cluster"
 )
 
 // This file reduces the remedies for many files to what a heartbeat and one message can hold.
 
-// KeyRole says which part of a TLS identity a file holds.
-type KeyRole string
-
-const (
-	Certificate KeyRole = "certificate"
-	PrivateKey  KeyRole = "private-key"
-	Keystore    KeyRole = "keystore"
-)
-
-// FindKeyRole judges a file by its name. It returns "" for other files.
-func FindKeyRole(path string) KeyRole {
-	name := strings.ToLower(filepath.Base(path))
-	switch extension := filepath.Ext(name); {
-	case slices.Contains([]string{".p12", ".pfx", ".jks", ".jceks", ".bcfks", ".keystore"}, extension), name == "keystore":
-		return Keystore
-	case extension == ".key", extension == ".pem" && strings.Contains(name, "key"):
-		return PrivateKey
-	case slices.Contains([]string{".pem", ".crt", ".cer", ".cert"}, extension):
-		return Certificate
-	}
-	return ""
-}
-
 // IsSettingOrKey reports whether the members may have good reasons for different versions of a file. They have none for code.
 func IsSettingOrKey(path string) bool {
-	name := strings.ToLower(filepath.Base(path))
-	return strings.HasPrefix(name, "setenv.") || !slices.Contains(codeExtensions, filepath.Ext(name))
+	return strings.HasPrefix(strings.ToLower(filepath.Base(path)), "setenv.") || !filetype.Of(path).Is(filetype.Code)
 }
-
-// codeExtensions belong to programs and to the pages that they serve. A key or an ID can have any name.
-var codeExtensions = append(strings.Fields(`.jar .war .class .so .dll .exe .sh .bat .py .pl .groovy .tld .ftl .vm`), pageExtensions...)
-
-// pageExtensions lists the types of files that a server reads for each request, so a change to them needs no restart.
-var pageExtensions = strings.Fields(`.php .jsp .jspx .jspf .tag .xhtml .html .htm .js .mjs .css .map .png .jpg .jpeg .gif .svg .ico
-	.webp .woff .woff2 .ttf`)
 
 // Advise combines the remedies for the differences that block a move, which may have several values of one file. One command
 // copies all known changes. Files that may differ on purpose are left out, and get their commands one at a time afterwards,

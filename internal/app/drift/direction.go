@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"hacluster/internal/app/filetype"
 	"hacluster/internal/app/installation"
 	"hacluster/internal/base/text"
 	"hacluster/internal/core/catalog"
@@ -70,7 +71,7 @@ func (c *comparison) gatherEvidence(d Difference, key string, versions []Differe
 		key = archive
 	}
 	mine, theirs, use := c.here.Files[key], c.there.Files[key], c.here.findUse(key)
-	isKey := mine.IsTLS || theirs.IsTLS || FindKeyRole(d.File) != ""
+	isKey := mine.IsTLS || theirs.IsTLS || filetype.KeyRole(d.File) != 0
 	isOtherTomcat := slices.ContainsFunc(versions, func(v Difference) bool {
 		return v.Kind == Version && installation.IsOtherMajorTomcat(v.File, v.NodeValue, v.OwnerValue)
 	})

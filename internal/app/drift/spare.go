@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"hacluster/internal/app/filetype"
 	"hacluster/internal/app/installation"
 	"hacluster/internal/base/fsutil"
 	"hacluster/resources"
@@ -14,8 +15,7 @@ import (
 // isLeftover reports whether a file of an installation is not even listed. A member with the previous version of had would
 // take a further omission for a removal, so markSpareFiles handles all other files.
 func isLeftover(path string) bool {
-	return installation.IsBackup(filepath.Base(path)) ||
-		slices.Contains([]string{".log", ".pid", ".tmp", ".lock"}, strings.ToLower(filepath.Ext(path)))
+	return installation.IsBackup(filepath.Base(path)) || filetype.Of(path).Is(filetype.Unlisted)
 }
 
 // maxSearchedSettings limits the files in which the name of a spare file is searched. The service can create any number.

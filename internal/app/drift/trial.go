@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"hacluster/internal/app/filetype"
 	"hacluster/internal/app/installation"
 	"hacluster/internal/base/fsutil"
 	"hacluster/internal/core/cluster"
@@ -85,8 +86,7 @@ type fileUse struct {
 // findUse describes the file with a key, which need not exist.
 func (r *reading) findUse(key string) fileUse {
 	path := r.path(key)
-	extension := strings.ToLower(filepath.Ext(path))
-	use := fileUse{resource: r.identify(key).Resource, isPage: slices.Contains(pageExtensions, extension)}
+	use := fileUse{resource: r.identify(key).Resource, isPage: filetype.Of(path).Is(filetype.Page)}
 
 	var programs []string
 	for _, in := range r.installations {
@@ -103,7 +103,7 @@ func (r *reading) findUse(key string) fileUse {
 		use.needsReload = in.Kind == installation.Apache && !use.needsRestart && !use.isPage
 
 		// An application whose WAR file was removed is no longer listed.
-		if extension == ".war" {
+		if strings.EqualFold(filepath.Ext(path), ".war") {
 			use.application = strings.TrimSuffix(filepath.Base(path), filepath.Ext(path))
 		}
 		isPart := func(app installation.Application) bool {

@@ -3,11 +3,11 @@ package drift
 import (
 	"cmp"
 	"fmt"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 
+	"hacluster/internal/app/filetype"
 	"hacluster/internal/base/fsutil"
 	"hacluster/internal/base/text"
 )
@@ -151,15 +151,10 @@ func listUnshared(entries, others []Entry) []Entry {
 	return slices.DeleteFunc(slices.Clone(entries), func(e Entry) bool { return shared[identify(e)] })
 }
 
-// isConfiguration reports whether a file holds settings. In a key or a script of a page, a node's name is a coincidence.
-func isConfiguration(file string) bool {
-	extensions := []string{"", ".xml", ".properties", ".sh", ".bat", ".conf", ".cfg", ".config", ".env", ".ini", ".json", ".service", ".toml", ".yaml", ".yml"}
-	return slices.Contains(extensions, strings.ToLower(filepath.Ext(file)))
-}
+func isConfiguration(file string) bool { return filetype.Of(file).Is(filetype.HasValues) }
 
-// isCompiled reports whether a file is Java code, which has no values to compare.
 func isCompiled(file string) bool {
-	return slices.Contains([]string{".jar", ".war", ".class"}, fsutil.FoldPath(filepath.Ext(file)))
+	return filetype.OfExact(fsutil.FoldPath(file)).Is(filetype.Bytecode)
 }
 
 // perNodeKey matches the settings that identify a Tomcat among its peers.

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"hacluster/internal/app/filetype"
 	"hacluster/internal/app/java"
 	"hacluster/internal/base/fsutil"
 	"hacluster/internal/base/servicefs"
@@ -33,9 +34,6 @@ func areRootsAlone(files []string) bool {
 	return !slices.ContainsFunc(files, func(file string) bool { return !servicefs.IsRootsAlone(file) })
 }
 
-// opaqueFile matches libraries, keys and certificates. On Windows, the comparison shows nothing of their content.
-var opaqueFile = regexp.MustCompile(`(?i)\.(jar|jks|keystore|truststore|p12|pfx|pem|crt|cer|key)$`)
-
 // isSingleLocalPath is isOnLocalDrive without wildcards, with which the service could make SYSTEM search a whole drive.
 func isSingleLocalPath(path string) bool { return isOnLocalDrive(path) && !servicefs.IsPattern(path) }
 
@@ -55,7 +53,7 @@ func (in Installation) MayShowValues(path string) bool {
 
 // mayNameFile reports whether Tomcat's configuration may make a file part of the installation.
 func (in Installation) mayNameFile(path string) bool {
-	isHarmless := isSingleLocalPath(filepath.Dir(path)) && opaqueFile.MatchString(path)
+	isHarmless := isSingleLocalPath(filepath.Dir(path)) && filetype.Of(path).Is(filetype.Opaque)
 	return isHarmless || in.mayName(path, in.ConfigSources...)
 }
 

@@ -73,7 +73,7 @@ func describeJar(in *Installation, unit resources.StartCheck, spec resources.Spe
 				continue
 
 			// A variable may hold the key itself.
-			case path == "", isVariable && !keyFile.MatchString(path):
+			case path == "", isVariable && !isKeyFile(path):
 				in.omit(describeValue(match[2]), whyUnresolved)
 				continue
 			case !in.mayName(path, file):

@@ -4,15 +4,16 @@ import (
 	"path/filepath"
 	"regexp"
 	"runtime"
-	"slices"
 	"strings"
+
+	"hacluster/internal/app/filetype"
 )
 
 // This file says which files are only a log or a leftover. Neither kind is compared or counts as an application's data.
 // Only a transient file may be deleted without a question, because a backup may be the last copy of a setting.
 
 var (
-	transientPattern = regexp.MustCompile(`(?i)(^|/)(logs?|\.?caches?|te?mp)/|\.(tmp|lck|lock|pid|cache)$|\.log([.-][\d.-]+)?(\.gz)?$`)
+	transientPattern = regexp.MustCompile(`(?i)(^|/)(logs?|\.?caches?|te?mp)/|` + filetype.Pattern(filetype.Temporary|filetype.Cache) + `$|\.log([.-][\d.-]+)?(\.gz)?$`)
 
 	backupPattern = regexp.MustCompile(`(?i)[~#]$|(^|[._-])(bak|bkp|backup|old|orig|original|save)[\d._-]*$|^\.had-|` +
 		`\.(sw.|git|dpkg-\w+|ucf-\w+|rpmnew|rpmsave)$|\.(xml|properties|policy|jar|jks|p12|pfx|pem|crt|key)[._-]?\d[\dT:._-]*$`)
@@ -32,14 +33,10 @@ func IsBackup(name string) bool {
 	return backupPattern.MatchString(name) || runtime.GOOS == "windows" && explorerPattern.MatchString(name)
 }
 
-// loadedExtensions belong to code, settings and keys. A service may load such a file without naming it anywhere.
-var loadedExtensions = strings.Fields(`.jar .war .class .so .dll .sh .bat .xml .properties .policy .conf .cfg .config .env .ini
-	.json .toml .yaml .yml .pem .crt .cer .key .jks .keystore .truststore .p12 .pfx`)
-
 // IsSpareCopy reports whether a name extends that of a neighbor, as server.xml.before-ssl does, and has thereby lost its
 // type, or is a variant of server.xml. exists reports whether the directory has a file. The caller must check that no configuration names the copy.
 func IsSpareCopy(name string, exists func(name string) bool) bool {
-	hasLoadedType := func(name string) bool { return slices.Contains(loadedExtensions, strings.ToLower(filepath.Ext(name))) }
+	hasLoadedType := func(name string) bool { return filetype.Of(name).Is(filetype.Loaded) }
 
 	// Tomcat reads one server.xml. For other files, a longer name may be a profile, as in shop-prod.properties.
 	if name != "server.xml" && strings.Contains(name, "server") && filepath.Ext(name) == ".xml" {

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"hacluster/internal/app/filetype"
 	"hacluster/internal/base/fsutil"
 	"hacluster/internal/base/proc"
 	"hacluster/internal/base/secret"
@@ -21,11 +22,10 @@ import (
 
 // Nothing is known about the application, so only names show whether it reads or writes the file of an option.
 var (
-	settingsFile   = regexp.MustCompile(`(?i)\.(xml|properties|ya?ml|conf|config|cfg|ini|toml|policy|security|groovy|env|jar)$`)
 	settingsOption = regexp.MustCompile(`(?i)conf|settings|properties|policy|licen[cs]e|pass(wor)?d|secret`)
-	keyFile        = regexp.MustCompile(`(?i)(\.(jks|jceks|bcfks|p12|pfx|pem|crt|cer|key|keytab)|keystore|truststore)$`)
+	keyName        = regexp.MustCompile(`(?i)(keystore|truststore)$`)
 	keyOption      = regexp.MustCompile(`(?i)keystore|truststore|keytab`)
-	outputFile     = regexp.MustCompile(`(?i)\.(log|out|err|pid|lock|lck|tmp|hprof|jfr|trace|dump|sock)([.-]\d[^/]*)?$|^/var/(log|cache|lock)/|/logs?/`)
+	outputFile     = regexp.MustCompile(`(?i)` + filetype.Pattern(filetype.Output|filetype.Temporary) + `([.-]\d[^/]*)?$|^/var/(log|cache|lock)/|/logs?/`)
 	outputOption   = regexp.MustCompile(`(?i)((^|[._-])(log|logging|out|output|pid)|(?-i:Log|Pid))[._-]?(file|path)([._-]?name)?$|[._-](log|out|pid)$`)
 	programPath    = regexp.MustCompile(`/s?bin/[^/.]+$|\.so(\.[\d.]+)?$`)
 )
@@ -38,6 +38,12 @@ var (
 	plainPath         = regexp.MustCompile(`^/[\pL\d_./ *:-]*$`)
 	noSingleFile      = regexp.MustCompile(`^[\w*+.-]+:|:/|\.jar:`) // It is a URL or a search path.
 )
+
+// isKeyFile reports whether the path in an option or a variable names a key, a keystore or a certificate.
+func isKeyFile(path string) bool {
+	t := filetype.Of(path)
+	return t.Is(filetype.Key) && t.Is(filetype.OfOption) || keyName.MatchString(path)
+}
 
 // jvmOptionVariables hold options that the JVM reads itself.
 var jvmOptionVariables = []string{"JAVA_TOOL_OPTIONS", "JDK_JAVA_OPTIONS", "_JAVA_OPTIONS"}
@@ -133,9 +139,9 @@ func (in *Installation) addOptionFile(o option, value, dir string, isNamedByRoot
 		location = decoded
 	}
 	known := strings.TrimRight(removeMarks.Replace(location), "._-")
-	isKey := keyFile.MatchString(known)
+	isKey := isKeyFile(known)
 	isStartFile := startFileOption.MatchString(o.name)
-	hasKnownType := isKey || isStartFile || settingsFile.MatchString(known)
+	hasKnownType := isKey || isStartFile || filetype.Of(known).Is(filetype.OfOption)
 	isEvidentSetting := isStartFile || hasKnownType && settingsOption.MatchString(o.name) // It may be the configuration of a log.
 	isOutput := !isEvidentSetting && (outputFile.MatchString(known) || outputOption.MatchString(o.name))
 	if location == "" || isOutput || programPath.MatchString(known) && !isStartFile {

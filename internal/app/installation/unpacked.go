@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"hacluster/internal/app/filetype"
 	"hacluster/internal/base/fsutil"
 	"hacluster/internal/base/servicefs"
 	"hacluster/internal/base/text"
@@ -196,9 +197,7 @@ func hasForeignEntry(files servicefs.FS, app Application) bool {
 	return slices.ContainsFunc(found, func(info fs.FileInfo) bool { return !expected[info.Name()] })
 }
 
-func isSetting(name string) bool {
-	return slices.Contains([]string{".xml", ".properties", ".yml", ".yaml", ".conf"}, filepath.Ext(name))
-}
+func isSetting(name string) bool { return filetype.OfExact(name).Is(filetype.InWebInf) }
 
 // findEmptyProgram names an entry of the WAR file that is empty in a tracked directory, as after a power failure, or "".
 // A missing or smaller file is accepted, because administrators edit unpacked files.
