@@ -182,6 +182,7 @@ func sampleHistory() (history []cluster.Proposal) {
 		cluster.RecordDurations{Moves: []cluster.MeasuredMove{{Seq: 16, Took: cluster.MoveDurations{Start: time.Second}}}},
 		cluster.MarkDown{Groups: map[string]bool{"web": true}},
 		cluster.RequestConfirmation{Group: "web"},
+		cluster.RecordData{Group: "web", Nodes: []string{"n2"}},
 		cluster.RecordProven{Group: "web", Resource: "tomcat", Marks: []string{"http"}},
 		cluster.RecordRecovery{Group: "web", Epoch: 1, Recovery: cluster.Recovery{HasRun: true}})
 	// The group moves to n2 in a drain.

@@ -431,6 +431,9 @@ func (p *agentProcess) publishReport(r *cluster.Report) {
 	}
 	r.ConfigVersion = p.configVersion
 	r.Outside = p.observations
+	if p.world.opt.UndeclaredData {
+		p.addUndeclaredData(r)
+	}
 	if p.world.pairing == WithWitnessStore {
 		p.addWitnessReport(r)
 	}

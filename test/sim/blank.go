@@ -89,3 +89,18 @@ func (w *World) checkBlankedCommand(before, after cluster.State, p cluster.Propo
 		w.violate("the command %s depends on the history or an explanation:\nwith    %+v\nwithout %+v", p.Kind(), after.Groups, bare.Groups)
 	}
 }
+
+// addUndeclaredData reports data as an agent does: as a fact for the scheduler, and as a condition for an incident.
+func (p *agentProcess) addUndeclaredData(r *cluster.Report) {
+	r.Format = cluster.LatestFormat
+	for _, g := range p.state.Policy.Groups {
+		gs := p.state.Groups[g.Name]
+		report, isReported := r.Groups[g.Name]
+		if !isReported || gs.Owner != r.Node && gs.LastOwner != r.Node {
+			continue
+		}
+		report.Files.Undeclared = []cluster.UndeclaredDir{{Path: "/srv/uploads", Quoted: "/srv/uploads"}}
+		r.Groups[g.Name] = report
+		r.Conditions = append(r.Conditions, incident.New(catalog.DataUndeclared, incident.Subject{Group: g.Name, Node: r.Node}, "local", "/srv/uploads"))
+	}
+}

@@ -8,7 +8,7 @@ import (
 
 func TestDecisionsIgnoreHistoryAndExplanations(t *testing.T) {
 	var total Stats
-	for _, o := range []Options{{}, {Pair: cluster.StandbyCold, OutsideChecks: true}} {
+	for _, o := range []Options{{}, {Pair: cluster.StandbyCold, OutsideChecks: true}, {Pair: cluster.StandbyCold, UndeclaredData: true}} {
 		o.CompareBlanked = true
 		stats, seed, err := findViolation(o, *firstSeed, *seeds/4, "")
 		if err != nil {

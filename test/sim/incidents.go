@@ -105,6 +105,8 @@ func (w *World) isJustified(st *cluster.State, in incident.Incident) bool {
 	switch in.Code {
 	case catalog.NodeDown, catalog.FencingFailed:
 		return !w.isParticipating(m)
+	case catalog.DataUndeclared, catalog.DataLeftBehind, catalog.MoveBlocked:
+		return w.opt.UndeclaredData
 	case catalog.MoveRolledBack:
 		return st.Groups[in.Subject.Group].Rollback != nil
 	case catalog.GroupDown, catalog.GroupDownInMaintenance:

@@ -70,6 +70,8 @@ type Options struct {
 	VIPRemovalDelay time.Duration
 	// Fencing gives every node a fence device that works within ten seconds.
 	Fencing bool
+	// UndeclaredData makes every member find data on its disk if it is the current or the previous owner.
+	UndeclaredData bool
 	// CompareBlanked verifies that no decision depends on events, incidents or messages. It makes a run much slower.
 	CompareBlanked bool
 }

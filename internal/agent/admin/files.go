@@ -54,15 +54,15 @@ func (b *Backend) planDeploymentHandovers(d cluster.Deployment, check *deploymen
 	return handovers
 }
 
-// checkHandovers compares the files now. It returns why users could get older files, or the zero Message, and warnings about
+// checkHandovers compares the files now. It returns the refusal if users could lose files, or nil, and warnings about
 // what was not compared. The error is that of readingError.
-func (b *Backend) checkHandovers(ctx context.Context, handovers []handover) (older catalog.Message, warnings []string, err error) {
+func (b *Backend) checkHandovers(ctx context.Context, handovers []handover) (refusal *scheduler.Refusal, warnings []string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, cluster.FileComparisonTimeout)
 	defer cancel()
 	st := b.Raft.State()
 	view, _ := b.Controller.View()
 
-	checks := make([]scheduler.FileCheck, len(handovers))
+	checks := make([]scheduler.Obstacles, len(handovers))
 	var all sync.WaitGroup
 	for i, h := range handovers {
 		all.Go(func() {
@@ -73,18 +73,17 @@ func (b *Backend) checkHandovers(ctx context.Context, handovers []handover) (old
 	}
 	all.Wait()
 
-	for i, check := range checks {
-		if !check.Older.IsZero() {
-			return catalog.NewMoveRefusal(handovers[i].Group, check.Older), nil, nil
-		}
-		if check.IsPending {
-			err = readingError(check.Progress)
-		}
-		if !check.Warning.IsZero() {
-			warnings = append(warnings, check.Warning.String())
+	for i, obstacles := range checks {
+		switch {
+		case obstacles.HasLoss():
+			return obstacles.RefuseLosses(handovers[i].Group), nil, nil
+		case obstacles.Has(scheduler.Comparing):
+			err = readingError(obstacles.Find(scheduler.Comparing).Progress)
+		case obstacles.Has(scheduler.PartlyCompared):
+			warnings = append(warnings, obstacles.Why().String())
 		}
 	}
-	return catalog.Message{}, warnings, err
+	return nil, warnings, err
 }
 
 // readingError makes hactl show the progress of a comparison, and repeat its request.
@@ -96,24 +95,25 @@ func readingError(progress cluster.FileProgress) error {
 
 // refuseOlderFiles is checkHandovers for a request that older files refuse.
 func (b *Backend) refuseOlderFiles(ctx context.Context, handovers []handover) (warnings []string, err error) {
-	older, warnings, err := b.checkHandovers(ctx, handovers)
-	if !older.IsZero() {
-		return nil, olderFilesError(older)
+	refusal, warnings, err := b.checkHandovers(ctx, handovers)
+	if refusal != nil {
+		return nil, olderFilesError(refusal)
 	}
 	return warnings, err
 }
 
-func olderFilesError(older catalog.Message) error {
-	if older.Contains(catalog.NodeFilesUnknown) { // Its remedy names the override.
+func olderFilesError(refusal *scheduler.Refusal) error {
+	older := refusal.Why
+	if refusal.Obstacles.Has(scheduler.UnknownFiles) { // Its remedy names the override.
 		return api.Errorf(api.CodeRefused, api.HintFor(older), "%s. Nothing was changed", older)
 	}
 	return api.Errorf(api.CodeRefused, api.HintFor(older)+". Then repeat this command. "+api.DescribeOverride(older)+", add "+
 		"--allow-older", "%s. Nothing was changed", older)
 }
 
-// describeWait returns the text of a reason to wait. Older files come with their remedy, because waiting does not help.
-func describeWait(why catalog.Message) string {
-	if why.NamesOlderFiles() {
+// describeWait returns the text of a reason to wait. A loss comes with its remedy, because waiting does not help.
+func describeWait(why catalog.Message, isLoss bool) string {
+	if isLoss {
 		return why.String() + ". To continue, " + api.HintFor(why)
 	}
 	return why.String()

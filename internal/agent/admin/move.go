@@ -52,9 +52,7 @@ func (b *Backend) moveGroup(ctx context.Context, req api.MoveRequest) (api.Reply
 			refusal = &scheduler.Refusal{Why: catalog.Quote(driftErr.Message + ". The setting require_match does not apply at the scheduled time")}
 		}
 		if refusal == nil && c.Command != nil && checksFiles {
-			if older, _, _ := b.checkHandovers(ctx, b.planHandovers(req.Group, st.Groups[req.Group].Owner, to)); !older.IsZero() {
-				refusal = &scheduler.Refusal{Why: older}
-			}
+			refusal, _, _ = b.checkHandovers(ctx, b.planHandovers(req.Group, st.Groups[req.Group].Owner, to))
 		}
 		return b.scheduleMove(ctx, req, to, cmp.Or(refusal, scheduler.CheckScheduledMove(st, req.Group, to)))
 	}
@@ -128,7 +126,7 @@ func (b *Backend) confirmMove(ctx context.Context, req api.MoveRequest, to strin
 			return cluster.Proposal{}, moveError(refusal)
 		}
 		// A member that hashes changed files can take minutes. One that only checks stamps would start again for each request.
-		progress := refusal.FileProgress
+		progress := refusal.Obstacles.Find(scheduler.Comparing).Progress
 		if progress.ReadMB > 0 {
 			return cluster.Proposal{}, readingError(progress)
 		}
@@ -156,8 +154,8 @@ func (b *Backend) confirmMove(ctx context.Context, req api.MoveRequest, to strin
 }
 
 func moveError(refusal *scheduler.Refusal) error {
-	if refusal.Why.NamesOlderFiles() {
-		return olderFilesError(refusal.Why)
+	if refusal.Obstacles.HasLoss() {
+		return olderFilesError(refusal)
 	}
 	for _, detail := range refusal.Why.Details {
 		if detail.Contains(catalog.NodeWasUnreachable) { // Nothing on a cold standby shows that its firewall is open again.

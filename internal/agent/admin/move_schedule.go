@@ -16,7 +16,7 @@ func (b *Backend) scheduleMove(ctx context.Context, req api.MoveRequest, to stri
 	event := catalog.New(catalog.SwitchoverScheduled, "group", req.Group, "to", to, "at", req.At, "until", req.Pin)
 	reply := api.Reply{Message: event.String(), Target: to}
 	if currentRefusal != nil {
-		reply.Warnings = []string{"the switchover would be refused if it ran now: " + describeWait(currentRefusal.Why)}
+		reply.Warnings = []string{"the switchover would be refused if it ran now: " + describeWait(currentRefusal.Why, currentRefusal.Obstacles.HasLoss())}
 	}
 	return reply, b.Controller.Submit(ctx, req, cluster.Proposal{
 		Command: cluster.SetPlan{

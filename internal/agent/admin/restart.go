@@ -31,17 +31,18 @@ func (b *Backend) restartResource(ctx context.Context, req api.RestartResourceRe
 	case req.AllowOlder:
 		plan = plan.AllowingOlder()
 	default:
-		older, notCompared, err := b.checkHandovers(ctx, b.planHandovers(req.Group, node, plan.MovesTo))
+		refusal, notCompared, err := b.checkHandovers(ctx, b.planHandovers(req.Group, node, plan.MovesTo))
 		warnings = notCompared
 		switch {
 		case err != nil:
 			return api.Reply{}, err
-		case older.Contains(catalog.NodeFilesUnknown): // Without a known difference, the downtime would be for nothing.
-			return api.Reply{}, olderFilesError(older)
-		case !older.IsZero():
+		case refusal == nil:
+		case refusal.Obstacles.Has(scheduler.UnknownFiles): // Without a known difference, the downtime would be for nothing.
+			return api.Reply{}, olderFilesError(refusal)
+		default:
 			plan = plan.InPlace()
-			stays := catalog.New(catalog.RestartStaysOnOwner, "group", req.Group, "owner", node).With(older.Details...)
-			warnings = []string{stays.String() + ". For a restart without downtime, first " + api.HintFor(older)}
+			stays := catalog.New(catalog.RestartStaysOnOwner, "group", req.Group, "owner", node).With(refusal.Obstacles.Why())
+			warnings = []string{stays.String() + ". For a restart without downtime, first " + api.HintFor(refusal.Why)}
 		}
 	}
 

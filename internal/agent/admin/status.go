@@ -106,8 +106,8 @@ func (r *StatusReader) Status() api.Status {
 		}
 		for _, n := range notes {
 			if n.RollingNode != "" {
-				s.Rolling.WaitingFor = describeWait(n.Message)
-				if n.Message.NamesOlderFiles() {
+				s.Rolling.WaitingFor = describeWait(n.Message, n.IsLoss)
+				if n.IsLoss {
 					s.Rolling.OlderFiles = n.Message
 				}
 			}
@@ -121,7 +121,7 @@ func (r *StatusReader) Status() api.Status {
 		}
 		for _, note := range notes {
 			if note.PatchNode == n.Name {
-				s.Nodes[i].PatchWaitsFor = describeWait(note.Message)
+				s.Nodes[i].PatchWaitsFor = describeWait(note.Message, note.IsLoss)
 			}
 		}
 	}

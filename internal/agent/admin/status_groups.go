@@ -305,7 +305,7 @@ func standbyStatuses(g cluster.GroupPolicy, st cluster.State, targets map[string
 	if leading {
 		for _, sb := range targets[g.Name] {
 			out = append(out, api.StandbyStatus{Node: sb.Node, Ready: sb.IsReady(), Why: sb.Why, Suitability: suitabilityNames[sb.Level],
-				OlderFiles: sb.OlderFiles})
+				OlderFiles: sb.Obstacles.Find(scheduler.OlderFiles).Why})
 		}
 		return out
 	}

@@ -71,7 +71,7 @@ func TestBalancersDelayOnlyPlannedSteps(t *testing.T) {
 			t.Errorf("%s waits: %v, want %v; %v", k.name, waits, k.waits, notes)
 		}
 		if waits != strings.Contains(notes[len(notes)-1].Message.String(), "two requests") {
-			t.Errorf("%s: the notes are %q", k.name, notes)
+			t.Errorf("%s: the notes are %+v", k.name, notes)
 		}
 	}
 }

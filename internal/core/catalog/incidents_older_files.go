@@ -94,19 +94,3 @@ var (
 	MoveComparisonNeedsUpgrade = phrase("move-comparison-needs-upgrade",
 		"cannot check whether {node} has older files than {from} until both nodes run had 2.1 or later")
 )
-
-// NamesOlderFiles reports whether a message or one of its details says that a member has older files, or may have, or that
-// it lacks the owner's data.
-func (m Message) NamesOlderFiles() bool {
-	return m.Contains(NodeHasOlderFiles) || m.Contains(NodeHasExpiredCertificate) || m.Contains(NodeRunsOlderFiles) ||
-		m.Contains(NodeHasOtherFiles) || m.Contains(NodeFailedWithFiles) || m.Contains(NodeFilesUnknown) ||
-		m.Contains(NodeHasUndeclaredData)
-}
-
-// NewMoveRefusal returns what the users of a group would lose by a move, given a message for which NamesOlderFiles is true.
-func NewMoveRefusal(group string, why Message) Message {
-	if why.Contains(NodeHasUndeclaredData) {
-		return New(MoveLeavesData, "group", group).With(why)
-	}
-	return New(MoveToOlderFiles, "group", group).With(why)
-}

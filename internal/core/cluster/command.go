@@ -102,6 +102,7 @@ const (
 	CmdDurations       CommandKind = "durations"        // RecordDurations
 	CmdDown            CommandKind = "down"             // MarkDown
 	CmdProven          CommandKind = "proven"           // RecordProven
+	CmdData            CommandKind = "data"             // RecordData
 	CmdRecovery        CommandKind = "recovery"         // RecordRecovery
 	CmdClearFailure    CommandKind = "clear-failure"    // ClearFailure
 	CmdBlocked         CommandKind = "blocked"          // MarkBlocked

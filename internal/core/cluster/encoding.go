@@ -38,6 +38,7 @@ var decoders = map[CommandKind]func([]byte) (Command, error){
 	CmdClearFailure:    decode[ClearFailure],
 	CmdDurations:       decode[RecordDurations],
 	CmdDown:            decode[MarkDown],
+	CmdData:            decode[RecordData],
 	CmdProven:          decode[RecordProven],
 	CmdSettle:          decode[Settle],
 	CmdMaintenance:     decode[StartMaintenance],

@@ -39,6 +39,7 @@ var logEntries = map[CommandKind]string{
 	CmdClearFailure:   `"group":"g","node":"n"`,
 	CmdDurations:      `"moves":[{"seq":1,"took":{"start_ns":2}}]`,
 	CmdDown:           `"groups":{"g":true}`,
+	CmdData:           `"group":"g","nodes":["a"]`,
 	CmdProven:         `"group":"g","resource":"r","proven":["p"]`,
 	CmdSettle:         `"group":"g","index":7`,
 	CmdMaintenance:    `"maintenance":{"node":"n","reason":"r"}`,

@@ -40,10 +40,15 @@ func (p Proposal) Format() Format { return requiredFormat(reflect.ValueOf(p)) }
 // Format returns the lowest format in which the state can be stored.
 func (s State) Format() Format { return requiredFormat(reflect.ValueOf(s)) }
 
-// PersistentFormat returns the format that the configuration and the sign-outs need. Unlike Format, it ignores the events
-// and the operations in progress.
+// PersistentFormat returns the format that the configuration, the sign-outs and the records of undeclared data need. Unlike
+// Format, it ignores the events and the operations in progress.
 func (s State) PersistentFormat() Format {
-	return State{Policy: s.Policy, SignOuts: s.SignOuts}.Format()
+	var data GroupState
+	// order-free: only whether the field is set matters.
+	for _, g := range s.Groups {
+		data.DataOn = append(data.DataOn, g.DataOn...)
+	}
+	return State{Policy: s.Policy, SignOuts: s.SignOuts, Groups: map[string]GroupState{"": data}}.Format()
 }
 
 // requiredFormat returns the highest format of the fields that are set anywhere in a value.

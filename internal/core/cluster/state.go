@@ -212,6 +212,8 @@ type GroupState struct {
 	LastOwner string    `json:"last_owner,omitempty"`
 	// LastRan holds, by node, when the cold services last stopped there after they had worked.
 	LastRan map[string]time.Time `json:"last_ran,omitempty"`
+	// DataOn lists the members with undeclared data, in the order in which they got it. It is empty while only the owner has any.
+	DataOn []string `json:"data_on,omitempty" format:"3"`
 
 	// Recovery from failures.
 

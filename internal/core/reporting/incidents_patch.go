@@ -39,7 +39,7 @@ func (ins *inspector) inspectPatches() {
 // inspectBlockedMoves finds the patch turns and other planned moves that wait because of older files (L6).
 func (ins *inspector) inspectBlockedMoves() {
 	for _, b := range ins.snap.Blocked {
-		ins.add(newFinding(groupNodeKey(catalog.MoveBlocked, b.Group, b.From), b.Why))
+		ins.add(newFinding(groupNodeKey(catalog.MoveBlocked, b.Group, b.From), b.Obstacles.Why()))
 	}
 
 	// The files are not checked while a patch waits for something else, or after it has given up. Neither is a sign of a

@@ -21,35 +21,35 @@ func (s *Snapshot) MissedSessions(group, node string) catalog.Message {
 	return catalog.New(catalog.NodeMissedSessions, "resource", absence.Resource, "node", node, "duration", absence.Length)
 }
 
-// sessionWaitReason is like MissedSessions, but only if the cluster is going to repair that with a restart. A planned move
+// checkSessions is like MissedSessions, but only if the cluster is going to repair that with a restart. A planned move
 // to the node waits for it.
-func (s *Snapshot) sessionWaitReason(g *cluster.GroupPolicy, node string) catalog.Message {
+func (s *Snapshot) checkSessions(g *cluster.GroupPolicy, node string) Obstacle {
 	why := s.MissedSessions(g.Name, node)
 	if why.IsZero() {
-		return why
+		return Obstacle{}
 	}
 
 	//safeguard:absent-with-clients
 	if g.StandbysServe {
-		return catalog.Message{}
+		return Obstacle{}
 	}
 	res, exists := g.Resource(s.Report(node, g.Name).Absence.Resource)
 	if !exists || res.MonitorOnly || res.RestartAction == cluster.RestartNone {
-		return catalog.Message{}
+		return Obstacle{}
 	}
 
 	// A deployment restarts the standby by itself.
 	if deployment := s.State.RunningDeployment(); deployment != nil && deployment.Group == g.Name {
-		return catalog.Message{}
+		return Obstacle{}
 	}
 
 	// If the owner is in trouble, the standby may be needed at any moment, and may have the only copy of the sessions.
 	gs := s.State.Groups[g.Name]
 	ownerWorks := s.RunsOnOwner(*g, gs) && len(s.assessHotServices(g, gs.Owner).failedProbes) == 0
 	if !ownerWorks {
-		return catalog.Message{}
+		return Obstacle{}
 	}
-	return why
+	return Obstacle{Kind: MissedSessions, Why: why}
 }
 
 // restartAfterAbsence restarts the Tomcat of an idle standby that may lack sessions, so that it copies them from the owner.
@@ -60,7 +60,7 @@ func (d *decider) restartAfterAbsence(g *cluster.GroupPolicy, gs cluster.GroupSt
 	}
 
 	for _, node := range d.snap.State.PossibleOwners(*g) {
-		why := d.snap.sessionWaitReason(g, node)
+		why := d.snap.checkSessions(g, node).Why
 		if why.IsZero() {
 			continue
 		}

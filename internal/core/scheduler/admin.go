@@ -17,8 +17,8 @@ type Refusal struct {
 	NodeIsLeader    bool // the only obstacle to fencing the node is that it is the leader
 	// AwaitsConfirmation is set if the target has not responded yet. See PlanConfirmedMove.
 	AwaitsConfirmation bool
-	// FileProgress is set while a member is reading its files for the comparison.
-	FileProgress cluster.FileProgress
+	// Obstacles is set if new checks of the target have refused a move.
+	Obstacles Obstacles
 }
 
 func (r *Refusal) Error() string { return r.Why.String() }

@@ -51,21 +51,20 @@ type moveBatch struct {
 }
 
 // findOpenBatches returns the batches in which a target has not responded yet, each with the reason to wait.
-func (s *Snapshot) findOpenBatches() map[moveBatch]catalog.Message {
-	open := map[moveBatch]catalog.Message{}
+func (s *Snapshot) findOpenBatches() map[moveBatch]Obstacle {
+	open := map[moveBatch]Obstacle{}
 	byNode := func(a, b moveID) int { return cmp.Compare(s.View.PendingMoves[a].node, s.View.PendingMoves[b].node) }
 	for _, move := range slices.SortedFunc(maps.Keys(s.View.PendingMoves), byNode) {
 		awaited := s.View.PendingMoves[move]
-		var isOpen bool
+		var result Obstacle
 		if move.filesOf != "" {
-			isOpen = s.checkAwaitedFiles(move, awaited).IsPending
+			result = s.checkAwaitedFiles(move, awaited)
 		} else {
-			result := s.checkConfirmation(move.group, awaited.node, awaited.number)
-			isOpen = !result.why.IsZero() && !result.isRefused
+			result = s.checkConfirmation(move.group, awaited.node, awaited.number)
 		}
-		if isOpen {
+		if result.isPending() {
 			batch := moveBatch{owner: s.State.Groups[move.group].Owner, trigger: move.trigger}
-			open[batch] = catalog.New(catalog.ConfirmationPending, "node", awaited.node)
+			open[batch] = newObstacle(Unconfirmed, catalog.ConfirmationPending, "node", awaited.node)
 		}
 	}
 	return open
@@ -79,54 +78,46 @@ func CheckWriteTime(node string, took time.Duration) catalog.Message {
 	return catalog.New(catalog.ConfirmationSlowDisk, "node", node, "duration", took, "limit", maxWriteTime)
 }
 
-// A confirmationResult is a node's response to a request. The zero value means that the node has confirmed.
-type confirmationResult struct {
-	why        catalog.Message
-	isRefused  bool // Otherwise the result is still open.
-	failsProbe bool // The cause of the refusal is the service, and not the machine.
-}
-
-// checkConfirmation returns whether a node has confirmed the request with a number or a later one.
-func (s *Snapshot) checkConfirmation(group, node string, number uint64) confirmationResult {
+// checkConfirmation returns the zero Obstacle if a node has confirmed the request with a number or a later one.
+func (s *Snapshot) checkConfirmation(group, node string, number uint64) Obstacle {
 	target, owner := s.Report(node, group).Confirmation, s.Report(s.State.Groups[group].Owner, group).Confirmation
 	if why := CheckWriteTime(node, target.WriteTime); target.Number >= number && !why.IsZero() {
-		return confirmationResult{why: why, isRefused: true}
+		return Obstacle{Kind: SlowDisk, Why: why}
 	}
 
 	// The owner's results are needed only to excuse a failure, so a slow owner does not delay the move to a healthy node.
 	isOpen := func(c cluster.Confirmation) bool { return c.Number < number || c.Pending }
 	mayBeExcused := len(target.FailedProbes) > 0 && isOpen(owner)
 	if isOpen(target) || mayBeExcused {
-		return confirmationResult{why: catalog.New(catalog.ConfirmationPending, "node", node)}
+		return newObstacle(Unconfirmed, catalog.ConfirmationPending, "node", node)
 	}
 	for _, probe := range slices.Sorted(maps.Keys(target.FailedProbes)) {
 		if _, isShared := owner.FailedProbes[probe]; !isShared {
-			why := catalog.New(catalog.ConfirmationProbeFails, "probe", probe, "node", node, "error", target.FailedProbes[probe])
-			return confirmationResult{why: why, isRefused: true, failsProbe: true}
+			return newObstacle(FailsProbe, catalog.ConfirmationProbeFails, "probe", probe, "node", node, "error", target.FailedProbes[probe])
 		}
 	}
-	return confirmationResult{}
+	return Obstacle{}
 }
 
 // recentRefusal returns a node's refusal of a request of the last confirmationRetryInterval, or the zero value.
-func (s *Snapshot) recentRefusal(group, node string) confirmationResult {
+func (s *Snapshot) recentRefusal(group, node string) Obstacle {
 	request := s.State.Groups[group].ConfirmationRequest
 	if request.Number == 0 || !s.isRecent(request.At, confirmationRetryInterval) {
-		return confirmationResult{}
+		return Obstacle{}
 	}
-	if result := s.checkConfirmation(group, node, request.Number); result.isRefused {
+	if result := s.checkConfirmation(group, node, request.Number); !result.isPending() {
 		return result
 	}
-	return confirmationResult{}
+	return Obstacle{}
 }
 
 // awaitRetry is like recentRefusal, and requests a decision for the time of the next attempt.
-func (d *decider) awaitRetry(group, node string) catalog.Message {
-	why := d.snap.recentRefusal(group, node).why
-	if !why.IsZero() {
+func (d *decider) awaitRetry(group, node string) Obstacles {
+	refusal := listObstacles(d.snap.recentRefusal(group, node))
+	if len(refusal) > 0 {
 		d.wakeAtWallTime(d.snap.State.Groups[group].ConfirmationRequest.At.Add(confirmationRetryInterval))
 	}
-	return why
+	return refusal
 }
 
 // hasClientsToLose reports whether a move could make things worse, because the group runs on its owner and is not dead.
@@ -137,14 +128,11 @@ func (s *Snapshot) hasClientsToLose(g *cluster.GroupPolicy, gs cluster.GroupStat
 }
 
 // awaitConfirmation obtains a confirmation that is newer than the first of an uninterrupted series of calls, one in each
-// decision. It returns why the caller must wait, or the zero Message. trigger is empty for a rolling run.
-func (d *decider) awaitConfirmation(group, node string, trigger cluster.Trigger) catalog.Message {
+// decision. It returns why the caller must wait. trigger is empty for a rolling run.
+func (d *decider) awaitConfirmation(group, node string, trigger cluster.Trigger) Obstacles {
 	gs := d.snap.State.Groups[group]
-	if why := d.awaitRetry(group, node); !why.IsZero() {
-		return why
-	}
-	if d.snap.View.IsPreview {
-		return catalog.Message{}
+	if refusal := d.awaitRetry(group, node); len(refusal) > 0 || d.snap.View.IsPreview {
+		return refusal
 	}
 
 	move := moveID{group: group, trigger: trigger, epoch: gs.Epoch, config: d.snap.State.ConfigVersion}
@@ -152,10 +140,10 @@ func (d *decider) awaitConfirmation(group, node string, trigger cluster.Trigger)
 	d.requestConfirmation(group, number)
 
 	result := d.snap.checkConfirmation(group, node, number)
-	if !result.isRefused {
+	if result.Kind == 0 || result.isPending() {
 		d.keepPending(move, awaitedConfirmation{node: node, number: number})
 	}
-	return FirstMessage(result.why, d.openBatches[moveBatch{owner: gs.Owner, trigger: trigger}])
+	return listObstacles(result, d.openBatches[moveBatch{owner: gs.Owner, trigger: trigger}])
 }
 
 // requestConfirmation adds a request to the decision, unless the request with a number has been made.
@@ -172,57 +160,56 @@ func (d *decider) keepPending(move moveID, awaited awaitedConfirmation) {
 	d.decision.PendingMoves[move] = awaited
 }
 
-// awaitTarget returns why a planned move must wait for the files or the confirmation of its target, or the zero Message.
-// If some files are not compared, it adds a warning to the evidence of the move.
-func (d *decider) awaitTarget(g cluster.GroupPolicy, move *cluster.Proposal) (why catalog.Message) {
+// awaitTarget returns the obstacles for which a planned move must wait, after new checks of its target. If some files are
+// not compared, it adds a warning to the evidence of the move.
+func (d *decider) awaitTarget(g cluster.GroupPolicy, move *cluster.Proposal) (obstacles Obstacles) {
 	if d.suppressingMaintenance(*move) != nil {
-		return catalog.Message{}
+		return nil
 	}
 	gs, to := d.snap.State.Groups[g.Name], move.Node()
-	if why := d.snap.sessionWaitReason(&g, to); !why.IsZero() {
-		return why
+	if missed := listObstacles(d.snap.checkSessions(&g, to)); len(missed) > 0 {
+		return missed
 	}
 	needsConfirmation := d.snap.hasClientsToLose(&g, gs)
 
 	// While one of the two checks refuses the move, the other one is left out, so that its result expires.
 	if needsConfirmation {
-		if refusal := d.awaitRetry(g.Name, to); !refusal.IsZero() {
+		if refusal := d.awaitRetry(g.Name, to); len(refusal) > 0 {
 			return refusal
 		}
 	}
 	if d.snap.needsFileCheck(&g) && !d.snap.allowsOlderFiles(g.Name, gs.Owner, move.Trigger) {
-		switch files := d.awaitFiles(g.Name, gs.Owner, to, move.Trigger, comparisonWait); {
-		case !files.Older.IsZero():
-			d.blocked = append(d.blocked, BlockedMove{Group: g.Name, From: gs.Owner, Trigger: move.Trigger, Why: files.Older})
-			return files.Older
-		case files.IsPending:
-			why = files.describePending()
-		case !files.Warning.IsZero():
-			move.Reason.Evidence = append(move.Reason.Evidence, files.Warning)
-		}
+		obstacles = d.awaitFiles(g.Name, gs.Owner, to, move.Trigger, comparisonWait)
 	}
+	if obstacles.HasLoss() {
+		d.blocked = append(d.blocked, BlockedMove{Group: g.Name, From: gs.Owner, Trigger: move.Trigger, Obstacles: obstacles})
+	} else if needsConfirmation {
+		obstacles = append(obstacles, d.awaitConfirmation(g.Name, to, move.Trigger)...)
+	}
+	return applyObstacles(move, obstacles)
+}
 
-	if !needsConfirmation {
-		return why
+// applyObstacles adds the warning about the files to a planned move, and returns the obstacles that prevent the move.
+func applyObstacles(move *cluster.Proposal, obstacles Obstacles) Obstacles {
+	if obstacles.Has(PartlyCompared) {
+		move.Reason.Evidence = append(move.Reason.Evidence, obstacles.Find(PartlyCompared).Why)
 	}
-	return FirstMessage(why, d.awaitConfirmation(g.Name, to, move.Trigger))
+	return obstacles.Preventing(PlannedMove)
 }
 
 // proposePlannedMove proposes a move if its target has confirmed, and reports whether the target has.
 func (d *decider) proposePlannedMove(g cluster.GroupPolicy, move cluster.Proposal) (isConfirmed bool) {
-	why := d.awaitTarget(g, &move)
-	if why.IsZero() {
+	obstacles, code := d.awaitTarget(g, &move), catalog.WaitConfirmation
+	switch {
+	case len(obstacles) == 0:
 		d.proposePlacement(g, move)
 		return true
-	}
-
-	code := catalog.WaitConfirmation
-	if why.NamesOlderFiles() {
+	case obstacles.HasLoss():
 		code = catalog.WaitOlderFiles
-	} else if move.Trigger == cluster.TriggerDrain {
+	case move.Trigger == cluster.TriggerDrain:
 		code = catalog.WaitDrainStandby
 	}
-	d.note(g, catalog.New(code, "group", g.Name, "owner", d.snap.State.Groups[g.Name].Owner, "to", move.Node()).With(why))
+	d.note(g, catalog.New(code, "group", g.Name, "owner", d.snap.State.Groups[g.Name].Owner, "to", move.Node()).With(obstacles.Why()))
 	return false
 }
 
@@ -246,29 +233,21 @@ func PlanConfirmedMove(s cluster.State, v View, now time.Time, req Switchover) (
 	g, _ := s.Policy.Group(req.Group)
 	gs, to := s.Groups[g.Name], move.Node()
 
-	var result confirmationResult
+	var obstacles Obstacles
 	if snap.hasClientsToLose(&g, gs) {
-		result = snap.checkConfirmation(g.Name, to, req.Number)
+		obstacles = listObstacles(snap.checkConfirmation(g.Name, to, req.Number))
 	}
-	why := result.why
-	var progress cluster.FileProgress
-
 	if snap.needsFileCheck(&g) && !req.AllowOlder {
 		latest := gs.ConfirmationRequest
 		isOverdue := latest.Number >= req.Number && v.Wall.Sub(latest.At) >= comparisonWait
-		switch files := snap.checkFiles(g.Name, gs.Owner, to, req.Number, isOverdue, false).withData(snap.checkData(g.Name, gs.Owner, to)); {
-		case !files.Older.IsZero():
-			return move, &Refusal{Why: catalog.NewMoveRefusal(g.Name, files.Older)}
-		case files.IsPending:
-			why, progress = FirstMessage(why, files.describePending()), files.Progress
-		case !files.Warning.IsZero():
-			move.Reason.Evidence = append(move.Reason.Evidence, files.Warning)
-		}
+		files := snap.checkFiles(g.Name, gs.Owner, to, req.Number, isOverdue, false)
+		obstacles = append(obstacles, snap.addData(files, s.RunningDeployment(), g.Name, gs.Owner, to)...)
 	}
 
-	if why.IsZero() {
-		return move, nil
+	obstacles = applyObstacles(&move, obstacles)
+	if len(obstacles) == 0 || obstacles.HasLoss() {
+		return move, obstacles.RefuseLosses(g.Name)
 	}
-	return move, &Refusal{AwaitsConfirmation: !result.isRefused, FileProgress: progress,
-		Why: catalog.New(catalog.MoveUnconfirmed, "group", g.Name, "owner", gs.Owner, "to", to).With(why)}
+	return move, &Refusal{AwaitsConfirmation: obstacles[0].isPending(), Obstacles: obstacles,
+		Why: catalog.New(catalog.MoveUnconfirmed, "group", g.Name, "owner", gs.Owner, "to", to).With(obstacles.Why())}
 }

@@ -8,27 +8,30 @@ import (
 
 	"hacluster/internal/core/catalog"
 	"hacluster/internal/core/cluster"
-	"hacluster/internal/core/incident"
 )
 
 // This file is the part of guarantee L6 that keeps a planned move from taking users away from their data.
 
-// checkData names the undeclared directories that forbid a planned move from one member to another, or returns the zero Message.
-func (s *Snapshot) checkData(group, from, to string) catalog.Message {
-	return s.checkDataFor(s.State.RunningDeployment(), group, from, to)
+// addData completes the result of a comparison with the undeclared data, during a deployment that may be nil. It waits for a
+// pending comparison, so that a refusal names both.
+func (s *Snapshot) addData(files Obstacle, d *cluster.Deployment, group, from, to string) Obstacles {
+	if files.isPending() {
+		return Obstacles{files}
+	}
+	return listObstacles(s.checkData(d, group, from, to), files)
 }
 
-// checkDataFor is checkData during a deployment, which may be nil.
-func (s *Snapshot) checkDataFor(d *cluster.Deployment, group, from, to string) catalog.Message {
+// checkData names the undeclared directories that forbid a planned move from one member to another.
+func (s *Snapshot) checkData(d *cluster.Deployment, group, from, to string) Obstacle {
 	data := s.Report(from, group).Files.Undeclared
 	if d != nil && d.Group == group {
 		data = findDataAfter(d, data)
 	}
 	if len(data) == 0 || from != s.State.Groups[group].Owner || s.Policy.RunsEverywhere(group) {
-		return catalog.Message{}
+		return Obstacle{}
 	}
 	if !s.needsComparison(group, from) || s.returnsToData(group, to) {
-		return catalog.Message{}
+		return Obstacle{}
 	}
 
 	var dirs, unpacked, words []string
@@ -39,19 +42,8 @@ func (s *Snapshot) checkDataFor(d *cluster.Deployment, group, from, to string) c
 		}
 	}
 	options := func(name string) string { return name + " " + strings.Join(words, " "+name+" ") }
-	return catalog.New(catalog.NodeHasUndeclaredData, "group", group, "from", from, "dirs", dirs, "unpacked", unpacked,
+	return newObstacle(UndeclaredData, catalog.NodeHasUndeclaredData, "group", group, "from", from, "dirs", dirs, "unpacked", unpacked,
 		"shared_args", options("--shared"), "local_args", options("--local"))
-}
-
-// withData adds the result of checkData to a finished check. One option overrides both, so a refusal must name both.
-func (c FileCheck) withData(data catalog.Message) FileCheck {
-	switch {
-	case data.IsZero(), c.IsPending:
-		return c
-	case c.Older.IsZero():
-		return FileCheck{Older: data}
-	}
-	return FileCheck{Older: data.With(c.Older)}
 }
 
 // findDataAfter returns the data that can prevent the moves of a deployment. None prevents a rollback, and a sync moves a group only
@@ -75,15 +67,36 @@ func (s *Snapshot) returnsToData(group, to string) bool {
 	if gs.LastOwner != to || len(s.Report(to, group).Files.Undeclared) == 0 {
 		return false
 	}
-	if gs.Trigger.IsFailure() || gs.Trigger == cluster.TriggerNodeLeaving {
-		return true
+	left, own := slices.Index(gs.DataOn, to), slices.Index(gs.DataOn, gs.Owner)
+	hasOlderData := left >= 0 && (own < 0 || left < own)
+	return hasOlderData || gs.Trigger.IsFailure() || gs.Trigger == cluster.TriggerNodeLeaving
+}
+
+// recordData keeps GroupState.DataOn up to date. A member that does not report on the group keeps its place.
+func (d *decider) recordData(group string, gs cluster.GroupState) {
+	nodes := slices.DeleteFunc(slices.Clone(gs.DataOn), func(node string) bool {
+		_, isMember := d.snap.State.Nodes[node]
+		report, isReported := d.snap.View.Nodes[node].Report.Groups[group]
+		return !isMember || isReported && len(report.Files.Undeclared) == 0
+	})
+
+	// If the order is unknown, the owner's files count as the data, which permits no move.
+	for _, node := range []string{gs.Owner, gs.LastOwner} {
+		_, isMember := d.snap.State.Nodes[node]
+		if isMember && len(d.snap.Report(node, group).Files.Undeclared) > 0 && !slices.Contains(nodes, node) {
+			nodes = append(nodes, node)
+		}
+	}
+	if slices.Equal(nodes, []string{gs.Owner}) {
+		nodes = nil
 	}
 
-	find := func(node string) (incident.Incident, bool) {
-		in, exists := s.State.Incidents.Latest(incident.Key{Code: catalog.DataUndeclared, Subject: incident.Subject{Group: group, Node: node}})
-		return in, exists && in.IsActive()
+	if !slices.Equal(nodes, gs.DataOn) && d.snap.allNodesRead(cluster.Format24) {
+		d.propose(cluster.Proposal{Command: cluster.RecordData{Group: group, Nodes: nodes}})
 	}
-	left, hasLeft := find(to)
-	own, hasOwn := find(gs.Owner)
-	return hasLeft && (!hasOwn || left.ID < own.ID)
+}
+
+// allNodesRead reports whether a command of a format may be proposed.
+func (s *Snapshot) allNodesRead(format cluster.Format) bool {
+	return s.State.FindOlderNode(format, func(node string) cluster.Report { return s.View.Nodes[node].Report }) == ""
 }

@@ -6,6 +6,7 @@ import (
 
 	"hacluster/internal/core/catalog"
 	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/incident"
 )
 
 func (w *fakeCluster) storeUploads(node string) {
@@ -16,7 +17,9 @@ func (w *fakeCluster) storeUploads(node string) {
 func (w *fakeCluster) isRefusedForData() bool {
 	w.mustApply(cluster.Proposal{Command: cluster.RequestConfirmation{Group: "job"}})
 	w.play("run 1s")
-	_, refusal := PlanConfirmedMove(w.state, w.view(), w.clock(),
+	state := w.state
+	state.Incidents = incident.Log{} // No placement may depend on them.
+	_, refusal := PlanConfirmedMove(state, w.view(), w.clock(),
 		Switchover{Group: "job", Number: w.state.Groups["job"].ConfirmationRequest.Number})
 	return refusal != nil && refusal.Why.Contains(catalog.NodeHasUndeclaredData)
 }
@@ -32,8 +35,8 @@ func TestPlannedMoveWaitsForTheDeclarationOfData(t *testing.T) {
 		if text := alert.Cause.Explain(nil); !alert.Notified || !strings.Contains(text, "`hactl group data job --shared '/srv/shop#files'`") {
 			t.Errorf("the alert is %q", text)
 		}
-		if s := Standbys(w.policy, w.state, w.view(), w.clock())["job"]; len(s) > 0 && !s[0].OlderFiles.IsZero() {
-			t.Errorf("the standby is said to have older files: %v", s[0].OlderFiles)
+		if s := Standbys(w.policy, w.state, w.view(), w.clock())["job"]; len(s) > 0 && s[0].Obstacles.Has(OlderFiles) {
+			t.Errorf("the standby is said to have older files: %v", s[0].Obstacles)
 		}
 
 		w.nodes["n1"].files.undeclared = nil
@@ -59,7 +62,7 @@ func TestRefusalForDataAlsoNamesOlderFiles(t *testing.T) {
 	w.play("run 1s")
 	h := Handover{Group: "job", From: "n1", To: []string{"n2"}}
 	got := h.CheckNow(w.state, w.view(), func(string) cluster.FileComparison { return cluster.FileComparison{Behind: []string{"shop.war"}} })
-	if text := got.Older.String(); !strings.Contains(text, "/srv/shop#files") || !strings.Contains(text, "shop.war") {
+	if text := got.Why().String(); !strings.Contains(text, "/srv/shop#files") || !strings.Contains(text, "shop.war") {
 		t.Errorf("the refusal is %q", text)
 	}
 }
@@ -80,7 +83,11 @@ func TestGroupMayReturnToItsDataOnce(t *testing.T) {
 			w.expectOwner("job", "n2")
 
 			w.storeUploads("n2")
-			w.play("run 5s\nplan job n1 1s\nrun 90s")
+			w.play("run 5s")
+			if w.isRefusedForData() {
+				t.Error("the group may not return to its data")
+			}
+			w.play("plan job n1 1s\nrun 90s")
 			w.expectOwner("job", "n1")
 			if !w.isRefusedForData() {
 				t.Error("the group may leave its data again")
@@ -98,7 +105,7 @@ func TestDataPreventsNoRollbackAndNoMoveOfAFailingGroup(t *testing.T) {
 	isRefused := func(d cluster.Deployment) bool {
 		d.Group = "job"
 		h := Handover{Group: "job", From: "n1", To: []string{"n2"}, Deployment: &d}
-		return !h.CheckNow(w.state, view, func(string) cluster.FileComparison { return cluster.FileComparison{} }).Older.IsZero()
+		return h.CheckNow(w.state, view, func(string) cluster.FileComparison { return cluster.FileComparison{} }).HasLoss()
 	}
 
 	other := cluster.Deployment{Files: []cluster.DeployedFile{{Name: "reports.war"}}}
@@ -117,4 +124,31 @@ func TestDataPreventsNoRollbackAndNoMoveOfAFailingGroup(t *testing.T) {
 	if isRefused(other) {
 		t.Error("a failing group must stay")
 	}
+}
+
+// A node of version 2.3 would stop at the record.
+func TestDataIsRecordedOnlyIfItMattersAndAllNodesReadIt(t *testing.T) {
+	w := newComparingCluster(t, coldPair)
+	expect := func(want string, format cluster.Format) {
+		t.Helper()
+		w.play("run 5s")
+		if got := strings.Join(w.state.Groups["job"].DataOn, " "); got != want || w.state.PersistentFormat() != format {
+			t.Errorf("the data is on %q with format %d, want %q with format %d", got, w.state.PersistentFormat(), want, format)
+		}
+	}
+	w.storeUploads("n1")
+	expect("", cluster.Format20)
+
+	w.nodes["n2"].isPreviousVersion = true
+	w.play("power n1 off\nrun 30s\npower n1 on\nrun 60s")
+	expect("", cluster.Format20)
+	w.nodes["n2"].isPreviousVersion = false
+	expect("n1", cluster.Format24)
+
+	w.storeUploads("n2")
+	w.play("power n1 off")
+	expect("n1 n2", cluster.Format24)
+	w.nodes["n1"].files.undeclared = nil
+	w.play("power n1 on")
+	expect("", cluster.Format20)
 }

@@ -1,7 +1,6 @@
 package scheduler
 
 import (
-	"cmp"
 	"slices"
 	"time"
 
@@ -20,23 +19,6 @@ const (
 	restartComparisonWait = 3 * time.Second
 )
 
-// A FileCheck says whether the clients of one member may go to another member. The zero value means that they may.
-type FileCheck struct {
-	// Older forbids the move. It names the older files, or says that there is no result. Its remedy names the repair.
-	Older     catalog.Message
-	IsPending bool                 // the members are still comparing their files
-	Progress  cluster.FileProgress // may accompany IsPending
-	Warning   catalog.Message      // what has not been compared, although the move proceeds
-}
-
-// describePending returns the reason to wait for a pending check.
-func (c FileCheck) describePending() catalog.Message {
-	if c.Progress.IsReading() {
-		return c.Progress.Describe()
-	}
-	return catalog.New(catalog.MoveComparisonPending)
-}
-
 // needsComparison reports whether the files must be compared before the group leaves the member from. That is not required
 // while the service is down or starting there, because users are already waiting.
 func (s *Snapshot) needsComparison(group, from string) bool {
@@ -47,21 +29,21 @@ func (s *Snapshot) needsComparison(group, from string) bool {
 
 // checkComparison decides whether the clients of a group may go from one member to another. compare describes the files
 // of to. It is called only if one of the members has files to compare. isUrgent means that users are waiting for the move.
-func (s *Snapshot) checkComparison(group, from, to string, isUrgent bool, compare func() (c cluster.FileComparison, isPending bool)) FileCheck {
+func (s *Snapshot) checkComparison(group, from, to string, isUrgent bool, compare func() (c cluster.FileComparison, isPending bool)) Obstacle {
 	report := s.Report(to, group).Files
 	if !report.IsCompared && !s.Report(from, group).Files.IsCompared {
-		return FileCheck{}
+		return Obstacle{}
 	}
 	c, isPending := compare()
 	progress, failure := c.Progress, c.Error
 	if isPending && !progress.IsReading() {
-		return FileCheck{IsPending: true}
+		return newObstacle(Comparing, catalog.MoveComparisonPending)
 	}
 
 	// A member reads only what has changed, and that may be the repair of a known difference.
 	needsComparison := !isUrgent && s.needsComparison(group, from)
 	if progress.IsReading() && (needsComparison || isPending) {
-		return FileCheck{IsPending: true, Progress: progress}
+		return Obstacle{Kind: Comparing, Why: progress.Describe(), Progress: progress}
 	}
 
 	// Without a new result, the files that were known to be older still count.
@@ -74,23 +56,23 @@ func (s *Snapshot) checkComparison(group, from, to string, isUrgent bool, compar
 	if len(c.Behind) == 0 {
 		switch {
 		case progress.IsReading():
-			return FileCheck{Warning: catalog.New(catalog.MoveFilesNotCompared, "node", to, "from", from, "error", "the comparison has not finished")}
+			return newObstacle(PartlyCompared, catalog.MoveFilesNotCompared, "node", to, "from", from, "error", "the comparison has not finished")
 		//safeguard:move-without-result
 		case failure != "" && needsComparison:
-			return FileCheck{Older: catalog.New(catalog.NodeFilesUnknown, "node", to, "from", from, "error", failure)}
+			return newObstacle(UnknownFiles, catalog.NodeFilesUnknown, "node", to, "from", from, "error", failure)
 		case failure != "":
-			return FileCheck{Warning: catalog.New(catalog.MoveFilesNotCompared, "node", to, "from", from, "error", failure)}
+			return newObstacle(PartlyCompared, catalog.MoveFilesNotCompared, "node", to, "from", from, "error", failure)
 		case len(c.Omitted) > 0:
-			return FileCheck{Warning: catalog.New(catalog.MoveFilesOmitted, "node", to, "from", from, "files", c.Omitted)}
+			return newObstacle(PartlyCompared, catalog.MoveFilesOmitted, "node", to, "from", from, "files", c.Omitted)
 		}
-		return FileCheck{}
+		return Obstacle{}
 	}
 
-	return FileCheck{Older: s.describeOlderFiles(group, from, to, c)}
+	return Obstacle{Kind: OlderFiles, Why: s.describeOlderFiles(group, from, to, c)}
 }
 
 // checkFiles checks the comparison that a member reports for the ConfirmationRequest with a number or a later one.
-func (s *Snapshot) checkFiles(group, from, to string, number uint64, isOverdue, isUrgent bool) FileCheck {
+func (s *Snapshot) checkFiles(group, from, to string, number uint64, isOverdue, isUrgent bool) Obstacle {
 	return s.checkComparison(group, from, to, isUrgent, func() (cluster.FileComparison, bool) {
 		switch c := s.Report(to, group).Files.Peers[from]; {
 		case c.Request >= number:
@@ -104,21 +86,19 @@ func (s *Snapshot) checkFiles(group, from, to string, number uint64, isOverdue, 
 	})
 }
 
-// olderFiles names the files that were older on one member than on another at their latest comparison, or returns the
-// zero Message.
-func (s *Snapshot) olderFiles(group, from, to string) catalog.Message {
-	if len(s.Report(to, group).Files.Peers[from].Behind) == 0 {
-		return catalog.Message{} // This case must be fast, because it is part of every ranking.
+// findKnownLosses returns what users would lose by a move from one member to another, according to the latest comparison.
+func (s *Snapshot) findKnownLosses(group, from, to string) Obstacles {
+	var files Obstacle
+	if len(s.Report(to, group).Files.Peers[from].Behind) > 0 { // The other case must be fast, because it is part of every ranking.
+		files = s.checkFiles(group, from, to, 0, false, false)
 	}
-	return s.checkFiles(group, from, to, 0, false, false).Older
+	return s.addData(files, s.State.RunningDeployment(), group, from, to)
 }
 
-// describeOlderStandby is olderFiles for the status. It names no repair while the difference may go away by itself. A member
-// compares its files again at the end of its turn, and the previous result is outdated until then.
-func (s *Snapshot) describeOlderStandby(group, node string) catalog.Message {
-	gs := s.State.Groups[group]
-	older := s.olderFiles(group, gs.Owner, node)
-	switch {
+// describeOlderStandby words the older files for the status. It names no repair while the difference may go away by itself. A
+// member compares its files again at the end of its turn, and the previous result is outdated until then.
+func (s *Snapshot) describeOlderStandby(group, node string, older catalog.Message) catalog.Message {
+	switch gs := s.State.Groups[group]; {
 	case s.AwaitsUpdate(node):
 		return catalog.New(catalog.OlderFilesAwaitUpdate, "node", node).With(older)
 	case s.Report(node, group).Files.Peers[gs.Owner].Request < gs.ConfirmationRequest.Number:
@@ -182,27 +162,25 @@ type Handover struct {
 }
 
 // checkTargets returns the best result that check has for any of the targets.
-func (h Handover) checkTargets(check func(to string) FileCheck) (result FileCheck) {
+func (h Handover) checkTargets(check func(to string) Obstacles) (best Obstacles) {
 	for _, to := range h.To {
-		c := check(to)
-		if c.Older.IsZero() && !c.IsPending {
-			return c
+		obstacles := check(to)
+		if len(obstacles.Preventing(PlannedMove)) == 0 {
+			return obstacles
 		}
-		result = FileCheck{Older: FirstMessage(result.Older, c.Older), IsPending: result.IsPending || c.IsPending,
-			Progress: cmp.Or(result.Progress, c.Progress)}
+		if best == nil || obstacles.Has(Comparing) && !best.Find(Comparing).Progress.IsReading() {
+			best = obstacles
+		}
 	}
-	if result.IsPending {
-		return FileCheck{IsPending: true, Progress: result.Progress}
-	}
-	return result
+	return best
 }
 
 // CheckNow checks a handover with comparisons that the caller makes.
-func (h Handover) CheckNow(s cluster.State, v View, compare func(to string) cluster.FileComparison) FileCheck {
+func (h Handover) CheckNow(s cluster.State, v View, compare func(to string) cluster.FileComparison) Obstacles {
 	snap := &Snapshot{Policy: s.Policy, State: s, View: v}
-	return h.checkTargets(func(to string) FileCheck {
+	return h.checkTargets(func(to string) Obstacles {
 		files := snap.checkComparison(h.Group, h.From, to, false, func() (cluster.FileComparison, bool) { return compare(to), false })
-		return files.withData(snap.checkDataFor(h.Deployment, h.Group, h.From, to))
+		return snap.addData(files, h.Deployment, h.Group, h.From, to)
 	})
 }
 
@@ -254,20 +232,21 @@ func (s *Snapshot) isInRotation(g *cluster.GroupPolicy, node string) bool {
 type BlockedMove struct {
 	Group, From string
 	Trigger     cluster.Trigger // empty before the drain of a rolling run or a patch
-	Why         catalog.Message // FileCheck.Older, unless IsReading is set
-	IsReading   bool            // The move only waits for a reading that takes minutes.
+	Obstacles   Obstacles       // losses, or a reading that takes minutes
 }
 
 // awaitFiles obtains a comparison that is newer than the first of an uninterrupted series of calls, one in each decision.
 // It waits for at most limit, unless a member is reading and the move requires a result.
-func (d *decider) awaitFiles(group, from, to string, trigger cluster.Trigger, limit time.Duration) FileCheck {
-	switch isPreview, data := d.snap.View.IsPreview, d.snap.checkData(group, from, to); {
+func (d *decider) awaitFiles(group, from, to string, trigger cluster.Trigger, limit time.Duration) Obstacles {
+	known := d.snap.findKnownLosses(group, from, to)
+	if trigger == cluster.TriggerManualStop { // Only older files keep a group on a restarting owner.
+		known = listObstacles(known.Find(OlderFiles))
+	}
+	switch isPreview := d.snap.View.IsPreview; {
 	case isPreview && trigger == cluster.TriggerDrain: // The request has just passed Handover.CheckNow.
-		return FileCheck{}
-	case !data.IsZero() && trigger != cluster.TriggerManualStop:
-		return FileCheck{Older: d.snap.olderFiles(group, from, to)}.withData(data)
-	case isPreview:
-		return FileCheck{Older: d.snap.olderFiles(group, from, to)}
+		return nil
+	case isPreview, known.Has(UndeclaredData):
+		return known
 	}
 
 	// The members repeat their comparison by themselves, so older files need no further requests. After the repair, one
@@ -282,52 +261,51 @@ func (d *decider) awaitFiles(group, from, to string, trigger cluster.Trigger, li
 	}
 
 	check := d.snap.checkAwaitedFiles(move, awaited)
-	if check.IsPending {
+	if check.isPending() {
 		d.requestConfirmation(group, awaited.number)
 		if d.snap.Now.Before(awaited.deadline) {
 			d.wakeAt(awaited.deadline)
 		}
 	}
 	if check.Progress.IsSlow {
-		d.blocked = append(d.blocked, BlockedMove{Group: group, From: from, Trigger: trigger, IsReading: true,
-			Why: catalog.New(catalog.MoveFilesReadSlowly, "node", check.Progress.Node)})
+		d.blocked = append(d.blocked, BlockedMove{Group: group, From: from, Trigger: trigger,
+			Obstacles: Obstacles{newObstacle(Comparing, catalog.MoveFilesReadSlowly, "node", check.Progress.Node)}})
 	}
-	awaited.foundOlderFiles = !check.Older.IsZero()
+	awaited.foundOlderFiles = check.isLoss()
 	d.keepPending(move, awaited)
-	return check
+	return listObstacles(check)
 }
 
-func (s *Snapshot) checkAwaitedFiles(move moveID, awaited awaitedConfirmation) FileCheck {
+func (s *Snapshot) checkAwaitedFiles(move moveID, awaited awaitedConfirmation) Obstacle {
 	isOverdue, isUrgent := !s.Now.Before(awaited.deadline), move.trigger == cluster.TriggerManualStop
 	return s.checkFiles(move.group, move.filesOf, move.filesOn, awaited.number, isOverdue, isUrgent)
 }
 
-// awaitHandovers returns why a patch or a rolling run must not drain a node yet, or the zero Message. isBlocked means
-// that the reason is older files.
-func (d *decider) awaitHandovers(node string) (why catalog.Message, isBlocked bool) {
+// awaitHandovers returns why a patch or a rolling run must not drain a node yet.
+func (d *decider) awaitHandovers(node string) (pending Obstacles) {
 	for _, h := range d.placer.findHandovers(node, "") {
-		check := h.checkTargets(func(to string) FileCheck { return d.awaitFiles(h.Group, node, to, "", comparisonWait) })
-		if !check.Older.IsZero() {
-			d.blocked = append(d.blocked, BlockedMove{Group: h.Group, From: node, Why: check.Older})
-			return check.Older, true
+		obstacles := h.checkTargets(func(to string) Obstacles { return d.awaitFiles(h.Group, node, to, "", comparisonWait) })
+		if obstacles.HasLoss() {
+			d.blocked = append(d.blocked, BlockedMove{Group: h.Group, From: node, Obstacles: obstacles})
+			return obstacles
 		}
-		if check.IsPending {
-			why = check.describePending()
+		if obstacles.Has(Comparing) {
+			pending = obstacles
 		}
 	}
-	return why, false
+	return pending
 }
 
-// blockedMoveReason returns the older files that have blocked a move away from a node in this decision, or the zero
-// Message. An empty group stands for any group.
-func (d *decider) blockedMoveReason(group, node string, trigger cluster.Trigger) catalog.Message {
+// findBlockingLosses returns the losses that have blocked a move away from a node in this decision. An empty group stands for
+// any group.
+func (d *decider) findBlockingLosses(group, node string, triggers ...cluster.Trigger) Obstacles {
 	for _, b := range d.blocked {
 		isSameGroup := group == "" || b.Group == group
-		if isSameGroup && b.From == node && b.Trigger == trigger && !b.IsReading {
-			return b.Why
+		if isSameGroup && b.From == node && slices.Contains(triggers, b.Trigger) && b.Obstacles.HasLoss() {
+			return b.Obstacles
 		}
 	}
-	return catalog.Message{}
+	return nil
 }
 
 // awaitRestartTarget returns why a group stays on an owner whose service an administrator is restarting, or the zero
@@ -338,11 +316,11 @@ func (d *decider) awaitRestartTarget(g *cluster.GroupPolicy, to string) catalog.
 	}
 
 	owner := d.snap.State.Groups[g.Name].Owner
-	switch check := d.awaitFiles(g.Name, owner, to, cluster.TriggerManualStop, restartComparisonWait); {
-	case check.IsPending:
+	switch obstacles := d.awaitFiles(g.Name, owner, to, cluster.TriggerManualStop, restartComparisonWait); {
+	case obstacles.Has(Comparing):
 		return catalog.New(catalog.MoveComparisonPending)
-	case !check.Older.IsZero():
-		return catalog.New(catalog.RestartStaysOnOwner, "group", g.Name, "owner", owner).With(check.Older)
+	case obstacles.HasLoss():
+		return catalog.New(catalog.RestartStaysOnOwner, "group", g.Name, "owner", owner).With(obstacles.Why())
 	}
 	return catalog.Message{}
 }

@@ -38,11 +38,8 @@ func (w *fakeCluster) reportFiles(n *fakeNode, report *cluster.Report) {
 		report.Conditions = append(report.Conditions,
 			incident.New(catalog.DataUndeclared, incident.Subject{Group: "job", Node: n.name}, "local", n.files.undeclared[0].Path))
 	}
-	if peer := n.files.lacksServedFilesOf; peer != "" && w.state.Groups["job"].Owner == n.name {
-		report.Conditions = append(report.Conditions, incident.New(catalog.OwnerOutdated, incident.Subject{Group: "job", Name: peer}))
-	}
 	for peer, c := range group.Files.Peers {
-		c.Progress = n.files.progress
+		c.Progress, c.LacksServed = n.files.progress, peer == n.files.lacksServedFilesOf
 		group.Files.Peers[peer] = c
 	}
 	report.Groups["job"] = group
@@ -259,7 +256,7 @@ func TestOutcomesOfAComparison(t *testing.T) {
 
 			h := Handover{Group: "job", From: "n1", To: []string{"n2"}}
 			got := h.CheckNow(w.state, view, func(string) cluster.FileComparison { return c.result })
-			if FirstMessage(got.Older, got.Warning).Code != want || got.IsPending != (want == "") {
+			if isPending := got.Has(Comparing); isPending != (want == "") || !isPending && got.Why().Code != want {
 				t.Errorf("%s (users are waiting: %t): got %+v, want %q", name, areUsersWaiting, got, want)
 			}
 		}
@@ -289,7 +286,7 @@ func TestRefusalNamesTheCommandsForAFile(t *testing.T) {
 		w.play("run 1s")
 
 		var got []string
-		for i, part := range strings.Split(Standbys(w.policy, w.state, w.view(), w.clock())["job"][0].OlderFiles.Remedy(nil, nil), "`") {
+		for i, part := range strings.Split(Standbys(w.policy, w.state, w.view(), w.clock())["job"][0].Obstacles.Find(OlderFiles).Why.Remedy(nil, nil), "`") {
 			if i%2 == 1 {
 				got = append(got, part)
 			}
@@ -321,7 +318,7 @@ func TestSwitchoverChecksTheFiles(t *testing.T) {
 			t.Errorf("%s: refused despite the override: %v", code, r)
 		}
 	}
-	if s := Standbys(w.policy, w.state, w.view(), w.clock())["job"][0]; !s.IsReady() || s.OlderFiles.IsZero() {
+	if s := Standbys(w.policy, w.state, w.view(), w.clock())["job"][0]; !s.IsReady() || s.Obstacles.Find(OlderFiles).Why.IsZero() {
 		t.Errorf("the standby is %+v, want a failover target with older files", s)
 	}
 
@@ -502,7 +499,7 @@ func TestRestartWithoutDowntimeIsCanceledByALateChange(t *testing.T) {
 	w.setBehind("n2", "n1")
 	w.play("manual_restart job app\nrun 5s")
 	w.expectOwner("job", "n1")
-	if r := w.state.Groups["job"].ManualRestart; r.Step != cluster.RestartCanceled || !r.Why.NamesOlderFiles() {
+	if r := w.state.Groups["job"].ManualRestart; r.Step != cluster.RestartCanceled || !r.Why.Contains(catalog.NodeHasOlderFiles) {
 		t.Errorf("the restart is %+v", r)
 	}
 }
@@ -608,7 +605,7 @@ func TestStatusAdvisesNoSyncWhileTheStandbyIsUpdated(t *testing.T) {
 		c.work(&state, &standby.Report)
 		view.Nodes["n2"] = standby
 
-		older := Standbys(w.policy, state, view, w.clock())["job"][0].OlderFiles
+		older := Standbys(w.policy, state, view, w.clock())["job"][0].Obstacles.Find(OlderFiles).Why
 		if older.IsZero() || strings.Contains(older.Explain(nil), "hactl sync") != c.want {
 			t.Errorf("%s: the status says %q", name, older.Explain(nil))
 		}
@@ -621,8 +618,8 @@ func TestUnknownOrderIsNotCalledOlder(t *testing.T) {
 		Advice: cluster.FileAdvice{Paths: "/a.war", MayBeIntended: true, OnlyOn: "n2", IsOrderUnknown: true}}
 	w.mustApply(cluster.Proposal{Command: cluster.RequestConfirmation{Group: "job"}})
 	w.play("run 1s")
-	got := Standbys(w.policy, w.state, w.view(), w.clock())["job"][0].OlderFiles
-	if got.Code != catalog.NodeHasOtherFiles || !got.NamesOlderFiles() || strings.Contains(got.Explain(nil), "--from n1") {
+	got := Standbys(w.policy, w.state, w.view(), w.clock())["job"][0].Obstacles.Find(OlderFiles).Why
+	if got.Code != catalog.NodeHasOtherFiles || strings.Contains(got.Explain(nil), "--from n1") {
 		t.Error(got.Explain(nil))
 	}
 }
@@ -652,7 +649,7 @@ func TestRefusalAdvisesACopyOnlyIfTheFileWorks(t *testing.T) {
 		why := snap.describeOlderFiles("job", "n1", "n2",
 			cluster.FileComparison{Behind: c.change.Files, Advice: cluster.FileAdvice{Paths: "/a.war"}, Lacked: c.change})
 		text := why.Explain(nil)
-		if !why.NamesOlderFiles() || !strings.Contains(text, c.want) || strings.Contains(text, copyCommand) != c.advisesCopy {
+		if !why.Contains(catalog.NodeHasOlderFiles) || !strings.Contains(text, c.want) || strings.Contains(text, copyCommand) != c.advisesCopy {
 			t.Errorf("the owner is %s with %+v: %s", c.owner, c.change, text)
 		}
 	}

@@ -38,6 +38,7 @@ type Note struct {
 	RollingNode string // the node on which a rolling run is waiting
 	PatchNode   string // a node that waits for its turn of `hactl node patch`
 	Message     catalog.Message
+	IsLoss      bool // The node waits for Obstacles.Losses, so waiting alone does not help.
 }
 
 // decider builds the result of one call to Decide.
@@ -51,7 +52,7 @@ type decider struct {
 	records     []cluster.RecordRecovery       // proposed after the urgent commands
 	unconfirmed []string                       // groups for which a confirmation must be requested
 	blocked     []BlockedMove                  // planned moves that wait because of older files
-	openBatches map[moveBatch]catalog.Message  // see findOpenBatches
+	openBatches map[moveBatch]Obstacle         // see findOpenBatches
 	groupByName map[string]cluster.GroupPolicy // built on first use by groupPolicy
 
 	fenceReasons map[string]catalog.Message // by group, why its owner must be fenced
@@ -107,6 +108,9 @@ func runDecider(p cluster.Policy, s cluster.State, v View, now time.Time) (*deci
 	d.markGroupsDown(groups)
 	d.recordProvenProbes(groups)
 	d.endUndoneMigrations(groups)
+	for _, g := range groups {
+		d.recordData(g.Name, s.Groups[g.Name])
+	}
 	for _, record := range d.records {
 		d.propose(cluster.Proposal{Command: record})
 	}

@@ -184,8 +184,8 @@ func (dp deployer) checkStep() verdict {
 	}
 
 	// A file has changed since the deployment began. Waiting would block the repair, which is also a deployment.
-	if older := dp.blockedMoveReason(dp.group.Name, node, cluster.TriggerDrain); !older.IsZero() {
-		return verdict{why: catalog.NewMoveRefusal(dp.group.Name, older), hasFailed: true}
+	if refusal := dp.findBlockingLosses(dp.group.Name, node, cluster.TriggerDrain).RefuseLosses(dp.group.Name); refusal != nil {
+		return verdict{why: refusal.Why, hasFailed: true}
 	}
 
 	// This node may have the last working version, so the nodes before it must show that the new one works.
@@ -230,7 +230,7 @@ func (dp deployer) stopWaitReason() catalog.Message {
 	hasTarget := target.Level >= NoWorse
 	switch {
 	case hasTarget && isDraining:
-		return FirstMessage(dp.snap.recentRefusal(dp.group.Name, target.Node).why, catalog.New(catalog.DeployAwaitsMove, "group", dp.group.Name))
+		return FirstMessage(dp.snap.recentRefusal(dp.group.Name, target.Node).Why, catalog.New(catalog.DeployAwaitsMove, "group", dp.group.Name))
 	case hasTarget, dp.mayInstallOnOwner():
 		return catalog.Message{}
 	}
@@ -301,8 +301,8 @@ func (dp deployer) checkFiles(node string) verdict {
 	if s := dp.placer.suitabilityIfResumed(dp.group, node); s.Level < NoWorse {
 		return dp.failIfLasting(node, s.Why)
 	}
-	if refusal := dp.snap.recentRefusal(dp.group.Name, node); refusal.failsProbe {
-		return dp.failIfLasting(node, refusal.why)
+	if refusal := dp.snap.recentRefusal(dp.group.Name, node); refusal.Kind == FailsProbe {
+		return dp.failIfLasting(node, refusal.Why)
 	}
 	return verdict{}
 }

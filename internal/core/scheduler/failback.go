@@ -1,12 +1,10 @@
 package scheduler
 
 import (
-	"slices"
 	"time"
 
 	"hacluster/internal/core/catalog"
 	"hacluster/internal/core/cluster"
-	"hacluster/internal/core/incident"
 )
 
 // manualStopWindow is how long after a manual stop or a shutdown a start counts as the end of the same work.
@@ -60,12 +58,12 @@ func (d *decider) returnAfterManualStop(g cluster.GroupPolicy, gs cluster.GroupS
 	}
 
 	// The latest periodic comparison may be older than the copy, so both members compare again.
-	check := d.awaitFiles(g.Name, to, gs.Owner, cluster.TriggerFailback, comparisonWait)
+	isComparing := d.awaitFiles(g.Name, to, gs.Owner, cluster.TriggerFailback, comparisonWait).Has(Comparing)
 	onOwner, onTarget := d.snap.Report(gs.Owner, g.Name).Files.Peers[to], report.Files.Peers[gs.Owner]
 
 	// A shutdown does not say that the administrator wants these files, and may be an attempt to cure them.
 	isUnproven := wasShutDown && onTarget.Own.Outcome != cluster.OutcomeWorked
-	if check.IsPending || onTarget.Request < onOwner.Request || isUnproven {
+	if isComparing || onTarget.Request < onOwner.Request || isUnproven {
 		wait()
 		return false
 	}
@@ -95,10 +93,7 @@ func (d *decider) returnAfterManualStop(g cluster.GroupPolicy, gs cluster.GroupS
 // member knows. A change to a standby does not count, because an administrator may only be trying it there.
 func (s *Snapshot) lacksServedFiles(group, member string) bool {
 	owner := s.State.Groups[group].Owner
-	isOutdated := func(c incident.Condition) bool {
-		return c.Code == catalog.OwnerOutdated && c.Subject.Group == group && c.Subject.Name == member
-	}
-	return s.Report(member, group).Files.Peers[owner].Own.Outcome != "" && slices.ContainsFunc(s.View.Nodes[owner].Report.Conditions, isOutdated)
+	return s.Report(member, group).Files.Peers[owner].Own.Outcome != "" && s.Report(owner, group).Files.Peers[member].LacksServed
 }
 
 // failBack moves a group to a more preferred owner if auto_failback allows it.

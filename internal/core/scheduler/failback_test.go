@@ -102,14 +102,14 @@ func TestHotGroupReturnsAfterARebootWithFilesThatHaveWorked(t *testing.T) {
 		reboot  string
 		owner   string
 	}{
-		"a reboot":                 {hot, cluster.OutcomeWorked, shutDown + "wait 60s" + boot, "n1"},
-		"after a switchover":       {hot + "move job n2\nrun 5s\nmove job n1\nrun 5s", cluster.OutcomeWorked, shutDown + "wait 60s" + boot, "n1"},
-		"a long absence":           {hot, cluster.OutcomeWorked, shutDown + "wait 11m" + boot, "n2"},
-		"a crash":                  {hot, cluster.OutcomeWorked, "power n1 off\nwait 60s" + boot, "n2"},
-		"the files have failed":    {hot, cluster.OutcomePartlyFailed, shutDown + "wait 60s" + boot, "n2"},
-		"the files are on trial":   {hot, cluster.OutcomeLoaded, shutDown + "wait 60s" + boot, "n2"},
-		"version 2.2 has no proof": {hot, "", shutDown + "wait 60s" + boot, "n2"},
-		"a cold group":             {cold, cluster.OutcomeWorked, shutDown + "wait 60s" + boot, "n2"},
+		"a reboot":               {hot, cluster.OutcomeWorked, shutDown + "wait 60s" + boot, "n1"},
+		"after a switchover":     {hot + "move job n2\nrun 5s\nmove job n1\nrun 5s", cluster.OutcomeWorked, shutDown + "wait 60s" + boot, "n1"},
+		"a long absence":         {hot, cluster.OutcomeWorked, shutDown + "wait 11m" + boot, "n2"},
+		"a crash":                {hot, cluster.OutcomeWorked, "power n1 off\nwait 60s" + boot, "n2"},
+		"the files have failed":  {hot, cluster.OutcomePartlyFailed, shutDown + "wait 60s" + boot, "n2"},
+		"the files are on trial": {hot, cluster.OutcomeLoaded, shutDown + "wait 60s" + boot, "n2"},
+		"the outcome is unknown": {hot, "", shutDown + "wait 60s" + boot, "n2"},
+		"a cold group":           {cold, cluster.OutcomeWorked, shutDown + "wait 60s" + boot, "n2"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newComparingCluster(t, c.setup)

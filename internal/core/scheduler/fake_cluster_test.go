@@ -62,6 +62,7 @@ type fakeNode struct {
 	patch                  cluster.PatchReport
 	leaving                bool
 	hurried                bool // while leaving, does not wait for a standby
+	isPreviousVersion      bool
 	hasFilter              bool
 	noFilterReason         string
 	leaseExpiry            time.Time
@@ -406,6 +407,10 @@ func (w *fakeCluster) reconcileNode(n *fakeNode) {
 		}
 		v.Report.BootID = fmt.Sprint("boot ", n.boots)
 		v.Report.Patch = n.patch
+		v.Report.Format = cluster.LatestFormat
+		if n.isPreviousVersion {
+			v.Report.Format = cluster.OldestPeerFormat
+		}
 		w.reportFiles(n, &v.Report)
 		w.seen[n.name] = v
 		w.confirm(n)

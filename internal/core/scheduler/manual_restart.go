@@ -149,11 +149,10 @@ func (d *decider) switchOverForRestart(g cluster.GroupPolicy, gs cluster.GroupSt
 		}
 		return FirstMessage(target.Why, noOtherNode(rejected))
 	}
-	if why := d.snap.sessionWaitReason(&g, target.Node); !why.IsZero() {
-		return why // The standby cannot be restarted until this restart has ended.
-	}
-	if why := d.snap.recentRefusal(g.Name, target.Node).why; !why.IsZero() {
-		return why
+
+	// The restart does not wait, because a standby that has missed sessions cannot be restarted until this restart has ended.
+	if obstacles := target.Obstacles.Preventing(OverridingMove); len(obstacles) > 0 {
+		return obstacles.Why()
 	}
 
 	move := cluster.Proposal{
@@ -164,5 +163,5 @@ func (d *decider) switchOverForRestart(g cluster.GroupPolicy, gs cluster.GroupSt
 	}
 	PlanDrain(d.snap.Policy, d.snap.State, d.snap.View, &move, automaticDrainTimeout)
 	d.proposePlannedMove(g, move)
-	return d.blockedMoveReason(g.Name, gs.Owner, cluster.TriggerRestart)
+	return d.findBlockingLosses(g.Name, gs.Owner, cluster.TriggerRestart).Why()
 }

@@ -49,12 +49,13 @@ func (d *decider) grantPatchTurn() {
 		}
 
 		// A node with newer files waits outside a run, so that it blocks neither the repair nor the other members.
-		isBlocked := false
+		var obstacles Obstacles
 		if why.IsZero() && !request.AllowOlder {
-			why, isBlocked = d.awaitHandovers(node)
+			obstacles = d.awaitHandovers(node)
+			why = obstacles.Why()
 		}
-		if isBlocked {
-			d.notePatchWait(node, why)
+		if obstacles.HasLoss() {
+			d.decision.Notes = append(d.decision.Notes, Note{PatchNode: node, Message: why, IsLoss: true})
 			continue
 		}
 
@@ -73,10 +74,7 @@ func (d *decider) grantPatchTurn() {
 // mayBlockPatch reports whether the latest comparisons of the files forbid the turn of a node.
 func (d *decider) mayBlockPatch(node string) bool {
 	return !d.snap.patchReport(node).AllowOlder && slices.ContainsFunc(d.placer.findHandovers(node, ""), func(h Handover) bool {
-		latest := h.checkTargets(func(to string) FileCheck {
-			return FileCheck{Older: FirstMessage(d.snap.checkData(h.Group, node, to), d.snap.olderFiles(h.Group, node, to))}
-		})
-		return !latest.Older.IsZero()
+		return h.checkTargets(func(to string) Obstacles { return d.snap.findKnownLosses(h.Group, node, to) }).HasLoss()
 	})
 }
 
@@ -189,7 +187,7 @@ func (d *decider) supervisePatch(t cluster.RollingTurn) (isHandled bool) {
 // as soon as the cluster needs it or its hactl is gone. A hactl that is alive waits for another turn.
 func (d *decider) awaitPatchStart(t cluster.RollingTurn, request cluster.PatchReport) (isHandled bool) {
 	why := FirstMessage(d.snap.missingVoteReason(t.Node), d.missingStandbyReason(t.Node),
-		d.blockedMoveReason("", t.Node, cluster.TriggerDrain))
+		d.findBlockingLosses("", t.Node, cluster.TriggerDrain).Why())
 	isMoving := !d.snap.unfinishedMoveReason(plannedStop{node: t.Node}).IsZero()
 	switch {
 	case request.ID == "":
@@ -298,7 +296,8 @@ func (d *decider) hasPatchWaited(condition catalog.Code, limit time.Duration) bo
 // holdTurn notes why a turn cannot advance, and reports whether there is such a reason.
 func (d *decider) holdTurn(t cluster.RollingTurn, why catalog.Message) bool {
 	if !why.IsZero() {
-		d.decision.Notes = append(d.decision.Notes, Note{RollingNode: t.Node, Message: why})
+		losses := d.findBlockingLosses("", t.Node, "", cluster.TriggerDrain) // They come first, because they need an administrator.
+		d.decision.Notes = append(d.decision.Notes, Note{RollingNode: t.Node, Message: FirstMessage(losses.Why(), why), IsLoss: len(losses) > 0})
 	}
 	return !why.IsZero()
 }

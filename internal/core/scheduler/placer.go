@@ -114,9 +114,9 @@ func (pl *placer) forGroup(c *candidate, group string) *candidate {
 	return &usable
 }
 
-// currentObstacle returns what in a node's current condition keeps it from taking the group, or the zero Message. It
+// ineligibleReason returns what in a node's current condition keeps it from taking the group, or the zero Message. It
 // ignores the configuration and whether the node is suspended.
-func (pl *placer) currentObstacle(c *candidate, g *cluster.GroupPolicy) catalog.Message {
+func (pl *placer) ineligibleReason(c *candidate, g *cluster.GroupPolicy) catalog.Message {
 	if !c.unavailable.IsZero() {
 		return c.unavailable
 	}
@@ -266,8 +266,6 @@ func (pl *placer) rankCandidate(c *candidate, g *cluster.GroupPolicy) rank {
 	wasOffline := gs.Phase == cluster.PhaseUnowned && (gs.Trigger == cluster.TriggerOnline || gs.Trigger == cluster.TriggerOffline)
 	r := rank{
 		initializing:  isInitializing(*g, c.reports[g.Name]),
-		hasOlderFiles: !pl.snap.olderFiles(g.Name, gs.Owner, c.name).IsZero(),
-		unconfirmed:   pl.snap.recentRefusal(g.Name, c.name).isRefused,
 		inMaintenance: pl.snap.State.Maintenance.Covering(g.Name, "", c.name) != nil,
 		quarantined:   pl.snap.State.Nodes[c.name].IsQuarantined(pl.snap.View.Wall),
 		isNewOwner:    wasOffline && c.name != gs.LastOwner,

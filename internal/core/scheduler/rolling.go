@@ -34,14 +34,14 @@ func (d *decider) advanceRollingRun() {
 		why = d.stillNeededReason(plannedStop{node: t.Node, drainsFirst: true})
 		isChecked := d.snap.State.Rolling.Patch != nil // A patch has passed the check of its files in order to get its turn.
 		if why.IsZero() && !isChecked && !d.snap.allowsOlderFiles("", t.Node, cluster.TriggerDrain) {
-			why, _ = d.awaitHandovers(t.Node)
+			why = d.awaitHandovers(t.Node).Why()
 		}
 		event = catalog.RollingDraining
 	case cluster.RollingDraining:
 		next = cluster.RollingFree
 		event = catalog.RollingDrained
 		// The cluster may have changed during the drain.
-		why = FirstMessage(d.blockedMoveReason("", t.Node, cluster.TriggerDrain), d.stillNeededReason(plannedStop{node: t.Node}))
+		why = FirstMessage(d.findBlockingLosses("", t.Node, cluster.TriggerDrain).Why(), d.stillNeededReason(plannedStop{node: t.Node}))
 	case cluster.RollingRunning: // A reboot may kill hactl before it reports the result.
 		if !d.snap.State.Rolling.Reboot || !rebooted || boot == "" {
 			return
@@ -64,8 +64,7 @@ func (d *decider) advanceRollingRun() {
 	default:
 		return
 	}
-	if !why.IsZero() {
-		d.decision.Notes = append(d.decision.Notes, Note{RollingNode: t.Node, Message: why})
+	if isHeld := d.holdTurn(*t, why); isHeld {
 		return
 	}
 	turn := *t
@@ -109,7 +108,7 @@ func (d *decider) awaitReadyNode(node string) (why catalog.Message) {
 		if s := d.placer.suitabilityIfResumed(&g, node); s.Level < NoWorse {
 			return notReady(g.Name, s.Why)
 		}
-		if refusal := d.awaitRetry(g.Name, node); !refusal.IsZero() {
+		if refusal := d.awaitRetry(g.Name, node).Why(); !refusal.IsZero() {
 			return notReady(g.Name, refusal)
 		}
 		groups = append(groups, g.Name)
@@ -117,7 +116,7 @@ func (d *decider) awaitReadyNode(node string) (why catalog.Message) {
 
 	// The command may have broken a service since its latest check.
 	for _, group := range groups {
-		if cause := d.awaitConfirmation(group, node, ""); !cause.IsZero() {
+		if cause := d.awaitConfirmation(group, node, "").Why(); !cause.IsZero() {
 			why = notReady(group, cause)
 		}
 	}

@@ -47,8 +47,8 @@ func (d *decider) runScheduledMove(g cluster.GroupPolicy, gs cluster.GroupState,
 		refusal = CheckScheduledMove(d.snap.State, g.Name, plan.To)
 	}
 	if refusal == nil && c.Command != nil {
-		if why := d.awaitTarget(g, &c); !why.IsZero() {
-			refusal = &Refusal{Why: why}
+		if obstacles := d.awaitTarget(g, &c); len(obstacles) > 0 {
+			refusal = &Refusal{Why: obstacles.Why()}
 		}
 	}
 	deadline := plan.At.Add(maxScheduleDelay)

@@ -8,38 +8,36 @@ import (
 	"hacluster/internal/core/cluster"
 )
 
-// Level says how well a node could run a group. Every kind of move names the lowest level that it accepts.
+// Level says how well a node could run a group. It follows from the node's Obstacles. A move that picks a target names the
+// lowest level that it accepts.
 type Level int
 
 const (
-	// Impossible means that the node cannot or must not run the group.
-	Impossible Level = iota
-	// Reserved means that the node is paused, drained or about to be fenced, but could take the group without harm. It is
-	// the lowest level for a group that is down.
-	Reserved
-	// Doubtful means that the group would probably not work there. A check can be wrong, so a forced move accepts it.
-	Doubtful
-	// NoWorse means that a hot standby is failing, but only on probes that the owner also fails. It is the lowest level
-	// for the planned work of an administrator, who may be deploying the repair.
-	NoWorse
-	// Untested means that nothing is known against the node. It is the lowest level of a ready standby.
-	Untested
-	// SeenWorking means that all services run on the node, and pass every probe that the owner passes.
-	SeenWorking
+	Impossible  Level = iota // The node can take no move.
+	Reserved                 // The node can take only a RescueMove.
+	Doubtful                 // The node can also take a ForcedMove, because a check can be wrong.
+	NoWorse                  // The node can also take the planned work of an administrator, who may be deploying the repair.
+	Untested                 // The node is a ready standby.
+	SeenWorking              // All services run on the node, and pass every probe that the owner passes.
 )
 
 // Suitability is the only answer to the question whether a node may take a group.
 type Suitability struct {
-	Node  string
+	Node      string
+	Obstacles Obstacles
+	// Level and Why summarize the obstacles to an ElectiveMove. The others lower no Level, because a failover ignores them.
 	Level Level
-	Why   catalog.Message // why Level is lower than Untested
-	// OlderFiles names the changes of the owner that the node lacks. They do not lower Level, because a failover ignores them.
-	OlderFiles catalog.Message
+	Why   catalog.Message
 
 	hot             hotServices
 	isUnreachable   bool // other nodes cannot use the hot services
 	isOnlySuspended bool // the node could take the group if it were not paused, drained or being fenced
 	rank
+}
+
+// rateIneligible returns the Suitability of a node that can never own a group.
+func rateIneligible(node string, why catalog.Message) Suitability {
+	return Suitability{Node: node, Obstacles: Obstacles{{Kind: Ineligible, Why: why}}, Why: why}
 }
 
 // IsReady reports whether the node is a ready standby.
@@ -78,7 +76,7 @@ func (s *Snapshot) assessHotServices(g *cluster.GroupPolicy, node string) hotSer
 func (pl *placer) suitability(g *cluster.GroupPolicy, node string) Suitability {
 	c := pl.candidateByName[node]
 	if c == nil {
-		return Suitability{Node: node, Why: catalog.New(catalog.NoSuchNode, "node", node)}
+		return rateIneligible(node, catalog.New(catalog.NoSuchNode, "node", node))
 	}
 	return pl.rateCandidate(g, c)
 }
@@ -99,26 +97,48 @@ func (pl *placer) rateCandidate(g *cluster.GroupPolicy, c *candidate) Suitabilit
 	c = pl.forGroup(c, g.Name)
 	node := c.name
 	if c.isWitness || !g.IsPossibleOwner(node) {
-		return Suitability{Node: node, Why: c.cannotOwnReason()}
+		return rateIneligible(node, c.cannotOwnReason())
 	}
 	snap := pl.snap
-	gs := snap.State.Groups[g.Name]
 	unreachable := snap.unreachableStandbyReason(g, node)
 	s := Suitability{Node: node, hot: snap.assessHotServices(g, node), isUnreachable: !unreachable.IsZero(), rank: pl.rankCandidate(c, g)}
-	if s.hasOlderFiles {
-		s.OlderFiles = snap.describeOlderStandby(g.Name, node)
-	}
+	condition := pl.checkCondition(g, c, &s, unreachable)
+	s.Obstacles = append(listObstacles(condition, snap.checkSessions(g, node), snap.recentRefusal(g.Name, node)),
+		snap.findKnownLosses(g.Name, snap.State.Groups[g.Name].Owner, node)...)
+	s.hasOlderFiles, s.unconfirmed = s.Obstacles.Has(OlderFiles), s.Obstacles.Has(SlowDisk) || s.Obstacles.Has(FailsProbe)
 
-	s.Why = pl.currentObstacle(c, g)
-	if s.Why.IsZero() && g.EnforceAntiAffinity && s.antiAffinityConflict {
-		s.Why = catalog.New(catalog.NodeAntiAffinity, "node", node)
+	s.Why = condition.Why
+	switch {
+	case condition.prevents(RescueMove):
+		s.Level = Impossible
+	case condition.prevents(ForcedMove):
+		s.Level = Reserved
+	case condition.prevents(PlannedMove):
+		s.Level = Doubtful
+	case condition.prevents(ElectiveMove):
+		s.Level = NoWorse
+	case g.OnlyAddressesMove():
+		s.Level = SeenWorking
+	default:
+		s.Level = Untested
+	}
+	return s
+}
+
+// checkCondition returns the worst obstacle in the condition of a node and of its services, and sets s.isOnlySuspended.
+func (pl *placer) checkCondition(g *cluster.GroupPolicy, c *candidate, s *Suitability, unreachable catalog.Message) Obstacle {
+	snap, node := pl.snap, c.name
+	gs := snap.State.Groups[g.Name]
+	ineligible := pl.ineligibleReason(c, g)
+	if ineligible.IsZero() && g.EnforceAntiAffinity && s.antiAffinityConflict {
+		ineligible = catalog.New(catalog.NodeAntiAffinity, "node", node)
 	}
 
 	// Work on a suspended node must not be disturbed, so it takes only a virtual IP, for a service that already runs. No
 	// work has begun while the group is on trial. A fence device can take minutes, and if it still acts, the group
 	// fails over again.
 	if c.isSuspended() {
-		s.isOnlySuspended, s.Why = s.Why.IsZero(), c.suspended
+		s.isOnlySuspended = ineligible.IsZero()
 		isUntouched := gs.Recovery.Trial.From == node && gs.Owner != node && snap.State.Maintenance.Overlapping(g.Name, node) == nil
 		canTakeBack := isUntouched && s.hot.responds
 		needsOnlyAddress := g.OnlyAddressesMove() && s.hot.works
@@ -129,40 +149,35 @@ func (pl *placer) rateCandidate(g *cluster.GroupPolicy, c *candidate) Suitabilit
 		awaitsFencing := c.isBeingFenced() && !snap.isConfirmedOff(node)
 		isLastResort := isFallback || awaitsFencing
 		if s.isOnlySuspended && isLastResort {
-			s.Level = Reserved
+			return Obstacle{Kind: Suspended, Why: c.suspended}
 		}
+		ineligible = c.suspended
 	}
-	if !s.Why.IsZero() {
-		return s
+	if !ineligible.IsZero() {
+		return Obstacle{Kind: Ineligible, Why: ineligible}
 	}
 
 	report := c.reports[g.Name]
 	_, failedCheck := snap.failedCheck(g, node)
 	failsMore := len(s.hot.doubtedProbes) > 0 && !containsAll(snap.assessHotServices(g, gs.Owner).doubtedProbes, s.hot.doubtedProbes)
-	s.Level = Doubtful
 	switch {
 	case snap.View.Nodes[node].Report.DiskFailing:
-		s.Why = catalog.New(catalog.NodeDiskNotWritable, "node", node)
+		return newObstacle(LikelyToFail, catalog.NodeDiskNotWritable, "node", node)
 	case !failedCheck.IsZero():
-		s.Why = failedCheck
+		return Obstacle{Kind: LikelyToFail, Why: failedCheck}
 	case g.HasHotStandby() && snap.hasOldConfig(node): // The new configuration may restart its service.
-		s.Why = catalog.New(catalog.NodeHasOldConfig, "node", node, "version", snap.State.ConfigVersion)
+		return newObstacle(LikelyToFail, catalog.NodeHasOldConfig, "node", node, "version", snap.State.ConfigVersion)
 	// A stopping owner cannot wait for the pending restart, which is then deferred (see State.DefersRestart).
 	case report.StaleConfig && !snap.View.Nodes[gs.Owner].Report.Leaving:
-		s.Why = catalog.New(catalog.NodeHasOldSettings, "node", node)
+		return newObstacle(LikelyToFail, catalog.NodeHasOldSettings, "node", node)
 	case s.isUnreachable:
-		s.Why = unreachable
-	case failsMore, !s.hot.works:
-		s.Why = describeNotReady(*g, node, report)
-		if !failsMore && s.hot.responds && s.hot.health == cluster.HealthFailing {
-			s.Level = NoWorse
-		}
-	case g.OnlyAddressesMove():
-		s.Level = SeenWorking
-	default:
-		s.Level = Untested
+		return Obstacle{Kind: LikelyToFail, Why: unreachable}
+	case !failsMore && s.hot.works:
+		return Obstacle{}
+	case !failsMore && s.hot.responds && s.hot.health == cluster.HealthFailing:
+		return Obstacle{Kind: FailsLikeOwner, Why: describeNotReady(*g, node, report)}
 	}
-	return s
+	return Obstacle{Kind: LikelyToFail, Why: describeNotReady(*g, node, report)}
 }
 
 // failedCheck returns a resource that would probably not work on a node although no probe shows that, and the reason.
@@ -198,13 +213,10 @@ func (pl *placer) mayReturnTo(g *cluster.GroupPolicy, node string) bool {
 // switchoverWaitReason returns why a planned move to a node should wait, or the zero Message. If the group does not run
 // on its owner, the move costs clients nothing.
 func (s *Snapshot) switchoverWaitReason(g cluster.GroupPolicy, gs cluster.GroupState, to Suitability) catalog.Message {
-	if why := s.sessionWaitReason(&g, to.Node); !why.IsZero() {
-		return FirstMessage(to.Why, why)
+	if to.Obstacles.Has(MissedSessions) || to.Level < NoWorse && s.RunsOnOwner(g, gs) {
+		return to.Obstacles.Why()
 	}
-	if to.Level >= NoWorse || !s.RunsOnOwner(g, gs) {
-		return catalog.Message{}
-	}
-	return to.Why
+	return catalog.Message{}
 }
 
 // Standbys returns for each group the suitability of its possible owners other than the current one, the best first.
@@ -216,6 +228,11 @@ func Standbys(p cluster.Policy, s cluster.State, v View, now time.Time) map[stri
 		out[g.Name] = slices.DeleteFunc(pl.rankNodes(&g, s.Groups[g.Name].Owner), func(other Suitability) bool {
 			return pl.candidateByName[other.Node].isWitness || !g.IsPossibleOwner(other.Node)
 		})
+		for _, standby := range out[g.Name] {
+			if i := slices.IndexFunc(standby.Obstacles, func(o Obstacle) bool { return o.Kind == OlderFiles }); i >= 0 {
+				standby.Obstacles[i].Why = pl.snap.describeOlderStandby(g.Name, standby.Node, standby.Obstacles[i].Why)
+			}
+		}
 	}
 	return out
 }

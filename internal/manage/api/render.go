@@ -79,7 +79,7 @@ func HintFor(m catalog.Message) string {
 	return strings.ToLower(remedy[:1]) + remedy[1:]
 }
 
-// DescribeOverride begins the sentence that offers --allow-older, given a message for which NamesOlderFiles is true.
+// DescribeOverride begins the sentence that offers --allow-older, given what users would lose by a move.
 func DescribeOverride(why catalog.Message) string {
 	if why.Contains(catalog.NodeHasUndeclaredData) {
 		return "To accept that loss instead"

@@ -87,7 +87,7 @@ func (op *Operation) coversNote(g api.GroupStatus, note catalog.Message) bool {
 	case catalog.NoteStartUnverified:
 		return op.HasNode(g.TrialFrom)
 	case catalog.WaitDrainStandby:
-		return op.HasNode(g.Owner) && !note.NamesOlderFiles()
+		return op.HasNode(g.Owner)
 	}
 	return false
 }
