@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"hacluster/internal/base/testutil"
 	"hacluster/resources"
 	"hacluster/resources/drivertest"
 	"hacluster/resources/ocf"
@@ -82,9 +83,10 @@ func TestSystemdOCFLifecycle(t *testing.T) {
 	drivertest.WantStatus(t, d, false, false)
 	wakes := drivertest.Watch(t, d)
 	drivertest.MustStart(t, d)
+	testutil.Eventually(t, "both processes run", func() bool { return countServiceProcesses(t) == "2" })
 	st := drivertest.WantStatus(t, d, true, false)
-	if !drivertest.Alive(st.PID) || st.Since.IsZero() || countServiceProcesses(t) != "2" {
-		t.Fatalf("%+v, %s processes", st, countServiceProcesses(t))
+	if !drivertest.Alive(st.PID) || st.Since.IsZero() {
+		t.Fatalf("%+v", st)
 	}
 	if b, _ := os.ReadFile(filepath.Join(dir, "seen")); string(b) != "own g-"+d.script.spec.Name+" s3 $cr`e\"t\n" {
 		t.Errorf("the agent has seen %q", b)

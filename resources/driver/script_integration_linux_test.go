@@ -158,7 +158,7 @@ func TestScriptKillFallsBackToSIGKILL(t *testing.T) {
 // S2: a process with a cleared environment, as after `su -`, can be reached only by the stop command.
 func TestScriptSlowStopContinuesInBackground(t *testing.T) {
 	t.Parallel()
-	d, dir := newTestScript(t, `setsid env -i sleep 100 >/dev/null & echo $! > %D/pid`,
+	d, dir := newTestScript(t, `setsid env -i sleep 100 >/dev/null & echo $! > %D/pid; until grep -qx sleep /proc/$!/comm; do sleep 0.01; done`,
 		`echo $$ >> %D/stops; until test -e %D/go; do sleep 0.05; done; kill $(cat %D/pid); sleep 100`, checkPID)
 	d.spec.RunDir = t.TempDir()
 	if err := d.Start(drivertest.Context(t, 10*time.Second), 1); err != nil {

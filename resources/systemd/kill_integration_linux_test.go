@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"hacluster/internal/base/proc"
+	"hacluster/internal/base/testutil"
 	"hacluster/resources"
 	"hacluster/resources/drivertest"
 )
@@ -61,12 +62,10 @@ func startInFakeUnit(t *testing.T, mount string) (d *Driver, dir string, running
 		procs, err := proc.CgroupProcesses(dir)
 		return err == nil && len(procs) > 0
 	}
-	for range 200 {
-		if procs, _ := proc.CgroupProcesses(dir); len(procs) == 2 {
-			break
-		}
-		time.Sleep(10 * time.Millisecond)
-	}
+	testutil.Eventually(t, "both processes run", func() bool {
+		procs, _ := proc.CgroupProcesses(dir)
+		return len(procs) == 2
+	})
 	drv, err := newWithDefaults(resources.Spec{Group: "g", Name: "u", Kind: resources.KindSystemd, Unit: unit,
 		KillTimeout: 2 * time.Second}, drivertest.Log(t))
 	if err != nil {

@@ -28,7 +28,12 @@ func TestSystemdDetectsManualStop(t *testing.T) {
 			drivertest.Shell(t, "systemctl stop "+unit)
 		}, true, false},
 		"systemctl stop of a program that exits with 143": {"ExecStart=sh -c 'trap \"exit 143\" TERM; sleep 1000 & wait'",
-			func(t *testing.T, _ *Driver, unit string) { drivertest.Shell(t, "sleep 0.2; systemctl stop "+unit) }, true, false},
+			func(t *testing.T, _ *Driver, unit string) {
+				testutil.Eventually(t, "the shell has set its trap and started its child", func() bool {
+					return drivertest.Shell(t, "pgrep -P $(systemctl show -P MainPID "+unit+") || true") != ""
+				})
+				drivertest.Shell(t, "systemctl stop "+unit)
+			}, true, false},
 		"the cluster": {"ExecStart=sleep 1000", func(t *testing.T, d *Driver, _ string) {
 			if err := d.Stop(context.Background(), 1); err != nil {
 				t.Fatal(err)
