@@ -78,7 +78,7 @@ var supported = sync.OnceValue(func() error {
 func (f *Forwarder) Ready() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if err := f.ensureTables(); err != nil {
+	if err := f.ensure(drainRuleset()); err != nil {
 		return fmt.Errorf("setting up connection forwarding: %w", err)
 	}
 	return nil
@@ -112,11 +112,12 @@ func (f *Forwarder) unmute(a netip.Addr, reason MuteReason) {
 	}
 }
 
-func (f *Forwarder) ensureTables() error {
-	if f.rules.Check(drainRuleset()) == nil {
+// ensure creates the tables, unless they are complete.
+func (f *Forwarder) ensure(tables filter.Tables) error {
+	if f.rules.Check(tables) == nil {
 		return nil
 	}
-	return f.rules.SetUp(drainRuleset())
+	return f.rules.SetUp(tables)
 }
 
 func drainTableFor(a netip.Addr) drainTable {
@@ -204,7 +205,7 @@ func validateDrainTime(d time.Duration) error {
 }
 
 func (f *Forwarder) drainTo(a netip.Addr, self, to vip.Peer, d time.Duration) error {
-	if err := f.ensureTables(); err != nil {
+	if err := f.ensure(drainRuleset()); err != nil {
 		return err
 	}
 	_ = f.muter.SetUp() // do the slow part before the filter closes; Mute retries and reports errors
@@ -237,11 +238,14 @@ func (f *Forwarder) drainTo(a netip.Addr, self, to vip.Peer, d time.Duration) er
 }
 
 // queuePeerMAC records a peer's MAC address, so that packets from the peer are not forwarded back to it.
-// Adding, deleting and adding again resets the timeout whether or not the element exists.
 func (dt drainTable) queuePeerMAC(c *nftables.Conn, a netip.Addr, p vip.Peer, d time.Duration) error {
 	key := slices.Concat(a.AsSlice(), p.MAC, []byte{0, 0}) // padded to a multiple of 4 bytes
-	e := []nftables.SetElement{{Key: key, Timeout: d}}
-	return errors.Join(c.SetAddElements(dt.peerMACs, e), c.SetDeleteElements(dt.peerMACs, e), c.SetAddElements(dt.peerMACs, e))
+	return queueRenewal(c, dt.peerMACs, []nftables.SetElement{{Key: key, Timeout: d}})
+}
+
+// queueRenewal sets the timeouts of the elements. Adding, deleting and adding again does that whether or not they exist.
+func queueRenewal(c *nftables.Conn, s *nftables.Set, e []nftables.SetElement) error {
+	return errors.Join(c.SetAddElements(s, e), c.SetDeleteElements(s, e), c.SetAddElements(s, e))
 }
 
 // TakeFrom prepares this node to take over a VIP that the old owner is draining. For the duration d, TCP
@@ -262,7 +266,7 @@ func (f *Forwarder) TakeFrom(a netip.Addr, old vip.Peer, d time.Duration) error 
 }
 
 func (f *Forwarder) takeFrom(a netip.Addr, old vip.Peer, d time.Duration) error {
-	if err := f.ensureTables(); err != nil {
+	if err := f.ensure(drainRuleset()); err != nil {
 		return err
 	}
 	dt := drainTableFor(a)
@@ -342,7 +346,7 @@ func (f *Forwarder) endDrain(a netip.Addr) error {
 	return f.rules.Drop(drainRuleset())
 }
 
-// TakeDown stops all forwarding and unmutes all VIPs.
+// TakeDown stops all forwarding, unblocks all ports and unmutes all VIPs.
 func (f *Forwarder) TakeDown() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -350,7 +354,7 @@ func (f *Forwarder) TakeDown() error {
 	if _, err := f.rules.Begin(); err != nil {
 		return nil // without nftables there is nothing to remove
 	}
-	if err := f.rules.Drop(drainRuleset()); err != nil {
+	if err := errors.Join(f.rules.Drop(drainRuleset()), f.rules.Drop(blockRuleset())); err != nil {
 		return fmt.Errorf("removing connection forwarding: %w", err)
 	}
 	return nil

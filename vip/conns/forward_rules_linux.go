@@ -18,6 +18,8 @@ const (
 	// closedConnTimeout is how long a connection stays tracked after the client closes it. The server may
 	// still be sending.
 	closedConnTimeout = 10 * time.Minute
+	// rejectedConnTimeout outlasts the time between two scans of CloseIdle.
+	rejectedConnTimeout = 5 * time.Second
 )
 
 // drainTable describes the nftables table that forwards the connections of one address family. The table
@@ -29,6 +31,7 @@ type drainTable struct {
 	peerMACs                   *nftables.Set
 	localConns, forwardedConns *nftables.Set // connections whose SYN arrived at this node
 	idleConns                  *nftables.Set // connections on the old owner that may not begin another request
+	rejectedConns              *nftables.Set // idle connections whose client has just been sent a reset
 	sourceOffset               uint32        // in the IP header; the destination follows the source
 	hopLimitOffset             uint32        // in the IP header
 	addrLen                    uint32        // in bytes
@@ -58,6 +61,7 @@ func newDrainTable(f nftables.TableFamily, key nftables.SetDatatype, sourceOffse
 		localConns:     connSet("mine", id+3),
 		forwardedConns: connSet("theirs", id+4),
 		idleConns:      connSet("idle", id+5),
+		rejectedConns:  connSet("rejected", id+6),
 		sourceOffset:   sourceOffset,
 		hopLimitOffset: hopLimitOffset,
 		addrLen:        key.Bytes,
@@ -65,7 +69,7 @@ func newDrainTable(f nftables.TableFamily, key nftables.SetDatatype, sourceOffse
 }
 
 func (dt drainTable) sets() []*nftables.Set {
-	return []*nftables.Set{dt.newOwner, dt.oldOwner, dt.peerMACs, dt.localConns, dt.forwardedConns, dt.idleConns}
+	return []*nftables.Set{dt.newOwner, dt.oldOwner, dt.peerMACs, dt.localConns, dt.forwardedConns, dt.idleConns, dt.rejectedConns}
 }
 
 // peerSets returns the sets that are keyed by VIP rather than by connection.
@@ -161,14 +165,17 @@ const maxControlSegment = 32 + 80
 
 var rejectWithReset = []expr.Any{&expr.Reject{Type: unix.NFT_REJECT_TCP_RST}}
 
-// idleChain returns the rule that answers a new request on an idle connection with a reset, for as long as the VIP has
-// another owner. Older kernels cannot reject in the prerouting hook.
+// idleChain returns the rules that answer a new request on an idle connection with a reset, for as long as the VIP has
+// another owner. The server's socket does not see that reset, so the first rule records the connection for CloseIdle. Older
+// kernels cannot reject in the prerouting hook.
 func (dt drainTable) idleChain() filter.Chain {
 	// Any value matches, but loading a byte beyond the end of the packet ends the rule.
 	isRequest := append(filter.Load(expr.PayloadBaseTransportHeader, maxControlSegment, 1),
 		&expr.Cmp{Op: expr.CmpOpGte, Register: 1, Data: []byte{0}})
+	isUnwanted := filter.Join(filter.TCP, isRequest, dt.lookUpPeer(dt.newOwner), dt.isTracked(dt.idleConns))
 	return filter.NewChain(dt.table, "close-idle", nftables.ChainHookInput, chainPriority,
-		filter.Join(filter.TCP, isRequest, dt.lookUpPeer(dt.newOwner), dt.isTracked(dt.idleConns), rejectWithReset))
+		filter.Join(isUnwanted, dt.track(dt.rejectedConns, rejectedConnTimeout)),
+		filter.Join(isUnwanted, rejectWithReset))
 }
 
 // handshakeChain returns the rules that keep the old owner from repeating a lost SYN-ACK. The client repeats its SYN at

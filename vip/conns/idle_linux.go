@@ -102,6 +102,11 @@ func (a activity) isResponseComplete() bool {
 // CloseIdle lets each connection to a VIP finish its current request, but not begin another one. Call it after DrainTo.
 // It runs until ctx is canceled or an error occurs. See "Closing idle connections" in vip/DESIGN.md.
 func (f *Forwarder) CloseIdle(ctx context.Context, a netip.Addr) error {
+	// The tables of an adopted drain may be those of an earlier version.
+	if err := f.Ready(); err != nil {
+		return err
+	}
+
 	marked := map[Conn]bool{}
 	for {
 		began := time.Now()
@@ -129,12 +134,19 @@ func (f *Forwarder) closeIdleOnce(a netip.Addr, marked map[Conn]bool) error {
 		return err
 	}
 
+	isRejected, err := f.listRejected(a)
+	if err != nil {
+		return err
+	}
+
 	// A connection is closed only if it was marked before this scan, so no request can have reached the server since.
 	var toMark []nftables.SetElement
 	var toClose []socket
 	for _, s := range sockets {
 		switch conn := s.conn(); {
 		case conn.Remote.Addr() == a: // A proxy on this node needs the connection for the requests that it is finishing.
+		case isRejected[string(conn.Key())]: // The client has lost the connection, which would prolong the drain.
+			toClose = append(toClose, s)
 		case !s.activity.isRequestComplete():
 		case !marked[conn]:
 			marked[conn] = true
@@ -156,4 +168,16 @@ func (f *Forwarder) closeIdleOnce(a netip.Addr, marked map[Conn]bool) error {
 	return f.rules.Change(func(c *nftables.Conn) error {
 		return changeInChunks(c.SetAddElements, drainTableFor(a).idleConns, toMark)
 	})
+}
+
+// listRejected returns the keys of the connections whose clients have recently been sent a reset instead of a response.
+func (f *Forwarder) listRejected(a netip.Addr) (map[string]bool, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	elements, err := f.rules.Elements(drainTableFor(a).rejectedConns)
+	keys := make(map[string]bool, len(elements))
+	for _, e := range elements {
+		keys[string(e.Key)] = true
+	}
+	return keys, err
 }

@@ -23,6 +23,8 @@ func NewTable(ns nl.Namespace) *Table { return &Table{ns: ns} }
 // FIN-WAIT-2 everything has been acknowledged.
 const activeStates = resetStates &^ (1<<unix.BPF_TCP_FIN_WAIT2 | 1<<unix.BPF_TCP_SYN_SENT)
 
+const handshakeStates = 1<<unix.BPF_TCP_SYN_SENT | 1<<unix.BPF_TCP_SYN_RECV | 1<<unix.BPF_TCP_NEW_SYN_RECV
+
 // Connections returns the open TCP connections whose local address is a.
 func (table *Table) Connections(a netip.Addr) ([]Conn, error) {
 	conns, err := table.connections(nl.Canonical(a))
@@ -57,7 +59,6 @@ func (table *Table) Accepted(addrs []netip.Addr) (all []Conn, err error) {
 	}
 	defer s.Close()
 
-	const handshakeStates = 1<<unix.BPF_TCP_SYN_SENT | 1<<unix.BPF_TCP_SYN_RECV | 1<<unix.BPF_TCP_NEW_SYN_RECV
 	socks, err := s.listByFilter(anyLocalFilter(addrs), resetStates&^handshakeStates|1<<unix.BPF_TCP_TIME_WAIT)
 	if err != nil {
 		return nil, fmt.Errorf("listing connections: %w", err)

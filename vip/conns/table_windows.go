@@ -22,6 +22,12 @@ func NewTable(nl.Namespace) *Table { return &Table{} }
 // Connections always fails on Windows.
 func (*Table) Connections(netip.Addr) ([]Conn, error) { return nil, nl.ErrWindows }
 
+// Requests always fails on Windows.
+func (*Table) Requests(...netip.AddrPort) (Requests, error) { return Requests{}, nl.ErrWindows }
+
+// ResetFinished always fails on Windows.
+func (*Table) ResetFinished(...netip.AddrPort) error { return nl.ErrWindows }
+
 // Accepted returns the TCP connections to addrs that were established, including closed ones in TIME-WAIT.
 func (*Table) Accepted(addrs []netip.Addr) (all []Conn, _ error) {
 	sockets, err := netutil.ListTCPSockets()
