@@ -215,6 +215,7 @@ func (r *reconciler) runPass() time.Time {
 		}
 		r.runners.Perform(action)
 	}
+	r.vips.finisher.Sync(r.node.ctx, plan.Finishing)
 	r.node.announcer.Sync(r.node.ctx, plan.Announcements)
 	r.dependencies.start(r.node.ctx, plan.DependencyAttempts)
 	rearm, filterEntries := r.vips.maintain(st, local)
@@ -274,6 +275,7 @@ func (r *reconciler) decide(st cluster.State, behind bool) reconcile.Result {
 			Announcements:  r.node.announcer.Results(),
 			Archives:       r.node.deployer.Archives.Reports(&st),
 			SavesSessions:  r.node.sessions.ListSavingAtStop(),
+			Finishes:       r.vips.finisher.States(),
 			LogWriteTime:   r.node.raft.LogWriteTime(),
 			MemberReturns:  r.leases.MemberReturnCount(),
 

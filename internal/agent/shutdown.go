@@ -51,12 +51,12 @@ func (n *Node) Abandon(err error) {
 }
 
 // Leave hands this node's groups over to other nodes, and returns nil once it owns none. It waits up to
-// standbyTimeout for standbys to become ready. It returns an error if ctx is canceled or no handover is
+// standbyTimeout for standbys to become ready, and lets running requests finish. It returns an error if ctx is canceled or no handover is
 // possible.
 func (n *Node) Leave(ctx context.Context, standbyTimeout time.Duration) error {
 	stopTimer := n.reconciler.beginLeave(standbyTimeout)
 	defer stopTimer()
-	defer n.vips.resetDrainingConns()
+	defer n.vips.endDrains(ctx)
 	timing := n.timing.Current()
 	poll := time.NewTicker(timing.ExtendedLease / 4)
 	defer poll.Stop()

@@ -47,6 +47,7 @@ type vipSet struct {
 	stack        *stack.Stack
 	filter       *address.Filter
 	tickles      *address.ConnReplicator
+	finisher     *address.Finisher
 	keeper       address.Renewer // renews the filter entries and the address lifetimes
 	limiter      address.Limiter // limits how many VIPs change at a time
 	addRate      *rate.Limiter   // limits how many VIPs are added per second
@@ -63,7 +64,7 @@ type vipSet struct {
 }
 
 func newVIPSet(n *Node, filter *address.Filter, tickles *address.ConnReplicator) *vipSet {
-	return &vipSet{
+	s := &vipSet{
 		nodeName:   n.id.Name,
 		clock:      n.clock,
 		log:        n.log,
@@ -88,6 +89,17 @@ func newVIPSet(n *Node, filter *address.Filter, tickles *address.ConnReplicator)
 		announceRate:       rate.NewLimiter(rate.Every(time.Second), 1),
 		forwardingPrepared: map[string]uint64{},
 	}
+	s.finisher = address.NewFinisher(address.FinisherConfig{
+		Forwarder: n.stack.Forwarder,
+		Conns:     n.stack.Conns,
+		Clock:     n.clock,
+		Log:       n.log,
+		Tasks:     &n.goroutines,
+		Wake:      n.waker.Wake,
+		Record:    n.steps.add,
+		WebPorts:  s.listWebPorts,
+	})
+	return s
 }
 
 var _ runner.VIPDriver = vipDriver{}
@@ -114,6 +126,7 @@ func (s *vipSet) NewDriver(group string, r runner.Address) resources.Driver {
 		Log:       log,
 		Wake:      s.waker.Wake,
 		Plans:     s,
+		WebPorts:  func() []netip.AddrPort { return s.runners.WebPorts(group, "", spec.Address.Addr()) },
 	})
 	c := address.Config{
 		Spec:          spec,
@@ -156,6 +169,24 @@ func (s *vipSet) drivers() (out []vipDriver) {
 		}
 	}
 	return out
+}
+
+// listDrivers returns the drivers of the latest pass. Any goroutine may call it.
+func (s *vipSet) listDrivers() []vipDriver {
+	if drivers := s.snapshot.Load(); drivers != nil {
+		return *drivers
+	}
+	return nil
+}
+
+// listWebPorts returns the ports of a web server on all VIPs of its group. Any goroutine may call it.
+func (s *vipSet) listWebPorts(server reconcile.Key) (ports []netip.AddrPort) {
+	for _, a := range s.listDrivers() {
+		if spec := a.Spec(); spec.Group == server.Group {
+			ports = append(ports, s.runners.WebPorts(server.Group, server.Resource, spec.Address.Addr())...)
+		}
+	}
+	return ports
 }
 
 // CarrierDelay implements address.CarrierPolicy.
@@ -243,12 +274,8 @@ func (s *vipSet) announceAfterReturn() {
 // announceAgain restarts the announcements of the VIPs that this node holds, at most once per second. The
 // series lasts several seconds, so it also covers the calls that are ignored. Any goroutine may call it.
 func (s *vipSet) announceAgain() {
-	drivers := s.snapshot.Load()
-	if drivers == nil {
-		return
-	}
-	if s.announceRate.Allow() {
-		for _, a := range *drivers {
+	if drivers := s.listDrivers(); len(drivers) > 0 && s.announceRate.Allow() {
+		for _, a := range drivers {
 			a.AnnounceAgain()
 		}
 	}
@@ -315,12 +342,21 @@ func (s *vipSet) addToReport(report cluster.Report) {
 	}
 }
 
-// resetDrainingConns resets the connections that are still draining on this node. Any goroutine may call it.
-func (s *vipSet) resetDrainingConns() {
-	if drivers := s.snapshot.Load(); drivers != nil {
-		for _, a := range *drivers {
-			a.conns.AbortDrain()
+// endDrains lets the running requests finish on the connections that are still draining on this node, until ctx ends, and
+// then resets the rest. Any goroutine may call it.
+func (s *vipSet) endDrains(ctx context.Context) {
+	drivers := s.listDrivers()
+	for _, a := range drivers {
+		a.conns.Hurry()
+	}
+
+	// A drain does not end by itself while its group is back on this node.
+	ctx, cancel := context.WithTimeout(ctx, cluster.ShutdownDrainTime+time.Second)
+	defer cancel()
+	for _, a := range drivers {
+		for a.conns.IsDraining() && clock.Sleep(ctx, address.DrainPollInterval) {
 		}
+		a.conns.AbortDrain()
 	}
 }
 

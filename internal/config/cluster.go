@@ -160,6 +160,7 @@ func parseGroup(t *schema.Table) *parsedGroup {
 	for _, r := range p.resources {
 		p.group.Resources = append(p.group.Resources, r.resource)
 	}
+	p.group.markWebServers()
 	p.group.markBackends()
 	return p
 }

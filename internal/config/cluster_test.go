@@ -86,7 +86,7 @@ address = "10.0.0.5/24"`)
 						Fall: 3, Rise: 2, Host: "127.0.0.1", Port: 8009, FailureDelay: standard.FailureDelay()},
 					{Name: "tcp", Kind: health.KindTCP, Level: health.LooksAlive, Interval: 300 * time.Millisecond,
 						Timeout: 300 * time.Millisecond, Fall: 3, Rise: 2, Host: "127.0.0.1", Port: 8080},
-				}},
+				}, IsWebServer: true, WebPorts: []uint16{8009}},
 				{ResourcePolicy: vip, Spec: address, HungTimeout: 30 * time.Second, DeadlockTimeout: 30 * time.Second, StaysWithGroup: true},
 			},
 		}}}

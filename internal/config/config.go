@@ -98,4 +98,8 @@ type Resource struct {
 	StaysWithGroup bool `json:"-"`
 	// Backends is set for a proxy. It lists the services to which the proxy forwards requests. See markBackends.
 	Backends []string `json:"-"`
+	// IsWebServer marks a service that is known to answer HTTP or AJP requests. WebPorts lists the ports of its probes for
+	// those, and 80 beside 443.
+	IsWebServer bool     `json:"-"`
+	WebPorts    []uint16 `json:"-"`
 }

@@ -101,6 +101,8 @@ var fieldsNotInDiff = []string{"Fences.Name", "Groups.GroupPolicy.Name",
 	"Timing.RemovalDelay", "Groups.Resources.Probes.UsesOwnAddress", // set per node, never configured
 	"Groups.Resources.ResourcePolicy.MonitorOnly", // derived from the type
 	"Groups.Resources.AwaitedUnits",               // derived from the dependencies
+	"Groups.Resources.IsWebServer",                // derived from the type and the probes
+	"Groups.Resources.WebPorts",                   // derived from the probes
 	"Groups.Resources.Backends",                   // derived from the dependencies
 	"Groups.Resources.MayBeOnMovingDisk",          // derived from the dependencies
 	"Groups.Resources.Probes.FailureDelay",        // derived from the timing, the interval and fall

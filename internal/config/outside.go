@@ -71,6 +71,20 @@ func (g Group) WebProbes(r Resource) (probes []health.Spec) {
 	return probes
 }
 
+// markWebServers sets Resource.IsWebServer and Resource.WebPorts.
+func (g Group) markWebServers() {
+	for i, r := range g.Resources {
+		server := &g.Resources[i]
+		for _, probe := range g.WebProbes(r) {
+			server.WebPorts = append(server.WebPorts, uint16(probe.TargetPort()))
+		}
+		if slices.Contains(server.WebPorts, 443) {
+			server.WebPorts = append(server.WebPorts, 80)
+		}
+		server.IsWebServer = !r.Address && (r.Spec.Kind == resources.KindTomcat || len(server.WebPorts) > 0)
+	}
+}
+
 // markBackends sets Resource.Backends. A proxy is a web server other than Tomcat that depends on another web server.
 func (g Group) markBackends() {
 	for i, front := range g.Resources {
@@ -78,8 +92,7 @@ func (g Group) markBackends() {
 			continue
 		}
 		for _, r := range g.Resources {
-			isWebServer := r.Spec.Kind == resources.KindTomcat || len(g.WebProbes(r)) > 0
-			if isWebServer && front.DependsOn.Mentions(r.Name) {
+			if r.IsWebServer && front.DependsOn.Mentions(r.Name) {
 				g.Resources[i].Backends = append(g.Resources[i].Backends, r.Name)
 			}
 		}

@@ -5,6 +5,7 @@
 //   - Filter maintains the nftables filter that silences a VIP when its lease expires.
 //   - Renewer extends the filter entries and kernel lifetimes of all VIPs.
 //   - Drainer lets open connections finish on the old owner after a switchover.
+//   - Finisher lets running requests finish before planned work stops a web server or its VIP.
 //   - ConnReplicator and Tickler reset the clients of a lost owner after a takeover.
 //
 // DESIGN.md explains how they work together.

@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"net/netip"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"hacluster/internal/base/clock"
@@ -33,6 +35,8 @@ type DrainerConfig struct {
 	Log       *slog.Logger
 	Wake      func() // triggers the reconcile loop, which reports the progress
 	Plans     DrainPlanSource
+	// WebPorts returns the ports of the VIP on which the web servers of its group listen. It may block briefly.
+	WebPorts func() []netip.AddrPort
 }
 
 // DrainPlanSource provides the replicated state that controls a drain.
@@ -45,8 +49,9 @@ type DrainPlanSource interface {
 // Drainer lets the open TCP connections of one VIP finish on the old owner after a switchover, while the new
 // owner forwards their packets. It implements both roles. See "Connection draining" in DESIGN.md.
 type Drainer struct {
-	cfg   DrainerConfig
-	tasks sync.WaitGroup
+	cfg       DrainerConfig
+	tasks     sync.WaitGroup
+	isLeaving atomic.Bool // see Hurry
 
 	mu         sync.Mutex
 	active     *activeDrain         // nil if no drain is in progress
@@ -262,6 +267,9 @@ func (drainer *Drainer) End() {
 	drainer.stopForwarding()
 }
 
+// Hurry limits the drains of an agent that stops permanently to the time that running requests need to finish.
+func (drainer *Drainer) Hurry() { drainer.isLeaving.Store(true) }
+
 // AbortDrain resets the connections that are draining on this node and removes the VIP. An agent that stops
 // permanently calls it, because the connections would otherwise hang.
 func (drainer *Drainer) AbortDrain() {
@@ -273,11 +281,17 @@ func (drainer *Drainer) AbortDrain() {
 	if drainer.Report() != nil { // The drain has just finished by itself.
 		return
 	}
-	open, err := drainer.cfg.Conns.Connections(drainer.cfg.Spec.Address.Addr())
+	requests, err := drainer.countRequests()
 	if err != nil {
 		drainer.cfg.Log.Warn("failed to count open connections", "err", err)
 	}
-	drainer.resetAndRemove(d, open)
+	drainer.resetAndRemove(d, requests)
+}
+
+// countRequests counts the clients on all ports of the VIP. It leaves out unfinished handshakes, which the old owner does not
+// continue.
+func (drainer *Drainer) countRequests() (conns.Requests, error) {
+	return drainer.cfg.Conns.Requests(netip.AddrPortFrom(drainer.cfg.Spec.Address.Addr(), 0))
 }
 
 func (drainer *Drainer) stopForwarding() {
@@ -324,6 +338,7 @@ func (drainer *Drainer) startPolling(state DrainState) {
 		defer cancel()
 		if state.Outgoing {
 			scanner.Go(func() { drainer.closeIdle(ctx) })
+			scanner.Go(func() { drainer.finishRequests(ctx, d) })
 		}
 
 		for clock.Sleep(ctx, DrainPollInterval) {
@@ -354,6 +369,30 @@ func (drainer *Drainer) closeIdle(ctx context.Context) {
 	}
 }
 
+// finishRequests keeps new requests away in the last seconds of a drain, so that its end interrupts none (L7). It resets each
+// connection as soon as its requests have finished, because the new owner can serve that client immediately.
+func (drainer *Drainer) finishRequests(ctx context.Context, d *activeDrain) {
+	isDue := func() bool {
+		drainer.mu.Lock()
+		defer drainer.mu.Unlock()
+		return d.state.IsFinishing(drainer.cfg.Clock())
+	}
+	for !isDue() {
+		if !clock.Sleep(ctx, DrainPollInterval) {
+			return
+		}
+	}
+
+	ports := drainer.cfg.WebPorts()
+	blockRequests(ctx, drainer.cfg.Forwarder, ports, drainer.cfg.Log, func() error {
+		for {
+			if err := drainer.cfg.Conns.ResetFinished(ports...); err != nil || !clock.Sleep(ctx, DrainPollInterval) {
+				return err
+			}
+		}
+	})
+}
+
 // stopPolling stops the polling goroutine and forgets the drain. It leaves the kernel's rules in place.
 func (drainer *Drainer) stopPolling() {
 	if d := drainer.current(); d != nil {
@@ -368,12 +407,12 @@ func (drainer *Drainer) stopPolling() {
 // poll advances the drain by one step and reports whether this node's part in it is complete.
 func (drainer *Drainer) poll(d *activeDrain) bool {
 	addr := drainer.cfg.Spec.Address.Addr()
-	var open []conns.Conn
-	input := DrainInput{Node: drainer.cfg.Node}
+	var requests conns.Requests
+	input := DrainInput{Node: drainer.cfg.Node, Leaving: drainer.isLeaving.Load()}
 	input.IsGuarded = func() bool { return drainer.cfg.Filter.IsGuarded(addr) }
 	input.Count = func() (n int, err error) {
-		open, err = drainer.cfg.Conns.Connections(addr)
-		return len(open), err
+		requests, err = drainer.countRequests()
+		return requests.Open, err
 	}
 	input.Group, input.CaughtUp = drainer.cfg.Plans.DrainPlan(drainer.cfg.Spec.Group)
 	state := d.state // Step works on a copy, so that mu is not held while it queries the kernel.
@@ -388,7 +427,7 @@ func (drainer *Drainer) poll(d *activeDrain) bool {
 		drainer.cfg.Wake()
 		return false
 	case DrainCut:
-		drainer.resetAndRemove(d, open)
+		drainer.resetAndRemove(d, requests)
 	case DrainStopForwarding:
 		drainer.stopForwarding()
 	}
@@ -409,11 +448,9 @@ func retryReset(reset func() (timedOut bool), isGuarded func() bool, maxAttempts
 }
 
 // resetAndRemove ends an outgoing drain. It resets the connections that are still open and removes the VIP.
-func (drainer *Drainer) resetAndRemove(d *activeDrain, open []conns.Conn) {
+func (drainer *Drainer) resetAndRemove(d *activeDrain, requests conns.Requests) {
 	addr := drainer.cfg.Spec.Address.Addr()
-	if len(open) > 0 {
-		drainer.cfg.Filter.ResetConnections(addr, maxResetAttempts)
-	}
+	drainer.cfg.Filter.ResetConnections(addr, maxResetAttempts)
 	err := drainer.cfg.VIPs.Remove(drainer.cfg.Spec) // Remove the VIP first, because EndDrain unmutes it.
 	if err == nil {
 		drainer.cfg.Filter.ClearOutlivesLease(addr)
@@ -422,14 +459,14 @@ func (drainer *Drainer) resetAndRemove(d *activeDrain, open []conns.Conn) {
 		drainer.cfg.Log.Error("failed to clean up after connection draining",
 			"vip", drainer.cfg.Spec.Address, "err", err)
 	}
-	last := d.state.FinalReport(len(open))
+	last := d.state.FinalReport(requests.Running)
 	drainer.mu.Lock()
 	drainer.lastReport = &last
 	drainer.active = nil
 	drainer.mu.Unlock()
 	drainer.cfg.Log.Info("connection draining finished",
 		"vip", drainer.cfg.Spec.Address, "finished", last.Total-last.Cut,
-		"closed", last.Cut)
+		"cut", last.Cut)
 	drainer.cfg.Wake()
 }
 

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net/netip"
 	"os/exec"
 	"strings"
 	"sync"
@@ -54,8 +55,14 @@ func newDrainFixture(t *testing.T) *drainFixture {
 func (b *drainFixture) attachDrainer() {
 	b.Drainer = NewDrainer(DrainerConfig{Spec: b.Address.cfg.Spec, VIPs: b.Address.cfg.VIPs, Filter: b.Address.cfg.Filter,
 		Forwarder: b.Stack.Forwarder, Conns: b.Stack.Conns, Node: "a", Clock: b.now, Log: slog.New(slog.DiscardHandler),
-		Wake: func() {}, Plans: b})
+		Wake: func() {}, Plans: b, WebPorts: b.webPorts})
 	b.Address.cfg.Drain = b.Drainer
+}
+
+// webPorts returns the ports of a webFixture. The echo server has another port.
+func (b *drainFixture) webPorts() []netip.AddrPort {
+	vip := b.Address.cfg.Spec.Address.Addr()
+	return []netip.AddrPort{netip.AddrPortFrom(vip, 80), netip.AddrPortFrom(vip, 443)}
 }
 
 func (b *drainFixture) now() time.Time { return clock.Now().Add(time.Duration(b.skipped.Load())) }
@@ -160,8 +167,8 @@ func TestDrainTimeoutResetsRemainingConnections(t *testing.T) {
 	b.advance(time.Minute)
 	b.AssertReset(stays)
 	b.AssertReset(more)
-	if r := b.awaitDrainEnd(); r.Total != 3 || r.Cut != 2 || r.Remaining != 0 {
-		t.Errorf("report %+v, want 2 of 3 cut", r)
+	if r := b.awaitDrainEnd(); r.Total != 3 || r.Cut != 0 || r.Remaining != 0 {
+		t.Errorf("report %+v, want 3 connections, none with a request running", r)
 	}
 }
 
@@ -204,8 +211,8 @@ func TestDrainEndsWhenPlanIsRemoved(t *testing.T) {
 	b.AssertAlive(c)                  // A state that may be stale must not end the drain.
 	b.locked(func() { b.stale = false })
 	b.AssertReset(c)
-	if r := b.awaitDrainEnd(); r.Cut != 1 {
-		t.Errorf("report %+v, want one cut", r)
+	if r := b.awaitDrainEnd(); r.Total != 1 {
+		t.Errorf("report %+v, want one connection", r)
 	}
 }
 
@@ -260,8 +267,8 @@ func TestCutResetsDrainingConnections(t *testing.T) {
 	b.confirmRelease(b.release(1, time.Minute))
 	b.AbortDrain()
 	b.AssertReset(c)
-	if r := b.awaitDrainEnd(); r.Cut != 1 {
-		t.Errorf("report %+v, want one that is cut", r)
+	if r := b.awaitDrainEnd(); r.Total != 1 {
+		t.Errorf("report %+v, want one connection", r)
 	}
 }
 
@@ -398,8 +405,8 @@ func TestRestartedAgentAdoptsOutgoingDrain(t *testing.T) {
 	}
 	b.advance(time.Minute)
 	b.AssertReset(c)
-	if r := b.awaitDrainEnd(); r.Total != 1 || r.Cut != 1 || r.Epoch != 1 {
-		t.Errorf("report %+v, want the one connection cut", r)
+	if r := b.awaitDrainEnd(); r.Total != 1 || r.Epoch != 1 {
+		t.Errorf("report %+v, want one connection in epoch 1", r)
 	}
 }
 

@@ -3,6 +3,7 @@ package address
 import (
 	"time"
 
+	"hacluster/internal/base/clock"
 	"hacluster/internal/core/cluster"
 )
 
@@ -96,6 +97,7 @@ func AdoptDrain(outgoing bool, open int, left time.Duration, now time.Time) Drai
 type DrainInput struct {
 	Node      string              // the name of this node
 	Group     cluster.GroupState  // this node's copy of the group's state
+	Leaving   bool                // this node is shutting down
 	CaughtUp  bool                // false if Group may be stale
 	IsGuarded func() bool         // reports whether the VIP is still behind the filter
 	Count     func() (int, error) // counts the open connections
@@ -125,6 +127,9 @@ func (d *DrainState) stepOutgoing(in DrainInput, now time.Time) DrainAction {
 	gs := in.Group
 	if in.CaughtUp && gs.Owner == in.Node && gs.Phase == cluster.PhaseOwned {
 		return DrainWait // The group has come back. Starting the VIP will end this drain.
+	}
+	if in.Leaving {
+		d.Until = clock.Earliest(d.Until, now.Add(cluster.ShutdownDrainTime))
 	}
 	planEnded := in.CaughtUp && gs.Drain == nil
 	mayContinue := !planEnded && now.Before(d.Until) && in.IsGuarded()
@@ -162,7 +167,12 @@ func (d *DrainState) stepIncoming(in DrainInput, now time.Time) DrainAction {
 	return DrainLeaveForwarding
 }
 
-// FinalReport returns the report of a drain that ended by resetting cut connections.
+// IsFinishing reports whether the drain is so near its end that the old owner has to keep new requests away (L7).
+func (d *DrainState) IsFinishing(now time.Time) bool {
+	return !now.Before(d.earliestEnd) && d.Until.Sub(now) <= cluster.MaxFinishTime
+}
+
+// FinalReport returns the report of a drain that has ended. cut is the number of connections with a request running.
 func (d *DrainState) FinalReport(cut int) cluster.DrainReport {
 	r := d.Report
 	r.Remaining = 0

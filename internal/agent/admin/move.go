@@ -174,7 +174,7 @@ func moveError(refusal *scheduler.Refusal) error {
 }
 
 // moveReply builds the reply to an accepted switchover. noDrainReason explains why open connections cannot be
-// drained. It is empty if they can, or if no drain was requested.
+// drained. It is empty if they can.
 func moveReply(req api.MoveRequest, c cluster.Proposal, gs cluster.GroupState, noDrainReason string,
 	now time.Time) api.Reply {
 	reply := api.Reply{Message: fmt.Sprintf("switching group %s over to %s", req.Group, c.Node()), Epoch: c.Epoch(),
@@ -183,6 +183,7 @@ func moveReply(req api.MoveRequest, c cluster.Proposal, gs cluster.GroupState, n
 		reply.Message = fmt.Sprintf("would switch group %s over to %s", req.Group, c.Node())
 	}
 	switch {
+	case req.Drain == 0:
 	case c.Drain() != nil:
 		reply.Message += fmt.Sprintf(". Open connections can continue on %s for up to %s", c.Drain().Node, timefmt.Setting(c.Drain().Timeout))
 	case noDrainReason != "":

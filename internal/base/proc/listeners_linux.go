@@ -32,6 +32,28 @@ func Listeners() ([]Listener, error) {
 	return append(v4, v6...), errors.Join(err4, err6)
 }
 
+// ListenersOf returns the addresses on which the processes listen in the network namespace of this process. It omits
+// processes that it may not inspect.
+func ListenersOf(pids ...int) (found []netip.AddrPort, _ error) {
+	isOpen := map[string]bool{}
+	for _, pid := range pids {
+		for _, file := range OpenFiles(pid) {
+			isOpen[file] = true
+		}
+	}
+
+	all, err := Listeners()
+	for _, l := range all {
+		if isOpen[SocketName(l.Inode)] {
+			found = append(found, l.Address)
+		}
+	}
+	return found, err
+}
+
+// SocketName returns the target of the link in /proc/PID/fd for a socket.
+func SocketName(inode uint64) string { return fmt.Sprintf("socket:[%d]", inode) }
+
 func readListeners(path string) ([]Listener, error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -76,7 +98,7 @@ func parseListener(line string) (Listener, bool) {
 // omits processes that it may not inspect.
 func SocketHolders(inode uint64) ([]ID, error) {
 	all, err := List()
-	want := fmt.Sprintf("socket:[%d]", inode)
+	want := SocketName(inode)
 	var holders []ID
 	for _, p := range all {
 		if slices.Contains(OpenFiles(p.PID), want) {

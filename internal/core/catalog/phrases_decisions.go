@@ -173,7 +173,13 @@ var (
 // Results of letting open connections finish on the previous owner.
 var (
 	ConnectionsDrained = phrase("connections-drained",
-		"connections of group {group} on {node}: {finished} of {total} finished, and {reset} were reset")
+		"connections of group {group} on {node}: {finished} of {total} finished, and {reset} were cut")
+	ConnectionsInterrupted = phrase("connections-interrupted",
+		"each of those had a request running, which a browser may have repeated")
+	RequestsCut = phrase("requests-cut",
+		"resource {resource} on {node} still had requests running after {duration}")
+	RequestsCutCount = phrase("requests-cut-count",
+		"connections that were cut with a request running: {count}. A browser may repeat such a request")
 	ConnectionsEndedByStop = phrase("connections-ended-by-stop",
 		"resource {resource} is no longer running there, so some connections may have been closed early")
 	ConnectionsNotKept = phrase("connections-not-kept",

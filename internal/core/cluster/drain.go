@@ -2,9 +2,19 @@ package cluster
 
 import "time"
 
+// MaxFinishTime is how long planned work keeps new requests away and waits for the running ones (L7). Clients wait
+// meanwhile, and Windows gives up connecting after 21 seconds.
+const MaxFinishTime = 10 * time.Second
+
+// ShutdownDrainTime limits the Drain of a node that shuts down. Clients that have just connected get a second to send their
+// request before new requests are kept away.
+const ShutdownDrainTime = time.Second + MaxFinishTime
+
 // Drain describes a switchover in which open connections finish on the previous owner. It is part of the group's state
 // from the Release until the EndDrain, or until another change of owner.
 type Drain struct {
+	// Timeout is 0 if an administrator wants the connections to be reset immediately. Without a Drain, the owner waits for
+	// the running requests before it releases the group.
 	Timeout time.Duration `json:"timeout_ns"`
 	Node    string        `json:"node"`  // the previous owner, which has the connections
 	To      string        `json:"to"`    // the next owner, which forwards their packets
@@ -31,7 +41,7 @@ type DrainReport struct {
 	Epoch     uint64    `json:"epoch"`           // the epoch that the node released
 	Remaining int       `json:"remaining"`       // connections that are still open
 	Total     int       `json:"total"`           // connections that were open at the start
-	Cut       int       `json:"reset,omitempty"` // connections that were reset
+	Cut       int       `json:"reset,omitempty"` // connections that were reset with a request running
 	Until     time.Time `json:"until,omitzero"`  // the deadline by the node's wall clock, for display only
 	Done      bool      `json:"done,omitempty"`
 	Failure   string    `json:"error,omitempty"` // why the connections could not continue

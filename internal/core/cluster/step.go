@@ -40,6 +40,9 @@ const (
 
 	// StepSessionsLost reports that a Tomcat starts without the login sessions that its predecessor has saved.
 	StepSessionsLost StepKind = "sessions-lost"
+
+	// StepRequestsCut reports that planned work proceeds although requests have outlasted MaxFinishTime.
+	StepRequestsCut StepKind = "requests-cut"
 )
 
 // Step is something that a node has done or observed. The node keeps reporting it until it appears in the
@@ -51,7 +54,7 @@ type Step struct {
 	Why      catalog.Message `json:"why"`
 	At       time.Time       `json:"at"` // the node's wall-clock time; distinguishes otherwise equal steps
 
-	For  time.Duration `json:"for_ns,omitempty"` // how long an outage, freeze or link loss lasted
+	For  time.Duration `json:"for_ns,omitempty"` // how long an outage, freeze, link loss or wait lasted
 	File string        `json:"file,omitempty"`   // path of the full StepHangDiagnostics on the node
 }
 
@@ -81,6 +84,7 @@ var stepEvents = map[StepKind]struct {
 	StepHangDiagnostics: {RuleDiagnostics, CauseOther, catalog.HangDiagnostics},
 	StepLink:            {RuleObserved, CauseOther, catalog.LinkWasDown},
 	StepSessionsLost:    {RuleObserved, CauseOther, catalog.SessionsNotMoved},
+	StepRequestsCut:     {RuleObserved, CauseOther, catalog.RequestsCut},
 }
 
 // Reason returns the reason for the event that records this step of the given node.

@@ -103,7 +103,7 @@ func (p *groupPlanner) dependents(res cluster.ResourcePolicy) []cluster.Resource
 	isAlternative := func(name string) bool { return name != res.Name && p.mayBeOnline(name) }
 	var dependents []cluster.ResourcePolicy
 	for _, other := range p.group.Resources {
-		if !other.DependsOn.Mentions(res.Name) || p.outlastsDependencies(other) {
+		if !other.DependsOn.Mentions(res.Name) || p.outlastsDependencies(other) || p.leavesLast(other) {
 			continue
 		}
 		if p.isWanted(other) && other.DependsOn.IsSatisfied(isAlternative) {

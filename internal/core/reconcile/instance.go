@@ -33,6 +33,8 @@ type Definition struct {
 	StaysWithGroup bool
 	// Backends lists the resources of the group to which this one forwards requests.
 	Backends []string
+	// IsWebServer marks a service whose running requests finish before planned work stops it or its virtual IP.
+	IsWebServer bool
 }
 
 // Instance is a resource with one particular definition on this node. The caller keeps a driver and a Machine for each

@@ -38,6 +38,8 @@ type Local struct {
 	Archives map[string]cluster.ArchiveReport
 	// SavesSessions lists the resources whose login sessions may survive only if their graceful stop completes.
 	SavesSessions map[string][]string
+	// Finishes holds the progress for each web server that an earlier plan has listed in Plan.Finishing.
+	Finishes map[Key]FinishState
 }
 
 // Tenure is the period in which a node has held one epoch of a group.
@@ -192,6 +194,8 @@ type Plan struct {
 	// Announcements holds, by group, the runs of announce commands that should be in progress. The caller starts each
 	// run once, and kills a run as soon as a plan no longer lists it.
 	Announcements map[string]AnnounceRun
+	// Finishing lists the web servers from which the caller has to keep new requests away, for as long as plans list them.
+	Finishing []Key
 	// DependencyAttempts lists the connects to start now. Their results belong into Input.DependencyResults.
 	DependencyAttempts []DependencyAttempt
 

@@ -250,6 +250,7 @@ func (p *groupPlanner) planUnwanted(res cluster.ResourcePolicy, snap Resource) {
 		if isKilled := p.killIfRejected(res, snap); !isKilled {
 			p.planSlowStop(res, snap)
 		}
+	case p.leavesLast(res) && p.hasServiceToStop(res):
 	case !p.isInUse(res):
 		p.stop(res, snap, catalog.New(catalog.ActionUnwanted))
 	case res.Address && res.RunOn == cluster.RunOnOwner && snap.Action == "":

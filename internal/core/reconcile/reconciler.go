@@ -18,6 +18,7 @@ import (
 //  4. If Result.Repeat is set, close and open the listed instances and return to step 2.
 //  5. Arm the supervisor for Result.Holding, and only then perform the actions of Result.Plan.
 //  6. Start and kill announce commands so that they match Plan.Announcements, and start Plan.DependencyAttempts.
+//  7. Keep new requests away from the services in Plan.Finishing, and from no others.
 //
 // A Reconciler lives as long as one agent process. It does no I/O, reads no clock and is not safe for concurrent use.
 type Reconciler struct {
@@ -58,6 +59,7 @@ type Input struct {
 	FilterEnforced bool
 	Archives       map[string]cluster.ArchiveReport
 	SavesSessions  map[string][]string
+	Finishes       map[Key]FinishState
 
 	// SavedTenures holds, by group, the tenures that earlier agent processes saved since the node booted.
 	SavedTenures map[string]Tenure
@@ -157,10 +159,12 @@ func (r *Reconciler) Reconcile(in Input, now time.Time) Result {
 		Dependencies:   dependencies.reports,
 		Archives:       in.Archives,
 		SavesSessions:  in.SavesSessions,
+		Finishes:       in.Finishes,
 	}
 
 	plan := PlanGroups(in.State.Policy, in.State, result.Local, now)
 	r.stopRetiring(&plan, &in, now)
+	r.finishRequests(&plan, &in, now)
 	r.confirmReleases(&plan)
 	r.addWriteTimes(&plan.Report, in.LogWriteTime)
 	dependencies.addTo(&plan, now)

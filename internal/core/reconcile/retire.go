@@ -71,7 +71,7 @@ func (r *Reconciler) stopRetiring(plan *Plan, in *Input, now time.Time) {
 	for _, old := range r.retiring {
 		current := old.Observed.Resource.Action
 		if current == "" || current == ActStart {
-			wait := r.awaitDependents(old.retirement, plan, now)
+			wait := r.awaitDependents(old.retirement, plan, in, now)
 			if !wait {
 				actions = append(actions, old.retireAction(ActStop, catalog.ActionRetired))
 				old.Observed.Resource.Action = ActStop // Its dependencies must already wait for this stop.
@@ -97,7 +97,7 @@ func (inst *Instance) retireAction(kind ActionKind, reason catalog.Code) Action 
 }
 
 // awaitDependents updates the idle timer of a retirement and returns true if the stop still has to wait.
-func (r *Reconciler) awaitDependents(ret *retirement, plan *Plan, now time.Time) bool {
+func (r *Reconciler) awaitDependents(ret *retirement, plan *Plan, in *Input, now time.Time) bool {
 	var dependentRuns, groupIsBusy bool
 	for _, inst := range r.Instances() {
 		if !slices.ContainsFunc(ret.dependents, func(key Key) bool { return key.Group == inst.Key.Group }) {
@@ -107,7 +107,8 @@ func (r *Reconciler) awaitDependents(ret *retirement, plan *Plan, now time.Time)
 		if observed.Running && slices.Contains(ret.dependents, inst.Key) {
 			dependentRuns = true
 		}
-		if observed.Action == ActStop || observed.Action == ActKill || observed.State == cluster.StateInitializing {
+		isStopping := observed.Action == ActStop || observed.Action == ActKill || in.Finishes[inst.Key] == FinishWaiting
+		if isStopping || observed.State == cluster.StateInitializing {
 			groupIsBusy = true
 		}
 	}

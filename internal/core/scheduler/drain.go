@@ -8,14 +8,14 @@ import (
 )
 
 // PlanDrain adds a drain plan to a Release proposal, so that open connections may finish on the old owner for
-// up to timeout. If draining is impossible, it leaves the proposal unchanged and returns the reason.
+// up to timeout, which may be 0. If draining is impossible, it leaves the proposal unchanged and returns the reason.
 func PlanDrain(p cluster.Policy, s cluster.State, v View, c *cluster.Proposal,
 	timeout time.Duration) (why catalog.Message) {
 	g, _ := p.Group(c.Group())
 	owner := s.Groups[c.Group()].Owner
 	release, isRelease := c.Command.(cluster.Release)
 	switch {
-	case timeout <= 0 || !isRelease:
+	case !isRelease || release.To == "":
 		return catalog.Message{}
 	case g.Standby != cluster.StandbyHot:
 		return catalog.New(catalog.DrainNeedsHotStandby)
@@ -55,6 +55,14 @@ func PlanDrain(p cluster.Policy, s cluster.State, v View, c *cluster.Proposal,
 	return catalog.Message{}
 }
 
+// planShutdownDrain adds a drain plan that lasts only as long as the running requests need to finish.
+func (s *Snapshot) planShutdownDrain(c *cluster.Proposal) {
+	PlanDrain(s.Policy, s.State, s.View, c, cluster.ShutdownDrainTime)
+	if plan := c.Drain(); plan != nil {
+		plan.CloseIdle = false // It can cut running requests of HTTP/2.
+	}
+}
+
 // drainReportTimeout is how long after the drain timeout the leader waits for the old owner's report.
 const drainReportTimeout = 10 * time.Second
 
@@ -79,6 +87,9 @@ func (d *decider) recordDrainResult(g cluster.GroupPolicy, gs cluster.GroupState
 	case reported && r.Done:
 		c.Reason.Message = catalog.New(catalog.ConnectionsDrained, "group", g.Name, "node", plan.Node,
 			"total", r.Total, "finished", r.Total-r.Cut, "reset", r.Cut)
+		if r.Cut > 0 {
+			c.Reason.Message = c.Reason.Message.With(catalog.New(catalog.ConnectionsInterrupted))
+		}
 		if down := d.snap.stoppedHotService(g, plan.Node); down != "" && r.Total > r.Cut {
 			c.Reason.Message = c.Reason.Message.With(catalog.New(catalog.ConnectionsEndedByStop, "resource", down))
 		}

@@ -99,8 +99,44 @@ func TestPlanDrainRefusals(t *testing.T) {
 	}
 	fx := newDrainFixture(t)
 	cmd := moveTo("n2")
-	if why := PlanDrain(fx.state.Policy, fx.state, fx.view, &cmd, 0); !why.IsZero() || cmd.Drain() != nil {
-		t.Errorf("without a time: %q, %+v", why, cmd.Drain())
+	if why := PlanDrain(fx.state.Policy, fx.state, fx.view, &cmd, 0); !why.IsZero() || cmd.Drain() == nil {
+		t.Errorf("without a time: %q, %+v, so the owner would wait for its requests", why, cmd.Drain())
+	}
+}
+
+func TestEveryPlannedMoveOfHotGroupDrains(t *testing.T) {
+	for name, c := range map[string]struct {
+		set  func(*fixture)
+		want cluster.Drain
+	}{
+		"shutdown": {func(fx *fixture) {
+			v := fx.view.Nodes["n1"]
+			v.Report.Leaving = true
+			fx.view.Nodes["n1"] = v
+		}, cluster.Drain{Timeout: cluster.ShutdownDrainTime}},
+		"failback": {func(fx *fixture) {
+			fx.editPolicy(func(g *cluster.GroupPolicy) {
+				g.PreferredOwners, g.AutoFailback, g.FailbackFrom, g.FailbackTo = []string{"n2", "n1"}, true, -1, -1
+			})
+		}, cluster.Drain{Timeout: automaticDrainTimeout, CloseIdle: true}},
+		"excluded owner": {func(fx *fixture) { fx.editPolicy(func(g *cluster.GroupPolicy) { g.PossibleOwners = []string{"n2"} }) },
+			cluster.Drain{Timeout: automaticDrainTimeout, CloseIdle: true}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			fx := newDrainFixture(t)
+			r := fx.view.Nodes["n1"].Report.Groups["web"]
+			r.Sessions = cluster.SessionsLost
+			fx.report("n1", r)
+			c.set(fx)
+
+			commands := fx.decide().Commands
+			if len(commands) != 1 || commands[0].Drain() == nil {
+				t.Fatalf("commands %+v, want one release with a drain", commands)
+			}
+			if got := commands[0].Drain(); got.Timeout != c.want.Timeout || got.CloseIdle != c.want.CloseIdle {
+				t.Errorf("drain %+v, want %+v", got, c.want)
+			}
+		})
 	}
 }
 
@@ -150,7 +186,7 @@ func TestDrainResultIsRecorded(t *testing.T) {
 	}{
 		"they go on": {func(fx *fixture) { fx.drainReport(cluster.DrainReport{Epoch: 1, Remaining: 3, Total: 5}) }, ""},
 		"they ended": {func(fx *fixture) { fx.drainReport(cluster.DrainReport{Epoch: 1, Total: 5, Cut: 2, Done: true}) },
-			"connections-drained(finished=3 group=web node=n1 reset=2 total=5)$"},
+			"connections-drained(finished=3 group=web node=n1 reset=2 total=5)[connections-interrupted]$"},
 		"their service was stopped": {func(fx *fixture) {
 			fx.drainReport(cluster.DrainReport{Epoch: 1, Total: 5, Done: true})
 			r := fx.view.Nodes["n1"].Report.Groups["web"]

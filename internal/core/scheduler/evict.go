@@ -28,12 +28,14 @@ func (d *decider) evictIfRequired(g cluster.GroupPolicy, gs cluster.GroupState) 
 		d.note(g, catalog.New(catalog.WaitImpossibleOwner, "group", g.Name, "owner", gs.Owner).With(why))
 		return false
 	}
-	return d.proposePlannedMove(g, cluster.Proposal{
+	move := cluster.Proposal{
 		Command: cluster.Release{Group: g.Name, Epoch: gs.Epoch, To: to},
 		Trigger: cluster.TriggerNotPossible,
 		Reason: cluster.Reason{Rule: cluster.RuleNotPossible, Rejected: rejected,
 			Message: catalog.New(catalog.MoveOffImpossibleOwner, "group", g.Name, "owner", gs.Owner)},
-	})
+	}
+	PlanDrain(d.snap.Policy, d.snap.State, d.snap.View, &move, automaticDrainTimeout)
+	return d.proposePlannedMove(g, move)
 }
 
 // moveOffDrainedNode switches a group over from a drained owner, and reports whether it did. Unless the drain
@@ -109,7 +111,9 @@ func (d *decider) moveOffStoppingNode(g cluster.GroupPolicy, gs cluster.GroupSta
 	if to != "" && !target.hot.works {
 		why.Cause = cluster.CauseStranded
 	}
-	d.proposeRelease(g, gs, to, cluster.TriggerNodeLeaving, why)
+	move := cluster.Proposal{Command: cluster.Release{Group: g.Name, Epoch: gs.Epoch, To: to}, Trigger: cluster.TriggerNodeLeaving, Reason: why}
+	d.snap.planShutdownDrain(&move)
+	d.proposePlacement(g, move)
 	return true
 }
 

@@ -121,12 +121,14 @@ func (d *decider) failBack(g cluster.GroupPolicy, gs cluster.GroupState) {
 				"to_hour", g.FailbackTo))
 			return
 		}
-		d.proposePlannedMove(g, cluster.Proposal{
+		move := cluster.Proposal{
 			Command: cluster.Release{Group: g.Name, Epoch: gs.Epoch, To: node, Trial: d.snap.planTrial(&g, gs)},
 			Trigger: cluster.TriggerFailback,
 			Reason: cluster.Reason{Rule: cluster.RuleFailback,
 				Message: catalog.New(catalog.MoveBack, "group", g.Name, "owner", gs.Owner, "to", node)},
-		})
+		}
+		PlanDrain(d.snap.Policy, d.snap.State, d.snap.View, &move, automaticDrainTimeout)
+		d.proposePlannedMove(g, move)
 		return
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"hacluster/internal/core/cluster"
 )
 
-// automaticDrainTimeout is how long connections may drain in a switchover that precedes a restart.
+// automaticDrainTimeout is how long connections may drain in a switchover for which no administrator has chosen a time.
 const automaticDrainTimeout = 30 * time.Second
 
 // switchOverForNewConfig moves a group whose owner needs a restart to apply new settings, as soon as another

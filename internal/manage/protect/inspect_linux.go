@@ -208,26 +208,18 @@ func processesIn(cgroup string) (procfs.Procs, error) {
 	}), nil
 }
 
-// socketName returns the target of the link in /proc/PID/fd for a socket.
-func socketName(inode uint64) string { return fmt.Sprintf("socket:[%d]", inode) }
-
 // listenersOf returns the TCP sockets on which the processes listen in this network namespace, sorted by port.
-func listenersOf(processes procfs.Procs) (found []netip.AddrPort, _ error) {
-	var files []string
+func listenersOf(processes procfs.Procs) ([]netip.AddrPort, error) {
+	var pids []int
 	for _, p := range processes {
 		// OpenFiles ignores links that it may not read, which would hide a lack of privileges.
 		if _, err := p.Executable(); errors.Is(err, fs.ErrPermission) {
 			return nil, err
 		}
-		files = append(files, proc.OpenFiles(p.PID)...)
+		pids = append(pids, p.PID)
 	}
 
-	all, err := proc.Listeners()
-	for _, l := range all {
-		if slices.Contains(files, socketName(l.Inode)) {
-			found = append(found, l.Address)
-		}
-	}
+	found, err := proc.ListenersOf(pids...)
 	return sortListeners(found), err
 }
 
@@ -254,7 +246,7 @@ func listConnections(processes map[string]procfs.Procs) (all []Connection) {
 		local, _ := netip.AddrFromSlice(s.LocalAddr)
 		remote, _ := netip.AddrFromSlice(s.RemAddr)
 		if s.RemPort != 0 {
-			all = append(all, Connection{Unit: units[socketName(s.Inode)],
+			all = append(all, Connection{Unit: units[proc.SocketName(s.Inode)],
 				Local:  netip.AddrPortFrom(local.Unmap(), uint16(s.LocalPort)),
 				Remote: netip.AddrPortFrom(remote.Unmap(), uint16(s.RemPort))})
 		}

@@ -118,6 +118,18 @@ func (n *Network) DialPort(port uint16) (c net.Conn) {
 	return c
 }
 
+// CanDialPort reports whether ClientNS gets a connection to a port of the virtual IP within the timeout.
+func (n *Network) CanDialPort(port uint16, timeout time.Duration) (isConnected bool) {
+	n.inNamespace(n.ClientNS, func() error {
+		c, err := net.DialTimeout("tcp4", netip.AddrPortFrom(Address.Addr(), port).String(), timeout)
+		if isConnected = err == nil; isConnected {
+			return c.Close()
+		}
+		return nil
+	})
+	return isConnected
+}
+
 // Dial connects to the echo server through the virtual IP and checks that it responds.
 func (n *Network) Dial() net.Conn {
 	n.T.Helper()

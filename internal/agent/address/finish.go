@@ -1,0 +1,133 @@
+package address
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"net/netip"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"hacluster/internal/base/clock"
+	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/reconcile"
+	"hacluster/vip/conns"
+)
+
+// finishPollInterval is the time between two scans of the connections. Clients are waiting meanwhile.
+const finishPollInterval = 50 * time.Millisecond
+
+// FinisherConfig configures a Finisher. All fields are required.
+type FinisherConfig struct {
+	Forwarder *conns.Forwarder
+	Conns     *conns.Table
+	Clock     clock.Clock
+	Log       *slog.Logger
+	Tasks     *sync.WaitGroup    // the caller waits for these when it stops
+	Wake      func()             // triggers the reconcile loop
+	Record    func(cluster.Step) // adds an entry to the cluster's history
+	// WebPorts returns the ports of a web server on the VIPs of its group. It may block briefly.
+	WebPorts func(reconcile.Key) []netip.AddrPort
+}
+
+// Finisher keeps new requests away from the web servers that planned work is about to stop, and reports when their running
+// requests have finished. Only the reconcile loop may use it. See "Finishing requests" in DESIGN.md.
+type Finisher struct {
+	cfg      FinisherConfig
+	finishes map[reconcile.Key]*finish
+}
+
+// finish is the goroutine for one web server.
+type finish struct {
+	cancel context.CancelFunc
+	isDone atomic.Bool
+}
+
+// NewFinisher returns a Finisher that blocks nothing yet.
+func NewFinisher(c FinisherConfig) *Finisher {
+	return &Finisher{cfg: c, finishes: map[reconcile.Key]*finish{}}
+}
+
+// Sync carries out reconcile.Plan.Finishing. It does not block. All servers get requests again when ctx ends.
+func (f *Finisher) Sync(ctx context.Context, servers []reconcile.Key) {
+	for server, old := range f.finishes {
+		if !slices.Contains(servers, server) {
+			old.cancel()
+			delete(f.finishes, server)
+		}
+	}
+
+	for _, server := range servers {
+		if f.finishes[server] == nil {
+			ctx, cancel := context.WithCancel(ctx)
+			started := &finish{cancel: cancel}
+			f.finishes[server] = started
+			f.cfg.Tasks.Go(func() { f.run(ctx, server, started) })
+		}
+	}
+}
+
+// States returns reconcile.Input.Finishes.
+func (f *Finisher) States() map[reconcile.Key]reconcile.FinishState {
+	states := map[reconcile.Key]reconcile.FinishState{}
+	for server, current := range f.finishes {
+		states[server] = reconcile.FinishWaiting
+		if current.isDone.Load() {
+			states[server] = reconcile.FinishDone
+		}
+	}
+	return states
+}
+
+func (f *Finisher) run(ctx context.Context, server reconcile.Key, current *finish) {
+	markDone := func() {
+		current.isDone.Store(true)
+		f.cfg.Wake()
+	}
+	defer markDone() // If the requests cannot be blocked, the work proceeds without the wait.
+
+	log, ports := f.cfg.Log.With("group", server.Group, "resource", server.Resource), f.cfg.WebPorts(server)
+	blockRequests(ctx, f.cfg.Forwarder, ports, log, func() error {
+		defer markDone()
+		began := f.cfg.Clock()
+		for {
+			requests, err := f.cfg.Conns.Requests(ports...)
+			if err != nil {
+				return err
+			}
+
+			waited := f.cfg.Clock().Sub(began)
+			if requests.Unfinished == 0 || waited >= cluster.MaxFinishTime {
+				log.Info("finished waiting for running requests", "waited", waited.Round(time.Millisecond), "cut", requests.Running)
+				if requests.Running > 0 {
+					f.cfg.Record(cluster.Step{Group: server.Group, Resource: server.Resource, Kind: cluster.StepRequestsCut,
+						Why: catalog.New(catalog.RequestsCutCount, "count", requests.Running), At: time.Now(), For: cluster.MaxFinishTime})
+				}
+				return nil
+			}
+			if !clock.Sleep(ctx, finishPollInterval) {
+				return nil
+			}
+		}
+	})
+}
+
+// blockRequests keeps new requests away from the ports until ctx ends, and calls watch at the beginning of that time. It
+// returns immediately if there are no ports, or if they cannot be blocked.
+func blockRequests(ctx context.Context, f *conns.Forwarder, ports []netip.AddrPort, log *slog.Logger, watch func() error) {
+	if len(ports) == 0 {
+		return
+	}
+	unblock, err := f.BlockRequests(ports)
+	if err == nil {
+		err = watch()
+		<-ctx.Done()
+		err = errors.Join(err, unblock())
+	}
+	if err != nil {
+		log.Warn("failed to let the running requests finish; a browser may repeat them", "err", err)
+	}
+}
