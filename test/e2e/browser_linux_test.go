@@ -21,9 +21,7 @@ import (
 // A browser keeps connections to the old owner and opens further ones to the new owner. Without close_idle_connections,
 // each Tomcat keeps replacing the session cookie of the other.
 func TestHotSwitchoverLogsBrowserOutOnce(t *testing.T) {
-	if _, err := exec.LookPath("chromium"); err != nil {
-		t.Skip("needs chromium")
-	}
+	skipWithoutChromium(t)
 	s := newTomcatSite(t, siteOptions{ResourceType: "tomcat", GroupTOML: "close_idle_connections = true", Prepare: func(s *tomcatSite) {
 		for _, node := range members {
 			s.runScript(node, "mkdir "+siteAppDir+"browser")
@@ -80,7 +78,7 @@ func (s *tomcatSite) countBrowserLogouts(interval time.Duration) int32 {
 
 	var logouts atomic.Int32
 	target := OtherMember(s.owner())
-	server := &httptest.Server{Config: &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	server := s.serveOnClient(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Access-Control-Allow-Origin", "*")
 		switch r.URL.Path {
 		case "/switchover":
@@ -94,23 +92,41 @@ func (s *tomcatSite) countBrowserLogouts(interval time.Duration) int32 {
 		case "/done":
 			cancel()
 		}
-	})}}
+	}))
+
+	page := fmt.Sprintf("http://%s/browser/?interval=%d&test=%s", netip.AddrPortFrom(s.VIP.Addr(), Port), interval.Milliseconds(), server.URL)
+	if out, err := s.chromiumCommand(ctx, page).CombinedOutput(); ctx.Err() != context.Canceled {
+		s.t.Fatalf("the page has not finished: %v\n%s", err, out)
+	}
+	s.t.Logf("polling every %s: %d logouts", interval, logouts.Load())
+	return logouts.Load()
+}
+
+func skipWithoutChromium(t *testing.T) {
+	if _, err := exec.LookPath("chromium"); err != nil {
+		t.Skip("needs chromium")
+	}
+}
+
+// serveOnClient starts a web server on the client machine, which runs until the test ends.
+func (s *tomcatSite) serveOnClient(handler http.Handler) *httptest.Server {
+	server := &httptest.Server{Config: &http.Server{Handler: handler}}
 	s.must(s.Lab.Client().Do(func() (err error) {
 		server.Listener, err = net.Listen("tcp", netip.AddrPortFrom(s.Lab.Client().Addr(0), 0).String())
 		return err
 	}))
 	server.Start()
-	defer server.Close()
+	s.t.Cleanup(server.Close)
+	return server
+}
 
+// chromiumCommand returns a command that shows a page on the client machine until ctx ends.
+func (s *tomcatSite) chromiumCommand(ctx context.Context, page string) *exec.Cmd {
 	// The debugging port keeps a headless browser running after the page has loaded.
-	page := fmt.Sprintf("http://%s/browser/?interval=%d&test=%s", netip.AddrPortFrom(s.VIP.Addr(), Port), interval.Milliseconds(), server.URL)
 	browser := s.Lab.Client().Command(ctx, "chromium", "--headless", "--no-sandbox", "--disable-gpu", "--no-proxy-server",
+		"--disable-background-networking", "--disable-component-update", "--ignore-certificate-errors",
 		"--remote-debugging-port=0", "--user-data-dir="+s.t.TempDir(), page)
 	browser.SysProcAttr.Setpgid = true
 	browser.Cancel = func() error { return syscall.Kill(-browser.Process.Pid, syscall.SIGKILL) }
-	if out, err := browser.CombinedOutput(); ctx.Err() != context.Canceled {
-		s.t.Fatalf("the page has not finished: %v\n%s", err, out)
-	}
-	s.t.Logf("polling every %s: %d logouts", interval, logouts.Load())
-	return logouts.Load()
+	return browser
 }

@@ -17,6 +17,7 @@ import (
 
 	"hacluster/internal/base/clock"
 	"hacluster/internal/manage/api"
+	"hacluster/test/lab"
 )
 
 var (
@@ -163,6 +164,7 @@ func TestPairActsLikeSingleServer(t *testing.T) {
 			if options.Hot && options.Layout != layoutJar {
 				s.replicateSessions()
 			}
+			s.ledger = s.startLedger()
 			s.addCache()
 			s.model = singleServer{view: s.viewOf(1), latestBuild: 1}
 			s.expectView(s.model.view)
@@ -190,6 +192,7 @@ type sequence struct {
 
 	uploads             []string // The names of the files that the shop has accepted.
 	loggedIn, loggedOut []siteBrowser
+	ledger              *lab.Ledger
 
 	// mayLackBackup is set if a member never had, or has lost, the version that a rollback restores.
 	mayLackBackup bool
@@ -222,6 +225,9 @@ func (s *sequence) performWithClients(action *adminAction) {
 
 	defer s.watchClients(s.before, s.model.view)()
 	defer s.keepUploading()()
+	if s.Layout != layoutJar && !action.endsSessions { // The jar has no order page. The other actions are not planned work.
+		defer s.keepOrdering()()
+	}
 	action.perform(s)
 	s.expectView(s.model.view)
 	s.waitIdle()

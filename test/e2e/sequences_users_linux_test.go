@@ -17,7 +17,7 @@ import (
 	"hacluster/internal/manage/notify"
 )
 
-// This file has the users of a sequence, who upload files and log in.
+// This file has the users of a sequence, who upload files, place orders and log in.
 
 // keepUploading uploads a file each second. Requests may fail, but the shop must keep each file that it has accepted.
 func (s *sequence) keepUploading() (stop func()) {
@@ -31,6 +31,19 @@ func (s *sequence) keepUploading() (stop func()) {
 	return func() {
 		cancel()
 		uploader.Wait()
+	}
+}
+
+// keepOrdering lets users order during an action. Orders may fail, but none may be lost or stored twice.
+func (s *sequence) keepOrdering() (stop func()) {
+	page := s.orderURL("http", Port)
+	if s.Apache {
+		page = s.secureOrderURL()
+	}
+	stopBuyers := s.ledger.StartBuyers(page, 2)
+	return func() {
+		stopBuyers()
+		s.expectNoOrderLostOrDoubled(s.ledger)
 	}
 }
 
@@ -57,7 +70,7 @@ func (s *sequence) expectUploads(firstNew int) {
 }
 
 // replicateSessions runs the commands of docs/operate/keep-users-logged-in.md for a standby that is already hot.
-func (s *sequence) replicateSessions() {
+func (s *shopSite) replicateSessions() {
 	configure := func(node, variable string) string {
 		output := s.run(node, variable+" hactl config render replication --write "+path.Dir(s.Layout.Settings))
 		s.run(node, "hactl resource restart tomcat --yes --node "+node)

@@ -306,6 +306,7 @@ func (s *shopSite) writeVersion(node string, version int) string {
 		if s.Distributable {
 			files["WEB-INF/web.xml"] = strings.Replace(descriptor, "</web-app>", "<distributable/></web-app>", 1)
 		}
+		files["order.jsp"] = lab.OrderPage
 		files["WEB-INF/classes/Shop.class"] = stampClass("Shop")
 	}
 	archive, err := buildArchive(files)

@@ -131,22 +131,22 @@ func (u *Users) Answered(within time.Duration) bool {
 	return true
 }
 
-// newBrowser returns an HTTP client with its own cookies and connections.
-func (u *Users) newBrowser() *http.Client {
+// newBrowser returns an HTTP client with its own cookies and connections. from is as in UserOptions.
+func newBrowser(from *Node, timeout time.Duration) *http.Client {
 	jar, _ := cookiejar.New(nil) // New cannot fail.
 	dial := (&net.Dialer{}).DialContext
 	transport := &http.Transport{DialContext: dial, MaxIdleConnsPerHost: 1,
 		TLSClientConfig: &tls.Config{InsecureSkipVerify: true}} // No trusted CA signs the lab's certificates.
-	if u.opts.From != nil {
+	if from != nil {
 		transport.DialContext = func(ctx context.Context, network, address string) (c net.Conn, err error) {
-			err = u.opts.From.Do(func() error {
+			err = from.Do(func() error {
 				c, err = dial(ctx, network, address)
 				return err
 			})
 			return c, err
 		}
 	}
-	return &http.Client{Jar: jar, Timeout: u.opts.Timeout, Transport: transport}
+	return &http.Client{Jar: jar, Timeout: timeout, Transport: transport}
 }
 
 // A session is what one user knows about the server's request counter.
@@ -158,7 +158,7 @@ type session struct {
 // browse sends the requests of one user until ctx is done.
 func (u *Users) browse(ctx context.Context, user int) {
 	const requestsPerConnection = 5
-	browser := u.newBrowser()
+	browser := newBrowser(u.opts.From, u.opts.Timeout)
 	defer browser.CloseIdleConnections()
 	var s session
 	// Starting at the user's index keeps the users from reconnecting all at the same time.

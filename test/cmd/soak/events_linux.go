@@ -18,9 +18,9 @@ type event struct {
 	fault forecast.Scenario // the fault in `hactl timing` that gives the expected outage; empty if none is expected
 }
 
-// abruptSwitchovers cannot drain connections, because the agent or the service stops. Requests may fail
-// during their outage.
-var abruptSwitchovers = []string{"systemctl reboot", "stopped by a colleague"}
+// The cluster cannot let requests finish in manualStopEvent. A reboot resets each connection as soon as that is safe, so a
+// client that does not repeat its request loses it.
+const rebootEvent, manualStopEvent = "systemctl reboot", "stopped by a colleague"
 
 // events lists the faults and maintenance tasks of one simulated month.
 var events = []event{
@@ -30,7 +30,7 @@ var events = []event{
 	{mustFindScenario("power cut"), forecast.NodeLoss},
 	{mustFindScenario("cable pulled"), forecast.NodeLoss},
 	{mustFindScenario("reboot -ff"), forecast.NodeLoss},
-	{mustFindScenario("systemctl reboot"), forecast.Switchover},
+	{mustFindScenario(rebootEvent), forecast.Switchover},
 	{mustFindScenario("standby lost"), ""},
 	{mustFindScenario("witness lost"), ""},
 	{mustFindScenario("agent restarted"), ""},
@@ -38,19 +38,18 @@ var events = []event{
 	{e2e.Scenario{Name: upgradeEvent}, ""},
 	{e2e.Scenario{Name: "patch night", MovesGroup: true, Inject: rollingReboot}, forecast.Switchover},
 	{e2e.Scenario{Name: "drained", MovesGroup: true, Inject: drainOwner, Repair: resumeOwner}, forecast.Switchover},
-	{e2e.Scenario{Name: "stopped by a colleague", MovesGroup: true, Inject: systemctl("stop"), Repair: systemctl("start")},
+	{e2e.Scenario{Name: manualStopEvent, MovesGroup: true, Inject: systemctl("stop"), Repair: systemctl("start")},
 		forecast.Switchover},
 	{e2e.Scenario{Name: "configuration applied", Inject: changeConfig, Repair: rollBackConfig}, ""},
 	{e2e.Scenario{Name: "disk almost full", Inject: fillDisk, Repair: freeDisk}, ""},
 }
 
 // isSeamless reports whether the event must have no impact on clients.
-func (e event) isSeamless() bool {
-	switch e.fault {
-	case "", forecast.Switchover:
-		return !slices.Contains(abruptSwitchovers, e.Name)
-	}
-	return false
+func (e event) isSeamless() bool { return e.mustRunRequestsOnce() && e.Name != rebootEvent }
+
+// mustRunRequestsOnce reports whether not even a browser, which repeats a request after a reset, may have it executed twice (L7).
+func (e event) mustRunRequestsOnce() bool {
+	return (e.fault == "" || e.fault == forecast.Switchover) && e.Name != manualStopEvent
 }
 
 // upgradeEvent names the event that switches between the two builds. runEvent fills in its scenario.

@@ -43,6 +43,8 @@ type soak struct {
 	afterDisruption bool // the previous event was allowed to fail requests
 	cluster         *e2e.Cluster
 	users           *lab.Users
+	ledger          *lab.Ledger
+	stopBuyers      func()
 	stalls          *lab.StallMeter // nil if the host does not permit real-time priority
 	timing          forecast.TimingReport
 	measuredUntil   time.Time     // end of the period that the outcomes so far cover
@@ -146,8 +148,9 @@ func (s *soak) startCluster(ctx context.Context) error {
 		return err
 	}
 	for _, name := range e2e.Nodes {
-		page := "/var/lib/tomcat10/webapps/ROOT/index.html" // This page tells the client which node responded.
-		if err := s.cluster.System(name).WriteFile(page, []byte("node="+name+"\n"), 0o644); err != nil {
+		const root = "/var/lib/tomcat10/webapps/ROOT/" // Its start page tells the client which node responded.
+		if err := errors.Join(s.cluster.System(name).WriteFile(root+"index.html", []byte("node="+name+"\n"), 0o644),
+			s.cluster.System(name).WriteFile(root+"order.jsp", []byte(lab.OrderPage), 0o644)); err != nil {
 			return err
 		}
 		if _, err := s.cluster.Shell(ctx, name, "sh", "-c", fmt.Sprintf("printf '\\n[metrics]\\nlisten = \"%s:%s\"\\n' >> "+
@@ -180,6 +183,10 @@ func (s *soak) startInstruments(ctx context.Context) (err error) {
 	}
 	s.users = lab.StartUsers(lab.UserOptions{From: s.cluster.Lab.Client(), URL: fmt.Sprintf("http://%s:%d/idm/",
 		s.cluster.VIP.Addr(), e2e.Port)})
+	if s.ledger, err = lab.StartLedger(s.cluster.Lab.Client()); err != nil {
+		return err
+	}
+	s.stopBuyers = s.ledger.StartBuyers(fmt.Sprintf("http://%s:%d/order.jsp", s.cluster.VIP.Addr(), e2e.Port), 8)
 	if err := s.cluster.StartInstruments(); err != nil {
 		return err
 	}
@@ -211,6 +218,10 @@ func readCPUWait() time.Duration {
 func (s *soak) close() (err error) {
 	if s.users != nil {
 		err = s.users.Close()
+	}
+	if s.ledger != nil {
+		s.stopBuyers()
+		err = errors.Join(err, s.ledger.Close())
 	}
 	if s.stalls != nil {
 		_ = s.stalls.Close() // Close fails if an interrupt has already stopped the meter.
@@ -300,7 +311,7 @@ func (s *soak) runEvent(ctx context.Context, e event) outcome {
 	if err := errors.Join(runErr, proberErr, clientErr); err != nil {
 		out.unhealthy = err.Error()
 	}
-	users := s.users.Report()
+	users, orders := s.users.Report(), s.ledger.TakeReport()
 	now := time.Now()
 	if s.stalls != nil {
 		out.stall = s.stalls.Longest(s.measuredUntil, now).Length()
@@ -312,9 +323,12 @@ func (s *soak) runEvent(ctx context.Context, e event) outcome {
 	if out.seamless && !s.afterDisruption { // Requests that a fault left hanging fail in the next quiet period.
 		out.failedRequests += users.Failed
 	}
+	out.repeated, out.lostSessions, out.lostOrders = users.Repeated, users.Lost, len(orders.Lost)
+	if e.mustRunRequestsOnce() && !s.afterDisruption {
+		out.repeated += len(orders.StoredTwice)
+	}
 	s.afterDisruption = !out.seamless
-	out.repeated, out.lostSessions = users.Repeated, users.Lost
-	s.logf("%-22s %s -> %s; %s; users: %s", e.Name, got.From, got.To, report, users)
+	s.logf("%-22s %s -> %s; %s; users: %s; %s", e.Name, got.From, got.To, report, users, orders)
 	if w := out.problem(); w != "" {
 		s.logf("FAIL %s", w)
 	}

@@ -31,6 +31,7 @@ type outcome struct {
 	failedRequests int
 	repeated       int // user requests that were executed twice
 	lostSessions   int
+	lostOrders     int           // orders that were acknowledged but not stored
 	splitBrain     string        // description of a split brain, if any
 	unhealthy      string        // why the cluster was not healthy afterwards
 	stall          time.Duration // longest stall of the host
@@ -54,6 +55,8 @@ func (o outcome) problem() string {
 		return "the cluster was not healthy afterwards: " + o.unhealthy
 	case o.repeated > 0:
 		return fmt.Sprintf("%d requests were processed twice", o.repeated)
+	case o.lostOrders > 0:
+		return fmt.Sprintf("%d acknowledged orders were lost", o.lostOrders)
 	case o.lostSessions > maxLostSessions, o.seamless && o.lostSessions > 0:
 		return fmt.Sprintf("%d users had to log in again", o.lostSessions)
 	case o.seamless && o.failedRequests > 0 && hostWasResponsive:

@@ -60,6 +60,7 @@ func TestOutcomeLimits(t *testing.T) {
 		"too many failures for overload": {func(e *outcome) { e.failedRequests, e.cpuPressure = 900, 99 }, "99 % of the time"},
 		"split brain during a stall": {func(e *outcome) { e.stall, e.splitBrain = 2*time.Second, "n1 and n2 answered" },
 			"split brain: n1 and n2 answered"},
+		"order lost":                   {func(e *outcome) { e.lostOrders = 1 }, "orders were lost"},
 		"request processed twice":      {func(e *outcome) { e.repeated = 1 }, "processed twice"},
 		"session not yet replicated":   {func(e *outcome) { e.lostSessions = 1 }, ""},
 		"session lost in a switchover": {func(e *outcome) { e.seamless, e.failedRequests, e.lostSessions = true, 0, 1 }, "log in"},

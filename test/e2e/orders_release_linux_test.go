@@ -1,0 +1,136 @@
+//go:build release
+
+package e2e
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+
+	"hacluster/test/lab"
+)
+
+var orderMovesFlag = flag.Int("orders.n", 1, "how often TestPlannedWorkStoresNoOrderTwice repeats each kind of work")
+
+// orderingPage runs four users in one browser, so that HTTP/2 carries several orders on one connection.
+const orderingPage = `<script type="module">
+const shop = new URLSearchParams(location.search).get("shop")
+async function buy() {
+  for (;;) {
+    const query = await (await fetch("/order")).text()
+    const ok = await fetch(shop + "?" + query, {method: "POST", body: "a form"})
+      .then(response => response.text().then(() => response.ok)).catch(() => false)
+    await fetch("/result?ok=" + ok + "&" + query)
+    await new Promise(done => setTimeout(done, Math.random() * 600))
+  }
+}
+for (let i = 0; i < 4; i++) buy()
+</script>`
+
+// startChromiumBuyers lets Chromium order over HTTPS until the test ends.
+func (s *shopSite) startChromiumBuyers(ledger *lab.Ledger) {
+	pages := http.NewServeMux()
+	pages.HandleFunc("/{$}", func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, orderingPage) })
+	pages.HandleFunc("/order", func(w http.ResponseWriter, _ *http.Request) {
+		_, query := ledger.NewOrder()
+		io.WriteString(w, query)
+	})
+	hasOrdered := make(chan struct{})
+	markOrdered := sync.OnceFunc(func() { close(hasOrdered) })
+	pages.HandleFunc("/result", func(_ http.ResponseWriter, r *http.Request) {
+		number, _ := strconv.Atoi(r.FormValue("number"))
+		isAcknowledged := r.FormValue("ok") == "true"
+		ledger.RecordResult(number, isAcknowledged)
+		if isAcknowledged {
+			markOrdered()
+		}
+	})
+	server := s.serveOnClient(pages)
+
+	ctx, cancel := context.WithCancel(s.ctx)
+	browser := s.chromiumCommand(ctx, server.URL+"/?shop="+url.QueryEscape(s.secureOrderURL()))
+	s.must(browser.Start())
+	s.t.Cleanup(func() {
+		cancel()
+		_ = browser.Wait() // It was killed.
+	})
+	select {
+	case <-hasOrdered:
+	case <-s.ctx.Done():
+		s.t.Fatal("Chromium has placed no order")
+	}
+}
+
+// enableHTTP2 lets Apache offer HTTP/2. It is a function for shopOptions.Prepare.
+func enableHTTP2(s *shopSite) {
+	for _, node := range members {
+		s.runScript(node, "a2enmod -q http2")
+	}
+}
+
+// Real Chromium orders over HTTP/2, beside simulated browsers with HTTP/1.1.
+func TestPlannedWorkStoresNoOrderTwice(t *testing.T) {
+	skipWithoutChromium(t)
+	t.Parallel()
+	version := 1
+	switchOver := func(s *shopSite) { s.run(s.owner(), "hactl switchover --yes --wait") }
+	restart := func(s *shopSite) { s.run(s.owner(), "hactl resource restart tomcat --yes") }
+	shutDown := func(s *shopSite) { s.must(s.reboot(s.ctx, s.owner(), "systemctl", "reboot")) }
+	drain := func(s *shopSite) {
+		s.run(s.owner(), fmt.Sprintf("hactl node drain %s --yes --wait && hactl node resume %[1]s --wait", s.owner()))
+	}
+	var versionMu sync.Mutex
+	deploy := func(s *shopSite) {
+		versionMu.Lock()
+		version++
+		next := version
+		versionMu.Unlock()
+		s.run(members[0], "hactl deploy --yes "+s.writeVersion(members[0], next))
+	}
+
+	hot := shopOptions{Hot: true, Distributable: true}
+	for name, c := range map[string]struct {
+		options shopOptions
+		work    []func(*shopSite)
+	}{
+		"cold switchover":    {shopOptions{}, []func(*shopSite){switchOver}},
+		"cold other work":    {shopOptions{}, []func(*shopSite){deploy, restart, shutDown}},
+		"cold behind Apache": {shopOptions{Apache: true, Prepare: enableHTTP2}, []func(*shopSite){switchOver, deploy}},
+		"hot":                {hot, []func(*shopSite){switchOver, deploy, drain}},
+		"hot shutdown":       {hot, []func(*shopSite){shutDown}},
+		"hot behind Apache": {shopOptions{Hot: true, Distributable: true, Apache: true, Prepare: enableHTTP2},
+			[]func(*shopSite){switchOver}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := newOrderSite(t, c.options)
+			if c.options.Hot {
+				s.replicateSessions()
+			}
+			ledger := s.startBuyers()
+			s.startChromiumBuyers(ledger)
+
+			var total lab.OrderReport
+			for i := range *orderMovesFlag * len(c.work) {
+				report := s.expectOrdersStoredOnce(ledger, func() { c.work[i%len(c.work)](s) })
+				total.Acknowledged, total.Failed = total.Acknowledged+report.Acknowledged, total.Failed+report.Failed
+				total.StoredTwice, total.Lost = append(total.StoredTwice, report.StoredTwice...), append(total.Lost, report.Lost...)
+			}
+			t.Logf("FIGURE %s, %d times: %s", name, *orderMovesFlag*len(c.work), total)
+
+			if c.options.Hot && total.Failed > 0 {
+				t.Errorf("users of a hot pair have seen errors: %s", total)
+			}
+			if events := s.run(s.owner(), "hactl events"); strings.Contains(events, "a request running") {
+				t.Error("an event reports a cut request, although all requests are short")
+			}
+		})
+	}
+}

@@ -1,0 +1,195 @@
+package lab
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"net"
+	"net/http"
+	"net/netip"
+	"net/url"
+	"slices"
+	"strconv"
+	"sync"
+	"time"
+
+	"hacluster/internal/base/clock"
+)
+
+// OrderPage is a JSP that takes the orders of a Ledger. It stores each order first and responds later, so an order is stored
+// twice whenever its connection is cut and the client repeats it.
+const OrderPage = `<%@ page session="false" import="java.net.*" %><%
+  byte[] number = request.getParameter("number").getBytes();
+  try (DatagramSocket socket = new DatagramSocket()) {
+    socket.send(new DatagramPacket(number, number.length, InetAddress.getByName(request.getParameter("host")),
+        Integer.parseInt(request.getParameter("port"))));
+  }
+  Thread.sleep(Long.parseLong(request.getParameter("ms")));
+  response.setHeader("Access-Control-Allow-Origin", "*");
+%>The order is stored. This sentence makes the response longer than an interim response.`
+
+// maxOrderTime is how long the slowest order takes.
+const maxOrderTime = 3 * time.Second
+
+// A Ledger numbers orders, and stands for the database in which all servers store them. It is safe for concurrent use.
+type Ledger struct {
+	node *Node
+	conn *net.UDPConn
+	wg   sync.WaitGroup
+
+	mu           sync.Mutex // guards the fields below
+	last         int        // the latest number
+	stored       map[int]int
+	acknowledged []int
+	failed       int
+}
+
+// An OrderReport summarizes the orders since the previous report.
+type OrderReport struct {
+	Acknowledged, Failed int
+	StoredTwice          []int
+	Lost                 []int // acknowledged, but never stored
+}
+
+func (r OrderReport) String() string {
+	return fmt.Sprintf("%d orders acknowledged, %d failed, %d stored twice, %d lost", r.Acknowledged, r.Failed,
+		len(r.StoredTwice), len(r.Lost))
+}
+
+// StartLedger starts a Ledger on a node, which the servers must be able to reach on the first network.
+func StartLedger(node *Node) (*Ledger, error) {
+	l := &Ledger{node: node, stored: map[int]int{}}
+	err := node.Do(func() (err error) {
+		l.conn, err = net.ListenUDP("udp", net.UDPAddrFromAddrPort(netip.AddrPortFrom(node.Addr(0), 0)))
+		return err
+	})
+	if err != nil {
+		return nil, fmt.Errorf("starting the ledger: %w", err)
+	}
+	l.wg.Go(l.storeOrders)
+	return l, nil
+}
+
+func (l *Ledger) storeOrders() {
+	buffer := make([]byte, 32)
+	for {
+		n, err := l.conn.Read(buffer)
+		if errors.Is(err, net.ErrClosed) {
+			return
+		}
+		if number, err := strconv.Atoi(string(buffer[:n])); err == nil {
+			l.mu.Lock()
+			l.stored[number]++
+			l.mu.Unlock()
+		}
+	}
+}
+
+// Close stops the Ledger.
+func (l *Ledger) Close() error {
+	defer l.wg.Wait()
+	return l.conn.Close()
+}
+
+// NewOrder returns the number of a new order, and the query with which OrderPage takes it.
+func (l *Ledger) NewOrder() (number int, query string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.last++
+	address := l.conn.LocalAddr().(*net.UDPAddr)
+	return l.last, url.Values{
+		"number": {strconv.Itoa(l.last)},
+		"ms":     {fmt.Sprint(rand.N(maxOrderTime).Milliseconds())},
+		"host":   {address.IP.String()},
+		"port":   {strconv.Itoa(address.Port)},
+	}.Encode()
+}
+
+// RecordResult records whether the client has received the confirmation of an order.
+func (l *Ledger) RecordResult(number int, isAcknowledged bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if isAcknowledged {
+		l.acknowledged = append(l.acknowledged, number)
+	} else {
+		l.failed++
+	}
+}
+
+// CountAcknowledged returns the number of acknowledged orders since the previous report.
+func (l *Ledger) CountAcknowledged() int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return len(l.acknowledged)
+}
+
+// TakeReport returns what has happened since the previous call.
+func (l *Ledger) TakeReport() OrderReport {
+	// The confirmation of a quick order can overtake its datagram.
+	isMissing := func(number int) bool { return l.stored[number] == 0 }
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for end := time.Now().Add(time.Second); slices.ContainsFunc(l.acknowledged, isMissing) && time.Now().Before(end); {
+		l.mu.Unlock()
+		time.Sleep(10 * time.Millisecond)
+		l.mu.Lock()
+	}
+
+	r := OrderReport{Acknowledged: len(l.acknowledged), Failed: l.failed}
+	for _, number := range l.acknowledged {
+		if isMissing(number) {
+			r.Lost = append(r.Lost, number)
+		}
+	}
+	for number, count := range l.stored {
+		if count > 1 {
+			r.StoredTwice = append(r.StoredTwice, number)
+			l.stored[number] = 1
+		}
+	}
+	l.acknowledged, l.failed = nil, 0
+	return r
+}
+
+// StartBuyers starts users on the Ledger's node who send one order after the other to the URL of an OrderPage. Like browsers,
+// they keep their connection, and repeat a POST after the reset of a reused connection. stop abandons the orders in flight.
+func (l *Ledger) StartBuyers(pageURL string, count int) (stop func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	var buyers sync.WaitGroup
+	for range count {
+		buyers.Go(func() {
+			browser := newBrowser(l.node, time.Minute)
+			defer browser.CloseIdleConnections()
+			for clock.Sleep(ctx, rand.N(300*time.Millisecond)) {
+				number, query := l.NewOrder()
+				if err := postOrder(ctx, browser, pageURL+"?"+query); ctx.Err() == nil {
+					l.RecordResult(number, err == nil)
+				}
+			}
+		})
+	}
+	return func() {
+		cancel()
+		buyers.Wait()
+	}
+}
+
+func postOrder(ctx context.Context, browser *http.Client, url string) error {
+	request, err := http.NewRequestWithContext(ctx, http.MethodPost, url, nil)
+	if err != nil {
+		return err
+	}
+	request.Header["Idempotency-Key"] = nil // With this entry, which is not sent, net/http repeats a POST as browsers do.
+
+	response, err := browser.Do(request)
+	if err != nil {
+		return err
+	}
+	defer response.Body.Close()
+	if _, err := io.Copy(io.Discard, response.Body); err != nil || response.StatusCode == http.StatusOK {
+		return err
+	}
+	return statusError(response.StatusCode)
+}
