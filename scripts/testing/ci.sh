@@ -95,8 +95,16 @@ ci_scenarios() {
   go_test "further end-to-end tests" ./test/e2e -- -tags integration -parallel 3 -skip "$main_e2e_tests"
 }
 
-needs_ci_demo() { needs_namespaces; }
+needs_ci_demo() {
+  needs_namespaces
+  needs_tomcat
+}
 
 ci_demo() {
-  check "demo" ./scripts/demo --quick
+  check "demo" demo_without_warnings
+}
+
+# The demo is the first thing that a new user sees, so it must not warn about its own cluster.
+demo_without_warnings() {
+  ./scripts/demo --service tomcat 2>&1 | tee "$tmp/demo" && ! grep -iE 'warning|degraded' "$tmp/demo"
 }
