@@ -11,7 +11,7 @@ import (
 	"net/url"
 	"strconv"
 	"strings"
-	"sync"
+	"sync/atomic"
 	"testing"
 
 	"hacluster/test/lab"
@@ -27,7 +27,8 @@ async function buy() {
     const query = await (await fetch("/order")).text()
     const ok = await fetch(shop + "?" + query, {method: "POST", body: "a form"})
       .then(response => response.text().then(() => response.ok)).catch(() => false)
-    await fetch("/result?ok=" + ok + "&" + query)
+    const protocol = performance.getEntriesByName(shop + "?" + query)[0]?.nextHopProtocol
+    await fetch("/result?ok=" + ok + "&protocol=" + protocol + "&" + query)
     await new Promise(done => setTimeout(done, Math.random() * 600))
   }
 }
@@ -42,14 +43,12 @@ func (s *shopSite) startChromiumBuyers(ledger *lab.Ledger) {
 		_, query := ledger.NewOrder()
 		io.WriteString(w, query)
 	})
-	hasOrdered := make(chan struct{})
-	markOrdered := sync.OnceFunc(func() { close(hasOrdered) })
+	var usesHTTP2 atomic.Bool
 	pages.HandleFunc("/result", func(_ http.ResponseWriter, r *http.Request) {
 		number, _ := strconv.Atoi(r.FormValue("number"))
-		isAcknowledged := r.FormValue("ok") == "true"
-		ledger.RecordResult(number, isAcknowledged)
-		if isAcknowledged {
-			markOrdered()
+		ledger.RecordResult(number, r.FormValue("ok") == "true")
+		if r.FormValue("protocol") == "h2" {
+			usesHTTP2.Store(true)
 		}
 	})
 	server := s.serveOnClient(pages)
@@ -61,11 +60,7 @@ func (s *shopSite) startChromiumBuyers(ledger *lab.Ledger) {
 		cancel()
 		_ = browser.Wait() // It was killed.
 	})
-	select {
-	case <-hasOrdered:
-	case <-s.ctx.Done():
-		s.t.Fatal("Chromium has placed no order")
-	}
+	s.within(shopWaitLimit, "Chromium orders over HTTP/2", func() (bool, string) { return usesHTTP2.Load(), "" })
 }
 
 // enableHTTP2 lets Apache offer HTTP/2. It is a function for shopOptions.Prepare.
@@ -79,20 +74,15 @@ func enableHTTP2(s *shopSite) {
 func TestPlannedWorkStoresNoOrderTwice(t *testing.T) {
 	skipWithoutChromium(t)
 	t.Parallel()
-	version := 1
 	switchOver := func(s *shopSite) { s.run(s.owner(), "hactl switchover --yes --wait") }
 	restart := func(s *shopSite) { s.run(s.owner(), "hactl resource restart tomcat --yes") }
 	shutDown := func(s *shopSite) { s.must(s.reboot(s.ctx, s.owner(), "systemctl", "reboot")) }
 	drain := func(s *shopSite) {
 		s.run(s.owner(), fmt.Sprintf("hactl node drain %s --yes --wait && hactl node resume %[1]s --wait", s.owner()))
 	}
-	var versionMu sync.Mutex
+	var deployments atomic.Int32
 	deploy := func(s *shopSite) {
-		versionMu.Lock()
-		version++
-		next := version
-		versionMu.Unlock()
-		s.run(members[0], "hactl deploy --yes "+s.writeVersion(members[0], next))
+		s.run(members[0], "hactl deploy --yes "+s.writeVersion(members[0], 1+int(deployments.Add(1))))
 	}
 
 	hot := shopOptions{Hot: true, Distributable: true}

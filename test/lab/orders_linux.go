@@ -28,6 +28,7 @@ const OrderPage = `<%@ page session="false" import="java.net.*" %><%
   }
   Thread.sleep(Long.parseLong(request.getParameter("ms")));
   response.setHeader("Access-Control-Allow-Origin", "*");
+  response.setHeader("Timing-Allow-Origin", "*");
 %>The order is stored. This sentence makes the response longer than an interim response.`
 
 // maxOrderTime is how long the slowest order takes.
