@@ -50,6 +50,7 @@ needs_release_e2e() {
   needs_systemd_nodes
   needs_web_servers
   needs_packaging
+  need chromium chromium
   need rpm rpm
   need gpg gpg
   need gpg-agent gpg-agent

@@ -338,6 +338,7 @@ func (drainer *Drainer) startPolling(state DrainState) {
 		defer cancel()
 		if state.Outgoing {
 			scanner.Go(func() { drainer.closeIdle(ctx) })
+			//safeguard:drain-cuts-requests
 			scanner.Go(func() { drainer.finishRequests(ctx, d) })
 		}
 

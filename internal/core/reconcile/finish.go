@@ -63,6 +63,7 @@ func (r *Reconciler) finishRequests(plan *Plan, in *Input, now time.Time) {
 			plan.Finishing = append(plan.Finishing, inst.Key)
 			mustWait = mustWait || mayWait && state != FinishDone
 		}
+		//safeguard:stop-before-requests
 		if mustWait {
 			plan.Actions = slices.DeleteFunc(plan.Actions, func(a Action) bool { return isStop(a) && a.Group == g.Name })
 		}
