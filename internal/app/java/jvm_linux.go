@@ -1,6 +1,7 @@
 package java
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -18,7 +19,7 @@ import (
 	"hacluster/internal/base/servicefs"
 )
 
-// JVM is a running HotSpot process. This package speaks the attach protocol itself instead of running jcmd,
+// JVM is a running Java process. This package speaks the attach protocol itself instead of running jcmd,
 // because most servers have no JDK, and because jcmd cannot reach into the sandbox of Debian's Tomcat as the
 // service's user.
 type JVM struct {
@@ -27,9 +28,13 @@ type JVM struct {
 	tmp          string // directory of the attach socket, as the process sees it
 	perfData     string // the file with the JVM's counters, as the process sees it, or ""
 	files        servicefs.FS
+
+	// takesSignal means that SIGQUIT asks the JVM to open its attach socket. The signal would kill a JVM that runs with -Xrs or has
+	// only just started, and OpenJ9 would write a large file for each one.
+	takesSignal bool
 }
 
-// FindJVM returns the first of the processes that is a JVM and handles SIGQUIT, or nil if there is none. user is the
+// FindJVM returns the first of the processes that is a JVM, or nil if there is none. user is the
 // configured user of their service.
 func FindJVM(pids []int, user string) *JVM {
 	for _, pid := range pids {
@@ -44,7 +49,7 @@ func FindJVM(pids []int, user string) *JVM {
 		dir := filepath.Join("/proc", strconv.Itoa(pid))
 		status, _ := os.ReadFile(dir + "/status")
 		id, err := proc.Identify(pid)
-		if err != nil || !catchesSignal(string(status), unix.SIGQUIT) {
+		if err != nil {
 			continue
 		}
 		files, err := servicefs.ForProcess(pid, user)
@@ -52,7 +57,8 @@ func FindJVM(pids []int, user string) *JVM {
 			continue
 		}
 		return &JVM{ID: id, namespacePID: strconv.Itoa(innermostPID(p)), tmp: "/tmp", files: files,
-			perfData: findMappedFile(mappings, "/hsperfdata_")}
+			perfData:    findMappedFile(mappings, "/hsperfdata_"),
+			takesSignal: catchesSignal(string(status), unix.SIGQUIT) && findMappedFile(mappings, "/libj9vm") == ""}
 	}
 	return nil
 }
@@ -70,12 +76,32 @@ func findMappedFile(mappings []*procfs.ProcMap, part string) string {
 // GarbageCollectionTime returns how long the JVM has collected garbage since its start. found is false for a nil JVM, and
 // without the file of its counters, as with -XX:-UsePerfData.
 func (j *JVM) GarbageCollectionTime() (total time.Duration, found bool) {
+	return readPauseTime(j.readCounters())
+}
+
+func (j *JVM) readCounters() counters {
 	if j == nil || j.perfData == "" {
-		return 0, false
+		return counters{}
 	}
 	const maxSize = 2 << 20 // the limit of -XX:PerfDataMemorySize
 	data, _ := j.files.ReadFile(j.perfData, maxSize)
-	return readPauseTime(parseCounters(data))
+	return parseCounters(data)
+}
+
+// HasAttachDisabled reports whether the JVM runs with -XX:+DisableAttachMechanism. Execute then only makes it write a thread
+// dump to its log.
+func (j *JVM) HasAttachDisabled() bool {
+	// The counters also reflect an option that comes from a file.
+	if capabilities := j.readCounters().texts["sun.rt.jvmCapabilities"]; capabilities != "" {
+		return capabilities[0] == '0'
+	}
+
+	var options []byte
+	for _, name := range []string{"environ", "cmdline"} {
+		text, _ := os.ReadFile(filepath.Join("/proc", strconv.Itoa(j.PID), name))
+		options = append(options, text...)
+	}
+	return bytes.LastIndex(options, []byte("-XX:+DisableAttachMechanism")) > bytes.LastIndex(options, []byte("-XX:-DisableAttachMechanism"))
 }
 
 // innermostPID returns the PID that a process has in its own PID namespace.
@@ -90,7 +116,6 @@ func innermostPID(p procfs.Proc) int {
 const commandTimeout = 4 * time.Second
 
 // catchesSignal reports whether a process has a handler for sig, given the contents of its /proc/PID/status.
-// SIGQUIT would kill a JVM that runs with -Xrs or has only just started.
 func catchesSignal(status string, sig unix.Signal) bool {
 	caught, err := strconv.ParseUint(proc.StatusField(status, "SigCgt"), 16, 64)
 	return err == nil && caught&(1<<(sig-1)) != 0
@@ -102,8 +127,14 @@ func (j *JVM) Running() bool {
 	return alive && err == nil
 }
 
+// IsStopped reports whether a signal or a debugger has stopped the JVM.
+func (j *JVM) IsStopped() bool {
+	st, err := proc.ReadStat(j.PID)
+	return err == nil && (st.State == 'T' || st.State == 't')
+}
+
 // Execute runs an attach command, such as "threaddump", with up to three arguments and returns its output. It
-// gives up after 4 seconds. A nil JVM returns errors.ErrUnsupported.
+// gives up after 4 seconds. A nil JVM returns errors.ErrUnsupported, and one that cannot open its socket ErrNoAttach.
 func (j *JVM) Execute(ctx context.Context, command ...string) (string, error) {
 	if j == nil {
 		return "", errors.ErrUnsupported
@@ -141,8 +172,11 @@ func (j *JVM) Execute(ctx context.Context, command ...string) (string, error) {
 
 // startAttachListener makes the JVM open its attach socket by sending SIGQUIT while the attach file exists.
 // The signal is sent even if the file cannot be created, because the JVM then writes a thread dump to its log
-// instead.
+// instead. With -Xrs, the JVM has opened the socket at its start.
 func (j *JVM) startAttachListener(ctx context.Context, path string) error {
+	if !j.takesSignal {
+		return ErrNoAttach
+	}
 	remove, attachErr := j.createAttachFile()
 	defer remove()
 	if err := j.Signal(unix.SIGQUIT); err != nil {
@@ -167,7 +201,7 @@ func (j *JVM) startAttachListener(ctx context.Context, path string) error {
 func (j *JVM) createAttachFile() (remove func(), err error) {
 	name := filepath.Join(j.tmp, ".attach_pid"+j.namespacePID)
 	if err := j.files.Create(name); err != nil {
-		return func() {}, err
+		return func() {}, fmt.Errorf("%w: %w", ErrNoAttach, err)
 	}
 	return func() { _ = j.files.Remove(name) }, nil
 }

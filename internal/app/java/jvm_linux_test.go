@@ -19,7 +19,7 @@ import (
 )
 
 // SIGQUIT kills a process that has no handler for it, such as a JVM with -Xrs.
-func TestFindJVMRequiresSIGQUITHandler(t *testing.T) {
+func TestSIGQUITNeedsAHandler(t *testing.T) {
 	for mask, want := range map[string]bool{"2000000101005ccf": true, "2000000101005ccb": false, "": false} {
 		if got := catchesSignal("Name:\tjava\nSigCgt:\t"+mask+"\n", unix.SIGQUIT); got != want {
 			t.Errorf("signals %q: got %v", mask, got)

@@ -21,5 +21,11 @@ func (j *JVM) Execute(context.Context, ...string) (string, error) { return "", e
 // GarbageCollectionTime returns false.
 func (j *JVM) GarbageCollectionTime() (time.Duration, bool) { return 0, false }
 
+// HasAttachDisabled returns false.
+func (j *JVM) HasAttachDisabled() bool { return false }
+
+// IsStopped returns false.
+func (j *JVM) IsStopped() bool { return false }
+
 // Running returns false.
 func (j *JVM) Running() bool { return false }

@@ -15,11 +15,17 @@ const (
 	perfDataEntrySize  = 20
 )
 
-// parseCounters returns the integer counters in the contents of such a file. The service can write anything there, so it stops
+// counters holds the integers and the strings of such a file by their names.
+type counters struct {
+	numbers map[string]int64
+	texts   map[string]string
+}
+
+// parseCounters returns the counters in the contents of such a file. The service can write anything there, so it stops
 // at the first entry that does not fit.
-func parseCounters(data []byte) map[string]int64 {
+func parseCounters(data []byte) counters {
 	if len(data) < perfDataHeaderSize || !bytes.HasPrefix(data, []byte(perfDataMagic)) {
-		return nil
+		return counters{}
 	}
 	var order binary.ByteOrder = binary.BigEndian
 	if data[4] != 0 {
@@ -27,26 +33,30 @@ func parseCounters(data []byte) map[string]int64 {
 	}
 	number := func(field []byte) uint64 { return uint64(order.Uint32(field)) }
 
-	counters := map[string]int64{}
+	c := counters{numbers: map[string]int64{}, texts: map[string]string{}}
 	for rest := data[min(number(data[24:]), uint64(len(data))):]; len(rest) >= perfDataEntrySize; {
 		size, nameAt, valueAt := number(rest), number(rest[4:]), number(rest[16:])
 		if size < perfDataEntrySize || size > uint64(len(rest)) || nameAt >= size {
 			break
 		}
-		if isInteger := number(rest[8:]) == 0 && rest[12] == 'J'; isInteger && valueAt+8 <= size {
-			name, _, _ := bytes.Cut(rest[nameAt:size], []byte{0})
-			counters[string(name)] = int64(order.Uint64(rest[valueAt:]))
+		name, _, _ := bytes.Cut(rest[nameAt:size], []byte{0})
+		switch isVector := number(rest[8:]) > 0; {
+		case !isVector && rest[12] == 'J' && valueAt+8 <= size:
+			c.numbers[string(name)] = int64(order.Uint64(rest[valueAt:]))
+		case isVector && rest[12] == 'B' && valueAt < size:
+			text, _, _ := bytes.Cut(rest[valueAt:size], []byte{0})
+			c.texts[string(name)] = string(text)
 		}
 		rest = rest[size:]
 	}
-	return counters
+	return c
 }
 
 // readPauseTime returns how long the application's threads have been stopped, and false if the counters do not have it. The times of
 // the collectors would not do, because Shenandoah's include the work that it does beside the application.
-func readPauseTime(counters map[string]int64) (time.Duration, bool) {
-	ticks, found := counters["sun.rt.safepointTime"]
-	ticksPerSecond := float64(counters["sun.os.hrt.frequency"])
+func readPauseTime(c counters) (time.Duration, bool) {
+	ticks, found := c.numbers["sun.rt.safepointTime"]
+	ticksPerSecond := float64(c.numbers["sun.os.hrt.frequency"])
 	if !found || ticksPerSecond <= 0 {
 		return 0, false
 	}

@@ -36,8 +36,8 @@ func TestCollectorTimesAreSummed(t *testing.T) {
 func FuzzParseCounters(f *testing.F) {
 	f.Add(sampleCounters)
 	f.Fuzz(func(t *testing.T, data []byte) {
-		if counters := parseCounters(data); len(counters) > len(data)/perfDataEntrySize {
-			t.Errorf("%d counters in %d bytes", len(counters), len(data))
+		if c := parseCounters(data); len(c.numbers)+len(c.texts) > len(data)/perfDataEntrySize {
+			t.Errorf("%d counters in %d bytes", len(c.numbers)+len(c.texts), len(data))
 		}
 	})
 }
