@@ -23,6 +23,8 @@ type Assessment struct {
 	Serves bool
 	// InDoubt means that the latest check of some probe has failed or is overdue, and that the probe is not down yet.
 	InDoubt bool
+	// HasAnswer means that one of FailedProbes gets a response within two minutes, correct or not.
+	HasAnswer bool
 }
 
 // AllPass reports whether there is no sign of a problem.
@@ -38,6 +40,9 @@ func (t Tracker) Assess(now time.Time) Assessment {
 		FailedProbes:  deciding.filter((*probeState).isFailed).names(),
 		SuspectProbes: deciding.filter((*probeState).isSuspect).names(),
 		InDoubt:       t.probes.any((*probeState).isSuspect),
+		HasAnswer: deciding.any(func(p *probeState) bool {
+			return p.isFailed() && (p.answerAt(now) == answerCorrect || p.answerAt(now) == answerWrong)
+		}),
 	}
 	conclude := func(health cluster.Health, symptom cluster.Symptom) Assessment {
 		a.Health, a.Symptom, a.Reason = health, symptom, t.probes.describe()
@@ -54,8 +59,10 @@ func (t Tracker) Assess(now time.Time) Assessment {
 	case len(silent) == 0:
 	case silent.all((*probeState).isRefused) && !t.probes.any((*probeState).isPortOpen):
 		return conclude(cluster.HealthDead, "")
-	case !t.hasMovingQueue:
+	case t.silence == SilenceIsHang:
 		return conclude(cluster.HealthDead, cluster.SymptomHung)
+	case t.silence == SilenceIsWait && !t.isOnlySlow(deciding, now):
+		return conclude(cluster.HealthFailing, cluster.SymptomErrors)
 	}
 	if t.isNothingDeployed(now) {
 		return conclude(cluster.HealthDead, cluster.SymptomNotDeployed)
@@ -77,10 +84,12 @@ func (t Tracker) Assess(now time.Time) Assessment {
 	if len(deciding) == 0 {
 		a.Serves = t.probes.any(func(p *probeState) bool { return p.isUp() || p.isPortOpen() })
 	}
-	isQueued := t.hasMovingQueue && deciding.hasApplicationFailingOnlyWith((*probeState).mayPassLate)
-	if allFail && isQueued {
+	if allFail && t.isOnlySlow(deciding, now) {
 		a.Health, a.Symptom = cluster.HealthImpaired, cluster.SymptomSlow
 		a.Reason = "requests queue for so long that the probes time out, but the service shows no sign of a hang"
+		if a.HasAnswer {
+			a.Reason = "the probes time out, but get the correct response if they wait longer"
+		}
 		return a
 	}
 	if allFail {
@@ -121,6 +130,17 @@ func (t Tracker) Assess(now time.Time) Assessment {
 		}
 	}
 	return conclude(cluster.HealthHealthy, "")
+}
+
+// isOnlySlow reports whether the failed probes of some application get their correct responses late. In a queue that moves, the
+// first response may still be on its way. A script has no late check, so it neither proves nor refutes anything.
+func (t Tracker) isOnlySlow(deciding probeList, now time.Time) bool {
+	failed := deciding.filter((*probeState).isFailed)
+	mayPass := func(p *probeState) bool { return p.answerAt(now) == answerCorrect || p.answerAt(now) == answerAwaited }
+	return failed.any(func(p *probeState) bool {
+		hasEvidence := p.answerAt(now) == answerCorrect || t.silence == SilenceIsQueue
+		return hasEvidence && failed.ofApplication(p.cfg.application).all(mayPass)
+	})
 }
 
 // findDoubt returns why users may be served although all deciding applications fail their probes. For

@@ -351,8 +351,44 @@ func TestMovingQueueLeavesTheVerdictToTheLateCheck(t *testing.T) {
 		"fail fail fail":                                         dead,
 	} {
 		f, now := replay(NewTracker([]Spec{page("/shop/")}, 0), "/shop/ pass "+story)
-		if got, why := f.WithMovingQueue(true).verdict(now); got != want {
+		if got, why := f.WithSilence(SilenceIsQueue).verdict(now); got != want {
 			t.Errorf("%s: got %s: %s", story, got, why)
+		}
+	}
+}
+
+func TestLateAnswerDecides(t *testing.T) {
+	const second = time.Second
+	for name, c := range map[string]struct {
+		silence       Silence
+		hasFreeThread bool
+		answer        Outcome // of each late check
+		after, until  time.Duration
+		want          verdict
+	}{
+		"correct, with a free thread":       {SilenceIsHang, true, LatePass, 17 * second, time.Hour, slow},
+		"not yet there, with a free thread": {SilenceIsHang, true, LatePass, 17 * second, 15 * second, failing},
+		"wrong, with a free thread":         {SilenceIsHang, true, LateFailure, 17 * second, time.Hour, failing},
+		"correct, from threads that wait":   {SilenceIsWait, false, LatePass, 100 * second, time.Hour, slow},
+		"not yet there, in a queue":         {SilenceIsQueue, false, LatePass, time.Hour, 115 * second, slow},
+		"missing, in a queue":               {SilenceIsQueue, false, LatePass, time.Hour, 125 * second, failing},
+		"correct but too late, in a queue":  {SilenceIsQueue, false, LatePass, 130 * second, 140 * second, failing},
+		"correct, before a hang":            {SilenceIsHang, false, LatePass, 17 * second, time.Minute, hung},
+	} {
+		f, began := replay(NewTracker([]Spec{page("/shop/")}, 0), "/shop/ pass")
+		now, asked := began, began
+		for now.Sub(began) < c.until {
+			now = now.Add(second)
+			if now.Sub(asked) >= c.after {
+				f, asked = f.Add(Result{Probe: "/shop/", Outcome: c.answer, At: now, Latency: c.after}), now
+			}
+			f = f.Add(Result{Probe: "/shop/", Outcome: Timeout, At: now, Latency: second})
+			if c.hasFreeThread {
+				f = f.Add(Result{Probe: "/shop/", Outcome: Alive, At: now})
+			}
+		}
+		if got, why := f.WithSilence(c.silence).verdict(now); got != c.want {
+			t.Errorf("%s: got %s, want %s: %s", name, got, c.want, why)
 		}
 	}
 }

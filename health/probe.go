@@ -35,6 +35,8 @@ func NewProbe(s Spec, units UnitStateFunc) *Probe {
 	p := newProbeWithCheck(s, newCheck())
 	if s.URL != "" {
 		p.followUpCheck = newServerCheck(s)
+	}
+	if s.Source() == FromService {
 		p.lateCheck = newCheck() // It runs beside the other checks, so it needs its own cookies.
 	}
 	return p
@@ -64,7 +66,7 @@ type Probe struct {
 	spec          Spec
 	check         CheckFunc
 	followUpCheck CheckFunc   // finds out whether the service responds to anything
-	lateCheck     CheckFunc   // waits for a page whose check has timed out; nil if followUpCheck requests the same
+	lateCheck     CheckFunc   // waits for a page whose check has timed out; nil unless the service itself responds
 	onTimeout     Outcome     // outcome of an abandoned check
 	remote        atomic.Bool // the latest check targeted another machine
 

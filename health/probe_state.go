@@ -13,6 +13,18 @@ const (
 	skipsUntilStale = 3
 	// defaultMaxLatency is half of the default timeout, so that an alert comes before the probe fails.
 	defaultMaxLatency = 5 * time.Second
+	// lateAnswerLimit is how long a user is assumed to wait for a page. A later response serves nobody.
+	lateAnswerLimit = 2 * time.Minute
+)
+
+// A lateAnswer is what the late check of a probe has got.
+type lateAnswer int
+
+const (
+	answerAwaited lateAnswer = iota // The first late check is still within lateAnswerLimit.
+	answerCorrect
+	answerWrong
+	answerMissing // The latest late check has exceeded lateAnswerLimit.
 )
 
 // probeConfig is the part of a Spec that a Tracker needs.
@@ -90,7 +102,10 @@ type probeState struct {
 	// follow-up request within pendingPeriod.
 	promptAt  time.Time // the latest prompt response
 	lateSince time.Time // when the oldest check began that has been pending since then, or zero
-	failsLate bool      // the latest late check has failed, and every check since has timed out
+
+	// These fields describe the late checks since the latest check that did not time out.
+	late           lateAnswer // of the latest one that has ended
+	lateCheckSince time.Time  // when the one in progress began, or zero
 
 	// These fields track checks that could not run.
 	skips           int    // consecutive skips
@@ -138,8 +153,16 @@ func (p *probeState) record(r Result, inGrace bool) {
 func (p *probeState) recordLateness(r Result) {
 	switch {
 	case r.Outcome == LatePass, r.Outcome == LateFailure:
-		p.failsLate = r.Outcome == LateFailure
+		p.late, p.lateCheckSince = answerWrong, time.Time{}
+		if r.Latency >= lateAnswerLimit {
+			p.late = answerMissing
+		} else if r.Outcome == LatePass {
+			p.late = answerCorrect
+		}
 	case r.Outcome == Pending, r.Outcome == Timeout:
+		if p.source == FromService && r.Outcome == Timeout {
+			p.lateCheckSince = cmp.Or(p.lateCheckSince, r.At)
+		}
 		if p.source == FromService && !p.promptAt.After(r.startedAt()) {
 			p.lateSince = cmp.Or(p.lateSince, r.startedAt())
 		}
@@ -148,9 +171,10 @@ func (p *probeState) recordLateness(r Result) {
 			p.promptAt, p.lateSince = r.At, time.Time{}
 		}
 	case r.Outcome.isResponse():
-		p.promptAt, p.lateSince, p.failsLate = r.At, time.Time{}, false
+		p.promptAt = r.At
+		fallthrough
 	default:
-		p.lateSince, p.failsLate = time.Time{}, false
+		p.lateSince, p.late, p.lateCheckSince = time.Time{}, answerAwaited, time.Time{}
 	}
 }
 
@@ -292,8 +316,16 @@ func (p *probeState) isSuspect() bool   { return !p.isFailed() && (p.lastFailed(
 func (p *probeState) isUp() bool        { return p.passedSinceStart && !p.down && p.canRun() }
 func (p *probeState) isPastStart() bool { return p.passedSinceStart || p.givenUp }
 
-// mayPassLate reports whether the probe lacks only a response, and has not had a wrong one after a longer wait.
-func (p *probeState) mayPassLate() bool { return p.last.Outcome == Timeout && !p.failsLate }
+// answerAt returns what a user gets who waits for the page of a failed probe.
+func (p *probeState) answerAt(now time.Time) lateAnswer {
+	switch {
+	case p.last.Outcome != Timeout:
+		return answerWrong
+	case !p.lateCheckSince.IsZero() && now.Sub(p.lateCheckSince) >= lateAnswerLimit:
+		return answerMissing
+	}
+	return p.late
+}
 
 // isTrusted reports whether a failure of the probe may cause more than an alert.
 func (p *probeState) isTrusted() bool { return !p.unproven && !p.cfg.alertOnly }

@@ -16,7 +16,7 @@ type Tracker struct {
 	probes         probeList     // cloned before every change
 	notDeployed    []string      // see WithFailedDeployments
 	failedPorts    []int         // see WithFailedPorts
-	hasMovingQueue bool          // see WithMovingQueue
+	silence        Silence       // see WithSilence
 	backendsWork   bool          // see WithWorkingBackends
 	graceUntil     time.Time     // see WithGraceUntil
 	grace          time.Duration // initial grace period of a start
@@ -132,10 +132,18 @@ func (t Tracker) WithFailedPorts(ports []int) Tracker {
 	return t
 }
 
-// WithMovingQueue sets whether the server is known to work through a queue of requests. A timeout then shows only that it
-// is slow.
-func (t Tracker) WithMovingQueue(isMoving bool) Tracker {
-	t.hasMovingQueue = isMoving
+// Silence is what the caller knows about why a server does not respond in time.
+type Silence int
+
+const (
+	SilenceIsHang  Silence = iota // Nothing shows that the server lives.
+	SilenceIsWait                 // The server lives, and may continue by itself.
+	SilenceIsQueue                // The server works through a queue of requests, so the probes may still pass late.
+)
+
+// WithSilence sets what a lack of responses means.
+func (t Tracker) WithSilence(s Silence) Tracker {
+	t.silence = s
 	return t
 }
 

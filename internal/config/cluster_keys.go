@@ -209,7 +209,8 @@ func groupKeys() []schema.Key {
 			Default: defaultFailingTimeout,
 			Doc: "Time for which a service must be failing before the cluster moves or restarts it without evidence that this " +
 				"helps. That ends the login sessions, so choose more than a failover of your database takes. " +
-				`"never" turns these attempts off, and also the restarts of a failing hot standby.`},
+				`"never" turns these attempts off, and also the restarts of a failing hot standby. ` +
+				`A JVM that responds to nothing is then still restarted after 5 minutes, unless it waits for a recognized database.`},
 		{Name: "priority", Type: schema.OneOf(priorities), Default: defaultPriority,
 			Doc: "Start order: 3000 (high), 2000 (medium) or 1000 (low). A group with priority 0 does not start automatically."},
 		{Name: "anti_affinity", Type: stringList, Example: `["java"]`,
@@ -295,7 +296,7 @@ func resourceKeys() []schema.Key {
 			Doc:     "Maximum time for the resource to start or to stop gracefully. The start of a new version gets ten times as much."},
 		{Name: "hung_timeout", Type: schema.Duration, Default: defaultHungTimeout,
 			Doc: "Time after which a service that does not respond to its probes is killed and restarted, unless it is busy or " +
-				"waits for another server."},
+				"waits for another server. A JVM whose threads wait gets failing_timeout if that is longer."},
 		{Name: "recovery_wait", Type: schema.Duration, Default: defaultRecoveryWait,
 			Doc: "Time that a service which responds with errors gets to recover by itself: after an external dependency has " +
 				"returned, and after a standby has recovered from the same failure. After its start, it gets twice this time. " +

@@ -9,6 +9,8 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"hacluster/internal/core/reconcile"
+
 	"hacluster/internal/base/text"
 )
 
@@ -153,7 +155,10 @@ func FuzzDump(f *testing.F) {
 	f.Add(requestPoolDump([]string{"RUNNABLE", "a", "b"}) + "\nFound one Java-level deadlock:\n\"x\xff\":\n\"y\":\n")
 	f.Add("12:00:00 java.lang.OutOfMemoryError\x00: \xff")
 	f.Fuzz(func(t *testing.T, text string) {
-		parseThreadDump(text).findPoolWait()
+		if d := parseThreadDump(text); d.looksLikeLeakedPool() && d.assessRequestThreads() != reconcile.ThreadsBusy {
+			t.Error("a pool has leaked although no thread is busy")
+		}
+		parseThreadDump(text).findAwaitedClient()
 		got := likelyCause(parseThreadDump(text), findExhaustion(text, time.Time{}, time.Unix(1e9, 0)), processFacts{})
 		if strings.ContainsAny(got, "\n\r\x00\x1b") || !utf8.ValidString(got) || utf8.RuneCountInString(got) > 600 {
 			t.Errorf("%q", got)

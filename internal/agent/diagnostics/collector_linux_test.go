@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"hacluster/internal/base/proc"
+	"hacluster/internal/base/testutil"
 	"hacluster/resources"
 )
 
@@ -143,5 +144,19 @@ func TestReadReportCannotEscapeDirectory(t *testing.T) {
 		if text, err := readReport(dataDir, file); text != "" || err == nil {
 			t.Errorf("%q: %q, %v", file, text, err)
 		}
+	}
+}
+
+func TestOnlyWritingMovesTheWritePositions(t *testing.T) {
+	const size = 3 << 20
+	script := fmt.Sprintf(`exec 3>"$0" 4<"$0"; head -c %d /dev/zero >&3; cat <&4 >/dev/null; touch "$0.done"; exec sleep 60`, size)
+	dump := filepath.Join(t.TempDir(), "any name")
+	pid := startProcess(t, "sh", "-c", script, dump)
+	testutil.Eventually(t, "the file is written and read", func() bool {
+		_, err := os.Stat(dump + ".done")
+		return err == nil
+	})
+	if got := sumWritePositions([]int{pid}); got != size {
+		t.Errorf("got %d bytes, want %d", got, size)
 	}
 }

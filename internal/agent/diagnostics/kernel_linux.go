@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io/fs"
 	"math"
-	"net/netip"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -34,9 +33,8 @@ func (c *collection) addKernelSections(pids []int) (facts processFacts) {
 	return facts
 }
 
-// listConnections returns the remote end of each TCP connection that the processes have opened or are opening, and
-// reconcile.ThreadsInspected.IsUnread. pids must not be empty.
-func listConnections(pids []int) (peers []netip.AddrPort, isUnread map[string]bool) {
+// listConnections describes the TCP connections of the processes. pids must not be empty.
+func listConnections(pids []int) (c connections) {
 	files := map[string]bool{}
 	for _, pid := range pids {
 		for _, target := range proc.OpenFiles(pid) {
@@ -47,17 +45,37 @@ func listConnections(pids []int) (peers []netip.AddrPort, isUnread map[string]bo
 
 	all := readSockets(filepath.Join("/proc", strconv.Itoa(pids[0])))
 	listeners := slices.DeleteFunc(slices.Clone(all), func(s socket) bool { return s.state != listening || !own(s.inode) })
-	isUnread = map[string]bool{}
+	c.isUnread = map[string]bool{}
 	for _, s := range all {
 		switch {
 		case s.state == listening:
 		case slices.ContainsFunc(listeners, s.isAcceptedBy):
-			isUnread[s.local.String()+" "+s.remote.String()] = s.backlog > 0
+			c.isUnread[s.local.String()+" "+s.remote.String()] = s.backlog > 0
 		case own(s.inode):
-			peers = append(peers, s.remote)
+			c.peers = append(c.peers, s.remote)
+			c.isConnected = c.isConnected || s.state == established
 		}
 	}
-	return peers, isUnread
+	return c
+}
+
+// sumWritePositions returns reconcile.ThreadsInspected.BytesWritten. It reads only /proc, so a silent file server does not block it.
+func sumWritePositions(pids []int) (sum int64) {
+	for _, pid := range pids {
+		p, err := procfs.NewProc(pid)
+		if err != nil {
+			continue
+		}
+		files, _ := p.FileDescriptorsInfo()
+		for _, f := range files {
+			flags, _ := strconv.ParseInt(f.Flags, 8, 64)
+			position, _ := strconv.ParseInt(f.Pos, 10, 48) // The service can seek anywhere, and the sum must not overflow.
+			if flags&int64(os.O_WRONLY|os.O_RDWR) != 0 {
+				sum += position
+			}
+		}
+	}
+	return sum
 }
 
 // describeMachine describes the load of the machine, and records the usage of the conntrack table in facts.

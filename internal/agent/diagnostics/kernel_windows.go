@@ -3,7 +3,6 @@ package diagnostics
 import (
 	"context"
 	"maps"
-	"net/netip"
 	"slices"
 
 	"hacluster/internal/base/netutil"
@@ -34,14 +33,15 @@ func serviceProcesses(_ context.Context, _ resources.Spec, main int) []int {
 	return slices.AppendSeq([]int{main}, maps.Keys(tree))
 }
 
-// listConnections returns the remote end of each TCP connection that the processes have opened or are opening. Windows does
-// not show which requests are unread.
-func listConnections(pids []int) (peers []netip.AddrPort, isUnread map[string]bool) {
+// listConnections returns only the peers of the processes. Windows does not show which requests are unread.
+func listConnections(pids []int) (c connections) {
 	sockets, _ := netutil.ListTCPSockets() // Without the table, there is no evidence.
 	for _, s := range sockets {
 		if s.State != netutil.TCPListen && slices.Contains(pids, s.PID) {
-			peers = append(peers, s.Remote)
+			c.peers = append(c.peers, s.Remote)
 		}
 	}
-	return peers, nil
+	return c
 }
+
+func sumWritePositions([]int) int64 { return 0 }

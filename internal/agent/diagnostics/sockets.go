@@ -20,11 +20,11 @@ type socket struct {
 	inode         string
 }
 
-var tcpStates = map[uint64]string{0x01: "established", 0x02: "syn-sent", 0x03: "syn-received", 0x04: "fin-wait-1",
+var tcpStates = map[uint64]string{0x01: established, 0x02: "syn-sent", 0x03: "syn-received", 0x04: "fin-wait-1",
 	0x05: "fin-wait-2", 0x06: "time-wait", 0x07: "closed", 0x08: "close-wait", 0x09: "last-ack", 0x0A: listening,
 	0x0B: "closing"}
 
-const listening = "listening"
+const established, listening = "established", "listening"
 
 // readSockets lists the TCP sockets in the network namespace of the process whose /proc directory is dir. It omits a
 // table that it cannot read.

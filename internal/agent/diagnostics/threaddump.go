@@ -9,7 +9,6 @@ import (
 // thread is one thread of a thread dump.
 type thread struct {
 	name     string
-	id       string   // the operating system's number, which stays when an application renames the thread
 	state    string   // java.lang.Thread.State, such as RUNNABLE; empty for the JVM's internal threads
 	frames   []string // package.Class.method, innermost first
 	waitsFor string   // address of the monitor that the thread is waiting to enter, if any
@@ -33,7 +32,6 @@ const (
 var (
 	monitorLine  = regexp.MustCompile(`^- (waiting to lock|waiting to re-lock in wait\(\)|locked)\s+<(0x[0-9a-f]+)>`)
 	threadHeader = regexp.MustCompile(`^"(.*)" .*\b(?:prio|os_prio|tid|nid)=`)
-	nativeID     = regexp.MustCompile(`\bnid=[0-9a-fx]{1,18}`)
 )
 
 // maxDumpLines limits the memory that a forged dump with very short lines can take.
@@ -54,7 +52,7 @@ func parseThreadDump(text string) (d threadDump) {
 		line = strings.TrimSpace(line)
 		d.isComplete = d.isComplete || strings.HasPrefix(line, dumpFooter)
 		if m := threadHeader.FindStringSubmatch(line); m != nil {
-			d.threads = append(d.threads, thread{name: m[1], id: nativeID.FindString(line[len(m[1]):])})
+			d.threads = append(d.threads, thread{name: m[1]})
 			t = &d.threads[len(d.threads)-1]
 			continue
 		}

@@ -61,7 +61,6 @@ func (c *Collector) Inspect(ctx context.Context, s resources.Spec, pid int, depe
 	if len(pids) == 0 {
 		return result
 	}
-	unreachable := slices.DeleteFunc(slices.Clone(dependencies), func(d string) bool { return !c.isUnreachable(s.Group, d) })
 	resolve := func(host string) []netip.Addr {
 		ctx, cancel := context.WithTimeout(ctx, lookupTimeout/time.Duration(len(dependencies)))
 		defer cancel()
@@ -72,73 +71,105 @@ func (c *Collector) Inspect(ctx context.Context, s resources.Spec, pid int, depe
 	// A connection alone proves nothing, because a deadlocked service keeps its pool open too. But while this node
 	// cannot reach a server that the service uses, a restart would only end the sessions.
 	if !hasThreadDumps {
-		peers, _ := listConnections(pids)
-		result.AwaitedDependency = client{}.pickDependency(unreachable, peers, resolve)
+		unreachable := slices.DeleteFunc(slices.Clone(dependencies), func(d string) bool { return !c.isUnreachable(s.Group, d) })
+		result.AwaitedDependency = client{}.pickDependency(unreachable, listConnections(pids).peers, resolve)
 		return result
 	}
 
 	jvm := java.FindJVM(pids, configuredUser(ctx, s))
-	text, err := jvm.Execute(ctx, "threaddump")
-	result.HasDump = jvm != nil && err == nil
-	result.MissesDump = jvm != nil && err != nil && !errors.Is(err, fs.ErrPermission)
-	result.GarbageCollection, result.HasGarbageCollection = jvm.GarbageCollectionTime()
-	var peers []netip.AddrPort
-	peers, result.IsUnread = listConnections(pids)
+	var dump threadDump
+	if jvm != nil {
+		dump, result.Threads = takeThreadDump(ctx, jvm)
+		result.GarbageCollection, result.HasGarbageCollection = jvm.GarbageCollectionTime()
+		if len(dump.threads) == 0 {
+			result.BytesWritten = sumWritePositions(pids)
+		}
+	}
+	sockets := listConnections(pids)
+	result.IsUnread = sockets.isUnread
 
-	dump := parseThreadDump(text)
 	result.HasDeadlock = len(dump.deadlocked) > 0
-	switch wait := dump.findPoolWait(); {
-	case result.HasDeadlock, !wait.holdsUpMost:
-	case len(wait.talkers) > 0:
-		result.AwaitedDependency = cmp.Or(wait.client.pickDependency(dependencies, peers, resolve), wait.client.pickPeer(peers))
-		result.InDriver = copyIDs(wait.mustStay())
-	case !dump.isComplete: // A thread that talks to the server may be missing.
-	default: // A pool that cannot connect pauses between its attempts.
-		result.HasLeakedPool = !wait.isRefilling && len(unreachable) == 0
-		result.InPool, result.OutsidePool = copyIDs(wait.heldUp), copyIDs(wait.others)
+	result.HasLeakedPool = sockets.isConnected && dump.looksLikeLeakedPool()
+	if driver, found := dump.findAwaitedClient(); found {
+		result.AwaitedDependency = cmp.Or(driver.pickDependency(dependencies, sockets.peers, resolve), driver.pickPeer(sockets.peers))
 	}
 	return result
 }
 
-// copyIDs returns the IDs of the first threads, without the dump of which they are substrings. The caller keeps several results.
-func copyIDs(ids []string) (copies []string) {
-	const maxThreads = 2000
-	for _, id := range ids[:min(len(ids), maxThreads)] {
-		copies = append(copies, strings.Clone(id))
+// connections describes the TCP connections of a service.
+type connections struct {
+	peers       []netip.AddrPort // the remote end of each one that it has opened or is opening
+	isConnected bool             // One of those is established.
+	isUnread    map[string]bool  // see reconcile.ThreadsInspected.IsUnread
+}
+
+// takeThreadDump returns the dump of a JVM, which is empty if there is none, and what the request for it has shown.
+func takeThreadDump(ctx context.Context, jvm *java.JVM) (threadDump, reconcile.ThreadActivity) {
+	if jvm.IsStopped() {
+		return threadDump{}, reconcile.ThreadsHalted
 	}
-	return copies
+	if jvm.HasAttachDisabled() {
+		return threadDump{}, reconcile.ThreadsHidden
+	}
+
+	text, err := jvm.Execute(ctx, "threaddump")
+	switch {
+	case errors.Is(err, java.ErrNoAttach), errors.Is(err, fs.ErrPermission):
+		return threadDump{}, reconcile.ThreadsHidden
+	case err != nil:
+		return threadDump{}, reconcile.ThreadsHalted
+	}
+	dump := parseThreadDump(text)
+	return dump, dump.assessRequestThreads()
 }
 
-// A poolWait describes the threads of a dump that are in a client or in a connection pool.
-type poolWait struct {
-	holdsUpMost bool     // They are most of the busy request threads, together with those that wait for their locks.
-	talkers     []string // the IDs of those that wait for a server
-	queriers    []string // the talkers that have their connection
-	client      client   // of most of the talkers
-	isRefilling bool     // HikariCP is trying to add a connection.
+// carrierMethods are the methods in which a thread runs a virtual thread, which a dump does not list.
+var carrierMethods = []string{"jdk.internal.vm.Continuation.run"}
 
-	heldUp, others []string // the IDs of the busy request threads that they hold up, and of the remaining ones
+// assessRequestThreads returns whether the server handles a request. It is idle only if the dump shows all threads that could.
+func (d threadDump) assessRequestThreads() reconcile.ThreadActivity {
+	switch {
+	case len(d.busyRequestThreads()) > 0:
+		return reconcile.ThreadsBusy
+	case !d.isComplete, !slices.ContainsFunc(d.threads, thread.isRequestThread):
+		return reconcile.ThreadsHidden
+	case slices.ContainsFunc(d.threads, func(t thread) bool { return t.hasFrameIn(carrierMethods) }):
+		return reconcile.ThreadsHidden
+	}
+	return reconcile.ThreadsIdle
 }
 
-func (d threadDump) findPoolWait() (w poolWait) {
+func (d threadDump) busyRequestThreads() []thread {
+	return slices.DeleteFunc(slices.Clone(d.threads), func(t thread) bool { return !t.isRequestThread() || !t.isBusy() })
+}
+
+// looksLikeLeakedPool reports whether all busy request threads wait for a connection, and no thread is opening one. A thread that
+// is anywhere else may hold a connection and return it.
+func (d threadDump) looksLikeLeakedPool() bool {
+	busy := d.busyRequestThreads()
+	return d.isComplete && len(busy) > 0 && !slices.ContainsFunc(d.threads, thread.isConnecting) &&
+		!slices.ContainsFunc(busy, func(t thread) bool { return !t.waitsInPool() })
+}
+
+// waitsInPool reports whether the thread waits in a pool itself. The frames of a pool also enclose each call of a driver.
+func (t thread) waitsInPool() bool {
+	innermost := slices.IndexFunc(t.frames, func(frame string) bool { return !isInPackages(frame, platformPackages) })
+	return innermost >= 0 && isInPackages(t.frames[innermost], poolPackages) && t.state != "RUNNABLE"
+}
+
+// findAwaitedClient returns the client whose server holds up most of the busy request threads.
+func (d threadDump) findAwaitedClient() (awaited client, found bool) {
 	// Threads also wait in a pool whose connections have leaked, so some thread must be talking to the server. A background
 	// thread counts only while it connects, as for HikariCP. Otherwise, it may just be listening for notifications.
 	talkers := map[client]int{}
 	heldMonitors := map[string]bool{}
 	for _, t := range d.threads {
-		c, isTalking := t.awaitsServer()
-		connectFrame := t.findConnectFrame()
-		if isTalking && (t.isRequestThread() || connectFrame != "") {
-			w.talkers = append(w.talkers, t.id)
-			if !strings.HasPrefix(connectFrame, c.prefix) { // The frame of a pool also encloses its validation query.
-				w.queriers = append(w.queriers, t.id)
-			}
+		if c, isTalking := t.awaitsServer(); isTalking && (t.isRequestThread() || t.isConnecting()) {
 			talkers[c]++
-			if talkers[c] > talkers[w.client] {
-				w.client = c
+			if talkers[c] > talkers[awaited] {
+				awaited = c
 			}
 		}
-		w.isRefilling = w.isRefilling || t.hasFrameIn([]string{"com.zaxxer.hikari.pool.HikariPool$PoolEntryCreator."})
 		if t.isInClientOrPool() {
 			for _, monitor := range t.locked {
 				heldMonitors[monitor] = true
@@ -147,27 +178,14 @@ func (d threadDump) findPoolWait() (w poolWait) {
 	}
 
 	// One slow query does not explain threads that are stuck elsewhere.
-	for _, t := range d.threads {
-		if !t.isRequestThread() || !t.isBusy() {
-			continue
-		}
+	busy := d.busyRequestThreads()
+	heldUp := 0
+	for _, t := range busy {
 		if t.isInClientOrPool() || heldMonitors[t.waitsFor] {
-			w.heldUp = append(w.heldUp, t.id)
-		} else {
-			w.others = append(w.others, t.id)
+			heldUp++
 		}
 	}
-	w.holdsUpMost = len(w.heldUp) > len(w.others)
-	return w
-}
-
-// mustStay returns the threads that remain in the driver for as long as its server is silent. A pool gives each attempt to connect
-// to another thread, so those do not count. Without a pool, threads that connect may just be a crowd on a slow server.
-func (w poolWait) mustStay() []string {
-	if isPooled := len(w.heldUp) > 2*len(w.talkers); isPooled {
-		return w.queriers
-	}
-	return w.talkers
+	return awaited, len(talkers) > 0 && 2*heldUp > len(busy)
 }
 
 // findClient returns the innermost client on the thread's stack.
@@ -197,18 +215,16 @@ func (t thread) isInClientOrPool() bool {
 	return isInClient || t.hasFrameIn(poolPackages)
 }
 
-// connectMethods are parts of the frames in which a JDBC connection is opened. With a login timeout, the driver of
-// PostgreSQL uses a thread of its own.
-var connectMethods = []string{"Driver.connect", "Driver.makeConnection", "DataSource.getConnection"}
+// connectMethods end the frames in which a JDBC connection is opened. With a login timeout, the driver of PostgreSQL uses a thread
+// of its own. HikariCP pauses between its attempts in PoolEntryCreator.
+var connectMethods = []string{"Driver.connect", "Driver.makeConnection", "HikariPool$PoolEntryCreator.call"}
 
-// findConnectFrame returns the innermost frame in which the thread gets a connection, or "".
-func (t thread) findConnectFrame() string {
-	for _, frame := range t.frames {
-		if slices.ContainsFunc(connectMethods, func(method string) bool { return strings.HasSuffix(frame, method) }) {
-			return frame
-		}
-	}
-	return ""
+// isConnecting reports whether the thread is opening a connection to a database.
+func (t thread) isConnecting() bool {
+	return slices.ContainsFunc(t.frames, func(frame string) bool {
+		isDriversDataSource := strings.HasSuffix(frame, "DataSource.getConnection") && !t.waitsInPool()
+		return isDriversDataSource || slices.ContainsFunc(connectMethods, func(method string) bool { return strings.HasSuffix(frame, method) })
+	})
 }
 
 func (t thread) hasFrameIn(prefixes []string) bool {

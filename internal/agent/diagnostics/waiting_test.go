@@ -3,9 +3,10 @@ package diagnostics
 import (
 	"fmt"
 	"net/netip"
-	"slices"
 	"strings"
 	"testing"
+
+	"hacluster/internal/core/reconcile"
 )
 
 // Parts of thread dumps.
@@ -26,42 +27,50 @@ func threads(count int, name, stack string) string {
 
 var borrowers = threads(192, request, borrows)
 
-func TestThreadsThatConnectForAPoolNeedNotStayInTheDriver(t *testing.T) {
-	for name, c := range map[string]struct {
-		dump string
-		want int
-	}{
-		"stuck queries beside an attempt": {borrowers + threads(2, request, reads) + threads(1, request, connects+fromPool), 2},
-		"only an attempt":                 {borrowers + threads(1, request, connects+fromPool), 0},
-		"validation queries":              {borrowers + threads(8, request, reads+fromPool), 8},
-		"no pool":                         {threads(200, request, connects), 200},
-	} {
-		if got := parseThreadDump(c.dump).findPoolWait().mustStay(); len(got) != c.want {
-			t.Errorf("%s: got %d threads, want %d", name, len(got), c.want)
-		}
-	}
-}
+func TestWhatADumpShows(t *testing.T) {
+	const (
+		busy, idle, hidden = reconcile.ThreadsBusy, reconcile.ThreadsIdle, reconcile.ThreadsHidden
 
-func TestFindPoolWait(t *testing.T) {
+		parks         = "at jdk.internal.misc.Unsafe.park()\n"
+		callsService  = "at sun.nio.ch.Net.poll()\nat com.example.Orders.fetch()\n"
+		unknownDriver = "at sun.nio.ch.Net.poll()\nat org.firebirdsql.gds.Wire.read()\n" +
+			"at org.apache.tomcat.dbcp.dbcp2.DelegatingStatement.execute()\n"
+		driverSleeps = "at java.lang.Thread.sleep()\nat org.mariadb.jdbc.client.impl.MultiPrimaryClient.connectHost()\n" +
+			"at org.mariadb.jdbc.Driver.connect()\n" + fromPool
+		waitsForWork = parks + "at org.apache.tomcat.util.threads.ThreadPoolExecutor.getTask()\n"
+	)
 	for name, c := range map[string]struct {
-		dump                     string
-		holdsUpMost, isRefilling bool
-		talkers                  int
+		dump                   string
+		threads                reconcile.ThreadActivity
+		awaitsServer, isLeaked bool
 	}{
-		"silent database":                     {borrowers + threads(8, request, reads), true, false, 8},
-		"threads of an executor":              {threads(142, "any-name", borrows+tomcat) + threads(8, "any-name", reads+tomcat), true, false, 8},
-		"the pool connects in the background": {borrowers + threads(1, "adder", connects), true, false, 1},
-		"the pool pauses between attempts":    {borrowers + threads(1, "adder", refills), true, true, 0},
-		"query under a lock":                  {threads(199, request, blocked) + threads(1, request, reads+"- locked <0x01>\n"), true, false, 1},
-		"leak":                                {borrowers, true, false, 0},
-		"leak beside a listener":              {borrowers + threads(1, "listener", reads), true, false, 0},
-		"leak beside a call of a web service": {borrowers + threads(1, request, "at sun.nio.ch.Net.poll()\n"), true, false, 0},
-		"query beside a lock":                 {threads(199, request, blocked) + threads(1, request, reads), false, false, 1},
-		"no request":                          {threads(1, "main", connects), false, false, 1},
+		"silent database":                     {borrowers + threads(8, request, reads), busy, true, false},
+		"threads of an executor":              {threads(142, "any-name", borrows+tomcat) + threads(8, "any-name", reads+tomcat), busy, true, false},
+		"the pool connects in the background": {borrowers + threads(1, "adder", connects), busy, true, false},
+		"the pool pauses between attempts":    {borrowers + threads(1, "adder", refills), busy, false, false},
+		"the driver pauses between attempts":  {borrowers + threads(8, request, driverSleeps), busy, false, false},
+		"an unknown driver connects":          {borrowers + threads(1, "adder", parks+"at org.firebirdsql.jdbc.FBDriver.connect()\n"), busy, false, false},
+		"an unknown driver works":             {borrowers + threads(8, request, unknownDriver), busy, false, false},
+		"an unknown pool":                     {threads(200, request, parks+"at io.agroal.pool.ConnectionPool.getConnection()\n"), busy, false, false},
+		"query under a monitor":               {threads(199, request, blocked) + threads(1, request, reads+"- locked <0x01>\n"), busy, true, false},
+		"query under a ReentrantLock":         {threads(199, request, parks+"at com.example.Cache.get()\n") + threads(1, request, reads), busy, false, false},
+		"a web service":                       {threads(200, request, callsService), busy, false, false},
+		"leak":                                {threads(200, request, borrows+fromPool), busy, false, true},
+		"leak beside a listener":              {borrowers + threads(1, "listener", reads), busy, false, true},
+		"leak beside an idle connector":       {borrowers + threads(10, "ajp-nio-8009-exec-", waitsForWork), busy, false, true},
+		"holders call a web service":          {borrowers + threads(1, request, callsService), busy, false, false},
+		"no busy thread":                      {threads(10, request, waitsForWork), idle, false, false},
+		"no request thread":                   {threads(1, "main", connects), hidden, false, false},
+		"virtual threads": {threads(10, "ajp-nio-8009-exec-", waitsForWork) +
+			threads(2, "ForkJoinPool-1-worker-", "at jdk.internal.vm.Continuation.run(java.base@25/Continuation.java:251)\n"), hidden, false, false},
 	} {
-		got := parseThreadDump(c.dump).findPoolWait()
-		if got.holdsUpMost != c.holdsUpMost || got.isRefilling != c.isRefilling || !slices.Equal(got.talkers, slices.Repeat([]string{"nid=0x2a"}, c.talkers)) {
-			t.Errorf("%s: got %+v", name, got)
+		d := parseThreadDump(c.dump + dumpFooter)
+		_, awaitsServer := d.findAwaitedClient()
+		if got := d.assessRequestThreads(); got != c.threads || awaitsServer != c.awaitsServer || d.looksLikeLeakedPool() != c.isLeaked {
+			t.Errorf("%s: threads %s, awaits a server %t, leaked %t", name, got, awaitsServer, d.looksLikeLeakedPool())
+		}
+		if cut := parseThreadDump(c.dump); cut.looksLikeLeakedPool() || cut.assessRequestThreads() == idle {
+			t.Errorf("%s: a dump that is cut off justifies a kill", name)
 		}
 	}
 }

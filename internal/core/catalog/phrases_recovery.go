@@ -89,7 +89,9 @@ func NextStepArgs(note Message) Args {
 var (
 	StandbyFailsToo = phrase("standby-fails-too", "resource {resource} has failed in the same way on the standby")
 	DependencyDown  = phraseWithRemedy("dependency-down", "{details} is unreachable from all members",
-		"Check that server and the network to it. The cluster continues by itself when it is reachable again.")
+		"Check that server and the network to it. The cluster continues by itself when it is reachable again."+
+			"[[ It has been unreachable for more than {longer_than}. Is its address still right? If the server was replaced, run "+
+			"`hactl config edit` and correct `external_dependencies`.]]")
 	DependencyCutOff = phraseWithRemedy("dependency-cut-off", "{details} is unreachable from {nodes}",
 		"Check that server, and the firewall, the routes and the name resolution of {nodes}.")
 	WaitOwnerConnects = phrase("wait-owner-connects",
@@ -102,6 +104,8 @@ var (
 	DependencyAwaited = phraseWithRemedy("dependency-awaited", "resource {resource} on {node} is waiting for {details}",
 		"Check whether that server responds to queries. If it does, the service may hold dead connections. Restart the "+
 			"service then, and set a socket timeout in its driver.")
+	CauseThreadsWait = phraseWithRemedy("threads-wait", "resource {resource} on {node} is running, but does not respond[[: {details}]]",
+		"Check the server or the lock for which its threads are waiting. The diagnostics in `hactl why` show where they wait.")
 	OnlyOwnerCutOff = phraseWithRemedy("only-owner-cut-off", "{details} is unreachable from {owner}, but {node} reaches it",
 		"Check the firewall, the routes and the name resolution of {owner}. If users get errors, run "+
 			"`hactl group move {group} --to {node}`.")

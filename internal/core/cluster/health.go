@@ -21,7 +21,7 @@ const (
 	HealthStarting Health = "starting"
 	// HealthFailing means that the server responds, but all deciding applications fail or hang. The service may hold
 	// sessions, and may serve pages that no probe requests. A server that responds to nothing is also failing, if there is
-	// evidence that it waits for an external dependency.
+	// evidence that it lives and may continue by itself.
 	HealthFailing Health = "failing"
 	// HealthDead means that the service certainly serves nobody: it has exited, the whole process hangs, or its
 	// applications have failed to deploy.
@@ -68,7 +68,7 @@ const (
 // FindDoubt returns the Doubt of a group that is down only because of services that have one. A dependency that the node
 // cannot reach is the more likely explanation.
 func FindDoubt(g GroupPolicy, gs GroupState, report GroupReport) (doubt Doubt) {
-	if len(report.Dependencies.Unreachable) > 0 {
+	if report.Dependencies.MayExplainFailure() {
 		return ""
 	}
 	for _, res := range g.Resources {

@@ -157,7 +157,19 @@ type DependencyReport struct {
 	// Unreachable is the sorted list of the dependencies for which the latest attempt failed, as HOST:PORT or as the
 	// path of a shared directory.
 	Unreachable []string `json:"unreachable,omitempty"`
+	// Expired lists the addresses among them that have been unreachable for SharedCauseWait. The service may have long
+	// been using another server, so they no longer explain a failure.
+	Expired []string `json:"expired,omitempty"`
+	// ExpiresAt is when the last of the addresses expires or has expired. It is on the member's wall clock, and is for display.
+	ExpiresAt time.Time `json:"expires_at,omitzero"`
 }
+
+// SharedCauseWait is how long a cause outside the owner holds back the recovery of a failing service. It is Tomcat's default
+// session timeout, after which there are no sessions left to protect.
+const SharedCauseWait = 30 * time.Minute
+
+// MayExplainFailure reports whether a dependency is unreachable and has not expired.
+func (r DependencyReport) MayExplainFailure() bool { return len(r.Unreachable) > len(r.Expired) }
 
 // HasLocalObstacle reports whether the node could not run the group even if its VIP were free, for example because a
 // cable is unplugged or the unit of a cold standby is masked.
@@ -228,6 +240,9 @@ type ResourceReport struct {
 	MayMigrateUntil   time.Time `json:"may_migrate_until,omitzero"`
 	// AwaitedDependency is the server for which the request threads wait, according to a recent thread dump.
 	AwaitedDependency string `json:"awaited_dependency,omitempty"`
+	// WaitsUntil is set for a failing JVM that lives but responds to nothing. If it has not continued by then, its node
+	// restarts it.
+	WaitsUntil time.Time `json:"waits_until,omitzero"`
 	// SessionError is why a running Tomcat has recently failed to load or replicate sessions, according to its log.
 	SessionError string `json:"session_error,omitempty"`
 	// FailsSinceStart means that one of FailedProbes has not passed since the latest start. Other applications may work.
@@ -313,6 +328,8 @@ func (r GroupReport) equal(o GroupReport) bool {
 		r.RestartOrder == o.RestartOrder &&
 		r.Dependencies.Check.Equal(o.Dependencies.Check) &&
 		slices.Equal(r.Dependencies.Unreachable, o.Dependencies.Unreachable) &&
+		slices.Equal(r.Dependencies.Expired, o.Dependencies.Expired) &&
+		r.Dependencies.ExpiresAt.Equal(o.Dependencies.ExpiresAt) &&
 		r.Confirmation.equal(o.Confirmation) &&
 		r.Files.Equal(o.Files) &&
 		r.Archives.Equal(o.Archives) &&
@@ -356,6 +373,7 @@ func (r ResourceReport) Equal(o ResourceReport) bool {
 		r.Detail.Equal(o.Detail) &&
 		r.Since.Equal(o.Since) &&
 		r.AwaitedDependency == o.AwaitedDependency &&
+		r.WaitsUntil.Equal(o.WaitsUntil) &&
 		r.Finding == o.Finding &&
 		r.SessionError == o.SessionError &&
 		r.Redeploying == o.Redeploying &&

@@ -21,7 +21,7 @@ func newDatabaseClient(t *testing.T) *erringService {
 	s.machine.cfg.Policy.ExternalDependencies = []string{testDatabase}
 	s.threadsAwait = testDatabase
 	s.run(health.Pass, time.Minute)
-	if s.machine.wait.inspections > 0 {
+	if s.machine.silence.inspections > 0 {
 		t.Error("a working service is inspected")
 	}
 	return s
@@ -72,5 +72,5 @@ func TestKillWaitsForFirstInspection(t *testing.T) {
 	s := newDatabaseClient(t)
 	s.now = s.now.Add(time.Minute)
 	s.step(ProbeCompleted{health.Result{Probe: "web", Outcome: health.Timeout, At: s.now, Latency: time.Minute}})
-	s.expectKillAfter(t, testFailingTimeout+leaderHeadStart)
+	s.expectKillAfter(t, testFailingTimeout+leaderHeadStart-time.Minute)
 }

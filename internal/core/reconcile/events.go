@@ -47,8 +47,12 @@ type ClusterView struct {
 	// AwaitsDependency means that this node has evidence that the service, if it hangs, waits for an external dependency.
 	// It is set only while that dependency is unreachable, or while a backend is failing or may be migrating.
 	AwaitsDependency bool
-	// FailingTimeout is how long the service may wait for a dependency that accepts connections. 0 means no limit.
+	// LacksDependency means that one of the service's listed addresses is unreachable from this node, and has not expired.
+	LacksDependency bool
+	// FailingTimeout is the group's failing_timeout, where 0 means "never". It is set only while a probe fails or is suspect.
 	FailingTimeout time.Duration
+	// InOutage means that this node owns the group, and that the leader has recorded an outage.
+	InOutage bool
 
 	// Backends describes the services behind a proxy on this node.
 	Backends BackendState
@@ -79,22 +83,30 @@ type ThreadsInspected struct {
 	GarbageCollection    time.Duration
 	HasGarbageCollection bool
 
-	// HasDump means that the service is a JVM which has delivered its thread dump in time, and MissesDump that it has not.
-	HasDump, MissesDump bool
-	HasDeadlock         bool
-	// HasLeakedPool means that most busy request threads wait in a connection pool, and that no thread talks to its server.
-	// InPool then identifies the waiting threads, and OutsidePool the other busy ones.
-	HasLeakedPool       bool
-	InPool, OutsidePool []string
-	// AwaitedDependency is the server that holds up most busy request threads. InDriver identifies the threads that talk to it,
-	// except for those that only try to connect for a pool.
+	Threads     ThreadActivity
+	HasDeadlock bool
+	// HasLeakedPool means that all busy request threads wait in a connection pool, that no thread opens a connection, and
+	// that the process is connected to some server.
+	HasLeakedPool bool
+	// AwaitedDependency is the server that holds up most busy request threads.
 	AwaitedDependency string
-	InDriver          []string
+	// BytesWritten is the sum of the positions in the files that a JVM has open for writing. It is set only if there is no dump.
+	BytesWritten int64
 
 	// IsUnread has an entry for each connection of a client, also for one that the service has recently closed. The value is
 	// true while a request waits in the socket, because no thread has taken it yet.
 	IsUnread map[string]bool
 }
+
+// ThreadActivity is what a request for a thread dump has shown. It is empty for a service that is not a JVM, and on Windows.
+type ThreadActivity string
+
+const (
+	ThreadsBusy   ThreadActivity = "busy"   // Some request thread is handling a request.
+	ThreadsIdle   ThreadActivity = "idle"   // All request threads wait for a request.
+	ThreadsHidden ThreadActivity = "hidden" // Dumps are turned off, or the dump does not show the request threads.
+	ThreadsHalted ThreadActivity = "halted" // The process is stopped, or has missed its dump although nothing turns dumps off.
+)
 
 // Tick means that the time in Effects.Wake has come.
 type Tick struct{}

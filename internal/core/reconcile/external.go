@@ -56,8 +56,11 @@ type dependencySchedule struct {
 	// the latest one that has finished.
 	requested, answered time.Time
 	unreachable         bool
-	isRoutine           bool // see DependencyAttempt.IsRoutine; of the latest attempt
-	awaitsLogin         bool // the service has begun a start, whose success no attempt has mentioned yet
+	// An unreachable address expires at expiresAt, which is expiresAtWall on the wall clock.
+	expiresAt, expiresAtWall time.Time
+	hasExpired               bool // see cluster.DependencyReport.Expired
+	isRoutine                bool // see DependencyAttempt.IsRoutine; of the latest attempt
+	awaitsLogin              bool // the service has begun a start, whose success no attempt has mentioned yet
 }
 
 // dependencyPlan is the part of a pass that concerns external dependencies.
@@ -97,12 +100,19 @@ func (r *Reconciler) planDependencyChecks(in *Input, now time.Time) (plan depend
 				}
 			}
 
+			isDirectory := g.IsSharedDirectory(endpoint)
+			if !s.unreachable || isDirectory {
+				s.expiresAt, s.expiresAtWall = time.Time{}, time.Time{}
+			} else if s.expiresAt.IsZero() {
+				s.expiresAt, s.expiresAtWall = now.Add(cluster.SharedCauseWait), in.Wall.Add(cluster.SharedCauseWait)
+			}
+			s.hasExpired = !s.expiresAt.IsZero() && !now.Before(s.expiresAt)
+
 			// An attempt that began before a request does not answer that request.
 			request := gs.Recovery.DependencyCheck
 			if request.IsZero() || in.Stale {
 				request = s.requested
 			}
-			isDirectory := g.IsSharedDirectory(endpoint)
 			isSuspected := isDirectory && r.hasTroubledResource(g.Name)
 			isPolled := s.unreachable || isSuspected
 			isRetryDue := isPolled && now.Sub(s.startedAt) >= dependencyRetryInterval
@@ -131,6 +141,10 @@ func (r *Reconciler) planDependencyChecks(in *Input, now time.Time) (plan depend
 			}
 			if s.unreachable {
 				report.Unreachable = append(report.Unreachable, endpoint)
+				report.ExpiresAt = latestOf(report.ExpiresAt, s.expiresAtWall)
+			}
+			if s.hasExpired {
+				report.Expired = append(report.Expired, endpoint)
 			}
 			if isPolled {
 				plan.retries = append(plan.retries, s.startedAt.Add(dependencyRetryInterval))
@@ -178,6 +192,14 @@ func (r *Reconciler) awaitsDependency(inst *Instance, st *cluster.State) bool {
 	return slices.ContainsFunc(g.SharedData, isUnreachable) || isUnreachable(inst.Observed.Resource.AwaitedDependency)
 }
 
+// lacksDependency returns ClusterView.LacksDependency.
+func (r *Reconciler) lacksDependency(inst *Instance) bool {
+	return slices.ContainsFunc(inst.Policy.ExternalDependencies, func(endpoint string) bool {
+		s := r.dependencies[ExternalDependency{Group: inst.Key.Group, Endpoint: endpoint}]
+		return s.unreachable && !s.hasExpired
+	})
+}
+
 // mayAwaitBackend reports whether a service may be a proxy whose workers all wait for a backend that is failing or may be
 // migrating a database. Repeated kills of the proxy would move the group, and so stop that backend. The recovery of the backend
 // limits the wait, so a backend that may be serving users does not count. Without depends_on, a service that has external
@@ -220,7 +242,7 @@ func (r *Reconciler) assessBackends(proxy *Instance) BackendState {
 
 // failingTimeout returns ClusterView.FailingTimeout.
 func failingTimeout(inst *Instance, st *cluster.State) time.Duration {
-	if inst.Observed.Resource.AwaitedDependency == "" {
+	if snap := &inst.Observed.Resource; !snap.Health.IsDown() && len(snap.FailedProbes)+len(snap.SuspectProbes) == 0 {
 		return 0 // Nothing waits, so nothing has to be limited. This saves the search in most passes.
 	}
 	g, _ := st.Policy.Group(inst.Key.Group)

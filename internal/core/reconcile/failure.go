@@ -55,9 +55,10 @@ func (m *Machine) detectFailure() {
 
 	// A failure for which the service was not killed, as in maintenance mode, can end by itself.
 	probes := m.Health(m.step.now)
+	m.trackAnswers(probes)
 	running := m.observed.status.Running
 	if running && !m.failure.isInjected() && m.observed.status.UnmountedShare == "" {
-		respondsAgain := probes.Health == cluster.HealthFailing && m.failure.symptom != ""
+		respondsAgain := (probes.Health == cluster.HealthFailing || probes.Symptom == cluster.SymptomSlow) && m.failure.symptom != ""
 		if respondsAgain {
 			m.failure.reason = catalog.Message{}
 		}
@@ -117,8 +118,11 @@ func (m *Machine) detectProbeFailure(probes health.Assessment) {
 		return
 	}
 
+	// If the queue turns out to serve nobody, the outage has begun with the first timeout.
+	isUnanswered := m.isQueueUndecided() || probes.Symptom == cluster.SymptomSlow && len(probes.FailedProbes) > 0 && !probes.HasAnswer
+
 	m.observed.expectRunning = true
-	if probes.Health.Works() && !probes.InDoubt && !m.isQueueUndecided() || m.probes.tracker.HasNoWorkingProbe() {
+	if probes.Health.Works() && !probes.InDoubt && !isUnanswered || m.probes.tracker.HasNoWorkingProbe() {
 		m.failure.firstSymptom = time.Time{}
 		m.needed = m.needed || m.step.leased && !m.cfg.Policy.Address
 	}
@@ -209,7 +213,7 @@ func (m *Machine) lostApplications() (names []string) {
 // markRecovered notes that the current run serves clients.
 func (m *Machine) markRecovered() {
 	if lateSince, _ := m.probes.tracker.LateSince(); lateSince.IsZero() {
-		m.wait.threads = threadSighting{}
+		m.silence.threads = threadSighting{}
 	}
 	m.failure.awaitsFirstSuccess = false
 	m.failure.reason = catalog.Message{}

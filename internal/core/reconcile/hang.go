@@ -1,10 +1,12 @@
 package reconcile
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"time"
 
+	"hacluster/health"
 	"hacluster/internal/core/cluster"
 )
 
@@ -29,54 +31,24 @@ const (
 	// firstInspectionWait is how long a kill waits for the first inspection. It matters if the probes need all of
 	// hung_timeout to report a hang.
 	firstInspectionWait = 5 * time.Second
-	// leaderHeadStart lets the leader take the step that it has announced for the end of failing_timeout.
-	leaderHeadStart = 15 * time.Second
+	// leaderHeadStart lets the leader take the step that it has announced for the end of failing_timeout. Its time begins only
+	// when the probes have failed.
+	leaderHeadStart = 20 * time.Second
+	// WaitWithoutFailingTimeout replaces a failing_timeout of "never" for a JVM that responds to nothing.
+	WaitWithoutFailingTimeout = 5 * time.Minute
 )
 
-// hangDeadline returns when a hung service is killed, or zero if it responds, is busy or waits for an unreachable dependency.
-func (m *Machine) hangDeadline() time.Time {
-	if m.wait.hasEvidence || m.isBusy() || m.backends == BackendIsBusy {
-		return time.Time{}
-	}
-	limit := m.cfg.HungTimeout
+// silenceState is what is known about a service that does not respond in time, besides the results of its probes.
+type silenceState struct {
+	// These fields are as in the latest ClusterView.
+	awaitsDependency, lacksDependency bool
+	failingTimeout                    time.Duration
 
-	// Tomcat holds the requests for an application that it reloads, and they can occupy all of its threads.
-	if m.observed.status.Redeploying != "" {
-		limit = max(limit, m.cfg.Policy.PendingTimeout)
-	}
+	resumeBy  time.Time // resumeTimeout after awaitsDependency last ended
+	isDown    bool      // the service has been failing or dead since it last worked or was started
+	hasAnswer bool      // see health.Assessment.HasAnswer
 
-	// Each late response restarts the time of the probes, but not that of a service which is seen to be stuck.
-	deadline, threads := m.probes.tracker.HangDeadline(limit), &m.wait.threads
-	if m.isStuck(m.step.now) {
-		deadline = slices.MaxFunc([]time.Time{threads.lateSince, threads.explainedUntil}, time.Time.Compare).Add(limit)
-	}
-	if deadline.IsZero() {
-		return deadline
-	}
-	return slices.MaxFunc([]time.Time{deadline, m.wait.end(), threads.firstResultBy, m.longStartEnd()}, time.Time.Compare)
-}
-
-// isStuck reports whether the service has come up, and was recently seen to be unable to do its work.
-func (m *Machine) isStuck(now time.Time) bool {
-	return m.wait.threads.verdictAt(now) == verdictStuck && m.probes.tracker.HasComeUp()
-}
-
-// isBusy reports whether the service was recently seen to work through a queue of requests, or may yet be seen to.
-func (m *Machine) isBusy() bool {
-	return m.wait.threads.verdictAt(m.step.now) == verdictBusy || m.isQueueUndecided()
-}
-
-// isQueueUndecided reports whether it is too early to say that the queue of a running JVM stands still.
-func (m *Machine) isQueueUndecided() bool { return m.step.now.Before(m.wait.threads.undecidedUntil) }
-
-// dependencyWait says whether an external dependency explains why a service responds to nothing. Such a service is
-// failing and not dead, so the node does not kill it, and the leader's recovery rules apply.
-type dependencyWait struct {
-	hasEvidence bool      // see ClusterView.AwaitsDependency
-	resumeBy    time.Time // resumeTimeout after the evidence last ended
-
-	limit       time.Duration // see ClusterView.FailingTimeout
-	run         time.Time     // the start of the process to which threads refers
+	run         time.Time // the start of the process to which threads refers
 	threads     threadSighting
 	inspections uint64 // the number of the latest request
 }
@@ -93,64 +65,174 @@ type threadSighting struct {
 	isUnread map[string]bool // of the latest inspection
 	verdict  verdict
 	judgedAt time.Time
-	// explainedUntil is when a verdict of busy or waiting was last in force. One long pause must not end a long crowd.
+
+	// explainedUntil is when the service was last seen to live. One long pause must not end a long crowd.
 	explainedUntil time.Time
 	undecidedUntil time.Time // see Machine.isQueueUndecided
-
-	dependency string
-	expires    time.Time
-	since      time.Time // the first sighting, or when the dependency was last unreachable
+	waitingSince   time.Time // since when the threads have waited without an excuse
+	dumpingSince   time.Time
 }
 
+func (s *threadSighting) isCurrent(now time.Time) bool { return now.Sub(s.judgedAt) < sightingLifetime }
+
 func (s *threadSighting) verdictAt(now time.Time) verdict {
-	if now.Sub(s.judgedAt) >= sightingLifetime {
+	if !s.isCurrent(now) {
 		return verdictUnexplained
 	}
 	return s.verdict
 }
 
-func (w *dependencyWait) explainsHang(now time.Time) bool {
-	return w.hasEvidence || now.Before(w.end())
+// isQueueMoving reports whether the service was recently seen to take requests from its queue. The queue of one that is stuck
+// moves too, so that does not count.
+func (s *threadSighting) isQueueMoving(now time.Time) bool {
+	return s.isCurrent(now) && s.verdict != verdictStuck && slices.ContainsFunc(s.recent, func(s sighting) bool { return s.hasQueueMoved })
 }
 
-// end returns until when the service may stay silent although its dependencies accept connections.
-func (w *dependencyWait) end() time.Time {
-	// A frozen database looks the same as connections that a database failover has left dead, and only a restart repairs
-	// those. The service can also forge its thread dump (L1).
-	end, latest := w.threads.expires, w.threads.since.Add(w.limit+leaderHeadStart)
+// isAlive reports whether the service was recently seen to be able to continue by itself.
+func (s *threadSighting) isAlive(now time.Time) bool {
+	return s.verdictAt(now) == verdictWaiting || s.verdictAt(now) == verdictDumping || s.isQueueMoving(now)
+}
+
+// awaitedDependency returns the server for which the threads were recently seen to wait, or "".
+func (s *threadSighting) awaitedDependency(now time.Time) string {
+	if s.verdictAt(now) != verdictWaiting {
+		return ""
+	}
+	return findAwaitedDependency(s.recent)
+}
+
+// hasOutsideCause reports whether something that the service needs is known to be unavailable. The node then sets no limit, and
+// the leader's recovery rules apply.
+func (s *silenceState) hasOutsideCause(now time.Time) bool {
+	return s.awaitsDependency || s.lacksDependency && s.threads.verdictAt(now) == verdictWaiting
+}
+
+// explainSilence returns what it means if the service responds to nothing.
+func (m *Machine) explainSilence() health.Silence {
+	s, now := &m.silence, m.step.now
+	isQueued := s.threads.isQueueMoving(now) || m.isQueueUndecided() || m.backends == BackendIsBusy
+	switch {
+	case isQueued && !s.isDown: // Only a correct response ends an outage.
+		return health.SilenceIsQueue
+	case isQueued, s.threads.isAlive(now), s.awaitsDependency, now.Before(s.resumeBy):
+		return health.SilenceIsWait
+	}
+	return health.SilenceIsHang
+}
+
+// isQueueUndecided reports whether it is too early to say that the queue of a running JVM stands still.
+func (m *Machine) isQueueUndecided() bool { return m.step.now.Before(m.silence.threads.undecidedUntil) }
+
+// isStuck reports whether the service has come up, and was recently seen to be unable to do its work.
+func (m *Machine) isStuck(now time.Time) bool {
+	return m.silence.threads.verdictAt(now) == verdictStuck && m.probes.tracker.HasComeUp()
+}
+
+// hangDeadline returns when a service that does not respond in time is killed, or zero if nothing limits its silence.
+func (m *Machine) hangDeadline() time.Time {
+	s, threads, now := &m.silence, &m.silence.threads, m.step.now
+	if s.hasOutsideCause(now) || m.backends == BackendIsBusy {
+		return time.Time{}
+	}
+
+	// Tomcat holds the requests for an application that it reloads, and they can occupy all of its threads.
+	limit := m.cfg.HungTimeout
+	if m.observed.status.Redeploying != "" {
+		limit = max(limit, m.cfg.Policy.PendingTimeout)
+	}
+
+	deadline := m.probes.tracker.HangDeadline(limit)
+	switch {
+	// Each late response restarts the time of the probes, but not that of a service which is seen to be stuck.
+	case m.isStuck(now):
+		deadline = latestOf(threads.lateSince, threads.explainedUntil).Add(limit)
+	case threads.isAlive(now):
+		end := m.waitEnd(limit)
+		if end.IsZero() {
+			return end
+		}
+		deadline = latestOf(deadline, end)
+	case deadline.IsZero():
+		return deadline
+	}
+	return latestOf(deadline, s.resumeBy, threads.firstResultBy, m.longStartEnd())
+}
+
+// waitEnd returns until when a service that lives may respond to nothing, or zero if only the leader may end the wait.
+func (m *Machine) waitEnd(hungTimeout time.Duration) time.Time {
+	s, threads, now := &m.silence, &m.silence.threads, m.step.now
+
+	// A service that responds at all has rule 6. So has one that is not a JVM, and only shows a moving queue.
+	_, isWhollyLate := m.probes.tracker.LateSince()
+	if !isWhollyLate || s.hasAnswer || threads.verdict == verdictUnexplained {
+		return time.Time{}
+	}
+
+	// The service can forge its thread dump and its files, so no finding extends the time again and again (L1).
 	//safeguard:endless-database-wait
-	if w.limit > 0 && end.After(latest) {
-		end = latest
+	end := threads.waitingSince.Add(max(hungTimeout, cmp.Or(s.failingTimeout, WaitWithoutFailingTimeout)))
+	switch {
+	case threads.verdict == verdictDumping:
+		return slices.MinFunc([]time.Time{threads.dumpingSince, end}, time.Time.Compare).Add(m.cfg.Policy.PendingTimeout)
+	case threads.awaitedDependency(now) == "":
+		return end
+
+	// A frozen database looks the same as connections that a database failover has left dead. The leader decides whether
+	// the group moves, and the node only steps in if it does not.
+	case s.failingTimeout > 0:
+		return end.Add(leaderHeadStart)
 	}
-	if end.Before(w.resumeBy) {
-		return w.resumeBy
-	}
-	return end
+	return time.Time{}
 }
 
-// awaitedDependency returns the dependency for which the threads were recently seen to wait, or "".
-func (w *dependencyWait) awaitedDependency(now time.Time) string {
-	if now.Before(w.threads.expires) {
-		return w.threads.dependency
+func latestOf(times ...time.Time) time.Time { return slices.MaxFunc(times, time.Time.Compare) }
+
+// addSilence fills in the fields of snap that describe a service which does not respond in time.
+func (m *Machine) addSilence(snap *Resource, now time.Time) {
+	threads := &m.silence.threads
+	isSlow := snap.Symptom == cluster.SymptomSlow && len(snap.FailedProbes) > 0
+	snap.IsBusy = isSlow || m.explainSilence() == health.SilenceIsQueue
+	if !isSlow {
+		snap.AwaitedDependency = threads.awaitedDependency(now)
 	}
-	return ""
+	if snap.Health == cluster.HealthFailing && threads.isAlive(now) && snap.AwaitedDependency == "" && !m.cfg.Policy.MonitorOnly {
+		snap.WaitsUntil = m.hangDeadline()
+	}
 }
 
-func (m *Machine) trackDependencyWait(view ClusterView) {
-	w, now := &m.wait, m.step.now
-	if w.hasEvidence && !view.AwaitsDependency {
-		w.resumeBy = now.Add(resumeTimeout)
+// handleSilenceView takes in what the node knows about the dependencies of the service.
+func (m *Machine) handleSilenceView(view ClusterView) {
+	s, now := &m.silence, m.step.now
+	if s.hasOutsideCause(now) {
+		s.threads.waitingSince = now
 	}
-	if w.hasEvidence && w.threads.dependency != "" {
-		w.threads.since = now
+	if s.awaitsDependency && !view.AwaitsDependency {
+		s.resumeBy = now.Add(resumeTimeout)
 	}
-	w.hasEvidence, w.limit = view.AwaitsDependency, view.FailingTimeout
+	s.awaitsDependency, s.lacksDependency, s.failingTimeout = view.AwaitsDependency, view.LacksDependency, view.FailingTimeout
+
+	// A new agent continues the outage of the previous one.
+	if !m.hasView {
+		s.isDown = s.isDown || view.InOutage
+	}
 	m.requestInspection()
+}
+
+// trackAnswers notes what the probes show about the users who wait.
+func (m *Machine) trackAnswers(probes health.Assessment) {
+	s := &m.silence
+	s.hasAnswer = probes.HasAnswer
+	if probes.Health != cluster.HealthUnknown {
+		s.isDown = probes.Health.IsDown()
+	}
+	if probes.HasAnswer || probes.Symptom == cluster.SymptomSlow && !m.isQueueUndecided() {
+		s.threads.waitingSince = m.step.now
+	}
 }
 
 // requestInspection has a service inspected regularly while it responds to nothing in time.
 func (m *Machine) requestInspection() {
-	w, now := &m.wait, m.step.now
+	w, now := &m.silence, m.step.now
 	threads := &w.threads
 	lateSince, _ := m.probes.tracker.LateSince()
 
@@ -175,7 +257,7 @@ func (m *Machine) requestInspection() {
 		return
 	}
 	if threads.lateUntil = now; threads.lateSince.IsZero() {
-		threads.lateSince = lateSince
+		threads.lateSince, threads.waitingSince = lateSince, latestOf(lateSince, threads.waitingSince)
 	}
 
 	interval := inspectionInterval
@@ -194,41 +276,45 @@ func (m *Machine) requestInspection() {
 }
 
 func (m *Machine) handleInspection(result ThreadsInspected) {
-	threads, now := &m.wait.threads, m.step.now
+	threads, now := &m.silence.threads, m.step.now
 	if result.Inspection != threads.pending {
 		return // The service has recovered or restarted since.
 	}
 	threads.pending, threads.firstResultBy = 0, time.Time{}
 	hasWorkedSoFar := m.Health(now).Health.Works()
 
+	// A start has its own limit. Only request threads show that the JVM has got past it.
+	if result.Threads == ThreadsHidden && !m.probes.tracker.HasComeUp() {
+		result.Threads = ""
+	}
+
+	// A pool that cannot connect looks like one that has leaked.
+	result.HasLeakedPool = result.HasLeakedPool && !m.silence.lacksDependency
+
+	// One inspection cannot show a leak or a heap that thrashes, so the first verdict excuses nothing.
+	if threads.isAlive(now) && len(threads.recent) > 1 {
+		threads.explainedUntil = now
+	}
+
 	latest := sighting{ThreadsInspected: result, at: now, hasQueueMoved: hasQueueMoved(threads.isUnread, result.IsUnread)}
+	if len(threads.recent) > 0 {
+		latest.hasWrittenDump = hasWrittenDump(threads.recent[len(threads.recent)-1], latest)
+	}
+	if threads.verdict != verdictDumping {
+		threads.dumpingSince = now
+	}
 	threads.isUnread, latest.IsUnread = result.IsUnread, nil
 	threads.recent = slices.DeleteFunc(append(threads.recent, latest), func(s sighting) bool {
 		return now.Sub(s.at) >= max(m.cfg.HungTimeout, sightingLifetime)
 	})
-	if v := threads.verdictAt(now); v == verdictBusy || v == verdictWaiting {
-		threads.explainedUntil = now
-	}
 	threads.verdict, threads.judgedAt = judgeSilence(threads.recent), now
 
 	// If a crowd takes all threads at once, the queue stands still for as long as the page takes. A failover to a hot standby
 	// would reset all waiting requests, so a JVM that shows no fault gets time to prove that it is only busy.
 	threads.undecidedUntil = time.Time{}
 	hasQueue := slices.Contains(slices.Collect(maps.Values(result.IsUnread)), true)
-	if threads.verdict == verdictUnexplained && result.HasDump && hasQueue && hasWorkedSoFar {
+	showsNoFault := threads.verdict == verdictWaiting && result.Threads != ThreadsHalted && threads.awaitedDependency(now) == ""
+	if showsNoFault && hasQueue && hasWorkedSoFar && !threads.isQueueMoving(now) {
 		threads.undecidedUntil = threads.lateSince.Add(min(m.cfg.HungTimeout, queueObservationTime))
-	}
-
-	switch {
-	case threads.verdict != verdictWaiting:
-		threads.expires = time.Time{}
-	case result.AwaitedDependency != "":
-		if threads.dependency == "" {
-			threads.since = now
-		}
-		threads.dependency, threads.expires = result.AwaitedDependency, now.Add(sightingLifetime)
-	}
-	if threads.verdict == verdictBusy {
-		threads.dependency = "" // A later wait gets its own time.
 	}
 }

@@ -121,7 +121,9 @@ type Resource struct {
 	// AwaitedDependency and OverdueAfter are described in cluster.ResourceReport.
 	AwaitedDependency string
 	OverdueAfter      time.Duration
-	// IsBusy means that the service works through a queue of requests, in which its probes wait too.
+	// WaitsUntil is described there too, but is on the boot-time clock.
+	WaitsUntil time.Time
+	// IsBusy means that the service is slow or works through a queue of requests, so that its probes wait too.
 	IsBusy bool
 	// Deployed is resources.Status.Deployed of the latest run.
 	Deployed []string

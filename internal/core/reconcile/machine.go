@@ -36,7 +36,7 @@ type Machine struct {
 	observed          osStatus  // what the operating system last reported
 	probes            probeState
 	failure           failureState
-	wait              dependencyWait
+	silence           silenceState
 	starts            startTimer
 	backends          BackendState
 	hasNewApplication bool      // as in the latest ClusterView
@@ -125,7 +125,7 @@ func (m *Machine) handleView(view ClusterView) {
 	}
 	m.starts.lastGoodOfGroup = view.LastStart
 	m.backends, m.hasNewApplication = view.Backends, view.HasNewApplication
-	m.trackDependencyWait(view)
+	m.handleSilenceView(view)
 	m.injectFailure(view.TestFailure)
 	m.handleRestartOrder(view.RestartOrder)
 

@@ -70,13 +70,15 @@ func (m *Machine) handleProbeResult(result health.Result) {
 func (m *Machine) Health(now time.Time) health.Assessment {
 	tracker := m.currentTracker()
 	probes := tracker.Assess(now)
-	switch _, isLate := tracker.LateSince(); {
-	// Waiting is not hanging. The service continues with its sessions when the dependency returns.
-	case probes.Symptom == cluster.SymptomHung && m.wait.explainsHang(now):
-		probes.Health, probes.Symptom = cluster.HealthFailing, cluster.SymptomErrors
+	if _, isLate := tracker.LateSince(); probes.Health != cluster.HealthFailing || !isLate {
+		return probes
+	}
 
-	// A late response does not refute the evidence of a hang.
-	case probes.Health == cluster.HealthFailing && isLate && m.isStuck(now) && !m.wait.explainsHang(now):
+	// A late response does not refute the evidence of a hang. A service that lives counts as hung when its time is over.
+	isStuck := m.isStuck(now) && m.explainSilence() == health.SilenceIsHang
+	deadline := m.hangDeadline()
+	hasWaitedInVain := m.silence.threads.isAlive(now) && !deadline.IsZero() && !now.Before(deadline)
+	if isStuck || hasWaitedInVain {
 		probes.Health, probes.Symptom, probes.Doubt = cluster.HealthDead, cluster.SymptomHung, ""
 	}
 	return probes
@@ -93,7 +95,7 @@ func (m *Machine) currentTracker() health.Tracker {
 		ports = append(ports, f.Port)
 	}
 	return m.probes.tracker.WithFailedDeployments(notDeployed).WithFailedPorts(ports).WithGraceUntil(m.longStartEnd()).
-		WithMovingQueue(m.isBusy() || m.backends == BackendIsBusy).WithWorkingBackends(m.backends == BackendsHealthy)
+		WithSilence(m.explainSilence()).WithWorkingBackends(m.backends == BackendsHealthy)
 }
 
 // IsStarting reports whether clients are waiting for the resource to pass its probes. A service that this Machine did
@@ -108,7 +110,7 @@ func (m *Machine) NextHealthChange() time.Time {
 	var earliest time.Time
 	deadlines := []time.Time{m.currentTracker().GraceDeadline(), m.hangDeadline()}
 	if m.isQueueUndecided() {
-		deadlines = append(deadlines, m.wait.threads.undecidedUntil)
+		deadlines = append(deadlines, m.silence.threads.undecidedUntil)
 	}
 	for _, deadline := range deadlines {
 		if !deadline.IsZero() && (earliest.IsZero() || deadline.Before(earliest)) {

@@ -130,7 +130,9 @@ func (r *Reconciler) View(inst *Instance, st *cluster.State, stale bool) (Cluste
 		Confirmation:   gs.ConfirmationRequest.Number,
 
 		AwaitsDependency: r.awaitsDependency(inst, st) || r.mayAwaitBackend(inst),
+		LacksDependency:  r.lacksDependency(inst),
 		FailingTimeout:   failingTimeout(inst, st),
+		InOutage:         isOwner && gs.Recovery.InOutage(),
 		Backends:         r.assessBackends(inst),
 		LastStart:        lastStart,
 	}, true

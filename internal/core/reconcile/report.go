@@ -112,6 +112,9 @@ func (p *groupPlanner) resourceReport(res cluster.ResourcePolicy, snap Resource)
 	if !snap.MayMigrateUntil.IsZero() {
 		report.MayMigrateUntil = snap.SinceWall.Add(snap.MayMigrateUntil.Sub(snap.Since))
 	}
+	if !snap.WaitsUntil.IsZero() {
+		report.WaitsUntil = snap.SinceWall.Add(snap.WaitsUntil.Sub(snap.Since))
+	}
 	if p.state.Recovery.Trial.From == p.local.Node {
 		for _, name := range snap.Deployed {
 			report.DeployedApplications = append(report.DeployedApplications, catalog.ValidText(name))

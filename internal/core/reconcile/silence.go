@@ -5,51 +5,64 @@ import (
 	"time"
 )
 
-// A verdict says why a service does not respond in time.
+// A verdict says whether a service that does not respond in time can recover by itself.
 type verdict int
 
 const (
-	verdictUnexplained verdict = iota // The service is hung unless it responds at all.
-	verdictStuck                      // The service is hung, even if a request gets through now and then.
-	verdictWaiting                    // The service waits for another server.
-	verdictBusy                       // The service works through a queue of requests.
+	verdictUnexplained verdict = iota // Nothing shows that it can. It is hung unless it responds at all, or its queue moves.
+	verdictStuck                      // It cannot, even if a request gets through now and then.
+	verdictWaiting                    // It lives, and its threads wait for something.
+	verdictDumping                    // It is paused while it writes a heap dump.
 )
 
 // A sighting is the result of one inspection.
 type sighting struct {
 	ThreadsInspected
-	at            time.Time
-	hasQueueMoved bool // since the previous inspection
+	at time.Time
+
+	// These fields compare it with the previous inspection.
+	hasQueueMoved, hasWrittenDump bool
 }
 
-// minDumpsInDriver is the number of thread dumps in which the same threads must be in the driver. A slow query in a healthy
-// crowd can be in two of them.
-const minDumpsInDriver = 3
-
 // judgeSilence is the one place that decides whether a silent service is hung. recent holds the inspections of the last
-// hung_timeout, oldest first. The order of the questions matters: the queue also moves if the heap thrashes, the pool has
-// leaked or a table is locked, and a page without the database then still works.
+// hung_timeout, oldest first. A kill needs evidence, so a JVM that lives gets the benefit of the doubt, whatever it waits for.
 func judgeSilence(recent []sighting) verdict {
-	dumps := slices.DeleteFunc(slices.Clone(recent), func(s sighting) bool { return s.MissesDump })
+	// A heap dump pauses the JVM, often after its heap has thrashed, and is the only record of the cause.
+	if slices.ContainsFunc(recent, func(s sighting) bool { return s.hasWrittenDump }) {
+		return verdictDumping
+	}
+
+	dumps := slices.DeleteFunc(slices.Clone(recent), func(s sighting) bool { return s.Threads == ThreadsHalted })
 	hasDeadlock := len(dumps) > 0 && dumps[len(dumps)-1].HasDeadlock
-	looksLeaked := len(dumps) > 1 && !slices.ContainsFunc(dumps, func(s sighting) bool { return !s.HasLeakedPool })
-	isPoolShared := looksLeaked && waitersGetConnections(dumps)
+	if hasDeadlock || mostlyCollectsGarbage(recent, len(dumps)) {
+		return verdictStuck
+	}
 
-	switch {
-	case mostlyCollectsGarbage(recent, len(dumps)):
-		return verdictStuck
-	case hasDeadlock, looksLeaked && !isPoolShared:
-		return verdictStuck
-	case len(dumps) >= minDumpsInDriver && stayInDriver(dumps):
+	if findAwaitedDependency(recent) != "" {
 		return verdictWaiting
-	case isPoolShared, slices.ContainsFunc(recent, func(s sighting) bool { return s.hasQueueMoved }):
-		return verdictBusy
+	}
 
-	// Nothing moves. The threads may be taking turns in attempts to connect that time out.
-	case slices.ContainsFunc(dumps, func(s sighting) bool { return s.AwaitedDependency != "" }):
+	// One dump may catch a leaked pool while a thread writes an error page, or a working pool between two holders.
+	leaks := slices.DeleteFunc(slices.Clone(dumps), func(s sighting) bool { return !s.HasLeakedPool })
+	if len(leaks) > 1 && 2*len(leaks) > len(dumps) {
+		return verdictStuck
+	}
+
+	if slices.ContainsFunc(dumps, func(s sighting) bool { return s.Threads == ThreadsBusy || s.Threads == ThreadsHidden }) {
 		return verdictWaiting
 	}
 	return verdictUnexplained
+}
+
+// findAwaitedDependency returns the latest server that an inspection has named, or "". A dump may fall between two attempts to
+// connect.
+func findAwaitedDependency(recent []sighting) string {
+	for _, s := range slices.Backward(recent) {
+		if s.AwaitedDependency != "" {
+			return s.AwaitedDependency
+		}
+	}
+	return ""
 }
 
 // mostlyCollectsGarbage reports whether the JVM has spent more than half of the time on that. A healthy one needs a few
@@ -63,39 +76,11 @@ func mostlyCollectsGarbage(recent []sighting, dumps int) bool {
 	return last.GarbageCollection-first.GarbageCollection > last.at.Sub(first.at)/2
 }
 
-// stayInDriver reports whether every thread that waits for a server in the first dump also does so in all later ones. If the
-// first dump shows only attempts to connect, none of them may have succeeded since.
-func stayInDriver(dumps []sighting) bool {
-	first := dumps[0].InDriver
-	return !slices.ContainsFunc(dumps, func(s sighting) bool {
-		hasConnected := len(first) == 0 && len(s.InDriver) > 0
-		return s.AwaitedDependency == "" || hasConnected || countCommon(first, s.InDriver) < len(first)
-	})
-}
-
-// waitersGetConnections reports whether each dump shows a thread at work that has waited in the pool in the previous one. The pool has then
-// not leaked: its connections are held by requests that spend their time elsewhere, such as in a web service.
-func waitersGetConnections(dumps []sighting) bool {
-	for i := 1; i < len(dumps); i++ {
-		if countCommon(dumps[i].OutsidePool, dumps[i-1].InPool) == 0 {
-			return false
-		}
-	}
-	return true
-}
-
-// countCommon returns how many of the threads are among the others.
-func countCommon(threads, others []string) (count int) {
-	isOther := make(map[string]bool, len(others))
-	for _, id := range others {
-		isOther[id] = true
-	}
-	for _, id := range threads {
-		if isOther[id] {
-			count++
-		}
-	}
-	return count
+// hasWrittenDump reports whether a JVM that delivers no thread dump has written more between two inspections than a paused
+// process logs. The name of a heap dump can be anything, so its growth is the evidence.
+func hasWrittenDump(previous, latest sighting) bool {
+	const minGrowth = 1 << 20
+	return previous.BytesWritten > 0 && latest.BytesWritten-previous.BytesWritten >= minGrowth && !latest.hasQueueMoved
 }
 
 // hasQueueMoved reports whether the service has read a request that was waiting at the previous inspection. A connection

@@ -2,6 +2,7 @@ package reconcile
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"testing"
 	"time"
@@ -14,46 +15,109 @@ import (
 func TestJudgeSilence(t *testing.T) {
 	type seen = ThreadsInspected
 	collected := func(seconds time.Duration) seen {
-		return seen{HasGarbageCollection: true, GarbageCollection: seconds * time.Second}
+		return seen{Threads: ThreadsBusy, HasGarbageCollection: true, GarbageCollection: seconds * time.Second}
 	}
-	inDriver := func(threads ...string) seen { return seen{AwaitedDependency: testDatabase, InDriver: threads} }
-	pool := func(waiting, working string) seen {
-		return seen{HasLeakedPool: true, InPool: []string{waiting}, OutsidePool: []string{working}}
-	}
-	missed, leak, deadlock := seen{MissesDump: true}, seen{HasLeakedPool: true}, seen{HasDeadlock: true}
+	wrote := func(bytes int64) seen { return seen{Threads: ThreadsHalted, BytesWritten: bytes} }
+	busy, idle, hidden, halted := seen{Threads: ThreadsBusy}, seen{Threads: ThreadsIdle}, seen{Threads: ThreadsHidden}, seen{Threads: ThreadsHalted}
+	leak, deadlock := seen{Threads: ThreadsBusy, HasLeakedPool: true}, seen{Threads: ThreadsBusy, HasDeadlock: true}
+	inDriver := seen{AwaitedDependency: testDatabase}
 
 	for name, c := range map[string]struct {
-		inspections       []seen
-		ifMoving, ifStill verdict
+		inspections []seen
+		want        verdict
 	}{
-		"no finding":                   {[]seen{{}, {}, {}}, verdictBusy, verdictUnexplained},
-		"little garbage collection":    {[]seen{collected(500), collected(505), collected(509)}, verdictBusy, verdictUnexplained},
-		"mostly garbage collection":    {[]seen{collected(0), collected(9), collected(18)}, verdictStuck, verdictStuck},
-		"no counters and few dumps":    {[]seen{missed, {}, missed}, verdictStuck, verdictStuck},
-		"no counters and most dumps":   {[]seen{{}, missed, {}}, verdictBusy, verdictUnexplained},
-		"counters but no dump":         {[]seen{{HasGarbageCollection: true, MissesDump: true}}, verdictBusy, verdictUnexplained},
-		"deadlock":                     {[]seen{inDriver("1"), deadlock}, verdictStuck, verdictStuck},
-		"leaked pool":                  {[]seen{leak, missed, leak}, verdictStuck, verdictStuck},
-		"leak beside a long poll":      {[]seen{pool("1", "9"), pool("2", "9"), pool("3", "9")}, verdictStuck, verdictStuck},
-		"leak beside one error page":   {[]seen{pool("1", "9"), pool("2", "1"), pool("3", "9")}, verdictStuck, verdictStuck},
-		"holders outside the driver":   {[]seen{pool("1", "9"), pool("2", "1"), pool("3", "2")}, verdictBusy, verdictBusy},
-		"one dump between two queries": {[]seen{inDriver("1"), leak, inDriver("2")}, verdictBusy, verdictWaiting},
-		"locked table":                 {[]seen{inDriver("1", "2"), inDriver("2", "1"), inDriver("1", "2", "3")}, verdictWaiting, verdictWaiting},
-		"one slow query in a crowd":    {[]seen{inDriver("1", "2"), inDriver("1", "3"), inDriver("1", "4")}, verdictBusy, verdictWaiting},
-		"a pool that cannot connect":   {[]seen{inDriver(), inDriver(), inDriver()}, verdictWaiting, verdictWaiting},
-		"a pool that has connected":    {[]seen{inDriver(), inDriver("1"), inDriver("2")}, verdictBusy, verdictWaiting},
-		"too early for a locked table": {[]seen{inDriver("1"), inDriver("1")}, verdictBusy, verdictWaiting},
+		"not a JVM":                          {[]seen{{}, {}, {}}, verdictUnexplained},
+		"threads that wait for anything":     {[]seen{busy, busy, busy}, verdictWaiting},
+		"dumps are turned off":               {[]seen{hidden, hidden, hidden}, verdictWaiting},
+		"no busy thread":                     {[]seen{idle, idle, idle}, verdictUnexplained},
+		"little garbage collection":          {[]seen{collected(500), collected(505), collected(509)}, verdictWaiting},
+		"mostly garbage collection":          {[]seen{collected(0), collected(9), collected(18)}, verdictStuck},
+		"no counters and few dumps":          {[]seen{halted, busy, halted}, verdictStuck},
+		"no counters and most dumps":         {[]seen{busy, halted, busy}, verdictWaiting},
+		"counters but no dump":               {[]seen{{HasGarbageCollection: true, Threads: ThreadsHalted}}, verdictUnexplained},
+		"a heap dump":                        {[]seen{halted, wrote(5 << 20), wrote(90 << 20)}, verdictDumping},
+		"a large log that grows a little":    {[]seen{busy, wrote(90 << 20), wrote(90<<20 + 50_000)}, verdictStuck},
+		"deadlock":                           {[]seen{inDriver, deadlock}, verdictStuck},
+		"leaked pool":                        {[]seen{leak, halted, leak}, verdictStuck},
+		"leak beside one error page":         {[]seen{leak, busy, leak}, verdictStuck},
+		"a working pool between two holders": {[]seen{busy, leak, busy}, verdictWaiting},
+		"a pool between attempts to connect": {[]seen{leak, inDriver, leak}, verdictWaiting},
 	} {
-		for isMoving, want := range map[bool]verdict{true: c.ifMoving, false: c.ifStill} {
-			var recent []sighting
-			for i, result := range c.inspections {
-				recent = append(recent, sighting{result, clustertest.Boot.Add(time.Duration(i) * inspectionInterval), isMoving})
-			}
-			if got := judgeSilence(recent); got != want {
-				t.Errorf("%s, moving queue %t: got verdict %d, want %d", name, isMoving, got, want)
-			}
+		var recent []sighting
+		for i, result := range c.inspections {
+			s := sighting{ThreadsInspected: result, at: clustertest.Boot.Add(time.Duration(i) * inspectionInterval)}
+			s.hasWrittenDump = i > 0 && hasWrittenDump(recent[i-1], s)
+			recent = append(recent, s)
+		}
+		if got := judgeSilence(recent); got != c.want {
+			t.Errorf("%s: got verdict %d, want %d", name, got, c.want)
 		}
 	}
+}
+
+func TestLivingJVMGetsTheLongerTimeout(t *testing.T) {
+	for name, c := range map[string]struct{ hung, failing, want time.Duration }{
+		"defaults":                {30 * time.Second, 5 * time.Minute, 5 * time.Minute},
+		"a short failing_timeout": {30 * time.Second, time.Minute, time.Minute},
+		"a long hung_timeout":     {10 * time.Minute, 5 * time.Minute, 10 * time.Minute},
+		"never":                   {30 * time.Second, 0, 5 * time.Minute},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newDatabaseClient(t)
+			s.machine.cfg.HungTimeout, s.failingTimeout = c.hung, c.failing
+			s.inspect = func(uint64) ThreadsInspected { return ThreadsInspected{Threads: ThreadsBusy} }
+			s.run(health.Timeout, 40*time.Second)
+			if s.report.Health != cluster.HealthFailing || s.report.WaitsUntil.IsZero() {
+				t.Fatalf("%+v", s.report)
+			}
+			s.expectKillAfter(t, c.want-40*time.Second)
+		})
+	}
+}
+
+func TestRecognizedDatabaseIsAwaitedWithoutFailingTimeout(t *testing.T) {
+	s := newDatabaseClient(t)
+	s.failingTimeout = 0
+	if s.run(health.Timeout, time.Hour); len(s.actions) > 0 || !s.report.WaitsUntil.IsZero() {
+		t.Errorf("%v, %+v", s.actions, s.report)
+	}
+}
+
+// A compromised service chooses what each inspection finds.
+func TestChangingFindingsDoNotPostponeTheKillForever(t *testing.T) {
+	findings := []ThreadsInspected{{Threads: ThreadsBusy}, {Threads: ThreadsBusy, HasDeadlock: true}, {Threads: ThreadsHidden},
+		{Threads: ThreadsBusy, AwaitedDependency: testDatabase}, {Threads: ThreadsHalted, BytesWritten: 1 << 20}}
+	for seed := range uint64(20) {
+		s, rng := newDatabaseClient(t), rand.New(rand.NewPCG(seed, 0))
+		s.inspect = func(n uint64) ThreadsInspected {
+			found := findings[rng.IntN(len(findings))]
+			found.BytesWritten *= int64(n)
+			return found
+		}
+		if s.run(health.Timeout, testFailingTimeout+s.machine.cfg.Policy.PendingTimeout+5*time.Second); !slices.Contains(s.actions, ActKill) {
+			t.Errorf("seed %d: not killed: %+v", seed, s.report)
+		}
+	}
+}
+
+func TestNewAgentDoesNotEndAnOutageForAQueue(t *testing.T) {
+	for inOutage, want := range map[bool]cluster.Health{false: cluster.HealthImpaired, true: cluster.HealthFailing} {
+		s := newErringService(t)
+		s.machine.hasView = false
+		s.step(ClusterView{InOutage: inOutage, Proven: []string{s.machine.probes.fingerprints["web"]}})
+		s.inspect = movingQueue
+		began := s.now
+		for s.now.Sub(began) < time.Minute {
+			s.probeSlowly(began)
+		}
+		if s.report.Health != want {
+			t.Errorf("in an outage: %t: %+v", inOutage, s.report)
+		}
+	}
+}
+
+func movingQueue(inspection uint64) ThreadsInspected {
+	return ThreadsInspected{Threads: ThreadsBusy, IsUnread: map[string]bool{fmt.Sprint(inspection - 1): false, fmt.Sprint(inspection): true}}
 }
 
 func TestOnePauseDoesNotEndACrowd(t *testing.T) {
@@ -62,10 +126,11 @@ func TestOnePauseDoesNotEndACrowd(t *testing.T) {
 	var pausePerInspection time.Duration
 	s.inspect = func(n uint64) ThreadsInspected {
 		paused += pausePerInspection
-		return ThreadsInspected{HasGarbageCollection: true, GarbageCollection: paused,
-			IsUnread: map[string]bool{fmt.Sprint(n - 1): false, fmt.Sprint(n): true}}
+		found := movingQueue(n)
+		found.HasGarbageCollection, found.GarbageCollection = true, paused
+		return found
 	}
-	s.run(health.Timeout, 5*time.Minute)
+	s.run(health.Timeout, 90*time.Second)
 	paused += 11 * time.Second
 	if s.run(health.Timeout, 2*time.Minute); len(s.actions) > 0 {
 		t.Fatalf("after one pause: %v", s.actions)
@@ -84,7 +149,7 @@ func TestQueueThatMovesInBurstsIsNoHang(t *testing.T) {
 	began := s.now
 	s.inspect = func(uint64) ThreadsInspected {
 		bursts := s.now.Sub(began) / pageTime
-		return ThreadsInspected{HasDump: true, IsUnread: map[string]bool{fmt.Sprint(bursts - 1): false, fmt.Sprint(bursts): true}}
+		return ThreadsInspected{Threads: ThreadsBusy, IsUnread: map[string]bool{fmt.Sprint(bursts - 1): false, fmt.Sprint(bursts): true}}
 	}
 	for s.now.Sub(began) < 2*time.Minute {
 		if s.probeSlowly(began); !s.report.Health.Works() || len(s.actions) > 0 {
@@ -93,17 +158,18 @@ func TestQueueThatMovesInBurstsIsNoHang(t *testing.T) {
 	}
 }
 
-func TestQueueThatStandsStillIsAHang(t *testing.T) {
+func TestQueueThatStandsStillIsAnOutage(t *testing.T) {
 	queued := map[string]bool{"probe": true}
 	for name, c := range map[string]struct {
-		found     ThreadsInspected
-		hungAfter time.Duration
+		found                  ThreadsInspected
+		downAfter, killedAfter time.Duration
 	}{
-		"a JVM that responds": {ThreadsInspected{HasDump: true, IsUnread: queued}, 30 * time.Second},
-		"a frozen JVM":        {ThreadsInspected{MissesDump: true, IsUnread: queued}, 0},
-		"a deadlock":          {ThreadsInspected{HasDump: true, HasDeadlock: true, IsUnread: queued}, 0},
-		"no queue":            {ThreadsInspected{HasDump: true}, 0},
-		"another program":     {ThreadsInspected{IsUnread: queued}, 0},
+		"a JVM that responds": {ThreadsInspected{Threads: ThreadsBusy, IsUnread: queued}, 30 * time.Second, testFailingTimeout},
+		"a frozen JVM":        {ThreadsInspected{Threads: ThreadsHalted, IsUnread: queued}, 0, 30 * time.Second},
+		"a deadlock":          {ThreadsInspected{Threads: ThreadsBusy, HasDeadlock: true, IsUnread: queued}, 0, 30 * time.Second},
+		"no queue":            {ThreadsInspected{Threads: ThreadsBusy}, 0, testFailingTimeout},
+		"no busy thread":      {ThreadsInspected{Threads: ThreadsIdle, IsUnread: queued}, 0, 30 * time.Second},
+		"another program":     {ThreadsInspected{IsUnread: queued}, 0, 30 * time.Second},
 	} {
 		s := newDatabaseClient(t)
 		s.inspect = func(uint64) ThreadsInspected { return c.found }
@@ -111,15 +177,13 @@ func TestQueueThatStandsStillIsAHang(t *testing.T) {
 		for s.report.Health.Works() && s.now.Sub(began) < time.Minute {
 			s.probeSlowly(began)
 		}
-		if took, want := s.now.Sub(began), max(c.hungAfter, defaultProbeFailsAfter); took < want || took > want+4*time.Second {
-			t.Errorf("%s is hung after %s, want %s", name, took, want)
+		if took, want := s.now.Sub(began), max(c.downAfter, defaultProbeFailsAfter); took < want || took > want+4*time.Second {
+			t.Errorf("%s is down after %s, want %s", name, took, want)
 		}
 		if got := s.machine.failure.firstSymptom; got.Sub(began) > time.Second || got.IsZero() {
 			t.Errorf("%s: the outage begins at %s, want %s", name, got, began)
 		}
-		if s.run(health.Timeout, began.Add(33*time.Second).Sub(s.now)); !slices.Contains(s.actions, ActKill) {
-			t.Errorf("%s is not killed after hung_timeout", name)
-		}
+		t.Run(name, func(t *testing.T) { s.expectKillAfter(t, began.Add(c.killedAfter).Sub(s.now)) })
 	}
 }
 

@@ -74,7 +74,7 @@ func (m *Machine) buildSnapshot(probes health.Assessment, now time.Time) Resourc
 	if snap.State == cluster.StateOnline {
 		snap.FailedParts, snap.UnconfirmedProbes = m.failedParts(), m.probes.tracker.UnconfirmedProbes()
 		snap.LostApplications = m.lostApplications()
-		snap.AwaitedDependency, snap.IsBusy = m.wait.awaitedDependency(now), m.isBusy()
+		m.addSilence(&snap, now)
 		snap.Redeploying, snap.ApplicationMissing = catalog.ValidText(st.Redeploying), st.ApplicationMissing
 		snap.SessionError = catalog.ValidText(st.SessionError)
 	}

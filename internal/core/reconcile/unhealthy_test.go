@@ -25,12 +25,13 @@ type erringService struct {
 	threadsAwait      string                               // the result of each inspection
 	inspect           func(number uint64) ThreadsInspected // replaces threadsAwait
 	hasNewApplication bool
+	failingTimeout    time.Duration
 }
 
 func newErringService(t *testing.T) *erringService {
 	res := clustertest.Resource("app")
 	res.RunOn, res.PendingTimeout = cluster.RunOnEveryNode, 3*time.Minute
-	s := &erringService{now: clustertest.Boot, state: clustertest.State(t)}
+	s := &erringService{now: clustertest.Boot, state: clustertest.State(t), failingTimeout: testFailingTimeout}
 	s.state.Policy.Groups = []cluster.GroupPolicy{clustertest.Group("web", res)}
 	s.state.Groups = map[string]cluster.GroupState{"web": {Phase: cluster.PhaseOwned, Owner: "n1", Epoch: 1}}
 	s.machine = NewMachine(MachineConfig{Policy: res, HungTimeout: time.Hour,
@@ -62,7 +63,7 @@ func (s *erringService) run(outcome health.Outcome, d time.Duration) {
 }
 
 func (s *erringService) pass() {
-	s.step(ClusterView{RestartOrder: s.order, AwaitsDependency: s.awaits, FailingTimeout: testFailingTimeout,
+	s.step(ClusterView{RestartOrder: s.order, AwaitsDependency: s.awaits, FailingTimeout: s.failingTimeout,
 		HasNewApplication: s.hasNewApplication})
 	local := Local{Node: "n2", Resources: map[string]map[string]Resource{"web": {"app": s.machine.TakeSnapshot(s.now)}}}
 	plan := PlanGroups(s.state.Policy, s.state, local, s.now)

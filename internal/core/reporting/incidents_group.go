@@ -55,13 +55,19 @@ func (ins *inspector) resourceCause(g *cluster.GroupPolicy, node, resource strin
 	r := ins.snap.Report(node, g.Name).Resources[resource]
 	cause := scheduler.DescribeResource(resource, node, r)
 	dependency := ins.snap.DescribeDependencies(g)
-	if !dependency.IsZero() && (r.Symptom == cluster.SymptomErrors || r.Symptom == cluster.SymptomNotDeployed) {
+
+	// An address that had expired before the outage began has its own alert, and is probably not the cause.
+	gs := ins.snap.State.Groups[g.Name]
+	checked := ins.snap.Report(gs.Owner, g.Name).Dependencies
+	beganLater := !gs.Recovery.InOutage() || checked.ExpiresAt.Before(gs.Recovery.Since)
+	isOutdated := len(checked.Expired) > 0 && !checked.MayExplainFailure() && beganLater
+	if !dependency.IsZero() && (r.Symptom == cluster.SymptomErrors && !isOutdated || r.Symptom == cluster.SymptomNotDeployed) {
 		return dependency
 	}
 	if r.IsStartOverdue() {
 		return cause.With(dependency)
 	}
-	if r.StoppedManually || r.RestartedExternally || r.Redeploying != "" || r.AwaitedDependency != "" || r.Doubt != "" {
+	if r.StoppedManually || r.RestartedExternally || r.Redeploying != "" || r.AwaitedDependency != "" || !r.WaitsUntil.IsZero() || r.Doubt != "" {
 		return cause
 	}
 

@@ -147,6 +147,8 @@ func DescribeResource(resource, node string, r cluster.ResourceReport) catalog.M
 		return catalog.New(catalog.CauseRedeployment, "resource", resource, "node", node, "application", r.Redeploying).With(r.Detail)
 	case r.AwaitedDependency != "":
 		return catalog.New(catalog.DependencyAwaited, "resource", resource, "node", node).With(catalog.NameDependency(r.AwaitedDependency))
+	case !r.WaitsUntil.IsZero():
+		code = catalog.CauseThreadsWait
 	case doubtCauses[r.Doubt] != "":
 		code = doubtCauses[r.Doubt]
 	case r.Symptom == cluster.SymptomHung:

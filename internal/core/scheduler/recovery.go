@@ -25,8 +25,6 @@ const (
 	dependencyDelay = 15 * time.Second
 	// maxReconnectDelay is the longest pause between two retransmissions of TCP on Linux.
 	maxReconnectDelay = 2 * time.Minute
-	// sharedCauseWait is Tomcat's default session timeout. After it, there are no sessions left to protect.
-	sharedCauseWait = 30 * time.Minute
 	// unreachableDelay replaces failing_timeout if nobody can connect to the virtual IP.
 	unreachableDelay = time.Minute
 	// trialTimeout ends a trial that could not be undone, for example because of maintenance mode.
@@ -125,16 +123,27 @@ func (p *planner) nextStep() step {
 		}
 	}
 
+	// A JVM whose threads wait is restarted by its own node when its time is over. A move would come no sooner, and the
+	// standby may have older files.
+	if f, found := p.findWaitingJVM(); found && worst.health == cluster.HealthFailing {
+		return step{note: p.announceAt(step{node: p.owner, fault: f}, f.report.WaitsUntil)}
+	}
+
 	// With any other cause outside the owner, a restart would only end the sessions. A dead service has none, and the
 	// name of the dependency may be wrong, so it is still tried now and then (L1).
 	if cause := p.sharedCause(worst); !cause.IsZero() {
-		since, limit := record.Since, sharedCauseWait
+		since, limit := record.Since, cluster.SharedCauseWait
 		if worst.health == cluster.HealthDead {
 			since, limit = slices.MaxFunc([]time.Time{since, record.StepAt}, time.Time.Compare), p.longestRetryDelay()
 		}
+
+		// The owner reports when an address that was unreachable before the outage stops being a cause.
+		until, checked := since.Add(limit), p.report.Dependencies
+		if worst.health == cluster.HealthFailing && checked.MayExplainFailure() && !checked.ExpiresAt.IsZero() && checked.ExpiresAt.Before(until) {
+			until = checked.ExpiresAt
+		}
 		if wait := p.waitSince(since, limit); wait > 0 {
-			return step{wait: wait, note: catalog.New(catalog.WaitSharedCause, "group", p.group.Name, "owner", p.owner,
-				"until", since.Add(limit)).With(cause)}
+			return step{wait: wait, note: catalog.New(catalog.WaitSharedCause, "group", p.group.Name, "owner", p.owner, "until", until).With(cause)}
 		}
 	}
 
@@ -156,6 +165,16 @@ func (p *planner) nextStep() step {
 		return p.guess(worst)
 	}
 	return p.retry(worst)
+}
+
+// findWaitingJVM returns a fault that the owner will end with a restart. The other faults may be its consequences.
+func (p *planner) findWaitingJVM() (fault, bool) {
+	for _, f := range p.faults {
+		if !f.report.WaitsUntil.IsZero() {
+			return f, true
+		}
+	}
+	return fault{}, false
 }
 
 // findDoubt returns why the group may be serving its users although it is failing.
@@ -430,7 +449,8 @@ func (p *planner) sharedCause(f fault) catalog.Message {
 	if isReached && f.health == cluster.HealthFailing {
 		isReached = p.waitFor(timerCutOff, other, dependencyDelay) == 0
 	}
-	if len(p.record.Unreachable) > 0 && !isReached {
+	haveExpired := f.health == cluster.HealthFailing && containsAll(p.report.Dependencies.Expired, p.record.Unreachable)
+	if len(p.record.Unreachable) > 0 && !isReached && !haveExpired {
 		return p.snap.describeDependencies(p.group, p.record)
 	}
 
@@ -533,9 +553,9 @@ func (p *planner) standbyRestartWait(node string, f fault) (time.Duration, bool)
 	hasStartedInVain := !f.report.HasWorked || f.report.FailsSinceStart
 	isIdleDuringOutage := !mayHaveClients && p.record.InOutage()
 	delay := min(standbyRestartDelay, p.group.FailingTimeout)
-	switch {
-	case len(p.snap.Report(node, p.group.Name).Dependencies.Unreachable) > 0:
-		delay = sharedCauseWait
+	switch checked := p.snap.Report(node, p.group.Name).Dependencies; {
+	case checked.MayExplainFailure(), len(checked.Unreachable) > 0 && hasStartedInVain:
+		delay = cluster.SharedCauseWait
 	case mayHaveClients && !p.health.Works() && f.report.HasWorked:
 		delay = p.group.FailingTimeout
 	case hasStartedInVain && !isIdleDuringOutage:

@@ -387,18 +387,23 @@ func (p *planner) observeDependencies() {
 	}
 }
 
-// describeDependencies states which members cannot reach the first dependency that the owner lacks. It returns the zero
-// Message if the owner lacks none.
+// describeDependencies states which members cannot reach the first dependency that the owner lacks, preferring one that has
+// not expired. It returns the zero Message if the owner lacks none.
 func (s *Snapshot) describeDependencies(g *cluster.GroupPolicy, record cluster.Recovery) catalog.Message {
 	if len(record.Unreachable) == 0 {
 		return catalog.Message{}
 	}
-	endpoint := record.Unreachable[0]
+	expired := s.Report(s.State.Groups[g.Name].Owner, g.Name).Dependencies.Expired
+	current := slices.IndexFunc(record.Unreachable, func(e string) bool { return !slices.Contains(expired, e) })
+	endpoint := record.Unreachable[max(current, 0)]
 	members := s.State.PossibleOwners(*g)
 	cutOff := slices.DeleteFunc(slices.Clone(members), func(node string) bool {
 		report, _ := s.CurrentReport(node, g.Name)
 		return node != s.State.Groups[g.Name].Owner && !slices.Contains(report.Dependencies.Unreachable, endpoint)
 	})
+	if len(cutOff) == len(members) && current < 0 {
+		return catalog.New(catalog.DependencyDown, "longer_than", cluster.SharedCauseWait).With(catalog.NameDependency(endpoint))
+	}
 	if len(cutOff) == len(members) {
 		return catalog.New(catalog.DependencyDown).With(catalog.NameDependency(endpoint))
 	}

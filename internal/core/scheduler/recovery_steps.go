@@ -58,7 +58,7 @@ func (p *planner) takeStep(s step) bool {
 		return false
 	}
 	if s.wait > 0 {
-		p.note(*p.group, p.announce(s))
+		p.note(*p.group, p.announceAt(s, p.snap.View.Wall.Add(s.wait)))
 		return false
 	}
 	isRestart := s.node == p.owner
@@ -177,11 +177,12 @@ func (p *planner) restartStandby() bool {
 	return false
 }
 
-// isOwnersWaitEnding reports whether the owner is about to give up waiting for a dependency that accepts connections. Its
-// node then restarts the service without asking the leader.
+// isOwnersWaitEnding reports whether the owner is about to give up on a JVM that waits, although no dependency is known
+// to be down. Its node then restarts the service without asking the leader.
 func (p *planner) isOwnersWaitEnding() bool {
 	isWaiting := slices.ContainsFunc(p.faults, func(f fault) bool { return f.report.AwaitedDependency != "" })
-	return isWaiting && len(p.record.Unreachable) == 0 && p.waitWhileFailing(p.group.FailingTimeout) < time.Minute
+	_, isRestartAnnounced := p.findWaitingJVM()
+	return (isRestartAnnounced || isWaiting && len(p.record.Unreachable) == 0) && p.waitWhileFailing(p.group.FailingTimeout) < time.Minute
 }
 
 // recoverStrandedGroup applies the recovery policy to a group that has lost its owner and that no node can take.
@@ -337,8 +338,8 @@ func (p *planner) isInitialStart(f fault) bool {
 	return p.snap.isColdStart() || isFirstStart
 }
 
-// announce returns the note for a step that is not due yet.
-func (p *planner) announce(s step) catalog.Message {
+// announceAt returns the note for a step that is due at a later time.
+func (p *planner) announceAt(s step, due time.Time) catalog.Message {
 	if m := p.maintenanceOfFaults(); m != nil {
 		return catalog.New(catalog.WaitRecoverySuppressed, "group", p.group.Name, "scope", m.Scope)
 	}
@@ -351,7 +352,7 @@ func (p *planner) announce(s step) catalog.Message {
 	case s.node == p.owner:
 		code = catalog.WaitOwnerRestart
 	}
-	return catalog.New(code, "group", p.group.Name, "owner", p.owner, "to", s.node, "at", p.snap.View.Wall.Add(s.wait).Round(time.Second))
+	return catalog.New(code, "group", p.group.Name, "owner", p.owner, "to", s.node, "at", due.Round(time.Second))
 }
 
 // turnedOff returns the step for a rule that a key turns off.

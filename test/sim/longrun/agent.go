@@ -124,7 +124,7 @@ func (a *agent) runPass() {
 }
 
 func (a *agent) connectToDatabase(attempt reconcile.DependencyAttempt) {
-	result := reconcile.DependencyResult{ID: attempt.ID, Connected: !a.node.has(databaseDown)}
+	result := reconcile.DependencyResult{ID: attempt.ID, Connected: !a.node.has(databaseDown) && !a.node.has(oldAddressOff)}
 	takes := time.Millisecond
 	if !result.Connected && a.pair.setup.waitsForDatabase {
 		takes = reconcile.DependencyTimeout

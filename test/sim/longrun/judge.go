@@ -13,6 +13,7 @@ const (
 	sharedCauseWait   = 30 * time.Minute
 	deadBound         = 7 * time.Minute
 	newVersionTime    = 30 * time.Minute
+	heapDumpTime      = 3 * time.Minute
 	// attemptTime is how long it takes to detect a fault, stop the service and start it again.
 	attemptTime = 2 * time.Minute
 	// errorTolerance is how long a new service may respond with errors before a planned move is undone.
@@ -46,6 +47,7 @@ type history struct {
 	worked       time.Duration // some deciding application passed its probes
 	worseThanHot time.Duration // the other member passed a deciding probe that this one failed
 	aloneCutOff  time.Duration // only the other member reached the database
+	reached      time.Duration // it reached the listed address
 	useless      time.Duration // clients could not connect, or no application was deployed
 	unusable     time.Duration // it was not intact, or an administrator had taken it out of service
 	stopped      time.Duration // by the cluster, while it responded
@@ -70,7 +72,7 @@ type judge struct {
 	notHidden   time.Duration // no database outage was hidden from the probes of the owner
 	plannedMove time.Duration
 	defective   time.Duration // some member
-	mayWait     time.Duration // L1 let the owner wait for an administrator, or for the start of a new version
+	mayWait     time.Duration // L1 let the owner wait for an administrator, for the start of a new version or for a listed address
 	workExcused time.Duration // there was no planned work, or it had to wait for an administrator
 
 	triedFor      time.Duration // how long the owner has responded since plannedMove
@@ -102,7 +104,7 @@ func (j *judge) noteFault(n *node, kind faultKind) {
 	switch kind {
 	case switchover:
 		n.history.askedToLeave, n.peer().history.askedToLeave = j.pair.now, j.pair.now
-	case crash, hang, poolExhausted, deadConnections, thrashing: // These leave the member intact, but can ruin an attempt.
+	case crash, hang, poolExhausted, deadConnections, thrashing, threadsStuck, queueTrickles, acceptorEnded: // These leave the member intact, but can ruin an attempt.
 		n.history.unusable, j.defective = j.pair.now, j.pair.now
 	case brokenWAR, badEdit:
 		j.noteChange()
@@ -172,6 +174,7 @@ func (j *judge) sample() {
 		mark(&h.worseThanHot, isStillStarting || isOnlyCrowded || isWorseAt(probedPage) || reportsDecide && isWorseAt(reportsPage) ||
 			p.setup.probesLogin && isWorseAt(loginPage))
 		mark(&h.aloneCutOff, n.has(databaseDown) && !peer.has(databaseDown))
+		mark(&h.reached, !n.up || !n.has(databaseDown) && !n.has(oldAddressOff))
 		mark(&h.useless, n.has(portsClosed) || n.responds() && n.isDead())
 		mark(&h.unusable, !n.isIntact() || n.isAskedToLeave())
 		mark(&j.bothFailed, isFailing && peer.responds() && peer.respond(probedPage) != correct)
@@ -182,7 +185,8 @@ func (j *judge) sample() {
 			if !n.isDead() && !n.hasNoFreeThread() {
 				j.triedFor += time.Second
 			}
-			mark(&j.mayWait, n.isMigrating() || j.mayServeDespiteAttempt(n))
+			blamesOldAddress := n.has(oldAddressOff) && p.now-h.reached < sharedCauseWait
+			mark(&j.mayWait, n.isMigrating() || j.mayServeDespiteAttempt(n) || blamesOldAddress)
 			isWithheld = !n.hasVIP && !n.isDead() && n.servedShare() > 0
 			works = n.hasVIP && !isFailing && n.servedShare() > 0
 		}
@@ -249,7 +253,7 @@ func (j *judge) checkStop(n *node) {
 	}
 
 	outage := p.now - j.databaseUp
-	isWaitDue := p.setup.namesDatabase && outage > 2*detectionTime && p.now-j.troubledSince < sharedCauseWait
+	isWaitDue := p.setup.namesDatabase && outage > 2*detectionTime && p.now-min(j.troubledSince, n.history.reached) < sharedCauseWait
 	if isWaitDue && n.isOwner() && p.users.holder == n.process && !j.isRecent(n.history.askedToLeave) {
 		p.violate("L5: the sessions on %s are ended although no member reaches the database", n.name)
 	}

@@ -51,14 +51,13 @@ type Weakening string
 const (
 	weakEagerGuess   Weakening = "eager-guess"
 	weakNoBackoff    Weakening = "no-backoff"
-	weakSlowIsHung   Weakening = "slow-is-hung"
 	weakNoDependency Weakening = "no-dependency"
 	weakNoGuess      Weakening = "no-guess"
 	weakNoRetry      Weakening = "no-retry"
 )
 
 // Weakenings lists the valid values.
-var Weakenings = []Weakening{weakEagerGuess, weakNoBackoff, weakSlowIsHung, weakNoDependency, weakNoGuess, weakNoRetry}
+var Weakenings = []Weakening{weakEagerGuess, weakNoBackoff, weakNoDependency, weakNoGuess, weakNoRetry}
 
 func (w Weakening) applyTo(g *config.Group) {
 	switch service := &g.Resources[0]; w {
@@ -66,8 +65,6 @@ func (w Weakening) applyTo(g *config.Group) {
 		g.FailingTimeout = time.Minute
 	case weakNoBackoff:
 		g.RetryPeriod = g.FailingTimeout
-	case weakSlowIsHung:
-		service.Probes[0].Timeout = time.Second
 	case weakNoDependency:
 		service.ExternalDependencies = nil
 	case weakNoGuess:

@@ -32,6 +32,9 @@ type setup struct {
 	fillsThreads        bool // requests that hang occupy all threads of Tomcat
 	needsRestart        bool // it does not reconnect after a database outage
 	hidesErrors         bool // the probed page responds with status 200 without the database
+
+	hidesDriver bool // a thread dump does not show that the requests wait for the database
+	hasNoDumps  bool // an option of the JVM turns thread dumps off
 }
 
 // reportsMode says whether there is a second application, and what its probe is for.
@@ -99,6 +102,13 @@ const (
 	endlessMigration
 	debuggerWaits
 	reportsNotDeployed
+	backendFrozen
+	threadsStuck
+	queueTrickles
+	crowdWithFreeThread
+	heapDump
+	acceptorEnded
+	oldAddressOff
 	faultKinds
 )
 
@@ -134,14 +144,23 @@ var faultTable = [faultKinds]struct {
 	databaseFrozen:  {"the database accepts connections, but does not respond", 0, 0, 0},
 	deadConnections: {"a database failover leaves dead connections", 0, 0, 0},
 
+	// addWaitingThreads draws these.
+	backendFrozen: {name: "a web service that the requests need does not respond"},
+	threadsStuck:  {name: "all threads are stuck in the application"},
+	queueTrickles: {name: "one request leaves the queue every 15 s"},
+	acceptorEnded: {name: "the thread that accepts connections has ended"},
+
 	// Only the tests of single outcomes have these.
-	crowd:              {name: "requests queue for 50 s"},
-	thrashing:          {name: "the JVM mostly collects garbage"},
-	probeLockedOut:     {name: "the probes get status 403"},
-	migration:          {name: "a new version migrates its database for 200 s"},
-	endlessMigration:   {name: "a new version never finishes its start"},
-	debuggerWaits:      {name: "the same version never finishes its start"},
-	reportsNotDeployed: {name: "the second application fails to deploy"},
+	crowd:               {name: "requests queue for 50 s"},
+	thrashing:           {name: "the JVM mostly collects garbage"},
+	probeLockedOut:      {name: "the probes get status 403"},
+	migration:           {name: "a new version migrates its database for 200 s"},
+	endlessMigration:    {name: "a new version never finishes its start"},
+	debuggerWaits:       {name: "the same version never finishes its start"},
+	reportsNotDeployed:  {name: "the second application fails to deploy"},
+	crowdWithFreeThread: {name: "pages take 17 s, and a thread is free"},
+	heapDump:            {name: "the JVM writes a heap dump"},
+	oldAddressOff:       {name: "the listed address is off, and the application uses another one"},
 
 	// drawPlannedWork draws these.
 	goodRelease:        {name: "deployment of a good version"},
@@ -200,6 +219,7 @@ func drawScenario(seed uint64) scenario {
 	}
 
 	sc.addSilentDatabase(seed, lastRepair)
+	sc.addWaitingThreads(seed, lastRepair)
 
 	sc.setup.replicates = sc.setup.standby == cluster.StandbyHot && chance(0.5)
 	if sc.setup.replicates {

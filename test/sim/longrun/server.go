@@ -60,6 +60,7 @@ type process struct {
 
 	// Only a restart ends these conditions.
 	hung, poolExhausted, staleConnections, deadConnections, missedSessions, thrashes bool
+	stuck, trickles, acceptsNothing                                                  bool
 }
 
 func (s *server) has(kind faultKind) bool { return s.faults[kind] > 0 }
@@ -131,7 +132,7 @@ func (s *server) respond(to page) response {
 		return forbidden
 	case to == loginPage:
 		return correct
-	case p.poolExhausted, s.awaitsDatabase():
+	case p.poolExhausted, s.awaitsDatabase(), s.awaitsBackend():
 		return noResponse
 	case to == probedPage && s.hidesDatabaseOutage():
 		return correct
@@ -150,6 +151,8 @@ func (s *server) latency(to page) time.Duration {
 	switch {
 	case s.has(crowd):
 		return wait + queueTime
+	case s.has(crowdWithFreeThread) && to != serverPage:
+		return wait + 17*time.Second
 	case s.process != nil && s.process.thrashes:
 		return wait + 23*time.Second
 	case to == probedPage && s.has(verySlowPage):
@@ -181,7 +184,7 @@ func (s *server) servedShare() float64 {
 // isIntact reports whether a new Tomcat on this server would serve the users of the main application.
 func (s *server) isIntact() bool {
 	return s.up && !s.has(brokenWAR) && !s.has(badEdit) && !s.has(databaseDown) && !s.has(databaseFrozen) && !s.has(portsClosed) &&
-		!s.has(endlessMigration) && !s.has(debuggerWaits)
+		!s.has(endlessMigration) && !s.has(debuggerWaits) && !s.has(backendFrozen)
 }
 
 // beginFault applies the effects that a fault has on Tomcat.
@@ -203,6 +206,12 @@ func (s *server) beginFault(kind faultKind) {
 	case !s.responds(): // The remaining faults need a running application.
 	case kind == hang:
 		p.hung = true
+	case kind == threadsStuck:
+		p.stuck = true
+	case kind == queueTrickles:
+		p.stuck, p.trickles = true, true
+	case kind == acceptorEnded:
+		p.hung, p.acceptsNothing = true, true
 	case kind == thrashing:
 		p.thrashes = true
 	case kind == deadConnections:

@@ -45,7 +45,6 @@ func TestWeakenedPolicyIsCaught(t *testing.T) {
 	}{
 		{weakEagerGuess, "L5: the cluster interrupts", []fault{{probeBroken, both, 0, 3 * minute}}},
 		{weakNoBackoff, "L5: the cluster interrupts", []fault{{probeBroken, both, 0, hour}}},
-		{weakSlowIsHung, "L5: the cluster interrupts", []fault{{slowPage, both, 0, hour}}},
 		{weakNoDependency, "L5: the sessions", []fault{{databaseDown, both, 0, 7 * minute}}},
 		{weakNoGuess, "L1: the service has been failing", []fault{{poolExhausted, first, 0, 0}}},
 		{weakNoRetry, "L1: the service has been dead", []fault{{badEdit, both, 0, 5 * minute}, {crash, first, 0, 0}}},
