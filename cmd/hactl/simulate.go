@@ -31,7 +31,7 @@ func simulateCommand(e *env) *cli.Command {
 		Description: forecast.Grammar + "\n\n" +
 			"The command changes nothing. It runs the decision logic of the agent on the current state of the " +
 			"cluster, and shows typical durations. A resource that dies can be restarted, and a resource " +
-			"that breaks cannot. Put each event in quotes, or separate the events with commas.",
+			"that breaks cannot. A Java service that stalls keeps running, but all of its threads wait. Put each event in quotes, or separate the events with commas.",
 		UsageText: `hactl simulate "tomcat1 dies"` + "\n" + `hactl simulate --file cluster.toml "tomcat hangs"`,
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "file",

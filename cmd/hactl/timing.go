@@ -89,7 +89,8 @@ func (cmd *timingCmd) printReport(r forecast.TimingReport) {
 
 	cmd.env.printf("\n")
 	cmd.env.printParagraph("The table shows the downtime for clients when the owner loses power, a service crashes, a " +
-		"service hangs, or you move the group. A service that is only busy, or waits for a database, does not count as hung. To see the steps, run `hactl simulate`. The worst case allows " +
+		"service hangs, or you move the group. In a stall, Tomcat runs, but all of its threads wait and do not continue. On " +
+		"Windows, a stall counts as a hang. To see the steps, run `hactl simulate`. The worst case allows " +
 		"for a leader election and for a failure just after a check. One limit is guaranteed: no node takes over from an " +
 		"unreachable node earlier than " + formatEstimate(r.TakeoverWait) + " after that node's last heartbeat.")
 	for _, note := range r.Notes {
@@ -172,7 +173,7 @@ name = "%[1]s"
 standby = "%[1]s"
 preferred_owners = ["n%[2]d"]
 resource = [
-  { name = "tomcat", type = "systemd", unit = "%[1]s.service", run_on = "%[3]s", probe = [{ type = "http", url = "http://127.0.0.1:808%[2]d/" }] },
+  { name = "tomcat", type = "tomcat", unit = "%[1]s.service", run_on = "%[3]s", probe = [{ type = "http", url = "http://127.0.0.1:808%[2]d/" }] },
   { name = "vip", type = "address", address = "192.0.2.%[2]d/24" },
 ]`
 

@@ -8,6 +8,7 @@ import (
 	"hacluster/internal/config"
 	"hacluster/internal/core/catalog"
 	"hacluster/internal/core/lease"
+	"hacluster/resources"
 )
 
 // TimingReport is the output of `hactl timing`: the values derived from the profile and their effect on clients.
@@ -27,7 +28,8 @@ type Scenario string
 const (
 	NodeLoss     Scenario = "node-loss"     // the owner loses power
 	ProcessDeath Scenario = "process-death" // a service crashes on the owner
-	Hang         Scenario = "hang"          // a service stops responding on the owner
+	Hang         Scenario = "hang"          // the whole process of a service stops responding on the owner
+	Stall        Scenario = "stall"         // all request threads of a Tomcat wait on the owner
 	Switchover   Scenario = "switchover"    // an administrator moves the group
 )
 
@@ -71,12 +73,15 @@ func (c Cluster) PredictTiming() TimingReport {
 			addEvent(ProcessDeath, i, Event{Kind: EventDies, Group: g.Name, Resource: r.Name})
 			addEvent(Hang, i, Event{Kind: EventHangs, Group: g.Name, Resource: r.Name})
 		}
+		for i, r := range slices.DeleteFunc(services, func(r config.Resource) bool { return r.Spec.Kind != resources.KindTomcat }) {
+			addEvent(Stall, i, Event{Kind: EventStalls, Group: g.Name, Resource: r.Name})
+		}
 	}
 	for i, owner := range slices.Sorted(maps.Keys(owners)) {
 		addEvent(NodeLoss, i, Event{Kind: EventDies, Node: owner})
 	}
 
-	scenarios := []Scenario{NodeLoss, ProcessDeath, Hang, Switchover}
+	scenarios := []Scenario{NodeLoss, ProcessDeath, Hang, Stall, Switchover}
 	longest := map[Scenario]map[string]Outcome{}
 	for _, s := range scenarios {
 		longest[s] = map[string]Outcome{}
@@ -112,7 +117,7 @@ func (c Cluster) allowance(s Scenario, g config.Group) time.Duration {
 		late = c.Timing.Heartbeat + c.Timing.Election()
 	case ProcessDeath: // Only the next heartbeat reports the exit.
 		late = c.Timing.Heartbeat
-	case Hang: // The simulation waits half an interval for the next check.
+	case Hang, Stall: // The simulation waits half an interval for the next check.
 		for _, r := range g.EssentialResources() {
 			for _, p := range r.Probes {
 				if p.DetectsHang() {

@@ -1,10 +1,12 @@
 package forecast
 
 import (
+	"fmt"
 	"slices"
 	"testing"
 	"time"
 
+	"hacluster/internal/config"
 	"hacluster/internal/core/catalog"
 	"hacluster/internal/core/lease"
 )
@@ -34,6 +36,47 @@ func TestPredictedTimingKeepsWhatTheProfilesAdvertise(t *testing.T) {
 		}
 		if o := got["db"][Hang]; !o.Down {
 			t.Errorf("%s: %+v, but a TCP probe detects no hang", profile, o)
+		}
+	}
+}
+
+func TestStalledTomcatGetsFailingTimeout(t *testing.T) {
+	const text = `name = "idm"
+nodes = ["n1", "n2", "n3"]
+[[group]]
+name = "web"
+standby = %q
+failing_timeout = %q
+resource = [
+  { name = "tomcat", type = "tomcat", unit = "tomcat10.service", run_on = %q, probe = [{ type = "http", url = "http://127.0.0.1:8080/" }] },
+  { name = "vip", type = "address", address = "192.0.2.1/24" },
+]`
+	for _, c := range []struct {
+		standby, failingTimeout, runOn string
+		hang, stall                    time.Duration
+	}{
+		{"cold", "5m", "owner", 30 * time.Second, 5 * time.Minute},
+		{"cold", "never", "owner", 30 * time.Second, 5 * time.Minute},
+		{"cold", "2m", "owner", 30 * time.Second, 2 * time.Minute},
+		{"hot", "5m", "every-node", 11 * time.Second, 30 * time.Second},
+	} {
+		parsed, err := config.ParseCluster("cluster.toml", fmt.Appendf(nil, text, c.standby, c.failingTimeout, c.runOn),
+			config.Environment{LeaseEnforcement: lease.Filter})
+		if err != nil {
+			t.Fatal(err)
+		}
+		model := FromConfig(parsed, time.Unix(1e9, 0))
+		got := map[Scenario]time.Duration{}
+		for _, o := range model.PredictTiming().Outages {
+			got[o.Scenario] = o.Typical
+		}
+		for s, want := range map[Scenario]time.Duration{Hang: c.hang, Stall: c.stall} {
+			if got[s] < want || got[s] > want+5*time.Second {
+				t.Errorf("%+v: %s costs %s", c, s, got[s])
+			}
+		}
+		if r := play(t, model, "tomcat stalls"); c.standby == "cold" && r.outcome("web").Owner != r.outcome("web").From {
+			t.Errorf("%+v: the group moves:\n%s", c, r)
 		}
 	}
 }

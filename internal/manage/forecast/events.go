@@ -34,7 +34,8 @@ type EventKind string
 const (
 	EventDies       EventKind = "dies"           // a node loses power, or a service crashes
 	EventBreaks     EventKind = "breaks"         // a service crashes and cannot be started again
-	EventHangs      EventKind = "hangs"          // a service stops responding
+	EventHangs      EventKind = "hangs"          // the whole process of a service stops responding
+	EventStalls     EventKind = "stalls"         // a JVM lives, but all of its request threads wait for something
 	EventErrors     EventKind = "returns errors" // a service responds with errors on one node, also after a restart
 	EventFails      EventKind = "fails"          // a probe fails
 	EventReturns    EventKind = "returns"        // a node gets its power and its network back
@@ -48,14 +49,14 @@ const (
 
 var (
 	nodeEventKinds    = []EventKind{EventDies, EventReturns, EventLosesCable, EventDrained, EventResumed}
-	serviceEventKinds = []EventKind{EventDies, EventBreaks, EventHangs, EventErrors}
+	serviceEventKinds = []EventKind{EventDies, EventBreaks, EventHangs, EventStalls, EventErrors}
 )
 
 // Grammar describes the syntax of events for help texts.
 const Grammar = `An event has one of these forms:
   NODE dies, returns, loses its cable, is drained or is resumed
   leader dies
-  RESOURCE dies, breaks, hangs or returns errors [on NODE]
+  RESOURCE dies, breaks, hangs, stalls or returns errors [on NODE]
   probe RESOURCE/NAME fails [N times] [on NODE]
 To delay an event after the previous one, start it with "after 10s".`
 
@@ -305,8 +306,8 @@ func (sim *simulation) injectResourceEvent(e Event) {
 		r.actual.exitReason = "the process was killed"
 		r.actual.broken = e.Kind == EventBreaks
 		r.notifyChange()
-	case EventHangs:
-		r.actual.hangs = true
+	case EventHangs, EventStalls:
+		r.actual.hangs, r.actual.threadsWait = true, e.Kind == EventStalls
 		if !slices.ContainsFunc(r.cfg.Probes, health.Spec.DetectsHang) {
 			sim.addStep(catalog.New(catalog.ForecastHangUndetected),
 				catalog.New(catalog.ForecastNoHangProbe, "resource", e.Resource))

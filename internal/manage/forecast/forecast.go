@@ -19,6 +19,7 @@ import (
 	"hacluster/internal/core/catalog"
 	"hacluster/internal/core/cluster"
 	"hacluster/internal/core/lease"
+	"hacluster/internal/core/reconcile"
 	"hacluster/internal/manage/api"
 	"hacluster/raft/votes"
 )
@@ -144,7 +145,7 @@ func (sim *simulation) longestFailingTimeout() (longest time.Duration) {
 			})
 		})
 		if hasErrors {
-			longest = max(longest, g.FailingTimeout)
+			longest = max(longest, cmp.Or(g.FailingTimeout, reconcile.WaitWithoutFailingTimeout))
 		}
 	}
 	return min(longest, maxTotalDelay)

@@ -258,7 +258,7 @@ func TestInvalidEventsGetHints(t *testing.T) {
 		"n1":                                 "RESOURCE dies",
 		"n9 dies":                            "the nodes are n1, n2, w",
 		"n1 sings":                           "loses its cable",
-		"tomcat sings":                       "dies, breaks, hangs or returns errors",
+		"tomcat sings":                       "dies, breaks, hangs, stalls or returns errors",
 		"tomcat dies on n9":                  "the nodes are",
 		"probe tomcat/web fails":             "probes: ajp",
 		"probe tomcat/ajp fails all":         "fails 3 times",

@@ -44,6 +44,7 @@ type actualState struct {
 	exitReason      string // empty unless the resource has crashed or has failed to start
 	broken          bool   // every start fails
 	hangs           bool
+	threadsWait     bool // the service that hangs is a JVM which delivers its thread dumps
 	wrongResponses  bool
 	brokenProbes    []string // the probes that fail although clients are served
 	brokenStatus    int      // the HTTP status that they get, if it matters
@@ -65,8 +66,10 @@ var statusOfDoubt = map[cluster.Doubt]int{
 
 // setCondition makes the probes of a running service get what its node has reported.
 func (a *actualState) setCondition(reported cluster.ResourceReport) {
-	a.hangs = reported.Symptom == cluster.SymptomHung
+	a.threadsWait = !reported.WaitsUntil.IsZero()
+	a.hangs = reported.Symptom == cluster.SymptomHung || a.threadsWait
 	switch {
+	case a.hangs:
 	case reported.Symptom == cluster.SymptomSlow: // The probes of a busy service pass late.
 	case reported.Health == cluster.HealthImpaired, reported.Doubt != "":
 		a.brokenProbes, a.brokenStatus = reported.FailedProbes, statusOfDoubt[reported.Doubt]
@@ -133,7 +136,7 @@ func (r *resource) terminate() {
 	clear(r.probeScheduled)
 	r.actual.running = false
 	r.actual.exitReason = ""
-	r.actual.hangs = false
+	r.actual.hangs, r.actual.threadsWait = false, false
 	r.actual.readyAt = 0
 	r.actual.freeze = resources.FreezeState{}
 	r.node.sim.timeline.markDirty(r.group)
@@ -211,8 +214,12 @@ func (r *resource) stepMachine(e reconcile.Event) reconcile.Effects {
 	if effects.Query != 0 {
 		r.node.after(latency, func() { r.handleEvent(reconcile.StatusReceived{Query: effects.Query, Status: r.status()}) })
 	}
-	if effects.InspectThreads != 0 { // A service that hangs in a forecast is neither busy nor waiting for a server.
-		r.node.after(latency, func() { r.handleEvent(reconcile.ThreadsInspected{Inspection: effects.InspectThreads}) })
+	if effects.InspectThreads != 0 {
+		found := reconcile.ThreadsInspected{Inspection: effects.InspectThreads}
+		if r.actual.threadsWait {
+			found.Threads, found.IsUnread = reconcile.ThreadsBusy, map[string]bool{"probe": true}
+		}
+		r.node.after(latency, func() { r.handleEvent(found) })
 	}
 	if effects.CheckProbes {
 		r.scheduleProbes(latency)
