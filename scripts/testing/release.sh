@@ -64,6 +64,8 @@ needs_release_e2e() {
   need pg_ctlcluster postgresql
   need /usr/share/java/postgresql.jar libpostgresql-jdbc-java
   need /usr/share/java/HikariCP.jar libhikaricp-java
+  need mariadb-install-db mariadb-server
+  need /usr/share/java/mariadb-java-client.jar libmariadb-java
 }
 
 release_e2e() {

@@ -23,6 +23,8 @@ const (
 
 	// flagHealthPageFails makes /health of a databaseApp respond with status 503, while its other pages work.
 	flagHealthPageFails siteFlag = "health-page-fails"
+	// flagPageDelay holds the milliseconds that each page takes.
+	flagPageDelay siteFlag = "page-delay-ms"
 )
 
 // A databaseApp is one WAR file of testdata/site/DatabaseApp.java. Each of its pages queries the database and responds
@@ -167,8 +169,14 @@ func (s *databaseSite) deploy(app databaseApp, nodes ...string) {
 // delayPages makes all pages respond late on both members.
 func (s *databaseSite) delayPages(delay time.Duration) {
 	s.t.Helper()
+	s.setFlagValue(flagPageDelay, delay.Milliseconds())
+}
+
+// setFlagValue sets a flag that has a value on both members.
+func (s *databaseSite) setFlagValue(flag siteFlag, value any) {
+	s.t.Helper()
 	for _, node := range members {
-		s.runScript(node, fmt.Sprintf("mkdir -p %[1]s && cd %[1]s && echo %d >new && mv new page-delay-ms", siteFlagDir, delay.Milliseconds()))
+		s.runScript(node, fmt.Sprintf("mkdir -p %[1]s && cd %[1]s && echo %v >new && mv new %s", siteFlagDir, value, flag))
 	}
 }
 

@@ -5,6 +5,7 @@ import jakarta.servlet.http.HttpServlet;
 import jakarta.servlet.http.HttpServletRequest;
 import jakarta.servlet.http.HttpServletResponse;
 import java.io.IOException;
+import java.net.URI;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.sql.Connection;
@@ -25,6 +26,8 @@ public class DatabaseApp extends HttpServlet implements ServletContextListener {
     private static final Path LEAK = Path.of("/srv/flags/leak");
     private static final Path DEADLOCK = Path.of("/srv/flags/deadlock");
     private static final Path HEAP_LEAK = Path.of("/srv/flags/heap-leak");
+    private static final Path BACKEND_URL = Path.of("/srv/flags/backend-url");
+    private static final Path LOCK_TIME = Path.of("/srv/flags/lock-ms");
     private static final Object[] LOCKS = {new Object(), new Object()};
 
     private static DataSource pool;
@@ -72,6 +75,12 @@ public class DatabaseApp extends HttpServlet implements ServletContextListener {
             }
             if (Files.exists(DEADLOCK)) {
                 lockInAnyOrder();
+            }
+            if (Files.exists(BACKEND_URL)) {
+                URI.create(Files.readString(BACKEND_URL).trim()).toURL().openStream().close();
+            }
+            if (Files.exists(LOCK_TIME)) {
+                sleepUnderLock();
             }
             if ("/report".equals(page)) {
                 Thread.sleep(10_000);
@@ -124,6 +133,14 @@ public class DatabaseApp extends HttpServlet implements ServletContextListener {
         }
         for (int i = 0; i < 50_000; i++) { // With a tenth of this, G1 keeps up on an idle machine.
             garbage = new byte[4096];
+        }
+    }
+
+    private static void sleepUnderLock() throws IOException, InterruptedException {
+        synchronized (LOCKS) {
+            if (Files.exists(LOCK_TIME)) {
+                Thread.sleep(Long.parseLong(Files.readString(LOCK_TIME).trim()));
+            }
         }
     }
 
