@@ -42,10 +42,16 @@ type Adopter interface {
 	Disown(ctx context.Context) error
 }
 
-// StartExtender is implemented by drivers that end a start or a redeployment which shows no progress for pending_timeout.
-// While the time is extended, only the limit of ProgressFactor applies. ExtendStart must not block.
-type StartExtender interface {
-	ExtendStart(isExtended bool)
+// StartLimit says how long a start or a redeployment may take. Package reconcile computes it.
+type StartLimit struct {
+	Idle  time.Duration // without a sign of progress
+	Total time.Duration
+}
+
+// StartLimiter is implemented by drivers that observe the progress of a start or a redeployment. The caller sets the limit
+// before any other call, and may change it during a start. LimitStart must not block.
+type StartLimiter interface {
+	LimitStart(StartLimit)
 }
 
 // ConditionReporter is implemented by drivers that detect problems which an administrator must fix, such as a unit
@@ -154,6 +160,3 @@ func (f FailedConnector) String() string {
 // ErrNoLease reports that a start or a thaw was abandoned because the lease expired. It is not a failure of
 // the resource.
 var ErrNoLease = errors.New("the lease expired before the start completed")
-
-// ProgressFactor bounds a start that keeps reporting progress or loads a new application, in multiples of pending_timeout.
-const ProgressFactor = 10

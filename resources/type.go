@@ -38,7 +38,7 @@ var (
 // queries are cheap.
 type CallPolicy struct {
 	// TimesOutStart and TimesOutStop are set if the driver enforces its own timeout. The agent then allows
-	// the call ProgressFactor times pending_timeout.
+	// the call StartLimit.Total.
 	TimesOutStart, TimesOutStop bool
 
 	StatusTimeout time.Duration // limits one call of Status

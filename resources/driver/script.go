@@ -67,11 +67,9 @@ const (
 )
 
 // Start runs the start command and then polls the status command until it confirms the start. Each line of
-// output restarts pending_timeout, up to a total of ProgressFactor times that timeout.
+// output restarts pending_timeout, until ctx ends.
 func (d *scriptDriver) Start(ctx context.Context, epoch uint64) error {
 	limit := d.spec.PendingTimeout
-	ctx, cancel := context.WithTimeout(ctx, limit*resources.ProgressFactor)
-	defer cancel()
 	ctx, cancelWithCause := context.WithCancelCause(ctx)
 	defer cancelWithCause(nil)
 	idleTimer := time.AfterFunc(limit, func() {

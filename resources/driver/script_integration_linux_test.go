@@ -59,7 +59,7 @@ func TestScriptDoesNotInheritOOMProtection(t *testing.T) {
 	}
 }
 
-// Each line of output restarts pending_timeout, up to an overall limit.
+// Each line of output restarts pending_timeout, up to the limit of the caller.
 func TestScriptOutputExtendsStartTimeout(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
@@ -80,7 +80,9 @@ func TestScriptOutputExtendsStartTimeout(t *testing.T) {
 				Start: []string{"sh", "-c", c.start}, Stop: []string{"true"},
 				Status: []string{"true"}, PendingTimeout: c.limit}, drivertest.Log(t)))
 			begun := time.Now()
-			err := d.Start(t.Context(), 1)
+			ctx, cancel := context.WithTimeout(t.Context(), 10*c.limit)
+			defer cancel()
+			err := d.Start(ctx, 1)
 			took := time.Since(begun)
 			if (err == nil) != c.ok || took < c.least || took > 25*time.Second {
 				t.Errorf("took %v, ended with %v", took, err)

@@ -63,7 +63,7 @@ func TestRemovedWARIsMissing(t *testing.T) {
 	if err := os.WriteFile(war, nil, 0o644); err != nil {
 		t.Fatal(err)
 	}
-	d := &driver{Unit: &flakyUnit{queries: 1}, pendingTimeout: time.Minute}
+	d := newLimitedDriver(&flakyUnit{queries: 1}, time.Minute)
 	d.logs.base = t.TempDir()
 	readAll(&d.logs.parser, header+"deployWAR Deploying web application archive ["+war+"]\n"+startedLog+header+"undeploy Undeploying context [/shop]\n")
 
@@ -96,7 +96,8 @@ func TestDurationOfTheStartupIsRead(t *testing.T) {
 }
 
 func TestStartingTomcatReportsItsException(t *testing.T) {
-	d := &driver{Unit: &flakyUnit{queries: 1}, starting: true}
+	d := newLimitedDriver(&flakyUnit{queries: 1}, time.Minute)
+	d.starting = true
 	d.logs.exception.Text = "java.lang.OutOfMemoryError: Java heap space"
 	if st, _ := d.Status(t.Context()); !st.Pending || !st.Deploying || st.Exception != d.logs.exception {
 		t.Errorf("got %+v", st)

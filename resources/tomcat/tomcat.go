@@ -49,12 +49,11 @@ const (
 // driver decorates the driver of a unit. Stop, Kill, Adopt and Disown are inherited unchanged.
 type driver struct {
 	Unit
-	pendingTimeout time.Duration
-	spec           resources.Spec
+	spec resources.Spec
 	//lint:ignore U1000 A stopped Tomcat is checked only on Linux.
 	unpacked installation.UnpackChecker
 
-	isExtended atomic.Bool // see resources.StartExtender
+	limit atomic.Pointer[resources.StartLimit]
 
 	mu             sync.Mutex
 	wake           func() // callback of Watch, or nil
@@ -72,34 +71,25 @@ func Wrap(unit resources.NewDriver) resources.NewDriver {
 			return nil, err
 		}
 		name := strings.TrimSuffix(s.Unit, ".service")
-		return &driver{Unit: u.(Unit), spec: s, pendingTimeout: s.PendingTimeout, logs: logReader{unit: name, secrets: s.ProbeSecrets}}, nil
+		d := &driver{Unit: u.(Unit), spec: s, logs: logReader{unit: name, secrets: s.ProbeSecrets}}
+		d.LimitStart(resources.StartLimit{Idle: s.PendingTimeout, Total: s.PendingTimeout})
+		return d, nil
 	}
 }
 
-// ExtendStart implements resources.StartExtender.
-func (d *driver) ExtendStart(isExtended bool) { d.isExtended.Store(isExtended) }
+// LimitStart implements resources.StartLimiter.
+func (d *driver) LimitStart(limit resources.StartLimit) { d.limit.Store(&limit) }
 
-// extend returns how long a start or a redeployment may show no progress, given the usual limit.
-func (d *driver) extend(limit time.Duration) time.Duration {
-	if d.isExtended.Load() {
-		return d.pendingTimeout * resources.ProgressFactor
-	}
-	return limit
-}
-
-// Start starts the unit and waits until all web applications are deployed. Each log line restarts
-// pending_timeout, up to a total of ProgressFactor times that timeout.
+// Start starts the unit and waits until all web applications are deployed. Each log line restarts the idle time of the
+// limit, until ctx ends.
 func (d *driver) Start(ctx context.Context, epoch uint64) error {
-	ctx, cancel := context.WithTimeout(ctx, d.pendingTimeout*resources.ProgressFactor)
-	defer cancel()
 	d.mu.Lock()
 	d.starting = true
 	if d.logs.parser.sawStartup && !d.logs.parser.startupComplete {
 		// The previous startup, possibly a manual one, did not complete.
 		d.timedOutStarts = max(d.timedOutStarts, 1)
 	}
-	// A Tomcat that is merely slow would be killed at every attempt unless the timeout grows.
-	idleTimeout := backoff.WithMaxDoublings(d.pendingTimeout, maxTimeoutDoublings).Delay(d.timedOutStarts)
+	timedOutStarts := d.timedOutStarts
 	d.mu.Unlock()
 	defer func() {
 		d.mu.Lock()
@@ -109,7 +99,7 @@ func (d *driver) Start(ctx context.Context, epoch uint64) error {
 	if err := d.Unit.Start(ctx, epoch); err != nil {
 		return err
 	}
-	err := d.waitForStartup(ctx, idleTimeout)
+	err := d.waitForStartup(ctx, timedOutStarts)
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	switch {
@@ -122,8 +112,8 @@ func (d *driver) Start(ctx context.Context, epoch uint64) error {
 }
 
 // waitForStartup waits until the log or the JVM shows that the startup is complete, or until it is clear that
-// neither can. It fails if Tomcat exits or logs nothing for idleTimeout.
-func (d *driver) waitForStartup(ctx context.Context, idleTimeout time.Duration) error {
+// neither can. It fails if Tomcat exits or logs nothing for too long.
+func (d *driver) waitForStartup(ctx context.Context, timedOutStarts int) error {
 	var (
 		began           = time.Now()
 		lastLogLine     = began
@@ -159,6 +149,9 @@ func (d *driver) waitForStartup(ctx context.Context, idleTimeout time.Duration) 
 			lastLogLine = now
 		}
 		logsElsewhere := !p.sawStartup && now.Sub(began) >= firstLogTimeout
+
+		// A Tomcat that is merely slow would be killed at every attempt unless the timeout grows.
+		idleTimeout := backoff.WithMaxDoublings(d.limit.Load().Idle, maxTimeoutDoublings).Delay(timedOutStarts)
 		switch {
 		case !st.Running && !st.Pending:
 			return fmt.Errorf("the Tomcat process exited while %s: %s", p.activity, st.Detail)
@@ -166,7 +159,7 @@ func (d *driver) waitForStartup(ctx context.Context, idleTimeout time.Duration) 
 			return nil
 		case !p.logsUsable, logsElsewhere && !jvmResponds: // Only the probes can determine readiness.
 			return nil
-		case now.Sub(lastLogLine) >= d.extend(idleTimeout):
+		case now.Sub(lastLogLine) >= idleTimeout:
 			return fmt.Errorf("%w: Tomcat is still %s and has logged nothing for %s",
 				context.DeadlineExceeded, p.activity, idleTimeout)
 		}
@@ -230,9 +223,8 @@ func (d *driver) Status(ctx context.Context) (resources.Status, error) {
 	}
 	d.logs.poll(st)
 	st.IsOutOfMemory = d.logs.parser.isOutOfMemory
-	isStarting := func() bool {
-		return d.logs.isStarting(st, d.extend(d.pendingTimeout), d.pendingTimeout*resources.ProgressFactor)
-	}
+	limit := d.limit.Load()
+	isStarting := func() bool { return d.logs.isStarting(st, limit.Idle, limit.Total) }
 	if !d.starting && isStarting() {
 		d.logs.confirmWithJVM(st, func() (bool, error) { return isStartupComplete(ctx, st) })
 	}
@@ -249,7 +241,7 @@ func (d *driver) Status(ctx context.Context) (resources.Status, error) {
 	}
 	st.SessionError = cmp.Or(d.logs.parser.sessions.load.why, d.logs.parser.sessions.replicate.why)
 	st.StartupTook, st.Deployed = d.logs.parser.startupTook, d.logs.parser.listDeployed()
-	if r, found := d.logs.parser.findRedeployment(clock.Now(), d.extend(d.pendingTimeout)); found {
+	if r, found := d.logs.parser.findRedeployment(clock.Now(), limit.Idle); found {
 		st.Redeploying = r.app
 		st.ApplicationMissing = r.phase == phaseUndeployed && d.logs.isMissing(r.app)
 		st.Deploying = r.phase != phaseFinished && !st.ApplicationMissing

@@ -28,10 +28,16 @@ func (u *flakyUnit) Status(context.Context) (resources.Status, error) {
 
 func TestStartSurvivesBusRestart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		if err := (&driver{Unit: &flakyUnit{}, pendingTimeout: time.Minute}).Start(t.Context(), 1); err != nil {
+		if err := newLimitedDriver(&flakyUnit{}, time.Minute).Start(t.Context(), 1); err != nil {
 			t.Error(err)
 		}
 	})
+}
+
+func newLimitedDriver(unit Unit, idle time.Duration) *driver {
+	d := &driver{Unit: unit}
+	d.LimitStart(resources.StartLimit{Idle: idle, Total: 10 * idle})
+	return d
 }
 
 // pendingUnit never finishes starting.
@@ -44,10 +50,10 @@ func (pendingUnit) Status(context.Context) (resources.Status, error) {
 }
 
 // A new version of an application may migrate its database for minutes without logging.
-func TestExtendedStartHasOnlyTheTotalLimit(t *testing.T) {
+func TestLimitMayGrowDuringAStart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d, begun := &driver{Unit: pendingUnit{}, pendingTimeout: time.Second}, time.Now()
-		time.AfterFunc(time.Second/2, func() { d.ExtendStart(true) })
+		d, begun := newLimitedDriver(pendingUnit{}, time.Second), time.Now()
+		time.AfterFunc(time.Second/2, func() { d.LimitStart(resources.StartLimit{Idle: 10 * time.Second, Total: 10 * time.Second}) })
 		if err := d.Start(t.Context(), 1); !errors.Is(err, context.DeadlineExceeded) || time.Since(begun) != 10*time.Second {
 			t.Errorf("after %v: %v", time.Since(begun), err)
 		}
@@ -56,14 +62,14 @@ func TestExtendedStartHasOnlyTheTotalLimit(t *testing.T) {
 
 func TestIdleTimeoutDoublesOnRetry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d := &driver{Unit: pendingUnit{}, pendingTimeout: time.Second}
+		d := newLimitedDriver(pendingUnit{}, time.Second)
 		for _, want := range []time.Duration{time.Second, 2 * time.Second, 4 * time.Second} {
 			begun := time.Now()
 			if err := d.Start(t.Context(), 1); err == nil || time.Since(begun) != want {
 				t.Errorf("after %v, want %v: %v", time.Since(begun), want, err)
 			}
 		}
-		d, begun := &driver{Unit: pendingUnit{}, pendingTimeout: time.Second}, time.Now()
+		d, begun := newLimitedDriver(pendingUnit{}, time.Second), time.Now()
 		d.logs.parser.sawStartup = true // This simulates a manual start.
 		if err := d.Start(t.Context(), 1); time.Since(begun) != 2*time.Second {
 			t.Errorf("after a start by hand that did not end: %v: %v", time.Since(begun), err)
@@ -79,7 +85,7 @@ func (stoppedUnit) Conditions(context.Context) []incident.Condition { return nil
 
 // A cold standby is not started after the WAR file has been fixed, so its warning would never clear.
 func TestStoppedTomcatHasNoDeploymentWarnings(t *testing.T) {
-	d := &driver{Unit: stoppedUnit{}}
+	d := newLimitedDriver(stoppedUnit{}, time.Minute)
 	d.logs.parser.recordFailure("idm")
 	if _, err := d.Status(t.Context()); err != nil || len(d.Conditions(t.Context())) > 0 {
 		t.Error(d.Conditions(t.Context()), err)
@@ -87,7 +93,7 @@ func TestStoppedTomcatHasNoDeploymentWarnings(t *testing.T) {
 }
 
 func TestStatusListsFailedDeployments(t *testing.T) {
-	d := &driver{Unit: &flakyUnit{queries: 1}}
+	d := newLimitedDriver(&flakyUnit{queries: 1}, time.Minute)
 	*d.logs.parser.recordFailure("idm") = "java.sql.SQLException"
 	want := resources.FailedDeployment{Application: "idm", Cause: "java.sql.SQLException"}
 	if st, err := d.Status(t.Context()); err != nil || len(st.FailedDeployments) != 1 || st.FailedDeployments[0] != want {

@@ -35,7 +35,7 @@ type driverCalls struct {
 	// Each kind of call has its own limit, so that status queries that hang in a file system cannot prevent a
 	// kill.
 	starts, stops, kills, queries callLimiter
-	isStartExtended               *atomic.Bool
+	startLimit                    *atomic.Pointer[resources.StartLimit]
 }
 
 // callLimiter is a semaphore with one token for each call that has not returned.
@@ -50,15 +50,15 @@ func newDriverCalls(c *Config, workers *sync.WaitGroup) driverCalls {
 		kills:   make(callLimiter, maxPendingCalls),
 		queries: make(callLimiter, maxPendingCalls),
 
-		isStartExtended: new(atomic.Bool),
+		startLimit: new(atomic.Pointer[resources.StartLimit]),
 	}
 }
 
-// extendStart applies reconcile.Machine.IsStartExtended. It does not block.
-func (c driverCalls) extendStart(isExtended bool) {
-	c.isStartExtended.Store(isExtended)
-	if d, ok := c.cfg.Driver.(resources.StartExtender); ok {
-		d.ExtendStart(isExtended)
+// limitStart applies reconcile.Machine.StartLimit. It must precede the first call, and does not block.
+func (c driverCalls) limitStart(limit resources.StartLimit) {
+	c.startLimit.Store(&limit)
+	if d, ok := c.cfg.Driver.(resources.StartLimiter); ok {
+		d.LimitStart(limit)
 	}
 }
 
@@ -79,8 +79,8 @@ func (c driverCalls) execute(ctx context.Context, call reconcile.Call) error {
 	return c.kill(ctx, c.killTimeout())
 }
 
-// start may take longer than pending_timeout if the driver applies its own timeout, which can depend on the
-// service's progress or on the advice of an OCF agent, and if the application is new.
+// start gets the total limit if the driver applies its own timeout, which can depend on the service's progress or on the
+// advice of an OCF agent. Any other start shows no progress, so it gets the idle limit.
 func (c driverCalls) start(ctx context.Context, epoch uint64) error {
 	if policy := c.cfg.Resource.ResourcePolicy; c.cfg.BeforeStart != nil && policy.RunOn == cluster.RunOnOwner && !policy.Address {
 		c.cfg.BeforeStart(ctx, c.cfg.Spec, epoch)
@@ -96,9 +96,9 @@ func (c driverCalls) start(ctx context.Context, epoch uint64) error {
 		}
 	}
 
-	limit := c.cfg.Resource.PendingTimeout
-	if c.cfg.Resource.Spec.Kind.Type().Calls.TimesOutStart || c.isStartExtended.Load() {
-		limit *= resources.ProgressFactor
+	limit := c.startLimit.Load().Idle
+	if c.cfg.Resource.Spec.Kind.Type().Calls.TimesOutStart {
+		limit = c.startLimit.Load().Total
 	}
 	return c.starts.call(ctx, limit, c.abandonDelay(), func(ctx context.Context) error {
 		return c.cfg.guardedDriver().Start(ctx, epoch)
@@ -108,7 +108,7 @@ func (c driverCalls) start(ctx context.Context, epoch uint64) error {
 func (c driverCalls) stop(ctx context.Context, epoch uint64) error {
 	limit := c.cfg.Resource.PendingTimeout
 	if c.cfg.Resource.Spec.Kind.Type().Calls.TimesOutStop {
-		limit *= resources.ProgressFactor
+		limit = c.startLimit.Load().Total
 	}
 	return c.stops.call(ctx, limit, c.abandonDelay(), func(ctx context.Context) error {
 		return c.cfg.guardedDriver().Stop(ctx, epoch)

@@ -84,7 +84,7 @@ func (r *Runner) stepLocked(e reconcile.Event) reconcile.Effects {
 	now := r.cfg.Clock()
 	wasCheckable := r.isCheckable()
 	effects := r.machine.Step(e, now, r.cfg.holdsLease())
-	r.calls.extendStart(r.machine.IsStartExtended())
+	r.calls.limitStart(r.machine.StartLimit())
 	if wasCheckable != r.isCheckable() {
 		r.restartStartChecks()
 	}

@@ -110,6 +110,7 @@ func New(c Config) *Runner {
 		StartCommand: text.StartCommand(c.Resource.Spec.Unit),
 	})
 	r.calls = newDriverCalls(&r.cfg, &r.workers)
+	r.calls.limitStart(r.machine.StartLimit())
 	r.ctx, r.cancel = context.WithCancel(context.Background())
 	r.callCtx, r.cancelCalls = context.WithCancel(r.ctx)
 	r.workers.Go(r.pollStatus)

@@ -234,7 +234,7 @@ type ResourceReport struct {
 	// OverdueAfter is the time that the start or redeployment in progress has exceeded, or 0. See IsStartOverdue.
 	OverdueAfter time.Duration `json:"overdue_after_ns,omitempty"`
 	// HasNewApplication means that the start or redeployment in progress loads an application with which the group has not
-	// worked yet. It may be migrating a database, so it gets resources.ProgressFactor times pending_timeout.
+	// worked yet. It may be migrating a database, so it gets ten times pending_timeout.
 	// MayMigrateUntil is the end of that time. It is set once pending_timeout has passed.
 	HasNewApplication bool      `json:"has_new_application,omitempty"`
 	MayMigrateUntil   time.Time `json:"may_migrate_until,omitzero"`

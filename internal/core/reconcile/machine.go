@@ -29,8 +29,10 @@ type MachineConfig struct {
 // Machine tracks one resource on one node and chooses the next driver call. It is pure: time and results arrive
 // through Step, which returns what the caller has to do. It is not safe for concurrent use.
 type Machine struct {
-	cfg  MachineConfig
-	step stepContext
+	cfg MachineConfig
+	// pendingTimeout is the configured value, which also limits the driver calls of a service that is only monitored.
+	pendingTimeout time.Duration
+	step           stepContext
 
 	op                operation // the action in progress, if any
 	observed          osStatus  // what the operating system last reported
@@ -72,11 +74,13 @@ type stepContext struct {
 
 // NewMachine returns the Machine for a resource whose status is not known yet.
 func NewMachine(cfg MachineConfig) *Machine {
+	pendingTimeout := cfg.Policy.PendingTimeout
 	if cfg.Policy.MonitorOnly {
 		cfg.Policy.PendingTimeout = 0 // The cluster does not start the service, so its probes get no grace period.
 	}
 	return &Machine{
 		cfg:               cfg,
+		pendingTimeout:    pendingTimeout,
 		probes:            newProbeState(cfg.Probes, cfg.Policy.PendingTimeout),
 		readyStart:        cfg.ReadyStart,
 		unavailableProbes: unavailableProbes{},

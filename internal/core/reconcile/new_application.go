@@ -11,8 +11,24 @@ import (
 // The first start of a new version may migrate a database without any sign of progress. Ending it can leave a lock behind,
 // and a schema that fits neither version. Such a start or redeployment therefore has only the total limit.
 
-// IsStartExtended reports whether the driver must apply only the total limit to a start or a redeployment.
-func (m *Machine) IsStartExtended() bool {
+// ComputeStartLimit is the one place that says how long a start or a redeployment may take. The node, its drivers and the
+// leader all use its result.
+func ComputeStartLimit(pendingTimeout time.Duration, hasNewApplication bool) resources.StartLimit {
+	const progressFactor = 10
+	limit := resources.StartLimit{Idle: pendingTimeout, Total: progressFactor * pendingTimeout}
+	if hasNewApplication {
+		limit.Idle = limit.Total
+	}
+	return limit
+}
+
+// StartLimit returns the limit for the current or next start or redeployment. It can change with each Step.
+func (m *Machine) StartLimit() resources.StartLimit {
+	return ComputeStartLimit(m.pendingTimeout, m.isStartExtended())
+}
+
+// isStartExtended reports whether only the total limit applies to a start or a redeployment.
+func (m *Machine) isStartExtended() bool {
 	return m.hasNewApplication && !m.observed.status.IsOutOfMemory && !m.cfg.Policy.MonitorOnly
 }
 
@@ -20,7 +36,7 @@ func (m *Machine) IsStartExtended() bool {
 func (m *Machine) longStartBegin() time.Time {
 	st := &m.observed.status
 	switch {
-	case !m.IsStartExtended(), st.ApplicationMissing:
+	case !m.isStartExtended(), st.ApplicationMissing:
 	case st.Redeploying != "" && st.Redeploying == m.starts.redeployment.application:
 		return m.starts.redeployment.began
 	case m.hasNeverWorked():
@@ -36,7 +52,7 @@ func (m *Machine) longStartEnd() time.Time {
 	if began.IsZero() || hasStarted {
 		return time.Time{}
 	}
-	return began.Add(resources.ProgressFactor * m.cfg.Policy.PendingTimeout)
+	return began.Add(m.StartLimit().Total)
 }
 
 // addLongStart fills in the fields of snap that describe such a start.

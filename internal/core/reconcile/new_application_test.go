@@ -33,7 +33,10 @@ func TestNewApplicationHasOnlyTheTotalLimit(t *testing.T) {
 
 			limit := pendingTimeout
 			if when.isNew && !when.isOutOfMemory {
-				limit *= resources.ProgressFactor
+				limit = 30 * time.Minute
+			}
+			if s.pass(); s.machine.StartLimit() != (resources.StartLimit{Idle: limit, Total: 30 * time.Minute}) {
+				t.Errorf("%s, %+v: the driver gets %+v", name, when, s.machine.StartLimit())
 			}
 			s.run(c.outcome, limit-5*time.Second)
 			if isAnnounced := !s.report.MayMigrateUntil.IsZero(); len(s.actions) > 0 || isAnnounced != (limit > pendingTimeout) {

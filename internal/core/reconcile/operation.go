@@ -246,7 +246,7 @@ func (m *Machine) finishStart(op operation) {
 		// A missing lease is not a failure of the resource.
 	case mayBeTimeout && timeout.Timeout() && m.step.now.Sub(op.began) >= m.cfg.Policy.PendingTimeout:
 		m.markFailed(catalog.New(catalog.StartTimedOut, "error", err))
-		m.failure.hasUsedLongStart = m.IsStartExtended()
+		m.failure.hasUsedLongStart = m.isStartExtended()
 	default:
 		m.markFailed(catalog.New(catalog.StartFailed, "error", err))
 	}

@@ -7,7 +7,7 @@ import (
 	"hacluster/internal/base/backoff"
 	"hacluster/internal/core/catalog"
 	"hacluster/internal/core/cluster"
-	"hacluster/resources"
+	"hacluster/internal/core/reconcile"
 )
 
 // This file is the recovery policy, which docs/concepts/recovery.md explains to users.
@@ -222,7 +222,7 @@ func (p *planner) awaitNewVersion(next step) step {
 		note := catalog.New(catalog.WaitRedeployment, "resource", res.Name, "owner", p.owner, "application", r.Redeploying, "timeout", limit)
 		switch {
 		case r.HasNewApplication && interruptsStart:
-			limit *= resources.ProgressFactor
+			limit = reconcile.ComputeStartLimit(res.PendingTimeout, true).Idle
 			note = catalog.New(catalog.WaitNewApplication, "resource", res.Name, "owner", p.owner, "timeout", limit)
 		case r.Redeploying == "":
 			continue

@@ -99,16 +99,12 @@ func (r *runner) callDriver(c reconcile.Call) {
 		n.start()
 		started := n.process
 		p.poll(time.Second, func() bool {
-			limit := r.resource.PendingTimeout
-			if r.machine.IsStartExtended() {
-				limit *= resources.ProgressFactor
-			}
 			switch {
 			case started.ended:
 				finishAfter(0, errors.New("the Tomcat process exited"))
 			case p.now >= started.readyAt:
 				finishAfter(0, nil)
-			case p.now-started.startedAt >= limit:
+			case p.now-started.startedAt >= r.machine.StartLimit().Idle:
 				finishAfter(0, context.DeadlineExceeded)
 			default:
 				return false
