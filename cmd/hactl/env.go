@@ -360,14 +360,14 @@ func retryContext(ctx context.Context, limit time.Duration) (context.Context, co
 	return context.WithTimeout(ctx, limit)
 }
 
-// retryUntilLeader retries call for as long as it fails without having reached a leader, up to
-// e.ElectionTimeout.
+// retryUntilLeader retries call for as long as it fails without having reached a leader, up to e.ElectionTimeout after the
+// first failure. The first call may wait for longer than that before its leader changes.
 func retryUntilLeader[T any](ctx context.Context, e *env, call func() (T, error)) (T, error) {
+	progress := e.newProgress()
+	r, err := call()
 	ctx, cancel := retryContext(ctx, e.ElectionTimeout)
 	defer cancel()
-	progress := e.newProgress()
-	for {
-		r, err := call()
+	for ; ; r, err = call() {
 		var apiErr *api.Error
 		if !errors.As(err, &apiErr) || !apiErr.Retryable {
 			return r, err

@@ -351,6 +351,25 @@ func TestWaitShowsProgressAndSurvivesLeaderLoss(t *testing.T) {
 	})
 }
 
+// A switchover can wait for its standby for longer than an election takes.
+func TestRequestIsRetriedIfTheLeaderChangesLate(t *testing.T) {
+	runWithFakeClock(t, "switchover", func(t *testing.T) {
+		w, calls := healthyBackend(), atomic.Int64{}
+		w.OnWrite = func(*apitest.Backend, api.Request) (api.Reply, error) {
+			if calls.Add(1) > 1 {
+				return api.Reply{Message: "done"}, nil
+			}
+			time.Sleep(electionTimeout + time.Second)
+			return api.Reply{}, api.RetryableErrorf("try again", "the leader has changed")
+		}
+		e := newPipeFixture(t, w).env()
+		e.ElectionTimeout = electionTimeout
+		if code := e.run(testContext(t), strings.Fields("group move web")); code != exitOK || calls.Load() != 2 {
+			t.Errorf("exit code %d after %d requests", code, calls.Load())
+		}
+	})
+}
+
 // Only a request that never reached a leader may be retried.
 func TestRequestIsRetriedDuringElection(t *testing.T) {
 	untried := api.RetryableErrorf("bring nodes back", "the cluster has no leader")
