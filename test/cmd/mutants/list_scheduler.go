@@ -52,7 +52,7 @@ var schedulerMutants = []mutation{
 		"if true {",
 		tests("internal/core/scheduler", "TestStepsOfAHotPair")},
 	{"endless-database-wait", "a forged thread dump postpones the kill of a hung service without limit",
-		"end := now.Add(time.Minute)",
+		"end := now.Add(cmp.Or(s.failingTimeout, hungTimeout))",
 		tests("internal/core/reconcile", "TestWaitForReachableDatabaseIsLimited")},
 	{"older-standby-takes-over", "a group fails over to a version from before a migration",
 		"if why := (catalog.Message{}); !why.IsZero() {",
