@@ -28,7 +28,7 @@ func (cmd *releaseCommand) command() *cli.Command {
 			Usage: "Do nothing if the service manager is about to restart had, because the lease stays valid during a restart"}},
 		Action: func(c *cli.Context) error {
 			_ = motd.Remove(motdFile()) // The path is set when systemd runs this command after had has exited.
-			if cmd.unlessRestarting && isRestartPending(c.Context) {
+			if cmd.unlessRestarting && findStopKind(c.Context) == stopForRestart {
 				return nil
 			}
 			return releaseVIPs(c.App.Writer)

@@ -103,6 +103,15 @@ func raisePriority(realTime bool, log *slog.Logger) {
 	}
 }
 
+// A stopKind says what follows the stop of the agent.
+type stopKind int
+
+const (
+	stopIndefinitely stopKind = iota // The agent is stopped, the machine is powered off, or the answer is unknown.
+	stopForRestart                   // The agent starts again as soon as it has exited, and keeps its groups.
+	stopForReboot                    // The machine reboots.
+)
+
 // runAgent runs the agent until it fails or is stopped. parent is nil with --alone.
 func (cmd *runCommand) runAgent(ctx context.Context, cfg config.Node, parent *supervisor.Client, log *slog.Logger,
 	signals chan os.Signal) error {
@@ -139,8 +148,14 @@ func (cmd *runCommand) runAgent(ctx context.Context, cfg config.Node, parent *su
 			node.Abandon(errors.New("the supervisor exited unexpectedly"))
 		case sig := <-signals:
 			reporter.reportStopping()
-			keepGroups := sig == keepSignal || isRestartPending(ctx)
-			if !keepGroups {
+			kind := stopForRestart
+			if sig != keepSignal {
+				kind = findStopKind(ctx)
+			}
+			if kind == stopForReboot {
+				node.AnnounceReboot()
+			}
+			if kind != stopForRestart {
 				cmd.leave(ctx, node, log, signals)
 			}
 			stop()

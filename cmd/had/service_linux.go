@@ -7,6 +7,7 @@ import (
 	"math"
 	"os"
 	"os/signal"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -14,7 +15,6 @@ import (
 
 	"github.com/coreos/go-systemd/v22/daemon"
 	"github.com/coreos/go-systemd/v22/dbus"
-	godbus "github.com/godbus/dbus/v5"
 	"github.com/urfave/cli/v2"
 
 	"hacluster/internal/base/clock"
@@ -143,44 +143,43 @@ func describeService(ctx context.Context) string {
 // agent renews its lease while it waits. TimeoutStopSec= must cover this time too.
 const jobQueryTimeout = 10 * time.Second
 
-// isRestartPending reports whether systemd will start the agent again as soon as it has exited. That is the
-// case if the unit has a restart job, or if the agent exited on its own and Restart= applies. If in doubt, it
-// returns false.
-func isRestartPending(ctx context.Context) bool {
+// findStopKind asks systemd what follows the stop of the agent. The agent restarts if the unit has a restart job, or if the
+// agent exited on its own and Restart= applies.
+func findStopKind(ctx context.Context) stopKind {
 	if !isUnderSystemd() {
-		return false
+		return stopIndefinitely
 	}
 	ctx, cancel := context.WithTimeout(ctx, jobQueryTimeout)
 	defer cancel()
 	conn, unit, err := ownUnit(ctx)
 	if err != nil {
-		return false
-	}
-	p, err := conn.GetUnitPropertyContext(ctx, unit, "Job")
-	if err != nil {
-		return false
-	}
-	job, ok := p.Value.Value().([]any) // the job's ID and object path
-	if !ok || len(job) == 0 {
-		return false
-	}
-	if id, ok := job[0].(uint32); ok && id == 0 {
-		// The unit has no job, so no stop was requested. SERVICE_RESULT is set in ExecStopPost=
-		// (systemd.exec(5)), which means that the agent has exited on its own and Restart=always applies. If
-		// it does not, as after exit code 78, the resources keep running until the lease expires.
-		return os.Getenv("SERVICE_RESULT") != ""
+		return stopIndefinitely
 	}
 	jobs, err := conn.ListJobsContext(ctx)
 	if err != nil {
-		return false
+		return stopIndefinitely
 	}
-	path, _ := job[1].(godbus.ObjectPath)
-	for _, j := range jobs {
-		if j.JobPath == path {
-			return j.JobType == "restart" || j.JobType == "start"
-		}
+	return classifyStop(jobs, unit, os.Getenv("SERVICE_RESULT") != "")
+}
+
+// rebootTargets are the units that systemd starts for a reboot (systemd.special(7)).
+var rebootTargets = []string{"reboot.target", "kexec.target", "soft-reboot.target"}
+
+// classifyStop interprets the jobs of systemd. hasExited means that SERVICE_RESULT is set, as in ExecStopPost= (systemd.exec(5)).
+func classifyStop(jobs []dbus.JobStatus, unit string, hasExited bool) stopKind {
+	own := slices.IndexFunc(jobs, func(j dbus.JobStatus) bool { return j.Unit == unit })
+	startsReboot := func(j dbus.JobStatus) bool { return j.JobType == "start" && slices.Contains(rebootTargets, j.Unit) }
+	switch {
+	// No stop was requested, so the agent has exited on its own and Restart=always applies. If it does not, as after exit
+	// code 78, the resources keep running until the lease expires.
+	case own < 0 && hasExited:
+		return stopForRestart
+	case own >= 0 && (jobs[own].JobType == "restart" || jobs[own].JobType == "start"):
+		return stopForRestart
+	case slices.ContainsFunc(jobs, startsReboot):
+		return stopForReboot
 	}
-	return false
+	return stopIndefinitely
 }
 
 // systemCommands returns the commands that only the operating system calls.

@@ -141,8 +141,8 @@ func describeService(context.Context) (text string) {
 	return text
 }
 
-// isRestartPending returns false, because a Windows service cannot distinguish a restart from a stop.
-func isRestartPending(context.Context) bool { return false }
+// findStopKind returns stopIndefinitely, because a Windows service cannot distinguish a restart or a reboot from a stop.
+func findStopKind(context.Context) stopKind { return stopIndefinitely }
 
 // systemCommands returns the commands that only the operating system calls.
 func systemCommands() []*cli.Command {

@@ -71,6 +71,7 @@ type reconciler struct {
 	lastPass           atomic.Pointer[fullPass]
 	lastProgress       atomic.Int64 // when the latest pass ended, as UnixNano of clock
 	leaving            atomic.Bool  // set by beginLeave
+	rebooting          atomic.Bool  // set by AnnounceReboot
 	standbyWaitExpired atomic.Bool  // the node is leaving and no longer waits for standbys
 }
 
@@ -110,6 +111,9 @@ func (r *reconciler) sinceLastPass() time.Duration {
 // lastFullPassTime returns when the latest full pass began. It is for tests, and panics before the first
 // pass.
 func (r *reconciler) lastFullPassTime() time.Time { return r.lastPass.Load().at }
+
+// AnnounceReboot precedes Leave if the machine starts again by itself. A group whose files only this node has then waits for it.
+func (n *Node) AnnounceReboot() { n.reconciler.rebooting.Store(true) }
 
 // beginLeave makes this node release its groups. For up to standbyTimeout it keeps the groups that have no
 // ready standby. The returned function cancels that timer.
@@ -317,7 +321,7 @@ func (r *reconciler) completeReport(report *cluster.Report, st cluster.State, ca
 		report.Conditions = append(report.Conditions, incident.New(catalog.SupervisorMissing, incident.Subject{}))
 	}
 	report.WaitsForStandby = r.leaving.Load() && !r.standbyWaitExpired.Load()
-	report.BootID = r.bootID
+	report.Rebooting, report.BootID = r.rebooting.Load(), r.bootID
 	report.Patch = r.node.patch.Report(r.clock())
 	report.RecentlyBooted = clock.SinceBoot(r.clock()) < st.Policy.GroupWaitDelay
 	r.vips.addToReport(*report)

@@ -2,11 +2,7 @@
 
 package e2e
 
-import (
-	"testing"
-
-	"hacluster/internal/core/catalog"
-)
+import "testing"
 
 func TestRebootOfAnOwnerWithANewerWAR(t *testing.T) {
 	t.Parallel()
@@ -15,6 +11,7 @@ func TestRebootOfAnOwnerWithANewerWAR(t *testing.T) {
 			t.Parallel()
 			s := newShopSite(t, shopOptions{Hot: isHot})
 			owner := s.owner()
+			standbyStarts := s.serviceStarts(OtherMember(owner))
 			s.copyVersion(owner, 2)
 			s.waitView(s.viewOf(2))
 			s.waitUntilProven(owner)
@@ -24,15 +21,11 @@ func TestRebootOfAnOwnerWithANewerWAR(t *testing.T) {
 			boots := system.Boots()
 			s.try(owner, "systemctl reboot") // The reboot may kill the shell.
 			s.must(system.WaitBooted(s.ctx, boots+1))
-			if !isHot {
-				s.waitIncident(catalog.OwnerOutdated)
-				s.waitOutput("hactl status", "hactl sync --from "+owner)
-				s.expectView(s.viewOf(1))
-				s.waitRejoined(owner)
-				s.run(owner, "hactl sync --yes --from "+owner)
-			}
 			s.waitView(s.viewOf(2))
 			s.run(owner, "hactl status; hactl events | tail -20")
+			if starts := s.serviceStarts(OtherMember(owner)); !isHot && starts != standbyStarts {
+				t.Errorf("the old version has started on the cold standby: %s", starts)
+			}
 		})
 	}
 }

@@ -104,7 +104,7 @@ func (b *Backend) refuseOlderFiles(ctx context.Context, handovers []handover) (w
 
 func olderFilesError(refusal *scheduler.Refusal) error {
 	older := refusal.Why
-	if refusal.Obstacles.Has(scheduler.UnknownFiles) { // Its remedy names the override.
+	if refusal.Obstacles.Has(scheduler.UnknownFiles) || refusal.Obstacles.Has(scheduler.OwnerReboots) { // Their remedies name the override.
 		return api.Errorf(api.CodeRefused, api.HintFor(older), "%s. Nothing was changed", older)
 	}
 	return api.Errorf(api.CodeRefused, api.HintFor(older)+". Then repeat this command. "+api.DescribeOverride(older)+", add "+

@@ -39,6 +39,7 @@ func (b *Backend) moveGroup(ctx context.Context, req api.MoveRequest) (api.Reply
 		return api.Reply{}, controller.NoLeader()
 	}
 	c, refusal := scheduler.PlanMove(st.Policy, st, view, b.Clock(), req.Group, req.Node)
+	refusal = refusal.Overridden(req.AllowOlder || req.Force)
 	if refusal != nil && refusal.StandbyNotReady && req.Force {
 		refusal = nil
 	}

@@ -21,7 +21,7 @@ var logEntries = map[CommandKind]string{
 	CmdGroupAdmin:  `"group":"g","resource":"r","node":"n","offline":true`,
 	CmdAssign:      `"group":"g","epoch":1,"node":"n","plan":{}`,
 	CmdRelease: `"group":"g","epoch":1,"node":"n","counted":true,` +
-		`"recovery":{},"trial":{"from":"m"},"rollback":{},"drain":{},"plan":{}`,
+		`"recovery":{},"trial":{"from":"m"},"rollback":{},"drain":{},"plan":{},"reboot_wait":{}`,
 	CmdReleased:       `"group":"g","epoch":1,"node":"n","vips_were_held":true`,
 	CmdKill:           `"group":"g","epoch":1`,
 	CmdTakeover:       `"group":"g","epoch":1,"node":"n","vips_were_held":true`,

@@ -57,6 +57,8 @@ type Release struct {
 	Trial Trial `json:"trial,omitzero"`
 	// Rollback is set for the step that undoes it.
 	Rollback *Rollback `json:"rollback,omitempty"`
+	// RebootWait, if set, reserves the group for the releasing node. To is empty then.
+	RebootWait *RebootWait `json:"reboot_wait,omitempty" format:"3"`
 	// Drain, if set, lets open connections finish on the releasing node.
 	Drain *Drain `json:"drain,omitempty"`
 	// Plan is set if an administrator requested the move. See Proposal.WithPlan.
@@ -98,7 +100,7 @@ func (c Release) apply(s State, p Proposal) (State, Result) {
 	}
 	g.Phase = PhaseReleasing
 	g.MoveTo, g.Trigger = c.To, p.Trigger
-	g.Drain = c.Drain
+	g.Drain, g.RebootWait = c.Drain, c.RebootWait
 	g.Why, g.Since = p.Reason, p.At
 	if c.Counted {
 		g.Failovers = appendBounded(g.Failovers, p.At, maxFailovers)
@@ -236,7 +238,7 @@ func (s State) setOwner(p Proposal, g GroupState, to string) (State, Result) {
 		g.Rollback = nil
 	}
 	g.Phase, g.Owner = PhaseOwned, to
-	g.MoveTo = ""
+	g.MoveTo, g.RebootWait = "", nil
 	g.Kill = false
 	//safeguard:apply-epoch-not-raised
 	g.Epoch++

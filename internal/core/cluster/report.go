@@ -27,6 +27,8 @@ type Report struct {
 	// Leaving means that the node is shutting down. With WaitsForStandby, it has time to wait for a ready standby.
 	Leaving         bool `json:"leaving,omitempty"`
 	WaitsForStandby bool `json:"waits_for_standby,omitempty"`
+	// Rebooting means that the machine of a leaving node starts again by itself.
+	Rebooting bool `json:"rebooting,omitempty"`
 
 	// Abilities is empty for a witness.
 	Abilities Abilities `json:"abilities,omitempty"`
@@ -301,6 +303,7 @@ func (r Report) Equal(o Report) bool {
 		r.Retiring == o.Retiring &&
 		r.Leaving == o.Leaving &&
 		r.WaitsForStandby == o.WaitsForStandby &&
+		r.Rebooting == o.Rebooting &&
 		slices.Equal(r.Abilities, o.Abilities) &&
 		r.Bound == o.Bound &&
 		r.Install == o.Install &&

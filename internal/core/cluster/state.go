@@ -195,6 +195,8 @@ type GroupState struct {
 	ConfirmationRequest ConfirmationRequest `json:"confirmation_request,omitzero"`
 	// MoveTo is the intended next owner during a release. If it is empty, the leader chooses one afterwards.
 	MoveTo string `json:"move_to,omitempty"`
+	// RebootWait is set from the release by a rebooting owner until the group has an owner again.
+	RebootWait *RebootWait `json:"reboot_wait,omitempty" format:"3"`
 	// Kill means that the releasing owner must kill the resources that have not stopped yet.
 	Kill bool `json:"kill,omitempty"`
 	// BlockedEpoch is the latest epoch in which an owner with a fence device failed to stop a resource, or 0.

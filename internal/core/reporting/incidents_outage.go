@@ -153,6 +153,10 @@ func (ins *inspector) continuedCause(g *cluster.GroupPolicy, gs cluster.GroupSta
 		if !f.End.IsZero() && !slices.Contains(starts, f.Cause.Code) {
 			return f.Cause
 		}
+	case catalog.WaitReboot:
+		if f.Cause.Code != catalog.WaitReboot { // The wait has ended, so its remedy no longer applies.
+			recorded = catalog.New(catalog.CauseOwnerRebooted, "node", recorded.Args["node"])
+		}
 	case catalog.CauseStoppedManually, catalog.CauseResourceRestarting:
 		// Only the start shows that the stop was the first half of a restart.
 		if isRestart {

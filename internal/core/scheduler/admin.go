@@ -17,11 +17,19 @@ type Refusal struct {
 	NodeIsLeader    bool // the only obstacle to fencing the node is that it is the leader
 	// AwaitsConfirmation is set if the target has not responded yet. See PlanConfirmedMove.
 	AwaitsConfirmation bool
-	// Obstacles is set if new checks of the target have refused a move.
+	// Obstacles is set for a loss, and if new checks of the target have refused a move.
 	Obstacles Obstacles
 }
 
 func (r *Refusal) Error() string { return r.Why.String() }
+
+// Overridden returns nil if the refusal is only about a loss that the request accepts. r may be nil.
+func (r *Refusal) Overridden(allowOlder bool) *Refusal {
+	if r != nil && allowOlder && r.Obstacles.HasLoss() {
+		return nil
+	}
+	return r
+}
 
 func newRefusal(code catalog.Code, args ...any) *Refusal {
 	return &Refusal{Why: catalog.New(code, args...)}
@@ -30,7 +38,7 @@ func newRefusal(code catalog.Code, args ...any) *Refusal {
 // PlanMove returns the proposal that starts a switchover requested by an administrator. If to is empty, it
 // picks the best target. now is the leader's boot-time clock.
 //
-// A move to the current owner returns neither a command nor a refusal. A refusal with StandbyNotReady comes
+// A move to the current owner returns neither a command nor a refusal. A refusal with StandbyNotReady or a loss comes
 // with a valid proposal, which the caller may use to force the move.
 func PlanMove(p cluster.Policy, s cluster.State, v View, now time.Time, group, to string) (cluster.Proposal,
 	*Refusal) {
@@ -79,6 +87,11 @@ func PlanMove(p cluster.Policy, s cluster.State, v View, now time.Time, group, t
 	if why := pl.snap.switchoverWaitReason(g, gs, target); !why.IsZero() {
 		return c, &Refusal{Why: catalog.New(catalog.MoveTargetNotReady, "group", g.Name, "to", to).With(why),
 			StandbyNotReady: true, NeedsRepair: gs.Recovery.HasPersistentFailure(to)}
+	}
+
+	// The other losses need a new comparison, which a group without an owner does not get.
+	if reboot := target.Obstacles.Find(OwnerReboots); reboot.isLoss() {
+		return c, &Refusal{Why: reboot.Why, Obstacles: Obstacles{reboot}}
 	}
 	return c, nil
 }

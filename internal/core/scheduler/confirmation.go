@@ -226,7 +226,7 @@ type Switchover struct {
 // warnings for the administrator.
 func PlanConfirmedMove(s cluster.State, v View, now time.Time, req Switchover) (cluster.Proposal, *Refusal) {
 	move, refusal := PlanMove(s.Policy, s, v, now, req.Group, req.To)
-	if refusal != nil || move.Command == nil {
+	if refusal = refusal.Overridden(req.AllowOlder); refusal != nil || move.Command == nil {
 		return move, refusal
 	}
 	snap := newSnapshot(s.Policy, s, v, now)

@@ -15,8 +15,8 @@ const (
 	// comparisonWait is how long a planned move waits for a comparison that shows no progress. A member normally reports
 	// its own failure first.
 	comparisonWait = cluster.FileComparisonTimeout + 2*time.Second
-	// restartComparisonWait applies instead while a service restarts on the owner, because clients are waiting.
-	restartComparisonWait = 3 * time.Second
+	// urgentComparisonWait applies instead while the owner restarts a service or reboots, which cannot be refused.
+	urgentComparisonWait = 3 * time.Second
 )
 
 // needsComparison reports whether the files must be compared before the group leaves the member from. That is not required
@@ -277,8 +277,8 @@ func (d *decider) awaitFiles(group, from, to string, trigger cluster.Trigger, li
 }
 
 func (s *Snapshot) checkAwaitedFiles(move moveID, awaited awaitedConfirmation) Obstacle {
-	isOverdue, isUrgent := !s.Now.Before(awaited.deadline), move.trigger == cluster.TriggerManualStop
-	return s.checkFiles(move.group, move.filesOf, move.filesOn, awaited.number, isOverdue, isUrgent)
+	isUrgent := move.trigger == cluster.TriggerManualStop || move.trigger == cluster.TriggerNodeLeaving
+	return s.checkFiles(move.group, move.filesOf, move.filesOn, awaited.number, !s.Now.Before(awaited.deadline), isUrgent)
 }
 
 // awaitHandovers returns why a patch or a rolling run must not drain a node yet.
@@ -316,7 +316,7 @@ func (d *decider) awaitRestartTarget(g *cluster.GroupPolicy, to string) catalog.
 	}
 
 	owner := d.snap.State.Groups[g.Name].Owner
-	switch obstacles := d.awaitFiles(g.Name, owner, to, cluster.TriggerManualStop, restartComparisonWait); {
+	switch obstacles := d.awaitFiles(g.Name, owner, to, cluster.TriggerManualStop, urgentComparisonWait); {
 	case obstacles.Has(Comparing):
 		return catalog.New(catalog.MoveComparisonPending)
 	case obstacles.HasLoss():

@@ -88,6 +88,9 @@ func runDecider(p cluster.Policy, s cluster.State, v View, now time.Time) (*deci
 		if !ok {
 			continue
 		}
+		if snap.isAwaitingReboot(&g) {
+			d.wakeAtWallTime(gs.RebootWait.Until)
+		}
 		switch gs.Phase {
 		case cluster.PhaseUnowned:
 			d.assignUnowned(g, gs)

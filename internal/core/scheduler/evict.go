@@ -90,11 +90,17 @@ func (d *decider) moveOffDrainedNode(g cluster.GroupPolicy, gs cluster.GroupStat
 }
 
 // moveOffStoppingNode releases a group whose owner's agent is stopping, and reports whether it did. As long
-// as that agent is willing to wait, the group stays until another node is ready.
+// as that agent is willing to wait, the group stays until another node is ready. A group that waits for the
+// reboot of its owner needs no other node.
 func (d *decider) moveOffStoppingNode(g cluster.GroupPolicy, gs cluster.GroupState) bool {
 	target, rejected := d.placer.pickOwner(g, Reserved, gs.Owner, catalog.New(catalog.NodeIsOwner, "node", gs.Owner))
 	to := target.Node
-	if d.snap.View.Nodes[gs.Owner].Report.WaitsForStandby {
+	reboot, isComparing := d.planRebootWait(g, gs, target)
+	if isComparing {
+		return false
+	}
+
+	if reboot == nil && d.snap.View.Nodes[gs.Owner].Report.WaitsForStandby {
 		var why catalog.Message
 		if target.Level == Doubtful {
 			why = target.Why
@@ -106,12 +112,17 @@ func (d *decider) moveOffStoppingNode(g cluster.GroupPolicy, gs cluster.GroupSta
 			return false
 		}
 	}
+
 	why := cluster.Reason{Rule: cluster.RuleNodeLeaving, Rejected: rejected,
 		Message: catalog.New(catalog.NodeIsStopping, "node", gs.Owner)}
+	if reboot != nil {
+		to, why.Message, why.Rejected = "", reboot.Describe(g.Name), nil
+	}
 	if to != "" && !target.hot.works {
 		why.Cause = cluster.CauseStranded
 	}
-	move := cluster.Proposal{Command: cluster.Release{Group: g.Name, Epoch: gs.Epoch, To: to}, Trigger: cluster.TriggerNodeLeaving, Reason: why}
+	move := cluster.Proposal{Command: cluster.Release{Group: g.Name, Epoch: gs.Epoch, To: to, RebootWait: reboot},
+		Trigger: cluster.TriggerNodeLeaving, Reason: why}
 	d.snap.planShutdownDrain(&move)
 	d.proposePlacement(g, move)
 	return true

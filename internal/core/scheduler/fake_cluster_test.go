@@ -62,6 +62,7 @@ type fakeNode struct {
 	patch                  cluster.PatchReport
 	leaving                bool
 	hurried                bool // while leaving, does not wait for a standby
+	reboots                bool // while leaving
 	isPreviousVersion      bool
 	hasFilter              bool
 	noFilterReason         string
@@ -407,6 +408,7 @@ func (w *fakeCluster) reconcileNode(n *fakeNode) {
 		}
 		v.Report.BootID = fmt.Sprint("boot ", n.boots)
 		v.Report.Patch = n.patch
+		v.Report.Rebooting = n.leaving && n.reboots
 		v.Report.Format = cluster.LatestFormat
 		if n.isPreviousVersion {
 			v.Report.Format = cluster.OldestPeerFormat

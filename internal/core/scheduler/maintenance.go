@@ -44,7 +44,7 @@ func (d *decider) isExemptFromMaintenance(c cluster.Proposal, gs cluster.GroupSt
 		}
 		return false
 	case cluster.CmdAssign:
-		return gs.Trigger == cluster.TriggerOnline
+		return gs.Trigger == cluster.TriggerOnline || gs.RebootWait != nil
 	case cluster.CmdTakeover: // No work can be in progress on a fenced node.
 		return gs.Offline || gs.Phase == cluster.PhaseReleasing || d.snap.isFenced(gs.Owner)
 	case cluster.CmdRestart: // The planner has checked the maintenance mode of a standby.

@@ -30,6 +30,7 @@ const (
 	SlowDisk                               // The node was too slow to store the latest ConfirmationRequest.
 	FailsProbe                             // After that request, the node has failed a probe that the owner has passed.
 	Unconfirmed                            // The node has not responded to that request yet.
+	OwnerReboots                           // The group waits for its previous owner, which has files that the node lacks.
 	UndeclaredData                         // The move would leave data on the owner's disk.
 	OlderFiles                             // The node lacks changes of the owner, or may lack them.
 	UnknownFiles                           // The comparison of the files has failed.
@@ -50,6 +51,7 @@ var obstacleRules = [...]struct {
 	SlowDisk:       {prevents: OverridingMove | PlannedMove},
 	FailsProbe:     {prevents: OverridingMove | PlannedMove},
 	Unconfirmed:    {prevents: OverridingMove | PlannedMove, isPending: true},
+	OwnerReboots:   {prevents: PlannedMove, isLoss: true},
 	UndeclaredData: {prevents: PlannedMove, isLoss: true},
 	OlderFiles:     {prevents: PlannedMove, isLoss: true},
 	UnknownFiles:   {prevents: PlannedMove, isLoss: true},

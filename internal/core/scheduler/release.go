@@ -93,10 +93,14 @@ func (d *decider) noteSlowStops(g cluster.GroupPolicy, gs cluster.GroupState, r 
 }
 
 // pickOwnerAfterRelease returns the target of a release if it can still take the group, and otherwise the
-// best node, which may be the old owner. It returns "" if the group should be offline or no node can take it.
+// best node, which may be the old owner. It returns "" if the group should be offline, waits for a reboot, or no
+// node can take it.
 func (pl *placer) pickOwnerAfterRelease(g cluster.GroupPolicy, gs cluster.GroupState) (string, []cluster.Rejected) {
 	if gs.Offline {
 		return "", nil
+	}
+	if pl.snap.isAwaitingReboot(&g) {
+		return pl.findRebootedOwner(&g), nil
 	}
 	if pl.suitability(&g, gs.MoveTo).Level >= Doubtful {
 		return gs.MoveTo, nil

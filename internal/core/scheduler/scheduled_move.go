@@ -43,6 +43,7 @@ func (d *decider) runScheduledMove(g cluster.GroupPolicy, gs cluster.GroupState,
 		return
 	}
 	c, refusal := PlanMove(d.snap.Policy, d.snap.State, d.snap.View, d.snap.Now, g.Name, plan.To)
+	refusal = refusal.Overridden(plan.AllowOlder)
 	if refusal == nil && c.Command != nil {
 		refusal = CheckScheduledMove(d.snap.State, g.Name, plan.To)
 	}

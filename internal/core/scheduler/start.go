@@ -16,6 +16,10 @@ func (d *decider) assignUnowned(g cluster.GroupPolicy, gs cluster.GroupState) {
 	if adopted := d.adoptRunningService(g, gs); adopted {
 		return
 	}
+	if d.snap.isAwaitingReboot(&g) {
+		d.assignAfterReboot(g, gs)
+		return
+	}
 	target, rejected := d.placer.pickOwner(g, Reserved, "", catalog.Message{})
 	to := target.Node
 

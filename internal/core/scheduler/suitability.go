@@ -103,7 +103,7 @@ func (pl *placer) rateCandidate(g *cluster.GroupPolicy, c *candidate) Suitabilit
 	unreachable := snap.unreachableStandbyReason(g, node)
 	s := Suitability{Node: node, hot: snap.assessHotServices(g, node), isUnreachable: !unreachable.IsZero(), rank: pl.rankCandidate(c, g)}
 	condition := pl.checkCondition(g, c, &s, unreachable)
-	s.Obstacles = append(listObstacles(condition, snap.checkSessions(g, node), snap.recentRefusal(g.Name, node)),
+	s.Obstacles = append(listObstacles(condition, snap.checkSessions(g, node), snap.recentRefusal(g.Name, node), snap.checkReboot(g, node)),
 		snap.findKnownLosses(g.Name, snap.State.Groups[g.Name].Owner, node)...)
 	s.hasOlderFiles, s.unconfirmed = s.Obstacles.Has(OlderFiles), s.Obstacles.Has(SlowDisk) || s.Obstacles.Has(FailsProbe)
 

@@ -23,6 +23,7 @@ type node struct {
 	bootedAt, downAt time.Duration
 	rebooting        bool
 	hasVIP           bool
+	hasUploads       bool // The node has undeclared data. See reboot.go.
 	stoppedManually  bool
 	history          history
 
@@ -108,7 +109,7 @@ func (n *node) inject(f fault) {
 		n.powerOff()
 		repair = n.boot
 	case reboot:
-		n.reboot()
+		n.rebootWithUploads()
 	case standbyStopped:
 		if !n.isOwner() && n.process != nil {
 			n.stoppedManually = true

@@ -136,7 +136,7 @@ func (p *pair) observations() scheduler.Observations {
 
 	o := scheduler.Observations{Wall: p.clock(), Nodes: map[string]scheduler.Heartbeat{}, Cleared: p.clearedTakeovers()}
 	for _, n := range p.nodes {
-		h := scheduler.Heartbeat{At: p.clock(), Process: n.agent.report.BootID, Report: n.agent.report, Expired: expired}
+		h := scheduler.Heartbeat{At: p.clock(), Process: n.agent.report.BootID, Report: n.completeReport(), Expired: expired}
 		if !n.up {
 			h.At, h.Expired = clockBase.Add(n.downAt), nil
 		}

@@ -29,6 +29,7 @@ var rules = []struct{ name, key string }{
 	{"7: back off", string(catalog.WaitRetry)},
 	{"restart an idle standby", string(cluster.CauseStandby)},
 	{"restart a standby that has missed sessions", string(cluster.CauseAbsence)},
+	{"wait for a rebooting owner", string(catalog.AssignedAfterReboot)},
 	{"complete a rolling run", rollingRunCompleted},
 	{"complete a deployment", string(cluster.DeploymentSucceeded)},
 	{"roll a deployment back", string(cluster.DeploymentRolledBack)},
