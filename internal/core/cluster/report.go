@@ -278,8 +278,7 @@ func (r ResourceReport) IsVerifiedStopped() bool {
 }
 
 // IsStartOverdue reports whether a start, or a redeployment whose probes fail, has taken twice as long as the last good
-// start, and at least 15 seconds. If no good start is known, the limit is half of pending_timeout. A node of version 2.2
-// never reports an overdue start.
+// start, and at least 15 seconds. If no good start is known, the limit is half of pending_timeout.
 //
 // The result only changes what administrators are told. No restart or move may depend on it, because a slow start may be
 // migrating a database.

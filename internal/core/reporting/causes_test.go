@@ -229,7 +229,8 @@ func TestStartIsExpectedToHelpUntilItIsOverdue(t *testing.T) {
 	if d := fx.describeOutage(); !d.Recovering || !strings.Contains(d.Progress, "n2 for 20s") || d.Args["last_start"] != "26s" {
 		t.Errorf("got %+v", d)
 	}
-	fx.run(3 * time.Minute)
+	fx.setService("n2", overdue(startingResource))
+	fx.run(time.Second)
 	if d := fx.describeOutage(); d.Recovering || d.Progress == "" {
 		t.Errorf("got %+v", d)
 	}

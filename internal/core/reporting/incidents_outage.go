@@ -26,9 +26,6 @@ const (
 	dependencyRequestWait, dependencyResultWait = 30 * time.Second, 3 * time.Second
 	// reconnectPeriod is how long after the return of a dependency the errors of a service are still blamed on it.
 	reconnectPeriod = time.Minute
-	// startMargin is how much longer than twice its last duration a start is expected to end an outage at most. It matters
-	// for an owner of version 2.2, which does not report an overdue start.
-	startMargin = 90 * time.Second
 )
 
 // downtime describes why a group is down now.
@@ -224,8 +221,7 @@ func (ins *inspector) startArgs(g *cluster.GroupPolicy, gs cluster.GroupState, a
 	record := gs.Recovery
 	hasFailedBefore := record.HasPersistentFailure(a.Node) || record.Retries+record.Guesses > 1 || r.Restarts > 1
 	repeatsOverdueStart := ins.findOverdueNode(g, a) == a.Node && !r.RestartedExternally // An administrator's restart may be the repair.
-	isOverdue := r.IsStartOverdue() || ins.hasPassed(since, 2*last+startMargin)
-	if !hasFailedBefore && !repeatsOverdueStart && !isOverdue && len(record.Unreachable) == 0 {
+	if !hasFailedBefore && !repeatsOverdueStart && !r.IsStartOverdue() && len(record.Unreachable) == 0 {
 		args["recovering"] = "true"
 	}
 	return args
