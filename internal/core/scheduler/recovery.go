@@ -551,7 +551,7 @@ func (p *planner) standbyRestartWait(node string, f fault) (time.Duration, bool)
 	}
 
 	hasStartedInVain := !f.report.HasWorked || f.report.FailsSinceStart
-	isIdleDuringOutage := !mayHaveClients && p.record.InOutage()
+	isIdleDuringOutage := !mayHaveClients && (p.record.InOutage() || p.verification.State == cluster.Unreachable)
 	delay := min(standbyRestartDelay, p.group.FailingTimeout)
 	switch checked := p.snap.Report(node, p.group.Name).Dependencies; {
 	case checked.MayExplainFailure(), len(checked.Unreachable) > 0 && hasStartedInVain:

@@ -110,3 +110,10 @@ func TestMoveThatLosesAnUnprobedApplicationIsUndone(t *testing.T) {
 	play(t, setup{standby: cold, reports: reportsUnprobed}, hour, fault{reportsNotDeployed, first, 0, 2 * hour}, fault{crash, first, 0, 0}).
 		endsOn("n1").startsAtMost(1)
 }
+
+// The restart of the standby did not help while the database was down. The owner passes its probes again, but serves nobody.
+func TestStandbyIsRestartedSoonIfOwnerIsUnreachable(t *testing.T) {
+	s := setup{standby: hot, reports: reportsDecide, deployNeedsDatabase: true, waitsForDatabase: true}
+	play(t, s, 25*minute, fault{databaseDown, both, 0, 5 * minute}, fault{portsClosed, first, 3 * minute, hour}).
+		endsOn("n2").isAvailableAfter(12 * minute)
+}
