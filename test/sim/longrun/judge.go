@@ -169,7 +169,7 @@ func (j *judge) sample() {
 		mark(&h.flawed, !shopPasses || !reportsPass)
 		mark(&h.flawless, shopPasses && (reportsPass || !reportsDecide))
 		mark(&h.passed, n.hasVIP && shopPasses && (reportsPass || !reportsDecide))
-		isStillStarting := n.hasVIP && n.process != nil && p.now < n.process.readyAt && peer.servedShare() > 0
+		isStillStarting := n.hasVIP && n.process != nil && p.now < n.process.readyAt+n.latency(probedPage) && peer.servedShare() > 0
 		isOnlyCrowded := n.has(crowd) && !peer.has(crowd) && peer.respond(probedPage) == correct
 		mark(&h.worseThanHot, isStillStarting || isOnlyCrowded || isWorseAt(probedPage) || reportsDecide && isWorseAt(reportsPage) ||
 			p.setup.probesLogin && isWorseAt(loginPage))
@@ -248,7 +248,10 @@ func (j *judge) checkStop(n *node) {
 	if p.setup.replicates && !n.isOwner() && !j.isRecent(n.history.flawed) {
 		j.checkStopOfWorkingStandby(n)
 	}
-	if p.setup.standby == cluster.StandbyHot && p.now-peer.history.stopped < failedStartTime && peer.process != nil {
+
+	// A Tomcat without a free thread responds to nothing, and its own node restarts it when its time is over.
+	isSecondRestart := p.now-peer.history.stopped < failedStartTime && peer.process != nil
+	if p.setup.standby == cluster.StandbyHot && isSecondRestart && !n.hasNoFreeThread() {
 		p.violate("L5: responding services are restarted on both members at the same time")
 	}
 
