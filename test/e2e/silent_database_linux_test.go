@@ -15,6 +15,7 @@ import (
 	"github.com/prometheus/procfs"
 
 	"hacluster/internal/base/clock"
+	"hacluster/internal/core/cluster"
 )
 
 const (
@@ -172,6 +173,7 @@ func TestHangsThatNeedRestart(t *testing.T) {
 
 	for _, flag := range []siteFlag{flagLeak, flagDeadlock} {
 		owner := s.waitAvailable(oneStart)
+		s.waitAvailability(cluster.Up) // Until a probe has passed, the limit of the start applies.
 		s.setFlag(flag, owner)
 		s.waitForRestart(silentFailingTimeout-5*time.Second, "a "+string(flag))
 		s.clearFlag(flag, owner)
