@@ -21,13 +21,13 @@ var orderMovesFlag = flag.Int("orders.n", 1, "how often TestPlannedWorkStoresNoO
 
 // orderingPage runs four users in one browser, so that HTTP/2 carries several orders on one connection.
 const orderingPage = `<script type="module">
-const shop = new URLSearchParams(location.search).get("shop")
+const shop = new URL(new URLSearchParams(location.search).get("shop")).href
 async function buy() {
   for (;;) {
     const query = await (await fetch("/order")).text()
     const ok = await fetch(shop + "?" + query, {method: "POST", body: "a form"})
       .then(response => response.text().then(() => response.ok)).catch(() => false)
-    const protocol = performance.getEntriesByName(shop + "?" + query)[0]?.nextHopProtocol
+    const protocol = performance.getEntriesByType("resource").findLast(entry => entry.name.startsWith(shop))?.nextHopProtocol
     await fetch("/result?ok=" + ok + "&protocol=" + protocol + "&" + query)
     await new Promise(done => setTimeout(done, Math.random() * 600))
   }
@@ -43,13 +43,11 @@ func (s *shopSite) startChromiumBuyers(ledger *lab.Ledger) {
 		_, query := ledger.NewOrder()
 		io.WriteString(w, query)
 	})
-	var usesHTTP2 atomic.Bool
+	var protocol atomic.Value
 	pages.HandleFunc("/result", func(_ http.ResponseWriter, r *http.Request) {
 		number, _ := strconv.Atoi(r.FormValue("number"))
 		ledger.RecordResult(number, r.FormValue("ok") == "true")
-		if r.FormValue("protocol") == "h2" {
-			usesHTTP2.Store(true)
-		}
+		protocol.Store(r.FormValue("protocol"))
 	})
 	server := s.serveOnClient(pages)
 
@@ -60,7 +58,7 @@ func (s *shopSite) startChromiumBuyers(ledger *lab.Ledger) {
 		cancel()
 		_ = browser.Wait() // It was killed.
 	})
-	s.within(shopWaitLimit, "Chromium orders over HTTP/2", func() (bool, string) { return usesHTTP2.Load(), "" })
+	s.within(shopWaitLimit, "Chromium orders over HTTP/2", func() (bool, string) { return protocol.Load() == "h2", fmt.Sprint("protocol ", protocol.Load()) })
 }
 
 // enableHTTP2 lets Apache offer HTTP/2. It is a function for shopOptions.Prepare.
