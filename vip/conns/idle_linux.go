@@ -33,6 +33,7 @@ const (
 // activity is what the kernel knows about the data on a connection.
 type activity struct {
 	sinceSent, sinceReceived time.Duration // with a resolution of up to 10 ms
+	sinceAcknowledged        time.Duration // since the client's latest acknowledgment, with or without data
 	roundTrip                time.Duration
 	unread, unsent           uint32 // bytes
 	unacknowledged           uint32 // bytes, including the unsent ones
@@ -56,15 +57,16 @@ func parseActivity(msg []byte) activity {
 	info, u32 := attrs[i].Data, binary.NativeEndian.Uint32
 	writeQueue := u32(msg[60:])
 	return activity{
-		unread:         u32(msg[56:]),
-		unacknowledged: writeQueue,
-		sinceSent:      time.Duration(u32(info[44:])) * time.Millisecond,
-		sinceReceived:  time.Duration(u32(info[52:])) * time.Millisecond,
-		roundTrip:      time.Duration(u32(info[68:])) * time.Microsecond,
-		written:        binary.NativeEndian.Uint64(info[120:]) + uint64(writeQueue),
-		unsent:         u32(info[144:]),
-		segmentsIn:     u32(info[152:]),
-		segmentsOut:    u32(info[156:]),
+		unread:            u32(msg[56:]),
+		unacknowledged:    writeQueue,
+		sinceSent:         time.Duration(u32(info[44:])) * time.Millisecond,
+		sinceReceived:     time.Duration(u32(info[52:])) * time.Millisecond,
+		sinceAcknowledged: time.Duration(u32(info[56:])) * time.Millisecond,
+		roundTrip:         time.Duration(u32(info[68:])) * time.Microsecond,
+		written:           binary.NativeEndian.Uint64(info[120:]) + uint64(writeQueue),
+		unsent:            u32(info[144:]),
+		segmentsIn:        u32(info[152:]),
+		segmentsOut:       u32(info[156:]),
 	}
 }
 

@@ -38,7 +38,15 @@ func (s socket) isRequestRunning() bool {
 
 // isFinished reports whether closing the connection would most probably interrupt no request.
 func (s socket) isFinished() bool {
-	hasSentRecently := s.state == unix.BPF_TCP_ESTABLISHED && s.activity.segmentsIn > 0 && s.activity.sinceReceived < quietTime
+	a, wait := s.activity, quietTime
+
+	// The kernel counts in ticks of up to 10 ms. If both sides sent in the same tick, a new request may have followed the
+	// response, unless the client has acknowledged the response later. That client gets as long as one that has sent last.
+	if a.sinceReceived == a.sinceSent && a.sinceAcknowledged >= a.sinceSent && a.segmentsIn > 1 {
+		wait = 2 * quietTime
+	}
+
+	hasSentRecently := s.state == unix.BPF_TCP_ESTABLISHED && a.segmentsIn > 0 && a.sinceReceived < wait
 	return !hasSentRecently && !s.isRequestRunning()
 }
 
