@@ -276,6 +276,7 @@ func (r *reconciler) decide(st cluster.State, behind bool) reconcile.Result {
 			Cleared:        cleared,
 			InheritedLease: r.leases.InheritedExpiry(),
 			FilterEnforced: r.vips.filter.EnforcesLease(r.leases.Remaining() > 0),
+			UsesFilter:     r.vips.filter.IsRequired(),
 			Announcements:  r.node.announcer.Results(),
 			Archives:       r.node.deployer.Archives.Reports(&st),
 			SavesSessions:  r.node.sessions.ListSavingAtStop(),

@@ -75,6 +75,11 @@ func TestPlannedWorkStoresNoOrderTwice(t *testing.T) {
 	switchOver := func(s *shopSite) { s.run(s.owner(), "hactl switchover --yes --wait") }
 	restart := func(s *shopSite) { s.run(s.owner(), "hactl resource restart tomcat --yes") }
 	shutDown := func(s *shopSite) { s.must(s.reboot(s.ctx, s.owner(), "systemctl", "reboot")) }
+	interruptSwitchover := func(s *shopSite) {
+		next := OtherMember(s.owner())
+		s.run(s.owner(), "hactl switchover --yes && sleep 1 && systemctl restart had && sleep 2 && nft flush ruleset")
+		s.within(shopWaitLimit, "the group has moved", func() (bool, string) { return s.owner() == next, "" })
+	}
 	drain := func(s *shopSite) {
 		s.run(s.owner(), fmt.Sprintf("hactl node drain %s --yes --wait && hactl node resume %[1]s --wait", s.owner()))
 	}
@@ -90,6 +95,7 @@ func TestPlannedWorkStoresNoOrderTwice(t *testing.T) {
 	}{
 		"cold switchover":    {shopOptions{}, []func(*shopSite){switchOver}},
 		"cold other work":    {shopOptions{}, []func(*shopSite){deploy, restart, shutDown}},
+		"cold, interrupted":  {shopOptions{}, []func(*shopSite){interruptSwitchover}},
 		"cold behind Apache": {shopOptions{Apache: true, Prepare: enableHTTP2}, []func(*shopSite){switchOver, deploy}},
 		"hot":                {hot, []func(*shopSite){switchOver, deploy, drain}},
 		"hot shutdown":       {hot, []func(*shopSite){shutDown}},

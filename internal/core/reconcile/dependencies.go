@@ -143,8 +143,7 @@ func (p *groupPlanner) isInUseWithin(res cluster.ResourcePolicy, maxDepth int) b
 		if snap.Freeze.Active() || p.isKnownToRun(dependent) {
 			return true
 		}
-		awaitsFirstStatus := snap.State == cluster.StateInitializing && snap.Detail.IsZero()
-		if awaitsFirstStatus || p.mustStopWithoutStatus(dependent, snap) {
+		if awaitsFirstStatus(snap) || p.mustStopWithoutStatus(dependent, snap) {
 			return true
 		}
 		if maxDepth > 0 && p.isInUseWithin(dependent, maxDepth-1) {
@@ -152,6 +151,11 @@ func (p *groupPlanner) isInUseWithin(res cluster.ResourcePolicy, maxDepth int) b
 		}
 	}
 	return false
+}
+
+// awaitsFirstStatus reports whether the first status query of a resource has neither returned nor failed.
+func awaitsFirstStatus(snap Resource) bool {
+	return snap.State == cluster.StateInitializing && snap.Detail.IsZero()
 }
 
 // describeBlockedDependent names a dependent of res whose stop could not be confirmed. It returns the zero Message if

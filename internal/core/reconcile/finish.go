@@ -24,7 +24,7 @@ const (
 // finished. Later passes plan those stops again. Nothing delays a kill or a freeze.
 func (r *Reconciler) finishRequests(plan *Plan, in *Input, now time.Time) {
 	isStop := func(a Action) bool { return a.Kind == ActStop }
-	if !in.FilterEnforced || len(in.Finishes) == 0 && !slices.ContainsFunc(plan.Actions, isStop) {
+	if !in.UsesFilter || len(in.Finishes) == 0 && !slices.ContainsFunc(plan.Actions, isStop) {
 		return
 	}
 
@@ -52,6 +52,12 @@ func (r *Reconciler) finishRequests(plan *Plan, in *Input, now time.Time) {
 		mayWait, mustWait := mayWaitForRequests(g, gs, instances), false
 		for _, inst := range instances {
 			if !inst.IsWebServer || !affectsAll && !isStopping(inst) {
+				continue
+			}
+
+			// A new agent learns the server's process, and with it the ports, from the first status.
+			if awaitsFirstStatus(inst.Observed.Resource) {
+				mustWait = mustWait || mayWait
 				continue
 			}
 

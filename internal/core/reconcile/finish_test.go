@@ -28,7 +28,7 @@ func newFinishFixture() *finishFixture {
 	ip.Address, ip.DependsOn = true, &cluster.Dependency{All: []cluster.Dependency{{Name: "tomcat"}, {Name: "apache"}}}
 	f.in.State.Policy.Groups = []cluster.GroupPolicy{clustertest.Group("web", tomcat, apache, ip)}
 	f.in.State.Groups = map[string]cluster.GroupState{"web": {Owner: "n1", Epoch: 3, Phase: cluster.PhaseOwned}}
-	f.in.Leased, f.in.FilterEnforced = map[string]time.Time{"web": f.now.Add(time.Hour)}, true
+	f.in.Leased, f.in.UsesFilter = map[string]time.Time{"web": f.now.Add(time.Hour)}, true
 
 	for _, res := range f.in.State.Policy.Groups[0].Resources {
 		f.reconciler.Restore(Definition{Key: Key{"web", res.Name}, Policy: res, Settings: testSettings{command: res.Name},
@@ -151,6 +151,18 @@ func TestNewSettingsWaitForRequestsAndKeepTheOrder(t *testing.T) {
 	f.expect(t, "after Tomcat's requests", "stop tomcat | tomcat")
 }
 
+// The wait needs the server's process, which a new agent knows only after the first status.
+func TestRestartedAgentWaitsForRequestsAgain(t *testing.T) {
+	f := newFinishFixture()
+	f.release(cluster.TriggerMove)
+	*f.snapshots["tomcat"], *f.snapshots["apache"] = Resource{State: cluster.StateInitializing}, Resource{State: cluster.StateInitializing}
+	f.expect(t, "before the first status", "|")
+
+	adopted := Resource{State: cluster.StateUnknown, Running: true}
+	*f.snapshots["tomcat"], *f.snapshots["apache"] = adopted, adopted
+	f.expect(t, "before the first probe", "| apache tomcat")
+}
+
 func TestOnlyPlannedWorkWaitsForRequests(t *testing.T) {
 	for name, change := range map[string]func(*finishFixture){
 		"failover":          func(f *finishFixture) { f.release(cluster.TriggerFailover) },
@@ -158,7 +170,7 @@ func TestOnlyPlannedWorkWaitsForRequests(t *testing.T) {
 		"connection drain":  func(f *finishFixture) { f.editGroup(func(gs *cluster.GroupState) { gs.Drain = &cluster.Drain{} }) },
 		"failing service":   func(f *finishFixture) { f.snapshots["tomcat"].Health = cluster.HealthFailing },
 		"stop by systemctl": func(f *finishFixture) { f.snapshots["tomcat"].StoppedManually = true },
-		"no filter":         func(f *finishFixture) { f.in.FilterEnforced = false },
+		"no filter":         func(f *finishFixture) { f.in.UsesFilter = false },
 	} {
 		f := newFinishFixture()
 		f.release(cluster.TriggerMove)

@@ -61,6 +61,9 @@ type Input struct {
 	SavesSessions  map[string][]string
 	Finishes       map[Key]FinishState
 
+	// UsesFilter is true if leases rely on the nftables filter. Unlike FilterEnforced, it stays true while the agent restores the
+	// filter, after its own start or after a flush.
+	UsesFilter bool
 	// SavedTenures holds, by group, the tenures that earlier agent processes saved since the node booted.
 	SavedTenures map[string]Tenure
 	// Announcements holds, by group, the results of the runs that earlier plans have listed.
