@@ -348,7 +348,7 @@ func TestNodeFailureDuringConnectionDrain(t *testing.T) {
 	}
 }
 
-// Connections that are still open at the drain timeout must be reset, and the event must count them.
+// Connections that are still open at the drain timeout must be reset. The event must count only those with a request.
 func TestDrainTimeoutResetsConnections(t *testing.T) {
 	t.Parallel()
 	c, ctx := startTestCluster(t, Options{})
@@ -364,6 +364,15 @@ func TestDrainTimeoutResetsConnections(t *testing.T) {
 	if got, err := old.get(5 * time.Second); err != nil || got != from {
 		t.Fatalf("%q, %v, want %s", got, err, from)
 	}
+	busy, err := c.dialVIP(ctx)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer busy.Close()
+	if _, err := io.WriteString(busy, "POST / HTTP/1.1\r\n"); err != nil { // This request never ends.
+		t.Fatal(err)
+	}
+
 	started := time.Now()
 	if out, err := c.Hactl(ctx, "witness", "group", "move", Group, "--to", OtherMember(from), "--drain-timeout",
 		"2s"); err != nil || !strings.Contains(out, "for up to 2s") {
@@ -377,8 +386,7 @@ func TestDrainTimeoutResetsConnections(t *testing.T) {
 	if !errors.Is(err, unix.ECONNRESET) || took < 1500*time.Millisecond {
 		t.Errorf("the connection ended after %s: %v, want a reset after 2s", took, err)
 	}
-	if record := c.waitDrainEvent(ctx, t); !strings.Contains(record, "were reset") ||
-		strings.Contains(record, " 0 were reset") {
+	if record := c.waitDrainEvent(ctx, t); !strings.Contains(record, " 1 were cut") {
 		t.Errorf("record %q", record)
 	}
 	if err := c.WaitReady(ctx); err != nil {
