@@ -148,7 +148,7 @@ func TestDrain(t *testing.T) {
 			})
 			d := fx.decide()
 			if got := formatCommands(d); got != c.want || !strings.Contains(formatNotes(d.Notes), c.note) {
-				t.Errorf("got %q, notes %q", got, d.Notes)
+				t.Errorf("got %q, notes %v", got, d.Notes)
 			}
 		})
 	}
@@ -163,7 +163,7 @@ func TestRemovedPossibleOwnerWaitsForStandby(t *testing.T) {
 	fx.editPolicy(func(g *cluster.GroupPolicy) { g.PossibleOwners = []string{"n2"} })
 	if d := fx.decide(); formatCommands(d) != "" || len(d.Notes) != 1 ||
 		!d.Notes[0].Message.Contains(catalog.NodeResourceNotReady) {
-		t.Errorf("while n2 starts: %q, notes %q", formatCommands(d), d.Notes)
+		t.Errorf("while n2 starts: %q, notes %v", formatCommands(d), d.Notes)
 	}
 	l := reconcile.Local{Node: "n1", Leased: map[string]time.Time{"web": fx.now.Add(time.Second)},
 		Resources: map[string]map[string]reconcile.Resource{"web": {

@@ -610,7 +610,7 @@ func TestDecide(t *testing.T) {
 			c.set(fx)
 			d := fx.decide()
 			if got := formatCommands(d); got != c.want {
-				t.Errorf("got %q, want %q; notes %q", got, c.want, d.Notes)
+				t.Errorf("got %q, want %q; notes %v", got, c.want, d.Notes)
 			}
 			if notes := formatNotes(d.Notes); c.note == "" && notes != "" || !strings.Contains(notes, c.note) {
 				t.Errorf("notes %q, want %q", notes, c.note)

@@ -47,7 +47,7 @@ func TestManualStopSwitchesOverToReadyStandby(t *testing.T) {
 			d := fx.decide()
 			if c.want == "" {
 				if len(d.Commands) > 0 || !strings.Contains(formatNotes(d.Notes), c.text) {
-					t.Fatalf("commands %+v, notes %q, want none and %q", d.Commands, d.Notes, c.text)
+					t.Fatalf("commands %+v, notes %v, want none and %q", d.Commands, d.Notes, c.text)
 				}
 				return
 			}
@@ -156,6 +156,6 @@ func TestOfflineRequestAppliesBeforeNodeReportsIt(t *testing.T) {
 		At:      clustertest.Wall,
 	})
 	if d := fx.decide(); len(d.Commands) != 1 || d.Commands[0].Kind() != cluster.CmdAssign || d.Commands[0].Node() != "n1" {
-		t.Errorf("commands %+v, notes %q", d.Commands, d.Notes)
+		t.Errorf("commands %+v, notes %v", d.Commands, d.Notes)
 	}
 }

@@ -133,7 +133,7 @@ func TestOwnerRanking(t *testing.T) {
 				}
 			}
 			if got != c.want {
-				t.Errorf("got %q, want %q; %q", got, c.want, d.Notes)
+				t.Errorf("got %q, want %q; %v", got, c.want, d.Notes)
 			}
 			why := formatRejected(rejected) + formatNotes(d.Notes)
 			if c.why != "" && !strings.Contains(why, "n1 ("+c.why+")") && !strings.Contains(why, c.why+"(node=n1)") {

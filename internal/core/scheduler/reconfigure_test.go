@@ -68,7 +68,7 @@ func TestNewSettingsReachTheOwnerLast(t *testing.T) {
 			c.set(fx)
 			d := fx.decide()
 			if got := formatCommands(d); got != c.want || !strings.Contains(formatNotes(d.Notes), c.note) {
-				t.Errorf("got %q, notes %q", got, d.Notes)
+				t.Errorf("got %q, notes %v", got, d.Notes)
 			}
 		})
 	}
