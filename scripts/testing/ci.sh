@@ -4,6 +4,8 @@
 # other compiler flags or another operating system belongs to the rest of the CI tier.
 
 tested_separately='test/(model|arch|sim|sim/longrun|cmd/sim|wine|e2e)'
+# These tests repeat the decisions of the main end-to-end tests in many variants. The stage "model" runs them.
+scenario_packages='internal/core/scheduler|internal/manage/forecast'
 main_e2e_tests='^Test(HotStandbyWithDefaults|ColdStandbyWithDefaults|FourCommandsProtectTomcat|InstrumentsDetectSplitBrain)$'
 
 needs_ci_packages() {
@@ -14,7 +16,7 @@ needs_ci_packages() {
 
 ci_packages() {
   local packages
-  packages=$(packages_except "$tested_separately|internal/agent")
+  packages=$(packages_except "$tested_separately|$scenario_packages|internal/agent")
   check "compile the tests" compile_tests "$packages"
   # Most of these tests wait for the kernel or for timers, so more of them run in parallel than there are processors.
   go_test "unit and kernel tests" "$packages" -- -tags integration -p 3 -parallel 4
@@ -60,6 +62,7 @@ windows: GOOS=windows"
 # These tests are deterministic and only compute, so they run without the race detector and are never retried.
 ci_model() {
   go_test "model and source tree" "./test/model ./test/arch ./test/cmd/sim ./test/wine" -labctl= -- -tags integration
+  go_test "scenarios of the scheduler and the forecast" "./${scenario_packages//|/ ./}" -labctl= -- -tags integration
   go_test "simulator, 200 seeds" ./test/sim -labctl= -- -tags integration -sim.n=200
   go_test "simulator, 60 long runs" ./test/sim/longrun -labctl= -- -tags integration -long.n=60
 }
