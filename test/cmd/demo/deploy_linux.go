@@ -11,17 +11,40 @@ import (
 	"testing/fstest"
 
 	"hacluster/test/e2e"
+	"hacluster/test/lab"
 )
 
-// deploy installs a second application with `hactl deploy`, and prints the output of that command.
-func (d *demo) deploy(ctx context.Context, c *e2e.Cluster, owner string) error {
+// writeShop writes a WAR file whose only page shows a text.
+func writeShop(path, text string) error {
 	var war bytes.Buffer
 	archive := zip.NewWriter(&war)
-	if err := errors.Join(archive.AddFS(fstest.MapFS{"index.html": {Data: []byte("The shop is open.\n")}}), archive.Close()); err != nil {
+	if err := errors.Join(archive.AddFS(fstest.MapFS{"index.html": {Data: []byte(text)}}), archive.Close()); err != nil {
 		return err
 	}
+	return os.WriteFile(path, war.Bytes(), 0o644)
+}
+
+// installShop gives the Tomcats the first version of the application that the deployment replaces.
+func (d *demo) installShop(l *lab.Lab) error {
+	if d.service != "tomcat" {
+		return nil
+	}
+	for _, member := range e2e.Nodes[:2] {
+		tomcat, err := lab.PrepareTomcat(l.Node(member))
+		if err != nil {
+			return err
+		}
+		if err := writeShop(filepath.Join(tomcat.Base, "webapps", "shop.war"), "The shop opens soon.\n"); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// deploy installs a new version of the shop with `hactl deploy`, and prints the output of that command.
+func (d *demo) deploy(ctx context.Context, c *e2e.Cluster, owner string) error {
 	path := filepath.Join(c.Lab.Dir(), "shop.war")
-	if err := os.WriteFile(path, war.Bytes(), 0o644); err != nil {
+	if err := writeShop(path, "The shop is open.\n"); err != nil {
 		return err
 	}
 

@@ -115,7 +115,7 @@ func (d *demo) run(ctx context.Context) (err error) {
 	begun := time.Now()
 	d.printLine("Creating a cluster of three nodes in network namespaces (timing: %s, service: %s)\n", d.timing, d.service)
 	c, err := e2e.StartCluster(ctx, e2e.Options{Bin: d.bin, Timing: d.timing, Service: d.service, DefaultProbe: true,
-		Console: d.keep, Log: func(format string, args ...any) { d.printLine("  $ "+format, args...) }})
+		Console: d.keep, Prepare: d.installShop, Log: func(format string, args ...any) { d.printLine("  $ "+format, args...) }})
 	if err != nil {
 		return err
 	}
