@@ -20,11 +20,11 @@ import (
 	"hacluster/test/lab"
 )
 
-const outputExamplesFile = "../../docs/reference/output-examples.md"
+const outputExamplesFile = "testdata/output-examples.md"
 
-// manualExample matches a command and its output in the manual. A preceding HTML comment names an entry of
+// outputExample matches a command and its output in outputExamplesFile. A preceding HTML comment names an entry of
 // exampleSetups.
-var manualExample = regexp.MustCompile("(?s)(?:<!-- ([^\n]*?) -->\n)?```console\n\\$ (hactl[^\n]*)\n(.*?)```\n")
+var outputExample = regexp.MustCompile("(?s)(?:<!-- ([^\n]*?) -->\n)?```console\n\\$ (hactl[^\n]*)\n(.*?)```\n")
 
 // exampleSetups has the steps that prepare the cluster for an example.
 var exampleSetups = map[string]func(f *fixture, s *powerStrip){
@@ -84,9 +84,9 @@ var exampleSetups = map[string]func(f *fixture, s *powerStrip){
 	"tomcat2 has power again": func(_ *fixture, s *powerStrip) { s.bootAfterPowerOn("tomcat2") },
 }
 
-// This test runs the examples of docs/reference/output-examples.md in order. Numbers, times and the results of
-// races may differ. With -rewrite, it updates the page.
-func TestManualMatchesClusterOutput(t *testing.T) {
+// This test runs the examples of outputExamplesFile in order. Numbers, times and the results of
+// races may differ. With -rewrite, it updates the file.
+func TestExamplesMatchClusterOutput(t *testing.T) {
 	t.Parallel()
 	text, err := os.ReadFile(outputExamplesFile)
 	if err != nil {
@@ -113,8 +113,8 @@ func TestManualMatchesClusterOutput(t *testing.T) {
 	f.mustBeReady()
 
 	shown := 0
-	out := manualExample.ReplaceAllStringFunc(string(text), func(block string) string {
-		m := manualExample.FindStringSubmatch(block)
+	out := outputExample.ReplaceAllStringFunc(string(text), func(block string) string {
+		m := outputExample.FindStringSubmatch(block)
 		setupName, command, want := m[1], m[2], m[3]
 		if setupName != "" {
 			setup := exampleSetups[setupName]
@@ -127,7 +127,7 @@ func TestManualMatchesClusterOutput(t *testing.T) {
 		got := f.hactlTranscript(dir, strings.Fields(command)[1:])
 		if normalizeOutput(got) != normalizeOutput(want) {
 			if !*rewriteFlag {
-				t.Errorf("$ %s\ngot:\n%s\nthe manual has:\n%s\ncompared:\n%s\n%s", command, got, want, normalizeOutput(got), normalizeOutput(want))
+				t.Errorf("$ %s\ngot:\n%s\nthe file has:\n%s\ncompared:\n%s\n%s", command, got, want, normalizeOutput(got), normalizeOutput(want))
 			}
 			return strings.Replace(block, want+"```\n", got+"```\n", 1)
 		}
@@ -141,7 +141,7 @@ func TestManualMatchesClusterOutput(t *testing.T) {
 	}
 }
 
-// hactlTranscript runs hactl on tomcat1 and returns its output as the manual shows it, followed by any
+// hactlTranscript runs hactl on tomcat1 and returns its output as the examples show it, followed by any
 // nonzero exit code.
 func (f *fixture) hactlTranscript(dir string, args []string) string {
 	f.t.Helper()

@@ -19,14 +19,14 @@ import (
 
 var incidentsFlag = flag.String("e2e.incidents", "masked,killed", "comma separated names of incidents, or all")
 
-const incidentsFile = "../../docs/troubleshoot/incident-examples.md"
+const incidentsFile = "testdata/incident-examples.md"
 
 // A stagedIncident is a failure that an administrator has to diagnose. It starts from a healthy cluster with the
 // group on tomcat1.
 type stagedIncident struct {
 	name        string           // The argument of scripts/incidents.
-	title       string           // The heading in the manual.
-	description string           // The line that precedes the output in the manual.
+	title       string           // The heading in incidentsFile.
+	description string           // The line that precedes the output in incidentsFile.
 	wantPhrases []string         // The cause, outage and remedy that `hactl why` must print.
 	inject      func(r *fixture) // Returns when the cluster has detected the failure.
 	repair      func(r *fixture) // Optional.
@@ -131,7 +131,7 @@ func (f *fixture) resetForIncident() {
 	f.waitDistinctOwnerAndLeader()
 }
 
-// explainIncident returns the output of `hactl why` as a code block for the manual.
+// explainIncident returns the output of `hactl why` as a code block for incidentsFile.
 func (f *fixture) explainIncident(in stagedIncident) string {
 	f.t.Helper()
 	node := in.queryNode
@@ -158,12 +158,12 @@ func (in stagedIncident) missingFrom(out string) (missing []string) {
 	return missing
 }
 
-// splitManual splits the manual around the code block of the incident. It appends a heading if there is none.
-func (in stagedIncident) splitManual(manual string) (before, output, after string) {
+// splitExamples splits incidentsFile around the code block of the incident. It appends a heading if there is none.
+func (in stagedIncident) splitExamples(examples string) (before, output, after string) {
 	head := fmt.Sprintf("## %s\n\n%s\n\n", in.title, in.description)
-	before, rest, ok := strings.Cut(manual, head)
+	before, rest, ok := strings.Cut(examples, head)
 	if !ok {
-		return manual + "\n" + head, "", ""
+		return examples + "\n" + head, "", ""
 	}
 	end := strings.Index(rest, "```\n")
 	if i := strings.Index(rest, "\n```\n"); i >= 0 {
@@ -173,7 +173,7 @@ func (in stagedIncident) splitManual(manual string) (before, output, after strin
 }
 
 // For each incident, `hactl why` alone must state the cause, the client impact and the remedy. With -rewrite,
-// the test updates docs/troubleshoot/incident-examples.md, unless only times and numbers differ.
+// the test updates incidentsFile, unless only times and numbers differ.
 func TestIncidents(t *testing.T) {
 	t.Parallel()
 	f := newSystemdFixture(t, Options{Service: "test"})
@@ -200,20 +200,20 @@ func TestIncidents(t *testing.T) {
 			}
 			text, err := os.ReadFile(incidentsFile)
 			f.must(err)
-			if before, was, after := in.splitManual(string(text)); normalizeOutput(was) != normalizeOutput(out) {
+			if before, was, after := in.splitExamples(string(text)); normalizeOutput(was) != normalizeOutput(out) {
 				f.must(os.WriteFile(incidentsFile, []byte(before+out+after), 0o644))
 			}
 		})
 	}
 }
 
-func TestManualListsEveryIncident(t *testing.T) {
+func TestEveryIncidentHasExample(t *testing.T) {
 	text, err := os.ReadFile(incidentsFile)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, in := range incidents {
-		if _, out, _ := in.splitManual(string(text)); len(in.missingFrom(out)) > 0 {
+		if _, out, _ := in.splitExamples(string(text)); len(in.missingFrom(out)) > 0 {
 			t.Errorf("%s: it lacks %q: ./scripts/incidents %[1]s", in.name, in.missingFrom(out))
 		}
 	}

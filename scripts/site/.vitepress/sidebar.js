@@ -76,7 +76,6 @@ export const sidebar = [
     symptoms: 'By symptom',
     'lost-quorum': 'Recover a node or lost quorum',
     'incident-codes': 'Incident codes',
-    'incident-examples': 'Example incidents',
     'support-bundle': 'Support bundle',
   }),
   section('Reference', 'reference', {
@@ -84,7 +83,6 @@ export const sidebar = [
     had: 'had',
     'cluster-toml': 'cluster.toml',
     'had-toml': 'had.toml',
-    'output-examples': 'Output examples',
     'json-output': 'JSON output',
     api: 'HTTP API',
     metrics: 'Metrics',
