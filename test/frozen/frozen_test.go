@@ -37,7 +37,6 @@ func TestFrozenPublicNames(t *testing.T) {
 	for _, list := range []struct{ sample, page, pattern string }{
 		{"names-metrics", "reference/metrics.md", "(?m)^### `(had_\\w+)"},
 		{"names-incidents", "troubleshoot/incident-codes.md", `(?m)^## ([a-z0-9-]+)$`},
-		{"names-api-endpoints", "reference/api.md", "(?m)^### `([A-Z]+ /[^`]*)`"},
 	} {
 		names := nameSet{}
 		names.addMatches(t, filepath.Join(root, "docs", list.page), list.pattern)
@@ -45,8 +44,9 @@ func TestFrozenPublicNames(t *testing.T) {
 	}
 }
 
-func TestFrozenAPIFields(t *testing.T) {
+func TestFrozenAPINames(t *testing.T) {
 	var openAPI struct {
+		Paths      map[string]map[string]any
 		Components struct {
 			Schemas map[string]struct{ Properties map[string]any }
 		}
@@ -54,6 +54,15 @@ func TestFrozenAPIFields(t *testing.T) {
 	if err := json.Unmarshal(ReadFile(t, filepath.Join(root, "docs/schemas/openapi.json")), &openAPI); err != nil {
 		t.Fatal(err)
 	}
+
+	endpoints := nameSet{}
+	for path, operations := range openAPI.Paths {
+		for method := range operations {
+			endpoints[strings.ToUpper(method)+" "+path] = true
+		}
+	}
+	checkNames(t, "names-api-endpoints", endpoints)
+
 	names := nameSet{}
 	for object, schema := range openAPI.Components.Schemas {
 		for field := range schema.Properties {
