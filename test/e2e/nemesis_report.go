@@ -75,7 +75,7 @@ func (t Results) String() string {
 // ceilMillis rounds up, so that a very short violation is not reported as zero.
 func ceilMillis(d time.Duration) int64 { return int64((d + time.Millisecond - 1) / time.Millisecond) }
 
-// Markdown returns the summary for docs/project/testing.md. The paragraph head describes how the nemesis was run.
+// Markdown returns the summary for test/README.md. The paragraph head describes how the nemesis was run.
 func (t Results) Markdown(head string) string {
 	faults := map[string]bool{}
 	for _, r := range t {

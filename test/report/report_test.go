@@ -37,10 +37,10 @@ func TestReplaceSection(t *testing.T) {
 	}
 }
 
-func TestManualHasGeneratedSections(t *testing.T) {
-	for name, file := range map[string]string{"sim": "testing.md", "nemesis": "testing.md",
-		"bench": "benchmarks.md", "scale": "benchmarks.md"} {
-		text, err := os.ReadFile(filepath.Join("../../docs/project", file))
+func TestPagesHaveGeneratedSections(t *testing.T) {
+	for name, file := range map[string]string{"sim": "README.md", "nemesis": "README.md",
+		"bench": "BENCHMARKS.md", "scale": "BENCHMARKS.md"} {
+		text, err := os.ReadFile(filepath.Join("..", file))
 		if err != nil || !strings.Contains(string(text), "\n<!-- begin "+name) ||
 			!strings.Contains(string(text), "\n<!-- end "+name+" -->") {
 			t.Errorf("%s has no section %q: %v", file, name, err)

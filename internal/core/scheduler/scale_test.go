@@ -20,7 +20,7 @@ import (
 	"hacluster/internal/core/reconcile"
 )
 
-// These are the cluster sizes in docs/project/benchmarks.md. Every node reports on every group and may own it.
+// These are the cluster sizes in test/BENCHMARKS.md. Every node reports on every group and may own it.
 var (
 	scaleNodes  = []int{3, 9, 32}
 	scaleGroups = []int{1, 10, 100}

@@ -28,7 +28,7 @@ var (
 	jsonFlag      = flag.String("json", "", "write all runs to this `FILE`")
 	loadFlag      = flag.Duration("load", 0,
 		"no faults: all systems at once for `DURATION`, while every node has more to compute than it can")
-	writeFlag = flag.Bool("write", false, "write the results into docs/project/benchmarks.md and docs/images/performance.svg")
+	writeFlag = flag.Bool("write", false, "write the results into test/BENCHMARKS.md and test/performance.svg")
 )
 
 func main() {
@@ -121,13 +121,13 @@ func measureAndReport(ctx context.Context, bin string, systems, scenarios []stri
 	}
 	fmt.Print(text)
 	if err := errors.Join(err, ctx.Err(), r.saveJSON()); err != nil {
-		return err // Incomplete results must not go into the manual.
+		return err // Incomplete results must not be recorded.
 	}
 	if !*writeFlag {
 		return nil
 	}
-	err = os.WriteFile("docs/images/performance.svg", []byte(r.Runs.SVG()), 0o644)
-	return errors.Join(err, report.ReplaceSection("docs/project/benchmarks.md", "bench", text))
+	err = os.WriteFile("test/performance.svg", []byte(r.Runs.SVG()), 0o644)
+	return errors.Join(err, report.ReplaceSection("test/BENCHMARKS.md", "bench", text))
 }
 
 // commandLine returns the command that repeats this benchmark.

@@ -27,7 +27,7 @@ type Report struct {
 	Load    *LoadReport `json:"load,omitempty"` // set instead of Runs with -load
 }
 
-// Section renders the runs as a section of docs/project/benchmarks.md.
+// Section renders the runs as a section of test/BENCHMARKS.md.
 func (r Report) Section() string {
 	var b strings.Builder
 	b.WriteString(report.WrapParagraph(fmt.Sprintf("Runs per cell: %d. Measured on %s. To repeat the measurement, run:",
@@ -38,9 +38,12 @@ func (r Report) Section() string {
 	addTable("Downtime", "The longest time between two responses in milliseconds: median (minimum to maximum). "+
 		"Bold marks a split brain. A dash means not measured, and `>` means that the service did not recover in a run.",
 		formatDowntime)
-	b.WriteString("\n![Downtime by scenario and system](../images/performance.svg)\n")
-	addTable("Failed requests", "The median number of failed requests, at 200 requests per second. "+
-		"For the lossy network, the table shows the share of the requests of all runs.", formatFailed)
+	b.WriteString("\n![Downtime by scenario and system](performance.svg)\n")
+	failedExplanation := "The median number of failed requests, at 200 requests per second."
+	if slices.Contains(r.Runs.Scenarios(), LossyNetwork) {
+		failedExplanation += " For the lossy network, the table shows the share of the requests of all runs."
+	}
+	addTable("Failed requests", failedExplanation, formatFailed)
 	addTable("Lost sessions", fmt.Sprintf("How often one of %d users was logged out, in the worst run. "+
 		"A user can be logged out more than once.", userCount),
 		func(_ string, s Summary) string { return fmt.Sprint(s.LostSessions) })

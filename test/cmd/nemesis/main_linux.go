@@ -30,7 +30,7 @@ var (
 	only        = flag.String("only", "", "these `FAULTS` only, separated by commas; -faults lists them")
 	withStore   = flag.Bool("witness-store", false, "use two members and a witness store, and add faults of the store")
 	listFaults  = flag.Bool("faults", false, "list the faults, and end")
-	writeDocs   = flag.Bool("write", false, "write the figures into docs/project/testing.md")
+	writeDocs   = flag.Bool("write", false, "write the figures into test/README.md")
 )
 
 func main() {
@@ -101,7 +101,7 @@ func run() (code int, err error) {
 	if err != nil || ctx.Err() != nil || !*writeDocs {
 		return code, err
 	}
-	return code, report.ReplaceSection("docs/project/testing.md", "nemesis", tally.Markdown(fmt.Sprintf(
+	return code, report.ReplaceSection("test/README.md", "nemesis", tally.Markdown(fmt.Sprintf(
 		"`scripts/nemesis -rounds %d -first %d -seed %d -parallel %d%s` on %s, on Linux %s with %d processors:",
 		len(tally), n.Rounds[0], *seed, *parallel, extraArgs, time.Now().Format(time.DateOnly), kernelVersion(),
 		runtime.NumCPU())))

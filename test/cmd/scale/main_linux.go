@@ -29,7 +29,7 @@ var (
 	spanFlag    = flag.Duration("span", 30*time.Second, "duration of the measurement of the idle cluster")
 	settleFlag  = flag.Duration("settle", 10*time.Second, "time to wait before the measurement")
 	timingFlag  = flag.String("timing", "lan", "timing profile")
-	writeFlag   = flag.Bool("write", false, "write the results into docs/project/benchmarks.md")
+	writeFlag   = flag.Bool("write", false, "write the results into test/BENCHMARKS.md")
 )
 
 // intList is a flag with comma-separated positive numbers, such as "3,9".
@@ -109,7 +109,7 @@ func run(nodes, groups []int) error {
 	if !*writeFlag {
 		return nil
 	}
-	return report.ReplaceSection("docs/project/benchmarks.md", "scale", text)
+	return report.ReplaceSection("test/BENCHMARKS.md", "scale", text)
 }
 
 // measure starts a cluster of the cell's size and fills in the idle cost and the failover times.

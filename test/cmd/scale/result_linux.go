@@ -64,7 +64,7 @@ type runInfo struct {
 	command          string // the command line that repeats the measurement
 }
 
-// renderReport renders the results for the generated section of docs/project/benchmarks.md.
+// renderReport renders the results for the generated section of test/BENCHMARKS.md.
 func renderReport(cells []Cell, info runInfo) string {
 	var b strings.Builder
 	b.WriteString(report.WrapParagraph(fmt.Sprintf("Measured on %s on %s, with the timing profile `%s`. "+

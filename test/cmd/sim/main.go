@@ -40,8 +40,8 @@ func run(ctx context.Context, args []string, out, errs io.Writer) int {
 	pairing := flags.String("pairing", "", "run only clusters of two members: with-witness, without-witness or with-witness-store")
 	long := flags.Bool("long", false, "simulate pairs with default settings for hours, and compare them with a single server")
 	trace := flags.Bool("trace", false, "run only the first seed and print its trace")
-	write := flags.Bool("write", false, "write the figures into docs/project/testing.md")
-	doc := flags.String("doc", "docs/project/testing.md", "file that -write changes")
+	write := flags.Bool("write", false, "write the figures into test/README.md")
+	doc := flags.String("doc", "test/README.md", "file that -write changes")
 	if err := flags.Parse(args); err != nil {
 		return exitUsage
 	}

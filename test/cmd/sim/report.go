@@ -33,7 +33,7 @@ func (r *result) print(out io.Writer) {
 	}
 }
 
-// markdownSection returns the generated section of docs/project/testing.md.
+// markdownSection returns the generated section of test/README.md.
 func (r *result) markdownSection() string {
 	var b strings.Builder
 	s := &r.stats
