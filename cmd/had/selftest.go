@@ -223,7 +223,7 @@ func (cmd *selftest) run(ctx context.Context) {
 	case count[outcomeFailed] > 0:
 		cmd.report.Result = outcomeFailed
 		fmt.Fprintln(cmd.progress, `For the effect of each failed check and what to do, see "Run the self-test" in `+
-			"docs/setup/install-windows.md.")
+			"docs/operate/windows.md.")
 	case count[outcomeNotChecked] > 0:
 		cmd.report.Result = outcomeIncomplete
 	default:

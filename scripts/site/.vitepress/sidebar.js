@@ -30,7 +30,6 @@ export const sidebar = [
   }),
   section('Set up', 'setup', {
     install: 'Install and uninstall on Linux',
-    'install-windows': 'Install on Windows',
     witness: 'Choose and set up a witness',
     unattended: 'Scripts, cloud-init and Ansible',
     probes: 'Health checks (probes)',
@@ -70,7 +69,7 @@ export const sidebar = [
     addresses: 'Change addresses',
     keys: 'Replace the keys of the cluster',
     backup: 'Back up and restore',
-    windows: 'Operate had on Windows',
+    windows: 'Install and operate on Windows',
   }),
   section('Troubleshoot', 'troubleshoot', {
     symptoms: 'By symptom',
@@ -88,7 +87,6 @@ export const sidebar = [
     metrics: 'Metrics',
     'exit-codes': 'Exit codes',
     'files-and-ports': 'Files, ports and limits',
-    powershell: 'PowerShell',
     compatibility: 'Compatibility',
     glossary: 'Glossary',
     limitations: 'Known limitations',
