@@ -43,7 +43,7 @@ func driftCommand(e *env) *cli.Command {
 			"A file that the members skip, such as an unreadable trust store, only causes a warning.",
 		UsageText: "hactl config drift\nhactl config drift server.xml --values\nhactl config drift --list",
 		Flags: []cli.Flag{
-			&cli.BoolFlag{Name: "values", Usage: "Show each value that differs, not only the file names"},
+			&cli.BoolFlag{Name: "values", Usage: "Show each value that differs, not only the file names (administrators only)"},
 			&cli.BoolFlag{Name: "list", Usage: "Show all files that were compared, whether they differ or not"}},
 		Action: withOptionalArg("file", func(c *cli.Context, file string) error {
 			return (&driftCmd{env: e, File: file, ShowValues: c.Bool("values"), List: c.Bool("list")}).run(c.Context)

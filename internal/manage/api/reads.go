@@ -217,11 +217,16 @@ func (s *Server) handleEvidence(r *http.Request) (Evidence, error) {
 }
 
 // handleDrift compares Tomcat and the files of [[group.files]] between the nodes, and lists the differences.
+// Only administrators get the keys and values that differ in a file.
 func (s *Server) handleDrift(r *http.Request) (drift.Report, error) {
 	if s.opt.Drift == nil {
 		return drift.Report{Compared: []string{}, Differences: []drift.Difference{}}, nil
 	}
-	return s.opt.Drift(r.Context()), nil
+	report := s.opt.Drift(r.Context())
+	if !HasRole(r.Context(), localsock.Admin) {
+		return report.WithoutValues(), nil
+	}
+	return report, nil
 }
 
 // handleLint checks the Apache and Tomcat configurations, and lists the problems.
