@@ -55,7 +55,7 @@ func (n *node) State() (cluster.State, bool) { return *n.state, true }
 func (n *node) Destinations(upload string) []string { return []string{n.path(upload)} }
 
 // start replaces the detector, as a restart of the agent does.
-func (n *node) start(t *testing.T, previous cluster.State) {
+func (n *node) start(t testing.TB, previous cluster.State) {
 	n.detector = New(Config{Ctx: t.Context(), Node: n.name, Cluster: n, OnChange: func() {},
 		Log: slog.New(slog.DiscardHandler), ChecksumFile: n.dir + "-checksums.json", HistoryFile: n.path("history.json"),
 		ListUncompared: func(context.Context, string, []installation.Installation) ([]Omission, error) {
@@ -93,7 +93,7 @@ func transmit[T any](message T, from, to *node) (received T) {
 
 // worldReadableDir returns a temporary directory that all users can enter. t.TempDir and TMPDIR may be
 // restricted.
-func worldReadableDir(t *testing.T) string {
+func worldReadableDir(t testing.TB) string {
 	if runtime.GOOS == "windows" {
 		return t.TempDir()
 	}
@@ -106,7 +106,7 @@ func worldReadableDir(t *testing.T) string {
 }
 
 // newPair returns an owner n1 and a standby n2 with matching files.
-func newPair(t *testing.T, files Files) (n1, n2 *node) {
+func newPair(t testing.TB, files Files) (n1, n2 *node) {
 	t.Helper()
 	nodes := map[string]*node{"n1": {dir: worldReadableDir(t)}, "n2": {dir: worldReadableDir(t)}}
 	state := &cluster.State{
@@ -129,7 +129,7 @@ func newPair(t *testing.T, files Files) (n1, n2 *node) {
 	return nodes["n1"], nodes["n2"]
 }
 
-func (n *node) write(t *testing.T, name, text string) {
+func (n *node) write(t testing.TB, name, text string) {
 	t.Helper()
 	file := filepath.Join(n.dir, name)
 	if err := errors.Join(os.MkdirAll(filepath.Dir(file), 0o755), os.WriteFile(file, []byte(text), 0o644)); err != nil {

@@ -131,19 +131,19 @@ func TestWhatTheServiceIsToldToReadIsCompared(t *testing.T) {
 
 func TestWhatCannotBeComparedIsListed(t *testing.T) {
 	for want, s := range map[string]site{
-		"${apps} (the path cannot be resolved)": tomcatSite("JAVA_OPTS=-Dapps=$(cat /etc/apps)", "", `<Host name="h" appBase="${apps}"/>`),
-		"${war} (the path cannot be resolved)":  tomcatSite("", "", `<Host name="h"><Context path="" docBase="${war}"/></Host>`),
-		"${key} (the path cannot be resolved)":  tomcatSite("", `<Connector SSLEnabled="true" keystoreFile="${key}"/>`, ""),
-		"/etc/shop/?.conf":                      withOption("-Dshop.config=/etc/shop/$(hostname).conf"),
-		"named in AGENT_CONFIG (the path":       tomcatSite(`AGENT_CONFIG="license=secret;host=$(hostname)"`, "", ""),
-		"setenv.sh (it runs commands":           tomcatSite(`eval "$(fetch-settings)"`, "", ""),
-		"setenv.sh (it is larger":               tomcatSite(strings.Repeat("\n", 1<<17), "", ""),
-		"further hosts (the limit is 1000)":     tomcatSite("", "", repeatNumbered(1001, `<Host name="h#"/>`)),
-		"/etc/tls/$name.key":                    apacheSite("<Macro Site $name>\nSSLCertificateKeyFile /etc/tls/$name.key\n</Macro>"),
-		"/etc/tls/@name.key":                    apacheSite("<Macro Site @name>\nSSLCertificateKeyFile /etc/tls/@name.key\n</Macro>"),
-		"further paths (the limit is 4000)":     apacheSite(repeatNumbered(4001, "JkMountFile #\n")),
-		"further files (there are too many":     apacheSite(repeatNumbered(300, "JkMountFile $#\n")),
-		"state (the service can write to it":    withOption("-Dshop.state=$ROOT/state").with("state", "NODE"),
+		"named in appBase (the path cannot be": tomcatSite("JAVA_OPTS=-Dapps=$(cat /etc/apps)", "", `<Host name="h" appBase="${apps}"/>`),
+		"named in docBase (the path cannot be": tomcatSite("", "", `<Host name="h"><Context path="" docBase="${war}"/></Host>`),
+		"named in keystoreFile (the path":      tomcatSite("", `<Connector SSLEnabled="true" keystoreFile="${key}"/>`, ""),
+		"named in shop.config (the path":       withOption("-Dshop.config=/etc/shop/$(hostname).conf"),
+		"named in AGENT_CONFIG (the path":      tomcatSite(`AGENT_CONFIG="license=secret;host=$(hostname)"`, "", ""),
+		"setenv.sh (it runs commands":          tomcatSite(`eval "$(fetch-settings)"`, "", ""),
+		"setenv.sh (it is larger":              tomcatSite(strings.Repeat("\n", 1<<17), "", ""),
+		"further hosts (the limit is 1000)":    tomcatSite("", "", repeatNumbered(1001, `<Host name="h#"/>`)),
+		"named in sslcertificatekeyfile (the":  apacheSite("<Macro Site $name>\nSSLCertificateKeyFile /etc/tls/$name.key\n</Macro>"),
+		"named in sslcertificatefile (the":     apacheSite("<Macro Site @name>\nSSLCertificateFile /etc/tls/@name.pem\n</Macro>"),
+		"further paths (the limit is 4000)":    apacheSite(repeatNumbered(4001, "JkMountFile #\n")),
+		"further files (there are too many":    apacheSite(repeatNumbered(300, "SSLCARevocationFile /etc/crl/#\n")),
+		"state (the service can write to it":   withOption("-Dshop.state=$ROOT/state").with("state", "NODE"),
 	} {
 		p := s.setUp(t)
 		if got := p.listOmitted(); !strings.Contains(got, want) {

@@ -240,7 +240,7 @@ func (r *apacheReader) readDirective(directive string, args []string, line apach
 		r.in.DocumentRoots = appendPath(r.in.DocumentRoots, literalPath(r.root, args[len(args)-1]))
 	case "serverroot":
 		if path == "" {
-			r.in.omit("the files beneath "+describeValue(args[0]), whyUnresolved)
+			r.in.omit("the files beneath ServerRoot", whyUnresolved)
 		}
 		r.root = cmp.Or(path, r.root)
 	}
@@ -250,7 +250,7 @@ func (r *apacheReader) readDirective(directive string, args []string, line apach
 	case path != "":
 		r.addFile(directive, path, line)
 	case !urlPattern.MatchString(args[0]): // A key can also be in a token, as in "pkcs11:...".
-		r.in.omit(describeValue(args[0]), whyUnresolved)
+		r.in.omit(describeUnresolved(directive))
 	}
 }
 

@@ -25,7 +25,7 @@ func TestFilesOfApacheDirectives(t *testing.T) {
 		"<IfFile a>\nDefine K a\n</IfFile>\n<IfFile !a>\nDefine K b\n</IfFile>\n" + key:    "[] [a b] []",
 		inModule("Define T") + "Define K a\n<IfDefine T>\nDefine K b\n</IfDefine>\n" + key: "[] [a b] []",
 		inModule("Define K a") + key:                                                       "[a] [] []",
-		manyValues + key:                                                                   "[] [] [${K}]",
+		manyValues + key:                                                                   "[] [] [the files that are named in sslcertificatekeyfile]",
 		"SSLCertificateFile \"o'neil.pem\"\nSSLCertificateKeyFile o'neil.key":              "[o'neil.pem o'neil.key] [] []",
 		"AuthDBMUserFile u": "[] [u u.db u.dir u.pag] []",
 		"RewriteMap a txt:map\nRewriteMap b int:tolower\nRewriteMap c \"prg:/usr/bin/map -x\"":   "[] [map] []",

@@ -22,7 +22,7 @@ func (r *serverReader) addHost(engine engineElement, host hostElement) {
 		return
 	}
 	apps := AppBase{
-		Dir:           r.resolveCompared(r.base, cmp.Or(host.Base, "webapps")),
+		Dir:           r.resolveCompared(r.base, "appBase", cmp.Or(host.Base, "webapps")),
 		LegacyDir:     r.resolve(r.base, cmp.Or(host.LegacyBase, "webapps-javaee")),
 		Engine:        r.expand(cmp.Or(engine.Name, "Catalina"), r.Properties.Public),
 		Host:          strings.ToLower(r.expand(host.Name, r.Properties.Public)),
@@ -37,7 +37,7 @@ func (r *serverReader) addHost(engine engineElement, host hostElement) {
 	if apps.Dir == "" || hasLongName {
 		return
 	}
-	apps.DescriptorDir = cmp.Or(r.resolveCompared(r.base, host.XMLBase), filepath.Join(r.base, "conf", apps.Engine, apps.Host))
+	apps.DescriptorDir = cmp.Or(r.resolveCompared(r.base, "xmlBase", host.XMLBase), filepath.Join(r.base, "conf", apps.Engine, apps.Host))
 	apps.WorkDir = r.resolve(r.base, cmp.Or(host.WorkDir, filepath.Join("work", apps.Engine, apps.Host)))
 	r.AppBases = append(r.AppBases, apps)
 	r.admit(apps.Dir)
@@ -164,7 +164,7 @@ func (r *serverReader) findSource(apps AppBase, d deployment) (app Application, 
 	app = Application{Name: d.name, AppBase: apps, Source: filepath.Join(apps.Dir, d.name), Form: FormDirectory}
 	app.ContextPath, app.Version = ParseName(d.name)
 	if d.context != nil && d.context.DocBase != nil {
-		app.Source, app.DeclaredIn = r.resolveCompared(apps.Dir, cmp.Or(*d.context.DocBase, ".")), d.file
+		app.Source, app.DeclaredIn = r.resolveCompared(apps.Dir, "docBase", cmp.Or(*d.context.DocBase, ".")), d.file
 		r.admit(filepath.Dir(app.Source))
 	}
 	if app.Source == "" {

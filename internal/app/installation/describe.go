@@ -62,7 +62,7 @@ func (in *Installation) addPath(path string) {
 	switch {
 	case resources.IsCreatedAtStart(path), fsutil.ContainsPath(in.Paths, path):
 	case len(path) > maxPathBytes:
-		in.omit(describeValue(path), "the path is too long")
+		in.omit("a file of "+in.Resource, "the path is too long")
 	case len(in.Paths) >= maxPaths:
 		in.omitExcess(maxPaths, "paths")
 	default:

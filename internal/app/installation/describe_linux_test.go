@@ -177,7 +177,7 @@ func TestUserHomeIsThatOfTheAccount(t *testing.T) {
 	}
 
 	// daemon.sh changes to another user, so a guess could make the member not ready.
-	if in := describeCommand(dir, "@/bin/daemon.sh"); len(in.TLSFiles) > 0 || in.Omitted["${user.home}/.keystore"] == "" {
+	if in := describeCommand(dir, "@/bin/daemon.sh"); len(in.TLSFiles) > 0 || in.Omitted["the files that are named in keystoreFile"] == "" {
 		t.Errorf("got %q, and omitted %q", in.TLSFiles, in.Omitted)
 	}
 }
@@ -372,7 +372,7 @@ func TestHomeOfTomcatBehindWrapper(t *testing.T) {
 			unit.Env["CATALINA_HOME"] = filepath.Join(dir, c.home)
 		}
 		in := Describe(unit, resources.Spec{Name: "app"})
-		if _, isOmitted := in.Omitted[libraries]; isOmitted != c.isOmitted || !slices.Contains(in.Paths, filepath.Join(dir, c.home, "lib")) {
+		if _, isOmitted := in.Omitted["the files that are named in common.loader or shared.loader"]; isOmitted != c.isOmitted || !slices.Contains(in.Paths, filepath.Join(dir, c.home, "lib")) {
 			t.Errorf("%s: compares %v and omits %v", name, in.Paths, in.Omitted)
 		}
 	}

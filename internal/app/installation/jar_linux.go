@@ -74,7 +74,7 @@ func describeJar(in *Installation, unit resources.StartCheck, spec resources.Spe
 
 			// A variable may hold the key itself.
 			case path == "", isVariable && !isKeyFile(path):
-				in.omit(describeValue(match[2]), whyUnresolved)
+				in.omit(describeUnresolved("ssl." + key))
 				continue
 			case !in.mayName(path, file):
 				in.omit(filesNamedIn(file), whyUntrusted)

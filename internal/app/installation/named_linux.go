@@ -14,7 +14,6 @@ import (
 	"hacluster/internal/app/filetype"
 	"hacluster/internal/base/fsutil"
 	"hacluster/internal/base/proc"
-	"hacluster/internal/base/secret"
 	"hacluster/internal/base/servicefs"
 	"hacluster/internal/base/shell"
 	"hacluster/resources"
@@ -35,7 +34,6 @@ var (
 	fileOption = regexp.MustCompile(`(?i)(conf|config|configuration|settings|properties|policy|keystore|truststore|keytab)$` +
 		`|(conf|settings|properties|policy|store|key|licen[cs]e|pass|secret).*(file|location)$|(store|key|pass(wor)?d)[._-]?path$`)
 	fileWithExtension = regexp.MustCompile(`^/(.*/)?[^/]*\.[A-Za-z]\w*$`)
-	plainPath         = regexp.MustCompile(`^/[\pL\d_./ *:-]*$`)
 	noSingleFile      = regexp.MustCompile(`^[\w*+.-]+:|:/|\.jar:`) // It is a URL or a search path.
 )
 
@@ -159,13 +157,9 @@ func (in *Installation) addOptionFile(o option, value, dir string, isNamedByRoot
 
 	// A variable with a bare name such as CONF is usually a helper of the script.
 	isFileOption := fileOption.MatchString(o.name) && (!o.isVariable || strings.Contains(o.name, "_"))
-	switch {
-	case noSingleFile.MatchString(known), location == shell.Unset:
-	case !isFileOption && !isEvidentSetting && !fileWithExtension.MatchString(known):
-	case !plainPath.MatchString(known), secret.IsSensitiveName(o.name): // The value may contain a secret.
-		in.omit(filesNamedIn(describeValue(o.name)), whyUnresolved)
-	default:
-		in.omit(describeValue(value), whyUnresolved)
+	namesFile := isFileOption || isEvidentSetting || fileWithExtension.MatchString(known)
+	if namesFile && !noSingleFile.MatchString(known) && location != shell.Unset {
+		in.omit(describeUnresolved(o.name))
 	}
 }
 

@@ -39,22 +39,24 @@ func TestKnownFilesOfOptionsAreFound(t *testing.T) {
 	}
 }
 
+// Viewers and the witness see the list, and a password can look like a path.
 func TestUnknownFilesOfOptionsAreListed(t *testing.T) {
-	const all = "the files that are named in CATALINA_OPTS"
+	const all = "CATALINA_OPTS"
 	for script, want := range map[string]string{
-		`CATALINA_OPTS=-Dlog4j.configurationFile=file:$D/log4j2.xml`:     "file:?/log4j2.xml",
-		`CATALINA_OPTS=-Dapp.config=$D/app.json`:                         "?/app.json",
-		`CATALINA_OPTS=-Ddb.password.file=$D/tulip`:                      "the files that are named in db.password.file",
-		`CATALINA_OPTS=-Dapp.config=$(readlink -f x)`:                    "the files that are named in app.config",
-		`a && F=/a || F=/b; CATALINA_OPTS=-Dapp.config=$F/app.xml`:       "?/app.xml",
-		`CATALINA_OPTS=-Dapp.config=/x/a:b.xml`:                          "/x/a:b.xml",
-		`CATALINA_OPTS="-Dapp.config=/x/*.xml"`:                          "/x/*.xml",
+		`CATALINA_OPTS=-Dlog4j.configurationFile=file:$D/log4j2.xml`:     "log4j.configurationFile",
+		`CATALINA_OPTS=-Dapp.config=$D/app.json`:                         "app.config",
+		`CATALINA_OPTS=-Ddb.password.file=$D/tulip`:                      "db.password.file",
+		`CATALINA_OPTS=-Dapp.config=$(readlink -f x)`:                    "app.config",
+		`a && F=/a || F=/b; CATALINA_OPTS=-Dapp.config=$F/app.xml`:       "app.config",
+		`CATALINA_OPTS=-Dapp.config=/x/a:b.xml`:                          "app.config",
+		`CATALINA_OPTS=-Ddb.pw=/Xk3$D.Qm9`:                               "db.pw",
+		`CATALINA_OPTS="-Dapp.config=/x/*.xml"`:                          "app.config",
 		`CATALINA_OPTS="$CATALINA_OPTS $(cat jvm.opts) $(cat more)"`:     all,
 		`while read l; do CATALINA_OPTS="$CATALINA_OPTS $l"; done <opts`: all,
 		`add() { CATALINA_OPTS="$CATALINA_OPTS -D$1"; }; add a=/x/a.xml`: all,
 		`A=(-Da=/x/a.xml); CATALINA_OPTS="${A[*]}"`:                      all,
 	} {
-		if in, _ := describeSetenv(t, script); len(in.Omitted) != 1 || in.Omitted[want] == "" {
+		if in, _ := describeSetenv(t, script); len(in.Omitted) != 1 || in.Omitted["the files that are named in "+want] == "" {
 			t.Errorf("%s: omitted %q", script, in.Omitted)
 		}
 	}

@@ -45,9 +45,15 @@ func describeExcess(limit int, what string) (subject, why string) {
 // filesNamedIn describes the files that a file names. The file itself stays compared.
 func filesNamedIn(file string) string { return "the files that are named in " + file }
 
+// describeUnresolved returns the omission for an option whose value is no known path. It never has the value, which viewers
+// and the witness would see, and which may be a password that looks like a path.
+func describeUnresolved(option string) (subject, why string) {
+	return filesNamedIn(describeValue(option)), whyUnresolved
+}
+
 var showMarks = strings.NewReplacer(shell.Possible, "", shell.Unset, "?", shell.Unknown, "?")
 
-// describeValue returns the text of a setting that is not a known path, in a form that viewers may see.
+// describeValue returns a name or a path from a setting, in a form that viewers may see.
 func describeValue(value string) string {
 	const maxBytes = 200
 	return text.Abbreviate(secret.Redact(showMarks.Replace(value[:min(len(value), maxPathBytes)])), maxBytes)

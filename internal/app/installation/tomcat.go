@@ -96,7 +96,7 @@ func (r *serverReader) read() (_ Server, err error) {
 	// A directory on the class path may also hold what an application writes, so only jars count.
 	for entry := range strings.SplitSeq(r.Properties.Public["common.loader"]+","+r.Properties.Public["shared.loader"], ",") {
 		if entry = strings.Trim(entry, `" `); strings.HasSuffix(r.expand(entry, r.Properties.Public), ".jar") {
-			r.libraries = appendPath(r.libraries, r.resolveCompared(r.base, entry))
+			r.libraries = appendPath(r.libraries, r.resolveCompared(r.base, "common.loader or shared.loader", entry))
 		}
 	}
 
@@ -166,10 +166,10 @@ func (r *serverReader) resolve(dir, value string) string {
 var urlPattern = regexp.MustCompile(`^(?:[a-eg-z][a-z\d+.-]+|ftp):`)
 
 // resolveCompared is resolve for an attribute that names a compared file. It records an unknown path as omitted.
-func (r *serverReader) resolveCompared(dir, value string) string {
+func (r *serverReader) resolveCompared(dir, attribute, value string) string {
 	path := r.resolve(dir, value)
 	if path == "" && value != "" && !urlPattern.MatchString(r.expand(value, r.Properties.Public)) {
-		r.omit(describeValue(value), whyUnresolved)
+		r.omit(describeUnresolved(attribute))
 	}
 	return path
 }
@@ -202,16 +202,20 @@ func (r *serverReader) addConnector(c ConnectorElement) {
 
 // addTLSFiles adds the files of an element and of its children, and reports whether any of them names a key.
 func (r *serverReader) addTLSFiles(a tlsAttributes, isCertain bool) (hasKey bool) {
-	for _, value := range []string{a.Key, a.Keystore, a.Certificate, a.Chain, a.Truststore, a.Authorities,
-		a.OldKey, a.OldKeystore, a.OldCertificate, a.OldChain} {
+	for _, attribute := range []struct{ name, value string }{
+		{"certificateKeyFile", a.Key}, {"certificateKeystoreFile", a.Keystore}, {"certificateFile", a.Certificate},
+		{"certificateChainFile", a.Chain}, {"truststoreFile", a.Truststore}, {"caCertificateFile", a.Authorities},
+		{"SSLCertificateKeyFile", a.OldKey}, {"keystoreFile", a.OldKeystore}, {"SSLCertificateFile", a.OldCertificate},
+		{"SSLCertificateChainFile", a.OldChain},
+	} {
 		switch {
-		case value == "NONE":
+		case attribute.value == "NONE":
 
 		// A start script may set a property that has a default, and a wrong guess would make the member not ready.
-		case !isCertain, strings.Contains(value, ":-"):
-			r.possibleKeys = appendPath(r.possibleKeys, r.resolveCompared(r.base, value))
+		case !isCertain, strings.Contains(attribute.value, ":-"):
+			r.possibleKeys = appendPath(r.possibleKeys, r.resolveCompared(r.base, attribute.name, attribute.value))
 		default:
-			r.tlsFiles = appendPath(r.tlsFiles, r.resolveCompared(r.base, value))
+			r.tlsFiles = appendPath(r.tlsFiles, r.resolveCompared(r.base, attribute.name, attribute.value))
 		}
 	}
 	r.certificates = appendPath(r.certificates, r.resolve(r.base, cmp.Or(a.Certificate, a.OldCertificate)))

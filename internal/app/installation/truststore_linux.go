@@ -17,14 +17,19 @@ func (in *Installation) addTrustStore(command []string) {
 	}
 
 	// An option often names Java's own store. Another store is one of NamedFiles, unless it has the same name.
+	const trustStoreOption = "javax.net.ssl.trustStore"
 	var named string
-	if values := listOptions(command, in.Env, tomcatOptionVariables)[option{name: "javax.net.ssl.trustStore"}]; len(values) > 0 {
+	if values := listOptions(command, in.Env, tomcatOptionVariables)[option{name: trustStoreOption}]; len(values) > 0 {
 		named = values[len(values)-1]
 	}
 	isOfJava := strings.HasSuffix(named, "/lib/security/cacerts") || strings.HasPrefix(named, "/etc/") && strings.HasSuffix(named, "/java/cacerts")
 	if named != "" && !isOfJava {
 		if filepath.Base(named) == "cacerts" && !fsutil.IsBeneath(named, filepath.Join(in.Base, "conf")) {
-			in.omit(describeValue(named), "a copy of cacerts is compared only under another name")
+			subject, _ := describeUnresolved(trustStoreOption)
+			if IsLiteralPath(literalPath("/", named)) {
+				subject = describeValue(named)
+			}
+			in.omit(subject, "a copy of cacerts is compared only under another name")
 		}
 		return
 	}
