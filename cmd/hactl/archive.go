@@ -95,11 +95,11 @@ func (rd redactor) redactFile(name, content string) string {
 	return rd.redactLabeled(content)
 }
 
-// redactLabeled is like redact, but also removes the values with a label.
+// redactLabeled is like redact, but also removes the values with a label, session IDs and Java options.
 func (rd redactor) redactLabeled(text string) string {
 	result, isKnown := rd.results[text]
 	if !isKnown {
-		result = secret.Redact(rd.redact(text))
+		result = secret.RedactJavaLog(secret.Redact(rd.redact(text)))
 		rd.results[text] = result
 	}
 	return result

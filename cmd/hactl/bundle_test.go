@@ -291,3 +291,13 @@ probe = [{ type = "http", url = "http://127.0.0.1/", header = { Authorization = 
 		t.Errorf("%q", got)
 	}
 }
+
+func TestBundleHasNoSessionIDsAndOptions(t *testing.T) {
+	const log = "Command line argument: -Dldap.bind=s3cr3t\nSession [8F1C0A7E55D24B6C9A3E71B2D0C4F688.n1] has expired\n"
+	for name, content := range map[string]string{"n1/hang.txt": log, "n1/status.json": fmt.Sprintf("[%q]", log)} {
+		got := newRedactor(nil).redactFile(name, content)
+		if strings.Contains(got, "s3cr3t") || strings.Contains(got, "8F1C0A7E") || !strings.Contains(got, "has expired") {
+			t.Errorf("%s: %s", name, got)
+		}
+	}
+}

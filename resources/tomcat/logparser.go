@@ -331,7 +331,7 @@ func (p *logParser) recordException(line string, isCause bool) {
 func (p *logParser) takeException(secrets map[string]string) string {
 	line := secret.RedactKnown(p.unreadException, secrets)
 	p.unreadException = ""
-	return text.Abbreviate(secret.RedactSessionIDs(secret.Redact(line)), maxExceptionLength)
+	return text.Abbreviate(secret.RedactJavaLog(secret.Redact(line)), maxExceptionLength)
 }
 
 // isCauseOfFailure reports whether an exception is already reported with a failed deployment or connector.

@@ -69,7 +69,7 @@ func (e *sessionErrors) update(now time.Time) {
 			continue
 		}
 		if err.why == "" {
-			err.why = strings.TrimRight(secret.RedactSessionIDs(err.unread), ".")
+			err.why = strings.TrimRight(secret.RedactJavaLog(err.unread), ".")
 		}
 		err.unread, err.seenAt = "", now
 	}

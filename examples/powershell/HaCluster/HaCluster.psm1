@@ -961,7 +961,7 @@ function Get-HaDrift {
     .SYNOPSIS
     Compare the files that must be identical on all nodes
     .PARAMETER Values
-    Show each value that differs, not only the file names
+    Show each value that differs, not only the file names (administrators only)
     .PARAMETER List
     Show all files that were compared, whether they differ or not
     #>

@@ -247,7 +247,7 @@ func (c *Collector) save(e *collection) error {
 	if c.isDiskFull(c.dir) { // That may be the reason why the service hangs.
 		text = "Further diagnostics were not saved because the disk is almost full.\n"
 	}
-	err := os.WriteFile(e.file, []byte(head+"\n"+text), 0o600)
+	err := os.WriteFile(e.file, []byte(secret.RedactJavaLog(head+"\n"+text)), 0o600)
 	all, _ := filepath.Glob(filepath.Join(c.dir, "*"+extension)) // The names sort by time.
 	for _, old := range all[:max(0, len(all)-maxFiles)] {
 		err = errors.Join(err, os.Remove(old))
@@ -299,7 +299,7 @@ func readReport(dataDir, file string) (string, error) {
 	}
 	defer f.Close()
 	text, err := io.ReadAll(io.LimitReader(f, maxReadBytes))
-	return strings.ToValidUTF8(string(text), "\uFFFD"), err
+	return secret.RedactJavaLog(strings.ToValidUTF8(string(text), "\uFFFD")), err // An earlier version may have written the report.
 }
 
 // isAlive reports whether the process exists and has not exited.

@@ -1,6 +1,7 @@
 package diagnostics
 
 import (
+	"errors"
 	"fmt"
 	"log/slog"
 	"os"
@@ -158,5 +159,34 @@ func TestOnlyWritingMovesTheWritePositions(t *testing.T) {
 	})
 	if got := sumWritePositions([]int{pid}); got != size {
 		t.Errorf("got %d bytes, want %d", got, size)
+	}
+}
+
+func TestReportHasNoSessionIDsAndOptions(t *testing.T) {
+	const log = `INFO [main] VersionLoggerListener.log Command line argument: -Dldap.bind=two s3cr3t words
+INFO [main] VersionLoggerListener.log Command line argument: -Dcatalina.base=/var/lib/tomcat10
+NOTE: Picked up JDK_JAVA_OPTIONS: -Djava.io.tmpdir=/tmp -Dsmtp.login=s3cr3t
+WARNING Session [8F1C0A7E55D24B6C9A3E71B2D0C4F688.tomcat1] has expired
+	- waiting to lock <0x0000000712345678>
+`
+	dataDir := t.TempDir()
+	collector := &Collector{dir: reportDir(dataDir), isDiskFull: func(string) bool { return false }}
+	report := &collection{file: filepath.Join(collector.dir, "new.txt")}
+	report.addSection("log", log)
+	if err := errors.Join(collector.save(report), os.WriteFile(filepath.Join(collector.dir, "old.txt"), []byte(log), 0o600)); err != nil {
+		t.Fatal(err)
+	}
+
+	saved, _ := os.ReadFile(report.file)
+	ofEarlierVersion, _ := readReport(dataDir, "old.txt")
+	for _, text := range []string{string(saved), ofEarlierVersion} {
+		if strings.Contains(text, "s3cr3t") || strings.Contains(text, "8F1C0A7E") {
+			t.Errorf("the report has a secret:\n%s", text)
+		}
+		for _, needed := range []string{"-Dldap.bind=", "/var/lib/tomcat10", "tmpdir=/tmp", "0x0000000712345678"} {
+			if !strings.Contains(text, needed) {
+				t.Errorf("the report lacks %s:\n%s", needed, text)
+			}
+		}
 	}
 }

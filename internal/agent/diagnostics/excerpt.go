@@ -172,7 +172,7 @@ func (x *Excerpts) newMask(s resources.Spec, logPath string) func(string) string
 
 	return func(text string) string {
 		text = driver.MaskSecrets(secret.RedactKnown(text, known), s)
-		return secret.RedactSessionIDs(secret.RedactKeys(text, "(hidden)"))
+		return secret.RedactJavaLog(secret.RedactKeys(text, "(hidden)"))
 	}
 }
 

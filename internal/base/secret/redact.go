@@ -136,7 +136,35 @@ func RedactKeys(text, replacement string) string {
 	})
 }
 
-var sessionIDPattern = regexp.MustCompile(`[0-9A-F]{16,}`)
+var (
+	// sessionIDPattern also matches a memory address with its prefix, so that the locks in a thread dump can be left alone.
+	sessionIDPattern = regexp.MustCompile(`0x[0-9A-Fa-f]{16}\b|[0-9A-F]{16,}`)
+	// loggedOptionPattern matches Tomcat's "Command line argument: -Dname=value" in any language, whose value may have spaces.
+	// optionPattern matches an option in a command line. The first group of both is all but the value, and the second is the name.
+	loggedOptionPattern = regexp.MustCompile(`([:：] *-(?:D|javaagent:)([^\s=]+)=)[^\r\n]+`)
+	optionPattern       = regexp.MustCompile(`(\B-(?:D|javaagent:)([^\s=]+)=)(?:"[^"\r\n]*"|'[^'\r\n]*'|\S)+`)
+)
 
-// RedactSessionIDs hides Tomcat's session IDs, with which a reader could take over a login.
-func RedactSessionIDs(text string) string { return sessionIDPattern.ReplaceAllString(text, "(hidden)") }
+// tomcatProperties are the system properties that Tomcat's own scripts and packages set.
+var tomcatProperties = []string{"catalina.base", "catalina.home", "ignore.endorsed.dirs", "java.awt.headless", "java.endorsed.dirs",
+	"java.io.tmpdir", "java.protocol.handler.pkgs", "java.security.policy", "java.util.logging.config.file", "java.util.logging.manager",
+	"jdk.tls.ephemeralDHKeySize", "org.apache.catalina.security.SecurityListener.UMASK", "sun.io.useCanonCaches"}
+
+// RedactJavaLog hides the secrets in the log of a Java service that no name gives away: Tomcat's session IDs, with which a
+// reader could take over a login, and the values of all system properties other than Tomcat's own. It complements Redact.
+func RedactJavaLog(text string) string {
+	for _, pattern := range []*regexp.Regexp{loggedOptionPattern, optionPattern} {
+		text = pattern.ReplaceAllStringFunc(text, func(option string) string {
+			if match := pattern.FindStringSubmatch(option); !slices.Contains(tomcatProperties, match[2]) {
+				return match[1] + "(hidden)"
+			}
+			return option
+		})
+	}
+	return sessionIDPattern.ReplaceAllStringFunc(text, func(id string) string {
+		if strings.HasPrefix(id, "0x") {
+			return id
+		}
+		return "(hidden)"
+	})
+}
