@@ -82,7 +82,7 @@ func (p *syncPlan) assignFiles(offered []deploy.SyncedFile) {
 				p.leaveFile(d, "only keytool can add the certificate "+d.Key)
 				p.remedy = cmp.Or(p.remedy, "run `hactl config drift`, which shows how to add the certificate")
 			//safeguard:sync-empties-share
-			case d.IsOnMissingMount(), f.IsRemoved && d.MissingMount != "":
+			case remedy == drift.Mount, f.IsRemoved && d.MissingMount != "":
 				p.leaveMount(d)
 			case d.Kind == drift.Unreadable:
 				p.leaveFile(d, "the service can read it on only one member")
@@ -95,7 +95,7 @@ func (p *syncPlan) assignFiles(offered []deploy.SyncedFile) {
 			//safeguard:sync-replaces-newer
 			case mayBeNewer && p.req.From == "":
 				p.newer = append(p.newer, d)
-			case remedy.IsEdit():
+			case d.HasPerNodeValues:
 				p.leaveFile(d, "it has per-node values. Other differences: "+describeValues(differences))
 				if remedy == drift.RenderReplication {
 					p.remedy = cmp.Or(p.remedy, hintFor(d))
@@ -317,7 +317,8 @@ func (p *syncPlan) adviseOnNewer() string {
 	member := p.newer[0].Node
 	var paths []string
 	for _, d := range p.newer {
-		if d.Node == member && d.Remedy().IsSync() && d.Direction.AdvisesCopy() && len(paths) < maxNamedFiles && text.QuotePath(d.File) != "" {
+		isCopyable := d.Remedy().IsSync() && d.Direction.AdvisesCopy() && !d.AwaitsOtherFiles
+		if d.Node == member && isCopyable && len(paths) < maxNamedFiles && text.QuotePath(d.File) != "" {
 			paths = append(paths, d.File)
 		}
 	}

@@ -20,6 +20,7 @@ func listAllDifferences() (all []drift.Difference) {
 		func(d *drift.Difference) { d.HasPerNodeValues = d.Kind == drift.Changed },
 		func(d *drift.Difference) { d.MissingMount = "/conf" },
 		func(d *drift.Difference) { d.MountOnlyOnOwner = "/conf" },
+		func(d *drift.Difference) { d.MalformedOn = map[drift.State]string{drift.Ahead: d.Node}[d.State] },
 		func(d *drift.Difference) { d.LacksReplicationOn = d.Node },
 		func(d *drift.Difference) { d.File, d.ID.Name = "/conf/\ufffd.xml", "/conf/\x00\u00ff.xml" },
 		func(d *drift.Difference) { d.ID.Name = installation.TrustStoreName + "/0123" },

@@ -34,12 +34,15 @@ func Advise(blocking []Difference) (advice cluster.FileAdvice) {
 		case remedy == Import:
 			advice.TrustStore = abbreviateName(d.File)
 		case remedy == Mount:
-			advice.Mount = cmp.Or(advice.Mount, abbreviateName(d.MissingMount))
+			point, lacking, _ := d.findMount()
+			advice.Mount, advice.MountOn = abbreviateName(point), lacking
 		case remedy == RenderReplication:
 			advice.Replication = d.planReplication()
 		case remedy == Edit && path != "" && cmp.Or(advice.EditFile, path) == path:
 			advice.EditFile, editedValues = path, append(editedValues, cmp.Or(d.Key, "the other values"))
 		case remedy == Edit, remedy == CopyManually && !d.NeedsManualCopy: // On Windows, one sentence covers all files.
+			leftOut = append(leftOut, d.File)
+		case remedy == CorrectSyntax, d.AwaitsOtherFiles:
 			leftOut = append(leftOut, d.File)
 		case remedy == SyncByName, remedy == SyncBack:
 			undecided = append(undecided, d)
@@ -48,10 +51,12 @@ func Advise(blocking []Difference) (advice cluster.FileAdvice) {
 		}
 	}
 	if len(selected) == 0 && len(undecided) > 0 {
-		selected, advice.MayBeIntended = []Difference{undecided[0]}, true
-		undecided = slices.DeleteFunc(undecided, func(d Difference) bool { return d.File == selected[0].File })
-		if selected[0].Remedy() == SyncBack {
-			advice.OnlyOn = selected[0].Node
+		first := undecided[0]
+		isSelected := func(d Difference) bool { return d.File == first.File || d.CopiedTogether != "" }
+		selected = slices.DeleteFunc(slices.Clone(undecided), func(d Difference) bool { return !isSelected(d) })
+		undecided, advice.MayBeIntended = slices.DeleteFunc(undecided, isSelected), true
+		if first.Remedy() == SyncBack {
+			advice.OnlyOn = first.Node
 		}
 	}
 	advice.EditValues, advice.LeftOut = joinForReport(editedValues), joinForReport(append(listFiles(undecided), leftOut...))

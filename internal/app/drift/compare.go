@@ -171,11 +171,12 @@ func (c *comparison) compareFile(key string) Difference {
 	}
 
 	// A local disk may be a partition that only this member has, whose files a sync must still be able to update.
-	if point := findMissingMount(key, &c.here.Inventory, c.there); d.Kind != Changed || c.here.shares[point] {
+	if point := findMissingMount(key, &c.here.Inventory, c.there); d.Kind != Changed || c.here.Shares[point] {
 		d.MissingMount = point
 	}
-	if d.Kind == Missing && d.MissingMount == "" {
-		d.MountOnlyOnOwner = findMissingMount(key, c.there, &c.here.Inventory)
+	point := findMissingMount(key, c.there, &c.here.Inventory)
+	if d.MissingMount == "" && (d.Kind == Missing || d.Kind == Changed && c.there.Shares[point]) {
+		d.MountOnlyOnOwner = point
 	}
 	return d
 }

@@ -171,15 +171,6 @@ func (det *Detector) listReplaced(st cluster.State) []string {
 	return nil
 }
 
-// mayMoveGroup reports whether a move can be part of a deployment, which may be nil. During a sync to a standby, a move has
-// another cause, such as a drain that waits for the files.
-func mayMoveGroup(d *cluster.Deployment) bool {
-	if d == nil {
-		return false
-	}
-	return d.Sync == nil || d.Sync.MovesGroup
-}
-
 // readFiles reads this member's files and records their changes. If remote is not nil, its revisions become known.
 func (det *Detector) readFiles(ctx context.Context, g *group, remote *Inventory, patience time.Duration) (*reading, error) {
 	return useReader(ctx, g, patience, func() (_ *reading, err error) {
@@ -224,7 +215,7 @@ func (det *Detector) readFiles(ctx context.Context, g *group, remote *Inventory,
 		after, _ := det.cfg.Cluster.State()
 		local.ConfigVersion = version
 		local.markReplaced(slices.Concat(det.listReplaced(before), det.listReplaced(after)), det.listRecordedKeys(g), remote)
-		local.mayMove = mayMoveGroup(after.RunningDeployment())
+		local.mayMove = after.RunningDeployment().MayMoveGroup()
 
 		det.mu.Lock()
 		defer det.mu.Unlock()
@@ -329,6 +320,7 @@ func (det *Detector) compareWith(ctx context.Context, g *group, peer string, pat
 		d := &report.Differences[i]
 		d.Group, d.Node, d.Owner, d.NeedsManualCopy = g.name, det.cfg.Node, peer, isWindows
 	}
+	orderSyncsBack(report.Differences)
 	return report, nil
 }
 

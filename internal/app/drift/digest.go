@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"regexp"
 	"slices"
 	"time"
 
@@ -29,6 +30,7 @@ type fileDigest struct {
 	changeTime   time.Time    // The ctime, which archives and copies cannot set. Zero if unavailable.
 	changedAfter time.Time    // On Windows, when the file was last seen with another content.
 	sum          string
+	sharedSum    string // Like sum, without the values that identify a Tomcat. It is empty if the file has none.
 	perNode      map[string]string
 	files        servicefs.FS // The access by which the file was read.
 
@@ -56,7 +58,7 @@ func digestFile(ctx context.Context, files servicefs.FS, name string, info fs.Fi
 	}
 	switch {
 	case info.Size() <= maxTextBytes:
-		d.sum, d.perNode, err = hashSmallFile(files, name, differ)
+		err = d.hashSmallFile(name, differ)
 	case info.Size() <= maxHashedBytes:
 		d.sum, err = installation.Checksum(ctx, files, name)
 	default:
@@ -66,19 +68,33 @@ func digestFile(ctx context.Context, files servicefs.FS, name string, info fs.Fi
 }
 
 // hashSmallFile hashes the entries of a text file, or the bytes of a binary file. Entries selected by differ are
-// left out of sum and returned in perNode.
-func hashSmallFile(files servicefs.FS, name string, differ []Selector) (sum string, perNode map[string]string, err error) {
-	text, err := files.ReadFile(name, maxTextBytes+1)
+// left out of sum and stored in perNode.
+func (d *fileDigest) hashSmallFile(name string, differ []Selector) error {
+	text, err := d.files.ReadFile(name, maxTextBytes+1)
 	if err != nil {
-		return "", nil, err
+		return err
 	}
 	entries, isText := (&entryParser{checksumsOnly: true}).parse(name, text)
 	if !isText {
-		return checksum(text), nil, nil
+		d.sum = checksum(text)
+		return nil
 	}
-	sum, perNode = hashEntries(name, entries, differ)
-	return sum, perNode, nil
+	d.sum, d.perNode = hashEntries(name, entries, differ)
+
+	if isConfiguration(name) && mentionsRoute.Match(text) {
+		entries, _ = (&entryParser{checksumsOnly: true, perNode: routePattern}).parse(name, text)
+		for i := range entries {
+			entries[i].Sum = entries[i].NeutralSum
+		}
+		d.sharedSum, _ = hashEntries(name, entries, differ)
+	}
+	return nil
 }
+
+var (
+	mentionsRoute = regexp.MustCompile(`(?i)jvm[._]?route|uniqueId`)
+	routePattern  = perNodePattern(nil)
+)
 
 func hashEntries(name string, entries []Entry, differ []Selector) (sum string, perNode map[string]string) {
 	perNode = map[string]string{}

@@ -101,7 +101,7 @@ func (c *comparison) gatherEvidence(d Difference, key string, versions []Differe
 
 		// A sync has only the rights of the service's user at a docBase. They often cover the file, but not its directory.
 		mayLackRights := use.isDocBase && (change.IsAdded || change.IsRemoved)
-		change.NeedsManualUndo = d.Remedy().IsEdit() || isOtherTomcat && !isKey || text.QuotePath(d.File) == "" || mayLackRights
+		change.NeedsManualUndo = d.HasPerNodeValues || isOtherTomcat && !isKey || text.QuotePath(d.File) == "" || mayLackRights
 		return change
 	}
 

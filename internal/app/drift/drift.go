@@ -114,11 +114,18 @@ type Difference struct {
 	// MissingMount is the mount point below which Node has the file, if Owner has mounted nothing there. For a changed
 	// file, only a network file system counts.
 	MissingMount string `json:"missing_mount,omitempty"`
-	// MountOnlyOnOwner is the mount point below which Owner has a file that Node lacks, if Node has mounted nothing there.
+	// MountOnlyOnOwner is the mount point below which Owner has the file, if Node has mounted nothing there. For a changed
+	// file, only a network file system counts.
 	MountOnlyOnOwner string `json:"mount_only_on_owner,omitempty"`
 	// LacksReplicationOn names the member whose server.xml lacks the element that `hactl config render replication` has
 	// written on the other member.
 	LacksReplicationOn string `json:"lacks_replication_on,omitempty"`
+	// MalformedOn names the member on which an XML file has a syntax error, if the other member's file has none.
+	MalformedOn string `json:"malformed_on,omitempty"`
+	// AwaitsOtherFiles means that a sync from Node is refused as long as other files on Node may be older.
+	AwaitsOtherFiles bool `json:"awaits_other_files,omitempty"`
+	// CopiedTogether is set if only Node has this file and others, which one sync must copy together. It has their quoted paths.
+	CopiedTogether string `json:"copied_together,omitempty"`
 	// HasAlwaysDiffered means that the members have never had the same version of this setting or key. For a missing WAR
 	// file, it means that Node has its own application in the directory into which the file would be unpacked.
 	HasAlwaysDiffered bool `json:"has_always_differed,omitempty"`

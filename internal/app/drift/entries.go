@@ -71,10 +71,6 @@ type entryParser struct {
 // example an element named "password".
 func (ep *entryParser) add(key, value string, secretContext bool) {
 	entry := Entry{Key: key, Sum: checksum([]byte(value))}
-	if ep.checksumsOnly {
-		ep.entries = append(ep.entries, entry)
-		return
-	}
 	if ep.perNode != nil {
 		neutral := ep.perNode.ReplaceAllString(value, "\x00")
 		parts := ep.perNode.FindAllString(value, -1)
@@ -91,7 +87,9 @@ func (ep *entryParser) add(key, value string, secretContext bool) {
 			entry.KeyPasswordSum = checksum([]byte(strings.Join(passwords, " ")))
 		}
 	}
-	entry.Display = ep.display(key, value, secretContext)
+	if !ep.checksumsOnly {
+		entry.Display = ep.display(key, value, secretContext)
+	}
 	ep.entries = append(ep.entries, entry)
 }
 

@@ -139,7 +139,7 @@ func TestFileBelowAMountThatTheOwnerLacksIsMarked(t *testing.T) {
 
 		report := p.n2.detector.Compare(t.Context(), "idm", "n1")
 		advice := report.Summarize().Advice
-		if len(report.Differences) != 1 || report.Differences[0].IsOnMissingMount() != c.isMarked {
+		if len(report.Differences) != 1 || (report.Differences[0].Remedy() == Mount) != c.isMarked {
 			t.Errorf("%s: %+v", name, report.Differences)
 		}
 		if c.isMarked && (advice.Mount != p.n2.path(c.point) || !advice.HasNoCopy) {

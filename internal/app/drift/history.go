@@ -108,6 +108,7 @@ type record struct {
 	Revision
 	Sum        string       `json:"sum,omitempty"`
 	RemovedSum string       `json:"removed_sum,omitempty"` // the last content of an absent file
+	SharedSum  string       `json:"shared_sum,omitempty"`  // see fileDigest
 	IsPackaged bool         `json:"is_packaged,omitempty"`
 	AtStart    startContent `json:"at_start,omitzero"`
 	// IsOwn means that no content of the file has ever been seen on another member.
@@ -156,8 +157,8 @@ func (h *history) update(local *reading, isOwner bool) {
 		}
 		if isSettled && r.ID != 0 {
 			wasServed := r.WasServed || isOwner
-			h.isDirty = h.isDirty || wasServed != r.WasServed || file.IsPackaged != r.IsPackaged
-			r.WasServed, r.IsPackaged = wasServed, file.IsPackaged
+			h.isDirty = h.isDirty || wasServed != r.WasServed || file.IsPackaged != r.IsPackaged || file.sharedSum != r.SharedSum
+			r.WasServed, r.IsPackaged, r.SharedSum = wasServed, file.IsPackaged, file.sharedSum
 			if file.isDeployed && r.AtStart != (startContent{}) {
 				r.AtStart, h.isDirty = startContent{}, true
 			}
@@ -214,6 +215,11 @@ func (h *history) recordChange(old record, file File, source string) record {
 	}
 	if file.Sum == absent {
 		next.RemovedSum = old.Sum
+	}
+
+	// A new jvmRoute does not supersede an edit on another member, although the service has yet to work with it.
+	if file.sharedSum != "" && file.sharedSum == old.SharedSum {
+		next.Revision, next.Known, next.IsOwn = old.Revision, old.Known, old.IsOwn
 	}
 	return next
 }

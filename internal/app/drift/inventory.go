@@ -31,6 +31,8 @@ type Inventory struct {
 	Omitted []Omission `json:"omitted,omitempty"`
 	// Mounts holds the mount points among the compared files, by the key of the highest compared directory on each.
 	Mounts map[string]string `json:"mounts,omitempty"`
+	// Shares says, by mount point, whether one of Mounts is a network file system.
+	Shares map[string]bool `json:"shares,omitempty"`
 	// TrustStores says, by resource, where the member imports a certificate, unless it cannot read that store.
 	TrustStores map[string]installation.TrustStore `json:"trust_stores,omitempty"`
 	// Member describes the member at the time of the reading.
@@ -63,6 +65,7 @@ type File struct {
 	// Trial says whether the group has worked with the content.
 	Trial trial `json:"trial,omitzero"`
 
+	sharedSum  string // see fileDigest
 	changeTime time.Time
 	readBy     Process // the running service, if it reads the file only at its start
 	isDeployed bool    // That service has loaded this WAR file, perhaps through the manager application.
@@ -114,7 +117,6 @@ type reading struct {
 	replaced      map[string]bool             // by key, whether the running deployment changes the file
 	mayMove       bool                        // That deployment may move the group, so those files must not block a move.
 	matchedDirs   map[string][]string         // by source; see listing.matchedDirs
-	shares        map[string]bool             // by mount point, whether one of Mounts is a network file system
 	unnamed       map[string]bool             // by key; see findUnnamed
 	trustStores   map[string]parsedTrustStore // by resource
 	linkedDirs    []linkedDir

@@ -422,7 +422,7 @@ func summarize(all []Difference, previousScans map[string]int, isScan bool) resu
 		switch remedy := d.Remedy(); {
 		case d.State.BlocksMove():
 			behindNode = d.Node
-		case d.State == Ahead && remedy == SyncBack:
+		case d.State == Ahead && remedy == SyncBack && !d.AwaitsOtherFiles:
 			aheadNode, ahead = d.Node, append(ahead, d.File)
 		case d.State == Ahead:
 			aheadNode = d.Node
@@ -495,7 +495,7 @@ func describeRemedies(all []Difference, advice cluster.FileAdvice, behindNode, a
 		}
 	}
 
-	// Without paths, --from would also replace the owner's newer files, so those must be copied first.
+	// Without paths, --from would also replace the files that may differ on purpose.
 	if paths := quoteForReport(ahead); paths != "" {
 		return append(args, "ahead_paths", paths)
 	}

@@ -18,10 +18,10 @@ const maxMounts = 1_000
 
 // addMounts sets Inventory.Mounts. It can block on a hung file system.
 func (r *reading) addMounts(mounts []proc.Mount) {
-	r.Mounts, r.shares = map[string]string{}, map[string]bool{}
+	r.Mounts, r.Shares = map[string]string{}, map[string]bool{}
 	record := func(key string, m proc.Mount) {
 		if len(m.Point) >= len(r.Mounts[key]) { // Of nested mounts, the innermost has the files.
-			r.Mounts[key], r.shares[m.Point] = m.Point, m.NetworkType() != ""
+			r.Mounts[key], r.Shares[m.Point] = m.Point, m.NetworkType() != ""
 		}
 	}
 	add := func(root string, keyOf func(path string) string) {

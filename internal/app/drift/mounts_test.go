@@ -13,7 +13,7 @@ import (
 func (p pair) expectMissingMount(when string, want bool) {
 	p.Helper()
 	got := p.n2.detector.Compare(p.Context(), "idm", "n1").Differences
-	if len(got) != 1 || got[0].IsOnMissingMount() != want || got[0].NeedsOnlySync() == want {
+	if len(got) != 1 || (got[0].Remedy() == Mount) != want || got[0].NeedsOnlySync() == want {
 		p.Errorf("%s: %+v", when, got)
 	}
 }

@@ -369,7 +369,7 @@ func (r *reader) describe(ctx context.Context, out *reading, files servicefs.FS,
 
 	changeTime := slices.MaxFunc([]time.Time{digest.changeTime, digest.changedAfter}, time.Time.Compare)
 	isOptional := func(in installation.Installation) bool { return in.IsOptional(path) }
-	return File{Sum: digest.sum, PerNode: digest.perNode, IsPackaged: digest.isPackaged, changeTime: changeTime,
+	return File{Sum: digest.sum, sharedSum: digest.sharedSum, PerNode: digest.perNode, IsPackaged: digest.isPackaged, changeTime: changeTime,
 		IsOptional: digest.isPackaged && slices.ContainsFunc(out.installations, isOptional)}, nil
 }
 

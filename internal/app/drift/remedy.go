@@ -21,6 +21,7 @@ const (
 	SyncBack                 // Node has the newer or the only copy.
 	Edit                     // The file has per-node values, so the change must be repeated manually.
 	RenderReplication        // The change is session replication, which hactl writes for each member.
+	CorrectSyntax            // The newer file is malformed, so nothing may be copied from it.
 	CopyManually             // Node has no sync, or a sync cannot name the file.
 	Import                   // Only keytool can add a certificate.
 	Mount                    // The file only seems removed or changed, because a member lacks its share.
@@ -31,9 +32,6 @@ const (
 
 // IsSync reports whether `hactl sync` carries out the remedy.
 func (r Remedy) IsSync() bool { return r == Sync || r == SyncByName || r == SyncBack || r == Unpack }
-
-// IsEdit reports whether each member must keep its own version of the file, which no copy may replace.
-func (r Remedy) IsEdit() bool { return r == Edit || r == RenderReplication }
 
 // Remedy is the one place that decides what removes a difference. `hactl sync` obeys it, and all messages word it.
 func (d Difference) Remedy() Remedy {
@@ -51,8 +49,12 @@ func (d Difference) Remedy() Remedy {
 
 	// A copy would do harm, or is not possible.
 	switch {
-	case d.State != Ahead && d.IsOnMissingMount(), d.State == Ahead && d.Kind != Extra && d.MountOnlyOnOwner != "":
+	case d.Kind == Changed && (d.MissingMount != "" || d.MountOnlyOnOwner != ""),
+		d.Kind == Extra && d.State != Ahead && d.MissingMount != "",
+		d.Kind == Missing && d.State == Ahead && d.MountOnlyOnOwner != "":
 		return Mount
+	case d.MalformedOn != "" && d.MalformedOn == d.copyFrom(d.advisedSide()).From:
+		return CorrectSyntax
 	case d.HasPerNodeValues && d.LacksReplicationOn != "":
 		return RenderReplication
 	case d.HasPerNodeValues:
@@ -73,6 +75,32 @@ func (d Difference) Remedy() Remedy {
 	return Sync
 }
 
+// orderSyncsBack prepares the commands for SyncBack. Such a sync moves the group to Node, which the cluster refuses while any file
+// that it does not copy may be older there (L6). all holds the differences between two members.
+func orderSyncsBack(all []Difference) {
+	var blocking []Difference
+	hasOtherRemedy := false
+	for _, d := range all {
+		if d.State.BlocksMove() {
+			blocking, hasOtherRemedy = append(blocking, d), hasOtherRemedy || d.Remedy() != SyncBack
+		}
+	}
+
+	var together string
+	if files := listFiles(blocking); len(files) > 1 && !hasOtherRemedy {
+		together = quoteWithin(files, maxListedBytes)
+	}
+	for i := range all {
+		switch d := &all[i]; {
+		case d.Remedy() != SyncBack:
+		case d.State.BlocksMove():
+			d.AwaitsOtherFiles, d.CopiedTogether = hasOtherRemedy, together
+		default:
+			d.AwaitsOtherFiles = len(blocking) > 0
+		}
+	}
+}
+
 // MayBeIntended reports whether Node may need its own version of the file, so that a sync copies the file only by name.
 func (d Difference) MayBeIntended() bool {
 	switch d.State {
@@ -89,11 +117,6 @@ func (d Difference) isOnlyCopy() bool {
 	return d.Kind == Extra && d.State != Behind && d.MayBeIntended()
 }
 
-// IsOnMissingMount reports whether the file may only seem removed or changed, because Owner has not mounted the share that has it.
-func (d Difference) IsOnMissingMount() bool {
-	return (d.Kind == Extra || d.Kind == Changed) && d.MissingMount != ""
-}
-
 // NeedsOnlySync reports whether a sync without paths removes the difference, and is the advised remedy.
 func (d Difference) NeedsOnlySync() bool {
 	return d.Remedy() == Unpack || d.Remedy() == Sync && d.State.BlocksMove() && d.Direction.AdvisesCopy()
@@ -108,12 +131,18 @@ func (d Difference) ExcludeCommand() string {
 	return "hactl group exclude " + d.Group + " " + path
 }
 
+// findMount returns the mount point of the file, the member that has mounted nothing there, and the other member.
+func (d Difference) findMount() (point, lacking, mounting string) {
+	if d.MissingMount == "" {
+		return d.MountOnlyOnOwner, d.Node, d.Owner
+	}
+	return d.MissingMount, d.Owner, d.Node
+}
+
 // ExplainMount says why a sync leaves a file on a share that one member has not mounted, and what to do about it.
 func (d Difference) ExplainMount() catalog.Message {
-	if d.MissingMount == "" {
-		d.MissingMount, d.Owner, d.Node = d.MountOnlyOnOwner, d.Node, d.Owner
-	}
-	return catalog.New(catalog.SourceLacksMount, "mount", text.WithoutBackticks(d.MissingMount), "mount_on", d.Owner, "node", d.Node)
+	point, lacking, mounting := d.findMount()
+	return catalog.New(catalog.SourceLacksMount, "mount", text.WithoutBackticks(point), "mount_on", lacking, "node", mounting)
 }
 
 // planReplication returns the arguments of the commands for RenderReplication.
@@ -146,6 +175,8 @@ func (d Difference) DescribeChoice() string {
 		return d.describeImportChoice()
 	case remedy == Mount:
 		return d.ExplainMount().Remedy(nil, nil)
+	case remedy == CorrectSyntax:
+		return fmt.Sprintf("Correct %s on %s, because it is not well-formed XML. `hactl config drift --values` shows the line.", name, d.MalformedOn)
 	case !d.Direction.AdvisesCopy(): // Report.Advice says why.
 		return strings.TrimSpace(exclude)
 	case remedy == RenderReplication:
@@ -155,6 +186,11 @@ func (d Difference) DescribeChoice() string {
 			name, d.copyFrom(d.advisedSide()).To, d.DescribeValue())
 	case remedy == CopyManually, path == "":
 		return fmt.Sprintf("Copy, rename or remove %q manually.", name)
+	case remedy == SyncBack && d.AwaitsOtherFiles:
+		return exclude + fmt.Sprintf("To give all members %s from %s, first resolve the other differences. `hactl config drift` then shows the command.",
+			name, d.Node)
+	case remedy == SyncBack && d.CopiedTogether != "":
+		return exclude + fmt.Sprintf("If all members need the files that only %[1]s has, run `hactl sync --from %[1]s %[2]s`.", d.Node, d.CopiedTogether)
 	case remedy == SyncBack && d.State == Ahead:
 		if command := d.ExcludeCommand(); command != "" {
 			exclude = " If the file differs on purpose, run `" + command + "` instead."

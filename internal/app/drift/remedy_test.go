@@ -164,3 +164,107 @@ func TestStandbyWithoutItsShareMountsIt(t *testing.T) {
 		t.Errorf("the remedies are %q", texts)
 	}
 }
+
+// A sync from the standby moves the group there, which the cluster refuses while the standby has older files.
+func TestOwnersFilesAreCopiedBeforeThoseOfTheStandby(t *testing.T) {
+	p := newTomcatPair(t)
+	p.install(1, p.n1, p.n2)
+	p.scan()
+	p.scan()
+	p.install(2, p.n1)
+	p.n2.write(t, "conf/new.xml", "<a/>")
+	p.scan()
+
+	texts := p.listRemedies()
+	for where, text := range texts {
+		if strings.Contains(text, "--from n2") || !strings.Contains(text, "`hactl sync") {
+			t.Errorf("%s says %q", where, text)
+		}
+	}
+
+	p.install(2, p.n2)
+	if texts := p.listRemedies(); !strings.Contains(texts["config drift"], "--from n2") || !strings.Contains(texts["files-differ"], "--from n2") {
+		t.Errorf("after the first sync, the remedies are %q", texts)
+	}
+}
+
+func TestFilesThatOnlyTheStandbyHasAlwaysHadAreCopiedTogether(t *testing.T) {
+	p := newTomcatPair(t)
+	p.install(1, p.n1, p.n2)
+	p.n2.write(t, "conf/a.xml", "<a/>")
+	p.n2.write(t, "conf/b.xml", "<b/>")
+	p.scan()
+	for where, text := range p.listRemedies() {
+		if !strings.Contains(text, "`hactl sync --from n2 "+p.n2.path("conf/a.xml")+" "+p.n2.path("conf/b.xml")+"`") {
+			t.Errorf("%s says %q", where, text)
+		}
+	}
+}
+
+func (p pair) listRemedies() map[string]string {
+	return listRemedies(p.n2.detector.Compare(p.Context(), "idm", "n1").Differences)
+}
+
+func TestEditOfOnlyTheRouteMakesNoFileNewer(t *testing.T) {
+	p := newTomcatPair(t)
+	write := func(n *node, route, port string) {
+		n.write(t, "conf/server.xml", `<Server port="`+port+`"><Engine jvmRoute="`+route+`"/></Server>`)
+		p.scan()
+		p.scan()
+	}
+	write(p.n2, "b", "1")
+	write(p.n1, "a", "1")
+	write(p.n1, "a", "2")
+	write(p.n2, "c", "1")
+	p.expect("server.xml behind")
+	write(p.n2, "d", "3")
+	p.expect("server.xml ahead")
+}
+
+func TestMalformedXMLIsCorrectedWhereItIs(t *testing.T) {
+	for _, attribute := range []string{"", ` jvmRoute="a"`} {
+		for _, broken := range []string{"n1", "n2"} {
+			p := newTomcatPair(t)
+			nodes := map[string]*node{"n1": p.n1, "n2": p.n2}
+			for _, n := range nodes {
+				n.write(t, "conf/server.xml", "<Engine"+attribute+"/>")
+			}
+			p.scan()
+			p.scan()
+			nodes[broken].write(t, "conf/server.xml", "<Engine"+attribute+">")
+
+			texts := p.listRemedies()
+			if !strings.Contains(texts["config drift"], "server.xml on "+broken) {
+				t.Errorf("%s is broken: the remedy is %q", broken, texts["config drift"])
+			}
+			for where, text := range texts {
+				if strings.Contains(text, "`hactl sync") || strings.Contains(text, "manually") {
+					t.Errorf("%s is broken: %s says %q", broken, where, text)
+				}
+			}
+		}
+	}
+}
+
+func TestChangedFileBelowAnUnmountedShareGetsNoSync(t *testing.T) {
+	for _, changed := range []int{0, 1} {
+		for _, mounted := range []int{0, 1} {
+			p := newTomcatPair(t)
+			nodes := []*node{p.n1, p.n2}
+			for _, n := range nodes {
+				n.write(t, "conf/share/a.xml", "<a/>")
+			}
+			p.scan()
+			p.scan()
+			nodes[mounted].mounts = []proc.Mount{{Point: nodes[mounted].path("conf/share"), FSType: "nfs4"}}
+			nodes[changed].write(t, "conf/share/a.xml", "<b/>")
+
+			for where, text := range p.listRemedies() {
+				lacksMount := where != "files-differ" && !strings.Contains(text, " on "+nodes[1-mounted].name+", which lacks")
+				if lacksMount || strings.Contains(text, "`hactl sync") {
+					t.Errorf("changed on %d, mounted on %d: %s says %q", changed, mounted, where, text)
+				}
+			}
+		}
+	}
+}

@@ -26,6 +26,11 @@ func compareEntries(d Difference, here, there []Entry, differ []Selector) (all [
 		}
 		if !slices.ContainsFunc(differ, func(v Selector) bool { return v.matches(d.File, key) }) {
 			d.Key, d.NodeValue, d.OwnerValue = text.Abbreviate(key, maxReportedLength), a.Display, b.Display
+			if a.Key == "" && b.Display == "" { // An element without text has no value to show.
+				d.OwnerValue = "(present)"
+			} else if b.Key == "" && a.Display == "" {
+				d.NodeValue = "(present)"
+			}
 			if a.IsKeySecret || b.IsKeySecret {
 				d.Key = d.describeLines(a.Line, b.Line)
 			}
@@ -36,6 +41,12 @@ func compareEntries(d Difference, here, there []Entry, differ []Selector) (all [
 	// Malformed XML has lines in place of values, and those cannot be compared with the values of the other file.
 	if hasLines(here) != hasLines(there) {
 		d.Key, d.NodeValue, d.OwnerValue = "XML syntax", describeSyntax(here), describeSyntax(there)
+		hasError := func(e Entry) bool { return e.HasSyntaxError }
+		if slices.ContainsFunc(here, hasError) {
+			d.MalformedOn = d.Node
+		} else if slices.ContainsFunc(there, hasError) {
+			d.MalformedOn = d.Owner
+		}
 		return []Difference{d}
 	}
 

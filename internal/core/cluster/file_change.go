@@ -114,8 +114,8 @@ type CopyAdvice struct {
 	NeedsFrom, IsRefused bool
 }
 
-// AdviseOnCopy is the one place that decides in which direction a file should be copied. docs/operate/sync.md has its
-// outcomes as a table.
+// AdviseOnCopy is the one place that decides in which direction a file should be copied. internal/app/deploy/DESIGN.md has
+// its outcomes as a table.
 func (s *State) AdviseOnCopy(c Copy) CopyAdvice {
 	gs := s.Groups[c.Group]
 	a := CopyAdvice{Copy: c, IsFromOwner: c.From == gs.Owner}
@@ -129,9 +129,11 @@ func (s *State) AdviseOnCopy(c Copy) CopyAdvice {
 	}
 
 	// A standby is where a failover has left the changed files. Users lack them, unless the files may have caused that failover.
+	// The outcome is known some seconds later than the condition, so a service that is not up may just have failed with them.
 	if !a.IsFromOwner {
 		_, hasFailure := gs.Recovery.Failures[c.From]
-		isOnTrial := change.Outcome == OutcomeLoaded && (service == ServiceStarting || service == ServiceDeploying)
+		isUntried := change.Outcome == OutcomeNotLoaded || change.Outcome == OutcomeLoaded
+		isOnTrial := isUntried && (service == ServiceStarting || service == ServiceDeploying || service == ServiceStopped)
 		switch {
 		case change.Outcome.IsFailure():
 			a.IsRefused = hasFailure
@@ -305,3 +307,7 @@ func (a CopyAdvice) Describe() catalog.Message {
 	}
 	return catalog.Message{}
 }
+
+// MayMoveGroup reports whether a move can be part of a deployment, which may be nil. During a sync to a standby, a move has
+// another cause, such as a drain that waits for the files.
+func (d *Deployment) MayMoveGroup() bool { return d != nil && (d.Sync == nil || d.Sync.MovesGroup) }

@@ -78,3 +78,17 @@ func TestProxyDoesNotHideTheConditionOfItsTomcat(t *testing.T) {
 		}
 	}
 }
+
+// The evidence about a file is some seconds older than the condition of its member.
+func TestUntriedChangeIsCopiedOnlyFromAStandbyThatWorksOrIsIdle(t *testing.T) {
+	s := State{Groups: map[string]GroupState{"web": {Owner: "b"}}}
+	for service, want := range map[ServiceCondition]bool{ServiceWorks: true, ServiceIdle: true, ServiceUnknown: true,
+		ServiceStarting: false, ServiceDeploying: false, ServiceStopped: false, ServiceFailing: false} {
+		for _, outcome := range []Outcome{OutcomeNotLoaded, OutcomeLoaded} {
+			advice := s.AdviseOnCopy(Copy{Group: "web", From: "a", To: "b", Change: FileChange{Outcome: outcome}, Source: MemberCondition{Service: service}})
+			if advice.Direction.AdvisesCopy() != want {
+				t.Errorf("%s and %s: the direction is %s", service, outcome, advice.Direction)
+			}
+		}
+	}
+}

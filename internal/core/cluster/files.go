@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"time"
@@ -86,7 +87,7 @@ type FileAdvice struct {
 	Paths string `json:"paths,omitempty"`
 	// Setting names the first of those files that is a setting or a key, which an administrator may let differ.
 	Setting string `json:"setting,omitempty"`
-	// MayBeIntended means that Paths is a single file which has always differed, or whose order is unknown.
+	// MayBeIntended means that Paths is a single file which has always differed or whose order is unknown, or the files of OnlyOn.
 	MayBeIntended bool `json:"may_be_intended,omitempty"`
 	// OnlyOn names the reporting member if the other member does not have that file. A copy to OnlyOn would remove the file.
 	OnlyOn string `json:"only_on,omitempty"`
@@ -98,8 +99,9 @@ type FileAdvice struct {
 	// EditFile names the first file that needs a manual edit because of its per-node values. EditValues lists what else differs.
 	EditFile   string `json:"edit_file,omitempty"`
 	EditValues string `json:"edit_values,omitempty"`
-	// Mount names a mount point of the reporting member at which the other member has mounted nothing.
-	Mount string `json:"mount,omitempty"`
+	// Mount names a mount point at which the member MountOn has mounted nothing. Version 2.3 omits MountOn for the other member.
+	Mount   string `json:"mount,omitempty"`
+	MountOn string `json:"mount_on,omitempty"`
 	// TrustStore names the cacerts of the reporting member if it lacks an imported certificate.
 	TrustStore string `json:"trust_store,omitempty"`
 	// Replication is set if a member lacks the settings for session replication.
@@ -139,7 +141,7 @@ func (a FileAdvice) Args(source string, isOwner bool) []any {
 		args = append(args, "trust_store", a.TrustStore)
 	}
 	if a.Mount != "" {
-		args = append(args, "mount", a.Mount, "mount_on", source)
+		args = append(args, "mount", a.Mount, "mount_on", cmp.Or(a.MountOn, source))
 	}
 	switch {
 	case a.Paths == "":

@@ -46,9 +46,13 @@ func (s *Snapshot) checkComparison(group, from, to string, isUrgent bool, compar
 		return Obstacle{Kind: Comparing, Why: progress.Describe(), Progress: progress}
 	}
 
-	// Without a new result, the files that were known to be older still count.
+	// Without a new result, the files that were known to be older still count. A deployment has made its own comparison
+	// when it began, and the member's last result may name the very files that the deployment replaces.
 	if progress.IsReading() || failure != "" {
 		c = report.Peers[from]
+		if d := s.State.RunningDeployment(); d.MayMoveGroup() && d.Group == group {
+			c.Behind = nil
+		}
 		c.Error, c.Lacked = failure, s.findChange(group, from, to)
 	}
 

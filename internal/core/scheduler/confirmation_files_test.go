@@ -654,3 +654,27 @@ func TestRefusalAdvisesACopyOnlyIfTheFileWorks(t *testing.T) {
 		}
 	}
 }
+
+// The last result names the very file that the sync restores.
+func TestOverdueComparisonDoesNotUndoTheRepairOfAnOutage(t *testing.T) {
+	w := newComparingCluster(t, coldPair)
+	w.setBehind("n2", "n1")
+	w.scanFiles("n2")
+	w.nodes["n2"].files.hangs = true
+	w.mustApply(cluster.Proposal{Command: cluster.StartRollingRun{Run: &cluster.RollingRun{
+		Deployment: &cluster.Deployment{Group: "job", Sync: &cluster.Sync{From: "n2", MovesGroup: true, Resources: []string{"app"}}},
+		Turns:      []cluster.RollingTurn{{Node: "n1"}}}}})
+	w.play("run 1s")
+
+	for health, isRefused := range map[cluster.Health]bool{cluster.HealthHealthy: true, cluster.HealthFailing: false} {
+		view := w.view()
+		app := view.Nodes["n1"].Report.Groups["job"].Resources["app"]
+		app.Health = health
+		view.Nodes["n1"].Report.Groups["job"].Resources["app"] = app
+
+		snap := newSnapshot(w.state.Policy, w.state, view, w.clock())
+		if got := snap.checkFiles("job", "n1", "n2", 99, true, false); got.isLoss() != isRefused {
+			t.Errorf("the owner is %s: %+v", health, got)
+		}
+	}
+}
