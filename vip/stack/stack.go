@@ -11,6 +11,7 @@ import (
 	"hacluster/vip"
 	"hacluster/vip/conns"
 	"hacluster/vip/filter"
+	"hacluster/vip/hold"
 )
 
 // shutTimeout limits how long Release waits for the filter to close before it removes the VIPs. Another
@@ -43,7 +44,7 @@ func (s *Stack) Close() error {
 	return errors.Join(s.Forwarder.Close(), s.Filter.Close(), s.ARP.Close(), s.VIPs.Close())
 }
 
-// Release closes the filter, removes all managed VIPs, stops forwarding, and returns the removed VIPs. It
+// Release closes the filter, removes all managed VIPs, stops forwarding and holding, and returns the removed VIPs. It
 // removes the VIPs even if closing the filter fails. A missing filter is not an error.
 func (s *Stack) Release() ([]vip.Held, error) {
 	shut := make(chan error, 1)
@@ -59,11 +60,13 @@ func (s *Stack) Release() ([]vip.Held, error) {
 	if timedOut {
 		shutErr = <-shut
 	}
-	return swept, errors.Join(err, shutErr, s.Forwarder.TakeDown())
+	return swept, errors.Join(err, shutErr, s.Forwarder.TakeDown(), hold.TakeDown(s.VIPs.Namespace()))
 }
 
 // TakeDown deletes had's nftables tables, if they exist. Call it after Release.
-func (s *Stack) TakeDown() error { return errors.Join(s.Filter.TakeDown(), s.Forwarder.TakeDown()) }
+func (s *Stack) TakeDown() error {
+	return errors.Join(s.Filter.TakeDown(), s.Forwarder.TakeDown(), hold.TakeDown(s.VIPs.Namespace()))
+}
 
 // Release opens a temporary Stack and calls its Release method.
 func Release() ([]vip.Held, error) {

@@ -5,12 +5,11 @@ import (
 	"errors"
 	"net"
 	"os"
-	"strconv"
-	"syscall"
 
 	"golang.org/x/sys/unix"
 
 	"hacluster/internal/base/fsutil"
+	"hacluster/internal/base/proc"
 )
 
 // helperName is the name of the helper in the process list.
@@ -35,7 +34,7 @@ func init() {
 		serve(refuseForeignLink)
 		os.Exit(0)
 	}
-	if err := dropPrivileges(a); err != nil {
+	if err := proc.DropPrivileges(a.UID, a.GID, a.Groups); err != nil {
 		os.Exit(1)
 	}
 	if a.Purpose == jobPurpose {
@@ -52,40 +51,6 @@ func exitWithParent() {
 			os.Exit(0)
 		}
 	}
-}
-
-// dropPrivileges permanently gives this process the IDs of an account. If the parent changed the IDs before it executed
-// the program, the user could attach a debugger to the helper, and so escape from the sandbox of the service.
-func dropPrivileges(a account) error {
-	// The parent may itself have inherited descriptors that stay open across execve(2).
-	open, err := os.ReadDir("/proc/self/fd")
-	if err != nil {
-		return err
-	}
-	for _, e := range open {
-		fd, _ := strconv.Atoi(e.Name())
-		flags, err := unix.FcntlInt(uintptr(fd), unix.F_GETFD, 0)
-		if err == nil && fd > unix.Stderr && flags&unix.FD_CLOEXEC == 0 {
-			unix.Close(fd)
-		}
-	}
-
-	// The functions of package syscall change all threads.
-	err = errors.Join(syscall.Setgroups(a.Groups), syscall.Setresgid(a.GID, a.GID, a.GID),
-		syscall.Setresuid(a.UID, a.UID, a.UID), unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0))
-	if err != nil {
-		return err
-	}
-
-	// The kernel has now removed all capabilities, unless the unit sets SecureBits=.
-	var sets [2]unix.CapUserData
-	if err := unix.Capget(&unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}, &sets[0]); err != nil {
-		return err
-	}
-	if sets[0].Permitted|sets[1].Permitted != 0 {
-		return errors.New("the process still has capabilities")
-	}
-	return nil
 }
 
 // serve answers the requests on standard input until the parent closes the socket or exits.
