@@ -140,13 +140,14 @@ func TestDocumentedCommandsAreValid(t *testing.T) {
 		}
 		return cmd.ProcessState.ExitCode(), string(out)
 	}
-	seen := map[string]bool{}
+	seen, mentions := map[string]bool{}, map[string][]string{}
 	for _, file := range files {
 		text, err := os.ReadFile(file)
 		if err != nil {
 			t.Fatal(err)
 		}
 		typed, mentioned := extractCommands(string(text))
+		mentions[file] = mentioned
 		for _, line := range typed {
 			if seen[line] {
 				continue
@@ -160,7 +161,12 @@ func TestDocumentedCommandsAreValid(t *testing.T) {
 				t.Errorf("%s: `%s` exits with %d: %s", file, line, code, out)
 			}
 		}
-		for _, line := range mentioned { // These often lack their arguments, so only check them with --help.
+	}
+
+	// A mentioned command often lacks its arguments, so it is only checked with --help. That check comes second, because it
+	// must not replace the run of a command that another page has in a code block.
+	for _, file := range files {
+		for _, line := range mentions[file] {
 			if seen[line] {
 				continue
 			}
