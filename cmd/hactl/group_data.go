@@ -83,7 +83,11 @@ func (cmd *applyCmd) declareData(ctx context.Context, group string, shared, loca
 		return err
 	}
 	for _, dir := range slices.Concat(shared, local) {
-		if cmd.Text, err = config.DeclareData(cmd.Text, group, dir, slices.Contains(shared, dir)); err != nil {
+		kind := config.LocalData
+		if slices.Contains(shared, dir) {
+			kind = config.SharedData
+		}
+		if cmd.Text, err = config.DeclareData(cmd.Text, group, dir, kind); err != nil {
 			return refusef("set shared_data or local_data with `hactl config edit`", "%w", err)
 		}
 	}

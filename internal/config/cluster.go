@@ -71,6 +71,7 @@ func ParseCluster(file string, text []byte, env Environment) (Cluster, error) {
 	if !env.AlreadyApplied {
 		// An older version may have applied a file that breaks these rules, and that file must stay readable.
 		checkCircularProbes(groups)
+		checkMirrors(groups, owners)
 		checkConcurrentDeviceUse(groups)
 		for _, p := range groups {
 			p.checkSideResourceDependencies()
@@ -149,7 +150,8 @@ func parseGroup(t *schema.Table) *parsedGroup {
 	p.resources = parseEach(t, "resource", func(t *schema.Table) *parsedResource { return parseResource(t, *g) })
 	p.group.VerifyURL = parseVerifyURL(t)
 	p.group.AnnounceCommand, p.group.AnnounceTimeout = parseAnnounce(t)
-	p.group.SharedData, p.group.LocalData = parseData(t)
+	p.group.SharedData, p.group.LocalData, p.group.MirroredData = parseData(t)
+	p.group.MirrorMaxAge = parseMirrorMaxAge(t, p.group.MirroredData)
 	p.group.Files = parseEach(t, "files", parseFiles)
 	t.RejectUnknownKeys()
 	p.setDefaultStandby()

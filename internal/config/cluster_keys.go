@@ -235,6 +235,14 @@ func groupKeys() []schema.Key {
 		{Name: keySharedData, Type: schema.ListOf(schema.AbsolutePath), Example: `["/srv/uploads"]`,
 			Doc: "Data directories that are the same storage on all possible owners, such as an NFS share. The cluster checks " +
 				"this, but does not copy any files. An entry includes its subdirectories. Linux only."},
+		{Name: keyMirroredData, Type: schema.ListOf(schema.AbsolutePath), Example: `["/var/lib/shop"]`,
+			Doc: "Data directories that the owner continuously copies to the standby, so that their files follow the group. " +
+				"The group needs a service that runs only on the owner, and at most two possible owners. An entry includes " +
+				"its subdirectories, except those in `local_data`. A mirror is not a backup. Linux only."},
+		{Name: keyMirrorMaxAge, Type: schema.Duration, Default: defaultMirrorMaxAge,
+			Doc: "Maximum time of changes that the copy of a mirrored directory may lack in a failover from a lost owner. With " +
+				"an older copy, the group stays down until the owner returns or you run `hactl switchover --allow-data-loss`. " +
+				"With `\"0s\"`, the group never fails over to a copy that may lack changes."},
 		{Name: keyLocalData, Type: schema.ListOf(schema.AbsolutePath), Example: `["/var/cache/shop"]`,
 			Doc: "Data directories of which each node may have its own, such as a cache. Their files do not move with the " +
 				"group, and the cluster does not warn about that. An entry includes its subdirectories."},

@@ -46,7 +46,7 @@ func TestDeclareDataKeepsTextAndRestartsNothing(t *testing.T) {
 	} {
 		for _, lineEnd := range []string{"\n", "\r\n"} {
 			file := func(lines string) string { return strings.ReplaceAll(withGroupKeys(lines), "\n", lineEnd) }
-			got, err := DeclareData(file(before), "web", "/new", true)
+			got, err := DeclareData(file(before), "web", "/new", SharedData)
 			if err != nil || got != file(after) {
 				t.Fatalf("%q: %v\n%s", before, err, got)
 			}
@@ -62,14 +62,15 @@ func FuzzDeclareData(f *testing.F) {
 	f.Add(withGroupKeys("local_data = ['/a']\n"), `/a "b"`)
 	f.Add("name = 'idm'\ngroup = [{name = 'web', resource = [{name = 'a', type = 'systemd', unit = 'a.service'}]}]", "/a")
 	f.Fuzz(func(t *testing.T, text, dir string) {
-		edited, err := DeclareData(text, "web", dir, true)
+		edited, err := DeclareData(text, "web", dir, SharedData)
 		if err != nil {
 			return
 		}
 		old, _ := ParseCluster("", []byte(text), Environment{AlreadyApplied: true})
 		next, _ := ParseCluster("", []byte(edited), Environment{AlreadyApplied: true})
 		for _, change := range Diff(old, next) {
-			if !strings.HasPrefix(change, "group web: shared_data") && !strings.HasPrefix(change, "group web: local_data") {
+			if !strings.HasPrefix(change, "group web: shared_data") && !strings.HasPrefix(change, "group web: local_data") &&
+				!strings.HasPrefix(change, "group web: mirror") {
 				t.Errorf("unexpected change: %s", change)
 			}
 		}

@@ -233,6 +233,8 @@ func flattenGroup(g Group) diffObject {
 		{Name: "announce", Value: schema.FormatCommand(g.AnnounceCommand), AdminOnly: true},
 		{Name: "announce_timeout", Value: announceTimeout},
 		{Name: keySharedData, Value: schema.FormatList(g.SharedData)},
+		{Name: keyMirroredData, Value: schema.FormatList(g.MirroredData)},
+		{Name: keyMirrorMaxAge, Value: formatMirrorMaxAge(g)},
 		{Name: keyLocalData, Value: schema.FormatList(g.LocalData)},
 		{Name: "files", Value: formatFiles(g)},
 		{Name: orderOfResources, Value: schema.FormatList(names)},

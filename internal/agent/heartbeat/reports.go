@@ -21,6 +21,8 @@ type Record struct {
 	localIndex uint64    // Raft index of the receiver's state when the heartbeat arrived
 	maxApplied uint64    // highest Raft index that any process of the node has applied
 	nodeID     string    // ID in the node's latest report
+
+	witnessVoteSince time.Time // see scheduler.Heartbeat
 }
 
 // Reports holds the latest Record of each node. Every voter receives all reports, so a new leader has them
@@ -95,6 +97,12 @@ func (r Record) next(hb Heartbeat, now time.Time, localIndex uint64, gap time.Du
 			latest.Version = 0
 		}
 	}
+	if latest.Report.Witness.InUse {
+		latest.witnessVoteSince = cmp.Or(r.witnessVoteSince, now)
+		if !sameProcess {
+			latest.witnessVoteSince = now
+		}
+	}
 	return latest
 }
 
@@ -132,5 +140,9 @@ func (r Record) Received() scheduler.Heartbeat {
 		Expired:      r.Expired,
 		ShuttingDown: r.ShuttingDown,
 		StalledSince: r.stuckSince,
+
+		SentAt:           r.SentAt,
+		PromiseEnds:      r.PromiseEnds,
+		WitnessVoteSince: r.witnessVoteSince,
 	}
 }

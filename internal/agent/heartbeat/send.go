@@ -20,6 +20,9 @@ type Heartbeat struct {
 	Version uint64          `json:"version"`           // version of the report, counted per process
 	Report  *cluster.Report `json:"report,omitempty"`  // nil if the receiver already has that version
 	Expired []string        `json:"expired,omitempty"` // sorted nodes to which the sender's promise has expired
+	// SentAt and PromiseEnds are described in scheduler.Heartbeat.
+	SentAt      time.Time            `json:"sent_at,omitzero"`
+	PromiseEnds map[string]time.Time `json:"promise_ends,omitempty"`
 	// ShuttingDown is the shutdown notice: the process is stopping gracefully, so its silence does not indicate a
 	// failure.
 	ShuttingDown bool `json:"ending,omitempty"`
@@ -81,6 +84,7 @@ func (k *Keeper) stopSending() {
 func (k *Keeper) broadcast(h lease.Heartbeat) {
 	hb := Heartbeat{Heartbeat: h, Version: k.sender.version, Expired: k.machine.Expired(), ShuttingDown: k.needs.Exiting}
 	hb.Running = k.stopwatch.Running()
+	hb.SentAt, hb.PromiseEnds = k.cfg.Clock(), k.machine.PromiseEnds()
 	report := k.sender.report
 	withReport := hb
 	withReport.Report = &report

@@ -103,6 +103,8 @@ const (
 	CmdDown            CommandKind = "down"             // MarkDown
 	CmdProven          CommandKind = "proven"           // RecordProven
 	CmdData            CommandKind = "data"             // RecordData
+	CmdPermitWrites    CommandKind = "permit-writes"    // PermitWrites
+	CmdAcceptCopy      CommandKind = "accept-copy"      // AcceptCopy
 	CmdRecovery        CommandKind = "recovery"         // RecordRecovery
 	CmdClearFailure    CommandKind = "clear-failure"    // ClearFailure
 	CmdBlocked         CommandKind = "blocked"          // MarkBlocked

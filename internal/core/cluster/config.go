@@ -26,6 +26,8 @@ type ApplyConfig struct {
 	// Colocated lists pairs of groups where an owner-only resource moves from the first to the second. If the first
 	// has an owner, the second must have the same one, or the resource could run twice.
 	Colocated [][2]string `json:"colocated,omitempty"`
+	// MirrorSources holds, by newly mirrored path, the member whose files an administrator has chosen.
+	MirrorSources map[string]string `json:"mirror_sources,omitempty" format:"3"`
 	// Restore is set if the configuration comes from a backup.
 	Restore *Restoration `json:"restore,omitempty"`
 }
@@ -133,6 +135,7 @@ func (c ApplyConfig) updateGroups(s State, now time.Time) State {
 			}
 		}
 		g.Reconfigured = slices.Contains(c.ChangedGroups, policy.Name)
+		g.Mirror = c.declareMirror(g, policy, s.Index)
 		s.Groups[policy.Name] = g.withoutRemovedResources(policy)
 	}
 	return s

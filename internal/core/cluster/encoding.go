@@ -39,6 +39,8 @@ var decoders = map[CommandKind]func([]byte) (Command, error){
 	CmdDurations:       decode[RecordDurations],
 	CmdDown:            decode[MarkDown],
 	CmdData:            decode[RecordData],
+	CmdPermitWrites:    decode[PermitWrites],
+	CmdAcceptCopy:      decode[AcceptCopy],
 	CmdProven:          decode[RecordProven],
 	CmdSettle:          decode[Settle],
 	CmdMaintenance:     decode[StartMaintenance],

@@ -11,18 +11,19 @@ import (
 var logEntries = map[CommandKind]string{
 	CmdInit: `"cluster":"c","id":"i","tokens":{"t":{"hash":"h","node":"b"}}`,
 	CmdConfig: `"version":1,"config":"x","policy":{},"lease_enforcement":"gate",` +
-		`"changed_groups":["g"],"found_running_on":{"g":["n"]},"renames":[{}],"colocated":[["g","h"]],"restore":{}`,
+		`"changed_groups":["g"],"found_running_on":{"g":["n"]},"renames":[{}],"colocated":[["g","h"]],"restore":{},` +
+		`"mirror_sources":{"/a":"n"}`,
 	CmdNode:        `"node":"n","node_info":{"id":"i"}`,
 	CmdRemoveNode:  `"node":"n","force":true`,
 	CmdReplaceNode: `"node":"n","id":"i","node_info":{"id":"j"}`,
 	CmdKeys:        `"id":"i"`,
-	CmdForce:       `"node":"n","id":"i"`,
+	CmdForce:       `"node":"n","id":"i","complete_copies":["/a"]`,
 	CmdAdmin:       `"node":"n","admin":"drain","force":true,"outlasts_run":true,"format":1,"drain":{"timeout_ns":1,"to":"m"}`,
 	CmdGroupAdmin:  `"group":"g","resource":"r","node":"n","offline":true`,
 	CmdAssign:      `"group":"g","epoch":1,"node":"n","plan":{}`,
 	CmdRelease: `"group":"g","epoch":1,"node":"n","counted":true,` +
-		`"recovery":{},"trial":{"from":"m"},"rollback":{},"drain":{},"plan":{},"reboot_wait":{}`,
-	CmdReleased:       `"group":"g","epoch":1,"node":"n","vips_were_held":true`,
+		`"recovery":{},"trial":{"from":"m"},"rollback":{},"drain":{},"plan":{},"reboot_wait":{},"allow_data_loss":true`,
+	CmdReleased:       `"group":"g","epoch":1,"node":"n","vips_were_held":true,"pass_failed":true,"reboot_wait":{}`,
 	CmdKill:           `"group":"g","epoch":1`,
 	CmdTakeover:       `"group":"g","epoch":1,"node":"n","vips_were_held":true`,
 	CmdManualRestart:  `"group":"g","epoch":1,"from":"draining","restart":{"resource":"r","node":"n","epoch":1,"step":"stopping"}`,
@@ -40,6 +41,8 @@ var logEntries = map[CommandKind]string{
 	CmdDurations:      `"moves":[{"seq":1,"took":{"start_ns":2}}]`,
 	CmdDown:           `"groups":{"g":true}`,
 	CmdData:           `"group":"g","nodes":["a"]`,
+	CmdPermitWrites:   `"group":"g","epoch":1,"boot":"b","declarations":{"/a":1}`,
+	CmdAcceptCopy:     `"group":"g","epoch":1,"node":"n","paths":["/a"]`,
 	CmdProven:         `"group":"g","resource":"r","proven":["p"]`,
 	CmdSettle:         `"group":"g","index":7`,
 	CmdMaintenance:    `"maintenance":{"node":"n","reason":"r"}`,

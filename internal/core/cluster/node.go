@@ -182,6 +182,8 @@ func (s State) revoke(id string, at time.Time) State {
 type ForceQuorum struct {
 	Node        string `json:"node"`
 	Incarnation string `json:"id"`
+	// CompleteCopies lists the mirrored directories of which Node has a complete copy. They are accepted as with AcceptCopy.
+	CompleteCopies []string `json:"complete_copies,omitempty" format:"3"`
 }
 
 // Kind implements Command.
@@ -206,6 +208,13 @@ func (c ForceQuorum) apply(s State, p Proposal) (State, Result) {
 		}
 		n.Lost, n.Demoted = true, true
 		s = s.revoke(n.ID, p.At).withNode(name, n)
+	}
+	for _, g := range s.Policy.Groups {
+		// Files that belong together must not come from two members.
+		isIncomplete := func(path string) bool { return !slices.Contains(c.CompleteCopies, path) }
+		if g.IsMirrored() && !slices.ContainsFunc(g.MirroredData, isIncomplete) {
+			s = s.withGroup(g.Name, s.Groups[g.Name].withCopyAccepted(c.Node, g.MirroredData, s.Index))
+		}
 	}
 	voters := lease.Voters{Index: s.Index, Names: []string{c.Node}}
 	s = s.SetVoters(voters)

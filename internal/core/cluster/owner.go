@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"time"
@@ -59,6 +60,8 @@ type Release struct {
 	Rollback *Rollback `json:"rollback,omitempty"`
 	// RebootWait, if set, reserves the group for the releasing node. To is empty then.
 	RebootWait *RebootWait `json:"reboot_wait,omitempty" format:"3"`
+	// AllowDataLoss means that To gets the group even if the final pass of a mirrored directory fails.
+	AllowDataLoss bool `json:"allow_data_loss,omitempty" format:"3"`
 	// Drain, if set, lets open connections finish on the releasing node.
 	Drain *Drain `json:"drain,omitempty"`
 	// Plan is set if an administrator requested the move. See Proposal.WithPlan.
@@ -101,6 +104,7 @@ func (c Release) apply(s State, p Proposal) (State, Result) {
 	g.Phase = PhaseReleasing
 	g.MoveTo, g.Trigger = c.To, p.Trigger
 	g.Drain, g.RebootWait = c.Drain, c.RebootWait
+	g.Mirror.AllowsDataLoss, g.Mirror.PassFailedAt = c.AllowDataLoss, time.Time{}
 	g.Why, g.Since = p.Reason, p.At
 	if c.Counted {
 		g.Failovers = appendBounded(g.Failovers, p.At, maxFailovers)
@@ -135,6 +139,10 @@ type ConfirmRelease struct {
 	To    string `json:"node,omitempty"` // empty leaves the group unowned
 	// VIPsWereHeld is the new value of GroupState.VIPsWereHeld.
 	VIPsWereHeld bool `json:"vips_were_held,omitempty"`
+	// PassFailed means that a planned move is abandoned, because the final pass of a mirrored directory has failed.
+	PassFailed bool `json:"pass_failed,omitempty" format:"3"`
+	// RebootWait, if set, reserves the group for the releasing node for the same reason. To is empty then.
+	RebootWait *RebootWait `json:"reboot_wait,omitempty" format:"3"`
 }
 
 // Kind implements Command.
@@ -150,6 +158,10 @@ func (c ConfirmRelease) apply(s State, p Proposal) (State, Result) {
 		return s, res
 	}
 	g.VIPsWereHeld = c.VIPsWereHeld
+	g.RebootWait = cmp.Or(c.RebootWait, g.RebootWait)
+	if c.PassFailed {
+		g.Mirror.PassFailedAt = p.At
+	}
 	return s.handOver(p, g, c.To)
 }
 
@@ -208,6 +220,7 @@ func (c Settle) apply(s State, p Proposal) (State, Result) {
 // handOver gives the proposal's group, whose state is g, to the next owner. The group becomes unowned instead if there
 // is no next owner or the group should be offline.
 func (s State) handOver(p Proposal, g GroupState, to string) (State, Result) {
+	g.Mirror.AllowsDataLoss = false
 	if to != "" && !g.Offline {
 		return s.setOwner(p, g, to)
 	}

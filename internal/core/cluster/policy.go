@@ -93,6 +93,10 @@ type GroupPolicy struct {
 
 	// SharedData lists the data directories that are the same storage on all members.
 	SharedData []string `json:"shared_data,omitempty" format:"1"`
+	// MirroredData lists the data directories that the owner copies to the standby. MirrorMaxAge is how much such a copy may
+	// lack in a failover. With 0, an administrator decides.
+	MirroredData []string      `json:"mirrored_data,omitempty" format:"3"`
+	MirrorMaxAge time.Duration `json:"mirror_max_age,omitempty" format:"3"`
 }
 
 // ResourcePolicy is the part of a resource's configuration that decisions depend on.

@@ -104,6 +104,8 @@ type GroupReport struct {
 	// Files is zero if the group has no compared files.
 	Files    FileReport    `json:"files,omitzero"`
 	Archives ArchiveReport `json:"archives,omitzero"`
+	// Mirror is zero if the group has no mirrored directories.
+	Mirror MirrorReport `json:"mirror,omitzero"`
 	// HasNewClients means that machines outside the cluster have recently connected to a virtual IP on the owner.
 	HasNewClients bool `json:"has_new_clients,omitempty"`
 	// Sessions follows from the configuration of the group's Tomcats on this node.
@@ -335,6 +337,7 @@ func (r GroupReport) equal(o GroupReport) bool {
 		r.Confirmation.equal(o.Confirmation) &&
 		r.Files.Equal(o.Files) &&
 		r.Archives.Equal(o.Archives) &&
+		r.Mirror.equal(o.Mirror) &&
 		r.HasNewClients == o.HasNewClients &&
 		r.Sessions == o.Sessions &&
 		r.SessionsLost == o.SessionsLost &&

@@ -216,6 +216,8 @@ type GroupState struct {
 	LastRan map[string]time.Time `json:"last_ran,omitempty"`
 	// DataOn lists the members with undeclared data, in the order in which they got it. It is empty while only the owner has any.
 	DataOn []string `json:"data_on,omitempty" format:"3"`
+	// Mirror is set if the group has mirrored directories.
+	Mirror MirrorState `json:"mirror,omitzero" format:"3"`
 
 	// Recovery from failures.
 

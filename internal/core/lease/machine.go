@@ -157,6 +157,19 @@ func (m *Machine) LongestPromise() time.Duration { return m.limit.promised }
 // Expired returns the sorted names of the other nodes to which this voter has no valid promise.
 func (m *Machine) Expired() []string { return m.expired }
 
+// PromiseEnds returns when the last promise to each node of Expired has ended at the latest, or nil if there is no such node.
+func (m *Machine) PromiseEnds() (ends map[string]time.Time) {
+	for _, node := range m.expired {
+		if p := m.voter.peer(node); p != nil {
+			if ends == nil {
+				ends = map[string]time.Time{}
+			}
+			ends[node] = m.voter.promiseEnd(p)
+		}
+	}
+	return ends
+}
+
 // Step processes an event that happened at now.
 func (m *Machine) Step(e Event, now time.Time) Effects {
 	oldUntil, oldCleared := m.Until(), m.holder.clearedIndex()

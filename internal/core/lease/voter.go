@@ -128,10 +128,7 @@ func (v *Voter) Expired(now time.Time) (nodes []string, next time.Time) {
 	}
 	for i := range v.peers {
 		p := &v.peers[i]
-		end := p.promisedUntil
-		if end.IsZero() {
-			end = v.inheritedUntil
-		}
+		end := v.promiseEnd(p)
 		switch {
 		case p.name == v.name:
 		case !end.After(now):
@@ -141,4 +138,12 @@ func (v *Voter) Expired(now time.Time) (nodes []string, next time.Time) {
 		}
 	}
 	return nodes, next
+}
+
+// promiseEnd returns when the last promise to a node ends at the latest.
+func (v *Voter) promiseEnd(p *peer) time.Time {
+	if p.promisedUntil.IsZero() {
+		return v.inheritedUntil
+	}
+	return p.promisedUntil
 }

@@ -198,6 +198,8 @@ type Plan struct {
 	Announcements map[string]AnnounceRun
 	// Finishing lists the web servers from which the caller has to keep new requests away, for as long as plans list them.
 	Finishing []Key
+	// Mirrors has a task for each mirrored directory of the groups that the node may own.
+	Mirrors []MirrorTask
 	// DependencyAttempts lists the connects to start now. Their results belong into Input.DependencyResults.
 	DependencyAttempts []DependencyAttempt
 

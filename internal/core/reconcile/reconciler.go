@@ -19,6 +19,7 @@ import (
 //  5. Arm the supervisor for Result.Holding, and only then perform the actions of Result.Plan.
 //  6. Start and kill announce commands so that they match Plan.Announcements, and start Plan.DependencyAttempts.
 //  7. Keep new requests away from the services in Plan.Finishing, and from no others.
+//  8. Make the mirrored directories do what Plan.Mirrors says.
 //
 // A Reconciler lives as long as one agent process. It does no I/O, reads no clock and is not safe for concurrent use.
 type Reconciler struct {
@@ -70,6 +71,10 @@ type Input struct {
 	Announcements map[string]AnnounceResult
 	// DependencyResults holds the result of the latest attempt that has finished for each external dependency.
 	DependencyResults map[ExternalDependency]DependencyResult
+	// Mirrors holds, by path, the condition of each mirrored directory whose record the caller has tried to read.
+	Mirrors map[string]cluster.DirectoryReport
+	// BootID changes with each boot of the machine.
+	BootID string
 	// MemberReturns increases whenever another member is reachable again after its lease could have expired.
 	MemberReturns uint64
 	// LogWriteTime is how long this node's latest write to the Raft log took.
@@ -170,6 +175,7 @@ func (r *Reconciler) Reconcile(in Input, now time.Time) Result {
 	plan := PlanGroups(in.State.Policy, in.State, result.Local, now)
 	r.stopRetiring(&plan, &in, now)
 	r.finishRequests(&plan, &in, now)
+	r.planMirrors(&plan, &in)
 	r.confirmReleases(&plan)
 	r.addWriteTimes(&plan.Report, in.LogWriteTime)
 	dependencies.addTo(&plan, now)

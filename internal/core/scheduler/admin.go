@@ -58,6 +58,9 @@ func PlanMove(p cluster.Policy, s cluster.State, v View, now time.Time, group, t
 	}
 	best, rejected := pl.pickOwner(g, Doubtful, gs.Owner, catalog.New(catalog.NodeIsOwner, "node", gs.Owner))
 	to = cmp.Or(to, best.Node)
+	if to == "" && g.IsMirrored() && gs.Owner != "" { // The refusal must say whether it helps to wait for the copy.
+		to = s.MirrorPeer(g, gs.Owner)
+	}
 	if to == "" {
 		return cluster.Proposal{}, &Refusal{Why: catalog.New(catalog.MoveNoTarget, "group", g.Name).With(noOtherNode(rejected))}
 	}
@@ -68,7 +71,8 @@ func PlanMove(p cluster.Policy, s cluster.State, v View, now time.Time, group, t
 		return cluster.Proposal{}, newRefusal(catalog.MoveOwnerDiskFailing, "node", gs.Owner, "group", g.Name)
 	}
 	target := pl.suitability(&g, to)
-	if target.Level < Doubtful {
+	isCatchingUp := len(target.Obstacles.Preventing(ForcedMove)) == 1 && target.Obstacles.Has(DistantCopy)
+	if target.Level < Doubtful && !isCatchingUp {
 		return cluster.Proposal{}, &Refusal{Why: catalog.New(catalog.MoveBadTarget, "group", g.Name, "to", to).With(target.Why)}
 	}
 	reason := cluster.Reason{Rule: cluster.RuleMove,

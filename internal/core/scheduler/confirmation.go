@@ -143,7 +143,12 @@ func (d *decider) awaitConfirmation(group, node string, trigger cluster.Trigger)
 	if result.Kind == 0 || result.isPending() {
 		d.keepPending(move, awaitedConfirmation{node: node, number: number})
 	}
-	return listObstacles(result, d.openBatches[moveBatch{owner: gs.Owner, trigger: trigger}])
+	var copies Obstacle
+	if len(gs.Mirror.Directories) > 0 && trigger != "" {
+		g, _ := d.groupPolicy(group)
+		copies = d.snap.checkCopiesCompared(&g, node, number)
+	}
+	return listObstacles(result, copies, d.openBatches[moveBatch{owner: gs.Owner, trigger: trigger}])
 }
 
 // requestConfirmation adds a request to the decision, unless the request with a number has been made.
@@ -169,6 +174,9 @@ func (d *decider) awaitTarget(g cluster.GroupPolicy, move *cluster.Proposal) (ob
 	gs, to := d.snap.State.Groups[g.Name], move.Node()
 	if missed := listObstacles(d.snap.checkSessions(&g, to)); len(missed) > 0 {
 		return missed
+	}
+	if copies := d.awaitCopies(&g, to); len(copies) > 0 {
+		return copies
 	}
 	needsConfirmation := d.snap.hasClientsToLose(&g, gs)
 
@@ -235,7 +243,7 @@ func PlanConfirmedMove(s cluster.State, v View, now time.Time, req Switchover) (
 
 	var obstacles Obstacles
 	if snap.hasClientsToLose(&g, gs) {
-		obstacles = listObstacles(snap.checkConfirmation(g.Name, to, req.Number))
+		obstacles = listObstacles(snap.checkConfirmation(g.Name, to, req.Number), snap.checkCopiesCompared(&g, to, req.Number))
 	}
 	if snap.needsFileCheck(&g) && !req.AllowOlder {
 		latest := gs.ConfirmationRequest

@@ -142,6 +142,7 @@ func (d *decider) propose(c cluster.Proposal) (proposed bool) {
 		d.noteSuppressed(c, m)
 		return false
 	}
+	d.snap.addCopyEvidence(&c)
 	c.At = d.snap.View.Wall
 	c.By = d.snap.View.Self
 	if c.Group() != "" {
@@ -207,6 +208,9 @@ func (d *decider) decideOwned(g cluster.GroupPolicy, gs cluster.GroupState) {
 		return
 	}
 	if evicted := d.evictIfRequired(g, gs); evicted {
+		return
+	}
+	if isBlocked := d.decideMirror(&g, gs); isBlocked {
 		return
 	}
 	r := d.snap.Report(gs.Owner, g.Name)

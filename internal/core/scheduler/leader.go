@@ -41,6 +41,12 @@ type Heartbeat struct {
 	ShuttingDown bool     // the agent process is shutting down gracefully
 	// StalledSince is the time since which the sender has not applied pending log entries, or zero.
 	StalledSince time.Time
+	// SentAt is when the heartbeat was sent, and PromiseEnds holds when the promises to the nodes in Expired have ended at the latest.
+	// Both are on the sender's boot-time clock.
+	SentAt      time.Time
+	PromiseEnds map[string]time.Time
+	// WitnessVoteSince is the time since which the sender has reported that it casts the vote of the witness store, or zero.
+	WitnessVoteSince time.Time
 }
 
 func (h Heartbeat) id() heartbeatID { return heartbeatID{At: h.At, Process: h.Process} }
@@ -193,7 +199,8 @@ func (l *Leader) View(st cluster.State, obs Observations, now time.Time) View {
 		Nodes: make(map[string]Node, len(obs.Nodes)), Expired: map[string][]string{}, ShuttingDown: map[string]bool{}}
 	for _, node := range slices.Sorted(maps.Keys(obs.Nodes)) {
 		h := obs.Nodes[node]
-		v.Nodes[node] = Node{LastSeen: h.At, Report: h.Report, StalledSince: h.StalledSince}
+		v.Nodes[node] = Node{LastSeen: h.At, Report: h.Report, StalledSince: h.StalledSince,
+			SentAt: h.SentAt, PromiseEnds: h.PromiseEnds, WitnessVoteSince: h.WitnessVoteSince}
 		if h.ShuttingDown {
 			v.ShuttingDown[node] = true
 		}

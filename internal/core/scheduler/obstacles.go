@@ -23,6 +23,11 @@ type ObstacleKind int
 
 const (
 	Ineligible     ObstacleKind = iota + 1 // The node cannot or must not run the group.
+	UnusableCopy                           // The node's copy of a mirrored directory is incomplete or too old, and no final pass can change that.
+	DistantCopy                            // The final pass would take too long for any move.
+	BusyCopy                               // The final pass would take too long for a planned move, or could fail.
+	LaggingCopy                            // The final pass would work, but the copy is too old for a failover.
+	UncomparedCopy                         // The owner has not compared the copy since the latest ConfirmationRequest.
 	Suspended                              // The node is paused, drained or about to be fenced, but would do no harm.
 	LikelyToFail                           // The group would probably not work on the node.
 	FailsLikeOwner                         // A hot standby fails, but only probes that the owner also fails.
@@ -44,6 +49,11 @@ var obstacleRules = [...]struct {
 	isPending bool // A result follows within moments.
 }{
 	Ineligible:     {prevents: RescueMove | ForcedMove | ElectiveMove | OverridingMove | PlannedMove},
+	UnusableCopy:   {prevents: RescueMove | ForcedMove | ElectiveMove | OverridingMove | PlannedMove},
+	DistantCopy:    {prevents: RescueMove | ForcedMove | ElectiveMove | OverridingMove | PlannedMove},
+	BusyCopy:       {prevents: OverridingMove | PlannedMove},
+	LaggingCopy:    {prevents: ElectiveMove},
+	UncomparedCopy: {prevents: OverridingMove | PlannedMove, isPending: true},
 	Suspended:      {prevents: ForcedMove | ElectiveMove | OverridingMove | PlannedMove},
 	LikelyToFail:   {prevents: ElectiveMove | OverridingMove | PlannedMove},
 	FailsLikeOwner: {prevents: ElectiveMove},

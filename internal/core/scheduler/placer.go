@@ -19,8 +19,9 @@ type placer struct {
 
 	// onlyVoter is the member that is or will be the only voter, or "" if the cluster has a third vote. A group on the
 	// other member is interrupted by a crash of either member.
-	onlyVoter    string
-	hasPlacement bool // whether countPlacement has been called
+	onlyVoter     string
+	hasPlacement  bool // whether countPlacement has been called
+	ignoresCopies bool // an administrator allows data loss
 }
 
 // candidate caches the facts about a node that are the same for every group. With 1,000 groups and 64 nodes,

@@ -48,6 +48,7 @@ func (s *Snapshot) findFilesToKeep(group, owner string, to Suitability) (paths [
 		for _, dir := range s.Report(owner, group).Files.Undeclared {
 			paths = append(paths, dir.Path)
 		}
+		paths = append(paths, s.findPartlyCopied(group, owner)...)
 	}
 
 	// A reboot may be an attempt to cure files that have not worked. A change describes only its most doubtful files, so

@@ -456,6 +456,8 @@ const (
 	timerDown                               // the group is unavailable
 	timerReturned                           // the node may have missed sessions, and could be restarted
 	timerStartedAgain                       // the node has started its service in time to get the group back
+	timerBooted                             // the node has booted, and the other member has not reported on its mirrored directories
+	timerMadeExact                          // a release says that the node is exact, but its own report does not
 )
 
 // continueTimer keeps a timer running for one more decision, and returns when it was started.

@@ -18,6 +18,9 @@ func (d *decider) decideReleasing(g cluster.GroupPolicy, gs cluster.GroupState) 
 		return
 	}
 	if loss, lost := d.checkOwnerLost(g, gs); lost {
+		if isProposed := d.acceptTargetsCopy(&g, gs); isProposed {
+			return
+		}
 		to, rejected := d.placer.pickOwnerAfterRelease(g, gs)
 		if waiting := d.waitForFencing(g, gs, to); waiting {
 			return
@@ -51,6 +54,9 @@ func (d *decider) confirmRelease(g cluster.GroupPolicy, gs cluster.GroupState) {
 		d.wakeAt(heartbeatDue)
 		return
 	}
+	if isWaiting := d.awaitReleasedCopy(&g, gs); isWaiting {
+		return
+	}
 	to, rejected := d.placer.pickOwnerAfterRelease(g, gs)
 
 	// Wait only if a dependency moves together with this group. One that was already down did not keep this group from
@@ -76,10 +82,9 @@ func (d *decider) confirmRelease(g cluster.GroupPolicy, gs cluster.GroupState) {
 			reason.Message = reason.Message.With(d.placer.suitability(&g, gs.MoveTo).Why)
 		}
 	}
-	d.propose(cluster.Proposal{
-		Command: cluster.ConfirmRelease{Group: g.Name, Epoch: gs.Epoch, To: to, VIPsWereHeld: !d.snap.Report(gs.Owner, g.Name).VIPNotHeld},
-		Reason:  reason,
-	})
+	confirm := cluster.ConfirmRelease{Group: g.Name, Epoch: gs.Epoch, To: to, VIPsWereHeld: !d.snap.Report(gs.Owner, g.Name).VIPNotHeld}
+	d.snap.addFinalPassResult(&g, gs, &confirm, &reason)
+	d.propose(cluster.Proposal{Command: confirm, Reason: reason})
 }
 
 // noteSlowStops notes when each stopping resource will be killed, and how to kill it sooner.

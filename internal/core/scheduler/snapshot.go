@@ -48,6 +48,11 @@ type Node struct {
 	LastSeen     time.Time // arrival of the latest heartbeat, or zero
 	Report       cluster.Report
 	StalledSince time.Time // since when the node has not applied pending log entries, or zero
+
+	// These fields are described in Heartbeat.
+	SentAt           time.Time
+	PromiseEnds      map[string]time.Time
+	WitnessVoteSince time.Time
 }
 
 // Snapshot is the complete input of a decision. Its methods answer questions about nodes and groups, and have

@@ -103,7 +103,18 @@ func (pl *placer) rateCandidate(g *cluster.GroupPolicy, c *candidate) Suitabilit
 	unreachable := snap.unreachableStandbyReason(g, node)
 	s := Suitability{Node: node, hot: snap.assessHotServices(g, node), isUnreachable: !unreachable.IsZero(), rank: pl.rankCandidate(c, g)}
 	condition := pl.checkCondition(g, c, &s, unreachable)
-	s.Obstacles = append(listObstacles(condition, snap.checkSessions(g, node), snap.recentRefusal(g.Name, node), snap.checkReboot(g, node)),
+
+	// A copy that prevents more kinds of move than the node's condition determines the level.
+	var copies Obstacle
+	if g.IsMirrored() && !pl.ignoresCopies && condition.Kind != Ineligible {
+		copies = snap.CheckCopies(g, node)
+	}
+	if copies.prevents(RescueMove) || copies.Kind == LaggingCopy && condition.Kind == 0 {
+		condition, copies = copies, condition
+	}
+	s.isOnlySuspended = s.isOnlySuspended && (pl.ignoresCopies || !snap.CheckCopies(g, node).prevents(RescueMove))
+
+	s.Obstacles = append(listObstacles(condition, copies, snap.checkSessions(g, node), snap.recentRefusal(g.Name, node), snap.checkReboot(g, node)),
 		snap.findKnownLosses(g.Name, snap.State.Groups[g.Name].Owner, node)...)
 	s.hasOlderFiles, s.unconfirmed = s.Obstacles.Has(OlderFiles), s.Obstacles.Has(SlowDisk) || s.Obstacles.Has(FailsProbe)
 
@@ -213,6 +224,9 @@ func (pl *placer) mayReturnTo(g *cluster.GroupPolicy, node string) bool {
 // switchoverWaitReason returns why a planned move to a node should wait, or the zero Message. If the group does not run
 // on its owner, the move costs clients nothing.
 func (s *Snapshot) switchoverWaitReason(g cluster.GroupPolicy, gs cluster.GroupState, to Suitability) catalog.Message {
+	if to.Obstacles.Has(DistantCopy) || to.Obstacles.Has(BusyCopy) {
+		return to.Obstacles.Why()
+	}
 	if to.Obstacles.Has(MissedSessions) || to.Level < NoWorse && s.RunsOnOwner(g, gs) {
 		return to.Obstacles.Why()
 	}
