@@ -96,10 +96,11 @@ func (l *serviceList) findGroupProcesses(ctx context.Context, group string) (all
 		}
 		user, userErr := driver.ConfiguredUser(ctx, s)
 		pids, pidsErr := driver.Processes(ctx, s)
-		if err := errors.Join(userErr, pidsErr); err != nil {
+		pidFile, fileErr := driver.UnitPIDFile(ctx, s)
+		if err := errors.Join(userErr, pidsErr, fileErr); err != nil {
 			return nil, fmt.Errorf("inspecting resource %s: %w", s.Name, err)
 		}
-		all = append(all, appdata.Service{User: user.Name, PIDs: pids})
+		all = append(all, appdata.Service{User: user.Name, PIDs: pids, PIDFile: pidFile})
 	}
 	return all, nil
 }

@@ -122,3 +122,6 @@ func DescribeInstallation(_ context.Context, s resources.Spec) (installation.Ins
 
 // ListSettingsFiles returns nothing, because only Tomcat's files are known on Windows.
 func ListSettingsFiles(resources.StartCheck, resources.Spec) []string { return nil }
+
+// UnitPIDFile returns "", because a Windows service has no PID file.
+func UnitPIDFile(context.Context, resources.Spec) (string, error) { return "", nil }

@@ -23,6 +23,15 @@ func ConfiguredUser(ctx context.Context, s resources.Spec) (servicefs.User, erro
 	return state.User(), err
 }
 
+// UnitPIDFile returns the PID file that the unit of a resource names, or "".
+func UnitPIDFile(ctx context.Context, s resources.Spec) (string, error) {
+	if s.Unit == "" {
+		return "", nil
+	}
+	state, err := queryUnit(ctx, s.Unit, s)
+	return state.PIDFile(), err
+}
+
 // HasOneshot reports whether one of the units only runs a command, which may mount a disk.
 func HasOneshot(ctx context.Context, units []string) (bool, error) {
 	for _, unit := range units {

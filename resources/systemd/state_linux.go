@@ -36,6 +36,9 @@ func (s State) User() servicefs.User {
 	return servicefs.User{Name: s.props.Start.User, Groups: s.props.Start.Groups}
 }
 
+// PIDFile returns the value of PIDFile=, or "".
+func (s State) PIDFile() string { return s.props.Launch.PIDFile }
+
 // Processes lists the processes that are currently in the unit's cgroup.
 func (s State) Processes() ([]proc.ID, error) {
 	left, err := s.props.inspectCgroup()

@@ -21,6 +21,8 @@ import (
 type Service struct {
 	User string // The configured user. It is empty if the service is started as root.
 	PIDs []int
+	// PIDFile is the PIDFile= of the unit, if any. It is no data, wherever it is.
+	PIDFile string
 }
 
 // Directory is a directory with data. Its paths are short, and contain no control characters, quotes or operators of the
@@ -34,6 +36,14 @@ type Directory struct {
 	// IsUnpacked means that the service reaches the directory through an unpacked WAR file. Tomcat deletes such files when
 	// the WAR file changes, even behind a link or a mount.
 	IsUnpacked bool `json:"is_unpacked,omitempty"`
+}
+
+// ExamplePath returns the absolute path of Example, or "".
+func (d Directory) ExamplePath() string {
+	if d.Example == "" {
+		return ""
+	}
+	return path.Join(d.Path, d.Example)
 }
 
 // Result is the outcome of a search.

@@ -46,6 +46,7 @@ func search(ctx context.Context, services []Service, declared []string) (result 
 	ctx, cancel := context.WithTimeout(ctx, searchTime)
 	defer cancel()
 
+	declared = withPIDFiles(declared, services)
 	for _, service := range services {
 		processes := readProcesses(ctx, service)
 		if len(processes) == 0 {
@@ -87,6 +88,16 @@ func readProcesses(ctx context.Context, service Service) (all []process) {
 		}
 	}
 	return all
+}
+
+// withPIDFiles returns the paths that hold no undeclared data.
+func withPIDFiles(declared []string, services []Service) []string {
+	for _, s := range services {
+		if s.PIDFile != "" {
+			declared = append(slices.Clip(declared), s.PIDFile)
+		}
+	}
+	return declared
 }
 
 func readProcess(pid int, configuredUser string) (process, error) {
@@ -194,7 +205,7 @@ func searchProcess(ctx context.Context, p process, documentRoots, declared []str
 
 	for _, file := range p.openFiles {
 		dir := path.Dir(file)
-		if !Covers(w.skipped, dir) && !isIgnoredDir(path.Base(dir)) {
+		if !Covers(w.skipped, file) && !isIgnoredDir(path.Base(dir)) {
 			result.add(Directory{Path: dir, Example: path.Base(file), NetworkFS: p.mounts.find(dir).networkFS})
 		}
 	}

@@ -167,7 +167,8 @@ func (m *Monitor) Undeclared(group string) (dirs []cluster.UndeclaredDir) {
 	declared, found := m.snapshot()
 	for _, dir := range found[group] {
 		if dir.PreventsMove() && !Covers(declared[group], dir.Path) {
-			dirs = append(dirs, cluster.UndeclaredDir{Path: dir.Path, Quoted: text.QuotePath(dir.Path), IsUnpacked: dir.IsUnpacked})
+			dirs = append(dirs, cluster.UndeclaredDir{Path: dir.Path, Quoted: text.QuotePath(dir.Path), Example: dir.ExamplePath(),
+				IsUnpacked: dir.IsUnpacked})
 		}
 	}
 	return dirs
@@ -181,7 +182,7 @@ func (m *Monitor) Conditions() (all []incident.Condition) {
 			continue
 		}
 
-		var local, unpacked, network []string
+		var local, unpacked, network, examples []string
 		for _, dir := range found[group] {
 			switch {
 			case Covers(declared[group], dir.Path):
@@ -191,13 +192,16 @@ func (m *Monitor) Conditions() (all []incident.Condition) {
 			default:
 				local = append(local, dir.Path)
 			}
+			if dir.Example != "" {
+				examples = append(examples, dir.ExamplePath())
+			}
 			if dir.IsUnpacked {
 				unpacked = append(unpacked, dir.Path)
 			}
 		}
 		if len(local)+len(network) > 0 {
 			all = append(all, incident.New(catalog.DataUndeclared, incident.Subject{Group: group},
-				"local", local, "unpacked", unpacked, "network", network))
+				"local", local, "unpacked", unpacked, "network", network, "examples", examples))
 		}
 	}
 	return all

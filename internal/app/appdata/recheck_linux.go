@@ -25,6 +25,7 @@ func recheck(services []Service, declared []string, previous []Directory, wasSea
 	}
 	v := view{files: servicefs.ForConfiguredPaths(users...), mounts: mounts}
 
+	declared = withPIDFiles(declared, services)
 	declared = append(v.resolveAll(declared...), declared...)
 	for _, dir := range previous {
 		if !Covers(declared, dir.Path) && v.mayHoldData(dir, declared, wasSearched) {

@@ -13,6 +13,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"hacluster/internal/core/catalog"
 )
 
 const serviceUID = 54321
@@ -244,4 +246,40 @@ func TestMonitorRemembersData(t *testing.T) {
 	expectAfter("rm a/2", "b, c")
 	expectAfter("rm -r b", "c")
 	expectAfter("", "", s.root)
+}
+
+func TestRestartErasesNoEvidence(t *testing.T) {
+	s := newSite(t)
+	all, slack := usualParents, installationTime
+	usualParents, installationTime = []string{s.root}, 0
+	t.Cleanup(func() { usualParents, installationTime = all, slack })
+
+	// The last file is written until the clock of the file system has advanced.
+	services := s.start(`write documents/invoice.pdf copied/LICENSE copied/app.jar site/app.jar
+		until [ site/scan.pdf -nt site/app.jar ]; do write site/scan.pdf; done`, "")
+	s.expect(Search(t.Context(), services, nil), "documents site")
+}
+
+func TestPIDFileOfTheUnitIsNoData(t *testing.T) {
+	s := newSite(t)
+	services := s.start("export HOME=$R/t; write t/tomcat.pidfile", "--data $R/t")
+	earlier := Search(t.Context(), services, nil)
+	s.expect(earlier, "t")
+
+	services[0].PIDFile = s.root + "/t/tomcat.pidfile"
+	m := NewMonitor(Config{Services: func(context.Context, string) ([]Service, error) { return services, nil }})
+	s.expect(Result{Directories: m.searchGroup(t.Context(), "shop", nil, earlier.Directories)}, "")
+}
+
+func TestReportsNameAFileOfEachDirectory(t *testing.T) {
+	m := &Monitor{declared: map[string][]string{"shop": nil}, found: map[string][]Directory{"shop": {{Path: "/data", Example: "a/1.pdf"}}}}
+	if got := m.Undeclared("shop"); len(got) != 1 || got[0].Example != "/data/a/1.pdf" {
+		t.Errorf("the report has %+v", got)
+	}
+	found := m.Conditions()[0]
+	for _, text := range []string{found.Kind().Describe(found.Args, catalog.Message{}, nil).Cause, catalog.NewDataWarning("shop", "n1", found.Args).String()} {
+		if !strings.Contains(text, "/data/a/1.pdf") {
+			t.Errorf("no file is named in %q", text)
+		}
+	}
 }

@@ -21,6 +21,9 @@ const (
 	maxDirsPerHint = 1000 // One large tree must leave time for the other hints.
 )
 
+// installationTime is how long an installer may take to write the other files of a program. Tests shorten it.
+var installationTime = 10 * time.Minute
+
 // use is what a directory tree is known to be for. It determines how much evidence makes a file count as data, from most to least.
 type use int
 
@@ -38,6 +41,8 @@ type scope struct {
 	isNamed bool   // The unit allows the service to write to exactly this directory.
 	report  string // The outermost directory that holds no program, or empty. It stands for all data beneath it.
 	depth   int
+	// installedAt is when the nearest program above was last installed or updated, or zero if there is none.
+	installedAt time.Time
 }
 
 // unpackedWAR lists the files and directories that come from a WAR file.
@@ -117,13 +122,14 @@ func (w *walker) walk(dir string, s scope) {
 	entries := w.list(dir)
 
 	// The administrator should get a directory that can move to a share as a whole.
-	hasProgram := slices.ContainsFunc(entries, func(e entry) bool { return isPartOfProgram(e.name) })
+	installedAt := findInstallationTime(entries)
+	hasProgram := !installedAt.IsZero()
 	isPassage := slices.Contains(passageDirs, strings.ToLower(name)) || slices.Contains(w.homes, dir) || slices.Contains(usualParents, dir)
 	isPureData := s.use == forData && s.report != ""
 	switch {
 	case isPureData:
 	case hasProgram && s.use != forWAR:
-		s.use, s.report = min(s.use, forService), ""
+		s.use, s.report, s.installedAt = min(s.use, forService), "", installedAt
 	case s.use == forData:
 		s.report = dir
 	case isPassage, s.war.contains(dir):
@@ -147,7 +153,7 @@ func (w *walker) walk(dir string, s scope) {
 		child := path.Join(dir, e.name)
 		switch {
 		case e.is(unix.S_IFREG):
-			if !s.war.contains(child) && w.isData(e, s) {
+			if !s.war.contains(child) && w.isData(e, s) && !Covers(w.skipped, child) {
 				w.result.add(Directory{Path: report, Example: strings.TrimPrefix(child, report+"/"), IsUnpacked: s.war.dir != ""})
 			}
 		case s.use != forData && slices.Contains(programDirs, e.name), isIgnoredDir(e.name):
@@ -157,6 +163,16 @@ func (w *walker) walk(dir string, s scope) {
 			w.walkLink(child, s)
 		}
 	}
+}
+
+// findInstallationTime returns the latest change of the parts of a program among the entries of a directory, or the zero time.
+func findInstallationTime(entries []entry) (latest time.Time) {
+	for _, e := range entries {
+		if changed := time.Unix(e.Ctim.Unix()); isPartOfProgram(e.name) && changed.After(latest) {
+			latest = changed
+		}
+	}
+	return latest
 }
 
 // walkLink searches the target of a link, which may be on another disk.
@@ -178,7 +194,11 @@ func (w *walker) isData(file entry, s scope) bool {
 
 	// Writing sets both times. Installers set the owner or the modification time afterwards, which changes only ctime.
 	isAsWritten := file.Ctim == file.Mtim
-	isNew := time.Unix(file.Mtim.Unix()).After(w.startedAt)
+
+	// The start of the process alone would not do, because a restart must not erase the evidence.
+	writtenAt := time.Unix(file.Mtim.Unix())
+	isNew := writtenAt.After(w.startedAt)
+	isAfterInstallation := writtenAt.After(s.installedAt.Add(installationTime))
 	isBesideProgram := s.report == ""
 	switch {
 	case databaseFile.MatchString(file.name):
@@ -189,7 +209,7 @@ func (w *walker) isData(file entry, s scope) bool {
 	case s.use == forData, s.use == forWAR:
 		return true
 	case s.use == forContent, isBesideProgram:
-		return isNew && isAsWritten && w.hasOwnAccount()
+		return (isNew || isAfterInstallation) && isAsWritten && w.hasOwnAccount()
 	}
 	return isNew || isAsWritten
 }

@@ -162,6 +162,7 @@ const pathDirectives = `include|includeoptional|jkworkersfile|jkmountfile|auth(d
 var (
 	pathDirectivePattern = regexp.MustCompile(`(?im)^\s*(` + pathDirectives + `)(\s|$)`)
 	apacheWord           = regexp.MustCompile(`(` + quotedText + `)|\S+`) // Only a quote at the start of a word counts.
+	serverName           = regexp.MustCompile(`^(?:\w+://)?([\w.-]+)(?::\d+)?$`)
 	fileMap              = regexp.MustCompile(`(?i)^(?:txt|rnd|(dbm)(?:=\w+)?):(.+)`)
 )
 
@@ -234,6 +235,10 @@ func (r *apacheReader) readDirective(directive string, args []string, line apach
 		r.define(directive == "define", args, line.isRepeated)
 	case "user", "group":
 		r.readAccount(directive, args[0])
+	case "servername": // The syntax is [scheme://]name[:port].
+		if match := serverName.FindStringSubmatch(args[0]); match != nil {
+			r.in.ServerNames = appendPath(r.in.ServerNames, match[1])
+		}
 	case "documentroot":
 		r.in.DocumentRoots = appendPath(r.in.DocumentRoots, path)
 	case "alias":

@@ -47,3 +47,10 @@ func TestIncludeEndsAtALoopOfLinks(t *testing.T) {
 		t.Errorf("got %q, and omitted %.200q", in.Paths, fmt.Sprint(in.Omitted))
 	}
 }
+
+func TestServerNamesOfApache(t *testing.T) {
+	dir := tree{"httpd.conf": "ServerName https://a.example:443\n<VirtualHost *>\nservername b.example\n</VirtualHost>\nServerName ${X}"}.writeTo(t, newProtectedDir(t))
+	if got := describeCommand(dir, "httpd -d @").ServerNames; !slices.Equal(got, []string{"a.example", "b.example"}) {
+		t.Errorf("got %q", got)
+	}
+}

@@ -51,6 +51,8 @@ type Installation struct {
 	Applications []Application
 	// DocumentRoots lists the directories from which Apache serves files. They are not compared.
 	DocumentRoots []string
+	// ServerNames lists the host names of Apache's sites.
+	ServerNames []string
 
 	// Paths lists what must be equal on all members: files, directories with all that they contain, and patterns. They need
 	// not exist. Paths includes the archives and TLSFiles, but no directory of an application.

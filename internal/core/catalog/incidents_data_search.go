@@ -3,7 +3,8 @@ package catalog
 import "time"
 
 // This file has the incidents about directories with data that cluster.toml does not declare. The argument "local" lists
-// those on a local disk, "unpacked" those in an unpacked WAR file, and "network" those on a file server.
+// those on a local disk, "unpacked" those in an unpacked WAR file, and "network" those on a file server. "examples" names one
+// file of each, by which an administrator can judge the finding.
 
 const moveUnpackedRemedy = "[[First make the application store the files of {unpacked} outside its own directory, because a new WAR " +
 	"file deletes them. ]]"
@@ -22,6 +23,7 @@ var DataUndeclared = incidentKind(Kind{
 	Summary:  "group {group} has data on {node} that is not protected",
 	Resolved: "group {group} has no known undeclared data on {node} any more",
 	Cause: "The service uses a directory that is declared neither shared nor local.[[ The files in {local} do not move with the group.]]" +
+		"[[ The search has found, for example, {examples}.]]" +
 		"[[ The cluster does not check that all members have mounted {network}.]]",
 	Remedy: declareDataRemedy,
 	// A restarted agent reports its directories only after it has loaded the configuration.
@@ -35,18 +37,18 @@ var DataLeftBehind = incidentKind(Kind{
 		"previous owner makes its files available again, but not those that the new owner has stored since.",
 	Summary:      "group {group} has moved to {to}, but its data in {local} stayed on {node}",
 	Resolved:     "group {group} has returned to {node}, or its data on that node was declared or removed",
-	Cause:        "The service on {to} does not have these files, and stores new files on its own disk.",
+	Cause:        "The service on {to} does not have these files, and stores new files on its own disk.[[ The files include {examples}.]]",
 	Remedy:       "Keep the files of both nodes. " + declareDataRemedy,
 	ResolveAfter: 10 * time.Second,
 })
 
 var DataStaysOnNode = phraseWithRemedy("data-stays-on-node",
-	"group {group} has data that is not protected[[. The files in {local} stay on {node} when the group moves]]"+
+	"group {group} has data that is not protected[[. The files in {local} stay on {node} when the group moves]][[. The files include {examples}]]"+
 		"[[. The cluster does not check that all members have mounted {network}]]", declareDataRemedy)
 
 var (
 	NodeHasUndeclaredData = phraseWithRemedy("node-has-undeclared-data",
-		"the files in {dirs} are on the local disk of {from}, and are declared neither shared nor local[[. In addition, {details}]]",
+		"the files in {dirs}[[, such as {examples},]] are on the local disk of {from}, and are declared neither shared nor local[[. In addition, {details}]]",
 		moveUnpackedRemedy+
 			"Copy the files to a share, mount it at the same path on all members, and run `hactl group data {group} {shared_args}`. "+
 			"Only if each member can create these files again, run `hactl group data {group} {local_args}` instead.")
@@ -56,5 +58,5 @@ var (
 // NewDataWarning returns the warning of a planned move, given the arguments of a DataUndeclared incident.
 func NewDataWarning(group, node string, found Args) Message {
 	return New(DataStaysOnNode, "group", group, "node", node, "local", found["local"], "unpacked", found["unpacked"],
-		"network", found["network"])
+		"network", found["network"], "examples", found["examples"])
 }

@@ -33,6 +33,7 @@ type FileReport struct {
 type UndeclaredDir struct {
 	Path       string `json:"path"`
 	Quoted     string `json:"quoted"`                // Path as one word of a command
+	Example    string `json:"example,omitempty"`     // The path of one of the files, if one can be shown.
 	IsUnpacked bool   `json:"is_unpacked,omitempty"` // It is in an unpacked WAR file.
 }
 

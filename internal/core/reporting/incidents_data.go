@@ -22,7 +22,8 @@ func (ins *inspector) inspectDataLeftBehind() {
 		case gs.Owner == "":
 			ins.keep(key)
 		case gs.LastOwner == node, ins.active(key) != nil:
-			ins.add(newFinding(key, catalog.Message{}, "to", gs.Owner, "local", data.Args["local"], "unpacked", data.Args["unpacked"]))
+			ins.add(newFinding(key, catalog.Message{}, "to", gs.Owner, "local", data.Args["local"], "unpacked", data.Args["unpacked"],
+				"examples", data.Args["examples"]))
 		}
 	}
 }

@@ -34,16 +34,19 @@ func (s *Snapshot) checkData(d *cluster.Deployment, group, from, to string) Obst
 		return Obstacle{}
 	}
 
-	var dirs, unpacked, words []string
+	var dirs, unpacked, words, examples []string
 	for _, dir := range data {
 		dirs, words = append(dirs, dir.Path), append(words, dir.Quoted)
+		if dir.Example != "" {
+			examples = append(examples, dir.Example)
+		}
 		if dir.IsUnpacked {
 			unpacked = append(unpacked, dir.Path)
 		}
 	}
 	options := func(name string) string { return name + " " + strings.Join(words, " "+name+" ") }
 	return newObstacle(UndeclaredData, catalog.NodeHasUndeclaredData, "group", group, "from", from, "dirs", dirs, "unpacked", unpacked,
-		"shared_args", options("--shared"), "local_args", options("--local"))
+		"examples", examples, "shared_args", options("--shared"), "local_args", options("--local"))
 }
 
 // findDataAfter returns the data that can prevent the moves of a deployment. None prevents a rollback, and a sync moves a group only

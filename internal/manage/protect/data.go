@@ -21,6 +21,21 @@ func (g *Group) findData(ctx context.Context, m Machine) {
 		services = append(services, r.Processes)
 	}
 	g.Data = new(m.SearchData(ctx, services, slices.Concat(g.SharedData, g.LocalData)))
+
+	// The home of an application holds both data and settings.
+	homes := slices.Clone(g.LocalData)
+	for _, d := range g.Data.Directories {
+		if d.NetworkFS == "" && !d.IsUnpacked {
+			homes = append(homes, d.Path)
+		}
+	}
+	for _, s := range services {
+		for _, dir := range homes {
+			if m.ListSettings != nil && s.User != "" {
+				g.settingsInData = append(g.settingsInData, m.ListSettings(dir, s.User)...)
+			}
+		}
+	}
 }
 
 // UndeclaredData returns the directories that were found, and that are neither in SharedData nor in LocalData.
@@ -44,8 +59,11 @@ func (g Group) ListDataThatPreventsMoves() (dirs []string) {
 
 // DataWarnings returns a warning if directories are undeclared.
 func (g Group) DataWarnings() []string {
-	var local, unpacked, mounted []string
+	var local, unpacked, mounted, examples []string
 	for _, d := range g.UndeclaredData() {
+		if d.Example != "" {
+			examples = append(examples, d.ExamplePath())
+		}
 		switch {
 		case d.IsUnpacked:
 			unpacked = append(unpacked, d.Path)
@@ -63,6 +81,9 @@ func (g Group) DataWarnings() []string {
 	if len(unpacked) > 0 {
 		warning += fmt.Sprintf("The files in %s are not copied, and Tomcat deletes them when the WAR file changes, "+
 			"even behind a link or a mount. Move them out of the unpacked application. ", ListFew(unpacked))
+	}
+	if len(examples) > 0 {
+		warning += fmt.Sprintf("The files include %s. ", ListFew(examples))
 	}
 	if len(mounted) > 0 {
 		warning += fmt.Sprintf("The cluster does not check that every member has mounted %s. ", ListFew(mounted))

@@ -27,7 +27,7 @@ import (
 // Inspect describes systemd services that run on this machine. It needs root to read the sockets and files of their
 // processes. Its error is a *UnitError, which wraps errors.ErrUnsupported on a machine without systemd.
 func Inspect(ctx context.Context, units []string, _ *url.URL) (Machine, error) {
-	m := Machine{SearchData: appdata.Search, Networks: listNetworks()}
+	m := Machine{SearchData: appdata.Search, ListSettings: listSettingsFiles, Networks: listNetworks()}
 	processes := map[string]procfs.Procs{}
 	for i, unit := range slices.Concat(units, proxyUnits()) {
 		s, own, err := inspectUnit(ctx, unit)
@@ -92,7 +92,7 @@ func inspectUnit(ctx context.Context, unit string) (Service, procfs.Procs, error
 		service.PIDs = append(service.PIDs, p.PID)
 		s.JavaOptions = append(s.JavaOptions, javaOptions(p)...)
 	}
-	s.Processes = appdata.Service{User: service.User, PIDs: service.PIDs}
+	s.Processes = appdata.Service{User: service.User, PIDs: service.PIDs, PIDFile: properties["PIDFile"]}
 	s.IsProxy = slices.ContainsFunc(processes, isProxy)
 	var command []string
 	for _, command = range parseCommands(properties["ExecStart"]) {
@@ -178,7 +178,7 @@ func proxyUnits() (units []string) {
 // showUnit returns the properties of a unit that Inspect needs.
 func showUnit(ctx context.Context, unit string) (map[string]string, error) {
 	out, err := exec.CommandContext(ctx, "systemctl", "show", "--property=Id,LoadState,ActiveState,ControlGroup,User",
-		"--property=ExecStart,ExecStop,WorkingDirectory", "--", unit).CombinedOutput()
+		"--property=ExecStart,ExecStop,WorkingDirectory,PIDFile", "--", unit).CombinedOutput()
 	if errors.Is(err, exec.ErrNotFound) {
 		return nil, errors.ErrUnsupported
 	}

@@ -96,6 +96,8 @@ type prober struct {
 	contexts      []tomcatlint.Context // The applications that the service may serve.
 	servesURL     bool                 // The users' URL must work on this service.
 	isPassThrough bool                 // The service is a proxy, and the applications behind it have their own probes.
+	// backendPages has the start pages of those applications, as they respond without the proxy.
+	backendPages map[tomcatlint.Context]page
 
 	probes   []Probe
 	deciding []application
@@ -203,7 +205,15 @@ func (p *prober) findApplications(ctx context.Context) (apps []application, _ er
 		}
 		a := application{Context: c}
 		a.start = p.openBest(ctx, sites, c.Host, a.root())
-		if leadsElsewhere := c.Path == "/" && p.contextOf(a.start).Path != "/"; !leadsElsewhere {
+		if p.isRefusedByProxy(a) && c.Host == "" {
+			a.start = p.tryServerNames(ctx, sites, a)
+		}
+
+		// A refusal of the proxy's own root page would keep passing, and so hide a failure of the applications behind it.
+		_, isForwarded := p.backendPages[c]
+		isOwnRefusal := p.isPassThrough && !isForwarded && a.start.evidence == needsLogin
+		leadsElsewhere := c.Path == "/" && p.contextOf(a.start).Path != "/"
+		if !leadsElsewhere && !isOwnRefusal {
 			apps = append(apps, a)
 		}
 	}
@@ -214,6 +224,27 @@ func (p *prober) findApplications(ctx context.Context) (apps []application, _ er
 		}
 	}
 	return apps, nil
+}
+
+// isRefusedByProxy reports whether the proxy itself seems to reject a page that works without it. A probe that accepts such a
+// response would pass although the proxy cannot reach the application.
+func (p *prober) isRefusedByProxy(a application) bool {
+	direct := p.backendPages[a.Context]
+	isRejected := a.start.evidence == needsLogin || a.start.evidence == notFound
+	return isRejected && direct.works() && a.start.result.HTTPStatus != direct.result.HTTPStatus
+}
+
+// tryServerNames opens the start page under the names of Apache's sites. It returns the previous page if none of them forwards it.
+func (p *prober) tryServerNames(ctx context.Context, sites []site, a application) page {
+	const maxServerNames = 16
+	names := slices.DeleteFunc(slices.Clone(p.service.Installation.ServerNames), p.isMemberName)
+	for _, name := range names[:min(len(names), maxServerNames)] {
+		named := p.openBest(ctx, sites, name, a.root())
+		if direct := p.backendPages[a.Context]; named.evidence == direct.evidence && named.result.HTTPStatus == direct.result.HTTPStatus {
+			return named
+		}
+	}
+	return a.start
 }
 
 // contextOf returns the application that serves a page. A root page that only redirects belongs to its target.
@@ -330,6 +361,10 @@ func (p *prober) addApplication(a application, decides bool) {
 			p.warnf("The probe of %s accepts a redirect, %s", request, advice)
 		case a.start.evidence == notFound:
 			p.warnf("The probe of %s accepts status 404, %s", request, advice)
+		case p.isRefusedByProxy(a):
+			p.warnf("The probe of %s accepts status %d, although the application itself responds with status %d. The probe may therefore "+
+				"pass while the proxy cannot reach the application. Give a page that the proxy forwards with --url.",
+				request, a.start.result.HTTPStatus, p.backendPages[a.Context].result.HTTPStatus)
 		case a.hasHealthPage(), !decides, p.isPassThrough:
 		case a.start.evidence == needsLogin:
 			p.warnf("The probe of %s accepts status %d, %s", request, a.start.result.HTTPStatus, advice)

@@ -10,6 +10,7 @@ import (
 
 	"hacluster/health"
 	"hacluster/internal/app/appdata"
+	"hacluster/internal/app/tomcatlint"
 	"hacluster/internal/core/cluster"
 	"hacluster/resources"
 )
@@ -41,6 +42,8 @@ type Group struct {
 	Warnings  []string   // What the probes do not cover, and what to do about it.
 
 	Data *appdata.Result // It is nil if the data directories were not searched.
+
+	settingsInData []SettingsDir // See Machine.ListSettings.
 }
 
 // Units returns the names of the services.
@@ -193,7 +196,8 @@ func (g *Group) locateURL(ctx context.Context, m Machine) error {
 }
 
 func (g *Group) newProber(s Service) *prober {
-	p := &prober{browser: browser{Request: g.Request, service: s}, contexts: slices.Clone(s.Tomcat.Contexts)}
+	p := &prober{browser: browser{Request: g.Request, service: s}, contexts: slices.Clone(s.Tomcat.Contexts),
+		backendPages: map[tomcatlint.Context]page{}}
 	_, p.servesURL = p.siteAt("", g.localPort)
 	for _, behind := range g.Resources {
 		if !s.IsProxy {
@@ -201,6 +205,7 @@ func (g *Group) newProber(s Service) *prober {
 		}
 		for _, a := range behind.deciding {
 			p.contexts, p.isPassThrough = append(p.contexts, a.Context), true
+			p.backendPages[a.Context] = a.start
 		}
 		if len(behind.deciding) == 0 { // Only the proxy can request the pages of a Tomcat that has no HTTP connector.
 			p.contexts = append(p.contexts, behind.Tomcat.Contexts...)

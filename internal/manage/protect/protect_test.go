@@ -472,3 +472,31 @@ func TestUnreadableServerXMLIsNamed(t *testing.T) {
 	}
 	r.expect(g, parsed, "http:{a}/", "server.xml")
 }
+
+func TestRefusalOfAProxyIsNoProof(t *testing.T) {
+	for name, c := range map[string]struct {
+		app, proxy pages
+		probe      string
+		warnings   []string
+	}{
+		"only the name is served":     {app: pages{"/app/": "200"}, proxy: pages{"*": "403", "shop.invalid/app/": "200"}, probe: " (as shop.invalid:{p})"},
+		"another site is the default": {app: pages{"/app/": "200"}, proxy: pages{"shop.invalid/app/": "200"}, probe: " (as shop.invalid:{p})"},
+		"the application has a login": {app: pages{"/app/": "401"}, proxy: pages{"*": "403", "shop.invalid/app/": "401"}, probe: " (as shop.invalid:{p})",
+			warnings: []string{"401"}},
+		"every name is served": {app: pages{"/app/": "200"}, proxy: pages{"/app/": "200"}},
+		"no name is served":    {app: pages{"/app/": "200"}, proxy: pages{"*": "403"}, warnings: []string{"--url"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newRig(t)
+			app, proxy := newService("app", "/app"), newService("nginx")
+			proxy.Installation.ServerNames = []string{"other.invalid", "shop.invalid"}
+			r.listen(&app, "{a}", nil, r.handler(c.app))
+			r.listen(&proxy, "{p}", nil, r.handler(c.proxy))
+			g, parsed, err := r.propose(Machine{Services: []Service{app, proxy}}, Request{}, "")
+			if err != nil {
+				t.Fatal(err)
+			}
+			r.expect(g, parsed, "http:{a}/app/, http:{p}/app/"+c.probe, c.warnings...)
+		})
+	}
+}

@@ -50,6 +50,8 @@ type Machine struct {
 	Connections func() []Connection
 	// SearchData is appdata.Search. It is nil on Windows.
 	SearchData func(ctx context.Context, services []appdata.Service, declared []string) appdata.Result
+	// ListSettings returns the files with settings at the top of a data directory, as far as a user can read them. It is nil on Windows.
+	ListSettings func(dir, user string) []SettingsDir
 }
 
 // Service describes a running systemd unit or Windows service.

@@ -5,20 +5,21 @@ import (
 	"slices"
 	"strings"
 
+	"hacluster/internal/app/appdata"
 	"hacluster/internal/app/installation"
 	"hacluster/internal/base/fsutil"
 	"hacluster/internal/base/text"
 	"hacluster/resources"
 )
 
-// A SettingsDir is a directory outside the installation in which an application probably has its settings.
+// A SettingsDir is a directory outside the installation in which an application probably has its settings, or one such file.
 type SettingsDir struct {
 	Path string
 	// Obstacle says, as a phrase, why the directory is not proposed for the comparison. It is empty if it is.
 	Obstacle string
 }
 
-// listSettingsDirs returns the settings directories of all services, without those that hold data.
+// listSettingsDirs returns the settings directories of all services. Of one that holds data, it returns only single files.
 func (g Group) listSettingsDirs() (dirs []SettingsDir) {
 	data := slices.Concat(g.SharedData, g.LocalData)
 	for _, d := range g.UndeclaredData() {
@@ -29,6 +30,14 @@ func (g Group) listSettingsDirs() (dirs []SettingsDir) {
 			if !overlapsAny(dir.Path, data) && !slices.Contains(dirs, dir) {
 				dirs = append(dirs, dir)
 			}
+		}
+	}
+
+	// A file that the service writes is data, unless the administrator has said that each member keeps its own.
+	for _, file := range g.settingsInData {
+		isRelevant := file.Obstacle == "" || appdata.Covers(g.LocalData, file.Path)
+		if isRelevant && !appdata.Covers(g.SharedData, file.Path) && !slices.Contains(dirs, file) {
+			dirs = append(dirs, file)
 		}
 	}
 	return dirs

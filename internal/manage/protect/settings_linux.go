@@ -18,6 +18,7 @@ import (
 
 	"github.com/prometheus/procfs"
 
+	"hacluster/internal/app/filetype"
 	"hacluster/internal/app/installation"
 	"hacluster/internal/base/fsutil"
 	"hacluster/internal/base/servicefs"
@@ -54,6 +55,31 @@ func findSettingsDirs(ctx context.Context, s Service, processes procfs.Procs) []
 		}
 	}
 	return search.find(s.Installation, s.JavaOptions)
+}
+
+// listSettingsFiles implements Machine.ListSettings.
+func listSettingsFiles(dir, userName string) (found []SettingsDir) {
+	const maxFiles = 10 // More files of these types are documents.
+	files := servicefs.ForUser(servicefs.User{Name: userName})
+	entries, _ := files.ReadDir(dir) // Settings are not among thousands of uploads.
+	for _, info := range entries {
+		file, kind := SettingsDir{Path: filepath.Join(dir, info.Name())}, filetype.Of(info.Name())
+		isSetting := info.Mode().IsRegular() && kind.Is(filetype.Setting) && kind.Is(filetype.Handwritten)
+		if !isSetting || !plainPath.MatchString(file.Path) || files.CheckRead(file.Path) != nil {
+			continue
+		}
+
+		// Writing sets both times. An installer sets the owner afterwards, which changes only ctime.
+		if stat := info.Sys().(*syscall.Stat_t); int(stat.Uid) == files.UID() && stat.Ctim == stat.Mtim {
+			file.Obstacle = "the service seems to write there"
+		}
+		found = append(found, file)
+	}
+	if len(found) > maxFiles {
+		return nil
+	}
+	slices.SortFunc(found, func(a, b SettingsDir) int { return strings.Compare(a.Path, b.Path) })
+	return found
 }
 
 // belongsToPackage reports whether a package has installed a directory. It is also true if no package manager responds.

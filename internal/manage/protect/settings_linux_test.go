@@ -1,6 +1,7 @@
 package protect
 
 import (
+	"context"
 	"net/netip"
 	"os"
 	"os/exec"
@@ -82,5 +83,39 @@ func TestSettingsDirectoriesAreProposedAndShown(t *testing.T) {
 	}
 	if g.WarnOfUncompared(parsed.Groups[0]); !strings.Contains(strings.Join(g.Warnings, ""), "/etc/vault") {
 		t.Errorf("the warnings are %q", g.Warnings)
+	}
+}
+
+func TestSettingsAtTheTopOfADataDirectoryAreProposed(t *testing.T) {
+	if _, err := user.Lookup("nobody"); os.Geteuid() != 0 || err != nil {
+		t.Skip("needs root")
+	}
+	home := t.TempDir()
+	setup := exec.Command("sh", "-ec", `umask 022; chmod 755 . ..; mkdir jobs
+		touch shop.conf closed.conf report.csv jobs/1.xml state.xml 'a*.xml'; touch -d yesterday installed.xml
+		chmod 600 closed.conf; ln -s /etc/passwd link.conf; chown nobody state.xml installed.xml; echo x >state.xml`)
+	setup.Dir = home
+	if out, err := setup.CombinedOutput(); err != nil {
+		t.Fatal(err, string(out))
+	}
+	g := Group{Resources: []Resource{{Service: Service{Processes: appdata.Service{User: "nobody"}}}}}
+	g.findData(t.Context(), Machine{ListSettings: listSettingsFiles, SearchData: func(context.Context, []appdata.Service, []string) appdata.Result {
+		return appdata.Result{Directories: []appdata.Directory{{Path: home, Example: "report.csv"}}}
+	}})
+	if got := strings.Join(g.DataWarnings(), ""); !strings.Contains(got, home+"/report.csv") {
+		t.Errorf("the warning names no file: %q", got)
+	}
+
+	g.LocalData = []string{home}
+	if got := g.listProposedDirs(); !slices.Equal(got, []string{home + "/installed.xml", home + "/shop.conf"}) {
+		t.Errorf("proposed: %q", got)
+	}
+	if g.warnOfUncomparedSettings(); len(g.Warnings) != 1 || !strings.Contains(g.Warnings[0], "state.xml") {
+		t.Errorf("the warnings are %q", g.Warnings)
+	}
+
+	g.LocalData, g.SharedData = nil, []string{home}
+	if got := g.listProposedDirs(); len(got) > 0 {
+		t.Errorf("proposed on a share: %q", got)
 	}
 }
