@@ -108,10 +108,13 @@ func (s *Snapshot) checkCopy(c memberCopy) Obstacle {
 		return c.refuse(UnusableCopy, catalog.CopyNotExact, "owner", writer.node, "age", formatAge(age, isAgeKnown))
 	}
 
-	// A cut long after the loss shows that the member's clock was reverted together with its memory.
+	// A member that was reverted with its memory has a clock that went back too. Its cut then seems to follow the loss, or to be
+	// more recent than its stamp allows. Rounding and a final pass account for two stamps.
 	lag, limit := lostAt.Sub(cutAt), c.group.MirrorMaxAge
-	//safeguard:mirror-age-unknown
-	if !isAgeKnown || lag < -cluster.MirrorStampInterval {
+	maxStamp := c.record.Position.Stamp + uint64(max(0, lag)/cluster.MirrorStampInterval) + 2
+	//safeguard:mirror-trusts-reverted-clock
+	isClockReverted := lag < -cluster.MirrorStampInterval || writer.record.Position.Stamp > maxStamp
+	if !isAgeKnown || isClockReverted {
 		return c.refuse(UnusableCopy, catalog.CopyAgeUnknown, "owner", writer.node)
 	}
 	//safeguard:mirror-any-age
