@@ -76,6 +76,8 @@ type agentProcess struct {
 	lastLeased    groupSet // groups that had a lease in the last full pass
 	heldGroups    groupSet // groups with a resource that runs or may run here
 
+	mirror mirrorHelper
+
 	outsideChecks map[outsideTarget]*outsideCheck
 	observations  map[string][]cluster.Observation // see cluster.Report.Outside
 
@@ -130,6 +132,9 @@ func (m *machine) startAgent() {
 	if w.opt.OutsideChecks {
 		p.outsideChecks = map[outsideTarget]*outsideCheck{}
 		w.after(w.upTo(outsideInterval), &p.actor, p.checkOutsideRepeatedly)
+	}
+	if w.opt.Mirror && !m.witness {
+		w.after(w.upTo(cutInterval), &p.actor, p.stepMirrorRepeatedly)
 	}
 	w.log("%s starts its agent", m.name)
 	p.startElectionTimer(p.timing.RaftHeartbeat + w.upTo(p.timing.RaftHeartbeat))
@@ -243,7 +248,7 @@ func (p *agentProcess) runFullPass() {
 	until, leased := p.leasedGroups()
 	expiries, cleared := p.collectGroupLeases(st)
 	p.loadSettings(st)
-	result := p.reconcile(reconcile.Input{
+	in := reconcile.Input{
 		State:          *st,
 		Stale:          p.stale,
 		Leaving:        p.leaving,
@@ -253,8 +258,13 @@ func (p *agentProcess) runFullPass() {
 		FilterEnforced: p.filter.EnforcesLease(leased != 0),
 		SavedTenures:   p.machine.tenures,
 		Wall:           p.machine.wall(),
-	}, leased)
+	}
+	if w.opt.Mirror {
+		p.addMirrorInput(&in)
+	}
+	result := p.reconcile(in, leased)
 	plan := result.Plan
+	p.setMirrorTask(plan.Mirrors)
 	for range plan.Released {
 		p.maybeKillAfterRelease()
 	}
@@ -431,6 +441,9 @@ func (p *agentProcess) publishReport(r *cluster.Report) {
 	}
 	r.ConfigVersion = p.configVersion
 	r.Outside = p.observations
+	if p.world.opt.Mirror {
+		r.Format, r.Rebooting = cluster.LatestFormat, p.leaving && p.machine.directory.isRebooting
+	}
 	if p.world.opt.UndeclaredData {
 		p.addUndeclaredData(r)
 	}

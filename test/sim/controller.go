@@ -102,7 +102,7 @@ func (p *agentProcess) lastHeartbeatOf(m *machine) scheduler.Heartbeat {
 		return scheduler.Heartbeat{}
 	}
 	return scheduler.Heartbeat{At: h.at, Process: h.msg.Process, Report: *h.msg.report, Expired: h.msg.expired,
-		ShuttingDown: h.msg.report.Leaving}
+		ShuttingDown: h.msg.report.Leaving, SentAt: h.msg.sentAt, PromiseEnds: h.msg.promiseEnds, WitnessVoteSince: h.witnessVoteSince}
 }
 
 func (l *controller) view() scheduler.View {

@@ -37,6 +37,8 @@
 //     faults of its own (witness_store.go). In all others the voters never change.
 //   - The scenarios of recovery_test.go inject firewalls, lost routes, database outages and broken installations
 //     (client_faults.go). The nodes check each other over the network (outside.go), and E2 is checked (honesty.go).
+//   - A run with Options.Mirror has a mirrored directory (mirror.go) with faults of its own (mirror_faults.go), and checks
+//     M1, M2 and M3 (mirror_check.go).
 //   - Package longrun simulates hours of faults of the application, and checks L5.
 //
 // Restart and failover limits are always the configuration defaults. Probes run more often than by default.

@@ -19,6 +19,8 @@ type heartbeat struct {
 	report      *cluster.Report
 	expired     []string
 	exiting     bool
+	sentAt      time.Time
+	promiseEnds map[string]time.Time
 }
 
 func (h *heartbeat) isNewerThan(other *heartbeat) bool {
@@ -33,6 +35,8 @@ type receivedHeartbeat struct {
 	msg   *heartbeat // nil if none has arrived
 	at    time.Time
 	since time.Time // start of the current series of heartbeats without a gap
+
+	witnessVoteSince time.Time // see scheduler.Heartbeat
 }
 
 // updateCaughtUp sets p.caughtUp once the agent has received a commit index and has applied the whole log on its
@@ -104,7 +108,7 @@ func (p *agentProcess) setLeaseTimer(at time.Time) {
 // sendHeartbeat sends a heartbeat to all voters.
 func (p *agentProcess) sendHeartbeat(h lease.Heartbeat) {
 	msg := &heartbeat{Heartbeat: h, incarnation: p.incarnation, reportRev: p.reportRev, report: p.report,
-		expired: p.lease.Expired(),
+		expired: p.lease.Expired(), sentAt: p.machine.clock(), promiseEnds: p.lease.PromiseEnds(),
 		exiting: p.needs.Exiting}
 	p.recordHeartbeat(p.machine, msg)
 	arrives := func(peer *agentProcess) {
@@ -144,6 +148,9 @@ func (p *agentProcess) recordHeartbeat(from *machine, msg *heartbeat) {
 	now := p.machine.clock()
 	if isNewProcess || now.Sub(old.at) > p.timing.Suspect {
 		old.since = now
+	}
+	if isNewProcess || !old.msg.report.Witness.InUse {
+		old.witnessVoteSince = now
 	}
 	old.msg = msg
 	old.at = now

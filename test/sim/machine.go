@@ -73,6 +73,8 @@ type machine struct {
 
 	clientFaults
 
+	directory directory // see Options.Mirror
+
 	witnessLease witnessLease
 
 	unenforced     bool          // no process can enforce lease expiry, or none could until recently
@@ -184,6 +186,9 @@ func (m *machine) activate(i int, epoch uint64) {
 	res.readyAt = 0
 	m.world.log("%s runs %s (epoch %d)", m.name, m.world.specs[i], epoch)
 	m.world.checkEpoch(m, i, epoch)
+	if m.world.opt.Mirror && !m.world.specs[i].isVIP {
+		m.world.checkLiveContent(m)
+	}
 	if m.isActive(i) {
 		m.world.checkStart(m, i)
 	}

@@ -72,6 +72,8 @@ type Options struct {
 	Fencing bool
 	// UndeclaredData makes every member find data on its disk if it is the current or the previous owner.
 	UndeclaredData bool
+	// Mirror gives the cluster one cold group with a mirrored directory. It needs a Pairing.
+	Mirror bool
 	// CompareBlanked verifies that no decision depends on events, incidents or messages. It makes a run much slower.
 	CompareBlanked bool
 }
@@ -106,6 +108,8 @@ type Stats struct {
 	ToleratedPauses int
 	// Replaced counts the resources that an agent retired because their settings had changed.
 	Replaced int
+	// These count the starts on an inexact copy of a mirrored directory, its failed final passes, and --allow-data-loss.
+	RecentStarts, FailedPasses, AllowedLosses int
 }
 
 // Add adds the counters of o to s.
@@ -133,6 +137,9 @@ func (s *Stats) Add(o Stats) {
 	s.Frozen += o.Frozen
 	s.Thawed += o.Thawed
 	s.ToleratedPauses += o.ToleratedPauses
+	s.RecentStarts += o.RecentStarts
+	s.FailedPasses += o.FailedPasses
+	s.AllowedLosses += o.AllowedLosses
 	s.Replaced += o.Replaced
 	s.IdleNodeLosses += o.IdleNodeLosses
 	s.AgentRestarts += o.AgentRestarts

@@ -28,13 +28,18 @@ func Run(o Options) (stats Stats, trace string, err error) {
 	w := newWorld(o)
 	w.runUntil(w.faultPhaseDuration())
 	w.after(0, nil, w.endFaults)
-	w.awaitRecovery()
-	w.awaitNormalVoters()
-	w.revertMember()
-	w.awaitIncidents()
-	w.checkRandomPause()
-	w.checkIncidentOfLastingFault()
-	w.runEpilogue()
+	if o.Mirror {
+		w.after(0, nil, w.endMirrorFaults)
+		w.runMirrorEpilogue()
+	} else {
+		w.awaitRecovery()
+		w.awaitNormalVoters()
+		w.revertMember()
+		w.awaitIncidents()
+		w.checkRandomPause()
+		w.checkIncidentOfLastingFault()
+		w.runEpilogue()
+	}
 	w.addToFingerprint()
 	w.Stats.Simulated = w.now
 	return w.Stats, w.Trace(), w.violation
@@ -66,6 +71,9 @@ func Sweep(o Options, first, n uint64, onResult func(seed uint64, s Stats, err e
 }
 
 func (w *World) faultPhaseDuration() time.Duration {
+	if w.opt.Mirror { // Stamps rise once a minute.
+		return max(4*cluster.MirrorStampInterval, faultPhaseLeases*w.timing.Longest)
+	}
 	if w.isLivenessRun {
 		return 12 * w.rates.meanInterval
 	}
@@ -128,6 +136,9 @@ func newWorld(o Options) *World {
 	}
 	if w.pairing == WithWitnessStore {
 		w.after(3*w.timing.Longest, nil, w.injectStoreFaultsRepeatedly)
+	}
+	if o.Mirror {
+		w.startMirror()
 	}
 	if w.isLivenessRun {
 		w.after(10*w.timing.ExtendedLease, nil, w.checkLivenessRepeatedly)
@@ -271,7 +282,7 @@ func (w *World) drawConfigWithTiming(n int) (cluster.Policy, string) {
 	groups := len(w.initialPolicy.Groups)
 	if groups == 0 {
 		groups = 1 + w.rng.IntN(3)
-		if w.opt.Pair != "" {
+		if w.opt.Pair != "" || w.opt.Mirror {
 			groups = 1
 		}
 	}
@@ -338,6 +349,9 @@ func (w *World) drawGroup(i int, t lease.Timing) cluster.GroupPolicy {
 		g.Resources = w.addOptionalResource(g.Resources)
 	}
 	w.disableAutomaticMoves(&g)
+	if w.opt.Mirror {
+		w.addMirror(&g)
+	}
 	w.applyDefaultLimits(&g)
 	return g
 }
@@ -362,7 +376,7 @@ func (w *World) drawResources(t lease.Timing) ([]cluster.ResourcePolicy, cluster
 	)
 	layout := w.rng.IntN(layouts)
 	switch {
-	case w.opt.Pair == cluster.StandbyCold:
+	case w.opt.Pair == cluster.StandbyCold, w.opt.Mirror:
 		layout = vipNeedsService
 	case w.opt.Pair == cluster.StandbyHot, w.isDrainRun:
 		layout = hotService

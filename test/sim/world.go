@@ -78,6 +78,8 @@ type World struct {
 	needsRestartAfterOutage bool // a service that has met a database outage responds with errors until its restart
 	hasOwnLivenessCheck     bool // the scenario replaces the bounds of checkLivenessRepeatedly
 
+	mirror mirrorWorld // see Options.Mirror
+
 	// Switchovers with a drain.
 	drainRNG    *rand.Rand
 	clientPools []*clientPool // by resource; created on demand
