@@ -17,6 +17,7 @@ type check struct {
 	rules         rules
 	witness       *witnessRules // if set, search the model of the witness vote instead
 	revert        *revertRules  // if set, search the model of a reverted member instead
+	mirror        *mirrorRules  // if set, search the model of a mirrored directory instead
 	liveness      bool          // also check liveness: after the faults, an owner becomes and stays active
 	randomRuns    bool          // play random runs of the message model instead of searching exhaustively
 	wantViolation bool          // a rule is omitted, so the search must find a violation
@@ -91,7 +92,7 @@ func allChecks() []check {
 	for _, rule := range []string{"revocation", "revocation by members only", "no lease until the loss is applied"} {
 		without(stopped, rule, check{randomRuns: true})
 	}
-	return slices.Concat(list, witnessChecks(), revertChecks())
+	return slices.Concat(list, witnessChecks(), revertChecks(), mirrorChecks())
 }
 
 func (c check) run(seed uint64, limit time.Duration) (trace []string, violation, size string, complete bool) {
@@ -101,6 +102,10 @@ func (c check) run(seed uint64, limit time.Duration) (trace []string, violation,
 	}
 	if c.revert != nil {
 		trace, violation, states, complete := search(c.revert.model())
+		return trace, violation, fmt.Sprintf("%d states", states), complete
+	}
+	if c.mirror != nil {
+		trace, violation, states, complete := search(c.mirror.model())
 		return trace, violation, fmt.Sprintf("%d states", states), complete
 	}
 	r := &c.rules
