@@ -138,7 +138,18 @@ func ignoreMissing(err error) error {
 
 // copyEntry copies a file, link or directory with its permissions and modification time. It omits other types and
 // missing entries. No other user may have access to the directory of the path to.
-func copyEntry(dir *handle, name, to string, depth int) error {
+func copyEntry(dir *handle, name, to string) error { return duplicateEntry(dir, name, to, false, 0) }
+
+// linkEntry is like copyEntry for an entry that is about to be replaced. It makes hard links where it can, so that the replacement
+// has the effect of a rename. A file that has another name is copied, because somebody may overwrite it by that name.
+func linkEntry(dir *handle, name, to string) error { return duplicateEntry(dir, name, to, true, 0) }
+
+// link gives a regular file another name, which must be on the same mount.
+func (h *handle) link(to string) error {
+	return unix.Linkat(unix.AT_FDCWD, h.path(), unix.AT_FDCWD, to, unix.AT_SYMLINK_FOLLOW)
+}
+
+func duplicateEntry(dir *handle, name, to string, mayLink bool, depth int) error {
 	entry, err := dir.open(name)
 	if err != nil {
 		return ignoreMissing(err)
@@ -147,10 +158,15 @@ func copyEntry(dir *handle, name, to string, depth int) error {
 
 	switch entry.Mode & unix.S_IFMT {
 	case unix.S_IFREG:
+		if mayLink && entry.Nlink == 1 {
+			if err := entry.link(to); err == nil {
+				return nil
+			}
+		}
 		err = copyContent(entry.path(), to)
 	case unix.S_IFDIR:
 		if err = os.Mkdir(to, 0o700); err == nil {
-			err = forEachChild(entry, depth, func(child string) error { return copyEntry(entry, child, to+"/"+child, depth+1) })
+			err = forEachChild(entry, depth, func(child string) error { return duplicateEntry(entry, child, to+"/"+child, mayLink, depth+1) })
 		}
 	case unix.S_IFLNK:
 		target := make([]byte, unix.PathMax)

@@ -71,7 +71,7 @@ func (s Store) install(upload string, m manifest) error {
 	return nil
 }
 
-// savePrevious copies everything that an upload replaces. The unpacked directory is included, because it may be the only
+// savePrevious stores everything that an upload replaces. The unpacked directory is included, because it may be the only
 // form of the application, or contain files that an administrator has edited.
 func (s Store) savePrevious(upload string, m manifest) error {
 	// After the first change, the destinations no longer hold the previous version, so it is saved only once.
@@ -97,7 +97,7 @@ func (s Store) savePrevious(upload string, m manifest) error {
 	return errors.Join(os.Rename(partial, saved), fsutil.SyncDir(s.path(upload, "")))
 }
 
-// save copies the current entries into a new directory.
+// save stores the current entries in a new directory.
 func (f manifestItem) save(to string) error {
 	if _, err := f.inspect(); err != nil {
 		return err
@@ -105,10 +105,16 @@ func (f manifestItem) save(to string) error {
 	if err := os.Mkdir(to, 0o700); err != nil {
 		return err
 	}
+
+	// A setting is small, and an administrator may still edit it in place if the job is interrupted.
+	duplicate := copyEntry
+	if f.isArchive() {
+		duplicate = linkEntry
+	}
 	for _, e := range f.entries() {
 		dir, err := openDir(e.dir())
 		if err == nil {
-			err = copyEntry(dir, e.name(), filepath.Join(to, e.savedName()), 0)
+			err = duplicate(dir, e.name(), filepath.Join(to, e.savedName()))
 			dir.close()
 		}
 		if ignoreMissing(err) != nil {
@@ -306,7 +312,7 @@ func (all workspaces) stageSaved(f manifestItem, savedDir string) error {
 		if err != nil {
 			return err
 		}
-		if err := copyEntry(saved, e.savedName(), staged, 0); err != nil {
+		if err := copyEntry(saved, e.savedName(), staged); err != nil {
 			return err
 		}
 		afterStep()

@@ -216,9 +216,9 @@ func keepFile(dir, file *handle, root, path string, mayLink bool) error {
 
 	// A hard link needs no space, which matters if the failed version has filled the disk.
 	if mayLink && file.is(unix.S_IFREG) {
-		if err := unix.Linkat(unix.AT_FDCWD, file.path(), unix.AT_FDCWD, root+path, unix.AT_SYMLINK_FOLLOW); err == nil {
+		if err := file.link(root + path); err == nil {
 			return nil
 		}
 	}
-	return copyEntry(dir, filepath.Base(path), root+path, 0)
+	return copyEntry(dir, filepath.Base(path), root+path)
 }
