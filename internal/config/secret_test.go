@@ -250,3 +250,21 @@ func TestBalancerURLWithTokenIsRejected(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 }
+
+func TestErrorBelowARevealedSecretHasTheLineOfTheMaskedText(t *testing.T) {
+	const current = "name = 'one'\n[[group]]\nname = 'web'\n[[group.resource]]\nname = 'app'\ntype = 'process'\ncommand = ['/bin/app']\n" +
+		"env.A = '''first\nsecond\nthird'''\nenv.B = '''first\nsecond'''\n"
+	masked, _ := HideSecrets(current)
+	for edited, want := range map[string]int{
+		masked + "typo = 1\n":                                  10,
+		masked + "unfinished\n":                                10,
+		strings.Replace(masked, "env.B", "typo = 1\nenv.B", 1): 9,
+		"typo = 1\n" + masked:                                  1,
+	} {
+		revealed := RevealSecrets(edited, current)
+		_, err := ParseCluster("cluster.toml", []byte(revealed), Environment{})
+		if all := schema.Errors(schema.LocateBeforeReveal(err, revealed, edited)); len(all) != 1 || all[0].Line != want {
+			t.Errorf("want line %d of\n%s\ngot %v", want, edited, all)
+		}
+	}
+}

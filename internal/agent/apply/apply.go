@@ -73,7 +73,8 @@ func (l *Leader) apply(ctx context.Context, req api.ApplyRequest, from *backup.B
 	if err := checkOrigin(st, req.Config); err != nil {
 		return api.Reply{}, err
 	}
-	req.Config = config.RevealSecrets(req.Config, st.ConfigText)
+	submitted := req.Config
+	req.Config = config.RevealSecrets(submitted, st.ConfigText)
 	env := nodeEnvironment(ctx, st)
 	if from != nil {
 		env = from.ExpectNodes(env)
@@ -81,13 +82,15 @@ func (l *Leader) apply(ctx context.Context, req api.ApplyRequest, from *backup.B
 	next, err := config.ParseCluster(cmp.Or(req.File, "cluster.toml"), []byte(req.Config), env)
 	if err != nil {
 		_, reports, _, _ := l.Controller.NodeReports()
-		return api.Reply{}, invalidConfigError(err,
+		return api.Reply{}, invalidConfigError(schema.LocateBeforeReveal(err, req.Config, submitted),
 			"correct the file and apply it again"+mixedVersionHint(l.Self.Node, reports))
 	}
 	if next.Name != st.Cluster {
-		return api.Reply{}, api.Errorf(api.CodeRefused,
-			fmt.Sprintf("set name = %q, or apply the file to the other cluster", st.Cluster),
+		refusal := api.Errorf(api.CodeRefused, fmt.Sprintf("set name = %q, or apply the file to the other cluster", st.Cluster),
 			"the file is for cluster %q, but this cluster is named %q", next.Name, st.Cluster)
+		addProblems(refusal, schema.Error{File: cmp.Or(req.File, "cluster.toml"), Line: schema.LineOfKey(submitted, "name"), Key: "name",
+			Reason: "the name of a cluster cannot be changed"})
+		return api.Reply{}, refusal
 	}
 	for _, unit := range req.DisableUnits {
 		if err := checkUnitToDisable(unit, next); err != nil {
@@ -120,7 +123,8 @@ func (l *Leader) apply(ctx context.Context, req api.ApplyRequest, from *backup.B
 	env.Uncontained = l.checkContainment(ctx, st, old, next)
 	findings.warnings = append(findings.warnings, l.checkAgents(ctx, st, old, next, &env)...)
 	if next, err = config.ParseCluster(cmp.Or(req.File, "cluster.toml"), []byte(req.Config), env); err != nil {
-		return api.Reply{}, invalidConfigError(err, "correct the file or install what is missing, then apply the file again")
+		return api.Reply{}, invalidConfigError(schema.LocateBeforeReveal(err, req.Config, submitted),
+			"correct the file or install what is missing, then apply the file again")
 	}
 	if err := l.checkVersions(ctx, st, draft{Text: req.Config, LeaseEnforcement: string(layer.layer)}); err != nil {
 		return api.Reply{}, err

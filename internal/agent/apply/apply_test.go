@@ -1,7 +1,9 @@
 package apply
 
 import (
+	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -27,6 +29,9 @@ func TestApplyRefusesConfigOfOtherCluster(t *testing.T) {
 		"[[fence]]\nname = \"strip\"\nagent = \"fence_nowhere\"\nnodes = { b = { plug = \"b\" } }\n"})
 	if err == nil || !strings.Contains(err.Error(), `the file is for cluster "two", but this cluster is named "one"`) {
 		t.Error(err)
+	}
+	if refusal, _ := errors.AsType[*api.Error](err); refusal == nil || !slices.Equal(refusal.Lines, []int{1}) {
+		t.Errorf("the line of the name is not marked in %#v", err)
 	}
 }
 

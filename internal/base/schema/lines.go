@@ -33,6 +33,9 @@ func childPath(path, key string) string { return path + keySeparator + key }
 // elementPath returns the path of the n-th element of the array at path.
 func elementPath(path string, n int) string { return path + indexSeparator + strconv.Itoa(n) }
 
+// LineOfKey returns the line of a key at the top of a TOML text, or 0.
+func LineOfKey(text, key string) int { return indexLines(text).lineByPath[childPath("", key)] }
+
 // line returns the line of path, or of the nearest enclosing table that has one.
 func (l *lineIndex) line(path string) int {
 	for {

@@ -112,6 +112,31 @@ func (s *Schema) Reveal(text, from string) string {
 	return b.String()
 }
 
+// LocateBeforeReveal gives the errors about the result of Reveal the lines of the text that Reveal was given. A placeholder has
+// one line, but a secret may have several.
+func LocateBeforeReveal(err error, revealed, given string) error {
+	revealed, given = textfile.Decode(revealed), textfile.Decode(given)
+	after, before, all := indexLines(revealed).spans, indexLines(given).spans, Errors(err)
+	if len(after) != len(before) || len(all) == 0 {
+		return err
+	}
+
+	// Going backward, each correction leaves the lines above it as they are in revealed.
+	for i, span := range slices.Backward(after) {
+		added := strings.Count(revealed[span.from:span.to], "\n") - strings.Count(given[before[i].from:before[i].to], "\n")
+		if added == 0 {
+			continue
+		}
+		first := 1 + strings.Count(revealed[:span.from], "\n")
+		for n, e := range all {
+			if e.Line > first {
+				all[n].Line = max(first, e.Line-added)
+			}
+		}
+	}
+	return joinErrors(all)
+}
+
 // tableNames returns the quoted value of the key "name" by the path of each table that has that key.
 func (l *lineIndex) tableNames(text string) map[string]string {
 	names := map[string]string{}
