@@ -23,8 +23,8 @@ func isHealthPage(path string) bool {
 	return slices.ContainsFunc(parts, isHealthDirectory) || healthPageName.MatchString(parts[len(parts)-1])
 }
 
-// path returns the path that an HTTP probe requests, or "" for other probes.
-func (s Spec) path() string {
+// Path returns the path that an HTTP probe requests, or "" for other probes.
+func (s Spec) Path() string {
 	u, err := url.Parse(s.ForNode("127.0.0.1").URL)
 	if err != nil || s.Kind != KindHTTP {
 		return ""
@@ -49,7 +49,7 @@ func applicationsOf(specs []Spec) []string {
 	for i, s := range specs {
 		names[i] = s.Application
 		if names[i] == "" && s.Kind == KindHTTP {
-			names[i] = applicationAt(s.path())
+			names[i] = applicationAt(s.Path())
 		}
 		if names[i] != "" && !s.AlertOnly && !slices.Contains(deciding, names[i]) {
 			deciding = append(deciding, names[i])

@@ -180,6 +180,16 @@ func (t Tracker) IsLost(application string) bool {
 	})
 }
 
+// FailsOnlyElsewhere reports whether probes fail, and none of them requests a Tomcat application. The ROOT application gets all paths
+// that belong to no other one, for which Tomcat responds with the status 404 without it.
+func (t Tracker) FailsOnlyElsewhere(application string) bool {
+	failed := t.probes.filter(func(p *probeState) bool { return p.isFailed() })
+	return len(failed) > 0 && !failed.any(func(p *probeState) bool {
+		lacksRoot := application == rootApplication && p.last.HTTPStatus == http.StatusNotFound
+		return p.cfg.requestsDeployment(application) || p.cfg.path == "" || lacksRoot
+	})
+}
+
 // UnconfirmedProbes returns cluster.ResourceReport.UnconfirmedProbes.
 func (t Tracker) UnconfirmedProbes() []string {
 	return t.probes.filter(func(p *probeState) bool { return !p.unproven && (!p.passedSinceStart || p.isFailed()) }).names()

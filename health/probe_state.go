@@ -45,7 +45,7 @@ type probeConfig struct {
 
 func newProbeConfig(s Spec, application string) *probeConfig {
 	return &probeConfig{
-		name: s.Name, kind: s.Kind, application: application, path: s.path(), port: s.TargetPort(), alertOnly: s.AlertOnly,
+		name: s.Name, kind: s.Kind, application: application, path: s.Path(), port: s.TargetPort(), alertOnly: s.AlertOnly,
 		fall: max(s.Fall, 1), rise: max(s.Rise, 1), failureDelay: s.FailureDelay,
 		maxLatency: cmp.Or(s.MaxLatency, defaultMaxLatency), pendingPeriod: s.PendingPeriod(), timeoutWeight: s.timeoutWeight(),
 	}

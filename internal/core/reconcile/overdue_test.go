@@ -20,7 +20,7 @@ type timedService struct {
 
 func newTimedService(loggedStartup time.Duration) *timedService {
 	s := &timedService{now: time.Unix(1_000_000, 0)}
-	s.Machine = NewMachine(MachineConfig{Probes: []health.Spec{{Name: "web", Kind: health.KindHTTP, Fall: 3, Rise: 1}},
+	s.Machine = NewMachine(MachineConfig{Probes: []health.Spec{{Name: "web", Kind: health.KindHTTP, URL: "http://127.0.0.1/shop/", Fall: 3, Rise: 1}},
 		Policy: cluster.ResourcePolicy{PendingTimeout: 3 * time.Minute}, LogHint: "the journal"})
 	s.run = resources.Status{Running: true, Since: s.now.Add(-time.Hour), StartupTook: loggedStartup}
 	s.respond(health.Pass, 5*time.Second)
@@ -121,5 +121,15 @@ func TestFailedConnectorExplainsAFailedRestartOutsideTheCluster(t *testing.T) {
 	s.run.FailedConnectors = []resources.FailedConnector{{Port: 8443, Cause: "keystore password was incorrect"}}
 	if _, snap := s.respond(health.Fail, 4*time.Minute); !strings.HasPrefix(snap.Failure.String(), "the connector") {
 		t.Errorf("got %q", snap.Failure)
+	}
+}
+
+func TestMissingApplicationExplainsOnlyItsOwnProbe(t *testing.T) {
+	for missing, isCause := range map[string]bool{"shop": true, "shop##2": true, "old": false, "ROOT": false} {
+		s := newTimedService(10 * time.Second)
+		s.run.Redeploying, s.run.ApplicationMissing = missing, true
+		if _, snap := s.respond(health.Wrong, time.Minute); snap.ApplicationMissing != isCause || (snap.Redeploying != "") != isCause {
+			t.Errorf("without %s, the snapshot is %+v", missing, snap)
+		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"hacluster/health"
 	"hacluster/internal/core/catalog"
 	"hacluster/internal/core/cluster"
+	"hacluster/resources"
 )
 
 // TakeSnapshot returns the state of the resource at now. The Machine remembers what it has reported, because later
@@ -75,7 +76,12 @@ func (m *Machine) buildSnapshot(probes health.Assessment, now time.Time) Resourc
 		snap.FailedParts, snap.UnconfirmedProbes = m.failedParts(), m.probes.tracker.UnconfirmedProbes()
 		snap.LostApplications = m.lostApplications()
 		m.addSilence(&snap, now)
-		snap.Redeploying, snap.ApplicationMissing = catalog.ValidText(st.Redeploying), st.ApplicationMissing
+
+		// An application that was removed on purpose neither explains nor excuses the failure of another one.
+		isUnrelated := st.ApplicationMissing && m.probes.tracker.FailsOnlyElsewhere(resources.WithoutVersion(st.Redeploying))
+		if !isUnrelated {
+			snap.Redeploying, snap.ApplicationMissing = catalog.ValidText(st.Redeploying), st.ApplicationMissing
+		}
 		snap.SessionError = catalog.ValidText(st.SessionError)
 	}
 	if m.observed.keepsFailing {
