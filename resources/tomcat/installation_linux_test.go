@@ -3,6 +3,7 @@ package tomcat
 import (
 	"archive/zip"
 	"bytes"
+	"context"
 	"errors"
 	"maps"
 	"os"
@@ -11,6 +12,7 @@ import (
 	"slices"
 	"testing"
 	"testing/fstest"
+	"time"
 
 	"hacluster/internal/app/installation"
 	"hacluster/internal/core/catalog"
@@ -111,4 +113,27 @@ func FuzzInstallation(f *testing.F) {
 			}
 		}
 	})
+}
+
+// scriptedUnit is a running Tomcat that starts with initScript.
+type scriptedUnit struct{ flakyUnit }
+
+func (*scriptedUnit) CheckStart(context.Context) (resources.StartCheck, error) {
+	return initScript, nil
+}
+
+// Tomcat writes its tracker last.
+func TestDirectoryThatTomcatIsUnpackingIsNoProblem(t *testing.T) {
+	const header = "22-Dec-2026 06:53:09.400 INFO [Catalina-utility-1] org.apache.catalina.startup.HostConfig."
+	for log, want := range map[string]catalog.Code{
+		startedLog: catalog.CheckPartlyUnpacked,
+		startedLog + header + "deployWAR Deploying web application archive [/srv/webapps/app.war]\n": "",
+	} {
+		d := newLimitedDriver(&scriptedUnit{flakyUnit{queries: 1}}, time.Minute)
+		d.spec = newInstallation(t, "rm $T $JAR")
+		readAll(&d.logs.parser, log)
+		if got := d.CheckRunning(t.Context()); got.Code != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
 }

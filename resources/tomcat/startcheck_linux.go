@@ -46,7 +46,16 @@ func (d *driver) CheckRunning(ctx context.Context) catalog.Message {
 	if err != nil {
 		return catalog.Message{} // The status query reports that systemd does not respond.
 	}
-	return d.unpacked.Check(ctx, installation.Describe(unit, d.spec))
+	problem := d.unpacked.Check(ctx, installation.Describe(unit, d.spec))
+	if problem.IsZero() {
+		return problem
+	}
+
+	// Tomcat writes its tracker last, so a directory looks incomplete while Tomcat unpacks it. The log is read after the directory.
+	if st, err := d.Status(ctx); err == nil && (st.Deploying || st.Redeploying != "") {
+		return catalog.Message{}
+	}
+	return problem
 }
 
 // systemJavaPatterns returns where the start scripts search for Java if no variable names it.
