@@ -232,7 +232,11 @@ func (c Connector) hasWildcardAddress() bool {
 
 // routingProblems checks the jvmRoute and AJP secret of a Tomcat that is behind a load balancer.
 func (t Tomcat) routingProblems(node string, nodes map[string]Facts, members []Member) (found []string) {
-	behindBalancer := slices.ContainsFunc(t.Connectors, func(c Connector) bool { return c.AJP && c.Exposed })
+	// An open AJP port suggests a balancer that the cluster does not know, but only two running Tomcats can share the users.
+	runsTwice := slices.ContainsFunc(slices.Collect(maps.Keys(nodes)), func(other string) bool {
+		return other != node && slices.ContainsFunc(nodes[other].Tomcats, func(o Tomcat) bool { return o.Base == t.Base })
+	})
+	behindBalancer := runsTwice && slices.ContainsFunc(t.Connectors, func(c Connector) bool { return c.AJP && c.Exposed })
 	checkRoute := !slices.Contains(t.Unknown, routeAttribute)
 	for _, m := range members {
 		if !t.matchesMember(m, nodes[node]) {

@@ -239,3 +239,12 @@ func TestCheckClocks(t *testing.T) {
 		}
 	}
 }
+
+func TestColdPairNeedsNoRouteForItsAJPPort(t *testing.T) {
+	found := CheckTomcats(map[string]Facts{"tomcat1": {Tomcats: []Tomcat{validTomcat("")}}, "tomcat2": {}}, nil)
+	for _, f := range found {
+		if f.IsProblem {
+			t.Error(f.Text)
+		}
+	}
+}
