@@ -129,7 +129,7 @@ func (g Group) Coverage(parsed config.Group) (checks, restarts string) {
 		restarts += ", or a hang of " + timefmt.Setting(parsed.Resources[0].HungTimeout)
 	}
 	if detectsErrors {
-		restarts += fmt.Sprintf(", or %.0f minutes of errors. Before a long task that causes errors, run `hactl maintenance on`",
+		restarts += fmt.Sprintf(", or %.0f minutes of errors. Before a long task that causes errors, run `hactl maintenance on --for 2h`",
 			parsed.FailingTimeout.Minutes())
 	}
 	return checks, restarts
