@@ -68,6 +68,9 @@ func (cmd *driftCmd) run(ctx context.Context) error {
 		err = cmd.show(all, len(compared))
 	}
 
+	if cmd.ShowValues && report.AreValuesHidden && len(all) > 0 {
+		cmd.env.warnf("only administrators can see the values, because the files may contain passwords")
+	}
 	for _, o := range report.Omitted {
 		if cmd.selects(o.Path) || isUnder(cmd.File, o.Path) {
 			cmd.env.warnf("not compared: %s", o)

@@ -374,7 +374,8 @@ func (c *trackedCheck) addTo(o *cluster.Observation) {
 	case cluster.OutsidePassed:
 		o.Since = uint32(c.passingSince.Unix())
 	case cluster.OutsideFailed:
-		o.FailedAfter, o.Error = uint32(c.failedAfter/time.Second), classifyError(c.latest)
+		o.FailedAfter = uint32(c.failedAfter / time.Second)
+		fallthrough
 	case cluster.OutsideNeverPassed, cluster.OutsideSkipped:
 		o.Error, o.HTTPStatus = classifyError(c.latest), uint32(c.latest.HTTPStatus)
 	}

@@ -266,3 +266,14 @@ func TestTryPorts(t *testing.T) {
 		}
 	}
 }
+
+func TestFailedCheckReportsItsHTTPStatus(t *testing.T) {
+	c := trackedCheck{hasPassed: true}
+	for range minFailures {
+		c.record(health.Result{Outcome: health.Wrong, HTTPStatus: http.StatusForbidden}, time.Time{}, 0)
+	}
+	var got cluster.Observation
+	if c.addTo(&got); got.Result != cluster.OutsideFailed || got.HTTPStatus != http.StatusForbidden {
+		t.Errorf("got %+v", got)
+	}
+}

@@ -305,6 +305,9 @@ func (det *Detector) compareWith(ctx context.Context, g *group, peer string, pat
 		case d.Kind != "":
 			found = []Difference{d}
 		}
+		if len(found) == 0 && c.hasFailedAccess(key) {
+			found = []Difference{{Kind: OtherAccess}}
+		}
 		if len(found) == 0 && local.Files[key].Load == AwaitsRestart && remote.Inventory.Files[key].Load == Loaded {
 			found = []Difference{{Kind: NotLoaded}}
 		}
@@ -335,31 +338,48 @@ func combineErrors(local, remote error) error {
 // compareValues returns the values that differ in a changed file, or just d if the file has none on either member.
 func (det *Detector) compareValues(ctx context.Context, g *group, key string, d Difference, local *reading,
 	patience time.Duration) ([]Difference, error) {
-	here, err := det.readEntries(ctx, g, key, patience)
-	if err != nil {
-		return nil, err
+	readBoth := func(displayedHere, displayedThere []string) (here, there []Entry, err error) {
+		if here, err = det.readEntries(ctx, g, key, displayedHere, patience); err != nil {
+			return nil, nil, err
+		}
+		resp, err := det.query(ctx, d.Owner, Request{Group: g.name, File: d.File, Key: key, Displayed: displayedThere}, patience)
+		return here, resp.Entries, err
 	}
-	there, err := det.query(ctx, d.Owner, Request{Group: g.name, File: d.File, Key: key}, patience)
+
+	// The checksums show which values differ.
+	here, there, err := readBoth([]string{}, []string{})
 	if err != nil {
 		return nil, err
 	}
 
 	mustDiffer := automaticSet(local.tables, nil).Differ
-	d.HasPerNodeValues = d.Kind == Changed && hasPerNodeValues(d.File, here, there.Entries, mustDiffer)
-	d.HasOtherKeyPassword = hasOtherKeyPasswords(here, there.Entries)
-	if len(here) == 0 || len(there.Entries) == 0 {
+	d.HasPerNodeValues = d.Kind == Changed && hasPerNodeValues(d.File, here, there, mustDiffer)
+	d.HasOtherKeyPassword = hasOtherKeyPasswords(here, there)
+	if len(here) == 0 || len(there) == 0 {
 		return []Difference{d}, nil
 	}
 	isServerXML := slices.ContainsFunc(local.installations, func(in installation.Installation) bool { return in.ConfigFile == d.File })
+	compare := compareEntries
 	if isServerXML && d.HasPerNodeValues {
-		return compareServerXML(d, here, there.Entries, mustDiffer), nil
+		compare = compareServerXML
 	}
-	return compareEntries(d, here, there.Entries, mustDiffer), nil
+	found := compare(d, here, there, mustDiffer)
+
+	// Redaction is slow, so only the few values that are reported get it.
+	displayedHere, displayedThere := listDisplayed(found)
+	if len(displayedHere)+len(displayedThere) == 0 {
+		return found, nil
+	}
+	if here, there, err = readBoth(displayedHere, displayedThere); err != nil {
+		return nil, err
+	}
+	addValues(found, here, there)
+	return found, nil
 }
 
-func (det *Detector) readEntries(ctx context.Context, g *group, key string, patience time.Duration) ([]Entry, error) {
+func (det *Detector) readEntries(ctx context.Context, g *group, key string, displayed []string, patience time.Duration) ([]Entry, error) {
 	entries, err := useReader(ctx, g, patience, func() ([]Entry, error) {
-		return g.reader.readEntries(key, perNodePattern(det.cfg.NodeNames()))
+		return g.reader.readEntries(key, displayed, perNodePattern(det.cfg.NodeNames()))
 	})
 	if err != nil {
 		return nil, temporaryError{err} // The file was readable a moment ago.

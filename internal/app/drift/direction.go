@@ -35,6 +35,9 @@ func (d Difference) mayBeNewer(from side) bool {
 	if d.ID.IsImportedCertificate() {
 		return false
 	}
+	if d.isAboutAccess() {
+		return d.copyFrom(from).Change.IsAccessOnly
+	}
 	if d.State == Behind || d.State == Expired {
 		return from == fromOwner
 	}
@@ -46,7 +49,7 @@ func (d Difference) mayBeNewer(from side) bool {
 
 // advisedSide returns the source of the copy that a remedy would name.
 func (d Difference) advisedSide() side {
-	if d.State == Ahead || d.isOnlyCopy() {
+	if d.State == Ahead || d.isOnlyCopy() || d.Evidence.OnNode.IsAccessOnly {
 		return fromNode
 	}
 	return fromOwner
@@ -62,6 +65,9 @@ func (d Difference) copyFrom(from side) cluster.Copy {
 
 // gatherEvidence returns the Evidence for a difference of the file with a key.
 func (c *comparison) gatherEvidence(d Difference, key string, versions []Difference) Evidence {
+	if d.isAboutAccess() {
+		return c.gatherAccessEvidence(key)
+	}
 	if d.State == "" || d.State == Packaged {
 		return Evidence{}
 	}
@@ -158,7 +164,7 @@ func summarizeChanges(all []Difference, from side, quote func([]string) string) 
 		merged.IsApplication, merged.IsKey = merged.IsApplication || c.IsApplication, merged.IsKey || c.IsKey
 		merged.IsRemoved, merged.HasPrevious = merged.IsRemoved && c.IsRemoved, merged.HasPrevious && c.HasPrevious
 		merged.IsAdded, merged.IsPreviousUnfit = merged.IsAdded && c.IsAdded, merged.IsPreviousUnfit || c.IsPreviousUnfit
-		merged.NeedsManualUndo = merged.NeedsManualUndo || c.NeedsManualUndo
+		merged.NeedsManualUndo, merged.IsAccessOnly = merged.NeedsManualUndo || c.NeedsManualUndo, merged.IsAccessOnly && c.IsAccessOnly
 		if merged.PreviousExpiry.IsZero() {
 			merged.PreviousExpiry = c.PreviousExpiry
 		}

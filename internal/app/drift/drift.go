@@ -62,6 +62,8 @@ type Report struct {
 	Omitted []Omission `json:"omitted,omitempty"`
 	// Advice says what to do about the differences whose direction is not "copy".
 	Advice []catalog.Message `json:"advice,omitempty"`
+	// AreValuesHidden means that the differences name only files, because the caller is no administrator.
+	AreValuesHidden bool `json:"are_values_hidden,omitempty"`
 }
 
 // An Omission is a file, directory or resource that is not compared.
@@ -145,6 +147,8 @@ type Difference struct {
 
 	isBeingReplaced  bool // by the running deployment
 	wasServedByOwner bool
+	// nodeEntry and ownerEntry are the entries that differ, as in identifyEntry. One is empty if that member lacks the entry.
+	nodeEntry, ownerEntry string
 }
 
 // FileID identifies a compared file on every member, even if the members have installed the service in different places.
@@ -182,6 +186,7 @@ const (
 	Changed     Kind = "changed"
 	Version     Kind = "version"      // File names a program, of which the nodes have different versions.
 	Unreadable  Kind = "unreadable"   // The service can read the file on only one of the nodes.
+	OtherAccess Kind = "access"       // The contents are equal, but a service has failed since the file got another mode or owner.
 	Equal       Kind = "equal"        // A value that must differ is the same on both nodes.
 	Nowhere     Kind = "nowhere"      // Neither node has the file, so the path may be wrong.
 	NotLoaded   Kind = "not-loaded"   // The files are equal, but the service on Node has not restarted since its file changed.
@@ -211,6 +216,8 @@ func (d Difference) Text() string {
 		return "has version " + d.NodeValue + " on " + d.Node + ", but " + d.OwnerValue + " on " + d.Owner
 	case Unreadable:
 		return "can be read by the service on only one of the nodes"
+	case OtherAccess:
+		return "was given another mode or owner before a failure"
 	case NotCompared:
 		return "was not compared: " + d.Why
 	case NotLoaded:

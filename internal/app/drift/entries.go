@@ -9,6 +9,7 @@ import (
 	"io"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -26,7 +27,7 @@ type Entry struct {
 	Sum        string `json:"sum"`
 	NeutralSum string `json:"neutral_sum,omitempty"`  // Like Sum, without the parts that normally differ between nodes.
 	PerNodeSum string `json:"per_node_sum,omitempty"` // The checksum of those parts, if there are any.
-	Display    string `json:"display,omitempty"`      // The value, redacted and truncated.
+	Display    string `json:"display,omitempty"`      // The value, redacted and truncated. See Request.Displayed.
 	// HasSyntaxError marks the line of an XML file at which parsing has failed.
 	HasSyntaxError bool `json:"has_syntax_error,omitempty"`
 	// KeyPasswordSum is the checksum of the passwords of keys and keystores that a line or a property assigns, if there are any.
@@ -44,6 +45,8 @@ const (
 	// each key repeats the whole path, and the service may control the file.
 	maxPath, maxEntries = 1 << 10, 50_000
 	maxDisplayRunes     = 80
+	// maxRedactedBytes bounds the time of a redaction. A longer value is hidden, because its beginning may be half of a secret.
+	maxRedactedBytes = 16 << 10
 
 	lineKeyPrefix = "line "
 )
@@ -61,7 +64,8 @@ var nonSecretKeyPattern = regexp.MustCompile(`(?i)(^|[/@.])(port|address|host|pr
 type entryParser struct {
 	private       bool           // The file is not world-readable.
 	isRootOnly    bool           // Only root can read the file.
-	checksumsOnly bool           // Leave Display empty. Redaction takes 100 times as long as parsing.
+	checksumsOnly bool           // Leave Display empty, and spend no time on finding secrets.
+	displayed     []string       // See Request.Displayed. Redaction takes 100 times as long as parsing.
 	perNode       *regexp.Regexp // See perNodePattern. If it is nil, NeutralSum stays empty.
 	keyPassword   *regexp.Regexp // See keyPasswordPattern. If it is nil, KeyPasswordSum stays empty.
 	entries       []Entry
@@ -71,9 +75,18 @@ type entryParser struct {
 // example an element named "password".
 func (ep *entryParser) add(key, value string, secretContext bool) {
 	entry := Entry{Key: key, Sum: checksum([]byte(value))}
+
+	// The patterns are slow, so they are not spent on an entry that readEntries will drop.
+	isUnwanted := len(ep.displayed) > 0 && !ep.displays(key)
+	if isUnwanted || !ep.checksumsOnly && len(ep.entries) >= maxSentEntries {
+		ep.entries = append(ep.entries, entry)
+		return
+	}
 	if ep.perNode != nil {
-		neutral := ep.perNode.ReplaceAllString(value, "\x00")
-		parts := ep.perNode.FindAllString(value, -1)
+		neutral, parts := value, ep.perNode.FindAllString(value, -1)
+		if len(parts) > 0 {
+			neutral = ep.perNode.ReplaceAllString(value, "\x00")
+		}
 		if perNodeKey.MatchString(key) {
 			neutral, parts = "", []string{value}
 		}
@@ -87,14 +100,35 @@ func (ep *entryParser) add(key, value string, secretContext bool) {
 			entry.KeyPasswordSum = checksum([]byte(strings.Join(passwords, " ")))
 		}
 	}
-	if !ep.checksumsOnly {
+	if ep.displays(key) {
 		entry.Display = ep.display(key, value, secretContext)
 	}
 	ep.entries = append(ep.entries, entry)
 }
 
+// displays reports whether the entry with this key gets a Display.
+func (ep *entryParser) displays(key string) bool {
+	return ep.displaysAny() && (ep.displayed == nil || slices.Contains(ep.displayed, identifyEntry(key)))
+}
+
+func (ep *entryParser) displaysAny() bool {
+	return !ep.checksumsOnly && (ep.displayed == nil || len(ep.displayed) > 0)
+}
+
+// identifyEntry returns the checksum of a key, which may itself be a secret, or "" for the key of no entry. Like JSON on the way to
+// another member, it replaces each byte that is not UTF-8.
+func identifyEntry(key string) string {
+	if key == "" {
+		return ""
+	}
+	return checksum([]byte(string([]rune(key))))
+}
+
 // display returns the value of Entry.Display.
 func (ep *entryParser) display(key, value string, secretContext bool) string {
+	if len(value) > maxRedactedBytes {
+		return Hidden
+	}
 	shown := strings.Join(strings.Fields(secret.Redact(value)), " ")
 	if shown != "" && (secretContext || ep.isSecretKey(key)) {
 		return Hidden
@@ -118,9 +152,9 @@ func checksum(b []byte) string {
 	return hex.EncodeToString(s[:12])
 }
 
-// suggestsSecret reports whether text looks like the name of a secret. It is always false with checksumsOnly.
+// suggestsSecret reports whether text looks like the name of a secret. It is always false if no value is displayed.
 func (ep *entryParser) suggestsSecret(text string) bool {
-	return !ep.checksumsOnly && secret.IsSensitiveName(text)
+	return ep.displaysAny() && secret.IsSensitiveName(text)
 }
 
 // parse splits a file into XML values, properties or lines, depending on its name. It returns false if the file is
@@ -187,7 +221,7 @@ func (ep *entryParser) parseProperties(text []byte) error {
 		if isKeySecret && !ep.checksumsOnly {
 			entry.Line = findLines()[key]
 		}
-		if (isKeyQuoted || isValueQuoted) && !ep.checksumsOnly { // Redaction does not recognize a secret in quoted text.
+		if (isKeyQuoted || isValueQuoted) && ep.displays(savedKey) { // Redaction does not recognize a secret in quoted text.
 			entry.Display = ep.display(key, value, isKeySecret)
 		}
 	}
@@ -218,7 +252,8 @@ func (ep *entryParser) parseLines(text, commentPrefix string) {
 		if commentPrefix != "" && (content == "" || strings.HasPrefix(content, commentPrefix)) {
 			continue
 		}
-		ep.add(lineKeyPrefix+strconv.Itoa(i+1), line, isAllSecret || ep.isSecretLine(previous, line))
+		key := lineKeyPrefix + strconv.Itoa(i+1)
+		ep.add(key, line, isAllSecret || ep.displays(key) && ep.isSecretLine(previous, line))
 		previous = content
 	}
 }
@@ -231,7 +266,7 @@ func (ep *entryParser) isSecretLine(previous, line string) bool {
 		return true
 	}
 	// The line mentions a secret, but redaction cannot find the value.
-	return ep.suggestsSecret(line) && secret.Redact(line) == line
+	return len(line) > maxRedactedBytes || ep.suggestsSecret(line) && secret.Redact(line) == line
 }
 
 // isProperties reports whether name is a Java properties file. Such files are text even if they are not

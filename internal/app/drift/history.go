@@ -116,6 +116,8 @@ type record struct {
 	// Known lists the revisions that the next change will follow, oldest first.
 	Known []RevisionID `json:"known,omitempty"`
 	Trial trial        `json:"trial,omitzero"`
+	// Access is about the mode and the owner.
+	Access accessRecord `json:"access,omitzero"`
 	// EarlierSumAt is set while Sum is from an earlier parserVersion. It is when that version last saved the history.
 	EarlierSumAt time.Time `json:"earlier_sum_at,omitzero"`
 }
@@ -162,6 +164,12 @@ func (h *history) update(local *reading, isOwner bool) {
 			if file.isDeployed && r.AtStart != (startContent{}) {
 				r.AtStart, h.isDirty = startContent{}, true
 			}
+			h.Files[key] = r
+		}
+		if r.ID != 0 && !local.replaced[key] {
+			access := r.Access.update(file)
+			h.isDirty = h.isDirty || access.Current != r.Access.Current
+			r.Access = access
 			h.Files[key] = r
 		}
 

@@ -64,7 +64,10 @@ type File struct {
 	Certificate []byte `json:"certificate,omitempty"`
 	// Trial says whether the group has worked with the content.
 	Trial trial `json:"trial,omitzero"`
+	// FailedAccess is set if a service has failed since the file got another mode or owner.
+	FailedAccess trial `json:"failed_access,omitzero"`
 
+	access     string // see fsutil.DescribeAccess
 	sharedSum  string // see fileDigest
 	changeTime time.Time
 	readBy     Process // the running service, if it reads the file only at its start

@@ -122,6 +122,7 @@ func (det *Detector) ObserveServices(st *cluster.State, report *cluster.Report, 
 		}
 		o, own := &h.Observed, report.Groups[g.name]
 		hasChanged := o.observe(policy, st.Groups[g.name], g.node, own, wall)
+		o.observeAccess(st.IsReportedUnreachable(g.name, g.node), wall)
 		h.isDirty = h.isDirty || hasChanged
 		g.member = cluster.MemberCondition{Service: o.service, NeedsManualCopy: isWindows,
 			MissedMigration: st.FindMissedMigration(g.name, g.node, own.Archives) != nil}

@@ -28,6 +28,9 @@ type observation struct {
 	runs         map[string]*serviceRun // by resource
 	worksSince   time.Time              // zero unless the services work
 	failingUntil time.Time              // when a service was last seen to fail
+	// isUnreachable means that the other nodes cannot use the services. That neither proves a file nor speaks against it, because
+	// the nodes may be the only clients that are locked out.
+	isUnreachable bool
 
 	// isNew means that the next reading may find another outcome, or that the advice needs a current comparison. That is also
 	// the case at provenAt, when a loaded file will have worked for provingTime.
@@ -147,6 +150,17 @@ func (o *observation) observe(g cluster.GroupPolicy, gs cluster.GroupState, node
 	return isDirty
 }
 
+// observeAccess notes whether the other nodes can use the services. The time in which they cannot does not count as working.
+func (o *observation) observeAccess(isUnreachable bool, now time.Time) {
+	if isUnreachable == o.isUnreachable {
+		return
+	}
+	o.isUnreachable, o.isNew = isUnreachable, true
+	if !o.worksSince.IsZero() {
+		o.worksSince = now
+	}
+}
+
 func (o *observation) observeRun(run *serviceRun, r cluster.ResourceReport, now time.Time) {
 	// A start that the checks refuse has failed because of the files as they are now.
 	isStarting := r.State == cluster.StateOnlinePending || r.Restart == cluster.RestartIneligible
@@ -207,7 +221,7 @@ func (h *history) shiftTimes(step time.Duration) {
 		}
 	}
 	for key, r := range h.Files {
-		shift(&r.Trial.ChangedAt, &r.Trial.LoadedAt)
+		shift(&r.Trial.ChangedAt, &r.Trial.LoadedAt, &r.Access.Trial.ChangedAt, &r.Access.Trial.LoadedAt)
 		h.Files[key] = r
 	}
 	h.isDirty = true

@@ -21,6 +21,9 @@ type Request struct {
 	// If File is set, the entries of that file are requested instead.
 	File string `json:"file,omitempty"`
 	Key  string `json:"key,omitempty"`
+	// Displayed lists the entries that need a Display, as in identifyEntry. The response may leave out the others. With an empty
+	// list, it has all entries without a Display, and with nil, all entries with one.
+	Displayed []string `json:"displayed,omitzero"`
 	// Patience is how long the member may read before it responds with its progress.
 	Patience time.Duration `json:"patience_ns,omitempty"`
 	// Peer is the member with which to compare. If it is empty, that is the owner.
@@ -147,7 +150,7 @@ func (det *Detector) respond(ctx context.Context, from string, req Request) (Res
 	}
 	patience := min(cmp.Or(req.Patience, minPatience), maxPatience)
 	if req.File != "" {
-		entries, err := det.readEntries(ctx, g, req.Key, patience)
+		entries, err := det.readEntries(ctx, g, req.Key, req.Displayed, patience)
 		return Response{Entries: entries}, err
 	}
 

@@ -319,7 +319,7 @@ func (r *reader) addEdits(ctx context.Context, out *reading, in installation.Ins
 func (r *reader) describeInstalled(ctx context.Context, out *reading, in installation.Installation, key string, info fs.FileInfo) (File, error) {
 	file, err := r.describe(ctx, out, in.Files, key, info)
 	if servicefs.IsDenied(err) {
-		return File{Sum: unreadable}, nil
+		return File{Sum: unreadable, access: fsutil.DescribeAccess(info), changeTime: fsutil.ChangeTime(info)}, nil
 	}
 	if errors.Is(err, servicefs.ErrTooManyEntries) {
 		out.omitFile(key, whyTooManyFiles)
@@ -370,11 +370,12 @@ func (r *reader) describe(ctx context.Context, out *reading, files servicefs.FS,
 	changeTime := slices.MaxFunc([]time.Time{digest.changeTime, digest.changedAfter}, time.Time.Compare)
 	isOptional := func(in installation.Installation) bool { return in.IsOptional(path) }
 	return File{Sum: digest.sum, sharedSum: digest.sharedSum, PerNode: digest.perNode, IsPackaged: digest.isPackaged, changeTime: changeTime,
-		IsOptional: digest.isPackaged && slices.ContainsFunc(out.installations, isOptional)}, nil
+		access: fsutil.DescribeAccess(info), IsOptional: digest.isPackaged && slices.ContainsFunc(out.installations, isOptional)}, nil
 }
 
 // readEntries returns the entries of a file, or nil if it is not text. It never discloses a file that is not compared.
-func (r *reader) readEntries(key string, perNode *regexp.Regexp) ([]Entry, error) {
+// displayed is Request.Displayed.
+func (r *reader) readEntries(key string, displayed []string, perNode *regexp.Regexp) ([]Entry, error) {
 	if r.latest != nil && parseKey(key).IsRegistryKey() {
 		return r.latest.readRegistryEntries(key, perNode), nil
 	}
@@ -406,7 +407,7 @@ func (r *reader) readEntries(key string, perNode *regexp.Regexp) ([]Entry, error
 		}
 	}
 	parser := entryParser{private: isWindows || audience != servicefs.Everyone, isRootOnly: audience == servicefs.OnlyRoot, perNode: perNode,
-		keyPassword: keyPasswordPattern(r.latest.installations)}
+		keyPassword: keyPasswordPattern(r.latest.installations), displayed: displayed}
 	parse := parser.parse
 	if isUnit {
 		parse = parser.parseUnit
@@ -419,6 +420,9 @@ func (r *reader) readEntries(key string, perNode *regexp.Regexp) ([]Entry, error
 		for i, entry := range entries {
 			entries[i].Display, entries[i].IsKeySecret = Hidden, !strings.HasPrefix(entry.Key, lineKeyPrefix)
 		}
+	}
+	if len(displayed) > 0 {
+		entries = slices.DeleteFunc(entries, func(e Entry) bool { return !parser.displays(e.Key) })
 	}
 	return entries, nil
 }

@@ -44,6 +44,10 @@ func (t trial) hasWorkedWith(content, sum string) bool {
 	return content == sum && t.Outcome == cluster.OutcomeWorked || slices.Contains(t.Worked, abbreviateSum(content))
 }
 
+func (t trial) hasSameResult(o trial) bool {
+	return t.Outcome == o.Outcome && t.Lead == o.Lead && t.LoadedAt.Equal(o.LoadedAt)
+}
+
 func (t trial) withSuccess() trial {
 	return trial{ChangedAt: t.ChangedAt, Outcome: cluster.OutcomeWorked, Worked: t.Worked}
 }
@@ -177,7 +181,7 @@ func (o *observation) judge(t trial, use fileUse, changedAt, now time.Time) tria
 	hasPartlyFailed := works && !faultAt.IsZero() && (isLoaded || directlyPrecedes(faultAt))
 	hasFailed := isLoaded && !o.failingUntil.Before(t.LoadedAt) || !works && o.WasRunning && directlyPrecedes(o.FailedAt)
 
-	if works && isLoaded && faultAt.IsZero() {
+	if works && isLoaded && faultAt.IsZero() && !o.isUnreachable {
 		provenAt := later(o.worksSince, t.LoadedAt).Add(provingTime)
 		if now.After(provenAt) {
 			return t.withSuccess()
@@ -211,7 +215,9 @@ func (h *history) judgeFiles(local *reading, now time.Time) {
 	for resource, process := range local.processes {
 		o.noteProcess(resource, process)
 	}
-	for key, file := range local.Files {
+	for key := range local.Files {
+		h.judgeAccess(local, key, now)
+		file := local.Files[key]
 		r, isRecorded := h.Files[key]
 		if !isRecorded || r.Sum != file.Sum {
 			continue
@@ -228,8 +234,7 @@ func (h *history) judgeFiles(local *reading, now time.Time) {
 			if r.Origin != OriginTracked && r.Trial.Outcome.IsFailure() { // The file has differed from the beginning.
 				r.Trial.Outcome, r.Trial.Lead = cluster.OutcomeLoaded, 0
 			}
-			isSame := r.Trial.Outcome == before.Outcome && r.Trial.Lead == before.Lead && r.Trial.LoadedAt.Equal(before.LoadedAt)
-			h.Files[key], h.isDirty = r, h.isDirty || !isSame
+			h.Files[key], h.isDirty = r, h.isDirty || !r.Trial.hasSameResult(before)
 		}
 
 		file.Trial = r.Trial

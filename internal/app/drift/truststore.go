@@ -21,7 +21,7 @@ import (
 // maxImportedBytes limits the certificates of one store, which must fit into one message.
 const maxImportedBytes = 512 << 10
 
-const whyStoreUnreadable = "it is missing, damaged or encrypted, or the service may not read it"
+const whyStoreUnreadable = "it is missing, damaged, encrypted or larger than 4 MiB, or the service may not read it"
 
 // A parsedTrustStore is the content that a store had at a stamp.
 type parsedTrustStore struct {

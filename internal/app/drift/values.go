@@ -16,7 +16,7 @@ import (
 const maxDifferencesPerFile = 20
 
 // compareEntries refines the Difference d of a file into one for each value, except those that are selected by differ or
-// normally differ between nodes. Both lists must have entries.
+// normally differ between nodes. Both lists must have entries. The values themselves are left to addValues.
 func compareEntries(d Difference, here, there []Entry, differ []Selector) (all []Difference) {
 	add := func(a, b Entry) {
 		key := cmp.Or(a.Key, b.Key)
@@ -25,12 +25,7 @@ func compareEntries(d Difference, here, there []Entry, differ []Selector) (all [
 			return
 		}
 		if !slices.ContainsFunc(differ, func(v Selector) bool { return v.matches(d.File, key) }) {
-			d.Key, d.NodeValue, d.OwnerValue = text.Abbreviate(key, maxReportedLength), a.Display, b.Display
-			if a.Key == "" && b.Display == "" { // An element without text has no value to show.
-				d.OwnerValue = "(present)"
-			} else if b.Key == "" && a.Display == "" {
-				d.NodeValue = "(present)"
-			}
+			d.Key, d.nodeEntry, d.ownerEntry = text.Abbreviate(key, maxReportedLength), identifyEntry(a.Key), identifyEntry(b.Key)
 			if a.IsKeySecret || b.IsKeySecret {
 				d.Key = d.describeLines(a.Line, b.Line)
 			}
@@ -73,6 +68,44 @@ func compareEntries(d Difference, here, there []Entry, differ []Selector) (all [
 		delete(theirs, e.Key)
 	}
 	return all
+}
+
+// listDisplayed returns the entries that addValues needs from each member. Neither list is nil.
+func listDisplayed(all []Difference) (here, there []string) {
+	here, there = []string{}, []string{}
+	for _, d := range all {
+		if d.nodeEntry != "" {
+			here = append(here, d.nodeEntry)
+		}
+		if d.ownerEntry != "" {
+			there = append(there, d.ownerEntry)
+		}
+	}
+	return here, there
+}
+
+// addValues completes the results of compareEntries with the displayed entries of both members.
+func addValues(all []Difference, here, there []Entry) {
+	findDisplay := func(entries []Entry, id string) string {
+		for _, e := range slices.Backward(entries) { // If a key occurs twice, the last value counts.
+			if identifyEntry(e.Key) == id {
+				return e.Display
+			}
+		}
+		return ""
+	}
+	for i, d := range all {
+		onNode, onOwner := findDisplay(here, d.nodeEntry), findDisplay(there, d.ownerEntry)
+		switch {
+		case d.nodeEntry == "" && d.ownerEntry == "": // The difference is about the syntax or a whole element.
+			continue
+		case d.nodeEntry == "": // An element without text has no value to show.
+			onOwner = cmp.Or(onOwner, "(present)")
+		case d.ownerEntry == "":
+			onNode = cmp.Or(onNode, "(present)")
+		}
+		all[i].NodeValue, all[i].OwnerValue = onNode, onOwner
+	}
 }
 
 // describeLines names a hidden property by its lines. A line is 0 if that member lacks the property, or has not sent its line.

@@ -1,6 +1,7 @@
 package fsutil
 
 import (
+	"fmt"
 	"io/fs"
 	"syscall"
 	"time"
@@ -20,4 +21,12 @@ func inodeOf(info fs.FileInfo) uint64 {
 		return st.Ino
 	}
 	return 0
+}
+
+// DescribeAccess returns the mode, the owner and the group of a file in a form that can be compared on one machine, or "".
+func DescribeAccess(info fs.FileInfo) string {
+	if st, ok := info.Sys().(*syscall.Stat_t); ok {
+		return fmt.Sprintf("%o %d:%d", info.Mode().Perm(), st.Uid, st.Gid)
+	}
+	return ""
 }

@@ -42,3 +42,6 @@ func ChangeTime(info fs.FileInfo) time.Time {
 }
 
 func inodeOf(fs.FileInfo) uint64 { return 0 }
+
+// DescribeAccess returns "", because the permissions of files are tracked only on Linux.
+func DescribeAccess(fs.FileInfo) string { return "" }

@@ -38,10 +38,11 @@ var GroupImpaired = incidentKind(Kind{
 	Code: "group-impaired", EventID: 1001, Severity: Warning, Category: CategoryOutage,
 	Description: "The service on the owner still serves clients, but it is slow, one of its applications fails, or a probe " +
 		"that only alerts has failed. The cluster does not restart an impaired service.",
-	Summary:     "group {group} is impaired[[ on {owner}]]",
-	Resolved:    "group {group} is no longer impaired",
-	Cause:       "A probe fails, or gets its response late.",
-	Remedy:      "Check the log of the service, and the load on the owner and on shared dependencies, such as the database.",
+	Summary:  "group {group} is impaired[[ on {owner}]]",
+	Resolved: "group {group} is no longer impaired",
+	Cause:    "A probe fails, or gets its response late.",
+	Remedy: "Check the log of the service, and the load on the owner and on shared dependencies, such as the database. " +
+		restartStep("If users cannot work, and the service has run out of memory or connections"),
 	Hints:       nextStepHints,
 	NotifyAfter: 30 * time.Second, ResolveAfter: 30 * time.Second, ExpectedInMaintenance: true, WorsensTo: GroupDown,
 })
@@ -61,7 +62,7 @@ var GroupFailedOver = incidentKind(Kind{
 	Code: "group-failed-over", EventID: 1002, Severity: Warning, Category: CategoryFailover,
 	Description: "A group has moved to another node because its owner or one of its resources failed. The incident " +
 		"ends when the group is available and the previous owner is ready to take over again.",
-	Summary:  "group {group} failed over from {from} to {to}[[ after {downtime} of downtime]]",
+	Summary:  "group {group} failed over from {from} to {to}[[ after at least {downtime} of downtime]]",
 	Resolved: "group {group} has recovered from the failover from {from} to {to}",
 	Cause:    "The previous owner or one of its resources failed.",
 	Remedy:   "Find and fix the cause on {from}, so that it can take over again.",
@@ -70,11 +71,11 @@ var GroupFailedOver = incidentKind(Kind{
 
 var GroupOffline = incidentKind(Kind{
 	Code: "group-offline", EventID: 1003, Severity: Info, Category: CategoryOutage,
-	Description: "A group is offline because an administrator took it offline, or because it has priority 0 and has " +
+	Description: "A group is offline because a user took it offline, or because it has priority 0 and has " +
 		"not been started yet. Clients cannot use it.",
 	Summary:  "group {group} is offline",
 	Resolved: "group {group} is no longer offline",
-	Cause:    "An administrator took the group offline, or the group starts only on request.",
+	Cause:    "The group was taken offline, or it starts only on request.",
 	Remedy:   "To start the group, run `hactl group online {group}`.",
 })
 
@@ -84,9 +85,9 @@ var GroupUnreachable = incidentKind(Kind{
 		"the `verify_url` no longer pass. The group counts as down, and the time counts as downtime.",
 	Summary:  "group {group} cannot be reached at {endpoint}",
 	Resolved: "other nodes no longer report that group {group} cannot be reached",
-	Cause:    "The service is healthy on {owner}, but requests from {reporters} to {endpoint} fail.",
-	Remedy: "Try to connect from a client. If that fails, check the firewall and the default route of {owner}, and the address that " +
-		"the service listens on.",
+	Cause:    "The service is healthy on {owner}, but requests from {reporters} to {endpoint} fail[[: {error}]].",
+	Remedy: "Try to connect from a client. If that fails, check the access rules of the service, the address that it listens on, and " +
+		"the firewall and the default route of {owner}. If it works, allow the requests from {reporters}.",
 	Hints:                 nextStepHints,
 	ExpectedInMaintenance: true,
 })
@@ -164,10 +165,10 @@ var OptionalResourceDown = incidentKind(Kind{
 
 var ResourceOffline = incidentKind(Kind{
 	Code: "resource-offline", EventID: 1103, Severity: Info, Category: CategoryResource,
-	Description: "An administrator took one resource of a group offline. The resources that depend on it are offline too.",
+	Description: "A user took one resource of a group offline. The resources that depend on it are offline too.",
 	Summary:     "resource {resource} of group {group} is offline[[ on {node}]]",
 	Resolved:    "resource {resource} of group {group} is no longer offline",
-	Cause:       "An administrator took the resource offline.",
+	Cause:       "The resource was taken offline[[ by {requester}]].",
 	Remedy:      "To start the resource, run `hactl resource online {group}/{resource}[[ --node {node}]]`.",
 })
 
@@ -175,10 +176,11 @@ var ProbeNeverPassed = incidentKind(Kind{
 	Code: "probe-never-passed", EventID: 1104, Severity: Warning, Category: CategoryResource,
 	Description: "A probe fails and has not passed on any node since it was configured. The probe may be wrong, so the " +
 		"cluster does not restart or move the service because of it.",
-	Summary:     "a probe of resource {resource} has never passed on {node}",
-	Resolved:    "resource {resource} on {node} no longer has a probe that never passed",
-	Cause:       "The probe has failed every time since it was configured.",
-	Remedy:      "If the service works for its users, correct the address, port or path of the probe with `hactl config edit`.",
+	Summary:  "a probe of resource {resource} has never passed on {node}",
+	Resolved: "resource {resource} on {node} no longer has a probe that never passed",
+	Cause:    "The probe has failed every time since it was configured.",
+	Remedy: "Log in to the application. If that fails, check the log of the service on {node}. If the application works, correct the " +
+		"address, port or path of the probe with `hactl config edit`.",
 	NotifyAfter: 8 * time.Second, ExpectedInMaintenance: true,
 })
 

@@ -303,7 +303,7 @@ var ConnectorFailed = incidentKind(Kind{
 	Resolved: "Tomcat connector {name} is no longer reported as failed on {node}",
 	Cause:    "The log of resource {resource} reports a failed connector.[[ Error: {error}.]]",
 	Remedy: "On {node}, check that the port is free, that Tomcat can read the TLS key, and that the password and the other settings of the " +
-		"<Connector> element in server.xml are correct.",
+		"<Connector> element in server.xml are correct. Then run `hactl resource restart {group}/{resource} --node {node}`.",
 	NotifyAfter: time.Minute, ResolveAfter: recheckTime, ExpectedInMaintenance: true,
 })
 

@@ -26,7 +26,7 @@ var GroupDownInMaintenance = incidentKind(Kind{
 	Summary:  "group {group} is down[[ on {owner}]], and maintenance mode prevents its recovery",
 	Resolved: "maintenance mode no longer prevents the recovery of group {group}",
 	Cause:    "A service has failed or the owner was lost while maintenance mode is on.",
-	Remedy: "If nobody is working on the cluster any more, run `hactl maintenance off --all`. The cluster then restarts or moves " +
+	Remedy: "If nobody is working on the cluster any more, run `hactl maintenance off {scope_flags:or=--all}`. The cluster then restarts or moves " +
 		"the group.",
 	NotifyAfter: 90 * time.Second,
 })
@@ -51,6 +51,6 @@ var (
 		"group {group} has not yet been verified to work on its new owner")
 	CauseMaintenance = phraseWithRemedy("recovery-suppressed",
 		"the cluster does not restart or move the group while maintenance mode is on: {details}",
-		"If nobody is working on the cluster any more, run `hactl maintenance off --all`. The cluster then restarts or moves "+
+		"If nobody is working on the cluster any more, run `hactl maintenance off {scope_flags:or=--all}`. The cluster then restarts or moves "+
 			"the group.")
 )

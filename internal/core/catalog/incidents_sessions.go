@@ -5,8 +5,12 @@ import "time"
 // This file has the incidents about what Tomcat logs about its sessions. A failure to save or load them is informational,
 // because the loss is over and the cluster can still fail over.
 
-const serializationRemedy = "If the error names a class, ask the application's developers to make the objects in a session " +
+const serializationRemedy = "If the error names a class of the application, ask the application's developers to make the objects in a session " +
 	"serializable and compatible between versions."
+
+// earlyKillRemedy comes first, because Tomcat's error about a truncated file names a class too.
+const earlyKillRemedy = "If the service has a stop script that calls Tomcat's shutdown script, make it wait until Tomcat has exited. " +
+	"Otherwise Tomcat is killed while it saves the sessions. "
 
 var SessionSaveFailed = incidentKind(Kind{
 	Code: "session-save-failed", EventID: 3360, Severity: Info, Category: CategoryResource,
@@ -14,7 +18,7 @@ var SessionSaveFailed = incidentKind(Kind{
 	Summary:     "Tomcat could not save all sessions on {node}",
 	Resolved:    "Tomcat on {node} has logged no further failure to save sessions",
 	Cause:       "The log of resource {resource} reports: {error}.",
-	Remedy:      "Check Tomcat's log and the free disk space on {node}. " + serializationRemedy,
+	Remedy:      "Check Tomcat's log and the free disk space on {node}. " + earlyKillRemedy + serializationRemedy,
 })
 
 var SessionLoadFailed = incidentKind(Kind{
@@ -24,7 +28,7 @@ var SessionLoadFailed = incidentKind(Kind{
 	Summary:  "Tomcat could not load all saved sessions on {node}",
 	Resolved: "Tomcat on {node} has logged no further failure to load sessions",
 	Cause:    "The log of resource {resource} reports: {error}.",
-	Remedy:   "Check Tomcat's log on {node}. " + serializationRemedy,
+	Remedy:   "Check Tomcat's log on {node}. " + earlyKillRemedy + serializationRemedy,
 })
 
 var SessionReplicationFailed = incidentKind(Kind{

@@ -20,10 +20,12 @@ var (
 		"Check the log of the service on {node}.")
 	CauseResourceHung = phraseWithRemedy("resource-is-hung",
 		"resource {resource} is not responding on {node}[[: {details}]]",
-		"Check the log of the service on {node}. The cluster restarts the service if it stays hung for `hung_timeout`.")
+		"Check the log of the service on {node}. The cluster restarts the service if it stays hung for `hung_timeout`. "+
+			rescueSteps("To end the outage sooner"))
 	CauseResourceErrors = phraseWithRemedy("resource-returns-errors",
 		"resource {resource} is unhealthy on {node}[[: {details}]]",
-		"Check the log of the service on {node}, and what has changed recently.")
+		"Check the log of the service on {node}, and what has changed recently. "+
+			restartStep("If the log shows that the service has run out of memory or connections"))
 	CauseResourceWarning    = phrase("resource-has-warning", "resource {resource} works on {node}, but a probe warns[[: {details}]]")
 	CauseResourceSlow       = phrase("resource-is-slow", "resource {resource} responds slowly on {node}[[: {details}]]")
 	CauseResourceNotRunning = phrase("resource-not-running", "resource {resource} is not running on {node}[[: {details}]]")
@@ -57,28 +59,32 @@ var (
 			"An interrupted migration can leave the database locked or half changed.")
 	CauseOtherPageWorks = phraseWithRemedy("other-page-works",
 		"resource {resource} on {node} fails one probe and passes another[[: {details}]]",
-		"Open the application as a user. If it works, the health page may be failing for a part that users do not need, such as "+
-			"the mail server. "+harmlessFailureRemedy)
+		"Log in to the application, because its start page can respond while every user gets errors. "+rescueSteps("If that fails")+
+			"If the application works, the probe checks a part that users do not need. "+harmlessFailureRemedy)
 	CauseLockedOut = phraseWithRemedy("probe-locked-out",
 		"resource {resource} on {node} denies access to its probe[[: {details}]]",
-		"Open the application as a user. If it works, a new access rule or password has locked out the probe, which connects "+
-			"from {node} itself. "+harmlessFailureRemedy)
+		"Log in to the application. If you are denied too, undo the latest change of the access rules on {node}"+
+			"[[, or run `hactl switchover {group} --to {rescue_then_to}`]]. If the application works, a new access rule or password has "+
+			"locked out the probe, which connects from {node} itself. "+harmlessFailureRemedy)
 	CauseBackendWorks = phraseWithRemedy("proxy-unavailable",
 		"the service behind resource {resource} on {node} passes its probes, but that proxy responds with status 503[[: {details}]]",
 		"If this is a maintenance page, turn on maintenance mode with `hactl maintenance on --group {group} --for 1h`. Otherwise "+
-			"the proxy cannot reach its worker: check the proxy's error log, and the address and the secret of the worker.")
+			"the proxy cannot reach its worker: check the proxy's error log, and the address and the secret of the worker. "+
+			restartStep("If these are correct"))
 	CauseApplicationMissing = phraseWithRemedy("application-missing",
 		"the WAR file or directory of the application {application} is missing on {node}, so Tomcat has undeployed it",
 		"Put the application back on {node}.")
 	CauseUnhealthyEverywhere = phraseWithRemedy("resource-unhealthy-everywhere",
 		"resource {resource} is unhealthy on both {node} and {other}, so a failover would not help[[: {details}]]",
-		"Check shared dependencies, such as the database, and recent deployments.")
+		"Check shared dependencies, such as the database, and recent deployments. "+restartStep("If these work, and users still get errors"))
 	CauseProbeNeverPassed = phrase("probe-always-failed", "the probe has failed every time since it was configured[[: {details}]]")
 	CauseSlowStop         = phraseWithRemedy("resource-stops-slowly",
 		"the group cannot move, because resource {resource} has not stopped on {node} after 30 seconds",
 		"Wait. The cluster kills the service if it does not stop in time.")
 	CauseStopNotVerified = phrase("stop-not-verified", "the cluster cannot verify that the resource has stopped[[: {details}]]")
 	CauseNoReadyStandby  = phrase("standbys-not-ready", "no other node can take over now: {details}")
+
+	CauseTakenOffline = phrase("taken-offline-by", "the group was taken offline by {requester}")
 
 	CauseVotersUnreachable = phraseWithRemedy("voters-were-unreachable",
 		"fewer than a majority of the voters could reach each other",

@@ -25,10 +25,13 @@ var (
 		"Do not copy these files until the group works on {node}.")
 	ChangeSuspected = phraseWithRemedy("change-suspected",
 		"[[{details}; ]]the service has not worked with "+changedFiles,
-		"[[If this change is the cause, undo it: `hactl sync --from {unchanged_on} {undo_paths}`. ]]"+
+		"[[First try to connect from a client. If that works, the change has locked out only the other nodes: allow their requests on "+
+			"{admit_on}. ]]"+
+			"[[If this change is the cause, undo it: `hactl sync --from {unchanged_on} {undo_paths}`. ]]"+
 			"[[If this change is the cause, copy the files from {undo_listed} with the command that `hactl config drift` shows. ]]"+
 			"[[The command moves all users to {undo_moves_to}. ]][[{undo_keeps_on} keeps a copy of its changed files. ]]"+
 			"[[If this change is the cause, undo the change on {undo_manually}; {unchanged_on} has the previous version. ]]"+
+			"[[If this change is the cause, restore the mode and the owner on {undo_access}; {unchanged_on} has the previous ones. ]]"+
 			"[[If this change is the cause, move the new file out of the way on {undo_addition}. ]]"+
 			"[[If the new version has migrated a database, the version on {undo_application} may not fit it. ]]"+
 			"[[The certificate on {undo_key} expires at {undo_expiry:time}. ]]"+
@@ -43,7 +46,8 @@ var (
 
 // changeArgs lists the arguments of ChangeSuspected, which an incident about a failure can have besides its own.
 var changeArgs = []string{"changed", "changed_more", "changed_how", "changed_on", "changed_lead", "unchanged_on", "undo_paths",
-	"undo_listed", "undo_moves_to", "undo_keeps_on", "undo_manually", "undo_addition", "undo_application", "undo_key", "undo_expiry"}
+	"undo_listed", "undo_moves_to", "undo_keeps_on", "undo_manually", "undo_addition", "undo_application", "undo_key", "undo_expiry",
+	"undo_access", "admit_on"}
 
 // WithChange returns a copy of the arguments in which those of ChangeSuspected are replaced. change may be nil.
 func (a Args) WithChange(change Args) Args {

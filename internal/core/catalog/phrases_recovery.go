@@ -102,15 +102,16 @@ var (
 		"Restore the file server, or the connection to it from {node}. A process cannot exit until the server has closed "+
 			"its files. The cluster then continues by itself.")
 	DependencyAwaited = phraseWithRemedy("dependency-awaited", "resource {resource} on {node} is waiting for {details}",
-		"Check whether that server responds to queries. If it does, the service may hold dead connections. Restart the "+
-			"service then, and set a socket timeout in its driver.")
+		"Check whether that server responds to queries. If it does, the service may hold dead connections, which a "+
+			"socket timeout in its driver prevents. "+restartStep("To close them"))
 	CauseThreadsWait = phraseWithRemedy("threads-wait", "resource {resource} on {node} is running, but does not respond[[: {details}]]",
-		"Check the server or the lock for which its threads are waiting. The diagnostics in `hactl why` show where they wait.")
+		"Check the server or the lock for which its threads are waiting. The diagnostics in `hactl why` show where they wait. "+
+			rescueSteps("If you cannot end the wait"))
 	OnlyOwnerCutOff = phraseWithRemedy("only-owner-cut-off", "{details} is unreachable from {owner}, but {node} reaches it",
 		"Check the firewall, the routes and the name resolution of {owner}. If users get errors, run "+
 			"`hactl group move {group} --to {node}`.")
 	DependencyReturned = phraseWithRemedy("dependency-returned", "{details} was unreachable until {at:time}",
-		"Wait until the service has reconnected. Then find out why that server was unreachable.")
+		"Wait until the service has reconnected. "+restartStep("If users still get errors after a minute")+"Then find out why that server was unreachable.")
 
 	DependencyDatabase   = phrase("dependency-database", "the database at {endpoint}")
 	DependencyDirectory  = phrase("dependency-directory", "the directory server at {endpoint}")

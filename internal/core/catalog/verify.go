@@ -30,7 +30,7 @@ var OutsideChecksFail = incidentKind(Kind{
 var (
 	GroupVerified    = phrase("group-verified", "group {group} is reachable from {nodes:and}[[ at {endpoint}]] since {since:time}")
 	GroupNotVerified = phrase("group-not-verified", "group {group} is not known to be reachable: {details}")
-	GroupNotReached  = phrase("group-not-reached", "group {group} cannot be reached at {endpoint}[[ from {nodes}]]")
+	GroupNotReached  = phrase("group-not-reached", "group {group} cannot be reached at {endpoint}[[ from {nodes}]][[: {details}]]")
 	GroupChecksFail  = phrase("group-checks-fail", "the checks of group {group} at {endpoint} fail from {nodes}: {details}")
 
 	AccessNotVerified = phraseWithRemedy("access-not-verified",

@@ -39,6 +39,7 @@ type FileChange struct {
 	IsRemoved     bool `json:"is_removed,omitempty"`     // True if the change has removed the files.
 	IsApplication bool `json:"is_application,omitempty"` // True if a file is an application or a part of one.
 	IsKey         bool `json:"is_key,omitempty"`         // True if a file is a key, a keystore or a certificate.
+	IsAccessOnly  bool `json:"is_access_only,omitempty"` // True if only the mode or the owner of the files has changed.
 
 	// True if the version of the other member has worked.
 	HasPrevious bool `json:"has_previous,omitempty"`
@@ -62,7 +63,7 @@ func (c FileChange) IsZero() bool { return c.Outcome == "" && len(c.Files) == 0 
 func (c FileChange) equal(o FileChange) bool {
 	return c.Outcome == o.Outcome && c.Lead == o.Lead && c.AwaitsRestart == o.AwaitsRestart && c.IsRemoved == o.IsRemoved &&
 		c.NeedsOnlyReload == o.NeedsOnlyReload && c.IsAdded == o.IsAdded && c.IsPreviousUnfit == o.IsPreviousUnfit &&
-		c.IsApplication == o.IsApplication && c.IsKey == o.IsKey && c.HasPrevious == o.HasPrevious &&
+		c.IsApplication == o.IsApplication && c.IsKey == o.IsKey && c.IsAccessOnly == o.IsAccessOnly && c.HasPrevious == o.HasPrevious &&
 		c.PreviousExpiry.Equal(o.PreviousExpiry) && c.NeedsManualUndo == o.NeedsManualUndo && c.HasOtherChanges == o.HasOtherChanges &&
 		slices.Equal(c.Files, o.Files) && c.More == o.More && c.Paths == o.Paths
 }
@@ -109,6 +110,8 @@ type CopyAdvice struct {
 	IsFromOwner bool
 	// IsOnTrial means that the owner is starting with the files for the first time. The alert about that outage names them.
 	IsOnTrial bool
+	// IsUnreachable means that the probes pass with the files, but the other nodes cannot use the group. Clients may still be served.
+	IsUnreachable bool
 	// NeedsFrom means that a sync makes the copy only if the administrator names its source, and IsRefused that it does not
 	// even then.
 	NeedsFrom, IsRefused bool
@@ -138,7 +141,9 @@ func (s *State) AdviseOnCopy(c Copy) CopyAdvice {
 		case change.Outcome.IsFailure():
 			a.IsRefused = hasFailure
 			return advise(DirectionUndo)
-		case gs.HasFailedOnStandby(c.From), service == ServiceFailing:
+		case gs.HasFailedOnStandby(c.From), service == ServiceFailing, s.IsReportedUnreachable(c.Group, c.From):
+			return advise(DirectionDoNotCopy)
+		case hasFailure && service == ServiceIdle && change.Outcome == OutcomeLoaded: // The group has left before the files had worked.
 			return advise(DirectionDoNotCopy)
 		case isOnTrial:
 			return advise(DirectionWait)
@@ -153,6 +158,15 @@ func (s *State) AdviseOnCopy(c Copy) CopyAdvice {
 	isRepair := change.Lead < 0
 	hasSharedCause := len(gs.Recovery.Unreachable) > 0 || len(gs.Recovery.SharedProbes) > 0
 	isSuspect := change.Outcome.IsFailure() && !isRepair && !hasSharedCause
+
+	// The probes connect from the owner itself, so they pass an access rule that denies everyone else.
+	if service == ServiceWorks && s.IsReportedUnreachable(c.Group, c.From) {
+		a.IsUnreachable = true
+		if isSuspect || change.Outcome == OutcomeLoaded {
+			return advise(DirectionUndo)
+		}
+		return advise(DirectionWait)
+	}
 
 	// The group works, which includes a repair that has just ended an outage. One of several applications may still fail.
 	if service == ServiceWorks || service == ServiceUnknown {
@@ -252,8 +266,14 @@ func (a CopyAdvice) Args() catalog.Args {
 	if !a.IsOnTrial {
 		args = append(args, "unchanged_on", a.To)
 	}
+	if a.IsUnreachable {
+		args = append(args, "admit_on", a.From)
+	}
 	if c.More > 0 {
 		args = append(args, "changed_more", c.More)
+	}
+	if c.IsAccessOnly {
+		args = append(args, "changed_how", "given another mode or owner")
 	}
 	if c.IsRemoved { // The time of a removal is not known.
 		args = append(args, "changed_how", "removed")
@@ -264,6 +284,8 @@ func (a CopyAdvice) Args() catalog.Args {
 	switch {
 	case a.WayBack == "":
 		return catalog.NewArgs(args...)
+	case c.IsAccessOnly:
+		args = append(args, "undo_access", a.From)
 	case a.WayBack == WayBackManual && c.IsAdded:
 		args = append(args, "undo_addition", a.From)
 	case a.WayBack == WayBackManual:

@@ -41,6 +41,19 @@ func (s Scope) String() string {
 	return "the cluster"
 }
 
+// Flags returns the options with which `hactl maintenance off` selects the scope.
+func (s Scope) Flags() string {
+	switch {
+	case s.Node != "":
+		return "--node " + s.Node
+	case s.Resource != "":
+		return "--resource " + s.Group + "/" + s.Resource
+	case s.Group != "":
+		return "--group " + s.Group
+	}
+	return "--all"
+}
+
 // Describe returns a message about the scope. Its arguments include the subject, which the event of a command lacks.
 func (s Scope) Describe(code catalog.Code, namesAndValues ...any) catalog.Message {
 	return catalog.New(code, append([]any{"scope", s, "node", s.Node, "group", s.Group, "resource", s.Resource}, namesAndValues...)...)

@@ -128,3 +128,13 @@ type Event struct {
 	// For the kind incident: the incident, and whether it was opened, alerted or resolved.
 	Incident *incident.Change `json:"incident,omitempty"`
 }
+
+// Requester returns the user who made the request that the reason records, or "".
+func (r Reason) Requester() string {
+	for _, evidence := range r.Evidence {
+		if evidence.Code == catalog.RequestedBy {
+			return evidence.Args["user"]
+		}
+	}
+	return ""
+}

@@ -37,8 +37,7 @@ type Observation struct {
 	Endpoint string        `json:"endpoint,omitempty"` // for display: the URL of the service address, or host:port
 	// WrongResponse means that one of the failed checks got a response, such as HTTP status 500, so the network works.
 	WrongResponse bool `json:"wrong_response,omitempty"`
-	// Error and HTTPStatus describe why a check of the service address has never passed or cannot be sent. Error is also
-	// set for OutsideFailed.
+	// Error and HTTPStatus describe why a check of the service address has failed, has never passed or cannot be sent.
 	Error      CheckError `json:"error,omitempty"`
 	HTTPStatus uint32     `json:"status,omitempty"`
 	// FailedAfter is for how many seconds the service address had been failing when Result became OutsideFailed.
@@ -182,7 +181,7 @@ type Verification struct {
 	FailedAfter time.Duration
 	// WrongResponse means that an Unreachable group responds with errors. Disputed means that another node reaches it.
 	WrongResponse, Disputed bool
-	// Why is the reason for NotVerified or Doubtful.
+	// Why is the reason for NotVerified or Doubtful. For Unreachable, it is the error of a check, if that is known.
 	Why catalog.Message
 	// CutOff lists the nodes that cannot reach the group because their own network path is broken.
 	CutOff []string
@@ -202,7 +201,7 @@ func (v Verification) Summary(group string) catalog.Message {
 	case Doubtful:
 		return catalog.New(catalog.GroupChecksFail, "group", group, "nodes", v.By, "endpoint", v.Endpoint).With(v.Why)
 	case Unreachable:
-		return catalog.New(catalog.GroupNotReached, "group", group, "nodes", v.By, "endpoint", v.Endpoint)
+		return catalog.New(catalog.GroupNotReached, "group", group, "nodes", v.By, "endpoint", v.Endpoint).With(v.Why)
 	}
 	return catalog.New(catalog.GroupNotVerified, "group", group).With(v.Why)
 }
@@ -215,6 +214,16 @@ func (v Verification) WithOpenAlert(group string, s *State) Verification {
 		return Verification{State: Unreachable, Endpoint: outage.Args["endpoint"]}
 	}
 	return v
+}
+
+// IsReportedUnreachable reports whether an open incident says that the other nodes can no longer use the services of a group on a
+// node. Like WithOpenAlert, it is for advice. No placement may depend on it.
+func (s *State) IsReportedUnreachable(group, node string) bool {
+	return slices.ContainsFunc(s.Incidents.Open, func(in incident.Incident) bool {
+		isOnOwner := in.Code == catalog.GroupUnreachable && node == s.Groups[group].Owner
+		isOnStandby := in.Cause.Code == catalog.CauseStandbyUnreachable && in.Subject.Node == node
+		return in.IsActive() && in.Subject.Group == group && (isOnOwner || isOnStandby)
+	})
 }
 
 // JustifiesMove reports whether JustifiesMoveTo is true for any node.
@@ -276,7 +285,7 @@ func Verify(g GroupPolicy, s *State, a Assessment, reports Reports, observers []
 
 		gotResponse := func(o Observer) bool { return o.find(g.Name, "").WrongResponse }
 		return Verification{State: Unreachable, By: observerNames(failed), Endpoint: failed[0].find(g.Name, "").Endpoint,
-			WrongResponse: slices.ContainsFunc(failed, gotResponse), Disputed: len(passed) > 0,
+			WrongResponse: slices.ContainsFunc(failed, gotResponse), Disputed: len(passed) > 0, Why: failed[0].find(g.Name, "").describeError(),
 			FailedAfter:  min(time.Duration(failed[0].find(g.Name, "").FailedAfter)*time.Second, maxFailedAfter),
 			FailsRecheck: slices.ContainsFunc(failed, isRecheck), targets: justifiedTargets(g, s, failed, observers)}
 	case !a.Availability.IsAvailable():

@@ -254,7 +254,7 @@ func (ins *inspector) needsReportOf(in incident.Incident) bool {
 }
 
 // addReported lists the conditions that were found outside the core. While the node that one of them names is down,
-// the notification about the node is enough.
+// the notification about the node is enough, unless users have lost a change with it.
 func (ins *inspector) addReported(conditions []incident.Condition) {
 	for _, c := range conditions {
 		c.Subject.Name = catalog.ValidText(c.Subject.Name)
@@ -266,7 +266,7 @@ func (ins *inspector) addReported(conditions []incident.Condition) {
 			f.MayFluctuate = false // A remedy that has become harmful must not stay until the next update.
 		}
 		f.Muted = c.Code == catalog.DiskFailing && ins.snap.View.Nodes[c.Subject.Node].Report.SentDiskAlert
-		if c.Kind().Severity != catalog.Critical {
+		if c.Kind().Severity != catalog.Critical && c.Code != catalog.OwnerOutdated {
 			f.CoveredBy = []incident.Key{nodeKey(catalog.NodeDown, c.Subject.Node), nodeKey(catalog.NodeDown, c.Subject.Name)}
 		}
 		ins.add(f)

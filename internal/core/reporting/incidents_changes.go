@@ -79,7 +79,7 @@ func (ins *inspector) nameChangedFiles() {
 func canBeCausedByChange(code catalog.Code) bool {
 	switch code {
 	case catalog.GroupDown, catalog.GroupDownInMaintenance, catalog.GroupImpaired, catalog.GroupFailedOver, catalog.StandbyFailed,
-		catalog.MoveRolledBack, catalog.DeploymentFailed, catalog.ConnectorFailed:
+		catalog.GroupUnreachable, catalog.MoveRolledBack, catalog.DeploymentFailed, catalog.ConnectorFailed:
 		return true
 	}
 	return false

@@ -17,7 +17,7 @@ func (ins *inspector) inspectGroup(g *cluster.GroupPolicy, gs cluster.GroupState
 	ins.inspectOutage(g, gs, a)
 	ins.inspectDeployment(g.Name)
 	if gs.Offline {
-		ins.add(newFinding(groupKey(catalog.GroupOffline, g.Name), catalog.Message{}))
+		ins.addOffline(groupKey(catalog.GroupOffline, g.Name), catalog.Message{})
 	} else {
 		ins.inspectOwner(g, gs, a)
 		ins.inspectDependencies(g, gs, a)
@@ -42,6 +42,27 @@ func (ins *inspector) inspectGroup(g *cluster.GroupPolicy, gs cluster.GroupState
 		}
 	}
 	ins.inspectRedundancy(g, gs, a)
+}
+
+// addOffline lists a group or a resource that is offline, with the user who has requested that. The incident keeps the name, because
+// it may outlast the event.
+func (ins *inspector) addOffline(key incident.Key, cause catalog.Message) {
+	var requester string
+	if in := ins.active(key); in != nil {
+		requester = in.Args["requester"]
+	} else {
+		for _, e := range slices.Backward(ins.snap.State.Events) {
+			if args := e.Reason.Message.Args; e.Reason.Rule == cluster.RuleOffline && e.Reason.Requester() != "" &&
+				args["group"] == key.Subject.Group && args["resource"] == key.Subject.Resource {
+				requester = e.Reason.Requester()
+				break
+			}
+		}
+	}
+	if key.Code == catalog.GroupOffline && requester != "" {
+		cause = catalog.New(catalog.CauseTakenOffline, "requester", requester)
+	}
+	ins.add(newFinding(key, cause, "requester", requester))
 }
 
 // resourceCause is scheduler.DescribeResource for the current report of a node. If the resource fails in the same way on
@@ -100,14 +121,14 @@ func (ins *inspector) inspectOwner(g *cluster.GroupPolicy, gs cluster.GroupState
 	report, reachable := ins.snap.CurrentReport(gs.Owner, g.Name)
 	for _, res := range g.Resources {
 		if gs.OfflineResources[res.Name] {
-			ins.add(newFinding(resourceKey(catalog.ResourceOffline, g.Name, res.Name, ""), catalog.Message{}))
+			ins.addOffline(resourceKey(catalog.ResourceOffline, g.Name, res.Name, ""), catalog.Message{})
 		}
 		if !gs.OfflineResources[res.Name] && gs.IsResourceOffline(res.Name, gs.Owner) {
 			var cause catalog.Message
 			if gs.ManualRestart.IsStopping(res.Name, gs.Owner) {
 				cause = catalog.New(catalog.NodeHasManualRestart, "resource", res.Name, "node", gs.Owner)
 			}
-			ins.add(newFinding(resourceKey(catalog.ResourceOffline, g.Name, res.Name, gs.Owner), cause))
+			ins.addOffline(resourceKey(catalog.ResourceOffline, g.Name, res.Name, gs.Owner), cause)
 			continue
 		}
 		r := report.Resources[res.Name]
@@ -128,6 +149,7 @@ func (ins *inspector) inspectOwner(g *cluster.GroupPolicy, gs cluster.GroupState
 			continue
 		case !g.IsOptional(res) && availability == cluster.Impaired && a.Availability == cluster.Impaired && r.Symptom != cluster.SymptomRecovering:
 			f = ins.withNextStep(newFinding(impaired, ins.resourceCause(g, gs.Owner, res.Name), "owner", gs.Owner))
+			maps.Copy(f.Args, ins.rescueArgs(g, gs, res.Name))
 			f.Muted = ins.isOutageExpected(g, gs, res.Name)
 		default:
 			continue

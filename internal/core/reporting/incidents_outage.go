@@ -84,6 +84,9 @@ func (ins *inspector) inspectOutage(g *cluster.GroupPolicy, gs cluster.GroupStat
 	if isDown {
 		maps.Copy(f.Args, catalog.NewArgs("overdue_on", ins.findOverdueNode(g, a)))
 		maps.Copy(f.Args, ins.startArgs(g, gs, a, ongoing))
+		if f.Args["starting"] == "" && a.Node == gs.Owner {
+			maps.Copy(f.Args, ins.rescueArgs(g, gs, a.Resource))
+		}
 		if a.Availability == cluster.Down && cluster.FindDoubt(*g, gs, ins.snap.Report(a.Node, g.Name)) != "" {
 			maps.Copy(f.Args, catalog.DoubtArgs())
 		}

@@ -31,8 +31,14 @@ func (ins *inspector) inspectSuppressedRecovery(g *cluster.GroupPolicy, gs clust
 	if hasOwner && !awaitsRestart {
 		return
 	}
+
+	// Other administrators may be working under other scopes.
+	var flags string
+	if m := ins.snap.State.Maintenance.Covering(g.Name, a.Resource, ins.snap.MaintenanceNode(gs.Owner)); m != nil {
+		flags = m.Scope.Flags()
+	}
 	f := newFinding(groupKey(catalog.GroupDownInMaintenance, g.Name), catalog.New(catalog.CauseMaintenance).With(outage.Cause),
-		"owner", gs.Owner)
+		"owner", gs.Owner, "scope_flags", flags)
 	f.CoveredBy = []incident.Key{outage.Key()} // The outage may have been notified before maintenance mode began.
 	ins.add(f)
 }

@@ -16,7 +16,7 @@ func (ins *inspector) inspectVerification(g *cluster.GroupPolicy, gs cluster.Gro
 		ins.add(newFinding(groupKey(catalog.OutsideChecksFail, g.Name), v.Summary(g.Name),
 			"owner", gs.Owner, "endpoint", v.Endpoint, "reporters", v.By))
 	case v.State == cluster.Unreachable && len(v.By) > 0:
-		f := newFinding(key, catalog.Message{}, "owner", gs.Owner, "endpoint", v.Endpoint, "reporters", v.By)
+		f := newFinding(key, catalog.Message{}, "owner", gs.Owner, "endpoint", v.Endpoint, "reporters", v.By, "error", v.Why.String())
 		f.Since = ins.snap.View.Wall.Add(-v.FailedAfter)
 		if ins.active(key) == nil {
 			f.Periods = []incident.Period{{From: f.Since}}
