@@ -61,9 +61,11 @@ func (c *Console) revealDraft(r *http.Request) ([]byte, error) {
 
 	versions := append([]api.Config{current}, current.Previous...)
 	i := slices.IndexFunc(versions, func(f api.Config) bool { return strconv.FormatUint(f.Version, 10) == r.PathValue("version") })
-	if i >= 0 {
+	switch {
+	case i == 0 && req.IfVersion == current.Version: // The leader has these values too, and gives its errors the lines of the editor.
+	case i >= 0:
 		req.Config = config.RevealSecrets(req.Config, versions[i].Text)
-	} else if config.HasHiddenSecrets(req.Config) {
+	case config.HasHiddenSecrets(req.Config):
 		return nil, api.Errorf(api.CodeRefused, "type the masked values again, or discard your changes",
 			"the text comes from a configuration version that is no longer in the history")
 	}

@@ -42,7 +42,11 @@ func (c *Console) streamStatus(w http.ResponseWriter, r *http.Request) {
 	for {
 		p, err := c.authenticateSession(r)
 		if err != nil { // The person signed out or was removed, or the session expired.
-			fmt.Fprint(w, "event: over\ndata: \n\n")
+			var reason string
+			if first.User != "" && c.tokens.currentRole(first) == "" {
+				reason = "credentials"
+			}
+			fmt.Fprintf(w, "event: over\ndata: %s\n\n", reason)
 			return
 		}
 		if time.Since(handoverAt) >= handoverInterval {

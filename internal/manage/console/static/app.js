@@ -1,6 +1,7 @@
 // This module starts the console, and draws the page that the URL fragment selects whenever the status changes.
 import {replace, update} from "./dom.js"
 import {isSigningOut, request, setTabOwner, startSession, takeSignOutWarning, timeZoneQuery} from "./session.js"
+import {showToast} from "./dialog.js"
 import {watchStatus} from "./live.js"
 import {applyTheme, showHeader, showSignIn, showTooManyPages} from "./shell.js"
 import {overviewPage} from "./overview.js"
@@ -107,6 +108,9 @@ async function redeemLink() {
 
 function onStatus(latest) {
   setTabOwner(latest.person)
+  if (signInProblem)
+    showToast(`the link was used before or has expired. You are still signed in as ${latest.person}.`, "warning")
+  signInProblem = undefined
   status = latest
   refresh()
 }
@@ -118,6 +122,9 @@ function onSilence(silentFor, peerLinks) {
 
 function onClose(reason) {
   if (isSigningOut) return // A reload would lose the result.
+  if (reason === "credentials") {
+    history.replaceState({warning: "Your password was changed, or your user was removed. Sign in again."}, "")
+  }
   if (status)
     location.reload() // The page would otherwise keep showing an outdated status.
   else if (reason === "busy") showTooManyPages()

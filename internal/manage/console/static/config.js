@@ -5,8 +5,15 @@ import {callAPI, confirmAction, confirmLoss} from "./dialog.js"
 import {badge, button, buttons, empty, icon, muted, padded, pageHead, panel, prose, timestamp} from "./widgets.js"
 
 const fileName = "cluster.toml" // also the key of the draft in sessionStorage
+const draftLoss = "This discards your changes in the editor, which are not applied."
 
 let shownVersion = Infinity // of the page that is displayed
+
+// confirmDraftLoss calls proceed, but asks first if the editor has changes that are not applied.
+export function confirmDraftLoss(title, proceed) {
+  if (sessionStorage.getItem(fileName)) confirmLoss(title, draftLoss, proceed)
+  else proceed()
+}
 
 // isConfigOutdated reports whether the page should be drawn again. That would disturb a user who is editing.
 export const isConfigOutdated = status => status.config > shownVersion && !sessionStorage.getItem(fileName)
@@ -34,7 +41,12 @@ export async function configPage({status, redraw}) {
   const base = versions.find(each => each.version === draft.version)
   const isChanged = () => editor.text.value !== base?.text || draft.source !== draft.version
   const draftState = el("span", {role: "status"})
-  const discardButton = button("discard", "Discard my changes", () => discardDraft(), "danger")
+  const discardButton = button(
+    "discard",
+    "Discard my changes",
+    () => confirmLoss("Discard my changes", draftLoss, discardDraft),
+    "danger"
+  )
   const showDraftState = () => {
     const origin = draft.source === draft.version ? "" : `, loaded from version ${draft.source}`
     update(draftState, isChanged() && badge("info", "Not applied" + origin))
@@ -55,7 +67,7 @@ export async function configPage({status, redraw}) {
     const load = () => replaceCurrent(text, version)
     const isEdited = editor.text.value !== versions.find(each => each.version === draft.source)?.text
     if (!isEdited) return load()
-    confirmLoss(`Load version ${version}`, "This discards your changes in the editor, which are not applied.", load)
+    confirmLoss(`Load version ${version}`, draftLoss, load)
   }
   const discardDraft = () => {
     sessionStorage.removeItem(fileName)
@@ -95,11 +107,12 @@ export async function configPage({status, redraw}) {
         "div",
         {class: "callout warning"},
         el("p", {}, icon("warning"), ` Version ${current.version} was applied while you were editing.`),
-        base && diffView(base.text, current.text),
+        base && describeChange(base, current),
         button(
           "overwrite",
           "Keep my version and overwrite these changes",
-          () => replaceCurrent(editor.text.value, draft.source),
+          // An untouched mask keeps the current secret, unless the user has loaded an older version on purpose.
+          () => replaceCurrent(editor.text.value, draft.source === draft.version ? current.version : draft.source),
           "danger"
         )
       ),
@@ -192,14 +205,23 @@ function historyPanel(versions, load) {
     return el(
       "details",
       {},
-      el("summary", {}, `Version ${version.version}`, version.at && [", ", timestamp(version.at)]),
-      diffView(previous.text, version.text) || el("p", {}, "No visible line has changed. A masked value may have."),
+      el(
+        "summary",
+        {},
+        `Version ${version.version}`,
+        version.at && [", ", timestamp(version.at)],
+        version.author && ", applied by " + version.author
+      ),
+      describeChange(previous, version),
       load &&
         button("load-" + previous.version, `Load version ${previous.version} into the editor`, () => load(previous))
     )
   }
   return panel("history", "Change history", padded(versions.slice(0, -1).map(entry)))
 }
+
+const describeChange = (before, after) =>
+  diffView(before.text, after.text) || el("p", {}, "No visible line has changed. A masked value may have.")
 
 function diffView(before, after) {
   const lines = diffLines(before, after).map(line => el(line[0] === "+" ? "ins" : "del", {}, line + "\n"))

@@ -114,7 +114,7 @@ function uptimePanel(uptime) {
 
 const pastIncident = incident => [
   timestamp(incident.start),
-  incident.downtime_ns > 0 && `, down for ${formatDuration(incident.downtime_ns)}`,
+  incident.downtime_ns > 0 && `, down for at least ${formatDuration(incident.downtime_ns)}`,
   ". ",
   prose(incident.cause),
   bullets(diagnosticTexts(incident))

@@ -58,8 +58,8 @@ const showError = (title, error) =>
     buttons(closeButton("Close"))
   )
 
-function showToast(text) {
-  replace(toast, icon("ok"), el("span", {}, prose(capitalize(text))))
+export function showToast(text, level = "ok") {
+  replace(toast, icon(level), el("span", {}, prose(capitalize(text))))
   clearTimeout(toastTimer)
   toastTimer = setTimeout(() => replace(toast), toastDuration)
 }

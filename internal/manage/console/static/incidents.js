@@ -123,7 +123,7 @@ function resolvedTable(incidents) {
       el("details", {}, el("summary", {}, capitalize(incident.summary)), el("p", {}, prose(incident.cause))),
       link(["help", incident.code], incident.code, {class: "nowrap"}),
       formatDuration((Date.parse(incident.end) - Date.parse(incident.start)) * 1e6),
-      incident.downtime_ns > 0 && formatDuration(incident.downtime_ns)
+      incident.downtime_ns > 0 && "At least " + formatDuration(incident.downtime_ns)
     ]
   })
   const rows = incidents

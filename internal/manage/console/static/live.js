@@ -7,7 +7,7 @@ const connectionTimeout = 5000, // ms without a message, after which the node co
 // watchStatus calls onStatus with each new status, and moves the page to another node when its own is lost. Every
 // second, onSilence receives for how long the node has been lost, or 0, and links to the other nodes for a browser
 // that does not trust their certificates yet. onClose is called when the agent closes the stream, with "busy" if the
-// user is still signed in.
+// user is still signed in, and with "credentials" if the user was removed or has a new password.
 export function watchStatus(onStatus, onSilence, onClose) {
   let lastMessageAt = Date.now(),
     others = [],

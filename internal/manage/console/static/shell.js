@@ -1,4 +1,5 @@
 // This module draws what surrounds the pages: the navigation bar and the sign-in form.
+import {confirmDraftLoss} from "./config.js"
 import {el, replace, update} from "./dom.js"
 import {capitalize, formatState} from "./format.js"
 import {signOut, startSession} from "./session.js"
@@ -49,7 +50,7 @@ export function showHeader(status, section, connection) {
           {id: "theme", type: "button", title: "Switch between light and dark", onclick: toggleTheme},
           icon("theme")
         ),
-        button("sign-out", "Sign out", signOut)
+        button("sign-out", "Sign out", () => confirmDraftLoss("Sign out", signOut))
       )
     ),
     isLost && lostBanner(status, connection)
