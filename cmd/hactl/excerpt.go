@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -23,16 +24,22 @@ func (e *env) fetchExcerpts(ctx context.Context, group string) []api.Excerpt {
 	return excerpts
 }
 
+// fetchRecentErrors is like fetchExcerpts for a group that passes its probes. The owner reads its logs first.
+func (e *env) fetchRecentErrors(ctx context.Context, group string) []api.Excerpt {
+	excerpts, _ := callAgent(ctx, e, 2*excerptTimeout, func(c *api.Client, ctx context.Context) ([]api.Excerpt, error) {
+		return c.RecentErrors(ctx, group)
+	})
+	return excerpts
+}
+
+var excerptNames = map[api.ExcerptKind]string{api.ExcerptPage: "error page", api.ExcerptErrors: "latest errors"}
+
 // printExcerpts prints a blank line, a heading and the last lines of each excerpt. Each row on a terminal begins
 // with a mark, so that a service cannot imitate the advice of hactl.
 func (e *env) printExcerpts(excerpts []api.Excerpt) {
 	const mark = "  | "
 	for _, x := range excerpts {
-		what := "log"
-		if x.Kind == api.ExcerptPage {
-			what = "error page"
-		}
-		heading := x.Service + "'s " + what + " on " + strings.Join(x.Nodes, " and ")
+		heading := x.Service + "'s " + cmp.Or(excerptNames[x.Kind], "log") + " on " + strings.Join(x.Nodes, " and ")
 		if e.Now().Sub(x.Time) > time.Minute {
 			heading += " at " + e.formatTime(x.Time)
 		}

@@ -1,9 +1,11 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -24,13 +26,15 @@ type whyCmd struct {
 	Group string // It may be empty if there is only one group.
 	Long  bool   // Show all incidents in full and the whole history.
 
-	shownChange incident.Description // the incident whose changed files follow the summary, if there is one
+	recentErrors []api.Excerpt        // what the services have logged although they pass their probes
+	shownChange  incident.Description // the incident whose changed files follow the summary, if there is one
 }
 
 func whyCommand(e *env) *cli.Command {
 	return &cli.Command{Name: "why", Usage: "Explain the state of a group, its cause and what to do", ArgsUsage: "[GROUP]",
 		Description: "Shows whether users are served, and the open incidents with their cause and remedy. If nothing is " +
-			"wrong now, it shows the last outage or change of owner. " +
+			"wrong now, it shows which pages the probes check, the errors of the last 15 minutes in the log of the service, and " +
+			"the last outage or change of owner. " +
 			"You can omit GROUP if the cluster has only one group.",
 		UsageText: "hactl why\nhactl why web --long",
 		Flags: []cli.Flag{&cli.BoolFlag{Name: "long", Aliases: []string{"l"},
@@ -54,12 +58,15 @@ func (cmd *whyCmd) run(ctx context.Context) error {
 		return err
 	}
 	excerpts := cmd.env.fetchExcerpts(ctx, g.Name)
+	if explain.AssessService(st, g).Works() {
+		cmd.recentErrors = cmd.env.fetchRecentErrors(ctx, g.Name)
+	}
 	if cmd.env.JSON {
 		return cmd.env.printJSON(struct {
 			explain.Explanation
 			Move     *api.Move     `json:"move"`
 			Excerpts []api.Excerpt `json:"excerpts,omitempty"`
-		}{explain.Group(st, events, g, nil), g.Move, excerpts})
+		}{explain.Group(st, events, g, nil), g.Move, slices.Concat(cmd.recentErrors, excerpts)})
 	}
 	cmd.printExplanation(st, g, explain.Group(st, events, g, cmd.env.formatTime), excerpts)
 	return nil
@@ -86,6 +93,8 @@ func (cmd *whyCmd) printExplanation(st api.Status, g api.GroupStatus, x explain.
 	history := x.SelectHistory()
 	if cmd.Long {
 		history = explain.History{Change: x.LastChange, Outage: x.LastOutage, Failure: x.LastFailure}
+	} else if len(cmd.recentErrors) > 0 { // The reader would take an old cause for that of the errors.
+		history = explain.History{Omitted: cmp.Or(history.Outage, history.Omitted)}
 	}
 	printPast := func() {
 		cmd.printHistory(history, x.AdjoiningDowntime, g.Move)
@@ -98,6 +107,9 @@ func (cmd *whyCmd) printExplanation(st api.Status, g api.GroupStatus, x explain.
 
 	service := explain.AssessService(st, g)
 	cmd.printChangedFiles(x, service)
+	if service.Works() && (cmd.Long || len(cmd.recentErrors) > 0 || !x.HasRecentFailure(st.At)) {
+		cmd.printUndetectedErrors(g)
+	}
 
 	// An outage that has just ended comes before the warnings, unless something affects the users now.
 	isCritical := slices.ContainsFunc(x.Incidents, func(in explain.Incident) bool { return in.Severity == catalog.Critical })
@@ -136,6 +148,22 @@ func (cmd *whyCmd) printChangedFiles(x explain.Explanation, service explain.Serv
 	cmd.shownChange = x.Incidents[i].Localized(cmd.env.formatTime)
 	cmd.env.printField("Changed", cmd.shownChange.Changed)
 	cmd.env.printField("Remedy", cmd.shownChange.WayBack)
+}
+
+// printUndetectedErrors helps a reader who has had a call although the probes pass.
+func (cmd *whyCmd) printUndetectedErrors(g api.GroupStatus) {
+	e := cmd.env
+	if len(g.CheckedPages) > 0 {
+		e.printField("Checked", "The probes request only "+sanitize(strings.Join(g.CheckedPages, ", "))+". Errors on other pages are not detected.")
+	}
+	if len(cmd.recentErrors) == 0 {
+		return
+	}
+
+	e.printExcerpts(cmd.recentErrors)
+	e.printf("\n")
+	e.printField("Remedy", "Log in to the application. If that fails, repair what these errors name, such as the database. If the "+
+		"cause is in the service itself, run `hactl resource restart "+g.Name+"/"+cmd.recentErrors[0].Resource+"`.")
 }
 
 // printStories prints each fault with the diagnostics of all its incidents. The first failure also gets the excerpts.

@@ -215,6 +215,7 @@ func (n *Node) buildMonitors() {
 		IsDown:  n.isKnownDown,
 		Client:  n.network.Slow,
 		Saved:   diagnostics.NewExcerpts(n.clock, func() string { return n.state().ConfigText }),
+		Specs:   n.services.all,
 	}
 	n.clientNet = &clientNetworkMonitor{nodeName: n.id.Name, state: n.state, prober: n.stack.ARP, onChange: n.waker.Wake}
 	n.resolution = &resolutionMonitor{nodeName: n.id.Name, clock: n.clock, log: n.log, state: n.state,

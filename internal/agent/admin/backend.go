@@ -155,10 +155,17 @@ func (b *Backend) Config(ctx context.Context) (api.Config, error) {
 		text = func(full string) string { masked, _ := config.Redact(config.StripOrigin(full)); return masked }
 	}
 	st := b.Raft.State()
-	out := api.Config{Version: st.ConfigVersion, Text: text(st.ConfigText), At: st.ConfigAt, By: st.ConfigBy,
+	authorAt := func(at time.Time) string {
+		i := slices.IndexFunc(st.Events, func(e cluster.Event) bool { return e.Reason.Rule == cluster.RuleConfig && e.Time.Equal(at) })
+		if i < 0 {
+			return ""
+		}
+		return st.Events[i].Reason.Requester()
+	}
+	out := api.Config{Version: st.ConfigVersion, Text: text(st.ConfigText), At: st.ConfigAt, By: st.ConfigBy, Author: authorAt(st.ConfigAt),
 		LeaseEnforcement: st.LeaseEnforcement}
 	for _, f := range slices.Backward(st.PreviousConfigs) {
-		out.Previous = append(out.Previous, api.Config{Version: f.Version, Text: text(f.Text), At: f.At, By: f.By,
+		out.Previous = append(out.Previous, api.Config{Version: f.Version, Text: text(f.Text), At: f.At, By: f.By, Author: authorAt(f.At),
 			LeaseEnforcement: f.LeaseEnforcement})
 	}
 	return out, nil

@@ -4,10 +4,13 @@ import (
 	"context"
 	"strings"
 	"testing"
+	"time"
 
 	"hacluster/internal/app/drift"
 	"hacluster/internal/base/localsock"
+	"hacluster/internal/core/catalog"
 	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/cluster/clustertest"
 	"hacluster/internal/manage/api"
 )
 
@@ -52,5 +55,18 @@ resource = [{ name = "vip", type = "address", address = "10.0.0.5/24" }]`
 		if err := b.checkRequiredFiles(t.Context(), api.MoveRequest{Group: "web"}, "n2"); (err != nil) != refused {
 			t.Errorf("%+v: %v", found, err)
 		}
+	}
+}
+
+func TestConfigNamesItsAuthor(t *testing.T) {
+	st := clustertest.Apply(t, cluster.State{}, cluster.Proposal{Command: cluster.InitCluster{ID: "id", Cluster: "c"}})
+	for i, user := range []string{"anna", "olga"} {
+		st = clustertest.Apply(t, st, cluster.Proposal{At: time.Unix(int64(1e9+i), 0),
+			Command: cluster.ApplyConfig{BaseVersion: st.ConfigVersion, Text: "# by " + user, Policy: &cluster.Policy{}},
+			Reason:  cluster.Reason{Rule: cluster.RuleConfig, Evidence: []catalog.Message{catalog.New(catalog.RequestedBy, "user", user)}}})
+	}
+	c, err := (&Backend{Raft: fakeRaft{state: st}}).Config(t.Context())
+	if err != nil || c.Author != "olga" || len(c.Previous) != 1 || c.Previous[0].Author != "anna" {
+		t.Errorf("got %+v, %v", c, err)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"hacluster/internal/core/catalog"
 	"hacluster/internal/core/cluster"
 	"hacluster/internal/manage/api"
 )
@@ -66,6 +67,15 @@ func TestShorteningMaintenanceWarns(t *testing.T) {
 		{of("web", 8), of("web", 0), 0}, {of("job", 9), of("web", 8), 0}} {
 		if got := warnMaintenanceShortened(cluster.Maintenances{c.old}, c.next); len(got) != c.warnings {
 			t.Errorf("%+v: %q", c, got)
+		}
+	}
+}
+
+func TestFailbackOfAColdGroupIsAnOutage(t *testing.T) {
+	for code, want := range map[catalog.Code]bool{catalog.PreviewMove: false, catalog.PreviewColdMove: true} {
+		var reply api.Reply
+		if addMoves(&reply, []catalog.Message{catalog.New(code, "group", "web", "to", "n1")}); reply.Outage != want {
+			t.Errorf("%s: %+v", code, reply)
 		}
 	}
 }

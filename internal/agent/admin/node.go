@@ -23,6 +23,12 @@ var nodeStateMessages = map[cluster.Admin]string{
 	cluster.AdminUp:     "is resumed: it can own groups again",
 }
 
+var nodeStatePreviews = map[cluster.Admin]string{
+	cluster.AdminPaused: "would be paused: it would keep its groups but not take over others",
+	cluster.AdminDrain:  "would be drained: its groups would move to other nodes",
+	cluster.AdminUp:     "would be resumed: it could own groups again",
+}
+
 var nodeStateEvents = map[cluster.Admin]catalog.Code{
 	cluster.AdminPaused: catalog.NodePauseRequested,
 	cluster.AdminDrain:  catalog.NodeDrainRequested,
@@ -31,8 +37,11 @@ var nodeStateEvents = map[cluster.Admin]catalog.Code{
 
 // setNodeState pauses, drains or resumes a node. Pause and resume use only the Node and DryRun fields of req.
 func (b *Backend) setNodeState(ctx context.Context, admin cluster.Admin, req api.DrainRequest) (api.Reply, error) {
-	message := fmt.Sprintf("node %s %s", req.Node, nodeStateMessages[admin])
 	node := b.Raft.State().Nodes[req.Node]
+	message := fmt.Sprintf("node %s %s", req.Node, nodeStateMessages[admin])
+	if req.DryRun && node.Admin != admin {
+		message = fmt.Sprintf("node %s %s", req.Node, nodeStatePreviews[admin])
+	}
 	if node.Role == cluster.RoleWitness && admin != cluster.AdminUp {
 		hint := "a witness needs no preparation for maintenance. Stop its agent with `" + text.StopCommand("had") + "`. The other nodes keep running as " +
 			"long as they have quorum"
@@ -85,7 +94,7 @@ func (b *Backend) setNodeState(ctx context.Context, admin cluster.Admin, req api
 
 		drain := cluster.DrainOptions{Timeout: req.Drain, To: req.To, AllowOlder: req.AllowOlder}
 		c.Command = cluster.SetNodeAdmin{Node: req.Node, Admin: admin, Force: req.Force, Drain: drain, OutlastsRun: outlastsRun}
-		reply.Message += b.previewMoves(c)
+		addMoves(&reply, b.previewMoves(c))
 		if hasMember, drainTimeout := b.Balancers.HasMember(req.Node); hasMember && !req.Force {
 			reply.Message += ". Its load balancer clients have up to " + timefmt.Duration(drainTimeout) + " to finish"
 			reply.DrainTimeout = drainTimeout
@@ -101,7 +110,7 @@ func (b *Backend) setNodeState(ctx context.Context, admin cluster.Admin, req api
 		}
 	case cluster.AdminUp:
 		if !reply.Unchanged {
-			reply.Message += b.previewMoves(c) // Groups may fail back.
+			addMoves(&reply, b.previewMoves(c)) // Groups may fail back.
 		}
 		if m := b.Raft.State().Maintenance.Covering("", "", req.Node); m != nil {
 			reply.Warnings = []string{"services that fail on " + req.Node + " are not restarted, and no notification is sent: " +
@@ -136,15 +145,20 @@ func warnVoteNeeded(st api.Status, node string) []string {
 		"the cluster loses quorum and stops all groups", node)}
 }
 
-// previewMoves describes what the scheduler would do with the groups after a proposal that changes a node's
-// state. The result is a suffix for the reply message.
-func (b *Backend) previewMoves(c cluster.Proposal) (text string) {
+// previewMoves returns the moves that a change of a node's state would cause.
+func (b *Backend) previewMoves(c cluster.Proposal) []catalog.Message {
 	if view, leads := b.Controller.View(); leads {
-		for _, line := range scheduler.PreviewNodeCommand(b.Raft.State(), view, b.Clock(), c) {
-			text += "; " + line.String()
-		}
+		return scheduler.PreviewNodeCommand(b.Raft.State(), view, b.Clock(), c)
 	}
-	return text
+	return nil
+}
+
+// addMoves adds the result of previewMoves to a reply.
+func addMoves(reply *api.Reply, moves []catalog.Message) {
+	for _, move := range moves {
+		reply.Message += "; " + move.String()
+		reply.Outage = reply.Outage || move.Code == catalog.PreviewColdMove
+	}
 }
 
 // removeNode permanently removes a node from the cluster. Removing a node that is up, or a dead node that

@@ -37,7 +37,7 @@ func (r *StatusReader) groupStatuses(s api.Status, st cluster.State, heartbeatAg
 		for i := range gs.Standbys {
 			standby := &gs.Standbys[i]
 			standby.Cold = slices.ContainsFunc(g.Resources, g.IsColdService)
-			standby.LastRan = st.Groups[g.Name].LastRan[standby.Node]
+			standby.LastRan = findLastRun(st.Groups[g.Name], standby.Node)
 		}
 		gs.Notes = append(gs.Notes, budgetNotes(gs, scheduler.FailoverBudgetAt(st, g, s.At))...)
 		gs.Notes = append(gs.Notes, failedStandbyNotes(g, gs, st.Groups[g.Name].Recovery)...)
@@ -66,6 +66,16 @@ func (r *StatusReader) groupStatuses(s api.Status, st cluster.State, heartbeatAg
 		out = append(out, gs)
 	}
 	return out
+}
+
+// findLastRun returns api.StandbyStatus.LastRan. The state records it only while the services are cold, so the previous owner of
+// a group that was hot has no record.
+func findLastRun(gs cluster.GroupState, node string) time.Time {
+	_, hasFailed := gs.Recovery.Failures[node]
+	if gs.LastRan[node].IsZero() && node == gs.LastOwner && !hasFailed {
+		return gs.Since
+	}
+	return gs.LastRan[node]
 }
 
 // unknownGroupStatuses lists the configured groups without an owner or a state.
@@ -103,7 +113,7 @@ func groupStatus(g cluster.GroupPolicy, st cluster.State, c config.Cluster, hear
 		out.Doubt = cluster.FindDoubt(g, gs, report)
 	}
 	kinds, addresses := resourceTypesAndVIPs(c, g.Name)
-	out.Addresses = addresses
+	out.Addresses, out.CheckedPages = addresses, listCheckedPages(c, g.Name)
 	out.Notes = groupNotes(g, st, reports, notes)
 	onOwner := reports[gs.Owner].Groups[g.Name]
 	out.Sessions, out.SessionsLost = onOwner.Sessions, onOwner.SessionsLost
@@ -207,6 +217,23 @@ func addVerification(out *api.GroupStatus, g cluster.GroupPolicy, st *cluster.St
 	case cluster.Doubtful:
 		out.Availability = cluster.Impaired
 	}
+}
+
+// listCheckedPages returns api.GroupStatus.CheckedPages. A query may contain a token.
+func listCheckedPages(c config.Cluster, group string) (paths []string) {
+	for _, g := range c.Groups {
+		if g.Name != group {
+			continue
+		}
+		for _, r := range g.Resources {
+			for _, p := range r.Probes {
+				if path := p.Path(); path != "" && !slices.Contains(paths, path) {
+					paths = append(paths, path)
+				}
+			}
+		}
+	}
+	return paths
 }
 
 // resourceTypesAndVIPs returns the type of each resource of a group by name, and the group's virtual IPs.

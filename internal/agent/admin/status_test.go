@@ -394,3 +394,14 @@ func TestOutagesOfOneIncidentAreShownSeparately(t *testing.T) {
 	st.Incidents.Open[0] = in
 	check("the second outage", lastOutages(st)["web"].Describe(at(35), nil), 25, 6*time.Second, lost)
 }
+
+func TestPreviousOwnerOfAGroupThatWasHotHasRunIt(t *testing.T) {
+	gs := cluster.GroupState{Owner: "b", LastOwner: "a", Since: time.Unix(1e9, 0)}
+	if findLastRun(gs, "a").IsZero() || !findLastRun(gs, "c").IsZero() {
+		t.Errorf("it ran on a at %v, and on c at %v", findLastRun(gs, "a"), findLastRun(gs, "c"))
+	}
+	gs.Recovery = gs.Recovery.WithFailure("a", cluster.Failure{Kind: cluster.FailedToStart})
+	if at := findLastRun(gs, "a"); !at.IsZero() {
+		t.Errorf("a failed start counts as a run at %v", at)
+	}
+}

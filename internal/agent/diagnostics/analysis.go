@@ -3,6 +3,7 @@ package diagnostics
 import (
 	"cmp"
 	"fmt"
+	"net/netip"
 	"regexp"
 	"slices"
 	"strconv"
@@ -234,7 +235,8 @@ type processFacts struct {
 	openFiles, openFileLimit int  // 0 if unknown
 	dumpFailed               bool // the JVM is running but returned no thread dump
 
-	conntrackCount, conntrackMax int // usage and size of the conntrack table, or 0 without one
+	peers                        []netip.AddrPort // see connections
+	conntrackCount, conntrackMax int              // usage and size of the conntrack table, or 0 without one
 }
 
 // likelyCause returns the most likely cause of a hang in one sentence, or "" if nothing stands out.
@@ -254,7 +256,11 @@ func likelyCause(d threadDump, outOfMemory string, f processFacts) string {
 		return fmt.Sprintf("the process is running out of file descriptors: %d of %d in use",
 			f.openFiles, f.openFileLimit)
 	}
-	return cmp.Or(abbreviate(d.summarize()), f.fallbackCause())
+	cause := abbreviate(d.summarize())
+	if peer := d.findLikelyPeer(f.peers); cause != "" && peer != "" {
+		cause += "; the server is probably " + peer
+	}
+	return cmp.Or(cause, f.fallbackCause())
 }
 
 // isStopped reports whether the process is stopped by a signal or a debugger.

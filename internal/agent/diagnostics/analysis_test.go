@@ -2,6 +2,7 @@ package diagnostics
 
 import (
 	"fmt"
+	"net/netip"
 	"os"
 	"strings"
 	"testing"
@@ -201,4 +202,19 @@ func socketsFrom(t *testing.T, name, table string) []socket {
 		t.Fatal(err)
 	}
 	return readSockets(dir)
+}
+
+func TestLikelyCauseNamesTheSilentServer(t *testing.T) {
+	database, rest := netip.MustParseAddrPort("198.18.0.9:5432"), netip.MustParseAddrPort("198.18.0.8:8443")
+	facts := processFacts{peers: []netip.AddrPort{database, database, rest}}
+	for frames, want := range map[string]string{
+		"RUNNABLE sun.nio.ch.Net.poll com.example.Prices.fetch":                                rest.String(),
+		"WAITING jdk.internal.net.http.HttpClientImpl.send com.example.Prices.fetch":           rest.String(),
+		"RUNNABLE sun.nio.ch.Net.poll org.postgresql.core.PGStream.receive com.example.Db.get": database.String(),
+		"WAITING com.example.Cache.lock":                                                       "Cache.lock",
+	} {
+		if got := likelyCause(parseThreadDump(requestPoolDump(strings.Fields(frames))), "", facts); !strings.HasSuffix(got, want) {
+			t.Errorf("%s: got %q", frames, got)
+		}
+	}
 }

@@ -124,6 +124,7 @@ func configuredUser(ctx context.Context, s resources.Spec) string {
 // killed at any time.
 func (c *collection) collect(ctx context.Context, pids []int, checkpoint func()) {
 	facts := c.addKernelSections(pids)
+	facts.peers = listConnections(pids).peers
 	logs := openLogs(pids, c.user)
 	defer func() { logs.close() }() // readLogs replaces logs.
 	since := relevantLogStart(pids[0])

@@ -41,9 +41,12 @@ type Excerpts struct {
 	clock      clock.Clock
 	configText func() string
 	slots      chan struct{} // semaphore for reading logs, because hundreds of services may fail together
+	// recentSlots is the semaphore for the requests of administrators, which must not delay the excerpt of a failure.
+	recentSlots chan struct{}
 
-	mu    sync.Mutex
-	saved map[excerptKey]savedExcerpt
+	mu       sync.Mutex
+	saved    map[excerptKey]savedExcerpt
+	workedAt map[excerptKey]time.Time // when the probes of a service last passed, by the key of its log
 }
 
 type excerptKey struct {
@@ -70,9 +73,16 @@ type agedExcerpt struct {
 	HasRecovered bool `json:"has_recovered,omitempty"`
 }
 
+// onNode returns the excerpt as the API shows it.
+func (x agedExcerpt) onNode(node string) api.Excerpt {
+	return api.Excerpt{Nodes: []string{node}, Resource: x.Resource, Kind: x.Kind, Service: x.Service, Source: x.Source,
+		Time: time.Now().Add(-x.Age), Lines: x.Lines}
+}
+
 // NewExcerpts returns an empty store. configText returns the current cluster.toml, whose secrets are masked.
 func NewExcerpts(now clock.Clock, configText func() string) *Excerpts {
-	return &Excerpts{clock: now, configText: configText, slots: make(chan struct{}, 4), saved: map[excerptKey]savedExcerpt{}}
+	return &Excerpts{clock: now, configText: configText, slots: make(chan struct{}, 4), recentSlots: make(chan struct{}, 2),
+		saved: map[excerptKey]savedExcerpt{}, workedAt: map[excerptKey]time.Time{}}
 }
 
 // SaveExcerpt keeps the errors in a failed service's log, and the message of the error page if a probe has received one. pid
@@ -93,8 +103,8 @@ func (x *Excerpts) SaveExcerpt(ctx context.Context, s resources.Spec, pid int, f
 	}
 
 	log, source := readLatestLog(ctx, s, pid)
-	mask, maskSource := x.newMask(s, ""), x.newMask(s, source)
-	x.save(s, api.ExcerptLog, at, maskSource(source), selectLines(log, mask))
+	mask := x.newMask(s, source)
+	x.save(s, api.ExcerptLog, at, mask(source), selectLines(log, x.hasWorked(s, pid), mask))
 
 	// The detail of the probe already has an exception or a short text.
 	message := messageLine(failed.Body, mask)
@@ -103,17 +113,28 @@ func (x *Excerpts) SaveExcerpt(ctx context.Context, s resources.Spec, pid int, f
 	}
 }
 
-func (x *Excerpts) save(s resources.Spec, kind api.ExcerptKind, at time.Time, source string, lines []string) {
-	service := s.Name
-	if s.Kind == resources.KindTomcat {
-		service = tomcatService
-	}
+// hasWorked reports whether a service has passed its probes since its main process began.
+func (x *Excerpts) hasWorked(s resources.Spec, pid int) bool {
+	process, err := proc.Identify(pid)
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	return pid != 0 && err == nil && x.workedAt[excerptKey{s.Group, s.Name, api.ExcerptLog}].After(process.StartTime())
+}
 
+// nameService returns api.Excerpt.Service.
+func nameService(s resources.Spec) string {
+	if s.Kind == resources.KindTomcat {
+		return tomcatService
+	}
+	return s.Name
+}
+
+func (x *Excerpts) save(s resources.Spec, kind api.ExcerptKind, at time.Time, source string, lines []string) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	key := excerptKey{s.Group, s.Name, kind}
 	if len(lines) > 0 && !at.Before(x.saved[key].at) {
-		x.saved[key] = savedExcerpt{service: service, source: text.Abbreviate(source, maxLineBytes), lines: lines, at: at}
+		x.saved[key] = savedExcerpt{service: nameService(s), source: text.Abbreviate(source, maxLineBytes), lines: lines, at: at}
 	}
 }
 
@@ -121,6 +142,7 @@ func (x *Excerpts) save(s resources.Spec, kind api.ExcerptKind, at time.Time, so
 func (x *Excerpts) NoteRecovery(s resources.Spec) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
+	x.workedAt[excerptKey{s.Group, s.Name, api.ExcerptLog}] = x.clock()
 	for _, kind := range []api.ExcerptKind{api.ExcerptLog, api.ExcerptPage} {
 		key := excerptKey{s.Group, s.Name, kind}
 		if saved, exists := x.saved[key]; exists {
@@ -146,11 +168,11 @@ func (x *Excerpts) list(group string) (found []agedExcerpt) {
 var hostHeaderPattern = regexp.MustCompile(`(?i)\bhost["']?\s*=\s*["']([^"']+)`)
 
 // newMask returns a function that hides the secrets of a resource and of the cluster's configuration, and anything that
-// looks like a password, a key or a session ID. If logPath is set, a value that is the absolute path of a directory above it
-// is no secret: that is often a value of env, such as CATALINA_BASE, and the reader needs it to find the log.
+// looks like a password, a key or a session ID. If logPath is set, an absolute path with which it begins
+// is no secret: that is often a value of env, such as CATALINA_BASE or CATALINA_OUT, and the reader needs it to find the log.
 func (x *Excerpts) newMask(s resources.Spec, logPath string) func(string) string {
 	isAboveLog := func(value string) bool {
-		return filepath.IsAbs(value) && strings.HasPrefix(filepath.Clean(logPath), filepath.Clean(value)+string(filepath.Separator))
+		return filepath.IsAbs(value) && strings.HasPrefix(filepath.Clean(logPath), filepath.Clean(value))
 	}
 	s.Env = maps.Clone(s.Env)
 	maps.DeleteFunc(s.Env, func(_, value string) bool { return isAboveLog(value) })
@@ -186,15 +208,20 @@ func isMessageLog(file string) bool {
 	return logNamePattern.MatchString(file) && !statisticsPattern.MatchString(filepath.Base(file))
 }
 
+// describeOutput returns the command or the file that shows what driver.LogTail reads.
+func describeOutput(s resources.Spec) string {
+	if s.Unit != "" {
+		return text.LogCommand(s.Unit)
+	}
+	return driver.LogFile(s)
+}
+
 // readLatestLog returns the end of the log to which a service has written last, and the command or file that shows that
 // log.
 func readLatestLog(ctx context.Context, s resources.Spec, pid int) (log, source string) {
 	// The output comes first, because a restart replaces the latest run of a unit.
 	since := time.Now().Add(-maxLogAge)
-	log, source = driver.LogTail(ctx, s, since), driver.LogFile(s)
-	if s.Unit != "" {
-		source = text.LogCommand(s.Unit)
-	}
+	log, source = driver.LogTail(ctx, s, since), describeOutput(s)
 
 	var files logFiles
 	if pid != 0 && isAlive(pid) {

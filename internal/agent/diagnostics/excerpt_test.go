@@ -1,6 +1,7 @@
 package diagnostics
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"slices"
@@ -145,7 +146,7 @@ func FuzzExcerpt(f *testing.F) {
 	f.Add("<script><!-- <a")
 	mask := NewExcerpts(time.Now, func() string { return "" }).newMask(resources.Spec{}, "")
 	f.Fuzz(func(t *testing.T, untrusted string) {
-		lines := selectLines(untrusted, mask)
+		lines := selectLines(untrusted, false, mask)
 		if len(lines) > maxExcerptLines {
 			t.Errorf("%d lines", len(lines))
 		}
@@ -235,7 +236,7 @@ probe = [{ type = "http", url = "http://mon:winter.2026@127.0.0.1/", header = { 
 }
 
 func TestRepeatedMessagesAppearOnce(t *testing.T) {
-	got := selectLines("started\n12:01 accept failed\ntoo many files\n12:02 accept failed\ntoo many files\n", strings.Clone)
+	got := selectLines("started\n12:01 accept failed\ntoo many files\n12:02 accept failed\ntoo many files\n", false, strings.Clone)
 	if want := []string{"started", "12:02 accept failed", "too many files"}; !slices.Equal(got, want) {
 		t.Errorf("got %q", got)
 	}
@@ -264,5 +265,20 @@ func TestErrorPageOfARecoveredServiceDoesNotExplainTheNextOutage(t *testing.T) {
 		if got := svc.Excerpts(t.Context(), "web"); (len(got) == 0) != isDown {
 			t.Errorf("the group is down: %t, got %+v", isDown, got)
 		}
+	}
+}
+
+func TestExcerptNamesALogWhosePathBeginsLikeAnotherValue(t *testing.T) {
+	home := t.TempDir() + "/tomcat"
+	spec := resources.Spec{Kind: resources.KindProcess, Group: "web", Name: "app", StateDir: home + "-shop"}
+	if err := errors.Join(os.Mkdir(spec.StateDir, 0o700), os.WriteFile(driver.LogFile(spec), []byte("cannot read "+home+"-shop/conf"), 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	saved := NewExcerpts(time.Now, func() string {
+		return "[[group]]\n[[group.resource]]\nenv = { CATALINA_HOME = '" + home + "', CATALINA_BASE = '" + spec.StateDir + "' }\n"
+	})
+	saved.SaveExcerpt(t.Context(), spec, 0, health.Result{})
+	if got := saved.list("web"); len(got) != 1 || got[0].Source != driver.LogFile(spec) || strings.Contains(got[0].Lines[0], "$secret") {
+		t.Errorf("got %+v", got)
 	}
 }

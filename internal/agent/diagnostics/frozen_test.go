@@ -13,4 +13,5 @@ func TestFrozenFormats(t *testing.T) {
 	frozenrpc.Check(t, latencyRPC)
 	frozenrpc.Check(t, reportRPC)
 	frozenrpc.Check(t, excerptRPC)
+	frozenrpc.Check(t, recentErrorsRPC)
 }

@@ -39,10 +39,15 @@ type logMessage struct {
 	exceptions []string // outermost first
 }
 
-// selectLines returns the lines of a log that an administrator should read first, in their original order.
-func selectLines(log string, mask func(string) string) []string {
+// selectLines returns the lines of a log that an administrator should read first, in their original order. hasWorked means
+// that the service has passed its probes since its start, which then does not belong to the failure.
+func selectLines(log string, hasWorked bool, mask func(string) string) []string {
 	messages := parseLog(sanitize(log, mask))
-	messages = dropRepetitions(messages[findBeginning(messages):])
+	messages = messages[findBeginning(messages, maxLogAge):]
+	if hasWorked {
+		messages = dropStart(messages)
+	}
+	messages = dropRepetitions(messages)
 	if all := listLines(messages); len(all) <= api.ShortExcerptLines {
 		return all
 	}
@@ -169,8 +174,8 @@ var (
 )
 
 // findBeginning returns the index of the first message that may concern the current failure. Earlier messages are older
-// than the latest start or redeployment, or more than maxLogAge older than the last message.
-func findBeginning(messages []logMessage) int {
+// than the latest start or redeployment, or more than maxAge older than the last message.
+func findBeginning(messages []logMessage, maxAge time.Duration) int {
 	var age time.Duration
 	var later time.Time
 	for i, m := range slices.Backward(messages) {
@@ -189,13 +194,26 @@ func findBeginning(messages []logMessage) int {
 
 		beginsBanner := bannerPattern.MatchString(m.line) && (i == 0 || !bannerPattern.MatchString(messages[i-1].line))
 		switch {
-		case age > maxLogAge:
+		case age > maxAge:
 			return i + 1
 		case beginsBanner, changePattern.MatchString(m.line):
 			return i
 		}
 	}
 	return 0
+}
+
+// startedPattern matches the last message of Tomcat's start: by its method in a log file, and by its English text in the journal.
+var startedPattern = regexp.MustCompile(`startup\.Catalina\.start |^Server startup in `)
+
+// dropStart returns the messages that follow the latest start of Tomcat.
+func dropStart(messages []logMessage) []logMessage {
+	for i, m := range slices.Backward(messages) {
+		if m.severity == severityRoutine && startedPattern.MatchString(m.line) {
+			return messages[i+1:]
+		}
+	}
+	return messages
 }
 
 // dropRepetitions keeps the latest of the messages that differ only in numbers. A failing service logs the same lines for

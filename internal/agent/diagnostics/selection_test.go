@@ -9,7 +9,10 @@ import (
 	"testing"
 
 	"hacluster/health"
+	"hacluster/internal/base/clock"
 	"hacluster/internal/manage/api"
+	"hacluster/resources"
+	"hacluster/resources/driver"
 )
 
 // readTomcatLog returns a log file of Tomcat 10.1 from testdata.
@@ -58,7 +61,7 @@ func TestExcerptOmitsErrorsBeforeTheStartOrTheChange(t *testing.T) {
 		"the next hour":  fmt.Sprintf(header, "10:53:00.000") + "deployWAR Deploying web application archive [/opt/other.war]\n",
 		"the next day":   fmt.Sprintf(header, "00:01:00.000") + "deployWAR Deploying web application archive [/opt/other.war]\n",
 	} {
-		got := strings.Join(selectLines(readTomcatLog(t, "keystore-password")+later, strings.Clone), "\n")
+		got := strings.Join(selectLines(readTomcatLog(t, "keystore-password")+later, false, strings.Clone), "\n")
 		if got == "" || strings.Contains(got, "password") {
 			t.Errorf("%s:\n%s", name, got)
 		}
@@ -87,10 +90,29 @@ func TestExcerptOfALongLog(t *testing.T) {
 		"priorities in a file":               {"<2>no port\n" + repeat("<6>INFO step %s") + "<6>Pausing", []string{"no port"}},
 		"no levels at all":                   {repeat("step %s"), []string{"step a", "step l"}},
 	} {
-		got := strings.Join(selectLines(c.log, strings.Clone), "\n")
+		got := strings.Join(selectLines(c.log, false, strings.Clone), "\n")
 		if slices.ContainsFunc(c.want, func(text string) bool { return !strings.Contains(got, text) }) || strings.Contains(got, "INFO") ||
 			strings.Contains(got, "Pausing") {
 			t.Errorf("%s:\n%s", name, got)
+		}
+	}
+}
+
+func TestExcerptOmitsAStartAfterWhichTheServiceHasWorked(t *testing.T) {
+	spec := resources.Spec{Kind: resources.KindProcess, Group: "web", Name: "app", StateDir: t.TempDir()}
+	const log = "Starting service [Catalina]\nDeploying web application archive [shop.war]\nServer startup in [95000] milliseconds\n"
+	if err := os.WriteFile(driver.LogFile(spec), []byte(log), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for _, hasWorked := range []bool{false, true} {
+		excerpts := NewExcerpts(clock.Now, func() string { return "" })
+		if hasWorked {
+			excerpts.NoteRecovery(spec)
+		}
+		excerpts.SaveExcerpt(t.Context(), spec, os.Getpid(), health.Result{Probe: "page"})
+		got := fmt.Sprint(excerpts.list("web"))
+		if strings.Contains(got, "Server startup") == hasWorked {
+			t.Errorf("the service has worked: %t, and the excerpts are %s", hasWorked, got)
 		}
 	}
 }

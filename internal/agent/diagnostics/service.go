@@ -10,6 +10,7 @@ import (
 	"hacluster/internal/core/cluster"
 	"hacluster/internal/manage/api"
 	"hacluster/internal/peer/transport"
+	"hacluster/resources"
 )
 
 type latencyRequest struct {
@@ -22,6 +23,8 @@ var (
 	latencyRPC = transport.Method[latencyRequest, []api.Latency]{Name: "latency", AllowsWitness: true}
 	reportRPC  = transport.Method[string, string]{Name: "evidence"}
 	excerptRPC = transport.Method[string, []agedExcerpt]{Name: "excerpts", Repeatable: true}
+
+	recentErrorsRPC = transport.Method[recentErrorsRequest, []agedExcerpt]{Name: "recent-errors", Repeatable: true}
 )
 
 const rpcTimeout = 3 * time.Second
@@ -36,6 +39,7 @@ type Service struct {
 	Client    *transport.Client
 	Latencies Latencies
 	Saved     *Excerpts
+	Specs     func() []resources.Spec // the resources that this node can run
 }
 
 // RegisterHandlers registers the RPC handlers through which other nodes read this node's latencies,
@@ -49,6 +53,9 @@ func (svc *Service) RegisterHandlers(s *transport.Server) {
 	})
 	transport.Handle(s, excerptRPC, func(_ context.Context, _, group string) ([]agedExcerpt, error) {
 		return svc.Saved.list(group), nil
+	})
+	transport.Handle(s, recentErrorsRPC, func(ctx context.Context, _ string, q recentErrorsRequest) ([]agedExcerpt, error) {
+		return svc.readRecentErrors(ctx, q), nil
 	})
 }
 
@@ -127,9 +134,8 @@ func (svc *Service) Excerpts(ctx context.Context, group string) []api.Excerpt {
 			for _, x := range found {
 				// An incident continues if the group fails again within seconds, possibly for another reason.
 				isOutdated := x.HasRecovered && isDown
-				if at := time.Now().Add(-x.Age); failure.includes(at) && !isOutdated {
-					all = append(all, api.Excerpt{Nodes: []string{name}, Resource: x.Resource, Kind: x.Kind, Service: x.Service,
-						Source: x.Source, Time: at, Lines: x.Lines})
+				if excerpt := x.onNode(name); failure.includes(excerpt.Time) && !isOutdated {
+					all = append(all, excerpt)
 				}
 			}
 		})

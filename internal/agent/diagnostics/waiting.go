@@ -188,6 +188,29 @@ func (d threadDump) findAwaitedClient() (awaited client, found bool) {
 	return awaited, len(talkers) > 0 && 2*heldUp > len(busy)
 }
 
+// httpClientPackage is Java's HTTP client, which leaves the reading to another thread.
+const httpClientPackage = "jdk.internal.net.http."
+
+// findLikelyPeer returns the server for which most of the busy request threads wait, or "". peers has the remote end of each connection.
+func (d threadDump) findLikelyPeer(peers []netip.AddrPort) string {
+	if driver, found := d.findAwaitedClient(); found {
+		return driver.pickPeer(peers)
+	}
+
+	busy := d.busyRequestThreads()
+	waiting := slices.DeleteFunc(slices.Clone(busy), func(t thread) bool {
+		return !t.hasFrameIn(networkMethods) && !t.hasFrameIn([]string{httpClientPackage})
+	})
+	if 2*len(waiting) <= len(busy) {
+		return ""
+	}
+
+	// No known client is waiting, so the idle connections of its pool do not count.
+	return client{}.pickPeer(slices.DeleteFunc(slices.Clone(peers), func(peer netip.AddrPort) bool {
+		return slices.ContainsFunc(clients, func(c client) bool { return c.defaultPort == peer.Port() })
+	}))
+}
+
 // findClient returns the innermost client on the thread's stack.
 func (t thread) findClient() (client, bool) {
 	for _, frame := range t.frames {

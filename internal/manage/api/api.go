@@ -29,6 +29,8 @@ type Config struct {
 	Text    string    `json:"text"`         // The content of cluster.toml.
 	At      time.Time `json:"at,omitzero"`  // When this version was applied.
 	By      string    `json:"by,omitempty"` // The leader at that time.
+	// The user who applied this version. It is absent once the event has left the history.
+	Author string `json:"author,omitempty"`
 	// LeaseEnforcement is the method that was in effect: "address" or "gate". The timing values depend on it.
 	LeaseEnforcement string   `json:"lease_enforcement,omitempty"`
 	Previous         []Config `json:"previous,omitempty"` // Previous versions, latest first.
@@ -74,6 +76,8 @@ type ExcerptKind string
 const (
 	ExcerptPage ExcerptKind = "page" // The message of the error page that a probe has received.
 	ExcerptLog  ExcerptKind = "log"  // The errors and warnings in the service's log, or else its end.
+	// The errors of the last 15 minutes in the log of a service that may pass its probes.
+	ExcerptErrors ExcerptKind = "errors"
 )
 
 // ShortExcerptLines is the number of lines at the end of an Excerpt that a short display shows.

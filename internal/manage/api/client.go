@@ -100,6 +100,11 @@ func (c *Client) Excerpts(ctx context.Context, group string) ([]Excerpt, error) 
 	return get[[]Excerpt](ctx, c, "/v1/groups/"+url.PathEscape(group)+"/excerpts")
 }
 
+// RecentErrors returns the errors that the services of a group have logged on its owner in the last minutes.
+func (c *Client) RecentErrors(ctx context.Context, group string) ([]Excerpt, error) {
+	return get[[]Excerpt](ctx, c, "/v1/groups/"+url.PathEscape(group)+"/errors")
+}
+
 // Console creates a sign-in link for the web console.
 func (c *Client) Console(ctx context.Context) (ConsoleLink, error) {
 	return get[ConsoleLink](ctx, c, "/v1/console")

@@ -12,18 +12,7 @@ import (
 
 // MaintenanceOffCommand returns the hactl command that turns m off.
 func MaintenanceOffCommand(m cluster.Maintenance) string {
-	end := "hactl maintenance off"
-	switch {
-	case m.Node != "":
-		end += " --node " + m.Node
-	case m.Resource != "":
-		end += " --resource " + m.Group + "/" + m.Resource
-	case m.Group != "":
-		end += " --group " + m.Group
-	default:
-		end += " --all"
-	}
-	return end
+	return "hactl maintenance off " + m.Scope.Flags()
 }
 
 // MaintenanceNote states the scope, expiry and reason of m. Its remedy says how to turn it off.

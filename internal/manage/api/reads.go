@@ -204,6 +204,15 @@ func (s *Server) handleExcerpts(r *http.Request) ([]Excerpt, error) {
 	return s.opt.Memory.Excerpts(r.Context(), r.PathValue("group")), nil
 }
 
+// handleRecentErrors returns the errors that the services of a group have logged on its owner in the last 15 minutes, even if
+// they pass their probes. Each request reads the logs.
+func (s *Server) handleRecentErrors(r *http.Request) ([]Excerpt, error) {
+	if s.opt.Memory == nil {
+		return []Excerpt{}, nil
+	}
+	return s.opt.Memory.RecentErrors(r.Context(), r.PathValue("group")), nil
+}
+
 // handleEvidence returns a diagnostics file that a node saved while a service was not responding.
 func (s *Server) handleEvidence(r *http.Request) (Evidence, error) {
 	if s.opt.Memory == nil {

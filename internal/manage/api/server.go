@@ -67,6 +67,7 @@ type Diagnostics interface {
 	Latency(ctx context.Context, group string, at time.Time) []Latency
 	Evidence(ctx context.Context, node, file string) (string, error)
 	Excerpts(ctx context.Context, group string) []Excerpt
+	RecentErrors(ctx context.Context, group string) []Excerpt
 }
 
 // Server is the http.Handler of the API.
@@ -96,6 +97,7 @@ var routes = []route{
 	{"GET", "/v1/groups/{group}/latency", localsock.Viewer, jsonHandler((*Server).handleLatency)},
 	// Diagnostics contain logs, which may be too sensitive for viewers.
 	{"GET", "/v1/groups/{group}/excerpts", localsock.Operator, jsonHandler((*Server).handleExcerpts)},
+	{"GET", "/v1/groups/{group}/errors", localsock.Operator, jsonHandler((*Server).handleRecentErrors)},
 	{"GET", "/v1/nodes/{node}/diagnostics/{file}", localsock.Operator, jsonHandler((*Server).handleEvidence)},
 	{"GET", "/v1/resources", localsock.Viewer, jsonHandler((*Server).handleResources)},
 	{"GET", "/v1/incidents", localsock.Viewer, jsonHandler((*Server).handleIncidents)},

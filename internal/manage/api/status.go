@@ -193,6 +193,8 @@ type GroupStatus struct {
 	CausedBy string `json:"caused_by,omitempty"`
 	// Why users may be served although the availability is down: one of other-page-works, locked-out or backend-works.
 	Doubt cluster.Doubt `json:"doubt,omitempty"`
+	// The paths that the HTTP probes of the group request, without their queries. Errors on other pages are not detected.
+	CheckedPages []string `json:"checked_pages,omitempty"`
 	// One of online, offline, failed, partial-online, pending or unknown.
 	State string        `json:"state"`
 	Owner string        `json:"owner,omitempty"` // The node that owns the group, if any.

@@ -39,6 +39,7 @@ type fixture struct {
 	apiServer http.Handler
 	url       string
 	backend   *apitest.Backend
+	usersMu   sync.Mutex // for the tests that change users while a page is open
 	users     cluster.Users
 	revoked   map[string]time.Time
 	keys      map[*http.Client]string // session key of each browser
@@ -57,19 +58,25 @@ func newFixture(t testing.TB, node string) *fixture {
 		for _, n := range st.Nodes {
 			nodes[n.Name] = cluster.NodeState{Role: n.Role, Addresses: n.Addresses}
 		}
-		return cluster.State{Nodes: nodes, Users: s.users, Revoked: s.revoked, SignOuts: s.log.list()}
+		return cluster.State{Nodes: nodes, Users: s.listUsers(), Revoked: s.revoked, SignOuts: s.log.list()}
 	}
 	s.Console = New(Config{Node: node, Listen: []string{"127.0.0.1:7403"}, Hosts: []string{"10.0.0.11"},
 		Log: slog.New(slog.DiscardHandler), Backend: s.backend, State: known, FailedLogins: &transport.FailureLimiter{},
 		OnListenError: func(string, error) {},
 		SignOut:       func(_ context.Context, in cluster.SignIn) error { return s.log.commit(in) },
 		Sign:          fakeSign, Verify: func(text, given []byte) bool { return bytes.Equal(given, fakeSign(text)) }})
-	s.apiServer = api.NewServer(s.backend, api.Options{Node: node, Users: func() cluster.Users { return s.users },
+	s.apiServer = api.NewServer(s.backend, api.Options{Node: node, Users: s.listUsers,
 		Memory: fakeDiagnostics{}, Console: s.Link})
 	server := httptest.NewTLSServer(s.handler(s.apiServer))
 	t.Cleanup(server.Close)
 	s.url = server.URL
 	return s
+}
+
+func (s *fixture) listUsers() cluster.Users {
+	s.usersMu.Lock()
+	defer s.usersMu.Unlock()
+	return s.users
 }
 
 // fakeSign is the signature function of all nodes in these tests.
@@ -97,6 +104,8 @@ func (fakeDiagnostics) Latency(_ context.Context, _ string, at time.Time) []api.
 func (fakeDiagnostics) Evidence(_ context.Context, node, file string) (string, error) {
 	return "thread dump of " + file + " on " + node, nil
 }
+
+func (fakeDiagnostics) RecentErrors(context.Context, string) []api.Excerpt { return nil }
 
 func (fakeDiagnostics) Excerpts(_ context.Context, group string) []api.Excerpt {
 	if group != "shop" {

@@ -38,7 +38,7 @@ func (x explainer) lastChange() *OwnerChange {
 	}
 	change.Rule = reason.Rule
 	change.Reason = reason.Message.Sentence(x.formatTime)
-	change.RequestedBy = requester(reason)
+	change.RequestedBy = reason.Requester()
 	for _, evidence := range reason.Evidence {
 		if evidence.Code != catalog.RequestedBy && evidence.Code != catalog.ReleaseConfirmed {
 			change.Evidence = append(change.Evidence, evidence.Sentence(x.formatTime))
@@ -48,7 +48,7 @@ func (x explainer) lastChange() *OwnerChange {
 		return change
 	}
 	if request := x.findRequest(); request != nil && change.RequestedBy == "" {
-		change.RequestedBy = requester(request.Reason)
+		change.RequestedBy = request.Reason.Requester()
 	}
 	affectsClients := m.From != "" && m.To != "" && !x.g.Why.Everywhere
 	if affectsClients && !x.isPartOfOutage(m) {
@@ -84,16 +84,6 @@ func (x explainer) plannedDowntimeAround(outage *incident.Description) (sum time
 		}
 	}
 	return sum
-}
-
-// requester returns the user who made the request that a reason records, or "".
-func requester(r cluster.Reason) string {
-	for _, evidence := range r.Evidence {
-		if evidence.Code == catalog.RequestedBy {
-			return evidence.Args["user"]
-		}
-	}
-	return ""
 }
 
 // findRequest returns the event of the request because of which the scheduler made the latest change of owner, or nil.

@@ -222,6 +222,12 @@ func (x explainer) lastFailure() (incident.Description, bool) {
 	return incident.Description{}, false
 }
 
+// HasRecentFailure reports whether a failure is open, or an outage has ended a few minutes ago. The reader probably asks about that.
+func (e Explanation) HasRecentFailure(now time.Time) bool {
+	isOpen := slices.ContainsFunc(e.Incidents, func(in Incident) bool { return in.Code.IsFailure() || in.Changed != "" })
+	return isOpen || e.LastOutage != nil && now.Sub(e.LastOutage.End) < 5*time.Minute
+}
+
 // History is the part of an Explanation's past that a reader needs now. Each field may be nil.
 type History struct {
 	Change          *OwnerChange

@@ -39,6 +39,9 @@ type Service struct {
 	Incident incident.Description
 }
 
+// Works reports whether the cluster has observed nothing that affects the users.
+func (s Service) Works() bool { return s.State == Served || s.State == Running }
+
 // AssessService returns the answer for the most urgent of the groups. A group that was taken offline counts only if all were,
 // because it may stay offline for months.
 func AssessService(st api.Status, groups ...api.GroupStatus) Service {
@@ -152,6 +155,8 @@ func assessGroup(st api.Status, g api.GroupStatus, incidents []incident.Descript
 		return say(Offline, "is offline")
 	case g.Verification.State == cluster.Unreachable || s.Incident.Code == catalog.GroupUnreachable:
 		return say(Down, down+": it runs on "+cmp.Or(where, g.Owner)+", but cannot be reached")
+	case g.Doubt == cluster.DoubtOtherPageWorks: // A start page that redirects to the login needs neither memory nor a database.
+		return say(Down, "may be DOWN on "+where+": a probe fails, although another page responds")
 	case g.Doubt != "":
 		return say(Down, "may still serve users on "+where+": "+cmp.Or(doubtTexts[g.Doubt], "a probe fails"))
 	case s.State == Down && g.Availability.IsAvailable(): // The owner may have taken over only a moment ago.
@@ -172,9 +177,8 @@ func assessGroup(st api.Status, g api.GroupStatus, incidents []incident.Descript
 
 // doubtTexts say what passes and what fails.
 var doubtTexts = map[cluster.Doubt]string{
-	cluster.DoubtOtherPageWorks: "a page of the application works, but another probe fails",
-	cluster.DoubtLockedOut:      "the service responds, but denies access to its probe",
-	cluster.DoubtBackendWorks:   "the application works, but its proxy responds with status 503",
+	cluster.DoubtLockedOut:    "the service responds, but denies access to its probe",
+	cluster.DoubtBackendWorks: "the application works, but its proxy responds with status 503",
 }
 
 // describeStale says why the responding node has no current status.
@@ -259,8 +263,7 @@ func SortIncidents(st api.Status) []incident.Description {
 // urgent, it adds whether a standby is ready.
 func Summarize(st api.Status, groups ...api.GroupStatus) string {
 	s := AssessService(st, groups...)
-	works := s.State == Served || s.State == Running
-	if !works || len(groups) > 1 || groups[0].Why.Everywhere {
+	if !s.Works() || len(groups) > 1 || groups[0].Why.Everywhere {
 		return catalog.Sentence(s.Text)
 	}
 
@@ -274,15 +277,21 @@ func Summarize(st api.Status, groups ...api.GroupStatus) string {
 	case st.CrashLosesQuorum(g.Owner) && len(st.Nodes) == 2 && st.Quorum.Witness == nil:
 		s.Text += standbys + ". Without a witness, a crash of " + g.Owner + " needs a manual failover"
 	case st.CrashLosesQuorum(g.Owner) && isCurrent:
-		s.Text += standbys + ", but a crash of " + g.Owner + " would cause a loss of quorum"
+		s.Text += standbys + ", but a crash of " + listNeededVoters(st, g) + " would cause a loss of quorum"
 	case st.CrashLosesQuorum(g.Owner):
-		s.Text += standbys + ", and a crash of " + g.Owner + " would cause a loss of quorum"
+		s.Text += standbys + ", and a crash of " + listNeededVoters(st, g) + " would cause a loss of quorum"
 	case isCurrent:
 		s.Text += standbys + " to take over"
 	default:
 		s.Text += standbys
 	}
 	return catalog.Sentence(s.Text)
+}
+
+// listNeededVoters names the owner of a group, and the standbys whose crash would stop the group too.
+func listNeededVoters(st api.Status, g api.GroupStatus) string {
+	standbys := slices.DeleteFunc(readyStandbys(g), func(node string) bool { return !st.CrashLosesQuorum(node) })
+	return strings.Join(append([]string{g.Owner}, standbys...), " or ")
 }
 
 // describeReadyStandbys returns the clause of Summarize about the ready standbys, or "". isCurrent means that one of them has

@@ -42,6 +42,10 @@ func TestAnswerSaysOnlyWhatWasObserved(t *testing.T) {
 		{"Group web serves users on b, and a is ready. Without a witness, a crash of b needs a manual failover.", none, func(h *history) {
 			h.st.Nodes[1].Voter, h.st.Quorum = true, api.Quorum{Voters: 1, Alive: 1, Needed: 1}
 		}},
+		{"Group web serves users on b, and a is ready, but a crash of b or a would cause a loss of quorum.", none, func(h *history) {
+			h.st.Nodes = append(h.st.Nodes, api.NodeStatus{Name: "w", Role: cluster.RoleWitness, State: api.NodeDown, Voter: true})
+			h.st.Nodes[0].Voter, h.st.Nodes[1].Voter, h.st.Quorum = true, true, api.Quorum{Voters: 3, Alive: 2, Needed: 2}
+		}},
 		{"Group web serves users on b, but a has older files.", none, func(h *history) {
 			h.g.Standbys[0].OlderFiles = catalog.New(catalog.NodeHasOlderFiles)
 		}},

@@ -177,7 +177,11 @@ func (u Upgrade) blockers(st api.Status, next UpgradeNode) (blockers []string) {
 	}
 	for _, g := range st.Groups {
 		if !g.IsComplete() && !g.IsOfflineAsRequested() {
-			blockers = append(blockers, fmt.Sprintf("group %s is %s. For details, run `hactl why %s`", g.Name, g.State, g.Name))
+			state := g.State
+			if state == api.GroupOnline { // The resources run, but do not work.
+				state = string(g.OwnerAvailability)
+			}
+			blockers = append(blockers, fmt.Sprintf("group %s is %s. For details, run `hactl why %s`", g.Name, state, g.Name))
 		}
 	}
 	if len(blockers) > 0 {

@@ -74,6 +74,10 @@ func TestUpgrade(t *testing.T) {
 			s.Groups[0].State, s.Groups[0].Resources[1].Health = "partial-online", cluster.HealthDead
 			s.Groups[0].OwnerAvailability = cluster.Down
 		}, "", "", "group web is partial-online"},
+		"a service runs, but serves nobody": {func(s *api.Status) {
+			versions("v1.0.0", "v1.0.0", "v1.1.0")(s)
+			s.Groups[0].Availability, s.Groups[0].OwnerAvailability = cluster.Down, cluster.Down
+		}, "", "", "group web is down"},
 		"the standby has a group of the same class": {func(s *api.Status) {
 			versions("v1.0.0", "v1.1.0", "v1.1.0")(s)
 			s.Groups[0].Standbys[0] = api.StandbyStatus{Node: "n2", Why: catalog.New(catalog.NodeAntiAffinity, "node", "n2")}

@@ -134,7 +134,8 @@ func (b *Backend) Config(context.Context) (api.Config, error) {
 	if b.err != nil || b.status.Config == 0 {
 		return api.Config{}, b.err
 	}
-	return api.Config{Version: b.status.Config, Text: cmp.Or(b.ConfigText, "name = \"idm\"\n"), Previous: b.previousConfigs}, nil
+	return api.Config{Version: b.status.Config, Text: cmp.Or(b.ConfigText, "name = \"idm\"\n"), Previous: b.previousConfigs,
+		Author: "anna"}, nil
 }
 
 // Events implements api.Backend.
