@@ -12,6 +12,7 @@ needs_ci_packages() {
   needs_namespaces
   need dbus-daemon dbus-daemon
   need systemd-analyze systemd
+  need mkfs.ext4 e2fsprogs
 }
 
 ci_packages() {

@@ -12,6 +12,15 @@ needs_release_packages() {
   need /usr/sbin/fence_ipmilan fence-agents
   need /usr/lib/ocf/resource.d/heartbeat/Dummy resource-agents
   need npm npm
+  # The mirror's judge copies the files of these programs.
+  need git git
+  need javac default-jdk-headless
+  need sqlite3 sqlite3
+  need /usr/share/java/h2.jar libh2-java
+  need /usr/share/java/hsqldb.jar libhsqldb-java
+  need /usr/share/java/derby.jar libderby-java
+  need /usr/share/doc/liblucene8-java liblucene8-java
+  need /usr/share/java/zookeeper.jar libzookeeper-java
 }
 
 release_packages() {

@@ -52,6 +52,13 @@ func memoryDir(t testing.TB) string {
 	return dir
 }
 
+// diskDir is not on tmpfs, which does not update the times of mapped files.
+func diskDir(t testing.TB) string {
+	dir := must(os.MkdirTemp("/var/tmp", "had-mirror-"))
+	t.Cleanup(func() { check(os.RemoveAll(dir)) })
+	return dir
+}
+
 // A side is one machine: a directory with the subdirectories data and work.
 type side string
 

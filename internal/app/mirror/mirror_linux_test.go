@@ -371,12 +371,7 @@ func TestHardLinksBecomeSeparateFiles(t *testing.T) {
 
 func TestMappedFileIsMirrored(t *testing.T) {
 	p := newPair(t)
-	p.source, p.findWriters = newSide(t.TempDir()), true
-	var fs unix.Statfs_t
-	if check(unix.Statfs(p.source.path("."), &fs)); fs.Type == unix.TMPFS_MAGIC {
-		p.source = newSide(must(os.MkdirTemp("/var/tmp", "had-mirror-"))) // tmpfs does not update the times of mapped files.
-		defer os.RemoveAll(string(p.source))
-	}
+	p.source, p.findWriters = newSide(diskDir(t)), true
 	p.source.write("mapped\n", strings.Repeat(".", 3*blockSize))
 	p.start()
 	p.sync()
@@ -554,4 +549,36 @@ func TestReplacedFilesExpireButLostFilesStay(t *testing.T) {
 	p.finish()
 	p.requireSetAside(LostDirectory, "a", "x")
 	p.requireSetAside(replacedDirectory, "c", "x")
+}
+
+func TestReadOnlyFiles(t *testing.T) {
+	p := newPair(t)
+	p.source.write("outer/inner/db", randomText(1, largeSize))
+	p.source.write("outer/removed/file", "x")
+	db := must(os.OpenFile(p.source.path("outer/inner/db"), os.O_WRONLY, 0))
+	defer db.Close()
+	for _, name := range []string{"outer/inner/db", "outer/inner", "outer/removed", "outer"} {
+		check(os.Chmod(p.source.path(name), 0o555))
+	}
+	p.start()
+	p.sync()
+	must(db.WriteString("patched"))
+	p.sync()
+	p.requireEqual()
+
+	p.stop()
+	check(errors.Join(os.Chmod(p.source.path("outer"), 0o755), os.Chmod(p.source.path("outer/removed"), 0o755),
+		os.RemoveAll(p.source.path("outer/removed")), os.Chmod(p.source.path("outer"), 0o555)))
+	p.start()
+	p.finish()
+	p.requireEqual()
+}
+
+func TestTooManyLeftOutFilesAreRefused(t *testing.T) {
+	p := newPair(t)
+	for i := range MaxLeftOut + 1 {
+		check(unix.Mknod(p.source.path(fmt.Sprint(i)), unix.S_IFREG, 0))
+	}
+	p.start()
+	p.awaitFailure(ErrTooLarge)
 }

@@ -344,15 +344,10 @@ func (r *receiver) publish(cut *Cut) (at int64, err error) {
 	if err := r.checkPresent(); err != nil {
 		return 0, err
 	}
-	if cut != nil && r.stage.isEmpty {
+	// A comparison relies on files that may be in the cache only, so it needs the flush of a plan.
+	if r.stage.isEmpty && !r.isComparing {
 		if err := r.agent.BeforePublish(false); err != nil {
 			return 0, err
-		}
-		// The comparison has relied on files that may be in the cache only, as they are on a former owner.
-		if r.isComparing {
-			if err := r.flush(); err != nil {
-				return 0, err
-			}
 		}
 		cut.ReceiverTime = time.Unix(0, fileClock())
 		return cut.ReceiverTime.UnixNano(), r.agent.Published(*cut)

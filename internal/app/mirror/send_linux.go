@@ -286,7 +286,7 @@ func (s *sender) catchUp() (err error) {
 	if s.watcher != nil {
 		s.watcher.close()
 	}
-	if s.watcher, err = newWatcher(s.tuning.maxDirty); err != nil {
+	if s.watcher, err = newWatcher(s.tuning.maxDirty, s.isLocal); err != nil {
 		return err
 	}
 	s.sums, s.silent, s.hasSent = map[string]*blockSums{}, newSilentChanges(), true

@@ -9,7 +9,6 @@ import (
 	"maps"
 	"os"
 	"path"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -132,9 +131,6 @@ func (s *stage) touches(p string) (bool, error) {
 // prepare precedes every change of a path. It returns what the copy has there, and its directory as cursor.stat does.
 func (s *stage) prepare(p string) (dir int, old status, err error) {
 	s.isEmpty = false
-	if err := s.needSpace(fileCost); err != nil {
-		return -1, old, err
-	}
 	if dir, old, err = s.base.stat(p); err != nil {
 		return -1, old, err
 	}
@@ -246,6 +242,9 @@ func (s *stage) dropPatch(p string) {
 
 // stagingDir returns the directory in the spool that takes the new version of a path.
 func (s *stage) stagingDir(p string) (int, error) {
+	if err := s.needSpace(fileCost); err != nil {
+		return -1, err
+	}
 	parent := path.Dir(putName + "/" + p)
 	if s.staging.path != parent {
 		s.staged.reset() // It may remember that the directory was missing.
@@ -261,10 +260,10 @@ func (s *stage) makeRoom(p string) (int, error) {
 	dir, old, err := s.prepare(p)
 	switch {
 	case err != nil:
-	case slices.ContainsFunc(s.LeftOut, func(local string) bool { return isWithin(local, p) }) && old.isDir():
-		err = fmt.Errorf("%w: the directory has local data", ErrObstructed)
 	case old.isDir():
-		err = s.removeOld(dir, p, old)
+		if err = s.checkRemovable(dir, p); err == nil {
+			err = s.removeOld(dir, p, old)
+		}
 	default:
 		err = s.protect(dir, p, old, s.isBaseSuspect)
 	}
@@ -272,6 +271,26 @@ func (s *stage) makeRoom(p string) (int, error) {
 		return -1, err
 	}
 	return s.stagingDir(p)
+}
+
+// checkRemovable returns an error if a directory has something that a publication would leave in place.
+func (s *stage) checkRemovable(dir int, p string) error {
+	fd, err := s.enter(dir, path.Base(p), p)
+	if err != nil {
+		return err
+	}
+	defer unix.Close(fd)
+	return forEachName(fd, func(name string) error {
+		child := join(p, name)
+		st, err := statAt(fd, name)
+		switch {
+		case s.isLocal(child), st.isMount:
+			return fmt.Errorf("%w: %q is left out", ErrObstructed, child)
+		case st.isDir():
+			return s.checkRemovable(fd, child)
+		}
+		return err
+	})
 }
 
 func (s *stage) putLink(m message) error {
@@ -608,9 +627,9 @@ func (s *stage) settlePatch(p string, patch *patch) (isInPlace bool, err error) 
 	return false, os.NewSyscallError("rename", unix.Renameat(patches, patch.Name, dir, path.Base(p)))
 }
 
-// needSpace returns ErrDiskFull unless the bytes fit on the disk beside the reserve.
+// needSpace returns ErrDiskFull unless the bytes fit on the disk beside the reserve. Removals need no space.
 func (s *stage) needSpace(bytes int64) error {
-	if s.unchecked -= bytes; s.unchecked >= 0 {
+	if s.unchecked -= bytes; s.unchecked >= 0 || bytes == 0 {
 		return nil
 	}
 	spare, err := spareSpace(s.work)
@@ -634,6 +653,10 @@ func spareSpace(fd int) (int64, error) {
 	var fs unix.Statfs_t
 	if err := unix.Fstatfs(fd, &fs); err != nil {
 		return 0, os.NewSyscallError("statfs", err)
+	}
+	// A publication needs inodes for the directories of the files that it sets aside.
+	if fs.Ffree < min(100_000, fs.Files/10) {
+		return 0, nil
 	}
 	return int64(fs.Bavail)*int64(fs.Bsize) - min(1<<30, int64(fs.Blocks)*int64(fs.Bsize)/10), nil
 }

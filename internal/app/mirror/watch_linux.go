@@ -36,6 +36,7 @@ type watcher struct {
 	file     *os.File
 	fd       int
 	maxDirty int
+	isLocal  func(p string) bool
 	done     chan struct{}
 
 	mu            sync.Mutex
@@ -46,12 +47,13 @@ type watcher struct {
 	buffer        [64 << 10]byte
 }
 
-func newWatcher(maxDirty int) (*watcher, error) {
+func newWatcher(maxDirty int, isLocal func(p string) bool) (*watcher, error) {
 	fd, err := unix.InotifyInit1(unix.IN_NONBLOCK | unix.IN_CLOEXEC)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrNoWatches, err)
 	}
-	w := &watcher{file: os.NewFile(uintptr(fd), "inotify"), fd: fd, maxDirty: maxDirty, done: make(chan struct{}),
+	w := &watcher{file: os.NewFile(uintptr(fd), "inotify"), fd: fd, maxDirty: maxDirty, isLocal: isLocal,
+		done: make(chan struct{}),
 		dirs: map[int32]string{}, dirty: map[string]events{}}
 	raw, err := w.file.SyscallConn()
 	if err != nil {
@@ -129,8 +131,11 @@ func (w *watcher) lock() {
 			case mask&unix.IN_IGNORED != 0:
 				delete(w.dirs, wd)
 			case isWatched && len(name) > 0:
-				w.note(join(dir, string(name)), events(mask))
-				w.lastEvent = time.Now()
+				// A busy local file must not prevent a cut.
+				if p := join(dir, string(name)); mask&unix.IN_ISDIR != 0 || !w.isLocal(p) {
+					w.note(p, events(mask))
+					w.lastEvent = time.Now()
+				}
 			}
 		}
 		// An event has at most 272 bytes, so the queue was empty.
