@@ -105,6 +105,10 @@ func FuzzReceive(f *testing.F) {
 func FuzzReceiveMessages(f *testing.F) {
 	f.Add([]byte{0, 1, 1, 1, 2, 0, 5, 2, 3, 6, 2, 1})
 	f.Add([]byte{5, 2, 1, 6, 2, 1, 1, 1, 0, 2, 3, 0})
+	f.Add([]byte{3, 3, 0}) // The parent of this link replaces a file.
+	for seed := range 10 * *judgeSeeds {
+		f.Add([]byte(randomText(seed, 3+int(seed%24))))
+	}
 	paths := []string{"new", "dir", "dir/only", "dir/only/a", "dir/local", "link", "link/file", "new/a", "."}
 	f.Fuzz(func(t *testing.T, choices []byte) {
 		stream := encode(hello)

@@ -394,8 +394,13 @@ func (p *publication) isStagedAgain(dir int, q string, old status) bool {
 // placeAll renames the staged files into the copy, patches files, and sets the attributes of directories.
 func (p *publication) placeAll() error {
 	err := p.walkSpool(p.spool, putName, p.root, ".", func(spoolDir, dir int, q string, staged, old status) error {
-		if old.isDir() || staged.isDir() || p.fateOf(dir, q, old, p.usualFate()) != fateDeleted {
-			if err := p.dispose(dir, q, old, p.usualFate()); err != nil {
+		// Only a removal explains a change between a file and a directory, and the removals are over.
+		fate := p.usualFate()
+		if old.isDir() || staged.isDir() {
+			fate = fateLost
+		}
+		if staged.isDir() || p.fateOf(dir, q, old, fate) != fateDeleted {
+			if err := p.dispose(dir, q, old, fate); err != nil {
 				return err
 			}
 		}

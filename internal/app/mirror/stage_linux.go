@@ -309,17 +309,12 @@ func (s *stage) putDirectory(m message) error {
 		s.plan.Directories["."], s.isEmpty = s.attributesOf(m, unix.S_IFDIR), false
 		return nil
 	}
-	dir, old, err := s.prepare(m.path)
+	_, old, err := s.prepare(m.path)
 	if err != nil || s.isLocal(m.path) && old.exists() {
 		return err
 	}
 	if len(s.plan.Directories) > MaxDirectories {
 		return fmt.Errorf("%w: it has more than %d directories", ErrTooLarge, MaxDirectories)
-	}
-	if !old.isDir() {
-		if err := s.protect(dir, m.path, old, s.isBaseSuspect); err != nil {
-			return err
-		}
 	}
 	s.dropPatch(m.path)
 	delete(s.stale, m.path)
