@@ -10,10 +10,15 @@ import (
 // expectOlderFilesRefusal runs a command that must fail because the standby lacks a change.
 func (s *shopSite) expectOlderFilesRefusal(command string) {
 	s.t.Helper()
-	out, err := s.try("tomcat1", command)
-	if err == nil || findRemedy(out) == "" || !strings.Contains(out, "--allow-older") {
-		s.t.Fatalf("%s was not refused with the remedy and the override: %v\n%s", command, err, out)
-	}
+
+	// On a busy machine, the standby's slow disk can refuse the move before the comparison has ended.
+	s.within(shopWaitLimit, command+" is refused with the remedy and the override", func() (bool, string) {
+		out, err := s.try("tomcat1", command)
+		if err == nil {
+			s.t.Fatalf("%s was not refused:\n%s", command, out)
+		}
+		return findRemedy(out) != "" && strings.Contains(out, "--allow-older"), out
+	})
 }
 
 // A switchover to an older WAR is refused (L6), but a deployment that replaces this WAR is not.

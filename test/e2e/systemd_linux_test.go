@@ -302,29 +302,35 @@ func checkSlowStop(ctx context.Context, t *testing.T, c *Cluster) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
+	// The agent gets its interval on the standby. A restart of the owner would also test whether the machine keeps its lease.
+	owner = OtherMember(owner)
 	for unit, text := range map[string]string{AgentUnit: "WatchdogSec=1", TomcatUnit: "ExecStop=/bin/sleep 3"} {
 		if err := c.System(owner).WriteFile("/etc/systemd/system/"+unit+".d/90-test.conf", []byte("[Service]\n"+text+"\n"),
 			0o644); err != nil {
 			t.Fatal(err)
 		}
 	}
-	for _, verb := range []string{"daemon-reload", "restart", "stop"} {
-		args := []string{"systemctl", verb, AgentUnit}
-		if verb == "daemon-reload" {
-			args = args[:2]
-		}
-		started := time.Now()
-		if _, err := c.Shell(ctx, owner, args...); err != nil {
-			t.Fatal(err)
-		}
-		if verb == "stop" && time.Since(started) < 2*time.Second {
-			t.Errorf("the service was not stopped before the agent ended")
-		}
-		if verb == "restart" {
-			if err := c.WaitReady(ctx); err != nil {
-				t.Fatal(err)
-			}
-		}
+	if _, err := c.Shell(ctx, owner, "sh", "-c", "systemctl daemon-reload && systemctl restart "+AgentUnit); err != nil {
+		t.Fatal(err)
+	}
+	if err := c.WaitReady(ctx); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := c.Hactl(ctx, "witness", "group", "move", Group, "--to", owner, "--force", "--wait"); err != nil {
+		t.Fatal(err)
+	}
+	if err := c.WaitReady(ctx); err != nil {
+		t.Fatal(err)
+	}
+
+	started := time.Now()
+	if _, err := c.Shell(ctx, owner, "systemctl", "stop", AgentUnit); err != nil {
+		t.Fatal(err)
+	}
+	if time.Since(started) < 2*time.Second {
+		events, _ := c.Hactl(ctx, "witness", "events")
+		t.Errorf("the service was not stopped before the agent ended:\n%s", events)
 	}
 	expectOutput(ctx, t, c, owner, "Result=success", "systemctl", "show", "--property=Result", AgentUnit)
 	expectOutput(ctx, t, c, owner, "inactive", "systemctl", "is-active", TomcatUnit)
