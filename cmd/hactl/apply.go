@@ -14,14 +14,15 @@ import (
 
 // applyCmd implements `hactl apply`.
 type applyCmd struct {
-	env       *env
-	File      string // The file to read or, if Text is set, its name in messages.
-	Text      string // The configuration, if it does not come from a file.
-	IfVersion uint64
-	DryRun    bool
-	Wait      bool
-	Yes       bool // Do not ask for confirmation.
-	AlwaysAsk bool // Ask for confirmation even if the change causes no downtime.
+	env        *env
+	File       string // The file to read or, if Text is set, its name in messages.
+	Text       string // The configuration, if it does not come from a file.
+	IfVersion  uint64
+	MirrorFrom string
+	DryRun     bool
+	Wait       bool
+	Yes        bool // Do not ask for confirmation.
+	AlwaysAsk  bool // Ask for confirmation even if the change causes no downtime.
 }
 
 func applyCommand(e *env) *cli.Command {
@@ -81,7 +82,7 @@ func (cmd *applyCmd) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	req := api.ApplyRequest{Config: string(text), File: cmd.File, IfVersion: cmd.IfVersion, DryRun: true}
+	req := api.ApplyRequest{Config: string(text), File: cmd.File, IfVersion: cmd.IfVersion, MirrorFrom: cmd.MirrorFrom, DryRun: true}
 	plan, err := cmd.env.send(ctx, req)
 	if err != nil {
 		return err

@@ -14,6 +14,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"hacluster/internal/app/deploy"
+	"hacluster/internal/base/text"
 	"hacluster/internal/base/timefmt"
 	"hacluster/internal/core/catalog"
 	"hacluster/internal/core/cluster"
@@ -284,7 +285,7 @@ func (cmd *deployCmd) upload(ctx context.Context, group string, i int) error {
 		offset += int64(len(chunk.Data))
 		const barWidth = 20
 		progress.show(fmt.Sprintf("uploading %s [%-*s] %d%% of %s", truncate(described.Name, 20), barWidth,
-			strings.Repeat("=", int(barWidth*offset/max(1, described.Size))), 100*offset/max(1, described.Size), deploy.FormatSize(described.Size)))
+			strings.Repeat("=", int(barWidth*offset/max(1, described.Size))), 100*offset/max(1, described.Size), text.FormatSize(described.Size)))
 		if offset == described.Size {
 			return nil
 		}

@@ -104,7 +104,10 @@ func switchoverCommand(e *env) *cli.Command {
 			drainFlag,
 			&cli.BoolFlag{Name: "force", Usage: "Move immediately, even if the standby is not ready. If the group is already " +
 				"stopping, kill the resources that do not stop"},
-			allowOlderFlag(), yesFlag(), waitFlag, e.dryRunFlag()},
+			allowOlderFlag(),
+			&cli.BoolFlag{Name: "allow-data-loss", Usage: "Continue with the files that the node in --to has in the mirrored directories, " +
+				"even if it lacks changes"},
+			yesFlag(), waitFlag, e.dryRunFlag()},
 		Action: func(c *cli.Context) error {
 			cmd, err := parseMoveCmd(e, c)
 			if err != nil {
@@ -140,6 +143,7 @@ type moveCmd struct {
 	Drain         time.Duration // How long open connections may stay on the previous owner.
 	Force         bool
 	AllowOlder    bool
+	AllowDataLoss bool
 	Wait          bool
 	Confirm       bool // Ask before a move that causes downtime.
 	SkipDrainWait bool // Do not wait for those connections.
@@ -147,7 +151,8 @@ type moveCmd struct {
 
 func parseMoveCmd(e *env, c *cli.Context) (v *moveCmd, err error) {
 	v = &moveCmd{env: e, Group: c.Args().First(), To: c.String("to"), Drain: c.Duration("drain-timeout"),
-		Force: c.Bool("force"), Wait: c.Bool("wait"), Confirm: !c.Bool("yes"), AllowOlder: c.Bool("allow-older")}
+		Force: c.Bool("force"), Wait: c.Bool("wait"), Confirm: !c.Bool("yes"), AllowOlder: c.Bool("allow-older"),
+		AllowDataLoss: c.Bool("allow-data-loss")}
 	if c.Args().Len() == 2 && v.To == "" {
 		v.To = c.Args().Get(1)
 		if v.To == "" {
@@ -210,7 +215,7 @@ func (cmd *moveCmd) run(ctx context.Context) error {
 	}
 
 	req := api.MoveRequest{Group: cmd.Group, Node: cmd.To, Force: cmd.Force, Drain: cmd.Drain, At: cmd.At, Pin: cmd.Pin,
-		AllowOlder: cmd.AllowOlder}
+		AllowOlder: cmd.AllowOlder, AllowDataLoss: cmd.AllowDataLoss}
 	if cmd.Confirm {
 		if err := cmd.env.confirmDowntime(ctx, req, timeout, "Switch over group "+cmd.Group+"?"); err != nil {
 			return err

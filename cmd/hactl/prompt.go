@@ -113,7 +113,7 @@ func (e *env) confirmRequest(c *cli.Context, req api.Request, question string) e
 	return e.confirmPlan(c.Context, plan, question)
 }
 
-// confirmDowntime asks the question if a move causes downtime and a user is at the terminal. Scripts are not asked.
+// confirmDowntime asks the question if a move causes downtime or may lose data, and a user is at the terminal. Scripts are not asked.
 func (e *env) confirmDowntime(ctx context.Context, req api.Request, timeout time.Duration, question string) error {
 	if !e.canPrompt() || e.Piped || e.DryRun {
 		return nil
@@ -121,7 +121,8 @@ func (e *env) confirmDowntime(ctx context.Context, req api.Request, timeout time
 	planCtx, cancel := e.withTimeout(ctx, timeout)
 	defer cancel()
 	plan, err := e.sendWhenReady(planCtx, api.AsDryRun(req))
-	if err != nil || !plan.Outage {
+	move, _ := req.(api.MoveRequest)
+	if err != nil || !plan.Outage && !move.AllowDataLoss {
 		return err
 	}
 	return e.confirmPlan(ctx, plan, question)

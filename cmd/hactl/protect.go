@@ -71,6 +71,7 @@ func newProtectCommand(cmd protectCmd) *cli.Command {
 			&cli.StringFlag{Name: "standby", Value: string(cluster.StandbyCold),
 				Usage: "Standby `MODE`: cold runs the service on one member at a time, and hot runs it on all members"},
 			&cli.StringFlag{Name: "group", Usage: "`NAME` of the new group (default: the name of the first unit)"},
+			&cli.StringSliceFlag{Name: "mirrored-data", Usage: mirroredDataUsage},
 			&cli.StringSliceFlag{Name: "shared-data", Usage: sharedDataUsage},
 			&cli.StringSliceFlag{Name: "local-data", Usage: localDataUsage},
 			&cli.BoolFlag{Name: "print", Usage: "Print the proposed cluster.toml with all probes, and change nothing"},
@@ -107,8 +108,13 @@ func (cmd *protectCmd) parseFlags(c *cli.Context) (err error) {
 	if cmd.Name != "" && !schema.IsName(cmd.Name) {
 		return usagef("use lowercase letters, digits and hyphens", "--group %q is not a valid name", cmd.Name)
 	}
-	if cmd.SharedData, cmd.LocalData, err = parseDataFlags(c, "shared-data", "local-data"); err != nil {
+	dirs, err := parseDataFlags(c, "-data")
+	if err != nil {
 		return err
+	}
+	cmd.MirroredData, cmd.SharedData, cmd.LocalData = dirs[config.MirroredData], dirs[config.SharedData], dirs[config.LocalData]
+	if len(cmd.MirroredData) > 0 && cmd.Standby == cluster.StandbyHot {
+		return usagef("omit --standby hot, or put the files on a share and use --shared-data", "--mirrored-data needs a cold standby")
 	}
 	if cmd.env.Remote != "" {
 		return usagef("log in to the member on which the service runs, and run the command there",
@@ -446,8 +452,8 @@ func (cmd *protectCmd) checkNotProtected(c config.Cluster, unit string) error {
 		return nil
 	}
 	hint := "to change the group, run `hactl config edit`"
-	if len(cmd.SharedData)+len(cmd.LocalData) > 0 {
-		hint = "to declare a data directory, run `hactl group data " + name + " --shared DIR`, or the same with --local"
+	if len(cmd.DeclaredData()) > 0 {
+		hint = "to declare a data directory, run `hactl group data " + name + " --mirrored DIR`, or the same with --shared or --local"
 	}
 	return refusef(hint, "%s is already protected by group %q", unit, name)
 }

@@ -3,14 +3,21 @@ package main
 import (
 	"context"
 	"fmt"
+	"slices"
+	"strings"
 
 	"hacluster/internal/app/appdata"
+	"hacluster/internal/base/text"
+	"hacluster/internal/base/timefmt"
 	"hacluster/internal/manage/protect"
 )
 
 // summarizeData returns the row "Data" of the summary. The undeclared directories are in a warning.
 func summarizeData(group protect.Group) string {
 	var declared string
+	if len(group.MirroredData) > 0 {
+		declared += "mirrored: " + protect.ListFew(group.MirroredData) + ". "
+	}
 	if len(group.SharedData) > 0 {
 		declared += "shared: " + protect.ListFew(group.SharedData) + ". "
 	}
@@ -18,7 +25,10 @@ func summarizeData(group protect.Group) string {
 		declared += "local: " + protect.ListFew(group.LocalData) + ". "
 	}
 
-	const risk = "Files on a local disk do not move, so check where the application stores its files"
+	risk := "Files on a local disk do not move, so check where the application stores its files"
+	if len(group.MirroredData) > 0 {
+		risk = "Other files on a local disk do not move"
+	}
 	switch {
 	case group.Data == nil:
 		return declared + "On Windows, this command does not search for data. " + risk
@@ -34,9 +44,10 @@ func summarizeData(group protect.Group) string {
 
 // The answers to the question about a data directory.
 const (
-	answerShared = "shared"
-	answerLocal  = "local"
-	answerLater  = "later"
+	answerMirrored = "mirrored"
+	answerShared   = "shared"
+	answerLocal    = "local"
+	answerLater    = "later"
 )
 
 // askAboutData lets a user at a terminal declare each directory that was found, and adds the answers to the group.
@@ -46,15 +57,28 @@ func (cmd *protectCmd) askAboutData(ctx context.Context, group *protect.Group) e
 		return nil
 	}
 
-	fmt.Fprint(cmd.env.Err, `The cluster does not copy the files in these data directories. Choose for each:
-  shared  All members already mount the same file share there.
-  local   Each member may have its own files, as in a cache. Not for uploads.
-  later   You are not sure, or must still move the files. A warning remains.
+	fmt.Fprintln(cmd.env.Err, "The service keeps files in these data directories. Choose for each:")
+	if group.CanMirror() {
+		fmt.Fprintln(cmd.env.Err, "  mirrored  The cluster copies the files to the standby. Choose this for uploads.")
+	}
+	fmt.Fprint(cmd.env.Err, `  shared    All members already mount the same file share there.
+  local     Each member may have its own files, as in a cache. Not for uploads.
+  later     You are not sure, or must still move the files. A warning remains.
 `)
 	for _, d := range undeclared {
-		switch answer, err := cmd.askAboutDirectory(ctx, d); {
+		var survey *appdata.Survey
+		if group.CanMirror() && d.NetworkFS == "" && !d.IsUnpacked {
+			survey = new(appdata.SurveyDirectory(d.Path))
+		}
+
+		switch answer, err := cmd.askAboutDirectory(ctx, d, survey); {
 		case err != nil:
 			return err
+		case answer == answerMirrored:
+			group.MirroredData = append(group.MirroredData, d.Path)
+			if err := cmd.askAboutByproducts(ctx, group, survey.Byproducts); err != nil {
+				return err
+			}
 		case answer == answerShared:
 			group.SharedData = append(group.SharedData, d.Path)
 		case answer == answerLocal:
@@ -65,8 +89,22 @@ func (cmd *protectCmd) askAboutData(ctx context.Context, group *protect.Group) e
 	return nil
 }
 
-// askAboutDirectory has no default answer, because a wrong one hides lost data.
-func (cmd *protectCmd) askAboutDirectory(ctx context.Context, d appdata.Directory) (string, error) {
+// askAboutByproducts offers to leave some subdirectories out of a mirror.
+func (cmd *protectCmd) askAboutByproducts(ctx context.Context, group *protect.Group, dirs []string) error {
+	dirs = slices.DeleteFunc(dirs, func(dir string) bool { return slices.Contains(group.DeclaredData(), dir) })
+	if len(dirs) == 0 {
+		return nil
+	}
+	question := "Logs, caches, temporary files and backups need not be mirrored. Keep " + strings.Join(dirs, ", ") + " local?"
+	answer, err := cmd.prompter.choose(ctx, sanitize(question), "--yes", []string{"yes", "no"}, "y", "n")
+	if strings.HasPrefix(answer, "y") {
+		group.LocalData = append(group.LocalData, dirs...)
+	}
+	return err
+}
+
+// askAboutDirectory has no default answer, because a wrong one hides lost data. survey is nil unless the directory can be mirrored.
+func (cmd *protectCmd) askAboutDirectory(ctx context.Context, d appdata.Directory, survey *appdata.Survey) (string, error) {
 	question, answers := d.Path, []string{answerShared, answerLocal, answerLater}
 	switch {
 	case d.IsUnpacked: // Tomcat would delete the files on the share together with the application.
@@ -75,6 +113,15 @@ func (cmd *protectCmd) askAboutDirectory(ctx context.Context, d appdata.Director
 		question += " (on a file share: " + d.NetworkFS + ")"
 	case d.Example != "":
 		question += " (contains " + d.Example + ")"
+	}
+	if survey != nil {
+		answers = slices.Insert(answers, 0, answerMirrored)
+		estimate := "about"
+		if survey.IsIncomplete {
+			estimate = "more than"
+		}
+		fmt.Fprintln(cmd.env.Err, sanitize(fmt.Sprintf("%[1]s has %[2]s %[3]s. The first copy of a mirror takes %[2]s %[4]s, while the service runs.",
+			d.Path, estimate, text.FormatSize(survey.Bytes), timefmt.Duration(survey.EstimateCopy()))))
 	}
 	return cmd.prompter.choose(ctx, sanitize(question), "--yes", answers)
 }

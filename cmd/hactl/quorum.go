@@ -12,6 +12,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"hacluster/internal/base/text"
+	"hacluster/internal/base/timefmt"
 	"hacluster/internal/config"
 	"hacluster/internal/core/cluster"
 	"hacluster/internal/manage/api"
@@ -108,6 +109,13 @@ func (cmd *forceQuorumCmd) confirmSurvey(ctx context.Context, survey lifecycle.S
 		cmd.env.printItem("State", "No surviving node has newer cluster state than "+local.Identity.Name+
 			". Changes that were stored only on the lost nodes will be lost.")
 		cmd.env.printf("\n")
+	}
+	for _, c := range local.ListCompleteCopies() {
+		if !cmd.env.JSON {
+			cmd.env.printItem("Files", fmt.Sprintf("Group %s continues with this node's copy of %s, which is %s old. Users lose any later changes.",
+				c.Group, c.Path, timefmt.Duration(c.Age.Round(time.Second))))
+			cmd.env.printf("\n")
+		}
 	}
 	if voter := local.OtherSoleVoter(); voter != "" {
 		return cmd.confirmPoweredOff(ctx, prompt, voter)

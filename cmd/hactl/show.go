@@ -82,6 +82,9 @@ func (e *env) showGroup(ctx context.Context, name string) error {
 		}
 		e.printItem("Standby", text)
 	}
+	for _, m := range g.Mirrors {
+		e.printItem("Mirror", m.Summary.Sentence(e.formatTime))
+	}
 	for _, note := range g.Notes {
 		e.printItem("Note", note.Explain(e.formatTime))
 	}

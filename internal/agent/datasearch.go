@@ -42,7 +42,7 @@ func (n *Node) configureDataSearch(c config.Cluster) {
 		if !appdata.IsSupported || !g.IsPossibleOwner(n.id.Name) {
 			continue
 		}
-		declared[g.Name] = slices.Concat(g.SharedData, g.LocalData)
+		declared[g.Name] = slices.Concat(g.MirroredData, g.SharedData, g.LocalData)
 
 		// A disk that a resource mounts on the owner moves with the group.
 		for _, r := range g.Resources {

@@ -158,7 +158,7 @@ func (dc *driftChecker) configure(st cluster.State, c config.Cluster) {
 	for _, g := range c.Groups {
 		hasFiles := len(g.Files) > 0 || slices.ContainsFunc(g.Resources, mayHaveInstallation)
 		if hasFiles && dc.id.Role == cluster.RoleMember && st.OwnsOrMayOwn(dc.id.Name, g.GroupPolicy) {
-			groups[g.Name] = drift.WithoutData(g.Files, slices.Concat(g.SharedData, g.LocalData))
+			groups[g.Name] = drift.WithoutData(g.Files, slices.Concat(g.MirroredData, g.SharedData, g.LocalData))
 		}
 	}
 	dc.guard.Configure(st.ConfigVersion, groups)

@@ -22,6 +22,7 @@ import (
 	"hacluster/internal/agent/diagnostics"
 	"hacluster/internal/agent/heartbeat"
 	"hacluster/internal/agent/members"
+	"hacluster/internal/agent/mirror"
 	"hacluster/internal/agent/outside"
 	"hacluster/internal/agent/runner"
 	"hacluster/internal/agent/sessions"
@@ -109,6 +110,7 @@ type Node struct {
 	deployer   *deployer.Deployer
 	sessions   *sessions.Mover
 	shares     *shares.Monitor
+	mirrors    *mirror.Manager
 	vips       *vipSet
 	announcer  *announce.Runner
 	stack      *stack.Stack // the kernel's addresses, filter and connections
@@ -187,6 +189,7 @@ func (n *Node) onConfigChange(st cluster.State, c *config.Cluster) {
 		n.configureBalancers(*c)
 		n.sessions.Configure(*c, n.runners.Spec)
 		n.shares.Configure(*c)
+		n.mirrors.Configure(*c, n.runners.Spec)
 		n.clientNet.configure(*c)
 		n.services.configure(st, *c, n.id.Name, n.runners.Spec)
 		n.announcer.Configure(*c)

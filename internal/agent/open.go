@@ -79,6 +79,7 @@ func (n *Node) open() (err error) {
 	if err := n.buildRunners(); err != nil {
 		return err
 	}
+	n.buildMirrors()
 	n.buildReconciler()
 	if err := n.openRaft(); err != nil {
 		return err
@@ -499,6 +500,7 @@ func (n *Node) newConfigApplier() *apply.Leader {
 		Spec:       n.runners.Spec,
 
 		CheckDirectory: n.shares.Call,
+		CheckMirror:    n.checkMirror,
 	}
 }
 

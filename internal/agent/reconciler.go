@@ -220,6 +220,7 @@ func (r *reconciler) runPass() time.Time {
 		r.runners.Perform(action)
 	}
 	r.vips.finisher.Sync(r.node.ctx, plan.Finishing)
+	r.node.mirrors.Sync(&st, plan.Mirrors)
 	r.node.announcer.Sync(r.node.ctx, plan.Announcements)
 	r.dependencies.start(r.node.ctx, plan.DependencyAttempts)
 	rearm, filterEntries := r.vips.maintain(st, local)
@@ -281,6 +282,8 @@ func (r *reconciler) decide(st cluster.State, behind bool) reconcile.Result {
 			Archives:       r.node.deployer.Archives.Reports(&st),
 			SavesSessions:  r.node.sessions.ListSavingAtStop(),
 			Finishes:       r.vips.finisher.States(),
+			Mirrors:        r.node.mirrors.Reports(),
+			BootID:         r.bootID,
 			LogWriteTime:   r.node.raft.LogWriteTime(),
 			MemberReturns:  r.leases.MemberReturnCount(),
 
@@ -337,6 +340,7 @@ func (r *reconciler) completeReport(report *cluster.Report, st cluster.State, ca
 	}
 	r.moves.AddToReport(*report, st, r.runners.Active())
 	r.node.shares.AddToReport(&st, report)
+	r.node.mirrors.AddToReport(report)
 	r.node.addToReport(report)
 }
 

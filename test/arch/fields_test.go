@@ -27,6 +27,7 @@ var documentedTypes = []struct{ file, name, heading, where string }{
 	{"internal/manage/api/status.go", "GroupStatus", "Group",
 		"An element of `groups` in the status and of `hactl group list`, and the output of `hactl group show`."},
 	{"internal/manage/api/status.go", "StandbyStatus", "Standby", "An element of `standbys` in a group."},
+	{"internal/manage/api/status_mirror.go", "MirrorStatus", "Mirror", "An element of `mirrors` in a group."},
 	{"internal/manage/api/status.go", "ResourceStatus", "Resource",
 		"An element of `resources` in a group, and of `hactl resource list`."},
 	{"internal/core/incident/history.go", "Uptime", "Uptime", "The field `uptime` of a group."},

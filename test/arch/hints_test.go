@@ -46,6 +46,7 @@ var linuxOnlyTexts = map[string]string{
 	"internal/agent/apply/units.go:checkUnitDependencies":      "systemd units",
 	"internal/core/catalog/incidents_node.go:UnitGroupsOthers": "systemd units",
 	"internal/core/catalog/incidents_systemd.go":               "systemd units",
+	"internal/core/catalog/mirrors.go":                         "mirrored_data",
 	"internal/core/catalog/shares.go":                          "shared_data",
 	"internal/config/data.go":                                  "shared_data",
 	"internal/config/fence.go:parseFenceAgent":                 "fence agents",

@@ -170,6 +170,8 @@ function Move-HaGroup {
     stop
     .PARAMETER AllowOlder
     Proceed even if users then get older files, or lose undeclared data
+    .PARAMETER AllowDataLoss
+    Continue with the files that the node in --to has in the mirrored directories, even if it lacks changes
     .PARAMETER Yes
     Do not ask for confirmation
     .PARAMETER Wait
@@ -185,6 +187,7 @@ function Move-HaGroup {
         [string] $DrainTimeout,
         [switch] $Force,
         [switch] $AllowOlder,
+        [switch] $AllowDataLoss,
         [switch] $Yes,
         [switch] $Wait,
         [string] $Timeout
@@ -201,6 +204,7 @@ function Move-HaGroup {
             DrainTimeout = '--drain-timeout'
             Force = '--force'
             AllowOlder = '--allow-older'
+            AllowDataLoss = '--allow-data-loss'
             Yes = '--yes'
             Wait = '--wait'
             Timeout = '--timeout'

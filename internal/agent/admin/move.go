@@ -27,6 +27,12 @@ func (b *Backend) moveGroup(ctx context.Context, req api.MoveRequest) (api.Reply
 		return reply, err
 	}
 
+	if req.AllowDataLoss {
+		if reply, isNeeded, err := b.moveWithDataLoss(ctx, req); isNeeded {
+			return reply, err
+		}
+	}
+
 	st := b.Raft.State()
 	if c, ok := scheduler.PlanKill(st, req.Group, req.Node); ok && req.Force {
 		gs := st.Groups[req.Group]

@@ -56,6 +56,7 @@ func (r *StatusReader) groupStatuses(s api.Status, st cluster.State, heartbeatAg
 		if hasLostLease && gs.Availability == cluster.Starting && !g.RunsEverywhere() {
 			gs.Availability, gs.OwnerAvailability = cluster.Down, cluster.Down
 		}
+		gs.Mirrors = r.mirrorStatuses(st, g)
 		gs.TrialFrom = st.Groups[g.Name].Recovery.Trial.From
 		if e, ok := moves[g.Name]; ok {
 			if reported := reports[e.To].Groups[g.Name].Move; reported.Seq == e.Seq {

@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"hacluster/internal/agent/controller"
+	"hacluster/internal/agent/mirror"
 	"hacluster/internal/agent/shares"
 	"hacluster/internal/base/clock"
 	"hacluster/internal/base/schema"
@@ -51,6 +52,8 @@ type Leader struct {
 	Spec func(group string, r config.Resource) resources.Spec
 	// CheckDirectory examines a data directory on a member.
 	CheckDirectory func(ctx context.Context, node string, r shares.Request) (shares.Response, error)
+	// CheckMirror examines a directory that is about to be mirrored on a member.
+	CheckMirror func(ctx context.Context, node string, r mirror.CheckRequest) (mirror.CheckResult, error)
 }
 
 // Apply checks a configuration against the members and commits it, unless the request is a dry run. It
@@ -137,6 +140,9 @@ func (l *Leader) apply(ctx context.Context, req api.ApplyRequest, from *backup.B
 			return api.Reply{}, err
 		}
 		findings.warnings = append(findings.warnings, warnings...)
+		if err := l.checkMirrors(ctx, st, next, req.MirrorFrom, &findings); err != nil {
+			return api.Reply{}, err
+		}
 	}
 
 	reply, err := l.commitConfig(ctx, req, st, old, next, layer, findings, from)
@@ -222,6 +228,7 @@ func (l *Leader) commitConfig(ctx context.Context, req api.ApplyRequest, st clus
 			ChangedGroups:    config.ChangedGroups(old, next),
 			FoundRunningOn:   findings.runningOn,
 			Colocated:        colocated,
+			MirrorSources:    findings.mirrorSources,
 			Restore:          restore.restoration,
 		},
 		Reason: cluster.Reason{Rule: cluster.RuleConfig,
@@ -236,7 +243,7 @@ func (l *Leader) commitConfig(ctx context.Context, req api.ApplyRequest, st clus
 	}
 	effects, outage := l.describeEffects(st, view, c, old, next)
 	reply.Effects = slices.Concat(findings.effects, effects, restore.stops)
-	reply.Outage = outage || len(restore.stops) > 0
+	reply.Outage = outage || findings.movesToSource || len(restore.stops) > 0
 	if err := l.Controller.Submit(ctx, req, c); err != nil {
 		return api.Reply{}, err
 	}

@@ -23,6 +23,8 @@ type preflightResult struct {
 	missingUnits      map[string]config.MissingUnit // units that no possible owner has
 	unusableVIPs      map[netip.Prefix]string       // VIPs that no possible owner can hold, with the reason
 	runningOn         map[string][]string           // nodes on which a group's service is already running, by group
+	mirrorSources     map[string]string             // the value for cluster.ApplyConfig.MirrorSources
+	movesToSource     bool                          // a group leaves its owner for one of mirrorSources
 	warnings, effects []string
 }
 

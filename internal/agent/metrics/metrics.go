@@ -75,6 +75,9 @@ var (
 		"impaired, starting, down, offline or unknown.", "group", "availability")
 	groupDown           = gauge("group_down", "1 if the group should be online, but is down or still starting.", "group")
 	readyStandbys       = gauge("group_ready_standbys", "Number of nodes that could take over the group now.", "group")
+	mirrorComplete      = gauge("mirror_complete", "1 if the standby is up and has a complete copy of a mirrored directory.", "group", "directory")
+	mirrorBehind        = gauge("mirror_behind_seconds", "Age of the standby's copy of a mirrored directory, if it is known.", "group", "directory")
+	mirrorRemaining     = gauge("mirror_remaining_seconds", "Estimated time until the first copy is complete, or has caught up.", "group", "directory")
 	groupMaintenance    = gauge("group_maintenance", "1 if the whole group is in maintenance mode.", "group")
 	resourceMaintenance = gauge("resource_maintenance", "1 if maintenance mode is on for this resource alone.", "group",
 		"resource")
@@ -220,6 +223,13 @@ func (v *samples) addGroupMetrics(st api.Status, g api.GroupStatus) {
 		}
 	}
 	v.add(readyStandbys, float64(ready), g.Name)
+	for _, m := range g.Mirrors {
+		v.addBool(mirrorComplete, m.Complete, g.Name, m.Directory)
+		v.add(mirrorRemaining, m.Remaining.Seconds(), g.Name, m.Directory)
+		if m.Behind != nil {
+			v.add(mirrorBehind, m.Behind.Seconds(), g.Name, m.Directory)
+		}
+	}
 	v.add(groupState, 1, g.Name, g.State)
 	v.add(groupAvailability, 1, g.Name, string(g.Availability))
 	v.addBool(groupDown, g.Availability.IsUnavailable(), g.Name)

@@ -13,6 +13,7 @@ import (
 
 	"hacluster/internal/base/clock"
 	"hacluster/internal/base/fsutil"
+	"hacluster/internal/base/proc"
 	"hacluster/internal/base/servicefs"
 	"hacluster/internal/config"
 	"hacluster/internal/core/catalog"
@@ -219,4 +220,12 @@ func (d Directory) checkAccess(ctx context.Context, w writer, at location) (prob
 		problem = catalog.New(catalog.ShareDenied, "directory", d.Path, "user", w.user.Name)
 	}
 	return problem, false
+}
+
+// FindMount returns the mount in which this process finds a path without links. unmounted is a mount point at or above the path
+// that an administrator has set up but that is not mounted, or "".
+func FindMount(dir string) (_ proc.Mount, unmounted string, _ error) {
+	table, err := machine{}.mounts(os.Getpid())
+	at := table.locate(dir, machine{}.isConfigured)
+	return proc.Mount(at.mount), at.pending, err
 }

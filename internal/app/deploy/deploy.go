@@ -15,6 +15,7 @@ import (
 
 	"hacluster/internal/app/drift"
 	"hacluster/internal/app/installation"
+	"hacluster/internal/base/text"
 	"hacluster/internal/core/cluster"
 )
 
@@ -230,7 +231,7 @@ func CheckFiles(files []cluster.DeployedFile) error {
 		case f.To == "" && !IsWAR(f) && path.Ext(f.Name) != ".jar":
 			return fmt.Errorf("%s is not a WAR file, so it needs a destination (--to PATH)", f.Name)
 		case f.Size < 0 || f.Size > MaxFileBytes:
-			return fmt.Errorf("%s is larger than %s", f.Name, FormatSize(MaxFileBytes))
+			return fmt.Errorf("%s is larger than %s", f.Name, text.FormatSize(MaxFileBytes))
 		case !checksumPattern.MatchString(f.SHA256):
 			return fmt.Errorf("%s has no valid SHA-256 checksum", f.Name)
 		}
@@ -241,12 +242,4 @@ func CheckFiles(files []cluster.DeployedFile) error {
 // IsWAR reports whether a file must be a valid web application archive.
 func IsWAR(f cluster.DeployedFile) bool {
 	return path.Ext(f.Name) == ".war" || path.Ext(f.To) == ".war"
-}
-
-// FormatSize formats a number of bytes for display.
-func FormatSize(bytes int64) string {
-	if bytes < 1<<20 {
-		return fmt.Sprintf("%d KB", (bytes+1023)>>10)
-	}
-	return fmt.Sprintf("%.0f MB", float64(bytes)/(1<<20))
 }

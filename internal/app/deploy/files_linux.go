@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"hacluster/internal/base/fsutil"
+	"hacluster/internal/base/text"
 )
 
 const (
@@ -291,7 +292,7 @@ func checkSpace(needs map[string]int64) error {
 		needed := totals[devices[dir]] + reserveBytes
 		if free, err := freeBytes(dir); err == nil && free < needed {
 			return refuse("free up disk space, and run the command again",
-				"the disk of %s has %s free, but the deployment needs %s", dir, FormatSize(free), FormatSize(needed))
+				"the disk of %s has %s free, but the deployment needs %s", dir, text.FormatSize(free), text.FormatSize(needed))
 		}
 	}
 	return nil

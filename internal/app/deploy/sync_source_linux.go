@@ -17,6 +17,7 @@ import (
 	"hacluster/internal/app/installation"
 	"hacluster/internal/base/fsutil"
 	"hacluster/internal/base/servicefs"
+	"hacluster/internal/base/text"
 )
 
 // ReadSynced describes a file of the source of a sync. It also passes the content to read, unless read is nil or the file
@@ -83,7 +84,7 @@ func ReadSynced(id drift.FileID, at drift.Location, targets map[string]Target, r
 		f.Link, _ = os.Readlink(opened) // The call fails for a regular file.
 	}
 	if f.Size > MaxFileBytes {
-		return f, fmt.Errorf("the file is larger than %s", FormatSize(MaxFileBytes))
+		return f, fmt.Errorf("the file is larger than %s", text.FormatSize(MaxFileBytes))
 	}
 	if read == nil {
 		return f, nil

@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"hacluster/internal/app/installation"
+	"hacluster/internal/base/text"
 )
 
 const (
@@ -43,7 +44,7 @@ func openWAR(file io.ReaderAt, size int64) (*zip.Reader, error) {
 		}
 		unpacked += min(entry.UncompressedSize64, maxUnpackedBytes) + blockBytes
 		if unpacked > maxUnpackedBytes {
-			return nil, fmt.Errorf("the unpacked files are larger than %s", FormatSize(maxUnpackedBytes))
+			return nil, fmt.Errorf("the unpacked files are larger than %s", text.FormatSize(maxUnpackedBytes))
 		}
 	}
 	return archive, nil

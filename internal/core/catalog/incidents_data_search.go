@@ -10,19 +10,20 @@ const moveUnpackedRemedy = "[[First make the application store the files of {unp
 	"file deletes them. ]]"
 
 const declareDataRemedy = moveUnpackedRemedy +
-	"If users need the files, put them on storage that all members mount, and run `hactl group data {group} --shared DIR`. " +
+	"If users need the files, run `hactl group data {group} --mirrored DIR`, so that the cluster copies them to a cold standby. " +
+	"If the directory is a share that all members mount, run `hactl group data {group} --shared DIR` instead. A hot standby needs such a share. " +
 	"Only if each member can create these files again, run `hactl group data {group} --local DIR`. " +
 	"See \"Your application's files\" in the manual."
 
 var DataUndeclared = incidentKind(Kind{
 	Code: "data-undeclared", EventID: 1130, Severity: Warning, Category: CategorySystem,
-	Description: "A service seems to keep data, such as uploads, in a directory that is in neither `shared_data` nor " +
+	Description: "A service seems to keep data, such as uploads, in a directory that is not in `mirrored_data`, `shared_data` or " +
 		"`local_data`. The cluster does not copy these files. Planned moves are refused, unless the directory is on a file " +
 		"server, or is evidently a cache, a search index, thumbnails or a dump. A failover is still possible. The incident ends " +
 		"when the directory is declared or its files are removed.",
 	Summary:  "group {group} has data on {node} that is not protected",
 	Resolved: "group {group} has no known undeclared data on {node} any more",
-	Cause: "The service uses a directory that is declared neither shared nor local.[[ The files in {local} do not move with the group.]]" +
+	Cause: "The service uses a directory that is not declared as mirrored, shared or local.[[ The files in {local} do not move with the group.]]" +
 		"[[ The search has found, for example, {examples}.]]" +
 		"[[ The cluster does not check that all members have mounted {network}.]]",
 	Remedy: declareDataRemedy,
@@ -48,9 +49,10 @@ var DataStaysOnNode = phraseWithRemedy("data-stays-on-node",
 
 var (
 	NodeHasUndeclaredData = phraseWithRemedy("node-has-undeclared-data",
-		"the files in {dirs}[[, such as {examples},]] are on the local disk of {from}, and are declared neither shared nor local[[. In addition, {details}]]",
+		"the files in {dirs}[[, such as {examples},]] are on the local disk of {from}, and are not declared as mirrored, shared or local[[. In addition, {details}]]",
 		moveUnpackedRemedy+
-			"Copy the files to a share, mount it at the same path on all members, and run `hactl group data {group} {shared_args}`. "+
+			"[[To let the files follow the group, run `hactl group data {group} {mirrored_args}`, and wait for the first copy. ]]"+
+			"To use a file server, copy the files to a share, mount it at the same path on all members, and run `hactl group data {group} {shared_args}`. "+
 			"Only if each member can create these files again, run `hactl group data {group} {local_args}` instead.")
 	MoveLeavesData = phrase("move-leaves-data", "the users of group {group} would lose data, because {details}")
 )

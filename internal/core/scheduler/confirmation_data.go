@@ -45,8 +45,12 @@ func (s *Snapshot) checkData(d *cluster.Deployment, group, from, to string) Obst
 		}
 	}
 	options := func(name string) string { return name + " " + strings.Join(words, " "+name+" ") }
+	mirrored := ""
+	if g, _ := s.Policy.Group(group); g.NeedsColdStart() && len(s.State.PossibleOwners(g)) <= 2 {
+		mirrored = options("--mirrored")
+	}
 	return newObstacle(UndeclaredData, catalog.NodeHasUndeclaredData, "group", group, "from", from, "dirs", dirs, "unpacked", unpacked,
-		"examples", examples, "shared_args", options("--shared"), "local_args", options("--local"))
+		"examples", examples, "mirrored_args", mirrored, "shared_args", options("--shared"), "local_args", options("--local"))
 }
 
 // findDataAfter returns the data that can prevent the moves of a deployment. None prevents a rollback, and a sync moves a group only

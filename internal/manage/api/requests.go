@@ -62,6 +62,8 @@ type ApplyRequest struct {
 	DryRun    bool   `json:"dry_run,omitempty"`
 	// Units of the configuration whose start at boot is disabled on every member.
 	DisableUnits []string `json:"disable_units,omitempty"`
+	// The member whose files count in the directories that the configuration adds to mirrored_data. The default is the owner.
+	MirrorFrom string `json:"mirror_from,omitempty"`
 }
 
 // Info implements Request.
@@ -91,6 +93,8 @@ type MoveRequest struct {
 	DryRun bool          `json:"dry_run,omitempty"`
 	// Proceed even if users then get older files, such as an earlier WAR or certificate.
 	AllowOlder bool `json:"allow_older,omitempty"`
+	// Continue with the files that the destination has in the mirrored directories, even if it lacks changes.
+	AllowDataLoss bool `json:"allow_data_loss,omitempty"`
 }
 
 // Info implements Request.
@@ -103,6 +107,10 @@ func (r MoveRequest) Info() RequestInfo {
 }
 
 func (r MoveRequest) validate() error {
+	if r.AllowDataLoss && (r.Node == "" || !r.At.IsZero() || !r.Pin.IsZero()) {
+		return Errorf(CodeInvalid, "name the member whose files you want to keep, as in `hactl switchover --to NODE --allow-data-loss`",
+			"a switchover that may lose data needs a destination, and cannot be scheduled or pinned")
+	}
 	if err := validateSchedule(r.At, r.Pin); err != nil {
 		return err
 	}

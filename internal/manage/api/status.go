@@ -228,6 +228,8 @@ type GroupStatus struct {
 	Notes      []catalog.Message `json:"notes,omitempty"`     // Further information and advice.
 	Standbys   []StandbyStatus   `json:"standbys,omitempty"`  // Other nodes, with the best candidate first.
 	Resources  []ResourceStatus  `json:"resources"`           // One entry for each resource and node that runs it.
+	// The copy of each mirrored directory. Absent without a leader.
+	Mirrors []MirrorStatus `json:"mirrors,omitempty"`
 	// Nodes on which a service should be stopped but may still be running.
 	Blocked []string `json:"blocked_on,omitempty"`
 	Move    *Move    `json:"move,omitempty"` // The latest change of owner.

@@ -157,6 +157,9 @@ func Notes(st api.Status, groups ...api.GroupStatus) (notes []catalog.Message) {
 				add(op.adaptNote(g, note))
 			}
 		}
+		for _, m := range g.Mirrors {
+			add(m.Summary)
+		}
 		for _, s := range g.Standbys {
 			if !s.Ready && !g.Offline && !op.HasNode(s.Node) && !isStandbyExplained(st, g.Name, s.Node) {
 				add(s.Why)

@@ -167,8 +167,12 @@ func (p *ForceQuorumPlan) Commit(now time.Time) (backupDir string, err error) {
 	evidence := []string{"lost nodes: " + cmp.Or(strings.Join(p.lost, ", "), "none"),
 		"Raft log of this node: " + DescribePosition(local.Store.Position),
 		"backup of the previous state: " + backupDir}
+	var copies []string
+	for _, c := range local.ListCompleteCopies() {
+		copies = append(copies, c.Path)
+	}
 	last := cluster.Proposal{
-		Command: cluster.ForceQuorum{Node: local.Identity.Name, Incarnation: next.Incarnation},
+		Command: cluster.ForceQuorum{Node: local.Identity.Name, Incarnation: next.Incarnation, CompleteCopies: copies},
 		At:      now,
 		By:      local.Identity.Name,
 		Reason: cluster.Reason{

@@ -8,7 +8,9 @@ import (
 	"strings"
 
 	"hacluster/internal/app/appdata"
+	"hacluster/internal/base/text"
 	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
 )
 
 // findData searches the services of the group, including a proxy that has joined it, for undeclared data directories.
@@ -20,7 +22,7 @@ func (g *Group) findData(ctx context.Context, m Machine) {
 	for _, r := range g.Resources {
 		services = append(services, r.Processes)
 	}
-	g.Data = new(m.SearchData(ctx, services, slices.Concat(g.SharedData, g.LocalData)))
+	g.Data = new(m.SearchData(ctx, services, g.DeclaredData()))
 
 	// The home of an application holds both data and settings.
 	homes := slices.Clone(g.LocalData)
@@ -38,12 +40,20 @@ func (g *Group) findData(ctx context.Context, m Machine) {
 	}
 }
 
-// UndeclaredData returns the directories that were found, and that are neither in SharedData nor in LocalData.
+// DeclaredData returns the data directories of all kinds.
+func (r Request) DeclaredData() []string {
+	return slices.Concat(r.MirroredData, r.SharedData, r.LocalData)
+}
+
+// CanMirror reports whether the group meets the conditions of a mirror that show without a look at the standby.
+func (g Group) CanMirror() bool { return g.Standby == cluster.StandbyCold && len(g.Owners) <= 2 }
+
+// UndeclaredData returns the directories that were found, and that DeclaredData does not cover.
 func (g Group) UndeclaredData() []appdata.Directory {
 	if g.Data == nil {
 		return nil
 	}
-	declared := slices.Concat(g.SharedData, g.LocalData)
+	declared := g.DeclaredData()
 	return slices.DeleteFunc(slices.Clone(g.Data.Directories), func(d appdata.Directory) bool { return appdata.Covers(declared, d.Path) })
 }
 
@@ -91,6 +101,9 @@ func (g Group) DataWarnings() []string {
 	if dirs := g.ListDataThatPreventsMoves(); len(dirs) > 0 {
 		warning += fmt.Sprintf("Planned moves are refused until you declare %s. ", ListFew(dirs))
 	}
+	if len(local) > 0 && g.CanMirror() {
+		warning += fmt.Sprintf("To let the files follow the service, run `hactl group data %s --mirrored %s`. ", g.Name, text.QuotePath(local[0]))
+	}
 	if warning == "" {
 		return nil
 	}
@@ -100,6 +113,10 @@ func (g Group) DataWarnings() []string {
 // dataTOML returns the lines of the group's table that declare its data directories.
 func (g Group) dataTOML() string {
 	var b strings.Builder
+	if len(g.MirroredData) > 0 {
+		b.WriteString("# The cluster copies the files in these directories to the standby.\n")
+		fmt.Fprintf(&b, "mirrored_data = [%s]\n", joinList(g.MirroredData, strconv.Quote))
+	}
 	if len(g.SharedData) > 0 {
 		b.WriteString("# The cluster checks that these directories are the same storage on all members.\n")
 		fmt.Fprintf(&b, "shared_data = [%s]\n", joinList(g.SharedData, strconv.Quote))

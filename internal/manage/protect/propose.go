@@ -22,6 +22,7 @@ type Request struct {
 	Standby           cluster.Standby
 	URL               *url.URL // What users open, or nil.
 	CertFile, KeyFile string   // The client certificate, if any.
+	MirroredData      []string // The data directories that the cluster copies to the standby.
 	SharedData        []string // The data directories that the members share.
 	LocalData         []string // The data directories of which each member has its own.
 	TakenNames        []string // The resources that the group already has.

@@ -21,7 +21,7 @@ type SettingsDir struct {
 
 // listSettingsDirs returns the settings directories of all services. Of one that holds data, it returns only single files.
 func (g Group) listSettingsDirs() (dirs []SettingsDir) {
-	data := slices.Concat(g.SharedData, g.LocalData)
+	data := g.DeclaredData()
 	for _, d := range g.UndeclaredData() {
 		data = append(data, d.Path)
 	}
@@ -36,7 +36,7 @@ func (g Group) listSettingsDirs() (dirs []SettingsDir) {
 	// A file that the service writes is data, unless the administrator has said that each member keeps its own.
 	for _, file := range g.settingsInData {
 		isRelevant := file.Obstacle == "" || appdata.Covers(g.LocalData, file.Path)
-		if isRelevant && !appdata.Covers(g.SharedData, file.Path) && !slices.Contains(dirs, file) {
+		if isRelevant && !appdata.Covers(slices.Concat(g.MirroredData, g.SharedData), file.Path) && !slices.Contains(dirs, file) {
 			dirs = append(dirs, file)
 		}
 	}

@@ -132,8 +132,8 @@ func (m *Mux) listen(ctx context.Context, addr string) (net.Listener, error) {
 // serverTLS returns a configuration that requires a client certificate, except for the join protocol. It also
 // rejects a client that states that it dialed an address outside ownAddrs.
 func (m *Mux) serverTLS(ownAddrs []string) *tls.Config {
-	mutual := m.cfg.Credentials.ServerConfig(m.cfg.Allow, ALPNRaft, ALPNLease, ALPNAPI, reversePrefix+ALPNRaft,
-		reversePrefix+ALPNLease, reversePrefix+ALPNAPI, alpnRelay)
+	mutual := m.cfg.Credentials.ServerConfig(m.cfg.Allow, ALPNRaft, ALPNLease, ALPNAPI, ALPNMirror, reversePrefix+ALPNRaft,
+		reversePrefix+ALPNLease, reversePrefix+ALPNAPI, reversePrefix+ALPNMirror, alpnRelay)
 	mutual.VerifyConnection = m.newVerifier(mutual.VerifyConnection)
 	join := m.cfg.Credentials.JoinServerConfig(ALPNJoin)
 	both := mutual.Clone()

@@ -137,11 +137,11 @@ func (p *Paths) sortDownLast(node string, addrs []string) []string {
 	return append(up, down...)
 }
 
-// track tracks a Raft or lease connection until untrack is called, and marks the peer's address as up. It
+// track tracks a Raft, lease or mirror connection until untrack is called, and marks the peer's address as up. It
 // ignores other connections.
 func (p *Paths) track(c *Conn, alpn string) (untrack func()) {
 	isNode := c.peer != pki.Identity{}
-	isTrackedProtocol := alpn == ALPNRaft || alpn == ALPNLease
+	isTrackedProtocol := alpn == ALPNRaft || alpn == ALPNLease || alpn == ALPNMirror
 	if p == nil || !isNode || !isTrackedProtocol {
 		return func() {}
 	}

@@ -165,7 +165,7 @@ func (m *Mux) deliverReverse(c *Conn, alpn string) error {
 func (m *Mux) DialReverse(ctx context.Context, d *Dialer, node, alpn string) error {
 	// The requester chooses both the address and the protocol name, which is sent in clear text. An arbitrary
 	// name could inject a command into an unrelated server.
-	if alpn != ALPNRaft && alpn != ALPNLease && alpn != ALPNAPI {
+	if alpn != ALPNRaft && alpn != ALPNLease && alpn != ALPNAPI && alpn != ALPNMirror {
 		return fmt.Errorf("%s requested a reverse connection with an unknown protocol", node)
 	}
 	c, err := d.DialDirect(ctx, node, reversePrefix+alpn)

@@ -23,10 +23,11 @@ import (
 
 // These are the ALPN protocol names. Incompatible versions of had use other suffixes, so their handshakes fail.
 const (
-	ALPNRaft  = "had-raft/3"
-	ALPNLease = "had-lease/3"
-	ALPNAPI   = "http/1.1" // the name that net/http negotiates
-	ALPNJoin  = "had-join/3"
+	ALPNRaft   = "had-raft/3"
+	ALPNLease  = "had-lease/3"
+	ALPNAPI    = "http/1.1" // the name that net/http negotiates
+	ALPNJoin   = "had-join/3"
+	ALPNMirror = "had-mirror/1"
 
 	// UserProtocol selects the Mux listener for clients with a user certificate. It is not sent over the
 	// network: users negotiate ALPNAPI.
@@ -68,6 +69,16 @@ func (c *Conn) abort() {
 		return
 	}
 	c.raw.Close()
+}
+
+// TolerateStalls lets the peer of a connection from a Dialer or a Mux leave data unread for a time. The kernel would otherwise take
+// a peer that has stopped reading for dead. It has no effect on a relayed connection.
+func TolerateStalls(c net.Conn, limit time.Duration) {
+	if conn, ok := c.(*Conn); ok {
+		if raw, isDirect := conn.raw.(*net.TCPConn); isDirect {
+			_ = setDeadPeerTimeout(raw, limit) // After an error, a stall only causes a new connection.
+		}
+	}
 }
 
 // PeerOf returns the authenticated node at the other end of c. It returns false if c is not a *Conn, if the
