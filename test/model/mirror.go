@@ -61,7 +61,7 @@ type mirrorMember struct {
 	boot                uint8
 	isOff, isCutOff     bool
 	lostAt, unmountedAt int8
-	isReverted          bool // until the directory is used or replaced
+	revertedTo          smallRecord // of the snapshot, until the directory is used or replaced
 }
 
 func (m mirrorMember) isReachable() bool { return !m.isOff && !m.isCutOff }
@@ -266,7 +266,7 @@ func (s mirrorState) publish(i uint8, isFinal bool) mirrorState {
 		record.kind = cluster.CopyHead
 	}
 	receiver.dataDisk = dataDisk{files: sender.files, lastCut: sender.files, record: record}
-	receiver.currentAt, receiver.isReverted = s.now, false
+	receiver.currentAt, receiver.revertedTo = s.now, smallRecord{}
 	return s
 }
 
@@ -290,7 +290,7 @@ func (s mirrorState) goLive(i uint8) mirrorState {
 	case firstMissing < lastWrite:
 		s.violation = "M1: a copy goes live that is older than mirror_max_age"
 	}
-	s.live, s.mayLag, s.isExcused, m.isReverted = m.files, false, false, false
+	s.live, s.mayLag, s.isExcused, m.revertedTo = m.files, false, false, smallRecord{}
 	return s
 }
 
@@ -313,11 +313,11 @@ func (s *mirrorState) notePermit(i uint8) {
 	m, other := s.members[i], s.members[1-i]
 	s.mayLag = s.mayLag || s.group.writer == 1-i && !other.isUsable()
 
-	// The cluster cannot see a revert unless the other member is there, and is ahead.
-	isOtherAhead := other.record.declaration == m.record.declaration &&
-		(other.record.epoch > m.record.epoch || other.record.epoch == m.record.epoch && other.record.stamp > m.record.stamp)
-	isLatestEpoch := m.record.epoch == s.group.writerEpoch || m.record.claim == s.group.writerEpoch
-	s.isExcused = s.isExcused || m.isReverted && isLatestEpoch && (!other.isUsable() || !isOtherAhead) && !(s.mayLag && m.currentAt == never)
+	// The cluster cannot see a revert within the latest epoch, unless the other member is there and is a stamp ahead.
+	old := m.revertedTo
+	isLatestEpoch := old.kind != "" && (old.epoch == s.group.writerEpoch && old.kind == cluster.CopyHead || old.claim == s.group.writerEpoch)
+	isOtherAhead := other.record.declaration == old.declaration && other.record.epoch == s.group.writerEpoch && other.record.stamp > old.stamp
+	s.isExcused = s.isExcused || isLatestEpoch && (!other.isUsable() || !isOtherAhead)
 }
 
 func (r *mirrorRules) emitUsersAndTime(s mirrorState, plans [2]smallPlan, emit func(mirrorState, string)) {
@@ -350,7 +350,7 @@ func (r *mirrorRules) emitFaults(s mirrorState, i uint8, emit func(mirrorState, 
 		}
 	}
 	boot := func(_ *mirrorState, m *mirrorMember) {
-		*m = mirrorMember{dataDisk: m.dataDisk, boot: m.boot + 1, currentAt: never, lostAt: never, unmountedAt: never, isReverted: m.isReverted}
+		*m = mirrorMember{dataDisk: m.dataDisk, boot: m.boot + 1, currentAt: never, lostAt: never, unmountedAt: never, revertedTo: m.revertedTo}
 	}
 
 	switch {
@@ -386,7 +386,7 @@ func (r *mirrorRules) emitFaults(s mirrorState, i uint8, emit func(mirrorState, 
 		return
 	}
 	revert := func(s *mirrorState, m *mirrorMember) {
-		m.dataDisk, m.isReverted = s.snapshot.dataDisk, true
+		m.dataDisk, m.revertedTo = s.snapshot.dataDisk, s.snapshot.record
 		s.isExcused = s.isExcused || !s.group.isSeeded
 		s.isTampered, s.olderCut = true, nobody
 		s.snapshot, s.snapshotOf, s.snapshotAt = mirrorMember{}, nobody, 0

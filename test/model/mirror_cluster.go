@@ -51,6 +51,7 @@ type smallGroup struct {
 	declaration, source              uint8
 	isSeeded, allowsDataLoss         bool
 	writer, writerEpoch, writersBoot uint8 // the permit
+	permitted                        smallRecord
 }
 
 func memberName(i uint8) string { return [...]string{nodeNames[A], nodeNames[B], ""}[i] }
@@ -69,7 +70,7 @@ func (g smallGroup) expand() cluster.State {
 		gs.Phase = cluster.PhaseReleasing
 	}
 	gs.Mirror = cluster.MirrorState{AllowsDataLoss: g.allowsDataLoss, Directories: map[string]cluster.MirrorDeclaration{
-		mirroredPath: {Index: uint64(g.declaration), Source: memberName(g.source), IsSeeded: g.isSeeded}}}
+		mirroredPath: {Index: uint64(g.declaration), Source: memberName(g.source), IsSeeded: g.isSeeded, Permitted: g.permitted.expand()}}}
 	if writer := memberName(g.writer); writer != "" {
 		gs.Mirror.Permit = cluster.MirrorPermit{Node: writer, NodeID: mirrorNodes[writer].ID, Epoch: uint64(g.writerEpoch), BootID: strconv.Itoa(int(g.writersBoot))}
 	}
@@ -85,7 +86,7 @@ func shrinkGroup(gs cluster.GroupState) smallGroup {
 	g := smallGroup{owner: memberIndex(gs.Owner), lastOwner: nobody, moveTo: memberIndex(gs.MoveTo), epoch: uint8(gs.Epoch),
 		isReleasing: gs.Phase == cluster.PhaseReleasing, isOffline: gs.Offline,
 		declaration: uint8(d.Index), source: memberIndex(d.Source), isSeeded: d.IsSeeded, allowsDataLoss: gs.Mirror.AllowsDataLoss,
-		writer: memberIndex(permit.Node), writerEpoch: uint8(permit.Epoch), writersBoot: uint8(boot)}
+		writer: memberIndex(permit.Node), writerEpoch: uint8(permit.Epoch), writersBoot: uint8(boot), permitted: shrinkRecord(d.Permitted)}
 	if gs.Owner == "" {
 		g.lastOwner = memberIndex(gs.LastOwner)
 	}
@@ -175,7 +176,7 @@ type command struct {
 func (r *mirrorRules) decide(s mirrorState) *decisions {
 	key := visibleState{s.members, s.group, s.now}
 	for i := range key.members {
-		key.members[i].files, key.members[i].lastCut, key.members[i].isReverted = 0, 0, false
+		key.members[i].files, key.members[i].lastCut, key.members[i].revertedTo = 0, 0, smallRecord{}
 	}
 	if known := r.decisions[key]; known != nil {
 		return known

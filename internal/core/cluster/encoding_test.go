@@ -41,7 +41,7 @@ var logEntries = map[CommandKind]string{
 	CmdDurations:      `"moves":[{"seq":1,"took":{"start_ns":2}}]`,
 	CmdDown:           `"groups":{"g":true}`,
 	CmdData:           `"group":"g","nodes":["a"]`,
-	CmdPermitWrites:   `"group":"g","epoch":1,"boot":"b","declarations":{"/a":1}`,
+	CmdPermitWrites:   `"group":"g","epoch":1,"boot":"b","records":{"/a":{"declaration":1}}`,
 	CmdAcceptCopy:     `"group":"g","epoch":1,"node":"n","paths":["/a"]`,
 	CmdProven:         `"group":"g","resource":"r","proven":["p"]`,
 	CmdSettle:         `"group":"g","index":7`,

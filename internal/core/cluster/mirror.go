@@ -30,6 +30,8 @@ type MirrorDeclaration struct {
 	Source string `json:"source,omitempty"`
 	// IsSeeded means that only records count from now on. Until then, the directory of the source is the data, whatever it holds.
 	IsSeeded bool `json:"is_seeded,omitempty"`
+	// Permitted is the record that the owner had stored when it got the latest permit.
+	Permitted MirrorRecord `json:"permitted,omitzero"`
 }
 
 // A MirrorPermit allows one member to write to the mirrored directories and to send them, in one epoch and until it boots again.
@@ -75,8 +77,8 @@ type PermitWrites struct {
 	Group  string `json:"group" format:"3"`
 	Epoch  uint64 `json:"epoch"`
 	BootID string `json:"boot,omitempty"`
-	// Declarations holds, by path, the MirrorDeclaration.Index for which the leader has checked the owner's record.
-	Declarations map[string]uint64 `json:"declarations"`
+	// Records holds, by path, the stored records of the owner that the leader has checked.
+	Records map[string]MirrorRecord `json:"records"`
 }
 
 // Kind implements Command.
@@ -89,15 +91,15 @@ func (c PermitWrites) apply(s State, _ Proposal) (State, Result) {
 	if res.isRejected() {
 		return s, res
 	}
-	isSame := func(index uint64, d MirrorDeclaration) bool { return index == d.Index }
-	if len(c.Declarations) == 0 || !maps.EqualFunc(c.Declarations, g.Mirror.Directories, isSame) {
+	isSame := func(r MirrorRecord, d MirrorDeclaration) bool { return r.Declaration == d.Index }
+	if len(c.Records) == 0 || !maps.EqualFunc(c.Records, g.Mirror.Directories, isSame) {
 		return s, stale(catalog.MirrorChanged, "group", c.Group)
 	}
 
-	g.Mirror.Directories = make(map[string]MirrorDeclaration, len(c.Declarations))
+	g.Mirror.Directories = make(map[string]MirrorDeclaration, len(c.Records))
 	// order-free: the loop only fills a map.
-	for path, index := range c.Declarations {
-		g.Mirror.Directories[path] = MirrorDeclaration{Index: index, IsSeeded: true}
+	for path, r := range c.Records {
+		g.Mirror.Directories[path] = MirrorDeclaration{Index: r.Declaration, IsSeeded: true, Permitted: r}
 	}
 	g.Mirror.Permit = MirrorPermit{Node: g.Owner, NodeID: s.Nodes[g.Owner].ID, Epoch: g.Epoch, BootID: c.BootID}
 	return s.withGroup(c.Group, g), Result{}

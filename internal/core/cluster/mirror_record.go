@@ -31,8 +31,8 @@ type MirrorRecord struct {
 	Declaration uint64         `json:"declaration"` // MirrorDeclaration.Index
 	Kind        CopyKind       `json:"kind"`
 	Position    MirrorPosition `json:"position"`
-	// Claim is the epoch in which the member has stopped receiving in order to start the group, or 0. A MirrorPermit for that
-	// epoch turns the record into a head. A claim without a permit means nothing, so a start that is refused changes nothing.
+	// Claim is the epoch in which the member has stopped receiving in order to start the group, or 0. A MirrorPermit for this
+	// very record turns it into a head. A claim without a permit means nothing, so a start that is refused changes nothing.
 	Claim uint64 `json:"claim,omitempty"`
 }
 
@@ -55,7 +55,11 @@ func (s *State) ReadMirrorRecord(group, path, node string, stored MirrorRecord) 
 	if stored.Cluster != s.ID || stored.Declaration != mirror.Directories[path].Index {
 		return MirrorRecord{}
 	}
-	if stored.Claim == mirror.Permit.Epoch && node == mirror.Permit.Node && mirror.Directories[path].IsSeeded {
+
+	// A member that was reverted together with its log can claim the same epoch again, but with older files.
+	//safeguard:mirror-any-claim
+	isPermitted := stored == mirror.Directories[path].Permitted
+	if isPermitted && stored.Claim == mirror.Permit.Epoch && node == mirror.Permit.Node {
 		stored.Kind, stored.Position.Epoch, stored.Claim = CopyHead, stored.Claim, 0
 	}
 	return stored

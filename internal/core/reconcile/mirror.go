@@ -163,8 +163,11 @@ func planOwnersTask(task *MirrorTask, st *cluster.State, local MirrorLocal, peer
 		if !isSeeded && record.Kind == "" && gs.MirrorSource(task.Path) == local.Node {
 			record = task.Record
 		}
-		isHead := record.Kind == cluster.CopyHead && record.Position.Epoch == gs.Epoch
-		if record.Kind != "" && record.Claim != gs.Epoch && !isHead && gs.Phase == cluster.PhaseOwned {
+
+		// If the epoch has had a permit, the record has had a claim. Without one, it was reverted.
+		//safeguard:mirror-claims-again
+		mayClaim := !isSeeded || gs.Mirror.Permit.Epoch != gs.Epoch
+		if mayClaim && record.Kind != "" && record.Claim != gs.Epoch && gs.Phase == cluster.PhaseOwned {
 			record.Claim = gs.Epoch
 			task.Job, task.Record = MirrorStore, record
 		}

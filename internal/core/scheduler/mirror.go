@@ -65,14 +65,14 @@ func (d *decider) decideMirror(g *cluster.GroupPolicy, gs cluster.GroupState) (i
 // permitWrites proposes the permit for an owner whose copies are usable. It reports whether the owner has one already.
 func (d *decider) permitWrites(g *cluster.GroupPolicy, gs cluster.GroupState) (hasPermit bool) {
 	snap, last := d.snap, gs.Mirror.Permit
-	permit := cluster.PermitWrites{Group: g.Name, Epoch: gs.Epoch, BootID: snap.Report(gs.Owner, g.Name).Mirror.BootID, Declarations: map[string]uint64{}}
+	permit := cluster.PermitWrites{Group: g.Name, Epoch: gs.Epoch, BootID: snap.Report(gs.Owner, g.Name).Mirror.BootID, Records: map[string]cluster.MirrorRecord{}}
 	peer := snap.State.MirrorPeer(*g, gs.Owner)
 
 	hasPermit = gs.HasMirrorPermit(gs.Owner, permit.BootID)
 	isClaimed, mayBeReverted := true, false
 	for _, path := range g.MirroredData {
 		c, declaration := snap.readCopy(g, gs.Owner, path), gs.Mirror.Directories[path]
-		permit.Declarations[path] = declaration.Index
+		permit.Records[path] = c.Record
 		hasPermit = hasPermit && declaration.IsSeeded
 		isHead := c.record.Kind == cluster.CopyHead && c.record.Position.Epoch == gs.Epoch
 		isClaimed = isClaimed && (c.record.Claim == gs.Epoch || isHead)
@@ -150,7 +150,7 @@ func (s *Snapshot) addFinalPassResult(g *cluster.GroupPolicy, gs cluster.GroupSt
 	}
 	peer := s.State.MirrorPeer(*g, gs.Owner)
 	paths := s.findInexactCopies(g, peer)
-	if len(paths) == 0 || c.To == peer || gs.Mirror.Permit.Node != gs.Owner {
+	if peer == "" || len(paths) == 0 || c.To == peer || gs.Mirror.Permit.Node != gs.Owner {
 		return
 	}
 	for _, path := range paths {
@@ -188,5 +188,17 @@ func (d *decider) awaitCopies(g *cluster.GroupPolicy, to string) Obstacles {
 		d.wakeAtWallTime(retryAt)
 		return Obstacles{newObstacle(BusyCopy, catalog.CopyPassFailed, "group", g.Name, "node", to, "at", retryAt)}
 	}
-	return listObstacles(d.snap.CheckCopies(g, to)).Preventing(PlannedMove)
+	return d.snap.listCopyObstacles(g, to).Preventing(PlannedMove)
+}
+
+// lacksFirstCopy reports whether the other member of a group is there, but could not take the group even after a final pass.
+func (s *Snapshot) lacksFirstCopy(g *cluster.GroupPolicy, owner string) bool {
+	if !g.IsMirrored() {
+		return false
+	}
+	peer := s.State.MirrorPeer(*g, owner)
+	return s.IsReachable(peer) && slices.ContainsFunc(g.MirroredData, func(path string) bool {
+		c := s.readCopy(g, peer, path)
+		return c.isRead && !c.record.IsComplete()
+	})
 }
