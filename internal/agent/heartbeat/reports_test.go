@@ -70,3 +70,23 @@ func TestMaxAppliedResetsWithNewIdentity(t *testing.T) {
 		}
 	}
 }
+
+// The age of a mirrored copy depends on these times.
+func TestRecordKeepsPromiseEndsAndWhenTheWitnessVoteWasAcquired(t *testing.T) {
+	now := time.Unix(1000, 0)
+	r := Reports{clock: func() time.Time { return now }}
+	for i, c := range []struct {
+		inUse bool
+		since int64 // Unix time; 0 without the vote
+	}{{false, 0}, {true, 1001}, {true, 1001}, {false, 0}, {true, 1004}} {
+		hb := Heartbeat{SentAt: time.Unix(50, 0), PromiseEnds: map[string]time.Time{"a": time.Unix(40, 0)},
+			Report: &cluster.Report{Witness: cluster.WitnessReport{InUse: c.inUse}}}
+		hb.Process, hb.Number = "one", uint64(i+1)
+		_, record, _ := r.store("b", hb, 0, time.Minute)
+		got := record.Received()
+		if max(0, got.WitnessVoteSince.Unix()) != c.since || got.SentAt.Sub(got.PromiseEnds["a"]) != 10*time.Second {
+			t.Errorf("heartbeat %d: %+v", i, got)
+		}
+		now = now.Add(time.Second)
+	}
+}

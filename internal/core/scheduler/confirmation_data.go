@@ -18,7 +18,7 @@ func (s *Snapshot) addData(files Obstacle, d *cluster.Deployment, group, from, t
 	if files.isPending() {
 		return Obstacles{files}
 	}
-	return listObstacles(s.checkData(d, group, from, to), files)
+	return listObstacles(s.checkData(d, group, from, to), s.checkLeftOut(d, group, from), files)
 }
 
 // checkData names the undeclared directories that forbid a planned move from one member to another.

@@ -104,7 +104,7 @@ func (d *decider) moveOffStoppingNode(g cluster.GroupPolicy, gs cluster.GroupSta
 		var why catalog.Message
 		if target.Level == Doubtful {
 			why = target.Why
-		} else if to == "" && d.snap.RunsOnOwner(g, gs) && d.snap.mayGetAnotherOwner(g, gs.Owner) {
+		} else if to == "" && d.snap.RunsOnOwner(g, gs) && d.snap.mayGetAnotherOwner(g, gs.Owner) && !d.snap.lacksFirstCopy(&g, gs.Owner) {
 			why = noOtherNode(rejected)
 		}
 		if !why.IsZero() {

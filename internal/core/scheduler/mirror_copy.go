@@ -35,14 +35,25 @@ func (c memberCopy) refuse(kind ObstacleKind, code catalog.Code, args ...any) Ob
 
 // CheckCopies returns the worst obstacle in a member's copies of the mirrored directories of a group, or the zero Obstacle. For
 // the owner, it is what keeps the group from starting.
-func (s *Snapshot) CheckCopies(g *cluster.GroupPolicy, node string) (worst Obstacle) {
+func (s *Snapshot) CheckCopies(g *cluster.GroupPolicy, node string) Obstacle {
+	if all := s.listCopyObstacles(g, node); len(all) > 0 {
+		return all[0]
+	}
+	return Obstacle{}
+}
+
+// listCopyObstacles returns all obstacles in a member's copies, the worst first.
+func (s *Snapshot) listCopyObstacles(g *cluster.GroupPolicy, node string) (all Obstacles) {
 	for _, path := range g.MirroredData {
-		o := s.checkCopy(s.readCopy(g, node, path))
-		if o.Kind != 0 && (worst.Kind == 0 || o.Kind < worst.Kind) {
-			worst = o
+		c := s.readCopy(g, node, path)
+		o := s.checkCopy(c)
+		all = append(all, listObstacles(o)...)
+		if !o.prevents(RescueMove) {
+			all = append(all, listObstacles(s.checkLag(c))...)
 		}
 	}
-	return worst
+	slices.SortStableFunc(all, func(a, b Obstacle) int { return cmp.Compare(a.Kind, b.Kind) })
+	return all
 }
 
 // checkCopy applies the rules to one directory.
@@ -138,7 +149,6 @@ func (s *Snapshot) checkBacklog(c, sender memberCopy) Obstacle {
 		return Obstacle{}
 	}
 
-	age, isAgeKnown := s.CopyAge(c.group, c.node, c.path)
 	switch {
 	case !sender.IsFollowed:
 		return c.refuse(DistantCopy, catalog.CopyCatchingUp, "duration", formatAge(sender.Remaining, sender.Remaining > 0))
@@ -149,10 +159,20 @@ func (s *Snapshot) checkBacklog(c, sender memberCopy) Obstacle {
 		return c.refuse(BusyCopy, catalog.CopyCatchingUp, "duration", formatAge(sender.Backlog, true))
 	case sender.ForeignWriter != "":
 		return c.refuse(BusyCopy, catalog.CopyForeignWriter, "owner", sender.node, "process", sender.ForeignWriter)
-	case c.group.MirrorMaxAge > 0 && (!isAgeKnown || age > c.group.MirrorMaxAge):
-		return c.refuse(LaggingCopy, catalog.CopyLagging, "limit", c.group.MirrorMaxAge)
 	}
 	return Obstacle{}
+}
+
+// checkLag says that a copy would be too old if its sender were lost now.
+func (s *Snapshot) checkLag(c memberCopy) Obstacle {
+	sender, limit := s.readCopy(c.group, s.State.Groups[c.group.Name].Owner, c.path), c.group.MirrorMaxAge
+	if _, isLost := s.findLastWrite(sender); isLost || limit == 0 || c.node == sender.node || !s.isSending(sender) {
+		return Obstacle{}
+	}
+	if age, isKnown := s.CopyAge(c.group, c.node, c.path); isKnown && age <= limit {
+		return Obstacle{}
+	}
+	return c.refuse(LaggingCopy, catalog.CopyLagging, "limit", limit)
 }
 
 // findMemberAhead returns a reachable member that has a later state of a directory than c, or "".

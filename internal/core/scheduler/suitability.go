@@ -105,17 +105,21 @@ func (pl *placer) rateCandidate(g *cluster.GroupPolicy, c *candidate) Suitabilit
 	condition := pl.checkCondition(g, c, &s, unreachable)
 
 	// A copy that prevents more kinds of move than the node's condition determines the level.
-	var copies Obstacle
-	if g.IsMirrored() && !pl.ignoresCopies && condition.Kind != Ineligible {
-		copies = snap.CheckCopies(g, node)
+	var copies Obstacles
+	if g.IsMirrored() && !pl.ignoresCopies {
+		copies = snap.listCopyObstacles(g, node)
+		s.isOnlySuspended = s.isOnlySuspended && len(copies.Preventing(RescueMove)) == 0
 	}
-	if copies.prevents(RescueMove) || copies.Kind == LaggingCopy && condition.Kind == 0 {
-		condition, copies = copies, condition
+	s.Obstacles = append(listObstacles(condition), copies...)
+	for i, o := range s.Obstacles {
+		if o.prevents(RescueMove) && !condition.prevents(RescueMove) || o.prevents(ElectiveMove) && condition.Kind == 0 {
+			condition = o
+			s.Obstacles[0], s.Obstacles[i] = o, s.Obstacles[0]
+		}
 	}
-	s.isOnlySuspended = s.isOnlySuspended && (pl.ignoresCopies || !snap.CheckCopies(g, node).prevents(RescueMove))
 
-	s.Obstacles = append(listObstacles(condition, copies, snap.checkSessions(g, node), snap.recentRefusal(g.Name, node), snap.checkReboot(g, node)),
-		snap.findKnownLosses(g.Name, snap.State.Groups[g.Name].Owner, node)...)
+	s.Obstacles = slices.Concat(s.Obstacles, listObstacles(snap.checkSessions(g, node), snap.recentRefusal(g.Name, node), snap.checkReboot(g, node)),
+		snap.findKnownLosses(g.Name, snap.State.Groups[g.Name].Owner, node))
 	s.hasOlderFiles, s.unconfirmed = s.Obstacles.Has(OlderFiles), s.Obstacles.Has(SlowDisk) || s.Obstacles.Has(FailsProbe)
 
 	s.Why = condition.Why
