@@ -390,6 +390,9 @@ func (n *node) publishReport(plan reconcile.Plan) {
 	}
 	report.Groups = maps.Clone(report.Groups)
 	for name, group := range report.Groups { // order-free: each group is changed by itself
+		if missing := n.sim.initial.findMissingCopy(name, n.name); !missing.IsZero() {
+			group.Ineligible, group.VIPInUse = missing, false
+		}
 		group.Dependencies = initial.Groups[name].Dependencies
 		group.Dependencies.Check = n.agent.state.Groups[name].Recovery.DependencyCheck
 		group.Files = repeatComparisons(initial.Groups[name].Files, group.Confirmation.Number)

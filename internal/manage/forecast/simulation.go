@@ -56,7 +56,7 @@ func (sim *simulation) wall() time.Time  { return sim.initial.Wall.Add(sim.now) 
 // so that they keep their resources and do not behave as if they had just restarted.
 func newSimulation(c Cluster) *simulation {
 	sim := &simulation{initial: c, nodes: map[string]*node{},
-		nodeNames: slices.Sorted(maps.Keys(c.State.Nodes)), committed: c.State}
+		nodeNames: slices.Sorted(maps.Keys(c.State.Nodes)), committed: withoutMirrors(c.State)}
 	if c.State.WitnessStore != nil {
 		sim.witnessRecord = initialWitnessRecord(c)
 	}
