@@ -16,7 +16,7 @@ func TestMirrorSeeds(t *testing.T) {
 	var total Stats
 	for _, pairing := range []Pairing{WithWitness, WithWitnessStore, WithoutWitness} {
 		o := Options{Mirror: true, Pairing: pairing}
-		stats, bad, err := findViolation(o, *firstSeed, max(1, *seeds/5), "")
+		stats, bad, err := findViolation(o, *firstSeed, max(1, *seeds/8), "")
 		if err != nil {
 			o.Seed, o.TraceLines = bad, *traceLen
 			_, trace, _ := Run(o)
@@ -26,7 +26,7 @@ func TestMirrorSeeds(t *testing.T) {
 	}
 	t.Logf("%d starts on a recent copy, %d failed final passes, %d allowed losses, %d switchovers, %d takeovers",
 		total.RecentStarts, total.FailedPasses, total.AllowedLosses, total.Switchovers, total.Takeovers)
-	if *seeds >= 40 && min(total.RecentStarts, total.FailedPasses, total.AllowedLosses) == 0 {
+	if *seeds >= 80 && min(total.RecentStarts, total.FailedPasses, total.AllowedLosses) == 0 {
 		t.Error("the runs do not reach the situations that matter")
 	}
 }

@@ -46,7 +46,7 @@ func tests(pkg, run string, args ...string) []command {
 
 func allMutations() []mutation {
 	return slices.Concat(leaseMutants, schedulerMutants, reconcileMutants, vipMutants, raftMutants, supervisorMutants,
-		agentMutants, accessMutants)
+		agentMutants, accessMutants, mirrorMutants)
 }
 
 var marker = regexp.MustCompile(`^\s*//safeguard:([a-z-]+)(?: (\d+) lines)?$`)
