@@ -284,7 +284,7 @@ func (r *apacheReader) addFile(directive, path string, line apacheLine) {
 			r.addNamedFiles(NamedFile{}, listDBMFiles(path)...)
 		}
 	case "sslcarevocationfile", "sslcarevocationpath", "sslproxycarevocationfile", "sslproxycarevocationpath":
-		r.in.omit(path, "each member may refresh its own revocation lists")
+		r.in.omit(path, whyRevocationList)
 	case "sslcacertificatepath", "sslproxycacertificatepath":
 		if path != "/etc/ssl/certs" && path != "/etc/pki/tls/certs" && !isSystemFile(path) {
 			r.in.omit(path, "it is a directory of certificates")

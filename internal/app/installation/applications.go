@@ -61,6 +61,9 @@ func (r *serverReader) addHost(engine engineElement, host hostElement) {
 		case apps.WorkDir != "":
 			app.WorkDir = filepath.Join(apps.WorkDir, app.Name)
 		}
+		for _, set := range c.Resources.Sets[:min(len(c.Resources.Sets), maxOmitted)] {
+			r.addOtherFile("<Resources>", set.Base, "<Resources> adds it to an application")
+		}
 		if !app.IsStatic {
 			isClustered := host.Cluster != nil && app.IsDistributable
 			app.Sessions = c.sessionStorage(isClustered, savesByDefault)
@@ -68,7 +71,7 @@ func (r *serverReader) addHost(engine engineElement, host hostElement) {
 			app.DropsLogins = app.HasFormLogin && r.omitsAuthentication(c, app.Sessions)
 		}
 		if app.Sessions == StorageReplicated && host.Cluster != nil {
-			app.MembershipTimeout = r.membershipTimeout(host.Cluster)
+			app.MembershipTimeout, app.ReceiverPort = r.membershipTimeout(host.Cluster), r.receiverPort(host.Cluster)
 		}
 		r.Applications = append(r.Applications, app)
 	}

@@ -143,17 +143,19 @@ func (in *Installation) addServer(server Server, err error) {
 			in.omit(filesNamedIn(in.ConfigFile), whyUntrusted)
 		}
 	}
+
+	for _, path := range slices.Sorted(maps.Keys(server.otherFiles)) {
+		in.omitUnlessCompared(path, server.otherFiles[path])
+	}
 }
 
 // addVersions records the versions of Tomcat and of its Java.
 func (in *Installation) addVersions(javaVersion string) {
 	in.Versions = map[string]string{
-		"Java of " + in.Resource: versionPattern.FindString(javaVersion),
-		tomcatOf + in.Resource:   versionPattern.FindString(readTomcatVersion(in.Files, in.Home)),
+		javaOf + in.Resource:   versionPattern.FindString(javaVersion),
+		tomcatOf + in.Resource: versionPattern.FindString(readTomcatVersion(in.Files, in.Home)),
 	}
 }
-
-const tomcatOf = "Tomcat of "
 
 // IsOtherMajorTomcat reports whether two values of the entry name in [Installation.Versions] are different major versions of Tomcat.
 func IsOtherMajorTomcat(name, a, b string) bool {

@@ -32,6 +32,9 @@ func Describe(unit resources.StartCheck, spec resources.Spec) Installation {
 			for _, file := range unit.AdminUnits {
 				in.addUnit(file)
 			}
+			if in.Kind != Apache {
+				in.Java = in.findJava(unit.Command[0])
+			}
 			in.addTrustStore(unit.Command)
 			in.completeNamedFiles()
 			return in

@@ -75,6 +75,7 @@ type Installation struct {
 	// Registry is zero except on Windows, where it takes the place of setenv.sh.
 	Registry RegistrySettings
 
+	Java     string            // The program that runs the service, without links. It is empty if it is unknown, and on Windows.
 	Launcher string            // Tomcat's start script, or empty if it is not a known script.
 	Env      map[string]string // The variables of the unit and of the files that its start script reads.
 	// UnawaitedStop is the unit's stop command, if systemd may end Tomcat after it before the sessions are saved.
@@ -137,6 +138,7 @@ type Application struct {
 	Sessions        SessionStorage
 	// MembershipTimeout is how long Tomcat keeps replicating sessions to a silent member. It is 0 without replication.
 	MembershipTimeout time.Duration
+	ReceiverPort      uint16 // Tomcat receives the sessions there. It is 0 without replication.
 
 	HasFormLogin     bool // web.xml selects Tomcat's own login form.
 	DropsLogins      bool // Tomcat stores the sessions without that login, because the Manager lacks persistAuthentication.

@@ -32,7 +32,7 @@ func describeJar(in *Installation, unit resources.StartCheck, spec resources.Spe
 	in.Kind, in.Base, in.Home = Jar, dir, dir
 	in.Files = in.Files.Within(dir)
 	in.Applications = []Application{{Name: filepath.Base(stem), ContextPath: "/", Source: jar, Form: FormJar}}
-	in.Versions = map[string]string{"Java of " + spec.Name: versionPattern.FindString(in.readJavaVersion(unit.Command[0]))}
+	in.Versions = map[string]string{javaOf + spec.Name: versionPattern.FindString(in.readJavaVersion(unit.Command[0]))}
 	in.addPath(jar)
 	in.addPath(stem + ".conf") // The launch script reads it.
 

@@ -14,6 +14,9 @@ type clusterElement struct {
 		ExpirationTime string `xml:"expirationTime,attr"`
 		DropTime       string `xml:"dropTime,attr"`
 	} `xml:"Channel>Membership"`
+	Receiver struct {
+		Port string `xml:"port,attr"`
+	} `xml:"Channel>Receiver"`
 }
 
 // Tomcat's defaults for dropTime (McastService) and expirationTime (the other membership services).
@@ -34,6 +37,24 @@ func (r *serverReader) membershipTimeout(c *clusterElement) time.Duration {
 		return byDefault
 	}
 	return time.Duration(millis) * time.Millisecond
+}
+
+// receiverPort returns the port at which Tomcat receives sessions, or 0 if that is unknown.
+func (r *serverReader) receiverPort(c *clusterElement) uint16 {
+	const byDefault = "4000"
+	port, err := strconv.ParseUint(ExpandProperties(cmp.Or(c.Receiver.Port, byDefault), r.Properties.Public), 10, 16)
+	if err != nil {
+		return 0
+	}
+	return uint16(port)
+}
+
+// ReceiverPort returns the ReceiverPort of the first application that replicates sessions, or 0.
+func ReceiverPort(apps []Application) (port uint16) {
+	for _, app := range apps {
+		port = cmp.Or(port, app.ReceiverPort)
+	}
+	return port
 }
 
 // MembershipTimeout returns the shortest MembershipTimeout among the applications that replicate sessions, or 0.

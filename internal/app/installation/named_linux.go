@@ -106,6 +106,11 @@ func (in *Installation) addOptionFiles(unit resources.StartCheck, optionVariable
 		}
 	}
 
+	words := slices.Concat(unit.Command[1:], splitOptions(in.Env, append([]string{"JDK_JAVA_OPTIONS"}, optionVariables...)))
+	for _, word := range words[:min(len(words), maxPaths)] {
+		in.omitArgumentFile(strings.TrimPrefix(word, shell.Possible), unit.Dir)
+	}
+
 	// A short script can repeat a long value in thousands of variables.
 	const maxValueBytes, valueCost = 256 << 10, 32
 	budget := maxValueBytes
@@ -121,6 +126,20 @@ func (in *Installation) addOptionFiles(unit resources.StartCheck, optionVariable
 			}
 			in.addOptionFile(o, strings.TrimPrefix(value, "="), unit.Dir, isNamedByRoot)
 		}
+	}
+}
+
+// omitArgumentFile lists the file from which Java reads further options, if a word of its command line is "@FILE".
+func (in *Installation) omitArgumentFile(word, dir string) {
+	const why = "Java reads options from that file"
+	name, isFile := strings.CutPrefix(word, "@")
+	switch path := literalPath(dir, name); {
+	case !isFile, strings.HasPrefix(name, "@"): // Two signs stand for one.
+	case IsLiteralPath(path):
+		in.omitUnlessCompared(path, why)
+		in.omit(filesNamedIn(path), why)
+	default:
+		in.omit("an argument file of Java", whyUnresolved)
 	}
 }
 

@@ -63,7 +63,7 @@ func TestUnknownFilesOfOptionsAreListed(t *testing.T) {
 }
 
 func TestHarmlessScriptIsNotListed(t *testing.T) {
-	in, _ := describeSetenv(t, `CONF=$D; FILE=$(mktemp); CLASSPATH=$CLASSPATH:$D/a.jar:/x/b.jar; PATH=$D/bin:$PATH
+	in, _ := describeSetenv(t, `CONF=$D; FILE=$(mktemp); CLASSPATH=$CLASSPATH:/x/classes; PATH=$D/bin:$PATH
 a && HEAP=1g || HEAP=2g
 a && GC="-XX:+UseG1GC -XX:+UseStringDeduplication"
 JAVA_OPTS="$JAVA_OPTS $EXTRA_OPTS $GC -Xms$HEAP -Xmx$(free) -Xlog:gc:$D/gc.txt -Dnode=$(hostname) -Dhost=$(hostname).example.com"

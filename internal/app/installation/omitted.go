@@ -2,8 +2,10 @@ package installation
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
+	"hacluster/internal/base/fsutil"
 	"hacluster/internal/base/secret"
 	"hacluster/internal/base/shell"
 	"hacluster/internal/base/text"
@@ -15,6 +17,7 @@ const (
 	whyFileTooLarge   = "it is larger than 1 MiB"
 	whyConfigTooLarge = "the configuration is too large"
 	whyUntrusted      = "an account with fewer rights could choose the path"
+	whyRevocationList = "each member may refresh its own revocation lists"
 )
 
 // maxOmitted limits Installation.Omitted. It is higher than the number of omissions that a comparison describes.
@@ -31,6 +34,27 @@ func withOmission(omitted map[string]string, path, why string) map[string]string
 		omitted[path] = why
 	}
 	return omitted
+}
+
+// omitUnlessCompared is omit for a file or directory that another rule may select. An omission would take it out of the comparison,
+// together with all that it contains.
+func (in *Installation) omitUnlessCompared(path, why string) {
+	compared := slices.Clone(in.Paths)
+	for named := range in.NamedFiles { // order-free: only tested for any match
+		if fsutil.IsBeneath(named, path) && isRegularFile(in.Files, named) {
+			compared = append(compared, named)
+		}
+	}
+	for _, app := range in.Applications {
+		compared = appendPath(append(compared, app.Source), app.Unpacked)
+	}
+	switch {
+	case matchesAny(in.Paths, path), slices.ContainsFunc(compared, func(dir string) bool { return fsutil.IsBeneath(path, dir) }):
+	case slices.ContainsFunc(compared, func(file string) bool { return fsutil.IsBeneath(file, path) }):
+		in.omit("the other files in "+path, why)
+	default:
+		in.omit(path, why)
+	}
 }
 
 // omitExcess records that the configuration exceeds a limit. what is a noun in the plural.

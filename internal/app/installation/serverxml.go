@@ -65,6 +65,12 @@ type contextElement struct {
 	WorkDir string          `xml:"workDir,attr"`
 	Unpack  string          `xml:"unpackWAR,attr"`
 	Manager *managerElement `xml:"Manager"`
+	// Resources has <PreResources>, <PostResources> and <JarResources>, which add files from elsewhere to an application.
+	Resources struct {
+		Sets []struct {
+			Base string `xml:"base,attr"`
+		} `xml:",any"`
+	} `xml:"Resources"`
 }
 
 // tlsAttributes holds the attributes of <Connector>, <SSLHostConfig> and <Certificate> that name files.
@@ -76,11 +82,17 @@ type tlsAttributes struct {
 	Truststore  string `xml:"truststoreFile,attr"`
 	Authorities string `xml:"caCertificateFile,attr"`
 
+	KeyPassword      string `xml:"certificateKeyPasswordFile,attr"`
+	KeystorePassword string `xml:"certificateKeystorePasswordFile,attr"`
+	RevocationList   string `xml:"certificateRevocationListFile,attr"`
+	RevocationLists  string `xml:"certificateRevocationListPath,attr"`
+
 	// Tomcat 9 and earlier also accept these names.
-	OldKey         string `xml:"SSLCertificateKeyFile,attr"`
-	OldKeystore    string `xml:"keystoreFile,attr"`
-	OldCertificate string `xml:"SSLCertificateFile,attr"`
-	OldChain       string `xml:"SSLCertificateChainFile,attr"`
+	OldKey            string `xml:"SSLCertificateKeyFile,attr"`
+	OldKeystore       string `xml:"keystoreFile,attr"`
+	OldCertificate    string `xml:"SSLCertificateFile,attr"`
+	OldChain          string `xml:"SSLCertificateChainFile,attr"`
+	OldRevocationList string `xml:"crlFile,attr"`
 
 	HostConfigs  []tlsAttributes `xml:"SSLHostConfig"`
 	Certificates []tlsAttributes `xml:"Certificate"`

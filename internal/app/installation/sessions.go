@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"encoding/xml"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"hacluster/internal/app/java"
@@ -59,9 +60,10 @@ func parseContext(text []byte) (c contextElement) {
 	return c
 }
 
-// withDefaults fills in the session settings that a context does not have itself.
+// withDefaults fills in the settings that a context does not have itself.
 func (c contextElement) withDefaults(defaults contextElement) contextElement {
 	c.Manager, c.WorkDir = cmp.Or(c.Manager, defaults.Manager), cmp.Or(c.WorkDir, defaults.WorkDir)
+	c.Resources.Sets = slices.Concat(c.Resources.Sets, defaults.Resources.Sets)
 	return c
 }
 

@@ -36,6 +36,7 @@ type Server struct {
 	certificates []string
 	possibleKeys []string          // Tomcat may not use these files, so a missing one is no fault.
 	omitted      map[string]string // See Installation.Omitted.
+	otherFiles   map[string]string // Like omitted, but another rule may select these paths.
 }
 
 // The service may control its configuration, so the amount that is inspected is limited.
@@ -117,6 +118,13 @@ func (r *serverReader) read() (_ Server, err error) {
 }
 
 func (r *serverReader) omit(subject, why string) { r.omitted = withOmission(r.omitted, subject, why) }
+
+// addOtherFile notes the file or directory of an attribute that selects nothing for the comparison.
+func (r *serverReader) addOtherFile(attribute, value, why string) {
+	if path := r.resolveCompared(r.base, attribute, value); path != "" {
+		r.otherFiles = withOmission(r.otherFiles, path, why)
+	}
+}
 
 // appendPath adds a path to a list, unless the path is empty or listed, or the list is full.
 func appendPath(list []string, path string) []string {
@@ -219,6 +227,11 @@ func (r *serverReader) addTLSFiles(a tlsAttributes, isCertain bool) (hasKey bool
 		}
 	}
 	r.certificates = appendPath(r.certificates, r.resolve(r.base, cmp.Or(a.Certificate, a.OldCertificate)))
+
+	r.addOtherFile("certificateKeyPasswordFile", a.KeyPassword, "it is the password file of a connector")
+	r.addOtherFile("certificateKeystorePasswordFile", a.KeystorePassword, "it is the password file of a connector")
+	r.addOtherFile("certificateRevocationListFile", cmp.Or(a.RevocationList, a.OldRevocationList), whyRevocationList)
+	r.addOtherFile("certificateRevocationListPath", a.RevocationLists, whyRevocationList)
 
 	hasKey = cmp.Or(a.Key, a.Keystore, a.Certificate, a.OldKey, a.OldKeystore, a.OldCertificate) != ""
 	for _, child := range slices.Concat(a.HostConfigs, a.Certificates) {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"hacluster/internal/base/fsutil"
 	"hacluster/internal/base/shell"
 	"hacluster/resources"
 )
@@ -78,11 +79,40 @@ func describeTomcat(in *Installation, unit resources.StartCheck, spec resources.
 		return false // Other products have start scripts with the same names.
 	}
 	in.addServer(reader.read())
+	in.omitClassPath()
+	in.omitOtherBase()
 	if stop := strings.Join(unit.Stop, " "); isStopUnawaited(stop, in.Env, reader.ServerElement) {
 		in.UnawaitedStop = stop
 	}
 	in.addVersions(in.readJavaVersion(unit.Command[0]))
 	return true
+}
+
+// omitClassPath lists the jars that a script adds to CLASSPATH.
+func (in *Installation) omitClassPath() {
+	entries := filepath.SplitList(strings.ReplaceAll(in.Env["CLASSPATH"], shell.Possible, ":"))
+	for _, entry := range entries[:min(len(entries), maxOmitted)] {
+		dir, hasAllJars := strings.CutSuffix(entry, "/*")
+		switch path := literalPath("", dir); {
+		case !hasAllJars && filepath.Ext(entry) != ".jar":
+		case !IsLiteralPath(path):
+			in.omit(describeUnresolved("CLASSPATH"))
+		case !isSystemFile(path) && !slices.Contains([]string{"bootstrap.jar", "tomcat-juli.jar"}, filepath.Base(path)):
+			in.omitUnlessCompared(path, "it is in CLASSPATH")
+		}
+	}
+}
+
+// omitOtherBase lists the directories that Tomcat really uses if setenv.sh changes CATALINA_BASE.
+func (in *Installation) omitOtherBase() {
+	const why = "setenv.sh sets CATALINA_BASE, which belongs into the unit"
+	switch base := literalPath("", in.Env["CATALINA_BASE"]); {
+	case !IsLiteralPath(base):
+		in.omit("conf and webapps in CATALINA_BASE", why)
+	case fsutil.EvalLinks(base) != fsutil.EvalLinks(in.Base):
+		in.omitUnlessCompared(filepath.Join(base, "conf"), why)
+		in.omitUnlessCompared(filepath.Join(base, "webapps"), why)
+	}
 }
 
 // locateTomcat finds the start script, Base and Home. It returns false if Base is unknown.

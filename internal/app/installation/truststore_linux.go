@@ -11,8 +11,7 @@ import (
 
 // addTrustStore sets TrustStore, unless the Java of a command is unknown or an option gives it another store.
 func (in *Installation) addTrustStore(command []string) {
-	program := in.findJava(command[0])
-	if in.Kind == Apache || program == "" {
+	if in.Java == "" {
 		return
 	}
 
@@ -35,7 +34,7 @@ func (in *Installation) addTrustStore(command []string) {
 	}
 
 	// The remedy makes root run keytool, and trust a certificate on another member. The service must choose neither.
-	home := filepath.Dir(filepath.Dir(program))
+	home := filepath.Dir(filepath.Dir(in.Java))
 	path, keytool := findTrustStore(home), filepath.Join(home, "bin", "keytool")
 	if !servicefs.IsRootsAlone(path) || !servicefs.IsRootsAlone(keytool) {
 		in.omit(path, "an account other than root can change this Java, so its imported certificates are not trusted")
