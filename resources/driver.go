@@ -100,6 +100,8 @@ type Status struct {
 	StartupTook                   time.Duration
 	// SessionError is why the server has recently failed to load or replicate sessions. It is only for display.
 	SessionError string
+	// FailsToDecrypt means that the server rejects the replicated sessions of another member. It is only for display.
+	FailsToDecrypt bool
 	// Exception is the latest exception that this run has logged, unless a field above has it. It is only for display.
 	Exception LoggedException
 

@@ -193,6 +193,8 @@ func adviseOnDifferences(all []drift.Difference) (lines []string) {
 			line = fmt.Sprintf("to unpack the application on %s, run `hactl sync`", d.Node)
 		case remedy == drift.Restart:
 			line = fmt.Sprintf("to load the changed files, run `hactl resource restart %s --node %s`", d.ID.Resource, d.Node)
+		case d.NeedsJava > 0:
+			line = fmt.Sprintf("%s is not ready until its service uses Java %d or later", d.Node, d.NeedsJava)
 		case remedy == drift.UpdatePackages:
 			line = "differences in packages do not prevent a move. Install the same updates on all members"
 		}

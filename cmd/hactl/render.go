@@ -197,7 +197,7 @@ func (cmd *renderCmd) run(ctx context.Context) error {
 		return refusef("use --node with one of these nodes: "+strings.Join(nodes, ", "), "node %q does not run a Tomcat", cmd.Node)
 	}
 	if cmd.WriteDir != "" {
-		return cmd.writeReplication(text)
+		return cmd.writeReplication(ctx, text)
 	}
 	if cmd.env.JSON {
 		return cmd.env.printJSON(map[string]string{"text": text})

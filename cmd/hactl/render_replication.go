@@ -3,17 +3,20 @@ package main
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"crypto/rand"
 	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"regexp"
 	"runtime"
 	"time"
 
 	"hacluster/internal/app/confgen"
+	"hacluster/internal/app/drift"
 	"hacluster/internal/base/text"
 )
 
@@ -24,7 +27,7 @@ const sessionKeyVariable = "HACTL_SESSION_KEY"
 var sessionKeyPattern = regexp.MustCompile(`^([0-9a-fA-F]{16}){2,4}$`)
 
 // writeReplication implements `hactl config render replication --write`. cluster is this member's <Cluster> element.
-func (cmd *renderCmd) writeReplication(cluster string) error {
+func (cmd *renderCmd) writeReplication(ctx context.Context, cluster string) error {
 	const dirHint = "name the directory that contains server.xml, and use an account that may edit its files"
 	givenKey := os.Getenv(sessionKeyVariable)
 
@@ -36,8 +39,8 @@ func (cmd *renderCmd) writeReplication(cluster string) error {
 	defer dir.Close()
 	properties := &tomcatFile{name: "catalina.properties", change: "Set session.key in"}
 	server := &tomcatFile{name: "server.xml", change: "Wrote the <Cluster> element for " + cmd.Node + " to"}
-	context := &tomcatFile{name: "context.xml", change: "Removed the <Manager> element, which overrides replication, from"}
-	files := []*tomcatFile{properties, server, context}
+	contextXML := &tomcatFile{name: "context.xml", change: "Removed the <Manager> element, which overrides replication, from"}
+	files := []*tomcatFile{properties, server, contextXML}
 	for _, f := range files {
 		if err := f.open(dir); err != nil {
 			return refusef(dirHint, "cannot edit %s in %s: %w. Nothing was changed", f.name, cmd.WriteDir, err)
@@ -46,9 +49,12 @@ func (cmd *renderCmd) writeReplication(cluster string) error {
 	}
 
 	// Prepare all edits first, so that a refusal changes nothing.
-	random := make([]byte, 16)
-	rand.Read(random)
-	key := cmp.Or(givenKey, confgen.SessionKey(properties.before), hex.EncodeToString(random))
+	key := cmp.Or(givenKey, confgen.SessionKey(properties.before))
+	if key == "" {
+		if key, err = cmd.createSessionKey(ctx); err != nil {
+			return err
+		}
+	}
 	if !sessionKeyPattern.MatchString(key) {
 		return refusef("correct "+sessionKeyVariable+", or session.key in catalina.properties",
 			"the key must have 32, 48 or 64 hexadecimal digits. Nothing was changed")
@@ -58,7 +64,7 @@ func (cmd *renderCmd) writeReplication(cluster string) error {
 		return refusef("run the command without --write, and copy its output into <Engine>",
 			"cannot edit server.xml: %w. Nothing was changed", err)
 	}
-	if context.after, err = confgen.RemoveManager(context.before); err != nil {
+	if contextXML.after, err = confgen.RemoveManager(contextXML.before); err != nil {
 		return refusef("correct the file, and run the command again", "cannot edit context.xml: %w. Nothing was changed", err)
 	}
 
@@ -84,6 +90,36 @@ func (cmd *renderCmd) writeReplication(cluster string) error {
 			fmt.Sprintf(text.Local.Choose("%s=%s", "$env:%s = '%s'"), sessionKeyVariable, key))
 	}
 	return nil
+}
+
+// createSessionKey returns a new key, unless another member has one. With --file, there may be no cluster to query yet.
+func (cmd *renderCmd) createSessionKey(ctx context.Context) (string, error) {
+	if cmd.File == "" {
+		report, err := cmd.env.compareFiles(ctx)
+		if err != nil {
+			return "", err
+		}
+		if holder := findSessionKey(report.Differences, cmd.Node); holder != "" {
+			return "", refusef("set the variable "+sessionKeyVariable+" to session.key from catalina.properties on "+holder+", and run the command again",
+				"%s already has a key, and Tomcats with different keys cannot replicate. Nothing was changed", holder)
+		}
+	}
+	random := make([]byte, 16)
+	rand.Read(random)
+	return hex.EncodeToString(random), nil
+}
+
+// findSessionKey returns a member other than self that has a key according to a comparison, or "".
+func findSessionKey(all []drift.Difference, self string) string {
+	for _, d := range all {
+		isKey := d.Key == "session.key" && filepath.Base(d.File) == "catalina.properties"
+		for member, value := range map[string]string{d.Node: d.NodeValue, d.Owner: d.OwnerValue} { // order-free: only one member has a value
+			if member != self && value != "" && (isKey || d.LacksReplicationOn != "") {
+				return member
+			}
+		}
+	}
+	return ""
 }
 
 // tomcatFile is a configuration file that is edited in place, which keeps its owner, permissions and SELinux label.

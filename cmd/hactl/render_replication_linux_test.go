@@ -1,11 +1,17 @@
 package main
 
 import (
+	"context"
+	"fmt"
 	"maps"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"hacluster/internal/app/drift"
+	"hacluster/internal/manage/api"
+	"hacluster/internal/manage/api/apitest"
 )
 
 // tomcatConf is a configuration directory.
@@ -79,6 +85,30 @@ func TestRenderReplicationRefusals(t *testing.T) {
 		before := conf.read()
 		if out, code := conf.render(t, "tomcat1"); code == 0 || !maps.Equal(conf.read(), before) {
 			t.Errorf("%s: exit code %d: %s", name, code, out)
+		}
+	}
+}
+
+func TestRenderReplicationMakesNoSecondKey(t *testing.T) {
+	const file = "/etc/tomcat10/catalina.properties"
+	for name, c := range map[string]struct {
+		difference drift.Difference
+		isRefused  bool
+	}{
+		"the owner has a key":       {drift.Difference{Node: "n1", Owner: "n2", File: file, Key: "session.key", OwnerValue: drift.Hidden}, true},
+		"the standby has a key":     {drift.Difference{Node: "n2", Owner: "n1", File: file, Key: "session.key", NodeValue: drift.Hidden}, true},
+		"only the element shows it": {drift.Difference{Node: "n1", Owner: "n2", LacksReplicationOn: "n1", OwnerValue: "session replication"}, true},
+		"another property":          {drift.Difference{Node: "n1", Owner: "n2", File: file, Key: "a", OwnerValue: "b"}, false},
+	} {
+		var out buffer
+		cmd := &renderCmd{env: newEnv(&out, &out), Node: "n1", WriteDir: string(newTomcatConf(t, ""))}
+		cmd.env.Socket = apitest.Serve(t, healthyBackend(), api.Options{Node: "n1", Drift: func(context.Context) drift.Report {
+			return drift.Report{Differences: []drift.Difference{c.difference}}
+		}})
+		err := cmd.writeReplication(testContext(t), "<Cluster/>")
+		hasKey := strings.Contains(tomcatConf(cmd.WriteDir).read()["catalina.properties"], "session.key")
+		if hasKey == c.isRefused || c.isRefused && !strings.Contains(fmt.Sprint(err), "n2 already has a key") {
+			t.Errorf("%s: %v", name, err)
 		}
 	}
 }

@@ -80,6 +80,9 @@ func (e *env) showGroup(ctx context.Context, name string) error {
 		case s.Cold:
 			text += " The service last ran there at " + e.formatMoment(s.LastRan) + "."
 		}
+		if len(s.UpdatedSince) > 0 {
+			text += " The version of " + strings.Join(s.UpdatedSince, " and ") + " has changed since then."
+		}
 		e.printItem("Standby", text)
 	}
 	for _, m := range g.Mirrors {

@@ -292,7 +292,7 @@ func (e *env) printGroups(groups []api.GroupStatus, isCompact bool) {
 		owner := cmp.Or(g.Owner, "-")
 		var standbys, lastRuns []string
 		for _, s := range g.Standbys {
-			if s.Cold && (!isCompact || slices.ContainsFunc(g.Standbys, hasNeverRun)) {
+			if s.Cold && (!isCompact || slices.ContainsFunc(g.Standbys, isUntested)) {
 				lastRuns = append(lastRuns, e.formatLastRun(s))
 			}
 			switch {
@@ -318,6 +318,8 @@ func (e *env) printGroups(groups []api.GroupStatus, isCompact bool) {
 
 func hasNeverRun(s api.StandbyStatus) bool { return s.Cold && s.LastRan.IsZero() }
 
+func isUntested(s api.StandbyStatus) bool { return hasNeverRun(s) || len(s.UpdatedSince) > 0 }
+
 // describeOlderFiles explains each standby that has older files, until the incident about these files opens.
 func (e *env) describeOlderFiles(st api.Status, g api.GroupStatus) (notes []string) {
 	for _, s := range g.Standbys {
@@ -335,6 +337,9 @@ func (e *env) describeOlderFiles(st api.Status, g api.GroupStatus) (notes []stri
 func (e *env) formatLastRun(s api.StandbyStatus) string {
 	if s.LastRan.IsZero() {
 		return "never"
+	}
+	if len(s.UpdatedSince) > 0 {
+		return e.formatAgo(s.LastRan) + " (other " + strings.Join(s.UpdatedSince, " and ") + ")"
 	}
 	return e.formatAgo(s.LastRan)
 }

@@ -28,6 +28,9 @@ func (n *Node) addToReport(r *cluster.Report) {
 	for name, g := range r.Groups { // order-free: each group has its own entry
 		g.HasNewClients = n.outside.HasNewClients(name)
 		g.Files = n.drift.guard.FileReport(name)
+		if g.FailedCheck.IsZero() {
+			g.FailedCheck = n.drift.guard.CheckJava(name)
+		}
 		g.Files.Undeclared = n.dataSearch.Undeclared(name)
 		r.Groups[name] = g
 	}

@@ -1,22 +1,23 @@
 package tomcat
 
 import (
-	"fmt"
 	"slices"
+	"strings"
 	"testing"
 )
 
-const catalinaHeader = "22-Dec-2026 06:53:09.400 INFO [main] org.apache.catalina."
-
 // logDeployment returns the lines for the deployment of a file, with other lines in between.
 func logDeployment(file, between string) string {
-	const prefix = catalinaHeader + "startup.HostConfig.deployWAR "
-	return fmt.Sprintf("%sDeploying [/srv/%s]\n%s%[1]sDeployment of [/srv/%[2]s] has finished in [9] ms\n", prefix, file, between)
+	rename := strings.NewReplacer("shop.war", file).Replace
+	return rename(recorded("redeployment", "Deploying web application")) + between + rename(recorded("redeployment", "has finished"))
 }
 
-func logFailure(context string) string {
-	return catalinaHeader + "core.StandardContext.startInternal Context [" + context + "] startup failed due to previous errors\n"
+// logAbout returns a message of the recording for another context.
+func logAbout(context, text string) string {
+	return strings.Replace(recorded("redeployment", text), "/shop", context, 1)
 }
+
+func logFailure(context string) string { return logAbout(context, "startup failed") }
 
 func TestFailureOfVersionedApplicationIsFound(t *testing.T) {
 	for context, want := range map[string]string{"/shop##002": "shop##002", "##002": "ROOT##002", "/a/b##2": "a#b##2"} {
@@ -31,7 +32,7 @@ func TestDeployedApplications(t *testing.T) {
 	var p logParser
 	readAll(&p, logDeployment("shop##001.war", "")+logDeployment("manager.xml", "")+logDeployment("docs.war", "")+
 		logDeployment("wiki.war", logFailure("/wiki"))+logDeployment("old.war", "")+
-		catalinaHeader+"startup.HostConfig.undeploy Undeploying context [/old]\n")
+		logAbout("/old", "Undeploying context"))
 	if got := p.listDeployed(); !slices.Equal(got, []string{"shop", "docs"}) {
 		t.Errorf("got %v", got)
 	}

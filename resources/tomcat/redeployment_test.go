@@ -10,16 +10,15 @@ import (
 )
 
 func TestRedeploymentIsFoundInTheLog(t *testing.T) {
-	const (
-		timeout   = 3 * time.Minute
-		header    = "22-Dec-2026 06:53:09.400 INFO [Catalina-utility-1] org.apache.catalina."
-		undeploys = header + "startup.HostConfig.undeploy Undeploying context [/shop]\n"
-		deploys   = header + "startup.HostConfig.deployWAR Deploying web application archive [/srv/shop.war]\n"
-		deployed  = header + "startup.HostConfig.deployWAR Deployment of web application archive [/srv/shop.war] has finished in [9] ms\n"
-		notices   = header + "startup.HostConfig.reload Reloading context [/shop]\n"
-		reloads   = header + "core.StandardContext.reload Reloading Context with name [/shop] has started\n"
-		reloaded  = header + "core.StandardContext.reload Reloading Context with name [/shop] is completed\n"
-		fails     = header + "core.StandardContext.startInternal Context [/shop] startup failed due to previous errors\n"
+	const timeout = 3 * time.Minute
+	var (
+		undeploys = recorded("redeployment", "Undeploying context")
+		deploys   = recorded("redeployment", "Deploying web application")
+		deployed  = recorded("redeployment", "has finished in [821] ms")
+		notices   = recorded("redeployment", "Reloading context")
+		reloads   = recorded("redeployment", "has started")
+		reloaded  = recorded("redeployment", "is completed")
+		fails     = recorded("redeployment", "startup failed")
 	)
 	type step struct {
 		after       time.Duration
@@ -28,7 +27,7 @@ func TestRedeploymentIsFoundInTheLog(t *testing.T) {
 	for name, steps := range map[string][]step{
 		"startup":        {{0, deploys + deployed + startedLog, ""}},
 		"copied WAR":     {{0, undeploys, "shop"}, {time.Minute, deploys, "shop"}, {time.Minute, deployed, "shop"}, {redeploymentWarmUp, "", ""}},
-		"clock step":     {{0, undeploys + deploys + strings.Replace(deployed, "[9]", "[-3,512]", 1), "shop"}, {redeploymentWarmUp, "", ""}},
+		"clock step":     {{0, undeploys + deploys + strings.Replace(deployed, "[821]", "[-3,512]", 1), "shop"}, {redeploymentWarmUp, "", ""}},
 		"edited web.xml": {{0, notices + reloads, "shop"}, {time.Minute, "", "shop"}, {0, reloaded, "shop"}, {redeploymentWarmUp, "", ""}},
 		"failed reload":  {{0, reloads, "shop"}, {0, fails + reloaded, ""}},
 		"repaired WAR":   {{0, undeploys + deploys + fails + deployed, ""}, {time.Hour, undeploys + deploys, "shop"}},

@@ -13,8 +13,11 @@ import (
 // sessionErrorShownFor is how long an error is reported after Tomcat has logged it. Tomcat never logs a recovery.
 const sessionErrorShownFor = 10 * time.Minute
 
+// decryptionErrorShownFor covers two rounds of the static membership, each of which repeats the error after 8 seconds.
+const decryptionErrorShownFor = 20 * time.Second
+
 // sessionErrors holds what one run of Tomcat has logged about its sessions.
-type sessionErrors struct{ save, load, replicate sessionError }
+type sessionErrors struct{ save, load, replicate, decrypt sessionError }
 
 // sessionError describes the failures of one operation.
 type sessionError struct {
@@ -44,7 +47,7 @@ func (p *logParser) recordSessionError(line, class, method, message string) bool
 
 	// These failures may lack a stack trace.
 	case "tribes.group.interceptors.EncryptInterceptor.messageReceived":
-		record(&p.sessions.replicate)
+		record(&p.sessions.decrypt)
 	case "ha.session.DeltaManager.waitForSendAllSessions":
 		if hasLevel(line, levelSevere) {
 			record(&p.sessions.replicate)
@@ -61,7 +64,7 @@ func (p *logParser) recordSessionError(line, class, method, message string) bool
 
 // update dates the errors that the parser has found since the previous call, and forgets old errors.
 func (e *sessionErrors) update(now time.Time) {
-	for _, err := range []*sessionError{&e.save, &e.load, &e.replicate} {
+	for _, err := range []*sessionError{&e.save, &e.load, &e.replicate, &e.decrypt} {
 		if now.Sub(err.seenAt) >= sessionErrorShownFor {
 			err.why = ""
 		}
@@ -73,6 +76,11 @@ func (e *sessionErrors) update(now time.Time) {
 		}
 		err.unread, err.seenAt = "", now
 	}
+}
+
+// failsToDecrypt reports whether Tomcat rejects the messages of another member now. Only the leader can tell why.
+func (e *sessionErrors) failsToDecrypt(now time.Time) bool {
+	return e.decrypt.why != "" && now.Sub(e.decrypt.seenAt) < decryptionErrorShownFor
 }
 
 // conditions returns one condition for each operation that has failed recently.

@@ -18,11 +18,9 @@ func TestSessionErrors(t *testing.T) {
 		why            string
 	}{
 		{"SCHWERWIEGEND", "session.StandardManager.startInternal" + trace, catalog.SessionLoadFailed, cause},
-		{"SCHWERWIEGEND", "session.StandardManager.stopInternal" + trace, catalog.SessionSaveFailed, cause},
 		{"SEVERE", "ha.session.DeltaManager.requestCompleted x\n\tjava.io.IOException: 0123456789ABCDEF0123456789ABCDEF",
 			catalog.SessionReplicationFailed, "java.io.IOException: (hidden)"},
 		{"SEVERE", "ha.session.DeltaManager.waitForSendAllSessions No state", catalog.SessionReplicationFailed, "No state"},
-		{"SEVERE", "tribes.group.interceptors.EncryptInterceptor.messageReceived replay", catalog.SessionReplicationFailed, "replay"},
 		{"WARNING", "session.StandardSession.doReadObject attribute [job]", catalog.SessionLoadFailed, "attribute [job]"},
 		{"GRAVE", "ha.session.DeltaManager.waitForSendAllSessions pas de statut", catalog.SessionReplicationFailed, "pas de statut"},
 		{"警告", "session.StandardSession.doReadObject 属性 [job]", catalog.SessionLoadFailed, "属性 [job]"},
@@ -47,5 +45,15 @@ func TestSessionErrors(t *testing.T) {
 		if left := l.sessionConditions(now.Add(sessionErrorShownFor)); len(left) > 0 {
 			t.Errorf("%s: the error does not expire", c.message)
 		}
+	}
+}
+
+func TestRecordedSessionErrors(t *testing.T) {
+	var l logReader
+	now := time.Unix(1_000_000, 0)
+	readAll(&l.parser, readRecording("sessions-catalina"))
+	got := l.sessionConditions(now)
+	if len(got) != 2 || got[0].Code != catalog.SessionSaveFailed || got[1].Args["error"] != "java.io.StreamCorruptedException: invalid stream header: 6A756E6B" {
+		t.Errorf("got %+v", got)
 	}
 }

@@ -19,6 +19,8 @@ type Sessions struct {
 	MayNotSave bool
 
 	MembershipTimeout time.Duration // 0 unless an application replicates its sessions
+	ReceiverPort      uint16        // likewise
+	Version           string        // of Tomcat, or empty
 
 	// StoresBesideOthers means that Tomcat runs several applications, and that its stop writes the sessions of at least one of
 	// them to an external store.

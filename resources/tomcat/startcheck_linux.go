@@ -90,6 +90,9 @@ func (d *driver) checkInstallation(ctx context.Context, check resources.StartChe
 		programs, javaProblem = findJava(in.Env, systemJava)
 		check.Files = append(check.Files, programs...)
 	}
+	if javaProblem.IsZero() {
+		javaProblem = d.java.check(in)
+	}
 	for _, problem := range []catalog.Message{javaProblem, checkWritable(in.Base), checkServerXML(in), checkTLSFiles(in), d.unpacked.Check(ctx, in)} {
 		if check.Problem.IsZero() {
 			check.Problem = problem

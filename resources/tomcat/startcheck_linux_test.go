@@ -2,6 +2,7 @@ package tomcat
 
 import (
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -67,5 +68,54 @@ func TestBrokenServerXMLIsAProblem(t *testing.T) {
 		if (check.Problem.Code == catalog.CheckConfigBroken) != isBroken {
 			t.Errorf("%s: the problem is %q", text, check.Problem)
 		}
+	}
+}
+
+// The copy has the launcher of a real Java, and links to all its other files.
+func TestJavaWithoutItsJVMIsAProblem(t *testing.T) {
+	found, _ := filepath.Glob("/usr/lib/jvm/*/lib/server/libjvm.so")
+	if len(found) == 0 {
+		t.Skip("Java is not installed")
+	}
+	base := t.TempDir()
+	run := func(script string) {
+		t.Helper()
+		shell := exec.Command("sh", "-ec", script)
+		shell.Dir, shell.Env = base, append(os.Environ(), "J="+strings.TrimSuffix(found[0], "/lib/server/libjvm.so"))
+		if out, err := shell.CombinedOutput(); err != nil {
+			t.Fatal(err, string(out))
+		}
+	}
+	run(`umask 022; chmod 755 . ..; mkdir -p conf jdk/bin; echo '<Server/>' >conf/server.xml; cp $J/bin/java jdk/bin
+		cp -rs $J/lib/ jdk/lib; cp --remove-destination $J/lib/libjli.so jdk/lib`)
+
+	var d driver
+	check := func() catalog.Message {
+		unit := resources.StartCheck{Command: []string{base + "/bin/startup.sh"}, Env: map[string]string{"JAVA_HOME": base + "/jdk"}}
+		d.checkInstallation(t.Context(), unit, nil)
+		<-d.java.latest.done
+		return d.checkInstallation(t.Context(), unit, nil).Problem
+	}
+	if problem := check(); !problem.IsZero() {
+		t.Fatalf("an intact Java: %s", problem)
+	}
+	first := d.java.latest
+	if check(); d.java.latest != first {
+		t.Error("an unchanged Java was run again")
+	}
+
+	run("mv jdk/lib/server/libjvm.so .")
+	if problem := check(); problem.Code != catalog.CheckJavaFails || !strings.Contains(problem.String(), "libjvm.so") {
+		t.Errorf("without libjvm.so: %q", problem)
+	}
+
+	run("chmod 777 jdk/bin/java")
+	if problem := check(); !problem.IsZero() {
+		t.Errorf("a program that the service can change was run: %s", problem)
+	}
+
+	run("chmod 755 jdk/bin/java; mv libjvm.so jdk/lib/server")
+	if problem := check(); !problem.IsZero() {
+		t.Errorf("after the repair: %s", problem)
 	}
 }

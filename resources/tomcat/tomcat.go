@@ -52,6 +52,8 @@ type driver struct {
 	spec resources.Spec
 	//lint:ignore U1000 A stopped Tomcat is checked only on Linux.
 	unpacked installation.UnpackChecker
+	//lint:ignore U1000 See above.
+	java javaChecker
 
 	limit atomic.Pointer[resources.StartLimit]
 
@@ -240,6 +242,7 @@ func (d *driver) Status(ctx context.Context) (resources.Status, error) {
 		return st, nil
 	}
 	st.SessionError = cmp.Or(d.logs.parser.sessions.load.why, d.logs.parser.sessions.replicate.why)
+	st.FailsToDecrypt = d.logs.parser.sessions.failsToDecrypt(clock.Now())
 	st.StartupTook, st.Deployed = d.logs.parser.startupTook, d.logs.parser.listDeployed()
 	if r, found := d.logs.parser.findRedeployment(clock.Now(), limit.Idle); found {
 		st.Redeploying = r.app

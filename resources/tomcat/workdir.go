@@ -58,6 +58,7 @@ func FindSessions(in installation.Installation) Sessions {
 
 	usesStore := func(app installation.Application) bool { return app.Sessions == installation.StorageExternal }
 	return Sessions{Storage: storage, Files: w, MayNotSave: in.UnawaitedStop != "",
+		ReceiverPort: installation.ReceiverPort(in.Applications), Version: in.TomcatVersion(),
 		MembershipTimeout:  installation.MembershipTimeout(in.Applications),
 		StoresBesideOthers: len(in.Applications) > 1 && slices.ContainsFunc(in.Applications, usesStore)}
 }

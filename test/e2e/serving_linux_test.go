@@ -41,7 +41,7 @@ func (s *shopSite) expectNoRestart(during func()) {
 // waitOutput repeats a command until its output has a text.
 func (s *shopSite) waitOutput(command, text string) (out string) {
 	s.t.Helper()
-	s.within(time.Minute, fmt.Sprintf("%s says %q", command, text), func() (bool, string) {
+	s.within(shopWaitLimit, fmt.Sprintf("%s says %q", command, text), func() (bool, string) {
 		out = s.runScript(members[0], command+" 2>&1; true")
 		return strings.Contains(unwrapLines(out), text), out
 	})

@@ -21,6 +21,7 @@ var sessionEffects = map[cluster.Sessions]string{
 // addMoveCost adds to a reply what clients lose when a group leaves its owner. to is empty if the target is not known yet.
 func addMoveCost(reply *api.Reply, st *cluster.State, view scheduler.View, g api.GroupStatus, to string) {
 	reply.Warnings = append(reply.Warnings, warnFilesDiffer(st, view, g.Name, to)...)
+	reply.Warnings = append(reply.Warnings, warnSessionsNotReplicated(st, view, g.Name, to)...)
 
 	// A service that fails its probes may still have users, so only a group that has stopped moves at no cost.
 	policy, _ := st.Policy.Group(g.Name)

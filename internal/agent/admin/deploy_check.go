@@ -68,6 +68,10 @@ func (b *Backend) checkDeployment(ctx context.Context, st cluster.State, req api
 		return c, nil
 	}
 
+	if err := c.checkJava(); err != nil {
+		return nil, err
+	}
+
 	c.describeChanges()
 	if err := c.checkLosses(); err != nil {
 		return nil, err

@@ -68,6 +68,7 @@ func (b *Backend) restartResource(ctx context.Context, req api.RestartResourceRe
 		reply.Effects = []string{fmt.Sprintf("group %s first moves to %s, without downtime%s", g.Name, plan.MovesTo,
 			sessionEffects[g.Sessions])}
 		reply.Warnings = append(reply.Warnings, warnFilesDiffer(&st, view, g.Name, plan.MovesTo)...)
+		reply.Warnings = append(reply.Warnings, warnSessionsNotReplicated(&st, view, g.Name, plan.MovesTo)...)
 	case st.Policy.RunsEverywhere(g.Name):
 		reply.Effects = []string{fmt.Sprintf("requests that %[1]s is handling can fail. To avoid that, first run "+
 			"`hactl node drain %[1]s --wait`", node)}

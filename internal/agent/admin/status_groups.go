@@ -38,6 +38,9 @@ func (r *StatusReader) groupStatuses(s api.Status, st cluster.State, heartbeatAg
 			standby := &gs.Standbys[i]
 			standby.Cold = slices.ContainsFunc(g.Resources, g.IsColdService)
 			standby.LastRan = findLastRun(st.Groups[g.Name], standby.Node)
+			if standby.Cold && !standby.LastRan.IsZero() {
+				standby.UpdatedSince = reports[standby.Node].Groups[g.Name].Files.UpdatedPrograms
+			}
 		}
 		gs.Notes = append(gs.Notes, budgetNotes(gs, scheduler.FailoverBudgetAt(st, g, s.At))...)
 		gs.Notes = append(gs.Notes, failedStandbyNotes(g, gs, st.Groups[g.Name].Recovery)...)

@@ -225,7 +225,10 @@ func (b *Backend) transferSyncedFiles(ctx context.Context, plan *syncPlan, uploa
 			return syncRefusal(plan.source, err, "")
 		}
 	}
-	return b.checkReceivers(ctx, plan, upload, true)
+	if err := b.checkReceivers(ctx, plan, upload, true); err != nil {
+		return err
+	}
+	return plan.checkJava()
 }
 
 // proposeSync returns the deployment for a plan, and the proposal that starts it. The plan was made in the state before.

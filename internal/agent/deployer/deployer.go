@@ -221,6 +221,7 @@ func (d *Deployer) checkLocally(ctx context.Context, c Check) deploy.Result {
 		job.Action = deploy.Seal
 	}
 	result := d.run(ctx, job)
+	result.Java = target.Java
 	if c.Deployment.NoRollback && c.IsUploaded {
 		result.ReplacedArchives = d.Archives.findReplaced(ctx, c.Deployment, result.Changes)
 	}

@@ -52,6 +52,7 @@ func (r *Runner) handleProbeResult(res health.Result) {
 	r.mu.Lock()
 	if r.probes.prober != nil && !res.Remote && (res.Certificate != nil || res.Outcome.Passed()) {
 		r.probes.certificates[res.Probe] = res.Certificate
+		r.certificateExpiry = r.probes.certificates.findExpiry(r.cfg.Resource.Probes)
 	}
 	before := r.machine.Health(r.cfg.Clock())
 	r.stepLocked(reconcile.ProbeCompleted{Result: res})

@@ -90,6 +90,9 @@ type Runner struct {
 	startCheck       startCheck
 	confirmation     uint64    // the number of the latest cluster.ConfirmationRequest
 	lastStandbyKill  time.Time // when the kill of a standby was last recorded
+
+	// certificateExpiry outlasts a stop, because a planned move is compared with the previous owner.
+	certificateExpiry time.Time
 }
 
 // New returns a Runner that immediately starts to monitor its resource. The caller must close it.

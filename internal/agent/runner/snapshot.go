@@ -48,7 +48,7 @@ func (r *Runner) completeSnapshot(snap reconcile.Resource) reconcile.Resource {
 	if r.cfg.Resource.MayBeOnMovingDisk {
 		snap.FailedCheck = catalog.Message{} // A standby does not see the files.
 	}
-	snap.Fingerprint = r.startCheck.fingerprint
+	snap.Fingerprint, snap.CertificateExpiry = r.startCheck.fingerprint, r.certificateExpiry
 	snap.HasStartChecks = r.cfg.needsStartChecks() && snap.State != cluster.StateOnline
 	if r.cfg.needsRunningChecks() {
 		snap.HasStartChecks = r.isCheckable()

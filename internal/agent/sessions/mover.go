@@ -132,6 +132,10 @@ func (m *Mover) Observe(st cluster.State, report *cluster.Report) {
 			if slices.Index(bestToWorst, n.outcome) > slices.Index(bestToWorst, g.Sessions) {
 				g.Sessions = n.outcome
 			}
+			if r, isReported := g.Resources[s.spec.Name]; isReported && r.State == cluster.StateOnline {
+				r.Replication = n.replication
+				g.Resources[s.spec.Name] = r
+			}
 			g.SessionsNeedSelftest = g.SessionsNeedSelftest || n.needsSelftest
 			if n.failedIn == gs.Epoch && time.Since(n.failedAt) < failureShownFor {
 				g.SessionsLost = n.failure
@@ -183,8 +187,12 @@ func hasServed(gs cluster.GroupState, r cluster.ResourceReport) bool {
 	return responds && time.Since(r.Since) >= servingAfter
 }
 
-// Run writes the results of Observe to the disk and reads Tomcat's configuration, until ctx is canceled.
+// Run writes the results of Observe to the disk, reads Tomcat's configuration and checks its replication, until ctx is canceled.
 func (m *Mover) Run(ctx context.Context) {
+	var tasks sync.WaitGroup
+	defer tasks.Wait()
+	tasks.Go(func() { m.watchReplication(ctx) })
+
 	for {
 		select {
 		case <-ctx.Done():

@@ -47,6 +47,8 @@ type notes struct {
 	outcome       cluster.Sessions
 	needsSelftest bool // the reason for the outcome is servicefs.ErrNeedsSelftest
 
+	replication cluster.ReplicationReport
+
 	failedIn uint64 // the epoch of failure
 	failedAt time.Time
 	failure  string

@@ -56,6 +56,10 @@ func (w *configWriter) writeChannel(tribes string, pool Pool, self Member) {
 		w.directive(`<Transport className="`+tribes+`transport.nio.PooledParallelSender" timeout="20000"/>`,
 			"timeout: Wait for a node that pauses, instead of dropping its messages after 3 seconds.")
 	})
+
+	// The element names no encryptionAlgorithm, although Tomcat's default has changed in 10.1.58: it must replicate with an element
+	// that an earlier version of hactl has written. Tomcat's reference wants this interceptor last, apart from TcpFailureDetector,
+	// so that nothing is sent or processed unencrypted. MessageDispatchInterceptor only queues what is encrypted already.
 	w.comment("Encrypt the replication traffic. Otherwise, anyone who can reach the port can read sessions and run "+
 		"code in Tomcat. Use the same key on all nodes. Add the output of this command to conf/catalina.properties, "+
 		"and make that file readable only by Tomcat:",

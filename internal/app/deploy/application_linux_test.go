@@ -327,3 +327,18 @@ func FuzzUnpack(f *testing.F) {
 		}
 	})
 }
+
+func TestCheckFindsTheJavaThatAnUploadNeeds(t *testing.T) {
+	var war strings.Builder
+	archive := zip.NewWriter(&war)
+	entry, _ := archive.Create("WEB-INF/classes/Shop.class")
+	entry.Write([]byte("\xca\xfe\xba\xbe\x00\x00\x00\x45"))
+	archive.Close()
+
+	f := newShop(t, "shop")
+	f.upload("shop.war", "", war.String())
+	f.must(f.run(Seal))
+	if got := f.result.Details[0].NeedsJava; got != 25 {
+		t.Errorf("got Java %d", got)
+	}
+}

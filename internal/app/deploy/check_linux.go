@@ -14,7 +14,9 @@ import (
 
 	"hacluster/internal/app/drift"
 	"hacluster/internal/app/installation"
+	"hacluster/internal/app/java"
 	"hacluster/internal/base/fsutil"
+	"hacluster/internal/base/servicefs"
 )
 
 // check carries out Preview and Seal.
@@ -72,6 +74,9 @@ func (s Store) checkManifest(job Job, m manifest) (result Result, err error) {
 		detail.IsReplicated = slices.ContainsFunc(job.Target.Applications, func(app Application) bool {
 			return app.IsReplicated && contextOf(app.Name) == contextOf(f.Application.Name)
 		})
+		if job.Action == Seal && f.hasContent() {
+			detail.NeedsJava = f.readRequiredJava(s.path(job.Upload, strconv.Itoa(i)))
+		}
 		uploaded := readIndex(openStored(s.path(job.Upload, strconv.Itoa(i))))
 		edited, err := f.findLosses(&detail, uploaded, job)
 		if err != nil {
@@ -170,6 +175,28 @@ func (f manifestItem) newDetail() Detail {
 	}
 	detail.KeepsFiles = f.IsRemoved || len(detail.Superseded) > 0
 	return detail
+}
+
+// readRequiredJava returns Detail.NeedsJava for the uploaded file.
+func (f manifestItem) readRequiredJava(uploaded string) int {
+	if java.IsOwnClass(f.Path) {
+		class, err := os.Open(uploaded)
+		if err != nil {
+			return 0
+		}
+		defer class.Close()
+		return java.ReadClassVersion(class)
+	}
+
+	if !f.isArchive() {
+		return 0
+	}
+	archive, file, err := installation.OpenArchive(servicefs.FS{}, uploaded)
+	if err != nil {
+		return 0
+	}
+	defer file.Close()
+	return java.ReadArchiveVersion(archive)
 }
 
 // isLoaded reports whether the service uses the installed file, or will use it after a start if startedAt is zero.

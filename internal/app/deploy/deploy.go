@@ -116,6 +116,7 @@ type Target struct {
 
 	User   string // the service's account, or empty
 	Groups []string
+	Java   int // the major version, or 0
 	// StartsAsRoot is as in installation.Installation.
 	StartsAsRoot bool
 	// StartedAt is when the running service was started, by this member's wall clock. It is zero for a stopped service.
@@ -173,6 +174,8 @@ type Detail struct {
 	IsRemoved   bool `json:"is_removed,omitempty"` // A sync removes the file.
 	// IsExcluded means that a deployment replaces a file that the group excludes from the comparison.
 	IsExcluded bool `json:"is_excluded,omitempty"`
+	// NeedsJava is the major version of Java that the uploaded application or class needs, or 0 if that is unknown.
+	NeedsJava int `json:"needs_java,omitempty"`
 	// Earlier is what `hactl deploy --rollback` would install.
 	Earlier Version `json:"earlier,omitzero"`
 	// Superseded lists the other versions of the application that are removed.
@@ -191,6 +194,8 @@ type Result struct {
 	Changes []Change `json:"changes,omitempty"` // one for each file
 	Error   string   `json:"error,omitempty"`
 	Remedy  string   `json:"remedy,omitempty"`
+	// Java is the major version of the service's Java, or 0. Only the check of a deployment sets it.
+	Java int `json:"java,omitempty"`
 
 	// Details has one element for each change.
 	Details []Detail `json:"details,omitempty"`

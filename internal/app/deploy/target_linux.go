@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"hacluster/internal/app/installation"
+	"hacluster/internal/app/java"
 	"hacluster/internal/base/fsutil"
 	"hacluster/internal/base/servicefs"
 )
@@ -16,7 +17,7 @@ import (
 // the directories that cluster.toml names for the resource.
 func NewTarget(in installation.Installation, dirs []string) Target {
 	t := Target{Base: in.Base, Dirs: slices.Clone(dirs), User: in.User.Name, Groups: in.User.Groups, StartsAsRoot: in.StartsAsRoot,
-		Links: map[string]string{}}
+		Links: map[string]string{}, Java: java.MajorVersion(in.Versions[in.JavaVersionName()])}
 
 	// In Red Hat's layout, Tomcat's user can replace the links to the package's directories. The user cannot have chosen
 	// where such a link leads if it still leads where the package has pointed it. The same holds for cluster.toml.

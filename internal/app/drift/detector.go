@@ -93,6 +93,7 @@ type group struct {
 	checkedFiles int       // in the unpacked applications, at the latest reading
 
 	hasNewApplication map[string]bool // by resource
+	updatedPrograms   []string        // see cluster.FileReport
 }
 
 // New returns a Detector without any files. See Configure.
@@ -231,6 +232,7 @@ func (det *Detector) readFiles(ctx context.Context, g *group, remote *Inventory,
 		}
 		h.judgeFiles(local, time.Now().Round(0))
 		g.hasNewApplication = h.findNewApplications(local, remote)
+		g.updatedPrograms = h.noteVersions(local)
 		local.Member = g.member
 		clock.Wake(det.historyUpdated)
 		return local, nil
@@ -268,6 +270,12 @@ func (det *Detector) compareWith(ctx context.Context, g *group, peer string, pat
 
 	report := compareVersions(local.versions, remote.Versions)
 	versions := slices.Clone(report.Differences)
+	if slices.ContainsFunc(report.Differences, Difference.HasOlderJava) {
+		report.Differences, err = useReader(ctx, g, patience, func() ([]Difference, error) { return local.withOldJava(versions), nil })
+		if err != nil {
+			return Report{}, err
+		}
+	}
 	report.Add(Report{Omitted: slices.Concat(local.Omitted, remote.Inventory.Omitted)})
 	for _, source := range slices.Concat(local.Sources, remote.Inventory.Sources) {
 		if !slices.Contains(local.Sources, source) || !slices.Contains(remote.Inventory.Sources, source) {

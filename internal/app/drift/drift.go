@@ -11,6 +11,7 @@ import (
 	"regexp"
 	"runtime"
 	"slices"
+	"strconv"
 	"strings"
 
 	"hacluster/internal/base/fsutil"
@@ -122,6 +123,8 @@ type Difference struct {
 	// LacksReplicationOn names the member whose server.xml lacks the element that `hactl config render replication` has
 	// written on the other member.
 	LacksReplicationOn string `json:"lacks_replication_on,omitempty"`
+	// NeedsJava is the major version of Java that the application on Node needs, if the Java of Node is too old for it.
+	NeedsJava int `json:"needs_java,omitempty"`
 	// MalformedOn names the member on which an XML file has a syntax error, if the other member's file has none.
 	MalformedOn string `json:"malformed_on,omitempty"`
 	// AwaitsOtherFiles means that a sync from Node is refused as long as other files on Node may be older.
@@ -147,6 +150,7 @@ type Difference struct {
 
 	isBeingReplaced  bool // by the running deployment
 	wasServedByOwner bool
+	resource         string // for NeedsJava
 	// nodeEntry and ownerEntry are the entries that differ, as in identifyEntry. One is empty if that member lacks the entry.
 	nodeEntry, ownerEntry string
 }
@@ -213,7 +217,11 @@ func (d Difference) Text() string {
 	case Extra:
 		return "exists only on " + d.Node
 	case Version:
-		return "has version " + d.NodeValue + " on " + d.Node + ", but " + d.OwnerValue + " on " + d.Owner
+		versions := "has version " + d.NodeValue + " on " + d.Node + ", but " + d.OwnerValue + " on " + d.Owner
+		if d.NeedsJava > 0 {
+			return versions + ", and the application needs Java " + strconv.Itoa(d.NeedsJava)
+		}
+		return versions
 	case Unreadable:
 		return "can be read by the service on only one of the nodes"
 	case OtherAccess:

@@ -98,6 +98,8 @@ type history struct {
 	IsUpgraded bool `json:"is_upgraded,omitempty"`
 	// Observed says how the services have fared.
 	Observed observation `json:"observed,omitzero"`
+	// Runs is by resource.
+	Runs map[string]workingRun `json:"runs,omitempty"`
 
 	settledAt time.Time // like readAt, for the last reading during which no deployment was replacing files
 	readAt    time.Time // when the previous reading began, or zero

@@ -61,6 +61,7 @@ type result struct {
 
 	warning  []any               // the arguments of the incident files-differ, or nil
 	outdated *incident.Condition // the incident owner-outdated, or nil
+	oldJava  cluster.Obstacle    // see CheckJava
 }
 
 // listPeers returns the members with which this member compares the files of a group.
@@ -389,7 +390,7 @@ func summarize(all []Difference, previousScans map[string]int, isScan bool) resu
 	}
 	all = slices.SortedStableFunc(slices.Values(all), func(a, b Difference) int { return cmp.Compare(rank(a), rank(b)) })
 
-	r := result{scans: map[string]int{}}
+	r := result{scans: map[string]int{}, oldJava: findOldJava(all)}
 	var blocking, outdated []Difference
 	var ahead, notLoaded, confirmed []string
 	var behindNode, aheadNode, packagesNode, restarted, unpack string
@@ -544,7 +545,7 @@ func (det *Detector) FileReport(group string) cluster.FileReport {
 		return cluster.FileReport{}
 	}
 
-	report := cluster.FileReport{IsCompared: true, NeedsManualCopy: isWindows, Member: g.member,
+	report := cluster.FileReport{IsCompared: true, NeedsManualCopy: isWindows, Member: g.member, UpdatedPrograms: g.updatedPrograms,
 		Peers: map[string]cluster.FileComparison{}}
 	for peer, r := range g.results {
 		report.Peers[peer] = r.report

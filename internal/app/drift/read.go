@@ -101,7 +101,8 @@ func (r *reader) addTable(ctx context.Context, out *reading, files servicefs.FS,
 func (r *reader) addInstallation(ctx context.Context, out *reading, in installation.Installation) error {
 	// Two members that see none of their applications would appear to be equal.
 	for _, path := range slices.Sorted(maps.Keys(in.Omitted)) {
-		if !IsExcluded(out.tables, path) && !isExcludedWithParents(out.tables, path) {
+		isListed := slices.ContainsFunc(out.tables, func(table Files) bool { return table.Selects(path) })
+		if !isListed && !IsExcluded(out.tables, path) && !isExcludedWithParents(out.tables, path) {
 			out.omit(installedKey(in, path), in.Omitted[path])
 		}
 	}

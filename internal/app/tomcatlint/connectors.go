@@ -9,6 +9,7 @@ import (
 
 	"hacluster/health"
 	"hacluster/internal/core/catalog"
+	"hacluster/resources/tomcat"
 )
 
 // ConnectorState is what was observed at the port of a connector.
@@ -28,8 +29,10 @@ const pingTimeout = time.Second
 // inspect reads the configuration of a Tomcat and compares it with what the process really does.
 func (p process) inspect(localAddrs []netip.Addr) Tomcat {
 	t := p.readConfig(localAddrs)
+	const sampleBytes = 256 << 10
+	t.HasOtherLogFormat = tomcat.HasOtherLogFormat(readRecentLog(p.files.Within(t.Base), t.Base, sampleBytes))
 	if t.Stops = p.stops; t.Stops.Service != "" {
-		t.Stops.measure(readRecentLog(p.files.Within(t.Base), t.Base))
+		t.Stops.measure(readRecentLog(p.files.Within(t.Base), t.Base, maxStopLogBytes))
 	}
 	if !p.listenersKnown {
 		return t

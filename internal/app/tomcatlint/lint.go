@@ -38,6 +38,9 @@ type Tomcat struct {
 	Unknown            []string    `json:"unknown,omitempty"` // The attributes in server.xml whose values could not be determined.
 	SessionCookie      string      `json:"-"`                 // The name of the cookie that ObserveSessions received, if any.
 
+	// HasOtherLogFormat means that the agent cannot read the catalina log.
+	HasOtherLogFormat bool `json:"has_other_log_format,omitempty"`
+
 	// MembershipTimeout is how long Tomcat keeps replicating sessions to a silent member, or 0 if that is unknown.
 	MembershipTimeout time.Duration `json:"membership_timeout,omitempty"`
 
@@ -158,6 +161,9 @@ func (t Tomcat) uncheckedReasons() (reasons []catalog.Message) {
 	}
 	if t.Edited {
 		reasons = append(reasons, catalog.New(catalog.UncheckedEdited, "base", t.Base))
+	}
+	if t.HasOtherLogFormat {
+		reasons = append(reasons, catalog.New(catalog.UncheckedLogFormat, "base", t.Base))
 	}
 	if len(t.Unknown) > 0 {
 		reasons = append(reasons, catalog.New(catalog.UncheckedAttributes, "base", t.Base, "attributes", t.Unknown))

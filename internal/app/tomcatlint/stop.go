@@ -83,7 +83,7 @@ const (
 )
 
 // readRecentLog returns the end of Tomcat's log without gaps, because a gap could join the lines of different stops.
-func readRecentLog(files servicefs.FS, base string) string {
+func readRecentLog(files servicefs.FS, base string, maxBytes int64) string {
 	dir := filepath.Join(base, "logs")
 	entries, _ := files.ReadDir(dir) // Without logs, there is no advice.
 	var names []string
@@ -95,7 +95,7 @@ func readRecentLog(files servicefs.FS, base string) string {
 	slices.Sort(names)
 
 	var parts []string
-	left := int64(maxStopLogBytes)
+	left := maxBytes
 	for _, name := range slices.Backward(names) {
 		part, err := readTail(files, filepath.Join(dir, name), left)
 		if err != nil || left == 0 || len(parts) == maxStopLogs {

@@ -51,6 +51,28 @@ func ListenersOf(pids ...int) (found []netip.AddrPort, _ error) {
 	return found, err
 }
 
+// HasConnection reports whether an established TCP connection in the network namespace of this process has a port at either end.
+func HasConnection(port uint16) (bool, error) {
+	const stateEstablished = "01"
+	suffix := fmt.Sprintf(":%04X", port)
+	for _, path := range []string{"/proc/net/tcp", "/proc/net/tcp6"} {
+		table, err := os.ReadFile(path)
+		if err != nil && !errors.Is(err, fs.ErrNotExist) { // IPv6 may be disabled.
+			return false, err
+		}
+		for line := range strings.Lines(string(table)) {
+			if !strings.Contains(line, suffix+" ") {
+				continue
+			}
+			if fields := strings.Fields(line); len(fields) > 3 && fields[3] == stateEstablished &&
+				(strings.HasSuffix(fields[1], suffix) || strings.HasSuffix(fields[2], suffix)) {
+				return true, nil
+			}
+		}
+	}
+	return false, nil
+}
+
 // SocketName returns the target of the link in /proc/PID/fd for a socket.
 func SocketName(inode uint64) string { return fmt.Sprintf("socket:[%d]", inode) }
 

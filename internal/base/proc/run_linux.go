@@ -19,7 +19,11 @@ import (
 func Run(cmd *exec.Cmd) error {
 	cmd.Dir = "/"
 	cmd.Cancel = func() error { return KillTree(cmd.Process.Pid) }
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
+	attr := &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
+	if cmd.SysProcAttr != nil { // The caller may choose the user.
+		attr.Credential = cmd.SysProcAttr.Credential
+	}
+	cmd.SysProcAttr = attr
 	// Pdeathsig is sent when the parent thread exits, so that thread must wait for the program. WNOWAIT
 	// leaves the program unreaped, which keeps its process group ID from being reused before the kill below.
 	err := WithNormalPriority(func() error {

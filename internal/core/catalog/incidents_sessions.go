@@ -38,6 +38,39 @@ var SessionReplicationFailed = incidentKind(Kind{
 	Summary:     "Tomcat could not replicate all sessions on {node}",
 	Resolved:    "Tomcat on {node} has logged no further failure to replicate sessions",
 	Cause:       "The log of resource {resource} reports: {error}.",
-	Remedy:      "Check Tomcat's log on {node}, and that all members have the same encryption key. " + serializationRemedy,
+	Remedy:      "Check Tomcat's log on {node}. " + serializationRemedy,
 	NotifyAfter: time.Minute, ExpectedInMaintenance: true,
 })
+
+var SessionsNotReplicated = incidentKind(Kind{
+	Code: "sessions-not-replicated", EventID: 3363, Severity: Warning, Category: CategoryStandby,
+	Description: "The Tomcats of the owner and of a hot standby are configured to replicate their sessions, but cannot. The standby " +
+		"can still take over, and planned moves are not refused, but all users must then log in again.",
+	Summary:  "the sessions of group {group} are not replicated to {node}, so a move would log out all users",
+	Resolved: "the replication of group {group} to {node} is no longer known to be broken",
+	Cause:    "A firewall, the <Cluster> element, the key or the version of Tomcat keeps the Tomcats apart.",
+	Remedy:   "Follow the advice of `hactl status`, which names the cause.",
+	// A snapshot interrupts the connections for a moment, and a patch night passes through two versions of Tomcat.
+	RaiseAfter: 30 * time.Second, NotifyAfter: 15 * time.Minute, ResolveAfter: 30 * time.Second, ExpectedInMaintenance: true,
+})
+
+const restartForSessions = "Then restart Tomcat on the standby, so that it gets the existing sessions."
+
+// These are the results of cluster.FindReplicationFault.
+var (
+	ReplicationVersionsDiffer = phraseWithRemedy("replication-versions-differ",
+		"Tomcat {owner_version} on {owner} and Tomcat {version} on {node} cannot decrypt each other's messages",
+		"Some updates of Tomcat change the format of its EncryptInterceptor. Install the same version on all members. "+
+			"Users must log in again once, so choose a quiet time for the move.")
+	ReplicationNotDecrypted = phraseWithRemedy("replication-not-decrypted",
+		"the Tomcats on {owner} and {node} cannot decrypt each other's messages",
+		"Give all members the same session.key in catalina.properties, and check that their clocks agree. "+restartForSessions)
+	ReplicationPortClosed = phraseWithRemedy("replication-port-closed",
+		"node {from} cannot connect to port {port} of {to}, on which Tomcat receives sessions",
+		"Allow TCP port {port} from {from} in the firewall of {to}, and check the address of <Receiver> in its server.xml. "+restartForSessions)
+	ReplicationWithoutPartner = phraseWithRemedy("replication-without-partner",
+		"the Tomcats on {owner} and {node} have no connection to each other at port {port}",
+		"Compare the <Cluster> element in server.xml on each member with the output of `hactl config render replication`. "+restartForSessions)
+
+	MoveEndsSessions = phrase("move-ends-sessions", "a move of group {group} to {node} logs out all users, because {details}")
+)

@@ -18,6 +18,13 @@ var (
 	CheckJavaMissing = phraseWithRemedy("check-java-missing",
 		"Java is not installed[[ ({file} does not exist)]]",
 		"Install Java on {node}, or correct JAVA_HOME. The cluster detects the repair automatically.")
+	CheckJavaFails = phraseWithRemedy("check-java-fails",
+		"{file} cannot start[[: {error}]]",
+		"Repair or reinstall Java on {node}. The cluster detects the repair automatically.")
+	CheckJavaTooOld = phraseWithRemedy("check-java-too-old",
+		"its application needs Java {needed}, but Java {version} is installed",
+		"Install Java {needed} or later on {node}, and let the service use it. The cluster detects the repair within a minute.")
+	CheckCertificateExpired   = phrase("check-certificate-expired", "its TLS certificate expired at {expiry}, whereas that on {from} is valid")
 	CheckDirectoryNotWritable = phraseWithRemedy("check-directory-not-writable",
 		"the file system of {directory} is full or read-only",
 		"Check the disk and the free space on {node}.")

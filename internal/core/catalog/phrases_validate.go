@@ -65,6 +65,10 @@ var (
 	UncheckedEdited = phraseWithRemedy("unchecked-edited",
 		"{base}: server.xml was changed after Tomcat started, so Tomcat may use other settings than those that were checked",
 		"Run the command again after the next restart of Tomcat.")
+	UncheckedLogFormat = phraseWithRemedy("unchecked-log-format",
+		"{base}: the cluster cannot read the format of logs/catalina.*.log, so it does not see failed deployments and session errors, "+
+			"and takes longer to undo a move that has failed",
+		"In conf/logging.properties, let the handler of that file use org.apache.juli.OneLineFormatter. Add a second handler for your own format.")
 	UncheckedAttributes = phrase("unchecked-attributes",
 		"{base}: the value of {attributes} in server.xml could not be determined, because it refers to a property that "+
 			"is secret, undefined or provided by a custom property source")

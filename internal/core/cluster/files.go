@@ -22,6 +22,8 @@ type FileReport struct {
 	NeedsManualCopy bool `json:"needs_manual_copy,omitempty"`
 	// Member says how the services of the group fare on this member.
 	Member MemberCondition `json:"member,omitzero"`
+	// UpdatedPrograms has "Java" or "Tomcat" if its version has changed since the services last worked on this member.
+	UpdatedPrograms []string `json:"updated_programs,omitempty"`
 	// Peers holds the latest result for each of the other members.
 	Peers map[string]FileComparison `json:"peers,omitempty"`
 	// Undeclared is the data that a move would leave on this member.
@@ -159,7 +161,7 @@ func (a FileAdvice) Args(source string, isOwner bool) []any {
 
 // Equal reports whether two reports have the same content.
 func (r FileReport) Equal(o FileReport) bool {
-	return r.IsCompared == o.IsCompared && r.NeedsManualCopy == o.NeedsManualCopy &&
+	return r.IsCompared == o.IsCompared && r.NeedsManualCopy == o.NeedsManualCopy && slices.Equal(r.UpdatedPrograms, o.UpdatedPrograms) &&
 		r.Member == o.Member && maps.EqualFunc(r.Peers, o.Peers, FileComparison.equal) && slices.Equal(r.Undeclared, o.Undeclared)
 }
 

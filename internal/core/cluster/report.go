@@ -249,6 +249,11 @@ type ResourceReport struct {
 	WaitsUntil time.Time `json:"waits_until,omitzero"`
 	// SessionError is why a running Tomcat has recently failed to load or replicate sessions, according to its log.
 	SessionError string `json:"session_error,omitempty"`
+	// FailsToDecrypt means that a running Tomcat rejects the replicated sessions of another member, according to its log.
+	FailsToDecrypt bool              `json:"fails_to_decrypt,omitempty"`
+	Replication    ReplicationReport `json:"replication,omitzero"`
+	// CertificateExpiry is when the first of the certificates expires that the probes have received in the latest run.
+	CertificateExpiry time.Time `json:"certificate_expiry,omitzero"`
 	// FailsSinceStart means that one of FailedProbes has not passed since the latest start. Other applications may work.
 	FailsSinceStart bool `json:"fails_since_start,omitempty"`
 	// HasWorked means that the service has worked since its latest start, or may have.
@@ -381,6 +386,9 @@ func (r ResourceReport) Equal(o ResourceReport) bool {
 		r.WaitsUntil.Equal(o.WaitsUntil) &&
 		r.Finding == o.Finding &&
 		r.SessionError == o.SessionError &&
+		r.FailsToDecrypt == o.FailsToDecrypt &&
+		r.Replication.equal(o.Replication) &&
+		r.CertificateExpiry.Equal(o.CertificateExpiry) &&
 		r.Redeploying == o.Redeploying &&
 		r.ApplicationMissing == o.ApplicationMissing &&
 		r.Deploying == o.Deploying &&

@@ -107,6 +107,8 @@ type Resource struct {
 	LostApplications            []string
 	UnconfirmedProbes           []string
 	SessionError                string
+	FailsToDecrypt              bool
+	CertificateExpiry           time.Time // by the wall clock
 	FailedParts                 map[string]string
 	HasWorked, FailsSinceStart  bool
 	Ready                       bool     // the resource is healthy enough to receive clients

@@ -90,6 +90,8 @@ func (p *groupPlanner) resourceReport(res cluster.ResourcePolicy, snap Resource)
 		OverdueAfter:       snap.OverdueAfter,
 		HasNewApplication:  snap.HasNewApplication,
 		LostApplications:   snap.LostApplications,
+		FailsToDecrypt:     snap.FailsToDecrypt,
+		CertificateExpiry:  snap.CertificateExpiry,
 
 		HasWorked:       snap.HasWorked,
 		StoppedManually: snap.StoppedManually,

@@ -82,7 +82,7 @@ func (m *Machine) buildSnapshot(probes health.Assessment, now time.Time) Resourc
 		if !isUnrelated {
 			snap.Redeploying, snap.ApplicationMissing = catalog.ValidText(st.Redeploying), st.ApplicationMissing
 		}
-		snap.SessionError = catalog.ValidText(st.SessionError)
+		snap.SessionError, snap.FailsToDecrypt = catalog.ValidText(st.SessionError), st.FailsToDecrypt
 	}
 	if m.observed.keepsFailing {
 		snap.FailedCheck = catalog.New(catalog.CheckStatusFails, "error", m.observed.queryError)

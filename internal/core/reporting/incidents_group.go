@@ -39,6 +39,7 @@ func (ins *inspector) inspectGroup(g *cluster.GroupPolicy, gs cluster.GroupState
 		if !gs.Offline && g.IsPossibleOwner(node) {
 			ins.inspectStandby(g, gs, node, &report)
 			ins.inspectAbsence(g, node, &report)
+			ins.inspectReplication(g, gs, node, &report)
 		}
 	}
 	ins.inspectRedundancy(g, gs, a)

@@ -87,7 +87,7 @@ func (p *planner) nextStep() step {
 		if worst.health == cluster.HealthDead || p.hasLostAccess() {
 			return step{rule: cluster.CauseRollback, node: from, fault: worst}
 		}
-		if f, found := p.findLostApplication(); found {
+		if f, found := p.findLoss(); found {
 			return step{rule: cluster.CauseRollback, node: from, fault: f}
 		}
 		if f, found := p.findNewProbeFailure(); found {

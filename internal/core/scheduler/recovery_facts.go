@@ -60,7 +60,7 @@ func (d *decider) newPlanner(g *cluster.GroupPolicy, gs cluster.GroupState) *pla
 		p.faults = slices.Insert(p.faults, 0, fault{resource: res, health: cluster.HealthFailing, isUnreachable: true})
 	}
 
-	if f, found := p.findLostApplication(); found && len(p.faults) == 0 {
+	if f, found := p.findLoss(); found && len(p.faults) == 0 {
 		p.faults = append(p.faults, f)
 	}
 
@@ -147,9 +147,10 @@ func (p *planner) findNewProbeFailure() (fault, bool) {
 	return fault{}, false
 }
 
-// findLostApplication returns a fault for an application that Tomcat had deployed before the planned move on trial, and has
-// failed to deploy since. The service writes its log, so this evidence is enough only to undo that move.
-func (p *planner) findLostApplication() (fault, bool) {
+// findLoss returns a fault for what users had before the planned move on trial, and lack now although the probes may pass: an
+// application that Tomcat has failed to deploy, or a valid certificate. The service writes its log and chooses its certificate,
+// so this evidence is enough only to undo that move.
+func (p *planner) findLoss() (fault, bool) {
 	if p.record.Trial.From == "" {
 		return fault{}, false
 	}
@@ -162,6 +163,14 @@ func (p *planner) findLostApplication() (fault, bool) {
 		lost = slices.DeleteFunc(lost, func(app string) bool { return slices.Contains(before.Resources[res.Name].LostApplications, app) })
 		if len(lost) > 0 && res.RestartAction != cluster.RestartNone {
 			r.Detail = FirstMessage(catalog.Quote(r.FailedParts[lost[0]]), r.Detail)
+			return fault{resource: res, report: r, health: cluster.HealthImpaired}, true
+		}
+
+		hasExpired := r.State == cluster.StateOnline && !r.CertificateExpiry.IsZero() && r.CertificateExpiry.Before(p.snap.View.Wall)
+		wasValid := before.Resources[res.Name].CertificateExpiry.After(p.snap.View.Wall)
+		if hasExpired && wasValid && res.RestartAction != cluster.RestartNone {
+			r.Health = cluster.HealthImpaired
+			r.Detail = catalog.New(catalog.CheckCertificateExpired, "expiry", r.CertificateExpiry, "from", p.record.Trial.From)
 			return fault{resource: res, report: r, health: cluster.HealthImpaired}, true
 		}
 	}
@@ -238,8 +247,8 @@ func (p *planner) observeStart() {
 	}
 	if record.Trial.From != "" {
 		_, isWorse := p.findNewProbeFailure()
-		_, lacksApplication := p.findLostApplication()
-		isUndecided := isWorse || lacksApplication || p.hasLostAccess() || p.awaitsAccessCheck()
+		_, hasLoss := p.findLoss()
+		isUndecided := isWorse || hasLoss || p.hasLostAccess() || p.awaitsAccessCheck()
 		isUndecided = isUndecided && p.waitSince(p.state.Since, trialTimeout) > 0
 		if !isUndecided && !cluster.AssessNode(*p.group, p.state, p.owner, p.report).AwaitsAnnounce {
 			record.Trial = cluster.Trial{}

@@ -272,6 +272,8 @@ type StandbyStatus struct {
 	Cold bool `json:"cold,omitempty"`
 	// When the service last ran on a cold standby. It is missing if the cluster has never seen it run there.
 	LastRan time.Time `json:"last_ran,omitzero"`
+	// The programs, "Java" or "Tomcat", whose version on the standby has changed since then.
+	UpdatedSince []string `json:"updated_since,omitempty"`
 }
 
 // ResourceStatus is the status of one resource on one node.
