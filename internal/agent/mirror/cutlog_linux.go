@@ -31,6 +31,7 @@ func (l *cutLog) add(last lastCut, cut engine.Cut, modify func(*record)) (record
 		modify(r)
 		if r.MirrorRecord != before || l.savedAt.IsZero() || l.hasChanges && time.Since(l.savedAt) >= cutSaveInterval {
 			l.saveIn(r)
+			l.hasChanges = cut.HasChanges // The clock of files is coarse, so only a later cut is sure to cover these changes.
 		}
 	})
 	if err == nil {
@@ -41,7 +42,7 @@ func (l *cutLog) add(last lastCut, cut engine.Cut, modify func(*record)) (record
 
 func (l *cutLog) saveIn(r *record) {
 	r.LastCut, r.WasOffline = l.latest, l.d.snapshot().order.isOffline
-	l.hasChanges, l.savedAt = false, time.Now()
+	l.savedAt = time.Now()
 }
 
 // flush stores the latest cut at the end of a connection.

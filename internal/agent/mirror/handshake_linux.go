@@ -42,6 +42,7 @@ type answer struct {
 
 // A label travels with a cut.
 type label struct {
+	ID       string                 `json:"id"` // random
 	Position cluster.MirrorPosition `json:"position"`
 	// Number counts the cuts of a connection from 1. The cut was found Elapsed after the acknowledgment of the cut with the number
 	// Anchor had arrived, or the answer if that is 0. The receiver can thus date the cut although the clocks differ.
@@ -80,6 +81,10 @@ func (in incoming) findCommonCut(receiver string, own lastCut) (onSender, onRece
 		return time.Time{}, time.Time{}
 	}
 
+	// The connection may have ended between a publication and its acknowledgment.
+	if own.ID != "" && own.ID == theirs.Offered {
+		theirs.Times = own.Times
+	}
 	older := func(node string) time.Time {
 		return slices.MinFunc([]time.Time{own.Times[node], theirs.Times[node]}, time.Time.Compare)
 	}

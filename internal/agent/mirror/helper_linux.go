@@ -127,7 +127,7 @@ func (h helper) run(ctx context.Context) error {
 	defer streamEnd.Close()
 
 	// /proc/self/exe is this version of the program, even after an upgrade has replaced the file.
-	cmd := &exec.Cmd{Path: "/proc/self/exe", Args: []string{helperName, h.job.Path}, Env: []string{}, Dir: "/", Stdin: controlEnd,
+	cmd := &exec.Cmd{Path: "/proc/self/exe", Args: []string{helperName, h.job.Path}, Env: []string{"GOGC=50"}, Dir: "/", Stdin: controlEnd,
 		ExtraFiles: []*os.File{h.dir, h.work, streamEnd}, SysProcAttr: &syscall.SysProcAttr{Setsid: true}}
 	if err := proc.Start(cmd); err != nil {
 		return fmt.Errorf("starting %s: %w", helperName, err)

@@ -188,6 +188,13 @@ func (p *place) openWork(name string, a account) (*os.File, error) {
 	if err != nil {
 		return nil, err
 	}
+
+	// New files are created here, and would keep the SELinux label of this directory. Most machines have no labels.
+	label := make([]byte, 256)
+	if n, err := unix.Fgetxattr(int(p.dir.Fd()), "security.selinux", label); err == nil {
+		_ = unix.Fsetxattr(int(work.Fd()), "security.selinux", label[:n], 0) // The policy may forbid that.
+	}
+
 	if err := errors.Join(work.Chown(a.UID, a.GID), home.Sync()); err != nil {
 		work.Close()
 		return nil, err

@@ -37,6 +37,10 @@ func (d *directory) receive(ctx context.Context, o order, in incoming) {
 
 	err = h.run(ctx)
 	r.flush()
+	if errors.Is(err, engine.ErrDamaged) {
+		_, storeErr := d.updateRecord(r.place, r.token, func(r *record) { r.Kind = cluster.CopyIncomplete })
+		err = errors.Join(err, storeErr)
+	}
 	if ctx.Err() == nil {
 		d.noteError(err)
 	}
@@ -125,7 +129,7 @@ func (r *receiver) notePublished(cut engine.Cut) error {
 		return fmt.Errorf("%w: a cut has no position in epoch %d", engine.ErrProtocol, r.order.Epoch)
 	}
 
-	last := lastCut{Times: map[string]time.Time{r.in.from: cut.SenderTime, r.d.cfg.Node: cut.ReceiverTime}, LeftOut: r.order.leftOut}
+	last := lastCut{Times: map[string]time.Time{r.in.from: cut.SenderTime, r.d.cfg.Node: cut.ReceiverTime}, LeftOut: r.order.leftOut, ID: l.ID}
 	stored, err := r.add(last, cut, func(stored *record) { stored.setCut(l, cut) })
 	if err != nil {
 		return err

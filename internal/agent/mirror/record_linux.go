@@ -52,6 +52,10 @@ type lastCut struct {
 	// SenderBoot is the boot in which this member has sent the cut. It is empty on the receiver.
 	SenderBoot string   `json:"sender_boot,omitempty"`
 	LeftOut    []string `json:"left_out,omitempty"`
+
+	// ID is label.ID on the receiver. On the sender, Offered is that of a later cut whose acknowledgment has not arrived.
+	ID      string `json:"id,omitempty"`
+	Offered string `json:"offered,omitempty"`
 }
 
 // isDeclaredAs reports whether the record belongs to the same cluster and declaration as another.

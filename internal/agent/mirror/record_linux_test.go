@@ -59,6 +59,8 @@ func TestCommonCutIsTheOlderOne(t *testing.T) {
 	cut := func(minute int, boot string, leftOut ...string) lastCut {
 		return lastCut{Times: map[string]time.Time{"n1": at(minute), "n2": at(minute + 30)}, SenderBoot: boot, LeftOut: leftOut}
 	}
+	offered, published := cut(19, "now"), cut(20, "")
+	offered.Offered, published.ID = "id", "id"
 	const none = -1
 	for name, c := range map[string]struct {
 		sender, receiver lastCut
@@ -68,6 +70,7 @@ func TestCommonCutIsTheOlderOne(t *testing.T) {
 		"receiver was reverted":     {cut(20, "now"), cut(5, ""), 5},
 		"sender has crashed":        {cut(20, "earlier"), cut(20, ""), 19},
 		"roles have changed":        {cut(20, ""), cut(20, "other"), 20},
+		"acknowledgment was lost":   {offered, published, 20},
 		"receiver is new":           {cut(20, "now"), lastCut{}, none},
 		"a path is mirrored now":    {cut(20, "now", "logs"), cut(20, "", "logs"), none},
 		"a path is still left out":  {cut(20, "now", "tmp"), cut(20, "", "tmp"), 20},

@@ -2,6 +2,7 @@ package mirror
 
 import (
 	"context"
+	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -250,7 +251,8 @@ func (s *sender) labelCut(isFinal bool) ([]byte, error) {
 	}
 	s.number++
 	s.foundAt[s.number] = now
-	return json.Marshal(label{Position: stored.Position, Number: s.number, Anchor: s.anchor, Elapsed: now.Sub(s.anchoredAt)})
+	s.latest.Offered = rand.Text()
+	return json.Marshal(label{ID: s.latest.Offered, Position: stored.Position, Number: s.number, Anchor: s.anchor, Elapsed: now.Sub(s.anchoredAt)})
 }
 
 func isFull(err error) bool { return errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) }
