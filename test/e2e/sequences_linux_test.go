@@ -108,6 +108,9 @@ func chooseSite(seed int) shopOptions {
 		Uploads: uploadsShared, ProtectFlags: "--shared-data " + shopUploadDir, Distributable: true,
 		Package: *sequenceDebFlag, Prepare: (*shopSite).installSeparately}
 
+	if !o.Hot {
+		o.Uploads, o.ProtectFlags = uploadsLocal, "--mirrored-data "+shopUploadDir
+	}
 	o.HasNewStandby = o.Layout == layoutDebian && !o.Hot
 
 	if !*sequenceSmallFlag && (o.Layout == layoutDebian || o.Layout == layoutRPM) {
@@ -214,7 +217,7 @@ func (s *sequence) apply(action *adminAction) {
 	if s.unitVariable != "" {
 		s.run(s.owner(), fmt.Sprintf("grep -qzx %s /proc/$(systemctl show -P MainPID %s)/environ", s.unitVariable, s.Layout.Unit))
 	}
-	s.t.Logf("%d users are logged in, and %d uploads are on the share", len(s.loggedIn), len(s.uploads))
+	s.t.Logf("%d users are logged in, and %d uploads are stored", len(s.loggedIn), len(s.uploads))
 }
 
 func (s *sequence) performWithClients(action *adminAction) {

@@ -56,12 +56,13 @@ func (s *sequence) uploadNext() error {
 	return err
 }
 
-// expectUploads checks that all uploads are on the share, and that clients get those from the index firstNew on.
+// expectUploads checks that the owner has all uploads, and that clients get those from the index firstNew on.
 func (s *sequence) expectUploads(firstNew int) {
 	s.t.Helper()
+	dir := s.hostPath(s.owner(), shopUploadDir)
 	for _, name := range s.uploads {
-		if _, err := os.Stat(filepath.Join(s.share.Dir, name)); err != nil {
-			s.t.Fatalf("the shop has accepted an upload that is not on the share: %v", err)
+		if _, err := os.Stat(filepath.Join(dir, name)); err != nil {
+			s.t.Fatalf("the shop has accepted an upload that its owner lacks: %v", err)
 		}
 	}
 	for _, name := range s.uploads[firstNew:] {
