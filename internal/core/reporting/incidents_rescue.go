@@ -1,6 +1,8 @@
 package reporting
 
 import (
+	"slices"
+
 	"hacluster/internal/core/catalog"
 	"hacluster/internal/core/cluster"
 )
@@ -13,6 +15,15 @@ func (ins *inspector) rescueArgs(g *cluster.GroupPolicy, gs cluster.GroupState, 
 	deployment := ins.snap.State.RunningDeployment()
 	isBusy := gs.Phase != cluster.PhaseOwned || gs.ManualRestart.IsActive() || deployment != nil && deployment.Group == g.Name
 	if !exists || !isReachable || isBusy || report.Resources[resource].State != cluster.StateOnline {
+		return nil
+	}
+
+	// A new version may be migrating a database, and a move would take the users back to the previous one.
+	isNewVersion := func(res cluster.ResourcePolicy) bool {
+		r := report.Resources[res.Name]
+		return r.Redeploying != "" || r.HasNewApplication
+	}
+	if slices.ContainsFunc(g.Resources, isNewVersion) {
 		return nil
 	}
 

@@ -33,6 +33,7 @@ func TestRemedyOfARunningServiceHasAStepForTheBadCase(t *testing.T) {
 			tomcat: with(func(r *cluster.ResourceReport) { r.AwaitedDependency = "db:5432" })},
 		"a probe that is locked out": {want: []string{switchover},
 			tomcat: with(func(r *cluster.ResourceReport) { r.Doubt = cluster.DoubtLockedOut })},
+		"a new version that is starting": {tomcat: with(func(r *cluster.ResourceReport) { r.HasNewApplication = true })},
 		"no standby": {tomcat: startPageWorks, want: []string{restart},
 			prepare: func(fx *fixture) { fx.setSilent("n2", time.Hour) }},
 		"a service that is only monitored": {tomcat: startPageWorks, want: []string{switchover},
