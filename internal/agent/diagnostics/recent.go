@@ -8,6 +8,7 @@ import (
 
 	"hacluster/internal/base/proc"
 	"hacluster/internal/base/text"
+	"hacluster/internal/core/catalog"
 	"hacluster/internal/manage/api"
 	"hacluster/internal/peer/transport"
 	"hacluster/resources"
@@ -22,11 +23,13 @@ type recentErrorsRequest struct {
 }
 
 // RecentErrors returns the errors that the services of a group have logged on its owner in the last maxLogAge, but after
-// its last failure, whose errors Excerpts has. It returns none if the owner does not respond.
+// its last outage, whose errors Excerpts has. It returns none if the owner does not respond.
 func (svc *Service) RecentErrors(ctx context.Context, group string) []api.Excerpt {
 	state, request := svc.State(), recentErrorsRequest{Group: group, MaxAge: maxLogAge}
-	if failure, hasFailed := findFailure(state.Incidents, group); hasFailed && !failure.end.IsZero() {
-		request.MaxAge = min(maxLogAge, time.Since(failure.end))
+	for _, in := range slices.Concat(state.Incidents.Recent, state.Incidents.Open) {
+		if in.Subject.Group == group && in.Code == catalog.GroupDown && !in.IsActive() {
+			request.MaxAge = min(request.MaxAge, time.Since(in.End))
+		}
 	}
 
 	owner := state.Groups[group].Owner

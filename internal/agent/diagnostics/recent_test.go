@@ -1,12 +1,15 @@
 package diagnostics
 
 import (
+	"errors"
 	"os"
 	"strings"
 	"testing"
 	"time"
 
+	"hacluster/internal/core/catalog"
 	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/incident"
 	"hacluster/resources"
 	"hacluster/resources/driver"
 )
@@ -38,6 +41,25 @@ func TestRecentErrorsOfAServiceThatPassesItsProbes(t *testing.T) {
 		hasSecret := strings.Contains(got, "s3cr3t") || strings.Contains(got, "8F1C0A7E")
 		if len(lines) != wantLines || hasSecret || wantLines > 0 && !strings.Contains(got, "read-only transaction") {
 			t.Errorf("from\n%s\ngot\n%s", log, got)
+		}
+	}
+}
+
+func TestErrorsOfTheLastOutageAreNotRecent(t *testing.T) {
+	spec := resources.Spec{Kind: resources.KindProcess, Group: "web", Name: "app", StateDir: t.TempDir()}
+	loggedAt := time.Now().Add(-5 * time.Minute)
+	log := driver.LogFile(spec)
+	if err := errors.Join(os.WriteFile(log, []byte("ERROR no database\n"), 0o600), os.Chtimes(log, loggedAt, loggedAt)); err != nil {
+		t.Fatal(err)
+	}
+	for endedAt, want := range map[time.Time]int{loggedAt.Add(time.Minute): 0, loggedAt.Add(-time.Minute): 1} {
+		state := cluster.State{Groups: map[string]cluster.GroupState{"web": {Owner: "a"}}, Incidents: incident.Log{
+			Recent: []incident.Incident{failure(catalog.GroupDown, endedAt.Add(-time.Hour), endedAt)},
+			Open:   []incident.Incident{failure(catalog.StandbyFailed, endedAt, time.Time{})}}}
+		svc := Service{Node: "a", State: func() cluster.State { return state }, Saved: NewExcerpts(time.Now, func() string { return "" }),
+			Specs: func() []resources.Spec { return []resources.Spec{spec} }}
+		if got := svc.RecentErrors(t.Context(), "web"); len(got) != want {
+			t.Errorf("the outage ended %v after the error, and the excerpts are %+v", endedAt.Sub(loggedAt), got)
 		}
 	}
 }
