@@ -36,8 +36,14 @@ func TestWhyShowsErrorPageAndLog(t *testing.T) {
 func TestWhyShowsLogFilesOfTomcatAndApache(t *testing.T) {
 	s := newShopSite(t, shopOptions{Layout: layoutUpstream, Apache: true})
 
+	// No probe detects this error, so the standby must get it from the owner on request.
+	const unprobedError = "cannot execute INSERT in a read-only transaction"
+	s.run("tomcat1", "echo SEVERE "+unprobedError+" >>/opt/tomcat/latest/logs/catalina.out")
+	s.waitExcerpt("tomcat2", unprobedError, "latest errors on tomcat1", "The probes request only")
+
+	s.run("tomcat1", "echo SEVERE the pool is empty >>/opt/tomcat/latest/logs/catalina.out")
 	s.setFlag(flagDatabaseDown, members...)
-	s.waitExcerpt("tomcat1", refusedPassword, "/logs/catalina.", "Server startup in")
+	s.waitExcerpt("tomcat1", refusedPassword, "/logs/catalina.", "the pool is empty")
 	s.clearFlag(flagDatabaseDown, members...)
 	s.waitStandbyReady()
 

@@ -108,12 +108,13 @@ func (s *shopSite) waitUntilProven(node string) {
 var printedCommand = regexp.MustCompile("`(hactl [^`]*)`")
 
 // listRemedies returns the commands in an output that change something. It leaves out the overrides, which include letting a
-// file differ and postponing the cluster's own recovery.
+// file differ and postponing the cluster's own recovery, and the restart for a service that has run out of memory.
 func (s *shopSite) listRemedies(output string) []string {
 	return slices.DeleteFunc(findAdvice(printedCommand, output), func(command string) bool {
 		skipped := []string{"hactl why", "hactl status", "hactl config drift", "hactl events", "hactl group show", "hactl group exclude",
 			"hactl maintenance on"}
-		return slices.ContainsFunc(skipped, func(prefix string) bool { return strings.HasPrefix(command, prefix) }) || namesAny(command, s.ownFiles)
+		isRescue := strings.HasPrefix(command, "hactl resource restart") && !strings.Contains(command, "--node")
+		return isRescue || slices.ContainsFunc(skipped, func(prefix string) bool { return strings.HasPrefix(command, prefix) }) || namesAny(command, s.ownFiles)
 	})
 }
 

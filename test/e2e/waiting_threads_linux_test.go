@@ -114,7 +114,8 @@ func TestTomcatThatWaitsKeepsItsLogins(t *testing.T) {
 		s.setFlagValue(flagBackendURL, "http://"+listener.Addr().String())
 		s.occupyAllThreads()
 		time.Sleep(beyondHungTimeout)
-		s.expectWhy("is running, but does not respond", "waiting for a network response in DatabaseApp.doGet", "its service is restarted")
+		s.expectWhy("is running, but does not respond", "waiting for a network response in DatabaseApp.doGet", "its service is restarted",
+			"the server is probably "+listener.Addr().String(), "hactl resource restart")
 		close(resumed)
 		s.clearFlag(flagBackendURL, members...)
 	})
