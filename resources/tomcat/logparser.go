@@ -55,27 +55,7 @@ var connectorPattern = regexp.MustCompile(`\[Connector\["?(.+?)"?\]\]`)
 // cause is an error that an application has logged, with its time of day.
 type cause struct{ time, why string }
 
-// headerPattern matches the first line of a message (org.apache.juli.OneLineFormatter). It captures the time,
-// class, method and text. The name of the thread can contain brackets, as in [Tribes-Task-Receiver[Catalina-Channel]-1].
-var headerPattern = regexp.MustCompile(`^\S+ (\d\d:\d\d:\d\d\.\d+) .*?\[.*?\] ([\w.$]+)\.(\w+) (.*)$`)
-
-// HasOtherLogFormat reports whether the end of a catalina log is in a format in which the driver finds no failed deployment.
-func HasOtherLogFormat(log string) bool {
-	const enoughLines = 25 // Tomcat logs more at each start, and few messages have that many lines without an indentation.
-	others := 0
-	for _, line := range slices.Backward(strings.Split(log, "\n")) {
-		switch line = strings.TrimRight(line, "\r"); {
-		case line == "", line[0] == '\t':
-		case headerPattern.MatchString(line):
-			return false
-		default:
-			if others++; others == enoughLines {
-				return true
-			}
-		}
-	}
-	return false
-}
+var headerPattern = java.TomcatLogHeader
 
 // bracketPattern matches the arguments in the text of a message.
 var bracketPattern = regexp.MustCompile(`\[([^\]]*)\]`)

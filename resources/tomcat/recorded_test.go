@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"hacluster/internal/app/java"
 	"hacluster/internal/core/catalog"
 )
 
@@ -103,7 +104,7 @@ func TestOtherFormatterIsRecognized(t *testing.T) {
 		log  string
 		want bool
 	}{"usual": {usual, false}, "empty": {"", false}, "JSON": {other, true}, "changed": {usual + other, true}, "changed back": {other + usual, false}} {
-		if got := HasOtherLogFormat(c.log); got != c.want {
+		if got := java.HasOtherLogFormat(c.log); got != c.want {
 			t.Errorf("%s: got %t", name, got)
 		}
 	}

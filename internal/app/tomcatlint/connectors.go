@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"hacluster/health"
+	"hacluster/internal/app/java"
 	"hacluster/internal/core/catalog"
-	"hacluster/resources/tomcat"
 )
 
 // ConnectorState is what was observed at the port of a connector.
@@ -30,7 +30,7 @@ const pingTimeout = time.Second
 func (p process) inspect(localAddrs []netip.Addr) Tomcat {
 	t := p.readConfig(localAddrs)
 	const sampleBytes = 256 << 10
-	t.HasOtherLogFormat = tomcat.HasOtherLogFormat(readRecentLog(p.files.Within(t.Base), t.Base, sampleBytes))
+	t.HasOtherLogFormat = java.HasOtherLogFormat(readRecentLog(p.files.Within(t.Base), t.Base, sampleBytes))
 	if t.Stops = p.stops; t.Stops.Service != "" {
 		t.Stops.measure(readRecentLog(p.files.Within(t.Base), t.Base, maxStopLogBytes))
 	}
