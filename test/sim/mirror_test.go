@@ -2,6 +2,7 @@ package sim
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -94,6 +95,24 @@ func (p *mirroredPair) expectDown(d time.Duration, why catalog.Code) {
 	}
 }
 
+// expectAlert checks that the group is shown as down, and that the alert about that names a cause and the way out.
+func (p *mirroredPair) expectAlert(why catalog.Code) {
+	p.t.Helper()
+	st, leader := p.latestState(), p.leader().agent
+	if a := cluster.Assess(st.Policy.Groups[0], st, leader); a.Availability == cluster.Starting {
+		p.t.Error("the group is shown as starting")
+	}
+	for _, in := range st.Incidents.Open {
+		if in.Code == catalog.GroupDown && in.IsActive() && in.Notified {
+			if remedy := in.Cause.Remedy(in.Args, nil); !in.Cause.Contains(why) || !strings.Contains(remedy, "--allow-data-loss") {
+				p.t.Errorf("the alert says: %s. %s", in.Cause, remedy)
+			}
+			return
+		}
+	}
+	p.t.Errorf("there is no alert about the outage: %+v", st.Incidents.Open)
+}
+
 func (p *mirroredPair) expectInexactStarts(want int) {
 	p.t.Helper()
 	if p.Stats.RecentStarts != want {
@@ -150,6 +169,7 @@ func TestMirrorFirstCopyIsNoStandby(t *testing.T) {
 	}
 	p.first.powerOff()
 	p.expectDown(30*time.Second, catalog.CopyIncomplete)
+	p.expectAlert(catalog.CopyIncomplete)
 	p.first.powerOn()
 	p.awaitServing(p.first, time.Minute)
 	p.expectInexactStarts(0)
@@ -293,6 +313,7 @@ func TestMirrorRefusesOldCopy(t *testing.T) {
 			p := newCurrentPair(t, c.pairing)
 			c.fault(p)
 			p.expectDown(time.Minute, c.why)
+			p.expectAlert(c.why)
 			p.mustAllowDataLoss(p.second)
 		})
 	}
@@ -339,6 +360,7 @@ func TestMirrorRevertedOwnerNeedsAnAdministrator(t *testing.T) {
 		p.cutFor(p.second, bothWays, 15*time.Second)
 		p.first.revertData()
 		p.expectDown(time.Minute, catalog.CopyWentBack)
+		p.expectAlert(catalog.CopyWentBack)
 
 		chosen := map[bool]*machine{true: p.first, false: p.second}[keepsSnapshot]
 		p.mustAllowDataLoss(chosen)
@@ -377,7 +399,8 @@ func TestMirrorRecreatedDirectory(t *testing.T) {
 	p.first.recreateDirectory()
 	p.run(time.Second)
 	p.submit(cluster.SetGroupAdmin{Group: mirroredGroup})
-	p.expectDown(20*time.Second, catalog.CopyReplaced)
+	p.expectDown(time.Minute, catalog.CopyReplaced)
+	p.expectAlert(catalog.CopyReplaced)
 	p.mustAllowDataLoss(p.second)
 }
 

@@ -45,8 +45,9 @@ var (
 		"Choose the files to keep. "+acceptCopyRemedy+
 			"[[ To continue with the newer files, run `hactl switchover {group} --to {other} --allow-data-loss`.]]")
 	CopyReplaced = phraseWithRemedy("copy-replaced",
-		"the mirrored directory {path} is missing or was replaced on {owner}, where the group ran last",
-		"Put the original directory back. "+acceptCopyRemedy)
+		"the mirrored directory {path} is missing or was replaced on {node}, where the group ran last",
+		"Put the original directory back. "+acceptCopyRemedy+
+			"[[ To continue with the copy on {other}, run `hactl switchover {group} --to {other} --allow-data-loss`.]]")
 	CopyPassFailed = phraseWithRemedy("copy-pass-failed",
 		"the last changes could not be copied to {node} during the previous attempt, and the next one is at {at:time}",
 		"Run `hactl events` to see the cause. To try again now, run `hactl switchover {group} --to {node}`.")

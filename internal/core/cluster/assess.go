@@ -131,6 +131,8 @@ func AssessNode(g GroupPolicy, gs GroupState, node string, report GroupReport) A
 	switch {
 	case wanted == 0 && len(g.Resources) > 0:
 		return Assessment{Availability: Offline, Node: node}
+	case node == gs.Owner && gs.IsStartRefused():
+		return Assessment{Availability: Down, Node: node}
 	case worst.Availability.IsAvailable() && g.Announce.IsSet() && node == gs.Owner:
 		return assessAnnounce(worst, report.Announce.InEpoch(gs.Epoch))
 	}

@@ -104,6 +104,7 @@ const (
 	CmdProven          CommandKind = "proven"           // RecordProven
 	CmdData            CommandKind = "data"             // RecordData
 	CmdPermitWrites    CommandKind = "permit-writes"    // PermitWrites
+	CmdRefused         CommandKind = "refused"          // MarkRefused
 	CmdAcceptCopy      CommandKind = "accept-copy"      // AcceptCopy
 	CmdRecovery        CommandKind = "recovery"         // RecordRecovery
 	CmdClearFailure    CommandKind = "clear-failure"    // ClearFailure

@@ -40,6 +40,7 @@ var decoders = map[CommandKind]func([]byte) (Command, error){
 	CmdDown:            decode[MarkDown],
 	CmdData:            decode[RecordData],
 	CmdPermitWrites:    decode[PermitWrites],
+	CmdRefused:         decode[MarkRefused],
 	CmdAcceptCopy:      decode[AcceptCopy],
 	CmdProven:          decode[RecordProven],
 	CmdSettle:          decode[Settle],

@@ -42,6 +42,7 @@ var logEntries = map[CommandKind]string{
 	CmdDown:           `"groups":{"g":true}`,
 	CmdData:           `"group":"g","nodes":["a"]`,
 	CmdPermitWrites:   `"group":"g","epoch":1,"boot":"b","records":{"/a":{"declaration":1}}`,
+	CmdRefused:        `"group":"g","epoch":1,"is_refused":true`,
 	CmdAcceptCopy:     `"group":"g","epoch":1,"node":"n","paths":["/a"]`,
 	CmdProven:         `"group":"g","resource":"r","proven":["p"]`,
 	CmdSettle:         `"group":"g","index":7`,

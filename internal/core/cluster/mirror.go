@@ -15,6 +15,8 @@ type MirrorState struct {
 	Directories map[string]MirrorDeclaration `json:"directories,omitempty"`
 	// Permit names the last owner that was allowed to write.
 	Permit MirrorPermit `json:"permit,omitzero"`
+	// RefusedEpoch is the group's epoch while the owner cannot start because of its copies, and no other member can either.
+	RefusedEpoch uint64 `json:"refused_epoch,omitempty"`
 	// AllowsDataLoss means that the target of the release in progress gets the group even if the final pass fails.
 	AllowsDataLoss bool `json:"allows_data_loss,omitempty"`
 	// PassFailedAt is when a planned move was last abandoned because of its final pass. It is cleared by the next release.
@@ -50,6 +52,11 @@ func (g GroupState) HasMirrorPermit(node, bootID string) bool {
 	permit := g.Mirror.Permit
 	//safeguard:mirror-permit-outlives-boot
 	return g.Owner == node && permit.Node == node && permit.Epoch == g.Epoch && permit.BootID == bootID
+}
+
+// IsStartRefused reports whether the group is down on its owner until a disk or a member returns, or an administrator chooses a copy.
+func (g GroupState) IsStartRefused() bool {
+	return g.Phase == PhaseOwned && g.Mirror.RefusedEpoch != 0 && g.Mirror.RefusedEpoch == g.Epoch
 }
 
 // MirrorSource returns the member from which a directory that is not seeded yet must be copied. It returns "" for a group that
@@ -105,6 +112,30 @@ func (c PermitWrites) apply(s State, _ Proposal) (State, Result) {
 	return s.withGroup(c.Group, g), Result{}
 }
 
+// MarkRefused sets or clears MirrorState.RefusedEpoch, so that every node shows the group as down. It adds no event.
+type MarkRefused struct {
+	Group     string `json:"group" format:"3"`
+	Epoch     uint64 `json:"epoch"`
+	IsRefused bool   `json:"is_refused,omitempty"`
+}
+
+// Kind implements Command.
+func (MarkRefused) Kind() CommandKind { return CmdRefused }
+
+func (c MarkRefused) subject() subject { return subject{group: c.Group, epoch: c.Epoch} }
+
+func (c MarkRefused) apply(s State, _ Proposal) (State, Result) {
+	g, res := s.groupAt(c.Group, c.Epoch, PhaseOwned)
+	if res.isRejected() {
+		return s, res
+	}
+	g.Mirror.RefusedEpoch = 0
+	if c.IsRefused {
+		g.Mirror.RefusedEpoch = c.Epoch
+	}
+	return s.withGroup(c.Group, g), Result{}
+}
+
 // AcceptCopy carries out --allow-data-loss: whatever a member has in some mirrored directories is the data from now on. It
 // declares them again, so that no other record can compete, not even one from a log that was lost or reverted.
 type AcceptCopy struct {
@@ -140,7 +171,7 @@ func (g GroupState) withCopyAccepted(node string, paths []string, index uint64) 
 	for _, path := range paths {
 		g.Mirror.Directories[path] = MirrorDeclaration{Index: index, Source: node}
 	}
-	g.RebootWait = nil
+	g.RebootWait, g.Mirror.RefusedEpoch = nil, 0
 	return g
 }
 

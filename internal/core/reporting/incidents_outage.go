@@ -153,8 +153,8 @@ func (ins *inspector) continuedCause(g *cluster.GroupPolicy, gs cluster.GroupSta
 		if !f.End.IsZero() && !slices.Contains(starts, f.Cause.Code) {
 			return f.Cause
 		}
-	case catalog.WaitReboot:
-		if f.Cause.Code != catalog.WaitReboot { // The wait has ended, so its remedy no longer applies.
+	case catalog.WaitReboot, catalog.WaitRebootForCopy:
+		if f.Cause.Code != recorded.Code { // The wait has ended, so its remedy no longer applies.
 			recorded = catalog.New(catalog.CauseOwnerRebooted, "node", recorded.Args["node"])
 		}
 	case catalog.CauseStoppedManually, catalog.CauseResourceRestarting:
@@ -348,6 +348,12 @@ func (ins *inspector) currentDowntime(g *cluster.GroupPolicy, gs cluster.GroupSt
 		return ins.downtimeWithoutOwner(g, gs, continues)
 	case !ins.snap.IsReachable(a.Node):
 		return downtime{cause: catalog.New(catalog.CauseOwnerLost, "node", a.Node)}, true
+	case gs.IsStartRefused():
+		current := downtime{cause: ins.stranded[g.Name], isCertain: true}
+		if ongoing != nil && ongoing.From.Before(ins.snap.View.Wall) {
+			current.since = ongoing.From
+		}
+		return current, true
 	}
 
 	current := downtime{cause: ins.resourceCause(g, a.Node, a.Resource)}

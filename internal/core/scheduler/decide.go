@@ -175,6 +175,7 @@ func (d *decider) note(g cluster.GroupPolicy, why catalog.Message) {
 
 // noteStranded records why no node can take a group.
 func (d *decider) noteStranded(g cluster.GroupPolicy, why catalog.Message, evidence []catalog.Message) {
+	why = d.snap.blameCopies(&g, why)
 	d.note(g, why)
 	d.omitted = append(d.omitted, Omission{Group: g.Name, Why: why, Evidence: evidence})
 }

@@ -32,23 +32,30 @@ func (d *decider) decideMirror(g *cluster.GroupPolicy, gs cluster.GroupState) (i
 
 	//safeguard:mirror-permit-unchecked
 	obstacle := snap.CheckCopies(g, gs.Owner)
+	markRefused := func(isRefused bool) {
+		if isRefused != gs.IsStartRefused() {
+			d.propose(cluster.Proposal{Command: cluster.MarkRefused{Group: g.Name, Epoch: gs.Epoch, IsRefused: isRefused}})
+		}
+	}
 	if obstacle.Kind == 0 {
+		markRefused(false)
 		hasPermit := d.permitWrites(g, gs)
 		return !hasPermit && !isRunning
 	}
-	if len(report.Mirror.Directories) < len(g.MirroredData) {
+	if len(report.Mirror.Directories) < len(g.MirroredData) && !gs.IsStartRefused() {
 		return !isRunning
 	}
 
 	// The mirror stops no running service, unless an administrator has chosen the files of the other member.
 	isRejected := slices.ContainsFunc(g.MirroredData, func(path string) bool { return gs.MirrorSource(path) != gs.Owner })
-	if isRunning && !isRejected {
+	if isRunning && !isRejected && !gs.IsStartRefused() {
 		return false
 	}
 
 	target, rejected := d.placer.pickOwner(*g, Reserved, gs.Owner, obstacle.Why)
 	if target.Node == "" {
 		d.noteStranded(*g, catalog.New(catalog.WaitCopy, "group", g.Name, "owner", gs.Owner).With(obstacle.Why), explainRejected(withoutNode(rejected, gs.Owner)))
+		markRefused(!isRunning || gs.IsStartRefused())
 		return !isRunning
 	}
 	reason := cluster.Reason{Rule: cluster.RuleFailover, Cause: cluster.CauseIneligible, Rejected: rejected, Evidence: []catalog.Message{obstacle.Why},
@@ -201,4 +208,27 @@ func (s *Snapshot) lacksFirstCopy(g *cluster.GroupPolicy, owner string) bool {
 		c := s.readCopy(g, peer, path)
 		return c.isRead && !c.record.IsComplete()
 	})
+}
+
+// blameCopies replaces the details of the reason why no node can take a group, if no member that is up has usable copies. The
+// first remedy is then the one that names the way out.
+func (s *Snapshot) blameCopies(g *cluster.GroupPolicy, why catalog.Message) catalog.Message {
+	if !g.IsMirrored() || why.Code != catalog.WaitOwnerLost && why.Code != catalog.NoEligibleNode {
+		return why
+	}
+	var details []catalog.Message
+	for _, node := range s.State.PossibleOwners(*g) {
+		if !s.IsReachable(node) {
+			continue
+		}
+		obstacle := s.CheckCopies(g, node)
+		if !obstacle.prevents(RescueMove) {
+			return why
+		}
+		details = append(details, obstacle.Why)
+	}
+	if len(details) > 0 {
+		why.Details = slices.CompactFunc(details, catalog.Message.Equal)
+	}
+	return why
 }

@@ -82,7 +82,7 @@ func (s *Snapshot) checkCopy(c memberCopy) Obstacle {
 	isSameMachine := s.State.Nodes[writer.node].ID == gs.Mirror.Permit.NodeID
 	//safeguard:mirror-ignores-replaced
 	if isSameMachine && s.IsReachable(writer.node) && writer.isRead && writer.Fault == "" && writer.record.Kind == "" {
-		return c.refuse(UnusableCopy, catalog.CopyReplaced, "owner", writer.node)
+		return writer.refuse(UnusableCopy, catalog.CopyReplaced, "other", s.State.MirrorPeer(*c.group, writer.node))
 	}
 	//safeguard:mirror-incomplete-starts
 	if !c.record.IsComplete() {
@@ -108,6 +108,11 @@ func (s *Snapshot) checkCopy(c memberCopy) Obstacle {
 	}
 	if c.node == writer.node {
 		return c.refuse(UnusableCopy, catalog.CopyWentBack, "other", ahead)
+	}
+
+	isWriterOlder := c.record.IsAheadOf(writer.record) || !gs.Mirror.IsLatestHead(writer.record)
+	if !isLost && isSameMachine && s.IsReachable(writer.node) && writer.isRead && isWriterOlder {
+		return writer.refuse(UnusableCopy, catalog.CopyWentBack, "other", s.findMemberAhead(writer))
 	}
 
 	// Anything else loses files, which is better than an outage only if the last owner cannot supply them, and they are few.
