@@ -104,5 +104,8 @@ func (cmd *applyCmd) declareData(ctx context.Context, group string, dirs map[con
 			}
 		}
 	}
+	if _, err := config.ParseCluster(cmd.File, []byte(cmd.Text), config.Environment{AllowHiddenSecrets: true}); err != nil {
+		return refusef("correct the command, or change the configuration with `hactl config edit`", "nothing was changed: %w", err)
+	}
 	return cmd.run(ctx)
 }

@@ -218,7 +218,7 @@ func TestMirrorNeedsAChoiceIfBothMembersHaveFiles(t *testing.T) {
 	s.expectCommandRefused(declare+"/srv/link", "which is "+shopUploadDir)
 	s.expectCommandRefused(declare+"/srv/typo", "does not exist")
 	s.expectCommandRefused(declare+"/srv/root", "chown -R tomcat: /srv/root")
-	s.expectCommandRefused(declare+"/var/lib/tomcat10", "which a deployment changes")
+	s.expectCommandRefused(declare+"/var/lib/tomcat10", "Mirror only the subdirectories")
 	s.expectCommandRefused(declare+shopUploadDir, declare+shopUploadDir+" --from "+standby)
 
 	s.run(owner, declare+shopUploadDir+" --yes --from "+standby)

@@ -103,8 +103,8 @@ func (c *mirrorCheck) run(ctx context.Context) error {
 		}
 		if compared.Lacked != "" {
 			command := fmt.Sprintf("hactl group data %s --mirrored %s --from", c.group.Name, text.QuotePath(c.path))
-			return api.Errorf(api.CodeRefused, fmt.Sprintf("nothing was changed. Choose the member whose files the users need. For a group "+
-				"that is already protected, run `%[1]s %[2]s` or `%[1]s %[3]s`. The files that only the other member has are set aside, "+
+			return api.Errorf(api.CodeRefused, fmt.Sprintf("nothing was changed. If the group is new, first protect it without this directory. "+
+				"To choose the member whose files the users need, run `%[1]s %[2]s` or `%[1]s %[3]s`. The files that only the other member has are set aside, "+
 				"and never deleted", command, c.source, other),
 				"%s has files in %s that %s lacks or has only in an older version, such as %s", other, c.path, c.source, compared.Lacked)
 		}
