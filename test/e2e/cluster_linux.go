@@ -67,6 +67,7 @@ type Options struct {
 
 	Console      bool // Turn on the web console on the members. StartCluster only.
 	DefaultProbe bool // Use one HTTP probe with default settings instead of the fast probes.
+	Mirrored     bool // Mirror MirroredDir. StartCluster only, with Cold and the service "tomcat".
 
 	RequestInterval time.Duration        // Time between client requests. See lab.ClientOptions for the default.
 	Prepare         func(*lab.Lab) error // Called before the first node is set up.
@@ -392,7 +393,10 @@ func (c *Cluster) startAgentBinary(node, program string) error {
 	n := c.Lab.Node(node)
 	command := []string{program, "run", "--config", n.Path("etc", "had", "had.toml")}
 	if c.opts.Service == "tomcat" {
-		command = c.withTomcatBase(node, command)
+		command = withBindMount(n.Path("var", "tomcat"), c.tomcatBase(), command)
+	}
+	if c.opts.Mirrored {
+		command = withBindMount(DataDisk(n), filepath.Dir(MirroredDir(c.Lab)), command)
 	}
 	p, err := n.Start(lab.ProcOptions{Name: "had", Args: command})
 	if err != nil {

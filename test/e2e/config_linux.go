@@ -29,6 +29,10 @@ func (c *Cluster) Config() (string, error) {
 	if c.opts.Service == "tomcat" {
 		env = fmt.Sprintf("env = { CATALINA_HOME = %q, CATALINA_BASE = %q }\n", lab.TomcatHome, c.tomcatBase())
 	}
+	data := ""
+	if c.opts.Mirrored {
+		data = fmt.Sprintf("mirrored_data = [%q]\n", MirroredDir(c.Lab))
+	}
 	text := fmt.Sprintf(`name = "drill"
 timing = %q
 nodes = ["tomcat1", "tomcat2"]
@@ -37,7 +41,7 @@ nodes = ["tomcat1", "tomcat2"]
 [[group]]
 name = %q
 standby = %q
-
+%s
 [[group.resource]]
 name = "vip"
 type = "address"
@@ -48,7 +52,7 @@ name = "service"
 type = "process"
 run_on = %q
 command = [%q]
-%s`, c.opts.Timing, witnesses, Group, standby, c.VIP, runOn, command, env+c.probeConfig())
+%s`, c.opts.Timing, witnesses, Group, standby, data, c.VIP, runOn, command, env+c.probeConfig())
 	for i := range c.opts.ExtraGroups {
 		text += fmt.Sprintf("\n[[group]]\nname = \"extra%d\"\n\n[[group.resource]]\nname = \"vip%d\"\ntype = \"address\"\n"+
 			"address = %q\n", i+1, i+1, c.Lab.VIP(i+1))
@@ -59,10 +63,17 @@ command = [%q]
 // tomcatBase is the path at which each agent sees the Tomcat of its own node, as it would on a machine of its own.
 func (c *Cluster) tomcatBase() string { return filepath.Join(c.Lab.Dir(), "tomcat") }
 
-// withTomcatBase returns a command that mounts a node's Tomcat at tomcatBase, and then executes another command.
-func (c *Cluster) withTomcatBase(node string, command []string) []string {
+// MirroredDir returns the path at which each agent and its service see the mirrored directory of their own node. Its parent is
+// a mount of the node's DataDisk, so the mirror creates its own files there, and not at the top of the host's file system.
+func MirroredDir(l *lab.Lab) string { return filepath.Join(l.Dir(), "data", "shop") }
+
+// DataDisk returns the directory of the host that a node sees as the parent of MirroredDir.
+func DataDisk(n *lab.Node) string { return n.Path("var", "data") }
+
+// withBindMount returns a command that mounts a directory in a new mount namespace, and then executes another command.
+func withBindMount(source, target string, command []string) []string {
 	const script = `mkdir -p "$0" "$1" && mount --bind "$0" "$1" && shift && exec "$@"`
-	return append([]string{"unshare", "--mount", "sh", "-c", script, c.Lab.Node(node).Path("var", "tomcat"), c.tomcatBase()}, command...)
+	return append([]string{"unshare", "--mount", "sh", "-c", script, source, target}, command...)
 }
 
 // probeConfig returns the TOML tables of the service's probes.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"math/rand/v2"
 	"net"
 	"net/http"
@@ -43,6 +44,7 @@ type Ledger struct {
 	mu           sync.Mutex // guards the fields below
 	last         int        // the latest number
 	stored       map[int]int
+	open         map[int]bool // orders without a result
 	acknowledged []int
 	failed       int
 }
@@ -50,6 +52,7 @@ type Ledger struct {
 // An OrderReport summarizes the orders since the previous report.
 type OrderReport struct {
 	Acknowledged, Failed int
+	Numbers              []int // of the acknowledged orders
 	StoredTwice          []int
 	Lost                 []int // acknowledged, but never stored
 }
@@ -61,7 +64,7 @@ func (r OrderReport) String() string {
 
 // StartLedger starts a Ledger on a node, which the servers must be able to reach on the first network.
 func StartLedger(node *Node) (*Ledger, error) {
-	l := &Ledger{node: node, stored: map[int]int{}}
+	l := &Ledger{node: node, stored: map[int]int{}, open: map[int]bool{}}
 	err := node.Do(func() (err error) {
 		l.conn, err = net.ListenUDP("udp", net.UDPAddrFromAddrPort(netip.AddrPortFrom(node.Addr(0), 0)))
 		return err
@@ -99,6 +102,7 @@ func (l *Ledger) NewOrder() (number int, query string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.last++
+	l.open[l.last] = true
 	address := l.conn.LocalAddr().(*net.UDPAddr)
 	return l.last, url.Values{
 		"number": {strconv.Itoa(l.last)},
@@ -112,6 +116,7 @@ func (l *Ledger) NewOrder() (number int, query string) {
 func (l *Ledger) RecordResult(number int, isAcknowledged bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	delete(l.open, number)
 	if isAcknowledged {
 		l.acknowledged = append(l.acknowledged, number)
 	} else {
@@ -126,6 +131,25 @@ func (l *Ledger) CountAcknowledged() int {
 	return len(l.acknowledged)
 }
 
+// WaitResults waits until each order that has begun has a result. An abandoned order never gets one.
+func (l *Ledger) WaitResults(ctx context.Context) error {
+	l.mu.Lock()
+	begun := slices.Collect(maps.Keys(l.open))
+	l.mu.Unlock()
+
+	isAnyOpen := func() bool {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		return slices.ContainsFunc(begun, func(number int) bool { return l.open[number] })
+	}
+	for isAnyOpen() {
+		if !clock.Sleep(ctx, 50*time.Millisecond) {
+			return fmt.Errorf("waiting for the results of orders: %w", ctx.Err())
+		}
+	}
+	return nil
+}
+
 // TakeReport returns what has happened since the previous call.
 func (l *Ledger) TakeReport() OrderReport {
 	// The confirmation of a quick order can overtake its datagram.
@@ -138,7 +162,7 @@ func (l *Ledger) TakeReport() OrderReport {
 		l.mu.Lock()
 	}
 
-	r := OrderReport{Acknowledged: len(l.acknowledged), Failed: l.failed}
+	r := OrderReport{Acknowledged: len(l.acknowledged), Failed: l.failed, Numbers: l.acknowledged}
 	for _, number := range l.acknowledged {
 		if isMissing(number) {
 			r.Lost = append(r.Lost, number)
@@ -182,7 +206,7 @@ func postOrder(ctx context.Context, browser *http.Client, url string) error {
 	if err != nil {
 		return err
 	}
-	request.Header["Idempotency-Key"] = nil // With this entry, which is not sent, net/http repeats a POST as browsers do.
+	allowRepeat(request)
 
 	response, err := browser.Do(request)
 	if err != nil {

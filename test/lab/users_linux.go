@@ -25,6 +25,9 @@ type UserOptions struct {
 	Count   int           // number of users; default 50
 	Pause   time.Duration // think time between a response and the next request; default 1s
 	Timeout time.Duration // for each request; default 30s
+
+	// RepeatsPosts makes the users repeat a request after the reset of a reused connection, as browsers do.
+	RepeatsPosts bool
 }
 
 // Users simulates people who repeatedly request a page, each with their own cookies and connections. The page
@@ -149,6 +152,9 @@ func newBrowser(from *Node, timeout time.Duration) *http.Client {
 	return &http.Client{Jar: jar, Timeout: timeout, Transport: transport}
 }
 
+// allowRepeat makes net/http repeat a POST as browsers do. The entry is not sent.
+func allowRepeat(request *http.Request) { request.Header["Idempotency-Key"] = nil }
+
 // A session is what one user knows about the server's request counter.
 type session struct {
 	lastCount int // the counter in the latest response; 0 before the first
@@ -167,7 +173,7 @@ func (u *Users) browse(ctx context.Context, user int) {
 			browser.CloseIdleConnections()
 		}
 		start := time.Now()
-		page, err := fetchCounterPage(ctx, browser, u.opts.URL)
+		page, err := fetchCounterPage(ctx, browser, u.opts)
 		if ctx.Err() != nil {
 			return
 		}
@@ -229,10 +235,13 @@ type statusError int
 
 func (s statusError) Error() string { return fmt.Sprintf("status %d", int(s)) }
 
-func fetchCounterPage(ctx context.Context, c *http.Client, url string) (counterPage, error) {
-	q, err := http.NewRequestWithContext(ctx, http.MethodPost, url, nil)
+func fetchCounterPage(ctx context.Context, c *http.Client, o UserOptions) (counterPage, error) {
+	q, err := http.NewRequestWithContext(ctx, http.MethodPost, o.URL, nil)
 	if err != nil {
 		return counterPage{}, err
+	}
+	if o.RepeatsPosts {
+		allowRepeat(q)
 	}
 	r, err := c.Do(q)
 	if err != nil {

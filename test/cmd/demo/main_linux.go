@@ -1,5 +1,5 @@
-// Command demo forms a three-node cluster in network namespaces of this machine, injects faults, and reports the
-// downtime that a client measured. scripts/demo builds and runs it.
+// Command demo forms a three-node cluster in network namespaces of this machine, injects faults, and reports what
+// its users have noticed. scripts/demo builds and runs it.
 package main
 
 import (
@@ -21,9 +21,9 @@ import (
 
 // demo holds the flags and the output of one run.
 type demo struct {
-	bin, service, timing string
-	keep, quick, down    bool
-	out                  io.Writer
+	bin, service, timing   string
+	hot, keep, quick, down bool
+	out                    io.Writer
 }
 
 func main() { os.Exit(run(os.Args[1:], os.Stdout, os.Stderr)) }
@@ -38,6 +38,7 @@ func run(args []string, stdout, stderr io.Writer) int {
 	fs.StringVar(&d.bin, "bin", "", "`DIR` that contains had, hactl and testservice (default: build them)")
 	fs.StringVar(&d.service, "service", "auto", "Service to protect: auto, tomcat or test")
 	fs.StringVar(&d.timing, "timing", "standard", "Timing profile: standard, lan or fast")
+	fs.BoolVar(&d.hot, "hot", false, "Run the service on the standby too, instead of only on the owner")
 	fs.BoolVar(&d.keep, "keep", false, "Leave the cluster running with its web console, and print commands to try")
 	fs.BoolVar(&d.quick, "quick", false, "Inject only one failure")
 	fs.BoolVar(&d.down, "down", false, "Remove the clusters that were left running by --keep")
@@ -77,6 +78,9 @@ func reportError(stderr io.Writer, err error) int {
 	return 1
 }
 
+// powerCutScenario is the only scenario that may lose uploads.
+const powerCutScenario = "power cut"
+
 // step is one event of the demo.
 type step struct {
 	name     string // Label in the summary.
@@ -87,8 +91,9 @@ type step struct {
 // steps returns the events of the demo. The pause is one that the timing profile tolerates.
 func (d *demo) steps() []step {
 	crash, _ := e2e.FindScenario("service killed")
-	powerCut, _ := e2e.FindScenario("power cut")
+	powerCut, _ := e2e.FindScenario(powerCutScenario)
 	switchover, _ := e2e.FindScenario("planned move")
+	crash.MovesGroup = d.hot // A cold service restarts in place.
 	steps := []step{{"service crash", "The service on %s crashes (kill -9)", crash}}
 	if d.quick {
 		return steps
@@ -113,8 +118,14 @@ func (d *demo) printLine(format string, args ...any) { fmt.Fprintf(d.out, format
 func (d *demo) run(ctx context.Context) (err error) {
 	d.chooseService()
 	begun := time.Now()
-	d.printLine("Creating a cluster of three nodes in network namespaces (timing: %s, service: %s)\n", d.timing, d.service)
+	standby := "cold"
+	if d.hot {
+		standby = "hot"
+	}
+	d.printLine("Creating a cluster of three nodes in network namespaces (timing: %s, service: %s, standby: %s)\n",
+		d.timing, d.service, standby)
 	c, err := e2e.StartCluster(ctx, e2e.Options{Bin: d.bin, Timing: d.timing, Service: d.service, DefaultProbe: true,
+		Cold: !d.hot, Mirrored: d.hasUploads(), RequestInterval: 250 * time.Millisecond,
 		Console: d.keep, Prepare: d.installShop, Log: func(format string, args ...any) { d.printLine("  $ "+format, args...) }})
 	if err != nil {
 		return err
@@ -130,36 +141,16 @@ func (d *demo) run(ctx context.Context) (err error) {
 	if err := d.showHactl(ctx, c, "status"); err != nil {
 		return err
 	}
-	var outcomes []e2e.Outcome
-	for i, s := range d.steps() {
-		o, err := d.runStep(ctx, c, i+1, s)
-		if err != nil {
-			return err
-		}
-		outcomes = append(outcomes, o)
+	results, err := d.runSteps(ctx, c)
+	if err != nil {
+		return err
 	}
-	if err := d.printSummary(outcomes); err != nil {
+	if err := d.printSummary(results); err != nil {
 		return err
 	}
 	if d.keep {
 		detached = true
 		return d.detach(ctx, c)
-	}
-	return nil
-}
-
-// printSummary prints the table of results. It returns an error if there was a split brain.
-func (d *demo) printSummary(outcomes []e2e.Outcome) error {
-	d.printLine("\n%-16s %10s %16s %14s   %s", "EVENT", "DOWNTIME", "FAILED REQUESTS", "SPLIT BRAIN", "OWNER")
-	splitBrain := time.Duration(0)
-	for _, o := range outcomes {
-		d.printLine("%-16s %10s %16d %14s   %s -> %s", o.Fault, o.Outage.Round(time.Millisecond), o.Failed, o.SplitBrain, o.From, o.To)
-		splitBrain += o.SplitBrain
-	}
-	d.printLine("\nThe client opens a new connection every 5 ms. Downtime is its longest time without a response.\n" +
-		"Split brain is the time during which two nodes answered for the virtual IP.")
-	if splitBrain != 0 {
-		return errors.New("split brain: two nodes answered for the virtual IP at the same time")
 	}
 	return nil
 }
@@ -175,37 +166,69 @@ func (d *demo) chooseService() {
 	}
 }
 
-func (d *demo) runStep(ctx context.Context, c *e2e.Cluster, n int, s step) (e2e.Outcome, error) {
+// runSteps injects one event after the other while users work.
+func (d *demo) runSteps(ctx context.Context, c *e2e.Cluster) (results []result, _ error) {
+	v, err := d.startVisitors(c)
+	if err != nil {
+		return nil, err
+	}
+	defer v.close()
+	if err := v.waitServed(ctx); err != nil {
+		return nil, err
+	}
+
+	for i, s := range d.steps() {
+		r, err := d.runStep(ctx, c, v, i+1, s)
+		if err != nil {
+			return nil, err
+		}
+		results = append(results, r)
+	}
+	return results, nil
+}
+
+func (d *demo) runStep(ctx context.Context, c *e2e.Cluster, v *visitors, n int, s step) (result, error) {
+	r := result{step: s}
 	if err := c.WaitReady(ctx); err != nil {
-		return e2e.Outcome{}, err
+		return r, err
 	}
 	owner, err := c.Owner(ctx)
 	if err != nil {
-		return e2e.Outcome{}, err
+		return r, err
 	}
+
 	d.printLine("\n--- %d. "+s.headline, n, owner)
-	o, err := c.Run(ctx, s.scenario)
-	if err != nil {
-		return o, err
+	if r.outcome, err = c.Run(ctx, s.scenario); err != nil {
+		return r, err
 	}
-	o.Fault = s.name
+	if err := v.waitServed(ctx); err != nil {
+		return r, err
+	}
+	from, to := r.outcome.From, r.outcome.To
+	r.impact = v.takeImpact(c.Lab.Node(to))
+	wait := r.longestWait.Round(waitPrecision)
+
 	if !s.scenario.MovesGroup {
-		if o.From != o.To {
-			return o, fmt.Errorf("the %s caused a failover from %s to %s", s.name, o.From, o.To)
+		if from != to {
+			return r, fmt.Errorf("the %s caused a failover from %s to %s", s.name, from, to)
 		}
-		d.printLine("    No failover: %s is still the owner. Downtime: %s", o.To, o.Outage.Round(time.Millisecond))
-		return o, nil
+		d.printLine("    No failover: %s is still the owner. Longest wait: %s", to, wait)
+		return r, nil
 	}
-	d.printLine("    The group moved to %s. Downtime: %s\n", o.To, o.Outage.Round(time.Millisecond))
+	d.printLine("    The group moved to %s. Longest wait: %s\n", to, wait)
 	st, err := c.Status(ctx)
 	if err != nil {
-		return o, err
+		return r, err
 	}
 	d.printLine("    Reason: %s", e2e.MainGroup(st).Why.Message.String())
 	for _, e := range e2e.MainGroup(st).Why.Evidence {
 		d.printLine("         %s", e)
 	}
-	return o, nil
+	if len(r.lostUploads) > 0 {
+		d.printLine("    Uploads that had not reached %s: %d. Set aside on %s after its return: %d",
+			to, len(r.lostUploads), from, countSetAside(c.Lab.Node(from), r.lostUploads))
+	}
+	return r, nil
 }
 
 func (d *demo) showHactl(ctx context.Context, c *e2e.Cluster, args ...string) error {
