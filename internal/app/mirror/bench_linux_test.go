@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/prometheus/procfs"
+	"golang.org/x/sys/unix"
 
 	"hacluster/internal/base/proc"
 )
@@ -37,6 +38,13 @@ func runProgram(b *testing.B, program string, args ...string) {
 	}
 }
 
+// childrenTime returns the processor time of the child processes that have exited.
+func childrenTime() time.Duration {
+	var usage unix.Rusage
+	check(unix.Getrusage(unix.RUSAGE_CHILDREN, &usage))
+	return time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
+}
+
 // BenchmarkFirstCopy compares a first copy with rsync -a and sync.
 func BenchmarkFirstCopy(b *testing.B) {
 	for _, files := range []struct {
@@ -47,20 +55,21 @@ func BenchmarkFirstCopy(b *testing.B) {
 			source := newSide(diskDir(b))
 			fill(source, files.count, files.size)
 			runProgram(b, "sync", "-f", string(source))
-			var mirror, rsync time.Duration
+			var mirror, rsync, mirrorLoad, rsyncLoad time.Duration
 			for b.Loop() {
-				began := time.Now()
+				began, load := time.Now(), childrenTime()
 				startHelpers(source, newSide(diskDir(b)), Cut{}, false).finish(b)
-				mirror += time.Since(began)
+				mirror, mirrorLoad = mirror+time.Since(began), mirrorLoad+childrenTime()-load
 
-				began, target := time.Now(), diskDir(b)
+				began, load, target := time.Now(), childrenTime(), diskDir(b)
 				runProgram(b, "rsync", "-a", source.path("."), target)
 				runProgram(b, "sync", "-f", target)
-				rsync += time.Since(began)
+				rsync, rsyncLoad = rsync+time.Since(began), rsyncLoad+childrenTime()-load
 			}
 			b.ReportMetric(mirror.Seconds()/float64(b.N), "mirror-s")
 			b.ReportMetric(rsync.Seconds()/float64(b.N), "rsync-s")
 			b.ReportMetric(mirror.Seconds()/rsync.Seconds(), "ratio")
+			b.ReportMetric(mirrorLoad.Seconds()/rsyncLoad.Seconds(), "cpu-ratio")
 		})
 	}
 }

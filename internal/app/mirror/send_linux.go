@@ -26,7 +26,7 @@ type tuning struct {
 	maxDirty   int           // changed paths in memory; more count as an overflow of the kernel's queue
 }
 
-var defaultTuning = tuning{pause: 250 * time.Millisecond, idleCut: time.Second, idleQuery: 5 * time.Second,
+var defaultTuning = tuning{pause: 250 * time.Millisecond, idleCut: time.Second, idleQuery: 10 * time.Second,
 	finalLimit: 10 * time.Second, compare: time.Hour, maxDirty: 100_000}
 
 const maxRest = 5 * time.Second
