@@ -74,6 +74,7 @@ func (h *helper) run() error {
 	tuning, partialInterval := defaultTuning, defaultPartialInterval
 	if h.IsJudged {
 		tuning, partialInterval = quickTuning, 3*time.Millisecond
+		tuning.maxDirty = 20 // Some bursts of operations cause an overflow.
 	}
 	if !h.IsSender {
 		return receive(context.Background(), conn, ReceiveOptions{Directory: dir, Agent: helperReceiver{h}, CommonCut: h.CommonCut,
