@@ -326,6 +326,9 @@ func (cmd *eventsCmd) printDecisionDetails(ev cluster.Event) {
 		if m.Tickled > 0 {
 			cmd.printLine("Clients: " + describeResets(m))
 		}
+		if m.Held.Total() > 0 {
+			cmd.printLine("Clients: " + describeHeld(m.Held))
+		}
 	}
 }
 

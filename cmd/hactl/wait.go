@@ -222,7 +222,14 @@ func movedGoal(name, target string, before api.GroupStatus) goal {
 			}
 			return progress, false, nil
 		case settled && onTarget && g.IsComplete():
-			return fmt.Sprintf("%s is online on %s", g.Name, g.Owner), true, nil
+			result := fmt.Sprintf("%s is online on %s", g.Name, g.Owner)
+			if note, isWaiting := g.FindNote(catalog.NoteConnectionsWaiting); isWaiting {
+				return result + "; " + note.String(), false, nil
+			}
+			if m := g.Move; m != nil && g.Epoch > before.Epoch && m.Held.Total() > 0 {
+				result += " (" + describeHeld(m.Held) + ")"
+			}
+			return result, true, nil
 		case settled && g.BackingOff, wasTakenOffline(g, before):
 			return "", false, groupFailedError(g)
 		case settled && !onTarget && g.IsComplete():
@@ -235,6 +242,12 @@ func movedGoal(name, target string, before api.GroupStatus) goal {
 		}
 		return describeGroup(g), false, nil
 	}
+}
+
+// describeHeld says what happened to the connections that waited for a start.
+func describeHeld(held cluster.HeldConnections) string {
+	return fmt.Sprintf("%s waited for the start: %d served, %d gave up, %d reset",
+		pluralize(held.Total(), "connection"), held.Served, held.GaveUp, held.Reset)
 }
 
 // warnAccessNotVerified returns a warning for each of the moved groups that no other node is known to reach.

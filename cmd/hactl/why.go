@@ -347,6 +347,9 @@ func (cmd *whyCmd) printMoveDetails(m api.Move) {
 	if m.Tickled > 0 {
 		e.printField("Clients", describeResets(m))
 	}
+	if m.Held.Total() > 0 {
+		e.printField("Clients", describeHeld(m.Held))
+	}
 }
 
 func describeMoveDuration(m api.Move) string {

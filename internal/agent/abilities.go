@@ -6,6 +6,7 @@ import (
 
 	"hacluster/internal/base/proc"
 	"hacluster/internal/core/cluster"
+	"hacluster/vip/hold"
 )
 
 // testAbilities finds out what this node can do. It tries each feature, because the version of a kernel says little:
@@ -31,6 +32,7 @@ func (n *Node) testAbilities() (list cluster.Abilities) {
 	record(cluster.AbilityFreeze, proc.CheckFreezer())
 	record(cluster.AbilityReset, n.stack.Conns.ResetSupported())
 	record(cluster.AbilityDrain, n.stack.Forwarder.Supported())
+	record(cluster.AbilityHold, hold.Supported())
 	return list
 }
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"time"
@@ -227,7 +228,8 @@ func (n *Node) buildMonitors() {
 	n.disk = &diskMonitor{dir: n.cfg.DataDir, requiredFile: raft.StoreFile, onChange: n.waker.Wake}
 	n.outside = &outside.Monitor{Node: n.id.Name, State: n.state, HasLease: n.hasLease,
 		IsUnready: n.isPeerNotReady, ReportOf: n.latestReportOf, Connections: n.stack.Conns.Accepted,
-		WatchClosed: n.stack.Conns.WatchClosed, OnChange: n.waker.Wake}
+		WatchClosed: n.stack.Conns.WatchClosed, OnChange: n.waker.Wake,
+		LastHeld: func(vip netip.Addr) time.Time { return n.vips.lastHeld(vip) }}
 	n.addLoops(n.leaderless.Run, n.links.Run, n.drift.guard.Loop, n.disk.run, n.outside.Run)
 }
 

@@ -219,6 +219,9 @@ func (r *reconciler) runPass() time.Time {
 		}
 		r.runners.Perform(action)
 	}
+	if !behind { // An outdated state must not end the holds of the previous agent.
+		r.vips.syncHolds(plan.Holds)
+	}
 	r.vips.finisher.Sync(r.node.ctx, plan.Finishing)
 	r.node.mirrors.Sync(&st, plan.Mirrors)
 	r.node.announcer.Sync(r.node.ctx, plan.Announcements)
@@ -284,6 +287,7 @@ func (r *reconciler) decide(st cluster.State, behind bool) reconcile.Result {
 			Finishes:       r.vips.finisher.States(),
 			Mirrors:        r.node.mirrors.Reports(),
 			BootID:         r.bootID,
+			Holds:          r.vips.holdStates(),
 			LogWriteTime:   r.node.raft.LogWriteTime(),
 			MemberReturns:  r.leases.MemberReturnCount(),
 

@@ -23,6 +23,7 @@ import (
 	"hacluster/resources"
 	"hacluster/vip"
 	"hacluster/vip/conns"
+	"hacluster/vip/hold"
 	"hacluster/vip/stack"
 )
 
@@ -48,6 +49,7 @@ type vipSet struct {
 	filter       *address.Filter
 	tickles      *address.ConnReplicator
 	finisher     *address.Finisher
+	holds        *hold.Keeper    // nil if this node cannot hold connections
 	keeper       address.Renewer // renews the filter entries and the address lifetimes
 	limiter      address.Limiter // limits how many VIPs change at a time
 	addRate      *rate.Limiter   // limits how many VIPs are added per second
@@ -99,6 +101,11 @@ func newVIPSet(n *Node, filter *address.Filter, tickles *address.ConnReplicator)
 		Record:    n.steps.add,
 		WebPorts:  s.listWebPorts,
 	})
+	if n.id.Role == cluster.RoleMember && hold.Supported() == nil {
+		s.holds = hold.NewKeeper(n.stack.VIPs.Namespace(), hold.Config{Socket: n.cfg.Socket + holdSocketSuffix, Log: n.log, OnChange: n.waker.Wake})
+		s.holds.Adopt()
+		n.addLoops(s.holds.Run)
+	}
 	return s
 }
 
@@ -321,7 +328,7 @@ func (s *vipSet) muteExpired(all []address.Managed, filtered bool) {
 }
 
 // addToReport adds the state of connection draining to a report: where other nodes can forward packets to
-// this node, and which connections are still draining here.
+// this node, and which connections are still draining here. It also counts the held connections.
 func (s *vipSet) addToReport(report cluster.Report) {
 	forwards := s.filter.IsRequired() && report.Abilities.Has(cluster.AbilityDrain)
 	for _, a := range s.drivers() {
@@ -338,6 +345,7 @@ func (s *vipSet) addToReport(report cluster.Report) {
 		if r := a.conns.Report(); r != nil {
 			g.Drain = address.MergeDrainReports(g.Drain, *r)
 		}
+		g.Held = g.Held.Plus(s.countHeld(a.Spec().Address.Addr()))
 		report.Groups[a.Spec().Group] = g
 	}
 }

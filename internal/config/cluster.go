@@ -147,6 +147,7 @@ func parseGroup(t *schema.Table) *parsedGroup {
 	}
 	g.Standby = schema.Enum(t, "standby", cluster.StandbyCold, standbys)
 	g.KeepsIdleConnections = !t.Bool("close_idle_connections", true)
+	p.group.SkipsHolding = !t.Bool("hold_connections", true)
 	p.resources = parseEach(t, "resource", func(t *schema.Table) *parsedResource { return parseResource(t, *g) })
 	p.group.VerifyURL = parseVerifyURL(t)
 	p.group.AnnounceCommand, p.group.AnnounceTimeout = parseAnnounce(t)
@@ -164,6 +165,9 @@ func parseGroup(t *schema.Table) *parsedGroup {
 	}
 	p.group.markWebServers()
 	p.group.markBackends()
+	if !p.group.SkipsHolding && p.policy().NeedsColdStart() {
+		p.group.markHeldPorts()
+	}
 	return p
 }
 

@@ -201,6 +201,9 @@ func groupKeys() []schema.Key {
 		{Name: "close_idle_connections", Type: schema.Boolean, Default: true,
 			Doc: "Whether a hot switchover closes each connection after its current request, so that browsers are logged out only " +
 				"once. It applies only to a group with a `tomcat` resource whose sessions are not shared, in a cluster without a `[[balancer]]`."},
+		{Name: "hold_connections", Type: schema.Boolean, Default: true,
+			Doc: "Whether clients wait, for up to 2 minutes, while the cluster starts a cold service. With `false`, they get an " +
+				"error until the service has started. It applies to the ports of the HTTP probes, on Linux with the nftables filter."},
 		{Name: "retry_period_on_failure", Type: schema.Either(schema.Duration, schema.OneOf([]string{"never"})),
 			Default: defaultRetryPeriod,
 			Doc: "Longest delay between two attempts to end an outage. Unlike in WSFC, the delay starts short and doubles, and " +

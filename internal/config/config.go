@@ -74,6 +74,8 @@ type Group struct {
 
 	LocalData []string // data directories of which each member may have its own
 
+	SkipsHolding bool `json:",omitempty"` // hold_connections = false
+
 	AnnounceCommand []string      // directs the clients to the node that runs it; optional
 	AnnounceTimeout time.Duration // limits one run of AnnounceCommand
 }
@@ -102,4 +104,6 @@ type Resource struct {
 	// those, and 80 beside 443.
 	IsWebServer bool     `json:"-"`
 	WebPorts    []uint16 `json:"-"`
+	// HeldPorts lists the ports on which clients wait while the cluster starts the service. See markHeldPorts.
+	HeldPorts []uint16 `json:"-"`
 }

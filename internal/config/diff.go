@@ -229,6 +229,7 @@ func flattenGroup(g Group) diffObject {
 		{Name: "enforce_anti_affinity", Value: strconv.FormatBool(g.EnforceAntiAffinity)},
 		{Name: "standby", Value: string(g.Standby)},
 		{Name: "close_idle_connections", Value: strconv.FormatBool(!g.KeepsIdleConnections)},
+		{Name: "hold_connections", Value: strconv.FormatBool(!g.SkipsHolding)},
 		{Name: "verify_url", Value: g.VerifyURL},
 		{Name: "announce", Value: schema.FormatCommand(g.AnnounceCommand), AdminOnly: true},
 		{Name: "announce_timeout", Value: announceTimeout},

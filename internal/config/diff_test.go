@@ -102,6 +102,7 @@ var fieldsNotInDiff = []string{"Fences.Name", "Groups.GroupPolicy.Name",
 	"Groups.Resources.ResourcePolicy.MonitorOnly", // derived from the type
 	"Groups.Resources.AwaitedUnits",               // derived from the dependencies
 	"Groups.Resources.IsWebServer",                // derived from the type and the probes
+	"Groups.Resources.HeldPorts",                  // derived from the probes
 	"Groups.Resources.WebPorts",                   // derived from the probes
 	"Groups.Resources.Backends",                   // derived from the dependencies
 	"Groups.Resources.MayBeOnMovingDisk",          // derived from the dependencies

@@ -107,6 +107,37 @@ func (g Group) Entrances() []Resource {
 	})
 }
 
+// markHeldPorts sets Resource.HeldPorts in a group with a cold service: the ports of the HTTP probes of its entrances, and 80
+// beside 443. A container is left out, because its runtime's proxy would hide the address of a client that has waited.
+func (g Group) markHeldPorts() {
+	for _, entrance := range g.Entrances() {
+		var ports []uint16
+		for _, probe := range g.WebProbes(entrance) {
+			if probe.URL != "" {
+				ports = append(ports, uint16(probe.TargetPort()))
+			}
+		}
+		if slices.Contains(ports, 443) {
+			ports = append(ports, 80)
+		}
+		slices.Sort(ports)
+
+		// Another entrance may have the port, as when a second server listens on port 80.
+		ports = slices.DeleteFunc(slices.Compact(ports), func(port uint16) bool {
+			return slices.ContainsFunc(g.Resources, func(r Resource) bool { return slices.Contains(r.HeldPorts, port) })
+		})
+		if len(ports) > 0 && entrance.Spec.Cgroup == "" {
+			g.Resources[slices.IndexFunc(g.Resources, func(r Resource) bool { return r.Name == entrance.Name })].HeldPorts = ports
+		}
+	}
+}
+
+// HoldsConnections reports whether the clients of the group wait after a move, on a node that is able to hold connections.
+func (g Group) HoldsConnections() bool {
+	return len(g.AnnounceCommand) == 0 && slices.ContainsFunc(g.Resources, func(r Resource) bool { return r.StaysWithGroup }) &&
+		slices.ContainsFunc(g.Resources, func(r Resource) bool { return len(r.HeldPorts) > 0 })
+}
+
 // hasOutsideCheck reports whether other nodes have a way to check the group as a client would.
 func (g Group) hasOutsideCheck() bool {
 	hasWebProbe := slices.ContainsFunc(g.EssentialResources(), func(r Resource) bool { return len(g.WebProbes(r)) > 0 })

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/netip"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -75,6 +76,12 @@ func startNemesisCluster(ctx context.Context, bin string, first Plan) (_ *nemesi
 	if err = c.WaitReady(ctx); err != nil {
 		return nil, err
 	}
+
+	// This client makes the owner of the exclusive group hold connections during each start.
+	target := netip.AddrPortFrom(c.Lab.VIP(1).Addr(), exclusivePort)
+	if _, err = c.Lab.StartClient(lab.ClientOptions{Target: target, Interval: 200 * time.Millisecond}); err != nil {
+		return nil, err
+	}
 	return c, c.StartInstruments(c.Lab.VIP(1).Addr())
 }
 
@@ -115,7 +122,8 @@ type = "process"
 exclusive = true
 command = [%q, "exclusive", %q]
 pending_timeout = "2s"
-`, exclusiveGroup, c.Lab.VIP(1), filepath.Join(c.Bin, "nemesis"), c.runLogDir), nil
+probe = [{ type = "http", url = "http://127.0.0.1:%d/" }]
+`, exclusiveGroup, c.Lab.VIP(1), filepath.Join(c.Bin, "nemesis"), c.runLogDir, exclusivePort), nil
 }
 
 // configFor returns the cluster.toml with the timing profile and kernel lease of a plan.

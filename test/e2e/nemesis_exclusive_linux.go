@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/http"
 	"os"
 	"os/signal"
 	"path/filepath"
@@ -28,6 +29,9 @@ const (
 	pauseThreshold = 20 * time.Millisecond
 )
 
+// The exclusive service answers HTTP requests on exclusivePort when it has run for exclusiveStartTime.
+const exclusivePort, exclusiveStartTime = 8181, 500 * time.Millisecond
+
 // RunExclusiveService is the main function of the exclusive service, and returns its exit code. It writes a
 // run log in dir until it receives SIGTERM. It ignores the signal while the file refuse-NODE exists in dir.
 func RunExclusiveService(dir string, stderr io.Writer) int {
@@ -40,6 +44,10 @@ func RunExclusiveService(dir string, stderr io.Writer) int {
 		return 1
 	}
 	defer f.Close()
+	time.AfterFunc(exclusiveStartTime, func() {
+		fmt.Fprintln(stderr, "exclusive:", http.ListenAndServe(fmt.Sprintf(":%d", exclusivePort), http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})))
+	})
+
 	var offset int64 // Position of the current interval's record.
 	var buf [16]byte
 	started := monotonicNow()

@@ -5,6 +5,7 @@ package e2e
 import (
 	"fmt"
 	"net/netip"
+	"strings"
 	"testing"
 	"time"
 
@@ -95,7 +96,16 @@ func (s *shopSite) expectNoOrderLostOrDoubled(ledger *lab.Ledger) lab.OrderRepor
 func TestColdSwitchoverStoresNoOrderTwice(t *testing.T) {
 	t.Parallel()
 	s := newOrderSite(t, shopOptions{})
-	s.expectOrdersStoredOnce(s.startBuyers(), func() { s.run(members[0], "hactl switchover --wait") })
+	var result string
+	report := s.expectOrdersStoredOnce(s.startBuyers(), func() { result = s.run(members[0], "hactl switchover --wait") })
+	t.Log(result)
+
+	// The users on the probed port wait on the new owner. The others keep trying to connect.
+	status, err := s.Status(s.ctx)
+	s.must(err)
+	if held := status.Groups[0].Move.Held; report.Failed > 0 || held.Served == 0 || held.Served != held.Total() || !strings.Contains(result, "served") {
+		t.Errorf("users have not waited for the start: %s, held connections %+v", report, held)
+	}
 }
 
 // As with replicated sessions, the previous owner keeps serving its busy connections until the drain ends.

@@ -225,7 +225,7 @@ func TestVirtualIPStaysWhileItsGroupStays(t *testing.T) {
 		t.Errorf("the clients of the healthy instance have lost %+v, and the owner is %s", loss, s.owner())
 	}
 
-	// The address still ends with the lease, and waits for the services on the next owner.
+	// The address still ends with the lease, and its clients wait for the services on the next owner.
 	s.setFlag(flagHoldStart, members[1])
 	s.run(owner, "systemctl stop tomcat@b")
 	s.must(s.Lab.IsolateFromPeers(owner))
@@ -238,8 +238,8 @@ func TestVirtualIPStaysWhileItsGroupStays(t *testing.T) {
 		state := s.runScript(next, "systemctl show --value -p ActiveState tomcat@b")
 		return strings.TrimSpace(state) == "active", state
 	})
-	if s.hasVirtualIP(next) {
-		t.Error("the virtual IP has arrived before its services")
+	if s.getWithin(time.Second, s.Layout.URLPath).Status != 0 {
+		t.Error("a client has got a response before the services have started")
 	}
 	s.clearFlag(flagHoldStart, members...)
 	s.expectView(s.viewOf(1))

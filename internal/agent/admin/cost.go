@@ -3,6 +3,7 @@ package admin
 import (
 	"fmt"
 	"strings"
+	"time"
 
 	"hacluster/internal/base/timefmt"
 	"hacluster/internal/core/catalog"
@@ -10,6 +11,9 @@ import (
 	"hacluster/internal/core/scheduler"
 	"hacluster/internal/manage/api"
 )
+
+// maxBrowserWait is the longest start that Chromium outlasts with its two attempts at a TLS handshake.
+const maxBrowserWait = 50 * time.Second
 
 // sessionEffects holds the sentence that follows the description of a move.
 var sessionEffects = map[cluster.Sessions]string{
@@ -27,7 +31,11 @@ func addMoveCost(reply *api.Reply, st *cluster.State, view scheduler.View, g api
 	policy, _ := st.Policy.Group(g.Name)
 	if isRunning := g.State == api.GroupOnline || g.State == api.GroupPartial; isRunning && policy.NeedsColdStart() {
 		reply.Outage = true
-		reply.Effects = append(reply.Effects, describeDowntime(st, g.Name)+sessionEffects[g.Sessions])
+		reply.Effects = append(reply.Effects, describeDowntime(st, g.Name)+describeHolding(g, to)+sessionEffects[g.Sessions])
+		if took := st.LastStartDuration(g.Name); g.Hold.WorksOn(to) && took > maxBrowserWait {
+			reply.Warnings = append(reply.Warnings, fmt.Sprintf("the last start of group %s took %s. Browsers that use HTTPS show an "+
+				"error after about %s", g.Name, timefmt.Duration(took), timefmt.Duration(maxBrowserWait)))
+		}
 		if nodes := strings.Join(g.SessionsNeedSelftest, ", "); nodes != "" {
 			reply.Warnings = append(reply.Warnings, catalog.New(catalog.SessionsNeedSelftest, "group", g.Name, "nodes", nodes).Explain(nil))
 		}
@@ -44,6 +52,14 @@ func describeDowntime(st *cluster.State, group string) string {
 		return text + ". Its last start took " + timefmt.Duration(took)
 	}
 	return text + ". Its start time has not been measured yet"
+}
+
+// describeHolding returns the sentence that follows describeDowntime if connections are held on the node to.
+func describeHolding(g api.GroupStatus, to string) string {
+	if !g.Hold.WorksOn(to) {
+		return ""
+	}
+	return ". Clients wait for the start instead of getting an error"
 }
 
 // warnFilesDiffer names the files, such as a WAR, that are known to differ between the owner and the standby to, or any

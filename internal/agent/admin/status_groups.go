@@ -119,6 +119,7 @@ func groupStatus(g cluster.GroupPolicy, st cluster.State, c config.Cluster, hear
 	kinds, addresses := resourceTypesAndVIPs(c, g.Name)
 	out.Addresses, out.CheckedPages = addresses, listCheckedPages(c, g.Name)
 	out.Notes = groupNotes(g, st, reports, notes)
+	out.Hold = holdStatus(g, &st, c, reports)
 	onOwner := reports[gs.Owner].Groups[g.Name]
 	out.Sessions, out.SessionsLost = onOwner.Sessions, onOwner.SessionsLost
 	for _, r := range g.Resources {
@@ -299,6 +300,9 @@ func groupNotes(g cluster.GroupPolicy, st cluster.State, reports map[string]clus
 		}
 	}
 	gs := st.Groups[g.Name]
+	if waiting := reports[gs.Owner].Groups[g.Name].Held.Waiting; waiting > 0 {
+		out = append(out, catalog.New(catalog.NoteConnectionsWaiting, "group", g.Name, "node", gs.Owner, "count", waiting))
+	}
 	if why := reports[gs.Owner].Groups[g.Name].SessionsLost; why != "" {
 		out = append(out, catalog.New(catalog.SessionsNotMoved, "node", gs.Owner).With(catalog.Quote(why)))
 	}

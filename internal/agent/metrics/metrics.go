@@ -46,6 +46,9 @@ var (
 	resourceState  = gauge("resource_state", "Always 1. The labels hold the state of a resource on this node, its health "+
 		"(healthy, impaired, failing, dead, starting or unknown) and the symptom, such as slow or hung.",
 		"group", "resource", "type", "state", "health", "symptom")
+	waitingConnections = gauge("group_waiting_connections", "Number of client connections that wait on this node for the group to start.", "group")
+	heldConnections    = counter("group_held_connections_total", "Number of client connections that have waited on this node "+
+		"since this agent started. The result is served, gave_up or reset.", "group", "result")
 	ownerChanges = counter("group_owner_changes_total", "Number of times that the group has left its owner since this "+
 		"agent started. Failovers have planned=\"false\".", "group", "planned")
 	outages  = counter("group_outages_total", "Number of outages (group-down or vip-unreachable) that were resolved since this agent started.", "group")
@@ -178,6 +181,11 @@ func (srv *Server) addNodeMetrics(v *samples, st api.Status) {
 		v.add(ownerChanges, float64(n.failovers), g.Name, "false")
 		v.add(outages, float64(n.outages), g.Name)
 		v.add(downtime, n.downtime.Seconds(), g.Name)
+		held := g.Hold.Connections[srv.cfg.Node]
+		v.add(waitingConnections, float64(held.Waiting), g.Name)
+		v.add(heldConnections, float64(held.Served), g.Name, "served")
+		v.add(heldConnections, float64(held.GaveUp), g.Name, "gave_up")
+		v.add(heldConnections, float64(held.Reset), g.Name, "reset")
 		for _, r := range g.Resources {
 			if r.Node == srv.cfg.Node {
 				v.add(resourceState, 1, g.Name, r.Name, r.Type, string(r.State), string(r.Health), string(r.Symptom))

@@ -38,6 +38,7 @@ type clientWatch struct {
 	epoch        uint64
 	nodes        []netip.Addr         // the addresses of the cluster nodes
 	first, known map[conns.Conn]bool  // the first and the latest list; nil before the first one
+	listedAt     time.Time            // when the latest list was requested
 	lastClientAt map[uint16]time.Time // by local port
 }
 
@@ -86,7 +87,13 @@ func (l *loop) watchClients(ctx context.Context, st cluster.State) {
 		l.watches[g.group] = w
 
 		// Without a list there is no evidence of clients, and the checks from outside decide alone.
+		previousList := w.listedAt
+		w.listedAt = time.Now()
 		if current, err := l.Connections(g.virtualIPs); err == nil {
+			// The node itself has accepted a held connection, which says nothing about the service.
+			if slices.ContainsFunc(g.virtualIPs, func(vip netip.Addr) bool { return l.LastHeld(vip).After(previousList) }) {
+				w.first, w.known = nil, nil
+			}
 			w.record(current, slices.DeleteFunc(slices.Clone(closed), g.isOtherAddress), time.Now())
 		}
 

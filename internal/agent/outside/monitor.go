@@ -27,6 +27,9 @@ const (
 	failureMargin      = 5 * time.Second
 	minFailureDuration = 15 * time.Second
 
+	// markDownTime is how long after a move the leader has normally marked a starting group as down.
+	markDownTime = 3 * time.Second
+
 	maxRunningChecks = 32
 	// maxObservingMembers keeps the number of requests from growing with the square of the number of nodes.
 	maxObservingMembers = 3
@@ -44,6 +47,7 @@ type Monitor struct {
 	// Connections lists the connections to local addresses. See conns.Table.Accepted.
 	Connections func([]netip.Addr) ([]conns.Conn, error)
 	WatchClosed func() (conns.ClosedWatch, error) // see conns.Table.WatchClosed
+	LastHeld    func(netip.Addr) time.Time        // see hold.State.LastHeld
 	OnChange    func()                            // called when Observations or HasNewClients changes; must not block
 
 	probes         atomic.Pointer[[]groupProbes]
@@ -74,12 +78,13 @@ func (m *Monitor) Run(ctx context.Context) { m.run(ctx, newSender) }
 // trackedCheck is a check together with its history.
 type trackedCheck struct {
 	check
-	send      sendFunc
-	running   bool
-	next      time.Time // when the check is due
-	epoch     uint64    // the group's epoch to which the results for the service address belong
-	hasPassed bool      // at any time since this agent started
-	endpoint  string
+	send       sendFunc
+	running    bool
+	next       time.Time // when the check is due
+	epoch      uint64    // the group's epoch to which the results for the service address belong
+	epochSince time.Time // when this node first saw that epoch
+	hasPassed  bool      // at any time since this agent started
+	endpoint   string
 
 	// worked means that the service address was reachable when last known, apart from the planned move on trial.
 	worked bool
@@ -236,7 +241,7 @@ func (l *loop) beginDueChecks(st cluster.State) (due []*trackedCheck) {
 		case c.id.node == "":
 			isWanted = isWanted && canCheckService(st, c.id.group, l.Node)
 			if c.epoch != gs.Epoch {
-				c.epoch, c.isRecheck = gs.Epoch, c.worked
+				c.epoch, c.epochSince, c.isRecheck = gs.Epoch, now, c.worked
 				c.reset("")
 			}
 			c.isOnTrial = gs.Recovery.Trial.From != ""
@@ -257,7 +262,7 @@ func (l *loop) beginDueChecks(st cluster.State) (due []*trackedCheck) {
 		if c.result == "" {
 			c.reset(cluster.OutsidePending)
 		}
-		if !c.running && !c.next.After(now) {
+		if !c.running && !c.next.After(now) && !l.isStillStarting(c, st, now) {
 			due = append(due, c)
 		}
 	}
@@ -268,6 +273,21 @@ func (l *loop) beginDueChecks(st cluster.State) (due []*trackedCheck) {
 	}
 	l.running += len(due)
 	return due
+}
+
+// isStillStarting reports whether a check would reach a cold group that has just moved, and that the leader has not marked as
+// down yet. The new owner would hold the check, and count it as a client that gave up.
+func (l *loop) isStillStarting(c *trackedCheck, st cluster.State, now time.Time) bool {
+	if now.Sub(c.epochSince) >= markDownTime {
+		return false
+	}
+	gs := st.Groups[c.id.group]
+	policy, _ := st.Policy.Group(c.id.group)
+	if !policy.NeedsColdStart() {
+		return false
+	}
+	report, isKnown := l.ReportOf(gs.Owner).Groups[c.id.group]
+	return isKnown && !cluster.AssessNode(policy, gs, gs.Owner, report).Availability.IsAvailable()
 }
 
 // learnFromOtherNodes updates trackedCheck.worked on the owner, which cannot make the check itself. Without a witness, it is

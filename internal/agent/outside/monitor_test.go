@@ -210,6 +210,7 @@ func TestPreviousOwnerRechecks(t *testing.T) {
 			var group atomic.Pointer[cluster.GroupState]
 			m := &Monitor{Node: "a", HasLease: func() bool { return true }, IsUnready: func(string, string) bool { return true },
 				OnChange:    func() {},
+				LastHeld:    func(netip.Addr) time.Time { return time.Time{} },
 				Connections: func([]netip.Addr) ([]conns.Conn, error) { return nil, nil },
 				WatchClosed: func() (conns.ClosedWatch, error) { return nil, errors.ErrUnsupported },
 				ReportOf: func(string) cluster.Report {

@@ -75,6 +75,7 @@ func (s *Set) define(st cluster.State, group string, res config.Resource) reconc
 		StaysWithGroup: res.StaysWithGroup,
 		Backends:       res.Backends,
 		IsWebServer:    res.IsWebServer,
+		HeldPorts:      res.HeldPorts,
 		Settings: &settings{
 			resource:      res,
 			possibleOwner: exists && slices.Contains(st.PossibleOwners(policy), s.cfg.Node),

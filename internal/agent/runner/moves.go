@@ -27,6 +27,9 @@ type move struct {
 	decidedAt time.Time // zero if this process has not seen the release
 	ownedAt   time.Time // zero during the release
 	result    cluster.MeasuredMove
+
+	heldBefore *cluster.HeldConnections // the group's totals in the first report of the epoch
+	isComplete bool
 }
 
 // tickler is the driver of a virtual IP.
@@ -82,6 +85,9 @@ func (t *MoveTimer) AddToReport(report cluster.Report, st cluster.State, runners
 			continue
 		}
 
+		if m.heldBefore == nil {
+			m.heldBefore = new(groupReport.Held)
+		}
 		if took := &m.result.Took; took.Start == 0 {
 			if !allOnline(g, gs, groupReport) {
 				continue
@@ -91,6 +97,14 @@ func (t *MoveTimer) AddToReport(report cluster.Report, st cluster.State, runners
 				took.Total = m.ownedAt.Sub(m.decidedAt) + took.Start
 			}
 			took.Tickled = countTickled(runners, g.Name, m.epoch)
+		}
+
+		// The leader records the result only once, so it has to include the last connection that has waited.
+		if !m.isComplete {
+			if groupReport.Held.Waiting > 0 {
+				continue
+			}
+			m.result.Took.Held, m.isComplete = groupReport.Held.Since(*m.heldBefore), true
 		}
 		groupReport.Move = m.result
 		report.Groups[g.Name] = groupReport

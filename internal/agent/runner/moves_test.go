@@ -51,3 +51,33 @@ func TestMoveTimer(t *testing.T) {
 		}
 	}
 }
+
+func TestMoveIsCompleteWhenNoConnectionWaits(t *testing.T) {
+	now := time.Unix(1000, 0)
+	timer := &MoveTimer{Node: "n2", Clock: func() time.Time { return now }}
+	timer.Enable()
+	st := cluster.State{Seq: 1, Groups: map[string]cluster.GroupState{"web": {Owner: "n2", Epoch: 5}},
+		Events: []cluster.Event{{Seq: 1, Kind: string(cluster.CmdTakeover), Group: "web", To: "n2", Epoch: 5}}}
+	st.Policy.Groups = []cluster.GroupPolicy{{Name: "web", Resources: []cluster.ResourcePolicy{{Name: "app"}}}}
+	timer.ObserveState(st)
+
+	result := cluster.MoveDurations{Total: time.Second, Start: time.Second, Held: cluster.HeldConnections{Served: 3, GaveUp: 1}}
+	for i, step := range []struct {
+		state cluster.ResourceState
+		held  cluster.HeldConnections
+		want  cluster.MoveDurations
+	}{
+		{cluster.StateOnlinePending, cluster.HeldConnections{Served: 10}, cluster.MoveDurations{}},
+		{cluster.StateOnline, cluster.HeldConnections{Served: 10, GaveUp: 1, Waiting: 3}, cluster.MoveDurations{}},
+		{cluster.StateOnline, cluster.HeldConnections{Served: 13, GaveUp: 1}, result},
+		{cluster.StateOnlinePending, cluster.HeldConnections{Served: 13, GaveUp: 2, Waiting: 5}, result},
+	} {
+		report := cluster.Report{Groups: map[string]cluster.GroupReport{
+			"web": {Held: step.held, Resources: map[string]cluster.ResourceReport{"app": {State: step.state}}}}}
+		timer.AddToReport(report, st, nil)
+		if got := report.Groups["web"].Move.Took; got != step.want {
+			t.Errorf("step %d: got %+v, want %+v", i, got, step.want)
+		}
+		now = now.Add(time.Second)
+	}
+}

@@ -70,6 +70,10 @@ var (
 var (
 	NoteConnectionsDraining = phrase("connections-draining",
 		"open connections of group {group} on its previous owner {node}: {count}. They may finish until {until:time}")
+	NoteConnectionsWaiting = phrase("connections-waiting",
+		"connections that wait for group {group} on {node}: {count}")
+	HoldUnavailable = phrase("hold-unavailable",
+		"while group {group} starts on {node}, clients get an error instead of waiting")
 	NoteFailoversLeft = phrase("failovers-left",
 		"group {group} has {left} of {limit} immediate failovers left until {until:time} (failover_threshold), so its "+
 			"next failover is delayed")

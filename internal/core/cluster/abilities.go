@@ -16,6 +16,8 @@ const (
 	AbilityReset Ability = "reset-connections"
 	// AbilityDrain means that open connections can finish on the previous owner after a switchover.
 	AbilityDrain Ability = "drain-connections"
+	// AbilityHold means that clients can wait, instead of failing, while a cold service starts.
+	AbilityHold Ability = "hold-connections"
 )
 
 // AbilityTest is the result of testing one ability of a member.

@@ -14,6 +14,8 @@ type MoveDurations struct {
 	Start time.Duration `json:"start_ns,omitempty"`
 	// Tickled counts the lost owner's client connections to which the new owner sent a tickle ACK.
 	Tickled int `json:"tickled,omitempty"`
+	// Held counts the connections that waited for the start.
+	Held HeldConnections `json:"held,omitzero" format:"3"`
 }
 
 // MeasuredMove holds the durations that belong to the event Seq.

@@ -108,6 +108,8 @@ type GroupReport struct {
 	Mirror MirrorReport `json:"mirror,omitzero"`
 	// HasNewClients means that machines outside the cluster have recently connected to a virtual IP on the owner.
 	HasNewClients bool `json:"has_new_clients,omitempty"`
+	// Held counts the connections that wait on the node, and those that have waited since its agent started.
+	Held HeldConnections `json:"held,omitzero"`
 	// Sessions follows from the configuration of the group's Tomcats on this node.
 	Sessions Sessions `json:"sessions,omitempty"`
 	// SessionsLost explains why the owner has started Tomcat in this epoch without the sessions that were saved.
@@ -344,6 +346,7 @@ func (r GroupReport) equal(o GroupReport) bool {
 		r.Archives.Equal(o.Archives) &&
 		r.Mirror.equal(o.Mirror) &&
 		r.HasNewClients == o.HasNewClients &&
+		r.Held == o.Held &&
 		r.Sessions == o.Sessions &&
 		r.SessionsLost == o.SessionsLost &&
 		r.SessionsNeedSelftest == o.SessionsNeedSelftest &&

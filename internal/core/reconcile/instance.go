@@ -35,6 +35,8 @@ type Definition struct {
 	Backends []string
 	// IsWebServer marks a service whose running requests finish before planned work stops it or its virtual IP.
 	IsWebServer bool
+	// HeldPorts lists the ports of a web server on which clients wait while the cluster starts it.
+	HeldPorts []uint16
 }
 
 // Instance is a resource with one particular definition on this node. The caller keeps a driver and a Machine for each

@@ -40,6 +40,10 @@ type Local struct {
 	SavesSessions map[string][]string
 	// Finishes holds the progress for each web server that an earlier plan has listed in Plan.Finishing.
 	Finishes map[Key]FinishState
+	// Holds has an entry for each virtual IP on which this node is able to hold connections.
+	Holds map[Key]HoldState
+	// FailedStarts holds the groups that have not been up since a start failed on this node.
+	FailedStarts map[string]bool
 }
 
 // Tenure is the period in which a node has held one epoch of a group.
@@ -77,6 +81,7 @@ type Resource struct {
 	Detail    catalog.Message // explains the state to administrators
 	Action    ActionKind      // the action in progress, if any
 	Outdated  bool            // the resource keeps the settings of an earlier configuration until its group has left
+	HeldPorts []uint16        // see Definition
 
 	// The driver reports these fields.
 	Running         bool                  // some part of the resource is running, or that cannot be ruled out
@@ -200,6 +205,8 @@ type Plan struct {
 	Announcements map[string]AnnounceRun
 	// Finishing lists the web servers from which the caller has to keep new requests away, for as long as plans list them.
 	Finishing []Key
+	// Holds says, by virtual IP, which connections have to wait. Nothing is held on any other virtual IP.
+	Holds map[Key]Hold
 	// Mirrors has a task for each mirrored directory of the groups that the node may own.
 	Mirrors []MirrorTask
 	// DependencyAttempts lists the connects to start now. Their results belong into Input.DependencyResults.

@@ -102,6 +102,7 @@ func (p *groupPlanner) planGroup() {
 		p.plan.Released[p.group.Name] = p.state.Epoch
 	}
 	p.plan.Report.Groups[p.group.Name] = report
+	p.planHolds(report)
 }
 
 // evaluateLease determines what the node may do with the group, and schedules a pass for when that changes.
@@ -176,7 +177,7 @@ func (p *groupPlanner) isWanted(res cluster.ResourcePolicy) bool {
 func (p *groupPlanner) canExecute(res cluster.ResourcePolicy, snap Resource) bool {
 	//safeguard:start-beside-kill
 	mayRunElsewhere := res.Exclusive && p.exclusiveFrom.After(p.now)
-	hasDependencies := res.DependsOn.IsSatisfied(p.isOnline) || p.isBeingRestored(res, snap)
+	hasDependencies := res.DependsOn.IsSatisfied(p.isOnline) || p.isBeingRestored(res, snap) || p.arrivesEarly(res)
 	return snap.Action == "" && !mayRunElsewhere && p.migration.allowsStart(res.Name) && hasDependencies
 }
 

@@ -18,7 +18,7 @@ import (
 //  4. If Result.Repeat is set, close and open the listed instances and return to step 2.
 //  5. Arm the supervisor for Result.Holding, and only then perform the actions of Result.Plan.
 //  6. Start and kill announce commands so that they match Plan.Announcements, and start Plan.DependencyAttempts.
-//  7. Keep new requests away from the services in Plan.Finishing, and from no others.
+//  7. Keep new requests away from the services in Plan.Finishing, and from no others. Hold connections as Plan.Holds says.
 //  8. Make the mirrored directories do what Plan.Mirrors says.
 //
 // A Reconciler lives as long as one agent process. It does no I/O, reads no clock and is not safe for concurrent use.
@@ -44,6 +44,7 @@ type Reconciler struct {
 	dependencyAttempts uint64 // the latest DependencyAttempt.ID
 
 	storedRequests map[string]storedRequest // by group
+	failedStarts   map[string]bool          // see Local
 
 	hasCaughtUp bool // an earlier pass had an up-to-date state
 }
@@ -61,6 +62,7 @@ type Input struct {
 	Archives       map[string]cluster.ArchiveReport
 	SavesSessions  map[string][]string
 	Finishes       map[Key]FinishState
+	Holds          map[Key]HoldState
 
 	// UsesFilter is true if leases rely on the nftables filter. Unlike FilterEnforced, it stays true while the agent restores the
 	// filter, after its own start or after a flush.
@@ -112,6 +114,7 @@ func NewReconciler(node string) *Reconciler {
 		meters:   map[string]*outageMeter{},
 
 		storedRequests: map[string]storedRequest{},
+		failedStarts:   map[string]bool{},
 	}
 }
 
@@ -170,11 +173,15 @@ func (r *Reconciler) Reconcile(in Input, now time.Time) Result {
 		Archives:       in.Archives,
 		SavesSessions:  in.SavesSessions,
 		Finishes:       in.Finishes,
+		Holds:          in.Holds,
+		FailedStarts:   r.failedStarts,
 	}
+	r.noteFailedStarts(&in, result.Local.Resources)
 
 	plan := PlanGroups(in.State.Policy, in.State, result.Local, now)
 	r.stopRetiring(&plan, &in, now)
 	r.finishRequests(&plan, &in, now)
+	blockUntilHeld(&plan, &in)
 	r.planMirrors(&plan, &in)
 	r.confirmReleases(&plan)
 	r.addWriteTimes(&plan.Report, in.LogWriteTime)
@@ -221,6 +228,7 @@ func (r *Reconciler) snapshots(wall time.Time) map[string]map[string]Resource {
 		snapshot := inst.Observed.Resource
 		snapshot.Outdated = inst.deferred != nil
 		snapshot.StaysWithGroup = inst.StaysWithGroup
+		snapshot.HeldPorts = inst.HeldPorts
 		add(inst.Key, snapshot)
 	}
 	// A waiting instance appears to be stopping, so that neither it nor its dependents are started.
@@ -232,6 +240,7 @@ func (r *Reconciler) snapshots(wall time.Time) map[string]map[string]Resource {
 			State:     cluster.StateOfflinePending,
 			Running:   true,
 			SinceWall: inst.waitingSince,
+			HeldPorts: inst.HeldPorts,
 			Detail:    catalog.New(catalog.AwaitsPredecessor),
 		})
 	}

@@ -57,6 +57,9 @@ func (rec *eventRecorder) recordMoveDurations() {
 	var moves []cluster.MeasuredMove
 	for _, g := range rec.snap.Groups {
 		if m := rec.snap.Report(rec.snap.State.Groups[g.Name].Owner, g.Name).Move; rec.snap.State.LacksDurations(m) {
+			if rec.snap.State.FindOlderNode(cluster.Format24, func(node string) cluster.Report { return rec.snap.View.Nodes[node].Report }) != "" {
+				m.Took.Held = cluster.HeldConnections{}
+			}
 			moves = append(moves, m)
 		}
 	}

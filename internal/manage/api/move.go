@@ -23,6 +23,8 @@ type Move struct {
 
 	// Tickled counts the connections to a lost owner for which the new owner sent a tickle ACK.
 	Tickled int `json:"tickled,omitempty"`
+	// What happened to the connections that waited for the start.
+	Held cluster.HeldConnections `json:"held,omitzero"`
 }
 
 // Period returns the time from the decision until the group was online. It is empty if that was not measured.
@@ -34,5 +36,6 @@ func (m Move) Period() incident.Period {
 // NewMove builds a Move from the event that changed the owner.
 func NewMove(e cluster.Event) Move {
 	return Move{Seq: e.Seq, Time: e.Time, Group: e.Group, From: e.From, To: e.To, Epoch: e.Epoch, Leader: e.By, Reason: e.Reason,
-		Done: e.To == "" || e.Took.Start > 0, Total: e.Took.Total, Start: e.Took.Start, Tickled: e.Took.Tickled}
+		Done: e.To == "" || e.Took.Start > 0, Total: e.Took.Total, Start: e.Took.Start, Tickled: e.Took.Tickled,
+		Held: e.Took.Held}
 }

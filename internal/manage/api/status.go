@@ -216,6 +216,8 @@ type GroupStatus struct {
 	SessionsNeedSelftest []string `json:"sessions_need_selftest,omitempty"`
 	// The error that Tomcat on the owner has logged in the last 10 minutes when it loaded or replicated sessions.
 	SessionError string `json:"session_error,omitempty"`
+	// Whether clients wait while the group starts: `enabled`, and by member `unavailable_on` and `connections`.
+	Hold HoldStatus `json:"hold,omitzero"`
 	// The scheduled switchover: `at`, `to` and optionally `pin_until`.
 	Plan   *cluster.Plan `json:"plan,omitempty"`
 	Pinned time.Time     `json:"pinned_until,omitzero"` // Until this time only a failure moves the group.

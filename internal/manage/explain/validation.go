@@ -3,6 +3,7 @@ package explain
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -69,7 +70,8 @@ func Validate(st api.Status, found []tomcatlint.Finding) Validation {
 			v.Checks = append(v.Checks, Check{Check: "advice", Subject: cmp.Or(m.Args["node"], m.Args["group"]), Result: Warn,
 				Code: m.Code, Detail: m.Explain(nil)})
 		}
-		v.Checks = slices.Concat(v.Checks, describeLeaseEnforcement(st), describeVerification(st), describeSessions(st), checkPauses(st))
+		v.Checks = slices.Concat(v.Checks, describeLeaseEnforcement(st), describeVerification(st), describeSessions(st),
+			describeHolding(st), checkPauses(st))
 	}
 
 	for _, f := range slices.Concat(found, missingTomcats(st, found)) {
@@ -105,6 +107,17 @@ func describeSessions(st api.Status) (checks []Check) {
 		if g.Sessions == cluster.SessionsLost && slices.ContainsFunc(g.Standbys, func(s api.StandbyStatus) bool { return s.Cold }) {
 			m := catalog.New(catalog.SessionsNotSaved, "group", g.Name)
 			checks = append(checks, Check{Check: "session", Subject: g.Name, Result: OK, Code: m.Code, Detail: m.Explain(nil)})
+		}
+	}
+	return checks
+}
+
+// describeHolding names the members on which the clients of a cold group cannot wait for its start.
+func describeHolding(st api.Status) (checks []Check) {
+	for _, g := range st.Groups {
+		for _, node := range slices.Sorted(maps.Keys(g.Hold.Unavailable)) {
+			m := catalog.New(catalog.HoldUnavailable, "group", g.Name, "node", node).With(catalog.Quote(g.Hold.Unavailable[node]))
+			checks = append(checks, Check{Check: "hold", Subject: g.Name, Result: OK, Code: m.Code, Detail: m.Explain(nil)})
 		}
 	}
 	return checks

@@ -58,6 +58,7 @@ export const sidebar = [
   section('Operate', 'operate', {
     'start-stop': 'Start, stop, drain and maintenance mode',
     switchover: 'Switchover',
+    'waiting-clients': 'Clients wait during a cold start',
     patch: 'Patch or reboot a node',
     'deploy-war': 'Deploy a WAR or a certificate',
     sync: 'Copy changes to the standby',
