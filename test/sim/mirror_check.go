@@ -116,7 +116,17 @@ func (w *World) runMirrorEpilogue() {
 	// A failback may follow either move, so only the first arrival counts.
 	target := w.nodes[1-w.ownerOf(0).index]
 	recentStarts := w.Stats.RecentStarts
-	w.requireMirror("a switchover is refused", func() bool { return w.ownerOf(0) == target || w.switchOver() == nil })
+	w.requireMirror("a switchover is refused", func() bool {
+		if w.ownerOf(0) == target {
+			return true
+		}
+		refusal := w.switchOver()
+		if refusal != nil && refusal.NeedsRepair { // A start has failed there, which has nothing to do with the copy.
+			w.log("the failure is cleared: %s", refusal.Why)
+			w.leader().agent.appendCommand(&cluster.Proposal{Command: cluster.ClearFailure{Group: mirroredGroup}})
+		}
+		return refusal == nil
+	})
 	w.requireMirror("a switchover does not arrive", func() bool { return w.mirror.liveOn == target })
 	if w.Stats.RecentStarts > recentStarts {
 		w.violate("M1: a switchover has lost files")

@@ -133,6 +133,10 @@ func TestMirrorRatesTheStandby(t *testing.T) {
 		"cut after the loss":      {lostAfter(time.Second, hour, hour), Impossible, catalog.CopyAgeUnknown},
 		"store acquired at once":  {withWitnessStore(hour - 10*time.Second), Untested, ""},
 		"store acquired later":    {withWitnessStore(10 * time.Second), Impossible, catalog.CopyTooOld},
+		"head of an earlier epoch": {func(f *mirrorFixture) {
+			lostAfter(hour, 2*time.Second, 2*time.Second)(f)
+			f.standby.Record.Kind, f.standby.Record.Position.Epoch = cluster.CopyHead, 4
+		}, Impossible, catalog.CopyTooOld},
 		"stamps behind": {func(f *mirrorFixture) {
 			f.loseOwner(2*time.Second, 2*time.Second)
 			f.owner.Record.Position.Stamp += 3

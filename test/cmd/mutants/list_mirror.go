@@ -13,7 +13,7 @@ var mirrorMutants = []mutation{
 	{"mirror-copy-is-exact", "a copy without a final pass counts as exact",
 		"return r.IsComplete() && r.Position.Epoch >= m.Permit.Epoch", tests("test/model", "TestMirror")},
 	{"mirror-old-head-is-exact", "the directory of an earlier owner counts as exact",
-		"return r.Kind == CopyHead", tests("test/model", "TestMirror")},
+		"return r.Kind == CopyHead", tests("internal/core/scheduler", "TestMirror")},
 
 	{"mirror-permit-unchecked", "every owner gets a permit",
 		"obstacle := Obstacle{}", tests("test/model", "TestMirror")},
