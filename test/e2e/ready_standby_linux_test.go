@@ -19,6 +19,7 @@ const unusualInstallation = `
 printf '%s\n' '#!/bin/sh' /opt/tomcat/latest/bin/startup.sh 'sleep 3' 'pgrep -u tomcat -x java >/opt/tomcat/latest/tomcat.pidfile' >/opt/tomcat/begin
 chmod 755 /opt/tomcat/begin
 sed -i 's,^ExecStart=.*,ExecStart=/opt/tomcat/begin\nPIDFile=/opt/tomcat/latest/tomcat.pidfile,' /etc/systemd/system/tomcat.service
+sed -i "/^ExecStart=/i Environment=JAVA_HOME=$(realpath /usr/bin/java | sed 's,/bin/java,,')" /etc/systemd/system/tomcat.service
 systemctl daemon-reload
 
 install -d -o tomcat -g tomcat /data/documents /opt/shop
