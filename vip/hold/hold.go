@@ -8,13 +8,6 @@ import (
 	"time"
 )
 
-const (
-	// maxHoldTime limits how long a port is held. Its connections are then reset.
-	maxHoldTime = 120 * time.Second
-	// maxWaiting limits the connections that wait on one node.
-	maxWaiting = 4096
-)
-
 // Config configures a Keeper. All fields are required.
 type Config struct {
 	// Socket is the path at which the holder accepts the agent. Only root may be able to write to its directory.

@@ -15,6 +15,10 @@ import (
 )
 
 const (
+	// maxHoldTime limits how long a port is held. Its connections are then reset.
+	maxHoldTime = 120 * time.Second
+	// maxWaiting limits the connections that wait on one node.
+	maxWaiting = 4096
 	// browserPatience is just below the 30 s after which browsers give up on a TLS handshake.
 	browserPatience = 28 * time.Second
 	// joinsPerSecond protects a service that has just started.
