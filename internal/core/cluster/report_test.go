@@ -24,7 +24,7 @@ func fill(t *testing.T, v reflect.Value, other bool) {
 		v.SetString(string(rune('a' + n)))
 	case reflect.Int, reflect.Int64:
 		v.SetInt(int64(n))
-	case reflect.Uint32, reflect.Uint64:
+	case reflect.Uint16, reflect.Uint32, reflect.Uint64:
 		v.SetUint(uint64(n))
 	case reflect.Pointer:
 		v.Set(reflect.New(v.Type().Elem()))
