@@ -34,6 +34,7 @@ export const sidebar = [
     unattended: 'Scripts, cloud-init and Ansible',
     probes: 'Health checks (probes)',
     'application-files': 'Uploads and other files',
+    mirror: 'Mirror a data directory',
     notifications: 'Notifications',
     monitoring: 'Prometheus, Nagios, Checkmk and Zabbix',
     console: 'Web console',
