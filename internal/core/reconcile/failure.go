@@ -144,7 +144,7 @@ func (m *Machine) describeDeath(probes health.Assessment) catalog.Message {
 	if timeout := m.cfg.Policy.PendingTimeout; timeout > 0 && !m.probes.tracker.HasComeUp() {
 		failure = failure.With(catalog.New(catalog.NeverBecameReady, "timeout", timeout))
 	}
-	return failure.With(m.quoteException())
+	return failure.With(m.quoteException(probes.Symptom))
 }
 
 // hasNeverWorked reports whether the current run has not passed its probes yet, whoever has started it.
@@ -154,8 +154,13 @@ func (m *Machine) hasNeverWorked() bool {
 
 // quoteException returns the latest exception in the service's log, or the zero Message if it is older than the current
 // problem.
-func (m *Machine) quoteException() catalog.Message {
-	const lead = time.Minute // A user may meet a fault before a probe does.
+func (m *Machine) quoteException(symptom cluster.Symptom) catalog.Message {
+	// A user may meet an error before a probe does. A hang affects both at the same time.
+	lead := time.Minute
+	if symptom == cluster.SymptomHung {
+		lead = 10 * time.Second
+	}
+
 	st := &m.observed.status
 	if st.Exception.Text == "" {
 		return catalog.Message{}

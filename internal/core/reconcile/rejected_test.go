@@ -80,3 +80,16 @@ func TestFailedProbesQuoteRecentException(t *testing.T) {
 		}
 	}
 }
+
+func TestHangDoesNotQuoteAnEarlierException(t *testing.T) {
+	for age, want := range map[time.Duration]bool{time.Second: true, 30 * time.Second: false} {
+		s := newErringService(t)
+		exception := resources.LoggedException{Text: "java.io.FileNotFoundException", At: s.now}
+		s.step(StatusReceived{Query: s.machine.NextQuery(), Status: resources.Status{Running: true, Exception: exception}})
+		s.run(health.Pass, age)
+		s.run(health.Timeout, 20*time.Second)
+		if s.report.Symptom != cluster.SymptomHung || s.report.Detail.Contains(catalog.LoggedException) != want {
+			t.Errorf("logged %s before the symptom %q: %s", age, s.report.Symptom, s.report.Detail)
+		}
+	}
+}

@@ -174,7 +174,7 @@ func (m *Machine) logReferences(snap *Resource) []catalog.Message {
 	failed, isOverdue := snap.State == cluster.StateFailed, snap.OverdueAfter > 0
 	var references []catalog.Message
 	if len(snap.FailedProbes)+len(snap.UnconfirmedProbes) > 0 && !failed || isOverdue {
-		references = append(references, m.quoteException())
+		references = append(references, m.quoteException(snap.Symptom))
 	}
 	if m.cfg.LogHint != "" && (failed || isOverdue || snap.Health.IsDown()) {
 		references = append(references, catalog.New(catalog.LogLocation, "location", m.cfg.LogHint))
