@@ -12,6 +12,7 @@ import (
 
 	"hacluster/internal/base/timefmt"
 	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
 	"hacluster/internal/core/incident"
 	"hacluster/internal/manage/api"
 	"hacluster/internal/manage/explain"
@@ -27,6 +28,7 @@ type whyCmd struct {
 	Long  bool   // Show all incidents in full and the whole history.
 
 	recentErrors []api.Excerpt        // what the services have logged although they pass their probes
+	deployment   *cluster.Deployment  // the deployment that may have caused recentErrors
 	shownChange  incident.Description // the incident whose changed files follow the summary, if there is one
 }
 
@@ -60,6 +62,9 @@ func (cmd *whyCmd) run(ctx context.Context) error {
 	excerpts := cmd.env.fetchExcerpts(ctx, g.Name)
 	if explain.AssessService(st, g).Works() {
 		cmd.recentErrors = cmd.env.fetchRecentErrors(ctx, g.Name)
+	}
+	if len(cmd.recentErrors) > 0 {
+		cmd.deployment = cmd.env.fetchRecentDeployment(ctx, g.Name, st.At)
 	}
 	if cmd.env.JSON {
 		return cmd.env.printJSON(struct {
@@ -162,8 +167,28 @@ func (cmd *whyCmd) printUndetectedErrors(g api.GroupStatus) {
 
 	e.printExcerpts(cmd.recentErrors)
 	e.printf("\n")
-	e.printField("Remedy", "Log in to the application. If that fails, repair what these errors name, such as the database. If the "+
-		"cause is in the service itself, run `hactl resource restart "+g.Name+"/"+cmd.recentErrors[0].Resource+"`.")
+	remedy := "Log in to the application. If that fails, repair what these errors name, such as the database or the permissions of a file. "
+	if d := cmd.deployment; d != nil {
+		e.printField("Changed", sanitize(strings.Join(d.FileNames(), ", "))+" was deployed "+e.formatAgo(d.Until)+".")
+		remedy += "If the errors began with that version, run `hactl deploy --rollback --resource " + g.Name + "/" + d.Resource + "`."
+	} else {
+		remedy += "If they name nothing that you can repair, run `hactl resource restart " + g.Name + "/" + cmd.recentErrors[0].Resource + "`."
+	}
+	e.printField("Remedy", remedy)
+}
+
+// fetchRecentDeployment returns the latest deployment of a group if it has installed a new version in the last hour, or nil.
+func (e *env) fetchRecentDeployment(ctx context.Context, group string, now time.Time) *cluster.Deployment {
+	all, _ := callAgent(ctx, e, excerptTimeout, (*api.Client).Deployments) // The rest of the explanation is still useful.
+	all = slices.DeleteFunc(all, func(d cluster.Deployment) bool { return d.Group != group || d.Sync != nil })
+	if len(all) == 0 {
+		return nil
+	}
+	d := slices.MaxFunc(all, func(a, b cluster.Deployment) int { return cmp.Compare(a.Number, b.Number) })
+	if d.Result != cluster.DeploymentSucceeded || d.Reverts || d.NoRollback || now.Sub(d.Until) > time.Hour {
+		return nil
+	}
+	return &d
 }
 
 // printStories prints each fault with the diagnostics of all its incidents. The first failure also gets the excerpts.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
 	"hacluster/internal/core/incident"
 	"hacluster/internal/manage/api"
 	"hacluster/internal/manage/api/apitest"
@@ -37,5 +38,21 @@ func TestWhyShowsErrorsThatNoProbeDetectsInPlaceOfAnOldOutage(t *testing.T) {
 		if !strings.Contains(got, want) || strings.Contains(got, "the earlier cause") {
 			t.Errorf("want %q, and not the earlier cause:\n%s", want, got)
 		}
+	}
+}
+
+func TestWhyOffersTheRollbackOfARecentDeployment(t *testing.T) {
+	w := healthyBackend()
+	var now time.Time
+	w.Update(func(s *api.Status) { now = s.At })
+	deployments := func() []cluster.Deployment {
+		return []cluster.Deployment{{Number: 1, Group: "web", Resource: "tomcat", Files: []cluster.DeployedFile{{Name: "shop.war"}},
+			Until: now.Add(-time.Minute), Result: cluster.DeploymentSucceeded}}
+	}
+	f := &fixture{sock: apitest.Serve(t, w, api.Options{Node: "n1", Memory: readOnlyDatabase{}, Deployments: deployments})}
+	f.hactl(testContext(t), "why")
+
+	if got := f.Out.String(); !strings.Contains(got, "hactl deploy --rollback") || strings.Contains(got, "resource restart") {
+		t.Errorf("want the rollback instead of a restart:\n%s", got)
 	}
 }
