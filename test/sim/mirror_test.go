@@ -8,6 +8,7 @@ import (
 
 	"hacluster/internal/core/catalog"
 	"hacluster/internal/core/cluster"
+	"hacluster/internal/core/incident"
 	"hacluster/internal/core/lease"
 	"hacluster/internal/core/scheduler"
 )
@@ -258,6 +259,9 @@ func TestMirrorFailsOverToRecentCopy(t *testing.T) {
 		}
 		if !slices.ContainsFunc(p.latestState().Events, namesCut) {
 			t.Error("no event names the time of the cut")
+		}
+		if !slices.ContainsFunc(p.latestState().Incidents.Open, func(in incident.Incident) bool { return in.Cause.Contains(catalog.StartsOnRecentCopy) }) {
+			t.Error("no incident names the time of the cut")
 		}
 
 		unsent := p.first.directory.content

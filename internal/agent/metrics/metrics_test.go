@@ -15,6 +15,7 @@ import (
 	"hacluster/internal/core/catalog"
 	"hacluster/internal/core/cluster"
 	"hacluster/internal/core/incident"
+	"hacluster/internal/manage/api"
 
 	"github.com/prometheus/client_golang/prometheus/testutil/promlint"
 	dto "github.com/prometheus/client_model/go"
@@ -99,6 +100,7 @@ func TestMetricsOfClusterWideProblems(t *testing.T) {
 // withOutage makes the group web down.
 func withOutage(w *fixture) {
 	w.status.Groups[0].Availability = cluster.Down
+	w.status.Groups[0].Mirrors = []api.MirrorStatus{{Directory: "/srv/uploads", Node: "n2", Complete: true, Behind: new(time.Second)}}
 	w.status.Incidents = []incident.Description{
 		{Code: catalog.GroupDown, Severity: catalog.Critical, Subject: incident.Subject{Group: "web"}},
 	}

@@ -31,6 +31,7 @@ const (
 type findings struct {
 	writeBan       cluster.Obstacle // why the service could not write to the directory on this member
 	setupAt        time.Time
+	setupOwner     int // the user ID that the directory had then
 	lostNames      []string
 	lostDueAt      time.Time // when the lost files are listed again
 	notKept        engine.Findings
@@ -51,10 +52,10 @@ func (d *directory) refreshFindings(ctx context.Context, p *place, o order) {
 
 	// Users wait during the other jobs.
 	isSteady := o.Job == reconcile.MirrorSend || o.Job == reconcile.MirrorReceive
-	if !isSteady || time.Since(s.setupAt) < setupInterval && s.writeBan.Why.IsZero() {
+	if !isSteady || time.Since(s.setupAt) < setupInterval && s.writeBan.Why.IsZero() && p.owner == s.setupOwner {
 		return
 	}
-	d.change(func(s *state) { s.setupAt = time.Now() })
+	d.change(func(s *state) { s.setupAt, s.setupOwner = time.Now(), p.owner })
 	go d.checkSetup(ctx, *p, o)
 }
 
@@ -69,12 +70,18 @@ func (d *directory) checkSetup(ctx context.Context, p place, o order) {
 	}
 
 	// After an error, the previous result remains. A transfer reports the error.
-	accounts, _ := listAccounts(ctx, o.services)
-	if owner, err := p.selectOwner(accounts); err == nil {
-		if ban, err := owner.checkUnit(ctx, d.path); err == nil {
-			d.change(func(s *state) { s.writeBan = cluster.Obstacle{Resource: owner.service.Name, Why: ban} })
-		}
+	accounts, err := listAccounts(ctx, o.services)
+	if err != nil || len(o.services) == 0 {
+		return
 	}
+	ban := cluster.Obstacle{Resource: o.services[0].Name}
+	if owner, err := p.selectOwner(accounts); err != nil {
+		ban.Why = describeError(d.path, err)
+	} else if ban.Why, err = owner.checkUnit(ctx, d.path); err != nil {
+		return
+	}
+	d.change(func(s *state) { s.writeBan = ban })
+	d.cfg.Wake()
 }
 
 // listLost returns the lost files of the first work directory that has any, and the directory that holds them.
@@ -231,6 +238,8 @@ func (s state) listConditions() (conditions []incident.Condition) {
 	// Other incidents report a member that is down, and each member reports its own problem.
 	if !r.Problem.IsZero() && !isConnectionProblem(r.Problem) && (o.Job != reconcile.MirrorIdle || r.Record.Kind == "") {
 		add(catalog.MirrorStopped, r.Problem)
+	} else if o.isSending() && !s.writeBan.Why.IsZero() { // The leader reports a standby that is not ready.
+		add(catalog.MirrorStopped, s.writeBan.Why)
 	}
 	if !r.LeftOut.IsZero() {
 		add(catalog.MirrorIncomplete, r.LeftOut)

@@ -308,3 +308,13 @@ func TestCheckFindsFilesThatOnlyTheOtherMemberHas(t *testing.T) {
 		}
 	}
 }
+
+func TestOwnerReportsADirectoryThatItsServiceHasLost(t *testing.T) {
+	owner, _ := newPair(t)
+	must(t, os.Chown(owner.dir, 0, 0))
+	owner.await("the problem is reported", func(cluster.DirectoryReport) bool {
+		report := cluster.Report{Groups: map[string]cluster.GroupReport{"web": {}}}
+		owner.AddToReport(&report)
+		return len(report.Conditions) > 0 && report.Conditions[0].Cause.Code == catalog.MirrorWrongOwner
+	})
+}

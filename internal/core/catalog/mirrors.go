@@ -35,7 +35,8 @@ var FilesSetAside = incidentKind(Kind{
 	Summary:  "files of {name} that only {node} had were set aside",
 	Resolved: "the files of {name} that were set aside on {node} have been removed",
 	Cause:    "Users of group {group} do not have these files ({count} in all): {files}.",
-	Remedy: "Check the files in {lost} on {node}. Copy those that users need to {name} on the owner, but no single file of a database. " +
+	Remedy: "Check the files in {lost} on {node}. Copy those that users need to {name} on the owner, as the service's user. Never copy a single " +
+		"file of a database. " +
 		"Then run `rm -r {lost}` on {node}.",
 	ResolveAfter: 10 * time.Second,
 })

@@ -189,7 +189,8 @@ func (ins *inspector) inspectFailovers(g *cluster.GroupPolicy, gs cluster.GroupS
 	isFailover := gs.Why.IsFailure() && gs.Why.Cause != cluster.CauseRollback // A rollback has an incident of its own.
 	if hasMoved && isFailover && !g.RunsEverywhere() && !gs.RecordedInEpoch().Failover {
 		ins.markRecorded(g.Name, func(r *cluster.Recorded) { r.Failover = true })
-		f := newFinding(groupNodeKey(catalog.GroupFailedOver, g.Name, gs.LastOwner), failoverCause(gs),
+		lostChanges := slices.DeleteFunc(slices.Clone(gs.Why.Evidence), func(m catalog.Message) bool { return m.Code != catalog.StartsOnRecentCopy })
+		f := newFinding(groupNodeKey(catalog.GroupFailedOver, g.Name, gs.LastOwner), failoverCause(gs).With(lostChanges...),
 			"from", gs.LastOwner, "to", gs.Owner)
 		f.Since = gs.Since
 		f.CoveredBy = []incident.Key{outage}
