@@ -217,7 +217,7 @@ func TestMirrorNeedsAChoiceIfBothMembersHaveFiles(t *testing.T) {
 	s.run(owner, "ln -s uploads /srv/link && mkdir /srv/root")
 	s.expectCommandRefused(declare+"/srv/link", "which is "+shopUploadDir)
 	s.expectCommandRefused(declare+"/srv/typo", "does not exist")
-	s.expectCommandRefused(declare+"/srv/root", "chown -R tomcat: /srv/root")
+	s.expectCommandRefused(declare+"/srv/root", "chown tomcat: /srv/root")
 	s.expectCommandRefused(declare+"/var/lib/tomcat10", "Mirror only the subdirectories")
 	s.expectCommandRefused(declare+shopUploadDir, declare+shopUploadDir+" --from "+standby)
 

@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"hacluster/internal/base/fsutil"
 	"hacluster/internal/base/servicefs"
 	"hacluster/internal/base/text"
@@ -68,8 +70,14 @@ func (p *place) selectOwner(accounts []account) (account, error) {
 	if i := slices.IndexFunc(accounts, func(a account) bool { return a.UID == p.owner }); i >= 0 {
 		return accounts[i], nil
 	}
-	return account{}, newProblem(catalog.MirrorWrongOwner, "path", p.path, "user", selectCreator(accounts, "").nameOrNone(),
-		"quoted", text.QuotePath(p.path))
+
+	// The path may be mistyped, so the advice must not give the service any files that it has never had.
+	quoted := ""
+	_, attributeErr := unix.Fgetxattr(int(p.dir.Fd()), tokenAttribute, nil)
+	if names, _ := p.dir.Readdirnames(1); attributeErr == nil || len(names) == 0 {
+		quoted = text.QuotePath(p.path)
+	}
+	return account{}, newProblem(catalog.MirrorWrongOwner, "path", p.path, "user", selectCreator(accounts, "").nameOrNone(), "quoted", quoted)
 }
 
 // selectCreator returns the account for which a missing directory is created, or nil if there is none. It prefers the user of

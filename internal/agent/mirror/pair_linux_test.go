@@ -12,6 +12,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -317,4 +318,32 @@ func TestOwnerReportsADirectoryThatItsServiceHasLost(t *testing.T) {
 		owner.AddToReport(&report)
 		return len(report.Conditions) > 0 && report.Conditions[0].Cause.Code == catalog.MirrorWrongOwner
 	})
+}
+
+func TestFilesDeletedOnTheStandbyAreKeptAfterAFailover(t *testing.T) {
+	old, next := newPair(t)
+
+	// The file must be older than the last common cut, which the sender stores when it ends.
+	since := old.await("the owner has a cut", func(r cluster.DirectoryReport) bool { return !r.CurrentAt.IsZero() }).CurrentAt
+	must(t, os.Remove(next.dir+"/first"))
+	old.write("second")
+	old.await("the owner has later cuts", func(r cluster.DirectoryReport) bool { return r.CurrentAt.Sub(since) > 2*time.Second })
+	old.do(reconcile.MirrorIdle, 1)
+	next.becomeHead(2)
+
+	old.do(reconcile.MirrorReceive, 2)
+	next.do(reconcile.MirrorSend, 2)
+	r := old.await("a file is lost", func(r cluster.DirectoryReport) bool { return r.LostFiles > 0 })
+	if kept, _ := filepath.Glob(r.LostPath + "/*/first"); len(kept) != 1 {
+		t.Errorf("%s has %q", r.LostPath, kept)
+	}
+}
+
+func TestAdviceGivesTheServiceNoForeignFiles(t *testing.T) {
+	m := newMember(t, "n1")
+	must(t, errors.Join(os.MkdirAll(m.dir, 0o755), os.WriteFile(m.dir+"/key", nil, 0o600)))
+	result, err := Check(t.Context(), "", CheckRequest{Directory: shares.Directory{Path: m.dir, Services: testServices}})
+	if remedy := result.Problem.Remedy(catalog.NewArgs("node", "n1"), nil); err != nil || remedy == "" || strings.Contains(remedy, "chown") {
+		t.Errorf("got %q and %v", remedy, err)
+	}
 }

@@ -77,7 +77,11 @@ func openPlace(dir string, creator *account) (_ *place, err error) {
 			next, err = createDirectory(p.dir, name, *creator, reached == dir)
 		}
 		if errors.Is(err, unix.ENOTDIR) || errors.Is(err, unix.ELOOP) {
-			return nil, newProblem(catalog.MirrorBehindLink, "path", dir, "link", reached, "real", text.QuotePath(fsutil.EvalLinks(dir)))
+			target := text.QuotePath(fsutil.EvalLinks(dir))
+			if target == text.QuotePath(dir) {
+				target = ""
+			}
+			return nil, newProblem(catalog.MirrorBehindLink, "path", dir, "link", reached, "real", target)
 		}
 		if err != nil {
 			return nil, err

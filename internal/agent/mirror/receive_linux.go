@@ -86,7 +86,7 @@ func (d *directory) prepareReceiver(ctx context.Context, o order, in incoming) (
 	r := &receiver{cutLog: cutLog{d: d, place: p, token: stored.Token, order: o}, in: in}
 	onSender, onReceiver := in.findCommonCut(d.cfg.Node, stored.LastCut)
 	h = helper{dir: p.dir, peer: in.conn, handle: r.handle, job: newJob(roleReceive, owner, o)}
-	h.job.CommonCut, h.job.WasOffline, h.job.IsIncomplete = onReceiver, stored.WasOffline || in.offer.WasOffline, !stored.IsComplete()
+	h.job.CommonCut, h.job.WasOffline, h.job.IsIncomplete = onReceiver, stored.keepsAllDifferences() || in.offer.WasOffline, !stored.IsComplete()
 	if h.work, err = p.openWork(stored.Work, owner); err != nil {
 		return h, nil, err
 	}

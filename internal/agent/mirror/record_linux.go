@@ -53,6 +53,9 @@ type lastCut struct {
 	SenderBoot string   `json:"sender_boot,omitempty"`
 	LeftOut    []string `json:"left_out,omitempty"`
 
+	// IsFinal means that the cut was a final pass that this member has sent.
+	IsFinal bool `json:"is_final,omitempty"`
+
 	// ID is label.ID on the receiver. On the sender, Offered is that of a later cut whose acknowledgment has not arrived.
 	ID      string `json:"id,omitempty"`
 	Offered string `json:"offered,omitempty"`
@@ -61,6 +64,13 @@ type lastCut struct {
 // isDeclaredAs reports whether the record belongs to the same cluster and declaration as another.
 func (r record) isDeclaredAs(o cluster.MirrorRecord) bool {
 	return r.Cluster == o.Cluster && r.Declaration == o.Declaration
+}
+
+// keepsAllDifferences reports whether every file that the next comparison sets aside is a lost file. After a failover, nobody has
+// compared the new owner's copy, in which another program may have deleted or changed files.
+func (r record) keepsAllDifferences() bool {
+	wasLost := r.LastCut.SenderBoot != "" && !r.LastCut.IsFinal
+	return r.WasOffline || wasLost
 }
 
 // redeclare replaces a record of another cluster or declaration by first. The two members then have no common cut.

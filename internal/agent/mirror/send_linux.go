@@ -268,7 +268,7 @@ func (s *sender) noteAcknowledged(cut engine.Cut) error {
 	s.anchor, s.anchoredAt = l.Number, clock.Now()
 
 	last := lastCut{Times: map[string]time.Time{s.d.cfg.Node: cut.SenderTime, s.order.Peer: cut.ReceiverTime}, SenderBoot: s.d.boot,
-		LeftOut: s.order.leftOut}
+		LeftOut: s.order.leftOut, IsFinal: cut.IsFinal}
 	stored, err := s.add(last, cut, func(*record) {})
 	if err != nil && !isFull(err) {
 		return err

@@ -79,7 +79,7 @@ var (
 		"Declare the real path of the directory instead[[, which is {real}]]. The application can keep using a link.")
 	MirrorWrongOwner = phraseWithRemedy("mirror-wrong-owner",
 		"the directory {path} does not belong to the user of a service that runs only on the owner",
-		"That user must be in /etc/passwd.[[ If the directory holds only the service's data, run `chown -R {user}: {quoted}` on {node}.]]")
+		"Check the path. The service's user must own the directory, and must be in /etc/passwd.[[ If the path is right, run `chown {user}: {quoted}` on {node}.]]")
 	MirrorNoAttributes = phraseWithRemedy("mirror-no-attributes",
 		"the file system of {path} does not support extended attributes",
 		"Move the directory to a file system such as ext4 or XFS.")

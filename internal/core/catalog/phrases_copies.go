@@ -46,7 +46,7 @@ var (
 			"[[ To continue with the newer files, run `hactl switchover {group} --to {other} --allow-data-loss`.]]")
 	CopyReplaced = phraseWithRemedy("copy-replaced",
 		"the mirrored directory {path} is missing or was replaced on {node}, where the group ran last",
-		"Put the original directory back. "+acceptCopyRemedy+
+		"Put the original directory back. If it is intact, its record in .had-mirror was removed, and choosing {owner} loses nothing. "+acceptCopyRemedy+
 			"[[ To continue with the copy on {other}, run `hactl switchover {group} --to {other} --allow-data-loss`.]]")
 	CopyPassFailed = phraseWithRemedy("copy-pass-failed",
 		"the last changes could not be copied to {node} during the previous attempt, and the next one is at {at:time}",

@@ -81,7 +81,7 @@ func HintFor(m catalog.Message) string {
 
 // DescribeOverride begins the sentence that offers --allow-older, given what users would lose by a move.
 func DescribeOverride(why catalog.Message) string {
-	if why.Contains(catalog.NodeHasUndeclaredData) {
+	if why.Contains(catalog.NodeHasUndeclaredData) || why.Contains(catalog.MirrorLeavesOut) {
 		return "To accept that loss instead"
 	}
 	return "To accept the older files instead"
