@@ -241,7 +241,18 @@ func sampleHistory() (history []cluster.Proposal) {
 			Renames: []cluster.Rename{{Group: "shop", To: "store"}}},
 		cluster.ApplyConfig{BaseVersion: 2, Text: "restored", Policy: policy("store", "web"), LeaseEnforcement: "gate",
 			Restore: &cluster.Restoration{Offline: []cluster.OfflineItem{{Group: "store"}},
-				Users: cluster.Users{"carl": {ID: "k3", Role: "viewer"}}}},
+				Users: cluster.Users{"carl": {ID: "k3", Role: "viewer"}}}})
+	// A directory is mirrored, and an administrator later chooses a copy.
+	mirrored := policy("store", "web")
+	mirrored.Groups[1].MirroredData, mirrored.Groups[1].MirrorMaxAge = []string{"/srv/uploads"}, time.Minute
+	claim := cluster.MirrorRecord{Cluster: "c0ffee", Declaration: uint64(len(history)) + 2, Kind: cluster.CopyIncomplete, Claim: 4}
+	add(cluster.Reason{},
+		cluster.ApplyConfig{BaseVersion: 3, Text: "mirrored", Policy: mirrored, LeaseEnforcement: "gate"},
+		cluster.PermitWrites{Group: "web", Epoch: 4, BootID: "b1", Records: map[string]cluster.MirrorRecord{"/srv/uploads": claim}},
+		cluster.MarkRefused{Group: "web", Epoch: 4, IsRefused: true},
+		cluster.AcceptCopy{Group: "web", Epoch: 4, Node: "n2", Paths: []string{"/srv/uploads"}})
+	// The nodes change.
+	add(cluster.Reason{},
 		cluster.ReplaceNode{Node: "n1", OldID: "i1", Info: node("i4", cluster.RoleMember)},
 		cluster.RemoveNode{Node: "w"},
 		cluster.SetWitnessStore{Store: &cluster.WitnessStore{ID: "s1", Location: cluster.WitnessLocation{Path: "/mnt/w"}}},
