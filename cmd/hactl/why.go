@@ -113,7 +113,7 @@ func (cmd *whyCmd) printExplanation(st api.Status, g api.GroupStatus, x explain.
 	service := explain.AssessService(st, g)
 	cmd.printChangedFiles(x, service)
 	if service.Works() && (cmd.Long || len(cmd.recentErrors) > 0 || !x.HasRecentFailure(st.At)) {
-		cmd.printUndetectedErrors(g)
+		cmd.printUndetectedErrors(g, len(x.Incidents) > 0)
 	}
 
 	// An outage that has just ended comes before the warnings, unless something affects the users now.
@@ -156,7 +156,7 @@ func (cmd *whyCmd) printChangedFiles(x explain.Explanation, service explain.Serv
 }
 
 // printUndetectedErrors helps a reader who has had a call although the probes pass.
-func (cmd *whyCmd) printUndetectedErrors(g api.GroupStatus) {
+func (cmd *whyCmd) printUndetectedErrors(g api.GroupStatus, hasIncidents bool) {
 	e := cmd.env
 	if len(g.CheckedPages) > 0 {
 		e.printField("Checked", "The probes request only "+sanitize(strings.Join(g.CheckedPages, ", "))+". Errors on other pages are not detected.")
@@ -166,6 +166,11 @@ func (cmd *whyCmd) printUndetectedErrors(g api.GroupStatus) {
 	}
 
 	e.printExcerpts(cmd.recentErrors)
+
+	// An open incident probably explains the errors. A restart beside its remedy would only add downtime.
+	if hasIncidents {
+		return
+	}
 	e.printf("\n")
 	remedy := "Log in to the application. If that fails, repair what these errors name, such as the database or the permissions of a file. "
 	if d := cmd.deployment; d != nil {

@@ -56,3 +56,17 @@ func TestWhyOffersTheRollbackOfARecentDeployment(t *testing.T) {
 		t.Errorf("want the rollback instead of a restart:\n%s", got)
 	}
 }
+
+func TestWhyAdvisesNoRestartBesideAnIncident(t *testing.T) {
+	w := healthyBackend()
+	w.Update(func(s *api.Status) {
+		open := incident.Incident{Condition: incident.New(catalog.FilesDiffer, incident.Subject{Group: "web", Node: "n2"})}
+		s.Incidents = []incident.Description{open.Describe(s.At, nil)}
+	})
+	f := &fixture{sock: apitest.Serve(t, w, api.Options{Node: "n1", Memory: readOnlyDatabase{}})}
+	f.hactl(testContext(t), "why")
+
+	if got := f.Out.String(); !strings.Contains(got, "read-only transaction") || strings.Contains(got, "resource restart") {
+		t.Errorf("want the errors without a restart:\n%s", got)
+	}
+}

@@ -32,7 +32,10 @@ func (svc *Service) RecentErrors(ctx context.Context, group string) []api.Excerp
 		}
 	}
 
+	// What a hot standby has logged before it became the owner did not affect the users.
 	owner := state.Groups[group].Owner
+	request.MaxAge = min(request.MaxAge, time.Since(state.Groups[group].Since))
+
 	var found []agedExcerpt
 	if owner == svc.Node {
 		found = svc.readRecentErrors(ctx, request)
