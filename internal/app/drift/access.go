@@ -54,7 +54,21 @@ func (h *history) judgeAccess(local *reading, key string, now time.Time) {
 
 // hasFailedAccess reports whether a service has failed on either member since the file got another mode or owner there.
 func (c *comparison) hasFailedAccess(key string) bool {
-	return c.here.Files[key].FailedAccess.Outcome != "" || c.there.Files[key].FailedAccess.Outcome != ""
+	return c.here.blamesAccess(key) || c.there.blamesAccess(key)
+}
+
+// blamesAccess reports whether the mode or the owner of a file is the likeliest cause of a failure. A new content of any file is
+// likelier, because package updates set modes too. It can also be undone with a command.
+func (inv Inventory) blamesAccess(key string) bool {
+	if inv.Files[key].FailedAccess.Outcome == "" {
+		return false
+	}
+	for _, file := range inv.Files { // order-free: searches for any match
+		if file.Trial.Outcome.IsFailure() && !file.IsPackaged {
+			return false
+		}
+	}
+	return true
 }
 
 // gatherAccessEvidence is gatherEvidence for a difference that is not about the content.

@@ -60,3 +60,16 @@ func TestModeThatHasWorkedIsNotBlamed(t *testing.T) {
 		t.Errorf("got %+v", got)
 	}
 }
+
+// A package update had set the mode of server.xml, and the advice for a broken WAR file then had no command.
+func TestModeIsNotBlamedBesideANewContent(t *testing.T) {
+	p := newServingPair(t)
+	p.must(os.Chmod(p.n1.path(testSettings), 0o444))
+	p.must(os.WriteFile(p.n1.path(testWAR), []byte("broken"), 0o644))
+	p.wait(5 * time.Second)
+	p.startTomcat(p.n1, tomcatIsDead)
+	p.scan()
+	if text := p.expectAdvice(cluster.DirectionUndo, true); strings.Contains(text, testSettings) {
+		t.Error(text)
+	}
+}
