@@ -43,7 +43,11 @@ address = "10.0.0.5/24"
 		{"# group", "hold_connections = false", "[] [] false"},
 		{`type = "systemd"`, `type = "systemd"` + "\n" + `run_on = "every-node"`, "[] [] false"},
 	} {
-		parsed, err := ParseCluster("cluster.toml", []byte(strings.ReplaceAll(site, c.at, c.line)), Environment{})
+		text := strings.ReplaceAll(site, c.at, c.line)
+		if strings.Contains(text, "every-node") {
+			text = strings.Replace(text, "# group", `standby = "hot"`, 1)
+		}
+		parsed, err := ParseCluster("cluster.toml", []byte(text), Environment{})
 		if err != nil {
 			t.Fatal(err)
 		}
