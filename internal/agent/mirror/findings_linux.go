@@ -56,11 +56,17 @@ func (d *directory) refreshFindings(ctx context.Context, p *place, o order) {
 		return
 	}
 	d.change(func(s *state) { s.setupAt, s.setupOwner = time.Now(), p.owner })
-	go d.checkSetup(ctx, *p, o)
+	go d.checkSetup(ctx, o)
 }
 
-// checkSetup queries systemd, which can take seconds. The descriptors of p may be closed.
-func (d *directory) checkSetup(ctx context.Context, p place, o order) {
+// checkSetup queries systemd, which can take seconds.
+func (d *directory) checkSetup(ctx context.Context, o order) {
+	p, err := openPlace(d.path, nil)
+	if err != nil {
+		return // The next inspection reports the error.
+	}
+	defer p.close()
+
 	if p.mountPoint != "/" {
 		ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 		defer cancel()
