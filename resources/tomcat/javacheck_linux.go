@@ -50,7 +50,7 @@ func (c *javaChecker) check(in installation.Installation) catalog.Message {
 		return catalog.Message{}
 	}
 
-	run := c.findRun(in)
+	run := c.runIfOutdated(in)
 	select {
 	case <-run.done:
 		return run.problem
@@ -75,8 +75,8 @@ func (r *javaRun) result() catalog.Message {
 	return r.previous
 }
 
-// findRun returns the latest run, and begins another one if that is outdated.
-func (c *javaChecker) findRun(in installation.Installation) *javaRun {
+// runIfOutdated returns the latest run, and begins another one if that is outdated.
+func (c *javaChecker) runIfOutdated(in installation.Installation) *javaRun {
 	stamp := in.User.Name + stampJava(in.Java)
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -89,8 +89,8 @@ func (d *directory) snapshot() state {
 	return d.state
 }
 
-// change modifies the state, and wakes the reconcile loop if a decision may depend on the change. The age of a copy changes all
-// the time, and waits for the next pass.
+// change modifies the state, and wakes the reconcile loop if the report has changed. A new CurrentAt alone does not wake the loop,
+// because that field changes every second.
 func (d *directory) change(modify func(*state)) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

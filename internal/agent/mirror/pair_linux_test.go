@@ -320,7 +320,13 @@ func TestOwnerReportsADirectoryThatItsServiceHasLost(t *testing.T) {
 	})
 }
 
-func TestFilesDeletedOnTheStandbyAreKeptAfterAFailover(t *testing.T) {
+func TestFilesDeletedOnTheStandbyAreKept(t *testing.T) {
+	t.Run("failover", func(t *testing.T) { checkDeletedFileIsKept(t, false) })
+	t.Run("shutdown", func(t *testing.T) { checkDeletedFileIsKept(t, true) })
+}
+
+// checkDeletedFileIsKept hands the directory over without a comparison, after somebody has deleted a file on the standby.
+func checkDeletedFileIsKept(t *testing.T, hasFinalPass bool) {
 	old, next := newPair(t)
 
 	// The file must be older than the last common cut, which the sender stores when it ends.
@@ -328,14 +334,17 @@ func TestFilesDeletedOnTheStandbyAreKeptAfterAFailover(t *testing.T) {
 	must(t, os.Remove(next.dir+"/first"))
 	old.write("second")
 	old.await("the owner has later cuts", func(r cluster.DirectoryReport) bool { return r.CurrentAt.Sub(since) > 2*time.Second })
+	if hasFinalPass && !old.runFinalPass(1) {
+		t.Fatal("the final pass has failed")
+	}
 	old.do(reconcile.MirrorIdle, 1)
 	next.becomeHead(2)
 
 	old.do(reconcile.MirrorReceive, 2)
 	next.do(reconcile.MirrorSend, 2)
-	r := old.await("a file is lost", func(r cluster.DirectoryReport) bool { return r.LostFiles > 0 })
-	if kept, _ := filepath.Glob(r.LostPath + "/*/first"); len(kept) != 1 {
-		t.Errorf("%s has %q", r.LostPath, kept)
+	old.await("the copy follows the new owner", func(r cluster.DirectoryReport) bool { return r.Record.Position.Epoch == 2 })
+	if kept, _ := filepath.Glob(old.disk + "/" + homeName + "/*/*/lost/*/first"); len(kept) != 1 {
+		t.Errorf("the lost files are %q", kept)
 	}
 }
 

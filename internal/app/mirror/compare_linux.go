@@ -17,7 +17,7 @@ const doubtMargin = int64(time.Minute)
 type comparison struct {
 	*sender
 	isRoutine bool
-	todo      []comparedEntry // directories
+	unvisited []comparedEntry // directories
 	count     int
 
 	current comparedEntry // the directory that listing reads
@@ -34,7 +34,7 @@ type comparedEntry struct {
 }
 
 func (s *sender) newComparison(isRoutine bool) *comparison {
-	return &comparison{sender: s, isRoutine: isRoutine, todo: []comparedEntry{{path: "."}}}
+	return &comparison{sender: s, isRoutine: isRoutine, unvisited: []comparedEntry{{path: "."}}}
 }
 
 func (c *comparison) closeDirectory() {
@@ -61,7 +61,7 @@ func (c *comparison) step() (isDone bool, err error) {
 		}
 	}
 	var batch []comparedEntry
-	for len(batch) < maxBatch-256 && (c.listing.File != nil || len(c.todo) > 0) {
+	for len(batch) < maxBatch-256 && (c.listing.File != nil || len(c.unvisited) > 0) {
 		if batch, err = c.gather(batch); err != nil {
 			return false, fmt.Errorf("comparing %q: %w", c.current.path, err)
 		}
@@ -90,16 +90,16 @@ func (c *comparison) step() (isDone bool, err error) {
 			return false, fmt.Errorf("comparing %q: %w", entry.path, err)
 		}
 		if entry.status.isDir() && !entry.isNames && !isNew && !c.isLocal(entry.path) {
-			c.todo = append(c.todo, entry)
+			c.unvisited = append(c.unvisited, entry)
 		}
 	}
-	return c.listing.File == nil && len(c.todo) == 0, nil
+	return c.listing.File == nil && len(c.unvisited) == 0, nil
 }
 
 // gather describes some more entries to the receiver, and appends them to the batch.
 func (c *comparison) gather(batch []comparedEntry) ([]comparedEntry, error) {
 	if c.listing.File == nil {
-		c.current, c.todo, c.nameSum = c.todo[len(c.todo)-1], c.todo[:len(c.todo)-1], 0
+		c.current, c.unvisited, c.nameSum = c.unvisited[len(c.unvisited)-1], c.unvisited[:len(c.unvisited)-1], 0
 		parent, err := c.cursor.open(path.Dir(c.current.path))
 		if o, isObstacle := err.(*obstacle); isObstacle {
 			return batch, c.leaveOut(o.Path, o.Reason)
