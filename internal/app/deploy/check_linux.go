@@ -88,7 +88,7 @@ func (s Store) checkManifest(job Job, m manifest) (result Result, err error) {
 			}
 		}
 
-		detail.Earlier = s.describeEarlier(job.Upload, i, *f)
+		detail.Earlier = s.describeEarlier(job, i, *f)
 		detail.IsInstalled = detail.Earlier.Name == "" && detail.Earlier.SHA256 == f.SHA256
 		detail.IsCurrent = detail.IsInstalled && len(edited) == 0 && len(f.Superseded) == 0 && f.isLoaded(job.Target.StartedAt)
 		f.Existed, f.WasCurrent = previousBytes > 0, detail.IsCurrent

@@ -125,6 +125,8 @@ type Target struct {
 	Compared []drift.Files
 	// SharedData lists the shared directories of the group.
 	SharedData []string
+	// Known holds the checksums that the comparison of the members has computed.
+	Known []installation.KnownArchive
 }
 
 // Host is the part of an installation.AppBase that a job needs.

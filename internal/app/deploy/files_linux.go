@@ -45,6 +45,10 @@ func newHandle(fd int, err error) (*handle, error) {
 func (h *handle) close()                  { unix.Close(h.fd) }
 func (h *handle) is(fileType uint32) bool { return h.Mode&unix.S_IFMT == fileType }
 
+func (h *handle) stamp() fsutil.Stamp {
+	return fsutil.Stamp{Inode: h.Ino, Size: h.Size, Modified: h.Mtim.Nano(), Changed: h.Ctim.Nano()}
+}
+
 // path returns a name that always leads to the file.
 func (h *handle) path() string { return fmt.Sprintf("/proc/self/fd/%d", h.fd) }
 

@@ -28,9 +28,12 @@ func (s Store) savedPath(upload string, file int) string {
 func (s Store) install(upload string, m manifest) error {
 	all := workspaces{}
 	defer all.close()
+
+	// Seal has just verified the upload, which only root can change. After a failed rollback, the upload may be weeks old.
+	isRepeated := exists(s.path(upload, previousDir))
 	stage := func(i int, f manifestItem) (err error) {
 		defer afterStep()
-		if f.hasContent() {
+		if f.hasContent() && isRepeated {
 			_, err = s.verify(upload, i, f.SHA256, false)
 		}
 		if err == nil {

@@ -25,6 +25,17 @@ func makeLargeWAR(t *testing.T, size int64) string {
 	return war.String()
 }
 
+// countBytes returns how much this process has read and written.
+func (f *fixture) countBytes() procfs.ProcIO {
+	self, err := procfs.Self()
+	f.must(err)
+	counters, err := self.IO()
+	if err != nil {
+		f.Skip("the kernel does not count the bytes:", err)
+	}
+	return counters
+}
+
 // A single server writes a WAR file twice: as the file, and unpacked. A member also stores the upload.
 func TestDeploymentWritesAnApplicationThreeTimes(t *testing.T) {
 	const size = 8 << 20
@@ -33,21 +44,12 @@ func TestDeploymentWritesAnApplicationThreeTimes(t *testing.T) {
 	f.must(os.RemoveAll(app), os.WriteFile(app+".war", []byte(makeLargeWAR(t, size)), 0o644), unpack(app+".war", app, account{UID: -1, GID: -1}, 0o750))
 	previous := f.snapshot("base/webapps")
 
-	measure := func() procfs.ProcIO {
-		self, err := procfs.Self()
-		f.must(err)
-		counters, err := self.IO()
-		if err != nil {
-			t.Skip("the kernel does not count the bytes:", err)
-		}
-		return counters
-	}
-	before := measure()
+	before := f.countBytes()
 	f.upload("shop.war", "", war)
 	f.must(f.run(Preview), f.run(Seal), f.run(Install))
-	after := measure()
+	after := f.countBytes()
 	written := float64(after.WChar-before.WChar) / size
-	t.Logf("read %.1f times, and written %.1f times", float64(after.RChar-before.RChar)/size, written)
+	t.Logf("written %.1f times", written)
 	if written > 3.1 || !exists(app+"/WEB-INF/lib/shop.jar") {
 		t.Error("the application is not unpacked, or was written too often")
 	}

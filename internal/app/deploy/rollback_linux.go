@@ -80,7 +80,9 @@ func (s Store) openEarlier(upload string, i int, f manifestItem) (file *handle, 
 	return nil, ""
 }
 
-func (s Store) describeEarlier(upload string, i int, f manifestItem) Version {
+// describeEarlier identifies what Revert would install for an item.
+func (s Store) describeEarlier(job Job, i int, f manifestItem) Version {
+	upload := job.Upload
 	file, name := s.openEarlier(upload, i, f)
 	if file == nil {
 		return Version{}
@@ -94,7 +96,14 @@ func (s Store) describeEarlier(upload string, i int, f manifestItem) Version {
 	}
 	isOwnUnpacked := f.Earlier == nil && name == "" && f.Application.Unpacked != ""
 	isHidden := isOwnUnpacked && exists(dir) && !exists(filepath.Join(dir, installation.WARTracker))
-	return Version{Name: name, SHA256: file.checksum(), Edits: checksumOf(openStored(s.editsPath(upload, i))),
+
+	// The other actions prepare a rollback, so they read the file. A failing disk changes no stamp.
+	known := f.findKnown(job.Target)
+	sum := known.SHA256
+	if job.Action != Preview || known.Stamp != file.stamp() {
+		sum = file.checksum()
+	}
+	return Version{Name: name, SHA256: sum, Edits: checksumOf(openStored(s.editsPath(upload, i))),
 		IsDirectory: isHidden || !file.is(unix.S_IFREG)}
 }
 
@@ -127,7 +136,7 @@ func (s Store) checkRestore(job Job, m manifest) (result Result, err error) {
 		}
 
 		detail := f.newDetail()
-		detail.Earlier = s.describeEarlier(job.Upload, i, *f)
+		detail.Earlier = s.describeEarlier(job, i, *f)
 		detail.KeepsFiles = detail.KeepsFiles || f.wasChangedSince()
 		if _, err := f.findLosses(&detail, nil, job); err != nil {
 			return result, err

@@ -85,6 +85,9 @@ func NewTarget(in installation.Installation, dirs []string) Target {
 		if app.DeclaredIn != "" {
 			add(app.Source, isConfigTrusted && !isWritable(app.DeclaredIn))
 		}
+		if known, found := installation.FindKnownArchive(app); found {
+			t.Known = append(t.Known, known)
+		}
 		usesHostsWorkDir := filepath.Dir(app.WorkDir) == app.AppBase.WorkDir
 		t.Applications = append(t.Applications, Application{Name: app.Name, Source: app.Source, Form: app.Form,
 			DeclaredIn: app.DeclaredIn, AppBase: app.AppBase.Dir, Unpacked: app.Unpacked, IsReplicated: app.Sessions == installation.StorageReplicated,

@@ -121,7 +121,12 @@ func findUnpackState(war, dir string) installation.UnpackState {
 }
 
 // archiveIndex holds the files of an archive by their paths.
-type archiveIndex map[string]*installation.ArchiveEntry
+type archiveIndex map[string]*indexEntry
+
+type indexEntry struct {
+	installation.ArchiveEntry
+	position int // in the result of installation.ListEntries
+}
 
 // readIndex lists the files of a WAR file. The index of a missing or damaged file is empty.
 func readIndex(war *handle, err error) archiveIndex {
@@ -140,8 +145,8 @@ func readIndex(war *handle, err error) archiveIndex {
 	}
 
 	index := archiveIndex{}
-	for _, entry := range installation.ListEntries(archive) {
-		index[entry.Name] = &entry
+	for i, entry := range installation.ListEntries(archive) {
+		index[entry.Name] = &indexEntry{entry, i}
 	}
 	return index
 }
@@ -201,21 +206,43 @@ func (f manifestItem) archiveOf(dir entry) string {
 	return dir.Path + ".war"
 }
 
+// findKnown returns the known checksums of the installed archive, or the zero value if the archive has changed since. They are
+// not used if the upload is that same archive, because an administrator may repeat a deployment to repair damaged files.
+func (f manifestItem) findKnown(t Target) installation.KnownArchive {
+	archive, err := openEntry(f.Path)
+	if err != nil {
+		return installation.KnownArchive{}
+	}
+	defer archive.close()
+	for _, known := range t.Known {
+		if known.Stamp == archive.stamp() && known.SHA256 != f.SHA256 {
+			return known
+		}
+	}
+	return installation.KnownArchive{}
+}
+
 // findLosses adds the files to a Detail that exist only in the directories that the item removes. uploaded is the index of
 // the new WAR file. It returns the files from the installed WAR file that were edited or removed.
 func (f manifestItem) findLosses(detail *Detail, uploaded archiveIndex, job Job) (edited []string, err error) {
+	known := f.findKnown(job.Target)
 	for _, dir := range f.entries()[1:] {
 		if !isDir(dir.Path) {
 			continue
 		}
 		installed, state := readIndex(openEntry(f.archiveOf(dir))), findUnpackState(f.archiveOf(dir), dir.Path)
+		isUnedited := func(name string, file *handle) bool {
+			entry := installed[name]
+			isKnown := entry != nil && f.archiveOf(dir) == f.Path && known.IsUnedited(entry.position, file.stamp())
+			return isKnown || installed.has(name, file)
+		}
 		isIgnored := func(name string) bool {
 			return installation.IsTransient(name) || drift.IsExcludedBelow(job.Target.Compared, dir.Alias, filepath.Join(dir.Alias, name))
 		}
 
 		err := walkFiles(dir.Path, func(_, file *handle, name string) error {
 			defer delete(installed, name)
-			if name == installation.WARTracker || installed.has(name, file) {
+			if name == installation.WARTracker || isUnedited(name, file) {
 				return nil
 			}
 			detail.KeepsFiles = true
