@@ -320,32 +320,52 @@ func TestOwnerReportsADirectoryThatItsServiceHasLost(t *testing.T) {
 	})
 }
 
-func TestFilesDeletedOnTheStandbyAreKept(t *testing.T) {
-	t.Run("failover", func(t *testing.T) { checkDeletedFileIsKept(t, false) })
-	t.Run("shutdown", func(t *testing.T) { checkDeletedFileIsKept(t, true) })
-}
-
-// checkDeletedFileIsKept hands the directory over without a comparison, after somebody has deleted a file on the standby.
-func checkDeletedFileIsKept(t *testing.T, hasFinalPass bool) {
+func TestFileDeletedOnTheStandbyIsKeptAfterAFailover(t *testing.T) {
 	old, next := newPair(t)
 
 	// The file must be older than the last common cut, which the sender stores when it ends.
 	since := old.await("the owner has a cut", func(r cluster.DirectoryReport) bool { return !r.CurrentAt.IsZero() }).CurrentAt
-	must(t, os.Remove(next.dir+"/first"))
 	old.write("second")
 	old.await("the owner has later cuts", func(r cluster.DirectoryReport) bool { return r.CurrentAt.Sub(since) > 2*time.Second })
-	if hasFinalPass && !old.runFinalPass(1) {
+	old.do(reconcile.MirrorIdle, 1)
+	next.becomeHead(2)
+	must(t, os.Remove(next.dir+"/first"))
+
+	if lost := followNewOwner(old, next); len(lost) != 1 || filepath.Base(lost[0]) != "first" {
+		t.Errorf("the lost files are %q", lost)
+	}
+}
+
+// A shutdown hands the directory over without a comparison.
+func TestFileDeletedOnTheStandbyIsSentAgain(t *testing.T) {
+	old, next := newPair(t)
+	old.write("second")
+	since := old.await("the owner has a cut", func(r cluster.DirectoryReport) bool { return !r.CurrentAt.IsZero() }).CurrentAt
+	old.await("the owner has later cuts", func(r cluster.DirectoryReport) bool { return r.CurrentAt.Sub(since) > 2*time.Second })
+	must(t, os.Remove(next.dir+"/first"))
+	if !old.runFinalPass(1) {
 		t.Fatal("the final pass has failed")
 	}
 	old.do(reconcile.MirrorIdle, 1)
 	next.becomeHead(2)
+	if _, err := os.Stat(next.dir + "/first"); err != nil {
+		t.Error(err)
+	}
 
+	// What the service deletes on the new owner is no loss.
+	must(t, os.Remove(next.dir+"/second"))
+	if lost := followNewOwner(old, next); len(lost) != 0 {
+		t.Errorf("the lost files are %q", lost)
+	}
+}
+
+// followNewOwner makes the former owner a standby in epoch 2, and returns its lost files.
+func followNewOwner(old, next *member) []string {
 	old.do(reconcile.MirrorReceive, 2)
 	next.do(reconcile.MirrorSend, 2)
 	old.await("the copy follows the new owner", func(r cluster.DirectoryReport) bool { return r.Record.Position.Epoch == 2 })
-	if kept, _ := filepath.Glob(old.disk + "/" + homeName + "/*/*/lost/*/first"); len(kept) != 1 {
-		t.Errorf("the lost files are %q", kept)
-	}
+	lost, _ := filepath.Glob(old.disk + "/" + homeName + "/*/*/lost/*/*")
+	return lost
 }
 
 func TestAdviceGivesTheServiceNoForeignFiles(t *testing.T) {

@@ -37,6 +37,9 @@ func (d *directory) receive(ctx context.Context, o order, in incoming) {
 
 	err = h.run(ctx)
 	r.flush()
+	if errors.Is(err, engine.ErrNoWatches) {
+		raiseWatchLimit()
+	}
 	if errors.Is(err, engine.ErrDamaged) {
 		_, storeErr := d.updateRecord(r.place, r.token, func(r *record) { r.Kind = cluster.CopyIncomplete })
 		err = errors.Join(err, storeErr)

@@ -53,8 +53,8 @@ type lastCut struct {
 	SenderBoot string   `json:"sender_boot,omitempty"`
 	LeftOut    []string `json:"left_out,omitempty"`
 
-	// IsVerified means that this member has sent the cut as a final pass, shortly after it had compared the whole copy.
-	IsVerified bool `json:"is_verified,omitempty"`
+	// IsFinal means that this member has sent the cut as a final pass.
+	IsFinal bool `json:"is_final,omitempty"`
 
 	// ID is label.ID on the receiver. On the sender, Offered is that of a later cut whose acknowledgment has not arrived.
 	ID      string `json:"id,omitempty"`
@@ -66,11 +66,11 @@ func (r record) isDeclaredAs(o cluster.MirrorRecord) bool {
 	return r.Cluster == o.Cluster && r.Declaration == o.Declaration
 }
 
-// keepsAllDifferences reports whether every file that the next comparison sets aside is a lost file. Unless a former owner has
-// compared the copy before it handed over, a file may be missing there because another program has deleted it.
+// keepsAllDifferences reports whether every file that the next comparison sets aside is a lost file. Without a final pass, nothing
+// has checked the copy before it went live, so a file may be missing there because another program has deleted it.
 func (r record) keepsAllDifferences() bool {
-	isUnverified := r.LastCut.SenderBoot != "" && !r.LastCut.IsVerified
-	return r.WasOffline || isUnverified
+	hasFailedOver := r.LastCut.SenderBoot != "" && !r.LastCut.IsFinal
+	return r.WasOffline || hasFailedOver
 }
 
 // redeclare replaces a record of another cluster or declaration by first. The two members then have no common cut.

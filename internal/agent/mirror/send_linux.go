@@ -30,8 +30,6 @@ const (
 	redialInterval = time.Second
 	// finalPassPatience is how long a final pass may begin again after a lost connection.
 	finalPassPatience = 10 * time.Second
-	// verificationLifetime is how long the comparison for a planned move counts. The service has to stop in that time.
-	verificationLifetime = 5 * time.Minute
 )
 
 // failureDelays apply after connections that end soon. Each of them costs a comparison of the whole tree.
@@ -101,12 +99,10 @@ func (d *directory) endFinalPass(epoch uint64, err error) {
 // A sender answers the calls of the helper that reads the owner's directory.
 type sender struct {
 	cutLog
-	requested   atomic.Uint64 // the latest order.Compare that the helper knows of
-	isVerifying atomic.Bool   // A planned move has requested a comparison that has not ended.
+	requested atomic.Uint64 // the latest order.Compare that the helper knows of
 
 	// Only handle uses the following fields.
 	hasCompared bool
-	verifiedAt  time.Time // when the latest comparison for a planned move ended
 	raisedAt    time.Time
 	number      uint64               // of the latest cut
 	foundAt     map[uint64]time.Time // by the number of a cut that is not acknowledged yet
@@ -200,9 +196,6 @@ func (s *sender) forwardOrders(ctx context.Context, wake <-chan struct{}, reques
 		if !o.continues(s.order) || !request.Final && !request.Compare {
 			continue
 		}
-		if request.Compare {
-			s.isVerifying.Store(true)
-		}
 		s.requested.Store(max(o.Compare, s.requested.Load()))
 		select {
 		case <-ctx.Done():
@@ -224,9 +217,6 @@ func (s *sender) handle(ctx context.Context, owner account, c call) (r reply, er
 
 	case methodCompared:
 		s.hasCompared = true
-		if wasVerifying := s.isVerifying.Swap(false); wasVerifying {
-			s.verifiedAt = time.Now()
-		}
 		number, writer := s.requested.Load(), s.findForeignWriter(ctx)
 		s.d.change(func(s *state) { s.report.Compared, s.report.ForeignWriter = number, writer })
 
@@ -278,7 +268,7 @@ func (s *sender) noteAcknowledged(cut engine.Cut) error {
 	s.anchor, s.anchoredAt = l.Number, clock.Now()
 
 	last := lastCut{Times: map[string]time.Time{s.d.cfg.Node: cut.SenderTime, s.order.Peer: cut.ReceiverTime}, SenderBoot: s.d.boot,
-		LeftOut: s.order.leftOut, IsVerified: cut.IsFinal && time.Since(s.verifiedAt) < verificationLifetime}
+		LeftOut: s.order.leftOut, IsFinal: cut.IsFinal}
 	stored, err := s.add(last, cut, func(*record) {})
 	if err != nil && !isFull(err) {
 		return err

@@ -261,6 +261,9 @@ func (c *comparison) removeExtras(entry comparedEntry) error {
 func (r *receiver) compareEntry(m message) (message, error) {
 	same, differs := message{}, message{kind: kindDiffers}
 	dir, own, err := r.cursor.stat(m.path)
+	if err == nil && own.isDir() {
+		err = r.watch(dir, m.path) // The entries in the directory come later.
+	}
 	if err != nil {
 		return same, err
 	}

@@ -156,6 +156,7 @@ type pair struct {
 	ended          chan struct{} // closed when either side has returned
 
 	mu                  sync.Mutex
+	hold                chan struct{} // see holdCuts
 	common, acked       Cut
 	comparisons         int
 	wireBytes           int
@@ -190,6 +191,11 @@ func (p pairSender) Writers() ([]Writer, error) {
 	return FindWriters(p.root)
 }
 func (p pairSender) Label(isFinal bool) ([]byte, error) {
+	var hold chan struct{}
+	if p.locked(func() { hold = p.hold }); hold != nil {
+		<-hold
+		<-hold
+	}
 	return fmt.Append(nil, "final=", isFinal), nil
 }
 func (p pairSender) Acknowledged(c Cut) error       { p.locked(func() { p.acked = c }); return nil }

@@ -26,9 +26,9 @@ var (
 	ErrObstructed    = errors.New("the copy has a mount or another account's directory in the way")
 	ErrProtocol      = errors.New("the other side violated the mirror protocol")
 
-	// ErrDamaged means that a publication could not be completed because another process removed a file of the copy.
-	// The plan is discarded, and the copy is incomplete until the next cut.
-	ErrDamaged = errors.New("the copy was damaged during a publication")
+	// ErrDamaged means that another process has changed very many files of the copy, or one that was about to be
+	// patched. Any plan is discarded, and the copy is incomplete until the next cut.
+	ErrDamaged = errors.New("another process has changed the copy")
 )
 
 // A Directory is the mirrored directory on one machine. The caller closes its files.

@@ -191,18 +191,18 @@ func TestEverythingIsLostWithoutProof(t *testing.T) {
 func TestRoutineComparisonSetsAsideForeignChanges(t *testing.T) {
 	p := newPair(t)
 	p.source.write("changed", "source")
-	p.source.write("removed/file", "source")
-	p.source.write("other type", "source")
+	p.source.write("dir/file", "source")
 	p.start()
 	p.sync()
-	p.copy.write("changed", "foreign")
-	p.copy.write("extra/file", "foreign")
-	check(os.RemoveAll(p.copy.path("removed")))
-	check(os.Remove(p.copy.path("other type")))
-	p.copy.write("other type/file", "foreign")
+
+	// A write through a hard link that is outside the directory causes no event there.
+	outside := string(p.copy) + "/link"
+	check(os.Link(p.copy.path("changed"), outside))
+	check(os.WriteFile(outside, []byte("foreign"), 0o644))
+	check(os.Chmod(p.copy.path("dir"), 0o700))
 	p.compareNow()
 	p.requireEqual()
-	p.requireSetAside(LostDirectory, "changed", "foreign", "extra/file", "foreign", "other type/file", "foreign")
+	p.requireSetAside(LostDirectory, "changed", "foreign")
 }
 
 func TestRoutineComparisonBesideWriterLosesNothing(t *testing.T) {

@@ -45,7 +45,7 @@ const (
 const (
 	kindEnd     kind = iota + 32
 	kindDiffers      // index of the entry; flagMissing, flagOtherType, or flagDoubtful with the sum of a small file
-	kindName         // path
+	kindName         // path; flagMissing if everything at and below it must be sent again
 	kindWorking      // It is sent at any time, and shows that the receiver makes progress.
 )
 

@@ -299,7 +299,7 @@ func (p *publication) fateOf(dir int, q string, old status, planned fate) fate {
 	switch {
 	case !old.isMirrored():
 		return fateDeleted
-	case isNew, p.whyLeftOut(dir, q, old) != "":
+	case isNew, p.hasForeignChange(q), p.whyLeftOut(dir, q, old) != "":
 		return fateLost
 	}
 	return planned
@@ -332,12 +332,15 @@ func (p *publication) dispose(dir int, q string, old status, planned fate) error
 		if err != nil {
 			return err
 		}
-		if err := unix.Unlinkat(dir, name, unix.AT_REMOVEDIR); err != nil && err != unix.ENOTEMPTY {
+		if err := unix.Unlinkat(dir, name, unix.AT_REMOVEDIR); err == nil {
+			p.noteOwnChange(q)
+		} else if err != unix.ENOTEMPTY {
 			return &os.PathError{Op: "rmdir", Path: q, Err: err}
 		}
 		return nil
 	}
 
+	defer p.noteOwnChange(q)
 	fate := p.fateOf(dir, q, old, planned)
 	if fate == fateDeleted || p.isStagedAgain(dir, q, old) {
 		if err := unix.Unlinkat(dir, name, 0); err != nil {
@@ -393,6 +396,9 @@ func (p *publication) isStagedAgain(dir int, q string, old status) bool {
 
 // placeAll renames the staged files into the copy, patches files, and sets the attributes of directories.
 func (p *publication) placeAll() error {
+	if err := p.watchDirectories(); err != nil {
+		return err
+	}
 	err := p.walkSpool(p.spool, putName, p.root, ".", func(spoolDir, dir int, q string, staged, old status) error {
 		// Only a removal explains a change between a file and a directory, and the removals are over.
 		fate := p.usualFate()
@@ -407,6 +413,7 @@ func (p *publication) placeAll() error {
 		if err := unix.Renameat(spoolDir, path.Base(q), dir, path.Base(q)); err != nil {
 			return &os.PathError{Op: "rename", Path: q, Err: err}
 		}
+		p.noteOwnChange(q)
 		return nil
 	})
 	if err != nil {
@@ -417,11 +424,14 @@ func (p *publication) placeAll() error {
 	c := p.newCursor()
 	defer c.reset()
 	for q, patch := range p.Patches {
-		if err := p.applyPatch(c, q, patch); isOutOfReach(err) {
+		if p.hasForeignChange(q) {
+			damage = fmt.Errorf("%w: %q was changed", ErrDamaged, q)
+		} else if err := p.applyPatch(c, q, patch); isOutOfReach(err) {
 			damage = fmt.Errorf("%w: %q is missing", ErrDamaged, q)
 		} else if err != nil {
 			return fmt.Errorf("patching %q: %w", q, err)
 		}
+		p.noteOwnChange(q)
 	}
 
 	for q, a := range p.Directories {

@@ -22,6 +22,8 @@ type replica struct {
 	*tree
 	work   int // locked
 	buffer [blockSize]byte
+	// watcher finds foreign changes. It is nil while an interrupted plan is finished, which a comparison follows.
+	watcher *watcher
 
 	steps      atomic.Uint64
 	isFlushing atomic.Bool
@@ -171,10 +173,19 @@ func (r *receiver) endAnswer(m message) error {
 	return r.flushAnswer()
 }
 
-func (r *receiver) run(in inbox) error {
+func (r *receiver) run(in inbox) (err error) {
 	if err := r.finishPlan(r.agent.BeforePublish, r.agent.Published); err != nil {
 		return err
 	}
+
+	if r.watcher, err = newWatcher(rewritten, maxForeignChanges, r.isLocal); err != nil {
+		return err
+	}
+	defer r.watcher.close()
+	if err := r.watch(r.root, "."); err != nil {
+		return err
+	}
+
 	for {
 		m, err := in.read()
 		if err != nil {
@@ -309,7 +320,14 @@ func (r *receiver) cut(m message) (isPublished bool, err error) {
 	if len(m.data) > maxLabel {
 		return false, violation("the label has %d bytes", len(m.data))
 	}
-	if stale := r.stage.stale; len(stale) > 0 {
+	foreign, err := r.stage.undoForeignChanges()
+	if err != nil {
+		return false, err
+	}
+	if stale := r.stage.stale; len(stale)+len(foreign) > 0 {
+		for _, p := range foreign {
+			r.answer(message{kind: kindName, path: p, flags: flagMissing})
+		}
 		for p := range stale {
 			r.answer(message{kind: kindName, path: p})
 		}

@@ -286,7 +286,7 @@ func (s *sender) catchUp() (err error) {
 	if s.watcher != nil {
 		s.watcher.close()
 	}
-	if s.watcher, err = newWatcher(s.tuning.maxDirty, s.isLocal); err != nil {
+	if s.watcher, err = newWatcher(rewritten|unix.IN_ATTRIB, s.tuning.maxDirty, s.isLocal); err != nil {
 		return err
 	}
 	s.sums, s.silent, s.hasSent = map[string]*blockSums{}, newSilentChanges(), true
@@ -371,13 +371,17 @@ func (s *sender) tryCut(instant int64, isFinal bool) (bool, error) {
 		return false, err
 	}
 
-	// The receiver could not patch these files, because its copies are not what the sender remembered.
+	// The copies of these files are not what the sender remembered.
 	for _, m := range stale {
 		if !isValidPath(m.path) {
 			return false, violation("invalid path %q", m.path)
 		}
 		delete(s.sums, m.path)
-		s.watcher.mark(m.path, suspected)
+		if m.has(flagMissing) {
+			s.watcher.mark(m.path, newDirectory)
+		} else {
+			s.watcher.mark(m.path, suspected)
+		}
 	}
 	if len(stale) > 0 {
 		return false, nil

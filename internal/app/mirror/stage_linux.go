@@ -52,6 +52,7 @@ type stage struct {
 
 	file        *stagedFile
 	stale       map[string]bool // files that could not be patched
+	requested   map[string]bool // paths that the sender has been asked to replace after a foreign change
 	patchCount  int
 	patchBlocks int
 	unchecked   int64 // bytes that may be written before the free space is checked again
@@ -71,7 +72,7 @@ func openStage(r *receiver) (*stage, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &stage{receiver: r, since: fileClock(), spool: spool, isEmpty: true, stale: map[string]bool{},
+	s := &stage{receiver: r, since: fileClock(), spool: spool, isEmpty: true, stale: map[string]bool{}, requested: map[string]bool{},
 		plan: plan{Directories: map[string]attributes{}, Patches: map[string]*patch{}},
 		lost: marks{spool: spool, name: loseName}, removed: marks{spool: spool, name: removeName},
 		staged: newCursor(spool, openDir), staging: newCursor(spool, makeDir)}
@@ -150,20 +151,7 @@ func (s *stage) protect(dir int, p string, old status, isSuspect bool) error {
 	if isSuspect || !s.isExpendable(old) {
 		return s.lost.add(p)
 	}
-	fd, err := s.enter(dir, path.Base(p), p)
-	if isOutOfReach(err) {
-		return nil
-	} else if err != nil {
-		return err
-	}
-	defer unix.Close(fd)
-	return forEachName(fd, func(name string) error {
-		st, err := statAt(fd, name)
-		if err != nil {
-			return err
-		}
-		return s.protect(fd, join(p, name), st, false)
-	})
+	return s.forEachEntry(dir, p, func(fd int, child string, st status) error { return s.protect(fd, child, st, false) })
 }
 
 func (s *stage) lose(p string) error {
@@ -566,7 +554,7 @@ func (s *stage) settlePatch(p string, patch *patch) (isInPlace bool, err error) 
 	}
 	defer unix.Close(base)
 	if !st.isSameFile(patch.base) || st.ctime != patch.base.ctime || st.size != patch.base.size {
-		return false, errors.New("another process has changed the copy")
+		return false, errors.New("another process has changed the file")
 	}
 
 	if dir, err = s.staging.open(patchName); err != nil {

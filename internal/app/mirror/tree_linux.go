@@ -361,20 +361,36 @@ func isOutOfReach(err error) bool {
 	return isObstacle || err == errGone
 }
 
-// walk calls visit for everything below the directory p in dir, except for the contents of left-out directories.
-func (t *tree) walk(dir int, p string, visit func(p string, st status) error) error {
-	fd, err := t.enter(dir, path.Base(p), p)
+// within calls use with the directory p, which is in parent. It does nothing if the mirror does not enter p.
+func (t *tree) within(parent int, p string, use func(dir int) error) error {
+	dir, err := t.enter(parent, path.Base(p), p)
 	if isOutOfReach(err) {
 		return nil
 	} else if err != nil {
 		return err
 	}
-	defer unix.Close(fd)
-	return forEachName(fd, func(name string) error {
-		child := join(p, name)
-		st, err := statAt(fd, name)
-		if err != nil || t.isLocal(child) {
-			return err
+	defer unix.Close(dir)
+	return use(dir)
+}
+
+// forEachEntry is like within, and calls visit with the path and the status of each name in the directory.
+func (t *tree) forEachEntry(parent int, p string, visit func(dir int, child string, st status) error) error {
+	return t.within(parent, p, func(dir int) error {
+		return forEachName(dir, func(name string) error {
+			st, err := statAt(dir, name)
+			if err != nil {
+				return err
+			}
+			return visit(dir, join(p, name), st)
+		})
+	})
+}
+
+// walk calls visit for everything below the directory p in dir, except for the contents of left-out directories.
+func (t *tree) walk(dir int, p string, visit func(p string, st status) error) error {
+	return t.forEachEntry(dir, p, func(fd int, child string, st status) error {
+		if t.isLocal(child) {
+			return nil
 		}
 		if err := visit(child, st); err != nil || !st.isDir() {
 			return err

@@ -20,6 +20,8 @@ const (
 	renamed  events = unix.IN_CREATE | unix.IN_DELETE | unix.IN_MOVE
 	modified events = unix.IN_MODIFY
 	closed   events = unix.IN_CLOSE_WRITE
+	// rewritten has every event that can change the content at a path.
+	rewritten = renamed | modified | closed
 	// suspected is no flag of inotify. The sender itself has found a reason to read the whole file.
 	suspected events = 1 << 20
 	// absent is no flag of inotify either. The copy is known to lack the file.
@@ -35,6 +37,7 @@ func (e events) replacesDirectory() bool { return e&unix.IN_ISDIR != 0 && e&rena
 type watcher struct {
 	file     *os.File
 	fd       int
+	mask     events
 	maxDirty int
 	isLocal  func(p string) bool
 	done     chan struct{}
@@ -47,12 +50,12 @@ type watcher struct {
 	buffer        [64 << 10]byte
 }
 
-func newWatcher(maxDirty int, isLocal func(p string) bool) (*watcher, error) {
+func newWatcher(mask events, maxDirty int, isLocal func(p string) bool) (*watcher, error) {
 	fd, err := unix.InotifyInit1(unix.IN_NONBLOCK | unix.IN_CLOEXEC)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrNoWatches, err)
 	}
-	w := &watcher{file: os.NewFile(uintptr(fd), "inotify"), fd: fd, maxDirty: maxDirty, isLocal: isLocal,
+	w := &watcher{file: os.NewFile(uintptr(fd), "inotify"), fd: fd, mask: mask, maxDirty: maxDirty, isLocal: isLocal,
 		done: make(chan struct{}),
 		dirs: map[int32]string{}, dirty: map[string]events{}}
 	raw, err := w.file.SyscallConn()
@@ -83,8 +86,7 @@ func (w *watcher) close() {
 func (w *watcher) add(dir int, p string) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	const mask = uint32(renamed|modified|closed) | unix.IN_ATTRIB | unix.IN_EXCL_UNLINK
-	wd, err := unix.InotifyAddWatch(w.fd, "/proc/self/fd/"+strconv.Itoa(dir), mask)
+	wd, err := unix.InotifyAddWatch(w.fd, "/proc/self/fd/"+strconv.Itoa(dir), uint32(w.mask)|unix.IN_EXCL_UNLINK)
 	switch {
 	case err == unix.ENOSPC:
 		return fmt.Errorf("%w after %d directories", ErrNoWatches, len(w.dirs))
@@ -156,6 +158,13 @@ func (w *watcher) mark(p string, e events) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.note(p, e)
+}
+
+// unmark drops the events that a path has had so far.
+func (w *watcher) unmark(p string) {
+	w.lock()
+	defer w.mu.Unlock()
+	delete(w.dirty, p)
 }
 
 // state returns the number of changed paths, and when the kernel last reported one.
