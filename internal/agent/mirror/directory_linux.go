@@ -341,7 +341,7 @@ func (d *directory) store(ctx context.Context, o order) error {
 		//safeguard:mirror-stores-outdated-record
 		if r.MirrorRecord == o.basis {
 			r.redeclare(o.Record)
-			r.MirrorRecord = o.Record
+			r.MirrorRecord, r.OwesFinalPass = o.Record, true
 		}
 	})
 	if err == nil {

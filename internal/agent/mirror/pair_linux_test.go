@@ -320,28 +320,45 @@ func TestOwnerReportsADirectoryThatItsServiceHasLost(t *testing.T) {
 	})
 }
 
-func TestFileDeletedOnTheStandbyIsKeptAfterAFailover(t *testing.T) {
-	old, next := newPair(t)
+// newSettledPair returns a pair whose files "first" and "second" are older than the last common cut.
+func newSettledPair(t *testing.T) (owner, standby *member) {
+	owner, standby = newPair(t)
+	since := owner.await("the owner has a cut", func(r cluster.DirectoryReport) bool { return !r.CurrentAt.IsZero() }).CurrentAt
+	owner.write("second")
+	owner.await("the owner has later cuts", func(r cluster.DirectoryReport) bool { return r.CurrentAt.Sub(since) > 2*time.Second })
+	return owner, standby
+}
 
-	// The file must be older than the last common cut, which the sender stores when it ends.
-	since := old.await("the owner has a cut", func(r cluster.DirectoryReport) bool { return !r.CurrentAt.IsZero() }).CurrentAt
-	old.write("second")
-	old.await("the owner has later cuts", func(r cluster.DirectoryReport) bool { return r.CurrentAt.Sub(since) > 2*time.Second })
+func TestFileDeletedOnTheStandbyIsKeptAfterAFailover(t *testing.T) {
+	old, next := newSettledPair(t)
 	old.do(reconcile.MirrorIdle, 1)
 	next.becomeHead(2)
 	must(t, os.Remove(next.dir+"/first"))
 
-	if lost := followNewOwner(old, next); len(lost) != 1 || filepath.Base(lost[0]) != "first" {
+	if lost := followNewOwner(old, next, 2); len(lost) != 1 || filepath.Base(lost[0]) != "first" {
+		t.Errorf("the lost files are %q", lost)
+	}
+}
+
+func TestOwnerThatIsLostBeforeItsFirstCutKeepsAllFiles(t *testing.T) {
+	first, second := newSettledPair(t)
+	if !first.runFinalPass(1) {
+		t.Fatal("the final pass has failed")
+	}
+	first.do(reconcile.MirrorIdle, 1)
+	second.becomeHead(2)
+
+	second.do(reconcile.MirrorIdle, 2)
+	must(t, os.Remove(first.dir+"/first"))
+	first.becomeHead(3)
+	if lost := followNewOwner(second, first, 3); len(lost) != 1 || filepath.Base(lost[0]) != "first" {
 		t.Errorf("the lost files are %q", lost)
 	}
 }
 
 // A shutdown hands the directory over without a comparison.
 func TestFileDeletedOnTheStandbyIsSentAgain(t *testing.T) {
-	old, next := newPair(t)
-	old.write("second")
-	since := old.await("the owner has a cut", func(r cluster.DirectoryReport) bool { return !r.CurrentAt.IsZero() }).CurrentAt
-	old.await("the owner has later cuts", func(r cluster.DirectoryReport) bool { return r.CurrentAt.Sub(since) > 2*time.Second })
+	old, next := newSettledPair(t)
 	must(t, os.Remove(next.dir+"/first"))
 	if !old.runFinalPass(1) {
 		t.Fatal("the final pass has failed")
@@ -354,16 +371,16 @@ func TestFileDeletedOnTheStandbyIsSentAgain(t *testing.T) {
 
 	// What the service deletes on the new owner is no loss.
 	must(t, os.Remove(next.dir+"/second"))
-	if lost := followNewOwner(old, next); len(lost) != 0 {
+	if lost := followNewOwner(old, next, 2); len(lost) != 0 {
 		t.Errorf("the lost files are %q", lost)
 	}
 }
 
-// followNewOwner makes the former owner a standby in epoch 2, and returns its lost files.
-func followNewOwner(old, next *member) []string {
-	old.do(reconcile.MirrorReceive, 2)
-	next.do(reconcile.MirrorSend, 2)
-	old.await("the copy follows the new owner", func(r cluster.DirectoryReport) bool { return r.Record.Position.Epoch == 2 })
+// followNewOwner makes the former owner a standby in an epoch, and returns its lost files.
+func followNewOwner(old, next *member, epoch uint64) []string {
+	old.do(reconcile.MirrorReceive, epoch)
+	next.do(reconcile.MirrorSend, epoch)
+	old.await("the copy follows the new owner", func(r cluster.DirectoryReport) bool { return r.Record.Position.Epoch == epoch })
 	lost, _ := filepath.Glob(old.disk + "/" + homeName + "/*/*/lost/*/*")
 	return lost
 }

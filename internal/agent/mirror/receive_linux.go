@@ -149,7 +149,7 @@ func (r *receiver) notePublished(cut engine.Cut) error {
 
 // setCut makes the record describe a copy in which a cut has been published.
 func (r *record) setCut(l label, cut engine.Cut) {
-	r.Kind, r.Position = cluster.CopyComplete, l.Position
+	r.Kind, r.Position, r.OwesFinalPass = cluster.CopyComplete, l.Position, false
 	if cut.IsFinal {
 		r.Kind = cluster.CopyHead
 	}

@@ -44,6 +44,9 @@ type record struct {
 	LastCut     lastCut `json:"last_cut,omitzero"`
 	// WasOffline means that the group has been offline since LastCut, so that an administrator may have restored older files.
 	WasOffline bool `json:"was_offline,omitempty"`
+	// OwesFinalPass is set before a start, and lasts until this member has handed over with a final pass or has received a cut.
+	// Without that pass, nothing has checked the other copy before it went live. Another program may have deleted a file there.
+	OwesFinalPass bool `json:"owes_final_pass,omitempty"`
 }
 
 // lastCut describes the latest cut that a member has sent or published.
@@ -52,9 +55,6 @@ type lastCut struct {
 	// SenderBoot is the boot in which this member has sent the cut. It is empty on the receiver.
 	SenderBoot string   `json:"sender_boot,omitempty"`
 	LeftOut    []string `json:"left_out,omitempty"`
-
-	// IsFinal means that this member has sent the cut as a final pass.
-	IsFinal bool `json:"is_final,omitempty"`
 
 	// ID is label.ID on the receiver. On the sender, Offered is that of a later cut whose acknowledgment has not arrived.
 	ID      string `json:"id,omitempty"`
@@ -66,12 +66,8 @@ func (r record) isDeclaredAs(o cluster.MirrorRecord) bool {
 	return r.Cluster == o.Cluster && r.Declaration == o.Declaration
 }
 
-// keepsAllDifferences reports whether every file that the next comparison sets aside is a lost file. Without a final pass, nothing
-// has checked the copy before it went live, so a file may be missing there because another program has deleted it.
-func (r record) keepsAllDifferences() bool {
-	hasFailedOver := r.LastCut.SenderBoot != "" && !r.LastCut.IsFinal
-	return r.WasOffline || hasFailedOver
-}
+// keepsAllDifferences reports whether every file that the next comparison sets aside is a lost file.
+func (r record) keepsAllDifferences() bool { return r.WasOffline || r.OwesFinalPass }
 
 // redeclare replaces a record of another cluster or declaration by first. The two members then have no common cut.
 func (r *record) redeclare(first cluster.MirrorRecord) {

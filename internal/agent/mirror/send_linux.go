@@ -268,8 +268,8 @@ func (s *sender) noteAcknowledged(cut engine.Cut) error {
 	s.anchor, s.anchoredAt = l.Number, clock.Now()
 
 	last := lastCut{Times: map[string]time.Time{s.d.cfg.Node: cut.SenderTime, s.order.Peer: cut.ReceiverTime}, SenderBoot: s.d.boot,
-		LeftOut: s.order.leftOut, IsFinal: cut.IsFinal}
-	stored, err := s.add(last, cut, func(*record) {})
+		LeftOut: s.order.leftOut}
+	stored, err := s.add(last, cut, func(r *record) { r.OwesFinalPass = !cut.IsFinal })
 	if err != nil && !isFull(err) {
 		return err
 	}
