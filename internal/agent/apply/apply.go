@@ -140,7 +140,7 @@ func (l *Leader) apply(ctx context.Context, req api.ApplyRequest, from *backup.B
 			return api.Reply{}, err
 		}
 		findings.warnings = append(findings.warnings, warnings...)
-		if err := l.checkMirrors(ctx, st, next, req.MirrorFrom, &findings); err != nil {
+		if err := l.checkMirrors(ctx, st, old, next, req.MirrorFrom, &findings); err != nil {
 			return api.Reply{}, err
 		}
 	}

@@ -17,18 +17,23 @@ import (
 )
 
 // checkMirrors checks the directories that next adds to mirrored_data, and notes in findings from where they are copied.
-func (l *Leader) checkMirrors(ctx context.Context, st cluster.State, next config.Cluster, from string, findings *preflightResult) error {
+func (l *Leader) checkMirrors(ctx context.Context, st cluster.State, old, next config.Cluster, from string, findings *preflightResult) error {
 	for _, g := range next.Groups {
 		gs := st.Groups[g.Name]
 		if _, exists := st.Groups[g.Name]; !exists {
 			gs.FoundRunningOn = findings.runningOn[g.Name]
 		}
 
+		var before config.Group
+		if i := slices.IndexFunc(old.Groups, func(o config.Group) bool { return o.Name == g.Name }); i >= 0 {
+			before = old.Groups[i]
+		}
+
 		for _, path := range g.MirroredData {
 			if _, isDeclared := gs.Mirror.Directories[path]; isDeclared {
 				continue
 			}
-			c := mirrorCheck{leader: l, group: g, path: path, members: st.PossibleOwners(g.GroupPolicy), source: cmp.Or(from, gs.MirrorSource(path)),
+			c := mirrorCheck{leader: l, group: g, before: before, path: path, members: st.PossibleOwners(g.GroupPolicy), source: cmp.Or(from, gs.MirrorSource(path)),
 				isChosen: from != ""}
 			if err := c.run(ctx); err != nil {
 				return err
@@ -58,6 +63,7 @@ func (l *Leader) checkMirrors(ctx context.Context, st cluster.State, next config
 type mirrorCheck struct {
 	leader  *Leader
 	group   config.Group
+	before  config.Group // The current configuration of the group, which is empty if the group is new.
 	path    string
 	members []string
 	// source is the member whose files count, or "" if the group has never run. isChosen means that the cluster would not know
@@ -102,14 +108,29 @@ func (c *mirrorCheck) run(ctx context.Context) error {
 			return err
 		}
 		if compared.Lacked != "" {
-			command := fmt.Sprintf("hactl group data %s --mirrored %s --from", c.group.Name, text.QuotePath(c.path))
 			return api.Errorf(api.CodeRefused, fmt.Sprintf("nothing was changed. If the group is new, first protect it without this directory. "+
-				"To choose the member whose files the users need, run `%[1]s %[2]s` or `%[1]s %[3]s`. The files that only the other member has are set aside, "+
-				"and never deleted", command, c.source, other),
+				"To choose the member whose files the users need, run `%[1]s --from %[2]s` or `%[1]s --from %[3]s`. "+
+				"The files that only the other member has are set aside, and never deleted", c.formatDeclaration(), c.source, other),
 				"%s has files in %s that %s lacks or has only in an older version, such as %s", other, c.path, c.source, compared.Lacked)
 		}
 	}
 	return nil
+}
+
+// formatDeclaration returns the command that declares all data directories that the group is about to get.
+func (c *mirrorCheck) formatDeclaration() string {
+	command := "hactl group data " + c.group.Name
+	addOptions := func(option string, dirs, declared []string) {
+		for _, dir := range dirs {
+			if !slices.Contains(declared, dir) {
+				command += " " + option + " " + text.QuotePath(dir)
+			}
+		}
+	}
+	addOptions("--mirrored", c.group.MirroredData, c.before.MirroredData)
+	addOptions("--shared", c.group.SharedData, c.before.SharedData)
+	addOptions("--local", c.group.LocalData, c.before.LocalData)
+	return command
 }
 
 // query returns an error unless the directory can be mirrored on a member.
