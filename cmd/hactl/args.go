@@ -118,6 +118,16 @@ func rejectRepeatedFlags(c *cli.Context) error {
 	return nil
 }
 
+// readList returns the values of a repeatable flag, each of which may also be a list with commas.
+func readList(c *cli.Context, flag string) (values []string) {
+	for _, list := range c.StringSlice(flag) {
+		for value := range strings.SplitSeq(list, ",") {
+			values = append(values, strings.TrimSpace(value))
+		}
+	}
+	return values
+}
+
 // parseNameList splits a list at commas and spaces, and returns the sorted, distinct names.
 func parseNameList(list string) []string {
 	return slices.Compact(

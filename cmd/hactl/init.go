@@ -56,7 +56,7 @@ func initCommand(e *env) *cli.Command {
 					return err
 				}
 			}
-			if cmd.setup, err = parseNodeSetup(c, c.StringSlice("address")); err != nil {
+			if cmd.setup, err = parseNodeSetup(c, readList(c, "address")); err != nil {
 				return err
 			}
 			return cmd.run(c.Context)

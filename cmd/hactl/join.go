@@ -54,7 +54,7 @@ func joinCommand(e *env) *cli.Command {
 			}
 			waitCtx, cancel := e.withTimeout(c.Context, timeout)
 			defer cancel()
-			addresses, err := cmd.ownAddresses(waitCtx, c.StringSlice("address"))
+			addresses, err := cmd.ownAddresses(waitCtx, readList(c, "address"))
 			if err != nil {
 				return err
 			}

@@ -103,6 +103,10 @@ func (e *env) newApp() *cli.App {
 		ExitErrHandler: func(*cli.Context, error) {}, // Only main may exit.
 		Action:         handleUnknownCommand,
 		Before:         func(c *cli.Context) error { return cmp.Or(rejectEmptyFlags(c, c.App.Flags), e.parseGlobalFlags(c)) },
+
+		// A path may contain a comma. See readList for the options that take lists.
+		DisableSliceFlagSeparator: true,
+
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "config", Value: e.Config,
 				Usage: "Read the socket path and the node certificates from `FILE`"},

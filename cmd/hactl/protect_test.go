@@ -85,12 +85,19 @@ func newProtectBackend() *apitest.Backend {
 
 // runProtect runs `hactl protect`. If answer is not empty, a user types it on a terminal.
 func runProtect(t *testing.T, d *fixture, answer string, args ...string) int {
+	inspect := func(_ context.Context, units []string, _ *url.URL) (protect.Machine, error) {
+		return inspectTestService(t, units[0])
+	}
+	return runProtectWith(t, d, inspect, answer, args...)
+}
+
+// runProtectWith is like runProtect on the machine that inspect describes.
+func runProtectWith(t *testing.T, d *fixture, inspect func(context.Context, []string, *url.URL) (protect.Machine, error), answer string,
+	args ...string) int {
 	e := d.env()
 	e.In, e.Interactive = strings.NewReader(answer+"\n"), answer != ""
 	e.Commands = []func(*env) *cli.Command{func(e *env) *cli.Command {
-		return newProtectCommand(protectCmd{env: e, inspect: func(_ context.Context, units []string, _ *url.URL) (protect.Machine, error) {
-			return inspectTestService(t, units[0])
-		}})
+		return newProtectCommand(protectCmd{env: e, inspect: inspect})
 	}}
 	return e.run(testContext(t), append([]string{"protect"}, args...))
 }

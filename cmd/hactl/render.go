@@ -29,7 +29,7 @@ func renderCommand(e *env) *cli.Command {
 				if !v.ForApache {
 					v.Render = v.serverXML
 				}
-				if err := v.parseHosts(c.StringSlice("address")); err != nil {
+				if err := v.parseHosts(readList(c, "address")); err != nil {
 					return err
 				}
 				if err := v.validateFlags(); err != nil {
@@ -88,22 +88,20 @@ func limitFlags() []cli.Flag {
 }
 
 func parseRenderFlags(c *cli.Context) confgen.Options {
-	return confgen.Options{Group: c.String("group"), Paths: splitPaths(c.StringSlice("path")), AJP: c.Int("ajp-port"),
+	return confgen.Options{Group: c.String("group"), Paths: trimPaths(readList(c, "path")), AJP: c.Int("ajp-port"),
 		HTTP: c.Int("http-port"), HTTPS: c.Int("https-port"), Replicate: c.Bool("replicate-sessions"),
 		System: text.System(cmp.Or(c.String("os"), text.Local.Choose("linux", "windows"))),
 		Timeouts: confgen.Timeouts{Ping: c.Duration("ping-timeout"), Reply: c.Duration("reply-timeout"),
 			Retry: c.Duration("retry")}}
 }
 
-// splitPaths returns the context paths in the values of --path, each of which may be a comma-separated list.
-func splitPaths(values []string) (paths []string) {
-	for _, value := range values {
-		for path := range strings.SplitSeq(value, ",") {
-			if len(path) > 1 {
-				path = strings.TrimSuffix(path, "/")
-			}
-			paths = append(paths, path)
+// trimPaths returns context paths without a slash at their end.
+func trimPaths(values []string) (paths []string) {
+	for _, path := range values {
+		if len(path) > 1 {
+			path = strings.TrimSuffix(path, "/")
 		}
+		paths = append(paths, path)
 	}
 	return paths
 }

@@ -162,7 +162,7 @@ func (cmd *restoreCmd) chooseNodeSetup(c *cli.Context) (nodeSetup, error) {
 	if name, err = cmd.ChooseMember(name, c.IsSet("name")); err != nil {
 		return nodeSetup{}, err
 	}
-	addresses := c.StringSlice("address")
+	addresses := readList(c, "address")
 	if len(addresses) == 0 {
 		addresses = cmd.OwnAddressesOf(name)
 	}

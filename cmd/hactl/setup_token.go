@@ -29,7 +29,7 @@ func prepareTokenCommand(e *env) *cli.Command {
 			&cli.DurationFlag{Name: "ttl", Value: 24 * time.Hour, Usage: "Time after which the token expires, at most 7d"},
 		},
 		Action: withoutArgs(func(c *cli.Context) error {
-			return e.prepareToken(c.StringSlice("member"), c.StringSlice("witness"), c.Duration("ttl"))
+			return e.prepareToken(readList(c, "member"), readList(c, "witness"), c.Duration("ttl"))
 		})}
 }
 
