@@ -12,6 +12,11 @@ func logDeployment(file, between string) string {
 	return rename(recorded("redeployment", "Deploying web application")) + between + rename(recorded("redeployment", "has finished"))
 }
 
+// logDeploying returns the line with which the deployment of a WAR file at any path begins.
+func logDeploying(war string) string {
+	return strings.Replace(recorded("redeployment", "Deploying web application"), "/var/lib/tomcat10/webapps/shop.war", war, 1)
+}
+
 // logAbout returns a message of the recording for another context.
 func logAbout(context, text string) string {
 	return strings.Replace(recorded("redeployment", text), "/shop", context, 1)
@@ -40,7 +45,7 @@ func TestDeployedApplications(t *testing.T) {
 
 func TestOutOfMemoryCountsUntilTheNextRedeployment(t *testing.T) {
 	var p logParser
-	readAll(&p, logDeployment("a.war", "Caused by: java.lang.OutOfMemoryError: Java heap space\n")+logDeployment("b.war", ""))
+	readAll(&p, logDeployment("a.war", recorded("out-of-memory", "OutOfMemoryError"))+logDeployment("b.war", ""))
 	if !p.isOutOfMemory {
 		t.Error("the error is forgotten during the startup")
 	}

@@ -124,10 +124,9 @@ func (*scriptedUnit) CheckStart(context.Context) (resources.StartCheck, error) {
 
 // Tomcat writes its tracker last.
 func TestDirectoryThatTomcatIsUnpackingIsNoProblem(t *testing.T) {
-	const header = "22-Dec-2026 06:53:09.400 INFO [Catalina-utility-1] org.apache.catalina.startup.HostConfig."
 	for log, want := range map[string]catalog.Code{
 		startedLog: catalog.CheckPartlyUnpacked,
-		startedLog + header + "deployWAR Deploying web application archive [/srv/webapps/app.war]\n": "",
+		startedLog + logDeploying("/srv/webapps/app.war"): "",
 	} {
 		d := newLimitedDriver(&scriptedUnit{flakyUnit{queries: 1}}, time.Minute)
 		d.spec = newInstallation(t, "rm $T $JAR")

@@ -1,7 +1,6 @@
 package tomcat
 
 import (
-	_ "embed"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -16,15 +15,13 @@ import (
 	"hacluster/resources"
 )
 
-//go:embed testdata/catalina.log
-var serverLog string // shortened from a real log
+var (
+	serverLog  = readRecording("catalina") // It ends during the startup.
+	startedLog = recorded("replication-works", "Server startup in")
 
-// deploysIdm stands for a translation on Windows, which only the class, the method and the brackets identify.
-const deploysIdm = "22-Dez-2026 06:53:09.400 INFORMATION [main] " +
-	`org.apache.catalina.startup.HostConfig.deployDirectory Verzeichnis [C:\Tomcat\webapps\idm] wird installiert
-`
-
-var startedLog = recorded("replication-works", "Server startup in")
+	// deploysIdm is a translation, which only the class, the method and the brackets identify, with a path of Windows.
+	deploysIdm = strings.Replace(recorded("french", "Déploiement du répertoire"), "/var/lib/tomcat10/webapps/", `C:\Tomcat\webapps\`, 1)
+)
 
 func readAll(p *logParser, text string) {
 	for line := range strings.Lines(text) {
@@ -61,7 +58,7 @@ func TestParserTracksDeployments(t *testing.T) {
 	if !p.startupComplete || len(p.failed) != 1 {
 		t.Errorf("deployed again: %+v", p)
 	}
-	readAll(&p, serverLog[:strings.Index(serverLog, "22-Dec-2026 06:53:04")])
+	readAll(&p, recorded("catalina", "VersionLoggerListener")+recorded("catalina", "Server initialization"))
 	if p.startupComplete || len(p.failed) > 0 {
 		t.Errorf("started again: %+v", p)
 	}
@@ -204,53 +201,46 @@ func TestParserTracksFailedConnectors(t *testing.T) {
 }
 
 func TestCauseKeepsTheNameOfTheServer(t *testing.T) {
-	const refused = "java.net.ConnectException: Connection refused"
-	for outer, isKept := range map[string]bool{
-		"org.postgresql.util.PSQLException: Connection to db1:5432 refused.":                                            true,
-		"com.microsoft.sqlserver.jdbc.SQLServerException: The TCP/IP connection to the host db1, port 1433 has failed.": true,
-		"java.lang.IllegalStateException: cannot start":                                                                 false,
+	drivers := readRecording("jdbc-drivers")
+	mariaDB := strings.Index(drivers, "java.sql.SQLNonTransientConnectionException")
+	for trace, want := range map[string]string{
+		drivers[:mariaDB]: "localhost:5432 refused. Check that the hostname and port are correct and that the postmaster is accepting TCP/IP connections.",
+		drivers[mariaDB:]: "host:localhost, port:3306",
+		recorded("sessions-localhost", "cannot start"): "java.sql.SQLException: No suitable driver",
 	} {
 		var got string
 		p := logParser{traceTarget: &got}
-		p.parseTraceLine(outer)
-		p.parseTraceLine("Caused by: " + refused)
-		if isKept && got != outer || !isKept && got != refused {
-			t.Errorf("%s: got %q", outer, got)
+		for line := range strings.Lines(trace) {
+			p.parseTraceLine(line)
+		}
+		if latest := p.takeException(nil); !strings.Contains(got, want) || latest != got {
+			t.Errorf("the cause is %q and the latest exception is %q, want %q", got, latest, want)
 		}
 	}
 }
 
 func TestReaderFindsLatestException(t *testing.T) {
-	const header = "22-Dec-2026 06:53:10.100 SEVERE [exec-1] org.apache.catalina.core.StandardWrapperValve.invoke threw exception\n"
+	const noTable = `org.postgresql.util.PSQLException: ERROR: relation "carts" does not exist`
 	l := logReader{pid: 1, base: t.TempDir(), offsets: map[string]int64{}}
 	if err := os.Mkdir(filepath.Join(l.base, "logs"), 0o755); err != nil {
 		t.Fatal(err)
 	}
 
 	var log string
-	for _, c := range []struct{ trace, want string }{
-		{"a.EarlierRunException", ""},
-		{"a.ServletException: failed\n\t\tat a.B.c(B.java:1)\n\tCaused by: a.SQLException: no table", "a.SQLException: no table"},
-		{"db.example.com", "a.SQLException: no table"},
-		{"a.LoginException: session 0123456789ABCDEF0123456789ABCDEF", "a.LoginException: session (hidden)"},
+	for _, c := range []struct{ message, want string }{
+		{"Connection refused", ""}, // The reader takes what it finds at first for an earlier run.
+		{"carts", noTable},
+		{"mail.example.com", noTable},
+		{"no user in session", "java.lang.IllegalStateException: no user in session (hidden)"},
 	} {
-		log += header + "\t" + c.trace + "\n"
+		log += recorded("requests-localhost", c.message)
 		if err := os.WriteFile(filepath.Join(l.base, "logs", "localhost.log"), []byte(log), 0o644); err != nil {
 			t.Fatal(err)
 		}
 		l.poll(resources.Status{PID: 1, Since: clock.Now().Add(-time.Hour)})
 		if l.exception.Text != c.want {
-			t.Errorf("after %q: got %q, want %q", c.trace, l.exception.Text, c.want)
+			t.Errorf("after %q: got %q, want %q", c.message, l.exception.Text, c.want)
 		}
-	}
-}
-
-func TestMessageOfJDBCDriverIsNotCutOff(t *testing.T) {
-	const exception = "org.postgresql.util.PSQLException: Connection to db.example.com:5432 refused. Check that the hostname and " +
-		"port are correct and that the postmaster is accepting TCP/IP connections."
-	p := logParser{unreadException: exception}
-	if got := p.takeException(nil); got != exception {
-		t.Errorf("got %q", got)
 	}
 }
 

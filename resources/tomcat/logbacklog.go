@@ -27,7 +27,7 @@ func (p *logParser) parseBacklog(log io.Reader) (consumed int64) {
 		// A message begins with its date. The first other message is parsed too, because it ends a stack trace.
 		isWanted := isTomcats
 		if startsLine && '0' <= line[0] && line[0] <= '9' {
-			isTomcats = bytes.Contains(line, []byte("] org.apache.catalina."))
+			isTomcats = isContainerMessage(line)
 		}
 		if startsLine && (isWanted || isTomcats) && parsed < maxBacklogLines {
 			p.parseServerLine(string(bytes.TrimRight(line, "\r\n")))
@@ -35,4 +35,11 @@ func (p *logParser) parseBacklog(log io.Reader) (consumed int64) {
 		}
 		startsLine = err == nil
 	}
+}
+
+// isContainerMessage reports whether a line begins a message of Tomcat itself. Two of its classes log for an application: the
+// calls of ServletContext.log, and the exceptions of requests.
+func isContainerMessage(line []byte) bool {
+	_, class, found := bytes.Cut(line, []byte("] org.apache.catalina."))
+	return found && !bytes.HasPrefix(class, []byte("core.ApplicationContext.log ")) && !bytes.HasPrefix(class, []byte("core.StandardWrapperValve.invoke "))
 }

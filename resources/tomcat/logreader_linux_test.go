@@ -16,8 +16,7 @@ import (
 func TestRenamedLogFilesAreForgotten(t *testing.T) {
 	l := logReader{base: t.TempDir(), pid: 1, offsets: map[string]int64{}}
 	dir := filepath.Join(l.base, "logs")
-	const started = "22-Dec-2026 06:53:10.200 INFO [main] " + catalinaClass + ".start Server startup in [5] milliseconds\n"
-	err := errors.Join(os.Mkdir(dir, 0o755), os.WriteFile(filepath.Join(dir, "catalina.log"), []byte(started), 0o644))
+	err := errors.Join(os.Mkdir(dir, 0o755), os.WriteFile(filepath.Join(dir, "catalina.log"), []byte(startedLog), 0o644))
 
 	const files = 1000
 	name := func(round, i int) string { return filepath.Join(dir, fmt.Sprintf("%d-%d.log", round, i)) }
@@ -39,12 +38,9 @@ func TestRenamedLogFilesAreForgotten(t *testing.T) {
 }
 
 func TestFailedDeploymentIsFoundInABusyLog(t *testing.T) {
-	const at = "22-Dec-2026 06:53:10.200 "
-	noise := strings.Repeat(at+"INFO [exec-1] com.example.Shop.trace a request\n\tat com.example.Shop.run(Shop.java:1)\n", 20_000)
-	failure := at + "INFO [main] " + hostConfigClass + ".deployWAR Deploying web application archive [/webapps/shop.war]\n" + noise +
-		at + "SEVERE [main] " + hostConfigClass + ".deployWAR Error deploying web application archive [/webapps/shop.war]\n" +
-		"\tjava.lang.IllegalStateException: no database\n" +
-		at + "INFO [exec-2] com.example.Shop.trace another error\nCaused by: java.io.IOException: unrelated\n"
+	noise := strings.Repeat(recorded("requests-localhost", "The mail servers")+recorded("requests-localhost", "no user"), 12_000)
+	failure := recorded("catalina", "Deploying web application") + noise + recorded("catalina", "Error deploying") +
+		recorded("replication-sender", "SimpleTcpCluster.send")
 
 	l := logReader{base: t.TempDir(), pid: 1, offsets: map[string]int64{}}
 	file := filepath.Join(l.base, "logs", "catalina.log")
@@ -54,7 +50,7 @@ func TestFailedDeploymentIsFoundInABusyLog(t *testing.T) {
 		}
 		l.poll(resources.Status{PID: 1, Since: clock.Now().Add(-time.Hour)})
 	}
-	if got := l.parser.failed; len(got) != 1 || got[0].app != "shop" || got[0].why != "java.lang.IllegalStateException: no database" {
+	if got := l.parser.failed; len(got) != 1 || got[0].app != "broken" || got[0].why != "java.util.zip.ZipException: zip END header not found" {
 		t.Errorf("the failures are %q", got)
 	}
 }

@@ -13,8 +13,9 @@ import (
 	"hacluster/internal/core/catalog"
 )
 
-// Debian's Tomcat 10.1.60 has written these logs, except for the one that names another version. Only the base directory was
-// renamed. Stack traces were shortened, and messages about the JVM and its leak detection were removed.
+// Debian's Tomcat 10.1.60 has written these logs, except for the one that names another version. jdbc-drivers.log is from Debian's
+// drivers for PostgreSQL and MariaDB. Only the base directory was renamed. Stack traces were shortened, and some routine
+// messages were removed, such as those about the JVM and its leak detection.
 //
 //go:embed testdata/*.log
 var recordings embed.FS
@@ -27,7 +28,8 @@ func readRecording(name string) string {
 	return string(text)
 }
 
-var messagePattern = regexp.MustCompile(`(?m)^\S.*\n(\t.*\n)*`)
+// messagePattern matches a line with the lines that follow it, up to the next line with a date.
+var messagePattern = regexp.MustCompile(`(?m)^\d.*\n(\D.*\n)*`)
 
 // recorded returns the first message of a recording that contains a text, with its stack trace.
 func recorded(name, text string) string {

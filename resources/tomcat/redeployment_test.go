@@ -57,14 +57,13 @@ func TestRedeploymentListIsBounded(t *testing.T) {
 }
 
 func TestRemovedWARIsMissing(t *testing.T) {
-	const header = "22-Dec-2026 06:53:09.400 INFO [Catalina-utility-1] org.apache.catalina.startup.HostConfig."
 	war := filepath.Join(t.TempDir(), "shop.war") // outside the default appBase
 	if err := os.WriteFile(war, nil, 0o644); err != nil {
 		t.Fatal(err)
 	}
 	d := newLimitedDriver(&flakyUnit{queries: 1}, time.Minute)
 	d.logs.base = t.TempDir()
-	readAll(&d.logs.parser, header+"deployWAR Deploying web application archive ["+war+"]\n"+startedLog+header+"undeploy Undeploying context [/shop]\n")
+	readAll(&d.logs.parser, logDeploying(war)+startedLog+recorded("redeployment", "Undeploying context"))
 
 	if st, _ := d.Status(t.Context()); st.Redeploying != "shop" || st.ApplicationMissing || !st.Deploying {
 		t.Errorf("while the WAR file is being replaced: %+v", st)
@@ -78,16 +77,21 @@ func TestRemovedWARIsMissing(t *testing.T) {
 }
 
 func TestDurationOfTheStartupIsRead(t *testing.T) {
+	// Other versions of Tomcat group the digits or omit the brackets, and the clock may be set during the startup.
+	withNumber := func(number string) string {
+		return strings.Replace(recorded("german", "Catalina.start "), "[32474]", number, 1)
+	}
 	for message, want := range map[string]time.Duration{
-		"Server startup in [639] milliseconds":               639 * time.Millisecond,
-		"Server startup in 41234 ms":                         41234 * time.Millisecond,
-		"Serverstart in [41.234] Millisekunden":              41234 * time.Millisecond,
-		"Le démarrage du serveur a pris [41\u202f234] ms":    41234 * time.Millisecond,
-		"Server startup in [-3,512] milliseconds":            0,
-		"Server startup in [1,700,000,000,000] milliseconds": 0,
+		recorded("german", "Catalina.start "): 32474 * time.Millisecond,
+		recorded("french", "Catalina.start "): 36397 * time.Millisecond,
+		withNumber("41234"):                   41234 * time.Millisecond,
+		withNumber("[41.234]"):                41234 * time.Millisecond,
+		withNumber("[41\u202f234]"):           41234 * time.Millisecond,
+		withNumber("[-3,512]"):                0,
+		withNumber("[1,700,000,000,000]"):     0,
 	} {
 		var p logParser
-		p.parseServerLine("22-Dec-2026 06:53:09.400 INFO [main] " + catalinaClass + ".start " + message)
+		readAll(&p, message)
 		if p.startupTook != want {
 			t.Errorf("%s: got %v", message, p.startupTook)
 		}

@@ -16,8 +16,7 @@ func TestLogOfStopIsReadOnlyAsTheService(t *testing.T) {
 	}
 	dir := t.TempDir()
 	file := filepath.Join(dir, "logs", "localhost.log")
-	const log = "22-Dec-2026 06:53:10.200 WARNING [Thread-1] org.apache.catalina.session.StandardSession.doWriteObject Cannot\n" +
-		"\tjava.io.NotSerializableException: Job\n"
+	log := recorded("requests-localhost", "doWriteObject")
 	err := errors.Join(os.Chmod(filepath.Dir(dir), 0o755), os.Mkdir(filepath.Dir(file), 0o755), os.WriteFile(file, []byte(log), 0o644))
 	if err != nil {
 		t.Fatal(err)

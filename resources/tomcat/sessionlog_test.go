@@ -1,6 +1,7 @@
 package tomcat
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -8,30 +9,24 @@ import (
 )
 
 func TestSessionErrors(t *testing.T) {
-	const (
-		cause = "java.io.NotSerializableException: Job"
-		trace = " Fehler\n\tjava.io.WriteAbortedException: writing aborted\n\tCaused by: " + cause
-	)
 	for _, c := range []struct {
-		level, message string
-		code           catalog.Code
-		why            string
+		recording, message string
+		code               catalog.Code
+		why                string
 	}{
-		{"SCHWERWIEGEND", "session.StandardManager.startInternal" + trace, catalog.SessionLoadFailed, cause},
-		{"SEVERE", "ha.session.DeltaManager.requestCompleted x\n\tjava.io.IOException: 0123456789ABCDEF0123456789ABCDEF",
-			catalog.SessionReplicationFailed, "java.io.IOException: (hidden)"},
-		{"SEVERE", "ha.session.DeltaManager.waitForSendAllSessions No state", catalog.SessionReplicationFailed, "No state"},
-		{"WARNING", "session.StandardSession.doReadObject attribute [job]", catalog.SessionLoadFailed, "attribute [job]"},
-		{"GRAVE", "ha.session.DeltaManager.waitForSendAllSessions pas de statut", catalog.SessionReplicationFailed, "pas de statut"},
-		{"警告", "session.StandardSession.doReadObject 属性 [job]", catalog.SessionLoadFailed, "属性 [job]"},
-		{level: "INFOS", message: "ha.session.DeltaManager.waitForSendAllSessions reçu"},
-		{level: "INFO", message: "ha.session.DeltaManager.waitForSendAllSessions received"},
-		{level: "FINE", message: "session.StandardManager.stopInternal Stopping"},
-		{level: "SEVERE", message: "ha.tcp.SimpleTcpCluster.send" + trace},
+		{"german", "StandardManager.startInternal", catalog.SessionLoadFailed, "java.io.StreamCorruptedException: invalid stream header: 6A756E6B"},
+		{"requests-localhost", "doWriteObject", catalog.SessionSaveFailed, "java.io.NotSerializableException: Shop$Job"},
+		{"japanese-localhost", "doReadObject", catalog.SessionLoadFailed, "セッション [(hidden)] のセッション属性 [cart] をデシリアライズできません"},
+		{"replication-sender", "requestCompleted", catalog.SessionReplicationFailed, "java.io.NotSerializableException: Shop$Job"},
+		{"french-no-state", "waitForSendAllSessions", catalog.SessionReplicationFailed, "Gestionnaire de session [localhost#/idm] : pas de statut"},
+		{recording: "french", message: "waitForSendAllSessions"},
+		{recording: "replication-works", message: "waitForSendAllSessions"},
+		{recording: "german", message: "doUnload"},
+		{recording: "replication-sender", message: "SimpleTcpCluster.send"},
 	} {
 		var l logReader
 		now := time.Unix(1_000_000, 0)
-		readAll(&l.parser, "22-Dec-2026 06:53:10.200 "+c.level+" [main] org.apache.catalina."+c.message)
+		readAll(&l.parser, recorded(c.recording, c.message))
 		l.parser.sessions.update(now)
 
 		var code catalog.Code
@@ -39,7 +34,7 @@ func TestSessionErrors(t *testing.T) {
 		for _, condition := range l.sessionConditions(now) {
 			code, why = condition.Code, condition.Args["error"]
 		}
-		if code != c.code || why != c.why {
+		if code != c.code || !strings.HasPrefix(why, c.why) {
 			t.Errorf("%s: got %q, %q", c.message, code, why)
 		}
 		if left := l.sessionConditions(now.Add(sessionErrorShownFor)); len(left) > 0 {
