@@ -1,6 +1,7 @@
 package diagnostics
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -47,7 +48,14 @@ func (svc *Service) RecentErrors(ctx context.Context, group string) []api.Excerp
 	for _, x := range found {
 		all = append(all, x.onNode(owner))
 	}
-	return mergeExcerpts(all)
+
+	// The service that has failed last comes first. Within a minute, Tomcat stays before the web server that passes on its errors.
+	all = mergeExcerpts(all)
+	now := time.Now()
+	slices.SortStableFunc(all, func(a, b api.Excerpt) int {
+		return cmp.Compare(now.Sub(a.Time)/time.Minute, now.Sub(b.Time)/time.Minute)
+	})
+	return all
 }
 
 // readRecentErrors reads the logs of this node. It gives up on a file system that hangs.
@@ -82,49 +90,82 @@ func (svc *Service) readRecentErrors(ctx context.Context, request recentErrorsRe
 	}
 }
 
-// findRecentErrors searches all logs of a service, the latest first. Tomcat writes the exceptions of a request to the log of
-// its host, and not to its output.
-func (x *Excerpts) findRecentErrors(ctx context.Context, s resources.Spec, since time.Time) (excerpt agedExcerpt, found bool) {
-	search := func(log, source string, writtenAt time.Time) (agedExcerpt, bool) {
-		// Masking is slow, so it is spent neither on a log without errors nor on stack frames.
-		if len(selectErrors(log, writtenAt.Sub(since))) == 0 {
-			return agedExcerpt{}, false
-		}
-		isFrame := func(line string) bool {
-			return framePattern.MatchString(strings.TrimSpace(priorityPattern.ReplaceAllString(line, "")))
-		}
-		log = strings.Join(slices.DeleteFunc(strings.Split(log, "\n"), isFrame), "\n")
-		mask := x.newMask(s, source)
-		lines := selectErrors(sanitize(log, mask), writtenAt.Sub(since))
-		return agedExcerpt{Resource: s.Name, Service: nameService(s), Kind: api.ExcerptErrors, Lines: lines,
-			Source: text.Abbreviate(mask(source), maxLineBytes)}, len(lines) > 0
-	}
+// A recentLog is the end of one log of a service.
+type recentLog struct {
+	text, source string
+	writtenAt    time.Time // of its last message
+}
 
+// findRecentErrors searches all logs of a service. Tomcat writes the exceptions of a request to the log of its host, and
+// not to its output.
+func (x *Excerpts) findRecentErrors(ctx context.Context, s resources.Spec, since time.Time) (excerpt agedExcerpt, found bool) {
 	var files logFiles
 	if processes, _ := driver.ProcessesByAge(ctx, s); len(processes) > 0 { // Without a process, the output must do.
 		files = openLogs(serviceProcesses(ctx, s, processes[0].PID), configuredUser(ctx, s))
+
+		// A restart or a rollback has probably repaired what the previous process has logged.
+		if startedAt := processes[0].StartedAt; startedAt.After(since) {
+			since = startedAt
+		}
 	}
 	defer files.close()
+
+	var logs []recentLog
 	for _, f := range files {
-		if !isMessageLog(f.name) || f.changed.Before(since) {
-			continue
-		}
-		if excerpt, found = search(proc.DropPartialLine(f.tail(), logBytes), f.name, f.changed); found {
-			return excerpt, true
+		if isMessageLog(f.name) && !f.changed.Before(since) {
+			logs = append(logs, recentLog{proc.DropPartialLine(f.tail(), logBytes), f.name, f.changed})
 		}
 	}
-	return search(driver.LogTail(ctx, s, since), describeOutput(s), time.Now())
+	log, failedAt := findLatestError(logs, since)
+
+	// The journal has no times, and may repeat the errors of a file. It is preferred only for what it has got since.
+	outputSince := since
+	if !failedAt.IsZero() {
+		outputSince = failedAt.Add(2 * time.Second)
+	}
+	output := recentLog{driver.LogTail(ctx, s, outputSince), describeOutput(s), time.Now()}
+	if _, at := findLatestError([]recentLog{output}, outputSince); !at.IsZero() {
+		log, failedAt = output, at
+	}
+	if failedAt.IsZero() {
+		return excerpt, false
+	}
+
+	// Masking is slow, so it is spent only on this log, and not on stack frames.
+	isFrame := func(line string) bool {
+		return framePattern.MatchString(strings.TrimSpace(priorityPattern.ReplaceAllString(line, "")))
+	}
+	mask := x.newMask(s, log.source)
+	log.text = sanitize(strings.Join(slices.DeleteFunc(strings.Split(log.text, "\n"), isFrame), "\n"), mask)
+	lines := listLines(log.selectErrors(since))
+	return agedExcerpt{Resource: s.Name, Service: nameService(s), Kind: api.ExcerptErrors, Lines: lines, Age: time.Since(failedAt),
+		Source: text.Abbreviate(mask(log.source), maxLineBytes)}, len(lines) > 0
 }
 
-// selectErrors returns the latest errors of a log that a short display can show, apart from those of Tomcat's start. maxAge
-// counts from the last message.
-func selectErrors(log string, maxAge time.Duration) []string {
-	messages := parseLog(log)
-	messages = dropStart(messages[findBeginning(messages, maxAge):])
-	messages = dropRepetitions(slices.DeleteFunc(messages, func(m logMessage) bool { return m.severity != severityError }))
-	messages = messages[max(0, len(messages)-api.ShortExcerptLines):]
-	for len(listLines(messages)) > api.ShortExcerptLines {
-		messages = messages[1:]
+// findLatestError returns the log that has the latest error, and the time of that error. The time is zero if there is no error.
+func findLatestError(logs []recentLog, since time.Time) (latest recentLog, failedAt time.Time) {
+	for _, log := range logs {
+		messages := log.selectErrors(since)
+		if len(messages) == 0 {
+			continue
+		}
+		if at := log.writtenAt.Add(-messages[0].age); at.After(failedAt) {
+			latest, failedAt = log, at
+		}
 	}
-	return listLines(messages)
+	return latest, failedAt
+}
+
+// selectErrors returns as many errors as a short display can show, apart from those of Tomcat's start. The latest error comes
+// first, because a log does not say that an earlier one has been repaired.
+func (log recentLog) selectErrors(since time.Time) []logMessage {
+	messages := parseLog(log.text)
+	messages = dropStart(messages[findBeginning(messages, log.writtenAt.Sub(since)):])
+	messages = dropRepetitions(slices.DeleteFunc(messages, func(m logMessage) bool { return m.severity != severityError }))
+	slices.Reverse(messages)
+	messages = messages[:min(len(messages), api.ShortExcerptLines)]
+	for len(listLines(messages)) > api.ShortExcerptLines {
+		messages = messages[:len(messages)-1]
+	}
+	return messages
 }

@@ -3,6 +3,7 @@ package diagnostics
 import (
 	"errors"
 	"os"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -14,33 +15,49 @@ import (
 	"hacluster/resources/driver"
 )
 
-func TestRecentErrorsOfAServiceThatPassesItsProbes(t *testing.T) {
-	const (
-		start = "09-Jan-2027 10:00:00.000 SEVERE [main] a.B.c An optional library is missing\n" +
-			"09-Jan-2027 10:00:01.000 INFO [main] org.apache.catalina.startup.Catalina.start Server startup in [900] milliseconds\n"
-		request = "09-Jan-2027 10:01:00.000 SEVERE [exec-1] a.B.invoke Servlet.service() threw exception for 8F1C0A7E55D24B6C9A3E71B2D0C4F688\n" +
-			"\torg.postgresql.util.PSQLException: cannot execute INSERT in a read-only transaction, password=s3cr3t\n" +
-			"\t\tat shop.Orders.add(Orders.java:12)\n"
-		routine = "09-Jan-2027 10:01:05.000 INFO [exec-2] a.B.log A user has logged out\n"
-		later   = "09-Jan-2027 10:30:00.000 INFO [exec-2] a.B.log The cache was cleared\n"
-	)
+// showRecentErrors returns the lines that a service with this output shows as its recent errors.
+func showRecentErrors(t *testing.T, log string) string {
+	t.Helper()
 	spec := resources.Spec{Kind: resources.KindProcess, Group: "web", Name: "app", StateDir: t.TempDir()}
 	state := cluster.State{Groups: map[string]cluster.GroupState{"web": {Owner: "a"}}}
 	svc := Service{Node: "a", State: func() cluster.State { return state }, Saved: NewExcerpts(time.Now, func() string { return "" }),
 		Specs: func() []resources.Spec { return []resources.Spec{spec} }}
+	if err := os.WriteFile(driver.LogFile(spec), []byte(log), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	var lines []string
+	for _, x := range svc.RecentErrors(t.Context(), "web") {
+		lines = append(lines, x.Lines...)
+	}
+	return strings.Join(lines, "\n")
+}
 
-	for log, wantLines := range map[string]int{start + routine: 0, start + request + request + routine: 2, start + request + later: 0} {
-		if err := os.WriteFile(driver.LogFile(spec), []byte(log), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		var lines []string
-		for _, x := range svc.RecentErrors(t.Context(), "web") {
-			lines = append(lines, x.Lines...)
-		}
-		got := strings.Join(lines, "\n")
-		hasSecret := strings.Contains(got, "s3cr3t") || strings.Contains(got, "8F1C0A7E")
-		if len(lines) != wantLines || hasSecret || wantLines > 0 && !strings.Contains(got, "read-only transaction") {
-			t.Errorf("from\n%s\ngot\n%s", log, got)
+// The database was down, then lacked a table, and is now read-only.
+func TestRecentErrorsBeginWithTheLatest(t *testing.T) {
+	got := showRecentErrors(t, readTomcatLog(t, "requests"))
+	current, repaired := strings.Index(got, "read-only transaction"), strings.Index(got, "does not exist")
+	if current < 0 || repaired < current || strings.Count(got, "read-only") != 1 || strings.Contains(got, "4ACBE42D") {
+		t.Errorf("got\n%s", got)
+	}
+}
+
+func TestOldErrorsAreNotRecent(t *testing.T) {
+	requests, apache := readTomcatLog(t, "requests"), readTomcatLog(t, "apache")
+	if got := showRecentErrors(t, apache); !strings.Contains(got, "AH00957") {
+		t.Errorf("Apache's error is missing in\n%s", got)
+	}
+
+	// Each log continues with one of its routine messages at a later time.
+	tomcatNote := regexp.MustCompile(`(?m)^.* INFO .*\n`).FindString(requests)
+	apacheNote := regexp.MustCompile(`(?m)^.*:notice.*\n`).FindString(apache)
+	for name, log := range map[string]string{
+		"an error of the start":  readTomcatLog(t, "keystore-password"),
+		"Tomcat, an hour later":  requests + strings.Replace(tomcatNote, " 18:", " 19:", 1),
+		"Apache, an hour later":  apache + strings.Replace(apacheNote, " 18:", " 19:", 1),
+		"Apache, on another day": apache + strings.Replace(apacheNote, "Sat Jan 09", "Sun Jan 10", 1),
+	} {
+		if got := showRecentErrors(t, log); got != "" {
+			t.Errorf("%s:\n%s", name, got)
 		}
 	}
 }
@@ -61,5 +78,13 @@ func TestErrorsOfTheLastOutageAreNotRecent(t *testing.T) {
 		if got := svc.RecentErrors(t.Context(), "web"); len(got) != want {
 			t.Errorf("the outage ended %v after the error, and the excerpts are %+v", endedAt.Sub(loggedAt), got)
 		}
+	}
+}
+
+func TestLogWithTheLatestErrorIsShown(t *testing.T) {
+	now, apache := time.Now(), readTomcatLog(t, "apache") // Its routine messages continue for some seconds after its error.
+	logs := []recentLog{{apache, "repaired", now}, {readTomcatLog(t, "requests"), "current", now.Add(-time.Second)}}
+	if log, failedAt := findLatestError(logs, now.Add(-maxLogAge)); log.source != "current" || now.Sub(failedAt) != 5*time.Second {
+		t.Errorf("got the log %q, whose error is %v old", log.source, now.Sub(failedAt))
 	}
 }

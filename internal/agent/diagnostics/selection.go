@@ -36,7 +36,8 @@ const (
 type logMessage struct {
 	line       string
 	severity   severity
-	exceptions []string // outermost first
+	exceptions []string      // outermost first
+	age        time.Duration // see setAges
 }
 
 // selectLines returns the lines of a log that an administrator should read first, in their original order. hasWorked means
@@ -121,6 +122,7 @@ func parseLog(log string) (messages []logMessage) {
 		}
 		messages = append(messages, m)
 	}
+	setAges(messages)
 	return messages
 }
 
@@ -169,32 +171,39 @@ var (
 	changePattern = regexp.MustCompile(`startup\.HostConfig\.(undeploy|reload) |^(Undeploying|Reloading) context \[`)
 	// bannerPattern matches the first messages of a start in a log file. The warnings about server.xml precede the version.
 	bannerPattern = regexp.MustCompile(`startup\.VersionLoggerListener\.log |SetPropertiesRule\.begin `)
-	// tomcatTimePattern matches the time of day at the beginning of a line in Tomcat's log files.
-	tomcatTimePattern = regexp.MustCompile(`^\d\d-\S+-\d{4} (\d\d:\d\d:\d\d)`)
+	// timePattern matches the date and the time of day at the beginning of a line in the log files of Tomcat and Apache.
+	timePattern = regexp.MustCompile(`^(\d\d-\S+-\d{4}|\[\w+ \w+ \d\d) (\d\d:\d\d:\d\d)`)
 )
 
-// findBeginning returns the index of the first message that may concern the current failure. Earlier messages are older
-// than the latest start or redeployment, or more than maxAge older than the last message.
-func findBeginning(messages []logMessage, maxAge time.Duration) int {
+// setAges computes how long before the last message each message was logged. A line without a time counts as late as the next one.
+func setAges(messages []logMessage) {
 	var age time.Duration
 	var later time.Time
+	var laterDate string
 	for i, m := range slices.Backward(messages) {
-		// The names of the months depend on the language, and threads may log slightly out of order.
-		if match := tomcatTimePattern.FindStringSubmatch(m.line); match != nil {
-			at, _ := time.Parse(time.TimeOnly, match[1])
+		// The names of the months depend on the language, so dates are only compared. Threads may log slightly out of order.
+		if match := timePattern.FindStringSubmatch(m.line); match != nil {
+			at, _ := time.Parse(time.TimeOnly, match[2])
 			gap := later.Sub(at)
-			if gap < -time.Minute {
+			if gap < -time.Minute || match[1] != laterDate {
 				gap += 24 * time.Hour
 			}
 			if !later.IsZero() {
 				age += gap
 			}
-			later = at
+			later, laterDate = at, match[1]
 		}
+		messages[i].age = age
+	}
+}
 
+// findBeginning returns the index of the first message that may concern the current failure. Earlier messages are older
+// than the latest start or redeployment, or more than maxAge older than the last message.
+func findBeginning(messages []logMessage, maxAge time.Duration) int {
+	for i, m := range slices.Backward(messages) {
 		beginsBanner := bannerPattern.MatchString(m.line) && (i == 0 || !bannerPattern.MatchString(messages[i-1].line))
 		switch {
-		case age > maxAge:
+		case m.age > maxAge:
 			return i + 1
 		case beginsBanner, changePattern.MatchString(m.line):
 			return i

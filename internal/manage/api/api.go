@@ -66,8 +66,8 @@ type Excerpt struct {
 	Service  string      `json:"service"`  // The name for a heading: "Tomcat", or else the name of the resource.
 	Kind     ExcerptKind `json:"kind"`     // Where the text is from.
 	Source   string      `json:"source"`   // The command or file that has the whole log, or the URL of the page.
-	Time     time.Time   `json:"time"`     // When the text was read.
-	Lines    []string    `json:"lines"`    // Oldest first, without stack frames, control characters and known secrets.
+	Time     time.Time   `json:"time"`     // When the text was read, or when the latest error was logged.
+	Lines    []string    `json:"lines"`    // Oldest first unless the kind says otherwise, without stack frames, control characters and known secrets.
 }
 
 // ExcerptKind says where an Excerpt is from.
@@ -76,7 +76,7 @@ type ExcerptKind string
 const (
 	ExcerptPage ExcerptKind = "page" // The message of the error page that a probe has received.
 	ExcerptLog  ExcerptKind = "log"  // The errors and warnings in the service's log, or else its end.
-	// The errors of the last 15 minutes in the log of a service that may pass its probes.
+	// The errors of the last 15 minutes in the log of a service that may pass its probes. The latest error comes first.
 	ExcerptErrors ExcerptKind = "errors"
 )
 
