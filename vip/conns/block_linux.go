@@ -22,9 +22,20 @@ const blockTimeout, blockRenewalInterval = 5 * time.Second, time.Second
 
 var (
 	blockTable = &nftables.Table{Family: nftables.TableFamilyINet, Name: filter.TableName + "-finish"}
-	blocked4   = newBlockedSet("ports4", nftables.TypeIPAddr, 71)
-	blocked6   = newBlockedSet("ports6", nftables.TypeIP6Addr, 72)
+
+	connectionBlock = block{what: "new connections", flags: 0x02, // SYN
+		ports4: newBlockedSet("closing4", nftables.TypeIPAddr, 73), ports6: newBlockedSet("closing6", nftables.TypeIP6Addr, 74)}
+	requestBlock = block{what: "new requests", flags: 0x0a, // SYN and PSH
+		ports4: newBlockedSet("ports4", nftables.TypeIPAddr, 71), ports6: newBlockedSet("ports6", nftables.TypeIP6Addr, 72)}
+	blocks = []block{connectionBlock, requestBlock}
 )
+
+// A block drops each packet that has one of its TCP flags, and goes to a port in its sets.
+type block struct {
+	what           string
+	flags          byte
+	ports4, ports6 *nftables.Set
+}
 
 func newBlockedSet(name string, address nftables.SetDatatype, id uint32) *nftables.Set {
 	return &nftables.Set{Table: blockTable, Name: name, KeyType: nftables.MustConcatSetType(address, nftables.TypeInetService),
@@ -34,32 +45,41 @@ func newBlockedSet(name string, address nftables.SetDatatype, id uint32) *nftabl
 // blockRuleset returns the table that drops new connections and new requests. Its chain runs after DNAT, so that it sees
 // the port on which the service listens.
 func blockRuleset() filter.Tables {
-	synOrPSH := filter.TCPFlags(0x0a, expr.CmpOpNeq, 0)
-	dropIfBlocked := func(family byte, destinationOffset, addrLen uint32, s *nftables.Set) []expr.Any {
+	dropIfBlocked := func(flags, family byte, destinationOffset, addrLen uint32, s *nftables.Set) []expr.Any {
 		isBlocked := []expr.Any{
 			&expr.Payload{DestRegister: keyRegister, Base: expr.PayloadBaseNetworkHeader, Offset: destinationOffset, Len: addrLen},
 			&expr.Payload{DestRegister: keyRegister + addrLen/4, Base: expr.PayloadBaseTransportHeader, Offset: 2, Len: 2},
 			&expr.Lookup{SourceRegister: keyRegister, SetName: s.Name, SetID: s.ID},
 		}
-		return filter.Join(filter.Meta(expr.MetaKeyNFPROTO, family), filter.TCP, synOrPSH, isBlocked, filter.Drop)
+		return filter.Join(filter.Meta(expr.MetaKeyNFPROTO, family), filter.TCP, filter.TCPFlags(flags, expr.CmpOpNeq, 0), isBlocked, filter.Drop)
 	}
-	return filter.Tables{
-		Markers: []*nftables.Set{blocked4},
-		Sets:    []*nftables.Set{blocked4, blocked6},
-		Chains: []filter.Chain{filter.NewChain(blockTable, "in", nftables.ChainHookInput, chainPriority,
-			filter.Join(filter.Loopback, filter.Accept),
-			dropIfBlocked(unix.NFPROTO_IPV4, 16, 4, blocked4),
-			dropIfBlocked(unix.NFPROTO_IPV6, 24, 16, blocked6),
-		)},
+
+	t := filter.Tables{Markers: []*nftables.Set{requestBlock.ports4}}
+	rules := [][]expr.Any{filter.Join(filter.Loopback, filter.Accept)}
+	for _, b := range blocks {
+		t.Sets = append(t.Sets, b.ports4, b.ports6)
+		rules = append(rules, dropIfBlocked(b.flags, unix.NFPROTO_IPV4, 16, 4, b.ports4), dropIfBlocked(b.flags, unix.NFPROTO_IPV6, 24, 16, b.ports6))
 	}
+	t.Chains = []filter.Chain{filter.NewChain(blockTable, "in", nftables.ChainHookInput, chainPriority, rules...)}
+	return t
+}
+
+// BlockConnections is like BlockRequests, but requests on the open connections still arrive.
+func (f *Forwarder) BlockConnections(ports []netip.AddrPort) (unblock func() error, err error) {
+	return f.keepBlocked(connectionBlock, ports)
 }
 
 // BlockRequests keeps new connections and new requests of other machines away from the ports, until the caller calls unblock.
 // Responses still leave, and nothing is reset: a client repeats its packets meanwhile. See "Finishing requests" in
 // vip/DESIGN.md.
 func (f *Forwarder) BlockRequests(ports []netip.AddrPort) (unblock func() error, err error) {
-	if err := f.block(ports); err != nil {
-		return nil, fmt.Errorf("blocking new requests to %v: %w", ports, err)
+	return f.keepBlocked(requestBlock, ports)
+}
+
+// keepBlocked blocks the ports, and renews that until the caller calls unblock.
+func (f *Forwarder) keepBlocked(b block, ports []netip.AddrPort) (unblock func() error, err error) {
+	if err := f.block(b, ports); err != nil {
+		return nil, fmt.Errorf("blocking %s to %v: %w", b.what, ports, err)
 	}
 
 	ctx, cancel := context.WithCancel(context.Background())
@@ -67,20 +87,20 @@ func (f *Forwarder) BlockRequests(ports []netip.AddrPort) (unblock func() error,
 	go func() {
 		var lastErr error
 		for clock.Sleep(ctx, blockRenewalInterval) {
-			if err := f.block(ports); err != nil {
-				lastErr = fmt.Errorf("blocking new requests to %v: %w", ports, err)
+			if err := f.block(b, ports); err != nil {
+				lastErr = fmt.Errorf("blocking %s to %v: %w", b.what, ports, err)
 			}
 		}
 		renewed <- lastErr
 	}()
 	return func() error {
 		cancel()
-		return errors.Join(<-renewed, f.unblock(ports))
+		return errors.Join(<-renewed, f.unblock(b, ports))
 	}, nil
 }
 
 // block adds or renews the ports. It also restores the table after a flush of the ruleset.
-func (f *Forwarder) block(ports []netip.AddrPort) error {
+func (f *Forwarder) block(b block, ports []netip.AddrPort) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if err := f.ensure(blockRuleset()); err != nil {
@@ -88,7 +108,7 @@ func (f *Forwarder) block(ports []netip.AddrPort) error {
 	}
 	return f.rules.Change(func(c *nftables.Conn) (err error) {
 		for _, port := range ports {
-			set, element := blockedElement(port)
+			set, element := b.element(port)
 			err = errors.Join(err, queueRenewal(c, set, element))
 		}
 		return err
@@ -96,12 +116,12 @@ func (f *Forwarder) block(ports []netip.AddrPort) error {
 }
 
 // unblock removes the ports, and the table with the last port.
-func (f *Forwarder) unblock(ports []netip.AddrPort) error {
+func (f *Forwarder) unblock(b block, ports []netip.AddrPort) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	err := f.rules.Change(func(c *nftables.Conn) (err error) {
 		for _, port := range ports { // Deleting an element that has expired would abort the transaction.
-			set, element := blockedElement(port)
+			set, element := b.element(port)
 			err = errors.Join(err, c.SetAddElements(set, element), c.SetDeleteElements(set, element))
 		}
 		return err
@@ -110,21 +130,24 @@ func (f *Forwarder) unblock(ports []netip.AddrPort) error {
 		return nil // The ruleset was flushed.
 	}
 
-	left4, err4 := f.rules.Elements(blocked4)
-	left6, err6 := f.rules.Elements(blocked6)
-	if err = errors.Join(err, err4, err6); err == nil && len(left4)+len(left6) == 0 {
+	left := 0
+	for _, set := range blockRuleset().Sets {
+		elements, readErr := f.rules.Elements(set)
+		left, err = left+len(elements), errors.Join(err, readErr)
+	}
+	if err == nil && left == 0 {
 		err = f.rules.Drop(blockRuleset())
 	}
 	if err != nil {
-		return fmt.Errorf("unblocking new requests to %v: %w", ports, err)
+		return fmt.Errorf("unblocking %s to %v: %w", b.what, ports, err)
 	}
 	return nil
 }
 
-func blockedElement(port netip.AddrPort) (*nftables.Set, []nftables.SetElement) {
-	a, set := nl.Canonical(port.Addr()), blocked6
+func (b block) element(port netip.AddrPort) (*nftables.Set, []nftables.SetElement) {
+	a, set := nl.Canonical(port.Addr()), b.ports6
 	if a.Is4() {
-		set = blocked4
+		set = b.ports4
 	}
 	key := append(binary.BigEndian.AppendUint16(a.AsSlice(), port.Port()), 0, 0) // padded to a multiple of 4 bytes
 	return set, []nftables.SetElement{{Key: key, Timeout: blockTimeout}}

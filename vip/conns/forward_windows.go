@@ -33,6 +33,9 @@ func (*Forwarder) DrainTo(netip.Addr, vip.Peer, vip.Peer, time.Duration) error {
 // CloseIdle always fails on Windows.
 func (*Forwarder) CloseIdle(context.Context, netip.Addr) error { return nl.ErrWindows }
 
+// BlockConnections always fails on Windows.
+func (*Forwarder) BlockConnections([]netip.AddrPort) (func() error, error) { return nil, nl.ErrWindows }
+
 // BlockRequests always fails on Windows.
 func (*Forwarder) BlockRequests([]netip.AddrPort) (func() error, error) { return nil, nl.ErrWindows }
 

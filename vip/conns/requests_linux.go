@@ -52,7 +52,7 @@ func (s socket) isFinished() bool {
 
 // listClients returns the sockets, with their activity, that connect other machines to the ports. Port 0 stands for all
 // ports of its address.
-func (s *diagSocket) listClients(ports []netip.AddrPort) ([]socket, error) {
+func (s *diagSocket) listClients(ports []netip.AddrPort, states uint32) ([]socket, error) {
 	var addrs []netip.Addr
 	for _, port := range ports {
 		if a := nl.Canonical(port.Addr()); !slices.Contains(addrs, a) {
@@ -60,7 +60,7 @@ func (s *diagSocket) listClients(ports []netip.AddrPort) ([]socket, error) {
 		}
 	}
 	s.withActivity = true
-	sockets, err := s.listByFilter(anyLocalFilter(addrs), activeStates&^handshakeStates)
+	sockets, err := s.listByFilter(anyLocalFilter(addrs), states)
 
 	return slices.DeleteFunc(sockets, func(sock socket) bool {
 		conn := sock.conn()
@@ -76,13 +76,17 @@ func (table *Table) Requests(ports ...netip.AddrPort) (count Requests, err error
 		return count, fmt.Errorf("counting the requests to %v: %w", ports, err)
 	}
 	defer s.Close()
-	sockets, err := s.listClients(ports)
+	sockets, err := s.listClients(ports, activeStates)
 	if err != nil {
 		return count, fmt.Errorf("counting the requests to %v: %w", ports, err)
 	}
 
-	count.Open = len(sockets)
 	for _, sock := range sockets {
+		if handshakeStates&(1<<sock.state) != 0 {
+			count.Connecting++
+			continue
+		}
+		count.Open++
 		if sock.isRequestRunning() {
 			count.Running++
 		}
@@ -101,7 +105,7 @@ func (table *Table) ResetFinished(ports ...netip.AddrPort) error {
 		return fmt.Errorf("resetting the finished connections to %v: %w", ports, err)
 	}
 	defer s.Close()
-	sockets, err := s.listClients(ports)
+	sockets, err := s.listClients(ports, activeStates&^handshakeStates)
 	if err != nil {
 		return fmt.Errorf("resetting the finished connections to %v: %w", ports, err)
 	}

@@ -17,8 +17,12 @@ import (
 	"hacluster/vip/conns"
 )
 
-// finishPollInterval is the time between two scans of the connections. Clients are waiting meanwhile.
-const finishPollInterval = 50 * time.Millisecond
+const (
+	// finishPollInterval is the time between two scans of the connections. Clients are waiting meanwhile.
+	finishPollInterval = 50 * time.Millisecond
+	// firstRequestTime is how long a client that has just connected may take for its TLS handshake and its request.
+	firstRequestTime = time.Second
+)
 
 // FinisherConfig configures a Finisher. All fields are required.
 type FinisherConfig struct {
@@ -90,6 +94,19 @@ func (f *Finisher) run(ctx context.Context, server reconcile.Key, current *finis
 	defer markDone() // If the requests cannot be blocked, the work proceeds without the wait.
 
 	log, ports := f.cfg.Log.With("group", server.Group, "resource", server.Resource), f.cfg.WebPorts(server)
+	if len(ports) == 0 {
+		return
+	}
+
+	// New connections are blocked first. A client that has just connected would not repeat its request on another connection,
+	// and Apache's graceful stop would wait 20 s for that request.
+	unblock, err := f.cfg.Forwarder.BlockConnections(ports)
+	if err == nil {
+		defer func() { logBlockError(log, unblock()) }()
+		err = f.awaitFirstRequests(ctx, ports)
+	}
+	logBlockError(log, err)
+
 	blockRequests(ctx, f.cfg.Forwarder, ports, log, func() error {
 		defer markDone()
 		began := f.cfg.Clock()
@@ -115,6 +132,20 @@ func (f *Finisher) run(ctx context.Context, server reconcile.Key, current *finis
 	})
 }
 
+// awaitFirstRequests waits for firstRequestTime, but only while the ports have clients.
+func (f *Finisher) awaitFirstRequests(ctx context.Context, ports []netip.AddrPort) error {
+	for began := f.cfg.Clock(); f.cfg.Clock().Sub(began) < firstRequestTime; {
+		requests, err := f.cfg.Conns.Requests(ports...)
+		if err != nil || requests.Connecting+requests.Open == 0 {
+			return err
+		}
+		if !clock.Sleep(ctx, finishPollInterval) {
+			break
+		}
+	}
+	return nil
+}
+
 // blockRequests keeps new requests away from the ports until ctx ends, and calls watch at the beginning of that time. It
 // returns immediately if there are no ports, or if they cannot be blocked.
 func blockRequests(ctx context.Context, f *conns.Forwarder, ports []netip.AddrPort, log *slog.Logger, watch func() error) {
@@ -127,6 +158,10 @@ func blockRequests(ctx context.Context, f *conns.Forwarder, ports []netip.AddrPo
 		<-ctx.Done()
 		err = errors.Join(err, unblock())
 	}
+	logBlockError(log, err)
+}
+
+func logBlockError(log *slog.Logger, err error) {
 	if err != nil {
 		log.Warn("failed to let the running requests finish; a browser may repeat them", "err", err)
 	}

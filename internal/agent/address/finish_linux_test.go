@@ -6,12 +6,15 @@ import (
 	"errors"
 	"log/slog"
 	"net/netip"
+	"os/exec"
+	"strings"
 	"sync"
 	"testing"
 	"time"
 
 	"golang.org/x/sys/unix"
 
+	"hacluster/internal/base/clock"
 	"hacluster/internal/base/testutil"
 	"hacluster/internal/core/cluster"
 	"hacluster/internal/core/reconcile"
@@ -20,10 +23,10 @@ import (
 var testServer = reconcile.Key{Group: "web", Resource: "tomcat"}
 
 // startFinisher keeps new requests away from the web server. Entries for the history arrive in the channel.
-func (b *webFixture) startFinisher() (*Finisher, chan cluster.Step) {
+func (b *webFixture) startFinisher(now clock.Clock) (*Finisher, chan cluster.Step) {
 	var tasks sync.WaitGroup
 	steps := make(chan cluster.Step, 1)
-	f := NewFinisher(FinisherConfig{Forwarder: b.Stack.Forwarder, Conns: b.Stack.Conns, Clock: b.now, Log: slog.New(slog.DiscardHandler),
+	f := NewFinisher(FinisherConfig{Forwarder: b.Stack.Forwarder, Conns: b.Stack.Conns, Clock: now, Log: slog.New(slog.DiscardHandler),
 		Tasks: &tasks, Wake: func() {}, Record: func(s cluster.Step) { steps <- s },
 		WebPorts: func(reconcile.Key) []netip.AddrPort { return b.webPorts() }})
 	f.Sync(b.T.Context(), []reconcile.Key{testServer})
@@ -40,9 +43,29 @@ func (b *webFixture) awaitRequests(count int32) {
 	testutil.Eventually(b.T, "the server has the requests", func() bool { return b.requests.Load() == count })
 }
 
-// awaitBlock returns when a new connection gets no response.
+// awaitBlock returns when the kernel drops new requests.
 func (b *webFixture) awaitBlock() {
-	testutil.Eventually(b.T, "new requests are kept away", func() bool { return !b.CanDialPort(80, 300*time.Millisecond) })
+	testutil.Eventually(b.T, "new requests are kept away", func() bool {
+		set, _ := exec.Command("ip", "netns", "exec", b.ServerNS, "nft", "list set inet had-finish ports4").Output()
+		return strings.Contains(string(set), " . 80 ")
+	})
+}
+
+// No client repeats the first request of a connection, and Apache's graceful stop would wait 20 s for that request.
+func TestFinisherLetsClientThatHasJustConnectedSendItsRequest(t *testing.T) {
+	t.Parallel()
+	b := newWebFixture(t)
+	late, began := b.dialTLS(), b.now()
+	f, _ := b.startFinisher(func() time.Time { return began.Add(time.Duration(b.skipped.Load())) })
+	testutil.Eventually(t, "new connections are kept away", func() bool { return !b.CanDialPort(80, 300*time.Millisecond) })
+
+	if err := readResponse(post(late, "/", "")); err != nil {
+		t.Error("the request has failed:", err)
+	}
+	b.advance(firstRequestTime)
+	b.awaitBlock()
+	b.advance(cluster.MaxFinishTime)
+	awaitFinish(t, f)
 }
 
 func TestFinisherWaitsForRunningRequestsAndAdmitsNoOthers(t *testing.T) {
@@ -52,7 +75,7 @@ func TestFinisherWaitsForRunningRequestsAndAdmitsNoOthers(t *testing.T) {
 	b.requests.Store(0)
 	slow := post(b.dialTLS(), "/slow", "") // The session ticket hides that this request is running.
 	b.awaitRequests(1)
-	f, steps := b.startFinisher()
+	f, steps := b.startFinisher(b.now)
 	b.awaitBlock()
 
 	post(idle, "/", "")
@@ -77,7 +100,7 @@ func TestFinisherIgnoresOtherPortsAndUnusedConnections(t *testing.T) {
 	other := b.Dial()
 	b.DialPort(80)
 	began := b.now()
-	f, _ := b.startFinisher()
+	f, _ := b.startFinisher(b.now)
 
 	testutil.Eventually(t, "the wait has ended although the other port is busy", func() bool {
 		b.AssertAlive(other)
@@ -96,7 +119,7 @@ func TestFinisherCountsOnlyRunningRequestsAsCut(t *testing.T) {
 	post(b.DialPort(80), "/slow", "")
 	post(b.DialPort(80), "/slow", "")
 	b.awaitRequests(2)
-	f, steps := b.startFinisher()
+	f, steps := b.startFinisher(b.now)
 	b.awaitBlock()
 
 	b.advance(cluster.MaxFinishTime)
