@@ -506,7 +506,7 @@ func (c *Cluster) isRunning(node string) bool {
 // MainGroup returns the status of the group that the client uses, or the zero value if st does not list it.
 func MainGroup(st api.Status) api.GroupStatus {
 	for _, g := range st.Groups {
-		if g.Name == Group || g.Name == exampleGroup {
+		if g.Name == Group || g.Name == exampleGroup || g.Name == readmeGroup {
 			return g
 		}
 	}

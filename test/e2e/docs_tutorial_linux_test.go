@@ -23,8 +23,6 @@ const (
 	tutorialBuildAction = "build and copy the package"
 	tutorialBuild       = "./scripts/package -only linux/amd64"
 
-	confirmationPrompt = "[yes/no] "
-
 	// tutorialSettleTime is how long a query is repeated while its output differs from the page. A reader
 	// needs some seconds between two steps, and the test does not.
 	tutorialSettleTime = 30 * time.Second
@@ -37,6 +35,9 @@ var (
 	tutorialQuery = regexp.MustCompile(`^hactl (status|why|group list)$`)
 	joinToken     = regexp.MustCompile(`had2\.\S+`)
 )
+
+// tutorialAnswers has what a reader types at each prompt. The only data directory has uploads.
+var tutorialAnswers = map[string]string{"[yes/no] ": "yes", "[mirrored/shared/local/later] ": "mirrored"}
 
 var tutorialAddresses = map[string]string{"tomcat1": "10.0.0.11", "tomcat2": "10.0.0.12", "witness": "10.0.0.13"}
 
@@ -263,7 +264,7 @@ func (r *tutorialRun) queryUntilMatch(node, script string, want *outputBlock) st
 	}
 }
 
-// runInTerminal runs shell commands in a pseudoterminal, and types "yes" if they ask for confirmation.
+// runInTerminal runs shell commands in a pseudoterminal, and answers their prompts.
 func (r *tutorialRun) runInTerminal(node, script string) (string, error) {
 	cmd := r.System(node).Exec(r.ctx, "env", "NO_COLOR=1", "script", "--quiet", "--return", "--command",
 		"set -e\n"+script, "/dev/null")
@@ -277,7 +278,7 @@ func (r *tutorialRun) runInTerminal(node, script string) (string, error) {
 	return strings.ReplaceAll(screen.text.String(), "\r\n", "\n"), err
 }
 
-// confirmingWriter collects the output of a terminal and answers its confirmation prompts.
+// confirmingWriter collects the output of a terminal and types the tutorialAnswers.
 type confirmingWriter struct {
 	text     strings.Builder
 	keyboard io.Writer
@@ -285,9 +286,11 @@ type confirmingWriter struct {
 
 func (w *confirmingWriter) Write(p []byte) (int, error) {
 	w.text.Write(p)
-	if !strings.HasSuffix(w.text.String(), confirmationPrompt) {
-		return len(p), nil
+	for prompt, answer := range tutorialAnswers {
+		if strings.HasSuffix(w.text.String(), prompt) {
+			_, err := io.WriteString(w.keyboard, answer+"\n")
+			return len(p), err
+		}
 	}
-	_, err := io.WriteString(w.keyboard, "yes\n")
-	return len(p), err
+	return len(p), nil
 }

@@ -16,6 +16,9 @@ import (
 // exampleGroup is the name of the main group in all examples that Options.Example accepts.
 const exampleGroup = "idm"
 
+// readmeGroup is the name that the group gets from the steps of the README.
+const readmeGroup = "tomcat10"
+
 func (c *Cluster) mainGroupName() string {
 	if c.opts.Example != "" {
 		return exampleGroup

@@ -25,13 +25,17 @@ const (
 // prepareUploads creates the upload directory and lets the service write to it. It tells the cluster nothing.
 func (s *shopSite) prepareUploads() {
 	for _, node := range members {
-		dropIn := fmt.Sprintf("/etc/systemd/system/%s.service.d/uploads.conf", s.Layout.Unit)
-		s.must(s.System(node).WriteFile(dropIn, []byte("[Service]\nReadWritePaths="+shopUploadDir+"\n"), 0o644))
-		s.runScript(node, "install -d -o tomcat -g tomcat "+shopUploadDir+" && systemctl daemon-reload")
+		s.prepareUploadDir(node)
 	}
 	if s.Uploads == uploadsShared {
 		s.share = s.mountNewShare("uploads", shopUploadDir, "tomcat")
 	}
+}
+
+func (s *shopSite) prepareUploadDir(node string) {
+	dropIn := fmt.Sprintf("/etc/systemd/system/%s.service.d/uploads.conf", s.Layout.Unit)
+	s.must(s.System(node).WriteFile(dropIn, []byte("[Service]\nReadWritePaths="+shopUploadDir+"\n"), 0o644))
+	s.runScript(node, "install -d -o tomcat -g tomcat "+shopUploadDir+" && systemctl daemon-reload")
 }
 
 // mountNewShare mounts an empty share on both members, and gives it to a user.
