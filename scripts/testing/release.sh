@@ -60,6 +60,7 @@ needs_release_e2e() {
   needs_web_servers
   needs_packaging
   need chromium chromium
+  need firefox-esr firefox-esr
   need rpm rpm
   need gpg gpg
   need gpg-agent gpg-agent
