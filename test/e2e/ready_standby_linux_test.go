@@ -100,3 +100,49 @@ func TestBrokenSessionReplicationIsReported(t *testing.T) {
 		return err == nil && !st.HasIncident(catalog.SessionsNotReplicated), fmt.Sprint(err)
 	})
 }
+
+// compileForJava25 marks the class of the shop as javac 25 would, so that Java 17 refuses to load it.
+func compileForJava25(files map[string]string) {
+	const name, offsetOfMajor, java25 = "WEB-INF/classes/Shop.class", 6, "\x00\x45"
+	files[name] = files[name][:offsetOfMajor] + java25 + files[name][offsetOfMajor+len(java25):]
+}
+
+// The standby has missed an upgrade of Java, and later the renewal of a certificate.
+func TestStandbyWithOldJavaOrExpiredCertificate(t *testing.T) {
+	t.Parallel()
+	owner, standby := members[0], members[1]
+	java := findJava(t, "25")
+	const upgradeJava = "ln -sfn /opt/java/lib/jvm /usr/lib/jvm/default-java"
+	s := newShopSite(t, shopOptions{Apache: true, Prepare: func(s *shopSite) {
+		for _, node := range members {
+			s.copyDirectory(node, java, "/opt/java")
+		}
+		s.run(owner, upgradeJava)
+	}})
+
+	// The standby was ready with its older Java. It keeps the last version that works there.
+	const refusal = "needs Java 25, but tomcat2 has Java 17"
+	release := s.writeVersion(owner, 2, compileForJava25)
+	install := "install -o tomcat -g tomcat -m 644 " + release + " /srv/new.war && mv /srv/new.war " + s.Layout.Archive
+	s.expectOutput("hactl deploy --yes "+release, false, refusal)
+	s.run(owner, install)
+	s.waitView(s.viewOf(2))
+	s.waitStandbyReady()
+	s.expectOutput("hactl sync --yes", false, refusal)
+	s.run(standby, "cmp /srv/v1/shop.war "+s.Layout.Archive)
+
+	// An administrator copies the release without hactl.
+	s.writeVersion(standby, 2, compileForJava25)
+	s.run(standby, install)
+	s.waitOutput("hactl group show "+Group, "its application needs Java 25")
+	s.expectOutput("hactl switchover --yes", false, "Java 25")
+	s.startPatch(standby, "--", upgradeJava).waitSuccess()
+	s.waitStandbyReady()
+
+	s.renewCertificate(-1, standby)
+	s.expectOutput("hactl switchover --yes --wait --allow-older", false, "certificate expired")
+	s.waitView(s.viewOf(2))
+	if s.owner() != owner {
+		t.Error("the group has not returned to the valid certificate")
+	}
+}

@@ -287,8 +287,9 @@ const shopDescriptor = `<web-app xmlns="https://jakarta.ee/xml/ns/jakartaee" ver
 </web-app>
 `
 
-// writeVersion builds a version of the application, writes it below /srv on a node, and returns its path.
-func (s *shopSite) writeVersion(node string, version int) string {
+// writeVersion builds a version of the application, writes it below /srv on a node, and returns its path. Each edit may
+// change the files first.
+func (s *shopSite) writeVersion(node string, version int, edits ...func(files map[string]string)) string {
 	s.t.Helper()
 	stampClass := func(name string) string {
 		class, err := s.Target.loadClass(name)
@@ -308,6 +309,9 @@ func (s *shopSite) writeVersion(node string, version int) string {
 		}
 		files["order.jsp"] = lab.OrderPage
 		files["WEB-INF/classes/Shop.class"] = stampClass("Shop")
+	}
+	for _, edit := range edits {
+		edit(files)
 	}
 	archive, err := buildArchive(files)
 	s.must(err)

@@ -26,13 +26,18 @@ type otherVersion struct {
 	reloaded string // Part of the log message at the end of a reload.
 }
 
-// newVersionSite returns a cold shopSite in the upstream layout. Its root application is a databaseApp.
-func newVersionSite(t *testing.T, v otherVersion) (*shopSite, *databaseSite) {
-	java := filepath.Join(lab.CacheDir(), "openjdk-"+v.java)
+// findJava returns the directory of a Java with a major version, or skips the test.
+func findJava(t *testing.T, major string) string {
+	java := filepath.Join(lab.CacheDir(), "openjdk-"+major)
 	if _, err := os.Stat(java); err != nil {
 		t.Skip("needs the Java that `./scripts/test release e2e` installs: ", err)
 	}
-	database := findPostgres(t)
+	return java
+}
+
+// newVersionSite returns a cold shopSite in the upstream layout. Its root application is a databaseApp.
+func newVersionSite(t *testing.T, v otherVersion) (*shopSite, *databaseSite) {
+	java, database := findJava(t, v.java), findPostgres(t)
 	name := "tomcat" + v.tomcat
 	tomcat, err := lab.UnpackPackages(t.Context(), v.suite, name, name+"-common", "lib"+name+"-java", v.compiler)
 	if err != nil {
