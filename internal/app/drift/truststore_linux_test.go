@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"crypto/x509"
 	"crypto/x509/pkix"
+	"fmt"
 	"maps"
 	"math/big"
 	"os"
@@ -231,5 +232,16 @@ func TestCertificateFromBeforeTheUpgradeOnlyWarns(t *testing.T) {
 	p.writeJKS(p.n1, all)
 	if behind := p.n2.detector.Compare(t.Context(), "idm", "n1").Summarize().Behind; len(behind) != 1 {
 		t.Errorf("after another import, the standby lacks %q", behind)
+	}
+}
+
+func TestTrustStoreThatIsTooLargeNamesTheLimit(t *testing.T) {
+	p := newPairWithJava(t)
+	p.writeJKS(p.n1, certificates{"ldap": p.newAuthority("LDAP", time.Hour)})
+	p.writeJKS(p.n2, certificates{"large": {Raw: make([]byte, 4<<20)}})
+	p.scan()
+	result := p.n2.detector.Compare(p.Context(), "idm", "n1")
+	if got := fmt.Sprint(result); !strings.Contains(got, "larger than 4 MiB") {
+		t.Errorf("got %s", got)
 	}
 }
