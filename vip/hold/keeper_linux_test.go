@@ -402,6 +402,32 @@ func TestWithoutHolderClientsFareAsWithoutHolding(t *testing.T) {
 	}
 }
 
+// The loop that calls SetGoals and State also renews the lease and acts on the probes.
+func TestHungHolderDelaysNoCaller(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t, viptest.V4.Addr())
+	f.reach(arriving)
+	f.send(webPort)
+	f.expectCounts(Counts{Waiting: 1})
+	viptest.Must(t, unix.Kill(f.findHolders()[0], unix.SIGSTOP))
+
+	var slowest time.Duration
+	testutil.Eventually(t, "the agent gives up on the holder", func() bool {
+		began := time.Now()
+		f.SetGoals(map[netip.Addr]Goal{f.vip: arriving})
+		counts := f.State(f.vip).Counts
+		slowest = max(slowest, time.Since(began))
+		return counts == Counts{Reset: 1}
+	})
+	if slowest > replyTimeout/2 {
+		t.Errorf("a caller has waited for %s", slowest)
+	}
+
+	f.serve(webPort)
+	f.reach(released)
+	f.expectResponse(f.send(webPort))
+}
+
 func TestHoldOutlivesTheAgent(t *testing.T) {
 	forEachFamily(t, func(t *testing.T, f *fixture) {
 		web := f.serve(webPort)
