@@ -119,6 +119,6 @@ var (
 var (
 	DataLossAccepted    = phrase("data-loss-accepted", "group {group} continues with the files that {node} has now")
 	DataLossEffect      = phrase("data-loss-effect", "users lose the changes that {node} lacks. The other member sets those files aside when it is up")
-	DataLossIfPassFails = phrase("data-loss-if-pass-fails", "the cluster first tries to copy the last changes. If that fails, users lose them, and "+
+	DataLossIfPassFails = phrase("data-loss-if-copy-fails", "the cluster first tries to copy the last changes. If that fails, users lose them, and "+
 		"{owner} sets those files aside")
 )

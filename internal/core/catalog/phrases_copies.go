@@ -31,7 +31,7 @@ var (
 	CopyLagging = phraseWithRemedy("copy-lagging",
 		"the copy of {path} on {node} is more than {limit} behind, so the group would not fail over by itself",
 		"Run `hactl status` to see what delays the copy.")
-	CopyNotExact = phraseWithRemedy("copy-not-exact",
+	CopyNotExact = phraseWithRemedy("copy-may-lack-changes",
 		"the copy of {path} on {node} may lack the latest changes of {owner}[[ (it is {age} old)]]",
 		"Let the group start on {owner}. "+acceptCopyRemedy)
 	CopyTooOld = phraseWithRemedy("copy-too-old",
@@ -48,7 +48,7 @@ var (
 		"the mirrored directory {path} is missing or was replaced on {node}, where the group ran last",
 		"Put the original directory back. If it is intact, its record in .had-mirror was removed, and choosing {owner} loses nothing. "+acceptCopyRemedy+
 			"[[ To continue with the copy on {other}, run `hactl switchover {group} --to {other} --allow-data-loss`.]]")
-	CopyPassFailed = phraseWithRemedy("copy-pass-failed",
+	CopyPassFailed = phraseWithRemedy("copy-failed-in-move",
 		"the last changes could not be copied to {node} during the previous attempt, and the next one is at {at:time}",
 		"Run `hactl events` to see the cause. To try again now, run `hactl switchover {group} --to {node}`.")
 )
@@ -73,7 +73,7 @@ var (
 		"group {group} moves to {to}, because it cannot use the mirrored files on {owner}")
 	StartsOnRecentCopy = phrase("starts-on-recent-copy",
 		"node {node} has the files of {paths} as they were at {at:time}, and lacks later changes of {owner}")
-	FinalPassFailed = phrase("final-pass-failed",
+	FinalPassFailed = phrase("last-changes-not-copied",
 		"the last changes of {path} could not be copied from {owner}")
 	CopyAccepted = phrase("copy-accepted",
 		"an administrator has allowed data loss: group {group} continues with the files that {node} has in {paths}")
