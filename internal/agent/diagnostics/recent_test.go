@@ -41,6 +41,14 @@ func TestRecentErrorsBeginWithTheLatest(t *testing.T) {
 	}
 }
 
+// The message about a JSP quotes its source, so the exception follows several lines later.
+func TestRecentErrorKeepsItsException(t *testing.T) {
+	lines := strings.Split(showRecentErrors(t, readTomcatLog(t, "failing-page")), "\n")
+	if len(lines) != 4 || !strings.Contains(lines[0], "page.jsp") || !strings.Contains(lines[1], "IllegalStateException") {
+		t.Errorf("got %q", lines)
+	}
+}
+
 func TestOldErrorsAreNotRecent(t *testing.T) {
 	requests, apache := readTomcatLog(t, "requests"), readTomcatLog(t, "apache")
 	if got := showRecentErrors(t, apache); !strings.Contains(got, "AH00957") {

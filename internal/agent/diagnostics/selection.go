@@ -99,10 +99,14 @@ var (
 	framePattern = regexp.MustCompile(`^((at )?[\w$.@/<>+-]+\.[\w$<>]+\([\w$. :-]*\)( ~?\[.*\])?|\.\.\. \d+ (more|common frames omitted))$`)
 	// exceptionPattern matches the first line of a stack trace, or of its cause.
 	exceptionPattern = regexp.MustCompile(`^(Caused by: |Exception in thread ".*?" )?[\w$.]+\.[\w$]*(Exception|Error)(\$\w+)?([:;]|$)`)
+	// jspPattern matches a message that names a JSP, and sourcePattern the lines with which Tomcat continues it.
+	jspPattern    = regexp.MustCompile(`\[\S+\.jsp[xf]?\]`)
+	sourcePattern = regexp.MustCompile(`^(\d+:( |$)|Stacktrace:)`)
 )
 
 // parseLog splits a log into messages. It leaves out empty lines and stack frames.
 func parseLog(log string) (messages []logMessage) {
+	isQuoting := false
 	for line := range strings.Lines(log) {
 		priority := priorityPattern.FindString(line)
 		line = text.OneLine(line[len(priority):])
@@ -110,6 +114,13 @@ func parseLog(log string) (messages []logMessage) {
 			continue
 		}
 		line = text.Abbreviate(line, maxLineBytes)
+
+		// The message about a failed JSP continues with numbered lines of its source, which would separate it from its exception.
+		isQuoting = isQuoting && sourcePattern.MatchString(line)
+		if isQuoting {
+			continue
+		}
+		isQuoting = jspPattern.MatchString(line)
 
 		m := logMessage{line: line, severity: classifyLine(line, priority)}
 		if len(messages) > 0 && exceptionPattern.MatchString(line) {
