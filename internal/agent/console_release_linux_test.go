@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"strings"
 	"testing"
 
 	"github.com/chromedp/chromedp"
@@ -73,10 +74,10 @@ func TestBrowserShowsFailoverToHotStandbyAsOutage(t *testing.T) {
 	tab := openConsole(t, c.nodes["a"])
 	tab.waitUntil(`location.hash = "group/web"`)
 	tab.waitUntil(`/ in 1 outage/.test(page.innerText) && !page.innerText.includes("100%%")`)
-	tab.waitUntil(`globalThis.downtime = page.innerText.match(/down for ([\d.]+ m?s)/)?.[1]`)
+	tab.waitUntil(`globalThis.downtime = page.innerText.match(/down for at least ([\d.]+ m?s)/)?.[1]`)
 	tab.waitUntil(`page.innerText.includes(downtime + " unplanned")`)
 	tab.click("nav-incidents")
-	tab.waitUntil(`[...document.querySelectorAll("[data-label=Downtime]")].some(cell => cell.innerText === downtime)`)
+	tab.waitUntil(`[...document.querySelectorAll("[data-label=Downtime]")].some(cell => cell.innerText === "At least " + downtime)`)
 }
 
 func TestBrowserThatHasMovedSignsOutOfFirstMember(t *testing.T) {
@@ -99,4 +100,71 @@ func TestBrowserThatHasMovedSignsOutOfFirstMember(t *testing.T) {
 	other.waitForStatus(a, http.StatusOK)
 	a.must(chromedp.Do(tab.ctx, chromedp.Navigate(a.consoleURL())))
 	tab.waitUntil(`document.getElementById("sign-in")`)
+}
+
+// edit replaces a text in the editor as if it had been typed.
+func (tab browserTab) edit(old, replacement string) {
+	tab.c.t.Helper()
+	tab.waitUntil(`document.getElementById("text")?.value.includes(%q) && (text.value = text.value.replace(%[1]q, %q)) && `+
+		`text.dispatchEvent(new Event("input"))`, old, replacement)
+}
+
+func TestBrowserMarksTheLineOfAMistake(t *testing.T) {
+	c := startConsoleCluster(t)
+	c.mustWrite(api.ApplyRequest{Config: c.webConfig("") + "env = { DB_PASSWORD = '''first\nsecond\nthird''' }\nhung_timeout = \"9s\"\n"})
+	tab := openConsole(t, c.nodes["a"])
+	tab.click("nav-config")
+
+	for correct, mistake := range map[string]string{`hung_timeout = "9s"`: `hung_timeout = "soon"`, `name = "lab"`: `name = "other"`} {
+		tab.edit(correct, mistake)
+		tab.click("apply")
+		tab.waitUntil(`text.value.split("\n")[[...document.querySelector(".lines").children].findIndex(line => line.matches(".error"))] === %q`, mistake)
+		tab.edit(mistake, correct)
+	}
+}
+
+func TestBrowserPreviewsADrainAndAResume(t *testing.T) {
+	c := startConsoleCluster(t)
+	c.mustWrite(api.ApplyRequest{Config: c.webConfig("preferred_owners = [\"a\", \"b\"]\nauto_failback = \"allow\"")})
+	c.waitOnline("a", 0)
+	tab := openConsole(t, c.nodes["a"])
+
+	tab.click("drain-a")
+	tab.waitUntil(`dialog.innerText.includes("would be drained") && !dialog.innerText.includes("is draining")`)
+	tab.click("confirm")
+	c.waitOnline("b", 0)
+
+	// The cold group returns to its preferred owner, which interrupts it.
+	tab.waitUntil(`!dialog.open`)
+	tab.click("resume-a")
+	tab.waitUntil(`dialog.innerText.includes("would be resumed") && document.getElementById("confirm").matches(".danger")`)
+}
+
+func TestBrowserNamesTheRequesterAndTheScope(t *testing.T) {
+	c := startConsoleCluster(t)
+	c.mustWrite(api.ApplyRequest{Config: c.webConfig("")})
+	service := c.waitOnline("", 0)
+	tab := openConsole(t, c.nodes["a"])
+	tab.waitUntil(`location.hash = "group/web"`)
+
+	c.mustWrite(api.MaintenanceRequest{Group: "web"})
+	tab.waitUntil(`document.getElementById("maintenance-off-web")`)
+	c.kill(service.pid)
+	tab.waitUntil(`page.textContent.includes("maintenance off --group web") && !page.textContent.includes("--all")`)
+
+	c.mustWrite(api.MaintenanceRequest{Group: "web", Off: true})
+	tab.click("offline-web")
+	tab.click("confirm")
+	tab.waitUntil(`/taken offline by \S*root/i.test(page.textContent) && !page.textContent.includes("An administrator took")`)
+}
+
+func TestBrowserShowsThePathOfALogBelowAVariable(t *testing.T) {
+	c := startConsoleCluster(t)
+	logging := strings.Replace(c.webConfig(""), "exec sleep", "echo ERROR the pool is empty; exec sleep", 1)
+	c.mustWrite(api.ApplyRequest{Config: logging + fmt.Sprintf("env = { CATALINA_BASE = %q }\n", c.dir)})
+	c.kill(c.waitOnline("", 0).pid)
+
+	tab := openConsole(t, c.nodes["a"])
+	tab.waitUntil(`location.hash = "group/web"`)
+	tab.waitUntil(`page.textContent.includes("the pool is empty") && page.textContent.includes(%q) && !page.textContent.includes("$secret")`, c.dir)
 }
