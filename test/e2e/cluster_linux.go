@@ -67,7 +67,7 @@ type Options struct {
 
 	Console      bool // Turn on the web console on the members. StartCluster only.
 	DefaultProbe bool // Use one HTTP probe with default settings instead of the fast probes.
-	Mirrored     bool // Mirror MirroredDir. StartCluster only, with Cold and the service "tomcat".
+	Mirrored     bool // Give each node a MirroredDir, which the main group mirrors if it is cold. StartCluster only.
 
 	RequestInterval time.Duration        // Time between client requests. See lab.ClientOptions for the default.
 	Prepare         func(*lab.Lab) error // Called before the first node is set up.

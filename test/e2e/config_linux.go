@@ -30,7 +30,7 @@ func (c *Cluster) Config() (string, error) {
 		env = fmt.Sprintf("env = { CATALINA_HOME = %q, CATALINA_BASE = %q }\n", lab.TomcatHome, c.tomcatBase())
 	}
 	data := ""
-	if c.opts.Mirrored {
+	if c.opts.Mirrored && c.opts.Cold {
 		data = fmt.Sprintf("mirrored_data = [%q]\n", MirroredDir(c.Lab))
 	}
 	text := fmt.Sprintf(`name = "drill"

@@ -19,7 +19,7 @@ import (
 	"hacluster/test/lab"
 )
 
-// exclusiveGroup is the cold-standby group that runs the exclusive service.
+// exclusiveGroup is the cold-standby group that runs the exclusive service, and writes to a mirrored directory.
 const exclusiveGroup = "only"
 
 // nextVersion is the version of the second build of had, which simulates an upgrade.
@@ -38,6 +38,7 @@ type nemesisCluster struct {
 	runsNextVersion map[string]bool // By node.
 	poweredOff      map[string]bool // By node.
 	runLogDir       string          // Where the exclusive service records when it runs.
+	files           *FileAudit
 }
 
 // BuildNemesis builds the programs that Nemesis needs into dir. The working directory must be inside the
@@ -58,7 +59,7 @@ func BuildNemesis(ctx context.Context, dir string) error {
 // startNemesisCluster starts a cluster with the timing profile and kernel lease of the first plan.
 func startNemesisCluster(ctx context.Context, bin string, first Plan) (_ *nemesisCluster, err error) {
 	c := &nemesisCluster{runsNextVersion: map[string]bool{}, poweredOff: map[string]bool{}}
-	c.Cluster, err = StartCluster(ctx, Options{Bin: bin, NoApply: true, Prepare: c.prepareLab, WitnessStore: first.WitnessStore})
+	c.Cluster, err = StartCluster(ctx, Options{Bin: bin, NoApply: true, Mirrored: true, Prepare: c.prepareLab, WitnessStore: first.WitnessStore})
 	if err != nil {
 		return nil, err
 	}
@@ -67,6 +68,8 @@ func startNemesisCluster(ctx context.Context, bin string, first Plan) (_ *nemesi
 			err = errors.Join(err, c.Close())
 		}
 	}()
+	c.files = &FileAudit{Cluster: c.Cluster, Group: exclusiveGroup, Journal: filepath.Join(c.runLogDir, "acknowledged"),
+		Dir: filepath.Base(MirroredDir(c.Lab))}
 	if c.baseConfig, err = c.buildBaseConfig(); err != nil {
 		return nil, err
 	}
@@ -85,7 +88,7 @@ func startNemesisCluster(ctx context.Context, bin string, first Plan) (_ *nemesi
 	return c, c.StartInstruments(c.Lab.VIP(1).Addr())
 }
 
-// prepareLab creates the directory for the run logs and gives each node a small disk.
+// prepareLab creates the directories for the run logs and the mirrored files, and gives each node a small disk.
 func (c *nemesisCluster) prepareLab(l *lab.Lab) error {
 	c.runLogDir = filepath.Join(l.Dir(), "runs")
 	if err := os.MkdirAll(c.runLogDir, 0o755); err != nil {
@@ -93,6 +96,9 @@ func (c *nemesisCluster) prepareLab(l *lab.Lab) error {
 	}
 	for _, node := range Nodes {
 		if err := l.Node(node).MountSmallDisk(diskSize, "var", "lib"); err != nil {
+			return err
+		}
+		if err := os.MkdirAll(filepath.Join(DataDisk(l.Node(node)), filepath.Base(MirroredDir(l))), 0o755); err != nil {
 			return err
 		}
 	}
@@ -110,6 +116,12 @@ func (c *nemesisCluster) buildBaseConfig() (string, error) {
 [[group]]
 name = %q
 standby = "cold"
+mirrored_data = [%q]
+
+[[group.resource]]
+name = "writer"
+type = "process"
+command = ["/bin/sh", "-c", %q, "writer", %[2]q, %[4]q]
 
 [[group.resource]]
 name = "vip"
@@ -123,7 +135,8 @@ exclusive = true
 command = [%q, "exclusive", %q]
 pending_timeout = "2s"
 probe = [{ type = "http", url = "http://127.0.0.1:%d/" }]
-`, exclusiveGroup, c.Lab.VIP(1), filepath.Join(c.Bin, "nemesis"), c.runLogDir, exclusivePort), nil
+`, exclusiveGroup, MirroredDir(c.Lab), FileWriterScript, c.files.Journal, c.Lab.VIP(1),
+		filepath.Join(c.Bin, "nemesis"), c.runLogDir, exclusivePort), nil
 }
 
 // configFor returns the cluster.toml with the timing profile and kernel lease of a plan.

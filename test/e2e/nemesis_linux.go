@@ -15,7 +15,7 @@ import (
 	"hacluster/raft/votes"
 )
 
-// Nemesis injects random faults into real clusters, and checks S1, S2 and L1 after each round.
+// Nemesis injects random faults into real clusters, and checks S1, S2, L1 and M1 to M3 after each round.
 type Nemesis struct {
 	Seed           uint64
 	Rounds         []int          // Numbers of the rounds to run.
@@ -78,7 +78,7 @@ func (n Nemesis) plan(round int) Plan {
 	return drawPlan(n.Seed, round, n.Only)
 }
 
-// runWorker runs rounds on one cluster. It replaces the cluster after a round that did not converge.
+// runWorker runs rounds on one cluster. It replaces the cluster after a round that did not converge or has lost files.
 func (n Nemesis) runWorker(ctx context.Context, rounds <-chan int, done func(Round)) (err error) {
 	var c *nemesisCluster
 	defer func() {
@@ -100,7 +100,7 @@ func (n Nemesis) runWorker(ctx context.Context, rounds <-chan int, done func(Rou
 			return fmt.Errorf("round %d: %w", r, err)
 		}
 		done(out)
-		if out.Stuck != "" {
+		if out.Stuck != "" || out.Files.Violation != "" {
 			err := c.Close()
 			c = nil
 			if err != nil {
@@ -137,6 +137,12 @@ func (n Nemesis) runRound(ctx context.Context, c *nemesisCluster, p Plan) (Round
 	}
 	if err := c.measureRound(ctx, &out, since, sinceMonotonic); err != nil {
 		return out, err
+	}
+	if out.Stuck == "" {
+		var err error
+		if out.Files, err = c.files.Check(ctx); err != nil {
+			return out, fmt.Errorf("checking the mirrored files: %w", err)
+		}
 	}
 	out.Duration = time.Since(started)
 	if out.HasFailed() && ctx.Err() == nil {

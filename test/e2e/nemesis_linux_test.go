@@ -19,7 +19,7 @@ var (
 	nemesisSeed   = flag.Uint64("nemesis.seed", 20260, "seed of the nemesis tests")
 )
 
-// TestNemesis checks S1 and S2 under random faults, and that the cluster recovers after each round (L1).
+// TestNemesis checks S1, S2, M1 and M2 under random faults, and that the cluster recovers after each round (L1, M3).
 func TestNemesis(t *testing.T) { runNemesis(t, false) }
 
 // TestNemesisWithWitnessStore does the same for two members whose witness store has faults, too.
@@ -50,6 +50,9 @@ func runNemesis(t *testing.T, witnessStore bool) {
 		}
 		if r.s1Violation() > 0 {
 			t.Errorf("round %d: two nodes answered for %s (S1)", r.Round, r.s1Violation())
+		}
+		if r.Files.Violation != "" {
+			t.Errorf("round %d: %s", r.Round, r.Files.Violation)
 		}
 		if r.violatesS2() {
 			t.Errorf("round %d: the exclusive service ran twice for %s (S2)", r.Round, r.ServiceOverlap)

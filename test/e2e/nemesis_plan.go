@@ -261,6 +261,7 @@ type Round struct {
 	AddressLayerOnly bool          `json:"by_address"`
 	ServiceOverlap   time.Duration `json:"twice_ns"`       // Time during which the exclusive service ran twice (S2).
 	Exemption        string        `json:"excuse"`         // Why S2 does not apply to this round, or "".
+	Files            FileReport    `json:"files"`          // What became of the files in the mirrored directory (M1, M2).
 	ConvergeTime     time.Duration `json:"converged_ns"`   // Time from the end of all faults to a healthy cluster.
 	Duration         time.Duration `json:"took_ns"`        // Length of the whole round.
 	From             string        `json:"from"`           // Owner before the round.
@@ -273,7 +274,9 @@ type Round struct {
 }
 
 // HasFailed reports whether the cluster violated a guarantee or did not converge.
-func (r Round) HasFailed() bool { return r.Stuck != "" || r.s1Violation() > 0 || r.violatesS2() }
+func (r Round) HasFailed() bool {
+	return r.Stuck != "" || r.s1Violation() > 0 || r.violatesS2() || r.Files.Violation != ""
+}
 
 func (r Round) violatesS2() bool { return r.ServiceOverlap > 0 && r.Exemption == "" }
 
@@ -297,6 +300,9 @@ func (r Round) String() string {
 	line := fmt.Sprintf("%4d %-8s %-7s outage %5s, %3d failed, double %s, twice %s, converged %5s, took %5s, %s -> %s: %s",
 		r.Round, r.Timing, r.Layer, formatMillis(r.Outage),
 		r.Failed, formatMillis(r.s1Violation()), formatMillis(r.ServiceOverlap), formatMillis(r.ConvergeTime), formatMillis(r.Duration), r.From, r.To, strings.Join(faults, " + "))
+	if r.Files.Acknowledged > 0 {
+		line += "; " + r.Files.String()
+	}
 	if r.ServiceOverlap > 0 && r.Exemption != "" {
 		line += "; twice is excused: " + r.Exemption
 	}
@@ -305,6 +311,9 @@ func (r Round) String() string {
 	}
 	if r.Stuck != "" {
 		line += "\n     STUCK: " + r.Stuck
+	}
+	if r.Files.Violation != "" {
+		line += "\n     FILES: " + r.Files.Violation
 	}
 	if r.DiagnosticsDir != "" {
 		line += "\n     kept in " + r.DiagnosticsDir
