@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"mime/multipart"
 	"net/http"
 	"os"
@@ -388,18 +389,49 @@ func (s *packagedSite) moveFilesToShare(dir, user, nodeWithFiles string) lab.Sha
 	return share
 }
 
-// OpenRefine keeps its projects in a hidden directory that no setting names. It writes them when it stops, and every
-// five minutes.
+// newRefineSite returns a single server that has been in use. OpenRefine keeps its projects in a hidden directory that no
+// setting names. It writes them when it stops, and every five minutes.
+func newRefineSite(t *testing.T) (*packagedSite, refineProjects) {
+	t.Helper()
+	s, projects := newPackagedSite(t, openRefine), refineProjects{}
+	s.uploadProject(s.newBrowserAt(s.addr(members[0])), projects)
+	s.run(members[0], "systemctl stop openrefine")
+	s.startSingleServer()
+	return s, projects
+}
+
+// The mirror needs no share and no step beyond hactl protect (situations 3, 4, 6, 17 and 22 of the mirror).
+func TestOpenRefineKeepsProjectsWithTheMirror(t *testing.T) {
+	t.Parallel()
+	s, projects := newRefineSite(t)
+
+	// Without a confirmation, the command only shows its proposal. The standby does not have the directory.
+	proposal, _ := s.try(members[0], fmt.Sprintf("hactl protect %s --address %s --group %s", s.Layout.Unit, s.VIP, Group))
+	output := s.protect("--yes --mirrored-data " + s.findAdvice(proposal, "--mirrored (/[^\\s`]+)"))
+
+	var olderProjects refineProjects
+	visit := func() {
+		s.expectProjects(projects)
+		olderProjects = maps.Clone(projects)
+		s.uploadProject(s.newBrowser(), projects)
+	}
+	output += s.doPlannedWork(visit)
+	s.rebootAndWait(s.owner())
+	s.waitHealthy()
+	visit()
+	s.run(members[0], "hactl validate")
+	s.expectNoClaim(output+s.run(members[0], "hactl events"), `hactl group data|set aside`)
+	s.expectNoDataOrSessionAlert(s.notifications())
+
+	// The latest project is only in memory, where a single server would lose it too.
+	projects = olderProjects
+	s.cutPowerOfOwner(visit)
+}
+
 func TestOpenRefineKeepsProjects(t *testing.T) {
 	t.Parallel()
-	s := newPackagedSite(t, openRefine)
+	s, projects := newRefineSite(t)
 	first := members[0]
-
-	// The single server has been in use.
-	projects := refineProjects{}
-	s.uploadProject(s.newBrowserAt(s.addr(first)), projects)
-	s.run(first, "systemctl stop openrefine")
-	s.startSingleServer()
 
 	dir := s.findAdvice(s.protect("--yes"), `does not copy the files in (/[^\s,]+)`)
 	s.waitAlert(catalog.DataUndeclared, shopWaitLimit)
