@@ -89,7 +89,6 @@ func resumeOwner(ctx context.Context, c *e2e.Cluster, owner string) error {
 
 // changeConfig changes a probe and adds a group with its own VIP.
 func changeConfig(ctx context.Context, c *e2e.Cluster, _ string) error {
-	const file = "/root/changed.toml"
 	text, err := c.Hactl(ctx, e2e.Nodes[0], "config", "show")
 	if err != nil {
 		return err
@@ -97,6 +96,11 @@ func changeConfig(ctx context.Context, c *e2e.Cluster, _ string) error {
 	text = strings.Replace(text, `type = "http"`, "type = \"http\"\nrise = 3", 1)
 	text += fmt.Sprintf("\n[[group]]\n"+
 		"name = \"mail\"\n[[group.resource]]\nname = \"mail-vip\"\ntype = \"address\"\naddress = %q\n", c.Lab.VIP(1))
+	return applyConfig(ctx, c, text)
+}
+
+func applyConfig(ctx context.Context, c *e2e.Cluster, text string) error {
+	const file = "/root/changed.toml"
 	if err := c.System(e2e.Nodes[0]).WriteFile(file, []byte(text), 0o600); err != nil {
 		return err
 	}

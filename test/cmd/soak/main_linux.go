@@ -44,6 +44,7 @@ type soak struct {
 	cluster         *e2e.Cluster
 	users           *lab.Users
 	ledger          *lab.Ledger
+	files           *e2e.FileAudit
 	stopBuyers      func()
 	stalls          *lab.StallMeter // nil if the host does not permit real-time priority
 	timing          forecast.TimingReport
@@ -137,7 +138,7 @@ func (s *soak) run(ctx context.Context) (problems []string, err error) {
 	return problems, errors.Join(err, s.appendRecord())
 }
 
-// startCluster starts the cluster of examples/tomcat-sessions with metrics enabled.
+// startCluster starts the cluster of examples/tomcat-sessions with metrics enabled, and adds a mirrored directory.
 func (s *soak) startCluster(ctx context.Context) error {
 	base, err := lab.SystemdBase(ctx, lab.BaseOptions{Packages: lab.ServicePackages})
 	if err != nil {
@@ -160,6 +161,9 @@ func (s *soak) startCluster(ctx context.Context) error {
 		if err := s.cluster.WaitReady(ctx); err != nil {
 			return err
 		}
+	}
+	if err := s.startFileWriter(ctx); err != nil {
+		return err
 	}
 	st, err := s.cluster.Status(ctx)
 	if err != nil {
@@ -328,7 +332,13 @@ func (s *soak) runEvent(ctx context.Context, e event) outcome {
 		out.repeated += len(orders.StoredTwice)
 	}
 	s.afterDisruption = !out.seamless
-	s.logf("%-22s %s -> %s; %s; users: %s; %s", e.Name, got.From, got.To, report, users, orders)
+	if out.unhealthy == "" {
+		var err error
+		if out.files, err = s.files.Check(ctx); err != nil && ctx.Err() == nil {
+			out.unhealthy = err.Error()
+		}
+	}
+	s.logf("%-22s %s -> %s; %s; users: %s; %s; %s", e.Name, got.From, got.To, report, users, orders, out.files)
 	if w := out.problem(); w != "" {
 		s.logf("FAIL %s", w)
 	}

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"hacluster/test/e2e"
 	"hacluster/test/lab"
 )
 
@@ -31,6 +32,7 @@ type outcome struct {
 	failedRequests int
 	repeated       int // user requests that were executed twice
 	lostSessions   int
+	files          e2e.FileReport
 	lostOrders     int           // orders that were acknowledged but not stored
 	splitBrain     string        // description of a split brain, if any
 	unhealthy      string        // why the cluster was not healthy afterwards
@@ -53,6 +55,8 @@ func (o outcome) problem() string {
 		return "split brain: " + o.splitBrain
 	case o.unhealthy != "":
 		return "the cluster was not healthy afterwards: " + o.unhealthy
+	case o.files.Violation != "":
+		return o.files.Violation
 	case o.repeated > 0:
 		return fmt.Sprintf("%d requests were processed twice", o.repeated)
 	case o.lostOrders > 0:
