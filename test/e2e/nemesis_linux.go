@@ -11,6 +11,7 @@ import (
 
 	"hacluster/internal/base/clock"
 	"hacluster/internal/core/catalog"
+	"hacluster/internal/core/cluster"
 	"hacluster/internal/manage/api"
 	"hacluster/raft/votes"
 )
@@ -183,6 +184,7 @@ func (c *nemesisCluster) injectFaults(ctx context.Context, out *Round, since tim
 	roles := c.nodesByRole(st)
 	out.From = roles[RoleOwner]
 	out.layers = []string{string(st.Timing.Layer)}
+	out.heldBefore = readHeld(st)
 
 	type step struct {
 		at  time.Duration
@@ -216,6 +218,12 @@ func (c *nemesisCluster) nodesByRole(st api.Status) map[Role]string {
 		}
 	}
 	return roles
+}
+
+// readHeld returns the connections to the exclusive group that each member has held. That needs the nftables filter.
+func readHeld(st api.Status) map[string]cluster.HeldConnections {
+	g, _ := st.FindGroup(exclusiveGroup) // A cluster without the group is reported as stuck.
+	return g.Hold.Connections
 }
 
 // waitConverged restarts exited agents until the cluster is healthy, and returns "". After convergeTimeout it
@@ -368,6 +376,9 @@ func (c *nemesisCluster) measureRound(ctx context.Context, out *Round, since tim
 	if st, err := c.Status(ctx); err == nil {
 		out.To = MainGroup(st).Owner
 		out.layers = append(out.layers, string(st.Timing.Layer))
+		for node, held := range readHeld(st) {
+			out.Held += max(0, held.Total()-out.heldBefore[node].Total()) // A restarted agent counts from zero.
+		}
 	}
 	out.AddressLayerOnly = !slices.ContainsFunc(out.layers, func(l string) bool { return l != "address" })
 	return nil

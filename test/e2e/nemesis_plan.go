@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"hacluster/internal/core/cluster"
 )
 
 // Role identifies a node by its function at the start of a nemesis round.
@@ -262,6 +264,7 @@ type Round struct {
 	ServiceOverlap   time.Duration `json:"twice_ns"`       // Time during which the exclusive service ran twice (S2).
 	Exemption        string        `json:"excuse"`         // Why S2 does not apply to this round, or "".
 	Files            FileReport    `json:"files"`          // What became of the files in the mirrored directory (M1, M2).
+	Held             int           `json:"held"`           // Connections that have waited for a start of the exclusive group.
 	ConvergeTime     time.Duration `json:"converged_ns"`   // Time from the end of all faults to a healthy cluster.
 	Duration         time.Duration `json:"took_ns"`        // Length of the whole round.
 	From             string        `json:"from"`           // Owner before the round.
@@ -270,7 +273,8 @@ type Round struct {
 	Stuck            string        `json:"stuck"`          // Why the cluster did not converge, or "".
 	DiagnosticsDir   string        `json:"logs,omitempty"` // Set if the round has failed.
 
-	layers []string // The lease_enforcement values at the start and at the end.
+	layers     []string                           // The lease_enforcement values at the start and at the end.
+	heldBefore map[string]cluster.HeldConnections // By member, at the start.
 }
 
 // HasFailed reports whether the cluster violated a guarantee or did not converge.
@@ -300,6 +304,9 @@ func (r Round) String() string {
 	line := fmt.Sprintf("%4d %-8s %-7s outage %5s, %3d failed, double %s, twice %s, converged %5s, took %5s, %s -> %s: %s",
 		r.Round, r.Timing, r.Layer, formatMillis(r.Outage),
 		r.Failed, formatMillis(r.s1Violation()), formatMillis(r.ServiceOverlap), formatMillis(r.ConvergeTime), formatMillis(r.Duration), r.From, r.To, strings.Join(faults, " + "))
+	if r.Held > 0 {
+		line += fmt.Sprintf("; %d connections held", r.Held)
+	}
 	if r.Files.Acknowledged > 0 {
 		line += "; " + r.Files.String()
 	}
