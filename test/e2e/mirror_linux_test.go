@@ -124,6 +124,7 @@ func (s *shopSite) waitSetAside(node, name string) {
 }
 
 // A switchover loses no upload, and a power cut only the latest ones, which are named when the owner returns (M1, M2).
+// These are the situations 1, 3, 4 and 6 in internal/agent/mirror/DESIGN.md.
 func TestUploadsFollowTheService(t *testing.T) {
 	t.Parallel()
 	s := newShopSite(t, shopOptions{Uploads: uploadsLocal})

@@ -12,6 +12,7 @@ import (
 )
 
 // The tests in this file cover the situations in internal/agent/mirror/DESIGN.md that TestUploadsFollowTheService leaves out.
+// Their comments have the numbers of that table.
 
 var dataLossAdvice = regexp.MustCompile("`(hactl switchover [^`]* --allow-data-loss)`")
 
@@ -54,6 +55,16 @@ func (s *shopSite) expectNotStarted(node string) {
 	}
 }
 
+// freezeHelper makes the mirror on a node hang until the agent replaces its helper.
+func (s *shopSite) freezeHelper(node string) {
+	s.t.Helper()
+	pids := s.findProcesses(node, "had-mirror")
+	if len(pids) != 1 {
+		s.t.Fatalf("%s has the helpers %v", node, pids)
+	}
+	s.must(s.Lab.Node(node).Freeze(pids[0]))
+}
+
 func (s *shopSite) rebootAndWait(node string) {
 	s.t.Helper()
 	system := s.System(node)
@@ -63,6 +74,7 @@ func (s *shopSite) rebootAndWait(node string) {
 	s.waitVoters(s.voters())
 }
 
+// Deployments, reboots, restarts of had and a hung helper lose no upload, and deletions are mirrored (situations 3, 19, 21 and 22).
 func TestMirrorThroughPlannedWork(t *testing.T) {
 	t.Parallel()
 	for name, noWitness := range map[string]bool{"witness": false, "two servers": true} {
@@ -79,7 +91,7 @@ func TestMirrorThroughPlannedWork(t *testing.T) {
 			s.expectNoUploadLost("standby", func() { s.rebootAndWait(OtherMember(s.owner())) })
 			s.expectNoUploadLost("owner", func() { s.rebootAndWait(s.owner()) })
 			s.expectNoUploadLost("helper", func() {
-				s.run(s.owner(), "pkill -STOP had-mirror")
+				s.freezeHelper(s.owner())
 				s.run(s.owner(), "hactl switchover --wait --timeout 4m")
 			})
 
@@ -93,6 +105,7 @@ func TestMirrorThroughPlannedWork(t *testing.T) {
 	}
 }
 
+// After its boot, a standby does not know what it has missed (situation 5, and 20 with an owner that stays dead).
 func TestStaleCopyStartsOnlyWhenAllowed(t *testing.T) {
 	t.Parallel()
 	s := newMirroredSite(t, shopOptions{})
@@ -127,6 +140,7 @@ func TestStaleCopyStartsOnlyWhenAllowed(t *testing.T) {
 	})
 }
 
+// A reverted standby catches up, and so does a reverted owner after the failover (situations 12 and 13).
 func TestMirrorAfterSnapshotsAreRestored(t *testing.T) {
 	t.Parallel()
 	s := newMirroredSite(t, shopOptions{})
@@ -151,6 +165,7 @@ func TestMirrorAfterSnapshotsAreRestored(t *testing.T) {
 	s.must(s.download("after"))
 }
 
+// The administrator may have wanted the older files, so nobody starts (situation 14).
 func TestRevertedOwnerOfTwoServersDoesNotStartUnasked(t *testing.T) {
 	t.Parallel()
 	s := newMirroredSite(t, shopOptions{NoWitness: true})
@@ -171,6 +186,7 @@ func TestRevertedOwnerOfTwoServersDoesNotStartUnasked(t *testing.T) {
 	s.waitDownload("after")
 }
 
+// The confirmation names the age of the copy, and accepts it (situation 23).
 func TestForcedQuorumContinuesWithTheCopy(t *testing.T) {
 	t.Parallel()
 	s := newMirroredSite(t, shopOptions{NoWitness: true})
@@ -184,6 +200,7 @@ func TestForcedQuorumContinuesWithTheCopy(t *testing.T) {
 	s.waitDownload("mirrored")
 }
 
+// Nobody starts with a recreated directory, but files that are restored into the original one count (situation 18).
 func TestReplacedDirectoryIsNotMirrored(t *testing.T) {
 	t.Parallel()
 	s := newMirroredSite(t, shopOptions{})
@@ -191,6 +208,7 @@ func TestReplacedDirectoryIsNotMirrored(t *testing.T) {
 	s.uploadAndMirror("only")
 
 	s.run(owner, "hactl group offline "+Group+" --yes --wait")
+	s.writeAsService(owner, "restored")
 	s.run(owner, "mv /srv/uploads /srv/original && install -d -o tomcat -g tomcat /srv/uploads")
 	s.within(shopWaitLimit, "the owner has noticed the change", func() (bool, string) {
 		out, _ := s.try(owner, "hactl group show "+Group)
@@ -204,8 +222,11 @@ func TestReplacedDirectoryIsNotMirrored(t *testing.T) {
 	s.run(owner, "rmdir /srv/uploads && mv /srv/original /srv/uploads")
 	s.waitDownload("only")
 	s.waitStandbyReady()
+	s.run(owner, "hactl switchover --wait")
+	s.must(s.download("restored"))
 }
 
+// Only --from declares a directory in which the standby has other files (situation 2).
 func TestMirrorNeedsAChoiceIfBothMembersHaveFiles(t *testing.T) {
 	t.Parallel()
 	s := newShopSite(t, shopOptions{Uploads: uploadsLocal})
@@ -226,6 +247,7 @@ func TestMirrorNeedsAChoiceIfBothMembersHaveFiles(t *testing.T) {
 	s.waitSetAside(owner, "first")
 }
 
+// A planned move is exact only without another writer and without unreadable files (situation 3).
 func TestPlannedMoveWaitsForFilesThatCannotFollow(t *testing.T) {
 	t.Parallel()
 	s := newMirroredSite(t, shopOptions{})
