@@ -166,31 +166,96 @@ func TestSpeedAfterManyApplies(t *testing.T) {
 	}
 }
 
-func TestSpeedOfLargeDeployment(t *testing.T) {
-	for _, standby := range []string{"hot", "cold"} {
-		t.Run(standby, func(t *testing.T) {
-			var sites []*shopSite
-			commands := map[*shopSite]string{}
-			for _, bin := range versionsToTime() {
-				s := newShopSite(t, shopOptions{Hot: standby == "hot", Bin: bin, Assets: shopAssets{Files: 3000, Megabytes: 300}})
-				sites, commands[s] = append(sites, s), s.deployCommand(2)
-				s.run(members[0], "hactl config drift || true") // The first comparison reads everything.
-			}
-			timeInTurn(t, "deploy of 300 MB", 1, sites, func(s *shopSite) { s.run(members[0], commands[s]) })
+// A nodeUsage is what the processes of some nodes have used since their boot.
+type nodeUsage struct {
+	cpuSeconds float64
+	read       float64 // Bytes from files and sockets.
+	written    float64 // Bytes to disks.
+}
 
-			// The owner stands for a single server.
-			s := sites[len(sites)-1]
-			s.expectView(s.viewOf(2))
-			owner := s.owner()
-			file := s.writeVersion(owner, 3)
-			s.run(owner, "hactl maintenance on")
-			timeInTurn(t, "copy and restart on one server", 1, []*shopSite{s}, func(s *shopSite) {
-				s.run(owner, fmt.Sprintf("systemctl stop %s && cp %s %s && systemctl start %[1]s", s.Layout.Unit, file, s.Layout.Archive))
-				s.within(shopWaitLimit, "the restarted server responds", func() (bool, string) {
-					_, err := s.viewAt(s.addr(owner))
-					return err == nil, fmt.Sprint(err)
-				})
-			})
+// measureUsage includes the processes that have exited, unless the test itself has started them.
+func (s *shopSite) measureUsage(nodes []string) (total nodeUsage) {
+	const script = `cat /sys/fs/cgroup/cpu.stat /proc/[0-9]*/io 2>/dev/null |
+		awk '/^usage_usec/ { c = $2 / 1e6 } /^rchar/ { r += $2 } /^write_bytes/ { w += $2 } END { printf "%f %f %f", c, r, w }'`
+	for _, node := range nodes {
+		var u nodeUsage
+		_, err := fmt.Sscan(s.runScript(node, script), &u.cpuSeconds, &u.read, &u.written)
+		s.must(err)
+		total = nodeUsage{total.cpuSeconds + u.cpuSeconds, total.read + u.read, total.written + u.written}
+	}
+	return total
+}
+
+// asUnit returns a command line that measureUsage includes.
+func asUnit(command string) string {
+	return "systemd-run --quiet --wait --pipe sh -c '" + command + "'"
+}
+
+// reportCost prints how long a step takes, and what some nodes use in the meantime.
+func (s *shopSite) reportCost(what string, nodes []string, step func()) {
+	before := s.measureUsage(nodes)
+	timeInTurn(s.t, what, 1, []*shopSite{s}, func(*shopSite) { step() })
+	after := s.measureUsage(nodes)
+	s.t.Logf("FIGURE %s: %.1f s of CPU, %.2f GB read, %.2f GB written", what, after.cpuSeconds-before.cpuSeconds,
+		(after.read-before.read)/1e9, (after.written-before.written)/1e9)
+}
+
+// measureSingleServer replaces the application of a member that is not protected yet, and then restores the first version.
+func (s *shopSite) measureSingleServer() {
+	node := members[0]
+	waitStarted := func() {
+		s.within(shopWaitLimit, "the single server responds", func() (bool, string) {
+			_, err := s.viewAt(s.addr(node))
+			return err == nil, fmt.Sprint(err)
 		})
+	}
+	file := s.writeVersion(node, 3)
+	s.run(node, "systemctl start "+s.Layout.Unit)
+	waitStarted()
+
+	s.reportCost("copy and restart on one server", members[:1], func() {
+		s.run(node, asUnit(fmt.Sprintf("systemctl stop %s && cp %s %s && systemctl start %[1]s", s.Layout.Unit, file, s.Layout.Archive)))
+		waitStarted()
+	})
+	s.run(node, "systemctl stop "+s.Layout.Unit)
+	s.copyVersion(node, 1)
+}
+
+// measureComparison lets one value differ in a properties file, whose lines have 125 bytes.
+func (s *shopSite) measureComparison(kilobytes int) {
+	s.reportCost(fmt.Sprintf("config drift with a differing file of %d KB", kilobytes), members, func() {
+		for i, node := range members {
+			s.runScript(node, fmt.Sprintf(`{ seq -f 'shop.text.%%05g=%s' %d; echo shop.limit=%d; } >/etc/tomcat10/texts.properties`,
+				strings.Repeat("some text ", 11)[:108], kilobytes*8, i))
+		}
+		if out, _ := s.try(members[0], asUnit("hactl config drift")); !strings.Contains(out, "texts.properties") {
+			s.t.Error("the difference is not reported")
+		}
+	})
+}
+
+// The versions run one after the other, because two such clusters would wait for the same disk.
+func TestSpeedWithLargeFiles(t *testing.T) {
+	for _, standby := range []string{"hot", "cold"} {
+		for i, bin := range versionsToTime() {
+			t.Run(fmt.Sprint(standby, "/version-", i+1), func(t *testing.T) {
+				options := shopOptions{Hot: standby == "hot", Bin: bin, Assets: shopAssets{Files: 3000, Megabytes: 300}}
+				if bin == "" { // A single server is the same for all versions.
+					options.Prepare = (*shopSite).measureSingleServer
+				}
+				s := newShopSite(t, options)
+				deploy := s.deployCommand(2)
+				compare := func() { s.run(members[0], asUnit("hactl config drift || true")) }
+				compare() // The first comparison reads everything.
+
+				s.reportCost("deploy of 300 MB", members, func() { s.run(members[0], asUnit(deploy)) })
+				s.reportCost("the next comparison", members, compare)
+				s.expectView(s.viewOf(2))
+
+				s.reportCost("a comparison without changes", members, compare)
+				s.measureComparison(100)
+				s.measureComparison(1000)
+			})
+		}
 	}
 }
