@@ -99,6 +99,9 @@ func (c *Cluster) installService() (string, error) {
 	lines := []string{"#!/bin/sh", "case $HAD_NODE in"}
 	for _, name := range members {
 		args := []string{filepath.Join(c.Bin, "testservice"), "-listen", ":8080", "-ajp", ":8009"}
+		if c.opts.Mirrored {
+			args = append(args, "-files", MirroredDir(c.Lab))
+		}
 		dir := "/"
 		if c.opts.Service == "tomcat" {
 			t, err := lab.PrepareTomcat(c.Lab.Node(name))

@@ -6,6 +6,7 @@
 //	/big            sends 20 MB over 3 seconds
 //	/health         returns 500 while the -database-away file exists, or hangs if it contains "hang"
 //	/session        counts the requests of each session
+//	/files/NAME     stores (PUT) or removes (DELETE) a file in the -files directory
 //	/hang           makes the service accept connections without responding (also SIGUSR1)
 //	/resume         undoes /hang (also SIGUSR2)
 //	/out-of-memory  exits with code 3, like a JVM with -XX:+ExitOnOutOfMemoryError
@@ -36,7 +37,7 @@ const slowResponseDelay = 3 * time.Second
 type options struct {
 	name, listen, ajp       string
 	epoch, databaseDownFile string
-	dataFile                string
+	dataFile, filesDir      string
 	locksData               bool
 	startDelay              time.Duration
 	ignoreTerm              bool
@@ -54,6 +55,7 @@ func run(args []string, stdout, stderr io.Writer) int {
 	fs.StringVar(&o.databaseDownFile, "database-away", "",
 		"make /health return 500 while this `file` exists, or hang if it contains \"hang\"")
 	fs.StringVar(&o.dataFile, "data", "", "keep appending the node name to this `file`, and respond to nothing during a write")
+	fs.StringVar(&o.filesDir, "files", "", "accept uploads into this `directory`")
 	fs.BoolVar(&o.locksData, "lock", false, "wait for a lock on the -data file before listening")
 	fs.DurationVar(&o.startDelay, "start-delay", 0, "time to wait before listening")
 	fs.BoolVar(&o.ignoreTerm, "ignore-term", false, "do not stop on SIGTERM")
@@ -141,6 +143,10 @@ func newHandler(o options, h *hangSwitch) http.Handler {
 	}
 	mux.HandleFunc("/", serveRoot)
 	mux.Handle("/session", &sessionCounter{node: o.name, hang: h, requests: map[string]int{}})
+	if o.filesDir != "" {
+		mux.Handle("PUT /files/{name}", fileStore(o.filesDir))
+		mux.Handle("DELETE /files/{name}", fileStore(o.filesDir))
+	}
 	// /health simulates a health check that depends on a database shared by all nodes.
 	mux.HandleFunc("/health", func(w http.ResponseWriter, r *http.Request) {
 		content, err := os.ReadFile(o.databaseDownFile)

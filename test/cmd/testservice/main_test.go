@@ -9,6 +9,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
 	"time"
@@ -98,6 +99,21 @@ func TestHealthPageFailsWhileDatabaseIsDown(t *testing.T) {
 		resp.Body.Close()
 		if resp.StatusCode != want {
 			t.Errorf("status %d, want %d", resp.StatusCode, want)
+		}
+	}
+}
+
+func TestUploadsAreStoredAndRemoved(t *testing.T) {
+	if runtime.GOOS == "windows" {
+		t.Skip("Windows cannot flush a directory")
+	}
+	dir := t.TempDir()
+	handler := newHandler(options{filesDir: dir}, newHangSwitch())
+	for _, step := range []struct{ method, want string }{{"PUT", "content"}, {"PUT", "content"}, {"DELETE", ""}, {"DELETE", ""}} {
+		response := httptest.NewRecorder()
+		handler.ServeHTTP(response, httptest.NewRequest(step.method, "/files/a", strings.NewReader("content")))
+		if got, _ := os.ReadFile(filepath.Join(dir, "a")); response.Code != http.StatusOK || string(got) != step.want {
+			t.Errorf("%s: status %d, file %q, want %q", step.method, response.Code, got, step.want)
 		}
 	}
 }
