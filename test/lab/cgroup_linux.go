@@ -95,6 +95,20 @@ func (c *cgroup) setFrozen(on bool) error {
 // contains reports whether a process is in the group or one of its descendants.
 func (c *cgroup) contains(pid int) bool { return inCgroup(c.path, pid) }
 
+// CPUTime returns the processor time of all processes that the node has run. It requires cgroups.
+func (n *Node) CPUTime() (time.Duration, error) {
+	if n.cgroup == nil {
+		return 0, fmt.Errorf("node %s has no cgroup", n.Name)
+	}
+	text, err := os.ReadFile(filepath.Join(n.cgroup.path, "cpu.stat"))
+	if err != nil {
+		return 0, err
+	}
+	var microseconds int64
+	_, err = fmt.Sscanf(string(text), "usage_usec %d", &microseconds)
+	return time.Duration(microseconds) * time.Microsecond, err
+}
+
 func inCgroup(path string, pid int) bool {
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/cgroup", pid))
 	if err != nil {
