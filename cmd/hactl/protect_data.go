@@ -120,7 +120,8 @@ func (cmd *protectCmd) askAboutDirectory(ctx context.Context, d appdata.Director
 		if survey.IsIncomplete {
 			estimate = "more than"
 		}
-		fmt.Fprintln(cmd.env.Err, sanitize(fmt.Sprintf("%[1]s has %[2]s %[3]s. The first copy of a mirror takes %[2]s %[4]s, while the service runs.",
+		fmt.Fprintln(cmd.env.Err, sanitize(fmt.Sprintf(
+			"%[1]s has %[2]s %[3]s. At 1 Gbit/s, the first copy of a mirror takes %[2]s %[4]s, while the service runs.",
 			d.Path, estimate, text.FormatSize(survey.Bytes), timefmt.Duration(survey.EstimateCopy()))))
 	}
 	return cmd.prompter.choose(ctx, sanitize(question), "--yes", answers)
