@@ -6,7 +6,6 @@ import (
 	"context"
 	"crypto/tls"
 	"flag"
-	"fmt"
 	"net"
 	"net/http"
 	"strings"
@@ -14,23 +13,12 @@ import (
 	"time"
 
 	"hacluster/internal/base/clock"
-	"hacluster/internal/core/catalog"
 )
 
 var (
 	waitingStartFlag = flag.Duration("waiting.start", 35*time.Second, "by how much TestClientsWaitForAColdStart delays each start")
 	waitingUsersFlag = flag.Int("waiting.users", 1000, "the number of users in TestClientsWaitForAColdStart")
 )
-
-// waitForWaitingClients returns when the status shows connections that wait.
-func (s *shopSite) waitForWaitingClients() {
-	s.t.Helper()
-	s.within(shopWaitLimit, "connections wait", func() (bool, string) {
-		st, err := s.Status(s.ctx)
-		_, isWaiting := MainGroup(st).FindNote(catalog.NoteConnectionsWaiting)
-		return err == nil && isWaiting, fmt.Sprint(MainGroup(st).Notes, err)
-	})
-}
 
 // startInBackground runs a command on a node. wait returns when the command has succeeded.
 func (s *shopSite) startInBackground(node, command string) (wait func()) {
@@ -44,13 +32,6 @@ func (s *shopSite) startInBackground(node, command string) (wait func()) {
 		s.t.Logf("%s\n%s", command, &out)
 		s.must(err)
 	}
-}
-
-// requestInBackground sends one request to the virtual IP. The status is 0 if there is no response.
-func (s *shopSite) requestInBackground(path string) <-chan int {
-	status := make(chan int, 1)
-	go func() { status <- s.getWithin(shopWaitLimit, path).Status }()
-	return status
 }
 
 // Chromium orders over HTTPS behind Apache. The other users send one order after the other, and wait for up to a minute.
@@ -76,7 +57,7 @@ func TestClientsWaitForAColdStart(t *testing.T) {
 
 					var crowd []<-chan int
 					for range *waitingUsersFlag {
-						crowd = append(crowd, s.visitInBackground())
+						crowd = append(crowd, s.requestInBackground(http.MethodGet, s.url()))
 					}
 					clock.Sleep(s.ctx, *waitingStartFlag-time.Since(began))
 					s.run(members[0], "hactl status || true")
@@ -103,9 +84,11 @@ func TestClientsWaitForAColdStart(t *testing.T) {
 	}
 }
 
-// visitInBackground requests the shop's page as a new user who waits for 2 minutes, but like Windows gives up connecting after
-// 21 s. The status is 0 if there is no response.
-func (s *shopSite) visitInBackground() <-chan int {
+// requestInBackground sends a request to the virtual IP as a new user who waits for 2 minutes, but like Windows gives up
+// connecting after 21 s. The status is 0 if there is no response.
+func (s *shopSite) requestInBackground(method, url string) <-chan int {
+	request, err := http.NewRequestWithContext(s.ctx, method, url, nil)
+	s.must(err)
 	status := make(chan int, 1)
 	dial := func(_ context.Context, network, hostPort string) (conn net.Conn, err error) {
 		_, port, _ := net.SplitHostPort(hostPort)
@@ -117,7 +100,7 @@ func (s *shopSite) visitInBackground() <-chan int {
 	}
 	transport := &http.Transport{DialContext: dial, DisableKeepAlives: true, TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}
 	go func() {
-		response, err := (&http.Client{Transport: transport, Timeout: 2 * time.Minute}).Get(s.url())
+		response, err := (&http.Client{Transport: transport, Timeout: 2 * time.Minute}).Do(request)
 		if err != nil {
 			s.t.Log(err)
 			status <- 0
@@ -127,55 +110,4 @@ func (s *shopSite) visitInBackground() <-chan int {
 		status <- response.StatusCode
 	}()
 	return status
-}
-
-// The witness is a page that only the node itself may see, behind the valve that also protects Tomcat's Manager.
-func TestWaitingClientsAreNeverLocal(t *testing.T) {
-	t.Parallel()
-	const addPrivatePage = `mkdir -p /var/lib/tomcat10/webapps/private/META-INF && cd /var/lib/tomcat10/webapps/private
-		echo secret >index.html
-		printf '%s\n' '<Context><Valve className="org.apache.catalina.valves.RemoteAddrValve" allow="127\..*|::1|0:0:0:0:0:0:0:1|VIP"/></Context>' \
-			>META-INF/context.xml`
-	s := newShopSite(t, shopOptions{Prepare: func(s *shopSite) {
-		for _, node := range members {
-			s.runScript(node, strings.Replace(addPrivatePage, "VIP", s.VIP.Addr().String(), 1))
-		}
-	}})
-	s.run(s.owner(), fmt.Sprintf("curl -sSf http://%s:8080/private/", s.VIP.Addr()))
-
-	// expectWaiting lets two clients wait for a start, and calls meanwhile while they do.
-	expectWaiting := func(what string, begin, meanwhile func()) {
-		s.setFlag(flagHoldStart, members...)
-		begin()
-		s.within(shopWaitLimit, what+": the port is held", func() (bool, string) {
-			rules, err := s.try(s.owner(), "nft list map inet had-hold held4 && ! nft list table inet had-finish")
-			return err == nil && strings.Contains(rules, ". 8080"), rules
-		})
-		public, private := s.requestInBackground(s.Layout.URLPath), s.requestInBackground("/private/")
-		s.waitForWaitingClients()
-		meanwhile()
-		s.clearFlag(flagHoldStart, members...)
-		if public, private := <-public, <-private; public != http.StatusOK || private != http.StatusForbidden {
-			t.Errorf("%s: the statuses are %d for the shop and %d for the private page", what, public, private)
-		}
-		s.waitStandbyReady()
-		s.within(shopWaitLimit, what+": nothing is left", func() (bool, string) {
-			tables := s.run(s.owner(), "nft list tables")
-			return !strings.Contains(tables, "had-hold") && len(s.findProcesses(s.owner(), "had-hold")) == 0, tables
-		})
-	}
-
-	expectWaiting("a switchover with a restart of the agent and a flush", func() { s.run(s.owner(), "hactl switchover --yes") }, func() {
-		s.run(s.owner(), "nft flush ruleset && until nft list map inet had-hold held4 | grep -q 8080; do sleep 0.1; done && systemctl restart had")
-		s.waitForWaitingClients()
-	})
-	expectWaiting("a crash", func() { s.run(s.owner(), "systemctl kill -s KILL "+s.Layout.Unit) }, func() {})
-	s.run(s.owner(), "hactl events --long | tail -30")
-
-	// A stop by hand holds nothing, and clients are refused as on a single server.
-	s.run(s.owner(), "systemctl stop "+s.Layout.Unit)
-	s.waitGroupDown()
-	if tables := s.run(s.owner(), "nft list tables"); strings.Contains(tables, "had-hold") {
-		t.Error("connections are held after a stop by hand")
-	}
 }

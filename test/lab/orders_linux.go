@@ -131,6 +131,13 @@ func (l *Ledger) CountAcknowledged() int {
 	return len(l.acknowledged)
 }
 
+// IsStored reports whether a server has executed an order.
+func (l *Ledger) IsStored(number int) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.stored[number] > 0
+}
+
 // WaitResults waits until each order that has begun has a result. An abandoned order never gets one.
 func (l *Ledger) WaitResults(ctx context.Context) error {
 	l.mu.Lock()
