@@ -22,6 +22,7 @@ var (
 	CopyCatchingUp = phraseWithRemedy("copy-catching-up",
 		"the copy of {path} on {node} has not caught up yet[[ (about {duration} left)]]",
 		"Wait until the copy has caught up. "+acceptCopyRemedy)
+	CopyBlocked       = phrase("copy-blocked", "node {node} cannot mirror {path}")
 	CopyBeingCompared = phraseWithRemedy("copy-being-compared",
 		"the copy of {path} on {node} is being compared with the owner's files",
 		"Wait until the comparison has finished, and try again.")

@@ -162,7 +162,7 @@ func (s *Snapshot) addFinalPassResult(g *cluster.GroupPolicy, gs cluster.GroupSt
 	}
 	for _, path := range paths {
 		failed := catalog.New(catalog.FinalPassFailed, "path", path, "owner", gs.Owner)
-		reason.Evidence = append(reason.Evidence, failed.With(s.readCopy(g, gs.Owner, path).Problem))
+		reason.Evidence = append(reason.Evidence, failed.With(s.readCopy(g, gs.Owner, path).Problem, s.readCopy(g, peer, path).Problem))
 	}
 
 	c.PassFailed = gs.MoveTo == peer && !gs.Trigger.IsFailure() && c.To == gs.Owner

@@ -33,6 +33,18 @@ func (c memberCopy) refuse(kind ObstacleKind, code catalog.Code, args ...any) Ob
 	return newObstacle(kind, code, append(args, "group", c.group.Name, "node", c.node, "path", c.path)...)
 }
 
+// blameProblem explains an obstacle that normally passes by itself with a problem of one of the members, if an administrator has to
+// repair that. It would not help to wait.
+func blameProblem(o Obstacle, members ...memberCopy) Obstacle {
+	for _, c := range members {
+		if c.Problem.Remedy(nil, nil) != "" {
+			o.Why = c.refuse(o.Kind, catalog.CopyBlocked).Why.With(c.Problem)
+			break
+		}
+	}
+	return o
+}
+
 // CheckCopies returns the worst obstacle in a member's copies of the mirrored directories of a group, or the zero Obstacle. For
 // the owner, it is what keeps the group from starting.
 func (s *Snapshot) CheckCopies(g *cluster.GroupPolicy, node string) Obstacle {
@@ -156,7 +168,7 @@ func (s *Snapshot) checkBacklog(c, sender memberCopy) Obstacle {
 
 	switch {
 	case !sender.IsFollowed:
-		return c.refuse(DistantCopy, catalog.CopyCatchingUp, "duration", formatAge(sender.Remaining, sender.Remaining > 0))
+		return blameProblem(c.refuse(DistantCopy, catalog.CopyCatchingUp, "duration", formatAge(sender.Remaining, sender.Remaining > 0)), c, sender)
 	//safeguard:mirror-any-backlog
 	case sender.Backlog > cluster.MaxRecoveryBacklog:
 		return c.refuse(DistantCopy, catalog.CopyCatchingUp, "duration", formatAge(sender.Backlog, true))

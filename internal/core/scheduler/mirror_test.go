@@ -118,6 +118,9 @@ func TestMirrorRatesTheStandby(t *testing.T) {
 		"unmounted":    {func(f *mirrorFixture) { f.standby.Fault = cluster.DiskUnmounted }, Impossible, catalog.CopyDiskUnmounted},
 		"disconnected": {func(f *mirrorFixture) { f.owner.IsFollowed = false }, Impossible, catalog.CopyCatchingUp},
 		"far behind":   {func(f *mirrorFixture) { f.owner.Backlog = 61 * time.Second }, Impossible, catalog.CopyCatchingUp},
+		"full disk": {func(f *mirrorFixture) {
+			f.owner.IsFollowed, f.standby.Problem = false, catalog.New(catalog.MirrorDiskFull, "path", "/a")
+		}, Impossible, catalog.CopyBlocked},
 		"far behind in a shutdown": {func(f *mirrorFixture) {
 			f.owner.Backlog = hour
 			f.editNode("n1", func(n *Node) { n.Report.Leaving = true })
