@@ -212,6 +212,22 @@ func TestStandbyAcceptsOnlyTheLatestOwner(t *testing.T) {
 	}
 }
 
+func TestMissingParentsBelongToTheOwnerOfTheirParent(t *testing.T) {
+	m := newMember(t, "n1")
+	must(t, errors.Join(os.Mkdir(m.disk+"/home", 0o750), os.Chown(m.disk+"/home", nobody, nobody)))
+	for _, dir := range []string{"/home/.local/data", "/srv/uploads"} {
+		p, err := openPlace(m.disk+dir, &account{UID: nobody, GID: nobody})
+		must(t, err)
+		p.close()
+	}
+	for dir, want := range map[string]uint32{"/home/.local": nobody, "/home/.local/data": nobody, "/srv": 0, "/srv/uploads": nobody} {
+		var stat unix.Stat_t
+		if must(t, unix.Stat(m.disk+dir, &stat)); stat.Uid != want {
+			t.Errorf("%s belongs to %d, want %d", dir, stat.Uid, want)
+		}
+	}
+}
+
 func TestRecreatedDirectoryHasNoRecordAndIsNotSent(t *testing.T) {
 	owner, standby := newPair(t)
 	must(t, errors.Join(os.Rename(owner.dir, owner.dir+".old"), os.Mkdir(owner.dir, 0o755), os.Chown(owner.dir, nobody, nobody)))

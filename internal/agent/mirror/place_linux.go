@@ -74,7 +74,7 @@ func openPlace(dir string, creator *account) (_ *place, err error) {
 		reached += "/" + name
 		next, err := openDirectory(p.dir, name)
 		if errors.Is(err, fs.ErrNotExist) && creator != nil {
-			next, err = createDirectory(p.dir, name, *creator, reached == dir)
+			next, err = createDirectory(p.dir, name, *creator, reached == dir || int(stat.Uid) == creator.UID)
 		}
 		if errors.Is(err, unix.ENOTDIR) || errors.Is(err, unix.ELOOP) {
 			target := text.QuotePath(fsutil.EvalLinks(dir))
@@ -117,8 +117,9 @@ func openDirectory(parent *os.File, name string) (*os.File, error) {
 	return os.NewFile(uintptr(fd), path.Join(parent.Name(), name)), nil
 }
 
-// createDirectory creates the mirrored directory for an account, or a directory above it for root.
-func createDirectory(parent *os.File, name string, a account, isMirrored bool) (*os.File, error) {
+// createDirectory creates a directory for an account, or else for root. The account gets the mirrored directory, and those that
+// it could have created itself, as in its home.
+func createDirectory(parent *os.File, name string, a account, isForAccount bool) (*os.File, error) {
 	dir, err := openPrivate(parent, name, true)
 	if err != nil {
 		return nil, err
@@ -127,7 +128,7 @@ func createDirectory(parent *os.File, name string, a account, isMirrored bool) (
 	// The owner of the parent may have put another directory of root in its place, whose files it must not get.
 	if names, _ := dir.Readdirnames(1); len(names) > 0 {
 		err = fmt.Errorf("%s was replaced while it was created", dir.Name())
-	} else if isMirrored {
+	} else if isForAccount {
 		err = dir.Chown(a.UID, a.GID)
 	} else {
 		err = dir.Chmod(0o755)
