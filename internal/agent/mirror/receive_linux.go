@@ -129,7 +129,7 @@ func (r *receiver) handle(c call) (reply, error) {
 func (r *receiver) notePublished(cut engine.Cut) error {
 	var l label
 	if err := json.Unmarshal(cut.Label, &l); err != nil || l.Position.Epoch != r.order.Epoch {
-		return fmt.Errorf("%w: a cut has no position in epoch %d", engine.ErrProtocol, r.order.Epoch)
+		return fmt.Errorf("%w: an update does not belong to epoch %d", engine.ErrProtocol, r.order.Epoch)
 	}
 
 	last := lastCut{Times: map[string]time.Time{r.in.from: cut.SenderTime, r.d.cfg.Node: cut.ReceiverTime}, LeftOut: r.order.leftOut, ID: l.ID}

@@ -262,7 +262,7 @@ func (s *sender) noteAcknowledged(cut engine.Cut) error {
 	err := json.Unmarshal(cut.Label, &l)
 	foundAt, isKnown := s.foundAt[l.Number]
 	if err != nil || !isKnown {
-		return fmt.Errorf("%w: an unknown cut was acknowledged", engine.ErrProtocol)
+		return fmt.Errorf("%w: an unknown update was acknowledged", engine.ErrProtocol)
 	}
 	delete(s.foundAt, l.Number)
 	s.anchor, s.anchoredAt = l.Number, clock.Now()

@@ -359,7 +359,7 @@ func (s *sender) tryCut(instant int64, isFinal bool) (bool, error) {
 	if err != nil {
 		return false, err
 	} else if len(label) > maxLabel {
-		return false, fmt.Errorf("the label of a cut has %d bytes", len(label))
+		return false, fmt.Errorf("the label of an update has %d bytes", len(label))
 	}
 	request := message{kind: kindCut, time: s.silent.verifiedAt, data: label}
 	if isFinal {
