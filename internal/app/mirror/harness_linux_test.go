@@ -24,7 +24,7 @@ import (
 const patience = 2 * time.Minute
 
 var quickTuning = tuning{pause: 2 * time.Millisecond, idleCut: 5 * time.Millisecond, finalLimit: patience, compare: time.Hour,
-	maxDirty: defaultTuning.maxDirty}
+	maxDirty: defaultTuning.maxDirty, maxFiles: MaxFiles}
 
 func must[T any](value T, err error) T {
 	check(err)

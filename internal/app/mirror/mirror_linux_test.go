@@ -582,3 +582,23 @@ func TestTooManyLeftOutFilesAreRefused(t *testing.T) {
 	p.start()
 	p.awaitFailure(ErrTooLarge)
 }
+
+func TestTooManyFilesAreRefusedBeforeTheyAreCopied(t *testing.T) {
+	p := newPair(t)
+	p.tuning.maxFiles, p.partialInterval = 2*maxBatch, 0
+	for i := range p.tuning.maxFiles + 1 {
+		p.source.write(fmt.Sprint(i), "")
+	}
+
+	// The first copy does not get beyond its first file.
+	p.beforePublish = func(bool) error {
+		select {
+		case <-p.ended:
+		case <-time.After(patience):
+			t.Error("the sender has waited for the copy")
+		}
+		return errors.New("no publication")
+	}
+	p.start()
+	p.awaitFailure(ErrTooLarge)
+}

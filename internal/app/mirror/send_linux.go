@@ -24,16 +24,18 @@ type tuning struct {
 	finalLimit time.Duration // for ErrStalled and ErrStillChanging
 	compare    time.Duration // between routine comparisons
 	maxDirty   int           // changed paths in memory; more count as an overflow of the kernel's queue
+	maxFiles   int
 }
 
 var defaultTuning = tuning{pause: 250 * time.Millisecond, idleCut: time.Second, idleQuery: 10 * time.Second,
-	finalLimit: 10 * time.Second, compare: time.Hour, maxDirty: 100_000}
+	finalLimit: 10 * time.Second, compare: time.Hour, maxDirty: 100_000, maxFiles: MaxFiles}
 
 const maxRest = 5 * time.Second
 
 type sender struct {
 	*tree
 	ctx     context.Context
+	fail    context.CancelCauseFunc // ends ctx
 	opts    SendOptions
 	tuning  tuning
 	link    *link
@@ -75,7 +77,7 @@ func send(ctx context.Context, conn io.ReadWriteCloser, opts SendOptions, tuning
 		return err
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
-	s := &sender{tree: t, ctx: ctx, opts: opts, tuning: tuning, link: newLink(ctx), seed: rand.Uint64(),
+	s := &sender{tree: t, ctx: ctx, fail: cancel, opts: opts, tuning: tuning, link: newLink(ctx), seed: rand.Uint64(),
 		groups: map[uint32]string{}, cursor: t.newCursor(), commonCut: nanoseconds(opts.CommonCut)}
 	for name, gid := range opts.Groups {
 		s.groups[gid] = max(s.groups[gid], name)
@@ -320,12 +322,17 @@ func (s *sender) catchUp() (err error) {
 	return s.reportCompared()
 }
 
-// measure adds up the sizes of the files for the estimate of a first copy. The comparison reports any error.
+// measure adds up the sizes of the files for the estimate of a first copy. It refuses too many files long before the
+// comparison has copied as many. The comparison reports any other error.
 func (s *sender) measure(ctx context.Context) {
 	var total int64
+	count := 0
 	err := s.walk(s.root, ".", func(_ string, st status) error {
 		if st.isRegular() {
 			total += st.size
+		}
+		if count++; count > s.tuning.maxFiles {
+			s.fail(errTooManyFiles)
 		}
 		return ctx.Err()
 	})
@@ -578,9 +585,11 @@ func (s *sender) watchDirectory(parent int, p string) (int, error) {
 	return dir, nil
 }
 
+var errTooManyFiles = fmt.Errorf("%w: it has more than %d files", ErrTooLarge, MaxFiles)
+
 func (s *sender) countFile() error {
-	if s.fileCount++; s.fileCount > MaxFiles {
-		return fmt.Errorf("%w: it has more than %d files", ErrTooLarge, MaxFiles)
+	if s.fileCount++; s.fileCount > s.tuning.maxFiles {
+		return errTooManyFiles
 	}
 	return nil
 }
