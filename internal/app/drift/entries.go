@@ -164,6 +164,12 @@ func (ep *entryParser) parse(name string, text []byte) ([]Entry, bool) {
 		return nil, false
 	}
 	isXML := strings.EqualFold(filepath.Ext(name), ".xml")
+
+	// A full disk or a crash leaves a file empty, or filled with zeros. Its checksum stays what other versions compute.
+	if isXML && !ep.checksumsOnly && len(bytes.Trim(text, "\x00 \t\r\n")) == 0 {
+		return []Entry{{Key: lineKeyPrefix + "1", Sum: checksum(text), HasSyntaxError: true}}, true
+	}
+
 	if isXML && bytes.IndexByte(text, 0) >= 0 { // The file may be in UTF-16.
 		if decoded, err := java.DecodeXML(text); err == nil {
 			text = decoded
@@ -260,11 +266,17 @@ func (ep *entryParser) parseLines(text, commentPrefix string) {
 
 // isSecretLine reports whether a line must be hidden entirely.
 func (ep *entryParser) isSecretLine(previous, line string) bool {
-	// In YAML, the value of "password: |" is on the next line.
-	continuesPrevious := strings.TrimRight(previous, ">|:") != previous
+	// The value of "password: |" in YAML is on the next line, and so is one that was pasted with a line break.
+	continuesPrevious := strings.TrimRight(previous, ">|:=") != previous
 	if continuesPrevious && ep.suggestsSecret(previous) {
 		return true
 	}
+
+	// Redaction ends an unquoted value at a space, but YAML does not.
+	if name, value, _ := strings.Cut(line, ": "); len(strings.Fields(value)) > 1 && ep.suggestsSecret(name) {
+		return true
+	}
+
 	// The line mentions a secret, but redaction cannot find the value.
 	return len(line) > maxRedactedBytes || ep.suggestsSecret(line) && secret.Redact(line) == line
 }

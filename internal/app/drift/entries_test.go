@@ -31,3 +31,24 @@ func TestTypoInXMLIsReportedWithItsLine(t *testing.T) {
 		t.Errorf("with the typo on the owner: %+v", all)
 	}
 }
+
+func TestSecretWithSpacesOrOnTheNextLineIsHidden(t *testing.T) {
+	for name, text := range map[string]string{"a.yaml": "password: my sunshine\n", "a.conf": "password =\nsunshine\n"} {
+		entries, _ := parseEntries(name, []byte(text), false)
+		if len(entries) == 0 || slices.ContainsFunc(entries, func(e Entry) bool { return strings.Contains(e.Display, "sunshine") }) {
+			t.Errorf("%q: %+v", text, entries)
+		}
+	}
+}
+
+func TestQuotedRouteIsAPerNodeValue(t *testing.T) {
+	for _, quote := range []string{"", `'`, `\"`} {
+		parse := func(route string) []Entry {
+			entries, _ := (&entryParser{perNode: routePattern}).parse("setenv.sh", []byte(`OPTS="-DjvmRoute=`+quote+route+quote+`"`))
+			return entries
+		}
+		if !hasPerNodeValues("setenv.sh", parse("a"), parse("b"), nil) {
+			t.Errorf("a sync would copy a route in the quotes %s", quote)
+		}
+	}
+}

@@ -222,16 +222,18 @@ func TestEditOfOnlyTheRouteMakesNoFileNewer(t *testing.T) {
 }
 
 func TestMalformedXMLIsCorrectedWhereItIs(t *testing.T) {
-	for _, attribute := range []string{"", ` jvmRoute="a"`} {
+	// A full disk or a crash leaves a file empty, or filled with zeros.
+	for _, c := range []struct{ attribute, damaged string }{{"", "<Engine>"}, {` jvmRoute="a"`, `<Engine jvmRoute="a">`},
+		{` jvmRoute="a"`, ""}, {"", "\x00\x00\x00\x00"}} {
 		for _, broken := range []string{"n1", "n2"} {
 			p := newTomcatPair(t)
 			nodes := map[string]*node{"n1": p.n1, "n2": p.n2}
 			for _, n := range nodes {
-				n.write(t, "conf/server.xml", "<Engine"+attribute+"/>")
+				n.write(t, "conf/server.xml", "<Engine"+c.attribute+"/>")
 			}
 			p.scan()
 			p.scan()
-			nodes[broken].write(t, "conf/server.xml", "<Engine"+attribute+">")
+			nodes[broken].write(t, "conf/server.xml", c.damaged)
 
 			texts := p.listRemedies()
 			if !strings.Contains(texts["config drift"], "server.xml on "+broken) {

@@ -206,7 +206,7 @@ var perNodeKey = regexp.MustCompile(`(^|[@.])(?i:jvm[._]?route)$|Member(\[\d+\])
 
 // perNodePattern returns a pattern for the parts of a value that normally differ between nodes.
 func perNodePattern(nodeNames []string) *regexp.Regexp {
-	choices := []string{`[\w.]*jvm[._]?route=[\w.-]+`}
+	choices := []string{`[\w.]*jvm[._]?route=(?:\\?["'])?[\w.-]+`}
 	for _, name := range nodeNames {
 		if name != "" {
 			choices = append(choices, regexp.QuoteMeta(name))
