@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -48,6 +49,10 @@ func run(args []string, stdout, stderr io.Writer) int {
 		}
 		return 2
 	}
+	if err := d.checkOptions(fs.Args()); err != nil {
+		fmt.Fprintf(stderr, "demo: %v\n  what to do: see ./scripts/demo --help\n", err)
+		return 2
+	}
 	if code, done, err := lab.Reexec(); done {
 		return code
 	} else if err != nil {
@@ -67,6 +72,21 @@ func run(args []string, stdout, stderr io.Writer) int {
 		return 130
 	}
 	return reportError(stderr, err)
+}
+
+// checkOptions refuses a mistyped command before it creates a cluster.
+func (d *demo) checkOptions(arguments []string) error {
+	switch {
+	case len(arguments) > 0:
+		return fmt.Errorf("%q is not an option", arguments[0])
+	case !slices.Contains([]string{"auto", "tomcat", "test"}, d.service):
+		return fmt.Errorf("--service must be auto, tomcat or test, not %q", d.service)
+	case !slices.Contains([]string{"standard", "lan", "fast"}, d.timing):
+		return fmt.Errorf("--timing must be standard, lan or fast, not %q", d.timing)
+	case d.down && d.keep:
+		return errors.New("--down and --keep cannot be combined")
+	}
+	return nil
 }
 
 // reportError prints err, if any, and returns the exit code.
