@@ -39,17 +39,6 @@ type FileAudit struct {
 	setAside  map[string]bool // The files that earlier checks have found set aside.
 }
 
-// A FileReport describes the files since the previous check.
-type FileReport struct {
-	Acknowledged int    `json:"acknowledged"`
-	SetAside     int    `json:"set_aside"`
-	Violation    string `json:"violation"`
-}
-
-func (r FileReport) String() string {
-	return fmt.Sprintf("%d files written, %d set aside", r.Acknowledged, r.SetAside)
-}
-
 // Check looks for all files that were ever acknowledged. The group must be online, with a standby that is ready.
 func (a *FileAudit) Check(ctx context.Context) (FileReport, error) {
 	journal, err := os.ReadFile(a.Journal)

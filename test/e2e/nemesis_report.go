@@ -13,6 +13,17 @@ import (
 // Results holds the finished rounds of a nemesis run.
 type Results []Round
 
+// A FileReport describes the files of a mirrored directory since the previous check.
+type FileReport struct {
+	Acknowledged int    `json:"acknowledged"`
+	SetAside     int    `json:"set_aside"`
+	Violation    string `json:"violation"`
+}
+
+func (r FileReport) String() string {
+	return fmt.Sprintf("%d files written, %d set aside", r.Acknowledged, r.SetAside)
+}
+
 // Totals summarizes Results. ExemptOverlap is the service overlap of the rounds to which S2 does not apply.
 type Totals struct {
 	Stuck                                     int
