@@ -9,6 +9,7 @@ import (
 	"net/netip"
 	"regexp"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -21,10 +22,20 @@ import (
 	"hacluster/vip/stack"
 )
 
+var currentTurn sync.Mutex
+
+// takeTurns is like t.Parallel, but its callers do not run beside each other. Each of them sends 1,000 packets a second and
+// depends on a short lease. With the race detector, several of them need more than two processors.
+func takeTurns(t *testing.T) {
+	t.Parallel()
+	currentTurn.Lock()
+	t.Cleanup(currentTurn.Unlock)
+}
+
 // When the agent is frozen, the kernel enforces the lease: the owner stops answering IP and ARP before the
 // takeover. It must not answer again when the agent thaws (S1).
 func TestFrozenOwnerIsSilentAfterExpiry(t *testing.T) {
-	t.Parallel()
+	takeTurns(t)
 	g := startVIPCluster(t, filterTiming)
 	if l := g.nodes["b"].agent.timing.Current(); l.Layer != lease.Filter {
 		t.Fatalf("the kernel lease in force is %s", l.Layer)
@@ -87,7 +98,7 @@ func TestFrozenOwnerIsSilentAfterExpiry(t *testing.T) {
 
 // A restart of the agent leaves the filter open, so no packet is lost (L3).
 func TestAgentRestartLosesNoPackets(t *testing.T) {
-	t.Parallel()
+	takeTurns(t)
 	g := startVIPCluster(t, lanTiming)
 	g.waitForOtherLeader("a")
 	p := g.ping(time.Millisecond)
@@ -110,7 +121,7 @@ func TestAgentRestartLosesNoPackets(t *testing.T) {
 // filter with its next renewal, and other nodes with their periodic check. TestFilterRestoreLatency has a strict
 // time limit.
 func TestFlushedFilterIsRestored(t *testing.T) {
-	t.Parallel()
+	takeTurns(t)
 	checkFilterRestored(t, lanTiming+"\nlease_enforcement = \"gate\"", ioTimeout)
 }
 
@@ -282,7 +293,7 @@ func TestOwnerWithoutFilterFailsOver(t *testing.T) {
 // lease_enforcement is changed back and forth while the VIP is in use. The timing must follow, and no packet may
 // be lost.
 func TestLeaseEnforcementChangeLosesNoPackets(t *testing.T) {
-	t.Parallel()
+	takeTurns(t)
 	checkLeaseEnforcementChange(t, fastTiming)
 }
 
