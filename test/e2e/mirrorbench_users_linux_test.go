@@ -121,8 +121,9 @@ func (u *fileUsers) awaitChanges(count int64) {
 	u.pair.eventually("the service takes uploads", func() (bool, string) { return u.acknowledged.Load() >= enough, "" })
 }
 
-// audit compares the owner's directory with what the users were told. A damaged file is lost, and a deleted one that exists
-// is revived. The users then accept the directory as it is, so that no file counts twice.
+// audit compares the owner's directory with the uploads and deletions that the service has acknowledged. A missing or damaged
+// upload counts as lost, and a deleted file that exists again as revived. The directory then becomes the expected state, so that no
+// file counts twice.
 func (u *fileUsers) audit() (lost []storedUpload, revived int) {
 	u.awaitChanges(10)
 	u.requesting.Lock()

@@ -16,7 +16,8 @@ import (
 	"hacluster/raft/votes"
 )
 
-// Nemesis injects random faults into real clusters, and checks S1, S2, L1 and M1 to M3 after each round.
+// Nemesis injects random faults into real clusters. After each round, it checks that there was no split brain (S1, S2), that the
+// cluster is healthy again (L1), and that the mirror has kept its files (M1 to M3). See docs/project/guarantees.md.
 type Nemesis struct {
 	Seed           uint64
 	Rounds         []int          // Numbers of the rounds to run.

@@ -392,7 +392,8 @@ func TestFileDeletedOnTheStandbyIsSentAgain(t *testing.T) {
 	}
 }
 
-// followNewOwner makes the former owner a standby in an epoch, and returns its lost files.
+// followNewOwner mirrors the new owner's directory to the former owner, and returns the files that the former owner has
+// moved to its directory "lost".
 func followNewOwner(old, next *member, epoch uint64) []string {
 	old.do(reconcile.MirrorReceive, epoch)
 	next.do(reconcile.MirrorSend, epoch)

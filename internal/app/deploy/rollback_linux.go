@@ -80,7 +80,7 @@ func (s Store) openEarlier(upload string, i int, f manifestItem) (file *handle, 
 	return nil, ""
 }
 
-// describeEarlier identifies what Revert would install for an item.
+// describeEarlier returns the version of a deployed file that `hactl deploy --rollback` would install.
 func (s Store) describeEarlier(job Job, i int, f manifestItem) Version {
 	upload := job.Upload
 	file, name := s.openEarlier(upload, i, f)
