@@ -100,6 +100,16 @@ func (table *Table) Requests(ports ...netip.AddrPort) (count Requests, err error
 // ResetFinished resets the connections of other machines to the ports on which no request can be running any more. Call it
 // only during Forwarder.BlockRequests, or a request may arrive just before its connection is reset.
 func (table *Table) ResetFinished(ports ...netip.AddrPort) error {
+	return table.resetClients(ports, socket.isFinished)
+}
+
+// ResetUnused is like ResetFinished, but only for the connections that have carried no more than a TLS handshake. Firefox
+// does not repeat a request of HTTP/2 after a reset, so the server should close the other connections.
+func (table *Table) ResetUnused(ports ...netip.AddrPort) error {
+	return table.resetClients(ports, func(s socket) bool { return s.isFinished() && s.activity.segmentsIn <= handshakeSegmentsIn })
+}
+
+func (table *Table) resetClients(ports []netip.AddrPort, isFinished func(socket) bool) error {
 	s, err := table.openDiag()
 	if err != nil {
 		return fmt.Errorf("resetting the finished connections to %v: %w", ports, err)
@@ -110,7 +120,7 @@ func (table *Table) ResetFinished(ports ...netip.AddrPort) error {
 		return fmt.Errorf("resetting the finished connections to %v: %w", ports, err)
 	}
 
-	finished := slices.DeleteFunc(sockets, func(sock socket) bool { return !sock.isFinished() })
+	finished := slices.DeleteFunc(sockets, func(sock socket) bool { return !isFinished(sock) })
 	for batch := range slices.Chunk(finished, resetBatchSize) {
 		if _, err := s.destroy(batch); err != nil {
 			return fmt.Errorf("resetting the finished connections to %v: %w", ports, err)

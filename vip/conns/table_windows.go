@@ -28,6 +28,9 @@ func (*Table) Requests(...netip.AddrPort) (Requests, error) { return Requests{},
 // ResetFinished always fails on Windows.
 func (*Table) ResetFinished(...netip.AddrPort) error { return nl.ErrWindows }
 
+// ResetUnused always fails on Windows.
+func (*Table) ResetUnused(...netip.AddrPort) error { return nl.ErrWindows }
+
 // Accepted returns the TCP connections to addrs that were established, including closed ones in TIME-WAIT.
 func (*Table) Accepted(addrs []netip.Addr) (all []Conn, _ error) {
 	sockets, err := netutil.ListTCPSockets()

@@ -22,6 +22,8 @@ const (
 	finishPollInterval = 50 * time.Millisecond
 	// firstRequestTime is how long a client that has just connected may take for its TLS handshake and its request.
 	firstRequestTime = time.Second
+	// serverCloseTime is how long a server that stops may take to close its idle connections.
+	serverCloseTime = time.Second
 )
 
 // FinisherConfig configures a Finisher. All fields are required.
@@ -108,28 +110,47 @@ func (f *Finisher) run(ctx context.Context, server reconcile.Key, current *finis
 	logBlockError(log, err)
 
 	blockRequests(ctx, f.cfg.Forwarder, ports, log, func() error {
-		defer markDone()
 		began := f.cfg.Clock()
-		for {
-			requests, err := f.cfg.Conns.Requests(ports...)
-			if err != nil {
-				return err
-			}
+		err := f.awaitRunningRequests(ctx, server, ports, log)
+		markDone()
+		if err != nil {
+			return err
+		}
 
-			waited := f.cfg.Clock().Sub(began)
-			if requests.Unfinished == 0 || waited >= cluster.MaxFinishTime {
-				log.Info("finished waiting for running requests", "waited", waited.Round(time.Millisecond), "cut", requests.Running)
-				if requests.Running > 0 {
-					f.cfg.Record(cluster.Step{Group: server.Group, Resource: server.Resource, Kind: cluster.StepRequestsCut,
-						Why: catalog.New(catalog.RequestsCutCount, "count", requests.Running), At: time.Now(), For: cluster.MaxFinishTime})
-				}
-				return nil
-			}
+		// A graceful stop may wait for a connection that has never carried a request, while new clients give up connecting.
+		// The reset comes late, because a first request can be invisible, and because the server closes more gently.
+		resetAt := clock.Latest(began.Add(cluster.MaxFinishTime), f.cfg.Clock().Add(serverCloseTime))
+		for f.cfg.Clock().Before(resetAt) {
 			if !clock.Sleep(ctx, finishPollInterval) {
 				return nil
 			}
 		}
+		return f.cfg.Conns.ResetUnused(ports...)
 	})
+}
+
+// awaitRunningRequests returns when the requests have finished, and at the latest after cluster.MaxFinishTime.
+func (f *Finisher) awaitRunningRequests(ctx context.Context, server reconcile.Key, ports []netip.AddrPort, log *slog.Logger) error {
+	began := f.cfg.Clock()
+	for {
+		requests, err := f.cfg.Conns.Requests(ports...)
+		if err != nil {
+			return err
+		}
+
+		waited := f.cfg.Clock().Sub(began)
+		if requests.Unfinished == 0 || waited >= cluster.MaxFinishTime {
+			log.Info("finished waiting for running requests", "waited", waited.Round(time.Millisecond), "cut", requests.Running)
+			if requests.Running > 0 {
+				f.cfg.Record(cluster.Step{Group: server.Group, Resource: server.Resource, Kind: cluster.StepRequestsCut,
+					Why: catalog.New(catalog.RequestsCutCount, "count", requests.Running), At: time.Now(), For: cluster.MaxFinishTime})
+			}
+			return nil
+		}
+		if !clock.Sleep(ctx, finishPollInterval) {
+			return nil
+		}
+	}
 }
 
 // awaitFirstRequests waits for firstRequestTime, but only while the ports have clients.

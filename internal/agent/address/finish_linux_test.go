@@ -3,6 +3,7 @@
 package address
 
 import (
+	"crypto/tls"
 	"errors"
 	"log/slog"
 	"net/netip"
@@ -108,6 +109,30 @@ func TestFinisherIgnoresOtherPortsAndUnusedConnections(t *testing.T) {
 	})
 	if waited := b.now().Sub(began); waited >= cluster.MaxFinishTime {
 		t.Errorf("the wait has run into its limit after %v", waited)
+	}
+}
+
+// Apache's graceful stop waits for a connection that a browser has opened in advance. New clients would give up meanwhile.
+func TestFinisherResetsOnlyUnusedConnections(t *testing.T) {
+	t.Parallel()
+	b := newWebFixture(t)
+	used, unused := b.dialUsed(), b.dialTLS().(*tls.Conn)
+	if err := unused.Handshake(); err != nil {
+		t.Fatal(err)
+	}
+	b.requests.Store(0)
+	slow := post(b.DialPort(80), "/slow", "")
+	b.awaitRequests(1)
+	f, _ := b.startFinisher(b.now)
+
+	unused.SetDeadline(time.Now().Add(time.Minute))
+	if _, err := unused.Read(make([]byte, 1)); !errors.Is(err, unix.ECONNRESET) {
+		t.Error("the unused connection is not reset:", err)
+	}
+	close(b.finish)
+	f.Sync(t.Context(), nil)
+	if err := errors.Join(readResponse(slow), readResponse(post(used, "/", ""))); err != nil {
+		t.Error("another connection has failed:", err)
 	}
 }
 
