@@ -126,10 +126,10 @@ func (g Group) Coverage(parsed config.Group) (checks, restarts string) {
 
 	restarts = "after an exit"
 	if detectsHang {
-		restarts += ", or a hang of " + timefmt.Setting(parsed.Resources[0].HungTimeout)
+		restarts += ", a proven hang of " + timefmt.Setting(parsed.Resources[0].HungTimeout)
 	}
 	if detectsErrors {
-		restarts += fmt.Sprintf(", or %.0f minutes of errors. Before a long task that causes errors, run `hactl maintenance on --for 2h`",
+		restarts += fmt.Sprintf(", or %.0f minutes of errors or timeouts. Before a long task that causes errors, run `hactl maintenance on --for 2h`",
 			parsed.FailingTimeout.Minutes())
 	}
 	return checks, restarts
