@@ -4,24 +4,28 @@ package e2e
 
 import (
 	"context"
+	"crypto/sha256"
 	"fmt"
 	"net"
 	"net/http"
 	"net/http/httptest"
 	"net/netip"
+	"os"
 	"os/exec"
+	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
 
 	"hacluster/internal/core/cluster"
+	"hacluster/test/lab"
 )
 
 // A browser keeps connections to the old owner and opens further ones to the new owner. Without close_idle_connections,
 // each Tomcat keeps replacing the session cookie of the other.
 func TestHotSwitchoverLogsBrowserOutOnce(t *testing.T) {
-	skipWithoutChromium(t)
+	skipWithoutProgram(t, "chromium")
 	s := newTomcatSite(t, siteOptions{ResourceType: "tomcat", GroupTOML: "close_idle_connections = true", Prepare: func(s *tomcatSite) {
 		for _, node := range members {
 			s.runScript(node, "mkdir "+siteAppDir+"browser")
@@ -102,9 +106,9 @@ func (s *tomcatSite) countBrowserLogouts(interval time.Duration) int32 {
 	return logouts.Load()
 }
 
-func skipWithoutChromium(t *testing.T) {
-	if _, err := exec.LookPath("chromium"); err != nil {
-		t.Skip("needs chromium")
+func skipWithoutProgram(t *testing.T, name string) {
+	if _, err := exec.LookPath(name); err != nil {
+		t.Skip("needs", name)
 	}
 }
 
@@ -120,13 +124,37 @@ func (s *tomcatSite) serveOnClient(handler http.Handler) *httptest.Server {
 	return server
 }
 
-// chromiumCommand returns a command that shows a page on the client machine until ctx ends.
+// A browserCommand returns a command that shows a page on the client machine until ctx ends.
+type browserCommand func(ctx context.Context, page string) *exec.Cmd
+
 func (s *tomcatSite) chromiumCommand(ctx context.Context, page string) *exec.Cmd {
 	// The debugging port keeps a headless browser running after the page has loaded.
-	browser := s.Lab.Client().Command(ctx, "chromium", "--headless", "--no-sandbox", "--disable-gpu", "--no-proxy-server",
+	return killWithChildren(s.Lab.Client().Command(ctx, "chromium", "--headless", "--no-sandbox", "--disable-gpu", "--no-proxy-server",
 		"--disable-background-networking", "--disable-component-update", "--ignore-certificate-errors",
-		"--remote-debugging-port=0", "--user-data-dir="+s.t.TempDir(), page)
-	browser.SysProcAttr.Setpgid = true
-	browser.Cancel = func() error { return syscall.Kill(-browser.Process.Pid, syscall.SIGKILL) }
-	return browser
+		"--remote-debugging-port=0", "--user-data-dir="+s.t.TempDir(), page))
+}
+
+// firefoxTrusting returns the command for a Firefox that accepts the current certificate of a server.
+func (s *tomcatSite) firefoxTrusting(serverURL string) browserCommand {
+	response, err := lab.NewBrowser(s.Lab.Client(), lab.Patience, 0).Head(serverURL)
+	s.must(err)
+	fingerprint := strings.ReplaceAll(fmt.Sprintf("% X", sha256.Sum256(response.TLS.PeerCertificates[0].Raw)), " ", ":")
+
+	const sha256OID = "OID.2.16.840.1.101.3.4.2.1"
+	profile := s.t.TempDir()
+	s.must(os.WriteFile(profile+"/cert_override.txt", fmt.Appendf(nil, "%s:\t%s\t%s\t\n", response.Request.URL.Host, sha256OID, fingerprint), 0o600))
+	s.must(os.WriteFile(profile+"/user.js", []byte(`user_pref("network.proxy.type", 0);
+		user_pref("network.captive-portal-service.enabled", false);
+		user_pref("network.connectivity-service.enabled", false);
+		user_pref("datareporting.policy.dataSubmissionEnabled", false);`), 0o600))
+	return func(ctx context.Context, page string) *exec.Cmd {
+		return killWithChildren(s.Lab.Client().Command(ctx, "env", "HOME="+profile, "firefox-esr", "--headless", "--profile", profile, page))
+	}
+}
+
+// killWithChildren makes the end of a command's context kill its whole process group.
+func killWithChildren(cmd *exec.Cmd) *exec.Cmd {
+	cmd.SysProcAttr.Setpgid = true
+	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
+	return cmd
 }

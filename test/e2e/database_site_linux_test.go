@@ -29,7 +29,7 @@ const (
 
 // A databaseApp is one WAR file of testdata/site/DatabaseApp.java. Each of its pages queries the database and responds
 // with "node=NAME". The page /login creates a session, and /session responds with status 401 without one. The page
-// /report takes 10 seconds.
+// /report takes 10 seconds. A POST to a page is an order for a lab.Ledger, and /upload?number=N&size=BYTES checks its upload.
 type databaseApp struct {
 	Name      string // The name of the WAR file, without the extension.
 	StartTime time.Duration
@@ -170,14 +170,6 @@ func (s *databaseSite) deploy(app databaseApp, nodes ...string) {
 func (s *databaseSite) delayPages(delay time.Duration) {
 	s.t.Helper()
 	s.setFlagValue(flagPageDelay, delay.Milliseconds())
-}
-
-// setFlagValue sets a flag that has a value on both members.
-func (s *databaseSite) setFlagValue(flag siteFlag, value any) {
-	s.t.Helper()
-	for _, node := range members {
-		s.runScript(node, fmt.Sprintf("mkdir -p %[1]s && cd %[1]s && echo %v >new && mv new %s", siteFlagDir, value, flag))
-	}
 }
 
 // countStarts returns how often systemd has started Tomcat on both members together.

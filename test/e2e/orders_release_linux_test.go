@@ -4,6 +4,7 @@ package e2e
 
 import (
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"io"
@@ -24,7 +25,7 @@ const orderingPage = `<script type="module">
 const shop = new URL(new URLSearchParams(location.search).get("shop")).href
 async function buy() {
   for (;;) {
-    const query = await (await fetch("/order")).text()
+    const query = await (await fetch("/order?client=Chromium")).text()
     const ok = await fetch(shop + "?" + query, {method: "POST", body: "a form"})
       .then(response => response.text().then(() => response.ok)).catch(() => false)
     const protocol = performance.getEntriesByType("resource").findLast(entry => entry.name.startsWith(shop))?.nextHopProtocol
@@ -35,29 +36,41 @@ async function buy() {
 for (let i = 0; i < 4; i++) buy()
 </script>`
 
-// startChromiumBuyers lets Chromium order over HTTPS until the test ends.
-func (s *shopSite) startChromiumBuyers(ledger *lab.Ledger) {
+// startBrowserBuyers shows a page in a browser until the test ends. The page gets the URLs of the shop in the parameter "shop".
+// It requests /order?client=NAME before each order, and /result afterwards. The returned value is the latest "protocol" there.
+func (s *shopSite) startBrowserBuyers(ledger *lab.Ledger, newCommand browserCommand, page string, shops ...string) *atomic.Value {
 	pages := http.NewServeMux()
-	pages.HandleFunc("/{$}", func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, orderingPage) })
-	pages.HandleFunc("/order", func(w http.ResponseWriter, _ *http.Request) {
-		_, query := ledger.NewOrder()
+	pages.HandleFunc("/{$}", func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, page) })
+	pages.HandleFunc("/order", func(w http.ResponseWriter, r *http.Request) {
+		_, query := ledger.NewOrder(r.FormValue("client"), lab.MaxOrderTime)
+		w.Header().Set("Cache-Control", "no-store")
 		io.WriteString(w, query)
 	})
 	var protocol atomic.Value
 	pages.HandleFunc("/result", func(_ http.ResponseWriter, r *http.Request) {
 		number, _ := strconv.Atoi(r.FormValue("number"))
-		ledger.RecordResult(number, r.FormValue("ok") == "true")
+		if r.FormValue("ok") == "true" {
+			ledger.RecordResult(number, nil)
+		} else {
+			ledger.RecordResult(number, errors.New("the browser shows an error"))
+		}
 		protocol.Store(r.FormValue("protocol"))
 	})
 	server := s.serveOnClient(pages)
 
 	ctx, cancel := context.WithCancel(s.ctx)
-	browser := s.chromiumCommand(ctx, server.URL+"/?shop="+url.QueryEscape(s.secureOrderURL()))
+	browser := newCommand(ctx, server.URL+"/?"+url.Values{"shop": shops}.Encode())
 	s.must(browser.Start())
 	s.t.Cleanup(func() {
 		cancel()
 		_ = browser.Wait() // It was killed.
 	})
+	return &protocol
+}
+
+// startChromiumBuyers lets Chromium order over HTTPS until the test ends.
+func (s *shopSite) startChromiumBuyers(ledger *lab.Ledger) {
+	protocol := s.startBrowserBuyers(ledger, s.chromiumCommand, orderingPage, s.secureOrderURL())
 	s.within(shopWaitLimit, "Chromium orders over HTTP/2", func() (bool, string) { return protocol.Load() == "h2", fmt.Sprint("protocol ", protocol.Load()) })
 }
 
@@ -70,7 +83,7 @@ func enableHTTP2(s *shopSite) {
 
 // Real Chromium orders over HTTP/2, beside simulated browsers with HTTP/1.1.
 func TestPlannedWorkStoresNoOrderTwice(t *testing.T) {
-	skipWithoutChromium(t)
+	skipWithoutProgram(t, "chromium")
 	t.Parallel()
 	switchOver := func(s *shopSite) { s.run(s.owner(), "hactl switchover --yes --wait") }
 	restart := func(s *shopSite) { s.run(s.owner(), "hactl resource restart tomcat --yes") }

@@ -64,6 +64,8 @@ const (
 	shopWaitLimit = 4 * time.Minute
 	// flagHoldStart keeps the deployment of the shop from finishing. The shop also obeys flagDatabaseDown.
 	flagHoldStart siteFlag = "hold-start"
+	// flagStartTime holds the milliseconds that the shop adds to its deployment.
+	flagStartTime siteFlag = "start-ms"
 )
 
 // shopOptions configures a shopSite. The zero value is Debian's Tomcat with a cold standby and a witness.
@@ -154,8 +156,8 @@ type shopView struct {
 	Certificate int // It is 0 without Apache.
 }
 
-// newShopSite returns when clients get viewOf(1) and the standby is ready.
-func newShopSite(t *testing.T, o shopOptions) *shopSite {
+// newUnprotectedShop returns when the shop works on the first member, which the cluster does not manage yet.
+func newUnprotectedShop(t *testing.T, o shopOptions) *shopSite {
 	t.Helper()
 	o.Layout = cmp.Or(o.Layout, layoutDebian)
 	site := newEmptySite(t, siteOptions{Cold: !o.Hot, Package: o.Package, Bin: o.Bin, NoWitness: o.NoWitness, SpareMachine: o.SpareMachine})
@@ -192,17 +194,23 @@ func newShopSite(t *testing.T, o shopOptions) *shopSite {
 		_, err := s.viewAt(s.addr(first))
 		return err == nil, fmt.Sprint(err)
 	})
+	return s
+}
 
+// newShopSite returns when clients get viewOf(1) and the standby is ready.
+func newShopSite(t *testing.T, o shopOptions) *shopSite {
+	t.Helper()
+	s := newUnprotectedShop(t, o)
 	s.addReceiver()
 
-	protect := fmt.Sprintf("hactl protect %s --address %s --group %s --yes", o.Layout.Unit, s.VIP, Group)
+	protect := fmt.Sprintf("hactl protect %s --address %s --group %s --yes", s.Layout.Unit, s.VIP, Group)
 	if o.Hot {
 		protect += " --standby hot"
 	}
 	if o.Apache {
 		protect += " --url " + s.url()
 	}
-	s.protectOutput = s.run(first, protect+" "+o.ProtectFlags)
+	s.protectOutput = s.run(members[0], protect+" "+o.ProtectFlags)
 	t.Cleanup(s.reportState)
 	if o.HasNewStandby {
 		s.syncNewStandby()

@@ -183,6 +183,14 @@ func (s *tomcatSite) setFlag(flag siteFlag, nodes ...string) {
 	}
 }
 
+// setFlagValue sets a flag that has a value on both members.
+func (s *tomcatSite) setFlagValue(flag siteFlag, value any) {
+	s.t.Helper()
+	for _, node := range members {
+		s.runScript(node, fmt.Sprintf("mkdir -p %[1]s && cd %[1]s && echo %v >new && mv new %s", siteFlagDir, value, flag))
+	}
+}
+
 func (s *tomcatSite) clearFlag(flag siteFlag, nodes ...string) {
 	s.t.Helper()
 	for _, node := range nodes {

@@ -13,6 +13,7 @@ import (
 
 	"hacluster/internal/core/catalog"
 	"hacluster/internal/core/cluster"
+	"hacluster/test/lab"
 )
 
 // A holdSite is a shop with a private page that only the node itself may see.
@@ -26,6 +27,25 @@ func newHoldSite(s *shopSite, scheme string, port uint16, privatePath string) ho
 	origin := fmt.Sprintf("%s://%s", scheme, netip.AddrPortFrom(s.VIP.Addr(), port))
 	s.run(s.owner(), "curl -sSfk -d '' -o /dev/null "+origin+privatePath)
 	return holdSite{shopSite: s, port: port, public: origin + s.Layout.URLPath, private: origin + privatePath}
+}
+
+// requestInBackground sends a request as a new user. The status is 0 if there is no response.
+func (s holdSite) requestInBackground(url string) <-chan int {
+	request, err := http.NewRequestWithContext(s.ctx, http.MethodPost, url, nil)
+	s.must(err)
+	request.Close = true
+	status := make(chan int, 1)
+	go func() {
+		response, err := lab.NewBrowser(s.Lab.Client(), lab.Patience, lab.ConnectLimit).Do(request)
+		if err != nil {
+			s.t.Log(err)
+			status <- 0
+			return
+		}
+		response.Body.Close()
+		status <- response.StatusCode
+	}()
+	return status
 }
 
 // beginHold runs a command on the owner that causes a start, and returns when the port is held. The start lasts until
@@ -59,7 +79,7 @@ func (s *shopSite) waitForWaitingClients() {
 // expectWaiting lets two clients wait for the start that a command causes, and calls meanwhile while they do.
 func (s holdSite) expectWaiting(command string, meanwhile func()) {
 	s.beginHold(command)
-	public, private := s.requestInBackground(http.MethodPost, s.public), s.requestInBackground(http.MethodPost, s.private)
+	public, private := s.requestInBackground(s.public), s.requestInBackground(s.private)
 	s.waitForWaitingClients()
 	meanwhile()
 
@@ -162,8 +182,8 @@ func TestFailureDuringAHoldExecutesNothing(t *testing.T) {
 	// expectFailure calls disturb with the new owner of a switchover, while a client waits there.
 	expectFailure := func(what string, disturb func(owner string)) {
 		s.beginHold("hactl switchover --yes")
-		number, query := ledger.NewOrder()
-		status := s.requestInBackground(http.MethodPost, s.orderURL("http", Port)+"?"+query)
+		number, query := ledger.NewOrder("visitors", 0)
+		status := s.requestInBackground(s.orderURL("http", Port) + "?" + query)
 		s.waitForWaitingClients()
 		disturb(s.owner())
 

@@ -134,10 +134,11 @@ func (u *Users) Answered(within time.Duration) bool {
 	return true
 }
 
-// newBrowser returns an HTTP client with its own cookies and connections. from is as in UserOptions.
-func newBrowser(from *Node, timeout time.Duration) *http.Client {
+// NewBrowser returns an HTTP client with its own cookies and connections. from is as in UserOptions. If connectLimit is 0, only
+// timeout limits the attempt to connect.
+func NewBrowser(from *Node, timeout, connectLimit time.Duration) *http.Client {
 	jar, _ := cookiejar.New(nil) // New cannot fail.
-	dial := (&net.Dialer{}).DialContext
+	dial := (&net.Dialer{Timeout: connectLimit}).DialContext
 	transport := &http.Transport{DialContext: dial, MaxIdleConnsPerHost: 1,
 		TLSClientConfig: &tls.Config{InsecureSkipVerify: true}} // No trusted CA signs the lab's certificates.
 	if from != nil {
@@ -164,7 +165,7 @@ type session struct {
 // browse sends the requests of one user until ctx is done.
 func (u *Users) browse(ctx context.Context, user int) {
 	const requestsPerConnection = 5
-	browser := newBrowser(u.opts.From, u.opts.Timeout)
+	browser := NewBrowser(u.opts.From, u.opts.Timeout, 0)
 	defer browser.CloseIdleConnections()
 	var s session
 	// Starting at the user's index keeps the users from reconnecting all at the same time.
@@ -230,10 +231,10 @@ type counterPage struct {
 
 var counterPagePattern = regexp.MustCompile(`(?m)^node=(\S+)\s+seen=(\d+)`)
 
-// statusError is an HTTP status other than 200.
-type statusError int
+// StatusError is an HTTP status other than 200.
+type StatusError int
 
-func (s statusError) Error() string { return fmt.Sprintf("status %d", int(s)) }
+func (s StatusError) Error() string { return fmt.Sprintf("status %d", int(s)) }
 
 func fetchCounterPage(ctx context.Context, c *http.Client, o UserOptions) (counterPage, error) {
 	q, err := http.NewRequestWithContext(ctx, http.MethodPost, o.URL, nil)
@@ -253,7 +254,7 @@ func fetchCounterPage(ctx context.Context, c *http.Client, o UserOptions) (count
 	case err != nil:
 		return counterPage{}, err
 	case r.StatusCode != http.StatusOK:
-		return counterPage{}, statusError(r.StatusCode)
+		return counterPage{}, StatusError(r.StatusCode)
 	}
 	m := counterPagePattern.FindSubmatch(body)
 	if m == nil {
@@ -265,7 +266,7 @@ func fetchCounterPage(ctx context.Context, c *http.Client, o UserOptions) (count
 
 // classifyHTTPError maps an error to a class without addresses or ports, by which reports count failures.
 func classifyHTTPError(err error) string {
-	var status statusError
+	var status StatusError
 	var timeout net.Error
 	switch {
 	case errors.As(err, &status):

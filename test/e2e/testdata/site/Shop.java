@@ -7,9 +7,14 @@ public class Shop extends HttpServlet {
   // The test replaces the marker in the class file, so that one compilation serves all versions.
   static final String CLASSES = "classes=@@@@";
 
-  /** Delays the deployment for as long as the flag hold-start is set, and fails with the flag no-start. */
+  /** Delays the deployment by the flag start-ms and for as long as hold-start is set, and fails with the flag no-start. */
   @Override
   public void init() {
+    try {
+      Thread.sleep(Long.parseLong(Files.readAllLines(Path.of("/srv/flags/start-ms")).get(0)));
+    } catch (IOException | InterruptedException e) {
+      // The flag is not set.
+    }
     if (Files.exists(Path.of("/srv/flags/no-start"))) {
       throw new IllegalStateException("a required property is missing");
     }
