@@ -23,17 +23,21 @@ const blockTimeout, blockRenewalInterval = 5 * time.Second, time.Second
 var (
 	blockTable = &nftables.Table{Family: nftables.TableFamilyINet, Name: filter.TableName + "-finish"}
 
-	connectionBlock = block{what: "new connections", flags: 0x02, // SYN
+	hasSYN, hasSYNOrPSH = filter.TCPFlags(0x02, expr.CmpOpNeq, 0), filter.TCPFlags(0x0a, expr.CmpOpNeq, 0)
+	// exceedsHeader matches a segment that is longer than any TCP header. A rule ends if it loads a byte that does not exist.
+	exceedsHeader = append(filter.Load(expr.PayloadBaseTransportHeader, 60, 1), &expr.Cmp{Op: expr.CmpOpGte, Register: 1, Data: []byte{0}})
+
+	connectionBlock = block{what: "new connections", matches: [][]expr.Any{hasSYN},
 		ports4: newBlockedSet("closing4", nftables.TypeIPAddr, 73), ports6: newBlockedSet("closing6", nftables.TypeIP6Addr, 74)}
-	requestBlock = block{what: "new requests", flags: 0x0a, // SYN and PSH
+	requestBlock = block{what: "new requests", matches: [][]expr.Any{hasSYNOrPSH, exceedsHeader},
 		ports4: newBlockedSet("ports4", nftables.TypeIPAddr, 71), ports6: newBlockedSet("ports6", nftables.TypeIP6Addr, 72)}
 	blocks = []block{connectionBlock, requestBlock}
 )
 
-// A block drops each packet that has one of its TCP flags, and goes to a port in its sets.
+// A block drops each TCP segment that meets one of its matches, and goes to a port in its sets.
 type block struct {
 	what           string
-	flags          byte
+	matches        [][]expr.Any
 	ports4, ports6 *nftables.Set
 }
 
@@ -45,20 +49,22 @@ func newBlockedSet(name string, address nftables.SetDatatype, id uint32) *nftabl
 // blockRuleset returns the table that drops new connections and new requests. Its chain runs after DNAT, so that it sees
 // the port on which the service listens.
 func blockRuleset() filter.Tables {
-	dropIfBlocked := func(flags, family byte, destinationOffset, addrLen uint32, s *nftables.Set) []expr.Any {
+	dropIfBlocked := func(match []expr.Any, family byte, destinationOffset, addrLen uint32, s *nftables.Set) []expr.Any {
 		isBlocked := []expr.Any{
 			&expr.Payload{DestRegister: keyRegister, Base: expr.PayloadBaseNetworkHeader, Offset: destinationOffset, Len: addrLen},
 			&expr.Payload{DestRegister: keyRegister + addrLen/4, Base: expr.PayloadBaseTransportHeader, Offset: 2, Len: 2},
 			&expr.Lookup{SourceRegister: keyRegister, SetName: s.Name, SetID: s.ID},
 		}
-		return filter.Join(filter.Meta(expr.MetaKeyNFPROTO, family), filter.TCP, filter.TCPFlags(flags, expr.CmpOpNeq, 0), isBlocked, filter.Drop)
+		return filter.Join(filter.Meta(expr.MetaKeyNFPROTO, family), filter.TCP, match, isBlocked, filter.Drop)
 	}
 
 	t := filter.Tables{Markers: []*nftables.Set{requestBlock.ports4}}
 	rules := [][]expr.Any{filter.Join(filter.Loopback, filter.Accept)}
 	for _, b := range blocks {
 		t.Sets = append(t.Sets, b.ports4, b.ports6)
-		rules = append(rules, dropIfBlocked(b.flags, unix.NFPROTO_IPV4, 16, 4, b.ports4), dropIfBlocked(b.flags, unix.NFPROTO_IPV6, 24, 16, b.ports6))
+		for _, match := range b.matches {
+			rules = append(rules, dropIfBlocked(match, unix.NFPROTO_IPV4, 16, 4, b.ports4), dropIfBlocked(match, unix.NFPROTO_IPV6, 24, 16, b.ports6))
+		}
 	}
 	t.Chains = []filter.Chain{filter.NewChain(blockTable, "in", nftables.ChainHookInput, chainPriority, rules...)}
 	return t

@@ -5,6 +5,7 @@ package address
 import (
 	"crypto/tls"
 	"errors"
+	"fmt"
 	"log/slog"
 	"net/netip"
 	"os/exec"
@@ -72,7 +73,7 @@ func TestFinisherLetsClientThatHasJustConnectedSendItsRequest(t *testing.T) {
 func TestFinisherWaitsForRunningRequestsAndAdmitsNoOthers(t *testing.T) {
 	t.Parallel()
 	b := newWebFixture(t)
-	idle := b.dialUsed()
+	idle, uploader := b.dialUsed(), b.dialUsed()
 	b.requests.Store(0)
 	slow := post(b.dialTLS(), "/slow", "") // The session ticket hides that this request is running.
 	b.awaitRequests(1)
@@ -80,6 +81,8 @@ func TestFinisherWaitsForRunningRequestsAndAdmitsNoOthers(t *testing.T) {
 	b.awaitBlock()
 
 	post(idle, "/", "")
+	upload := strings.Repeat(filler, 8) // Only its last segment has PSH.
+	fmt.Fprintf(uploader, "POST / HTTP/1.1\r\nHost: example.org\r\nContent-Length: %d\r\n\r\n%s", len(upload), upload)
 	close(b.finish)
 	if err := readResponse(slow); err != nil {
 		t.Error("the running request has failed:", err)
@@ -90,8 +93,8 @@ func TestFinisherWaitsForRunningRequestsAndAdmitsNoOthers(t *testing.T) {
 	}
 
 	f.Sync(t.Context(), nil)
-	if err := readResponse(idle); err != nil {
-		t.Error("the request that has waited is not answered after the block:", err)
+	if err := errors.Join(readResponse(idle), readResponse(uploader)); err != nil {
+		t.Error("a request that has waited is not answered after the block:", err)
 	}
 }
 
