@@ -85,9 +85,9 @@ func TestMirrorThroughFailedMoves(t *testing.T) {
 	s.clearFlag(flagWriteAtStop, owner)
 
 	// Situation 7: no switchover begins until the standby has caught up.
-	s.waitStandbyCode(standby, catalog.CopyCatchingUp)
+	s.waitStandbyCode(standby, catalog.CopyBlocked)
 	starts := s.serviceStarts(members...)
-	s.expectCommandRefused("hactl switchover --timeout 15s", "has not caught up")
+	s.expectCommandRefused("hactl switchover --timeout 15s", "too little free space")
 	if s.serviceStarts(members...) != starts {
 		t.Error("the service was stopped for a standby that has not caught up")
 	}
