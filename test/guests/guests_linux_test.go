@@ -58,12 +58,14 @@ var commonScenarios = []scenario{
 func TestDebian11(t *testing.T) {
 	testPlatform(t, platform{
 		suite:      "bullseye",
+		packages:   []string{"ufw"},
 		kernelArgs: "systemd.unified_cgroup_hierarchy=0 systemd.legacy_systemd_cgroup_controller=1",
 		network:    "ip link set eth0 name enp129s0f1np1 up",
 		link:       "enp129s0f1np1",
 		dropIn:     "[Service]\nSystemCallFilter=~pidfd_open clone3\nSystemCallErrorNumber=ENOSYS\nRestrictRealtime=yes",
 		verify:     "uname -r | grep ^5.10; ! grep cgroup2 /proc/mounts",
-		scenarios:  commonScenarios,
+		prepare:    (*site).addProbe,
+		scenarios:  slices.Concat([]scenario{{"waiting-clients", peer, (*site).testWaitingClientsBehindUFW}}, commonScenarios),
 	})
 }
 
@@ -85,7 +87,12 @@ func TestDebian12(t *testing.T) {
 		link:      "bond0.100",
 		verify:    `getenforce | grep Enforcing; ! journalctl -b _TRANSPORT=audit | grep -E 'denied.*\b(had|hactl)\b'`,
 		canFreeze: true,
-		scenarios: slices.Concat(commonScenarios, []scenario{{"bond-failover", guest, (*site).testBondFailover}}),
+		prepare:   (*site).addProbe,
+		scenarios: slices.Concat(commonScenarios, []scenario{
+			{"waiting-clients", peer, (*site).testWaitingClients},
+			{"power-cuts-with-mirror", guest, (*site).testPowerCutsWithMirror},
+			{"bond-failover", guest, (*site).testBondFailover},
+		}),
 	})
 }
 

@@ -57,12 +57,8 @@ func (s *site) shareUploads(t *testing.T) {
 		s.shell(t, node, `sed -i 's,-name,-data /srv/uploads/log -lock &,' /etc/systemd/system/app.service; systemctl daemon-reload`)
 	}
 
-	s.shell(t, peer, `sed -i -e '/^standby/a shared_data = ["/srv/uploads"]' \
-		-e 's|unit = "app.service",|& probe = [{ type = "http", url = "http://127.0.0.1:8080/" }],|' /cluster.toml`)
-	await(t, "the configuration is applied", func() error {
-		_, err := s.run(peer, "hactl --timeout 2m apply --yes /cluster.toml")
-		return err
-	})
+	s.shell(t, peer, `sed -i '/^standby/a shared_data = ["/srv/uploads"]' /cluster.toml`)
+	s.addProbe(t)
 }
 
 // awaitStatus waits until `hactl status` prints a text.
