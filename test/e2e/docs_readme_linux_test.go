@@ -47,7 +47,7 @@ func newSingleShop(t *testing.T) *shopSite {
 	server := members[0]
 	s.installLayout(server)
 	s.copyVersion(server, 1)
-	s.prepareUploadDir(server)
+	s.prepareUploadDir(server, s.Layout.Unit)
 	for _, node := range members {
 		s.runCommand(node, "systemctl", "enable", "--now", TomcatUnit)
 	}

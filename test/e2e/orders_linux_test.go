@@ -51,7 +51,7 @@ func (s *shopSite) secureOrderURL() string {
 }
 
 // startLedger starts the database for the orders. It runs until the test ends.
-func (s *shopSite) startLedger() *lab.Ledger {
+func (s *tomcatSite) startLedger() *lab.Ledger {
 	ledger, err := lab.StartLedger(s.Lab.Client())
 	s.must(err)
 	s.t.Cleanup(func() { ledger.Close() })

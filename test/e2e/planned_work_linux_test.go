@@ -71,7 +71,7 @@ func (s *protectedSite) installApplication(standby cluster.Standby) {
 }
 
 // protect starts Tomcat on tomcat1 and runs `hactl protect` there.
-func (s *protectedSite) protect(standby cluster.Standby) {
+func (s *protectedSite) protect(standby cluster.Standby, flags ...string) {
 	s.runScript("tomcat1", "systemctl start "+TomcatUnit)
 	single := s.newBrowser(s.addr("tomcat1"))
 	s.within(4*time.Minute, "the single server works", func() (bool, string) {
@@ -82,8 +82,8 @@ func (s *protectedSite) protect(standby cluster.Standby) {
 	receiver := fmt.Sprintf("name = %q\n[[notify]]\nname = 'ops'\ntype = 'webhook'\nurl = 'http://%s/'\n", Group, s.receiverAddr())
 	s.must(s.System("tomcat1").WriteFile("/root/cluster.toml", []byte(receiver), 0o644))
 	s.runScript("tomcat1", "hactl apply /root/cluster.toml")
-	s.runCommand("tomcat1", "hactl", "protect", TomcatUnit, "--address", s.VIP.String(), "--url", protectedURL,
-		"--standby", string(standby), "--group", Group, "--yes")
+	s.runCommand("tomcat1", append([]string{"hactl", "protect", TomcatUnit, "--address", s.VIP.String(), "--url", protectedURL,
+		"--standby", string(standby), "--group", Group, "--yes"}, flags...)...)
 	s.waitSettled()
 }
 

@@ -25,15 +25,15 @@ const (
 // prepareUploads creates the upload directory and lets the service write to it. It tells the cluster nothing.
 func (s *shopSite) prepareUploads() {
 	for _, node := range members {
-		s.prepareUploadDir(node)
+		s.prepareUploadDir(node, s.Layout.Unit)
 	}
 	if s.Uploads == uploadsShared {
 		s.share = s.mountNewShare("uploads", shopUploadDir, "tomcat")
 	}
 }
 
-func (s *shopSite) prepareUploadDir(node string) {
-	dropIn := fmt.Sprintf("/etc/systemd/system/%s.service.d/uploads.conf", s.Layout.Unit)
+func (s *tomcatSite) prepareUploadDir(node, unit string) {
+	dropIn := fmt.Sprintf("/etc/systemd/system/%s.service.d/uploads.conf", unit)
 	s.must(s.System(node).WriteFile(dropIn, []byte("[Service]\nReadWritePaths="+shopUploadDir+"\n"), 0o644))
 	s.runScript(node, "install -d -o tomcat -g tomcat "+shopUploadDir+" && systemctl daemon-reload")
 }

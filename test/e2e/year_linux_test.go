@@ -16,7 +16,6 @@ import (
 	"strconv"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -71,23 +70,25 @@ func describeCommit(t *testing.T) string {
 	return strings.Join(strings.Fields(string(out)), "-")
 }
 
-// measureSystem uses one site for all runs. A run that ends with an error has no result, and the next run gets a new site.
+// measureSystem uses one site for the runs without Apache, and one for the others. A run that ends with an error has no result,
+// and the next run gets a new site.
 func measureSystem(t *testing.T, system year.System, queue []year.Key, commit string, deadline time.Time) {
 	hasWork := func() bool { return len(queue) > 0 && time.Now().Before(deadline) }
 	repeated := map[year.Key]bool{}
 	for setupWorks := true; setupWorks && hasWork(); {
 		setupWorks = false
 		t.Run("site", func(t *testing.T) {
-			s := newYearSite(t, system)
+			hasApache := queue[0].HasApache()
+			s := newYearSite(t, system, hasApache)
 			setupWorks = true
 
-			for hasWork() && !t.Failed() {
+			for hasWork() && !t.Failed() && queue[0].HasApache() == hasApache {
 				key := queue[0]
 				queue = queue[1:]
 				cell := s.measure(key)
 				cell.Commit = commit
-				t.Logf("FIGURE %s: %.1f s without service, %.2f logouts, %.2f s with two active nodes, %d failed visitors, skipped wait %+v, %+v",
-					key, cell.DowntimeSeconds, cell.LogoutsPerUser, cell.TwoActiveSeconds, cell.FailedVisitors, cell.SkippedWait, cell.Load)
+				t.Logf("FIGURE %s: %.1f s without service, %.2f logouts, %.2f s with two active nodes, %d failed visitors, %+v, skipped wait %+v, %+v",
+					key, cell.DowntimeSeconds, cell.LogoutsPerUser, cell.TwoActiveSeconds, cell.FailedVisitors, cell.Requests, cell.SkippedWait, cell.Load)
 				if *yearTrialFlag || t.Failed() {
 					continue
 				}
@@ -132,9 +133,9 @@ func (s *yearSite) measure(key year.Key) year.Cell {
 	defer instruments.Wait()
 	defer cancel()
 
-	users := make([]yearUser, 20)
+	users := make([]yearUser, year.Users)
 	for i := range users {
-		users[i].browser = s.logInAt(s.VIP.Addr().String())
+		users[i] = s.logInUser()
 	}
 	for i := range users {
 		instruments.Go(func() { users[i].browse(ctx, &s.pageDelay) })
@@ -145,7 +146,7 @@ func (s *yearSite) measure(key year.Key) year.Cell {
 
 	s.cell = year.Cell{Key: key, Date: time.Now().UTC()}
 	s.t.Logf("%s %s begins on %s", s.cell.Date.Format(time.TimeOnly), key, s.active)
-	s.causeEvent(key.Event)
+	s.causeEvent(strings.TrimSuffix(key.Event, year.ApacheSuffix))
 	s.waitForRecovery()
 	cancel()
 	instruments.Wait()
@@ -156,7 +157,12 @@ func (s *yearSite) measure(key year.Key) year.Cell {
 		s.must(user.err)
 		lost += user.lost
 		logouts += user.logouts
+		s.cell.Requests.Failed += user.failed
+		s.cell.Requests.Uploads += len(user.uploads)
+		s.cell.Requests.LostUploads += s.countLostUploads(user)
 	}
+	orders := s.ledger.TakeReport()
+	s.cell.Requests.Total, s.cell.Requests.StoredTwice = len(orders.Orders), len(orders.StoredTwice)
 	answers, err := prober.Report(s.cell.Date)
 	s.must(err)
 	if len(answers.Runs) == 0 {
@@ -272,36 +278,6 @@ func (s *yearSite) waitForRecovery() {
 	}
 	s.must(s.administer(s.runbook.Repair))
 	s.must(s.waitSteady(yearStepLimit, steady, check))
-}
-
-// A yearUser requests one page after another, and logs in again after a logout.
-type yearUser struct {
-	*browser
-	lost    time.Duration
-	logouts int
-	err     error // The result of the latest request.
-}
-
-// browse makes one last request after ctx is done, which reveals a lost session.
-func (u *yearUser) browse(ctx context.Context, pageDelay *atomic.Int64) {
-	defer u.CloseIdleConnections()
-	page := "session"
-	for isLast := false; !isLast; clock.Sleep(ctx, year.ThinkTime) {
-		isLast = ctx.Err() != nil
-		began, delayBefore := time.Now(), pageDelay.Load()
-		status, err := u.open(page)
-		if status == http.StatusUnauthorized {
-			u.logouts++
-			page = "login"
-			status, err = u.open(page)
-		}
-
-		u.err = expectStatusOK(status, err)
-		if u.err == nil {
-			page = "session"
-		}
-		u.lost += year.LostTime(u.err == nil, time.Since(began), time.Duration(max(delayBefore, pageDelay.Load())))
-	}
 }
 
 func expectStatusOK(status int, err error) error {

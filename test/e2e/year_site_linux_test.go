@@ -30,11 +30,13 @@ const (
 
 // All systems use one image, so that they have the same Tomcat and Java.
 var yearImage = lab.BaseOptions{Packages: []string{"default-jre-headless", "tomcat10", "keepalived", "pacemaker", "corosync",
-	"resource-agents", "crmsh"}}
+	"resource-agents", "crmsh", "apache2", "lsyncd", "rsync"}}
 
 // A runbook holds the procedures of a system. test/year/systems/README.md describes it.
 type runbook struct {
 	Setup, Ready, Deploy, Rollback, Patch, Repair, Reset []string
+
+	SetupApache []string `toml:"setup_apache"`
 
 	RecoveryLimit time.Duration `toml:"recovery_limit"`
 }
@@ -46,13 +48,14 @@ type yearSite struct {
 	runbook   runbook
 	machines  []string // The other Nodes are idle.
 	strip     *powerStrip
+	ledger    *lab.Ledger
 	pageDelay atomic.Int64 // The time.Duration that a slow database adds to each page.
 
 	active string    // The node that had the virtual IP when the current event began.
 	cell   year.Cell // The result of the current event.
 }
 
-func newYearSite(t *testing.T, system year.System) *yearSite {
+func newYearSite(t *testing.T, system year.System, hasApache bool) *yearSite {
 	s := &yearSite{system: system, machines: Nodes[:system.Machines],
 		protectedSite: &protectedSite{databaseSite: findPostgres(t), app: mainApp}}
 	s.tomcatSite = &tomcatSite{fixture: &fixture{t: t, ctx: t.Context()}}
@@ -61,24 +64,38 @@ func newYearSite(t *testing.T, system year.System) *yearSite {
 	}
 	s.bootMachines()
 	s.installRunbook()
+	s.ledger = s.startLedger()
 
-	standby := cluster.StandbyCold
-	if system.Hot {
-		standby = cluster.StandbyHot
-	}
 	if system.Software == "had" {
 		for _, node := range Nodes {
 			s.must(s.setUpNode(s.ctx, node))
 		}
 		s.startReceiver()
-		s.installApplication(standby)
-		s.protect(standby)
 	} else {
 		for _, node := range members {
 			s.must(s.configureTomcat(node))
 		}
-		s.installApplication(standby)
-		s.must(s.follow(s.runbook.Setup))
+	}
+
+	for _, node := range members {
+		s.prepareUploadDir(node, "tomcat10")
+	}
+	standby, dataFlag := cluster.StandbyCold, "--mirrored-data"
+	if system.Hot {
+		standby, dataFlag = cluster.StandbyHot, "--shared-data"
+		s.mountNewShare("uploads", shopUploadDir, "tomcat")
+	}
+	s.installApplication(standby)
+	if hasApache {
+		s.must(s.follow([]string{"members: /root/install-apache"}))
+	}
+
+	s.must(s.follow(s.runbook.Setup))
+	if hasApache {
+		s.must(s.follow(s.runbook.SetupApache))
+	}
+	if system.Software == "had" {
+		s.protect(standby, dataFlag, shopUploadDir)
 	}
 	s.waitHealthy()
 	return s
@@ -173,6 +190,7 @@ func (s *yearSite) resolveRole(role string) []string {
 	nodes, ok := map[string][]string{
 		"all":     s.machines,
 		"members": members[:min(len(members), len(s.machines))],
+		"first":   members[:1],
 		"witness": {"witness"},
 		"active":  {s.active},
 		"standby": {OtherMember(s.active)},

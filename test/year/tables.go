@@ -12,6 +12,9 @@ const notMeasured = "not measured"
 
 var metricTitles = []string{
 	downtime:       "seconds without service",
+	failedRequests: "failed requests",
+	storedTwice:    "requests stored twice",
+	lostUploads:    "uploads lost",
 	logouts:        "logouts per user",
 	twoActive:      "seconds with two active nodes",
 	failedVisitors: fmt.Sprintf("visitors with an error, of %d", CrowdSize),
@@ -20,6 +23,9 @@ var metricTitles = []string{
 func (f figure) String() string {
 	if f.isMissing {
 		return notMeasured
+	}
+	if f.isInapplicable {
+		return "–"
 	}
 	text := fmt.Sprint(math.Round(f.value*100) / 100)
 	if f.value >= 100 {
@@ -42,7 +48,7 @@ func (f figure) inMinutes() figure {
 
 // Tables returns all results as Markdown.
 func (r Report) Tables() string {
-	return "\n" + strings.Join([]string{r.describeRuns(), r.downtimeTable(), r.lossesTable(), r.totalsTable()}, "\n") + "\n"
+	return "\n" + strings.Join([]string{r.describeRuns(), r.downtimeTable(), r.lossesTable(), r.totalsTable(), r.requestsTable()}, "\n") + "\n"
 }
 
 // describeRuns names the dates and the commits of the measurements.
@@ -89,7 +95,7 @@ func (r Report) lossesTable() string {
 	b.WriteString("### Other losses, per event\n\n" + formatHeader("Loss"))
 	for m := downtime + 1; int(m) < len(metricTitles); m++ {
 		costly := slices.DeleteFunc(slices.Clone(Events), func(event Event) bool {
-			return !slices.ContainsFunc(Systems, func(s System) bool { return r.costOfEvent(s, event, m) != figure{} })
+			return !slices.ContainsFunc(Systems, func(s System) bool { return r.costOfEvent(s, event, m).value > 0 })
 		})
 		for _, event := range costly {
 			fmt.Fprintln(&b, formatRow(event.Title+": "+metricTitles[m], func(s System) any { return r.costOfEvent(s, event, m) }))
@@ -98,7 +104,7 @@ func (r Report) lossesTable() string {
 			fmt.Fprintln(&b, formatRow("All events: "+metricTitles[m], func(System) any { return 0 }))
 		}
 	}
-	return b.String() + "\nThe events that are not listed caused no such loss.\n"
+	return b.String() + "\nThe events that are not listed caused no such loss, as far as they were measured.\n"
 }
 
 // totalsTable shows the totals of the chart beside those of all events.
@@ -117,6 +123,18 @@ func (r Report) totalsTable() string {
 		"kills a hung Tomcat after %g seconds, and a hypervisor restarts a dead machine after %g minutes.\n",
 		r.WatchdogTime.Seconds(), r.HypervisorTime.Minutes())
 	return b.String()
+}
+
+// requestsTable shows the yearly totals of the metrics that count requests, for each category of the chart.
+func (r Report) requestsTable() string {
+	var b strings.Builder
+	b.WriteString("### Requests and uploads per year\n\n" + formatHeader(fmt.Sprintf("Loss of all %d users", Users)))
+	for _, m := range requestMetrics {
+		for _, c := range chartCategories {
+			fmt.Fprintln(&b, formatRow(c.title+": "+metricTitles[m], func(s System) any { return r.costPerYear(s, m, eventsIn(c)...) }))
+		}
+	}
+	return b.String() + "\nThe requests that fail during an assumed wait are not counted.\n"
 }
 
 // listDistinct returns the different values of a field in all cells.

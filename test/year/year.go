@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/BurntSushi/toml"
@@ -47,6 +48,9 @@ type Event struct {
 	floorWait  time.Duration
 }
 
+// Users is the number of logged-in users in every event.
+const Users = 20
+
 // CrowdSize is the number of visitors in the event "crowd".
 const CrowdSize = 1000
 
@@ -68,7 +72,12 @@ var Events = []Event{
 	{"switch-reboot", "Switch reboot", 1, unavoidable, "switch-reboot", 0},
 	{"dead-server", "Dead server", 1, serverFailures, "crash", pauseTolerance},
 	{"crowd", "Crowd", 1, unavoidable, "crowd", 0},
+	{"deployment" + ApacheSuffix, "Deployment behind Apache", 1, unavoidable, "deployment" + ApacheSuffix, 0},
+	{"crash" + ApacheSuffix, "JVM crash behind Apache", 1, unavoidable, "crash" + ApacheSuffix, 0},
 }
+
+// ApacheSuffix marks the events that are repeated with Apache in front of a cold Tomcat. They are not part of the year.
+const ApacheSuffix = "-behind-apache"
 
 // eventsIn returns the events of the given categories.
 func eventsIn(categories ...category) []Event {
@@ -105,6 +114,19 @@ type Key struct {
 
 func (k Key) String() string { return fmt.Sprintf("%s.%s.%d", k.System, k.Event, k.Run) }
 
+// HasApache reports whether the run needs Apache in front of Tomcat.
+func (k Key) HasApache() bool { return strings.HasSuffix(k.Event, ApacheSuffix) }
+
+// listRuns returns the runs of an event on a system. There are none if the event does not apply to the system.
+func listRuns(system System, event Event) (runs []Key) {
+	for run := 1; run <= event.Runs; run++ {
+		if key := (Key{system.Name, event.Name, run}); !system.Hot || !key.HasApache() {
+			runs = append(runs, key)
+		}
+	}
+	return runs
+}
+
 // A Cell is the result of one run.
 type Cell struct {
 	Key
@@ -115,9 +137,17 @@ type Cell struct {
 	DowntimeSeconds  float64 // The average of all users, without SkippedWait.
 	LogoutsPerUser   float64
 	TwoActiveSeconds float64
+	Requests         Requests
 	FailedVisitors   int64        `json:",omitempty"` // The visitors of a crowd who got an error or no response.
 	Commands         []string     `json:",omitempty"` // A record of what the administrator has done.
 	SkippedWait      *SkippedWait `json:",omitempty"`
+}
+
+// Requests counts what all logged-in users have sent during a run.
+type Requests struct {
+	Total, Failed, StoredTwice int
+	Uploads                    int // Only those that the application has confirmed.
+	LostUploads                int // The application lacks them at the end of the run.
 }
 
 // A SkippedWait records that the service stayed down, and that the benchmark intervened sooner than a person would have.
@@ -184,12 +214,11 @@ func ReadResults(dir string) (Results, error) {
 	return results, nil
 }
 
-// Missing returns the runs of a system that have no result yet, in the order of Events.
+// Missing returns the runs of a system that have no result yet, or one without requests, in the order of Events.
 func (r Results) Missing(system System) (missing []Key) {
 	for _, event := range Events {
-		for run := 1; run <= event.Runs; run++ {
-			key := Key{system.Name, event.Name, run}
-			if _, ok := r[key]; !ok {
+		for _, key := range listRuns(system, event) {
+			if r[key].Requests.Total == 0 {
 				missing = append(missing, key)
 			}
 		}
@@ -218,16 +247,23 @@ type metric int
 
 const (
 	downtime metric = iota // in seconds
+	failedRequests
+	storedTwice
+	lostUploads
 	logouts
 	twoActive // in seconds
 	failedVisitors
 )
 
+// requestMetrics are those that come from Cell.Requests.
+var requestMetrics = []metric{failedRequests, storedTwice, lostUploads}
+
 // A figure is the value of a metric.
 type figure struct {
-	value     float64
-	isMissing bool    // At least one run has no result, so the value means nothing.
-	assumed   float64 // The part of the value that is an assumed wait.
+	value          float64
+	isMissing      bool    // At least one run has no result, so the value means nothing.
+	isInapplicable bool    // The system does not have the event.
+	assumed        float64 // The part of the value that is an assumed wait.
 }
 
 // A Report combines measurements and assumptions.
@@ -238,6 +274,14 @@ type Report struct {
 
 func (r Report) costOfRun(system System, c Cell, m metric) figure {
 	switch {
+	case slices.Contains(requestMetrics, m) && c.Requests.Total == 0:
+		return figure{isMissing: true}
+	case m == failedRequests:
+		return figure{value: float64(c.Requests.Failed)}
+	case m == storedTwice:
+		return figure{value: float64(c.Requests.StoredTwice)}
+	case m == lostUploads:
+		return figure{value: float64(c.Requests.LostUploads)}
 	case m == logouts:
 		return figure{value: c.LogoutsPerUser}
 	case m == twoActive:
@@ -269,12 +313,15 @@ func (a Assumptions) assumedWait(system System, skipped SkippedWait) time.Durati
 // costOfEvent returns the median of the runs.
 func (r Report) costOfEvent(system System, event Event, m metric) figure {
 	var runs []figure
-	for run := 1; run <= event.Runs; run++ {
-		cell, ok := r.Results[Key{system.Name, event.Name, run}]
+	for _, key := range listRuns(system, event) {
+		cell, ok := r.Results[key]
 		if !ok {
 			return figure{isMissing: true}
 		}
 		runs = append(runs, r.costOfRun(system, cell, m))
+	}
+	if len(runs) == 0 {
+		return figure{isInapplicable: true}
 	}
 	slices.SortFunc(runs, func(a, b figure) int { return cmp.Compare(a.value, b.value) })
 	return runs[len(runs)/2]

@@ -69,6 +69,28 @@ func TestYearIsWeightedSumOfMediansAndAssumedWaits(t *testing.T) {
 	}
 }
 
+func TestRequestsAreSummedOnlyIfAllRunsHaveCountedThem(t *testing.T) {
+	r, events := exampleReport(), eventsIn(serverFailures)
+	r.Results[Key{"single", "hang", 1}] = Cell{Requests: Requests{Total: 90, Failed: 7}}
+	r.Results[Key{"single", "dead-server", 1}] = Cell{Requests: Requests{Total: 90, Failed: 40}}
+	if got := r.costPerYear(Systems[0], failedRequests, events...); !got.isMissing {
+		t.Errorf("got %v, although the crash has no requests", got)
+	}
+
+	r.Results[Key{"single", "crash", 1}] = Cell{Requests: Requests{Total: 90}}
+	if got, want := r.costPerYear(Systems[0], failedRequests, events...), (figure{value: 2*7 + 0.5*40}); got != want {
+		t.Errorf("got %v, want %v", got, want)
+	}
+}
+
+func TestHotSystemsHaveNoEventsBehindApache(t *testing.T) {
+	for _, system := range Systems {
+		if got := slices.ContainsFunc(Results{}.Missing(system), Key.HasApache); got == system.Hot {
+			t.Errorf("%s has events behind Apache: %t", system.Name, got)
+		}
+	}
+}
+
 func TestAutoRestartShortensOnlyTheAssumedWaits(t *testing.T) {
 	want := figure{value: 2*(60+45) + 0.5*(180+50), assumed: 2*60 + 0.5*180}
 	if got := exampleReport().costPerYear(restartedServer, downtime, chartEvents...); got != want {
@@ -117,7 +139,7 @@ func TestOneMissingRunHidesTheTotal(t *testing.T) {
 func TestResumeSkipsOnlySavedCells(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "results")
 	all := Results{}.Missing(Systems[0])
-	saved := Cell{Key: all[1], Commit: "abc", DowntimeSeconds: 6, SkippedWait: &SkippedWait{AfterSeconds: 1}}
+	saved := Cell{Key: all[1], Commit: "abc", DowntimeSeconds: 6, Requests: Requests{Total: 9}, SkippedWait: &SkippedWait{AfterSeconds: 1}}
 	must(t, saved.Save(dir))
 	must(t, Cell{Key: Key{"keepalived", "pause", 1}}.Save(dir))
 	must(t, os.WriteFile(filepath.Join(dir, all[2].String()+".json.part"), []byte("{"), 0o644))

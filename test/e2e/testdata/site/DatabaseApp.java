@@ -5,6 +5,9 @@ import jakarta.servlet.http.HttpServlet;
 import jakarta.servlet.http.HttpServletRequest;
 import jakarta.servlet.http.HttpServletResponse;
 import java.io.IOException;
+import java.net.DatagramPacket;
+import java.net.DatagramSocket;
+import java.net.InetAddress;
 import java.net.URI;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -28,6 +31,7 @@ public class DatabaseApp extends HttpServlet implements ServletContextListener {
     private static final Path HEAP_LEAK = Path.of("/srv/flags/heap-leak");
     private static final Path BACKEND_URL = Path.of("/srv/flags/backend-url");
     private static final Path LOCK_TIME = Path.of("/srv/flags/lock-ms");
+    private static final Path UPLOADS = Path.of("/srv/uploads");
     private static final Object[] LOCKS = {new Object(), new Object()};
 
     private static DataSource pool;
@@ -55,6 +59,11 @@ public class DatabaseApp extends HttpServlet implements ServletContextListener {
     protected void doGet(HttpServletRequest request, HttpServletResponse response) throws IOException {
         String page = request.getPathInfo();
         if ("/welcome".equals(page)) { // The only page that works without the database.
+            return;
+        }
+        if ("/upload".equals(page)) {
+            Path file = UPLOADS.resolve(request.getParameter("number"));
+            response.setStatus(Files.exists(file) && Files.size(file) == Long.parseLong(request.getParameter("size")) ? 200 : 404);
             return;
         }
         if ("/health".equals(page) && Files.exists(HEALTH_PAGE_FAILS)) {
@@ -98,6 +107,28 @@ public class DatabaseApp extends HttpServlet implements ServletContextListener {
             request.getSession(true);
         }
         response.getWriter().println("node=" + getServletContext().getInitParameter("node"));
+    }
+
+    /** Takes an order as lab.OrderPage does, if the page works. A body is stored as an upload. */
+    @Override
+    protected void doPost(HttpServletRequest request, HttpServletResponse response) throws IOException {
+        byte[] upload = request.getInputStream().readAllBytes();
+        doGet(request, response);
+        if (response.getStatus() != 200) {
+            return;
+        }
+
+        String number = request.getParameter("number");
+        if (upload.length > 0) {
+            Files.write(UPLOADS.resolve(number), upload);
+        }
+        try (DatagramSocket socket = new DatagramSocket()) {
+            socket.send(new DatagramPacket(number.getBytes(), number.length(), InetAddress.getByName(request.getParameter("host")),
+                Integer.parseInt(request.getParameter("port"))));
+            Thread.sleep(Long.parseLong(request.getParameter("ms")));
+        } catch (InterruptedException e) {
+            response.sendError(500, e.getMessage());
+        }
     }
 
     /** Only the first start migrates the database. As with Liquibase, a start that is ended meanwhile leaves it locked. */
