@@ -204,7 +204,8 @@ func (s *waitingSite) measure(event coldEvent, cause func(*shopSite)) {
 
 		failed[order.Client]++
 		isInFlight := event.isFailure && order.Began.Before(began.Add(2*time.Second))
-		isNotRepeated := order.Client == "Firefox POST https" || order.Client == "Firefox GET https" && event.name == "power cut"
+		// Firefox repeats a request of HTTP/2 only after a GOAWAY frame that names an earlier one as the last.
+		isNotRepeated := strings.HasPrefix(order.Client, "Firefox") && strings.HasSuffix(order.Client, "https") && (!s.Apache || event.isFailure)
 		if !isInFlight && (!isNotRepeated || s.ledger.IsStored(order.Number)) {
 			if cause, ok := order.Err.(*url.Error); ok {
 				order.Err = cause.Err
