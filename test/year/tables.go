@@ -101,7 +101,7 @@ func (r Report) lossesTable() string {
 			fmt.Fprintln(&b, formatRow(event.Title+": "+metricTitles[m], func(s System) any { return r.costOfEvent(s, event, m) }))
 		}
 		if len(costly) == 0 {
-			fmt.Fprintln(&b, formatRow("All events: "+metricTitles[m], func(System) any { return 0 }))
+			fmt.Fprintln(&b, formatRow("All events: "+metricTitles[m], func(s System) any { return r.costPerYear(s, m, Events...) }))
 		}
 	}
 	return b.String() + "\nThe events that are not listed caused no such loss, as far as they were measured.\n"
