@@ -26,7 +26,7 @@ var (
 	waitingEventsFlag = flag.String("waiting.events", "", "regular expression for the events of TestClientsWaitForAColdStart")
 )
 
-// visitorInterval brings more than 1,000 new users to the two ports during a start of 40 s.
+// visitorInterval is the time between two new users on each of the two ports. During a start of 40 s, 1,000 users arrive.
 const visitorInterval = 80 * time.Millisecond
 
 // tabsPage loads a page and submits a form again and again for each shop, each time in a new frame. A frame that has left
@@ -205,7 +205,7 @@ func (s *waitingSite) measure(event coldEvent, cause func(*shopSite)) {
 		failed[order.Client]++
 		isInFlight := event.isFailure && order.Began.Before(began.Add(2*time.Second))
 		// Firefox repeats a request of HTTP/2 only after a GOAWAY frame that names an earlier one as the last.
-		isNotRepeated := strings.HasPrefix(order.Client, "Firefox") && strings.HasSuffix(order.Client, "https") && (!s.Apache || event.isFailure)
+		isNotRepeated := order.Client == "Firefox POST https" || order.Client == "Firefox GET https" && event.name == "power cut"
 		if !isInFlight && (!isNotRepeated || s.ledger.IsStored(order.Number)) {
 			if cause, ok := order.Err.(*url.Error); ok {
 				order.Err = cause.Err

@@ -21,8 +21,8 @@ import (
 
 const mirroredDir = "/srv/files"
 
-// uploadDuring lets a user upload files before and while work runs, and returns when each of them was acknowledged. The content
-// of a file is its name.
+// uploadDuring uploads files before and during the call of work. It returns the time at which the service acknowledged each file,
+// by file name. Each file contains its own name.
 func (s *site) uploadDuring(t *testing.T, work func()) map[string]time.Time {
 	ctx, cancel := context.WithCancel(t.Context())
 	var user sync.WaitGroup
@@ -61,7 +61,8 @@ func (s *site) listIntactUploads(t *testing.T, node, directories string) map[str
 	return intact
 }
 
-// The guest loses its page cache, first as the owner and then as the receiver. The service flushes each upload before it responds.
+// The test cuts the power of the guest twice: while it owns the group, and while it is the standby. The service writes each upload
+// to the disk before it responds, so every acknowledged upload must still exist on one of the members.
 func (s *site) testPowerCutsWithMirror(t *testing.T) {
 	for _, node := range []string{guest, peer} {
 		s.shell(t, node, fmt.Sprintf(`install -d -o nobody %s; sed -i -e 's,-name,-files %[1]s &,' -e '$a User=nobody' /etc/systemd/system/app.service

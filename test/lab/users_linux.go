@@ -134,8 +134,8 @@ func (u *Users) Answered(within time.Duration) bool {
 	return true
 }
 
-// NewBrowser returns an HTTP client with its own cookies and connections. from is as in UserOptions. If connectLimit is 0, only
-// timeout limits the attempt to connect.
+// NewBrowser returns an HTTP client with its own cookies and connections. It connects from the node from, or from this
+// process's network namespace if from is nil. timeout limits a whole request. connectLimit limits the TCP handshake, unless it is 0.
 func NewBrowser(from *Node, timeout, connectLimit time.Duration) *http.Client {
 	jar, _ := cookiejar.New(nil) // New cannot fail.
 	dial := (&net.Dialer{Timeout: connectLimit}).DialContext

@@ -104,7 +104,7 @@ func (r Report) lossesTable() string {
 			fmt.Fprintln(&b, formatRow("All events: "+metricTitles[m], func(s System) any { return r.costPerYear(s, m, Events...) }))
 		}
 	}
-	return b.String() + "\nThe events that are not listed caused no such loss, as far as they were measured.\n"
+	return b.String() + "\nAn event is not listed if it caused no such loss on any system, or if that loss was not measured.\n"
 }
 
 // totalsTable shows the totals of the chart beside those of all events.
@@ -134,7 +134,7 @@ func (r Report) requestsTable() string {
 			fmt.Fprintln(&b, formatRow(c.title+": "+metricTitles[m], func(s System) any { return r.costPerYear(s, m, eventsIn(c)...) }))
 		}
 	}
-	return b.String() + "\nThe requests that fail during an assumed wait are not counted.\n"
+	return b.String() + "\nThe single server's figures leave out the requests that fail until an administrator reacts.\n"
 }
 
 // listDistinct returns the different values of a field in all cells.

@@ -24,7 +24,8 @@ var (
 	blockTable = &nftables.Table{Family: nftables.TableFamilyINet, Name: filter.TableName + "-finish"}
 
 	hasSYN, hasSYNOrPSH = filter.TCPFlags(0x02, expr.CmpOpNeq, 0), filter.TCPFlags(0x0a, expr.CmpOpNeq, 0)
-	// exceedsHeader matches a segment that is longer than any TCP header. A rule ends if it loads a byte that does not exist.
+	// exceedsHeader matches a segment that is longer than any TCP header. It reads the byte at offset 60, and nftables
+	// skips a rule that reads past the end of the packet.
 	exceedsHeader = append(filter.Load(expr.PayloadBaseTransportHeader, 60, 1), &expr.Cmp{Op: expr.CmpOpGte, Register: 1, Data: []byte{0}})
 
 	connectionBlock = block{what: "new connections", matches: [][]expr.Any{hasSYN},
