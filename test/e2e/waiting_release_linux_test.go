@@ -227,7 +227,7 @@ func (s *waitingSite) measure(event coldEvent, cause func(*shopSite)) {
 		s.t.Errorf("%s: %d requests of %v have failed, such as:\n%s\n...\n%s", event.name, len(unexpected), slices.Sorted(maps.Keys(failed)),
 			strings.Join(unexpected[:min(len(unexpected), 10)], "\n"), strings.Join(unexpected[max(len(unexpected)-5, 0):], "\n"))
 	}
-	if len(report.Lost) > 0 || len(report.StoredTwice) > 0 && !event.isFailure {
+	if len(report.Lost) > 0 || len(report.StoredTwice) > 0 && event.name != "power cut" {
 		s.t.Errorf("%s: orders %v are stored twice, and %v are lost", event.name, report.StoredTwice, report.Lost)
 	}
 }

@@ -20,8 +20,8 @@ type Config struct {
 type Goal struct {
 	// IsArriving closes the VIP to everything that is not held.
 	IsArriving bool
-	// IsOnline means that the VIP is on this node and its filter is open. No hold begins before that.
-	IsOnline bool
+	// IsDue lets a hold begin. The VIP must then be on this node, and its filter must be open.
+	IsDue bool
 	// Held lists the ports whose connections wait, and Open the ports whose waiting connections are joined to the service.
 	// The waiting connections of any other port are reset.
 	Held, Open []uint16

@@ -77,7 +77,7 @@ func (k *Keeper) SetGoals(goals map[netip.Addr]Goal) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	isSame := k.goals != nil && maps.EqualFunc(k.goals, goals, func(a, b Goal) bool {
-		return a.IsArriving == b.IsArriving && a.IsOnline == b.IsOnline && slices.Equal(a.Held, b.Held) && slices.Equal(a.Open, b.Open)
+		return a.IsArriving == b.IsArriving && a.IsDue == b.IsDue && slices.Equal(a.Held, b.Held) && slices.Equal(a.Open, b.Open)
 	})
 	if isSame {
 		return
@@ -200,7 +200,7 @@ func (k *Keeper) buildRequest(goals map[netip.Addr]Goal) request {
 	defer k.mu.Unlock()
 	req := request{IsMapped: k.isMapped}
 	for vip, goal := range goals {
-		if hasPassed, isTested := k.selfTests[vip]; hasPassed || !isTested && goal.IsOnline {
+		if hasPassed, isTested := k.selfTests[vip]; hasPassed || !isTested && goal.IsDue {
 			for _, port := range goal.Held {
 				req.Held = append(req.Held, netip.AddrPortFrom(vip, port))
 			}

@@ -31,9 +31,9 @@ import (
 const webPort, otherPort = 8080, 2222
 
 var (
-	arriving = Goal{IsArriving: true, IsOnline: true, Held: []uint16{webPort}}
-	inPlace  = Goal{IsOnline: true, Held: []uint16{webPort}}
-	released = Goal{IsOnline: true, Open: []uint16{webPort}}
+	arriving = Goal{IsArriving: true, IsDue: true, Held: []uint16{webPort}}
+	inPlace  = Goal{IsDue: true, Held: []uint16{webPort}}
+	released = Goal{IsDue: true, Open: []uint16{webPort}}
 )
 
 // fixture is a node with one VIP and a Keeper, and a client.
@@ -281,7 +281,7 @@ func TestFailedStartResetsClientsAndExecutesNothing(t *testing.T) {
 		c := f.send(webPort)
 		f.expectCounts(Counts{Waiting: 1})
 
-		f.reach(Goal{IsArriving: true, IsOnline: true})
+		f.reach(Goal{IsArriving: true, IsDue: true})
 		f.expectReset(c)
 		f.expectCounts(Counts{Reset: 1})
 		f.expectSilence(webPort)

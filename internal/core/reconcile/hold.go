@@ -2,6 +2,7 @@ package reconcile
 
 import (
 	"slices"
+	"time"
 
 	"hacluster/internal/core/cluster"
 )
@@ -9,12 +10,16 @@ import (
 // While the cluster starts a cold web server, its clients wait instead of getting an error. The code in this file decides
 // which ports are held and when they are released. The caller holds the connections.
 
+// repeatTime is how long after a failure no hold begins. A browser at once repeats a request that a crash has cut, although the
+// service may have executed it. As on a single server, that second attempt must be refused, or it would be executed too.
+const repeatTime = time.Second
+
 // Hold says what is to happen to the new connections of other machines to a virtual IP.
 type Hold struct {
 	// IsArriving means that the address comes before its services, and must be closed to everything that is not held.
 	IsArriving bool
-	// IsOnline means that the address is reachable, so that a hold can begin.
-	IsOnline bool
+	// IsDue lets the caller begin to hold the ports: the address is reachable, and no service has failed within repeatTime.
+	IsDue bool
 	// Held lists the ports whose connections wait, and Open the ports whose waiting connections go to the service. The
 	// waiting connections of any other port are reset.
 	Held, Open []uint16
@@ -44,9 +49,11 @@ func (p *groupPlanner) planHolds(report cluster.GroupReport) {
 		}
 
 		// Once the address may have arrived, it stays closed until the moment at which it would otherwise have come.
-		isDue := address.DependsOn.IsSatisfied(p.isOnline)
-		hold := Hold{IsOnline: p.mayAct && snap.State == cluster.StateOnline}
-		hold.IsArriving = current.IsArriving && !isDue && (isPresent || p.outlastsDependencies(address))
+		hasDependencies := address.DependsOn.IsSatisfied(p.isOnline)
+		dueAt := p.latestServiceFailure().Add(repeatTime)
+		hold := Hold{IsDue: p.mayAct && snap.State == cluster.StateOnline && !dueAt.After(p.now)}
+		p.wakeAt(dueAt)
+		hold.IsArriving = current.IsArriving && !hasDependencies && (isPresent || p.outlastsDependencies(address))
 
 		mayContinue := p.mayHold(address, report)
 		mayBegin := mayContinue && p.mayAct && !p.hasForeignStart()
@@ -73,6 +80,16 @@ func (p *groupPlanner) planHolds(report cluster.GroupReport) {
 		}
 		p.plan.Holds[key] = hold
 	}
+}
+
+// latestServiceFailure returns when a cold service of the group last failed on this node, or the zero time.
+func (p *groupPlanner) latestServiceFailure() (latest time.Time) {
+	for _, res := range p.group.Resources {
+		if failedAt := p.snapshots[res.Name].FailedAt; p.group.IsColdService(res) && failedAt.After(latest) {
+			latest = failedAt
+		}
+	}
+	return latest
 }
 
 // awaitsHeldServer reports whether the group has ports to hold, and a dependency of the address has yet to start.
@@ -144,7 +161,7 @@ func blockUntilHeld(plan *Plan, in *Input) {
 	for _, g := range in.State.Policy.Groups {
 		isPending := slices.ContainsFunc(g.Resources, func(address cluster.ResourcePolicy) bool {
 			hold := plan.Holds[Key{g.Name, address.Name}]
-			return hold.IsOnline && len(hold.Held) > 0 && in.Holds[Key{g.Name, address.Name}].IsPending
+			return hold.IsDue && len(hold.Held) > 0 && in.Holds[Key{g.Name, address.Name}].IsPending
 		})
 		for _, res := range g.Resources {
 			if server := (Key{g.Name, res.Name}); isPending && in.Finishes[server] != "" && !slices.Contains(plan.Finishing, server) {

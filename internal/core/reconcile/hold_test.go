@@ -161,6 +161,25 @@ func TestRestartInPlaceHoldsUntilTheServerIsOnline(t *testing.T) {
 	f.expectHold(t, "after the restart", " | open [443]")
 }
 
+// A browser at once repeats the request that a crash has cut. It must get an error, because the request may have been executed.
+func TestHoldBeginsOnlyWhenTheRequestsOfACrashHaveBeenRepeated(t *testing.T) {
+	f := newHoldFixture()
+	crashedAt := f.now
+	f.set(Resource{State: cluster.StateFailed, FailedAt: crashedAt, HasWorked: true}, "tomcat")
+	f.expectHold(t, "at the crash", "stop apache | held [443]")
+	f.set(stoppedService, "apache")
+	f.set(Resource{State: cluster.StateOnlinePending, Running: true, FailedAt: crashedAt}, "tomcat")
+	f.expectHold(t, "while Tomcat starts", " | held [443]")
+
+	plan := f.reconciler.Reconcile(f.in, f.now).Plan
+	if plan.Holds[addressKey].IsDue || plan.Wake != crashedAt.Add(time.Second) {
+		t.Fatalf("at the crash, the hold is %+v, and the next pass is after %s", plan.Holds[addressKey], plan.Wake.Sub(crashedAt))
+	}
+	if hold := f.reconciler.Reconcile(f.in, plan.Wake).Plan.Holds[addressKey]; !hold.IsDue || len(hold.Held) == 0 {
+		t.Errorf("a second later, the hold is %+v", hold)
+	}
+}
+
 func TestNothingIsHeldUnlessTheClusterRestartsTheService(t *testing.T) {
 	for name, change := range map[string]func(holdFixture){
 		"stop by hand":    func(f holdFixture) { f.snapshots["tomcat"].StoppedManually = true },
