@@ -103,6 +103,9 @@ func measureSystem(t *testing.T, system year.System, queue []year.Key, commit st
 					repeated[key] = true
 					queue = append(queue, key)
 				}
+				if key.Event == "migration" {
+					return // The database of this site is migrated now, so a second run would be an ordinary deployment.
+				}
 			}
 		})
 	}
