@@ -95,7 +95,10 @@ func (r Report) lossesTable() string {
 	b.WriteString("### Other losses, per event\n\n" + formatHeader("Loss"))
 	for m := downtime + 1; int(m) < len(metricTitles); m++ {
 		costly := slices.DeleteFunc(slices.Clone(Events), func(event Event) bool {
-			return !slices.ContainsFunc(Systems, func(s System) bool { return r.costOfEvent(s, event, m).value > 0 })
+			return !slices.ContainsFunc(Systems, func(s System) bool {
+				cost := r.costOfEvent(s, event, m)
+				return cost.value > 0 || cost.isMissing
+			})
 		})
 		for _, event := range costly {
 			fmt.Fprintln(&b, formatRow(event.Title+": "+metricTitles[m], func(s System) any { return r.costOfEvent(s, event, m) }))
@@ -104,7 +107,7 @@ func (r Report) lossesTable() string {
 			fmt.Fprintln(&b, formatRow("All events: "+metricTitles[m], func(s System) any { return r.costPerYear(s, m, Events...) }))
 		}
 	}
-	return b.String() + "\nAn event is not listed if it caused no such loss on any system, or if that loss was not measured.\n"
+	return b.String() + "\nThe events that are not listed caused no such loss.\n"
 }
 
 // totalsTable shows the totals of the chart beside those of all events.
@@ -129,7 +132,7 @@ func (r Report) totalsTable() string {
 func (r Report) requestsTable() string {
 	var b strings.Builder
 	b.WriteString("### Requests and uploads per year\n\n" + formatHeader(fmt.Sprintf("Loss of all %d users", Users)))
-	for _, m := range requestMetrics {
+	for _, m := range []metric{failedRequests, storedTwice, lostUploads} {
 		for _, c := range chartCategories {
 			fmt.Fprintln(&b, formatRow(c.title+": "+metricTitles[m], func(s System) any { return r.costPerYear(s, m, eventsIn(c)...) }))
 		}

@@ -214,11 +214,11 @@ func ReadResults(dir string) (Results, error) {
 	return results, nil
 }
 
-// Missing returns the runs of a system that have no result yet, or one without requests, in the order of Events.
+// Missing returns the runs of a system that have no result yet, in the order of Events.
 func (r Results) Missing(system System) (missing []Key) {
 	for _, event := range Events {
 		for _, key := range listRuns(system, event) {
-			if r[key].Requests.Total == 0 {
+			if _, ok := r[key]; !ok {
 				missing = append(missing, key)
 			}
 		}
@@ -255,9 +255,6 @@ const (
 	failedVisitors
 )
 
-// requestMetrics are those that come from Cell.Requests.
-var requestMetrics = []metric{failedRequests, storedTwice, lostUploads}
-
 // A figure is the value of a metric.
 type figure struct {
 	value          float64
@@ -274,8 +271,6 @@ type Report struct {
 
 func (r Report) costOfRun(system System, c Cell, m metric) figure {
 	switch {
-	case slices.Contains(requestMetrics, m) && c.Requests.Total == 0:
-		return figure{isMissing: true}
 	case m == failedRequests:
 		return figure{value: float64(c.Requests.Failed)}
 	case m == storedTwice:

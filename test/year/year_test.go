@@ -69,17 +69,14 @@ func TestYearIsWeightedSumOfMediansAndAssumedWaits(t *testing.T) {
 	}
 }
 
-func TestRequestsAreSummedOnlyIfAllRunsHaveCountedThem(t *testing.T) {
-	r, events := exampleReport(), eventsIn(serverFailures)
-	r.Results[Key{"single", "hang", 1}] = Cell{Requests: Requests{Total: 90, Failed: 7}}
-	r.Results[Key{"single", "dead-server", 1}] = Cell{Requests: Requests{Total: 90, Failed: 40}}
-	if got := r.costPerYear(Systems[0], failedRequests, events...); !got.isMissing {
-		t.Errorf("got %v, although the crash has no requests", got)
-	}
-
-	r.Results[Key{"single", "crash", 1}] = Cell{Requests: Requests{Total: 90}}
-	if got, want := r.costPerYear(Systems[0], failedRequests, events...), (figure{value: 2*7 + 0.5*40}); got != want {
-		t.Errorf("got %v, want %v", got, want)
+func TestRequestsAreWeightedByFrequency(t *testing.T) {
+	r := exampleReport()
+	r.Results[Key{"single", "hang", 1}] = Cell{Requests: Requests{Failed: 7, StoredTwice: 1}}
+	r.Results[Key{"single", "dead-server", 1}] = Cell{Requests: Requests{Failed: 40, LostUploads: 6}}
+	for m, want := range map[metric]float64{failedRequests: 2*7 + 0.5*40, storedTwice: 2, lostUploads: 3} {
+		if got := r.costPerYear(Systems[0], m, Events...); got != (figure{value: want}) {
+			t.Errorf("%s: got %v, want %v", metricTitles[m], got, want)
+		}
 	}
 }
 
