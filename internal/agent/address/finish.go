@@ -118,8 +118,8 @@ func (f *Finisher) run(ctx context.Context, server reconcile.Key, current *finis
 		}
 
 		// A graceful stop may wait for a connection that has never carried a request, while new clients give up connecting.
-		// With TLS, a connection with its first request running can look unused, so it gets the full time. The server also gets
-		// time to close its connections itself, because browsers handle that better than a reset.
+		// The reset waits for MaxFinishTime, because a TLS connection can look unused while its first request runs. It also waits
+		// for serverCloseTime, because browsers handle a close by the server better than a reset.
 		resetAt := clock.Latest(began.Add(cluster.MaxFinishTime), f.cfg.Clock().Add(serverCloseTime))
 		for f.cfg.Clock().Before(resetAt) {
 			if !clock.Sleep(ctx, finishPollInterval) {
