@@ -4,6 +4,7 @@ package e2e
 
 import (
 	"fmt"
+	"math"
 	"net"
 	"net/http"
 	"net/netip"
@@ -220,4 +221,38 @@ func TestFailureDuringAHoldExecutesNothing(t *testing.T) {
 	if len(answers.Overlaps) > 0 {
 		t.Errorf("split brain: %+v", answers.Overlaps)
 	}
+}
+
+// The stop of a failing service cuts requests that it has executed, and a browser repeats them as soon as its connection closes.
+func TestRecoveryOfAFailingServiceStoresNoOrderTwice(t *testing.T) {
+	t.Parallel()
+	s := holdSite{shopSite: newShopSite(t, shopOptions{}), port: Port}
+	s.shortenTimeouts(`failing_timeout = "15s"`, `recovery_wait = "5s"`)
+	ledger, page := s.startLedger(), s.orderURL("http", Port)
+
+	expectRecoveryOn := func(next string) {
+		browser := lab.NewBrowser(s.Lab.Client(), lab.Patience, 0)
+		_, quickQuery := ledger.NewOrder("buyers", 0)
+		s.must(lab.PostOrder(s.ctx, browser, page+"?"+quickQuery, nil))
+		number, stuckQuery := ledger.NewOrder("buyers", math.MaxInt64-1)
+		result := make(chan error, 1)
+		go func() { result <- lab.PostOrder(s.ctx, browser, page+"?"+stuckQuery, nil) }()
+		s.within(shopWaitLimit, "the order is stored", func() (bool, string) { return ledger.IsStored(number), "" })
+
+		owner := s.owner()
+		s.setFlag(flagHoldStart, next)
+		s.setFlag(flagDatabaseDown, owner)
+		s.waitPortHeld()
+		s.clearFlag(flagDatabaseDown, owner)
+		s.clearFlag(flagHoldStart, next)
+		s.expectView(s.viewOf(1))
+		if err, report := <-result, ledger.TakeReport(); len(report.StoredTwice) > 0 || s.owner() != next {
+			t.Errorf("from %s to %s, want %s: %s, and the browser gets: %v", owner, s.owner(), next, report, err)
+		}
+	}
+
+	first := s.owner()
+	expectRecoveryOn(OtherMember(first))
+	s.run(first, "hactl node pause "+first)
+	expectRecoveryOn(OtherMember(first))
 }

@@ -21,6 +21,7 @@ type failureState struct {
 	hasUsedLongStart   bool // see Resource.HasUsedLongStart
 
 	at            time.Time   // when the latest failure was detected
+	cutAt         time.Time   // see Resource.CutAt
 	firstSymptom  time.Time   // the first hint of a possible failure; zero while the resource works
 	restarts      []time.Time // oldest first
 	lastInjection uint64      // event number of the latest request for a test failure
@@ -233,6 +234,9 @@ func (m *Machine) markFailed(reason catalog.Message) {
 	m.failure.hasUsedLongStart = !longStartEnd.IsZero() && !m.step.now.Before(longStartEnd)
 	m.failure.reason = reason
 	m.failure.at = m.step.now
+	if m.observed.mayHaveClients {
+		m.failure.cutAt = m.step.now
+	}
 	m.failure.symptom = ""
 	m.failure.noteSymptom(m.step.now) // The status may arrive before the StatusChanged event.
 	m.observed.expectRunning = false

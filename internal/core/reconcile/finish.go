@@ -95,21 +95,28 @@ func mayHaveClients(snap Resource) bool {
 	return snap.State == cluster.StateOnline || snap.State == cluster.StateUnknown && snap.Running
 }
 
-// leavesLast reports whether res is a virtual IP that stays until the services of its leaving group have stopped. A request
-// that outlasts the wait then still gets the time that its service grants in a graceful stop.
-func (p *groupPlanner) leavesLast(res cluster.ResourcePolicy) bool {
-	if !p.snapshots[res.Name].StaysWithGroup || p.group.Announce.IsSet() || p.state.Phase != cluster.PhaseReleasing {
-		return false
-	}
+// isFinishing reports whether new requests are being kept away from a web server of the group.
+func (p *groupPlanner) isFinishing() bool {
 	return slices.ContainsFunc(p.group.Resources, func(server cluster.ResourcePolicy) bool {
 		return p.local.Finishes[Key{p.group.Name, server.Name}] != ""
 	})
 }
 
-// hasServiceToStop reports whether a service behind the virtual IP has yet to stop. A blocked stop does not count, because
-// clients must not stay connected to a half-stopped service.
-func (p *groupPlanner) hasServiceToStop(address cluster.ResourcePolicy) bool {
-	isPending := false
+// leavesLast reports whether res is a virtual IP that stays until the services of its leaving group have stopped. A request
+// that outlasts the wait then still gets the time that its service grants in a graceful stop. After a failure, the address
+// refuses the requests that browsers repeat, which the next owner would hold and execute again.
+func (p *groupPlanner) leavesLast(res cluster.ResourcePolicy) bool {
+	if !p.snapshots[res.Name].StaysWithGroup || p.group.Announce.IsSet() || p.state.Phase != cluster.PhaseReleasing {
+		return false
+	}
+	_, canHold := p.local.Holds[Key{p.group.Name, res.Name}]
+	return p.isFinishing() || canHold && p.hasPortsToHold()
+}
+
+// mustStay reports whether a service behind the virtual IP has yet to stop, or its clients have yet to repeat what was cut. A
+// blocked stop does not count, because clients must not stay connected to a half-stopped service.
+func (p *groupPlanner) mustStay(address cluster.ResourcePolicy) bool {
+	isPending := p.hasPortsToHold() && p.mayGetRepeats()
 	for _, res := range p.group.Resources {
 		if !p.snapshots[res.Name].Blocked.IsZero() {
 			return false

@@ -10,15 +10,15 @@ import (
 // While the cluster starts a cold web server, its clients wait instead of getting an error. The code in this file decides
 // which ports are held and when they are released. The caller holds the connections.
 
-// repeatTime is how long after a failure no hold begins. A browser at once repeats a request that a crash has cut, although the
-// service may have executed it. As on a single server, that second attempt must be refused, or it would be executed too.
+// repeatTime is how long clients are refused after a failure has cut requests. A browser at once repeats such a request, although
+// the service may have executed it. As on a single server, that second attempt must fail, or it would be executed too.
 const repeatTime = time.Second
 
 // Hold says what is to happen to the new connections of other machines to a virtual IP.
 type Hold struct {
 	// IsArriving means that the address comes before its services, and must be closed to everything that is not held.
 	IsArriving bool
-	// IsDue lets the caller begin to hold the ports: the address is reachable, and no service has failed within repeatTime.
+	// IsDue lets the caller begin to hold the ports: the address is reachable, and no request was cut within repeatTime.
 	IsDue bool
 	// Held lists the ports whose connections wait, and Open the ports whose waiting connections go to the service. The
 	// waiting connections of any other port are reset.
@@ -50,9 +50,7 @@ func (p *groupPlanner) planHolds(report cluster.GroupReport) {
 
 		// Once the address may have arrived, it stays closed until the moment at which it would otherwise have come.
 		hasDependencies := address.DependsOn.IsSatisfied(p.isOnline)
-		dueAt := p.latestServiceFailure().Add(repeatTime)
-		hold := Hold{IsDue: p.mayAct && snap.State == cluster.StateOnline && !dueAt.After(p.now)}
-		p.wakeAt(dueAt)
+		hold := Hold{IsDue: p.mayAct && snap.State == cluster.StateOnline && !p.mayGetRepeats()}
 		hold.IsArriving = current.IsArriving && !hasDependencies && (isPresent || p.outlastsDependencies(address))
 
 		mayContinue := p.mayHold(address, report)
@@ -82,22 +80,29 @@ func (p *groupPlanner) planHolds(report cluster.GroupReport) {
 	}
 }
 
-// latestServiceFailure returns when a cold service of the group last failed on this node, or the zero time.
-func (p *groupPlanner) latestServiceFailure() (latest time.Time) {
-	for _, res := range p.group.Resources {
-		if failedAt := p.snapshots[res.Name].FailedAt; p.group.IsColdService(res) && failedAt.After(latest) {
-			latest = failedAt
+// mayGetRepeats reports whether a cold service is cutting requests on this node, or has done so within repeatTime. A crash cuts
+// them at once. Any other failure cuts them when the process ends, which can be many seconds later.
+func (p *groupPlanner) mayGetRepeats() bool {
+	return slices.ContainsFunc(p.group.Resources, func(res cluster.ResourcePolicy) bool {
+		if !p.group.IsColdService(res) {
+			return false
 		}
-	}
-	return latest
+		snap := p.snapshots[res.Name]
+		end := snap.CutAt.Add(repeatTime)
+		p.wakeAt(end)
+		return snap.IsCutting || end.After(p.now)
+	})
+}
+
+func (p *groupPlanner) hasPortsToHold() bool {
+	return slices.ContainsFunc(p.group.Resources, func(res cluster.ResourcePolicy) bool {
+		return len(p.snapshots[res.Name].HeldPorts) > 0
+	})
 }
 
 // awaitsHeldServer reports whether the group has ports to hold, and a dependency of the address has yet to start.
 func (p *groupPlanner) awaitsHeldServer(address cluster.ResourcePolicy) bool {
-	hasPorts := slices.ContainsFunc(p.group.Resources, func(res cluster.ResourcePolicy) bool {
-		return len(p.snapshots[res.Name].HeldPorts) > 0
-	})
-	return hasPorts && !address.DependsOn.IsSatisfied(p.mayBeOnline)
+	return p.hasPortsToHold() && !address.DependsOn.IsSatisfied(p.mayBeOnline)
 }
 
 // mayHold reports whether this node is about to bring the group up by itself, so that waiting is worthwhile.

@@ -165,10 +165,10 @@ func TestRestartInPlaceHoldsUntilTheServerIsOnline(t *testing.T) {
 func TestHoldBeginsOnlyWhenTheRequestsOfACrashHaveBeenRepeated(t *testing.T) {
 	f := newHoldFixture()
 	crashedAt := f.now
-	f.set(Resource{State: cluster.StateFailed, FailedAt: crashedAt, HasWorked: true}, "tomcat")
+	f.set(Resource{State: cluster.StateFailed, FailedAt: crashedAt, CutAt: crashedAt, HasWorked: true}, "tomcat")
 	f.expectHold(t, "at the crash", "stop apache | held [443]")
 	f.set(stoppedService, "apache")
-	f.set(Resource{State: cluster.StateOnlinePending, Running: true, FailedAt: crashedAt}, "tomcat")
+	f.set(Resource{State: cluster.StateOnlinePending, Running: true, FailedAt: crashedAt, CutAt: crashedAt}, "tomcat")
 	f.expectHold(t, "while Tomcat starts", " | held [443]")
 
 	plan := f.reconciler.Reconcile(f.in, f.now).Plan

@@ -156,6 +156,10 @@ type Resource struct {
 	Restarts []time.Time     // oldest first
 	// FirstSymptom is the first hint of the current problem, such as a failed check. It is zero while the resource works.
 	FirstSymptom time.Time
+	// IsCutting means that a service which may have clients is being killed, or stopped with Action.SkipsRequests. CutAt is
+	// when that last ended, or when such a service last failed.
+	IsCutting bool
+	CutAt     time.Time
 }
 
 // ActionKind is an operation on a resource.
@@ -182,6 +186,8 @@ type Action struct {
 	Reason   catalog.Message
 	// Restart marks a start that counts toward restart_threshold.
 	Restart bool
+	// SkipsRequests marks a stop of a failing or leaving service for which nothing has waited until its requests have finished.
+	SkipsRequests bool
 	// Step is set if the action is an escalation that must be recorded in the history.
 	Step cluster.StepKind
 	// LeaseEnd is the expiry of the lease that has ended (ActFreeze) or that permits the action (ActThaw).

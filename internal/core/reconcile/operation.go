@@ -22,6 +22,7 @@ type operation struct {
 	began    time.Time
 
 	withoutSuccess bool // see Resource.StopsWithoutSuccess
+	isCutting      bool // see Resource.IsCutting
 
 	called      bool      // the first driver call has been made
 	awaitedCall uint64    // the call that has to return next, or 0
@@ -61,6 +62,7 @@ func (m *Machine) beginOperation(action Action) {
 	m.step.effects.Accepted = true
 	m.step.effects.Cancel = len(m.pendingCalls) > 0
 	m.op = operation{kind: action.Kind, epoch: action.Epoch, leaseEnd: action.LeaseEnd, began: m.step.now}
+	m.op.isCutting = m.observed.mayHaveClients && (action.Kind == ActKill || action.SkipsRequests)
 	if action.Step != "" {
 		m.record(cluster.Step{Kind: action.Step, Why: action.Reason})
 	}
@@ -255,6 +257,9 @@ func (m *Machine) finishStart(op operation) {
 func (m *Machine) finishStopOrKill(op operation) {
 	if op.err != nil {
 		return
+	}
+	if op.isCutting {
+		m.failure.cutAt = m.step.now
 	}
 	if !m.killError.IsZero() {
 		m.record(cluster.Step{Kind: cluster.StepCleared})

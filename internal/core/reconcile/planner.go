@@ -251,7 +251,7 @@ func (p *groupPlanner) planUnwanted(res cluster.ResourcePolicy, snap Resource) {
 		if isKilled := p.killIfRejected(res, snap); !isKilled {
 			p.planSlowStop(res, snap)
 		}
-	case p.leavesLast(res) && p.hasServiceToStop(res):
+	case p.leavesLast(res) && p.mustStay(res):
 	case !p.isInUse(res):
 		p.stop(res, snap, catalog.New(catalog.ActionUnwanted))
 	case res.Address && res.RunOn == cluster.RunOnOwner && snap.Action == "":
@@ -332,7 +332,8 @@ func (p *groupPlanner) planSlowStop(res cluster.ResourcePolicy, snap Resource) {
 // stop plans a graceful stop. The only action that a stop may interrupt is a start.
 func (p *groupPlanner) stop(res cluster.ResourcePolicy, snap Resource, reason catalog.Message) {
 	if snap.Action == "" || snap.Action == ActStart {
-		p.addAction(res, Action{Kind: ActStop, Reason: reason})
+		skipsRequests := snap.RestartOrdered || p.state.Phase == cluster.PhaseReleasing && !p.isFinishing()
+		p.addAction(res, Action{Kind: ActStop, Reason: reason, SkipsRequests: skipsRequests})
 	}
 }
 

@@ -62,6 +62,8 @@ func (m *Machine) buildSnapshot(probes health.Assessment, now time.Time) Resourc
 		FailedAt:        m.failure.at,
 		Restarts:        m.failure.restarts,
 		FirstSymptom:    m.failure.firstSymptom,
+		IsCutting:       m.op.isCutting,
+		CutAt:           m.failure.cutAt,
 		HasWorked:       !m.failure.awaitsFirstSuccess,
 
 		StopsWithoutSuccess: m.op.withoutSuccess,
