@@ -425,6 +425,10 @@ var goldenCases = []struct {
 		s.Nodes[1].Version, s.Nodes[2].Version = "3b55572", "93b8388"
 	}},
 	{name: "upgrade-status-back", args: "cluster upgrade-status v1.0.0", code: 1, world: withUpgrade},
+	{name: "upgrade-status-no-way-back", args: "cluster upgrade-status v1.0.0", code: 1, world: func(s *api.Status) {
+		withUpgrade(s)
+		s.MinVersion = "1.1"
+	}},
 	{name: "upgrade-status-no-leader", args: "cluster upgrade-status", code: 2, world: func(s *api.Status) {
 		withUpgrade(s)
 		s.Stale, s.Leader, s.Nodes[1].State, s.Nodes[2].State = true, "", "unknown", "unknown"

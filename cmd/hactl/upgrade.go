@@ -87,7 +87,7 @@ func (e *env) printUpgrade(u explain.Upgrade) {
 		e.printColoredItem(yellow, "Blocked", w)
 	}
 	switch {
-	case u.SkipsVersion(): // The blocker has the only next step.
+	case u.SkipsVersion(), u.Next == "" && explain.IsOlderVersion(u.To, u.Latest): // The blocker has the only next step.
 	case explain.IsOlderVersion(u.To, u.Latest):
 		e.printItem("Note", "If you have added settings that only "+u.Latest+" supports, remove them before you downgrade: "+
 			"with `hactl config edit`, and from had.toml on each node.")

@@ -87,7 +87,7 @@ func TestForgedRedeploymentsPostponeAFailoverOnlyOnce(t *testing.T) {
 	s := newShopSite(t, shopOptions{Hot: true})
 	owner := s.owner()
 	const forge = `while sleep 1; do
-		echo "01-Jan-2027 00:00:00.000 INFO [main] org.apache.catalina.startup.HostConfig.undeploy [/forged$(date +%s)]"
+		echo "01-Jan-2027 00:00:00.000 INFO [main] org.apache.catalina.startup.HostConfig.undeploy [/shop##forged$(date +%s)]"
 	done >>/var/lib/tomcat10/logs/catalina.forged.log`
 	s.must(s.System(owner).WriteFile("/srv/forge.sh", []byte(forge), 0o644))
 	s.run(owner, "systemd-run --uid tomcat sh /srv/forge.sh")

@@ -1,6 +1,11 @@
 package catalog
 
-const acceptCopyRemedy = "To continue with the files that {node} has now, run `hactl switchover {group} --to {node} --allow-data-loss`."
+const (
+	acceptCopyCommand = "run `hactl switchover {group} --to {node} --allow-data-loss`."
+	acceptCopyRemedy  = "To continue with the files that {node} has now, " + acceptCopyCommand
+	// acceptPartialCopyRemedy also appears while the owner works and waiting costs nothing.
+	acceptPartialCopyRemedy = "Only if you accept the loss of the files that {node} lacks, " + acceptCopyCommand
+)
 
 // These phrases say why a member's copy of a mirrored directory does not let it take a group.
 var (
@@ -15,13 +20,13 @@ var (
 		"Check the disk and the kernel log of {node}.")
 	CopyIncomplete = phraseWithRemedy("copy-incomplete",
 		"node {node} has no complete copy of {path}",
-		"The copy continues while the group runs on the other member. "+acceptCopyRemedy)
+		"Wait for the copy, which continues while the group runs on the other member. "+acceptPartialCopyRemedy)
 	CopyNotChosen = phraseWithRemedy("copy-not-chosen",
 		"the files of {path} must first be copied from {source} to {node}",
-		"Wait until the group runs on {source} and the copy is complete. "+acceptCopyRemedy)
+		"Wait until the group runs on {source} and the copy is complete. "+acceptPartialCopyRemedy)
 	CopyCatchingUp = phraseWithRemedy("copy-catching-up",
 		"the copy of {path} on {node} has not caught up yet[[ (about {duration} left)]]",
-		"Wait until the copy has caught up. "+acceptCopyRemedy)
+		"Wait until the copy has caught up. "+acceptPartialCopyRemedy)
 	CopyBlocked       = phrase("copy-blocked", "node {node} cannot mirror {path}")
 	CopyBeingCompared = phraseWithRemedy("copy-being-compared",
 		"the copy of {path} on {node} is being compared with the owner's files",
