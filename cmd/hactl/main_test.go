@@ -429,6 +429,8 @@ var goldenCases = []struct {
 		withUpgrade(s)
 		s.MinVersion = "1.1"
 	}},
+	{name: "upgrade-status-capital", args: "cluster upgrade-status V1.1.0", code: 1, world: withUpgrade},
+	{name: "upgrade-status-no-version", args: "cluster upgrade-status had_1.1.0_amd64.deb", code: 64, world: withUpgrade},
 	{name: "upgrade-status-no-leader", args: "cluster upgrade-status", code: 2, world: func(s *api.Status) {
 		withUpgrade(s)
 		s.Stale, s.Leader, s.Nodes[1].State, s.Nodes[2].State = true, "", "unknown", "unknown"

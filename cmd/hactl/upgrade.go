@@ -36,6 +36,9 @@ func (e *env) upgradeStatus(ctx context.Context, to string) error {
 		return err
 	}
 	u := explain.UpgradeStatus(st, strings.ReplaceAll(to, "~", "-")) // Package versions look like 1.0.0~rc.1.
+	if !u.HasValidTarget() {
+		return usagef("name a version such as 2.4.0", "%q is not a version of had", to)
+	}
 	if e.JSON {
 		err = e.printJSON(u)
 	} else {

@@ -34,9 +34,9 @@ var FilesSetAside = incidentKind(Kind{
 		"They are usually the last writes before a crash. The cluster has moved them to another directory, and never deletes them.",
 	Summary:  "files of {name} that only {node} had were set aside",
 	Resolved: "the files of {name} that were set aside on {node} have been removed",
-	Cause:    "Users of group {group} do not have these files ({count} in all): {files}.",
-	Remedy: "Check the files in {lost} on {node}. Copy those that users need to {name} on the owner, as the service's user. Never copy a single " +
-		"file of a database. " +
+	Cause:    "Users of group {group} do not have these files, or have other versions of them ({count} in all): {files}.",
+	Remedy: "Check the files in {lost} on {node}. Copy those that users need to {name} on the owner, as the service's user. " +
+		"A file that already exists there may be newer, so compare the two first. Never copy a single file of a database. " +
 		"Then run `rm -r {lost}` on {node}.",
 	ResolveAfter: 10 * time.Second,
 })

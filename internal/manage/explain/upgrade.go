@@ -65,8 +65,8 @@ func UpgradeStatus(st api.Status, to string) Upgrade {
 	}
 	switch {
 	case st.Stale || st.Leader == "":
-		u.Blockers = []string{st.Node + " cannot reach a leader, so the state of the other nodes is unknown. Do not " +
-			"upgrade any node until `hactl status` reports a healthy cluster"}
+		u.Blockers = []string{st.Node + " cannot reach a leader, so the state of the other nodes is unknown. " +
+			"First follow the advice of `hactl status`"}
 	case u.To == "":
 		u.Blockers = []string{"cannot determine which of " + strings.Join(versions, " and ") + " is the latest version. Specify the target " +
 			"version: `hactl cluster upgrade-status VERSION`"}
@@ -98,10 +98,17 @@ func (n UpgradeNode) runs(version string) bool {
 
 // normalizeVersion converts a version to Go's format. Users often omit the leading "v" or a trailing ".0".
 func normalizeVersion(version string) string {
+	version = strings.ToLower(strings.TrimSpace(version))
 	if strings.Contains(version, ".") && !strings.HasPrefix(version, "v") {
 		version = "v" + version
 	}
 	return cmp.Or(semver.Canonical(version), version)
+}
+
+// HasValidTarget reports whether the target is absent, a version number, or what a node reports as its version.
+func (u Upgrade) HasValidTarget() bool {
+	isReported := slices.ContainsFunc(u.Nodes, func(n UpgradeNode) bool { return normalizeVersion(n.Version) == normalizeVersion(u.To) })
+	return u.To == "" || semver.IsValid(u.To) || isReported
 }
 
 // IsOlderVersion reports whether a and b are comparable versions and a precedes b.
