@@ -39,6 +39,7 @@ type clientWatch struct {
 	nodes        []netip.Addr         // the addresses of the cluster nodes
 	first, known map[conns.Conn]bool  // the first and the latest list; nil before the first one
 	listedAt     time.Time            // when the latest list was requested
+	isHolding    bool                 // connections were held between the latest two lists
 	lastClientAt map[uint16]time.Time // by local port
 }
 
@@ -89,11 +90,17 @@ func (l *loop) watchClients(ctx context.Context, st cluster.State) {
 		// Without a list there is no evidence of clients, and the checks from outside decide alone.
 		previousList := w.listedAt
 		w.listedAt = time.Now()
-		if current, err := l.Connections(g.virtualIPs); err == nil {
-			// The node itself has accepted a held connection, which says nothing about the service.
-			if slices.ContainsFunc(g.virtualIPs, func(vip netip.Addr) bool { return l.LastHeld(vip).After(previousList) }) {
-				w.first, w.known = nil, nil
-			}
+		current, err := l.Connections(g.virtualIPs)
+
+		// The node itself accepts a held connection, which says nothing about the service. But it resets each one that the
+		// service does not take, so a connection counts if it is still there after the hold.
+		wasHolding := w.isHolding
+		w.isHolding = slices.ContainsFunc(g.virtualIPs, func(vip netip.Addr) bool { return l.LastHeld(vip).After(previousList) })
+		switch {
+		case err != nil || w.isHolding:
+		case wasHolding:
+			w.record(current, nil, time.Now())
+		default:
 			w.record(current, slices.DeleteFunc(slices.Clone(closed), g.isOtherAddress), time.Now())
 		}
 

@@ -92,39 +92,47 @@ func TestClientsOfAPlannedMove(t *testing.T) {
 	}
 }
 
-// Otherwise the clients that a broken service has never answered would prevent the undo of a move.
-func TestHeldConnectionsAreNoNewClients(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		gs := cluster.GroupState{Owner: "a", Phase: cluster.PhaseOwned, Recovery: cluster.Recovery{Trial: cluster.Trial{From: "b"}}}
-		st := cluster.State{Groups: map[string]cluster.GroupState{"web": gs}}
-		local, watch := netip.MustParseAddrPort("10.0.0.5:8080"), &fakeClosedWatch{}
-		var open []conns.Conn
-		var lastHeld time.Time
-		probes := groupProbes{group: "web", service: []health.Spec{{Port: 8080}}, virtualIPs: []netip.Addr{local.Addr()}}
-		l := loop{plannedProbes: &[]groupProbes{probes}, Monitor: &Monitor{
-			Node:        "a",
-			OnChange:    func() {},
-			Connections: func([]netip.Addr) ([]conns.Conn, error) { return open, nil },
-			WatchClosed: func() (conns.ClosedWatch, error) { return watch, nil },
-			LastHeld:    func(netip.Addr) time.Time { return lastHeld },
-		}}
-		l.watchClients(t.Context(), st)
-
-		for i, isHeld := range []bool{true, true, false} {
-			time.Sleep(time.Second / 2)
-			open = append(open, conns.Conn{Local: local, Remote: netip.AddrPortFrom(netip.MustParseAddr("10.9.0.1"), uint16(1+i))})
-			if isHeld {
-				lastHeld = time.Now()
-			}
-			time.Sleep(time.Second / 2)
+// Clients that a broken service has never answered must not prevent the undo of a move. A load balancer that has waited and keeps
+// its connection must prevent it.
+func TestHeldConnectionCountsOnlyIfItOutlastsTheHold(t *testing.T) {
+	for _, isServed := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			gs := cluster.GroupState{Owner: "a", Phase: cluster.PhaseOwned, Recovery: cluster.Recovery{Trial: cluster.Trial{From: "b"}}}
+			st := cluster.State{Groups: map[string]cluster.GroupState{"web": gs}}
+			local, watch := netip.MustParseAddrPort("10.0.0.5:8080"), &fakeClosedWatch{}
+			var open []conns.Conn
+			var lastHeld time.Time
+			probes := groupProbes{group: "web", service: []health.Spec{{Port: 8080}}, virtualIPs: []netip.Addr{local.Addr()}}
+			l := loop{plannedProbes: &[]groupProbes{probes}, Monitor: &Monitor{
+				Node:        "a",
+				OnChange:    func() {},
+				Connections: func([]netip.Addr) ([]conns.Conn, error) { return open, nil },
+				WatchClosed: func() (conns.ClosedWatch, error) { return watch, nil },
+				LastHeld:    func(netip.Addr) time.Time { return lastHeld },
+			}}
 			l.watchClients(t.Context(), st)
 
-			watch.ended = open[:1]
-			if l.watchClients(t.Context(), st); l.HasNewClients("web") == isHeld {
-				t.Errorf("connection %d is held: %t, but counts: %[2]t", i, isHeld)
+			open = []conns.Conn{{Local: local, Remote: netip.MustParseAddrPort("10.9.0.1:1")}}
+			for range 2 {
+				time.Sleep(time.Second / 2)
+				lastHeld = time.Now()
+				time.Sleep(time.Second / 2)
+				if l.watchClients(t.Context(), st); l.HasNewClients("web") {
+					t.Error("a connection counts while it is held")
+				}
 			}
-		}
-	})
+
+			if !isServed { // The kernel's notice of the reset comes late.
+				watch.ended, open = open, nil
+			}
+			for range 2 {
+				time.Sleep(time.Second)
+				if l.watchClients(t.Context(), st); l.HasNewClients("web") != isServed {
+					t.Errorf("the connection is served: %t, but counts: %t", isServed, !isServed)
+				}
+			}
+		})
+	}
 }
 
 type fakeClosedWatch struct {
