@@ -71,7 +71,7 @@ func ParseCluster(file string, text []byte, env Environment) (Cluster, error) {
 	if !env.AlreadyApplied {
 		// An older version may have applied a file that breaks these rules, and that file must stay readable.
 		checkCircularProbes(groups)
-		checkMirrors(groups, owners)
+		checkMirrors(groups, owners, cluster.MinMirrorMaxAge(c.Timing.Longest))
 		checkConcurrentDeviceUse(groups)
 		for _, p := range groups {
 			p.checkSideResourceDependencies()

@@ -245,6 +245,7 @@ func groupKeys() []schema.Key {
 		{Name: keyMirrorMaxAge, Type: schema.Duration, Default: defaultMirrorMaxAge,
 			Doc: "Maximum time of changes that the copy of a mirrored directory may lack in a failover from a lost owner. With " +
 				"an older copy, the group stays down until the owner returns or you run `hactl switchover --allow-data-loss`. " +
+				"That time includes the owner's lease, so the minimum is `max_lease` plus 5 seconds. " +
 				"With `\"0s\"`, the group never fails over to a copy that may lack changes."},
 		{Name: keyLocalData, Type: schema.ListOf(schema.AbsolutePath), Example: `["/var/cache/shop"]`,
 			Doc: "Data directories of which each node may have its own, such as a cache. Their files do not move with the " +

@@ -18,6 +18,7 @@ func TestInvalidMirrors(t *testing.T) {
 		{mirror + "shared_data = ['/srv']\n", "", "lists /srv in shared_data"},
 		{mirror + "local_data = ['/srv/a']\n", "", "already listed"},
 		{mirror + "mirror_max_age = '-1s'\n", "", "mirror_max_age"},
+		{mirror + "mirror_max_age = '10s'\n", "", `at least "17.5s"`},
 		{mirror + "standby = 'hot'\n", "run_on = 'every-node'\n", "no service that runs only on the owner"},
 		{mirror, "deploy_dirs = ['/srv/a/lib']\n", "installs the files"},
 		{mirror, "possible_owners = ['n1', 'n2', 'n3']\n", "at most two possible owners"},

@@ -25,7 +25,7 @@ func (w *World) startMirror() {
 
 // addMirror declares the directory in the policy of the only group.
 func (w *World) addMirror(g *cluster.GroupPolicy) {
-	w.mirror.maxAge = 4 * w.timing.ExtendedLease
+	w.mirror.maxAge = max(4*w.timing.ExtendedLease, cluster.MinMirrorMaxAge(w.timing.Longest))
 	if w.opt.Pair != "" {
 		w.mirror.maxAge, g.AutoFailback = time.Minute, false
 	}

@@ -9,6 +9,10 @@ import (
 	"hacluster/internal/core/catalog"
 )
 
+// MinMirrorMaxAge returns the lowest GroupPolicy.MirrorMaxAge that lets a current copy take over from a lost owner. The age of a
+// copy counts until the owner's lease has ended, and even a current copy is a few seconds old.
+func MinMirrorMaxAge(longestLease time.Duration) time.Duration { return longestLease + 5*time.Second }
+
 // MirrorState is the replicated state of the mirrored directories of a group. "Mirrored data" in DESIGN.md explains it.
 type MirrorState struct {
 	// Directories has an entry for each path of GroupPolicy.MirroredData.
