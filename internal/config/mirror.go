@@ -26,7 +26,7 @@ func parseMirrorMaxAge(t *schema.Table, mirrored []string) time.Duration {
 }
 
 // checkMirrors rejects the mirrored directories that cannot work, as far as that shows without a look at the file systems.
-func checkMirrors(groups []*parsedGroup, owners roster, minMaxAge time.Duration) {
+func checkMirrors(groups []*parsedGroup, owners roster, lowestAllowedAge time.Duration) {
 	var earlier []string
 	for _, p := range groups {
 		if !p.group.IsMirrored() {
@@ -45,8 +45,8 @@ func checkMirrors(groups []*parsedGroup, owners roster, minMaxAge time.Duration)
 			p.table.Errorf(keyMirroredData, `let the service run only on the owner (standby = "cold"), or use shared_data`,
 				"group %q has no service that runs only on the owner. A service on the standby would write to the copy", p.group.Name)
 		}
-		if maxAge := p.group.MirrorMaxAge; maxAge > 0 && maxAge < minMaxAge {
-			p.table.Errorf(keyMirrorMaxAge, fmt.Sprintf(`use at least %q, or "0s" to turn such failovers off`, timefmt.Setting(minMaxAge)),
+		if maxAge := p.group.MirrorMaxAge; maxAge > 0 && maxAge < lowestAllowedAge {
+			p.table.Errorf(keyMirrorMaxAge, fmt.Sprintf(`use at least %q, or "0s" to turn such failovers off`, timefmt.Setting(lowestAllowedAge)),
 				"with %s, group %q would not fail over from a lost owner, because the age of a copy includes the owner's lease",
 				timefmt.Setting(maxAge), p.group.Name)
 		}

@@ -92,8 +92,8 @@ func (l *loop) watchClients(ctx context.Context, st cluster.State) {
 		w.listedAt = time.Now()
 		current, err := l.Connections(g.virtualIPs)
 
-		// The node itself accepts a held connection, which says nothing about the service. But it resets each one that the
-		// service does not take, so a connection counts if it is still there after the hold.
+		// While clients wait for a start, had accepts their connections, which says nothing about the service. Afterwards it
+		// resets each one that the service refuses, so a connection that is still open then shows a served client.
 		wasHolding := w.isHolding
 		w.isHolding = slices.ContainsFunc(g.virtualIPs, func(vip netip.Addr) bool { return l.LastHeld(vip).After(previousList) })
 		switch {

@@ -3,7 +3,7 @@ package catalog
 const (
 	acceptCopyCommand = "run `hactl switchover {group} --to {node} --allow-data-loss`."
 	acceptCopyRemedy  = "To continue with the files that {node} has now, " + acceptCopyCommand
-	// acceptPartialCopyRemedy also appears while the owner works and waiting costs nothing.
+	// acceptPartialCopyRemedy names the loss, because it is also shown during a normal first copy, when waiting is better.
 	acceptPartialCopyRemedy = "Only if you accept the loss of the files that {node} lacks, " + acceptCopyCommand
 )
 

@@ -95,8 +95,8 @@ func mayHaveClients(snap Resource) bool {
 	return snap.State == cluster.StateOnline || snap.State == cluster.StateUnknown && snap.Running
 }
 
-// isFinishing reports whether new requests are being kept away from a web server of the group.
-func (p *groupPlanner) isFinishing() bool {
+// isBlockingNewRequests reports whether new requests are being kept away from a web server of the group.
+func (p *groupPlanner) isBlockingNewRequests() bool {
 	return slices.ContainsFunc(p.group.Resources, func(server cluster.ResourcePolicy) bool {
 		return p.local.Finishes[Key{p.group.Name, server.Name}] != ""
 	})
@@ -110,13 +110,13 @@ func (p *groupPlanner) leavesLast(res cluster.ResourcePolicy) bool {
 		return false
 	}
 	_, canHold := p.local.Holds[Key{p.group.Name, res.Name}]
-	return p.isFinishing() || canHold && p.hasPortsToHold()
+	return p.isBlockingNewRequests() || canHold && p.hasPortsToHold()
 }
 
 // mustStay reports whether a service behind the virtual IP has yet to stop, or its clients have yet to repeat what was cut. A
 // blocked stop does not count, because clients must not stay connected to a half-stopped service.
 func (p *groupPlanner) mustStay(address cluster.ResourcePolicy) bool {
-	isPending := p.hasPortsToHold() && p.mayGetRepeats()
+	isPending := p.hasPortsToHold() && p.expectsRepeatedRequests()
 	for _, res := range p.group.Resources {
 		if !p.snapshots[res.Name].Blocked.IsZero() {
 			return false

@@ -50,7 +50,7 @@ func (p *groupPlanner) planHolds(report cluster.GroupReport) {
 
 		// Once the address may have arrived, it stays closed until the moment at which it would otherwise have come.
 		hasDependencies := address.DependsOn.IsSatisfied(p.isOnline)
-		hold := Hold{IsDue: p.mayAct && snap.State == cluster.StateOnline && !p.mayGetRepeats()}
+		hold := Hold{IsDue: p.mayAct && snap.State == cluster.StateOnline && !p.expectsRepeatedRequests()}
 		hold.IsArriving = current.IsArriving && !hasDependencies && (isPresent || p.outlastsDependencies(address))
 
 		mayContinue := p.mayHold(address, report)
@@ -80,9 +80,9 @@ func (p *groupPlanner) planHolds(report cluster.GroupReport) {
 	}
 }
 
-// mayGetRepeats reports whether a cold service is cutting requests on this node, or has done so within repeatTime. A crash cuts
-// them at once. Any other failure cuts them when the process ends, which can be many seconds later.
-func (p *groupPlanner) mayGetRepeats() bool {
+// expectsRepeatedRequests reports whether a cold service on this node is interrupting requests, or has done so within repeatTime.
+// A crash interrupts them at once. Any other failure does so when the process ends, which can be many seconds later.
+func (p *groupPlanner) expectsRepeatedRequests() bool {
 	return slices.ContainsFunc(p.group.Resources, func(res cluster.ResourcePolicy) bool {
 		if !p.group.IsColdService(res) {
 			return false

@@ -332,7 +332,7 @@ func (p *groupPlanner) planSlowStop(res cluster.ResourcePolicy, snap Resource) {
 // stop plans a graceful stop. The only action that a stop may interrupt is a start.
 func (p *groupPlanner) stop(res cluster.ResourcePolicy, snap Resource, reason catalog.Message) {
 	if snap.Action == "" || snap.Action == ActStart {
-		skipsRequests := snap.RestartOrdered || p.state.Phase == cluster.PhaseReleasing && !p.isFinishing()
+		skipsRequests := snap.RestartOrdered || p.state.Phase == cluster.PhaseReleasing && !p.isBlockingNewRequests()
 		p.addAction(res, Action{Kind: ActStop, Reason: reason, SkipsRequests: skipsRequests})
 	}
 }
