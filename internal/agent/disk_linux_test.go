@@ -17,6 +17,10 @@ import (
 	"hacluster/internal/manage/notify"
 )
 
+// An owner acquires the vote of a witness store after a third of its lease without an answer, and cannot release it with a failed
+// disk. With this lease, that takes a pause of 2.5 s, which would also end a lease of lanTiming.
+const witnessStoreTiming = "timing = \"lan\"\ntiming_override = { lease = \"7500ms\", " + tolerantTimers + " }"
+
 // diskCluster is a cluster whose data directories can fail. Node a owns the group web.
 type diskCluster struct {
 	*testCluster
@@ -39,11 +43,13 @@ func startDiskCluster(t *testing.T, topology string) *diskCluster {
 		c.disks[name] = testutil.MountDisk(t, dirs[name])
 	}
 	c.testCluster = startClusterWith(t, func(m *testNode) { m.cfg.DataDir = dirs[m.name] }, names...)
+	config := c.webConfig(`preferred_owners = ["a"]`)
 	if topology == "witness store" {
 		c.commitWitnessStore()
 		c.waitForFreeWitnessVote()
+		config = strings.Replace(config, lanTiming, witnessStoreTiming, 1)
 	}
-	c.mustWrite(api.ApplyRequest{Config: c.webConfig(`preferred_owners = ["a"]`) +
+	c.mustWrite(api.ApplyRequest{Config: config +
 		fmt.Sprintf("\n[[notify]]\nname = \"ops\"\ntype = \"webhook\"\nurl = \"http://%s/\"\n", c.receiver.addr)})
 	c.service = c.waitOnline("a", 0)
 	for _, m := range c.running() { // Without a leader, a node cannot learn that an entry is committed.
@@ -198,6 +204,12 @@ func TestServiceFailsOverFromFailedDisk(t *testing.T) {
 			})
 
 			c.kill(c.service.pid)
+			c.waitFor("b decides to move the group", func() error {
+				if gs := c.nodes["b"].agent.raft.State().Groups["web"]; gs.Owner == "a" && gs.Phase == cluster.PhaseOwned {
+					return fmt.Errorf("the witness vote is %+v", c.nodes["b"].agent.leases.Report().Witness)
+				}
+				return nil
+			})
 			c.waitOnline("b", c.service.epoch)
 		})
 	}
