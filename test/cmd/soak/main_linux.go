@@ -299,7 +299,7 @@ func (s *soak) runEvent(ctx context.Context, e event) outcome {
 	}
 	out := outcome{name: fmt.Sprintf("%s (%s)", e.Name, time.Now().Format("15:04:05")), seamless: e.isSeamless()}
 	for _, o := range s.timing.Outages {
-		if o.Scenario == e.fault {
+		if o.Group == e2e.Group && o.Scenario == e.fault {
 			out.expectedOutage = o.Worst
 		}
 	}
