@@ -57,7 +57,7 @@ func TestSyncCopiesEveryKindOfChange(t *testing.T) {
 	}
 
 	s.waitStandbyReady()
-	s.run(owner, "hactl switchover")
+	s.run(owner, "hactl switchover --wait")
 	s.expectView(shopView{Classes: 2, JSP: 8, Setting: 2, Certificate: 2})
 }
 
