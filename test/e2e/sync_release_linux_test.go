@@ -104,7 +104,7 @@ func TestSyncInOtherLayouts(t *testing.T) {
 			s := newShopSite(t, shopOptions{Layout: layout})
 			s.copyVersion(members[0], 2)
 			s.editSetting(members[0], 2)
-			s.run(members[0], "hactl sync --yes "+layout.Archive+" "+layout.Settings+" && hactl switchover")
+			s.run(members[0], "hactl sync --yes "+layout.Archive+" "+layout.Settings+" && hactl switchover --wait")
 			s.expectView(shopView{Classes: 2, JSP: 2, Setting: 2})
 		})
 	}
