@@ -8,15 +8,17 @@ import (
 	"testing"
 )
 
-// These files make a web application that takes 5 seconds to deploy and has a page that can block on a lock.
+// These files make a web application that takes 5 seconds to deploy and has a page that can block on a lock. The lock is taken
+// only after the test and two probes have logged in, because a probe that has never passed detects no hang.
 const (
 	slowDescriptor = `<web-app xmlns="https://jakarta.ee/xml/ns/jakartaee" version="6.0" metadata-complete="true">
 <servlet><servlet-name>slow</servlet-name><jsp-file>/slow.jsp</jsp-file><load-on-startup>1</load-on-startup></servlet>
 </web-app>`
 	slowPage = `<%! public void jspInit() { try { Thread.sleep(5000); } catch (InterruptedException e) { } } %>slow`
 	lockPage = `<%! static final Object session = new Object();
-static String login() { synchronized (session) { return "well"; } }
-static String refresh() throws Exception { synchronized (session) { Thread.sleep(60000); return "late"; } } %>
+static final java.util.concurrent.CountDownLatch logins = new java.util.concurrent.CountDownLatch(3);
+static String login() { synchronized (session) { logins.countDown(); return "well"; } }
+static String refresh() throws Exception { logins.await(); synchronized (session) { Thread.sleep(60000); return "late"; } } %>
 <%= request.getParameter("late") == null ? login() : refresh() %>`
 )
 
@@ -39,7 +41,7 @@ func TestTomcatDeploymentAndHangDiagnostics(t *testing.T) {
 	text, err := c.systemdConfig()
 	must("", err)
 	text = strings.Replace(text, "http://127.0.0.1:8080/", "http://127.0.0.1:8080/app/lock.jsp", 1)
-	text = strings.NewReplacer(`interval = "5s"`, `interval = "1s"`, `max_latency = "2s"`, `timeout = "900ms"`).Replace(text)
+	text = strings.Replace(text, `max_latency = "2s"`, "interval = \"1s\"\ntimeout = \"900ms\"\n", 1)
 	must(c.Hactl(ctx, Nodes[0], "group", "move", Group, "--to", Nodes[1]))
 	detail := func(what, want string) {
 		t.Helper()
