@@ -16,6 +16,8 @@ import (
 // Request queries a node for a group's files, or makes it compare them.
 type Request struct {
 	Group string `json:"group"`
+	// WantsInventory makes version 2.2 respond, so that checkPeerVersion refuses it. It would otherwise advise installing 2.1.
+	WantsInventory bool `json:"wants_inventory,omitempty"`
 	// Version is the InventoryVersion of the requester.
 	Version int `json:"version,omitempty"`
 	// If File is set, the entries of that file are requested instead.
@@ -107,7 +109,7 @@ func (det *Detector) CheckPeer(ctx context.Context, group, peer string) error {
 
 // queryInventory returns the files of another member. Without an error, the response has an Inventory.
 func (det *Detector) queryInventory(ctx context.Context, group, peer string, patience time.Duration) (Response, error) {
-	resp, err := det.query(ctx, peer, Request{Group: group, Version: InventoryVersion}, patience)
+	resp, err := det.query(ctx, peer, Request{Group: group, WantsInventory: true, Version: InventoryVersion}, patience)
 	if err == nil {
 		err = checkPeerVersion(peer, cmp.Or(resp.Inventory, &Inventory{}).Version)
 	}

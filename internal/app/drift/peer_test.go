@@ -7,13 +7,16 @@ import (
 	"testing"
 )
 
-// fixedPeer gives every request the same response.
+// fixedPeer gives every request for the inventory the same response.
 type fixedPeer struct {
 	Cluster
 	response Response
 }
 
-func (p fixedPeer) QueryFiles(context.Context, string, Request) (Response, error) {
+func (p fixedPeer) QueryFiles(_ context.Context, _ string, req Request) (Response, error) {
+	if !req.WantsInventory { // as version 2.2 responds
+		return Response{Error: "Version 2.0 on the other member must be upgraded to version 2.1 first"}, nil
+	}
 	return p.response, nil
 }
 
