@@ -212,6 +212,42 @@ func TestStandbyAcceptsOnlyTheLatestOwner(t *testing.T) {
 	}
 }
 
+func TestStandbyPublishesNothingAfterTheOwnerHasChanged(t *testing.T) {
+	owner, standby := newPair(t)
+	p, err := openPlace(standby.dir, nil)
+	must(t, err)
+	defer p.close()
+	stored, err := p.readRecord(standby.name)
+	must(t, err)
+	r := receiver{d: standby.directories[standby.dir], place: p, token: stored.Token,
+		in: incoming{from: owner.name, offer: offer{Epoch: 1, Record: owner.Reports()[owner.dir].Record}}}
+	_, err = r.handle(call{Method: methodBeforePublish})
+	must(t, err)
+
+	standby.do(reconcile.MirrorReceive, 2)
+	if _, err := r.handle(call{Method: methodBeforePublish}); !errors.Is(err, errDisconnected) {
+		t.Errorf("a helper that receives files of an earlier epoch gets %v", err)
+	}
+}
+
+func TestRootCopiesOnlyIfNoServiceHasAnotherUser(t *testing.T) {
+	asRoot := resources.Spec{Name: "proxy", Kind: resources.KindProcess}
+	for want, services := range map[int][]resources.Spec{0: {asRoot}, nobody: {asRoot, testServices[0]}} {
+		if got, err := listAccounts(t.Context(), services); err != nil || len(got) != 1 || got[0].UID != want {
+			t.Errorf("got %+v and %v, want only user %d", got, err, want)
+		}
+	}
+}
+
+func TestFileThatTheServiceCannotReadIsNotSent(t *testing.T) {
+	owner, standby := newPair(t)
+	must(t, os.WriteFile(owner.dir+"/secret", []byte("secret"), 0o600))
+	owner.runFinalPass(1)
+	if standby.has("secret") {
+		t.Error("the standby has a file that only root can read")
+	}
+}
+
 func TestMissingParentsBelongToTheOwnerOfTheirParent(t *testing.T) {
 	m := newMember(t, "n1")
 	must(t, errors.Join(os.Mkdir(m.disk+"/home", 0o750), os.Chown(m.disk+"/home", nobody, nobody)))
