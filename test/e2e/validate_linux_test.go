@@ -40,13 +40,13 @@ func (c *Cluster) waitForChecks(ctx context.Context, t *testing.T, patterns ...s
 	t.Log(text)
 }
 
-// Tomcat reports a successful startup even if connectors have failed.
+// Tomcat reports a successful startup even if connectors have failed. One of them needs an address that no node has.
 func TestValidateFindsFailedConnectors(t *testing.T) {
 	t.Parallel()
 	s := newTomcatSite(t, siteOptions{Cold: true, Prepare: func(s *tomcatSite) {
 		serverXML := fmt.Appendf(nil, `<Server port="-1"><Service name="Catalina"><Connector port="8080"/>
 			<Connector port="8081" address="%s"/><Connector protocol="AJP/1.3" port="8009"/>
-			<Engine name="Catalina" defaultHost="localhost"><Host name="localhost"/></Engine></Service></Server>`, s.VIP.Addr())
+			<Engine name="Catalina" defaultHost="localhost"><Host name="localhost"/></Engine></Service></Server>`, s.VIP.Addr().Next())
 		for _, node := range members {
 			s.must(s.System(node).WriteFile("/etc/tomcat10/server.xml", serverXML, 0o644))
 		}
