@@ -311,6 +311,9 @@ func (w *World) drawTiming() int {
 	if err != nil {
 		w.violate("deriving a random timing: %v", err)
 	}
+	if w.opt.Mirror && w.mirror.maxAge < cluster.MinMirrorMaxAge(t.Longest) {
+		return 0 // The configuration would be refused.
+	}
 	w.timings = append(w.timings, t)
 	return len(w.timings) - 1
 }
