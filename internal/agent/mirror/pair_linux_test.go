@@ -21,6 +21,7 @@ import (
 
 	"hacluster/internal/agent/shares"
 	"hacluster/internal/app/copyage"
+	engine "hacluster/internal/app/mirror"
 	"hacluster/internal/core/catalog"
 	"hacluster/internal/core/cluster"
 	"hacluster/internal/core/reconcile"
@@ -276,6 +277,29 @@ func TestRecreatedDirectoryHasNoRecordAndIsNotSent(t *testing.T) {
 	}
 }
 
+func TestOrderForAReplacedDirectorySendsNothing(t *testing.T) {
+	owner, _ := newPair(t)
+	d := owner.directories[owner.dir]
+	outdated := d.snapshot().order
+	must(t, errors.Join(os.Rename(owner.dir, owner.dir+".old"), os.Mkdir(owner.dir, 0o755), os.Chown(owner.dir, nobody, nobody)))
+
+	if _, err := d.send(t.Context(), &transfer{order: outdated}); !errors.Is(err, engine.ErrReplaced) {
+		t.Errorf("got %v", err)
+	}
+}
+
+// A backup restores the attribute of an earlier directory.
+func TestDirectoryWithAnotherTokenHasNoRecord(t *testing.T) {
+	owner, _ := newPair(t)
+	must(t, unix.Setxattr(owner.dir, tokenAttribute, []byte("earlier"), 0))
+	p, err := openPlace(owner.dir, nil)
+	must(t, err)
+	defer p.close()
+	if r, err := p.readRecord(owner.name); err != nil || r.Kind != "" {
+		t.Errorf("the record is %+v, %v", r, err)
+	}
+}
+
 func TestStoreKeepsARecordThatHasChangedSinceTheReport(t *testing.T) {
 	owner, standby := newPair(t)
 	outdated := standby.Reports()[standby.dir].Record
@@ -306,6 +330,7 @@ func TestPlanOfAnEarlierDeclarationIsNotRepeated(t *testing.T) {
 
 	o := d.snapshot().order
 	o.Record.Declaration++
+	o.services = nil // Without a user, an attempt to repeat the plan fails.
 	must(t, d.finishPlan(t.Context(), o, false))
 	if after, err := p.readRecord(standby.name); err != nil || after.Work == before.Work || after.IsComplete() {
 		t.Errorf("the record is %+v, %v", after, err)
