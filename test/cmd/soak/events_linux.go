@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"hacluster/internal/manage/forecast"
 	"hacluster/test/e2e"
@@ -50,6 +51,22 @@ func (e event) isSeamless() bool { return e.mustRunRequestsOnce() && e.Name != r
 // mustRunRequestsOnce reports whether not even a browser, which repeats a request after a reset, may have it executed twice (L7).
 func (e event) mustRunRequestsOnce() bool {
 	return (e.fault == "" || e.fault == forecast.Switchover) && e.Name != manualStopEvent
+}
+
+// findWorstOutages returns the longest outage that `hactl timing` predicts for a group, for the fault of each event.
+func findWorstOutages(timing forecast.TimingReport, group string) (map[forecast.Scenario]time.Duration, error) {
+	worst := map[forecast.Scenario]time.Duration{}
+	for _, o := range timing.Outages {
+		if o.Group == group {
+			worst[o.Scenario] = o.Worst
+		}
+	}
+	for _, e := range events {
+		if e.fault != "" && worst[e.fault] == 0 {
+			return nil, fmt.Errorf("hactl timing predicts no outage of group %s for %s", group, e.fault)
+		}
+	}
+	return worst, nil
 }
 
 // upgradeEvent names the event that switches between the two builds. runEvent fills in its scenario.

@@ -48,6 +48,7 @@ type soak struct {
 	stopBuyers      func()
 	stalls          *lab.StallMeter // nil if the host does not permit real-time priority
 	timing          forecast.TimingReport
+	worstOutages    map[forecast.Scenario]time.Duration
 	measuredUntil   time.Time     // end of the period that the outcomes so far cover
 	cpuWait         time.Duration // value of readCPUWait at measuredUntil
 	upgrades        int           // number of upgrades so far
@@ -174,8 +175,11 @@ func (s *soak) startCluster(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := json.Unmarshal([]byte(text), &s.timing); err != nil || len(s.timing.Outages) == 0 {
+	if err := json.Unmarshal([]byte(text), &s.timing); err != nil {
 		return fmt.Errorf("reading hactl timing: %w: %s", err, text)
+	}
+	if s.worstOutages, err = findWorstOutages(s.timing, e2e.MainGroup(st).Name); err != nil {
+		return fmt.Errorf("%w: %s", err, text)
 	}
 	return s.startInstruments(ctx)
 }
@@ -298,11 +302,7 @@ func (s *soak) runEvent(ctx context.Context, e event) outcome {
 		s.upgrades++
 	}
 	out := outcome{name: fmt.Sprintf("%s (%s)", e.Name, time.Now().Format("15:04:05")), seamless: e.isSeamless()}
-	for _, o := range s.timing.Outages {
-		if o.Group == e2e.Group && o.Scenario == e.fault {
-			out.expectedOutage = o.Worst
-		}
-	}
+	out.expectedOutage = s.worstOutages[e.fault]
 	s.users.Mark()
 	got, runErr := s.cluster.Run(ctx, e.Scenario)
 	// Include the time before the event, and measure even if the event failed.

@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"hacluster/internal/manage/forecast"
 )
 
 // makeSeries returns a set with one series of n samples, whose values come from at.
@@ -72,5 +74,19 @@ func TestOutcomeLimits(t *testing.T) {
 		if c.want == "" && got != "" || !strings.Contains(got, c.want) {
 			t.Errorf("%s: %q, want %q", name, got, c.want)
 		}
+	}
+}
+
+func TestLimitsAreThoseOfOneGroup(t *testing.T) {
+	var timing forecast.TimingReport
+	for _, s := range []forecast.Scenario{forecast.NodeLoss, forecast.ProcessDeath, forecast.Hang, forecast.Switchover} {
+		timing.Outages = append(timing.Outages, forecast.Outage{Group: "idm", Scenario: s, Worst: time.Second},
+			forecast.Outage{Group: "files", Scenario: s, Worst: time.Minute})
+	}
+	if worst, err := findWorstOutages(timing, "idm"); err != nil || worst[forecast.Hang] != time.Second {
+		t.Errorf("got %v and %v", worst, err)
+	}
+	if _, err := findWorstOutages(timing, "web"); err == nil {
+		t.Error("a group without a forecast has limits")
 	}
 }
