@@ -17,8 +17,8 @@ import (
 	"hacluster/internal/manage/notify"
 )
 
-// An owner acquires the vote of a witness store after a third of its lease without an answer, and cannot release it with a failed
-// disk. With this lease, that takes a pause of 2.5 s, which would also end a lease of lanTiming.
+// witnessStoreTiming lets the standby be silent for 2.5 s on a busy machine. After a third of the lease, the owner acquires the
+// witness vote. With a failed disk it cannot release that vote, so the service could no longer fail over.
 const witnessStoreTiming = "timing = \"lan\"\ntiming_override = { lease = \"7500ms\", " + tolerantTimers + " }"
 
 // diskCluster is a cluster whose data directories can fail. Node a owns the group web.

@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// These files make a web application that takes 5 seconds to deploy and has a page that can block on a lock. The lock is taken
-// only after the test and two probes have logged in, because a probe that has never passed detects no hang.
+// These files make a web application that takes 5 seconds to deploy and has a page that can block on a lock. The page blocks
+// only after three requests, one from the test and two from the probe. A probe that has never passed does not report a hang.
 const (
 	slowDescriptor = `<web-app xmlns="https://jakarta.ee/xml/ns/jakartaee" version="6.0" metadata-complete="true">
 <servlet><servlet-name>slow</servlet-name><jsp-file>/slow.jsp</jsp-file><load-on-startup>1</load-on-startup></servlet>
